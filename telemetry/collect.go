@@ -2,6 +2,8 @@ package telemetry
 
 import (
 	"context"
+	"fmt"
+	"runtime/debug"
 	"sync/atomic"
 	"time"
 )
@@ -24,29 +26,47 @@ type collector struct {
 	sizes   atomic.Value // map[*Family]int, for exposition.sizes
 }
 
-// start begins a read. The channel receives its result, or nil if the collector is blocked.
-func (c *collector) start(ctx context.Context) <-chan *exposition {
+// reading is the result of one read. Both fields are empty if the collector is blocked.
+type reading struct {
+	series *exposition
+	// panicked has the value and the stack of a panic.
+	panicked string
+}
+
+// start begins a read. The channel receives its result.
+func (c *collector) start(ctx context.Context) <-chan reading {
 	// Both the deadline and the read may send, and only the first result is received.
-	result := make(chan *exposition, 2)
+	result := make(chan reading, 2)
 	if c.overdue.Load() > 0 {
-		result <- nil
+		result <- reading{}
 		return result
 	}
 	stop := context.AfterFunc(ctx, func() {
 		c.overdue.Add(1)
-		result <- nil
+		result <- reading{}
 	})
 	go func() {
-		e := newExposition()
-		e.sizes, _ = c.sizes.Load().(map[*Family]int)
-		c.read(e)
-		c.sizes.Store(e.currentSizes())
+		r := c.run()
 		if !stop() {
 			c.overdue.Add(-1)
 		}
-		result <- e
+		result <- r
 	}()
 	return result
+}
+
+// run recovers from a panic, because on this goroutine it would end the process instead of the scrape.
+func (c *collector) run() (r reading) {
+	defer func() {
+		if value := recover(); value != nil {
+			r.panicked = fmt.Sprintf("%v\n%s", value, debug.Stack())
+		}
+	}()
+	e := newExposition()
+	e.sizes, _ = c.sizes.Load().(map[*Family]int)
+	c.read(e)
+	c.sizes.Store(e.currentSizes())
+	return reading{series: e}
 }
 
 // collect runs all collectors concurrently, and merges the results of those that end in time.
@@ -56,15 +76,18 @@ func (m *Metrics) collect() *exposition {
 	m.mu.Lock()
 	collectors := m.collectors
 	m.mu.Unlock()
-	results := make([]<-chan *exposition, len(collectors))
+	results := make([]<-chan reading, len(collectors))
 	for i, c := range collectors {
 		results[i] = c.start(ctx)
 	}
 	all, blocked := newExposition(), 0
 	for _, result := range results {
-		if e := <-result; e != nil {
-			all.merge(e)
-		} else {
+		switch r := <-result; {
+		case r.panicked != "":
+			panic(r.panicked) // net/http logs it, and fails this scrape
+		case r.series != nil:
+			all.merge(r.series)
+		default:
 			blocked++
 		}
 	}

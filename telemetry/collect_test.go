@@ -41,3 +41,27 @@ func TestBlockedCollectorCostsOnlyItsOwnSeries(t *testing.T) {
 		mustEndWith("0", "shared{by=\"blocked\"} 1\nshared{by=\"free\"} 2\n")
 	})
 }
+
+func TestCollectorThatPanicsFailsOnlyItsScrape(t *testing.T) {
+	m := New("test")
+	family := &Family{Name: "fragile", Help: "Help."}
+	var reads atomic.Int32
+	m.Collect(func(emit Emit) {
+		if reads.Add(1) == 1 {
+			panic("broken collector")
+		}
+		emit(family, 1)
+	}, family)
+	var out strings.Builder
+	func() {
+		defer func() {
+			if text, _ := recover().(string); !strings.Contains(text, "broken collector") {
+				t.Errorf("the scrape has panicked with %q, want the collector's panic", text)
+			}
+		}()
+		_ = m.write(&out)
+	}()
+	if err := m.write(&out); err != nil || !strings.Contains(out.String(), "\nfragile 1\n") {
+		t.Errorf("the next scrape returns %v:\n%s", err, out.String())
+	}
+}
