@@ -12,9 +12,9 @@ import (
 
 // Only a leader decides where a partition begins. A replica can still come to begin later: a
 // follower frees a volume that is short of space, files are removed, or Kafka or an earlier release
-// has applied its own retention as a follower. Its log then keeps the
-// decided offset, and lists the records from there on as damage. So it is not elected, it is
-// repaired, and as a leader it makes no other replica delete them.
+// has applied its own retention as a follower. Its log then keeps the decided offset, and lists the
+// records from there on as damage. So it is not elected, it is repaired, and as a leader it makes no
+// other replica delete them.
 //
 // The exception is records that this replica's own retention does not keep. As a leader it would
 // delete them at once, so it neither fetches them again nor withdraws for them.
@@ -295,11 +295,14 @@ func (l *Log) prependEmptySegment(base, end int64, replace bool) error {
 			return l.failLocked(err)
 		}
 		kept, l.dirDirty = kept[1:], true
-	} else if created, err := l.createLocked(base); isFull(err) {
-		return l.owner.refused(err)
-	} else if err != nil {
-		return l.failLocked(err)
 	} else {
+		created, err := l.createLocked(base)
+		if isFull(err) {
+			return l.owner.refused(err)
+		}
+		if err != nil {
+			return l.failLocked(err)
+		}
 		s = created
 	}
 	s.Next, s.Stale = end, true

@@ -179,7 +179,8 @@ func (s *shard) awaitProof(ctx context.Context, round *proofRound) (confirmed bo
 	var committing sync.WaitGroup
 	committed := false
 	committing.Go(func() {
-		if committed = awaitTail(ctx, deadline) == nil; committed {
+		committed = awaitTail(ctx, deadline) == nil
+		if committed {
 			cancel()
 		}
 	})

@@ -140,8 +140,9 @@ func (r *Replayer) Apply(entries []raftlog.Entry) ([]int64, error) {
 	// Replay the fetched records first, so that the state is at the log end when Raft's batches are
 	// applied.
 	if !r.holdsTail() {
-		if r.failed = r.loadUpTo(r.cfg.Log.LEO()); r.failed != nil {
-			return nil, r.failed
+		if err := r.loadUpTo(r.cfg.Log.LEO()); err != nil {
+			r.failed = err
+			return nil, err
 		}
 	}
 	offsets := make([]int64, len(entries))

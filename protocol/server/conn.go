@@ -74,8 +74,8 @@ type Conn struct {
 	// clientGone tells that reading ended because the client is gone: answers
 	// that still wait are not written any more.
 	clientGone atomic.Bool
-	// graceEnd is when writes end for good, as a wait.Stamp; 0
-	// while the connection is to go on.
+	// graceEnd is the last write deadline during a shutdown, as a wait.Stamp.
+	// It is 0 until the shutdown begins.
 	graceEnd atomic.Int64
 
 	// queue holds what the writer shall answer, in order. Its capacity is
