@@ -18,6 +18,7 @@ import (
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/integration/internal/requests"
+	"github.com/klamm/klamm/protocol/batch"
 )
 
 const (
@@ -33,18 +34,18 @@ func withSmallSegments(t *testing.T, settings ...string) *harness.World {
 	settings = append(settings, "min.insync.replicas=2", "log.retention.check.interval.ms=100", harness.WithMetrics)
 	w := harness.NewWorld(t, harness.StartSplit(t, make([]harness.Kind, 1), make([]harness.Kind, 3), settings...),
 		kgo.MetadataMinAge(50*time.Millisecond), kgo.ProducerBatchCompression(kgo.NoCompression()))
-	w.CreateOn(topic, []int32{1, 2, 3})
+	creation := requests.CreateTopics(requests.TopicOn(topic, [][]int32{{1, 2, 3}}, "internal.segment.bytes=1500"))
+	created := harness.Ask[*kmsg.CreateTopicsResponse](w, creation).Topics[0]
 	w.AwaitISR(topic, 1, 2, 3)
-	clustertest.Configure(w, kmsg.ConfigResourceTypeTopic, topic, "internal.segment.bytes=1500")
-	producer := w.NewClient(kgo.ManualFlushing(), kgo.ProducerBatchCompression(kgo.NoCompression()))
-	for i := range startRecords {
-		producer.Produce(w.Within(), &kgo.Record{Topic: topic, Value: fmt.Appendf(nil, "%0100d", i)}, func(_ *kgo.Record, err error) {
-			if err != nil {
-				t.Error(err)
-			}
-		})
-		if i%10 == 9 {
-			check.NoError(t, producer.Flush(w.Within()))
+	// A producer may split a flush, so the batches are built here.
+	for base := 0; base < startRecords; base += 10 {
+		var records []batch.Record
+		for i := range 10 {
+			records = append(records, batch.Record{Value: fmt.Appendf(nil, "%0100d", base+i), Timestamp: time.Now().UnixMilli()})
+		}
+		req := requests.Produce(topic, created.TopicID, 0, requests.Batch(batch.Options{}, records...))
+		if result := harness.AskAt[*kmsg.ProduceResponse](w, 1, req).Topics[0].Partitions[0]; result.ErrorCode != 0 {
+			t.Fatalf("Produce: error %d", result.ErrorCode)
 		}
 	}
 	deleted := harness.Ask[*kmsg.DeleteRecordsResponse](w, requests.DeleteRecords(topic, 0, deletedTo)).Topics[0].Partitions[0]
