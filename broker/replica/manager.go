@@ -3,6 +3,7 @@ package replica
 import (
 	"iter"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -382,6 +383,7 @@ func (m *Manager) reconfigure(delta *metadata.Delta, img *metadata.Image) (refus
 	if !m.started.Load() || len(topics) == 0 && !all {
 		return nil
 	}
+	var moved []Following
 	for p := range m.Partitions() {
 		config, ok := topics[p.tp.Topic]
 		if !ok && !all {
@@ -392,11 +394,21 @@ func (m *Manager) reconfigure(delta *metadata.Delta, img *metadata.Image) (refus
 			config = &resolved
 			topics[p.tp.Topic] = config
 		}
+		before, _ := p.Position()
 		p.setConfig(config)
 		m.cfg.Store.Configure(p.tp, config)
+		if at, ok := p.Position(); ok && at.Leader != protocol.NoNode && at.LogStartOffset != before.LogStartOffset {
+			moved = append(moved, Following{p, at.Leader})
+		}
 		if config.Refusal != nil {
 			refused = append(refused, p)
 		}
+	}
+	// The end of tiering has raised their log start offsets. They can be elected with those until their
+	// fetchers have compared them with the leaders', and an idle partition would not cause that.
+	if len(moved) > 0 {
+		slices.SortFunc(moved, func(a, b Following) int { return a.Partition.tp.Compare(b.Partition.tp) })
+		m.cfg.Puller.Update(moved, nil)
 	}
 	return refused
 }

@@ -56,6 +56,8 @@ type world struct {
 	fs      *vfs.Mem
 	manager *replica.Manager
 	img     *metadata.Image
+	// config applies to the logs from the next change of a config record on.
+	config storage.LogConfig
 }
 
 // throttled is the topic's follower.replication.throttled.replicas.
@@ -69,7 +71,7 @@ func run(t *testing.T, partitions int, do func(w *world)) {
 // runWith is run with a configuration of the logs.
 func runWith(t *testing.T, partitions int, config storage.LogConfig, do func(w *world)) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{leader: &leader{requests: make(chan kmsg.Request, 100), responses: make(chan any, 100)}}
+		w := &world{leader: &leader{requests: make(chan kmsg.Request, 100), responses: make(chan any, 100)}, config: config}
 		pool := New(Config{
 			Node: 1, Epoch: func() protocol.BrokerEpoch { return 7 },
 			Addr: func(protocol.NodeID) (string, bool) { return "b2:9092", true },
@@ -93,7 +95,7 @@ func runWith(t *testing.T, partitions int, config storage.LogConfig, do func(w *
 		w.manager = replica.NewManager(replica.Config{
 			Node: 1, Store: replica.NewStore(store), Puller: pool,
 			TopicConfig: func(*metadata.Image, string) replica.TopicConfig {
-				return replica.TopicConfig{Log: config, MinInSyncReplicas: 1, FollowerThrottled: throttled}
+				return replica.TopicConfig{Log: w.config, MinInSyncReplicas: 1, FollowerThrottled: throttled}
 			},
 		}, zerolog.Nop())
 		w.img = metadata.Empty()
