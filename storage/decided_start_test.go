@@ -396,6 +396,20 @@ func TestFollowerKeepsTheLeadersLocalRecordsWhenTieringEnds(t *testing.T) {
 	})
 }
 
+func TestFollowerComparesItsStartWhenTieringIsOnAgain(t *testing.T) {
+	r := fullReplica(t)
+	logstart.Of(r.Log).Follow()
+	r.release(20)
+	cfg := r.Config()
+	cfg.Tiered = true
+	r.SetConfig(cfg)
+	if _, pending := logstart.Of(r.Log).Decided(); pending != logstart.LeaderStart {
+		t.Fatalf("the log awaits the comparison %d", pending)
+	}
+	check(t, logstart.Of(r.Log).Confirm(0))
+	r.expectStart(0, 0)
+}
+
 func TestRemoteRecordsThatWereGivenUpAreNoDamageAfterACrash(t *testing.T) {
 	r := fullReplica(t)
 	r.release(10)
@@ -460,6 +474,19 @@ func TestMissingFirstSegmentDoesNotDelayRetention(t *testing.T) {
 		r.setRetention(time.Minute.Milliseconds(), -1)
 		r.retain()
 		r.expectStart(replicaEnd, replicaEnd)
+	})
+}
+
+func TestMissingFirstSegmentOutlastsAnOldFileWithRecentRecords(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { // the files get the time of the bubble, which is long before testNow
+		r := fullReplica(t)
+		check(t, segment.RemoveFiles(r.mem, r.path, 0))
+		r.open(r.mem.Kill())
+		r.now = func() time.Time { return testNow }
+		r.setRetention(time.Hour.Milliseconds(), -1)
+		r.retain()
+		r.expectStart(0, 0)
+		r.expectDamage(0, 10)
 	})
 }
 

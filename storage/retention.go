@@ -158,7 +158,8 @@ func (l *Log) agesLocked(keep retention) ([]agedSegment, error) {
 }
 
 // retentionAgeLocked returns the timestamp from which the age of segment i counts. A segment that has
-// lost all batches has none, and its file is new. But its records were written before the next segment's.
+// lost all batches has none, and its file is new. So it expires once both the file and the records of
+// the next segment are old.
 func (l *Log) retentionAgeLocked(i int) (int64, error) {
 	s := l.segments[i]
 	if s.Size > 0 || len(l.damage.ranges[s]) == 0 || i == len(l.segments)-1 {
@@ -171,7 +172,8 @@ func (l *Log) retentionAgeLocked(i int) (int64, error) {
 	if err != nil {
 		return unknownAge, nil // the cleaner may be replacing it; its own turn reports any other error
 	}
-	return info.Modified.UnixMilli(), nil
+	newest, err := l.newestLocked(l.segments[i])
+	return max(newest, info.Modified.UnixMilli()), err
 }
 
 // retention is what is to be kept.

@@ -268,8 +268,8 @@ func (l *Log) moveEmptyLog(base int64, epochs []EpochEntry) error {
 // maybeDropRemotePrefixLocked gives up the remote records of a log that is no longer tiered (KIP-950).
 func (l *Log) maybeDropRemotePrefixLocked() {
 	if l.cfg.Tiered && l.start.releasedTo > 0 {
-		// Tiering is on again, so the leader's local start no longer shows what it kept.
-		l.start.unconfirmed, l.start.releasedTo = false, 0
+		// Tiering is on again, so an unconfirmed offset is now compared with the leader's log start offset.
+		l.start.releasedTo = 0
 	}
 	if !l.cfg.Tiered && !l.cfg.KeepRemote && l.offloadedTo > l.logStart {
 		l.decideStartLocked(l.offloadedTo)
