@@ -204,10 +204,10 @@ func keptAside(t *testing.T, had map[string]string, dir string) {
 func TestRecoverDynamic(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, harness.StartDynamic(t, 3, 0, 1, "auto.create.topics.enable=false", "offsets.topic.replication.factor=1",
-		"metadata.log.max.record.bytes.between.snapshots=4000"))
+		"metadata.log.max.record.bytes.between.snapshots=4000", noIdleRecords))
 	createTopic(w, "orders", 3, 1)
 	w.Produce("orders", clustertest.Numbered("value", 10)...)
-	clustertest.Kill(w.Controllers...)
+	killEqualControllers(w)
 	survivor, again := w.Controllers[1], w.Controllers[0]
 	done := harness.MustRun(w.T, "metadata", "recover", "--yes", survivor.Data())
 	check.Contains(t, done, "controller.quorum.bootstrap.servers="+survivor.Controller, "klamm quorum add", "as a broker alone")
@@ -250,13 +250,13 @@ func TestRecoverDynamic(t *testing.T) {
 func TestRecoverUnderBrokers(t *testing.T) {
 	t.Parallel()
 	c := harness.StartSplit(t, []harness.Kind{"", "", ""}, []harness.Kind{"", ""}, "auto.create.topics.enable=false",
-		"offsets.topic.replication.factor=2", "metadata.log.max.record.bytes.between.snapshots=4000", "broker.session.timeout.ms=3000")
+		"offsets.topic.replication.factor=2", "metadata.log.max.record.bytes.between.snapshots=4000", "broker.session.timeout.ms=3000", noIdleRecords)
 	w := newWorld(t, c)
 	createTopic(w, "orders", 3, 2)
 	awaitInSync(w, "orders", 2)
 	w.Produce("orders", clustertest.Numbered("value", 100)...)
 
-	clustertest.Kill(w.Controllers...)
+	killEqualControllers(w)
 	survivor := w.Controllers[0]
 	voters := quorumVoters(t, harness.MustRun(w.T, "metadata", "recover", "--yes", survivor.Data()))
 	survivor.Configure("controller.quorum.voters=" + voters)
@@ -287,4 +287,14 @@ func TestRecoverUnderBrokers(t *testing.T) {
 	awaitInSync(w, "orders", 2)
 	w.Consume("orders", 100)
 	w.SameMetadata(w.All()...)
+}
+
+const noIdleRecords = "metadata.max.idle.interval.ms=0"
+
+// killEqualControllers kills the controllers once each has all records, so that any of them can be
+// recovered. A running broker refuses one that lacks a committed record. It needs noIdleRecords.
+func killEqualControllers(w *harness.World) {
+	w.T.Helper()
+	w.SameMetadata(w.All()...)
+	clustertest.Kill(w.Controllers...)
 }
