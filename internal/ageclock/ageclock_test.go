@@ -3,6 +3,7 @@ package ageclock
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -131,13 +132,19 @@ func TestRestartOfAVoterPausesNothing(t *testing.T) {
 func TestPauseEndsWithItsCause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		other := &voter{behind: time.Hour}
+		var corrected atomic.Bool
+		other.asked = func() {
+			if corrected.Load() {
+				other.behind = 0
+			}
+		}
 		clock := newClock(other)
 		go clock.Run(t.Context())
 		synctest.Wait()
 		if err := clock.Paused(); !errors.Is(err, ErrClockAhead) {
 			t.Fatalf("the clock is paused by %v", err)
 		}
-		other.behind = 0
+		corrected.Store(true)
 		time.Sleep(retryInterval)
 		synctest.Wait()
 		if err := clock.Paused(); err != nil || !clock.Now().Equal(time.Now()) {
