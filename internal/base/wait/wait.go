@@ -36,6 +36,20 @@ func Receive(ctx context.Context, c <-chan struct{}) bool {
 	}
 }
 
+// ReceiveWithin is like Receive, but also reports false when d has passed. It serves as a Sleep
+// that c can end early.
+func ReceiveWithin(ctx context.Context, c <-chan struct{}, d time.Duration) bool {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-c:
+		return true
+	case <-timer.C:
+	case <-ctx.Done():
+	}
+	return false
+}
+
 // IsClosed reports whether c, on which nothing is ever sent, is closed. It does not block.
 func IsClosed(c <-chan struct{}) bool {
 	select {
