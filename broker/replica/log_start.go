@@ -5,6 +5,7 @@ import (
 
 	"github.com/klamm/klamm/internal/logfile/logstart"
 	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
 )
 
 // Only the leader decides where a log begins: by retention, or for DeleteRecords. A follower adopts
@@ -47,6 +48,18 @@ func (w startWatcher) LogStartRaised() {
 	w.partition.mu.Lock()
 	defer w.partition.mu.Unlock()
 	w.partition.waiters.wakeWatches()
+}
+
+// hasReleasedRemote reports whether the end of tiering has raised a follower's log start offset,
+// which the fetcher has yet to compare with that of the returned leader.
+func (p *Partition) hasReleasedRemote() (leader protocol.NodeID, ok bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.role != roleFollower || p.leader == protocol.NoNode {
+		return protocol.NoNode, false
+	}
+	_, pending := decidedStart(p.log)
+	return p.leader, pending == logstart.LeaderLocalStart
 }
 
 // adoptStartLocked applies the log start offset of a fetch response, which is −1 if that has none.

@@ -394,11 +394,10 @@ func (m *Manager) reconfigure(delta *metadata.Delta, img *metadata.Image) (refus
 			config = &resolved
 			topics[p.tp.Topic] = config
 		}
-		before, _ := p.Position()
 		p.setConfig(config)
 		m.cfg.Store.Configure(p.tp, config)
-		if at, ok := p.Position(); ok && at.Leader != protocol.NoNode && at.LogStartOffset != before.LogStartOffset {
-			moved = append(moved, Following{p, at.Leader})
+		if leader, ok := p.hasReleasedRemote(); ok {
+			moved = append(moved, Following{p, leader})
 		}
 		if config.Refusal != nil {
 			refused = append(refused, p)
