@@ -63,7 +63,7 @@ func (p *Partition) isRedundant(after *metadata.Partition) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	// The unfinished copy of a cancelled reassignment protects nothing.
-	counted := !slices.Contains(p.adding, p.local) || slices.Contains(p.isr.committed, p.local) || slices.Contains(p.eligible, p.local)
+	counted := p.countsLocked(p.local)
 	switch {
 	case p.log == nil:
 		return false

@@ -44,13 +44,19 @@ func effectiveMinInSync(configured, replicas int) int {
 	return max(1, min(configured, replicas))
 }
 
-// minInSyncLocked returns effectiveMinInSync for the current assignment. Unlike in Kafka, a replica
-// that a reassignment adds counts only once it is in the ISR, so that a move does not stop writes.
-// It still counts in the ELR, because the controller then relies on nothing being committed without it.
+// countsLocked reports whether an assigned replica raises the cap of min.insync.replicas. Unlike in
+// Kafka, a replica that a reassignment adds counts only once it is in the ISR, so that a move does
+// not stop writes. It still counts in the ELR, because the controller then relies on nothing being
+// committed without it.
+func (p *Partition) countsLocked(id protocol.NodeID) bool {
+	return !slices.Contains(p.adding, id) || slices.Contains(p.isr.committed, id) || slices.Contains(p.eligible, id)
+}
+
+// minInSyncLocked returns effectiveMinInSync for the replicas that count.
 func (p *Partition) minInSyncLocked() int {
 	counted := p.replicas
 	for _, id := range p.adding {
-		if !slices.Contains(p.isr.committed, id) && !slices.Contains(p.eligible, id) {
+		if !p.countsLocked(id) {
 			counted--
 		}
 	}
