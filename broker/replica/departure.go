@@ -142,17 +142,18 @@ func (m *Manager) settleDepartures(img *metadata.Image) {
 // runDepartures polls the added replicas while logs wait for them, until ctx ends.
 func (m *Manager) runDepartures(ctx context.Context) {
 	var due <-chan time.Time // nil while no log waits
-	for pause := firstDeparturePoll; ; pause = min(2*pause, maxDeparturePoll) {
+	backoff := wait.NewBackoff(firstDeparturePoll, maxDeparturePoll)
+	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-m.departures.wake:
-			pause = firstDeparturePoll
+			backoff.Reset()
 		case <-due:
 		}
 		due = nil
 		if m.pollDepartures(ctx) {
-			due = time.After(pause)
+			due = time.After(backoff.Next())
 		}
 	}
 }

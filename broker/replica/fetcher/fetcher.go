@@ -72,8 +72,8 @@ type entry struct {
 	// Only run's goroutine uses the following fields. at is the position that was last sent in this
 	// session.
 	at replica.Position
-	// backoff is the length of the last backoff, or 0 after a success.
-	backoff time.Duration
+	// backoff is reset after a success.
+	backoff wait.Backoff
 	// synced is set if neither the records nor the log start offset have changed since flush last
 	// checked the replica.
 	synced bool
@@ -101,7 +101,7 @@ func (f *fetcher) add(partitions []*replica.Partition) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, p := range partitions {
-		e := &entry{key: keyOf(p), partition: p}
+		e := &entry{key: keyOf(p), partition: p, backoff: wait.NewBackoff(firstBackoff, f.pool.cfg.Backoff)}
 		f.entries[e.key] = e
 		f.enqueueLocked(e)
 	}
@@ -142,11 +142,10 @@ func (f *fetcher) backOff(e *entry) {
 	f.session.forget(e.key)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	e.backoff = min(max(firstBackoff, 2*e.backoff), f.pool.cfg.Backoff)
 	if e.until.IsZero() {
 		f.delayed = append(f.delayed, e)
 	}
-	e.until = time.Now().Add(e.backoff)
+	e.until = time.Now().Add(e.backoff.Next())
 }
 
 // run fetches until the fetcher is cancelled.
@@ -201,8 +200,9 @@ func (f *fetcher) targets(now time.Time) ([]target, time.Duration) {
 			continue
 		}
 		if e.partition.AwaitsRepair() {
-			if f.backOff(e); next < 0 || e.backoff < next {
-				next = e.backoff
+			f.backOff(e)
+			if pause := e.backoff.Last(); next < 0 || pause < next {
+				next = pause
 			}
 			continue
 		}
@@ -301,7 +301,8 @@ func (f *fetcher) round(targets []target, next time.Duration) error {
 	if err != nil {
 		return err
 	}
-	if targets = f.flush(targets); len(targets) == 0 && len(f.session.known) == 0 {
+	targets = f.flush(targets)
+	if len(targets) == 0 && len(f.session.known) == 0 {
 		return nil
 	}
 	req := f.session.request(targets)

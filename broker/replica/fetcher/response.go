@@ -69,7 +69,7 @@ func (f *fetcher) handlePartition(w target, p *kmsg.FetchResponseTopicPartition)
 func (f *fetcher) handleResult(w target, err error) {
 	switch {
 	case err == nil, protocol.CodeOf(err) == protocol.ErrFencedLeaderEpoch:
-		w.backoff = 0
+		w.backoff.Reset()
 		f.recovered(w)
 	case errors.Is(err, protocol.ErrKafkaStorageError):
 		w.partition.FailWithDir() // a volume that is only full stays online
