@@ -56,10 +56,8 @@ func (p *Partition) checkPositionLocked(at Position) error {
 	return nil
 }
 
-// AppendAsFollower applies the response to a fetch at a position. batches holds zero or more whole
-// batches whose CRCs the caller has checked. It also adopts the leader's high watermark and log
-// start offset.
-func (p *Partition) AppendAsFollower(at Position, batches []byte, highWatermark, leaderLogStart int64) error {
+// atPosition calls change with truncation and mu held, unless the position is stale.
+func (p *Partition) atPosition(at Position, change func() error) error {
 	p.truncation.Lock()
 	defer p.truncation.Unlock()
 	p.mu.Lock()
@@ -67,6 +65,17 @@ func (p *Partition) AppendAsFollower(at Position, batches []byte, highWatermark,
 	if err := p.checkPositionLocked(at); err != nil {
 		return err
 	}
+	return change()
+}
+
+// AppendAsFollower applies the response to a fetch at a position. batches holds zero or more whole
+// batches whose CRCs the caller has checked. It also adopts the leader's high watermark and log
+// start offset.
+func (p *Partition) AppendAsFollower(at Position, batches []byte, highWatermark, leaderLogStart int64) error {
+	return p.atPosition(at, func() error { return p.appendFetchedLocked(at, batches, highWatermark, leaderLogStart) })
+}
+
+func (p *Partition) appendFetchedLocked(at Position, batches []byte, highWatermark, leaderLogStart int64) error {
 	p.matchedIn = at.LeaderEpoch
 	if len(batches) > 0 {
 		defer p.writes.begin().Add(-1)
@@ -74,7 +83,8 @@ func (p *Partition) AppendAsFollower(at Position, batches []byte, highWatermark,
 			return err
 		}
 		_, err := p.log.AppendAsFollower(batches)
-		if p.appendFailed = err != nil; p.appendFailed {
+		p.appendFailed = err != nil
+		if err != nil {
 			return fmt.Errorf("append to %s: %w", p.tp, err)
 		}
 		p.traffic.Add(ReplicatedIn, int64(len(batches)))
@@ -101,13 +111,10 @@ func (p *Partition) Truncate(at Position, epoch protocol.LeaderEpoch, end int64)
 	if err := p.keepBeforeTruncation(at, func() int64 { return divergence(epoch, end, p.log.EndOffsetFor) }); err != nil {
 		return err
 	}
-	p.truncation.Lock()
-	defer p.truncation.Unlock()
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if err := p.checkPositionLocked(at); err != nil {
-		return err
-	}
+	return p.atPosition(at, func() error { return p.truncateDivergedLocked(at, epoch, end) })
+}
+
+func (p *Partition) truncateDivergedLocked(at Position, epoch protocol.LeaderEpoch, end int64) error {
 	offset, committed := divergence(epoch, end, p.log.EndOffsetFor), p.highWatermark
 	truncate, to := p.log.TruncateTo, offset
 	if p.undoesCompactionLocked(offset) || p.config.Log.Tiered && offset < localStart(p.log) {
@@ -171,17 +178,12 @@ func (p *Partition) StartOver(at Position, offset int64) error {
 	if err := p.keepBeforeTruncation(at, func() int64 { return offset }); err != nil {
 		return err
 	}
-	p.truncation.Lock()
-	defer p.truncation.Unlock()
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if err := p.checkPositionLocked(at); err != nil {
-		return err
-	}
-	if err := p.truncateLocked(p.log.TruncateFullyAndStartAt, offset); err != nil {
-		return err
-	}
-	p.highWatermark = offset
-	p.events.truncated(p.tp, offset, at.Offset)
-	return nil
+	return p.atPosition(at, func() error {
+		if err := p.truncateLocked(p.log.TruncateFullyAndStartAt, offset); err != nil {
+			return err
+		}
+		p.highWatermark = offset
+		p.events.truncated(p.tp, offset, at.Offset)
+		return nil
+	})
 }

@@ -152,14 +152,7 @@ func (p *Partition) SkipRemote(at Position, leaderLogStart, leaderLocalStart int
 
 // FollowAfter replaces a follower's log with a prefix that remote storage holds.
 func (p *Partition) FollowAfter(at Position, prefix storage.RemotePrefix) error {
-	p.truncation.Lock()
-	defer p.truncation.Unlock()
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if err := p.checkPositionLocked(at); err != nil {
-		return err
-	}
-	return p.restartLocked(prefix)
+	return p.atPosition(at, func() error { return p.restartLocked(prefix) })
 }
 
 func (p *Partition) restartLocked(prefix storage.RemotePrefix) error {
