@@ -212,7 +212,9 @@ type conn struct {
 	to protocol.NodeID
 }
 
-func (c *Cluster) dial(_ context.Context, to protocol.NodeID) (peer.Conn, error) { return conn{c, to}, nil }
+func (c *Cluster) dial(_ context.Context, to protocol.NodeID) (peer.Conn, error) {
+	return conn{c, to}, nil
+}
 
 func (c conn) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	b := c.c.broker(c.to)

@@ -4,11 +4,12 @@
 // services. The bucket is a memstore. The test takes the controller's place and writes the metadata records,
 // so leaders and ISRs change only when it says so. A loop in each broker replaces the fetchers.
 //
-//	cluster.go  the metadata, and the passing of time
-//	broker.go   a broker's services, and its calls to the others
-//	topic.go    topics, with their configs and leaders
-//	records.go  writing and reading records in a short notation
-//	bucket.go   the objects, the recovery points, and restores
+//	cluster.go      the metadata, and the passing of time
+//	broker.go       a broker's services, and its calls to the others
+//	topic.go        topics, with their configs and leaders
+//	records.go      writing and reading records in a short notation
+//	transaction.go  transactions that a coordinator decides
+//	bucket.go       the objects, the recovery points, and restores
 //
 // Everything runs in a synctest bubble. The package imports the services, so their tests use it from
 // an external test package. Start reading at Run.
