@@ -112,7 +112,7 @@ func (d *detector) lost(node protocol.NodeID) {
 	d.mu.Lock()
 	d.pending = suspicion{leader: node, term: now.term, since: time.Now()}
 	d.mu.Unlock()
-	poke(d.wake)
+	wait.Signal(d.wake)
 }
 
 // follow reports a new leader, whose listener the detector must reach while that leader is alive.
@@ -120,7 +120,7 @@ func (d *detector) follow(leader protocol.NodeID) {
 	d.mu.Lock()
 	d.newLeader = leader
 	d.mu.Unlock()
-	poke(d.wake)
+	wait.Signal(d.wake)
 }
 
 func (d *detector) run(ctx context.Context) {

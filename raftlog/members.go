@@ -35,7 +35,7 @@ const caughtUpAge = time.Second
 var errTransfer = errors.New("handing over the leadership failed")
 
 // pokeReconcile signals that the voters or members may have changed. It does not block.
-func (s *session) pokeReconcile() { poke(s.reconcile) }
+func (s *session) pokeReconcile() { wait.Signal(s.reconcile) }
 
 // reconcileMembers makes Raft's membership follow the voters in the log until ctx is done.
 func (s *session) reconcileMembers(ctx context.Context) {
@@ -321,6 +321,6 @@ func (e *Engine) membersChanged() {
 // is one. It does not wait, and works even if the state machine is blocked.
 func (e *Engine) Resign() {
 	if s := e.session.Load(); s != nil && s.raft.State() == raft.Leader {
-		poke(s.resigning)
+		wait.Signal(s.resigning)
 	}
 }

@@ -57,7 +57,7 @@ func (h *commitNotifier) committed(index, term uint64) {
 		h.index, h.term = index, term
 	}
 	for _, wake := range h.wake {
-		poke(wake)
+		wait.Signal(wake)
 	}
 }
 
@@ -65,12 +65,7 @@ func (h *commitNotifier) committed(index, term uint64) {
 func (h *commitNotifier) acked(id raft.ServerID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	poke(h.wake[id]) // nil for an unknown peer
-}
-
-// poke signals a channel of size 1 without blocking.
-func poke(wake chan<- struct{}) {
-	wait.Signal(wake)
+	wait.Signal(h.wake[id]) // nil for an unknown peer
 }
 
 // run notifies one peer until ended is closed.

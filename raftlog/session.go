@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -64,7 +65,7 @@ func (s *session) view() leaderView {
 }
 
 // poke wakes watch. It never blocks: Raft's main loop calls it.
-func (s *session) poke() { poke(s.wake) }
+func (s *session) poke() { wait.Signal(s.wake) }
 
 // newSession assembles a session without starting it. ctx ends when the session begins to stop.
 func (e *Engine) newSession(ctx context.Context) *session {

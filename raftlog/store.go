@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/klamm/klamm/internal/base/wait"
 )
 
 // database is the part of raft-boltdb's store that we use.
@@ -90,7 +92,7 @@ func (s *logStore) await(done <-chan error, ticks <-chan time.Time) error {
 		case <-ticks:
 		}
 		if waited >= leaderDeadline && s.replaceable() {
-			poke(s.stalled)
+			wait.Signal(s.stalled)
 		}
 		if waited >= s.deadline {
 			s.hung.Store(true)

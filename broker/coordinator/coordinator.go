@@ -105,12 +105,7 @@ func (c *Coordinator) Run(ctx context.Context) error {
 	if c.cfg.MakeRoom != nil {
 		loops.Go(func() { c.cfg.Memory.Reclaim(ctx, func(ctx context.Context) { c.cfg.MakeRoom(ctx, c) }) })
 	}
-	for {
-		select {
-		case <-c.wake:
-		case <-ctx.Done():
-			return nil
-		}
+	for wait.Receive(ctx, c.wake) {
 		c.mu.Lock()
 		start := c.start
 		c.start = nil
@@ -119,6 +114,7 @@ func (c *Coordinator) Run(ctx context.Context) error {
 			loops.Go(func() { s.run(ctx) })
 		}
 	}
+	return nil
 }
 
 // Memory returns how much of Config.Memory is used.

@@ -18,13 +18,9 @@ const refreshInterval = time.Second
 func (s *Security) Publish(delta *metadata.Delta, _ *metadata.Image) {
 	for changed := range delta.ChangedConfigs() {
 		if changed == s.resource() {
-			s.poke()
+			wait.Signal(s.wake)
 		}
 	}
-}
-
-func (s *Security) poke() {
-	wait.Signal(s.wake)
 }
 
 // Run follows the dynamic configs and the stores' files, and runs the background work of

@@ -17,6 +17,7 @@ import (
 
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/base/finding"
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/security/sasl"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
@@ -170,7 +171,7 @@ func (s *Security) BrokerListener(l config.Listener) (server.Security, error) {
 	s.mu.Lock()
 	s.endpoints[l.Name] = e
 	s.mu.Unlock()
-	s.poke()
+	wait.Signal(s.wake)
 	return e.forServer(s.cfg.Node.Network.FailedLoginDelay), nil
 }
 

@@ -82,12 +82,7 @@ func (c *Controller) Confirm(ctx context.Context, l Leadership) error {
 
 // Run sends the requests until ctx ends.
 func (c *Controller) Run(ctx context.Context) error {
-	for {
-		select {
-		case <-c.wake:
-		case <-ctx.Done():
-			return nil
-		}
+	for wait.Receive(ctx, c.wake) {
 		c.mu.Lock()
 		q := c.next
 		c.next = newQuestions()
@@ -98,6 +93,7 @@ func (c *Controller) Run(ctx context.Context) error {
 			wait.Sleep(ctx, confirmInterval)
 		}
 	}
+	return nil
 }
 
 // ask sends one request, and sets the result of each leadership.
