@@ -187,7 +187,7 @@ func (c *dirCheck) describe(path string) (fsck.Replica, LogOptions) {
 	opts := LogOptions{
 		Config: DefaultLogConfig(), Clean: c.report.CleanShutdown, KeepDamage: true, needsTopicID: c.formatted,
 		RecoveryPoint: c.checkpoints[checkpoint.RecoveryPointFile][tp], LogStartOffset: c.checkpoints[checkpoint.LogStartOffsetFile][tp],
-		highWatermark: c.checkpoints[checkpoint.HighWatermarkFile][tp], recordedStart: recordedOffset(c.checkpoints[checkpoint.CheckedLogStartFile], tp),
+		highWatermark: c.checkpoints[checkpoint.HighWatermarkFile][tp], recordedStart: recordedOffset[recordedStart](c.checkpoints[checkpoint.CheckedLogStartFile], tp),
 	}
 	r := fsck.Replica{FS: c.fs, Dir: path}
 	last := slices.Max(append(c.segments(path), 0))

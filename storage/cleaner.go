@@ -279,7 +279,7 @@ func (s *Store) checkpointCleaner(d *Dir) error {
 // firstDirtyLocked returns the lower of a partition's two saved offsets. One that is too low costs
 // a pass. One that is too high would let a tombstone go before the value that it deletes.
 func (d *Dir) firstDirtyLocked(tp protocol.TopicPartition) int64 {
-	if checked := recordedOffset(d.checkedFirstDirty, tp); checked != nil {
+	if checked := recordedOffset[int64](d.checkedFirstDirty, tp); checked != nil {
 		return min(*checked, d.firstDirtyOffsets[tp])
 	}
 	return d.firstDirtyOffsets[tp]

@@ -118,8 +118,8 @@ type LogOptions struct {
 	saveStarts func(logStarts) error
 	ageClock   *func() time.Time // Store.ageClock, which is set after the logs are opened
 	retainSoon func()
-	// recordedStart is the log start offset in klamm's copy of the checkpoint (see logStarts), or nil without one.
-	recordedStart *int64
+	// recordedStart is the log start offset in klamm's copy of the checkpoint, or nil without one.
+	recordedStart *recordedStart
 
 	producerLimit *producerLimit // nil outside a Store
 	health        *health        // likewise

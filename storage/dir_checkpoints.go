@@ -63,15 +63,7 @@ func (d *Dir) writeCheckpoint(name string, offsets map[protocol.TopicPartition]i
 	return nil
 }
 
-// save writes what collect returns to an offset checkpoint, if it is not what
-// the file has. Both happen under one lock, so a recovery point that is lowered
-// meanwhile is either seen or written later.
-func (d *Dir) save(name string, saved *map[protocol.TopicPartition]int64, collect func() map[protocol.TopicPartition]int64) error {
-	d.checkpoint.Lock()
-	defer d.checkpoint.Unlock()
-	return d.saveLocked(name, saved, collect())
-}
-
+// saveLocked writes an offset checkpoint, unless the file has these offsets already.
 func (d *Dir) saveLocked(name string, saved *map[protocol.TopicPartition]int64, offsets map[protocol.TopicPartition]int64) error {
 	// Even without entries, klamm's copy of the log start offsets says that each log begins at 0.
 	if maps.Equal(offsets, *saved) && (*saved != nil || name != checkpoint.CheckedLogStartFile) {
@@ -132,15 +124,15 @@ func (d *Dir) savedHighWatermark(tp protocol.TopicPartition) int64 {
 func (d *Dir) applySaved(tp protocol.TopicPartition, opts *LogOptions) {
 	d.checkpoint.Lock()
 	defer d.checkpoint.Unlock()
-	opts.RecoveryPoint, opts.LogStartOffset, opts.recordedStart = d.recoveryPoints[tp], d.logStarts[tp], recordedOffset(d.decidedStarts, tp)
+	opts.RecoveryPoint, opts.LogStartOffset, opts.recordedStart = d.recoveryPoints[tp], d.logStarts[tp], recordedOffset[recordedStart](d.decidedStarts, tp)
 }
 
 // recordedOffset returns a partition's offset in one of klamm's copies, or nil without that file.
-func recordedOffset(offsets map[protocol.TopicPartition]int64, tp protocol.TopicPartition) *int64 {
+func recordedOffset[Entry ~int64](offsets map[protocol.TopicPartition]int64, tp protocol.TopicPartition) *Entry {
 	if offsets == nil {
 		return nil
 	}
-	return new(offsets[tp])
+	return new(Entry(offsets[tp]))
 }
 
 // checkpointsLocked are the checkpoints by file.

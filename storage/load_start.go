@@ -85,7 +85,7 @@ func (l *Log) loadedStartLocked(entries []vfs.Entry) (start int64, remote bool) 
 	}
 	confirmed := int64(0)
 	if recorded := l.opts.recordedStart; recorded != nil {
-		e.recorded, confirmed = max(*recorded, -*recorded), max(*recorded, 0)
+		e.recorded, confirmed = recorded.offset(), recorded.confirmedOffset()
 	}
 	if saved := l.epochs.Saved; len(saved) > 0 && !slices.Equal(saved, checkpoint.UnreadableEpochs) {
 		e.firstEpoch = saved[0].Start

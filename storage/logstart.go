@@ -123,17 +123,30 @@ func (l *Log) syncRemoval() error {
 type logStarts struct {
 	// checkpoint is for Kafka's file, which omits a log that begins with its first segment, unless it is tiered.
 	checkpoint int64
-	// decided is for klamm's copy, in which it is negated while it is unconfirmed.
-	decided int64
+	// decided is for klamm's copy.
+	decided recordedStart
 }
+
+// recordedStart is an entry in klamm's copy of the log start offsets. It is the offset, negated while
+// no leader has confirmed it.
+type recordedStart int64
+
+func newRecordedStart(offset int64, confirmed bool) recordedStart {
+	if confirmed {
+		return recordedStart(offset)
+	}
+	return recordedStart(-offset)
+}
+
+func (r recordedStart) offset() int64 { return int64(max(r, -r)) }
+
+// confirmedOffset returns the offset, or 0 if it is unconfirmed.
+func (r recordedStart) confirmedOffset() int64 { return int64(max(r, 0)) }
 
 func (l *Log) startsToSave() logStarts {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	starts := logStarts{decided: l.decidedStartLocked()}
-	if l.start.unconfirmed {
-		starts.decided = -starts.decided
-	}
+	starts := logStarts{decided: newRecordedStart(l.decidedStartLocked(), !l.start.unconfirmed)}
 	if len(l.segments) > 0 && (l.logStart > l.oldest || l.tieredLocked()) {
 		starts.checkpoint = l.logStart
 	}

@@ -100,23 +100,33 @@ func (l *Log) confirmAges(from, untilMs int64) error {
 // newestLocked returns the largest timestamp in a segment, or the time of its last write if
 // it has none. A segment that confirmAges has not reached counts as new.
 func (l *Log) newestLocked(s *segment.Segment) (int64, error) {
-	newest := s.MaxTimestamp
-	switch {
-	case unconfirmed(s):
-		return math.MaxInt64, nil
-	case s.Claim != nil:
-		newest = max(newest, s.Claim.Key) // a damaged segment must expire too
-	case newest > segment.NoTimestamp:
+	newest, final := l.newestInMemoryLocked(s)
+	if final {
 		return newest, nil
-	}
-	if s == l.installing {
-		return math.MaxInt64, nil // its name is missing, or still that of an older file
 	}
 	info, err := l.fs.Stat(l.file(s.Base, segment.LogSuffix))
 	if err != nil {
 		return 0, l.failLocked(fmt.Errorf("stat segment %d of %s: %w", s.Base, l.path, err))
 	}
 	return max(newest, info.Modified.UnixMilli()), nil
+}
+
+// newestInMemoryLocked is the part of newestLocked that needs no disk access. Unless the result is
+// final, the time of the last write counts too.
+func (l *Log) newestInMemoryLocked(s *segment.Segment) (newest int64, final bool) {
+	newest = s.MaxTimestamp
+	switch {
+	case unconfirmed(s):
+		return math.MaxInt64, true
+	case s.Claim != nil:
+		newest = max(newest, s.Claim.Key) // a damaged segment must expire too
+	case newest > segment.NoTimestamp:
+		return newest, true
+	}
+	if s == l.installing {
+		return math.MaxInt64, true // its name is missing, or still that of an older file
+	}
+	return newest, false
 }
 
 // extendedClaimLocked returns the unsealed segment, if any, whose time index has grown beyond

@@ -172,8 +172,8 @@ func (l *Log) retentionAgeLocked(i int) (int64, error) {
 	if err != nil {
 		return unknownAge, nil // the cleaner may be replacing it; its own turn reports any other error
 	}
-	newest, err := l.newestLocked(l.segments[i])
-	return max(newest, info.Modified.UnixMilli()), err
+	newest, _ := l.newestInMemoryLocked(l.segments[i])
+	return max(newest, info.Modified.UnixMilli()), nil
 }
 
 // retention is what is to be kept.

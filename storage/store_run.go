@@ -154,17 +154,18 @@ func (s *Store) eachDir(do func(*Dir) error) {
 	}
 }
 
-// checkpointRecoveryPoints writes the recovery points of a directory's logs.
+// checkpointRecoveryPoints writes the recovery points of a directory's logs. It collects and writes
+// them under one lock, so a recovery point that is lowered meanwhile is either seen or written later.
 func (s *Store) checkpointRecoveryPoints(d *Dir) error {
-	return d.save(checkpoint.RecoveryPointFile, &d.recoveryPoints, func() map[protocol.TopicPartition]int64 {
-		offsets := s.offsetsOfUnopened(d, d.recoveryPoints)
-		for tp, l := range s.everyLog() {
-			if l.owner == d {
-				offsets[tp] = l.FlushedTo()
-			}
+	d.checkpoint.Lock()
+	defer d.checkpoint.Unlock()
+	offsets := s.offsetsOfUnopened(d, d.recoveryPoints)
+	for tp, l := range s.everyLog() {
+		if l.owner == d {
+			offsets[tp] = l.FlushedTo()
 		}
-		return offsets
-	})
+	}
+	return d.saveLocked(checkpoint.RecoveryPointFile, &d.recoveryPoints, offsets)
 }
 
 // checkpointLogStarts writes the log start offsets. klamm's copy comes first, because a start
@@ -173,21 +174,21 @@ func (s *Store) checkpointLogStarts(d *Dir) error {
 	d.checkpoint.Lock()
 	defer d.checkpoint.Unlock()
 	decided, named := s.offsetsOfUnopened(d, d.decidedStarts), s.offsetsOfUnopened(d, d.logStarts)
+	if d.decidedStarts == nil { // nothing contradicts the checkpoint for the logs that are not open
+		for tp, offset := range named {
+			decided[tp] = int64(newRecordedStart(offset, false))
+		}
+	}
 	for tp, l := range s.everyLog() {
 		if l.owner != d {
 			continue
 		}
 		starts := l.startsToSave()
 		if starts.decided != 0 {
-			decided[tp] = starts.decided
+			decided[tp] = int64(starts.decided)
 		}
 		if starts.checkpoint > 0 {
 			named[tp] = starts.checkpoint
-		}
-	}
-	if d.decidedStarts == nil { // nothing contradicts the checkpoint for the logs that are not open
-		for tp, offset := range s.offsetsOfUnopened(d, d.logStarts) {
-			decided[tp] = -offset
 		}
 	}
 	if err := d.saveLocked(checkpoint.CheckedLogStartFile, &d.decidedStarts, decided); err != nil {
@@ -211,10 +212,9 @@ func (s *Store) createDecidedStarts(d *Dir) error {
 // others, so that concurrent callers share one write.
 func (s *Store) saveLogStart(d *Dir, tp protocol.TopicPartition, starts logStarts) error {
 	d.checkpoint.Lock()
-	named := d.logStarts[tp]
-	saved := d.decidedStarts[tp] == starts.decided && (named == starts.checkpoint || starts.checkpoint == 0 && named <= max(starts.decided, -starts.decided))
+	named, decided := d.logStarts[tp], recordedStart(d.decidedStarts[tp])
 	d.checkpoint.Unlock()
-	if saved {
+	if decided == starts.decided && (named == starts.checkpoint || starts.checkpoint == 0 && named <= decided.offset()) {
 		return d.Err()
 	}
 	return s.checkpointLogStarts(d)
