@@ -181,9 +181,8 @@ func TestFollowerOfAnEarlierReleaseStaysInSyncWithItsOwnRetention(t *testing.T) 
 func TestDeletionByAgePausesWithoutAController(t *testing.T) {
 	w := withSmallSegments(t)
 	const paused = `klamm_problems{kind="retention_paused",severity="warning"}`
-	const retention = 5 * time.Second
 	// The second topic shows that the retention by size has run after the first one's records have expired.
-	for name, config := range map[string]string{"aged": fmt.Sprint("retention.ms=", retention.Milliseconds()), "sized": "retention.bytes=0"} {
+	for name, config := range map[string]string{"aged": "retention.ms=1", "sized": "retention.bytes=0"} {
 		w.CreateOn(name, []int32{1})
 		clustertest.Configure(w, kmsg.ConfigResourceTypeTopic, name, config)
 		w.Produce(name, "first")
@@ -194,9 +193,11 @@ func TestDeletionByAgePausesWithoutAController(t *testing.T) {
 	w.Controllers[0].Signal(syscall.SIGSTOP)
 	awaitMetric(w, 1, paused, 1)
 	w.Produce("aged", "second")
-	time.Sleep(retention) // the records expire
-	w.Produce("sized", "second")
-	w.Await("retention by size", func() bool { return removed("sized", 2) })
+	// Each of these takes a pass of its own, so the middle one visits both topics after the record has expired.
+	for i, value := range []string{"second", "third", "fourth"} {
+		w.Produce("sized", value)
+		w.Await("retention by size", func() bool { return removed("sized", 2+i) })
+	}
 	if removed("aged", 2) {
 		t.Fatal("the broker has deleted records by age without current metadata")
 	}
