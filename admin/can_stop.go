@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
@@ -157,10 +158,8 @@ func votersWithout(ctx context.Context, ask func(context.Context) (*Quorum, erro
 		if !left.Concerned || left.Left >= left.Needed || time.Now().After(deadline) {
 			return left, nil
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, retryPause) {
 			return RemainingVoters{}, ctx.Err()
-		case <-time.After(retryPause):
 		}
 		var err error
 		if quorum, err = ask(ctx); err != nil {

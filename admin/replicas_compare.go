@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/protocol/client"
@@ -140,10 +141,8 @@ func (v *verification) open(ctx context.Context, b *replicaHost, partition int32
 		if _, c.highWatermark, err = c.read(ctx, c.start); err != nil || c.highWatermark >= atLeast || time.Now().After(deadline) {
 			break
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, retryPause) {
 			return ctx.Err()
-		case <-time.After(retryPause):
 		}
 	}
 	return err

@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
 )
@@ -147,11 +147,9 @@ func (v *verification) ask(ctx context.Context, b *replicaHost, try func(context
 		if err == nil || isFinal(err) {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, retryPause) {
 			b.gone = err
 			return err
-		case <-time.After(retryPause):
 		}
 	}
 }

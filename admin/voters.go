@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
 )
@@ -162,9 +163,7 @@ func (q *quorumChange) awaitObserver(ctx context.Context, status *Quorum, lost s
 			err = fmt.Errorf("controller %d no longer fetches with directory %s, so the voters were not changed: "+
 				"start it, or see in klamm quorum status whether another of its directories votes already", o.Node, o.DirectoryID)
 		}
-		select {
-		case <-time.After(retryPause):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, retryPause) {
 			return QuorumReplica{}, err
 		}
 		if next, aerr := q.ask(ctx); aerr == nil {

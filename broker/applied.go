@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
@@ -23,14 +24,14 @@ type Applied struct {
 	replicas Replicas // may be nil
 	notify   func()   // called after every image, may be nil
 	image    atomic.Pointer[metadata.Image]
+	changed  wait.Broadcast // notified after each image
 
 	mu       sync.Mutex
-	changed  chan struct{} // closed at the next image
 	expected map[*Expectation]struct{}
 }
 
 func newApplied(replicas Replicas, notify func()) *Applied {
-	a := &Applied{replicas: replicas, notify: notify, changed: make(chan struct{}), expected: make(map[*Expectation]struct{})}
+	a := &Applied{replicas: replicas, notify: notify, expected: make(map[*Expectation]struct{})}
 	a.image.Store(metadata.Empty())
 	return a
 }
@@ -42,13 +43,11 @@ func (a *Applied) Publish(delta *metadata.Delta, img *metadata.Image) {
 	}
 	a.image.Store(img)
 	a.mu.Lock()
-	changed := a.changed
-	a.changed = make(chan struct{})
 	for e := range a.expected {
 		e.observe(img)
 	}
 	a.mu.Unlock()
-	close(changed)
+	a.changed.Notify()
 	if a.notify != nil {
 		a.notify()
 	}
@@ -59,9 +58,8 @@ func (a *Applied) Image() *metadata.Image { return a.image.Load() }
 
 // next returns the current image, and a channel that is closed when it is replaced.
 func (a *Applied) next() (*metadata.Image, <-chan struct{}) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.image.Load(), a.changed
+	changed := a.changed.Changed()
+	return a.image.Load(), changed
 }
 
 // Wait returns the first image from now on that fulfils the condition, or ctx's
@@ -72,9 +70,7 @@ func (a *Applied) Wait(ctx context.Context, holds func(*metadata.Image) bool) (*
 		if holds(img) {
 			return img, nil
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
+		if !wait.Receive(ctx, changed) {
 			return nil, ctx.Err()
 		}
 	}
@@ -95,13 +91,13 @@ type Expectation struct {
 
 	// The rest is guarded by applied.mu.
 	pending map[string]protocol.UUID // the topic ID at the beginning, if any
-	changed chan struct{}            // closed when a name leaves pending
+	changed wait.Broadcast           // notified when a name leaves pending
 }
 
 // ExpectTopics starts watching for the named topics to appear or, if appear is false, to disappear.
 // Call it before sending the request to the controller, and close the result.
 func (a *Applied) ExpectTopics(appear bool, names []string) *Expectation {
-	e := &Expectation{applied: a, appear: appear, pending: make(map[string]protocol.UUID, len(names)), changed: make(chan struct{})}
+	e := &Expectation{applied: a, appear: appear, pending: make(map[string]protocol.UUID, len(names))}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	img := a.image.Load()
@@ -133,8 +129,7 @@ func (e *Expectation) observe(img *metadata.Image) {
 		}
 	}
 	if changed {
-		close(e.changed)
-		e.changed = make(chan struct{})
+		e.changed.Notify()
 	}
 }
 
@@ -149,14 +144,12 @@ func (e *Expectation) Wait(ctx context.Context, names []string) error {
 				break
 			}
 		}
-		changed := e.changed
+		changed := e.changed.Changed()
 		e.applied.mu.Unlock()
 		if !waiting {
 			return nil
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
+		if !wait.Receive(ctx, changed) {
 			return ctx.Err()
 		}
 	}

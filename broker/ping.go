@@ -46,9 +46,10 @@ func (p *pinger) tick() int32 {
 
 // run returns when ctx ends, or if the peer does not agree to early fencing.
 func (p *pinger) run(ctx context.Context) {
-	for backoff := pingInterval; p.pingOnNewConnection(ctx); backoff = min(2*backoff, maxPingBackoff) {
+	for backoff := wait.NewBackoff(pingInterval, maxPingBackoff); p.pingOnNewConnection(ctx); {
+		pause := backoff.Next()
 		if !p.reached.Load() {
-			wait.Sleep(ctx, backoff)
+			wait.Sleep(ctx, pause)
 		}
 	}
 	p.reached.Store(false)

@@ -30,8 +30,8 @@ type ProducerIDs struct {
 	mu      sync.Mutex
 	current block
 	next    block
-	changed chan struct{} // closed when a block or an error arrives
-	failed  error         // of the last request, nil once one succeeded
+	changed wait.Broadcast // notified when a block or an error arrives
+	failed  error          // of the last request, nil once one succeeded
 }
 
 // block is a range of IDs; end is exclusive.
@@ -42,7 +42,7 @@ func (b block) empty() bool { return b.start >= b.end }
 func newProducerIDs(controller Controller, node protocol.NodeID, epoch func() protocol.BrokerEpoch, log zerolog.Logger) *ProducerIDs {
 	return &ProducerIDs{
 		controller: controller, node: node, epoch: epoch, log: log,
-		need: make(chan struct{}, 1), changed: make(chan struct{}),
+		need: make(chan struct{}, 1),
 	}
 }
 
@@ -79,15 +79,13 @@ func (p *ProducerIDs) TryNext() (int64, bool) {
 // Wait returns when an ID is available, ctx has ended or the controller has refused a block.
 func (p *ProducerIDs) Wait(ctx context.Context) error {
 	p.mu.Lock()
-	changed, available := p.changed, !p.current.empty() || !p.next.empty()
+	changed, available := p.changed.Changed(), !p.current.empty() || !p.next.empty()
 	p.mu.Unlock()
 	if available {
 		return nil
 	}
 	p.requestBlock()
-	select {
-	case <-changed:
-	case <-ctx.Done():
+	if !wait.Receive(ctx, changed) {
 		return fmt.Errorf("%w: no block of producer ids yet", protocol.ErrCoordinatorLoadInProgress)
 	}
 	p.mu.Lock()
@@ -101,12 +99,7 @@ func (p *ProducerIDs) requestBlock() {
 
 // run fetches blocks as they are needed, until ctx ends.
 func (p *ProducerIDs) run(ctx context.Context) {
-	for {
-		select {
-		case <-p.need:
-		case <-ctx.Done():
-			return
-		}
+	for wait.Receive(ctx, p.need) {
 		p.mu.Lock()
 		enough := !p.next.empty() || p.current.end-p.current.start >= prefetchBelow
 		p.mu.Unlock()
@@ -122,8 +115,7 @@ func (p *ProducerIDs) run(ctx context.Context) {
 			p.next = got
 		}
 		p.failed = err
-		close(p.changed)
-		p.changed = make(chan struct{})
+		p.changed.Notify()
 		p.mu.Unlock()
 	}
 }

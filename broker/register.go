@@ -30,7 +30,7 @@ func (b *Broker) register(ctx context.Context) (protocol.BrokerEpoch, error) {
 		fmt.Errorf("timed out after %v", b.cfg.RegistrationTimeout))
 	defer cancel()
 	var last error
-	for backoff := firstRegistrationBackoff; ; backoff = min(2*backoff, maxRegistrationBackoff) {
+	for backoff := wait.NewBackoff(firstRegistrationBackoff, maxRegistrationBackoff); ; {
 		epoch, err := b.registerDespiteStop(ctx)
 		if err == nil {
 			return epoch, nil
@@ -42,7 +42,7 @@ func (b *Broker) register(ctx context.Context) (protocol.BrokerEpoch, error) {
 			last = err
 			b.log.Warn().Err(err).Msg("not registered yet; retrying")
 		}
-		wait.Sleep(ctx, backoff)
+		backoff.Sleep(ctx)
 		if ctx.Err() != nil {
 			return -1, fmt.Errorf("register broker %d: %w: %w", b.cfg.NodeID, context.Cause(ctx), last)
 		}

@@ -156,11 +156,5 @@ func (b *Broker) finishFarewell(ctx context.Context) {
 	if f == nil {
 		return
 	}
-	timer := time.NewTimer(f.remaining())
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-b.cfg.Lost:
-	case <-ctx.Done():
-	}
+	wait.ReceiveWithin(ctx, b.cfg.Lost, f.remaining())
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/klamm/klamm/controller/decide"
 	"github.com/klamm/klamm/internal/base/dial"
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/metadata/snapshot"
@@ -112,15 +113,9 @@ func awaitMembers(ctx context.Context, ok func() (bool, <-chan struct{})) bool {
 		if done {
 			return true
 		}
-		timer := time.NewTimer(membersPause)
-		select {
-		case <-changed:
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
+		if !wait.ReceiveWithin(ctx, changed, membersPause) && ctx.Err() != nil {
 			return false
 		}
-		timer.Stop()
 	}
 }
 

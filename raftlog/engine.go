@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -43,8 +44,7 @@ type Engine struct {
 	obstacle      atomic.Pointer[error]
 	fastElections atomic.Int64 // elections started because the leader's process was gone
 
-	membersMu     sync.Mutex
-	membersChange chan struct{} // closed and replaced when this node changes Raft's membership
+	membersChanged wait.Broadcast // notified when this node changes Raft's membership
 
 	mu    sync.Mutex
 	state int // engineOpen, engineRunning or engineClosed
@@ -86,8 +86,6 @@ func openOver(cfg Config, db database) (*Engine, error) {
 		leadership: newLeadershipState(),
 		voters:     &voters{configured: cfg.Voters, log: cfg.LogVoters},
 		turn:       make(chan struct{}, 1),
-
-		membersChange: make(chan struct{}),
 	}
 	e.logs = newLogStore(db, cfg.StoreTimeout, e.fail)
 	e.logs.verify = cfg.Verify

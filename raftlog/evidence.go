@@ -160,7 +160,7 @@ func (d *detector) reach(ctx context.Context, node protocol.NodeID) {
 	if addr == "" || d.hasReached(node) {
 		return
 	}
-	pause := refusalPause
+	backoff := wait.NewBackoff(refusalPause, refusalPause<<reachAttempts)
 	for range reachAttempts {
 		if probe.Reached(ctx, d.dial, addr) {
 			d.mu.Lock()
@@ -168,10 +168,9 @@ func (d *detector) reach(ctx context.Context, node protocol.NodeID) {
 			d.mu.Unlock()
 			return
 		}
-		if d.view().leader != node || !wait.Sleep(ctx, pause) {
+		if d.view().leader != node || !backoff.Sleep(ctx) {
 			return
 		}
-		pause *= 2
 	}
 	d.log.Warn().Int32("leader", int32(node)).Str("endpoint", addr).
 		Msg("cannot reach the active controller's listener; a crash will be detected only by timeout")

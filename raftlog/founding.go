@@ -111,7 +111,7 @@ func (e *Engine) awaitAdmission(ctx context.Context) error {
 		return err
 	}
 	var refusal error
-	for pause := minInquiryPause; ; pause = min(2*pause, maxInquiryPause) {
+	for backoff := wait.NewBackoff(minInquiryPause, maxInquiryPause); ; {
 		c := e.takeCensus(ctx, strict)
 		if ctx.Err() != nil {
 			return nil
@@ -135,7 +135,7 @@ func (e *Engine) awaitAdmission(ctx context.Context) error {
 			strict, refusal = true, c.refusalError(&e.cfg)
 			e.reportObstacle(refusal, true)
 		}
-		if !wait.Sleep(ctx, pause) {
+		if !backoff.Sleep(ctx) {
 			return nil
 		}
 	}

@@ -3,6 +3,7 @@ package raftlog
 import (
 	"sync"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -15,12 +16,12 @@ type leadershipState struct {
 	raft     Leadership // according to Raft
 	observed Leadership // according to Engine.Told; NoNode if there was no report
 	cur      Leadership
-	changed  chan struct{} // closed and replaced when cur changes
+	changed  wait.Broadcast // notified when cur changes
 }
 
 func newLeadershipState() *leadershipState {
 	unknown := Leadership{Leader: protocol.NoNode, Offset: Skipped}
-	return &leadershipState{cur: unknown, raft: unknown, observed: unknown, changed: make(chan struct{})}
+	return &leadershipState{cur: unknown, raft: unknown, observed: unknown}
 }
 
 // notify records a notification from the library, which waits for it, so it must not block. A loss
@@ -95,8 +96,7 @@ func (o *leadershipState) publishLocked() {
 		return
 	}
 	o.cur = l
-	close(o.changed)
-	o.changed = make(chan struct{})
+	o.changed.Notify()
 }
 
 // elected returns the leadership according to Raft alone.
@@ -109,7 +109,7 @@ func (o *leadershipState) elected() Leadership {
 func (o *leadershipState) current() (Leadership, <-chan struct{}) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.cur, o.changed
+	return o.cur, o.changed.Changed()
 }
 
 // leadsIn reports whether this node's leadership of epoch is published.

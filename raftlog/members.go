@@ -126,7 +126,7 @@ func (s *session) reconcileOnce(ctx context.Context) bool {
 	}
 	err := s.call(ctx, func() raft.Future { return future })
 	s.e.log.Info().Err(err).Str("server", string(next.id)).Msg("quorum: " + next.do.String())
-	s.e.membersChanged()
+	s.e.membersChanged.Notify()
 	return true
 }
 
@@ -268,9 +268,7 @@ type Membership struct {
 // Member returns the Raft status of a voter or an invited node. The channel is closed at the next
 // membership change that this leader makes.
 func (e *Engine) Member(v Voter) (Membership, <-chan struct{}) {
-	e.membersMu.Lock()
-	changed := e.membersChange
-	e.membersMu.Unlock()
+	changed := e.membersChanged.Changed()
 	s := e.session.Load()
 	if s == nil {
 		return Membership{}, changed
@@ -308,13 +306,6 @@ func (e *Engine) directory(id protocol.NodeID) (protocol.UUID, bool) {
 	}
 	d := e.pins.of(id)
 	return d, d != protocol.ZeroUUID
-}
-
-func (e *Engine) membersChanged() {
-	e.membersMu.Lock()
-	defer e.membersMu.Unlock()
-	close(e.membersChange)
-	e.membersChange = make(chan struct{})
 }
 
 // Resign transfers the leadership to a voter that has the whole log, if this node leads and there

@@ -40,7 +40,7 @@ func (s *session) settle(ctx context.Context, epoch protocol.ControllerEpoch, me
 	// Only the loss of the leadership can have left an earlier change uncommitted.
 	if s.raft.State() == raft.Leader && s.raft.CurrentTerm() == term {
 		s.settled.Store(&members)
-		s.e.membersChanged()
+		s.e.membersChanged.Notify()
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/time/rate"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
 	"github.com/klamm/klamm/storage/internal/cleaner"
@@ -58,7 +59,7 @@ type UncleanableLog struct {
 	// Err is the error of the last pass.
 	Err error
 
-	backoff time.Duration
+	backoff wait.Backoff
 	retryAt time.Time
 }
 
@@ -249,9 +250,13 @@ func (c *Cleaner) noteOutcome(d dirtyLog, err error) {
 		delete(c.uncleanable, d.log)
 		return
 	}
-	backoff := min(max(2*c.uncleanable[d.log].backoff, minCleanRetry), maxCleanRetry)
-	c.uncleanable[d.log] = UncleanableLog{d.tp, d.log.owner, d.dirtyBytes, err, backoff, c.store.cfg.Now().Add(backoff)}
-	c.log.Error().Err(err).Str("topic", d.tp.Topic).Int32("partition", d.tp.Partition).Dur("retry_in", backoff).
+	backoff := wait.NewBackoff(minCleanRetry, maxCleanRetry)
+	if earlier, ok := c.uncleanable[d.log]; ok {
+		backoff = earlier.backoff
+	}
+	pause := backoff.Next()
+	c.uncleanable[d.log] = UncleanableLog{d.tp, d.log.owner, d.dirtyBytes, err, backoff, c.store.cfg.Now().Add(pause)}
+	c.log.Error().Err(err).Str("topic", d.tp.Topic).Int32("partition", d.tp.Partition).Dur("retry_in", pause).
 		Msg("cannot compact the log; it grows until the cause is fixed")
 }
 

@@ -269,7 +269,7 @@ func (h *health) run(ctx context.Context) {
 			l.inspectRequested()
 			h.maybeRemove(l)
 		}
-		if len(logs) > 0 && sleep(ctx, inspectionPause) == nil {
+		if len(logs) > 0 && wait.Sleep(ctx, inspectionPause) && ctx.Err() == nil {
 			continue
 		}
 		select {

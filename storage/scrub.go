@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/logfile/durable"
 	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/protocol"
@@ -58,11 +59,11 @@ func (s *Store) runScrub(ctx context.Context, d *Dir) {
 	}
 	for d.Err() == nil {
 		d.scrub.completedMs.Store(c.cursor.CompletedMs)
-		wait := s.cfg.InitialTaskDelay
+		pause := s.cfg.InitialTaskDelay
 		if c.cursor.Topic == "" {
-			wait = max(wait, time.UnixMilli(c.cursor.CompletedMs).Add(s.cfg.ScrubInterval).Sub(s.cfg.Now()))
+			pause = max(pause, time.UnixMilli(c.cursor.CompletedMs).Add(s.cfg.ScrubInterval).Sub(s.cfg.Now()))
 		}
-		if sleep(ctx, min(wait, s.cfg.ScrubInterval)) != nil {
+		if !wait.Sleep(ctx, min(pause, s.cfg.ScrubInterval)) || ctx.Err() != nil {
 			return
 		}
 		c.pass(ctx)
@@ -152,7 +153,8 @@ func (c *scrubber) scrubSegment(ctx context.Context, in *inspection) error {
 }
 
 func (c *scrubber) pace(ctx context.Context, bytes int) error {
-	return sleep(ctx, time.Duration(bytes)*time.Second/time.Duration(c.store.cfg.ScrubBytesPerSecond))
+	wait.Sleep(ctx, time.Duration(bytes)*time.Second/time.Duration(c.store.cfg.ScrubBytesPerSecond))
+	return ctx.Err()
 }
 
 // save does not sync the directory: an old cursor only repeats work.
@@ -177,13 +179,4 @@ func (f pacedFile) ReadAt(p []byte, off int64) (int, error) {
 		return 0, err
 	}
 	return f.file.ReadAt(p, off)
-}
-
-// sleep waits for a time or for the end of ctx, whose error it returns.
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err()
 }

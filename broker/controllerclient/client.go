@@ -13,6 +13,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
 )
@@ -173,7 +174,7 @@ func (c *Client) Do(ctx context.Context, req kmsg.Request) (kmsg.Response, error
 	case <-ctx.Done():
 		return nil, c.giveUp(req, ctx, errors.New("all connections to the controller are in use"))
 	}
-	backoff := firstBackoff
+	backoff := wait.NewBackoff(firstBackoff, maxBackoff)
 	for {
 		target, believed, changed := c.leader()
 		resp, err := c.attempt(ctx, target, believed, req)
@@ -192,10 +193,8 @@ func (c *Client) Do(ctx context.Context, req kmsg.Request) (kmsg.Response, error
 		if errors.Is(err, errLeaderMoved) {
 			continue
 		}
-		if waitFor(ctx, changed, c.cfg.Jitter(backoff)) {
-			backoff = firstBackoff // a new leader becomes active soon
-		} else {
-			backoff = min(2*backoff, maxBackoff)
+		if wait.ReceiveWithin(ctx, changed, c.cfg.Jitter(backoff.Next())) {
+			backoff.Reset() // a new leader becomes active soon
 		}
 		if ctx.Err() != nil {
 			return nil, c.giveUp(req, ctx, err)
@@ -209,20 +208,6 @@ func (c *Client) giveUp(req kmsg.Request, ctx context.Context, err error) error 
 		return fmt.Errorf("%s to the controller: %w: %w", name, protocol.ErrRequestTimedOut, err)
 	}
 	return fmt.Errorf("%s to the controller: %w: %w", name, ctx.Err(), err)
-}
-
-// waitFor returns after d, when changed is closed, or when ctx ends. It reports whether changed was
-// closed.
-func waitFor(ctx context.Context, changed <-chan struct{}, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-changed:
-		return true
-	case <-ctx.Done():
-	}
-	return false
 }
 
 // leader returns the controller to try, the believed leader, and a channel that is closed when the

@@ -71,9 +71,7 @@ func (s *shard) runCommitTasks(ctx context.Context) {
 		q.mu.Unlock()
 		for _, t := range tasks {
 			for t.from != nil && t.committed(ctx, time.Now().Add(time.Minute)) != nil {
-				select {
-				case <-time.After(commitPollInterval):
-				case <-ctx.Done():
+				if !wait.Sleep(ctx, commitPollInterval) {
 					return
 				}
 			}

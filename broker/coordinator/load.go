@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
@@ -28,17 +29,15 @@ func (s *shard) takeOver(ctx context.Context) bool {
 	loading, loaded := context.WithCancel(ctx)
 	defer loaded()
 	s.tasks.Go(func() { s.confirmWhileLoading(loading) })
-	for backoff := minLoadBackoff; ; backoff = min(2*backoff, maxLoadBackoff) {
+	for backoff := wait.NewBackoff(minLoadBackoff, maxLoadBackoff); ; {
 		records, err := s.load(ctx)
 		if err == nil {
 			s.activate(ctx, records, time.Since(begin))
 			return true
 		}
 		s.releaseMachine()
-		select {
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx) {
 			return false // a leader change also fails a load, and is not an error
-		case <-time.After(backoff):
 		}
 		s.log.Error().Err(err).Msg("failed to load the coordinator partition; retrying, and its clients wait until then")
 	}

@@ -121,7 +121,7 @@ type Follower struct {
 	epoch   protocol.ControllerEpoch
 	leader  protocol.NodeID
 	addrs   map[protocol.NodeID]string // Config.Voters, and the addresses from responses
-	changed chan struct{}              // closed when leader changes
+	changed wait.Broadcast             // notified when leader changes
 }
 
 const noEpoch protocol.ControllerEpoch = -1
@@ -143,7 +143,7 @@ func New(cfg Config, log zerolog.Logger) *Follower {
 	cfg.FetchMaxBytes, cfg.SnapshotMaxBytes = cmp.Or(cfg.FetchMaxBytes, maxFetchBytes), cmp.Or(cfg.SnapshotMaxBytes, maxFetchBytes)
 	f := &Follower{
 		cfg: cfg, log: log.With().Str("component", "follower").Logger(),
-		epoch: cfg.Epoch, leader: protocol.NoNode, changed: make(chan struct{}),
+		epoch: cfg.Epoch, leader: protocol.NoNode,
 		addrs: make(map[protocol.NodeID]string), checked: noEpoch, verified: make(chan struct{}),
 	}
 	maps.Copy(f.addrs, cfg.Voters)
@@ -164,7 +164,7 @@ func New(cfg Config, log zerolog.Logger) *Follower {
 func (f *Follower) Leadership() (protocol.NodeID, protocol.ControllerEpoch, <-chan struct{}) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.leader, f.epoch, f.changed
+	return f.leader, f.epoch, f.changed.Changed()
 }
 
 // Leader returns the active controller, or NoNode if it is unknown, and a channel that is closed at
@@ -221,13 +221,14 @@ var errNewLeader error = errTryAgain{errors.New("the leader has changed")}
 // Run follows the log until ctx is done.
 func (f *Follower) Run(ctx context.Context) error {
 	defer f.disconnect()
-	backoff := f.cfg.RetryBackoff
+	backoff := wait.NewBackoff(f.cfg.RetryBackoff, max(maxBackoff, f.cfg.RetryBackoff))
 	var failingSince time.Time
 	for {
 		if f.cfg.Due != nil {
 			f.cfg.Due(ctx, func() { // an idle follower must not report a leader
 				f.lost()
-				backoff, f.failing, failingSince = f.cfg.RetryBackoff, false, time.Time{}
+				backoff.Reset()
+				f.failing, failingSince = false, time.Time{}
 			})
 		}
 		err := f.round(ctx)
@@ -239,7 +240,8 @@ func (f *Follower) Run(ctx context.Context) error {
 			if f.failing {
 				f.log.Info().Msg("fetching metadata again")
 			}
-			backoff, f.failing, failingSince = f.cfg.RetryBackoff, false, time.Time{}
+			backoff.Reset()
+			f.failing, failingSince = false, time.Time{}
 			continue
 		case errors.Is(err, errNewLeader):
 			continue // keep the backoff: all controllers may name a deposed leader
@@ -253,10 +255,9 @@ func (f *Follower) Run(ctx context.Context) error {
 			f.failing = true
 			f.log.Warn().Err(err).Msg("failed to fetch metadata; retrying")
 		}
-		if !wait.Sleep(ctx, backoff) {
+		if !backoff.Sleep(ctx) {
 			return nil
 		}
-		backoff = max(min(2*backoff, maxBackoff), f.cfg.RetryBackoff)
 	}
 }
 

@@ -122,8 +122,7 @@ func (f *Follower) setLeaderLocked(leader protocol.NodeID) {
 		return
 	}
 	f.leader = leader
-	close(f.changed)
-	f.changed = make(chan struct{})
+	f.changed.Notify()
 }
 
 // lost closes the connection and forgets the leader.

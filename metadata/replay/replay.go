@@ -9,6 +9,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/metadata/snapshot"
@@ -60,7 +61,7 @@ type Replayer struct {
 	mu          sync.Mutex
 	subscribers []Subscriber
 
-	grown broadcast // notified when the log has grown
+	grown wait.Broadcast // notified when the log has grown
 
 	// applyMu serializes the log's writers and snapshots. A controller has two writers: Raft, and
 	// the follower while the node is not a member.
@@ -155,7 +156,7 @@ func (r *Replayer) Apply(entries []raftlog.Entry) ([]int64, error) {
 		offsets[i] = offset
 	}
 	r.publish()
-	r.grown.notify()
+	r.grown.Notify()
 	return offsets, nil
 }
 
@@ -362,3 +363,6 @@ func excerpt(data []byte) string {
 	}
 	return fmt.Sprintf("%x", data)
 }
+
+// Grown returns a channel that is closed when the log has grown since the call.
+func (r *Replayer) Grown() <-chan struct{} { return r.grown.Changed() }

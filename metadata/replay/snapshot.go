@@ -185,7 +185,7 @@ func (r *Replayer) replace(id snapshot.ID, read func(each func(record.Record) er
 	}
 	r.adopt(delta, id, header)
 	r.publish()
-	r.grown.notify()
+	r.grown.Notify()
 	r.log.Info().Int64("from", before.Offset()+1).Int64("offset", id.Offset).Msg("metadata replaced by a snapshot")
 	return nil
 }

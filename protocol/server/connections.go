@@ -163,8 +163,8 @@ func (cs *Connections) awaitTurn(ctx context.Context, listener string) error {
 			return nil
 		}
 		// Not longer at a time: the limits may change.
-		if err := pause(ctx, min(d, time.Second)); err != nil {
-			return err
+		if !wait.Sleep(ctx, min(d, time.Second)) {
+			return ctx.Err()
 		}
 	}
 }

@@ -88,8 +88,8 @@ func (c *Conn) dispatch(ctx context.Context, cancel context.CancelFunc, f *frame
 		return err
 	}
 	if c.server.cfg.Throttle != nil {
-		if d := c.server.cfg.Throttle(req); d > 0 {
-			return pause(ctx, d)
+		if d := c.server.cfg.Throttle(req); d > 0 && !wait.Sleep(ctx, d) {
+			return ctx.Err()
 		}
 	}
 	return nil
@@ -178,18 +178,6 @@ func (c *Conn) answer(ctx context.Context, cancel context.CancelFunc, p *pending
 	c.unanswered.Add(1)
 	c.queue <- *p
 	return nil
-}
-
-// pause leaves the connection unread for a while.
-func pause(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }
 
 // unsupported names the request and its client, because the client sees only a closed connection.

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/internal/base/wait"
 )
 
 func latencyCounts(l *Latencies) map[string][]uint64 {
@@ -23,7 +25,7 @@ func TestLatencyIncludesTheWait(t *testing.T) {
 	slow := func(ctx context.Context, req *Request) Answer {
 		answer := empty(ctx, req)
 		return Answer{Wait: func(ctx context.Context) Answer {
-			_ = pause(ctx, parked)
+			wait.Sleep(ctx, parked)
 			return answer
 		}}
 	}

@@ -57,10 +57,10 @@ func (c *Conn) awaitUnmuted(ctx context.Context, f *frame) error {
 			return nil
 		}
 		f.waiting()
-		err := pause(ctx, time.Until(wait.FromStamp(until)))
+		slept := wait.Sleep(ctx, time.Until(wait.FromStamp(until)))
 		f.working()
-		if err != nil {
-			return err
+		if !slept {
+			return ctx.Err()
 		}
 		c.mutedUntil.CompareAndSwap(until, unmuted) // unless the mute was extended
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/klamm/klamm/internal/base/login"
 	"github.com/klamm/klamm/internal/base/tlsconn"
+	"github.com/klamm/klamm/internal/base/wait"
 )
 
 // Security is how a listener protects its connections. The zero value is PLAINTEXT.
@@ -162,7 +163,7 @@ func (c *Conn) loginFailed(ctx context.Context, mechanism, user string, cause er
 	if report := c.server.cfg.OnLogin; report != nil {
 		report(c, mechanism, user, cause)
 	}
-	_ = pause(ctx, security.FailureDelay) // the connection ends in any case
+	wait.Sleep(ctx, security.FailureDelay) // the connection ends in any case
 	return errLoginFailed
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -122,7 +123,7 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 		default:
 			// Out of descriptors, most often: connections that end will cure it.
 			s.log.Error().Err(err).Msg("accept failed")
-			_ = pause(ctx, acceptPause)
+			wait.Sleep(ctx, acceptPause)
 		}
 	}
 	<-interrupted

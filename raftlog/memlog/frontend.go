@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/raftlog"
 )
@@ -19,14 +20,13 @@ type frontend struct {
 	running bool
 	err     error
 	cur     raftlog.Leadership
-	changed chan struct{}
+	changed wait.Broadcast
 }
 
 func newFrontend() frontend {
 	return frontend{
 		turn: make(chan struct{}, 1), dead: make(chan struct{}),
-		cur:     raftlog.Leadership{Leader: protocol.NoNode, Offset: raftlog.Skipped},
-		changed: make(chan struct{}),
+		cur: raftlog.Leadership{Leader: protocol.NoNode, Offset: raftlog.Skipped},
 	}
 }
 
@@ -106,7 +106,7 @@ func (s *frontend) failLocked(err error) bool {
 func (s *frontend) Leadership() (raftlog.Leadership, <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.cur, s.changed
+	return s.cur, s.changed.Changed()
 }
 
 func (s *frontend) publish(to raftlog.Leadership) {
@@ -120,6 +120,5 @@ func (s *frontend) publishLocked(to raftlog.Leadership) {
 		return
 	}
 	s.cur = to
-	close(s.changed)
-	s.changed = make(chan struct{})
+	s.changed.Notify()
 }

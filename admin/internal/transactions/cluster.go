@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
 )
@@ -160,10 +161,8 @@ func (c *Cluster) retry(ctx context.Context, attempt func() error) error {
 		if last == nil || ctx.Err() == nil {
 			last = err
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, retryBackoff) {
 			return last
-		case <-time.After(retryBackoff):
 		}
 	}
 }

@@ -37,8 +37,10 @@ type pendingResult func(context.Context) stateResult
 func retry(ctx context.Context, attempt func(context.Context) (done bool)) {
 	ctx, cancel := context.WithTimeout(ctx, retryTimeout)
 	defer cancel()
-	for backoff := minBackoff; !attempt(ctx) && wait.Sleep(ctx, backoff); {
-		backoff = min(2*backoff, maxBackoff)
+	for backoff := wait.NewBackoff(minBackoff, maxBackoff); ; {
+		if attempt(ctx) || !backoff.Sleep(ctx) {
+			return
+		}
 	}
 }
 

@@ -49,7 +49,7 @@ func (d *decision) written(n int) {
 type delivery struct {
 	*decision
 	partitions []protocol.TopicPartition
-	backoff    time.Duration // the last one; 0 before the first failure
+	backoff    wait.Backoff
 	due        time.Time
 	warnAt     time.Time // the next failure from then on is logged
 }
@@ -86,7 +86,10 @@ func newMarkerSender(s *Service) *markerSender {
 func (m *markerSender) send(shard coordinator.Shard, markers txnstate.Markers) {
 	d := &decision{Markers: markers, shard: shard}
 	d.unwritten.Store(int64(len(markers.Partitions)) + 1)
-	m.route(delivery{decision: d, partitions: markers.Partitions, warnAt: time.Now().Add(markerWarningAge)})
+	m.route(delivery{
+		decision: d, partitions: markers.Partitions,
+		backoff: wait.NewBackoff(minMarkerBackoff, maxMarkerBackoff), warnAt: time.Now().Add(markerWarningAge),
+	})
 	d.written(1) // a transaction may have no partitions
 }
 
@@ -173,8 +176,7 @@ func (m *markerSender) retry(d delivery, leader protocol.NodeID, err error) {
 			Str("topic", d.partitions[0].Topic).Int32("partition", d.partitions[0].Partition).
 			Msg("cannot write a transaction marker; retrying, and the transaction stays open until then")
 	}
-	d.backoff = min(max(2*d.backoff, minMarkerBackoff), maxMarkerBackoff)
-	d.due = now.Add(d.backoff)
+	d.due = now.Add(d.backoff.Next())
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.delayed = append(m.delayed, d)
@@ -197,7 +199,8 @@ func (m *markerSender) endBackoffs(delta *metadata.Delta, img *metadata.Image) {
 	defer m.mu.Unlock()
 	for i, d := range m.delayed {
 		if brokerChanged || slices.ContainsFunc(d.partitions, changed) {
-			m.delayed[i].due, m.delayed[i].backoff = time.Time{}, 0
+			m.delayed[i].due = time.Time{}
+			m.delayed[i].backoff.Reset()
 		}
 	}
 }

@@ -45,11 +45,11 @@ func TestStuckMarkerIsLoggedWhileMetadataArrives(t *testing.T) {
 		if n := strings.Count(log.String(), "cannot write a transaction marker"); n != 2 {
 			t.Errorf("got %d warnings, want one after 2 s and one 30 s later:\n%s", n, &log)
 		}
-		if got := s.markers.delayed[0].backoff; got != maxMarkerBackoff {
+		if got := s.markers.delayed[0].backoff.Last(); got != maxMarkerBackoff {
 			t.Errorf("the backoff is %v, want %v", got, maxMarkerBackoff)
 		}
 		apply(&record.PartitionChange{TopicID: topic, Leader: 2, ISR: replicas, LeaderRecovery: record.RecoveryUnchanged})
-		if d := s.markers.delayed[0]; d.backoff != 0 || d.due.After(time.Now()) {
+		if d := s.markers.delayed[0]; d.backoff.Last() != 0 || d.due.After(time.Now()) {
 			t.Errorf("the marker waits until %v although its partition has a leader", d.due)
 		}
 	})

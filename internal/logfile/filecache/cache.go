@@ -26,6 +26,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -108,11 +109,11 @@ func (c *Cache) try(op func() error) error {
 
 // wait repeats op until a shortage is over.
 func (c *Cache) wait(op func() error) error {
-	for backoff := time.Millisecond; ; backoff = min(2*backoff, maxBackoff) {
+	for backoff := wait.NewBackoff(time.Millisecond, maxBackoff); ; {
 		if err := c.try(op); err == nil || !IsShortage(err) {
 			return err
 		}
-		time.Sleep(backoff)
+		time.Sleep(backoff.Next())
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/auth"
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/request/audit"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
@@ -105,18 +106,7 @@ func (g *Guard) newCheck(ctx context.Context, conn *server.Conn, api string) (*c
 }
 
 func (g *Guard) awaitLoaded(ctx context.Context) bool {
-	select {
-	case <-g.cfg.Loaded:
-		return true
-	default:
-	}
-	select {
-	case <-g.cfg.Loaded:
-		return true
-	case <-ctx.Done():
-	case <-time.After(loadWait):
-	}
-	return false
+	return wait.IsClosed(g.cfg.Loaded) || wait.ReceiveWithin(ctx, g.cfg.Loaded, loadWait)
 }
 
 // check decides for one request. It implements server.Permissions.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/metadata/follower"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/raftlog"
@@ -46,14 +47,15 @@ func (c *controllerRole) awaitFetchNeeded(ctx context.Context, idle func()) {
 	for ctx.Err() == nil {
 		_, changed := c.engine.Leadership()
 		member, known := c.engine.IsMember()
-		wait := leaderlessTimeout
+		pause := leaderlessTimeout
 		switch voters := c.voters.logVoters(); {
 		case !known:
-			wait = startPollInterval
+			pause = startPollInterval
 		case c.engine.HasLeader():
 			c.leaderSeen = time.Now()
 		case member && (voters == nil || slices.ContainsFunc(voters, c.isOwn)): // nil in a static quorum
-			if wait -= time.Since(c.leaderSeen); wait <= 0 {
+			pause -= time.Since(c.leaderSeen)
+			if pause <= 0 {
 				return
 			}
 		default:
@@ -63,13 +65,7 @@ func (c *controllerRole) awaitFetchNeeded(ctx context.Context, idle func()) {
 			idle()
 			idle = nil
 		}
-		timer := time.NewTimer(wait)
-		select {
-		case <-timer.C:
-		case <-changed:
-		case <-ctx.Done():
-		}
-		timer.Stop()
+		wait.ReceiveWithin(ctx, changed, pause)
 	}
 }
 
@@ -82,9 +78,7 @@ func (c *controllerRole) reportFetchedLeader(ctx context.Context) error {
 	for {
 		leader, epoch, changed := c.follower.Leadership()
 		c.engine.Told(leader, epoch)
-		select {
-		case <-changed:
-		case <-ctx.Done():
+		if !wait.Receive(ctx, changed) {
 			return nil
 		}
 	}

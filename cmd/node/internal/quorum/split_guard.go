@@ -34,7 +34,7 @@ const (
 type splitGuard struct{ *controllerRole }
 
 func (g *splitGuard) run(ctx context.Context) error {
-	for delay := firstSplitCheck; wait.Sleep(ctx, delay); delay = min(2*delay, maxSplitCheck) {
+	for backoff := wait.NewBackoff(firstSplitCheck, maxSplitCheck); backoff.Sleep(ctx); {
 		if err := g.check(ctx); err != nil {
 			return err
 		}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 )
 
@@ -197,10 +198,7 @@ func (s *Store) draw(writes bool) (o outcome) {
 
 func sleep(ctx context.Context, d time.Duration) error {
 	if d > 0 {
-		select {
-		case <-time.After(d):
-		case <-ctx.Done():
-		}
+		wait.Sleep(ctx, d)
 	}
 	return ctx.Err()
 }

@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"math/rand/v2"
 	"net/http"
 	"net/url"
 	"strings"
 	"time"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/security/sasl/renew"
 )
 
@@ -75,15 +77,16 @@ func newGrant(c Config, provider *endpoint, jwtBearer bool) (*grant, error) {
 // fetch requests a token. It retries temporary failures for sasl.login.retry.backoff.max.ms.
 func (g *grant) fetch() (renew.Credential[string], error) {
 	deadline := time.Now().Add(g.maxBackoff)
-	for backoff := g.backoff; ; backoff *= 2 {
+	for backoff := wait.NewBackoff(g.backoff, math.MaxInt64); ; { // the deadline limits the pauses
 		token, temporary, err := g.request()
 		if err == nil {
 			return token, nil
 		}
-		if !temporary || time.Until(deadline) < backoff {
+		pause := backoff.Next()
+		if !temporary || time.Until(deadline) < pause {
 			return token, fmt.Errorf("request an OAuth token from %s: %w", g.provider, err)
 		}
-		time.Sleep(backoff)
+		time.Sleep(pause)
 	}
 }
 

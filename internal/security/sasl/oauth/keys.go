@@ -66,7 +66,7 @@ func newKeySet(c Config) (*keySet, error) {
 }
 
 func (s *keySet) run(ctx context.Context) {
-	backoff := s.backoff
+	backoff := wait.NewBackoff(s.backoff, s.maxBackoff)
 	for {
 		delay := s.refresh
 		switch err := s.fetch(ctx); {
@@ -74,26 +74,18 @@ func (s *keySet) run(ctx context.Context) {
 			return
 		case err != nil:
 			s.log.Warn().Err(err).Int("keys", len(usableIDs(s.state.Load().keys))).Msg("cannot load the OAuth signing keys; keeping the current ones")
-			delay, backoff = backoff, min(2*backoff, s.maxBackoff)
+			delay = backoff.Next()
 		default:
-			backoff = s.backoff
+			backoff.Reset()
 		}
 		pause := min(delay, refetchInterval)
-		if !sleep(ctx, pause, nil) || !sleep(ctx, delay-pause, s.wake) {
+		if wait.Sleep(ctx, pause) {
+			wait.ReceiveWithin(ctx, s.wake, delay-pause)
+		}
+		if ctx.Err() != nil {
 			return
 		}
 	}
-}
-
-// sleep waits for the duration or for wake, and reports false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
-	select {
-	case <-time.After(d):
-	case <-wake:
-	case <-ctx.Done():
-		return false
-	}
-	return true
 }
 
 func (s *keySet) fetch(ctx context.Context) error {
@@ -188,7 +180,7 @@ func (s *keySet) verify(ctx context.Context, token *jose.JSONWebSignature) ([]by
 			return nil, fmt.Errorf("the token's signature does not match the key %.64q", header.KeyID)
 		case fetches < 2 && ctx.Err() == nil:
 			wait.Signal(s.wake)
-			sleep(ctx, maxKeyWait, state.replaced)
+			wait.ReceiveWithin(ctx, state.replaced, maxKeyWait)
 		case skipped != nil:
 			return nil, fmt.Errorf("the token's key %.64q in %s cannot be used: %w", header.KeyID, s.source, skipped)
 		case state.err != nil:
