@@ -182,9 +182,9 @@ func (m *Manager) forgetOrigin(p *Partition) {
 func (m *Manager) markComplete() {
 	for _, p := range sortedPartitions(m.maintenance.complete.all()) {
 		p.mu.Lock()
-		log, awaitsManifest := p.onlineLogLocked(), p.awaitsManifest
+		log, undecided := p.onlineLogLocked(), p.logMayChangeLocked()
 		p.mu.Unlock()
-		if log == nil || !awaitsManifest && !m.losses.unsaved.has(p) && log.MarkComplete() == nil {
+		if log == nil || !undecided && !m.losses.unsaved.has(p) && log.MarkComplete() == nil {
 			m.maintenance.complete.remove(p)
 		}
 	}

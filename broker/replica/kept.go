@@ -96,7 +96,7 @@ func (m *Manager) saveLosses() {
 	var done []*Partition
 	for _, p := range sortedPartitions(unsaved) {
 		p.mu.Lock()
-		log, gone, undecided := p.log, p.role == roleDeleted, p.awaitsManifest && p.role == roleLeader
+		log, gone, undecided := p.log, p.role == roleDeleted, p.logMayChangeLocked() && p.role == roleLeader
 		p.mu.Unlock()
 		if gone {
 			done = append(done, p)

@@ -96,8 +96,9 @@ type Partition struct {
 	// leader's, or -1.
 	matchedIn protocol.LeaderEpoch
 	kept      keptRange
-	// awaitsManifest is set from an election until the log has been compared with remote storage.
-	awaitsManifest bool
+	// awaitsManifest is set from the election of a tiered leader until its log has been compared
+	// with remote storage, and completed from there. replacingLog is set during LeadAfter.
+	awaitsManifest, replacingLog bool
 }
 
 func newPartition(tp protocol.TopicPartition, topicID protocol.UUID, local protocol.NodeID, config *TopicConfig, events events) *Partition {
@@ -142,7 +143,7 @@ func (p *Partition) checkRoleLocked(currentEpoch protocol.LeaderEpoch) error {
 		return protocol.ErrFencedLeaderEpoch
 	case currentEpoch >= 0 && currentEpoch > p.leaderEpoch:
 		return protocol.ErrUnknownLeaderEpoch
-	case p.role != roleLeader, p.awaitsManifest:
+	case p.role != roleLeader, p.logMayChangeLocked():
 		return protocol.ErrNotLeaderForPartition
 	}
 	return nil

@@ -56,9 +56,13 @@ func (p *Partition) TierState() TierState {
 	defer p.mu.Unlock()
 	return TierState{
 		Log: p.onlineLogLocked(), Config: p.config, Leads: p.role == roleLeader, LeaderEpoch: p.leaderEpoch,
-		HighWatermark: p.highWatermark, Truncations: p.truncations, AwaitsManifest: p.awaitsManifest && p.role == roleLeader,
+		HighWatermark: p.highWatermark, Truncations: p.truncations, AwaitsManifest: p.logMayChangeLocked() && p.role == roleLeader,
 	}
 }
+
+// logMayChangeLocked reports whether remote storage or a backup may yet replace the log. A leader
+// serves nothing meanwhile.
+func (p *Partition) logMayChangeLocked() bool { return p.awaitsManifest || p.replacingLog }
 
 func localStart(log partitionLog) int64 {
 	if disk := log.local(); disk != nil {
@@ -198,7 +202,7 @@ type Continuation struct {
 }
 
 // LeadAfter applies a continuation, unless the leader epoch or the log has changed. It keeps a copy
-// of the records that it replaces.
+// of the records that it replaces. The leader of a tiered topic then waits for StartServing.
 func (p *Partition) LeadAfter(epoch protocol.LeaderEpoch, c Continuation) error {
 	p.truncation.Lock()
 	defer p.truncation.Unlock()
@@ -207,7 +211,9 @@ func (p *Partition) LeadAfter(epoch protocol.LeaderEpoch, c Continuation) error 
 	if p.role != roleLeader || p.leaderEpoch != epoch || p.log.LEO() != c.LEO {
 		return errStalePosition
 	}
-	p.awaitsManifest = true // nothing is appended while mu is released
+	p.awaitsManifest = p.config.Log.Tiered
+	p.replacingLog = true // nothing may be appended while mu is released
+	defer func() { p.replacingLog = false }()
 	log := p.log
 	loss := storage.Loss{
 		From: max(c.Match, localStart(log)), To: c.LEO, Expires: p.config.UncleanElections,
@@ -216,7 +222,8 @@ func (p *Partition) LeadAfter(epoch protocol.LeaderEpoch, c Continuation) error 
 	if loss.From < loss.To {
 		p.mu.Unlock()
 		err := p.events.keep(p, log, loss)
-		if p.mu.Lock(); err != nil {
+		p.mu.Lock()
+		if err != nil {
 			return err
 		}
 	}
