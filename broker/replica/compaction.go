@@ -1,64 +1,98 @@
 package replica
 
 import (
-	"encoding/binary"
+	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/klamm/klamm/internal/wire"
+	"github.com/klamm/klamm/broker/internal/tombstone"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
 )
 
-// wire.Compaction is the tagged field of a ListOffsets partition in which replicas exchange
-// a compactionReport. Kafka and earlier releases skip it (KIP-482).
-//
-//	 0 topic ID         16 bytes
-//	16 partition epoch  int32
-//	20 offset           int64
-const compactionTagBytes = 28
+// Package tombstone decides when a compacted replica may remove tombstones and markers. This file
+// connects it with the replicas, and keeps truncations and reassignments from undoing a compaction.
 
-// compactionReport is the content of that field. In a request, offset is how far the receiver
-// should compact. In a response, it is how far the receiver has compacted.
-type compactionReport struct {
-	topicID protocol.UUID
-	epoch   protocol.PartitionEpoch
-	offset  int64
+// RemovalConfig configures RunRemovals.
+type RemovalConfig struct {
+	// Request sends a request to another broker.
+	Request func(ctx context.Context, broker protocol.NodeID, req kmsg.Request) (kmsg.Response, error)
+	// Interval returns the time between two polls.
+	Interval func() time.Duration
 }
 
-func (r compactionReport) addTo(tags *kmsg.Tags) {
-	b := binary.BigEndian.AppendUint32(r.topicID[:], uint32(r.epoch))
-	wire.Compaction.Set(tags, binary.BigEndian.AppendUint64(b, uint64(r.offset)))
+// HoldReason says why a replica holds back a removal.
+type HoldReason string
+
+// The reasons, as metrics show them.
+const (
+	HoldUnavailable  = HoldReason(tombstone.Unavailable)
+	HoldNotCompacted = HoldReason(tombstone.NotCompacted)
+	// HoldOutOfSync is for Kafka and earlier releases, which do not report their
+	// compaction. They hold nothing back while they are in the ISR.
+	HoldOutOfSync = HoldReason(tombstone.OutOfSync)
+)
+
+// RemovalHold is a replica for which expired tombstones or markers wait on this broker.
+type RemovalHold struct {
+	protocol.TopicPartition
+	Replica protocol.NodeID
+	Reason  HoldReason
+	Since   time.Time
 }
 
-func compactionReportOf(tags *kmsg.Tags) (r compactionReport, ok bool) {
-	if b := wire.Compaction.Value(tags); len(b) == compactionTagBytes {
-		r.topicID, ok = protocol.UUID(b), true
-		r.epoch, r.offset = protocol.PartitionEpoch(binary.BigEndian.Uint32(b[16:])), int64(binary.BigEndian.Uint64(b[20:]))
+// RemovalHolds returns what held back removals at the last poll.
+func (m *Manager) RemovalHolds() []RemovalHold {
+	var holds []RemovalHold
+	for _, h := range m.tombstones.Holds() {
+		holds = append(holds, RemovalHold{h.TopicPartition, h.Replica, HoldReason(h.Reason), h.Since})
 	}
-	return r, ok
+	return holds
+}
+
+// RunRemovals permits the removal of tombstones and markers as it becomes safe, until ctx ends.
+func (m *Manager) RunRemovals(ctx context.Context, cfg RemovalConfig) error {
+	return m.tombstones.Run(ctx, tombstone.Config{
+		Node: m.cfg.Node, Replicas: m.compactedReplicas, Poller: &m.poller, Request: cfg.Request, Interval: cfg.Interval,
+	})
+}
+
+// compactedReplicas yields the online replicas of compacted topics.
+func (m *Manager) compactedReplicas(yield func(tombstone.Replica) bool) {
+	img := m.image.Load()
+	for p := range m.Partitions() {
+		state := p.TierState()
+		if state.Log == nil || !state.Config.Log.Compaction.Enabled {
+			continue
+		}
+		assignment, ok := img.Partition(p.tp)
+		if ok && !yield(tombstone.Replica{TopicPartition: p.tp, TopicID: p.topicID, Log: state.Log, Assignment: assignment, Respond: p.reportCompaction}) {
+			return
+		}
+	}
 }
 
 // ReportCompaction reports how far this replica is compacted, or synced, if the tagged fields of a
 // ListOffsets partition request that.
 func (p *Partition) ReportCompaction(request, response *kmsg.Tags) {
-	if query, ok := compactionReportOf(request); ok {
-		p.reportCompaction(query).addTo(response)
+	if query, ok := tombstone.ReportOf(request); ok {
+		p.reportCompaction(query).AddTo(response)
 	}
 	p.reportSynced(request, response)
 }
 
-func (p *Partition) reportCompaction(query compactionReport) compactionReport {
+func (p *Partition) reportCompaction(query tombstone.Report) tombstone.Report {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	report := compactionReport{topicID: p.topicID, epoch: p.partitionEpoch}
+	report := tombstone.Report{TopicID: p.topicID, Epoch: p.partitionEpoch}
 	// A future replica is never compacted, and needs the tombstones of what it has copied.
-	if log := p.compactedLogLocked(); log != nil && p.move == nil && query.topicID == p.topicID {
-		log.RequestCleaning(query.offset)
-		report.offset = log.CompactionState().FirstDirtyOffset
+	if log := p.compactedLogLocked(); log != nil && p.move == nil && query.TopicID == p.topicID {
+		log.RequestCleaning(query.Offset)
+		report.Offset = log.CompactionState().FirstDirtyOffset
 	}
 	return report
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/broker/internal/peer"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
@@ -161,9 +162,9 @@ func (m *Manager) runDepartures(ctx context.Context) {
 // pollDepartures asks the added replicas once, and reports whether a log still waits.
 func (m *Manager) pollDepartures(ctx context.Context) (waiting bool) {
 	began := time.Now()
-	requests, asked := m.departureRequests()
+	queries, asked := m.departureQueries()
 	var durable []*addedReplica
-	m.askReplicas(ctx, m.cfg.Healing.Request, requests, func(id protocol.NodeID, tp protocol.TopicPartition, tags *kmsg.Tags) {
+	m.poller.Ask(ctx, m.cfg.Healing.Request, queries, func(id protocol.NodeID, tp protocol.TopicPartition, tags *kmsg.Tags) {
 		q, ok := asked[replicaName{tp, id}]
 		if !ok {
 			return
@@ -197,23 +198,23 @@ type syncQuery struct {
 	offset int64
 }
 
-// departureRequests returns the questions for the running brokers whose evidence is missing.
-func (m *Manager) departureRequests() (map[protocol.NodeID][]kmsg.ListOffsetsRequestTopic, map[replicaName]syncQuery) {
+// departureQueries returns the questions for the running brokers whose evidence is missing.
+func (m *Manager) departureQueries() (peer.Queries, map[replicaName]syncQuery) {
 	m.applying.Lock()
 	defer m.applying.Unlock()
 	img := m.image.Load()
-	requests, asked := map[protocol.NodeID][]kmsg.ListOffsetsRequestTopic{}, map[replicaName]syncQuery{}
+	queries, asked := peer.Queries{}, map[replicaName]syncQuery{}
 	for tp, d := range m.departures.pending {
-		p := kmsg.ListOffsetsRequestTopicPartition{Partition: tp.Partition, CurrentLeaderEpoch: -1, Timestamp: EarliestTimestamp}
-		wire.Synced.Set(&p.UnknownTags, d.topicID[:])
+		var question kmsg.Tags
+		wire.Synced.Set(&question, d.topicID[:])
 		for id, added := range d.added {
 			if b, ok := img.Broker(id); ok && !b.Fenced && !added.durable {
-				requests[id] = append(requests[id], kmsg.ListOffsetsRequestTopic{Topic: tp.Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}})
+				queries.Add(id, tp, question)
 				asked[replicaName{tp, id}] = syncQuery{added, d.highWatermark}
 			}
 		}
 	}
-	return requests, asked
+	return queries, asked
 }
 
 // reportSynced responds to a departing broker's poll, if the request has one.

@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/broker/internal/peer"
+	"github.com/klamm/klamm/broker/internal/tombstone"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
@@ -88,11 +89,12 @@ type Manager struct {
 	image    atomic.Pointer[metadata.Image] // the newest that Apply was given
 	arrivals arrivals
 	denials  peer.Denials
+	poller   peer.Poller // for departures and tombstones
 	// assignments are the directory assignments to report to the controller.
-	assignments  assignments
-	mover        *mover
-	healing      healingState
-	removalHolds atomic.Pointer[[]RemovalHold]
+	assignments assignments
+	mover       *mover
+	healing     healingState
+	tombstones  tombstone.Service
 
 	partitions partitionTable             // only Apply changes it
 	topics     map[protocol.UUID]*Traffic // by topic ID; only Apply uses it
@@ -134,6 +136,7 @@ func NewManager(cfg Config, log zerolog.Logger) *Manager {
 		m.startup.read(m.logs)
 		m.readLosses()
 	}
+	m.poller.Log = log
 	m.mover = newMover(cfg.Moves)
 	m.image.Store(metadata.Empty())
 	return m

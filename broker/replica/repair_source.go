@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/broker/internal/tombstone"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 )
@@ -58,7 +59,7 @@ func (s peerSource) Settle(ctx context.Context) (coordinated bool, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, repairTimeout)
 	defer cancel()
 	p := kmsg.ListOffsetsRequestTopicPartition{Partition: s.partition.tp.Partition, CurrentLeaderEpoch: -1, Timestamp: LatestTimestamp}
-	compactionReport{topicID: s.partition.topicID}.addTo(&p.UnknownTags)
+	tombstone.Report{TopicID: s.partition.topicID}.AddTo(&p.UnknownTags)
 	resp, err := s.cfg.Request(ctx, s.broker, &kmsg.ListOffsetsRequest{
 		ReplicaID: protocol.DebuggingReplica, TimeoutMillis: int32(repairTimeout.Milliseconds()),
 		Topics: []kmsg.ListOffsetsRequestTopic{{Topic: s.partition.tp.Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}},
@@ -76,7 +77,7 @@ func (s peerSource) Settle(ctx context.Context) (coordinated bool, _ error) {
 	}
 	for {
 		if committed, _ := s.partition.HighWatermark(); committed >= end.Offset {
-			_, coordinated = compactionReportOf(&end.UnknownTags)
+			_, coordinated = tombstone.ReportOf(&end.UnknownTags)
 			return coordinated, nil
 		}
 		if !wait.Sleep(ctx, proposalRetry) {

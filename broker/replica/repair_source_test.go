@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/broker/internal/tombstone"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -23,7 +24,7 @@ func TestRepairWaitsForWhatThePeerMayHaveCompacted(t *testing.T) {
 		source.partition.highWatermark = 10
 		for _, reports := range []bool{false, true} {
 			if reports {
-				compactionReport{}.addTo(&end[0].UnknownTags)
+				tombstone.Report{}.AddTo(&end[0].UnknownTags)
 			}
 			if coordinated, err := source.Settle(t.Context()); err != nil || coordinated != reports {
 				t.Errorf("peer reports %t: coordinated %t, %v", reports, coordinated, err)

@@ -10,5 +10,8 @@
 // Batches form only while the links are busy, so an idle broker adds no delay. The caller's
 // send function builds the request, interprets the response and decides about retries.
 //
-// Goroutines: Run, and one per link, which it starts and waits for. Batcher.mu is a leaf lock.
+// A Poller asks the replicas on other brokers about their logs, with tagged fields of ListOffsets.
+//
+// Goroutines: Run, and one per link, which it starts and waits for. A poll has one per broker.
+// Batcher.mu is a leaf lock.
 package peer

@@ -1,0 +1,23 @@
+// Package tombstone decides when a replica may remove expired tombstones and transaction markers.
+//
+// A replica removes one only after every assigned replica has compacted away what it deletes or
+// ends. Having the tombstone would not be enough: a new replica could copy the old value from one
+// leader, and continue with another that has removed the tombstone.
+//
+// Each replica finds that out for itself, and only while it has something to remove:
+//
+//  1. The log reports that it needs a permit.
+//  2. The replica polls all others, and takes the furthest compacted offset as its target.
+//  3. Later polls carry the target, which makes the others compact up to it.
+//  4. After two polls in a row have found all at the target, the log gets its permit.
+//
+// The cleaner in package storage does the removal. Package replica lists the compacted replicas,
+// and responds to the polls of other brokers (broker/replica/compaction.go). report.go has the
+// format. Nothing is stored, so a restart merely starts over.
+//
+// Goroutines: Run, and one for each broker during a poll. The package has no locks.
+//
+// Difference from Kafka: its replicas remove tombstones by their age alone.
+//
+// Start reading at Service.Run, then removal.evaluate.
+package tombstone
