@@ -84,9 +84,9 @@ func (m *Manager) compareDirectories(plan plan, img *metadata.Image) {
 	for _, s := range plan.changed {
 		named := assignedDirectory(s.after, m.cfg.Node)
 		// RunHealing decides when a withdrawal ends.
-		isWithdrawn := named == protocol.LostDir && m.cfg.Healing.Logs != nil
+		isWithdrawn := named == protocol.LostDir && m.isHealing()
 		if isWithdrawn || s.after.Leader == protocol.NoNode {
-			m.healing.unsettled.Store(true)
+			m.repairs.Recheck()
 		}
 		if !isWithdrawn {
 			s.partition.compareDirectory(named, &m.assignments)

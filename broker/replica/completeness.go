@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/klamm/klamm/broker/internal/repair"
 	"github.com/klamm/klamm/internal/wire/logreport"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
@@ -129,7 +130,7 @@ func (m *Manager) noteOrigins(plan plan, img *metadata.Image) {
 		p := s.partition
 		o := origin{unconfirmed: true}
 		if !m.hasLog(p) {
-			o.newDirectory = !withdrawn(s.after, p.local) && !directoryOnline(img, s.after, p.local)
+			o.newDirectory = !repair.IsWithdrawn(s.after, p.local) && !directoryOnline(img, s.after, p.local)
 			o.neverWritten = !o.newDirectory && !m.startup.missing[p.tp]
 		}
 		p.mu.Lock()

@@ -3,6 +3,7 @@ package replica
 import (
 	"slices"
 
+	"github.com/klamm/klamm/broker/internal/repair"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
@@ -82,6 +83,6 @@ func (p *Partition) isRedundant(after *metadata.Partition) bool {
 // A replica ends its withdrawal when no other can lead, so the state before the change counts too.
 func onlyWithdrawnRemain(before, after *metadata.Partition) bool {
 	return len(after.ISR) > 0 && !slices.ContainsFunc(after.ISR, func(id protocol.NodeID) bool {
-		return !withdrawn(after, id) && (before == nil || !withdrawn(before, id))
+		return !repair.IsWithdrawn(after, id) && (before == nil || !repair.IsWithdrawn(before, id))
 	})
 }

@@ -135,9 +135,8 @@ func (m *Manager) LogReportDue() bool { return m.reports.hasUnsent() }
 // LogReportAnswered handles the response to a heartbeat. compares is false if the controller has
 // ignored the report.
 func (m *Manager) LogReportAnswered(ack logreport.Ack, compares bool) {
-	if m.startup.compares.Swap(compares) && !compares {
-		m.healing.unsettled.Store(true) // elections must be requested again
-	}
+	m.startup.compares.Store(compares)
+	m.repairs.SetControllerElects(compares)
 	m.startup.mu.Lock()
 	first := m.startup.previous == nil
 	if first {

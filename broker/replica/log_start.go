@@ -34,7 +34,7 @@ func (p *Partition) assignStartRole(log partitionLog, after *metadata.Partition)
 		return control.Lead(startWatcher{p})
 	}
 	control.Follow()
-	if p.isRepairable() {
+	if p.events.isHealing() {
 		return nil
 	}
 	return control.Confirm(disk.LogStartOffset()) // nothing would fetch what it lacks

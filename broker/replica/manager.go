@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/broker/internal/peer"
+	"github.com/klamm/klamm/broker/internal/repair"
 	"github.com/klamm/klamm/broker/internal/tombstone"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
@@ -88,12 +89,11 @@ type Manager struct {
 	proposer *proposer
 	image    atomic.Pointer[metadata.Image] // the newest that Apply was given
 	arrivals arrivals
-	denials  peer.Denials
 	poller   peer.Poller // for departures and tombstones
 	// assignments are the directory assignments to report to the controller.
 	assignments assignments
 	mover       *mover
-	healing     healingState
+	repairs     *repair.Service
 	tombstones  tombstone.Service
 
 	partitions partitionTable             // only Apply changes it
@@ -137,6 +137,7 @@ func NewManager(cfg Config, log zerolog.Logger) *Manager {
 		m.readLosses()
 	}
 	m.poller.Log = log
+	m.repairs = m.newRepairs()
 	m.mover = newMover(cfg.Moves)
 	m.image.Store(metadata.Empty())
 	return m
@@ -419,6 +420,8 @@ func (m *Manager) reconfigure(delta *metadata.Delta, img *metadata.Image) (refus
 type events interface {
 	// isrMayChange reports that the leader may need to propose a new ISR.
 	isrMayChange(p *Partition)
+	// isHealing reports whether damaged replicas are repaired. It takes no lock.
+	isHealing() bool
 	// firstFetch reports a follower's first fetch in a leader epoch.
 	firstFetch(p *Partition, follower protocol.NodeID, epoch protocol.LeaderEpoch)
 	// truncated reports a truncation to offset. end is the previous LEO.

@@ -37,7 +37,7 @@ func (m *Manager) takeOffline(p *Partition, after *metadata.Partition, cause err
 	}
 	// Without healing nothing would end the withdrawal.
 	img := m.image.Load()
-	if m.cfg.Healing.Logs != nil && img.Level().HasDirectories() && directoryOnline(img, after, p.local) {
+	if m.isHealing() && img.Level().HasDirectories() && directoryOnline(img, after, p.local) {
 		m.assignments.add(map[partitionKey]protocol.UUID{p.key(): protocol.LostDir})
 	}
 }

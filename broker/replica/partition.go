@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/klamm/klamm/broker/internal/repair"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
@@ -269,7 +270,7 @@ func (p *Partition) setReplicasLocked(after *metadata.Partition) {
 		if slices.Contains(after.ISR, id) {
 			next.loss = protocol.Loss{} // the controller has recorded it
 		}
-		next.withdrawn = withdrawn(after, id)
+		next.withdrawn = repair.IsWithdrawn(after, id)
 		p.followers = append(p.followers, next)
 	}
 	p.replicas = len(after.Replicas)

@@ -1,4 +1,4 @@
-package replica
+package repair
 
 import (
 	"context"
@@ -14,24 +14,18 @@ import (
 	"github.com/klamm/klamm/storage"
 )
 
-// A replica that is damaged or on a full disk withdraws from elections, by reporting its
-// directory as lost (KIP-858). Any controller, Kafka's too, then moves the leadership and does
-// not elect it, and the metadata remembers that across restarts. The replica keeps following
-// and can rejoin the ISR. It reports its real directory again when it has recovered, or when
-// no other replica can lead.
-
 const (
 	// spacePollInterval is the time between two requests for the other brokers' free space.
 	spacePollInterval = 2 * time.Second
 	// withdrawalTimeout limits a request. The next round decides again instead of retrying.
 	withdrawalTimeout = 2 * time.Second
+	// maxPartitions limits the partitions in one request to the controller.
+	maxPartitions = 2000
 )
 
 // condition holds the facts that decide whether a replica should be electable.
 type condition struct {
-	withdrawn, damaged, full bool
-	// stalls is set if the replica cannot append, and acks=all could do without it.
-	stalls bool
+	withdrawn, damaged, full, stalls bool
 	// alternatives are the other replicas that the controller could elect now.
 	alternatives []protocol.NodeID
 }
@@ -58,8 +52,10 @@ func (c condition) nextStep() withdrawalStep {
 	return stepWithdrawIfSpace
 }
 
-func withdrawn(p *metadata.Partition, id protocol.NodeID) bool {
-	return assignedDirectory(p, id) == protocol.LostDir
+// IsWithdrawn reports whether the metadata shows a replica as withdrawn from elections.
+func IsWithdrawn(p *metadata.Partition, id protocol.NodeID) bool {
+	i := slices.Index(p.Replicas, id)
+	return i >= 0 && i < len(p.Directories) && p.Directories[i] == protocol.LostDir
 }
 
 // electable returns the replicas that could lead without an unclean election.
@@ -76,146 +72,143 @@ func electable(img *metadata.Image, p *metadata.Partition) []protocol.NodeID {
 func available(img *metadata.Image, p *metadata.Partition, ids []protocol.NodeID) []protocol.NodeID {
 	return slices.DeleteFunc(slices.Clone(ids), func(id protocol.NodeID) bool {
 		b, ok := img.Broker(id)
-		return !ok || b.Fenced || b.InControlledShutdown || withdrawn(p, id)
+		return !ok || b.Fenced || b.InControlledShutdown || IsWithdrawn(p, id)
 	})
 }
 
-// onlineReplica is a local replica as one round sees it.
-type onlineReplica struct {
-	*Partition
+// assessment is a replica and its condition in one round.
+type assessment struct {
+	Replica
 	condition
-	disk       *storage.Log
-	assignment *metadata.Partition
-	// moving is set once a directory move has reported its destination.
-	moving bool
 }
 
-func (p *Partition) online(img *metadata.Image) (onlineReplica, bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	log := p.onlineLogLocked()
-	assignment, ok := img.Partition(p.tp)
-	if !ok || log == nil {
-		return onlineReplica{}, false
-	}
-	damage := slices.DeleteFunc(log.Damage(), func(r storage.DamagedRange) bool { return r.Suspected })
-	alternatives := slices.DeleteFunc(electable(img, assignment), func(id protocol.NodeID) bool { return id == p.local })
-	if n := len(damage); len(alternatives) == 0 && n > 0 && damage[n-1].To > p.highWatermark && slices.Equal(assignment.ISR, []protocol.NodeID{p.local}) {
+// conditionOf returns the condition of the replica on broker local.
+func conditionOf(img *metadata.Image, r Replica, local protocol.NodeID) condition {
+	p := r.Assignment
+	damage := slices.DeleteFunc(r.Log.Damage(), func(d storage.DamagedRange) bool { return d.Suspected })
+	alternatives := slices.DeleteFunc(electable(img, p), func(id protocol.NodeID) bool { return id == local })
+	uncommittedDamage := len(damage) > 0 && damage[len(damage)-1].To > r.HighWatermark()
+	if len(alternatives) == 0 && uncommittedDamage && slices.Equal(p.ISR, []protocol.NodeID{local}) {
 		// No follower can pass uncommitted damage and join the ISR. But the ELR has all committed records.
-		alternatives = available(img, assignment, assignment.ELR)
+		alternatives = available(img, p, p.ELR)
 	}
-	return onlineReplica{p, condition{
-		withdrawn:    withdrawn(assignment, p.local),
+	return condition{
+		withdrawn:    IsWithdrawn(p, local),
 		damaged:      len(damage) > 0,
-		full:         log.Dir().Full(),
-		stalls:       p.appendFailed && slices.Contains(assignment.ISR, p.local) && len(assignment.ISR) > p.config.MinInSyncReplicas,
+		full:         r.Log.Dir().Full(),
+		stalls:       r.Stalls,
 		alternatives: alternatives,
-	}, log, assignment, p.move != nil && p.move.reported}, true
+	}
 }
+
+// in returns the report that the replica is in a directory.
+func (r Replica) in(dir protocol.UUID) Directory { return Directory{r.TopicID, r.Partition, dir} }
 
 // updateWithdrawals takes the next step for each replica.
-func (h *healer) updateWithdrawals(ctx context.Context, img *metadata.Image, replicas []onlineReplica) {
-	dirs := map[partitionKey]protocol.UUID{}
-	var full, leaderless []onlineReplica
+func (s *Service) updateWithdrawals(ctx context.Context, img *metadata.Image, replicas []assessment) {
+	dirs := map[Directory]bool{}
+	var full, leaderless []assessment
 	var count int64
 	for _, r := range replicas {
 		if r.withdrawn {
 			count++
 		}
 		switch step := r.nextStep(); {
-		case r.moving:
+		case r.Moving:
 		case step == stepRestore:
-			dirs[r.key()] = r.disk.Dir().ID()
+			dirs[r.in(r.Log.Dir().ID())] = true
 		case step == stepWithdraw:
-			dirs[r.key()] = protocol.LostDir
+			dirs[r.in(protocol.LostDir)] = true
 		case step == stepWithdrawIfSpace:
 			full = append(full, r)
-		case r.assignment.Leader == protocol.NoNode && slices.Contains(electable(img, r.assignment), r.local):
+		case r.Assignment.Leader == protocol.NoNode && slices.Contains(electable(img, r.Assignment), s.cfg.Node):
 			leaderless = append(leaderless, r)
 		}
 	}
-	if h.healing.withdrawn.Store(count); count > 0 || len(leaderless) > 0 {
-		h.healing.unsettled.Store(true)
+	s.withdrawn.Store(count)
+	if count > 0 || len(leaderless) > 0 {
+		s.Recheck()
 	}
-	if len(full) > 0 && time.Since(h.spacePolled) >= spacePollInterval {
-		maps.Copy(dirs, h.withSpaceElsewhere(ctx, full))
-		h.spacePolled = time.Now()
+	if len(full) > 0 && time.Since(s.spacePolled) >= spacePollInterval {
+		maps.Copy(dirs, s.withSpaceElsewhere(ctx, full))
+		s.spacePolled = time.Now()
 	}
-	h.report(ctx, dirs)
-	if !h.startup.compares.Load() {
-		h.elect(ctx, leaderless)
+	s.report(ctx, slices.Collect(maps.Keys(dirs)))
+	if !s.controllerElects.Load() {
+		s.elect(ctx, leaderless)
 	}
 }
 
 // report sends the directories to the controller.
-func (h *healer) report(ctx context.Context, dirs map[partitionKey]protocol.UUID) {
+func (s *Service) report(ctx context.Context, dirs []Directory) {
+	if len(dirs) == 0 {
+		return
+	}
 	ctx, cancel := context.WithTimeout(ctx, withdrawalTimeout)
 	defer cancel()
-	request, lost := map[partitionKey]protocol.UUID{}, 0
-	for key, dir := range dirs {
-		if request[key] = dir; dir == protocol.LostDir {
+	dirs = dirs[:min(len(dirs), maxPartitions)]
+	lost := 0
+	for _, dir := range dirs {
+		if dir.ID == protocol.LostDir {
 			lost++
-		}
-		if len(request) == maxAssignments {
-			break
 		}
 	}
 	if lost > 0 {
-		h.log.Warn().Int("partitions", lost).Msg("withdrawing replicas from leader elections: they are damaged or their disk is full")
+		s.log.Warn().Int("partitions", lost).Msg("withdrawing replicas from leader elections: they are damaged or their disk is full")
 	}
-	h.assign(ctx, request)
+	s.cfg.Assign(ctx, dirs)
 }
 
 // elect requests elections, because Kafka's controllers and those of older releases hold none
 // when a directory is restored.
-func (h *healer) elect(ctx context.Context, replicas []onlineReplica) {
+func (s *Service) elect(ctx context.Context, replicas []assessment) {
 	if len(replicas) == 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, withdrawalTimeout)
 	defer cancel()
 	req := kmsg.NewPtrElectLeadersRequest()
-	for topic, partitions := range byTopic(replicas[:min(len(replicas), maxAssignments)]) {
+	for topic, partitions := range byTopic(replicas[:min(len(replicas), maxPartitions)]) {
 		req.Topics = append(req.Topics, kmsg.ElectLeadersRequestTopic{Topic: topic, Partitions: partitions})
 	}
-	result, err := h.cfg.ISR.Controller.Do(ctx, req)
+	result, err := s.cfg.Controller.Do(ctx, req)
 	if resp, ok := result.(*kmsg.ElectLeadersResponse); ok && resp.ErrorCode != 0 {
-		if code := protocol.Error(resp.ErrorCode); !h.denials.Check(h.log, kmsg.ElectLeaders, code) {
+		if code := protocol.Error(resp.ErrorCode); !s.denials.Check(s.log, kmsg.ElectLeaders, code) {
 			err = code
 		}
 	}
 	if err != nil {
-		h.log.Warn().Err(err).Int("partitions", len(replicas)).Msg("cannot request leader elections")
+		s.log.Warn().Err(err).Int("partitions", len(replicas)).Msg("cannot request leader elections")
 	}
 }
 
-func byTopic(replicas []onlineReplica) map[string][]int32 {
+func byTopic(replicas []assessment) map[string][]int32 {
 	topics := map[string][]int32{}
 	for _, r := range replicas {
-		topics[r.tp.Topic] = append(topics[r.tp.Topic], r.tp.Partition)
+		topics[r.Topic] = append(topics[r.Topic], r.Partition)
 	}
 	return topics
 }
 
 // withSpaceElsewhere returns withdrawals for the replicas of which an alternative has space.
-func (h *healer) withSpaceElsewhere(ctx context.Context, replicas []onlineReplica) map[partitionKey]protocol.UUID {
-	byBroker := map[protocol.NodeID][]onlineReplica{}
+func (s *Service) withSpaceElsewhere(ctx context.Context, replicas []assessment) map[Directory]bool {
+	byBroker := map[protocol.NodeID][]assessment{}
 	for _, r := range replicas {
 		for _, id := range r.alternatives {
 			byBroker[id] = append(byBroker[id], r)
 		}
 	}
-	dirs := map[partitionKey]protocol.UUID{}
+	dirs := map[Directory]bool{}
 	var mu sync.Mutex // guards dirs
 	var polls sync.WaitGroup
 	for id, replicas := range byBroker {
 		polls.Go(func() {
-			hasSpace := h.pollSpace(ctx, id, replicas)
+			hasSpace := s.pollSpace(ctx, id, replicas)
 			mu.Lock()
 			defer mu.Unlock()
 			for _, r := range replicas {
-				if hasSpace[r.tp] {
-					dirs[r.key()] = protocol.LostDir
+				if hasSpace[r.TopicPartition] {
+					dirs[r.in(protocol.LostDir)] = true
 				}
 			}
 		})
@@ -225,20 +218,20 @@ func (h *healer) withSpaceElsewhere(ctx context.Context, replicas []onlineReplic
 }
 
 // pollSpace returns the partitions for which another broker has space.
-func (h *healer) pollSpace(ctx context.Context, id protocol.NodeID, replicas []onlineReplica) map[protocol.TopicPartition]bool {
+func (s *Service) pollSpace(ctx context.Context, id protocol.NodeID, replicas []assessment) map[protocol.TopicPartition]bool {
 	ctx, cancel := context.WithTimeout(ctx, withdrawalTimeout)
 	defer cancel()
 	req := kmsg.NewPtrDescribeLogDirsRequest()
 	for topic, partitions := range byTopic(replicas) {
 		req.Topics = append(req.Topics, kmsg.DescribeLogDirsRequestTopic{Topic: topic, Partitions: partitions})
 	}
-	resp, err := h.cfg.Healing.Request(ctx, id, req)
+	resp, err := s.cfg.Request(ctx, id, req)
 	if err != nil {
-		h.log.Debug().Err(err).Int32("replica", int32(id)).Msg("cannot ask a replica for its free space")
+		s.log.Debug().Err(err).Int32("replica", int32(id)).Msg("cannot ask a replica for its free space")
 		return nil
 	}
 	described := resp.(*kmsg.DescribeLogDirsResponse)
-	h.denials.Check(h.log, kmsg.DescribeLogDirs, protocol.Error(described.ErrorCode))
+	s.denials.Check(s.log, kmsg.DescribeLogDirs, protocol.Error(described.ErrorCode))
 	hasSpace := map[protocol.TopicPartition]bool{}
 	for _, dir := range described.Dirs {
 		for _, t := range dir.Topics {

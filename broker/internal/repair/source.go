@@ -1,4 +1,4 @@
-package replica
+package repair
 
 import (
 	"cmp"
@@ -8,37 +8,42 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/broker/internal/peer"
 	"github.com/klamm/klamm/broker/internal/tombstone"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 )
 
 const (
-	repairFetchBytes = 1 << 20
-	repairTimeout    = 30 * time.Second
+	fetchBytes    = 1 << 20
+	sourceTimeout = 30 * time.Second
+	// settleInterval is the time between two reads of the local high watermark.
+	settleInterval = 50 * time.Millisecond
+	// latestTimestamp selects the log end offset in a ListOffsets request of a debugging replica.
+	latestTimestamp = -1
 )
 
 // peerSource is a storage.Source that reads another replica as a debugging tool does. Followers
 // serve that too, only committed records are returned, and it does not count as
 // this replica's position.
 type peerSource struct {
-	partition *Partition
-	broker    protocol.NodeID
-	cfg       HealingConfig
+	local   Replica
+	broker  protocol.NodeID
+	request peer.RequestFunc
 }
 
 func (s peerSource) failed(err error) error { return fmt.Errorf("broker %d: %w", s.broker, err) }
 
 // Fetch implements storage.Source.
 func (s peerSource) Fetch(ctx context.Context, offset int64) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, repairTimeout)
+	ctx, cancel := context.WithTimeout(ctx, sourceTimeout)
 	defer cancel()
 	p := kmsg.NewFetchRequestTopicPartition()
-	p.Partition, p.FetchOffset, p.PartitionMaxBytes = s.partition.tp.Partition, offset, repairFetchBytes
+	p.Partition, p.FetchOffset, p.PartitionMaxBytes = s.local.Partition, offset, fetchBytes
 	req := kmsg.NewPtrFetchRequest()
-	req.ReplicaID, req.ReplicaState.ID, req.MaxBytes = protocol.DebuggingReplica, protocol.DebuggingReplica, repairFetchBytes
-	req.Topics = []kmsg.FetchRequestTopic{{Topic: s.partition.tp.Topic, TopicID: s.partition.topicID, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
-	resp, err := s.cfg.Request(ctx, s.broker, req)
+	req.ReplicaID, req.ReplicaState.ID, req.MaxBytes = protocol.DebuggingReplica, protocol.DebuggingReplica, fetchBytes
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: s.local.Topic, TopicID: s.local.TopicID, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
+	resp, err := s.request(ctx, s.broker, req)
 	if err != nil {
 		return nil, s.failed(err)
 	}
@@ -56,13 +61,13 @@ func (s peerSource) Fetch(ctx context.Context, offset int64) ([]byte, error) {
 // Settle implements storage.Source. It waits for the peer's log end offset, because after a
 // restart its high watermark can be below what it has compacted.
 func (s peerSource) Settle(ctx context.Context) (coordinated bool, _ error) {
-	ctx, cancel := context.WithTimeout(ctx, repairTimeout)
+	ctx, cancel := context.WithTimeout(ctx, sourceTimeout)
 	defer cancel()
-	p := kmsg.ListOffsetsRequestTopicPartition{Partition: s.partition.tp.Partition, CurrentLeaderEpoch: -1, Timestamp: LatestTimestamp}
-	tombstone.Report{TopicID: s.partition.topicID}.AddTo(&p.UnknownTags)
-	resp, err := s.cfg.Request(ctx, s.broker, &kmsg.ListOffsetsRequest{
-		ReplicaID: protocol.DebuggingReplica, TimeoutMillis: int32(repairTimeout.Milliseconds()),
-		Topics: []kmsg.ListOffsetsRequestTopic{{Topic: s.partition.tp.Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}},
+	p := kmsg.ListOffsetsRequestTopicPartition{Partition: s.local.Partition, CurrentLeaderEpoch: -1, Timestamp: latestTimestamp}
+	tombstone.Report{TopicID: s.local.TopicID}.AddTo(&p.UnknownTags)
+	resp, err := s.request(ctx, s.broker, &kmsg.ListOffsetsRequest{
+		ReplicaID: protocol.DebuggingReplica, TimeoutMillis: int32(sourceTimeout.Milliseconds()),
+		Topics: []kmsg.ListOffsetsRequestTopic{{Topic: s.local.Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}},
 	})
 	if err != nil {
 		return false, s.failed(err)
@@ -76,11 +81,11 @@ func (s peerSource) Settle(ctx context.Context) (coordinated bool, _ error) {
 		return false, s.failed(protocol.Error(end.ErrorCode))
 	}
 	for {
-		if committed, _ := s.partition.HighWatermark(); committed >= end.Offset {
+		if s.local.HighWatermark() >= end.Offset {
 			_, coordinated = tombstone.ReportOf(&end.UnknownTags)
 			return coordinated, nil
 		}
-		if !wait.Sleep(ctx, proposalRetry) {
+		if !wait.Sleep(ctx, settleInterval) {
 			return false, fmt.Errorf("wait for offset %d, up to which broker %d may have compacted: %w", end.Offset, s.broker, ctx.Err())
 		}
 	}

@@ -1,4 +1,4 @@
-package replica
+package repair
 
 import (
 	"context"
@@ -43,11 +43,11 @@ func TestFullReplicaWithdrawsOnlyForOneWithSpace(t *testing.T) {
 			Topics: []kmsg.DescribeLogDirsResponseDirTopic{{Topic: "t", Partitions: make([]kmsg.DescribeLogDirsResponseDirTopicPartition, 1)}},
 		}}}, nil
 	}
-	h := healer{Manager: NewManager(Config{Healing: HealingConfig{Request: request}}, zerolog.Nop())}
-	r := onlineReplica{Partition: &Partition{tp: protocol.TopicPartition{Topic: "t"}}}
+	s := New(Config{Request: request}, zerolog.Nop())
+	r := assessment{Replica: Replica{TopicPartition: protocol.TopicPartition{Topic: "t"}}}
 	for _, id := range []protocol.NodeID{full, nearlyFull, down, spacious} {
 		r.alternatives = append(r.alternatives, id)
-		if dirs := h.withSpaceElsewhere(t.Context(), []onlineReplica{r}); (len(dirs) > 0) != (id == spacious) {
+		if dirs := s.withSpaceElsewhere(t.Context(), []assessment{r}); (len(dirs) > 0) != (id == spacious) {
 			t.Errorf("with alternatives %v: %v", r.alternatives, dirs)
 		}
 	}

@@ -1,4 +1,4 @@
-package replica
+package repair
 
 import (
 	"context"
@@ -14,14 +14,15 @@ import (
 func TestRepairWaitsForWhatThePeerMayHaveCompacted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		end := []kmsg.ListOffsetsResponseTopicPartition{{Offset: 10}}
-		source := peerSource{partition: &Partition{highWatermark: 9}}
-		source.cfg.Request = func(context.Context, protocol.NodeID, kmsg.Request) (kmsg.Response, error) {
+		highWatermark := int64(9)
+		source := peerSource{local: Replica{HighWatermark: func() int64 { return highWatermark }}}
+		source.request = func(context.Context, protocol.NodeID, kmsg.Request) (kmsg.Response, error) {
 			return &kmsg.ListOffsetsResponse{Topics: []kmsg.ListOffsetsResponseTopic{{Partitions: end}}}, nil
 		}
 		if _, err := source.Settle(t.Context()); err == nil {
 			t.Error("settled below the peer's log end offset")
 		}
-		source.partition.highWatermark = 10
+		highWatermark = 10
 		for _, reports := range []bool{false, true} {
 			if reports {
 				tombstone.Report{}.AddTo(&end[0].UnknownTags)
