@@ -133,9 +133,13 @@ func (m *Manager) maybeResetAddingReplica(p *Partition, log partitionLog, after 
 	defer p.mu.Unlock()
 	// A removal bumps the leader epoch. A removal and an addition bump the partition epoch twice.
 	mayHaveLeft := p.partitionEpoch < 0 || after.PartitionEpoch >= p.partitionEpoch+2 && after.LeaderEpoch > p.leaderEpoch
-	p.missedTombstones = (p.missedTombstones || adding && mayHaveLeft) && p.config.Log.Compaction.Enabled && log.LEO() > log.LogStartOffset() &&
+	missed := (m.missedTombstones.remove(p) || adding && mayHaveLeft) && p.config.Log.Compaction.Enabled && log.LEO() > log.LogStartOffset() &&
 		!slices.Contains(after.ISR, p.local) && !slices.Contains(after.ELR, p.local)
-	if !p.missedTombstones || after.Leader == protocol.NoNode {
+	if !missed {
+		return nil
+	}
+	m.missedTombstones.add(p, struct{}{})
+	if after.Leader == protocol.NoNode {
 		return nil // without a leader, this log may be the last copy
 	}
 	p.role = roleNone // nothing may be appended under the old role
@@ -144,11 +148,12 @@ func (m *Manager) maybeResetAddingReplica(p *Partition, log partitionLog, after 
 			"the replica starts over, and leader %d may lack some of them after the unclean election of leader epoch %d", after.Leader, after.UncleanEpoch)}
 		p.mu.Unlock()
 		err := m.keep(p, log, loss)
-		if p.mu.Lock(); err != nil {
+		p.mu.Lock()
+		if err != nil {
 			return err
 		}
 	}
-	p.missedTombstones = false
+	m.missedTombstones.remove(p)
 	m.log.Info().Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).
 		Msg("restarting the copy of a compacted replica that a reassignment adds")
 	return p.truncateLocked(log.TruncateFullyAndStartAt, log.LogStartOffset())

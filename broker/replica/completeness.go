@@ -17,23 +17,22 @@ import (
 // previous broker process must have found the directory whole. It must also have shut down cleanly,
 // synced every append, or left its writes in the page cache of the same boot.
 
-// origin describes how the broker found a replica at startup. Partition.mu guards it.
+// origin describes how the broker found a replica at startup.
 type origin struct {
-	unconfirmed bool
 	// newDirectory is set if the metadata named a directory that the broker no longer has.
 	newDirectory bool
 	// neverWritten is set if the log was missing, but nothing says that it ever had records.
 	neverWritten bool
 }
 
-// startup is what the manager knows of the previous broker process.
+// startup is what this broker knows of the previous broker process.
 type startup struct {
 	// boots and missing do not change after NewManager.
 	boots   map[*storage.Dir]storage.Boot
 	missing map[protocol.TopicPartition]bool
 
-	// unconfirmed counts the unconfirmed replicas.
-	unconfirmed atomic.Int64
+	// unconfirmed holds the unconfirmed replicas.
+	unconfirmed partitionSet[origin]
 	// compares is set while the active controller uses the log reports for elections.
 	compares atomic.Bool
 
@@ -71,10 +70,10 @@ func (s *startup) previousRegistration() (previous logreport.Ack, known bool) {
 
 // keptAllWrites reports whether a directory has all that earlier processes wrote to it. With
 // synced, only the writes that they synced count.
-func (m *Manager) keptAllWrites(d *storage.Dir, synced bool) bool {
-	previous, _ := m.startup.previousRegistration()
+func (r *storeRecovery) keptAllWrites(d *storage.Dir, synced bool) bool {
+	previous, _ := r.startup.previousRegistration()
 	cleanEpoch, clean := d.CleanShutdown()
-	boot, ok := m.startup.boots[d]
+	boot, ok := r.startup.boots[d]
 	switch {
 	case previous.PreviousEpoch < 0:
 		return false
@@ -84,135 +83,117 @@ func (m *Manager) keptAllWrites(d *storage.Dir, synced bool) bool {
 		return false
 	}
 	// The clean shutdown of a later process says nothing of a reboot before it.
-	return clean && cleanEpoch == boot.BrokerEpoch || synced || boot.ID != "" && boot.ID == m.cfg.BootID
+	return clean && cleanEpoch == boot.BrokerEpoch || synced || boot.ID != "" && boot.ID == r.cfg.BootID
 }
 
 // restoredFromCopy reports whether the broker has served clients since all of its directories
 // were last shut down. One such directory among others may only have been offline.
-func (m *Manager) restoredFromCopy() bool {
-	previous, _ := m.startup.previousRegistration()
-	return previous.Served && !slices.ContainsFunc(m.logs.Dirs(), func(d *storage.Dir) bool {
+func (r *storeRecovery) restoredFromCopy() bool {
+	previous, _ := r.startup.previousRegistration()
+	return previous.Served && !slices.ContainsFunc(r.logs.Dirs(), func(d *storage.Dir) bool {
 		epoch, clean := d.CleanShutdown()
 		return !clean || epoch < 0 || epoch >= previous.PreviousEpoch
 	})
 }
 
 // saveBoots records this process in each directory whose logs are known to be whole.
-func (m *Manager) saveBoots() {
-	if _, known := m.startup.previousRegistration(); !known || m.logs == nil || !m.started.Load() {
+func (r *storeRecovery) saveBoots() {
+	if _, known := r.startup.previousRegistration(); !known {
 		return
 	}
-	for _, d := range m.logs.Dirs() {
-		if m.startup.saved[d] || d.Err() != nil {
+	for _, d := range r.logs.Dirs() {
+		if r.startup.saved[d] || d.Err() != nil {
 			continue
 		}
 		var err error
-		if _, recorded := m.startup.boots[d]; m.startup.unconfirmed.Load() == 0 || m.keptAllWrites(d, false) {
-			err = d.SaveBoot(storage.Boot{ID: m.cfg.BootID, BrokerEpoch: m.cfg.ISR.Epoch()})
-			m.startup.saved[d] = err == nil
-		} else if !recorded && !m.startup.untrusted[d] {
+		if _, recorded := r.startup.boots[d]; r.startup.unconfirmed.isEmpty() || r.keptAllWrites(d, false) {
+			err = d.SaveBoot(storage.Boot{ID: r.cfg.BootID, BrokerEpoch: r.cfg.ISR.Epoch()})
+			r.startup.saved[d] = err == nil
+		} else if !recorded && !r.startup.untrusted[d] {
 			// Without any boot, the next process would trust this one's clean shutdown.
 			err = d.SaveBoot(storage.Boot{BrokerEpoch: -1})
-			m.startup.untrusted[d] = err == nil
+			r.startup.untrusted[d] = err == nil
 		}
 		if err != nil {
-			m.log.Debug().Err(err).Msg("cannot record the boot; retrying")
+			r.log.Debug().Err(err).Msg("cannot record the boot; retrying")
 		}
 	}
 }
 
-// noteOrigins marks the replicas of the first image, before their logs are opened.
-func (m *Manager) noteOrigins(plan plan, img *metadata.Image) {
-	if m.logs == nil {
-		return
-	}
+func (r *storeRecovery) noteOrigins(plan plan, img *metadata.Image) {
 	for _, s := range plan.changed {
 		p := s.partition
-		o := origin{unconfirmed: true}
-		if !m.hasLog(p) {
+		var o origin
+		if !r.hasLog(p) {
 			o.newDirectory = !repair.IsWithdrawn(s.after, p.local) && !directoryOnline(img, s.after, p.local)
-			o.neverWritten = !o.newDirectory && !m.startup.missing[p.tp]
+			o.neverWritten = !o.newDirectory && !r.startup.missing[p.tp]
 		}
-		p.mu.Lock()
-		p.origin = o
-		p.mu.Unlock()
+		r.startup.unconfirmed.add(p, o)
 	}
-	m.startup.unconfirmed.Store(int64(len(plan.changed)))
 }
 
 // openLog opens a replica's log. A log that the broker should have had at its start, and has
 // to create or take from a stray directory, is incomplete.
-func (m *Manager) openLog(p *Partition, after *metadata.Partition) (partitionLog, int64, error) {
-	p.mu.Lock()
-	expected := p.origin.unconfirmed && p.log == nil
-	p.mu.Unlock()
-	missing, unopened := expected && !m.hasLog(p), expected && m.logs.Unopened(p.tp)
-	log, checkpointed, err := p.openLog(m.cfg.Store, after)
+func (r *storeRecovery) openLog(p *Partition, after *metadata.Partition) (partitionLog, int64, error) {
+	expected := r.startup.unconfirmed.has(p) && !p.hasOpened()
+	missing, unopened := expected && !r.hasLog(p), expected && r.logs.Unopened(p.tp)
+	log, checkpointed, err := p.openLog(r.cfg.Store, after)
 	if err != nil {
 		return nil, 0, err
 	}
-	if disk := log.local(); disk != nil && (missing || unopened && disk.LEO() == 0 || expected && disk.Incomplete()) {
+	if disk := log.local(); missing || unopened && disk.LEO() == 0 || expected && disk.Incomplete() {
 		err = disk.MarkIncomplete()
 	}
 	return log, checkpointed, err
 }
 
-// confirm marks a replica as complete once it is in the ISR of a partition with a leader.
-func (m *Manager) confirm(p *Partition, log partitionLog, after *metadata.Partition) {
-	if after.Leader == protocol.NoNode || !slices.Contains(after.ISR, p.local) {
-		return
-	}
-	m.forgetOrigin(p)
-	if disk := log.local(); disk != nil && disk.Incomplete() {
-		m.maintenance.complete.add(p, struct{}{})
-		m.maintenance.notify()
+// forgetOrigin ends the doubt about a replica. After the last one, the boot can be recorded.
+func (r *storeRecovery) forgetOrigin(p *Partition) {
+	if r.startup.unconfirmed.remove(p) && r.startup.unconfirmed.isEmpty() {
+		r.notify()
 	}
 }
 
-func (m *Manager) forgetOrigin(p *Partition) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.origin.unconfirmed && m.startup.unconfirmed.Add(-1) == 0 {
-		m.maintenance.notify()
+func (r *storeRecovery) completeness(p *Partition, log *storage.Log, config *TopicConfig) logreport.State {
+	o, unconfirmed := r.startup.unconfirmed.get(p)
+	switch {
+	case log == nil && unconfirmed && config.Refusal == nil:
+		return logreport.Incomplete // it may yet start empty
+	case log == nil:
+		return 0
+	case !unconfirmed:
+		return logreport.Whole
+	case o.newDirectory:
+		return logreport.Incomplete | logreport.NewDirectory
+	case log.Incomplete():
+		return logreport.Incomplete
+	case r.keptAllWrites(log.Dir(), config.Log.FlushMessages == 1):
+		return logreport.Whole
 	}
-	p.origin = origin{}
-}
-
-// markComplete clears the marks of confirmed replicas. It syncs their logs, so Apply leaves
-// it to the maintenance goroutine. A loss is recorded first, because the mark is its evidence.
-func (m *Manager) markComplete() {
-	for _, p := range sortedPartitions(m.maintenance.complete.all()) {
-		p.mu.Lock()
-		log, undecided := p.onlineLogLocked(), p.logMayChangeLocked()
-		p.mu.Unlock()
-		if log == nil || !undecided && !m.losses.unsaved.has(p) && log.MarkComplete() == nil {
-			m.maintenance.complete.remove(p)
-		}
-	}
+	return 0
 }
 
 // describeLog returns what elections need to know of a replica.
-func (m *Manager) describeLog(p *Partition) logreport.Log {
+func (p *Partition) describeLog(r recovery) logreport.Log {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	out := logreport.Log{TopicID: p.topicID, Partition: p.tp.Partition, LeaderEpoch: p.leaderEpoch, End: logreport.End{LastEpoch: -1}, PreviousEpoch: -1}
 	log := p.onlineLogLocked()
+	out.State = r.completeness(p, log, p.config)
 	if log == nil {
-		out.State = logreport.Offline
-		if p.origin.unconfirmed && p.config.Refusal == nil {
-			out.State |= logreport.Incomplete // it may yet start empty
-		}
+		out.State |= logreport.Offline
 		return out
 	}
 	out.Directory, out.LEO, out.HighWatermark = log.Dir().ID(), log.LEO(), p.highWatermark
-	for _, r := range slices.Backward(log.Damage()) {
-		if r.Suspected {
+	for _, d := range slices.Backward(log.Damage()) {
+		if d.Suspected {
 			continue
 		}
-		if out.State |= logreport.Damaged; r.To >= out.LEO {
-			out.LEO = min(out.LEO, r.From)
-		} else if r.To > p.highWatermark {
-			out.DamageEnd = max(out.DamageEnd, r.To)
+		out.State |= logreport.Damaged
+		if d.To >= out.LEO {
+			out.LEO = min(out.LEO, d.From)
+		} else if d.To > p.highWatermark {
+			out.DamageEnd = max(out.DamageEnd, d.To)
 		}
 	}
 	if out.LEO > 0 {
@@ -220,16 +201,6 @@ func (m *Manager) describeLog(p *Partition) logreport.Log {
 	}
 	if out.EpochStart > log.LogStartOffset() {
 		out.PreviousEpoch = log.EpochFor(out.EpochStart - 1)
-	}
-	switch {
-	case !p.origin.unconfirmed:
-		out.State |= logreport.Whole
-	case p.origin.newDirectory:
-		out.State |= logreport.Incomplete | logreport.NewDirectory
-	case log.Incomplete():
-		out.State |= logreport.Incomplete
-	case m.keptAllWrites(log.Dir(), p.config.Log.FlushMessages == 1):
-		out.State |= logreport.Whole
 	}
 	if out.LEO < log.LEO() {
 		out.State &^= logreport.Whole

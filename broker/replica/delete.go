@@ -25,10 +25,10 @@ func (m *Manager) delete(steps []step, img *metadata.Image) {
 			}
 		}
 		p.stop(reason)
-		m.forgetOrigin(p)
-		m.reports.put(p, false, false)
-		m.untruncated.remove(p)
-		if neverOpened := m.unopened.remove(p) && !m.hasLog(p); !neverOpened && !strays[p.tp] && !departs {
+		m.recovery.forget(p)
+		m.missedTombstones.remove(p)
+		neverOpened := m.unopened.remove(p) && !m.recovery.hasLog(p)
+		if !neverOpened && !strays[p.tp] && !departs {
 			tps = append(tps, p.tp)
 		}
 	}

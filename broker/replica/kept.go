@@ -18,6 +18,20 @@ import (
 // it. A replica that must truncate records which may have been acknowledged keeps a copy of them
 // with the loss.
 
+// Losses returns the losses that no operator has released, oldest first. It reads no disk.
+func (m *Manager) Losses() []logreport.Loss { return m.recovery.listLosses() }
+
+// ReleaseLosses permanently removes the losses at the given paths, and returns them.
+func (m *Manager) ReleaseLosses(paths []string) (released []logreport.Loss, err error) {
+	return m.recovery.releaseLosses(paths)
+}
+
+// RecordLoss durably lists a loss from an offset on, of which this broker has no copy. It does
+// nothing if the loss is listed already.
+func (m *Manager) RecordLoss(p *Partition, from int64, reason string) error {
+	return m.recovery.recordLoss(p, from, reason)
+}
+
 // lossList holds the broker's losses.
 type lossList struct {
 	// listed is the result of the last scan of the disks, oldest first.
@@ -35,13 +49,12 @@ func (l *lossList) saved() []storage.Stray {
 	return nil
 }
 
-// Losses returns the losses that no operator has released, oldest first. It reads no disk.
-func (m *Manager) Losses() []logreport.Loss {
+func (r *storeRecovery) listLosses() []logreport.Loss {
 	var out []logreport.Loss
-	for _, s := range m.losses.saved() {
+	for _, s := range r.losses.saved() {
 		out = append(out, describeLoss(s))
 	}
-	for p, loss := range m.losses.unsaved.all() {
+	for p, loss := range r.losses.unsaved.all() {
 		out = append(out, describeLoss(storage.Stray{TopicPartition: p.tp, Loss: &loss}))
 	}
 	return out
@@ -54,45 +67,41 @@ func describeLoss(s storage.Stray) logreport.Loss {
 	}
 }
 
-// ReleaseLosses permanently removes the losses at the given paths, and returns them.
-func (m *Manager) ReleaseLosses(paths []string) (released []logreport.Loss, err error) {
-	defer m.readLosses()
+func (r *storeRecovery) releaseLosses(paths []string) (released []logreport.Loss, err error) {
+	defer r.readLosses()
 	wanted := make(map[string]bool, len(paths))
 	for _, path := range paths {
 		wanted[path] = true
 	}
-	for _, s := range m.losses.saved() {
+	for _, s := range r.losses.saved() {
 		if !wanted[s.Path] {
 			continue
 		}
-		if err := m.logs.ReleaseLoss(s); err != nil {
+		if err := r.logs.ReleaseLoss(s); err != nil {
 			return released, err
 		}
-		m.log.Info().Str("topic", s.Topic).Int32("partition", s.Partition).Str("path", s.Path).Msg("an operator has acknowledged lost records")
+		r.log.Info().Str("topic", s.Topic).Int32("partition", s.Partition).Str("path", s.Path).Msg("an operator has acknowledged lost records")
 		released = append(released, describeLoss(s))
 	}
 	return released, nil
 }
 
 // readLosses lists the losses on the disks, and removes the copies that have expired.
-func (m *Manager) readLosses() {
-	if m.logs == nil {
-		return
-	}
-	m.losses.reading.Lock()
-	defer m.losses.reading.Unlock()
-	losses, err := m.logs.ExpireLosses()
+func (r *storeRecovery) readLosses() {
+	r.losses.reading.Lock()
+	defer r.losses.reading.Unlock()
+	losses, err := r.logs.ExpireLosses()
 	if err != nil {
-		m.log.Warn().Err(err).Msg("cannot list the lost records")
+		r.log.Warn().Err(err).Msg("cannot list the lost records")
 	}
-	if err == nil || len(losses) >= len(m.losses.saved()) {
-		m.losses.listed.Store(&losses)
+	if err == nil || len(losses) >= len(r.losses.saved()) {
+		r.losses.listed.Store(&losses)
 	}
 }
 
 // saveLosses writes the unsaved losses. Those that fail, as on a full disk, stay listed.
-func (m *Manager) saveLosses() {
-	unsaved := m.losses.unsaved.all()
+func (r *storeRecovery) saveLosses() {
+	unsaved := r.losses.unsaved.all()
 	var done []*Partition
 	for _, p := range sortedPartitions(unsaved) {
 		p.mu.Lock()
@@ -111,46 +120,46 @@ func (m *Manager) saveLosses() {
 			loss.From = max(loss.From, disk.LocalLogStartOffset())
 			loss.To = loss.From
 		}
-		if m.logs.NoteLoss(p.tp, disk, loss) == nil {
+		if r.logs.NoteLoss(p.tp, disk, loss) == nil {
 			done = append(done, p)
 		}
 	}
 	if len(done) == 0 {
 		return
 	}
-	m.readLosses()
+	r.readLosses()
 	for _, p := range done {
-		m.losses.unsaved.remove(p)
+		r.losses.unsaved.remove(p)
 	}
 }
 
 // noteElection records a loss if an election may have lost records of which no replica will
 // keep a copy. It is called before the replica takes its new role.
-func (m *Manager) noteElection(p *Partition, log partitionLog, after *metadata.Partition) {
-	disk := log.local()
-	if disk == nil || m.logs == nil || after.Leader == protocol.NoNode {
+func (r *storeRecovery) noteElection(p *Partition, disk *storage.Log, after *metadata.Partition, oldCopy bool) {
+	if after.Leader == protocol.NoNode {
 		return
 	}
 	p.mu.Lock()
-	known, o, wasLastLeader, expires := p.leaderEpoch, p.origin, p.lastKnownLeader, p.config.UncleanElections
+	known, expires := p.leaderEpoch, p.config.UncleanElections
 	p.mu.Unlock()
 	leads, unclean := after.Leader == p.local, known >= 0 && after.UncleanEpoch > known
-	lostOwn := o.unconfirmed && disk.Incomplete() && !o.neverWritten
+	o, unconfirmed := r.startup.unconfirmed.get(p)
+	lostOwn := unconfirmed && disk.Incomplete() && !o.neverWritten
 	var reason string
 	switch {
-	case lostOwn && (unclean || leads && !m.startup.compares.Load()):
+	case lostOwn && (unclean || leads && !r.startup.compares.Load()):
 		reason = fmt.Sprintf("the log of broker %d was missing or cut short", p.local)
 		if o.newDirectory {
 			reason = fmt.Sprintf("broker %d has the new log directory %s", p.local, disk.Dir().ID())
 		}
 		reason += ", and no replica is known to have had all records"
-	case o.unconfirmed && (unclean || len(after.Replicas)-len(after.AddingReplicas) == 1) && m.restoredFromCopy():
+	case oldCopy && (unclean || len(after.Replicas)-len(after.AddingReplicas) == 1):
 		reason = fmt.Sprintf("broker %d has started from an old copy of its log directories, and no replica is known to have had all records", p.local)
 	case unclean && leads && len(after.RemovingReplicas) > 0 && slices.Contains(after.AddingReplicas, p.local):
 		// A loss that a departing replica records would leave with it.
 		reason = fmt.Sprintf("broker %d was elected before a reassignment had brought it in sync", p.local)
-	case unclean && leads && (!wasLastLeader || m.startup.compares.Load()):
-		if away := unavailableReplicas(m.image.Load(), after); len(away) > 0 {
+	case unclean && leads && (!r.lastLeaders.has(p) || r.startup.compares.Load()):
+		if away := unavailableReplicas(r.image(), after); len(away) > 0 {
 			reason = fmt.Sprintf("broker %d was elected while the replicas on brokers %v, which may have more, were unavailable", p.local, away)
 		}
 	}
@@ -158,10 +167,10 @@ func (m *Manager) noteElection(p *Partition, log partitionLog, after *metadata.P
 		return
 	}
 	from := disk.LEO()
-	m.log.Error().Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).Int64("offset", from).Str("reason", reason).
+	r.log.Error().Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).Int64("offset", from).Str("reason", reason).
 		Msg("records may be lost; see klamm partition losses")
-	m.losses.unsaved.add(p, storage.Loss{Reason: reason, Time: time.Now().UTC(), From: from, To: from, Expires: expires})
-	m.maintenance.notify()
+	r.losses.unsaved.add(p, storage.Loss{Reason: reason, Time: time.Now().UTC(), From: from, To: from, Expires: expires})
+	r.notify()
 }
 
 func unavailableReplicas(img *metadata.Image, p *metadata.Partition) []protocol.NodeID {
@@ -220,41 +229,36 @@ type keptRange struct {
 	from, to    int64
 }
 
-func (m *Manager) keep(p *Partition, log partitionLog, loss storage.Loss) error {
+func (r *storeRecovery) keep(p *Partition, log partitionLog, loss storage.Loss) error {
 	disk := log.local()
-	if disk == nil || m.logs == nil {
-		return nil
-	}
-	err := m.logs.KeepRecords(p.tp, disk, loss)
+	err := r.logs.KeepRecords(p.tp, disk, loss)
 	if loss.Expires && errors.Is(err, storage.ErrCopyDoesNotFit) {
-		err = m.logs.NoteLoss(p.tp, disk, loss) // the topic prefers availability
+		err = r.logs.NoteLoss(p.tp, disk, loss) // the topic prefers availability
 	}
 	if err != nil {
 		err = fmt.Errorf("the replica must give up offsets %d to %d and cannot keep a copy; free space in its log directory: %w", loss.From, loss.To-1, err)
-		if m.untruncated.add(p, err) {
-			m.log.Error().Err(err).Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).Msg("partition is offline")
+		if r.untruncated.add(p, err) {
+			r.log.Error().Err(err).Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).Msg("partition is offline")
 		}
 		return err
 	}
-	m.untruncated.remove(p)
-	m.readLosses()
-	m.log.Warn().Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).Int64("from", loss.From).Int64("to", loss.To).
+	r.untruncated.remove(p)
+	r.readLosses()
+	r.log.Warn().Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).Int64("from", loss.From).Int64("to", loss.To).
 		Str("reason", loss.Reason).Msg("giving up records that may have been acknowledged; see klamm partition losses")
 	return nil
 }
 
-// RecordLoss durably lists a loss from an offset on, of which this broker has no copy. It does
-// nothing if the loss is listed already.
-func (m *Manager) RecordLoss(p *Partition, from int64, reason string) error {
+func (r *storeRecovery) recordLoss(p *Partition, from int64, reason string) error {
 	state := p.TierState()
 	if state.Log == nil {
 		return protocol.ErrNotLeaderForPartition
 	}
-	if slices.ContainsFunc(m.losses.saved(), func(s storage.Stray) bool { return s.TopicPartition == p.tp && s.Loss.Reason == reason }) {
+	if slices.ContainsFunc(r.losses.saved(), func(s storage.Stray) bool { return s.TopicPartition == p.tp && s.Loss.Reason == reason }) {
 		return nil
 	}
-	defer m.readLosses()
-	m.log.Error().Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).Int64("offset", from).Str("reason", reason).
+	defer r.readLosses()
+	r.log.Error().Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).Int64("offset", from).Str("reason", reason).
 		Msg("records are lost; see klamm partition losses")
-	return m.logs.NoteLoss(p.tp, state.Log, storage.Loss{Reason: reason, From: from, To: from, Expires: state.Config.UncleanElections})
+	return r.logs.NoteLoss(p.tp, state.Log, storage.Loss{Reason: reason, From: from, To: from, Expires: state.Config.UncleanElections})
 }

@@ -51,6 +51,8 @@ var electUncleanly = []func(*record.PartitionChange){
 	func(c *record.PartitionChange) { c.LeaderRecovery = 0 },
 }
 
+func recoveryOf(m *Manager) *storeRecovery { return m.recovery.(*storeRecovery) }
+
 func truncate(p *Partition, offset int64) error {
 	at, _ := p.Position()
 	return p.Truncate(at, 0, offset)
@@ -192,7 +194,7 @@ func TestReplicaDescribesItsEpochsAndStanding(t *testing.T) {
 		func(c *record.PartitionChange) { c.Leader, c.ISR = protocol.NoNode, []protocol.NodeID{} },
 	)
 	claim := n.manager.DescribeReplica(p.tp).Claim()
-	for _, l := range []logreport.Log{n.manager.describeLog(p), claim.Log} {
+	for _, l := range []logreport.Log{p.describeLog(n.manager.recovery), claim.Log} {
 		if l.LastEpoch != 2 || l.EpochStart != 6 || l.PreviousEpoch != 0 || l.HighWatermark < 4 {
 			t.Errorf("got %+v, want epoch 2 from offset 6 after epoch 0, with 4 committed records or more", l)
 		}
@@ -225,7 +227,7 @@ func TestLogIsWholeOnlyAfterAnUnbrokenChainOfProcesses(t *testing.T) {
 			cfg.BootID = "this"
 			m := NewManager(cfg, n.manager.log)
 			m.LogReportAnswered(logreport.Ack{PreviousEpoch: 7}, true)
-			if got := m.keptAllWrites(dir, c.synced); got != c.want {
+			if got := recoveryOf(m).keptAllWrites(dir, c.synced); got != c.want {
 				t.Errorf("got %v, want %v", got, c.want)
 			}
 		})
@@ -237,9 +239,8 @@ func TestDirectoryWithoutABootStaysUntrusted(t *testing.T) {
 	n := newNode(t)
 	m := NewManager(n.manager.cfg, n.manager.log)
 	m.LogReportAnswered(logreport.Ack{PreviousEpoch: 7}, true)
-	m.started.Store(true)
-	m.startup.unconfirmed.Store(1)
-	m.saveBoots()
+	recoveryOf(m).startup.unconfirmed.add(new(Partition), origin{})
+	m.recovery.maintain(true)
 	if boot, ok := n.store.Dirs()[0].LastBoot(); !ok || boot.BrokerEpoch >= 7 {
 		t.Errorf("the directory records %+v, %v; want a boot that precedes every registration", boot, ok)
 	}
@@ -263,13 +264,13 @@ func TestBrokerStaysFencedUntilAllUrgentReportsHaveArrived(t *testing.T) {
 func TestLossWaitsForTheLogOfItsReplica(t *testing.T) {
 	n, opened := formerLeader(t)
 	p := newPartition(opened.tp, opened.topicID, 1, opened.Config(), n.manager)
-	n.manager.losses.unsaved.add(p, storage.Loss{Reason: "elected", From: 6, To: 6})
-	n.manager.saveLosses()
-	if !n.manager.losses.unsaved.has(p) {
+	recoveryOf(n.manager).losses.unsaved.add(p, storage.Loss{Reason: "elected", From: 6, To: 6})
+	n.manager.recovery.maintain(true)
+	if !n.manager.recovery.hasUnsavedLoss(p) {
 		t.Fatal("the loss was dropped")
 	}
 	p.become(registration(1, 1, 1), actionLead, opened.log, 0)
-	n.manager.saveLosses()
+	n.manager.recovery.maintain(true)
 	n.restart(n.image)
 	n.wantLosses("6-6 in 0 batches")
 }

@@ -10,6 +10,19 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
+// LogReport returns the report for the next heartbeat.
+func (m *Manager) LogReport() logreport.Report { return m.recovery.logReport() }
+
+// LogReportDue reports whether LogReport has something that it has not returned yet.
+func (m *Manager) LogReportDue() bool { return m.recovery.logReportDue() }
+
+// LogReportAnswered handles the response to a heartbeat. compares is false if the controller has
+// ignored the report.
+func (m *Manager) LogReportAnswered(ack logreport.Ack, compares bool) {
+	m.repairs.SetControllerElects(compares)
+	m.recovery.logReportAnswered(ack, compares)
+}
+
 // reportSet holds the replicas that heartbeats describe to the controller.
 type reportSet struct {
 	mu sync.Mutex // a leaf
@@ -61,7 +74,7 @@ func (s *reportSet) next() (batch []*Partition, partial, moreUrgent bool) {
 	n := min(len(s.due), logreport.MaxLogs)
 	batch, s.due = s.due[:n], s.due[n:]
 	s.sent = batch
-	if partial = len(s.urgent) > n; !partial {
+	if len(s.urgent) <= n {
 		return batch, false, false
 	}
 	urgent := 0
@@ -97,61 +110,53 @@ func (s *reportSet) acknowledged() {
 	s.sent = nil
 }
 
-// track decides whether heartbeats describe a replica from now on.
-func (m *Manager) track(p *Partition, after *metadata.Partition) {
-	p.mu.Lock()
-	unconfirmed := p.origin.unconfirmed
-	p.mu.Unlock()
+func (r *storeRecovery) track(p *Partition, after *metadata.Partition) {
+	unconfirmed := r.startup.unconfirmed.has(p)
 	leaderless := after.Leader == protocol.NoNode
-	if m.logs == nil || !leaderless && !unconfirmed {
-		m.reports.put(p, false, false)
+	if !leaderless && !unconfirmed {
+		r.reports.put(p, false, false)
 		return
 	}
 	inISR := leaderless && slices.Contains(after.ISR, p.local)
 	trusted := inISR || slices.Contains(after.ELR, p.local) || slices.Contains(after.LastKnownELR, p.local)
 	// Without ELR, the last member stays in the ISR unless its report shows that it may lack
 	// records.
-	urgent := inISR && unconfirmed || trusted && m.describeLog(p).State.Has(logreport.Incomplete)
-	m.reports.put(p, leaderless || urgent, urgent)
+	urgent := inISR && unconfirmed || trusted && p.describeLog(r).State.Has(logreport.Incomplete)
+	r.reports.put(p, leaderless || urgent, urgent)
 }
 
-// LogReport returns the report for the next heartbeat.
-func (m *Manager) LogReport() logreport.Report {
-	batch, partial, moreUrgent := m.reports.next()
+func (r *storeRecovery) logReport() logreport.Report {
+	batch, partial, moreUrgent := r.reports.next()
 	// Until the controller has named the previous registration, no log can be shown to be whole.
-	if _, known := m.startup.previousRegistration(); !known {
+	if _, known := r.startup.previousRegistration(); !known {
 		return logreport.Report{Unfinished: len(batch) > 0}
 	}
 	report := logreport.Report{Partial: partial, Unfinished: moreUrgent}
 	for _, p := range batch {
-		report.Logs = append(report.Logs, m.describeLog(p))
+		report.Logs = append(report.Logs, p.describeLog(r))
 	}
 	return report
 }
 
-// LogReportDue reports whether LogReport has something that it has not returned yet.
-func (m *Manager) LogReportDue() bool { return m.reports.hasUnsent() }
+func (r *storeRecovery) logReportDue() bool { return r.reports.hasUnsent() }
 
-// LogReportAnswered handles the response to a heartbeat. compares is false if the controller has
-// ignored the report.
-func (m *Manager) LogReportAnswered(ack logreport.Ack, compares bool) {
-	m.startup.compares.Store(compares)
-	m.repairs.SetControllerElects(compares)
-	m.startup.mu.Lock()
-	first := m.startup.previous == nil
+func (r *storeRecovery) logReportAnswered(ack logreport.Ack, compares bool) {
+	r.startup.compares.Store(compares)
+	r.startup.mu.Lock()
+	first := r.startup.previous == nil
 	if first {
-		m.startup.previous = &ack
+		r.startup.previous = &ack
 	}
-	m.startup.mu.Unlock()
+	r.startup.mu.Unlock()
 	if !first {
-		m.reports.acknowledged()
+		r.reports.acknowledged()
 		return
 	}
 	// The first heartbeat has described no replica.
-	m.reports.mu.Lock()
-	m.reports.due, m.reports.changed = nil, true
-	m.reports.mu.Unlock()
-	m.maintenance.notify()
+	r.reports.mu.Lock()
+	r.reports.due, r.reports.changed = nil, true
+	r.reports.mu.Unlock()
+	r.notify()
 }
 
 // maxReportedEpochs limits the leader epochs in DescribeReplica.
@@ -168,7 +173,7 @@ func (m *Manager) DescribeReplica(tp protocol.TopicPartition) *logreport.Replica
 	if !ok {
 		return nil
 	}
-	l := m.describeLog(p)
+	l := p.describeLog(m.recovery)
 	out := &logreport.Replica{End: l.End, State: l.State}
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -84,17 +84,19 @@ type partitionKey struct {
 // Manager holds the partitions of this broker and applies metadata changes to them.
 type Manager struct {
 	cfg      Config
-	logs     *storage.Store // the store behind cfg.Store; nil unless that came from NewStore
 	log      zerolog.Logger
 	proposer *proposer
 	image    atomic.Pointer[metadata.Image] // the newest that Apply was given
 	arrivals arrivals
-	poller   peer.Poller // for departures and tombstones
 	// assignments are the directory assignments to report to the controller.
 	assignments assignments
 	mover       *mover
+	recovery    recovery
+	maintenance maintenance
+	departures  departures
 	repairs     *repair.Service
 	tombstones  tombstone.Service
+	poller      peer.Poller // for departures and tombstones
 
 	partitions partitionTable             // only Apply changes it
 	topics     map[protocol.UUID]*Traffic // by topic ID; only Apply uses it
@@ -103,14 +105,11 @@ type Manager struct {
 	isrs    isrCounts
 	writes  [writeShards]pendingWrites
 
-	// unopened are the replicas whose logs cannot be opened or are refused. untruncated are
-	// those that cannot follow their leader, because a copy of their records does not fit.
-	unopened, untruncated partitionSet[error]
-	startup               startup
-	reports               reportSet
-	losses                lossList
-	maintenance           maintenance
-	departures            departures
+	// unopened are the replicas whose logs cannot be opened or are refused.
+	unopened partitionSet[error]
+	// missedTombstones are the replicas whose logs may be from an earlier assignment; see
+	// maybeResetAddingReplica.
+	missedTombstones partitionSet[struct{}]
 
 	// applying is held while roles change, by Apply and by the retries of offline replicas.
 	// It is taken before every other lock.
@@ -131,11 +130,7 @@ func NewManager(cfg Config, log zerolog.Logger) *Manager {
 	m.assignments = assignments{wake: make(chan struct{}, 1), pending: make(map[partitionKey]protocol.UUID)}
 	m.maintenance.wake = make(chan struct{}, 1)
 	m.departures = departures{wake: make(chan struct{}, 1), pending: make(map[protocol.TopicPartition]*departure)}
-	if disk, ok := cfg.Store.(*diskStore); ok {
-		m.logs = disk.logs
-		m.startup.read(m.logs)
-		m.readLosses()
-	}
+	m.recovery = m.newRecovery()
 	m.poller.Log = log
 	m.repairs = m.newRepairs()
 	m.mover = newMover(cfg.Moves)
@@ -176,7 +171,7 @@ func (m *Manager) Apply(delta *metadata.Delta, img *metadata.Image) {
 	m.delete(plan.deleted, img)
 	m.settleDepartures(img)
 	if !m.started.Load() {
-		m.noteOrigins(plan, img)
+		m.recovery.noteOrigins(plan, img)
 		m.setAside(img)
 	}
 	m.applyPlan(plan, img)
@@ -304,37 +299,24 @@ func (m *Manager) updateFetchers(plan plan) {
 func (m *Manager) change(s step) {
 	p := s.partition
 	defer p.writes.begin().Add(-1) // opening a log can hang like an append
-	defer m.track(p, s.after)
-	log, checkpointed, err := m.openLog(p, s.after)
-	if err == nil {
-		err = m.maybeResetAddingReplica(p, log, s.after)
-	}
-	if err == nil {
-		err = p.assignStartRole(log, s.after)
-	}
+	log, checkpointed, err := m.prepareLog(p, s.after)
 	if err != nil {
 		m.takeOffline(p, s.after, err)
 		return
 	}
-	if s.act != actionUpdate {
-		m.untruncated.remove(p) // whether it must truncate depends on the leader
-	}
+	oldCopy := m.recovery.beforeRole(s, log)
+	p.noteTierElection(log, s.after, oldCopy)
 	if m.unopened.remove(p) {
 		s.act = transition(p.local, localState{}, s.after) // it has no role to update
 		m.log.Info().Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).Msg("partition is online again")
 	}
-	m.noteElection(p, log, s.after)
-	m.noteTierElection(p, log, s.after)
 	wasAdding := p.isAdding()
 	p.become(s.after, s.act, log, checkpointed)
-	if wasAdding && !p.isAdding() {
-		m.maintenance.added.add(p, struct{}{})
-		m.maintenance.notify()
-	}
 	if p.tier != nil && s.act != actionUpdate {
 		p.tier.RoleChanged(p)
 	}
-	m.confirm(p, log, s.after)
+	m.recovery.afterRole(s)
+	m.maintenance.queueSyncs(p, log, s.after, wasAdding)
 	m.resumeMove(p)
 	if end, due := p.unflushed(); due && s.act == actionLead {
 		if err := p.flush(end); err != nil {
@@ -348,14 +330,16 @@ func (m *Manager) change(s step) {
 	}
 }
 
-// hasLog reports whether the store has a log of the partition with its topic ID, or a
-// directory that it cannot open.
-func (m *Manager) hasLog(p *Partition) bool {
-	if m.logs == nil {
-		return false
+// prepareLog opens a replica's log if necessary, and makes it fit for the role in after.
+func (m *Manager) prepareLog(p *Partition, after *metadata.Partition) (log partitionLog, checkpointed int64, err error) {
+	log, checkpointed, err = m.recovery.openLog(p, after)
+	if err != nil {
+		return nil, 0, err
 	}
-	log, ok := m.logs.Get(p.tp)
-	return ok && log.TopicID() == p.topicID || m.logs.Unopened(p.tp)
+	if err := m.maybeResetAddingReplica(p, log, after); err != nil {
+		return nil, 0, err
+	}
+	return log, checkpointed, p.assignStartRole(log, after)
 }
 
 // setAside renames the logs of partitions that are not assigned to this broker, such as those that
@@ -441,6 +425,10 @@ func (m *Manager) isrMayChange(p *Partition) { m.proposer.add(p) }
 
 func (m *Manager) firstFetch(p *Partition, follower protocol.NodeID, epoch protocol.LeaderEpoch) {
 	m.arrivals.arrived(follower, p, epoch)
+}
+
+func (m *Manager) keep(p *Partition, log partitionLog, loss storage.Loss) error {
+	return m.recovery.keep(p, log, loss)
 }
 
 func (m *Manager) truncated(tp protocol.TopicPartition, offset, end int64) {

@@ -19,8 +19,8 @@ type OfflineReplica struct {
 // and partition. It omits those of a failed log directory.
 func (m *Manager) OfflineReplicas() []OfflineReplica {
 	var out []OfflineReplica
-	for _, set := range []*partitionSet[error]{&m.unopened, &m.untruncated} {
-		for p, err := range set.all() {
+	for _, causes := range []map[*Partition]error{m.unopened.all(), m.recovery.blocked()} {
+		for p, err := range causes {
 			out = append(out, OfflineReplica{p.tp, err})
 		}
 	}
@@ -40,6 +40,7 @@ func (m *Manager) takeOffline(p *Partition, after *metadata.Partition, cause err
 	if m.isHealing() && img.Level().HasDirectories() && directoryOnline(img, after, p.local) {
 		m.assignments.add(map[partitionKey]protocol.UUID{p.key(): protocol.LostDir})
 	}
+	m.recovery.track(p, after)
 }
 
 // directoryOnline reports whether the controller considers a replica's directory usable.
@@ -59,7 +60,7 @@ func assignedDirectory(p *metadata.Partition, id protocol.NodeID) protocol.UUID 
 
 // retryOffline tries again to open the replicas that takeOffline has stopped.
 func (m *Manager) retryOffline() {
-	if len(m.unopened.all()) == 0 {
+	if m.unopened.isEmpty() {
 		return
 	}
 	m.applying.Lock()

@@ -26,6 +26,9 @@ const (
 )
 
 // Partition is the replica of one partition on this broker. It is safe for concurrent use.
+//
+// A feature adds no field unless an append or a read needs it. It keeps its state in its own type,
+// and works on a snapshot such as TierState.
 type Partition struct {
 	tp      protocol.TopicPartition
 	topicID protocol.UUID
@@ -84,15 +87,9 @@ type Partition struct {
 	leaderHighWatermark int64
 	// appendFailed is set if the last append as a follower failed.
 	appendFailed bool
-	// missedTombstones is set while the log may be from an earlier assignment; see
-	// maybeResetAddingReplica.
-	missedTombstones bool
 
-	origin origin
-	// uncleanEpoch is the metadata's UncleanEpoch. lastKnownLeader is set while the partition
-	// has no leader and this replica was the last.
-	uncleanEpoch    protocol.LeaderEpoch
-	lastKnownLeader bool
+	// uncleanEpoch is the metadata's UncleanEpoch.
+	uncleanEpoch protocol.LeaderEpoch
 	// matchedIn is the last leader epoch in which this log was found to be a prefix of the
 	// leader's, or -1.
 	matchedIn protocol.LeaderEpoch
@@ -167,6 +164,13 @@ func (p *Partition) localState() localState {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return localState{hosted: true, leaderEpoch: p.leaderEpoch, partitionEpoch: p.partitionEpoch}
+}
+
+// hasOpened reports whether the partition has a log.
+func (p *Partition) hasOpened() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.log != nil
 }
 
 // openLog returns the partition's log, opening it the first time.
@@ -277,8 +281,7 @@ func (p *Partition) setReplicasLocked(after *metadata.Partition) {
 	p.isr = isrState{committed: after.ISR}
 	p.eligible = after.ELR
 	p.recovery, p.uncleanEpoch = after.LeaderRecovery, after.UncleanEpoch
-	p.lastKnownLeader = slices.Contains(after.LastKnownELR, p.local)
-	if after.Leader != protocol.NoNode && slices.Contains(after.ISR, p.local) {
+	if isInSync(after, p.local) {
 		p.matchedIn = after.LeaderEpoch
 	}
 	p.adding = after.AddingReplicas

@@ -33,11 +33,22 @@ func (s *partitionSet[V]) remove(p *Partition) bool {
 	return had
 }
 
-func (s *partitionSet[V]) has(p *Partition) bool {
+func (s *partitionSet[V]) get(p *Partition) (value V, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	_, ok := s.values[p]
+	value, ok = s.values[p]
+	return value, ok
+}
+
+func (s *partitionSet[V]) has(p *Partition) bool {
+	_, ok := s.get(p)
 	return ok
+}
+
+func (s *partitionSet[V]) isEmpty() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.values) == 0
 }
 
 // all returns a copy.

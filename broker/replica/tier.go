@@ -169,8 +169,8 @@ func (p *Partition) restartLocked(prefix storage.RemotePrefix) error {
 }
 
 // noteTierElection keeps a new leader from serving if it may lack records that were uploaded. It is
-// called before the replica takes its role.
-func (m *Manager) noteTierElection(p *Partition, log partitionLog, after *metadata.Partition) {
+// called before the replica takes its role. oldCopy is the result of recovery.beforeRole.
+func (p *Partition) noteTierElection(log partitionLog, after *metadata.Partition, oldCopy bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch disk := log.local(); {
@@ -178,8 +178,7 @@ func (m *Manager) noteTierElection(p *Partition, log partitionLog, after *metada
 	case after.Leader != p.local:
 		p.awaitsManifest = p.awaitsManifest && !slices.Contains(after.ISR, p.local)
 	case p.role != roleLeader && after.LeaderEpoch > 0:
-		p.awaitsManifest = disk.Incomplete() || after.UncleanEpoch > max(log.EpochFor(log.LEO()-1), 0) ||
-			p.origin.unconfirmed && m.restoredFromCopy()
+		p.awaitsManifest = disk.Incomplete() || after.UncleanEpoch > max(log.EpochFor(log.LEO()-1), 0) || oldCopy
 	}
 }
 
