@@ -18,20 +18,25 @@
 // Decisions such as transition and nextHighWatermark are functions over small structs.
 // A follower's parked fetch ends when it is assigned another partition of this leader
 // (arrivals.go), and its fetches skip idle partitions (watch.go). A replica moves between
-// log directories through a future replica (KIP-113, move.go). loss.go reports the
-// records that an unclean election has lost. A damaged replica fetches the damaged offsets
-// again (heal.go), and withdraws from elections meanwhile, as does one on a full disk
-// (withdraw.go) and one that cannot be opened (offline.go). Heartbeats report the logs of
-// partitions without a leader (log_report.go), and whether they are whole (completeness.go).
-// A follower copies records that may have been acknowledged before it truncates them (kept.go).
-// A reassigned replica's log is deleted (delete.go) once the added replicas have synced (departure.go).
+// log directories through a future replica (KIP-113, move.go). A replica that cannot be opened
+// withdraws from elections (offline.go). A reassigned replica's log is deleted (delete.go) once
+// the added replicas have synced (departure.go).
 // Only a leader decides where a log begins (log_start.go).
 // Reads below the local log start offset go to a Tier (tier.go).
 //
+// The type recovery (recovery.go) knows about lost records. Heartbeats report the logs of
+// partitions without a leader (log_report.go), and whether they are whole (completeness.go).
+// A follower copies records that may have been acknowledged before it truncates them (kept.go).
+// The leader reports the records that an unclean election has lost (loss.go).
+//
+// Other features attach from outside, and work on snapshots of the replicas. broker/internal/repair
+// withdraws and repairs damaged replicas (heal.go). broker/internal/tombstone permits the removal
+// of tombstones (compaction.go).
+//
 // Goroutines: Run proposes ISR changes (KIP-497) and has one for disk work (maintenance.go) and
 // one for departures. RunAssignments reports the replicas' directories (KIP-858), RunMoves copies
-// future replicas, and RunHealing has a goroutine for each repair. The metadata goroutine calls
-// Apply, which uses workers while it runs. A waiting request is a Waiter on which its
+// future replicas, and RunHealing and RunRemovals run those two packages. The metadata goroutine
+// calls Apply, which uses workers while it runs. A waiting request is a Waiter on which its
 // connection's writer blocks.
 //
 // PollWrites finds appends and syncs that hang (pending_writes.go).
