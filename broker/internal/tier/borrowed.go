@@ -28,7 +28,7 @@ func (s *Service) Seed(ctx context.Context, p *replica.Partition, first *remote.
 		return cmp.Or(err, errHistoryChanged)
 	}
 	k.openWriter()
-	if err := k.committed(t.writer.TakeOver(ctx, *first)); err != nil {
+	if err := k.fence(ctx, *first); err != nil {
 		return err
 	}
 	return k.reconcile(ctx)

@@ -3,6 +3,7 @@
 //
 //	service.go    schedules each partition's tasks
 //	lead.go       a leader compares its log with the manifest, applies retention and collects garbage
+//	gap.go        it reports or closes a gap between the manifest and its local records
 //	upload.go     it uploads segments and commits them
 //	offload.go    each replica deletes the local segments that it finds in the bucket
 //	restart.go    a replica continues after the records that the bucket holds

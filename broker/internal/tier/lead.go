@@ -76,7 +76,8 @@ func (k task) refresh(ctx context.Context) error {
 	return err
 }
 
-// takeOver fences the earlier leaders. Their last manifest can be newer than the one read before.
+// takeOver fences the earlier leaders, unless a gap suggests that the bucket has lost a manifest.
+// Their last manifest can be newer than the one read before.
 func (k task) takeOver(ctx context.Context) error {
 	w := k.t.writer
 	if w.Settled() {
@@ -90,12 +91,17 @@ func (k task) takeOver(ctx context.Context) error {
 		}
 		// A takeover goes ahead despite a gap if it has begun, or if it cuts or releases the manifest.
 		m, r := w.Manifest, remote.ReplicaOf(k.Log)
-		if m == nil || k.tiered() && !w.IsOwner() && m.Match(r) == m.End && k.uploadedEnd() < r.LocalStart {
-			return k.t.gap(k.uploadedEnd(), r.LocalStart)
+		if m == nil || k.tiered() && !w.IsOwner() && m.Match(r) == m.End && k.hasGap(r) {
+			return k.gapError(r)
 		}
 	}
-	first := remote.Manifest{Topic: k.t.TopicPartition().Topic}.Next(remote.ReplicaOf(k.Log), k.LeaderEpoch)
-	return k.committed(w.TakeOver(ctx, first))
+	return k.fence(ctx, remote.Manifest{Topic: k.t.TopicPartition().Topic}.Next(remote.ReplicaOf(k.Log), k.LeaderEpoch))
+}
+
+// fence fences the earlier leaders, and commits their last manifest in this epoch, or first if the
+// bucket has none. The caller must have ruled out that the bucket has lost a later manifest.
+func (k task) fence(ctx context.Context, first remote.Manifest) error {
+	return k.committed(k.t.writer.TakeOver(ctx, first))
 }
 
 func (k task) committed(err error) error {
@@ -219,70 +225,6 @@ func extentAbove(segments []storage.SegmentExtent, offset int64) (bytes int64, c
 		}
 	}
 	return bytes, count
-}
-
-// errGap marks records that are neither on this broker nor in the bucket.
-var errGap = errors.New("no manifest lists them")
-
-func (t *partition) gap(from, to int64) error {
-	return fmt.Errorf("offsets %d to %d are not on this broker, and below %s %w; check klamm.remote.url, restore the objects, move the leader to a replica that has them, or give them up with klamm topic delete-records",
-		from, to-1, t.folder.Prefix, errGap)
-}
-
-// checkGap fails if the manifest does not reach the local records, and cannot be extended to them.
-// Nothing is uploaded then.
-func (k task) checkGap(ctx context.Context) error {
-	r := remote.ReplicaOf(k.Log)
-	if k.uploadedEnd() >= r.LocalStart {
-		return nil
-	}
-	if err := k.refresh(ctx); err != nil {
-		return err
-	}
-	m := cmp.Or(k.t.writer.Manifest, &remote.Manifest{})
-	switch {
-	case k.uploadedEnd() >= r.LocalStart:
-		return errHistoryChanged
-	case r.LocalStart <= m.Released: // this broker has missed that tiering was turned off
-	case len(m.Segments) == 0 && !k.Log.HasOffloaded(): // they expired before tiering was turned on
-	case len(m.Abandoned) > 0:
-		return k.reclaim(ctx, r)
-	default:
-		return k.t.gap(k.uploadedEnd(), r.LocalStart)
-	}
-	return k.t.Expire(k.LeaderEpoch, r.LocalStart)
-}
-
-// reclaim closes a gap with the segments of this leader's history that another leader has overwritten.
-func (k task) reclaim(ctx context.Context, r remote.Replica) error {
-	w := k.t.writer
-	// The gap may instead come from lost manifests, which a takeover would hide once they are restored.
-	if !w.Settled() {
-		if found, err := w.Reclaimable(ctx, r); len(found) == 0 {
-			return cmp.Or(err, k.t.gap(k.uploadedEnd(), r.LocalStart))
-		}
-		if err := k.committed(w.TakeOver(ctx, *w.Manifest)); err != nil {
-			return err
-		}
-	}
-	if w.Manifest.Match(r) < w.Manifest.End || k.uploadedEnd() >= r.LocalStart {
-		return errHistoryChanged
-	}
-	producers, err := k.Log.ProducerSnapshot(r.LocalStart)
-	if err != nil {
-		return err
-	}
-	switch next, err := w.Reclaim(ctx, r, producers); {
-	case err != nil:
-		return k.committed(err)
-	case next == nil:
-		return k.t.gap(k.uploadedEnd(), r.LocalStart)
-	case !k.unchanged():
-		return k.committed(errHistoryChanged)
-	default:
-		k.t.event(k.s.log.Info()).Int64("from", k.uploadedEnd()).Int64("to", r.LocalStart).Msg("using remote segments again that another leader had overwritten")
-		return k.committed(w.Commit(ctx, *next))
-	}
 }
 
 // uploadedEnd returns the offset at which the next upload begins.
