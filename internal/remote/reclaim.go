@@ -31,6 +31,7 @@ func (w *Writer) Reclaim(ctx context.Context, r Replica, producers []byte) (*Man
 }
 
 // Reclaimable returns the segments that Reclaim would use, the newest first. It needs no takeover.
+// A leader repeats the search in each round while it has a gap, so the writer downloads each epoch only once.
 func (w *Writer) Reclaimable(ctx context.Context, r Replica) (found []Segment, _ error) {
 	m := w.Manifest
 	// The segments were in one manifest when the replica offloaded them, so each ends where the next begins.
@@ -41,6 +42,16 @@ func (w *Writer) Reclaimable(ctx context.Context, r Replica) (found []Segment, _
 			return nil, err
 		}
 		found, from = append(found, s), s.Base
+	}
+	// An object may have been lost since its epoch was read. The next search then passes over it.
+	for _, s := range found {
+		switch err := w.CheckObjects(ctx, s); {
+		case IsLost(err):
+			clear(w.epochs)
+			return nil, nil
+		case err != nil:
+			return nil, err
+		}
 	}
 	return found, nil
 }
@@ -55,7 +66,7 @@ func (w *Writer) abandonedUpTo(ctx context.Context, r Replica, end int64) (_ Seg
 			continue
 		}
 		// Logs with the same leader epoch at an offset have the same records up to it (KIP-101).
-		switch epoch, err := w.readEpoch(ctx, s, end-1); {
+		switch epoch, err := w.epochAt(ctx, segmentOffset{s, end - 1}); {
 		case err == nil && epoch == want:
 			return s, true, nil
 		case err != nil && !IsLost(err):
@@ -63,6 +74,29 @@ func (w *Writer) abandonedUpTo(ctx context.Context, r Replica, end int64) (_ Seg
 		}
 	}
 	return Segment{}, false, nil
+}
+
+// segmentOffset is one of a segment's offsets.
+type segmentOffset struct {
+	segment Segment
+	offset  int64
+}
+
+// epochAt remembers the results of readEpoch. It remembers no failure, because an operator may
+// restore a lost object.
+func (w *Writer) epochAt(ctx context.Context, at segmentOffset) (protocol.LeaderEpoch, error) {
+	if epoch, ok := w.epochs[at]; ok {
+		return epoch, nil
+	}
+	epoch, err := w.readEpoch(ctx, at.segment, at.offset)
+	if err != nil {
+		return 0, err
+	}
+	if w.epochs == nil {
+		w.epochs = make(map[segmentOffset]protocol.LeaderEpoch)
+	}
+	w.epochs[at] = epoch
+	return epoch, nil
 }
 
 // readEpoch downloads the leader epoch of one of a segment's offsets.

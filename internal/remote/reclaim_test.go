@@ -2,6 +2,7 @@ package remote
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -83,5 +84,20 @@ func TestReclaimUsesOnlyTheLeadersHistory(t *testing.T) {
 				t.Errorf("got %q, want %q", got, c.want)
 			}
 		})
+	}
+}
+
+func TestReclaimPassesOverASegmentThatIsLostAfterASearch(t *testing.T) {
+	l := newLeader(t, memstore.New(), 5)
+	l.takeOver()
+	history := []protocol.LeaderEpoch{1, 1, 2, 2}
+	first, second := l.uploadHistory(history, 2, 4), l.uploadHistory(history, 2, 4)
+	r := Replica{LocalStart: 4, LEO: 5, Epochs: []storage.EpochEntry{{Epoch: 1}, {Epoch: 2, Start: 2}}}
+	l.must(l.Commit(t.Context(), Manifest{Abandoned: []Segment{first[1], second[1]}}.Next(r, l.Epoch, first[0])))
+	for i, want := range [][]Segment{first[1:], nil, second[1:]} {
+		if found, err := l.Reclaimable(t.Context(), r); err != nil || !slices.Equal(found, want) {
+			t.Errorf("search %d has found %+v and %v, want %+v", i, found, err, want)
+		}
+		l.must(l.Store.Delete(t.Context(), l.Prefix+first[1].LogName()))
 	}
 }

@@ -27,6 +27,8 @@ type Writer struct {
 	owner   bool      // the fence is in place, and Head was read after it
 	pending *Manifest // a commit with an unknown outcome
 	uploads int64
+	// epochs has the leader epochs that were read from abandoned segments. Objects never change.
+	epochs map[segmentOffset]protocol.LeaderEpoch
 }
 
 // Settled reports whether this writer has committed the newest manifest.

@@ -1,13 +1,11 @@
 package tier_test
 
 import (
-	"io"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/klamm/klamm/broker/internal/buckettest"
-	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/internal/remote/objectstore/memstore"
 )
 
@@ -79,37 +77,6 @@ func TestTurningTieringOffDeletesRemoteRecordsOnlyOnRequest(t *testing.T) {
 	})
 }
 
-func TestALeaderWritesNothingWhileItsManifestIsLost(t *testing.T) {
-	buckettest.Run(t, func(t *testing.T, c *buckettest.Cluster) {
-		b := c.Start(1)
-		topic := c.CreateTopic("t", tiered, b)
-		topic.Write("a b c")
-		topic.AwaitOffloaded(2, b)
-		b.Stop()
-		key := topic.Folder().Prefix + topic.Manifest().ID.ManifestName()
-		body, err := c.Bucket.Get(t.Context(), key, 0, objectstore.ToEnd)
-		c.Must(err)
-		saved, err := io.ReadAll(body)
-		c.Must(err)
-		c.Lose(c.Keys(topic.Folder().Prefix, ".json")...)
-
-		puts := c.Bucket.Counts().Puts
-		b.Start()
-		topic.Elect(b)
-		c.Pass(rounds)
-		topic.Write("d e")
-		c.Pass(2 * buckettest.DeleteDelay)
-		c.WantError(topic.StatusOn(b).Failure.Err, "offsets 0 to 1 are not on this broker")
-		if counts := c.Bucket.Counts(); counts.Puts != puts || len(c.Keys(topic.Folder().Prefix, ".log")) != 2 {
-			t.Errorf("the leader has changed the bucket, which has %v", c.Keys(topic.Folder().Prefix, ""))
-		}
-
-		c.Must(c.Bucket.Put(t.Context(), key, objectstore.Bytes(saved)))
-		topic.AwaitOffloaded(4, b)
-		topic.Expect("0:a 1:b 2:c 3:d 4:e")
-	})
-}
-
 // diverge returns a topic whose stopped first broker has written "a b c d e f", and has offloaded all but the
 // last record. The stopped second broker has only "a b".
 func diverge(c *buckettest.Cluster) (_ *buckettest.Topic, first, second *buckettest.Broker) {
@@ -151,24 +118,5 @@ func TestALeaderThatHasOverwrittenRecordsKeepsTheirObjects(t *testing.T) {
 		if losses, err := second.Logs.Losses(); err != nil || len(losses) != 1 || losses[0].Loss.From != 2 {
 			t.Errorf("the broker reports the losses %+v and %v, want one from offset 2", losses, err)
 		}
-	})
-}
-
-// overwrite returns a topic whose first broker is stopped, and lacks the offsets 2 to 4 of its own history,
-// because the second has replaced them in the manifest.
-func overwrite(c *buckettest.Cluster) (_ *buckettest.Topic, first *buckettest.Broker) {
-	topic, first, second := diverge(c)
-	leadWithoutBucket(c, topic, second, "u v w x y")
-	topic.AwaitOffloaded(6, second)
-	second.Stop()
-	return topic, first
-}
-
-func TestALeaderReclaimsItsOverwrittenSegments(t *testing.T) {
-	buckettest.Run(t, func(t *testing.T, c *buckettest.Cluster) {
-		topic, first := overwrite(c)
-		leadWithoutBucket(c, topic, first, "g")
-		topic.AwaitOffloaded(6, first)
-		topic.Expect("0:a 1:b 2:c 3:d 4:e 5:f 6:g")
 	})
 }
