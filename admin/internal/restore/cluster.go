@@ -47,10 +47,11 @@ func (c Cluster) refused(code int16, message *string, format string, args ...any
 
 // retry repeats a step while it fails with a retriable code, up to the timeout.
 func (c Cluster) retry(ctx context.Context, step func() error) error {
-	for pause, began := minPause, time.Now(); ; pause = min(2*pause, maxPause) {
+	began := time.Now()
+	for backoff := wait.NewBackoff(minPause, maxPause); ; {
 		err := step()
 		code, ok := errors.AsType[protocol.Error](err)
-		if !ok || !kerr.IsRetriable(kerr.ErrorForCode(int16(code))) || time.Since(began) > c.Timeout || !wait.Sleep(ctx, pause) {
+		if !ok || !kerr.IsRetriable(kerr.ErrorForCode(int16(code))) || time.Since(began) > c.Timeout || !backoff.Sleep(ctx) {
 			return err
 		}
 	}

@@ -30,13 +30,13 @@ const (
 func (s *Service) runRounds(ctx context.Context) {
 	defer s.closeLinks()
 	var last time.Time
-	var backoff time.Duration // 0 after an atomic point
+	backoff := wait.NewBackoff(firstRetry, uploadWindow) // its last pause is 0 after an atomic point
 	for informed := false; ctx.Err() == nil; {
 		s.mu.Lock()
 		settings := s.settings
 		s.mu.Unlock()
 		pause := time.Second
-		switch due := last.Add(pauseAfter(backoff, settings.Interval)); {
+		switch due := last.Add(pauseAfter(backoff.Last(), settings.Interval)); {
 		case settings.Interval == 0:
 			wait.Receive(ctx, s.changed)
 			continue
@@ -51,14 +51,14 @@ func (s *Service) runRounds(ctx context.Context) {
 			last = time.Now()
 			atomic, err := s.take(ctx, settings)
 			s.noteResult(ctx, &s.status.Failure, err, "cannot take a recovery point; retrying")
-			if backoff = min(max(2*backoff, firstRetry), uploadWindow); atomic {
-				backoff = 0
+			if atomic {
+				backoff.Reset()
+			} else {
+				backoff.Next()
 			}
 			continue
 		}
-		paused, cancel := context.WithTimeout(ctx, pause)
-		wait.Receive(paused, s.changed)
-		cancel()
+		wait.ReceiveWithin(ctx, s.changed, pause)
 	}
 }
 

@@ -185,8 +185,9 @@ func (o object) ReadAt(buf []byte, position int64) (total int, _ error) {
 
 // retry repeats a request to the bucket a few times.
 func retry(ctx context.Context, request func() error) error {
+	backoff := wait.NewBackoff(attemptPause, 2*attemptPause)
 	err := request()
-	for i := 1; i < attempts && err != nil && wait.Sleep(ctx, time.Duration(i)*attemptPause); i++ {
+	for i := 1; i < attempts && err != nil && backoff.Sleep(ctx); i++ {
 		err = request()
 	}
 	return err

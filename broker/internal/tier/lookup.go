@@ -30,13 +30,13 @@ func (s *Service) retry(ctx context.Context, lookup func(context.Context) error)
 		ctx, cancel = context.WithTimeout(ctx, s.LookupTimeout())
 		defer cancel()
 	}
-	for pause := tick / 16; ; pause = min(2*pause, tick) {
+	for backoff := wait.NewBackoff(tick/16, tick); ; {
 		switch err := lookup(ctx); {
 		case err == nil, errors.Is(err, protocol.ErrNotLeaderForPartition):
 			return err
 		case isUnreadable(err), errors.Is(err, protocol.ErrCorruptMessage):
 			return storageError(err)
-		case !wait.Sleep(ctx, pause):
+		case !backoff.Sleep(ctx):
 			return fmt.Errorf("%w: remote storage: %s", protocol.ErrRequestTimedOut, err.Error())
 		}
 	}

@@ -47,21 +47,22 @@ type limitedStore struct {
 	limit   float64
 	running [Operations]int
 	slowed  time.Time
-	changed chan struct{} // closed when a request ends
+	ended   wait.Broadcast // wakes the requests that wait for their turn
 }
 
 func newLimitedStore(store objectstore.Store, failed chan<- struct{}) *limitedStore {
-	return &limitedStore{store: store, failed: failed, limit: maxRequests, changed: make(chan struct{})}
+	return &limitedStore{store: store, failed: failed, limit: maxRequests}
 }
 
 func (s *limitedStore) begin(ctx context.Context, op Operation) error {
 	for ctx.Err() == nil {
 		s.mu.Lock()
-		pause, changed := time.Until(s.slowed.Add(slowDownPause<<op)), s.changed
+		pause := time.Until(s.slowed.Add(slowDownPause << op))
 		admitted := pause <= 0 && s.running[op] < max(int(s.limit)>>op, 1)
 		if admitted {
 			s.running[op]++
 		}
+		ended := s.ended.Changed()
 		s.mu.Unlock()
 		switch {
 		case admitted:
@@ -69,7 +70,7 @@ func (s *limitedStore) begin(ctx context.Context, op Operation) error {
 		case pause > 0:
 			wait.Sleep(ctx, pause+rand.N(pause))
 		default:
-			wait.Receive(ctx, changed)
+			wait.Receive(ctx, ended)
 		}
 	}
 	return ctx.Err()
@@ -86,8 +87,7 @@ func (s *limitedStore) end(ctx context.Context, op Operation, err error) {
 		s.limit, s.slowed = max(s.limit/2, 1), time.Now()
 	}
 	s.running[op]--
-	close(s.changed)
-	s.changed = make(chan struct{})
+	s.ended.Notify()
 }
 
 func (s *limitedStore) count(ctx context.Context, op Operation, err error) {
