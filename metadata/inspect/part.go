@@ -64,7 +64,7 @@ func hasLaterSegment(path string) bool {
 	return slices.ContainsFunc(entries, func(e os.DirEntry) bool { return isSegment(e.Name()) && e.Name() > filepath.Base(path) })
 }
 
-// filesOf returns the paths of partsOf.
+// filesOf returns the files that partsOf finds, as paths.
 func filesOf(path string) ([]string, error) {
 	info, err := os.Stat(path)
 	if err != nil {

@@ -59,8 +59,8 @@ func (b Backup) put(ctx context.Context, name Object, data []byte) (Range, error
 	return r, b.Store.Put(ctx, b.DataKey(name), objectstore.Bytes(data))
 }
 
-// read downloads a range with one request. After checking each block, it passes all bytes that use
-// has not consumed yet to use. It returns those that remain at the end.
+// read downloads a range with one request. After checking each block, it calls the callback with the
+// bytes that earlier calls did not consume. It returns the bytes that remain at the end.
 func (b Backup) read(ctx context.Context, r Range, use func(data []byte) (consumed int, _ error)) (rest []byte, _ error) {
 	key := b.DataKey(r.Object)
 	body, err := b.Store.Get(ctx, key, r.Position, r.Bytes)
