@@ -89,6 +89,14 @@ func (b *Broker) DirFailed(dir protocol.UUID) {
 	b.heartbeater.Load().sendNow()
 }
 
+// ReportMarker tells the controller, in all further heartbeats, that a remote store has its marker.
+// The broker must be registered.
+func (b *Broker) ReportMarker(store protocol.UUID) {
+	h := b.heartbeater.Load()
+	h.markedStore.Store(&store)
+	h.sendNow()
+}
+
 // offline returns the log directories that have failed.
 func (b *Broker) offline() []protocol.UUID {
 	b.mu.Lock()

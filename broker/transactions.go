@@ -35,7 +35,9 @@ type TransactionsConfig struct {
 type PeerConn = peer.Conn
 
 // Transactions is a broker's part in transactions, as coordinator and as partition leader.
-type Transactions struct{ service *txn.Service }
+type Transactions txn.Handle
+
+func (t *Transactions) service() *txn.Service { return txn.ServiceOf((*txn.Handle)(t)) }
 
 // TransactionStats are the metrics of transactions.
 type TransactionStats txn.Stats
@@ -53,32 +55,35 @@ func (b *Broker) NewTransactions(cfg TransactionsConfig) *Transactions {
 			"unclean.leader.election.enable": "false",
 		},
 	})
-	return &Transactions{txn.New(txn.Config{
+	service := txn.New(txn.Config{
 		Transactions: cfg.Transactions, Node: b.cfg.NodeID, OffsetsPartitions: cfg.OffsetsPartitions, MemoryBytes: cfg.MemoryBytes,
 		Replicas: cfg.Replicas, Groups: cfg.Groups, ProducerIDs: b.producerIDs, Dial: cfg.Dial, CatchUp: b.CatchUp,
-	}, b.baseLog)}
+	}, b.baseLog)
+	return (*Transactions)(txn.NewHandle(service))
 }
 
 // Run does the background work until ctx ends.
-func (t *Transactions) Run(ctx context.Context) error { return t.service.Run(ctx) }
+func (t *Transactions) Run(ctx context.Context) error { return t.service().Run(ctx) }
 
 // Apply applies a metadata change, after the replicas and the group coordinator have.
-func (t *Transactions) Apply(delta *metadata.Delta, img *metadata.Image) { t.service.Apply(delta, img) }
+func (t *Transactions) Apply(delta *metadata.Delta, img *metadata.Image) {
+	t.service().Apply(delta, img)
+}
 
 // SetVerification sets transaction.partition.verification.enable, which is true at first.
-func (t *Transactions) SetVerification(enabled bool) { t.service.SetVerification(enabled) }
+func (t *Transactions) SetVerification(enabled bool) { t.service().SetVerification(enabled) }
 
 // HasCommittedOffsets reports whether a transactional producer has used this broker as the
 // coordinator of a group, and so may have it cached.
-func (t *Transactions) HasCommittedOffsets() bool { return t.service.HasCommittedOffsets() }
+func (t *Transactions) HasCommittedOffsets() bool { return t.service().HasCommittedOffsets() }
 
 // Stats returns the current metrics.
 func (t *Transactions) Stats(ctx context.Context) TransactionStats {
-	return TransactionStats(t.service.Stats(ctx))
+	return TransactionStats(t.service().Stats(ctx))
 }
 
 // Produce makes a handler accept transactional batches, and returns it.
 func (t *Transactions) Produce(h *brokerapi.Produce) *brokerapi.Produce {
-	h.Transactions = t.service
+	h.Transactions = t.service()
 	return h
 }

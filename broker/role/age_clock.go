@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/klamm/klamm/internal/ageclock"
 	"github.com/klamm/klamm/internal/base/dial"
@@ -23,7 +22,7 @@ func (r *role) newAgeClock() *ageclock.Clock {
 	dialBroker := r.peerDialer("clock", client.Config{Serial: true})
 	dialVoter := r.Quorum.Connector(client.Config{ClientID: r.BrokerClientID() + "-clock"})
 	return ageclock.New(ageclock.Config{
-		Node: r.Config.Node.ID, Interval: interval, Now: time.Now, Metadata: r.broker.Applied(), Voters: r.voters,
+		Node: r.Config.Node.ID, Interval: interval, Now: r.Now, Metadata: r.broker.Applied(), Voters: r.voters,
 		Dial: func(ctx context.Context, peer ageclock.Peer) (ageclock.Conn, error) {
 			if !peer.Voter {
 				return dialBroker(ctx, peer.ID)

@@ -8,7 +8,6 @@ import (
 	"github.com/klamm/klamm/broker/coordinator/group"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
-	"github.com/klamm/klamm/storage/vfs"
 )
 
 // apis returns everything that the broker's listeners serve. Broker.APIs adds the APIs that
@@ -43,7 +42,7 @@ func (s *services) apis() []server.API {
 		Groups:       append(groups.APIs(), shares.APIs()...),
 		Transactions: s.transactions,
 		Shares:       s.shares,
-		MetadataLog:  &brokerapi.MetadataLog{Records: s.Metadata.Log, Committed: s.Metadata.Replayer.Replayed, FS: vfs.OS(), Dir: s.Metadata.Dir, Log: log},
+		MetadataLog:  &brokerapi.MetadataLog{Records: s.Metadata.Log, Committed: s.Metadata.Replayer.Replayed, FS: s.FS, Dir: s.Metadata.Dir, Log: log},
 
 		Static:             s.Static,
 		KRaftVersion:       s.Metadata.KRaftVersion,

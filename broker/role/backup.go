@@ -3,7 +3,9 @@ package role
 import (
 	"math"
 
-	"github.com/klamm/klamm/broker"
+	"github.com/klamm/klamm/broker/internal/backup"
+	"github.com/klamm/klamm/broker/internal/restore"
+	"github.com/klamm/klamm/broker/internal/txn"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/wire/remotereport"
 	"github.com/klamm/klamm/metadata"
@@ -16,12 +18,17 @@ func (s *services) newBackup(settings config.Backup) {
 	if s.tier == nil {
 		return
 	}
-	s.backup = s.broker.NewBackup(broker.BackupConfig{
-		Replicas: s.replicas, Tier: s.tier, DeleteDelay: s.Config.Remote.DeleteDelay,
-		Dial: s.peerDialer("backup", client.Config{Serial: true, MaxFrame: math.MaxInt32}),
-	}, s.transactions)
-	s.backup.SetSettings(broker.BackupSettings(settings))
-	s.restores = s.broker.NewRestores(broker.RestoresConfig{Replicas: s.replicas, Tier: s.tier})
+	s.backup = backup.New(backup.Config{
+		Node: s.Config.Node.ID, ClusterID: s.ClusterID, Broker: s.broker, Replicas: s.replicas, Tier: s.tier,
+		Transactions:  txn.ServiceOf((*txn.Handle)(s.transactions)),
+		Dial:          s.peerDialer("backup", client.Config{Serial: true, MaxFrame: math.MaxInt32}),
+		ActivateStore: backup.StoreActivator(s.requests),
+		DeleteDelay:   s.Config.Remote.DeleteDelay, ObjectBytes: s.Simulation.ObjectBytes,
+	}, s.RequestLog)
+	s.backup.SetSettings(backup.Settings(settings))
+	s.restores = restore.New(restore.Config{
+		Node: s.Config.Node.ID, Replicas: s.replicas, Tier: s.tier, Finish: restore.Finisher(s.requests, s.broker.Image),
+	}, s.RequestLog)
 }
 
 // cleanerLimit returns the offset up to which a replica may be compacted.

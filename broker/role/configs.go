@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/klamm/klamm/broker"
+	"github.com/klamm/klamm/broker/internal/backup"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
@@ -54,7 +54,7 @@ func (s *services) applyConfigs(dynamic config.Dynamic) {
 	s.cleaner.SetConfig(s.cleanerConfig(dynamic.Cleaner))
 	if s.tier != nil {
 		s.tier.SetLimits(dynamic.Remote)
-		s.backup.SetSettings(broker.BackupSettings(dynamic.Backup))
+		s.backup.SetSettings(backup.Settings(dynamic.Backup))
 	}
 	s.fetchers.Resize(dynamic.Fetchers)
 	s.Listeners.SetConnectionLimits(dynamic.Connections)

@@ -12,7 +12,6 @@ import (
 	"github.com/klamm/klamm/internal/logfile/cleanmark"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
-	"github.com/klamm/klamm/storage/vfs"
 )
 
 // watchDirs takes the replicas of a failed log directory offline and reports it to the controller,
@@ -107,7 +106,7 @@ func (r *role) renewCleanMarks(previous protocol.BrokerEpoch) {
 		return
 	}
 	for _, dir := range r.LogDirs() {
-		if err := cleanmark.Renew(vfs.OS(), dir.Path(), previous, epoch); err != nil {
+		if err := cleanmark.Renew(r.FS, dir.Path(), previous, epoch); err != nil {
 			r.Log.Warn().Err(err).Str("path", dir.Path()).Msg("cannot renew the mark of a clean shutdown; the next start will count as unclean")
 		}
 	}

@@ -59,6 +59,9 @@ func (s *services) newGroups() *coordinator.Coordinator {
 		NewMachine: func(partition int32) coordinator.Machine {
 			groups := group.NewMachine(machine, log.With().Int32("partition", partition).Logger())
 			expiry.SetClock(groups, s.ageClock.Now)
+			if wrap := s.Simulation.Groups; wrap != nil {
+				return wrap(groups)
+			}
 			return groups
 		},
 		Partition: func(topicID protocol.UUID, partition int32) (coordinator.Partition, bool) {

@@ -21,14 +21,14 @@ const leaderSilence = 4 * time.Second
 // newFetchers returns the replica fetchers of this broker.
 func (s *services) newFetchers() *fetcher.Pool {
 	cfg := s.Config
-	connect := s.Connector(cfg.Listeners.InterBroker, client.Config{
+	connect := s.Peers(client.Config{
 		ClientID: s.BrokerClientID() + "-fetcher", Serial: true, Silence: leaderSilence,
 		StallTimeout:  cfg.Replicas.FetchWait + cfg.Replicas.SocketTimeout,
 		ReceiveBuffer: int(cfg.Replicas.ReceiveBuffer),
 		// A leader sends its first batch whole, and no setting of this broker limits the
 		// size of a batch that another one accepted in the past.
 		MaxFrame: math.MaxInt32,
-	}, nil)
+	})
 	return fetcher.New(fetcher.Config{
 		Node:  cfg.Node.ID,
 		Epoch: s.broker.Epoch,
@@ -82,7 +82,7 @@ func (r *role) peerAddress(id protocol.NodeID) (string, bool) {
 // peerDialer connects to other brokers by their IDs. The purpose is part of the client ID.
 func (r *role) peerDialer(purpose string, cfg client.Config) peer.Dial {
 	cfg.ClientID = r.BrokerClientID() + "-" + purpose
-	connect := r.Connector(r.Config.Listeners.InterBroker, cfg, nil)
+	connect := r.Peers(cfg)
 	return func(ctx context.Context, id protocol.NodeID) (peer.Conn, error) {
 		addr, ok := r.peerAddress(id)
 		if !ok {

@@ -7,7 +7,6 @@ import (
 	"github.com/klamm/klamm/broker"
 	"github.com/klamm/klamm/broker/controllerclient"
 	"github.com/klamm/klamm/internal/host"
-	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol/client"
 )
@@ -19,8 +18,6 @@ type role struct {
 	// Heartbeats have a client of their own, so that they never wait behind other requests.
 	heartbeats, requests *controllerclient.Client
 	broker               *broker.Broker
-	bucket               objectstore.Store // nil without remote storage
-	source               objectstore.Store // nil without klamm.remote.source.url
 
 	// services is set by load. The broker calls nothing that uses it before then.
 	services *services
@@ -31,19 +28,18 @@ type role struct {
 // Run runs the broker until ctx ends and its controlled shutdown is complete. It then closes the
 // listeners and the logs.
 func Run(ctx context.Context, p host.BrokerParams) error {
+	clients := p.ControllerClientConfig(p.Quorum)
+	clients.Jitter = p.Simulation.Jitter
 	r := &role{
 		BrokerParams: p,
 		configs:      configs{node: p.Config.Node.ID, static: p.Static, listeners: p.Config.Listeners.Names()},
-		heartbeats:   p.ControllerClient(p.Quorum),
-		requests:     p.ControllerClient(p.Quorum),
+		heartbeats:   controllerclient.New(clients, p.Log),
+		requests:     controllerclient.New(clients, p.Log),
 	}
 	defer r.heartbeats.Close()
 	defer r.requests.Close()
 	cfg, err := r.brokerConfig()
 	if err != nil {
-		return err
-	}
-	if r.bucket, r.source, err = openBuckets(p.Config.Remote); err != nil {
 		return err
 	}
 	r.broker = broker.New(cfg, p.RequestLog)
@@ -59,7 +55,9 @@ func Run(ctx context.Context, p host.BrokerParams) error {
 			return nil
 		}
 		p.CaughtUp()
-		if err := r.services.openListeners(ctx, listeners); err != nil {
+		if serve := p.Simulation.Serve; serve != nil {
+			serve(r.services.apis())
+		} else if err := r.services.openListeners(ctx, listeners); err != nil {
 			return err
 		}
 		p.Ready()

@@ -10,15 +10,18 @@ import (
 	brokerapi "github.com/klamm/klamm/broker/api"
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/coordinator/group"
+	"github.com/klamm/klamm/broker/internal/backup"
 	"github.com/klamm/klamm/broker/internal/proof"
+	"github.com/klamm/klamm/broker/internal/restore"
+	"github.com/klamm/klamm/broker/internal/tier"
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/broker/replica/fetcher"
 	"github.com/klamm/klamm/internal/ageclock"
+	"github.com/klamm/klamm/internal/host"
 	"github.com/klamm/klamm/internal/logfile/logstart"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol/client"
 	"github.com/klamm/klamm/storage"
-	"github.com/klamm/klamm/storage/vfs"
 )
 
 // services are the parts of a broker that need its logs.
@@ -30,9 +33,9 @@ type services struct {
 	throttles throttles
 	fetchers  *fetcher.Pool
 	replicas  *replica.Manager
-	tier      *broker.Tier // nil without remote storage, as are backup and restores
-	backup    *broker.Backup
-	restores  *broker.Restores
+	tier      *tier.Service // nil without remote storage, as are backup and restores
+	backup    *backup.Service
+	restores  *restore.Service
 
 	autoCreate    *brokerapi.AutoCreate
 	groups        *coordinator.Coordinator
@@ -61,7 +64,7 @@ func (r *role) load(ctx context.Context, img *metadata.Image) error {
 	logstart.SetAgeClock(store, s.ageClock.Now)
 	s.fetchers = s.newFetchers()
 	s.replicas = replica.NewManager(replica.Config{
-		Node: cfg.Node.ID, Store: replica.NewStore(store), TopicConfig: r.configs.topic, Puller: s.fetchers, BootID: vfs.BootID(),
+		Node: cfg.Node.ID, Store: replica.NewStore(store), TopicConfig: r.configs.topic, Puller: s.fetchers, BootID: r.BootID,
 		Tier:    s.newTier(),
 		ISR:     replica.ISRConfig{Controller: r.requests, Epoch: r.broker.Epoch, MaxLag: cfg.Replicas.LagTime},
 		Healing: replica.HealingConfig{Logs: store, Request: r.peerDialer("repair", client.Config{MaxFrame: math.MaxInt32}).Request},
@@ -92,6 +95,9 @@ func (r *role) load(ctx context.Context, img *metadata.Image) error {
 	r.services = s
 	if r.Metrics != nil {
 		s.registerMetrics(r.Metrics)
+	}
+	if loaded := r.Simulation.Loaded; loaded != nil {
+		loaded(host.Loaded{Store: store, Replicas: s.replicas, Problems: s.problems})
 	}
 	return nil
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol/client"
 	"github.com/klamm/klamm/storage"
-	"github.com/klamm/klamm/storage/vfs"
 )
 
 // openThreads is how many logs of a directory are opened at a time, unless the operator has limited
@@ -29,7 +28,7 @@ func (r *role) openStore(ctx context.Context, img *metadata.Image, dynamic confi
 	r.cordonDirs(dynamic.CordonedDirs)
 
 	cfg, settings := storage.DefaultStoreConfig(), r.Config.Storage
-	cfg.LogConfig = r.logConfigs(img)
+	cfg.LogConfig, cfg.Now = r.logConfigs(img), r.Now
 	if _, set := r.Static("num.recovery.threads.per.data.dir"); !set && dynamic.RecoveryThreads >= cfg.RecoveryThreads {
 		cfg.OpenThreads = min(openThreads, r.Budget.StorageFiles/(2*max(len(dirs), 1)))
 	}
@@ -48,7 +47,7 @@ func (r *role) openStore(ctx context.Context, img *metadata.Image, dynamic confi
 	cfg.VerifyReads = verifications[settings.FetchVerification]
 	cfg.MaxOpenFiles = r.Budget.StorageFiles
 	cfg.MaxProducerStates = r.Budget.ProducerStates
-	return storage.OpenStore(ctx, vfs.OS(), dirs, cfg, r.Log)
+	return storage.OpenStore(ctx, r.FS, dirs, cfg, r.Log)
 }
 
 // logConfigs resolves the settings of topics in an image. It caches the last result, because the

@@ -140,8 +140,12 @@ func (n *node) runRoles(ctx context.Context) (err error) {
 	ctx, cancel := below.Guard(ctx)
 	defer cancel()
 	if n.Config.Node.IsBroker {
+		platform, err := n.OpenPlatform()
+		if err != nil {
+			return err
+		}
 		return role.Run(ctx, host.BrokerParams{
-			Node: &n.Node, Quorum: member, Lost: below.Context().Done(),
+			Node: &n.Node, Platform: platform, Quorum: member, Lost: below.Context().Done(),
 			Created: n.broker.Store, BeforeLoad: n.checkBeforeLoad, Ready: n.brokerReady,
 		})
 	}

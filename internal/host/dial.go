@@ -34,16 +34,24 @@ func (n *Node) secured(listener string, base client.Config) func() client.Config
 	}
 }
 
+// Conn is a Kafka connection to another node; *client.Conn is one.
+type Conn interface {
+	Request(context.Context, kmsg.Request) (kmsg.Response, error)
+	Version(kmsg.Request) (int16, error)
+	Done() <-chan struct{}
+	Close() error
+}
+
 // Connect connects to the node of this cluster with the given id, and fails with
 // client.ErrWrongPeer if addr leads elsewhere. With NoNode it accepts any peer.
-type Connect func(ctx context.Context, id protocol.NodeID, addr string) (*client.Conn, error)
+type Connect func(ctx context.Context, id protocol.NodeID, addr string) (Conn, error)
 
 // Connector returns the function with which a component opens Kafka connections to the
 // peers' listeners of that name. If certificateHost is set and returns a name, the peer's
 // certificate must have that name in place of the host in addr.
 func (n *Node) Connector(listener string, base client.Config, certificateHost func(id protocol.NodeID, addr string) string) Connect {
 	current := n.secured(listener, base)
-	return func(ctx context.Context, id protocol.NodeID, addr string) (*client.Conn, error) {
+	return func(ctx context.Context, id protocol.NodeID, addr string) (Conn, error) {
 		cfg := current()
 		if id != protocol.NoNode {
 			cfg.Peer = &client.Peer{ClusterID: n.ClusterID, NodeID: id}
@@ -57,8 +65,11 @@ func (n *Node) Connector(listener string, base client.Config, certificateHost fu
 			}
 		}
 		conn, err := client.Dial(ctx, addr, cfg)
-		n.reportRefusal(ctx, listener, addr, err)
-		return conn, err
+		if err != nil {
+			n.reportRefusal(ctx, listener, addr, err)
+			return nil, err // a nil *client.Conn must not become a Conn
+		}
+		return conn, nil
 	}
 }
 
@@ -74,8 +85,13 @@ func (n *Node) StreamDialer(base client.Config) func(context.Context, string) (n
 
 // ControllerClient returns a client of the active controller. The caller closes it.
 func (n *Node) ControllerClient(q Quorum) *controllerclient.Client {
+	return controllerclient.New(n.ControllerClientConfig(q), n.Log)
+}
+
+// ControllerClientConfig returns the settings of a ControllerClient.
+func (n *Node) ControllerClientConfig(q Quorum) controllerclient.Config {
 	connect := q.Connector(client.Config{ClientID: n.BrokerClientID()})
-	return controllerclient.New(controllerclient.Config{
+	return controllerclient.Config{
 		Address: q.Address,
 		Leader:  q.Leader,
 		Known:   q.Controllers,
@@ -83,7 +99,7 @@ func (n *Node) ControllerClient(q Quorum) *controllerclient.Client {
 			return connect(ctx, id, addr)
 		},
 		AttemptTimeout: n.Config.Broker.ControllerSocketTimeout,
-	}, n.Log)
+	}
 }
 
 // BrokerClientID is the client ID of this node's requests to controllers. Those to brokers add a suffix.

@@ -96,6 +96,7 @@ type Quorum interface {
 // BrokerParams are the parameters of the broker role.
 type BrokerParams struct {
 	*Node
+	Platform
 	Quorum Quorum
 	// Lost is closed when the metadata log has failed.
 	Lost <-chan struct{}

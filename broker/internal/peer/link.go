@@ -21,6 +21,11 @@ type Conn interface {
 	Close() error
 }
 
+// Controller sends a request to the active controller; *controllerclient.Client is one.
+type Controller interface {
+	Do(ctx context.Context, req kmsg.Request) (kmsg.Response, error)
+}
+
 // Dial connects to a broker's inter-broker listener.
 type Dial func(ctx context.Context, broker protocol.NodeID) (Conn, error)
 

@@ -1,0 +1,77 @@
+package host
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/klamm/klamm/broker/coordinator"
+	"github.com/klamm/klamm/broker/coordinator/group"
+	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/remote/objectstore"
+	"github.com/klamm/klamm/internal/remote/objectstore/backend"
+	"github.com/klamm/klamm/internal/wire/problem"
+	"github.com/klamm/klamm/protocol/client"
+	"github.com/klamm/klamm/protocol/server"
+	"github.com/klamm/klamm/storage"
+	"github.com/klamm/klamm/storage/vfs"
+)
+
+// Platform is all that differs between a broker on a machine and one in the simulation.
+type Platform struct {
+	FS vfs.FS
+	// BootID changes when the machine has restarted, and so may have lost unsynced writes.
+	BootID string
+	// Now is the wall clock of the logs and of retention.
+	Now func() time.Time
+	// Peers returns the function that connects to the inter-broker listeners of other brokers.
+	Peers func(client.Config) Connect
+	// Bucket is nil without remote storage, and Source is nil without klamm.remote.source.url.
+	Bucket, Source objectstore.Store
+
+	// Simulation is zero on a machine.
+	Simulation Simulation
+}
+
+// Simulation connects a broker to the simulated network and its checks. Any field may be zero.
+type Simulation struct {
+	// Serve receives the APIs when the broker is unfenced. No listener opens then.
+	Serve func([]server.API)
+	// Loaded is called when the logs are open, before the replicas have applied any metadata.
+	Loaded func(Loaded)
+	// Jitter replaces the random part of the pause before a controller is tried again.
+	Jitter func(pause time.Duration) time.Duration
+	// Groups wraps the state machines of the group coordinator.
+	Groups func(*group.Machine) coordinator.Machine
+	// SweepInterval and ObjectBytes replace the hour between two sweeps of the bucket and the
+	// 64 MiB of a backup's objects, which a run of seconds and kilobytes would never reach.
+	SweepInterval time.Duration
+	ObjectBytes   int64
+}
+
+// Loaded is what a broker has once its logs are open.
+type Loaded struct {
+	Store    *storage.Store
+	Replicas *replica.Manager
+	// Problems returns what the broker reports to klamm cluster health.
+	Problems func() []problem.Problem
+}
+
+// OpenPlatform returns this machine. It makes no request, so a broker starts while its bucket is down.
+func (n *Node) OpenPlatform() (p Platform, err error) {
+	p = Platform{
+		FS: vfs.OS(), BootID: vfs.BootID(), Now: time.Now,
+		Peers: func(cfg client.Config) Connect { return n.Connector(n.Config.Listeners.InterBroker, cfg, nil) },
+	}
+	remote := n.Config.Remote
+	if !remote.Enabled {
+		return p, nil
+	}
+	if p.Bucket, err = backend.Open(backend.ConfigOf(remote)); err != nil || remote.SourceURL == "" {
+		return p, err
+	}
+	remote.URL = remote.SourceURL
+	if p.Source, err = backend.Open(backend.ConfigOf(remote)); err != nil {
+		err = fmt.Errorf("klamm.remote.source.url: %w", err)
+	}
+	return p, err
+}
