@@ -67,6 +67,9 @@ func (s *Service) download(ctx context.Context, d *download) {
 			d.retryAt = time.Now().Add(downloadBackoff)
 		}
 	}
+	if err != nil && !isUnreadable(err) {
+		d.owner.shareFailure(err)
+	}
 	if d.ahead && !arrived {
 		d.owner.aheadRetryAt = time.Now().Add(downloadBackoff)
 	}
@@ -78,6 +81,15 @@ func (s *Service) download(ctx context.Context, d *download) {
 		s.warn(t, err, "cannot read from remote storage")
 	}
 	t.WakeRemoteReaders()
+}
+
+// shareFailure gives the error of a download to the readers that have waited for its blocks.
+func (r *readState) shareFailure(err error) {
+	for _, d := range r.downloads {
+		if _, found := r.find(d.offset); !found && !d.running {
+			d.err = cmp.Or(d.err, err)
+		}
+	}
 }
 
 // withManifest calls read with a manifest that has this replica's records from up to to, and with

@@ -47,16 +47,19 @@ func (s *Service) Read(p *replica.Partition, offset int64, maxBytes int) (*stora
 			return c.serveLocked(r.blocks[i:], c.window(int64(maxBytes))), nil
 		}
 	}
-	if d == nil && !found {
+	if d == nil {
 		d = &download{owner: r, offset: offset, window: c.window(int64(maxBytes)), since: now}
 		if d.sequential = i > 0 && r.blocks[i-1].End == offset && c.hasSpareLocked(0); d.sequential {
 			d.window = max(d.window, c.window(2*r.blocks[i-1].window))
 		}
 	}
-	if d == nil {
-		return nil, nil
-	}
-	if d.wanted = now; !found && !d.running && !now.Before(d.retryAt) {
+	d.wanted = now
+	switch {
+	case found:
+		// Other readers' downloads may reserve the block and fail again and again. This reader's
+		// patience must run out all the same.
+		r.track(d)
+	case !d.running && !now.Before(d.retryAt):
 		s.startLocked(d)
 	}
 	if err := cmp.Or(d.err, bucketErr); isUnreadable(d.err) || err != nil && now.Sub(d.since) > patience {
@@ -71,15 +74,22 @@ func storageError(cause error) error {
 }
 
 func (s *Service) startLocked(d *download) {
-	all := d.owner.downloads
-	if all[d.offset] == nil && len(all) >= maxDownloads {
-		maps.DeleteFunc(all, func(_ int64, failed *download) bool { return !failed.running && failed.abandonedLocked() })
-		if len(all) >= maxDownloads {
-			return
+	if d.owner.track(d) {
+		d.running = true
+		s.downloads.add(d)
+	}
+}
+
+// track adds a download to those of the partition, and reports false if there is no room for it.
+func (r *readState) track(d *download) bool {
+	if r.downloads[d.offset] == nil && len(r.downloads) >= maxDownloads {
+		maps.DeleteFunc(r.downloads, func(_ int64, failed *download) bool { return !failed.running && failed.abandonedLocked() })
+		if len(r.downloads) >= maxDownloads {
+			return false
 		}
 	}
-	all[d.offset], d.running = d, true
-	s.downloads.add(d)
+	r.downloads[d.offset] = d
+	return true
 }
 
 // readAheadLocked keeps the blocks that a reader will reach, and requests more for a sequential one.
