@@ -118,8 +118,11 @@ func (s *services) run(ctx context.Context) error {
 		tasks = append(tasks, s.tier.Run, s.backup.Run, s.restores.Run)
 	}
 	failed := make(chan error, len(tasks)) // no task blocks on it
-	for _, task := range tasks {
+	for i, task := range tasks {
 		s.tasks.Go(func() {
+			if before := s.Simulation.BeforeTask; before != nil {
+				before(i)
+			}
 			if err := task(ctx); err != nil {
 				failed <- err
 			}

@@ -21,6 +21,7 @@ import (
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/internal/remote/objectstore/memstore"
 	"github.com/klamm/klamm/internal/remote/point"
+	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/storage"
 )
@@ -44,7 +45,7 @@ func (c backupSetup) play(t *testing.T, play func(s backupScript)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, c.seed, rand.New(rand.NewPCG(c.seed, 0)), mix{brokers: 2 + c.spares, controllers: 1, evidence: true, tiered: true, transactions: true, backup: true}, *withLog)
 		defer w.end()
-		w.backups.interval, w.backups.objectBytes, w.tiers.fixedSegmentBytes = time.Second+41, c.objectBytes, max(c.segmentBytes, 100)
+		w.backups.interval, w.backups.objectBytes, w.tiers.fixedSegmentBytes = 1009*time.Millisecond, c.objectBytes, max(c.segmentBytes, 100)
 		s := backupScript{tierScript{&script{world: w, topic: c.topic, spares: c.spares}, w.node(2), w.node(3)}}
 		configs := map[string]string{"remote.storage.enable": fmt.Sprint(c.tiered), "local.retention.bytes": "100", "unclean.leader.election.enable": fmt.Sprint(c.unclean)}
 		if w.compacted(c.topic) {
@@ -84,7 +85,7 @@ func (s backupScript) lose(o point.Object) {
 	s.t.Helper()
 	s.backups.lost = o
 	s.tiers.must(s.tiers.direct.Delete(s.done, s.backups.open().DataKey(o)))
-	s.await("the loss is counted", func() bool { return s.first.running().backup.Status().LostObjects > 0 })
+	s.await("the loss is counted", func() bool { return len(s.first.reported(problem.BackupObjectsLost)) > 0 })
 }
 
 // refusePuts fails the uploads whose keys contain a text.

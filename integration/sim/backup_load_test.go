@@ -6,7 +6,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/klamm/klamm/broker"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
@@ -14,16 +13,6 @@ import (
 
 // tableTopic is safe, compacted, and has tombstones. The group of that name commits its end offset.
 const tableTopic = "table"
-
-// newBackup is that of broker/role.
-func (l *life) newBackup() {
-	b := l.n.w.backups
-	l.backup = l.broker.NewBackup(broker.BackupConfig{
-		Replicas: l.repl, Tier: l.tier, Dial: l.n.dialPeer, DeleteDelay: deleteDelay, ObjectBytes: b.objectBytes,
-	}, l.transactions)
-	l.backup.SetSettings(broker.BackupSettings{Interval: b.interval})
-	l.restores = l.broker.NewRestores(broker.RestoresConfig{Replicas: l.repl, Tier: l.tier})
-}
 
 // startLoad adds the table's client, and an operator who releases holds.
 func (b *backups) startLoad() {

@@ -129,7 +129,11 @@ func (t *restoredTopic) advance(*actor) string {
 	case !exists:
 		req := kmsg.CreateTopicsRequestTopic{
 			Topic: t.name, NumPartitions: int32(len(t.partitions)), ReplicationFactor: int16(min(3, t.w.mix.brokers)),
-			Configs: []kmsg.CreateTopicsRequestTopicConfig{{Name: "min.insync.replicas", Value: new("2")}, {Name: "remote.storage.enable", Value: new(fmt.Sprint(t.tiered))}},
+			Configs: []kmsg.CreateTopicsRequestTopicConfig{
+				{Name: "min.insync.replicas", Value: new("2")},
+				{Name: "remote.storage.enable", Value: new(fmt.Sprint(t.tiered))},
+				{Name: segmentBytesKey, Value: t.w.segmentBytes(t.name)},
+			},
 		}
 		wire.Origin.Set(&req.UnknownTags, []byte(t.origin.String()))
 		t.w.load.ask(t.w.load.anyBroker(), &kmsg.CreateTopicsRequest{TimeoutMillis: 5000, Topics: []kmsg.CreateTopicsRequestTopic{req}}, nil)
@@ -155,16 +159,18 @@ func (t *restoredTopic) loading(p *metadata.Partition) string {
 	if p.Leader < 0 || t.w.node(p.Leader).listens(protocol.BrokerListener) == 0 {
 		return "no leader serves"
 	}
-	for _, s := range t.w.node(p.Leader).running().restores.Partitions() {
-		if s.Topic != t.name || s.Partition != p.ID || s.LeaderEpoch != p.LeaderEpoch {
-			continue
+	for _, restore := range t.w.node(p.Leader).remoteReport().Restores {
+		for _, s := range restore.Partitions {
+			if restore.Topic != t.name || s.Partition != p.ID || protocol.LeaderEpoch(s.LeaderEpoch) != p.LeaderEpoch {
+				continue
+			}
+			if !s.Loaded {
+				want := t.partitions[p.ID]
+				return fmt.Sprintf("it is at offset %d of %d, %d, %d: %s", s.LogEndOffset, want.Start, want.From, want.End, s.Error)
+			}
+			t.w.backups.noteIf(p.LeaderEpoch > 0, movedLoads)
+			return ""
 		}
-		if !s.Loaded {
-			want := t.partitions[p.ID]
-			return fmt.Sprintf("it is at offset %d of %d, %d, %d: %v", s.LEO, want.Start, want.From, want.End, s.Failure.Err)
-		}
-		t.w.backups.noteIf(p.LeaderEpoch > 0, movedLoads)
-		return ""
 	}
 	return "its leader has not begun"
 }

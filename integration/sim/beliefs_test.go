@@ -9,12 +9,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/klamm/klamm/internal/ageclock"
 	"github.com/klamm/klamm/internal/logfile/logstart"
 	"github.com/klamm/klamm/internal/wire/nodetime"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
-	"github.com/klamm/klamm/storage"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -25,34 +23,11 @@ const (
 	pairRetention = time.Hour
 	clockJump     = 8 * 24 * time.Hour
 	// retentionCheck is the time between two passes of retention.
-	retentionCheck = 2*time.Second + 29
+	retentionCheck = 2003 * time.Millisecond
 )
 
 // now is the node's wall clock, as its logs and its retention see it.
 func (n *node) now() time.Time { return time.Now().Add(time.Duration(n.skew.Load())) }
-
-// newAgeClock is that of broker/role.
-func (l *life) newAgeClock(store *storage.Store) *ageclock.Clock {
-	n := l.n
-	clock := ageclock.New(ageclock.Config{
-		Node: n.id, Interval: time.Second + 41, Now: n.now, Metadata: l.broker.Applied(),
-		Voters: func() (ids []protocol.NodeID) {
-			for _, c := range n.w.controllers() {
-				ids = append(ids, c.id)
-			}
-			return ids
-		},
-		Dial: func(ctx context.Context, peer ageclock.Peer) (ageclock.Conn, error) {
-			kind := protocol.BrokerListener
-			if peer.Voter {
-				kind = protocol.ControllerListener
-			}
-			return n.w.net.dial(ctx, n, hostPort(peer.ID, kind))
-		},
-	}, n.w.log.With().Int32("broker", int32(n.id)).Logger())
-	logstart.SetAgeClock(store, clock.Now)
-	return clock
-}
 
 // withOwnClock makes ApiVersions report the node's wall clock.
 func (n *node) withOwnClock(versions server.API) server.API {
@@ -107,7 +82,7 @@ func (r *pairRun) setRetention(at *node, d time.Duration) {
 		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "retention.ms", Value: &value}},
 	}}}, nil)
 	r.until("the retention is set", func() bool {
-		return at.topicConfig()(r.check.newestImage(), r.topic).Log.RetentionMs == d.Milliseconds()
+		return topicValues(r.check.newestImage(), r.topic).RetentionMs == d.Milliseconds()
 	})
 }
 

@@ -411,6 +411,9 @@ func (c *checks) done(n *node, req kmsg.Request, resp kmsg.Response) {
 func (c *checks) step() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.w.mix.tiered {
+		c.w.tiers.noteDeletions()
+	}
 	if c.steps%4 != 0 {
 		return
 	}

@@ -1,11 +1,8 @@
 package sim
 
 import (
-	"context"
 	"path/filepath"
 	"strings"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
@@ -109,14 +106,4 @@ func (n *node) fill() {
 func (n *node) freeSpace() {
 	n.must(n.fs.RemoveAll(filler))
 	n.must(n.fs.SyncDir("/"))
-}
-
-// requestPeer carries the requests of repairs and withdrawals.
-func (n *node) requestPeer(ctx context.Context, id protocol.NodeID, req kmsg.Request) (kmsg.Response, error) {
-	c, err := n.w.net.dial(ctx, n, hostPort(id, protocol.BrokerListener))
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = c.Close() }()
-	return c.Request(ctx, req)
 }

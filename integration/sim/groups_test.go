@@ -11,7 +11,6 @@ import (
 
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/coordinator/group"
-	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
@@ -19,34 +18,18 @@ import (
 // committedTopic is the topic that groups commit offsets for.
 const committedTopic = "safe0"
 
-func (l *life) newCoordinator() *coordinator.Coordinator {
-	cfg := group.Config{
-		MaxSessionTimeout: time.Minute, MaxSize: 30, Retention: time.Hour, RetentionCheck: time.Hour,
-		Broker: &group.Broker{Image: l.groupImage.Load, Node: l.n.id, Static: config.FromMap(map[string]string{
-			"group.consumer.session.timeout.ms": fmt.Sprint(memberTimeout.Milliseconds()), "group.consumer.min.session.timeout.ms": "1000",
-			"group.consumer.heartbeat.interval.ms": fmt.Sprint(memberHeartbeat.Milliseconds()), "group.consumer.min.heartbeat.interval.ms": "100",
-			"group.consumer.assignment.interval.ms": fmt.Sprint(l.n.w.seed / transactionsEvery % 2 * 400),
-		})},
-	}
+func (l *life) slowGroups(groups *group.Machine) coordinator.Machine {
 	delay := 300*time.Millisecond + 17
 	if l.n.w.mix.transactions || l.n.w.mix.members {
 		delay /= 10 // transactions and heartbeats queue up behind the commits
 	}
-	return coordinator.New(coordinator.Config{
-		Topic: protocol.OffsetsTopic, Node: l.n.id, LoadBytes: 1 << 10,
-		NewMachine: func(int32) coordinator.Machine {
-			return slowMachine{group.NewMachine(cfg, l.n.w.log), delay, l.lost}
-		},
-		Partition: func(topicID protocol.UUID, partition int32) (coordinator.Partition, bool) {
-			return l.repl.Partition(topicID, partition)
-		},
-	}, l.n.w.log)
+	return slowMachine{groups, delay, l.lost}
 }
 
 // slowMachine takes time for each commit, like a coordinator with a long queue.
 // Without it no leader epoch could change between a decision and its append.
 type slowMachine struct {
-	coordinator.Machine
+	*group.Machine
 	delay  time.Duration
 	killed <-chan struct{}
 }

@@ -238,6 +238,7 @@ func (l *load) create(name string, partitions int32) {
 		c.Name, c.Value = key, &value
 		t.Configs = append(t.Configs, c)
 	}
+	config(segmentBytesKey, *l.w.segmentBytes(name))
 	if l.w.tiered(name) {
 		l.w.tiers.configure(name, config)
 	}

@@ -169,7 +169,7 @@ func (r *moveRun) prepare() {
 	r.load.ask(r.node(spareBroker), &kmsg.CreateTopicsRequest{TimeoutMillis: 5000, Topics: []kmsg.CreateTopicsRequestTopic{{
 		Topic: r.topic, NumPartitions: -1, ReplicationFactor: -1,
 		ReplicaAssignment: []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: r.replicas}},
-		Configs:           []kmsg.CreateTopicsRequestTopicConfig{{Name: "min.insync.replicas", Value: new("2")}},
+		Configs:           []kmsg.CreateTopicsRequestTopicConfig{{Name: "min.insync.replicas", Value: new("2")}, {Name: segmentBytesKey, Value: r.segmentBytes(r.topic)}},
 	}}}, nil)
 	r.until("there is a leader", inSync)
 	for i := range 5 {

@@ -146,6 +146,9 @@ func (w *world) collectProposals() {
 		w.after(d, "", func() {
 			delete(w.taking, l.member)
 			if n.running() == l {
+				if w.mix.faults["election"] > 0 && !w.load.stopped && w.rng.IntN(100) == 0 {
+					w.elect(n) // a random election rarely falls between a decision and its append
+				}
 				l.member.Append()
 				w.replicate(n, l)
 			}

@@ -56,6 +56,7 @@ func (s *script) begin(configs map[string]string) {
 		a.Replicas = append(a.Replicas, int32(n.id))
 	}
 	t.ReplicaAssignment = append(t.ReplicaAssignment, a)
+	t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: segmentBytesKey, Value: s.segmentBytes(s.topic)})
 	for name, value := range configs {
 		c := kmsg.NewCreateTopicsRequestTopicConfig()
 		c.Name, c.Value = name, &value

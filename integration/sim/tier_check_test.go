@@ -13,8 +13,11 @@ import (
 	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/internal/remote/objectstore/memstore"
+	"github.com/klamm/klamm/internal/wire/problem"
+	"github.com/klamm/klamm/internal/wire/remotereport"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/server"
 	"github.com/klamm/klamm/storage"
 )
 
@@ -74,14 +77,33 @@ func (s *tiers) permitDeletion(k key, below int64) {
 	s.of(k).deletable = max(s.of(k).deletable, below)
 }
 
-func (s *tiers) noteDeletions(delta *metadata.Delta) {
-	s.w.check.mu.Lock()
-	defer s.w.check.mu.Unlock()
-	for topic := range delta.ChangedTopics() {
-		if topic.New == nil {
-			s.seenDeleted[topic.ID] = true
+// noteDeletions finds the deletions that running brokers have applied since the last step.
+func (s *tiers) noteDeletions() {
+	for _, n := range s.w.brokers() {
+		l := n.running()
+		if l == nil || l.applied == l.broker.Image() {
+			continue
+		}
+		before := l.applied
+		l.applied = l.broker.Image()
+		for topic := range cmp.Or(before, l.applied).Topics() {
+			if _, exists := l.applied.TopicByID(topic.ID); !exists {
+				s.seenDeleted[topic.ID] = true
+			}
 		}
 	}
+}
+
+// remoteReport returns what a serving broker tells klamm remote status.
+func (n *node) remoteReport() *remotereport.Report {
+	req := kmsg.NewPtrDescribeLogDirsRequest()
+	req.Version = req.MaxVersion()
+	remotereport.Ask(&req.UnknownTags)
+	handle := n.running().apis[protocol.BrokerListener][req.Key()].Handle
+	answer := handle(n.w.done, &server.Request{Key: req.Key(), Version: req.Version, Body: req, Conn: &server.Conn{}})
+	report, err := remotereport.Read(&answer.Response.(*kmsg.DescribeLogDirsResponse).UnknownTags)
+	n.w.tiers.must(err)
+	return report
 }
 
 // mayBeGone reports whether deletion or retention can have removed an offset.
@@ -257,26 +279,46 @@ func (c *checks) contentFrom(k key, log *storage.Log, from int64) (all []byte, _
 	return all, nil
 }
 
-// awaitSettled requires all closed segments to be uploaded, and all other objects to go.
+// remoteGrace is longer than a failure lasts before a broker reports it.
+const remoteGrace = 3500 * time.Millisecond
+
+// awaitSettled requires all closed segments to be uploaded, and all other objects to go. It looks
+// twice, so that a task that keeps failing has become a problem.
 func (s *tiers) awaitSettled() {
-	s.w.load.ledger.settle(func(*actor) string {
-		if wrong := s.w.check.missing(); wrong != "" {
+	s.w.load.ledger.settle(func(a *actor) string {
+		if wrong := s.wrong(); wrong != "" {
 			return wrong
 		}
-		return s.unsettled()
+		a.sleep(remoteGrace, remoteGrace+time.Millisecond)
+		return s.wrong()
 	})
 }
 
+func (s *tiers) wrong() string {
+	if wrong := s.w.check.missing(); wrong != "" {
+		return wrong
+	}
+	return s.unsettled()
+}
+
 func (s *tiers) unsettled() string {
-	unknown := map[protocol.UUID]bool{}
+	var unknown []string // the messages about unknown topics
 	for _, n := range s.w.brokers() {
-		for _, p := range n.running().tier.Partitions() {
-			if p.Failure.Err != nil || p.AwaitsManifest || p.Leads && p.LagSegments > 0 {
-				return fmt.Sprintf("node %d has %v at offsets %d, %d, %d, uploaded to %d: %v", n.id, p.TopicPartition, p.LogStartOffset, p.LocalLogStartOffset, p.LEO, p.UploadedEnd, p.Failure.Err)
+		if n.listens(protocol.BrokerListener) == 0 {
+			return fmt.Sprintf("node %d does not serve", n.id)
+		}
+		for _, p := range n.remoteReport().Partitions {
+			if p.LagSegments != 0 {
+				return fmt.Sprintf("node %d has not uploaded all closed segments: %+v", n.id, p)
 			}
 		}
-		for _, id := range n.running().tier.UnknownTopics() {
-			unknown[id] = true
+		for _, p := range n.running().problems() {
+			switch {
+			case p.Kind == problem.RemoteTopicUnknown:
+				unknown = append(unknown, p.Message)
+			case strings.HasPrefix(string(p.Kind), "remote_"):
+				return p.Message
+			}
 		}
 	}
 	needed := map[string]bool{}
@@ -297,8 +339,8 @@ func (s *tiers) unsettled() string {
 		}
 	}
 	// If all brokers have missed a deletion, health reports the objects, and they wait for an operator.
-	for id := range unknown {
-		if _, exists := s.w.check.newest.TopicByID(id); !exists && !s.seenDeleted[id] {
+	for id := range s.w.check.deleted {
+		if !s.seenDeleted[id] && strings.Contains(fmt.Sprint(unknown), id.String()) {
 			for _, o := range s.list(s.cluster().TopicPrefix(id)) {
 				needed[o.Key] = true
 			}

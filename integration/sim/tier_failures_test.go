@@ -20,6 +20,7 @@ import (
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/internal/remote/objectstore/memstore"
+	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/storage"
@@ -349,7 +350,8 @@ func TestTieredWrongBucketOfAWipedBroker(t *testing.T) {
 		s.tiers.misconfigured = s.first
 		s.first.start()
 		s.drive(10*time.Second, nil)
-		s.require(s.first.running().tier.Status().IsSweeper, "the wiped broker is not the unfenced one with the lowest ID")
+		wiped, _ := s.check.newestImage().Broker(s.first.id)
+		s.require(!wiped.Fenced, "the wiped broker, which has the lowest ID, is fenced, and so does not sweep")
 		s.require(s.tiers.wrongBucket.Counts().Puts == 0, "the broker has written to the wrong bucket")
 		s.stop(s.first, "clean")
 		s.tiers.misconfigured = nil
@@ -385,7 +387,7 @@ func TestTieredLostObject(t *testing.T) {
 		s.awaitOffloaded(s.first, s.second)
 		data := lose(0)
 		s.awaitStorageError(0)
-		named := fmt.Sprint(s.first.running().tier.Partitions()[0].Unreadable)
+		named := fmt.Sprint(s.first.reported(problem.RemoteUnreadable))
 		s.require(strings.Contains(named, s.tiers.removed), "the status does not name the key: %s", named)
 		s.tiers.must(s.tiers.direct.Put(s.done, s.tiers.removed, objectstore.Bytes(data)))
 		s.expect("a b c d e f")
@@ -470,12 +472,22 @@ func TestTieredFrozenLeader(t *testing.T) {
 
 // Several consumers need the same block, so all but one wait for another's download.
 func TestTieredOutageReachesAllReadersOfABlock(t *testing.T) {
+	// The index stays readable, as if it were cached.
+	t.Run("the bucket fails", func(t *testing.T) {
+		playReadersOfABlock(t, func(key string) bool { return !strings.HasSuffix(key, ".meta") })
+	})
+	t.Run("only the segment fails", func(t *testing.T) {
+		playReadersOfABlock(t, func(key string) bool { return strings.HasSuffix(key, ".log") })
+	})
+}
+
+func playReadersOfABlock(t *testing.T, fails func(key string) bool) {
 	tierSetup{seed: 1, brokers: 2, segmentBytes: 1200, bucket: workingBucket}.play(t, "safe", func(s tierScript) {
-		const readers = 8
-		s.write("a b c d e f g h i j k l m n o p q r s t u v w x y z")
+		const readers, values = 8, "a b c d e f g h i j k l m n o p q r s t u v w x y z"
+		s.write(values)
 		s.await("the first segment is remote", func() bool { return s.logOf(s.first).LocalLogStartOffset() >= readers })
 		s.first.bucket().SetHook(func(ctx context.Context, r memstore.Request) error {
-			if strings.HasSuffix(r.Key, ".meta") { // as if the index were cached
+			if !fails(r.Key) {
 				return nil
 			}
 			wait.Sleep(ctx, 3*time.Second)
@@ -496,5 +508,7 @@ func TestTieredOutageReachesAllReadersOfABlock(t *testing.T) {
 			s.require(code == protocol.ErrKafkaStorageError, "the fetch at offset %d gets no KAFKA_STORAGE_ERROR within 40 s: %v", offset, code)
 		}
 		s.first.bucket().SetHook(nil)
+		s.drive(time.Second, nil) // until the failed download may be repeated
+		s.expect(values)
 	})
 }

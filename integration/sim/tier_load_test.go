@@ -9,10 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/klamm/klamm/broker"
-	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/internal/remote/objectstore/memstore"
-	"github.com/klamm/klamm/storage"
 )
 
 const (
@@ -37,20 +34,6 @@ func (m *mix) addTiering(rng *rand.Rand) {
 	if m.faults["power cut"] > 0 && !m.synced && !m.combined {
 		m.faults["wipe"] = 3
 	}
-}
-
-// newTier is that of broker/role.
-func (l *life) newTier(store *storage.Store) replica.Tier {
-	n := l.n
-	if !n.w.mix.tiered {
-		return nil
-	}
-	l.tier = broker.NewTier(broker.TierConfig{
-		Node: n.id, Store: n.bucket(), Source: n.w.tiers.source, Logs: store, Replicas: func() *replica.Manager { return l.repl }, TopicConfig: n.topicConfig(),
-		Interval: 400*time.Millisecond + 31, DeleteDelay: deleteDelay, SweepInterval: 500*time.Millisecond + 37, ReadBytes: 16 << 20,
-		FS: n.fs, Dir: root, FoundMarker: l.broker.ReportMarker,
-	}, n.w.log.With().Int32("broker", int32(n.id)).Logger())
-	return l.tier
 }
 
 func (n *node) bucket() *memstore.Store {

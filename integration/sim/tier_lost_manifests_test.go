@@ -12,6 +12,7 @@ import (
 	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/internal/remote/objectstore/memstore"
+	"github.com/klamm/klamm/internal/wire/problem"
 )
 
 func TestTieredLostManifests(t *testing.T) {
@@ -80,7 +81,10 @@ func (s tierScript) leadWithoutCommit(n *node, uploadsFirst bool) {
 		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "local.retention.bytes", Value: new("10000")}},
 	}}}, nil)
 	s.lead(n)
-	s.await("the leader has read the manifest", func() bool { return n.running().tier.Partitions()[0].Known })
+	s.await("the leader has read the manifest", func() bool {
+		report := n.remoteReport()
+		return len(report.Partitions) > 0 && report.Partitions[0].RemoteSegments >= 0
+	})
 	if uploadsFirst {
 		s.drive(3*deleteDelay, nil) // no collection is due before the upload
 	}
@@ -99,7 +103,7 @@ func TestTieredLeaderDoesNotReplaceALostManifest(t *testing.T) {
 				s.write(written)
 				s.drive(3*deleteDelay, nil)
 				s.require(s.tiers.bucket.Counts().Puts == puts, "a leader without a manifest has changed the bucket")
-				s.require(s.second.running().tier.Partitions()[0].Failure.IsUnreadable(), "the leader does not report the loss")
+				s.require(len(s.second.reported(problem.RemoteUnreadable)) > 0, "the leader does not report the loss")
 				restore()
 				s.expect("a b c d" + written)
 			})
@@ -174,7 +178,7 @@ func TestTieredSegmentsOfALostManifestStay(t *testing.T) {
 					for _, o := range earlier {
 						s.require(slices.ContainsFunc(now, func(n objectstore.Object) bool { return n.Key == o.Key }), "the leader has deleted %s", o.Key)
 					}
-					reported := fmt.Sprint(leader.running().tier.Partitions()[0].Failure.Err)
+					reported := fmt.Sprint(leader.running().problems())
 					s.require(strings.Contains(reported, earlier[0].Key), "the status does not name the objects: %s", reported)
 				}
 				s.expect("w x y z")

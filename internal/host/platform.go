@@ -40,6 +40,8 @@ type Simulation struct {
 	Loaded func(Loaded)
 	// Jitter replaces the random part of the pause before a controller is tried again.
 	Jitter func(pause time.Duration) time.Duration
+	// BeforeTask is called by each background task, with its index, before it runs.
+	BeforeTask func(index int)
 	// Groups wraps the state machines of the group coordinator.
 	Groups func(*group.Machine) coordinator.Machine
 	// SweepInterval and ObjectBytes replace the hour between two sweeps of the bucket and the

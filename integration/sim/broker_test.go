@@ -1,0 +1,184 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/broker"
+	"github.com/klamm/klamm/broker/role"
+	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/resources"
+	"github.com/klamm/klamm/internal/host"
+	"github.com/klamm/klamm/internal/request/clientquota"
+	"github.com/klamm/klamm/internal/security"
+	"github.com/klamm/klamm/internal/wire/problem"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/client"
+	"github.com/klamm/klamm/protocol/server"
+)
+
+// brokerParams are what cmd/node gives to broker/role, on the simulated platform.
+func (l *life) brokerParams() (p host.BrokerParams, err error) {
+	n := l.n
+	if n.config == nil {
+		if n.config, err = n.brokerConfig(); err != nil {
+			return p, err
+		}
+	}
+	log := n.w.log.With().Int32("node", int32(n.id)).Logger()
+	window := clientquota.Window{Num: 11, Size: time.Second}
+	shared := &host.Node{
+		Config: n.config, Static: config.FromMap(n.config.Static), ClusterID: clusterID, Dirs: l.dirs,
+		Budget: resources.Limits{Descriptors: 1024, MemoryBytes: 256 << 20}.Budget(),
+		Log:    log, RequestLog: log, CaughtUp: func() {}, Listeners: noListeners{},
+		Quotas:   clientquota.New(clientquota.Config{Clients: window, Mutations: window}, log),
+		Metadata: &host.Metadata{Dir: metadataDir, Log: l.log, Replayer: l.replayer},
+	}
+	shared.Security, err = security.New(security.Config{Node: n.config, ClusterID: clusterID, Image: l.replayer.Image, Log: log})
+	return host.BrokerParams{
+		Node: shared, Platform: l.platform(), Quorum: quorumView{l}, Lost: l.lost,
+		Created: func(b *broker.Broker) { l.broker = b }, BeforeLoad: func(*metadata.Image) error { return nil }, Ready: func() {},
+	}, err
+}
+
+func (l *life) platform() host.Platform {
+	n := l.n
+	p := host.Platform{
+		FS: n.fs, BootID: fmt.Sprint(n.boots), Now: n.now, Peers: l.connector,
+		Simulation: host.Simulation{
+			Serve:  func(apis []server.API) { l.serveAll(protocol.BrokerListener, apis) },
+			Loaded: l.loaded, Jitter: l.jitter(), Groups: l.slowGroups, BeforeTask: stagger,
+		},
+	}
+	if n.w.mix.tiered {
+		p.Bucket, p.Source, p.Simulation.SweepInterval = n.bucket(), n.w.tiers.source, 500*time.Millisecond+37
+	}
+	if n.w.mix.backup {
+		p.Simulation.ObjectBytes = n.w.backups.objectBytes
+	}
+	return p
+}
+
+// runBroker starts the broker role, and returns once l.broker is set.
+func (l *life) runBroker(p host.BrokerParams) {
+	ctx, stop := context.WithCancel(l.ctx)
+	l.stop = stop
+	created, setBroker := make(chan struct{}), p.Created
+	release := sync.OnceFunc(func() { close(created) })
+	p.Created = func(b *broker.Broker) {
+		setBroker(b)
+		release()
+	}
+	l.group.Go(func() {
+		defer release()
+		err := role.Run(ctx, p)
+		if ctx.Err() == nil || err != nil && l.ctx.Err() == nil {
+			l.n.w.failf("node %d: the broker ended: %v", l.n.id, err)
+		}
+		close(l.stopped)
+		l.n.w.ring()
+	})
+	<-created
+}
+
+func (l *life) loaded(services host.Loaded) {
+	l.recovered(services.Store)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.store, l.repl, l.problems = services.Store, services.Replicas, services.Problems
+}
+
+// stagger starts each background task at an instant of its own. Some have equal intervals, and the
+// order of two timers that fire at one instant does not depend on the seed.
+func stagger(task int) { time.Sleep(time.Duration(task+1) * 53) }
+
+// jitter lengthens a pause by up to a tenth, as the seed decides.
+func (l *life) jitter() func(time.Duration) time.Duration {
+	rng, mu := l.rand(), sync.Mutex{}
+	return func(pause time.Duration) time.Duration {
+		mu.Lock()
+		defer mu.Unlock()
+		return pause + time.Duration(rng.Int64N(int64(pause/10)))
+	}
+}
+
+// connector connects to other nodes over the simulated network, with the timeouts of protocol/client.
+func (l *life) connector(cfg client.Config) host.Connect {
+	return func(ctx context.Context, _ protocol.NodeID, addr string) (host.Conn, error) {
+		if err := ctx.Err(); err != nil { // a stopped task selects at random between this and returning
+			return nil, err
+		}
+		ctx, cancel := context.WithTimeout(ctx, l.n.config.Network.ConnectTimeout)
+		defer cancel()
+		c, err := l.n.w.net.dial(ctx, l.n, addr)
+		if err != nil {
+			return nil, late(err)
+		}
+		return peerConn{c, cfg.StallTimeout}, nil
+	}
+}
+
+// peerConn is a connection that a broker has opened.
+type peerConn struct {
+	*conn
+	stallTimeout time.Duration // 0 for none
+}
+
+func (c peerConn) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	if c.stallTimeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, c.stallTimeout)
+		defer cancel()
+	}
+	resp, err := c.conn.Request(ctx, req)
+	return resp, late(err)
+}
+
+// quorumView implements host.Quorum.
+type quorumView struct{ *life }
+
+func (q quorumView) Leader() (protocol.NodeID, <-chan struct{}) {
+	if q.follower != nil {
+		return q.follower.Leader()
+	}
+	current, changed := q.member.Leadership()
+	return current.Leader, changed
+}
+
+func (q quorumView) Address(id protocol.NodeID) (string, bool) {
+	_, _, ok := q.n.w.controllerEndpoint(id)
+	return hostPort(id, protocol.ControllerListener), ok
+}
+
+func (q quorumView) Controllers() (ids []protocol.NodeID) {
+	for _, c := range q.n.w.controllers() {
+		ids = append(ids, c.id)
+	}
+	return ids
+}
+
+func (q quorumView) Connector(cfg client.Config) host.Connect { return q.connector(cfg) }
+
+// Resign is called only when a disk hangs, and no simulated disk does.
+func (q quorumView) Resign() { q.n.w.failf("node %d takes its disk for hanging", q.n.id) }
+
+// noListeners is a host.Listeners for a broker that opens none, and has no quotas or ACLs.
+type noListeners struct{ host.Listeners }
+
+func (noListeners) WrapAPIs(_ protocol.ListenerKind, apis []server.API) []server.API { return apis }
+func (noListeners) SetConnectionLimits(config.Connections)                           {}
+
+// reported returns the messages of a running broker's problems of one kind.
+func (n *node) reported(kind problem.Kind) (messages []string) {
+	for _, p := range n.running().problems() {
+		if p.Kind == kind {
+			messages = append(messages, p.Message)
+		}
+	}
+	return messages
+}
