@@ -170,5 +170,9 @@ func assignReplicas(node protocol.NodeID, epoch protocol.BrokerEpoch, wanted map
 		})
 		req.Directories = append(req.Directories, d)
 	}
+	// The order of the request is that of the controller's records, which a simulation must repeat.
+	slices.SortFunc(req.Directories, func(a, b kmsg.AssignReplicasToDirsRequestDirectory) int {
+		return slices.Compare(a.ID[:], b.ID[:])
+	})
 	return req
 }
