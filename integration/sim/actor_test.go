@@ -52,6 +52,11 @@ func (a *actor) call(n *node, req kmsg.Request) kmsg.Response {
 		return nil
 	}
 	defer func() { _ = c.Close() }()
+	return a.callOn(c, req)
+}
+
+// callOn is call on an open connection.
+func (a *actor) callOn(c *conn, req kmsg.Request) kmsg.Response {
 	f := a.w.fly(c, req, clientTimeout)
 	for pause := 4 * time.Millisecond; !a.ended; pause = min(2*pause, 200*time.Millisecond) {
 		a.sleep(pause, 2*pause)

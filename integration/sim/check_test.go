@@ -69,7 +69,7 @@ func (c *checks) init(w *world) {
 }
 
 func safe(topic string) bool {
-	return strings.HasPrefix(topic, "safe") || transactional(topic) || trimmed(topic) || topic == tableTopic
+	return strings.HasPrefix(topic, "safe") || transactional(topic) || trimmed(topic) || topic == tableTopic || topic == protocol.ShareGroupStateTopic
 }
 
 // transactional reports whether transactions write to a topic.
@@ -464,6 +464,9 @@ func (c *checks) leads(topic *metadata.Topic, p *metadata.Partition) {
 			c.agrees(l, topic, r, hw)
 		}
 		log := c.log(id, topic, p.ID)
+		if log != nil {
+			c.noteDirectory(l, k, log)
+		}
 		if hosted && log != nil && !c.w.mix.diskFaults { // it cannot read a damaged log
 			c.inEpochs(l, topic, p, log)
 		}
@@ -542,6 +545,9 @@ func (c *checks) missing() string {
 					return fmt.Sprintf("%s lacks %v on node %d", name, log.Damage(), id)
 				}
 			}
+			if wrong := c.misplaced(topic, p); wrong != "" {
+				return wrong
+			}
 			r, ok := c.w.node(p.Leader).running().repl.Partition(topic.ID, p.ID)
 			if !ok {
 				return name + " has no replica"
@@ -577,5 +583,11 @@ func (c *checks) final() {
 		for p := range topic.Partitions() {
 			c.finalPartition(topic, p)
 		}
+	}
+	if c.w.failure() != "" { // a replica may lack its log
+		return
+	}
+	for _, n := range c.w.brokers() {
+		c.finalConfigs(n)
 	}
 }

@@ -9,11 +9,11 @@
 //
 // # What runs
 //
-// The controller, metadata replay, broker, replicas, fetchers, coordinators and
-// storage are production code, and exchange encoded requests. Raft is raftlog/memlog,
-// the disk is storage/vfs.Mem, and the network is simulated. So raftlog, Bolt and the
-// listeners' framing are not tested here. All nodes share the clock of
-// testing/synctest; only producers have clock skew.
+// A broker is what broker/role builds from a server.properties (settings_test.go), on a
+// host.Platform of the simulation (broker_test.go). The controller and the metadata replay are
+// production code too, and all exchange encoded requests. Raft is raftlog/memlog, the disk is
+// storage/vfs.Mem, and the network is simulated. So raftlog, Bolt, the listeners, quotas and ACLs
+// are not tested here. All nodes share the clock of testing/synctest.
 //
 // The driver takes one event, waits until all goroutines block, sorts the messages
 // sent, and draws their delays from the seed. One processor, no garbage collection and
@@ -41,6 +41,16 @@
 // lose records. Power is cut at only one broker, and not in runs that kill others or
 // cancel reassignments, since two such faults exceed the guarantee. With
 // flush.messages=1 it is cut anywhere.
+//
+// # Dynamic configs and directory moves
+//
+// Every seed changes dynamic configs of one broker or of all: fetchers, cleaners, throttles, the
+// defaults of topics and cordoned directories. The logs and directories of the healed cluster must
+// have the configs in the metadata.
+//
+// In two seeds of five, brokers have two log directories, and the load starts and cancels moves
+// between them. In the healed cluster all moves must end, and the controller must know the directory
+// of each replica.
 //
 // # Pairs of faults
 //
@@ -84,6 +94,13 @@
 // A member that leaves does not return with its member ID. If it did so before the next
 // assignment, it would get its old epoch again, and its delayed commits would be valid, as in Kafka.
 //
+// # Share groups
+//
+// A third eighth of the seeds, or each with -shares, adds a share group whose members accept and
+// release records, disconnect, and pause beyond their locks. A record whose acceptance was confirmed
+// may not be delivered again, except by a leader that has yet to learn of its successor. In the healed
+// cluster every record must be accepted, unless it may have used up its deliveries.
+//
 // # Tiered storage
 //
 // The seeds from 1,000,000,000 on (TestTiered) tier the clients' topics to a bucket whose requests
@@ -94,7 +111,7 @@
 //
 // Three limits are tolerated. A retried batch that is only remote can get OUT_OF_ORDER_SEQUENCE_NUMBER.
 // A partition without records can keep a fence. A topic whose deletion no broker has seen keeps its
-// objects, if a broker reports it as unknown.
+// objects, if health reports it as unknown.
 //
 // Tiered seeds vary between runs more often than others, so repeat one with -count.
 // TestTieredHistories has random unclean elections. Scripted failures are in tier_failures_test.go

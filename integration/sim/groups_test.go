@@ -20,7 +20,7 @@ const committedTopic = "safe0"
 
 func (l *life) slowGroups(groups *group.Machine) coordinator.Machine {
 	delay := 300*time.Millisecond + 17
-	if l.n.w.mix.transactions || l.n.w.mix.members {
+	if l.n.w.mix.transactions || l.n.w.mix.members || l.n.w.mix.shares {
 		delay /= 10 // transactions and heartbeats queue up behind the commits
 	}
 	return slowMachine{groups, delay, l.lost}

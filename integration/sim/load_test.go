@@ -27,7 +27,8 @@ type load struct {
 
 	committers committers
 	ledger     ledger
-	team       *team // nil unless mix.members
+	team       *team  // nil unless mix.members
+	queue      *queue // nil unless mix.shares
 }
 
 // begin sees to it that there are topics.
@@ -47,6 +48,9 @@ func (l *load) begin() {
 	if l.w.mix.transactions && !has(img, ledgerTopic) {
 		l.create(ledgerTopic, ledgerPartitions)
 	}
+	if l.w.mix.shares && !has(img, protocol.ShareGroupStateTopic) {
+		l.create(protocol.ShareGroupStateTopic, 1)
+	}
 	if l.w.mix.backup && !has(img, tableTopic) {
 		l.create(tableTopic, 1)
 	}
@@ -60,28 +64,13 @@ func has(img *metadata.Image, topic string) bool {
 
 func (l *load) start() {
 	w := l.w
-	var produce, consume, administer func()
-	produce = func() {
-		if !l.stopped {
-			l.produce()
-			w.after(w.between(5*time.Millisecond, 150*time.Millisecond), "", produce)
-		}
+	l.repeat(5*time.Millisecond, 150*time.Millisecond, l.produce)
+	l.repeat(20*time.Millisecond, 400*time.Millisecond, l.consume)
+	l.repeat(20*time.Millisecond, time.Second, l.administer)
+	l.repeat(100*time.Millisecond, 3*time.Second, l.configureBrokers)
+	if w.mix.twoDirs {
+		l.repeat(20*time.Millisecond, time.Second, l.moveReplica)
 	}
-	consume = func() {
-		if !l.stopped {
-			l.consume()
-			w.after(w.between(20*time.Millisecond, 400*time.Millisecond), "", consume)
-		}
-	}
-	administer = func() {
-		if !l.stopped {
-			l.administer()
-			w.after(w.between(20*time.Millisecond, time.Second), "", administer)
-		}
-	}
-	w.after(0, "", produce)
-	w.after(0, "", consume)
-	w.after(0, "", administer)
 	w.after(0, "", l.hire)
 	w.after(0, "", l.subscribe)
 	w.after(0, "", l.useGroups)
@@ -97,6 +86,21 @@ func (l *load) start() {
 	if w.mix.members {
 		l.team = startTeam(w)
 	}
+	if w.mix.shares {
+		l.queue = startQueue(w)
+	}
+}
+
+// repeat takes a step now, and again after each pause from a range, until the load stops.
+func (l *load) repeat(least, most time.Duration, step func()) {
+	var next func()
+	next = func() {
+		if !l.stopped {
+			step()
+			l.w.after(l.w.between(least, most), "", next)
+		}
+	}
+	l.w.after(0, "", next)
 }
 
 func (l *load) stop() { l.stopped = true }
@@ -313,7 +317,7 @@ func (l *load) grow() {
 	for range t.topic.Partitions() {
 		n++
 	}
-	if n >= maxPartitions || transactional(t.topic.Name) {
+	if n >= maxPartitions || transactional(t.topic.Name) || t.topic.Name == protocol.ShareGroupStateTopic {
 		return
 	}
 	req := kmsg.NewPtrCreatePartitionsRequest()

@@ -84,8 +84,9 @@ type life struct {
 	stopped chan struct{}      // closed when it is over
 	applied *metadata.Image    // at the last step
 	// How far records were compared, and batches looked at; the driver's.
-	agreed  map[*replica.Partition]int64
-	scanned map[*storage.Log]scanned
+	agreed      map[*replica.Partition]int64
+	scanned     map[*storage.Log]scanned
+	directories map[key]*storage.Dir // of the replicas at the last look
 
 	// These are nil until the broker has loaded its logs.
 	mu       sync.Mutex
@@ -131,15 +132,14 @@ func (n *node) listens(kind protocol.ListenerKind) int {
 
 const root = "/data"
 
-// logDirs returns the node's log directories, which share its disk.
-func (n *node) logDirs() []string { return []string{root} }
-
 var metadataDir = filepath.Join(root, protocol.MetadataTopic+"-0")
 
 // format is what the format tool does.
 func (n *node) format() error {
-	if err := n.fs.Mkdir(root); err != nil {
-		return err
+	for _, dir := range n.logDirs() {
+		if err := n.fs.Mkdir(dir); err != nil {
+			return err
+		}
 	}
 	if err := n.fs.Mkdir(metadataDir); err != nil {
 		return err
@@ -151,10 +151,12 @@ func (n *node) format() error {
 	if err := snapshot.WriteBootstrap(n.fs, metadataDir, 0, snapshot.Quorum{}, features); err != nil {
 		return err
 	}
-	id := protocol.UUID{0: 0xd1, 1: byte(n.id), 2: byte(n.disks), 15: 1}
-	meta := storage.MetaProperties{ClusterID: clusterID, NodeID: n.id, DirectoryID: id}
-	if err := storage.Format(n.fs, root, meta, time.Now()); err != nil {
-		return err
+	for i, dir := range n.logDirs() {
+		id := protocol.UUID{0: 0xd1, 1: byte(n.id), 2: byte(n.disks), 15: byte(i + 1)}
+		meta := storage.MetaProperties{ClusterID: clusterID, NodeID: n.id, DirectoryID: id}
+		if err := storage.Format(n.fs, dir, meta, time.Now()); err != nil {
+			return err
+		}
 	}
 	return n.fs.SyncDir("/")
 }
@@ -175,7 +177,7 @@ func (n *node) start() {
 	n.w.tracef("node %d starts, life %d", n.id, n.lives)
 	l := &life{
 		n: n, number: n.lives, lost: make(chan struct{}), stopped: make(chan struct{}),
-		agreed: map[*replica.Partition]int64{}, scanned: map[*storage.Log]scanned{},
+		agreed: map[*replica.Partition]int64{}, scanned: map[*storage.Log]scanned{}, directories: map[key]*storage.Dir{},
 		apis: map[protocol.ListenerKind]map[int16]server.API{protocol.ControllerListener: {}, protocol.BrokerListener: {}},
 	}
 	l.ctx, l.cancel = context.WithCancel(context.Background())

@@ -32,7 +32,12 @@ var commonSettings = settings{
 	"process.roles":                  "broker",
 	"controller.listener.names":      "CONTROLLER",
 	"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
-	"auto.create.topics.enable":      "false",
+
+	// Only the load creates topics, with small segments. No cluster has enough brokers for these.
+	"auto.create.topics.enable":                        "false",
+	"offsets.topic.replication.factor":                 "9",
+	"transaction.state.log.replication.factor":         "9",
+	"share.coordinator.state.topic.replication.factor": "9",
 
 	"broker.heartbeat.interval.ms":           ms(heartbeatInterval),
 	"initial.broker.registration.timeout.ms": ms(time.Hour),
@@ -97,6 +102,9 @@ func (n *node) brokerConfig() (*config.Config, error) {
 	}
 	if w.mix.transactions {
 		s["log.cleaner.backoff.ms"] = "701"
+	}
+	if w.mix.shares {
+		maps.Copy(s, shareSettings)
 	}
 	if w.mix.diskFaults {
 		s["klamm.scrub.interval.ms"], s["klamm.scrub.bytes.per.second"] = "10007", "8388608"

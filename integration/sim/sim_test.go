@@ -21,6 +21,7 @@ var (
 
 	allTransactions = flag.Bool("transactions", false, "run transactions in every seed")
 	allMembers      = flag.Bool("members", false, "run group members in every seed, instead of transactions")
+	allShares       = flag.Bool("shares", false, "run a share group in every seed")
 )
 
 // transactionsEvery selects the seeds that run transactions: its multiples.
@@ -28,6 +29,12 @@ const transactionsEvery = 8
 
 // membersSeed selects those that run group members: its remainder by transactionsEvery.
 const membersSeed = 4
+
+// sharesSeed selects those that run a share group in the same way.
+const sharesSeed = 2
+
+// twoDirsOf selects the seeds whose brokers have two log directories: two of this many.
+const twoDirsOf = 5
 
 // earlyFencingEvery selects the seeds with early fencing: its multiples.
 const earlyFencingEvery = 3
@@ -86,6 +93,8 @@ func TestSim(t *testing.T) {
 	}
 	t.Logf("%d seeds: %+v", *seeds, all)
 	if *seeds >= 100 && (all.skipped == 0 || all.restored == 0 || all.offices <= *seeds || all.leaders == 0 || all.evictions == 0 || all.acknowledged == 0 || all.commits == 0 ||
+		min(all.dirMoves, all.cordonedDirs, all.reconfiguredLogs) == 0 ||
+		!*allMembers && !*allTransactions && min(all.shareAccepted, all.redelivered) == 0 ||
 		!*allMembers && min(all.committed, all.aborted, all.compactedLedgers, all.compactedOffsets, all.compactedStates) == 0 ||
 		!*allTransactions && min(all.consumerHandovers, all.classicHandovers, all.mixedHandovers, all.staticReturns, all.staleCommits) == 0) {
 		t.Errorf("%d seeds try too little: %+v", *seeds, all)
@@ -134,8 +143,8 @@ func runSeed(t *testing.T, seed uint64, verbose bool, all *counts) bool {
 			if !verbose && len(trace) > last {
 				trace = trace[len(trace)-last:]
 			}
-			t.Errorf("seed %d: %s\n%s\nreplay it: go test ./integration/sim -run TestSim -v -args -seed %d -transactions=%t -members=%t",
-				seed, out.failed, strings.Join(trace, "\n"), seed, *allTransactions, *allMembers)
+			t.Errorf("seed %d: %s\n%s\nreplay it: go test ./integration/sim -run TestSim -v -args -seed %d -transactions=%t -members=%t -shares=%t",
+				seed, out.failed, strings.Join(trace, "\n"), seed, *allTransactions, *allMembers, *allShares)
 		} else if verbose {
 			t.Logf("seed %d, hash %016x, %+v\n%s", seed, out.hash, out.counts, strings.Join(out.trace, "\n"))
 		}

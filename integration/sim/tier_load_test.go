@@ -29,7 +29,7 @@ func (w *world) tiered(topic string) bool {
 }
 
 func (m *mix) addTiering(rng *rand.Rand) {
-	m.tiered, m.members, m.transactions = true, false, *allTransactions || rng.IntN(4) == 0
+	m.tiered, m.members, m.shares, m.transactions = true, false, false, *allTransactions || rng.IntN(4) == 0
 	m.faults["bucket"], m.faults["freeze"] = rng.IntN(8), rng.IntN(8)
 	if m.faults["power cut"] > 0 && !m.synced && !m.combined {
 		m.faults["wipe"] = 3

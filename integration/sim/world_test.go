@@ -83,6 +83,10 @@ type mix struct {
 	transactions bool
 	// members adds a group whose members use the consumer protocol, the classic one, or both.
 	members bool
+	// shares adds a share group.
+	shares bool
+	// twoDirs gives each broker two log directories, between which replicas move.
+	twoDirs bool
 	// diskFaults lets a script damage and fill disks, and the brokers repair their logs.
 	diskFaults bool
 	// withoutELR formats the cluster without eligible leader replicas, as Kafka 3.9 has it.
@@ -143,6 +147,10 @@ type counts struct {
 	consumerHandovers, classicHandovers int
 	// Handovers between the protocols, static members that returned, and stale commits.
 	mixedHandovers, staticReturns, staleCommits int
+	// Records whose acceptance by a share consumer was confirmed, and records that one got again.
+	shareAccepted, redelivered int
+	// Completed moves between log directories, and what dynamic configs had changed at the end.
+	dirMoves, cordonedDirs, reconfiguredLogs int
 	// Replicas that were compacted at the end.
 	compactedLedgers, compactedOffsets, compactedStates int
 	// Segments in manifests, looks at replicas that rely on them, and partitions whose log start has risen.
@@ -163,6 +171,11 @@ func (c *counts) add(o counts) {
 	c.mixedHandovers += o.mixedHandovers
 	c.staticReturns += o.staticReturns
 	c.staleCommits += o.staleCommits
+	c.shareAccepted += o.shareAccepted
+	c.redelivered += o.redelivered
+	c.dirMoves += o.dirMoves
+	c.cordonedDirs += o.cordonedDirs
+	c.reconfiguredLogs += o.reconfiguredLogs
 	c.compactedLedgers += o.compactedLedgers
 	c.compactedOffsets += o.compactedOffsets
 	c.compactedStates += o.compactedStates
@@ -186,6 +199,8 @@ func simulate(t *testing.T, seed uint64, log bool) (out outcome) {
 		// A rebalance does not fit into the small segments of a compacted __consumer_offsets.
 		m.members = *allMembers || !*allTransactions && seed%transactionsEvery == membersSeed
 		m.transactions = !m.members && (*allTransactions || seed%transactionsEvery == 0)
+		m.shares = *allShares || !m.members && !m.transactions && seed%transactionsEvery == sharesSeed
+		m.twoDirs = seed%twoDirsOf < 2
 		m.earlyFencing = seed%earlyFencingEvery == 0
 		if seed >= firstTieredSeed {
 			m.addTiering(rng)
@@ -193,7 +208,7 @@ func simulate(t *testing.T, seed uint64, log bool) (out outcome) {
 		if seed >= firstBackupSeed {
 			m.backup, m.transactions = true, true
 		}
-		if m.transactions || m.members {
+		if m.transactions || m.members || m.shares {
 			// A transaction or a rebalance takes dozens of messages, so few would end at the usual rates.
 			m.gap, m.slow, m.stray = 2*m.gap, m.slow/3, (m.stray+1)/2
 		}
@@ -312,6 +327,9 @@ func (w *world) run() {
 	}
 	if w.mix.members {
 		w.load.team.awaitSettled()
+	}
+	if w.mix.shares {
+		w.load.queue.awaitDrained()
 	}
 	if w.mix.tiered {
 		w.tiers.awaitSettled()
