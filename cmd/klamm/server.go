@@ -15,7 +15,6 @@ import (
 
 	"github.com/klamm/klamm/admin/migrate"
 	"github.com/klamm/klamm/admin/offline"
-	"github.com/klamm/klamm/cmd/internal/codepages"
 	"github.com/klamm/klamm/cmd/node"
 	"github.com/klamm/klamm/config"
 )
@@ -149,7 +148,6 @@ func serve(ctx context.Context, cfg *config.Config, opts node.Options) error {
 	opts.Version = version
 	started := time.Now()
 	raiseTimerSlack()
-	codepages.Release()
 	log.Info().Str("version", version).Int32("node", int32(cfg.Node.ID)).Str("config", cfg.File).Msg("starting")
 	err := node.RunWith(ctx, cfg, opts)
 	if err != nil && !(ctx.Err() != nil && errors.Is(err, context.Canceled)) {
