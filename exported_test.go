@@ -2,11 +2,13 @@ package klamm
 
 import (
 	"flag"
+	"fmt"
 	"go/ast"
 	"go/types"
 	"maps"
 	"os"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -18,36 +20,70 @@ var rewriteExported = flag.Bool("rewrite", false, "rewrite "+exportedList)
 const exportedList = "docs/exported-names.txt"
 
 // TestExportedNamesAreListed keeps the public API from growing unnoticed, because a released name
-// can never be removed.
+// can never be removed. scripts/apidiff keeps the list itself from growing where it must not.
 func TestExportedNamesAreListed(t *testing.T) {
-	found := exportedNames(sources(t))
-	if *rewriteExported {
-		var text strings.Builder
-		for _, owner := range slices.Sorted(maps.Keys(found)) {
-			text.WriteString(owner + " " + strings.Join(slices.Sorted(maps.Keys(found[owner])), " ") + "\n")
-		}
-		if err := os.WriteFile(exportedList, []byte(text.String()), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
 	text, err := os.ReadFile(exportedList)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for line := range strings.Lines(string(text)) {
+	found := exportedNames(sources(t))
+	for _, problem := range compareExported(string(text), found, *rewriteExported) {
+		t.Error(problem)
+	}
+	if !*rewriteExported || t.Failed() {
+		return
+	}
+	var list strings.Builder
+	for _, owner := range slices.Sorted(maps.Keys(found)) {
+		list.WriteString(owner + " " + strings.Join(slices.Sorted(maps.Keys(found[owner])), " ") + "\n")
+	}
+	if err := os.WriteFile(exportedList, []byte(list.String()), 0o644); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestOnlyAdminAndTheRootPackageMayGrow(t *testing.T) {
+	for owner, mayGrow := range map[string]bool{
+		"klamm": true, "klamm.Node": true, "admin": true, "admin.Client": true, "admin/offline": true,
+		"administer": false, "broker": false, "broker/replica.Manager": false, "integration/harness": false,
+	} {
+		found := map[string]map[string]bool{owner: {"Old": true, "New": true}}
+		if problems := compareExported(owner+" Old\n", found, false); len(problems) != 1 {
+			t.Errorf("a new name in %s gives %q, want one problem", owner, problems)
+		}
+		if problems := compareExported(owner+" Old\n", found, true); (len(problems) == 0) != mayGrow {
+			t.Errorf("with -rewrite, a new name in %s gives %q; it may grow: %t", owner, problems, mayGrow)
+		}
+	}
+}
+
+// growing matches the owners that may export new names.
+var growing = regexp.MustCompile(`^(klamm|admin)($|[./])`)
+
+// compareExported returns the differences between the list and the names found that are errors.
+func compareExported(list string, found map[string]map[string]bool, rewriting bool) (problems []string) {
+	listed := make(map[string]bool)
+	for line := range strings.Lines(list) {
 		owner, names, _ := strings.Cut(line, " ")
 		for name := range strings.FieldsSeq(names) {
-			if !found[owner][name] {
-				t.Errorf("%s.%s is in %s, but is not exported; a released name must stay", owner, name, exportedList)
+			listed[owner+"."+name] = true
+			if !found[owner][name] && (!rewriting || !growing.MatchString(owner)) {
+				problems = append(problems, fmt.Sprintf("%s.%s is in %s, but is not exported; a released name must stay", owner, name, exportedList))
 			}
-			delete(found[owner], name)
 		}
 	}
 	for owner, names := range found {
 		for name := range names {
-			t.Errorf("%s.%s is newly exported; move it to an internal package, or run go test . -run %s -rewrite", owner, name, t.Name())
+			switch {
+			case listed[owner+"."+name]:
+			case !growing.MatchString(owner):
+				problems = append(problems, fmt.Sprintf("%s.%s is newly exported, which only admin and the root package may do; move it to an internal package", owner, name))
+			case !rewriting:
+				problems = append(problems, fmt.Sprintf("%s.%s is newly exported; if programs should use it, run go test . -run TestExportedNamesAreListed -rewrite", owner, name))
+			}
 		}
 	}
+	return problems
 }
 
 // exportedNames returns what other modules can refer to, by package or by package.Type.
