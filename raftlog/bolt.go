@@ -14,11 +14,8 @@ import (
 	"go.etcd.io/bbolt"
 	berrors "go.etcd.io/bbolt/errors"
 
-	"github.com/klamm/klamm/internal/base/ballast"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 )
-
-// boltFile is Raft's store inside the metadata log's directory.
-const boltFile = "raft.db"
 
 const (
 	// compactAbove is the file size from which openBolt considers compaction.
@@ -48,24 +45,24 @@ type boltStore struct {
 func (s *boltStore) StoreLog(log *raft.Log) error { return s.StoreLogs([]*raft.Log{log}) }
 
 func (s *boltStore) StoreLogs(logs []*raft.Log) error {
-	return ballast.Retry(s.dir, func() error { return s.BoltStore.StoreLogs(logs) })
+	return sidefile.WithBallast(s.dir, func() error { return s.BoltStore.StoreLogs(logs) })
 }
 
 func (s *boltStore) DeleteRange(lo, hi uint64) error {
-	return ballast.Retry(s.dir, func() error { return s.BoltStore.DeleteRange(lo, hi) })
+	return sidefile.WithBallast(s.dir, func() error { return s.BoltStore.DeleteRange(lo, hi) })
 }
 
 func (s *boltStore) Set(key, value []byte) error {
-	return ballast.Retry(s.dir, func() error { return s.BoltStore.Set(key, value) })
+	return sidefile.WithBallast(s.dir, func() error { return s.BoltStore.Set(key, value) })
 }
 
 func (s *boltStore) SetUint64(key []byte, value uint64) error {
-	return ballast.Retry(s.dir, func() error { return s.BoltStore.SetUint64(key, value) })
+	return sidefile.WithBallast(s.dir, func() error { return s.BoltStore.SetUint64(key, value) })
 }
 
 // openBolt opens or creates the store, and compacts it if most of its pages are free.
 func openBolt(dir string) (*raftboltdb.BoltStore, error) {
-	path := filepath.Join(dir, boltFile)
+	path := sidefile.RaftStore.Path(dir)
 	info, err := os.Stat(path)
 	made := errors.Is(err, fs.ErrNotExist)
 	if err != nil && !made {

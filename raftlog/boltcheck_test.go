@@ -4,11 +4,12 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 )
 
 // boltImage is a store with branches, leaves, long values and an inline bucket.
@@ -34,7 +35,7 @@ func boltImage(t testing.TB) []byte {
 	if err := db.Close(); err != nil {
 		t.Fatal(err)
 	}
-	image, err := os.ReadFile(filepath.Join(dir, boltFile))
+	image, err := os.ReadFile(sidefile.RaftStore.Path(dir))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,7 +46,7 @@ func boltImage(t testing.TB) []byte {
 func openImage(t testing.TB, image []byte) error {
 	t.Helper()
 	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, boltFile), image, 0o600); err != nil {
+	if err := os.WriteFile(sidefile.RaftStore.Path(dir), image, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	db, err := openBolt(dir)
@@ -97,7 +98,7 @@ func TestCheckBolt(t *testing.T) {
 			continue // an overflow page holds only values
 		}
 		found++
-		if text := err.Error(); !strings.Contains(text, boltFile+" is damaged") || !strings.Contains(text, "restore") {
+		if text := err.Error(); !strings.Contains(text, sidefile.RaftStore.Name+" is damaged") || !strings.Contains(text, "restore") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -3,13 +3,12 @@ package raftlog
 import (
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage/vfs"
 )
 
 // keyIdentity holds the store's owner, so that a copied file cannot vote in another node's name.
@@ -30,7 +29,7 @@ func bootstrap(cfg *Config, logs *logStore, stable *stableStore, snaps *snapshot
 		return err
 	}
 	// Mark the directory last, so that a takeover that a crash interrupted is repeated.
-	return createMark(cfg.Dir, markFile)
+	return createMark(cfg.Dir, sidefile.RaftMark)
 }
 
 func begin(cfg *Config, logs *logStore, stable *stableStore, snaps *snapshotStore) error {
@@ -76,7 +75,7 @@ func begin(cfg *Config, logs *logStore, stable *stableStore, snaps *snapshotStor
 	case err != nil:
 		return err
 	case !owned:
-		return errors.New("there are snapshots of a Raft log, but " + boltFile + " is gone or new: its votes are lost")
+		return errors.New("there are snapshots of a Raft log, but " + sidefile.RaftStore.Name + " is gone or new: its votes are lost")
 	}
 	term, _ := stable.current()
 	if err := notBehind(qs, term); err != nil || len(metas) == 0 || last <= membershipIndex {
@@ -106,7 +105,7 @@ func isOwn(cfg *Config, logs *logStore) (bool, error) {
 	case err != nil:
 		return false, fmt.Errorf("raft store: read its owner: %w", err)
 	case string(owner) != cfg.identity():
-		return false, fmt.Errorf("%s belongs to %s, but this is %s. %s", boltFile, owner, cfg.identity(), movedAdvice)
+		return false, fmt.Errorf("%s belongs to %s, but this is %s. %s", sidefile.RaftStore.Name, owner, cfg.identity(), movedAdvice)
 	}
 	return true, nil
 }
@@ -122,7 +121,7 @@ func prepareNonVoter(cfg *Config, logs *logStore, stable *stableStore, qs quorum
 	if err := notBehind(qs, term); err != nil || owned {
 		return err
 	}
-	if marked, err := hasMark(cfg.Dir, markFile); err != nil || marked {
+	if marked, err := sidefile.RaftMark.Exists(vfs.OS(), cfg.Dir); err != nil || marked {
 		return errors.Join(err, errLostStore)
 	}
 	return own(cfg, logs)
@@ -144,7 +143,7 @@ func refuseLostLog(cfg *Config, logs *logStore) error {
 	if err != nil || owned {
 		return err
 	}
-	if marked, err := hasMark(cfg.Dir, markFile); err != nil || marked {
+	if marked, err := sidefile.RaftMark.Exists(vfs.OS(), cfg.Dir); err != nil || marked {
 		return errors.Join(err, errLostStore)
 	}
 	if cfg.Inherited == nil || len(cfg.Voters) == 1 {
@@ -155,15 +154,7 @@ func refuseLostLog(cfg *Config, logs *logStore) error {
 		return err
 	}
 	state.Release()
-	return errors.New("there is a metadata log of several voters, but no " + boltFile + ": if Apache Kafka wrote it, run klamm migrate node")
-}
-
-func hasMark(dir, name string) (bool, error) {
-	_, err := os.Stat(filepath.Join(dir, name))
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
-	}
-	return err == nil, err
+	return errors.New("there is a metadata log of several voters, but no " + sidefile.RaftStore.Name + ": if Apache Kafka wrote it, run klamm migrate node")
 }
 
 // membershipIndex is the index of a log's first entry.
@@ -185,9 +176,9 @@ func inherit(cfg *Config, snaps *snapshotStore) (ok bool, err error) {
 		return false, err
 	}
 	defer state.Release()
-	if marked, err := hasMark(cfg.Dir, markFile); err != nil || marked {
+	if marked, err := sidefile.RaftMark.Exists(vfs.OS(), cfg.Dir); err != nil || marked {
 		return false, errors.Join(err, fmt.Errorf("%s is gone; it held the votes and possibly records that the metadata log lacks: "+
-			"restore both from a copy, or remove %s too, to continue from the metadata log", boltFile, markFile))
+			"restore both from a copy, or remove %s too, to continue from the metadata log", sidefile.RaftStore.Name, sidefile.RaftMark.Name))
 	}
 	sink, err := snaps.store.Create(SnapshotMeta{
 		Index:              inheritedIndex,
@@ -208,22 +199,12 @@ func inherit(cfg *Config, snaps *snapshotStore) (ok bool, err error) {
 	return true, nil
 }
 
-// markFile distinguishes a directory that lost its raft.db from one that never had one.
-const markFile = "raft.mark"
-
-// createMark durably creates an empty file, unless it exists.
-func createMark(dir, name string) error {
-	f, err := os.OpenFile(filepath.Join(dir, name), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)
-	if errors.Is(err, fs.ErrExist) {
-		return nil
-	}
-	if err != nil {
-		return fmt.Errorf("create %s: %w", name, err)
-	}
-	if err := f.Close(); err != nil {
+// createMark durably creates a mark, unless it exists. Most starts therefore write nothing.
+func createMark(dir string, mark sidefile.File) error {
+	if exists, err := mark.Exists(vfs.OS(), dir); err != nil || exists {
 		return err
 	}
-	return syncDir(dir)
+	return mark.Create(vfs.OS(), dir)
 }
 
 // notBehind refuses a store whose term is below the epoch in quorum-state. That file is written
@@ -233,7 +214,7 @@ func notBehind(qs quorumState, term uint64) error {
 		return nil
 	}
 	return fmt.Errorf("%s has epoch %d, but %s only %d: it was deleted or is an old copy, and its votes are lost",
-		quorumStateFile, qs.LeaderEpoch, boltFile, term)
+		sidefile.QuorumState.Name, qs.LeaderEpoch, sidefile.RaftStore.Name, term)
 }
 
 func makeLog(cfg *Config, logs *logStore, stable *stableStore, first, term uint64) error {

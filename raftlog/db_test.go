@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -305,7 +306,7 @@ func TestCompactBolt(t *testing.T) {
 	db.Close()
 	// Skip syncs to make the test faster.
 	opts := boltOptions()
-	fill, err := raftboltdb.New(raftboltdb.Options{Path: filepath.Join(dir, boltFile), BoltOptions: opts, NoSync: true})
+	fill, err := raftboltdb.New(raftboltdb.Options{Path: sidefile.RaftStore.Path(dir), BoltOptions: opts, NoSync: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -323,7 +324,7 @@ func TestCompactBolt(t *testing.T) {
 		t.Fatal(err)
 	}
 	size := func() int64 {
-		info, err := os.Stat(filepath.Join(dir, boltFile))
+		info, err := os.Stat(sidefile.RaftStore.Path(dir))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -357,7 +358,7 @@ func TestCompactBolt(t *testing.T) {
 // written pages may be on disk, and the meta page may be torn. Earlier commits always survive.
 func TestPowerCut(t *testing.T) {
 	dir := t.TempDir()
-	path := filepath.Join(dir, boltFile)
+	path := sidefile.RaftStore.Path(dir)
 	db, err := openBolt(dir)
 	if err != nil {
 		t.Fatal(err)
@@ -395,7 +396,7 @@ func TestPowerCut(t *testing.T) {
 		t.Helper()
 		images++
 		cut := t.TempDir()
-		if err := os.WriteFile(filepath.Join(cut, boltFile), raw, 0o600); err != nil {
+		if err := os.WriteFile(sidefile.RaftStore.Path(cut), raw, 0o600); err != nil {
 			t.Fatal(err)
 		}
 		db, err := openBolt(cut)

@@ -13,6 +13,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -147,7 +148,7 @@ func (e *Engine) Run(ctx context.Context) error {
 	e.state = engineClosed
 	e.mu.Unlock()
 	if cerr := e.logs.close(); err == nil && cerr != nil {
-		err = fmt.Errorf("close %s: %w", boltFile, cerr)
+		err = fmt.Errorf("close %s: %w", sidefile.RaftStore.Name, cerr)
 	}
 	return err
 }

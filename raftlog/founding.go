@@ -4,23 +4,22 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage/vfs"
 )
 
 // An empty log does not show whether the quorum is new or the disk was lost, so a voter with an
 // empty log queries the other voters before it starts Raft.
 //
 // A voter that the operator formatted starts unless one of them knew it with another disk. A voter
-// with a foundingFile needs positive evidence, and waits until one of these holds:
+// with the mark raft.founding needs positive evidence, and waits until one of these holds:
 //
 //   - all voters respond, and none has entries: they found the quorum together;
 //   - a voter with entries knows this disk: the founding was interrupted on this node;
@@ -28,9 +27,6 @@ import (
 //
 // A founder pins the disks of all others before it starts. Any surviving founder can therefore
 // distinguish a late founder from a lost disk.
-
-// foundingFile marks a voter that must not start Raft without the other voters' consent.
-const foundingFile = "raft.founding"
 
 const (
 	// A voter that needs no response does not delay its start for long.
@@ -50,10 +46,10 @@ var ErrMustJoin = errors.New("this voter has lost its disk, and the quorum is dy
 
 // RequireAllVoters marks the metadata log's directory of a voter that was formatted without an
 // operator. It then founds a quorum only together with all other voters.
-func RequireAllVoters(dir string) error { return createMark(dir, foundingFile) }
+func RequireAllVoters(dir string) error { return createMark(dir, sidefile.RaftFounding) }
 
 // RequiresAllVoters reports whether a directory has that mark, which is removed when Raft starts.
-func RequiresAllVoters(dir string) (bool, error) { return hasMark(dir, foundingFile) }
+func RequiresAllVoters(dir string) (bool, error) { return sidefile.RaftFounding.Exists(vfs.OS(), dir) }
 
 // DiscardEmptyStore removes the Raft store of a voter that has never started Raft, and so has
 // neither votes nor entries. It leaves any other store alone.
@@ -61,23 +57,12 @@ func DiscardEmptyStore(dir string) error {
 	if unused, err := RequiresAllVoters(dir); err != nil || !unused {
 		return err
 	}
-	for _, name := range []string{markFile, boltFile, foundingFile} {
-		if err := removeMark(dir, name); err != nil {
+	for _, file := range []sidefile.File{sidefile.RaftMark, sidefile.RaftStore, sidefile.RaftFounding} {
+		if err := file.Remove(vfs.OS(), dir); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-func removeMark(dir, name string) error {
-	err := os.Remove(filepath.Join(dir, name))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	return syncDir(dir)
 }
 
 // Obstacle returns why this voter has not started Raft, with the steps for the operator, or nil.
@@ -104,7 +89,7 @@ func (e *Engine) awaitAdmission(ctx context.Context) error {
 	case err != nil:
 		return err
 	case has || !e.cfg.initial() || len(e.cfg.Voters) == 1:
-		return removeMark(e.cfg.Dir, foundingFile)
+		return sidefile.RaftFounding.Remove(vfs.OS(), e.cfg.Dir)
 	}
 	strict, err := RequiresAllVoters(e.cfg.Dir)
 	if err != nil {
@@ -158,7 +143,7 @@ func (e *Engine) admit(c census) error {
 			return err
 		}
 	}
-	return removeMark(e.cfg.Dir, foundingFile)
+	return sidefile.RaftFounding.Remove(vfs.OS(), e.cfg.Dir)
 }
 
 // census holds the other voters' responses to one round of inquiries.

@@ -2,9 +2,10 @@ package raftlog
 
 import (
 	"os"
-	"path/filepath"
 	"slices"
 	"testing"
+
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 )
 
 // FuzzQuorumState reads arbitrary quorum-state files. An accepted file survives a round trip.
@@ -14,7 +15,7 @@ func FuzzQuorumState(f *testing.F) {
 	f.Add([]byte(`{"data_version":99}`))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		dir := t.TempDir()
-		if err := os.WriteFile(filepath.Join(dir, quorumStateFile), data, 0o600); err != nil {
+		if err := os.WriteFile(sidefile.QuorumState.Path(dir), data, 0o600); err != nil {
 			t.Fatal(err)
 		}
 		state, ok, err := readQuorumState(dir)

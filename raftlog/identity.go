@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -63,7 +64,7 @@ func openServer(cfg *Config, logs *logStore) (raft.ServerID, error) {
 	case err == nil:
 		id := raft.ServerID(raw)
 		if p := peerOf(id); p.Node != cfg.NodeID || (p.Directory != protocol.ZeroUUID && p.Directory != cfg.DirectoryID) {
-			return "", fmt.Errorf("%s belongs to Raft server %q, but this is node %d, directory %s", boltFile, id, cfg.NodeID, cfg.DirectoryID)
+			return "", fmt.Errorf("%s belongs to Raft server %q, but this is node %d, directory %s", sidefile.RaftStore.Name, id, cfg.NodeID, cfg.DirectoryID)
 		}
 		return id, nil
 	case !isNotFound(err):
@@ -119,5 +120,5 @@ func openStoreID(logs *logStore) (id protocol.UUID, err error) {
 	return id, logs.write("set the store's id", func() error { return logs.db.Set([]byte(keyStore), id[:]) })
 }
 
-var errLostStore = errors.New(boltFile + " is gone or new, and " + markFile + " shows that one existed: its votes are lost. " +
+var errLostStore = errors.New(sidefile.RaftStore.Name + " is gone or new, and " + sidefile.RaftMark.Name + " shows that one existed: its votes are lost. " +
 	"Restore it from a copy, or format another directory and let it join")

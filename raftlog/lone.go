@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -48,7 +49,7 @@ func makeLone(l Lone, db database) error {
 	case err != nil:
 		return err
 	case !owned:
-		return errors.New(boltFile + " has no owner: no node has initialized it")
+		return errors.New(sidefile.RaftStore.Name + " has no owner: no node has initialized it")
 	}
 	snaps := &snapshotStore{store: l.Snapshots, fail: logs.fail}
 	if _, err := repairLog(logs, snaps); err != nil {

@@ -5,17 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
-	"path/filepath"
 
-	"github.com/klamm/klamm/internal/base/ballast"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage/vfs"
 )
 
-// quorumStateFile is Kafka's record of the last election. Raft's own state is in Bolt. This file is
-// written once a leader is known, so that Kafka's tools can read it and a Kafka controller can
+// The file quorum-state is Kafka's record of the last election. Raft's own state is in Bolt. The file
+// is written once a leader is known, so that Kafka's tools can read it and a Kafka controller can
 // start on a copy of the directory.
-const quorumStateFile = "quorum-state"
 
 // quorumState is the file's JSON object: one line without a newline, with the fields in Kafka's
 // order. Version 0 is for a static quorum. Version 1 has no cluster ID, applied offset or voters.
@@ -65,8 +63,8 @@ func (qs quorumState) encode() ([]byte, error) {
 
 // readQuorumState reads the file. ok is false if it does not exist.
 func readQuorumState(dir string) (qs quorumState, ok bool, err error) {
-	path := filepath.Join(dir, quorumStateFile)
-	raw, err := os.ReadFile(path)
+	path := sidefile.QuorumState.Path(dir)
+	raw, err := sidefile.QuorumState.Read(vfs.OS(), dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return qs, false, nil
 	}
@@ -84,34 +82,12 @@ func readQuorumState(dir string) (qs quorumState, ok bool, err error) {
 
 // write replaces the file atomically.
 func (qs quorumState) write(dir string) error {
-	return ballast.Retry(dir, func() error { return qs.writeOnce(dir) })
-}
-
-func (qs quorumState) writeOnce(dir string) error {
 	raw, err := qs.encode()
 	if err != nil {
 		return err
 	}
-	path := filepath.Join(dir, quorumStateFile)
-	f, err := os.OpenFile(path+".tmp", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o644)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(raw)
-	if err == nil {
-		err = f.Sync()
-	}
-	if cerr := f.Close(); err == nil {
-		err = cerr
-	}
-	if err == nil {
-		err = os.Rename(path+".tmp", path)
-	}
-	if err == nil {
-		err = syncDir(dir)
-	}
-	if err != nil {
-		return fmt.Errorf("write %s: %w", path, err)
+	if err := sidefile.QuorumState.Replace(vfs.OS(), dir, raw); err != nil {
+		return fmt.Errorf("write %s: %w", sidefile.QuorumState.Path(dir), err)
 	}
 	return nil
 }

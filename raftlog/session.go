@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -281,7 +282,7 @@ func (s *session) watch(ctx context.Context) {
 		written = newQuorumState(l.Leader, l.Epoch, e.voters.list())
 		// The file is on the store's disk, so it has the store's deadline.
 		state := written
-		if err := e.logs.write("update "+quorumStateFile, func() error { return state.write(e.cfg.Dir) }); err != nil {
+		if err := e.logs.write("update "+sidefile.QuorumState.Name, func() error { return state.write(e.cfg.Dir) }); err != nil {
 			return
 		}
 		if !l.Leading {

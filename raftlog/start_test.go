@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -48,7 +49,7 @@ func TestQuorumState(t *testing.T) {
 	if err := newQuorumState(1, 1, []Voter{{ID: 1}}).write(dir); err != nil {
 		t.Fatal(err)
 	}
-	raw, err := os.ReadFile(filepath.Join(dir, quorumStateFile))
+	raw, err := os.ReadFile(sidefile.QuorumState.Path(dir))
 	if err != nil || string(raw) != kafka {
 		t.Errorf("wrote %s, %v\nwant  %s", raw, err, kafka)
 	}
@@ -63,10 +64,10 @@ func TestQuorumState(t *testing.T) {
 		{text: kafka, epoch: 1},
 		{text: `{"leaderId":-1,"leaderEpoch":7,"votedId":3,"votedDirectoryId":"AAAAAAAAAAAAAAAAAAAAAA","data_version":1}`, epoch: 7},
 		{text: strings.Replace(kafka, `"data_version":0`, `"data_version":99`, 1), bad: "unknown data_version 99"},
-		{text: kafka[:40], bad: quorumStateFile + " is damaged"},
-		{text: "", bad: quorumStateFile},
+		{text: kafka[:40], bad: sidefile.QuorumState.Name + " is damaged"},
+		{text: "", bad: sidefile.QuorumState.Name},
 	} {
-		if err := os.WriteFile(filepath.Join(dir, quorumStateFile), []byte(tt.text), 0o600); err != nil {
+		if err := os.WriteFile(sidefile.QuorumState.Path(dir), []byte(tt.text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		qs, _, err := readQuorumState(dir)
@@ -199,7 +200,7 @@ func TestBootstrapRefuses(t *testing.T) {
 		{name: "a directory that Kafka has left", fresh: true, epoch: 5, change: inheriting, term: 5},
 		{name: "a lost store of a lone voter", fresh: true, epoch: 5, change: func(c *Config) {
 			inheriting(c)
-			if err := createMark(c.Dir, markFile); err != nil {
+			if err := createMark(c.Dir, sidefile.RaftMark); err != nil {
 				t.Fatal(err)
 			}
 		}, want: "raft.db is gone"},
@@ -393,7 +394,7 @@ func TestDynamicQuorum(t *testing.T) {
 	if err := newQuorumState(1, 3, []Voter{own}).write(dir); err != nil {
 		t.Fatal(err)
 	}
-	raw, err := os.ReadFile(filepath.Join(dir, quorumStateFile))
+	raw, err := os.ReadFile(sidefile.QuorumState.Path(dir))
 	if want := `{"leaderId":1,"leaderEpoch":3,"votedId":-1,"votedDirectoryId":"AAAAAAAAAAAAAAAAAAAAAA","data_version":1}`; err != nil || string(raw) != want {
 		t.Errorf("%s %v, want %s", raw, err, want)
 	}

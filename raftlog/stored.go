@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -14,6 +13,7 @@ import (
 	"go.etcd.io/bbolt"
 	berrors "go.etcd.io/bbolt/errors"
 
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -32,13 +32,15 @@ var ErrInUse = errors.New("a node is running on it")
 
 // IsStoreFile reports whether a file belongs to the Raft store, not counting snapshots. Without
 // these files, a node creates a new store from the metadata log.
-func IsStoreFile(name string) bool { return name == boltFile || name == markFile }
+func IsStoreFile(name string) bool {
+	return name == sidefile.RaftStore.Name || name == sidefile.RaftMark.Name
+}
 
 // ReadStored reads a store without changing it. newest is the directory's newest snapshot, or zero.
 // each is called with the proposals after that snapshot. The error is fs.ErrNotExist if there is no
 // store, as in a directory of Apache Kafka or of a node that is not a controller.
 func ReadStored(dir string, newest SnapshotMeta, each func(Entry) error) (*Stored, error) {
-	path := filepath.Join(dir, boltFile)
+	path := sidefile.RaftStore.Path(dir)
 	if err := checkStored(path); err != nil {
 		return nil, err
 	}

@@ -8,12 +8,14 @@ import (
 	"testing"
 
 	"go.etcd.io/bbolt"
+
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 )
 
 // TestReadStored reads an intact store, a damaged one, and one that a running node has locked,
 // whose pages may be inconsistent.
 func TestReadStored(t *testing.T) {
-	path := filepath.Join(t.TempDir(), boltFile)
+	path := sidefile.RaftStore.Path(t.TempDir())
 	image := boltImage(t)
 	read := func() (int, *Stored, error) {
 		entries := 0
@@ -40,7 +42,7 @@ func TestReadStored(t *testing.T) {
 	if err := db.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := read(); err == nil || !strings.Contains(err.Error(), boltFile+" is damaged") {
+	if _, _, err := read(); err == nil || !strings.Contains(err.Error(), sidefile.RaftStore.Name+" is damaged") {
 		t.Errorf("a part of it: %v", err)
 	}
 }

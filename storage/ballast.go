@@ -5,21 +5,18 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"path/filepath"
 	"time"
 
 	"github.com/rs/zerolog"
 
-	"github.com/klamm/klamm/internal/base/ballast"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
 // A node has to write metadata to start and to delete a topic, even on a volume that another
 // process has filled to the last byte. So it keeps a file without content in the directory of its
 // metadata log. A start on a full volume gives up half of it, and a metadata write that finds no
-// space gives up what it needs (package internal/base/ballast).
-
-const ballastFile = ballast.FileName
+// space gives up what it needs (sidefile.WithBallast).
 
 // ballastBytes is the size of the file, less on a small volume. Elections and
 // registrations are a few KiB a start.
@@ -42,7 +39,7 @@ type Ballast struct {
 
 // NewBallast does nothing yet. Release is for the start, Run for the time after it.
 func NewBallast(fsys vfs.FS, dir string, log zerolog.Logger) *Ballast {
-	return &Ballast{fs: fsys, dir: dir, path: filepath.Join(dir, ballastFile), log: log}
+	return &Ballast{fs: fsys, dir: dir, path: sidefile.Ballast.Path(dir), log: log}
 }
 
 // Release gives up half of the file if the volume is full.

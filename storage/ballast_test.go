@@ -6,6 +6,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -22,7 +23,7 @@ func TestBallast(t *testing.T) {
 		return free
 	}
 	check(t, b.keep())
-	if _, err := mem.Stat(filepath.Join("d", ballastFile)); err == nil {
+	if _, err := mem.Stat(sidefile.Ballast.Path("d")); err == nil {
 		t.Fatal("made where nobody knows the volume")
 	}
 	mem.SetVolume(volume)

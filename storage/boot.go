@@ -6,12 +6,11 @@ import (
 	"path/filepath"
 
 	"github.com/klamm/klamm/internal/logfile/durable"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
 	"github.com/klamm/klamm/storage/vfs"
 )
-
-const bootFile = "klamm.boot"
 
 // Boot names the last broker process that found all logs of a directory whole. The next
 // process can tell from it whether a reboot has taken unsynced records, or the directory is
@@ -22,7 +21,7 @@ type Boot struct {
 	BrokerEpoch protocol.BrokerEpoch `json:"brokerEpoch"`
 }
 
-// storedBoot is the content of bootFile.
+// storedBoot is the content of sidefile.Boot.
 type storedBoot struct {
 	Boot
 	// CheckedCopies is set by the releases that keep klamm's copies of the checkpoints up to date.
@@ -36,7 +35,7 @@ func (d *Dir) LastBoot() (Boot, bool) {
 }
 
 func readBoot(fsys vfs.FS, dir string) (b storedBoot, ok bool) {
-	data, err := vfs.ReadFile(fsys, filepath.Join(dir, bootFile))
+	data, err := sidefile.Boot.Read(fsys, dir)
 	return b, err == nil && json.Unmarshal(data, &b) == nil
 }
 
@@ -47,13 +46,10 @@ func (d *Dir) SaveBoot(b Boot) error {
 		err = d.createRecoveryPoints()
 	}
 	if err == nil {
-		err = durable.WriteFile(d.fs, filepath.Join(d.path, bootFile), data)
-	}
-	if err == nil {
-		err = d.fs.SyncDir(d.path)
+		err = sidefile.Boot.Replace(d.fs, d.path, data)
 	}
 	if err != nil {
-		return fmt.Errorf("write %s in %s: %w", bootFile, d.path, err)
+		return fmt.Errorf("write %s in %s: %w", sidefile.Boot.Name, d.path, err)
 	}
 	return nil
 }

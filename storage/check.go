@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/klamm/klamm/internal/logfile/segment"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
 	"github.com/klamm/klamm/storage/internal/fsck"
@@ -123,7 +124,7 @@ func (c *dirCheck) checkDirFiles() (findings []Finding) {
 	c.checkpoints = map[string]map[protocol.TopicPartition]int64{}
 	for _, name := range []string{
 		checkpoint.RecoveryPointFile, checkpoint.LogStartOffsetFile, checkpoint.HighWatermarkFile, checkpoint.CleanerFile,
-		checkpoint.CheckedLogStartFile, checkpoint.CheckedCleanerFile,
+		sidefile.LogStarts.Name, sidefile.CleanerOffsets.Name,
 	} {
 		path := filepath.Join(c.path, name)
 		c.checkpoints[name], err = readOffsetCheckpoint(c.fs, path)
@@ -140,7 +141,7 @@ func (c *dirCheck) checkDirFiles() (findings []Finding) {
 		}
 	}
 	if crashedUnderOthers(c.fs, c.path, c.report.CleanShutdown) {
-		delete(c.checkpoints, checkpoint.CheckedLogStartFile)
+		delete(c.checkpoints, sidefile.LogStarts.Name)
 	}
 	return findings
 }
@@ -187,7 +188,7 @@ func (c *dirCheck) describe(path string) (fsck.Replica, LogOptions) {
 	opts := LogOptions{
 		Config: DefaultLogConfig(), Clean: c.report.CleanShutdown, KeepDamage: true, needsTopicID: c.formatted,
 		RecoveryPoint: c.checkpoints[checkpoint.RecoveryPointFile][tp], LogStartOffset: c.checkpoints[checkpoint.LogStartOffsetFile][tp],
-		highWatermark: c.checkpoints[checkpoint.HighWatermarkFile][tp], recordedStart: recordedOffset[recordedStart](c.checkpoints[checkpoint.CheckedLogStartFile], tp),
+		highWatermark: c.checkpoints[checkpoint.HighWatermarkFile][tp], recordedStart: recordedOffset[recordedStart](c.checkpoints[sidefile.LogStarts.Name], tp),
 	}
 	r := fsck.Replica{FS: c.fs, Dir: path}
 	last := slices.Max(append(c.segments(path), 0))

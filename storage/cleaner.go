@@ -13,6 +13,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
 	"github.com/klamm/klamm/storage/internal/cleaner"
@@ -275,7 +276,7 @@ func (s *Store) checkpointCleaner(d *Dir) error {
 		}
 		l.mu.Unlock()
 	}
-	if err := d.saveLocked(checkpoint.CheckedCleanerFile, &d.checkedFirstDirty, offsets); err != nil {
+	if err := d.saveLocked(sidefile.CleanerOffsets.Name, &d.checkedFirstDirty, offsets); err != nil {
 		return err
 	}
 	return d.saveLocked(checkpoint.CleanerFile, &d.firstDirtyOffsets, offsets)

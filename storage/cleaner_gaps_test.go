@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
 )
 
@@ -92,7 +93,7 @@ func TestNewDirectoryHasARecoveryPointCheckpoint(t *testing.T) {
 func TestPowerLossStillCutsACompactedLogAtItsGap(t *testing.T) {
 	r := cleanedByKafka(t, 5)
 	r.removeFiles("index", ".snapshot", checkpoint.CleanerFile)
-	check(t, writeFile(r.mem, "/d/"+bootFile, []byte(`{"bootId":"earlier","brokerEpoch":1}`)))
+	check(t, writeFile(r.mem, "/d/"+sidefile.Boot.Name, []byte(`{"bootId":"earlier","brokerEpoch":1}`)))
 	r.cfg.LogConfig = func(string) LogConfig {
 		cfg := smallConfig()
 		cfg.Compaction.Enabled = true

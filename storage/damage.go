@@ -8,11 +8,10 @@ import (
 	"maps"
 	"math"
 	"os"
-	"path/filepath"
 	"slices"
 
-	"github.com/klamm/klamm/internal/logfile/durable"
 	"github.com/klamm/klamm/internal/logfile/segment"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage/internal/damage"
 	"github.com/klamm/klamm/storage/vfs"
@@ -22,13 +21,10 @@ import (
 // meets damage has the segment inspected (inspect.go), which lists the damaged ranges. Reads
 // of those fail, and the cleaner skips the log, until they are replaced (repair.go).
 
-// damageFile lists a log's damaged ranges as JSON. A start scans their segments again.
-const damageFile = "klamm.damage"
-
 // damageState is guarded by Log.mu.
 type damageState struct {
 	ranges map[*segment.Segment][]damage.Range // in file order; never modified in place
-	saved  []damage.Range                      // the content of damageFile
+	saved  []damage.Range                      // the content of sidefile.Damage
 	// requested are the base offsets of the segments to inspect, inspected those that were.
 	requested, inspected map[int64]bool
 	// transactional is set if a damaged segment has transactions.
@@ -125,7 +121,7 @@ func (l *Log) setDamageLocked(s *segment.Segment, f findings) {
 	}
 	if len(l.damage.saved)+len(l.damageLocked()) == 0 {
 		// A leftover was meant for other damage. If this fails, so do the writes of a repair.
-		_ = durable.Remove(l.fs, filepath.Join(l.path, discardFile))
+		_ = sidefile.DiscardDamage.RemoveUnsynced(l.fs, l.path)
 	}
 	for _, r := range f.ranges {
 		if !r.Suspected && !slices.ContainsFunc(before, func(old damage.Range) bool { return old.From == r.From }) {
@@ -161,23 +157,22 @@ func (l *Log) skipDamageLocked(s *segment.Segment) func(position int64) int64 {
 
 // readDamageFile is called before the segments are loaded.
 func (l *Log) readDamageFile(entries []vfs.Entry) error {
-	if !l.opts.KeepDamage || !slices.Contains(entries, vfs.Entry{Name: damageFile}) {
+	if !l.opts.KeepDamage || !sidefile.Damage.IsAmong(entries) {
 		return nil
 	}
-	path := filepath.Join(l.path, damageFile)
-	data, err := vfs.ReadFile(l.fs, path)
+	data, err := sidefile.Damage.Read(l.fs, l.path)
 	if err != nil {
 		return err
 	}
 	if err := json.Unmarshal(data, &l.damage.saved); err != nil {
-		l.log.Warn().Err(err).Str("path", path).Msg("removing an unreadable list of damage; the scrub will find the damage again")
+		l.log.Warn().Err(err).Str("path", sidefile.Damage.Path(l.path)).Msg("removing an unreadable list of damage; the scrub will find the damage again")
 		l.damage.saved = nil
-		return l.fs.Remove(path)
+		return sidefile.Damage.RemoveUnsynced(l.fs, l.path)
 	}
 	return nil
 }
 
-// saveDamage writes damageFile with the ranges below an offset. The caller holds syncing.
+// saveDamage writes sidefile.Damage with the ranges below an offset. The caller holds syncing.
 func (l *Log) saveDamage(below int64) error {
 	l.mu.Lock()
 	ranges := l.confirmedDamageLocked(below)
@@ -195,7 +190,7 @@ func (l *Log) confirmedDamageLocked(below int64) (ranges []damage.Range) {
 	return ranges
 }
 
-// writeDamage replaces damageFile, if it differs. The caller holds syncing.
+// writeDamage replaces sidefile.Damage, if it differs. The caller holds syncing.
 func (l *Log) writeDamage(ranges []damage.Range, truncates bool) error {
 	l.mu.Lock()
 	err, same := l.usableLocked(), slices.Equal(ranges, l.damage.saved)
@@ -203,14 +198,13 @@ func (l *Log) writeDamage(ranges []damage.Range, truncates bool) error {
 	if err != nil || same {
 		return err
 	}
-	path := filepath.Join(l.path, damageFile)
 	if len(ranges) > 0 {
 		data, _ := json.Marshal(ranges) // numbers and strings always encode
-		err = durable.WriteFile(l.fs, path, data)
+		err = sidefile.Damage.ReplaceUnsynced(l.fs, l.path, data)
 	}
 	if len(ranges) == 0 || isFull(err) && truncates {
 		// After a truncation, no list is better than the old one.
-		ranges, err = nil, durable.Remove(l.fs, path)
+		ranges, err = nil, sidefile.Damage.RemoveUnsynced(l.fs, l.path)
 	}
 	if err == nil {
 		err = l.fs.SyncDir(l.path)

@@ -13,6 +13,7 @@ import (
 	"github.com/klamm/klamm/internal/logfile/durable"
 	"github.com/klamm/klamm/internal/logfile/logstart"
 	"github.com/klamm/klamm/internal/logfile/segment"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
@@ -87,7 +88,7 @@ func (r *testReplica) setRetention(ms, bytes int64) {
 
 func TestChangedStartCheckpointDeletesNothing(t *testing.T) {
 	for _, changed := range []string{"t 0 25", "t 0 95", "t 0 12"} {
-		for _, file := range []string{checkpoint.LogStartOffsetFile, checkpoint.CheckedLogStartFile} {
+		for _, file := range []string{checkpoint.LogStartOffsetFile, sidefile.LogStarts.Name} {
 			r := fullReplica(t)
 			check(t, r.AdvanceLogStart(15))
 			check(t, r.store.Close(1, nil))
@@ -164,7 +165,7 @@ func TestOnlyAnUnrecordedStartMovesBack(t *testing.T) {
 	check(t, logstart.Of(r.Log).Confirm(0))
 	r.expectStart(20, 20) // an earlier leader has decided it
 
-	check(t, r.mem.Remove(filepath.Join("/d", checkpoint.CheckedLogStartFile)))
+	check(t, r.mem.Remove(sidefile.LogStarts.Path("/d")))
 	for range 2 { // the first start writes the file again
 		r.open(r.mem.Kill())
 	}

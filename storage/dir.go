@@ -12,6 +12,7 @@ import (
 
 	"github.com/klamm/klamm/internal/logfile/cleanmark"
 	"github.com/klamm/klamm/internal/logfile/durable"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
 	"github.com/klamm/klamm/storage/vfs"
@@ -264,7 +265,7 @@ func (d *Dir) syncNames() error {
 
 // markClean writes the mark of a clean shutdown: everything is closed and synced.
 func (d *Dir) markClean(epoch protocol.BrokerEpoch) error {
-	if err := writeFile(d.fs, filepath.Join(d.path, closedFile), nil); err != nil {
+	if err := sidefile.Closed.CreateUnsynced(d.fs, d.path); err != nil {
 		return err
 	}
 	return cleanmark.Write(d.fs, d.path, epoch)

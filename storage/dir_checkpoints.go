@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/klamm/klamm/internal/logfile/durable"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
 	"github.com/klamm/klamm/storage/vfs"
@@ -35,7 +36,7 @@ func readOffsetCheckpoint(fsys vfs.FS, path string) (map[protocol.TopicPartition
 
 // isChecked reports whether a checkpoint is one of klamm's copies with a checksum.
 func isChecked(name string) bool {
-	return name == checkpoint.CheckedLogStartFile || name == checkpoint.CheckedCleanerFile
+	return name == sidefile.LogStarts.Name || name == sidefile.CleanerOffsets.Name
 }
 
 // writeCheckpoint replaces an offset checkpoint, durably.
@@ -66,7 +67,7 @@ func (d *Dir) writeCheckpoint(name string, offsets map[protocol.TopicPartition]i
 // saveLocked writes an offset checkpoint, unless the file has these offsets already.
 func (d *Dir) saveLocked(name string, saved *map[protocol.TopicPartition]int64, offsets map[protocol.TopicPartition]int64) error {
 	// Even without entries, klamm's copy of the log start offsets says that each log begins at 0.
-	if maps.Equal(offsets, *saved) && (*saved != nil || name != checkpoint.CheckedLogStartFile) {
+	if maps.Equal(offsets, *saved) && (*saved != nil || name != sidefile.LogStarts.Name) {
 		return d.Err()
 	}
 	if err := d.writeCheckpoint(name, offsets); err != nil {
@@ -139,7 +140,7 @@ func recordedOffset[Entry ~int64](offsets map[protocol.TopicPartition]int64, tp 
 func (d *Dir) checkpointsLocked() map[string]*map[protocol.TopicPartition]int64 {
 	return map[string]*map[protocol.TopicPartition]int64{
 		checkpoint.RecoveryPointFile: &d.recoveryPoints, checkpoint.LogStartOffsetFile: &d.logStarts, checkpoint.HighWatermarkFile: &d.highWatermarks,
-		checkpoint.CleanerFile: &d.firstDirtyOffsets, checkpoint.CheckedLogStartFile: &d.decidedStarts, checkpoint.CheckedCleanerFile: &d.checkedFirstDirty,
+		checkpoint.CleanerFile: &d.firstDirtyOffsets, sidefile.LogStarts.Name: &d.decidedStarts, sidefile.CleanerOffsets.Name: &d.checkedFirstDirty,
 	}
 }
 

@@ -39,9 +39,8 @@
 // Formats: batches of magic 2, and messages of magic 0 and 1, which are served and
 // replicated unchanged; N.log, N.index, N.timeindex, N.txnindex, N.snapshot (version 1),
 // leader-epoch-checkpoint (0), partition.metadata (0), the offset checkpoints (0),
-// meta.properties (1, and 0 is read), .kafka_cleanshutdown (0), klamm.ballast,
-// klamm.incomplete and klamm.tiered (empty), and
-// klamm.damage and klamm.scrub (JSON).
+// meta.properties (1, and 0 is read), .kafka_cleanshutdown (0), and klamm's own files, which
+// internal/logfile/sidefile lists. Those with content are JSON, except for the copies of checkpoints.
 //
 // Differences from Kafka:
 //   - The active segment's indexes are on the heap until a roll or a clean shutdown.

@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
 	"github.com/klamm/klamm/internal/logfile/segment"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
 	"github.com/klamm/klamm/storage/vfs"
 )
@@ -104,7 +104,7 @@ func TestGapThatAnotherReplicaFillsIsDamageEvenWithoutSpace(t *testing.T) {
 
 func TestDiscardSparesWhatOnlyLacksSpace(t *testing.T) {
 	r := fullReplica(t).spoil(14)
-	check(t, writeFile(r.mem, filepath.Join(r.Path(), discardFile), nil))
+	check(t, writeFile(r.mem, sidefile.DiscardDamage.Path(r.Path()), nil))
 	refusals := 1
 	r.mem.SetHook(func(op vfs.Op) error {
 		if refusals > 0 && refusePatches(op) != nil {

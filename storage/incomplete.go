@@ -6,14 +6,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/klamm/klamm/internal/logfile/durable"
 	"github.com/klamm/klamm/internal/logfile/segment"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage/vfs"
 )
-
-// incompleteFile marks a log that may have lost records at its end. Only its name counts.
-const incompleteFile = "klamm.incomplete"
 
 // Incomplete reports whether the log may lack records that it once had at its end: recovery
 // has cut off more than a torn last batch, the log ended below a checkpoint, or its last
@@ -53,7 +50,7 @@ func (l *Log) MarkComplete() error {
 		}
 	}
 	l.incompleteSaved = false
-	err := durable.Remove(l.fs, filepath.Join(l.path, incompleteFile))
+	err := sidefile.Incomplete.RemoveUnsynced(l.fs, l.path)
 	if err == nil {
 		err = l.fs.SyncDir(l.path)
 	}
@@ -69,12 +66,12 @@ func (l *Log) inheritIncomplete(source *Log) error {
 	return l.MarkComplete()
 }
 
-// saveIncomplete creates incompleteFile. The caller holds syncing or is opening the log.
+// saveIncomplete creates sidefile.Incomplete. The caller holds syncing or is opening the log.
 func (l *Log) saveIncomplete() error {
 	if l.incompleteSaved {
 		return nil
 	}
-	if err := l.createMark(incompleteFile); err != nil {
+	if err := l.createMark(sidefile.Incomplete); err != nil {
 		return fmt.Errorf("mark %s as incomplete: %w: %w", l.path, protocol.ErrKafkaStorageError, err)
 	}
 	l.incompleteSaved = true
@@ -82,13 +79,9 @@ func (l *Log) saveIncomplete() error {
 }
 
 // createMark durably creates a file of which only the name counts, even on a full volume.
-func (l *Log) createMark(name string) error {
-	path := filepath.Join(l.path, name)
-	f, err := l.fs.Create(path)
-	if err == nil {
-		err = f.Close()
-	}
-	if isFull(err) && l.renameIndexTo(path) {
+func (l *Log) createMark(mark sidefile.File) error {
+	err := mark.CreateUnsynced(l.fs, l.path)
+	if isFull(err) && l.renameIndexTo(mark.Path(l.path)) {
 		err = nil
 	}
 	if err == nil {
@@ -119,7 +112,7 @@ func (l *Log) foundIncompleteLocked(reason string) error {
 
 // checkLastSegmentLocked reads the mark, and sets it if the last segment's log file is gone.
 func (l *Log) checkLastSegmentLocked(entries []vfs.Entry) error {
-	l.incompleteSaved = slices.Contains(entries, vfs.Entry{Name: incompleteFile})
+	l.incompleteSaved = sidefile.Incomplete.IsAmong(entries)
 	l.incomplete.Store(l.incompleteSaved)
 	last := func(suffix string) int64 { return slices.Max(append(segment.Offsets(entries, suffix), -1)) }
 	if base := last(segment.LogSuffix); base < 0 || base < max(last(segment.IndexSuffix), last(segment.TimeIndexSuffix)) {

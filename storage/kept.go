@@ -11,16 +11,15 @@ import (
 
 	"github.com/klamm/klamm/internal/logfile/durable"
 	"github.com/klamm/klamm/internal/logfile/segment"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
 // A replica keeps the records that it gives up in a stray directory of their own, which Kafka
-// and older releases tolerate, and which outlives the replica. lossFile tells such a directory
+// and older releases tolerate, and which outlives the replica. sidefile.Loss tells such a directory
 // from a whole stray log.
-
-const lossFile = "klamm.loss"
 
 // Loss describes records that a partition has lost, or may have.
 type Loss struct {
@@ -81,7 +80,7 @@ func (s *Store) writeLoss(tp protocol.TopicPartition, l *Log, loss Loss, addReco
 		func() error {
 			return durable.WriteFile(s.fs, filepath.Join(tmp, checkpoint.PartitionMetadataFile), checkpoint.FormatPartitionMetadata(l.TopicID()))
 		},
-		func() error { return durable.WriteFile(s.fs, filepath.Join(tmp, lossFile), note) },
+		func() error { return sidefile.Loss.ReplaceUnsynced(s.fs, tmp, note) },
 		func() error { return s.fs.SyncDir(tmp) },
 		func() error { return s.fs.Rename(tmp, path) },
 		func() error { return s.fs.SyncDir(d.path) },

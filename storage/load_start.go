@@ -1,10 +1,9 @@
 package storage
 
 import (
-	"path/filepath"
 	"slices"
 
-	"github.com/klamm/klamm/internal/logfile/durable"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
 	"github.com/klamm/klamm/storage/vfs"
 )
@@ -15,29 +14,26 @@ import (
 // used the directory since, and the first entry of the leader epoch checkpoint, which can lag after
 // a crash.
 
-// closedFile is created with the mark of a clean shutdown, and removed with it. Only its name counts.
-const closedFile = "klamm.closed"
-
 // crashedUnderOthers reports whether Kafka or an earlier release has used a log directory last, and
 // has not shut down cleanly. Both klamm's copies and the leader epochs can be stale then.
 func crashedUnderOthers(fsys vfs.FS, dir string, clean bool) bool {
 	if clean {
 		return false
 	}
-	_, noClosedFile := fsys.Stat(filepath.Join(dir, closedFile))
+	closed, _ := sidefile.Closed.Exists(fsys, dir) // an unreadable directory fails later
 	boot, booted := readBoot(fsys, dir)
-	return noClosedFile == nil || booted && !boot.CheckedCopies
+	return closed || booted && !boot.CheckedCopies
 }
 
-// dropStaleCopies removes klamm's copies of the checkpoints if they cannot be trusted, and closedFile.
+// dropStaleCopies removes klamm's copies of the checkpoints if they cannot be trusted, and sidefile.Closed.
 // The next sync of the directory makes that durable.
 func (d *Dir) dropStaleCopies() error {
-	names := []string{closedFile}
+	stale := []sidefile.File{sidefile.Closed}
 	if crashedUnderOthers(d.fs, d.path, d.clean) {
-		names = []string{checkpoint.CheckedLogStartFile, checkpoint.CheckedCleanerFile, closedFile}
+		stale = []sidefile.File{sidefile.LogStarts, sidefile.CleanerOffsets, sidefile.Closed}
 	}
-	for _, name := range names {
-		if err := durable.Remove(d.fs, filepath.Join(d.path, name)); err != nil {
+	for _, file := range stale {
+		if err := file.RemoveUnsynced(d.fs, d.path); err != nil {
 			return err
 		}
 	}
@@ -78,7 +74,7 @@ func (e startEvidence) decided(remote bool) int64 {
 // loadedStartLocked returns the decided log start offset of a log that is being opened. remote is
 // set if any records before the first segment are in remote storage, and are not missing.
 func (l *Log) loadedStartLocked(entries []vfs.Entry) (start int64, remote bool) {
-	l.offloaded.Store(slices.Contains(entries, vfs.Entry{Name: offloadedFile}))
+	l.offloaded.Store(sidefile.Tiered.IsAmong(entries))
 	e := startEvidence{checkpoint: l.opts.LogStartOffset, recorded: unknownStart, firstEpoch: unknownStart}
 	if len(l.segments) > 0 {
 		e.firstSegment = l.segments[0].Base

@@ -39,7 +39,7 @@ type Log struct {
 	swaps atomic.Int64
 	// incomplete changes under syncing (incomplete.go).
 	incomplete atomic.Bool
-	// offloaded is set while offloadedFile exists. It changes under syncing (tiered.go).
+	// offloaded is set while sidefile.Tiered exists. It changes under syncing (tiered.go).
 	offloaded atomic.Bool
 
 	// confirming and auditing are held while old time indexes and old transactions are
@@ -53,7 +53,7 @@ type Log struct {
 	syncing sync.Mutex
 	// parentSynced: the directory's own name is durable. Guarded by syncing.
 	parentSynced bool
-	// incompleteSaved is set while incompleteFile is durable. Guarded by syncing.
+	// incompleteSaved is set while sidefile.Incomplete is durable. Guarded by syncing.
 	incompleteSaved bool
 
 	// mu guards everything below, and is held over the write of an append.

@@ -18,7 +18,7 @@ func (l *Log) syncedLocked() int64 {
 	return max(l.opts.RecoveryPoint, l.listedEndLocked())
 }
 
-// listedEndLocked returns the end offset of the last range in damageFile.
+// listedEndLocked returns the end offset of the last range in sidefile.Damage.
 func (l *Log) listedEndLocked() int64 {
 	if n := len(l.damage.saved); n > 0 {
 		return l.damage.saved[n-1].To
@@ -26,7 +26,7 @@ func (l *Log) listedEndLocked() int64 {
 	return 0
 }
 
-// listedLocked reports whether damageFile has a range in or next to segment i, or whether the
+// listedLocked reports whether sidefile.Damage has a range in or next to segment i, or whether the
 // segment after it is missing.
 func (l *Log) listedLocked(i int) bool {
 	return slices.ContainsFunc(l.damage.orphans, func(base int64) bool { return l.segmentIndexLocked(base) == i }) || slices.ContainsFunc(l.damage.saved, func(r damage.Range) bool {

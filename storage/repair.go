@@ -10,14 +10,10 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/klamm/klamm/internal/logfile/durable"
 	"github.com/klamm/klamm/internal/logfile/segment"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/storage/internal/damage"
 )
-
-// discardFile is created in a log's directory by an operator who gives up the records that
-// no replica can supply. One Repair obeys and removes it.
-const discardFile = "klamm.discard-damage"
 
 var errChanged = errors.New("the log changed during the repair")
 
@@ -25,15 +21,15 @@ var errChanged = errors.New("the log changed during the repair")
 // their number. Each segment is copied with its patches and then renamed, so a failure at any
 // point leaves every intact record in place. One Repair of a log runs at a time.
 func (s *Store) Repair(ctx context.Context, l *Log, sources []Source) (repaired int, err error) {
-	discardPath := filepath.Join(l.Path(), discardFile)
-	_, noDiscard := l.fs.Stat(discardPath)
+	dir := l.Path()
+	discard, _ := sidefile.DiscardDamage.Exists(l.fs, dir) // in doubt, nothing is given up
 	l.setRepairFailed(false)
 	for from := int64(0); ; {
 		base, ok, splitErr := l.nextToRepair(from)
 		if err = cmp.Or(err, splitErr); !ok {
 			break
 		}
-		r := &repair{store: s, discard: noDiscard == nil}
+		r := &repair{store: s, discard: discard}
 		failure := r.run(ctx, l, base, sources)
 		if from, repaired, err = base+1, repaired+r.repaired, cmp.Or(err, failure); r.unfinished {
 			from = base
@@ -43,8 +39,8 @@ func (s *Store) Repair(ctx context.Context, l *Log, sources []Source) (repaired 
 		return repaired, nil // whatever damage remains is still listed
 	}
 	l.setRepairFailed(err != nil && len(sources) > 0)
-	if err == nil && noDiscard == nil {
-		err = durable.Remove(l.fs, discardPath)
+	if err == nil && discard {
+		err = sidefile.DiscardDamage.RemoveUnsynced(l.fs, dir)
 	}
 	return repaired, err
 }
@@ -253,7 +249,7 @@ func (r *repair) rewrite(ctx context.Context) error {
 	return err
 }
 
-// install replaces the segment. Until damageFile is updated, a start rebuilds what is derived
+// install replaces the segment. Until sidefile.Damage is updated, a start rebuilds what is derived
 // from it.
 func (r *repair) install(out *scratch, fresh *segment.Segment, left findings) error {
 	l := r.log

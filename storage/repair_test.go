@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/internal/logfile/segment"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/storage/vfs"
@@ -261,19 +262,19 @@ func TestDamagedReplicasRepairEachOther(t *testing.T) {
 
 func TestRepairLeavesWhatNoReplicaHas(t *testing.T) {
 	r := fullReplica(t)
-	check(t, writeFile(r.mem, r.path+"/"+discardFile, nil)) // from before the damage
+	check(t, writeFile(r.mem, r.path+"/"+sidefile.DiscardDamage.Name, nil)) // from before the damage
 	r.spoil(12, 14, 17)
 	if r.repair(fullReplica(t).spoil(14), fullReplica(t, 14), emptyReplica(t)) == nil {
 		t.Fatal("no error")
 	}
 	r.expectDamage(14, 15)
 
-	check(t, writeFile(r.mem, r.path+"/"+discardFile, nil))
+	check(t, writeFile(r.mem, r.path+"/"+sidefile.DiscardDamage.Name, nil))
 	check(t, r.repair())
 	r.open(r.mem.Kill())
 	r.scrub()
 	kept := readFile(t, r.mem, r.file(10, ".log.600.corrupt"))
-	if got := values(t, r.Log, 0); len(got) != replicaEnd-1 || len(kept) != replicaBatchBytes || slices.Contains(fileNames(t, r.mem, r.path), discardFile) {
+	if got := values(t, r.Log, 0); len(got) != replicaEnd-1 || len(kept) != replicaBatchBytes || slices.Contains(fileNames(t, r.mem, r.path), sidefile.DiscardDamage.Name) {
 		t.Fatalf("after discarding: %d records, %d bytes kept, files %v", len(got), len(kept), fileNames(t, r.mem, r.path))
 	}
 }

@@ -5,13 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
-	"path/filepath"
 	"sync/atomic"
 	"time"
 
 	"github.com/klamm/klamm/internal/base/wait"
-	"github.com/klamm/klamm/internal/logfile/durable"
 	"github.com/klamm/klamm/internal/logfile/segment"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/storage/internal/damage"
@@ -19,8 +18,6 @@ import (
 )
 
 const (
-	// scrubFile holds a log directory's scrubCursor as JSON.
-	scrubFile = "klamm.scrub"
 	// scrubSaveInterval is how much progress a crash can cost, besides the current segment.
 	scrubSaveInterval = 10 * time.Second
 	// scrubOpenCost is what opening a segment counts in bytes, to pace passes over small ones.
@@ -54,7 +51,7 @@ type scrubber struct {
 // runScrub makes passes over a directory until ctx ends or the directory fails.
 func (s *Store) runScrub(ctx context.Context, d *Dir) {
 	c := &scrubber{store: s, dir: d}
-	if data, err := vfs.ReadFile(s.fs, filepath.Join(d.path, scrubFile)); err != nil || json.Unmarshal(data, &c.cursor) != nil {
+	if data, err := sidefile.Scrub.Read(s.fs, d.path); err != nil || json.Unmarshal(data, &c.cursor) != nil {
 		c.cursor = scrubCursor{}
 	}
 	for d.Err() == nil {
@@ -163,7 +160,7 @@ func (c *scrubber) save() {
 		return
 	}
 	data, err := json.Marshal(c.cursor)
-	if err = errors.Join(err, durable.WriteFile(c.store.fs, filepath.Join(c.dir.path, scrubFile), data)); err != nil && !isFull(err) {
+	if err = errors.Join(err, sidefile.Scrub.ReplaceUnsynced(c.store.fs, c.dir.path, data)); err != nil && !isFull(err) {
 		c.store.log.Warn().Err(err).Str("path", c.dir.path).Msg("cannot save the position of the scrub")
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/klamm/klamm/internal/base/ballast"
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage/vfs"
 )
@@ -210,7 +210,7 @@ func (l *Log) withBallastLocked(write func() error) error {
 	if l.opts.TopicID != protocol.MetadataTopicID {
 		return write()
 	}
-	return ballast.Retry(l.path, write)
+	return sidefile.WithBallast(l.path, write)
 }
 
 // errNoSpace is what a client is told.

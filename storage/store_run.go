@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
 )
@@ -191,7 +192,7 @@ func (s *Store) checkpointLogStarts(d *Dir) error {
 			named[tp] = starts.checkpoint
 		}
 	}
-	if err := d.saveLocked(checkpoint.CheckedLogStartFile, &d.decidedStarts, decided); err != nil {
+	if err := d.saveLocked(sidefile.LogStarts.Name, &d.decidedStarts, decided); err != nil {
 		return err
 	}
 	return d.saveLocked(checkpoint.LogStartOffsetFile, &d.logStarts, named)

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/klamm/klamm/internal/logfile/durable"
 	"github.com/klamm/klamm/internal/logfile/segment"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
 	"github.com/klamm/klamm/storage/vfs"
@@ -102,7 +102,7 @@ func (s *Store) RestoreStray(tp protocol.TopicPartition, stray Stray) error {
 		return err
 	}
 	// Its records were not synced when it was set aside, and it has missed all that came since.
-	if err := durable.WriteFile(s.fs, filepath.Join(stray.Path, incompleteFile), nil); err != nil {
+	if err := sidefile.Incomplete.CreateUnsynced(s.fs, stray.Path); err != nil {
 		return fmt.Errorf("restore %s: %w", stray.Path, err)
 	}
 	opts := s.options(home, tp)
@@ -148,13 +148,13 @@ func (s *Stray) look(fsys vfs.FS) error {
 				s.Written = info.Modified
 			}
 		}
-		if e.Name == lossFile {
+		if e.Name == sidefile.Loss.Name {
 			data, err := vfs.ReadFile(fsys, path)
 			if errors.Is(err, fs.ErrNotExist) {
 				return err
 			}
 			if s.Loss = new(Loss); err != nil || json.Unmarshal(data, s.Loss) != nil {
-				*s.Loss = Loss{Reason: lossFile + " is unreadable", Time: info.Modified}
+				*s.Loss = Loss{Reason: sidefile.Loss.Name + " is unreadable", Time: info.Modified}
 			}
 		}
 		if e.Name == checkpoint.PartitionMetadataFile {

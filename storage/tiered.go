@@ -8,6 +8,7 @@ import (
 	"github.com/klamm/klamm/internal/logfile/durable"
 	"github.com/klamm/klamm/internal/logfile/producer"
 	"github.com/klamm/klamm/internal/logfile/segment"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
 )
@@ -15,9 +16,6 @@ import (
 // A tiered log begins before its first segment (KIP-405). It keeps the log start offset and the
 // leader epochs of the records that exist only in remote storage. If their files are lost, the log
 // start offset falls to 0 and never rises, because a rise would delete the remote records.
-
-// offloadedFile marks a log that has relied on remote storage. Only its name counts.
-const offloadedFile = "klamm.tiered"
 
 // EpochEntry is a leader epoch and its first offset.
 type EpochEntry = checkpoint.EpochEntry
@@ -138,12 +136,12 @@ func (l *Log) Offload(end int64, lastEpoch protocol.LeaderEpoch) error {
 	return err
 }
 
-// markOffloaded creates offloadedFile. The caller holds syncing.
+// markOffloaded creates sidefile.Tiered. The caller holds syncing.
 func (l *Log) markOffloaded() error {
 	if err := l.Err(); err != nil || l.HasOffloaded() {
 		return err
 	}
-	err := l.createMark(offloadedFile)
+	err := l.createMark(sidefile.Tiered)
 	l.offloaded.Store(err == nil)
 	return l.writeFailed(err)
 }
@@ -155,12 +153,12 @@ func (l *Log) usesRemote() bool {
 	return l.cfg.Tiered || l.offloadedTo > l.logStart
 }
 
-// releasedLocked reports whether the log has given up its remote records, and still has offloadedFile.
+// releasedLocked reports whether the log has given up its remote records, and still has sidefile.Tiered.
 func (l *Log) releasedLocked() bool {
 	return l.HasOffloaded() && !l.cfg.Tiered && l.offloadedTo <= l.logStart
 }
 
-// settleTieredStart removes offloadedFile once such a log begins where its leader's does. It saves the
+// settleTieredStart removes sidefile.Tiered once such a log begins where its leader's does. It saves the
 // log start offset first, or else the next start would take those records for lost.
 func (l *Log) settleTieredStart() error {
 	l.mu.Lock()
@@ -180,7 +178,7 @@ func (l *Log) settleTieredStart() error {
 		return err
 	}
 	l.offloaded.Store(false)
-	return l.writeFailed(durable.Remove(l.fs, filepath.Join(l.path, offloadedFile)))
+	return l.writeFailed(sidefile.Tiered.RemoveUnsynced(l.fs, l.path))
 }
 
 // RemotePrefix is what a log keeps of the records from LogStartOffset up to End that it does not hold.

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/internal/logfile/segment"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
 	"github.com/klamm/klamm/storage/vfs"
@@ -69,7 +70,7 @@ func TestTieredLogNeverRaisesItsStartByAccident(t *testing.T) {
 
 	l = openTest(t, fsys, "/t-0", smallOptions()) // as with stale metadata
 	expectOffsets(t, l, 0, 20, 30)
-	check(t, errors.Join(l.Close(), fsys.Remove("/t-0/"+offloadedFile), fsys.Remove("/t-0/"+checkpoint.EpochsFile)))
+	check(t, errors.Join(l.Close(), fsys.Remove("/t-0/"+sidefile.Tiered.Name), fsys.Remove("/t-0/"+checkpoint.EpochsFile)))
 	l = openTest(t, fsys, "/t-0", tieredOptions())
 	expectOffsets(t, l, 0, 20, 30)
 	if l.RestoreEpochs(history); !slices.Equal(l.Epochs(), history) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/klamm/klamm/admin/offline"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/inspect"
 	"github.com/klamm/klamm/protocol"
@@ -135,13 +136,13 @@ func (w *workspace) offer() (err error) {
 
 // install replaces Kafka's files with the staged ones.
 func (w *workspace) install() error {
-	notState := func(name string) bool { return name != stateFile }
+	notState := func(name string) bool { return name != sidefile.QuorumState.Name }
 	if w.state.Phase == agreed {
 		if err := w.move(w.dir, w.path(kafkaBackup), notState); err != nil {
 			return err
 		}
 		if w.state.Original != nil {
-			if err := writeFile(w.path(kafkaBackup, stateFile), bytes.NewReader(w.state.Original)); err != nil {
+			if err := writeFile(w.path(kafkaBackup, sidefile.QuorumState.Name), bytes.NewReader(w.state.Original)); err != nil {
 				return err
 			}
 		}
@@ -152,7 +153,7 @@ func (w *workspace) install() error {
 	if err := w.move(w.path(stagingDir), w.dir, notState); err != nil {
 		return err
 	}
-	if err := w.move(w.path(stagingDir), w.dir, func(name string) bool { return name == stateFile }); err != nil {
+	if err := w.move(w.path(stagingDir), w.dir, func(name string) bool { return name == sidefile.QuorumState.Name }); err != nil {
 		return err
 	}
 	w.state = nil

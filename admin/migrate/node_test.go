@@ -17,6 +17,7 @@ import (
 
 	"github.com/klamm/klamm/admin/offline"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/inspect"
 	"github.com/klamm/klamm/metadata/snapshot"
@@ -234,7 +235,7 @@ func FuzzReadState(f *testing.F) {
 	f.Add(`{"data_version":1000,"klammMigration":"staged","status":{"plan":{}}}`)
 	f.Fuzz(func(t *testing.T, content string) {
 		dir := t.TempDir()
-		if err := os.WriteFile(filepath.Join(dir, stateFile), []byte(content), 0o644); err != nil {
+		if err := os.WriteFile(sidefile.QuorumState.Path(dir), []byte(content), 0o644); err != nil {
 			t.Fatal(err)
 		}
 		if s, _ := readState(dir); s != nil && s.Phase != offered && !s.isRevert() && s.Status.Plan == nil {

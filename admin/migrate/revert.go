@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/metadata/replay"
 	"github.com/klamm/klamm/metadata/snapshot"
@@ -79,7 +80,7 @@ func (w *workspace) abandon() error {
 		return err
 	}
 	if w.state.Original == nil {
-		return os.Remove(w.path(stateFile))
+		return os.Remove(w.path(sidefile.QuorumState.Name))
 	}
 	return w.replaceState(w.state.Original)
 }

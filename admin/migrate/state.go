@@ -12,12 +12,12 @@ import (
 
 	"github.com/klamm/klamm/admin/offline"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/raftlog"
 )
 
 const (
-	stateFile = "quorum-state"
 	// fenceVersion is a data_version of quorum-state that Kafka and klamm refuse.
 	fenceVersion = 1000
 )
@@ -116,7 +116,7 @@ func choose(offers []status) plan {
 
 // readState returns nil if no migration is in progress in a metadata log's directory.
 func readState(dir string) (*state, error) {
-	path := filepath.Join(dir, stateFile)
+	path := sidefile.QuorumState.Path(dir)
 	raw, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil

@@ -1,7 +1,6 @@
 package migrate
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/klamm/klamm/admin/offline"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/metadata/inspect"
 	"github.com/klamm/klamm/metadata/replay"
 	"github.com/klamm/klamm/metadata/snapshot"
@@ -119,7 +119,7 @@ func (w *workspace) describe() (*state, error) {
 	}
 	slices.SortFunc(s.Status.Voters, func(a, b voter) int { return cmp.Compare(a.ID, b.ID) })
 	delete(s.Addresses, w.meta.NodeID)
-	if s.Original, err = os.ReadFile(w.path(stateFile)); errors.Is(err, fs.ErrNotExist) {
+	if s.Original, err = sidefile.QuorumState.Read(vfs.OS(), w.dir); errors.Is(err, fs.ErrNotExist) {
 		err = nil
 	}
 	return s, err
@@ -142,13 +142,10 @@ func (w *workspace) advance(to phase) error {
 }
 
 func (w *workspace) replaceState(content []byte) error {
-	if err := writeFile(w.path(stateFile+".tmp"), bytes.NewReader(content)); err != nil {
+	if err := sidefile.QuorumState.Replace(vfs.OS(), w.dir, content); err != nil {
 		return err
 	}
-	if err := os.Rename(w.path(stateFile+".tmp"), w.path(stateFile)); err != nil {
-		return err
-	}
-	return errors.Join(vfs.OS().SyncDir(w.dir), w.afterChange())
+	return w.afterChange()
 }
 
 // move moves the files of a directory that are selected by name into another, which it creates.

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/raftlog"
@@ -95,8 +96,6 @@ func isUnused(dir string, entries []os.DirEntry) bool {
 // MetadataLogDir is the name of the metadata log's directory within metadata.log.dir.
 const MetadataLogDir = protocol.MetadataTopic + "-0"
 
-const raftStore = "raft.db"
-
 // hasLog reports whether a metadata directory holds more than what a format writes.
 func hasLog(metadata string) (bool, error) {
 	entries, err := os.ReadDir(metadata)
@@ -108,14 +107,14 @@ func hasLog(metadata string) (bool, error) {
 
 func showsLog(entry os.DirEntry) bool {
 	id, isCheckpoint := snapshot.ParseFileName(entry.Name())
-	return entry.Name() == raftStore || filepath.Ext(entry.Name()) == ".log" || isCheckpoint && id.Offset > 0 || entry.IsDir()
+	return entry.Name() == sidefile.RaftStore.Name || filepath.Ext(entry.Name()) == ".log" || isCheckpoint && id.Offset > 0 || entry.IsDir()
 }
 
 // lacksRaftStore reports whether a metadata log exists without raft.db. A first start that fails
 // before Raft opens leaves an empty log and no trace of a vote, which does not count.
 func lacksRaftStore(dir string) (bool, error) {
 	metadata := filepath.Join(dir, MetadataLogDir)
-	if _, err := os.Stat(filepath.Join(metadata, raftStore)); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(sidefile.RaftStore.Path(metadata)); !errors.Is(err, fs.ErrNotExist) {
 		return false, err
 	}
 	entries, err := os.ReadDir(metadata)
@@ -126,7 +125,7 @@ func lacksRaftStore(dir string) (bool, error) {
 		return false, err
 	}
 	return slices.ContainsFunc(entries, func(e os.DirEntry) bool {
-		return showsLog(e) && !isEmptyFirstSegment(e) || e.Name() == "quorum-state" || raftlog.IsStoreFile(e.Name())
+		return showsLog(e) && !isEmptyFirstSegment(e) || e.Name() == sidefile.QuorumState.Name || raftlog.IsStoreFile(e.Name())
 	}), err
 }
 

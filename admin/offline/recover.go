@@ -10,10 +10,11 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/klamm/klamm/internal/recovered"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/metadata/inspect"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage/vfs"
 )
 
 // epochsSkipped is how far the new quorum's epochs are above those that the survivors know.
@@ -98,7 +99,7 @@ func (r *Recovery) Apply() (*RecoveryPlan, error) {
 		return nil, err
 	}
 	plan := r.Plan()
-	if err := recovered.Mark(r.best.q.Dir); err != nil {
+	if err := sidefile.Recovered.Create(vfs.OS(), r.best.q.Dir); err != nil {
 		return nil, err
 	}
 	backups, err := r.best.makeLone(r.epoch(), r.listener)

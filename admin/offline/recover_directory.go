@@ -13,6 +13,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/protocol"
@@ -32,7 +33,7 @@ func (l *survivor) makeLone(epoch protocol.ControllerEpoch, listener *record.Vot
 		err = l.takeOver(&aside, epoch, voters)
 		return aside.saved, err
 	}
-	if err := aside.copy(raftStore); err != nil {
+	if err := aside.copy(sidefile.RaftStore.Name); err != nil {
 		return aside.saved, err
 	}
 	snapshots, err := snapshot.OpenStore(vfs.OS(), l.q.Dir, zerolog.Nop())
@@ -66,7 +67,7 @@ func (l *survivor) takeOver(aside *backup, epoch protocol.ControllerEpoch, voter
 		}
 	}
 	// The first term of the new store is at least the epoch in this file.
-	if err := aside.copy("quorum-state"); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := aside.copy(sidefile.QuorumState.Name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	var ids []protocol.NodeID

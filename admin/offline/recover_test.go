@@ -12,7 +12,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/klamm/klamm/internal/recovered"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/metadata/inspect"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/metadata/replay"
@@ -154,7 +154,7 @@ func TestARecoveryMakesTheChosenNodeTheOnlyVoter(t *testing.T) {
 			if _, ok := img.Topic("topic1"); !ok {
 				t.Error("the metadata has lost a topic")
 			}
-			if marked, err := recovered.IsMarked(chosen.metadataLog()); !marked {
+			if marked, err := sidefile.Recovered.Exists(vfs.OS(), chosen.metadataLog()); !marked {
 				t.Errorf("the new controller is not told of the recovery: %v", err)
 			}
 			_, err = recoverFrom("", chosen)

@@ -2,18 +2,14 @@ package node
 
 import (
 	"encoding/json"
-	"os"
 	"path/filepath"
 	"slices"
 
-	"github.com/klamm/klamm/internal/host"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
+	"github.com/klamm/klamm/storage/vfs"
 )
-
-// dirListFile is in every directory of a node, and lists them all. It lets a
-// start notice that one is no longer configured. Kafka ignores the file.
-const dirListFile = "klamm.directories"
 
 // knownDir is a directory that the node used at an earlier start.
 type knownDir struct {
@@ -23,7 +19,7 @@ type knownDir struct {
 
 type dirList []knownDir
 
-// storedDir is a knownDir in dirListFile.
+// storedDir is a knownDir in sidefile.Directories.
 type storedDir struct {
 	Path string `json:"path"`
 	ID   string `json:"directoryId"`
@@ -44,7 +40,7 @@ func readDirList(paths []string) dirList {
 }
 
 func readOneDirList(path string) dirList {
-	data, err := os.ReadFile(filepath.Join(path, dirListFile))
+	data, err := sidefile.Directories.Read(vfs.OS(), path)
 	var stored []storedDir
 	if err != nil || json.Unmarshal(data, &stored) != nil {
 		return nil
@@ -76,7 +72,7 @@ func (n *node) saveDirList() {
 		}
 		data, err := json.Marshal(stored)
 		if err == nil {
-			err = host.ReplaceFile(dir.Path(), dirListFile, append(data, '\n'))
+			err = sidefile.Directories.Replace(vfs.OS(), dir.Path(), append(data, '\n'))
 		}
 		if err != nil {
 			n.Log.Warn().Err(err).Str("path", dir.Path()).Msg("cannot record the node's directories; the next start may not notice that one is missing")

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage/vfs"
@@ -25,7 +26,6 @@ const (
 	timeLayout = "20060102T150405.000000Z"
 	// unfinished is the name of a copy until it is complete. The log has not changed by then.
 	unfinished = "unfinished-copy"
-	reasonFile = "reason"
 )
 
 // Copy is one saved metadata log.
@@ -71,7 +71,7 @@ func fill(fsys vfs.FS, dir, work string, end int64, reason string) error {
 			return err
 		}
 	}
-	if err := writeFile(fsys, filepath.Join(work, reasonFile), strings.NewReader(reason+"\n")); err != nil {
+	if err := writeFile(fsys, sidefile.KeptReason.Path(work), strings.NewReader(reason+"\n")); err != nil {
 		return err
 	}
 	return fsys.SyncDir(work)
@@ -136,7 +136,7 @@ func (c *Copy) describe(fsys vfs.FS) error {
 		}
 		c.Bytes += info.Size
 	}
-	reason, err := vfs.ReadFile(fsys, filepath.Join(c.Path, reasonFile))
+	reason, err := sidefile.KeptReason.Read(fsys, c.Path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"syscall"
 
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/protocol"
@@ -16,12 +17,11 @@ import (
 	"github.com/klamm/klamm/storage/vfs"
 )
 
-// committedFile holds an offset below which an observer's log is committed. It is overwritten
-// without a sync, so after a power loss it may be too low, or fail its checksum.
+// sidefile.Committed is overwritten without a sync, so after a power loss its offset may be too low,
+// or fail its checksum.
 //
 //	offset  8
 //	CRC-32  4  of the offset
-const committedFile = "klamm.committed"
 
 // History wraps a Replayer for a follower, and protects committed records, also across restarts.
 //
@@ -31,9 +31,9 @@ const committedFile = "klamm.committed"
 // recurs after a restart. Only the follower's goroutine may call the methods that History adds.
 type History struct {
 	*Replayer
-	committed int64    // from committedFile; after a restart, the replay may not have reached it yet
+	committed int64    // from sidefile.Committed; after a restart, the replay may not have reached it yet
 	inherited int64    // the start of the idle tail at startup; records below it may be committed too
-	file      vfs.File // committedFile, once it has been written
+	file      vfs.File // sidefile.Committed, once it has been written
 }
 
 // NewHistory reads what was committed before this start, which excludes the idle tail (idle.go).
@@ -45,7 +45,7 @@ func NewHistory(r *Replayer) (*History, error) {
 		r.holdBack(tail)
 		return h, nil // a controller has replayed the rest of its log
 	}
-	data, err := vfs.ReadFile(r.cfg.FS, filepath.Join(r.cfg.Dir, committedFile))
+	data, err := sidefile.Committed.Read(r.cfg.FS, r.cfg.Dir)
 	switch {
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return nil, err
@@ -70,7 +70,7 @@ func NewHistory(r *Replayer) (*History, error) {
 	return h, nil
 }
 
-// Close closes committedFile.
+// Close closes sidefile.Committed.
 func (h *History) Close() error {
 	if h.file == nil {
 		return nil
@@ -80,7 +80,7 @@ func (h *History) Close() error {
 
 func (h *History) committedEnd() int64 { return max(h.committed, h.Replayed()) }
 
-// record writes committedFile, at least once before the log first grows. It ignores a full disk,
+// record writes sidefile.Committed, at least once before the log first grows. It ignores a full disk,
 // because without the file the next startup falls back on the log's first batches.
 func (h *History) record() error {
 	if err := h.writeCommitted(); !errors.Is(err, syscall.ENOSPC) {
@@ -94,7 +94,7 @@ func (h *History) writeCommitted() (err error) {
 	if !h.cfg.Observer || h.file != nil && end == h.committed {
 		return nil
 	}
-	if path := filepath.Join(h.cfg.Dir, committedFile); h.file == nil {
+	if path := sidefile.Committed.Path(h.cfg.Dir); h.file == nil {
 		file, err := h.cfg.FS.OpenWrite(path)
 		if errors.Is(err, fs.ErrNotExist) {
 			file, err = h.cfg.FS.Create(path)

@@ -25,12 +25,15 @@ const (
 	// passwords and SCRAM keys.
 	privatePermissions = 0o600
 	privateDir         = "__cluster_metadata-0"
+	// publicPrefix is that of the one file there that other users' tools can read, as in Kafka, and of
+	// its temporary file.
+	publicPrefix = "quorum-state"
 )
 
 // permissionsOf decides by the directory, so that no writer of the metadata log, such
 // as a truncation or a repair, can forget to ask.
 func permissionsOf(path string) fs.FileMode {
-	if filepath.Base(filepath.Dir(path)) == privateDir {
+	if filepath.Base(filepath.Dir(path)) == privateDir && !strings.HasPrefix(filepath.Base(path), publicPrefix) {
 		return privatePermissions
 	}
 	return filePermissions
@@ -40,7 +43,7 @@ func permissionsOf(path string) fs.FileMode {
 // created, because it is about to receive new secrets.
 func openWrite(path string, flags int) (*os.File, error) {
 	mode := permissionsOf(path)
-	f, err := openFile(path, os.O_RDWR|flags, mode)
+	f, err := openFile(path, flags, mode)
 	if err != nil || mode != privatePermissions {
 		return f, err
 	}
@@ -51,13 +54,18 @@ func openWrite(path string, flags int) (*os.File, error) {
 }
 
 func (osFS) Create(path string) (File, error) {
-	return wrap(openWrite(path, os.O_CREATE|os.O_TRUNC))
+	return wrap(openWrite(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC))
+}
+
+// CreateWriteOnly is Create for a caller that reads nothing back.
+func (osFS) CreateWriteOnly(path string) (File, error) {
+	return wrap(openWrite(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC))
 }
 
 func (osFS) Open(path string) (File, error) { return wrap(openFile(path, os.O_RDONLY, 0)) }
 
 func (osFS) OpenWrite(path string) (File, error) {
-	return wrap(openWrite(path, 0))
+	return wrap(openWrite(path, os.O_RDWR))
 }
 
 func (osFS) Stat(path string) (Info, error) {

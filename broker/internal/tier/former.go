@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/protocol"
 )
@@ -11,11 +12,8 @@ import (
 // A recovery of the metadata can lose the store ID, together with the tiered topics. Other clusters
 // may share the bucket, so only a broker's own list tells which folders were this cluster's.
 
-const (
-	// storesFile lists the last maxStores store IDs that this broker has seen, oldest first.
-	storesFile = "klamm.remote-stores"
-	maxStores  = 16
-)
+// maxStores is how many store IDs sidefile.RemoteStores keeps.
+const maxStores = 16
 
 // checkFormerStores finds the earlier stores that have objects, and reports whether there may be any.
 func (s *Service) checkFormerStores(ctx context.Context) bool {
@@ -24,10 +22,10 @@ func (s *Service) checkFormerStores(ctx context.Context) bool {
 		return false
 	}
 	current, active := img.RemoteStore()
-	stores, err := s.readIDs(storesFile)
+	stores, err := s.readIDs(sidefile.RemoteStores)
 	if err == nil && active && !slices.Contains(stores, current) {
 		stores = append(stores[max(len(stores)+1-maxStores, 0):], current)
-		err = s.saveIDs(storesFile, stores)
+		err = s.saveIDs(sidefile.RemoteStores, stores)
 	}
 	if err != nil { // a full volume needs the bucket most, so the other work goes on
 		s.log.Warn().Err(err).Msg("cannot update the list of store IDs")

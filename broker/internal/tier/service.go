@@ -43,7 +43,7 @@ type Config struct {
 	SweepInterval time.Duration
 	// ReadBytes is the memory for downloaded records and indexes.
 	ReadBytes int64
-	// Dir keeps pendingFile and storesFile. It must outlast a replacement of the metadata log.
+	// Dir keeps sidefile.DeletedTopics and sidefile.RemoteStores. It must outlast a replacement of the metadata log.
 	FS  vfs.FS
 	Dir string
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/metadata"
@@ -18,9 +19,6 @@ import (
 
 // Every broker that sees the deletion of a topic marks it in the bucket. Only that mark lets the
 // sweeper delete the objects: a topic that the metadata merely lacks may have been lost.
-
-// pendingFile lists the IDs of the deleted topics that are not marked yet, one per line.
-const pendingFile = "klamm.deleted-topics"
 
 const (
 	// deletionPage is how many keys of a deleted topic are listed at a time.
@@ -31,7 +29,7 @@ const (
 
 type sweepState struct {
 	wake  chan struct{}   // size 1
-	saved []protocol.UUID // the content of pendingFile; it belongs to runSweeps
+	saved []protocol.UUID // the content of sidefile.DeletedTopics; it belongs to runSweeps
 
 	mu      sync.Mutex
 	pending map[protocol.UUID]bool
@@ -184,7 +182,7 @@ func (s *Service) deleteAll(ctx context.Context, prefix string) error {
 // readPending and savePending only log an error. A topic that no broker marks is listed by health.
 func (s *Service) readPending() {
 	var err error
-	if s.sweep.saved, err = s.readIDs(pendingFile); err != nil {
+	if s.sweep.saved, err = s.readIDs(sidefile.DeletedTopics); err != nil {
 		s.log.Warn().Err(err).Msg("cannot read the list of deleted topics")
 	}
 	for _, id := range s.sweep.saved {
@@ -197,7 +195,7 @@ func (s *Service) savePending() {
 	if slices.Equal(pending, s.sweep.saved) {
 		return
 	}
-	if err := s.saveIDs(pendingFile, pending); err != nil {
+	if err := s.saveIDs(sidefile.DeletedTopics, pending); err != nil {
 		s.log.Warn().Err(err).Msg("cannot save the list of deleted topics")
 		return
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/metadata/replay"
 	"github.com/klamm/klamm/metadata/snapshot"
@@ -45,7 +46,7 @@ func (m *metadataLog) check() {
 		}
 	}
 	_, _, err = raftlog.ReadElection(m.dir)
-	m.report("quorum-state", err, "fails")
+	m.report(sidefile.QuorumState.Name, err, "fails")
 	if m.controller {
 		m.checkRaft()
 	}
@@ -58,7 +59,7 @@ func (m *metadataLog) checkRaft() {
 	}
 	m.report("", err, "fails")
 	_, err = raftlog.ReadStored(m.dir, newest, func(e raftlog.Entry) error { return replay.VerifyEntry(e.Data) })
-	m.report("raft.db", err, "may fail; see docs/quorum.md")
+	m.report(sidefile.RaftStore.Name, err, "may fail; see docs/quorum.md")
 }
 
 // load replays the log as a start does. A broker that cannot fetches the metadata again.

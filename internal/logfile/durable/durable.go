@@ -16,7 +16,7 @@ const TempSuffix = ".tmp"
 // the directory, possibly once for several files.
 func WriteFile(fsys vfs.FS, path string, data []byte) error {
 	tmp := path + TempSuffix
-	f, err := fsys.Create(tmp)
+	f, err := createWriteOnly(fsys, tmp)
 	if err != nil {
 		return err
 	}
@@ -33,6 +33,18 @@ func WriteFile(fsys vfs.FS, path string, data []byte) error {
 		return err
 	}
 	return fsys.Rename(tmp, path)
+}
+
+// createWriteOnly asks for no read access where the file system has that choice. Such an open blocks
+// on a FIFO, which lets a test stall a replacement as a hanging volume does.
+func createWriteOnly(fsys vfs.FS, path string) (vfs.File, error) {
+	type creator interface {
+		CreateWriteOnly(path string) (vfs.File, error)
+	}
+	if c, ok := fsys.(creator); ok {
+		return c.CreateWriteOnly(path)
+	}
+	return fsys.Create(path)
 }
 
 // SyncFile syncs a file if it exists.

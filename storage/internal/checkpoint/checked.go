@@ -10,16 +10,13 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// klamm's copies of the offset checkpoints in which a changed digit would delete records or bring
-// them back. Each has the text of an offset checkpoint, and then a line with the CRC-32 of that
-// text, as eight hexadecimal digits. A partition without an entry has the offset 0. A log start
-// offset has a minus sign if it was taken from Kafka's files, and no leader has confirmed it yet.
-const (
-	CheckedLogStartFile = "klamm.log-starts"
-	CheckedCleanerFile  = "klamm.cleaner-offsets"
+// A checked file is klamm's copy of an offset checkpoint in which a changed digit would delete records
+// or bring them back: sidefile.LogStarts or sidefile.CleanerOffsets. It has the text of an offset
+// checkpoint, and then a line with the CRC-32 of that text, as eight hexadecimal digits. A partition
+// without an entry has the offset 0. A log start offset has a minus sign if it was taken from Kafka's
+// files, and no leader has confirmed it yet.
 
-	checksumBytes = 9
-)
+const checksumBytes = 9
 
 // AppendChecked encodes an offset checkpoint with its checksum.
 func AppendChecked(dst []byte, offsets map[protocol.TopicPartition]int64) []byte {

@@ -13,7 +13,7 @@ import (
 	"github.com/klamm/klamm/controller"
 	"github.com/klamm/klamm/controller/decide"
 	"github.com/klamm/klamm/internal/host"
-	"github.com/klamm/klamm/internal/recovered"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/metadata/follower"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/metadata/replay"
@@ -84,7 +84,7 @@ func openController(ctx context.Context, n *host.Node) (Member, error) {
 	if err := c.guard.check(ctx); err != nil {
 		return nil, err
 	}
-	isRecovered, err := recovered.IsMarked(meta.Dir)
+	isRecovered, err := sidefile.Recovered.Exists(vfs.OS(), meta.Dir)
 	if err != nil {
 		return nil, err
 	}
@@ -96,7 +96,8 @@ func openController(ctx context.Context, n *host.Node) (Member, error) {
 	cfg := c.controllerConfig()
 	cfg.Bootstrap, cfg.Registration = bootstrap, c.registration
 	if isRecovered {
-		cfg.Recovered = func() error { return recovered.Clear(meta.Dir) }
+		// If a crash brings the mark back, the controller only repeats its work.
+		cfg.Recovered = func() error { return sidefile.Recovered.RemoveUnsynced(vfs.OS(), meta.Dir) }
 	}
 	cfg.Voters = &controller.Voters{
 		Quorum: meta.Replayer.Quorum, Members: c.engine, Listener: n.Config.Listeners.Controller[0].Name, Supports: c.kraftVersions,

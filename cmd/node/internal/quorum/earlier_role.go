@@ -1,18 +1,12 @@
 package quorum
 
 import (
-	"errors"
-	"io/fs"
-	"os"
-	"path/filepath"
 	"slices"
 
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/raftlog"
 	"github.com/klamm/klamm/storage/vfs"
 )
-
-// quorumStateFile is where a voter records its last election, and a broker the epoch that it follows.
-const quorumStateFile = "quorum-state"
 
 // prepareRaft returns the voters with which a new Raft log begins, after it has dealt with what an
 // earlier role has left in the directory.
@@ -25,12 +19,5 @@ func (c *controllerRole) prepareRaft() ([]raftlog.Voter, error) {
 	if recorded == nil || slices.ContainsFunc(recorded, c.isOwn) {
 		return c.voters.initial, nil
 	}
-	err := os.Remove(filepath.Join(c.Metadata.Dir, quorumStateFile))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	return nil, vfs.OS().SyncDir(c.Metadata.Dir)
+	return nil, sidefile.QuorumState.Remove(vfs.OS(), c.Metadata.Dir)
 }

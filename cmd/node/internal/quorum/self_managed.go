@@ -14,14 +14,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/admin"
-	"github.com/klamm/klamm/internal/host"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/raftlog"
 	"github.com/klamm/klamm/storage/vfs"
 )
-
-// votedFile marks a metadata directory that has been a voter.
-const votedFile = "klamm.voted"
 
 // selfManaged is the state of a controller with klamm.quorum.controllers, for platforms where all
 // nodes share one configuration and nobody formats a disk.
@@ -35,7 +32,7 @@ const votedFile = "klamm.voted"
 // a node is not ready, because it cannot tell whether the removal was meant to last.
 type selfManaged struct {
 	*controllerRole
-	voted     atomic.Bool // votedFile exists
+	voted     atomic.Bool // sidefile.Voted exists
 	duplicate atomic.Bool // another running node is the voter with this node's ID
 
 	// These belong to voterRecord.run.
@@ -48,11 +45,11 @@ func (c *controllerRole) newSelfManaged() (*selfManaged, error) {
 		return nil, nil
 	}
 	m := &selfManaged{controllerRole: c, founded: !c.Config.Quorum.CreateFoundedFile}
-	_, err := os.Stat(filepath.Join(c.Metadata.Dir, votedFile))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	voted, err := sidefile.Voted.Exists(vfs.OS(), c.Metadata.Dir)
+	if err != nil {
 		return nil, err
 	}
-	m.voted.Store(err == nil)
+	m.voted.Store(voted)
 	return m, nil
 }
 
@@ -112,7 +109,7 @@ func (m *selfManaged) unsettled() bool {
 	return !m.voted.Load() || !m.caughtUp.Load() || m.awaitsVote()
 }
 
-// recordProgress updates votedFile and klamm.quorum.founded.file.
+// recordProgress updates sidefile.Voted and klamm.quorum.founded.file.
 func (m *selfManaged) recordProgress() {
 	if !m.caughtUp.Load() {
 		return
@@ -144,10 +141,10 @@ func (m *selfManaged) recordVote() (err error) {
 		return nil
 	}
 	if own {
-		err = host.ReplaceFile(m.Metadata.Dir, votedFile, nil)
+		err = sidefile.Voted.Create(vfs.OS(), m.Metadata.Dir)
 	} else {
 		// An earlier disk is back. It must add itself once it has removed its successor.
-		err = os.Remove(filepath.Join(m.Metadata.Dir, votedFile))
+		err = sidefile.Voted.RemoveUnsynced(vfs.OS(), m.Metadata.Dir)
 	}
 	if err == nil {
 		m.voted.Store(own)

@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -18,7 +16,9 @@ import (
 
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/host"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage/vfs"
 )
 
 // The delay between two checks doubles from the first value to the second: nodes that
@@ -67,7 +67,7 @@ func (g *splitGuard) check(ctx context.Context) error {
 			}
 			recording.Lock()
 			defer recording.Unlock()
-			recorded := host.ReplaceFile(g.Metadata.Dir, splitFile, []byte(addr+"\n"))
+			recorded := sidefile.Split.Replace(vfs.OS(), g.Metadata.Dir, []byte(addr+"\n"))
 			return errors.Join(recorded, fmt.Errorf("node %d is the only voter of its quorum, but bootstrap server %s belongs to another quorum of cluster %s, led by node %d. "+
 				"Serving would split the cluster. Only one node may be formatted with --standalone: to join the other quorum, "+
 				"format empty directories for this node with --no-initial-controllers (docs/quorum.md)",
@@ -77,14 +77,10 @@ func (g *splitGuard) check(ctx context.Context) error {
 	return checks.Wait()
 }
 
-// splitFile holds the address of a bootstrap server that was found in another quorum.
-const splitFile = "klamm.split"
-
 // checkRecorded upholds the verdict of an earlier start until the other quorum is known to be
 // gone: that quorum may have stopped for the same reason. It runs while the listener serves.
 func (g *splitGuard) checkRecorded(ctx context.Context) error {
-	path := filepath.Join(g.Metadata.Dir, splitFile)
-	data, err := os.ReadFile(path)
+	data, err := sidefile.Split.Read(vfs.OS(), g.Metadata.Dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	} else if err != nil {
@@ -97,10 +93,10 @@ func (g *splitGuard) checkRecorded(ctx context.Context) error {
 		if !wait.Sleep(attempt, firstSplitCheck) {
 			return cmp.Or(ctx.Err(), fmt.Errorf("an earlier start found bootstrap server %s in another quorum of cluster %s, and nothing shows that this has changed. "+
 				"Serving would split the cluster. Format empty directories for one of the two nodes with --no-initial-controllers, and start it; "+
-				"if the other quorum is gone, delete %s (docs/quorum.md)", addr, g.ClusterID, path))
+				"if the other quorum is gone, delete %s (docs/quorum.md)", addr, g.ClusterID, sidefile.Split.Path(g.Metadata.Dir)))
 		}
 	}
-	return os.Remove(path)
+	return sidefile.Split.RemoveUnsynced(vfs.OS(), g.Metadata.Dir) // if it comes back, the next start checks again
 }
 
 // hasNoOtherQuorum reports whether the controller at addr responds, and has no metadata of
