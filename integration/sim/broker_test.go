@@ -32,10 +32,11 @@ func (l *life) brokerParams() (p host.BrokerParams, err error) {
 	}
 	log := n.w.log.With().Int32("node", int32(n.id)).Logger()
 	window := clientquota.Window{Num: 11, Size: time.Second}
+	budget := resources.Limits{Descriptors: 1024, MemoryBytes: 256 << 20}.Budget()
+	budget.CleanerBytes = 16 << 10 // a config below 1 MiB would make all dynamic configs invalid
 	shared := &host.Node{
 		Config: n.config, Static: config.FromMap(n.config.Static), ClusterID: clusterID, Dirs: l.dirs,
-		Budget: resources.Limits{Descriptors: 1024, MemoryBytes: 256 << 20}.Budget(),
-		Log:    log, RequestLog: log, CaughtUp: func() {}, Listeners: noListeners{},
+		Budget: budget, Log: log, RequestLog: log, CaughtUp: func() {}, Listeners: noListeners{},
 		Quotas:   clientquota.New(clientquota.Config{Clients: window, Mutations: window}, log),
 		Metadata: &host.Metadata{Dir: metadataDir, Log: l.log, Replayer: l.replayer},
 	}

@@ -53,7 +53,6 @@ var commonSettings = settings{
 	"log.retention.check.interval.ms":               ms(retentionCheck),
 	"klamm.scrub.bytes.per.second":                  "0",
 
-	"log.cleaner.dedupe.buffer.size":      "16384",
 	"log.cleaner.io.buffer.size":          "8192",
 	"log.cleaner.io.max.bytes.per.second": "1048576",
 	"log.cleaner.delete.retention.ms":     "2000",
