@@ -6,6 +6,9 @@
 // load opens the logs and builds everything that needs them: the replicas, fetchers, cleaner and
 // coordinators. The listeners open when the broker is unfenced.
 //
+// The file system, the wall clock, connections to other nodes and the buckets come from a
+// host.Platform, so integration/sim and this package's tests run the broker that users run.
+//
 // The package reads the broker's settings, applies their dynamic changes (configs.go), lists
 // the APIs that a broker serves (apis.go), and reports its problems and metrics.
 //
