@@ -1,6 +1,7 @@
 package backup_test
 
 import (
+	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
@@ -9,7 +10,9 @@ import (
 
 	"github.com/klamm/klamm/broker/internal/buckettest"
 	"github.com/klamm/klamm/broker/internal/datatest"
+	"github.com/klamm/klamm/internal/remote/point"
 	"github.com/klamm/klamm/internal/wire"
+	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 )
 
@@ -18,6 +21,14 @@ type denyAll struct{}
 
 func (denyAll) Authorize(kmsg.ACLOperation, kmsg.ACLResourceType, string) bool { return false }
 func (denyAll) Allows(kmsg.ACLOperation, kmsg.ACLResourceType, string) bool    { return false }
+
+// sendStep sends the JSON of a step to a broker, and returns that of its response.
+func sendStep(t *testing.T, b *buckettest.Broker, permissions server.Permissions, step string) string {
+	req := kmsg.NewPtrListOffsetsRequest()
+	wire.Backup.Set(&req.UnknownTags, []byte(step))
+	answer := datatest.Complete(t.Context(), b.Backup.Serve(server.API{}).Handle(t.Context(), &server.Request{Body: req, Permissions: permissions}))
+	return string(wire.Backup.Value(&answer.Response.(*kmsg.ListOffsetsResponse).UnknownTags))
+}
 
 func TestABrokerRefusesStepsThatDoNotFit(t *testing.T) {
 	buckettest.Run(t, func(t *testing.T, c *buckettest.Cluster) {
@@ -42,12 +53,60 @@ func TestABrokerRefusesStepsThatDoNotFit(t *testing.T) {
 			{"prepare", 1, 6, nil, "{}"},
 			{"offsets", 1, 5, nil, "the round has ended"},
 		} {
-			req := kmsg.NewPtrListOffsetsRequest()
-			wire.Backup.Set(&req.UnknownTags, fmt.Appendf(nil, `{"step":%q,"coordinator":%d,"timeMs":%d}`, s.step, s.coordinator, s.timeMs))
-			answer := datatest.Complete(t.Context(), b.Backup.Serve(server.API{}).Handle(t.Context(), &server.Request{Body: req, Permissions: s.permissions}))
-			if got := string(wire.Backup.Value(&answer.Response.(*kmsg.ListOffsetsResponse).UnknownTags)); !strings.Contains(got, s.want) {
+			got := sendStep(t, b, s.permissions, fmt.Sprintf(`{"step":%q,"coordinator":%d,"timeMs":%d}`, s.step, s.coordinator, s.timeMs))
+			if !strings.Contains(got, s.want) {
 				t.Errorf("%+v: got %s", s, got)
 			}
+		}
+	})
+}
+
+// runSteps sends steps of a round that follows a point, as broker 1 would, and returns the last response.
+func runSteps(t *testing.T, b *buckettest.Broker, previous point.ID, steps ...string) (last string) {
+	t.Helper()
+	id, _ := json.Marshal(previous) // numbers always marshal
+	for _, step := range steps {
+		last = sendStep(t, b, nil, fmt.Sprintf(`{"step":%q,"coordinator":1,"timeMs":%d,"point":%s}`, step, previous.TimeMs+1, id))
+		if strings.Contains(last, `"error"`) {
+			t.Fatalf("the step %s has failed: %s", step, last)
+		}
+	}
+	return last
+}
+
+func TestCommittedOffsetsAreReadBeforeTheRecords(t *testing.T) {
+	buckettest.Run(t, func(t *testing.T, c *buckettest.Cluster) {
+		b := c.Start(1)
+		records, offsets := c.CreateTopic("t", "", b), c.CreateTopic(protocol.OffsetsTopic, "", b)
+		c.Configure(buckettest.BackupOn)
+		previous := c.NextPoint().ID
+
+		runSteps(t, b, previous, "prepare", "hold", "offsets")
+		records.Write("a")
+		offsets.Write("consumed=a")
+		got := runSteps(t, b, previous, "records", "release", "write")
+		if !strings.Contains(got, records.ID.String()) || strings.Contains(got, offsets.ID.String()) {
+			t.Errorf("got %s, want the new record, and not the offset that was committed after the step", got)
+		}
+	})
+}
+
+func TestTheCleanerDoesNotApplyATransactionThatCommitsDuringARound(t *testing.T) {
+	buckettest.Run(t, func(t *testing.T, c *buckettest.Cluster) {
+		b := c.Start(1)
+		topic := c.CreateTopic("t", compacted, b)
+		topic.Write("k=1")
+		producer := topic.Producer(7)
+		producer.Write("k=2")
+		c.Configure(buckettest.BackupOn)
+		previous := c.NextPoint().ID
+
+		runSteps(t, b, previous, "prepare", "hold", "offsets", "records", "release")
+		producer.Commit()
+		during := b.Backup.CleanerLimit(topic.ID, 0)
+		runSteps(t, b, previous, "write")
+		if after := b.Backup.CleanerLimit(topic.ID, 0); during != 1 || after != 2 {
+			t.Errorf("the cleaner's limit is %d during the round and %d after it, want 1 and 2", during, after)
 		}
 	})
 }

@@ -41,7 +41,7 @@ func TestAnUncleanLeaderContinuesAfterTheRecordsInTheBucket(t *testing.T) {
 }
 
 func TestALeaderRestoresTheMarkersThatWereNotUploaded(t *testing.T) {
-	for want, end := range map[string]func(*buckettest.Producer){"0:a 1:b 3:c": (*buckettest.Producer).Commit, "3:c": (*buckettest.Producer).Abort} {
+	for commit, want := range map[bool]string{true: "0:a 1:b 3:c", false: "3:c"} {
 		buckettest.Run(t, func(t *testing.T, c *buckettest.Cluster) {
 			first, second := c.Start(1), c.Start(2)
 			topic := c.CreateTopic("t", tiered, first, second)
@@ -49,7 +49,11 @@ func TestALeaderRestoresTheMarkersThatWereNotUploaded(t *testing.T) {
 			topic.Elect(first)
 			producer := topic.Producer(7)
 			producer.Write("a b")
-			end(producer) // the marker stays in the active segment
+			if commit { // the marker stays in the active segment
+				producer.Commit()
+			} else {
+				producer.Abort()
+			}
 			topic.AwaitOffloaded(2, first)
 			first.Stop()
 
@@ -58,6 +62,9 @@ func TestALeaderRestoresTheMarkersThatWereNotUploaded(t *testing.T) {
 			c.Await("the end of the leader's wait", func() bool { return !topic.StatusOn(second).AwaitsManifest })
 			topic.Write("c")
 			topic.Expect(want)
+			if aborted, err := topic.LogOn(second).AbortedTransactions(2, 3); err != nil || (len(aborted) == 0) != commit {
+				t.Errorf("after a commit: %t, the new marker aborts %v with the error %v", commit, aborted, err)
+			}
 		})
 	}
 }
