@@ -64,7 +64,8 @@ func hasLaterSegment(path string) bool {
 	return slices.ContainsFunc(entries, func(e os.DirEntry) bool { return isSegment(e.Name()) && e.Name() > filepath.Base(path) })
 }
 
-// filesOf returns the files that partsOf finds, as paths.
+// filesOf returns the paths of a metadata log's checkpoints, and then those of its segments. If path
+// is a file, it returns only that.
 func filesOf(path string) ([]string, error) {
 	info, err := os.Stat(path)
 	if err != nil {

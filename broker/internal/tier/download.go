@@ -92,8 +92,8 @@ func (r *readState) shareFailure(err error) {
 	}
 }
 
-// withManifest calls read with a manifest that has this replica's records from up to to, and with
-// the offset up to which it does. If the known manifest or one of its objects fails, it reloads once.
+// withManifest calls read with a manifest that matches the log in the range [from, to), and the
+// offset at which the match ends. If the known manifest or one of its objects fails, it reloads once.
 func (t *partition) withManifest(ctx context.Context, from, to int64, read func(m *remote.Manifest, match int64) error) error {
 	try := func(m *remote.Manifest) error {
 		log := t.TierState().Log
