@@ -86,7 +86,7 @@ func (s *Service) UnknownTopics() []protocol.UUID {
 func (s *Service) runSweeps(ctx context.Context) {
 	s.readPending()
 	defer s.savePending()
-	recheck := s.cfg.Interval
+	recheck := wait.NewBackoff(s.cfg.Interval, maxRecheckRounds*s.cfg.Interval)
 	for ctx.Err() == nil {
 		s.savePending()
 		unresolved := s.checkFormerStores(ctx)
@@ -107,13 +107,11 @@ func (s *Service) runSweeps(ctx context.Context) {
 			wait.Signal(s.bucket.wake) // an idle broker notices a lost marker too
 		}
 		if unresolved {
-			pause, recheck = min(pause, recheck), min(2*recheck, maxRecheckRounds*s.cfg.Interval)
+			pause = min(pause, recheck.Next())
 		} else {
-			recheck = s.cfg.Interval
+			recheck.Reset()
 		}
-		paused, cancel := context.WithTimeout(ctx, pause)
-		wait.Receive(paused, s.sweep.wake)
-		cancel()
+		wait.ReceiveWithin(ctx, s.sweep.wake, pause)
 	}
 }
 
