@@ -247,7 +247,7 @@ func (l *Log) RestartAfter(p RemotePrefix) error {
 	return l.writeFailed(err)
 }
 
-// moveEmptyLog renames the only segment, which makes a restart take effect at once.
+// moveEmptyLog renames the only segment, so that RestartAfter is atomic.
 func (l *Log) moveEmptyLog(base int64, epochs []EpochEntry) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
