@@ -2,11 +2,9 @@ package host
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"os"
-	"path/filepath"
 	"slices"
 
 	"github.com/rs/zerolog"
@@ -24,7 +22,6 @@ import (
 	"github.com/klamm/klamm/protocol/client"
 	"github.com/klamm/klamm/protocol/server"
 	"github.com/klamm/klamm/storage"
-	"github.com/klamm/klamm/storage/vfs"
 	"github.com/klamm/klamm/telemetry"
 )
 
@@ -154,20 +151,3 @@ func Advertised(listeners []config.Listener) ([]record.Endpoint, error) {
 
 // securityProtocols are the ids of SecurityProtocol.java.
 var securityProtocols = map[string]int16{"PLAINTEXT": 0, "SSL": 1, "SASL_PLAINTEXT": 2, "SASL_SSL": 3}
-
-// ReplaceFile writes a file atomically and durably.
-func ReplaceFile(dir, name string, data []byte) error {
-	path := filepath.Join(dir, name)
-	f, err := os.Create(path + ".tmp")
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(data)
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(path+".tmp", path); err != nil {
-		return err
-	}
-	return vfs.OS().SyncDir(dir)
-}
