@@ -16,6 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/protocol"
 )
 
 // offsetsBroker is a fake broker whose only group has committed offsets for the topics a, b and c.
@@ -47,22 +49,20 @@ func (b *offsetsBroker) serve(conn net.Conn) {
 		if binary.Read(conn, binary.BigEndian, &size) != nil {
 			return
 		}
-		r := kbin.Reader{Src: make([]byte, size)}
-		if _, err := io.ReadFull(conn, r.Src); err != nil {
+		request := make([]byte, size)
+		if _, err := io.ReadFull(conn, request); err != nil {
 			return
 		}
-		req := kmsg.RequestForKey(r.Int16())
-		req.SetVersion(r.Int16())
-		frame := kbin.AppendInt32(nil, r.Int32()) // the correlation ID
-		if r.NullableString(); req.IsFlexible() {
-			kmsg.SkipTags(&r)
-			if req.Key() != kmsg.ApiVersions.Int16() {
-				frame = append(frame, 0)
-			}
-		}
-		if req.ReadFrom(r.Src) != nil {
+		header, body, err := protocol.ParseRequestHeader(request)
+		if err != nil {
 			return
 		}
+		req := kmsg.RequestForKey(header.Key)
+		req.SetVersion(header.Version)
+		if req.ReadFrom(body) != nil {
+			return
+		}
+		frame := protocol.AppendResponseHeader(nil, header.Key, header.Version, header.CorrelationID)
 		if _, err := conn.Write(kbin.AppendBytes(nil, b.respond(req).AppendTo(frame))); err != nil {
 			return
 		}

@@ -16,6 +16,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/klamm/klamm/cmd/internal/chart"
 	"github.com/klamm/klamm/config/properties"
 	"github.com/klamm/klamm/telemetry"
 )
@@ -25,8 +26,7 @@ import (
 const pausedVariable = "KLAMM_PAUSED_PODS"
 
 func isPaused() bool {
-	paused := strings.FieldsFunc(os.Getenv(pausedVariable), func(c rune) bool { return c == ',' || c <= ' ' })
-	return slices.Contains(paused, os.Getenv("POD_NAME"))
+	return slices.Contains(chart.PausedPods(os.Getenv(pausedVariable)), os.Getenv("POD_NAME"))
 }
 
 // pause serves only the health checks, as live and not ready, until ctx ends. It must work with a

@@ -104,21 +104,27 @@ func (r *rollout) step(ctx context.Context) (done bool, err error) {
 		r.unsettled = time.Now()
 	}
 	unchecked, err := r.replaceableUnchecked(pods)
+	for _, p := range unchecked {
+		if err := r.replace(ctx, p, false); err != nil {
+			return false, err
+		}
+	}
+	r.begun = true
 	if err != nil {
 		if slices.ContainsFunc(pods, func(p pod) bool { return p.controller && !p.ready && p.phase == "Running" }) {
 			_, _ = r.addVoters(ctx, pods) // it may lack only its vote; err says more than a failure here
 		}
 		return false, err
 	}
-	for _, p := range unchecked {
-		if err := r.replace(ctx, p, false); err != nil {
-			return false, err
-		}
-	}
-	if r.begun = true; len(unchecked) > 0 {
+	if len(unchecked) > 0 {
 		return false, nil
 	}
 	return r.stepWhileReady(ctx, pods)
+}
+
+// PausedPods returns the names in the list of paused pods, which commas or white space separate.
+func PausedPods(list string) []string {
+	return strings.FieldsFunc(list, func(c rune) bool { return c == ',' || c <= ' ' })
 }
 
 // markPaused keeps the rollout from deleting a pod in which an offline command may be running.
@@ -127,7 +133,7 @@ func (r *rollout) markPaused(ctx context.Context, pods []pod) error {
 	if kubeapi.HasCode(err, http.StatusNotFound) {
 		return nil
 	}
-	names := strings.Fields(strings.ReplaceAll(paused.Data["pods"], ",", " "))
+	names := PausedPods(paused.Data["pods"])
 	for i, p := range pods {
 		if !p.ready && p.phase == "Running" && slices.Contains(names, p.name) {
 			pods[i].phase, pods[i].outdated = "paused", false
@@ -156,7 +162,6 @@ func (r *rollout) replaceableUnchecked(pods []pod) ([]pod, error) {
 	if !r.begun && len(unchecked) > 0 {
 		return unchecked, nil
 	}
-	r.begun = true
 	var awaited []string
 	for _, p := range pods {
 		first, seen := r.restarts[p.uid]
