@@ -13,7 +13,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/raftlog"
@@ -159,6 +158,7 @@ func (m *selfManaged) upgradeRequest() kmsg.Request {
 	}
 	req := kmsg.NewPtrUpdateFeaturesRequest()
 	req.TimeoutMillis = int32(registrationTimeout.Milliseconds())
-	req.FeatureUpdates = []kmsg.UpdateFeaturesRequestFeatureUpdate{{Feature: feature.KRaftVersion, MaxVersionLevel: 1, UpgradeType: int8(admin.Upgrade)}}
+	const upgrade = 1 // as opposed to the two kinds of downgrade
+	req.FeatureUpdates = []kmsg.UpdateFeaturesRequestFeatureUpdate{{Feature: feature.KRaftVersion, MaxVersionLevel: 1, UpgradeType: upgrade}}
 	return req
 }
