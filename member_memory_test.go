@@ -2,12 +2,12 @@ package klamm
 
 import (
 	"fmt"
-	"runtime"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/heaptest"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
 )
@@ -51,11 +51,11 @@ func TestMemberDoesNotKeepItsRequest(t *testing.T) {
 					inner.Set(99, []byte{1})
 				}
 				joinGroup(t, conn, joinRequest("first", outer, inner))
-				before := liveHeap()
+				before := heaptest.Live()
 				for i := range members {
 					joinGroup(t, conn, joinRequest(fmt.Sprint("g", i), outer, inner))
 				}
-				each := (liveHeap() - before) / members
+				each := (heaptest.Live() - before) / members
 				t.Logf("each member takes %d KiB", each>>10)
 				if each > padding/4 {
 					t.Error("the members keep their requests in memory")
@@ -90,12 +90,4 @@ func joinGroup(t *testing.T, conn *client.Conn, join kmsg.Request) {
 			t.Fatal(protocol.Error(code))
 		}
 	}
-}
-
-func liveHeap() int64 {
-	runtime.GC()
-	runtime.GC() // empties the pools
-	var stats runtime.MemStats
-	runtime.ReadMemStats(&stats)
-	return int64(stats.HeapAlloc)
 }

@@ -2,11 +2,11 @@ package storage
 
 import (
 	"context"
-	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/klamm/klamm/internal/base/heaptest"
 	"github.com/klamm/klamm/internal/base/resources"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/storage/vfs"
@@ -163,18 +163,11 @@ func TestBudgetOfProducerStatesFollowsTheirSize(t *testing.T) {
 			}
 		}
 	}
-	heap := func() int64 {
-		var stats runtime.MemStats
-		runtime.GC()
-		runtime.GC() // the first leaves what is in pools
-		runtime.ReadMemStats(&stats)
-		return int64(stats.HeapAlloc)
-	}
-	full := heap()
+	full := heaptest.Live()
 	for _, l := range s.everyLog() {
 		l.ExpireProducers(time.Now().Add(48 * time.Hour))
 	}
-	each := (full - heap()) / (partitions * producers)
+	each := (full - heaptest.Live()) / (partitions * producers)
 	if atLimit := each * s.producerLimit.max; atLimit > memory/8 {
 		t.Errorf("a state takes %d bytes, so the limit allows %d MiB, more than an eighth of the memory", each, atLimit>>20)
 	}

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/internal/base/heaptest"
 )
 
 // awaitNobody waits until no connection is left, and no more goroutines than so
@@ -22,13 +24,6 @@ func awaitNobody(t *testing.T, s *Server, most int) {
 				s.Connections(), runtime.NumGoroutine(), most, stacks[:runtime.Stack(stacks, true)])
 		}
 	}
-}
-
-func heap() int64 {
-	runtime.GC()
-	var m runtime.MemStats
-	runtime.ReadMemStats(&m)
-	return int64(m.HeapAlloc)
 }
 
 // large answers every request with that many bytes.
@@ -55,7 +50,7 @@ func TestPipelinesThatNobodyReads(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, addr := start(t, Config{}, api, listGroups(empty))
-			goroutines, before := runtime.NumGoroutine(), heap()
+			goroutines, before := runtime.NumGoroutine(), heaptest.Live()
 			req := metadataRequest()
 			if api.Key == 0 {
 				req = produceRequest()
@@ -80,7 +75,7 @@ func TestPipelinesThatNobodyReads(t *testing.T) {
 			other.send(1, listGroupsRequest())
 			other.expect(1)
 			// Of 160 MB that each has asked for.
-			if grown := heap() - before - int64(len(pipeline)); grown > clients*(2<<20) {
+			if grown := heaptest.Live() - before - int64(len(pipeline)); grown > clients*(2<<20) {
 				t.Errorf("%d clients hold %d KiB", clients, grown>>10)
 			}
 			_ = other.Close()
@@ -97,7 +92,7 @@ func TestConnectionPerRequest(t *testing.T) {
 	s, addr := start(t, Config{}, metadata(empty), produce(func(ctx context.Context, req *Request) Answer {
 		return Answer{Wait: func(ctx context.Context) Answer { return empty(ctx, req) }}
 	}))
-	goroutines, before := runtime.NumGoroutine(), heap()
+	goroutines, before := runtime.NumGoroutine(), heaptest.Live()
 	for i := range 1000 {
 		nc, err := net.Dial("tcp", addr)
 		if err != nil {
@@ -116,7 +111,7 @@ func TestConnectionPerRequest(t *testing.T) {
 		_ = nc.Close()
 	}
 	awaitNobody(t, s, goroutines)
-	if grown := heap() - before; grown > 4<<20 {
+	if grown := heaptest.Live() - before; grown > 4<<20 {
 		t.Errorf("%d KiB are left", grown>>10)
 	}
 }

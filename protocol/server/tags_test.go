@@ -4,11 +4,12 @@ import (
 	"context"
 	"encoding/binary"
 	"math"
-	"runtime"
 	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/internal/base/heaptest"
 )
 
 func TestEstimateCoversTaggedFields(t *testing.T) {
@@ -50,21 +51,15 @@ func TestTaggedFieldDoesNotKeepALargerBuffer(t *testing.T) {
 	frame = binary.AppendUvarint(append(frame[:len(frame)-1], 2, 99), padding)
 	frame = append(append(frame, make([]byte, padding)...), 99, 1, 'x')
 	binary.BigEndian.PutUint32(frame, uint32(len(frame)-4))
-	heap := func() int64 {
-		var m runtime.MemStats
-		runtime.GC()
-		runtime.ReadMemStats(&m)
-		return int64(m.HeapAlloc)
-	}
 
-	p, before := connect(t, addr), heap()
+	p, before := connect(t, addr), heaptest.Live()
 	for range requests {
 		if _, err := p.Write(frame); err != nil {
 			t.Fatal(err)
 		}
 		p.expect(1)
 	}
-	if grown := heap() - before; grown > requests*padding/2 {
+	if grown := heaptest.Live() - before; grown > requests*padding/2 {
 		t.Errorf("%d requests of a few bytes keep %d bytes alive", requests, grown)
 	}
 	if tags := (<-kept).(*kmsg.MetadataRequest).UnknownTags; string(tags.AppendEach(nil)) != "\x63\x01x" {

@@ -3,7 +3,6 @@ package group
 import (
 	"errors"
 	"fmt"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -11,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/coordinator"
+	"github.com/klamm/klamm/internal/base/heaptest"
 	"github.com/klamm/klamm/internal/wire/explain"
 	"github.com/klamm/klamm/protocol"
 )
@@ -33,26 +33,19 @@ func joinConsumer(group, member string, topics ...string) ConsumerHeartbeat {
 	return ConsumerHeartbeat{Request: &kmsg.ConsumerGroupHeartbeatRequest{Group: group, MemberID: member, SubscribedTopicNames: topics}}
 }
 
-func heap() int64 {
-	var stats runtime.MemStats
-	runtime.GC()
-	runtime.ReadMemStats(&stats)
-	return int64(stats.HeapAlloc)
-}
-
 func leaveConsumer(group, member string) ConsumerHeartbeat {
 	return ConsumerHeartbeat{Request: &kmsg.ConsumerGroupHeartbeatRequest{Group: group, MemberID: member, MemberEpoch: leaveEpoch}}
 }
 
 func TestEmptyGroupsHoldWhatTheyAreCharged(t *testing.T) {
 	s, call := limitedScript(1<<30, 1000)
-	before := heap()
+	before := heaptest.Live()
 	for i := range 100 {
 		call(joinConsumer(fmt.Sprint(i), "m", "t"))
 		call(leaveConsumer(fmt.Sprint(i), "m"))
 	}
 	s.log = nil
-	if grown, charged := heap()-before, s.cfg.Memory.Used(); grown > 2*charged || len(s.m.modern) != 100 {
+	if grown, charged := heaptest.Live()-before, s.cfg.Memory.Used(); grown > 2*charged || len(s.m.modern) != 100 {
 		t.Errorf("%d empty groups hold %d bytes, and are charged %d", len(s.m.modern), grown, charged)
 	}
 }
@@ -77,12 +70,12 @@ func TestFloodOfConsumerGroupsStopsNearTheLimit(t *testing.T) {
 	const limit = 8 << 20
 	for _, partitions := range []int{1, 500} {
 		s, call := limitedScript(limit, partitions)
-		before, groups := heap(), 0
+		before, groups := heaptest.Live(), 0
 		for call(joinConsumer(fmt.Sprint(groups), "m", "t")).Err == nil {
 			groups++
 		}
 		s.log = nil
-		if grown := heap() - before; groups == 0 || grown > limit {
+		if grown := heaptest.Live() - before; groups == 0 || grown > limit {
 			t.Errorf("%d groups of %d partitions take %d bytes", groups, partitions, grown)
 		}
 		if err := call(joinConsumer("0", "second", "t")).Err; err != nil {
