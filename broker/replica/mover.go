@@ -108,11 +108,9 @@ func (v *mover) next(ctx context.Context) *Partition {
 		}
 		if delay < 0 {
 			wait.Receive(ctx, v.wake)
-			continue
+		} else {
+			wait.ReceiveWithin(ctx, v.wake, delay)
 		}
-		delayed, cancel := context.WithTimeout(ctx, delay)
-		wait.Receive(delayed, v.wake)
-		cancel()
 	}
 	return nil
 }

@@ -282,13 +282,11 @@ func (f *fetcher) endSession() {
 
 // pause waits for a signal on changed, or until d has passed unless it is negative.
 func (f *fetcher) pause(d time.Duration) {
-	ctx := f.ctx
-	if d >= 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, d)
-		defer cancel()
+	if d < 0 {
+		wait.Receive(f.ctx, f.changed)
+	} else {
+		wait.ReceiveWithin(f.ctx, f.changed, d)
 	}
-	wait.Receive(ctx, f.changed)
 }
 
 // round sends one fetch and applies its response. Unless next is negative, the fetch ends by then,
