@@ -120,8 +120,11 @@ func (s *Service) SetLimits(limits config.RemoteLimits) {
 // Apply takes a metadata change, before the replicas do.
 func (s *Service) Apply(delta *metadata.Delta, img *metadata.Image) {
 	before, _ := s.cluster()
-	s.noteDeletions(delta, img)
+	deleted := s.noteDeletions(delta, img)
 	previous := s.image.Swap(img)
+	if deleted { // a sweep with the previous image would take the deletion for undone
+		wait.Signal(s.sweep.wake)
+	}
 	if after, _ := s.cluster(); after.ID != before.ID {
 		wait.Signal(s.bucket.wake)
 		wait.Signal(s.sweep.wake)

@@ -46,13 +46,15 @@ func (s *Service) mayHaveObjects(topic protocol.UUID, cfg *replica.TopicConfig) 
 	return cfg.Log.Tiered || cfg.Remote.DeleteOnDisable || s.sweep.stored[topic]
 }
 
-func (s *Service) noteDeletions(delta *metadata.Delta, img *metadata.Image) {
+// noteDeletions reports whether a deleted topic needs a mark.
+func (s *Service) noteDeletions(delta *metadata.Delta, img *metadata.Image) (noted bool) {
 	for topic := range delta.ChangedTopics() {
 		if _, exists := img.TopicByID(topic.ID); !exists && (s.backup.Enabled() || s.mayHaveObjects(topic.ID, new(s.cfg.TopicConfig(delta.Base(), topic.Name)))) {
 			s.sweep.add(topic.ID)
-			wait.Signal(s.sweep.wake)
+			noted = true
 		}
 	}
+	return noted
 }
 
 func (w *sweepState) add(topic protocol.UUID) {

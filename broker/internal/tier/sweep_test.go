@@ -10,9 +10,11 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/internal/remote/objectstore/memstore"
+	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -44,4 +46,27 @@ func TestSweepsBackOffWhileATopicIsUnknown(t *testing.T) {
 			t.Errorf("sweeps at the seconds %v, want %v", seconds, want)
 		}
 	})
+}
+
+// A sweep that still finds a marked topic in the image takes its deletion for undone, and waits for an hour.
+func TestADeletionWakesTheSweepOnlyOnceTheImageLacksTheTopic(t *testing.T) {
+	var s *Service
+	s = New(Config{Store: memstore.New(), TopicConfig: func(*metadata.Image, string) (cfg replica.TopicConfig) {
+		if len(s.sweep.wake) > 0 {
+			t.Error("the sweep is woken before the image has changed")
+		}
+		cfg.Log.Tiered = true
+		return cfg
+	}}, zerolog.Nop())
+	apply(t, s, &record.Topic{Name: "a", TopicID: protocol.UUID{1}})
+	apply(t, s, &record.Topic{Name: "b", TopicID: protocol.UUID{2}})
+	<-s.sweep.wake
+
+	delta := metadata.NewDelta(s.image.Load())
+	must(t, delta.Replay(&record.RemoveTopic{TopicID: protocol.UUID{1}}))
+	must(t, delta.Replay(&record.RemoveTopic{TopicID: protocol.UUID{2}}))
+	s.Apply(delta, delta.Apply(9, 0, 0))
+	if len(s.sweep.wake) == 0 || len(s.sweep.pendingTopics()) != 2 {
+		t.Errorf("the sweep is woken: %t, for the topics %v; want it woken for both", len(s.sweep.wake) > 0, s.sweep.pendingTopics())
+	}
 }
