@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/klamm/klamm/internal/base/reuse"
 	"github.com/klamm/klamm/protocol/batch"
 )
 
@@ -37,6 +38,7 @@ func (s *Scanner) Partial() []byte { return s.buf }
 // within a batch.
 func (s *Scanner) Next() (batch.Batch, error) {
 	s.last = s.pos
+	reuse.Overwrite(s.buf)
 	s.buf = s.buf[:0]
 	if err := s.fill(batch.FrameSize); err != nil {
 		if len(s.buf) == 0 && errors.Is(err, batch.ErrIncomplete) {

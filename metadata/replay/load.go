@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/klamm/klamm/internal/base/reuse"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/protocol/batch"
@@ -136,6 +137,7 @@ func (r *Replayer) loadUpTo(end int64) error {
 		if r.end, err = r.loadBatches(buf, r.end); err != nil {
 			return err
 		}
+		reuse.Overwrite(buf)
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"io"
 	"math"
 
+	"github.com/klamm/klamm/internal/base/reuse"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -71,6 +72,7 @@ type Filter struct {
 // Scan calls visit for each record of b. visit must not read another batch, and b must
 // stay unchanged until Rewrite.
 func (f *Filter) Scan(b Batch, visit func(KeyedRecord)) (err error) {
+	reuse.Overwrite(f.decompressed)
 	f.source, f.records, f.streamed = b, b.Records(), false
 	if b.Codec() != CodecNone && b.RecordCount() > 0 {
 		f.decompressed, err = Decompress(b.Codec(), f.decompressed[:0], b.Records(), smallBatch/2)
@@ -151,6 +153,7 @@ func (f *Filter) Rewrite(selected []bool, codec Codec, deleteHorizon int64) (Bat
 	if deleteHorizon > 0 {
 		attributes, base = attributes|deleteHorizonBit, deleteHorizon
 	}
+	reuse.Overwrite(f.result)
 	dst := limitedBuffer{buf: append(f.result[:0], b[:HeaderSize]...), limit: min(2*len(b)+maxFilterGrowth, math.MaxInt32)}
 	count, newest := 0, int64(math.MinInt64)
 	err := f.compress(&dst, codec, func(w io.Writer) error {

@@ -7,6 +7,7 @@ import (
 	"io"
 	"sync"
 
+	"github.com/klamm/klamm/internal/base/reuse"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -86,6 +87,7 @@ func openStream(codec Codec, records []byte, limit int64, strict bool) (*stream,
 func (s *stream) close() {
 	s.leave()
 	s.src = nil
+	reuse.Overwrite(s.win)
 	if !s.grown {
 		streams.Put(s)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 
 	"github.com/klamm/klamm/internal/base/dial"
+	"github.com/klamm/klamm/internal/base/reuse"
 	"github.com/klamm/klamm/internal/base/tlsconn"
 	"github.com/klamm/klamm/protocol"
 )
@@ -212,7 +213,7 @@ func (c *Conn) exchange(ctx context.Context, req kmsg.Request, resp kmsg.Respons
 
 const requestBufferSize = 2 << 10
 
-var requestBuffers = sync.Pool{New: func() any { return new([requestBufferSize]byte) }}
+var requestBuffers = reuse.Pool{New: func() any { return new([requestBufferSize]byte) }}
 
 func (c *Conn) roundTrip(ctx context.Context, req kmsg.Request, resp kmsg.Response, write func(context.Context, []byte) error) error {
 	call := &call{resp: resp, done: make(chan error, 1)}
@@ -342,6 +343,7 @@ func (c *Conn) readOne() bool {
 func (c *Conn) receive(ctx context.Context, call *call) error {
 	stop := context.AfterFunc(ctx, func() { c.fail(ctx.Err()) })
 	defer stop()
+	reuse.Overwrite(c.reused.buf)
 	c.readOne()
 	return <-call.done
 }

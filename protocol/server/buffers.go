@@ -2,7 +2,8 @@ package server
 
 import (
 	"math/bits"
-	"sync"
+
+	"github.com/klamm/klamm/internal/base/reuse"
 )
 
 // Buffers are pooled in classes of 4 KiB, 16 KiB, … 1 MiB, each with room for
@@ -21,7 +22,7 @@ const (
 	maxPooled = 4<<10<<(2*(classes-1)) + headroom
 )
 
-var pools [classes]sync.Pool
+var pools [classes]reuse.Pool
 
 // class returns the smallest class that holds n bytes.
 func class(n int) int {

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/klamm/klamm/internal/base/reuse"
 	"github.com/klamm/klamm/internal/base/wait"
 )
 
@@ -50,6 +51,9 @@ func (f *frame) working() {
 
 // release gives everything back; the bytes must not be used any more.
 func (c *Conn) release(f *frame) {
+	if !f.mapped { // a late use of a mapping faults anyway
+		reuse.Overwrite(f.bytes)
+	}
 	if f.discard > 0 {
 		c.in.discard(f.discard)
 	}

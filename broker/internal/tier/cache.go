@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/klamm/klamm/internal/base/reuse"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/logfile/producer"
 	"github.com/klamm/klamm/internal/remote"
@@ -36,7 +37,7 @@ type cache struct {
 	budget  int64
 	turn    *semaphore.Weighted // orders the downloads that wait for memory
 	freed   chan struct{}       // size 1
-	buffers [bufferClasses + 1]sync.Pool
+	buffers [bufferClasses + 1]reuse.Pool
 
 	mu   sync.Mutex
 	used int64

@@ -4,7 +4,8 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
-	"sync"
+
+	"github.com/klamm/klamm/internal/base/reuse"
 )
 
 // The sparse indexes of a segment, big-endian:
@@ -122,7 +123,7 @@ func DecodeEntry(p []byte) Entry {
 }
 
 // PageBuffers are for reading a piece of an index or a run of batch headers.
-var PageBuffers = sync.Pool{New: func() any { return new([PageSize]byte) }}
+var PageBuffers = reuse.Pool{New: func() any { return new([PageSize]byte) }}
 
 // PageSize holds 512 entries of an offset index, and about one index interval
 // of log.

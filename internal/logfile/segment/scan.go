@@ -7,8 +7,8 @@ import (
 	"io"
 	"math"
 	"path/filepath"
-	"sync"
 
+	"github.com/klamm/klamm/internal/base/reuse"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
@@ -58,7 +58,7 @@ type Scanner struct {
 const crcStart = 21
 
 // ScanBuffers are for reading a log from end to end.
-var ScanBuffers = sync.Pool{New: func() any { return new([ScanSize]byte) }}
+var ScanBuffers = reuse.Pool{New: func() any { return new([ScanSize]byte) }}
 
 // ScanSize is the size of the buffers in ScanBuffers.
 const ScanSize = 128 << 10

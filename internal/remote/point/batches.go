@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/klamm/klamm/internal/base/reuse"
 	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/protocol/batch"
 )
@@ -93,6 +94,7 @@ func (s *splitter) readSegment(ctx context.Context, folder remote.Partition, seg
 	}
 	var buf []byte
 	buffer := func(size int64) []byte {
+		reuse.Overwrite(buf)
 		buf = slices.Grow(buf[:0], int(size))[:size]
 		return buf
 	}
