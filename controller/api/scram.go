@@ -13,7 +13,9 @@ func (h *handlers) alterUserScramCredentials(c call) completion {
 	for i := range req.Upsertions { // a stored credential must not keep the whole request in memory
 		u := &req.Upsertions[i]
 		u.Salt = bytes.Clone(u.Salt)
-		wire.ScramKeys.Detach(&u.UnknownTags)
+		if keys, ok := wire.ScramKeys.Lookup(&u.UnknownTags); ok {
+			wire.ScramKeys.Set(&u.UnknownTags, bytes.Clone(keys))
+		}
 	}
 	deadline := c.received.Add(requestTimeout)
 	return change(h, c, "SCRAM credentials altered", deadline, h.Controller.AlterUserScramCredentials(req, c.caller.String(), deadline))

@@ -6,8 +6,6 @@
 package wire
 
 import (
-	"bytes"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -65,13 +63,6 @@ func (t Tag) Lookup(tags *kmsg.Tags) (value []byte, found bool) {
 func (t Tag) Value(tags *kmsg.Tags) []byte {
 	value, _ := t.Lookup(tags)
 	return value
-}
-
-// Detach copies the field's value, so that storing it does not keep the whole request in memory.
-func (t Tag) Detach(tags *kmsg.Tags) {
-	if value, ok := t.Lookup(tags); ok {
-		t.Set(tags, bytes.Clone(value))
-	}
 }
 
 // In reports whether tags have the field.
