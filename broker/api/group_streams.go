@@ -31,6 +31,8 @@ func (h *Groups) streamsHeartbeat(_ context.Context, req *server.Request) server
 		f.require(body.RebalanceTimeoutMillis != -1, "A joining member must send RebalanceTimeoutMs.")
 		f.require(reports && len(body.ActiveTasks)+len(body.StandbyTasks)+len(body.WarmupTasks) == 0, "A joining member must send empty lists of tasks.")
 	}
+	dropTags(body.TaskOffsets)
+	dropTags(body.TaskEndOffsets)
 	event := group.StreamsHeartbeat{Request: body, Client: clientOf(req)}
 	return h.submitHeartbeat(body, group.Streams, body.Group, f.err, event, func(ctx context.Context, reply any) kmsg.Response {
 		result := reply.(group.StreamsHeartbeatResult)
@@ -90,4 +92,12 @@ func (h *Groups) createInternalTopics(ctx context.Context, topics []kmsg.CreateT
 // updateTopologyDescription responds as Kafka does without a plugin to store descriptions.
 func (h *Groups) updateTopologyDescription(_ context.Context, req *server.Request) server.Answer {
 	return server.Answer{Response: refuseRequest(req.Body, protocol.Errorf(protocol.ErrUnsupportedVersion, "The broker does not store topology descriptions."))}
+}
+
+// dropTags removes unknown tagged fields. The group stores the offsets, and those fields would keep the
+// whole request in memory.
+func dropTags(offsets []kmsg.TaskOffset) {
+	for i := range offsets {
+		offsets[i].UnknownTags = kmsg.Tags{}
+	}
 }

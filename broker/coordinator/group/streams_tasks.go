@@ -54,22 +54,14 @@ func (t *turn) planTasks(g *modernGroup, members []*modernMember) plan {
 func (t *turn) updateTaskOffsets(g *modernGroup, m *modernMember, req *kmsg.StreamsGroupHeartbeatRequest) {
 	offsets, ends := m.taskOffsets, m.taskEnds
 	if req.TaskOffsets != nil {
-		offsets = withoutTags(req.TaskOffsets)
+		offsets = req.TaskOffsets
 	}
 	if req.TaskEndOffsets != nil {
-		ends = withoutTags(req.TaskEndOffsets)
+		ends = req.TaskEndOffsets
 	}
 	if (req.TaskOffsets != nil || req.TaskEndOffsets != nil) && t.mayGrow(g.name, taskOffsetsSize(offsets, ends)-taskOffsetsSize(m.taskOffsets, m.taskEnds)) {
 		g.setTaskOffsets(m, offsets, ends)
 	}
-}
-
-// withoutTags removes unknown tagged fields, which would keep the whole request in memory.
-func withoutTags(offsets []kmsg.TaskOffset) []kmsg.TaskOffset {
-	for i := range offsets {
-		offsets[i].UnknownTags = kmsg.Tags{}
-	}
-	return offsets
 }
 
 func (g *modernGroup) setTaskOffsets(m *modernMember, offsets, ends []kmsg.TaskOffset) {
