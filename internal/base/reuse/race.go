@@ -3,21 +3,19 @@
 package reuse
 
 import (
-	"bytes"
 	"reflect"
-	"slices"
 	"sync"
 )
 
-var filled = bytes.Repeat([]byte{Filler}, 4<<10)
-
 // Overwrite fills a released buffer with Filler.
 func Overwrite(b []byte) {
-	for chunk := range slices.Chunk(b, len(filled)) {
-		// Most of a large buffer is unused, and under the race detector a write costs far more than this check.
-		if !bytes.Equal(chunk, filled[:len(chunk)]) {
-			copy(chunk, filled)
-		}
+	if len(b) == 0 {
+		return
+	}
+	// The race detector checks a copy much faster than single bytes.
+	b[0] = Filler
+	for n := 1; n < len(b); n *= 2 {
+		copy(b[n:], b[:n])
 	}
 }
 
