@@ -19,7 +19,7 @@ func (r *role) newAgeClock() *ageclock.Clock {
 	if r.Config.Remote.Enabled {
 		interval = min(interval, r.Config.Remote.TaskInterval)
 	}
-	dialBroker := r.peerDialer("clock", client.Config{Serial: true})
+	dialBroker := r.peerDialer("clock", client.Config{})
 	dialVoter := r.Quorum.Connector(client.Config{ClientID: r.BrokerClientID() + "-clock"})
 	return ageclock.New(ageclock.Config{
 		Node: r.Config.Node.ID, Interval: interval, Now: r.Now, Metadata: r.broker.Applied(), Voters: r.voters,

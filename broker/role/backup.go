@@ -21,7 +21,7 @@ func (s *services) newBackup(settings config.Backup) {
 	s.backup = backup.New(backup.Config{
 		Node: s.Config.Node.ID, ClusterID: s.ClusterID, Broker: s.broker, Replicas: s.replicas, Tier: s.tier,
 		Transactions:  txn.ServiceOf((*txn.Handle)(s.transactions)),
-		Dial:          s.peerDialer("backup", client.Config{Serial: true, MaxFrame: math.MaxInt32}),
+		Dial:          s.peerDialer("backup", client.Config{MaxFrame: math.MaxInt32}),
 		ActivateStore: backup.StoreActivator(s.requests),
 		DeleteDelay:   s.Config.Remote.DeleteDelay, ObjectBytes: s.Simulation.ObjectBytes,
 	}, s.RequestLog)

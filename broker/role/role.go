@@ -130,7 +130,7 @@ func (r *role) detection() (d broker.Detection) {
 	d.DiskHangs = r.Quorum.Resign
 	d.Disconnect = r.sockets.disconnect
 	if r.FencesEarly() {
-		d.Dial = r.peerDialer("ping", client.Config{Serial: true})
+		d.Dial = r.peerDialer("ping", client.Config{})
 	}
 	return d
 }

@@ -79,17 +79,17 @@ func (r *role) load(ctx context.Context, img *metadata.Image) error {
 	s.groups = s.newGroups()
 	s.transactions = r.broker.NewTransactions(broker.TransactionsConfig{
 		Transactions: cfg.Transactions, OffsetsPartitions: cfg.Groups.OffsetsPartitions, MemoryBytes: r.Budget.TransactionBytes,
-		Replicas: replicas, Groups: s.groups, InternalTopics: s.autoCreate, Dial: r.peerDialer("transactions", client.Config{Serial: true}),
+		Replicas: replicas, Groups: s.groups, InternalTopics: s.autoCreate, Dial: r.peerDialer("transactions", client.Config{}),
 	})
 	s.newBackup(dynamic.Backup)
 	s.shares = r.broker.NewShares(broker.SharesConfig{
 		Share: cfg.Share, Static: r.Static,
 		MemoryBytes: r.Budget.ShareBytes, SessionPartitions: r.Budget.SessionPartitions, PartitionBytes: r.Budget.SharePartitionBytes,
-		Replicas: replicas, Topics: s.autoCreate, Dial: r.peerDialer("share", client.Config{Serial: true}),
+		Replicas: replicas, Topics: s.autoCreate, Dial: r.peerDialer("share", client.Config{}),
 	})
 	s.lag = r.broker.NewLagMonitor(broker.LagConfig{
 		Interval: cfg.Telemetry.LagInterval, MaxSeries: cfg.Telemetry.MaxLagSeries,
-		Replicas: s.replicas, Groups: s.groups, Shares: s.shares, Dial: r.peerDialer("lag", client.Config{Serial: true}),
+		Replicas: s.replicas, Groups: s.groups, Shares: s.shares, Dial: r.peerDialer("lag", client.Config{}),
 	})
 
 	r.services = s

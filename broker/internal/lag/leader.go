@@ -79,7 +79,7 @@ func (l *remoteLeader) read(ctx context.Context, partitions []*partition, readCo
 	if len(outOfRange) == 0 {
 		return results, nil
 	}
-	for i := range results { // the next response overwrites the connection's buffer
+	for i := range results { // a serial connection reads the next response into the same buffer
 		results[i].records = bytes.Clone(results[i].records)
 	}
 	return results, l.findStarts(ctx, outOfRange)

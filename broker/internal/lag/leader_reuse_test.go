@@ -16,7 +16,7 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// The lag connection is serial, so the ListOffsets response for the partitions that are out of
+// On a serial connection, the ListOffsets response for the partitions that are out of
 // range goes into the buffer that holds the records of the others.
 func TestRecordsSurviveTheRequestForStarts(t *testing.T) {
 	const topic = "orders"
