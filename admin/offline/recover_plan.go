@@ -40,7 +40,7 @@ type Survivor struct {
 	// SnapshotEnd is the end offset of the newest snapshot, or 0.
 	SnapshotEnd int64 `json:"snapshotEndOffset"`
 	// Store is nil if there is no Raft store, or if StoreError says why it is not usable.
-	Store      *RaftStore `json:"sidefile.RaftStore.Name"`
+	Store      *RaftStore `json:"raftStore"`
 	StoreError string     `json:"raftStoreError,omitempty"`
 }
 

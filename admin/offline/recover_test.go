@@ -2,6 +2,7 @@ package offline
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -115,6 +116,17 @@ func TestARecoveryChoosesTheLogWithTheLastEpochAndThenTheLongest(t *testing.T) {
 	}
 	if !slices.Equal(p.Voters, voterIDs) || !slices.Equal(p.Missing, []protocol.NodeID{3}) || p.Setting != "controller.quorum.voters=4@four:9093" {
 		t.Errorf("got the voters %v, of which %v are missing, and the setting %s", p.Voters, p.Missing, p.Setting)
+	}
+}
+
+// Scripts read these fields from the output of klamm metadata recover.
+func TestASurvivorHasItsReleasedJSONFields(t *testing.T) {
+	got, err := json.Marshal(Survivor{Path: "d", Node: 1, LastOffset: 2, LastEpoch: 3, SnapshotEnd: 4, Store: &RaftStore{5, 6, 7}, StoreError: "e"})
+	must(t, err)
+	const want = `{"path":"d","node":1,"lastOffset":2,"lastEpoch":3,"snapshotEndOffset":4,` +
+		`"raftStore":{"term":5,"lastIndex":6,"lastTerm":7},"raftStoreError":"e"}`
+	if string(got) != want {
+		t.Errorf("got  %s\nwant %s", got, want)
 	}
 }
 
