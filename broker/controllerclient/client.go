@@ -379,29 +379,3 @@ func (c *Client) release(conn idleConn) {
 	c.mu.Unlock()
 	_ = conn.Close()
 }
-
-// notController reports whether a response says that its node is not the active controller.
-func notController(resp kmsg.Response) bool {
-	var code int16
-	switch r := resp.(type) {
-	case *kmsg.EnvelopeResponse:
-		code = r.ErrorCode
-	case *kmsg.CreateTopicsResponse:
-		if len(r.Topics) > 0 {
-			code = r.Topics[0].ErrorCode
-		}
-	case *kmsg.BrokerRegistrationResponse:
-		code = r.ErrorCode
-	case *kmsg.BrokerHeartbeatResponse:
-		code = r.ErrorCode
-	case *kmsg.AllocateProducerIDsResponse:
-		code = r.ErrorCode
-	case *kmsg.AlterPartitionResponse:
-		code = r.ErrorCode
-	case *kmsg.AssignReplicasToDirsResponse:
-		code = r.ErrorCode
-	case *kmsg.ControllerRegistrationResponse:
-		code = r.ErrorCode
-	}
-	return protocol.Error(code) == protocol.ErrNotController
-}

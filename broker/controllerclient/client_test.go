@@ -13,6 +13,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/request/refusal"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -97,6 +98,11 @@ func (c *fakeConn) Request(ctx context.Context, req kmsg.Request) (kmsg.Response
 		return &kmsg.EnvelopeResponse{ErrorCode: code, ResponseData: innerResponse(r.RequestData)}, nil
 	case *kmsg.BrokerHeartbeatRequest:
 		return &kmsg.BrokerHeartbeatResponse{ErrorCode: code}, nil
+	case *kmsg.DescribeQuorumRequest:
+		if code != 0 {
+			code = int16(protocol.ErrNotLeaderForPartition)
+		}
+		return &kmsg.DescribeQuorumResponse{Topics: []kmsg.DescribeQuorumResponseTopic{{Partitions: []kmsg.DescribeQuorumResponseTopicPartition{{ErrorCode: code}}}}}, nil
 	}
 	return nil, fmt.Errorf("no response to %T", req)
 }
@@ -407,20 +413,45 @@ func TestNewLeaderIsRetriedSoon(t *testing.T) {
 // The client recognizes NOT_CONTROLLER in the response to every request that a broker sends, and
 // retries elsewhere.
 func TestNotController(t *testing.T) {
-	code := int16(protocol.ErrNotController)
-	for _, resp := range []kmsg.Response{
-		&kmsg.EnvelopeResponse{ErrorCode: code},
-		&kmsg.BrokerRegistrationResponse{ErrorCode: code},
-		&kmsg.BrokerHeartbeatResponse{ErrorCode: code},
-		&kmsg.AllocateProducerIDsResponse{ErrorCode: code},
-		&kmsg.ControllerRegistrationResponse{ErrorCode: code},
-		&kmsg.AlterPartitionResponse{ErrorCode: code},
+	for _, req := range []kmsg.Request{
+		new(kmsg.EnvelopeRequest), new(kmsg.BrokerRegistrationRequest), new(kmsg.BrokerHeartbeatRequest), new(kmsg.AllocateProducerIDsRequest),
+		new(kmsg.ControllerRegistrationRequest), new(kmsg.AlterPartitionRequest), new(kmsg.AssignReplicasToDirsRequest),
+		new(kmsg.ElectLeadersRequest), new(kmsg.UpdateFeaturesRequest),
+		&kmsg.CreateTopicsRequest{Topics: make([]kmsg.CreateTopicsRequestTopic, 1)},
+		&kmsg.IncrementalAlterConfigsRequest{Resources: make([]kmsg.IncrementalAlterConfigsRequestResource, 1)},
 	} {
-		if !notController(resp) {
-			t.Errorf("%T is taken for the controller's", resp)
+		req.SetVersion(req.MaxVersion())
+		if !notController(refusal.Response(req, int16(protocol.ErrNotController), nil)) {
+			t.Errorf("a standby's response to %T is taken for the active controller's", req)
+		}
+		if notController(refusal.Response(req, int16(protocol.ErrInvalidRequest), nil)) || notController(req.ResponseKind()) {
+			t.Errorf("the active controller's response to %T is taken for a standby's", req)
 		}
 	}
-	if notController(&kmsg.AlterPartitionResponse{}) {
-		t.Error("a response without an error counts as NOT_CONTROLLER")
+	code := int16(protocol.ErrNotLeaderForPartition)
+	for _, resp := range []kmsg.Response{
+		&kmsg.AddRaftVoterResponse{ErrorCode: code}, &kmsg.RemoveRaftVoterResponse{ErrorCode: code}, &kmsg.UpdateRaftVoterResponse{ErrorCode: code},
+	} {
+		if !notController(resp) {
+			t.Errorf("a standby's %T is taken for the active controller's", resp)
+		}
 	}
+}
+
+// One failure sends the client to a standby, which refuses DescribeQuorum with an error of the partition.
+func TestLeavesAStandbyThatCannotDescribeTheQuorum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := newQuorum(1)
+		q.hangs[1] = true
+		c := q.client(Config{Leader: q.known, Known: func() []protocol.NodeID { return []protocol.NodeID{1, 2} }, AttemptTimeout: time.Second})
+		defer c.Close()
+		time.AfterFunc(time.Millisecond, func() { q.set(func() { q.hangs[1] = false }) })
+		resp, err := c.Do(t.Context(), new(kmsg.DescribeQuorumRequest))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if code := resp.(*kmsg.DescribeQuorumResponse).Topics[0].Partitions[0].ErrorCode; code != 0 || fmt.Sprint(q.tried) != "[1 2 1]" {
+			t.Errorf("got %v after asking %v, want the response of controller 1", protocol.Error(code), q.tried)
+		}
+	})
 }

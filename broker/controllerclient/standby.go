@@ -1,0 +1,69 @@
+package controllerclient
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/protocol"
+)
+
+// notController reports whether a response says that its node is not the active controller. It must
+// know the response to every request that a node sends: the client stays with a controller whose
+// response it accepts.
+func notController(resp kmsg.Response) bool {
+	if code, ok := raftErrorCode(resp); ok {
+		return protocol.Error(code) == protocol.ErrNotLeaderForPartition || protocol.Error(code) == protocol.ErrNotController
+	}
+	return protocol.Error(errorCode(resp)) == protocol.ErrNotController
+}
+
+// raftErrorCode returns the error of a response from the Raft layer, which calls the active
+// controller the leader of the metadata partition.
+func raftErrorCode(resp kmsg.Response) (code int16, ok bool) {
+	switch r := resp.(type) {
+	case *kmsg.DescribeQuorumResponse:
+		if len(r.Topics) > 0 && len(r.Topics[0].Partitions) > 0 {
+			return r.Topics[0].Partitions[0].ErrorCode, true
+		}
+		return r.ErrorCode, true
+	case *kmsg.AddRaftVoterResponse:
+		return r.ErrorCode, true
+	case *kmsg.RemoveRaftVoterResponse:
+		return r.ErrorCode, true
+	case *kmsg.UpdateRaftVoterResponse:
+		return r.ErrorCode, true
+	}
+	return 0, false
+}
+
+// errorCode returns the error of a whole response, or else that of its first entry.
+func errorCode(resp kmsg.Response) int16 {
+	switch r := resp.(type) {
+	case *kmsg.EnvelopeResponse:
+		return r.ErrorCode
+	case *kmsg.BrokerRegistrationResponse:
+		return r.ErrorCode
+	case *kmsg.BrokerHeartbeatResponse:
+		return r.ErrorCode
+	case *kmsg.AllocateProducerIDsResponse:
+		return r.ErrorCode
+	case *kmsg.AlterPartitionResponse:
+		return r.ErrorCode
+	case *kmsg.AssignReplicasToDirsResponse:
+		return r.ErrorCode
+	case *kmsg.ControllerRegistrationResponse:
+		return r.ErrorCode
+	case *kmsg.ElectLeadersResponse:
+		return r.ErrorCode
+	case *kmsg.UpdateFeaturesResponse:
+		return r.ErrorCode
+	case *kmsg.CreateTopicsResponse:
+		if len(r.Topics) > 0 {
+			return r.Topics[0].ErrorCode
+		}
+	case *kmsg.IncrementalAlterConfigsResponse:
+		if len(r.Resources) > 0 {
+			return r.Resources[0].ErrorCode
+		}
+	}
+	return 0
+}
