@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/internal/peer"
 	"github.com/klamm/klamm/internal/base/wait"
@@ -47,11 +46,6 @@ type Directory struct {
 	ID        protocol.UUID
 }
 
-// Controller sends requests to the active controller.
-type Controller interface {
-	Do(ctx context.Context, req kmsg.Request) (kmsg.Response, error)
-}
-
 // Config configures a Service.
 type Config struct {
 	// Node is this broker.
@@ -62,7 +56,7 @@ type Config struct {
 	Replicas func() (*metadata.Image, []Replica)
 	// Assign sends one AssignReplicasToDirs request, and does not retry.
 	Assign     func(ctx context.Context, dirs []Directory)
-	Controller Controller
+	Controller peer.Controller
 	Request    peer.RequestFunc
 }
 
