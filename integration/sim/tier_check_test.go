@@ -94,14 +94,19 @@ func (s *tiers) noteDeletions() {
 	}
 }
 
-// remoteReport returns what a serving broker tells klamm remote status.
+// remoteReport returns what a serving broker tells klamm remote status. It is empty while the broker
+// refuses clients, as one does that has lost touch with the cluster.
 func (n *node) remoteReport() *remotereport.Report {
 	req := kmsg.NewPtrDescribeLogDirsRequest()
 	req.Version = req.MaxVersion()
 	remotereport.Ask(&req.UnknownTags)
 	handle := n.running().apis[protocol.BrokerListener][req.Key()].Handle
 	answer := handle(n.w.done, &server.Request{Key: req.Key(), Version: req.Version, Body: req, Conn: &server.Conn{}})
-	report, err := remotereport.Read(&answer.Response.(*kmsg.DescribeLogDirsResponse).UnknownTags)
+	resp, ok := answer.Response.(*kmsg.DescribeLogDirsResponse)
+	if !ok {
+		return new(remotereport.Report)
+	}
+	report, err := remotereport.Read(&resp.UnknownTags)
 	n.w.tiers.must(err)
 	return report
 }
@@ -307,7 +312,11 @@ func (s *tiers) unsettled() string {
 		if n.listens(protocol.BrokerListener) == 0 {
 			return fmt.Sprintf("node %d does not serve", n.id)
 		}
-		for _, p := range n.remoteReport().Partitions {
+		report := n.remoteReport()
+		if report.URL == "" {
+			return fmt.Sprintf("node %d refuses clients", n.id)
+		}
+		for _, p := range report.Partitions {
 			if p.LagSegments != 0 {
 				return fmt.Sprintf("node %d has not uploaded all closed segments: %+v", n.id, p)
 			}
