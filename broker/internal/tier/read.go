@@ -19,7 +19,8 @@ const (
 	// Such a reader has up to windowsAhead downloads in front of it.
 	maxWindow, windowsAhead = 8 << 20, 6
 	// maxDownloads limits the offsets of one partition at which readers wait.
-	maxDownloads = 16
+	// Readers that need no download of their own may take only maxWaiters of those places.
+	maxDownloads, maxWaiters = 16, 8
 )
 
 func (c *cache) window(bytes int64) int64 {
@@ -58,7 +59,7 @@ func (s *Service) Read(p *replica.Partition, offset int64, maxBytes int) (*stora
 	case found:
 		// Other readers' downloads may reserve the block and fail again and again. This reader's
 		// patience must run out all the same.
-		r.track(d)
+		r.track(d, maxWaiters)
 	case !d.running && !now.Before(d.retryAt):
 		s.startLocked(d)
 	}
@@ -74,17 +75,17 @@ func storageError(cause error) error {
 }
 
 func (s *Service) startLocked(d *download) {
-	if d.owner.track(d) {
+	if d.owner.track(d, maxDownloads) {
 		d.running = true
 		s.downloads.add(d)
 	}
 }
 
-// track adds a download to those of the partition, and reports false if there is no room for it.
-func (r *readState) track(d *download) bool {
-	if r.downloads[d.offset] == nil && len(r.downloads) >= maxDownloads {
+// track adds a download to those of the partition, and reports false if they have reached a limit.
+func (r *readState) track(d *download, limit int) bool {
+	if r.downloads[d.offset] == nil && len(r.downloads) >= limit {
 		maps.DeleteFunc(r.downloads, func(_ int64, failed *download) bool { return !failed.running && failed.abandonedLocked() })
-		if len(r.downloads) >= maxDownloads {
+		if len(r.downloads) >= limit {
 			return false
 		}
 	}
