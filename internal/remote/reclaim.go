@@ -32,7 +32,23 @@ func (w *Writer) Reclaim(ctx context.Context, r Replica, producers []byte) (*Man
 
 // Reclaimable returns the segments that Reclaim would use, the newest first. It needs no takeover.
 // A leader repeats the search in each round while it has a gap, so the writer downloads each epoch only once.
-func (w *Writer) Reclaimable(ctx context.Context, r Replica) (found []Segment, _ error) {
+func (w *Writer) Reclaimable(ctx context.Context, r Replica) ([]Segment, error) {
+	found, err := w.searchAbandoned(ctx, r)
+	for _, s := range found {
+		switch err := w.CheckObjects(ctx, s); {
+		case IsLost(err):
+			// Its epoch may have been read before the loss. A download shows whether the segment is still usable.
+			clear(w.epochs)
+			return w.searchAbandoned(ctx, r)
+		case err != nil:
+			return nil, err
+		}
+	}
+	return found, err
+}
+
+// searchAbandoned is Reclaimable, but trusts the epochs that the writer remembers.
+func (w *Writer) searchAbandoned(ctx context.Context, r Replica) (found []Segment, _ error) {
 	m := w.Manifest
 	// The segments were in one manifest when the replica offloaded them, so each ends where the next begins.
 	from := r.LocalStart
@@ -42,16 +58,6 @@ func (w *Writer) Reclaimable(ctx context.Context, r Replica) (found []Segment, _
 			return nil, err
 		}
 		found, from = append(found, s), s.Base
-	}
-	// An object may have been lost since its epoch was read. The next search then passes over it.
-	for _, s := range found {
-		switch err := w.CheckObjects(ctx, s); {
-		case IsLost(err):
-			clear(w.epochs)
-			return nil, nil
-		case err != nil:
-			return nil, err
-		}
 	}
 	return found, nil
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/internal/remote/objectstore/memstore"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
@@ -94,10 +95,29 @@ func TestReclaimPassesOverASegmentThatIsLostAfterASearch(t *testing.T) {
 	first, second := l.uploadHistory(history, 2, 4), l.uploadHistory(history, 2, 4)
 	r := Replica{LocalStart: 4, LEO: 5, Epochs: []storage.EpochEntry{{Epoch: 1}, {Epoch: 2, Start: 2}}}
 	l.must(l.Commit(t.Context(), Manifest{Abandoned: []Segment{first[1], second[1]}}.Next(r, l.Epoch, first[0])))
-	for i, want := range [][]Segment{first[1:], nil, second[1:]} {
+	for i, want := range [][]Segment{first[1:], second[1:]} {
 		if found, err := l.Reclaimable(t.Context(), r); err != nil || !slices.Equal(found, want) {
 			t.Errorf("search %d has found %+v and %v, want %+v", i, found, err, want)
 		}
 		l.must(l.Store.Delete(t.Context(), l.Prefix+first[1].LogName()))
 	}
+}
+
+// A segment that is shortened gets a new producer snapshot, so the loss of its own must not keep the gap open.
+func TestReclaimUsesASegmentWhoseProducerSnapshotIsLost(t *testing.T) {
+	l := newLeader(t, memstore.New(), 5)
+	l.takeOver()
+	segments := l.uploadHistory([]protocol.LeaderEpoch{1, 1, 2, 2}, 2, 4)
+	r := Replica{LocalStart: 3, LEO: 5, Epochs: []storage.EpochEntry{{Epoch: 1}, {Epoch: 2, Start: 2}}}
+	l.must(l.Commit(t.Context(), Manifest{Abandoned: segments[1:]}.Next(r, l.Epoch, segments[0])))
+	index, err := Download(t.Context(), l.Store, l.Prefix+segments[1].MetaName(), 0, segments[1].IndexBytes)
+	l.must(err)
+	l.must(l.put(t.Context(), segments[1].MetaName(), objectstore.Bytes(index)))
+
+	next, err := l.Reclaim(t.Context(), r, noProducers())
+	l.must(err)
+	if next == nil || next.End != r.LocalStart {
+		t.Fatalf("got the manifest %+v, want one that ends at offset %d", next, r.LocalStart)
+	}
+	l.must(l.CheckObjects(t.Context(), next.Segments[1]))
 }
