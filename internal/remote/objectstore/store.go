@@ -32,6 +32,8 @@ const ToEnd = -1
 var (
 	// ErrNotFound means that the bucket exists and lacks the key.
 	ErrNotFound = errors.New("the object does not exist")
+	// ErrArchived means that the object exists, but is in a storage class from which it cannot be read.
+	ErrArchived = errors.New("the object is archived")
 	// ErrSlowDown means that the store asks for fewer requests.
 	ErrSlowDown = errors.New("the store is overloaded")
 )
@@ -76,4 +78,7 @@ type Object struct {
 	Key      string
 	Size     int64
 	Modified time.Time
+	// Archived is set if the object's storage class refuses a Get. It stays set while the store
+	// holds a temporary copy, which can be read.
+	Archived bool
 }

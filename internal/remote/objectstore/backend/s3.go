@@ -173,7 +173,9 @@ func objectsOf(page minio.ListBucketV2Result) []objectstore.Object {
 	var objects []objectstore.Object
 	for _, o := range page.Contents {
 		if !strings.HasSuffix(o.Key, "/") {
-			objects = append(objects, objectstore.Object{Key: o.Key, Size: o.Size, Modified: o.LastModified})
+			// GLACIER_IR and Google's ARCHIVE can be read at once.
+			archived := o.StorageClass == "GLACIER" || o.StorageClass == "DEEP_ARCHIVE"
+			objects = append(objects, objectstore.Object{Key: o.Key, Size: o.Size, Modified: o.LastModified, Archived: archived})
 		}
 	}
 	for _, folder := range page.CommonPrefixes {

@@ -85,6 +85,8 @@ func (s *s3) explainResponse(r minio.ErrorResponse) error {
 			err = fmt.Errorf("%w, and its region is %s", err, s.quote(r.Region))
 		}
 		return advise(err, keyRegion)
+	case "InvalidObjectState":
+		return fmt.Errorf("%w; move it back to a storage class that can be read, and remove the lifecycle rule that archives it", objectstore.ErrArchived)
 	case "RequestTimeTooSkewed":
 		return advise(err, "this host's clock")
 	case "AccessDenied", "AllAccessDisabled":

@@ -282,3 +282,19 @@ func FuzzRangeSize(f *testing.F) {
 		}
 	})
 }
+
+func TestArchivedObjects(t *testing.T) {
+	for class, want := range map[string]bool{"GLACIER": true, "DEEP_ARCHIVE": true, "GLACIER_IR": false, "STANDARD": false, "": false} {
+		listing := "<ListBucketResult><Name>bucket</Name><Contents><Key>p/k</Key><StorageClass>" + class + "</StorageClass></Contents></ListBucketResult>"
+		withServer(t, respond(200, listing), func(t *testing.T, s *s3) {
+			if listed, err := s.List(t.Context(), objectstore.Query{}); len(listed) != 1 || listed[0].Archived != want {
+				t.Errorf("class %q is listed as %+v, %v", class, listed, err)
+			}
+		})
+	}
+	withServer(t, respond(403, "<Error><Code>InvalidObjectState</Code></Error>"), func(t *testing.T, s *s3) {
+		assumeProbed(s)
+		_, err := s.Get(t.Context(), "k", 0, 1)
+		storetest.WantError(t, err, objectstore.ErrArchived)
+	})
+}

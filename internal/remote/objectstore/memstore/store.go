@@ -50,6 +50,7 @@ type bucket struct {
 type object struct {
 	data     []byte
 	modified time.Time
+	archived bool
 }
 
 // Counts are the requests that were made, including failed ones, and the bytes of successful ones.
@@ -124,7 +125,7 @@ func (s *Store) Put(ctx context.Context, key string, body objectstore.Body) erro
 	}
 	s.contents[key] = sum
 	s.mu.Unlock()
-	err := s.do(ctx, Put, key, func(now time.Time) { s.objects.Set(key, object{data.Bytes(), now}) })
+	err := s.do(ctx, Put, key, func(now time.Time) { s.objects.Set(key, object{data: data.Bytes(), modified: now}) })
 	if err == nil {
 		s.count(func(c *Counts) { c.Uploaded += body.Size })
 	}
@@ -144,6 +145,9 @@ func (s *Store) Get(ctx context.Context, key string, position, length int64) (io
 	}
 	if !found {
 		return nil, fmt.Errorf("%s %s: %w", Get, key, objectstore.ErrNotFound)
+	}
+	if o.archived {
+		return nil, fmt.Errorf("%s %s: %w", Get, key, objectstore.ErrArchived)
 	}
 	data := o.data[min(position, int64(len(o.data))):]
 	if length != objectstore.ToEnd {
@@ -165,7 +169,7 @@ func (s *Store) List(ctx context.Context, q objectstore.Query) ([]objectstore.Ob
 		if !ok {
 			return false
 		}
-		next := objectstore.Object{Key: key, Size: int64(len(o.data)), Modified: o.modified}
+		next := objectstore.Object{Key: key, Size: int64(len(o.data)), Modified: o.modified, Archived: o.archived}
 		if folder, _, ok := strings.Cut(rest, "/"); ok && q.Folders {
 			next = objectstore.Object{Key: q.Prefix + folder + "/"}
 		}

@@ -87,3 +87,24 @@ func TestHookHoldsOneClient(t *testing.T) {
 		}
 	})
 }
+
+func TestArchiveAndCorrupt(t *testing.T) {
+	s := New()
+	storetest.Put(t, s, "k", "abc")
+	if s.Archive("other") || s.Corrupt("k", 3) || !s.Corrupt("k", 1) {
+		t.Error("the results do not say what exists")
+	}
+	if got, err := storetest.Read(t.Context(), s, "k", 0, objectstore.ToEnd); got != "a\x9dc" {
+		t.Errorf("read %q, %v", got, err)
+	}
+	s.Archive("k")
+	_, err := storetest.Read(t.Context(), s, "k", 0, 1)
+	storetest.WantError(t, err, objectstore.ErrArchived)
+	if listed, err := s.List(t.Context(), objectstore.Query{}); len(listed) != 1 || !listed[0].Archived {
+		t.Errorf("listed %+v, %v", listed, err)
+	}
+	storetest.Put(t, s, "k", "abc")
+	if got, err := storetest.Read(t.Context(), s, "k", 0, objectstore.ToEnd); got != "abc" || len(s.Conflicts()) > 0 {
+		t.Errorf("after another Put, read %q, %v, with the conflicts %v", got, err, s.Conflicts())
+	}
+}
