@@ -256,6 +256,14 @@ func (s *tiers) highestLEO(topic *metadata.Topic, p *metadata.Partition) (leo in
 	return leo
 }
 
+// mayLackEpochs reports whether a log is a follower's whose topic can have had tiering turned off and on.
+// Its start then moves back over remote records, whose epochs it learns when it leads or deletes segments.
+func (c *checks) mayLackEpochs(k key, log *storage.Log) bool {
+	topic, _ := c.newest.TopicByID(k.topic)
+	p, _ := topic.Partition(k.partition)
+	return !safe(topic.Name) && p.Leader >= 0 && c.log(p.Leader, topic, p.ID) != log
+}
+
 // contentFrom returns a replica's batches in both tiers, from an offset or its log start offset on.
 func (c *checks) contentFrom(k key, log *storage.Log, from int64) (all []byte, _ error) {
 	local, err := c.content(log)
@@ -266,7 +274,7 @@ func (c *checks) contentFrom(k key, log *storage.Log, from int64) (all []byte, _
 	for _, segment := range s.manifest(k).Between(next, localStart) {
 		for _, b := range c.batches(s.get(s.folder(k).Prefix + segment.LogName())) {
 			if b.BaseOffset() <= next && next < min(b.NextOffset(), segment.End, localStart) {
-				if epoch := log.EpochFor(next); epoch != protocol.LeaderEpoch(b.LeaderEpoch()) {
+				if epoch := log.EpochFor(next); epoch != protocol.LeaderEpoch(b.LeaderEpoch()) && !(epoch < 0 && c.mayLackEpochs(k, log)) {
 					return nil, fmt.Errorf("offset %d has leader epoch %d, and %d in the bucket", next, epoch, b.LeaderEpoch())
 				}
 				all, next = append(all, b...), b.NextOffset()
