@@ -91,6 +91,8 @@ var klammKeys = []Key{
 	{Name: remoteAccessKey, Type: Password, Null: true, Support: honoured, Doc: "The ID of the bucket's access key. Without a key, the broker uses environment, web identity, container or instance credentials. Synonym: rsm.config.storage.aws.access.key.id."},
 	{Name: remoteSecretKey, Type: Password, Null: true, Support: honoured, Doc: "The secret of the bucket's access key. Synonym: rsm.config.storage.aws.secret.access.key."},
 	{Name: remoteCAFileKey, Type: String, Support: honoured, Doc: "A PEM file with the certificate authorities of the S3 endpoint."},
+	{Name: "klamm.remote.audit.bytes.per.second", Type: Long, Default: "1048576", Valid: atLeast(0), Support: honoured, Doc: "The rate at which a broker reads its tiered segments and its backup back, to find damage. Each request counts as at least 1 MiB. 0 turns that off."},
+	{Name: "klamm.remote.audit.interval.ms", Type: Long, Default: "604800000", Valid: atLeast(100), Support: honoured, Doc: "The pause between two passes that read tiered segments or the backup back."},
 	{Name: "klamm.remote.delete.delay.ms", Type: Long, Default: "86400000", Valid: atLeast(1000), Support: honoured, Doc: "How long remote objects outlive retention, DeleteRecords or the deletion of their topic, and how far back a restore can go."},
 	{Name: remoteSourceKey, Type: String, Support: honoured, Doc: "Where a restore reads the backups of other clusters, with the same endpoint and keys. klamm never writes there. Default: klamm.remote.url."},
 	{Name: backupIntervalKey, Type: Int, Default: "0", Valid: zeroOrAtLeast(100), Support: honoured, Doc: "The time between two recovery points of the backup, at least 100; 60000 is recommended. 0 turns the backup off."},

@@ -1,6 +1,8 @@
 package role
 
 import (
+	"time"
+
 	"github.com/klamm/klamm/broker/internal/tier"
 	"github.com/klamm/klamm/broker/replica"
 )
@@ -13,6 +15,9 @@ func (s *services) newTier() replica.Tier {
 	s.tier = tier.New(tier.Config{
 		Node: s.Config.Node.ID, Store: s.Bucket, Source: s.Source, Logs: s.store, Replicas: func() *replica.Manager { return s.replicas }, TopicConfig: s.configs.topic,
 		Interval: s.Config.Remote.TaskInterval, DeleteDelay: s.Config.Remote.DeleteDelay, SweepInterval: s.Simulation.SweepInterval, ReadBytes: s.Budget.RemoteReadBytes,
+		AuditBytesPerSecond: s.Config.Value("klamm.remote.audit.bytes.per.second").Int,
+		AuditInterval:       time.Duration(s.Config.Value("klamm.remote.audit.interval.ms").Int) * time.Millisecond,
+
 		FS: s.FS, Dir: s.Config.Dirs.Metadata, FoundMarker: s.broker.ReportMarker,
 	}, s.Log)
 	return s.tier

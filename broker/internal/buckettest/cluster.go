@@ -37,6 +37,9 @@ type Cluster struct {
 	StoreID protocol.UUID
 	// ObjectBytes is the size at which the backup splits objects, or 0 for the default.
 	ObjectBytes int64
+	// AuditInterval is the pause between two passes that read objects back, at ten requests a second.
+	// By default nothing is read back.
+	AuditInterval time.Duration
 
 	image       atomic.Pointer[metadata.Image]
 	producerIDs producerIDs

@@ -34,8 +34,12 @@ var (
 	errNoMarker   = errors.New("the bucket lacks this cluster's marker")
 )
 
-// markerGrace is how long another broker may take to create the marker before that is logged.
-const markerGrace = 5 * time.Second
+const (
+	// markerGrace is how long another broker may take to create the marker before that is logged.
+	markerGrace = 5 * time.Second
+	// markerInterval is the longest time between two checks. An empty store fails no request.
+	markerInterval = 5 * time.Minute
+)
 
 // bucketErr returns why the bucket cannot be used, or nil.
 func (s *Service) bucketErr() error {
@@ -56,7 +60,30 @@ func (s *Service) bucketErr() error {
 	return nil
 }
 
-// watchBucket checks the bucket at the start and after a failed request, until it works.
+// CheckStore asks the bucket for the marker now. If that is missing, Bucket fails from then on, until
+// the marker is back.
+func (s *Service) CheckStore(ctx context.Context) error {
+	cluster, err := s.Bucket()
+	if err != nil {
+		return err
+	}
+	found, err := s.store.List(ctx, objectstore.Query{Prefix: cluster.MarkerKey(), Limit: 1})
+	if err != nil || len(found) > 0 {
+		return err
+	}
+	err = noMarker(cluster)
+	s.bucket.mu.Lock()
+	s.bucket.failure.Set(err)
+	s.bucket.mu.Unlock()
+	wait.Signal(s.bucket.wake)
+	return err
+}
+
+func noMarker(cluster remote.Cluster) error {
+	return fmt.Errorf("%w %s; all brokers need the same klamm.remote.url. If that is right, and the bucket has lost the object, create it empty", errNoMarker, cluster.MarkerKey())
+}
+
+// watchBucket checks the bucket at the start, after a failed request and from time to time, until it works.
 func (s *Service) watchBucket(ctx context.Context) {
 	var logged time.Time
 	for {
@@ -91,8 +118,15 @@ func (s *Service) watchBucket(ctx context.Context) {
 		} else if active {
 			wait.Sleep(ctx, tick) // some requests may keep failing
 		}
-		if !wait.Receive(ctx, s.bucket.wake) {
+		var due <-chan time.Time
+		if active {
+			due = time.After(markerInterval)
+		}
+		select {
+		case <-ctx.Done():
 			return
+		case <-s.bucket.wake:
+		case <-due:
 		}
 	}
 }
@@ -112,7 +146,7 @@ func (s *Service) checkBucket(ctx context.Context, cluster remote.Cluster, activ
 		}
 		return s.checkReadable(ctx, cluster)
 	}
-	return fmt.Errorf("%w %s; all brokers need the same klamm.remote.url. If that is right, and the bucket has lost the object, create it empty", errNoMarker, key)
+	return noMarker(cluster)
 }
 
 // checkReadable downloads the marker before the first use of a store. A leader needs no other GET

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/rs/zerolog"
 
@@ -62,6 +63,34 @@ func TestABucketIsUsableOnlyOnceItsMarkerIsRecorded(t *testing.T) {
 			apply(t, s, &record.FeatureLevel{Name: feature.Remote, Level: 1, StoreID: id, StoreMarked: true})
 			if err := s.bucketErr(); err != nil {
 				t.Errorf("after the record: %v", err)
+			}
+		}
+	})
+}
+
+func TestABucketIsUnusableAsSoonAsACheckMissesItsMarker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store, cluster := memstore.New(), remote.Cluster{ID: protocol.UUID{1}}
+		s := New(Config{Node: 1, Store: store, FoundMarker: func(protocol.UUID) {}}, zerolog.Nop())
+		apply(t, s, &record.FeatureLevel{Name: feature.Remote, Level: 1, StoreID: cluster.ID, StoreMarked: true})
+		go s.watchBucket(t.Context())
+		for _, notice := range []func(){
+			func() { _ = s.CheckStore(t.Context()) },
+			func() { time.Sleep(2 * markerInterval) },
+		} {
+			if err := store.Put(t.Context(), cluster.MarkerKey(), objectstore.Bytes(nil)); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(5 * tick)
+			if err := s.CheckStore(t.Context()); err != nil {
+				t.Fatalf("with the marker: %v", err)
+			}
+			if err := store.Delete(t.Context(), cluster.MarkerKey()); err != nil {
+				t.Fatal(err)
+			}
+			notice()
+			if _, err := s.Bucket(); !errors.Is(err, errNoMarker) {
+				t.Errorf("without the marker: %v", err)
 			}
 		}
 	})

@@ -41,6 +41,10 @@ type Config struct {
 	DeleteDelay time.Duration
 	// SweepInterval is the time between two listings of the topics. Default: one hour.
 	SweepInterval time.Duration
+	// AuditBytesPerSecond limits reading back, and is 0 if that is off. AuditInterval is the pause
+	// between two passes (klamm.remote.audit.bytes.per.second, .interval.ms).
+	AuditBytesPerSecond int64
+	AuditInterval       time.Duration
 	// ReadBytes is the memory for downloaded records and indexes.
 	ReadBytes int64
 	// Dir keeps sidefile.DeletedTopics and sidefile.RemoteStores. It must outlast a replacement of the metadata log.
@@ -84,6 +88,7 @@ type Service struct {
 	lookups                  *semaphore.Weighted
 	indexing                 *semaphore.Weighted // leaves most processors to the clients
 	uploadRate, downloadRate pacer
+	budget                   auditBudget
 	lastWarning              atomic.Int64 // in Unix seconds
 
 	mu         sync.Mutex
