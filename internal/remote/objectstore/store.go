@@ -12,8 +12,8 @@ import (
 )
 
 // Store holds objects under keys whose elements are separated by slashes. It is safe for concurrent
-// use. It does not retry, and it fails a request that makes no progress. A Put or Delete that has
-// failed may still take effect, also later.
+// use. It fails a request that makes no progress, and a broker's store does not retry. A Put or
+// Delete that has failed may still take effect, also later.
 type Store interface {
 	// Put stores the whole body durably, or nothing. It fails if the bytes do not match the CRC.
 	Put(ctx context.Context, key string, body Body) error
@@ -24,6 +24,24 @@ type Store interface {
 	List(ctx context.Context, q Query) ([]Object, error)
 	// Delete succeeds if the object does not exist.
 	Delete(ctx context.Context, key string) error
+}
+
+// WriteChecker is a Store that can refuse writes although it can be listed.
+type WriteChecker interface {
+	// CheckWrite writes and removes an object that no listing shows.
+	CheckWrite(ctx context.Context) error
+}
+
+// Expirer is a Store that can have lifecycle rules.
+type Expirer interface {
+	// Expiry returns the store's latest announcement that still holds, or nil. It makes no request.
+	Expiry() *Expiry
+}
+
+// Expiry is a store's announcement that a lifecycle rule will delete an object.
+type Expiry struct {
+	Key, Rule string
+	At        time.Time
 }
 
 // ToEnd is the length with which Get reads the rest of an object.

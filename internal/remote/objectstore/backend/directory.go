@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -20,7 +21,8 @@ import (
 )
 
 const (
-	// uploadPrefix begins the names of incomplete objects, which are all in the root.
+	// uploadPrefix begins the names of incomplete objects. They are in the root, unless a link or a
+	// mount puts their folder on another file system.
 	uploadPrefix = ".klamm-upload-"
 	// abandonedAfter is when an unchanged upload or empty folder counts as left by a crash.
 	// Removing one that is in use can only make its Put fail.
@@ -31,9 +33,11 @@ const (
 )
 
 // directory keeps each object in a file. It takes no locks, so processes can share it.
+// All operations follow symbolic links.
 type directory struct {
-	root  string
-	swept atomic.Int64 // Unix seconds
+	config Config
+	root   string
+	swept  atomic.Int64 // Unix seconds
 }
 
 type limitedBody struct {
@@ -52,10 +56,10 @@ func absent(err error) bool { return errors.Is(err, fs.ErrNotExist) || errors.Is
 // confirm returns a request's result, which may be nil, only if the root exists.
 func (d *directory) confirm(result error) error {
 	if _, err := os.Stat(d.root + "/."); err != nil {
-		return advise(fmt.Errorf("cannot use the directory %s: %w", d.root, errors.Unwrap(err)), keyURL)
+		return d.config.named(advise(fmt.Errorf("cannot use the directory %s: %w", d.root, errors.Unwrap(err)), keyURL))
 	}
 	if errors.Is(result, fs.ErrPermission) {
-		return advise(result, keyURL)
+		return d.config.named(advise(result, keyURL))
 	}
 	return result
 }
@@ -65,17 +69,50 @@ func (d *directory) Put(ctx context.Context, key string, body objectstore.Body) 
 		return err
 	}
 	d.maybeSweep()
-	upload := d.path(uploadPrefix + rand.Text())
+	err := d.putVia(ctx, ".", key, body)
+	if errors.Is(err, syscall.EXDEV) {
+		err = d.putVia(ctx, path.Dir(key), key, body)
+	}
+	if err != nil {
+		d.prune(path.Dir(key))
+		err = fmt.Errorf("write %s: %w", d.path(key), cmp.Or(d.checkLinks(key), err))
+	}
+	return d.confirm(err)
+}
+
+// putVia keeps the object in a folder until it is complete.
+func (d *directory) putVia(ctx context.Context, folder, key string, body objectstore.Body) error {
+	upload := d.path(path.Join(folder, uploadPrefix+rand.Text()))
 	err := writeFile(ctx, upload, body)
 	if err == nil {
 		err = d.publish(ctx, upload, key)
 	}
 	if err != nil {
 		os.Remove(upload)
-		d.prune(path.Dir(key))
-		err = fmt.Errorf("write %s: %w", d.path(key), err)
 	}
-	return d.confirm(err)
+	return err
+}
+
+// CheckWrite implements objectstore.WriteChecker.
+func (d *directory) CheckWrite(ctx context.Context) error {
+	upload := d.path(uploadPrefix + rand.Text())
+	defer os.Remove(upload)
+	return d.confirm(writeFile(ctx, upload, objectstore.Bytes(nil)))
+}
+
+// checkLinks fails if the way to a key has a link that leads nowhere, as to a disk that is not
+// mounted. That is no evidence that an object is missing.
+func (d *directory) checkLinks(key string) error {
+	for key = path.Clean(key); key != "."; key = path.Dir(key) {
+		target, err := os.Readlink(d.path(key))
+		if err != nil {
+			continue
+		}
+		if _, err := os.Stat(d.path(key)); err != nil {
+			return fmt.Errorf("the link %s leads to %q: %v; restore its target", d.path(key), target, errors.Unwrap(err))
+		}
+	}
+	return nil
 }
 
 func writeFile(ctx context.Context, name string, body objectstore.Body) error {
@@ -182,7 +219,7 @@ func (d *directory) Get(ctx context.Context, key string, position, length int64)
 		f.Close()
 	}
 	if err == nil || absent(err) {
-		err = fmt.Errorf("read %s: %w", d.path(key), objectstore.ErrNotFound)
+		err = fmt.Errorf("read %s: %w", d.path(key), cmp.Or(d.checkLinks(key), objectstore.ErrNotFound))
 	}
 	return nil, d.confirm(err)
 }
@@ -192,6 +229,9 @@ func (d *directory) Delete(ctx context.Context, key string) error {
 		return err
 	}
 	d.maybeSweep()
+	if err := d.checkLinks(path.Dir(key)); err != nil {
+		return err
+	}
 	if err := os.Remove(d.path(key)); err != nil && !absent(err) && !errors.Is(err, syscall.ENOTEMPTY) {
 		return d.confirm(err)
 	}
@@ -245,7 +285,10 @@ func (d *directory) walk(ctx context.Context, q objectstore.Query, found []objec
 func (d *directory) children(prefix string) ([]string, error) {
 	folder, _ := path.Split(prefix)
 	entries, err := os.ReadDir(d.path(folder))
-	if err != nil && !absent(err) {
+	if absent(err) {
+		err = d.checkLinks(folder)
+	}
+	if err != nil {
 		return nil, err
 	}
 	if len(entries) == 0 && d.abandoned(folder) {
@@ -253,16 +296,42 @@ func (d *directory) children(prefix string) ([]string, error) {
 	}
 	var keys []string
 	for _, e := range entries {
-		switch key := folder + e.Name(); {
-		case !strings.HasPrefix(key, prefix) || e.Name()[0] == '.' || key == "lost+found":
-		case e.IsDir():
+		key, mode := folder+e.Name(), e.Type()
+		if strings.HasPrefix(e.Name(), uploadPrefix) && d.abandoned(key) {
+			os.Remove(d.path(key))
+		}
+		if !strings.HasPrefix(key, prefix) || e.Name()[0] == '.' || key == "lost+found" {
+			continue
+		}
+		if mode&fs.ModeSymlink != 0 {
+			if mode, err = d.follow(folder, key); err != nil {
+				return nil, err
+			}
+		}
+		if mode.IsDir() {
 			keys = append(keys, key+"/")
-		case e.Type().IsRegular():
+		} else if mode.IsRegular() {
 			keys = append(keys, key)
-		default:
-			return nil, fmt.Errorf("%q is neither a file nor a folder; remove it from the directory of %s", d.path(key), keyURL)
 		}
 	}
 	slices.Sort(keys)
 	return keys, nil
+}
+
+// follow returns the type of a link's target, or fs.ModeIrregular if a listing should skip the link.
+func (d *directory) follow(folder, key string) (fs.FileMode, error) {
+	target, err := os.Stat(d.path(key))
+	switch {
+	case err != nil && folder == "": // The root may have entries that belong to no cluster.
+		return fs.ModeIrregular, nil
+	case err != nil:
+		return fs.ModeIrregular, d.checkLinks(key)
+	}
+	for above := key; above != "."; {
+		above = path.Dir(above)
+		if info, err := os.Stat(d.path(above)); err == nil && os.SameFile(info, target) {
+			return fs.ModeIrregular, nil // a cycle
+		}
+	}
+	return target.Mode(), nil
 }

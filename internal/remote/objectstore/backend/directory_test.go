@@ -1,8 +1,11 @@
 package backend
 
 import (
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -63,6 +66,32 @@ func TestDirectoryGivesOtherUsersNoAccess(t *testing.T) {
 		}
 		if got := info.Mode().Perm(); got != want {
 			t.Errorf("%s has the mode %v, want %v", key, got, want)
+		}
+	}
+}
+
+func TestDirectoryFollowsLinks(t *testing.T) {
+	// If the machine has a second file system, no rename from the root reaches the link's target.
+	elsewhere, err := os.MkdirTemp("/dev/shm", "klamm-test")
+	if err != nil {
+		elsewhere = t.TempDir()
+	}
+	defer os.RemoveAll(elsewhere)
+	d := &directory{root: t.TempDir()}
+	storetest.Put(t, d, "a/point", "1")
+	for link, target := range map[string]string{"a/data": elsewhere, "a/cycle": d.root, "latest": "a", "stale": "nowhere"} {
+		storetest.WantError(t, os.Symlink(target, d.path(link)), nil)
+	}
+	storetest.WantError(t, syscall.Mkfifo(d.path("pipe"), 0o600), nil)
+	storetest.Put(t, d, "a/data/b/c", "2")
+	storetest.WantKeys(t, d, objectstore.Query{Folders: true}, "a/,latest/")
+	storetest.WantKeys(t, d, objectstore.Query{Prefix: "a/"}, "a/data/b/c,a/point")
+	storetest.WantError(t, d.Delete(t.Context(), "a/data/b/c"), nil)
+	storetest.WantKeys(t, d, objectstore.Query{Prefix: "a/"}, "a/point")
+	storetest.WantError(t, os.Remove(elsewhere), nil)
+	for op, err := range storetest.TryAll(t.Context(), d, "a/data/b/c") {
+		if !strings.Contains(fmt.Sprint(err), "restore its target") || errors.Is(err, objectstore.ErrNotFound) {
+			t.Errorf("through a link without a target, %s returns %v", op, err)
 		}
 	}
 }

@@ -25,6 +25,10 @@ const (
 	keyAccessID = "klamm.remote.s3.access.key.id"
 	keySecret   = "klamm.remote.s3.secret.access.key"
 	keyCAFile   = "klamm.remote.s3.ca.file"
+
+	keyAddressing = "klamm.remote.s3.addressing"
+	keyEncryption = "klamm.remote.s3.encryption"
+	keyKMSKey     = "klamm.remote.s3.encryption.kms.key"
 )
 
 // Config says where a store is. A directory needs only the URL.
@@ -33,12 +37,20 @@ type Config struct {
 	URL string
 	// Endpoint is http://HOST:PORT or https://HOST:PORT. The default is Amazon S3.
 	Endpoint string
-	// Region defaults to the one that the store names.
+	// Region defaults to the one that the store names. The first request then goes to AWS_REGION.
 	Region string
 	// Without keys, credentials come from the environment, a web identity, the container or the instance.
 	AccessKeyID, SecretAccessKey string
 	// CAFile holds PEM certificates that are trusted in place of the system's.
 	CAFile string
+	// Addressing is "path" or "virtual". Otherwise only Amazon's hosts get the bucket in the host name.
+	Addressing string
+	// Encryption is "AES256" or "aws:kms" if each upload must ask for it. KMSKey may name the key of the latter.
+	Encryption, KMSKey string
+	// IsSource makes errors name the keys of klamm.remote.source.
+	IsSource bool
+	// ForCommand makes the store retry, and read AWS profiles. A broker's tasks do their own retries.
+	ForCommand bool
 }
 
 // ConfigOf returns the store in a node's configuration.
@@ -48,10 +60,15 @@ func ConfigOf(c config.Remote) Config {
 
 // Open checks the configuration and returns its store. It makes no request.
 func Open(c Config) (objectstore.Store, error) {
+	store, err := open(c)
+	return store, c.named(err)
+}
+
+func open(c Config) (objectstore.Store, error) {
 	u, ok := parseURL(c.URL)
 	switch {
 	case ok && u.Scheme == "file" && u.Host == "" && filepath.IsAbs(u.Path):
-		return &directory{root: filepath.Clean(u.Path)}, nil
+		return &directory{config: c, root: filepath.Clean(u.Path)}, nil
 	case ok && u.Scheme == "s3":
 		return openS3(c, u.Host, strings.Trim(u.Path, "/"))
 	}
@@ -67,4 +84,21 @@ func parseURL(text string) (*url.URL, bool) {
 // advise adds the config keys that can cause an error.
 func advise(err error, keys ...string) error {
 	return fmt.Errorf("%w; check %s", err, strings.Join(keys, " and "))
+}
+
+// sourceError is an error of the source, whose config keys parallel those of the cluster's own store.
+type sourceError struct{ error }
+
+func (e sourceError) Unwrap() error { return e.error }
+
+func (e sourceError) Error() string {
+	return strings.NewReplacer(keyURL, "klamm.remote.source.url", "klamm.remote.s3.", "klamm.remote.source.s3.").Replace(e.error.Error())
+}
+
+// named makes an error, if there is one, name the config keys of this store.
+func (c Config) named(err error) error {
+	if err != nil && c.IsSource {
+		return sourceError{err}
+	}
+	return err
 }

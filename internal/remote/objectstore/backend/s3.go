@@ -8,26 +8,34 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/minio/minio-go/v7/pkg/encrypt"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 
 	"github.com/klamm/klamm/internal/remote/objectstore"
 )
 
-// maxPageKeys is the most keys that S3 lists in one response.
-const maxPageKeys = 1000
+const (
+	// maxPageKeys is the most keys that S3 lists in one response.
+	maxPageKeys   = 1000
+	defaultRegion = "us-east-1"
+)
 
 type s3 struct {
 	config         Config
 	endpoint       *url.URL
 	bucket, prefix string // The prefix is empty or ends in a slash.
 	credentials    *credentials.Credentials
+	encryption     encrypt.ServerSide // nil leaves it to the bucket
 	reads, writes  http.RoundTripper
+	patience       patience
+	lifecycle      lifecycle
 
 	// region is set by the first valid listing, which also shows that the endpoint speaks S3.
 	region atomic.Pointer[string]
@@ -62,26 +70,51 @@ func openS3(c Config, bucket, prefix string) (objectstore.Store, error) {
 	if (c.AccessKeyID == "") != (c.SecretAccessKey == "") {
 		return nil, errors.New("set both " + keyAccessID + " and " + keySecret + ", or neither")
 	}
+	encryption, err := encryptionOf(c)
+	if err != nil {
+		return nil, err
+	}
 	transport, err := newTransport(c.CAFile)
 	if err != nil {
 		return nil, advise(err, keyCAFile)
 	}
-	s := &s3{config: c, endpoint: endpoint, bucket: bucket, prefix: prefix, credentials: newCredentials(c), reads: transport, writes: transport.Clone()}
+	s := &s3{config: c, endpoint: endpoint, bucket: bucket, prefix: prefix, credentials: newCredentials(c), encryption: encryption, reads: transport, writes: transport.Clone()}
 	if _, err := s.client(context.Background(), s.reads, c.Region); err != nil {
 		return nil, advise(err, keyEndpoint)
 	}
 	return s, nil
 }
 
+func encryptionOf(c Config) (encrypt.ServerSide, error) {
+	switch {
+	case c.Encryption == "aws:kms":
+		return encrypt.NewSSEKMS(c.KMSKey, nil)
+	case c.KMSKey != "":
+		return nil, errors.New(keyKMSKey + " needs " + keyEncryption + "=aws:kms")
+	case c.Encryption == "AES256":
+		return encrypt.NewSSE(), nil
+	}
+	return nil, nil
+}
+
+// addressing says whether the bucket goes into the host name or into the path.
+func (s *s3) addressing() minio.BucketLookupType {
+	switch {
+	case s.config.Addressing == "virtual":
+		return minio.BucketLookupDNS
+	case s.config.Addressing != "path" && s3utils.IsAmazonEndpoint(*s.endpoint) && !s3utils.IsAmazonPrivateLinkEndpoint(*s.endpoint):
+		return minio.BucketLookupAuto // virtual-hosted, unless a dot in the name would fail the certificate
+	}
+	return minio.BucketLookupPath
+}
+
 // client returns a client for one operation, because Core lists without a context. Connections and
 // credentials are shared.
 func (s *s3) client(ctx context.Context, pool http.RoundTripper, region string) (*minio.Core, error) {
 	options := minio.Options{
-		Creds: s.credentials, Secure: s.endpoint.Scheme == "https", Region: region, Transport: watched(ctx, pool),
-		MaxRetries: 1, // This counts attempts.
-	}
-	if s.config.Endpoint != "" {
-		options.BucketLookup = minio.BucketLookupPath
+		Creds: s.credentials, Secure: s.endpoint.Scheme == "https", Region: region, Transport: s.patience.watch(ctx, pool),
+		BucketLookup: s.addressing(),
+		MaxRetries:   1, // This counts attempts.
 	}
 	core, err := minio.NewCore(s.endpoint.Host, &options)
 	if err != nil {
@@ -106,6 +139,9 @@ func (s *s3) List(ctx context.Context, q objectstore.Query) ([]objectstore.Objec
 		return nil, err
 	}
 	found, err := s.list(ctx, q)
+	if err == nil {
+		s.maybeRecheckExpiry(ctx)
+	}
 	return found, s.failed(ctx, "list", q.Prefix, err)
 }
 
@@ -114,9 +150,14 @@ func (s *s3) list(ctx context.Context, q objectstore.Query) ([]objectstore.Objec
 	if region := s.region.Load(); region != nil {
 		return s.listIn(ctx, *region, q)
 	}
-	region := cmp.Or(s.config.Region, s3utils.GetRegionFromURL(*s.endpoint), "us-east-1")
+	region := cmp.Or(s.config.Region, s3utils.GetRegionFromURL(*s.endpoint), environmentRegion(), defaultRegion)
 	found, err := s.listIn(ctx, region, q)
-	if named := minio.ToErrorResponse(err).Region; s.config.Region == "" && named != "" && named != region {
+	refusal := minio.ToErrorResponse(err)
+	named := refusal.Region
+	if named == "" && refusal.StatusCode/100 == 4 && !s3utils.IsAmazonEndpoint(*s.endpoint) {
+		named = defaultRegion // The environment may describe Amazon's services, and not this one.
+	}
+	if s.config.Region == "" && named != "" && named != region {
 		region = named
 		found, err = s.listIn(ctx, region, q)
 	}
@@ -124,6 +165,14 @@ func (s *s3) list(ctx context.Context, q objectstore.Query) ([]objectstore.Objec
 		s.region.Store(&region)
 	}
 	return found, err
+}
+
+func environmentRegion() string {
+	region := cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"))
+	if url.QueryEscape(region) != region {
+		return ""
+	}
+	return region
 }
 
 func (s *s3) listIn(ctx context.Context, region string, q objectstore.Query) ([]objectstore.Object, error) {
@@ -137,7 +186,11 @@ func (s *s3) listIn(ctx context.Context, region string, q objectstore.Query) ([]
 		delimiter = "/"
 	}
 	for {
-		page, err := core.ListObjectsV2(s.bucket, s.prefix+q.Prefix, "", token, delimiter, min(cmp.Or(q.Limit, maxPageKeys), maxPageKeys))
+		var page minio.ListBucketV2Result
+		err := s.attempt(ctx, func() (err error) {
+			page, err = core.ListObjectsV2(s.bucket, s.prefix+q.Prefix, "", token, delimiter, min(cmp.Or(q.Limit, maxPageKeys), maxPageKeys))
+			return err
+		})
 		if err != nil {
 			return nil, err
 		}
@@ -151,7 +204,7 @@ func (s *s3) listIn(ctx context.Context, region string, q objectstore.Query) ([]
 			}
 			repeated := o.Key == last
 			last, o.Key = o.Key, o.Key[len(s.prefix):]
-			if repeated || o.Key == probeKey {
+			if repeated || strings.HasPrefix(o.Key, probePrefix) {
 				continue
 			}
 			if found = append(found, o); len(found) == q.Limit {
@@ -191,15 +244,29 @@ func (s *s3) Get(ctx context.Context, key string, position, length int64) (io.Re
 	if err := objectstore.CheckRange(key, position, length); err != nil {
 		return nil, err
 	}
-	body, err := s.get(ctx, key, position, length)
-	return body, s.failed(ctx, "read", key, err)
-}
-
-func (s *s3) get(ctx context.Context, key string, position, length int64) (io.ReadCloser, error) {
 	core, err := s.connect(ctx, s.reads)
 	if err != nil {
-		return nil, err
+		return nil, s.failed(ctx, "read", key, err)
 	}
+	open := func(skip int64) (body io.ReadCloser, _ error) {
+		rest := length
+		if length != objectstore.ToEnd {
+			rest -= skip
+		}
+		err := s.attempt(ctx, func() (err error) {
+			body, err = s.get(ctx, core, key, position+skip, rest)
+			return err
+		})
+		return body, s.failed(ctx, "read", key, err)
+	}
+	body, err := open(0)
+	if err != nil || !s.config.ForCommand {
+		return body, err
+	}
+	return &resumingBody{body: body, reopen: open, pause: func(r *retries) bool { return r.pause(ctx) }}, nil
+}
+
+func (s *s3) get(ctx context.Context, core *minio.Core, key string, position, length int64) (io.ReadCloser, error) {
 	var options minio.GetObjectOptions
 	if length == objectstore.ToEnd {
 		options.Set("Range", fmt.Sprintf("bytes=%d-", position))
@@ -220,6 +287,7 @@ func (s *s3) get(ctx context.Context, key string, position, length int64) (io.Re
 	case length == 0:
 		return http.NoBody, body.Close()
 	}
+	s.lifecycle.note(key, info.ExpirationRuleID, info.Expiration)
 	size, err := rangeSize(header.Get("Content-Range"), info.Size, position, length)
 	if err != nil {
 		body.Close()
@@ -270,7 +338,7 @@ func (s *s3) Delete(ctx context.Context, key string) error {
 	}
 	core, err := s.connect(ctx, s.writes)
 	if err == nil {
-		err = core.RemoveObject(ctx, s.bucket, s.prefix+key, minio.RemoveObjectOptions{})
+		err = s.attempt(ctx, func() error { return core.RemoveObject(ctx, s.bucket, s.prefix+key, minio.RemoveObjectOptions{}) })
 		if codeOf(err) == "NoSuchKey" { // Google Cloud Storage reports this.
 			return nil
 		}

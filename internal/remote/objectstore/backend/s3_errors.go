@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/url"
 	"strings"
@@ -20,6 +21,16 @@ import (
 type localError struct{ error }
 
 func (e localError) Unwrap() error { return e.error }
+
+// deniedWrite is an AccessDenied in response to a PUT.
+type deniedWrite struct{ error }
+
+func (e deniedWrite) Unwrap() error { return e.error }
+
+// slowDown is a refusal that calls for fewer requests. The store's own text says why.
+type slowDown struct{ error }
+
+func (slowDown) Is(target error) bool { return target == objectstore.ErrSlowDown }
 
 // codeOf returns the code in an S3 error document. It ignores the codes that minio-go derives from
 // the status alone, such as NoSuchKey for any 404.
@@ -39,10 +50,13 @@ func (s *s3) failed(ctx context.Context, operation, key string, err error) error
 	if cause == nil {
 		cause = s.explain(err)
 	}
-	return fmt.Errorf("%s s3://%s/%s%s at %s: %w", operation, s.bucket, s.prefix, key, s.endpoint.Host, cause)
+	return s.config.named(fmt.Errorf("%s s3://%s/%s%s at %s: %w", operation, s.bucket, s.prefix, key, s.endpoint.Host, cause))
 }
 
 func (s *s3) explain(err error) error {
+	if errors.As(err, new(deniedWrite)) && s.encryption == nil {
+		return fmt.Errorf("%w; if the bucket's policy requires encryption, set %s", s.explain(errors.Unwrap(err)), keyEncryption)
+	}
 	if errors.As(err, new(localError)) || errors.Is(err, objectstore.ErrNotFound) || errors.Is(err, objectstore.ErrChecksum) {
 		return err
 	}
@@ -55,6 +69,8 @@ func (s *s3) explain(err error) error {
 	switch {
 	case errors.As(err, new(*tls.CertificateVerificationError)):
 		return advise(err, keyCAFile, keyEndpoint)
+	case errors.As(err, new(*net.DNSError)) && s.config.Addressing == "virtual":
+		return advise(err, keyEndpoint, keyAddressing)
 	case err == io.EOF || errors.As(err, new(*xml.SyntaxError)):
 		err = errors.New("the response is not an S3 document")
 	}
@@ -65,7 +81,10 @@ func (s *s3) explainResponse(r minio.ErrorResponse) error {
 	code := codeOf(r)
 	err := fmt.Errorf("the store responded with %d %s", r.StatusCode, s.quote(code+": "+r.Message))
 	if r.StatusCode == http.StatusServiceUnavailable || r.StatusCode == http.StatusTooManyRequests {
-		return fmt.Errorf("%w (HTTP %d)", objectstore.ErrSlowDown, r.StatusCode)
+		if code == "" {
+			return fmt.Errorf("%w (HTTP %d)", objectstore.ErrSlowDown, r.StatusCode)
+		}
+		return slowDown{err}
 	}
 	switch code {
 	case "":
@@ -87,6 +106,8 @@ func (s *s3) explainResponse(r minio.ErrorResponse) error {
 		return advise(err, keyRegion)
 	case "InvalidObjectState":
 		return fmt.Errorf("%w; move it back to a storage class that can be read, and remove the lifecycle rule that archives it", objectstore.ErrArchived)
+	case "KMS.NotFoundException", "KMS.DisabledException", "InvalidEncryptionAlgorithmError":
+		return advise(err, keyEncryption, keyKMSKey)
 	case "RequestTimeTooSkewed":
 		return advise(err, "this host's clock")
 	case "AccessDenied", "AllAccessDisabled":

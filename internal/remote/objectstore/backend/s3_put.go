@@ -3,6 +3,7 @@ package backend
 import (
 	"context"
 	"crypto/md5"
+	"crypto/rand"
 	"encoding/base64"
 	"encoding/binary"
 	"errors"
@@ -16,8 +17,11 @@ import (
 	"github.com/klamm/klamm/internal/remote/objectstore"
 )
 
-// probeKey is uploaded with wrong checksums. Listings leave it out.
-const probeKey = ".klamm-checksum-probe"
+// probePrefix begins the keys of the uploads that test a store. Listings leave them out.
+const probePrefix = ".klamm-checksum-probe"
+
+// newProbeKey returns a key for one write, because some stores allow a key only one write a second.
+func newProbeKey() string { return probePrefix + "-" + rand.Text() }
 
 var errUnconfirmed = errors.New("the response is not a confirmation from S3")
 
@@ -32,7 +36,34 @@ func (s *s3) Put(ctx context.Context, key string, body objectstore.Body) error {
 	if err := objectstore.CheckKey(key); err != nil {
 		return err
 	}
-	return s.failed(ctx, "write", key, s.put(ctx, key, body))
+	err := s.put(ctx, key, body)
+	if err == nil {
+		s.maybeRecheckExpiry(ctx)
+	}
+	return s.failed(ctx, "write", key, err)
+}
+
+// CheckWrite implements objectstore.WriteChecker.
+func (s *s3) CheckWrite(ctx context.Context) error {
+	if err := s.put(ctx, newProbeKey(), objectstore.Bytes([]byte("probe"))); err != nil {
+		return s.failed(ctx, "write to", "", err)
+	}
+	core, err := s.connect(ctx, s.writes)
+	if err == nil {
+		s.removeProbes(ctx, core)
+	}
+	return err
+}
+
+// removeProbes also removes those of other brokers, which never read them. What it fails to remove
+// is left to the next broker that probes.
+func (s *s3) removeProbes(ctx context.Context, core *minio.Core) {
+	page, _ := core.ListObjectsV2(s.bucket, s.prefix+probePrefix, "", "", "", maxPageKeys)
+	for _, o := range page.Contents {
+		if !strings.HasPrefix(o.Key, s.prefix+probePrefix) || core.RemoveObject(ctx, s.bucket, o.Key, minio.RemoveObjectOptions{}) != nil {
+			return
+		}
+	}
 }
 
 func (s *s3) put(ctx context.Context, key string, body objectstore.Body) error {
@@ -59,9 +90,13 @@ func (s *s3) put(ctx context.Context, key string, body objectstore.Body) error {
 	return s.upload(ctx, core, key, body, sum)
 }
 
-// upload makes one PUT with an MD5 sum, or with the body's CRC if that sum is nil.
+// upload writes an object with an MD5 sum, or with the body's CRC if that sum is nil.
 func (s *s3) upload(ctx context.Context, core *minio.Core, key string, body objectstore.Body, sum []byte) error {
-	options := minio.PutObjectOptions{DisableContentSha256: true}
+	return s.attempt(ctx, func() error { return s.uploadOnce(ctx, core, key, body, sum) })
+}
+
+func (s *s3) uploadOnce(ctx context.Context, core *minio.Core, key string, body objectstore.Body, sum []byte) error {
+	options := minio.PutObjectOptions{DisableContentSha256: true, ServerSideEncryption: s.encryption}
 	crc := base64.StdEncoding.EncodeToString(binary.BigEndian.AppendUint32(nil, body.CRC32C))
 	if sum == nil {
 		options.UserMetadata = map[string]string{"X-Amz-Checksum-Crc32c": crc}
@@ -74,11 +109,14 @@ func (s *s3) upload(ctx context.Context, core *minio.Core, key string, body obje
 		return localError{readErr}
 	case code == "BadDigest" || code == "InvalidDigest" || code == "XAmzContentChecksumMismatch":
 		return objectstore.ErrChecksum
+	case code == "AccessDenied":
+		return deniedWrite{err}
 	case err != nil:
 		return err
 	case unread > 0 || info.ETag == "" || strings.HasPrefix(info.ETag, "W/"):
 		return errUnconfirmed
 	}
+	s.lifecycle.note(key, info.ExpirationRuleID, info.Expiration)
 	return nil
 }
 
@@ -108,17 +146,16 @@ func (s *s3) needsMD5(ctx context.Context, core *minio.Core) (bool, error) {
 func (s *s3) tryChecksums(ctx context.Context, core *minio.Core) (useMD5 bool, err error) {
 	wrong := objectstore.Bytes([]byte("probe"))
 	wrong.CRC32C++
-	err = s.upload(ctx, core, probeKey, wrong, nil)
+	err = s.upload(ctx, core, newProbeKey(), wrong, nil)
 	if errors.Is(err, objectstore.ErrChecksum) {
 		return false, nil
 	}
 	if status := minio.ToErrorResponse(err).StatusCode; err != nil && status != http.StatusBadRequest && status != http.StatusNotImplemented {
 		return false, err
 	}
-	// If this fails, the next broker that starts removes the object.
-	defer core.RemoveObject(ctx, s.bucket, s.prefix+probeKey, minio.RemoveObjectOptions{})
+	defer s.removeProbes(ctx, core)
 	sum := md5.Sum([]byte("other"))
-	switch err = s.upload(ctx, core, probeKey, wrong, sum[:]); {
+	switch err = s.upload(ctx, core, newProbeKey(), wrong, sum[:]); {
 	case errors.Is(err, objectstore.ErrChecksum):
 		return true, nil
 	case err == nil:

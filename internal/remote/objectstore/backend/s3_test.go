@@ -44,11 +44,17 @@ func (l pipeListener) Accept() (net.Conn, error) {
 
 // withServer runs a test in virtual time, with a store that reaches a handler through pipes.
 func withServer(t *testing.T, handler http.HandlerFunc, test func(*testing.T, *s3)) {
+	withConfig(t, configFor("http://127.0.0.1"), handler, test)
+}
+
+// withConfig is withServer for any HTTP endpoint. No request leaves the process.
+func withConfig(t *testing.T, c Config, handler http.HandlerFunc, test func(*testing.T, *s3)) {
 	synctest.Test(t, func(t *testing.T) {
 		listener, server := make(pipeListener), http.Server{Handler: handler}
 		go server.Serve(listener)
-		s := mustOpen(t, configFor("http://127.0.0.1")).(*s3)
+		s := mustOpen(t, c).(*s3)
 		for _, pool := range []http.RoundTripper{s.reads, s.writes} {
+			pool.(*http.Transport).Proxy = nil
 			pool.(*http.Transport).DialContext = func(context.Context, string, string) (net.Conn, error) {
 				near, far := net.Pipe()
 				listener <- far
@@ -139,7 +145,7 @@ func TestWrongRangesFail(t *testing.T) {
 func TestListingFollowsPagesInOrder(t *testing.T) {
 	withServer(t, func(w http.ResponseWriter, r *http.Request) {
 		token := r.FormValue("continuation-token")
-		key := []string{probeKey, "a", "b/", "c", "b"}[len(token)]
+		key := []string{probePrefix, newProbeKey(), "a", "b/", "c", "b"}[len(token)]
 		fmt.Fprintf(w, "<ListBucketResult><Name>bucket</Name><IsTruncated>true</IsTruncated><NextContinuationToken>%sx</NextContinuationToken>"+
 			"<Contents><Key>p/%s</Key></Contents></ListBucketResult>", token, key)
 	}, func(t *testing.T, s *s3) {
@@ -151,7 +157,7 @@ func TestListingFollowsPagesInOrder(t *testing.T) {
 }
 
 func TestStoreThatIgnoresCRC(t *testing.T) {
-	const probes = "GET PUT PUT+MD5 DELETE"
+	const probes = "GET PUT PUT+MD5 GET"
 	for verifies, want := range map[bool]string{true: probes + " PUT+MD5", false: probes} {
 		var requests []string
 		withServer(t, func(w http.ResponseWriter, r *http.Request) {
