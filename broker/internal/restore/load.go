@@ -20,8 +20,6 @@ const (
 	appendBytes = 1 << 20
 	// commitTimeout ends a load whose followers do not keep up, so that others get their turn.
 	commitTimeout = 30 * time.Second
-	// producerIDShift is added to the IDs of restored transactions. No cluster allocates that many.
-	producerIDShift = 1 << 48
 )
 
 // loader appends a partition of a point to a leader's log.
@@ -82,7 +80,7 @@ func (l *loader) isEmpty() bool { return l.Log.LEO() == l.Log.LogStartOffset() }
 // run continues at the log end offset.
 func (l *loader) run(ctx context.Context, b point.Backup, topic *point.Topic) error {
 	l.leo = l.Log.LEO()
-	err := b.Batches(ctx, topic, l.target.TopicPartition().Partition, l.leo, func(b batch.Batch) error {
+	err := b.Replay(ctx, topic, l.target.TopicPartition().Partition, l.leo, func(b batch.Batch) error {
 		if err := detach(b); err != nil {
 			return err
 		}
@@ -105,7 +103,7 @@ func detach(b batch.Batch) error {
 	case err != nil || !b.HasProducerID():
 		return err
 	case b.IsTransactional():
-		b.SetProducer(batch.Producer{ID: (b.ProducerID() + producerIDShift) & math.MaxInt64, Epoch: b.ProducerEpoch(), BaseSequence: b.BaseSequence()})
+		b.SetProducer(batch.Producer{ID: (b.ProducerID() + point.ProducerIDShift) & math.MaxInt64, Epoch: b.ProducerEpoch(), BaseSequence: b.BaseSequence()})
 	default:
 		b.SetProducer(batch.Producer{ID: -1, Epoch: -1, BaseSequence: -1})
 	}
@@ -187,7 +185,7 @@ func (l *loader) endTransactions(ctx context.Context) error {
 	for _, t := range l.Log.OpenTransactions() {
 		marker, err := txnmarker.Marker{
 			ProducerID: t.ProducerID, ProducerEpoch: t.ProducerEpoch, CoordinatorEpoch: max(t.CoordinatorEpoch, 0),
-			Commit: l.point.Commits(l.source, (t.ProducerID-producerIDShift)&math.MaxInt64),
+			Commit: l.point.Commits(l.source, (t.ProducerID-point.ProducerIDShift)&math.MaxInt64),
 		}.Batch(l.point.ID.Time(), l.Config.AppendTime)
 		if err == nil {
 			batch.Batch(marker).SetBaseOffset(l.leo)

@@ -1,6 +1,7 @@
 package point
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -29,33 +30,46 @@ func (b Backup) Manifest(ctx context.Context, t *Topic, index int32) (*remote.Ma
 // Batches passes the batches of a partition that end above an offset to each, in order and with magic 2.
 // A batch may be changed, and is valid only during the call.
 func (b Backup) Batches(ctx context.Context, t *Topic, index int32, from int64, each func(batch.Batch) error) error {
+	return b.readPartition(ctx, t, index, &splitter{next: from, each: each})
+}
+
+// readPartition reads a partition from s.next on.
+func (b Backup) readPartition(ctx context.Context, t *Topic, index int32, s *splitter) error {
 	p := t.Partitions[index]
-	s := splitter{next: max(from, p.Start), each: each}
-	if s.next < p.From {
-		m, err := b.Manifest(ctx, t, index)
-		if err != nil {
+	if s.next = max(s.next, p.Start); s.next < p.From {
+		if err := s.skipLost(p.Start, p.From, b.readSegments(ctx, t, index, s)); err != nil {
 			return err
 		}
-		for _, segment := range m.From(s.next) {
-			if err := s.readSegment(ctx, b.Partition(t.UUID(), index), segment); err != nil {
-				return err
-			}
-		}
 	}
+	s.segment, s.index = remote.Segment{}, nil
 	for _, listed := range Above(p.Extents, s.next) {
 		extents, err := b.Expand(ctx, listed, s.next)
-		if err != nil {
+		if err := s.skipLost(listed.Base, listed.End, err); err != nil {
 			return err
 		}
 		for _, e := range extents {
 			s.end = e.End
 			rest, err := b.read(ctx, e.Range, s.split)
-			if err != nil {
+			if len(rest) > 0 {
+				err = invalid(b.DataKey(e.Object), errors.New("an extent ends inside a batch"))
+			}
+			if err := s.skipLost(e.Base, e.End, err); err != nil {
 				return err
 			}
-			if len(rest) > 0 {
-				return invalid(b.DataKey(e.Object), errors.New("an extent ends inside a batch"))
-			}
+		}
+	}
+	return nil
+}
+
+func (b Backup) readSegments(ctx context.Context, t *Topic, index int32, s *splitter) error {
+	m, err := b.Manifest(ctx, t, index)
+	if err != nil {
+		return err
+	}
+	for _, segment := range m.From(s.next) {
+		err := s.readSegment(ctx, b.Partition(t.UUID(), index), segment)
+		if err := s.skipLost(segment.Base, segment.End, err); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -65,6 +79,24 @@ func (b Backup) Batches(ctx context.Context, t *Topic, index int32, from int64, 
 type splitter struct {
 	next, end int64
 	each      func(batch.Batch) error
+	// lost, if set, takes the offsets that a missing or damaged object had, and reading continues.
+	lost func(base, end int64, cause error)
+
+	// These describe the tiered segment that has the current batch. index is nil for an extent.
+	segment remote.Segment
+	index   *remote.Index
+}
+
+// skipLost returns the error of reading a range of offsets, unless it is a loss that s accepts.
+func (s *splitter) skipLost(base, end int64, err error) error {
+	if s.lost == nil || !remote.IsLost(err) {
+		return err
+	}
+	if base = max(base, s.next); base < end {
+		s.lost(base, end, err)
+		s.next = end
+	}
+	return nil
 }
 
 // split consumes the whole batches at the start of data.
@@ -92,26 +124,41 @@ func (s *splitter) readSegment(ctx context.Context, folder remote.Partition, seg
 	if err != nil {
 		return err
 	}
+	s.segment, s.index, s.end = segment, index, segment.End
+	for blocks := index.Between(s.next, s.end); len(blocks) > 0; {
+		intact, err := s.readBlocks(ctx, folder, blocks)
+		if s.lost == nil || !errors.Is(err, remote.ErrDamaged) {
+			return err
+		}
+		// Each block has its own CRC, so those after a damaged one may be intact.
+		if err := s.skipLost(blocks[intact].Base, min(blocks[intact].End, s.end), err); err != nil {
+			return err
+		}
+		blocks = blocks[intact+1:]
+	}
+	return nil
+}
+
+// readBlocks returns how many blocks it has passed on.
+func (s *splitter) readBlocks(ctx context.Context, folder remote.Partition, blocks []remote.Block) (passed int, _ error) {
 	var buf []byte
 	buffer := func(size int64) []byte {
 		reuse.Overwrite(buf)
 		buf = slices.Grow(buf[:0], int(size))[:size]
 		return buf
 	}
-	s.end = segment.End
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var failed error
-	err = folder.ReadBlocks(ctx, segment, index.Between(s.next, s.end), buffer, func(_ int, data []byte) {
-		if failed == nil {
-			_, failed = s.split(data)
-		}
+	err := folder.ReadBlocks(ctx, s.segment, blocks, buffer, func(i int, data []byte) {
 		if failed != nil {
+			return
+		}
+		if _, failed = s.split(data); failed != nil {
 			cancel()
+		} else {
+			passed = i + 1
 		}
 	})
-	if failed != nil {
-		return failed
-	}
-	return err
+	return passed, cmp.Or(failed, err)
 }
