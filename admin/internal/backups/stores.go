@@ -35,11 +35,13 @@ type Store struct {
 
 // Open returns the buckets of a configuration, without a store ID. It makes no request.
 func Open(c config.Remote) (cluster remote.Cluster, err error) {
-	if cluster.Store, err = backend.Open(backend.ConfigOf(c)); err != nil || c.SourceURL == "" {
+	store := backend.ConfigOf(c)
+	store.ForCommand = true
+	if cluster.Store, err = backend.Open(store); err != nil || c.SourceURL == "" {
 		return cluster, err
 	}
-	c.URL = c.SourceURL
-	cluster.Source, err = backend.Open(backend.ConfigOf(c))
+	store.URL = c.SourceURL
+	cluster.Source, err = backend.Open(store)
 	return cluster, err
 }
 

@@ -39,7 +39,7 @@ func (p *Plan) planGroups(ctx context.Context) error {
 	}
 	all, warnings, err := positions.Read(ctx, p.store.Backup, p.point, sources)
 	if err != nil {
-		return fmt.Errorf("%w; %s, and --skip-groups restores without positions", err, verifyAdvice)
+		return fmt.Errorf("%w; --skip-groups restores without positions", adviseVerify(err))
 	}
 	p.Warnings = append(p.Warnings, warnings...)
 	for _, name := range p.options.SkipGroup {

@@ -8,6 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/admin/internal/restore"
+	"github.com/klamm/klamm/internal/remote/objectstore"
+	"github.com/klamm/klamm/internal/remote/objectstore/storetest"
 	"github.com/klamm/klamm/internal/remote/point"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
@@ -120,5 +122,19 @@ func TestAPlanWarnsOfRetentionThatWouldDeleteRestoredRecords(t *testing.T) {
 				t.Errorf("got the warnings %q for %v", risks, configs)
 			}
 		}
+	})
+}
+
+func TestASampleThatFailsIsAWarning(t *testing.T) {
+	run(t, func(t *testing.T, s *source, c *target) {
+		s.createTopic("prices", 1)
+		key := s.produce("prices", 1)
+		s.point()
+		data, err := storetest.Read(t.Context(), s.backup.Store, key, 0, objectstore.ToEnd)
+		must(t, err)
+		must(t, s.backup.Store.Put(t.Context(), key, objectstore.Bytes(make([]byte, len(data)))))
+		p, err := c.plan(restore.Options{})
+		must(t, err)
+		wantLine(t, p.Warnings, "prices: retention.ms was not checked")
 	})
 }

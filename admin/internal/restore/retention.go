@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/internal/remote/point"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol/batch"
@@ -25,17 +27,24 @@ const sampledPartitions = 4
 func (p *Plan) warnOfRetention(ctx context.Context) error {
 	topics := p.topicsIn(absent)
 	risks := make([][]string, len(topics))
-	reads, ctx := errgroup.WithContext(ctx)
+	failures := make([]error, len(topics))
+	var reads errgroup.Group
 	reads.SetLimit(parallelRequests)
 	for i, t := range topics {
-		reads.Go(func() (err error) {
-			risks[i], err = p.retentionRisks(ctx, t)
-			return err
+		reads.Go(func() error {
+			risks[i], failures[i] = p.retentionRisks(ctx, t)
+			return ctx.Err()
 		})
 	}
-	err := reads.Wait()
+	if err := reads.Wait(); err != nil {
+		return err
+	}
+	var unsampled []string
 	affected := make(map[string][]string)
 	for i, t := range topics {
+		if failures[i] != nil {
+			unsampled = append(unsampled, t.Name)
+		}
 		for _, risk := range risks[i] {
 			affected[risk] = append(affected[risk], t.Name)
 		}
@@ -43,7 +52,10 @@ func (p *Plan) warnOfRetention(ctx context.Context) error {
 	for _, risk := range slices.Sorted(maps.Keys(affected)) {
 		p.warnf("%s: %s", some(affected[risk]), risk)
 	}
-	return err
+	if len(unsampled) > 0 {
+		p.warnf("%s: retention.ms was not checked, because the first records could not be read: %v", some(unsampled), cmp.Or(failures...))
+	}
+	return nil
 }
 
 func (p *Plan) retentionRisks(ctx context.Context, t *Topic) (risks []string, err error) {
@@ -91,10 +103,16 @@ func (p *Plan) startsBefore(ctx context.Context, t *point.Topic, ms int64) (befo
 			return errSampled
 		})
 		if err != nil && !errors.Is(err, errSampled) {
-			return false, fmt.Errorf("read %s-%d: %w; %s", t.Name, index, err, verifyAdvice)
+			return false, fmt.Errorf("read %s-%d: %w", t.Name, index, adviseVerify(err))
 		}
 	}
 	return before, nil
 }
 
-const verifyAdvice = "klamm remote verify --crc names the newest point that is whole"
+// adviseVerify adds the way on from a missing or damaged object. Other errors suggest no damage.
+func adviseVerify(err error) error {
+	if !remote.IsLost(err) {
+		return err
+	}
+	return fmt.Errorf("%w; klamm remote verify --crc names the newest point that is whole", err)
+}
