@@ -54,7 +54,8 @@ func (k task) adopt(ctx context.Context, mayUpload bool) (more bool, err error) 
 			continue
 		}
 		// A segment that fails must not keep the later ones in their origin.
-		if own, copyErr := w.Adopt(ctx, w.NextUpload(), s); copyErr != nil {
+		id := k.t.attempts.idFor(w, contentOfBorrowed(s), w.NextUpload())
+		if own, copyErr := w.Adopt(ctx, id, s); copyErr != nil {
 			err, failed = cmp.Or(err, copyErr), failed+1
 		} else {
 			next, copied = next.Replace(own), copied+1

@@ -134,8 +134,11 @@ func (s *Service) watchBucket(ctx context.Context) {
 func (s *Service) checkBucket(ctx context.Context, cluster remote.Cluster, active bool) error {
 	key := cluster.MarkerKey()
 	found, err := s.store.probe(ctx, objectstore.Query{Prefix: key, Limit: 1})
-	if err != nil || !active {
+	if err != nil {
 		return err
+	}
+	if !active {
+		return s.checkWritable(ctx)
 	}
 	if len(found) > 0 {
 		return s.checkReadable(ctx, cluster)
@@ -147,6 +150,17 @@ func (s *Service) checkBucket(ctx context.Context, cluster remote.Cluster, activ
 		return s.checkReadable(ctx, cluster)
 	}
 	return noMarker(cluster)
+}
+
+// checkWritable shows a missing permission before the first tiered topic finalizes the feature.
+func (s *Service) checkWritable(ctx context.Context) error {
+	store, canRefuse := s.cfg.Store.(objectstore.WriteChecker)
+	if !canRefuse {
+		return nil
+	}
+	err := store.CheckWrite(ctx)
+	s.store.count(ctx, Put, err)
+	return err
 }
 
 // checkReadable downloads the marker before the first use of a store. A leader needs no other GET

@@ -95,3 +95,27 @@ func TestABucketIsUnusableAsSoonAsACheckMissesItsMarker(t *testing.T) {
 		}
 	})
 }
+
+type readOnlyStore struct{ *memstore.Store }
+
+func (readOnlyStore) CheckWrite(context.Context) error { return fs.ErrPermission }
+
+func TestABucketThatDeniesWritesIsUnusableBeforeItsFirstUse(t *testing.T) {
+	s := New(Config{Store: readOnlyStore{memstore.New()}}, zerolog.Nop())
+	if err := s.checkBucket(t.Context(), remote.Cluster{}, false); !errors.Is(err, fs.ErrPermission) {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestRequestsToTheSourceAreCountedAndSlowedDown(t *testing.T) {
+	source := memstore.New()
+	source.SetFaults(memstore.Faults{SlowDown: 1})
+	s := New(Config{Store: memstore.New(), Source: source}, zerolog.Nop())
+	cluster, _ := s.Bucket()
+	if _, err := cluster.Source.Get(t.Context(), "k", 0, 1); !errors.Is(err, objectstore.ErrSlowDown) {
+		t.Fatalf("got %v", err)
+	}
+	if st := s.Status(); st.Requests[Get] != 1 || st.Errors[Get] != 1 || s.source.limit != maxRequests/2 || s.store.limit != maxRequests {
+		t.Errorf("counted %+v, and the limits are %v for the source and %v for the bucket", st, s.source.limit, s.store.limit)
+	}
+}

@@ -26,6 +26,7 @@ type partition struct {
 
 	// These belong to the running task.
 	writer          *remote.Writer // of the last epoch in which this replica led
+	attempts        attempts
 	collectAt       time.Time
 	lostManifestErr error // reports what the last collection has left to the operator
 	poll            poll

@@ -71,6 +71,7 @@ type Service struct {
 	cfg    Config
 	log    zerolog.Logger
 	store  *limitedStore
+	source *limitedStore // nil without Config.Source
 	backup Backup
 	image  atomic.Pointer[metadata.Image]
 	limits atomic.Pointer[config.RemoteLimits]
@@ -110,6 +111,9 @@ func New(cfg Config, log zerolog.Logger) *Service {
 	}
 	s.indexing = semaphore.NewWeighted(int64(max(runtime.GOMAXPROCS(0)/4, 1)))
 	s.store = newLimitedStore(cfg.Store, s.bucket.wake)
+	if cfg.Source != nil {
+		s.source = newLimitedStore(cfg.Source, nil) // Its failures say nothing about the cluster's own bucket.
+	}
 	s.image.Store(metadata.Empty())
 	s.limits.Store(&config.RemoteLimits{})
 	return s
@@ -147,7 +151,11 @@ func (s *Service) resume() {
 // cluster returns the cluster's part of the bucket, and false while no topic has been tiered.
 func (s *Service) cluster() (remote.Cluster, bool) {
 	id, active := s.image.Load().RemoteStore()
-	return remote.Cluster{Store: s.store, ID: id, Source: s.cfg.Source}, active
+	cluster := remote.Cluster{Store: s.store, ID: id}
+	if s.source != nil {
+		cluster.Source = s.source
+	}
+	return cluster, active
 }
 
 // Run works until ctx ends. No failure of the bucket ends it.

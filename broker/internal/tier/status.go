@@ -3,6 +3,7 @@ package tier
 import (
 	"time"
 
+	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -97,17 +98,31 @@ type Status struct {
 	IsSweeper bool
 	// FormerStores still have objects, but are not in the metadata.
 	FormerStores []protocol.UUID
-	// These count since the start, by Operation.
+	// Expiry is set while the bucket announces that a lifecycle rule will delete an object.
+	Expiry *objectstore.Expiry
+	// These count since the start, by Operation. They include the source of restores.
 	Requests, Errors, Bytes [Operations]int64
 	// CachedBytes is the memory of downloaded records.
 	CachedBytes int64
 }
 
+func (st *Status) addRequests(store *limitedStore) {
+	for op := range Operations {
+		st.Requests[op] += store.requests[op].Load()
+		st.Errors[op] += store.errors[op].Load()
+		st.Bytes[op] += store.bytes[op].Load()
+	}
+}
+
 // Status makes no request.
 func (s *Service) Status() (out Status) {
 	out.IsSweeper = s.Sweeper() == s.cfg.Node
-	for op := range Operations {
-		out.Requests[op], out.Errors[op], out.Bytes[op] = s.store.requests[op].Load(), s.store.errors[op].Load(), s.store.bytes[op].Load()
+	out.addRequests(s.store)
+	if s.source != nil {
+		out.addRequests(s.source)
+	}
+	if store, hasRules := s.cfg.Store.(objectstore.Expirer); hasRules {
+		out.Expiry = store.Expiry()
 	}
 	s.bucket.mu.Lock()
 	out.Bucket = s.bucket.failure

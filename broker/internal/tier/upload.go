@@ -116,6 +116,7 @@ func (k task) uploadOne(ctx context.Context, id remote.ID, export *storage.Expor
 	if k.s.indexing.Release(1); err != nil {
 		return remote.Segment{}, err
 	}
+	id = k.t.attempts.idFor(k.t.writer, contentOf(export, crc), id)
 	return k.t.folder.Upload(ctx, id, export, index, crc, time.Now())
 }
 
