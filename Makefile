@@ -93,6 +93,7 @@ soak-packages:
 	$(TEST) -count 1 -timeout 30m ./storage -args -all-faults -compaction-seeds 2000
 	$(TEST) -count 1 -timeout 10m ./broker/coordinator/group -args -modern-seeds 5000
 	KLAMM_SOAK=1 $(TEST) -count 1 -timeout 10m ./raftlog -run TestEveryStepOfAVoterChange
+	KLAMM_SOAK=1 $(TEST) -count 1 -timeout 20m -v ./broker/internal/backup -run TestCostOfAThinnedMonth
 	RAPID_SEED=0 RAPID_CHECKS=5000 $(TEST) -count 1 -timeout 10m $$(grep -rlF --include='*_test.go' 'rapid.Check(' . | xargs -n 1 dirname | sort -u)
 
 # A simulation uses one core, so each half of the seeds runs in two processes.

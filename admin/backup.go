@@ -21,6 +21,8 @@ type (
 	BackupStore = backups.Store
 	// BackupCheck is the result of VerifyBackup.
 	BackupCheck = remotecheck.BackupResult
+	// VerifyOptions select what VerifyBackupWith and VerifyRemoteWith check.
+	VerifyOptions = remotecheck.Options
 )
 
 // BackupStores lists the backups in a bucket. ownID is RemoteStatus.StoreID, or empty without a cluster.
@@ -39,24 +41,31 @@ func FindBackup(ctx context.Context, bucket config.Remote, id string) (BackupSto
 
 // VerifyBackup checks the objects of all points, for the given topics or for all. With crc it downloads them.
 func VerifyBackup(ctx context.Context, s BackupStore, crc bool, topics ...string) (*BackupCheck, error) {
-	return remotecheck.CheckBackup(ctx, s.Backup, s.Points, crc, topics)
+	return VerifyBackupWith(ctx, s, VerifyOptions{CRC: crc, Topics: topics})
 }
 
-// PointRelease describes a recovery point that is held, because it may have the last copy of records.
+// VerifyBackupWith is VerifyBackup with further options.
+func VerifyBackupWith(ctx context.Context, s BackupStore, o VerifyOptions) (*BackupCheck, error) {
+	return remotecheck.CheckBackup(ctx, s.Backup, s.Points, o)
+}
+
+// PointRelease describes a recovery point that is held, because it may have the last copy of records,
+// or that is the newest of some that the bucket has lost.
 type PointRelease struct {
 	PointMs int64        `json:"pointMs"`
 	Holds   []point.Hold `json:"holds"`
+	Loss    *point.Loss  `json:"loss,omitempty"`
 
 	backup point.Backup
 }
 
-// PlanPointRelease finds the holds of one of this cluster's points. It refuses a point that has none.
+// PlanPointRelease finds the holds or the loss of one of this cluster's points. It refuses a point that has neither.
 func (c *Client) PlanPointRelease(ctx context.Context, bucket config.Remote, at time.Time) (*PointRelease, error) {
 	status, err := c.RemoteStatus(ctx)
 	if err != nil {
 		return nil, err
 	}
-	plan := &PointRelease{PointMs: at.UnixMilli()}
+	plan := &PointRelease{PointMs: at.UnixMilli(), Holds: []point.Hold{}}
 	if plan.backup.Cluster, err = status.open(ctx, bucket); err != nil {
 		return nil, err
 	}
@@ -70,16 +79,25 @@ func (c *Client) PlanPointRelease(ctx context.Context, bucket config.Remote, at 
 			plan.Holds = append(plan.Holds, h)
 		}
 	}
+	for _, l := range newest.Losses {
+		if l.Released {
+			continue
+		}
+		held = append(held, grammar.FormatTime(l.ToMs))
+		if l.ToMs == plan.PointMs {
+			plan.Loss = &l
+		}
+	}
 	switch {
 	case len(held) == 0:
-		return nil, errors.New("no recovery point is held")
-	case len(plan.Holds) == 0:
-		return nil, fmt.Errorf("no recovery point of %s is held; these are: %s", grammar.FormatTime(plan.PointMs), strings.Join(slices.Compact(held), ", "))
+		return nil, errors.New("no recovery point is held or reported as lost")
+	case len(plan.Holds) == 0 && plan.Loss == nil:
+		return nil, fmt.Errorf("no recovery point of %s is held or reported as lost; these are: %s", grammar.FormatTime(plan.PointMs), strings.Join(slices.Compact(held), ", "))
 	}
 	return plan, nil
 }
 
-// Release ends the holds, so that the point expires like any other.
+// Release ends the holds, so that the point expires like any other, and ends the report of its loss.
 func (r *PointRelease) Release(ctx context.Context) error {
 	if r.backup.Store == nil {
 		return errors.New("the plan is not from PlanPointRelease")

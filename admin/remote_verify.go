@@ -35,6 +35,12 @@ const parallelRemoteChecks = 8
 // VerifyRemote checks that a bucket has the tiered records and the backup of the given topics, or of
 // all. With crc it downloads every object. It writes nothing.
 func (c *Client) VerifyRemote(ctx context.Context, bucket config.Remote, crc bool, topics ...string) (*RemoteVerification, error) {
+	return c.VerifyRemoteWith(ctx, bucket, VerifyOptions{CRC: crc, Topics: topics})
+}
+
+// VerifyRemoteWith is VerifyRemote with further options. It writes to the bucket only with Repair.
+func (c *Client) VerifyRemoteWith(ctx context.Context, bucket config.Remote, o VerifyOptions) (*RemoteVerification, error) {
+	topics := o.Topics
 	status, err := c.RemoteStatus(ctx)
 	if err != nil {
 		return nil, err
@@ -45,8 +51,8 @@ func (c *Client) VerifyRemote(ctx context.Context, bucket config.Remote, crc boo
 	}
 	backup, result := point.Backup{Cluster: cluster}, new(RemoteVerification)
 	points, err := backups.Points(ctx, backup)
-	if err == nil && (len(points) > 0 || status.Backup != nil) {
-		result.Backup, err = remotecheck.CheckBackup(ctx, backup, points, crc, topics)
+	if err == nil && (len(points) > 0 || status.Backup != nil || !o.At.IsZero()) {
+		result.Backup, err = remotecheck.CheckBackup(ctx, backup, points, o)
 	} else if err == nil && len(topics) > 0 {
 		status, err = c.RemoteStatus(ctx, topics...) // it refuses those that are not tiered
 	}
@@ -60,7 +66,7 @@ func (c *Client) VerifyRemote(ctx context.Context, bucket config.Remote, crc boo
 			return slices.ContainsFunc(status.Partitions, func(p RemotePartition) bool { return p.Topic == name })
 		})))
 	}
-	checker := remotecheck.Checker{Cluster: cluster, CRC: crc, Describe: c.describeAgain}
+	checker := remotecheck.Checker{Cluster: cluster, CRC: o.CRC, Describe: c.describeAgain}
 	result.Partitions, result.HiddenTopics = make([]RemoteCheck, len(status.Partitions)), status.HiddenTopics
 	checks, ctx := errgroup.WithContext(ctx)
 	checks.SetLimit(parallelRemoteChecks)

@@ -18,6 +18,9 @@ type Backup struct {
 const (
 	backupIntervalKey = "klamm.backup.interval.ms"
 	backupExcludeKey  = "klamm.backup.exclude.topics"
+	// These delete points, so like the delay they can be set only in a broker's file.
+	backupHourlyKey = "klamm.backup.hourly.after.ms"
+	backupDailyKey  = "klamm.backup.daily.after.ms"
 )
 
 func isBackupKey(name string) bool { return name == backupIntervalKey || name == backupExcludeKey }
@@ -37,6 +40,8 @@ func validateBackup(props map[string]string, perBroker bool, now, next Layers) e
 	for _, name := range sortedNames(props) {
 		switch {
 		case !strings.HasPrefix(name, "klamm.backup."):
+		case name == backupHourlyKey || name == backupDailyKey:
+			return errorf("%s cannot be changed at run time; set it in the files of all brokers", name)
 		case !isBackupKey(name):
 			return errorf("Unknown config %s; a backup has %s and %s", name, backupIntervalKey, backupExcludeKey)
 		case perBroker:

@@ -2,11 +2,13 @@ package role
 
 import (
 	"math"
+	"time"
 
 	"github.com/klamm/klamm/broker/internal/backup"
 	"github.com/klamm/klamm/broker/internal/restore"
 	"github.com/klamm/klamm/broker/internal/txn"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/remote/point"
 	"github.com/klamm/klamm/internal/wire/remotereport"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
@@ -24,11 +26,18 @@ func (s *services) newBackup(settings config.Backup) {
 		Dial:          s.peerDialer("backup", client.Config{MaxFrame: math.MaxInt32}),
 		ActivateStore: backup.StoreActivator(s.requests),
 		DeleteDelay:   s.Config.Remote.DeleteDelay, ObjectBytes: s.Simulation.ObjectBytes,
+		Schedule: point.Schedule{HourlyAfter: s.duration("klamm.backup.hourly.after.ms"), DailyAfter: s.duration("klamm.backup.daily.after.ms")},
+		Now:      s.Now, FS: s.FS, Dir: s.Config.Dirs.Metadata,
 	}, s.RequestLog)
 	s.backup.SetSettings(backup.Settings(settings))
 	s.restores = restore.New(restore.Config{
 		Node: s.Config.Node.ID, Replicas: s.replicas, Tier: s.tier, Finish: restore.Finisher(s.requests, s.broker.Image),
 	}, s.RequestLog)
+}
+
+// duration returns the value of a key in milliseconds, up to the longest duration.
+func (r *role) duration(key string) time.Duration {
+	return time.Duration(min(r.Config.Value(key).Int, math.MaxInt64/int64(time.Millisecond))) * time.Millisecond
 }
 
 // cleanerLimit returns the offset up to which a replica may be compacted.

@@ -67,11 +67,16 @@ func (b backupState) problems() (all []problem.Problem) {
 	}
 	if b.now.Sub(b.LostAt) < 24*time.Hour {
 		all = append(all, problem.New(problem.BackupObjectsLost,
-			"broker %d has found %d object(s) of the backup missing or too short since its start; check the bucket's lifecycle rules, and run klamm remote verify", b.broker, b.LostObjects))
+			"broker %d has found %d object(s) of the backup missing, archived or damaged since its start; check the bucket's lifecycle rules, and run klamm remote verify", b.broker, b.LostObjects))
 	}
 	if b.Coordinator == b.broker { // the other brokers would repeat these
 		for _, h := range b.holds() {
 			all = append(all, holdProblem(h))
+		}
+		for _, l := range b.losses() {
+			all = append(all, problem.New(problem.BackupPointsLost,
+				"the bucket has lost %s, which had not expired; find out who or what has deleted them, check the rest with klamm remote verify, then run klamm remote release --point %s",
+				l, pointTime(l.ToMs)))
 		}
 	}
 	return all
@@ -117,14 +122,15 @@ func (b backupState) holds() []point.Hold {
 	})
 }
 
+// losses returns those that no operator has accepted.
+func (b backupState) losses() []point.Loss {
+	return slices.DeleteFunc(slices.Clone(b.Newest.Losses), func(l point.Loss) bool { return l.Released })
+}
+
 func holdProblem(h point.Hold) problem.Problem {
-	event := "has lost committed records"
-	if h.Vanished {
-		event = "has left the metadata without a confirmed deletion"
-	}
 	return problem.New(problem.BackupHeld,
 		"topic %s %s, so the recovery point of %s and all later ones do not expire; restore the records that are needed, then run klamm remote release --point %[3]s",
-		h.Topic, event, pointTime(h.PointMs)).OfTopic(h.Topic)
+		h.Topic, h.Cause(), pointTime(h.PointMs)).OfTopic(h.Topic)
 }
 
 // backupSummary is for the health check. It is nil if the backup is off.
@@ -148,6 +154,14 @@ func (b backupState) report() *remotereport.Backup {
 	out := &remotereport.Backup{IntervalMs: b.Interval.Milliseconds(), Coordinator: int32(b.Coordinator), NewestMs: b.Newest.ID.TimeMs, AtomicMs: b.Newest.AtomicMs}
 	for _, h := range b.holds() {
 		out.HeldMs = append(out.HeldMs, h.PointMs)
+	}
+	for _, l := range b.losses() {
+		out.LostMs = append(out.LostMs, l.ToMs)
+	}
+	for _, t := range b.Newest.Topics {
+		if t.Excluded {
+			out.ExcludedTopics++
+		}
 	}
 	slices.Sort(out.HeldMs)
 	out.HeldMs = slices.Compact(out.HeldMs)

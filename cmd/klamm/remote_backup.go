@@ -56,6 +56,12 @@ func printBackupStatus(table table, s *admin.RemoteStatus) {
 		for _, ms := range b.HeldMs {
 			table.row("held point", pointAge(ms))
 		}
+		for _, ms := range b.LostMs {
+			table.row("lost points up to", pointAge(ms))
+		}
+		if b.ExcludedTopics > 0 {
+			table.row("excluded topics", b.ExcludedTopics)
+		}
 	}
 	if len(s.Restores) > 0 {
 		table.section("RESTORED TOPIC", "FROM STORE", "POINT", "STATE", "ERROR")
@@ -89,13 +95,13 @@ func printStores(w io.Writer, stores []admin.BackupStore, withPoints bool) error
 	return table.Flush()
 }
 
-func verifyOffline(cmd *cobra.Command, flags *clusterFlags, backup *backupFlags, crc bool, topics []string) error {
+func verifyOffline(cmd *cobra.Command, flags *clusterFlags, backup *backupFlags, options admin.VerifyOptions) error {
 	store, err := backup.find(cmd)
 	if err != nil {
 		return err
 	}
 	result := &admin.RemoteVerification{Partitions: []admin.RemoteCheck{}}
-	if result.Backup, err = admin.VerifyBackup(cmd.Context(), store, crc, topics...); err != nil {
+	if result.Backup, err = admin.VerifyBackupWith(cmd.Context(), store, options); err != nil {
 		return err
 	}
 	return errors.Join(show(cmd, flags, result, printRemoteVerification), backupVerdict(result.Backup))
@@ -113,6 +119,12 @@ func printBackupCheck(w io.Writer, b *admin.BackupCheck) error {
 		}
 		faults = append(faults, text)
 	}
+	for _, l := range b.Missing {
+		faults = append(faults, "the bucket has lost "+l.String())
+	}
+	if b.Repairing > 0 {
+		table.row("repair", fmt.Sprintf("the brokers check %d object(s) within an hour, and replace those that the newest point needs", b.Repairing))
+	}
 	table.notes("fault", faults)
 	return table.Flush()
 }
@@ -122,8 +134,10 @@ func backupVerdict(b *admin.BackupCheck) error {
 	case b == nil:
 	case len(b.Faults) > 0:
 		return fmt.Errorf("%d object(s) of the backup are missing or damaged; see docs/backup.md#check-a-backup", len(b.Faults))
+	case len(b.Missing) > 0:
+		return errors.New("recovery points are missing; see docs/backup.md#check-a-backup")
 	case b.NewestWholeMs == 0:
-		return errors.New("the backup has no atomic recovery point; klamm cluster health says why")
+		return errors.New("no atomic recovery point is among those checked; klamm cluster health says why")
 	}
 	return nil
 }
@@ -142,7 +156,11 @@ func releasePoint(cmd *cobra.Command, flags *clusterFlags, store *bucketFlags, t
 		if err != nil {
 			return err
 		}
-		if proceed, err := preview(cmd, flags, plan, printPointRelease, "Let this point expire, although it may have the last copy of records?"); !proceed {
+		question := "Let this point expire, although it may have the last copy of records?"
+		if len(plan.Holds) == 0 {
+			question = "Stop reporting this loss?"
+		}
+		if proceed, err := preview(cmd, flags, plan, printPointRelease, question); !proceed {
 			return err
 		}
 		if err := plan.Release(ctx); err != nil {
@@ -153,13 +171,14 @@ func releasePoint(cmd *cobra.Command, flags *clusterFlags, store *bucketFlags, t
 }
 
 func printPointRelease(w io.Writer, r *admin.PointRelease) error {
+	if r.Loss != nil {
+		if _, err := fmt.Fprintln(w, "the bucket has lost", r.Loss); err != nil || len(r.Holds) == 0 {
+			return err
+		}
+	}
 	table := newTable(w, "TOPIC", "TOPIC ID", "HELD SINCE", "REASON")
 	for _, h := range r.Holds {
-		reason := "it has lost committed records"
-		if h.Vanished {
-			reason = "it has left the metadata"
-		}
-		table.row(h.Topic, h.TopicID, grammar.FormatTime(h.SinceMs), reason)
+		table.row(h.Topic, h.TopicID, grammar.FormatTime(h.SinceMs), "it "+h.Cause())
 	}
 	return table.Flush()
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -60,32 +61,42 @@ func (f *bucketFlags) loadNode(cmd *cobra.Command) (*config.Config, error) {
 func newRemoteVerifyCommand() *cobra.Command {
 	var flags clusterFlags
 	var store backupFlags
-	var crc, offline bool
+	var options admin.VerifyOptions
+	var offline bool
+	var at string
 	cmd := &cobra.Command{
 		Use:   "verify [TOPIC...]",
 		Short: "Verify that the bucket has the records of tiered topics and of the backup",
 		Long: `Check that each object in a partition's manifest exists with its size, and that the manifest
-reaches the leader's local records. Check the objects of all recovery points, and name the newest
-point that is whole. Only --crc finds damage within an object.
+reaches the leader's local records. Check the objects of all recovery points, name the newest
+point that is whole, and list the points that are missing. Only --crc finds damage within an
+object. With --repair, the brokers then upload the records of damaged backup objects again.
 
 The command reads the bucket itself, and asks the brokers for the offsets, which needs Describe
-on the cluster and on the topics. It changes nothing, and exits with 0 if it has checked every
-partition and found no fault. With --offline or --store, it checks only the backup, and needs
+on the cluster and on the topics. It exits with 0 if it has checked every partition and found
+no fault. With --offline or --store, it checks only the backup, and needs
 no cluster.`,
 		Example: `  klamm remote verify -c server.properties -b broker1:9092
   klamm remote verify orders --crc -c server.properties
-  klamm remote verify --offline -c server.properties`,
+  klamm remote verify --offline --at 2h -c server.properties`,
 		ValidArgsFunction: flags.completeTopics,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			options.Topics, options.CRC = wholeTopics(args), options.CRC || options.Repair
+			if cmd.Flags().Changed("at") {
+				var err error
+				if options.At, err = grammar.Time(at, time.Now()); err != nil {
+					return usagef("--at: %w", err)
+				}
+			}
 			if offline || store.store != "" {
-				return verifyOffline(cmd, &flags, &store, crc, wholeTopics(args))
+				return verifyOffline(cmd, &flags, &store, options)
 			}
 			bucket, err := store.load(cmd)
 			if err != nil {
 				return err
 			}
 			return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
-				result, err := c.VerifyRemote(ctx, bucket, crc, wholeTopics(args)...)
+				result, err := c.VerifyRemoteWith(ctx, bucket, options)
 				if err != nil {
 					return err
 				}
@@ -95,7 +106,9 @@ no cluster.`,
 	}
 	flags.register(cmd)
 	store.register(cmd)
-	cmd.Flags().BoolVar(&crc, "crc", false, "download every object, and check its CRCs")
+	cmd.Flags().BoolVar(&options.CRC, "crc", false, "download every object, and check its CRCs")
+	cmd.Flags().BoolVar(&options.Repair, "repair", false, "like --crc, and ask the brokers to replace damaged objects of the backup")
+	cmd.Flags().StringVar(&at, "at", "", "check only the newest recovery point up to this time, such as 0s for now, or 2h for that long ago")
 	cmd.Flags().BoolVar(&offline, "offline", false, "check only the backup, without a cluster")
 	return cmd
 }

@@ -80,7 +80,7 @@ func TestBrokenTopicIsNotReplacedByANamesake(t *testing.T) {
 
 func TestOnlyExpiredPointsMayLackTieredObjects(t *testing.T) {
 	s, bucket := history(t, "xxxxxa", 4)
-	r, err := remotecheck.CheckBackup(t.Context(), s.Backup, s.Points, true, nil)
+	r, err := remotecheck.CheckBackup(t.Context(), s.Backup, s.Points, remotecheck.Options{CRC: true})
 	if err != nil || r.Expired != 3 || r.Broken != 2 || r.NewestWholeMs != 6 || len(r.Faults) != 1 || r.Faults[0].OldestMs != 4 {
 		t.Errorf("got %+v and %v", r, err)
 	}

@@ -2,7 +2,9 @@ package remotecheck
 
 import (
 	"context"
+	"maps"
 	"slices"
+	"sync"
 
 	"golang.org/x/sync/errgroup"
 
@@ -20,21 +22,29 @@ type Lost struct {
 	// topic is empty for a point's own object and its metadata. tiered is set if the object belongs to tiered storage.
 	topic  string
 	tiered bool
+	// damaged is set for a data object that exists, and fails its checksums.
+	damaged point.Object
 }
 
 // Points checks recovery points that were listed before its first use. It looks at each object
 // once, and is not safe for concurrent use.
 type Points struct {
 	Backup point.Backup
-	// CRC makes it download the batches. Otherwise it checks the sizes of their objects.
+	// CRC makes it download the tiered segments, and collect the other batches for checkCollected.
+	// Otherwise it checks the sizes of their objects.
 	CRC bool
 	// Includes selects the topics.
 	Includes func(topic string) bool
 
 	objects   objects
-	ranges    memo[span, []Lost]
+	metadata  memo[span, []Lost]
 	pages     memo[span, []point.Extent]
 	manifests memo[span, []Lost]
+
+	mu sync.Mutex
+	// collected has the ranges of batches by their positions. damaged has the results of checkCollected.
+	collected map[point.Object]map[int64]point.Range
+	damaged   map[span][]Lost
 }
 
 // span names a part of an object: by bytes, or by offsets for a manifest.
@@ -50,7 +60,7 @@ func (c *Points) spanOf(r point.Range) span {
 // Check returns the lost objects of a point, once for each use. An error says nothing about them.
 func (c *Points) Check(ctx context.Context, p *point.Point) ([]Lost, error) {
 	c.objects.crc = c.CRC
-	ofMetadata, err := c.checkRange(ctx, p.Metadata.Range, true)
+	ofMetadata, err := c.checkMetadata(ctx, p.Metadata.Range)
 	if err != nil {
 		return nil, err
 	}
@@ -95,7 +105,7 @@ func (c *Points) checkPartition(ctx context.Context, t *point.Topic, index int32
 			return nil, failed
 		}
 		for _, e := range point.Above(extents, p.From) {
-			if !add(c.checkRange(ctx, e.Range, c.CRC)) {
+			if !add(c.checkBatches(ctx, e.Range)) {
 				return nil, failed
 			}
 		}
@@ -124,18 +134,74 @@ func (c *Points) expand(ctx context.Context, e point.Extent) ([]point.Extent, er
 	})
 }
 
-func (c *Points) checkRange(ctx context.Context, r point.Range, download bool) ([]Lost, error) {
+// checkListed compares a range with the listing of the data objects.
+func (c *Points) checkListed(ctx context.Context, r point.Range) ([]Lost, error) {
 	s := c.spanOf(r)
 	sizes, err := c.objects.sizes(ctx, c.Backup.Store, c.Backup.DataKey(""))
 	if err != nil {
 		return nil, err
 	}
-	if err := checkSize(sizes, s.key, sizes[s.key] >= s.to); err != nil || !download {
-		return classify(s.key, false, err)
+	return classify(s.key, false, checkSize(sizes, s.key, sizes[s.key] >= s.to))
+}
+
+func (c *Points) checkMetadata(ctx context.Context, r point.Range) ([]Lost, error) {
+	if lost, err := c.checkListed(ctx, r); err != nil || lost != nil {
+		return lost, err
 	}
-	return c.ranges.get(s, func() ([]Lost, error) {
-		return classify(s.key, false, retry(ctx, remote.IsLost, func() error { return c.Backup.Check(ctx, r) }))
+	return c.metadata.get(c.spanOf(r), func() ([]Lost, error) {
+		lost, err := c.download(ctx, []point.Range{r})
+		return lost[c.spanOf(r)], err
 	})
+}
+
+func (c *Points) checkBatches(ctx context.Context, r point.Range) ([]Lost, error) {
+	if lost, err := c.checkListed(ctx, r); err != nil || lost != nil || !c.CRC {
+		return lost, err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.collected == nil {
+		c.collected, c.damaged = make(map[point.Object]map[int64]point.Range), make(map[span][]Lost)
+	}
+	if c.collected[r.Object] == nil {
+		c.collected[r.Object] = make(map[int64]point.Range)
+	}
+	c.collected[r.Object][r.Position] = r
+	return c.damaged[c.spanOf(r)], nil
+}
+
+// checkCollected reads each data object of the points checked so far with one request, however many
+// partitions and points share it. If it finds damage, checking the points again shows which have that.
+func (c *Points) checkCollected(ctx context.Context) (foundDamage bool, _ error) {
+	checks, ctx := errgroup.WithContext(ctx)
+	checks.SetLimit(parallelPartitions)
+	for _, ranges := range c.collected {
+		checks.Go(func() error {
+			lost, err := c.download(ctx, slices.SortedFunc(maps.Values(ranges), point.ByPosition))
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			maps.Copy(c.damaged, lost)
+			return err
+		})
+	}
+	err := checks.Wait()
+	return len(c.damaged) > 0, err
+}
+
+// download returns those ranges of one object that fail their checksums.
+func (c *Points) download(ctx context.Context, ranges []point.Range) (map[span][]Lost, error) {
+	var faults []error
+	err := retry(ctx, remote.IsLost, func() (err error) {
+		faults, err = c.Backup.Check(ctx, ranges)
+		return err
+	})
+	lost := make(map[span][]Lost)
+	for i, fault := range faults {
+		if s := c.spanOf(ranges[i]); fault != nil {
+			lost[s] = []Lost{{Key: s.key, Message: fault.Error(), damaged: ranges[i].Object}}
+		}
+	}
+	return lost, err
 }
 
 func (c *Points) checkManifest(ctx context.Context, t *point.Topic, index int32) ([]Lost, error) {

@@ -38,8 +38,12 @@ func (a *attempt) assemble() *point.Point {
 	}
 	slices.SortFunc(p.Topics, func(a, b point.Topic) int { return strings.Compare(a.ID, b.ID) })
 	for _, t := range a.previous.Topics {
-		if p.Topic(t.ID) == nil && !t.Excluded {
-			a.hold(p, t, true)
+		switch now := p.Topic(t.ID); {
+		case t.Excluded:
+		case now == nil:
+			a.hold(p, t, point.Hold{Vanished: true})
+		case now.Excluded && slices.ContainsFunc(t.Partitions, func(p point.Partition) bool { return p.End > p.Start }):
+			a.hold(p, t, point.Hold{Excluded: true})
 		}
 	}
 	p.ID = point.ID{TimeMs: a.TimeMs, PreviousMs: a.previous.ID.TimeMs, Broker: a.s.cfg.Node, Atomic: len(p.Flaws) == 0}
@@ -101,7 +105,7 @@ func (a *attempt) assembleTopic(p *point.Point, t *metadata.Topic, reports map[r
 				partition = *r.written.Partition
 			}
 			if r.written.LostRecords {
-				a.hold(p, out, false)
+				a.hold(p, out, point.Hold{})
 			}
 		}
 		if partition.Behind = reason != ""; partition.Behind && !out.Excluded {
@@ -134,10 +138,11 @@ func addFlaw(p *point.Point, topic, format string, args ...any) {
 	}
 }
 
-// hold keeps the last point that has records of a topic which the cluster now lacks. Collection
-// keeps the atomic point before it too. No earlier hold names that point, so no earlier release does.
-func (a *attempt) hold(p *point.Point, t point.Topic, vanished bool) {
-	h := point.Hold{PointMs: a.previous.ID.TimeMs, SinceMs: a.TimeMs, Vanished: vanished, Topic: t.Name, TopicID: t.ID}
+// hold keeps the last point that has records of a topic which later points lack, for the cause
+// in h. Collection keeps the atomic point before it too. No earlier hold names that point, so no
+// earlier release does.
+func (a *attempt) hold(p *point.Point, t point.Topic, h point.Hold) {
+	h.PointMs, h.SinceMs, h.Topic, h.TopicID = a.previous.ID.TimeMs, a.TimeMs, t.Name, t.ID
 	if n := len(p.Holds); n == 0 || p.Holds[n-1] != h {
 		p.Holds = append(p.Holds, h)
 	}
@@ -152,6 +157,8 @@ type checkpoint struct {
 
 // complete adds the metadata and the retention to a point, and writes it.
 func (s *Service) complete(ctx context.Context, b point.Backup, a *attempt, p *point.Point) (err error) {
+	p.ExpiredMs = max(a.previous.ExpiredMs, a.TimeMs-s.cfg.DeleteDelay.Milliseconds())
+	s.recordLosses(p, a.previous)
 	if err := endHolds(ctx, b, p); err != nil {
 		return err
 	}
@@ -160,6 +167,7 @@ func (s *Service) complete(ctx context.Context, b point.Backup, a *attempt, p *p
 		p.KeepFromMs = min(p.KeepFromMs, h.PointMs)
 	}
 	p.OldestMs = max(cmp.Or(a.previous.OldestMs, a.TimeMs), s.oldestMs.Load())
+	p.Thinning = s.nextThinning(a.previous)
 	p.Metadata = a.previous.Metadata
 	if digest := a.image.Digest(); s.checkpoint != (checkpoint{p.Metadata.Object, digest}) || slices.Contains(a.Lost, p.Metadata.Object) {
 		name := s.newObject(a.TimeMs)
@@ -173,4 +181,17 @@ func (s *Service) complete(ctx context.Context, b point.Backup, a *attempt, p *p
 		s.checkpoint = checkpoint{name, digest}
 	}
 	return retry(ctx, func() error { return b.Write(ctx, p) })
+}
+
+// nextThinning returns what the last collection has planned, unless the previous point has a later
+// plan, or is from another chain of points.
+func (s *Service) nextThinning(previous *point.Point) point.Thinning {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	planned := s.thinning
+	s.thinning = point.Thinning{}
+	if planned.BeforeMs < previous.Thinning.BeforeMs || planned.BeforeMs > previous.ID.TimeMs {
+		return previous.Thinning
+	}
+	return planned
 }

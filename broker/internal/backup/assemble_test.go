@@ -121,7 +121,9 @@ func TestAssemble(t *testing.T) {
 		{name: "there is no leader", records: []record.Record{election(ordersID, protocol.NoNode)}, want: "end 5 behind; flaw orders-0: it has no leader"},
 		{
 			name: "an excluded topic has no leader", records: []record.Record{election(ordersID, protocol.NoNode)},
-			change: func(a *attempt, _ *member) { a.Excluded = map[string]bool{orders.TopicID: true} }, want: "end 5 behind",
+			change: func(a *attempt, _ *member) {
+				a.Excluded, a.previous.Topics[0].Excluded = map[string]bool{orders.TopicID: true}, true
+			}, want: "end 5 behind",
 		},
 		{
 			name: "transactions were not held", change: func(_ *attempt, m *member) { m.released.HoldError = "too slow" },

@@ -11,7 +11,8 @@ import (
 const (
 	// fanout extents of one level become one of the next.
 	fanout = 16
-	// maxSharedAge is when a partition leaves a shared object at the latest.
+	// maxSharedAge is when a partition leaves a shared object at the latest. With thinning, it does
+	// so at the start of each day instead.
 	maxSharedAge = 6 * time.Hour
 	// agedLevel is the level of an extent that was merged because of its age.
 	agedLevel = 100
@@ -20,10 +21,11 @@ const (
 // sizes derives the thresholds from Config.ObjectBytes. The comments give the defaults.
 type sizes int64
 
-func (s sizes) object() int64  { return int64(s) }
-func (s sizes) own() int64     { return int64(s) / 4 }   // 16 MiB get an object of their own
-func (s sizes) agedOwn() int64 { return int64(s) / 64 }  // so does 1 MiB after maxSharedAge
-func (s sizes) tiny() int64    { return int64(s) >> 14 } // 4 KiB are merged at once
+func (s sizes) object() int64   { return int64(s) }
+func (s sizes) own() int64      { return int64(s) / 4 }   // 16 MiB get an object of their own
+func (s sizes) agedOwn() int64  { return int64(s) / 64 }  // so does 1 MiB after maxSharedAge
+func (s sizes) dailyOwn() int64 { return int64(s) >> 10 } // and 64 KiB at the start of a day
+func (s sizes) tiny() int64     { return int64(s) >> 14 } // 4 KiB are merged at once
 
 // merge says how the next batches of a partition are stored.
 type merge struct {
@@ -47,12 +49,31 @@ func (s sizes) appendOnly(extents []point.Extent, newBytes int64) merge {
 	return merge{keep: len(extents), shared: newBytes < s.own()}
 }
 
-func (s sizes) merge(extents []point.Extent, newBytes, nowMs int64) merge {
+// moment is the time of a round.
+type moment struct {
+	timeMs, previousMs int64
+	// thinned is set if the first points of hours and days outlive the others. Each would keep all the
+	// small extents that it lists, so it gets as few as possible.
+	thinned bool
+}
+
+func (t moment) begins(period time.Duration) bool {
+	return t.thinned && point.Begins(period, t.previousMs, t.timeMs)
+}
+
+func (s sizes) merge(extents []point.Extent, newBytes int64, now moment) merge {
 	first, m := firstShared(extents), s.appendOnly(extents, newBytes)
 	switch total := point.Bytes(extents[first:]) + newBytes; {
+	case now.begins(point.Day):
+		return merge{keep: first, shared: total < s.dailyOwn(), level: agedLevel}
+	case now.begins(time.Hour) && total < s.own():
+		for m.keep > first && extents[m.keep-1].Level < agedLevel {
+			m.keep--
+		}
+		return merge{keep: m.keep, shared: true, level: agedLevel}
 	case first == len(extents):
 		return m
-	case nowMs-extents[first].Object.TimeMs() > maxSharedAge.Milliseconds():
+	case !now.thinned && now.timeMs-extents[first].Object.TimeMs() > maxSharedAge.Milliseconds():
 		return merge{keep: first, shared: total < s.agedOwn(), level: agedLevel}
 	case newBytes == 0:
 		return m

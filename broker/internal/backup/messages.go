@@ -43,10 +43,15 @@ type request struct {
 	IntervalMs int64           `json:"intervalMs,omitempty"`
 	Excluded   map[string]bool `json:"excluded,omitempty"` // by topic ID
 	Lost       []point.Object  `json:"lost,omitempty"`
+	// Thinned is set if older points are thinned out, so that the first of each hour and day should be compact.
+	Thinned bool `json:"thinned,omitempty"`
 }
 
 type response struct {
 	Error string `json:"error,omitempty"`
+
+	// NowMs is the broker's clock at stepPrepare. Earlier releases send none.
+	NowMs int64 `json:"nowMs,omitempty"`
 
 	// These are for stepRelease. HoldError is why transactions may have been decided during the round.
 	Led        []led   `json:"led,omitempty"`

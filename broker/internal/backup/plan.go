@@ -50,7 +50,7 @@ func (r *round) plan(c *cut, s sizes) *plan {
 	if p.inherit(r.previous.Partition(c.TopicID, c.Index), r.Lost); c.recopied != nil {
 		p.inherit(*c.recopied, nil)
 	}
-	if p.err = p.open(r.TimeMs); p.err == nil {
+	if p.err = p.open(moment{r.TimeMs, r.previous.ID.TimeMs, r.Thinned}); p.err == nil {
 		p.err = p.makePieces()
 	}
 	if errors.Is(p.err, protocol.ErrOffsetOutOfRange) {
@@ -105,7 +105,7 @@ func (p *plan) after(extents int) int64 {
 }
 
 // open chooses the batches to upload: the new ones, those and some to merge, or a whole compacted log.
-func (p *plan) open(nowMs int64) error {
+func (p *plan) open(now moment) error {
 	extents := p.next.Extents
 	p.useful = p.after(len(extents))
 	complete, err := p.openIncrement(p.useful)
@@ -114,7 +114,9 @@ func (p *plan) open(nowMs int64) error {
 	}
 	newBytes := totalBytes(p.runs)
 	p.merge, p.wantsRecopy = p.sizes.appendOnly(extents, newBytes), !complete
-	if m := p.sizes.merge(extents, newBytes, nowMs); complete && m.keep < len(extents) {
+	if m := p.sizes.merge(extents, newBytes, now); complete && m.keep == len(extents) {
+		p.merge = m
+	} else if complete {
 		// If the older records cannot be read, the backup keeps its own.
 		if merged, err := p.openIncrement(p.after(m.keep)); merged {
 			p.merge, p.next.Extents = m, slices.Clip(extents[:m.keep])
@@ -128,7 +130,7 @@ func (p *plan) open(nowMs int64) error {
 	size := p.cut.Log.Size()
 	switch p.wantsRecopy = p.wantsRecopy || point.Bytes(extents) > 2*size+p.sizes.tiny(); {
 	case p.wantsRecopy && size <= p.sizes.object():
-		if err := p.openWhole(nowMs); !complete {
+		if err := p.openWhole(now.timeMs); !complete {
 			return err
 		}
 	case !complete:

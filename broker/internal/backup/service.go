@@ -17,6 +17,7 @@ import (
 	"github.com/klamm/klamm/internal/remote/point"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage/vfs"
 )
 
 // Config configures a Service.
@@ -35,6 +36,13 @@ type Config struct {
 	ActivateStore func(context.Context) error
 	// ObjectBytes is the size at which objects are split. Default: 64 MiB.
 	ObjectBytes int64
+	// Schedule is klamm.backup.hourly.after.ms and klamm.backup.daily.after.ms.
+	Schedule point.Schedule
+	// Now is the wall clock by which points are dated. Default: time.Now.
+	Now func() time.Time
+	// Dir keeps sidefile.NewestPoint. Without FS, the broker forgets its newest point when it stops.
+	FS  vfs.FS
+	Dir string
 }
 
 // Broker is the broker's view of the cluster.
@@ -61,12 +69,14 @@ type Service struct {
 	// oldestMs is the time of the oldest point that the last collection has left.
 	oldestMs atomic.Int64
 	// The channels have size 1.
-	changed, writeDue, recopyDue, collectionDue chan struct{}
+	changed, writeDue, recopyDue, collectionDue, auditDue, damageFound chan struct{}
 
 	// These belong to runRounds.
 	links       map[protocol.NodeID]*peer.Link
 	lastRoundMs int64
 	checkpoint  checkpoint
+	// clockError is how far this broker's clock is ahead of most brokers', if that is much.
+	clockError time.Duration
 
 	mu       sync.Mutex
 	settings Settings
@@ -77,9 +87,15 @@ type Service struct {
 	newest       *point.Point // of store, as far as this broker knows; never nil
 	round        *round
 	recopies     map[key]*recopy
-	lost         []point.Object
-	origins      origins
-	status       Status
+	// lost are the objects through which the newest point lists what is missing or damaged.
+	lost []point.Object
+	// damaged are the objects that failed their checksums, until the newest point has replaced them.
+	damaged map[point.Object]bool
+	// thinning and losses are for the next points, which store them.
+	thinning point.Thinning
+	losses   []point.Loss
+	origins  origins
+	status   Status
 }
 
 // New returns a service that does nothing until it runs and has settings.
@@ -87,9 +103,13 @@ func New(cfg Config, log zerolog.Logger) *Service {
 	if cfg.ObjectBytes == 0 {
 		cfg.ObjectBytes = 64 << 20
 	}
+	if cfg.Now == nil {
+		cfg.Now = time.Now
+	}
 	s := &Service{
 		cfg: cfg, log: log.With().Str("component", "backup").Logger(), since: time.Now(), newest: new(point.Point),
 		changed: make(chan struct{}, 1), writeDue: make(chan struct{}, 1), recopyDue: make(chan struct{}, 1), collectionDue: make(chan struct{}, 1),
+		auditDue: make(chan struct{}, 1), damageFound: make(chan struct{}, 1), damaged: make(map[point.Object]bool),
 		links: make(map[protocol.NodeID]*peer.Link), recopies: make(map[key]*recopy),
 	}
 	cfg.Tier.SetBackup(s)
@@ -124,7 +144,7 @@ func (s *Service) enabledLocked() bool {
 // Run works until ctx ends. No failure of the bucket ends it.
 func (s *Service) Run(ctx context.Context) error {
 	var tasks sync.WaitGroup
-	for _, run := range []func(context.Context){s.runRounds, s.runWrites, s.runRecopies, s.runCollections} {
+	for _, run := range []func(context.Context){s.runRounds, s.runWrites, s.runRecopies, s.runCollections, s.runAudits} {
 		tasks.Go(func() { run(ctx) })
 	}
 	tasks.Wait()
@@ -138,6 +158,7 @@ func (s *Service) open() (point.Backup, *point.Point, error) {
 	defer s.mu.Unlock()
 	if s.store != cluster.ID {
 		s.store, s.newest, s.lost = cluster.ID, new(point.Point), nil
+		s.damaged, s.thinning, s.losses = make(map[point.Object]bool), point.Thinning{}, nil
 		s.dropRecopiesLocked(func(*recopy) bool { return true })
 	}
 	return point.Backup{Cluster: cluster}, s.newest, err
@@ -145,9 +166,13 @@ func (s *Service) open() (point.Backup, *point.Point, error) {
 
 // refresh finds the newest point in the bucket.
 func (s *Service) refresh(ctx context.Context) (point.Backup, *point.Point, error) {
-	b, p, err := s.open()
+	b, known, err := s.open()
+	if err != nil {
+		return b, known, err
+	}
+	p, err := b.Newest(ctx, known)
 	if err == nil {
-		p, err = b.Newest(ctx, p)
+		err = s.checkStepBack(ctx, b, known, p)
 	}
 	if err == nil {
 		s.learn(b, p)

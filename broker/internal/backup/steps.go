@@ -77,7 +77,8 @@ func (c *cut) checkUnchanged() error {
 func (s *Service) handle(ctx context.Context, req request) (response, error) {
 	switch req.Step {
 	case stepPrepare:
-		return response{}, s.prepare(ctx, req)
+		err := s.prepare(ctx, req)
+		return response{NowMs: s.cfg.Now().UnixMilli()}, err
 	case stepCommit:
 		_, _, err := s.load(ctx, req.Point)
 		return response{}, err

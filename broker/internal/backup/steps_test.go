@@ -45,12 +45,12 @@ func TestABrokerRefusesStepsThatDoNotFit(t *testing.T) {
 			{"hold", 1, 5, nil, "the round has ended"},
 			{"prepare", 1, 5, denyAll{}, "lacks ClusterAction"},
 			{"prepare", 3, 5, nil, "it expects broker 1"},
-			{"prepare", 1, 5, nil, "{}"},
+			{"prepare", 1, 5, nil, `{"nowMs":`},
 			{"records", 1, 5, nil, "cannot follow"},
 			{"hold", 1, 4, nil, "the round has ended"},
 			{"hold", 1, 5, nil, "{}"},
 			{"hold", 1, 5, nil, "cannot follow"},
-			{"prepare", 1, 6, nil, "{}"},
+			{"prepare", 1, 6, nil, `{"nowMs":`},
 			{"offsets", 1, 5, nil, "the round has ended"},
 		} {
 			got := sendStep(t, b, s.permissions, fmt.Sprintf(`{"step":%q,"coordinator":%d,"timeMs":%d}`, s.step, s.coordinator, s.timeMs))

@@ -26,6 +26,8 @@ const (
 	maxClockLead = time.Minute
 )
 
+var errNotCoordinator = errors.New("another broker takes the recovery points now")
+
 // runRounds takes the points while this broker is the coordinator.
 func (s *Service) runRounds(ctx context.Context) {
 	defer s.closeLinks()
@@ -90,6 +92,8 @@ type member struct {
 	link              *peer.Link
 	err               error
 	released, written response
+	// behind is by how much the broker's clock is behind the coordinator's at least, if it has told its time.
+	behind *time.Duration
 }
 
 // take writes the next point.
@@ -101,14 +105,20 @@ func (s *Service) take(ctx context.Context, settings Settings) (atomic bool, _ e
 	var b point.Backup
 	for i := 1; ; i++ {
 		// The time precedes the listing, so a point that is written late cannot become the newest.
-		now := time.Now().UnixMilli()
+		now, lastRoundMs := s.now().UnixMilli(), s.lastRoundMs
 		a = &attempt{s: s}
 		var err error
 		if b, a.previous, err = s.refresh(ctx); err != nil {
 			return false, err
 		}
 		s.lastRoundMs = max(now, s.lastRoundMs+1, a.previous.ID.TimeMs+1)
-		if err := a.cut(ctx, settings); err != nil {
+		if err = a.cut(ctx, settings); errors.Is(err, errClockCorrected) {
+			s.lastRoundMs = lastRoundMs // no object has the wrong time
+			if i < attempts {
+				continue
+			}
+		}
+		if err != nil {
 			return false, err
 		}
 		if i == attempts || a.assemble().ID.Atomic || !wait.Sleep(ctx, attemptPause) {
@@ -122,8 +132,8 @@ func (s *Service) take(ctx context.Context, settings Settings) (atomic bool, _ e
 	}
 	s.notePoint(b, a.previous, p)
 	a.send(ctx, request{Step: stepCommit, Point: p.ID})
-	if time.Until(p.ID.Time()) > maxClockLead {
-		return p.ID.Atomic, fmt.Errorf("recovery points get a wrong time, because the bucket has one of %s; correct the brokers' clocks, delete the points from the future, and restart this broker", p.ID.Time().Format(time.RFC3339))
+	if p.ID.Time().Sub(s.now()) > maxClockLead {
+		return p.ID.Atomic, fmt.Errorf("recovery points get a wrong time, because the bucket has one of %s; correct the brokers' clocks; the points stay usable, and this ends at that time", p.ID.Time().Format(time.RFC3339))
 	}
 	return p.ID.Atomic, nil
 }
@@ -151,6 +161,7 @@ func (a *attempt) cut(ctx context.Context, settings Settings) error {
 	s.mu.Lock()
 	a.request = request{
 		Step: stepPrepare, TimeMs: s.lastRoundMs, Point: a.previous.ID, IntervalMs: settings.Interval.Milliseconds(), Excluded: make(map[string]bool), Lost: s.lost,
+		Thinned: s.cfg.Schedule.Thins(),
 	}
 	s.mu.Unlock()
 	for t := range img.Topics() {
@@ -167,6 +178,9 @@ func (a *attempt) cut(ctx context.Context, settings Settings) error {
 		}
 	}
 	a.send(ctx, a.request)
+	if a.correctClock() {
+		return errClockCorrected
+	}
 	for _, next := range []step{stepHold, stepOffsets, stepRecords, stepRelease} {
 		a.send(ctx, request{Step: next})
 	}
@@ -176,7 +190,7 @@ func (a *attempt) cut(ctx context.Context, settings Settings) error {
 		return err
 	}
 	if a.image = s.cfg.Broker.Image(); s.cfg.Tier.Sweeper() != s.cfg.Node {
-		return errors.New("another broker takes the recovery points now")
+		return errNotCoordinator
 	}
 	return nil
 }
@@ -187,7 +201,7 @@ func (a *attempt) send(ctx context.Context, req request) {
 	var running sync.WaitGroup
 	for _, m := range a.members {
 		running.Go(func() {
-			out := response{Running: true}
+			out, sent := response{Running: true}, a.s.cfg.Now()
 			for m.err == nil && out.Running {
 				if out, m.err = a.s.send(ctx, m.link, req); m.err == nil {
 					m.err = ctx.Err()
@@ -195,6 +209,8 @@ func (a *attempt) send(ctx context.Context, req request) {
 			}
 			switch {
 			case m.err != nil:
+			case req.Step == stepPrepare && out.NowMs != 0:
+				m.behind = new(lead(sent, a.s.cfg.Now(), time.UnixMilli(out.NowMs)))
 			case req.Step == stepRelease:
 				m.released = out
 			case req.Step == stepWrite:
@@ -208,6 +224,7 @@ func (a *attempt) send(ctx context.Context, req request) {
 func (s *Service) notePoint(b point.Backup, previous, p *point.Point) {
 	s.learn(b, p)
 	wait.Signal(s.collectionDue)
+	wait.Signal(s.auditDue)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if p.ID.Atomic {

@@ -44,6 +44,8 @@ type Broker struct {
 	Bucket *memstore.Store
 	// Unreachable makes the backup's requests to this broker fail.
 	Unreachable atomic.Bool
+	// ClockLead is how far the clock of its backup is ahead, in nanoseconds.
+	ClockLead atomic.Int64
 
 	Logs         *storage.Store
 	Replicas     *replica.Manager
@@ -110,7 +112,7 @@ func (b *Broker) load(ctx context.Context) {
 	replicas := func() *replica.Manager { return b.Replicas }
 	b.Tier = tier.New(tier.Config{
 		Node: b.ID, Store: b.Bucket, Source: c.Source, Logs: b.Logs, Replicas: replicas, TopicConfig: topicConfig,
-		Interval: Interval, DeleteDelay: DeleteDelay, ReadBytes: 64 << 20, FS: b.FS, Dir: logDir,
+		Interval: Interval, DeleteDelay: c.DeleteDelay, ReadBytes: 64 << 20, FS: b.FS, Dir: logDir,
 		AuditBytesPerSecond: 10 << 20, AuditInterval: c.AuditInterval,
 		FoundMarker: func(id protocol.UUID) { b.tasks.Go(func() { c.markStore(id) }) },
 	}, log)
@@ -121,7 +123,8 @@ func (b *Broker) load(ctx context.Context) {
 	}, log)
 	b.Backup = backup.New(backup.Config{
 		Node: b.ID, ClusterID: c.id(), Broker: b, Replicas: b.Replicas, Tier: b.Tier, Transactions: b.Transactions, Dial: c.dial,
-		DeleteDelay: DeleteDelay, ObjectBytes: c.ObjectBytes,
+		DeleteDelay: c.DeleteDelay, ObjectBytes: c.ObjectBytes, Schedule: c.Schedule, FS: b.FS, Dir: logDir,
+		Now:           func() time.Time { return time.Now().Add(time.Duration(b.ClockLead.Load())) },
 		ActivateStore: func(context.Context) error { c.activateStore(); return nil },
 	}, log)
 	b.Restores = restore.New(restore.Config{

@@ -12,6 +12,7 @@ import (
 
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/internal/remote/objectstore/memstore"
+	"github.com/klamm/klamm/internal/remote/point"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/metadata/record"
@@ -37,6 +38,9 @@ type Cluster struct {
 	StoreID protocol.UUID
 	// ObjectBytes is the size at which the backup splits objects, or 0 for the default.
 	ObjectBytes int64
+	// DeleteDelay is that of the package at first. Schedule thins out the recovery points.
+	DeleteDelay time.Duration
+	Schedule    point.Schedule
 	// AuditInterval is the pause between two passes that read objects back, at ten requests a second.
 	// By default nothing is read back.
 	AuditInterval time.Duration
@@ -56,7 +60,7 @@ func Run(t *testing.T, test func(t *testing.T, c *Cluster)) {
 
 // New returns a further cluster for a test in a bubble. Its brokers stop at the end of the test.
 func New(t *testing.T) *Cluster {
-	c := &Cluster{T: t, Bucket: memstore.New(), StoreID: protocol.NewUUID(), running: make(map[protocol.NodeID]*Broker)}
+	c := &Cluster{T: t, DeleteDelay: DeleteDelay, Bucket: memstore.New(), StoreID: protocol.NewUUID(), running: make(map[protocol.NodeID]*Broker)}
 	c.image.Store(metadata.Empty())
 	c.Apply(&record.FeatureLevel{Name: feature.MetadataVersion, Level: int16(feature.Latest)})
 	t.Cleanup(func() {

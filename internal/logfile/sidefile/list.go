@@ -50,12 +50,14 @@ var (
 	Loss = File{"klamm.loss", StrayDir}
 )
 
-// The files of tiered storage. Each has one ID per line.
+// The files of tiered storage and the backup. Each has one ID per line.
 var (
 	// DeletedTopics lists the deleted topics that are not yet marked as such in the bucket.
 	DeletedTopics = File{"klamm.deleted-topics", MetadataDir}
 	// RemoteStores lists the last store IDs that this broker has seen, oldest first.
 	RemoteStores = File{"klamm.remote-stores", MetadataDir}
+	// NewestPoint has a store ID, and the time of a recent recovery point that this broker took there.
+	NewestPoint = File{"klamm.newest-point", MetadataDir}
 )
 
 // The files of the metadata log and the quorum.

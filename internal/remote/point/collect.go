@@ -13,7 +13,7 @@ import (
 // the objects that it lists.
 func (b Backup) Lost(ctx context.Context, p *Point, sizes map[Object]int64) ([]Object, error) {
 	lost := make(map[Object]bool)
-	err := b.walk(ctx, p, func(listed Object, r Range, err error) error {
+	err := b.walk(ctx, p, make(pages), func(listed Object, r Range, err error) error {
 		if remote.IsLost(err) || !r.In(sizes) {
 			lost[listed] = true
 			return nil
@@ -23,14 +23,38 @@ func (b Backup) Lost(ctx context.Context, p *Point, sizes map[Object]int64) ([]O
 	return slices.Sorted(maps.Keys(lost)), err
 }
 
+// Ranges returns the ranges of a point by their objects, in the order of their positions. It leaves out
+// those in pages that are lost, which Lost finds.
+func (b Backup) Ranges(ctx context.Context, p *Point) (map[Object][]Range, error) {
+	all := make(map[Object][]Range)
+	err := b.walk(ctx, p, make(pages), func(_ Object, r Range, err error) error {
+		all[r.Object] = append(all[r.Object], r)
+		if remote.IsLost(err) {
+			return nil
+		}
+		return err
+	})
+	for _, ranges := range all {
+		slices.SortFunc(ranges, ByPosition)
+	}
+	return all, err
+}
+
+// pages has the lowest offset from which a walk has visited each page's extents.
+type pages map[Object]int64
+
 // walk visits all ranges of a point, each with the object through which the point lists it. The
-// error is that of reading a page.
-func (b Backup) walk(ctx context.Context, p *Point, visit func(listed Object, r Range, err error) error) error {
+// error is that of reading a page. It skips the pages that earlier walks have covered.
+func (b Backup) walk(ctx context.Context, p *Point, expanded pages, visit func(listed Object, r Range, err error) error) error {
 	for _, t := range p.Topics {
 		for _, partition := range t.Partitions {
 			for _, listed := range partition.Extents {
+				if from, ok := expanded[listed.Object]; ok && from <= max(partition.From, listed.Base) {
+					continue
+				}
 				extents, err := b.Expand(ctx, listed, partition.From)
 				if listed.IsPage() {
+					expanded[listed.Object] = partition.From
 					err = visit(listed.Object, listed.Range, err)
 				}
 				for i := 0; i < len(extents) && err == nil; i++ {
@@ -56,48 +80,67 @@ func retained(points []Listed, keepFromMs int64, delay time.Duration) int {
 	return len(points)
 }
 
-// Collect deletes the points that have expired, and then those of the listed objects that no other
-// point has or will have.
-func (b Backup) Collect(ctx context.Context, sizes map[Object]int64, keepFromMs int64, delay time.Duration) error {
-	points, err := b.Points(ctx)
-	keep := retained(points, keepFromMs, delay)
-	if err != nil || keep == 0 || points[keep-1].TimeMs >= keepFromMs {
-		return err
-	}
-	needed, settledMs, err := b.needed(ctx, points[:keep])
-	if err != nil {
-		return err
+// Retention says which points stay.
+type Retention struct {
+	// Points expire if they are from before KeepFromMs, and older than Delay by the store's clock too.
+	KeepFromMs int64
+	Delay      time.Duration
+	// Thinning must be that of a stored point. PinnedMs are the times of points that it does not remove.
+	Thinning Thinning
+	PinnedMs []int64
+}
+
+// Collect deletes those of the listed points that have expired or are thinned out, and then those of
+// the listed objects that no other point has or will have. The points must be listed after the objects.
+// It returns the points that stay.
+func (b Backup) Collect(ctx context.Context, points []Listed, sizes map[Object]int64, r Retention) (left []Listed, _ error) {
+	keep, pinned := retained(points, r.KeepFromMs, r.Delay), pinnedPoints(points, r.PinnedMs)
+	if keep == 0 || points[keep-1].TimeMs >= max(r.KeepFromMs, r.Thinning.BeforeMs) || points[0].TimeMs < r.Thinning.BeforeMs {
+		return points, nil
 	}
 	var expired, garbage []string
-	for _, p := range slices.Backward(points[keep:]) {
-		expired = append(expired, b.Key(p.ID))
+	for i, p := range points {
+		if i < keep && (i == keep-1 || pinned[p.ID] || !r.Thinning.Removes(p.TimeMs)) {
+			left = append(left, p)
+		} else {
+			expired = append(expired, b.Key(p.ID))
+		}
+	}
+	needed, settledMs, err := b.needed(ctx, left, r.Thinning.BeforeMs)
+	if err != nil {
+		return nil, err
 	}
 	for _, o := range slices.Sorted(maps.Keys(sizes)) {
 		if o.TimeMs() < settledMs && !needed[o] {
 			garbage = append(garbage, b.DataKey(o))
 		}
 	}
+	slices.Reverse(expired)
 	if err := remote.DeleteAll(ctx, b.Store, expired); err != nil {
-		return err
+		return nil, err
 	}
-	return remote.DeleteAll(ctx, b.Store, garbage)
+	return left, remote.DeleteAll(ctx, b.Store, garbage)
 }
 
-// needed returns the objects from before settledMs that points or their successors can have. It
-// reads only the points whose predecessor is not among them.
-func (b Backup) needed(ctx context.Context, points []Listed) (needed map[Object]bool, settledMs int64, _ error) {
-	oldestMs, later := points[len(points)-1].TimeMs, make(map[int64]bool)
+// needed returns the objects from before settledMs that points or their successors can have. It reads
+// all points before thinnedMs, and of the others only those whose predecessor is not among them.
+func (b Backup) needed(ctx context.Context, points []Listed, thinnedMs int64) (needed map[Object]bool, settledMs int64, _ error) {
+	oldestMs, later := points[0].TimeMs, make(map[int64]bool)
 	for _, l := range points {
-		later[l.TimeMs] = l.TimeMs > oldestMs // an expired point can have the oldest time too
+		if l.TimeMs >= thinnedMs {
+			oldestMs, later[l.TimeMs] = l.TimeMs, true
+		}
 	}
+	later[oldestMs] = false // an expired point can have the oldest time too
 	needed, settledMs = make(map[Object]bool), oldestMs
+	expanded := make(pages)
 	for _, l := range points {
 		if later[l.PreviousMs] {
 			continue
 		}
 		p, err := b.Read(ctx, l.ID)
 		if err == nil {
-			err = b.walk(ctx, p, func(_ Object, r Range, err error) error {
+			err = b.walk(ctx, p, expanded, func(_ Object, r Range, err error) error {
 				needed[r.Object] = true
 				return err
 			})
@@ -105,7 +148,9 @@ func (b Backup) needed(ctx context.Context, points []Listed) (needed map[Object]
 		if err != nil {
 			return nil, 0, err
 		}
-		settledMs = min(settledMs, p.SettledMs)
+		if l.TimeMs >= thinnedMs {
+			settledMs = min(settledMs, p.SettledMs)
+		}
 	}
 	return needed, settledMs, nil
 }

@@ -32,7 +32,7 @@ func TestCollectKeepsWhatRetainedPointsAndTheirSuccessorsNeed(t *testing.T) {
 				time.Sleep(time.Minute)
 				b.write(t, &Point{ID: ID{p.timeMs, p.previousMs, 1, p.timeMs != 40}, SettledMs: p.settledMs, Metadata: Metadata{Range: put(p.objectMs)}})
 			}
-			must(0, b.Collect(t.Context(), must(b.Objects(t.Context())), test.keepFromMs, test.delay))
+			must(b.Collect(t.Context(), must(b.Points(t.Context())), must(b.Objects(t.Context())), Retention{KeepFromMs: test.keepFromMs, Delay: test.delay}))
 			var objects []int64
 			for _, o := range slices.Sorted(maps.Keys(must(b.Objects(t.Context())))) {
 				objects = append(objects, o.TimeMs())

@@ -5,7 +5,8 @@
 //
 //	backup/points/T-PREVIOUS-BROKER.KIND.json.gz   a recovery point (point.go)
 //	backup/data/TIME-EPOCH-N                       whole batches, a page of extents, or a metadata checkpoint
-//	backup/released/TIME                           empty; an operator has ended the hold of that point
+//	backup/released/TIME                           empty; an operator has ended the hold of that point, or accepted its loss
+//	backup/suspect/TIME-EPOCH-N                    empty; an operator has found that data object damaged
 //
 // Times are in ms. T is 9999999999999 minus the point's time, so the newest point is listed first.
 // KIND is "atomic" or "partial". EPOCH is the writer's broker epoch, and N counts its uploads.
@@ -17,6 +18,9 @@
 // Each point is derived from the one that PREVIOUS names, and adds only newer objects. An old object
 // that a point lacks is therefore in none of its successors, which is what Collect relies on. Two
 // brokers that take points at once only cause a fork, so there is no fencing.
+//
+// Older points can be thinned out (thinning.go). Each point says which earlier ones must still exist,
+// so that a listing shows those that the bucket has lost (losses.go).
 //
 // Points and pages have version 1, and readers refuse any other. Start reading at Point.
 package point

@@ -84,7 +84,7 @@ func writeSample(t testing.TB, b Backup) *Point {
 	tail.Position, tail.Shared, tail.Level = 5, true, 1
 	return b.write(t, &Point{
 		ID: ID{2000, 1000, 1, false}, ClusterID: "cluster", AtomicMs: 1000, SettledMs: 1500, KeepFromMs: 500, Committing: []int64{4, 9},
-		Flaws: []Flaw{{"orders", "orders-1: it has no leader"}}, Holds: []Hold{{500, 1000, true, "gone", protocol.UUID{4}.String()}},
+		Flaws: []Flaw{{"orders", "orders-1: it has no leader"}}, Holds: []Hold{{PointMs: 500, SinceMs: 1000, Vanished: true, Topic: "gone", TopicID: protocol.UUID{4}.String()}},
 		Metadata: must(b.WriteMetadata(t.Context(), NewObject(2000, 7, 5), delta.Apply(40, 3, 1900))),
 		Topics: []Topic{
 			{ID: protocol.UUID{2}.String(), Name: "orders", Partitions: []Partition{

@@ -77,7 +77,20 @@ func (b Backup) Key(id ID) string { return b.folder("points") + id.String() + po
 // DataKey returns the key of a data object.
 func (b Backup) DataKey(o Object) string { return b.folder("data") + string(o) }
 
-// ReleasedKey names the object that ends the holds of a point.
+// SuspectKey names the object with which an operator asks the brokers to check a data object.
+func (b Backup) SuspectKey(o Object) string { return b.folder("suspect") + string(o) }
+
+// Suspects returns the data objects that have a SuspectKey.
+func (b Backup) Suspects(ctx context.Context) (all []Object, _ error) {
+	prefix := b.folder("suspect")
+	objects, err := b.Store.List(ctx, objectstore.Query{Prefix: prefix})
+	for _, o := range objects {
+		all = append(all, Object(o.Key[len(prefix):]))
+	}
+	return all, err
+}
+
+// ReleasedKey names the object that ends the holds of a point, or accepts the Loss that ends with it.
 func (b Backup) ReleasedKey(pointMs int64) string {
 	return fmt.Sprintf("%s%013d", b.folder("released"), pointMs)
 }
@@ -103,7 +116,7 @@ func (b Backup) points(ctx context.Context, limit int) (all []Listed, _ error) {
 	return all, err
 }
 
-// Objects returns the sizes of all data objects.
+// Objects returns the sizes of all data objects. An archived one cannot be read, and so has the size 0.
 func (b Backup) Objects(ctx context.Context) (map[Object]int64, error) {
 	prefix := b.folder("data")
 	objects, err := b.Store.List(ctx, objectstore.Query{Prefix: prefix})
@@ -111,6 +124,9 @@ func (b Backup) Objects(ctx context.Context) (map[Object]int64, error) {
 	for _, o := range objects {
 		if name := Object(o.Key[len(prefix):]); name.TimeMs() >= 0 {
 			sizes[name] = o.Size
+			if o.Archived {
+				sizes[name] = 0
+			}
 		}
 	}
 	return sizes, err

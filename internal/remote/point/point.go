@@ -23,7 +23,12 @@ type Point struct {
 	// KeepFromMs is the time from which points must stay restorable.
 	KeepFromMs int64 `json:"keepFromMs"`
 	// OldestMs is a time before which collection has deleted all points.
-	OldestMs int64    `json:"oldestMs,omitempty"`
+	OldestMs int64 `json:"oldestMs,omitempty"`
+	// ExpiredMs is a time before which points may have expired. Unlike KeepFromMs, it never goes back.
+	ExpiredMs int64    `json:"expiredMs,omitempty"`
+	Thinning  Thinning `json:"thinning,omitzero"`
+	// Losses stay until their points would have expired.
+	Losses   []Loss   `json:"losses,omitempty"`
 	Holds    []Hold   `json:"holds,omitempty"`
 	Metadata Metadata `json:"metadata"`
 	// Committing are the producers whose open transactions count as committed, in ascending order.
@@ -39,15 +44,29 @@ type Flaw struct {
 	Reason string `json:"reason"`
 }
 
-// Hold keeps a point, and all later ones, because it may have the last copy of records.
+// Hold keeps a point and all later ones from expiring, because it may have the last copy of records.
+// The point itself is not thinned out either.
 type Hold struct {
 	PointMs int64 `json:"pointMs"`
 	SinceMs int64 `json:"sinceMs"`
 	// Vanished is set if the topic has left the metadata. The hold then ends once a broker confirms
-	// the deletion. Otherwise the topic has lost committed records.
-	Vanished bool   `json:"vanished,omitempty"`
+	// the deletion.
+	Vanished bool `json:"vanished,omitempty"`
+	// Excluded is set if later points lack the topic's records. With neither, the topic has lost committed records.
+	Excluded bool   `json:"excluded,omitempty"`
 	Topic    string `json:"topic"`
 	TopicID  string `json:"topicId"`
+}
+
+// Cause says what has happened to the topic.
+func (h Hold) Cause() string {
+	switch {
+	case h.Vanished:
+		return "has left the metadata without a confirmed deletion"
+	case h.Excluded:
+		return "has been excluded from the backup"
+	}
+	return "has lost committed records"
 }
 
 // Topic is the backup of a topic.

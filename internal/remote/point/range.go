@@ -1,6 +1,7 @@
 package point
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -68,6 +69,11 @@ func (b Backup) read(ctx context.Context, r Range, use func(data []byte) (consum
 		return nil, remote.WithKey(key, err)
 	}
 	defer body.Close()
+	return r.readFrom(body, key, use)
+}
+
+// readFrom is read from a response that has reached the range.
+func (r Range) readFrom(body io.Reader, key string, use func(data []byte) (consumed int, _ error)) (rest []byte, _ error) {
 	var crc uint32
 	for i, want := range r.CRCs {
 		at := int64(i) * BlockBytes
@@ -94,8 +100,37 @@ func (b Backup) readAll(ctx context.Context, r Range) ([]byte, error) {
 	return b.read(ctx, r, func([]byte) (int, error) { return 0, nil })
 }
 
-// Check downloads a range, and compares it with its checksums.
-func (b Backup) Check(ctx context.Context, r Range) error {
-	_, err := b.read(ctx, r, func(data []byte) (int, error) { return len(data), nil })
-	return err
+// ByPosition orders the ranges of one object.
+func ByPosition(a, b Range) int { return cmp.Compare(a.Position, b.Position) }
+
+// Span returns the size of the request with which Check reads ranges.
+func Span(ranges []Range) int64 {
+	last := ranges[len(ranges)-1]
+	return last.Position + last.Bytes - ranges[0].Position
+}
+
+// Check downloads ranges of one object with one request, and compares them with their checksums. They
+// must be in the order of their positions, and not overlap. lost has the fault of each range, or nil.
+func (b Backup) Check(ctx context.Context, ranges []Range) (lost []error, _ error) {
+	key, at := b.DataKey(ranges[0].Object), ranges[0].Position
+	body, err := b.Store.Get(ctx, key, at, Span(ranges))
+	if err = remote.WithKey(key, err); remote.IsLost(err) {
+		return slices.Repeat([]error{err}, len(ranges)), nil
+	} else if err != nil {
+		return nil, err
+	}
+	defer body.Close()
+	for _, r := range ranges {
+		// A short object shows when the range is read.
+		if _, err := io.CopyN(io.Discard, body, r.Position-at); err != nil && err != io.EOF {
+			return nil, remote.WithKey(key, err)
+		}
+		part := &io.LimitedReader{R: body, N: r.Bytes}
+		_, err := r.readFrom(part, key, func(data []byte) (int, error) { return len(data), nil })
+		if err != nil && !remote.IsLost(err) {
+			return nil, err
+		}
+		lost, at = append(lost, err), r.Position+r.Bytes-part.N
+	}
+	return lost, nil
 }

@@ -27,7 +27,7 @@ func (k Kind) Help() string {
 		return "docs/tiered-storage.md#failures"
 	case RemoteTopicUnknown:
 		return "docs/tiered-storage.md#unknown-topics"
-	case BackupStale, BackupNoBucket, BackupTaskFailing, BackupObjectsLost, BackupHeld, RestoreFailing, RestoreUnfinished:
+	case BackupStale, BackupNoBucket, BackupTaskFailing, BackupObjectsLost, BackupPointsLost, BackupHeld, RestoreFailing, RestoreUnfinished:
 		return "docs/health.md#backup-and-restore"
 	case NotChecked, HiddenImpaired:
 		return "docs/health.md#permissions"

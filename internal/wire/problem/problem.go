@@ -37,6 +37,7 @@ const (
 	BackupNoBucket    Kind = "backup_no_bucket"
 	BackupTaskFailing Kind = "backup_task_failing"
 	BackupObjectsLost Kind = "backup_objects_lost"
+	BackupPointsLost  Kind = "backup_points_lost"
 	BackupHeld        Kind = "backup_held"
 	RestoreFailing    Kind = "restore_failing"
 	RestoreUnfinished Kind = "restore_unfinished"
@@ -48,7 +49,7 @@ func BrokerKinds() []Kind {
 		RecordsLost, DiskFull, DiskHanging, DiskShort, DirOffline, ReplicaOffline, ReplicaDamaged, MetadataStale, LimitReached,
 		RetentionPaused, ClockAhead,
 		RemoteUnavailable, RemoteUnreadable, RemoteLeaderWaiting, RemoteTaskFailing, RemoteUploadStalled, RemoteTopicUnknown,
-		BackupStale, BackupNoBucket, BackupTaskFailing, BackupObjectsLost, BackupHeld, RestoreFailing, RestoreUnfinished,
+		BackupStale, BackupNoBucket, BackupTaskFailing, BackupObjectsLost, BackupPointsLost, BackupHeld, RestoreFailing, RestoreUnfinished,
 	}
 }
 

@@ -9,6 +9,10 @@ type Backup struct {
 	AtomicMs    int64 `json:"atomicMs"`
 	// HeldMs are the points that wait for klamm remote release.
 	HeldMs []int64 `json:"heldMs,omitempty"`
+	// LostMs has the newest point of each span that the bucket has lost, until klamm remote release.
+	LostMs []int64 `json:"lostMs,omitempty"`
+	// ExcludedTopics counts the topics whose records the newest point leaves out.
+	ExcludedTopics int `json:"excludedTopics,omitempty"`
 }
 
 // Restore is a restored topic.
