@@ -185,6 +185,10 @@ func (p Partition) ReadBlocks(ctx context.Context, s Segment, blocks []Block, bu
 	}
 	defer body.Close()
 	for i, b := range blocks {
+		// A block can be a little larger than the largest request, which has the same share of the memory.
+		if err := CheckSize(b.Size / 2); err != nil {
+			return p.failed(s.LogName(), fmt.Errorf("the block at offset %d has %d bytes: %w", b.Base, b.Size, err))
+		}
 		data := buffer(b.Size)
 		switch err := Fill(body, data); {
 		case err != nil && err != io.EOF:

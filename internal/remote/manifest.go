@@ -155,6 +155,9 @@ func encode[T Manifest | []Segment](value T) []byte {
 }
 
 func decode[T Manifest | []Segment](data []byte, value *T) error {
+	if err := CheckJSON(data); err != nil {
+		return err
+	}
 	var e envelope
 	if err := json.Unmarshal(data, &e); err != nil {
 		return err

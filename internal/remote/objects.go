@@ -12,17 +12,17 @@ import (
 	"github.com/klamm/klamm/internal/remote/objectstore"
 )
 
-// maxMetadataBytes limits what Download returns.
-const maxMetadataBytes = 1 << 30
-
-// Download returns a range of an object that holds no batches.
+// Download returns a range of an object that holds no batches. One beyond MetadataLimit counts as damaged.
 func Download(ctx context.Context, store objectstore.Store, key string, position, length int64) ([]byte, error) {
 	body, err := store.Get(ctx, key, position, length)
 	if err != nil {
 		return nil, WithKey(key, err)
 	}
 	defer body.Close()
-	data, err := io.ReadAll(io.LimitReader(body, maxMetadataBytes))
+	data, err := io.ReadAll(io.LimitReader(body, MetadataLimit()+1))
+	if tooLarge := CheckSize(int64(len(data))); tooLarge != nil {
+		return nil, fmt.Errorf("%s: %w: %w", key, ErrDamaged, tooLarge)
+	}
 	return data, WithKey(key, err)
 }
 

@@ -3,6 +3,7 @@ package point
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,11 +16,7 @@ import (
 	"github.com/klamm/klamm/internal/remote/objectstore"
 )
 
-const (
-	formatVersion = 1
-	// maxDocumentBytes limits a point or a page after decompression.
-	maxDocumentBytes = 1 << 30
-)
+const formatVersion = 1
 
 // document is a point or a page. It is stored as JSON in gzip, which has a checksum.
 type document[T Point | []Extent] struct {
@@ -30,8 +27,8 @@ type document[T Point | []Extent] struct {
 func encode[T Point | []Extent](value *T) ([]byte, error) {
 	// None of these calls can fail with their arguments.
 	text, _ := json.Marshal(document[T]{formatVersion, value})
-	if len(text) >= maxDocumentBytes {
-		return nil, fmt.Errorf("a recovery point of %d bytes is too large; exclude topics from the backup", len(text))
+	if err := remote.CheckJSON(text); err != nil {
+		return nil, fmt.Errorf("a recovery point of %d bytes is too large for this broker; give all brokers more memory, or exclude topics from the backup", len(text))
 	}
 	var out bytes.Buffer
 	w, _ := gzip.NewWriterLevel(&out, gzip.BestSpeed)
@@ -43,11 +40,28 @@ func encode[T Point | []Extent](value *T) ([]byte, error) {
 // ErrVersion means that a later release has written the object.
 var ErrVersion = errors.New("the format is unknown")
 
-func decode[T Point | []Extent](data []byte, value *T) error {
+// inflate allocates only the size that the gzip trailer states, which the reader then checks.
+func inflate(data []byte) ([]byte, error) {
 	r, err := gzip.NewReader(bytes.NewReader(data))
-	if err == nil {
-		data, err = io.ReadAll(io.LimitReader(r, maxDocumentBytes))
+	if err != nil {
+		return nil, err
 	}
+	size := int64(binary.LittleEndian.Uint32(data[len(data)-4:]))
+	if err := remote.CheckSize(size); err != nil {
+		return nil, err
+	}
+	text := make([]byte, size)
+	if _, err := io.ReadFull(r, text); err != nil {
+		return nil, err
+	}
+	if n, err := r.Read(make([]byte, 1)); n > 0 || err != io.EOF {
+		return nil, fmt.Errorf("it does not end after %d bytes, or fails its checksum", size)
+	}
+	return text, remote.CheckJSON(text)
+}
+
+func decode[T Point | []Extent](data []byte, value *T) error {
+	data, err := inflate(data)
 	if err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"reflect"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -171,6 +172,32 @@ func TestNewestSkipsDamageButNotALaterVersion(t *testing.T) {
 	b.set(t, b.Key(ID{TimeMs: 4000}), zipped([]byte(`{"version":2,"content":[]}`)))
 	if _, err := b.Newest(t.Context(), new(Point)); !errors.Is(err, ErrVersion) {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestHugePointsAreSkippedWithinTheMemory(t *testing.T) {
+	const limit = 1 << 20
+	remote.SetMetadataLimit(limit)
+	defer remote.SetMetadataLimit(0)
+	spaces := zipped(bytes.Repeat([]byte(" "), 16*limit))
+	for name, data := range map[string][]byte{
+		"many partitions": zipped([]byte(`{"version":1,"content":{"topics":[{"partitions":[{}` + strings.Repeat(",{}", limit/4) + `]}]}}`)),
+		"spaces":          spaces,
+		"a false size":    append(spaces[:len(spaces)-4:len(spaces)-4], 1, 0, 0, 0),
+		"extended":        append(zipped([]byte("{}")), make([]byte, 16*limit)...),
+	} {
+		b, _ := golden(t)
+		b.set(t, b.Key(ID{TimeMs: 3000}), data)
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		_, err := b.Read(t.Context(), ID{TimeMs: 3000})
+		runtime.ReadMemStats(&after)
+		if allocated := after.TotalAlloc - before.TotalAlloc; !errors.Is(err, remote.ErrDamaged) || allocated > 6*limit {
+			t.Errorf("%s: got %v after allocating %d bytes", name, err, allocated)
+		}
+		if p, err := b.Newest(t.Context(), new(Point)); err != nil || p.ID.TimeMs != 2000 {
+			t.Errorf("%s: got %+v: %v", name, p, err)
+		}
 	}
 }
 
