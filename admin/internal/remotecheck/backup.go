@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/internal/base/grammar"
-	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/internal/remote/point"
 )
@@ -152,11 +151,7 @@ func (r *BackupResult) requestRepairs(ctx context.Context, b point.Backup) error
 }
 
 func (c *Points) readAndCheck(ctx context.Context, id point.ID) ([]Lost, error) {
-	var p *point.Point
-	err := retry(ctx, remote.IsLost, func() (err error) {
-		p, err = c.Backup.Read(ctx, id)
-		return err
-	})
+	p, err := c.Backup.Read(ctx, id)
 	if err != nil {
 		return classify(c.Backup.Key(id), false, err)
 	}

@@ -109,13 +109,13 @@ func (c Checker) confirm(ctx context.Context, folder remote.Partition, p remoter
 	return confirmed, nil
 }
 
-// load returns the newest manifest, or an empty one. The leader can collect it after the listing,
-// so every error is retried.
+// load returns the newest manifest, or an empty one. The leader can collect it after the listing, so
+// a loss counts only if it repeats.
 func load(ctx context.Context, folder remote.Partition) (*remote.Manifest, error) {
-	var head remote.Head
-	err := retry(ctx, func(error) bool { return false }, func() (err error) {
+	const attempts = 3
+	head, err := folder.Load(ctx, nil)
+	for i := 1; i < attempts && remote.IsLost(err); i++ {
 		head, err = folder.Load(ctx, nil)
-		return err
-	})
+	}
 	return cmp.Or(head.Manifest, &remote.Manifest{}), err
 }

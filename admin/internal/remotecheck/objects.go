@@ -2,12 +2,14 @@ package remotecheck
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
-	"time"
 
-	"github.com/klamm/klamm/internal/base/wait"
+	"golang.org/x/sync/errgroup"
+
 	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 )
@@ -34,23 +36,58 @@ func (m *memo[K, V]) get(key K, compute func() (V, error)) (V, error) {
 // objects checks each segment once. The segments must be from before its first use.
 type objects struct {
 	crc      bool
-	listings memo[string, map[string]int64]
+	listings memo[string, listing]
 	segments memo[[2]string, []Fault]
 }
 
-// sizes lists a folder.
-func (o *objects) sizes(ctx context.Context, store objectstore.Store, prefix string) (map[string]int64, error) {
-	return o.listings.get(prefix, func() (map[string]int64, error) {
-		sizes := make(map[string]int64)
-		return sizes, retry(ctx, remote.IsLost, func() error {
-			listed, err := store.List(ctx, objectstore.Query{Prefix: prefix})
-			for _, object := range listed {
-				sizes[object.Key] = object.Size
+// listing has the objects of a folder by their keys.
+type listing map[string]objectstore.Object
+
+// list leaves Archived set only for the objects that refuse a read. The operator may have had others restored.
+func (o *objects) list(ctx context.Context, store objectstore.Store, prefix string) (listing, error) {
+	return o.listings.get(prefix, func() (listing, error) {
+		listed, err := store.List(ctx, objectstore.Query{Prefix: prefix})
+		if err != nil {
+			return nil, err
+		}
+		var reads errgroup.Group
+		reads.SetLimit(parallelPartitions)
+		for i, object := range listed {
+			if !object.Archived {
+				continue
 			}
-			return err
-		})
+			reads.Go(func() error {
+				body, err := store.Get(ctx, object.Key, 0, 1)
+				if listed[i].Archived = err != nil; err == nil {
+					body.Close()
+				}
+				return ctx.Err()
+			})
+		}
+		err = reads.Wait()
+		found := make(listing, len(listed))
+		for _, object := range listed {
+			found[object.Key] = object
+		}
+		return found, err
 	})
 }
+
+// check fails if an object cannot be read, or if its size is outside a range.
+func (l listing) check(key string, atLeast, atMost int64) error {
+	switch object, found := l[key]; {
+	case !found:
+		return fmt.Errorf("%s: %w", key, objectstore.ErrNotFound)
+	case object.Archived:
+		return fmt.Errorf("%s: %w; move it back to a storage class that can be read", key, objectstore.ErrArchived)
+	case object.Size < atLeast || object.Size > atMost:
+		return fmt.Errorf("%s: %w: its size of %d bytes is wrong", key, remote.ErrDamaged, object.Size)
+	}
+	return nil
+}
+
+// isLost reports whether an error is a fault of one object.
+func isLost(err error) bool { return remote.IsLost(err) || errors.Is(err, objectstore.ErrArchived) }
 
 // keysOf returns the keys of a segment's batches and index, which may be borrowed.
 func keysOf(folder remote.Partition, s remote.Segment) [2]string {
@@ -71,12 +108,12 @@ func (o *objects) checkSegments(ctx context.Context, folder remote.Partition, se
 
 func (o *objects) checkSegment(ctx context.Context, folder remote.Partition, s remote.Segment) (faults []Fault, _ error) {
 	owner, keys := folder.Of(s), keysOf(folder, s)
-	sizes, err := o.sizes(ctx, owner.Store, owner.Prefix)
+	listed, err := o.list(ctx, owner.Store, owner.Prefix)
 	if err != nil {
 		return nil, err
 	}
-	logErr := checkSize(sizes, keys[0], sizes[keys[0]] == s.Bytes)
-	metaErr := checkSize(sizes, keys[1], sizes[keys[1]] > s.IndexBytes)
+	logErr := listed.check(keys[0], s.Bytes, s.Bytes)
+	metaErr := listed.check(keys[1], s.IndexBytes+1, math.MaxInt64)
 	var index *remote.Index
 	if o.crc && metaErr == nil {
 		index, metaErr = readMeta(ctx, folder, s)
@@ -85,7 +122,7 @@ func (o *objects) checkSegment(ctx context.Context, folder remote.Partition, s r
 		logErr = readLog(ctx, folder, s, index)
 	}
 	for i, err := range []error{logErr, metaErr} {
-		if remote.IsLost(err) {
+		if isLost(err) {
 			faults = append(faults, Fault{s.Base, s.End, keys[i], err.Error()})
 		} else if err != nil {
 			return faults, err
@@ -94,26 +131,13 @@ func (o *objects) checkSegment(ctx context.Context, folder remote.Partition, s r
 	return faults, nil
 }
 
-func checkSize(sizes map[string]int64, key string, fits bool) error {
-	switch size, ok := sizes[key]; {
-	case !ok:
-		return fmt.Errorf("%s: %w", key, objectstore.ErrNotFound)
-	case !fits:
-		return fmt.Errorf("%s: %w: its size of %d bytes is wrong", key, remote.ErrDamaged, size)
-	}
-	return nil
-}
-
 // readMeta returns an intact index even if the producer snapshot is damaged.
-func readMeta(ctx context.Context, folder remote.Partition, s remote.Segment) (index *remote.Index, err error) {
-	err = retry(ctx, remote.IsLost, func() error {
-		x, err := folder.ReadIndex(ctx, s)
-		if err == nil {
-			index = x
-			_, err = folder.ReadProducers(ctx, s)
-		}
-		return err
-	})
+func readMeta(ctx context.Context, folder remote.Partition, s remote.Segment) (*remote.Index, error) {
+	index, err := folder.ReadIndex(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	_, err = folder.ReadProducers(ctx, s)
 	return index, err
 }
 
@@ -123,15 +147,5 @@ func readLog(ctx context.Context, folder remote.Partition, s remote.Segment, ind
 		block = slices.Grow(block, int(size))
 		return block[:size]
 	}
-	return retry(ctx, remote.IsLost, func() error { return folder.ReadBlocks(ctx, s, index.Blocks, buffer, func(int, []byte) {}) })
-}
-
-const attempts, retryPause = 3, 200 * time.Millisecond
-
-func retry(ctx context.Context, isFinal func(error) bool, request func() error) error {
-	for attempt := 1; ; attempt++ {
-		if err := request(); err == nil || isFinal(err) || attempt == attempts || !wait.Sleep(ctx, retryPause) {
-			return err
-		}
-	}
+	return folder.ReadBlocks(ctx, s, index.Blocks, buffer, func(int, []byte) {})
 }

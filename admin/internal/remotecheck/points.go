@@ -3,12 +3,12 @@ package remotecheck
 import (
 	"context"
 	"maps"
+	"math"
 	"slices"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/internal/remote/point"
 )
 
@@ -115,7 +115,7 @@ func (c *Points) checkPartition(ctx context.Context, t *point.Topic, index int32
 
 // classify separates the loss of an object from other errors.
 func classify(key string, tiered bool, err error) ([]Lost, error) {
-	if remote.IsLost(err) {
+	if isLost(err) {
 		return []Lost{{Key: key, Message: err.Error(), tiered: tiered}}, nil
 	}
 	return nil, err
@@ -125,23 +125,17 @@ func (c *Points) expand(ctx context.Context, e point.Extent) ([]point.Extent, er
 	if !e.IsPage() {
 		return []point.Extent{e}, nil
 	}
-	return c.pages.get(c.spanOf(e.Range), func() (extents []point.Extent, err error) {
-		err = retry(ctx, remote.IsLost, func() error {
-			extents, err = c.Backup.Expand(ctx, e, 0)
-			return err
-		})
-		return extents, err
-	})
+	return c.pages.get(c.spanOf(e.Range), func() ([]point.Extent, error) { return c.Backup.Expand(ctx, e, 0) })
 }
 
 // checkListed compares a range with the listing of the data objects.
 func (c *Points) checkListed(ctx context.Context, r point.Range) ([]Lost, error) {
 	s := c.spanOf(r)
-	sizes, err := c.objects.sizes(ctx, c.Backup.Store, c.Backup.DataKey(""))
+	listed, err := c.objects.list(ctx, c.Backup.Store, c.Backup.DataKey(""))
 	if err != nil {
 		return nil, err
 	}
-	return classify(s.key, false, checkSize(sizes, s.key, sizes[s.key] >= s.to))
+	return classify(s.key, false, listed.check(s.key, s.to, math.MaxInt64))
 }
 
 func (c *Points) checkMetadata(ctx context.Context, r point.Range) ([]Lost, error) {
@@ -190,11 +184,7 @@ func (c *Points) checkCollected(ctx context.Context) (foundDamage bool, _ error)
 
 // download returns those ranges of one object that fail their checksums.
 func (c *Points) download(ctx context.Context, ranges []point.Range) (map[span][]Lost, error) {
-	var faults []error
-	err := retry(ctx, remote.IsLost, func() (err error) {
-		faults, err = c.Backup.Check(ctx, ranges)
-		return err
-	})
+	faults, err := c.Backup.Check(ctx, ranges)
 	lost := make(map[span][]Lost)
 	for i, fault := range faults {
 		if s := c.spanOf(ranges[i]); fault != nil {
@@ -208,11 +198,7 @@ func (c *Points) checkManifest(ctx context.Context, t *point.Topic, index int32)
 	p, folder := t.Partitions[index], c.Backup.Partition(t.UUID(), index)
 	key := folder.Prefix + p.Manifest.ManifestName()
 	return c.manifests.get(span{key, p.Start, p.From}, func() (lost []Lost, _ error) {
-		var m *remote.Manifest
-		err := retry(ctx, remote.IsLost, func() (err error) {
-			m, err = c.Backup.Manifest(ctx, t, index)
-			return err
-		})
+		m, err := c.Backup.Manifest(ctx, t, index)
 		if err != nil {
 			return classify(key, true, err)
 		}
