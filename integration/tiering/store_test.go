@@ -22,10 +22,28 @@ import (
 	"github.com/klamm/klamm/internal/remote/objectstore/storetest"
 )
 
+func conform(t *testing.T, server *miniotest.Server) {
+	storetest.Run(t, func(t *testing.T) objectstore.Store {
+		switch _, name, _ := strings.Cut(t.Name(), "/"); name {
+		case "SeaweedFS/listings":
+			t.Skip("it sorts the folder a/ before a-/ and a.log; klamm's keys have no such siblings")
+		case "SeaweedFS/deletes":
+			t.Skip("it lists a folder for a while after its last object is gone")
+		}
+		return server.Store(t.Name())
+	})
+}
+
+func TestEachServerKeepsTheContract(t *testing.T) {
+	harness.Soak(t)
+	t.Parallel()
+	miniotest.OnEach(t, conform)
+}
+
 func TestS3Store(t *testing.T) {
 	t.Parallel()
 	server := miniotest.Start(t)
-	storetest.Run(t, func(t *testing.T) objectstore.Store { return server.Store(t.Name()) })
+	conform(t, server)
 	open := func(t *testing.T, change func(*backend.Config)) objectstore.Store {
 		c := server.Config("settings")
 		change(&c)
@@ -66,7 +84,11 @@ func TestS3Store(t *testing.T) {
 
 func TestS3StoreWithManyObjects(t *testing.T) {
 	harness.Soak(t)
-	store := miniotest.Start(t).Store("")
+	miniotest.OnEach(t, listManyObjects)
+}
+
+func listManyObjects(t *testing.T, server *miniotest.Server) {
+	store := server.Store("")
 	var keys []string
 	var wg sync.WaitGroup
 	for i := range 1100 {
@@ -87,8 +109,12 @@ func TestS3StoreWithManyObjects(t *testing.T) {
 // This test also logs the client's CPU time.
 func TestS3StoreWithLargeObject(t *testing.T) {
 	harness.Soak(t)
+	miniotest.OnEach(t, transferLargeObject)
+}
+
+func transferLargeObject(t *testing.T, server *miniotest.Server) {
 	const size, window = 256 << 20, 8 << 20
-	store := miniotest.Start(t).Store("")
+	store := server.Store("")
 	file, err := os.Create(filepath.Join(t.TempDir(), "segment"))
 	check.NoError(t, err)
 	defer file.Close()

@@ -1,4 +1,4 @@
-// Package miniotest runs a real MinIO on loopback, with static keys and one bucket.
+// Package miniotest runs a real MinIO on loopback, with static keys and one bucket. In the soak it also runs SeaweedFS.
 package miniotest
 
 import (
@@ -48,23 +48,32 @@ func (s Endpoint) Settings(prefix string) []string {
 	}
 }
 
-// Launch starts a server, and waits until it serves its bucket. The caller kills it.
-func Launch(ctx context.Context, address, dir string, log io.Writer) (*exec.Cmd, error) {
-	client, err := minio.New(address, &minio.Options{
+// Client returns a client for what klamm never does, such as changing a bucket's rules.
+func (s Endpoint) Client() (*minio.Client, error) {
+	return minio.New(s.Address, &minio.Options{
 		Creds: credentials.NewStaticV4(AccessKeyID, SecretAccessKey, ""), Region: Region, MaxRetries: 1,
 		Transport: &http.Transport{DisableKeepAlives: true, ResponseHeaderTimeout: objectstore.StallTimeout},
 	})
+}
+
+// Launch starts MinIO, and waits until it serves its bucket. The caller kills it.
+func Launch(ctx context.Context, address, dir string, log io.Writer) (*exec.Cmd, error) {
+	cmd := exec.Command("minio", "server", "--quiet", "--address", address, filepath.Join(dir, "data"))
+	cmd.Env = []string{
+		"HOME=" + dir, "MINIO_UPDATE=off", "MINIO_BROWSER=off", "MINIO_SITE_REGION=" + Region,
+		"MINIO_ROOT_USER=" + AccessKeyID, "MINIO_ROOT_PASSWORD=" + SecretAccessKey,
+	}
+	return launch(ctx, cmd, address, log)
+}
+
+func launch(ctx context.Context, cmd *exec.Cmd, address string, log io.Writer) (*exec.Cmd, error) {
+	client, err := Endpoint{address}.Client()
 	if err != nil {
 		return nil, err
 	}
 	store, err := backend.Open(Endpoint{address}.Config(""))
 	if err != nil {
 		return nil, err
-	}
-	cmd := exec.Command("minio", "server", "--quiet", "--address", address, filepath.Join(dir, "data"))
-	cmd.Env = []string{
-		"HOME=" + dir, "MINIO_UPDATE=off", "MINIO_BROWSER=off", "MINIO_SITE_REGION=" + Region,
-		"MINIO_ROOT_USER=" + AccessKeyID, "MINIO_ROOT_PASSWORD=" + SecretAccessKey,
 	}
 	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = log, log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
@@ -78,5 +87,5 @@ func Launch(ctx context.Context, address, dir string, log io.Writer) (*exec.Cmd,
 			return cmd, nil
 		}
 	}
-	return nil, errors.Join(errors.New("MinIO does not serve its bucket"), err, cmd.Process.Kill(), cmd.Wait())
+	return nil, errors.Join(errors.New(cmd.Args[0]+" does not serve its bucket"), err, cmd.Process.Kill(), cmd.Wait())
 }

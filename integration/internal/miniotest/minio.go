@@ -17,7 +17,7 @@ import (
 	"github.com/klamm/klamm/internal/remote/objectstore/backend"
 )
 
-// Server is a MinIO process. Only one goroutine at a time may stop, freeze or restart it.
+// Server is the process of an S3 server. Only one goroutine at a time may stop, freeze or restart it.
 type Server struct {
 	Endpoint
 
@@ -25,10 +25,29 @@ type Server struct {
 	dir string
 	log *os.File
 	cmd *exec.Cmd
+	// launch starts the process, and waits until it serves.
+	launch func() (*exec.Cmd, error)
 }
 
-// Start returns a server with an empty bucket. It is killed when the test ends.
+// Start returns a MinIO with an empty bucket. It is killed when the test ends.
 func Start(t *testing.T) *Server {
+	t.Helper()
+	harness.Need(t, "minio", "micromamba install -c conda-forge minio-server")
+	s := newServer(t)
+	s.launch = func() (*exec.Cmd, error) { return Launch(t.Context(), s.Address, s.dir, s.log) }
+	s.Restart()
+	return s
+}
+
+// OnEach runs a test on MinIO, and in the soak also on SeaweedFS.
+func OnEach(t *testing.T, test func(*testing.T, *Server)) {
+	t.Run("MinIO", func(t *testing.T) { test(t, Start(t)) })
+	if harness.Soaking() {
+		t.Run("SeaweedFS", func(t *testing.T) { test(t, startSeaweedFS(t)) })
+	}
+}
+
+func newServer(t *testing.T) *Server {
 	t.Helper()
 	dir := t.TempDir()
 	log, err := os.Create(filepath.Join(dir, "log"))
@@ -38,10 +57,9 @@ func Start(t *testing.T) *Server {
 		s.Stop()
 		log.Close()
 		if t.Failed() {
-			t.Logf("output of MinIO:\n%s", check.Clip(string(check.ReadFile(t, log.Name()))))
+			t.Logf("output of the S3 server:\n%s", check.Clip(string(check.ReadFile(t, log.Name()))))
 		}
 	})
-	s.Restart()
 	return s
 }
 
@@ -65,9 +83,8 @@ func (s *Server) Stop() {
 func (s *Server) Restart() {
 	s.t.Helper()
 	s.Stop()
-	harness.Need(s.t, "minio", "micromamba install -c conda-forge minio-server")
 	var err error
-	s.cmd, err = Launch(s.t.Context(), s.Address, s.dir, s.log)
+	s.cmd, err = s.launch()
 	check.NoError(s.t, err)
 }
 
