@@ -27,12 +27,22 @@ type (
 
 // BackupStores lists the backups in a bucket. ownID is RemoteStatus.StoreID, or empty without a cluster.
 func BackupStores(ctx context.Context, bucket config.Remote, ownID string) ([]BackupStore, error) {
-	return backups.List(ctx, bucket, ownID)
+	return bucketOfRemote(bucket).BackupStores(ctx, ownID)
+}
+
+// BackupStores is the function of that name, with all of the bucket's settings.
+func (b Bucket) BackupStores(ctx context.Context, ownID string) ([]BackupStore, error) {
+	return b.stores.List(ctx, ownID)
 }
 
 // FindBackup returns the backup with a store ID, or the only one if the ID is empty.
 func FindBackup(ctx context.Context, bucket config.Remote, id string) (BackupStore, error) {
-	stores, err := backups.List(ctx, bucket, "")
+	return bucketOfRemote(bucket).FindBackup(ctx, id)
+}
+
+// FindBackup is the function of that name, with all of the bucket's settings.
+func (b Bucket) FindBackup(ctx context.Context, id string) (BackupStore, error) {
+	stores, err := b.stores.List(ctx, "")
 	if err != nil && !slices.ContainsFunc(stores, func(s BackupStore) bool { return s.ID == id }) {
 		return BackupStore{}, err
 	}
@@ -61,6 +71,11 @@ type PointRelease struct {
 
 // PlanPointRelease finds the holds or the loss of one of this cluster's points. It refuses a point that has neither.
 func (c *Client) PlanPointRelease(ctx context.Context, bucket config.Remote, at time.Time) (*PointRelease, error) {
+	return c.PlanPointReleaseIn(ctx, bucketOfRemote(bucket), at)
+}
+
+// PlanPointReleaseIn is PlanPointRelease with all of the bucket's settings.
+func (c *Client) PlanPointReleaseIn(ctx context.Context, bucket Bucket, at time.Time) (*PointRelease, error) {
 	status, err := c.RemoteStatus(ctx)
 	if err != nil {
 		return nil, err

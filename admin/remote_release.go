@@ -28,6 +28,11 @@ type RemoteRelease struct {
 
 // PlanRemoteRelease finds the objects of a topic ID. It refuses a topic that exists.
 func (c *Client) PlanRemoteRelease(ctx context.Context, bucket config.Remote, id protocol.UUID) (*RemoteRelease, error) {
+	return c.PlanRemoteReleaseIn(ctx, bucketOfRemote(bucket), id)
+}
+
+// PlanRemoteReleaseIn is PlanRemoteRelease with all of the bucket's settings.
+func (c *Client) PlanRemoteReleaseIn(ctx context.Context, bucket Bucket, id protocol.UUID) (*RemoteRelease, error) {
 	status, err := c.RemoteStatus(ctx)
 	if err != nil {
 		return nil, err
@@ -45,7 +50,7 @@ func (c *Client) PlanRemoteRelease(ctx context.Context, bucket config.Remote, id
 		return nil, err
 	}
 	if plan.Objects = len(objects); plan.Objects == 0 {
-		return nil, fmt.Errorf("%s has no objects below %s; klamm remote status lists the unknown topic IDs", bucket.URL, plan.Prefix)
+		return nil, fmt.Errorf("%s has no objects below %s; klamm remote status lists the unknown topic IDs", bucket.stores.URL(), plan.Prefix)
 	}
 	for _, o := range objects {
 		plan.Bytes += o.Size

@@ -35,11 +35,11 @@ const parallelRemoteChecks = 8
 // VerifyRemote checks that a bucket has the tiered records and the backup of the given topics, or of
 // all. With crc it downloads every object. It writes nothing.
 func (c *Client) VerifyRemote(ctx context.Context, bucket config.Remote, crc bool, topics ...string) (*RemoteVerification, error) {
-	return c.VerifyRemoteWith(ctx, bucket, VerifyOptions{CRC: crc, Topics: topics})
+	return c.VerifyRemoteWith(ctx, bucketOfRemote(bucket), VerifyOptions{CRC: crc, Topics: topics})
 }
 
 // VerifyRemoteWith is VerifyRemote with further options. It writes to the bucket only with Repair.
-func (c *Client) VerifyRemoteWith(ctx context.Context, bucket config.Remote, o VerifyOptions) (*RemoteVerification, error) {
+func (c *Client) VerifyRemoteWith(ctx context.Context, bucket Bucket, o VerifyOptions) (*RemoteVerification, error) {
 	topics := o.Topics
 	status, err := c.RemoteStatus(ctx)
 	if err != nil {
@@ -94,11 +94,11 @@ func (c *Client) describeAgain(ctx context.Context, p RemotePartition) (*RemoteP
 }
 
 // open returns the cluster's part of a bucket. It refuses a bucket that lacks the cluster's marker.
-func (s *RemoteStatus) open(ctx context.Context, c config.Remote) (cluster remote.Cluster, err error) {
+func (s *RemoteStatus) open(ctx context.Context, bucket Bucket) (cluster remote.Cluster, err error) {
 	if s.StoreID == "" {
 		return cluster, errors.New("the cluster has no objects in remote storage, because no topic has been tiered and no backup was taken")
 	}
-	if cluster, err = backups.Open(c); err != nil {
+	if cluster, err = bucket.stores.Open(); err != nil {
 		return cluster, err
 	}
 	if cluster.ID, err = protocol.ParseUUID(s.StoreID); err != nil {
@@ -106,7 +106,7 @@ func (s *RemoteStatus) open(ctx context.Context, c config.Remote) (cluster remot
 	}
 	found, err := cluster.Store.List(ctx, objectstore.Query{Prefix: cluster.MarkerKey(), Limit: 1})
 	if err == nil && len(found) == 0 {
-		err = fmt.Errorf("%s lacks this cluster's marker %s; compare it with the URL that klamm remote status shows", c.URL, cluster.MarkerKey())
+		err = fmt.Errorf("%s lacks this cluster's marker %s; compare it with the URL that klamm remote status shows", bucket.stores.URL(), cluster.MarkerKey())
 	}
 	return cluster, err
 }

@@ -72,6 +72,15 @@ const (
 	remoteSecretKey   = "klamm.remote.s3.secret.access.key"
 	remoteCAFileKey   = "klamm.remote.s3.ca.file"
 
+	remoteEncryptionKey = "klamm.remote.s3.encryption"
+	remoteKMSKey        = "klamm.remote.s3.encryption.kms.key"
+	sourceEndpointKey   = "klamm.remote.source.s3.endpoint"
+	sourceRegionKey     = "klamm.remote.source.s3.region"
+	sourceAccessKey     = "klamm.remote.source.s3.access.key.id"
+	sourceSecretKey     = "klamm.remote.source.s3.secret.access.key"
+	sourceCAFileKey     = "klamm.remote.source.s3.ca.file"
+	sourceAddressingKey = "klamm.remote.source.s3.addressing"
+
 	aivenPlugin        = "io.aiven.kafka.tieredstorage.RemoteStorageManager"
 	aivenS3Backend     = "io.aiven.kafka.tieredstorage.storage.s3.S3Storage"
 	aivenBackendKey    = "rsm.config.storage.backend.class"
@@ -160,7 +169,7 @@ func (r *reader) remoteStore(store *Remote) (problems []remoteProblem) {
 	store.AccessKeyID, store.SecretAccessKey = value(remoteAccessKey), value(remoteSecretKey)
 	store.CAFile = r.text(remoteCAFileKey)
 	// Errors quote the path, and clients see the prefix in the URL.
-	for _, name := range []string{remoteCAFileKey, aivenPrefixKey} {
+	for _, name := range []string{remoteCAFileKey, sourceCAFileKey, remoteKMSKey, aivenPrefixKey} {
 		if secretSetting().MatchString(r.raw(name)) {
 			report(name, errors.New("the value contains the setting of a secret; check for a backslash at the end of the line"))
 		}
@@ -177,17 +186,28 @@ func (r *reader) remoteStore(store *Remote) (problems []remoteProblem) {
 	if store.SourceURL = value(remoteSourceKey); store.SourceURL != "" {
 		report(remoteSourceKey, checkStoreURL(store.SourceURL))
 	}
-	if store.Endpoint != "" {
-		report(remoteEndpointKey, checkStoreEndpoint(store.Endpoint))
+	for _, keys := range []struct{ endpoint, region, id, secret string }{
+		{remoteEndpointKey, remoteRegionKey, remoteAccessKey, remoteSecretKey},
+		{sourceEndpointKey, sourceRegionKey, sourceAccessKey, sourceSecretKey},
+	} {
+		if endpoint := value(keys.endpoint); endpoint != "" {
+			report(keys.endpoint, checkStoreEndpoint(endpoint))
+		}
+		if region := value(keys.region); region != "" && !storeName().MatchString(region) {
+			report(keys.region, errors.New("expected the name of a region, such as eu-central-1"))
+		}
+		switch id, secret := value(keys.id), value(keys.secret); {
+		case id != "" && secret == "":
+			report(keys.id, errors.New("it needs "+keys.secret))
+		case id == "" && secret != "":
+			report(keys.secret, errors.New("it needs "+keys.id))
+		}
 	}
-	if store.Region != "" && !storeName().MatchString(store.Region) {
-		report(remoteRegionKey, errors.New("expected the name of a region, such as eu-central-1"))
+	if value(sourceEndpointKey) != "" && store.SourceURL == "" {
+		report(sourceEndpointKey, errors.New("it needs "+remoteSourceKey))
 	}
-	switch {
-	case store.AccessKeyID != "" && store.SecretAccessKey == "":
-		report(remoteAccessKey, errors.New("it needs "+remoteSecretKey))
-	case store.AccessKeyID == "" && store.SecretAccessKey != "":
-		report(remoteSecretKey, errors.New("it needs "+remoteAccessKey))
+	if value(remoteKMSKey) != "" && value(remoteEncryptionKey) != "aws:kms" {
+		report(remoteKMSKey, errors.New("it needs "+remoteEncryptionKey+"=aws:kms"))
 	}
 	return problems
 }

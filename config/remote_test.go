@@ -47,6 +47,13 @@ func TestRemoteAtTheStart(t *testing.T) {
 		{ownStore + backupExcludeKey + "=*", "refused", "regexp"},
 		{ownStore + remoteSourceKey + "=s3://a:HUSH@b", "refused", "credentials"},
 		{"klamm.remote.url=s3://a:HUSH/x@b", "refused", "credentials"},
+		{ownStore + remoteSourceKey + "=s3://c " + sourceEndpointKey + "=http://h " + sourceAccessKey + "=HUSH " + sourceSecretKey + "=HUSH", "on", ""},
+		{ownStore + remoteSourceKey + "=s3://c " + sourceEndpointKey + "=http://a:HUSH@h", "refused", "credentials"},
+		{ownStore + sourceEndpointKey + "=http://h", "refused", "it needs " + remoteSourceKey},
+		{ownStore + sourceSecretKey + "=HUSH", "refused", "it needs " + sourceAccessKey},
+		{ownStore + sourceCAFileKey + "=/ca\\ " + sourceSecretKey + "=HUSH", "refused", "backslash"},
+		{ownStore + remoteEncryptionKey + "=aws:kms " + remoteKMSKey + "=alias/k", "on", ""},
+		{ownStore + remoteKMSKey + "=alias/k", "refused", "it needs " + remoteEncryptionKey},
 		{"klamm.remote.url=file://relative", "refused", "expected s3://"},
 		{"klamm.remote.url=s3://b/../c", "refused", "the path"},
 	} {

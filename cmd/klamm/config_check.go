@@ -85,7 +85,7 @@ func (r *configReport) check(ctx context.Context, cfg *config.Config) error {
 		return usageError{err}
 	}
 	if cfg.Remote.Enabled {
-		if _, err := backend.Open(backend.ConfigOf(cfg.Remote)); err != nil {
+		if _, _, err := backend.SettingsOf(cfg).Open(); err != nil {
 			return usageError{err}
 		}
 	}

@@ -33,11 +33,11 @@ func (f *backupFlags) find(cmd *cobra.Command) (admin.BackupStore, error) {
 	if namesCluster(cmd) {
 		return admin.BackupStore{}, usagef("%s takes either a backup or a cluster, not both", cmd.CommandPath())
 	}
-	bucket, err := f.load(cmd)
+	bucket, err := f.open(cmd)
 	if err != nil {
 		return admin.BackupStore{}, err
 	}
-	return admin.FindBackup(cmd.Context(), bucket, f.store)
+	return bucket.FindBackup(cmd.Context(), f.store)
 }
 
 // pointAge formats the time of a recovery point, which is 0 if there is none.
@@ -147,12 +147,12 @@ func releasePoint(cmd *cobra.Command, flags *clusterFlags, store *bucketFlags, t
 	if err != nil {
 		return usagef("--point: %q is not the time of a point, such as 2026-01-31T12:00:00.250Z; klamm remote status lists the held ones", text)
 	}
-	bucket, err := store.load(cmd)
+	bucket, err := store.open(cmd)
 	if err != nil {
 		return err
 	}
 	return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
-		plan, err := c.PlanPointRelease(ctx, bucket, at)
+		plan, err := c.PlanPointReleaseIn(ctx, bucket, at)
 		if err != nil {
 			return err
 		}

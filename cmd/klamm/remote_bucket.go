@@ -40,6 +40,14 @@ func (f *bucketFlags) load(cmd *cobra.Command) (config.Remote, error) {
 	return cfg.Remote, nil
 }
 
+func (f *bucketFlags) open(cmd *cobra.Command) (admin.Bucket, error) {
+	cfg, err := f.loadNode(cmd)
+	if err != nil {
+		return admin.Bucket{}, err
+	}
+	return admin.BucketOf(cfg), nil
+}
+
 func (f *bucketFlags) loadNode(cmd *cobra.Command) (*config.Config, error) {
 	if f.dir != "" && f.node.named() {
 		return nil, usagef("%s takes one of --config and --remote-dir", cmd.CommandPath())
@@ -91,7 +99,7 @@ no cluster.`,
 			if offline || store.store != "" {
 				return verifyOffline(cmd, &flags, &store, options)
 			}
-			bucket, err := store.load(cmd)
+			bucket, err := store.open(cmd)
 			if err != nil {
 				return err
 			}
@@ -181,12 +189,12 @@ The command writes to the bucket itself, and refuses a topic that exists.`,
 			if err != nil || id == protocol.ZeroUUID {
 				return usagef("%q is not a topic ID; klamm remote status lists the unknown ones", args[0])
 			}
-			bucket, err := store.load(cmd)
+			bucket, err := store.open(cmd)
 			if err != nil {
 				return err
 			}
 			return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
-				plan, err := c.PlanRemoteRelease(ctx, bucket, id)
+				plan, err := c.PlanRemoteReleaseIn(ctx, bucket, id)
 				if err != nil {
 					return err
 				}

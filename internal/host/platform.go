@@ -1,7 +1,6 @@
 package host
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/klamm/klamm/broker/coordinator"
@@ -64,16 +63,8 @@ func (n *Node) OpenPlatform() (p Platform, err error) {
 		FS: vfs.OS(), BootID: vfs.BootID(), Now: time.Now,
 		Peers: func(cfg client.Config) Connect { return n.Connector(n.Config.Listeners.InterBroker, cfg, nil) },
 	}
-	remote := n.Config.Remote
-	if !remote.Enabled {
-		return p, nil
-	}
-	if p.Bucket, err = backend.Open(backend.ConfigOf(remote)); err != nil || remote.SourceURL == "" {
-		return p, err
-	}
-	remote.URL = remote.SourceURL
-	if p.Source, err = backend.Open(backend.ConfigOf(remote)); err != nil {
-		err = fmt.Errorf("klamm.remote.source.url: %w", err)
+	if n.Config.Remote.Enabled {
+		p.Bucket, p.Source, err = backend.SettingsOf(n.Config).Open()
 	}
 	return p, err
 }

@@ -33,30 +33,45 @@ type Store struct {
 	Backup point.Backup `json:"-"`
 }
 
-// Open returns the buckets of a configuration, without a store ID. It makes no request.
-func Open(c config.Remote) (cluster remote.Cluster, err error) {
-	store := backend.ConfigOf(c)
-	store.ForCommand = true
-	if cluster.Store, err = backend.Open(store); err != nil || c.SourceURL == "" {
-		return cluster, err
-	}
-	store.URL = c.SourceURL
-	cluster.Source, err = backend.Open(store)
+// Bucket is the stores of a broker's configuration, as a command uses them.
+type Bucket struct{ settings backend.Settings }
+
+// BucketOf reads a broker's configuration.
+func BucketOf(node *config.Config) Bucket {
+	s := backend.SettingsOf(node)
+	s.Own.ForCommand, s.Source.ForCommand = true, true
+	return Bucket{s}
+}
+
+// URL is that of the cluster's own store.
+func (b Bucket) URL() string { return b.settings.Own.URL }
+
+// Open returns the stores, which retry, without a store ID. It makes no request.
+func (b Bucket) Open() (cluster remote.Cluster, err error) {
+	cluster.Store, cluster.Source, err = b.settings.Open()
 	return cluster, err
+}
+
+// Open is Bucket.Open for the settings that config.Remote has.
+func Open(c config.Remote) (remote.Cluster, error) { return BucketOf(&config.Config{Remote: c}).Open() }
+
+// List is Bucket.List for the settings that config.Remote has.
+func List(ctx context.Context, c config.Remote, own string) ([]Store, error) {
+	return BucketOf(&config.Config{Remote: c}).List(ctx, own)
 }
 
 // List returns the stores that have points. own is the store ID of the cluster that was asked, if any.
 // If only the source URL fails, it returns the other stores with the error.
-func List(ctx context.Context, c config.Remote, own string) ([]Store, error) {
-	cluster, err := Open(c)
+func (b Bucket) List(ctx context.Context, own string) ([]Store, error) {
+	cluster, err := b.Open()
 	if err != nil {
 		return nil, err
 	}
-	stores, err := list(ctx, cluster, c.URL, own)
-	if err != nil || cluster.Source == nil || c.SourceURL == c.URL {
+	stores, err := list(ctx, cluster, b.URL(), own)
+	if err != nil || b.settings.SourceIsOwn() {
 		return stores, err
 	}
-	others, err := list(ctx, remote.Cluster{Store: cluster.Source}, c.SourceURL, "")
+	others, err := list(ctx, remote.Cluster{Store: cluster.Source}, b.settings.Source.URL, "")
 	if err != nil {
 		err = fmt.Errorf("list klamm.remote.source.url: %w\ncorrect or remove that key, or name the cluster's own backup with --store", err)
 	}

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/klamm/klamm/admin"
-	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/internal/remote/objectstore/backend"
@@ -33,7 +32,7 @@ func (h *Hook) checkTieredStorage(ctx context.Context, pods []pod) error {
 	if !accessible || broken || h.Rollback || h.Policy != CanStop {
 		return nil
 	}
-	if err := readMarker(ctx, store, status.StoreID); err != nil {
+	if err := readMarker(ctx, backend.SettingsOf(h.Node).Own, status.StoreID); err != nil {
 		return fmt.Errorf("cannot read the cluster's marker in %s with the new settings: %w. Check the values of tieredStorage, "+
 			"and that no NetworkPolicy blocks this Job. rollout.policy=%s skips this check", store.URL, err, OneAtATime)
 	}
@@ -55,12 +54,12 @@ func (h *Hook) remoteStatus(ctx context.Context, pods []pod) (status *admin.Remo
 	return status
 }
 
-func readMarker(ctx context.Context, c config.Remote, storeID string) error {
+func readMarker(ctx context.Context, c backend.Config, storeID string) error {
 	id, err := protocol.ParseUUID(storeID)
 	if err != nil {
 		return fmt.Errorf("store ID: %w", err)
 	}
-	store, err := backend.Open(backend.ConfigOf(c))
+	store, err := backend.Open(c)
 	if err != nil {
 		return err
 	}

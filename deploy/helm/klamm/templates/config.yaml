@@ -25,6 +25,9 @@
 {{- if and (hasKey $v.config .) $v.tieredStorage.secretName }}{{ fail (printf "config.%s conflicts with tieredStorage.secretName; remove one of them" .) }}{{ end }}
 {{- if and (hasKey $v.config .) (not $isReference) }}{{ fail (printf "config.%s would be visible in the pods' annotations; use tieredStorage.secretName" .) }}{{ end }}
 {{- end }}
+{{- range list "klamm.remote.source.s3.access.key.id" "klamm.remote.source.s3.secret.access.key" }}
+{{- if and (hasKey $v.config .) (not (regexMatch `^\$\{[^:}]+:[^}]+\}$` (toString (get $v.config .)))) }}{{ fail (printf "config.%s would be visible in the pods' annotations; use a config provider's reference, such as ${env:NAME}" .) }}{{ end }}
+{{- end }}
 {{- if ge (int $v.rollout.settleSeconds) (int $v.rollout.timeoutSeconds) }}{{ fail "rollout.timeoutSeconds must be greater than rollout.settleSeconds" }}{{ end }}
 
 {{- $current := lookup "v1" "ConfigMap" .Release.Namespace $name }}

@@ -14,7 +14,6 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 )
 
@@ -53,11 +52,6 @@ type Config struct {
 	ForCommand bool
 }
 
-// ConfigOf returns the store in a node's configuration.
-func ConfigOf(c config.Remote) Config {
-	return Config{URL: c.URL, Endpoint: c.Endpoint, Region: c.Region, AccessKeyID: c.AccessKeyID, SecretAccessKey: c.SecretAccessKey, CAFile: c.CAFile}
-}
-
 // Open checks the configuration and returns its store. It makes no request.
 func Open(c Config) (objectstore.Store, error) {
 	store, err := open(c)
@@ -86,13 +80,16 @@ func advise(err error, keys ...string) error {
 	return fmt.Errorf("%w; check %s", err, strings.Join(keys, " and "))
 }
 
-// sourceError is an error of the source, whose config keys parallel those of the cluster's own store.
+// sourceKeys turns the config keys of the cluster's own store into those of the source.
+var sourceKeys = strings.NewReplacer(keyURL, "klamm.remote.source.url", "klamm.remote.s3.", "klamm.remote.source.s3.")
+
+// sourceError is an error of the source.
 type sourceError struct{ error }
 
 func (e sourceError) Unwrap() error { return e.error }
 
 func (e sourceError) Error() string {
-	return strings.NewReplacer(keyURL, "klamm.remote.source.url", "klamm.remote.s3.", "klamm.remote.source.s3.").Replace(e.error.Error())
+	return sourceKeys.Replace(e.error.Error())
 }
 
 // named makes an error, if there is one, name the config keys of this store.
