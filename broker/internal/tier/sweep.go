@@ -93,10 +93,13 @@ func (s *Service) runSweeps(ctx context.Context) {
 		s.savePending()
 		unresolved := s.checkFormerStores(ctx)
 		pause := s.cfg.SweepInterval // the bucket's return ends it
+		var swept protocol.UUID
 		if cluster, _ := s.cluster(); s.bucketErr() == nil {
 			var err error
 			if pause, err = s.sweepOnce(ctx, cluster); err != nil {
 				pause = min(pause, s.cfg.Interval)
+			} else {
+				swept = cluster.ID
 			}
 			unresolved = unresolved || len(s.UnknownTopics()) > 0
 			s.sweep.mu.Lock()
@@ -113,21 +116,59 @@ func (s *Service) runSweeps(ctx context.Context) {
 		} else {
 			recheck.Reset()
 		}
-		wait.ReceiveWithin(ctx, s.sweep.wake, pause)
+		s.awaitSweep(ctx, swept, pause)
 	}
 }
 
-// sweepOnce returns the time until the next sweep.
-func (s *Service) sweepOnce(ctx context.Context, cluster remote.Cluster) (pause time.Duration, _ error) {
-	pause = s.cfg.SweepInterval
-	for _, id := range s.sweep.pendingTopics() {
+// awaitSweep returns when the next sweep is due. After a successful one of the store swept, a deletion
+// only needs its mark, and no listing, whose size grows with the number of deletions.
+func (s *Service) awaitSweep(ctx context.Context, swept protocol.UUID, pause time.Duration) {
+	due := time.Now().Add(pause)
+	for {
+		if !wait.ReceiveWithin(ctx, s.sweep.wake, time.Until(due)) {
+			return
+		}
+		cluster, _ := s.cluster()
+		if cluster.ID != swept || len(s.sweep.pendingTopics()) == 0 {
+			return
+		}
+		s.savePending()
+		if s.bucketErr() != nil || s.markPending(ctx, cluster) != nil {
+			return // the sweep tries again, and reports a failure
+		}
+		s.savePending()
+		if expiry := time.Now().Add(s.cfg.DeleteDelay); expiry.Before(due) {
+			due = expiry
+		}
+	}
+}
+
+// markPending stores the marks of the deleted topics.
+func (s *Service) markPending(ctx context.Context, cluster remote.Cluster) error {
+	pending := s.sweep.pendingTopics()
+	if len(pending) == 0 {
+		return nil
+	}
+	if err := s.CheckStore(ctx); err != nil { // a mark in another store would be lost
+		return err
+	}
+	for _, id := range pending {
 		if err := s.store.Put(ctx, cluster.DeletedKey(id), objectstore.Bytes(nil)); err != nil {
-			return pause, err
+			return err
 		}
 		s.sweep.mu.Lock()
 		delete(s.sweep.pending, id)
 		delete(s.sweep.stored, id)
 		s.sweep.mu.Unlock()
+	}
+	return nil
+}
+
+// sweepOnce returns the time until the next sweep. Marks that expire soon after each other share one.
+func (s *Service) sweepOnce(ctx context.Context, cluster remote.Cluster) (pause time.Duration, _ error) {
+	pause = s.cfg.SweepInterval
+	if err := s.markPending(ctx, cluster); err != nil {
+		return pause, err
 	}
 	stored, err := cluster.Topics(ctx)
 	if err != nil {
@@ -142,7 +183,7 @@ func (s *Service) sweepOnce(ctx context.Context, cluster remote.Cluster) (pause 
 		switch left := time.Until(deleted[id].Add(s.cfg.DeleteDelay)); {
 		case err != nil, exists: // metadata recover can undo a deletion
 		case left > 0:
-			pause = min(pause, left)
+			pause = min(pause, max(left, min(s.cfg.SweepInterval, s.cfg.DeleteDelay)/4))
 		case s.Sweeper() != s.cfg.Node:
 		case deleted[id].After(s.keepFrom()):
 			pause = min(pause, max(s.cfg.Interval, s.cfg.DeleteDelay/4))

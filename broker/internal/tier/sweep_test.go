@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -44,6 +45,47 @@ func TestSweepsBackOffWhileATopicIsUnknown(t *testing.T) {
 		s.runSweeps(ctx)
 		if want := []int{0, 1, 3, 7, 15, 25, 35}; !slices.Equal(seconds, want) {
 			t.Errorf("sweeps at the seconds %v, want %v", seconds, want)
+		}
+	})
+}
+
+func TestADeletionIsMarkedAtOnceWithoutListingAllMarks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store, cluster := memstore.New(), remote.Cluster{ID: protocol.UUID{1}}
+		cluster.Store = store.Direct()
+		must(t, store.Put(t.Context(), cluster.MarkerKey(), objectstore.Bytes(nil)))
+		var listings atomic.Int32
+		store.SetHook(func(_ context.Context, r memstore.Request) error {
+			if r.Op == memstore.List && strings.HasSuffix(r.Key, "/deleted/") {
+				listings.Add(1)
+			}
+			return nil
+		})
+		tiered := func(*metadata.Image, string) (cfg replica.TopicConfig) {
+			cfg.Log.Tiered = true
+			return cfg
+		}
+		s := New(Config{Store: store, Interval: time.Second, DeleteDelay: time.Hour, TopicConfig: tiered, FS: vfs.OS(), Dir: t.TempDir()}, zerolog.Nop())
+		apply(t, s, &record.FeatureLevel{Name: feature.Remote, Level: 1, StoreID: cluster.ID, StoreMarked: true})
+		<-s.sweep.wake
+		s.bucket.checked = cluster.ID
+		ctx, cancel := context.WithCancel(t.Context())
+		defer synctest.Wait()
+		defer cancel()
+		go s.runSweeps(ctx)
+		for i := range 20 {
+			id := protocol.UUID{2, byte(i)}
+			apply(t, s, &record.Topic{Name: "t", TopicID: id})
+			synctest.Wait()
+			apply(t, s, &record.RemoveTopic{TopicID: id})
+			synctest.Wait()
+			marks, err := cluster.DeletedTopics(ctx)
+			if must(t, err); len(marks) != i+1 {
+				t.Fatalf("there are %d marks after %d deletions", len(marks), i+1)
+			}
+		}
+		if got := listings.Load(); got != 1 {
+			t.Errorf("the marks were listed %d times, want only the first sweep", got)
 		}
 	})
 }
