@@ -4,10 +4,11 @@
 // Handle lists the partitions from the request or its session, and reads them on the connection's
 // reader. With too few bytes, the fetch parks (wait.go) and reads again when it
 // is woken. Encoder puts headers around the file regions, so the records are never copied. An
-// incremental fetch skips the partitions on which its client is caught up (watch.go).
+// incremental fetch skips the partitions on which its client is caught up (watch.go). The fetch of a
+// slow client waits for its downloads from remote storage (remote.go).
 //
 // The package has no goroutines. Lock order: fetchSession.mu, then replica.Partition.mu.
-// sessionCache.mu is a leaf.
+// sessionCache.mu and remoteReaders.mu are leaves.
 //
 // Differences from Kafka:
 //   - The broker catches up with the controller before it returns OFFSET_OUT_OF_RANGE to a

@@ -69,8 +69,9 @@ type Handler struct {
 	partitions Partitions
 	sessions   *sessionCache
 	// parkedItems counts the partitions of parked incremental fetches.
-	parkedItems atomic.Int64
-	log         zerolog.Logger
+	parkedItems   atomic.Int64
+	remoteReaders remoteReaders
+	log           zerolog.Logger
 }
 
 // New returns the handler for the partitions of this broker.
@@ -84,9 +85,10 @@ func New(cfg Config, images Images, partitions Partitions, log zerolog.Logger) *
 
 // fetchRun is one fetch in progress. One goroutine owns it at a time.
 type fetchRun struct {
-	h        *Handler
-	version  int16
-	listener string // whose endpoints the client can use
+	h       *Handler
+	version int16
+	// connection has the listener whose endpoints the client can use.
+	connection
 	// permissions are nil if the client may read every topic.
 	permissions server.Permissions
 	received    time.Time
@@ -113,8 +115,7 @@ type fetchRun struct {
 
 	// behind is set if the follower does not know some high watermark yet.
 	behind bool
-	// remoteBytes counts the records from remote storage in the current read.
-	remoteBytes int
+	remote remoteState
 
 	session      *fetchSession // of an incremental fetch
 	sessionEpoch int32         // the session's epoch after this request
@@ -181,21 +182,21 @@ func (h *Handler) Handle(_ context.Context, req *server.Request) server.Answer {
 		return run.respond()
 	}
 	h.resolve(run)
-	if run.read() || body.MaxWaitMillis <= 0 {
+	if run.read() || body.MaxWaitMillis <= 0 && run.remote.awaited == 0 {
 		if run.hasOutOfRange() {
 			return server.Answer{Wait: run.confirmOutOfRange}
 		}
 		return run.respond()
 	}
 	run.deadline = req.Received.Add(time.Duration(body.MaxWaitMillis) * time.Millisecond)
-	return server.Answer{Wait: run.wait, Brief: run.deadline.Sub(req.Received) <= server.BriefWait}
+	return server.Answer{Wait: run.wait, Brief: run.parkUntil().Sub(req.Received) <= server.BriefWait}
 }
 
 func (h *Handler) newRun(body *kmsg.FetchRequest, req *server.Request) *fetchRun {
 	run := &fetchRun{
 		h:             h,
 		version:       body.Version,
-		listener:      req.Conn.Listener,
+		connection:    connection{req.Conn.Listener, req.Conn.ID},
 		permissions:   req.Permissions,
 		received:      req.Received,
 		maxBytes:      int(min(body.MaxBytes, h.cfg.MaxBytes)),
@@ -331,10 +332,11 @@ func resolveTopic(img *metadata.Image, it *fetchItem, byID bool) (*metadata.Topi
 
 // read reads all partitions, and reports whether to respond at once. That is the case with enough
 // bytes or any remote ones, without any partition, and after an error, a redirect or a diverging epoch.
+// A slow client's downloads come before enough bytes (remote.go).
 func (run *fetchRun) read() bool {
 	run.epochStatus = run.checkEpoch(run.h.images.Image())
 	available := 0
-	run.remoteBytes = 0
+	run.remote.bytes, run.remote.awaited = 0, 0
 	left, ready, urgent := run.maxBytes, 0, len(run.items) == 0 && run.session == nil
 	for i := range run.items {
 		it := &run.items[i]
@@ -354,7 +356,7 @@ func (run *fetchRun) read() bool {
 			run.behind = true
 		}
 	}
-	return urgent || run.remoteBytes > 0 || available >= run.minBytes
+	return urgent || run.remote.awaited == 0 && (run.remote.bytes > 0 || available >= run.minBytes)
 }
 
 // available returns how much a partition counts toward the minimum bytes. As in Kafka, one with
@@ -391,14 +393,12 @@ func (run *fetchRun) readItem(it *fetchItem, left int, minOneBatch bool) {
 	it.size = 0
 	if it.fetched.Records != nil {
 		if it.size = it.fetched.Records.Size(); it.fetched.Records.Remote() {
-			run.remoteBytes += it.size
+			run.remote.bytes += it.size
 		}
+	} else if run.replica == protocol.NoNode {
+		run.noteEmpty(it, left)
 	}
 }
-
-// maxRemoteBytes is the size from which a response takes no further partition from remote storage.
-// Those records occupy memory until the client has received them.
-const maxRemoteBytes = 8 << 20
 
 func (run *fetchRun) request(it *fetchItem, left int, minOneBatch bool) replica.FetchRequest {
 	return replica.FetchRequest{
@@ -415,7 +415,7 @@ func (run *fetchRun) request(it *fetchItem, left int, minOneBatch bool) replica.
 		HighWatermark:      it.params.highWatermark,
 		FollowerToo:        run.followerToo,
 		Throttle:           run.h.cfg.Throttle,
-		SkipRemote:         run.remoteBytes >= maxRemoteBytes,
+		SkipRemote:         run.remoteIsFull(),
 	}
 }
 
@@ -449,6 +449,9 @@ func (run *fetchRun) respond() server.Answer {
 		return server.Answer{Response: fetchError(run.version, err, session)}
 	}
 	run.charge()
+	if run.remote.downloads || run.remote.bytes > 0 {
+		run.h.remoteReaders.responded(run.connection, time.Now())
+	}
 	parts := run.encode(session)
 	if run.session != nil {
 		run.session.recycle(&run.scratch)

@@ -35,7 +35,7 @@ func (run *fetchRun) wait(ctx context.Context) server.Answer {
 		if err := ctx.Err(); err != nil {
 			return server.Answer{Close: fmt.Errorf("fetch was parked: %w", err)}
 		}
-		if run.read() || !woken || another || !time.Now().Before(run.deadline) {
+		if run.read() || !woken || another || !time.Now().Before(run.parkUntil()) {
 			if run.hasOutOfRange() {
 				return run.confirmOutOfRange(ctx)
 			}
@@ -115,7 +115,7 @@ const arrivalCost = 10 * time.Microsecond
 // new partition on this leader, which it must add to its fetch.
 func (run *fetchRun) park(ctx context.Context, w *replica.Waiter) (woken, another bool) {
 	if !run.follower || run.epochStatus != epochCurrent {
-		return w.Wait(ctx, run.deadline), false
+		return w.Wait(ctx, run.parkUntil()), false
 	}
 	until, leave := run.h.partitions.ParkForArrival(w, run.replica, run.deadline)
 	free, held := run.heldUntil()

@@ -22,10 +22,12 @@ const (
 	// holdTime is how long a block stays after a reader has last asked for it. While downloads wait
 	// for memory, that is shortHoldTime.
 	holdTime, shortHoldTime = 30 * time.Second, 5 * time.Second
+	// pausedHoldTime is how long a block stays for a reader that has paused, if nothing needs its memory.
+	pausedHoldTime = time.Hour
 	// stuckTime is how long the first download waits for memory before responses lose theirs. The
 	// blocks that nobody asks for have expired by then.
 	stuckTime = shortHoldTime + 2*tick
-	// maxConsumedBytes limits the blocks that stay for a second reader.
+	// maxConsumedBytes limits the blocks that stay for a second reader, or for one that has paused.
 	maxConsumedBytes = 32 << 20
 	// Buffers come in multiples of bufferStep, and are reused up to bufferClasses of those.
 	bufferStep, bufferClasses = 16 << 10, 128
@@ -45,7 +47,7 @@ type cache struct {
 	starvedSince time.Time
 	// served holds the blocks that responses use, and since when.
 	served map[*storage.Blocks]time.Time
-	// consumed holds the blocks that have been read and are not in use, the oldest first.
+	// consumed holds the blocks that are not in use and may be evicted, the oldest first.
 	consumed      list.List
 	consumedBytes int64
 	partitions    map[*partition]*readState
@@ -71,11 +73,12 @@ type block struct {
 	window     int64
 	sequential bool
 
-	data          []byte // nil until it has arrived
-	pins          int    // responses, or the download
-	wanted        time.Time
-	read, dropped bool
-	element       *list.Element // in consumed
+	data   []byte // nil until it has arrived
+	pins   int    // responses, or the download
+	wanted time.Time
+	// read is set if the block may be evicted. With paused, that is only because its reader takes long.
+	read, paused, dropped bool
+	element               *list.Element // in consumed
 }
 
 func bufferClass(size int64) int64 { return (size + bufferStep - 1) / bufferStep }
@@ -256,8 +259,14 @@ func (c *cache) expire(now time.Time) (waiting []*partition) {
 	}
 	for t, r := range c.partitions {
 		for _, b := range slices.Clone(r.blocks) {
-			if b.pins == 0 && now.Sub(b.wanted) > hold {
+			switch idle := now.Sub(b.wanted); {
+			case b.pins > 0, b.dropped, idle <= hold, b.paused && idle <= pausedHoldTime:
+			case b.read || b.sequential:
 				c.dropLocked(b)
+			default: // its reader may need max.poll.interval.ms or longer to come back
+				c.pinLocked(b)
+				b.read, b.paused = true, true
+				c.unpinLocked(b)
 			}
 		}
 		maps.DeleteFunc(r.downloads, func(_ int64, d *download) bool { return !d.running && now.Sub(d.wanted) > holdTime })

@@ -59,6 +59,8 @@ func TestDownloadsWaitUntilBlocksAreReadOrAbandoned(t *testing.T) {
 		c.expire(time.Now().Add(shortHoldTime + tick))
 		expect("after the readers have gone", 2, 3)
 		c.expire(time.Now().Add(holdTime + tick))
+		expect("while their readers may come back", 2, 3)
+		c.expire(time.Now().Add(pausedHoldTime + tick))
 		if expect("when idle", 2, 0); len(c.partitions) > 0 {
 			t.Errorf("%d partitions are left", len(c.partitions))
 		}

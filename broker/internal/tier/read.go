@@ -50,7 +50,8 @@ func (s *Service) Read(p *replica.Partition, offset int64, maxBytes int) (*stora
 	}
 	if d == nil {
 		d = &download{owner: r, offset: offset, window: c.window(int64(maxBytes)), since: now}
-		if d.sequential = i > 0 && r.blocks[i-1].End == offset && c.hasSpareLocked(0); d.sequential {
+		d.sequential = i > 0 && r.blocks[i-1].End == offset && r.blocks[i-1].isFresh(now) && c.hasSpareLocked(0)
+		if d.sequential {
 			d.window = max(d.window, c.window(2*r.blocks[i-1].window))
 		}
 	}
@@ -93,9 +94,13 @@ func (r *readState) track(d *download, limit int) bool {
 	return true
 }
 
+// isFresh reports whether a reader has asked for a block so lately that it would also come back for
+// further blocks before they are dropped.
+func (b *block) isFresh(now time.Time) bool { return now.Sub(b.wanted) <= shortHoldTime }
+
 // readAheadLocked keeps the blocks that a reader will reach, and requests more for a sequential one.
 func (s *Service) readAheadLocked(r *readState, blocks []*block, localStart int64, now time.Time) {
-	last, ahead := blocks[0], int64(0)
+	last, ahead, fast := blocks[0], int64(0), blocks[0].isFresh(now)
 	for i, b := range blocks {
 		if i > 0 && b.Base != last.End || ahead > (windowsAhead+1)*maxWindow {
 			break
@@ -103,7 +108,7 @@ func (s *Service) readAheadLocked(r *readState, blocks []*block, localStart int6
 		b.wanted, last, ahead = now, b, ahead+b.Size
 	}
 	window := s.cache.window(2 * last.window)
-	due := last.sequential && ahead < windowsAhead*blocks[0].window && last.End < localStart
+	due := fast && last.sequential && ahead < windowsAhead*blocks[0].window && last.End < localStart
 	if due && r.downloads[last.End] == nil && !now.Before(r.aheadRetryAt) && s.cache.hasSpareLocked(window) {
 		s.startLocked(&download{owner: r, offset: last.End, window: window, sequential: true, ahead: true, since: now, wanted: now})
 	}
@@ -132,7 +137,7 @@ func (c *cache) serveLocked(blocks []*block, maxBytes int64) *storage.Blocks {
 		defer c.mu.Unlock()
 		delete(c.served, out)
 		for _, b := range blocks {
-			b.read = b.End <= next
+			b.read, b.paused = b.End <= next, false
 			c.unpinLocked(b)
 		}
 	}
