@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/internal/remote/objectstore/memstore"
@@ -63,19 +64,57 @@ func (b *backups) restoreOne() {
 		from, p = b.open(), b.newest
 	}
 	w.act(w.disturbRestore)
-	b.restore(from, p)
+	topics := b.restore(from, p)
+	if w.seed%3 == 0 && w.failure() == "" {
+		b.restoreAgain(topics, func(t *restoredTopic) bool {
+			return w.rng.IntN(2) == 0 && (t.tiered || w.tiered(strings.TrimPrefix(t.name, restoredPrefix)))
+		})
+	}
+}
+
+// restoreAgain restores restored topics from a new point. A consumer must get the same records as
+// from those, so the model does not depend on that point.
+func (b *backups) restoreAgain(earlier []*restoredTopic, tiered func(*restoredTopic) bool) (topics []*restoredTopic) {
+	now := time.Now()
+	b.w.load.ledger.settle(func(*actor) string {
+		if !b.newest.ID.Atomic || !b.newest.ID.Time().After(now) {
+			return fmt.Sprintf("no atomic point has the restored topics: %v", b.newest.Flaws)
+		}
+		return ""
+	})
+	if b.w.failure() != "" {
+		return nil
+	}
+	from, p := b.open(), b.newest
+	for _, e := range earlier {
+		topic, _ := b.w.check.newestImage().Topic(e.name)
+		t := b.planRestore(from, p, p.Topic(topic.ID.String()))
+		t.tiered = tiered(e)
+		for i, partition := range t.partitions {
+			partition.want = e.partitions[i].want
+		}
+		topics = append(topics, t)
+	}
+	b.run(topics)
+	return topics
 }
 
 // restore brings back all topics of a point under new names, as klamm restore does, and compares them.
-func (b *backups) restore(from point.Backup, p *point.Point) {
-	w := b.w
-	var topics []*restoredTopic
+func (b *backups) restore(from point.Backup, p *point.Point) (topics []*restoredTopic) {
 	for _, t := range p.Topics {
 		topics = append(topics, b.planRestore(from, p, &t))
 	}
+	b.run(topics)
+	return topics
+}
+
+func (b *backups) run(topics []*restoredTopic) {
+	w := b.w
 	w.mix.stray = 0 // the point must not expire before its topics exist
 	w.tiers.source.SetFaults(memstore.Faults{Delay: w.between(time.Millisecond, 40*time.Millisecond), LoseRequest: 0.002})
-	w.tracef("restore the point %s of the store %s", p.ID, from.ID)
+	for _, t := range topics {
+		w.tracef("restore %s, tiered: %t, from %s", t.name, t.tiered, t.origin)
+	}
 	for _, step := range []func(*restoredTopic, *actor) string{(*restoredTopic).advance, (*restoredTopic).compare} {
 		w.load.ledger.settle(func(a *actor) (wrong string) {
 			for _, t := range topics {
@@ -222,6 +261,49 @@ func (t *restoredTopic) compareReplicas(topic *metadata.Topic, p *metadata.Parti
 		}
 	}
 	return end, ""
+}
+
+// TestBackupOfARestoreIsRestored restores a topic three times, each time from a backup of the last
+// result, tiered and untiered in every order. One producer ID writes to each, across segments.
+func TestBackupOfARestoreIsRestored(t *testing.T) {
+	const restores = 3
+	for order := range uint64(1 << restores) {
+		t.Run(fmt.Sprintf("tiered %03b", order), func(t *testing.T) {
+			backupSetup{seed: *firstSeed + order, topic: "wild", tiered: true}.play(t, func(s backupScript) {
+				last := &restoredTopic{name: s.topic, tiered: true, partitions: []*restoredPartition{{}}}
+				for i := range restores {
+					for _, commit := range []bool{s.rng.IntN(2) == 0, (i+int(order>>2))%2 == 0} {
+						s.transactAcrossSegments(last, commit)
+					}
+					restored := s.backups.restoreAgain([]*restoredTopic{last}, func(*restoredTopic) bool { return order>>i&1 == 1 })
+					s.require(len(restored) == 1, "the topic was not restored")
+					last = restored[0]
+				}
+			})
+		})
+	}
+}
+
+// transactAcrossSegments adds a transaction to a topic and its model. Only its marker is not uploaded.
+func (s backupScript) transactAcrossSegments(t *restoredTopic, commit bool) {
+	topic, _ := s.check.newestImage().Topic(t.name)
+	leader, epoch := s.leaderOf(t.name, 0)
+	log, marker := s.check.log(leader.id, topic, 0), coordinator.MarkerRecord(commit, 0)
+	start := log.LEO()
+	for i, r := range []keyedRecord{{value: "a"}, {value: "b"}, {key: string(marker.Key), value: string(marker.Value)}} {
+		opts := batch.Options{Transactional: true, Control: i == 2, Producer: &batch.Producer{ID: 7, Epoch: int16(start), BaseSequence: int32(i)}}
+		if r.offset = start + int64(i); opts.Control {
+			opts.Producer.BaseSequence = -1
+		} else if commit {
+			t.partitions[0].want = append(t.partitions[0].want, r)
+		}
+		_, err := log.AppendAsLeader(s.keyedBatch(opts, r), epoch, storage.AppendOptions{Verified: true, Coordinator: opts.Control})
+		s.require(err == nil, "append: %v", err)
+	}
+	s.await("a point has the transaction", func() bool {
+		in := s.backups.newest.Partition(topic.ID.String(), 0)
+		return in.End == log.LEO() && (!t.tiered || in.From == in.End-1)
+	})
 }
 
 // TestBackupRestoreIsInterrupted ends brokers within milliseconds of a leader's first change to its
