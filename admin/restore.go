@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/admin/internal/backups"
 	"github.com/klamm/klamm/admin/internal/restore"
 	"github.com/klamm/klamm/internal/remote/point"
 	"github.com/klamm/klamm/internal/wire/remotereport"
@@ -19,6 +20,10 @@ type (
 	RestoreOptions = restore.Options
 	// RestorePlan is what a restore will do. Its Run carries it out.
 	RestorePlan = restore.Plan
+	// RestoreGap is a range of offsets that a restore with AcceptMissing cannot bring back.
+	RestoreGap = point.Gap
+	// BackupDependency is a run of recovery points that need the segments of another store.
+	BackupDependency = backups.Dependency
 	// RestoreProgress is how far the leaders have loaded their partitions.
 	RestoreProgress = restore.Progress
 )
@@ -60,7 +65,7 @@ func restoredTopics(reports []*remotereport.Report) []RestoredTopic {
 	for _, report := range reports {
 		for _, r := range report.Restores {
 			origin, originErr := metadata.ParseOrigin(r.Origin)
-			id, err := point.ParseID(origin.Point)
+			id, _, err := point.ParseOrigin(origin.Point)
 			t := cmp.Or(topics[r.Topic], RestoredTopic{Topic: r.Topic, Store: origin.Store.String(), PointMs: id.TimeMs, State: origin.State})
 			if err != nil {
 				t.Error = cmp.Or(originErr, err).Error()

@@ -29,6 +29,8 @@ type remoteStatusFlags struct {
 type remoteOverview struct {
 	*admin.RemoteStatus
 	Stores []admin.BackupStore `json:"stores,omitzero"`
+	// Dependencies are the points of those stores that cannot be restored without another store.
+	Dependencies []admin.BackupDependency `json:"dependencies,omitempty"`
 }
 
 func newRemoteStatusCommand() *cobra.Command {
@@ -87,6 +89,12 @@ func (f *remoteStatusFlags) show(cmd *cobra.Command, status *admin.RemoteStatus,
 		} else if status == nil {
 			return unlisted
 		}
+		for _, s := range overview.Stores {
+			dependencies, err := s.Dependencies(cmd.Context())
+			if overview.Dependencies = append(overview.Dependencies, dependencies...); err != nil {
+				warnf(cmd, "cannot tell whether the points of store %s need another store: %v", s.ID, err)
+			}
+		}
 	}
 	return errors.Join(unlisted, show(cmd, &f.clusterFlags, overview, func(w io.Writer, o remoteOverview) error {
 		if status != nil {
@@ -95,8 +103,20 @@ func (f *remoteStatusFlags) show(cmd *cobra.Command, status *admin.RemoteStatus,
 			}
 			fmt.Fprintln(w)
 		}
-		return printStores(w, o.Stores, f.points)
+		return errors.Join(printStores(w, o.Stores, f.points), printDependencies(w, o.Dependencies))
 	}))
+}
+
+func printDependencies(w io.Writer, all []admin.BackupDependency) error {
+	if len(all) == 0 {
+		return nil
+	}
+	fmt.Fprintln(w)
+	table := newTable(w, "STORE", "POINTS FROM", "TO", "NEED STORE")
+	for _, d := range all {
+		table.row(d.Store, grammar.FormatTime(d.OldestMs), grammar.FormatTime(d.NewestMs), d.Needs)
+	}
+	return table.Flush()
 }
 
 func wholeTopics(args []string) (topics []string) {

@@ -2,11 +2,14 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/internal/base/grammar"
@@ -24,14 +27,17 @@ func newRestoreCommand() *cobra.Command {
 	var f restoreFlags
 	cmd := &cobra.Command{
 		Use:   "restore",
-		Short: "Restore a topic or a whole cluster from a backup",
+		Short: "Restore topics or a whole cluster from a backup",
 		Long: `Restore topics at their offsets, with their configs and the groups' positions, into a running
 cluster. Without --topic, also add the ACLs, quotas, SCRAM users and group configs that it lacks.
 
 The command takes the newest atomic recovery point whose objects all exist, prints its plan, and
 returns when all partitions serve. It never overwrites a topic, and only reads the backup. After
-an interruption, run it again. --config is the file of one of this cluster's brokers.`,
-		Example: `  klamm restore -c server.properties --topic orders
+an interruption, run it again. --config is the file of one of this cluster's brokers.
+
+If the backup has lost objects, --skip-topic leaves their topics out, and --accept-missing restores
+all that is intact.`,
+		Example: `  klamm restore -c server.properties --topic orders --topic payments
   klamm restore -c server.properties --topic prices --as prices-before --at 2h --skip-groups
   klamm restore -c server.properties -b new1:9092 --store q1Sh9yTnRaO3vXk0bWm2Zw --dry-run`,
 		Args: noArgs,
@@ -61,14 +67,35 @@ an interruption, run it again. --config is the file of one of this cluster's bro
 	set, o := cmd.Flags(), &f.options
 	set.StringVar(&f.at, "at", "", "TIME (2006-01-02T15:04:05Z) or DURATION ago (5m, 7d): take no later point")
 	set.BoolVar(&o.AllowNonAtomic, "allow-non-atomic", false, "also take a point that may hold parts of transactions")
-	set.StringVar(&o.Topic, "topic", "", "restore only this topic, from the newest point that has it")
-	set.StringVar(&o.As, "as", "", "new name for --topic")
+	set.StringArrayVar(&o.Topics, "topic", nil, "restore only this topic, from the newest point that has all of them (repeatable)")
+	set.StringVar(&o.As, "as", "", "new name for a single --topic")
+	set.StringArrayVar(&o.SkipTopics, "skip-topic", nil, "topic that is not restored (repeatable)")
+	set.BoolVar(&o.AcceptMissing, "accept-missing", false, "restore what is intact of damaged topics, and list the missing offsets; downloads all records first")
 	set.StringArrayVar(&f.configs, "topic-config", nil, "KEY=VALUE that overrides a config of each restored topic (repeatable)")
 	set.BoolVar(&o.SkipGroups, "skip-groups", false, "restore no group's positions")
 	set.StringArrayVar(&o.SkipGroup, "skip-group", nil, "group whose positions are not restored (repeatable)")
 	set.BoolVar(&o.SkipACLs, "skip-acls", false, "restore no ACLs")
 	set.BoolVar(&o.ForceACLs, "force-acls", false, "restore the ACLs even if they might lock out the brokers or this command")
+	set.VisitAll(func(flag *pflag.Flag) {
+		if _, repeatable := flag.Value.(pflag.SliceValue); !repeatable && flag.NoOptDefVal == "" {
+			flag.Value = &singleValue{Value: flag.Value}
+		}
+	})
 	return cmd
+}
+
+// singleValue refuses a second, different value, which would silently replace the first.
+type singleValue struct {
+	pflag.Value
+	given *string
+}
+
+func (v *singleValue) Set(text string) error {
+	if v.given != nil && *v.given != text {
+		return errors.New("the flag takes one value, and already has another")
+	}
+	v.given = &text
+	return v.Value.Set(text)
 }
 
 // refuseEmpty keeps an empty shell variable from selecting a flag's default.
@@ -82,12 +109,18 @@ func refuseEmpty(cmd *cobra.Command, names ...string) error {
 }
 
 func (f *restoreFlags) parse(cmd *cobra.Command) error {
-	o, err := &f.options, refuseEmpty(cmd, "store", "at", "topic", "as")
+	o, err := &f.options, refuseEmpty(cmd, "store", "at", "as")
 	switch {
 	case err != nil:
 		return err
-	case o.As != "" && o.Topic == "":
+	case slices.Contains(o.Topics, ""):
+		return usagef("--topic is empty")
+	case slices.Contains(o.SkipTopics, ""):
+		return usagef("--skip-topic is empty")
+	case o.As != "" && len(o.Topics) == 0:
 		return usagef("--as needs --topic")
+	case o.As != "" && len(o.Topics) > 1:
+		return usagef("--as takes a single --topic")
 	case o.SkipACLs && o.ForceACLs:
 		return usagef("%s takes one of --skip-acls and --force-acls", cmd.CommandPath())
 	case f.at != "":
@@ -100,7 +133,7 @@ func (f *restoreFlags) parse(cmd *cobra.Command) error {
 	}
 	node, err := f.backup.loadNode(cmd)
 	if err == nil {
-		o.Bucket, o.Authorization, o.Store = node.Remote, node.Authorization, f.backup.store
+		o.Bucket, o.Authorization, o.BrokerFile, o.Store = node.Remote, node.Authorization, node.Static, f.backup.store
 	}
 	return err
 }
@@ -110,6 +143,9 @@ func printRestorePlan(w io.Writer, p *admin.RestorePlan) error {
 	table.row("store", p.Store+" in "+p.URL)
 	table.row("of cluster", p.ClusterID)
 	table.row("point", pointAge(p.PointMs))
+	if p.SafeUntilMs > 0 {
+		table.row("safe until", "about "+grammar.FormatTime(p.SafeUntilMs)+", if its cluster still runs")
+	}
 	table.section("TOPIC", "FROM", "PARTITIONS", "REPLICAS", "OFFSETS", "SIZE", "OF WHICH TIERED", "STATE")
 	for _, t := range p.Topics {
 		table.row(t.Name, t.Source, t.Partitions, t.Replicas, t.Offsets, grammar.FormatSize(t.Bytes), grammar.FormatSize(t.TieredBytes), t.State)
@@ -126,10 +162,24 @@ func printRestorePlan(w io.Writer, p *admin.RestorePlan) error {
 	for _, s := range p.Settings {
 		table.row(s.Kind, s.Added, s.Existing)
 	}
+	printGaps(table, p.Missing)
 	table.notes("skipped point", p.Skipped)
 	table.notes("not restored", p.NotRestored)
 	table.notes("warning", p.Warnings)
 	return table.Flush()
+}
+
+func printGaps(table table, gaps []admin.RestoreGap) {
+	var missing, hidden []string
+	for _, g := range gaps {
+		missing = append(missing, fmt.Sprintf("offsets %d to %d of %s-%d: %s", g.FirstOffset, g.LastOffset, g.Topic, g.Partition, g.Reason))
+		for _, txn := range g.Hidden {
+			hidden = append(hidden, fmt.Sprintf("the records of producer %d at offsets %d to %d of %s-%d count as aborted, because their marker may be missing",
+				txn.ProducerID, txn.FirstOffset, txn.LastOffset, g.Topic, g.Partition))
+		}
+	}
+	table.notes("missing", missing)
+	table.notes("hidden", hidden)
 }
 
 // restoreProgress prints a line every few seconds, and the leaders' errors once each.
@@ -158,10 +208,11 @@ func printRestored(w io.Writer, p *admin.RestorePlan) error {
 	}
 	table := newTable(w, fmt.Sprintf("%s %d topic(s) from the point of %s", verb, len(p.Topics), grammar.FormatTime(p.PointMs)))
 	for _, t := range p.Topics {
-		if t.TieredBytes > 0 {
+		if t.Borrows() {
 			table.row("tiered topics need the backup until klamm remote status shows their restore as done")
 			break
 		}
 	}
+	printGaps(table, p.Missing)
 	return table.Flush()
 }

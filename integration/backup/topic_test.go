@@ -135,7 +135,8 @@ func TestPlanWarnsAndRefuses(t *testing.T) {
 	check.Equal(t, "skipped position", s.position("billing", "copy"), -1)
 
 	other := start(t, s.asSource())
-	other.run(0, "restore $C --dry-run", "orders: this cluster's default retention.ms=604800000 can delete", "matched them: cache")
+	other.run(0, "restore $C --dry-run", "the source's default retention.ms=-1 becomes a topic config", "matched them: cache", "safe until")
+	other.run(0, "restore $C --dry-run --topic-config retention.ms=604800000", "orders: retention.ms=604800000 can delete")
 	plan := clustertest.Decode[admin.RestorePlan](t, other.args("restore $C --yes --json --topic-config retention.ms=-1")...)
 	check.Equal(t, "warnings", len(plan.Warnings), 1)
 	other.Produce("cache", "c")

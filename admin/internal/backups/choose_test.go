@@ -56,7 +56,7 @@ func history(t *testing.T, letters string, keepFromMs int64) (s Store, bucket *c
 	return s, bucket
 }
 
-var orders = Query{Topic: "orders", Needs: func(string) bool { return true }}
+var orders = Query{Topics: []string{"orders"}, Needs: func(string) bool { return true }}
 
 func TestDeletedTopicIsFoundWithFewReads(t *testing.T) {
 	for _, later := range []int{0, 1, 2, 3, 4, 7, 8, 9, 200} {

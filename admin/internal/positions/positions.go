@@ -40,6 +40,31 @@ type replayer interface {
 // Read returns the positions in some topics of a point, sorted by group, topic and partition. It
 // skips the records that it cannot decode, as a coordinator does, and warns of them.
 func Read(ctx context.Context, b point.Backup, p *point.Point, topics []*point.Topic) (all []Position, warnings []string, _ error) {
+	return read(ctx, p, topics, func(ctx context.Context, t *point.Topic, index int32, each func(batch.Batch) error) error {
+		return b.Batches(ctx, t, index, 0, each)
+	})
+}
+
+// Salvage is Read, but continues after missing and damaged objects, and also returns their offsets.
+func Salvage(ctx context.Context, b point.Backup, p *point.Point, topics []*point.Topic) (all []Position, warnings []string, gaps []point.Gap, err error) {
+	var mu sync.Mutex
+	all, warnings, err = read(ctx, p, topics, func(ctx context.Context, t *point.Topic, index int32, each func(batch.Batch) error) error {
+		found, err := b.Salvage(ctx, t, index, each)
+		mu.Lock()
+		defer mu.Unlock()
+		gaps = append(gaps, found...)
+		return err
+	})
+	slices.SortStableFunc(gaps, func(a, b point.Gap) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
+	return all, warnings, gaps, err
+}
+
+// source passes the batches of a partition to each.
+type source func(ctx context.Context, t *point.Topic, index int32, each func(batch.Batch) error) error
+
+func read(ctx context.Context, p *point.Point, topics []*point.Topic, from source) (all []Position, warnings []string, _ error) {
 	ids, names := make(map[string]protocol.UUID), make(map[protocol.UUID]string)
 	for _, t := range topics {
 		ids[t.Name], names[t.UUID()] = t.UUID(), t.Name
@@ -58,7 +83,7 @@ func Read(ctx context.Context, b point.Backup, p *point.Point, topics []*point.T
 		for index, partition := range t.Partitions {
 			reads.Go(func() error {
 				r := replayers[t.Name]()
-				skipped, err := replayPartition(ctx, b, &t, int32(index), r)
+				skipped, err := replayPartition(ctx, from, &t, int32(index), r)
 				if err != nil {
 					return fmt.Errorf("read %s-%d: %w", t.Name, index, err)
 				}
@@ -80,8 +105,8 @@ func Read(ctx context.Context, b point.Backup, p *point.Point, topics []*point.T
 	return all, warnings, err
 }
 
-func replayPartition(ctx context.Context, from point.Backup, t *point.Topic, index int32, r replayer) (skipped int, err error) {
-	err = from.Batches(ctx, t, index, 0, func(b batch.Batch) error {
+func replayPartition(ctx context.Context, from source, t *point.Topic, index int32, r replayer) (skipped int, err error) {
+	err = from(ctx, t, index, func(b batch.Batch) error {
 		return b.Each(func(rec batch.Record) error {
 			if b.BaseOffset()+int64(rec.OffsetDelta) >= t.Partitions[index].Start && r.replay(b, rec) != nil {
 				skipped++

@@ -13,5 +13,8 @@
 // topics open last, so no client sees one without its positions and ACLs, and repeating a finished
 // restore changes nothing.
 //
+// With Options.AcceptMissing, the plan reads each partition as its leader will (point.Backup.Salvage).
+// Only the topics in which it finds gaps get an origin that allows them.
+//
 // Start reading at NewPlan.
 package restore

@@ -37,7 +37,7 @@ func (p *Plan) planGroups(ctx context.Context) error {
 	for _, t := range p.topicsIn(absent, loading) {
 		sources, topics[t.Source] = append(sources, t.backup), t
 	}
-	all, warnings, err := positions.Read(ctx, p.store.Backup, p.point, sources)
+	all, warnings, err := p.readPositions(ctx, sources)
 	if err != nil {
 		return fmt.Errorf("%w; --skip-groups restores without positions", adviseVerify(err))
 	}
@@ -73,6 +73,15 @@ func (p *Plan) planGroups(ctx context.Context) error {
 		p.omitf("share groups' delivery counts, and acknowledgements above their start offsets")
 	}
 	return p.cluster.retry(ctx, func() error { return p.checkGroups(ctx) })
+}
+
+func (p *Plan) readPositions(ctx context.Context, sources []*point.Topic) (_ []positions.Position, warnings []string, _ error) {
+	if !p.options.AcceptMissing {
+		return positions.Read(ctx, p.store.Backup, p.point, sources)
+	}
+	all, warnings, gaps, err := positions.Salvage(ctx, p.store.Backup, p.point, sources)
+	p.notePositionGaps(gaps)
+	return all, warnings, err
 }
 
 // checkGroups refuses the groups whose coordinators would not accept positions.

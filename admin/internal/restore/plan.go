@@ -23,6 +23,8 @@ type Options struct {
 	// Bucket and Authorization are from the configuration of one of the target's brokers.
 	Bucket        config.Remote
 	Authorization config.Authorization
+	// BrokerFile has the keys of that configuration, for the defaults of topic configs. It may be nil.
+	BrokerFile map[string]string
 	// Store is needed if the bucket has several.
 	Store string
 	// At is the latest time of the point, unless it is zero.
@@ -30,6 +32,11 @@ type Options struct {
 	AllowNonAtomic bool
 	// Topic selects one topic in place of the whole cluster, and As renames it.
 	Topic, As string
+	// Topics selects further topics, which all come from one point. SkipTopics leaves topics out.
+	Topics, SkipTopics []string
+	// AcceptMissing restores what is intact of topics with missing or damaged objects. The plan then
+	// downloads all records, and lists the gaps.
+	AcceptMissing bool
 	// Configs override those of each topic.
 	Configs map[string]string
 	// SkipGroups leaves out the positions of all groups, and SkipGroup those of some.
@@ -41,12 +48,50 @@ type Options struct {
 
 // selects reports whether a topic of the backup is to be loaded.
 func (o *Options) selects(topic string) bool {
-	return !protocol.IsInternalTopic(topic) && (o.Topic == "" || o.Topic == topic)
+	return !protocol.IsInternalTopic(topic) && (o.isWholeCluster() || slices.Contains(o.Topics, topic)) && !slices.Contains(o.SkipTopics, topic)
+}
+
+func (o *Options) isWholeCluster() bool { return len(o.Topics) == 0 }
+
+// needs reports whether a restore reads a topic of the backup.
+func (o *Options) needs(topic string) bool {
+	return o.selects(topic) || !o.SkipGroups && (topic == protocol.OffsetsTopic || topic == protocol.ShareGroupStateTopic)
+}
+
+// normalize adds Topic to Topics, and refuses options that contradict each other.
+func (o *Options) normalize() error {
+	if o.Topic != "" {
+		o.Topics = append(slices.Clip(o.Topics), o.Topic)
+	}
+	o.Topics = slices.Compact(slices.Sorted(slices.Values(o.Topics)))
+	if o.As != "" && len(o.Topics) != 1 {
+		return fmt.Errorf("the new name %q needs exactly one topic, but there are %d", o.As, len(o.Topics))
+	}
+	for _, name := range o.Topics {
+		if protocol.IsInternalTopic(name) {
+			return fmt.Errorf("the internal topic %s cannot be restored; the groups' positions come back with the topics that they read", name)
+		}
+		if slices.Contains(o.SkipTopics, name) {
+			return fmt.Errorf("the topic %q is both selected and skipped", name)
+		}
+	}
+	return nil
+}
+
+// sourceOf returns the name in the backup of a topic that these options could create, or "".
+func (o *Options) sourceOf(name string) string {
+	switch {
+	case o.As == name:
+		return o.Topics[0]
+	case o.As == "" && o.selects(name):
+		return name
+	}
+	return ""
 }
 
 func (o *Options) query() backups.Query {
-	return backups.Query{At: o.At, Topic: o.Topic, AllowNonAtomic: o.AllowNonAtomic, Needs: func(topic string) bool {
-		return o.selects(topic) || !o.SkipGroups && (topic == protocol.OffsetsTopic || topic == protocol.ShareGroupStateTopic)
+	return backups.Query{At: o.At, Topics: o.Topics, AllowNonAtomic: o.AllowNonAtomic, Needs: func(topic string) bool {
+		return !o.AcceptMissing && o.needs(topic)
 	}}
 }
 
@@ -64,7 +109,12 @@ type Plan struct {
 	Skipped []string `json:"skipped"`
 	Topics  []*Topic `json:"topics"`
 	Groups  []*Group `json:"groups"`
-	// Settings is empty for a single topic.
+	// Missing lists the offsets that cannot be restored. Run updates it.
+	Missing []point.Gap `json:"missing"`
+	// SafeUntilMs estimates when a source that still runs may delete the point. It is 0 for the
+	// cluster's own backup, which keeps the point, and if the backup does not tell.
+	SafeUntilMs int64 `json:"safeUntilMs,omitempty"`
+	// Settings is empty unless the whole cluster is restored.
 	Settings    []Setting `json:"settings"`
 	NotRestored []string  `json:"notRestored"`
 	Warnings    []string  `json:"warnings"`
@@ -95,8 +145,8 @@ func some(names []string) string {
 
 // NewPlan chooses the point, and checks that the cluster can take it. It changes nothing.
 func NewPlan(ctx context.Context, c Cluster, o Options) (*Plan, error) {
-	if protocol.IsInternalTopic(o.Topic) {
-		return nil, fmt.Errorf("the internal topic %s cannot be restored; the groups' positions come back with the topics that they read", o.Topic)
+	if err := o.normalize(); err != nil {
+		return nil, err
 	}
 	v, err := c.look(ctx)
 	if err == nil {
@@ -106,7 +156,7 @@ func NewPlan(ctx context.Context, c Cluster, o Options) (*Plan, error) {
 		return nil, err
 	}
 	p := &Plan{
-		Skipped: []string{}, Topics: []*Topic{}, Groups: []*Group{}, Settings: []Setting{}, NotRestored: []string{}, Warnings: []string{},
+		Skipped: []string{}, Missing: []point.Gap{}, Topics: []*Topic{}, Groups: []*Group{}, Settings: []Setting{}, NotRestored: []string{}, Warnings: []string{},
 		cluster: c, options: o,
 	}
 	if err := p.choosePoint(ctx, v); err != nil {
@@ -118,7 +168,7 @@ func NewPlan(ctx context.Context, c Cluster, o Options) (*Plan, error) {
 	}
 	var held []string
 	for _, h := range p.point.Holds {
-		if !h.Vanished && o.query().Needs(h.Topic) || h.Vanished && o.Topic == "" {
+		if !h.Vanished && o.needs(h.Topic) || h.Vanished && o.isWholeCluster() {
 			held = append(held, fmt.Sprintf("%s (--at %s)", h.Topic, grammar.FormatTime(h.PointMs)))
 		}
 	}
@@ -138,12 +188,30 @@ func NewPlan(ctx context.Context, c Cluster, o Options) (*Plan, error) {
 	if !p.Atomic && !o.AllowNonAtomic {
 		return nil, fmt.Errorf("an earlier run has chosen the point of %s, which is not atomic; continue with --allow-non-atomic, or delete the restored topics", grammar.FormatTime(p.PointMs))
 	}
-	for _, step := range []func(context.Context) error{p.validateTopics, p.warnOfRetention, p.planGroups, p.planSettings} {
+	for _, step := range []func(context.Context) error{
+		p.validateTopics, p.keepDefaults, p.planGaps, p.warnOfRetention, p.planGroups, p.planSettings, p.estimateExpiry,
+	} {
 		if err := step(ctx); err != nil {
 			return nil, err
 		}
 	}
 	return p, nil
+}
+
+// estimateExpiry assumes that the source keeps this point for as long as its newest point keeps others.
+func (p *Plan) estimateExpiry(ctx context.Context) error {
+	if p.store.Own {
+		return nil
+	}
+	newest, err := p.store.Backup.Newest(ctx, p.point)
+	if err != nil {
+		return err
+	}
+	// A hold can end at any time, and an hourly point does not tell when daily ones take over.
+	if keptFromMs := max(newest.KeepFromMs, newest.Thinning.BeforeMs); keptFromMs > 0 && len(newest.Holds) == 0 && p.PointMs >= newest.Thinning.BeforeMs {
+		p.SafeUntilMs = p.PointMs + newest.ID.TimeMs - keptFromMs
+	}
+	return nil
 }
 
 // checkTime keeps a finished restore from passing for one to a later time.
@@ -177,8 +245,9 @@ func (p *Plan) choosePoint(ctx context.Context, v *view) error {
 	if err != nil {
 		return err
 	}
-	if p.point, p.Skipped = choice.Point, append(p.Skipped, choice.Skipped...); o.Topic != "" {
-		p.Warnings = append(p.Warnings, p.store.Namesakes(ctx, p.point.ID, backups.Named(p.point, o.Topic))...)
+	p.point, p.Skipped, p.Warnings = choice.Point, append(p.Skipped, choice.Skipped...), append(p.Warnings, choice.Warnings...)
+	for _, name := range o.Topics {
+		p.Warnings = append(p.Warnings, p.store.Namesakes(ctx, p.point.ID, backups.Named(p.point, name))...)
 	}
 	return nil
 }
@@ -188,8 +257,8 @@ func (p *Plan) findEarlierRun(ctx context.Context, v *view, stores []backups.Sto
 	o := &p.options
 	for _, name := range slices.Sorted(maps.Keys(v.topics)) {
 		origin := v.topics[name].origin
-		id, err := point.ParseID(origin.Point)
-		if err != nil || name != cmp.Or(o.As, o.Topic, name) || o.Store != "" && o.Store != origin.Store.String() || !o.At.IsZero() && id.Time().After(o.At) {
+		id, _, err := point.ParseOrigin(origin.Point)
+		if err != nil || o.sourceOf(name) == "" || o.Store != "" && o.Store != origin.Store.String() || !o.At.IsZero() && id.Time().After(o.At) {
 			continue
 		}
 		store, err := backups.Select(stores, origin.Store.String())
@@ -202,7 +271,10 @@ func (p *Plan) findEarlierRun(ctx context.Context, v *view, stores []backups.Sto
 		} else if err != nil {
 			return err
 		}
-		if t := from.Topic(origin.Topic.String()); t != nil && t.Name == cmp.Or(o.Topic, name) {
+		if t := from.Topic(origin.Topic.String()); t != nil && t.Name == o.sourceOf(name) {
+			if i := slices.IndexFunc(o.Topics, func(other string) bool { return backups.Named(from, other) == nil }); i >= 0 {
+				return fmt.Errorf("an earlier run has restored %s from the point of %s, which has no topic %q; restore that separately", name, grammar.FormatTime(id.TimeMs), o.Topics[i])
+			}
 			p.store, p.point, p.Continues = store, from, true
 			ids, err := store.Until(o.At)
 			if err == nil && ids[0] != id {

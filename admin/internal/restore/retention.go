@@ -9,19 +9,18 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/internal/remote/point"
-	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol/batch"
 )
 
-// sampledPartitions limits the partitions of a topic whose first batch a plan downloads.
-const sampledPartitions = 4
+// parallelTopics limits the topics whose first batches a plan downloads at a time.
+const parallelTopics = 4
 
 // warnOfRetention names the topics that could lose records as soon as they serve.
 func (p *Plan) warnOfRetention(ctx context.Context) error {
@@ -29,7 +28,7 @@ func (p *Plan) warnOfRetention(ctx context.Context) error {
 	risks := make([][]string, len(topics))
 	failures := make([]error, len(topics))
 	var reads errgroup.Group
-	reads.SetLimit(parallelRequests)
+	reads.SetLimit(parallelTopics)
 	for i, t := range topics {
 		reads.Go(func() error {
 			risks[i], failures[i] = p.retentionRisks(ctx, t)
@@ -69,11 +68,6 @@ func (p *Plan) retentionRisks(ctx context.Context, t *Topic) (risks []string, er
 		}
 		return "this cluster's default " + name + "=" + t.effective[name]
 	}
-	// The backup has the source's dynamic defaults, but not its files.
-	former, _ := config.Layers{BrokerDefault: p.image.ConfigsOf(metadata.Resource{Type: metadata.ResourceBroker})}.BrokerValue("log.cleanup.policy")
-	if _, own := t.Configs["cleanup.policy"]; !own && policy != former {
-		risks = append(risks, fmt.Sprintf("%s applies, but the source's was %s unless its server.properties had another; --topic-config sets the policy", describe("cleanup.policy"), former))
-	}
 	if !strings.Contains(policy, "delete") {
 		return risks, nil
 	}
@@ -84,7 +78,7 @@ func (p *Plan) retentionRisks(ctx context.Context, t *Topic) (risks []string, er
 		case name == "retention.bytes":
 			exceeded = slices.ContainsFunc(t.backup.Partitions, func(p point.Partition) bool { return p.ManifestBytes+point.Bytes(p.Extents) > limit })
 		default:
-			exceeded, err = p.startsBefore(ctx, t.backup, time.Now().UnixMilli()-limit)
+			exceeded, err = p.startsBefore(ctx, t, time.Now().UnixMilli()-limit)
 		}
 		if exceeded {
 			risks = append(risks, fmt.Sprintf("%s can delete restored records at once; --topic-config %s=-1 keeps them", describe(name), name))
@@ -95,18 +89,35 @@ func (p *Plan) retentionRisks(ctx context.Context, t *Topic) (risks []string, er
 
 var errSampled = errors.New("the first batch was read")
 
-// startsBefore reports whether one of a topic's first few partitions with records begins before a time.
-func (p *Plan) startsBefore(ctx context.Context, t *point.Topic, ms int64) (before bool, _ error) {
-	for index, sampled := 0, 0; index < len(t.Partitions) && sampled < sampledPartitions && !before; index++ {
-		err := p.store.Backup.Batches(ctx, t, int32(index), 0, func(b batch.Batch) error {
-			sampled, before = sampled+1, b.MaxTimestamp() >= 0 && b.MaxTimestamp() < ms
-			return errSampled
+// startsBefore reports whether any partition of a topic begins before a time.
+func (p *Plan) startsBefore(ctx context.Context, t *Topic, ms int64) (bool, error) {
+	var before atomic.Bool
+	reads, ctx := errgroup.WithContext(ctx)
+	reads.SetLimit(parallelRequests)
+	for index := int32(0); int(index) < t.Partitions && !before.Load(); index++ {
+		reads.Go(func() (err error) {
+			first := func(b batch.Batch) error {
+				if b.MaxTimestamp() < 0 && b.RecordCount() == 0 {
+					return nil // it fills a gap
+				}
+				if b.MaxTimestamp() >= 0 && b.MaxTimestamp() < ms {
+					before.Store(true)
+				}
+				return errSampled
+			}
+			if t.salvaged {
+				_, err = p.store.Backup.Salvage(ctx, t.backup, index, first)
+			} else {
+				err = p.store.Backup.Batches(ctx, t.backup, index, 0, first)
+			}
+			if err != nil && !errors.Is(err, errSampled) {
+				return fmt.Errorf("read %s-%d: %w", t.Source, index, adviseVerify(err))
+			}
+			return nil
 		})
-		if err != nil && !errors.Is(err, errSampled) {
-			return false, fmt.Errorf("read %s-%d: %w", t.Name, index, adviseVerify(err))
-		}
 	}
-	return before, nil
+	err := reads.Wait()
+	return before.Load(), err
 }
 
 // adviseVerify adds the way on from a missing or damaged object. Other errors suggest no damage.
@@ -114,5 +125,5 @@ func adviseVerify(err error) error {
 	if !remote.IsLost(err) {
 		return err
 	}
-	return fmt.Errorf("%w; klamm remote verify --crc names the newest point that is whole", err)
+	return fmt.Errorf("%w; klamm remote verify --crc names the newest point that is whole, and --accept-missing restores what is intact of this one", err)
 }

@@ -34,7 +34,7 @@ func (p *Plan) Run(ctx context.Context, report func(Progress)) error {
 	if err == nil {
 		err = p.awaitLoads(ctx, report)
 	}
-	for _, step := range []func(context.Context) error{p.writePositions, p.addSettings, p.openTopics, p.awaitServing} {
+	for _, step := range []func(context.Context) error{p.confirmGaps, p.writePositions, p.addSettings, p.openTopics, p.awaitServing} {
 		if err == nil {
 			err = step(ctx)
 		}
@@ -66,6 +66,9 @@ func (p *Plan) awaitLoads(ctx context.Context, report func(Progress)) error {
 			return nil
 		case len(problems) == 0 || now.LoadedPartitions != last.LoadedPartitions || now.LoadedOffsets != last.LoadedOffsets:
 			last, advanced = now, time.Now()
+		case time.Since(advanced) > p.cluster.Timeout && len(now.Errors) > 0 && !p.options.AcceptMissing:
+			return fmt.Errorf("no partition has advanced for %v: %s\nif objects of the backup are missing or damaged, delete their topics, and add --accept-missing or --skip-topic",
+				p.cluster.Timeout, termsafe.Line(some(problems)))
 		case time.Since(advanced) > p.cluster.Timeout:
 			return fmt.Errorf("no partition has advanced for %v: %s", p.cluster.Timeout, termsafe.Line(some(problems)))
 		}

@@ -41,7 +41,7 @@ func (p *Plan) compareSettings(ctx context.Context) error {
 }
 
 func (p *Plan) planSettings(ctx context.Context) error {
-	if p.options.Topic != "" {
+	if !p.options.isWholeCluster() {
 		p.omitf("ACLs, quotas, users and group configs, which only a restore without --topic adds")
 		return nil
 	}
@@ -70,7 +70,7 @@ func (p *Plan) planSettings(ctx context.Context) error {
 // warnOfLackingSettings is for a finished restore, whose topics may have come one by one. It must
 // add nothing, because an operator may have deleted a user or an ACL since.
 func (p *Plan) warnOfLackingSettings(ctx context.Context) {
-	if p.options.Topic != "" {
+	if !p.options.isWholeCluster() {
 		return
 	}
 	probe := Plan{cluster: p.cluster, image: p.image, options: Options{SkipACLs: p.options.SkipACLs, ForceACLs: true}}

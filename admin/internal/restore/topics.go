@@ -53,10 +53,21 @@ type Topic struct {
 	Excluded bool `json:"excluded"`
 	// Configs are set for a topic that the plan creates.
 	Configs map[string]string `json:"configs,omitempty"`
+	// KeptDefaults are those of the Configs that were defaults of the source, and differ from the target's.
+	KeptDefaults map[string]string `json:"keptDefaults,omitempty"`
+	// MissingOffsets counts the offsets of the topic's gaps in Plan.Missing.
+	MissingOffsets int64 `json:"missingOffsets"`
 
+	salvaged  bool // its leaders skip missing and damaged objects
 	backup    *point.Topic
 	id        protocol.UUID     // in the target, once it is known
 	effective map[string]string // Configs with the target's defaults
+}
+
+// Borrows reports whether the topic may serve from the backup's segments until its restore is done.
+func (t *Topic) Borrows() bool {
+	tiered, known := t.effective["remote.storage.enable"]
+	return t.TieredBytes > 0 && !t.salvaged && (!known || strings.EqualFold(strings.TrimSpace(tiered), "true"))
 }
 
 func (p *Plan) topicsIn(states ...State) []*Topic {
@@ -64,15 +75,16 @@ func (p *Plan) topicsIn(states ...State) []*Topic {
 }
 
 func (p *Plan) origin(t *Topic, state metadata.RestoreState) metadata.Origin {
-	return metadata.Origin{Store: p.store.Backup.ID, Topic: t.backup.UUID(), Point: p.point.ID.String(), State: state, SinceMs: time.Now().UnixMilli()}
+	return metadata.Origin{Store: p.store.Backup.ID, Topic: t.backup.UUID(), Point: p.point.ID.OriginName(t.salvaged), State: state, SinceMs: time.Now().UnixMilli()}
 }
 
 // recognize takes the state of the cluster's topic, if that belongs to this restore.
 func (p *Plan) recognize(t *Topic, e *existing) bool {
-	if want := p.origin(t, ""); e.origin.Store != want.Store || e.origin.Topic != want.Topic || e.origin.Point != want.Point {
+	id, salvaged, err := point.ParseOrigin(e.origin.Point)
+	if err != nil || id != p.point.ID || e.origin.Store != p.store.Backup.ID || e.origin.Topic != t.backup.UUID() {
 		return false
 	}
-	if t.id = e.TopicID; e.origin.State != metadata.RestoreLoading {
+	if t.id, t.salvaged = e.TopicID, salvaged; e.origin.State != metadata.RestoreLoading {
 		t.State = serving
 	} else if t.State == absent {
 		t.State = loading
@@ -110,7 +122,24 @@ func (p *Plan) planTopics(v *view) error {
 	if len(taken) > 0 {
 		return fmt.Errorf("a restore never overwrites a topic, and these exist: %s; delete them, or restore under another name with --topic and --as", some(taken))
 	}
-	if len(p.Topics) == 0 && p.store.Own {
+	var skipped []string
+	for _, name := range p.options.SkipTopics {
+		if _, exists := p.image.Topic(name); exists && !protocol.IsInternalTopic(name) {
+			skipped = append(skipped, name)
+		} else {
+			p.warnf("--skip-topic %q has no effect, because the point has no such topic to restore", name)
+		}
+	}
+	if len(skipped) > 0 {
+		p.omitf("the topics %s, and the groups' positions in them (--skip-topic)", some(skipped))
+	}
+	switch {
+	case len(p.Topics) > 0:
+	case len(skipped) > 0:
+		return errors.New("nothing would be restored, because --skip-topic leaves out all topics")
+	case !p.store.Own:
+		return fmt.Errorf("nothing would be restored, because store %s has no topic at %s; use --topic or --at for deleted topics, or --store for another cluster's backup", p.Store, grammar.FormatTime(p.PointMs))
+	default:
 		return fmt.Errorf("store %s is this cluster's own, and has no topic at %s; use --topic or --at for deleted topics, or klamm.remote.source.url for a backup in another bucket", p.Store, grammar.FormatTime(p.PointMs))
 	}
 	if len(capped) > 0 {
@@ -129,7 +158,7 @@ func (p *Plan) planTopics(v *view) error {
 }
 
 func describeTaken(name string, origin metadata.Origin) string {
-	if id, err := point.ParseID(origin.Point); err == nil {
+	if id, _, err := point.ParseOrigin(origin.Point); err == nil {
 		return fmt.Sprintf("%s (from the point of %s in store %s)", name, grammar.FormatTime(id.TimeMs), origin.Store)
 	}
 	return name
@@ -215,7 +244,7 @@ func (p *Plan) sendCreate(ctx context.Context, req *kmsg.CreateTopicsRequest, na
 			t.effective = make(map[string]string)
 			for _, c := range r.Configs {
 				if c.Value != nil {
-					t.effective[c.Name] = *c.Value
+					t.effective[c.Name] = p.effectiveValue(c)
 				}
 			}
 		}

@@ -27,7 +27,7 @@ func (c *partitionCounts) Request(_ context.Context, req kmsg.Request) (kmsg.Res
 func TestWideTopicIsCreatedInSteps(t *testing.T) {
 	var counts partitionCounts
 	topic := &Topic{Name: "wide", Partitions: 20_001, backup: new(point.Topic)}
-	p := &Plan{Topics: []*Topic{topic}, cluster: Cluster{Requestor: &counts}, point: new(point.Point)}
+	p := &Plan{Topics: []*Topic{topic}, cluster: Cluster{Requestor: &counts}, point: &point.Point{ID: point.ID{TimeMs: 1}}}
 	err := p.createTopics(t.Context(), p.Topics, metadata.RestoreLoading, false)
 	for i := 0; i < 3 && err == nil; i++ {
 		e := &existing{origin: p.origin(topic, metadata.RestoreLoading)}

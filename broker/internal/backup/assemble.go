@@ -30,6 +30,7 @@ type reportKey struct {
 // leader stays as in the previous point.
 func (a *attempt) assemble() *point.Point {
 	p := &point.Point{ClusterID: a.s.cfg.ClusterID, AtomicMs: a.previous.AtomicMs, SettledMs: a.TimeMs, Holds: slices.Clone(a.previous.Holds)}
+	p.FileDefaults = a.s.cfg.FileDefaults
 	reports := a.reports(p)
 	for t := range a.image.Topics() {
 		if a.image.Origin(t.Name).State != metadata.RestoreLoading {

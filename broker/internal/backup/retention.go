@@ -56,7 +56,7 @@ func originsOf(img *metadata.Image) origins {
 	all := origins{image: img}
 	store, _ := img.RemoteStore()
 	for t, o := range img.RestoredTopics() {
-		switch id, err := point.ParseID(o.Point); {
+		switch id, _, err := point.ParseOrigin(o.Point); {
 		case err != nil || o.Store != store:
 		case o.State != metadata.RestoreDone:
 			all.uses = append(all.uses, use{id.TimeMs, math.MaxInt64})

@@ -36,6 +36,8 @@ type Config struct {
 	ActivateStore func(context.Context) error
 	// ObjectBytes is the size at which objects are split. Default: 64 MiB.
 	ObjectBytes int64
+	// FileDefaults is point.Point.FileDefaults.
+	FileDefaults map[string]string
 	// Schedule is klamm.backup.hourly.after.ms and klamm.backup.daily.after.ms.
 	Schedule point.Schedule
 	// Now is the wall clock by which points are dated. Default: time.Now.

@@ -8,6 +8,7 @@
 // Transactions keep their records and markers, under producer IDs that no client has. Those that
 // are open at the end get a marker, as the point says. Other batches lose their producer.
 // point.Backup.Replay mends the transactions that an earlier restore has left under two IDs.
+// If the origin allows gaps, the leader borrows nothing, and appends what point.Backup.Salvage finds.
 //
 // The command opens the topic to clients once all leaders report that they are done. The unfenced broker
 // with the lowest ID ends the restore when no manifest has borrowed segments any more.

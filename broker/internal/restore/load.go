@@ -9,6 +9,7 @@ import (
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/internal/txnmarker"
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/remote/point"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
@@ -20,6 +21,8 @@ const (
 	appendBytes = 1 << 20
 	// commitTimeout ends a load whose followers do not keep up, so that others get their turn.
 	commitTimeout = 30 * time.Second
+	// bucketPatience is how long a load waits for the cluster's own store before it reports the reason.
+	bucketPatience = 5 * time.Second
 )
 
 // loader appends a partition of a point to a leader's log.
@@ -28,6 +31,8 @@ type loader struct {
 	target *replica.Partition
 	point  *point.Point
 	source point.Partition
+	// salvage is set if the operator has accepted gaps in the topic.
+	salvage bool
 
 	leo     int64
 	pending []byte
@@ -55,12 +60,14 @@ func (s *Service) load(ctx context.Context, p *replica.Partition, state *load) e
 		defer s.mu.Unlock()
 		state.failure.Set(nil)
 	}}
+	_, l.salvage, _ = point.ParseOrigin(state.origin.Point) // open has checked it
 	bytes := point.Bytes(l.source.Extents)
-	if !st.Config.Log.Tiered {
+	if !st.Config.Log.Tiered || l.salvage { // a manifest cannot have a gap
 		bytes += l.source.ManifestBytes
 	} else if l.source.Manifest != nil && l.isEmpty() {
 		m, err := b.Manifest(ctx, topic, index)
 		if err == nil {
+			s.awaitBucket(ctx)
 			err = s.cfg.Tier.Seed(ctx, p, m.Borrow(b.Partition(topic.UUID(), index), p.TopicPartition().Topic))
 		}
 		if err != nil {
@@ -75,17 +82,23 @@ func (s *Service) load(ctx context.Context, p *replica.Partition, state *load) e
 	return l.run(ctx, b, topic)
 }
 
+// awaitBucket gives a new store the time to become usable, so that its first check is not reported as a failure.
+func (s *Service) awaitBucket(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, bucketPatience)
+	defer cancel()
+	for backoff := wait.NewBackoff(tick/20, tick); ; {
+		if _, err := s.cfg.Tier.Bucket(); err == nil || !backoff.Sleep(ctx) {
+			return
+		}
+	}
+}
+
 func (l *loader) isEmpty() bool { return l.Log.LEO() == l.Log.LogStartOffset() }
 
 // run continues at the log end offset.
 func (l *loader) run(ctx context.Context, b point.Backup, topic *point.Topic) error {
 	l.leo = l.Log.LEO()
-	err := b.Replay(ctx, topic, l.target.TopicPartition().Partition, l.leo, func(b batch.Batch) error {
-		if err := detach(b); err != nil {
-			return err
-		}
-		return l.add(ctx, b)
-	})
+	err := l.addBatches(ctx, b, topic)
 	for _, next := range []func(context.Context) error{l.flush, l.reachEnd, l.endTransactions, l.raiseLogStart} {
 		if err == nil {
 			err = next(ctx)
@@ -95,6 +108,25 @@ func (l *loader) run(ctx context.Context, b point.Backup, topic *point.Topic) er
 		return err
 	}
 	return l.Log.Flush(l.leo)
+}
+
+func (l *loader) addBatches(ctx context.Context, from point.Backup, topic *point.Topic) error {
+	index, loaded := l.target.TopicPartition().Partition, l.leo
+	add := func(b batch.Batch) error {
+		if b.NextOffset() <= loaded {
+			return nil
+		}
+		if err := detach(b); err != nil {
+			return err
+		}
+		return l.add(ctx, b)
+	}
+	if !l.salvage {
+		return from.Replay(ctx, topic, index, loaded, add)
+	}
+	// A salvage begins at the start, because it must know the transactions that are open at a gap.
+	_, err := from.Salvage(ctx, topic, index, add)
+	return err
 }
 
 // detach separates a batch from its producer, which may still run, and whose ID another cluster allocates too.

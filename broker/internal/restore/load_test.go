@@ -224,3 +224,20 @@ func TestALoadReportsWhatKeepsItFromTheBackup(t *testing.T) {
 		})
 	}
 }
+
+func TestTheFirstCheckOfANewStoreIsNoFailure(t *testing.T) {
+	buckettest.Run(t, func(t *testing.T, source *buckettest.Cluster) {
+		b := source.Start(1)
+		topic := source.CreateTopic("t", buckettest.Tiered, b)
+		topic.Write("a b")
+		topic.AwaitOffloaded(1, b)
+		p, c := lastPoint(source), newTarget(source)
+		leader := c.Start(1)
+		leader.Bucket.SetFaults(memstore.Faults{Delay: 500 * time.Millisecond})
+		restored := c.BeginRestore(topic, p, "t", buckettest.Tiered, leader)
+		c.Await("the load", func() bool {
+			c.Must(restored.Load().Failure.Err)
+			return restored.Load().Loaded
+		})
+	})
+}

@@ -162,7 +162,7 @@ func (s *Service) open(ctx context.Context, origin metadata.Origin) (point.Backu
 	}
 	cluster.ID = origin.Store
 	b := point.Backup{Cluster: cluster}
-	id, err := point.ParseID(origin.Point)
+	id, _, err := point.ParseOrigin(origin.Point)
 	if err == nil {
 		err = s.reading.Acquire(ctx, 1)
 	}

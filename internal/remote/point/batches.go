@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/klamm/klamm/internal/base/reuse"
 	"github.com/klamm/klamm/internal/remote"
@@ -25,6 +26,23 @@ func (b Backup) Manifest(ctx context.Context, t *Topic, index int32) (*remote.Ma
 	}
 	m.LogStartOffset, m.Segments, m.Abandoned = p.Start, m.From(p.Start), nil
 	return m, nil
+}
+
+// Lenders returns the IDs of the stores from which a partition borrows segments.
+func (b Backup) Lenders(ctx context.Context, t *Topic, index int32) (stores []string, _ error) {
+	if t.Partitions[index].Manifest == nil {
+		return nil, nil
+	}
+	m, err := b.Manifest(ctx, t, index)
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range m.Segments {
+		if store, _, _ := strings.Cut(s.Origin, "/"); s.IsBorrowed() && !slices.Contains(stores, store) {
+			stores = append(stores, store)
+		}
+	}
+	return stores, nil
 }
 
 // Batches passes the batches of a partition that end above an offset to each, in order and with magic 2.

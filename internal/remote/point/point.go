@@ -31,6 +31,9 @@ type Point struct {
 	Losses   []Loss   `json:"losses,omitempty"`
 	Holds    []Hold   `json:"holds,omitempty"`
 	Metadata Metadata `json:"metadata"`
+	// FileDefaults are the keys in the coordinator's server.properties that give topic configs their
+	// defaults. It is nil if the point does not tell.
+	FileDefaults map[string]string `json:"fileDefaults,omitzero"`
 	// Committing are the producers whose open transactions count as committed, in ascending order.
 	Committing []int64 `json:"committing,omitempty"`
 	// Topics are sorted by ID. They lack the topics that a restore was still loading.

@@ -1,0 +1,78 @@
+package restore
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/metadata"
+)
+
+// sourceDefaults returns the layers from which the source's topics took their defaults.
+func (p *Plan) sourceDefaults() config.Layers {
+	return config.Layers{BrokerDefault: p.image.ConfigsOf(metadata.Resource{Type: metadata.ResourceBroker}), Static: config.FromMap(p.point.FileDefaults)}
+}
+
+// keepDefaults gives the new topics the source's defaults as configs where this cluster's differ. It
+// names the differences that remain.
+func (p *Plan) keepDefaults(ctx context.Context) error {
+	source := p.sourceDefaults()
+	notes := make(map[string][]string) // the topics of each
+	var changed []*Topic
+	for _, t := range p.topicsIn(absent) {
+		for _, key := range config.TopicKeys() {
+			_, own := t.Configs[key.Name]
+			now, known := t.effective[key.Name]
+			switch former := key.Resolve(source); {
+			case own || !known || former.Null || key.NoEffect || sameValue(key, now, former.Value):
+			case former.Source == config.FromDefault && p.point.FileDefaults == nil:
+				note := fmt.Sprintf("this cluster's default %s=%s applies, but the source's was %s unless its server.properties had another; --topic-config sets it", key.Name, now, former.Value)
+				notes[note] = append(notes[note], t.Name)
+			default:
+				if t.KeptDefaults == nil {
+					t.KeptDefaults, changed = make(map[string]string), append(changed, t)
+				}
+				t.KeptDefaults[key.Name] = former.Value
+			}
+		}
+		maps.Copy(t.Configs, t.KeptDefaults)
+	}
+	if err := p.createTopics(ctx, changed, metadata.RestoreLoading, true); err != nil {
+		return fmt.Errorf("%w; the topic keeps those of the source's defaults that differ from this cluster's, and --topic-config overrides them", err)
+	}
+	for _, t := range changed {
+		for name, value := range t.KeptDefaults {
+			note := fmt.Sprintf("the source's default %s=%s becomes a topic config, because this cluster's default differs", name, value)
+			notes[note] = append(notes[note], t.Name)
+		}
+	}
+	for _, note := range slices.Sorted(maps.Keys(notes)) {
+		p.warnf("%s: %s", some(notes[note]), note)
+	}
+	return nil
+}
+
+// effectiveValue corrects a config in a response to CreateTopics, because a dedicated controller
+// does not know the defaults in the brokers' files.
+func (p *Plan) effectiveValue(c kmsg.CreateTopicsResponseTopicConfig) string {
+	source := kmsg.ConfigSource(c.Source)
+	key, known := config.TopicKey(c.Name)
+	if known && (source == kmsg.ConfigSourceDefaultConfig || source == kmsg.ConfigSourceStaticBrokerConfig) {
+		if set := key.Resolve(config.Layers{Static: config.FromMap(p.options.BrokerFile)}); set.Source == config.FromFile {
+			return set.Value
+		}
+	}
+	return *c.Value
+}
+
+// sameValue compares two texts as values of a key, because a value has several spellings.
+func sameValue(key *config.Key, a, b string) bool {
+	x, errA := key.Parse(a)
+	y, errB := key.Parse(b)
+	return a == b || errA == nil && errB == nil && reflect.DeepEqual(x, y)
+}

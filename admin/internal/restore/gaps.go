@@ -1,0 +1,84 @@
+package restore
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/klamm/klamm/internal/remote/point"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/batch"
+)
+
+// planGaps downloads the topics that may come back with gaps, because only that finds damage. The
+// leaders skip objects only in the topics in which it finds some.
+func (p *Plan) planGaps(ctx context.Context) error {
+	topics := slices.DeleteFunc(p.topicsIn(absent, loading), func(t *Topic) bool { return !p.options.AcceptMissing && !t.salvaged })
+	if err := p.findGaps(ctx, topics); err != nil {
+		return err
+	}
+	var damaged, stuck, tiered []string
+	for _, t := range topics {
+		switch {
+		case t.MissingOffsets == 0:
+			continue
+		case t.State == loading && !t.salvaged:
+			stuck = append(stuck, t.Name)
+		case t.TieredBytes > 0:
+			tiered = append(tiered, t.Name)
+		}
+		t.salvaged, damaged = true, append(damaged, t.Name)
+	}
+	if len(stuck) > 0 {
+		return fmt.Errorf("an earlier run without --accept-missing has created these topics, which cannot be loaded whole: %s; delete them, and run the command again", some(stuck))
+	}
+	if len(damaged) > 0 {
+		p.warnf("consumers skip the missing offsets without an error, and transactions with records there come back in part: %s", some(damaged))
+	}
+	if len(tiered) > 0 {
+		p.warnf("topics with missing offsets cannot serve from the backup's segments, so the brokers need disk space for all their records: %s", some(tiered))
+	}
+	return nil
+}
+
+// confirmGaps reads the topics with gaps again, because the bucket may have lost more during the load.
+func (p *Plan) confirmGaps(ctx context.Context) error {
+	return p.findGaps(ctx, slices.DeleteFunc(p.topicsIn(loading), func(t *Topic) bool { return !t.salvaged }))
+}
+
+// findGaps replaces the gaps of some topics.
+func (p *Plan) findGaps(ctx context.Context, topics []*Topic) error {
+	found := make([][][]point.Gap, len(topics))
+	reads, ctx := errgroup.WithContext(ctx)
+	reads.SetLimit(parallelRequests)
+	for i, t := range topics {
+		found[i] = make([][]point.Gap, t.Partitions)
+		for index := range int32(t.Partitions) {
+			reads.Go(func() (err error) {
+				if found[i][index], err = p.store.Backup.Salvage(ctx, t.backup, index, batch.Batch.CheckCRC); err != nil {
+					return fmt.Errorf("read %s-%d: %w", t.Source, index, err)
+				}
+				return nil
+			})
+		}
+	}
+	if err := reads.Wait(); err != nil {
+		return err
+	}
+	for i, t := range topics {
+		p.Missing, t.MissingOffsets = slices.DeleteFunc(p.Missing, func(g point.Gap) bool { return g.Topic == t.Source }), 0
+		for _, gap := range slices.Concat(found[i]...) {
+			p.Missing, t.MissingOffsets = append(p.Missing, gap), t.MissingOffsets+gap.LastOffset-gap.FirstOffset+1
+		}
+	}
+	return nil
+}
+
+// notePositionGaps lists the gaps of the topics that hold the groups' positions.
+func (p *Plan) notePositionGaps(gaps []point.Gap) {
+	if p.Missing = append(p.Missing, gaps...); len(gaps) > 0 {
+		p.warnf("records of %s or %s are missing, so a group may get an earlier position or none, or one that was deleted", protocol.OffsetsTopic, protocol.ShareGroupStateTopic)
+	}
+}
