@@ -98,9 +98,9 @@ func (s site) awaitPoint() (b point.Backup, p *point.Point) {
 func timeOf(p *point.Point) string { return grammar.FormatTime(p.ID.TimeMs) }
 
 // records returns a topic's first partition as OFFSET:VALUE. It must end with a record.
-func (s site) records(topic string) string {
+func (s site) records(topic string, opts ...kgo.Opt) string {
 	s.T.Helper()
-	client := s.NewClient(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().AtStart()}}))
+	client := s.NewClient(append(opts, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().AtStart()}}))...)
 	defer client.Close()
 	var all []string
 	for next, end := int64(0), s.Ends(topic)[0]; next < end; {
