@@ -47,6 +47,11 @@ func (p *Partition) appendLocked(batch []byte, inSync bool, opts storage.AppendO
 	if err := p.checkServingLocked(-1); err != nil {
 		return Appended{}, err
 	}
+	if guard, ok := p.tier.(producerGuard); ok && p.config.Log.Tiered && !opts.Coordinator {
+		if err := guard.RefusesProducers(); err != nil {
+			return Appended{}, err
+		}
+	}
 	if minimum := p.minInSyncLocked(); inSync && len(p.isr.committed) < minimum {
 		return Appended{}, fmt.Errorf("%s has %d in-sync replicas, but min.insync.replicas requires %d: %w",
 			p.tp, len(p.isr.committed), minimum, protocol.ErrNotEnoughReplicas)

@@ -29,6 +29,13 @@ type Tier interface {
 	SkipRemote(p *Partition, at Position, leaderLogStart, leaderLocalStart int64)
 }
 
+// producerGuard is a Tier that can stop the producers of tiered topics. It is called with the
+// partition's lock.
+type producerGuard interface{ RefusesProducers() error }
+
+// recoveredEpochs is the number of leader epochs that a recovery of the metadata skips.
+const recoveredEpochs = 1000
+
 var errNoTier = fmt.Errorf("the records are in remote storage, which this broker is not configured for: %w", protocol.ErrKafkaStorageError)
 
 // TierState is what remote storage needs to know of a replica.
@@ -178,7 +185,9 @@ func (p *Partition) noteTierElection(log partitionLog, after *metadata.Partition
 	case after.Leader != p.local:
 		p.awaitsManifest = p.awaitsManifest && !slices.Contains(after.ISR, p.local)
 	case p.role != roleLeader && after.LeaderEpoch > 0:
-		p.awaitsManifest = disk.Incomplete() || after.UncleanEpoch > max(log.EpochFor(log.LEO()-1), 0) || oldCopy
+		// After a recovery of the metadata, the log may be from the same snapshot as that.
+		last := max(log.EpochFor(log.LEO()-1), 0)
+		p.awaitsManifest = disk.Incomplete() || after.UncleanEpoch > last || oldCopy || after.LeaderEpoch >= last+recoveredEpochs
 	}
 }
 

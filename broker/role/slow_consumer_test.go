@@ -50,7 +50,7 @@ func TestASlowConsumerAdvancesInRemoteAndLocalPartitions(t *testing.T) {
 		{pause: 35 * time.Second, reconnect: true, want: fetches / 2},
 	} {
 		t.Run(fmt.Sprintf("every %s, reconnecting: %t", c.pause, c.reconnect), func(t *testing.T) {
-			withBroker(t, bucketSettings, func(t *testing.T, n *node) {
+			withBroker(t, bucketSettings+" klamm.remote.audit.bytes.per.second=0", func(t *testing.T, n *node) {
 				records := strings.Repeat("k="+strings.Repeat("v", 20_000)+" ", batches)
 				n.create(topicRequest("local"))
 				n.produce("local", records)

@@ -18,7 +18,7 @@ func (s *services) newTier() replica.Tier {
 		AuditBytesPerSecond: s.Config.Value("klamm.remote.audit.bytes.per.second").Int,
 		AuditInterval:       time.Duration(s.Config.Value("klamm.remote.audit.interval.ms").Int) * time.Millisecond,
 
-		FS: s.FS, Dir: s.Config.Dirs.Metadata, FoundMarker: s.broker.ReportMarker,
+		FS: s.FS, Dir: s.Config.Dirs.Metadata, FoundMarker: s.broker.ReportMarker, CatchUp: s.broker.CatchUp,
 	}, s.Log)
 	return s.tier
 }

@@ -44,12 +44,17 @@ func hasLasted(f tier.Failure, now time.Time) bool {
 
 func (t tierState) lasts(f tier.Failure) bool { return hasLasted(f, t.now) }
 
-// failsAlone reports whether a failure lasts, and is not explained by that of the bucket.
-func (t tierState) failsAlone(f tier.Failure) bool { return t.Bucket.Err == nil && t.lasts(f) }
+// failsAlone reports whether a failure lasts, and is not explained by that of the bucket or by a second writer.
+func (t tierState) failsAlone(f tier.Failure) bool {
+	return t.Bucket.Err == nil && t.Conflict == nil && t.lasts(f)
+}
 
 func (t tierState) problems() (all []problem.Problem) {
 	if t.lasts(t.Bucket) {
 		all = append(all, problem.New(problem.RemoteUnavailable, "broker %d cannot use remote storage at %s: %v", t.broker, t.url, t.Bucket.Err))
+	}
+	if t.Conflict != nil {
+		all = append(all, problem.New(problem.RemoteSecondWriter, "broker %d writes nothing to %s, and refuses producers of tiered topics: %v", t.broker, t.url, t.Conflict))
 	}
 	if t.failsAlone(t.Sweep) {
 		all = append(all, problem.New(problem.RemoteTaskFailing, "broker %d cannot remove the objects of deleted topics: %v", t.broker, t.Sweep.Err))

@@ -9,8 +9,12 @@ import (
 // leaderEpochsSkipped is assumed to exceed the elections of one partition that a recovery can lose.
 const leaderEpochsSkipped = 1000
 
+// producerIDsSkipped is assumed to exceed the producer IDs whose allocation a recovery can lose.
+const producerIDsSkipped = 1 << 32
+
 // SkipLeaderEpochs raises all leader epochs after a recovery of the metadata, if the cluster uses
 // remote storage. The store remembers the lost epochs, and would fence every leader below them.
+// It also skips producer IDs, because the store remembers the sequence numbers of the lost ones.
 // It starts at next, and leaves there the partition to continue with if there are more.
 func SkipLeaderEpochs(img *metadata.Image, next *protocol.TopicPartition, env Env) (records []record.Record, more bool) {
 	if !remoteActive(img) {
@@ -31,6 +35,10 @@ func SkipLeaderEpochs(img *metadata.Image, next *protocol.TopicPartition, env En
 			rec.PartitionEpoch++
 			records = append(records, rec)
 		}
+	}
+	// The record must name a registered broker, but gives it no ID.
+	for b := range img.Brokers() {
+		return append(records, &record.ProducerIDs{BrokerID: b.ID, BrokerEpoch: b.Epoch, NextProducerID: img.NextProducerID() + producerIDsSkipped}), false
 	}
 	return records, false
 }

@@ -347,6 +347,9 @@ func (s *tiers) unsettled() string {
 			for name := range m.Names() {
 				needed[prefix+name] = true
 			}
+			for _, o := range s.list(fmt.Sprintf("%swriters/%d.", prefix, m.ID.Epoch)) {
+				needed[o.Key] = true
+			}
 			// An empty leader keeps the fences of a partition that has no manifest.
 			if m.ID == (remote.ID{}) && s.highestLEO(topic, p) == 0 {
 				for _, o := range s.list(prefix) {

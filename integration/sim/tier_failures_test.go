@@ -302,7 +302,7 @@ func TestTieredOffAndOnWhileABrokerIsDown(t *testing.T) {
 				s.stop(s.second, "clean")
 				topic, p := s.partition()
 				s.tiers.setTiering(s.first, target{topic, p}, false)
-				s.await("only a manifest is left", func() bool { return len(s.tiers.list(s.tiers.folder(s.key()).Prefix)) == 1 })
+				s.await("only a manifest and its claim are left", func() bool { return len(s.tiers.list(s.tiers.folder(s.key()).Prefix)) == 2 })
 				s.expect("c d")
 				s.tiers.setTiering(s.first, target{topic, p}, true)
 				s.write("e f g")

@@ -44,13 +44,14 @@ func (w *Writer) Collect(ctx context.Context, before time.Time) (left Garbage, _
 		name := strings.TrimPrefix(o.Key, w.Prefix)
 		id, isManifest := parseManifestName(name)
 		upload, isUpload := parseObjectName(name)
+		claimed, isClaim := parseClaimName(name)
 		switch {
 		case neededNow[name]:
 		// A first manifest's pages precede its commit, so an earlier page can be a failed upload.
 		case isUpload && upload.Epoch < w.Manifest.FirstEpoch && !strings.HasSuffix(name, ".page"):
 			left.LostManifestObjects++
 			left.FirstLostManifestKey = cmp.Or(left.FirstLostManifestKey, o.Key)
-		case isManifest && id.Before(horizon.ID), isUpload && horizon.follows(upload) && !neededThen[name]:
+		case isManifest && id.Before(horizon.ID), isClaim && claimed < horizon.ID.Epoch, isUpload && horizon.follows(upload) && !neededThen[name]:
 			if err := w.Store.Delete(ctx, o.Key); err != nil {
 				return left, err
 			}
@@ -61,11 +62,13 @@ func (w *Writer) Collect(ctx context.Context, before time.Time) (left Garbage, _
 	return left, nil
 }
 
-// onlyFences reports whether a listing has fences and nothing else, as when a leader has failed
+// onlyFences reports whether a listing has only fences and claims, as when a leader has failed
 // before the first commit. Uploads without a manifest are no orphans: the bucket may have lost it.
 func (p Partition) onlyFences(objects []objectstore.Object) bool {
 	for _, o := range objects {
-		if id, ok := parseManifestName(strings.TrimPrefix(o.Key, p.Prefix)); !ok || !id.isFence() {
+		name := strings.TrimPrefix(o.Key, p.Prefix)
+		_, isClaim := parseClaimName(name)
+		if id, ok := parseManifestName(name); !isClaim && (!ok || !id.isFence()) {
 			return false
 		}
 	}

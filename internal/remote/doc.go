@@ -9,6 +9,7 @@
 //	topics/TOPIC-ID/PARTITION/BASE.EPOCH-N.meta    their index and producer snapshot (index.go)
 //	topics/TOPIC-ID/PARTITION/BASE.EPOCH-N.page    older entries of a manifest
 //	topics/TOPIC-ID/PARTITION/manifests/E-S.json   the list of segments (manifest.go)
+//	topics/TOPIC-ID/PARTITION/writers/EPOCH.ID     empty; a process claims a leader epoch (claim.go)
 //	backup/                                        recovery points (package point)
 //
 // N counts the uploads of a leader epoch. E and S are 9999999999 minus the leader epoch and a

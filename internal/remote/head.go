@@ -125,21 +125,12 @@ func (p Partition) readManifest(ctx context.Context, id ID, known *Manifest) (*M
 	return m, nil
 }
 
-// CheckObjects fails with an error for which IsLost is true if a listing does not show a segment's
-// objects, or shows the wrong sizes.
+// CheckObjects fails with an error for which IsFault is true if a listing does not show a segment's
+// objects, or shows them as archived or with the wrong sizes.
 func (p Partition) CheckObjects(ctx context.Context, s Segment) error {
-	p = p.Of(s)
-	objects, err := p.Store.List(ctx, objectstore.Query{Prefix: fmt.Sprintf("%s%020d.", p.Prefix, s.Base)})
+	listing, err := p.Of(s).List(ctx, fmt.Sprintf("%020d.", s.Base))
 	if err != nil {
 		return err
 	}
-	for _, name := range []string{s.LogName(), s.MetaName()} {
-		switch i := slices.IndexFunc(objects, func(o objectstore.Object) bool { return o.Key == p.Prefix+name }); {
-		case i < 0:
-			return p.failed(name, objectstore.ErrNotFound)
-		case name == s.LogName() && objects[i].Size != s.Bytes, name == s.MetaName() && objects[i].Size <= s.IndexBytes:
-			return p.failed(name, fmt.Errorf("%w: its size of %d bytes is wrong", ErrDamaged, objects[i].Size))
-		}
-	}
-	return nil
+	return listing.CheckSegment(s)
 }

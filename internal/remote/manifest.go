@@ -32,6 +32,8 @@ type Manifest struct {
 	FirstEpoch protocol.LeaderEpoch `json:"firstEpoch,omitempty"`
 	// NextUpload is the lowest N of ID.Epoch that a later manifest can add.
 	NextUpload int64 `json:"nextUpload"`
+	// MetadataOffset is what the writer's broker had applied of the metadata log, or 0 if that is unknown.
+	MetadataOffset int64 `json:"metadataOffset,omitempty"`
 	// Pages store the first segments. In memory, Segments has those too.
 	Pages    []Page    `json:"pages,omitempty"`
 	Segments []Segment `json:"segments"`

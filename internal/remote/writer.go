@@ -15,18 +15,34 @@ import (
 // ErrFenced means that the bucket has a higher leader epoch. It is final for a Writer.
 var ErrFenced = errors.New("a later leader has taken over the partition's remote log")
 
+// ErrRolledBack means that the bucket no longer lists the newest manifest that a Writer has committed.
+var ErrRolledBack = errors.New("the bucket has lost the manifest that this leader has committed")
+
 // Writer changes a partition's manifest in one leader epoch. An epoch must have only one Writer.
 // It is not safe for concurrent use.
 type Writer struct {
 	Partition
 	Epoch protocol.LeaderEpoch
+	// WriterID is random, and differs between the processes that write to a store.
+	WriterID protocol.UUID
+	// CheckStore fails unless the store is the cluster's own. It runs before each fence and manifest
+	// is written, and may be nil.
+	CheckStore func(context.Context) error
+	// MetadataOffset returns that field for the next manifest. It may be nil.
+	MetadataOffset func() int64
 	// Head is the result of the last Refresh or commit.
 	Head
 
-	fenced  error
-	owner   bool      // the fence is in place, and Head was read after it
-	pending *Manifest // a commit with an unknown outcome
-	uploads int64
+	fenced    error
+	successor protocol.LeaderEpoch // of the fence that has stopped this writer, or 0
+	claimed   bool                 // no other writer has this epoch
+	owner     bool                 // the fence is in place, and Head was read after it
+	pending   *Manifest            // a commit with an unknown outcome
+	uploads   int64
+	// firstUpload is the N of this writer's first upload.
+	firstUpload int64
+	// pagesLost makes the next commit write all pages again.
+	pagesLost bool
 	// epochs has the leader epochs that were read from abandoned segments. Objects never change.
 	epochs map[segmentOffset]protocol.LeaderEpoch
 }
@@ -44,8 +60,43 @@ func (w *Writer) Unsettled() bool {
 	return w.pending != nil || w.Manifest != nil && w.Top != w.Manifest.ID
 }
 
+// RolledBack reports whether the last listing lacked a manifest from which this writer has continued.
+func (w *Writer) RolledBack() bool {
+	return w.owner && w.Manifest != nil && w.Top.Before(w.Manifest.ID)
+}
+
+// Stopped returns the final error of a writer that has met a later leader or a second writer, or nil.
+func (w *Writer) Stopped() error { return w.fenced }
+
+// Successor returns the later leader epoch that has fenced this writer, or 0.
+func (w *Writer) Successor() protocol.LeaderEpoch { return w.successor }
+
+// HasUploaded reports whether a segment's batches are from this writer.
+func (w *Writer) HasUploaded(s Segment) bool {
+	return w.owner && !s.Restored && s.Log.Epoch == w.Epoch && s.Log.N >= w.firstUpload
+}
+
+// DiscardPages makes the next commit independent of the pages in the bucket.
+func (w *Writer) DiscardPages() { w.pagesLost = true }
+
+func (w *Writer) checkStore(ctx context.Context) error {
+	if w.CheckStore == nil {
+		return nil
+	}
+	return w.CheckStore(ctx)
+}
+
+// hasWritten reports whether a manifest of its epoch can be from this writer, once it is the owner.
+func (w *Writer) hasWritten(id ID) bool {
+	return id.isFence() || w.pending != nil && id == w.pending.ID || w.Manifest != nil && !w.Manifest.ID.Before(id)
+}
+
 func (w *Writer) checkFence(top ID) error {
+	if w.owner && top.Epoch == w.Epoch && !w.hasWritten(top) { // that writer's release puts no claims
+		w.fenced = fmt.Errorf("%w in this leader's epoch, as %s shows", ErrSecondWriter, w.Prefix+top.ManifestName())
+	}
 	if top.Epoch > w.Epoch {
+		w.successor = top.Epoch
 		w.fenced = fmt.Errorf("%w: the bucket has leader epoch %d, and this leader %d", ErrFenced, top.Epoch, w.Epoch)
 	}
 	return w.fenced
@@ -64,6 +115,9 @@ func (w *Writer) Refresh(ctx context.Context) (err error) {
 	}
 	if err == nil {
 		err = w.checkFence(head.Top)
+	}
+	if err == nil && !w.claimed && head.Top.Epoch == w.Epoch {
+		err = w.checkClaims(ctx)
 	}
 	if err == nil {
 		w.Head = head
@@ -87,10 +141,16 @@ func (w *Writer) TakeOver(ctx context.Context, first Manifest) error {
 	if first.FirstEpoch = w.Epoch; w.Manifest != nil {
 		first = *w.Manifest
 	}
-	return w.Commit(ctx, first)
+	return w.commit(ctx, first)
 }
 
 func (w *Writer) fence(ctx context.Context) error {
+	if err := w.checkStore(ctx); err != nil {
+		return err
+	}
+	if err := w.claim(ctx); err != nil {
+		return err
+	}
 	name := ID{Epoch: w.Epoch}.ManifestName()
 	if err := w.put(ctx, name, objectstore.Bytes(nil)); err != nil {
 		return err
@@ -102,7 +162,7 @@ func (w *Writer) fence(ctx context.Context) error {
 		return w.notListed(name)
 	}
 	if w.owner = true; w.Manifest != nil && w.Manifest.ID.Epoch == w.Epoch {
-		w.uploads = w.Manifest.NextUpload
+		w.uploads, w.firstUpload = w.Manifest.NextUpload, w.Manifest.NextUpload
 	}
 	return nil
 }
@@ -122,6 +182,20 @@ func (w *Writer) Commit(ctx context.Context, next Manifest) error {
 	if !w.owner || w.pending != nil {
 		panic("remote: a commit without a takeover in " + w.Prefix)
 	}
+	// An empty or lagging store would list the new manifest first too.
+	if err := w.Refresh(ctx); err != nil {
+		return err
+	}
+	if w.RolledBack() {
+		return w.failed(w.Manifest.ID.ManifestName(), ErrRolledBack)
+	}
+	return w.commit(ctx, next)
+}
+
+func (w *Writer) commit(ctx context.Context, next Manifest) error {
+	if w.pagesLost {
+		next.Pages = nil
+	}
 	if err := next.validate(); err != nil {
 		return fmt.Errorf("the next manifest of %s is invalid: %w", w.Prefix, err)
 	}
@@ -137,12 +211,18 @@ func (w *Writer) Commit(ctx context.Context, next Manifest) error {
 	if w.Manifest != nil && w.Manifest.ID.Epoch == w.Epoch {
 		next.ID.N = w.Manifest.ID.N + 1
 	}
-	w.pending = &next
+	if w.MetadataOffset != nil {
+		next.MetadataOffset = w.MetadataOffset()
+	}
+	w.pending, w.pagesLost = &next, false
 	return w.commitPending(ctx)
 }
 
 // commitPending writes the same bytes at each attempt, because a replica may have read an earlier one.
 func (w *Writer) commitPending(ctx context.Context) error {
+	if err := w.checkStore(ctx); err != nil {
+		return err
+	}
 	stored := *w.pending
 	stored.Segments = stored.unpaged()
 	if err := w.put(ctx, stored.ID.ManifestName(), objectstore.Bytes(encode(stored))); err != nil {

@@ -147,8 +147,8 @@ func TestCollectionIgnoresUncommittedManifests(t *testing.T) {
 			t.Fatalf("a segment was collected before its delay had passed: %v", err)
 		}
 		next.collect(time.Now().Add(time.Minute))
-		if left, err := next.view.List(t.Context(), objectstore.Query{}); len(left) != 1 {
-			t.Errorf("want only the manifest, got %v, %v", left, err)
+		if left, err := next.view.List(t.Context(), objectstore.Query{}); len(left) != 2 {
+			t.Errorf("want only the manifest and its claim, got %v, %v", left, err)
 		}
 	})
 }
@@ -171,7 +171,7 @@ func TestPagesFollowEveryChange(t *testing.T) {
 				t.Fatalf("after change %d a reader gets no pages or other segments: %v", i, err)
 			}
 		}
-		if all, err := l.view.List(t.Context(), objectstore.Query{}); len(all) != len(known.Names())+1 {
+		if all, err := l.view.List(t.Context(), objectstore.Query{}); len(all) != len(known.Names())+2 {
 			t.Fatalf("after change %d there are %d objects, and the manifest names %d: %v", i, len(all), len(known.Names()), err)
 		}
 	}
@@ -212,7 +212,7 @@ func TestCollectionKeepsSegmentsFromBeforeTheFirstManifest(t *testing.T) {
 		t.Errorf("got %+v, %v; want %+v", left, err, want)
 	}
 	next.must(next.CheckObjects(t.Context(), earlier))
-	if all, err := next.view.List(t.Context(), objectstore.Query{}); len(all) != 3 {
-		t.Errorf("want the manifest and the earlier segment, got %v, %v", all, err)
+	if all, err := next.view.List(t.Context(), objectstore.Query{}); len(all) != 4 {
+		t.Errorf("want the manifest, its claim and the earlier segment, got %v, %v", all, err)
 	}
 }

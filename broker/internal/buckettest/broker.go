@@ -54,16 +54,18 @@ type Broker struct {
 	Backup       *backup.Service
 	Restores     *restore.Service
 
-	c      *Cluster
-	epoch  protocol.BrokerEpoch
-	cancel context.CancelFunc
-	tasks  sync.WaitGroup
+	c *Cluster
+	// writerID outlasts a restart, because the leader epochs do.
+	writerID protocol.UUID
+	epoch    protocol.BrokerEpoch
+	cancel   context.CancelFunc
+	tasks    sync.WaitGroup
 }
 
 // Start starts a broker with an empty disk.
 func (c *Cluster) Start(id protocol.NodeID) *Broker {
 	c.T.Helper()
-	b := &Broker{ID: id, FS: vfs.NewMem(), Bucket: c.Bucket.Client(fmt.Sprint(c.StoreID, id)), c: c}
+	b := &Broker{ID: id, FS: vfs.NewMem(), Bucket: c.Bucket.Client(fmt.Sprint(c.StoreID, id)), c: c, writerID: protocol.NewUUID()}
 	c.Must(storage.Format(b.FS, logDir, storage.MetaProperties{ClusterID: c.id(), NodeID: id}, time.Now()))
 	b.Start()
 	return b
@@ -114,6 +116,7 @@ func (b *Broker) load(ctx context.Context) {
 		Node: b.ID, Store: b.Bucket, Source: c.Source, Logs: b.Logs, Replicas: replicas, TopicConfig: topicConfig,
 		Interval: Interval, DeleteDelay: c.DeleteDelay, ReadBytes: 64 << 20, FS: b.FS, Dir: logDir,
 		AuditBytesPerSecond: 10 << 20, AuditInterval: c.AuditInterval,
+		CatchUp: b.CatchUp, WriterID: b.writerID,
 		FoundMarker: func(id protocol.UUID) { b.tasks.Go(func() { c.markStore(id) }) },
 	}, log)
 	b.Replicas = replica.NewManager(replica.Config{Node: b.ID, Store: replica.NewStore(b.Logs), TopicConfig: topicConfig, Tier: b.Tier}, log)

@@ -79,7 +79,7 @@ func (c *Cluster) Apply(records ...record.Record) {
 	c.applying.Lock()
 	defer c.applying.Unlock()
 	delta := c.replay(c.Image(), records)
-	img := delta.Apply(c.Image().Offset()+int64(len(records)), 1, time.Now().UnixMilli())
+	img := delta.Apply(c.Image().Offset()+int64(len(records)), max(c.Image().Epoch(), 1), time.Now().UnixMilli())
 	c.image.Store(img)
 	for _, b := range c.brokers() {
 		b.apply(delta, img)

@@ -22,7 +22,7 @@ func (s *Service) Seed(ctx context.Context, p *replica.Partition, first *remote.
 			return ctx.Err()
 		}
 	}
-	defer t.end()
+	defer s.end(t)
 	k := task{s, t, t.TierState()}
 	if err := s.bucketErr(); err != nil || k.Log == nil || !k.Leads {
 		return cmp.Or(err, errHistoryChanged)

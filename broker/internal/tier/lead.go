@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/broker/replica"
-	"github.com/klamm/klamm/internal/logfile/logstart"
 	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/storage"
 )
@@ -24,7 +23,11 @@ func (s *Service) Redirected(p *replica.Partition) {
 
 func (k task) openWriter() {
 	if t := k.t; t.writer == nil || t.writer.Epoch != k.LeaderEpoch {
-		t.writer = &remote.Writer{Partition: t.folder, Epoch: k.LeaderEpoch, Head: remote.Head{Manifest: t.known()}}
+		t.writer = &remote.Writer{
+			Partition: t.folder, Epoch: k.LeaderEpoch, Head: remote.Head{Manifest: t.known()},
+			WriterID: k.s.cfg.WriterID, CheckStore: k.s.CheckStore, MetadataOffset: k.s.metadataOffset,
+		}
+		t.comparedTo = 0
 		t.collectAt, t.lostManifestErr = time.Now().Add(min(k.s.cfg.DeleteDelay, k.s.cfg.SweepInterval)), nil
 	}
 }
@@ -33,15 +36,18 @@ func (k task) openWriter() {
 func (k task) lead(ctx context.Context, mayUpload bool) (uploadsDue bool, err error) {
 	t := k.t
 	k.openWriter()
+	if err := k.s.conflictErr(); err != nil {
+		return false, cmp.Or(t.writer.Stopped(), err)
+	}
 	if err := k.s.bucketErr(); err != nil {
-		if k.tiered() && t.isCurrent(k.LeaderEpoch) {
-			err = cmp.Or(k.expire(), err)
+		if errors.Is(err, errNoStore) || errors.Is(err, errUnchecked) || errors.Is(err, errUnrecorded) {
+			return false, err // the manifest may be at hand in a moment
 		}
-		return false, err
+		return false, cmp.Or(k.expireAfterFailure(), err)
 	}
 	if t.redirected.Swap(false) || !t.isCurrent(k.LeaderEpoch) {
 		if err := k.refresh(ctx); err != nil {
-			return false, err
+			return false, k.failed(ctx, err)
 		}
 	}
 	if !k.tiered() {
@@ -49,9 +55,12 @@ func (k task) lead(ctx context.Context, mayUpload bool) (uploadsDue bool, err er
 		return false, cmp.Or(k.release(ctx), k.maybeCollect(ctx))
 	}
 	if err := k.reconcile(ctx); err != nil {
-		return false, err
+		return false, k.failed(ctx, err)
 	}
 	if k.AwaitsManifest {
+		if err := k.confirmHead(ctx); err != nil {
+			return false, err
+		}
 		t.StartServing(k.LeaderEpoch)
 	}
 	if err := k.expire(); err != nil {
@@ -61,15 +70,40 @@ func (k task) lead(ctx context.Context, mayUpload bool) (uploadsDue bool, err er
 		return false, err
 	}
 	// The remaining steps free space, so each runs even if another fails.
+	repairsDue, repairErr := k.repair(ctx, mayUpload)
 	uploadsDue, err = k.upload(ctx, mayUpload)
 	if !uploadsDue && err == nil {
 		uploadsDue, err = k.adopt(ctx, mayUpload)
 	}
-	return uploadsDue, cmp.Or(err, k.commitLogStart(ctx), k.offload(ctx), k.maybeCollect(ctx))
+	return uploadsDue || repairsDue, cmp.Or(err, repairErr, k.commitLogStart(ctx), k.offload(ctx), k.maybeCollect(ctx))
+}
+
+// failed returns the error of a step that precedes retention, and applies retention all the same. A
+// leader whose history is in doubt leaves its log as it is.
+func (k task) failed(ctx context.Context, err error) error {
+	if ctx.Err() != nil || provesConflict(err) || errors.Is(err, errHistoryChanged) {
+		return err
+	}
+	return cmp.Or(k.expireAfterFailure(), err)
+}
+
+// confirmHead checks that the manifest, or its absence, was read from the cluster's own store.
+func (k task) confirmHead(ctx context.Context) error {
+	before := k.t.writer.Manifest
+	if err := k.s.CheckStore(ctx); err != nil {
+		return err
+	}
+	if err := k.refresh(ctx); err != nil || k.t.writer.Manifest == before {
+		return err
+	}
+	return errHistoryChanged
 }
 
 func (k task) refresh(ctx context.Context) error {
 	err := k.t.writer.Refresh(ctx)
+	if err == nil {
+		err = k.checkMetadataOffset(ctx)
+	}
 	if err == nil {
 		k.t.publish()
 	}
@@ -83,17 +117,21 @@ func (k task) takeOver(ctx context.Context) error {
 	if w.Settled() {
 		return nil
 	}
-	// The bucket may have lost the manifest since it was read. An empty or older one in this epoch
-	// would hide that manifest after an operator has restored it.
+	// Another copy of the cluster may have written since the manifest was read, and must not be fenced.
+	if err := k.refresh(ctx); err != nil {
+		return err
+	}
+	// The bucket may also have lost the manifest. An empty or older one in this epoch would hide that
+	// manifest after an operator has restored it.
 	if k.HasRemoteRecords() {
-		if err := k.refresh(ctx); err != nil {
-			return err
-		}
 		// A takeover goes ahead despite a gap if it has begun, or if it cuts or releases the manifest.
 		m, r := w.Manifest, remote.ReplicaOf(k.Log)
 		if m == nil || k.tiered() && !w.IsOwner() && m.Match(r) == m.End && k.hasGap(r) {
 			return k.gapError(r)
 		}
+	}
+	if err := k.checkRollback(ctx); err != nil {
+		return err
 	}
 	return k.fence(ctx, remote.Manifest{Topic: k.t.TopicPartition().Topic}.Next(remote.ReplicaOf(k.Log), k.LeaderEpoch))
 }
@@ -148,11 +186,18 @@ func (k task) reconcile(ctx context.Context) error {
 	if w.Manifest == nil && !w.Unsettled() {
 		return nil
 	}
+	// A takeover would fence the other copy of the cluster.
+	if err := k.compareHistory(ctx); err != nil {
+		return err
+	}
 	if w.Unsettled() || w.Manifest.Match(remote.ReplicaOf(k.Log)) < w.Manifest.End {
 		// A matching manifest that ends below the local records is left to checkGap.
 		if err := k.takeOver(ctx); err != nil && (!errors.Is(err, errGap) || w.Manifest == nil) {
 			return err
 		}
+	}
+	if err := k.compareHistory(ctx); err != nil { // the takeover may have found a newer manifest
+		return err
 	}
 	m, r := w.Manifest, remote.ReplicaOf(k.Log)
 	switch match := m.Match(r); {
@@ -199,22 +244,6 @@ func (k task) cut(ctx context.Context, m *remote.Manifest, r remote.Replica, mat
 		}
 	}
 	return k.committed(w.Commit(ctx, next))
-}
-
-// expire raises the log start offset by the total retention. It needs no request.
-func (k task) expire() error {
-	m, r := k.t.writer.Manifest, remote.ReplicaOf(k.Log)
-	if m == nil || m.Match(r) < m.End {
-		return nil
-	}
-	localBytes, _ := extentAbove(k.Log.SegmentExtents(), m.End)
-	limits := k.t.Config().Log
-	start := m.Expired(remote.Retention{Ms: limits.RetentionMs, Bytes: limits.RetentionBytes}, localBytes, logstart.Of(k.Log).AgeTime().UnixMilli())
-	if start <= r.LogStartOffset {
-		return nil
-	}
-	k.t.event(k.s.log.Info()).Int64("log_start_offset", start).Msg("retention removed remote segments")
-	return k.t.Expire(k.LeaderEpoch, start)
 }
 
 // extentAbove sums the segments that begin at or above an offset.

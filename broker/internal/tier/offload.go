@@ -104,19 +104,40 @@ func (k task) offload(ctx context.Context) error {
 	}
 	restoreEpochs(k.Log, m)
 	for _, s := range m.Between(r.LocalStart, end) {
-		if err = k.t.folder.CheckObjects(ctx, s); err != nil {
-			if end = lastUpTo(ends, s.Base); remote.IsLost(err) && k.Leads && max(s.Base, r.LogStartOffset) >= r.LocalStart {
-				err = k.uploadAgain(ctx, s)
-			}
-			break
+		if err = k.checkStored(ctx, s, r.LocalStart, end); err == nil {
+			continue
 		}
+		end = lastUpTo(ends, s.Base)
+		if k.Leads && remote.IsFault(err) && isLocal(s, r) {
+			err = k.uploadAgain(ctx, s)
+		} else if k.Leads {
+			err = k.maybeOverrule(ctx, err)
+		}
+		break
 	}
 	if end <= r.LocalStart {
+		return err
+	}
+	// This follows the evidence, because the store can change at any time.
+	if err := k.s.CheckStore(ctx); err != nil {
 		return err
 	}
 	k.t.poll = poll{}
 	k.t.event(k.s.log.Debug()).Int64("offset", end).Msg("removing local segments that remote storage holds")
 	return cmp.Or(k.Log.Offload(end, storage.EpochAt(m.Epochs, end-1)), err)
+}
+
+// checkStored fails unless the bucket has this replica's records of a segment between two offsets.
+func (k task) checkStored(ctx context.Context, s remote.Segment, from, to int64) error {
+	for _, f := range k.t.currentFaults() {
+		if f.segment == s && f.wasRead && k.Leads {
+			return f.err
+		}
+	}
+	if err := k.t.folder.CheckObjects(ctx, s); err != nil || k.Leads && k.t.writer.HasUploaded(s) {
+		return err
+	}
+	return k.t.folder.Compare(ctx, s, k.Log, from, to)
 }
 
 // lastUpTo returns the largest of sorted offsets that is not above a limit, or 0.

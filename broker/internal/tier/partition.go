@@ -29,12 +29,15 @@ type partition struct {
 	attempts        attempts
 	collectAt       time.Time
 	lostManifestErr error // reports what the last collection has left to the operator
+	comparedTo      int64 // the offset up to which the writer has compared the log with the manifest
 	poll            poll
 	lastLEO         int64 // at rollChecked
 	rollChecked     time.Time
 
 	mu     sync.Mutex
 	cancel context.CancelFunc // of the running task, or nil
+	// missed is set if the partition was due while a task ran.
+	missed bool
 	// manifest is the newest that this broker has seen, or nil. It may be uncommitted.
 	manifest *remote.Manifest
 	// currentIn is the last leader epoch in which this replica has read the manifest as the leader.
@@ -42,6 +45,7 @@ type partition struct {
 	failure      Failure
 	waitingSince time.Time // for an upload that is due
 	lost         lostRange
+	faults       faults
 }
 
 // lostRange is the last offset that could not be read because of a missing or damaged object.
@@ -58,16 +62,19 @@ func (t *partition) begin(cancel context.CancelFunc) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.cancel != nil {
+		t.missed = true
 		return false
 	}
-	t.cancel = cancel
+	t.cancel, t.missed = cancel, false
 	return true
 }
 
-func (t *partition) end() {
+// end reports whether a task could not begin because this one ran.
+func (t *partition) end() (missed bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.cancel = nil
+	return t.missed
 }
 
 // interrupt cancels the running task, which belongs to an earlier role.

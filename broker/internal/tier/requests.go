@@ -40,6 +40,8 @@ const (
 type limitedStore struct {
 	store  objectstore.Store
 	failed chan<- struct{}
+	// refusal returns why nothing may be written or deleted, or nil.
+	refusal func() error
 
 	requests, errors, bytes [Operations]atomic.Int64
 
@@ -51,7 +53,7 @@ type limitedStore struct {
 }
 
 func newLimitedStore(store objectstore.Store, failed chan<- struct{}) *limitedStore {
-	return &limitedStore{store: store, failed: failed, limit: maxRequests}
+	return &limitedStore{store: store, failed: failed, refusal: func() error { return nil }, limit: maxRequests}
 }
 
 func (s *limitedStore) begin(ctx context.Context, op Operation) error {
@@ -98,6 +100,9 @@ func (s *limitedStore) count(ctx context.Context, op Operation, err error) {
 }
 
 func (s *limitedStore) do(ctx context.Context, op Operation, request func() error) error {
+	if err := s.refusal(); err != nil && op >= Put {
+		return err
+	}
 	err := s.begin(ctx, op)
 	if err == nil {
 		err = request()

@@ -48,7 +48,7 @@ func (k task) skipRemote(ctx context.Context, req *skipRequest) error {
 			return fmt.Errorf("%w that matches this replica", remote.ErrUncommitted)
 		}
 		for _, s := range m.Between(max(r.LocalStart, req.logStart), r.LEO) {
-			if err := k.t.folder.CheckObjects(ctx, s); err != nil {
+			if err := k.checkStored(ctx, s, max(r.LocalStart, req.logStart), r.LEO); err != nil {
 				return err
 			}
 		}
@@ -58,6 +58,9 @@ func (k task) skipRemote(ctx context.Context, req *skipRequest) error {
 		last = later[len(later)-1]
 	}
 	producers, err := k.t.folder.ReadProducers(ctx, last)
+	if err == nil {
+		err = k.s.CheckStore(ctx)
+	}
 	if err == nil {
 		err = k.t.FollowAfter(req.at, storage.RemotePrefix{LogStartOffset: req.logStart, End: last.End, Epochs: m.Epochs, Producers: producers})
 	}
@@ -72,7 +75,7 @@ func (k task) continueFromBucket(ctx context.Context, m *remote.Manifest, r remo
 	c := replica.Continuation{Match: match, LEO: r.LEO}
 	c.RemotePrefix = storage.RemotePrefix{LogStartOffset: max(m.LogStartOffset, min(r.LogStartOffset, match)), End: m.End, Epochs: m.Epochs}
 	for _, s := range m.Between(r.LocalStart, match) {
-		if err := k.t.folder.CheckObjects(ctx, s); remote.IsLost(err) {
+		if err := k.t.folder.CheckObjects(ctx, s); remote.IsFault(err) {
 			c.Match = min(c.Match, s.Base) // the replica keeps a copy from there
 		} else if err != nil {
 			return err
@@ -83,6 +86,9 @@ func (k task) continueFromBucket(ctx context.Context, m *remote.Manifest, r remo
 		if c.Producers, err = k.t.folder.ReadProducers(ctx, m.Segments[n-1]); err != nil {
 			return err
 		}
+	}
+	if err := k.s.CheckStore(ctx); err != nil {
+		return err
 	}
 	err := k.t.LeadAfter(k.LeaderEpoch, c)
 	if err == nil {

@@ -35,6 +35,11 @@ type Config struct {
 	TopicConfig func(img *metadata.Image, topic string) replica.TopicConfig
 	// FoundMarker reports a store's marker to the controller. It must not block.
 	FoundMarker func(store protocol.UUID)
+	// CatchUp waits until Apply has had all that the controller had committed before the call. Without
+	// it, a leader takes every fence for that of a successor.
+	CatchUp func(context.Context) error
+	// WriterID marks this process's writes. Default: a random one.
+	WriterID protocol.UUID
 	// Interval is the time between two rounds of tasks (remote.log.manager.task.interval.ms).
 	Interval time.Duration
 	// DeleteDelay is how long objects outlive their last use (klamm.remote.delete.delay.ms).
@@ -47,7 +52,7 @@ type Config struct {
 	AuditInterval       time.Duration
 	// ReadBytes is the memory for downloaded records and indexes.
 	ReadBytes int64
-	// Dir keeps sidefile.DeletedTopics and sidefile.RemoteStores. It must outlast a replacement of the metadata log.
+	// Dir keeps sidefile.DeletedTopics, RemoteStores and RemoteConflict. It must outlast a replacement of the metadata log.
 	FS  vfs.FS
 	Dir string
 }
@@ -83,6 +88,7 @@ type Service struct {
 	roundDue                 chan struct{} // size 1
 	bucket                   bucketState
 	sweep                    sweepState
+	conflict                 conflictState
 
 	cache                    *cache
 	indexes                  *indexCache
@@ -101,6 +107,7 @@ type Service struct {
 // New returns a service that makes no request until it runs.
 func New(cfg Config, log zerolog.Logger) *Service {
 	cfg.SweepInterval = cmp.Or(cfg.SweepInterval, time.Hour)
+	cfg.WriterID = cmp.Or(cfg.WriterID, protocol.NewUUID())
 	s := &Service{
 		cfg: cfg, backup: noBackup{}, log: log.With().Str("component", "tier").Logger(),
 		urgent: newQueue[*partition](), routine: newQueue[*partition](), uploads: newQueue[*partition](), downloads: newQueue[*download](),
@@ -113,6 +120,10 @@ func New(cfg Config, log zerolog.Logger) *Service {
 	s.store = newLimitedStore(cfg.Store, s.bucket.wake)
 	if cfg.Source != nil {
 		s.source = newLimitedStore(cfg.Source, nil) // Its failures say nothing about the cluster's own bucket.
+	}
+	s.store.refusal = s.conflictErr
+	if cfg.FS != nil {
+		s.loadConflict()
 	}
 	s.image.Store(metadata.Empty())
 	s.limits.Store(&config.RemoteLimits{})
@@ -131,6 +142,7 @@ func (s *Service) Apply(delta *metadata.Delta, img *metadata.Image) {
 	before, _ := s.cluster()
 	deleted := s.noteDeletions(delta, img)
 	previous := s.image.Swap(img)
+	s.maybeSettleConflict(img)
 	if deleted { // a sweep with the previous image would take the deletion for undone
 		wait.Signal(s.sweep.wake)
 	}
@@ -167,6 +179,10 @@ func (s *Service) Run(ctx context.Context) error {
 	tasks.Go(func() { s.downloads.run(ctx, downloadWorkers, func(d *download) { s.download(ctx, d) }) })
 	tasks.Go(func() { s.watchBucket(ctx) })
 	tasks.Go(func() { s.runSweeps(ctx) })
+	if pause := s.AuditInterval(); pause > 0 {
+		tasks.Go(func() { s.runAudit(ctx, min(pause, s.cfg.SweepInterval), s.auditListing) })
+		tasks.Go(func() { s.runAudit(ctx, pause, s.auditContents) })
+	}
 	s.schedule(ctx)
 	tasks.Wait()
 	return nil
@@ -210,6 +226,7 @@ func isShort(d *storage.Dir) bool { return d.SpaceStatus().Short || d.Full() }
 
 // round queues the tasks of all partitions that have or may have objects.
 func (s *Service) round() {
+	s.saveConflict()
 	replicas := s.cfg.Replicas()
 	cluster, active := s.cluster()
 	for p := range replicas.Partitions() {
@@ -316,8 +333,18 @@ func (s *Service) work(ctx context.Context, t *partition, mayUpload bool) {
 	if ctx.Err() == nil && (err != nil || mayUpload || !uploadsDue) {
 		s.noteResult(t, err)
 	}
-	if t.end(); uploadsDue {
+	if s.end(t); uploadsDue {
 		s.uploads.add(t)
+	}
+}
+
+// end ends a partition's task, and queues the one that it has kept from running.
+func (s *Service) end(t *partition) {
+	switch missed := t.end(); {
+	case missed && (t.TierState().AwaitsManifest || t.skip.Load() != nil):
+		s.urgent.add(t)
+	case missed:
+		s.routine.add(t)
 	}
 }
 
@@ -334,6 +361,7 @@ func (s *Service) maintain(ctx context.Context, t *partition, mayUpload bool) (u
 		return false, cmp.Or(k.follow(ctx), rollErr)
 	}
 	uploadsDue, err := k.lead(ctx, mayUpload)
+	k.maybeConflict(ctx, err)
 	return uploadsDue, cmp.Or(err, rollErr)
 }
 

@@ -1,14 +1,18 @@
 package tier
 
 import (
+	"context"
 	"testing"
 	"time"
 
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/remote"
+	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/internal/remote/objectstore/memstore"
 	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
@@ -38,6 +42,7 @@ func newLeader(t *testing.T, tiered bool) *Service {
 	var dirs []*storage.Dir
 	delta := metadata.NewDelta(metadata.Empty())
 	must(t, delta.Replay(&record.Topic{Name: "t", TopicID: topic}))
+	must(t, delta.Replay(&record.FeatureLevel{Name: feature.Remote, Level: 1, StoreID: protocol.UUID{2}, StoreMarked: true}))
 	for i, path := range []string{"/short", "/ample"} {
 		must(t, storage.Format(fsys, path, storage.MetaProperties{ClusterID: "c", NodeID: 1}, time.Now()))
 		dir, err := storage.OpenDir(fsys, path, time.Now())
@@ -52,11 +57,16 @@ func newLeader(t *testing.T, tiered bool) *Service {
 	cfg := replica.TopicConfig{Log: storage.DefaultLogConfig()}
 	cfg.Log.Tiered, cfg.Log.KeepRemote = tiered, true
 	var replicas *replica.Manager
-	s := New(Config{Node: 1, Store: memstore.New(), Logs: logs, Replicas: func() *replica.Manager { return replicas }}, zerolog.Nop())
+	s := New(Config{Node: 1, Store: memstore.New(), Logs: logs, FS: fsys, Dir: "/ample", Replicas: func() *replica.Manager { return replicas }}, zerolog.Nop())
 	replicas = replica.NewManager(replica.Config{
 		Node: 1, Store: replica.NewStore(logs), Tier: s, TopicConfig: func(*metadata.Image, string) replica.TopicConfig { return cfg },
 	}, zerolog.Nop())
-	replicas.Apply(delta, delta.Apply(0, 0, 0))
+	img := delta.Apply(0, 0, 0)
+	s.Apply(delta, img)
+	cluster, _ := s.cluster()
+	must(t, s.cfg.Store.Put(t.Context(), cluster.MarkerKey(), objectstore.Bytes(nil)))
+	s.bucket.checked = cluster.ID
+	replicas.Apply(delta, img)
 	return s
 }
 
@@ -80,5 +90,44 @@ func TestLookupsMayWaitForTheRemoteRecordsOfAnUntieredTopic(t *testing.T) {
 	must(t, log.RestartAfter(storage.RemotePrefix{End: 5, Producers: producers}))
 	if !p.MayWaitFor(0) {
 		t.Error("a lookup may not wait for the remote records")
+	}
+}
+
+func TestATaskThatFindsItsPartitionBusyRunsAfterwards(t *testing.T) {
+	s := newLeader(t, true)
+	busy := leaderTask(s).t
+	s.routine = newQueue[*partition]()
+	busy.begin(func() {})
+	s.work(t.Context(), busy, false)
+	s.end(busy)
+	if queued := s.routine.items; len(queued) != 1 || queued[0] != busy {
+		t.Errorf("%d partitions are queued, want the one whose task could not begin", len(queued))
+	}
+}
+
+func TestOnlyAFenceThatTheControllerDoesNotKnowIsAConflict(t *testing.T) {
+	for _, learns := range []string{"never", "when it asks", "after a replaced controller has responded"} {
+		s := newLeader(t, true)
+		k := leaderTask(s)
+		elect := func() {
+			change := record.NewPartitionChange(k.t.TopicID(), 1)
+			change.Leader = 2
+			apply(t, s, change)
+		}
+		s.cfg.CatchUp = func(context.Context) error {
+			if learns == "when it asks" {
+				elect()
+			}
+			return nil
+		}
+		successor := remote.Writer{Partition: k.t.folder, Epoch: k.LeaderEpoch + 1}
+		must(t, successor.TakeOver(t.Context(), remote.Manifest{}))
+		s.work(t.Context(), k.t, false)
+		if learns == "after a replaced controller has responded" {
+			elect()
+		}
+		if err := s.Status().Conflict; (err != nil) != (learns == "never") {
+			t.Errorf("a leader that learns of its successor %s reports %v", learns, err)
+		}
 	}
 }

@@ -1,6 +1,7 @@
 package tier
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/klamm/klamm/internal/remote/objectstore"
@@ -48,8 +49,8 @@ type PartitionStatus struct {
 	// WaitingSince is when an upload became due without any having succeeded since, or zero.
 	WaitingSince time.Time
 
-	// Failure is that of the replica's tasks. Unreadable names an object that a reader has found
-	// missing or damaged, or that the bucket keeps refusing.
+	// Failure is that of the replica's tasks. Unreadable names an object that a reader or the
+	// audit has found missing, damaged or archived, or that the bucket keeps refusing.
 	Failure    Failure
 	Unreadable error
 }
@@ -84,6 +85,9 @@ func (s *Service) Partitions() (all []PartitionStatus) {
 			out.Unreadable = t.lost.err
 		}
 		t.mu.Unlock()
+		if st.Leads {
+			out.Unreadable = cmp.Or(t.faultErr(), out.Unreadable)
+		}
 		all = append(all, out)
 	}
 	return all
@@ -94,6 +98,8 @@ type Status struct {
 	// Bucket is the failure of the check that the bucket responds and is this cluster's. Sweep is
 	// that of the removal of deleted topics.
 	Bucket, Sweep Failure
+	// Conflict is set while the broker writes nothing, because another copy of the cluster has used the store.
+	Conflict error
 	// IsSweeper is set on the one broker that removes deleted topics.
 	IsSweeper bool
 	// FormerStores still have objects, but are not in the metadata.
@@ -116,7 +122,7 @@ func (st *Status) addRequests(store *limitedStore) {
 
 // Status makes no request.
 func (s *Service) Status() (out Status) {
-	out.IsSweeper = s.Sweeper() == s.cfg.Node
+	out.IsSweeper, out.Conflict = s.Sweeper() == s.cfg.Node, s.conflictErr()
 	out.addRequests(s.store)
 	if s.source != nil {
 		out.addRequests(s.source)

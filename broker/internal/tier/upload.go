@@ -70,6 +70,12 @@ func (k task) upload(ctx context.Context, mayUpload bool) (more bool, _ error) {
 		k.t.setWaiting(false)
 		return false, nil
 	}
+	// The store may have been another one during the uploads.
+	for _, s := range uploaded {
+		if err := k.t.folder.CheckObjects(ctx, s); err != nil {
+			return false, k.committed(err)
+		}
+	}
 	if err := k.commit(ctx, uploaded...); err != nil {
 		return false, err
 	}

@@ -54,6 +54,8 @@ var (
 var (
 	// DeletedTopics lists the deleted topics that are not yet marked as such in the bucket.
 	DeletedTopics = File{"klamm.deleted-topics", MetadataDir}
+	// RemoteConflict holds the evidence that another copy of the cluster has used its remote storage.
+	RemoteConflict = File{"klamm.remote-conflict", MetadataDir}
 	// RemoteStores lists the last store IDs that this broker has seen, oldest first.
 	RemoteStores = File{"klamm.remote-stores", MetadataDir}
 	// NewestPoint has a store ID, and the time of a recent recovery point that this broker took there.

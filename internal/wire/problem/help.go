@@ -25,6 +25,8 @@ func (k Kind) Help() string {
 		return "docs/limits.md#when-state-fills-a-limit"
 	case RemoteUnavailable, RemoteUnreadable, RemoteLeaderWaiting, RemoteTaskFailing, RemoteUploadStalled:
 		return "docs/tiered-storage.md#failures"
+	case RemoteSecondWriter:
+		return "docs/tiered-storage.md#copies-of-a-cluster"
 	case RemoteTopicUnknown:
 		return "docs/tiered-storage.md#unknown-topics"
 	case BackupStale, BackupNoBucket, BackupTaskFailing, BackupObjectsLost, BackupPointsLost, BackupHeld, RestoreFailing, RestoreUnfinished:

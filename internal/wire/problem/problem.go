@@ -29,6 +29,7 @@ const (
 	RemoteUnavailable   Kind = "remote_unavailable"
 	RemoteUnreadable    Kind = "remote_unreadable"
 	RemoteLeaderWaiting Kind = "remote_leader_waiting"
+	RemoteSecondWriter  Kind = "remote_second_writer"
 	RemoteTaskFailing   Kind = "remote_task_failing"
 	RemoteUploadStalled Kind = "remote_upload_stalled"
 	RemoteTopicUnknown  Kind = "remote_topic_unknown"
@@ -48,7 +49,7 @@ func BrokerKinds() []Kind {
 	return []Kind{
 		RecordsLost, DiskFull, DiskHanging, DiskShort, DirOffline, ReplicaOffline, ReplicaDamaged, MetadataStale, LimitReached,
 		RetentionPaused, ClockAhead,
-		RemoteUnavailable, RemoteUnreadable, RemoteLeaderWaiting, RemoteTaskFailing, RemoteUploadStalled, RemoteTopicUnknown,
+		RemoteUnavailable, RemoteUnreadable, RemoteLeaderWaiting, RemoteSecondWriter, RemoteTaskFailing, RemoteUploadStalled, RemoteTopicUnknown,
 		BackupStale, BackupNoBucket, BackupTaskFailing, BackupObjectsLost, BackupPointsLost, BackupHeld, RestoreFailing, RestoreUnfinished,
 	}
 }

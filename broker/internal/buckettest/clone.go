@@ -1,0 +1,35 @@
+package buckettest
+
+import (
+	"fmt"
+
+	"github.com/klamm/klamm/metadata/record"
+	"github.com/klamm/klamm/protocol"
+)
+
+// Clone returns a stopped broker's copy in a further cluster, which has the same metadata and bucket,
+// and a topic as that cluster has it. The copy is not started.
+func (t *Topic) Clone(b *Broker) (*Topic, *Broker) {
+	c := New(t.c.T)
+	c.Bucket, c.StoreID = t.c.Bucket, t.c.StoreID
+	c.image.Store(t.c.Image())
+	writerID := protocol.NewUUID()
+	return &Topic{Name: t.Name, ID: t.ID, c: c}, &Broker{ID: b.ID, FS: b.FS.Kill(), Bucket: c.Bucket.Client(fmt.Sprint(writerID)), c: c, writerID: writerID}
+}
+
+// Cluster returns the topic's cluster.
+func (t *Topic) Cluster() *Cluster { return t.c }
+
+// RecoverMetadata raises the epochs as klamm metadata recover does. No broker may be running.
+func (c *Cluster) RecoverMetadata() {
+	var records []record.Record
+	for t := range c.Image().Topics() {
+		for p := range t.Partitions() {
+			rec := p.Record(t.ID)
+			rec.LeaderEpoch, rec.PartitionEpoch = rec.LeaderEpoch+1000, rec.PartitionEpoch+1
+			records = append(records, rec)
+		}
+	}
+	delta := c.replay(c.Image(), records)
+	c.image.Store(delta.Apply(c.Image().Offset()+int64(len(records)), c.Image().Epoch()+100, 0))
+}

@@ -1,0 +1,30 @@
+package decide
+
+import (
+	"testing"
+
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/feature"
+	"github.com/klamm/klamm/metadata/record"
+	"github.com/klamm/klamm/protocol"
+)
+
+func TestARecoverySkipsTheProducerIDsThatTheBucketMayKnow(t *testing.T) {
+	img := metadata.Empty()
+	replay := func(records ...record.Record) {
+		delta := metadata.NewDelta(img)
+		for _, r := range records {
+			if err := delta.Replay(r); err != nil {
+				t.Fatal(err)
+			}
+		}
+		img = delta.Apply(img.Offset()+int64(len(records)), 1, 0)
+	}
+	replay(&record.FeatureLevel{Name: feature.Remote, Level: 1, StoreID: protocol.UUID{1}},
+		&record.RegisterBroker{BrokerID: 1}, &record.ProducerIDs{BrokerID: 1, NextProducerID: 1000})
+	records, _ := SkipLeaderEpochs(img, new(protocol.TopicPartition), Env{})
+	replay(records...)
+	if next := img.NextProducerID(); next != 1000+producerIDsSkipped {
+		t.Errorf("the next producer ID is %d", next)
+	}
+}
