@@ -79,12 +79,12 @@ with 1 if a broker does not respond, or reports a problem that is more than a wa
 func (f *remoteStatusFlags) show(cmd *cobra.Command, status *admin.RemoteStatus, storeID string) (unlisted error) {
 	overview := remoteOverview{RemoteStatus: status}
 	if f.offline || f.points || f.bucket.named() {
-		bucket, err := f.bucket.load(cmd)
+		bucket, err := f.bucket.open(cmd)
 		if err != nil {
 			return err
 		}
 		var stores []admin.BackupStore
-		if stores, unlisted = admin.BackupStores(cmd.Context(), bucket, storeID); unlisted == nil {
+		if stores, unlisted = bucket.BackupStores(cmd.Context(), storeID); unlisted == nil {
 			overview.Stores = append([]admin.BackupStore{}, stores...)
 		} else if status == nil {
 			return unlisted

@@ -32,14 +32,6 @@ func (f *bucketFlags) register(cmd *cobra.Command) {
 // named reports whether a flag gives a bucket.
 func (f *bucketFlags) named() bool { return f.dir != "" || f.node.named() }
 
-func (f *bucketFlags) load(cmd *cobra.Command) (config.Remote, error) {
-	cfg, err := f.loadNode(cmd)
-	if err != nil {
-		return config.Remote{}, err
-	}
-	return cfg.Remote, nil
-}
-
 func (f *bucketFlags) open(cmd *cobra.Command) (admin.Bucket, error) {
 	cfg, err := f.loadNode(cmd)
 	if err != nil {

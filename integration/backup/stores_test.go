@@ -10,6 +10,7 @@ import (
 	"net/http/httptest"
 	"os/exec"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -198,4 +199,23 @@ func TestLockedBucketOutlastsABrokersKeys(t *testing.T) {
 	s.offline(0, "remote verify $C --offline --crc")
 	s.run(0, "restore $C --yes", "restored 2 topic(s)")
 	s.mustBeFilled()
+}
+
+func TestSourceHasItsOwnEndpointAndKeys(t *testing.T) {
+	harness.Soak(t)
+	t.Parallel()
+	source := miniotest.Start(t)
+	old, c := startOn(t, source.Endpoint, "old", withBackup), source.Config("old")
+	old.fill()
+	old.lose(c)
+	const prefix = "klamm.remote.source."
+	s := start(t, "klamm.remote.s3.endpoint=http://127.0.0.1:"+harness.FreePort(t), "klamm.remote.s3.region=us-west-2",
+		"klamm.remote.s3.access.key.id=other", "klamm.remote.s3.secret.access.key=other",
+		prefix+"url="+c.URL, prefix+"s3.endpoint="+c.Endpoint, prefix+"s3.access.key.id="+c.AccessKeyID, prefix+"s3.secret.access.key="+c.SecretAccessKey)
+	s.offline(0, "remote status $C --offline", c.URL)
+	s.offline(0, "remote verify $C --offline --crc")
+	s.run(0, "restore $C --yes", "restored 2 topic(s)")
+	s.mustBeFilled()
+	shown := s.run(0, "config describe brokers/1") + s.Nodes[0].Log()
+	check.Equal(t, "a key is shown", strings.Contains(shown, c.AccessKeyID) || strings.Contains(shown, c.SecretAccessKey), false)
 }

@@ -74,6 +74,7 @@ func TestHelmChartRefusesInvalidValues(t *testing.T) {
 		"tieredStorage: {url: 's3://a:b@bucket'}":                              "url",
 		"tieredStorage: {url: 's3://bucket', endpoint: 'https://a:b@c'}":       "endpoint",
 		"tieredStorage: {secretName: a}":                                       "without tieredStorage.url",
+		"config: {klamm.remote.source.s3.access.key.id: a}":                    "would be visible",
 		"config: {klamm.remote.s3.secret.access.key: a}":                       "use tieredStorage.secretName",
 		"{tieredStorage: {url: 's3://bucket'}, config: {klamm.remote.url: a}}": "conflicts",
 

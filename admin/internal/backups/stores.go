@@ -52,14 +52,6 @@ func (b Bucket) Open() (cluster remote.Cluster, err error) {
 	return cluster, err
 }
 
-// Open is Bucket.Open for the settings that config.Remote has.
-func Open(c config.Remote) (remote.Cluster, error) { return BucketOf(&config.Config{Remote: c}).Open() }
-
-// List is Bucket.List for the settings that config.Remote has.
-func List(ctx context.Context, c config.Remote, own string) ([]Store, error) {
-	return BucketOf(&config.Config{Remote: c}).List(ctx, own)
-}
-
 // List returns the stores that have points. own is the store ID of the cluster that was asked, if any.
 // If only the source URL fails, it returns the other stores with the error.
 func (b Bucket) List(ctx context.Context, own string) ([]Store, error) {

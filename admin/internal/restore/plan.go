@@ -25,6 +25,9 @@ type Options struct {
 	Authorization config.Authorization
 	// BrokerFile has the keys of that configuration, for the defaults of topic configs. It may be nil.
 	BrokerFile map[string]string
+	// Node is that whole configuration. If it is set, it replaces Bucket, which lacks the addressing
+	// and the source's own endpoint and keys.
+	Node *config.Config
 	// Store is needed if the bucket has several.
 	Store string
 	// At is the latest time of the point, unless it is zero.
@@ -229,12 +232,13 @@ func (p *Plan) checkTime(ctx context.Context) error {
 
 func (p *Plan) choosePoint(ctx context.Context, v *view) error {
 	o := &p.options
-	stores, err := backups.List(ctx, o.Bucket, v.storeID)
+	node := cmp.Or(o.Node, &config.Config{Remote: o.Bucket})
+	stores, err := backups.BucketOf(node).List(ctx, v.storeID)
 	if err != nil && !slices.ContainsFunc(stores, func(s backups.Store) bool { return s.Own && s.ID == o.Store }) {
 		return err
 	}
 	// Brokers look for other clusters' stores only at the source URL, if they have one.
-	stores = slices.DeleteFunc(stores, func(s backups.Store) bool { return !s.Own && s.URL != cmp.Or(o.Bucket.SourceURL, o.Bucket.URL) })
+	stores = slices.DeleteFunc(stores, func(s backups.Store) bool { return !s.Own && s.URL != cmp.Or(node.Remote.SourceURL, node.Remote.URL) })
 	if err := p.findEarlierRun(ctx, v, stores); err != nil || p.Continues {
 		return err
 	}

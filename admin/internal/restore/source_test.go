@@ -82,7 +82,7 @@ type source struct {
 
 func newSource(t *testing.T) *source {
 	s := &source{state: newState(t), bucket: config.Remote{URL: "file://" + t.TempDir()}, partitions: make(map[string]point.Partition)}
-	cluster, err := backups.Open(s.bucket)
+	cluster, err := backups.BucketOf(&config.Config{Remote: s.bucket}).Open()
 	must(t, err)
 	s.backup.Cluster, s.backup.ID = cluster, protocol.NewUUID()
 	return s
