@@ -131,7 +131,7 @@ func (b *Broker) load(ctx context.Context) {
 		ActivateStore: func(context.Context) error { c.activateStore(); return nil },
 	}, log)
 	b.Restores = restore.New(restore.Config{
-		Node: b.ID, Replicas: b.Replicas, Tier: b.Tier,
+		Node: b.ID, Replicas: b.Replicas, Tier: b.Tier, Backup: b.Backup,
 		Finish: func(_ context.Context, t *metadata.Topic) error { c.advance(t.Name, metadata.RestoreDone); return nil },
 	}, log)
 }

@@ -11,7 +11,8 @@
 // If the origin allows gaps, the leader borrows nothing, and appends what point.Backup.Salvage finds.
 //
 // The command opens the topic to clients once all leaders report that they are done. The unfenced broker
-// with the lowest ID ends the restore when no manifest has borrowed segments any more.
+// with the lowest ID ends the restore when no manifest has borrowed segments any more. With the
+// backup on, it also waits for an atomic point that has the topic without such segments.
 //
 // Run owns a scheduler, its workers, and that check. The mutexes are leaves. Start reading at loader.run.
 package restore

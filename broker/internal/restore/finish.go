@@ -7,6 +7,7 @@ import (
 
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/remote"
+	"github.com/klamm/klamm/internal/remote/point"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
@@ -37,7 +38,7 @@ func (s *Service) finish(ctx context.Context, checked map[protocol.UUID]int32) (
 		for int(checked[t.ID]) < t.NumPartitions() && (!img.IsTiered(t.Name) || s.ownsSegments(ctx, t.ID, checked[t.ID])) {
 			checked[t.ID]++
 		}
-		if int(checked[t.ID]) < t.NumPartitions() {
+		if int(checked[t.ID]) < t.NumPartitions() || s.cfg.Backup.Enabled() && !s.isBackedUp(ctx, t.ID) {
 			continue
 		}
 		timed, cancel := context.WithTimeout(ctx, maxFinishingPause)
@@ -47,6 +48,23 @@ func (s *Service) finish(ctx context.Context, checked map[protocol.UUID]int32) (
 		cancel()
 	}
 	return copying
+}
+
+// isBackedUp reports whether the newest point is atomic, and has a topic without borrowed segments.
+// Until then, the loss of this cluster would need the topic's origin.
+func (s *Service) isBackedUp(ctx context.Context, topic protocol.UUID) bool {
+	cluster, err := s.cfg.Tier.Bucket()
+	newest := s.cfg.Backup.Status().Newest
+	t := newest.Topic(topic.String())
+	if err != nil || t == nil || !newest.ID.Atomic {
+		return false
+	}
+	for index := range int32(len(t.Partitions)) {
+		if lenders, err := (point.Backup{Cluster: cluster}).Lenders(ctx, t, index); err != nil || len(lenders) > 0 {
+			return false
+		}
+	}
+	return true
 }
 
 // ownsSegments reports whether a partition is known to have no borrowed segment. Tiered storage

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -56,4 +57,37 @@ func TestATieredRestoreEndsOnlyOnceItHasCopiedItsSegments(t *testing.T) {
 		c.Pass(time.Minute) // the broker forgets the records that it has downloaded
 		restored.Expect("0:a 1:b 2:c")
 	})
+}
+
+func TestWithTheBackupOnADoneRestoreSurvivesTheLossOfBothClusters(t *testing.T) {
+	for _, configs := range []string{"", buckettest.Tiered} {
+		buckettest.Run(t, func(t *testing.T, source *buckettest.Cluster) {
+			topic := source.CreateTopic("t", configs, source.Start(1))
+			topic.Write("a b c")
+			source.Pass(3 * buckettest.Interval)
+			p, c := lastPoint(source), newTarget(source)
+			b := c.Start(1)
+			c.Configure(buckettest.BackupOn)
+			c.NextPoint()
+
+			// The first point with the topic still lists the borrowed segments.
+			var copying atomic.Bool
+			c.Bucket.SetHook(func(_ context.Context, r memstore.Request) error {
+				if r.Op == memstore.Put && strings.HasSuffix(r.Key, ".log") && !copying.Load() {
+					return memstore.ErrInjected
+				}
+				return nil
+			})
+			restored := c.BeginRestore(topic, p, "t", configs, b).Open()
+			if configs != "" {
+				c.NextPoint()
+			}
+			copying.Store(true)
+			c.Await("the end of the restore", func() bool { return restored.RestoreState() == metadata.RestoreDone })
+			newest, err := c.Stored().Read(t.Context(), c.Points()[0].ID)
+			c.Must(err)
+			source.Lose(source.Keys("", "")...)
+			restored.ExpectIn(newest, "0:a 1:b 2:c")
+		})
+	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/klamm/klamm/broker/internal/backup"
 	"github.com/klamm/klamm/broker/internal/tier"
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/internal/base/wait"
@@ -25,6 +26,7 @@ type Config struct {
 	Node     protocol.NodeID
 	Replicas *replica.Manager
 	Tier     *tier.Service
+	Backup   *backup.Service
 	// Finish asks the controller to advance a topic to metadata.RestoreDone.
 	Finish func(ctx context.Context, topic *metadata.Topic) error
 }
