@@ -59,6 +59,11 @@ func (t tierState) problems() (all []problem.Problem) {
 	if t.failsAlone(t.Sweep) {
 		all = append(all, problem.New(problem.RemoteTaskFailing, "broker %d cannot remove the objects of deleted topics: %v", t.broker, t.Sweep.Err))
 	}
+	if e := t.Expiry; e != nil {
+		all = append(all, problem.New(problem.RemoteExpiryRule,
+			"the lifecycle rule %.100q of the bucket will delete objects of broker %d at %s, such as %s on %s; they can be the only copy of their records, so remove the rule or exclude this prefix",
+			e.Rule, t.broker, t.url, e.Key, e.At.UTC().Format(time.DateOnly)))
+	}
 	if t.IsSweeper { // the other brokers would repeat these
 		for _, id := range t.unknown {
 			all = append(all, problem.New(problem.RemoteTopicUnknown,

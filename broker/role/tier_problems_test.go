@@ -9,6 +9,7 @@ import (
 
 	"github.com/klamm/klamm/broker/internal/tier"
 	"github.com/klamm/klamm/internal/remote"
+	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -28,6 +29,7 @@ func TestTierProblemsNameEachCauseOnce(t *testing.T) {
 		"failing":          {tier.Status{}, tier.PartitionStatus{Failure: old, WaitingSince: earlier}, "remote_task_failing"},
 		"stalled":          {tier.Status{}, tier.PartitionStatus{WaitingSince: earlier}, "remote_upload_stalled"},
 		"damaged":          {tier.Status{}, tier.PartitionStatus{Failure: tier.Failure{Err: remote.ErrDamaged, Since: earlier}}, "remote_unreadable remote_unreadable"},
+		"expiring":         {tier.Status{Expiry: &objectstore.Expiry{Rule: "tidy"}}, tier.PartitionStatus{}, "remote_expiry_rule"},
 		"sweeper":          {tier.Status{IsSweeper: true, Sweep: old}, tier.PartitionStatus{}, "remote_task_failing remote_topic_unknown"},
 	} {
 		test.partition.Topic, test.partition.Leads = "orders", true

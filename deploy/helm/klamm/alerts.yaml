@@ -110,6 +110,13 @@ groups:
         annotations:
           summary: Uploads or deletions of tiered storage are stuck on {{ $labels.instance }}.
           description: klamm remote status has the errors and the upload lag. See docs/tiered-storage.md#failures.
+      - alert: KlammRemoteObjectsExpire
+        expr: klamm_problems{kind="remote_expiry_rule"} > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: A lifecycle rule will delete the remote objects of broker {{ $labels.instance }}.
+          description: klamm remote status names the rule and its date. See docs/tiered-storage.md#failures.
       - alert: KlammRemoteTopicUnknown
         expr: klamm_problems{kind="remote_topic_unknown"} > 0
         for: 15m

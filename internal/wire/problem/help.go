@@ -23,7 +23,7 @@ func (k Kind) Help() string {
 		return "docs/durability.md#where-a-log-begins"
 	case LimitReached:
 		return "docs/limits.md#when-state-fills-a-limit"
-	case RemoteUnavailable, RemoteUnreadable, RemoteLeaderWaiting, RemoteTaskFailing, RemoteUploadStalled:
+	case RemoteUnavailable, RemoteUnreadable, RemoteLeaderWaiting, RemoteTaskFailing, RemoteUploadStalled, RemoteExpiryRule:
 		return "docs/tiered-storage.md#failures"
 	case RemoteSecondWriter:
 		return "docs/tiered-storage.md#copies-of-a-cluster"

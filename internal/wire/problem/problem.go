@@ -32,6 +32,7 @@ const (
 	RemoteSecondWriter  Kind = "remote_second_writer"
 	RemoteTaskFailing   Kind = "remote_task_failing"
 	RemoteUploadStalled Kind = "remote_upload_stalled"
+	RemoteExpiryRule    Kind = "remote_expiry_rule"
 	RemoteTopicUnknown  Kind = "remote_topic_unknown"
 
 	BackupStale       Kind = "backup_stale"
@@ -49,7 +50,7 @@ func BrokerKinds() []Kind {
 	return []Kind{
 		RecordsLost, DiskFull, DiskHanging, DiskShort, DirOffline, ReplicaOffline, ReplicaDamaged, MetadataStale, LimitReached,
 		RetentionPaused, ClockAhead,
-		RemoteUnavailable, RemoteUnreadable, RemoteLeaderWaiting, RemoteSecondWriter, RemoteTaskFailing, RemoteUploadStalled, RemoteTopicUnknown,
+		RemoteUnavailable, RemoteUnreadable, RemoteLeaderWaiting, RemoteSecondWriter, RemoteTaskFailing, RemoteUploadStalled, RemoteExpiryRule, RemoteTopicUnknown,
 		BackupStale, BackupNoBucket, BackupTaskFailing, BackupObjectsLost, BackupPointsLost, BackupHeld, RestoreFailing, RestoreUnfinished,
 	}
 }
@@ -81,7 +82,7 @@ const (
 // Severity returns that of all problems of the kind.
 func (k Kind) Severity() Severity {
 	switch k {
-	case DiskShort, LimitReached, RetentionPaused, ClockAhead, NotChecked, RemoteTaskFailing, RemoteUploadStalled, RemoteTopicUnknown,
+	case DiskShort, LimitReached, RetentionPaused, ClockAhead, NotChecked, RemoteTaskFailing, RemoteUploadStalled, RemoteExpiryRule, RemoteTopicUnknown,
 		BackupTaskFailing, BackupObjectsLost, BackupHeld, RestoreUnfinished:
 		return Warning
 	}

@@ -96,6 +96,7 @@ tests:
     input_series:
       - {series: 'klamm_problems{instance="a", kind="remote_unavailable", severity="error"}', values: 1x20}
       - {series: 'klamm_problems{instance="a", kind="remote_task_failing", severity="warning"}', values: 1x20}
+      - {series: 'klamm_problems{instance="a", kind="remote_expiry_rule", severity="warning"}', values: 1x20}
       - {series: 'klamm_problems{instance="a", kind="remote_topic_unknown", severity="warning"}', values: 1x20}
     alert_rule_test:
       - eval_time: 16m
@@ -112,6 +113,13 @@ tests:
             exp_annotations:
               summary: Uploads or deletions of tiered storage are stuck on a.
               description: klamm remote status has the errors and the upload lag. See docs/tiered-storage.md#failures.
+      - eval_time: 16m
+        alertname: KlammRemoteObjectsExpire
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: a, kind: remote_expiry_rule}
+            exp_annotations:
+              summary: A lifecycle rule will delete the remote objects of broker a.
+              description: klamm remote status names the rule and its date. See docs/tiered-storage.md#failures.
       - eval_time: 16m
         alertname: KlammRemoteTopicUnknown
         exp_alerts:
