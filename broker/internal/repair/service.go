@@ -2,6 +2,7 @@ package repair
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -171,7 +172,12 @@ func (s *Service) maybeRepair(ctx context.Context, img *metadata.Image, r assess
 		repaired, err := s.cfg.Logs.Repair(ctx, r.Log, sources)
 		s.repaired.Add(int64(repaired))
 		a.retryAt = time.Now().Add(a.backoff.Next())
-		if err != nil && ctx.Err() == nil {
+		switch {
+		case err == nil, ctx.Err() != nil:
+		case errors.Is(err, protocol.ErrOffsetMovedToTieredStorage):
+			s.log.Info().Str("topic", r.Topic).Int32("partition", r.Partition).
+				Msg("another replica has the damaged records only in remote storage; the segment is given up once the bucket has confirmed its copy")
+		default:
 			s.log.Error().Err(err).Str("topic", r.Topic).Int32("partition", r.Partition).
 				Msg("cannot repair a damaged replica, retrying; see \"Damaged records\" in docs/disks.md")
 		}
