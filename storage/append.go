@@ -80,12 +80,9 @@ func (l *Log) AppendAsLeader(batches []byte, epoch protocol.LeaderEpoch, opts Ap
 			continue
 		}
 		if from == producer.FromClient {
-			known, ok := l.producers.Find(b)
-			if p := l.producers.Forgotten(b); !ok && p != nil {
-				if err := l.rememberLocked(p); err != nil {
-					return AppendResult{}, err
-				}
-				known, ok = l.producers.Find(b)
+			known, ok, err := l.findDuplicateLocked(b)
+			if err != nil {
+				return AppendResult{}, err
 			}
 			if ok {
 				return AppendResult{

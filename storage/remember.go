@@ -1,10 +1,12 @@
 package storage
 
 import (
+	"fmt"
 	"io"
 
 	"github.com/klamm/klamm/internal/logfile/producer"
 	"github.com/klamm/klamm/internal/logfile/segment"
+	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
 
@@ -34,7 +36,7 @@ func (l *Log) rememberLocked(p *producer.Entry) error {
 			if b.BaseOffset() >= first {
 				return io.EOF
 			}
-			if b.ProducerID() == p.ID && b.ProducerEpoch() == p.Epoch && !b.IsControl() {
+			if isDataOf(b, p) {
 				here = append(here, producer.Summarize(b))
 			}
 			return nil
@@ -45,7 +47,91 @@ func (l *Log) rememberLocked(p *producer.Entry) error {
 		budget -= s.Size - position
 	}
 	p.Prepend(found)
+	if p.Count < producer.MaxBatches && budget > 0 && l.offloadedTo > l.logStart {
+		p.Partial, p.SearchBytes, p.SearchEnd = true, int32(budget), min(first, l.segments[0].Base)
+	}
 	return nil
+}
+
+func isDataOf(b batch.Batch, p *producer.Entry) bool {
+	return b.ProducerID() == p.ID && b.ProducerEpoch() == p.Epoch && !b.IsControl()
+}
+
+// findDuplicateLocked returns the batch that b repeats. It fails with a *remoteSearch if only remote
+// records can tell.
+func (l *Log) findDuplicateLocked(b batch.Batch) (known producer.Batch, ok bool, _ error) {
+	known, ok = l.producers.Find(b)
+	p := l.producers.Forgotten(b)
+	if ok || p == nil {
+		return known, ok, nil
+	}
+	if p.SearchBytes == 0 {
+		if err := l.rememberLocked(p); err != nil {
+			return known, false, err
+		}
+		known, ok = l.producers.Find(b)
+	}
+	if !ok && p.Partial && p.SearchEnd > l.logStart && p.BeginsAfter(b) {
+		return known, false, &remoteSearch{log: l, producer: *p}
+	}
+	return known, ok, nil
+}
+
+// remoteSearch is the error for a batch that may repeat one that is only in remote storage. A caller
+// that can read those records passes them to Continue, and appends again. For any other, the batch is
+// out of order.
+type remoteSearch struct {
+	log      *Log
+	producer producer.Entry
+}
+
+func (s *remoteSearch) Error() string {
+	return fmt.Sprintf("the earlier batches of producer %d are in remote storage, below offset %d", s.producer.ID, s.producer.SearchEnd)
+}
+
+func (s *remoteSearch) Unwrap() error { return protocol.ErrOutOfOrderSequenceNumber }
+
+// Offset returns the offset whose block is searched next.
+func (s *remoteSearch) Offset() int64 { return s.producer.SearchEnd - 1 }
+
+// Continue searches the blocks that begin with that one, and releases them.
+func (s *remoteSearch) Continue(blocks *Blocks) error {
+	defer blocks.Revoke()
+	found, from, size, err := s.scan(blocks)
+	if err != nil {
+		return err
+	}
+	s.log.mu.Lock()
+	defer s.log.mu.Unlock()
+	p := s.log.producers.ByID[s.producer.ID]
+	if p == nil || !p.Partial || p.Epoch != s.producer.Epoch || p.SearchEnd != s.producer.SearchEnd {
+		return nil // the next append knows better
+	}
+	p.Prepend(found)
+	p.SearchEnd, p.SearchBytes = from, int32(max(int64(p.SearchBytes)-size, 0))
+	p.Partial = p.Count < producer.MaxBatches && p.SearchBytes > 0
+	return nil
+}
+
+// scan returns the producer's batches in the first block, and the offset and size of what it has searched.
+func (s *remoteSearch) scan(blocks *Blocks) (found []producer.Batch, from, size int64, _ error) {
+	blocks.mu.Lock()
+	defer blocks.mu.Unlock()
+	if blocks.released {
+		return nil, 0, 0, errRevoked
+	}
+	from = s.Offset() // the search advances even if compaction has left a gap
+	for rest := blocks.Data[0]; len(rest) > 0; {
+		b, tail, err := batch.Next(rest)
+		if err != nil {
+			return nil, 0, 0, err
+		}
+		if b.BaseOffset() < s.producer.SearchEnd && isDataOf(b, &s.producer) {
+			found = append(found, producer.Summarize(b))
+		}
+		from, rest = min(from, b.BaseOffset()), tail
+	}
+	return found, from, int64(len(blocks.Data[0])), nil
 }
 
 // rememberFailedLocked: damage that the walk met is no reason to refuse the

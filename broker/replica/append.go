@@ -25,9 +25,42 @@ type Appended struct {
 // On return the batch is in the log. If this broker is the only in-sync replica, the high watermark
 // has passed it too, unless FlushDue is set. The caller must then call Flush before it responds.
 func (p *Partition) AppendAsLeader(batch []byte, inSync bool, opts storage.AppendOptions) (Appended, error) {
+	for {
+		appended, err := p.append(batch, inSync, opts)
+		search, ok := errors.AsType[remoteSearch](err)
+		if !ok || p.tier == nil {
+			return appended, err
+		}
+		if err := p.continueSearch(search); err != nil {
+			return Appended{}, err
+		}
+	}
+}
+
+func (p *Partition) append(batch []byte, inSync bool, opts storage.AppendOptions) (Appended, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.appendLocked(batch, inSync, opts)
+}
+
+// remoteSearch is the log's error for a batch that may repeat one that is only in remote storage.
+type remoteSearch interface {
+	error
+	Offset() int64
+	Continue(*storage.Blocks) error
+}
+
+// continueSearch gives the log the next remote block. An append must not wait for the bucket, so the
+// producer retries until the block is in memory. Clients know that a batch that timed out may be stored.
+func (p *Partition) continueSearch(search remoteSearch) error {
+	blocks, _, err := p.readRemote(search.Offset(), 1)
+	switch {
+	case err != nil:
+		return fmt.Errorf("append to %s: %s: %w", p.tp, search.Error(), err)
+	case blocks == nil:
+		return fmt.Errorf("append to %s: %s, and are being downloaded: %w", p.tp, search.Error(), protocol.ErrRequestTimedOut)
+	}
+	return search.Continue(blocks)
 }
 
 // AppendInEpoch is AppendAsLeader for a writer whose state belongs to one leader
@@ -59,7 +92,8 @@ func (p *Partition) appendLocked(batch []byte, inSync bool, opts storage.AppendO
 	defer p.writes.begin().Add(-1)
 	result, err := p.log.AppendAsLeader(batch, p.leaderEpoch, opts)
 	if err != nil {
-		if errors.Is(err, protocol.ErrOutOfOrderSequenceNumber) && p.awaitSilentFollowersLocked(time.Now()) {
+		_, searches := errors.AsType[remoteSearch](err)
+		if !searches && errors.Is(err, protocol.ErrOutOfOrderSequenceNumber) && p.awaitSilentFollowersLocked(time.Now()) {
 			// The missing batches may be on a new leader. librdkafka treats a sequence error as
 			// fatal.
 			return Appended{}, fmt.Errorf("%s lacks the producer's earlier batches, and an in-sync follower does not fetch: %w",

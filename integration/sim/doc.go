@@ -109,9 +109,8 @@
 // and that offset may rise only by retention or deletion. The newest manifest's objects must exist,
 // no other may stay in the healed cluster, and no key may have two contents.
 //
-// Three limits are tolerated. A retried batch that is only remote can get OUT_OF_ORDER_SEQUENCE_NUMBER.
-// A partition without records can keep a fence. A topic whose deletion no broker has seen keeps its
-// objects, if health reports it as unknown.
+// Two limits are tolerated. A partition without records can keep a fence. A topic whose deletion no
+// broker has seen keeps its objects, if health reports it as unknown.
 //
 // Tiered seeds vary between runs more often than others, so repeat one with -count.
 // TestTieredHistories has random unclean elections. Scripted failures are in tier_failures_test.go

@@ -228,13 +228,6 @@ func (i *idempotent) answered(o *outgoing, p kmsg.ProduceResponseTopicPartition)
 			}
 		}
 	case protocol.ErrOutOfOrderSequenceNumber:
-		// As in Kafka, a snapshot has only a producer's last batch. The earlier ones are not
-		// recognized once they are remote, and the producer starts over.
-		if i.w.mix.tiered && i.w.check.isOnlyRemote(i.to, i.at, o.values[0]) {
-			i.hangUp()
-			i.id, i.line = -1, nil
-			return
-		}
 		// Of one that was sent behind another it says only that the other failed. A
 		// leader that has been replaced may not have what its successor acknowledged.
 		if leader, epoch := i.leader(); o.alone && leader == i.to.id && epoch == o.epoch {

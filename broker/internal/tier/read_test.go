@@ -10,6 +10,8 @@ import (
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/internal/remote/objectstore/memstore"
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage"
 )
 
 func TestRemoteReadsSkipAbortedTransactions(t *testing.T) {
@@ -97,6 +99,53 @@ func TestOffsetsAreFoundInRemoteSegments(t *testing.T) {
 			if got, err := find(timestamp); got != want || err != nil {
 				t.Errorf("the timestamp %d gives offset %d and %v, want %d", timestamp, got, err, want)
 			}
+		}
+	})
+}
+
+func TestARetriedBatchThatIsOnlyRemoteGetsItsOriginalOffset(t *testing.T) {
+	buckettest.Run(t, func(t *testing.T, c *buckettest.Cluster) {
+		b := c.Start(1)
+		topic := c.CreateTopic("t", tiered, b)
+		send := func(sequence int32) (replica.Appended, error) {
+			builder := batch.NewBuilder(batch.Options{Producer: &batch.Producer{ID: 7, BaseSequence: sequence}})
+			builder.Append(batch.Record{Timestamp: time.Now().UnixMilli(), Value: []byte("v")})
+			built, err := builder.Build()
+			c.Must(err)
+			return topic.Leader().AppendAsLeader(built, false, storage.AppendOptions{})
+		}
+		for sequence := range int32(6) {
+			_, err := send(sequence)
+			c.Must(err)
+			topic.Write("other")
+		}
+		topic.AwaitOffloaded(11, b)
+		b.Stop()
+		b.Start()
+		topic.Elect(b)
+
+		c.Bucket.SetFaults(down)
+		if _, err := send(9); protocol.CodeOf(err) != protocol.ErrOutOfOrderSequenceNumber {
+			t.Errorf("a gap gets %v, want OUT_OF_ORDER_SEQUENCE_NUMBER without the bucket", err)
+		}
+		if _, err := send(3); protocol.CodeOf(err) != protocol.ErrRequestTimedOut {
+			t.Errorf("while the bucket is down, a retry gets %v, want REQUEST_TIMED_OUT", err)
+		}
+		c.Bucket.SetFaults(memstore.Faults{})
+		retry := func(sequence int32) (got replica.Appended, err error) {
+			c.Await("a final response", func() bool {
+				got, err = send(sequence)
+				return protocol.CodeOf(err) != protocol.ErrRequestTimedOut
+			})
+			return got, err
+		}
+		for _, sequence := range []int32{3, 1, 2, 4, 5} {
+			if got, err := retry(sequence); err != nil || !got.Duplicate || got.FirstOffset != int64(2*sequence) {
+				t.Errorf("the retry of sequence %d gets %+v and %v, want a duplicate at offset %d", sequence, got, err, 2*sequence)
+			}
+		}
+		if _, err := retry(0); protocol.CodeOf(err) != protocol.ErrOutOfOrderSequenceNumber {
+			t.Errorf("the sixth last batch gets %v, want OUT_OF_ORDER_SEQUENCE_NUMBER as in a local log", err)
 		}
 	})
 }

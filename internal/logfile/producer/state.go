@@ -43,6 +43,10 @@ type Entry struct {
 	Batches          [MaxBatches]Batch
 	// Partial is set if the entry is from a snapshot, which omits all batches but the last.
 	Partial bool
+	// Once a partial entry has all its local batches, up to SearchBytes of the remote records below the
+	// offset SearchEnd remain to be searched for the others.
+	SearchBytes int32
+	SearchEnd   int64
 }
 
 // FirstOffset is the batch's first offset.
@@ -94,6 +98,12 @@ func (p *Entry) Prepend(earlier []Batch) {
 	n := copy(p.Batches[len(earlier):], p.Batches[:p.Count])
 	copy(p.Batches[:], earlier)
 	p.Count = len(earlier) + n
+}
+
+// BeginsAfter reports whether the oldest remembered batch is later than b, given that sequences wrap.
+func (p *Entry) BeginsAfter(b batch.Batch) bool {
+	distance := (int64(p.Batches[0].FirstSequence()) - int64(b.BaseSequence())) & 0x7fffffff
+	return distance > 0 && distance < 1<<30
 }
 
 // duplicateOf returns the remembered batch that b repeats.
