@@ -2,6 +2,7 @@ package restore_test
 
 import (
 	"maps"
+	"strings"
 	"testing"
 	"time"
 
@@ -125,7 +126,7 @@ func TestAPlanWarnsOfRetentionThatWouldDeleteRestoredRecords(t *testing.T) {
 	})
 }
 
-func TestASampleThatFailsIsAWarning(t *testing.T) {
+func TestADamagedSampleEndsThePlan(t *testing.T) {
 	run(t, func(t *testing.T, s *source, c *target) {
 		s.createTopic("prices", 1)
 		key := s.produce("prices", 1)
@@ -133,8 +134,8 @@ func TestASampleThatFailsIsAWarning(t *testing.T) {
 		data, err := storetest.Read(t.Context(), s.backup.Store, key, 0, objectstore.ToEnd)
 		must(t, err)
 		must(t, s.backup.Store.Put(t.Context(), key, objectstore.Bytes(make([]byte, len(data)))))
-		p, err := c.plan(restore.Options{})
-		must(t, err)
-		wantLine(t, p.Warnings, "prices: retention.ms was not checked")
+		if _, err := c.plan(restore.Options{}); err == nil || !strings.Contains(err.Error(), "--accept-missing") {
+			t.Errorf("the plan ends with %v, want an error that names the way on", err)
+		}
 	})
 }

@@ -32,6 +32,9 @@ func (p *Plan) warnOfRetention(ctx context.Context) error {
 	for i, t := range topics {
 		reads.Go(func() error {
 			risks[i], failures[i] = p.retentionRisks(ctx, t)
+			if remote.IsLost(failures[i]) { // the partition could never be loaded
+				return failures[i]
+			}
 			return ctx.Err()
 		})
 	}
