@@ -147,3 +147,24 @@ func TestOnlyTheDamagedBlockOfASegmentIsMissing(t *testing.T) {
 		}
 	})
 }
+
+func TestASegmentIsReadWithoutItsIndex(t *testing.T) {
+	buckettest.Run(t, func(t *testing.T, source *buckettest.Cluster) {
+		b := source.Start(1)
+		topic := source.CreateTopic("t", buckettest.Tiered+" segment.bytes=150", b)
+		aborted := topic.Producer(1)
+		aborted.Write("x")
+		aborted.Abort()
+		topic.Write("a b c d e")
+		topic.AwaitOffloaded(6, b)
+		p, key := lastPoint(source), source.Keys(topic.Folder().Prefix, ".log")[1]
+		source.Lose(source.Keys(topic.Folder().Prefix, ".meta")...)
+		data, err := remote.Download(t.Context(), source.Stored().Store, key, 0, objectstore.ToEnd)
+		source.Must(err)
+		data[len(data)-1]++
+		source.Must(source.Stored().Store.Put(t.Context(), key, objectstore.Bytes(data)))
+
+		_, restored := salvage(source, topic, p, "", "3-3[]")
+		restored.Expect("2:a 4:c 5:d 6:e")
+	})
+}

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 
@@ -139,7 +140,10 @@ func (s *splitter) split(data []byte) (consumed int, _ error) {
 
 func (s *splitter) readSegment(ctx context.Context, folder remote.Partition, segment remote.Segment) error {
 	index, err := folder.ReadIndex(ctx, segment)
-	if err != nil {
+	// Only the index has the outcomes of a restored segment's transactions.
+	if s.lost != nil && remote.IsLost(err) && !segment.Restored {
+		return s.readUnindexed(ctx, folder, segment)
+	} else if err != nil {
 		return err
 	}
 	s.segment, s.index, s.end = segment, index, segment.End
@@ -153,6 +157,42 @@ func (s *splitter) readSegment(ctx context.Context, folder remote.Partition, seg
 			return err
 		}
 		blocks = blocks[intact+1:]
+	}
+	return nil
+}
+
+// maxUnindexedBatch limits what a damaged length can make readUnindexed allocate.
+const maxUnindexedBatch = 128 << 20
+
+// readUnindexed reads a segment whose index is lost, up to the first batch that is damaged.
+func (s *splitter) readUnindexed(ctx context.Context, folder remote.Partition, segment remote.Segment) error {
+	key := folder.Prefix + segment.LogName()
+	body, err := folder.Store.Get(ctx, key, 0, segment.Bytes)
+	if err != nil {
+		return remote.WithKey(key, err)
+	}
+	defer body.Close()
+	s.segment, s.index, s.end = segment, nil, segment.End
+	var buf []byte
+	for next := segment.Base; next < segment.End; {
+		buf = slices.Grow(buf[:0], batch.FrameSize)[:batch.FrameSize]
+		err := remote.Fill(body, buf)
+		if size := int(binary.BigEndian.Uint32(buf[batch.FrameSize-4:])); err == nil && size <= maxUnindexedBatch {
+			buf = slices.Grow(buf, size)[:batch.FrameSize+size]
+			err = remote.Fill(body, buf[batch.FrameSize:])
+		}
+		if err != nil && err != io.EOF {
+			return remote.WithKey(key, err)
+		}
+		// A batch's CRC does not cover its offset.
+		b, _, damage := batch.Upconvert(buf)
+		if err != nil || damage != nil || b.CheckCRC() != nil || b.BaseOffset() != next {
+			return invalid(key, fmt.Errorf("its index is lost, and it has no valid batch at offset %d", next))
+		}
+		next = b.NextOffset()
+		if _, err := s.split(b); err != nil {
+			return err
+		}
 	}
 	return nil
 }
