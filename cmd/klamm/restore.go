@@ -133,7 +133,7 @@ func (f *restoreFlags) parse(cmd *cobra.Command) error {
 	}
 	node, err := f.backup.loadNode(cmd)
 	if err == nil {
-		o.Node, o.Authorization, o.BrokerFile, o.Store = node, node.Authorization, node.Static, f.backup.store
+		o.Node, o.Authorization, o.Store = node, node.Authorization, f.backup.store
 	}
 	return err
 }

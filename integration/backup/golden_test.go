@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -93,7 +94,9 @@ func TestWriteGoldenBuckets(t *testing.T) {
 		second.Await("the marker", func() bool { return second.Ends(topic)[0] == 11 })
 		second.Produce(topic, "end")
 	}
-	second.Await("the end of the restores", func() bool { return strings.Count(second.run(0, "remote status --json"), `"state": "done"`) == len(topics) })
+	second.Await("the end of the restores", func() bool {
+		return strings.Count(second.run(0, "remote status --json"), `"state": "done"`) == len(topics)
+	})
 	save(second, "second")
 }
 
@@ -139,4 +142,32 @@ func TestADamagedBackupGivesBackWhatItHas(t *testing.T) {
 	check.Equal(t, "committed", s.committed("committed"), "3:b 4:b 5:b 7:end")
 	check.Equal(t, "aborted", s.committed("aborted"), "7:end")
 	s.run(0, "cluster health --wait 20s")
+}
+
+func TestAPointNamesTheStoreThatItNeeds(t *testing.T) {
+	t.Parallel()
+	old := site{bucket: t.TempDir()}
+	check.NoError(t, os.CopyFS(old.bucket, os.DirFS("testdata/cd980a53/first")))
+	lender := filepath.Base(check.Glob(t, old.bucket+"/*")[0])
+
+	// Damage keeps a segment borrowed.
+	segments, intact := check.Glob(t, old.bucket+"/*/topics/*/0/00000000000000000003.*.log"), os.DirFS("testdata/cd980a53/first")
+	for _, segment := range segments {
+		data, err := os.ReadFile(segment)
+		check.NoError(t, err)
+		check.NoError(t, os.WriteFile(segment, make([]byte, len(data)), 0o644))
+	}
+	s := start(t, old.asSource(), withBackup)
+	s.run(0, "restore $C --yes --topic committed --skip-groups")
+	s.awaitPoint()
+	s.await("remote status $C", "NEED STORE")
+	s.await("remote status $C --json", `"needs": "`+lender+`"`)
+	s.Nodes[0].Kill()
+
+	next := start(t, s.asSource())
+	next.run(1, "restore $C --yes", "copy the folder "+lender)
+	own := filepath.Base(check.Glob(t, s.bucket+"/*")[0])
+	check.NoError(t, os.CopyFS(s.bucket, intact))
+	next.run(0, "restore $C --yes --store="+own)
+	check.Equal(t, "the records", next.committed("committed"), goldenRecords["first"]["committed"])
 }

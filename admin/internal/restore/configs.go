@@ -62,8 +62,8 @@ func (p *Plan) keepDefaults(ctx context.Context) error {
 func (p *Plan) effectiveValue(c kmsg.CreateTopicsResponseTopicConfig) string {
 	source := kmsg.ConfigSource(c.Source)
 	key, known := config.TopicKey(c.Name)
-	if known && (source == kmsg.ConfigSourceDefaultConfig || source == kmsg.ConfigSourceStaticBrokerConfig) {
-		if set := key.Resolve(config.Layers{Static: config.FromMap(p.options.BrokerFile)}); set.Source == config.FromFile {
+	if known && p.options.Node != nil && (source == kmsg.ConfigSourceDefaultConfig || source == kmsg.ConfigSourceStaticBrokerConfig) {
+		if set := key.Resolve(config.Layers{Static: config.FromMap(p.options.Node.Static)}); set.Source == config.FromFile {
 			return set.Value
 		}
 	}

@@ -23,8 +23,6 @@ type Options struct {
 	// Bucket and Authorization are from the configuration of one of the target's brokers.
 	Bucket        config.Remote
 	Authorization config.Authorization
-	// BrokerFile has the keys of that configuration, for the defaults of topic configs. It may be nil.
-	BrokerFile map[string]string
 	// Node is that whole configuration. If it is set, it replaces Bucket, which lacks the addressing
 	// and the source's own endpoint and keys.
 	Node *config.Config
@@ -208,7 +206,8 @@ func (p *Plan) estimateExpiry(ctx context.Context) error {
 	}
 	newest, err := p.store.Backup.Newest(ctx, p.point)
 	if err != nil {
-		return err
+		p.warnf("cannot tell how long the source keeps this point: %v", err)
+		return ctx.Err()
 	}
 	// A hold can end at any time, and an hourly point does not tell when daily ones take over.
 	if keptFromMs := max(newest.KeepFromMs, newest.Thinning.BeforeMs); keptFromMs > 0 && len(newest.Holds) == 0 && p.PointMs >= newest.Thinning.BeforeMs {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/admin/internal/restore"
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/remote/point"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
@@ -68,7 +69,7 @@ func TestATopicKeepsTheDefaultsOfItsSourcesFile(t *testing.T) {
 		must(t, err)
 		stored.FileDefaults = map[string]string{"log.retention.hours": "1000"}
 		must(t, s.backup.Write(t.Context(), stored))
-		p := c.mustRestore(restore.Options{BrokerFile: map[string]string{"log.retention.bytes": "1"}})
+		p := c.mustRestore(restore.Options{Node: &config.Config{Remote: s.bucket, Static: map[string]string{"log.retention.bytes": "1"}}})
 		if got, want := p.Topics[0].KeptDefaults, map[string]string{"retention.ms": "3600000000", "retention.bytes": "-1"}; !maps.Equal(got, want) {
 			t.Errorf("the topic keeps the defaults %v, want %v", got, want)
 		}
