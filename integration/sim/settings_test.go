@@ -114,6 +114,8 @@ func (n *node) brokerConfig() (*config.Config, error) {
 			"klamm.remote.url":                    "s3://bucket",
 			"klamm.remote.delete.delay.ms":        ms(deleteDelay),
 			"remote.log.manager.task.interval.ms": "401",
+			"klamm.remote.audit.interval.ms":      "7001",
+			"klamm.remote.audit.bytes.per.second": "20971520",
 		})
 	}
 	if w.mix.backup {

@@ -31,7 +31,8 @@ type tiers struct {
 	fixedSegmentBytes int32
 	misconfigured     *node // starts with wrongBucket
 	wrongBucket       *memstore.Store
-	removed           string // a key that the bucket has lost
+	removed           string // a key that the bucket has lost or damaged
+	swapped           bool   // the bucket is another one
 
 	// checks.mu guards these.
 	partitions map[key]*tieredPartition
@@ -184,7 +185,7 @@ func (s *tiers) step(topic *metadata.Topic, p *metadata.Partition) {
 			offloadedTo = max(offloadedTo, log.LocalLogStartOffset())
 		}
 	}
-	if time.Since(t.audited) < time.Second {
+	if time.Since(t.audited) < time.Second || s.swapped {
 		return
 	}
 	t.audited = time.Now()
