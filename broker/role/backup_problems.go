@@ -2,6 +2,7 @@ package role
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -56,7 +57,9 @@ func (b backupState) problems() (all []problem.Problem) {
 		return []problem.Problem{problem.New(problem.BackupNoBucket,
 			"klamm.backup.interval.ms is set, but broker %d has no bucket, so its partitions have no backup; restart it with remote.log.storage.system.enable=true and klamm.remote.url", b.broker)}
 	}
-	if symptom := b.staleness(); symptom != "" {
+	if errors.Is(b.Failure.Err, backup.ErrSecondWriter) {
+		all = append(all, problem.New(problem.RemoteSecondWriter, "broker %d takes no recovery points: %v", b.broker, b.Failure.Err))
+	} else if symptom := b.staleness(); symptom != "" {
 		cause := b.cause()
 		all = append(all, problem.New(problem.BackupStale, "%s; %s", symptom, cause.Reason).OfTopic(cause.Topic))
 	} else if hasLasted(b.Failure, b.now) {

@@ -111,6 +111,9 @@ func (s *Service) take(ctx context.Context, settings Settings) (atomic bool, _ e
 		if b, a.previous, err = s.refresh(ctx); err != nil {
 			return false, err
 		}
+		if err := s.checkWriter(ctx, a.previous); err != nil {
+			return false, err
+		}
 		s.lastRoundMs = max(now, s.lastRoundMs+1, a.previous.ID.TimeMs+1)
 		if err = a.cut(ctx, settings); errors.Is(err, errClockCorrected) {
 			s.lastRoundMs = lastRoundMs // no object has the wrong time
@@ -127,6 +130,7 @@ func (s *Service) take(ctx context.Context, settings Settings) (atomic bool, _ e
 	}
 	a.send(ctx, request{Step: stepWrite})
 	p := a.assemble()
+	p.Writer = s.writerIn(a.image)
 	if err := s.complete(ctx, b, a, p); err != nil {
 		return false, err
 	}

@@ -78,7 +78,7 @@ func (b *Broker) Start() {
 	c := b.c
 	c.T.Helper()
 	b.epoch = protocol.BrokerEpoch(c.Image().Offset() + 1)
-	c.Apply(&record.RegisterBroker{BrokerID: b.ID, BrokerEpoch: b.epoch})
+	c.Apply(&record.RegisterBroker{BrokerID: b.ID, BrokerEpoch: b.epoch, IncarnationID: protocol.NewUUID()})
 	ctx, cancel := context.WithCancel(context.Background())
 	b.cancel = cancel
 	b.load(ctx)

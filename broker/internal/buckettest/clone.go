@@ -20,7 +20,7 @@ func (t *Topic) Clone(b *Broker) (*Topic, *Broker) {
 // Cluster returns the topic's cluster.
 func (t *Topic) Cluster() *Cluster { return t.c }
 
-// RecoverMetadata raises the epochs as klamm metadata recover does. No broker may be running.
+// RecoverMetadata skips leader epochs and producer IDs, as klamm metadata recover does. No broker may be running.
 func (c *Cluster) RecoverMetadata() {
 	var records []record.Record
 	for t := range c.Image().Topics() {
@@ -30,6 +30,7 @@ func (c *Cluster) RecoverMetadata() {
 			records = append(records, rec)
 		}
 	}
+	records = append(records, &record.ProducerIDs{NextProducerID: c.Image().NextProducerID() + 1<<32})
 	delta := c.replay(c.Image(), records)
-	c.image.Store(delta.Apply(c.Image().Offset()+int64(len(records)), c.Image().Epoch()+100, 0))
+	c.image.Store(delta.Apply(c.Image().Offset()+int64(len(records)), c.Image().Epoch(), 0))
 }

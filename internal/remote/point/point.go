@@ -14,6 +14,7 @@ import (
 type Point struct {
 	ID        ID     `json:"id"`
 	ClusterID string `json:"clusterId"`
+	Writer    Writer `json:"writer,omitzero"`
 	// Flaws are the first few reasons why the point is not atomic.
 	Flaws []Flaw `json:"flaws,omitempty"`
 	// AtomicMs is the time of the newest atomic point, which may be this one, or 0.
@@ -38,6 +39,16 @@ type Point struct {
 	Committing []int64 `json:"committing,omitempty"`
 	// Topics are sorted by ID. They lack the topics that a restore was still loading.
 	Topics []Topic `json:"topics"`
+}
+
+// Writer is the coordinator that has taken a point, and its place in the history of the metadata. It
+// lets a copy of the cluster recognize the points of another.
+type Writer struct {
+	Broker         protocol.NodeID      `json:"broker"`
+	BrokerEpoch    protocol.BrokerEpoch `json:"brokerEpoch"`
+	Incarnation    string               `json:"incarnation"`
+	MetadataOffset int64                `json:"metadataOffset"`
+	NextProducerID int64                `json:"nextProducerId"`
 }
 
 // Flaw is a reason why a point is not atomic.

@@ -1,0 +1,51 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/klamm/klamm/internal/remote/point"
+	"github.com/klamm/klamm/metadata"
+)
+
+// ErrSecondWriter means that the newest point is from another copy of the cluster, or from its future.
+var ErrSecondWriter = errors.New("a second writer has taken recovery points under this cluster's store ID, or the cluster runs on an older copy of its disks")
+
+// recoveredProducerIDs is a rise of the next producer ID that only a recovery of the metadata
+// explains. That skips twice as many.
+const recoveredProducerIDs = 1 << 31
+
+// writerIn describes this broker, as the coordinator of a point with that metadata.
+func (s *Service) writerIn(img *metadata.Image) point.Writer {
+	w := point.Writer{Broker: s.cfg.Node, MetadataOffset: img.Offset(), NextProducerID: img.NextProducerID()}
+	if b, registered := img.Broker(s.cfg.Node); registered {
+		w.BrokerEpoch, w.Incarnation = b.Epoch, b.IncarnationID.String()
+	}
+	return w
+}
+
+// isForeign reports whether a writer had metadata that is not in an image's history. Points of earlier
+// releases name no writer. A recovery of the metadata chooses the copy that continues.
+func isForeign(w point.Writer, img *metadata.Image) bool {
+	if w == (point.Writer{}) || img.NextProducerID() >= w.NextProducerID+recoveredProducerIDs {
+		return false
+	}
+	b, registered := img.Broker(w.Broker)
+	return w.MetadataOffset > img.Offset() ||
+		registered && (b.Epoch < w.BrokerEpoch || b.Epoch == w.BrokerEpoch && b.IncarnationID.String() != w.Incarnation)
+}
+
+// checkWriter fails if a point must not be continued, because another copy of the cluster has taken it.
+func (s *Service) checkWriter(ctx context.Context, previous *point.Point) error {
+	if !isForeign(previous.Writer, s.cfg.Broker.Image()) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, controllerTimeout)
+	defer cancel()
+	if err := s.cfg.Broker.CatchUp(ctx); err != nil || !isForeign(previous.Writer, s.cfg.Broker.Image()) {
+		return err
+	}
+	return fmt.Errorf("%w (the point %s has metadata that the controller lacks); stop every other copy of the cluster, then stop this one and run klamm metadata recover --skip-epochs",
+		ErrSecondWriter, previous.ID)
+}
