@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -10,7 +11,7 @@ import (
 )
 
 func newRecoverCommand() *cobra.Command {
-	var yes, asJSON bool
+	var yes, asJSON, skipEpochs bool
 	var listener string
 	cmd := &cobra.Command{
 		Use:   "recover DIR...",
@@ -23,9 +24,15 @@ command chooses the longest metadata log: it compares the last epochs, and then 
 Changes that only the lost controllers had will be lost. Without --yes the command
 reports what it would do and changes nothing. With --yes it backs up each file before
 changing it. Recover only once: two recovered directories are two clusters. With tiered
-storage, the new controller raises all leader epochs by 1,000 when it starts.`,
+storage, the new controller raises all leader epochs by 1,000 when it starts, and
+skips producer IDs.
+
+With --skip-epochs, the command does only that, and keeps the quorum. Use it on the
+directories of all voters after restoring snapshots of a cluster that has a bucket, or
+when health reports remote_second_writer. Stop every other copy of the cluster first.`,
 		Example: `  klamm metadata recover /mnt/node1 /mnt/node4
-  klamm metadata recover --yes /mnt/node1 /mnt/node4`,
+  klamm metadata recover --yes /mnt/node1 /mnt/node4
+  klamm metadata recover --skip-epochs --yes /mnt/node1`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return usagef("%s requires the directories of the surviving nodes; see %s --help", cmd.CommandPath(), cmd.CommandPath())
@@ -33,16 +40,23 @@ storage, the new controller raises all leader epochs by 1,000 when it starts.`,
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if skipEpochs && listener != "" {
+				return usagef("--skip-epochs changes no voter, so it takes no --listener")
+			}
 			r, err := offline.OpenRecovery(args, listener)
 			if err != nil {
 				return asUsage(err)
 			}
 			defer r.Close()
+			if skipEpochs {
+				return runSkipEpochs(cmd.OutOrStdout(), r, yes, asJSON)
+			}
 			return runRecovery(cmd.OutOrStdout(), r, yes, asJSON)
 		},
 	}
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "perform the recovery instead of a dry run")
 	cmd.Flags().StringVar(&listener, "listener", "", "NAME://HOST:PORT of the controller listener, required if the chosen node was not a voter of its dynamic quorum")
+	cmd.Flags().BoolVar(&skipEpochs, "skip-epochs", false, "keep the quorum, and only skip the leader epochs and producer IDs that the bucket may know")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print the result as JSON")
 	return cmd
 }
@@ -70,6 +84,27 @@ func runRecovery(w io.Writer, r *offline.Recovery, yes, asJSON bool) (err error)
 		printRecovered(w, plan)
 	default:
 		fmt.Fprintln(w, "\nNothing was changed. With --yes this directory becomes the only voter of a new quorum.")
+	}
+	return nil
+}
+
+func runSkipEpochs(w io.Writer, r *offline.Recovery, yes, asJSON bool) error {
+	paths, err := r.VoterPaths()
+	if err == nil && yes {
+		err = r.SkipEpochs()
+	}
+	switch {
+	case err != nil:
+		return err
+	case asJSON:
+		return writeJSON(w, struct {
+			Directories []string `json:"voterDirectories"`
+			Applied     bool     `json:"applied"`
+		}{paths, yes})
+	case yes:
+		fmt.Fprintf(w, "Marked %s. Mark the other voters too, and start the nodes.\n", strings.Join(paths, ", "))
+	default:
+		fmt.Fprintf(w, "Nothing was changed. With --yes the voters in %s skip leader epochs and producer IDs when they become active.\n", strings.Join(paths, ", "))
 	}
 	return nil
 }

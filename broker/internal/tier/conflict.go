@@ -45,7 +45,7 @@ type conflict struct {
 
 func (c *conflict) Error() string {
 	return "a second writer has used this cluster's remote storage, or the cluster runs on an older copy of its disks (" + c.evidence +
-		"); stop every other copy of the cluster, then stop this one and run klamm metadata recover"
+		"); stop every other copy of the cluster, then stop this one and run klamm metadata recover --skip-epochs"
 }
 
 func (c *conflict) encode() []byte {

@@ -55,7 +55,7 @@ func (p copyOfCluster) wantStopped() {
 	c.T.Helper()
 	before := p.broker.Bucket.Counts()
 	c.Pass(2 * buckettest.DeleteDelay)
-	c.WantError(p.broker.Tier.Status().Conflict, "klamm metadata recover")
+	c.WantError(p.broker.Tier.Status().Conflict, "klamm metadata recover --skip-epochs")
 	if _, err := p.Leader().AppendAsLeader(datatest.PlainBatch(1), false, storage.AppendOptions{}); !errors.Is(err, protocol.ErrKafkaStorageError) {
 		c.T.Errorf("an append returned %v", err)
 	}
