@@ -237,6 +237,8 @@ func TestTheAuditOfABrokerThatRestartsOftenReachesEverySegment(t *testing.T) {
 			b.Stop()
 			b.Start()
 			c.Pass(c.AuditInterval + 650*time.Millisecond) // enough for one segment
+			mu.Lock()
+			defer mu.Unlock()
 			return len(read) == 4
 		})
 	})
