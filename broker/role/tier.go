@@ -1,8 +1,6 @@
 package role
 
 import (
-	"time"
-
 	"github.com/klamm/klamm/broker/internal/tier"
 	"github.com/klamm/klamm/broker/replica"
 )
@@ -16,7 +14,7 @@ func (s *services) newTier() replica.Tier {
 		Node: s.Config.Node.ID, Store: s.Bucket, Source: s.Source, Logs: s.store, Replicas: func() *replica.Manager { return s.replicas }, TopicConfig: s.configs.topic,
 		Interval: s.Config.Remote.TaskInterval, DeleteDelay: s.Config.Remote.DeleteDelay, SweepInterval: s.Simulation.SweepInterval, ReadBytes: s.Budget.RemoteReadBytes,
 		AuditBytesPerSecond: s.Config.Value("klamm.remote.audit.bytes.per.second").Int,
-		AuditInterval:       time.Duration(s.Config.Value("klamm.remote.audit.interval.ms").Int) * time.Millisecond,
+		AuditInterval:       s.duration("klamm.remote.audit.interval.ms"),
 
 		FS: s.FS, Dir: s.Config.Dirs.Metadata, FoundMarker: s.broker.ReportMarker, CatchUp: s.broker.CatchUp,
 	}, s.Log)

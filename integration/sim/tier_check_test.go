@@ -226,18 +226,6 @@ func (c *checks) continuesFromBucket(topic *metadata.Topic, p *metadata.Partitio
 	return c.w.tiered(topic.Name) && !safe(topic.Name) && p.UncleanEpoch > 0 && offset <= c.w.tiers.manifest(key{topic.ID, p.ID}).End
 }
 
-// isOnlyRemote reports whether a broker has offloaded a value.
-func (c *checks) isOnlyRemote(n *node, k key, value string) bool {
-	topic, _ := c.newestImage().TopicByID(k.topic)
-	log := c.log(n.id, topic, k.partition)
-	for offset, seen := range c.seen[k] {
-		if seen == value {
-			return log == nil || offset < log.LocalLogStartOffset()
-		}
-	}
-	return false
-}
-
 // highestStart is where all replicas have records. A follower can apply retention before its leader.
 func (s *tiers) highestStart(topic *metadata.Topic, p *metadata.Partition) (start int64) {
 	for _, id := range p.Replicas {
