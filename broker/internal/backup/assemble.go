@@ -158,7 +158,8 @@ type checkpoint struct {
 
 // complete adds the metadata and the retention to a point, and writes it.
 func (s *Service) complete(ctx context.Context, b point.Backup, a *attempt, p *point.Point) (err error) {
-	p.ExpiredMs = max(a.previous.ExpiredMs, a.TimeMs-s.cfg.DeleteDelay.Milliseconds())
+	// A point of release cd980a53 has only KeepFromMs, which may follow a shorter delay than this broker's.
+	p.ExpiredMs = max(a.previous.ExpiredMs, a.previous.KeepFromMs, a.TimeMs-s.cfg.DeleteDelay.Milliseconds())
 	s.recordLosses(p, a.previous)
 	if err := endHolds(ctx, b, p); err != nil {
 		return err

@@ -77,6 +77,25 @@ func TestAPointMissingFromTheMiddleIsALossUntilItWouldHaveExpired(t *testing.T) 
 	})
 }
 
+func TestWhatAnEarlierReleaseHasExpiredIsNoLossUnderALongerDelay(t *testing.T) {
+	buckettest.Run(t, func(t *testing.T, c *buckettest.Cluster) {
+		b, _ := withBackup(c)
+		first := c.Points()[0]
+		c.Pass(3 * delay)
+		last := c.NextPoint()
+		b.Stop()
+		// Release cd980a53 writes no ExpiredMs, and OldestMs does not know of the collection that follows the point.
+		last.ExpiredMs, last.OldestMs = 0, first.TimeMs
+		c.Must(c.Stored().Write(t.Context(), last))
+		c.DeleteDelay = time.Hour
+		b.Start()
+		c.NextPoint()
+		if p := c.NextPoint(); p.Losses != nil {
+			t.Errorf("got the losses %+v", p.Losses)
+		}
+	})
+}
+
 func TestAnUnmountedStoreGetsNoPointAndIsNoLoss(t *testing.T) {
 	buckettest.Run(t, func(t *testing.T, c *buckettest.Cluster) {
 		withBackup(c)
