@@ -82,3 +82,36 @@ func TestCostOfAThinnedMonth(t *testing.T) {
 		}
 	})
 }
+
+func TestADamagedHourlyPointKeepsItsObjectsAndStopsNoThinning(t *testing.T) {
+	buckettest.Run(t, func(t *testing.T, c *buckettest.Cluster) {
+		const interval = 20 * time.Minute
+		c.DeleteDelay, c.Schedule = point.Day, point.Schedule{HourlyAfter: time.Hour}
+		b := c.Start(1)
+		topic := c.CreateTopic("t", "", b)
+		c.Configure(fmt.Sprint("klamm.backup.interval.ms=", interval.Milliseconds()))
+		pointsOf := func(hour int) []point.Listed {
+			return slices.DeleteFunc(c.Points(), func(p point.Listed) bool { return p.Time().Hour() != hour })
+		}
+		var damaged *point.Point
+		for i := range 7 * time.Hour / interval {
+			topic.Write(strings.Repeat("v", 5000))
+			c.Pass(interval)
+			if i == 3 {
+				first := pointsOf(1)[len(pointsOf(1))-1]
+				var err error
+				damaged, err = c.Stored().Read(t.Context(), first.ID)
+				c.Must(err)
+				c.Bucket.Corrupt(c.Stored().Key(first.ID), 70)
+			}
+		}
+		if err := b.Backup.Status().Collection.Err; err != nil || len(pointsOf(3)) != 1 {
+			t.Errorf("%d points of the fourth hour stay, and the collection reports %v", len(pointsOf(3)), err)
+		}
+		sizes, err := c.Stored().Objects(t.Context())
+		c.Must(err)
+		if lost, err := c.Stored().Lost(t.Context(), damaged, sizes); lost != nil || err != nil {
+			t.Errorf("the damaged point has lost the objects %v: %v", lost, err)
+		}
+	})
+}

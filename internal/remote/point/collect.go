@@ -106,12 +106,12 @@ func (b Backup) Collect(ctx context.Context, points []Listed, sizes map[Object]i
 			expired = append(expired, b.Key(p.ID))
 		}
 	}
-	needed, settledMs, err := b.needed(ctx, left, r.Thinning.BeforeMs)
+	used, err := b.needed(ctx, left, r.Thinning.BeforeMs)
 	if err != nil {
 		return nil, err
 	}
 	for _, o := range slices.Sorted(maps.Keys(sizes)) {
-		if o.TimeMs() < settledMs && !needed[o] {
+		if !used.has(o) {
 			garbage = append(garbage, b.DataKey(o))
 		}
 	}
@@ -122,9 +122,20 @@ func (b Backup) Collect(ctx context.Context, points []Listed, sizes map[Object]i
 	return left, remote.DeleteAll(ctx, b.Store, garbage)
 }
 
-// needed returns the objects from before settledMs that points or their successors can have. It reads
-// all points before thinnedMs, and of the others only those whose predecessor is not among them.
-func (b Backup) needed(ctx context.Context, points []Listed, thinnedMs int64) (needed map[Object]bool, settledMs int64, _ error) {
+// usage says which objects some points or their successors can have.
+type usage struct {
+	listed map[Object]bool
+	// Successors can add any object from settledMs on. A damaged point can have any up to its own time.
+	settledMs, damagedMs int64
+}
+
+func (u usage) has(o Object) bool {
+	return u.listed[o] || o.TimeMs() >= u.settledMs || o.TimeMs() <= u.damagedMs
+}
+
+// needed reads all points before thinnedMs, and of the others only those whose predecessor is not among
+// them. A damaged one is no error, because it would stop the thinning and the expiry for as long as it stays.
+func (b Backup) needed(ctx context.Context, points []Listed, thinnedMs int64) (usage, error) {
 	oldestMs, later := points[0].TimeMs, make(map[int64]bool)
 	for _, l := range points {
 		if l.TimeMs >= thinnedMs {
@@ -132,7 +143,7 @@ func (b Backup) needed(ctx context.Context, points []Listed, thinnedMs int64) (n
 		}
 	}
 	later[oldestMs] = false // an expired point can have the oldest time too
-	needed, settledMs = make(map[Object]bool), oldestMs
+	used := usage{listed: make(map[Object]bool), settledMs: oldestMs}
 	expanded := make(pages)
 	for _, l := range points {
 		if later[l.PreviousMs] {
@@ -141,16 +152,18 @@ func (b Backup) needed(ctx context.Context, points []Listed, thinnedMs int64) (n
 		p, err := b.Read(ctx, l.ID)
 		if err == nil {
 			err = b.walk(ctx, p, expanded, func(_ Object, r Range, err error) error {
-				needed[r.Object] = true
+				used.listed[r.Object] = true
 				return err
 			})
 		}
-		if err != nil {
-			return nil, 0, err
-		}
-		if l.TimeMs >= thinnedMs {
-			settledMs = min(settledMs, p.SettledMs)
+		switch {
+		case remote.IsLost(err):
+			used.damagedMs = max(used.damagedMs, l.TimeMs)
+		case err != nil:
+			return usage{}, err
+		case l.TimeMs >= thinnedMs:
+			used.settledMs = min(used.settledMs, p.SettledMs)
 		}
 	}
-	return needed, settledMs, nil
+	return used, nil
 }
