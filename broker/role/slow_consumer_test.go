@@ -2,6 +2,7 @@ package role
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/internal/remote/objectstore/memstore"
+	"github.com/klamm/klamm/internal/wire/remotereport"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/protocol/client"
 )
@@ -81,4 +83,62 @@ func TestASlowConsumerAdvancesInRemoteAndLocalPartitions(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestASlowShareConsumerAdvancesEverywhereAndDownloadsLittle(t *testing.T) {
+	const tieredTopics, batches, batchBytes = 20, 4, 500_000
+	const settings = " klamm.remote.audit.bytes.per.second=0 share.coordinator.state.topic.num.partitions=1" +
+		" share.coordinator.state.topic.replication.factor=1 share.coordinator.state.topic.min.isr=1"
+	withBroker(t, bucketSettings+settings, func(t *testing.T, n *node) {
+		req := &kmsg.ShareFetchRequest{GroupID: new("g"), MemberID: new("m"), MaxWaitMillis: 500, MinBytes: 1, MaxBytes: 50 << 20, MaxRecords: 1, BatchSize: 1}
+		join := &kmsg.ShareGroupHeartbeatRequest{GroupID: "g", MemberID: "m"}
+		add := func(topic, records string, configs ...string) {
+			join.SubscribedTopicNames = append(join.SubscribedTopicNames, topic)
+			n.create(topicRequest(topic, configs...))
+			n.produce(topic, records)
+			req.Topics = append(req.Topics, kmsg.ShareFetchRequestTopic{TopicID: n.topicID(topic), Partitions: []kmsg.ShareFetchRequestTopicPartition{{}}})
+		}
+		add("local", strings.Repeat("k=v ", 50))
+		for i := range tieredTopics {
+			add(fmt.Sprint("remote", i), strings.Repeat("k="+strings.Repeat("v", batchBytes)+" ", batches), "remote.storage.enable=true", "local.retention.ms=1")
+		}
+		n.await("the records are only in the bucket", func() bool {
+			time.Sleep(10 * time.Second)
+			all := n.remoteReport().Partitions
+			return len(all) == tieredTopics && !slices.ContainsFunc(all, func(p remotereport.Partition) bool { return p.LocalStartOffset < batches })
+		})
+		n.alter(kmsg.IncrementalAlterConfigsRequestResource{
+			ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: "g",
+			Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "share.auto.offset.reset", Value: new("earliest")}},
+		})
+		ask[*kmsg.FindCoordinatorResponse](n, &kmsg.FindCoordinatorRequest{CoordinatorKeys: []string{"g"}})
+		n.await("the group has state for all partitions", func() bool {
+			time.Sleep(time.Second)
+			assigned := ask[*kmsg.ShareGroupHeartbeatResponse](n, join).Assignment
+			return assigned != nil && len(assigned.TopicPartitions) == len(req.Topics)
+		})
+		n.bucket.SetFaults(memstore.Faults{Latency: 100 * time.Millisecond})
+		conn, err := client.Dial(t.Context(), brokerAddress, client.Config{Dial: n.dial})
+		n.must(err)
+		defer conn.Close()
+
+		before, delivered, advanced := n.bucket.Counts().Downloaded, 0, make(map[[16]byte]bool)
+		for ; len(advanced) <= tieredTopics && req.ShareSessionEpoch < 3*tieredTopics; req.ShareSessionEpoch++ {
+			resp, err := conn.Request(t.Context(), req)
+			n.must(err)
+			for _, topic := range resp.(*kmsg.ShareFetchResponse).Topics {
+				if size := len(topic.Partitions[0].Records); size > 0 {
+					advanced[topic.TopicID], delivered = true, delivered+size
+				}
+			}
+			req.Topics = nil
+			time.Sleep(35 * time.Second)
+		}
+		if len(advanced) <= tieredTopics {
+			t.Errorf("%d of %d partitions have delivered records", len(advanced), tieredTopics+1)
+		}
+		if downloaded := n.bucket.Counts().Downloaded - before; downloaded > 3*int64(delivered) {
+			t.Errorf("%d bytes were downloaded to deliver %d", downloaded, delivered)
+		}
+	})
 }

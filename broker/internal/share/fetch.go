@@ -36,6 +36,13 @@ type Fetched struct {
 	Records *storage.Slice
 }
 
+// A share fetch has no limit for each partition, and usually takes a few records from one. So its reads
+// from remote storage are small, and it leaves further remote partitions alone once some are downloading.
+const (
+	maxRemoteRead = 1 << 20
+	maxDownloads  = 8
+)
+
 // fetch is one ShareFetch.
 type fetch struct {
 	FetchRequest // the maximums count down
@@ -43,6 +50,7 @@ type fetch struct {
 	items        []fetchItem
 	acquired     bool
 	now          time.Time // of the current visit to the partitions
+	downloads    int       // that this visit has found running
 	// urgent is set by an error that the client must act on, such as a leader change.
 	urgent bool
 }
@@ -62,14 +70,14 @@ type fetchItem struct {
 // response must have.
 func (x *Session) Fetch(req FetchRequest) func(context.Context) []Fetched {
 	x.s.mu.Lock()
-	entries, epoch := x.entries, int(x.epoch)
+	entries, turn := x.entries, x.turn
 	x.s.mu.Unlock()
 	f, img := &fetch{FetchRequest: req, session: x, items: make([]fetchItem, len(entries))}, x.s.image.Load()
 	readable := false
 	for i := range f.items {
 		// Each request starts at another partition, so that none starves.
 		it := &f.items[i]
-		it.entry = entries[(epoch%len(entries)+i)%len(entries)]
+		it.entry = entries[(turn%len(entries)+i)%len(entries)]
 		it.Partition = it.entry.id
 		_, it.Err = admit(img, it.Partition, req.Authorized)
 		readable = readable || it.Err == nil
@@ -83,7 +91,19 @@ func (x *Session) Fetch(req FetchRequest) func(context.Context) []Fetched {
 			x.s.mu.Unlock()
 			f.run(waiting)
 		}
+		x.endTurn(len(f.items) > 0 && f.items[0].download != replica.Download{})
 		return f.results()
+	}
+}
+
+// endTurn lets the next fetch start at the next partition. One that has spent its turn on a download gets
+// a second one, because the download may be evicted before all others have had theirs.
+func (x *Session) endTurn(downloading bool) {
+	x.s.mu.Lock()
+	defer x.s.mu.Unlock()
+	x.secondTurn = downloading && !x.secondTurn
+	if !x.secondTurn {
+		x.turn++
 	}
 }
 
@@ -111,6 +131,7 @@ func (f *fetch) run(ctx context.Context) {
 // acquire visits the partitions until the request is satisfied. It reports whether one of them
 // has advanced without yielding records, and should be read again.
 func (f *fetch) acquire(s *settings) (again bool) {
+	f.downloads = 0
 	for i := 0; i < len(f.items) && f.MaxRecords > 0 && f.MaxBytes > 0; i++ {
 		it := &f.items[i]
 		demand := inflight.Demand{Member: f.session.member, MaxRecords: f.MaxRecords, Strict: f.Strict, BatchSize: f.BatchSize}
@@ -132,6 +153,7 @@ func (f *fetch) acquire(s *settings) (again bool) {
 // hasMinBytes reports whether the partitions have MinBytes that could be acquired.
 func (f *fetch) hasMinBytes(s *settings) bool {
 	missing := f.MinBytes
+	f.downloads = 0
 	for i := range f.items {
 		_, read, ok := f.read(&f.items[i], s, inflight.Demand{MaxRecords: math.MaxInt32}, missing)
 		if !ok {
@@ -153,8 +175,15 @@ func (f *fetch) hasMinBytes(s *settings) bool {
 // read reads the next available records of a partition. It returns false if there are none.
 func (f *fetch) read(it *fetchItem, s *settings, demand inflight.Demand, maxBytes int) (from int64, read replica.Outline, ok bool) {
 	next := f.plan(it, s, demand)
-	if it.version, it.highWatermark = next.version, replica.Never; !next.ok {
+	it.version, it.highWatermark, it.download = next.version, replica.Never, replica.Download{}
+	if !next.ok {
 		return 0, read, false
+	}
+	if it.partition.isRemote(next.from) {
+		if f.downloads >= maxDownloads {
+			return 0, read, false // the end of one of those downloads wakes the fetch
+		}
+		maxBytes = min(maxBytes, maxRemoteRead)
 	}
 	read, err := it.partition.log.ReadOutline(it.partition.leaderEpoch, storage.OutlineRequest{
 		From: next.from, To: next.to, MaxBytes: maxBytes, MinOneBatch: !f.acquired, ReadCommitted: s.readCommitted,
@@ -167,7 +196,16 @@ func (f *fetch) read(it *fetchItem, s *settings, demand inflight.Demand, maxByte
 		return 0, read, false
 	}
 	it.highWatermark, it.download = read.HighWatermark, read.Download
+	if read.Download != (replica.Download{}) {
+		f.downloads++
+	}
 	return next.from, read, read.Records != nil || next.from < read.LogStartOffset
+}
+
+// isRemote reports whether an offset is only in remote storage.
+func (p *partition) isRemote(offset int64) bool {
+	log := p.log.TierState().Log
+	return log != nil && offset < log.LocalLogStartOffset() && offset >= log.LogStartOffset()
 }
 
 // plan finds the item's share partition, and what to read from it.

@@ -47,6 +47,9 @@ type Session struct {
 
 	// Service.mu guards the rest.
 	epoch int32 // of the next request
+	// turn counts the partitions at which fetches have started. secondTurn is set if the next fetch starts where the last did.
+	turn       int
+	secondTurn bool
 	// entries is replaced, never modified.
 	entries []*sessionEntry
 	index   map[sharestate.Partition]*sessionEntry
