@@ -76,11 +76,11 @@ all that is intact.`,
 	set.StringArrayVar(&o.SkipGroup, "skip-group", nil, "group whose positions are not restored (repeatable)")
 	set.BoolVar(&o.SkipACLs, "skip-acls", false, "restore no ACLs")
 	set.BoolVar(&o.ForceACLs, "force-acls", false, "restore the ACLs even if they might lock out the brokers or this command")
-	set.VisitAll(func(flag *pflag.Flag) {
-		if _, repeatable := flag.Value.(pflag.SliceValue); !repeatable && flag.NoOptDefVal == "" {
-			flag.Value = &singleValue{Value: flag.Value}
-		}
-	})
+	// These choose what is restored. For the other flags the last value counts, as in every command.
+	for _, name := range []string{"store", "at", "as"} {
+		flag := set.Lookup(name)
+		flag.Value = &singleValue{Value: flag.Value}
+	}
 	return cmd
 }
 
@@ -119,7 +119,7 @@ func (f *restoreFlags) parse(cmd *cobra.Command) error {
 		return usagef("--skip-topic is empty")
 	case o.As != "" && len(o.Topics) == 0:
 		return usagef("--as needs --topic")
-	case o.As != "" && len(o.Topics) > 1:
+	case o.As != "" && slices.Min(o.Topics) != slices.Max(o.Topics):
 		return usagef("--as takes a single --topic")
 	case o.SkipACLs && o.ForceACLs:
 		return usagef("%s takes one of --skip-acls and --force-acls", cmd.CommandPath())
