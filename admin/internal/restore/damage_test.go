@@ -1,7 +1,9 @@
 package restore_test
 
 import (
+	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"testing"
@@ -77,13 +79,35 @@ func TestARestoreListsTheMissingOffsetsThatItAccepts(t *testing.T) {
 			t.Errorf("got the positions %q, want the last intact one", c.positions)
 		}
 		for topic, want := range map[string]bool{"orders": true, "whole": false} {
-			if name := c.image.Origin(topic).Point; strings.HasSuffix(name, "+gaps") != want {
+			if name := c.image.Origin(topic).Point; strings.Contains(name, "+gaps") != want {
 				t.Errorf("%s has the origin %s, but only a damaged topic may have gaps", topic, name)
 			}
 		}
-		if p := c.mustRestore(restore.Options{}); !p.Finished {
+		again := c.mustRestore(restore.Options{})
+		if !again.Finished {
 			t.Error("a second run does not recognize the finished restore")
 		}
+		wantLine(t, again.Warnings, "with missing offsets, which only that run has listed: orders (5)")
+	})
+}
+
+func TestARestoreDoesNotForgetAGapWhoseObjectHasComeBack(t *testing.T) {
+	run(t, func(t *testing.T, s *source, c *target) {
+		key := s.produce("orders", 2)
+		s.point()
+		body, err := s.backup.Store.Get(t.Context(), key, 0, s.partitions["orders"].Extents[1].Bytes)
+		must(t, err)
+		data, err := io.ReadAll(body)
+		must(t, errors.Join(err, body.Close(), s.backup.Store.Delete(t.Context(), key)))
+		p, err := c.plan(restore.Options{AcceptMissing: true})
+		must(t, err)
+
+		const refusal = "began to load: orders; delete them"
+		wantError(t, p.Run(t.Context(), func(restore.Progress) {
+			must(t, s.backup.Store.Put(t.Context(), key, objectstore.Bytes(data)))
+		}), refusal)
+		c.wantRefusal(restore.Options{}, refusal)
+		c.wantRefusal(restore.Options{AcceptMissing: true}, refusal)
 	})
 }
 

@@ -15,7 +15,7 @@ import (
 // planGaps downloads the topics that may come back with gaps, because only that finds damage. The
 // leaders skip objects only in the topics in which it finds some.
 func (p *Plan) planGaps(ctx context.Context) error {
-	topics := slices.DeleteFunc(p.topicsIn(absent, loading), func(t *Topic) bool { return !p.options.AcceptMissing && !t.salvaged })
+	topics := slices.DeleteFunc(p.topicsIn(absent, loading), func(t *Topic) bool { return !p.options.AcceptMissing && !t.salvaged() })
 	if err := p.findGaps(ctx, topics); err != nil {
 		return err
 	}
@@ -24,12 +24,15 @@ func (p *Plan) planGaps(ctx context.Context) error {
 		switch {
 		case t.MissingOffsets == 0:
 			continue
-		case t.State == loading && !t.salvaged:
+		case t.State == loading && !t.salvaged():
 			stuck = append(stuck, t.Name)
 		case t.TieredBytes > 0:
 			tiered = append(tiered, t.Name)
 		}
-		t.salvaged, damaged = true, append(damaged, t.Name)
+		if t.State == absent {
+			t.accepted = t.MissingOffsets
+		}
+		damaged = append(damaged, t.Name)
 	}
 	if len(stuck) > 0 {
 		return fmt.Errorf("an earlier run without --accept-missing has created these topics, which cannot be loaded whole: %s; delete them, and run the command again", some(stuck))
@@ -45,10 +48,26 @@ func (p *Plan) planGaps(ctx context.Context) error {
 
 // confirmGaps reads the topics with gaps again, because the bucket may have lost more during the load.
 func (p *Plan) confirmGaps(ctx context.Context) error {
-	return p.findGaps(ctx, slices.DeleteFunc(p.topicsIn(loading), func(t *Topic) bool { return !t.salvaged }))
+	return p.findGaps(ctx, slices.DeleteFunc(p.topicsIn(loading), func(t *Topic) bool { return !t.salvaged() }))
 }
 
-// findGaps replaces the gaps of some topics.
+// warnOfEarlierGaps counts the missing offsets of the topics that already serve. The bucket cannot
+// tell where they are, because it may have changed since.
+func (p *Plan) warnOfEarlierGaps() {
+	var damaged []string
+	for _, t := range p.topicsIn(serving) {
+		if t.salvaged() {
+			t.MissingOffsets = t.accepted
+			damaged = append(damaged, fmt.Sprintf("%s (%d)", t.Name, t.accepted))
+		}
+	}
+	if len(damaged) > 0 {
+		p.warnf("an earlier run has restored these topics with missing offsets, which only that run has listed: %s", some(damaged))
+	}
+}
+
+// findGaps replaces the gaps of some topics. It fails if a topic has fewer than when it was created,
+// because its leaders may have skipped records that the bucket has again.
 func (p *Plan) findGaps(ctx context.Context, topics []*Topic) error {
 	found := make([][][]point.Gap, len(topics))
 	reads, ctx := errgroup.WithContext(ctx)
@@ -67,11 +86,18 @@ func (p *Plan) findGaps(ctx context.Context, topics []*Topic) error {
 	if err := reads.Wait(); err != nil {
 		return err
 	}
+	var mended []string
 	for i, t := range topics {
 		p.Missing, t.MissingOffsets = slices.DeleteFunc(p.Missing, func(g point.Gap) bool { return g.Topic == t.Source }), 0
 		for _, gap := range slices.Concat(found[i]...) {
 			p.Missing, t.MissingOffsets = append(p.Missing, gap), t.MissingOffsets+gap.LastOffset-gap.FirstOffset+1
 		}
+		if t.MissingOffsets < t.accepted {
+			mended = append(mended, t.Name)
+		}
+	}
+	if len(mended) > 0 {
+		return fmt.Errorf("the backup has records again that were missing when these topics began to load: %s; delete them, and run the command again", some(mended))
 	}
 	return nil
 }

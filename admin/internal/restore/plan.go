@@ -182,6 +182,7 @@ func NewPlan(ctx context.Context, c Cluster, o Options) (*Plan, error) {
 	if err := p.planTopics(v); err != nil {
 		return nil, err
 	}
+	p.warnOfEarlierGaps()
 	if p.Finished = p.Continues && len(p.topicsIn(absent, loading)) == 0; p.Finished {
 		p.warnOfLackingSettings(ctx)
 		return p, p.checkTime(ctx)

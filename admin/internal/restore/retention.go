@@ -108,7 +108,7 @@ func (p *Plan) startsBefore(ctx context.Context, t *Topic, ms int64) (bool, erro
 				}
 				return errSampled
 			}
-			if t.salvaged {
+			if t.salvaged() {
 				_, err = p.store.Backup.Salvage(ctx, t.backup, index, first)
 			} else {
 				err = p.store.Backup.Batches(ctx, t.backup, index, 0, first)

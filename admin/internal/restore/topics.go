@@ -55,19 +55,22 @@ type Topic struct {
 	Configs map[string]string `json:"configs,omitempty"`
 	// KeptDefaults are those of the Configs that were defaults of the source, and differ from the target's.
 	KeptDefaults map[string]string `json:"keptDefaults,omitempty"`
-	// MissingOffsets counts the offsets of the topic's gaps in Plan.Missing.
+	// MissingOffsets counts the offsets of the topic's gaps. Plan.Missing lists them, unless the topic already serves.
 	MissingOffsets int64 `json:"missingOffsets"`
 
-	salvaged  bool // its leaders skip missing and damaged objects
+	accepted  int64 // MissingOffsets when the topic was created
 	backup    *point.Topic
 	id        protocol.UUID     // in the target, once it is known
 	effective map[string]string // Configs with the target's defaults
 }
 
+// salvaged reports whether the leaders skip missing and damaged objects.
+func (t *Topic) salvaged() bool { return t.accepted > 0 }
+
 // Borrows reports whether the topic may serve from the backup's segments until its restore is done.
 func (t *Topic) Borrows() bool {
 	tiered, known := t.effective["remote.storage.enable"]
-	return t.TieredBytes > 0 && !t.salvaged && (!known || strings.EqualFold(strings.TrimSpace(tiered), "true"))
+	return t.TieredBytes > 0 && !t.salvaged() && (!known || strings.EqualFold(strings.TrimSpace(tiered), "true"))
 }
 
 func (p *Plan) topicsIn(states ...State) []*Topic {
@@ -75,16 +78,16 @@ func (p *Plan) topicsIn(states ...State) []*Topic {
 }
 
 func (p *Plan) origin(t *Topic, state metadata.RestoreState) metadata.Origin {
-	return metadata.Origin{Store: p.store.Backup.ID, Topic: t.backup.UUID(), Point: p.point.ID.OriginName(t.salvaged), State: state, SinceMs: time.Now().UnixMilli()}
+	return metadata.Origin{Store: p.store.Backup.ID, Topic: t.backup.UUID(), Point: p.point.ID.OriginName(t.accepted), State: state, SinceMs: time.Now().UnixMilli()}
 }
 
 // recognize takes the state of the cluster's topic, if that belongs to this restore.
 func (p *Plan) recognize(t *Topic, e *existing) bool {
-	id, salvaged, err := point.ParseOrigin(e.origin.Point)
+	id, accepted, err := point.ParseOrigin(e.origin.Point)
 	if err != nil || id != p.point.ID || e.origin.Store != p.store.Backup.ID || e.origin.Topic != t.backup.UUID() {
 		return false
 	}
-	if t.id, t.salvaged = e.TopicID, salvaged; e.origin.State != metadata.RestoreLoading {
+	if t.id, t.accepted = e.TopicID, accepted; e.origin.State != metadata.RestoreLoading {
 		t.State = serving
 	} else if t.State == absent {
 		t.State = loading

@@ -60,7 +60,8 @@ func (s *Service) load(ctx context.Context, p *replica.Partition, state *load) e
 		defer s.mu.Unlock()
 		state.failure.Set(nil)
 	}}
-	_, l.salvage, _ = point.ParseOrigin(state.origin.Point) // open has checked it
+	_, missing, _ := point.ParseOrigin(state.origin.Point) // open has checked it
+	l.salvage = missing > 0
 	bytes := point.Bytes(l.source.Extents)
 	if !st.Config.Log.Tiered || l.salvage { // a manifest cannot have a gap
 		bytes += l.source.ManifestBytes

@@ -33,7 +33,7 @@ func salvage(source *buckettest.Cluster, topic *buckettest.Topic, p *point.Point
 	leader.Stop()
 	restored := c.BeginRestore(topic, p, "t", configs, leader, follower)
 	origin := c.Image().Origin("t")
-	origin.Point = p.ID.OriginName(true)
+	origin.Point = p.ID.OriginName(1)
 	c.Apply(&record.Config{ResourceType: metadata.ResourceTopic, ResourceName: "t", Name: metadata.OriginConfig, Value: new(origin.String())})
 	leader.Start()
 	return c, restored.Open()

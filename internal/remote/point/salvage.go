@@ -6,28 +6,33 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/klamm/klamm/protocol/batch"
 )
 
-// salvageSuffix follows the name of the point in the origin of a topic that is restored with gaps.
+// gapsSeparator follows the name of the point in the origin of a topic that is restored with gaps.
 // A release that cannot salvage fails to parse it, and so loads nothing.
-const salvageSuffix = "+gaps"
+const gapsSeparator = "+gaps"
 
-// OriginName returns the value of metadata.Origin.Point.
-func (id ID) OriginName(salvage bool) string {
-	if salvage {
-		return id.String() + salvageSuffix
+// OriginName returns the value of metadata.Origin.Point, for a topic in which the operator has
+// accepted a number of missing offsets. If there are any, its leaders use Salvage.
+func (id ID) OriginName(missing int64) string {
+	if missing > 0 {
+		return id.String() + gapsSeparator + strconv.FormatInt(missing, 10)
 	}
 	return id.String()
 }
 
 // ParseOrigin reads what ID.OriginName returns.
-func ParseOrigin(name string) (_ ID, salvage bool, _ error) {
-	name, salvage = strings.CutSuffix(name, salvageSuffix)
+func ParseOrigin(name string) (_ ID, missing int64, _ error) {
+	name, count, hasGaps := strings.Cut(name, gapsSeparator)
 	id, err := ParseID(name)
-	return id, salvage, err
+	if err == nil && hasGaps {
+		missing, err = strconv.ParseInt(count, 10, 64)
+	}
+	return id, missing, err
 }
 
 // Gap is a range of offsets whose objects are missing or damaged.
