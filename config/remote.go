@@ -191,7 +191,7 @@ func (r *reader) remoteStore(store *Remote) (problems []remoteProblem) {
 		{sourceEndpointKey, sourceRegionKey, sourceAccessKey, sourceSecretKey},
 	} {
 		if endpoint := value(keys.endpoint); endpoint != "" {
-			report(keys.endpoint, checkStoreEndpoint(endpoint))
+			report(keys.endpoint, checkStoreEndpoint(endpoint, keys.id, keys.secret))
 		}
 		if region := value(keys.region); region != "" && !storeName().MatchString(region) {
 			report(keys.region, errors.New("expected the name of a region, such as eu-central-1"))
@@ -231,7 +231,10 @@ func (r *reader) remotePluginProblems() (problems []remoteProblem) {
 // storeName matches the name of a bucket or a region. The store applies its own, stricter rules.
 var storeName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*$`) })
 
-var errURLCredentials = errors.New("the URL must not contain credentials, a query or a fragment; set " + remoteAccessKey + " and " + remoteSecretKey)
+// credentialsInURL names the config keys that take them instead.
+func credentialsInURL(idKey, secretKey string) error {
+	return errors.New("the URL must not contain credentials, a query or a fragment; set " + idKey + " and " + secretKey)
+}
 
 // mayHoldCredentials does not parse the URL, because a secret key may contain a slash.
 func mayHoldCredentials(address string) bool {
@@ -241,7 +244,7 @@ func mayHoldCredentials(address string) bool {
 
 func checkStoreURL(text string) error {
 	if mayHoldCredentials(text) {
-		return errURLCredentials
+		return credentialsInURL(remoteAccessKey, remoteSecretKey)
 	}
 	u, err := url.Parse(text)
 	isDir := err == nil && strings.HasPrefix(text, "file:///") && u.Path != "/"
@@ -255,9 +258,9 @@ func checkStoreURL(text string) error {
 	return nil
 }
 
-func checkStoreEndpoint(text string) error {
+func checkStoreEndpoint(text, idKey, secretKey string) error {
 	if mayHoldCredentials(text) {
-		return errURLCredentials
+		return credentialsInURL(idKey, secretKey)
 	}
 	u, err := url.Parse(text)
 	if err == nil && u.Port() != "" {

@@ -132,7 +132,7 @@ func FuzzStoreAddress(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		if checkStoreURL(text) != nil && checkStoreEndpoint(text) != nil {
+		if checkStoreURL(text) != nil && checkStoreEndpoint(text, remoteAccessKey, remoteSecretKey) != nil {
 			return
 		}
 		if u, err := url.Parse(text); err != nil || u.User != nil || u.RawQuery != "" {

@@ -113,6 +113,9 @@ func (s *s3) explainResponse(r minio.ErrorResponse) error {
 	case "AccessDenied", "AllAccessDisabled":
 		return advise(err, keyAccessID+", "+keySecret, "the permission to list, read, write and delete under "+keyURL)
 	}
+	if r.StatusCode == http.StatusNotImplemented && s.encryption != nil {
+		return advise(err, keyEncryption)
+	}
 	if r.StatusCode < http.StatusInternalServerError {
 		return advise(err, keyEndpoint, keyURL)
 	}

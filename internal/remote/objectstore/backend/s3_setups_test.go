@@ -76,6 +76,17 @@ func TestRequiredEncryption(t *testing.T) {
 	}
 }
 
+func TestAStoreWithoutEncryptionNamesTheSetting(t *testing.T) {
+	config := configFor("http://127.0.0.1")
+	config.Encryption = "AES256"
+	withConfig(t, config, respond(501, "<Error><Code>NotImplemented</Code></Error>"), func(t *testing.T, s *s3) {
+		assumeProbed(s)
+		if err := s.CheckWrite(t.Context()); !strings.Contains(fmt.Sprint(err), keyEncryption) {
+			t.Errorf("got %v, want the advice to check %s", err, keyEncryption)
+		}
+	})
+}
+
 func TestErrorsOfTheSourceNameItsKeys(t *testing.T) {
 	config := configFor("http://127.0.0.1")
 	config.IsSource = true
