@@ -6,6 +6,7 @@ import (
 	"github.com/klamm/klamm/internal/logfile/logstart"
 	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/internal/remote"
+	"github.com/klamm/klamm/storage"
 )
 
 // expire raises the log start offset by the total retention. It needs no request.
@@ -36,15 +37,30 @@ func (k task) expireAfterFailure() error {
 	if k.t.isCurrent(k.LeaderEpoch) {
 		return k.expire()
 	}
-	// Without a manifest, the remote records' timestamps are unknown. But all of them were appended
-	// before the last write to the first local segment.
-	keepMs, start := k.t.Config().Log.RetentionMs, k.Log.LocalLogStartOffset()
+	keepMs, first := k.t.Config().Log.RetentionMs, k.Log.SegmentExtents()[0]
+	start := k.Log.LocalLogStartOffset()
 	if keepMs < 0 || start <= k.Log.LogStartOffset() {
 		return nil
 	}
-	info, err := k.s.cfg.FS.Stat(filepath.Join(k.Log.Path(), segment.FileName(k.Log.SegmentExtents()[0].Base, segment.LogSuffix)))
-	if err != nil || logstart.Of(k.Log).AgeTime().Sub(info.Modified).Milliseconds() <= keepMs {
+	// Without a manifest, the remote records' timestamps are unknown. But all of them were appended
+	// before the records of the first local segment.
+	expired, err := k.isOlder(first, logstart.Of(k.Log).AgeTime().UnixMilli()-keepMs)
+	if !expired {
 		return err
 	}
 	return k.expireTo(start)
+}
+
+// isOlder reports whether a segment has records, and they and its last write precede a time. Neither
+// suffices alone: producers can set old timestamps, and a wrong clock or a copy an old time on the file.
+func (k task) isOlder(s storage.SegmentExtent, timeMs int64) (bool, error) {
+	if s.Bytes == 0 {
+		return false, nil
+	}
+	info, err := k.s.cfg.FS.Stat(filepath.Join(k.Log.Path(), segment.FileName(s.Base, segment.LogSuffix)))
+	if err != nil || info.Modified.UnixMilli() >= timeMs {
+		return false, err
+	}
+	younger, found, err := k.Log.OffsetForTimestamp(timeMs)
+	return err == nil && (!found || younger.Offset >= s.End), err
 }

@@ -1,11 +1,14 @@
 package tier_test
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
 	"github.com/klamm/klamm/broker/internal/buckettest"
 	"github.com/klamm/klamm/internal/remote/objectstore/memstore"
+	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage"
 )
 
 func TestRetentionDoesNotNeedTheBucket(t *testing.T) {
@@ -45,5 +48,37 @@ func TestRetentionDoesNotNeedTheBucket(t *testing.T) {
 				})
 			})
 		}
+	}
+}
+
+// Here the records are younger than their files, as after a wrong clock or a copy that resets the times.
+func TestRetentionWithoutTheBucketDoesNotTrustFileTimesAlone(t *testing.T) {
+	for name, localRetentionMs := range map[string]int{"with a local record": 1000_000, "without one": 10_000} {
+		t.Run(name, func(t *testing.T) {
+			buckettest.Run(t, func(t *testing.T, c *buckettest.Cluster) {
+				b := c.Start(1)
+				topic := c.CreateTopic("t", fmt.Sprintf("%s retention.ms=1000000 local.retention.ms=%d", tiered, localRetentionMs), b)
+				for range 2 {
+					builder := batch.NewBuilder(batch.Options{})
+					builder.Append(batch.Record{Timestamp: time.Now().Add(time.Minute).UnixMilli(), Value: []byte("a")})
+					built, err := builder.Build()
+					c.Must(err)
+					_, err = topic.Leader().AppendAsLeader(built, false, storage.AppendOptions{})
+					c.Must(err)
+				}
+				topic.AwaitOffloaded(1, b)
+				c.Pass(20 * time.Second)
+				b.Stop()
+				c.Pass(1000 * time.Second)
+
+				c.Bucket.SetFaults(down)
+				topic.Elect(b)
+				b.Start()
+				c.Pass(rounds)
+				if start := topic.Leader().LogStartOffset(); start != 0 {
+					t.Errorf("the records below offset %d have expired early", start)
+				}
+			})
+		})
 	}
 }
