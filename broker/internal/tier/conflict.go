@@ -39,7 +39,8 @@ type conflict struct {
 
 	// A controller that has just been replaced can still respond, and knows no successor. So a conflict
 	// over a fence ends if the metadata reaches that fence's epoch, until a later response has confirmed it.
-	unconfirmedFence protocol.LeaderEpoch // or 0; the file does not have it
+	// Only then is it saved: after a restart, the successor's epoch would look like a restart's own.
+	unconfirmedFence protocol.LeaderEpoch // or 0
 	since            time.Time
 }
 
@@ -73,7 +74,10 @@ func (c *conflict) isSettled(img *metadata.Image) bool {
 		return true
 	}
 	epoch, exists := leaderEpochIn(img, c.topic, c.partition)
-	return exists && (epoch >= c.epoch+recoveredEpochs || c.unconfirmedFence > 0 && epoch >= c.unconfirmedFence)
+	if c.unconfirmedFence > 0 && (!exists || epoch >= c.unconfirmedFence) {
+		return true
+	}
+	return exists && epoch >= c.epoch+recoveredEpochs
 }
 
 func leaderEpochIn(img *metadata.Image, topic protocol.UUID, index int32) (_ protocol.LeaderEpoch, exists bool) {
@@ -135,6 +139,9 @@ func (s *Service) saveConflict() {
 	defer s.conflict.saving.Unlock()
 	var err error
 	c := s.conflict.current.Load()
+	if c != nil && c.unconfirmedFence > 0 {
+		c = nil
+	}
 	switch {
 	case c == s.conflict.saved:
 	case c == nil:
@@ -165,9 +172,7 @@ func provesConflict(err error) bool {
 
 // maybeConflict stops the broker's writes if a leader's error proves that the cluster has a copy.
 func (k task) maybeConflict(ctx context.Context, err error) {
-	known := k.s.conflict.current.Load()
-	confirms := known != nil && known.unconfirmedFence > 0 && time.Since(known.since) > confirmationDelay
-	if !provesConflict(err) || known != nil && !confirms {
+	if !provesConflict(err) || k.s.conflictErr() != nil {
 		return
 	}
 	// An ordinary successor was elected before it wrote its fence, so the controller knows of it.
@@ -179,16 +184,28 @@ func (k task) maybeConflict(ctx context.Context, err error) {
 		return
 	}
 	c := &conflict{store: k.t.storeID, topic: k.t.TopicID(), partition: tp.Partition, epoch: k.LeaderEpoch, evidence: fmt.Sprintf("%s: %v", tp, err)}
-	if !confirms {
-		c.unconfirmedFence, c.since = k.t.writer.Successor(), time.Now()
-	}
-	if !k.s.conflict.current.CompareAndSwap(known, c) {
+	c.unconfirmedFence, c.since = k.t.writer.Successor(), time.Now()
+	if !k.s.conflict.current.CompareAndSwap(nil, c) {
 		return
 	}
 	k.s.maybeSettleConflict(k.s.image.Load()) // Apply may have run in between
 	k.s.saveConflict()
-	if !confirms {
-		k.t.event(k.s.log.Error()).Err(c).Msg("stopped writing to remote storage, and refusing producers of tiered topics")
+	k.t.event(k.s.log.Error()).Err(c).Msg("stopped writing to remote storage, and refusing producers of tiered topics")
+}
+
+// maybeConfirmConflict saves a conflict over a fence once a controller that must be the active one lacks its epoch.
+func (s *Service) maybeConfirmConflict(ctx context.Context) {
+	c := s.conflict.current.Load()
+	if c == nil || c.unconfirmedFence == 0 || time.Since(c.since) <= confirmationDelay {
+		return
+	}
+	if s.catchUp(ctx) != nil || c.isSettled(s.image.Load()) {
+		return
+	}
+	confirmed := *c
+	confirmed.unconfirmedFence = 0
+	if s.conflict.current.CompareAndSwap(c, &confirmed) {
+		s.saveConflict()
 	}
 }
 

@@ -217,3 +217,45 @@ func get(c *buckettest.Cluster, key string) []byte {
 func put(c *buckettest.Cluster, key string, data []byte) {
 	c.Must(c.Stored().Store.Put(c.T.Context(), key, objectstore.Bytes(data)))
 }
+
+// The clone stands for a successor, of which a controller that has just been replaced does not know.
+func TestASuccessorsFenceDoesNotOutlastARestart(t *testing.T) {
+	buckettest.Run(t, func(t *testing.T, c *buckettest.Cluster) {
+		replaced, successor := cloned(c)
+		replaced.broker.Bucket.SetFaults(down)
+		replaced.broker.Start()
+		replaced.Write("c")
+		successor.start()
+		successor.Write("c")
+		successor.AwaitOffloaded(2, successor.broker)
+		successor.broker.Stop()
+		replaced.broker.Bucket.SetFaults(memstore.Faults{})
+		c.Await("the fence", func() bool { return replaced.broker.Tier.Status().Conflict != nil })
+
+		replaced.broker.Stop()
+		replaced.Elect(replaced.broker)
+		replaced.start()
+		c.Must(replaced.broker.Tier.Status().Conflict)
+	})
+}
+
+func TestAFenceIsConfirmedAlsoAfterAnElection(t *testing.T) {
+	buckettest.Run(t, func(t *testing.T, c *buckettest.Cluster) {
+		original, snapshot := cloned(c)
+		original.start()
+		for range 3 {
+			original.restart()
+		}
+		original.Write("c d")
+		original.AwaitOffloaded(3, original.broker)
+		original.broker.Stop()
+
+		snapshot.start()
+		snapshot.Cluster().Await("the fence", func() bool { return snapshot.broker.Tier.Status().Conflict != nil })
+		snapshot.Elect(snapshot.broker)
+		snapshot.wantStopped()
+		snapshot.broker.Bucket.SetFaults(down)
+		snapshot.restart()
+		c.WantError(snapshot.broker.Tier.Status().Conflict, "a second writer")
+	})
+}

@@ -354,6 +354,7 @@ func (s *Service) maintain(ctx context.Context, t *partition, mayUpload bool) (u
 	if k.Log == nil {
 		return false, nil
 	}
+	s.maybeConfirmConflict(ctx)
 	// A failure here, as on a full volume, must not keep the rest from making room.
 	rollErr := k.maybeRoll()
 	if !k.Leads {
