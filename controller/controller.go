@@ -70,7 +70,7 @@ type Config struct {
 	// Voters is needed to change the voters. If it is nil, the quorum stays static.
 	Voters *Voters
 	// Recovered is set if the metadata log was recovered and may lack committed records. It is
-	// called once the controller has committed what that requires.
+	// called once this controller or another one has committed what that requires.
 	Recovered func() error
 }
 
@@ -96,7 +96,7 @@ type Controller struct {
 	fencedBy  struct{ evidence, silence, timeout atomic.Int64 }
 	elections elections
 
-	recoveryDone atomic.Bool // Config.Recovered has been called
+	recovery recovery
 
 	wake chan struct{} // size 1: the queue may have new ops
 
@@ -139,6 +139,9 @@ func New(cfg Config, log Log, images Images, logger zerolog.Logger) *Controller 
 		wake:        make(chan struct{}, 1),
 		predecessor: protocol.NoNode,
 	}
+	if cfg.Recovered != nil {
+		c.recovery.nextProducerID = images.Image().NextProducerID()
+	}
 	if cfg.Probe != nil {
 		c.detector = newDetector(&c.cfg, images, c.fenceGone, c.logger)
 	}
@@ -146,8 +149,9 @@ func New(cfg Config, log Log, images Images, logger zerolog.Logger) *Controller 
 }
 
 // Publish implements replay.Subscriber.
-func (c *Controller) Publish(delta *metadata.Delta, _ *metadata.Image) {
+func (c *Controller) Publish(delta *metadata.Delta, img *metadata.Image) {
 	c.elections.publish(delta)
+	c.followRecovery(img)
 	if c.detector != nil {
 		c.detector.publish(delta)
 	}
