@@ -3,6 +3,7 @@ package role
 import (
 	"github.com/klamm/klamm/broker/internal/tier"
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/protocol"
 )
 
 // newTier sets and returns s.tier, if the broker has a bucket.
@@ -16,7 +17,15 @@ func (s *services) newTier() replica.Tier {
 		AuditBytesPerSecond: s.Config.Value("klamm.remote.audit.bytes.per.second").Int,
 		AuditInterval:       s.duration("klamm.remote.audit.interval.ms"),
 
-		FS: s.FS, Dir: s.Config.Dirs.Metadata, FoundMarker: s.broker.ReportMarker, CatchUp: s.broker.CatchUp,
+		FS: s.FS, Dir: s.Config.Dirs.Metadata, FoundMarker: s.broker.ReportMarker, CatchUp: s.broker.CatchUp, MetadataEpochAt: s.metadataEpochAt,
 	}, s.Log)
 	return s.tier
+}
+
+func (s *services) metadataEpochAt(offset int64) protocol.ControllerEpoch {
+	epoch := s.Metadata.Log.EpochFor(offset)
+	if offset < s.Metadata.Log.LogStartOffset() {
+		return -1
+	}
+	return protocol.ControllerEpoch(epoch)
 }

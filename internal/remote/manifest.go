@@ -34,6 +34,8 @@ type Manifest struct {
 	NextUpload int64 `json:"nextUpload"`
 	// MetadataOffset is what the writer's broker had applied of the metadata log, or 0 if that is unknown.
 	MetadataOffset int64 `json:"metadataOffset,omitempty"`
+	// MetadataEpoch is the controller epoch of the record at MetadataOffset, or 0 if that is unknown.
+	MetadataEpoch protocol.ControllerEpoch `json:"metadataEpoch,omitempty"`
 	// Pages store the first segments. In memory, Segments has those too.
 	Pages    []Page    `json:"pages,omitempty"`
 	Segments []Segment `json:"segments"`

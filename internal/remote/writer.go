@@ -28,8 +28,8 @@ type Writer struct {
 	// CheckStore fails unless the store is the cluster's own. It runs before each fence and manifest
 	// is written, and may be nil.
 	CheckStore func(context.Context) error
-	// MetadataOffset returns that field for the next manifest. It may be nil.
-	MetadataOffset func() int64
+	// MetadataPosition returns MetadataOffset and MetadataEpoch for the next manifest. It may be nil.
+	MetadataPosition func() (int64, protocol.ControllerEpoch)
 	// Head is the result of the last Refresh or commit.
 	Head
 
@@ -211,8 +211,8 @@ func (w *Writer) commit(ctx context.Context, next Manifest) error {
 	if w.Manifest != nil && w.Manifest.ID.Epoch == w.Epoch {
 		next.ID.N = w.Manifest.ID.N + 1
 	}
-	if w.MetadataOffset != nil {
-		next.MetadataOffset = w.MetadataOffset()
+	if w.MetadataPosition != nil {
+		next.MetadataOffset, next.MetadataEpoch = w.MetadataPosition()
 	}
 	w.pending, w.pagesLost = &next, false
 	return w.commitPending(ctx)

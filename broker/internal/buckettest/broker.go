@@ -116,7 +116,7 @@ func (b *Broker) load(ctx context.Context) {
 		Node: b.ID, Store: b.Bucket, Source: c.Source, Logs: b.Logs, Replicas: replicas, TopicConfig: topicConfig,
 		Interval: Interval, DeleteDelay: c.DeleteDelay, ReadBytes: 64 << 20, FS: b.FS, Dir: logDir,
 		AuditBytesPerSecond: 10 << 20, AuditInterval: c.AuditInterval,
-		CatchUp: b.CatchUp, WriterID: b.writerID,
+		CatchUp: b.CatchUp, WriterID: b.writerID, MetadataEpochAt: c.metadataEpochAt,
 		FoundMarker: func(id protocol.UUID) { b.tasks.Go(func() { c.markStore(id) }) },
 	}, log)
 	b.Replicas = replica.NewManager(replica.Config{Node: b.ID, Store: replica.NewStore(b.Logs), TopicConfig: topicConfig, Tier: b.Tier}, log)

@@ -34,3 +34,18 @@ func (c *Cluster) RecoverMetadata() {
 	delta := c.replay(c.Image(), records)
 	c.image.Store(delta.Apply(c.Image().Offset()+int64(len(records)), c.Image().Epoch(), 0))
 }
+
+// ElectController begins a controller epoch. No broker may be running.
+func (c *Cluster) ElectController() {
+	img := c.Image()
+	c.epochStart = img.Offset() + 1
+	c.image.Store(c.replay(img, nil).Apply(c.epochStart, img.Epoch()+1, 0))
+}
+
+// metadataEpochAt behaves as a metadata log that begins with the current controller epoch.
+func (c *Cluster) metadataEpochAt(offset int64) protocol.ControllerEpoch {
+	if offset < c.epochStart {
+		return -1
+	}
+	return c.Image().Epoch()
+}

@@ -46,6 +46,7 @@ type Cluster struct {
 	AuditInterval time.Duration
 
 	image       atomic.Pointer[metadata.Image]
+	epochStart  int64 // the first offset of the controller epoch
 	producerIDs producerIDs
 
 	applying sync.Mutex // keeps the changes of the metadata in order, and is taken before mu

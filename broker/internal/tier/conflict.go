@@ -211,19 +211,38 @@ func (s *Service) maybeConfirmConflict(ctx context.Context) {
 
 var errMetadataWentBack = errors.New("the manifest is newer than the metadata")
 
-func (s *Service) metadataOffset() int64 { return s.image.Load().Offset() }
+func (s *Service) metadataPosition() (int64, protocol.ControllerEpoch) {
+	img := s.image.Load()
+	return img.Offset(), img.Epoch()
+}
 
-// checkMetadataOffset fails if the manifest's writer had metadata that the controller lacks. That shows
+// checkMetadataPosition fails if the manifest's writer had metadata that the controller lacks. That shows
 // a snapshot of a running cluster, whose first election passes the epochs in the bucket.
-func (k task) checkMetadataOffset(ctx context.Context) error {
+func (k task) checkMetadataPosition(ctx context.Context) error {
 	m := k.t.writer.Manifest
-	if m == nil || m.MetadataOffset <= k.s.metadataOffset() || k.LeaderEpoch >= m.ID.Epoch+recoveredEpochs || k.s.cfg.CatchUp == nil {
+	if m == nil || k.LeaderEpoch >= m.ID.Epoch+recoveredEpochs || k.s.cfg.CatchUp == nil || k.s.checkHasMetadataOf(m) == nil {
 		return nil
 	}
-	if err := k.s.catchUp(ctx); err != nil || m.MetadataOffset <= k.s.metadataOffset() {
+	if err := k.s.catchUp(ctx); err != nil {
 		return err
 	}
-	return fmt.Errorf("%w: it was written at metadata offset %d, and the controller is at %d", errMetadataWentBack, m.MetadataOffset, k.s.metadataOffset())
+	return k.s.checkHasMetadataOf(m)
+}
+
+// checkHasMetadataOf fails if this broker has not applied the last record that a manifest's writer had.
+func (s *Service) checkHasMetadataOf(m *remote.Manifest) error {
+	if applied := s.image.Load().Offset(); m.MetadataOffset > applied {
+		return fmt.Errorf("%w: it was written at metadata offset %d, and the controller is at %d", errMetadataWentBack, m.MetadataOffset, applied)
+	}
+	if m.MetadataEpoch <= 0 || s.cfg.MetadataEpochAt == nil {
+		return nil
+	}
+	// The elections at a copy's start can pass the offset, but they follow that of a controller.
+	if own := s.cfg.MetadataEpochAt(m.MetadataOffset); own > m.MetadataEpoch {
+		return fmt.Errorf("%w: it was written at metadata offset %d in controller epoch %d, and this cluster has epoch %d there",
+			errMetadataWentBack, m.MetadataOffset, m.MetadataEpoch, own)
+	}
+	return nil
 }
 
 func (s *Service) catchUp(ctx context.Context) error {

@@ -94,21 +94,29 @@ func TestAnOlderCopyRefusesProducersUntilItsMetadataIsRecovered(t *testing.T) {
 }
 
 func TestACopyOfARunningClusterDoesNotFenceIt(t *testing.T) {
-	buckettest.Run(t, func(t *testing.T, c *buckettest.Cluster) {
-		original, clone := cloned(c)
-		original.broker.Start()
-		for range 10 { // stands for the records that an idle controller writes
-			c.Configure("klamm.backup.interval.ms=0")
-		}
-		original.Write("c d")
-		original.AwaitOffloaded(3, original.broker)
+	for name, recordsOfTheStart := range map[string]int{"below its metadata offset": 0, "above its metadata offset": 20} {
+		t.Run(name, func(t *testing.T) {
+			buckettest.Run(t, func(t *testing.T, c *buckettest.Cluster) {
+				original, clone := cloned(c)
+				original.broker.Start()
+				for range 10 { // stands for the records that an idle controller writes
+					c.Configure("klamm.backup.interval.ms=0")
+				}
+				original.Write("c d")
+				original.AwaitOffloaded(3, original.broker)
 
-		clone.start()
-		clone.wantStopped()
-		original.Write("e")
-		original.AwaitOffloaded(4, original.broker)
-		c.Must(original.broker.Tier.Status().Conflict)
-	})
+				clone.Cluster().ElectController()
+				for range recordsOfTheStart {
+					clone.Cluster().Configure("klamm.backup.interval.ms=0")
+				}
+				clone.start()
+				clone.wantStopped()
+				original.Write("e")
+				original.AwaitOffloaded(4, original.broker)
+				c.Must(original.broker.Tier.Status().Conflict)
+			})
+		})
+	}
 }
 
 func TestALeaderAwaitsItsManifestAfterARecoveryOfTheMetadata(t *testing.T) {

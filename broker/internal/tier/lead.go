@@ -25,7 +25,7 @@ func (k task) openWriter() {
 	if t := k.t; t.writer == nil || t.writer.Epoch != k.LeaderEpoch {
 		t.writer = &remote.Writer{
 			Partition: t.folder, Epoch: k.LeaderEpoch, Head: remote.Head{Manifest: t.known()},
-			WriterID: k.s.cfg.WriterID, CheckStore: k.s.CheckStore, MetadataOffset: k.s.metadataOffset,
+			WriterID: k.s.cfg.WriterID, CheckStore: k.s.CheckStore, MetadataPosition: k.s.metadataPosition,
 		}
 		t.comparedTo = 0
 		t.collectAt, t.lostManifestErr = time.Now().Add(min(k.s.cfg.DeleteDelay, k.s.cfg.SweepInterval)), nil
@@ -102,7 +102,7 @@ func (k task) confirmHead(ctx context.Context) error {
 func (k task) refresh(ctx context.Context) error {
 	err := k.t.writer.Refresh(ctx)
 	if err == nil {
-		err = k.checkMetadataOffset(ctx)
+		err = k.checkMetadataPosition(ctx)
 	}
 	if err == nil {
 		k.t.publish()

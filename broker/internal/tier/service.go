@@ -38,6 +38,9 @@ type Config struct {
 	// CatchUp waits until Apply has had all that the controller had committed before the call. Without
 	// it, a leader takes every fence for that of a successor.
 	CatchUp func(context.Context) error
+	// MetadataEpochAt returns the epoch of an applied record of the metadata log, or −1 if the log no
+	// longer has it. It may be nil.
+	MetadataEpochAt func(offset int64) protocol.ControllerEpoch
 	// WriterID marks this process's writes. Default: a random one.
 	WriterID protocol.UUID
 	// Interval is the time between two rounds of tasks (remote.log.manager.task.interval.ms).
