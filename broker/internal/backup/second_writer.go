@@ -18,32 +18,33 @@ const recoveredProducerIDs = 1 << 31
 
 // writerIn describes this broker, as the coordinator of a point with that metadata.
 func (s *Service) writerIn(img *metadata.Image) point.Writer {
-	w := point.Writer{Broker: s.cfg.Node, MetadataOffset: img.Offset(), NextProducerID: img.NextProducerID()}
+	w := point.Writer{Broker: s.cfg.Node, MetadataOffset: img.Offset(), MetadataEpoch: img.Epoch(), NextProducerID: img.NextProducerID()}
 	if b, registered := img.Broker(s.cfg.Node); registered {
 		w.BrokerEpoch, w.Incarnation = b.Epoch, b.IncarnationID.String()
 	}
 	return w
 }
 
-// isForeign reports whether a writer had metadata that is not in an image's history. Points of earlier
+// isForeign reports whether a writer had metadata that is not in this cluster's history. Points of earlier
 // releases name no writer. A recovery of the metadata chooses the copy that continues.
-func isForeign(w point.Writer, img *metadata.Image) bool {
+func (s *Service) isForeign(w point.Writer) bool {
+	img := s.cfg.Broker.Image()
 	if w == (point.Writer{}) || img.NextProducerID() >= w.NextProducerID+recoveredProducerIDs {
 		return false
 	}
 	b, registered := img.Broker(w.Broker)
-	return w.MetadataOffset > img.Offset() ||
+	return w.MetadataOffset > img.Offset() || s.cfg.Tier.HasLaterEpochAt(w.MetadataOffset, w.MetadataEpoch) ||
 		registered && (b.Epoch < w.BrokerEpoch || b.Epoch == w.BrokerEpoch && b.IncarnationID.String() != w.Incarnation)
 }
 
 // checkWriter fails if a point must not be continued, because another copy of the cluster has taken it.
 func (s *Service) checkWriter(ctx context.Context, previous *point.Point) error {
-	if !isForeign(previous.Writer, s.cfg.Broker.Image()) {
+	if !s.isForeign(previous.Writer) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, controllerTimeout)
 	defer cancel()
-	if err := s.cfg.Broker.CatchUp(ctx); err != nil || !isForeign(previous.Writer, s.cfg.Broker.Image()) {
+	if err := s.cfg.Broker.CatchUp(ctx); err != nil || !s.isForeign(previous.Writer) {
 		return err
 	}
 	return fmt.Errorf("%w (the point %s has metadata that the controller lacks); stop every other copy of the cluster, then stop this one and run klamm metadata recover --skip-epochs",

@@ -40,3 +40,26 @@ func TestASecondClusterDoesNotExtendTheChainOfPoints(t *testing.T) {
 		wantAtomic(t, c.NextPoint())
 	})
 }
+
+func TestACopyWhoseStartPassesTheMetadataOffsetTakesNoPoint(t *testing.T) {
+	buckettest.Run(t, func(t *testing.T, c *buckettest.Cluster) {
+		b := c.Start(1)
+		topic := c.CreateTopic("t", "", b)
+		c.Configure(buckettest.BackupOn)
+		c.NextPoint()
+		b.Stop()
+		cloneTopic, clone := topic.Clone(b)
+		b.Start()
+		c.NextPoint()
+
+		cloneTopic.Cluster().ElectController()
+		for range 20 { // stands for the elections at its start
+			cloneTopic.Cluster().Configure(buckettest.BackupOn)
+		}
+		clone.Start()
+		c.Pass(time.Minute)
+		c.WantError(clone.Backup.Status().Failure.Err, "a second writer")
+		c.NextPoint()
+		c.Must(b.Backup.Status().Failure.Err)
+	})
+}

@@ -234,15 +234,17 @@ func (s *Service) checkHasMetadataOf(m *remote.Manifest) error {
 	if applied := s.image.Load().Offset(); m.MetadataOffset > applied {
 		return fmt.Errorf("%w: it was written at metadata offset %d, and the controller is at %d", errMetadataWentBack, m.MetadataOffset, applied)
 	}
-	if m.MetadataEpoch <= 0 || s.cfg.MetadataEpochAt == nil {
-		return nil
-	}
-	// The elections at a copy's start can pass the offset, but they follow that of a controller.
-	if own := s.cfg.MetadataEpochAt(m.MetadataOffset); own > m.MetadataEpoch {
-		return fmt.Errorf("%w: it was written at metadata offset %d in controller epoch %d, and this cluster has epoch %d there",
-			errMetadataWentBack, m.MetadataOffset, m.MetadataEpoch, own)
+	if s.HasLaterEpochAt(m.MetadataOffset, m.MetadataEpoch) {
+		return fmt.Errorf("%w: it was written at metadata offset %d in controller epoch %d, and this cluster has a later epoch there",
+			errMetadataWentBack, m.MetadataOffset, m.MetadataEpoch)
 	}
 	return nil
+}
+
+// HasLaterEpochAt reports whether the metadata log contradicts a writer that had a controller epoch at
+// an applied offset. The elections at a copy's start can pass that offset, but they follow that of a controller.
+func (s *Service) HasLaterEpochAt(offset int64, epoch protocol.ControllerEpoch) bool {
+	return epoch > 0 && s.cfg.MetadataEpochAt != nil && s.cfg.MetadataEpochAt(offset) > epoch
 }
 
 func (s *Service) catchUp(ctx context.Context) error {

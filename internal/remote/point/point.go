@@ -44,11 +44,12 @@ type Point struct {
 // Writer is the coordinator that has taken a point, and its place in the history of the metadata. It
 // lets a copy of the cluster recognize the points of another.
 type Writer struct {
-	Broker         protocol.NodeID      `json:"broker"`
-	BrokerEpoch    protocol.BrokerEpoch `json:"brokerEpoch"`
-	Incarnation    string               `json:"incarnation"`
-	MetadataOffset int64                `json:"metadataOffset"`
-	NextProducerID int64                `json:"nextProducerId"`
+	Broker         protocol.NodeID          `json:"broker"`
+	BrokerEpoch    protocol.BrokerEpoch     `json:"brokerEpoch"`
+	Incarnation    string                   `json:"incarnation"`
+	MetadataOffset int64                    `json:"metadataOffset"`
+	MetadataEpoch  protocol.ControllerEpoch `json:"metadataEpoch,omitempty"`
+	NextProducerID int64                    `json:"nextProducerId"`
 }
 
 // Flaw is a reason why a point is not atomic.
