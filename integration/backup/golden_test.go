@@ -16,7 +16,7 @@ import (
 	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
-// The golden buckets are kept for good. This command has written them:
+// The golden buckets never change. This command has written them:
 //
 //	KLAMM=$(scripts/released cd980a53)/bin/klamm go test -tags integration ./integration/backup -run TestWriteGoldenBuckets -golden testdata/cd980a53
 var golden = flag.String("golden", "", "write the golden buckets to this directory")
