@@ -49,7 +49,7 @@ func TestHealthShowsTheBackupAndItsLostObjects(t *testing.T) {
 		metrics, _ := n.Metrics()
 		return metrics["klamm_backup_lost_objects_total"] > 0 && metrics[`klamm_backup_points_total{kind="atomic"}`] > 0
 	})
-	awaitHealthText(w, true, "of the backup missing or too short")
+	awaitHealthText(w, true, "of the backup missing, archived or damaged")
 }
 
 func TestHealthShowsWhyTheBackupIsStale(t *testing.T) {
