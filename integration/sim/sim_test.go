@@ -54,7 +54,8 @@ func TestMain(m *testing.M) {
 	runtime.GOMAXPROCS(1)
 	debug.SetGCPercent(-1)
 	debug.SetMemoryLimit(maxRunBytes)
-	watchMemory()
+	runtime.GC() // ends any collection that the packages' initialization has started
+	watchMemory(automaticCollections())
 	os.Exit(m.Run())
 }
 
@@ -64,15 +65,20 @@ const maxRunBytes = 4 << 30
 // watchMemory panics with all stacks at the first collection that the memory limit has started.
 // That ends a loop in which no simulated time passes, and which would otherwise exhaust the machine.
 // A goroutine that polled for it would disturb the order of the others.
-func watchMemory() {
+func watchMemory(earlier uint64) {
 	runtime.AddCleanup(new(*int), func(struct{}) {
-		automatic := []metrics.Sample{{Name: "/gc/cycles/automatic:gc-cycles"}}
-		if metrics.Read(automatic); automatic[0].Value.Uint64() > 0 {
+		if automaticCollections() > earlier {
 			debug.SetTraceback("all")
 			panic(fmt.Sprintf("a run has allocated %d MiB; look for a busy loop in these stacks", maxRunBytes>>20))
 		}
-		watchMemory()
+		watchMemory(earlier)
 	}, struct{}{})
+}
+
+func automaticCollections() uint64 {
+	sample := []metrics.Sample{{Name: "/gc/cycles/automatic:gc-cycles"}}
+	metrics.Read(sample)
+	return sample[0].Value.Uint64()
 }
 
 // TestSim runs clusters under random faults. A failure prints its seed; -seed
