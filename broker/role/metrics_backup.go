@@ -9,7 +9,7 @@ var (
 	backupAge    = host.Gauge("klamm_backup_age_seconds", "Age of the newest atomic recovery point that this broker knows.")
 	backupPoints = host.Counter("klamm_backup_points_total", "Recovery points that this broker has taken.")
 	backupHold   = host.Gauge("klamm_backup_last_hold_seconds", "How long the last recovery point paused this broker's transaction coordinators.")
-	backupLost   = host.Counter("klamm_backup_lost_objects_total", "Objects of the backup that this broker has found missing or too short.")
+	backupLost   = host.Counter("klamm_backup_lost_objects_total", "Objects of the backup that this broker has found missing, archived or damaged.")
 )
 
 func (s *services) emitBackup(emit telemetry.Emit) {
