@@ -251,11 +251,20 @@ func (n *network) collect() {
 	n.mu.Unlock()
 	slices.SortStableFunc(out, func(a, b *message) int {
 		return cmp.Or(cmp.Compare(a.from, b.from), cmp.Compare(a.to, b.to), cmp.Compare(a.kind, b.kind),
-			cmp.Compare(a.key, b.key), bytes.Compare(a.body, b.body), a.conn.compare(b.conn))
+			cmp.Compare(a.key, b.key), compareFetches(a, b), bytes.Compare(a.body, b.body), a.conn.compare(b.conn))
 	})
 	for _, m := range out {
 		n.dispatch(m)
 	}
+}
+
+// compareFetches orders the messages of several fetchers between two brokers by their last requests,
+// because their bodies begin with a random session ID.
+func compareFetches(a, b *message) int {
+	if a.key != int16(kmsg.Fetch) {
+		return 0
+	}
+	return a.conn.there.Compare(b.conn.there)
 }
 
 func (n *network) dispatch(m *message) {
