@@ -3,6 +3,7 @@ package share
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -46,9 +47,10 @@ type partition struct {
 	expiry time.Time
 	// letters are durably in the state Archiving.
 	letters []inflight.DeadLetter
-	// version counts the events after which a fetch may find more. waiters wait for the next.
+	// version counts the events after which a fetch may find more. waiters wait for the next,
+	// and are woken in their order, so that a simulation repeats exactly.
 	version uint64
-	waiters map[*replica.Waiter]struct{}
+	waiters []*replica.Waiter
 }
 
 // write is one write to the share coordinator.
@@ -79,7 +81,7 @@ func (c Confirmation) Wait(ctx context.Context) error {
 func newPartition(s *Service, g *group, id sharestate.Partition, log *replica.Partition, epoch protocol.LeaderEpoch) *partition {
 	p := &partition{
 		s: s, group: g, key: sharestate.Key{Group: g.name, Partition: id}, log: log, leaderEpoch: epoch,
-		wake: make(chan struct{}, 1), lettersDue: make(chan struct{}, 1), loading: true, waiters: make(map[*replica.Waiter]struct{}),
+		wake: make(chan struct{}, 1), lettersDue: make(chan struct{}, 1), loading: true,
 		fetched: time.Now(),
 	}
 	p.chargeLocked()
@@ -241,10 +243,10 @@ func (p *partition) changedLocked() {
 
 func (p *partition) wakeWaitersLocked() {
 	p.version++
-	for w := range p.waiters {
+	for _, w := range p.waiters {
 		w.Wake()
 	}
-	clear(p.waiters)
+	p.waiters = slices.Delete(p.waiters, 0, len(p.waiters))
 }
 
 // park wakes w once the version is no longer the one that a plan has seen.
@@ -252,7 +254,7 @@ func (p *partition) park(w *replica.Waiter, seen uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.version == seen {
-		p.waiters[w] = struct{}{}
+		p.waiters = append(p.waiters, w)
 	} else {
 		w.Wake()
 	}
@@ -261,5 +263,5 @@ func (p *partition) park(w *replica.Waiter, seen uint64) {
 func (p *partition) unpark(w *replica.Waiter) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	delete(p.waiters, w)
+	p.waiters = slices.DeleteFunc(p.waiters, func(other *replica.Waiter) bool { return other == w })
 }
