@@ -137,6 +137,26 @@ func TestRecoverLeader(t *testing.T) {
 	}
 }
 
+// A report ends before damaged last records, so a lagging replica can seem to have as much.
+func TestDamagedLastRecordsAreTruncatedOnlyIfAnIntactReplicaIsComplete(t *testing.T) {
+	for _, c := range []struct {
+		replicas []string
+		want     protocol.NodeID
+	}{
+		{[]string{"4/10 damaged", "4/10 incomplete damaged", "4/10 whole"}, 1},
+		{[]string{"4/10 damaged", "4/10 whole", "4/10 whole"}, 2},
+		{[]string{"4/10 damaged", "4/10 incomplete damaged", "4/11"}, 3},
+	} {
+		p := &metadata.Partition{Leader: protocol.NoNode, LeaderEpoch: 5, ELR: []protocol.NodeID{1}, LastKnownELR: []protocol.NodeID{1}}
+		r := replicaRules(t, p, c.replicas)
+		p.FormerISR = p.Replicas
+		got := recoverLeader(protocol.UUID{}, p, targetOf(p), p.ELR, r)
+		if got.leader != c.want || got.lossy {
+			t.Errorf("%q give %+v, want a clean election of broker %d", c.replicas, got, c.want)
+		}
+	}
+}
+
 func TestEmptyAddedReplicaDoesNotMakeAnElectionLossless(t *testing.T) {
 	p := &metadata.Partition{Leader: protocol.NoNode, LeaderEpoch: 5, AddingReplicas: []protocol.NodeID{1}, RemovingReplicas: []protocol.NodeID{2}, FormerISR: []protocol.NodeID{2}}
 	r := replicaRules(t, p, []string{"-1/0 whole", "-1/0 incomplete"})

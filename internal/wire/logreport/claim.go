@@ -23,11 +23,18 @@ type Claim struct {
 // YieldsTo reports whether c must not be elected while later is available, even if its last
 // epoch is higher. A leader can commit records of an earlier epoch without writing any of its
 // own (figure 8 of the Raft paper), so a replica that has left the ISR may hold uncommitted
-// records of a higher epoch in their place. The relation has no cycles, because it follows Rank.
+// records of a higher epoch in their place. The relation has no cycles, because only a complete
+// replica is yielded to, and among those it follows Rank.
 func (c Claim) YieldsTo(later Claim) bool {
+	if later.Complete && !c.Complete && later.endsInDamage() && c.End.Compare(later.End) <= 0 {
+		return true // the election of c would truncate the damaged records, which may be committed
+	}
 	if !later.Complete || later.Rank >= c.Rank {
 		return false
 	}
 	// A high watermark beyond the end of later shows that later is a restored copy.
 	return c.Overwrites(later.Log) || c.MayOverwrite(later.Log) && c.HighWatermark <= later.LEO
 }
+
+// endsInDamage reports whether a complete replica has damaged records beyond its reported End.
+func (c Claim) endsInDamage() bool { return c.State.Has(Damaged) && !c.State.Has(Whole) }
