@@ -136,6 +136,9 @@ func (r *reader) remote(node Node) Remote {
 	if node.IsBroker && r.ms(backupIntervalKey) > 0 && (!wanted || len(problems) > 0 && !explicit) {
 		r.errs = append(r.errs, fmt.Errorf("%s: %s", r.source(backupIntervalKey), backupNeedsStore))
 	}
+	if hourly, daily := r.ms(backupHourlyKey), r.ms(backupDailyKey); node.IsBroker && daily > 0 && daily < hourly {
+		r.errs = append(r.errs, fmt.Errorf("%s: it is below %s, so no hourly point would be kept; exchange the two values, or remove %[2]s", r.source(backupDailyKey), backupHourlyKey))
+	}
 	if len(problems) > 0 {
 		return off
 	}

@@ -106,7 +106,7 @@ var klammKeys = []Key{
 	{Name: sourceAddressingKey, Type: String, Valid: oneOf{"", "auto", "path", "virtual"}, Support: honoured, Doc: "The addressing of the source. Default: klamm.remote.s3.addressing, or auto if the source has another endpoint."},
 	{Name: backupIntervalKey, Type: Int, Default: "0", Valid: zeroOrAtLeast(100), Support: honoured, Doc: "The time between two recovery points of the backup, at least 100; 60000 is recommended. 0 turns the backup off."},
 	{Name: backupHourlyKey, Type: Long, Default: "0", Valid: zeroOrAtLeast(3_600_000), Support: honoured, Doc: "The age from which only the first recovery point of each hour is kept, at least an hour. 0 keeps all."},
-	{Name: backupDailyKey, Type: Long, Default: "0", Valid: zeroOrAtLeast(86_400_000), Support: honoured, Doc: "The age from which only the first recovery point of each day (UTC) is kept, at least a day. 0 keeps the hourly ones, or all."},
+	{Name: backupDailyKey, Type: Long, Default: "0", Valid: zeroOrAtLeast(86_400_000), Support: honoured, Doc: "The age from which only the first recovery point of each day (UTC) is kept, at least a day and at least the hourly age. 0 keeps the hourly ones, or all."},
 	{Name: backupExcludeKey, Type: String, Valid: topicPattern{}, Support: honoured, Doc: "Topics whose whole names match are restored without their records."},
 	{Name: "klamm.metrics.listener", Type: String, Support: honoured, Doc: "HOST:PORT on which Prometheus metrics are served."},
 	{Name: "klamm.metrics.lag.interval.ms", Type: Int, Default: "15000", Valid: atLeast(0), Support: honoured, Doc: "The pause between two measurements of the groups' lag, if klamm.metrics.listener is set. 0 turns them off."},
