@@ -3,6 +3,7 @@ package remote
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -13,8 +14,14 @@ import (
 // Points, manifests and indexes are read whole. Whoever can write to the bucket decides how large they
 // are, so their limit follows the memory of the process, whether that is a node or a command.
 
+// MaxMetadataBytes is the limit of a process with any amount of memory.
+const MaxMetadataBytes = 1 << 30
+
+// ErrTooLarge marks an object that exceeds MetadataLimit. Damage can cause that too.
+var ErrTooLarge = errors.New("if it is intact, give the process more memory")
+
 var (
-	detectedLimit = sync.OnceValue(func() int64 { return min(resources.Detect().MemoryBytes/8, 1<<30) })
+	detectedLimit = sync.OnceValue(func() int64 { return min(resources.Detect().MemoryBytes/8, MaxMetadataBytes) })
 	chosenLimit   atomic.Int64
 )
 
@@ -28,7 +35,7 @@ func SetMetadataLimit(bytes int64) { chosenLimit.Store(bytes) }
 // CheckSize fails if a number of bytes exceeds MetadataLimit.
 func CheckSize(size int64) error {
 	if limit := MetadataLimit(); size > limit {
-		return fmt.Errorf("it needs more than the %d bytes that this process allows; if it is intact, give the process more memory", limit)
+		return fmt.Errorf("it needs more than the %d bytes that this process allows; %w", limit, ErrTooLarge)
 	}
 	return nil
 }

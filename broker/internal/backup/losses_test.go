@@ -1,6 +1,8 @@
 package backup_test
 
 import (
+	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -194,4 +196,39 @@ func TestPointsGetTheTimeOfMostBrokers(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestACoordinatorWithTooLittleMemoryForTheNewestPointKeepsItsHolds(t *testing.T) {
+	defer remote.SetMetadataLimit(0)
+	buckettest.Run(t, func(t *testing.T, c *buckettest.Cluster) {
+		b, topic := withBackup(c)
+		c.NextPoint()
+		var others []*buckettest.Topic
+		for i := range 20 {
+			others = append(others, c.CreateTopic(fmt.Sprint("other", i), "", b))
+		}
+		topic.Write("c")
+		held := c.NextPoint()
+		c.Configure("klamm.backup.exclude.topics=t")
+		c.NextPoint()
+		newest := c.Points()[0]
+		b.Stop()
+
+		for _, other := range others {
+			other.Delete() // the next point would be small enough
+		}
+		remote.SetMetadataLimit(4 << 10)
+		b.Start()
+		c.Pass(3 * delay)
+		c.WantError(b.Backup.Status().Failure.Err, "give the process more memory")
+		if got := c.Points()[0]; got.ID != newest.ID {
+			t.Errorf("the broker has gone on to the point %v", got.ID)
+		}
+
+		remote.SetMetadataLimit(0)
+		if p := c.NextPoint(); !slices.ContainsFunc(p.Holds, func(h point.Hold) bool { return h.Excluded && h.PointMs == held.ID.TimeMs }) {
+			t.Errorf("got the holds %+v, want one of the point of %d", p.Holds, held.ID.TimeMs)
+		}
+		topic.ExpectIn(held, "0:a 1:b 2:c")
+	})
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/klamm/klamm/broker/internal/peer"
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/internal/remote/point"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
@@ -45,7 +46,7 @@ func (s *Service) runRounds(ctx context.Context) {
 		case s.cfg.Tier.Sweeper() != s.cfg.Node:
 			if !informed {
 				_, _, err := s.refresh(ctx) // the age of the newest point shows an error
-				informed = err == nil
+				informed = err == nil || errors.Is(err, remote.ErrTooLarge)
 			}
 		case time.Now().Before(due):
 			pause = time.Until(due)

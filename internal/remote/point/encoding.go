@@ -111,7 +111,8 @@ func (b Backup) Read(ctx context.Context, id ID) (*Point, error) {
 	return p, nil
 }
 
-// Newest returns the newest intact point, or an empty Point. It does not download known again.
+// Newest returns the newest intact point, or an empty Point. It does not download known again. It fails
+// with remote.ErrTooLarge if it lacks the memory for that point, whose holds an older one may not have.
 func (b Backup) Newest(ctx context.Context, known *Point) (*Point, error) {
 	for _, limit := range []int{1, 0} {
 		listed, err := b.points(ctx, limit)
@@ -122,12 +123,56 @@ func (b Backup) Newest(ctx context.Context, known *Point) (*Point, error) {
 			if l.ID == known.ID {
 				return known, nil
 			}
-			if p, err := b.Read(ctx, l.ID); !remote.IsLost(err) {
+			p, err := b.Read(ctx, l.ID)
+			if errors.Is(err, remote.ErrTooLarge) {
+				err = b.explainSize(ctx, l.ID)
+			}
+			if !remote.IsLost(err) {
 				return p, err
 			}
 		}
 	}
 	return new(Point), nil
+}
+
+// explainSize returns the error for a point that seems too large. It streams the object past the gzip
+// checksum, because a changed byte can feign any size.
+func (b Backup) explainSize(ctx context.Context, id ID) error {
+	key := b.Key(id)
+	body, err := b.Store.Get(ctx, key, 0, objectstore.ToEnd)
+	if err != nil {
+		return remote.WithKey(key, err)
+	}
+	defer body.Close()
+	stored := &watchedReader{Reader: io.LimitReader(body, remote.MaxMetadataBytes)}
+	var size int64
+	text, err := gzip.NewReader(stored)
+	if err == nil {
+		size, err = io.Copy(io.Discard, io.LimitReader(text, remote.MaxMetadataBytes+1))
+	}
+	switch {
+	case stored.err != nil:
+		return remote.WithKey(key, stored.err)
+	case err != nil:
+		return invalid(key, err)
+	case size > remote.MaxMetadataBytes:
+		return invalid(key, errors.New("no broker writes so large a point"))
+	}
+	return fmt.Errorf("the newest recovery point, %s, needs more than the %d bytes that this process allows; %w, or else delete the object", key, remote.MetadataLimit(), remote.ErrTooLarge)
+}
+
+// watchedReader keeps the error of a response, so that a broken connection does not look like damage.
+type watchedReader struct {
+	io.Reader
+	err error
+}
+
+func (r *watchedReader) Read(data []byte) (int, error) {
+	n, err := r.Reader.Read(data)
+	if err != nil && err != io.EOF {
+		r.err = err
+	}
+	return n, err
 }
 
 // WritePage stores extents, none of which is a page, and returns the extent that stands for them.

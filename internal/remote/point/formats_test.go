@@ -175,15 +175,17 @@ func TestNewestSkipsDamageButNotALaterVersion(t *testing.T) {
 	}
 }
 
-func TestHugePointsAreSkippedWithinTheMemory(t *testing.T) {
+func TestHugePointsAreRefusedWithinTheMemory(t *testing.T) {
 	const limit = 1 << 20
 	remote.SetMetadataLimit(limit)
 	defer remote.SetMetadataLimit(0)
-	spaces := zipped(bytes.Repeat([]byte(" "), 16*limit))
+	spaces, small := zipped(bytes.Repeat([]byte(" "), 16*limit)), zipped([]byte("{}"))
+	passesChecksum := map[string]bool{"many partitions": true, "spaces": true}
 	for name, data := range map[string][]byte{
 		"many partitions": zipped([]byte(`{"version":1,"content":{"topics":[{"partitions":[{}` + strings.Repeat(",{}", limit/4) + `]}]}}`)),
 		"spaces":          spaces,
 		"a false size":    append(spaces[:len(spaces)-4:len(spaces)-4], 1, 0, 0, 0),
+		"a huge size":     append(small[:len(small)-1:len(small)-1], 1),
 		"extended":        append(zipped([]byte("{}")), make([]byte, 16*limit)...),
 	} {
 		b, _ := golden(t)
@@ -191,12 +193,17 @@ func TestHugePointsAreSkippedWithinTheMemory(t *testing.T) {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
 		_, err := b.Read(t.Context(), ID{TimeMs: 3000})
+		p, newestErr := b.Newest(t.Context(), new(Point))
 		runtime.ReadMemStats(&after)
-		if allocated := after.TotalAlloc - before.TotalAlloc; !errors.Is(err, remote.ErrDamaged) || allocated > 6*limit {
+		if allocated := after.TotalAlloc - before.TotalAlloc; !errors.Is(err, remote.ErrDamaged) || allocated > 2*6*limit {
 			t.Errorf("%s: got %v after allocating %d bytes", name, err, allocated)
 		}
-		if p, err := b.Newest(t.Context(), new(Point)); err != nil || p.ID.TimeMs != 2000 {
-			t.Errorf("%s: got %+v: %v", name, p, err)
+		if passesChecksum[name] {
+			if !errors.Is(newestErr, remote.ErrTooLarge) || remote.IsLost(newestErr) {
+				t.Errorf("%s: got %+v: %v, want a refusal", name, p, newestErr)
+			}
+		} else if newestErr != nil || p.ID.TimeMs != 2000 {
+			t.Errorf("%s: got %+v: %v, want the point before it", name, p, newestErr)
 		}
 	}
 }
