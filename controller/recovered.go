@@ -5,13 +5,10 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/controller/decide"
+	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
-
-// recoveredProducerIDs is a rise of the next producer ID that only a recovery explains. That skips
-// twice as many, with its last record.
-const recoveredProducerIDs = 1 << 31
 
 const recoveryFailed = "the last step of the metadata recovery failed, and will be repeated"
 
@@ -51,7 +48,7 @@ func (c *Controller) followRecovery(img *metadata.Image) {
 		return
 	}
 	_, hasStore := img.RemoteStore()
-	if img.NextProducerID() >= c.recovery.nextProducerID+recoveredProducerIDs || !hasStore && c.isRegisteredIn(img) {
+	if img.NextProducerID() >= c.recovery.nextProducerID+remote.RecoveredProducerIDs || !hasStore && c.isRegisteredIn(img) {
 		c.endRecovery()
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
@@ -32,9 +33,6 @@ type Tier interface {
 // producerGuard is a Tier that can stop the producers of tiered topics. It is called with the
 // partition's lock.
 type producerGuard interface{ RefusesProducers() error }
-
-// recoveredEpochs is the number of leader epochs that a recovery of the metadata skips.
-const recoveredEpochs = 1000
 
 var errNoTier = fmt.Errorf("the records are in remote storage, which this broker is not configured for: %w", protocol.ErrKafkaStorageError)
 
@@ -187,7 +185,7 @@ func (p *Partition) noteTierElection(log partitionLog, after *metadata.Partition
 	case p.role != roleLeader && after.LeaderEpoch > 0:
 		// After a recovery of the metadata, the log may be from the same snapshot as that.
 		last := max(log.EpochFor(log.LEO()-1), 0)
-		p.awaitsManifest = disk.Incomplete() || after.UncleanEpoch > last || oldCopy || after.LeaderEpoch >= last+recoveredEpochs
+		p.awaitsManifest = disk.Incomplete() || after.UncleanEpoch > last || oldCopy || after.LeaderEpoch >= last+remote.SkippedLeaderEpochs
 	}
 }
 

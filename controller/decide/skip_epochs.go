@@ -1,16 +1,11 @@
 package decide
 
 import (
+	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 )
-
-// leaderEpochsSkipped is assumed to exceed the elections of one partition that a recovery can lose.
-const leaderEpochsSkipped = 1000
-
-// producerIDsSkipped is assumed to exceed the producer IDs whose allocation a recovery can lose.
-const producerIDsSkipped = 1 << 32
 
 // SkipLeaderEpochs raises all leader epochs after a recovery of the metadata, if the cluster uses
 // remote storage. The store remembers the lost epochs, and would fence every leader below them.
@@ -31,14 +26,14 @@ func SkipLeaderEpochs(img *metadata.Image, next *protocol.TopicPartition, env En
 			}
 			// A PartitionChange can raise the epoch only by one.
 			rec := p.Record(t.ID)
-			rec.LeaderEpoch += leaderEpochsSkipped
+			rec.LeaderEpoch += remote.SkippedLeaderEpochs
 			rec.PartitionEpoch++
 			records = append(records, rec)
 		}
 	}
 	// The record must name a registered broker, but gives it no ID.
 	for b := range img.Brokers() {
-		return append(records, &record.ProducerIDs{BrokerID: b.ID, BrokerEpoch: b.Epoch, NextProducerID: img.NextProducerID() + producerIDsSkipped}), false
+		return append(records, &record.ProducerIDs{BrokerID: b.ID, BrokerEpoch: b.Epoch, NextProducerID: img.NextProducerID() + remote.SkippedProducerIDs}), false
 	}
 	return records, false
 }

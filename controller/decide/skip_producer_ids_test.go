@@ -3,6 +3,7 @@ package decide
 import (
 	"testing"
 
+	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/metadata/record"
@@ -24,7 +25,7 @@ func TestARecoverySkipsTheProducerIDsThatTheBucketMayKnow(t *testing.T) {
 		&record.RegisterBroker{BrokerID: 1}, &record.ProducerIDs{BrokerID: 1, NextProducerID: 1000})
 	records, _ := SkipLeaderEpochs(img, new(protocol.TopicPartition), Env{})
 	replay(records...)
-	if next := img.NextProducerID(); next != 1000+producerIDsSkipped {
+	if next := img.NextProducerID(); next != 1000+remote.SkippedProducerIDs {
 		t.Errorf("the next producer ID is %d", next)
 	}
 }

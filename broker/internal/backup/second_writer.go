@@ -5,16 +5,13 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/internal/remote/point"
 	"github.com/klamm/klamm/metadata"
 )
 
 // ErrSecondWriter means that the newest point is from another copy of the cluster, or from its future.
 var ErrSecondWriter = errors.New("a second writer has taken recovery points under this cluster's store ID, or the cluster runs on an older copy of its disks")
-
-// recoveredProducerIDs is a rise of the next producer ID that only a recovery of the metadata
-// explains. That skips twice as many.
-const recoveredProducerIDs = 1 << 31
 
 // writerIn describes this broker, as the coordinator of a point with that metadata.
 func (s *Service) writerIn(img *metadata.Image) point.Writer {
@@ -29,7 +26,7 @@ func (s *Service) writerIn(img *metadata.Image) point.Writer {
 // releases name no writer. A recovery of the metadata chooses the copy that continues.
 func (s *Service) isForeign(w point.Writer) bool {
 	img := s.cfg.Broker.Image()
-	if w == (point.Writer{}) || img.NextProducerID() >= w.NextProducerID+recoveredProducerIDs {
+	if w == (point.Writer{}) || img.NextProducerID() >= w.NextProducerID+remote.RecoveredProducerIDs {
 		return false
 	}
 	b, registered := img.Broker(w.Broker)

@@ -3,6 +3,7 @@ package buckettest
 import (
 	"fmt"
 
+	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 )
@@ -26,11 +27,11 @@ func (c *Cluster) RecoverMetadata() {
 	for t := range c.Image().Topics() {
 		for p := range t.Partitions() {
 			rec := p.Record(t.ID)
-			rec.LeaderEpoch, rec.PartitionEpoch = rec.LeaderEpoch+1000, rec.PartitionEpoch+1
+			rec.LeaderEpoch, rec.PartitionEpoch = rec.LeaderEpoch+remote.SkippedLeaderEpochs, rec.PartitionEpoch+1
 			records = append(records, rec)
 		}
 	}
-	records = append(records, &record.ProducerIDs{NextProducerID: c.Image().NextProducerID() + 1<<32})
+	records = append(records, &record.ProducerIDs{NextProducerID: c.Image().NextProducerID() + remote.SkippedProducerIDs})
 	delta := c.replay(c.Image(), records)
 	c.image.Store(delta.Apply(c.Image().Offset()+int64(len(records)), c.Image().Epoch(), 0))
 }

@@ -23,10 +23,6 @@ import (
 // That outlasts restarts, which would otherwise raise the leader epochs above the evidence. It ends
 // with klamm metadata recover, by which an operator chooses the copy that continues.
 
-// recoveredEpochs is a rise of a leader epoch that only a recovery of the metadata explains. That
-// skips twice as many, of which the other copy may have used some.
-const recoveredEpochs = 500
-
 // confirmationDelay exceeds the time for which a replaced controller can take itself for the active one.
 const confirmationDelay = 10 * time.Second
 
@@ -77,7 +73,7 @@ func (c *conflict) isSettled(img *metadata.Image) bool {
 	if c.unconfirmedFence > 0 && (!exists || epoch >= c.unconfirmedFence) {
 		return true
 	}
-	return exists && epoch >= c.epoch+recoveredEpochs
+	return exists && epoch >= c.epoch+remote.RecoveredEpochs
 }
 
 func leaderEpochIn(img *metadata.Image, topic protocol.UUID, index int32) (_ protocol.LeaderEpoch, exists bool) {
@@ -220,7 +216,7 @@ func (s *Service) metadataPosition() (int64, protocol.ControllerEpoch) {
 // a snapshot of a running cluster, whose first election passes the epochs in the bucket.
 func (k task) checkMetadataPosition(ctx context.Context) error {
 	m := k.t.writer.Manifest
-	if m == nil || k.LeaderEpoch >= m.ID.Epoch+recoveredEpochs || k.s.cfg.CatchUp == nil || k.s.checkHasMetadataOf(m) == nil {
+	if m == nil || k.LeaderEpoch >= m.ID.Epoch+remote.RecoveredEpochs || k.s.cfg.CatchUp == nil || k.s.checkHasMetadataOf(m) == nil {
 		return nil
 	}
 	if err := k.s.catchUp(ctx); err != nil {
@@ -285,7 +281,7 @@ func (k task) compareHistory(ctx context.Context) error {
 // operator has since chosen this copy of the cluster. It always fails, so that the task starts again.
 func (k task) maybeOverrule(ctx context.Context, err error) error {
 	d, differs := errors.AsType[*remote.Difference](err)
-	if !differs || k.LeaderEpoch < d.Segment.Log.Epoch+recoveredEpochs {
+	if !differs || k.LeaderEpoch < d.Segment.Log.Epoch+remote.RecoveredEpochs {
 		return err
 	}
 	if !k.t.writer.Settled() {
