@@ -3,8 +3,7 @@ package coordinator
 import (
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
+	"github.com/klamm/klamm/internal/logfile/txnmarker"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/storage"
 )
@@ -53,11 +52,8 @@ type Record struct {
 // MarkerRecord returns the control record that ends a transaction. It must be the only
 // record of its outcome.
 func MarkerRecord(commit bool, coordinatorEpoch int32) Record {
-	key, value := kmsg.ControlRecordKey{Type: kmsg.ControlRecordKeyTypeAbort}, kmsg.EndTxnMarker{CoordinatorEpoch: coordinatorEpoch}
-	if commit {
-		key.Type = kmsg.ControlRecordKeyTypeCommit
-	}
-	return Record{Key: key.AppendTo(nil), Value: value.AppendTo(nil), Control: true}
+	key, value := txnmarker.Marker{Commit: commit, CoordinatorEpoch: coordinatorEpoch}.Record()
+	return Record{Key: key, Value: value, Control: true}
 }
 
 // Outcome is what follows from an event.

@@ -111,11 +111,12 @@ func firstDifference(local, stored []byte) (offset int64, found bool) {
 	return 0, false
 }
 
-// deleteHorizonBit is the attribute of a batch whose tombstones the cleaner has given a deadline.
-const deleteHorizonBit = 0x40
-
 // isOriginal reports whether a batch is as it was appended. Replicas of a topic that was once
 // compacted can have different remains of a batch.
 func isOriginal(b batch.Batch) bool {
-	return !b.IsLegacy() && b.RecordCount() == b.LastOffsetDelta()+1 && b.Attributes()&deleteHorizonBit == 0
+	if b.IsLegacy() {
+		return false
+	}
+	_, cleaned := b.DeleteHorizon()
+	return !cleaned && b.RecordCount() == b.LastOffsetDelta()+1
 }

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/klamm/klamm/broker/internal/txnmarker"
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/logfile/txnmarker"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/storage"

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/broker/coordinator"
-	"github.com/klamm/klamm/broker/internal/txnmarker"
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/logfile/txnmarker"
 	"github.com/klamm/klamm/internal/remote/point"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"

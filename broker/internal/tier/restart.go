@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/klamm/klamm/broker/internal/txnmarker"
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/internal/logfile/producer"
+	"github.com/klamm/klamm/internal/logfile/txnmarker"
 	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/storage"
 )

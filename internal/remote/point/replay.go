@@ -2,7 +2,6 @@ package point
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"sort"
 
@@ -23,7 +22,7 @@ const (
 	// no later commit of its producer applies to it. The restore aborts it at the end of the log.
 	unmarkedBit = 1 << 62
 
-	// These locate the attribute that batch.Batch.IsTransactional reads.
+	// These locate the attribute that batch.Batch.IsTransactional reads. That package cannot clear it.
 	attributesLowByte = 22
 	transactionalBit  = 0x10
 )
@@ -94,16 +93,7 @@ func (b Backup) markerID(ctx context.Context, t *Topic, index int32, txn produce
 	return id, err
 }
 
-// The key of a marker is a version and one of these types.
-const abortType, commitType = 0, 1
-
-func isAbortMarker(b batch.Batch) (aborts bool) {
-	if !b.IsControl() {
-		return false
-	}
-	err := b.Each(func(r batch.Record) error {
-		aborts = len(r.Key) >= 4 && binary.BigEndian.Uint16(r.Key[2:]) == abortType
-		return nil
-	})
-	return err == nil && aborts
+func isAbortMarker(b batch.Batch) bool {
+	marker, ok := producer.ParseMarker(b)
+	return b.IsControl() && ok && marker.Abort
 }

@@ -8,7 +8,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
+	"github.com/klamm/klamm/internal/logfile/txnmarker"
 	"github.com/klamm/klamm/protocol/batch"
 )
 
@@ -181,17 +183,10 @@ func (v *salvager) end(txn *openTransaction, offset int64) error {
 	if !txn.indexed {
 		v.gaps[txn.gap].Hidden = append(v.gaps[txn.gap].Hidden, txn.HiddenTransaction)
 	}
-	key := []byte{0, 0, 0, abortType}
-	if txn.committed {
-		key[3] = commitType
-	}
-	builder := batch.NewBuilder(batch.Options{
-		BaseOffset: offset, Producer: &batch.Producer{ID: txn.ProducerID, Epoch: txn.epoch, BaseSequence: -1}, Transactional: true, Control: true,
-	})
-	builder.Append(batch.Record{Key: key, Value: make([]byte, 6), Timestamp: v.timestampMs}) // the version and the coordinator epoch are 0
-	marker, err := builder.Build()
+	marker, err := txnmarker.Marker{ProducerID: txn.ProducerID, ProducerEpoch: txn.epoch, Commit: txn.committed}.Batch(time.UnixMilli(v.timestampMs), false)
 	if err != nil {
 		return err
 	}
+	batch.Batch(marker).SetBaseOffset(offset)
 	return v.each(marker)
 }

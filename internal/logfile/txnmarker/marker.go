@@ -4,7 +4,8 @@ package txnmarker
 import (
 	"time"
 
-	"github.com/klamm/klamm/broker/coordinator"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/klamm/klamm/protocol/batch"
 )
 
@@ -16,13 +17,22 @@ type Marker struct {
 	Commit           bool
 }
 
+// Record returns the key and the value of the marker's control record.
+func (m Marker) Record() (key, value []byte) {
+	k, v := kmsg.ControlRecordKey{Type: kmsg.ControlRecordKeyTypeAbort}, kmsg.EndTxnMarker{CoordinatorEpoch: m.CoordinatorEpoch}
+	if m.Commit {
+		k.Type = kmsg.ControlRecordKeyTypeCommit
+	}
+	return k.AppendTo(nil), v.AppendTo(nil)
+}
+
 // Batch returns the marker's batch. appendTime is set for a topic with LogAppendTime.
 func (m Marker) Batch(now time.Time, appendTime bool) ([]byte, error) {
 	builder := batch.NewBuilder(batch.Options{
 		Producer:      &batch.Producer{ID: m.ProducerID, Epoch: m.ProducerEpoch, BaseSequence: -1},
 		Transactional: true, Control: true, AppendTime: appendTime,
 	})
-	record := coordinator.MarkerRecord(m.Commit, m.CoordinatorEpoch)
-	builder.Append(batch.Record{Key: record.Key, Value: record.Value, Timestamp: now.UnixMilli()})
+	key, value := m.Record()
+	builder.Append(batch.Record{Key: key, Value: value, Timestamp: now.UnixMilli()})
 	return builder.Build()
 }
