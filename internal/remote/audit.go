@@ -28,9 +28,6 @@ func (p Partition) List(ctx context.Context, prefix string) (Listing, error) {
 	return l, err
 }
 
-// Len returns the number of objects.
-func (l Listing) Len() int { return len(l.objects) }
-
 func (l Listing) check(name string, fits func(size int64) bool) error {
 	switch o, listed := l.objects[name]; {
 	case !listed:
