@@ -23,7 +23,12 @@ func WithBallast(dir string, write func() error) error {
 			return err
 		}
 		path := Ballast.Path(dir)
-		if info, missing := os.Stat(path); missing != nil || info.Size() == 0 || os.Truncate(path, max(info.Size()-ballastStep, 0)) != nil {
+		info, statErr := os.Stat(path)
+		if statErr != nil || info.Size() == 0 {
+			return err
+		}
+		left := max(info.Size()-ballastStep, 0)
+		if truncateErr := os.Truncate(path, left); truncateErr != nil {
 			return err
 		}
 	}
