@@ -85,12 +85,17 @@ type oneOf []string
 
 func (words oneOf) check(key string, v Value) error {
 	if !slices.Contains(words, v.Text) {
-		return invalid(key, v.Text, "String must be one of: "+strings.Join(words, ", "))
+		return invalid(key, v.Text, "String must be one of: "+words.list())
 	}
 	return nil
 }
 
-func (words oneOf) String() string { return "one of " + strings.Join(words, ", ") }
+func (words oneOf) String() string { return "one of " + words.list() }
+
+// list leaves out the empty word, which stands for a key that is not set.
+func (words oneOf) list() string {
+	return strings.Join(slices.DeleteFunc(slices.Clone(words), func(word string) bool { return word == "" }), ", ")
+}
 
 // oneOfFold is oneOf without regard to case.
 type oneOfFold []string
