@@ -69,6 +69,9 @@ func (s *services) describeRestores(img *metadata.Image, selected func(topic str
 	loads := make(map[protocol.UUID][]remotereport.Load)
 	for _, p := range s.restores.Partitions() {
 		load := remotereport.Load{Partition: p.Partition, LeaderEpoch: int32(p.LeaderEpoch), LogEndOffset: p.LEO, Loaded: p.Loaded}
+		if p.Loaded && len(p.Gaps) <= remotereport.MaxGaps {
+			load.ListsGaps, load.Gaps = true, p.Gaps
+		}
 		if p.Failure.Err != nil {
 			load.Error = p.Failure.Err.Error()
 		}

@@ -91,6 +91,21 @@ func TestARestoreListsTheMissingOffsetsThatItAccepts(t *testing.T) {
 	})
 }
 
+func TestARestoreDoesNotListWhatWasLostAfterItsLoad(t *testing.T) {
+	run(t, func(t *testing.T, s *source, c *target) {
+		s.createTopic("events", 1)
+		missing, later := s.produce("events", 2), s.produce("events", 3)
+		s.point()
+		must(t, s.backup.Store.Delete(t.Context(), missing))
+		p, err := c.plan(restore.Options{AcceptMissing: true})
+		must(t, err)
+		c.load.ListsGaps, c.load.Gaps = true, slices.Clone(p.Missing)
+		must(t, s.backup.Store.Delete(t.Context(), later))
+		must(t, p.Run(t.Context(), func(restore.Progress) {}))
+		wantGaps(t, p, "events-0 0-1")
+	})
+}
+
 func TestARestoreDoesNotForgetAGapWhoseObjectHasComeBack(t *testing.T) {
 	run(t, func(t *testing.T, s *source, c *target) {
 		key := s.produce("orders", 2)

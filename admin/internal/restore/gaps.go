@@ -35,7 +35,7 @@ func (p *Plan) planGaps(ctx context.Context) error {
 		damaged = append(damaged, t.Name)
 	}
 	if len(stuck) > 0 {
-		return fmt.Errorf("an earlier run without --accept-missing has created these topics, which cannot be loaded whole: %s; delete them, and run the command again", some(stuck))
+		return fmt.Errorf("an earlier run has created these topics without accepting a gap in them, and they cannot be loaded whole: %s; delete them, and run the command again", some(stuck))
 	}
 	if len(damaged) > 0 {
 		p.warnf("consumers skip the missing offsets without an error, and transactions with records there come back in part: %s", some(damaged))
@@ -46,7 +46,7 @@ func (p *Plan) planGaps(ctx context.Context) error {
 	return nil
 }
 
-// confirmGaps reads the topics with gaps again, because the bucket may have lost more during the load.
+// confirmGaps reads the topics with gaps again, because the bucket may have changed during the load.
 func (p *Plan) confirmGaps(ctx context.Context) error {
 	return p.findGaps(ctx, slices.DeleteFunc(p.topicsIn(loading), func(t *Topic) bool { return !t.salvaged() }))
 }
@@ -88,18 +88,28 @@ func (p *Plan) findGaps(ctx context.Context, topics []*Topic) error {
 	}
 	var mended []string
 	for i, t := range topics {
-		p.Missing, t.MissingOffsets = slices.DeleteFunc(p.Missing, func(g point.Gap) bool { return g.Topic == t.Source }), 0
-		for _, gap := range slices.Concat(found[i]...) {
-			p.Missing, t.MissingOffsets = append(p.Missing, gap), t.MissingOffsets+gap.LastOffset-gap.FirstOffset+1
-		}
-		if t.MissingOffsets < t.accepted {
+		if countOffsets(slices.Concat(found[i]...)) < t.accepted {
 			mended = append(mended, t.Name)
 		}
+		// A log keeps the records that the bucket has lost after their load.
+		for index, gaps := range t.loadedGaps {
+			found[i][index] = gaps
+		}
+		gaps := slices.Concat(found[i]...)
+		p.Missing = slices.DeleteFunc(p.Missing, func(g point.Gap) bool { return g.Topic == t.Source })
+		p.Missing, t.MissingOffsets = append(p.Missing, gaps...), countOffsets(gaps)
 	}
 	if len(mended) > 0 {
 		return fmt.Errorf("the backup has records again that were missing when these topics began to load: %s; delete them, and run the command again", some(mended))
 	}
 	return nil
+}
+
+func countOffsets(gaps []point.Gap) (count int64) {
+	for _, gap := range gaps {
+		count += gap.LastOffset - gap.FirstOffset + 1
+	}
+	return count
 }
 
 // notePositionGaps lists the gaps of the topics that hold the groups' positions.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/klamm/klamm/internal/base/termsafe"
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/remote/point"
 	"github.com/klamm/klamm/metadata"
 )
 
@@ -87,6 +88,7 @@ func (p *Plan) measure(sum *Progress, t *Topic, v *view) {
 		sum.obstacles = append(sum.obstacles, fmt.Sprintf("topic %q was deleted, or another client has created it", t.Name))
 		return
 	}
+	t.loadedGaps = make(map[int32][]point.Gap)
 	for _, current := range e.Partitions {
 		if current.Partition < 0 || int(current.Partition) >= t.Partitions {
 			continue
@@ -95,6 +97,9 @@ func (p *Plan) measure(sum *Progress, t *Topic, v *view) {
 		switch {
 		case t.State == serving || l.Loaded && l.LeaderEpoch == current.LeaderEpoch:
 			sum.LoadedPartitions, l.LogEndOffset = sum.LoadedPartitions+1, source.End
+			if l.ListsGaps && t.salvaged() {
+				t.loadedGaps[current.Partition] = l.Gaps
+			}
 		case v.reports[current.Leader] == nil:
 			sum.obstacles = append(sum.obstacles, fmt.Sprintf("%s-%d has no leader that responds", t.Name, current.Partition))
 		case l.Error != "":

@@ -58,10 +58,12 @@ type Topic struct {
 	// MissingOffsets counts the offsets of the topic's gaps. Plan.Missing lists them, unless the topic already serves.
 	MissingOffsets int64 `json:"missingOffsets"`
 
-	accepted  int64 // MissingOffsets when the topic was created
-	backup    *point.Topic
-	id        protocol.UUID     // in the target, once it is known
-	effective map[string]string // Configs with the target's defaults
+	accepted int64 // MissingOffsets when the topic was created
+	// loadedGaps has the gaps of the partitions whose leaders have listed them.
+	loadedGaps map[int32][]point.Gap
+	backup     *point.Topic
+	id         protocol.UUID     // in the target, once it is known
+	effective  map[string]string // Configs with the target's defaults
 }
 
 // salvaged reports whether the leaders skip missing and damaged objects.

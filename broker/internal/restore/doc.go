@@ -9,6 +9,7 @@
 // are open at the end get a marker, as the point says. Other batches lose their producer.
 // point.Backup.Replay mends the transactions that an earlier restore has left under two IDs.
 // If the origin allows gaps, the leader borrows nothing, and appends what point.Backup.Salvage finds.
+// The log then stands in for objects that are lost after they were loaded, and the leader reports its gaps.
 //
 // The command opens the topic to clients once all leaders report that they are done. The unfenced broker
 // with the lowest ID ends the restore when no manifest has borrowed segments any more. With the

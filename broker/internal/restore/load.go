@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/broker/coordinator"
+	"github.com/klamm/klamm/broker/internal/tier"
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/logfile/txnmarker"
@@ -29,10 +30,12 @@ const (
 type loader struct {
 	replica.TierState
 	target *replica.Partition
+	tier   *tier.Service
 	point  *point.Point
 	source point.Partition
 	// salvage is set if the operator has accepted gaps in the topic.
 	salvage bool
+	gaps    []point.Gap
 
 	leo     int64
 	pending []byte
@@ -55,7 +58,7 @@ func (s *Service) load(ctx context.Context, p *replica.Partition, state *load) e
 	case st.Log == nil || st.LeaderEpoch != state.epoch || !st.Config.Restoring:
 		return protocol.ErrNotLeaderForPartition
 	}
-	l := &loader{TierState: st, target: p, point: from, source: topic.Partitions[index], progressed: func() {
+	l := &loader{TierState: st, target: p, tier: s.cfg.Tier, point: from, source: topic.Partitions[index], progressed: func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		state.failure.Set(nil)
@@ -80,7 +83,11 @@ func (s *Service) load(ctx context.Context, p *replica.Partition, state *load) e
 		return err
 	}
 	defer s.memory.Release(buffers)
-	return l.run(ctx, b, topic)
+	err = l.run(ctx, b, topic)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	state.gaps = l.gaps
+	return err
 }
 
 // awaitBucket gives a new store the time to become usable, so that its first check is not reported as a failure.
@@ -126,7 +133,8 @@ func (l *loader) addBatches(ctx context.Context, from point.Backup, topic *point
 		return from.Replay(ctx, topic, index, loaded, add)
 	}
 	// A salvage begins at the start, because it must know the transactions that are open at a gap.
-	_, err := from.Salvage(ctx, topic, index, add)
+	var err error
+	l.gaps, err = from.ResumeSalvage(ctx, topic, index, l.loaded(ctx), add)
 	return err
 }
 
@@ -142,6 +150,9 @@ func detach(b batch.Batch) error {
 	}
 	return nil
 }
+
+// sourceID returns the ID that the producer of a detached transaction has in the backup.
+func sourceID(id int64) int64 { return (id - point.ProducerIDShift) & math.MaxInt64 }
 
 func (l *loader) add(ctx context.Context, b batch.Batch) error {
 	if len(l.pending) == 0 && l.isEmpty() {
@@ -218,7 +229,7 @@ func (l *loader) endTransactions(ctx context.Context) error {
 	for _, t := range l.Log.OpenTransactions() {
 		marker, err := txnmarker.Marker{
 			ProducerID: t.ProducerID, ProducerEpoch: t.ProducerEpoch, CoordinatorEpoch: max(t.CoordinatorEpoch, 0),
-			Commit: l.point.Commits(l.source, (t.ProducerID-point.ProducerIDShift)&math.MaxInt64),
+			Commit: l.point.Commits(l.source, sourceID(t.ProducerID)),
 		}.Batch(l.point.ID.Time(), l.Config.AppendTime)
 		if err == nil {
 			batch.Batch(marker).SetBaseOffset(l.leo)

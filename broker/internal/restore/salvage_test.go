@@ -20,23 +20,31 @@ func salvage(source *buckettest.Cluster, topic *buckettest.Topic, p *point.Point
 	source.T.Helper()
 	gaps, err := source.Stored().Salvage(source.T.Context(), p.Topic(topic.ID.String()), 0, batch.Batch.CheckCRC)
 	source.Must(err)
+	expectGaps(source, gaps, wantGaps)
+	c := newTarget(source)
+	return c, beginSalvage(c, topic, p, configs, c.Start(1), c.Start(2)).Open()
+}
+
+func expectGaps(c *buckettest.Cluster, gaps []point.Gap, want string) {
+	c.T.Helper()
 	var got []string
 	for _, g := range gaps {
 		got = append(got, fmt.Sprintf("%d-%d%v", g.FirstOffset, g.LastOffset, g.Hidden))
 	}
-	if strings.Join(got, " ") != wantGaps {
-		source.T.Errorf("got the gaps %s, want %s", got, wantGaps)
+	if strings.Join(got, " ") != want {
+		c.T.Errorf("got the gaps %s, want %s", got, want)
 	}
+}
 
-	c := newTarget(source)
-	leader, follower := c.Start(1), c.Start(2)
+// beginSalvage creates a topic whose origin allows gaps.
+func beginSalvage(c *buckettest.Cluster, topic *buckettest.Topic, p *point.Point, configs string, leader, follower *buckettest.Broker) *buckettest.Topic {
 	leader.Stop()
 	restored := c.BeginRestore(topic, p, "t", configs, leader, follower)
 	origin := c.Image().Origin("t")
 	origin.Point = p.ID.OriginName(1)
 	c.Apply(&record.Config{ResourceType: metadata.ResourceTopic, ResourceName: "t", Name: metadata.OriginConfig, Value: new(origin.String())})
 	leader.Start()
-	return c, restored.Open()
+	return restored
 }
 
 // loseExtent takes a point after each of three steps, and deletes the objects of the second.

@@ -63,6 +63,7 @@ type load struct {
 	running, done bool
 	retryAt       time.Time
 	failure       tier.Failure
+	gaps          []point.Gap
 }
 
 // New returns a service that does nothing until it runs.
@@ -190,6 +191,8 @@ type PartitionStatus struct {
 	// Loaded is set once all in-sync replicas have all records.
 	Loaded  bool
 	Failure tier.Failure
+	// Gaps are those of the log, once it is loaded.
+	Gaps []point.Gap
 }
 
 // Partitions makes no request.
@@ -202,7 +205,7 @@ func (s *Service) Partitions() (all []PartitionStatus) {
 	s.mu.Unlock()
 	for p, l := range loads {
 		if st := p.TierState(); st.Leads && st.Log != nil && st.LeaderEpoch == l.epoch {
-			all = append(all, PartitionStatus{p.TopicPartition(), p.TopicID(), l.epoch, st.Log.LEO(), l.done && p.FullyReplicated(l.epoch), l.failure})
+			all = append(all, PartitionStatus{p.TopicPartition(), p.TopicID(), l.epoch, st.Log.LEO(), l.done && p.FullyReplicated(l.epoch), l.failure, l.gaps})
 		}
 	}
 	slices.SortFunc(all, func(a, b PartitionStatus) int { return a.Compare(b.TopicPartition) })

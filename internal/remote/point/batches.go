@@ -99,7 +99,7 @@ type splitter struct {
 	next, end int64
 	each      func(batch.Batch) error
 	// lost, if set, takes the offsets that a missing or damaged object had, and reading continues.
-	lost func(base, end int64, cause error)
+	lost func(base, end int64, cause error) error
 
 	// These describe the tiered segment that has the current batch. index is nil for an extent.
 	segment remote.Segment
@@ -112,8 +112,8 @@ func (s *splitter) skipLost(base, end int64, err error) error {
 		return err
 	}
 	if base = max(base, s.next); base < end {
-		s.lost(base, end, err)
 		s.next = end
+		return s.lost(base, end, err)
 	}
 	return nil
 }

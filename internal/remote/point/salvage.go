@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/internal/logfile/txnmarker"
+	"github.com/klamm/klamm/internal/wire/remotereport"
 	"github.com/klamm/klamm/protocol/batch"
 )
 
@@ -38,24 +39,7 @@ func ParseOrigin(name string) (_ ID, missing int64, _ error) {
 }
 
 // Gap is a range of offsets whose objects are missing or damaged.
-type Gap struct {
-	// Topic is the name in the backup.
-	Topic       string `json:"topic"`
-	Partition   int32  `json:"partition"`
-	FirstOffset int64  `json:"firstOffset"`
-	LastOffset  int64  `json:"lastOffset"`
-	// Reason describes the first of the objects.
-	Reason string `json:"reason"`
-	// Hidden are the transactions that the gap has aborted, although they may have been committed.
-	Hidden []HiddenTransaction `json:"hidden,omitempty"`
-}
-
-// HiddenTransaction spans the records of one producer that read_committed consumers do not get.
-type HiddenTransaction struct {
-	ProducerID  int64 `json:"producerId"`
-	FirstOffset int64 `json:"firstOffset"`
-	LastOffset  int64 `json:"lastOffset"`
-}
+type Gap = remotereport.Gap
 
 // Salvage is Replay from the start of a partition, but continues after missing and damaged objects.
 // It fills each gap with empty batches, and returns the gaps.
@@ -65,14 +49,21 @@ type HiddenTransaction struct {
 // if the index of a tiered segment says so. If the gap is too small for all markers, the remaining
 // producers' next markers become aborts.
 func (b Backup) Salvage(ctx context.Context, t *Topic, index int32, each func(batch.Batch) error) ([]Gap, error) {
-	v := &salvager{each: each, open: make(map[int64]*openTransaction), timestampMs: -1}
-	s := &splitter{lost: func(base, end int64, cause error) {
-		if v.pending == nil {
-			v.pending = &Gap{Topic: t.Name, Partition: index, FirstOffset: base, Reason: cause.Error()}
-		}
-		v.pending.LastOffset = end - 1
-	}}
+	return b.ResumeSalvage(ctx, t, index, Loaded{}, each)
+}
+
+// ResumeSalvage is Salvage for a log that has the first batches already, and takes only those after
+// them. The log stands in for the objects that were lost since, so the gaps are those of the log.
+func (b Backup) ResumeSalvage(ctx context.Context, t *Topic, index int32, loaded Loaded, each func(batch.Batch) error) ([]Gap, error) {
+	v := &salvager{loaded: loaded, each: each, open: make(map[int64]*openTransaction), timestampMs: -1}
+	s := new(splitter)
+	s.lost = func(base, end int64, cause error) error {
+		return v.lose(Gap{Topic: t.Name, Partition: index, FirstOffset: base, LastOffset: end - 1, Reason: cause.Error()}, s)
+	}
 	err := b.replay(ctx, t, index, s, func(next batch.Batch) error {
+		if next.NextOffset() > loaded.End {
+			v.adoptOpen()
+		}
 		if err := v.fill(next.BaseOffset()); err != nil {
 			return err
 		}
@@ -86,18 +77,21 @@ func (b Backup) Salvage(ctx context.Context, t *Topic, index int32, each func(ba
 
 // salvager follows the open transactions of a partition.
 type salvager struct {
-	each func(batch.Batch) error
-	open map[int64]*openTransaction
-	gaps []Gap
+	loaded Loaded
+	each   func(batch.Batch) error
+	open   map[int64]*openTransaction
+	gaps   []Gap
 	// pending is a gap whose end is not known yet.
 	pending *Gap
+	// afterGap is set from the end of a gap until the transactions that are still open have been cut.
+	afterGap bool
 	// timestampMs is that of the last batch. The batches of a gap take it, so that they change neither
 	// retention nor the search by time.
 	timestampMs int64
 }
 
 type openTransaction struct {
-	HiddenTransaction
+	remotereport.HiddenTransaction
 	epoch int16
 	// indexed is set if an index has the outcome, which committed is then.
 	indexed, committed bool
@@ -106,21 +100,66 @@ type openTransaction struct {
 	gap int
 }
 
+// gapCoordinatorEpoch tells the markers in a gap from those that a coordinator has written. No
+// coordinator writes to the producer IDs of a restore, so it fences none.
+const gapCoordinatorEpoch = math.MaxInt32
+
+// lose takes the offsets of an object that is missing or damaged.
+func (v *salvager) lose(lost Gap, from *splitter) error {
+	if err := v.passLoaded(lost, from); err != nil || lost.LastOffset < v.loaded.End {
+		return err
+	}
+	v.adoptOpen()
+	if v.pending == nil {
+		lost.FirstOffset = max(lost.FirstOffset, v.loaded.End)
+		v.pending = &lost
+	}
+	v.pending.LastOffset = lost.LastOffset
+	return nil
+}
+
+// list adds a gap to the result, or extends the one that it continues.
+func (v *salvager) list(gap Gap) {
+	if last := len(v.gaps) - 1; last >= 0 && v.gaps[last].LastOffset+1 == gap.FirstOffset {
+		v.gaps[last].LastOffset = gap.LastOffset
+	} else {
+		v.gaps = append(v.gaps, gap)
+	}
+	v.afterGap = true
+	for _, txn := range v.open {
+		txn.gap = len(v.gaps) - 1
+	}
+}
+
+// cutOpen notes the transactions for whose markers the last gap has had no room.
+func (v *salvager) cutOpen() {
+	if !v.afterGap {
+		return
+	}
+	v.afterGap = false
+	for _, txn := range v.open {
+		txn.cut, txn.indexed, txn.committed = true, false, false
+	}
+}
+
 // pass notes the transaction of an intact batch, and passes the batch on.
 func (v *salvager) pass(b batch.Batch, from *splitter) error {
+	v.cutOpen()
 	v.timestampMs = b.MaxTimestamp()
 	switch txn := v.open[b.ProducerID()]; {
 	case !b.IsTransactional():
 	case b.IsControl() && txn != nil && txn.cut:
-		return v.end(txn, b.BaseOffset())
+		return v.end(txn, b.BaseOffset(), 0)
 	case b.IsControl():
 		delete(v.open, b.ProducerID())
 	case txn != nil:
 		txn.LastOffset, txn.epoch = b.LastOffset(), b.ProducerEpoch()
 	default:
-		txn = &openTransaction{HiddenTransaction: HiddenTransaction{b.ProducerID(), b.BaseOffset(), b.LastOffset()}, epoch: b.ProducerEpoch()}
+		txn = &openTransaction{epoch: b.ProducerEpoch()}
+		txn.ProducerID, txn.FirstOffset, txn.LastOffset = b.ProducerID(), b.BaseOffset(), b.LastOffset()
 		// Replay leaves only the aborted batches of a restored segment transactional.
-		if txn.indexed = from.index != nil; txn.indexed && !from.segment.Restored {
+		txn.indexed = from.index != nil && b.BaseOffset() < from.segment.End
+		if txn.indexed && !from.segment.Restored {
 			_, aborted := abortedIn(from.index, b)
 			txn.committed = !aborted
 		}
@@ -140,7 +179,7 @@ func (v *salvager) fill(limit int64) error {
 		return nil
 	}
 	gap.LastOffset = min(gap.LastOffset, limit-1)
-	v.gaps = append(v.gaps, *gap)
+	v.list(*gap)
 	open := v.oldestFirst()
 	markersFrom := max(gap.LastOffset+1-int64(len(open)), gap.FirstOffset)
 	for base := gap.FirstOffset; base < markersFrom; base += math.MaxInt32 {
@@ -154,11 +193,8 @@ func (v *salvager) fill(limit int64) error {
 			return err
 		}
 	}
-	for i, txn := range open {
-		txn.gap = len(v.gaps) - 1
-		if offset := markersFrom + int64(i); offset > gap.LastOffset {
-			txn.cut, txn.indexed, txn.committed = true, false, false
-		} else if err := v.end(txn, offset); err != nil {
+	for i, txn := range open[:gap.LastOffset+1-markersFrom] {
+		if err := v.end(txn, markersFrom+int64(i), gapCoordinatorEpoch); err != nil {
 			return err
 		}
 	}
@@ -168,22 +204,30 @@ func (v *salvager) fill(limit int64) error {
 // finish fills a gap at the end, and aborts the transactions that still wait for that.
 func (v *salvager) finish(end int64) error {
 	err := v.fill(end)
+	v.cutOpen()
 	for _, txn := range v.oldestFirst() {
 		if err == nil && txn.cut {
-			err = v.end(txn, end)
+			err = v.end(txn, end, 0)
 			end++
 		}
 	}
 	return err
 }
 
-// end passes on a marker for a transaction that a gap has interrupted.
-func (v *salvager) end(txn *openTransaction, offset int64) error {
+// forget removes a transaction that a gap has interrupted, and lists it if its outcome is unknown.
+func (v *salvager) forget(txn *openTransaction) {
 	delete(v.open, txn.ProducerID)
 	if !txn.indexed {
 		v.gaps[txn.gap].Hidden = append(v.gaps[txn.gap].Hidden, txn.HiddenTransaction)
 	}
-	marker, err := txnmarker.Marker{ProducerID: txn.ProducerID, ProducerEpoch: txn.epoch, Commit: txn.committed}.Batch(time.UnixMilli(v.timestampMs), false)
+}
+
+// end passes on a marker for a transaction that a gap has interrupted.
+func (v *salvager) end(txn *openTransaction, offset int64, coordinatorEpoch int32) error {
+	v.forget(txn)
+	marker, err := txnmarker.Marker{
+		ProducerID: txn.ProducerID, ProducerEpoch: txn.epoch, CoordinatorEpoch: coordinatorEpoch, Commit: txn.committed,
+	}.Batch(time.UnixMilli(v.timestampMs), false)
 	if err != nil {
 		return err
 	}

@@ -33,4 +33,30 @@ type Load struct {
 	// Loaded is set once all in-sync replicas have all records.
 	Loaded bool   `json:"loaded"`
 	Error  string `json:"error,omitempty"`
+	// ListsGaps is set if the partition is loaded, and Gaps are all that its log has.
+	ListsGaps bool  `json:"listsGaps,omitempty"`
+	Gaps      []Gap `json:"gaps,omitempty"`
+}
+
+// MaxGaps limits the gaps of a Load. It lists none of a partition that has more.
+const MaxGaps = 100
+
+// Gap is a range of offsets whose objects are missing or damaged.
+type Gap struct {
+	// Topic is the name in the backup.
+	Topic       string `json:"topic"`
+	Partition   int32  `json:"partition"`
+	FirstOffset int64  `json:"firstOffset"`
+	LastOffset  int64  `json:"lastOffset"`
+	// Reason describes the first of the objects.
+	Reason string `json:"reason"`
+	// Hidden are the transactions that the gap has aborted, although they may have been committed.
+	Hidden []HiddenTransaction `json:"hidden,omitempty"`
+}
+
+// HiddenTransaction spans the records of one producer that read_committed consumers do not get.
+type HiddenTransaction struct {
+	ProducerID  int64 `json:"producerId"`
+	FirstOffset int64 `json:"firstOffset"`
+	LastOffset  int64 `json:"lastOffset"`
 }
