@@ -119,8 +119,16 @@ soak-nemesis-controls: SCENARIO = 101-200
 soak-nemesis-1 soak-nemesis-2 soak-nemesis-controls: build
 	$(SOAK) -v ./integration/nemesis -scenario $(SCENARIO)
 
-$(addprefix soak-,$(FEATURES)): soak-%: build
+ON_STORES := backup tiering
+$(addprefix soak-,$(filter-out $(ON_STORES),$(FEATURES))): soak-%: build
 	$(SOAK) -parallel 3 -skip '$(QUIET)' ./integration/$*
+
+# The first run has directories as buckets, and includes the tests that start a server of their own.
+$(addprefix soak-,$(ON_STORES)): soak-%: build
+	@programs=$$(scripts/programs minio weed rclone) || exit; failed=; for store in '' minio seaweedfs; do \
+	  echo "== $* on $${store:-directories}"; \
+	  PATH="$$PATH:$$programs" KLAMM_STORE=$$store $(SOAK) -parallel 3 ./integration/$* || failed=1; \
+	done; test -z "$$failed"
 
 KUBERNETES_CHANGES := Upgrade|Policy|Restart|Secured|NodePorts
 soak-kubernetes-1: build

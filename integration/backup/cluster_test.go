@@ -4,7 +4,6 @@ package backup
 
 import (
 	"fmt"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -15,16 +14,17 @@ import (
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/integration/internal/grouptest"
+	"github.com/klamm/klamm/integration/internal/remotetest"
 	"github.com/klamm/klamm/integration/internal/txntest"
 )
 
 func TestClusterOfThreeReturnsAsOne(t *testing.T) {
 	t.Parallel()
-	security, bucket := harness.NewSecurity(t, "SASL_PLAINTEXT", "SCRAM-SHA-256"), t.TempDir()
+	security, bucket := harness.NewSecurity(t, "SASL_PLAINTEXT", "SCRAM-SHA-256"), remotetest.New(t)
 	login := func(user, password string) []string {
 		return []string{"--command-config", security.CommandConfig(user, password)}
 	}
-	lines, admin := append(settings(t, bucket, withBackup), harness.Authorizer...), login("admin", harness.Password("admin"))
+	lines, admin := append(settings(bucket, withBackup), harness.Authorizer...), login("admin", harness.Password("admin"))
 	old := site{harness.NewWorld(t, security.StartCluster(3, lines...), security.Options("admin")...), bucket, admin}
 	old.Await("three brokers", func() bool {
 		return len(harness.Ask[*kmsg.MetadataResponse](old.World, &kmsg.MetadataRequest{}).Brokers) == 3
@@ -52,7 +52,7 @@ func TestClusterOfThreeReturnsAsOne(t *testing.T) {
 	b, _ := old.awaitPoint()
 	clustertest.Kill(old.Nodes...)
 	store := b.ID.String()
-	before := listing(t, filepath.Join(bucket, store))
+	before := fmt.Sprint(bucket.List(store + "/"))
 
 	s := site{security.Start(lines...).World(security.Options("admin")...), bucket, admin}
 	s.run(0, "quota set users/carol consumer_byte_rate=333333")
@@ -77,5 +77,5 @@ func TestClusterOfThreeReturnsAsOne(t *testing.T) {
 	carol := site{s.World, bucket, login("carol", "from-the-backup")}
 	check.Equal(t, "what carol reads", carol.run(0, "topic consume orders --exit-at-end"), "a\nb\nc\nd\n")
 	carol.run(1, "topic consume jobs --exit-at-end", "TOPIC_AUTHORIZATION_FAILED")
-	check.Equal(t, "the source", listing(t, filepath.Join(bucket, store)), before)
+	check.Equal(t, "the source", fmt.Sprint(bucket.List(store+"/")), before)
 }

@@ -6,7 +6,6 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -14,6 +13,7 @@ import (
 
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/remotetest"
 )
 
 // The golden buckets never change. This command has written them:
@@ -34,6 +34,15 @@ var goldenRecords = map[string]map[string]string{
 		"aborted":   "0:a 1:a 7:end 8:c 9:c 11:end",
 		"plain":     "3:b 4:b 5:b 7:end 8:c 9:c 11:end",
 	},
+}
+
+const goldenDir = "testdata/cd980a53/"
+
+// goldenSite returns a lost cluster, whose bucket is a copy of a golden one.
+func goldenSite(t *testing.T, name string) site {
+	bucket := remotetest.New(t)
+	bucket.Upload(goldenDir + name)
+	return site{bucket: bucket}
 }
 
 // transact writes a value several times in one transaction. Two such batches fill a segment.
@@ -66,7 +75,7 @@ func TestWriteGoldenBuckets(t *testing.T) {
 			check.Equal(t, topic, s.committed(topic), want)
 		}
 		s.Nodes[0].Stop()
-		check.NoError(t, os.CopyFS(*golden+"/"+name, os.DirFS(s.bucket)))
+		check.NoError(t, os.CopyFS(*golden+"/"+name, os.DirFS(s.bucket.Download())))
 	}
 	producer := func(s site, topic string) *kgo.Client {
 		return s.NewClient(kgo.TransactionalID(topic), kgo.ProducerBatchCompression(kgo.NoCompression()))
@@ -84,7 +93,7 @@ func TestWriteGoldenBuckets(t *testing.T) {
 		first.Produce(topic, "end")
 	}
 	first.run(0, "group reset-offsets readers --topic plain --to 4 --yes")
-	first.Await("the uploads", func() bool { return len(check.Glob(t, first.bucket+"/*/topics/*/0/*.meta")) == 4 })
+	first.Await("the uploads", func() bool { return len(first.bucket.Glob("*/topics/*/0/*.meta")) == 4 })
 	save(first, "first")
 
 	second := start(t, first.asSource())
@@ -105,10 +114,9 @@ func TestBucketsOfAnEarlierReleaseAreRestored(t *testing.T) {
 	for name, records := range goldenRecords {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			old := site{bucket: t.TempDir()}
-			check.NoError(t, os.CopyFS(old.bucket, os.DirFS("testdata/cd980a53/"+name)))
+			old := goldenSite(t, name)
 			s := start(t, old.asSource())
-			s.offline(0, "remote verify --offline --crc --remote-dir "+old.bucket, "0 broken")
+			s.offline(0, "remote verify --offline --crc "+s.flagsFor(old.bucket), "0 broken")
 			s.run(0, "restore $C --yes", "restored 3 topic(s)", "tiered topics need the backup")
 			check.Equal(t, "the group's position", s.position("readers", "plain"), 4)
 			for topic, want := range records {
@@ -123,10 +131,9 @@ func TestBucketsOfAnEarlierReleaseAreRestored(t *testing.T) {
 
 func TestADamagedBackupGivesBackWhatItHas(t *testing.T) {
 	t.Parallel()
-	old := site{bucket: t.TempDir()}
-	check.NoError(t, os.CopyFS(old.bucket, os.DirFS("testdata/cd980a53/first")))
-	for _, segment := range check.Glob(t, old.bucket+"/*/topics/*/0/00000000000000000000.*.log") {
-		check.NoError(t, os.Remove(segment))
+	old := goldenSite(t, "first")
+	for _, segment := range old.bucket.Glob("*/topics/*/0/00000000000000000000.*.log") {
+		old.bucket.Remove(segment)
 	}
 	s := start(t, old.asSource())
 	s.run(1, "restore $C --yes", "--accept-missing", "--skip-topic aborted --skip-topic committed")
@@ -146,19 +153,15 @@ func TestADamagedBackupGivesBackWhatItHas(t *testing.T) {
 
 func TestAPointNamesTheStoreThatItNeeds(t *testing.T) {
 	t.Parallel()
-	old := site{bucket: t.TempDir()}
-	check.NoError(t, os.CopyFS(old.bucket, os.DirFS("testdata/cd980a53/first")))
-	lender := filepath.Base(check.Glob(t, old.bucket+"/*")[0])
+	old := goldenSite(t, "first")
+	lender := old.bucket.StoreID()
 
 	// Damage keeps a segment borrowed.
-	segments, intact := check.Glob(t, old.bucket+"/*/topics/*/0/00000000000000000003.*.log"), os.DirFS("testdata/cd980a53/first")
-	for _, segment := range segments {
-		data, err := os.ReadFile(segment)
-		check.NoError(t, err)
-		check.NoError(t, os.WriteFile(segment, make([]byte, len(data)), 0o644))
+	for _, segment := range old.bucket.Glob("*/topics/*/0/00000000000000000003.*.log") {
+		old.bucket.Write(segment, make([]byte, len(old.bucket.Read(segment))))
 	}
 	s := start(t, old.asSource(), withBackup)
-	s.run(0, "restore $C --yes --topic committed --skip-groups")
+	s.run(0, "restore $C --yes --topic committed --skip-groups --store="+lender) // The cluster may have a point of its own by now.
 	s.awaitPoint()
 	s.await("remote status $C", "NEED STORE")
 	s.await("remote status $C --json", `"needs": "`+lender+`"`)
@@ -166,8 +169,8 @@ func TestAPointNamesTheStoreThatItNeeds(t *testing.T) {
 
 	next := start(t, s.asSource())
 	next.run(1, "restore $C --yes", "copy the folder "+lender)
-	own := filepath.Base(check.Glob(t, s.bucket+"/*")[0])
-	check.NoError(t, os.CopyFS(s.bucket, intact))
+	own := s.bucket.StoreID()
+	s.bucket.Upload(goldenDir + "first")
 	next.run(0, "restore $C --yes --store="+own)
 	check.Equal(t, "the records", next.committed("committed"), goldenRecords["first"]["committed"])
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/integration/internal/grouptest"
+	"github.com/klamm/klamm/integration/internal/remotetest"
 )
 
 // relay forwards connections to a broker. It shows the key of each of klamm's commands' requests
@@ -112,7 +113,7 @@ func TestKilledRestoreFinishes(t *testing.T) {
 				harness.Soak(t)
 			}
 			t.Parallel()
-			n := harness.New(t, append(settings(t, t.TempDir(), old.asSource()), authorizer...)...)
+			n := harness.New(t, append(settings(remotetest.New(t), old.asSource()), authorizer...)...)
 			var count atomic.Int32
 			process := make(chan *os.Process, 1)
 			address := relay(t, n.Address, func(key kmsg.Key) {

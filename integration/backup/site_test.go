@@ -5,8 +5,6 @@ package backup
 import (
 	"fmt"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -15,12 +13,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/klamm/klamm/admin"
-	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/integration/internal/grouptest"
-	"github.com/klamm/klamm/integration/internal/tiertest"
+	"github.com/klamm/klamm/integration/internal/remotetest"
 	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/remote/point"
 )
@@ -28,24 +25,32 @@ import (
 // site is a cluster with a bucket.
 type site struct {
 	*harness.World
-	bucket string
+	bucket *remotetest.Bucket
 	login  []string // flags of every command
 }
 
 const withBackup = "klamm.backup.interval.ms=200"
 
-func settings(t *testing.T, bucket string, more ...string) []string {
+func settings(bucket *remotetest.Bucket, more ...string) []string {
 	few := grouptest.Settings("offsets.topic.num.partitions=2", "transaction.state.log.num.partitions=1", "share.coordinator.state.topic.num.partitions=1")
-	return slices.Concat(tiertest.Settings(t, bucket), few, more)
+	return slices.Concat(bucket.Settings(), few, more)
 }
 
 // start starts one node with a new bucket.
 func start(t *testing.T, more ...string) site {
-	bucket := t.TempDir()
-	return site{World: harness.Start(t, settings(t, bucket, more...)...).World(), bucket: bucket}
+	bucket := remotetest.New(t)
+	return site{World: harness.Start(t, settings(bucket, more...)...).World(), bucket: bucket}
 }
 
-func (s site) asSource() string { return "klamm.remote.source.url=file://" + s.bucket }
+func (s site) asSource() string { return "klamm.remote.source.url=" + s.bucket.Config.URL }
+
+// flagsFor lets a command read a bucket that the node's configuration names.
+func (s site) flagsFor(bucket *remotetest.Bucket) string {
+	if bucket.Dir != "" {
+		return "--remote-dir " + bucket.Dir
+	}
+	return "-c " + s.Nodes[0].Config()
+}
 
 // words splits a command, in which $C names the configuration.
 func (s site) words(command string) []string {
@@ -82,7 +87,7 @@ func (s site) awaitPoint() (b point.Backup, p *point.Point) {
 	s.T.Helper()
 	now := time.Now()
 	s.Await("a recovery point", func() bool {
-		stores, err := admin.BackupStores(s.Within(), config.Remote{URL: "file://" + s.bucket}, "")
+		stores, err := admin.BackupStores(s.Within(), s.bucket.Config, "")
 		check.NoError(s.T, err)
 		for _, store := range stores {
 			if id := store.Points[0]; id.Atomic && id.Time().After(now) {
@@ -133,16 +138,4 @@ func (s site) firstShared(group, topic string) int64 {
 	m := grouptest.Join(s.World, grouptest.Share, group, "second", topic)
 	grouptest.Settle(1, m)
 	return slices.Min(slices.Collect(maps.Keys(m.Acquire(topic))))
-}
-
-// listing describes every file and directory below dir.
-func listing(t *testing.T, dir string) string {
-	var text strings.Builder
-	check.NoError(t, filepath.Walk(dir, func(path string, info os.FileInfo, err error) error {
-		if err == nil {
-			fmt.Fprintln(&text, path, info.Size(), info.ModTime())
-		}
-		return err
-	}))
-	return text.String()
 }

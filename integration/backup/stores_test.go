@@ -157,11 +157,11 @@ func TestRestoresSucceedWhileRequestsFail(t *testing.T) {
 	t.Logf("the proxy has failed %d requests", failed.Load())
 }
 
-// This test follows "Protect the backup" in docs/backup.md.
+// This test follows "Protect the backup" in docs/stores.md.
 func TestLockedBucketOutlastsABrokersKeys(t *testing.T) {
 	harness.Soak(t)
 	t.Parallel()
-	rclone := harness.Need(t, "rclone", "micromamba install -c conda-forge rclone")
+	rclone := harness.Need(t, "rclone", "PATH=$PATH:$(scripts/programs rclone)")
 	server := miniotest.Start(t)
 	client, err := server.Client()
 	check.NoError(t, err)

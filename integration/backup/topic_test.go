@@ -3,7 +3,7 @@
 package backup
 
 import (
-	"os"
+	"path"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -91,18 +91,18 @@ func TestTieredTopicOutlivesItsBackup(t *testing.T) {
 	s.run(0, "restore $C --yes", "tiered topics need the backup")
 	check.Equal(t, "borrowed records", s.records("events"), "0:a 1:b 2:c")
 	s.run(0, "remote verify $C --crc", "ok")
-	segment := check.Glob(t, old.bucket+"/*/topics/*/0/*.log")[1]
-	check.NoError(t, os.Rename(segment, segment+".away"))
-	s.run(1, "remote verify $C", strings.TrimPrefix(segment, old.bucket+"/"))
-	old.offline(1, "remote verify $C --offline", filepath.Base(segment), "in events")
-	check.NoError(t, os.Rename(segment+".away", segment))
+	segment := old.bucket.Glob("*/topics/*/0/*.log")[1]
+	content := old.bucket.Remove(segment)
+	s.run(1, "remote verify $C", segment)
+	old.offline(1, "remote verify $C --offline", path.Base(segment), "in events")
+	old.bucket.Write(segment, content)
 
 	s.Nodes[0].Stop()
 	s.Nodes[0].Configure(rate + "=1000000000")
 	s.Nodes[0].Restart()
 	s.await("remote status events --json", `"state": "done"`)
 	s.Nodes[0].Stop()
-	check.NoError(t, os.RemoveAll(old.bucket))
+	old.bucket.RemoveAll("")
 	s.Nodes[0].Restart()
 	check.Equal(t, "copied records", s.records("events"), "0:a 1:b 2:c")
 	s.run(0, "remote verify $C --crc", "ok")
@@ -142,7 +142,7 @@ func TestPlanWarnsAndRefuses(t *testing.T) {
 	other.Produce("cache", "c")
 	check.Equal(t, "the excluded topic", other.records("cache"), "2:c")
 
-	site{World: harness.Start(t).World()}.run(1, "restore --yes --remote-dir "+s.bucket, "broker 1 reports no bucket")
+	site{World: harness.Start(t).World()}.run(1, "restore --yes "+s.flagsFor(s.bucket), "broker 1 reports no bucket")
 }
 
 func TestLeadersErrorsAreShown(t *testing.T) {
@@ -153,7 +153,7 @@ func TestLeadersErrorsAreShown(t *testing.T) {
 	old.awaitPoint()
 	// Only the command knows the source.
 	s.Await("the leader's error", func() bool {
-		_, stderr, ok := harness.Run(t, s.args("restore --yes --timeout 1s --remote-dir "+old.bucket)...)
+		_, stderr, ok := harness.Run(t, s.args("restore --yes --timeout 1s "+old.flagsFor(old.bucket))...)
 		return !ok && strings.Contains(stderr, "check klamm.remote.source.url on broker 1")
 	})
 	s.await("remote status", "loading, 0 partition(s) loaded")
@@ -170,7 +170,7 @@ func TestLeadersErrorsAreShown(t *testing.T) {
 
 func TestOwnBackupNeedsNoSource(t *testing.T) {
 	t.Parallel()
-	s := start(t, withBackup, site{bucket: filepath.Join(t.TempDir(), "gone")}.asSource())
+	s := start(t, withBackup, "klamm.remote.source.url=file://"+filepath.Join(t.TempDir(), "gone"))
 	clustertest.CreateTopic(s.World, "orders", 1)
 	b, _ := s.awaitPoint()
 	s.run(1, "restore $C --topic orders --as copy --yes", "list klamm.remote.source.url", "--store")

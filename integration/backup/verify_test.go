@@ -5,7 +5,6 @@ package backup
 import (
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/remotetest"
 	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/remote/point"
 )
@@ -30,30 +30,32 @@ func TestLostObjectsAreNamedAndSkipped(t *testing.T) {
 	old.run(0, "remote verify orders $C --crc", "0 broken")
 	old.run(1, "remote verify ordres $C", `has a topic "ordres"`)
 	old.Nodes[0].Kill()
-	path := func(key string) string { return filepath.Join(old.bucket, key) }
 	listed, err := b.Points(t.Context())
 	check.NoError(t, err)
+	// Unless the test has kept pace with the points, removing the others leaves gaps, which verify reports.
+	code, parts := 0, []string{"4 whole, 0 broken", "atomic point " + timeOf(points[3])}
 	for _, l := range listed {
 		if !slices.ContainsFunc(points[:], func(p *point.Point) bool { return p.ID == l.ID }) {
-			check.NoError(t, os.Remove(path(b.Key(l.ID))))
+			old.bucket.Remove(b.Key(l.ID))
+			if l.TimeMs < points[3].ID.TimeMs {
+				code, parts = 1, append(parts, "recovery points are missing")
+			}
 		}
 	}
 	old.offline(0, "remote status $C --offline --points", b.ID.String(), timeOf(points[1])+" true")
-	old.offline(0, "remote verify $C --offline --crc", "4 whole", "atomic point "+timeOf(points[3]))
+	old.offline(code, "remote verify $C --offline --crc", parts...)
 
 	// The records are so small that each point has them all in one object.
 	data := func(i int) string { return b.DataKey(points[i].Topics[0].Partitions[0].Extents[0].Object) }
-	check.WriteFile(t, path(b.Key(points[3].ID)), "garbage")
-	check.NoError(t, os.Remove(path(data(2))))
-	content := check.ReadFile(t, path(data(1)))
-	content[len(content)-1] ^= 1
-	check.WriteFile(t, path(data(1)), content)
+	old.bucket.Write(b.Key(points[3].ID), []byte("garbage"))
+	old.bucket.Remove(data(2))
+	old.bucket.FlipBit(data(1), -1)
 	old.offline(1, "remote verify $C --offline", "2 whole, 2 broken", b.Key(points[3].ID), data(2), "atomic point "+timeOf(points[1]))
 	old.offline(1, "remote verify $C --offline --crc", "3 object(s)", data(1), "atomic point "+timeOf(points[0]))
 
 	s := start(t, old.asSource())
 	s.run(1, "restore $C --yes", data(1), "verify --crc")
-	check.NoError(t, os.Truncate(path(data(1)), 1))
+	old.bucket.Write(data(1), old.bucket.Read(data(1))[:1])
 	s.run(0, "restore $C --yes", "skipped point: "+timeOf(points[3]), data(2), data(1), "from the point of "+timeOf(points[0]))
 	check.Equal(t, "records", s.records("orders"), "0:0")
 }
@@ -98,8 +100,8 @@ func TestHeldPointIsRestoredAndReleased(t *testing.T) {
 
 func TestPointThatIsNotAtomicNeedsAFlag(t *testing.T) {
 	t.Parallel()
-	bucket := t.TempDir()
-	s := site{World: harness.NewWorld(t, harness.StartLed(t, 2, settings(t, bucket, withBackup)...)), bucket: bucket}
+	bucket := remotetest.New(t)
+	s := site{World: harness.NewWorld(t, harness.StartLed(t, 2, settings(bucket, withBackup)...)), bucket: bucket}
 	s.CreateOn("orders", []int32{1})
 	s.CreateOn("offline", []int32{2})
 	s.Produce("orders", "a")

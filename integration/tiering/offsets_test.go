@@ -4,6 +4,7 @@ package tiering
 
 import (
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -123,7 +124,7 @@ func TestDumpLogReadsAnUploadedSegment(t *testing.T) {
 	harness.Soak(t)
 	w := startTopic(t, 1, []int32{1})
 	w.offload(3)
-	object := w.objects()[1]
+	object := filepath.Join(w.bucket.Download(), w.bucket.Glob(segmentKeys)[1])
 	for _, out := range []string{
 		clustertest.Tool(t, "dump-log", "--print-data-log", "--files", object),
 		harness.MustRun(t, "log", "dump", "--records", object),

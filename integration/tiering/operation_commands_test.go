@@ -5,7 +5,7 @@ package tiering
 import (
 	"encoding/json"
 	"fmt"
-	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,6 +15,7 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/remotetest"
 	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/protocol"
 )
@@ -25,9 +26,8 @@ type opShell struct {
 	flags []string
 }
 
-func opSettings(bucket string, more ...string) []string {
-	return append(more, "remote.log.storage.system.enable=true", "klamm.remote.url=file://"+bucket,
-		"remote.log.manager.task.interval.ms=50", "klamm.remote.delete.delay.ms=1000", "klamm.metrics.listener=127.0.0.1:0")
+func opSettings(bucket *remotetest.Bucket, more ...string) []string {
+	return slices.Concat(more, bucket.Settings(), []string{"klamm.remote.delete.delay.ms=1000", "klamm.metrics.listener=127.0.0.1:0"})
 }
 
 func (s opShell) try(command string) (string, bool) {
@@ -68,11 +68,11 @@ func (s opShell) tier(values ...string) admin.RemotePartition {
 
 func TestCommandsShowBothTiers(t *testing.T) {
 	t.Parallel()
-	bucket := t.TempDir()
+	bucket := remotetest.New(t)
 	s := opShell{World: harness.NewWorld(t, harness.StartCluster(t, 2, opSettings(bucket)...))}
 	p := s.tier("first", "second")
-	segments := check.Glob(t, bucket+"/*/topics/*/0/*.log")
-	check.Equal(t, "remote bytes", p.RemoteBytes, int64(len(check.ReadFile(t, segments[0]))+len(check.ReadFile(t, segments[1]))))
+	segments := bucket.Glob(segmentKeys)
+	check.Equal(t, "remote bytes", p.RemoteBytes, int64(len(bucket.Read(segments[0]))+len(bucket.Read(segments[1]))))
 	size := grammar.FormatSize(p.RemoteBytes)
 	s.run(true, "remote status events", "on brokers 1,2", " 0-1 ", size)
 	s.run(true, "topic list --sizes", "REMOTE", size+"\n")
@@ -80,15 +80,15 @@ func TestCommandsShowBothTiers(t *testing.T) {
 	s.run(true, "topic create plain")
 	s.run(false, "remote status plain", "is not tiered")
 	s.run(true, "replicas verify events", "equal: empty at offset 2")
-	check.Contains(t, harness.MustRun(t, "log", "dump", filepath.Dir(segments[1])), "Log starting offset: 1\n")
+	check.Contains(t, harness.MustRun(t, "log", "dump", filepath.Join(bucket.Download(), path.Dir(segments[1]))), "Log starting offset: 1\n")
 	metrics, _ := s.Node(p.Leader).Metrics()
 	check.Equal(t, "size metric", metrics[`kafka_server_brokertopicmetrics_remotelogsizebytes{topic="events"}`], float64(p.RemoteBytes))
 
 	address := "localhost:" + harness.FreePort(t)
 	harness.StartProcess(t, "console", []string{harness.Binary(t), "console", "--listen", address, "-b", s.Nodes[0].Address}, func(string) {})
-	for path, parts := range map[string][]string{"/topics": {"Remote", size}, "/topic?name=events": {"Remote", size}, "/search?name=events": {">first<", ">second<"}} {
-		s.Await(path, func() bool {
-			status, page := clustertest.Get("http://" + address + path)
+	for route, parts := range map[string][]string{"/topics": {"Remote", size}, "/topic?name=events": {"Remote", size}, "/search?name=events": {">first<", ">second<"}} {
+		s.Await(route, func() bool {
+			status, page := clustertest.Get("http://" + address + route)
 			if status > 0 {
 				check.Contains(t, page, parts...)
 			}
@@ -99,39 +99,39 @@ func TestCommandsShowBothTiers(t *testing.T) {
 
 func TestVerifyNamesEachFault(t *testing.T) {
 	t.Parallel()
-	bucket := t.TempDir()
+	bucket := remotetest.New(t)
 	n := harness.Start(t, opSettings(bucket)...)
 	s, verify := opShell{World: n.World()}, "remote verify -c "+n.Config()
 	s.tier("a", "b", "c")
 	s.run(true, verify+" --crc", "ok")
 	s.run(false, "remote verify --remote-dir "+t.TempDir(), "lacks this cluster's marker")
-	logs, metas := check.Glob(t, bucket+"/*/topics/*/0/*.log"), check.Glob(t, bucket+"/*/topics/*/0/*.meta")
-	n.FlipBit(logs[0], 30)
-	n.FlipBit(metas[0], int64(len(check.ReadFile(t, metas[0]))-1))
+	logs, metas := bucket.Glob(segmentKeys), bucket.Glob("*/topics/*/0/*.meta")
+	bucket.FlipBit(logs[0], 30)
+	bucket.FlipBit(metas[0], -1)
 	s.run(true, verify)
-	s.run(false, verify+" --crc", "2 fault(s)", filepath.Base(logs[0]), filepath.Base(metas[0]))
-	check.NoError(t, os.Truncate(logs[1], 5))
-	check.NoError(t, os.Remove(metas[1]))
-	s.run(false, verify, "2 fault(s)", "offsets 1 to 1", "5 bytes", filepath.Base(metas[1])+": the object does not exist")
+	s.run(false, verify+" --crc", "2 fault(s)", path.Base(logs[0]), path.Base(metas[0]))
+	bucket.Write(logs[1], bucket.Read(logs[1])[:5])
+	bucket.Remove(metas[1])
+	s.run(false, verify, "2 fault(s)", "offsets 1 to 1", "5 bytes", path.Base(metas[1])+": the object does not exist")
 
 	s.Await("the damaged object in health", func() bool {
 		s.run(false, "topic consume events --exit-at-end --timeout 300ms")
 		out, healthy := s.try("cluster health")
-		return !healthy && strings.Contains(out, filepath.Base(logs[0]))
+		return !healthy && strings.Contains(out, path.Base(logs[0]))
 	})
 	s.run(true, "topic delete-records events --before 2 --yes")
 	s.run(true, verify+" --crc")
 	s.run(true, "cluster health")
 
 	n.Stop()
-	check.NoError(t, os.RemoveAll(filepath.Dir(logs[0])))
+	bucket.RemoveAll(path.Dir(logs[0]) + "/")
 	n.Restart()
 	s.await(verify, "offsets 2 to 2: they are neither on broker 1")
 }
 
 func TestReleaseRemovesOnlyAnUnknownTopic(t *testing.T) {
 	t.Parallel()
-	bucket := t.TempDir()
+	bucket := remotetest.New(t)
 	n := harness.Start(t, opSettings(bucket)...)
 	s, release, id := opShell{World: n.World()}, "remote release -c "+n.Config()+" ", protocol.UUID{1}.String()
 	p := s.tier("kept")
@@ -139,14 +139,14 @@ func TestReleaseRemovesOnlyAnUnknownTopic(t *testing.T) {
 	s.run(false, release+id+" --yes", "has no objects")
 	s.run(false, release+"events", "is not a topic ID")
 	n.Stop()
-	topics := check.Glob(t, bucket+"/*/topics")[0]
-	check.NoError(t, os.CopyFS(filepath.Join(topics, id), os.DirFS(filepath.Join(topics, p.TopicID))))
+	for _, o := range bucket.List(bucket.StoreID() + "/topics/" + p.TopicID + "/") {
+		bucket.Write(strings.Replace(o.Key, p.TopicID, id, 1), bucket.Read(o.Key))
+	}
 	n.Restart()
 	s.await("cluster health", "klamm remote release "+id)
 	s.run(false, release+id, "events", "nothing was changed")
 	s.run(true, release+id+" --dry-run")
-	marks, _ := filepath.Glob(bucket + "/*/deleted/*")
-	check.Equal(t, "marks without consent", len(marks), 0)
+	check.Equal(t, "marks without consent", len(bucket.Glob("*/deleted/*")), 0)
 	s.run(true, release+id+" --yes", "released")
 	s.await(release+id+" --dry-run", "has no objects")
 	s.run(true, "remote status --json", `"problems": []`)
@@ -156,7 +156,7 @@ func TestReleaseRemovesOnlyAnUnknownTopic(t *testing.T) {
 func TestRemoteCommandsRespectACLs(t *testing.T) {
 	t.Parallel()
 	security := harness.NewSecurity(t, "SASL_PLAINTEXT", "PLAIN")
-	n := security.Start(opSettings(t.TempDir(), "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:node;User:admin")...)
+	n := security.Start(opSettings(remotetest.New(t), "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:node;User:admin")...)
 	w := n.World(security.Options("admin")...)
 	as := func(user string) opShell {
 		return opShell{w, []string{"--command-config", security.CommandConfig(user, harness.Password(user))}}

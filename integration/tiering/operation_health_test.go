@@ -4,6 +4,7 @@ package tiering
 
 import (
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/miniotest"
+	"github.com/klamm/klamm/integration/internal/remotetest"
 )
 
 func TestHealthNamesAWrongSetting(t *testing.T) {
@@ -33,28 +35,29 @@ func TestHealthNamesAWrongSetting(t *testing.T) {
 
 func TestHealthShowsALeaderThatAwaitsTheBucket(t *testing.T) {
 	harness.Soak(t)
+	remotetest.NeedDirectory(t, "it takes the whole bucket away, as an unmounted volume does")
 	t.Parallel()
-	bucket := t.TempDir()
+	bucket := remotetest.New(t)
 	n := harness.Start(t, opSettings(bucket)...)
 	s := opShell{World: n.World()}
 	s.tier("a")
 	n.Stop()
 	check.NoError(t, os.RemoveAll(n.Data("events-0")))
-	check.NoError(t, os.Rename(bucket, bucket+".away"))
+	check.NoError(t, os.Rename(bucket.Dir, bucket.Dir+".away"))
 	n.Restart()
 	s.await("cluster health", "does not serve 1 partition(s), such as events-0")
 	s.run(false, "remote status --json", `"remoteBytes": -1`)
-	check.NoError(t, os.Rename(bucket+".away", bucket))
+	check.NoError(t, os.Rename(bucket.Dir+".away", bucket.Dir))
 	s.await("remote status --json", `"problems": []`)
 }
 
 func TestHealthNamesAnObjectThatALookupMisses(t *testing.T) {
 	t.Parallel()
-	bucket := t.TempDir()
+	bucket := remotetest.New(t)
 	n := harness.Start(t, opSettings(bucket)...)
 	s := opShell{World: n.World()}
 	s.tier("a")
-	object := check.Glob(t, bucket+"/*/topics/*/0/*.log")[0]
+	object := bucket.Glob(segmentKeys)[0]
 	client, err := kgo.NewClient(kgo.SeedBrokers(n.Address), kgo.RequestRetries(0))
 	check.NoError(t, err)
 	defer client.Close()
@@ -62,21 +65,22 @@ func TestHealthNamesAnObjectThatALookupMisses(t *testing.T) {
 		offsets, err := kadm.NewClient(client).ListOffsetsAfterMilli(t.Context(), 1, "events")
 		return err == nil && offsets.Error() == nil
 	}
-	check.NoError(t, os.Rename(object, object+".away"))
+	content := bucket.Remove(object)
 	check.Equal(t, "the lookup succeeds", finds(), false)
 	s.run(false, "cluster health", object)
-	check.NoError(t, os.Rename(object+".away", object))
+	bucket.Write(object, content)
 	check.Equal(t, "the lookup succeeds", finds(), true)
 	s.run(true, "cluster health")
 }
 
 func TestHealthNamesAnObjectThatTheBucketRefuses(t *testing.T) {
 	harness.Soak(t)
+	remotetest.NeedDirectory(t, "a symbolic link makes the object unreadable")
 	t.Parallel()
-	bucket := t.TempDir()
+	bucket := remotetest.New(t)
 	s := opShell{World: harness.Start(t, opSettings(bucket)...).World()}
 	s.tier("a")
-	object := check.Glob(t, bucket+"/*/topics/*/0/*.log")[0]
+	object := filepath.Join(bucket.Dir, bucket.Glob(segmentKeys)[0])
 	check.NoError(t, os.Remove(object))
 	check.NoError(t, os.Symlink(object, object)) // not even root can open it
 	s.run(false, "topic consume events --exit-at-end --timeout 40s")

@@ -4,7 +4,6 @@ package tiering
 
 import (
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -12,6 +11,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/remotetest"
 )
 
 const enableTiering = "topic alter events -c remote.storage.enable=true -c local.retention.ms=1"
@@ -36,7 +36,7 @@ func (s opShell) loseTiering() {
 
 func TestLostMetadataDoesNotGiveUpRemoteRecords(t *testing.T) {
 	t.Parallel()
-	s := opShell{World: harness.Start(t, opSettings(t.TempDir())...).World()}
+	s := opShell{World: harness.Start(t, opSettings(remotetest.New(t))...).World()}
 	s.run(true, "feature upgrade klamm.remote.version=1 --yes")
 	s.loseTiering()
 	s.run(true, "topic consume events --exit-at-end", "kept")
@@ -46,14 +46,14 @@ func TestLostMetadataDoesNotGiveUpRemoteRecords(t *testing.T) {
 
 func TestALostStoreIDIsReported(t *testing.T) {
 	t.Parallel()
-	bucket := t.TempDir()
+	bucket := remotetest.New(t)
 	s := opShell{World: harness.Start(t, opSettings(bucket)...).World()}
 	s.loseTiering()
-	folder := filepath.Dir(check.Glob(t, bucket+"/*/store")[0])
-	s.await("cluster health", "former store "+filepath.Base(folder))
+	folder := bucket.StoreID()
+	s.await("cluster health", "former store "+folder)
 	s.await("cluster health", "events-0, because the metadata has no store ID")
 	s.run(true, "topic delete-records events --before 1 --yes")
-	check.NoError(t, os.RemoveAll(folder))
+	bucket.RemoveAll(folder + "/")
 	s.Await("both problems to end", func() bool {
 		out, ok := s.try("cluster health --json")
 		return ok && !strings.Contains(out, "remote_")
@@ -62,7 +62,7 @@ func TestALostStoreIDIsReported(t *testing.T) {
 
 func TestTieringAgainAfterADowngrade(t *testing.T) {
 	t.Parallel()
-	s := opShell{World: harness.Start(t, opSettings(t.TempDir())...).World()}
+	s := opShell{World: harness.Start(t, opSettings(remotetest.New(t))...).World()}
 	s.tier("released")
 	s.run(true, "topic alter events -c remote.storage.enable=false -c remote.log.delete.on.disable=true")
 	s.run(true, "feature downgrade klamm.remote.version=0 --yes")
@@ -74,7 +74,7 @@ func TestTieringAgainAfterADowngrade(t *testing.T) {
 
 func TestAChangedURLGetsNoSecondMarker(t *testing.T) {
 	t.Parallel()
-	n, wrong := harness.Start(t, opSettings(t.TempDir())...), t.TempDir()
+	n, wrong := harness.Start(t, opSettings(remotetest.New(t))...), remotetest.New(t)
 	s := opShell{World: n.World()}
 	s.run(true, "topic create events -p 1 -c remote.storage.enable=true")
 	s.await("remote status --json", `"remoteBytes": 0,`)
@@ -90,7 +90,7 @@ func TestConsumersGetNoEmptiedRemoteBatches(t *testing.T) {
 	for name, segmentBytes := range map[string]string{"one object": "1048576", "an object each": "100"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			n := harness.Start(t, opSettings(t.TempDir(), "log.cleaner.backoff.ms=20")...)
+			n := harness.Start(t, opSettings(remotetest.New(t), "log.cleaner.backoff.ms=20")...)
 			s := opShell{World: n.World()}
 			s.run(true, "topic create events -p 1 -c cleanup.policy=compact -c min.cleanable.dirty.ratio=0 -c segment.ms=1")
 			s.SetTopicConfigs("events", "internal.segment.bytes="+segmentBytes)

@@ -22,7 +22,7 @@ func TestUploadRateLimit(t *testing.T) {
 	w.awaitOffset(requests.EarliestLocal, 10)
 	w.mustServe(1, 0)
 	w.mustFetchNothing(w.end) // many rounds of tasks pass meanwhile
-	check.Equal(t, "the uploaded segments", len(w.objects()), 1)
+	check.Equal(t, "the uploaded segments", len(w.bucket.Glob(segmentKeys)), 1)
 	clustertest.Configure(w.World, kmsg.ConfigResourceTypeBroker, "", key+"=10000")
 	w.awaitOffset(requests.EarliestLocal, 50)
 }

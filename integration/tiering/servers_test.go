@@ -15,12 +15,13 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/miniotest"
+	"github.com/klamm/klamm/integration/internal/remotetest"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 )
 
 // startOn starts nodes that tier to a server's bucket.
 func startOn(t *testing.T, e miniotest.Endpoint, nodes int) opShell {
-	return opShell{World: harness.NewWorld(t, harness.StartCluster(t, nodes, slices.Concat(opSettings(t.TempDir()), e.Settings("a b+c="))...))}
+	return opShell{World: harness.NewWorld(t, harness.StartCluster(t, nodes, slices.Concat(opSettings(remotetest.New(t)), e.Settings("a b+c="))...))}
 }
 
 func TestLifeOfATopicOnEachServer(t *testing.T) {

@@ -10,11 +10,12 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/remotetest"
 )
 
 func TestClusterContinuesFromASnapshotOfAllDisks(t *testing.T) {
 	t.Parallel()
-	cluster := harness.StartCluster(t, 3, opSettings(t.TempDir(), "broker.session.timeout.ms=2000", "broker.heartbeat.interval.ms=200")...)
+	cluster := harness.StartCluster(t, 3, opSettings(remotetest.New(t), "broker.session.timeout.ms=2000", "broker.heartbeat.interval.ms=200")...)
 	s := opShell{World: harness.NewWorld(t, cluster)}
 	snapshots := map[*harness.Node]string{}
 	s.tier("first")

@@ -19,8 +19,8 @@ import (
 	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/integration/internal/grouptest"
 	"github.com/klamm/klamm/integration/internal/rawconn"
+	"github.com/klamm/klamm/integration/internal/remotetest"
 	"github.com/klamm/klamm/integration/internal/requests"
-	"github.com/klamm/klamm/integration/internal/tiertest"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
@@ -31,11 +31,11 @@ const (
 	asConsumer     = -1 // a replica ID
 )
 
-// tieredTopic is the topic events, with one partition, in a cluster that tiers to a directory. Each
+// tieredTopic is the topic events, with one partition, in a cluster with a bucket. Each
 // batch of put fills a segment, and only the active segment stays local.
 type tieredTopic struct {
 	*harness.World
-	bucket string
+	bucket *remotetest.Bucket
 	leader int32
 	epoch  int32
 	end    int64 // after the last put
@@ -47,10 +47,11 @@ func onKafka() bool { return os.Getenv("KLAMM_NODE") == string(harness.Kafka) }
 func startTopic(t *testing.T, brokers int, replicas []int32, settings ...string) *tieredTopic {
 	t.Helper()
 	t.Parallel()
-	w := &tieredTopic{bucket: t.TempDir(), leader: replicas[0], baseMs: time.Now().Add(-time.Hour).UnixMilli()}
-	store := tiertest.Settings(t, w.bucket)
+	w := &tieredTopic{bucket: remotetest.New(t), leader: replicas[0], baseMs: time.Now().Add(-time.Hour).UnixMilli()}
+	store := w.bucket.Settings()
 	if onKafka() {
-		store = append(strings.Fields(check.Output(t, "", harness.KafkaTools(t), "tiering", w.bucket)),
+		remotetest.NeedDirectory(t, "Kafka's test plugin has no other store")
+		store = append(strings.Fields(check.Output(t, "", harness.KafkaTools(t), "tiering", w.bucket.Dir)),
 			"remote.log.manager.task.interval.ms=200", "log.retention.check.interval.ms=200", "log.initial.task.delay.ms=0")
 	}
 	for _, internal := range []string{"offsets.topic", "transaction.state.log", "share.coordinator.state.topic"} {
@@ -216,7 +217,5 @@ func (w *tieredTopic) logDir() (dir string, size int64) {
 	return "", 0
 }
 
-// objects returns the paths of the segments that klamm has uploaded.
-func (w *tieredTopic) objects() []string {
-	return check.Glob(w.T, filepath.Join(w.bucket, "*", "topics", "*", "0", "*.log"))
-}
+// segmentKeys matches the segments that klamm has uploaded of a first partition.
+const segmentKeys = "*/topics/*/0/*.log"

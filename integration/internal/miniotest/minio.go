@@ -25,6 +25,8 @@ type Server struct {
 	dir string
 	log *os.File
 	cmd *exec.Cmd
+	// leftovers match the files that a killed server leaves outside dir.
+	leftovers []string
 	// launch starts the process, and waits until it serves.
 	launch func() (*exec.Cmd, error)
 }
@@ -32,10 +34,8 @@ type Server struct {
 // Start returns a MinIO with an empty bucket. It is killed when the test ends.
 func Start(t *testing.T) *Server {
 	t.Helper()
-	harness.Need(t, "minio", "micromamba install -c conda-forge minio-server")
-	s := newServer(t)
-	s.launch = func() (*exec.Cmd, error) { return Launch(t.Context(), s.Address, s.dir, s.log) }
-	s.Restart()
+	s := ownServer(t)
+	s.startMinIO()
 	return s
 }
 
@@ -43,24 +43,61 @@ func Start(t *testing.T) *Server {
 func OnEach(t *testing.T, test func(*testing.T, *Server)) {
 	t.Run("MinIO", func(t *testing.T) { test(t, Start(t)) })
 	if harness.Soaking() {
-		t.Run("SeaweedFS", func(t *testing.T) { test(t, startSeaweedFS(t)) })
+		t.Run("SeaweedFS", func(t *testing.T) {
+			s := ownServer(t)
+			s.startSeaweedFS()
+			test(t, s)
+		})
 	}
+}
+
+func (s *Server) startMinIO() {
+	s.t.Helper()
+	harness.Need(s.t, "minio", "PATH=$PATH:$(scripts/programs minio)")
+	s.launch = func() (*exec.Cmd, error) { return Launch(s.t.Context(), s.Address, s.dir, s.log) }
+	s.Restart()
+}
+
+// ownServer prepares a server that ends with the test. KLAMM_STORE would only repeat such a test.
+func ownServer(t *testing.T) *Server {
+	t.Helper()
+	if Selected() != "" {
+		t.Skip("this test starts its own server, and runs without KLAMM_STORE")
+	}
+	s := newServer(t)
+	t.Cleanup(func() {
+		s.logIfFailed(t)
+		s.remove()
+	})
+	return s
 }
 
 func newServer(t *testing.T) *Server {
 	t.Helper()
-	dir := t.TempDir()
+	dir, err := os.MkdirTemp("", "klamm-s3-")
+	check.NoError(t, err)
 	log, err := os.Create(filepath.Join(dir, "log"))
 	check.NoError(t, err)
-	s := &Server{Endpoint: Endpoint{"127.0.0.1:" + harness.FreePort(t)}, t: t, dir: dir, log: log}
-	t.Cleanup(func() {
-		s.Stop()
-		log.Close()
-		if t.Failed() {
-			t.Logf("output of the S3 server:\n%s", check.Clip(string(check.ReadFile(t, log.Name()))))
+	return &Server{Endpoint: Endpoint{"127.0.0.1:" + harness.FreePort(t)}, t: t, dir: dir, log: log}
+}
+
+func (s *Server) logIfFailed(t *testing.T) {
+	if t.Failed() {
+		t.Logf("output of the S3 server:\n%s", check.Clip(string(check.ReadFile(t, s.log.Name()))))
+	}
+}
+
+// remove kills the server, and deletes its files.
+func (s *Server) remove() {
+	s.Stop()
+	s.log.Close()
+	os.RemoveAll(s.dir)
+	for _, pattern := range s.leftovers {
+		files, _ := filepath.Glob(pattern)
+		for _, file := range files {
+			os.Remove(file)
 		}
-	})
-	return s
+	}
 }
 
 // Store opens a prefix of the bucket.

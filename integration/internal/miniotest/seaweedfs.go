@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"testing"
 	"time"
 
 	"github.com/klamm/klamm/integration/harness"
@@ -17,10 +16,10 @@ import (
 )
 
 // startSeaweedFS runs a master, a volume server, a filer and the S3 gateway in one process.
-func startSeaweedFS(t *testing.T) *Server {
+func (s *Server) startSeaweedFS() {
+	t := s.t
 	t.Helper()
-	harness.Need(t, "weed", "micromamba install -c conda-forge seaweedfs")
-	s := newServer(t)
+	harness.Need(t, "weed", "PATH=$PATH:$(scripts/programs weed)")
 	identities := filepath.Join(s.dir, "s3.json")
 	const admin = `{"identities": [{"name": "klamm", "credentials": [{"accessKey": %q, "secretKey": %q}], "actions": ["Admin", "Read", "List", "Write"]}]}`
 	check.NoError(t, os.WriteFile(identities, fmt.Appendf(nil, admin, AccessKeyID, SecretAccessKey), 0o600))
@@ -36,14 +35,9 @@ func startSeaweedFS(t *testing.T) *Server {
 		port := harness.FreePort(t)
 		args, ports = append(args, "-"+flag+"="+port), append(ports, port)
 	}
-	t.Cleanup(func() {
-		for _, port := range ports { // A killed server leaves its Unix sockets.
-			sockets, _ := filepath.Glob("/tmp/seaweedfs-*-" + port + ".sock")
-			for _, socket := range sockets {
-				os.Remove(socket)
-			}
-		}
-	})
+	for _, port := range ports {
+		s.leftovers = append(s.leftovers, "/tmp/seaweedfs-*-"+port+".sock")
+	}
 	s.launch = func() (*exec.Cmd, error) {
 		cmd := exec.Command("weed", args...)
 		cmd.Dir, cmd.Env = s.dir, []string{"HOME=" + s.dir, "TMPDIR=" + s.dir}
@@ -53,5 +47,4 @@ func startSeaweedFS(t *testing.T) *Server {
 	// The gateway lists its bucket before the volume server has joined.
 	store := s.Store("").(objectstore.WriteChecker)
 	check.Eventually(t, 2*time.Minute, "SeaweedFS takes writes", func() bool { return store.CheckWrite(t.Context()) == nil })
-	return s
 }

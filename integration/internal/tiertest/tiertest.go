@@ -30,11 +30,14 @@ var Eager = []string{"remote.storage.enable=true", "local.retention.ms=1"}
 // Off are the configs that end tiering.
 var Off = []string{"remote.storage.enable=false", "remote.log.delete.on.disable=true"}
 
+// WithoutDelay is the setting with which a broker uploads segments at once.
+const WithoutDelay = "remote.log.manager.task.interval.ms=50"
+
 // Settings make a broker tier to a directory without delay.
 func Settings(t *testing.T, dir string) []string {
 	t.Helper()
 	check.NoError(t, os.MkdirAll(dir, 0o755))
-	return []string{"remote.log.storage.system.enable=true", "klamm.remote.url=file://" + dir, "remote.log.manager.task.interval.ms=50"}
+	return []string{"remote.log.storage.system.enable=true", "klamm.remote.url=file://" + dir, WithoutDelay}
 }
 
 // InProfile reports whether KLAMM_PROFILE selects the tiered profile.
