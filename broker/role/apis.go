@@ -27,7 +27,7 @@ func (s *services) apis() []server.API {
 	listOffsets := brokerapi.NewListOffsets(b, s.replicas, log)
 	offsetsAPI := listOffsets.API()
 	if s.tier != nil {
-		listOffsets.RemoteTimeout, offsetsAPI = s.tier.LookupTimeout, s.backup.Serve(offsetsAPI)
+		listOffsets.RemoteTimeout, offsetsAPI = s.tier.LookupTimeout, s.tier.Serve(s.backup.Serve(offsetsAPI))
 	}
 
 	all := broker.APIConfig{

@@ -4,6 +4,7 @@ import (
 	"github.com/klamm/klamm/broker/internal/tier"
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/client"
 )
 
 // newTier sets and returns s.tier, if the broker has a bucket.
@@ -18,6 +19,7 @@ func (s *services) newTier() replica.Tier {
 		AuditInterval:       s.duration("klamm.remote.audit.interval.ms"),
 
 		FS: s.FS, Dir: s.Config.Dirs.Metadata, FoundMarker: s.broker.ReportMarker, CatchUp: s.broker.CatchUp, MetadataEpochAt: s.metadataEpochAt,
+		Dial: s.peerDialer("tier", client.Config{}),
 	}, s.Log)
 	return s.tier
 }

@@ -29,6 +29,7 @@ const (
 
 	Backup       Tag = 10_100 // ListOffsets: broker/internal/backup/messages.go
 	Origin       Tag = 10_100 // a topic of CreateTopics, a resource of IncrementalAlterConfigs: metadata.Origin as text
+	Delegation   Tag = 10_101 // ListOffsets: broker/internal/tier/delegate.go
 	RemoteReport Tag = 10_101 // DescribeLogDirs: package remotereport
 	RemoteMarker Tag = 10_101 // BrokerHeartbeat: the 16 bytes of the store ID whose marker the broker has found
 	Synced       Tag = 10_200 // a partition of ListOffsets: broker/replica/departure.go

@@ -42,7 +42,7 @@ type Broker struct {
 	FS *vfs.Mem
 	// Bucket is the broker's own view of the bucket, for faults that only it has.
 	Bucket *memstore.Store
-	// Unreachable makes the backup's requests to this broker fail.
+	// Unreachable makes the requests of the backup and of tiered storage to this broker fail.
 	Unreachable atomic.Bool
 	// ClockLead is how far the clock of its backup is ahead, in nanoseconds.
 	ClockLead atomic.Int64
@@ -116,7 +116,7 @@ func (b *Broker) load(ctx context.Context) {
 		Node: b.ID, Store: b.Bucket, Source: c.Source, Logs: b.Logs, Replicas: replicas, TopicConfig: topicConfig,
 		Interval: Interval, DeleteDelay: c.DeleteDelay, ReadBytes: 64 << 20, FS: b.FS, Dir: logDir,
 		AuditBytesPerSecond: 10 << 20, AuditInterval: c.AuditInterval,
-		CatchUp: b.CatchUp, WriterID: b.writerID, MetadataEpochAt: c.metadataEpochAt,
+		CatchUp: b.CatchUp, WriterID: b.writerID, MetadataEpochAt: c.metadataEpochAt, Dial: c.dial,
 		FoundMarker: func(id protocol.UUID) { b.tasks.Go(func() { c.markStore(id) }) },
 	}, log)
 	b.Replicas = replica.NewManager(replica.Config{Node: b.ID, Store: replica.NewStore(b.Logs), TopicConfig: topicConfig, Tier: b.Tier}, log)
@@ -212,8 +212,8 @@ func (b *Broker) fetch(p *replica.Partition) bool {
 	return err == nil && p.AppendAsFollower(at, batches, got.HighWatermark, got.LogStartOffset) == nil && len(batches) > 0
 }
 
-// conn is a connection that carries only the steps of the backup. So a transaction marker for the
-// partition of another broker stays on its way.
+// conn is a connection that carries only the steps of the backup and delegated uploads. So a transaction
+// marker for the partition of another broker stays on its way.
 type conn struct {
 	c  *Cluster
 	to protocol.NodeID
@@ -229,7 +229,7 @@ func (c conn) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, err
 		return nil, errors.New("connection refused")
 	}
 	req.SetVersion(req.MaxVersion())
-	answer := b.Backup.Serve(server.API{}).Handle(ctx, &server.Request{Key: req.Key(), Version: req.GetVersion(), Body: req})
+	answer := b.Tier.Serve(b.Backup.Serve(server.API{})).Handle(ctx, &server.Request{Key: req.Key(), Version: req.GetVersion(), Body: req})
 	return datatest.DecodeResponse(req, datatest.Complete(ctx, answer))
 }
 

@@ -11,6 +11,7 @@
 //	borrowed.go   a restored partition uses its backup's segments, and then copies them
 //	audit.go      leaders list their objects and read them back, under audit_budget.go
 //	faults.go     they report what is missing or damaged, and upload it again
+//	delegate.go   a follower uploads again what its leader no longer has
 //	conflict.go   a broker stops if another copy of the cluster has used the store
 //	backup.go     what package backup needs, and how it delays deletions
 //	bucket.go     checks that the bucket is reachable and is this cluster's

@@ -107,15 +107,14 @@ func (t *partition) manifestFault() error {
 // faultErr describes the faults for health, or returns nil.
 func (t *partition) faultErr() error {
 	if all := t.currentFaults(); len(all) > 0 {
-		return describeFaults(all)
+		return fmt.Errorf("%w; the replicas upload again what they still have, so if this lasts, start those that are down, restore the objects, or give the records up with klamm topic delete-records", describeFaults(all))
 	}
 	return t.manifestFault()
 }
 
 func describeFaults(all []fault) error {
 	first := all[0].segment
-	return fmt.Errorf("the bucket has lost %d segment(s), the first with the offsets %d to %d: %w; the leader uploads again what it has, so restore the other objects, move the leader to a replica that has their records, or give those up with klamm topic delete-records",
-		len(all), first.Base, first.End-1, all[0].err)
+	return fmt.Errorf("the bucket has lost %d segment(s), the first with the offsets %d to %d: %w", len(all), first.Base, first.End-1, all[0].err)
 }
 
 // isLocal reports whether a replica has all of a segment's records that have not expired.
@@ -130,8 +129,8 @@ func (k task) repair(ctx context.Context, mayUpload bool) (more bool, _ error) {
 		k.t.writer.DiscardPages()
 		return false, k.commit(ctx)
 	}
-	r := remote.ReplicaOf(k.Log)
-	for _, f := range k.t.currentFaults() {
+	r, all := remote.ReplicaOf(k.Log), k.t.currentFaults()
+	for _, f := range all {
 		if !isLocal(f.segment, r) {
 			continue
 		}
@@ -141,7 +140,13 @@ func (k task) repair(ctx context.Context, mayUpload bool) (more bool, _ error) {
 		err := k.uploadAgain(ctx, f.segment)
 		return err == nil, err
 	}
-	return false, nil
+	if len(all) == 0 || len(k.followers()) == 0 {
+		return false, nil
+	}
+	if !mayUpload {
+		return true, nil
+	}
+	return k.delegate(ctx, all)
 }
 
 // checkRollback fails if the bucket has lost what this leader has committed, and also records that the
@@ -171,7 +176,7 @@ func (k task) checkRollback(ctx context.Context) error {
 		}
 	}
 	if len(lost) > 0 {
-		return fmt.Errorf("%w, as if klamm.remote.url led to an older copy of it, so the leader uploads and deletes nothing; %w", remote.ErrRolledBack, describeFaults(lost))
+		return fmt.Errorf("%w, as if klamm.remote.url led to an older copy of it, so the leader uploads and deletes nothing; %w; correct the URL, restore the objects, or give the records up with klamm topic delete-records", remote.ErrRolledBack, describeFaults(lost))
 	}
 	k.s.warn(k.t, remote.ErrRolledBack, "committing the manifest again")
 	w.DiscardPages()

@@ -122,6 +122,9 @@ func (k task) offload(ctx context.Context) error {
 	if err := k.s.CheckStore(ctx); err != nil {
 		return err
 	}
+	if k.t.keepsLocal() {
+		return err
+	}
 	k.t.poll = poll{}
 	k.t.event(k.s.log.Debug()).Int64("offset", end).Msg("removing local segments that remote storage holds")
 	return cmp.Or(k.Log.Offload(end, storage.EpochAt(m.Epochs, end-1)), err)

@@ -46,6 +46,7 @@ type partition struct {
 	waitingSince time.Time // for an upload that is due
 	lost         lostRange
 	faults       faults
+	keepUntil    time.Time // of keepLocal
 }
 
 // lostRange is the last offset that could not be read because of a missing or damaged object.

@@ -13,6 +13,7 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/klamm/klamm/broker/internal/peer"
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/base/wait"
@@ -41,6 +42,8 @@ type Config struct {
 	// MetadataEpochAt returns the epoch of an applied record of the metadata log, or −1 if the log no
 	// longer has it. It may be nil.
 	MetadataEpochAt func(offset int64) protocol.ControllerEpoch
+	// Dial connects to the followers. Without it, a leader uploads again only what it has itself.
+	Dial peer.Dial
 	// WriterID marks this process's writes. Default: a random one.
 	WriterID protocol.UUID
 	// Interval is the time between two rounds of tasks (remote.log.manager.task.interval.ms).

@@ -114,12 +114,17 @@ func (k task) uploadSegments(ctx context.Context, ends []int64) (uploaded []remo
 	return uploaded, cmp.Or(errs...)
 }
 
-func (k task) uploadOne(ctx context.Context, id remote.ID, export *storage.Export) (remote.Segment, error) {
+func (k task) buildIndex(ctx context.Context, export *storage.Export) (_ *remote.Index, crc uint32, _ error) {
 	if err := k.s.indexing.Acquire(ctx, 1); err != nil {
-		return remote.Segment{}, err
+		return nil, 0, err
 	}
-	index, crc, err := remote.BuildIndex(ctx, export)
-	if k.s.indexing.Release(1); err != nil {
+	defer k.s.indexing.Release(1)
+	return remote.BuildIndex(ctx, export)
+}
+
+func (k task) uploadOne(ctx context.Context, id remote.ID, export *storage.Export) (remote.Segment, error) {
+	index, crc, err := k.buildIndex(ctx, export)
+	if err != nil {
 		return remote.Segment{}, err
 	}
 	id = k.t.attempts.idFor(k.t.writer, contentOf(export, crc), id)
@@ -150,8 +155,17 @@ func (k task) uploadAgain(ctx context.Context, lost remote.Segment) error {
 	}
 	defer export.Release()
 	s, err := k.uploadOne(ctx, w.NextUpload(), export)
-	if err != nil || !k.unchanged() {
-		return k.committed(cmp.Or(err, errHistoryChanged))
+	if err != nil {
+		return k.committed(err)
+	}
+	return k.replace(ctx, lost, s)
+}
+
+// replace commits a new upload of a lost segment's records.
+func (k task) replace(ctx context.Context, lost, s remote.Segment) error {
+	w := k.t.writer
+	if !k.unchanged() {
+		return k.committed(errHistoryChanged)
 	}
 	k.t.event(k.s.log.Warn()).Str("path", w.Prefix+lost.LogName()).Msg("uploaded a segment again, because its objects are missing or damaged")
 	return k.committed(w.Commit(ctx, w.Manifest.Replace(s)))
