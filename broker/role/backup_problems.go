@@ -68,7 +68,9 @@ func (b backupState) problems() (all []problem.Problem) {
 	if hasLasted(b.Collection, b.now) {
 		all = append(all, problem.New(problem.BackupTaskFailing, "broker %d cannot check the backup or delete its expired objects: %v", b.broker, b.Collection.Err))
 	}
-	if b.now.Sub(b.LostAt) < 24*time.Hour {
+	if b.Damage.Objects > 0 {
+		all = append(all, damageProblem(b.Damage))
+	} else if b.now.Sub(b.LostAt) < 24*time.Hour {
 		all = append(all, problem.New(problem.BackupObjectsLost,
 			"broker %d has found %d object(s) of the backup missing, archived or damaged since its start; check the bucket's lifecycle rules, and run klamm remote verify", b.broker, b.LostObjects))
 	}
@@ -83,6 +85,12 @@ func (b backupState) problems() (all []problem.Problem) {
 		}
 	}
 	return all
+}
+
+func damageProblem(d backup.Damage) problem.Problem {
+	return problem.New(problem.BackupObjectsLost,
+		"recovery points from between %s and %s need %d object(s) that are missing, archived or damaged, such as %v; no upload mends a stored point, so restore the objects, or restore what you need from those points with klamm restore --accept-missing; klamm remote verify --crc lists all damage; this ends when the objects are back, or the points have expired, for which held ones need klamm remote release",
+		pointTime(d.OldestMs), pointTime(d.NewestMs), d.Objects, d.Err).OfTopic(d.Topic)
 }
 
 // staleness says what is wrong with the newest atomic point, or returns "".

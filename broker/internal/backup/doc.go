@@ -19,7 +19,8 @@
 // is copied again if that has failed, or if the copy has become too large (recopy.go).
 //
 // The coordinator also deletes the points that have expired or are thinned out (retention.go), reads
-// the newest point's objects back (audit.go), and records points that the bucket has lost (losses.go).
+// back what the points need (audit.go, audit_tiered.go), reports what is damaged (faults.go), and
+// records points that the bucket has lost (losses.go).
 //
 // Run owns one goroutine each for rounds, uploads, copies of compacted logs, collection and the audit.
 // round.mu is taken before Service.mu, which is a leaf. Start reading at Service.take.

@@ -164,6 +164,7 @@ func (s *Service) collect(ctx context.Context) error {
 	defer s.mu.Unlock()
 	if s.store == b.ID {
 		s.thinning = s.cfg.Schedule.Thin(left, p.Thinning, r.PinnedMs)
+		s.expireFaultsLocked(left)
 	}
 	return nil
 }

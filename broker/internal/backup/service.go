@@ -80,6 +80,9 @@ type Service struct {
 	// clockError is how far this broker's clock is ahead of most brokers', if that is much.
 	clockError time.Duration
 
+	// rechecked belongs to runAudits.
+	rechecked time.Time
+
 	mu       sync.Mutex
 	settings Settings
 	since    time.Time // when the backup was turned on, or the broker started
@@ -93,6 +96,8 @@ type Service struct {
 	lost []point.Object
 	// damaged are the objects that failed their checksums, until the newest point has replaced them.
 	damaged map[point.Object]bool
+	// faults are what the audit has found in any point, by the keys of the objects.
+	faults map[string]*fault
 	// thinning and losses are for the next points, which store them.
 	thinning point.Thinning
 	losses   []point.Loss
@@ -112,7 +117,7 @@ func New(cfg Config, log zerolog.Logger) *Service {
 		cfg: cfg, log: log.With().Str("component", "backup").Logger(), since: time.Now(), newest: new(point.Point),
 		changed: make(chan struct{}, 1), writeDue: make(chan struct{}, 1), recopyDue: make(chan struct{}, 1), collectionDue: make(chan struct{}, 1),
 		auditDue: make(chan struct{}, 1), damageFound: make(chan struct{}, 1), damaged: make(map[point.Object]bool),
-		links: make(map[protocol.NodeID]*peer.Link), recopies: make(map[key]*recopy),
+		links: make(map[protocol.NodeID]*peer.Link), recopies: make(map[key]*recopy), faults: make(map[string]*fault),
 	}
 	cfg.Tier.SetBackup(s)
 	return s
@@ -161,6 +166,7 @@ func (s *Service) open() (point.Backup, *point.Point, error) {
 	if s.store != cluster.ID {
 		s.store, s.newest, s.lost = cluster.ID, new(point.Point), nil
 		s.damaged, s.thinning, s.losses = make(map[point.Object]bool), point.Thinning{}, nil
+		clear(s.faults)
 		s.dropRecopiesLocked(func(*recopy) bool { return true })
 	}
 	return point.Backup{Cluster: cluster}, s.newest, err
@@ -212,6 +218,8 @@ type Status struct {
 	AtomicPoints, PartialPoints, LostObjects int64
 	// LostAt is when objects were last found missing.
 	LostAt time.Time
+	// Damage includes the older points, which no upload mends.
+	Damage Damage
 
 	// LastHold is how long this broker's transaction coordinators were last paused.
 	LastHold time.Duration
@@ -226,6 +234,8 @@ func (s *Service) Status() Status {
 	out.Interval, out.Since, out.Coordinator, out.Newest = s.settings.Interval, s.since, coordinator, s.newest
 	if coordinator != s.cfg.Node || out.Interval == 0 {
 		out.Failure, out.Collection = tier.Failure{}, tier.Failure{}
+	} else {
+		out.Damage = s.damageLocked()
 	}
 	return out
 }

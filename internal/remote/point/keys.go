@@ -100,6 +100,7 @@ type Listed struct {
 	ID
 	// Written is by the store's clock.
 	Written time.Time
+	Bytes   int64
 }
 
 // Points lists all points, the newest first.
@@ -110,7 +111,7 @@ func (b Backup) points(ctx context.Context, limit int) (all []Listed, _ error) {
 	objects, err := b.Store.List(ctx, objectstore.Query{Prefix: prefix, Limit: limit})
 	for _, o := range objects {
 		if id, err := ParseID(strings.TrimSuffix(o.Key[len(prefix):], pointSuffix)); err == nil && b.Key(id) == o.Key {
-			all = append(all, Listed{id, o.Modified})
+			all = append(all, Listed{id, o.Modified, o.Size})
 		}
 	}
 	return all, err

@@ -18,7 +18,7 @@ func listing(text string) (points []Listed) {
 	var previousMs int64
 	for field := range strings.FieldsSeq(text) {
 		id := ID{TimeMs: timeOf(field), PreviousMs: previousMs, Atomic: !strings.HasSuffix(field, "p")}
-		points, previousMs = slices.Insert(points, 0, Listed{id, id.Time()}), id.TimeMs
+		points, previousMs = slices.Insert(points, 0, Listed{ID: id, Written: id.Time()}), id.TimeMs
 	}
 	return points
 }
