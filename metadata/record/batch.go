@@ -2,6 +2,8 @@ package record
 
 import (
 	"fmt"
+	"slices"
+	"sync"
 
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/protocol"
@@ -12,14 +14,19 @@ import (
 // controller's epoch. The records have the versions that level selects, and all have the same
 // timestamp.
 func EncodeBatch(recs []Record, level feature.Level, baseOffset int64, epoch protocol.ControllerEpoch, timestampMs int64) batch.Batch {
-	b := batch.NewBuilder(batch.Options{BaseOffset: baseOffset, LeaderEpoch: int32(epoch)})
+	b := builders.Get().(*batch.Builder)
+	defer builders.Put(b)
+	b.Reset(batch.Options{BaseOffset: baseOffset, LeaderEpoch: int32(epoch)})
 	var frame []byte
 	for _, rec := range recs {
 		frame = AppendFrame(frame[:0], rec, level)
 		b.Append(batch.Record{Timestamp: timestampMs, Value: frame})
 	}
-	return build(b)
+	return slices.Clone(build(b))
 }
+
+// builders keep their buffers, which would otherwise grow step by step for every batch.
+var builders = sync.Pool{New: func() any { return new(batch.Builder) }}
 
 // EncodeControlBatch returns one batch of control records. Kafka writes the records of one event in
 // one batch: LeaderChange, KRaftVersion and Voters for a first epoch; SnapshotHeader, KRaftVersion

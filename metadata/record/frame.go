@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"sync"
 
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/protocol"
@@ -65,10 +66,16 @@ func appendVersion(dst []byte, rec Record, version int16) []byte {
 	dst = binary.AppendUvarint(dst, frameVersion)
 	dst = binary.AppendUvarint(dst, uint64(rec.ID()))
 	dst = binary.AppendUvarint(dst, uint64(version))
-	w := writer{buf: dst}
-	rec.walk(&w, version)
-	return w.buf
+	w := writers.Get().(*writer)
+	*w = writer{buf: dst, tags: w.tags[:0], tagBytes: w.tagBytes[:0]}
+	rec.walk(w, version)
+	dst, w.buf = w.buf, nil
+	writers.Put(w)
+	return dst
 }
+
+// writers spares each record an allocation, because a writer escapes through the visitor.
+var writers = sync.Pool{New: func() any { return new(writer) }}
 
 // ReadFrame reads a frame that AppendFrame or Kafka wrote, in any version up to the newest known. A
 // record that is unknown or only partly understood is an error, because a node that skipped it

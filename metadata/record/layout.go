@@ -151,18 +151,18 @@ func (r *PartitionChange) version(level feature.Level) int16 { return partitionV
 func (r *PartitionChange) walk(v visitor, version int16) {
 	v.int32("partitionId", &r.PartitionID)
 	v.uuid("topicId", &r.TopicID)
-	v.tag(0, r.ISR != nil, func() { v.nodes("isr", &r.ISR) })
-	v.tag(1, r.Leader != LeaderUnchanged, func() { node(v, "leader", &r.Leader) })
-	v.tag(2, r.Replicas != nil, func() { v.nodes("replicas", &r.Replicas) })
-	v.tag(3, r.RemovingReplicas != nil, func() { v.nodes("removingReplicas", &r.RemovingReplicas) })
-	v.tag(4, r.AddingReplicas != nil, func() { v.nodes("addingReplicas", &r.AddingReplicas) })
-	v.tag(5, r.LeaderRecovery != RecoveryUnchanged, func() { v.int8("leaderRecoveryState", &r.LeaderRecovery) })
+	v.tagValue(0, r.ISR != nil, "isr", &r.ISR)
+	v.tagValue(1, r.Leader != LeaderUnchanged, "leader", (*int32)(&r.Leader))
+	v.tagValue(2, r.Replicas != nil, "replicas", &r.Replicas)
+	v.tagValue(3, r.RemovingReplicas != nil, "removingReplicas", &r.RemovingReplicas)
+	v.tagValue(4, r.AddingReplicas != nil, "addingReplicas", &r.AddingReplicas)
+	v.tagValue(5, r.LeaderRecovery != RecoveryUnchanged, "leaderRecoveryState", &r.LeaderRecovery)
 	if version >= 1 {
-		v.tag(8, r.Directories != nil, func() { v.uuids("directories", &r.Directories) })
+		v.tagValue(8, r.Directories != nil, "directories", &r.Directories)
 	}
 	if version >= 2 {
-		v.tag(6, r.ELR != nil, func() { v.nodes("eligibleLeaderReplicas", &r.ELR) })
-		v.tag(7, r.LastKnownELR != nil, func() { v.nodes("lastKnownElr", &r.LastKnownELR) })
+		v.tagValue(6, r.ELR != nil, "eligibleLeaderReplicas", &r.ELR)
+		v.tagValue(7, r.LastKnownELR != nil, "lastKnownElr", &r.LastKnownELR)
 	}
 	r.end(v)
 }

@@ -30,7 +30,7 @@ type visitor interface {
 	// its default. Reading calls field after the fixed fields, and only if the tag is present.
 	tag(number uint32, set bool, field func())
 	// tagValue is tag for a field that value can visit. It needs no closure, which matters for the
-	// record that dominates a large checkpoint.
+	// records of partitions, of which there are millions.
 	tagValue(number uint32, set bool, name string, p any)
 	// cause visits the cause, right before end. It needs no closure, because every record has one.
 	cause(p *string)
@@ -45,6 +45,8 @@ func value(v visitor, name string, p any) {
 		v.int8(name, p)
 	case *int32:
 		v.int32(name, p)
+	case *[]protocol.UUID:
+		v.uuids(name, p)
 	default:
 		v.nodes(name, p.(*[]protocol.NodeID))
 	}

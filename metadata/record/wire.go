@@ -21,6 +21,7 @@ import (
 type writer struct {
 	buf        []byte
 	tags       []taggedValue // of the struct that is being written
+	tagBytes   []byte        // holds the values of the record's tags
 	causeField string        // the cause of the record that is about to end
 	longest    int           // length of the longest string so far
 }
@@ -113,11 +114,11 @@ func (w *writer) tag(number uint32, set bool, field func()) {
 	if !set {
 		return
 	}
-	outer := w.buf
-	w.buf = nil
+	outer, start := w.buf, len(w.tagBytes)
+	w.buf, w.tagBytes = w.tagBytes, nil // a tag within the field must not use the same bytes
 	field()
-	w.tags = append(w.tags, taggedValue{number, w.buf})
-	w.buf = outer
+	w.tags = append(w.tags, taggedValue{number, w.buf[start:]})
+	w.buf, w.tagBytes = outer, w.buf
 }
 
 func (w *writer) tagValue(number uint32, set bool, name string, p any) {
@@ -158,8 +159,10 @@ type reader struct {
 	err        error
 	tags       []taggedField // of the struct that is being read
 	causeField *string       // the destination for the cause of the record that is about to end
-	// space is the initial storage for tags. Most structs have few, so this avoids allocations.
-	space [5]taggedField
+	// space is the initial storage for tags. It has room for those of a PartitionChange.
+	space [9]taggedField
+	// lastCause is shared by the consecutive records that repeat it.
+	lastCause string
 }
 
 func newReader(buf []byte) *reader {
@@ -400,7 +403,7 @@ func (r *reader) readTag(number uint32, size int) {
 	}
 	r.buf = whole[:end]
 	if isCause {
-		r.string("cause", r.causeField)
+		r.readCause()
 	} else if t := r.tags[known]; t.read != nil {
 		t.read()
 	} else {
@@ -410,4 +413,16 @@ func (r *reader) readTag(number uint32, size int) {
 		r.fail("%d bytes are left of tagged field %d", end-r.at, number)
 	}
 	r.buf = whole
+}
+
+func (r *reader) readCause() {
+	n := r.length("cause", 1)
+	if n < 0 {
+		r.fail("cause is null")
+		return
+	}
+	if text := r.take("cause", n); string(text) != r.lastCause {
+		r.lastCause = string(text)
+	}
+	*r.causeField = r.lastCause
 }
