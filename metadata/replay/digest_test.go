@@ -61,3 +61,20 @@ var errFull = errors.New("disk full")
 type full struct{}
 
 func (full) Write([]byte) (int, error) { return 0, errFull }
+
+// Replay fills in the directories that an old metadata.version does not store.
+func TestSnapshotWithoutDirectoriesReadsBack(t *testing.T) {
+	delta := metadata.NewDelta(metadata.Empty())
+	for _, rec := range []record.Record{
+		&record.FeatureLevel{Name: feature.MetadataVersion, Level: int16(feature.Oldest)},
+		&record.Topic{Name: "a", TopicID: protocol.UUID{15: 1}},
+		&record.Partition{TopicID: protocol.UUID{15: 1}, Replicas: []protocol.NodeID{1, 2}, ISR: []protocol.NodeID{1}, Leader: 1},
+	} {
+		if err := delta.Replay(rec); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, err := (&capture{r: &Replayer{}, img: delta.Apply(2, 1, 1000)}).encode(io.Discard); err != nil {
+		t.Error(err)
+	}
+}

@@ -1,6 +1,7 @@
 package replay
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"path/filepath"
@@ -9,6 +10,7 @@ import (
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/snapshot"
+	"github.com/klamm/klamm/storage/vfs"
 )
 
 // SnapshotPace configures when snapshots are taken.
@@ -17,7 +19,8 @@ type SnapshotPace struct {
 	Take func(ctx context.Context) error
 	// Bytes is the size of the new records that triggers a snapshot
 	// (metadata.log.max.record.bytes.between.snapshots). A higher value means fewer snapshots and a
-	// slower startup.
+	// slower startup. Zero means the size of the newest snapshot, but at least 20 MiB, so that
+	// snapshots take a constant share of the work however large the state is.
 	Bytes int64
 	// Age is the age of the newest snapshot that triggers the next one, if there are new records
 	// (metadata.log.max.snapshot.interval.ms). Zero disables it.
@@ -28,6 +31,9 @@ type SnapshotPace struct {
 
 // behind returns the size of the batches that no snapshot covers.
 func (r *Replayer) behind() int64 { return r.size.Load() - r.covered.Load() }
+
+// leastSnapshotBytes is Kafka's default for SnapshotPace.Bytes.
+const leastSnapshotBytes = 20 << 20
 
 // snapshotRetry is the backoff after a failed snapshot. A snapshot fails while Raft repeats entries
 // that the log has, while a metadata transaction is open, and before there is a leader.
@@ -55,7 +61,7 @@ func (r *Replayer) RunSnapshots(ctx context.Context, pace SnapshotPace) error {
 	}
 	trim := time.NewTicker(pace.Trim)
 	defer trim.Stop()
-	age := time.NewTimer(pace.wait(newest))
+	age := time.NewTimer(pace.wait(newest.Modified))
 	defer age.Stop()
 	retry := time.NewTimer(0) // after a failure, the earliest time of the next attempt
 	defer retry.Stop()
@@ -72,8 +78,8 @@ func (r *Replayer) RunSnapshots(ctx context.Context, pace SnapshotPace) error {
 			r.trim()
 			continue
 		}
-		if !ready || !pace.due(r.behind(), time.Since(newest)) {
-			age.Reset(pace.wait(newest))
+		if !ready || !pace.due(r.behind(), newest.Size, time.Since(newest.Modified)) {
+			age.Reset(pace.wait(newest.Modified))
 			continue
 		}
 		behind, covered := r.behind(), r.covered.Load()
@@ -92,16 +98,16 @@ func (r *Replayer) RunSnapshots(ctx context.Context, pace SnapshotPace) error {
 			retry.Reset(unnoticedBackoff)
 			continue
 		}
-		newest = time.Now()
-		age.Reset(pace.wait(newest))
+		newest.Size, newest.Modified = r.snapshotSize.Load(), time.Now()
+		age.Reset(pace.wait(newest.Modified))
 		r.log.Info().Int64("bytes", behind).Int64("offset", r.Image().Offset()).Msg("snapshot taken")
 		r.trim()
 	}
 }
 
-// due reports whether a snapshot is due, given the uncovered bytes and the age of the newest one.
-func (p SnapshotPace) due(behind int64, age time.Duration) bool {
-	return behind >= p.Bytes || p.Age > 0 && behind > 0 && age >= p.Age
+// due reports whether a snapshot is due, given the uncovered bytes and the size and age of the newest one.
+func (p SnapshotPace) due(behind, size int64, age time.Duration) bool {
+	return behind >= cmp.Or(p.Bytes, max(size, leastSnapshotBytes)) || p.Age > 0 && behind > 0 && age >= p.Age
 }
 
 // wait returns the time until age alone makes a snapshot due, or a long time if it never does.
@@ -114,18 +120,18 @@ func (p SnapshotPace) wait(newest time.Time) time.Duration {
 	return left
 }
 
-// newestSnapshot returns when the newest checkpoint was written, or now if there is none.
-func (r *Replayer) newestSnapshot() (time.Time, error) {
+// newestSnapshot describes the newest checkpoint. If there is none, its time is now.
+func (r *Replayer) newestSnapshot() (vfs.Info, error) {
 	ids, err := snapshot.Checkpoints(r.cfg.FS, r.cfg.Dir)
 	if err != nil || len(ids) == 0 {
-		return time.Now(), err
+		return vfs.Info{Modified: time.Now()}, err
 	}
 	path := filepath.Join(r.cfg.Dir, ids[len(ids)-1].FileName())
 	info, err := r.cfg.FS.Stat(path)
 	if err != nil {
-		return time.Time{}, fmt.Errorf("stat checkpoint %s: %w", path, err)
+		return vfs.Info{}, fmt.Errorf("stat checkpoint %s: %w", path, err)
 	}
-	return info.Modified, nil
+	return info, nil
 }
 
 // trim deletes the segments below the oldest retained checkpoint, as far as the log's retention

@@ -241,3 +241,21 @@ func TestMetadataLogIsTrimmed(t *testing.T) {
 		}
 	})
 }
+
+func TestSnapshotsKeepInProportionToTheState(t *testing.T) {
+	const mib = 1 << 20
+	for _, c := range []struct {
+		bytes, behind, size int64
+		want                bool
+	}{
+		{0, 19 * mib, 1 * mib, false},
+		{0, 20 * mib, 1 * mib, true},
+		{0, 99 * mib, 100 * mib, false},
+		{0, 100 * mib, 100 * mib, true},
+		{20 * mib, 20 * mib, 100 * mib, true},
+	} {
+		if got := (SnapshotPace{Bytes: c.bytes}).due(c.behind, c.size, 0); got != c.want {
+			t.Errorf("%+v: due is %t", c, got)
+		}
+	}
+}

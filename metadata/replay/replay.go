@@ -55,6 +55,7 @@ type Replayer struct {
 	// size is the number of bytes replayed, and covered is how many of them the newest snapshot
 	// covers.
 	size, covered atomic.Int64
+	snapshotSize  atomic.Int64           // of the last snapshot written here
 	digest        atomic.Pointer[Digest] // of the last snapshot written here
 
 	// mu serializes publishing with new subscribers.

@@ -6,6 +6,7 @@ import (
 	"io"
 
 	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/internal/digest"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/protocol"
@@ -76,24 +77,35 @@ func (c *capture) WriteTo(w io.Writer) (int64, error) {
 	}
 	size, err := c.encode(w)
 	if err == nil {
+		c.r.snapshotSize.Store(size)
 		c.r.covered.Store(c.size)
 	}
 	return n + size, err
 }
 
-// encode writes the checkpoint, and fails if it decodes to a different state. Raft then discards
-// the snapshot and keeps its entries.
+// encode writes the checkpoint, and fails if it decodes to other records than the image has. Raft
+// then discards the snapshot and keeps its entries.
 func (c *capture) encode(w io.Writer) (int64, error) {
 	header := snapshot.Header{LastTimestampMs: c.img.TimestampMs(), KRaft: c.quorum}
 	back, written := io.Pipe()
 	read := make(chan error, 1)
-	state := metadata.NewDelta(metadata.Empty())
+	state, decoded := digest.New(), digest.New()
 	go func() {
-		_, err := snapshot.Decode(back, state.Replay)
+		_, err := snapshot.Decode(back, func(rec record.Record) error {
+			decoded.Add(rec)
+			return nil
+		})
 		read <- err
 		_ = back.CloseWithError(errors.Join(err, io.ErrClosedPipe)) // unblocks the writer if decoding failed
 	}()
-	size, err := snapshot.Encode(io.MultiWriter(w, written), c.img.Epoch(), header, c.img.Records())
+	size, err := snapshot.Encode(io.MultiWriter(w, written), c.img.Epoch(), header, func(yield func(record.Record) bool) {
+		for rec := range c.img.Records() {
+			state.Add(rec)
+			if !yield(rec) {
+				return
+			}
+		}
+	})
 	_ = written.Close() // it never fails
 	if failed := <-read; err == nil {
 		err = failed
@@ -101,12 +113,12 @@ func (c *capture) encode(w io.Writer) (int64, error) {
 	if err != nil {
 		return size, err
 	}
-	digest := Digest{Offset: c.img.Offset(), Sum: c.img.Digest()}
-	if got := state.Apply(digest.Offset, 0, 0).Digest(); got != digest.Sum {
-		return size, fmt.Errorf("snapshot at offset %d: it reads back with digest %s, the state has %s", digest.Offset+1, got, digest.Sum)
+	d := Digest{Offset: c.img.Offset(), Sum: state.Sum()}
+	if got := decoded.Sum(); got != d.Sum {
+		return size, fmt.Errorf("snapshot at offset %d: it reads back with digest %s, the state has %s", d.Offset+1, got, d.Sum)
 	}
-	c.r.digest.Store(&digest)
-	c.r.log.Info().Int64("offset", digest.Offset).Str("digest", digest.Sum).Msg("metadata snapshot")
+	c.r.digest.Store(&d)
+	c.r.log.Info().Int64("offset", d.Offset).Str("digest", d.Sum).Msg("metadata snapshot")
 	return size, nil
 }
 

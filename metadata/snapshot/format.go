@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -63,7 +64,7 @@ type encoder struct {
 	epoch       protocol.ControllerEpoch
 	timestampMs int64
 	next        int64 // offset inside the checkpoint
-	pending     []record.Record
+	pending     batch.Builder
 	pendingSize int
 	level       feature.Level // of metadata.version, the first record of an image
 	frame       []byte
@@ -75,20 +76,28 @@ func (e *encoder) append(rec record.Record) {
 	if f, ok := rec.(*record.FeatureLevel); ok && f.Name == feature.MetadataVersion {
 		e.level = feature.Level(f.Level)
 	}
-	e.pending = append(e.pending, rec)
+	if e.pendingSize == 0 {
+		e.pending.Reset(batch.Options{BaseOffset: e.next, LeaderEpoch: int32(e.epoch)})
+	}
 	e.frame = record.AppendFrame(e.frame[:0], rec, e.level)
+	e.pending.Append(batch.Record{Timestamp: e.timestampMs, Value: e.frame})
 	e.pendingSize += len(e.frame)
-	if len(e.pending) >= maxBatchRecords || e.pendingSize >= maxBatchBytes {
+	if e.pending.Count() >= maxBatchRecords || e.pendingSize >= maxBatchBytes {
 		e.flush()
 	}
 }
 
 func (e *encoder) flush() {
-	if len(e.pending) == 0 {
+	if e.pendingSize == 0 {
 		return
 	}
-	e.write(record.EncodeBatch(e.pending, e.level, e.next, e.epoch, e.timestampMs))
-	e.pending, e.pendingSize = e.pending[:0], 0
+	b, err := e.pending.Build()
+	e.pendingSize = 0
+	if err != nil {
+		e.err = cmp.Or(e.err, err)
+		return
+	}
+	e.write(b)
 }
 
 func (e *encoder) control(recs []record.Control) {

@@ -74,10 +74,9 @@ func followerConfig(n *host.Node, connect host.Connect) follower.Config {
 }
 
 func snapshotPace(n *host.Node, take func(context.Context) error) replay.SnapshotPace {
-	return replay.SnapshotPace{
-		Take:  take,
-		Bytes: n.Config.Metadata.SnapshotBytes,
-		Age:   n.Config.Metadata.SnapshotInterval,
-		Trim:  time.Minute,
+	pace := replay.SnapshotPace{Take: take, Age: n.Config.Metadata.SnapshotInterval, Trim: time.Minute}
+	if _, set := n.Config.Static["metadata.log.max.record.bytes.between.snapshots"]; set {
+		pace.Bytes = n.Config.Metadata.SnapshotBytes
 	}
+	return pace
 }
