@@ -15,12 +15,11 @@ type Delta struct {
 	next Image // its tables are stale until Apply; the trees below are current
 
 	features    tree[featureEntry]
-	brokers     tree[*Broker]
+	brokers     tree[brokerEntry]
 	controllers tree[*Controller]
 	byName      tree[nameEntry]
 	byID        tree[idEntry]
 	configs     tree[configEntry]
-	placements  tree[placement]
 	quotas      tree[quotaEntry]
 	acls        tree[*record.AccessControlEntry]
 	aclIndex    tree[aclEntry]
@@ -39,15 +38,18 @@ type Delta struct {
 // changes is a set that keeps insertion order.
 type changes[K comparable] struct {
 	keys []K
-	seen map[K]struct{}
+	seen map[K]struct{} // nil until the first call of add
 }
 
 func (c *changes[K]) add(key K) {
+	if c.seen == nil {
+		c.seen = make(map[K]struct{}, len(c.keys))
+		for _, k := range c.keys {
+			c.seen[k] = struct{}{}
+		}
+	}
 	if _, ok := c.seen[key]; ok {
 		return
-	}
-	if c.seen == nil {
-		c.seen = make(map[K]struct{})
 	}
 	c.seen[key] = struct{}{}
 	c.keys = append(c.keys, key)
@@ -70,7 +72,6 @@ func NewDelta(img *Image) *Delta {
 		byName:      edit(img.byName),
 		byID:        edit(img.byID),
 		configs:     edit(img.configs),
-		placements:  edit(img.placements),
 		quotas:      edit(img.quotas),
 		acls:        edit(img.acls),
 		aclIndex:    edit(img.aclIndex),
@@ -84,8 +85,9 @@ func NewDelta(img *Image) *Delta {
 func Whole(img *Image) *Delta {
 	d := NewDelta(img)
 	d.base = Empty()
+	d.changedTopics.keys = make([]protocol.UUID, 0, img.NumTopics())
 	for t := range img.Topics() {
-		d.changedTopics.add(t.ID)
+		d.changedTopics.keys = append(d.changedTopics.keys, t.ID)
 	}
 	for b := range img.Brokers() {
 		d.changedBrokers.add(b.ID)
@@ -200,7 +202,6 @@ func (d *Delta) Apply(offset int64, epoch protocol.ControllerEpoch, timestampMs 
 	img.byName = freeze(d.byName)
 	img.byID = freeze(d.byID)
 	img.configs = freeze(d.configs)
-	img.placements = freeze(d.placements)
 	img.quotas = freeze(d.quotas)
 	img.acls = freeze(d.acls)
 	img.aclIndex = freeze(d.aclIndex)
@@ -251,8 +252,8 @@ func (d *Delta) ChangedBrokers() iter.Seq2[*Broker, *Broker] {
 	return func(yield func(before, after *Broker) bool) {
 		for _, id := range d.changedBrokers.keys {
 			before, _ := d.base.Broker(id)
-			after, _ := d.brokers.Get(&Broker{ID: id})
-			if before != after && !yield(before, after) {
+			after, _ := d.brokers.Get(brokerEntry{id: id})
+			if before != after.broker && !yield(before, after.broker) {
 				return
 			}
 		}

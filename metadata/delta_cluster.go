@@ -8,7 +8,7 @@ import (
 )
 
 func (d *Delta) putBroker(b *Broker) {
-	d.brokers.Set(b)
+	d.brokers.Set(brokerEntry{id: b.ID, broker: b})
 	d.changedBrokers.add(b.ID)
 }
 
@@ -30,10 +30,11 @@ func (d *Delta) registerBroker(r *record.RegisterBroker) {
 // registration returns a copy of a broker's registration to modify. It fails if the broker is not
 // registered with this epoch.
 func (d *Delta) registration(id protocol.NodeID, epoch protocol.BrokerEpoch) (*Broker, error) {
-	b, ok := d.brokers.Get(&Broker{ID: id})
+	e, ok := d.brokers.Get(brokerEntry{id: id})
 	if !ok {
 		return nil, fmt.Errorf("broker %d is not registered", id)
 	}
+	b := e.broker
 	if b.Epoch != epoch {
 		return nil, fmt.Errorf("broker %d is registered with epoch %d, the record has %d", id, b.Epoch, epoch)
 	}
@@ -45,7 +46,7 @@ func (d *Delta) unregisterBroker(r *record.UnregisterBroker) error {
 	if _, err := d.registration(r.BrokerID, r.BrokerEpoch); err != nil {
 		return err
 	}
-	d.brokers.Delete(&Broker{ID: r.BrokerID})
+	d.brokers.Delete(brokerEntry{id: r.BrokerID})
 	d.changedBrokers.add(r.BrokerID)
 	return nil
 }

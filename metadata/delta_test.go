@@ -2,6 +2,7 @@ package metadata
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -171,6 +172,24 @@ func TestDeletedTopicTakesItsConfigs(t *testing.T) {
 	for topic := range img.PartitionsOn(7) {
 		if topic.ID != uuid(2) {
 			t.Errorf("broker 7 still holds topic id %s", topic.ID)
+		}
+	}
+}
+
+func TestPartitionsOnTellsAllBrokersApart(t *testing.T) {
+	ids := []protocol.NodeID{0, 1, 63, 64, 65, 129, 1 << 30, math.MaxInt32}
+	recs := []record.Record{&record.Topic{Name: "a", TopicID: uuid(1)}}
+	for i, id := range ids {
+		recs = append(recs, partition(uuid(1), int32(i), id))
+	}
+	img := replayAll(t, Empty(), recs...)
+	for i, id := range ids {
+		var got []int32
+		for _, p := range img.PartitionsOn(id) {
+			got = append(got, p.ID)
+		}
+		if !slices.Equal(got, []int32{int32(i)}) {
+			t.Errorf("broker %d has the partitions %v, want only %d", id, got, i)
 		}
 	}
 }
@@ -380,7 +399,7 @@ func checkPlacements(t *rapid.T, img *Image) {
 			}
 		}
 		if n != len(want) {
-			t.Fatalf("broker %d holds %d partitions, the table says %d", broker, len(want), n)
+			t.Fatalf("broker %d holds %d partitions, PartitionsOn yields %d", broker, len(want), n)
 		}
 	}
 }

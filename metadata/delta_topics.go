@@ -2,6 +2,7 @@ package metadata
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -46,9 +47,6 @@ func (d *Delta) removeTopic(r *record.RemoveTopic) error {
 		return fmt.Errorf("topic id %s is unknown", r.TopicID)
 	}
 	t := entry.topic
-	for p := range t.Partitions() {
-		d.place(t.ID, p.ID, p.Replicas, nil)
-	}
 	delete(d.edits, t.ID)
 	d.byID.Delete(idEntry{id: t.ID})
 	d.byName.Delete(nameEntry{name: t.Name})
@@ -60,25 +58,12 @@ func (d *Delta) removeTopic(r *record.RemoveTopic) error {
 	return nil
 }
 
-// place moves a partition's entries in the table of placements.
-func (d *Delta) place(topic protocol.UUID, partition int32, from, to []protocol.NodeID) {
-	for _, broker := range from {
-		d.placements.Delete(placement{broker, topic, partition})
-	}
-	for _, broker := range to {
-		d.placements.Set(placement{broker, topic, partition})
-	}
-}
-
 func (d *Delta) putPartition(r *record.Partition) error {
 	e, err := d.topic(r.TopicID)
 	if err != nil {
 		return fmt.Errorf("partition %d: %w", r.PartitionID, err)
 	}
-	var from []protocol.NodeID
-	if old, ok := e.topic.Partition(r.PartitionID); ok {
-		from = old.Replicas
-	} else if int(r.PartitionID) != e.topic.count {
+	if r.PartitionID < 0 || int(r.PartitionID) > e.topic.count {
 		return fmt.Errorf("topic %q has %d partitions, but the record is for partition %d",
 			e.topic.Name, e.topic.count, r.PartitionID)
 	}
@@ -86,11 +71,15 @@ func (d *Delta) putPartition(r *record.Partition) error {
 	if len(dirs) == 0 {
 		dirs = make([]protocol.UUID, len(r.Replicas)) // written before KIP-858: the zero ID means migrating
 	}
+	assigned, isr := d.next.assignments.shared(assignment{r.Replicas, dirs}), r.ISR
+	if len(isr) > 0 && slices.Equal(isr, r.Replicas) {
+		isr = assigned.replicas // most partitions then hold one list instead of two
+	}
 	e.put(&Partition{
 		ID:               r.PartitionID,
-		Replicas:         r.Replicas,
-		Directories:      dirs,
-		ISR:              r.ISR,
+		Replicas:         assigned.replicas,
+		Directories:      assigned.directories,
+		ISR:              isr,
 		ELR:              r.ELR,
 		LastKnownELR:     r.LastKnownELR,
 		RemovingReplicas: r.RemovingReplicas,
@@ -102,7 +91,6 @@ func (d *Delta) putPartition(r *record.Partition) error {
 		UncleanEpoch:     r.UncleanEpoch,
 		FormerISR:        r.FormerISR,
 	})
-	d.place(r.TopicID, r.PartitionID, from, r.Replicas)
 	return nil
 }
 
@@ -114,9 +102,6 @@ func (d *Delta) changePartition(r *record.PartitionChange) error {
 	old, ok := e.topic.Partition(r.PartitionID)
 	if !ok {
 		return fmt.Errorf("topic %q has no partition %d to change", e.topic.Name, r.PartitionID)
-	}
-	if r.Replicas != nil {
-		d.place(r.TopicID, r.PartitionID, old.Replicas, r.Replicas)
 	}
 	e.put(old.Changed(r))
 	return nil

@@ -13,7 +13,8 @@
 // Images share structure. Tables are copy-on-write B-trees, and a topic stores its
 // partitions in chunks, so the cost of a change is logarithmic in the size of the
 // cluster. tidwall/btree needs 48 bytes per entry where hashicorp/go-immutable-radix
-// needs 411, at the same speed with 200,000 partitions.
+// needs 411, at the same speed with 200,000 partitions. Partitions with equal assignments
+// share their lists, so that a partition takes about 280 bytes.
 //
 // State changes only by replaying records, so two nodes at the same offset have equal
 // images; Digest compares them. metadata/replay supplies the records and handles

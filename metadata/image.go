@@ -1,8 +1,8 @@
 package metadata
 
 import (
-	"bytes"
 	"cmp"
+	"encoding/binary"
 	"iter"
 	"slices"
 	"strings"
@@ -87,17 +87,18 @@ type Image struct {
 	nextProducerID int64
 
 	features    table[featureEntry]
-	brokers     table[*Broker]
+	brokers     table[brokerEntry]
 	controllers table[*Controller]
 	byName      table[nameEntry]
 	byID        table[idEntry]
 	configs     table[configEntry]
-	placements  table[placement]
 	quotas      table[quotaEntry]
 	acls        table[*record.AccessControlEntry]
 	aclIndex    table[aclEntry]
 	scram       table[*record.UserScramCredential]
 	tokens      table[*record.DelegationToken]
+
+	assignments *assignments // not part of the state
 }
 
 type featureEntry struct {
@@ -105,6 +106,12 @@ type featureEntry struct {
 	level  int16
 	store  protocol.UUID // only of feature.Remote
 	marked bool          // the store has its marker
+}
+
+// brokerEntry repeats the ID, so that a lookup needs no Broker as its key.
+type brokerEntry struct {
+	id     protocol.NodeID
+	broker *Broker
 }
 
 type nameEntry struct {
@@ -117,6 +124,14 @@ type idEntry struct {
 	topic *Topic
 }
 
+// less gives the order of bytes.Compare, in a fraction of its time.
+func (e idEntry) less(o idEntry) bool {
+	if a, b := binary.BigEndian.Uint64(e.id[:8]), binary.BigEndian.Uint64(o.id[:8]); a != b {
+		return a < b
+	}
+	return binary.BigEndian.Uint64(e.id[8:]) < binary.BigEndian.Uint64(o.id[8:])
+}
+
 // configEntry holds the configs of one resource. It is never empty and never modified.
 type configEntry struct {
 	resource Resource
@@ -125,21 +140,6 @@ type configEntry struct {
 
 type configValue struct{ key, value string }
 
-// placement records that a broker holds a replica of a partition.
-type placement struct {
-	broker    protocol.NodeID
-	topic     protocol.UUID
-	partition int32
-}
-
-func (p placement) less(o placement) bool {
-	return cmp.Or(
-		cmp.Compare(p.broker, o.broker),
-		bytes.Compare(p.topic[:], o.topic[:]),
-		cmp.Compare(p.partition, o.partition),
-	) < 0
-}
-
 // Empty returns the image of an empty log. Its offset is −1.
 func Empty() *Image {
 	return &Image{
@@ -147,17 +147,17 @@ func Empty() *Image {
 		featuresOffset: -1,
 		timestampMs:    -1,
 		features:       newTable(func(a, b featureEntry) bool { return a.name < b.name }),
-		brokers:        newTable(func(a, b *Broker) bool { return a.ID < b.ID }),
+		brokers:        newTable(func(a, b brokerEntry) bool { return a.id < b.id }),
 		controllers:    newTable(func(a, b *Controller) bool { return a.ID < b.ID }),
 		byName:         newTable(func(a, b nameEntry) bool { return a.name < b.name }),
-		byID:           newTable(func(a, b idEntry) bool { return bytes.Compare(a.id[:], b.id[:]) < 0 }),
+		byID:           newTable(idEntry.less),
 		configs:        newTable(func(a, b configEntry) bool { return a.resource.compare(b.resource) < 0 }),
-		placements:     newTable(placement.less),
 		quotas:         newTable(func(a, b quotaEntry) bool { return a.entity.compare(b.entity) < 0 }),
 		acls:           newTable(aclLess),
 		aclIndex:       newTable(aclEntry.less),
 		scram:          newTable(scramLess),
 		tokens:         newTable(tokenLess),
+		assignments:    new(assignments),
 	}
 }
 
@@ -210,12 +210,15 @@ func (img *Image) TopicsFrom(name string) iter.Seq[*Topic] {
 
 // Broker returns a broker's registration, fenced or not.
 func (img *Image) Broker(id protocol.NodeID) (*Broker, bool) {
-	return img.brokers.get(&Broker{ID: id})
+	e, ok := img.brokers.get(brokerEntry{id: id})
+	return e.broker, ok
 }
 
 // Brokers yields all registrations by id.
 func (img *Image) Brokers() iter.Seq[*Broker] {
-	return func(yield func(*Broker) bool) { img.brokers.scan(yield) }
+	return func(yield func(*Broker) bool) {
+		img.brokers.scan(func(e brokerEntry) bool { return yield(e.broker) })
+	}
 }
 
 // Controller returns a controller's registration.
@@ -229,19 +232,20 @@ func (img *Image) Controllers() iter.Seq[*Controller] {
 }
 
 // PartitionsOn yields the partitions that have a replica on broker, by topic id
-// and partition id.
+// and partition id. It visits every topic, but only the partitions of those that the broker may
+// host. An index by broker would make that faster, and every creation and start several times slower.
 func (img *Image) PartitionsOn(broker protocol.NodeID) iter.Seq2[*Topic, *Partition] {
 	return func(yield func(*Topic, *Partition) bool) {
-		var t *Topic
-		img.placements.ascend(placement{broker: broker}, func(at placement) bool {
-			if at.broker != broker {
-				return false
+		img.byID.scan(func(e idEntry) bool {
+			if !e.topic.hosts.mayContain(broker) {
+				return true
 			}
-			if t == nil || t.ID != at.topic {
-				t, _ = img.TopicByID(at.topic)
+			for p := range e.topic.Partitions() {
+				if slices.Contains(p.Replicas, broker) && !yield(e.topic, p) {
+					return false
+				}
 			}
-			p, _ := t.Partition(at.partition)
-			return yield(t, p)
+			return true
 		})
 	}
 }

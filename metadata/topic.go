@@ -21,7 +21,16 @@ type Topic struct {
 	// but the last is full. Versions of a topic share the chunks that are equal.
 	chunks [][]*Partition
 	count  int
+	// hosts has every broker with a replica. One that has lost its last replica may stay in it.
+	hosts brokerFilter
 }
+
+// brokerFilter is a set of brokers in which IDs that are equal modulo 128 cannot be told apart.
+type brokerFilter [2]uint64
+
+func (f *brokerFilter) add(id protocol.NodeID) { f[id>>6&1] |= 1 << (id & 63) }
+
+func (f *brokerFilter) mayContain(id protocol.NodeID) bool { return f[id>>6&1]&(1<<(id&63)) != 0 }
 
 // NumPartitions returns the number of partitions. Their IDs are consecutive from 0.
 func (t *Topic) NumPartitions() int { return t.count }
@@ -137,7 +146,7 @@ type topicEdit struct {
 }
 
 func editTopic(t *Topic) *topicEdit {
-	next := &Topic{Name: t.Name, ID: t.ID, count: t.count, chunks: make([][]*Partition, len(t.chunks))}
+	next := &Topic{Name: t.Name, ID: t.ID, count: t.count, hosts: t.hosts, chunks: make([][]*Partition, len(t.chunks))}
 	copy(next.chunks, t.chunks)
 	return &topicEdit{topic: next, owned: make([]bool, len(t.chunks))}
 }
@@ -145,6 +154,9 @@ func editTopic(t *Topic) *topicEdit {
 // put sets partition p.ID, which exists or is the next one.
 func (e *topicEdit) put(p *Partition) {
 	t, c := e.topic, int(p.ID)/chunkSize
+	for _, id := range p.Replicas {
+		t.hosts.add(id)
+	}
 	if c == len(t.chunks) {
 		t.chunks = append(t.chunks, make([]*Partition, 0, min(chunkSize, 4)))
 		e.owned = append(e.owned, true)
