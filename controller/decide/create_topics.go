@@ -208,7 +208,7 @@ func newPartition(img *metadata.Image, topic protocol.UUID, id int32, replicas [
 }
 
 func activeReplicas(img *metadata.Image, replicas []protocol.NodeID) []protocol.NodeID {
-	var ids []protocol.NodeID
+	ids := make([]protocol.NodeID, 0, len(replicas))
 	for _, id := range replicas {
 		if active(img, id) {
 			ids = append(ids, id)

@@ -244,6 +244,8 @@ type rulesCache struct {
 	mayLead func(protocol.NodeID) bool
 	topic   *metadata.Topic
 	rules   rules
+	// inherited is set if rules are those of any topic without configs of its own.
+	inherited bool
 }
 
 // activeRules returns the rules under which every active broker may lead, except the given one.
@@ -252,10 +254,22 @@ func activeRules(img *metadata.Image, env Env, except protocol.NodeID) rulesCach
 }
 
 func (c *rulesCache) of(t *metadata.Topic) rules {
-	if c.topic != t {
-		c.topic, c.rules = t, rulesFor(c.img, c.env, t, c.mayLead)
+	if c.topic == t {
+		return c.rules
 	}
+	inherits := !hasConfigs(c.img, t)
+	if !inherits || !c.inherited {
+		c.rules = rulesFor(c.img, c.env, t, c.mayLead)
+	}
+	c.topic, c.inherited = t, inherits
 	return c.rules
+}
+
+func hasConfigs(img *metadata.Image, t *metadata.Topic) bool {
+	for range img.Configs(metadata.Resource{Type: metadata.ResourceTopic, Name: t.Name}) {
+		return true
+	}
+	return false
 }
 
 // hosted is a partition and its topic.

@@ -93,7 +93,8 @@ func (r *rack) take(turn int) (protocol.NodeID, bool) {
 func newStripes(brokers []Broker, unfenced int, rng Rand) *stripes {
 	s := &stripes{rng: rng, unfenced: unfenced}
 	byName := map[string]*rack{}
-	sorted := slices.SortedFunc(slices.Values(brokers), func(a, b Broker) int {
+	sorted := slices.Clone(brokers)
+	slices.SortFunc(sorted, func(a, b Broker) int {
 		return cmp.Or(cmp.Compare(a.Rack, b.Rack), cmp.Compare(a.ID, b.ID))
 	})
 	for _, b := range sorted {
