@@ -235,8 +235,8 @@ func (a *activeState) decideOp(r *round, delta *metadata.Delta, op *op) {
 
 // runDecision runs the op's decision, unless its deadline passed before the decision began.
 func (a *activeState) runDecision(op *op, now time.Time) (decision, error) {
-	if op.deadline.IsZero() || now.Before(op.deadline) || op.begun.Load() {
-		op.begun.Store(true)
+	if op.deadline.IsZero() || now.Before(op.deadline) || op.decisions.Load() > 0 {
+		op.decisions.Add(1)
 		return op.decide(a)
 	}
 	if op.tooLate != nil {

@@ -22,14 +22,14 @@ type op struct {
 	deadline time.Time // zero for none
 	atomic   bool      // all records are committed or none, however many there are
 	bytes    int       // wire size of the request, if it can be large and may wait
-	// decide runs once, on the loop's goroutine.
+	// decide runs on the loop's goroutine: once, unless its decision has more.
 	decide func(a *activeState) (decision, error)
 	// tooLate runs instead of decide if the deadline has passed. It may be nil.
 	tooLate func(a *activeState)
 	// done gets the outcome, once. Size 1: the loop never waits for a waiter.
 	done chan error
-	// begun is set once decide has been called.
-	begun atomic.Bool
+	// decisions counts the calls of decide.
+	decisions atomic.Int64
 	// heartbeatOf is the sender if this op is a heartbeat, and otherwise zero.
 	heartbeatOf incarnation
 	// failed is the outcome of an op whose response waits for earlier records to be committed.
@@ -120,16 +120,19 @@ func newPending[T any](req kmsg.Request, name, by string, deadline time.Time, de
 const commitTime = 30 * time.Second
 
 // Wait returns the response after the decision is committed. As in Kafka, the deadline applies to
-// the decision. After REQUEST_TIMED_OUT or NOT_CONTROLLER, the change may or may not have been
-// made. Wait may be called only once.
+// the decision. A change that takes several rounds is awaited for as long as it advances. After
+// REQUEST_TIMED_OUT or NOT_CONTROLLER, the change may or may not have been made. Wait may be called
+// only once.
 func (p *Pending[T]) Wait(ctx context.Context) (T, error) {
 	var none T
 	var late <-chan time.Time
-	deadline := p.op.deadline
-	if !deadline.IsZero() {
-		t := time.NewTimer(time.Until(deadline))
-		defer t.Stop()
-		late = t.C
+	if !p.op.deadline.IsZero() {
+		late = time.After(time.Until(p.op.deadline))
+	}
+	// An op that is not atomic, such as a heartbeat, gets no more time for a single decision.
+	seen := int64(1)
+	if p.op.atomic {
+		seen = 0
 	}
 	for {
 		select {
@@ -139,13 +142,11 @@ func (p *Pending[T]) Wait(ctx context.Context) (T, error) {
 			}
 			return p.value, nil
 		case <-late:
-			if !p.op.atomic || !p.op.begun.Load() || deadline != p.op.deadline {
+			decisions := p.op.decisions.Load()
+			if decisions <= seen {
 				return none, protocol.ErrRequestTimedOut
 			}
-			deadline = deadline.Add(commitTime)
-			t := time.NewTimer(time.Until(deadline))
-			defer t.Stop()
-			late = t.C
+			seen, late = decisions, time.After(commitTime)
 		case <-ctx.Done():
 			return none, ctx.Err()
 		}
