@@ -13,7 +13,8 @@ import (
 
 // difference returns a delta that turns one image into another, so that subscribers see the same
 // changes after a snapshot as they would from the log. It compares the records that rebuild the two
-// images.
+// images. Topics and partitions are looked up in the images, because maps of millions of them would
+// take more memory than the images do.
 func difference(from, to *metadata.Image) (*metadata.Delta, error) {
 	seed := maphash.MakeSeed()
 	var frame []byte
@@ -23,17 +24,35 @@ func difference(from, to *metadata.Image) (*metadata.Delta, error) {
 	}
 	old := make(map[identity]uint64)
 	for rec := range from.Records() {
-		old[identify(rec)] = hash(rec)
+		if !isOfTopic(rec) {
+			old[identify(rec)] = hash(rec)
+		}
 	}
 	kept := make(map[identity]bool, len(old))
 	for rec := range to.Records() {
-		kept[identify(rec)] = true
+		if !isOfTopic(rec) {
+			kept[identify(rec)] = true
+		}
+	}
+	remains := func(rec record.Record) bool {
+		if isOfTopic(rec) {
+			return topicRecordIn(to, rec) != nil
+		}
+		return kept[identify(rec)]
+	}
+	unchanged := func(rec record.Record) bool {
+		if isOfTopic(rec) {
+			before := topicRecordIn(from, rec)
+			return before != nil && hash(before) == hash(rec)
+		}
+		before, ok := old[identify(rec)]
+		return ok && before == hash(rec)
 	}
 
 	// Removals come first, because a name may be reused.
 	delta := metadata.NewDelta(from)
 	for rec := range from.Records() {
-		if kept[identify(rec)] {
+		if remains(rec) {
 			continue
 		}
 		gone := removal(rec)
@@ -50,7 +69,7 @@ func difference(from, to *metadata.Image) (*metadata.Delta, error) {
 		}
 	}
 	for rec := range to.Records() {
-		if before, ok := old[identify(rec)]; ok && before == hash(rec) {
+		if unchanged(rec) {
 			continue
 		}
 		if err := delta.Replay(rec); err != nil {
@@ -58,6 +77,33 @@ func difference(from, to *metadata.Image) (*metadata.Delta, error) {
 		}
 	}
 	return delta, nil
+}
+
+func isOfTopic(rec record.Record) bool {
+	switch rec.(type) {
+	case *record.Topic, *record.Partition:
+		return true
+	}
+	return false
+}
+
+// topicRecordIn returns the image's record of the topic or partition that rec describes, or nil.
+func topicRecordIn(img *metadata.Image, rec record.Record) record.Record {
+	switch rec := rec.(type) {
+	case *record.Topic:
+		if t, ok := img.TopicByID(rec.TopicID); ok {
+			return &record.Topic{Name: t.Name, TopicID: t.ID}
+		}
+	case *record.Partition:
+		t, ok := img.TopicByID(rec.TopicID)
+		if !ok {
+			return nil
+		}
+		if p, ok := t.Partition(rec.PartitionID); ok {
+			return p.Record(t.ID)
+		}
+	}
+	return nil
 }
 
 // configKind is the id of config records.
@@ -81,10 +127,6 @@ func identify(rec record.Record) identity {
 		key.number = int64(rec.BrokerID)
 	case *record.RegisterController:
 		key.number = int64(rec.ControllerID)
-	case *record.Topic:
-		key.id = rec.TopicID
-	case *record.Partition:
-		key.id, key.number = rec.TopicID, int64(rec.PartitionID)
 	case *record.Config:
 		key.number, key.name, key.key = int64(rec.ResourceType), rec.ResourceName, rec.Name
 	case *record.ProducerIDs:
