@@ -23,7 +23,7 @@ var layers = [][]string{
 	{"internal/base", "internal/wire"},
 	{"protocol", "config/properties", "storage/vfs"},
 	{"internal/logfile"},
-	{"config", "raftlog", "storage", "internal/wire/liveness", "internal/wire/logreport"},
+	{"config", "raftlog", "storage", "internal/wire/liveness", "internal/wire/logreport", "internal/wire/incarnationid"},
 	{"metadata/feature", "internal/remote"},
 	{"metadata/record"},
 	{"metadata"},

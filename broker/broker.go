@@ -45,7 +45,7 @@ func New(cfg Config, log zerolog.Logger) *Broker {
 		cfg:         cfg,
 		log:         log.With().Str("component", "broker").Int32("broker", int32(cfg.NodeID)).Logger(),
 		baseLog:     log,
-		incarnation: protocol.NewUUID(),
+		incarnation: newIncarnationID(cfg.Replicas),
 		received:    newApplied(nil, nil),
 		serving:     make(chan struct{}),
 		done:        make(chan struct{}),

@@ -11,6 +11,7 @@ import (
 
 	"github.com/klamm/klamm/api"
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/wire/incarnationid"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/protocol"
@@ -171,4 +172,13 @@ func isFatalRefusal(err error) bool {
 		return true
 	}
 	return false
+}
+
+// newIncarnationID includes the lock of the log directories, if the replicas know it. A controller
+// then sees that a restarted broker has replaced its previous process.
+func newIncarnationID(replicas Replicas) protocol.UUID {
+	if holder, ok := replicas.(incarnationid.LockHolder); ok {
+		return incarnationid.New(holder.LockID())
+	}
+	return protocol.NewUUID()
 }

@@ -25,6 +25,7 @@
 // A broker is fenced when its session expires or, with Config.Probe, as soon as its process
 // is known to have exited (evidence.go). With Config.EarlyFencing, a broker that several nodes
 // find silent, or whose disk hangs, leaves the partitions that can do without it (silence.go).
+// After an outage of the quorum, a broker that proves its restart replaces its session (restart.go).
 // Voters change one at a time (voters.go, KIP-853): the caller waits for Raft outside the
 // loop, and the record goes through the queue.
 //

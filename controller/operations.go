@@ -24,8 +24,7 @@ func (c *Controller) RegisterBroker(req *kmsg.BrokerRegistrationRequest, deadlin
 	var leaving decide.Leaving
 	p := newPending(req, "BrokerRegistration", "", deadline, func(a *activeState, epoch *protocol.BrokerEpoch) (decision, error) {
 		now := time.Now()
-		held := a.holdsRestart(req)
-		records, e, err := decide.RegisterBroker(a.pending, req, held || a.sessions.alive(id, now), c.cfg.Env, &leaving)
+		records, e, err := decide.RegisterBroker(a.pending, req, a.mustAwaitSession(req, now), c.cfg.Env, &leaving)
 		if err != nil || e < 0 {
 			return decision{records: records, more: err == nil}, err
 		}

@@ -1,6 +1,8 @@
 package controller
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
 	"github.com/klamm/klamm/controller/decide"
@@ -24,12 +26,12 @@ type sessions struct {
 }
 
 type session struct {
-	heard     time.Time     // the last heartbeat or registration, or the grant by a new active controller
-	excused   time.Duration // this process's pauses since then, which extend the lease
-	granted   bool          // this controller has not heard from the broker since it became active
-	restarted bool          // the broker is back after a clean shutdown; see holdsRestart
-	expiring  bool          // an op to fence the broker is queued
-	progress  decide.Progress
+	heard    time.Time     // the last heartbeat or registration, or the grant by a new active controller
+	excused  time.Duration // this process's pauses since then, which extend the lease
+	granted  bool          // this controller has not heard from the broker since it became active
+	restart  restart       // see mustAwaitSession
+	expiring bool          // an op to fence the broker is queued
+	progress decide.Progress
 
 	// previous describes the broker's earlier registrations, if this controller has registered it.
 	// served is set once the controller has seen the current one unfenced, and unfencedSince is the
@@ -140,20 +142,17 @@ func (s *sessions) nextExpiry(img *metadata.Image) time.Time {
 // restarted come last.
 func (s *sessions) expired(img *metadata.Image, now time.Time) []protocol.NodeID {
 	s.excusePauses()
-	var ids, restarted []protocol.NodeID
+	var ids []protocol.NodeID
 	for b := range img.Brokers() {
 		lease, ok := s.of[b.ID]
 		if !ok || b.Fenced || lease.expiring || now.Before(s.end(lease)) {
 			continue
 		}
 		lease.expiring = true
-		if lease.restarted {
-			restarted = append(restarted, b.ID)
-		} else {
-			ids = append(ids, b.ID)
-		}
+		ids = append(ids, b.ID)
 	}
-	return append(ids, restarted...)
+	slices.SortStableFunc(ids, func(a, b protocol.NodeID) int { return cmp.Compare(s.of[a].restart, s.of[b].restart) })
+	return ids
 }
 
 // confirmExpiry reports whether an expired lease is still expired. heard is the arrival time of a

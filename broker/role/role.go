@@ -7,6 +7,7 @@ import (
 	"github.com/klamm/klamm/broker"
 	"github.com/klamm/klamm/broker/controllerclient"
 	"github.com/klamm/klamm/internal/host"
+	"github.com/klamm/klamm/internal/wire/incarnationid"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol/client"
 )
@@ -70,6 +71,21 @@ func Run(ctx context.Context, p host.BrokerParams) error {
 	}
 	r.services.tasks.Wait()
 	return errors.Join(err, listeners.Stop(), r.services.closeLogs())
+}
+
+var _ incarnationid.LockHolder = (*role)(nil)
+
+// LockID identifies the lock of the first log directory.
+func (r *role) LockID() string {
+	dirs := r.LogDirs()
+	if r.BootID == "" || r.LockFileID == nil || len(dirs) == 0 {
+		return ""
+	}
+	file, ok := r.LockFileID(dirs[0].Path())
+	if !ok {
+		return ""
+	}
+	return r.BootID + " " + file
 }
 
 func (r *role) brokerConfig() (broker.Config, error) {

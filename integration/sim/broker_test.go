@@ -51,6 +51,7 @@ func (l *life) platform() host.Platform {
 	n := l.n
 	p := host.Platform{
 		FS: n.fs, BootID: fmt.Sprint(n.boots), Now: n.now, Peers: l.connector,
+		LockFileID: func(dir string) (string, bool) { return fmt.Sprint(n.id, dir), true },
 		Simulation: host.Simulation{
 			Serve:  func(apis []server.API) { l.serveAll(protocol.BrokerListener, apis) },
 			Loaded: l.loaded, Jitter: l.jitter(), Groups: l.slowGroups, BeforeTask: stagger,

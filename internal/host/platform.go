@@ -1,6 +1,9 @@
 package host
 
 import (
+	"fmt"
+	"path/filepath"
+	"syscall"
 	"time"
 
 	"github.com/klamm/klamm/broker/coordinator"
@@ -20,6 +23,8 @@ type Platform struct {
 	FS vfs.FS
 	// BootID changes when the machine has restarted, and so may have lost unsynced writes.
 	BootID string
+	// LockFileID tells the lock file of a log directory from all other open files of the machine. It may be nil.
+	LockFileID func(dir string) (id string, ok bool)
 	// Now is the wall clock of the logs and of retention.
 	Now func() time.Time
 	// Peers returns the function that connects to the inter-broker listeners of other brokers.
@@ -60,11 +65,19 @@ type Loaded struct {
 // OpenPlatform returns this machine. It makes no request, so a broker starts while its bucket is down.
 func (n *Node) OpenPlatform() (p Platform, err error) {
 	p = Platform{
-		FS: vfs.OS(), BootID: vfs.BootID(), Now: time.Now,
+		FS: vfs.OS(), BootID: vfs.BootID(), LockFileID: lockFileID, Now: time.Now,
 		Peers: func(cfg client.Config) Connect { return n.Connector(n.Config.Listeners.InterBroker, cfg, nil) },
 	}
 	if n.Config.Remote.Enabled {
 		p.Bucket, p.Source, err = backend.SettingsOf(n.Config).Open()
 	}
 	return p, err
+}
+
+func lockFileID(dir string) (id string, ok bool) {
+	var stat syscall.Stat_t
+	if err := syscall.Stat(filepath.Join(dir, ".lock"), &stat); err != nil {
+		return "", false
+	}
+	return fmt.Sprint(stat.Dev, ":", stat.Ino), true
 }
