@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -27,11 +28,11 @@ type clientTopic struct {
 	remove  func() error
 }
 
-func (ts clientTopics) on(tg *target) (*clientTopic, error) {
+func (ts clientTopics) on(tg *target, partitions int) (*clientTopic, error) {
 	if t := ts[tg.name]; t != nil {
 		return t, nil
 	}
-	t, remove, err := makeTopic(tg, clientPartitions, 3, suiteTimeout)
+	t, remove, err := makeTopic(tg, partitions, 3, suiteTimeout)
 	if err != nil {
 		return nil, err
 	}
@@ -51,12 +52,14 @@ func (ts clientTopics) close() (err error) {
 	return err
 }
 
-// clientLoad has clients at their defaults produce and consume records with random keys.
+// clientLoad has clients produce and consume records with random keys.
 type clientLoad struct {
 	driver    *driver
 	topics    clientTopics
 	producers int
 	rate      int // records a second of all producers together; 0 saturates
+	// production selects the clients of production.go.
+	production bool
 }
 
 func lasting(d time.Duration) func() error {
@@ -65,16 +68,24 @@ func lasting(d time.Duration) func() error {
 
 // open creates the clients, and runs them unmeasured, so that they have their connections and sessions.
 func (l clientLoad) open(tg *target) (*clientTopic, error) {
-	t, err := l.topics.on(tg)
+	partitions := clientPartitions
+	if l.production {
+		partitions = productionPartitions
+	}
+	t, err := l.topics.on(tg, partitions)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := l.driver.call(fmt.Sprintf("open %s %s %d %d", strings.Join(tg.boot, ","), t.name, clientPartitions, l.producers)); err != nil {
+	command := fmt.Sprintf("open %s %s %d %d", strings.Join(tg.boot, ","), t.name, partitions, l.producers)
+	if l.production {
+		command = fmt.Sprintf("open-production %s %s %d", filepath.Join(tg.dir, clientConfigFile), t.name, productionGroups)
+	}
+	if _, err := l.driver.call(command); err != nil {
 		return nil, err
 	}
 	rate := cmp.Or(l.rate, modestRate)
 	if t.records == 0 { // The first write to a partition costs more, so it must happen here.
-		rate = max(rate, 10*clientPartitions)
+		rate = max(rate, 10*partitions)
 	}
 	if err := l.driver.send(rate, lasting(time.Second)); err != nil {
 		return nil, err

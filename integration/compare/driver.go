@@ -20,6 +20,8 @@ const driverSources = "integration/compare/testdata/"
 // error or at the end of its input.
 //
 //	open BOOTSTRAP TOPIC PARTITIONS PRODUCERS   create the clients, with the consumer at the end
+//	open-production FILE TOPIC GROUPS   only Java: the same with the file's settings, lz4, records
+//	             of JSON and consumer groups; a record counts as consumed once every group has it
 //	start RATE   send so many numbered records a second in all; 0 is as many as possible
 //	drain        send what is due by now, and wait until the consumer has every record
 //	report       print each new record's nanoseconds from due to consumed, or -1 if it is missing

@@ -25,6 +25,7 @@ const suiteTimeout = time.Minute
 type suite struct {
 	rounds, outageRounds int
 	warmup, duration     time.Duration
+	partitions           int
 	kafka                bool
 	release, page, json  string
 
@@ -43,8 +44,9 @@ func runSuite(args []string) error {
 	fs.IntVar(&s.outageRounds, "outage-rounds", 3, "the most rounds of outages and restarts")
 	fs.DurationVar(&s.warmup, "warmup", 4*time.Minute, "the least load that three Kafka nodes get first; a quarter for one node and for outages; 0 skips every warm-up")
 	fs.DurationVar(&s.duration, "duration", 0, "length of a run, instead of each case's own")
+	fs.IntVar(&s.partitions, "partitions", 1_000_000, "partitions of the group controller")
 	fs.BoolVar(&s.kafka, "kafka", true, "run Apache Kafka")
-	fs.StringVar(&s.release, "release", "5fcbb13", "also run klamm at this `commit`; empty for none")
+	fs.StringVar(&s.release, "release", "cd980a53", "also run klamm at this `commit`; empty for none")
 	fs.StringVar(&s.page, "page", "", "replace the table of each group that runs in full in this Markdown `file`, and the chart beside it")
 	fs.StringVar(&s.json, "json", "", "write every figure to this file")
 	pattern := fs.String("only", "", "run only the cases whose name or group matches this `regexp`")
@@ -57,6 +59,9 @@ func runSuite(args []string) error {
 	}
 	if s.rounds < 1 || s.outageRounds < 1 || s.warmup < 0 || s.duration < 0 {
 		return errors.New("-rounds and -outage-rounds must be at least 1, and -warmup and -duration at least 0")
+	}
+	if s.partitions < 10*partitionsPerRequest {
+		return fmt.Errorf("-partitions must be at least %d", 10*partitionsPerRequest)
 	}
 	if s.page != "" && (!s.kafka || s.warmup == 0) {
 		return errors.New("-page needs a warm Kafka; omit it, or run make compare with PAGE=")
@@ -180,6 +185,11 @@ func (s *suite) runGroup(g caseGroup) error {
 	} else if s.page != "" {
 		if err := publish(s.page, g.name, table+"\n"+conditions(rounds)); err != nil {
 			return err
+		}
+		if g.curve {
+			if err := os.WriteFile(filepath.Join(filepath.Dir(s.page), curveFile), s.report.curve(g.cases), 0o644); err != nil {
+				return err
+			}
 		}
 	}
 	return g.topics.close()

@@ -12,6 +12,7 @@ type caseGroup struct {
 	cases   []suiteCase
 	release bool // the earlier release runs too
 	outages bool // the cases restart nodes and take long, so they get fewer rounds
+	curve   bool // the cases are steps of one load, and their latencies are plotted
 	partial bool // some cases are not selected
 	// A group with default clients has their driver and their topics.
 	driver *driver
@@ -27,6 +28,7 @@ type suiteCase struct {
 	run          runFunc
 	close        func() error // optional
 	duration     time.Duration
+	offered      int           // records a second, if the load has a fixed rate of them
 	leadIn       time.Duration // the length of an unmeasured run on each server
 	topicConfigs map[string]string
 	// Kafka runs the load for at least warmup, and until the metric cost is flat.
@@ -40,6 +42,7 @@ type suiteCase struct {
 type measure struct {
 	metric, label string
 	higher        bool // is better
+	withoutRatio  bool // the ratio would say more of the machine than of the servers
 }
 
 const (
@@ -69,6 +72,7 @@ func (s *suite) groups() []caseGroup {
 		manyProducers(three, &driver{name: "franz-go", build: buildFranz}),
 		flushing(three, java),
 		{name: "replicated", release: true, cases: replicated(three)},
+		production(&setup{nodes: 3, secured: true, suspend: true, warmup: s.warmup}, java),
 		clientOutages(failing, java),
 		clientOutages(failing, librdkafka),
 		{name: "failover", release: true, outages: true, cases: []suiteCase{
@@ -81,6 +85,7 @@ func (s *suite) groups() []caseGroup {
 			producing("Produce, 1 MiB batches", one, 1<<20, false, throughput, byteCost).withFloor(),
 			fetching("Fetch", one, 4).withFloor(),
 		}},
+		{name: "controller", release: true, outages: true, cases: []suiteCase{controllerCase(s.partitions)}},
 		{name: "single", cases: s.singleNode(one)},
 		{name: "restart", outages: true, cases: []suiteCase{{name: "Restart of an empty node", setup: &setup{nodes: 1}, run: restart, stopsServer: true, measures: []measure{
 			{metric: "first acked record ms", label: "first acknowledged record, ms"},

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"html"
 	"math"
@@ -14,20 +15,24 @@ type bar struct {
 	advantage float64
 }
 
-// bars returns the first measure of each load in the page's generated tables. The page is the
-// source, because its tables can come from different runs.
+const klammColor, kafkaColor = "#2b6cb0", "#c05621"
+
+// bars returns the first measure of each load in the page's generated tables, and every other one in
+// which Kafka is better. The page is the source, because its tables can come from different runs.
 func bars(page string) (rows []bar) {
-	generated := false
+	generated, load := false, ""
 	for line := range strings.Lines(page) {
 		if marker, ok := strings.CutPrefix(line, "<!-- make compare: "); ok {
 			generated = strings.HasPrefix(marker, "begin")
 		}
 		cells := strings.Split(strings.TrimPrefix(line, "| "), " | ")
-		if !generated || len(cells) < 5 || cells[0] == "" {
+		if !generated || len(cells) < 5 {
 			continue
 		}
-		if factor, err := strconv.ParseFloat(strings.Trim(cells[4], "*× |\n"), 64); err == nil { // not the heading
-			rows = append(rows, bar{cells[0] + ": " + cells[1], factor})
+		load = cmp.Or(cells[0], load)
+		factor, err := strconv.ParseFloat(strings.Trim(cells[4], "*× |\n"), 64) // a heading has no ratio
+		if err == nil && (cells[0] != "" || factor < 1) {
+			rows = append(rows, bar{load + ": " + cells[1], factor})
 		}
 	}
 	return rows
@@ -52,12 +57,12 @@ func chart(page string) []byte {
 			int(x(factor)), top-4, bottom, top-10, factor)
 	}
 	for i, c := range rows {
-		y, end, color := top+rowHeight*i, x(c.advantage), "#2b6cb0"
+		y, end, color := top+rowHeight*i, x(c.advantage), klammColor
 		if end < axis {
-			color = "#c05621"
+			color = kafkaColor
 		}
 		svg = fmt.Appendf(svg, `<text x="%d" y="%d" text-anchor="end">%s</text><rect x="%.0f" y="%d" width="%.0f" height="12" fill="%s"/><text x="%.0f" y="%[2]d">%[9]s×</text>`+"\n",
-			labelsEnd, y+12, html.EscapeString(c.label), min(end, axis), y+2, math.Abs(end-axis), color, max(end, axis)+5, figure(c.advantage))
+			labelsEnd, y+12, html.EscapeString(c.label), min(end, axis), y+2, math.Abs(end-axis), color, max(end, axis)+5, twoDigits(c.advantage))
 	}
 	return append(svg, "</svg>\n"...)
 }

@@ -19,7 +19,7 @@ func clientGroup(name string, d *driver) caseGroup {
 
 func (g *caseGroup) addClients(name string, on *setup, producers, rate int, measures ...measure) {
 	g.cases = append(g.cases, suiteCase{
-		name: g.driver.name + ", " + name, setup: on, run: clientLoad{g.driver, g.topics, producers, rate}.run,
+		name: g.driver.name + ", " + name, setup: on, run: clientLoad{driver: g.driver, topics: g.topics, producers: producers, rate: rate}.run, offered: rate,
 		duration: 10 * time.Second, warmup: 6 * time.Second, cost: cpuPerRecord, measures: measures,
 	})
 }
@@ -54,7 +54,7 @@ func clientOutages(on *setup, d *driver) caseGroup {
 	g := clientGroup(d.name+"-outages", d)
 	failing := func(name string, how fault) suiteCase {
 		return suiteCase{
-			name: d.name + ", node " + name, setup: on, run: clientOutage{clientLoad{d, g.topics, 1, modestRate}, how}.run,
+			name: d.name + ", node " + name, setup: on, run: clientOutage{clientLoad{driver: d, topics: g.topics, producers: 1, rate: modestRate}, how}.run,
 			measures: []measure{{metric: "end-to-end max ms", label: "longest delay, ms"}},
 		}
 	}

@@ -26,16 +26,20 @@ const (
 	floorAddress         = "127.0.0.1:21500"
 	tlsPortOffset        = 50
 	caFile, keyStoreFile = "ca.pem", "node.pem"
+	cipherSuite          = "TLS_AES_256_GCM_SHA384" // the servers prefer different ones
 )
 
 // setup describes the servers of some cases.
 type setup struct {
 	nodes      int
 	tls, floor bool
+	secured    bool // see production.go
 	suspend    bool // Kafka is suspended while another server runs
-	settings   []string
-	warmup     time.Duration // the least load that Kafka gets before its first case
-	standIn    *suiteCase    // provides that load if the first case is an outage
+	// controllerOnly is one node without a broker. Each run starts it anew.
+	controllerOnly bool
+	settings       []string
+	warmup         time.Duration // the least load that Kafka gets before its first case
+	standIn        *suiteCase    // provides that load if the first case is an outage
 }
 
 // servers are those of the current setup.
@@ -75,7 +79,7 @@ func (s *servers) start(dir string, of *setup, contenders []contender) error {
 	if err := s.stopLocked(); err != nil {
 		return err
 	}
-	if of.tls {
+	if of.tls || of.secured {
 		if err := makeCertificate(dir); err != nil {
 			return err
 		}
@@ -101,8 +105,13 @@ func (tg *target) launcher() string {
 	return klammLauncher
 }
 
-// environment selects the binary that klamm's launcher starts.
-func (tg *target) environment() string { return "KLAMM=" + cmp.Or(tg.binary, os.Getenv("KLAMM")) }
+// environment selects the binary that klamm's launcher starts, or Kafka's heap.
+func (tg *target) environment() string {
+	if tg.name == "kafka" {
+		return "KAFKA_HEAP=" + cmp.Or(tg.heap, os.Getenv("KAFKA_HEAP"))
+	}
+	return "KLAMM=" + cmp.Or(tg.binary, os.Getenv("KLAMM"))
+}
 
 // launch adds a server to the running ones.
 func (s *servers) launch(dir, name string, port int, of *setup) (*target, error) {
@@ -131,6 +140,9 @@ func (s *servers) launchLocked(dir string, c contender, of *setup) (*target, err
 	if err := os.RemoveAll(tg.dir); err != nil {
 		return nil, err
 	}
+	if of.controllerOnly {
+		tg.heap = controllerHeap
+	}
 	args := []string{tg.environment(), tg.launcher(), "start", tg.dir, strconv.Itoa(of.nodes), strconv.Itoa(port), "log.segment.delete.delay.ms=100"}
 	args = append(args, of.settings...)
 	if tg.suspendable = of.suspend && c.name == "kafka"; tg.suspendable {
@@ -141,7 +153,10 @@ func (s *servers) launchLocked(dir string, c contender, of *setup) (*target, err
 		args = append(args, fmt.Sprintf("listeners=%s,CONTROLLER://localhost:%d", brokers, port+100), "advertised.listeners="+brokers,
 			"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:PLAINTEXT",
 			"ssl.keystore.type=PEM", "ssl.keystore.location="+filepath.Join(dir, keyStoreFile),
-			"ssl.cipher.suites=TLS_AES_256_GCM_SHA384") // the servers prefer different ones
+			"ssl.cipher.suites="+cipherSuite)
+	}
+	if of.secured {
+		args = append(args, securedSettings(dir, port)...)
 	}
 	s.stops = append(s.stops, func() (err error) {
 		for node := range of.nodes { // their data is of no further use, and a node may be frozen
@@ -150,11 +165,23 @@ func (s *servers) launchLocked(dir string, c contender, of *setup) (*target, err
 		}
 		return err
 	})
+	if of.controllerOnly {
+		addr := fmt.Sprint("localhost:", port)
+		tg.boot = []string{addr}
+		tg.launch = append(args, "process.roles=controller", "controller.quorum.voters=1@"+addr,
+			"listeners=CONTROLLER://"+addr, "advertised.listeners=CONTROLLER://"+addr)
+		return tg, os.MkdirAll(filepath.Join(tg.dir, "node1"), 0o755) // the launcher refuses to stop an unknown node
+	}
 	boot, err := output("env", args...)
 	if err != nil {
 		return nil, err
 	}
 	tg.boot = strings.Split(boot, ",")
+	if of.secured {
+		if err := tg.secure(dir); err != nil {
+			return nil, err
+		}
+	}
 	return tg, targetList{tg}.resolve()
 }
 

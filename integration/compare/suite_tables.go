@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"math"
 	"os"
 	"runtime"
 	"slices"
@@ -13,19 +14,59 @@ import (
 
 const advantageColumn = "klamm's advantage"
 
-// rounded keeps the digits that figure prints.
+// twoDigits prints two significant digits, because the rounds seldom agree in more.
+func twoDigits(v float64) string {
+	v = rounded(v)
+	if v >= 10 {
+		return thousands(int(v))
+	}
+	if v <= 0 {
+		return "0"
+	}
+	return strconv.FormatFloat(v, 'f', 1-int(math.Floor(math.Log10(v))), 64)
+}
+
+// rounded keeps the digits that twoDigits prints.
 func rounded(v float64) float64 {
-	v, _ = strconv.ParseFloat(figure(v), 64)
+	v, _ = strconv.ParseFloat(strconv.FormatFloat(v, 'g', 2, 64), 64)
 	return v
 }
 
-// median returns that of the rounds as it is printed, so that ratios agree with their columns.
+func thousands(n int) string {
+	if n < 1000 {
+		return strconv.Itoa(n)
+	}
+	return fmt.Sprintf("%s,%03d", thousands(n/1000), n%1000)
+}
+
+// median returns that of the rounds.
 func (r *report) median(cs, target, metric string) (float64, bool) {
 	values := slices.Collect(maps.Values(r.values(cs, target, metric)))
 	if len(values) == 0 {
 		return 0, false
 	}
-	return rounded(median(values)), true
+	return median(values), true
+}
+
+// keepsUp reports whether a target has delivered 95 % of a case's fixed rate, if it has one. The
+// time until the consumer has the last record counts too.
+func (r *report) keepsUp(c suiteCase, target string) bool {
+	delivered, _ := r.median(c.name, target, recordRate.metric)
+	return delivered >= 0.95*float64(c.offered)
+}
+
+// cell prints the median and the range of the rounds. The latency of a target that does not keep
+// up is only the length of its queue, and is left out.
+func (r *report) cell(c suiteCase, target string, m measure) string {
+	if strings.HasPrefix(m.metric, "end-to-end") && !r.keepsUp(c, target) {
+		return "does not keep up"
+	}
+	values := slices.Collect(maps.Values(r.values(c.name, target, m.metric)))
+	text, least, most := twoDigits(median(values)), twoDigits(slices.Min(values)), twoDigits(slices.Max(values))
+	if least == most {
+		return text
+	}
+	return fmt.Sprintf("%s (%s–%s)", text, least, most)
 }
 
 // advantage prints the factor by which klamm is better, in bold if it is worse.
@@ -35,9 +76,9 @@ func (m measure) advantage(ours, theirs float64) string {
 		factor = ours / theirs
 	}
 	if rounded(factor) < 1 {
-		return "**" + figure(factor) + "×**"
+		return "**" + twoDigits(factor) + "×**"
 	}
-	return figure(factor) + "×"
+	return twoDigits(factor) + "×"
 }
 
 func tableRow(cells []string) string { return "| " + strings.Join(cells, " | ") + " |\n" }
@@ -57,9 +98,13 @@ func (r *report) table(cases []suiteCase, other, title string) string {
 			if !haveOurs || !haveTheirs {
 				continue
 			}
-			cells := []string{load, m.label, figure(ours), figure(theirs), m.advantage(ours, theirs)}
-			if floor, ok := r.median(c.name, "floor", m.metric); ok {
-				cells = append(cells, figure(floor))
+			advantage := "–"
+			if !m.withoutRatio && r.keepsUp(c, "klamm") && r.keepsUp(c, other) {
+				advantage = m.advantage(ours, theirs)
+			}
+			cells := []string{load, m.label, r.cell(c, "klamm", m), r.cell(c, other, m), advantage}
+			if _, ok := r.median(c.name, "floor", m.metric); ok {
+				cells = append(cells, r.cell(c, "floor", m))
 			}
 			rows.WriteString(tableRow(cells))
 			load = ""
@@ -80,7 +125,7 @@ func conditions(rounds int) string {
 			model = strings.TrimSpace(value)
 		}
 	}
-	count := fmt.Sprintf("Medians of %d rounds", rounds)
+	count := fmt.Sprintf("Medians and ranges of %d rounds", rounds)
 	if rounds == 1 {
 		count = "One round"
 	}

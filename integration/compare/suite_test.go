@@ -83,8 +83,8 @@ func TestPublishReplacesOnlyItsOwnTable(t *testing.T) {
 		want   = `
 | Load | Measure | klamm | Kafka | klamm's advantage | Floor |
 |---|---|---|---|---|---|
-| A & B | CPU-s/GiB | 10 | 9 | **0.9×** | 5 |
-|  | MiB/s | 90 | 100 | **0.9×** | 180 |
+| A & B | CPU-s/GiB | 10 (9.5–90) | 9.0 (3.0–45) | **0.90×** | 5.0 |
+|  | MiB/s | 90 (10–95) | 100 (20–300) | **0.90×** | 180 |
 
 conditions
 
@@ -110,7 +110,43 @@ conditions
 	var svg struct {
 		Texts []string `xml:"text"`
 	}
-	if err := xml.Unmarshal(image, &svg); err != nil || !slices.Contains(svg.Texts, "A & B: CPU-s/GiB") || svg.Texts[len(svg.Texts)-1] != "4×" {
+	if err := xml.Unmarshal(image, &svg); err != nil || !slices.Contains(svg.Texts, "A & B: MiB/s") || svg.Texts[len(svg.Texts)-1] != "4.0×" {
 		t.Errorf("chart with the texts %q: %v", svg.Texts, err)
+	}
+}
+
+func TestFiguresHaveTwoSignificantDigits(t *testing.T) {
+	for value, want := range map[float64]string{111321: "110,000", 217: "220", 9.96: "10", 7.73: "7.7", 1: "1.0", 0.996: "1.0", 0.0304: "0.030", 0: "0"} {
+		if got := twoDigits(value); got != want {
+			t.Errorf("%v prints as %s, want %s", value, got, want)
+		}
+	}
+}
+
+func TestAServerThatDoesNotKeepUpGetsNoRatio(t *testing.T) {
+	r := newReport()
+	cases := []suiteCase{
+		{name: "slow", offered: 100, measures: []measure{recordCost, endToEnd}},
+		{name: "fast", offered: 1000, measures: []measure{recordCost, endToEnd}},
+	}
+	for _, c := range cases {
+		r.add(c.name, "klamm", 1, []metric{{recordRate.metric, float64(c.offered)}, {cpuPerRecord, 10}, {endToEnd.metric, 5}})
+		r.add(c.name, "kafka", 1, []metric{{recordRate.metric, 100}, {cpuPerRecord, 20}, {endToEnd.metric, 50}})
+	}
+	const want = `| slow | CPU per record, µs | 10 | 20 | 2.0× |
+|  | end-to-end p99, ms | 5.0 | 50 | 10× |
+| fast | CPU per record, µs | 10 | 20 | – |
+|  | end-to-end p99, ms | 5.0 | does not keep up | – |
+`
+	if got := r.table(cases, "kafka", "Kafka"); !strings.HasSuffix(got, want) {
+		t.Errorf("got\n%s\nwant the rows\n%s", got, want)
+	}
+	var svg struct {
+		Points []struct {
+			Fill string `xml:"fill,attr"`
+		} `xml:"circle"`
+	}
+	if err := xml.Unmarshal(r.curve(cases), &svg); err != nil || len(svg.Points) != 4 || svg.Points[2].Fill != kafkaColor || svg.Points[3].Fill != "white" {
+		t.Errorf("curve with the points %v: %v", svg.Points, err)
 	}
 }
