@@ -62,7 +62,7 @@ func (p *Plan) warnOfEarlierGaps() {
 		}
 	}
 	if len(damaged) > 0 {
-		p.warnf("an earlier run has restored these topics with missing offsets, which only that run has listed: %s", some(damaged))
+		p.warnf("an earlier run has restored these topics with missing offsets, which only that run has listed: %s; more are missing if the bucket lost objects during the load", some(damaged))
 	}
 }
 

@@ -22,7 +22,7 @@ func (l *loader) loaded(ctx context.Context) point.Loaded {
 	return point.Loaded{End: end, Open: open, Read: func(from int64) ([]byte, error) {
 		data, err := l.readBack(ctx, from, end)
 		if err != nil {
-			return nil, fmt.Errorf("read the loaded records at offset %d, which the backup has lost: %w", from, err)
+			return nil, fmt.Errorf("read the loaded records at offset %d: %w", from, err)
 		}
 		return data, nil
 	}}

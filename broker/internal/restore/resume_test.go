@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/broker/internal/buckettest"
+	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/internal/remote/objectstore/memstore"
 	"github.com/klamm/klamm/internal/remote/point"
 )
@@ -135,6 +136,43 @@ func TestAResumedLoadReadsWhatItHasOffloaded(t *testing.T) {
 			gaps: "0-0[] 3-3[]", want: "1:large 2:large 4:large 5:b",
 		}.check(source, topic, p)
 	})
+}
+
+func TestAResumedLoadRefusesAGapWhoseObjectHasComeBack(t *testing.T) {
+	// The gap consists of an empty batch, or of the marker of the open transaction.
+	for name, inTransaction := range map[string]bool{"empty batch": false, "marker": true} {
+		t.Run(name, func(t *testing.T) {
+			buckettest.Run(t, func(t *testing.T, source *buckettest.Cluster) {
+				source.ObjectBytes = 100 // each batch gets its own object
+				topic := source.CreateTopic("t", "", source.Start(1))
+				if inTransaction {
+					topic.Producer(1).Write("a")
+				} else {
+					topic.Write("a")
+				}
+				topic.Write("b c")
+				p := lastPoint(source)
+				key := extentKey(source, topic, p, 1)
+				source.Bucket.Client("target").SetHook(func(_ context.Context, r memstore.Request) error {
+					if r.Key == key {
+						return objectstore.ErrNotFound
+					}
+					return nil
+				})
+				c := newTarget(source)
+				first, second := c.Start(1), c.Start(2)
+				restored := beginSalvage(c, topic, p, "", first, second)
+				c.Await("the load", func() bool { return restored.Load().Loaded })
+
+				source.Bucket.Client("target").SetHook(nil)
+				restored.Elect(second, first)
+				c.Await("the resumed load", func() bool { return restored.Load().Loaded || restored.Load().Failure.Err != nil })
+				if load := restored.Load(); load.Loaded || !strings.Contains(load.Failure.Err.Error(), "has records again at offset 1 ") {
+					t.Errorf("got Loaded %v and the failure %v, want one that names the offset of the gap", load.Loaded, load.Failure.Err)
+				}
+			})
+		})
+	}
 }
 
 func TestAResumedLoadListsOnlyTheGapsOfItsLog(t *testing.T) {

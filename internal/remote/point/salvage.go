@@ -54,6 +54,7 @@ func (b Backup) Salvage(ctx context.Context, t *Topic, index int32, each func(ba
 
 // ResumeSalvage is Salvage for a log that has the first batches already, and takes only those after
 // them. The log stands in for the objects that were lost since, so the gaps are those of the log.
+// It fails if an object has come back whose gap the log has.
 func (b Backup) ResumeSalvage(ctx context.Context, t *Topic, index int32, loaded Loaded, each func(batch.Batch) error) ([]Gap, error) {
 	v := &salvager{loaded: loaded, each: each, open: make(map[int64]*openTransaction), timestampMs: -1}
 	s := new(splitter)
@@ -61,6 +62,9 @@ func (b Backup) ResumeSalvage(ctx context.Context, t *Topic, index int32, loaded
 		return v.lose(Gap{Topic: t.Name, Partition: index, FirstOffset: base, LastOffset: end - 1, Reason: cause.Error()}, s)
 	}
 	err := b.replay(ctx, t, index, s, func(next batch.Batch) error {
+		if err := v.checkLoaded(next); err != nil {
+			return err
+		}
 		if next.NextOffset() > loaded.End {
 			v.adoptOpen()
 		}
@@ -81,6 +85,8 @@ type salvager struct {
 	each   func(batch.Batch) error
 	open   map[int64]*openTransaction
 	gaps   []Gap
+	// readAhead has the batches that loaded.Read has returned, from the last one used on.
+	readAhead []byte
 	// pending is a gap whose end is not known yet.
 	pending *Gap
 	// afterGap is set from the end of a gap until the transactions that are still open have been cut.
