@@ -70,7 +70,7 @@ func (s Store) Choose(ctx context.Context, q Query) (c Choice, _ error) {
 	}
 	checker, topicIDs := &remotecheck.Points{Backup: s.Backup, Includes: q.Needs}, make(map[string]string)
 	for ; len(ids) > 0; ids = ids[1:] {
-		p, err := s.Backup.Read(ctx, ids[0])
+		p, err := s.Backup.ReadCandidate(ctx, ids[0])
 		if remote.IsLost(err) {
 			c.skip(ids[0], err.Error())
 			continue

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/admin/internal/restore"
+	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
@@ -88,6 +89,20 @@ func TestARestoreListsTheMissingOffsetsThatItAccepts(t *testing.T) {
 			t.Error("a second run does not recognize the finished restore")
 		}
 		wantLine(t, again.Warnings, "with missing offsets, which only that run has listed: orders (5)")
+	})
+}
+
+func TestARestoreDoesNotSkipAPointThatIsTooLargeForTheCommand(t *testing.T) {
+	defer remote.SetMetadataLimit(0)
+	run(t, func(t *testing.T, s *source, c *target) {
+		s.produce("orders", 1)
+		small := s.point()
+		s.createTopic("wide", 2000)
+		s.point()
+		remote.SetMetadataLimit(32 << 10)
+		c.wantRefusal(restore.Options{}, "give the process more memory")
+		_, err := c.plan(restore.Options{At: small.Time()})
+		must(t, err)
 	})
 }
 

@@ -111,6 +111,16 @@ func (b Backup) Read(ctx context.Context, id ID) (*Point, error) {
 	return p, nil
 }
 
+// ReadCandidate is Read for a caller that takes an older point in place of a lost one. A point that is
+// intact, but too large for this process, does not count as lost.
+func (b Backup) ReadCandidate(ctx context.Context, id ID) (*Point, error) {
+	p, err := b.Read(ctx, id)
+	if errors.Is(err, remote.ErrTooLarge) {
+		err = b.explainSize(ctx, id)
+	}
+	return p, err
+}
+
 // Newest returns the newest intact point, or an empty Point. It does not download known again. It fails
 // with remote.ErrTooLarge if it lacks the memory for that point, whose holds an older one may not have.
 func (b Backup) Newest(ctx context.Context, known *Point) (*Point, error) {
@@ -123,11 +133,7 @@ func (b Backup) Newest(ctx context.Context, known *Point) (*Point, error) {
 			if l.ID == known.ID {
 				return known, nil
 			}
-			p, err := b.Read(ctx, l.ID)
-			if errors.Is(err, remote.ErrTooLarge) {
-				err = b.explainSize(ctx, l.ID)
-			}
-			if !remote.IsLost(err) {
+			if p, err := b.ReadCandidate(ctx, l.ID); !remote.IsLost(err) {
 				return p, err
 			}
 		}
@@ -158,7 +164,7 @@ func (b Backup) explainSize(ctx context.Context, id ID) error {
 	case size > remote.MaxMetadataBytes:
 		return invalid(key, errors.New("no broker writes so large a point"))
 	}
-	return fmt.Errorf("the newest recovery point, %s, needs more than the %d bytes that this process allows; %w, or else delete the object", key, remote.MetadataLimit(), remote.ErrTooLarge)
+	return fmt.Errorf("the recovery point %s needs more than the %d bytes that this process allows; %w, or else delete the object", key, remote.MetadataLimit(), remote.ErrTooLarge)
 }
 
 // watchedReader keeps the error of a response, so that a broken connection does not look like damage.
