@@ -38,13 +38,10 @@ func ElectLeaders(img *metadata.Image, req *kmsg.ElectLeadersRequest, env Env) (
 		resp.Topics = append(resp.Topics, t)
 		return &resp.Topics[len(resp.Topics)-1]
 	}
-	elect := func(to *kmsg.ElectLeadersResponseTopic, id int32, all bool) {
+	elect := func(to *kmsg.ElectLeadersResponseTopic, id int32) {
 		rec, err := electLeader(img, to.Topic, id, kind, chosen, env)
 		if rec != nil {
 			records = append(records, rec)
-		}
-		if all && protocol.CodeOf(err) == protocol.ErrElectionNotNeeded {
-			return
 		}
 		p := kmsg.NewElectLeadersResponseTopicPartition()
 		p.Partition, p.ErrorCode, p.ErrorMessage = id, int16(protocol.CodeOf(err)), messageOf(err)
@@ -54,7 +51,9 @@ func ElectLeaders(img *metadata.Image, req *kmsg.ElectLeadersRequest, env Env) (
 		for t := range img.Topics() {
 			to := result(t.Name)
 			for p := range t.Partitions() {
-				elect(to, p.ID, true)
+				if needsElection(p, kind) {
+					elect(to, p.ID)
+				}
 			}
 		}
 		return records, resp, nil
@@ -62,10 +61,17 @@ func ElectLeaders(img *metadata.Image, req *kmsg.ElectLeadersRequest, env Env) (
 	for i := range req.Topics {
 		to := result(req.Topics[i].Topic)
 		for _, id := range req.Topics[i].Partitions {
-			elect(to, id, false)
+			elect(to, id)
 		}
 	}
 	return records, resp, nil
+}
+
+func needsElection(p *metadata.Partition, kind int8) bool {
+	if kind == electPreferred {
+		return p.Leader != p.Replicas[0]
+	}
+	return leaderless(p)
 }
 
 func electLeader(img *metadata.Image, topic string, id int32, kind int8, chosen *protocol.NodeID, env Env) (record.Record, error) {
@@ -77,7 +83,7 @@ func electLeader(img *metadata.Image, topic string, id int32, kind int8, chosen 
 	if !ok {
 		return nil, protocol.Errorf(protocol.ErrUnknownTopicOrPartition, "No such partition as %s-%d", topic, id)
 	}
-	if kind == electPreferred && p.Leader == p.Replicas[0] || kind == electUnclean && p.Leader != protocol.NoNode {
+	if !needsElection(p, kind) {
 		return nil, protocol.Errorf(protocol.ErrElectionNotNeeded, "Leader election not needed for topic partition.")
 	}
 	want := targetOf(p)
