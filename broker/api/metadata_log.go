@@ -1,6 +1,7 @@
 package api
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -118,12 +119,17 @@ func maySee(req *server.Request, rec record.Record) bool {
 // hold some, and is an error.
 func visibleBatch(req *server.Request, b batch.Batch) (batch.Batch, error) {
 	redacted := map[int64]record.Record{} // by offset
-	err := record.Each(b, func(e record.Entry) error {
-		if !maySee(req, e.Record) {
+	err := b.Each(func(r batch.Record) error {
+		offset := b.BaseOffset() + int64(r.OffsetDelta)
+		rec, err := readForCheck(b, r)
+		if err != nil {
+			return fmt.Errorf("offset %d: %w", offset, err)
+		}
+		if !maySee(req, rec) {
 			return errMetadataLogDenied
 		}
-		if hidden := metadata.Redacted(e.Record); hidden != e.Record {
-			redacted[e.Offset] = hidden
+		if hidden := metadata.Redacted(rec); hidden != rec {
+			redacted[offset] = hidden
 		}
 		return nil
 	})
@@ -142,6 +148,25 @@ func visibleBatch(req *server.Request, b batch.Batch) (batch.Batch, error) {
 		return nil, err
 	}
 	return out.Build()
+}
+
+// A frame starts with its own version and the type of its record.
+const (
+	partitionFrame       = "\x01\x03"
+	partitionChangeFrame = "\x01\x05"
+)
+
+// readForCheck decodes a record for visibleBatch. It returns nil for a control record. It also does so
+// for the records of partitions, which have neither names nor secrets, and are most of a large log.
+func readForCheck(b batch.Batch, r batch.Record) (record.Record, error) {
+	if b.IsControl() {
+		_, err := record.ReadControl(r.Key, r.Value)
+		return nil, err
+	}
+	if bytes.HasPrefix(r.Value, []byte(partitionFrame)) || bytes.HasPrefix(r.Value, []byte(partitionChangeFrame)) {
+		return nil, nil
+	}
+	return record.ReadFrame(r.Value)
 }
 
 func (m *MetadataLog) extent() (*metadatapage.Page, error) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/klamm/klamm/internal/wire/metadatapage"
 	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/protocol"
@@ -71,5 +72,18 @@ func TestUnknownMetadataRecordIsNotServed(t *testing.T) {
 	}
 	if _, err := visibleBatch(&server.Request{}, b); err == nil {
 		t.Error("a record that cannot be decoded is served")
+	}
+}
+
+func TestOnlyPartitionRecordsAreServedUndecoded(t *testing.T) {
+	for rec, wantDecoded := range map[record.Record]bool{
+		&record.Partition{}: false, record.NewPartitionChange(protocol.UUID{1}, 0): false,
+		&record.Topic{}: true, &record.Config{}: true, &record.UserScramCredential{}: true,
+	} {
+		b := record.EncodeBatch([]record.Record{rec}, feature.Latest, 0, 1, 0)
+		decoded, err := readForCheck(b, batch.Record{Value: record.AppendFrame(nil, rec, feature.Latest)})
+		if err != nil || (decoded != nil) != wantDecoded {
+			t.Errorf("%s: got %v, %v", record.Name(rec), decoded, err)
+		}
 	}
 }
