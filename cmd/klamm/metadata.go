@@ -47,12 +47,18 @@ read a single snapshot file, without its log.` + sourceHelp + backupHelp,
 			case secrets && fromBroker:
 				return errSecretsOfBroker
 			}
-			img, err := readMetadata(cmd, &flags, files, inspect.ReadImage)
+			path := strings.Join(rest, "")
+			img, err := readMetadata(cmd, &flags, files, func(src inspect.Source, at inspect.At) (*metadata.Image, error) {
+				if !coversAllTopics(path) {
+					src = namedTopics{src, path}
+				}
+				return inspect.ReadImage(src, at)
+			})
 			if err != nil {
 				return err
 			}
 			options := inspect.Options{JSON: flags.asJSON, Secrets: secrets, NoDigest: fromBroker || flags.namesBackup() || inspect.CountSecrets(img).Missing > 0}
-			return inspect.Show(cmd.OutOrStdout(), img, strings.Join(rest, ""), options)
+			return inspect.Show(cmd.OutOrStdout(), img, path, options)
 		},
 	}
 	flags.register(cmd, "print one JSON object")
@@ -61,6 +67,21 @@ read a single snapshot file, without its log.` + sourceHelp + backupHelp,
 	flags.backup.register(cmd)
 	return cmd
 }
+
+// coversAllTopics reports whether a path of show needs every partition, as the digest in image does.
+func coversAllTopics(path string) bool {
+	section, below, _ := strings.Cut(strings.Trim(path, "/"), "/")
+	return section == "" || section == "image" || section == "topics" && below == ""
+}
+
+// namedTopics is a source of which only the partitions of the topics in an argument are needed.
+type namedTopics struct {
+	inspect.Source
+	argument string
+}
+
+// WantsPartitionsOf matches any part of the argument, which can name a topic in many forms.
+func (s namedTopics) WantsPartitionsOf(topic string) bool { return strings.Contains(s.argument, topic) }
 
 // namesPath reports whether the only argument of show selects a part of the cluster's state.
 func namesPath(cmd *cobra.Command, arg string) bool {
@@ -154,7 +175,7 @@ print them: orders, orders-0, topic:orders and User:alice.` + sourceHelp,
 				return usageError{err}
 			}
 			history, err := readMetadata(cmd, &flags, files, func(src inspect.Source, at inspect.At) (*inspect.History, error) {
-				return inspect.ReadHistory(src, at, meanings...)
+				return inspect.ReadHistory(namedTopics{src, strings.Join(rest, " ")}, at, meanings...)
 			})
 			if err != nil {
 				return err
@@ -217,7 +238,7 @@ partition. Paths such as topics/orders/partitions/0 work too.` + sourceHelp,
 				return usageError{err}
 			}
 			explanation, err := readMetadata(cmd, &flags, files, func(src inspect.Source, at inspect.At) (*inspect.Explanation, error) {
-				return inspect.ReadExplanation(src, at, candidates...)
+				return inspect.ReadExplanation(namedTopics{src, args[0]}, at, candidates...)
 			})
 			if err != nil {
 				return err

@@ -11,7 +11,6 @@ import (
 	"strings"
 
 	"github.com/klamm/klamm/metadata"
-	"github.com/klamm/klamm/metadata/record"
 )
 
 // Show prints an image, or the part of it at a path, as an indented tree or as
@@ -60,6 +59,7 @@ func writeTree(out *bufio.Writer, n *Node, path, indent string) {
 		return
 	}
 	for _, c := range n.Nodes {
+		c = c.built()
 		below := path + "/" + c.Name
 		if text, ok := c.line(below); ok {
 			fmt.Fprintf(out, "%s%s: %s\n", indent, c.Name, text)
@@ -105,7 +105,7 @@ func writeJSON(out *bufio.Writer, n *Node, indent string) {
 			out.WriteString(",")
 		}
 		fmt.Fprintf(out, "\n%s  %s: ", indent, quote(c.Name))
-		writeJSON(out, c, indent+"  ")
+		writeJSON(out, c.built(), indent+"  ")
 	}
 	fmt.Fprintf(out, "\n%s}", indent)
 }
@@ -119,26 +119,44 @@ type Change struct {
 // Diff returns the differences between two images, sorted by path. Broker epochs are compared like
 // all other fields of the records.
 func Diff(from, to *metadata.Image) []Change {
-	return diff(stateTree(from, sharedWith(to)), stateTree(to, sharedWith(from)))
+	return diff(treeAgainst(from, to), treeAgainst(to, from))
 }
 
-// sharedWith returns a test for the partitions that another image has too. They are most of
-// a large cluster's state, and a diff need not format them.
-func sharedWith(other *metadata.Image) func(*record.Partition) bool {
-	return func(r *record.Partition) bool {
-		t, ok := other.TopicByID(r.TopicID)
-		if !ok {
-			return false
+// treeAgainst returns the state of img without the topics and partitions that other has too. They
+// are most of a large cluster's state, and a diff need not format them.
+func treeAgainst(img, other *metadata.Image) *Node {
+	root := &Node{}
+	root.placeAll(img, Options{}, nil)
+	for t := range img.Topics() {
+		twin, exists := other.Topic(t.Name)
+		if twin == t {
+			continue
 		}
-		p, ok := t.Partition(r.PartitionID)
-		return ok && reflect.DeepEqual(p.Record(t.ID), r)
+		exists = exists && twin.ID == t.ID
+		differs := func(_ *metadata.Topic, p *metadata.Partition) bool {
+			if !exists {
+				return true
+			}
+			same, ok := twin.Partition(p.ID)
+			return !ok || p != same && !reflect.DeepEqual(p, same)
+		}
+		changed := !exists || twin.NumPartitions() != t.NumPartitions()
+		for p := range t.Partitions() {
+			changed = changed || differs(t, p)
+		}
+		if changed {
+			root.child("topics").child(nodeName(t.Name)).build = func() *Node { return topicTree(t, differs) }
+		}
 	}
+	return root
 }
 
 // Settings returns all values of an image except those of partitions, as changes from nothing.
 // An ACL is one value, as in JoinACLs.
 func Settings(img *metadata.Image) []Change {
-	return JoinACLs(diff(&Node{}, stateTree(img, func(*record.Partition) bool { return true })))
+	root := &Node{}
+	root.placeAll(img, Options{}, func(*metadata.Topic, *metadata.Partition) bool { return false })
+	return JoinACLs(diff(&Node{}, root))
 }
 
 // Text returns the two values for display, with enums, versions and times in words. An absent one

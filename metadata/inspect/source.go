@@ -18,6 +18,9 @@ import (
 
 // Source is a metadata log with its checkpoints, in files or on a running node. An error
 // that matches fs.ErrNotExist means that the node has removed something since Extent.
+//
+// A source may also have the method WantsPartitionsOf(topic string) bool. ReadImage, ReadHistory and
+// ReadExplanation then skip the partitions of the other topics, which saves most of the memory.
 type Source interface {
 	// String names the source in errors.
 	String() string
@@ -28,6 +31,11 @@ type Source interface {
 	// ReadLog passes batches to each, from the one that holds the offset or an earlier one,
 	// up to the end of the log. A batch is valid only during the call.
 	ReadLog(from int64, each func(batch.Batch) error) error
+}
+
+// selective is the optional method of a Source.
+type selective interface {
+	WantsPartitionsOf(topic string) bool
 }
 
 // Extent describes the contents of a Source.

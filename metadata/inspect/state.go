@@ -103,6 +103,7 @@ func replayUpTo(src Source, at At, past observer) (*loader, error) {
 		return nil, err
 	}
 	l := newLoader(at, past)
+	l.selection, _ = src.(selective)
 	if err := l.start(src, extent); err != nil {
 		return nil, err
 	}
@@ -147,6 +148,9 @@ type loader struct {
 	inTxn bool  // a metadata transaction is open
 	// quorum is the state from the control records.
 	quorum snapshot.Quorum
+	// selection, if set, chooses the topics whose partitions are replayed. selected has their IDs.
+	selection selective
+	selected  map[protocol.UUID]bool
 
 	// last, epoch and timeMs describe the last record in delta, if pending is set.
 	pending bool
@@ -156,7 +160,25 @@ type loader struct {
 }
 
 func newLoader(at At, past observer) *loader {
-	return &loader{at: at, past: past, image: metadata.Empty(), delta: metadata.NewDelta(metadata.Empty())}
+	return &loader{at: at, past: past, image: metadata.Empty(), delta: metadata.NewDelta(metadata.Empty()), selected: map[protocol.UUID]bool{}}
+}
+
+// skips reports whether a record is about a partition outside the selection. It must see every record.
+func (l *loader) skips(rec record.Record) bool {
+	if l.selection == nil {
+		return false
+	}
+	switch r := rec.(type) {
+	case *record.Topic:
+		if l.selection.WantsPartitionsOf(r.Name) {
+			l.selected[r.TopicID] = true
+		}
+	case *record.Partition:
+		return !l.selected[r.TopicID]
+	case *record.PartitionChange:
+		return !l.selected[r.TopicID]
+	}
+	return false
 }
 
 // start loads the checkpoint from which the replay continues, if it needs one.
@@ -193,7 +215,12 @@ func (l *loader) checkpoint(src Source, extent Extent, id snapshot.ID) error {
 		return nil
 	}
 	delta := metadata.NewDelta(metadata.Empty())
-	header, err := src.ReadCheckpoint(id, delta.Replay)
+	header, err := src.ReadCheckpoint(id, func(rec record.Record) error {
+		if l.skips(rec) {
+			return nil
+		}
+		return delta.Replay(rec)
+	})
 	if err != nil || l.at.Excludes(id.Offset-1, header.LastTimestampMs) {
 		return err
 	}
@@ -262,6 +289,9 @@ func (l *loader) record(e record.Entry, b batch.Batch) error {
 	}
 	epoch := protocol.ControllerEpoch(b.LeaderEpoch())
 	l.note(e.Offset, epoch, b.MaxTimestamp())
+	if l.skips(e.Record) {
+		return nil
+	}
 	return replayEntry(l.delta, e, epoch, l.past)
 }
 

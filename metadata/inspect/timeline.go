@@ -28,6 +28,11 @@ type Follower struct {
 	open    []*kept // of the open transaction
 	inTxn   bool
 	names   topicNames
+
+	// latest is base with the first applied records. It is derived from base, and not from the
+	// loader's delta, so that the two images share the memory of what has not changed.
+	latest  *metadata.Image
+	applied int
 }
 
 // kept is a record of a timeline.
@@ -55,7 +60,7 @@ func (f *Follower) Update(src Source) (*Timeline, error) {
 			return nil, err
 		}
 		if err = f.resume(src, extent); errors.Is(err, errOtherLog) {
-			*f = Follower{maxBytes: f.maxBytes, base: metadata.Empty(), names: topicNames{}}
+			*f = Follower{maxBytes: f.maxBytes, base: metadata.Empty(), latest: metadata.Empty(), names: topicNames{}}
 			l := newLoader(At{}, f)
 			if err := l.start(src, extent); err != nil {
 				return nil, err
@@ -66,11 +71,30 @@ func (f *Follower) Update(src Source) (*Timeline, error) {
 		if err != nil {
 			return nil, err
 		}
-		if !f.loader.inTxn {
-			f.loader.publish()
+		if err := f.publish(); err != nil {
+			f.loader = nil
+			return nil, err
 		}
-		return &Timeline{Steps: slices.Clone(f.steps), Base: f.base, Latest: f.loader.image, records: slices.Clip(f.records)}, nil
+		return &Timeline{Steps: slices.Clone(f.steps), Base: f.base, Latest: f.latest, records: slices.Clip(f.records)}, nil
 	})
+}
+
+// publish brings latest up to the loader's position.
+func (f *Follower) publish() error {
+	l := f.loader
+	if !l.inTxn {
+		l.publish()
+	}
+	img, err := replayKept(f.latest, f.records[f.applied:], nil)
+	if err != nil {
+		return err
+	}
+	if img.Offset() != l.image.Offset() { // the log ends with records that are not kept
+		img = metadata.NewDelta(img).Apply(l.image.Offset(), l.image.Epoch(), l.image.TimestampMs())
+	}
+	f.latest, f.applied = img, len(f.records)
+	l.image, l.delta = img, metadata.NewDelta(img) // releases the state in the checkpoint
+	return nil
 }
 
 var errOtherLog = errors.New("the log does not continue the records that were read")
@@ -99,24 +123,21 @@ func (f *Follower) resume(src Source, extent Extent) error {
 func (f *Follower) batch(b batch.Batch) error {
 	err := f.loader.batch(b)
 	if err != nil {
-		f.loader = nil // its delta is unusable
+		f.loader = nil // a part of the batch may have been kept
 	}
 	return err
 }
 
 func (f *Follower) begin(img *metadata.Image, _ *record.Voters, _ Extent) {
-	f.base = img
+	f.base, f.latest = img, img
 	for t := range img.Topics() {
 		f.names[t.ID] = t.Name
 	}
 }
 
-func (f *Follower) replay(delta *metadata.Delta, e record.Entry, epoch protocol.ControllerEpoch) error {
+func (f *Follower) replay(_ *metadata.Delta, e record.Entry, epoch protocol.ControllerEpoch) error {
 	if e.Record != nil {
 		e.Record = metadata.Redacted(e.Record)
-		if err := delta.Replay(e.Record); err != nil {
-			return err
-		}
 	}
 	switch e.Record.(type) {
 	case *record.NoOp, *record.ZKMigrationState:
@@ -178,6 +199,7 @@ func (f *Follower) trim() error {
 	}
 	base, err := replayKept(f.base, f.records[:records], nil)
 	f.base, f.steps, f.records = base, slices.Clone(f.steps[steps:]), slices.Clone(f.records[records:])
+	f.latest, f.applied = base, 0
 	return err
 }
 

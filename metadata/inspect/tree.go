@@ -20,6 +20,16 @@ type Node struct {
 	Value string  // JSON, if there are no children
 	Nodes []*Node // in the order of the state
 	index map[string]*Node
+	// build, if set, returns the node's contents, which are too costly to keep or to make in advance.
+	build func() *Node
+}
+
+// built returns the node with its contents.
+func (n *Node) built() *Node {
+	if n.build != nil {
+		return n.build()
+	}
+	return n
 }
 
 // child returns the child with that name, and creates it if needed.
@@ -46,7 +56,7 @@ func (n *Node) Find(path string) (*Node, bool) {
 		if !ok {
 			return nil, false
 		}
-		n = c
+		n = c.built()
 	}
 	return n, true
 }
@@ -63,7 +73,7 @@ func (n *Node) leaves(path string, each func(path, value string)) {
 		each(path, n.Value)
 	}
 	for _, c := range n.Nodes {
-		c.leaves(path+"/"+c.Name, each)
+		c.built().leaves(path+"/"+c.Name, each)
 	}
 }
 
@@ -80,19 +90,30 @@ func (n *Node) leaves(path string, each func(path, value string)) {
 //
 // What is below these is the records' data in Kafka's names, without what is
 // secret. A slash in a name is written %2F, and a control character \uXXXX.
-func Tree(img *metadata.Image) *Node { return tree(img, Options{}) }
+func Tree(img *metadata.Image) *Node {
+	root := tree(img, Options{})
+	for _, section := range root.Nodes {
+		for _, c := range section.Nodes {
+			*c = *c.built()
+		}
+	}
+	return root
+}
 
+// tree is Tree, except that the digest and each topic are built only when they are visited. A
+// formatted partition takes several kilobytes.
 func tree(img *metadata.Image, opts Options) *Node {
 	root := &Node{}
 	head := root.child("image")
 	for _, f := range []struct {
 		name  string
 		value any
-	}{{"offset", img.Offset()}, {"epoch", img.Epoch()}, {"timestamp", img.TimestampMs()}, {"digest", img.Digest()}} {
-		text, _ := json.Marshal(f.value) // numbers and a text always marshal
+	}{{"offset", img.Offset()}, {"epoch", img.Epoch()}, {"timestamp", img.TimestampMs()}} {
+		text, _ := json.Marshal(f.value) // numbers always marshal
 		head.child(f.name).Value = string(text)
 	}
-	root.placeAll(img, opts, func(*record.Partition) bool { return false })
+	head.child("digest").build = func() *Node { return &Node{Name: "digest", Value: strconv.Quote(img.Digest())} }
+	root.placeAll(img, opts, func(*metadata.Topic, *metadata.Partition) bool { return true })
 	return root
 }
 
@@ -120,23 +141,32 @@ func usersTree(img *metadata.Image, opts Options) *Node {
 	return root
 }
 
-// stateTree is Tree without the section "image", and without the partitions to omit.
-func stateTree(img *metadata.Image, omit func(*record.Partition) bool) *Node {
-	root := &Node{}
-	root.placeAll(img, Options{}, omit)
-	return root
-}
-
-func (n *Node) placeAll(img *metadata.Image, opts Options, omit func(*record.Partition) bool) {
-	topics := map[string]string{} // by id
+// placeAll adds an image's state, with the partitions that are wanted. If wanted is nil, it adds no topics.
+func (n *Node) placeAll(img *metadata.Image, opts Options, wanted func(*metadata.Topic, *metadata.Partition) bool) {
 	for rec := range img.Records() {
-		if t, ok := rec.(*record.Topic); ok {
-			topics[t.TopicID.String()] = t.Name
-		}
-		if p, ok := rec.(*record.Partition); !ok || !omit(p) {
-			n.placeWith(opts, rec, topics)
+		switch r := rec.(type) {
+		case *record.Partition:
+		case *record.Topic:
+			if wanted != nil {
+				t, _ := img.TopicByID(r.TopicID)
+				n.child("topics").child(nodeName(t.Name)).build = func() *Node { return topicTree(t, wanted) }
+			}
+		default:
+			n.placeWith(opts, rec, nil)
 		}
 	}
+}
+
+// topicTree returns the node of a topic, with the partitions that are wanted.
+func topicTree(t *metadata.Topic, wanted func(*metadata.Topic, *metadata.Partition) bool) *Node {
+	root, names := &Node{}, map[string]string{t.ID.String(): t.Name}
+	root.place(&record.Topic{Name: t.Name, TopicID: t.ID}, names)
+	for p := range t.Partitions() {
+		if wanted(t, p) {
+			root.place(p.Record(t.ID), names)
+		}
+	}
+	return root.child("topics").child(nodeName(t.Name))
 }
 
 // place adds a record's data at its path, without its secrets.
