@@ -23,6 +23,10 @@ import (
 // DefaultTimeout is the default of Config.Timeout.
 const DefaultTimeout = 30 * time.Second
 
+// maxResponseBytes is the largest response of a klamm broker. The Metadata response for all topics
+// passes franz-go's default of 100 MiB at about two million partitions.
+const maxResponseBytes = 512 << 20
+
 // Config names a cluster and says how to connect to it.
 type Config struct {
 	// Servers are HOST:PORT addresses of brokers, and Controllers of controllers. Exactly one
@@ -70,6 +74,7 @@ func New(cfg Config) (*Client, error) {
 		return nil, err
 	}
 	connection.ClientID = cmp.Or(connection.ClientID, "klamm-admin")
+	connection.MaxFrame = maxResponseBytes
 	c := &Client{cfg: cfg, connection: connection}
 	if len(cfg.Servers) == 0 {
 		return c, nil
@@ -99,6 +104,7 @@ func (c *Client) newKgo(more ...kgo.Opt) (*kgo.Client, error) {
 	opts := []kgo.Opt{
 		kgo.SeedBrokers(seeds...), kgo.ClientID(c.connection.ClientID), kgo.DisableClientMetrics(),
 		kgo.RetryTimeout(c.cfg.Timeout), kgo.Dialer(c.dialBroker), kgo.WithHooks(&seedRotation{c: c}),
+		kgo.BrokerMaxReadBytes(maxResponseBytes),
 		// connect has checked TLS and SASL, so an early EOF comes from a proxy whose broker is down.
 		kgo.AlwaysRetryEOF(),
 	}

@@ -79,7 +79,7 @@ func (c *Client) Health(ctx context.Context) (*Health, error) {
 		if h.Stale { // franz-go would keep trying the dead brokers that stale metadata lists
 			err = c.with(ctx, func(ctx context.Context, conn *client.Conn) error { return read(ctx, conn) })
 		} else {
-			err = read(ctx, c.kgo)
+			err = read(ctx, uncachedListings{c.kgo})
 		}
 		if err != nil {
 			return nil, err

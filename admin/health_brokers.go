@@ -144,16 +144,26 @@ func (h *Health) disksForAdvice(ctx context.Context, c *Client, probes map[int32
 
 // checkBrokers also finds the brokers that only partitions still name.
 func (h *Health) checkBrokers(topics []topicMetadata, moving map[topicIndex]Reassignment, probes map[int32]probe, d *disks) {
-	l := &layout{brokers: h.Brokers}
-	l.partitions, l.leaders = partitionsOf(&kmsg.MetadataResponse{Topics: topics}, nil)
-	target := &layout{brokers: h.Brokers, moving: moving} // as a decommission would see it
-	target.partitions, target.leaders = partitionsOf(&kmsg.MetadataResponse{Topics: topics}, moving)
-	for _, b := range l.hosts() {
+	// The layout is as a decommission would see it. It is costly, and needed only if a broker is down.
+	target := sync.OnceValue(func() *layout {
+		l := &layout{brokers: h.Brokers, moving: moving}
+		l.partitions, l.leaders = partitionsOf(&kmsg.MetadataResponse{Topics: topics}, moving)
+		return l
+	})
+	named := make(map[int32]bool)
+	for _, t := range topics {
+		for _, p := range t.Partitions {
+			for _, id := range p.Replicas {
+				named[id] = true
+			}
+		}
+	}
+	for _, b := range withUnregistered(h.Brokers, named) {
 		switch p := probes[b.ID]; {
 		case b.Fenced && p.report != nil:
 			h.add(problem.New(problem.BrokerFenced, "broker %d is running, but fenced; check its disks, and that it can reach the controllers", b.ID).OnNode(b.ID))
 		case b.Fenced:
-			h.add(problem.New(problem.BrokerDown, "broker %d is down; %s", b.ID, target.adviceForDown(b.ID, !h.Stale, d)).OnNode(b.ID))
+			h.add(problem.New(problem.BrokerDown, "broker %d is down; %s", b.ID, target().adviceForDown(b.ID, !h.Stale, d)).OnNode(b.ID))
 		case p.err != nil:
 			h.Unreachable = append(h.Unreachable, b.ID)
 			h.add(problem.New(problem.BrokerUnreachable, "broker %d does not respond at %s: %v; check that it is running, and can be reached from here",

@@ -53,7 +53,8 @@ func (c *Client) readLayout(ctx context.Context) (*layout, error) {
 // partitionsOf returns the partitions of a broker's metadata, and their leaders. A partition
 // that is moving has its target replicas.
 func partitionsOf(meta *kmsg.MetadataResponse, moving map[topicIndex]Reassignment) (partitions []balance.Partition, leaders map[topicIndex]int32) {
-	leaders = make(map[topicIndex]int32)
+	count := countPartitions(meta.Topics)
+	partitions, leaders = slices.Grow(partitions, count), make(map[topicIndex]int32, count)
 	for _, t := range meta.Topics {
 		for _, p := range t.Partitions {
 			key := topicIndex{text(t.Topic), p.Partition}
@@ -65,6 +66,13 @@ func partitionsOf(meta *kmsg.MetadataResponse, moving map[topicIndex]Reassignmen
 		}
 	}
 	return partitions, leaders
+}
+
+func countPartitions(topics []topicMetadata) (count int) {
+	for _, t := range topics {
+		count += len(t.Partitions)
+	}
+	return count
 }
 
 // stableLayout reads the layout until it is the same twice. A reassignment that starts or
@@ -143,13 +151,22 @@ func errNoBroker(id int32) error {
 
 // hosts returns the registered brokers, and those that only partitions still name, by ID.
 func (l *layout) hosts() []Broker {
-	byID := make(map[int32]Broker)
+	named := make(map[int32]bool)
 	for _, p := range l.partitions {
 		for _, id := range p.Replicas {
-			byID[id] = Broker{ID: id, Fenced: true}
+			named[id] = true
 		}
 	}
-	for _, b := range l.brokers {
+	return withUnregistered(l.brokers, named)
+}
+
+// withUnregistered adds a fenced broker for each named ID that is not registered, and sorts by ID.
+func withUnregistered(registered []Broker, named map[int32]bool) []Broker {
+	byID := make(map[int32]Broker)
+	for id := range named {
+		byID[id] = Broker{ID: id, Fenced: true}
+	}
+	for _, b := range registered {
 		byID[b.ID] = b
 	}
 	return slices.SortedFunc(maps.Values(byID), func(a, b Broker) int { return cmp.Compare(a.ID, b.ID) })

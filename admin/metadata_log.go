@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -20,16 +21,18 @@ import (
 )
 
 // ReadMetadataLog calls read with the committed metadata log. The source is valid only during
-// the call. If a node fails meanwhile, read is called again.
+// the call. If a node fails meanwhile, read is called again. The client's timeout applies to each
+// request, because a large cluster's log takes longer as a whole.
 //
 // A klamm broker serves its own copy, without secrets, to a principal with Describe and
 // DescribeConfigs on the cluster, on all topics and on all groups. Kafka's brokers do not serve
 // the log. The controllers of both serve it whole, and need Alter and ClusterAction on the cluster.
 func (c *Client) ReadMetadataLog(ctx context.Context, read func(inspect.Source) error) error {
-	return c.with(ctx, func(ctx context.Context, conn *client.Conn) error {
-		log := &remoteLog{node: &brokerPages{conn: conn}, ctx: ctx}
+	return c.with(ctx, func(_ context.Context, conn *client.Conn) error {
+		timed := timedRequests{conn, c.cfg.Timeout}
+		log := &remoteLog{node: &brokerPages{conn: timed}, ctx: ctx}
 		if len(c.cfg.Controllers) > 0 {
-			log.node = &controllerPages{conn: conn}
+			log.node = &controllerPages{conn: timed}
 		}
 		err := read(log)
 		if _, retry := errors.AsType[nodeError](err); err == nil || retry {
@@ -37,6 +40,18 @@ func (c *Client) ReadMetadataLog(ctx context.Context, read func(inspect.Source) 
 		}
 		return finalError{err}
 	})
+}
+
+// timedRequests gives each request a timeout of its own.
+type timedRequests struct {
+	conn    kmsg.Requestor
+	timeout time.Duration
+}
+
+func (t timedRequests) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	ctx, cancel := context.WithTimeout(ctx, t.timeout)
+	defer cancel()
+	return t.conn.Request(ctx, req)
 }
 
 // nodeError is a failure of one node or connection, as opposed to one of the log's contents.
@@ -140,7 +155,7 @@ func (p *pieces) Read(buf []byte) (n int, err error) {
 }
 
 // brokerPages reads the log from a klamm broker.
-type brokerPages struct{ conn *client.Conn }
+type brokerPages struct{ conn kmsg.Requestor }
 
 var errNoMetadataLog = errors.New("the broker does not serve the metadata log, so it is a Kafka broker or an older klamm; " +
 	"use --bootstrap-controller, or name a node's directory")

@@ -13,7 +13,6 @@ import (
 	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
-	"github.com/klamm/klamm/protocol/client"
 )
 
 // logFetchBytes is the size of one fetch from a controller.
@@ -22,7 +21,7 @@ const logFetchBytes = 4 << 20
 // controllerPages reads the log from the active controller with Fetch and FetchSnapshot
 // (KIP-595, KIP-630). Its replica ID is -1, so the quorum does not list it as an observer.
 type controllerPages struct {
-	conn   *client.Conn
+	conn   kmsg.Requestor
 	epoch  int32
 	newest snapshot.ID // zero if there is none
 }

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"math"
 
 	"github.com/klamm/klamm/protocol"
 )
@@ -17,18 +18,40 @@ type PartitionEnd struct {
 
 // PartitionEnds lists all partitions that the principal may describe, by topic and number.
 func (c *Client) PartitionEnds(ctx context.Context) ([]PartitionEnd, error) {
-	return call(ctx, c, func(ctx context.Context) (all []PartitionEnd, _ error) {
+	ends, _, err := c.FirstPartitionEnds(ctx, math.MaxInt)
+	return ends, err
+}
+
+// FirstPartitionEnds is PartitionEnds for at most limit partitions. total also counts the others,
+// whose leaders are not asked.
+func (c *Client) FirstPartitionEnds(ctx context.Context, limit int) (first []PartitionEnd, total int, err error) {
+	err = c.run(ctx, func(ctx context.Context) error {
 		resp, err := c.metadata(ctx)
 		if err != nil {
-			return nil, err
+			return err
 		}
-		ends := c.listOffsets(ctx, latestTimestamp, false, resp.Topics...)
-		for _, t := range resp.Topics {
+		total = countPartitions(resp.Topics)
+		topics := firstPartitions(resp.Topics, limit)
+		ends := c.listOffsets(ctx, latestTimestamp, false, topics...)
+		for _, t := range topics {
 			for _, p := range t.Partitions {
 				tp := protocol.TopicPartition{Topic: text(t.Topic), Partition: p.Partition}
-				all = append(all, PartitionEnd{tp, t.TopicID, p.Leader, p.Replicas, p.ISR, ends[topicIndex{tp.Topic, tp.Partition}].offset})
+				first = append(first, PartitionEnd{tp, t.TopicID, p.Leader, p.Replicas, p.ISR, ends[topicIndex{tp.Topic, tp.Partition}].offset})
 			}
 		}
-		return all, nil
+		return nil
 	})
+	return first, total, err
+}
+
+// firstPartitions returns the topics with the first limit of their partitions.
+func firstPartitions(topics []topicMetadata, limit int) (first []topicMetadata) {
+	for _, t := range topics {
+		if limit <= 0 {
+			break
+		}
+		t.Partitions = t.Partitions[:min(len(t.Partitions), limit)]
+		first, limit = append(first, t), limit-len(t.Partitions)
+	}
+	return first
 }

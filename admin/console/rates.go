@@ -60,7 +60,7 @@ func (c *Console) sampleRates(ctx context.Context) {
 	for {
 		// An error makes the rates unknown, and the pages report their own.
 		now := time.Now()
-		ends, _ := c.cfg.Cluster.PartitionEnds(ctx)
+		ends, total, _ := c.cfg.Cluster.FirstPartitionEnds(ctx, maxSampledPartitions)
 		var sizes map[protocol.TopicPartition]int64
 		if now.Sub(denied) > deniedPause {
 			if usage, err := c.cfg.Cluster.DiskUsage(ctx); err == nil {
@@ -70,16 +70,21 @@ func (c *Console) sampleRates(ctx context.Context) {
 			}
 		}
 		c.rates.Store(c.rates.Load().next(now, ends, sizes))
-		if !wait.Sleep(ctx, c.cfg.SampleInterval) {
+		if !wait.Sleep(ctx, samplePause(c.cfg.SampleInterval, total)) {
 			return
 		}
 	}
 }
 
+// samplePause stretches the interval in a large cluster, because each sample lists all partitions.
+func samplePause(interval time.Duration, partitions int) time.Duration {
+	return interval * time.Duration(max(1, partitions/maxSampledPartitions))
+}
+
 func (r *rates) next(now time.Time, ends []admin.PartitionEnd, sizes map[protocol.TopicPartition]int64) *rates {
 	next := &rates{now, map[protocol.TopicPartition]partitionSample{}}
 	seconds := now.Sub(r.time).Seconds()
-	for _, p := range ends[:min(len(ends), maxSampledPartitions)] {
+	for _, p := range ends {
 		s := partitionSample{p.TopicID, p.HighWatermark, sizeIn(sizes, p.TopicPartition), unknownRate()}
 		if last, ok := r.partitions[p.TopicPartition]; ok && last.topicID == s.topicID {
 			if last.highWatermark >= 0 && s.highWatermark >= last.highWatermark {
