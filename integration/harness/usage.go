@@ -3,10 +3,6 @@
 package harness
 
 import (
-	"bytes"
-	"fmt"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/klamm/klamm/integration/internal/check"
@@ -19,30 +15,8 @@ type Usage struct {
 	Data      int64         // bytes that count against RLIMIT_DATA
 }
 
-// userHz is the unit of the times in /proc/PID/stat.
-const userHz = 10 * time.Millisecond
-
 // Usage returns the resource usage of the node's process.
 func (n *Node) Usage() Usage {
 	n.t.Helper()
-	pid := n.cmd.Process.Pid
-	stat := check.ReadFile(n.t, fmt.Sprintf("/proc/%d/stat", pid))
-	var u Usage
-	fields := bytes.Fields(stat[bytes.LastIndexByte(stat, ')')+1:]) // the name may contain spaces
-	for _, i := range []int{11, 12} {
-		ticks, err := strconv.ParseInt(string(fields[i]), 10, 64)
-		check.NoError(n.t, err)
-		u.CPU += time.Duration(ticks) * userHz
-	}
-	status := check.ReadFile(n.t, fmt.Sprintf("/proc/%d/status", pid))
-	for line := range strings.Lines(string(status)) {
-		for field, to := range map[string]*int64{"VmRSS:": &u.RSS, "VmHWM:": &u.Peak, "VmData:": &u.Data} {
-			if rest, ok := strings.CutPrefix(line, field); ok {
-				kib, err := strconv.ParseInt(strings.Fields(rest)[0], 10, 64)
-				check.NoError(n.t, err)
-				*to = kib << 10
-			}
-		}
-	}
-	return u
+	return Usage(check.UsageOf(n.t, n.cmd.Process.Pid))
 }

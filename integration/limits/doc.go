@@ -4,9 +4,12 @@
 //
 //	KLAMM_SOAK=1 go test -tags integration -run Slopes -v -timeout 30m ./integration/limits -most 100000
 //	go test -tags integration -run TestManyPartitions -v -timeout 30m ./integration/limits -partitions 10000
-//	go test -tags integration -run TestManyRegistered -v -timeout 30m ./integration/limits -partitions 100000
+//	go test -tags integration -run TestManyRegistered -v -timeout 30m ./integration/limits -partitions 2000000 -brokers 30
 //	go test -tags integration -run TestFirstWrite -v ./integration/limits
 //	go test -tags integration -run TestObservers -v ./integration/limits
+//
+// TestManyRegistered has three controllers, brokers that only register, and one real broker. It also
+// times an operator's commands and the console. Two million partitions need about 12 GiB of memory.
 //
 // With KLAMM_NODE=kafka, TestManyPartitions measures Apache Kafka. With
 // KLAMM=$(scripts/released COMMIT)/bin/klamm, the tests measure a release.

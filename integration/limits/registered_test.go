@@ -3,15 +3,10 @@
 package limits
 
 import (
-	"context"
-	"crypto/rand"
-	"errors"
+	"flag"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -19,297 +14,203 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
-	"github.com/klamm/klamm/protocol"
-	"github.com/klamm/klamm/protocol/client"
+	"github.com/klamm/klamm/integration/internal/requests"
 )
 
-// quorum is a set of controllers, with connections like those of brokers.
-type quorum struct {
-	*measured
-	mu     sync.Mutex
-	conns  map[line]*client.Conn
-	active string // address of the active controller, as far as is known
-}
+var registered = flag.Int("brokers", 3, "brokers of TestManyRegistered that only register; at least 3")
 
-// line identifies one client's connection. Each client has its own, because a request waits for
-// those before it.
-type line struct {
-	who  int32
-	addr string
-}
-
-func startQuorum(t *testing.T, controllers int, settings ...string) *quorum {
-	t.Helper()
-	kinds := slices.Repeat([]harness.Kind{harness.Klamm}, controllers)
-	q := &quorum{conns: map[line]*client.Conn{}, measured: newMeasured(t, harness.StartSplit(t, kinds, nil, settings...))}
-	t.Cleanup(func() {
-		for _, c := range q.conns {
-			_ = c.Close()
-		}
-	})
-	return q
-}
-
-func (q *quorum) conn(who int32, addr string) (*client.Conn, error) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if c := q.conns[line{who, addr}]; c != nil && c.Err() == nil {
-		return c, nil
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-	defer cancel()
-	c, err := client.Dial(ctx, addr, client.Config{ClientID: "limits"})
-	if err == nil {
-		q.conns[line{who, addr}] = c
-	}
-	return c, err
-}
-
-// admin is the ID of the client that is not a broker.
-const admin = -1
-
-var errNotActive = errors.New("not the active controller")
-
-// do sends a request to the active controller. It tries the controllers until one does not respond
-// with NOT_CONTROLLER.
-func do[R kmsg.Response](q *quorum, who int32, req kmsg.Request, code func(R) int16) (R, error) {
-	var none R
-	err := errNotActive
-	for deadline := time.Now().Add(q.Patience); time.Now().Before(deadline); {
-		for _, n := range q.Controllers {
-			q.mu.Lock()
-			active := q.active
-			q.mu.Unlock()
-			if active != "" && active != n.Controller {
-				continue
-			}
-			var c *client.Conn
-			if c, err = q.conn(who, n.Controller); err == nil {
-				ctx, cancel := context.WithTimeout(context.Background(), q.Patience)
-				var resp kmsg.Response
-				resp, err = c.Request(ctx, req)
-				cancel()
-				if err == nil {
-					answer := resp.(R)
-					if protocol.Error(code(answer)) != protocol.ErrNotController {
-						q.mu.Lock()
-						q.active = n.Controller
-						q.mu.Unlock()
-						return answer, nil
-					}
-					err = errNotActive
-				}
-			}
-			q.mu.Lock()
-			q.active = ""
-			q.mu.Unlock()
-		}
-		time.Sleep(2 * time.Millisecond)
-	}
-	return none, err
-}
-
-// activeNode is the node of the active controller.
-func (q *quorum) activeNode() *harness.Node {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	for _, n := range q.Controllers {
-		if n.Controller == q.active {
-			return n
-		}
-	}
-	q.T.Fatal("nobody is known to be the active controller")
-	return nil
-}
-
-// fake is a broker that only registers and sends heartbeats.
-type fake struct {
-	q     *quorum
-	id    int32
-	epoch int64
-	stop  chan struct{}
-	done  chan struct{}
-}
-
-func (q *quorum) register(id int32) *fake {
-	q.T.Helper()
-	req := &kmsg.BrokerRegistrationRequest{BrokerID: id, ClusterID: harness.ClusterID, PreviousBrokerEpoch: -1}
-	_, _ = rand.Read(req.IncarnationID[:])
-	req.Listeners = append(req.Listeners, kmsg.BrokerRegistrationRequestListener{Name: "PLAINTEXT", Host: "localhost", Port: 1})
-	c, err := q.conn(id, q.Controllers[0].Controller)
-	check.NoError(q.T, err)
-	versions := kmsg.NewPtrApiVersionsRequest()
-	versions.ClientSoftwareName, versions.ClientSoftwareVersion = "limits", "1"
-	supported, err := c.Request(q.Within(), versions)
-	check.NoError(q.T, err)
-	for _, s := range supported.(*kmsg.ApiVersionsResponse).SupportedFeatures {
-		f := kmsg.BrokerRegistrationRequestFeature{Name: s.Name, MinSupportedVersion: s.MinVersion, MaxSupportedVersion: s.MaxVersion}
-		req.Features = append(req.Features, f)
-	}
-	var dir [16]byte
-	_, _ = rand.Read(dir[:])
-	req.LogDirs = append(req.LogDirs, dir)
-	resp, err := do(q, id, req, func(r *kmsg.BrokerRegistrationResponse) int16 { return r.ErrorCode })
-	if err != nil || resp.ErrorCode != 0 {
-		q.T.Fatalf("register %d: %+v, %v", id, resp, err)
-	}
-	f := &fake{q: q, id: id, epoch: resp.BrokerEpoch, stop: make(chan struct{}), done: make(chan struct{})}
-	f.beat()
-	go func() {
-		defer close(f.done)
-		for {
-			select {
-			case <-f.stop:
-				return
-			case <-time.After(500 * time.Millisecond):
-				f.beat()
-			}
-		}
-	}()
-	q.T.Cleanup(f.end)
-	return f
-}
-
-func (f *fake) end() {
-	select {
-	case <-f.stop:
-	default:
-		close(f.stop)
-	}
-	<-f.done
-}
-
-func (f *fake) beat() {
-	req := &kmsg.BrokerHeartbeatRequest{BrokerID: f.id, BrokerEpoch: f.epoch, CurrentMetadataOffset: 1 << 40}
-	resp, err := do(f.q, f.id, req, func(r *kmsg.BrokerHeartbeatResponse) int16 { return r.ErrorCode })
-	if err != nil || resp.ErrorCode != 0 || resp.IsFenced {
-		f.q.T.Errorf("heartbeat of %d: %+v, %v", f.id, resp, err)
-	}
-}
-
-func (q *quorum) create(req *kmsg.CreateTopicsRequest) {
-	q.T.Helper()
-	resp, err := do(q, admin, req, func(r *kmsg.CreateTopicsResponse) int16 { return r.Topics[0].ErrorCode })
-	check.NoError(q.T, err)
-	q.created(resp)
-}
-
-// size is what a node's metadata takes on disk.
-func (q *quorum) size(n *harness.Node) (log, checkpoint int64) {
-	q.T.Helper()
-	files := check.Glob(q.T, filepath.Join(n.Data(), protocol.MetadataTopic+"-0", "*"))
-	for _, file := range files {
-		info, err := os.Stat(file)
-		if err != nil {
-			continue // it has been deleted
-		}
-		switch filepath.Ext(file) {
-		case ".log":
-			log += info.Size()
-		case ".checkpoint":
-			checkpoint = max(checkpoint, info.Size())
-		}
-	}
-	return log, checkpoint
-}
+const (
+	realBroker = 1
+	firstFake  = 1001
+	// smallTopic is the only topic of the real broker.
+	smallTopic = "small"
+)
 
 // Three controllers manage more partitions than this machine could host, because their brokers only
-// register.
+// register. One real broker joins them, and serves the commands and the console.
 func TestManyRegistered(t *testing.T) {
 	t.Parallel()
-	q := startQuorum(t, 3, "auto.leader.rebalance.enable=false")
-	var fakes []*fake
-	for id := range int32(3) {
-		fakes = append(fakes, q.register(id+1))
+	if *registered < 3 {
+		t.Fatalf("-brokers is %d, but the topics have three replicas", *registered)
 	}
+	q := startQuorum(t, 3, "auto.leader.rebalance.enable=false")
+	broker := q.newBroker()
+	var fakes []*fake
+	for i := range int32(*registered) {
+		fakes = append(fakes, q.register(firstFake+i))
+	}
+	stays, silent, unregistered := fakes[0], fakes[1], fakes[2]
+
+	size := q.grow()
+	q.electPreferred()
+	q.join(broker)
+	size = size.plus(1, perTopic)
+	q.killActive(topicOn("without", stays.id))
+	q.unregister(unregistered)
+	q.silence(silent, topicOn("behind", stays.id))
+	size = size.plus(2, 2)
+	q.useTools(broker, size, silent.id)
+
+	for _, f := range q.fencings() {
+		if f.Broker != silent.id && f.Broker != unregistered.id {
+			t.Fatalf("broker %d was fenced or evicted while it was alive", f.Broker)
+		}
+	}
+	for _, n := range q.All() {
+		log, checkpoint := q.size(n)
+		t.Logf("node %s: log of %.1f MiB, largest checkpoint of %.1f MiB", n.Meta("node.id"), float64(log)/(1<<20), float64(checkpoint)/(1<<20))
+	}
+
+	q.Nodes = nil // the real broker keeps running
+	for _, f := range fakes {
+		f.end()
+	}
+	for _, n := range q.Controllers {
+		n.Stop()
+	}
+	q.stepOf(nil)
+	q.Restart()
+	q.report("all controllers stopped and started, listeners open", q.All()...)
+	q.create(topicOn("again", stays.id))
+	q.report("the first creation", q.All()...)
+}
+
+// clusterSize counts what the test has created.
+type clusterSize struct{ Topics, Partitions int }
+
+func (s clusterSize) plus(topics, partitions int) clusterSize {
+	return clusterSize{s.Topics + topics, s.Partitions + partitions}
+}
+
+// topicOn creates a topic of one partition. Without an assignment, the real broker could get a replica.
+func topicOn(name string, broker int32) *kmsg.CreateTopicsRequest {
+	return &kmsg.CreateTopicsRequest{TimeoutMillis: 120_000, Topics: []kmsg.CreateTopicsRequestTopic{requests.TopicOn(name, [][]int32{{broker}})}}
+}
+
+// grow creates the partitions in bulk, and then small topics one at a time.
+func (q *quorum) grow() clusterSize {
+	q.T.Helper()
 	q.step()
 	for from := 0; from < *partitions; from += perRequest {
 		q.create(creation(3, from, min(from+perRequest, *partitions)))
 	}
-	q.report(fmt.Sprintf("%d partitions created, %d a request", *partitions, perRequest), q.Controllers...)
+	q.report(fmt.Sprintf("%d partitions created, %d a request", *partitions, perRequest), q.All()...)
+
+	const singles = 100
+	q.step()
+	for i := range singles {
+		q.create(oneTopic(fmt.Sprint("one-", i), 3))
+	}
+	q.report(fmt.Sprint(singles, " topics created, one after the other"), q.All()...)
+	return clusterSize{(*partitions + perTopic - 1) / perTopic, *partitions}.plus(singles, singles)
+}
+
+func (q *quorum) electPreferred() {
+	q.T.Helper()
+	q.step()
+	resp, err := do(q, admin, &kmsg.ElectLeadersRequest{TimeoutMillis: 60_000}, func(r *kmsg.ElectLeadersResponse) int16 { return r.ErrorCode })
+	check.NoError(q.T, err)
+	if resp.ErrorCode != 0 {
+		q.T.Fatalf("elect leaders: error %d", resp.ErrorCode)
+	}
+	q.report("preferred leaders asked for, all lead", q.All()...)
+}
+
+// newBroker formats the real broker. It neither starts it nor adds it to the nodes.
+func (q *quorum) newBroker() *harness.Node {
+	q.T.Helper()
+	var voters []string
+	for _, n := range q.Controllers {
+		voters = append(voters, n.Meta("node.id")+"@"+n.Controller)
+	}
+	n := harness.Configured(q.T, harness.Klamm)
+	n.Controller = ""
+	n.Configure("process.roles=broker", fmt.Sprint("node.id=", realBroker), "listeners=PLAINTEXT://"+n.Address,
+		"controller.quorum.voters="+strings.Join(voters, ","))
+	n.Format()
+	return n
+}
+
+// join starts the real broker and gives it a topic. From then on, its memory is the last of each report.
+func (q *quorum) join(broker *harness.Node) {
+	q.T.Helper()
+	q.step()
+	broker.Restart()
+	q.Nodes = append(q.Nodes, broker)
+	q.report("a real broker joined, listener open; its RSS is the last", q.All()...)
+
+	req := topicOn(smallTopic, realBroker)
+	req.Topics[0] = requests.TopicOn(smallTopic, slices.Repeat([][]int32{{realBroker}}, perTopic))
+	q.create(req)
+	isLed := func() bool {
+		described := q.describe(broker, smallTopic)
+		return len(described) == perTopic && !slices.ContainsFunc(described, func(p kmsg.MetadataResponseTopicPartition) bool { return p.Leader != realBroker })
+	}
+	q.Await("the real broker's topic", isLed)
+
 	time.Sleep(2 * time.Second)
 	q.step()
 	time.Sleep(5 * time.Second)
-	q.report("idle", q.Controllers...)
+	q.report("idle", q.All()...)
 
-	q.step()
-	for i := range 100 {
-		q.create(oneTopic(fmt.Sprint("one-", i), 3))
-	}
-	q.report("100 topics created, one after the other", q.Controllers...)
-
-	elect := &kmsg.ElectLeadersRequest{TimeoutMillis: 60_000}
-	q.step()
-	resp, err := do(q, admin, elect, func(r *kmsg.ElectLeadersResponse) int16 { return r.ErrorCode })
-	if err != nil || resp.ErrorCode != 0 {
-		t.Fatalf("elect leaders: %+v, %v", resp, err)
-	}
-	q.report("preferred leaders asked for, all lead", q.Controllers...)
-
-	// The active controller dies.
-	victim := q.activeNode()
-	q.step()
-	used := victim.Usage().CPU
-	victim.Kill()
-	q.began = time.Now()
-	q.used -= used
-	q.create(oneTopic("without", 3))
-	var rest []*harness.Node
-	for _, n := range q.Controllers {
-		if n != victim {
-			rest = append(rest, n)
+	took := make([]time.Duration, 200)
+	for i := range took {
+		began := time.Now()
+		if !isLed() {
+			q.T.Fatal("the real broker no longer leads its topic")
 		}
+		took[i] = time.Since(began)
 	}
+	slices.Sort(took)
+	q.T.Logf("Metadata of one topic: median %v, 90 %% %v", took[len(took)/2], took[len(took)*9/10])
+}
+
+// describe asks the real broker for the partitions of one topic.
+func (q *quorum) describe(broker *harness.Node, topic string) []kmsg.MetadataResponseTopicPartition {
+	q.T.Helper()
+	conn, err := q.conn(admin, broker.Address)
+	check.NoError(q.T, err)
+	resp, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &topic}}}).RequestWith(q.Within(), conn)
+	check.NoError(q.T, err)
+	return resp.Topics[0].Partitions
+}
+
+// killActive kills the active controller, creates a topic without it, and starts it again.
+func (q *quorum) killActive(next *kmsg.CreateTopicsRequest) {
+	q.T.Helper()
+	victim := q.activeNode()
+	rest := slices.DeleteFunc(q.All(), func(n *harness.Node) bool { return n == victim })
+	victim.Kill()
+	q.stepOf(rest)
+	q.create(next)
 	q.report("active controller killed, the next creation", rest...)
 	q.stepOf(rest)
 	victim.Restart()
-	q.report("it started again, listener open", q.Controllers...)
-
-	// A broker is unregistered, which moves its partitions in one request.
-	fakes[2].end()
-	unregister := &kmsg.UnregisterBrokerRequest{BrokerID: 3}
-	q.step()
-	gone, err := do(q, admin, unregister, func(r *kmsg.UnregisterBrokerResponse) int16 { return r.ErrorCode })
-	if err != nil || gone.ErrorCode != 0 {
-		t.Fatalf("unregister: %+v, %v", gone, err)
-	}
-	q.report("a broker of all partitions unregistered", q.Controllers...)
-
-	// Another broker goes silent, and loses its partitions a few at a time.
-	fakes[1].end()
-	fenced := func(more bool) func() bool {
-		line := fmt.Sprintf(`"more":%t`, more)
-		return func() bool {
-			return slices.ContainsFunc(q.Controllers, func(n *harness.Node) bool { return strings.Contains(n.Log(), line) })
-		}
-	}
-	if *partitions > 10_000 {
-		q.Await("the begin of a fence", fenced(true))
-	}
-	q.step()
-	q.Await("a fence", fenced(false))
-	q.create(oneTopic("behind", 1)) // the response follows the fencing
-	q.report("a silent broker fenced, from the first of it on", q.Controllers...)
-
-	for i, n := range q.Controllers {
-		log, checkpoint := q.size(n)
-		t.Logf("controller %d: log of %.1f MiB, largest checkpoint of %.1f MiB", i, float64(log)/(1<<20), float64(checkpoint)/(1<<20))
-	}
-	fakes[0].end()
-	for _, n := range q.Controllers {
-		n.Stop()
-	}
-	q.used, q.began = 0, time.Now()
-	q.Restart()
-	q.report("all stopped and started, listeners open", q.Controllers...)
-	q.create(oneTopic("again", 1))
-	q.report("the first creation", q.Controllers...)
+	q.report("it started again, listener open", q.All()...)
 }
 
-// stepOf begins a step in which another node joins these.
-func (q *quorum) stepOf(nodes []*harness.Node) {
-	q.used, q.began = 0, time.Now()
-	for _, n := range nodes {
-		q.used += n.Usage().CPU
+// unregister removes a broker, which moves its partitions in one request.
+func (q *quorum) unregister(f *fake) {
+	q.T.Helper()
+	f.end()
+	q.step()
+	resp, err := do(q, admin, &kmsg.UnregisterBrokerRequest{BrokerID: f.id}, func(r *kmsg.UnregisterBrokerResponse) int16 { return r.ErrorCode })
+	if err != nil || resp.ErrorCode != 0 {
+		q.T.Fatalf("unregister: %+v, %v", resp, err)
 	}
+	q.report(fmt.Sprintf("one of %d brokers unregistered", *registered), q.All()...)
+}
+
+// silence stops a broker's heartbeats, so that it loses its partitions a few at a time. The response
+// to the next creation follows the fencing.
+func (q *quorum) silence(f *fake, next *kmsg.CreateTopicsRequest) {
+	q.T.Helper()
+	f.end()
+	q.Await("the start of the fencing", func() bool {
+		return slices.ContainsFunc(q.fencings(), func(logged fencing) bool { return logged.Broker == f.id })
+	})
+	q.step()
+	q.Await("the end of the fencing", func() bool { return slices.Contains(q.fencings(), fencing{Broker: f.id}) })
+	q.create(next)
+	q.report("a silent broker fenced, from the first of it on", q.All()...)
 }
