@@ -3,6 +3,7 @@ package inspect
 import (
 	"bytes"
 	"io"
+	"reflect"
 	"testing"
 
 	"github.com/klamm/klamm/metadata"
@@ -93,5 +94,19 @@ func TestTimelineHoldsAnUnchangedPartitionOnce(t *testing.T) {
 	}
 	if p := of(timeline.Base); p == nil || p != of(timeline.Latest) {
 		t.Errorf("the oldest state has the partition at %p, and the latest at %p", p, of(timeline.Latest))
+	}
+}
+
+func TestDiffComparesEveryFieldOfAPartition(t *testing.T) {
+	for i := range reflect.TypeFor[metadata.Partition]().NumField() {
+		var changed metadata.Partition
+		if field := reflect.ValueOf(&changed).Elem().Field(i); field.Kind() == reflect.Slice {
+			field.Set(reflect.MakeSlice(field.Type(), 1, 1))
+		} else {
+			field.SetInt(1)
+		}
+		if isSamePartition(&changed, &metadata.Partition{}) {
+			t.Errorf("%+v equals the zero partition", changed)
+		}
 	}
 }

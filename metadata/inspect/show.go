@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"reflect"
 	"slices"
 	"strings"
 
@@ -138,7 +137,7 @@ func treeAgainst(img, other *metadata.Image) *Node {
 				return true
 			}
 			same, ok := twin.Partition(p.ID)
-			return !ok || p != same && !reflect.DeepEqual(p, same)
+			return !ok || !isSamePartition(p, same)
 		}
 		changed := !exists || twin.NumPartitions() != t.NumPartitions()
 		for p := range t.Partitions() {
@@ -149,6 +148,16 @@ func treeAgainst(img, other *metadata.Image) *Node {
 		}
 	}
 	return root
+}
+
+// isSamePartition compares every field. Reflection would take seconds for millions of partitions.
+func isSamePartition(a, b *metadata.Partition) bool {
+	return a.ID == b.ID && a.Leader == b.Leader && a.LeaderRecovery == b.LeaderRecovery &&
+		a.LeaderEpoch == b.LeaderEpoch && a.PartitionEpoch == b.PartitionEpoch && a.UncleanEpoch == b.UncleanEpoch &&
+		slices.Equal(a.Replicas, b.Replicas) && slices.Equal(a.Directories, b.Directories) &&
+		slices.Equal(a.AddingReplicas, b.AddingReplicas) && slices.Equal(a.RemovingReplicas, b.RemovingReplicas) &&
+		slices.Equal(a.ISR, b.ISR) && slices.Equal(a.FormerISR, b.FormerISR) &&
+		slices.Equal(a.ELR, b.ELR) && slices.Equal(a.LastKnownELR, b.LastKnownELR)
 }
 
 // Settings returns all values of an image except those of partitions, as changes from nothing.
