@@ -18,8 +18,8 @@ import (
 	"github.com/klamm/klamm/integration/internal/check"
 )
 
-// useTools runs an operator's commands and the console against a large cluster, with their default
-// timeouts. One broker is fenced, and another has been unregistered.
+// useTools runs an operator's commands and the console against a large cluster.
+// One broker is fenced, and another has been unregistered.
 func (q *quorum) useTools(broker *harness.Node, size clusterSize, fenced int32) {
 	q.T.Helper()
 	q.Await("the newest topic at the broker", func() bool { return len(q.describe(broker, "behind")) > 0 })
@@ -102,7 +102,8 @@ func (q *quorum) reportTool(what string, cpu time.Duration, peakBytes int64) {
 
 func (q *quorum) useConsole(broker *harness.Node) {
 	q.T.Helper()
-	console := check.Command(q.T, harness.Binary(q.T), "console", "-b", broker.Address, "--listen", "localhost:0")
+	// The overview of millions of partitions can take longer than the default timeout.
+	console := check.Command(q.T, harness.Binary(q.T), "console", "-b", broker.Address, "--listen", "localhost:0", "--timeout", "1m")
 	out, err := console.StdoutPipe()
 	check.NoError(q.T, err)
 	check.NoError(q.T, console.Start())
