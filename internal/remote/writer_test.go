@@ -81,6 +81,11 @@ func (l leader) expire(start int64) error {
 	return l.Commit(l.t.Context(), l.Manifest.Next(logFrom(start), l.Epoch))
 }
 
+// commitLate commits as a leader does whose listing came just before the fence of its successor.
+func (l leader) commitLate(start int64, segments ...Segment) error {
+	return l.commit(l.t.Context(), l.Manifest.Next(logFrom(start), l.Epoch, segments...))
+}
+
 func (l leader) collect(before time.Time) {
 	_, err := l.Collect(l.t.Context(), before)
 	l.must(err)
@@ -93,11 +98,16 @@ func requireFenced(t *testing.T, err error) {
 }
 
 func TestFormerLeaderCommitsNothing(t *testing.T) {
-	former := firstLeader(t)
-	next := former.successor()
-	next.takeOverAround(func() { requireFenced(t, former.extend(1)) })
-	if next.Manifest.End != 1 {
-		t.Errorf("the successor continues at offset %d, want 1", next.Manifest.End)
+	for _, extend := range []func(leader) error{
+		func(l leader) error { return l.extend(1) },
+		func(l leader) error { return l.commitLate(0, l.upload(1)) },
+	} {
+		former := firstLeader(t)
+		next := former.successor()
+		next.takeOverAround(func() { requireFenced(t, extend(former)) })
+		if next.Manifest.End != 1 {
+			t.Errorf("the successor continues at offset %d, want 1", next.Manifest.End)
+		}
 	}
 }
 
@@ -119,7 +129,7 @@ func TestFollowerRefusesAManifestBehindAFence(t *testing.T) {
 	next := former.successor()
 	follower := Partition{Store: &tornListing{former.view, next.Prefix + ID{Epoch: next.Epoch}.ManifestName()}, Prefix: next.Prefix}
 	next.takeOverAround(func() {
-		requireFenced(t, former.extend(1))
+		requireFenced(t, former.commitLate(0, former.upload(1)))
 		if m, err := follower.LoadCommitted(t.Context(), nil); !errors.Is(err, ErrUncommitted) {
 			t.Errorf("the follower relies on an uncommitted manifest: %+v, %v", m, err)
 		}
@@ -134,7 +144,7 @@ func TestCollectionIgnoresUncommittedManifests(t *testing.T) {
 		former := firstLeader(t)
 		next, segment := former.successor(), former.Manifest.Segments[0]
 		next.takeOverAround(func() {
-			requireFenced(t, former.expire(1))
+			requireFenced(t, former.commitLate(1))
 			time.Sleep(time.Hour)
 			next.successor().collect(time.Now())
 		})
