@@ -6,6 +6,7 @@ package remotetest
 
 import (
 	"crypto/rand"
+	"errors"
 	"io"
 	"io/fs"
 	"os"
@@ -107,12 +108,18 @@ func (b *Bucket) StoreID() string {
 // Read returns an object's content.
 func (b *Bucket) Read(key string) []byte {
 	b.t.Helper()
-	body, err := b.store.Get(b.t.Context(), key, 0, objectstore.ToEnd)
-	check.NoError(b.t, err)
-	defer body.Close()
-	data, err := io.ReadAll(body)
+	data, err := b.read(key)
 	check.NoError(b.t, err)
 	return data
+}
+
+func (b *Bucket) read(key string) ([]byte, error) {
+	body, err := b.store.Get(b.t.Context(), key, 0, objectstore.ToEnd)
+	if err != nil {
+		return nil, err
+	}
+	defer body.Close()
+	return io.ReadAll(body)
 }
 
 // Write creates or replaces an object.
@@ -164,9 +171,14 @@ func (b *Bucket) Download() (dir string) {
 	b.t.Helper()
 	dir = b.t.TempDir()
 	for _, o := range b.List("") {
+		data, err := b.read(o.Key)
+		if errors.Is(err, objectstore.ErrNotFound) {
+			continue // a running broker has collected it since the listing
+		}
+		check.NoError(b.t, err)
 		file := filepath.Join(dir, o.Key)
 		check.NoError(b.t, os.MkdirAll(filepath.Dir(file), 0o755))
-		check.WriteFile(b.t, file, b.Read(o.Key))
+		check.WriteFile(b.t, file, data)
 	}
 	return dir
 }
