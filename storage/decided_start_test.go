@@ -389,6 +389,17 @@ func TestFollowerKeepsTheLeadersLocalRecordsWhenTieringEnds(t *testing.T) {
 			t.Error("the log still counts as tiered")
 		}
 	})
+	t.Run("it leaves them to remote storage if tiering is on again", func(t *testing.T) {
+		r := follower(t)
+		cfg := r.Config()
+		cfg.Tiered = true
+		r.SetConfig(cfg)
+		check(t, r.Offload(20, fullReplica(t).EpochFor(19)))
+		expectOffsets(t, r.Log, 0, 20, r.LEO())
+		if damage := r.Damage(); len(damage) > 0 {
+			t.Errorf("the damage %v remains", damage)
+		}
+	})
 	t.Run("it gives them up if it must lead", func(t *testing.T) {
 		r := follower(t)
 		r.open(r.mem.Kill())

@@ -125,7 +125,7 @@ func (l *Log) Offload(end int64, lastEpoch protocol.LeaderEpoch) error {
 	l.syncing.Lock()
 	err := l.markOffloaded()
 	l.mu.Lock()
-	if i := l.segmentIndexLocked(end); err == nil && i > 0 && l.cfg.Tiered && end <= l.leo && l.epochs.EpochFor(end-1) == lastEpoch {
+	if i := l.segmentIndexLocked(end); err == nil && i > 0 && l.cfg.Tiered && end <= l.leo && l.agreesLocked(end, lastEpoch) {
 		l.offloadedTo = max(l.offloadedTo, l.segments[i].Base)
 	}
 	l.mu.Unlock()
@@ -134,6 +134,13 @@ func (l *Log) Offload(end int64, lastEpoch protocol.LeaderEpoch) error {
 		_, err = l.DeleteSegmentsBelowStart()
 	}
 	return err
+}
+
+// agreesLocked reports whether the log has no other history below end than one that ends in lastEpoch.
+// A log whose start has moved back knows no epoch for the batches that it still lacks.
+func (l *Log) agreesLocked(end int64, lastEpoch protocol.LeaderEpoch) bool {
+	epoch := l.epochs.EpochFor(end - 1)
+	return epoch == lastEpoch || epoch < 0 && end <= l.missingStartEndLocked()
 }
 
 // markOffloaded creates sidefile.Tiered. The caller holds syncing.

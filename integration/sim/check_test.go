@@ -542,7 +542,8 @@ func (c *checks) missing() string {
 					return name + " is not replicated"
 				}
 				if c.w.mix.tiered && len(log.Damage()) > 0 {
-					return fmt.Sprintf("%s lacks %v on node %d", name, log.Damage(), id)
+					return fmt.Sprintf("%s lacks %v on node %d, whose log begins at %d with the segments %v; %s, and the leader begins at %d, locally at %d",
+						name, log.Damage(), id, log.LogStartOffset(), log.SegmentExtents(), brief(p), leader.LogStartOffset(), leader.LocalLogStartOffset())
 				}
 			}
 			if wrong := c.misplaced(topic, p); wrong != "" {
