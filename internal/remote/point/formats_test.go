@@ -190,13 +190,18 @@ func TestHugePointsAreRefusedWithinTheMemory(t *testing.T) {
 	} {
 		b, _ := golden(t)
 		b.set(t, b.Key(ID{TimeMs: 3000}), data)
-		var before, after runtime.MemStats
+		var before, between, after runtime.MemStats
 		runtime.ReadMemStats(&before)
 		_, err := b.Read(t.Context(), ID{TimeMs: 3000})
+		runtime.ReadMemStats(&between)
 		p, newestErr := b.Newest(t.Context(), new(Point))
 		runtime.ReadMemStats(&after)
-		if allocated := after.TotalAlloc - before.TotalAlloc; !errors.Is(err, remote.ErrDamaged) || allocated > 2*6*limit {
+		if allocated := between.TotalAlloc - before.TotalAlloc; !errors.Is(err, remote.ErrDamaged) || allocated > 6*limit {
 			t.Errorf("%s: got %v after allocating %d bytes", name, err, allocated)
+		}
+		// Newest reads a damaged point once for each of its two listings.
+		if allocated := after.TotalAlloc - between.TotalAlloc; allocated > 2*6*limit {
+			t.Errorf("%s: the search for the newest point has allocated %d bytes", name, allocated)
 		}
 		if passesChecksum[name] {
 			if !errors.Is(newestErr, remote.ErrTooLarge) || remote.IsLost(newestErr) {
