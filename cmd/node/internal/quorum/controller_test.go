@@ -219,6 +219,7 @@ func TestObserverFollowsAndRemembersTheEpoch(t *testing.T) {
 	check(t, sidefile.QuorumState.Replace(vfs.OS(), n.metadataDir(), []byte("{")))
 	n.start()
 	n.await("the voter's records", func() bool { return n.Metadata.Replayer.Image().Offset() >= offset })
+	n.await("the leader", func() bool { return n.leader() == voter.id })
 	check(t, errors.Join(n.member.Obstacle(), n.member.MissingVote()))
 
 	voterMetrics, observerMetrics := raftMetricsOf(voter), raftMetricsOf(n)
