@@ -27,7 +27,8 @@ import (
 //   - A vote request is retried on a new connection if the pooled one was closed.
 //   - A failed call that carries entries returns only when the peer is back. Otherwise the library
 //     could still be in a backoff of up to 10 s at that time.
-//   - A member learns of its removal only once that is committed.
+//   - A member learns of its removal only once that is committed, and cannot depose the leader
+//     afterwards.
 //   - Incoming requests are screened for data that would make the library panic.
 //   - Each peer's acknowledgements are recorded, because the library does not expose them.
 type transport struct {
@@ -50,6 +51,10 @@ type transport struct {
 }
 
 var errResigned = errors.New("this node has resigned")
+
+// errRemovedPeer replaces a removed member's response with a later term. The library makes a last
+// attempt to replicate to such a member, and would step down for a term that no voter has.
+var errRemovedPeer = errors.New("the peer is no longer a member")
 
 // maxPool is how many idle connections to a peer are kept.
 const maxPool = 3
@@ -217,6 +222,9 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, r
 		}
 		return err
 	}
+	if resp.Term > req.Term && t.isRemoved(id) {
+		return errRemovedPeer
+	}
 	var index uint64
 	if resp.Success {
 		index = req.PrevLogEntry
@@ -269,8 +277,13 @@ func (t *transport) awaitResponse(id raft.ServerID, term uint64, leads func(raft
 // leads reports whether this node leads term and the peer is a member.
 func (t *transport) leads(id raft.ServerID, term uint64) bool {
 	r := t.raft.Load()
-	return r != nil && r.State() == raft.Leader && r.CurrentTerm() == term &&
-		slices.ContainsFunc(r.GetConfiguration().Configuration().Servers, func(s raft.Server) bool { return s.ID == id })
+	return r != nil && r.State() == raft.Leader && r.CurrentTerm() == term && !t.isRemoved(id)
+}
+
+// isRemoved reports whether this node's latest membership lacks the peer.
+func (t *transport) isRemoved(id raft.ServerID) bool {
+	r := t.raft.Load()
+	return r != nil && !slices.ContainsFunc(r.GetConfiguration().Configuration().Servers, func(s raft.Server) bool { return s.ID == id })
 }
 
 // RequestVote retries if a pooled connection was closed by a restart of the peer. The library would
@@ -302,6 +315,9 @@ func (t *transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress,
 	if err := t.counted(t.NetworkTransport.InstallSnapshot(id, target, req, resp, data)); err != nil {
 		t.awaitResponse(id, req.Term, t.leads)
 		return err
+	}
+	if resp.Term > req.Term && t.isRemoved(id) {
+		return errRemovedPeer
 	}
 	var index uint64
 	if resp.Success {

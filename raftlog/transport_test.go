@@ -3,6 +3,7 @@ package raftlog
 import (
 	"errors"
 	"net"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -57,6 +58,52 @@ func TestHeartbeatGoesThroughMainLoop(t *testing.T) {
 	if got := caller.acks.in("2", 9); got.index != 0 || got.contact.IsZero() || !got.caughtUp.IsZero() {
 		t.Errorf("a heartbeat acknowledged %+v", got)
 	}
+}
+
+func TestOnlyAMembersLaterTermReachesRaft(t *testing.T) {
+	for member, want := range map[raft.ServerID]error{"2": nil, "3": errRemovedPeer} {
+		caller, server := pair(t)
+		caller.raft.Store(idleRaft(t, "1", member))
+		go func() {
+			rpc := <-server.Consumer()
+			rpc.Respond(&raft.AppendEntriesResponse{Term: 10}, nil)
+			rpc = <-server.Consumer()
+			rpc.Respond(&raft.InstallSnapshotResponse{Term: 10}, nil)
+		}()
+		err := caller.AppendEntries("2", "2", &raft.AppendEntriesRequest{RPCHeader: header("1"), Term: 9}, new(raft.AppendEntriesResponse))
+		if !errors.Is(err, want) {
+			t.Errorf("with the member %s, an append returns %v, want %v", member, err, want)
+		}
+		snapshot := &raft.InstallSnapshotRequest{
+			RPCHeader: header("1"), Term: 9, SnapshotVersion: raft.SnapshotVersionMax, Configuration: raft.EncodeConfiguration(raft.Configuration{}),
+		}
+		err = caller.InstallSnapshot("2", "2", snapshot, new(raft.InstallSnapshotResponse), strings.NewReader(""))
+		if !errors.Is(err, want) {
+			t.Errorf("with the member %s, a snapshot returns %v, want %v", member, err, want)
+		}
+	}
+}
+
+// idleRaft returns the first of some members, which is connected to none of the others.
+func idleRaft(t *testing.T, ids ...raft.ServerID) *raft.Raft {
+	t.Helper()
+	cfg := raft.DefaultConfig()
+	cfg.LocalID, cfg.Logger = ids[0], newRaftLogger(zerolog.Nop())
+	var members raft.Configuration
+	for _, id := range ids {
+		members.Servers = append(members.Servers, raft.Server{ID: id, Address: raft.ServerAddress(id)})
+	}
+	store, snapshots := raft.NewInmemStore(), raft.NewInmemSnapshotStore()
+	_, network := raft.NewInmemTransport(members.Servers[0].Address)
+	if err := raft.BootstrapCluster(cfg, store, store, snapshots, network, members); err != nil {
+		t.Fatal(err)
+	}
+	r, err := raft.NewRaft(cfg, new(raft.MockFSM), store, store, snapshots, network)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = r.Shutdown().Error() })
+	return r
 }
 
 // TestNoPipeline is the workaround for #612.
