@@ -81,6 +81,9 @@ func expectAllRecordsUnder3(w *harness.World) {
 		w.T.Fatalf("the partition starts at offset %d, want %d", start.Offset, deletedTo)
 	}
 	w.Consume(topic, startRecords-deletedTo+1)
+	// Broker 3 may have appended the record just before it withdrew, which takes it out of the ISR.
+	// It truncates that copy only when it fetches again, after its repair.
+	w.AwaitISR(topic, 1, 2, 3)
 	w.SameLogs(topic)
 }
 
