@@ -8,7 +8,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/klamm/klamm/auth"
 	"github.com/klamm/klamm/broker/internal/peer"
 	"github.com/klamm/klamm/internal/remote/point"
 	"github.com/klamm/klamm/internal/wire"
@@ -97,31 +96,7 @@ func errorText(err error) string {
 
 // Serve adds the steps to the handler of ListOffsets.
 func (s *Service) Serve(api server.API) server.API {
-	next := api.Handle
-	api.Handle = func(ctx context.Context, req *server.Request) server.Answer {
-		body := req.Body.(*kmsg.ListOffsetsRequest)
-		text, ok := wire.Backup.Lookup(&body.UnknownTags)
-		if !ok {
-			return next(ctx, req)
-		}
-		var in request
-		err := errors.New("the coordinating broker lacks ClusterAction on the cluster")
-		if req.Allows(kmsg.ACLOperationClusterAction, kmsg.ACLResourceTypeCluster, auth.ClusterName) {
-			err = json.Unmarshal(text, &in)
-		}
-		resp := body.ResponseKind().(*kmsg.ListOffsetsResponse)
-		return server.Answer{Wait: func(ctx context.Context) server.Answer {
-			var out response
-			if err == nil {
-				out, err = s.handle(ctx, in)
-			}
-			out.Error = errorText(err)
-			text, _ := json.Marshal(out) // numbers and strings always marshal
-			wire.Backup.Set(&resp.UnknownTags, text)
-			return server.Answer{Response: resp}
-		}}
-	}
-	return api
+	return peer.ServeTagged(api, wire.Backup, s.handle, func(r *response, err error) { r.Error = err.Error() })
 }
 
 func (s *Service) send(ctx context.Context, link *peer.Link, in request) (out response, _ error) {

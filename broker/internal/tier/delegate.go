@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/klamm/klamm/auth"
+	"github.com/klamm/klamm/broker/internal/peer"
 	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
@@ -151,33 +151,7 @@ func (k task) ask(ctx context.Context, follower protocol.NodeID, upload *delegat
 
 // Serve adds the uploads that leaders delegate to the handler of ListOffsets.
 func (s *Service) Serve(api server.API) server.API {
-	next := api.Handle
-	api.Handle = func(ctx context.Context, req *server.Request) server.Answer {
-		body := req.Body.(*kmsg.ListOffsetsRequest)
-		text, ok := wire.Delegation.Lookup(&body.UnknownTags)
-		if !ok {
-			return next(ctx, req)
-		}
-		var d delegation
-		err := errors.New("the leader lacks ClusterAction on the cluster")
-		if req.Allows(kmsg.ACLOperationClusterAction, kmsg.ACLResourceTypeCluster, auth.ClusterName) {
-			err = json.Unmarshal(text, &d)
-		}
-		resp := body.ResponseKind().(*kmsg.ListOffsetsResponse)
-		return server.Answer{Wait: func(ctx context.Context) server.Answer {
-			var result delegationResult
-			if err == nil {
-				result, err = s.serveDelegation(ctx, d)
-			}
-			if err != nil {
-				result.Error = err.Error()
-			}
-			text, _ := json.Marshal(result) // numbers and strings always marshal
-			wire.Delegation.Set(&resp.UnknownTags, text)
-			return server.Answer{Response: resp}
-		}}
-	}
-	return api
+	return peer.ServeTagged(api, wire.Delegation, s.serveDelegation, func(r *delegationResult, err error) { r.Error = err.Error() })
 }
 
 // serveDelegation reports no records unless this broker follows the leader that asks.
