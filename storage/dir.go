@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	lockFile          = ".lock"
+	lockFile          = sidefile.LockName
 	cleanShutdownFile = cleanmark.File
 )
 

@@ -144,7 +144,7 @@ func invalidf(format string, args ...any) error { return &InvalidError{fmt.Error
 
 // Lock locks a log directory as a node does, so that neither klamm nor Kafka starts on it.
 func Lock(dir string) (unlock func(), err error) {
-	path := filepath.Join(dir, ".lock")
+	path := filepath.Join(dir, sidefile.LockName)
 	lock, err := vfs.OS().Lock(path)
 	if errors.Is(err, vfs.ErrLocked) {
 		return nil, fmt.Errorf("a process holds %s: stop its node first", dir)

@@ -9,6 +9,7 @@ import (
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/coordinator/group"
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/internal/remote/objectstore/backend"
 	"github.com/klamm/klamm/internal/wire/problem"
@@ -76,7 +77,7 @@ func (n *Node) OpenPlatform() (p Platform, err error) {
 
 func lockFileID(dir string) (id string, ok bool) {
 	var stat syscall.Stat_t
-	if err := syscall.Stat(filepath.Join(dir, ".lock"), &stat); err != nil {
+	if err := syscall.Stat(filepath.Join(dir, sidefile.LockName), &stat); err != nil {
 		return "", false
 	}
 	return fmt.Sprint(stat.Dev, ":", stat.Ino), true

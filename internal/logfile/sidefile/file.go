@@ -10,6 +10,9 @@ import (
 	"github.com/klamm/klamm/storage/vfs"
 )
 
+// LockName is Kafka's lock file in a log directory, which klamm locks in the same way.
+const LockName = ".lock"
+
 // File is one of the files in list.go.
 type File struct {
 	Name string
