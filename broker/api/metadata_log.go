@@ -150,11 +150,11 @@ func visibleBatch(req *server.Request, b batch.Batch) (batch.Batch, error) {
 	return out.Build()
 }
 
-// A frame starts with its own version and the type of its record.
-const (
-	partitionFrame       = "\x01\x03"
-	partitionChangeFrame = "\x01\x05"
-)
+var partitionFrame, partitionChangeFrame = framePrefix(new(record.Partition)), framePrefix(new(record.PartitionChange))
+
+// framePrefix returns the bytes with which all frames of a record's type begin: the frame's version
+// and the type, each in one byte.
+func framePrefix(rec record.Record) []byte { return record.AppendFrame(nil, rec, feature.Latest)[:2] }
 
 // readForCheck decodes a record for visibleBatch. It returns nil for a control record. It also does so
 // for the records of partitions, which have neither names nor secrets, and are most of a large log.
@@ -163,7 +163,7 @@ func readForCheck(b batch.Batch, r batch.Record) (record.Record, error) {
 		_, err := record.ReadControl(r.Key, r.Value)
 		return nil, err
 	}
-	if bytes.HasPrefix(r.Value, []byte(partitionFrame)) || bytes.HasPrefix(r.Value, []byte(partitionChangeFrame)) {
+	if bytes.HasPrefix(r.Value, partitionFrame) || bytes.HasPrefix(r.Value, partitionChangeFrame) {
 		return nil, nil
 	}
 	return record.ReadFrame(r.Value)
