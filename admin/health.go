@@ -11,7 +11,6 @@ import (
 
 	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/protocol"
-	"github.com/klamm/klamm/protocol/client"
 )
 
 // Problem is one finding of a health check. docs/health.md lists the kinds.
@@ -68,26 +67,19 @@ func (c *Client) Health(ctx context.Context) (*Health, error) {
 			Problems: []string{}, Warnings: []string{}, Skipped: []string{}, Details: []Problem{}, Unreachable: []int32{},
 			Offline: []string{}, UnderMinISR: []string{}, UnderReplicated: []string{},
 		}
-		moving := h.checkQuorum(ctx, c)
-		var meta *kmsg.MetadataResponse
-		read := func(ctx context.Context, from kmsg.Requestor) (err error) {
-			if h.Brokers, err = brokersFrom(ctx, from); err == nil {
-				meta, err = metadataFrom(ctx, from)
-			}
-			return err
+		from := c.respondingBroker(ctx)
+		moving := h.checkQuorum(ctx, c, from)
+		if h.Brokers, err = brokersFrom(ctx, from); err != nil {
+			return nil, err
 		}
-		if h.Stale { // franz-go would keep trying the dead brokers that stale metadata lists
-			err = c.with(ctx, func(ctx context.Context, conn *client.Conn) error { return read(ctx, conn) })
-		} else {
-			err = read(ctx, uncachedListings{c.kgo})
-		}
+		meta, err := metadataFrom(ctx, from)
 		if err != nil {
 			return nil, err
 		}
 		h.ClusterID, h.Topics = text(meta.ClusterID), len(meta.Topics)
 		probes := c.probeBrokers(ctx, h.ClusterID, h.Brokers)
 		h.checkBrokers(meta.Topics, moving, probes, h.disksForAdvice(ctx, c, probes))
-		h.checkPartitions(meta.Topics, moving, h.minISRs(ctx, c, meta.Topics))
+		h.checkPartitions(meta.Topics, moving, h.minISRs(ctx, from, meta.Topics))
 		h.addReports(ctx, c, meta.Topics, probes)
 		h.checkControllers(ctx, c, probes)
 		h.Healthy = len(h.Problems) == 0
@@ -130,12 +122,12 @@ func isDenial(err error) bool {
 }
 
 // checkQuorum also returns the reassignments in progress.
-func (h *Health) checkQuorum(ctx context.Context, c *Client) (moving map[topicIndex]Reassignment) {
+func (h *Health) checkQuorum(ctx context.Context, c *Client, from kmsg.Requestor) (moving map[topicIndex]Reassignment) {
 	ctx, cancel := context.WithTimeout(ctx, controllerTimeout)
 	defer cancel()
 	defer c.reportDelay(errNoController)()
 	var err error
-	h.Quorum, err = c.quorumState(ctx)
+	h.Quorum, err = quorumState(ctx, from)
 	if h.Stale = err != nil && ctx.Err() != nil; h.Stale {
 		h.add(problem.New(problem.NoQuorum, "quorum: %v", errNoController))
 		h.add(problem.New(problem.MetadataStale, "the metadata is stale: without an active controller, failed brokers stay listed as leaders and in sync"))
@@ -150,7 +142,7 @@ func (h *Health) checkQuorum(ctx context.Context, c *Client) (moving map[topicIn
 			h.add(problem.New(problem.VoterLagging, "voter %d is down or lagging; %s", v.Node, h.Quorum.adviceForLagging(v.Node)).OnNode(v.Node))
 		}
 	}
-	moves, err := listReassignments(ctx, c.kgo)
+	moves, err := listReassignments(ctx, from)
 	if err != nil {
 		h.failed("reassignments", err)
 	}
@@ -175,14 +167,14 @@ func (q *Quorum) lags(voter QuorumReplica) bool {
 }
 
 // minISRs returns min.insync.replicas of the topics that have a replica out of sync.
-func (h *Health) minISRs(ctx context.Context, c *Client, topics []topicMetadata) map[string]int {
+func (h *Health) minISRs(ctx context.Context, from kmsg.Requestor, topics []topicMetadata) map[string]int {
 	var affected []topicMetadata
 	for _, t := range topics {
 		if hasReplicaOutOfSync(t) {
 			affected = append(affected, t)
 		}
 	}
-	required, err := minInSyncReplicas(ctx, c.kgo, affected)
+	required, err := minInSyncReplicas(ctx, from, affected)
 	if err != nil {
 		h.failed("min.insync.replicas", err)
 	}

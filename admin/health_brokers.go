@@ -296,7 +296,7 @@ func (h *Health) checkLogDirs(broker int32, dirs []kmsg.DescribeLogDirsResponseD
 // it then lists of brokers, leaders and ISRs may be out of date. Kafka's brokers do not tell.
 func (c *Client) MetadataIsStale(ctx context.Context) (bool, error) {
 	return call(ctx, c, func(ctx context.Context) (bool, error) {
-		report, _, err := askReport(ctx, c.kgo, problem.Question{})
+		report, _, err := askReport(ctx, c.respondingBroker(ctx), problem.Question{})
 		return report != nil && slices.ContainsFunc(report.Problems, func(p Problem) bool { return p.Kind == problem.MetadataStale }), err
 	})
 }

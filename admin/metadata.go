@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/internal/base/wait"
@@ -67,27 +66,10 @@ type topicMetadata = kmsg.MetadataResponseTopic
 // metadata returns the named topics, or all, sorted and with sorted partitions. It bypasses
 // franz-go's cache.
 func (c *Client) metadata(ctx context.Context, names ...string) (*kmsg.MetadataResponse, error) {
-	return metadataFrom(ctx, uncachedListings{c.kgo}, names...)
-}
-
-// uncachedListings keeps the metadata of all topics out of franz-go's cache, which would hold two
-// more copies of each partition. It passes other requests on.
-type uncachedListings struct{ kgo *kgo.Client }
-
-func (u uncachedListings) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	if listing, ok := req.(*kmsg.MetadataRequest); !ok || listing.Topics != nil {
-		return u.kgo.Request(ctx, req)
+	if len(names) > 0 {
+		return metadataFrom(ctx, c.kgo, names...)
 	}
-	// A request without topics finds a broker that responds.
-	found := u.kgo.RequestSharded(ctx, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}})[0]
-	if found.Err != nil {
-		return nil, found.Err
-	}
-	resp, err := u.kgo.Broker(int(found.Meta.NodeID)).Request(ctx, req)
-	if err != nil && ctx.Err() == nil {
-		return u.kgo.Request(ctx, req) // it retries with the other brokers
-	}
-	return resp, err
+	return metadataFrom(ctx, c.respondingBroker(ctx))
 }
 
 func metadataFrom(ctx context.Context, broker kmsg.Requestor, names ...string) (*kmsg.MetadataResponse, error) {

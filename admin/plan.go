@@ -85,7 +85,7 @@ func (c *Client) PlanDecommission(ctx context.Context, ids ...int32) (*Plan, err
 		if err != nil {
 			return nil, err
 		}
-		if q, err := c.quorumState(ctx); err != nil {
+		if q, err := quorumState(ctx, c.kgo); err != nil {
 			plan.Risks = append(plan.Risks, fmt.Sprint("whether these brokers are voters is unknown; check klamm quorum status: ", err))
 		} else {
 			plan.Voters, plan.dynamicQuorum = leavingVoters(q, ids, s.isUp), !q.IsStatic()

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 )
@@ -51,8 +53,8 @@ func leavingVoters(q *Quorum, leaving []int32, isUp func(int32) bool) []LeavingV
 }
 
 // quorumState is Quorum without the cluster ID and the snapshot, which need further requests.
-func (c *Client) quorumState(ctx context.Context) (*Quorum, error) {
-	resp, err := describeQuorum().RequestWith(ctx, c.kgo)
+func quorumState(ctx context.Context, from kmsg.Requestor) (*Quorum, error) {
+	resp, err := describeQuorum().RequestWith(ctx, from)
 	if err != nil {
 		return nil, err
 	}
@@ -98,7 +100,7 @@ const voterSilence = 3 * time.Second
 func (c *Client) voterIsRunning(ctx context.Context, id int32) (bool, error) {
 	var first *QuorumReplica
 	for began := time.Now(); ; {
-		q, err := c.quorumState(ctx)
+		q, err := quorumState(ctx, c.kgo)
 		if err != nil {
 			return false, err
 		}

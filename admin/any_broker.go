@@ -1,0 +1,52 @@
+package admin
+
+import (
+	"context"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/protocol/client"
+)
+
+// searchTimeout limits the search for a listed broker that responds.
+const searchTimeout = 2 * time.Second
+
+// respondingBroker returns a broker for requests that any broker can serve. franz-go alone would
+// keep trying the listed brokers, although most of them may be dead or unreachable from here. Its
+// cache would also hold two more copies of each partition in a Metadata response.
+func (c *Client) respondingBroker(ctx context.Context) kmsg.Requestor {
+	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
+	defer cancel()
+	found := c.kgo.RequestSharded(ctx, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}})[0]
+	if found.Err != nil {
+		return bootstrapBroker{c}
+	}
+	return listedBroker{c.kgo.Broker(int(found.Meta.NodeID)), bootstrapBroker{c}}
+}
+
+// listedBroker sends requests on franz-go's connection to one broker, and to a fallback if that fails.
+type listedBroker struct {
+	broker   *kgo.Broker
+	fallback kmsg.Requestor
+}
+
+func (b listedBroker) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	resp, err := b.broker.Request(ctx, req)
+	if err != nil && ctx.Err() == nil {
+		return b.fallback.Request(ctx, req)
+	}
+	return resp, err
+}
+
+// bootstrapBroker sends each request on a new connection, with the retries of Client.with.
+type bootstrapBroker struct{ c *Client }
+
+func (b bootstrapBroker) Request(ctx context.Context, req kmsg.Request) (resp kmsg.Response, err error) {
+	err = b.c.with(ctx, func(ctx context.Context, conn *client.Conn) (err error) {
+		resp, err = conn.Request(ctx, req)
+		return err
+	})
+	return resp, err
+}
