@@ -71,25 +71,30 @@ func TestMeasureRestartOfAllNodes(t *testing.T) {
 				assignment = append(assignment, []int32{i%3 + 1, (i+1)%3 + 1, (i+2)%3 + 1})
 			}
 			c.CreateOn(topic, assignment...)
-			var took []time.Duration
+			var took [2][]time.Duration
 			for trial := range trials + 1 { // the first one changes the binary
 				c.AwaitISR(topic, 1, 2, 3)
 				c.Produce(topic, fmt.Sprint(trial))
 				clustertest.Kill(c.Nodes...)
 				began := time.Now()
 				c.Restart()
-				c.Await("leaders", func() bool {
-					all := c.Partitions(topic)
-					return len(all) == partitions && !slices.ContainsFunc(all, func(p kmsg.MetadataResponseTopicPartition) bool { return p.Leader < 0 })
-				})
-				took = append(took, time.Since(began).Round(10*time.Millisecond))
+				for i, client := range []*kgo.Client{c.NewClient(), c.Client} {
+					c.Client = client
+					c.Await("leaders", func() bool {
+						all := c.Partitions(topic)
+						return len(all) == partitions && !slices.ContainsFunc(all, func(p kmsg.MetadataResponseTopicPartition) bool { return p.Leader < 0 })
+					})
+					took[i] = append(took[i], time.Since(began).Round(10*time.Millisecond))
+				}
 			}
 			c.AwaitISR(topic, 1, 2, 3)
 			if records := c.Count(topic); records != trials+1 {
 				t.Errorf("the topic has %d of %d records", records, trials+1)
 			}
-			took = slices.Sorted(slices.Values(took[1:]))
-			t.Logf("median %v of %v", took[trials/2], took)
+			for i, client := range []string{"a new client", "a client with connections to the killed processes"} {
+				sorted := slices.Sorted(slices.Values(took[i][1:]))
+				t.Logf("%s: median %v of %v", client, sorted[trials/2], sorted)
+			}
 		})
 	}
 }
