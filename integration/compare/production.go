@@ -37,7 +37,7 @@ func production(on *setup, d *driver) caseGroup {
 		g.cases = append(g.cases, suiteCase{
 			name: fmt.Sprintf("Secured, %s records/s", thousands(rate)), setup: on, run: load.run, offered: rate,
 			duration: 10 * time.Second, warmup: 6 * time.Second, cost: cpuPerRecord,
-			measures: []measure{recordCost, {metric: endToEnd.metric, label: endToEnd.label, withoutRatio: true}},
+			measures: []measure{recordCost, {metric: endToEnd.metric, label: endToEnd.label, latency: true, withoutRatio: true}},
 		})
 	}
 	return g

@@ -28,7 +28,8 @@ type suiteCase struct {
 	run          runFunc
 	close        func() error // optional
 	duration     time.Duration
-	offered      int           // records a second, if the load has a fixed rate of them
+	offered      int           // the load's fixed rate, if it has one
+	rateMetric   string        // the metric that shows the rate; empty for records a second
 	leadIn       time.Duration // the length of an unmeasured run on each server
 	topicConfigs map[string]string
 	// Kafka runs the load for at least warmup, and until the metric cost is flat.
@@ -42,6 +43,7 @@ type suiteCase struct {
 type measure struct {
 	metric, label string
 	higher        bool // is better
+	latency       bool // it counts only while the server keeps up
 	withoutRatio  bool // the ratio would say more of the machine than of the servers
 }
 
@@ -53,8 +55,8 @@ const (
 var (
 	throughput = measure{metric: "MiB/s", label: "MiB/s", higher: true}
 	byteCost   = measure{metric: cpuPerGiB, label: "CPU-s/GiB"}
-	ackLatency = measure{metric: "ack p99 ms", label: "ack p99, ms"}
-	endToEnd   = measure{metric: "end-to-end p99 ms", label: "end-to-end p99, ms"}
+	ackLatency = measure{metric: "ack p99 ms", label: "ack p99, ms", latency: true}
+	endToEnd   = measure{metric: "end-to-end p99 ms", label: "end-to-end p99, ms", latency: true}
 )
 
 // groups returns the cases in the order in which they run. Outages have their own clusters,
@@ -81,7 +83,8 @@ func (s *suite) groups() []caseGroup {
 			outage("Leader killed", failing, "leader", nodeKilled),
 		}},
 		{name: "floor", release: true, cases: []suiteCase{
-			producing("Produce, 16 KiB batches", one, 16<<10, false, throughput, byteCost, ackLatency).withFloor(),
+			producing("Produce, 16 KiB batches", one, 16<<10, false, throughput, byteCost).withFloor(),
+			paced("Produce, 16 KiB batches", one, 16<<10, 50).withFloor(),
 			producing("Produce, 1 MiB batches", one, 1<<20, false, throughput, byteCost).withFloor(),
 			fetching("Fetch", one, 4).withFloor(),
 		}},
@@ -95,18 +98,31 @@ func (s *suite) groups() []caseGroup {
 }
 
 func replicated(three *setup) []suiteCase {
-	transactions := txnLoad{producers: 10, partitions: 6, replication: 3, touched: 3, records: 2, record: 100, timeout: suiteTimeout}
 	return []suiteCase{
-		producing("RF 3, 16 KiB batches", three, 16<<10, false, throughput, byteCost, ackLatency),
+		producing("RF 3, 16 KiB batches", three, 16<<10, false, throughput, byteCost),
+		paced("RF 3, 16 KiB batches", three, 16<<10, 10),
 		producing("RF 3, 16 KiB batches, idempotent", three, 16<<10, true, throughput, byteCost),
-		producing("RF 3, 1 MiB batches", three, 1<<20, false, throughput, byteCost, ackLatency,
-			measure{metric: "peak RSS MiB", label: "RSS of all nodes, MiB"}),
-		{
-			name: "RF 3, ten transactional producers", setup: three, run: transactions.run, duration: 3 * time.Second, leadIn: leadIn,
-			warmup: time.Minute, cost: "server CPU ms each",
-			measures: []measure{{metric: "transactions/s", label: "transactions/s", higher: true}, {metric: "visible p50 ms", label: "commit to visible, ms"}},
-		},
+		producing("RF 3, 1 MiB batches", three, 1<<20, false, throughput, byteCost, measure{metric: "peak RSS MiB", label: "RSS of all nodes, MiB"}),
+		paced("RF 3, 1 MiB batches", three, 1<<20, 70),
+		transacting(three, 0),
+		transacting(three, 50),
 	}
+}
+
+// transacting commits a number of transactions a second, or as many as it can for 0.
+func transacting(on *setup, rate int) suiteCase {
+	const rateMetric = "transactions/s"
+	l := txnLoad{producers: 10, partitions: 6, replication: 3, touched: 3, records: 2, record: 100, rate: rate, timeout: suiteTimeout}
+	c := suiteCase{
+		name: "RF 3, ten transactional producers", setup: on, run: l.run, duration: 3 * time.Second, leadIn: leadIn,
+		warmup: time.Minute, cost: "server CPU ms each", measures: []measure{{metric: rateMetric, label: rateMetric, higher: true}},
+	}
+	if rate > 0 {
+		c.name = fmt.Sprintf("RF 3, %d transactions/s", rate)
+		c.offered, c.rateMetric, c.duration, c.warmup = rate, rateMetric, pacedDuration, 0
+		c.measures = []measure{{metric: "visible p50 ms", label: "commit to visible, ms", latency: true}}
+	}
+	return c
 }
 
 func (s *suite) singleNode(one *setup) (cases []suiteCase) {
@@ -123,6 +139,7 @@ func (s *suite) singleNode(one *setup) (cases []suiteCase) {
 		fetching("TLS, fetch", one, 1).withTLS(),
 		suiteCase{
 			name: "Ten consumers at the tail", setup: one, run: liveTraffic(10).run, duration: 3 * time.Second, leadIn: leadIn,
+			offered: liveMiBPerSecond, rateMetric: throughput.metric,
 			warmup: 15 * time.Second, cost: cpuPerGiB, measures: []measure{endToEnd, byteCost},
 		},
 		lagging(one),
@@ -148,6 +165,20 @@ func producing(name string, on *setup, batch int, idempotent bool, measures ...m
 	}
 }
 
+// pacedDuration is the length of a run at a fixed rate.
+const pacedDuration = 5 * time.Second
+
+// paced offers every server the same MiB/s, which is about half of Kafka's highest rate. It follows
+// the saturating case with the same batches, which has warmed Kafka up.
+func paced(name string, on *setup, batch, mibPerSecond int) suiteCase {
+	p := saturating(on.nodes, batch, false)
+	p.rate = float64(mibPerSecond << 20)
+	return suiteCase{
+		name: fmt.Sprintf("%s at %d MiB/s", name, mibPerSecond), setup: on, run: p.run, duration: pacedDuration, leadIn: leadIn,
+		offered: mibPerSecond, rateMetric: throughput.metric, measures: []measure{ackLatency},
+	}
+}
+
 func backlog(connections, passes int) *fetchLoad {
 	l := &fetchLoad{partitions: 6, connections: connections, replication: 1, passes: passes, maxBytes: 1 << 20, volume: 1 << 30, timeout: suiteTimeout}
 	l.batch, l.records = fullBatch(16<<10, 1<<10)
@@ -159,8 +190,10 @@ func fetching(name string, on *setup, passes int) suiteCase {
 	return suiteCase{name: name, setup: on, run: l.run, close: l.close, warmup: 25 * time.Second, cost: cpuPerGiB, measures: []measure{throughput, byteCost}}
 }
 
+const liveMiBPerSecond = 5
+
 func liveTraffic(consumers int) tailLoad {
-	l := tailLoad{partitions: 6, connections: 1, replication: 1, consumers: consumers, maxBytes: 1 << 20, acks: -1, rate: 5 << 20, timeout: suiteTimeout}
+	l := tailLoad{partitions: 6, connections: 1, replication: 1, consumers: consumers, maxBytes: 1 << 20, acks: -1, rate: liveMiBPerSecond << 20, timeout: suiteTimeout}
 	l.batch, l.records = fullBatch(16<<10, 1<<10)
 	return l
 }
@@ -169,7 +202,7 @@ func lagging(on *setup) suiteCase {
 	l := laggingLoad{live: liveTraffic(1), backlog: backlog(1, 1)}
 	return suiteCase{
 		name: "A consumer reads from disk beside live traffic", setup: on, run: l.run, close: l.backlog.close, duration: 3 * time.Second, leadIn: leadIn,
-		warmup: 15 * time.Second, cost: cpuPerGiB,
+		offered: liveMiBPerSecond, rateMetric: throughput.metric, warmup: 15 * time.Second, cost: cpuPerGiB,
 		measures: []measure{{metric: "lagging MiB/s", label: "its MiB/s", higher: true}, endToEnd},
 	}
 }

@@ -10,7 +10,7 @@ var (
 	recordRate = measure{metric: "records/s", label: "records/s", higher: true}
 	recordCost = measure{metric: cpuPerRecord, label: "CPU per record, µs"}
 	// pacedMeasures are those of a load with a fixed rate.
-	pacedMeasures = []measure{recordCost, {metric: "end-to-end p50 ms", label: "end-to-end p50, ms"}, endToEnd}
+	pacedMeasures = []measure{recordCost, {metric: "end-to-end p50 ms", label: "end-to-end p50, ms", latency: true}, endToEnd}
 )
 
 func clientGroup(name string, d *driver) caseGroup {
@@ -43,7 +43,8 @@ func flushing(on *setup, d *driver) caseGroup {
 	g := clientGroup("flush", d)
 	g.addClients(fmt.Sprint(modestRate, " records/s, synced"), on, 1, modestRate, pacedMeasures...)
 	g.cases[0].close = g.topics.close
-	g.cases = append(g.cases, producing("RF 3, 16 KiB batches, synced", on, 16<<10, false, throughput, byteCost, ackLatency))
+	const batches = "RF 3, 16 KiB batches, synced"
+	g.cases = append(g.cases, producing(batches, on, 16<<10, false, throughput, byteCost), paced(batches+",", on, 16<<10, 3))
 	for i := range g.cases {
 		g.cases[i].topicConfigs = map[string]string{"flush.messages": "1"}
 	}

@@ -51,14 +51,14 @@ func (r *report) median(cs, target, metric string) (float64, bool) {
 // keepsUp reports whether a target has delivered 95 % of a case's fixed rate, if it has one. The
 // time until the consumer has the last record counts too.
 func (r *report) keepsUp(c suiteCase, target string) bool {
-	delivered, _ := r.median(c.name, target, recordRate.metric)
+	delivered, _ := r.median(c.name, target, cmp.Or(c.rateMetric, recordRate.metric))
 	return delivered >= 0.95*float64(c.offered)
 }
 
 // cell prints the median and the range of the rounds. The latency of a target that does not keep
 // up is only the length of its queue, and is left out.
 func (r *report) cell(c suiteCase, target string, m measure) string {
-	if strings.HasPrefix(m.metric, "end-to-end") && !r.keepsUp(c, target) {
+	if m.latency && !r.keepsUp(c, target) {
 		return "does not keep up"
 	}
 	values := slices.Collect(maps.Values(r.values(c.name, target, m.metric)))

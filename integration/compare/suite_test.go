@@ -150,3 +150,14 @@ func TestAServerThatDoesNotKeepUpGetsNoRatio(t *testing.T) {
 		t.Errorf("curve with the points %v: %v", svg.Points, err)
 	}
 }
+
+func TestLatenciesAreComparedOnlyAtFixedRates(t *testing.T) {
+	for _, g := range new(suite).groups() {
+		for _, c := range g.cases {
+			hasLatency := slices.ContainsFunc(c.measures, func(m measure) bool { return m.latency })
+			if hasLatency && c.offered == 0 {
+				t.Errorf("%s compares a latency at saturation", c.name)
+			}
+		}
+	}
+}

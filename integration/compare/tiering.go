@@ -9,12 +9,9 @@ import (
 	"os/signal"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"syscall"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 )
 
 const tieringAbout = `Measures tiered storage on single nodes that it starts: reads from a directory against warm Kafka,
@@ -154,16 +151,7 @@ func (b *tiering) s3() error {
 	if err := b.alternate("one reader, from S3", 0, bucket.counting(l.run), tg); err != nil {
 		return err
 	}
-	targets := []*target{tg.as("alone"), tg.as("catch-up"), tg.as("hanging")}
-	return b.alternate("local clients beside a remote reader", 3*time.Second, func(variant *target, duration time.Duration) ([]metric, error) {
-		var reader errgroup.Group
-		if bucket.hanging.Store(variant.name == "hanging"); slices.Index(targets, variant) > 0 {
-			reader.Go(func() error { _, err := l.run(tg, 0); return err })
-		}
-		figures, err := liveTraffic(1).run(variant, duration)
-		bucket.hanging.Store(false)
-		return figures, errors.Join(err, reader.Wait())
-	}, targets...)
+	return b.besideReader(tg, bucket, l)
 }
 
 // partitions comes last, because all later servers would inherit its memory limit.

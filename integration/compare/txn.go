@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/klamm/klamm/internal/base/wait"
 )
 
 const txnAbout = `Runs transactional producers in a closed loop against a fresh topic on each target in turn, in
@@ -29,6 +31,7 @@ type txnLoad struct {
 	producers, partitions, replication int
 	touched                            int // partitions of one transaction
 	records, record                    int // records of a batch, and their size
+	rate                               int // transactions a second of all producers; 0: as many as they can
 	timeout                            time.Duration
 }
 
@@ -149,14 +152,17 @@ func (l txnLoad) measure(tg *target, clients []*txnClient, fs []*fetcher, durati
 	), nil
 }
 
-// transact runs producer i's transactions, at least one, until ctx ends.
+// transact runs producer i's transactions until ctx ends. With a rate, the producers take turns.
 func (l txnLoad) transact(ctx context.Context, c *txnClient, i int, commits *commitTracker) error {
 	values := make([][]byte, l.records)
 	for k := range values {
 		values[k] = make([]byte, l.record)
 	}
 	partitions := make([]int32, l.touched)
-	for n := 0; n == 0 || ctx.Err() == nil; n++ {
+	for n, start := 0, time.Now(); n == 0 || ctx.Err() == nil; n++ {
+		if l.rate > 0 && !wait.Sleep(ctx, time.Until(start.Add(time.Duration(n*l.producers+i)*time.Second/time.Duration(l.rate)))) {
+			return nil
+		}
 		number := uint64(i)<<32 | uint64(n)
 		binary.BigEndian.PutUint64(values[0], number)
 		for k := range partitions {

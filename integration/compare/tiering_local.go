@@ -1,0 +1,89 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/sync/errgroup"
+)
+
+// limitedDownloads is the download rate of the variant "limited", in bytes a second.
+const limitedDownloads = 100 << 20
+
+// besideReader measures the latency of live traffic while a consumer reads from the bucket.
+func (b *tiering) besideReader(tg *target, bucket *slowBucket, reading catchUp) error {
+	// The clients of another node share only the machine with the reader and the store.
+	other, err := b.servers.launch(b.dir, "other-node", kafkaPort, &setup{nodes: 1})
+	if err != nil {
+		return err
+	}
+	targets := []*target{tg.as("alone"), tg.as("catch-up"), other, tg.as("limited"), tg.as("hanging")}
+	return b.alternate("local clients beside a remote reader", 3*time.Second, func(variant *target, duration time.Duration) ([]metric, error) {
+		if err := limitDownloads(tg, variant.name == "limited"); err != nil {
+			return nil, err
+		}
+		var reader errgroup.Group
+		bucket.hanging.Store(variant.name == "hanging")
+		if variant.name != "alone" {
+			reader.Go(func() error { _, err := reading.run(tg, 0); return err })
+		}
+		figures, err := b.runLiveTraffic(variant, duration)
+		bucket.hanging.Store(false)
+		return figures, errors.Join(err, limitDownloads(tg, false), reader.Wait())
+	}, targets...)
+}
+
+func limitDownloads(tg *target, limited bool) error {
+	change := kadm.AlterConfig{Op: kadm.DeleteConfig, Name: "remote.log.manager.fetch.max.bytes.per.second"}
+	if limited {
+		change.Op, change.Value = kadm.SetConfig, new(fmt.Sprint(limitedDownloads))
+	}
+	adm, err := kadm.NewOptClient(kgo.SeedBrokers(tg.boot...))
+	if err != nil {
+		return err
+	}
+	defer adm.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), suiteTimeout)
+	defer cancel()
+	results, err := adm.AlterBrokerConfigs(ctx, []kadm.AlterConfig{change})
+	for _, r := range results {
+		err = errors.Join(err, r.Err)
+	}
+	return err
+}
+
+// runLiveTraffic runs the clients in a process of their own. In this one they would wait for the
+// goroutines of the reader and the proxy, and that would count as the server's latency.
+func (b *tiering) runLiveTraffic(tg *target, duration time.Duration) ([]metric, error) {
+	self, err := os.Executable()
+	if err != nil {
+		return nil, err
+	}
+	file := filepath.Join(b.dir, "live.json")
+	_, err = output(self, "fetch", "-tail", "-target", "klamm="+strings.Join(tg.boot, ","), "-rate", fmt.Sprint(liveMiBPerSecond),
+		"-acks", "-1", "-connections", "1", "-rounds", "1", "-warmup", "0", "-duration", duration.String(), "-json", file)
+	if err != nil {
+		return nil, err
+	}
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	var r report
+	if err := json.Unmarshal(text, &r); err != nil {
+		return nil, fmt.Errorf("%s: %w", file, err)
+	}
+	var figures []metric
+	for _, name := range []string{"end-to-end p50 ms", endToEnd.metric, "send lag p99 ms"} {
+		figures = append(figures, metric{name, r.Runs[0].Metrics[name]})
+	}
+	return figures, nil
+}
