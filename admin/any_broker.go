@@ -21,9 +21,30 @@ func (c *Client) respondingBroker(ctx context.Context) kmsg.Requestor {
 	defer cancel()
 	found := c.kgo.RequestSharded(ctx, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}})[0]
 	if found.Err != nil {
-		return bootstrapBroker{c}
+		return c.noteSource(bootstrapBroker{c})
 	}
-	return listedBroker{c.kgo.Broker(int(found.Meta.NodeID)), bootstrapBroker{c}}
+	return c.noteSource(c.listedBroker(found.Meta))
+}
+
+// noteSource records the broker that lists brokers, leaders or ISRs, for MetadataIsStale.
+func (c *Client) noteSource(broker kmsg.Requestor) kmsg.Requestor {
+	c.source.Store(&broker)
+	return broker
+}
+
+// anyBroker lets franz-go choose the broker, and notes it as the source.
+type anyBroker struct{ c *Client }
+
+func (b anyBroker) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	result := b.c.kgo.RequestSharded(ctx, req)[0]
+	if result.Err == nil {
+		b.c.noteSource(b.c.listedBroker(result.Meta))
+	}
+	return result.Resp, result.Err
+}
+
+func (c *Client) listedBroker(b kgo.BrokerMetadata) listedBroker {
+	return listedBroker{c.kgo.Broker(int(b.NodeID)), bootstrapBroker{c}}
 }
 
 // listedBroker sends requests on franz-go's connection to one broker, and to a fallback if that fails.

@@ -61,6 +61,8 @@ type Client struct {
 	seed atomic.Pointer[string]
 	// advertised are the addresses of the brokers that were running when connect last asked.
 	advertised atomic.Pointer[[]string]
+	// source is the broker that has listed brokers or partitions last.
+	source atomic.Pointer[kmsg.Requestor]
 }
 
 // New returns a client. It reads the files that the properties name, but does not connect.

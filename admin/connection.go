@@ -52,21 +52,25 @@ func (c *Client) with(ctx context.Context, do func(context.Context, *client.Conn
 	}
 }
 
-// addRunningBrokers lets a long-lived client outlast its bootstrap brokers.
+// addRunningBrokers lets a long-lived client outlast its bootstrap brokers. Those have just failed,
+// so they come last.
 func (c *Client) addRunningBrokers(ctx context.Context, bootstrap []string) []string {
 	if c.kgo == nil || !c.reached.Load() {
 		return bootstrap
 	}
 	ctx, cancel := context.WithTimeout(ctx, noticeDelay)
 	defer cancel()
-	addresses := slices.Clone(bootstrap)
-	brokers, _ := c.brokers(ctx) // without them, the bootstrap addresses are tried again
+	var running []string
+	brokers, err := brokersFrom(ctx, c.kgo)
+	if advertised := c.advertised.Load(); err != nil && advertised != nil { // it may have asked a frozen broker
+		running = slices.Clone(*advertised)
+	}
 	for _, b := range brokers {
-		if !b.Fenced && !slices.Contains(addresses, b.Address) {
-			addresses = append(addresses, b.Address)
+		if !b.Fenced {
+			running = append(running, b.Address)
 		}
 	}
-	return addresses
+	return append(slices.DeleteFunc(running, func(a string) bool { return slices.Contains(bootstrap, a) }), bootstrap...)
 }
 
 // connectionAdvice adds the next step to the error of a connection.
@@ -146,7 +150,11 @@ const handshakeTimeout = 10 * time.Second
 
 // dial connects to a node. A refused certificate or login is a final error.
 func (c *Client) dial(ctx context.Context, address string) (*client.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
+	timeout := handshakeTimeout
+	if c.reached.Load() { // a short timeout must leave time for the other brokers
+		timeout = min(timeout, max(c.cfg.Timeout/3, noticeDelay))
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	defer c.reportDelay(fmt.Errorf("%s does not respond; check the address, which must not be a metrics port, and security.protocol in --command-config", address))()
 	conn, err := client.Dial(ctx, address, c.connection)

@@ -69,6 +69,9 @@ func (c *Client) Health(ctx context.Context) (*Health, error) {
 		}
 		from := c.respondingBroker(ctx)
 		moving := h.checkQuorum(ctx, c, from)
+		if h.Stale { // the broker still holds that request, and later ones on its connection would wait
+			from = bootstrapBroker{c}
+		}
 		if h.Brokers, err = brokersFrom(ctx, from); err != nil {
 			return nil, err
 		}

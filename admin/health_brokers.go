@@ -293,10 +293,15 @@ func (h *Health) checkLogDirs(broker int32, dirs []kmsg.DescribeLogDirsResponseD
 }
 
 // MetadataIsStale reports whether a broker says that it cannot reach an active controller. What
-// it then lists of brokers, leaders and ISRs may be out of date. Kafka's brokers do not tell.
+// it then lists of brokers, leaders and ISRs may be out of date. It asks the broker that has served
+// this client's last such listing. Kafka's brokers do not tell.
 func (c *Client) MetadataIsStale(ctx context.Context) (bool, error) {
 	return call(ctx, c, func(ctx context.Context) (bool, error) {
-		report, _, err := askReport(ctx, c.respondingBroker(ctx), problem.Question{})
+		var from kmsg.Requestor = anyBroker{c}
+		if source := c.source.Load(); source != nil {
+			from = *source
+		}
+		report, _, err := askReport(ctx, from, problem.Question{})
 		return report != nil && slices.ContainsFunc(report.Problems, func(p Problem) bool { return p.Kind == problem.MetadataStale }), err
 	})
 }

@@ -28,7 +28,9 @@ type Broker struct {
 // Brokers lists the registered brokers by ID.
 func (c *Client) Brokers(ctx context.Context) ([]Broker, error) { return call(ctx, c, c.brokers) }
 
-func (c *Client) brokers(ctx context.Context) ([]Broker, error) { return brokersFrom(ctx, c.kgo) }
+func (c *Client) brokers(ctx context.Context) ([]Broker, error) {
+	return brokersFrom(ctx, anyBroker{c})
+}
 
 func brokersFrom(ctx context.Context, broker kmsg.Requestor) ([]Broker, error) {
 	req := kmsg.NewPtrDescribeClusterRequest()
@@ -67,7 +69,7 @@ type topicMetadata = kmsg.MetadataResponseTopic
 // franz-go's cache.
 func (c *Client) metadata(ctx context.Context, names ...string) (*kmsg.MetadataResponse, error) {
 	if len(names) > 0 {
-		return metadataFrom(ctx, c.kgo, names...)
+		return metadataFrom(ctx, anyBroker{c}, names...)
 	}
 	return metadataFrom(ctx, c.respondingBroker(ctx))
 }

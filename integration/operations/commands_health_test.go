@@ -107,6 +107,8 @@ func TestHealthWithoutAQuorumSaysThatTheMetadataIsStale(t *testing.T) {
 	}
 	s.await(1, "cluster health", "problem: the metadata is stale", fmt.Sprintf("running brokers %d\n", survivor),
 		fmt.Sprintf("broker %d does not respond at", c.Others(survivor)[0]))
+	// The console has such a timeout. It allows only one wait for the controller.
+	s.await(1, "cluster health --timeout 10s", "problem: the metadata is stale")
 	s.await(0, "topic list", "warning: this may be out of date")
 }
 
