@@ -48,11 +48,15 @@ func (r *report) median(cs, target, metric string) (float64, bool) {
 	return median(values), true
 }
 
-// keepsUp reports whether a target has delivered 95 % of a case's fixed rate, if it has one. The
-// time until the consumer has the last record counts too.
+// keepsUp reports whether a target has delivered 95 % of a case's fixed rate in every round, if it has
+// one. The time until the consumer has the last record counts too.
 func (r *report) keepsUp(c suiteCase, target string) bool {
-	delivered, _ := r.median(c.name, target, cmp.Or(c.rateMetric, recordRate.metric))
-	return delivered >= 0.95*float64(c.offered)
+	for _, delivered := range r.values(c.name, target, cmp.Or(c.rateMetric, recordRate.metric)) {
+		if delivered < 0.95*float64(c.offered) {
+			return false
+		}
+	}
+	return true
 }
 
 // cell prints the median and the range of the rounds. The latency of a target that does not keep

@@ -131,7 +131,9 @@ func TestAServerThatDoesNotKeepUpGetsNoRatio(t *testing.T) {
 	}
 	for _, c := range cases {
 		r.add(c.name, "klamm", 1, []metric{{recordRate.metric, float64(c.offered)}, {cpuPerRecord, 10}, {endToEnd.metric, 5}})
-		r.add(c.name, "kafka", 1, []metric{{recordRate.metric, 100}, {cpuPerRecord, 20}, {endToEnd.metric, 50}})
+		for round, rate := range []int{c.offered, 100, c.offered} {
+			r.add(c.name, "kafka", round, []metric{{recordRate.metric, float64(rate)}, {cpuPerRecord, 20}, {endToEnd.metric, 50}})
+		}
 	}
 	const want = `| slow | CPU per record, µs | 10 | 20 | 2.0× |
 |  | end-to-end p99, ms | 5.0 | 50 | 10× |

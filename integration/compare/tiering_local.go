@@ -26,7 +26,8 @@ func (b *tiering) besideReader(tg *target, bucket *slowBucket, reading catchUp) 
 		return err
 	}
 	targets := []*target{tg.as("alone"), tg.as("catch-up"), other, tg.as("limited"), tg.as("hanging")}
-	return b.alternate("local clients beside a remote reader", 3*time.Second, func(variant *target, duration time.Duration) ([]metric, error) {
+	// The reader takes three seconds at full speed, and must outlast the run.
+	return b.alternate("local clients beside a remote reader", 2*time.Second, func(variant *target, duration time.Duration) ([]metric, error) {
 		if err := limitDownloads(tg, variant.name == "limited"); err != nil {
 			return nil, err
 		}
