@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/protocol/client"
@@ -19,11 +18,10 @@ const searchTimeout = 2 * time.Second
 func (c *Client) respondingBroker(ctx context.Context) kmsg.Requestor {
 	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
-	found := c.kgo.RequestSharded(ctx, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}})[0]
-	if found.Err != nil {
+	if _, err := (anyBroker{c}).Request(ctx, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}); err != nil {
 		return c.noteSource(bootstrapBroker{c})
 	}
-	return c.noteSource(c.listedBroker(found.Meta))
+	return *c.source.Load()
 }
 
 // noteSource records the broker that lists brokers, leaders or ISRs, for MetadataIsStale.
@@ -38,25 +36,22 @@ type anyBroker struct{ c *Client }
 func (b anyBroker) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	result := b.c.kgo.RequestSharded(ctx, req)[0]
 	if result.Err == nil {
-		b.c.noteSource(b.c.listedBroker(result.Meta))
+		b.c.noteSource(listedBroker{b.c, result.Meta.NodeID})
 	}
 	return result.Resp, result.Err
 }
 
-func (c *Client) listedBroker(b kgo.BrokerMetadata) listedBroker {
-	return listedBroker{c.kgo.Broker(int(b.NodeID)), bootstrapBroker{c}}
-}
-
-// listedBroker sends requests on franz-go's connection to one broker, and to a fallback if that fails.
+// listedBroker sends requests on franz-go's connection to one broker. If that fails, a bootstrap
+// broker takes its place, also as the source.
 type listedBroker struct {
-	broker   *kgo.Broker
-	fallback kmsg.Requestor
+	c  *Client
+	id int32
 }
 
 func (b listedBroker) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	resp, err := b.broker.Request(ctx, req)
+	resp, err := b.c.kgo.Broker(int(b.id)).Request(ctx, req)
 	if err != nil && ctx.Err() == nil {
-		return b.fallback.Request(ctx, req)
+		return b.c.noteSource(bootstrapBroker{b.c}).Request(ctx, req)
 	}
 	return resp, err
 }

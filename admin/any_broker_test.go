@@ -1,0 +1,28 @@
+package admin
+
+import (
+	"net"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+func TestTheBootstrapBrokerBecomesTheSourceWhenAListedBrokerFails(t *testing.T) {
+	closed, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	closed.Close()
+	c, err := New(Config{Servers: []string{closed.Addr().String()}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+
+	if _, err := c.noteSource(listedBroker{c, 7}).Request(t.Context(), kmsg.NewPtrMetadataRequest()); err == nil {
+		t.Fatal("a request to a closed port succeeded")
+	}
+	if source := *c.source.Load(); source != (bootstrapBroker{c}) {
+		t.Errorf("the source is a %T, want the bootstrap broker", source)
+	}
+}
