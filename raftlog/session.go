@@ -350,7 +350,10 @@ func (s *session) membership(id raft.ServerID) (member, votes bool) {
 }
 
 func (s *session) member(id raft.ServerID) (raft.Server, bool) {
-	servers := s.servers()
+	return findMember(s.servers(), id)
+}
+
+func findMember(servers []raft.Server, id raft.ServerID) (raft.Server, bool) {
 	i := slices.IndexFunc(servers, func(m raft.Server) bool { return m.ID == id })
 	if i < 0 {
 		return raft.Server{}, false

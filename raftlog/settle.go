@@ -75,8 +75,8 @@ func (t *transport) holdRemoval(id raft.ServerID, req *raft.AppendEntriesRequest
 		if err != nil {
 			return err
 		}
-		removes := !slices.ContainsFunc(members.Servers, func(m raft.Server) bool { return m.ID == id })
-		for removes && r.CommitIndex() < e.Index {
+		_, stays := findMember(members.Servers, id)
+		for !stays && r.CommitIndex() < e.Index {
 			if r.State() != raft.Leader || r.CurrentTerm() != req.Term || wait.IsClosed(t.closed) {
 				return raft.ErrLeadershipLost
 			}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -283,7 +282,11 @@ func (t *transport) leads(id raft.ServerID, term uint64) bool {
 // isRemoved reports whether this node's latest membership lacks the peer.
 func (t *transport) isRemoved(id raft.ServerID) bool {
 	r := t.raft.Load()
-	return r != nil && !slices.ContainsFunc(r.GetConfiguration().Configuration().Servers, func(s raft.Server) bool { return s.ID == id })
+	if r == nil {
+		return false
+	}
+	_, found := findMember(r.GetConfiguration().Configuration().Servers, id)
+	return !found
 }
 
 // RequestVote retries if a pooled connection was closed by a restart of the peer. The library would
