@@ -49,14 +49,14 @@ func (r *report) median(cs, target, metric string) (float64, bool) {
 }
 
 // keepsUp reports whether a target has delivered 95 % of a case's fixed rate in every round, if it has
-// one. The time until the consumer has the last record counts too.
+// one. The time until the consumer has the last record counts too. A rate that was not measured
+// is no evidence.
 func (r *report) keepsUp(c suiteCase, target string) bool {
-	for _, delivered := range r.values(c.name, target, cmp.Or(c.rateMetric, recordRate.metric)) {
-		if delivered < 0.95*float64(c.offered) {
-			return false
-		}
+	if c.offered == 0 {
+		return true
 	}
-	return true
+	delivered := slices.Collect(maps.Values(r.values(c.name, target, cmp.Or(c.rateMetric, recordRate.metric))))
+	return len(delivered) > 0 && slices.Min(delivered) >= 0.95*float64(c.offered)
 }
 
 // cell prints the median and the range of the rounds. The latency of a target that does not keep

@@ -153,6 +153,27 @@ func TestAServerThatDoesNotKeepUpGetsNoRatio(t *testing.T) {
 	}
 }
 
+func TestARateThatWasNotMeasuredIsNotKeptUp(t *testing.T) {
+	r := newReport()
+	r.add("load", "klamm", 1, []metric{{recordRate.metric, 100}})
+	if r.keepsUp(suiteCase{name: "load", offered: 100, rateMetric: throughput.metric}, "klamm") {
+		t.Error("klamm keeps up by a metric that the run lacks")
+	}
+	if !r.keepsUp(suiteCase{name: "load", rateMetric: throughput.metric}, "klamm") {
+		t.Error("klamm does not keep up in a case without a fixed rate")
+	}
+}
+
+func TestTheSlowestConsumerDecidesTheDeliveryTime(t *testing.T) {
+	const s = time.Second
+	if got := deliveryTime(3*s, s, []time.Duration{4 * s, 9 * s}); got != 8*s {
+		t.Errorf("with a consumer that falls behind: %v, want 8s", got)
+	}
+	if got := deliveryTime(3*s, s, []time.Duration{3 * s}); got != 3*s {
+		t.Errorf("with a consumer that keeps up: %v, want 3s", got)
+	}
+}
+
 func TestLatenciesAreComparedOnlyAtFixedRates(t *testing.T) {
 	for _, g := range new(suite).groups() {
 		for _, c := range g.cases {

@@ -2,14 +2,12 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // catchUp reads a topic that is wholly in remote storage, with the fetch sizes of Java's consumer.
@@ -31,32 +29,25 @@ func (l catchUp) load(tg *target, _ time.Duration) ([]metric, error) {
 	if tg.topicConfigs = configs; err != nil {
 		return nil, err
 	}
-	adm, err := kadm.NewOptClient(kgo.SeedBrokers(tg.boot...))
-	if err != nil {
-		return nil, err
-	}
-	defer adm.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), uploadTimeout)
-	defer cancel()
 	var changes []kadm.AlterConfig
 	for name, value := range configs {
 		changes = append(changes, kadm.AlterConfig{Name: name, Value: &value})
 	}
 	m := startMeter(tg.pids)
-	results, err := adm.AlterTopicConfigs(ctx, changes, t.name)
-	for _, r := range results {
-		err = errors.Join(err, r.Err)
-	}
-	for remote := 0; err == nil && remote < len(t.ends); time.Sleep(200 * time.Millisecond) {
-		var starts kadm.ListedOffsets
-		starts, err = adm.ListLocalLogStartOffsets(ctx, t.name)
-		remote = 0
-		for p, start := range starts[t.name] {
-			if start.Offset == t.ends[p] {
-				remote++
+	err = tg.administer(uploadTimeout, func(ctx context.Context, adm *kadm.Client) error {
+		err := alterError(adm.AlterTopicConfigs(ctx, changes, t.name))
+		for remote := 0; err == nil && remote < len(t.ends); time.Sleep(200 * time.Millisecond) {
+			var starts kadm.ListedOffsets
+			starts, err = adm.ListLocalLogStartOffsets(ctx, t.name)
+			remote = 0
+			for p, start := range starts[t.name] {
+				if start.Offset == t.ends[p] {
+					remote++
+				}
 			}
 		}
-	}
+		return err
+	})
 	if err != nil {
 		return nil, fmt.Errorf("move the topic to remote storage: %w", err)
 	}

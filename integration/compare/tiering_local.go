@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 )
 
@@ -36,7 +35,7 @@ func (b *tiering) besideReader(tg *target, bucket *slowBucket, reading catchUp) 
 		if variant.name != "alone" {
 			reader.Go(func() error { _, err := reading.run(tg, 0); return err })
 		}
-		figures, err := b.runLiveTraffic(variant, duration)
+		figures, err := b.spawnLiveTraffic(variant, duration)
 		bucket.hanging.Store(false)
 		return figures, errors.Join(err, limitDownloads(tg, false), reader.Wait())
 	}, targets...)
@@ -47,30 +46,20 @@ func limitDownloads(tg *target, limited bool) error {
 	if limited {
 		change.Op, change.Value = kadm.SetConfig, new(fmt.Sprint(limitedDownloads))
 	}
-	adm, err := kadm.NewOptClient(kgo.SeedBrokers(tg.boot...))
-	if err != nil {
-		return err
-	}
-	defer adm.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), suiteTimeout)
-	defer cancel()
-	results, err := adm.AlterBrokerConfigs(ctx, []kadm.AlterConfig{change})
-	for _, r := range results {
-		err = errors.Join(err, r.Err)
-	}
-	return err
+	return tg.administer(suiteTimeout, func(ctx context.Context, adm *kadm.Client) error {
+		return alterError(adm.AlterBrokerConfigs(ctx, []kadm.AlterConfig{change}))
+	})
 }
 
-// runLiveTraffic runs the clients in a process of their own. In this one they would wait for the
+// spawnLiveTraffic runs the clients in a process of their own. In this one they would wait for the
 // goroutines of the reader and the proxy, and that would count as the server's latency.
-func (b *tiering) runLiveTraffic(tg *target, duration time.Duration) ([]metric, error) {
+func (b *tiering) spawnLiveTraffic(tg *target, duration time.Duration) ([]metric, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, err
 	}
 	file := filepath.Join(b.dir, "live.json")
-	_, err = output(self, "fetch", "-tail", "-target", "klamm="+strings.Join(tg.boot, ","), "-rate", fmt.Sprint(liveMiBPerSecond),
-		"-acks", "-1", "-connections", "1", "-rounds", "1", "-warmup", "0", "-duration", duration.String(), "-json", file)
+	_, err = output(self, "live-traffic", "-target", "klamm="+strings.Join(tg.boot, ","), "-rounds", "1", "-duration", duration.String(), "-json", file)
 	if err != nil {
 		return nil, err
 	}
@@ -87,4 +76,19 @@ func (b *tiering) runLiveTraffic(tg *target, duration time.Duration) ([]metric, 
 		figures = append(figures, metric{name, r.Runs[0].Metrics[name]})
 	}
 	return figures, nil
+}
+
+func runLiveTraffic(args []string) error {
+	fs := flagSet("live-traffic", "Runs the live traffic of the command tiering.")
+	var c common
+	c.add(fs)
+	duration := fs.Duration("duration", 2*time.Second, "length of a run")
+	if err := parse(fs, args); err != nil {
+		return err
+	}
+	if err := c.targets.resolve(); err != nil {
+		return err
+	}
+	rep := newReport()
+	return rep.finish(c.json, alternate(rep, "live traffic", &c, 0, *duration, liveTraffic(1).run))
 }
