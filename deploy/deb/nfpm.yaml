@@ -21,9 +21,10 @@ contents:
   - {src: deploy/deb/klamm.service, dst: /usr/lib/systemd/system/klamm.service, file_info: {mode: 0644}}
   - {src: deploy/deb/server.properties, dst: /etc/klamm/server.properties, type: config, file_info: {mode: 0640, group: klamm}}
   - {dst: /var/lib/klamm, type: dir, file_info: {mode: 0750, owner: klamm, group: klamm}}
-  - {src: README.md, dst: /usr/share/doc/klamm/README.md, file_info: {mode: 0644}}
-  - {src: docs/*.md, dst: /usr/share/doc/klamm/docs/, file_info: {mode: 0644}}
-  - {src: deploy/monitoring/*, dst: /usr/share/klamm/monitoring/, file_info: {mode: 0644}}
+  - {src: "${WORK}/doc", dst: /usr/share/doc/klamm, type: tree, expand: true}
+  # Minimal systems install no documentation but files of this name.
+  - {src: "${STAGE}/THIRD-PARTY-NOTICES.txt", dst: /usr/share/doc/klamm/copyright, expand: true, file_info: {mode: 0644}}
+  - {src: "${WORK}/deploy/monitoring/*", dst: /usr/share/klamm/monitoring/, expand: true, file_info: {mode: 0644}}
 scripts:
   preinstall: deploy/deb/preinst
   postinstall: deploy/deb/postinst

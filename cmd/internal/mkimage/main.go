@@ -28,6 +28,8 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 	"github.com/google/go-containerregistry/pkg/v1/types"
 	"golang.org/x/crypto/x509roots/fallback/bundle"
+
+	"github.com/klamm/klamm/cmd/internal/notices"
 )
 
 const (
@@ -112,7 +114,7 @@ func rootFS(binary string) ([]byte, error) {
 		errs = append(errs, err)
 		return content
 	}
-	for _, dir := range []string{"etc/", "etc/klamm/", "etc/ssl/", "etc/ssl/certs/", "usr/", "usr/bin/", "var/", "var/lib/"} {
+	for _, dir := range []string{"etc/", "etc/klamm/", "etc/ssl/", "etc/ssl/certs/", "usr/", "usr/bin/", "usr/share/", "usr/share/doc/", "usr/share/doc/klamm/", "var/", "var/lib/"} {
 		add(dir, 0o755, 0, nil)
 	}
 	add("tmp/", 0o1777, 0, nil)
@@ -127,7 +129,9 @@ func rootFS(binary string) ([]byte, error) {
 	add("etc/klamm/cluster.properties", 0o644, 0, read("deploy/image/cluster.properties"))
 	add("etc/klamm/standalone.properties", 0o644, 0, read("deploy/image/standalone.properties"))
 	add("usr/bin/klamm", 0o755, 0, read(binary))
-	errs = append(errs, w.Close())
+	text, err := notices.Text(binary)
+	add("usr/share/doc/klamm/THIRD-PARTY-NOTICES.txt", 0o644, 0, []byte(text+notices.CABundle))
+	errs = append(errs, err, w.Close())
 	return archive.Bytes(), errors.Join(errs...)
 }
 
