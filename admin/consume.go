@@ -16,6 +16,7 @@ import (
 //
 // With a group, it shares the partitions with the other members, and commits what handle has
 // accepted or the filters have dropped. The position then applies only where the group has no offset.
+// It fails if the group has no coordinator within the timeout.
 func (c *Client) Consume(ctx context.Context, s Selection, group string, handle func([]Record) error) (err error) {
 	if err := s.checkUnbounded(group != ""); err != nil {
 		return err
@@ -33,6 +34,9 @@ func (c *Client) Consume(ctx context.Context, s Selection, group string, handle 
 	}
 	opts := []kgo.Opt{kgo.ConsumePartitions(offsets)}
 	if group != "" {
+		if err := c.awaitCoordinator(ctx, group); err != nil || ctx.Err() != nil {
+			return err
+		}
 		opts = groupOptions(group, offsets)
 	}
 	// A group commits transaction markers too, or it would lag by them and by aborted records.
@@ -97,6 +101,9 @@ func (c *Client) ConsumeShared(ctx context.Context, s Selection, group string, h
 			return err
 		}
 	}
+	if err := c.awaitCoordinator(ctx, group); err != nil || ctx.Err() != nil {
+		return err
+	}
 	var refused atomic.Pointer[error]
 	consumer, err := c.newKgo(kgo.ShareGroup(group), kgo.ConsumeTopics(topics...),
 		kgo.ShareMaxRecords(int32(min(s.remaining(0), maxShareRecords))), kgo.ShareMaxRecordsStrict(),
@@ -109,11 +116,22 @@ func (c *Client) ConsumeShared(ctx context.Context, s Selection, group string, h
 		return err
 	}
 	defer consumer.Close() // which releases what has not been acknowledged
-	err = c.poll(ctx, consumer, s, group, handle, func(done []*kgo.Record) {
+	polling, stop := context.WithCancel(ctx)
+	noState := make(chan error, 1)
+	go func() {
+		err := c.awaitShareState(polling, group)
+		if err != nil {
+			stop()
+		}
+		noState <- err
+	}()
+	err = c.poll(polling, consumer, s, group, handle, func(done []*kgo.Record) {
 		for _, r := range done {
 			r.Ack(kgo.AckAccept)
 		}
 	})
+	stop()
+	err = errors.Join(err, <-noState)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.cfg.Timeout)
 	defer cancel()
 	ackErr := consumer.FlushAcks(ctx)

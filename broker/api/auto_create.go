@@ -26,6 +26,8 @@ type AutoCreate struct {
 	internal   map[string]InternalTopic
 	log        zerolog.Logger
 	wake       chan struct{} // size 1: a token means that batches is not empty
+	// warned holds when the refusal of an internal topic was last logged. Run owns it.
+	warned map[string]time.Time
 
 	mu      sync.Mutex
 	known   map[string]struct{} // queued or being created
@@ -46,7 +48,7 @@ const maxAutoCreations = 1000
 func NewAutoCreate(partitions int32, replicas int16, timeout time.Duration, forward Forwarder, log zerolog.Logger) *AutoCreate {
 	return &AutoCreate{
 		partitions: partitions, replicas: replicas, timeout: timeout, forward: forward, log: log,
-		wake: make(chan struct{}, 1), known: make(map[string]struct{}),
+		wake: make(chan struct{}, 1), known: make(map[string]struct{}), warned: make(map[string]time.Time),
 	}
 }
 
@@ -140,8 +142,17 @@ func (a *AutoCreate) create(ctx context.Context, batch autoCreation) error {
 	return nil
 }
 
+// refusalLogPause spaces the warnings about one internal topic, which every client retries for as long as it runs.
+const refusalLogPause = time.Minute
+
 // logRefusal logs why a topic was not created, with the setting to change if there is one.
 func (a *AutoCreate) logRefusal(t kmsg.CreateTopicsResponseTopic) {
+	if protocol.IsInternalTopic(t.Topic) {
+		if time.Since(a.warned[t.Topic]) < refusalLogPause {
+			return
+		}
+		a.warned[t.Topic] = time.Now()
+	}
 	code := protocol.Error(t.ErrorCode)
 	event := a.log.Warn().Err(code).Str("topic", t.Topic)
 	if t.ErrorMessage != nil {

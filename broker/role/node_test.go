@@ -48,7 +48,8 @@ const baseSettings = `node.id=1 process.roles=broker,controller controller.quoru
 	listeners=PLAINTEXT://node:9092,CONTROLLER://node:9093 controller.listener.names=CONTROLLER inter.broker.listener.name=PLAINTEXT
 	listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,OTHER:PLAINTEXT
 	log.dirs=/a,/b metadata.log.dir=/metadata
-	offsets.topic.num.partitions=1 offsets.topic.replication.factor=1 klamm.metrics.listener=node:9404`
+	offsets.topic.num.partitions=1 offsets.topic.replication.factor=1 klamm.metrics.listener=node:9404
+	transaction.state.log.replication.factor=1 share.coordinator.state.topic.replication.factor=1`
 
 // node is a controller on raftlog/memlog and the broker role, on a file system and a bucket in
 // memory. The controller keeps running while the broker restarts.

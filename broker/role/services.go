@@ -38,6 +38,7 @@ type services struct {
 	restores  *restore.Service
 
 	autoCreate    *brokerapi.AutoCreate
+	stateTopics   *internalTopics
 	groups        *coordinator.Coordinator
 	confirmations *proof.Controller
 	groupImage    atomic.Pointer[metadata.Image] // published before the broker's own image
@@ -74,7 +75,8 @@ func (r *role) load(ctx context.Context, img *metadata.Image) error {
 	s.cleaner = storage.NewCleaner(store, r.cleanerConfig(dynamic.Cleaner), s.cleanerLimit)
 
 	replicas := func() *replica.Manager { return s.replicas }
-	s.autoCreate = brokerapi.NewAutoCreate(cfg.Topics.NumPartitions, cfg.Topics.ReplicationFactor, cfg.Broker.RequestTimeout, r.requests, r.RequestLog)
+	s.stateTopics = s.newInternalTopics()
+	s.autoCreate = brokerapi.NewAutoCreate(cfg.Topics.NumPartitions, cfg.Topics.ReplicationFactor, cfg.Broker.RequestTimeout, s.stateTopics, r.RequestLog)
 	s.confirmations = proof.NewController(cfg.Node.ID, r.broker.Epoch, r.requests.Do)
 	s.groups = s.newGroups()
 	s.transactions = r.broker.NewTransactions(broker.TransactionsConfig{
@@ -117,6 +119,7 @@ func (s *services) run(ctx context.Context) error {
 	if s.tier != nil {
 		tasks = append(tasks, s.tier.Run, s.backup.Run, s.restores.Run)
 	}
+	tasks = append(tasks, s.stateTopics.run)
 	failed := make(chan error, len(tasks)) // no task blocks on it
 	for i, task := range tasks {
 		s.tasks.Go(func() {
@@ -162,4 +165,5 @@ func (s *services) apply(delta *metadata.Delta, img *metadata.Image) {
 	s.shares.Apply(delta, img) // before the groups, which may initialize share partitions of new topics
 	s.applyGroups(delta, img, first)
 	s.transactions.Apply(delta, img)
+	s.stateTopics.apply(img)
 }

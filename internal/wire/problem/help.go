@@ -23,6 +23,8 @@ func (k Kind) Help() string {
 		return "docs/durability.md#where-a-log-begins"
 	case LimitReached:
 		return "docs/limits.md#when-state-fills-a-limit"
+	case InternalTopicBlocked, InternalTopicMissing:
+		return "docs/health.md#internal-topics"
 	case RemoteUnavailable, RemoteUnreadable, RemoteLeaderWaiting, RemoteTaskFailing, RemoteUploadStalled, RemoteExpiryRule:
 		return "docs/tiered-storage.md#failures"
 	case RemoteSecondWriter:

@@ -23,6 +23,10 @@ const (
 	MetadataStale  Kind = "metadata_stale"
 	LimitReached   Kind = "limit_reached"
 
+	// InternalTopicBlocked becomes InternalTopicMissing once a client has needed the topic.
+	InternalTopicBlocked Kind = "internal_topic_blocked"
+	InternalTopicMissing Kind = "internal_topic_missing"
+
 	RetentionPaused Kind = "retention_paused"
 	ClockAhead      Kind = "clock_ahead"
 
@@ -49,7 +53,7 @@ const (
 func BrokerKinds() []Kind {
 	return []Kind{
 		RecordsLost, DiskFull, DiskHanging, DiskShort, DirOffline, ReplicaOffline, ReplicaDamaged, MetadataStale, LimitReached,
-		RetentionPaused, ClockAhead,
+		InternalTopicBlocked, InternalTopicMissing, RetentionPaused, ClockAhead,
 		RemoteUnavailable, RemoteUnreadable, RemoteLeaderWaiting, RemoteSecondWriter, RemoteTaskFailing, RemoteUploadStalled, RemoteExpiryRule, RemoteTopicUnknown,
 		BackupStale, BackupNoBucket, BackupTaskFailing, BackupObjectsLost, BackupPointsLost, BackupHeld, RestoreFailing, RestoreUnfinished,
 	}
@@ -82,7 +86,7 @@ const (
 // Severity returns that of all problems of the kind.
 func (k Kind) Severity() Severity {
 	switch k {
-	case DiskShort, LimitReached, RetentionPaused, ClockAhead, NotChecked, RemoteTaskFailing, RemoteUploadStalled, RemoteExpiryRule, RemoteTopicUnknown,
+	case DiskShort, LimitReached, InternalTopicBlocked, RetentionPaused, ClockAhead, NotChecked, RemoteTaskFailing, RemoteUploadStalled, RemoteExpiryRule, RemoteTopicUnknown,
 		BackupTaskFailing, BackupObjectsLost, BackupHeld, RestoreUnfinished:
 		return Warning
 	}
