@@ -22,7 +22,7 @@ const module = "github.com/klamm/klamm/"
 var layers = [][]string{
 	{"internal/base", "internal/wire"},
 	{"protocol", "config/properties", "storage/vfs"},
-	{"internal/logfile"},
+	{"internal/logfile", "internal/starttopics"},
 	{"config", "raftlog", "storage", "internal/wire/liveness", "internal/wire/logreport", "internal/wire/incarnationid"},
 	{"metadata/feature", "internal/remote"},
 	{"metadata/record"},

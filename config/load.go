@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/klamm/klamm/config/properties"
+	"github.com/klamm/klamm/internal/starttopics"
 )
 
 // Load reads a server.properties; an empty path means no file. KAFKA_* variables
@@ -25,6 +26,10 @@ func Load(path string, env, overrides []string) (*Config, error) {
 		if props, err = properties.Parse(file); err != nil {
 			return nil, fmt.Errorf("read the configuration %s: %w", path, err)
 		}
+	}
+	// klamm server turns the variable into an override. It is checked here for klamm config check.
+	if _, err := starttopics.FromEnvironment(env); err != nil {
+		return nil, err
 	}
 	props = append(props, environmentFor(props, env, overrides)...)
 	for _, override := range overrides {

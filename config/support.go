@@ -76,6 +76,7 @@ var klammKeys = []Key{
 	{Name: "klamm.audit.log", Type: String, Support: honoured, Doc: "File to which logins, denials and changes are written as JSON lines."},
 	{Name: "klamm.audit.log.files", Type: Int, Default: "10", Valid: between{1, 1000}, Support: honoured, Doc: "Number of rotated audit logs that are kept."},
 	{Name: "klamm.audit.log.max.bytes", Type: Long, Default: "104857600", Valid: atLeast(1024), Support: honoured, Doc: "Size at which the audit log is rotated."},
+	{Name: "klamm.create.topics", Type: String, Valid: topicList{}, Support: honoured, Doc: "Topics that a broker creates at its start unless they exist, such as orders:3:1,prices:1:1:compact."},
 	{Name: "klamm.fast.failure.detection", Type: Boolean, Default: "true", Support: honoured, Doc: "Whether a node that has crashed, is silent or has a hanging disk is replaced without waiting for Kafka's timeouts (docs/failover.md)."},
 	{Name: "klamm.follower.cache.eviction", Type: Boolean, Default: "true", Support: honoured, Doc: "Whether data that a follower copies in bulk is dropped from the page cache."},
 	{Name: "klamm.fetch.verification", Type: String, Default: "preexisting", Valid: oneOf{"none", "preexisting", "all"}, Support: honoured, Doc: "Which batches are checked for damage before they are served: none, preexisting (written before the broker started) or all."},

@@ -56,13 +56,7 @@ func Run(ctx context.Context, p host.BrokerParams) error {
 			return nil
 		}
 		p.CaughtUp()
-		if serve := p.Simulation.Serve; serve != nil {
-			serve(r.services.apis())
-		} else if err := r.services.openListeners(ctx, listeners); err != nil {
-			return err
-		}
-		p.Ready()
-		return nil
+		return r.services.finishStart(ctx, listeners)
 	})
 	err = r.broker.Run(ctx)
 	if r.services == nil {
@@ -71,6 +65,34 @@ func Run(ctx context.Context, p host.BrokerParams) error {
 	}
 	r.services.tasks.Wait()
 	return errors.Join(err, listeners.Stop(), r.services.closeLogs())
+}
+
+// finishStart opens the listeners of a broker that has been unfenced, and creates the topics of its configuration.
+func (s *services) finishStart(ctx context.Context, listeners *host.Stage) error {
+	topics, err := s.newStartTopics()
+	if err != nil {
+		return err
+	}
+	// Once the port is open, a client could auto-create a topic with other settings. But other
+	// brokers would take a closed port for a crash.
+	alone := s.isAlone()
+	if alone {
+		topics.create(ctx)
+	}
+	if serve := s.Simulation.Serve; serve != nil {
+		serve(s.apis())
+	} else if err := s.openListeners(ctx, listeners); err != nil {
+		return err
+	}
+	if !alone {
+		topics.awaitBrokers(ctx)
+		topics.create(ctx)
+	}
+	if ctx.Err() == nil {
+		s.Ready()
+		topics.retry(ctx)
+	}
+	return nil
 }
 
 var _ incarnationid.LockHolder = (*role)(nil)

@@ -17,6 +17,7 @@ import (
 	"github.com/klamm/klamm/admin/offline"
 	"github.com/klamm/klamm/cmd/node"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/starttopics"
 )
 
 type serverFlags struct {
@@ -26,6 +27,7 @@ type serverFlags struct {
 	remoteDir string
 	console   string
 	overrides []string
+	topics    []string
 	logLevel  string
 	logFormat string
 }
@@ -45,8 +47,12 @@ the file or replace it, as in Kafka's container image: KAFKA_LOG_DIRS sets log.d
 With --dev, run a combined broker and controller for development. It formats an
 empty or missing data directory, and refuses one that holds other data.
 
+A broker creates the missing topics of --create-topic and KAFKA_CREATE_TOPICS before
+it is ready. The variable is a list such as orders:3:1,prices:1:1:compact.
+
 Durations in JSON log lines are milliseconds.`,
 		Example: `  klamm server --dev
+  klamm server --dev --create-topic orders:3 --create-topic prices:1:1:compact
   klamm server --dev --data /tmp/klamm --listen localhost:19092 --console localhost:8080
   klamm server server.properties --override num.partitions=3`,
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -69,6 +75,11 @@ Durations in JSON log lines are milliseconds.`,
 			if !cmd.Flags().Changed("log-level") {
 				applyLog4jVariables(log)
 			}
+			topics, err := topicsOverride(flags.topics)
+			if err != nil {
+				return err
+			}
+			flags.overrides = append(flags.overrides, topics...)
 			if flags.dev {
 				return runDev(cmd.Context(), flags, cmd.OutOrStdout(), log)
 			}
@@ -94,6 +105,7 @@ Durations in JSON log lines are milliseconds.`,
 	cmd.Flags().StringVar(&flags.remoteDir, "remote-dir", "", "with --dev: enable tiered storage in this directory, which is created if it is missing")
 	cmd.Flags().StringVar(&flags.console, "console", "", "with --dev: also serve the web console on this loopback HOST:PORT")
 	cmd.Flags().StringArrayVar(&flags.overrides, "override", nil, "KEY=VALUE that overrides the file (repeatable)")
+	cmd.Flags().StringArrayVar(&flags.topics, "create-topic", nil, starttopics.Syntax+" of a topic to create unless it exists (repeatable)")
 	cmd.Flags().StringVar(&flags.logLevel, "log-level", "info", "lowest level to log: debug, info, warn or error")
 	cmd.Flags().StringVar(&flags.logFormat, "log-format", "auto", "format of the log: json, text, or auto, which is text on a terminal and otherwise json")
 	return cmd

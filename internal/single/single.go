@@ -12,6 +12,7 @@ import (
 	"github.com/klamm/klamm/admin/offline"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/config/properties"
+	"github.com/klamm/klamm/internal/starttopics"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -82,7 +83,21 @@ func Configure(spec Spec) (_ *Setup, err error) {
 	if s.Config, err = config.ParseWithEnv(spec.Name, append(props, spec.Settings...), spec.Env); err != nil {
 		return nil, err
 	}
+	if err := checkReplicas(s.Config); err != nil {
+		return nil, err
+	}
 	return s, nil
+}
+
+// checkReplicas refuses a topic for which the node would wait forever.
+func checkReplicas(cfg *config.Config) error {
+	topics, err := starttopics.Parse(cfg.Value(starttopics.Key).Text)
+	for _, topic := range topics {
+		if topic.Replicas > 1 {
+			return fmt.Errorf("topic %q needs %d brokers, and this node is the only one; give it 1 replica", topic, topic.Replicas)
+		}
+	}
+	return err
 }
 
 // choosePorts returns the two listeners.
