@@ -137,7 +137,11 @@ func listenConsole(ctx context.Context, flag, address string, allowRemote bool) 
 
 // startDevConsole serves the console of a development node until stop is called. The node
 // need not be running yet.
-func startDevConsole(ctx context.Context, listen, broker string) (url string, stop func() error, _ error) {
+func startDevConsole(ctx context.Context, listen, registry, broker string) (url string, stop func() error, _ error) {
+	decoder, err := decode.New(map[string]string{decode.URLKey: registry})
+	if err != nil {
+		return "", nil, usagef("--schema-registry: %w", err)
+	}
 	ln, err := listenConsole(ctx, "--console", listen, false)
 	if err != nil {
 		return "", nil, err
@@ -149,7 +153,7 @@ func startDevConsole(ctx context.Context, listen, broker string) (url string, st
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan error, 1)
 	go func() {
-		done <- console.New(console.Config{Cluster: c, Name: broker, Hosts: []string{ln.host}, Decoder: new(decode.Decoder)}).Serve(ctx, ln)
+		done <- console.New(console.Config{Cluster: c, Name: broker, Hosts: []string{ln.host}, Decoder: decoder}).Serve(ctx, ln)
 	}()
 	return ln.url, func() error {
 		defer c.Close()

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -10,10 +11,13 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/admin/offline"
 	"github.com/klamm/klamm/cmd/node"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/config/properties"
 	"github.com/klamm/klamm/internal/single"
+	"github.com/klamm/klamm/metadata/inspect"
+	"github.com/klamm/klamm/protocol"
 )
 
 // defaultDataDir is in the user's data home, so that `klamm server --dev` finds its topics
@@ -66,7 +70,7 @@ func runDev(ctx context.Context, flags serverFlags, out io.Writer, log zerolog.L
 	consoleURL := ""
 	if flags.console != "" {
 		var stop func() error
-		if consoleURL, stop, err = startDevConsole(ctx, flags.console, setup.Config.Listeners.Advertised[0].Address()); err != nil {
+		if consoleURL, stop, err = startDevConsole(ctx, flags.console, flags.registry, setup.Config.Listeners.Advertised[0].Address()); err != nil {
 			return err
 		}
 		defer func() { err = errors.Join(err, stop()) }()
@@ -81,7 +85,21 @@ func runDev(ctx context.Context, flags serverFlags, out io.Writer, log zerolog.L
 			return err
 		}
 	}
-	return serve(ctx, setup.Config, node.Options{Log: log, Bound: setup.Bound, Ready: func() { greet(out, setup.Config, consoleURL) }})
+	err = serve(ctx, setup.Config, node.Options{Log: log, Bound: setup.Bound, Ready: func() { greet(out, setup.Config, consoleURL) }})
+	if errors.Is(err, protocol.ErrUnsupportedVersion) && lacksRemoteDir(setup.Config) {
+		return fmt.Errorf("the node in %s uses tiered storage or a backup; start it with the same --remote-dir as before, or give --data another directory", data)
+	}
+	return err
+}
+
+// lacksRemoteDir reports whether a stopped node has used remote storage, and now has none.
+func lacksRemoteDir(cfg *config.Config) bool {
+	img, err := inspect.Load(filepath.Join(cfg.Dirs.Metadata, offline.MetadataLogDir), inspect.At{})
+	if err != nil {
+		return false
+	}
+	_, used := img.RemoteStore()
+	return used && !cfg.Remote.Enabled
 }
 
 func greet(out io.Writer, cfg *config.Config, consoleURL string) {

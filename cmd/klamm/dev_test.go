@@ -3,13 +3,17 @@ package main
 import (
 	"bufio"
 	"context"
+	"fmt"
 	"io"
+	"net/http"
+	"net/http/httptest"
 	"regexp"
 	"strings"
 	"sync"
 	"testing"
 
 	"github.com/rs/zerolog"
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // devNode is klamm server --dev in this process.
@@ -64,6 +68,62 @@ func (n devNode) expect(t *testing.T, wantCode int, command string, parts ...str
 	for _, part := range parts {
 		if !strings.Contains(text, part) {
 			t.Errorf("klamm %s did not print %q: %s", command, part, text)
+		}
+	}
+}
+
+func TestDevelopmentNodeLogsOnlyWarningsByDefault(t *testing.T) {
+	dir := t.TempDir()
+	n := startDev(t, dir, "--override", "num.partition=3")
+	n.expect(t, 0, "topic create greetings")
+	if log := n.stop(); strings.Count(log, "\n") != 1 || !strings.Contains(log, "num.partition") {
+		t.Errorf("want only the warning about the key, got:\n%s", log)
+	}
+	if log := startDev(t, dir, "--log-level", "info").stop(); !strings.Contains(log, "accepts connections") {
+		t.Errorf("--log-level info does not give the log:\n%s", log)
+	}
+}
+
+func TestDevelopmentNodeAsksForItsRemoteDir(t *testing.T) {
+	dir := t.TempDir()
+	n := startDev(t, dir, "--remote-dir", t.TempDir())
+	n.expect(t, 0, "topic create tiered -c remote.storage.enable=true")
+	n.stop()
+	code, _, errs := klamm("server", "--dev", "--listen", "localhost:0", "--data", dir)
+	if code != 1 || !strings.Contains(errs, "--remote-dir") || strings.Contains(errs, "newer version") {
+		t.Errorf("got %d and %q, want 1 and the name of the flag", code, errs)
+	}
+}
+
+func TestDevelopmentConsoleDecodesWithARegistry(t *testing.T) {
+	registry := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, `{"schema": "{\"type\":\"record\",\"name\":\"Order\",\"fields\":[{\"name\":\"quantity\",\"type\":\"int\"}]}"}`)
+	}))
+	defer registry.Close()
+	n := startDev(t, t.TempDir(), "--console", "localhost:0", "--schema-registry", registry.URL, "--create-topic", "orders")
+	producer, err := kgo.NewClient(kgo.SeedBrokers(n.address))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer producer.Close()
+	if err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: []byte{0, 0, 0, 0, 1, 14}}).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	resp, err := http.Get(regexp.MustCompile(`http://\S+`).FindString(n.greeting) + "/records?name=orders")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	if page, err := io.ReadAll(resp.Body); err != nil || !strings.Contains(string(page), "quantity") {
+		t.Errorf("the record is not decoded: %v\n%s", err, page)
+	}
+	for args, want := range map[string]string{
+		"--schema-registry " + registry.URL:               "--schema-registry requires --dev and --console",
+		"--console localhost:0 --schema-registry nowhere": "--schema-registry",
+	} {
+		code, _, errs := klamm(strings.Fields("server --dev --listen localhost:0 --data " + t.TempDir() + " " + args)...)
+		if code != 2 || !strings.Contains(errs, want) {
+			t.Errorf("%s: got %d and %q, want 2 and %q", args, code, errs, want)
 		}
 	}
 }

@@ -26,6 +26,7 @@ type serverFlags struct {
 	listen    string
 	remoteDir string
 	console   string
+	registry  string
 	overrides []string
 	topics    []string
 	logLevel  string
@@ -45,7 +46,8 @@ the file or replace it, as in Kafka's container image: KAFKA_LOG_DIRS sets log.d
 "__" stands for "_", and "___" for "-".
 
 With --dev, run a combined broker and controller for development. It formats an
-empty or missing data directory, and refuses one that holds other data.
+empty or missing data directory, and refuses one that holds other data. It logs only
+warnings and errors, unless --log-level is given.
 
 A broker creates the missing topics of --create-topic and KAFKA_CREATE_TOPICS before
 it is ready. The variable is a list such as orders:3:1,prices:1:1:compact.
@@ -68,6 +70,12 @@ Durations in JSON log lines are milliseconds.`,
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if flags.dev && !cmd.Flags().Changed("log-level") {
+				flags.logLevel = "warn"
+			}
+			if cmd.Flags().Changed("schema-registry") && flags.console == "" {
+				return usagef("--schema-registry requires --dev and --console, whose records it decodes; klamm has no registry of its own (docs/schema-registry.md)")
+			}
 			log, err := newLogger(cmd.ErrOrStderr(), flags.logLevel, flags.logFormat)
 			if err != nil {
 				return err
@@ -104,9 +112,10 @@ Durations in JSON log lines are milliseconds.`,
 	cmd.Flags().StringVar(&flags.listen, "listen", "localhost:9092", "with --dev: HOST:PORT for clients; port 0 takes a free one")
 	cmd.Flags().StringVar(&flags.remoteDir, "remote-dir", "", "with --dev: enable tiered storage in this directory, which is created if it is missing")
 	cmd.Flags().StringVar(&flags.console, "console", "", "with --dev: also serve the web console on this loopback HOST:PORT")
+	cmd.Flags().StringVar(&flags.registry, "schema-registry", "", "with --console: URL of a schema registry, with which the console decodes records")
 	cmd.Flags().StringArrayVar(&flags.overrides, "override", nil, "KEY=VALUE that overrides the file (repeatable)")
 	cmd.Flags().StringArrayVar(&flags.topics, "create-topic", nil, starttopics.Syntax+" of a topic to create unless it exists (repeatable)")
-	cmd.Flags().StringVar(&flags.logLevel, "log-level", "info", "lowest level to log: debug, info, warn or error")
+	cmd.Flags().StringVar(&flags.logLevel, "log-level", "info", "lowest level to log: debug, info, warn or error; --dev changes the default to warn")
 	cmd.Flags().StringVar(&flags.logFormat, "log-format", "auto", "format of the log: json, text, or auto, which is text on a terminal and otherwise json")
 	return cmd
 }
