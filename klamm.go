@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/klamm/klamm/cmd/node"
 	"github.com/klamm/klamm/config/properties"
@@ -65,7 +66,7 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 	guest.LogLevel = level
 	opts := node.Options{Version: "embedded", Log: level.logger(cfg.Log), Bound: setup.Bound, Ready: func() { close(ready) }, Guest: &guest}
 	for _, w := range setup.Config.Warnings {
-		opts.Log.Warn().Str("detail", w.Text).Msg("configuration warning")
+		opts.Log.Warn().Str("detail", inSettings(w.Text)).Msg("configuration warning")
 	}
 	running, stop := context.WithCancel(context.WithoutCancel(ctx))
 	n.stop = stop
@@ -112,12 +113,12 @@ func (n *Node) prepare(cfg Config) (_ *single.Setup, err error) {
 	}
 	setup, err := single.Configure(spec)
 	if err != nil {
-		return nil, err
+		return nil, settingsError{err}
 	}
 	// By default nobody reads the log, where a warning would go.
 	for _, w := range setup.Config.Warnings {
 		if slices.Contains(setup.Config.Unknown, w.Key) {
-			err = errors.Join(err, errors.New(w.Text))
+			err = errors.Join(err, settingsError{errors.New(strings.Replace(w.Text, "ignored: ", "", 1))})
 		}
 	}
 	if err == nil {
@@ -130,6 +131,17 @@ func (n *Node) prepare(cfg Config) (_ *single.Setup, err error) {
 	n.addrs = []string{setup.Config.Listeners.Advertised[0].Address()}
 	return setup, nil
 }
+
+// inSettings names Config.Settings in a message of package config, which takes them for flags.
+func inSettings(message string) string {
+	return strings.ReplaceAll(message, "--override ", "Config.Settings: ")
+}
+
+// settingsError is an error of package config about Config.Settings.
+type settingsError struct{ err error }
+
+func (e settingsError) Error() string { return inSettings(e.err.Error()) }
+func (e settingsError) Unwrap() error { return e.err }
 
 // Addrs returns the bootstrap servers for clients, as HOST:PORT.
 func (n *Node) Addrs() []string { return slices.Clone(n.addrs) }

@@ -175,6 +175,17 @@ func TestGivenDirectoryOutlivesTheNode(t *testing.T) {
 	}
 }
 
+func TestWrongSettingsAreNamedAsSettings(t *testing.T) {
+	for key, want := range map[string]string{
+		"num.partition":  "Config.Settings: num.partition: unknown key; did you mean num.partitions?",
+		"num.partitions": "Config.Settings: num.partitions=many: Invalid value",
+	} {
+		if _, err := Start(t.Context(), Config{Settings: map[string]string{key: "many"}}); err == nil || !strings.HasPrefix(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
+
 func TestFailedStartLeavesNothingBehind(t *testing.T) {
 	expectNoTrace(t)
 	for want, cfg := range map[string]Config{
