@@ -21,15 +21,11 @@ import (
 // The test uses its Confluent-compatible API.
 func TestSchemaRegistryKeepsItsSchemas(t *testing.T) {
 	harness.Soak(t)
-	home := harness.Unpacked(t, "testdata/applications/registry.txt") // later versions need Java 21
+	home := harness.Unpacked(t, registryPin)
 	w, port := startCluster(t), harness.FreePort(t)
 	w.Patience, w.Pause = 10*time.Minute, 500*time.Millisecond
 	registry := startJVM(t, "registry", filepath.Join(home, "apicurio-registry-app-3.0.9-runner.jar"), func() []string {
-		return []string{
-			"-Dapicurio.storage.kind=kafkasql", "-Dapicurio.kafkasql.bootstrap.servers=" + clustertest.Servers(w),
-			"-Dquarkus.http.host=localhost", "-Dquarkus.http.port=" + port,
-			"-Dquarkus.otel.sdk.disabled=true", "io.quarkus.runner.GeneratedMain",
-		}
+		return append(registrySettings(t, clustertest.Servers(w), port), "io.quarkus.runner.GeneratedMain")
 	})
 	// call repeats a request until it succeeds. Registering a schema is idempotent.
 	call := func(method, path, body string) (response string) {

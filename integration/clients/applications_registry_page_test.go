@@ -1,0 +1,96 @@
+//go:build integration
+
+package clients
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+)
+
+const (
+	registryPage = "../../docs/schema-registry.md"
+	registryPin  = "testdata/applications/registry.txt" // later versions need Java 21
+	// avroPins adds the extra "avro" of confluent-kafka to the libraries of harness.Python.
+	avroPins = "testdata/applications/avro-requirements.txt"
+)
+
+// pageBlocks returns the page's code blocks in a language.
+func pageBlocks(t *testing.T, language string) (blocks []string) {
+	t.Helper()
+	for _, match := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllSubmatch(check.ReadFile(t, registryPage), -1) {
+		blocks = append(blocks, string(match[1]))
+	}
+	if len(blocks) == 0 {
+		t.Fatalf("%s has no %s block", registryPage, language)
+	}
+	return blocks
+}
+
+// registrySettings returns the page's variables for the registry as options of the JVM.
+func registrySettings(t *testing.T, servers, port string) (options []string) {
+	t.Helper()
+	values := strings.NewReplacer("localhost:9092", servers, "8081", port)
+	for _, match := range regexp.MustCompile(`(?m)^export ((?:APICURIO|QUARKUS)_\w+)=(.*)$`).FindAllStringSubmatch(strings.Join(pageBlocks(t, "sh"), ""), -1) {
+		options = append(options, "-D"+strings.ToLower(strings.ReplaceAll(match[1], "_", "."))+"="+values.Replace(match[2]))
+	}
+	return options
+}
+
+// installAsThePageDoes replaces the page's first block by the cached and pinned copies of what it
+// downloads. It returns the variables that activate them.
+func installAsThePageDoes(t *testing.T, block, dir string) (env []string) {
+	t.Helper()
+	pinned, python := harness.Python.Ready(t)
+	version := regexp.MustCompile(`confluent-kafka(==\S+)`).FindSubmatch(check.ReadFile(t, filepath.Join(pinned, "requirements.txt")))[1]
+	check.Contains(t, block, strings.Fields(string(check.ReadFile(t, registryPin)))[1], "confluent-kafka[avro]"+string(version))
+	check.NoError(t, os.CopyFS(dir, os.DirFS(harness.Unpacked(t, registryPin))))
+	libraries := t.TempDir()
+	check.Output(t, "", append(python, "-m", "pip", "install", "--quiet", "--no-deps", "--no-compile", "--target", libraries, "-r", avroPins)...)
+	bin := t.TempDir()
+	check.NoError(t, os.Symlink(harness.Binary(t), filepath.Join(bin, "klamm")))
+	return []string{"PYTHONPATH=" + libraries, "PATH=" + bin + ":" + filepath.Dir(python[0]) + ":" + os.Getenv("PATH")}
+}
+
+func TestSchemaRegistryManualRunsInOrder(t *testing.T) {
+	harness.Soak(t)
+	harness.NotInProduction(t, "development mode")
+	harness.Need(t, "java", "apt-get install default-jdk-headless")
+	harness.Need(t, "curl", "apt-get install curl")
+	dir, blocks := t.TempDir(), pageBlocks(t, "sh")
+	env := installAsThePageDoes(t, blocks[0], dir)
+
+	broker := "localhost:" + harness.FreePort(t)
+	ports := strings.NewReplacer("localhost:9092", broker, "--dev", "--dev --listen "+broker, "8080", harness.FreePort(t), "8081", harness.FreePort(t))
+	check.WriteFile(t, filepath.Join(dir, "orders.py"), ports.Replace(pageBlocks(t, "python")[0]))
+	script := ports.Replace(strings.Join(blocks[1:], ""))
+
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, "bash", "-exc", script)
+	cmd.Dir, cmd.WaitDelay, cmd.SysProcAttr = dir, time.Second, &syscall.SysProcAttr{Setpgid: true}
+	cmd.Env = append(append(os.Environ(), env...), "KLAMM_BOOTSTRAP_SERVER="+broker)
+	var stdout, stderr strings.Builder
+	cmd.Stdout, cmd.Stderr = &stdout, &stderr
+	check.NoError(t, cmd.Start())
+	if err := cmd.Wait(); err != nil {
+		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)       // what the script has left running
+		log, _ := os.ReadFile(filepath.Join(dir, "registry.log")) // the test fails anyway
+		t.Fatalf("%v\n%s\n%s\nregistry.log:\n%s", err, &stdout, check.Clip(stderr.String()), check.Clip(string(log)))
+	}
+	// The comment after a command is its output.
+	outputs := regexp.MustCompile(`(?m) # (.*)$`).FindAllStringSubmatch(script, -1)
+	check.Equal(t, "commands with an output", len(outputs), 2)
+	for _, output := range outputs {
+		check.Contains(t, stdout.String(), "\n"+output[1]+"\n")
+	}
+}
