@@ -73,44 +73,61 @@ func checkChange(cmd *cobra.Command, release chart.Release, log zerolog.Logger) 
 			err = fmt.Errorf("%w\nHelm leaves this rollback pending; see \"A rollback that fails\" in docs/kubernetes.md", err)
 		}
 	}()
-	hook, err := newHook(release, log)
+	hook, err := newHook(cmd, release, log)
 	if err != nil {
 		return err
-	}
-	controller, err := loadNodeConfig(controllerConfig, release.ControllerEnv...)
-	if err != nil {
-		return err
-	}
-	for _, cfg := range []*config.Config{hook.Node, controller} {
-		var report configReport
-		if err := report.check(cmd.Context(), cfg); err != nil {
-			return err
-		}
-		report.print(cmd.OutOrStdout())
-	}
-	if hook.Node.Static["ssl.keystore.location"] == tlsSecretDir {
-		if err := release.CheckCertificate(hook.Node, tlsSecretDir); err != nil {
-			return usageError{err}
-		}
 	}
 	return hook.Check(cmd.Context())
 }
 
 func rollOut(cmd *cobra.Command, release chart.Release, log zerolog.Logger) error {
-	hook, err := newHook(release, log)
+	hook, err := newHook(cmd, release, log)
 	if err != nil {
 		return err
 	}
 	return hook.Rollout(cmd.Context())
 }
 
-func newHook(release chart.Release, log zerolog.Logger) (*chart.Hook, error) {
-	cfg, err := loadNodeConfig(mountedConfig)
+// newHook validates the configuration, unless it lacks a Secret or a ConfigMap. Only the check
+// starts without those, so the rollout makes up for what that has skipped.
+func newHook(cmd *cobra.Command, release chart.Release, log zerolog.Logger) (*chart.Hook, error) {
+	missing, err := release.MissingInputs()
 	if err != nil {
 		return nil, err
 	}
-	api, err := kubeapi.InCluster()
-	return &chart.Hook{Release: release, API: api, Node: cfg, KafkaOpts: os.Getenv("KAFKA_OPTS"), Log: log}, err
+	hook := &chart.Hook{Release: release, Missing: missing, KafkaOpts: os.Getenv("KAFKA_OPTS"), Log: log}
+	if len(missing) == 0 {
+		if hook.Node, err = validateRevision(cmd, release); err != nil {
+			return nil, err
+		}
+	}
+	hook.API, err = kubeapi.InCluster()
+	return hook, err
+}
+
+// validateRevision checks the settings of both roles and the certificate. It returns a broker's settings.
+func validateRevision(cmd *cobra.Command, release chart.Release) (*config.Config, error) {
+	broker, err := loadNodeConfig(mountedConfig)
+	if err != nil {
+		return nil, err
+	}
+	controller, err := loadNodeConfig(controllerConfig, release.ControllerEnv...)
+	if err != nil {
+		return nil, err
+	}
+	for _, cfg := range []*config.Config{broker, controller} {
+		var report configReport
+		if err := report.check(cmd.Context(), cfg); err != nil {
+			return nil, err
+		}
+		report.print(cmd.OutOrStdout())
+	}
+	if broker.Static["ssl.keystore.location"] == tlsSecretDir {
+		if err := release.CheckCertificate(broker, tlsSecretDir); err != nil {
+			return nil, usageError{err}
+		}
+	}
+	return broker, nil
 }
 
 func preparePod(cmd *cobra.Command, pod chart.Pod, log zerolog.Logger) error {

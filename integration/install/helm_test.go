@@ -3,11 +3,10 @@
 package install
 
 import (
-	"errors"
-	"io"
 	"os"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -20,6 +19,7 @@ import (
 const (
 	chart          = checkout + "/deploy/helm/klamm"
 	tiered         = "--set=tieredStorage.url=s3://bucket/a,tieredStorage.secretName=bucket-keys,tieredStorage.caSecretName=bucket-ca"
+	trustBundle    = "--set=tls.secretName=klamm-tls,tls.trustBundle.configMapName=trust"
 	securedExample = "--values=" + chart + "/examples/secured.yaml"
 )
 
@@ -70,6 +70,12 @@ func TestHelmChartRefusesInvalidValues(t *testing.T) {
 		"{tls: {secretName: a}, external: {enabled: true, allowAnonymous: true, type: ClusterIP}}":    "needs external.domain",
 		"{rack: {enabled: true}, config: {broker.rack: a}}":                                           "conflicts",
 		"{tls: {secretName: a}, authorization: {enabled: true}, config: {super.users: 'User:b'}}":     "conflicts",
+
+		"tls: {trustBundle: {configMapName: a}}":                               "need tls.secretName",
+		"tls: {secretName: a, trustBundle: {configMapName: b, secretName: c}}": "conflicts",
+		"podLabels: {app.kubernetes.io/name: a}":                               "selects pods by the label",
+		"rollout: {podLabels: {klamm/broker: a}}":                              "selects pods by the label",
+		"nodeTaintsPolicy: honor":                                              "nodeTaintsPolicy",
 
 		"tieredStorage: {url: 's3://a:b@bucket'}":                              "url",
 		"tieredStorage: {url: 's3://bucket', endpoint: 'https://a:b@c'}":       "endpoint",
@@ -127,14 +133,17 @@ func TestHelmChartLeavesTheGroupToOpenShift(t *testing.T) {
 }
 
 // helm upgrade --reuse-values renders the new templates with the defaults of the installed chart.
-func TestHelmChartWorksWithTheDefaultsOfTheFirstChart(t *testing.T) {
+func TestHelmChartWorksWithTheDefaultsOfEarlierCharts(t *testing.T) {
 	t.Parallel()
-	mixed := filepath.Join(t.TempDir(), "klamm")
-	check.NoError(t, os.CopyFS(mixed, os.DirFS(chart)))
-	writeFile(t, mixed+"/values.yaml", check.Output(t, "", "git", "show", "5fcbb13:deploy/helm/klamm/values.yaml"))
-	for _, flag := range []string{"--set=quorum=combined", "--set=podSecurityContext.runAsUser=2000", securedExample, tiered} {
-		if got, want := render(t, mixed, flag), render(t, chart, flag); got != want {
-			t.Errorf("with %s and the old defaults, the chart renders\n%s\ninstead of\n%s", flag, check.Clip(got), check.Clip(want))
+	checksum := regexp.MustCompile(`(revision\W+)[0-9a-f]{16}`) // of the values
+	for _, commit := range []string{"5fcbb13", "cd980a53"} {
+		mixed := filepath.Join(t.TempDir(), "klamm")
+		check.NoError(t, os.CopyFS(mixed, os.DirFS(chart)))
+		writeFile(t, mixed+"/values.yaml", check.Output(t, "", "git", "show", commit+":deploy/helm/klamm/values.yaml"))
+		for _, flag := range []string{"--set=quorum=combined", "--set=podSecurityContext.runAsUser=2000", securedExample, tiered, trustBundle} {
+			if got, want := checksum.ReplaceAllString(render(t, mixed, flag), "$1"), checksum.ReplaceAllString(render(t, chart, flag), "$1"); got != want {
+				t.Errorf("with %s and the defaults of %s, the chart renders\n%s\ninstead of\n%s", flag, commit, check.Clip(got), check.Clip(want))
+			}
 		}
 	}
 }
@@ -178,16 +187,10 @@ func TestHelmChartHasTheAlerts(t *testing.T) {
 	var want rules
 	check.NoError(t, yaml.Unmarshal(check.ReadFile(t, checkout+"/deploy/monitoring/alerts.yaml"), &want))
 	found := make(map[string]rules)
-	for documents := yaml.NewDecoder(strings.NewReader(render(t, chart, securedExample, "--show-only=templates/monitoring.yaml"))); ; {
-		var object struct {
-			Kind string
-			Spec rules
-		}
-		if err := documents.Decode(&object); errors.Is(err, io.EOF) {
-			break
-		} else {
-			check.NoError(t, err)
-		}
+	for _, object := range decodeAll[struct {
+		Kind string
+		Spec rules
+	}](t, render(t, chart, securedExample, "--show-only=templates/monitoring.yaml")) {
 		found[object.Kind] = object.Spec
 	}
 	if _, ok := found["PodMonitor"]; !ok || len(want.Groups) == 0 || !reflect.DeepEqual(found["PrometheusRule"], want) {

@@ -7,28 +7,36 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/internal/base/kubeapi"
 	"github.com/klamm/klamm/internal/base/wait"
 )
 
+// maxAPIDelay is how long a new pod may be unable to use the Kubernetes API. A sidecar may not be
+// ready yet, or the rights that were created with the pod may not be in effect.
+const maxAPIDelay = 30 * time.Second
+
 // Check refuses a change that the running cluster would not survive, and prepares the cluster
 // for the removal of pods. If the change removes none, a broken cluster is no reason to refuse,
 // because the change may be the repair.
 func (h *Hook) Check(ctx context.Context) error {
-	if _, err := h.passwords(); err != nil {
-		return err
-	}
-	pods, err := h.pods(ctx)
-	for errors.Is(err, errNotObserved) && wait.Sleep(ctx, pollInterval) {
-		pods, err = h.pods(ctx)
-	}
+	sets, pods, err := h.awaitAPI(ctx)
 	if err != nil {
 		return err
 	}
 	founded, err := h.ensureFoundedMap(ctx, pods)
 	if err != nil {
+		return err
+	}
+	if err := h.checkFixed(ctx, sets, founded); err != nil {
+		return err
+	}
+	if err := h.checkStorage(ctx, sets); err != nil {
+		return err
+	}
+	if err := h.checkInputs(pods); err != nil {
 		return err
 	}
 	if err := h.checkConnection(ctx, pods); err != nil {
@@ -55,7 +63,9 @@ func (h *Hook) Check(ctx context.Context) error {
 		brokers = nil // the controllers of a split quorum are ready without them
 	} else if down && !founded && len(brokers)+len(voters) > 0 {
 		return errors.New("cannot remove pods while none is ready. If the first installation has not completed, " +
-			"run helm uninstall, delete its claims, and install again")
+			"uninstall the release, delete its claims, and install again")
+	} else if len(brokers) > 0 && !h.anyBrokerReady(pods) || down && len(voters) > 0 {
+		return errors.New("cannot remove pods while no broker is ready. First repair the cluster with the present numbers of pods, and then lower them")
 	}
 	if err := h.retireBrokers(ctx, pods, brokers); err != nil {
 		return fmt.Errorf("cannot remove the brokers %v: %w", brokers, err)
@@ -67,14 +77,24 @@ func (h *Hook) Check(ctx context.Context) error {
 	if err := h.removeVoters(ctx, pods, voters); err != nil {
 		return fmt.Errorf("cannot remove the voters %v: %w", voters, err)
 	}
-	return h.stopRollingUpdates(ctx)
+	return h.stopRollingUpdates(ctx, sets)
+}
+
+// awaitAPI repeats observe until it succeeds.
+func (h *Hook) awaitAPI(ctx context.Context) ([]kubeapi.StatefulSet, []pod, error) {
+	for began := time.Now(); ; {
+		sets, pods, err := h.observe(ctx)
+		retry := errors.Is(err, errNotObserved) || err != nil && time.Since(began) < maxAPIDelay
+		if !retry || !wait.Sleep(ctx, pollInterval) {
+			return sets, pods, err
+		}
+	}
 }
 
 // stopRollingUpdates sets the update strategy of StatefulSets from chart 0.1.0. Helm cannot,
 // because it does not remove the field rollingUpdate, which Kubernetes has added as a default.
-func (h *Hook) stopRollingUpdates(ctx context.Context) error {
+func (h *Hook) stopRollingUpdates(ctx context.Context, sets []kubeapi.StatefulSet) (err error) {
 	const onDelete = kubeapi.MergePatch(`{"spec": {"updateStrategy": {"type": "OnDelete", "rollingUpdate": null}}}`)
-	sets, err := h.statefulSets(ctx)
 	for _, set := range sets {
 		if err == nil && set.Spec.UpdateStrategy.Type != "OnDelete" {
 			err = h.API.Do(ctx, http.MethodPatch, h.path("/apis/apps/v1", "statefulsets/"+set.Metadata.Name), onDelete)

@@ -23,15 +23,15 @@ const dialTimeout = 3 * time.Second
 
 // withBrokers calls do with a client of the ready brokers' inter-broker listener.
 func (h *Hook) withBrokers(pods []pod, do func(*admin.Client) error) error {
+	if !h.anyBrokerReady(pods) {
+		return errors.New("no broker is ready")
+	}
 	listeners := h.Node.Listeners
 	i := slices.IndexFunc(listeners.Broker, func(l config.Listener) bool { return l.Name == listeners.InterBroker })
 	if i < 0 {
 		return fmt.Errorf("the brokers have no listener %s", listeners.InterBroker)
 	}
 	servers := h.addresses(pods, h.isBroker, listeners.Broker[i].Port)
-	if len(servers) == 0 {
-		return errors.New("no broker is ready")
-	}
 	return h.with(admin.Config{Servers: servers}, listeners.Broker[i], "sasl.mechanism.inter.broker.protocol", do)
 }
 

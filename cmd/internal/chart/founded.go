@@ -3,7 +3,6 @@ package chart
 import (
 	"context"
 	"net/http"
-	"strings"
 
 	"github.com/klamm/klamm/internal/base/kubeapi"
 )
@@ -43,9 +42,10 @@ func (h *Hook) ensureFoundedMap(ctx context.Context, pods []pod) (founded bool, 
 	return true, h.markFounded(ctx, nil)
 }
 
-// recordFounding marks the cluster as founded with the values of this release.
+// recordFounding marks the cluster as founded with the values of this release. It replaces no
+// other values, because the rollout has compared them before its first change.
 func (r *rollout) recordFounding(ctx context.Context) error {
-	return r.markFounded(ctx, map[string]string{"klamm/quorum": r.Fixed})
+	return r.markFounded(ctx, map[string]string{fixedAnnotation: r.Fixed})
 }
 
 // markFounded adds the file. The ConfigMap lasts until the release and its data are both gone.
@@ -61,14 +61,16 @@ func (h *Hook) markFounded(ctx context.Context, annotations map[string]string) (
 
 // dataOwners returns the release's StatefulSets, and the claims that they have created.
 func (h *Hook) dataOwners(ctx context.Context) (owners []kubeapi.OwnerReference, _ error) {
-	for _, kind := range []struct{ group, version, kind string }{{"/apis/", "apps/v1", "StatefulSet"}, {"/api/", "v1", "PersistentVolumeClaim"}} {
-		objects, err := kubeapi.List[kubeapi.Object](ctx, h.API, h.path(kind.group+kind.version, strings.ToLower(kind.kind)+"s")+h.selector())
-		if err != nil {
-			return nil, err
-		}
-		for _, o := range objects {
-			owners = append(owners, kubeapi.OwnerReference{APIVersion: kind.version, Kind: kind.kind, Name: o.Metadata.Name, UID: o.Metadata.UID})
-		}
+	sets, err := h.statefulSets(ctx)
+	if err != nil {
+		return nil, err
 	}
-	return owners, nil
+	for _, set := range sets {
+		owners = append(owners, kubeapi.OwnerReference{APIVersion: "apps/v1", Kind: "StatefulSet", Name: set.Metadata.Name, UID: set.Metadata.UID})
+	}
+	claims, err := kubeapi.List[kubeapi.Object](ctx, h.API, h.path("/api/v1", "persistentvolumeclaims")+h.selector())
+	for _, claim := range claims {
+		owners = append(owners, kubeapi.OwnerReference{APIVersion: "v1", Kind: "PersistentVolumeClaim", Name: claim.Metadata.Name, UID: claim.Metadata.UID})
+	}
+	return owners, err
 }

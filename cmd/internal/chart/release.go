@@ -27,7 +27,7 @@ const (
 	AllAtOnce  Policy = "all-at-once" // only for a change that needs it, and otherwise CanStop
 )
 
-// Release is the state that Helm is asked for. The chart passes it to the hooks as JSON.
+// Release is the state that the values ask for. The chart passes it to the hooks as JSON.
 type Release struct {
 	Name      string // the prefix of all objects' names
 	Instance  string // the name of the Helm release
@@ -39,6 +39,10 @@ type Release struct {
 
 	// Fixed holds the values that cannot change, as the chart compares them.
 	Fixed string
+	// Storage holds the storage values of each StatefulSet that the release has, by role.
+	Storage map[string]Storage
+	// Revision is the checksum that the StatefulSets carry once they have been applied.
+	Revision string
 	// MinISR is min.insync.replicas if the values set it.
 	MinISR string
 
@@ -48,17 +52,28 @@ type Release struct {
 
 	// Users maps the name of each SCRAM user to the file with its password.
 	Users map[string]string
+	// Inputs maps each Secret or ConfigMap that the pods need, or a key in one, to a directory that
+	// has no file while it is missing. It is set for Check only.
+	Inputs map[string]string
 	// ControllerEnv holds the variables, as NAME=VALUE, in which a controller differs from a broker.
 	// A hook has the environment of a broker.
 	ControllerEnv []string
+}
+
+// Storage describes the claim templates of a StatefulSet.
+type Storage struct {
+	Text    string // as in the StatefulSet's annotation
+	Volumes int
 }
 
 // Hook is what Check and Rollout work with.
 type Hook struct {
 	Release
 	API *kubeapi.Client
-	// Node is the configuration of a broker of the new revision.
-	Node      *config.Config
+	// Node is the configuration of a broker of the new revision. It is nil if Missing is not empty.
+	Node *config.Config
+	// Missing is the result of MissingInputs.
+	Missing   []string
 	KafkaOpts string
 	Log       zerolog.Logger
 }
@@ -150,23 +165,38 @@ func (r Release) selector() string {
 	return "?labelSelector=" + url.QueryEscape("app.kubernetes.io/name=klamm,app.kubernetes.io/instance="+r.Instance)
 }
 
-func (h *Hook) statefulSets(ctx context.Context) ([]kubeapi.StatefulSet, error) {
-	return kubeapi.List[kubeapi.StatefulSet](ctx, h.API, h.path("/apis/apps/v1", "statefulsets")+h.selector())
+// statefulSets selects by name, because Argo CD and Kustomize can replace an object's own labels.
+func (h *Hook) statefulSets(ctx context.Context) (all []kubeapi.StatefulSet, _ error) {
+	for _, role := range []string{"controller", "broker"} {
+		query := "?fieldSelector=" + url.QueryEscape("metadata.name="+h.Name+"-"+role)
+		sets, err := kubeapi.List[kubeapi.StatefulSet](ctx, h.API, h.path("/apis/apps/v1", "statefulsets")+query)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, sets...)
+	}
+	return all, nil
+}
+
+func (r Release) roleOf(set kubeapi.StatefulSet) string {
+	return strings.TrimPrefix(set.Metadata.Name, r.Name+"-")
 }
 
 var errNotObserved = errors.New("the StatefulSet controller has not seen the latest change")
 
-// pods returns the pods that exist or that a StatefulSet is about to create, controllers first.
-func (h *Hook) pods(ctx context.Context) ([]pod, error) {
+// observe returns the StatefulSets, and the pods that exist or that one of them is about to create,
+// controllers first.
+func (h *Hook) observe(ctx context.Context) ([]kubeapi.StatefulSet, []pod, error) {
 	sets, err := h.statefulSets(ctx)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	found, err := kubeapi.List[kubeapi.Pod](ctx, h.API, h.path("/api/v1", "pods")+h.selector())
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return h.combine(sets, found)
+	pods, err := h.combine(sets, found)
+	return sets, pods, err
 }
 
 func (r Release) combine(sets []kubeapi.StatefulSet, found []kubeapi.Pod) ([]pod, error) {
@@ -176,7 +206,7 @@ func (r Release) combine(sets []kubeapi.StatefulSet, found []kubeapi.Pod) ([]pod
 		if set.Status.ObservedGeneration < set.Metadata.Generation {
 			return nil, errNotObserved
 		}
-		byRole[strings.TrimPrefix(set.Metadata.Name, r.Name+"-")] = set
+		byRole[r.roleOf(set)] = set
 	}
 	var pods []pod
 	for _, p := range found {

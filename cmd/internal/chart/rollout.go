@@ -31,6 +31,10 @@ var errRefused = errors.New("no outdated pod can be stopped safely")
 // errSurplusBrokers marks a refusal to unregister the brokers that were removed.
 var errSurplusBrokers = errors.New("registered brokers have no pod")
 
+// errNotApplied marks StatefulSets that differ from the release. Argo CD starts the rollout even if
+// it has failed to apply one.
+var errNotApplied = errors.New("the release has not been applied")
+
 // rollout is the progress of one run of Rollout.
 type rollout struct {
 	*Hook
@@ -52,7 +56,7 @@ func (h *Hook) Rollout(ctx context.Context) error {
 	var refused time.Time // since when the cluster has refused without a break
 	for {
 		done, err := r.step(ctx)
-		if !errors.Is(err, errRefused) && !errors.Is(err, errSurplusBrokers) {
+		if !errors.Is(err, errRefused) && !errors.Is(err, errSurplusBrokers) && !errors.Is(err, errNotApplied) {
 			refused = time.Time{}
 		} else if refused.IsZero() {
 			refused = time.Now()
@@ -64,7 +68,9 @@ func (h *Hook) Rollout(ctx context.Context) error {
 		case err == nil:
 		case errors.Is(err, errCrashing):
 			return fmt.Errorf("%w. No further pod was stopped; correct the values and upgrade again, or run helm rollback", err)
-		case errors.Is(err, errSurplusBrokers) && time.Since(refused) > min(maxRefusal, timeout):
+		case errors.Is(err, errFixed):
+			return err
+		case (errors.Is(err, errSurplusBrokers) || errors.Is(err, errNotApplied)) && time.Since(refused) > min(maxRefusal, timeout):
 			return err
 		case !refused.IsZero() && time.Since(refused) > min(maxRefusal, timeout):
 			return fmt.Errorf("%w. To accept the interruption, upgrade with rollout.policy=%s", err, OneAtATime)
@@ -75,15 +81,23 @@ func (h *Hook) Rollout(ctx context.Context) error {
 			h.Log.Info().Str("reason", reported).Msg("waiting")
 		}
 		if !wait.Sleep(ctx, pollInterval) {
-			return errors.New("interrupted; helm upgrade continues the rollout")
+			return errors.New("interrupted; the next upgrade continues the rollout")
 		}
 	}
 }
 
 // step does what is possible now. Its error says what the rollout waits for.
 func (r *rollout) step(ctx context.Context) (done bool, err error) {
-	pods, err := r.pods(ctx)
+	sets, pods, err := r.observe(ctx)
 	if err != nil {
+		return false, err
+	}
+	if !r.begun {
+		if _, err := r.compareFixed(ctx, r.Name+"-founded"); err != nil {
+			return false, err
+		}
+	}
+	if err := r.checkApplied(sets); err != nil {
 		return false, err
 	}
 	if err := r.markPaused(ctx, pods); err != nil {
@@ -120,6 +134,29 @@ func (r *rollout) step(ctx context.Context) (done bool, err error) {
 		return false, nil
 	}
 	return r.stepWhileReady(ctx, pods)
+}
+
+// checkApplied fails unless the StatefulSets are those of the release.
+func (r Release) checkApplied(sets []kubeapi.StatefulSet) error {
+	absent := map[string]bool{"controller": true, "broker": r.Brokers > 0}
+	for _, set := range sets {
+		role, m := r.roleOf(set), set.Metadata
+		switch {
+		case m.DeletionTimestamp != "":
+		case !absent[role]:
+			return fmt.Errorf("%w: the StatefulSet %s is no longer part of it. Let Argo CD prune, without PruneLast", errNotApplied, m.Name)
+		case m.Annotations[revisionAnnotation] != r.Revision:
+			return fmt.Errorf("%w: the StatefulSet %s has other values. See why it was not updated, and upgrade again", errNotApplied, m.Name)
+		default:
+			absent[role] = false
+		}
+	}
+	for _, role := range []string{"controller", "broker"} {
+		if absent[role] {
+			return fmt.Errorf("%w: the StatefulSet %s-%s is missing. See why it was not created, and upgrade again", errNotApplied, r.Name, role)
+		}
+	}
+	return nil
 }
 
 // PausedPods returns the names in the list of paused pods, which commas or white space separate.

@@ -18,10 +18,11 @@ import (
 // checkTieredStorage refuses settings that would cut the brokers off from their remote records.
 // Rollout would not notice a wrong bucket, because a broker is ready without it.
 func (h *Hook) checkTieredStorage(ctx context.Context, pods []pod) error {
-	status, store := h.remoteStatus(ctx, pods), h.Node.Remote
+	status := h.remoteStatus(ctx, pods)
 	if status == nil {
 		return nil
 	}
+	store := h.Node.Remote
 	if !store.Enabled {
 		return fmt.Errorf("the cluster has finalized %s, so brokers cannot start without tieredStorage.url. "+
 			`Keep the value, or follow "Turn it off" in docs/tiered-storage.md`, feature.Remote)

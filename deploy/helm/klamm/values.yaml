@@ -56,8 +56,13 @@ rollout:
   settleSeconds: 30
   # The rollout fails if it has replaced no pod for this long.
   timeoutSeconds: 3600
-  # For the hooks' pods, for example to keep a service mesh from adding a sidecar.
+  # For the hooks' pods, for example to control a service mesh's sidecar. Without a sidecar, the
+  # hooks cannot reach nodes whose policy is strict. With one, it must end with the hook.
   podAnnotations: {}
+  podLabels: {}
+  resources:
+    requests: {cpu: 10m, memory: 64Mi}
+    limits: {memory: 1Gi}
 
 tls:
   # A Secret with tls.crt, tls.key and ca.crt, as cert-manager writes it. It turns on TLS for all
@@ -67,6 +72,9 @@ tls:
   subject: CN=klamm
   # Whether clients need a certificate: none, requested or required.
   clientAuth: none
+  # A ConfigMap or a Secret with the CAs to trust instead of ca.crt above, as trust-manager writes it.
+  # It must include the nodes' CA.
+  trustBundle: {configMapName: "", secretName: "", key: ca.crt}
 
 sasl:
   # Clients log in with SCRAM-SHA-512. This needs TLS.
@@ -104,6 +112,13 @@ rack:
   label: topology.kubernetes.io/zone
 # Whether two pods may share a node while others are full: ScheduleAnyway or DoNotSchedule.
 spreadOverNodes: ScheduleAnyway
+# Prefer the zone with the fewest pods of the same StatefulSet. This is added to their affinity.
+spreadOverZones: true
+# With Honor, rack.enabled and spreadOverNodes do not count nodes whose taints a pod does not tolerate.
+# That includes cordoned nodes. The default is that of Kubernetes, Ignore.
+nodeTaintsPolicy: ""
+# For the nodes and the hooks.
+priorityClassName: ""
 
 # Lets topics with remote.storage.enable=true move their old segments to a bucket.
 tieredStorage:
@@ -151,6 +166,9 @@ podSecurityContext:
 extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []
+
+# For the nodes' pods.
+podLabels: {}
 podAnnotations:
   prometheus.io/scrape: "true"
   prometheus.io/port: "9404"

@@ -86,7 +86,7 @@ inter.broker.listener.name: REPLICATION
 ssl.keystore.type: PEM
 ssl.keystore.location: /mnt/shared/tls
 ssl.truststore.type: PEM
-ssl.truststore.location: /mnt/shared/tls/ca.crt
+ssl.truststore.location: {{ include "klamm.trustStore" . }}
 ssl.client.auth: {{ $v.tls.clientAuth }}
 listener.name.replication.ssl.client.auth: required
 listener.name.controller.ssl.client.auth: required
@@ -132,5 +132,14 @@ security.protocol=SSL
 ssl.keystore.type=PEM
 ssl.keystore.location=/mnt/shared/tls
 ssl.truststore.type=PEM
-ssl.truststore.location=/mnt/shared/tls/ca.crt
+ssl.truststore.location={{ include "klamm.trustStore" . }}
 {{ end -}}
+
+{{/* The name of the ConfigMap or Secret with the trusted CAs. It is empty if they are in the TLS Secret. */}}
+{{- define "klamm.trustBundle" -}}
+{{- with .Values.tls.trustBundle }}{{ default "" (or .configMapName .secretName) }}{{ end -}}
+{{- end -}}
+
+{{- define "klamm.trustStore" -}}
+/mnt/shared/{{ if include "klamm.trustBundle" . }}trust{{ else }}tls{{ end }}/ca.crt
+{{- end -}}

@@ -5,7 +5,17 @@
 
 {{- define "klamm.labels" -}}
 app.kubernetes.io/name: klamm
-app.kubernetes.io/instance: {{ .Release.Name }}
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end -}}
+
+{{/* The labels that the values add to a pod, as YAML. The argument is their map. */}}
+{{- define "klamm.podLabels" -}}
+{{- range $key, $value := . }}
+{{- if has $key (list "app.kubernetes.io/name" "app.kubernetes.io/instance" "app.kubernetes.io/component" "klamm/broker") }}
+{{- fail (printf "the chart selects pods by the label %s; remove it from podLabels and rollout.podLabels" $key) }}
+{{- end }}
+{{ quote $key }}: {{ quote $value }}
+{{- end }}
 {{- end -}}
 
 {{/* The DNS domain of the pods. */}}
@@ -32,6 +42,19 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 quorum={{ .Values.quorum }} clusterId={{ include "klamm.clusterId" . }}
 {{- end -}}
 
+{{/* The values that Kubernetes cannot change in a pool's StatefulSet. The argument is the pool. */}}
+{{- define "klamm.storage" -}}
+{{- printf "size=%v className=%s volumes=%d" .storage.size (default "" .storage.className) (len (splitList " " (include "klamm.claims" .))) -}}
+{{- end -}}
+
+{{/*
+A checksum of the chart's version and the values, which the StatefulSets carry. The rollout waits for it.
+It also makes Argo CD, which compares no hooks, notice a value that only a hook reads.
+*/}}
+{{- define "klamm.revision" -}}
+{{- list .Chart.Version (omit .Values "global") | toJson | sha256sum | trunc 16 -}}
+{{- end -}}
+
 {{/* The names of the pods that are brokers, separated by spaces. */}}
 {{- define "klamm.brokerPods" -}}
 {{- $name := include "klamm.name" . -}}
@@ -51,11 +74,12 @@ imagePullPolicy: {{ .Values.image.pullPolicy }}
 
 {{/*
 Every template begins with this. helm upgrade --reuse-values takes the defaults of the installed
-chart, so the sections that version 0.1.0 lacks get their defaults here too.
+chart, so the values that earlier versions lack get their defaults here too.
 */}}
 {{- define "klamm.defaults" -}}
 {{- $defaults := dict
-  "rollout" (dict "policy" "can-stop" "settleSeconds" 30 "timeoutSeconds" 3600)
+  "rollout" (dict "policy" "can-stop" "settleSeconds" 30 "timeoutSeconds" 3600
+    "resources" (dict "requests" (dict "cpu" "10m" "memory" "64Mi") "limits" (dict "memory" "1Gi")))
   "tls" (dict "secretName" "" "subject" "CN=klamm" "clientAuth" "none")
   "sasl" dict
   "authorization" dict
@@ -71,6 +95,7 @@ chart, so the sections that version 0.1.0 lacks get their defaults here too.
 {{- if not (hasKey (get $.Values $section) $key) }}{{ $_ := set (get $.Values $section) $key $value }}{{ end -}}
 {{- end -}}
 {{- end -}}
+{{- if not (hasKey .Values "spreadOverZones") }}{{ $_ := set .Values "spreadOverZones" true }}{{ end -}}
 {{- if or (not (hasKey .Values "podSecurityContext")) (not (hasKey .Values "spreadOverNodes")) -}}
 {{- $context := dict "runAsNonRoot" true "fsGroup" 1000 "fsGroupChangePolicy" "OnRootMismatch" "seccompProfile" (dict "type" "RuntimeDefault") -}}
 {{- range $key, $value := .Values.podSecurityContext }}{{ $_ := set $context $key $value }}{{ end -}}

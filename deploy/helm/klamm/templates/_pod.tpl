@@ -83,6 +83,25 @@ controller: 9093
 {{- end -}}
 {{- end -}}
 
+{{/*
+The affinity of a pool's pods, given as (list $ POOL ROLE), as JSON. Zones are preferred with an
+anti-affinity, because a spread constraint would turn off the one for host names on nodes without a zone.
+*/}}
+{{- define "klamm.affinity" -}}
+{{- $root := first . -}}
+{{- $v := $root.Values -}}
+{{- $zone := "topology.kubernetes.io/zone" -}}
+{{- $affinity := deepCopy (default dict (index . 1).affinity) -}}
+{{- if and $v.spreadOverZones (not (and $v.rack.enabled (eq $v.rack.label $zone))) -}}
+{{- $labels := set (include "klamm.labels" $root | fromYaml) "app.kubernetes.io/component" (last .) -}}
+{{- $term := dict "weight" 100 "podAffinityTerm" (dict "topologyKey" $zone "labelSelector" (dict "matchLabels" $labels)) -}}
+{{- $apart := default dict $affinity.podAntiAffinity -}}
+{{- $preferred := "preferredDuringSchedulingIgnoredDuringExecution" -}}
+{{- $_ := set $affinity "podAntiAffinity" (set $apart $preferred (append (default list (get $apart $preferred)) $term)) -}}
+{{- end -}}
+{{- with $affinity }}{{ toJson . }}{{ end -}}
+{{- end -}}
+
 {{/* The fields that all containers have in common. */}}
 {{- define "klamm.container" -}}
 {{ include "klamm.image" . }}
@@ -99,6 +118,9 @@ securityContext:
 {{- with first . }}
 {{- if .Values.tls.secretName }}
 - {name: klamm-tls, mountPath: /mnt/shared/tls, readOnly: true}
+{{- if include "klamm.trustBundle" . }}
+- {name: klamm-trust, mountPath: /mnt/shared/trust, readOnly: true}
+{{- end }}
 {{- if and .Values.external.enabled .Values.external.tlsSecretName }}
 - {name: klamm-external-tls, mountPath: /mnt/shared/external-tls, readOnly: true}
 {{- end }}
@@ -116,6 +138,16 @@ securityContext:
 {{- if .Values.tls.secretName }}
 - name: klamm-tls
   secret: {secretName: {{ .Values.tls.secretName | quote }}}
+{{- if include "klamm.trustBundle" . }}
+{{- $bundle := .Values.tls.trustBundle }}
+{{- $items := list (dict "key" (default "ca.crt" $bundle.key) "path" "ca.crt") | toJson }}
+- name: klamm-trust
+  {{- if $bundle.configMapName }}
+  configMap: {name: {{ $bundle.configMapName | quote }}, items: {{ $items }}}
+  {{- else }}
+  secret: {secretName: {{ $bundle.secretName | quote }}, items: {{ $items }}}
+  {{- end }}
+{{- end }}
 {{- if and .Values.external.enabled .Values.external.tlsSecretName }}
 - name: klamm-external-tls
   secret: {secretName: {{ .Values.external.tlsSecretName | quote }}}

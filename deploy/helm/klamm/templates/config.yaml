@@ -3,10 +3,11 @@
 {{- $name := include "klamm.name" . }}
 {{- $v := .Values }}
 {{- if not $v.tls.secretName }}
-{{- if or $v.sasl.enabled $v.authorization.enabled $v.external.tlsSecretName (ne $v.tls.clientAuth "none") }}
-{{- fail "sasl, authorization, tls.clientAuth and external.tlsSecretName need tls.secretName, because the nodes authenticate each other by certificate" }}
+{{- if or $v.sasl.enabled $v.authorization.enabled $v.external.tlsSecretName (include "klamm.trustBundle" .) (ne $v.tls.clientAuth "none") }}
+{{- fail "sasl, authorization, tls.clientAuth, tls.trustBundle and external.tlsSecretName need tls.secretName, because the nodes authenticate each other by certificate" }}
 {{- end }}
 {{- end }}
+{{- if and ($v.tls.trustBundle).configMapName ($v.tls.trustBundle).secretName }}{{ fail "tls.trustBundle.configMapName conflicts with tls.trustBundle.secretName; remove one of them" }}{{ end }}
 {{- if and $v.external.enabled (not (or $v.sasl.enabled (eq $v.tls.clientAuth "required") $v.authorization.enabled $v.external.allowAnonymous)) }}
 {{- fail "anyone who reaches the external listener would have all rights; set sasl.enabled, tls.clientAuth=required or authorization.enabled, or external.allowAnonymous=true" }}
 {{- end }}
@@ -30,6 +31,7 @@
 {{- end }}
 {{- if ge (int $v.rollout.settleSeconds) (int $v.rollout.timeoutSeconds) }}{{ fail "rollout.timeoutSeconds must be greater than rollout.settleSeconds" }}{{ end }}
 
+{{- /* lookup finds nothing under helm template, so the check repeats this. Here it also covers --no-hooks. */}}
 {{- $current := lookup "v1" "ConfigMap" .Release.Namespace $name }}
 {{- $fixed := include "klamm.fixed" . }}
 {{- /* The second ConfigMap outlasts helm uninstall, as the claims do. */}}
@@ -55,6 +57,8 @@ metadata:
     {{- include "klamm.labels" . | nindent 4 }}
   annotations:
     klamm/quorum: {{ $fixed | quote }}
+    # Argo CD renders without lookup, and would remove the data.
+    argocd.argoproj.io/hook: Skip
 {{- if $mounted }}
 data: {{ toJson $current.data }}
 {{- end }}

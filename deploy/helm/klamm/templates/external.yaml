@@ -42,6 +42,6 @@ spec:
     {{- end }}
   ports:
     # A pod has this port only once it has been restarted with the listener.
-    - {name: external, port: 9094, targetPort: external}
+    - {name: external, port: 9094, targetPort: external, appProtocol: tcp}
 {{- end }}
 {{- end }}

@@ -10,9 +10,11 @@ spec:
   publishNotReadyAddresses: true
   selector:
     {{- include "klamm.labels" . | nindent 4 }}
+  # A service mesh secures only the ports that are listed here.
   ports:
-    - {name: broker, port: 9092}
-    - {name: controller, port: 9093}
+    - {name: replication, port: 9091, appProtocol: tcp}
+    - {name: broker, port: 9092, appProtocol: tcp}
+    - {name: controller, port: 9093, appProtocol: tcp}
     - {name: metrics, port: 9404}
 ---
 # Clients bootstrap through this Service, and then connect to the pods.
@@ -27,4 +29,4 @@ spec:
     {{- include "klamm.labels" . | nindent 4 }}
     klamm/broker: "true"
   ports:
-    - {name: broker, port: 9092}
+    - {name: broker, port: 9092, appProtocol: tcp}

@@ -11,7 +11,8 @@
 {{- $prepared := or $external (and $isBroker $v.rack.enabled) }}
 {{- $claims := splitList " " (include "klamm.claims" $pool) }}
 {{- if $replicas }}
-{{- $storage := printf "size=%v className=%s volumes=%d" $pool.storage.size (default "" $pool.storage.className) (len $claims) }}
+{{- $storage := include "klamm.storage" $pool }}
+{{- /* lookup finds nothing under helm template, so the check repeats this. Here it also covers --no-hooks. */}}
 {{- $dropped := printf "data-%d-%s-%s-0" (len $claims) $name $role }}
 {{- if lookup "v1" "PersistentVolumeClaim" $.Release.Namespace $dropped }}
 {{- fail (printf "the claim %s may hold replicas, so storage.volumes cannot be lowered to %d" $dropped (len $claims)) }}
@@ -28,6 +29,8 @@ metadata:
   labels:
     {{- include "klamm.labels" $ | nindent 4 }}
   annotations:
+    klamm/quorum: {{ include "klamm.fixed" $ | quote }}
+    klamm/revision: {{ include "klamm.revision" $ | quote }}
     klamm/storage: {{ $storage | quote }}
 spec:
   replicas: {{ $replicas }}
@@ -47,6 +50,7 @@ spec:
         {{- include "klamm.labels" $ | nindent 8 }}
         app.kubernetes.io/component: {{ $role }}
         klamm/broker: {{ $isBroker | quote }}
+        {{- with include "klamm.podLabels" $v.podLabels }}{{ trim . | nindent 8 }}{{ end }}
       annotations:
         # Unlike a ConfigMap, an annotation belongs to one revision, so a change reaches only new pods.
         klamm/server.properties: {{ include "klamm.properties" (list $ $pool) | quote }}
@@ -61,6 +65,10 @@ spec:
         # A pod gets its workload identity only when it is created.
         klamm/identity: {{ toJson $v.tieredStorage.serviceAccountAnnotations | sha256sum | quote }}
         {{- end }}
+        {{- $evictable := "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes" }}
+        {{- if and $prepared (not (hasKey (default dict $v.podAnnotations) $evictable)) }}
+        {{ $evictable }}: klamm-prepared
+        {{- end }}
         {{- range $key, $value := $v.podAnnotations }}
         {{ quote $key }}: {{ quote $value }}
         {{- end }}
@@ -72,13 +80,19 @@ spec:
       imagePullSecrets: {{ toJson $v.image.pullSecrets }}
       nodeSelector: {{ toJson $pool.nodeSelector }}
       tolerations: {{ toJson $pool.tolerations }}
-      {{- with $pool.affinity }}
-      affinity: {{ toJson . }}
+      {{- with $v.priorityClassName }}
+      priorityClassName: {{ quote . }}
+      {{- end }}
+      {{- with include "klamm.affinity" (list $ $pool $role) }}
+      affinity: {{ . }}
       {{- end }}
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: {{ default "ScheduleAnyway" $v.spreadOverNodes }}
+          {{- with $v.nodeTaintsPolicy }}
+          nodeTaintsPolicy: {{ . }}
+          {{- end }}
           labelSelector:
             matchLabels:
               {{- include "klamm.labels" $ | nindent 14 }}
@@ -87,6 +101,9 @@ spec:
         - maxSkew: 1
           topologyKey: {{ $v.rack.label | quote }}
           whenUnsatisfiable: DoNotSchedule
+          {{- with $v.nodeTaintsPolicy }}
+          nodeTaintsPolicy: {{ . }}
+          {{- end }}
           labelSelector:
             matchLabels:
               {{- include "klamm.labels" $ | nindent 14 }}
