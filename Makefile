@@ -79,7 +79,8 @@ compat: build ## the Go API and a rolling upgrade, against each release
 # Each part fails if it takes longer than 40 minutes. docs/testing.md says what it guards.
 FEATURES := backup clients failover groups install limits operations quorum regressions replication security storage tiering transactions upgrade
 SIM_PARTS := sim-1 sim-2 sim-pairs sim-tiered sim-backup mutations
-PARTS ?= packages $(SIM_PARTS) nemesis-1 nemesis-2 nemesis-controls $(FEATURES) kubernetes-1 kubernetes-2 rates production tiered mixed franz stops stress
+KUBERNETES_PARTS := kubernetes-1 kubernetes-2 kubernetes-3 argocd-1 argocd-2 argocd-3
+PARTS ?= packages $(SIM_PARTS) nemesis-1 nemesis-2 nemesis-controls $(FEATURES) $(KUBERNETES_PARTS) rates production tiered mixed franz stops stress
 SOAK := KLAMM_SOAK=1 $(INTEGRATION) -timeout 40m
 
 soak: ## the long tests; PARTS selects some, and a part that fails does not stop the others
@@ -130,12 +131,16 @@ $(addprefix soak-,$(ON_STORES)): soak-%: build
 	  PATH="$$PATH:$$programs" KLAMM_STORE=$$store $(SOAK) -parallel 3 ./integration/$* || failed=1; \
 	done; test -z "$$failed"
 
-KUBERNETES_CHANGES := Upgrade|Policy|Restart|Secured|NodePorts
-soak-kubernetes-1: build
-	$(SOAK) -v ./integration/kubernetes -run '$(KUBERNETES_CHANGES)'
+KUBERNETES_UPGRADES := Upgrade|Policy|Secured
+KUBERNETES_VALUES := Restart|NodePorts|Rollback|Values|Secrets|Placement|Trust
+KUBERNETES_1 := -run '$(KUBERNETES_UPGRADES)'
+KUBERNETES_2 := -skip '$(KUBERNETES_UPGRADES)|$(KUBERNETES_VALUES)'
+KUBERNETES_3 := -run '$(KUBERNETES_VALUES)'
+soak-kubernetes-1 soak-kubernetes-2 soak-kubernetes-3: soak-kubernetes-%: build
+	KLAMM_DEPLOYER=helm $(SOAK) -v ./integration/kubernetes $(KUBERNETES_$*)
 
-soak-kubernetes-2: build
-	$(SOAK) -v ./integration/kubernetes -skip '$(KUBERNETES_CHANGES)'
+soak-argocd-1 soak-argocd-2 soak-argocd-3: soak-argocd-%: build
+	KLAMM_DEPLOYER=argocd $(SOAK) -v ./integration/kubernetes $(KUBERNETES_$*)
 
 soak-rates: build
 	$(SOAK) ./integration/security -run '$(QUIET)'

@@ -4,4 +4,7 @@
 // Each test changes a release under a producer with acks=all and a consumer, and fails if an
 // acknowledged record is missing. The longest pause of the writes during each step is logged as a
 // benchmark. integration/install has the tests of the rendered chart, which the gate runs.
+//
+// With KLAMM_DEPLOYER=argocd, the same tests render the chart without a cluster, pass it through
+// Kustomize, and apply it in Argo CD's sequence (deploy_test.go).
 package kubernetes

@@ -25,22 +25,49 @@ const (
 	chartDir = "/deploy/helm/klamm"
 	patience = 4 * time.Minute
 
-	// These name the outputs of make dist, here and in the source of the release with chart 0.1.0.
-	distVariable, releasedDistVariable = "KLAMM_DIST", "KLAMM_RELEASED_DIST"
-	releasedImage                      = "localhost/klamm:released"
+	// distVariable names the output of make dist.
+	distVariable = "KLAMM_DIST"
 )
 
-func releasedSource() (string, error) {
-	dir, err := exec.Command(checkout+"/scripts/released", "5fcbb13").Output()
+// earlier is a release with a chart.
+type earlier struct {
+	commit       string
+	distVariable string // names the output of make dist in its source
+}
+
+var (
+	firstChart  = earlier{"5fcbb13", "KLAMM_DIST_5FCBB13"}
+	secondChart = earlier{"cd980a53", "KLAMM_DIST_CD980A53"}
+)
+
+func (e earlier) image() string { return "localhost/klamm:" + e.commit }
+
+func (e earlier) source() (string, error) {
+	dir, err := exec.Command(checkout+"/scripts/released", e.commit).Output()
 	return strings.TrimSpace(string(dir)), err
 }
 
+func (e earlier) makeDist() error {
+	source, err := e.source()
+	if err != nil {
+		return err
+	}
+	return harness.MakeDist(e.distVariable, source, "FORMATS=image", "VERSION="+e.commit)
+}
+
+func (e earlier) chart(t *testing.T) string {
+	source, err := e.source()
+	check.NoError(t, err)
+	return source + chartDir
+}
+
 func TestMain(m *testing.M) {
+	if name := os.Getenv(deployerVariable); name != "" && name != "helm" && !usesArgoCD() {
+		fmt.Fprintf(os.Stderr, "%s is %q, but must be helm or argocd\n", deployerVariable, name)
+		os.Exit(2)
+	}
 	if harness.Soaking() {
-		released, err := releasedSource()
-		if err == nil {
-			err = errors.Join(harness.MakeDist(distVariable, checkout, "FORMATS=image"), harness.MakeDist(releasedDistVariable, released, "FORMATS=image", "VERSION=released"))
-		}
+		err := errors.Join(harness.MakeDist(distVariable, checkout, "FORMATS=image"), firstChart.makeDist(), secondChart.makeDist())
 		if err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
@@ -49,79 +76,39 @@ func TestMain(m *testing.M) {
 	harness.WithNetwork(m)
 }
 
-// release is a Helm release named klamm in a Kubernetes of its own.
+// release is a release named klamm in a Kubernetes of its own.
 type release struct {
 	*kubetest.Cluster
 	t     *testing.T
 	chart string
 	flags []string // of the last installation or upgrade that was meant to last
+
+	// These stand in for Helm's history under Argo CD.
+	application *kubetest.Application
+	synced      []string // the manifests of each revision
 }
 
-func newRelease(t *testing.T) *release {
+// newRelease starts a Kubernetes that has the current image, and those of earlier releases.
+func newRelease(t *testing.T, releases ...earlier) *release {
 	harness.Soak(t)
 	image := harness.UnpackImage(t, harness.Artifact(distVariable, ".oci.tar"))
-	images := map[string]harness.Image{image.Name: image, releasedImage: harness.UnpackImage(t, harness.Artifact(releasedDistVariable, ".oci.tar"))}
-	return &release{Cluster: kubetest.Start(t, images), t: t, chart: checkout + chartDir}
+	images := map[string]harness.Image{image.Name: image}
+	for _, e := range releases {
+		images[e.image()] = harness.UnpackImage(t, harness.Artifact(e.distVariable, ".oci.tar"))
+	}
+	cluster := kubetest.Start(t, images)
+	return &release{Cluster: cluster, t: t, chart: checkout + chartDir, application: &kubetest.Application{Cluster: cluster}}
 }
 
 // forBothQuorums runs a test with combined nodes, and with separate controllers.
-func forBothQuorums(t *testing.T, test func(r *release, quorum string)) {
+func forBothQuorums(t *testing.T, test func(r *release, quorum string), releases ...earlier) {
 	for _, quorum := range []string{"combined", "split"} {
-		t.Run(quorum, func(t *testing.T) { test(newRelease(t), quorum) })
+		t.Run(quorum, func(t *testing.T) { test(newRelease(t, releases...), quorum) })
 	}
 }
 
 // noSettling saves time: the tests' DNS has no cache.
 const noSettling = "rollout.settleSeconds=0"
-
-func (r *release) helm(args ...string) (string, error) {
-	out, err := check.Command(r.t, "env", r.Command("helm", args...)[1:]...).CombinedOutput()
-	if err != nil {
-		err = fmt.Errorf("helm %s: %w\n%s", strings.Join(args, " "), err, check.Clip(string(out)))
-	}
-	return string(out), err
-}
-
-func (r *release) mustHelm(args ...string) {
-	r.t.Helper()
-	_, err := r.helm(args...)
-	check.NoError(r.t, err)
-}
-
-func asFlags(values []string) (flags []string) {
-	for _, value := range values {
-		if !strings.HasPrefix(value, "--") {
-			value = "--set=" + value
-		}
-		flags = append(flags, value)
-	}
-	return flags
-}
-
-// try installs or upgrades the release with further values or flags, which it does not remember.
-func (r *release) try(values ...string) (string, error) {
-	return r.helm(slices.Concat([]string{"upgrade", "--install", "klamm", r.chart, "--reset-values", "--timeout=8m"}, r.flags, asFlags(values))...)
-}
-
-// apply is try for a change that must succeed, and that later ones keep.
-func (r *release) apply(values ...string) {
-	r.t.Helper()
-	_, err := r.try(values...)
-	check.NoError(r.t, err)
-	r.flags = append(r.flags, asFlags(values)...)
-}
-
-// mustRefuse expects an upgrade to fail with a message, and to stop no pod.
-func (r *release) mustRefuse(message string, values ...string) {
-	r.t.Helper()
-	before := r.uids()
-	out, err := r.try(values...)
-	if err == nil {
-		r.t.Fatalf("the upgrade with %v succeeded", values)
-	}
-	check.Contains(r.t, out, message)
-	r.mustHaveReplaced(before)
-}
 
 // pods returns the nodes' pods by name.
 func (r *release) pods() map[string]kubeapi.Pod {

@@ -9,21 +9,6 @@ import (
 	"github.com/klamm/klamm/internal/security/certs/certstest"
 )
 
-func (r *release) uninstall() {
-	r.t.Helper()
-	r.mustHelm("uninstall", "klamm", "--wait")
-	r.await("the end of all pods", func() bool { return len(r.pods()) == 0 })
-}
-
-// mustFail expects an upgrade to fail with a message, after it may have changed pods.
-func (r *release) mustFail(message string, values ...string) {
-	r.t.Helper()
-	out, err := r.try(values...)
-	if check.Contains(r.t, out, message); err == nil {
-		r.t.Fatalf("the upgrade with %v succeeded", values)
-	}
-}
-
 func TestAllPodsRestartTogetherOnlyIfTheyMust(t *testing.T) {
 	r := newRelease(t)
 	r.apply(noSettling)
@@ -34,18 +19,20 @@ func TestAllPodsRestartTogetherOnlyIfTheyMust(t *testing.T) {
 	// The whole cluster goes down, and the rollback must remove a broker too.
 	r.mustFail("keeps restarting", append(tls, "brokers.replicas=1", `config.metadata\.log\.dir=/mnt/metadata`)...)
 	check.Equal(t, "ready pods", r.countReady(), 0)
-	r.mustHelm("rollback", "klamm", "1")
+	r.rollBackWithoutBrokers(1, "brokers.replicas=1")
 	r.awaitHealthy(3)
 
-	r.apply(tls...) // revision 4
+	r.apply(tls...) // Helm's revision 4
 	r.oneAtATime(func() { r.apply(`config.min\.insync\.replicas=3`) })
 	check.Contains(t, r.klamm("config", "describe", "topics/"+topic, "min.insync.replicas"), " 3\n")
 	r.klamm("config", "set", "brokers", "min.insync.replicas=2")
 
-	// This follows "A rollback that fails" in the manual.
-	out, _ := r.helm("rollback", "klamm", "1")
-	check.Contains(t, out, "A rollback that fails")
-	r.mustHelm("rollback", "klamm", "5", "--no-hooks")
+	out, _ := r.tryRollback(1)
+	check.Contains(t, out, "set rollout.policy=all-at-once")
+	if !usesArgoCD() { // this follows the manual
+		check.Contains(t, out, "A rollback that fails")
+		r.mustHelm("rollback", "klamm", "5", "--no-hooks")
+	}
 	r.flags = asFlags([]string{noSettling})
 	r.apply("rollout.policy=all-at-once")
 	r.awaitHealthy(3)
@@ -84,7 +71,7 @@ func TestFailedScalingDownDoesNotHideTheMissingVotes(t *testing.T) {
 	r := newRelease(t)
 	r.apply("quorum=split", "brokers.replicas=1", noSettling)
 	// The API server refuses the unit after the check has removed two voters.
-	r.mustRefuse("quantities must match", "controllers.replicas=1", "controllers.resources.requests.memory=1GB")
+	r.mustRefuse("quantities must match", "rollout.timeoutSeconds=5", "controllers.replicas=1", "controllers.resources.requests.memory=1GB")
 	r.awaitProbe("klamm-controller-2", "klamm quorum add 2")
 	r.await("pods that are not ready", func() bool { return r.countReady() == 2 })
 	r.apply()
@@ -96,12 +83,12 @@ func TestRollbackRestoresMinInSyncReplicas(t *testing.T) {
 	r.apply(noSettling, "rollout.timeoutSeconds=30")
 	r.klamm("topic", "create", topic)
 	r.apply(`config.min\.insync\.replicas=3`) // from now on, can-stop refuses every pod
-	r.mustHelm("rollback", "klamm", "1")
+	r.rollBack(1)
 	check.Contains(t, r.klamm("config", "describe", "topics/"+topic, "min.insync.replicas"), " 2\n")
 
 	// Values without the key leave the operator's setting alone.
 	r.klamm("config", "set", "brokers", "min.insync.replicas=3")
-	r.mustHelm("rollback", "klamm", "1")
+	r.rollBack(1)
 	check.Contains(t, r.klamm("config", "describe", "topics/"+topic, "min.insync.replicas"), " 3\n")
 }
 
@@ -110,7 +97,7 @@ func TestRollbackRemovesABrokerWhileOnlyControllersAreReady(t *testing.T) {
 	r.apply("quorum=split", "controllers.replicas=1", "brokers.replicas=1", "rollout.policy=one-at-a-time", noSettling)
 	r.mustFail("pods are not ready", "brokers.replicas=2", "brokers.nodeSelector.pool=mistyped", "rollout.timeoutSeconds=2")
 	r.deletePods("klamm-broker-0")
-	r.mustHelm("rollback", "klamm", "1")
+	r.rollBackWithoutBrokers(1, "brokers.replicas=2")
 	r.awaitHealthy(2)
 }
 
@@ -131,9 +118,13 @@ func TestRollbackBelowAMajorityOfTheVotersCanBeUndone(t *testing.T) {
 	r.mustFail("pods are not ready", "controllers.resources.requests.cpu=10000", "rollout.timeoutSeconds=2")
 	r.deletePods(r.names()...)
 
-	out, _ := r.helm("rollback", "klamm", "1")
-	check.Contains(t, out, "pods are not ready")
-	r.mustHelm("rollback", "klamm", "2")
+	out, _ := r.tryRollback(1)
+	if usesArgoCD() {
+		check.Contains(t, out, "with the present numbers of pods")
+	} else {
+		check.Contains(t, out, "pods are not ready")
+	}
+	r.rollBack(2)
 	r.awaitHealthy(3)
 	check.Contains(t, r.klamm("topic", "list"), topic)
 }

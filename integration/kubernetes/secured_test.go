@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"net"
 	"regexp"
@@ -26,11 +27,20 @@ const (
 	external    = "klamm.kafka.example.com:9094"
 )
 
-// issue writes the TLS Secret as cert-manager does.
+// tlsSecret returns the TLS Secret as cert-manager writes it.
+func tlsSecret(t *testing.T, ca *certstest.CA, identity *certstest.Identity) string {
+	return fmt.Sprintf("apiVersion: v1\nkind: Secret\ntype: kubernetes.io/tls\nmetadata: {name: klamm-tls}\nstringData: {tls.crt: %q, tls.key: %q, ca.crt: %q}\n",
+		identity.ChainPEM(), identity.KeyPEM(t), certstest.TrustStore(t, certstest.PEM, ca))
+}
+
+func (r *release) write(manifest string) {
+	check.Output(r.t, manifest, r.Command("kubectl", "apply", "--server-side", "-f", "-")...)
+}
+
+// issue writes the TLS Secret with a new certificate.
 func (r *release) issue(ca *certstest.CA, name string, hosts ...string) *certstest.Identity {
 	identity := ca.Issue(r.t, name, certstest.Hosts(hosts...))
-	check.Output(r.t, fmt.Sprintf("# not JSON\n{apiVersion: v1, kind: Secret, type: kubernetes.io/tls, metadata: {name: klamm-tls}, stringData: {tls.crt: %q, tls.key: %q, ca.crt: %q}}",
-		identity.ChainPEM(), identity.KeyPEM(r.t), certstest.TrustStore(r.t, certstest.PEM, ca)), r.Command("kubectl", "apply", "--server-side", "-f", "-")...)
+	r.write(tlsSecret(r.t, ca, identity))
 	return identity
 }
 
@@ -122,6 +132,53 @@ func TestSecuredExample(t *testing.T) {
 		r.apply()
 		r.await("the new password", func() bool { return r.client(login(ca, "admin", "second")...).Ping(t.Context()) == nil })
 	})
+}
+
+func TestTrustBundleOutlastsTheChangeOfTheCA(t *testing.T) {
+	r, old, next := newRelease(t), certstest.NewCA(t, "old"), certstest.NewCA(t, "next")
+	hosts := []string{"*." + nodesDomain, "klamm." + kubetest.Namespace + ".svc.cluster.local"}
+	trust := func(cas ...*certstest.CA) {
+		r.write(fmt.Sprintf("apiVersion: v1\nkind: ConfigMap\nmetadata: {name: trust}\ndata: {bundle.pem: %q}\n", certstest.TrustStore(t, certstest.PEM, cas...)))
+	}
+	// dial presents a certificate from the client's CA, and trusts those of the nodes.
+	dial := func(client *certstest.CA, nodes ...*certstest.CA) kgo.Opt {
+		roots, identity := x509.NewCertPool(), client.Issue(t, "client").TLS()
+		roots.AppendCertsFromPEM(certstest.TrustStore(t, certstest.PEM, nodes...))
+		return kgo.Dialer((&tls.Dialer{NetDialer: kubetest.Dialer, Config: &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{identity}}}).DialContext)
+	}
+	awaitAll := func(what string, accepted bool, dialer kgo.Opt) {
+		for _, pod := range r.names() {
+			r.await(pod+" to "+what, func() bool {
+				client := r.client(kgo.SeedBrokers(pod+"."+nodesDomain+":9092"), dialer)
+				defer client.Close()
+				return (client.Ping(t.Context()) == nil) == accepted
+			})
+		}
+	}
+	r.issue(old, "klamm", hosts...)
+	r.flags = asFlags([]string{"tls.secretName=klamm-tls,tls.clientAuth=required,tls.trustBundle.configMapName=trust,tls.trustBundle.key=bundle.pem", noSettling})
+	trust(next)
+	r.mustRefuse("could not connect to each other")
+	trust(old)
+	r.apply()
+	before := r.uids()
+
+	trust(old, next)
+	awaitAll("trust the next CA", true, dial(next, old))
+	l := r.startLoad(dial(next, old, next))
+	l.step("change of the CA", func() {
+		r.issue(next, "klamm", hosts...)
+		awaitAll("use the next CA, and still trust the old one", true, dial(old, next))
+		trust(next)
+		awaitAll("refuse the old CA", false, dial(old, next))
+		r.mustHaveReplaced(before)
+	})
+	l.step("new connections", func() {
+		r.deletePods("klamm-controller-1")
+		r.awaitHealthy(3)
+		r.apply()
+	})
+	l.finish()
 }
 
 func TestNodePortsAndTheChangeToTLS(t *testing.T) {

@@ -7,8 +7,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/kubetest"
+	"github.com/klamm/klamm/internal/security/certs/certstest"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -87,7 +90,7 @@ func (r *release) upgradeWithPendingPod(all []string) {
 
 // rollBackBadRevision upgrades with a directory that no check can know to be read-only.
 func (r *release) rollBackBadRevision(all []string) {
-	good := strings.TrimSpace(r.Kubectl("get", "secrets", "-l", "owner=helm,status=deployed", "-o", "jsonpath={.items[0].metadata.labels.version}"))
+	good := r.revision()
 	before := r.uids()
 	out, err := r.try(`config.metadata\.log\.dir=/mnt/metadata`)
 	if err == nil {
@@ -104,7 +107,7 @@ func (r *release) rollBackBadRevision(all []string) {
 		p := r.pods()[old]
 		return p.Ready() && p.Status.ContainerStatuses[0].RestartCount > 0
 	})
-	r.mustHelm("rollback", "klamm", good)
+	r.rollBack(good)
 	r.mustHaveReplaced(before, broken...)
 	r.awaitHealthy(len(all))
 }
@@ -131,35 +134,34 @@ func TestPolicyOverridesTheCheck(t *testing.T) {
 func TestUpgradeFromTheFirstChart(t *testing.T) {
 	forBothQuorums(t, func(r *release, quorum string) {
 		t, current := r.t, r.chart
-		source, err := releasedSource()
-		check.NoError(t, err)
-		r.chart = source + chartDir
+		r.chart = firstChart.chart(t)
 		// Helm 3 applies on the client, and Helm 4 keeps that choice for the release.
-		r.apply("quorum="+quorum, "image.tag=released", "--wait", fmt.Sprint("--server-side=", quorum == "split"))
+		r.apply("quorum="+quorum, "image.tag="+firstChart.commit, "--wait", fmt.Sprint("--server-side=", quorum == "split"))
 		all := r.names()
 		r.klamm("topic", "create", topic, "-p", fmt.Sprint(partitions), "-b", service)
 		l := r.attachLoad()
+		// An old pod that restarts during the upgrade still needs it.
+		oldConfiguration := func() string { return r.Kubectl("get", "configmap", "klamm", "-o", "jsonpath={.data}") }
 
 		r.chart, r.flags = current, asFlags([]string{"quorum=" + quorum, noSettling})
 		r.mustRefuse("the quorum is static", "controllers.replicas=5")
 		l.step("upgrade", func() {
 			before := r.uids()
-			r.oneAtATime(func() {
-				r.mustHelm("upgrade", "klamm", current, "--reuse-values", "--set=image.tag=latest,"+noSettling)
-			})
+			r.oneAtATime(func() { r.applyReusingValues("image.tag=latest", noSettling) })
 			r.mustHaveReplaced(before, all...)
+			check.Contains(t, oldConfiguration(), "controller.quorum.voters")
 			r.await("a dynamic quorum", func() bool { return r.voters()[0] != protocol.ZeroUUID.String() })
 		})
 		l.step("rollback", func() {
-			r.mustHelm("rollback", "klamm", "1")
+			r.rollBack(1)
 			for _, set := range strings.Fields(r.Kubectl("get", "statefulsets", "-o", "name")) {
 				r.Kubectl("patch", set, "-p", `{"spec":{"updateStrategy":{"type":"RollingUpdate"}}}`)
 			}
 			r.await("the old image in all pods", func() bool {
 				images := r.Kubectl("get", "pods", "-l", "app.kubernetes.io/name=klamm", "-o", "jsonpath={.items[*].spec.containers[0].image}")
-				return strings.Count(images, releasedImage) == len(all) && r.countReady() == len(all)
+				return strings.Count(images, firstChart.image()) == len(all) && r.countReady() == len(all)
 			})
-			check.Contains(t, r.klamm("version"), "released")
+			check.Contains(t, r.klamm("version"), firstChart.commit)
 			r.klamm("cluster", "health", "--wait=1m", "-b", service)
 		})
 		l.step("second upgrade", func() { r.apply() })
@@ -168,7 +170,32 @@ func TestUpgradeFromTheFirstChart(t *testing.T) {
 			r.awaitHealthy(len(all))
 		})
 		r.apply()
-		check.Equal(t, "data of the first chart's ConfigMap", r.Kubectl("get", "configmap", "klamm", "-n", kubetest.Namespace, "-o", "jsonpath={.data}"), "")
+		if !usesArgoCD() {
+			check.Equal(t, "data of the first chart's ConfigMap", oldConfiguration(), "")
+		}
 		l.finish()
+	}, firstChart)
+}
+
+// Only Helm can install that chart, so under Argo CD the upgrade also takes the release over.
+func TestUpgradeFromTheSecondChart(t *testing.T) {
+	r, ca := newRelease(t, secondChart), certstest.NewCA(t, "ca")
+	r.issue(ca, "klamm", "*."+nodesDomain, "klamm."+kubetest.Namespace+".svc.cluster.local")
+	r.flags = asFlags([]string{"tls.secretName=klamm-tls", "controllers.storage.volumes=2", noSettling})
+	r.mustHelm(append([]string{"install", "klamm", secondChart.chart(t), "--set=image.tag=" + secondChart.commit}, r.flags...)...)
+	l := r.startLoad(kgo.Dialer(dialTLS(ca)))
+	r.mustRefuse("cannot change", "quorum=split")
+	l.step("upgrade", func() {
+		before := r.uids()
+		r.oneAtATime(func() { r.applyReusingValues("image.tag=latest") })
+		r.mustHaveReplaced(before, r.names()...)
+		r.awaitHealthy(3)
 	})
+	if !usesArgoCD() {
+		l.step("rollback", func() {
+			r.oneAtATime(func() { r.rollBack(1) })
+			check.Contains(t, r.klamm("version"), secondChart.commit)
+		})
+	}
+	l.finish()
 }

@@ -109,7 +109,7 @@ func TestOnlyTheFirstInstallationFoundsACluster(t *testing.T) {
 	r.awaitProbe("klamm-controller-0", "only joins an existing quorum")
 
 	// Once the release and its claims are gone, the next installation is a first one again.
-	r.mustHelm("uninstall", "klamm", "--wait")
+	r.uninstall()
 	r.Kubectl("delete", "pvc", "--all")
 	r.Kubectl("wait", "--for=delete", "configmap/klamm-founded")
 	r.apply()

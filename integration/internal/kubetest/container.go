@@ -7,6 +7,7 @@ import (
 	"context"
 	"crypto/tls"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -67,10 +68,19 @@ type process struct {
 	enter []string // the words that run another command in the same environment
 }
 
+// errEnvironment marks a variable whose Secret or ConfigMap is missing. The kubelet waits for it.
+var errEnvironment = errors.New("cannot read a variable")
+
 // run runs the container as often as the restart policy says, and reports whether it succeeded.
 func (c *container) run(ctx context.Context) (ok bool, err error) {
 	for {
 		code, err := c.runOnce(ctx)
+		if errors.Is(err, errEnvironment) {
+			if !wait.Sleep(c.pod.terminating, time.Second) {
+				return false, nil
+			}
+			continue
+		}
 		c.update(ctx, func() { c.ready, c.state = false, manifest(`{"terminated": {"exitCode": %d}}`, code) })
 		if err != nil || c.init && code == 0 || c.pod.Spec.RestartPolicy == "Never" || !wait.Sleep(c.pod.terminating, time.Second) {
 			return err == nil && code == 0, err
@@ -131,7 +141,7 @@ func (c *container) prepare(ctx context.Context) (enter, command []string, err e
 	}
 	env, references, err := c.environment(ctx)
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, fmt.Errorf("%w: %w", errEnvironment, err)
 	}
 	args := image.Config.Cmd
 	if c.Args != nil {

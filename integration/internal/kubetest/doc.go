@@ -7,7 +7,8 @@
 //     files as a read-only root, its own network namespace and the pod's user. There are no cgroups,
 //     and a container restarts after a second, without back-off;
 //   - DNS, which has no cache (dns.go);
-//   - a provider of volumes, which every node can attach, and of load balancers (provider.go).
+//   - a provider of volumes, which every node can attach, and of load balancers (provider.go);
+//   - Argo CD, whose phases, waves, health checks and pruning follow its source (argocd.go).
 //
 // All of it lives in the network namespace of the test's process, on fixed addresses. The package's
 // TestMain must call harness.WithNetwork, and only one Cluster can run at a time.

@@ -135,7 +135,10 @@ func (p *pod) read(ctx context.Context, from projection, files map[string][]byte
 		maps.Copy(files, data)
 	}
 	for _, item := range s.Items {
-		if files[item.Path] = data[item.Key]; data[item.Key] == nil {
+		value, ok := data[item.Key]
+		if ok {
+			files[item.Path] = value
+		} else if !s.Optional {
 			return errors.Join(err, fmt.Errorf("%s has no key %s", s.Name, item.Key))
 		}
 	}
