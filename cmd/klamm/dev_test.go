@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -57,6 +58,15 @@ func startDev(t *testing.T, dir string, args ...string) devNode {
 	return n
 }
 
+// refusedStart runs a command that must not start a node, and stops one that starts anyway.
+func refusedStart(t *testing.T, command string) (code int, stderr string) {
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	defer cancel()
+	var errs strings.Builder
+	code = run(ctx, strings.Fields(command), io.Discard, zerolog.SyncWriter(&errs))
+	return code, errs.String()
+}
+
 // expect runs a command against the node, and checks its exit code and parts of its output.
 func (n devNode) expect(t *testing.T, wantCode int, command string, parts ...string) {
 	t.Helper()
@@ -89,7 +99,7 @@ func TestDevelopmentNodeAsksForItsRemoteDir(t *testing.T) {
 	n := startDev(t, dir, "--remote-dir", t.TempDir())
 	n.expect(t, 0, "topic create tiered -c remote.storage.enable=true")
 	n.stop()
-	code, _, errs := klamm("server", "--dev", "--listen", "localhost:0", "--data", dir)
+	code, errs := refusedStart(t, "server --dev --listen localhost:0 --data "+dir)
 	if code != 1 || !strings.Contains(errs, "--remote-dir") || strings.Contains(errs, "newer version") {
 		t.Errorf("got %d and %q, want 1 and the name of the flag", code, errs)
 	}
@@ -121,7 +131,7 @@ func TestDevelopmentConsoleDecodesWithARegistry(t *testing.T) {
 		"--schema-registry " + registry.URL:               "--schema-registry requires --dev and --console",
 		"--console localhost:0 --schema-registry nowhere": "--schema-registry",
 	} {
-		code, _, errs := klamm(strings.Fields("server --dev --listen localhost:0 --data " + t.TempDir() + " " + args)...)
+		code, errs := refusedStart(t, "server --dev --listen localhost:0 --data "+t.TempDir()+" "+args)
 		if code != 2 || !strings.Contains(errs, want) {
 			t.Errorf("%s: got %d and %q, want 2 and %q", args, code, errs, want)
 		}
