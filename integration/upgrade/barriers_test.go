@@ -38,9 +38,7 @@ func TestMixedKafkaLoadsGroupsAroundBarriers(t *testing.T) {
 	w := newWorld(t, harness.StartSplit(t, kinds(1, harness.Klamm), []harness.Kind{harness.Klamm, harness.Kafka, harness.Klamm}, groupSettings(3)...))
 	w.Create("t", 1)
 	mustLoadAroundBarriers(w, true)
-	for _, line := range coordinatorFailure.FindAllString(w.Node(2).Log(), 10) {
-		t.Errorf("Kafka logged: %s", line)
-	}
+	expectNoCoordinatorFailure(t, w.Node(2))
 }
 
 // mustLoadAroundBarriers has broker 1 write state between barriers, and reads it from broker 2.

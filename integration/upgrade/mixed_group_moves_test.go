@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
@@ -49,13 +50,21 @@ func TestMixedGroupsMoveBetweenKinds(t *testing.T) {
 		}
 	}
 	verifyReplicas(newWorld(t, c), protocol.OffsetsTopic, protocol.ShareGroupStateTopic)
-	for _, line := range coordinatorFailure.FindAllString(c.Node(1).Log(), 10) {
-		t.Errorf("Kafka logged: %s", line)
-	}
+	expectNoCoordinatorFailure(t, c.Node(1))
 }
 
 // coordinatorFailure matches what Kafka logs when it cannot load or replay a record.
 var coordinatorFailure = regexp.MustCompile(`(?m)^.*(Failed to load|[Rr]eplaying record|[Uu]nknown record|Deserialization|Illegal(State|Argument)Exception|NullPointerException).*$`)
+
+func expectNoCoordinatorFailure(t *testing.T, kafka *harness.Node) {
+	t.Helper()
+	for _, line := range coordinatorFailure.FindAllString(kafka.Log(), 10) {
+		// The tests move leaders, and Kafka logs this if it is still loading the partition then.
+		if !strings.Contains(line, "because the partition is not online or is no longer the leader") {
+			t.Errorf("Kafka logged: %s", line)
+		}
+	}
+}
 
 // createCoordinatorTopics has both internal topics created by their first use.
 func createCoordinatorTopics(w *harness.World) {
