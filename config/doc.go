@@ -11,7 +11,8 @@
 //
 // Load reads the static configuration once, at startup:
 //
-//  1. merge the file, KAFKA_* variables and overrides (environment.go);
+//  1. merge the file, KAFKA_* variables and overrides (environment.go), and fit
+//     the container image's defaults to them (image.go);
 //  2. resolve references to config providers (providers.go);
 //  3. check every value and fill Config (reader.go, node_values.go);
 //  4. report each key that has no effect (classify.go), and refuse those
@@ -22,7 +23,8 @@
 // cannot resolve, and warns of repeated keys.
 //
 // The package reads the configuration file and the files of providers, and
-// checks whether oddly spelled log directories exist (spelling.go). It writes
+// checks whether oddly spelled log directories exist (spelling.go). In the
+// container image, it also looks at the mounts and the data directory. It writes
 // nothing, starts no goroutine and has no state.
 //
 // Start reading at Key, then Layers, then Load.

@@ -20,6 +20,7 @@ const (
 	envLine     = -1
 	bitnamiLine = -2 // from a KAFKA_CFG_ variable
 	derivedLine = -3 // listeners, derived from KAFKA_ADVERTISED_LISTENERS
+	imageLine   = -4 // a default of the container image
 )
 
 // bitnamiPrefix starts the keys of KAFKA_CFG_ variables, which Bitnami's image reads.

@@ -31,15 +31,18 @@ func Load(path string, env, overrides []string) (*Config, error) {
 	if _, err := starttopics.FromEnvironment(env); err != nil {
 		return nil, err
 	}
-	props = append(props, environmentFor(props, env, overrides)...)
+	var flags []properties.Property
 	for _, override := range overrides {
 		key, value, ok := strings.Cut(override, "=")
 		if !ok || key == "" {
 			return nil, fmt.Errorf("--override %s: expected KEY=VALUE", HideSecrets(override))
 		}
-		props = append(props, properties.Property{Key: key, Value: value})
+		flags = append(flags, properties.Property{Key: key, Value: value})
 	}
-	return ParseWithEnv(path, props, env)
+	if hasImageDefaults(props) {
+		return loadImage("/", path, props, env, append(environmentFor(nil, env, overrides), flags...))
+	}
+	return ParseWithEnv(path, slices.Concat(props, environmentFor(props, env, overrides), flags), env)
 }
 
 // Parse builds a configuration from properties. The last of equal keys wins. A

@@ -94,6 +94,8 @@ func (r *reader) source(key string) string {
 		return envName(bitnamiPrefix + key)
 	case p.Line == derivedLine:
 		return "(derived from KAFKA_ADVERTISED_LISTENERS) " + key
+	case p.Line == imageLine:
+		return "(chosen by the image) " + key
 	case p.Line == 0:
 		return "--override " + key
 	}

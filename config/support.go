@@ -83,6 +83,7 @@ var klammKeys = []Key{
 	{Name: "klamm.scrub.bytes.per.second", Type: Long, Default: "8388608", Valid: atLeast(0), Support: honoured, Doc: "The rate at which the scrub reads each log directory. 0 turns it off."},
 	{Name: "klamm.scrub.interval.ms", Type: Long, Default: "604800000", Valid: atLeast(100), Support: honoured, Doc: "The pause between two passes of the scrub, which checks all segments for damage."},
 	{Name: "klamm.format.empty.dirs", Type: Boolean, Default: "false", Support: honoured, Doc: "Whether CLUSTER_ID also formats an empty directory beside one in use. Set it only where a volume cannot fail to be mounted."},
+	{Name: imageDefaultsKey, Type: Boolean, Default: "false", Support: honoured, Doc: "Marks the container image's own files, whose settings adapt to the container's variables and mounts (docs/containers.md)."},
 	{Name: "klamm.quorum.controllers", Type: List, Support: honoured, Doc: "All controllers, as ID@HOST:PORT. They found a dynamic quorum, and a new or wiped one becomes a voter by itself."},
 	{Name: "klamm.quorum.founded.file", Type: String, Support: honoured, Doc: "A file outside the data volumes that klamm.quorum.controllers create once they have a quorum. While it exists, an empty controller only joins."},
 	{Name: "klamm.quorum.founded.file.create", Type: Boolean, Default: "true", Support: honoured, Doc: "Whether the controllers create klamm.quorum.founded.file. Turn it off only if the platform provides the file."},

@@ -1,0 +1,185 @@
+package config
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/klamm/klamm/config/properties"
+)
+
+// This file adapts the container image's defaults to the variables and mounts of a file that was
+// written for the image of Apache Kafka, Confluent or Bitnami.
+
+// imageDefaultsKey marks a file as the image's defaults.
+const imageDefaultsKey = "klamm.image.defaults"
+
+// The directories of Bitnami's image.
+const (
+	bitnamiData   = "/bitnami/kafka/data"
+	bitnamiConfig = "/bitnami/kafka/config/server.properties"
+)
+
+func hasImageDefaults(file []properties.Property) bool {
+	return slices.ContainsFunc(file, func(p properties.Property) bool {
+		return p.Key == imageDefaultsKey && strings.EqualFold(trim(p.Value), "true")
+	})
+}
+
+// imageSettings are the properties of a container while they are completed.
+type imageSettings struct {
+	// root is the container's root directory, which tests replace.
+	root string
+	// given holds what variables and overrides set. It takes precedence over defaults.
+	given    map[string]properties.Property
+	defaults map[string]string
+	// dataDir is the image's own log directory.
+	dataDir  string
+	warnings []Warning
+}
+
+// loadImage builds the configuration of a container from the image's file and what the user has given.
+func loadImage(root, path string, file []properties.Property, env []string, given []properties.Property) (*Config, error) {
+	s := &imageSettings{root: root, given: make(map[string]properties.Property), defaults: make(map[string]string)}
+	for _, p := range file {
+		s.defaults[p.Key] = p.Value
+	}
+	for _, p := range given {
+		s.given[p.Key] = p
+	}
+	s.dataDir = s.defaults["log.dirs"]
+	if _, err := os.Stat(filepath.Join(root, bitnamiConfig)); err == nil {
+		return nil, fmt.Errorf("klamm does not read %s; mount that file as /mnt/shared/config/server.properties instead", bitnamiConfig)
+	}
+	if s.defaults["process.roles"] != "" && !s.has("process.roles") {
+		if err := s.completeSingleNode(); err != nil {
+			return nil, err
+		}
+	}
+	s.useBitnamisVolume()
+	s.useInitialControllers()
+	s.fitInternalTopics()
+
+	var props []properties.Property
+	for _, key := range slices.Sorted(maps.Keys(s.defaults)) {
+		props = append(props, properties.Property{Key: key, Value: s.defaults[key], Line: imageLine})
+	}
+	for _, key := range slices.Sorted(maps.Keys(s.given)) {
+		props = append(props, s.given[key])
+	}
+	c, err := ParseWithEnv(path, props, env)
+	if err != nil {
+		return nil, err
+	}
+	c.Warnings = append(c.Warnings, s.warnings...)
+	return c, nil
+}
+
+func (s *imageSettings) has(key string) bool {
+	_, ok := s.given[key]
+	return ok
+}
+
+// text returns the value in effect, without Kafka's default.
+func (s *imageSettings) text(key string) string {
+	if p, ok := s.given[key]; ok {
+		return trim(p.Value)
+	}
+	return s.defaults[key]
+}
+
+// change replaces the value in effect. Messages still name the variable that had set it.
+func (s *imageSettings) change(key, value string) {
+	p, ok := s.given[key]
+	if !ok {
+		s.defaults[key] = value
+		return
+	}
+	p.Value = value
+	s.given[key] = p
+}
+
+// source names the variable or flag that sets a key.
+func (s *imageSettings) source(key string) string {
+	return (&reader{values: s.given}).source(key)
+}
+
+// ignore drops a variable with a warning.
+func (s *imageSettings) ignore(key, reason string) {
+	s.warnings = append(s.warnings, Warning{key, s.source(key) + ": ignored: " + reason})
+	delete(s.given, key)
+}
+
+// dataDirIsUsed reports whether the image's own directory holds anything, or cannot be read.
+func (s *imageSettings) dataDirIsUsed() bool {
+	entries, err := os.ReadDir(filepath.Join(s.root, s.dataDir))
+	if err != nil {
+		return !os.IsNotExist(err)
+	}
+	return slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() != "lost+found" })
+}
+
+// useBitnamisVolume puts the data of a new node on a volume that is mounted where Bitnami's image
+// has its data. Earlier releases ignored that volume, so data in the image's own directory stays there.
+func (s *imageSettings) useBitnamisVolume() {
+	mounts, _ := os.ReadFile(filepath.Join(s.root, "/proc/self/mountinfo")) // a system without it runs no containers
+	mounted := false
+	for line := range strings.Lines(string(mounts)) {
+		const mountPoint = 4
+		fields := strings.Fields(line)
+		mounted = mounted || len(fields) > mountPoint && strings.HasPrefix(bitnamiData+"/", fields[mountPoint]+"/")
+	}
+	switch {
+	case !mounted || s.has("log.dirs"):
+	case s.dataDirIsUsed():
+		text := fmt.Sprintf("the volume for %s is not used, because this node has its data in %s; to keep the data when the container is removed, stop the node and move it there", bitnamiData, s.dataDir)
+		s.warnings = append(s.warnings, Warning{"log.dirs", text})
+	default:
+		s.defaults["log.dirs"] = bitnamiData
+	}
+}
+
+// useInitialControllers lets the controllers in Bitnami's KAFKA_INITIAL_CONTROLLERS manage their own
+// votes. It drops their directory IDs, with which a wiped disk could take a voter's place.
+func (s *imageSettings) useInitialControllers() {
+	const key = "initial.controllers"
+	initial := splitList(s.text(key))
+	if len(initial) == 0 || s.text("controller.quorum.voters") != "" || s.has("klamm.quorum.controllers") {
+		return
+	}
+	for i, entry := range initial {
+		if _, err := ParseVoter(entry); err != nil && strings.Contains(entry, ":") {
+			initial[i] = entry[:strings.LastIndex(entry, ":")]
+		}
+	}
+	s.defaults["klamm.quorum.controllers"] = strings.Join(initial, ",")
+	delete(s.given, key)
+}
+
+// internalTopicKeys are the keys that must be 1 for a single broker to have the internal topics.
+var internalTopicKeys = []string{
+	"offsets.topic.replication.factor",
+	"transaction.state.log.replication.factor", "transaction.state.log.min.isr",
+	"share.coordinator.state.topic.replication.factor", "share.coordinator.state.topic.min.isr",
+}
+
+// fitInternalTopics gives the internal topics one replica on a broker that is the only controller.
+// Other brokers may join it, so that also needs a sign that one replica is enough: the offsets topic
+// has one, or the variables are those of Bitnami's image, whose default is one.
+func (s *imageSettings) fitInternalTopics() {
+	roles := splitList(s.text("process.roles"))
+	controllers := splitList(cmp.Or(s.text("controller.quorum.voters"), s.text("klamm.quorum.controllers")))
+	if !slices.Contains(roles, "broker") || !slices.Contains(roles, "controller") || len(controllers) != 1 {
+		return
+	}
+	replicas := s.text(internalTopicKeys[0])
+	if replicas == "1" || replicas == "" && s.given["process.roles"].Line == bitnamiLine {
+		for _, key := range internalTopicKeys {
+			s.defaults[key] = "1"
+		}
+	}
+}
