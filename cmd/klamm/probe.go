@@ -17,6 +17,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/klamm/klamm/cmd/internal/metricsport"
 	"github.com/klamm/klamm/internal/base/termsafe"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/telemetry"
@@ -115,7 +116,7 @@ func runProbe(cmd *cobra.Command, args []string, flags probeFlags) error {
 
 // probeURL returns the scheme and host that the argument or the node's variables name.
 func probeURL(args []string) (*url.URL, error) {
-	scheme, address := "http", cmp.Or(strings.TrimSpace(os.Getenv(metricsListenerVariable)), defaultMetricsListener)
+	scheme, address := "http", cmp.Or(metricsport.Actual(strings.TrimSpace(os.Getenv(metricsListenerVariable))), defaultMetricsListener)
 	if len(args) > 0 {
 		address = strings.TrimSuffix(args[0], "/")
 		if given, rest, ok := strings.Cut(address, "://"); ok {

@@ -6,6 +6,7 @@ import (
 	"net"
 
 	"github.com/klamm/klamm/broker"
+	"github.com/klamm/klamm/cmd/internal/metricsport"
 	"github.com/klamm/klamm/cmd/node/internal/quorum"
 	"github.com/klamm/klamm/internal/host"
 )
@@ -26,10 +27,13 @@ func (n *node) serveMetrics(ctx context.Context) (*host.Stage, error) {
 	quorumMetrics := &quorum.Metrics{Node: &n.Node, Member: n.quorumMember}
 	quorumMetrics.Register(m)
 
-	var lc net.ListenConfig
-	ln, err := lc.Listen(ctx, "tcp", address)
+	ln, moved, err := metricsport.Listen(ctx, address, n.Config.Value("klamm.image.defaults").Bool)
 	if err != nil {
 		return nil, fmt.Errorf("%s: klamm.metrics.listener: %w", n.Config.File, err)
+	}
+	if moved {
+		n.Log.Warn().Stringer("listener", ln.Addr()).
+			Msg("another process has the image's metrics port, so this node serves its metrics on another one; set KAFKA_KLAMM_METRICS_LISTENER to choose it")
 	}
 	serve := m.Serve
 	if config := n.Security.MetricsTLS(); config != nil {
