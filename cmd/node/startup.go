@@ -37,8 +37,8 @@ func (n *node) runWithStartupLimit(ctx context.Context, begin time.Time) error {
 
 // brokerReady ends the start of a broker, once its listeners accept connections.
 func (n *node) brokerReady() {
-	// Testcontainers waits for the second sentence, which Kafka logs.
-	n.Log.Info().Msg("the broker accepts connections. Transitioning from RECOVERY to RUNNING")
+	// Testcontainers waits for the second or the third sentence, which Kafka logs.
+	n.Log.Info().Msg("the broker accepts connections. Transitioning from RECOVERY to RUNNING. Kafka Server started")
 	n.markReady()
 }
 

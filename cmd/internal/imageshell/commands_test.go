@@ -1,0 +1,64 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func runCommand(input string, words ...string) (output string, status int) {
+	var out strings.Builder
+	status = run(words[0], words[1:], streams{strings.NewReader(input), &out, &out})
+	return out.String(), status
+}
+
+func TestCommandsDoWhatTheModulesNeed(t *testing.T) {
+	for _, c := range []struct {
+		words       []string
+		input, want string
+		status      int
+	}{
+		{words: []string{"sh", "-c", `echo "$0 $1 $((1 + 2))"`, "name", "first"}, want: "name first 3\n"},
+		{words: []string{"bash", "-ec", "false; echo on"}, status: 1},
+		{words: []string{"sh"}, input: "list=a,b,\necho ${list%,}; exit 7", want: "a,b\n", status: 7},
+		{words: []string{"awk", "{print $2}"}, input: "  0: 0000:2385 0\nshort\n", want: "0000:2385\n\n"},
+		{words: []string{"cat"}, input: "no newline", want: "no newline"},
+		{words: []string{"cut", "-d ", "-f1"}, input: "10.0.0.2 10.0.1.2\nalone\n", want: "10.0.0.2\nalone\n"},
+		{words: []string{"grep", "-i", ":238a"}, input: "0:2385\n0:238A\n", want: "0:238A\n"},
+		{words: []string{"grep", "--", "--add-scram"}, input: "exit\n", status: 1},
+		{words: []string{"grep", "-qF", "a.b"}, input: "a.b\n"},
+		{words: []string{"sleep", "0.001"}},
+	} {
+		if got, status := runCommand(c.input, c.words...); got != c.want || status != c.status {
+			t.Errorf("%q printed %q and exited with %d, want %q and %d", c.words, got, status, c.want, c.status)
+		}
+	}
+}
+
+func TestCommandsRefuseWhatTheyCannotDo(t *testing.T) {
+	for _, words := range []string{
+		"awk", "awk {print}", "cat -n", "cut -f1,2", "cut -c1", "grep a.b", "grep -v a", "grep a b c", "hostname -f", "sed s/a/b/", "sed -i /^a/d file", "sleep 1m", "sleep NaN",
+	} {
+		if got, status := runCommand("", strings.Fields(words)...); status != 2 || !strings.Contains(got, "supports only") {
+			t.Errorf("%s printed %q and exited with %d", words, got, status)
+		}
+	}
+}
+
+func TestSedDeletesLinesAndKeepsTheFileExecutable(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "configure")
+	if err := os.WriteFile(path, []byte("first\nensure ZOOKEEPER\nlast\n"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if out, status := runCommand("", "sed", "-i", "/ZOOKEEPER/d", path); status != 0 {
+		t.Fatal(out)
+	}
+	info, err := os.Stat(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if text, _ := runCommand("", "cat", path); text != "first\nlast\n" || info.Mode() != 0o700 {
+		t.Errorf("the file has mode %v and holds %q", info.Mode(), text)
+	}
+}
