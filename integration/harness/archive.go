@@ -8,12 +8,12 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/libraries"
 )
 
 // Unpacked returns a cached directory with the contents of a tar archive. The pin file has the
@@ -21,17 +21,16 @@ import (
 func Unpacked(t *testing.T, pin string) string {
 	t.Helper()
 	dir, pin := filepath.Split(pin)
-	archive := &Language{dir: "archive", pins: []string{pin}, install: func(t *testing.T, from, to string) {
-		text := check.ReadFile(t, filepath.Join(from, pin))
+	return libraries.Cached(t, "archive", dir, []string{pin}, func(to string) {
+		text := check.ReadFile(t, filepath.Join(dir, pin))
 		want, url, _ := strings.Cut(strings.TrimSpace(string(text)), " ")
 		path := filepath.Join(t.TempDir(), "archive")
 		if sum, err := download(url, path); err != nil || sum != want {
 			t.Fatalf("download %s: SHA-256 %s, want %s: %v", url, sum, want, err)
 		}
 		check.NoError(t, os.MkdirAll(to, 0o755))
-		command(t, exec.Command("tar", "-xf", path, "-C", to), "apt-get install tar")
-	}}
-	return archive.installed(t, dir)
+		check.Output(t, "", "tar", "-xf", path, "-C", to)
+	})
 }
 
 func download(url, path string) (sum string, err error) {
