@@ -17,7 +17,7 @@ FUZZTIME ?= 20s
 SEEDS ?= 10000
 SCENARIO ?= stated
 TARGETS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
-FORMATS ?= archive deb image
+FORMATS ?= archive deb image testcontainers
 DIST ?= dist
 # make lint vets everything, so the tests need not do it again for each kind of build.
 TEST := $(GO) test -vet=off
@@ -77,7 +77,7 @@ compat: build ## the Go API and a rolling upgrade, against each release
 	$(INTEGRATION) -parallel 4 ./integration/upgrade -run '^TestRelease'
 
 # Each part fails if it takes longer than 40 minutes. docs/testing.md says what it guards.
-FEATURES := backup clients failover groups install limits operations quorum regressions replication security storage tiering transactions upgrade
+FEATURES := backup clients containers failover groups install limits operations quorum regressions replication security storage tiering transactions upgrade
 SIM_PARTS := sim-1 sim-2 sim-pairs sim-tiered sim-backup mutations
 KUBERNETES_PARTS := kubernetes-1 kubernetes-2 kubernetes-3 argocd-1 argocd-2 argocd-3
 PARTS ?= packages $(SIM_PARTS) nemesis-1 nemesis-2 nemesis-controls $(FEATURES) $(KUBERNETES_PARTS) rates production tiered mixed franz stops stress
@@ -121,8 +121,11 @@ soak-nemesis-1 soak-nemesis-2 soak-nemesis-controls: build
 	$(SOAK) -v ./integration/nemesis -scenario $(SCENARIO)
 
 ON_STORES := backup tiering
-$(addprefix soak-,$(filter-out $(ON_STORES),$(FEATURES))): soak-%: build
+$(addprefix soak-,$(filter-out containers $(ON_STORES),$(FEATURES))): soak-%: build
 	$(SOAK) -parallel 3 -skip '$(QUIET)' ./integration/$*
+
+soak-containers: build
+	@programs=$$(scripts/programs docker-compose) && PATH="$$PATH:$$programs" $(SOAK) -v -parallel 3 ./integration/containers
 
 # The first run has directories as buckets, and includes the tests that start a server of their own.
 $(addprefix soak-,$(ON_STORES)): soak-%: build

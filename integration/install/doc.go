@@ -1,11 +1,9 @@
 // Package install tests klamm as users install and deploy it. The tests need root, for their
 // namespaces.
 //
-// Files without a prefix test what make dist and go install produce, and run only in make soak. No
-// container engine is involved: container_test.go unpacks the image and runs its entry point as its
-// user, in a network namespace and with the image as the root directory. The Compose tests start
-// such containers from the configuration that docker-compose renders. The Helm tests only render the
-// chart, and run in the gate; integration/kubernetes runs it.
+// Files without a prefix test what make dist and go install produce, and run only in make soak.
+// integration/containers runs the images. The Helm tests only render the chart, and run in the gate;
+// integration/kubernetes runs it.
 //
 // The containers files test clusters with wildcard binds, the same ports on every host, and port
 // mappings that can misroute, stall and slow down connections. They also run the commands of the
