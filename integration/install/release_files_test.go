@@ -19,6 +19,7 @@ func TestReleaseFilesHaveNoticesAndNoDanglingLinks(t *testing.T) {
 	archive, deb := t.TempDir(), t.TempDir()
 	check.Output(t, "", "tar", "-C", archive, "-xzf", artifact(".tar.gz"))
 	check.Output(t, "", harness.Need(t, "dpkg-deb", "apt-get install dpkg"), "--extract", artifact(".deb"), deb)
+	testcontainers := filepath.Join(os.Getenv(distVariable), "klamm_testcontainers_linux_"+runtime.GOARCH+".oci.tar")
 	for _, release := range []struct {
 		name, root, binary, notices string
 		more                        []string
@@ -26,6 +27,7 @@ func TestReleaseFilesHaveNoticesAndNoDanglingLinks(t *testing.T) {
 		{"archive", filepath.Join(archive, "klamm_linux_"+runtime.GOARCH), "klamm", "THIRD-PARTY-NOTICES.txt", nil},
 		{"deb", deb, "usr/bin/klamm", "usr/share/doc/klamm/copyright", nil},
 		{"image", harness.UnpackImage(t, artifact(".oci.tar")).Root, "usr/bin/klamm", "usr/share/doc/klamm/THIRD-PARTY-NOTICES.txt", []string{"certdata.txt"}},
+		{"testcontainers", harness.UnpackImage(t, testcontainers).Root, "usr/libexec/imageshell", "usr/share/doc/klamm/THIRD-PARTY-NOTICES.txt", []string{"mvdan.cc/sh"}},
 	} {
 		t.Run(release.name, func(t *testing.T) {
 			expectSymlinkTargets(t, release.root)
