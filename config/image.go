@@ -18,11 +18,8 @@ import (
 // imageDefaultsKey marks a file as the image's defaults.
 const imageDefaultsKey = "klamm.image.defaults"
 
-// The directories of Bitnami's image.
-const (
-	bitnamiData   = "/bitnami/kafka/data"
-	bitnamiConfig = "/bitnami/kafka/config/server.properties"
-)
+// bitnamiConfig is where Bitnami's image expects a mounted file.
+const bitnamiConfig = "/bitnami/kafka/config/server.properties"
 
 func hasImageDefaults(file []properties.Property) bool {
 	return slices.ContainsFunc(file, func(p properties.Property) bool {
@@ -38,8 +35,10 @@ type imageSettings struct {
 	given    map[string]properties.Property
 	defaults map[string]string
 	// dataDir is the image's own log directory.
-	dataDir  string
-	warnings []Warning
+	dataDir string
+	// fromZooKeeper is set for a single node whose variables name a ZooKeeper.
+	fromZooKeeper bool
+	warnings      []Warning
 }
 
 // loadImage builds the configuration of a container from the image's file and what the user has given.
@@ -60,8 +59,11 @@ func loadImage(root, path string, file []properties.Property, env []string, give
 			return nil, err
 		}
 	}
-	s.useBitnamisVolume()
+	if err := s.chooseDataDir(); err != nil {
+		return nil, err
+	}
 	s.useInitialControllers()
+	s.completeBitnamisQuorum()
 	s.fitInternalTopics()
 
 	var props []properties.Property
@@ -114,35 +116,6 @@ func (s *imageSettings) ignore(key, reason string) {
 	delete(s.given, key)
 }
 
-// dataDirIsUsed reports whether the image's own directory holds anything, or cannot be read.
-func (s *imageSettings) dataDirIsUsed() bool {
-	entries, err := os.ReadDir(filepath.Join(s.root, s.dataDir))
-	if err != nil {
-		return !os.IsNotExist(err)
-	}
-	return slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() != "lost+found" })
-}
-
-// useBitnamisVolume puts the data of a new node on a volume that is mounted where Bitnami's image
-// has its data. Earlier releases ignored that volume, so data in the image's own directory stays there.
-func (s *imageSettings) useBitnamisVolume() {
-	mounts, _ := os.ReadFile(filepath.Join(s.root, "/proc/self/mountinfo")) // a system without it runs no containers
-	mounted := false
-	for line := range strings.Lines(string(mounts)) {
-		const mountPoint = 4
-		fields := strings.Fields(line)
-		mounted = mounted || len(fields) > mountPoint && strings.HasPrefix(bitnamiData+"/", fields[mountPoint]+"/")
-	}
-	switch {
-	case !mounted || s.has("log.dirs"):
-	case s.dataDirIsUsed():
-		text := fmt.Sprintf("the volume for %s is not used, because this node has its data in %s; to keep the data when the container is removed, stop the node and move it there", bitnamiData, s.dataDir)
-		s.warnings = append(s.warnings, Warning{"log.dirs", text})
-	default:
-		s.defaults["log.dirs"] = bitnamiData
-	}
-}
-
 // useInitialControllers lets the controllers in Bitnami's KAFKA_INITIAL_CONTROLLERS manage their own
 // votes. It drops their directory IDs, with which a wiped disk could take a voter's place.
 func (s *imageSettings) useInitialControllers() {
@@ -160,6 +133,22 @@ func (s *imageSettings) useInitialControllers() {
 	delete(s.given, key)
 }
 
+// hasBitnamisRoles reports whether the variables were written for Bitnami's image.
+func (s *imageSettings) hasBitnamisRoles() bool { return s.given["process.roles"].Line == bitnamiLine }
+
+func (s *imageSettings) isCombined() bool {
+	roles := splitList(s.text("process.roles"))
+	return slices.Contains(roles, "broker") && slices.Contains(roles, "controller")
+}
+
+// completeBitnamisQuorum makes a node that names no controllers its own only voter, as that image does.
+func (s *imageSettings) completeBitnamisQuorum() {
+	named := s.text("controller.quorum.voters") + s.text("controller.quorum.bootstrap.servers") + s.text("klamm.quorum.controllers")
+	if controller, ok := s.controllerListener(); ok && named == "" && s.hasBitnamisRoles() && s.isCombined() {
+		s.voteAlone(controller)
+	}
+}
+
 // internalTopicKeys are the keys that must be 1 for a single broker to have the internal topics.
 var internalTopicKeys = []string{
 	"offsets.topic.replication.factor",
@@ -171,13 +160,12 @@ var internalTopicKeys = []string{
 // Other brokers may join it, so that also needs a sign that one replica is enough: the offsets topic
 // has one, or the variables are those of Bitnami's image, whose default is one.
 func (s *imageSettings) fitInternalTopics() {
-	roles := splitList(s.text("process.roles"))
 	controllers := splitList(cmp.Or(s.text("controller.quorum.voters"), s.text("klamm.quorum.controllers")))
-	if !slices.Contains(roles, "broker") || !slices.Contains(roles, "controller") || len(controllers) != 1 {
+	if !s.isCombined() || len(controllers) != 1 {
 		return
 	}
 	replicas := s.text(internalTopicKeys[0])
-	if replicas == "1" || replicas == "" && s.given["process.roles"].Line == bitnamiLine {
+	if replicas == "1" || replicas == "" && s.hasBitnamisRoles() {
 		for _, key := range internalTopicKeys {
 			s.defaults[key] = "1"
 		}

@@ -142,7 +142,61 @@ func TestTheImageFitsItsDefaultsToTheContainer(t *testing.T) {
 		{
 			name: "data beside Bitnami's volume", variables: bitnamiKRaft + "KAFKA_CFG_CONTROLLER_QUORUM_VOTERS=0@a:9093",
 			files: map[string]string{mountInfo: mountsAt("/bitnami"), "var/lib/kafka/data/orders-0/0.log": ""},
-			want:  []string{"dirs [/var/lib/kafka/data]", "the volume for /bitnami/kafka/data is not used"},
+			want:  []string{"dirs [/var/lib/kafka/data]", "the volume at /bitnami is not used"},
+		},
+		{
+			name: "data in both places", variables: bitnamiKRaft,
+			files: map[string]string{mountInfo: mountsAt("/bitnami"), earlierData: "", "bitnami/kafka/data/meta.properties": ""},
+			want:  []string{"error: both /var/lib/kafka/data and /bitnami/kafka/data hold data; set KAFKA_LOG_DIRS"},
+		},
+		{
+			name: "one Bitnami node without voters", variables: bitnamiKRaft,
+			want: []string{"voters [0@localhost:9093]", "internal [1 1 1 1 1]; 0 warnings"},
+		},
+		{
+			name: "another node without voters", variables: apacheKRaft,
+			want: []string{"error: ", "no controllers are configured"},
+		},
+		{
+			name: "voters without roles", variables: "KAFKA_CFG_NODE_ID=0 KAFKA_CFG_CONTROLLER_QUORUM_VOTERS=0@a:9093,1@b:9093",
+			want: []string{"error: KAFKA_CFG_CONTROLLER_QUORUM_VOTERS lists several nodes", "set KAFKA_CFG_PROCESS_ROLES"},
+		},
+		{
+			name: "Apache's default directory", files: map[string]string{mountInfo: mountsAt("/tmp/kraft-combined-logs")},
+			want: []string{"dirs [/tmp/kraft-combined-logs]", "0 warnings"},
+		},
+		{name: "scratch space", files: map[string]string{mountInfo: mountsAt("/tmp")}, want: []string{"dirs [/var/lib/kafka/data]", "0 warnings"}},
+		{
+			name: "wurstmeister's volume", variables: "KAFKA_ZOOKEEPER_CONNECT=zk:2181", files: map[string]string{mountInfo: mountsAt("/kafka")},
+			want: []string{"dirs [/kafka/kafka-logs]"},
+		},
+		{
+			name: "a volume for log.dir", variables: "KAFKA_LOG_DIR=/data/kafka", files: map[string]string{mountInfo: mountsAt("/data")},
+			want: []string{"dirs [/data/kafka]", "0 warnings"},
+		},
+		{
+			name: "log.dir without a volume", variables: "KAFKA_LOG_DIR=/data/kafka",
+			want: []string{"dirs [/var/lib/kafka/data]", "KAFKA_LOG_DIR: ignored: the data is in /var/lib/kafka/data"},
+		},
+		{
+			name: "log.dirs beside the volume", variables: "KAFKA_LOG_DIRS=/data", files: map[string]string{mountInfo: mountsAt("/bitnami")},
+			want: []string{"dirs [/data]", "the volume at /bitnami is not used, because this node has its data in /data"},
+		},
+		{
+			name: "log.dirs on the volume", variables: "KAFKA_LOG_DIRS=/bitnami/logs", files: map[string]string{mountInfo: mountsAt("/bitnami")},
+			want: []string{"dirs [/bitnami/logs]", "0 warnings"},
+		},
+		{
+			name:      "a quorum that an earlier release ignored",
+			variables: "KAFKA_LOG_DIRS=/data KAFKA_CFG_NODE_ID=0 KAFKA_CFG_CONTROLLER_QUORUM_VOTERS=0@localhost:9093 KAFKA_CFG_METADATA_LOG_DIR=/meta",
+			files:     map[string]string{"data/meta.properties": "node.id=1\n"},
+			want:      []string{"node 1 ", "voters [1@localhost:9093]", "KAFKA_CFG_METADATA_LOG_DIR: ignored: this is node 1, which has its data in /data"},
+		},
+		{
+			name:      "a restart with the variables of the first start",
+			variables: "KAFKA_CFG_NODE_ID=0 KAFKA_CFG_CONTROLLER_QUORUM_VOTERS=0@localhost:9093 KAFKA_CFG_METADATA_LOG_DIR=/meta",
+			files:     map[string]string{earlierData: "node.id=0\n", "meta/meta.properties": "node.id=0\n"},
+			want:      []string{"node 0 ", "0 warnings"},
 		},
 		{
 			name: "Bitnami's mounted file", files: map[string]string{bitnamiConfig: ""},

@@ -1,6 +1,9 @@
 package main
 
 import (
+	"errors"
+	"fmt"
+	"io/fs"
 	"os"
 	"strings"
 
@@ -73,6 +76,9 @@ func formatFromEnvironment(cfg *config.Config, log zerolog.Logger) error {
 	dirs, err := offline.Format(cfg, opts)
 	for _, dir := range dirs {
 		log.Info().Str("dir", dir.Path).Str("variable", variable).Str("cluster_id", id).Msg("formatted an empty directory")
+	}
+	if errors.Is(err, fs.ErrPermission) {
+		return fmt.Errorf("%w; klamm runs as user %d, so give that user the directory, or run the container as its owner", err, os.Getuid())
 	}
 	return asUsage(err)
 }

@@ -23,6 +23,7 @@ func TestVendorsFilesWorkWithOnlyTheImageChanged(t *testing.T) {
 		{file: "confluent-three", bootstrap: "localhost:19092", replicas: 3},
 		{file: "confluent-zookeeper", bootstrap: "localhost:9092", replicas: 1, hasVolumes: true},
 		{file: "bitnami-single", bootstrap: containerOf("kafka") + ":9092", replicas: 1, hasVolumes: true},
+		{file: "bitnami-without-voters", bootstrap: containerOf("kafka") + ":9092", replicas: 1, hasVolumes: true},
 		{file: "bitnami-three", bootstrap: containerOf("kafka-0") + ":9092", replicas: 3, hasVolumes: true},
 		{file: "bitnami-dynamic", bootstrap: containerOf("kafka-0") + ":9092", replicas: 3, hasVolumes: true},
 		{file: "bitnami-zookeeper", bootstrap: containerOf("kafka") + ":9092", replicas: 1, hasVolumes: true},
@@ -52,5 +53,5 @@ func TestUpgradeKeepsDataThatIsNotOnBitnamisVolume(t *testing.T) {
 	p.image, p.bootstrap = image, containerOf("kafka")+":9092"
 	p.up()
 	p.use("after the upgrade")
-	check.Contains(t, p.Log(containerOf("kafka")), "the volume for /bitnami/kafka/data is not used")
+	check.Contains(t, p.Log(containerOf("kafka")), "the volume at /bitnami is not used")
 }

@@ -26,9 +26,9 @@ func production(binary, version string) *flavour {
 	l.dirs(0o755, 0, "etc", "etc/klamm", "etc/ssl", "etc/ssl/certs", "usr", "usr/bin", "var", "var/lib")
 	l.dirs(0o1777, 0, "tmp")
 	// A new volume takes the owner of its mount point. klamm's Compose files mount one at shared, and
-	// the other places are those of Bitnami's image and of Apache's and Confluent's examples.
+	// the other places are those of other images (config/image_volumes.go).
 	l.dirs(writable, userID, "var/lib/kafka", "var/lib/kafka/data", "var/lib/kafka/shared",
-		"bitnami", "bitnami/kafka", "bitnami/kafka/data", "tmp/kraft-combined-logs")
+		"bitnami", "bitnami/kafka", "bitnami/kafka/data", "kafka", "tmp/kraft-combined-logs", "tmp/kafka-logs")
 	l.file("etc/ssl/certs/ca-certificates.crt", 0o644, 0, publicCAs())
 	l.file("etc/passwd", 0o644, 0, fmt.Appendf(nil, "root:x:0:0::/:/sbin/nologin\nklamm:x:%d:%[1]d::/var/lib/kafka:/sbin/nologin\n", userID))
 	l.file("etc/group", 0o644, 0, fmt.Appendf(nil, "root:x:0:\nklamm:x:%d:\n", userID))
@@ -70,7 +70,7 @@ func (f *flavour) adaptToTestcontainers(shell string) {
 	l.dirs(0o755, 0, "usr/sbin", "usr/libexec", "etc/confluent", "etc/kafka", "etc/kafka/docker", "etc/kafka/secrets")
 	l.link("bin", "usr/bin")
 	l.copy("usr/libexec/imageshell", 0o755, 0, shell)
-	for _, name := range []string{"sh", "bash", "awk", "cat", "cut", "grep", "hostname", "sed", "sleep"} {
+	for _, name := range []string{"sh", "bash", "awk", "cat", "cut", "env", "grep", "hostname", "sed", "sleep"} {
 		l.link("usr/bin/"+name, "../libexec/imageshell")
 	}
 	l.copy("usr/bin/kafka-storage", 0o755, 0, scripts+"kafka-storage")
