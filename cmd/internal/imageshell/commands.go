@@ -2,14 +2,17 @@ package main
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"os"
+	"os/exec"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -18,7 +21,7 @@ import (
 
 // commands must have each name that mkimage links to this program.
 var commands = map[string]func(args []string, s streams) error{
-	"sh": shell, "bash": shell, "awk": awk, "cat": cat, "cut": cut, "grep": grep, "hostname": hostname, "sed": sed, "sleep": sleep,
+	"sh": shell, "bash": shell, "awk": awk, "cat": cat, "cut": cut, "env": env, "grep": grep, "hostname": hostname, "sed": sed, "sleep": sleep,
 }
 
 func unsupported(usage string) error {
@@ -112,22 +115,69 @@ func cut(args []string, s streams) error {
 	})
 }
 
-// isLiteral reports whether a basic regular expression matches only its own text.
-func isLiteral(pattern string) bool { return !strings.ContainsAny(pattern, `.*[^$\`) }
+// swapsEscape matches the characters that are operators only with a backslash in a basic regular
+// expression, and only without one in Go's.
+var swapsEscape = regexp.MustCompile(`\\.|[+?(){}|]`)
+
+// fromBasic translates a basic regular expression of POSIX, with GNU's extensions.
+func fromBasic(pattern string) string {
+	return swapsEscape.ReplaceAllStringFunc(pattern, func(token string) string {
+		switch {
+		case len(token) == 1:
+			return `\` + token
+		case strings.ContainsAny(token, "+?(){}|"):
+			return token[1:]
+		}
+		return token
+	})
+}
+
+func env(args []string, _ streams) error {
+	if len(args) == 0 || strings.HasPrefix(args[0], "-") || strings.Contains(args[0], "=") {
+		return unsupported("env COMMAND [ARGUMENT...]")
+	}
+	path, err := exec.LookPath(args[0])
+	if err != nil {
+		return err
+	}
+	return syscall.Exec(path, args, os.Environ())
+}
 
 func grep(args []string, s streams) error {
 	flags := newFlags()
 	anyCase, quiet := flags.BoolP("ignore-case", "i", false, ""), flags.BoolP("quiet", "q", false, "")
-	fixed := flags.BoolP("fixed-strings", "F", false, "")
-	if flags.Parse(args) != nil || flags.NArg() < 1 || flags.NArg() > 2 || !*fixed && !isLiteral(flags.Arg(0)) {
-		return unsupported("grep [-Fiq] TEXT [FILE], without regular expressions")
+	fixed, extended := flags.BoolP("fixed-strings", "F", false, ""), flags.BoolP("extended-regexp", "E", false, "")
+	if flags.Parse(args) != nil || flags.NArg() == 0 {
+		return unsupported("grep [-EFiq] PATTERN [FILE...]")
 	}
-	text, found := flags.Arg(0), false
-	err := filterLines(flags.Args()[1:], s, func(line string) (string, bool) {
-		matches := strings.Contains(line, text) || *anyCase && strings.Contains(strings.ToLower(line), strings.ToLower(text))
-		found = found || matches
-		return line, matches && !*quiet
-	})
+	text, files := flags.Arg(0), flags.Args()[1:]
+	if *fixed {
+		text = regexp.QuoteMeta(text)
+	} else if !*extended {
+		text = fromBasic(text)
+	}
+	if *anyCase {
+		text = "(?i)" + text
+	}
+	pattern, err := regexp.Compile(text)
+	if err != nil {
+		return err
+	}
+	found := false
+	search := func(prefix string, files ...string) error {
+		return filterLines(files, s, func(line string) (string, bool) {
+			matches := pattern.MatchString(line)
+			found = found || matches
+			return prefix + line, matches && !*quiet
+		})
+	}
+	if len(files) <= 1 {
+		err = search("", files...)
+	} else {
+		for _, file := range files {
+			err = errors.Join(err, search(file+":", file))
+		}
+	}
 	if err == nil && !found {
 		return interp.ExitStatus(1)
 	}
@@ -159,12 +209,16 @@ var deleteLines = regexp.MustCompile(`^/([^/]+)/d$`)
 
 func sed(args []string, s streams) error {
 	program := deleteLines.FindStringSubmatch(field(args, 2))
-	if len(args) != 3 || args[0] != "-i" || program == nil || !isLiteral(program[1]) {
-		return unsupported("sed -i /TEXT/d FILE, without regular expressions")
+	if len(args) != 3 || args[0] != "-i" || program == nil {
+		return unsupported("sed -i /PATTERN/d FILE")
+	}
+	pattern, err := regexp.Compile(fromBasic(program[1]))
+	if err != nil {
+		return err
 	}
 	var kept strings.Builder
 	s.out = &kept
-	err := filterLines(args[2:], s, func(line string) (string, bool) { return line, !strings.Contains(line, program[1]) })
+	err = filterLines(args[2:], s, func(line string) (string, bool) { return line, !pattern.MatchString(line) })
 	if err != nil {
 		return err
 	}

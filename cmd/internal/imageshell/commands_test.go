@@ -28,6 +28,10 @@ func TestCommandsDoWhatTheModulesNeed(t *testing.T) {
 		{words: []string{"grep", "-i", ":238a"}, input: "0:2385\n0:238A\n", want: "0:238A\n"},
 		{words: []string{"grep", "--", "--add-scram"}, input: "exit\n", status: 1},
 		{words: []string{"grep", "-qF", "a.b"}, input: "a.b\n"},
+		{words: []string{"grep", "-i", ":0*384"}, input: "0:0384\n0:1384\n", want: "0:0384\n"},
+		{words: []string{"grep", `(a)\|b\+c\.`}, input: "a\n(a)\nbbc.\nbcd\n", want: "(a)\nbbc.\n"},
+		{words: []string{"grep", "-E", "^(a|b)+$"}, input: "ab\nabc\n", want: "ab\n"},
+		{words: []string{"bash", "-leuo", "pipefail", "-c", "false | true; echo on"}, status: 1},
 		{words: []string{"sleep", "0.001"}},
 	} {
 		if got, status := runCommand(c.input, c.words...); got != c.want || status != c.status {
@@ -38,7 +42,7 @@ func TestCommandsDoWhatTheModulesNeed(t *testing.T) {
 
 func TestCommandsRefuseWhatTheyCannotDo(t *testing.T) {
 	for _, words := range []string{
-		"awk", "awk {print}", "cat -n", "cut -f1,2", "cut -c1", "grep a.b", "grep -v a", "grep a b c", "hostname -f", "sed s/a/b/", "sed -i /^a/d file", "sleep 1m", "sleep NaN",
+		"awk", "awk {print}", "cat -n", "cut -f1,2", "cut -c1", "env -i sh", "grep -v a", "hostname -f", "sed s/a/b/", "sleep 1m", "sleep NaN",
 	} {
 		if got, status := runCommand("", strings.Fields(words)...); status != 2 || !strings.Contains(got, "supports only") {
 			t.Errorf("%s printed %q and exited with %d", words, got, status)

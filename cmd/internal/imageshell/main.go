@@ -64,14 +64,19 @@ func shell(args []string, s streams) error {
 	var options []string
 	isText := false
 	for len(args) > 0 && len(args[0]) > 1 && args[0][0] == '-' {
-		for _, letter := range args[0][1:] {
-			if letter == 'c' {
+		letters := args[0][1:]
+		args = args[1:]
+		for _, letter := range letters {
+			switch {
+			case letter == 'c':
 				isText = true
-			} else {
+			case letter == 'l': // the image has no profile to read
+			case letter == 'o' && len(args) > 0:
+				options, args = append(options, "-o", args[0]), args[1:]
+			default:
 				options = append(options, "-"+string(letter))
 			}
 		}
-		args = args[1:]
 	}
 	script, name := s.in, "sh"
 	switch {

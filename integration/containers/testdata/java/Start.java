@@ -24,6 +24,7 @@ public class Start {
                 try (var kafka = new KafkaContainer(image.asCompatibleSubstituteFor("apache/kafka"))) {
                     kafka.start();
                     use(kafka.getBootstrapServers(), began, emptyMs);
+                    Wait.forListeningPort().waitUntilReady(kafka); // this executes grep in the container
                 }
             } else {
                 try (var kafka = new ConfluentKafkaContainer(image.asCompatibleSubstituteFor("confluentinc/cp-kafka"))) {
