@@ -190,7 +190,7 @@ func (t *internalTopics) problems() (all []problem.Problem) {
 		case obstacle != nil:
 			all = append(all, problem.New(kind, "%s %s, because the controller refuses to create %s for broker %d: %v; check that broker's %s* keys, and that its principal has Create on the cluster",
 				topic.users, effect, topic.name, id, obstacle, topic.settings))
-		case settled && replicas > int64(brokers):
+		case (settled || needed) && replicas > int64(brokers):
 			all = append(all, problem.New(kind, "%s %s, because %s cannot be created: %s is %d on broker %d, and the cluster has %d usable broker(s); add brokers, or lower the key and restart",
 				topic.users, effect, topic.name, topic.replicasKey, replicas, id, brokers))
 		}

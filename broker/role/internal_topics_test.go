@@ -82,11 +82,12 @@ func TestInternalTopicWithTooFewBrokersIsAWarningAndThenAProblem(t *testing.T) {
 		n.expectInternalProblem(protocol.OffsetsTopic, "internal_topic_missing", "offsets.topic.replication.factor is 3")
 		n.expectInternalProblem(protocol.TransactionStateTopic, "internal_topic_blocked")
 
-		// While brokers arrive, more are expected.
+		// While brokers arrive, more are expected. That does not help a client that is already waiting.
 		n.registerBroker(2)
-		n.expectInternalProblem(protocol.OffsetsTopic)
-		time.Sleep(brokersSettleTime)
+		n.expectInternalProblem(protocol.TransactionStateTopic)
 		n.expectInternalProblem(protocol.OffsetsTopic, "internal_topic_missing", "2 usable broker")
+		time.Sleep(brokersSettleTime)
+		n.expectInternalProblem(protocol.TransactionStateTopic, "internal_topic_blocked", "2 usable broker")
 
 		// Brokers that are down count, as in a rolling restart.
 		n.registerBroker(3)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -47,7 +48,7 @@ func (t *startTopics) awaitBrokers(ctx context.Context) {
 	if len(t.pending) == 0 {
 		return
 	}
-	expected := 1
+	expected := math.MaxInt // a broker that is no voter cannot tell how many others are starting
 	if t.Config.Node.IsController {
 		expected = t.voterCount() // the other voters are probably brokers too
 	}
