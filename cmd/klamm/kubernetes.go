@@ -85,6 +85,9 @@ func rollOut(cmd *cobra.Command, release chart.Release, log zerolog.Logger) erro
 	if err != nil {
 		return err
 	}
+	if hook.Invalid != nil {
+		return hook.Invalid
+	}
 	return hook.Rollout(cmd.Context())
 }
 
@@ -97,12 +100,13 @@ func newHook(cmd *cobra.Command, release chart.Release, log zerolog.Logger) (*ch
 	}
 	hook := &chart.Hook{Release: release, Missing: missing, KafkaOpts: os.Getenv("KAFKA_OPTS"), Log: log}
 	if len(missing) == 0 {
-		if hook.Node, err = validateRevision(cmd, release); err != nil {
-			return nil, err
-		}
+		hook.Node, hook.Invalid = validateRevision(cmd, release)
 	}
 	hook.API, err = kubeapi.InCluster()
-	return hook, err
+	if err != nil {
+		return nil, errors.Join(hook.Invalid, err)
+	}
+	return hook, nil
 }
 
 // validateRevision checks the settings of both roles and the certificate. It returns a broker's settings.

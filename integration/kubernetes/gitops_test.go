@@ -60,6 +60,20 @@ func TestOldValuesRepairABadRevision(t *testing.T) {
 	l.finish()
 }
 
+func TestOldValuesRepairARevisionThatAddedBrokers(t *testing.T) {
+	r := newRelease(t)
+	r.apply(noSettling)
+	r.mustFail("pods are not ready", "brokers.replicas=1", "controllers.resources.requests.cpu=10000", "rollout.timeoutSeconds=30")
+	// Helm keeps the StatefulSet of the failed revision, and Argo CD prunes it.
+	if !usesArgoCD() {
+		r.mustFail("kubectl delete statefulset klamm-broker")
+		r.await("the repair of the controller", func() bool { return r.countReady() == 4 })
+		r.Kubectl("delete", "statefulset", "klamm-broker")
+	}
+	r.apply()
+	r.awaitHealthy(3)
+}
+
 // wrapChart returns a chart that has klamm's as its dependency, and further objects.
 func wrapChart(t *testing.T, manifests string) string {
 	dir := t.TempDir()
@@ -104,6 +118,15 @@ func TestSecretsComeWithTheRelease(t *testing.T) {
 	r.Kubectl("delete", "pvc", "--all")
 
 	wrap("klamm")
+	r.apply()
+	r.awaitHealthy(1)
+
+	// The check sees only the Secrets that the deployment is about to replace.
+	r.chart = wrapChart(t, tlsSecret(t, ca, ca.Issue(t, "klamm", certstest.Hosts("wrong.example")))+admin)
+	r.mustRefuse("not valid for")
+	wrap("klamm")
+	r.apply()
+	r.Kubectl("delete", "secret", "klamm-admin")
 	r.apply()
 	r.awaitHealthy(1)
 	check.Contains(t, r.klamm("user", "list"), "admin")

@@ -26,6 +26,10 @@ func (h *Hook) Check(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	unchanged := h.changesNoPod(sets, pods)
+	if h.Invalid != nil && !unchanged {
+		return h.Invalid
+	}
 	founded, err := h.ensureFoundedMap(ctx, pods)
 	if err != nil {
 		return err
@@ -36,14 +40,13 @@ func (h *Hook) Check(ctx context.Context) error {
 	if err := h.checkStorage(ctx, sets); err != nil {
 		return err
 	}
-	if err := h.checkInputs(pods); err != nil {
-		return err
-	}
-	if err := h.checkConnection(ctx, pods); err != nil {
-		return err
-	}
-	if err := h.checkTieredStorage(ctx, pods); err != nil {
-		return err
+	if err := h.checkSettings(ctx, pods); err != nil {
+		// The cause may be a Secret that only this deployment can replace or bring back.
+		if !unchanged && !(h.Rollback && len(h.Missing) > 0 && h.wantsAll(pods)) {
+			return err
+		}
+		h.Log.Warn().Err(err).Msg("continuing, because the deployment may repair a Secret or a ConfigMap; the rollout checks the configuration before it stops a pod")
+		return h.stopRollout(ctx)
 	}
 	if err := h.checkControllerCount(ctx, pods); err != nil {
 		return err
@@ -78,6 +81,29 @@ func (h *Hook) Check(ctx context.Context) error {
 		return fmt.Errorf("cannot remove the voters %v: %w", voters, err)
 	}
 	return h.stopRollingUpdates(ctx, sets)
+}
+
+func (r Release) wantsAll(pods []pod) bool {
+	return !slices.ContainsFunc(pods, func(p pod) bool { return !r.wants(p.member) })
+}
+
+// changesNoPod reports whether the pods already have the values of this release.
+func (r Release) changesNoPod(sets []kubeapi.StatefulSet, pods []pod) bool {
+	return r.checkApplied(sets) == nil && r.wantsAll(pods) && !slices.ContainsFunc(pods, func(p pod) bool { return p.outdated })
+}
+
+// checkSettings runs the checks whose result depends on the present contents of Secrets and ConfigMaps.
+func (h *Hook) checkSettings(ctx context.Context, pods []pod) error {
+	if h.Invalid != nil {
+		return h.Invalid
+	}
+	if err := h.checkInputs(pods); err != nil {
+		return err
+	}
+	if err := h.checkConnection(ctx, pods); err != nil {
+		return err
+	}
+	return h.checkTieredStorage(ctx, pods)
 }
 
 // awaitAPI repeats observe until it succeeds.
@@ -187,12 +213,23 @@ func (h *Hook) retire(ctx context.Context, c *admin.Client, ids []int32) error {
 // stopRollout deletes the Job of an earlier upgrade, and waits until its pod is gone.
 func (h *Hook) stopRollout(ctx context.Context) error {
 	path := h.path("/apis/batch/v1", "jobs/"+h.Name+"-rollout")
-	job, err := kubeapi.Get[struct{ Status struct{ Active int } }](ctx, h.API, path)
+	type jobState struct {
+		Metadata struct{ Finalizers []string }
+		Status   struct{ Active int }
+	}
+	job, err := kubeapi.Get[jobState](ctx, h.API, path)
 	if err == nil && job.Status.Active == 0 {
 		return nil
 	}
-	for err == nil {
+	if err == nil {
 		err = h.API.Do(ctx, http.MethodDelete, path, kubeapi.DeleteOptions{PropagationPolicy: "Foreground"})
+	}
+	for err == nil {
+		// This finalizer ends with the Job's pods. One of Argo CD can keep the Job until after this hook.
+		job, err = kubeapi.Get[jobState](ctx, h.API, path)
+		if err == nil && !slices.Contains(job.Metadata.Finalizers, "foregroundDeletion") {
+			return nil
+		}
 		if err == nil && !wait.Sleep(ctx, pollInterval) {
 			return ctx.Err()
 		}

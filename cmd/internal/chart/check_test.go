@@ -26,7 +26,8 @@ const (
 
 // fakeAPI serves objects, and accepts changes without making them.
 type fakeAPI struct {
-	objects map[string]string // JSON by RESOURCE/NAME
+	objects    map[string]string // JSON by RESOURCE/NAME
+	unlabelled bool              // no label selector matches
 
 	mu       sync.Mutex
 	failures int      // the number of requests that are still to fail
@@ -46,6 +47,9 @@ func (a *fakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprint(w, "{}")
 	case !strings.Contains(key, "/"):
 		name := strings.TrimPrefix(r.URL.Query().Get("fieldSelector"), "metadata.name=")
+		if a.unlabelled && r.URL.Query().Has("labelSelector") {
+			name = "no object"
+		}
 		var items []string
 		for k, object := range a.objects {
 			if path.Dir(k) == key && (name == "" || name == path.Base(k)) {
@@ -181,4 +185,47 @@ func TestOnlyRunningNodesNeedTheInputsBeforeAChange(t *testing.T) {
 	wantError(t, "an installation", hook.Check(t.Context()), "")
 	wantError(t, "a cluster that is down", hook.checkInputs(controllers("old-down")), "")
 	wantError(t, "a running cluster", hook.checkInputs(controllers("old-down old")), "without the Secret absent")
+}
+
+func TestClaimsWithoutLabelsAreNotTakenForANewCluster(t *testing.T) {
+	for claim, refusal := range map[string]string{
+		"data-k-controller-0":   "--from-literal=founded=yes; kubectl annotate configmap k-founded klamm/quorum='" + combined + "'",
+		"data-1-k-broker-2":     "nothing records whether it holds a cluster",
+		"data-other-k-broker-0": "",
+	} {
+		hook, api := newHook(t, annotated{"persistentvolumeclaims/" + claim: nil})
+		api.unlabelled = true
+		wantError(t, claim, hook.Check(t.Context()), refusal)
+		api.mu.Lock()
+		if refusal != "" && len(api.changes) > 0 {
+			t.Errorf("%s: the check has changed %v", claim, api.changes)
+		}
+		api.mu.Unlock()
+	}
+}
+
+func TestAnInvalidSecretStopsOnlyAChangeOfTheValues(t *testing.T) {
+	for revision, refusal := range map[string]string{"new": "", "old": "wrong certificate"} {
+		hook, _ := newHook(t, annotated{"statefulsets/k-controller": {fixedAnnotation: combined, revisionAnnotation: revision}})
+		hook.Invalid = errors.New("wrong certificate")
+		wantError(t, "the revision "+revision, hook.Check(t.Context()), refusal)
+	}
+	sets := []kubeapi.StatefulSet{{Metadata: kubeapi.Metadata{Name: "k-controller", Annotations: map[string]string{revisionAnnotation: "new"}}}}
+	release := Release{Name: "k", Revision: "new", Controllers: 1}
+	for pods, want := range map[string]bool{"new": true, "old": false, "new new": false} {
+		if got := release.changesNoPod(sets, controllers(pods)); got != want {
+			t.Errorf("with the pods %q, changesNoPod is %v", pods, got)
+		}
+	}
+}
+
+func TestCheckDoesNotWaitForAnotherFinalizerOfTheRollout(t *testing.T) {
+	hook, api := newHook(t, nil)
+	api.objects["jobs/k-rollout"] = `{"metadata": {"finalizers": ["argocd.argoproj.io/hook-finalizer"]}, "status": {"active": 1}}`
+	wantError(t, "stop", hook.stopRollout(t.Context()), "")
+	api.mu.Lock()
+	defer api.mu.Unlock()
+	if !slices.Equal(api.changes, []string{"jobs/k-rollout"}) {
+		t.Errorf("the check has changed %v", api.changes)
+	}
 }

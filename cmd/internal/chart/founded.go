@@ -2,7 +2,9 @@ package chart
 
 import (
 	"context"
+	"fmt"
 	"net/http"
+	"regexp"
 
 	"github.com/klamm/klamm/internal/base/kubeapi"
 )
@@ -29,6 +31,9 @@ func (h *Hook) ensureFoundedMap(ctx context.Context, pods []pod) (founded bool, 
 			return false, err
 		}
 		if len(owners) == 0 {
+			if err := h.refuseUnlabelledClaims(ctx); err != nil {
+				return false, err
+			}
 			return false, h.API.Do(ctx, http.MethodPatch, path, empty)
 		}
 	case err != nil:
@@ -40,6 +45,21 @@ func (h *Hook) ensureFoundedMap(ctx context.Context, pods []pod) (founded bool, 
 	}
 	// The values that cannot change are recorded only once pods have run with them.
 	return true, h.markFounded(ctx, nil)
+}
+
+// refuseUnlabelledClaims refuses claims that pods would use, but that no StatefulSet has created. They
+// may have been provisioned for a new cluster, or restored from snapshots of an existing one.
+func (h *Hook) refuseUnlabelledClaims(ctx context.Context) error {
+	claims, err := kubeapi.List[kubeapi.Object](ctx, h.API, h.path("/api/v1", "persistentvolumeclaims"))
+	ours := regexp.MustCompile(`^data(-[0-9]+)?-` + regexp.QuoteMeta(h.Name) + `-(controller|broker)-[0-9]+$`)
+	for _, claim := range claims {
+		if ours.MatchString(claim.Metadata.Name) {
+			return fmt.Errorf("the claim %s exists, and nothing records whether it holds a cluster. If the claims are empty, run: kubectl create configmap %s-founded. "+
+				"If they hold one with the same quorum and clusterId, run: kubectl create configmap %[2]s-founded --from-literal=%s=yes; kubectl annotate configmap %[2]s-founded %[4]s='%s'",
+				claim.Metadata.Name, h.Name, foundedKey, fixedAnnotation, h.Fixed)
+		}
+	}
+	return err
 }
 
 // recordFounding marks the cluster as founded with the values of this release. It replaces no

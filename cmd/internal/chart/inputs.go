@@ -33,7 +33,7 @@ func (h *Hook) checkInputs(pods []pod) error {
 		return err
 	case anyReady(pods):
 		return fmt.Errorf("cannot check the change against the running nodes without %s. Correct the values, or create what is missing. "+
-			"If it is part of the release, add it in a change of its own first", missing)
+			"If it is part of the release, deploy it with the present values first. An empty one in extraVolumes needs optional: true", missing)
 	}
 	h.Log.Warn().Str("missing", missing).Msg("the pods will wait for a Secret or a ConfigMap, and the rollout will check the configuration")
 	return nil

@@ -70,10 +70,12 @@ type Storage struct {
 type Hook struct {
 	Release
 	API *kubeapi.Client
-	// Node is the configuration of a broker of the new revision. It is nil if Missing is not empty.
+	// Node is the configuration of a broker of the new revision. It is nil if Missing or Invalid is set.
 	Node *config.Config
 	// Missing is the result of MissingInputs.
-	Missing   []string
+	Missing []string
+	// Invalid says why the configuration or the certificate is not valid. It is set for Check only.
+	Invalid   error
 	KafkaOpts string
 	Log       zerolog.Logger
 }

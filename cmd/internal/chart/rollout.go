@@ -51,6 +51,9 @@ type rollout struct {
 // possible in any state. After that no pod is stopped while an up-to-date one is not ready, so a
 // bad revision does not spread.
 func (h *Hook) Rollout(ctx context.Context) error {
+	if _, err := h.passwords(); err != nil {
+		return err
+	}
 	r := &rollout{Hook: h, progressed: time.Now(), restarts: make(map[string]int)}
 	var reported string
 	var refused time.Time // since when the cluster has refused without a break
@@ -124,6 +127,10 @@ func (r *rollout) step(ctx context.Context) (done bool, err error) {
 		}
 	}
 	r.begun = true
+	// Helm keeps a StatefulSet that a failed revision has added, which must not prevent the repair above.
+	if err := r.checkSurplus(sets); err != nil {
+		return false, err
+	}
 	if err != nil {
 		if slices.ContainsFunc(pods, func(p pod) bool { return p.controller && !p.ready && p.phase == "Running" }) {
 			_, _ = r.addVoters(ctx, pods) // it may lack only its vote; err says more than a failure here
@@ -136,15 +143,24 @@ func (r *rollout) step(ctx context.Context) (done bool, err error) {
 	return r.stepWhileReady(ctx, pods)
 }
 
-// checkApplied fails unless the StatefulSets are those of the release.
+// checkSurplus fails if the brokers' StatefulSet remains in a release without one.
+func (r Release) checkSurplus(sets []kubeapi.StatefulSet) error {
+	for _, set := range sets {
+		if r.roleOf(set) == "broker" && r.Brokers == 0 && set.Metadata.DeletionTimestamp == "" {
+			return fmt.Errorf("%w: the StatefulSet %s is no longer part of it. Run kubectl delete statefulset %[2]s, or let Argo CD prune, without PruneLast",
+				errNotApplied, set.Metadata.Name)
+		}
+	}
+	return nil
+}
+
+// checkApplied fails unless the release's StatefulSets exist with its values.
 func (r Release) checkApplied(sets []kubeapi.StatefulSet) error {
 	absent := map[string]bool{"controller": true, "broker": r.Brokers > 0}
 	for _, set := range sets {
 		role, m := r.roleOf(set), set.Metadata
 		switch {
-		case m.DeletionTimestamp != "":
-		case !absent[role]:
-			return fmt.Errorf("%w: the StatefulSet %s is no longer part of it. Let Argo CD prune, without PruneLast", errNotApplied, m.Name)
+		case m.DeletionTimestamp != "" || !absent[role]:
 		case m.Annotations[revisionAnnotation] != r.Revision:
 			return fmt.Errorf("%w: the StatefulSet %s has other values. See why it was not updated, and upgrade again", errNotApplied, m.Name)
 		default:
