@@ -149,13 +149,6 @@ func (s *imageSettings) completeBitnamisQuorum() {
 	}
 }
 
-// internalTopicKeys are the keys that must be 1 for a single broker to have the internal topics.
-var internalTopicKeys = []string{
-	"offsets.topic.replication.factor",
-	"transaction.state.log.replication.factor", "transaction.state.log.min.isr",
-	"share.coordinator.state.topic.replication.factor", "share.coordinator.state.topic.min.isr",
-}
-
 // fitInternalTopics gives the internal topics one replica on a broker that is the only controller.
 // Other brokers may join it, so that also needs a sign that one replica is enough: the offsets topic
 // has one, or the variables are those of Bitnami's image, whose default is one.
@@ -164,10 +157,15 @@ func (s *imageSettings) fitInternalTopics() {
 	if !s.isCombined() || len(controllers) != 1 {
 		return
 	}
-	replicas := s.text(internalTopicKeys[0])
-	if replicas == "1" || replicas == "" && s.hasBitnamisRoles() {
-		for _, key := range internalTopicKeys {
-			s.defaults[key] = "1"
+	const offsetsKey = "offsets.topic.replication.factor"
+	if replicas := s.text(offsetsKey); replicas != "1" && (replicas != "" || !s.hasBitnamisRoles()) {
+		return
+	}
+	s.defaults[offsetsKey] = "1"
+	for _, topic := range []string{"transaction.state.log.", "share.coordinator.state.topic."} {
+		s.defaults[topic+"replication.factor"] = "1"
+		if s.text(topic+"replication.factor") == "1" {
+			s.defaults[topic+"min.isr"] = "1"
 		}
 	}
 }

@@ -46,7 +46,10 @@ func describeContainer(t *testing.T, variables string, files map[string]string) 
 		return "error: " + err.Error()
 	}
 	var internal []int64
-	for _, key := range internalTopicKeys {
+	for _, key := range []string{
+		"offsets.topic.replication.factor", "transaction.state.log.replication.factor", "transaction.state.log.min.isr",
+		"share.coordinator.state.topic.replication.factor", "share.coordinator.state.topic.min.isr",
+	} {
 		internal = append(internal, c.Value(key).Int)
 	}
 	text := fmt.Sprintf("node %d binds %v%v advertises %v voters %v controllers %v dirs %v internal %v; %d warnings",
@@ -205,6 +208,15 @@ func TestTheImageFitsItsDefaultsToTheContainer(t *testing.T) {
 		{
 			name: "one replica of the offsets", variables: apacheKRaft + "KAFKA_CONTROLLER_QUORUM_VOTERS=0@a:9093 KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=1",
 			want: []string{"internal [1 1 1 1 1]"},
+		},
+		{
+			name:      "more replicas for transactions",
+			variables: apacheKRaft + "KAFKA_CONTROLLER_QUORUM_VOTERS=0@a:9093 KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=1 KAFKA_TRANSACTION_STATE_LOG_REPLICATION_FACTOR=3",
+			want:      []string{"internal [1 3 2 1 1]"},
+		},
+		{
+			name: "log.dir inside the image's directory", variables: "KAFKA_LOG_DIR=/var/lib/kafka/data/logs", files: map[string]string{mountInfo: mountsAt("/var/lib/kafka/data")},
+			want: []string{"dirs [/var/lib/kafka/data]", "KAFKA_LOG_DIR: ignored"},
 		},
 		{
 			name: "one controller that other brokers may join", variables: apacheKRaft + "KAFKA_CONTROLLER_QUORUM_VOTERS=0@a:9093",

@@ -25,6 +25,11 @@ func (s *imageSettings) isUsed(dir string) bool {
 	return slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() != "lost+found" })
 }
 
+// isWithin reports whether a path is a directory other than the root, or lies below it.
+func isWithin(path, dir string) bool {
+	return strings.HasPrefix(filepath.Clean(path)+"/", filepath.Clean(dir)+"/")
+}
+
 // volumeOf returns the writable mount that holds a directory, or nothing.
 func (s *imageSettings) volumeOf(dir string) (volume string) {
 	mounts, _ := os.ReadFile(filepath.Join(s.root, "/proc/self/mountinfo")) // a system without it runs no containers
@@ -35,7 +40,8 @@ func (s *imageSettings) volumeOf(dir string) (volume string) {
 			continue
 		}
 		// /tmp is scratch space beside a read-only root.
-		if point := fields[pointField]; point != "/tmp" && strings.HasPrefix(dir+"/", point+"/") && len(point) > len(volume) {
+		point := fields[pointField]
+		if point != "/tmp" && isWithin(dir, point) && len(point) > len(volume) {
 			volume = point
 		}
 	}
@@ -51,7 +57,9 @@ func (s *imageSettings) chooseDataDir() error {
 	}
 	var mounted, used []string
 	for _, dir := range candidates {
-		if s.volumeOf(dir) != "" && dir != s.dataDir && !slices.Contains(mounted, dir) {
+		// Data in one of two nested directories would look like data in both.
+		nested := isWithin(dir, s.dataDir) || isWithin(s.dataDir, dir)
+		if s.volumeOf(dir) != "" && !nested && !slices.Contains(mounted, dir) {
 			mounted = append(mounted, dir)
 		}
 	}
