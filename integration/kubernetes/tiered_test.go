@@ -65,6 +65,8 @@ func TestTieredStorage(t *testing.T) {
 			r.awaitHealthy(3)
 		}
 	})
+	// The new leaders may not have removed any segment before the local retention was turned off.
+	r.klamm("topic", "alter", topic, "-c", "local.retention.ms=1000")
 	r.await("offloaded records", r.offloaded)
 	l.finish()
 	r.klammIn("klamm-controller-1", "remote", "verify", "--crc", "-c", "/mnt/shared/config/server.properties")
