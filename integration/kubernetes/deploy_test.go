@@ -79,15 +79,16 @@ func (r *release) sync(manifests string, options kubetest.SyncOptions) (string, 
 	r.synced = append(r.synced, manifests)
 	err := r.application.Sync(manifests, options)
 	if err == nil {
+		r.deployed = len(r.synced)
 		err = r.application.Drift()
 	}
 	return fmt.Sprint(err), err
 }
 
-// revision returns the number of the last revision, which must have been deployed.
+// revision returns the number of the last revision that was deployed without a failure.
 func (r *release) revision() int {
 	if usesArgoCD() {
-		return len(r.synced)
+		return r.deployed
 	}
 	n, err := strconv.Atoi(r.Kubectl("get", "secrets", "-l", "owner=helm,status=deployed", "-o", "jsonpath={.items[0].metadata.labels.version}"))
 	check.NoError(r.t, err)

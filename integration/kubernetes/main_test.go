@@ -86,6 +86,7 @@ type release struct {
 	// These stand in for Helm's history under Argo CD.
 	application *kubetest.Application
 	synced      []string // the manifests of each revision
+	deployed    int      // the number of the last of them that succeeded
 }
 
 // newRelease starts a Kubernetes that has the current image, and those of earlier releases.
