@@ -86,8 +86,9 @@ func TestDevelopmentNodeLogsOnlyWarningsByDefault(t *testing.T) {
 	dir := t.TempDir()
 	n := startDev(t, dir, "--override", "num.partition=3")
 	n.expect(t, 0, "topic create greetings")
-	if log := n.stop(); strings.Count(log, "\n") != 1 || !strings.Contains(log, "num.partition") {
-		t.Errorf("want only the warning about the key, got:\n%s", log)
+	// A machine that is short of space adds a warning of its own.
+	if log := n.stop(); strings.Count(log, "\n") != strings.Count(log, `"level":"warn"`) || !strings.Contains(log, "num.partition") {
+		t.Errorf("want only warnings, with that about the key, got:\n%s", log)
 	}
 	if log := startDev(t, dir, "--log-level", "info").stop(); !strings.Contains(log, "accepts connections") {
 		t.Errorf("--log-level info does not give the log:\n%s", log)
