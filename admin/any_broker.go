@@ -18,10 +18,20 @@ const searchTimeout = 2 * time.Second
 func (c *Client) respondingBroker(ctx context.Context) kmsg.Requestor {
 	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
-	if _, err := (anyBroker{c}).Request(ctx, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}); err != nil {
+	broker, _, err := c.askAnyBroker(ctx, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}})
+	if err != nil {
 		return c.noteSource(bootstrapBroker{c})
 	}
-	return *c.source.Load()
+	return broker
+}
+
+// askAnyBroker lets franz-go choose the broker for a request, and notes it as the source.
+func (c *Client) askAnyBroker(ctx context.Context, req kmsg.Request) (kmsg.Requestor, kmsg.Response, error) {
+	result := c.kgo.RequestSharded(ctx, req)[0]
+	if result.Err != nil {
+		return nil, result.Resp, result.Err
+	}
+	return c.noteSource(listedBroker{c, result.Meta.NodeID}), result.Resp, nil
 }
 
 // noteSource records the broker that lists brokers, leaders or ISRs, for MetadataIsStale.
@@ -30,15 +40,12 @@ func (c *Client) noteSource(broker kmsg.Requestor) kmsg.Requestor {
 	return broker
 }
 
-// anyBroker lets franz-go choose the broker, and notes it as the source.
+// anyBroker sends each request through askAnyBroker.
 type anyBroker struct{ c *Client }
 
 func (b anyBroker) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	result := b.c.kgo.RequestSharded(ctx, req)[0]
-	if result.Err == nil {
-		b.c.noteSource(listedBroker{b.c, result.Meta.NodeID})
-	}
-	return result.Resp, result.Err
+	_, resp, err := b.c.askAnyBroker(ctx, req)
+	return resp, err
 }
 
 // listedBroker sends requests on franz-go's connection to one broker. If that fails, a bootstrap
