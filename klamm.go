@@ -13,6 +13,7 @@ import (
 
 	"github.com/klamm/klamm/cmd/node"
 	"github.com/klamm/klamm/config/properties"
+	"github.com/klamm/klamm/internal/base/configline"
 	"github.com/klamm/klamm/internal/single"
 )
 
@@ -66,7 +67,7 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 	guest.LogLevel = level
 	opts := node.Options{Version: "embedded", Log: level.logger(cfg.Log), Bound: setup.Bound, Ready: func() { close(ready) }, Guest: &guest}
 	for _, w := range setup.Config.Warnings {
-		opts.Log.Warn().Str("detail", inSettings(w.Text)).Msg("configuration warning")
+		opts.Log.Warn().Str("detail", w.Text).Msg("configuration warning")
 	}
 	running, stop := context.WithCancel(context.WithoutCancel(ctx))
 	n.stop = stop
@@ -106,19 +107,19 @@ func (n *Node) prepare(cfg Config) (_ *single.Setup, err error) {
 	spec := single.Spec{
 		Dir: dir, Listen: cmp.Or(cfg.Listen, "127.0.0.1:0"), Env: os.Environ(),
 		Name: "Config.Settings", DirName: "Config.Dir", ListenName: "Config.Listen",
-		Settings: []properties.Property{{Key: "group.initial.rebalance.delay.ms", Value: "0"}},
+		Settings: []properties.Property{{Key: "group.initial.rebalance.delay.ms", Value: "0", Line: configline.Program}},
 	}
 	for _, key := range slices.Sorted(maps.Keys(cfg.Settings)) {
-		spec.Settings = append(spec.Settings, properties.Property{Key: key, Value: cfg.Settings[key]})
+		spec.Settings = append(spec.Settings, properties.Property{Key: key, Value: cfg.Settings[key], Line: configline.Program})
 	}
 	setup, err := single.Configure(spec)
 	if err != nil {
-		return nil, settingsError{err}
+		return nil, err
 	}
 	// By default nobody reads the log, where a warning would go.
 	for _, w := range setup.Config.Warnings {
 		if slices.Contains(setup.Config.Unknown, w.Key) {
-			err = errors.Join(err, settingsError{errors.New(strings.Replace(w.Text, "ignored: ", "", 1))})
+			err = errors.Join(err, errors.New(strings.Replace(w.Text, "ignored: ", "", 1)))
 		}
 	}
 	if err == nil {
@@ -131,17 +132,6 @@ func (n *Node) prepare(cfg Config) (_ *single.Setup, err error) {
 	n.addrs = []string{setup.Config.Listeners.Advertised[0].Address()}
 	return setup, nil
 }
-
-// inSettings names Config.Settings in a message of package config, which takes them for flags.
-func inSettings(message string) string {
-	return strings.ReplaceAll(message, "--override ", "Config.Settings: ")
-}
-
-// settingsError is an error of package config about Config.Settings.
-type settingsError struct{ err error }
-
-func (e settingsError) Error() string { return inSettings(e.err.Error()) }
-func (e settingsError) Unwrap() error { return e.err }
 
 // Addrs returns the bootstrap servers for clients, as HOST:PORT.
 func (n *Node) Addrs() []string { return slices.Clone(n.addrs) }

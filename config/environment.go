@@ -8,20 +8,13 @@ import (
 	"sync"
 
 	"github.com/klamm/klamm/config/properties"
+	"github.com/klamm/klamm/internal/base/configline"
 )
 
 // Environment is the File of a configuration without one.
 const Environment = "the environment"
 
 const envPrefix = "KAFKA_"
-
-// Line numbers that mark properties from the environment.
-const (
-	envLine     = -1
-	bitnamiLine = -2 // from a KAFKA_CFG_ variable
-	derivedLine = -3 // listeners, derived from KAFKA_ADVERTISED_LISTENERS
-	imageLine   = -4 // a default of the container image
-)
 
 // bitnamiPrefix starts the keys of KAFKA_CFG_ variables, which Bitnami's image reads.
 const bitnamiPrefix = "cfg."
@@ -60,7 +53,7 @@ func FromEnvironment(env []string) []properties.Property {
 	}
 	var props []properties.Property
 	for _, key := range slices.Sorted(maps.Keys(values)) {
-		props = append(props, properties.Property{Key: key, Value: values[key], Line: envLine})
+		props = append(props, properties.Property{Key: key, Value: values[key], Line: configline.Variable})
 	}
 	return props
 }
@@ -90,11 +83,11 @@ func environmentFor(file []properties.Property, env, overrides []string) []prope
 		key, prefixed := strings.CutPrefix(p.Key, bitnamiPrefix)
 		switch {
 		case prefixed && !complete:
-			bitnami = append(bitnami, properties.Property{Key: key, Value: p.Value, Line: bitnamiLine})
+			bitnami = append(bitnami, properties.Property{Key: key, Value: p.Value, Line: configline.Bitnami})
 		case p.Key != "listeners" || !derived || p.Value == "":
 			plain = append(plain, p)
 		case !has(file, p.Key) && !has(bitnami, p.Key):
-			p.Line = derivedLine
+			p.Line = configline.Derived
 			plain = append(plain, p)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/klamm/klamm/config/properties"
+	"github.com/klamm/klamm/internal/base/configline"
 )
 
 // This file adapts the container image's defaults to the variables and mounts of a file that was
@@ -31,6 +32,8 @@ func hasImageDefaults(file []properties.Property) bool {
 type imageSettings struct {
 	// root is the container's root directory, which tests replace.
 	root string
+	// mounts are its writable mount points.
+	mounts []string
 	// given holds what variables and overrides set. It takes precedence over defaults.
 	given    map[string]properties.Property
 	defaults map[string]string
@@ -43,7 +46,7 @@ type imageSettings struct {
 
 // loadImage builds the configuration of a container from the image's file and what the user has given.
 func loadImage(root, path string, file []properties.Property, env []string, given []properties.Property) (*Config, error) {
-	s := &imageSettings{root: root, given: make(map[string]properties.Property), defaults: make(map[string]string)}
+	s := &imageSettings{root: root, mounts: writableMounts(root), given: make(map[string]properties.Property), defaults: make(map[string]string)}
 	for _, p := range file {
 		s.defaults[p.Key] = p.Value
 	}
@@ -68,7 +71,7 @@ func loadImage(root, path string, file []properties.Property, env []string, give
 
 	var props []properties.Property
 	for _, key := range slices.Sorted(maps.Keys(s.defaults)) {
-		props = append(props, properties.Property{Key: key, Value: s.defaults[key], Line: imageLine})
+		props = append(props, properties.Property{Key: key, Value: s.defaults[key], Line: configline.Image})
 	}
 	for _, key := range slices.Sorted(maps.Keys(s.given)) {
 		props = append(props, s.given[key])
@@ -134,7 +137,9 @@ func (s *imageSettings) useInitialControllers() {
 }
 
 // hasBitnamisRoles reports whether the variables were written for Bitnami's image.
-func (s *imageSettings) hasBitnamisRoles() bool { return s.given["process.roles"].Line == bitnamiLine }
+func (s *imageSettings) hasBitnamisRoles() bool {
+	return s.given["process.roles"].Line == configline.Bitnami
+}
 
 func (s *imageSettings) isCombined() bool {
 	roles := splitList(s.text("process.roles"))

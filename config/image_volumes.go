@@ -30,18 +30,24 @@ func isWithin(path, dir string) bool {
 	return strings.HasPrefix(filepath.Clean(path)+"/", filepath.Clean(dir)+"/")
 }
 
-// volumeOf returns the writable mount that holds a directory, or nothing.
-func (s *imageSettings) volumeOf(dir string) (volume string) {
-	mounts, _ := os.ReadFile(filepath.Join(s.root, "/proc/self/mountinfo")) // a system without it runs no containers
+// writableMounts returns the mount points below a root directory that may keep data.
+func writableMounts(root string) (points []string) {
+	mounts, _ := os.ReadFile(filepath.Join(root, "/proc/self/mountinfo")) // a system without it runs no containers
 	for line := range strings.Lines(string(mounts)) {
 		const pointField, optionsField = 4, 5
 		fields := strings.Fields(line)
-		if len(fields) <= optionsField || !strings.HasPrefix(fields[optionsField], "rw") {
-			continue
-		}
 		// /tmp is scratch space beside a read-only root.
-		point := fields[pointField]
-		if point != "/tmp" && isWithin(dir, point) && len(point) > len(volume) {
+		if len(fields) > optionsField && strings.HasPrefix(fields[optionsField], "rw") && fields[pointField] != "/tmp" {
+			points = append(points, fields[pointField])
+		}
+	}
+	return points
+}
+
+// volumeOf returns the writable mount that holds a directory, or nothing.
+func (s *imageSettings) volumeOf(dir string) (volume string) {
+	for _, point := range s.mounts {
+		if isWithin(dir, point) && len(point) > len(volume) {
 			volume = point
 		}
 	}

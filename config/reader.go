@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/config/properties"
+	"github.com/klamm/klamm/internal/base/configline"
 )
 
 // reader returns typed values and collects errors and warnings, so that one
@@ -86,15 +87,15 @@ func (hidden) Format(f fmt.State, _ rune) { fmt.Fprint(f, hiddenText) }
 func (r *reader) source(key string) string {
 	p, ok := r.values[key]
 	switch {
-	case !ok:
+	case !ok, p.Line == configline.Program:
 		return r.file + ": " + key
-	case p.Line == envLine:
+	case p.Line == configline.Variable:
 		return envName(key)
-	case p.Line == bitnamiLine:
+	case p.Line == configline.Bitnami:
 		return envName(bitnamiPrefix + key)
-	case p.Line == derivedLine:
+	case p.Line == configline.Derived:
 		return "(derived from KAFKA_ADVERTISED_LISTENERS) " + key
-	case p.Line == imageLine:
+	case p.Line == configline.Image:
 		return "(chosen by the image) " + key
 	case p.Line == 0:
 		return "--override " + key

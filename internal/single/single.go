@@ -12,6 +12,7 @@ import (
 	"github.com/klamm/klamm/admin/offline"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/config/properties"
+	"github.com/klamm/klamm/internal/base/configline"
 	"github.com/klamm/klamm/internal/starttopics"
 	"github.com/klamm/klamm/protocol"
 )
@@ -63,7 +64,7 @@ func Configure(spec Spec) (_ *Setup, err error) {
 		}
 	}
 	var props []properties.Property
-	for i, p := range [][2]string{
+	for _, p := range [][2]string{
 		{"process.roles", "broker,controller"},
 		{"node.id", strconv.Itoa(nodeID)},
 		{"log.dirs", spec.Dir},
@@ -78,7 +79,7 @@ func Configure(spec Spec) (_ *Setup, err error) {
 		{"share.coordinator.state.topic.replication.factor", "1"},
 		{"share.coordinator.state.topic.min.isr", "1"},
 	} {
-		props = append(props, properties.Property{Key: p[0], Value: p[1], Line: i + 1})
+		props = append(props, properties.Property{Key: p[0], Value: p[1], Line: configline.Program})
 	}
 	if s.Config, err = config.ParseWithEnv(spec.Name, append(props, spec.Settings...), spec.Env); err != nil {
 		return nil, err
