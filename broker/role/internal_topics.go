@@ -3,7 +3,6 @@ package role
 import (
 	"context"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -11,6 +10,7 @@ import (
 
 	"github.com/klamm/klamm/broker/controllerclient"
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/cordoned"
 	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
@@ -94,14 +94,21 @@ func creationError(topic kmsg.CreateTopicsResponseTopic) error {
 }
 
 // apply counts the brokers, and forgets the refusals of topics that exist.
-func (t *internalTopics) apply(img *metadata.Image) {
-	brokers, _ := countBrokers(img)
+func (t *internalTopics) apply(delta *metadata.Delta, img *metadata.Image, first bool) {
+	recount := first
+	for range delta.ChangedBrokers() {
+		recount = true
+		break
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if brokers > t.brokers {
-		t.grown = time.Now()
+	if recount {
+		brokers, _ := countBrokers(img)
+		if brokers > t.brokers {
+			t.grown = time.Now()
+		}
+		t.brokers = brokers
 	}
-	t.brokers = brokers
 	for name := range t.refused {
 		if _, ok := img.Topic(name); ok {
 			delete(t.refused, name)
@@ -113,8 +120,7 @@ func (t *internalTopics) apply(img *metadata.Image) {
 // fenced. The first count includes stopped brokers, so a restart does not lower it.
 func countBrokers(img *metadata.Image) (usable, running int) {
 	for b := range img.Brokers() {
-		open := func(dir protocol.UUID) bool { return !slices.Contains(b.CordonedLogDirs, dir) }
-		if len(b.LogDirs) > 0 && !slices.ContainsFunc(b.LogDirs, open) {
+		if cordoned.Broker(b) {
 			continue
 		}
 		usable++

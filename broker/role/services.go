@@ -165,5 +165,5 @@ func (s *services) apply(delta *metadata.Delta, img *metadata.Image) {
 	s.shares.Apply(delta, img) // before the groups, which may initialize share partitions of new topics
 	s.applyGroups(delta, img, first)
 	s.transactions.Apply(delta, img)
-	s.stateTopics.apply(img)
+	s.stateTopics.apply(delta, img, first)
 }

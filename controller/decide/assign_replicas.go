@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/controller/placement"
+	"github.com/klamm/klamm/internal/cordoned"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
@@ -49,7 +50,7 @@ func assignReplicas(img *metadata.Image, topic *kmsg.CreateTopicsRequestTopic, e
 func placeable(img *metadata.Image) []placement.Broker {
 	var brokers []placement.Broker
 	for b := range img.Brokers() {
-		if cordoned(b) {
+		if cordoned.Broker(b) {
 			continue
 		}
 		p := placement.Broker{ID: b.ID, Fenced: b.Fenced || b.InControlledShutdown}
@@ -59,13 +60,6 @@ func placeable(img *metadata.Image) []placement.Broker {
 		brokers = append(brokers, p)
 	}
 	return brokers
-}
-
-// cordoned reports whether all log directories of a broker are cordoned (KIP-1066).
-func cordoned(b *metadata.Broker) bool {
-	return len(b.LogDirs) > 0 && !slices.ContainsFunc(b.LogDirs, func(dir protocol.UUID) bool {
-		return !slices.Contains(b.CordonedLogDirs, dir)
-	})
 }
 
 func manualAssignment(img *metadata.Image, topic *kmsg.CreateTopicsRequestTopic) ([][]protocol.NodeID, error) {
@@ -121,7 +115,7 @@ func checkAssignment(img *metadata.Image, replicas []protocol.NodeID, factor int
 			return protocol.Errorf(protocol.ErrInvalidReplicaAssignment,
 				"The manual partition assignment includes broker %d, but no such broker is registered.", id)
 		}
-		if cordoned(b) {
+		if cordoned.Broker(b) {
 			return protocol.Errorf(protocol.ErrInvalidReplicaAssignment,
 				"The manual partition assignment includes broker %d, but all its log directories are cordoned.", id)
 		}
