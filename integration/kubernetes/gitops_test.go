@@ -138,3 +138,46 @@ func TestSecretsComeWithTheRelease(t *testing.T) {
 	r.apply()
 	check.Contains(t, r.klamm("topic", "list"), topic)
 }
+
+func TestRollbackRestoresASecretOfTheRelease(t *testing.T) {
+	if usesArgoCD() {
+		t.Skip("Argo CD has no hooks for a rollback")
+	}
+	r := newRelease(t)
+	r.chart = wrapChart(t, "apiVersion: v1\nkind: Secret\nmetadata: {name: extra}\nstringData: {key: value}\n")
+	r.apply(`--set-json=klamm={"controllers": {"replicas": 1}, "rollout": {"settleSeconds": 0},
+		"extraEnv": [{"name": "UNUSED", "valueFrom": {"secretKeyRef": {"name": "extra", "key": "key"}}}]}`)
+	first := r.revision()
+	r.apply("klamm.controllers.resources.requests.cpu=20m")
+	r.Kubectl("delete", "secret", "extra")
+	before := r.uids()
+	r.rollBack(first)
+	r.mustHaveReplaced(before, "klamm-controller-0")
+	r.awaitHealthy(1)
+}
+
+// Argo CD removes its finalizer from the Job of a hook only after the next sync's check has ended.
+func TestOldValuesStopARolloutThatHasAFinalizer(t *testing.T) {
+	if usesArgoCD() {
+		t.Skip("the simulated sync deletes the Job before the check")
+	}
+	r := newRelease(t)
+	r.apply("controllers.replicas=1", noSettling)
+	r.mustFail("klamm-rollout", "controllers.resources.requests.cpu=10000", "--timeout=30s")
+	finalize := func(list string) []string {
+		return r.Command("kubectl", "patch", "job", "klamm-rollout", "--type=merge", `--patch={"metadata": {"finalizers": `+list+`}}`)
+	}
+	check.Output(t, "", finalize(`["argocd.argoproj.io/hook-finalizer"]`)...)
+	generation := func() string {
+		return r.Kubectl("get", "statefulset", "klamm-controller", "-o", "jsonpath={.metadata.generation}")
+	}
+	before, result := generation(), make(chan error, 1)
+	go func() {
+		_, err := r.try()
+		result <- err
+	}()
+	r.await("the end of the check", func() bool { return generation() != before })
+	check.Output(t, "", finalize("null")...)
+	check.NoError(t, <-result)
+	r.awaitHealthy(1)
+}

@@ -136,3 +136,14 @@ func TestOfflinePartitionIsRecoveredFromAPod(t *testing.T) {
 	check.Equal(t, "records", r.klammIn("klamm-broker-1", "topic", "consume", topic, "--from", "start", "-n", "1"), "kept\n")
 	check.Contains(t, r.klammIn("klamm-broker-0", "log", "dump", "--records", logDir+"/"+topic+"-0"), "lost")
 }
+
+func TestProvisionedClaimsNeedAConfirmation(t *testing.T) {
+	r := newRelease(t)
+	const claim = `{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: data-klamm-controller-0},
+  spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}`
+	check.Output(t, "---\n"+claim, r.Command("kubectl", "create", "--validate=false", "--filename=-")...)
+	r.mustFail("If the claims are empty, run: kubectl create configmap klamm-founded.", "controllers.replicas=1")
+	r.Kubectl("create", "configmap", "klamm-founded")
+	r.apply("controllers.replicas=1", noSettling)
+	r.awaitHealthy(1)
+}

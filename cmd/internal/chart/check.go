@@ -30,14 +30,18 @@ func (h *Hook) Check(ctx context.Context) error {
 	if h.Invalid != nil && !unchanged {
 		return h.Invalid
 	}
-	founded, err := h.ensureFoundedMap(ctx, pods)
+	claims, err := h.claims(ctx)
+	if err != nil {
+		return err
+	}
+	founded, err := h.ensureFoundedMap(ctx, sets, claims, pods)
 	if err != nil {
 		return err
 	}
 	if err := h.checkFixed(ctx, sets, founded); err != nil {
 		return err
 	}
-	if err := h.checkStorage(ctx, sets); err != nil {
+	if err := h.checkStorage(sets, claims); err != nil {
 		return err
 	}
 	if err := h.checkSettings(ctx, pods); err != nil {

@@ -26,8 +26,7 @@ const (
 
 // fakeAPI serves objects, and accepts changes without making them.
 type fakeAPI struct {
-	objects    map[string]string // JSON by RESOURCE/NAME
-	unlabelled bool              // no label selector matches
+	objects map[string]string // JSON by RESOURCE/NAME
 
 	mu       sync.Mutex
 	failures int      // the number of requests that are still to fail
@@ -47,9 +46,6 @@ func (a *fakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprint(w, "{}")
 	case !strings.Contains(key, "/"):
 		name := strings.TrimPrefix(r.URL.Query().Get("fieldSelector"), "metadata.name=")
-		if a.unlabelled && r.URL.Query().Has("labelSelector") {
-			name = "no object"
-		}
 		var items []string
 		for k, object := range a.objects {
 			if path.Dir(k) == key && (name == "" || name == path.Base(k)) {
@@ -73,6 +69,7 @@ func newHook(t *testing.T, objects annotated) (*Hook, *fakeAPI) {
 	api := &fakeAPI{objects: make(map[string]string)}
 	for key, annotations := range objects {
 		object := kubeapi.Object{Metadata: kubeapi.Metadata{Name: path.Base(key), Annotations: annotations}, Data: map[string]string{foundedKey: "yes"}}
+		object.Metadata.Labels = map[string]string{nameLabel: "klamm", instanceLabel: "k"}
 		text, err := json.Marshal(object)
 		if err != nil {
 			t.Fatal(err)
@@ -193,8 +190,8 @@ func TestClaimsWithoutLabelsAreNotTakenForANewCluster(t *testing.T) {
 		"data-1-k-broker-2":     "nothing records whether it holds a cluster",
 		"data-other-k-broker-0": "",
 	} {
-		hook, api := newHook(t, annotated{"persistentvolumeclaims/" + claim: nil})
-		api.unlabelled = true
+		hook, api := newHook(t, nil)
+		api.objects["persistentvolumeclaims/"+claim] = fmt.Sprintf(`{"metadata": {"name": %q}}`, claim)
 		wantError(t, claim, hook.Check(t.Context()), refusal)
 		api.mu.Lock()
 		if refusal != "" && len(api.changes) > 0 {

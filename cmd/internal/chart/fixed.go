@@ -63,12 +63,7 @@ func (r Release) compareRecord(kind string, object kubeapi.Metadata) (recorded b
 
 // checkStorage refuses to drop a claim from a pod, and changes that Kubernetes would refuse after
 // other objects have been applied.
-func (h *Hook) checkStorage(ctx context.Context, sets []kubeapi.StatefulSet) error {
-	// Claims that were restored from snapshots may lack the labels.
-	claims, err := kubeapi.List[kubeapi.Object](ctx, h.API, h.path("/api/v1", "persistentvolumeclaims"))
-	if err != nil {
-		return err
-	}
+func (h *Hook) checkStorage(sets []kubeapi.StatefulSet, claims []kubeapi.Object) error {
 	for _, m := range members(h.Controllers, h.Brokers) {
 		volumes := h.Storage[m.role()].Volumes
 		dropped := fmt.Sprintf("data-%d-%s", volumes, h.podName(m))

@@ -163,8 +163,11 @@ func (r Release) path(group, resource string) string {
 	return group + "/namespaces/" + r.Namespace + "/" + resource
 }
 
+// The pods and the claims of a release have these labels.
+const nameLabel, instanceLabel = "app.kubernetes.io/name", "app.kubernetes.io/instance"
+
 func (r Release) selector() string {
-	return "?labelSelector=" + url.QueryEscape("app.kubernetes.io/name=klamm,app.kubernetes.io/instance="+r.Instance)
+	return "?labelSelector=" + url.QueryEscape(nameLabel+"=klamm,"+instanceLabel+"="+r.Instance)
 }
 
 // statefulSets selects by name, because Argo CD and Kustomize can replace an object's own labels.

@@ -156,20 +156,19 @@ func (r Release) checkSurplus(sets []kubeapi.StatefulSet) error {
 
 // checkApplied fails unless the release's StatefulSets exist with its values.
 func (r Release) checkApplied(sets []kubeapi.StatefulSet) error {
-	absent := map[string]bool{"controller": true, "broker": r.Brokers > 0}
-	for _, set := range sets {
-		role, m := r.roleOf(set), set.Metadata
-		switch {
-		case m.DeletionTimestamp != "" || !absent[role]:
-		case m.Annotations[revisionAnnotation] != r.Revision:
-			return fmt.Errorf("%w: the StatefulSet %s has other values. See why it was not updated, and upgrade again", errNotApplied, m.Name)
-		default:
-			absent[role] = false
-		}
+	roles := []string{"controller"}
+	if r.Brokers > 0 {
+		roles = append(roles, "broker")
 	}
-	for _, role := range []string{"controller", "broker"} {
-		if absent[role] {
+	for _, role := range roles {
+		i := slices.IndexFunc(sets, func(set kubeapi.StatefulSet) bool {
+			return r.roleOf(set) == role && set.Metadata.DeletionTimestamp == ""
+		})
+		if i < 0 {
 			return fmt.Errorf("%w: the StatefulSet %s-%s is missing. See why it was not created, and upgrade again", errNotApplied, r.Name, role)
+		}
+		if m := sets[i].Metadata; m.Annotations[revisionAnnotation] != r.Revision {
+			return fmt.Errorf("%w: the StatefulSet %s has other values. See why it was not updated, and upgrade again", errNotApplied, m.Name)
 		}
 	}
 	return nil
