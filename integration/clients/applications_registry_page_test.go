@@ -3,15 +3,11 @@
 package clients
 
 import (
-	"context"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
-	"syscall"
 	"testing"
-	"time"
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
@@ -25,11 +21,9 @@ const (
 )
 
 // pageBlocks returns the page's code blocks in a language.
-func pageBlocks(t *testing.T, language string) (blocks []string) {
+func pageBlocks(t *testing.T, language string) []string {
 	t.Helper()
-	for _, match := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllSubmatch(check.ReadFile(t, registryPage), -1) {
-		blocks = append(blocks, string(match[1]))
-	}
+	blocks := check.Blocks(string(check.ReadFile(t, registryPage)), language)
 	if len(blocks) == 0 {
 		t.Fatalf("%s has no %s block", registryPage, language)
 	}
@@ -74,23 +68,15 @@ func TestSchemaRegistryManualRunsInOrder(t *testing.T) {
 	check.WriteFile(t, filepath.Join(dir, "orders.py"), ports.Replace(pageBlocks(t, "python")[0]))
 	script := ports.Replace(strings.Join(blocks[1:], ""))
 
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, "bash", "-exc", script)
-	cmd.Dir, cmd.WaitDelay, cmd.SysProcAttr = dir, time.Second, &syscall.SysProcAttr{Setpgid: true}
-	cmd.Env = append(append(os.Environ(), env...), "KLAMM_BOOTSTRAP_SERVER="+broker)
-	var stdout, stderr strings.Builder
-	cmd.Stdout, cmd.Stderr = &stdout, &stderr
-	check.NoError(t, cmd.Start())
-	if err := cmd.Wait(); err != nil {
-		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)       // what the script has left running
+	stdout, stderr, err := check.Script(t, dir, append(env, "KLAMM_BOOTSTRAP_SERVER="+broker), "set -x\n"+script)
+	if err != nil {
 		log, _ := os.ReadFile(filepath.Join(dir, "registry.log")) // the test fails anyway
-		t.Fatalf("%v\n%s\n%s\nregistry.log:\n%s", err, &stdout, check.Clip(stderr.String()), check.Clip(string(log)))
+		t.Fatalf("%v\n%s\n%s\nregistry.log:\n%s", err, stdout, check.Clip(stderr), check.Clip(string(log)))
 	}
 	// The comment after a command is its output.
 	outputs := regexp.MustCompile(`(?m) # (.*)$`).FindAllStringSubmatch(script, -1)
 	check.Equal(t, "commands with an output", len(outputs), 2)
 	for _, output := range outputs {
-		check.Contains(t, stdout.String(), "\n"+output[1]+"\n")
+		check.Contains(t, stdout, "\n"+output[1]+"\n")
 	}
 }

@@ -62,11 +62,21 @@ func (p *project) nodeID(service string) string {
 	return id
 }
 
+// upOnTheRelease starts the released image. That has no health check under Podman, so Compose does
+// not wait for its nodes.
+func (p *project) upOnTheRelease() {
+	p.t.Helper()
+	p.loadRelease()
+	p.image = releasedImage
+	p.up()
+	for _, service := range p.services() {
+		p.awaitReady(containerOf(service))
+	}
+}
+
 func TestComposeKeepsRecordsThroughAnUpgradeKillsAndLostVolumes(t *testing.T) {
 	forEachFile(t, func(p *project, _ []string) {
-		p.loadRelease()
-		p.image = releasedImage
-		p.up()
+		p.upOnTheRelease()
 		p.use("on the release")
 		p.expectReplicas(3)
 

@@ -6,9 +6,7 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
-	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -35,7 +33,7 @@ type start struct {
 
 func testcontainersEngine(t *testing.T) *enginetest.Engine {
 	e := enginetest.Start(t)
-	e.Podman("load", "--input", filepath.Join(os.Getenv(distVariable), "klamm_testcontainers_linux_"+runtime.GOARCH+".oci.tar"))
+	e.Podman("load", "--input", enginetest.TestcontainersImage(distVariable))
 	return e
 }
 

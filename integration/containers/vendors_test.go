@@ -45,9 +45,7 @@ func TestVendorsFilesWorkWithOnlyTheImageChanged(t *testing.T) {
 // The release ignored Bitnami's volume, and kept the data in the image's anonymous one.
 func TestUpgradeKeepsDataThatIsNotOnBitnamisVolume(t *testing.T) {
 	p := newProject(t, vendorsFile("bitnami-zookeeper"), "localhost:9092")
-	p.loadRelease()
-	p.image = releasedImage
-	p.up()
+	p.upOnTheRelease()
 	p.use("on the release")
 
 	p.image, p.bootstrap = image, containerOf("kafka")+":9092"

@@ -3,15 +3,10 @@
 package install
 
 import (
-	"context"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
-	"syscall"
 	"testing"
-	"time"
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
@@ -41,10 +36,7 @@ func TestCommandLineManualRunsInOrder(t *testing.T) {
 func commandsOf(t *testing.T, page string, skip ...string) string {
 	t.Helper()
 	text := check.ReadFile(t, filepath.Join("..", "..", page))
-	script := "\n"
-	for _, block := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllSubmatch(text, -1) {
-		script += string(block[1])
-	}
+	script := "\n" + strings.Join(check.Blocks(string(text), "sh"), "")
 	for _, line := range skip {
 		before, after, found := strings.Cut(script, "\n"+line+"\n")
 		if !found {
@@ -70,28 +62,18 @@ func runCommands(t *testing.T, script string, reads map[string]int) {
 	dir := t.TempDir()
 	check.NoError(t, os.Mkdir(filepath.Join(dir, "bin"), 0o755))
 	check.NoError(t, os.Symlink(harness.Binary(t), filepath.Join(dir, "bin", "klamm")))
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, "bash", "-ec", defineKafkaTools+"set -x\n"+script)
-	cmd.Dir, cmd.WaitDelay = dir, time.Second
-	cmd.Env = append(os.Environ(), "XDG_DATA_HOME="+t.TempDir(), "TOOLS="+harness.KafkaTools(t))
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	// Separate buffers keep a node's log lines from splitting a record's line.
-	var stdout, stderr strings.Builder
-	cmd.Stdout, cmd.Stderr = &stdout, &stderr
-	if err := cmd.Run(); err != nil {
+	env := []string{"XDG_DATA_HOME=" + t.TempDir(), "TOOLS=" + harness.KafkaTools(t)}
+	stdout, stderr, err := check.Script(t, dir, env, defineKafkaTools+"set -x\n"+script)
+	if err != nil {
 		t.Error(err)
-		if cmd.Process != nil {
-			_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // the nodes that the script left running
-		}
 	}
 	for record, want := range reads {
-		if got := strings.Count(stdout.String(), "\n"+record+"\n"); got != want {
+		if got := strings.Count(stdout, "\n"+record+"\n"); got != want {
 			t.Errorf("line %q was printed %d times, want %d", record, got, want)
 		}
 	}
 	if t.Failed() {
 		tail := func(s string) string { return s[max(0, len(s)-6000):] }
-		t.Logf("stdout:\n%s\nstderr:\n%s", tail(stdout.String()), tail(stderr.String()))
+		t.Logf("stdout:\n%s\nstderr:\n%s", tail(stdout), tail(stderr))
 	}
 }

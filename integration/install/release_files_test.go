@@ -12,6 +12,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/enginetest"
 )
 
 func TestReleaseFilesHaveNoticesAndNoDanglingLinks(t *testing.T) {
@@ -19,7 +20,7 @@ func TestReleaseFilesHaveNoticesAndNoDanglingLinks(t *testing.T) {
 	archive, deb := t.TempDir(), t.TempDir()
 	check.Output(t, "", "tar", "-C", archive, "-xzf", artifact(".tar.gz"))
 	check.Output(t, "", harness.Need(t, "dpkg-deb", "apt-get install dpkg"), "--extract", artifact(".deb"), deb)
-	testcontainers := filepath.Join(os.Getenv(distVariable), "klamm_testcontainers_linux_"+runtime.GOARCH+".oci.tar")
+	testcontainers := enginetest.TestcontainersImage(distVariable)
 	for _, release := range []struct {
 		name, root, binary, notices string
 		more                        []string

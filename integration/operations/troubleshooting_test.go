@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -38,10 +37,7 @@ func TestTroubleshooting(t *testing.T) {
 				t.Fatal("no test causes this fault")
 			}
 			check.Contains(t, text, "**Symptom.**", "**Commands.**", "**Check.**")
-			book := &runbook{title: title, text: text}
-			for _, match := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(text, -1) {
-				book.blocks = append(book.blocks, match[1])
-			}
+			book := &runbook{title: title, text: text, blocks: check.Blocks(text, "sh")}
 			faults[title](t, book)
 			check.Equal(t, "blocks that were not run", len(book.blocks), 0)
 		})

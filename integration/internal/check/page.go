@@ -1,0 +1,31 @@
+package check
+
+import (
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// Blocks returns the code blocks of a Markdown text that are in a language.
+func Blocks(markdown, language string) (blocks []string) {
+	for _, match := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(markdown, -1) {
+		blocks = append(blocks, match[1])
+	}
+	return blocks
+}
+
+// Script runs the commands of a page with bash, until one fails. It then kills what they have left
+// running. The outputs are separate, so that a node's log does not split the lines of a command.
+func Script(t testing.TB, dir string, env []string, script string) (stdout, stderr string, _ error) {
+	var out, log strings.Builder
+	cmd := Command(t, "bash", "-ec", script)
+	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = dir, append(cmd.Environ(), env...), &out, &log
+	cmd.WaitDelay, cmd.SysProcAttr = time.Second, &syscall.SysProcAttr{Setpgid: true}
+	err := cmd.Run()
+	if err != nil && cmd.Process != nil {
+		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // the group may be empty
+	}
+	return out.String(), log.String(), err
+}
