@@ -149,23 +149,43 @@ func (c *Client) Group(ctx context.Context, id string) (*Group, error) {
 // that Groups returns, and also returns its error.
 func (c *Client) DescribeGroups(ctx context.Context, ids ...string) ([]*Group, error) {
 	return call(ctx, c, func(ctx context.Context) ([]*Group, error) {
-		all, listErr := c.groups(ctx)
-		chosen := all
-		if len(ids) > 0 {
-			chosen = nil
-			for _, id := range ids {
-				i := slices.IndexFunc(all, func(g GroupSummary) bool { return g.ID == id })
-				if i < 0 && listErr != nil {
-					return nil, about("group", id, listErr)
-				} else if i < 0 {
-					return nil, about("group", id, c.whyUnlisted(ctx, id))
-				}
-				chosen = append(chosen, all[i])
-			}
-			listErr = nil
+		if len(ids) == 0 {
+			all, err := c.groups(ctx)
+			return c.describeGroups(ctx, all), err
 		}
-		return c.describeGroups(ctx, chosen), listErr
+		found, missing := c.findGroups(ctx, ids)
+		if len(missing) > 0 {
+			return nil, missing[0]
+		}
+		return c.describeGroups(ctx, found), nil
 	})
+}
+
+// DescribeExistingGroups describes those of the groups that can be found, and returns an error for each other.
+func (c *Client) DescribeExistingGroups(ctx context.Context, ids []string) (groups []*Group, missing []error, err error) {
+	err = c.run(ctx, func(ctx context.Context) error {
+		var found []GroupSummary
+		found, missing = c.findGroups(ctx, ids)
+		groups = c.describeGroups(ctx, found)
+		return nil
+	})
+	return groups, missing, err
+}
+
+func (c *Client) findGroups(ctx context.Context, ids []string) (found []GroupSummary, missing []error) {
+	all, listErr := c.groups(ctx)
+	for _, id := range ids {
+		i, ok := slices.BinarySearchFunc(all, id, func(g GroupSummary, id string) int { return strings.Compare(g.ID, id) })
+		switch {
+		case ok:
+			found = append(found, all[i])
+		case listErr != nil:
+			missing = append(missing, about("group", id, listErr))
+		default:
+			missing = append(missing, about("group", id, c.whyUnlisted(ctx, id)))
+		}
+	}
+	return found, missing
 }
 
 // DescribeListedGroups describes groups that Groups has returned. One that has been deleted since is no error.

@@ -39,6 +39,7 @@ group, and the JSON has the same fields as that of klamm group describe.`,
 					err = fmt.Errorf("the list is incomplete: %w", err)
 				}
 				groups = slices.DeleteFunc(groups, func(g admin.GroupSummary) bool { return !matches(g.ID) })
+				warnOfUnmatched(cmd, "group", args, groups, func(g admin.GroupSummary) string { return g.ID })
 				if !lag {
 					return errors.Join(show(cmd, &flags, groups, printGroups), err)
 				}
@@ -98,35 +99,34 @@ func groupProblems(groups []*admin.Group) (problems []string) {
 func newGroupDescribeCommand() *cobra.Command {
 	var flags clusterFlags
 	cmd := &cobra.Command{
-		Use:   "describe GROUP...",
+		Use:   "describe {GROUP | PATTERN}...",
 		Short: "Show the members, offsets and lag of groups",
 		Long: `Show the members of groups of any type, and their offset and lag in each partition. If some
 of this cannot be fetched, the command prints the rest and exits with code 1.
 
 The lag of a partition without an offset is unknown. If such a partition has had records, the
-group's lag is shown as "at least". The JSON is an object for one name, and an array for several.`,
-		Example: `  klamm group describe billing shipping
+group's lag is shown as "at least".
+
+` + aboutGroupPatterns,
+		Example: `  klamm group describe billing 'shipping-*'
   klamm group describe billing --json | jq .lag`,
 		Args: atLeastOne("group ID"), ValidArgsFunction: flags.completeGroups,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return flags.with(cmd, func(ctx context.Context, c *admin.Client) (err error) {
-				ids, err := c.ResolveGroups(ctx, args...)
+				matches, err := c.MatchGroups(ctx, args, false)
 				if err != nil {
 					return err
 				}
-				groups, err := c.DescribeGroups(ctx, ids...)
+				unmatched := errors.Join(matches.Unmatched...)
+				if len(matches.IDs) == 0 {
+					return unmatched
+				}
+				groups, err := c.DescribeGroups(ctx, matches.IDs...)
 				if err != nil {
 					return err
 				}
-				return errors.Join(showSeveral(cmd, &flags, groups, len(ids), func(w io.Writer, groups []*admin.Group) (err error) {
-					for i, g := range groups {
-						if i > 0 {
-							fmt.Fprintln(w)
-						}
-						err = errors.Join(err, printGroup(w, g))
-					}
-					return err
-				}), incomplete(groupProblems(groups)))
+				oneName := len(args) == 1 && len(matches.Patterns) == 0
+				return errors.Join(showChosen(cmd, &flags, groups, oneName, printEach(printGroup)), unmatched, incomplete(groupProblems(groups)))
 			})
 		},
 	}
@@ -159,34 +159,4 @@ func printGroup(w io.Writer, g *admin.Group) error {
 		table.row(p.Topic, p.Partition, orDash(p.Offset), known(p.HighWatermark), orDash(p.Lag), strings.Join(p.Members, ","))
 	}
 	return table.Flush()
-}
-
-func newGroupDeleteCommand() *cobra.Command {
-	var flags clusterFlags
-	cmd := &cobra.Command{
-		Use:     "delete GROUP",
-		Short:   "Delete a group that has no members, and its offsets",
-		Example: `  klamm group delete billing --yes`,
-		Args:    oneArg("group ID"), ValidArgsFunction: first(flags.completeGroups),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return flags.withGroup(cmd, args[0], func(ctx context.Context, c *admin.Client, id string) error {
-				if !flags.yes {
-					g, err := c.Group(ctx, id)
-					if err != nil {
-						return err
-					}
-					if err := flags.approve(cmd, "Delete group %q and its offsets in %d partition(s)?", g.ID, len(g.Partitions)); err != nil {
-						return err
-					}
-				}
-				if err := c.DeleteGroup(ctx, id); err != nil {
-					return err
-				}
-				return flags.report(cmd, "deleted", "group", id)
-			})
-		},
-	}
-	flags.register(cmd)
-	flags.registerYes(cmd)
-	return cmd
 }

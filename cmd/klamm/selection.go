@@ -2,8 +2,6 @@ package main
 
 import (
 	"context"
-	"regexp"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -89,19 +87,11 @@ func namesOrAll(cmd *cobra.Command, args []string, all bool) error {
 }
 
 // nameFilter returns a test for the names that match one of the patterns, or for all without any.
-// In a pattern, * stands for any text and ? for one character. It may begin with the kind.
 func nameFilter(kind string, patterns []string) func(string) bool {
 	if len(patterns) == 0 {
 		return func(string) bool { return true }
 	}
-	wildcards := strings.NewReplacer(`\*`, ".*", `\?`, ".")
-	var alternatives []string
-	for _, pattern := range patterns {
-		for _, text := range []string{pattern, grammar.Name(pattern, kind)} {
-			alternatives = append(alternatives, wildcards.Replace(regexp.QuoteMeta(strings.ToValidUTF8(text, "?"))))
-		}
-	}
-	return regexp.MustCompile(`(?s)^(` + strings.Join(alternatives, "|") + `)$`).MatchString
+	return grammar.Glob(kind, patterns...)
 }
 
 // withColumns appends optional cells to a row of a table.

@@ -123,6 +123,7 @@ ON DISK counts all replicas. Both are local. REMOTE is the size of a tiered topi
 				}
 				warnIfStale(ctx, cmd, c)
 				topics = slices.DeleteFunc(topics, func(t admin.TopicSummary) bool { return t.Internal && !internal || !matches(t.Name) })
+				warnOfUnmatched(cmd, "topic", args, topics, func(t admin.TopicSummary) string { return t.Name })
 				if !sizes {
 					return show(cmd, &flags, topics, printTopics)
 				}
@@ -167,31 +168,43 @@ func printTopicSizes(w io.Writer, topics []admin.TopicSize) error {
 func newTopicDescribeCommand() *cobra.Command {
 	var flags clusterFlags
 	cmd := &cobra.Command{
-		Use:   "describe TOPIC[/PARTITIONS]",
-		Short: "Show a topic's partitions, offsets, sizes and configs",
-		Long: `Show a topic's configs, and the replicas, offsets and size of each partition. A partition's size
-is that of its largest replica. The sizes are left out if the principal lacks Describe on the
-cluster.`,
-		Example: `  klamm topic describe orders
+		Use:   "describe {TOPIC[/PARTITIONS] | PATTERN}...",
+		Short: "Show the partitions, offsets, sizes and configs of topics",
+		Long: `Show each topic's configs, and the replicas, offsets and size of each partition. A partition's
+size is that of its largest replica. The sizes are left out if the principal lacks Describe on
+the cluster. If a topic is missing, or a pattern has no match, the command prints the others and
+exits with code 1.
+
+` + aboutTopicPatterns,
+		Example: `  klamm topic describe orders 'shop.*'
   klamm topic describe orders/3 --json`,
-		Args: oneArg("topic"), ValidArgsFunction: first(flags.completeTopics),
+		Args: atLeastOne("topic"), ValidArgsFunction: flags.completeTopics,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
-				name, partitions, err := c.ResolveTopic(ctx, args[0])
-				if err != nil {
-					return err
-				}
-				t, err := c.TopicUsage(ctx, name, partitions)
-				if err != nil {
-					return err
+				topics, missing := c.DescribeTopics(ctx, args...)
+				if len(topics) == 0 {
+					return missing
 				}
 				warnIfStale(ctx, cmd, c)
-				return errors.Join(show(cmd, &flags, t, printTopic), incomplete(t.Problems))
+				return errors.Join(showChosen(cmd, &flags, topics, isOneName(args), printEach(printTopic)), missing, incomplete(topicProblems(topics)))
 			})
 		},
 	}
 	flags.register(cmd)
 	return cmd
+}
+
+// topicProblems names the topic of each problem if there are several topics.
+func topicProblems(topics []*admin.TopicUsage) (problems []string) {
+	for _, t := range topics {
+		for _, problem := range t.Problems {
+			if len(topics) > 1 {
+				problem = fmt.Sprintf("topic %q: %s", t.Name, problem)
+			}
+			problems = append(problems, problem)
+		}
+	}
+	return problems
 }
 
 func printTopic(w io.Writer, t *admin.TopicUsage) error {
@@ -216,35 +229,4 @@ func printTopic(w io.Writer, t *admin.TopicUsage) error {
 		table.row(withColumns(cells, tiered, remoteSize(usage.RemoteBytes))...)
 	}
 	return table.Flush()
-}
-
-func newTopicDeleteCommand() *cobra.Command {
-	var flags clusterFlags
-	cmd := &cobra.Command{
-		Use:     "delete TOPIC",
-		Short:   "Delete a topic and its records",
-		Example: `  klamm topic delete orders --yes`,
-		Args:    oneArg("topic"), ValidArgsFunction: first(flags.completeTopics),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			topic := wholeTopic(args[0])
-			return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
-				if !flags.yes {
-					t, err := c.Topic(ctx, topic)
-					if err != nil {
-						return err
-					}
-					if err := flags.approve(cmd, "Delete topic %s, with %d partition(s), and all of its records?", t.Name, len(t.Partitions)); err != nil {
-						return err
-					}
-				}
-				if err := c.DeleteTopic(ctx, topic); err != nil {
-					return err
-				}
-				return flags.report(cmd, "deleted", "topic", topic)
-			})
-		},
-	}
-	flags.register(cmd)
-	flags.registerYes(cmd)
-	return cmd
 }

@@ -1,0 +1,127 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/internal/base/grammar"
+	"github.com/klamm/klamm/protocol"
+)
+
+const aboutGroupPatterns = `In a pattern, * stands for any text and ? for one character. A group's ID may contain them
+too, and a group whose ID is the whole argument wins. The JSON is an object for one ID, and an
+array for several or for a pattern.`
+
+type groupDeleteFlags struct {
+	deleteFlags
+	glob bool
+}
+
+func newGroupDeleteCommand() *cobra.Command {
+	var flags groupDeleteFlags
+	cmd := &cobra.Command{
+		Use:   "delete {GROUP | PATTERN}...",
+		Short: "Delete groups that have no members, and their offsets",
+		Long: `Delete groups that have no members, and their offsets. The command lists the groups and asks
+once, unless --yes is given. If a group is missing or has members, or a pattern has no match,
+the command deletes the others and exits with code 1.
+
+` + aboutGroupPatterns + `
+
+With --yes, a pattern needs --glob. A script that deletes the group "app*" twice would otherwise
+delete other groups the second time.`,
+		Example: `  klamm group delete billing --yes
+  klamm group delete 'console-consumer-*' --dry-run
+  klamm group delete 'console-consumer-*' --glob --yes`,
+		Args: atLeastOne("group ID"), ValidArgsFunction: flags.completeGroups,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
+				if flags.yes && !flags.glob && !flags.dryRun {
+					ids, err := c.ResolveGroups(ctx, args...)
+					if err != nil {
+						return err
+					}
+					deleted, err := flags.deleteGroups(ctx, cmd, c, ids)
+					return errors.Join(showDeleted(cmd, &flags.clusterFlags, "group", deleted, len(args) == 1), err)
+				}
+				d, err := flags.plan(ctx, cmd, c, args)
+				if err != nil {
+					return err
+				}
+				return d.carryOut(cmd, &flags.clusterFlags)
+			})
+		},
+	}
+	flags.registerDelete(cmd, "group")
+	cmd.Flags().BoolVar(&flags.glob, "glob", false, "read every argument with * or ? as a pattern, also with --yes")
+	return cmd
+}
+
+func (f *groupDeleteFlags) plan(ctx context.Context, cmd *cobra.Command, c *admin.Client, args []string) (d deletion[*admin.Group], _ error) {
+	matches, err := c.MatchGroups(ctx, args, f.glob)
+	if err != nil {
+		return d, err
+	}
+	groups, missing, err := c.DescribeExistingGroups(ctx, matches.IDs)
+	if err != nil {
+		return d, err
+	}
+	d = deletion[*admin.Group]{
+		kind: "group", oneName: len(args) == 1 && len(matches.Patterns) == 0, targets: groups,
+		skipped: f.excuse(cmd, protocol.ErrGroupIDNotFound, slices.Concat(matches.Unmatched, missing)...),
+		print:   printGroupsToDelete, question: fmt.Sprintf("Delete these %d groups and their offsets?", len(groups)),
+	}
+	if len(groups) == 1 {
+		d.question = fmt.Sprintf("Delete group %q and its offsets in %d partition(s)?", groups[0].ID, len(groups[0].Partitions))
+	}
+	d.run = func() ([]string, error) {
+		var ids []string
+		for _, g := range groups {
+			ids = append(ids, g.ID)
+		}
+		return f.deleteGroups(ctx, cmd, c, ids)
+	}
+	return d, nil
+}
+
+// deleteGroups goes on after a coordinator has refused a group, and stops after any other error.
+func (f *groupDeleteFlags) deleteGroups(ctx context.Context, cmd *cobra.Command, c *admin.Client, ids []string) (deleted []string, _ error) {
+	var errs []error
+	for _, id := range ids {
+		if slices.Contains(deleted, id) {
+			continue
+		}
+		err := c.DeleteGroup(ctx, id)
+		if err == nil {
+			deleted = append(deleted, id)
+			continue
+		}
+		if errors.Is(err, protocol.ErrGroupIDNotFound) && grammar.IsGlob(id) && f.yes && !f.glob {
+			err = fmt.Errorf("%w; with --yes, a pattern needs --glob", err)
+		}
+		errs = append(errs, f.excuse(cmd, protocol.ErrGroupIDNotFound, err)...)
+		if _, refused := errors.AsType[protocol.Error](err); !refused {
+			break
+		}
+	}
+	return deleted, errors.Join(errs...)
+}
+
+func printGroupsToDelete(w io.Writer, groups []*admin.Group) error {
+	table := newTable(w, "GROUP", "TYPE", "STATE", "MEMBERS", "PARTITIONS")
+	active := 0
+	for _, g := range groups {
+		table.row(g.ID, g.Type, g.State, len(g.Members), len(g.Partitions))
+		active += min(1, len(g.Members))
+	}
+	if active > 0 {
+		table.notes("warning", []string{fmt.Sprintf("%d group(s) have members, and cannot be deleted until these have stopped", active)})
+	}
+	return table.Flush()
+}
