@@ -21,7 +21,7 @@ const module = "github.com/klamm/klamm/"
 // and broker meet in the metadata log only.
 var layers = [][]string{
 	{"internal/base", "internal/wire"},
-	{"protocol", "config/properties", "storage/vfs"},
+	{"protocol", "config/properties", "storage/vfs", "docs"},
 	{"internal/logfile", "internal/starttopics"},
 	{"config", "raftlog", "storage", "internal/wire/liveness", "internal/wire/logreport", "internal/wire/incarnationid"},
 	{"metadata/feature", "internal/remote"},
