@@ -26,8 +26,8 @@ func (c *Console) aclsCard(ctx context.Context, q query, filter admin.ACLFilter)
 	}
 	acls = slices.DeleteFunc(acls, func(a admin.ACL) bool { return !q.matches(aclSentence(a), a.String()) })
 	return card(q.form([]string{"name", "view"}, q.search("Filter by principal, operation or resource"), submit("Apply")),
-		pagedTable(q, acls, []string{"Permission.tight", "Rule", "Operation.mono.tight"}, func(a admin.ACL) []any {
-			return []any{pill(choose(a.Permission == kmsg.ACLPermissionTypeAllow, good, bad), words(a.Permission.String())), aclSentence(a), a.Operation}
+		pagedTable(q, acls, []string{"Permission.tight", "Rule.text", "Operation.mono.tight"}, func(a admin.ACL) []any {
+			return []any{pill(choose(a.Permission == kmsg.ACLPermissionTypeAllow, good, bad), words(a.Permission.String())), breakable(aclSentence(a)), a.Operation}
 		})), nil
 }
 

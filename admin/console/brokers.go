@@ -114,12 +114,12 @@ func brokerTiles(id int32, partitions []admin.PartitionEnd, dirs []admin.LogDir,
 }
 
 func disksCard(dirs []admin.LogDir) g.Node {
-	return card(table(dirs, []string{"Log directory.mono", "State", "Replicas.num", "Size.num", "Volume"}, func(dir admin.LogDir) []any {
+	return card(table(dirs, []string{"Log directory.mono.name", "State", "Replicas.num", "Size.num", "Volume"}, func(dir admin.LogDir) []any {
 		if dir.Error != "" {
-			return []any{dir.Path, group(pill(bad, "offline"), " ", dir.Error), "–", "–", "–"}
+			return []any{named(dir.Path), group(pill(bad, "offline"), el("div.text", dir.Error)), "–", "–", "–"}
 		}
 		return []any{
-			dir.Path, choose(dir.Cordoned, pill(warn, "cordoned"), pill(good, "online")),
+			named(dir.Path), choose(dir.Cordoned, pill(warn, "cordoned"), pill(good, "online")),
 			number(len(dir.Replicas)), size(dir.Bytes), volume(dir.FreeBytes, dir.TotalBytes),
 		}
 	}))
@@ -142,7 +142,7 @@ func replicasCard(q query, id int32, partitions []admin.PartitionEnd, dirs []adm
 		return cmp.Compare(sizes[b.TopicPartition], sizes[a.TopicPartition])
 	})
 	return card(q.form([]string{"id"}, q.search("Filter by partition or directory"), submit("Apply")),
-		pagedTable(q, partitions, []string{"Partition", "Role", "Log directory.mono", "Size.num", "Records/s.num"}, func(p admin.PartitionEnd) []any {
+		pagedTable(q, partitions, []string{"Partition.name", "Role", "Log directory.mono.text", "Size.num", "Records/s.num"}, func(p admin.PartitionEnd) []any {
 			role := choose(p.Leader == id, pill(accent, "leader"), pill(neutral, "follower"))
 			if p.Leader < 0 {
 				role = pill(bad, "offline")
@@ -150,7 +150,7 @@ func replicasCard(q query, id int32, partitions []admin.PartitionEnd, dirs []adm
 				role = pill(warn, "out of sync")
 			}
 			return []any{
-				link(to("/topic", "name", p.Topic, "q", p.Partition), p.String()), role, cmp.Or(paths[p.TopicPartition], "–"),
+				link(to("/topic", "name", p.Topic, "q", p.Partition), named(p.String())), role, breakable(cmp.Or(paths[p.TopicPartition], "–")),
 				size(sizeIn(sizes, p.TopicPartition)), rates.of(p.Topic, p.Partition).recordsText(),
 			}
 		}))

@@ -113,6 +113,7 @@ func (c *Console) handler() http.Handler {
 		"/state":    {"Timeline", c.state},
 		"/diff":     {"Timeline", c.diff},
 		"/explain":  {"Timeline", c.explain},
+		"/manual":   {"Manual", showManual},
 		"/":         {build: notFound},
 	} {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { c.render(w, r, p) })

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/hex"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -16,7 +15,9 @@ import (
 
 // The limits of what a page shows of one key, value or header.
 const (
+	maxPreviewBytes  = 240      // in a folded row
 	maxValueBytes    = 4096     // in a list
+	maxUnfoldedBytes = 16 << 10 // there, as formatted JSON
 	maxRecordBytes   = 1 << 20  // on the record's own page
 	maxDumpBytes     = 64 << 10 // there, in hexadecimal
 	maxIndentedBytes = 4 << 20  // JSON that would grow beyond this stays as it is
@@ -66,21 +67,40 @@ func (n notation) resolve(b []byte) notation {
 
 // content shows a key or a value in a list. The node does not refer to b.
 func content(b []byte, n notation) g.Node {
+	return group(shortened(b, maxValueBytes), contentUpTo(b, n, maxValueBytes))
+}
+
+// preview shows the start of a key or a value on one line.
+func preview(b []byte, n notation) g.Node {
+	return group(contentUpTo(b, n, maxPreviewBytes), g.If(len(b) > maxPreviewBytes, muted("…")))
+}
+
+func contentUpTo(b []byte, n notation, limit int) g.Node {
 	if len(b) == 0 {
 		return muted(choose(b == nil, "null", "empty"))
 	}
-	switch n.resolve(b) {
-	case asInteger:
+	switch resolved := n.resolve(b); {
+	case resolved == asInteger:
 		value := int64(int8(b[0]))
 		for _, next := range b[1:] {
 			value = value<<8 | int64(next)
 		}
 		return group(pill(neutral, "int", 8*len(b)), " ", el("span.content", value))
-	case asHex:
-		return group(shortened(b, maxValueBytes), pill(neutral, "hex"), " ", el("span.content", hex.EncodeToString(b[:min(len(b), maxValueBytes)])))
-	default:
-		return group(shortened(b, maxValueBytes), el("span.content", textOf(b, maxValueBytes)))
+	case resolved == asHex:
+		return group(pill(neutral, "hex"), " ", el("span.content", hex.EncodeToString(b[:min(len(b), limit)])))
+	case n == asAuto && isJSON(b):
+		return el("span.content", coloured(textOf(b, limit)))
 	}
+	return el("span.content", textOf(b, limit))
+}
+
+// unfolded is content with JSON formatted.
+func unfolded(b []byte, n notation) g.Node {
+	if n != asAuto || n.resolve(b) != asText || !isJSON(b) {
+		return content(b, n)
+	}
+	text := indented(b)
+	return group(g.If(len(text) > maxUnfoldedBytes, shortened(b, 0)), el("div.content", coloured(strings.Clone(head(text, maxUnfoldedBytes)))))
 }
 
 // fullContent shows a key or a value on the page of its record.
@@ -89,9 +109,9 @@ func fullContent(b []byte, n notation) g.Node {
 	case len(b) == 0 || resolved == asInteger:
 		return content(b, n)
 	case resolved == asHex:
-		return group(shortened(b, maxDumpBytes), el("div.content", hex.Dump(b[:min(len(b), maxDumpBytes)])))
-	case n == asAuto && len(b) <= maxRecordBytes:
-		return el("div.content", indented(b))
+		return group(shortened(b, maxDumpBytes), el("div.content.dump", hex.Dump(b[:min(len(b), maxDumpBytes)])))
+	case n == asAuto && isJSON(b):
+		return el("div.content", coloured(indented(b)))
 	}
 	return group(shortened(b, maxRecordBytes), el("div.content", textOf(b, maxRecordBytes)))
 }
@@ -116,37 +136,4 @@ func textOf(b []byte, limit int) string {
 		b = b[width:]
 	}
 	return text.String()
-}
-
-// indented formats JSON, keeping its numbers and the order of its fields. Other text is unchanged.
-func indented(b []byte) string {
-	var out bytes.Buffer
-	if maxIndentedSize(b) > maxIndentedBytes || json.Indent(&out, b, "", "  ") != nil {
-		return string(b)
-	}
-	return out.String()
-}
-
-// maxIndentedSize is an upper bound of the size of indented JSON, which can be quadratic in len(b).
-func maxIndentedSize(b []byte) int64 {
-	total, depth, quoted := int64(len(b)), int64(0), false
-	for i := 0; i < len(b); i++ {
-		switch c := b[i]; {
-		case c == '"':
-			quoted = !quoted
-		case c == '\\':
-			i++
-		case quoted:
-		case c == '{' || c == '[':
-			depth++
-			total += 4 * depth // for the line after this bracket, and that of the closing one
-		case c == '}' || c == ']':
-			depth = max(0, depth-1)
-		case c == ',':
-			total += 1 + 2*depth
-		case c == ':':
-			total++
-		}
-	}
-	return total
 }

@@ -130,17 +130,6 @@ func TestACLsInWords(t *testing.T) {
 	}
 }
 
-func TestOverviewNamesEachSectionOnce(t *testing.T) {
-	var h admin.Health
-	if err := json.Unmarshal([]byte(`[{"help":"docs/a.md"},{"help":"docs/a.md"}]`), &h.Details); err != nil {
-		t.Fatal(err)
-	}
-	var page strings.Builder
-	if err := manualSections(&h).Render(&page); err != nil || strings.Count(page.String(), "docs/a.md") != 1 {
-		t.Errorf("got %s, %v", &page, err)
-	}
-}
-
 func TestSearchWithUnavailablePartitionIsNotCalledComplete(t *testing.T) {
 	var page strings.Builder
 	err := searchProgress(query{url.Values{}}, &admin.SearchResult{Before: cursor{0: 10}}).Render(&page)

@@ -28,6 +28,9 @@ func number[N ~int | ~int32 | ~int64](n N) string {
 	return digits
 }
 
+// counted formats a number with a noun that has a regular plural.
+func counted(n int, noun string) string { return number(n) + " " + noun + choose(n == 1, "", "s") }
+
 // ids formats node IDs. A single negative one stands for none.
 func ids[ID ~int32](list ...ID) string {
 	if text := strings.Trim(fmt.Sprint(list), "[]"); text != "" && list[0] >= 0 {

@@ -38,7 +38,7 @@ func withoutOffset(d *admin.Group) g.Node {
 
 func groupCells(d *admin.Group) []any {
 	return []any{
-		link(to("/group", "id", d.ID), cmp.Or(clip(d.ID), "(empty ID)")), d.Type, groupState(d.State), number(len(d.Members)), number(len(d.Partitions)),
+		groupLink(d.ID), d.Type, groupState(d.State), number(len(d.Members)), number(len(d.Partitions)),
 		group(g.If(len(d.Problems) > 0, pill(warn, "incomplete")), " ", totalLag(d), withoutOffset(d)),
 	}
 }
@@ -82,7 +82,7 @@ func (c *Console) groupDetails(ctx context.Context, q query) (g.Node, error) {
 		view = card(filter, lagTable(q, d.Partitions))
 	}
 	return group(
-		title(group(link("/groups", "Groups"), " / ", clip(d.ID)), groupState(d.State),
+		title(group(link("/groups", "Groups"), " / ", named(d.ID)), groupState(d.State),
 			group("Type ", d.Type, " · Coordinator ", d.Coordinator, g.If(d.Assignor != "", g.Text(" · Assignor "+clip(d.Assignor))))),
 		notice(warn, d.Problems),
 		card(el("div.bar", el("h2", "Lag"), el("strong.figure", totalLag(d)), withoutOffset(d),
@@ -95,12 +95,12 @@ func (c *Console) groupDetails(ctx context.Context, q query) (g.Node, error) {
 
 func membersTable(q query, members []admin.GroupMember) g.Node {
 	members = slices.DeleteFunc(slices.Clone(members), func(m admin.GroupMember) bool { return !q.matches(m.ID, m.InstanceID, m.ClientID, m.Host) })
-	return pagedTable(q, members, []string{"Member.mono", "Instance", "Client", "Host.mono", "Partitions.num"}, func(m admin.GroupMember) []any {
+	return pagedTable(q, members, []string{"Member.mono.name", "Instance.text", "Client.text", "Host.mono", "Partitions.num"}, func(m admin.GroupMember) []any {
 		count := 0
 		for _, partitions := range m.Assignment {
 			count += len(partitions)
 		}
-		return []any{clip(m.ID), cmp.Or(clip(m.InstanceID), "–"), clip(m.ClientID), m.Host, link(q.with("view", "", "q", m.ID), number(count))}
+		return []any{named(m.ID), named(cmp.Or(m.InstanceID, "–")), named(m.ClientID), m.Host, link(q.with("view", "", "q", m.ID), number(count))}
 	})
 }
 
@@ -108,32 +108,32 @@ func lagTable(q query, partitions []admin.GroupPartition) g.Node {
 	name := func(p admin.GroupPartition) string { return fmt.Sprintf("%s-%d", p.Topic, p.Partition) }
 	partitions = slices.DeleteFunc(slices.Clone(partitions), func(p admin.GroupPartition) bool { return !q.matches(name(p)) && !q.matches(p.Members...) })
 	slices.SortStableFunc(partitions, func(a, b admin.GroupPartition) int { return cmp.Compare(b.Lag, a.Lag) })
-	return pagedTable(q, partitions, []string{"Partition", "Member", "Offset.num", "High watermark.num", "Lag.num"}, func(p admin.GroupPartition) []any {
+	return pagedTable(q, partitions, []string{"Partition.name", "Member.text", "Offset.num", "High watermark.num", "Lag.num"}, func(p admin.GroupPartition) []any {
 		owner := choose[any](len(p.Members) > 1, fmt.Sprint(len(p.Members), " members"), "–")
 		if len(p.Members) == 1 {
 			owner = mono(clip(p.Members[0]))
 		}
 		unread := to("/records", "name", p.Topic, "partition", p.Partition, "from", max(p.Offset, 0))
-		return []any{link(unread, clip(name(p))), owner, number(p.Offset), number(p.HighWatermark), number(p.Lag)}
+		return []any{link(unread, named(name(p))), owner, number(p.Offset), number(p.HighWatermark), number(p.Lag)}
 	})
 }
 
 func (c *Console) rebalances(ctx context.Context, id string) g.Node {
 	history, err := c.cfg.Cluster.ExplainGroup(ctx, id)
 	if err != nil {
-		return notice(warn, []error{err})
+		return notice(warn, []string{err.Error()})
 	}
 	waiting := g.Map(history.Waiting, func(w explain.Wait) g.Node { return group("Waiting for ", memberOf(w.Member), w.For) })
 	if history.OmittedWaiting > 0 {
 		waiting = append(waiting, group("and ", history.OmittedWaiting, " more"))
 	}
 	slices.Reverse(history.Rebalances)
-	columns := []string{"Started.tight.top", "Took.tight.top", "Epoch.top", "Members.top", "Cause and later events"}
+	columns := []string{"Started.tight.top", "Took.tight.top", "Epoch.top", "Members.top", "Cause and later events.text"}
 	return group(notice(warn, waiting), card(
 		el("div.bar", muted("The coordinator's history begins at ", utc(history.Since), ".")),
 		table(history.Rebalances, columns, func(r explain.Rebalance) []any {
 			events := g.Map(r.Events, func(e explain.Event) g.Node {
-				return el("div", pill(neutral, e.Cause), " ", memberOf(e.Member), e.Detail)
+				return el("div", pill(neutral, e.Cause), " ", memberOf(e.Member), breakable(e.Detail))
 			})
 			if r.OmittedEvents > 0 {
 				events = append(events, el("div.muted", r.OmittedEvents, " more events were not kept"))
@@ -149,5 +149,5 @@ func memberOf(m *explain.Member) g.Node {
 	if m == nil {
 		return nil
 	}
-	return group(mono(m.ID), muted(" (client ", m.ClientID, " at ", m.Host, ") "))
+	return group(mono(m.ID), muted(" (client ", breakable(m.ClientID), " at ", m.Host, ") "))
 }

@@ -69,7 +69,7 @@ func button(href, label string) g.Node {
 
 func muted(children ...any) g.Node { return el("span.muted", children...) }
 
-func mono(text string) g.Node { return el("span.mono", text) }
+func mono(text string) g.Node { return el("span.mono", breakable(text)) }
 
 // tone is a CSS class that sets a colour.
 type tone string
@@ -88,14 +88,19 @@ func card(children ...any) g.Node { return el("section.card", children...) }
 
 func empty(text string) g.Node { return el("p.empty", text) }
 
-// title is a page's heading with a badge and a line below it. Either may be nil.
-func title(heading, badge, subtitle any) g.Node {
-	return el("div.title", el("h1", heading), badge, g.If(subtitle != nil, el("p", subtitle)))
+// title is a page's heading with a badge, a remark and buttons. Any but the heading may be nil.
+func title(heading, badge, remark any, buttons ...g.Node) g.Node {
+	return el("div.title", el("h1", heading), badge, g.If(remark != nil, el("p", remark)), g.If(len(buttons) > 0, el("div.end", g.Group(buttons))))
 }
 
-// notice lists items, and is nothing without any.
+// notice lists items, and is nothing without any. A string may name pages of the manual.
 func notice[T any](t tone, items []T) g.Node {
-	return g.If(len(items) > 0, el("div.notice."+string(t), el("ul", g.Map(items, func(item T) g.Node { return el("li", item) }))))
+	return g.If(len(items) > 0, el("div.notice."+string(t), el("ul", g.Map(items, func(item T) g.Node {
+		if message, ok := any(item).(string); ok {
+			return el("li", advice(message))
+		}
+		return el("li", item)
+	}))))
 }
 
 func tile(label string, value ...any) g.Node { return el("div", el("dt", label), el("dd", value...)) }
@@ -113,32 +118,36 @@ func tab(href string, current bool, label ...any) g.Node {
 	return link(href, g.If(current, g.Attr("aria-current", "page")), group(label...))
 }
 
-// table has a row of cells for each item. A column is a heading, which may be followed by
-// the classes of its cells, as in "Lag.num".
+// table has a row of cells for each item. A column is a heading, which may be followed by the
+// classes of its cells, as in "Lag.num". Only cells of the classes name and text wrap. On a narrow
+// screen, the cells of a row flow like words, each after its heading.
 func table[T any](items []T, columns []string, cells func(T) []any) g.Node {
 	if len(items) == 0 {
 		return empty("Nothing to show.")
 	}
-	row := func(tag string, cells []any) g.Node {
-		var nodes g.Group
-		for i, cell := range cells {
-			_, classes, _ := strings.Cut(columns[i], ".")
-			nodes = append(nodes, el(tag+"."+classes, cell))
+	headings := g.Map(columns, func(column string) g.Node {
+		heading, classes, _ := strings.Cut(column, ".")
+		return el("th."+classes, heading)
+	})
+	return el("table.list", el("tr", headings), g.Map(items, func(item T) g.Node {
+		var row g.Group
+		for i, cell := range cells(item) {
+			heading, classes, _ := strings.Cut(columns[i], ".")
+			row = append(row, el("td."+classes, g.If(heading != "" && heading != "State", g.Attr("data-label", heading)), cell))
 		}
-		return el("tr", nodes)
-	}
-	var headings []any
-	for _, column := range columns {
-		heading, _, _ := strings.Cut(column, ".")
-		headings = append(headings, heading)
-	}
-	return el("table", row("th", headings), g.Map(items, func(item T) g.Node { return row("td", cells(item)) }))
+		return el("tr", row)
+	}))
 }
 
 // pagedTable is table for the page that the query selects.
 func pagedTable[T any](q query, items []T, columns []string, cells func(T) []any) g.Node {
 	p := paginate(q, items)
 	return group(table(p.rows, columns, cells), p.pager())
+}
+
+// cardTop is the top of a card, with a link to the page that has the rest if href is set.
+func cardTop(heading string, remark any, href, label string) g.Node {
+	return el("div.bar", el("h2", heading), g.If(remark != nil, muted(remark)), g.If(href != "", el("span.links.end", link(href, label))))
 }
 
 func submit(label string) g.Node { return el("button", label) }

@@ -39,17 +39,6 @@ func backupTile(b *admin.BackupHealth) g.Node {
 	return tile("Backup age", choose(b.AtomicMs == 0, "No point", elapsed(time.UnixMilli(b.AtomicMs), time.UnixMilli(b.AtomicMs+b.AgeMs))))
 }
 
-// manualSections names the sections that say what to do. The console does not serve the manual.
-func manualSections(h *admin.Health) g.Node {
-	var sections []string
-	for _, p := range h.Details {
-		if p.Help != "" && !slices.Contains(sections, p.Help) {
-			sections = append(sections, p.Help)
-		}
-	}
-	return notice(warn, g.Map(sections, func(section string) g.Node { return group("For what to do, see ", mono(section)) }))
-}
-
 func brokersCard(h *admin.Health) g.Node {
 	return card(el("div.bar", el("h2", "Brokers")), table(h.Brokers, []string{"ID", "Address.mono", "Rack", "State", ".links"}, func(b admin.Broker) []any {
 		state := choose(slices.Contains(h.Unreachable, b.ID), pill(bad, "unreachable"), pill(good, "up"))

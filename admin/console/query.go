@@ -3,6 +3,7 @@ package console
 import (
 	"maps"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -63,6 +64,12 @@ func (q query) field(label, name, placeholder string) g.Node {
 
 func (q query) checkbox(label, name string) g.Node {
 	return el("label.check", el("input", attrs("type", "checkbox", "name", name, "value", "1"), g.If(q.Has(name), g.Attr("checked"))), label)
+}
+
+// options folds the rarer fields of a form away, unless one of their parameters is in use.
+func (q query) options(names []string, fields ...any) g.Node {
+	used := slices.ContainsFunc(names, func(name string) bool { return q.Get(name) != "" && q.Get(name) != string(asAuto) })
+	return el("details.options", g.If(used, g.Attr("open")), el("summary", "Options"), el("div.line", fields...))
 }
 
 func (q query) impairedOnly() g.Node { return q.checkbox("Impaired only", "impaired") }

@@ -51,8 +51,9 @@ func (c *Console) records(ctx context.Context, q query) (g.Node, error) {
 	return group(topicTop(t, "records"), card(
 		q.form([]string{"name"},
 			el("label", "Partition", el("input", attrs("type", "number", "name", "partition", "min", "0", "value", q.Get("partition")))),
-			q.field("From", "from", "start, an offset, -50, 15m or a time"), q.notationFields(), q.checkbox("Committed only", "committed"), submit("Read"),
-			el("span.muted.end", "Start ", number(p.StartOffset), " · High watermark ", number(p.HighWatermark))),
+			q.field("From", "from", "start, an offset, -50, 15m or a time"), submit("Read"),
+			el("span.muted.end", "Start ", number(p.StartOffset), " · High watermark ", number(p.HighWatermark)),
+			q.options([]string{"key", "value", "committed"}, q.notationFields(), q.checkbox("Committed only", "committed"))),
 		list, recordsPager(q, p, rows),
 	)), nil
 }
@@ -71,7 +72,7 @@ func recordsTable(rows []recordRow) g.Node {
 	if len(rows) == 0 {
 		return empty("This partition has no records from that position on.")
 	}
-	return table(rows, recordColumns(), func(r recordRow) []any { return r.cells })
+	return el("div.records", table(rows, recordColumns(), func(r recordRow) []any { return r.cells }))
 }
 
 // choosePartition defaults to the first partition that has records.
@@ -87,26 +88,32 @@ func choosePartition(t *admin.Topic, text string) (admin.Partition, error) {
 }
 
 func recordColumns() []string {
-	return []string{"Offset.tight.top", "Time.tight.top.muted", "Key.key.top", "Value and headers.top", ".links.tight.top"}
+	return []string{"Offset.num.tight", "Time.tight.muted", "Key.key", "Value.value", ".links.tight"}
 }
 
+// recordCells are one line, whose value unfolds to the whole record.
 func recordCells(q query, r admin.Record) []any {
+	part := func(name string, raw, decoded []byte, show func([]byte, notation) g.Node) g.Node {
+		if decoded != nil && q.notation(name) == asAuto {
+			return show(decoded, asAuto)
+		}
+		return show(raw, q.notation(name))
+	}
 	headers := g.Map(r.Headers[:min(len(r.Headers), maxHeaders)], func(h admin.Header) g.Node {
 		return el("code", content([]byte(h.Key), asAuto), ": ", content(h.Value, asAuto))
 	})
 	if more := len(r.Headers) - maxHeaders; more > 0 {
 		headers = append(headers, muted("and ", number(more), " more headers"))
 	}
-	part := func(name string, raw, decoded []byte) g.Node {
-		if decoded != nil && q.notation(name) == asAuto {
-			return el("div.scroll", pill(accent, "decoded"), " ", content(decoded, asText))
-		}
-		return el("div.scroll", content(raw, q.notation(name)))
-	}
+	entry := func(label string, body ...any) g.Node { return group(el("dt", label), el("dd", body...)) }
 	return []any{
-		r.Offset, exactTime(r.Timestamp.UnixMilli()), part("key", r.Key, r.DecodedKey),
-		group(part("value", r.Value, r.DecodedValue), g.If(len(headers) > 0, el("div.scroll", el("div.chips", headers))),
-			g.If(r.DecodeError != "", el("div", pill(warn, "not decoded"), " ", el("small", clip(r.DecodeError))))),
+		r.Offset, exactTime(r.Timestamp.UnixMilli()), el("div", part("key", r.Key, r.DecodedKey, preview)),
+		el("details",
+			el("summary", g.If(r.DecodeError != "", pill(warn, "not decoded")), g.If(r.DecodedValue != nil && q.notation("value") == asAuto, pill(accent, "decoded")),
+				el("span.preview", part("value", r.Value, r.DecodedValue, preview)),
+				g.If(len(r.Headers) > 0, el("small", counted(len(r.Headers), "header")))),
+			el("dl", entry("Key", part("key", r.Key, r.DecodedKey, unfolded)), entry("Value", part("value", r.Value, r.DecodedValue, unfolded)),
+				g.If(len(headers) > 0, entry("Headers", el("div.chips", headers))), g.If(r.DecodeError != "", entry("Not decoded", clip(r.DecodeError))))),
 		link(recordURL(q, r), "Open"),
 	}
 }

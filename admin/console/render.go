@@ -92,7 +92,7 @@ func (c *Console) render(w http.ResponseWriter, r *http.Request, p page) {
 	content, err := p.build(r.Context(), q)
 	if err != nil {
 		f := failureOf(err)
-		content, status = group(content, el("section.card.failure", el("h1", f.title), el("p", f.message), button("/", "Back to the overview"))), f.status
+		content, status = group(content, el("section.card.failure", el("h1", f.title), el("p", advice(f.message)), button("/", "Back to the overview"))), f.status
 	}
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout))
 	if file, ok := content.(attachment); ok {
@@ -134,5 +134,5 @@ func (c *Console) layout(section string, q query, content g.Node) g.Node {
 				el(choose(live, "a.button.live", "a.button"), attrs("href", q.with("live", choose(live, "", "1"), "page", q.Get("page"))),
 					choose(live, "Auto-refresh on", "Auto-refresh off"))),
 			el("main", content),
-			el("footer", "Read-only · Times are UTC · Loaded at ", utc(time.Now())))))
+			el("footer", "Read-only · Times are UTC · Loaded at ", el("span.whole", utc(time.Now())), " · ", link("/manual", "Manual")))))
 }

@@ -119,7 +119,7 @@ func (c *Console) search(ctx context.Context, q query) (g.Node, error) {
 		return nil, err
 	}
 	results, err := c.searchResults(ctx, q, t)
-	content := group(topicTop(t, "search"), card(searchForm(q)), results)
+	content := group(topicTop(t, "search"), el("div.toolbar", searchForm(q)), results)
 	if next, ok := results.(reloading); ok {
 		return reloading{content, next.url}, err
 	}
@@ -149,9 +149,9 @@ func (c *Console) searchResults(ctx context.Context, q query, t *admin.Topic) (g
 	}
 	list := empty(choose(result.Stopped, "No records have been found so far.", "No records were found."))
 	if len(result.Records) > 0 {
-		list = table(result.Records, append([]string{"Partition.tight.top"}, recordColumns()...), func(r admin.Record) []any {
+		list = el("div.records", table(result.Records, append([]string{"Partition.num.tight"}, recordColumns()...), func(r admin.Record) []any {
 			return append([]any{r.Partition}, recordCells(q, r)...)
-		})
+		}))
 	}
 	progress := searchProgress(q, result)
 	content := group(skipped, notice(warn, searchWarnings(s, result)), card(progress, list, g.If(len(result.Records) == pageRows, progress)))
@@ -200,12 +200,13 @@ func searchForm(q query) g.Node {
 	filters = append(filters, "")[:min(len(filters)+1, maxFilters)]
 	tail := q.with("live", choose(q.Has("live"), "", "1"), "before", "", "until", "")
 	return q.form([]string{"name"},
-		el("div.line", g.Map(filters, func(text string) g.Node {
+		el("div.line.filters", g.Map(filters, func(text string) g.Node {
 			return el("input", attrs("type", "search", "name", "q", "value", text, "aria-label", "Filter",
 				"placeholder", choose(len(filters) > 1, "A further filter", "Text, key=TEXT, value~REGEXP or header:NAME=TEXT")))
 		}), submit("Search"), button(tail, choose(q.Has("live"), "Stop the live tail", "Live tail"))),
-		el("div.line", q.field("Partitions", "partition", "such as 0,3"), q.field("From", "from", "offset, time or 2h"), q.field("Until", "until", "offset, time or 15m")),
-		q.notationFields(), q.checkbox("Committed only", "committed"), q.checkbox("Do not decode", "raw"))
+		q.options([]string{"partition", "from", "until", "key", "value", "committed", "raw"},
+			q.field("Partitions", "partition", "such as 0,3"), q.field("From", "from", "offset, time or 2h"), q.field("Until", "until", "offset, time or 15m"),
+			q.notationFields(), q.checkbox("Committed only", "committed"), q.checkbox("Do not decode", "raw")))
 }
 
 // searchProgress says how far a search got, and links to its continuation.

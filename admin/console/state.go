@@ -114,7 +114,7 @@ func neighbours(q query, steps []inspect.Step, offset int64) g.Node {
 	}
 	return group(g.Iff(last != nil, func() g.Node {
 		_, headline := last.Summary(nil)
-		return el("span", muted("Last change: "), link(to("/timeline", "until", last.Last), clip(headline)))
+		return el("span", muted("Last change: "), link(to("/timeline", "until", last.Last), breakable(clip(headline))))
 	}), el("span.end"), button(earlier, "← Earlier"), button(later, "Later →"))
 }
 
@@ -131,18 +131,18 @@ func brokersTile(img *metadata.Image) g.Node {
 }
 
 func partitionsTable(q query, rows []statePartition, offset int64) g.Node {
-	return pagedTable(q, rows, []string{"Partition", "State", "Leader", "Leader epoch", "Replicas", "ISR", "Eligible leaders", ".links"}, func(p statePartition) []any {
+	return pagedTable(q, rows, []string{"Partition.name", "State", "Leader", "Leader epoch", "Replicas", "ISR", "Eligible leaders", ".links"}, func(p statePartition) []any {
 		return []any{
-			p, partitionState(p.Leader, p.Replicas, p.ISR), ids(p.Leader), p.LeaderEpoch, ids(p.Replicas...), ids(p.ISR...), ids(p.ELR...),
+			named(p.String()), partitionState(p.Leader, p.Replicas, p.ISR), ids(p.Leader), p.LeaderEpoch, ids(p.Replicas...), ids(p.ISR...), ids(p.ELR...),
 			link(to("/explain", "name", p, "at", offset), "Explain"),
 		}
 	})
 }
 
 func settingsTable(q query, img *metadata.Image) g.Node {
-	return pagedTable(q, matching(q, inspect.Settings(img)), []string{"Path.mono.path", "Value"}, func(c inspect.Change) []any {
+	return pagedTable(q, matching(q, inspect.Settings(img)), []string{"Path.mono.name.path", "Value.text"}, func(c inspect.Change) []any {
 		_, value := c.Text()
-		return []any{clip(c.Path[1:]), el("div.scroll.content", value)}
+		return []any{named(c.Path[1:]), el("div.scroll.content", value)}
 	})
 }
 
@@ -181,9 +181,9 @@ func (c *Console) diff(ctx context.Context, q query) (g.Node, error) {
 	return group(
 		timelineTop("/diff", "From ", position(before.Offset(), before.TimestampMs()), " to ", position(after.Offset(), after.TimestampMs()), "."),
 		card(q.form(nil, q.field("From", "from", "offset, time or 5m"), q.field("To", "to", "offset, time or now"), q.search("Filter"), submit("Compare"), counts),
-			pagedTable(q, matching(q, changes), []string{"Path.mono.path", "Before.quarter", "After.quarter"}, func(c inspect.Change) []any {
+			pagedTable(q, matching(q, changes), []string{"Path.mono.name.path", "Before.text.quarter", "After.text.quarter"}, func(c inspect.Change) []any {
 				was, is := c.Text()
-				return []any{clip(c.Path[1:]), el("del.scroll.content", was), el("ins.scroll.content", is)}
+				return []any{named(c.Path[1:]), el("del.scroll.content", was), el("ins.scroll.content", is)}
 			})),
 	), nil
 }
@@ -215,13 +215,13 @@ func (c *Console) explain(ctx context.Context, q query) (g.Node, error) {
 	}
 	p := paginate(q, e.Partitions)
 	return group(
-		title(group(link("/timeline", "Timeline"), " / ", e.Topic), nil, "Why each partition is in its state, as of "+position(e.Offset, e.TimestampMs)+"."),
+		title(group(link("/timeline", "Timeline"), " / ", named(e.Topic)), nil, "Why each partition is in its state, as of "+position(e.Offset, e.TimestampMs)+"."),
 		g.Map(p.rows, func(p inspect.PartitionExplanation) g.Node {
 			history := to("/timeline", "q", fmt.Sprintf("topics/%s/partitions/%d", e.Topic, p.Partition), "until", e.Offset)
 			return card(
-				el("div.bar", el("h2", e.Topic, "-", p.Partition), partitionState(p.Leader, p.Replicas, p.ISR),
+				el("div.bar", el("h2", named(fmt.Sprint(e.Topic, "-", p.Partition))), partitionState(p.Leader, p.Replicas, p.ISR),
 					el("span.links.end", link(history, "History"), link(to("/state", "at", e.Offset), "State"))),
-				el("div.explanation", g.Map(p.Lines, func(line string) g.Node { return el("p", line) })))
+				el("div.explanation", g.Map(p.Lines, func(line string) g.Node { return el("p", advice(line)) })))
 		}),
 		p.pager(),
 	), nil

@@ -112,12 +112,12 @@ func (s step) item(effects []inspect.Effect) g.Node {
 	return el("li."+s.category.String(),
 		el("div.when", mono(clock), el("small", date)),
 		el("div.what",
-			el("h3", s.headline),
-			g.If(s.Cause != "", el("p.cause", el("span", "Cause"), " ", clip(s.Cause))),
+			el("h3", breakable(s.headline)),
+			g.If(s.Cause != "", el("p.cause", el("span", "Cause"), " ", breakable(clip(s.Cause)))),
 			g.Map(effects, func(e inspect.Effect) g.Node {
 				chips := changeChips(e.Changes)
 				return g.If(len(chips) > 0 || s.Len() > 1,
-					el("div.effect", el("span.subject", clip(e.Subject)), el("span.chips", choose[any](len(chips) > 0, chips, e.Action))))
+					el("div.effect", el("span.subject", breakable(clip(e.Subject))), el("span.chips", choose[any](len(chips) > 0, chips, e.Action))))
 			}),
 			g.If(more > 0, el("div.effect.muted", "and ", number(more), choose(more > 1, " more records", " more record")))),
 		el("div.links",
@@ -136,7 +136,7 @@ func changeChips(changes []inspect.Change) (chips g.Group) {
 			continue
 		}
 		from, to := c.Text()
-		chips = append(chips, el("code", clip(c.Path), " ", g.If(from != "", group(el("del", clip(from)), " → ")), el("ins", clip(cmp.Or(to, "removed")))))
+		chips = append(chips, el("code", breakable(clip(c.Path)), " ", g.If(from != "", group(el("del", breakable(clip(from))), " → ")), el("ins", breakable(clip(cmp.Or(to, "removed"))))))
 		if len(chips) == maxEffectChanges {
 			break
 		}

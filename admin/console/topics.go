@@ -25,10 +25,11 @@ func (c *Console) topics(ctx context.Context, q query) (g.Node, error) {
 	})
 	usage, rates := c.diskUsage(ctx), c.rates.Load()
 	sized := usage.TopicSizes(topics)
+	slices.SortStableFunc(sized, func(a, b admin.TopicSize) int { return cmp.Compare(choose(a.Internal, 1, 0), choose(b.Internal, 1, 0)) })
 	if q.Has("largest") {
 		slices.SortStableFunc(sized, func(a, b admin.TopicSize) int { return cmp.Compare(b.LogBytes, a.LogBytes) })
 	}
-	columns := []string{"Name.name", "State", "Partitions.num", "Replication factor.num", "Size.num", "All replicas.num", "Records/s.num", "Growth.num", ".links"}
+	columns := []string{"Name.name", "State", "Partitions.num", "Replicas.num", "Size.num", "All replicas.num", "Records/s.num", "Growth.num", ".links"}
 	tiered := slices.ContainsFunc(sized, func(t admin.TopicSize) bool { return t.RemoteBytes != nil })
 	at := slices.Index(columns, "Records/s.num")
 	return group(
@@ -63,7 +64,7 @@ func topicCells(t admin.TopicSize, r rate) []any {
 		state = pill(warn, number(t.UnderReplicated), " under-replicated")
 	}
 	return []any{
-		group(link(to("/topic", "name", t.Name), t.Name), " ", g.If(t.Internal, pill(neutral, "internal"))),
+		group(topicLink(t.Name), " ", g.If(t.Internal, pill(neutral, "internal"))),
 		state, number(t.Partitions), t.ReplicationFactor, size(t.LogBytes), size(t.Bytes), r.recordsText(), r.growthText(),
 		group(link(to("/search", "name", t.Name), "Records"), link(topicHistory(t.Name), "History")),
 	}
@@ -76,7 +77,7 @@ func topicTop(t *admin.Topic, current string) g.Node {
 		return tab(to("/topic", "name", t.Name, "view", name), name == current, label)
 	}
 	return group(
-		title(group(link("/topics", "Topics"), " / ", t.Name), g.If(t.Internal, pill(neutral, "internal")), group("Topic ID ", mono(t.ID))),
+		title(group(link("/topics", "Topics"), " / ", named(t.Name)), g.If(t.Internal, pill(neutral, "internal")), group("Topic ID ", mono(t.ID))),
 		el("nav.tabs", page("topic", "Partitions"), page("search", "Records"), page("records", "Browse a partition"), view("groups", "Groups"),
 			view("producers", "Producers"), view("configs", "Configs"), view("acls", "ACLs"), tab(topicHistory(t.Name), false, "History")))
 }
@@ -120,7 +121,7 @@ func (c *Console) topicPartitions(ctx context.Context, q query, t *admin.Topic) 
 		}
 	}
 	configs := g.Map(t.Configs, func(e admin.ConfigEntry) g.Node {
-		return el("code", e.Name, g.Iff(e.Value != nil, func() g.Node { return g.Text("=" + clip(*e.Value)) }))
+		return el("code", breakable(e.Name), g.Iff(e.Value != nil, func() g.Node { return breakable("=" + clip(*e.Value)) }))
 	})
 	columns := []string{"Partition", "State", "Leader", "Replicas", "ISR", "Start offset.num", "High watermark.num", "Size.num", "Records/s.num", ".links"}
 	tiered, remote, at := total.RemoteBytes != nil, usage.RemoteBytes(), slices.Index(columns, "Records/s.num")

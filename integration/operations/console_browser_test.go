@@ -76,7 +76,7 @@ func TestPagesInChromium(t *testing.T) {
 		path  string
 		texts []string
 	}{
-		{"/records?name=orders&value=text", []string{markup + " " + markup + " " + markup + " : " + markup, "hex fffe00", `\u001b[2J \u202eright`, "shortened from 400,000 bytes"}},
+		{"/records?name=orders&value=text", []string{"Key " + markup + " Value " + markup + " Headers " + markup + " : " + markup, "hex fffe00", `\u001b[2J \u202eright`, "shortened from 400,000 bytes"}},
 		{"/timeline", []string{"config groups/" + markup + " changed"}},
 		{"/group?view=members&id=" + escaped, []string{"Groups / " + markup, "– " + markup}},
 		{"/group?view=rebalances&id=" + escaped, []string{"client " + markup}},

@@ -56,7 +56,7 @@ func (s *site) checkSearch(start time.Time) {
 	first := s.shows("/search?name=orders", http.StatusOK, "Offsets left: 70")
 	second := s.shows("/search"+s.link(first, "Older"), http.StatusOK, "Offsets left: 20")
 	third := s.shows("/search"+s.link(second, "Older"), http.StatusOK, "Nothing is left")
-	found := regexp.MustCompile(`order-\d+`).FindAllString(first+second+third, -1)
+	found := regexp.MustCompile(`\{"id":"order-\d+`).FindAllString(textOf(first+second+third), -1)
 	if slices.Reverse(found); len(found) != 120 || !slices.IsSorted(found) || len(slices.Compact(found)) != 120 {
 		s.T.Errorf("the pages do not have each record once, newest first: %v", found)
 	}
@@ -135,8 +135,8 @@ func (s *site) checkRecordPages() {
 	s.shows("/record?name=payments&partition=0&offset=1", http.StatusOK, "long-end", "!shortened")
 
 	s.Produce("payments", "\x00\x00\x00\x00\x02\x54") // the registry refuses this schema
-	s.shows("/records?name=payments", http.StatusOK, "000000000254 not decoded")
-	s.shows("/search?name=payments", http.StatusOK, "000000000254 not decoded")
+	s.shows("/records?name=payments", http.StatusOK, "not decoded hex 000000000254")
+	s.shows("/search?name=payments", http.StatusOK, "not decoded hex 000000000254")
 	s.shows("/search?name=payments&q=amount", http.StatusBadGateway, "registry")
 	s.shows("/search?name=payments&q=-end&raw=1", http.StatusOK, "Showing 1,")
 }

@@ -52,11 +52,15 @@ func (s *site) get(path string) (status int, page string) {
 	return resp.StatusCode, string(body)
 }
 
-var tags = regexp.MustCompile(`<[^>]*>`)
+var (
+	tags = regexp.MustCompile(`<[^>]*>`)
+	// withinWords matches the tags that let names break and that colour JSON.
+	withinWords = regexp.MustCompile(`<wbr>|</?i\b[^>]*>`)
+)
 
 // textOf returns the words of a page, separated by single spaces.
 func textOf(page string) string {
-	return strings.Join(strings.Fields(html.UnescapeString(tags.ReplaceAllString(page, " "))), " ")
+	return strings.Join(strings.Fields(html.UnescapeString(tags.ReplaceAllString(withinWords.ReplaceAllString(page, ""), " "))), " ")
 }
 
 // shows checks a page's status and text, and returns the page. A text that starts with ! must be absent.
