@@ -36,6 +36,9 @@ type OffsetPlan struct {
 	// Omitted counts the partitions with records that a reset without topics leaves out, because
 	// the group has no offset there.
 	Omitted int `json:"omitted"`
+	// Skipped says why saved offsets are left out, and Warnings what else needs attention in a restore.
+	Skipped  []string `json:"skipped,omitempty"`
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // OffsetChange is the reset of one partition. From is -1 if the group has no offset there.
@@ -47,6 +50,10 @@ type OffsetChange struct {
 	// Clamped is set if the requested offset is outside the log, so that To is its nearest end.
 	// A time in the future that no record has reached is outside the log too.
 	Clamped bool `json:"clamped"`
+	// Saved is the saved offset that was clamped.
+	Saved *int64 `json:"saved,omitempty"`
+	// Metadata is committed with the offset. A share group has none.
+	Metadata string `json:"metadata,omitempty"`
 }
 
 // offsetIn returns the offset that a position asks for, which may be outside the log. It returns
@@ -61,24 +68,13 @@ func (p Position) offsetIn(s span) (int64, bool) {
 // PlanOffsetReset computes a reset for a group without members, and changes nothing. An
 // offset outside a log becomes its nearest end. Given topics, the group need not exist yet.
 func (c *Client) PlanOffsetReset(ctx context.Context, r OffsetReset) (*OffsetPlan, error) {
-	g, err := c.Group(ctx, r.Group)
-	isNew := errors.Is(err, protocol.ErrGroupIDNotFound) && len(r.Topics) > 0
-	switch {
-	case isNew:
-		g = &Group{GroupSummary: GroupSummary{Type: ClassicGroup}}
-	case err != nil:
+	g, isNew, err := c.idleGroup(ctx, r.Group, len(r.Topics) > 0)
+	if err != nil {
 		return nil, err
-	case g.incomplete != nil:
-		return nil, about("group", r.Group, g.incomplete)
-	case len(g.Members) > 0:
-		return nil, about("group", r.Group, refusal(protocol.ErrNonEmptyGroup, new(fmt.Sprintf("it is %s, with %d member(s)", g.State, len(g.Members)))))
 	}
-	committed, topics := make(map[topicIndex]int64), make(map[string][]int32)
-	for _, p := range g.Partitions {
-		if p.Offset >= 0 {
-			committed[topicIndex{p.Topic, p.Partition}] = p.Offset
-			topics[p.Topic] = append(topics[p.Topic], p.Partition)
-		}
+	committed, topics := g.committed(), make(map[string][]int32)
+	for key := range committed {
+		topics[key.topic] = append(topics[key.topic], key.partition)
 	}
 	if len(r.Topics) > 0 {
 		topics = r.Topics
@@ -115,11 +111,38 @@ func (c *Client) PlanOffsetReset(ctx context.Context, r OffsetReset) (*OffsetPla
 	return plan, nil
 }
 
+// idleGroup describes a group whose offsets can be changed. With mayBeNew, a missing one is an empty classic group.
+func (c *Client) idleGroup(ctx context.Context, id string, mayBeNew bool) (_ *Group, isNew bool, _ error) {
+	g, err := c.Group(ctx, id)
+	switch {
+	case mayBeNew && errors.Is(err, protocol.ErrGroupIDNotFound):
+		return &Group{GroupSummary: GroupSummary{Type: ClassicGroup}}, true, nil
+	case err != nil:
+		return nil, false, err
+	case g.incomplete != nil:
+		return nil, false, about("group", id, g.incomplete)
+	case len(g.Members) > 0:
+		return nil, false, about("group", id, refusal(protocol.ErrNonEmptyGroup, new(fmt.Sprintf("it is %s, with %d member(s)", g.State, len(g.Members)))))
+	}
+	return g, false, nil
+}
+
+// committed returns the offsets that the group has.
+func (g *Group) committed() map[topicIndex]int64 {
+	offsets := make(map[topicIndex]int64)
+	for _, p := range g.Partitions {
+		if p.Offset >= 0 {
+			offsets[topicIndex{p.Topic, p.Partition}] = p.Offset
+		}
+	}
+	return offsets
+}
+
 // ResetOffsets commits a plan. The coordinator refuses it if a member has joined since.
 func (c *Client) ResetOffsets(ctx context.Context, plan *OffsetPlan) error {
 	var offsets kadm.Offsets
 	for _, change := range plan.Changes {
-		offsets.AddOffset(change.Topic, change.Partition, change.To, -1)
+		offsets.Add(kadm.Offset{Topic: change.Topic, Partition: change.Partition, At: change.To, LeaderEpoch: -1, Metadata: change.Metadata})
 	}
 	return c.run(ctx, func(ctx context.Context) error {
 		if plan.Type != ShareGroup {

@@ -113,7 +113,8 @@ type Group struct {
 	// Problems say why parts of the description are missing.
 	Problems []string `json:"problems"`
 
-	incomplete error // why members or offsets are missing
+	incomplete error                 // why members or offsets are missing
+	metadata   map[topicIndex]string // of the commits
 }
 
 // GroupMember is a member of a group.
@@ -263,7 +264,7 @@ func (c *Client) fetchOffsets(ctx context.Context, g *groupState) error {
 // fetchCommittedOffsets does not use kadm, which merges the topics that have no name.
 func (c *Client) fetchCommittedOffsets(ctx context.Context, g *groupState) error {
 	req := kmsg.NewPtrOffsetFetchRequest()
-	req.Group = g.ID
+	req.Group, g.metadata = g.ID, make(map[topicIndex]string)
 	resp, err := req.RequestWith(ctx, c.kgo)
 	if err != nil {
 		return err
@@ -274,6 +275,7 @@ func (c *Client) fetchCommittedOffsets(ctx context.Context, g *groupState) error
 			for _, p := range t.Partitions {
 				if err = cmp.Or(err, kerr.ErrorForCode(p.ErrorCode)); t.Topic != "" {
 					g.partition(t.Topic, p.Partition).Offset = p.Offset
+					g.metadata[topicIndex{t.Topic, p.Partition}] = text(p.Metadata)
 				}
 			}
 		}

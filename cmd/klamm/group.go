@@ -15,7 +15,7 @@ import (
 
 func newGroupCommand() *cobra.Command {
 	return group("group", "Manage consumer, share and streams groups", newGroupListCommand(), newGroupDescribeCommand(),
-		newGroupExplainCommand(), newResetOffsetsCommand(), newDeleteOffsetsCommand(), newGroupDeleteCommand())
+		newGroupExplainCommand(), newSaveOffsetsCommand(), newResetOffsetsCommand(), newDeleteOffsetsCommand(), newGroupDeleteCommand())
 }
 
 func newGroupListCommand() *cobra.Command {

@@ -1,81 +1,268 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/internal/base/grammar"
 )
 
+type resetFlags struct {
+	clusterFlags
+	reset               admin.OffsetReset
+	to                  string
+	topics              []string
+	fromFile, fromGroup string
+	all, ignoreTopicIDs bool
+	undoFile            string
+
+	saved *admin.SavedOffsets // of --from-file
+}
+
 func newResetOffsetsCommand() *cobra.Command {
-	var flags clusterFlags
-	var reset admin.OffsetReset
-	var to string
-	var topics []string
+	var flags resetFlags
 	cmd := &cobra.Command{
-		Use:   "reset-offsets GROUP {--to POSITION | --shift-by N}",
-		Short: "Move the offsets of a group that has no members",
+		Use:   "reset-offsets GROUP {--to POSITION | --shift-by N | --from-file FILE | --from-group GROUP}",
+		Short: "Move, copy or restore the offsets of a group that has no members",
 		Long: `Move the offsets of a group that has no members. The command shows the old and new offsets
-and asks first, unless --yes is given.
+and asks first, unless --yes is given. --save-undo keeps the old ones in a file.
 
 --to takes start, end, an offset, -N for N offsets before the end, a time such as
 2026-01-31T12:00:00Z, or a duration such as 15m. An offset outside a partition's log becomes
 its nearest end, and the plan marks it as clamped.
 
 Without --topic, the command moves the offsets that the group has. With --topic, it also sets
-offsets that the group lacks, and creates the group if it does not exist.`,
+offsets that the group lacks, and creates the group if it does not exist.
+
+--from-group copies the offsets of another group. --from-file reads a file of klamm group
+save-offsets, or the CSV of kafka-consumer-groups --export; with it, --from-group chooses among
+the file's groups. It also takes several groups, or --all. Both create a missing group, and
+--topic limits them to some topics. They refuse a topic that was created again after its offsets
+were saved. They skip a partition that does not exist, and the command then exits with code 1.`,
 		Example: `  klamm group reset-offsets billing --to start --dry-run
-  klamm group reset-offsets billing --to 2h --topic orders
-  klamm group reset-offsets billing --shift-by 1 --topic orders/3 --yes`,
-		Args: oneArg("group ID"), ValidArgsFunction: first(flags.completeGroups),
-		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			if cmd.Flags().Changed("to") == cmd.Flags().Changed("shift-by") {
-				return usagef("%s takes one of --to and --shift-by; see %[1]s --help", cmd.CommandPath())
+  klamm group reset-offsets billing --to 2h --topic orders --save-undo billing.json
+  klamm group reset-offsets billing --shift-by 1 --topic orders/3 --yes
+  klamm group reset-offsets billing --from-file billing.json
+  klamm group reset-offsets billing-v2 --from-group billing`,
+		ValidArgsFunction: first(flags.completeGroups),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := flags.parse(cmd, args); err != nil {
+				return err
 			}
-			if cmd.Flags().Changed("to") {
-				position, err := admin.ParsePosition(to, time.Now())
-				if reset.To = &position; err != nil {
-					return usagef("--to: %w", err)
-				}
-			}
-			return flags.withTopics(cmd, topics, func(ctx context.Context, c *admin.Client, selected map[string][]int32) (err error) {
-				reset.Topics = selected
-				if reset.Group, err = c.ResolveGroup(ctx, args[0]); err != nil {
-					return err
-				}
-				plan, err := c.PlanOffsetReset(ctx, reset)
+			return flags.withTopics(cmd, flags.topics, func(ctx context.Context, c *admin.Client, topics map[string][]int32) error {
+				plans, err := flags.plan(ctx, c, args, topics)
 				if err != nil {
 					return err
 				}
-				if proceed, err := preview(cmd, &flags, plan, printOffsetPlan, "Commit these offsets?"); !proceed {
-					return err
-				}
-				if err := c.ResetOffsets(ctx, plan); err != nil {
-					return err
-				}
-				return show(cmd, &flags, plan, func(w io.Writer, plan *admin.OffsetPlan) error {
-					kind := "group"
-					if plan.NewGroup {
-						kind = "the new group"
-					}
-					_, err := fmt.Fprintf(w, "committed %d offset(s) for %s %q\n", len(plan.Changes), kind, plan.Group)
-					return err
-				})
+				return flags.commit(ctx, cmd, c, plans, len(args) == 1)
 			})
 		},
 	}
 	flags.register(cmd)
 	flags.registerDryRun(cmd)
-	cmd.Flags().StringVar(&to, "to", "", "position to which the offsets move")
-	cmd.Flags().Var((*offsetValue)(&reset.Shift), "shift-by", "number of offsets to move forward; a negative number moves back")
-	cmd.Flags().StringArrayVarP(&topics, "topic", "t", nil, "TOPIC, or TOPIC/PARTITION[,PARTITION...] (repeatable)")
-	_ = cmd.RegisterFlagCompletionFunc("topic", flags.completeTopics) // the flag exists
+	set := cmd.Flags()
+	set.StringVar(&flags.to, "to", "", "position to which the offsets move")
+	set.Var((*offsetValue)(&flags.reset.Shift), "shift-by", "number of offsets to move forward; a negative number moves back")
+	set.StringVar(&flags.fromFile, "from-file", "", "file with saved offsets, or - for standard input")
+	set.StringVar(&flags.fromGroup, "from-group", "", "group whose offsets are copied, from the cluster or from the file")
+	set.BoolVar(&flags.all, "all", false, "with --from-file: restore all groups of the file")
+	set.BoolVar(&flags.ignoreTopicIDs, "ignore-topic-ids", false, "with --from-file: accept topics that have other IDs, such as restored ones")
+	set.StringVar(&flags.undoFile, "save-undo", "", "file to create with the old offsets, for --from-file")
+	set.StringArrayVarP(&flags.topics, "topic", "t", nil, "TOPIC, or TOPIC/PARTITION[,PARTITION...] (repeatable)")
+	_ = cmd.RegisterFlagCompletionFunc("topic", flags.completeTopics) // the flags exist
+	_ = cmd.RegisterFlagCompletionFunc("from-group", flags.completeGroups)
 	return cmd
+}
+
+// parse checks the command line, and reads the file.
+func (f *resetFlags) parse(cmd *cobra.Command, args []string) (err error) {
+	given := cmd.Flags().Changed
+	sources := slices.DeleteFunc([]bool{given("to"), given("shift-by"), given("from-file") || given("from-group")}, func(set bool) bool { return !set })
+	switch several := given("from-file") && !given("from-group"); {
+	case !several && f.all, !given("from-file") && f.ignoreTopicIDs:
+		return usagef("--all and --ignore-topic-ids apply only to --from-file, and --all excludes --from-group")
+	case !several && len(args) != 1:
+		return oneArg("group ID")(cmd, args)
+	case f.all == (len(args) > 0):
+		return usagef("%s --from-file takes either groups or --all", cmd.CommandPath())
+	case len(sources) != 1:
+		return usagef("%s takes one of --to and --shift-by, or else --from-file or --from-group; see %[1]s --help", cmd.CommandPath())
+	case given("from-group") && f.fromGroup == "":
+		return usagef("--from-group is empty")
+	case given("from-file"):
+		if f.saved, err = readInput(cmd, f.fromFile, admin.ReadOffsets); err != nil {
+			return err
+		}
+		if f.saved.Groups[0].ID == "" && (len(args) != 1 || given("from-group")) {
+			return usagef("%s names no groups, so it takes one group to restore, and no --from-group", f.fromFile)
+		}
+	case given("to"):
+		position, err := admin.ParsePosition(f.to, time.Now())
+		if f.reset.To = &position; err != nil {
+			return usagef("--to: %w", err)
+		}
+	}
+	return checkNewFiles(cmd, "save-undo")
+}
+
+// plan returns a plan for each group. It fails if any group cannot be planned.
+func (f *resetFlags) plan(ctx context.Context, c *admin.Client, args []string, topics map[string][]int32) (plans []*admin.OffsetPlan, _ error) {
+	ids, err := c.ResolveGroups(ctx, args...)
+	if err != nil {
+		return nil, err
+	}
+	if f.saved == nil && f.fromGroup == "" {
+		f.reset.Group, f.reset.Topics = ids[0], topics
+		plan, err := c.PlanOffsetReset(ctx, f.reset)
+		return []*admin.OffsetPlan{plan}, err
+	}
+	if f.all {
+		ids = f.savedIDs()
+	}
+	var errs []error
+	for _, id := range ids {
+		source, err := f.source(ctx, c, id)
+		if err != nil {
+			return nil, err
+		}
+		own := topics
+		if f.all && len(topics) > 0 { // few groups have all of the topics
+			if own = savedAmong(topics, source); len(own) == 0 {
+				continue
+			}
+		}
+		plan, err := c.PlanOffsetRestore(ctx, admin.OffsetRestore{Group: id, From: source, Topics: own, IgnoreTopicIDs: f.ignoreTopicIDs})
+		plans, errs = append(plans, plan), append(errs, err)
+	}
+	if len(plans) == 0 {
+		return nil, fmt.Errorf("%s has no offsets in these topics", f.fromFile)
+	}
+	return plans, errors.Join(errs...)
+}
+
+// savedAmong returns those of the topics in which a group has a saved offset.
+func savedAmong(topics map[string][]int32, g admin.SavedGroup) map[string][]int32 {
+	own := make(map[string][]int32)
+	for _, o := range g.Partitions {
+		if partitions, ok := topics[o.Topic]; ok {
+			own[o.Topic] = partitions
+		}
+	}
+	return own
+}
+
+func (f *resetFlags) savedIDs() (ids []string) {
+	for _, g := range f.saved.Groups {
+		ids = append(ids, g.ID)
+	}
+	return ids
+}
+
+// listedGroups limits the groups of a file that an error names.
+const listedGroups = 5
+
+// source returns the offsets that a group is to get.
+func (f *resetFlags) source(ctx context.Context, c *admin.Client, target string) (none admin.SavedGroup, _ error) {
+	if f.saved != nil {
+		wanted := cmp.Or(f.fromGroup, target)
+		for _, id := range []string{wanted, grammar.Name(wanted, "group")} {
+			if g, ok := f.saved.Group(id); ok {
+				return g, nil
+			}
+		}
+		var names []string
+		for _, id := range f.savedIDs()[:min(len(f.saved.Groups), listedGroups)] {
+			names = append(names, strconv.Quote(id))
+		}
+		return none, fmt.Errorf("%s has no offsets of group %q, but those of %d other(s), such as %s; --from-group takes another group's",
+			f.fromFile, wanted, len(f.saved.Groups), strings.Join(names, ", "))
+	}
+	id, err := c.ResolveGroup(ctx, f.fromGroup)
+	if err != nil {
+		return none, err
+	}
+	if id == target {
+		return none, usagef("--from-group names the group that is to be changed")
+	}
+	saved, err := c.SaveOffsets(ctx, id)
+	if err != nil {
+		return none, err
+	}
+	return saved.Groups[0], nil
+}
+
+// commit shows the plans, asks once, and commits them. It goes on after a group has failed.
+func (f *resetFlags) commit(ctx context.Context, cmd *cobra.Command, c *admin.Client, plans []*admin.OffsetPlan, oneName bool) error {
+	print := printEach(func(w io.Writer, plan *admin.OffsetPlan) error {
+		if !oneName {
+			fmt.Fprintf(w, "group %q\n", plan.Group)
+		}
+		return printOffsetPlan(w, plan)
+	})
+	var skipped []string
+	for _, plan := range plans {
+		for _, reason := range plan.Skipped {
+			skipped = append(skipped, fmt.Sprintf("group %q: %s", plan.Group, reason))
+		}
+	}
+	if f.dryRun {
+		return errors.Join(showChosen(cmd, &f.clusterFlags, plans, oneName, print), incomplete(skipped))
+	}
+	if proceed, err := preview(cmd, &f.clusterFlags, plans, print, "Commit these offsets?"); !proceed {
+		return err
+	}
+	if err := f.saveUndo(ctx, cmd, c, plans); err != nil {
+		return fmt.Errorf("nothing was changed: --save-undo: %w", err)
+	}
+	var committed []*admin.OffsetPlan
+	var failed error
+	for _, plan := range plans {
+		if err := c.ResetOffsets(ctx, plan); err != nil {
+			failed = errors.Join(failed, err)
+		} else {
+			committed = append(committed, plan)
+		}
+	}
+	return errors.Join(showChosen(cmd, &f.clusterFlags, committed, oneName, printCommitted), failed, incomplete(skipped))
+}
+
+func (f *resetFlags) saveUndo(ctx context.Context, cmd *cobra.Command, c *admin.Client, plans []*admin.OffsetPlan) error {
+	if f.undoFile == "" {
+		return nil
+	}
+	before, err := c.OffsetsBefore(ctx, plans...)
+	if err != nil {
+		return err
+	}
+	for _, plan := range plans {
+		if slices.ContainsFunc(plan.Changes, func(change admin.OffsetChange) bool { return change.From < 0 }) {
+			warnf(cmd, "group %q gets offsets where it had none, which %s cannot undo; klamm group delete-offsets can", plan.Group, f.undoFile)
+		}
+	}
+	return writeNewFile(f.undoFile, offsetsWriter(before, f.undoFile, false))
+}
+
+func printCommitted(w io.Writer, plans []*admin.OffsetPlan) error {
+	for _, plan := range plans {
+		kind := "group"
+		if plan.NewGroup {
+			kind = "the new group"
+		}
+		if _, err := fmt.Fprintf(w, "committed %d offset(s) for %s %q\n", len(plan.Changes), kind, plan.Group); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func printOffsetPlan(w io.Writer, plan *admin.OffsetPlan) error {
@@ -83,16 +270,24 @@ func printOffsetPlan(w io.Writer, plan *admin.OffsetPlan) error {
 	table := newTable(w, withColumns([]any{"TOPIC", "PARTITION", "OFFSET", "NEW OFFSET"}, clamped, "NOTE")...)
 	for _, change := range plan.Changes {
 		note := ""
-		if change.Clamped {
+		if change.Saved != nil {
+			note = fmt.Sprintf("clamped: the saved offset %d is outside the log", *change.Saved)
+		} else if change.Clamped {
 			note = "clamped: the position is outside the log"
 		}
 		table.row(withColumns([]any{change.Topic, change.Partition, orDash(change.From), change.To}, clamped, note)...)
 	}
 	if plan.NewGroup {
-		table.notes("note", []string{fmt.Sprintf("group %q does not exist, and will be created; klamm group list shows the groups", plan.Group)})
+		kind := "consumer"
+		if plan.Type == admin.ShareGroup {
+			kind = "share"
+		}
+		table.notes("note", []string{fmt.Sprintf("group %q does not exist, and will be created as a %s group; klamm group list shows the groups", plan.Group, kind)})
 	}
 	if plan.Omitted > 0 {
 		table.notes("note", []string{fmt.Sprintf("%d partition(s) of these topics have no offset, and get none; name the topic with --topic to include them", plan.Omitted)})
 	}
+	table.notes("skipped", plan.Skipped)
+	table.notes("warning", plan.Warnings)
 	return table.Flush()
 }

@@ -3,7 +3,6 @@
 package properties
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -11,6 +10,8 @@ import (
 	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"github.com/klamm/klamm/internal/base/textfile"
 )
 
 // Property is one key and value of a file in the syntax of Java's Properties.
@@ -44,7 +45,7 @@ func Parse(r io.Reader) ([]Property, error) {
 	if len(data) > maxSize {
 		return nil, fmt.Errorf("more than %d bytes: not a properties file", maxSize)
 	}
-	content := decodeUTF16(data)
+	content := textfile.DecodeUTF16(data)
 	if !utf8.ValidString(content) && strings.Contains(content, "\x00") {
 		return nil, errors.New("binary data: not a properties file")
 	}
@@ -200,22 +201,6 @@ func joinSurrogates(high rune, rest string) (rune, bool) {
 	low, err := strconv.ParseUint(digits[:4], 16, 16)
 	pair := utf16.DecodeRune(high, rune(low))
 	return pair, err == nil && pair != utf8.RuneError
-}
-
-// decodeUTF16 converts data to UTF-8 if it starts with a UTF-16 byte order mark,
-// as files written by Windows PowerShell do.
-func decodeUTF16(data []byte) string {
-	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
-		if len(data) < 2 || len(data)%2 != 0 || order.Uint16(data) != 0xfeff {
-			continue
-		}
-		units := make([]uint16, len(data)/2)
-		for i := range units {
-			units[i] = order.Uint16(data[2*i:])
-		}
-		return string(utf16.Decode(units))
-	}
-	return string(data)
 }
 
 // decodeLine returns a line in UTF-8. Any line may start with a byte order mark,
