@@ -39,12 +39,13 @@ func volume(free, total int64) g.Node {
 	if free < 0 || total <= 0 {
 		return g.Text("–")
 	}
-	return group(el("progress", attrs("value", fmt.Sprint(total-free), "max", fmt.Sprint(total), "aria-label", "Used space")), " ", size(free), " free of ", size(total))
+	used := el("meter", attrs("value", fmt.Sprint(total-free), "max", fmt.Sprint(total), "high", fmt.Sprint(total-total/8), "aria-label", "Used space"))
+	return group(used, " ", size(free), " free of ", size(total))
 }
 
-// brokerState does not call a broker up unless it has responded.
-func brokerState(b admin.Broker, responded bool) g.Node {
-	return choose(b.Fenced, pill(bad, "fenced"), choose(responded, pill(good, "up"), pill(neutral, "unfenced")))
+// respondingBadge does not call a broker up unless it has responded.
+func respondingBadge(responded bool) g.Node {
+	return choose(responded, pill(good, "up"), pill(neutral, "unfenced"))
 }
 
 func (c *Console) brokers(ctx context.Context, q query) (g.Node, error) {
@@ -52,11 +53,16 @@ func (c *Console) brokers(ctx context.Context, q query) (g.Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	columns := []string{"Broker.name", "Address.mono", "Rack", "State", "Replicas.num", "Size.num", "Volumes"}
+	var plain []admin.Broker
+	for _, b := range brokers {
+		plain = append(plain, b.Broker)
+	}
+	states := c.brokerStates(ctx, plain, !slices.ContainsFunc(brokers, func(b admin.BrokerUsage) bool { return b.Bytes < 0 }))
+	columns := []string{"Broker.name", "Address.mono.text", "Rack", "State", "Replicas.num", "Size.num", "Volumes"}
 	return group(title("Brokers", pill(neutral, number(len(brokers))), nil), card(pagedTable(q, brokers, columns, func(b admin.BrokerUsage) []any {
 		return []any{
-			link(to("/broker", "id", b.ID), "Broker ", b.ID), b.Address, cmp.Or(b.Rack, "–"),
-			group(brokerState(b.Broker, b.Bytes >= 0), " ", g.If(b.Cordoned, pill(warn, "cordoned"))),
+			link(to("/broker", "id", b.ID), "Broker ", b.ID), named(b.Address), cmp.Or(b.Rack, "–"),
+			group(states.badge(b.ID, respondingBadge(b.Bytes >= 0)), " ", g.If(b.Cordoned, pill(warn, "cordoned"))),
 			number(b.Replicas), size(b.Bytes), volume(b.FreeBytes, b.TotalBytes),
 		}
 	}))), nil
@@ -81,8 +87,9 @@ func (c *Console) broker(ctx context.Context, q query) (g.Node, error) {
 	}
 	partitions = slices.DeleteFunc(partitions, func(p admin.PartitionEnd) bool { return !slices.Contains(p.Replicas, id) })
 	b, usage := brokers[i], orUnknownSizes(c.cfg.Cluster.BrokerDisks(ctx, id))
+	state := c.brokerStates(ctx, brokers[i:i+1], len(usage.Dirs) > 0).badge(id, respondingBadge(len(usage.Dirs) > 0))
 	top := group(
-		title(group(link("/brokers", "Brokers"), " / ", id), brokerState(b, len(usage.Dirs) > 0), group(mono(b.Address), g.If(b.Rack != "", group(" · Rack ", b.Rack)))),
+		title(group(link("/brokers", "Brokers"), " / ", id), state, group(mono(b.Address), g.If(b.Rack != "", group(" · Rack ", b.Rack)))),
 		notice(warn, usage.Problems), brokerTiles(id, partitions, usage.Dirs, c.rates.Load()), g.If(len(usage.Dirs) > 0, disksCard(usage.Dirs)),
 		el("nav.tabs", q.viewTab("", "Replicas"), q.viewTab("configs", "Configs"), tab(to("/timeline", "q", fmt.Sprint("brokers/", id)), false, "History")))
 	if q.Get("view") == "configs" {

@@ -10,30 +10,33 @@ import (
 	g "maragu.dev/gomponents"
 )
 
-// chart is a plot of lag. Coordinates are percentages of its width and height, from the top left.
+// sample is a figure at one time, which is -1 if it was unknown.
+type sample struct{ timeMs, value int64 }
+
+// chart is a plot of samples. Coordinates are percentages of its width and height, from the top left.
 type chart struct {
 	line, area string // SVG paths
 	strips     []strip
-	top        int64 // the lag at the upper edge
+	top        int64 // the value at the upper edge
 	from, to   time.Time
 }
 
 // strip is the part of a chart that shows one sample's value on hover.
 type strip struct {
 	x, width float64
-	lagSample
+	sample
 }
 
-func (c *chart) svg(more ...any) g.Node {
-	return el("svg.plot", attrs("viewBox", "0 0 100 100", "preserveAspectRatio", "none", "role", "img", "aria-label", "Lag over time"),
+func (c *chart) svg(label string, more ...any) g.Node {
+	return el("svg.plot", attrs("viewBox", "0 0 100 100", "preserveAspectRatio", "none", "role", "img", "aria-label", label),
 		el("path.area", attrs("d", c.area)), el("path.line", attrs("d", c.line)), group(more...))
 }
 
-func (c *chart) withAxes() g.Node {
+func (c *chart) withAxes(label string) g.Node {
 	return el("div.chart",
 		el("div.y", el("span", number(c.top)), el("span", number(c.top/2)), el("span", 0)),
-		c.svg(el("path.grid", attrs("d", "M0,0H100M0,50H100")), g.Map(c.strips, func(s strip) g.Node {
-			return el("rect", attrs("x", percent(s.x), "width", percent(s.width), "height", "100"), el("title", utc(time.UnixMilli(s.timeMs)), ": ", number(s.lag)))
+		c.svg(label, el("path.grid", attrs("d", "M0,0H100M0,50H100")), g.Map(c.strips, func(s strip) g.Node {
+			return el("rect", attrs("x", percent(s.x), "width", percent(s.width), "height", "100"), el("title", utc(time.UnixMilli(s.timeMs)), ": ", number(s.value)))
 		})),
 		timeAxis(c.from, c.to))
 }
@@ -43,26 +46,26 @@ func timeAxis(from, to time.Time) g.Node {
 }
 
 // plot returns nil for fewer than two samples. Unknown samples interrupt the line.
-func plot(samples []lagSample) *chart {
+func plot(samples []sample) *chart {
 	if len(samples) < 2 {
 		return nil
 	}
 	first, last := samples[0].timeMs, samples[len(samples)-1].timeMs
 	c := &chart{from: time.UnixMilli(first), to: time.UnixMilli(last)}
 	for _, s := range samples {
-		c.top = max(c.top, s.lag)
+		c.top = max(c.top, s.value)
 	}
 	c.top = roundUp(c.top)
-	x := func(s lagSample) float64 { return 100 * float64(s.timeMs-first) / float64(max(last-first, 1)) }
+	x := func(s sample) float64 { return 100 * float64(s.timeMs-first) / float64(max(last-first, 1)) }
 	width := 100 / float64(len(samples)-1)
 	for len(samples) > 0 {
-		known := slices.IndexFunc(samples, func(s lagSample) bool { return s.lag < 0 })
+		known := slices.IndexFunc(samples, func(s sample) bool { return s.value < 0 })
 		if known < 0 {
 			known = len(samples)
 		}
 		var points []string
 		for _, s := range samples[:known] {
-			points = append(points, fmt.Sprintf("%.2f,%.2f", x(s), 100-100*float64(s.lag)/float64(c.top)))
+			points = append(points, fmt.Sprintf("%.2f,%.2f", x(s), 100-100*float64(s.value)/float64(c.top)))
 			c.strips = append(c.strips, strip{x(s) - width/2, width, s})
 		}
 		if known > 0 {

@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"embed"
 	"errors"
 	"fmt"
@@ -45,6 +46,11 @@ type Config struct {
 	SampleInterval time.Duration
 	// Decoder, if set, decodes keys and values. It must be safe for concurrent use.
 	Decoder admin.Decoder
+	// Bucket, if set, is listed for the recovery points. Brokers report only the newest.
+	Bucket *admin.Bucket
+	// AllowChanges lets browsers on this machine create topics, send records and reset offsets.
+	// For all others, including those behind a proxy, the console stays read-only.
+	AllowChanges bool
 }
 
 // Console serves the pages.
@@ -53,6 +59,9 @@ type Console struct {
 	slots chan struct{} // one for each request in progress, up to maxRequests
 	lags  lagHistory
 	rates atomic.Pointer[rates]
+
+	token     string // in every form, and unknown to other sites
+	proposals proposals
 
 	following chan struct{} // size 1: held while follower is in use
 	follower  *inspect.Follower
@@ -63,7 +72,7 @@ func New(cfg Config) *Console {
 	cfg.MetadataLog = cmp.Or(cfg.MetadataLog, cfg.Cluster)
 	cfg.SampleInterval = cmp.Or(cfg.SampleInterval, DefaultSampleInterval)
 	c := &Console{
-		cfg: cfg, slots: make(chan struct{}, maxRequests),
+		cfg: cfg, slots: make(chan struct{}, maxRequests), token: rand.Text(),
 		following: make(chan struct{}, 1), follower: inspect.NewFollower(maxTimelineBytes),
 	}
 	c.rates.Store(&rates{})
@@ -97,49 +106,67 @@ func (c *Console) Serve(ctx context.Context, ln net.Listener) error {
 func (c *Console) handler() http.Handler {
 	mux := http.NewServeMux()
 	for pattern, p := range map[string]page{
-		"/{$}":      {"Overview", c.overview},
-		"/topics":   {"Topics", c.topics},
-		"/topic":    {"Topics", c.topic},
-		"/records":  {"Topics", c.records},
-		"/search":   {"Topics", c.search},
-		"/record":   {"Topics", c.record},
-		"/download": {"Topics", c.download},
-		"/brokers":  {"Brokers", c.brokers},
-		"/broker":   {"Brokers", c.broker},
-		"/acls":     {"ACLs", c.acls},
-		"/groups":   {"Groups", c.groups},
-		"/group":    {"Groups", c.groupDetails},
-		"/timeline": {"Timeline", c.timeline},
-		"/state":    {"Timeline", c.state},
-		"/diff":     {"Timeline", c.diff},
-		"/explain":  {"Timeline", c.explain},
-		"/manual":   {"Manual", showManual},
-		"/":         {build: notFound},
+		"/{$}":          {"Overview", c.overview},
+		"/topics":       {"Topics", c.topics},
+		"/topic":        {"Topics", c.topic},
+		"/records":      {"Topics", c.records},
+		"/search":       {"Topics", c.search},
+		"/record":       {"Topics", c.record},
+		"/download":     {"Topics", c.download},
+		"/brokers":      {"Brokers", c.brokers},
+		"/broker":       {"Brokers", c.broker},
+		"/acls":         {"ACLs", c.acls},
+		"/users":        {"Users", c.users},
+		"/quotas":       {"Quotas", c.quotas},
+		"/transactions": {"Transactions", c.transactions},
+		"/backup":       {"Backup", c.backup},
+		"/groups":       {"Groups", c.groups},
+		"/group":        {"Groups", c.groupDetails},
+		"/timeline":     {"Timeline", c.timeline},
+		"/state":        {"Timeline", c.state},
+		"/diff":         {"Timeline", c.diff},
+		"/explain":      {"Timeline", c.explain},
+		"/manual":       {"Manual", showManual},
+		"/":             {build: notFound},
 	} {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { c.render(w, r, p) })
 	}
 	mux.Handle("/static/{file}", http.FileServerFS(assets))
-	return c.guard(mux)
+	forms := map[string]http.Handler{"/confirm": c.serveForm("", c.showProposal, c.confirm)}
+	for path, a := range map[string]action{
+		"/new-topic": {"Topics", newTopicForm, c.proposeTopic},
+		"/send":      {"Topics", c.recordForm, c.proposeRecord},
+		"/reset":     {"Groups", c.resetForm, c.proposeReset},
+	} {
+		forms[path] = c.serveAction(path, a)
+	}
+	for path, form := range forms {
+		mux.Handle(path, form)
+	}
+	return c.guard(mux, func(path string) bool { return c.cfg.AllowChanges && forms[path] != nil })
 }
 
 const contentSecurityPolicy = "default-src 'none'; style-src 'self'; img-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
 
-// guard sets the security headers, and refuses all but reads that are addressed to the console.
-func (c *Console) guard(next http.Handler) http.Handler {
+// guard sets the security headers, and refuses all but the reads and forms that are addressed to the console.
+func (c *Console) guard(next http.Handler, takesForm func(path string) bool) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
 		h.Set("Content-Security-Policy", contentSecurityPolicy)
 		h.Set("Cross-Origin-Resource-Policy", "same-origin")
 		h.Set("Cross-Origin-Opener-Policy", "same-origin")
 		h.Set("X-Content-Type-Options", "nosniff")
-		h.Set("Referrer-Policy", "no-referrer")
+		h.Set("X-Frame-Options", "DENY")
+		h.Set("Referrer-Policy", "same-origin") // with no-referrer, the console's own forms would have the origin null
 		h.Set("Cache-Control", "no-store")
 		switch host := hostOf(r.Host); {
 		case !c.knowsHost(host):
 			http.Error(w, fmt.Sprintf("The console does not serve the host name %q. Use its IP address, or start it with --allow-host.", host), http.StatusMisdirectedRequest)
+		case r.Method == http.MethodPost && takesForm(r.URL.Path):
+			next.ServeHTTP(w, r)
 		case r.Method != http.MethodGet && r.Method != http.MethodHead:
 			h.Set("Allow", "GET, HEAD")
-			http.Error(w, "The console is read-only.", http.StatusMethodNotAllowed)
+			http.Error(w, choose(c.cfg.AllowChanges, "This page is read-only.", "The console is read-only."), http.StatusMethodNotAllowed)
 		default:
 			next.ServeHTTP(w, r)
 		}

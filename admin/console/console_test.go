@@ -52,10 +52,10 @@ func TestLagHistoryIsBounded(t *testing.T) {
 	if len(h.groups) != maxSampledGroups {
 		t.Errorf("%d groups are sampled", len(h.groups))
 	}
-	for i := range maxLagSamples + 5 {
+	for i := range maxSamples + 5 {
 		h.add(time.UnixMilli(int64(i)), groups[:1], true)
 	}
-	if samples := h.of("0"); len(h.groups) != 1 || len(samples) != maxLagSamples || samples[0] != (lagSample{5, 7}) {
+	if samples := h.of("0"); len(h.groups) != 1 || len(samples) != maxSamples || samples[0] != (sample{5, 7}) {
 		t.Errorf("%d groups, and %d samples from %v on", len(h.groups), len(samples), samples[0])
 	}
 }

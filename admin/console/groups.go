@@ -28,8 +28,10 @@ func (c *Console) describeGroups(ctx context.Context) (_ []*admin.Group, problem
 
 // totalLag marks a lag that leaves out partitions.
 func totalLag(d *admin.Group) string {
-	return choose(d.PartitionsWithoutOffset > 0 || len(d.Problems) > 0, "at least ", "") + number(d.Lag)
+	return choose(lagIsPartial(d), "at least ", "") + number(d.Lag)
 }
+
+func lagIsPartial(d *admin.Group) bool { return d.PartitionsWithoutOffset > 0 || len(d.Problems) > 0 }
 
 func withoutOffset(d *admin.Group) g.Node {
 	count := d.PartitionsWithoutOffset
@@ -54,10 +56,14 @@ func (c *Console) groups(ctx context.Context, q query) (g.Node, error) {
 	return group(
 		title("Groups", pill(neutral, number(len(groups))), "The groups with the most lag come first."), notice(warn, problems),
 		card(q.form(nil, q.search("Filter by ID, type or state"), submit("Apply")), pagedTable(q, groups, columns, func(d *admin.Group) []any {
-			trend := plot(c.lags.of(d.ID))
-			return append(groupCells(d), g.Iff(trend != nil, func() g.Node { return trend.svg() }))
+			return append(groupCells(d), c.lagTrend(d.ID))
 		})),
 	), nil
+}
+
+func (c *Console) lagTrend(id string) g.Node {
+	trend := plot(c.lags.of(id))
+	return g.Iff(trend != nil, func() g.Node { return trend.svg("Lag over time") })
 }
 
 func (c *Console) groupDetails(ctx context.Context, q query) (g.Node, error) {
@@ -69,7 +75,7 @@ func (c *Console) groupDetails(ctx context.Context, q query) (g.Node, error) {
 	}
 	lag := empty("The chart appears after two samples. The console samples up to " + number(maxSampledGroups) + " groups.")
 	if chart := plot(c.lags.of(d.ID)); chart != nil {
-		lag = chart.withAxes()
+		lag = chart.withAxes("Lag over time")
 	}
 	filter := q.form([]string{"id", "view"}, q.search("Filter"), submit("Apply"))
 	var view g.Node
@@ -83,7 +89,8 @@ func (c *Console) groupDetails(ctx context.Context, q query) (g.Node, error) {
 	}
 	return group(
 		title(group(link("/groups", "Groups"), " / ", named(d.ID)), groupState(d.State),
-			group("Type ", d.Type, " · Coordinator ", d.Coordinator, g.If(d.Assignor != "", g.Text(" · Assignor "+clip(d.Assignor))))),
+			group("Type ", d.Type, " · Coordinator ", d.Coordinator, g.If(d.Assignor != "", g.Text(" · Assignor "+clip(d.Assignor)))),
+			c.changeButton(to("/reset", "id", d.ID), "Reset offsets")),
 		notice(warn, d.Problems),
 		card(el("div.bar", el("h2", "Lag"), el("strong.figure", totalLag(d)), withoutOffset(d),
 			el("span.muted.end", "Sampled every ", c.cfg.SampleInterval, " while the console runs")), lag),

@@ -1,11 +1,14 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
 	"sync"
 	"time"
+
+	g "maragu.dev/gomponents"
 
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/internal/base/wait"
@@ -13,17 +16,44 @@ import (
 
 // The limits of the lag history: an hour at the default interval, in under 10 MB.
 const (
-	maxLagSamples    = 360
+	maxSamples       = 360
 	maxSampledGroups = 1000
 )
 
-// lagSample is a group's total lag, or -1 if a part of it was unknown.
-type lagSample struct{ timeMs, lag int64 }
+// groupLag is a group in the newest sample.
+type groupLag struct{ id, state, text string }
+
+// lagSummary is the newest sample of all groups.
+type lagSummary struct {
+	worst []groupLag // at most overviewRows, the most lag first
+	total int64
+	// complete is set if all groups were listed, and partial if the total leaves out partitions.
+	complete, partial bool
+}
+
+func summarize(groups []*admin.Group, complete bool) lagSummary {
+	s := lagSummary{complete: complete, partial: !complete}
+	for _, d := range slices.SortedStableFunc(slices.Values(groups), func(a, b *admin.Group) int { return cmp.Compare(b.Lag, a.Lag) }) {
+		s.total, s.partial = s.total+d.Lag, s.partial || lagIsPartial(d)
+		if len(s.worst) < overviewRows {
+			s.worst = append(s.worst, groupLag{d.ID, d.State, totalLag(d)})
+		}
+	}
+	return s
+}
+
+func (s lagSummary) text() g.Node {
+	if !s.complete && len(s.worst) == 0 {
+		return g.Text("–")
+	}
+	return group(g.If(s.partial, el("small", "at least ")), number(s.total))
+}
 
 // lagHistory holds the recent samples of each group.
 type lagHistory struct {
 	mu     sync.Mutex
-	groups map[string][]lagSample // oldest first
+	groups map[string][]sample // oldest first. A lag is unknown if a part of it is.
+	latest lagSummary
 }
 
 func (c *Console) sampleLag(ctx context.Context) {
@@ -40,23 +70,25 @@ func (c *Console) sampleLag(ctx context.Context) {
 // add records one round of samples. If the list is complete, it forgets all other groups.
 func (h *lagHistory) add(now time.Time, groups []*admin.Group, complete bool) {
 	lags := make(map[string]int64, len(groups))
-	for _, g := range groups {
-		if lags[g.ID] = g.Lag; len(g.Problems) > 0 {
-			lags[g.ID] = -1
+	for _, d := range groups {
+		if lags[d.ID] = d.Lag; len(d.Problems) > 0 {
+			lags[d.ID] = -1
 		}
 	}
+	latest := summarize(groups, complete)
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	h.latest = latest
 	if h.groups == nil {
-		h.groups = map[string][]lagSample{}
+		h.groups = map[string][]sample{}
 	}
-	maps.DeleteFunc(h.groups, func(id string, _ []lagSample) bool {
+	maps.DeleteFunc(h.groups, func(id string, _ []sample) bool {
 		_, listed := lags[id]
 		return complete && !listed
 	})
-	for _, g := range groups {
-		if _, known := h.groups[g.ID]; !known && len(h.groups) < maxSampledGroups {
-			h.groups[g.ID] = nil
+	for _, d := range groups {
+		if _, known := h.groups[d.ID]; !known && len(h.groups) < maxSampledGroups {
+			h.groups[d.ID] = nil
 		}
 	}
 	for id, samples := range h.groups {
@@ -64,15 +96,21 @@ func (h *lagHistory) add(now time.Time, groups []*admin.Group, complete bool) {
 		if !listed {
 			lag = -1
 		}
-		if len(samples) == maxLagSamples {
+		if len(samples) == maxSamples {
 			samples = slices.Delete(samples, 0, 1)
 		}
-		h.groups[id] = append(samples, lagSample{now.UnixMilli(), lag})
+		h.groups[id] = append(samples, sample{now.UnixMilli(), lag})
 	}
 }
 
-func (h *lagHistory) of(group string) []lagSample {
+func (h *lagHistory) of(group string) []sample {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return slices.Clone(h.groups[group])
+}
+
+func (h *lagHistory) summary() lagSummary {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.latest
 }

@@ -89,7 +89,7 @@ func showManual(_ context.Context, q query) (g.Node, error) {
 	if !found {
 		return nil, notFoundf("The manual has no page %q.", clip(q.Get("page")))
 	}
-	return group(el("p.muted", link("/manual", "Manual"), " / ", p.name), card(p.render(p.lines))), nil
+	return still{group(el("p.muted", link("/manual", "Manual"), " / ", p.name), card(p.render(p.lines)))}, nil
 }
 
 var manualPath = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\bdocs/([\w/-]+\.md(#[\w-]+)?)`) })

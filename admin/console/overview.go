@@ -17,39 +17,60 @@ func (c *Console) overview(ctx context.Context, q query) (g.Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	states, rates, lags := statesOf(h, time.Now()), c.rates.Load(), c.lags.summary()
 	up := slices.DeleteFunc(slices.Clone(h.Brokers), func(b admin.Broker) bool { return b.Fenced || slices.Contains(h.Unreachable, b.ID) })
 	return group(
 		title("Overview", choose(h.Healthy, pill(good, "Healthy"), pill(bad, "Not healthy")), group("Cluster ", mono(h.ClusterID))),
 		notice(bad, h.Problems),
 		notice(warn, h.Warnings),
+		notice(warn, g.Map(h.Skipped, func(check string) g.Node { return advice("Not checked: " + check) })),
 		manualSections(h),
-		notice(warn, g.Map(h.Skipped, func(check string) g.Node { return g.Text("Not checked: " + check) })),
 		el("dl.tiles",
 			tile("Brokers up", len(up), el("small", " of ", len(h.Brokers))), tile("Topics", number(h.Topics)), tile("Partitions", number(h.Partitions)),
-			alarmTile(bad, "Offline", len(h.Offline)), alarmTile(bad, "Under min ISR", len(h.UnderMinISR)), alarmTile(warn, "Under-replicated", len(h.UnderReplicated)),
-			g.Iff(h.Backup != nil, func() g.Node { return backupTile(h.Backup) })),
-		el("div.columns", brokersCard(h), quorumCard(h.Quorum)),
-		g.Iff(h.Reassigning > 0, func() g.Node { return c.reassignmentsCard(ctx) }),
+			alarmTile(bad, "Offline", len(h.Offline)), alarmTile(bad, "Under min ISR", len(h.UnderMinISR)), alarmTile(warn, "Under-replicated", len(h.UnderReplicated))),
+		el("dl.tiles", tile("Records/s", rates.traffic().recordsText()), tile("Total lag", lags.text()), diskTiles(rates.disks), backupTile(h.Backup)),
 		impairedCard(q, h),
+		g.Iff(h.Reassigning > 0, func() g.Node { return c.reassignmentsCard(ctx) }),
+		el("div.columns", brokersCard(h, states, rates.disks), quorumCard(h.Quorum, states), rates.trafficCard(), c.lagCard(lags)),
+		c.changesCard(ctx, h.Partitions),
 	), nil
 }
 
-// backupTile shows the age of the newest atomic recovery point.
-func backupTile(b *admin.BackupHealth) g.Node {
-	return tile("Backup age", choose(b.AtomicMs == 0, "No point", elapsed(time.UnixMilli(b.AtomicMs), time.UnixMilli(b.AtomicMs+b.AgeMs))))
+// diskTiles show the size of all replicas, and the volume that is closest to being full.
+func diskTiles(dirs []admin.LogDir) g.Node {
+	bytes := choose[int64](len(dirs) == 0, -1, 0)
+	for _, dir := range dirs {
+		bytes += dir.Bytes
+	}
+	var fullest g.Node = g.Text("–")
+	if dir, ok := fullestOf(dirs); ok {
+		fullest = group(int(100*usedShare(dir)), "%", el("small.whole", " on broker ", dir.Broker))
+	}
+	return group(tile("Size on disk", size(bytes)), tile("Fullest disk", fullest))
 }
 
-func brokersCard(h *admin.Health) g.Node {
-	return card(el("div.bar", el("h2", "Brokers")), table(h.Brokers, []string{"ID", "Address.mono", "Rack", "State", ".links"}, func(b admin.Broker) []any {
-		state := choose(slices.Contains(h.Unreachable, b.ID), pill(bad, "unreachable"), pill(good, "up"))
-		return []any{
-			brokerLink(b.ID), b.Address, cmp.Or(b.Rack, "–"), choose(b.Fenced, pill(bad, "fenced"), state),
-			link(to("/timeline", "q", fmt.Sprint("brokers/", b.ID)), "History"),
+func usedShare(dir admin.LogDir) float64 { return 1 - float64(dir.FreeBytes)/float64(dir.TotalBytes) }
+
+func fullestOf(dirs []admin.LogDir) (fullest admin.LogDir, found bool) {
+	for _, dir := range dirs {
+		if dir.TotalBytes > 0 && dir.FreeBytes >= 0 && (!found || usedShare(dir) > usedShare(fullest)) {
+			fullest, found = dir, true
 		}
+	}
+	return fullest, found
+}
+
+func brokersCard(h *admin.Health, states nodeStates, dirs []admin.LogDir) g.Node {
+	columns := []string{"ID", "State", "Address.mono.text", "Fullest disk"}
+	racks := slices.ContainsFunc(h.Brokers, func(b admin.Broker) bool { return b.Rack != "" })
+	return card(cardTop("Brokers", nil, "/brokers", "Details"), table(h.Brokers, insertIf(racks, columns, 3, "Rack.text"), func(b admin.Broker) []any {
+		dir, _ := fullestOf(slices.DeleteFunc(slices.Clone(dirs), func(dir admin.LogDir) bool { return dir.Broker != b.ID }))
+		cells := []any{brokerLink(b.ID), states.badge(b.ID, pill(good, "up")), named(b.Address), volume(dir.FreeBytes, dir.TotalBytes)}
+		return insertIf[any](racks, cells, 3, named(cmp.Or(b.Rack, "–")))
 	}))
 }
 
-func quorumCard(quorum *admin.Quorum) g.Node {
+func quorumCard(quorum *admin.Quorum, states nodeStates) g.Node {
 	heading := el("h2", "Controller quorum")
 	if quorum == nil {
 		return card(el("div.bar", heading), empty("The state of the quorum is unknown."))
@@ -66,8 +87,8 @@ func quorumCard(quorum *admin.Quorum) g.Node {
 		members = append(members, member{o, pill(neutral, "observer")})
 	}
 	return card(el("div.bar", heading, muted("Epoch ", quorum.Epoch, " · High watermark ", number(quorum.HighWatermark))),
-		table(members, []string{"Node", "Role", "Log end.num", "Lag.num", "Caught up.num"}, func(m member) []any {
-			return []any{m.Node, m.role, number(m.LogEndOffset), number(m.Lag), ago(m.CaughtUpMs)}
+		table(members, []string{"Node", "State", "Log end.num", "Lag.num", "Caught up.num"}, func(m member) []any {
+			return []any{m.Node, states.badge(m.Node, m.role), number(m.LogEndOffset), number(m.Lag), ago(m.CaughtUpMs)}
 		}))
 }
 
@@ -79,9 +100,9 @@ func (c *Console) reassignmentsCard(ctx context.Context) g.Node {
 	shown := moves.Partitions[:min(len(moves.Partitions), pageRows)]
 	return group(notice(warn, moves.Problems), card(
 		el("div.bar", el("h2", "Reassignments"), muted("Showing ", len(shown), " of ", number(len(moves.Partitions)))),
-		table(shown, []string{"Partition", "From", "To", "New replicas"}, func(m admin.Reassignment) []any {
+		table(shown, []string{"Partition.name", "From", "To", "New replicas"}, func(m admin.Reassignment) []any {
 			name := fmt.Sprintf("%s-%d", m.Topic, m.Partition)
-			return []any{link(to("/explain", "name", name), name), ids(m.From...), ids(m.To...), g.Map(m.Copies, copyProgress)}
+			return []any{link(to("/explain", "name", name), named(name)), ids(m.From...), ids(m.To...), g.Map(m.Copies, copyProgress)}
 		})))
 }
 
@@ -93,24 +114,4 @@ func copyProgress(r admin.NewReplica) g.Node {
 		state = pill(good, "in sync")
 	}
 	return el("div", "Broker ", r.Broker, ": ", state)
-}
-
-func impairedCard(q query, h *admin.Health) g.Node {
-	type impaired struct {
-		name  string
-		state g.Node
-	}
-	var all []impaired
-	add := func(names []string, state g.Node) {
-		for _, name := range names {
-			all = append(all, impaired{name, state})
-		}
-	}
-	add(h.Offline, pill(bad, "offline"))
-	add(h.UnderMinISR, pill(bad, "under min ISR"))
-	add(h.UnderReplicated, pill(warn, "under-replicated"))
-	return g.If(len(all) > 0, card(el("div.bar", el("h2", "Impaired partitions")),
-		pagedTable(q, all, []string{"Partition", "State", ".links"}, func(p impaired) []any {
-			return []any{p.name, p.state, link(to("/explain", "name", p.name), "Explain")}
-		})))
 }

@@ -50,7 +50,7 @@ func (q query) matches(texts ...string) bool {
 // form submits its fields to the same page, together with the parameters to keep.
 func (q query) form(keep []string, fields ...any) g.Node {
 	return el("form.bar", g.Map(append(keep, "live"), func(name string) g.Node {
-		return g.If(q.Get(name) != "", el("input", attrs("type", "hidden", "name", name, "value", q.Get(name))))
+		return g.If(q.Get(name) != "", hidden(name, q.Get(name)))
 	}), group(fields...))
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/klamm/klamm/admin"
@@ -50,6 +51,10 @@ type partitionSample struct {
 type rates struct {
 	time       time.Time
 	partitions map[protocol.TopicPartition]partitionSample
+	// topics sums the partitions whose rate of records is known, except in internal topics.
+	topics  map[string]rate
+	history []sample       // of the records per second in topics, oldest first
+	disks   []admin.LogDir // without their replicas
 }
 
 // deniedPause is how long sizes are not sampled after a denial, since brokers log each one.
@@ -62,14 +67,20 @@ func (c *Console) sampleRates(ctx context.Context) {
 		now := time.Now()
 		ends, total, _ := c.cfg.Cluster.FirstPartitionEnds(ctx, maxSampledPartitions)
 		var sizes map[protocol.TopicPartition]int64
+		var disks []admin.LogDir
 		if now.Sub(denied) > deniedPause {
 			if usage, err := c.cfg.Cluster.DiskUsage(ctx); err == nil {
-				sizes = usage.PartitionBytes()
+				sizes, disks = usage.PartitionBytes(), usage.Dirs
 			} else if protocol.CodeOf(err) == protocol.ErrClusterAuthorizationFailed {
 				denied = now
 			}
 		}
-		c.rates.Store(c.rates.Load().next(now, ends, sizes))
+		for i := range disks {
+			disks[i].Replicas = nil
+		}
+		next := c.rates.Load().next(now, ends, sizes)
+		next.disks = disks
+		c.rates.Store(next)
 		if !wait.Sleep(ctx, samplePause(c.cfg.SampleInterval, total)) {
 			return
 		}
@@ -82,7 +93,7 @@ func samplePause(interval time.Duration, partitions int) time.Duration {
 }
 
 func (r *rates) next(now time.Time, ends []admin.PartitionEnd, sizes map[protocol.TopicPartition]int64) *rates {
-	next := &rates{now, map[protocol.TopicPartition]partitionSample{}}
+	next := &rates{time: now, partitions: map[protocol.TopicPartition]partitionSample{}, topics: map[string]rate{}}
 	seconds := now.Sub(r.time).Seconds()
 	for _, p := range ends {
 		s := partitionSample{p.TopicID, p.HighWatermark, sizeIn(sizes, p.TopicPartition), unknownRate()}
@@ -95,8 +106,24 @@ func (r *rates) next(now time.Time, ends []admin.PartitionEnd, sizes map[protoco
 			}
 		}
 		next.partitions[p.TopicPartition] = s
+		if !isInternal(p.Topic) && !math.IsNaN(s.rate.records) {
+			next.topics[p.Topic] = next.topics[p.Topic].plus(s.rate)
+		}
+	}
+	total := next.traffic().records
+	latest := sample{now.UnixMilli(), choose(math.IsNaN(total), -1, int64(math.Ceil(total)))}
+	if len(r.history) > 0 || latest.value >= 0 {
+		next.history = slices.Concat(r.history[max(0, len(r.history)+1-maxSamples):], []sample{latest})
 	}
 	return next
+}
+
+// traffic is the sum of topics, and unknown without any.
+func (r *rates) traffic() (sum rate) {
+	for _, topic := range r.topics {
+		sum = sum.plus(topic)
+	}
+	return choose(len(r.topics) > 0, sum, unknownRate())
 }
 
 func (r *rates) of(topic string, partition int32) rate {

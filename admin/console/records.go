@@ -48,7 +48,7 @@ func (c *Console) records(ctx context.Context, q query) (g.Node, error) {
 		}
 		list = recordsTable(rows)
 	}
-	return group(topicTop(t, "records"), card(
+	return group(c.topicTop(t, "records"), card(
 		q.form([]string{"name"},
 			el("label", "Partition", el("input", attrs("type", "number", "name", "partition", "min", "0", "value", q.Get("partition")))),
 			q.field("From", "from", "start, an offset, -50, 15m or a time"), submit("Read"),
@@ -105,15 +105,14 @@ func recordCells(q query, r admin.Record) []any {
 	if more := len(r.Headers) - maxHeaders; more > 0 {
 		headers = append(headers, muted("and ", number(more), " more headers"))
 	}
-	entry := func(label string, body ...any) g.Node { return group(el("dt", label), el("dd", body...)) }
 	return []any{
 		r.Offset, exactTime(r.Timestamp.UnixMilli()), el("div", part("key", r.Key, r.DecodedKey, preview)),
 		el("details",
 			el("summary", g.If(r.DecodeError != "", pill(warn, "not decoded")), g.If(r.DecodedValue != nil && q.notation("value") == asAuto, pill(accent, "decoded")),
 				el("span.preview", part("value", r.Value, r.DecodedValue, preview)),
 				g.If(len(r.Headers) > 0, el("small", counted(len(r.Headers), "header")))),
-			el("dl", entry("Key", part("key", r.Key, r.DecodedKey, unfolded)), entry("Value", part("value", r.Value, r.DecodedValue, unfolded)),
-				g.If(len(headers) > 0, entry("Headers", el("div.chips", headers))), g.If(r.DecodeError != "", entry("Not decoded", clip(r.DecodeError))))),
+			el("dl", fact("Key", part("key", r.Key, r.DecodedKey, unfolded)), fact("Value", part("value", r.Value, r.DecodedValue, unfolded)),
+				g.If(len(headers) > 0, fact("Headers", el("div.chips", headers))), g.If(r.DecodeError != "", fact("Not decoded", clip(r.DecodeError))))),
 		link(recordURL(q, r), "Open"),
 	}
 }

@@ -42,6 +42,12 @@ type reloading struct {
 	url string
 }
 
+// still is content that must not reload by itself, such as a form.
+type still struct{ g.Group }
+
+// rejected is a form that is shown again with its mistakes.
+type rejected struct{ still }
+
 // failure is the data of the error page.
 type failure struct {
 	status         int
@@ -58,6 +64,15 @@ func notFoundf(format string, args ...any) error {
 	return failure{http.StatusNotFound, "Not found", fmt.Sprintf(format, args...)}
 }
 
+// needs adds to a denial what a page needs, since Kafka's errors do not say.
+func needs(rights string, err error) error {
+	f := failureOf(err)
+	if f.status == http.StatusForbidden {
+		f.message = "For this page, the console's principal needs " + rights + ".\n" + f.message
+	}
+	return f
+}
+
 func notFound(context.Context, query) (g.Node, error) {
 	return nil, notFoundf("The console has no such page.")
 }
@@ -69,7 +84,7 @@ func failureOf(err error) failure {
 	switch protocol.CodeOf(err) {
 	case protocol.ErrUnknownTopicOrPartition, protocol.ErrInvalidTopicException, protocol.ErrGroupIDNotFound:
 		return failure{http.StatusNotFound, "Not found", err.Error()}
-	case protocol.ErrClusterAuthorizationFailed, protocol.ErrTopicAuthorizationFailed, protocol.ErrGroupAuthorizationFailed:
+	case protocol.ErrClusterAuthorizationFailed, protocol.ErrTopicAuthorizationFailed, protocol.ErrGroupAuthorizationFailed, protocol.ErrTransactionalIDAuthorizationFailed:
 		return failure{http.StatusForbidden, "Not authorized", err.Error()}
 	}
 	return failure{http.StatusBadGateway, "The cluster could not serve this page", err.Error()}
@@ -90,6 +105,16 @@ func (c *Console) render(w http.ResponseWriter, r *http.Request, p page) {
 	}
 	q, status := query{r.URL.Query()}, http.StatusOK
 	content, err := p.build(r.Context(), q)
+	reloads := true
+	switch content := content.(type) {
+	case redirect:
+		http.Redirect(w, r, content.url, http.StatusSeeOther)
+		return
+	case rejected:
+		reloads, status = false, http.StatusUnprocessableEntity
+	case still:
+		reloads = false
+	}
 	if err != nil {
 		f := failureOf(err)
 		content, status = group(content, el("section.card.failure", el("h1", f.title), el("p", advice(f.message)), button("/", "Back to the overview"))), f.status
@@ -103,10 +128,10 @@ func (c *Console) render(w http.ResponseWriter, r *http.Request, p page) {
 	}
 	var body bytes.Buffer
 	// The writer shows control characters and bidirectional overrides as escapes.
-	_ = c.layout(p.section, q, content).Render(termsafe.NewWriter(&body)) // a buffer does not fail
+	_ = c.layout(r, p.section, q, reloads, content).Render(termsafe.NewWriter(&body)) // a buffer does not fail
 	if next, ok := content.(reloading); ok {
 		w.Header().Set("Refresh", refreshSeconds+"; url="+next.url)
-	} else if q.Has("live") {
+	} else if reloads && q.Has("live") {
 		w.Header().Set("Refresh", refreshSeconds)
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
@@ -114,7 +139,7 @@ func (c *Console) render(w http.ResponseWriter, r *http.Request, p page) {
 	_, _ = body.WriteTo(w) // nobody is left to tell
 }
 
-func (c *Console) layout(section string, q query, content g.Node) g.Node {
+func (c *Console) layout(r *http.Request, section string, q query, reloads bool, content g.Node) g.Node {
 	name := clip(cmp.Or(q.Get("name"), q.Get("id"), section, "Console"))
 	menu := func(href, label string) g.Node { return tab(href, section == label, label) }
 	live := q.Has("live")
@@ -129,10 +154,11 @@ func (c *Console) layout(section string, q query, content g.Node) g.Node {
 			el("header",
 				el("a.brand", attrs("href", "/"), el("img", attrs("src", "/static/logo.svg", "alt", "", "width", "24", "height", "24")), "klamm"),
 				el("nav", menu("/", "Overview"), menu("/brokers", "Brokers"), menu("/topics", "Topics"), menu("/groups", "Groups"),
-					menu("/acls", "ACLs"), menu("/timeline", "Timeline")),
+					menu("/transactions", "Transactions"), menu("/users", "Users"), menu("/acls", "ACLs"), menu("/quotas", "Quotas"),
+					menu("/backup", "Backup"), menu("/timeline", "Timeline")),
 				el("span.cluster.mono", c.cfg.Name),
-				el(choose(live, "a.button.live", "a.button"), attrs("href", q.with("live", choose(live, "", "1"), "page", q.Get("page"))),
-					choose(live, "Auto-refresh on", "Auto-refresh off"))),
+				g.If(reloads, el(choose(live, "a.button.live", "a.button"), attrs("href", q.with("live", choose(live, "", "1"), "page", q.Get("page"))),
+					choose(live, "Auto-refresh on", "Auto-refresh off")))),
 			el("main", content),
-			el("footer", "Read-only · Times are UTC · Loaded at ", el("span.whole", utc(time.Now())), " · ", link("/manual", "Manual")))))
+			el("footer", choose(c.mayChange(r) == nil, "Changes are allowed", "Read-only"), " · Times are UTC · Loaded at ", el("span.whole", utc(time.Now())), " · ", link("/manual", "Manual")))))
 }

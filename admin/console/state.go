@@ -122,7 +122,7 @@ func brokersTile(img *metadata.Image) g.Node {
 	return chipsTile("Brokers", g.Map(slices.Collect(img.Brokers()), func(b *metadata.Broker) g.Node {
 		badge := pill(good, b.ID, " up")
 		if b.Fenced {
-			badge = pill(bad, b.ID, " fenced")
+			badge = pill(bad, b.ID, " down")
 		} else if b.InControlledShutdown {
 			badge = pill(warn, b.ID, " shutting down")
 		}

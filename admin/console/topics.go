@@ -33,7 +33,7 @@ func (c *Console) topics(ctx context.Context, q query) (g.Node, error) {
 	tiered := slices.ContainsFunc(sized, func(t admin.TopicSize) bool { return t.RemoteBytes != nil })
 	at := slices.Index(columns, "Records/s.num")
 	return group(
-		title("Topics", pill(neutral, number(len(topics))), nil), notice(warn, usage.Problems),
+		title("Topics", pill(neutral, number(len(topics))), nil, c.changeButton("/new-topic", "New topic")), notice(warn, usage.Problems),
 		card(q.form(nil, q.search("Filter by name"), q.impairedOnly(), q.checkbox("Largest first", "largest"), submit("Apply")),
 			pagedTable(q, sized, insertIf(tiered, columns, at, "Remote.num"), func(t admin.TopicSize) []any {
 				return insertIf[any](tiered, topicCells(t, rates.ofTopic(t.Name, t.Partitions)), at, remoteSize(t))
@@ -71,13 +71,14 @@ func topicCells(t admin.TopicSize, r rate) []any {
 }
 
 // topicTop is the heading and the tabs that a topic's pages share.
-func topicTop(t *admin.Topic, current string) g.Node {
+func (c *Console) topicTop(t *admin.Topic, current string) g.Node {
 	page := func(name, label string) g.Node { return tab(to("/"+name, "name", t.Name), name == current, label) }
 	view := func(name, label string) g.Node {
 		return tab(to("/topic", "name", t.Name, "view", name), name == current, label)
 	}
 	return group(
-		title(group(link("/topics", "Topics"), " / ", named(t.Name)), g.If(t.Internal, pill(neutral, "internal")), group("Topic ID ", mono(t.ID))),
+		title(group(link("/topics", "Topics"), " / ", named(t.Name)), g.If(t.Internal, pill(neutral, "internal")), group("Topic ID ", mono(t.ID)),
+			g.If(!t.Internal, c.changeButton(to("/send", "name", t.Name), "Send a record"))),
 		el("nav.tabs", page("topic", "Partitions"), page("search", "Records"), page("records", "Browse a partition"), view("groups", "Groups"),
 			view("producers", "Producers"), view("configs", "Configs"), view("acls", "ACLs"), tab(topicHistory(t.Name), false, "History")))
 }
@@ -101,7 +102,7 @@ func (c *Console) topic(ctx context.Context, q query) (g.Node, error) {
 	default:
 		view, body = "topic", c.topicPartitions(ctx, q, t)
 	}
-	return group(topicTop(t, view), body), err
+	return group(c.topicTop(t, view), body), err
 }
 
 func (c *Console) topicPartitions(ctx context.Context, q query, t *admin.Topic) g.Node {

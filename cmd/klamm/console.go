@@ -13,6 +13,7 @@ import (
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/admin/console"
 	"github.com/klamm/klamm/cmd/internal/decode"
+	"github.com/klamm/klamm/config"
 )
 
 // consoleTimeout is the default of --timeout. Someone is waiting for the page.
@@ -23,6 +24,8 @@ type consoleFlags struct {
 	listen         string
 	registry       string
 	allowRemote    bool
+	allowChanges   bool
+	bucket         bucketFlags
 	hosts          []string
 	logControllers []string
 	sampleInterval time.Duration
@@ -32,18 +35,25 @@ func newConsoleCommand() *cobra.Command {
 	var flags consoleFlags
 	cmd := &cobra.Command{
 		Use:   "console",
-		Short: "Serve a read-only web console",
+		Short: "Serve a web console",
 		Long: `Serve a web console until SIGTERM or SIGINT. It shows the cluster's health, brokers and
-disks, topics with their sizes and rates, groups with their lag over time, ACLs, and a
-timeline of the metadata log. It filters and decodes records as klamm topic consume does.
+disks, topics with their sizes and rates, groups with their lag over time, open transactions,
+users, ACLs, quotas, the backup, and a timeline of the metadata log. It filters and decodes
+records as klamm topic consume does.
 
-The console changes nothing, and has no login. Whoever can connect to it sees all that
-the principal of --command-config may see, including records. It therefore listens only
-on a loopback address, unless --allow-remote is given.
+The console has no login. Whoever can connect to it sees all that the principal of
+--command-config may see, including records. It therefore listens only on a loopback
+address, unless --allow-remote is given.
+
+It is read-only, unless --allow-changes lets browsers on this machine create topics, send
+records and reset a group's offsets. With --allow-remote, it is always read-only.
+
+Brokers report only the newest recovery points. To list all, name the bucket with --config
+or --remote-dir.
 
 Kafka's brokers do not serve the metadata log. For the timeline of a Kafka cluster, add
 --bootstrap-controller.`,
-		Example: `  klamm console
+		Example: `  klamm console --allow-changes
   klamm console -b broker1:9092 --command-config viewer.properties --listen localhost:8081`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return flags.run(cmd) },
@@ -52,6 +62,8 @@ Kafka's brokers do not serve the metadata log. For the timeline of a Kafka clust
 	flags.timeout, cmd.Flags().Lookup("timeout").DefValue = consoleTimeout, consoleTimeout.String()
 	cmd.Flags().StringVar(&flags.listen, "listen", "localhost:8080", "HOST:PORT for browsers; port 0 takes a free one")
 	cmd.Flags().BoolVar(&flags.allowRemote, "allow-remote", false, "allow a --listen address that other machines can reach")
+	cmd.Flags().BoolVar(&flags.allowChanges, "allow-changes", false, "let browsers on this machine create topics, send records and reset offsets")
+	flags.bucket.register(cmd)
 	cmd.Flags().StringSliceVar(&flags.hosts, "allow-host", nil, "further host names in the console's URL, such as that of a proxy")
 	cmd.Flags().StringSliceVar(&flags.logControllers, "bootstrap-controller", nil, "comma-separated HOST:PORT list of controllers to read the metadata log from")
 	cmd.Flags().StringVar(&flags.registry, "schema-registry", "", "URL of a schema registry, in place of "+decode.URLKey+" in the profile")
@@ -79,13 +91,27 @@ func (f *consoleFlags) run(cmd *cobra.Command) error {
 		fmt.Fprintf(cmd.ErrOrStderr(), "klamm: warning: the schema registry is not used: %v\n", err)
 		decoder = new(decode.Decoder)
 	}
+	var bucket *admin.Bucket
+	if f.bucket.named() {
+		opened, err := f.bucket.open(cmd)
+		if err != nil {
+			return err
+		}
+		bucket = &opened
+	}
+	if f.allowChanges && f.allowRemote {
+		fmt.Fprintln(cmd.ErrOrStderr(), "klamm: warning: the console stays read-only, because --allow-changes has no effect with --allow-remote")
+	}
 	ln, err := listenConsole(cmd.Context(), "--listen", f.listen, f.allowRemote)
 	if err != nil {
 		return err
 	}
 	defer ln.Close()
 	return f.with(cmd, func(ctx context.Context, c *admin.Client) error {
-		settings := console.Config{Cluster: c, Name: strings.Join(cfg.Servers, ","), Hosts: append(f.hosts, ln.host), SampleInterval: f.sampleInterval, Decoder: decoder}
+		settings := console.Config{
+			Cluster: c, Name: strings.Join(cfg.Servers, ","), Hosts: append(f.hosts, ln.host), SampleInterval: f.sampleInterval, Decoder: decoder,
+			Bucket: bucket, AllowChanges: f.allowChanges && !f.allowRemote,
+		}
 		if len(f.logControllers) > 0 {
 			if cfg.Controllers, err = parseAddresses("--bootstrap-controller", f.logControllers); err != nil {
 				return err
@@ -137,7 +163,8 @@ func listenConsole(ctx context.Context, flag, address string, allowRemote bool) 
 
 // startDevConsole serves the console of a development node until stop is called. The node
 // need not be running yet.
-func startDevConsole(ctx context.Context, listen, registry, broker string) (url string, stop func() error, _ error) {
+func startDevConsole(ctx context.Context, listen, registry string, node *config.Config) (url string, stop func() error, _ error) {
+	broker := node.Listeners.Advertised[0].Address()
 	decoder, err := decode.New(map[string]string{decode.URLKey: registry})
 	if err != nil {
 		return "", nil, usagef("--schema-registry: %w", err)
@@ -150,11 +177,13 @@ func startDevConsole(ctx context.Context, listen, registry, broker string) (url 
 	if err != nil {
 		return "", nil, errors.Join(err, ln.Close())
 	}
+	settings := console.Config{Cluster: c, Name: broker, Hosts: []string{ln.host}, Decoder: decoder, AllowChanges: true}
+	if node.Remote.URL != "" {
+		settings.Bucket = new(admin.BucketOf(node))
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan error, 1)
-	go func() {
-		done <- console.New(console.Config{Cluster: c, Name: broker, Hosts: []string{ln.host}, Decoder: decoder}).Serve(ctx, ln)
-	}()
+	go func() { done <- console.New(settings).Serve(ctx, ln) }()
 	return ln.url, func() error {
 		defer c.Close()
 		cancel()

@@ -70,7 +70,7 @@ func runDev(ctx context.Context, flags serverFlags, out io.Writer, log zerolog.L
 	consoleURL := ""
 	if flags.console != "" {
 		var stop func() error
-		if consoleURL, stop, err = startDevConsole(ctx, flags.console, flags.registry, setup.Config.Listeners.Advertised[0].Address()); err != nil {
+		if consoleURL, stop, err = startDevConsole(ctx, flags.console, flags.registry, setup.Config); err != nil {
 			return err
 		}
 		defer func() { err = errors.Join(err, stop()) }()

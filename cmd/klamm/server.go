@@ -111,7 +111,7 @@ Durations in JSON log lines are milliseconds.`,
 	cmd.Flags().StringVar(&flags.data, "data", "", "with --dev: the data directory (default "+defaultDataDir()+")")
 	cmd.Flags().StringVar(&flags.listen, "listen", "localhost:9092", "with --dev: HOST:PORT for clients; port 0 takes a free one")
 	cmd.Flags().StringVar(&flags.remoteDir, "remote-dir", "", "with --dev: enable tiered storage in this directory, which is created if it is missing")
-	cmd.Flags().StringVar(&flags.console, "console", "", "with --dev: also serve the web console on this loopback HOST:PORT")
+	cmd.Flags().StringVar(&flags.console, "console", "", "with --dev: also serve the web console, with changes allowed, on this loopback HOST:PORT")
 	cmd.Flags().StringVar(&flags.registry, "schema-registry", "", "with --console: URL of a schema registry, with which the console decodes records")
 	cmd.Flags().StringArrayVar(&flags.overrides, "override", nil, "KEY=VALUE that overrides the file (repeatable)")
 	cmd.Flags().StringArrayVar(&flags.topics, "create-topic", nil, starttopics.Syntax+" of a topic to create unless it exists (repeatable)")

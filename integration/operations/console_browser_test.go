@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -19,14 +20,20 @@ import (
 	"github.com/klamm/klamm/integration/internal/check"
 )
 
-// chromium loads a page, and returns its DOM. The browser can resolve only localhost.
+// chromiumFlags start a browser that can resolve only localhost.
+func (s *site) chromiumFlags() []string {
+	return []string{
+		"--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--no-first-run", "--disable-background-networking", "--disable-component-update",
+		"--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE localhost", "--user-data-dir=" + s.profile(), "--hide-scrollbars",
+	}
+}
+
+// chromium loads a page, and returns its DOM.
 func (s *site) chromium(path string, flags ...string) string {
 	s.T.Helper()
 	var messages bytes.Buffer
-	cmd := exec.CommandContext(s.Within(), harness.Need(s.T, "chromium", "apt-get install chromium"), append(flags,
-		"--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--no-first-run", "--disable-background-networking", "--disable-component-update",
-		"--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE localhost", "--user-data-dir="+s.profile(),
-		"--enable-logging=stderr", "--window-size=1280,900", "--hide-scrollbars", "--dump-dom", s.url+path)...)
+	flags = slices.Concat(flags, s.chromiumFlags(), []string{"--enable-logging=stderr", "--window-size=1280,900", "--dump-dom", s.url + path})
+	cmd := exec.CommandContext(s.Within(), harness.Need(s.T, "chromium", "apt-get install chromium"), flags...)
 	cmd.Stderr = &messages
 	dom, err := cmd.Output()
 	if err != nil {

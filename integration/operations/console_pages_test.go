@@ -32,16 +32,16 @@ func TestTimelineExplainsAFailure(t *testing.T) {
 
 	c.Nodes[1].Kill()
 	page := s.awaitText("/timeline?q=brokers/2&kind=broker", "broker 2 fenced Cause")
-	s.awaitText("/", "single-0 offline")
-	s.shows("/", http.StatusOK, "Not healthy", "broker 2 is down", "single-0 offline", "orders-0 under-replicated")
+	s.awaitText("/", "single offline 1 0")
+	s.shows("/", http.StatusOK, "Not healthy", "2 down", "single offline 1 0 Explain orders under-replicated 1 0")
 	s.shows(s.link(page, "Diff"), http.StatusOK, "brokers/2/fenced false true", "topics/single/partitions/0/leader 2 -1")
-	state := s.shows(s.link(page, "State"), http.StatusOK, "2 fenced", "single-0 offline")
+	state := s.shows(s.link(page, "State"), http.StatusOK, "2 down", "single-0 offline")
 	s.shows(s.link(state, "Explain"), http.StatusOK, "orders-0 is online, under-replicated", "broker 2 is fenced")
 	s.shows("/explain?name=single", http.StatusOK, "to bring the partition online: start broker 2")
 	s.shows("/records?name=single", http.StatusOK, "This partition is offline")
 	s.shows("/search?name=single", http.StatusOK, "were not searched: 0")
 	s.shows("/topic?name=single&view=producers", http.StatusOK, "it has no leader")
-	s.shows("/broker?id=2", http.StatusOK, "2 fenced", "Size –", "single-0 offline", "orders-0 out of sync")
+	s.shows("/broker?id=2", http.StatusOK, "2 down", "Size –", "single-0 offline", "orders-0 out of sync")
 	s.shows("/topics?impaired=1", http.StatusOK, "single 1 offline")
 
 	creation := s.shows("/timeline?q=createtopics", http.StatusOK, "topic orders created", "!broker 2 fenced Cause")
@@ -117,9 +117,15 @@ func TestConsoleActsAsItsUser(t *testing.T) {
 	}
 	s.shows("/topic?name=visible", http.StatusOK, "The sizes are unknown", "Retention Unknown")
 	s.shows("/broker?id=1", http.StatusOK, "visible-0 leader", "!payroll")
+	s.shows("/", http.StatusOK, "Fullest disk –", "The changes are unknown", "!payroll")
+	for _, path := range []string{"/users", "/quotas", "/backup"} {
+		s.shows(path, http.StatusForbidden, "the console's principal needs Describe")
+	}
+	s.shows("/transactions", http.StatusOK, "the list is incomplete")
 
 	s = startConsole(w, "--command-config", security.CommandConfig("admin", harness.Password("admin")))
 	s.shows("/acls", http.StatusOK, `User:alice may describe the topic "visible" from any host.`)
+	s.shows(s.link(s.shows("/users", http.StatusOK, "alice None stored 1 rule"), "1 rule"), http.StatusOK, "User:alice may describe")
 	s.shows("/topic?name=visible&view=acls", http.StatusOK, "User:alice")
 	s.shows("/topic?name=payroll&view=acls", http.StatusOK, "!User:alice")
 	s.shows("/diff?from=24h&q=acls", http.StatusOK, "ALLOW User:alice from * to DESCRIBE LITERAL TOPIC:visible", "!permissionType")
@@ -192,6 +198,7 @@ func TestConsoleOfKafka(t *testing.T) {
 		"/group?id=billing&view=rebalances": "keeps no history", "/timeline": "topic orders created", "/state": "orders-0 in sync",
 		"/search?name=orders&q=sec": "second", "/record?name=orders&partition=0&offset=0": "first", "/broker?id=1": "orders-0 leader",
 		"/topic?name=orders&view=producers": "Last sequence", "/topic?name=orders&view=groups": "billing", "/acls": "no authorizer",
+		"/users": "No user has", "/quotas": "No quota is set", "/transactions": "No transaction", "/backup": "No broker reports a backup",
 	} {
 		s.shows(path, http.StatusOK, text)
 	}
@@ -202,4 +209,7 @@ func TestDevelopmentNodeServesAConsole(t *testing.T) {
 	s := startSite(&harness.World{T: t, Patience: 3 * time.Minute, Pause: 10 * time.Millisecond}, "server", "--dev", "--data", t.TempDir(), "--listen", "localhost:0", "--console", "localhost:0")
 	s.shows("/", http.StatusOK, "Healthy", "Brokers up 1 of 1")
 	s.shows("/timeline", http.StatusOK, "broker 1 unfenced")
+	for path, text := range map[string]string{"/users": "No user has", "/quotas": "No quota is set", "/transactions": "No transaction", "/backup": "No broker reports a backup"} {
+		s.shows(path, http.StatusOK, text)
+	}
 }

@@ -1,0 +1,96 @@
+package console
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"strings"
+
+	g "maragu.dev/gomponents"
+
+	"github.com/klamm/klamm/admin"
+)
+
+// writableTopic refuses internal topics, in which a stray record can stop a coordinator from loading.
+func (c *Console) writableTopic(ctx context.Context, name string) (*admin.Topic, error) {
+	t, err := c.cfg.Cluster.Topic(ctx, name)
+	if err == nil && t.Internal {
+		return nil, badRequestf("%s is an internal topic, to which only the brokers write.", name)
+	}
+	return t, err
+}
+
+func (c *Console) recordForm(ctx context.Context, q query) (heading, fields g.Node, _ error) {
+	t, err := c.writableTopic(ctx, q.Get("name"))
+	if err != nil {
+		return nil, nil, err
+	}
+	return group(link("/topics", "Topics"), " / ", topicLink(t.Name), " / Send a record"), group(hidden("name", t.Name),
+		q.input("Key", "key", "Leave it empty for a record without a key."),
+		q.textarea("Value", "value", "8", "It is sent as UTF-8 text, without a schema."),
+		q.checkbox("Send a null value (a tombstone)", "null"),
+		q.textarea("Headers", "headers", "2", "One on each line, as NAME=VALUE"),
+		q.input("Partition", "partition", "Leave it empty to let the key decide, as in Kafka's producer.", attrs("inputmode", "numeric"))), nil
+}
+
+func parseRecord(q query) (r admin.Record, headers []assignment, err error) {
+	if q.Get("key") != "" {
+		r.Key = []byte(q.Get("key"))
+	}
+	if !q.Has("null") {
+		r.Value = []byte(q.typed("value"))
+	} else if q.Get("value") != "" {
+		return r, nil, badRequestf("A tombstone has no value. Clear the value or the box.")
+	}
+	headers, err = q.assignments("headers")
+	for _, h := range headers {
+		r.Headers = append(r.Headers, admin.Header{Key: h.name, Value: []byte(h.value)})
+	}
+	return r, headers, err
+}
+
+func (c *Console) proposeRecord(ctx context.Context, q query) (*proposal, error) {
+	t, err := c.writableTopic(ctx, q.Get("name"))
+	if err != nil {
+		return nil, err
+	}
+	r, headers, err := parseRecord(q)
+	if err != nil {
+		return nil, err
+	}
+	configs, _ := c.cfg.Cluster.Configs(ctx, admin.TopicResource(t.Name)) // without them, the broker decides
+	if r.Key == nil && slices.ContainsFunc(configs, func(e admin.ConfigEntry) bool {
+		return e.Name == "cleanup.policy" && e.Value != nil && strings.Contains(*e.Value, "compact")
+	}) {
+		return nil, badRequestf("The topic is compacted, so a record needs a key.")
+	}
+	options, partition := admin.ProduceOptions{Topic: t.Name}, choose(r.Key == nil, "Any", "Chosen by the key")
+	if text := q.trimmed("partition"); text != "" {
+		p, err := choosePartition(t, text)
+		if err != nil {
+			return nil, err
+		}
+		options.Partition, partition = new(p.Partition), number(p.Partition)
+	}
+	var warnings []string
+	if value := q.trimmed("value"); value != "" && strings.Contains("{[", value[:1]) && !json.Valid(r.Value) {
+		warnings = append(warnings, "The value begins like JSON, but is not valid JSON.")
+	}
+	records := to("/search", "name", t.Name)
+	return &proposal{
+		question: "Send this record to " + t.Name + "?", verb: "Send the record", cancel: records,
+		details: func(query) g.Node {
+			// The value is not formatted, because the page must show what is sent.
+			value := choose(isJSON(r.Value), el("div.content", coloured(string(r.Value))), fullContent(r.Value, asText))
+			return group(notice(warn, warnings), facts(fact("Topic", topicLink(options.Topic)), fact("Partition", partition),
+				fact("Key", fullContent(r.Key, asText)), fact("Value", value), fact("Headers", assignmentChips(headers))))
+		},
+		apply: func(ctx context.Context) (string, g.Node, error) {
+			one := make(chan admin.Record, 1)
+			one <- r
+			close(one)
+			_, err := c.cfg.Cluster.Produce(ctx, options, one)
+			return "Sent the record to " + options.Topic, group(button(records, "Show the records"), button(to("/send", "name", options.Topic), "Send another")), err
+		},
+	}, nil
+}

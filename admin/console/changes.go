@@ -1,0 +1,215 @@
+package console
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/subtle"
+	"errors"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	g "maragu.dev/gomponents"
+)
+
+// The limits of changes.
+const (
+	maxFormBytes = 1 << 20
+	maxProposals = 32 // beyond them, the oldest is forgotten
+	proposalLife = 10 * time.Minute
+	formTimeout  = 30 * time.Second // for reading a form
+)
+
+// action is a kind of change.
+type action struct {
+	section string
+	// form has the fields, filled in from the query.
+	form func(context.Context, query) (heading, fields g.Node, _ error)
+	// propose checks the fields and works out the change, without making it.
+	propose func(context.Context, query) (*proposal, error)
+}
+
+// proposal is a change that waits for its confirmation. It stays in the console's memory, and the
+// browser gets only its ID. So what is applied is what was shown, and it is applied at most once.
+type proposal struct {
+	question, verb string
+	details        func(query) g.Node
+	cancel         string // the URL to return to
+	// apply returns a sentence and buttons that lead to the result.
+	apply func(context.Context) (done string, next g.Node, _ error)
+
+	id      string
+	created time.Time
+	once    sync.Once
+	outcome atomic.Pointer[outcome] // nil until apply has returned
+}
+
+type outcome struct {
+	done string
+	next g.Node
+	err  error
+}
+
+// proposals holds the recent proposals, including the applied ones.
+type proposals struct {
+	mu     sync.Mutex
+	recent []*proposal // oldest first
+}
+
+func (all *proposals) add(p *proposal) {
+	p.id, p.created = rand.Text(), time.Now()
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if len(all.recent) == maxProposals {
+		all.recent = slices.Delete(all.recent, 0, 1)
+	}
+	all.recent = append(all.recent, p)
+}
+
+func (all *proposals) find(id string) (*proposal, error) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	all.recent = slices.DeleteFunc(all.recent, func(p *proposal) bool { return time.Since(p.created) > proposalLife })
+	if i := slices.IndexFunc(all.recent, func(p *proposal) bool { return p.id == id }); i >= 0 {
+		return all.recent[i], nil
+	}
+	return nil, failure{http.StatusGone, "This confirmation has expired", "This request has changed nothing. If you had not confirmed the change before, fill in its form again."}
+}
+
+func refused(message string) error {
+	return failure{http.StatusForbidden, "Nothing was changed", message}
+}
+
+// mayChange says why the console is read-only for a request, or returns nil.
+func (c *Console) mayChange(r *http.Request) error {
+	isLoopback := func(host string) bool {
+		address, err := netip.ParseAddr(host)
+		return err == nil && address.IsLoopback()
+	}
+	host := hostOf(r.Host)
+	forwarded := slices.ContainsFunc([]string{"Forwarded", "Via", "X-Forwarded-For", "X-Forwarded-Host", "X-Real-Ip"}, func(name string) bool { return r.Header.Get(name) != "" })
+	switch {
+	case !c.cfg.AllowChanges:
+		return failure{http.StatusForbidden, "The console is read-only", "To make changes, start it with --allow-changes and without --allow-remote (docs/console.md#changes)."}
+	case forwarded || !isLoopback(hostOf(r.RemoteAddr)) || !isLoopback(host) && !strings.EqualFold(host, "localhost"):
+		return failure{http.StatusForbidden, "The console is read-only from here", "To make changes, open it at localhost or a loopback address, without a proxy (docs/console.md#changes)."}
+	}
+	return nil
+}
+
+// readForm accepts only a form that one of the console's own pages has sent. Each of the three
+// checks would be enough in a current browser. Another port of localhost is another origin.
+func (c *Console) readForm(w http.ResponseWriter, r *http.Request) (query, error) {
+	if err := c.mayChange(r); err != nil {
+		return query{}, err
+	}
+	site, origin := r.Header.Get("Sec-Fetch-Site"), r.Header.Get("Origin")
+	if site != "" && site != "same-origin" || origin != "" && origin != "http://"+r.Host {
+		return query{}, refused("The form was sent from another site.")
+	}
+	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(formTimeout))
+	r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
+	err := r.ParseForm()
+	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
+		return query{}, failure{http.StatusRequestEntityTooLarge, "Nothing was changed", "A form may have " + size(maxFormBytes) + ". Send larger records with klamm topic produce."}
+	} else if err != nil {
+		return query{}, badRequestf("The form could not be read: %v", err)
+	}
+	_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
+	if subtle.ConstantTimeCompare([]byte(r.PostForm.Get("token")), []byte(c.token)) != 1 {
+		return query{}, refused("The form is not from this console, or the console has restarted since. Load the form again.")
+	}
+	return query{r.PostForm}, nil
+}
+
+// postForm is a form that readForm accepts.
+func (c *Console) postForm(path string, children ...any) g.Node {
+	return el("form.fields", attrs("method", "post", "action", path), hidden("token", c.token), group(children...))
+}
+
+// redirect is content that sends the browser to another page, so that reloading repeats no form.
+type redirect struct {
+	g.Group
+	url string
+}
+
+// serveForm shows a page to a GET, and passes the form of a POST to submit.
+func (c *Console) serveForm(section string, show, submit func(context.Context, query) (g.Node, error)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		c.render(w, r, page{section, func(ctx context.Context, q query) (g.Node, error) {
+			if r.Method != http.MethodPost {
+				if err := c.mayChange(r); err != nil {
+					return nil, err
+				}
+				content, err := show(ctx, q)
+				return still{group(content)}, err
+			}
+			form, err := c.readForm(w, r)
+			if err != nil {
+				return still{}, err
+			}
+			return submit(ctx, form)
+		}})
+	}
+}
+
+func (c *Console) serveAction(path string, a action) http.HandlerFunc {
+	show := func(ctx context.Context, q query, problems ...string) (g.Node, error) {
+		heading, fields, err := a.form(ctx, q)
+		if err != nil {
+			return nil, err
+		}
+		return group(title(heading, nil, nil), notice(bad, problems), el("section.card.narrow", c.postForm(path, fields,
+			el("div.line", el("button.primary", "Review"), muted("Nothing changes until you confirm it on the next page."))))), nil
+	}
+	return c.serveForm(a.section, func(ctx context.Context, q query) (g.Node, error) { return show(ctx, q) },
+		func(ctx context.Context, form query) (g.Node, error) {
+			p, err := a.propose(ctx, form)
+			if err != nil {
+				content, formErr := show(ctx, form, err.Error())
+				return rejected{still{group(content)}}, formErr
+			}
+			c.proposals.add(p)
+			return redirect{url: to("/confirm", "change", p.id)}, nil
+		})
+}
+
+// showProposal asks for the confirmation, and afterwards has the outcome.
+func (c *Console) showProposal(_ context.Context, q query) (g.Node, error) {
+	p, err := c.proposals.find(q.Get("change"))
+	if err != nil {
+		return nil, err
+	}
+	switch o := p.outcome.Load(); {
+	case o == nil:
+		return group(title(breakable(p.question), nil, nil), p.details(q), c.postForm("/confirm", hidden("change", p.id),
+			el("div.line", el("button.primary", p.verb), button(p.cancel, "Cancel")))), nil
+	case o.err != nil:
+		return nil, failure{failureOf(o.err).status, "The change failed", o.err.Error()}
+	default:
+		return group(title(breakable(o.done), pill(good, "Done"), nil), p.details(q), el("div.line", o.next)), nil
+	}
+}
+
+// confirm makes a second submission wait for the first, and leads both to the same outcome.
+func (c *Console) confirm(ctx context.Context, form query) (g.Node, error) {
+	p, err := c.proposals.find(form.Get("change"))
+	if err != nil {
+		return still{}, err
+	}
+	p.once.Do(func() {
+		// On a double click, the browser abandons the first request. The client's timeout still applies.
+		done, next, err := p.apply(context.WithoutCancel(ctx))
+		p.outcome.Store(&outcome{done, next, err})
+	})
+	return redirect{url: to("/confirm", "change", p.id)}, nil
+}
+
+// changeButton leads to the form of an action, and is nothing in a read-only console.
+func (c *Console) changeButton(href, label string) g.Node {
+	return g.If(c.cfg.AllowChanges, el("a.button.primary", attrs("href", href), label))
+}
