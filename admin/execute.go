@@ -55,7 +55,8 @@ const progressInterval = 500 * time.Millisecond
 const movesPerWave = 500
 
 // Execute starts a plan's reassignments, waits for them, elects the preferred leaders and
-// removes the throttle. The client's timeout applies to each step, not to the wait.
+// removes the throttle. It then moves replicas into the log directories that the plan names.
+// The client's timeout applies to each step, not to the wait.
 //
 // If ctx ends, the reassignments go on under their throttle. Executing a new plan then
 // completes the rest.
@@ -69,6 +70,7 @@ func (c *Client) Execute(ctx context.Context, plan *Plan, how Execution) (*Outco
 			out.Warnings = append(out.Warnings, fmt.Sprintf("broker %d may get replicas of new topics until it is unregistered, because cordoning failed: %v", b.ID, err))
 		}
 	}
+	c.announceDirs(ctx, plan)
 	moves := slices.Clone(plan.Moves)
 	slices.SortStableFunc(moves, func(a, b Move) int { return boolInt(b.InProgress) - boolInt(a.InProgress) })
 	var done Progress
@@ -81,7 +83,13 @@ func (c *Client) Execute(ctx context.Context, plan *Plan, how Execution) (*Outco
 			return nil, fmt.Errorf("%w\nReassignments that have started continue. Run the command again to complete the plan and remove the throttle", err)
 		}
 	}
-	return out, c.run(ctx, func(ctx context.Context) error { return c.complete(ctx, plan, how, out) })
+	if err := c.run(ctx, func(ctx context.Context) error { return c.complete(ctx, plan, how, out) }); err != nil {
+		return out, err
+	}
+	if err := c.settleDirs(ctx, plan, done, how.OnProgress); err != nil {
+		return out, fmt.Errorf("%w\nThe reassignments are complete. Run the command again to move the replicas into their log directories", err)
+	}
+	return out, nil
 }
 
 // cordon keeps new topics off a broker (KIP-1066, from Kafka 4.3). It returns after the

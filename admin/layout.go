@@ -17,6 +17,8 @@ import (
 
 // layout is where the replicas are, or will be once the reassignments in progress are complete.
 type layout struct {
+	clusterID  string
+	topicIDs   map[string]string // by name
 	brokers    []Broker
 	partitions []balance.Partition // sorted
 	leaders    map[topicIndex]int32
@@ -42,7 +44,9 @@ func (c *Client) readLayout(ctx context.Context) (*layout, error) {
 		return nil, err
 	}
 	l.partitions, l.leaders = partitionsOf(meta, l.moving)
+	l.clusterID, l.topicIDs = text(meta.ClusterID), make(map[string]string)
 	for _, t := range meta.Topics {
+		l.topicIDs[text(t.Topic)] = topicID(t)
 		for _, p := range t.Partitions {
 			l.isr[topicIndex{text(t.Topic), p.Partition}] = p.ISR
 		}

@@ -22,7 +22,11 @@ type Plan struct {
 	Voters []LeavingVoter `json:"voters"`
 	// Risks are consequences that need attention, but do not prevent the plan.
 	Risks []string `json:"risks"`
+	// Dirs and Unchanged are set only for a plan from a file. Unchanged counts its partitions that are in place.
+	Dirs      []ReplicaDir `json:"logDirs,omitempty"`
+	Unchanged int          `json:"unchanged,omitempty"`
 
+	layout        *layout               // from which the plan was made
 	scope         func(topicIndex) bool // nil for all partitions
 	dynamicQuorum bool                  // set only for a decommission
 }
@@ -85,13 +89,18 @@ func (c *Client) PlanDecommission(ctx context.Context, ids ...int32) (*Plan, err
 		if err != nil {
 			return nil, err
 		}
-		if q, err := quorumState(ctx, c.kgo); err != nil {
-			plan.Risks = append(plan.Risks, fmt.Sprint("whether these brokers are voters is unknown; check klamm quorum status: ", err))
-		} else {
-			plan.Voters, plan.dynamicQuorum = leavingVoters(q, ids, s.isUp), !q.IsStatic()
-		}
+		c.addLeavingVoters(ctx, s, plan)
 		return plan, nil
 	})
+}
+
+func (c *Client) addLeavingVoters(ctx context.Context, s *survey, plan *Plan) {
+	q, err := quorumState(ctx, c.kgo)
+	if err != nil {
+		plan.Risks = append(plan.Risks, fmt.Sprint("whether these brokers are voters is unknown; check klamm quorum status: ", err))
+		return
+	}
+	plan.Voters, plan.dynamicQuorum = leavingVoters(q, plan.Leaving, s.isUp), !q.IsStatic()
 }
 
 // survey is what a plan is made from.
@@ -150,7 +159,7 @@ func (s *survey) drain(ids []int32) (*Plan, error) {
 
 // newPlan lists the differences between the layout and after, within the scope.
 func (s *survey) newPlan(after []balance.Partition, leaving []int32, scope func(topicIndex) bool) (*Plan, error) {
-	plan := &Plan{Moves: []Move{}, Leaving: nonNil(leaving), Voters: []LeavingVoter{}, Risks: []string{}, scope: scope}
+	plan := &Plan{Moves: []Move{}, Leaving: nonNil(leaving), Voters: []LeavingVoter{}, Risks: []string{}, layout: s.layout, scope: scope}
 	loads := make(map[int32]*BrokerLoad)
 	hosts := s.hosts()
 	plan.Brokers = make([]BrokerLoad, len(hosts))

@@ -1,8 +1,10 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/klamm/klamm/admin/internal/balance"
@@ -16,8 +18,7 @@ func (c *Client) PlanReplicationFactor(ctx context.Context, topic string, factor
 		return nil, fmt.Errorf("a replication factor must be at least 1, not %d", factor)
 	}
 	return c.plan(ctx, func(ctx context.Context, s *survey) (*Plan, error) {
-		t, err := c.topic(ctx, topic)
-		if err != nil {
+		if _, err := c.topic(ctx, topic); err != nil {
 			return nil, err
 		}
 		after, err := balance.Resize(s.candidates(nil), s.sized(), topic, factor)
@@ -28,21 +29,49 @@ func (c *Client) PlanReplicationFactor(ctx context.Context, topic string, factor
 		if err != nil {
 			return nil, err
 		}
-		required, err := minInSyncReplicas(ctx, c.kgo, []topicMetadata{t})
-		if minISR := required[topic]; len(plan.Moves) > 0 && minISR > factor {
-			plan.Risks = append(plan.Risks, fmt.Sprintf("min.insync.replicas is %d, but acks=all will wait for only %d replica(s)", minISR, factor))
-		} else if len(plan.Moves) > 0 && minISR == factor && factor > 1 {
-			plan.Risks = append(plan.Risks, fmt.Sprintf("min.insync.replicas is %d too, so acks=all will fail while any replica is down", minISR))
-		}
-		return plan, err
+		return plan, c.addMinISRRisks(ctx, plan)
 	})
+}
+
+// addMinISRRisks warns of each topic whose new number of replicas does not exceed min.insync.replicas.
+func (c *Client) addMinISRRisks(ctx context.Context, plan *Plan) error {
+	factors := make(map[string]int) // the lowest of the resized partitions
+	for _, m := range plan.Moves {
+		if len(m.To) != len(m.From) {
+			factors[m.Topic] = min(len(m.To), cmp.Or(factors[m.Topic], len(m.To)))
+		}
+	}
+	var topics []topicMetadata
+	for _, name := range slices.Sorted(maps.Keys(factors)) {
+		topics = append(topics, topicMetadata{Topic: &name})
+	}
+	required, err := minInSyncReplicas(ctx, c.kgo, topics)
+	var risks problems
+	for _, t := range topics {
+		risks.add(fmt.Sprintf("topic %q", *t.Topic), checkMinISR(required[*t.Topic], factors[*t.Topic]))
+	}
+	plan.Risks = append(plan.Risks, risks.list()...)
+	return err
+}
+
+// checkMinISR says why a topic's min.insync.replicas does not suit its replication factor.
+func checkMinISR(minISR, factor int) error {
+	switch {
+	case minISR > factor && factor == 1:
+		return fmt.Errorf("min.insync.replicas is %d, but acks=all will wait for only 1 replica(s)", minISR)
+	case minISR > factor:
+		return fmt.Errorf("min.insync.replicas is %d, but acks=all will wait for only %d replica(s), and will fail while any replica is down", minISR, factor)
+	case minISR == factor && factor > 1:
+		return fmt.Errorf("the replication factor is %d, and min.insync.replicas is %[1]d too, so acks=all will fail while any replica is down", minISR)
+	}
+	return nil
 }
 
 // PlanMove plans to move some partitions of a topic, or all for nil, to the given brokers. The
 // first is the preferred leader. It refuses to change the replication factor, and changes nothing.
 func (c *Client) PlanMove(ctx context.Context, topic string, partitions, to []int32) (*Plan, error) {
-	if len(slices.Compact(slices.Sorted(slices.Values(to)))) != len(to) {
-		return nil, fmt.Errorf("the brokers %v contain one twice; a broker holds one replica of a partition", to)
+	if err := checkPlacement(to, nil); err != nil {
+		return nil, err
 	}
 	return c.plan(ctx, func(ctx context.Context, s *survey) (*Plan, error) {
 		if _, err := c.selectedTopic(ctx, topic, partitions); err != nil {
@@ -51,35 +80,52 @@ func (c *Client) PlanMove(ctx context.Context, topic string, partitions, to []in
 		if err := s.checkKnown(to); err != nil {
 			return nil, err
 		}
-		chosen := func(key topicIndex) bool {
-			return key.topic == topic && (len(partitions) == 0 || slices.Contains(partitions, key.partition))
-		}
-		var warnings problems
-		after := slices.Clone(s.partitions)
-		for i, p := range after {
+		targets := make(map[topicIndex][]int32)
+		for _, p := range s.partitions {
 			key := topicIndex{p.Topic, p.Index}
-			if !chosen(key) {
+			if key.topic != topic || len(partitions) > 0 && !slices.Contains(partitions, key.partition) {
 				continue
 			}
 			if len(to) != len(p.Replicas) {
 				return nil, fmt.Errorf("%s has %d replica(s), so it needs as many brokers, not %d; klamm topic alter --replication-factor changes their number", key, len(p.Replicas), len(to))
 			}
-			for _, id := range idsWithout(to, p.Replicas) {
-				if !s.isUp(id) {
-					return nil, fmt.Errorf("broker %d is down, so it cannot take a replica of %s", id, key)
-				}
-			}
-			if before, now := s.countRacks(p.Replicas), s.countRacks(to); now < before {
-				warnings.add(key.String(), fmt.Errorf("its replicas will be in %d rack(s) instead of %d", now, before))
-			}
-			after[i].Replicas = to
+			targets[key] = to
 		}
-		plan, err := s.newPlan(after, nil, chosen)
-		if err == nil {
-			plan.Risks = append(plan.Risks, warnings.list()...)
-		}
-		return plan, err
+		return s.assign(targets, nil)
 	})
+}
+
+// assign plans to give partitions the replicas that an operator has chosen.
+func (s *survey) assign(targets map[topicIndex][]int32, leaving []int32) (*Plan, error) {
+	var warnings problems
+	after, hosts := slices.Clone(s.partitions), s.hosts()
+	for i, p := range after {
+		key := topicIndex{p.Topic, p.Index}
+		to, chosen := targets[key]
+		if !chosen {
+			continue
+		}
+		for _, id := range idsWithout(to, p.Replicas) {
+			if !slices.ContainsFunc(hosts, func(b Broker) bool { return b.ID == id }) {
+				return nil, fmt.Errorf("%s: %w", key, errNoBroker(id))
+			}
+			if !s.isUp(id) {
+				return nil, fmt.Errorf("broker %d is down, so it cannot take a replica of %s", id, key)
+			}
+		}
+		if len(to) != len(p.Replicas) {
+			warnings.add(key.String(), fmt.Errorf("it will have %d replica(s) instead of %d", len(to), len(p.Replicas)))
+		}
+		if before, now := s.countRacks(p.Replicas), s.countRacks(to); now < min(before, len(to)) {
+			warnings.add(key.String(), fmt.Errorf("its replicas will be in %d rack(s) instead of %d", now, before))
+		}
+		after[i].Replicas = to
+	}
+	plan, err := s.newPlan(after, leaving, func(key topicIndex) bool { return targets[key] != nil })
+	if err == nil {
+		plan.Risks = append(plan.Risks, warnings.list()...)
+	}
+	return plan, err
 }
 
 func (l *layout) countRacks(ids []int32) int {

@@ -17,6 +17,7 @@ type disks struct {
 	sizes map[topicIndex]int64           // of each partition's largest replica
 	held  map[int32]map[topicIndex]int64 // the size of each broker's replicas
 	open  map[int32][]LogDir             // each broker's directories that are online and not cordoned
+	all   map[int32][]LogDir
 }
 
 // readDisks fails unless all running brokers respond.
@@ -33,8 +34,9 @@ func (c *Client) readDisks(ctx context.Context, brokers []Broker) (disks, error)
 }
 
 func disksOf(dirs []LogDir) disks {
-	d := disks{make(map[topicIndex]int64), make(map[int32]map[topicIndex]int64), make(map[int32][]LogDir)}
+	d := disks{make(map[topicIndex]int64), make(map[int32]map[topicIndex]int64), make(map[int32][]LogDir), make(map[int32][]LogDir)}
 	for _, dir := range dirs {
+		d.all[dir.Broker] = append(d.all[dir.Broker], dir)
 		if dir.Error == "" && !dir.Cordoned {
 			d.open[dir.Broker] = append(d.open[dir.Broker], dir)
 		}

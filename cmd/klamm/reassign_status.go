@@ -13,7 +13,7 @@ import (
 )
 
 func newReassignCommand() *cobra.Command {
-	return group("reassign", "Inspect and cancel partition reassignments", newReassignStatusCommand(), newReassignCancelCommand())
+	return group("reassign", "Apply, inspect and cancel partition reassignments", newReassignApplyCommand(), newReassignStatusCommand(), newReassignCancelCommand())
 }
 
 func newReassignStatusCommand() *cobra.Command {

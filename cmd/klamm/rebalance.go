@@ -20,7 +20,10 @@ const aboutPlans = `The command shows its plan and asks first, unless --yes is g
 fill a disk. It then moves the replicas under a throttle, elects the preferred leaders, and
 removes all replication throttles. The throttle must exceed the rate at which clients write to
 the moving partitions. If the command is interrupted, the moves that have started go on; run it
-again to complete the rest, or cancel them with klamm reassign cancel.`
+again to complete the rest, or cancel them with klamm reassign cancel.
+
+--save writes the plan to a file instead, for klamm reassign apply or kafka-reassign-partitions.
+--save-undo writes the plan that moves the replicas back, before the first move.`
 
 func newRebalanceCommand() *cobra.Command {
 	return planCommand(&cobra.Command{
@@ -33,6 +36,7 @@ take traffic into account.
 
 ` + aboutPlans,
 		Example: `  klamm cluster rebalance --dry-run
+  klamm cluster rebalance --save plan.json
   klamm cluster rebalance --throttle 200MB --yes`,
 		Args: noArgs,
 	}, func(ctx context.Context, c *admin.Client, _ []string) (*admin.Plan, error) {
@@ -74,7 +78,8 @@ type executed struct {
 // planFlags are the flags of a command that moves replicas between brokers.
 type planFlags struct {
 	clusterFlags
-	throttle byteRate
+	throttle           byteRate
+	planFile, undoFile string
 }
 
 func (f *planFlags) registerPlan(cmd *cobra.Command) {
@@ -82,15 +87,51 @@ func (f *planFlags) registerPlan(cmd *cobra.Command) {
 	f.registerDryRun(cmd)
 	f.throttle = 50_000_000
 	cmd.Flags().Var(&f.throttle, "throttle", "bytes per second that each broker sends or receives for the moves; 0 neither sets nor removes a throttle")
+	cmd.Flags().StringVar(&f.planFile, "save", "", "file to create with the plan, which is then not carried out")
+	cmd.Flags().StringVar(&f.undoFile, "save-undo", "", "file to create with the plan that moves the replicas back")
+}
+
+// save writes the files that the flags ask for.
+func (f *planFlags) save(cmd *cobra.Command, plan *admin.Plan) error {
+	file := plan.File()
+	if f.planFile != "" {
+		if err := writeNewFile(f.planFile, file.Write); err != nil {
+			return fmt.Errorf("nothing was changed: --save: %w", err)
+		}
+		fmt.Fprintf(cmd.ErrOrStderr(), "\nNothing was changed. To carry out the plan, run: klamm reassign apply %s\n", f.planFile)
+	}
+	if f.undoFile == "" {
+		return nil
+	}
+	back, err := file.Reversed()
+	if err == nil {
+		err = writeNewFile(f.undoFile, back.Write)
+	}
+	if err != nil {
+		return fmt.Errorf("nothing was changed: --save-undo: %w", err)
+	}
+	return nil
 }
 
 // execute shows a plan, asks, and carries it out.
 func (f *planFlags) execute(ctx context.Context, cmd *cobra.Command, c *admin.Client, plan *admin.Plan) error {
+	if err := checkNewFiles(cmd, "save", "save-undo"); err != nil {
+		return err
+	}
+	if f.planFile != "" {
+		if err := show(cmd, &f.clusterFlags, plan, printPlan); err != nil {
+			return err
+		}
+		return f.save(cmd, plan)
+	}
 	question := "Carry out this plan?"
-	if len(plan.Moves) == 0 && len(plan.Leaving) == 0 {
+	if len(plan.Moves) == 0 && len(plan.Dirs) == 0 && len(plan.Leaving) == 0 {
 		question = "Elect the preferred leaders, and remove replication throttles?"
 	}
 	if proceed, err := preview(cmd, &f.clusterFlags, plan, printPlan, question); !proceed {
+		return err
+	}
+	if err := f.save(cmd, plan); err != nil {
 		return err
 	}
 	display := newMoveDisplay(cmd.ErrOrStderr(), len(plan.Moves), plan.Bytes)
@@ -132,6 +173,12 @@ func printPlan(w io.Writer, plan *admin.Plan) error {
 	for _, v := range plan.Voters {
 		notes = append(notes, v.Note)
 	}
+	if len(plan.Leaving) > 0 {
+		notes = append(notes, fmt.Sprintf("the plan decommissions broker(s) %s: it cordons those that run, and unregisters those that are down", list(plan.Leaving)))
+	}
+	if plan.Unchanged > 0 {
+		notes = append(notes, fmt.Sprintf("%d partition(s) of the file are in place already", plan.Unchanged))
+	}
 	table.notes("note", notes)
 	table.notes("warning", plan.Risks)
 	if len(plan.Moves) > 0 {
@@ -148,13 +195,29 @@ func printPlan(w io.Writer, plan *admin.Plan) error {
 	if len(largest) > listedMoves {
 		fmt.Fprintf(table, "and %d smaller ones; --dry-run --json lists all\n", len(largest)-listedMoves)
 	}
+	printDirs(table, plan.Dirs)
 	fmt.Fprintf(table, "\n%d partition(s) change, and %d replica(s) with %s are copied.\n", len(plan.Moves), plan.Copies, grammar.FormatSize(plan.Bytes))
 	return table.Flush()
+}
+
+func printDirs(table table, dirs []admin.ReplicaDir) {
+	if len(dirs) > 0 {
+		table.section("TOPIC", "PARTITION", "BROKER", "LOG DIRECTORY", "NEW LOG DIRECTORY", "COPY")
+	}
+	for _, d := range dirs[:min(len(dirs), listedMoves)] {
+		table.row(d.Topic, d.Partition, d.Broker, d.From, d.To, grammar.FormatSize(d.Bytes))
+	}
+	if len(dirs) > listedMoves {
+		fmt.Fprintf(table, "and %d more; --dry-run --json lists all\n", len(dirs)-listedMoves)
+	}
 }
 
 func printExecuted(w io.Writer, e executed) error {
 	table := newTable(w)
 	fmt.Fprintf(table, "completed %d reassignment(s)\n", len(e.Moves))
+	if len(e.Dirs) > 0 {
+		fmt.Fprintf(table, "put %d replica(s) into their log directories\n", len(e.Dirs))
+	}
 	for _, id := range e.Running {
 		fmt.Fprintf(table, "broker %d is empty; stop it, and run klamm broker decommission %[1]d again to unregister it\n", id)
 	}
@@ -198,6 +261,6 @@ func (d *moveDisplay) update(p admin.Progress) {
 		d.printed = time.Now()
 	}
 	if d.bar.out != nil {
-		d.bar.draw(20, float64(p.Bytes+int64(p.Moves))/float64(d.bytes+int64(d.moves)), text)
+		d.bar.draw(20, float64(p.Bytes+int64(p.Moves))/float64(max(1, d.bytes+int64(d.moves))), text)
 	}
 }

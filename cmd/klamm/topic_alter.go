@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -42,8 +43,8 @@ out of sync are removed first.
 				return usagef("--replication-factor moves replicas, so it needs a command of its own, without --partitions, --config and --unset")
 			case resize && factor < 1:
 				return usagef("--replication-factor must be at least 1")
-			case !resize && (flags.dryRun || cmd.Flags().Changed("throttle")):
-				return usagef("--dry-run and --throttle apply only to --replication-factor")
+			case !resize && (flags.dryRun || slices.ContainsFunc([]string{"throttle", "save", "save-undo"}, cmd.Flags().Changed)):
+				return usagef("--dry-run, --throttle, --save and --save-undo apply only to --replication-factor")
 			case !resize && !grow && len(changes) == 0:
 				return usagef("%s needs --partitions, --replication-factor, --config or --unset", cmd.CommandPath())
 			}
