@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	g "maragu.dev/gomponents"
@@ -14,6 +15,8 @@ import (
 	"github.com/klamm/klamm/internal/base/urlsecret"
 	"github.com/klamm/klamm/internal/remote/point"
 )
+
+const backupManual = "docs/backup.md"
 
 // bucketTimeout limits the listing of the points, whose requests are otherwise retried for long.
 const bucketTimeout = 10 * time.Second
@@ -36,11 +39,14 @@ func (c *Console) backup(ctx context.Context, q query) (g.Node, error) {
 		return top, needs("Describe on the cluster", err)
 	}
 	if err != nil || status.Backup == nil {
-		none := "No broker reports a backup. klamm's brokers take one if they have a bucket and klamm.backup.interval.ms (docs/backup.md). Kafka's have none."
+		none := "No broker reports a backup. klamm's brokers take one if they have a bucket and klamm.backup.interval.ms (" + backupManual + "). Kafka's have none."
 		return group(top, card(el("p.empty", advice(none))), g.Iff(err == nil, func() g.Node { return restoresCard(status.Restores) })), nil
 	}
 	b := status.Backup
-	problems := slices.Clone(status.Missing)
+	var problems []string
+	for _, missing := range status.Missing { // the reports come with the sizes, and fail as those
+		problems = append(problems, strings.Replace(missing, "sizes on ", "no report from ", 1))
+	}
 	for _, p := range status.Problems {
 		problems = append(problems, p.Message)
 	}
@@ -86,13 +92,13 @@ func (c *Console) pointsCard(ctx context.Context, q query, status *admin.RemoteS
 	delete(atomic, 0) // it stands for no point
 	times := slices.Sorted(maps.Keys(atomic))
 	slices.Reverse(times)
-	return card(cardTop("Recovery points", choose(unknown == "", number(len(times)), unknown), manualURL("backup.md"), "How to restore"),
-		pagedTable(q, times, []string{"Point.mono", "Age.num.tight", "State"}, func(ms int64) []any {
+	return card(cardTop("Recovery points", choose(unknown == "", number(len(times)), unknown), manualURL(strings.TrimPrefix(backupManual, "docs/")), "How to restore"),
+		pagedTable(q, times, []string{"Point.mono.quarter", "State.quarter", "Age"}, func(ms int64) []any {
 			// Brokers do not say whether a held or lost point is atomic.
 			known := len(listed) > 0 && !slices.Contains(b.LostMs, ms) || ms == b.NewestMs
-			return []any{grammar.FormatTime(ms), ago(ms), group(
+			return []any{grammar.FormatTime(ms), group(
 				choose(atomic[ms], pill(good, "atomic"), g.If(known, pill(neutral, "not atomic"))), " ",
-				g.If(slices.Contains(b.HeldMs, ms), pill(warn, "held")), g.If(slices.Contains(b.LostMs, ms), pill(bad, "lost")))}
+				g.If(slices.Contains(b.HeldMs, ms), pill(warn, "held")), g.If(slices.Contains(b.LostMs, ms), pill(bad, "lost"))), ago(ms)}
 		}))
 }
 

@@ -146,7 +146,7 @@ func replicasCard(q query, id int32, partitions []admin.PartitionEnd, dirs []adm
 	}
 	partitions = slices.DeleteFunc(slices.Clone(partitions), func(p admin.PartitionEnd) bool { return !q.matches(p.String(), paths[p.TopicPartition]) })
 	slices.SortStableFunc(partitions, func(a, b admin.PartitionEnd) int {
-		return cmp.Compare(sizes[b.TopicPartition], sizes[a.TopicPartition])
+		return cmp.Or(cmp.Compare(sizes[b.TopicPartition], sizes[a.TopicPartition]), usersFirst(a.Topic, b.Topic))
 	})
 	return card(q.form([]string{"id"}, q.search("Filter by partition or directory"), submit("Apply")),
 		pagedTable(q, partitions, []string{"Partition.name", "Role", "Log directory.mono.text", "Size.num", "Records/s.num"}, func(p admin.PartitionEnd) []any {

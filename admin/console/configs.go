@@ -30,7 +30,11 @@ func configValue(e admin.ConfigEntry) g.Node {
 	if e.Value == nil {
 		return muted(choose(e.Sensitive, "hidden", "null"))
 	}
-	return content([]byte(urlsecret.HideInConfig(e.Name, *e.Value)), asText)
+	value := []byte(urlsecret.HideInConfig(e.Name, *e.Value))
+	if len(value) == 0 {
+		return muted("empty")
+	}
+	return group(shortened(value, maxValueBytes), el("span.content", breakable(textOf(value, maxValueBytes))))
 }
 
 // retention says in words what a topic with these effective configs keeps.

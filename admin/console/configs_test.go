@@ -10,7 +10,7 @@ import (
 func TestConfigsShowNoSecretsOfURLs(t *testing.T) {
 	var page strings.Builder
 	entry := admin.ConfigEntry{Name: "sasl.oauthbearer.jwks.endpoint.url", Value: new("https://u:a/HUSH@host/keys?token=HUSH")}
-	if err := configValue(entry).Render(&page); err != nil || strings.Contains(page.String(), "HUSH") || !strings.Contains(page.String(), "@host/keys") {
+	if err := configValue(entry).Render(&page); err != nil || strings.Contains(wordsOf(page.String()), "HUSH") || !strings.Contains(wordsOf(page.String()), "@host/keys") {
 		t.Errorf("the page has %s, with the error %v", &page, err)
 	}
 }

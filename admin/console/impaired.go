@@ -1,7 +1,6 @@
 package console
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
@@ -36,9 +35,7 @@ func impairedTopics(h *admin.Health) (all []impairedTopic) {
 	add(h.Offline, pill(bad, "offline"))
 	add(h.UnderMinISR, pill(bad, "under min ISR"))
 	add(h.UnderReplicated, pill(warn, "under-replicated"))
-	slices.SortStableFunc(all, func(a, b impairedTopic) int {
-		return cmp.Compare(choose(isInternal(a.name), 1, 0), choose(isInternal(b.name), 1, 0))
-	})
+	slices.SortStableFunc(all, func(a, b impairedTopic) int { return usersFirst(a.name, b.name) })
 	return all
 }
 

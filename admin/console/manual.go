@@ -120,7 +120,8 @@ func manualSections(h *admin.Health) g.Node {
 		// A whole page says nothing about one problem, so it is offered only if no section applies.
 		if heading, lines := p.section(anchor); anchor != "" && heading != "" {
 			sections = append(sections, el("details.help", el("summary", "What to do: ", el("strong", heading)),
-				p.render(lines), el("p.more", link(manualURL(target), "Read this in the manual"))))
+				el("p", "The nodes and topics in these steps are examples.", g.If(h.ClusterID != "", group(" $CLUSTER is ", mono(h.ClusterID), "."))),
+				p.render(lines), el("p", link(manualURL(target), "Read this in the manual"))))
 		}
 	}
 	if len(sections) == 0 && len(targets) > 0 {

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	g "maragu.dev/gomponents"
+
+	"github.com/klamm/klamm/metadata/inspect"
 )
 
 // overviewRows is the length of the overview's lists of topics, groups and changes.
@@ -59,9 +61,14 @@ func (c *Console) changesCard(ctx context.Context, partitions int) g.Node {
 		return card(top, el("p.empty", advice("The changes are unknown: "+err.Error())))
 	}
 	var latest []step
-	for _, s := range slices.Backward(t.Steps[max(0, len(t.Steps)-overviewRows):]) {
-		category, headline := s.Summary(nil)
-		latest = append(latest, step{s, category, clip(headline)})
+	for _, s := range slices.Backward(t.Steps) {
+		// The other steps are routine, such as the allocation of producer IDs.
+		if category, headline := s.Summary(nil); category != inspect.OtherStep {
+			latest = append(latest, step{s, category, clip(headline)})
+		}
+		if len(latest) == overviewRows {
+			break
+		}
 	}
 	return card(top, table(latest, []string{"When.tight.muted", "Kind.tight", "Change.name", "Cause.text.muted"}, func(s step) []any {
 		return []any{

@@ -94,9 +94,9 @@ func (c *Console) record(ctx context.Context, q query) (g.Node, error) {
 		title(group(link("/topics", "Topics"), " / ", link(to("/search", "name", r.Topic), named(r.Topic)), " / Record"), nil,
 			group("Partition ", r.Partition, " · Offset ", number(r.Offset), " · ", exactTime(r.Timestamp.UnixMilli()))),
 		g.If(r.DecodeError != "", notice(warn, []string{"Not decoded: " + r.DecodeError})),
-		card(q.form([]string{"name", "partition"}, q.field("Offset", "offset", ""), q.notationFields(), submit("Show"), el("span.end"),
+		card(q.form([]string{"name", "partition"}, q.field("Offset", "offset", ""), q.notationFields(), submit("Show"), el("span.end.buttons",
 			button(to("/records", "name", r.Topic, "partition", r.Partition, "from", max(0, r.Offset-5)), "Surrounding records"),
-			button(sameKeyURL(r), "Records with this key"))),
+			button(sameKeyURL(r), "Records with this key")))),
 		partCard("Key", "key", r.Key, r.DecodedKey), partCard("Value", "value", r.Value, r.DecodedValue),
 		g.If(len(r.Headers) > 0, card(el("div.bar", el("h2", "Headers")), pagedTable(q, indexes, []string{"Name.text.quarter.top", "Value.text", ".links.top"}, func(i int) []any {
 			h := r.Headers[i]

@@ -83,6 +83,7 @@ func (c *Console) state(ctx context.Context, q query) (g.Node, error) {
 			}
 		}
 	}
+	slices.SortStableFunc(rows, func(a, b statePartition) int { return usersFirst(a.topic, b.topic) })
 	settings := q.Get("view") == "settings"
 	return group(
 		timelineTop("/state", "The cluster as of ", position(img.Offset(), img.TimestampMs()), "."),
@@ -115,7 +116,7 @@ func neighbours(q query, steps []inspect.Step, offset int64) g.Node {
 	return group(g.Iff(last != nil, func() g.Node {
 		_, headline := last.Summary(nil)
 		return el("span", muted("Last change: "), link(to("/timeline", "until", last.Last), breakable(clip(headline))))
-	}), el("span.end"), button(earlier, "← Earlier"), button(later, "Later →"))
+	}), el("span.end.buttons", button(earlier, "← Earlier"), button(later, "Later →")))
 }
 
 func brokersTile(img *metadata.Image) g.Node {
@@ -142,7 +143,7 @@ func partitionsTable(q query, rows []statePartition, offset int64) g.Node {
 func settingsTable(q query, img *metadata.Image) g.Node {
 	return pagedTable(q, matching(q, inspect.Settings(img)), []string{"Path.mono.name.path", "Value.text"}, func(c inspect.Change) []any {
 		_, value := c.Text()
-		return []any{named(c.Path[1:]), el("div.scroll.content", value)}
+		return []any{named(c.Path[1:]), el("div.scroll.content", breakable(value))}
 	})
 }
 
@@ -183,7 +184,7 @@ func (c *Console) diff(ctx context.Context, q query) (g.Node, error) {
 		card(q.form(nil, q.field("From", "from", "offset, time or 5m"), q.field("To", "to", "offset, time or now"), q.search("Filter"), submit("Compare"), counts),
 			pagedTable(q, matching(q, changes), []string{"Path.mono.name.path", "Before.text.quarter", "After.text.quarter"}, func(c inspect.Change) []any {
 				was, is := c.Text()
-				return []any{named(c.Path[1:]), el("del.scroll.content", was), el("ins.scroll.content", is)}
+				return []any{named(c.Path[1:]), el("del.scroll.content", breakable(was)), el("ins.scroll.content", breakable(is))}
 			})),
 	), nil
 }

@@ -25,7 +25,7 @@ func (c *Console) topics(ctx context.Context, q query) (g.Node, error) {
 	})
 	usage, rates := c.diskUsage(ctx), c.rates.Load()
 	sized := usage.TopicSizes(topics)
-	slices.SortStableFunc(sized, func(a, b admin.TopicSize) int { return cmp.Compare(choose(a.Internal, 1, 0), choose(b.Internal, 1, 0)) })
+	slices.SortStableFunc(sized, func(a, b admin.TopicSize) int { return usersFirst(a.Name, b.Name) })
 	if q.Has("largest") {
 		slices.SortStableFunc(sized, func(a, b admin.TopicSize) int { return cmp.Compare(b.LogBytes, a.LogBytes) })
 	}
@@ -77,7 +77,7 @@ func (c *Console) topicTop(t *admin.Topic, current string) g.Node {
 		return tab(to("/topic", "name", t.Name, "view", name), name == current, label)
 	}
 	return group(
-		title(group(link("/topics", "Topics"), " / ", named(t.Name)), g.If(t.Internal, pill(neutral, "internal")), group("Topic ID ", mono(t.ID)),
+		title(group(link("/topics", "Topics"), " / ", named(t.Name)), g.If(t.Internal, pill(neutral, "internal")), nil,
 			g.If(!t.Internal, c.changeButton(to("/send", "name", t.Name), "Send a record"))),
 		el("nav.tabs", page("topic", "Partitions"), page("search", "Records"), page("records", "Browse a partition"), view("groups", "Groups"),
 			view("producers", "Producers"), view("configs", "Configs"), view("acls", "ACLs"), tab(topicHistory(t.Name), false, "History")))
@@ -132,8 +132,8 @@ func (c *Console) topicPartitions(ctx context.Context, q query, t *admin.Topic) 
 		el("dl.tiles", tile("Partitions", number(len(t.Partitions))), tile("Retained offsets", number(retained)), tile("Size", size(total.LogBytes)),
 			tile("All replicas", size(total.Bytes)), g.If(tiered, tile("Remote", remoteSize(total))),
 			tile("Records/s", totalRate.recordsText()), tile("Growth", totalRate.growthText())),
-		el("dl.tiles", chipsTile("Retention", group(retention(effective))), chipsTile("Configs set on the topic", configs)),
-		card(q.form([]string{"name"}, q.search("Partition number"), q.impairedOnly(), submit("Apply")), pagedTable(q, rows, columns, func(p admin.Partition) []any {
+		el("dl.tiles", chipsTile("Retention", group(retention(effective))), chipsTile("Configs set on the topic", configs), chipsTile("Topic ID", group(mono(t.ID)))),
+		card(q.form([]string{"name"}, q.search("Partition"), q.impairedOnly(), submit("Apply")), pagedTable(q, rows, columns, func(p admin.Partition) []any {
 			tp := protocol.TopicPartition{Topic: t.Name, Partition: p.Partition}
 			return insertIf[any](tiered, []any{
 				p.Partition, partitionState(p.Leader, p.Replicas, p.ISR), brokerLink(p.Leader), ids(p.Replicas...), ids(p.ISR...), number(p.StartOffset), number(p.HighWatermark),

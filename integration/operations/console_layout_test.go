@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/integration/harness"
@@ -31,7 +32,8 @@ const (
 func startBusyConsole(t *testing.T) (*site, *harness.Cluster) {
 	bucket := t.TempDir()
 	c := harness.StartCluster(t, 3, "offsets.topic.num.partitions=15", "transaction.state.log.num.partitions=1", "group.initial.rebalance.delay.ms=0",
-		"remote.log.storage.system.enable=true", "klamm.remote.url=file://"+bucket, "klamm.backup.interval.ms=1000")
+		"remote.log.storage.system.enable=true", "klamm.remote.url=file://"+bucket, "klamm.backup.interval.ms=500",
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS")
 	w := harness.NewWorld(t, c)
 	w.CreateOn(longTopic, []int32{1, 2, 3}, []int32{2, 3, 1}, []int32{3, 1, 2})
 	w.CreateOn(longChangelog, []int32{2, 3, 1})
@@ -43,6 +45,10 @@ func startBusyConsole(t *testing.T) (*site, *harness.Cluster) {
 	check.NoError(t, cluster.SetPassword(w.Within(), admin.Credential{User: longUser, Mechanism: "SCRAM-SHA-512", Iterations: 4096}, userPassword))
 	check.NoError(t, cluster.AlterQuota(w.Within(), admin.QuotaEntity{"user": new(longUser), "client-id": nil},
 		admin.QuotaChanges{"producer_byte_rate": new(float64(10 << 20)), "request_percentage": new(200.0)}))
+	check.NoError(t, cluster.AddACLs(w.Within(), []admin.ACL{{
+		Principal: "User:" + longUser, Host: "*", Operation: kmsg.ACLOperationWrite, Permission: kmsg.ACLPermissionTypeAllow,
+		ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: longTopic, Pattern: kmsg.ACLResourcePatternTypeLiteral,
+	}}))
 	s := startConsole(w, "--allow-changes", "--remote-dir", bucket)
 	s.awaitText("/", "Records/s 0")
 
@@ -93,7 +99,7 @@ func TestLongNamesAndADeadNodeInChromium(t *testing.T) {
 	s.shows("/users", http.StatusOK, longUser+" SCRAM-SHA-512 4,096 iterations", "!"+userPassword)
 	s.shows("/quotas", http.StatusOK, "user "+longUser+" client-id default 10.0 MiB/s producer_byte_rate 200% of a core")
 	s.shows("/transactions", http.StatusOK, longGroup+"-0 Ongoing", longChangelog+"-0 from offset 0, 1 held back")
-	startConsole(s.World).shows("/backup", http.StatusOK, "Brokers report only these points", "Interval 1000 ms")
+	startConsole(s.World).shows("/backup", http.StatusOK, "Brokers report only these points", "Interval 500 ms")
 
 	c.Node(3).Kill()
 	s.awaitText("/", "prices offline")
@@ -118,6 +124,7 @@ func TestLongNamesAndADeadNodeInChromium(t *testing.T) {
 		{"topic", "/topic?name=" + longChangelog},
 		{"topic-groups", "/topic?view=groups&name=" + longTopic},
 		{"topic-producers", "/topic?view=producers&name=" + longChangelog},
+		{"topic-acls", "/topic?view=acls&name=" + longTopic},
 		{"topic-configs", "/topic?view=configs&name=" + longTopic},
 		{"browse", "/records?committed=1&name=" + longTopic},
 		{"record", "/record?partition=0&offset=3&name=" + longTopic},
@@ -138,13 +145,15 @@ func TestLongNamesAndADeadNodeInChromium(t *testing.T) {
 		{"manual", "/manual?page=troubleshooting.md"},
 		{"missing", "/topic?name=" + longTopic + ".absent"},
 	} {
-		if i < 4 || harness.Soaking() {
+		if i < 3 || harness.Soaking() {
 			b.open(s.url + page[1])
 			b.checkLayout(page[0])
 		}
 	}
 	b.checkRecordsUnfold()
 	if harness.Soaking() {
+		b.call("Emulation.setEmulatedMedia", params{"features": []params{{"name": "prefers-color-scheme", "value": "dark"}}}, new(struct{}))
+		b.checkLayout("records-dark")
 		b.checkForms()
 	}
 }
