@@ -43,11 +43,6 @@ func volume(free, total int64) g.Node {
 	return group(used, " ", size(free), " free of ", size(total))
 }
 
-// respondingBadge does not call a broker up unless it has responded.
-func respondingBadge(responded bool) g.Node {
-	return choose(responded, pill(good, "up"), pill(neutral, "unfenced"))
-}
-
 func (c *Console) brokers(ctx context.Context, q query) (g.Node, error) {
 	brokers, err := c.cfg.Cluster.BrokerUsage(ctx)
 	if err != nil {
@@ -57,12 +52,12 @@ func (c *Console) brokers(ctx context.Context, q query) (g.Node, error) {
 	for _, b := range brokers {
 		plain = append(plain, b.Broker)
 	}
-	states := c.brokerStates(ctx, plain, !slices.ContainsFunc(brokers, func(b admin.BrokerUsage) bool { return b.Bytes < 0 }))
+	badge := c.brokerBadges(ctx, plain, !slices.ContainsFunc(brokers, func(b admin.BrokerUsage) bool { return b.Bytes < 0 }))
 	columns := []string{"Broker.name", "Address.mono.text", "Rack", "State", "Replicas.num", "Size.num", "Volumes"}
 	return group(title("Brokers", pill(neutral, number(len(brokers))), nil), card(pagedTable(q, brokers, columns, func(b admin.BrokerUsage) []any {
 		return []any{
 			link(to("/broker", "id", b.ID), "Broker ", b.ID), named(b.Address), cmp.Or(b.Rack, "–"),
-			group(states.badge(b.ID, respondingBadge(b.Bytes >= 0)), " ", g.If(b.Cordoned, pill(warn, "cordoned"))),
+			group(badge(b.ID), " ", g.If(b.Cordoned, pill(warn, "cordoned"))),
 			number(b.Replicas), size(b.Bytes), volume(b.FreeBytes, b.TotalBytes),
 		}
 	}))), nil
@@ -87,7 +82,7 @@ func (c *Console) broker(ctx context.Context, q query) (g.Node, error) {
 	}
 	partitions = slices.DeleteFunc(partitions, func(p admin.PartitionEnd) bool { return !slices.Contains(p.Replicas, id) })
 	b, usage := brokers[i], orUnknownSizes(c.cfg.Cluster.BrokerDisks(ctx, id))
-	state := c.brokerStates(ctx, brokers[i:i+1], len(usage.Dirs) > 0).badge(id, respondingBadge(len(usage.Dirs) > 0))
+	state := c.brokerBadges(ctx, brokers[i:i+1], len(usage.Dirs) > 0)(id)
 	top := group(
 		title(group(link("/brokers", "Brokers"), " / ", id), state, group(mono(b.Address), g.If(b.Rack != "", group(" · Rack ", b.Rack)))),
 		notice(warn, usage.Problems), brokerTiles(id, partitions, usage.Dirs, c.rates.Load()), g.If(len(usage.Dirs) > 0, disksCard(usage.Dirs)),

@@ -44,12 +44,17 @@ func (s nodeStates) badge(node int32, otherwise g.Node) g.Node {
 	return choose(s[node] == "", otherwise, pill(bad, s[node]))
 }
 
-// brokerStates is for pages that have no health check. That is costly, so it runs only if a broker is in doubt.
-func (c *Console) brokerStates(ctx context.Context, brokers []admin.Broker, allResponded bool) nodeStates {
+// brokerBadges is for pages that have no health check. That is costly, so it runs only if a broker is
+// in doubt. If it fails too, a broker that is not fenced is called no more than that.
+func (c *Console) brokerBadges(ctx context.Context, brokers []admin.Broker, allResponded bool) func(id int32) g.Node {
+	h, otherwise := &admin.Health{Brokers: brokers}, pill(good, "up")
 	if !allResponded || slices.ContainsFunc(brokers, func(b admin.Broker) bool { return b.Fenced }) {
-		if h, err := c.cfg.Cluster.Health(ctx); err == nil {
-			return statesOf(h, time.Now())
+		if checked, err := c.cfg.Cluster.Health(ctx); err == nil {
+			h = checked
+		} else {
+			otherwise = pill(neutral, "unfenced")
 		}
 	}
-	return statesOf(&admin.Health{Brokers: brokers}, time.Now())
+	states := statesOf(h, time.Now())
+	return func(id int32) g.Node { return states.badge(id, otherwise) }
 }

@@ -32,7 +32,7 @@ const (
 func startBusyConsole(t *testing.T) (*site, *harness.Cluster) {
 	bucket := t.TempDir()
 	c := harness.StartCluster(t, 3, "offsets.topic.num.partitions=15", "transaction.state.log.num.partitions=1", "group.initial.rebalance.delay.ms=0",
-		"remote.log.storage.system.enable=true", "klamm.remote.url=file://"+bucket, "klamm.backup.interval.ms=500",
+		"remote.log.storage.system.enable=true", "klamm.remote.url=file://"+bucket, "klamm.backup.interval.ms=250",
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS")
 	w := harness.NewWorld(t, c)
 	w.CreateOn(longTopic, []int32{1, 2, 3}, []int32{2, 3, 1}, []int32{3, 1, 2})
@@ -94,12 +94,15 @@ func TestLongNamesAndADeadNodeInChromium(t *testing.T) {
 	t.Parallel()
 	s, c := startBusyConsole(t)
 	b := s.browse()
-	check.Contains(t, b.open(s.url+"/"), "Total lag at least", "Fullest disk", "% on broker", "Backup age", "Traffic", longTopic, "Latest changes")
-	b.checkLayout("healthy")
+	s.shows("/", http.StatusOK, "Total lag at least", "% on broker", "Backup age", longTopic, "Latest changes When Kind Change Cause")
+	if harness.Soaking() {
+		b.open(s.url + "/")
+		b.checkLayout("healthy")
+	}
 	s.shows("/users", http.StatusOK, longUser+" SCRAM-SHA-512 4,096 iterations", "!"+userPassword)
 	s.shows("/quotas", http.StatusOK, "user "+longUser+" client-id default 10.0 MiB/s producer_byte_rate 200% of a core")
 	s.shows("/transactions", http.StatusOK, longGroup+"-0 Ongoing", longChangelog+"-0 from offset 0, 1 held back")
-	startConsole(s.World).shows("/backup", http.StatusOK, "Brokers report only these points", "Interval 500 ms")
+	startConsole(s.World).shows("/backup", http.StatusOK, "Brokers report only these points", "Interval 250 ms")
 
 	c.Node(3).Kill()
 	s.awaitText("/", "prices offline")

@@ -117,6 +117,7 @@ func TestConsoleActsAsItsUser(t *testing.T) {
 	}
 	s.shows("/topic?name=visible", http.StatusOK, "The sizes are unknown", "Retention Unknown")
 	s.shows("/broker?id=1", http.StatusOK, "visible-0 leader", "!payroll")
+	s.shows("/brokers", http.StatusOK, "– up –") // as on the overview, although its sizes are denied
 	s.shows("/", http.StatusOK, "Fullest disk –", "The changes are unknown", "!payroll")
 	for _, path := range []string{"/users", "/quotas", "/backup"} {
 		s.shows(path, http.StatusForbidden, "the console's principal needs Describe")
