@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/sr"
 
@@ -17,12 +19,14 @@ import (
 // Decoder implements admin.Decoder. It is safe for concurrent use.
 type Decoder struct {
 	registry *registry // nil if there is none
+	// decoding is held for each key and value, so that concurrent readers share one budget.
+	decoding sync.Mutex
 }
 
 // New returns a decoder with the registry of a client's properties, if they name one. It does not connect.
 func New(properties map[string]string) (*Decoder, error) {
 	r, err := newRegistry(properties)
-	return &Decoder{r}, err
+	return &Decoder{registry: r}, err
 }
 
 // HasRegistry reports whether the decoder can read more than the internal topics.
@@ -46,21 +50,43 @@ func (d *Decoder) Decode(ctx context.Context, r *admin.Record) error {
 		name, header string
 		data         []byte
 		decoded      *json.RawMessage
-	}{{"key", "__key_schema_id", r.Key, &r.DecodedKey}, {"value", "__value_schema_id", r.Value, &r.DecodedValue}} {
+	}{{"key", keyHeader, r.Key, &r.DecodedKey}, {"value", valueHeader, r.Value, &r.DecodedValue}} {
 		f, ok := frameOf(part.data, part.header, r.Headers)
 		if !ok {
 			continue
 		}
-		decode, err := d.registry.decoder(ctx, f.schema)
+		s, err := d.registry.schema(ctx, f.schema)
 		if err != nil {
 			return err
 		}
-		if *part.decoded, err = decode(f); err != nil {
+		if *part.decoded, err = d.decode(s, f); err != nil {
 			*part.decoded = nil
-			r.DecodeError = strings.TrimPrefix(fmt.Sprintf("%s; %s with schema %s: %v", r.DecodeError, part.name, f.schema, err), "; ")
+			r.DecodeError = strings.TrimPrefix(fmt.Sprintf("%s; %s with schema %s: %s", r.DecodeError, part.name, f.schema, clip(err)), "; ")
 		}
 	}
 	return nil
+}
+
+func (d *Decoder) decode(s *schema, f frame) (json.RawMessage, error) {
+	d.decoding.Lock()
+	defer d.decoding.Unlock()
+	return s.decode(f)
+}
+
+// The headers that name a schema.
+const keyHeader, valueHeader = "__key_schema_id", "__value_schema_id"
+
+// maxGrowthBytes limits by how much the JSON of Avro data may exceed its size.
+const maxGrowthBytes = 8 << 20
+
+// clip shortens a reason, which may quote any part of a schema or a record.
+func clip(err error) string {
+	const most = 500
+	text := err.Error()
+	if len(text) > most {
+		return strings.ToValidUTF8(text[:most], "") + "..."
+	}
+	return text
 }
 
 // schemaID is a number or a GUID.
@@ -106,8 +132,13 @@ func frameOf(data []byte, header string, headers []admin.Header) (f frame, ok bo
 	return f, err == nil && f.schema.id > 0
 }
 
-// decodeFunc decodes the data of one schema.
-type decodeFunc func(frame) (json.RawMessage, error)
+// schema converts between the data of one schema and JSON.
+type schema struct {
+	decode  func(frame) (json.RawMessage, error)
+	encoder func(message string) (encodeFunc, error)
+	bytes   int       // an estimate of its memory, apart from its text
+	expires time.Time // zero for a usable schema, which never changes
+}
 
 func decodeJSON(f frame) (json.RawMessage, error) {
 	var compact bytes.Buffer

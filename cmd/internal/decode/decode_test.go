@@ -54,7 +54,7 @@ func start(t testing.TB) (*Decoder, recorded, *httptest.Server) {
 
 func TestRecordsOfConfluentsSerializers(t *testing.T) {
 	d, recorded, _ := start(t)
-	const order = `{"id":"a","price":{"cents":250},"note":"gift","at":1769860800000}`
+	const order = `{"id":"a","price":{"cents":250},"note":"gift","at":"2026-01-31T12:00:00Z"}`
 	for name, want := range map[string]string{
 		"avro": order, "avro-header": order, "json": `{"id":"a","count":2}`,
 		"protobuf":        `{"id":"a","price":{"cents":"250"},"at":"2026-01-31T12:00:00Z","count":0}`,

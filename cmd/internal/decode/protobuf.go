@@ -3,9 +3,11 @@ package decode
 import (
 	"context"
 	"encoding/base64"
+	"encoding/binary"
 	"encoding/json"
 	"fmt"
 	"io/fs"
+	"slices"
 	"strings"
 
 	"github.com/bufbuild/protocompile"
@@ -13,11 +15,12 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/descriptorpb"
 	"google.golang.org/protobuf/types/dynamicpb"
 )
 
-// maxNesting bounds the path to a nested message type.
+// maxNesting limits the depth of messages and of their types, as Protobuf's Java library does.
 const maxNesting = 100
 
 // builtinImport returns a file that a registry provides, and that Kafka Connect's schemas
@@ -42,57 +45,136 @@ func builtinImport(name string) string {
 	return ""
 }
 
-// compileProtobuf returns a function that prints Protobuf's JSON mapping, with default values.
-func compileProtobuf(ctx context.Context, text string, references []reference) (decodeFunc, error) {
+// protobufSchema is a compiled file.
+type protobufSchema struct {
+	file  protoreflect.FileDescriptor
+	types resolver
+}
+
+func compileProtobuf(ctx context.Context, text string, references []reference) (*schema, error) {
 	const root = "(schema)"
-	texts := map[string]string{root: text}
-	for _, ref := range references {
-		texts[ref.name] = ref.text
+	memory := budget{types: protoregistry.GlobalTypes}
+	sources := make(map[string]protocompile.SearchResult)
+	for _, file := range append(references, reference{root, text}) {
+		source, err := protobufSource(file, &memory)
+		if err != nil {
+			return nil, fmt.Errorf("the schema is not compiled, because %w", err)
+		}
+		sources[file.name] = source
 	}
 	compiler := protocompile.Compiler{Resolver: protocompile.WithStandardImports(protocompile.ResolverFunc(func(name string) (protocompile.SearchResult, error) {
-		text, ok := texts[name]
-		if !ok {
-			text = builtinImport(name)
+		if source, ok := sources[name]; ok {
+			return source, nil
 		}
-		return protobufSource(name, text)
+		if text := builtinImport(name); text != "" {
+			return protocompile.SearchResult{Source: strings.NewReader(text)}, nil
+		}
+		return protocompile.SearchResult{}, fmt.Errorf("import %s: %w", name, fs.ErrNotExist)
 	}))}
 	files, err := compiler.Compile(ctx, root)
 	if err != nil {
 		return nil, err
 	}
-	types := files.AsResolver()
-	return func(f frame) (json.RawMessage, error) {
-		descriptor, payload, err := messageOf(files[0], f)
-		if err != nil {
-			return nil, err
-		}
-		message := dynamicpb.NewMessage(descriptor)
-		if err := (proto.UnmarshalOptions{Resolver: types}).Unmarshal(payload, message); err != nil {
-			return nil, err
-		}
-		if unknown := message.GetUnknown(); len(unknown) > 0 {
-			return nil, fmt.Errorf("%d bytes are not fields of %s", len(unknown), descriptor.FullName())
-		}
-		text, err := protojson.MarshalOptions{Resolver: types, EmitDefaultValues: true}.Marshal(message)
-		if err != nil {
-			return nil, err
-		}
-		return decodeJSON(frame{payload: text}) // protojson varies its spaces
-	}, nil
+	s := protobufSchema{files[0], files.AsResolver()}
+	// The syntax tree, which is most of what was counted, is not kept.
+	return &schema{decode: s.decode, encoder: s.encoder, bytes: memory.spent / 2}, nil
 }
 
 // protobufSource takes the text of a file, or its descriptor in base64 as Python's client registers it.
-func protobufSource(name, text string) (protocompile.SearchResult, error) {
-	if text == "" {
-		return protocompile.SearchResult{}, fmt.Errorf("import %s: %w", name, fs.ErrNotExist)
+func protobufSource(file reference, memory *budget) (protocompile.SearchResult, error) {
+	if data, err := base64.StdEncoding.DecodeString(file.text); err == nil {
+		descriptor, err := memory.descriptor(data)
+		if err != nil {
+			return protocompile.SearchResult{}, err
+		}
+		if descriptor != nil {
+			descriptor.Name = &file.name
+			addJSONNames(descriptor.MessageType)
+			return protocompile.SearchResult{Proto: descriptor}, nil
+		}
 	}
-	descriptor := new(descriptorpb.FileDescriptorProto)
-	if data, err := base64.StdEncoding.DecodeString(text); err != nil || proto.Unmarshal(data, descriptor) != nil {
-		return protocompile.SearchResult{Source: strings.NewReader(text)}, nil
+	return protocompile.SearchResult{Source: strings.NewReader(file.text)}, memory.source(file.text)
+}
+
+// decode prints Protobuf's JSON mapping, with default values.
+func (s protobufSchema) decode(f frame) (_ json.RawMessage, err error) {
+	defer recoverAs(&err)
+	descriptor, payload, err := messageOf(s.file, f)
+	if err != nil {
+		return nil, err
 	}
-	descriptor.Name = &name
-	addJSONNames(descriptor.MessageType)
-	return protocompile.SearchResult{Proto: descriptor}, nil
+	message, err := (&budget{types: s.types}).unmarshal(descriptor, payload, 0)
+	if err != nil {
+		return nil, err
+	}
+	if unknown := message.GetUnknown(); len(unknown) > 0 {
+		return nil, fmt.Errorf("%d bytes are not fields of %s", len(unknown), descriptor.FullName())
+	}
+	text, err := protojson.MarshalOptions{Resolver: s.types, EmitDefaultValues: true}.Marshal(message)
+	if err != nil {
+		return nil, err
+	}
+	return decodeJSON(frame{payload: text}) // protojson varies its spaces
+}
+
+// recoverAs returns a panic as an error. protojson panics on a schema that defines a well-known
+// type in its own way.
+func recoverAs(err *error) {
+	if cause := recover(); cause != nil {
+		*err = fmt.Errorf("the Protobuf library cannot use the schema: %v", cause)
+	}
+}
+
+// encoder returns a function that takes Protobuf's JSON mapping of a message type. The name may
+// omit the package.
+func (s protobufSchema) encoder(name string) (encodeFunc, error) {
+	all := messageTypes(s.file.Messages())
+	var names []string
+	for _, m := range all {
+		names = append(names, strings.TrimPrefix(string(m.FullName()), string(s.file.Package())+"."))
+	}
+	i := slices.IndexFunc(names, func(short string) bool {
+		return name == "" || name == short || name == string(s.file.Package())+"."+short
+	})
+	if i < 0 {
+		return nil, fmt.Errorf("it has no message type %q, but %q", name, names)
+	}
+	var path []int
+	for d := protoreflect.Descriptor(all[i]); d.Parent() != nil; d = d.Parent() {
+		path = slices.Insert(path, 0, d.Index())
+	}
+	indexes := []byte{0} // the short form of the first type
+	if i > 0 {
+		indexes = binary.AppendVarint(nil, int64(len(path)))
+		for _, index := range path {
+			indexes = binary.AppendVarint(indexes, int64(index))
+		}
+	}
+	return func(out, text []byte) (_ []byte, err error) {
+		defer recoverAs(&err)
+		if err := checkJSON(text); err != nil {
+			return nil, err
+		}
+		message := dynamicpb.NewMessage(all[i])
+		if err := (protojson.UnmarshalOptions{Resolver: s.types}).Unmarshal(text, message); err != nil {
+			if name == "" && len(names) > 1 {
+				return nil, fmt.Errorf("%w; it is read as %s, and the schema also has the message types %q", err, names[0], names[1:])
+			}
+			return nil, err
+		}
+		// Equal keys must have equal bytes, or they would go to different partitions.
+		return proto.MarshalOptions{Deterministic: true}.MarshalAppend(append(out, indexes...), message)
+	}, nil
+}
+
+// messageTypes returns the types with those that are nested in them.
+func messageTypes(messages protoreflect.MessageDescriptors) (all []protoreflect.MessageDescriptor) {
+	for i := range messages.Len() {
+		if m := messages.Get(i); !m.IsMapEntry() {
+			all = append(append(all, m), messageTypes(m.Messages())...)
+		}
+	}
+	return all
 }
 
 // addJSONNames gives fields their default names in JSON, without which protocompile refuses them.

@@ -1,6 +1,7 @@
 package decode
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -25,7 +26,12 @@ const URLKey = config.RegistryPrefix + "url"
 const (
 	registryTimeout = 10 * time.Second
 	// maxSchemas bounds the cache, because any data that begins with a zero byte names a schema.
-	maxSchemas = 1000
+	maxSchemas    = 1000
+	maxCacheBytes = 32 << 20
+	// maxSchemaBytes limits a response, and the text of a schema with its references.
+	maxSchemaBytes = 2 << 20
+	// referenceBytes is counted for each reference, so that empty ones are not free.
+	referenceBytes = 40
 	// maxReferences bounds the schemas that one refers to, directly or not.
 	maxReferences = 500
 	// retryUnusable is how long a schema counts as unusable. It or its references may be imported later.
@@ -37,13 +43,12 @@ type registry struct {
 	client *sr.Client
 	now    func() time.Time
 
-	mu       sync.Mutex
-	decoders map[schemaID]cachedDecoder
-}
+	// compiling has a token while a schema is compiled, which takes much memory.
+	compiling chan struct{}
 
-type cachedDecoder struct {
-	decode  decodeFunc
-	expires time.Time // zero for a usable schema, which never changes
+	mu      sync.Mutex
+	schemas map[schemaID]*schema
+	bytes   int // of schemas
 }
 
 func newRegistry(properties map[string]string) (*registry, error) {
@@ -63,7 +68,7 @@ func newRegistry(properties map[string]string) (*registry, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%sssl: %w", config.RegistryPrefix, err)
 	}
-	transport := &http.Transport{IdleConnTimeout: time.Minute, DialTLSContext: func(ctx context.Context, network, address string) (net.Conn, error) {
+	transport := &http.Transport{IdleConnTimeout: time.Minute, MaxResponseHeaderBytes: maxSchemaBytes, DialTLSContext: func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := new(net.Dialer).DialContext(ctx, network, address)
 		if err != nil {
 			return nil, err
@@ -75,7 +80,7 @@ func newRegistry(properties map[string]string) (*registry, error) {
 		}
 		return secured, nil
 	}}
-	opts := []sr.ClientOpt{sr.URLs(urls...), sr.UserAgent("klamm"), sr.HTTPClient(&http.Client{Transport: transport, Timeout: registryTimeout})}
+	opts := []sr.ClientOpt{sr.URLs(urls...), sr.UserAgent("klamm"), sr.HTTPClient(&http.Client{Transport: limitedTransport{transport}, Timeout: registryTimeout})}
 	if user, password, ok := strings.Cut(properties["basic.auth.user.info"], ":"); ok {
 		opts = append(opts, sr.BasicAuth(user, password))
 	} else if user != "" {
@@ -85,38 +90,70 @@ func newRegistry(properties map[string]string) (*registry, error) {
 		opts = append(opts, sr.BearerToken(token))
 	}
 	client, err := sr.NewClient(opts...)
-	return &registry{client: client, now: time.Now, decoders: make(map[schemaID]cachedDecoder)}, err
+	return &registry{client: client, now: time.Now, compiling: make(chan struct{}, 1), schemas: make(map[schemaID]*schema)}, err
+}
+
+// limitedTransport fails a response that exceeds maxSchemaBytes, which the client would read whole.
+type limitedTransport struct{ http.RoundTripper }
+
+func (t limitedTransport) RoundTrip(req *http.Request) (*http.Response, error) {
+	resp, err := t.RoundTripper.RoundTrip(req)
+	if err == nil {
+		resp.Body = http.MaxBytesReader(nil, resp.Body, maxSchemaBytes)
+	}
+	return resp, err
 }
 
 // unusableError is a schema that the registry lacks, or that cannot be compiled.
 type unusableError struct{ error }
 
-// decoder returns the function for a schema. That of an unusable schema always fails.
-func (r *registry) decoder(ctx context.Context, id schemaID) (decodeFunc, error) {
-	r.mu.Lock()
-	cached, ok := r.decoders[id]
-	r.mu.Unlock()
-	if ok && (cached.expires.IsZero() || r.now().Before(cached.expires)) {
-		return cached.decode, nil
+var errMissing = unusableError{errors.New("the registry does not have it")}
+
+// latestVersion stands for the latest version of a subject.
+const latestVersion = -1
+
+// idOf returns the ID of a version of a subject.
+func (r *registry) idOf(ctx context.Context, subject string, version int) (int, error) {
+	found, err := r.client.SchemaByVersion(ctx, subject, version)
+	if err == nil && found.Schema.Schema == "" {
+		err = errNoSchema
 	}
-	var expires time.Time
-	decode, err := r.compile(ctx, id)
-	if unusable, ok := errors.AsType[unusableError](err); ok {
-		decode = func(frame) (json.RawMessage, error) { return nil, unusable.error }
-		expires = r.now().Add(retryUnusable)
+	return found.ID, classify(err)
+}
+
+var errNoSchema = errors.New("the response has no schema; check the URL")
+
+// schema returns a compiled schema. The functions of an unusable one always fail.
+func (r *registry) schema(ctx context.Context, id schemaID) (*schema, error) {
+	r.mu.Lock()
+	s := r.schemas[id]
+	r.mu.Unlock()
+	if s != nil && (s.expires.IsZero() || r.now().Before(s.expires)) {
+		return s, nil
+	}
+	s, err := r.load(ctx, id)
+	if _, ok := errors.AsType[unusableError](err); ok {
+		reason := errors.New(clip(err))
+		s = &schema{
+			decode:  func(frame) (json.RawMessage, error) { return nil, reason },
+			encoder: func(string) (encodeFunc, error) { return nil, reason },
+			expires: r.now().Add(retryUnusable),
+		}
 	} else if err != nil {
 		return nil, fmt.Errorf("read schema %s from the registry: %w", id, err)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(r.decoders) >= maxSchemas {
-		clear(r.decoders)
+	if len(r.schemas) >= maxSchemas || r.bytes+s.bytes > maxCacheBytes {
+		clear(r.schemas)
+		r.bytes = 0
 	}
-	r.decoders[id] = cachedDecoder{decode, expires}
-	return decode, nil
+	r.schemas[id] = s
+	r.bytes += s.bytes
+	return s, nil
 }
 
-func (r *registry) compile(ctx context.Context, id schemaID) (decode decodeFunc, err error) {
+func (r *registry) load(ctx context.Context, id schemaID) (s *schema, err error) {
 	var found sr.SubjectSchema
 	if id.guid != "" {
 		found, err = r.client.SchemaByGUID(ctx, id.guid)
@@ -127,28 +164,38 @@ func (r *registry) compile(ctx context.Context, id schemaID) (decode decodeFunc,
 		return nil, classify(err)
 	}
 	if found.Schema.Schema == "" {
-		return nil, errors.New("the response has no schema; check the URL")
+		return nil, errNoSchema
 	}
 	if found.Type == sr.TypeJSON {
-		return decodeJSON, nil
+		return &schema{decode: decodeJSON, encoder: jsonEncoder}, nil
 	}
-	references, err := r.references(ctx, found.Schema, make(map[sr.SchemaReference]bool))
-	if err != nil {
+	imports := imports{seen: make(map[sr.SchemaReference]bool)}
+	if err := imports.add(ctx, r.client, found.Schema); err != nil {
 		return nil, err
 	}
+	select {
+	case r.compiling <- struct{}{}:
+		defer func() { <-r.compiling }()
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
 	if found.Type == sr.TypeProtobuf {
-		decode, err = compileProtobuf(ctx, found.Schema.Schema, references)
+		s, err = compileProtobuf(ctx, found.Schema.Schema, imports.all)
 	} else {
-		decode, err = compileAvro(found.Schema.Schema, references)
+		s, err = compileAvro(found.Schema.Schema, imports.all)
 	}
-	if err != nil && ctx.Err() == nil {
-		err = unusableError{err}
+	if err != nil {
+		return nil, cmp.Or[error](ctx.Err(), unusableError{err})
 	}
-	return decode, err
+	s.bytes += imports.bytes
+	return s, nil
 }
 
 // classify tells a missing schema from a wrong URL. Only a registry's 404 has a code such as 40403.
 func classify(err error) error {
+	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
+		return unusableError{fmt.Errorf("the registry's response has more than %d MiB", maxSchemaBytes>>20)}
+	}
 	if failed, ok := errors.AsType[*url.Error](err); ok { // the library's message has the whole URL
 		return fmt.Errorf("%s %s: %w", failed.Op, urlsecret.Hide(failed.URL), failed.Err)
 	}
@@ -157,7 +204,7 @@ func classify(err error) error {
 	case !ok:
 		return err
 	case response.StatusCode == http.StatusNotFound && response.ErrorCode/100 == http.StatusNotFound:
-		return unusableError{errors.New("the registry does not have it")}
+		return errMissing
 	case response.StatusCode == http.StatusUnauthorized || response.StatusCode == http.StatusForbidden:
 		return fmt.Errorf("%s responded with status %d; check basic.auth.user.info or bearer.auth.token", urlsecret.Hide(response.URL), response.StatusCode)
 	}
@@ -167,25 +214,37 @@ func classify(err error) error {
 // reference is a schema under the name by which another imports it.
 type reference struct{ name, text string }
 
-// references returns all that a schema depends on, each after its own dependencies.
-func (r *registry) references(ctx context.Context, s sr.Schema, seen map[sr.SchemaReference]bool) (all []reference, _ error) {
+// imports are all schemas that one depends on, each after its own dependencies.
+type imports struct {
+	all   []reference
+	seen  map[sr.SchemaReference]bool
+	bytes int // of their texts and lists of references, and those of the schema itself
+}
+
+func (i *imports) add(ctx context.Context, client *sr.Client, s sr.Schema) error {
+	i.bytes += len(s.Schema)
 	for _, ref := range s.References {
-		if seen[ref] {
+		i.bytes += len(ref.Name) + len(ref.Subject) + referenceBytes
+	}
+	if i.bytes > maxSchemaBytes {
+		return unusableError{fmt.Errorf("with its references, the schema has more than %d MiB", maxSchemaBytes>>20)}
+	}
+	for _, ref := range s.References {
+		if i.seen[ref] {
 			continue
 		}
-		if seen[ref] = true; len(seen) > maxReferences {
-			return nil, unusableError{fmt.Errorf("it refers to more than %d schemas", maxReferences)}
+		if i.seen[ref] = true; len(i.seen) > maxReferences {
+			return unusableError{fmt.Errorf("it refers to more than %d schemas", maxReferences)}
 		}
 		// A schema stays in use after its version was deleted.
-		found, err := r.client.SchemaByVersion(sr.WithParams(ctx, sr.ShowDeleted), ref.Subject, ref.Version)
+		found, err := client.SchemaByVersion(sr.WithParams(ctx, sr.ShowDeleted), ref.Subject, ref.Version)
 		if err != nil {
-			return nil, classify(err)
+			return classify(err)
 		}
-		inner, err := r.references(ctx, found.Schema, seen)
-		if err != nil {
-			return nil, err
+		if err := i.add(ctx, client, found.Schema); err != nil {
+			return err
 		}
-		all = append(append(all, inner...), reference{ref.Name, found.Schema.Schema})
+		i.all = append(i.all, reference{ref.Name, found.Schema.Schema})
 	}
-	return all, nil
+	return nil
 }

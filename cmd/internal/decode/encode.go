@@ -1,0 +1,159 @@
+package decode
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/klamm/klamm/admin"
+)
+
+// The choices of a schema that are neither an ID nor a subject.
+const (
+	// TopicSubject is the latest version of TOPIC-key or TOPIC-value.
+	TopicSubject = "topic"
+	// NoSchema leaves the data as it is.
+	NoSchema = "none"
+)
+
+// Choice names the schema of the keys or the values of records.
+type Choice struct {
+	// Schema is TopicSubject, NoSchema, an ID, SUBJECT or SUBJECT@VERSION. If it is empty, values
+	// take the topic's subject, and keys do so if it exists.
+	Schema string
+	// Message is the type in a Protobuf schema. The default is the first.
+	Message string
+}
+
+// Encoder turns the JSON of keys and values into data with a schema's ID. It is not safe for concurrent use.
+type Encoder struct {
+	registry   *registry
+	key, value part
+}
+
+// part encodes keys or values. It finds its schema when it is first needed.
+type part struct {
+	Choice
+	name, header, topicSubject string
+
+	found  bool
+	id     int
+	encode encodeFunc // nil without a schema
+}
+
+// encodeFunc appends the encoding of a text.
+type encodeFunc func(out, text []byte) ([]byte, error)
+
+// Encoder returns an encoder for a topic, with the decoder's registry. It registers no schema.
+func (d *Decoder) Encoder(ctx context.Context, topic string, key, value Choice) (*Encoder, error) {
+	e := &Encoder{
+		registry: d.registry,
+		key:      part{Choice: key, name: "key", header: keyHeader, topicSubject: topic + "-key"},
+		value:    part{Choice: value, name: "value", header: valueHeader, topicSubject: topic + "-value"},
+	}
+	err := e.value.find(ctx, e.registry)
+	if err == nil && key != (Choice{}) {
+		err = e.key.find(ctx, e.registry)
+	}
+	return e, err
+}
+
+// Encode replaces the key and the value of a record. It takes the decoded ones if the record has
+// them. Null stays null.
+func (e *Encoder) Encode(ctx context.Context, r *admin.Record) (err error) {
+	if r.Key, err = e.key.apply(ctx, e.registry, r, r.Key, r.ReadableKey()); err != nil {
+		return err
+	}
+	r.Value, err = e.value.apply(ctx, e.registry, r, r.Value, r.ReadableValue())
+	return err
+}
+
+func (p *part) apply(ctx context.Context, registry *registry, r *admin.Record, raw, text []byte) ([]byte, error) {
+	if text == nil {
+		return nil, nil
+	}
+	if err := p.find(ctx, registry); err != nil || p.encode == nil {
+		return raw, err
+	}
+	data, err := p.encode(binary.BigEndian.AppendUint32([]byte{0}, uint32(p.id)), text)
+	if err != nil {
+		return nil, fmt.Errorf("the %s does not fit schema %d: %s", p.name, p.id, clip(err))
+	}
+	// A consumer would prefer the schema that a copied header names.
+	r.Headers = slices.DeleteFunc(slices.Clone(r.Headers), func(h admin.Header) bool { return h.Key == p.header })
+	return data, nil
+}
+
+func (p *part) find(ctx context.Context, r *registry) (err error) {
+	if p.found || p.Schema == NoSchema {
+		return nil
+	}
+	p.found = true
+	subject, version := p.Schema, latestVersion
+	if i := strings.LastIndexByte(subject, '@'); i > 0 {
+		if n, err := strconv.Atoi(subject[i+1:]); err == nil && n > 0 {
+			subject, version = subject[:i], n
+		} else if subject[i+1:] == "latest" {
+			subject = subject[:i]
+		}
+	} else if subject == "" || subject == TopicSubject {
+		subject = p.topicSubject
+	}
+	id, notID := strconv.ParseUint(p.Schema, 10, 31)
+	p.id = int(id)
+	if notID != nil {
+		p.id, err = r.idOf(ctx, subject, version)
+	}
+	switch {
+	case errors.Is(err, errMissing) && p.Choice == Choice{} && p.name == "key":
+		return nil
+	case errors.Is(err, errMissing) && version != latestVersion:
+		return fmt.Errorf("the registry has no version %d of the subject %q", version, subject)
+	case errors.Is(err, errMissing):
+		return fmt.Errorf("the registry has no subject %q; register a schema, or pass --%s-schema with another subject, an ID or %s", subject, p.name, NoSchema)
+	case err != nil:
+		return fmt.Errorf("read the subject %q from the registry: %w", subject, err)
+	}
+	s, err := r.schema(ctx, schemaID{id: p.id})
+	if err != nil {
+		return err
+	}
+	if p.encode, err = s.encoder(p.Message); err != nil {
+		return fmt.Errorf("schema %d cannot encode the %s: %s", p.id, p.name, clip(err))
+	}
+	return nil
+}
+
+var errOnlyProtobuf = errors.New("only a Protobuf schema has message types")
+
+// jsonEncoder frames JSON. It does not validate it against the schema.
+func jsonEncoder(message string) (encodeFunc, error) {
+	if message != "" {
+		return nil, errOnlyProtobuf
+	}
+	return func(out, text []byte) ([]byte, error) {
+		if err := checkJSON(text); err != nil {
+			return nil, err
+		}
+		compact := bytes.NewBuffer(out)
+		err := json.Compact(compact, text)
+		return compact.Bytes(), err
+	}, nil
+}
+
+func checkJSON(text []byte) error {
+	if !utf8.Valid(text) {
+		return errors.New("it is not UTF-8")
+	}
+	if err := json.Unmarshal(text, new(json.RawMessage)); err != nil {
+		return fmt.Errorf("it is not JSON: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,74 @@
+package decode
+
+import (
+	"bytes"
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"github.com/klamm/klamm/admin"
+)
+
+func TestDecodedRecordsAreEncodedAsConfluentsSerializersDo(t *testing.T) {
+	d, recorded, _ := start(t)
+	for name, message := range map[string]string{"avro": "", "json": "", "protobuf": "", "protobuf-nested": "shop.Refund.Reason"} {
+		r := recorded.Records[name]
+		want := r.Value
+		f, _ := frameOf(want, valueHeader, nil)
+		e, err := d.Encoder(t.Context(), "t", Choice{}, Choice{f.schema.String(), message})
+		if err == nil {
+			err = d.Decode(t.Context(), &r)
+		}
+		if err == nil {
+			r.Value, r.Headers = nil, []admin.Header{{Key: valueHeader}}
+			err = e.Encode(t.Context(), &r)
+		}
+		if name == "json" {
+			want = bytes.ReplaceAll(want, []byte(" "), nil)
+		}
+		if err != nil || !bytes.Equal(r.Value, want) || len(r.Headers) > 0 {
+			t.Errorf("%s: got %q with %v, %v; want %q", name, r.Value, r.Headers, err, want)
+		}
+	}
+}
+
+func TestSchemaIsChosenBySubjectVersionOrID(t *testing.T) {
+	d, recorded, _ := start(t)
+	for path, id := range map[string]string{"t-value/versions/latest": "65", "t-value/versions/1": "66", "k-key/versions/latest": "67", "7/versions/latest": "68"} {
+		body := json.RawMessage(`{"id":` + id + `,"schema":"\"int\""}`)
+		recorded.Registry["/subjects/"+path], recorded.Registry["/schemas/ids/"+id] = body, body
+	}
+	for _, c := range []struct {
+		topic      string
+		key, value Choice
+		want       string
+	}{
+		{topic: "t", want: "1=A\x04"},
+		{topic: "t", key: Choice{Schema: "k-key"}, value: Choice{Schema: "t-value@1"}, want: "C\x02=B\x04"},
+		{topic: "k", value: Choice{Schema: NoSchema}, want: "C\x02=2"},
+		{topic: "k", key: Choice{Schema: NoSchema}, value: Choice{Schema: "66"}, want: "1=B\x04"},
+		{topic: "t", value: Choice{Schema: "7@latest"}, want: "1=D\x04"},
+		{topic: "k", want: `no subject "k-value"`},
+		{topic: "t", key: Choice{Schema: TopicSubject}, want: `no subject "t-key"`},
+		{topic: "t", value: Choice{Schema: "t-value@2"}, want: "no version 2"},
+		{topic: "t", value: Choice{Schema: "99"}, want: "the registry does not have it"},
+		{topic: "t", value: Choice{Message: "M"}, want: "only a Protobuf schema"},
+		{topic: "t", value: Choice{"100", "N"}, want: `no message type "N", but ["M"]`},
+	} {
+		r, tombstone := admin.Record{Key: []byte("1"), Value: []byte("2")}, admin.Record{}
+		e, err := d.Encoder(t.Context(), c.topic, c.key, c.value)
+		if err != nil {
+			if !strings.Contains(err.Error(), c.want) {
+				t.Errorf("%+v: got %v", c, err)
+			}
+			continue
+		}
+		err = e.Encode(t.Context(), &r)
+		if got := strings.ReplaceAll(string(r.Key)+"="+string(r.Value), "\x00\x00\x00\x00", ""); err != nil || got != c.want {
+			t.Errorf("%+v: got %q, %v", c, got, err)
+		}
+		if err := e.Encode(t.Context(), &tombstone); err != nil || tombstone.Key != nil || tombstone.Value != nil {
+			t.Errorf("null is encoded as %+v, %v", tombstone, err)
+		}
+	}
+}
