@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"strings"
 	"time"
 
@@ -113,16 +114,25 @@ func (p Position) Before(q Position) bool {
 // as UTC. The margin is for a position that was computed as "now" on another clock.
 func (p Position) inFuture() bool { return time.Until(p.time) > time.Second }
 
-// firstTimestampMs is the first timestamp with 13 digits, in 2001.
-const firstTimestampMs = 1e12
+// firstTimestamp is the first time with 10 digits of seconds, in 2001.
+const firstTimestamp = 1e9
 
-// check refuses an offset beyond the end of a log that looks like a timestamp. Moving to the end
-// instead would skip the records since that time.
+// check refuses an offset beyond the end of every log that looks like a time since 1970, in seconds
+// or a fraction of them. Moving to the end instead would skip the records since that time. In a log
+// that is nearly as long, the number is taken as an offset.
 func (p Position) check(end int64) error {
-	if p.fromEnd || p.offset < firstTimestampMs || p.offset <= end || p.offset > latestJSONTime.UnixMilli() {
+	if p.fromEnd || p.offset/2 <= end {
 		return nil
 	}
-	return fmt.Errorf("offset %d is far beyond the end at %d; for that timestamp, write %s", p.offset, end, time.UnixMilli(p.offset).UTC().Format(time.RFC3339Nano))
+	for perSecond := int64(1); perSecond <= 1e9; perSecond *= 1000 {
+		seconds := p.offset / perSecond
+		// Larger numbers, such as 9999999999, are a way to write "beyond the end".
+		if seconds >= firstTimestamp && (seconds < math.MaxUint32 || perSecond == 1000 && seconds <= latestJSONTime.Unix()) {
+			at := time.Unix(seconds, p.offset%perSecond*(1e9/perSecond))
+			return fmt.Errorf("offset %d is far beyond the end at %d; for that timestamp, write %s", p.offset, end, at.UTC().Format(time.RFC3339Nano))
+		}
+	}
+	return nil
 }
 
 // span is the readable range of a partition, and a position within it.
@@ -149,6 +159,13 @@ func (c *Client) resolve(ctx context.Context, t topicMetadata, pos Position, rea
 
 // locate is resolve for partitions whose ranges are known.
 func (c *Client) locate(ctx context.Context, t topicMetadata, ranges []span, pos Position, readCommitted bool) ([]span, error) {
+	var longest int64
+	for _, s := range ranges {
+		longest = max(longest, s.end)
+	}
+	if err := pos.check(longest); err != nil {
+		return nil, about("topic", text(t.Topic), err)
+	}
 	var byTime map[topicIndex]listed
 	if !pos.time.IsZero() {
 		byTime = c.listOffsets(ctx, pos.time.UnixMilli(), readCommitted, t)
@@ -156,7 +173,7 @@ func (c *Client) locate(ctx context.Context, t topicMetadata, ranges []span, pos
 	var spans []span
 	for _, s := range ranges {
 		key := topicIndex{s.topic, s.partition}
-		if err := cmp.Or(byTime[key].err, pos.check(s.end)); err != nil {
+		if err := byTime[key].err; err != nil {
 			return nil, fmt.Errorf("partition %s: %w", key, err)
 		}
 		s.at = pos.offset
