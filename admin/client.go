@@ -44,6 +44,10 @@ type Config struct {
 	Wait bool
 	// OnDelay, if set, is called at most once, with the reason why an operation is still waiting.
 	OnDelay func(reason error)
+	// ReadLimit, if set, bounds the memory for reading records, whatever a topic holds. A record that
+	// decompresses to more bytes arrives with Record.Truncated, and at most two calls of Read and
+	// Search run at a time.
+	ReadLimit int
 }
 
 // Client operates a klamm or Kafka cluster. It is safe for concurrent use.
@@ -52,6 +56,8 @@ type Client struct {
 	connection client.Config
 	kgo        *kgo.Client // nil if the client was given controllers
 	adm        *kadm.Client
+
+	reads chan struct{} // a token for each Read and Search, if Config.ReadLimit is set
 
 	reached  atomic.Bool // a bootstrap address has served a request
 	notified atomic.Bool
@@ -77,7 +83,7 @@ func New(cfg Config) (*Client, error) {
 	}
 	connection.ClientID = cmp.Or(connection.ClientID, "klamm-admin")
 	connection.MaxFrame = maxResponseBytes
-	c := &Client{cfg: cfg, connection: connection}
+	c := &Client{cfg: cfg, connection: connection, reads: make(chan struct{}, maxLimitedReads)}
 	if len(cfg.Servers) == 0 {
 		return c, nil
 	}

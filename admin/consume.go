@@ -5,11 +5,14 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"math"
 	"slices"
 	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/klamm/klamm/admin/internal/fetched"
 )
 
 // Consume passes records to handle as they arrive, until the limit is reached or ctx ends.
@@ -26,26 +29,29 @@ func (c *Client) Consume(ctx context.Context, s Selection, group string, handle 
 		return err
 	}
 	offsets := make(map[string]map[int32]kgo.Offset)
+	m := c.newMember(s, group, handle, &fetched.Budget{Bytes: pollBytes})
 	for _, span := range spans {
 		if offsets[span.topic] == nil {
 			offsets[span.topic] = make(map[int32]kgo.Offset)
 		}
 		offsets[span.topic][span.partition] = kgo.NewOffset().At(span.at)
 	}
+	m.start(offsets)
 	opts := []kgo.Opt{kgo.ConsumePartitions(offsets)}
 	if group != "" {
 		if err := c.awaitCoordinator(ctx, group); err != nil || ctx.Err() != nil {
 			return err
 		}
-		opts = groupOptions(group, offsets)
+		opts = m.groupOptions(offsets)
 	}
 	// A group commits transaction markers too, or it would lag by them and by aborted records.
-	consumer, err := c.newKgo(append(opts, kgo.FetchIsolationLevel(s.isolation()), kgo.KeepControlRecords())...)
+	consumer, err := m.connect(append(opts, kgo.FetchIsolationLevel(s.isolation()), kgo.KeepControlRecords())...)
 	if err != nil {
 		return err
 	}
 	defer consumer.Close()
-	err = c.poll(ctx, consumer, s, group, handle, func(done []*kgo.Record) { consumer.MarkCommitRecords(done...) })
+	m.acknowledge = func(done []*kgo.Record) { consumer.MarkCommitRecords(done...) }
+	err = m.poll(ctx, consumer)
 	if group == "" {
 		return err
 	}
@@ -67,7 +73,7 @@ func (s Selection) checkUnbounded(inGroup bool) error {
 }
 
 // groupOptions returns the options of a member that starts at first where the group has no offset.
-func groupOptions(group string, first map[string]map[int32]kgo.Offset) []kgo.Opt {
+func (m *member) groupOptions(first map[string]map[int32]kgo.Offset) []kgo.Opt {
 	// The group's other members may be of any library, and must share an assignor with this one.
 	anyAssignor := kgo.Balancers(kgo.CooperativeStickyBalancer(), kgo.RangeBalancer(), kgo.RoundRobinBalancer(), kgo.StickyBalancer())
 	start := func(_ context.Context, assigned map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
@@ -78,9 +84,10 @@ func groupOptions(group string, first map[string]map[int32]kgo.Offset) []kgo.Opt
 				}
 			}
 		}
+		m.start(assigned)
 		return assigned, nil
 	}
-	return []kgo.Opt{kgo.ConsumerGroup(group), kgo.ConsumeTopics(slices.Collect(maps.Keys(first))...), kgo.AutoCommitMarks(), anyAssignor, kgo.AdjustFetchOffsetsFn(start)}
+	return []kgo.Opt{kgo.ConsumerGroup(m.group), kgo.ConsumeTopics(slices.Collect(maps.Keys(first))...), kgo.AutoCommitMarks(), anyAssignor, kgo.AdjustFetchOffsetsFn(start)}
 }
 
 // maxShareRecords is how many records a member of a share group acquires at once, as in Kafka.
@@ -105,7 +112,8 @@ func (c *Client) ConsumeShared(ctx context.Context, s Selection, group string, h
 		return err
 	}
 	var refused atomic.Pointer[error]
-	consumer, err := c.newKgo(kgo.ShareGroup(group), kgo.ConsumeTopics(topics...),
+	m := c.newMember(s, group, handle, &fetched.Budget{Bytes: 2 * cmp.Or(c.cfg.ReadLimit, math.MaxInt32/2), Shared: true})
+	consumer, err := m.connect(kgo.ShareGroup(group), kgo.ConsumeTopics(topics...),
 		kgo.ShareMaxRecords(int32(min(s.remaining(0), maxShareRecords))), kgo.ShareMaxRecordsStrict(),
 		kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) {
 			if err := results.Error(); err != nil {
@@ -125,11 +133,12 @@ func (c *Client) ConsumeShared(ctx context.Context, s Selection, group string, h
 		}
 		noState <- err
 	}()
-	err = c.poll(polling, consumer, s, group, handle, func(done []*kgo.Record) {
+	m.acknowledge = func(done []*kgo.Record) {
 		for _, r := range done {
 			r.Ack(kgo.AckAccept)
 		}
-	})
+	}
+	err = m.poll(polling, consumer)
 	stop()
 	err = errors.Join(err, <-noState)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.cfg.Timeout)
@@ -139,32 +148,6 @@ func (c *Client) ConsumeShared(ctx context.Context, s Selection, group string, h
 		ackErr = *last
 	}
 	return errors.Join(err, about("some records will be delivered again to share group", group, ackErr))
-}
-
-// poll calls acknowledge with the records that handle has accepted or the filters have dropped.
-func (c *Client) poll(ctx context.Context, consumer *kgo.Client, s Selection, group string, handle func([]Record) error, acknowledge func([]*kgo.Record)) error {
-	for count := 0; s.remaining(count) > 0; {
-		fetches := consumer.PollFetches(ctx)
-		fetched := fetches.Records()
-		picked, examined, err := s.pick(ctx, fetched, s.remaining(count))
-		if err == nil && len(picked) > 0 {
-			err = handle(picked)
-		}
-		if err != nil {
-			return err
-		}
-		acknowledge(fetched[:examined])
-		if count += len(picked); ctx.Err() != nil {
-			return nil
-		}
-		for _, failed := range fetches.Errors() {
-			if !recoverable(failed.Err) {
-				return s.fetchError(group, failed)
-			}
-			c.notify(failed.Err)
-		}
-	}
-	return nil
 }
 
 // fetchError names the group or the topic that an error is about.

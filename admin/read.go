@@ -5,13 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
+	"math"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/admin/internal/fetched"
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/protocol/batch"
 )
 
 // Read passes the records that exist now to handle, one partition after the other. It stops
@@ -21,6 +23,11 @@ func (c *Client) Read(ctx context.Context, s Selection, handle func([]Record) er
 	if err != nil {
 		return err
 	}
+	leave, err := c.enterRead(ctx)
+	if err != nil {
+		return err
+	}
+	defer leave()
 	// The next fetch runs while handle has the records of the last.
 	fetching, stop := context.WithCancel(ctx)
 	batches := make(chan []*kgo.Record)
@@ -34,68 +41,105 @@ func (c *Client) Read(ctx context.Context, s Selection, handle func([]Record) er
 		for range batches {
 		}
 	}()
-	count := 0
-	for fetched := range batches {
-		picked, _, err := s.pick(ctx, fetched, s.remaining(count))
-		if err == nil && len(picked) > 0 {
-			err = handle(picked)
-		}
-		if count += len(picked); err != nil || s.remaining(count) == 0 {
+	d := delivery{Selection: s, handle: handle}
+	for piece := range batches {
+		if err := d.deliver(ctx, piece); err != nil || d.done() {
 			return err
 		}
 	}
 	return fetchErr
 }
 
+// maxLimitedReads lets one slow read go on beside the others.
+const maxLimitedReads = 2
+
+// enterRead waits for the turn of a Read or a Search.
+func (c *Client) enterRead(ctx context.Context) (leave func(), _ error) {
+	if c.cfg.ReadLimit == 0 {
+		return func() {}, nil
+	}
+	select {
+	case c.reads <- struct{}{}:
+		return func() { <-c.reads }, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
 // reader fetches without a kgo consumer, which does not reveal its position. A log can end
 // in aborted or compacted records, and the records alone would not show that it was read.
 type reader struct {
-	c            *Client
-	selection    Selection
-	decompressor kgo.Decompressor
-	topic        topicMetadata // empty while the leaders must be looked up
+	c         *Client
+	selection Selection
+	topic     topicMetadata // empty while the leaders must be looked up
 }
 
 func (c *Client) newReader(s Selection) *reader {
-	return &reader{c: c, selection: s, decompressor: kgo.DefaultDecompressor()}
+	return &reader{c: c, selection: s}
 }
 
 func (r *reader) readAll(ctx context.Context, spans []span, batches chan<- []*kgo.Record) error {
+	send := func(piece []*kgo.Record) error {
+		select {
+		case batches <- piece:
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
 	for _, s := range spans {
 		for s.at < s.end {
-			fetched, err := r.next(ctx, &s)
+			response, err := r.next(ctx, s)
+			if err == nil {
+				err = r.each(ctx, response, &s, send)
+			}
 			if err != nil {
 				return err
-			}
-			select {
-			case batches <- fetched:
-			case <-ctx.Done():
-				return ctx.Err()
 			}
 		}
 	}
 	return nil
 }
 
-// next fetches records of the span from its position, and advances that. It retries across
-// leader changes.
-func (r *reader) next(ctx context.Context, s *span) ([]*kgo.Record, error) {
-	records, err := call(ctx, r.c, func(ctx context.Context) ([]*kgo.Record, error) {
+// next fetches at least one batch at the position of the span. It retries across leader changes.
+func (r *reader) next(ctx context.Context, s span) (*kmsg.FetchResponseTopicPartition, error) {
+	response, err := call(ctx, r.c, func(ctx context.Context) (*kmsg.FetchResponseTopicPartition, error) {
 		for {
-			records, err := r.fetch(ctx, s)
+			response, err := r.fetch(ctx, s)
 			code, refused := errors.AsType[*kerr.Error](err)
 			if err == nil || isFinal(err) || refused && !code.Retriable {
-				return records, err
+				return response, err
 			}
 			if r.topic = (topicMetadata{}); !wait.Sleep(ctx, retryPause) {
 				return nil, err
 			}
 		}
 	})
-	if err != nil {
-		return nil, fmt.Errorf("read %s-%d at offset %d: %w", s.topic, s.partition, s.at, err)
+	return response, s.readError(err)
+}
+
+func (s span) readError(err error) error {
+	if err == nil {
+		return nil
 	}
-	return slices.DeleteFunc(records, func(r *kgo.Record) bool { return r.Offset >= s.end }), nil
+	return fmt.Errorf("read %s-%d at offset %d: %w", s.topic, s.partition, s.at, err)
+}
+
+// each passes the span's records in a response to handle in pieces, and advances its position.
+func (r *reader) each(ctx context.Context, response *kmsg.FetchResponseTopicPartition, s *span, handle func([]*kgo.Record) error) error {
+	p := fetched.Partition{
+		Topic: s.topic, Response: response, From: s.at, Until: s.end,
+		ReadCommitted: r.selection.ReadCommitted, MaxRecordBytes: cmp.Or(r.c.cfg.ReadLimit, math.MaxInt32),
+	}
+	var refused, err error
+	s.at, err = p.Each(ctx, func(piece []*kgo.Record) error {
+		refused = handle(piece)
+		return refused
+	})
+	if err == nil && s.at == p.From {
+		err = errors.New("the leader returns only earlier records")
+	}
+	return cmp.Or(refused, s.readError(err))
 }
 
 // remoteFetchWaitMs is how long a broker may hold a fetch of records that exist. It has none to return
@@ -105,7 +149,7 @@ const remoteFetchWaitMs = 5000
 // fetchBytes keeps a fetch of few offsets small. A broker returns one batch even if that is larger.
 func fetchBytes(offsets int64) int32 { return int32(min(offsets, 1<<10)) << 10 }
 
-func (r *reader) fetch(ctx context.Context, s *span) (_ []*kgo.Record, err error) {
+func (r *reader) fetch(ctx context.Context, s span) (_ *kmsg.FetchResponseTopicPartition, err error) {
 	if r.topic.Topic == nil || *r.topic.Topic != s.topic {
 		if r.topic, err = r.c.topic(ctx, s.topic); err != nil {
 			return nil, finalError{err}
@@ -131,14 +175,8 @@ func (r *reader) fetch(ctx context.Context, s *span) (_ []*kgo.Record, err error
 	if err := kerr.ErrorForCode(got.ErrorCode); err != nil {
 		return nil, err
 	}
-	opts := kgo.ProcessFetchPartitionOpts{Topic: s.topic, Partition: s.partition, Offset: s.at, IsolationLevel: r.selection.isolation()}
-	fetched, next := kgo.ProcessFetchPartition(opts, got, r.decompressor, nil)
-	switch {
-	case next > s.at: // an unreadable batch after these records fails the next fetch
-		s.at = next
-		return fetched.Records, nil
-	case fetched.Err != nil:
-		return nil, finalError{fetched.Err}
+	if _, _, err := batch.NextStored(got.RecordBatches); errors.Is(err, batch.ErrIncomplete) {
+		return nil, errors.New("the leader returns no records below the high watermark")
 	}
-	return nil, errors.New("the leader returns no records below the high watermark")
+	return got, nil
 }

@@ -9,6 +9,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/klamm/klamm/admin/internal/fetched"
 )
 
 // Bytes is a key or a value. Its JSON is null, a string if it is valid UTF-8, or else
@@ -91,6 +93,10 @@ type Record struct {
 	DecodedKey   json.RawMessage `json:"decodedKey,omitempty"`
 	DecodedValue json.RawMessage `json:"decodedValue,omitempty"`
 	DecodeError  string          `json:"decodeError,omitempty"`
+
+	// Truncated is set if the record exceeds Config.ReadLimit, and only its beginning is here.
+	// DecodeError then has the reason.
+	Truncated bool `json:"truncated,omitempty"`
 }
 
 // ReadableKey returns the decoded key, or else the key itself.
@@ -122,11 +128,13 @@ func printableTime(t time.Time) time.Time {
 }
 
 // load sets the record to a fetched one. It reuses the memory of its headers.
-func (r *Record) load(fetched *kgo.Record) {
-	at := printableTime(fetched.Timestamp)
+func (r *Record) load(from *kgo.Record) {
+	at := printableTime(from.Timestamp)
 	headers := nonNil(r.Headers[:0])
-	for _, h := range fetched.Headers {
+	for _, h := range from.Headers {
 		headers = append(headers, Header{h.Key, h.Value})
 	}
-	*r = Record{Topic: fetched.Topic, Partition: fetched.Partition, Offset: fetched.Offset, Timestamp: at, Key: fetched.Key, Value: fetched.Value, Headers: headers}
+	*r = Record{Topic: from.Topic, Partition: from.Partition, Offset: from.Offset, Timestamp: at, Key: from.Key, Value: from.Value, Headers: headers}
+	r.DecodeError = fetched.Truncation(from)
+	r.Truncated = r.DecodeError != ""
 }

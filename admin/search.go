@@ -2,11 +2,13 @@ package admin
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"math"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -41,8 +43,8 @@ type SearchResult struct {
 	Scanned, Bytes, Remaining int64
 	// Undecoded counts the examined records with a DecodeError, whose raw bytes the filters saw.
 	Undecoded int64
-	// Stopped is set if MaxBytes or MaxTime ended the search. The remaining offsets may then hold
-	// records that are newer than some of Records.
+	// Stopped is set if MaxBytes, MaxTime or the size of the records that were found ended the search.
+	// The remaining offsets may then hold records that are newer than some of Records.
 	Stopped bool
 }
 
@@ -66,6 +68,11 @@ type searching struct {
 	deadline                  time.Time
 	scanned, bytes, undecoded atomic.Int64
 	advanced                  atomic.Bool // set by the first step that completes
+	// held counts the bytes of the records that were found. Beyond maxHeld, the search stops.
+	held    atomic.Int64
+	maxHeld int64
+	// examining lets partitions fetch at the same time, but decompress and decode in turn.
+	examining sync.Mutex
 }
 
 // backwards reads one partition in chunks, from its end.
@@ -91,7 +98,12 @@ func (c *Client) Search(ctx context.Context, search Search) (*SearchResult, erro
 	if err != nil {
 		return nil, err
 	}
-	s := &searching{Search: search, deadline: time.Now().Add(search.MaxTime)}
+	leave, err := c.enterRead(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer leave()
+	s := &searching{maxHeld: cmp.Or(2*int64(c.cfg.ReadLimit), math.MaxInt64), Search: search, deadline: time.Now().Add(search.MaxTime)}
 	partitions := make([]*backwards, len(spans))
 	ends := make(map[int32]int64, len(spans))
 	first, firstCtx := errgroup.WithContext(ctx)
@@ -116,24 +128,29 @@ func (c *Client) Search(ctx context.Context, search Search) (*SearchResult, erro
 	return s.merge(ctx, partitions, ends)
 }
 
-// examine returns the records that pass the filters, and the size of all, which it counts as read.
-func (s *searching) examine(ctx context.Context, fetched []*kgo.Record) (picked []Record, size int64, err error) {
-	count := Filter{func(r *Record) bool {
+// examine returns those of the first fetched records that pass the filters. It counts the examined
+// ones and their size as read.
+func (s *searching) examine(ctx context.Context, fetched []*kgo.Record) (picked []Record, examined int, size int64, err error) {
+	count := func(r *Record) {
 		if size += recordBytes(r); r.DecodeError != "" {
 			s.undecoded.Add(1)
 		}
-		return true
-	}}
+	}
 	selection := s.Selection
-	selection.Filters = append([]Filter{count}, s.Filters...)
-	picked, examined, err := selection.pick(ctx, fetched, math.MaxInt)
+	selection.Filters = append([]Filter{{func(r *Record) bool { count(r); return true }}}, s.Filters...)
+	picked, examined, err = selection.pick(ctx, fetched, math.MaxInt)
+	for i := range picked {
+		if picked[i].Truncated { // no filter has seen it
+			count(&picked[i])
+		}
+	}
 	s.scanned.Add(int64(examined))
 	s.bytes.Add(size)
-	return picked, size, err
+	return picked, examined, size, err
 }
 
 func (s *searching) exhausted() bool {
-	return s.advanced.Load() && (s.bytes.Load() >= s.MaxBytes || time.Now().After(s.deadline))
+	return s.advanced.Load() && (s.bytes.Load() >= s.MaxBytes || s.held.Load() >= s.maxHeld || time.Now().After(s.deadline))
 }
 
 // merge takes the newest record of all partitions, or first reads on where a newer one may be.
@@ -182,40 +199,66 @@ func newest(partitions []*backwards, alsoUnread bool) (best *backwards) {
 	return best
 }
 
+var errExhausted = errors.New("the search has reached a limit")
+
+func heldBytes(records []Record) (size int64) {
+	const headerStructBytes = 40
+	for i := range records {
+		size += recordBytes(&records[i]) + headerStructBytes*int64(len(records[i].Headers))
+	}
+	return size
+}
+
 // step reads the chunk before the partition's end. It discards a chunk in which a limit is reached.
 func (s *searching) step(ctx context.Context, p *backwards) error {
 	chunk := p.span
 	chunk.at = max(p.at, p.end-p.chunk)
 	from, oldestMs, size := chunk.at, p.oldestMs, int64(0)
 	var found []Record
+	collect := func(fetched []*kgo.Record) error {
+		if size == 0 {
+			oldestMs = min(fetched[0].Timestamp.UnixMilli(), latestJSONTime.UnixMilli())
+		}
+		for len(fetched) > 0 {
+			if s.exhausted() {
+				return errExhausted
+			}
+			picked, examined, examinedBytes, err := s.examine(ctx, fetched[:min(len(fetched), checkRecords)])
+			if err != nil {
+				return err
+			}
+			fetched, found, size = fetched[examined:], append(found, detached(picked)...), size+examinedBytes
+			s.held.Add(heldBytes(picked))
+			if surplus := len(found) - s.Limit; surplus > 0 { // a later search finds those again
+				s.held.Add(-heldBytes(found[:surplus]))
+				found = slices.Delete(found, 0, surplus)
+				from = found[0].Offset
+			}
+		}
+		return nil
+	}
 	for chunk.at < chunk.end {
 		if s.exhausted() {
 			return nil
 		}
-		fetched, err := p.reader.next(ctx, &chunk)
+		response, err := p.reader.next(ctx, chunk)
 		if err != nil {
 			return err
 		}
-		if len(fetched) > 0 && size == 0 {
-			oldestMs = min(fetched[0].Timestamp.UnixMilli(), latestJSONTime.UnixMilli())
+		s.examining.Lock()
+		if err = errExhausted; !s.exhausted() {
+			err = p.reader.each(ctx, response, &chunk, collect)
 		}
-		for some := range slices.Chunk(fetched, checkRecords) {
-			if s.exhausted() {
-				return nil
-			}
-			picked, examined, err := s.examine(ctx, some)
-			if err != nil {
-				return err
-			}
-			found, size = append(found, picked...), size+examined
-		}
-		if surplus := len(found) - s.Limit; surplus > 0 { // a later search finds those again
-			found, from = found[surplus:], found[surplus].Offset
+		s.examining.Unlock()
+		if err == errExhausted {
+			return nil
+		} else if err != nil {
+			return err
 		}
 	}
 	// The chunks grow quickly, also across the gaps of a compacted log, until they have that size.
 	p.chunk = max(1, int64(min(float64(p.chunk)*min(8, chunkBytes/float64(size+1)), 1<<40)))
-	p.end, p.found, p.oldestMs = from, detached(found), oldestMs
+	p.end, p.found, p.oldestMs = from, found, oldestMs
 	s.advanced.Store(true)
 	return nil
 }

@@ -47,24 +47,57 @@ func (s Selection) topics() map[string][]int32 {
 	return all
 }
 
-// pick decodes fetched records, and returns up to limit of those that pass the filters. examined
-// counts the fetched ones up to the last of them, or all if the limit was not reached.
+// pickBytes is about how much of the records and their decoded JSON is held at a time.
+const pickBytes = 1 << 20
+
+// pick decodes the first of the fetched records, and returns those that pass the filters. It stops at
+// limit of those, or when it has examined pickBytes. It examines at least one.
 func (s Selection) pick(ctx context.Context, fetched []*kgo.Record, limit int) (picked []Record, examined int, _ error) {
 	r := new(Record)
-	for ; examined < len(fetched) && len(picked) < limit; examined++ {
+	for size := int64(0); examined < len(fetched) && len(picked) < limit && size < pickBytes; examined++ {
 		if fetched[examined].Attrs.IsControl() {
 			continue
 		}
-		if r.load(fetched[examined]); s.Decoder != nil {
+		if r.load(fetched[examined]); s.Decoder != nil && !r.Truncated {
 			if err := s.Decoder.Decode(ctx, r); err != nil {
 				return nil, 0, err
 			}
 		}
-		if !slices.ContainsFunc(s.Filters, func(f Filter) bool { return !f.Matches(r) }) {
+		size += recordBytes(r)
+		// A filter cannot tell whether the missing part of a record would match.
+		if r.Truncated || !slices.ContainsFunc(s.Filters, func(f Filter) bool { return !f.Matches(r) }) {
 			picked, r.Headers = append(picked, *r), nil
 		}
 	}
 	return picked, examined, nil
+}
+
+// delivery passes the records of a selection to a handler.
+type delivery struct {
+	Selection
+	handle func([]Record) error
+	// acknowledge, if set, gets the records that handle has accepted or the filters have dropped.
+	acknowledge func([]*kgo.Record)
+	count       int
+}
+
+func (d *delivery) done() bool { return d.remaining(d.count) == 0 }
+
+func (d *delivery) deliver(ctx context.Context, fetched []*kgo.Record) error {
+	for len(fetched) > 0 && !d.done() {
+		picked, examined, err := d.pick(ctx, fetched, d.remaining(d.count))
+		if err == nil && len(picked) > 0 {
+			err = d.handle(picked)
+		}
+		if err != nil {
+			return err
+		}
+		if d.acknowledge != nil {
+			d.acknowledge(fetched[:examined])
+		}
+		fetched, d.count = fetched[examined:], d.count+len(picked)
+	}
+	return nil
 }
 
 // spans returns the ranges of the selection, by topic and partition.

@@ -26,6 +26,9 @@ const (
 	defaultServer         = "localhost:9092"
 )
 
+// consoleReadLimit is small because the console holds several records, and the cluster's state too.
+const consoleReadLimit = 8 << 20
+
 // clusterFlags are the flags of every command that connects to a cluster.
 type clusterFlags struct {
 	servers, controllers   []string
@@ -33,6 +36,7 @@ type clusterFlags struct {
 	commandConfig, profile string
 	asJSON, yes, dryRun    bool
 	wait                   bool // for an unreachable cluster, even without --timeout
+	readLimit              int  // of one record; the default is consoleReadLimit
 
 	// config sets these.
 	resolved *admin.Config
@@ -81,7 +85,7 @@ func (f *clusterFlags) config(cmd *cobra.Command) (cfg admin.Config, err error) 
 		return *f.resolved, nil
 	}
 	cfg = admin.Config{
-		Timeout: f.timeout, Wait: f.wait || cmd.Flags().Changed("timeout"), KafkaOpts: os.Getenv("KAFKA_OPTS"),
+		Timeout: f.timeout, Wait: f.wait || cmd.Flags().Changed("timeout"), KafkaOpts: os.Getenv("KAFKA_OPTS"), ReadLimit: cmp.Or(f.readLimit, consoleReadLimit),
 		OnDelay: func(reason error) { fmt.Fprintln(cmd.ErrOrStderr(), "klamm: still trying:", reason) },
 	}
 	if f.timeout <= 0 {

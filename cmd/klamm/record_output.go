@@ -2,10 +2,16 @@ package main
 
 import (
 	"bufio"
+	"encoding/base64"
 	"encoding/json"
+	"fmt"
 	"io"
+	"iter"
 	"regexp"
+	"slices"
 	"sync"
+	"time"
+	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -45,21 +51,124 @@ func (f recordFormat) writer(w *bufio.Writer, asJSON, terminal bool) (func(*admi
 	case asJSON:
 		encoder := json.NewEncoder(w)
 		encoder.SetEscapeHTML(false)
-		return func(r *admin.Record) error { return encoder.Encode(r) }, nil
+		return func(r *admin.Record) error {
+			if size := len(r.Key) + len(r.Value) + headersSize(r.Headers); size > pieceBytes {
+				return writeLargeJSON(w, r)
+			}
+			return encoder.Encode(r)
+		}, nil
 	}
-	text := func(b []byte) []byte { return b }
+	// A bufio.Writer keeps its first error, so only the last write is checked.
+	write := func(b []byte) { w.Write(b) }
 	if terminal {
-		text = func(b []byte) []byte { return []byte(termsafe.Line(string(b))) }
+		write = func(b []byte) {
+			for piece := range textPieces(b) {
+				w.WriteString(termsafe.Line(string(piece)))
+			}
+		}
 	}
 	separator := grammar.Escapes(f.separator)
 	return func(r *admin.Record) error {
-		line := w.AvailableBuffer()
 		if separator != "" {
-			line = append(append(line, text(r.ReadableKey())...), separator...)
+			write(r.ReadableKey())
+			w.WriteString(separator)
 		}
-		_, err := w.Write(append(append(line, text(r.ReadableValue())...), '\n'))
-		return err
+		write(r.ReadableValue())
+		return w.WriteByte('\n')
 	}, nil
+}
+
+// pieceBytes is how much is escaped at a time. The result can be six times as large.
+const pieceBytes = 256 << 10
+
+// textPieces splits text between characters.
+func textPieces(text []byte) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		for len(text) > 0 {
+			end := min(len(text), pieceBytes)
+			for end < min(len(text), pieceBytes+utf8.UTFMax) && !utf8.RuneStart(text[end]) {
+				end++
+			}
+			if !yield(text[:end]) {
+				return
+			}
+			text = text[end:]
+		}
+	}
+}
+
+func headersSize(headers []admin.Header) (size int) {
+	for _, h := range headers {
+		size += 1 + len(h.Key) + len(h.Value)
+	}
+	return size
+}
+
+// writeLargeJSON writes what encoding/json would, but without holding it in memory.
+func writeLargeJSON(w *bufio.Writer, r *admin.Record) error {
+	topic, _ := json.Marshal(r.Topic) // a string cannot fail
+	fmt.Fprintf(w, `{"topic":%s,"partition":%d,"offset":%d,"timestamp":%q,"key":`, topic, r.Partition, r.Offset, r.Timestamp.Format(time.RFC3339Nano))
+	writeJSONBytes(w, r.Key)
+	w.WriteString(`,"value":`)
+	writeJSONBytes(w, r.Value)
+	w.WriteString(`,"headers":[`)
+	for i, h := range r.Headers {
+		if i > 0 {
+			w.WriteByte(',')
+		}
+		w.WriteString(`{"key":`)
+		writeJSONString(w, []byte(h.Key))
+		if !utf8.ValidString(h.Key) {
+			writeBase64(w, `,"keyBase64":"`, []byte(h.Key), `"`)
+		}
+		w.WriteString(`,"value":`)
+		writeJSONBytes(w, h.Value)
+		w.WriteByte('}')
+	}
+	w.WriteByte(']')
+	for i, decoded := range [][]byte{r.DecodedKey, r.DecodedValue} {
+		if len(decoded) > 0 {
+			w.WriteString([]string{`,"decodedKey":`, `,"decodedValue":`}[i])
+			w.Write(decoded)
+		}
+	}
+	if r.DecodeError != "" {
+		w.WriteString(`,"decodeError":`)
+		writeJSONString(w, []byte(r.DecodeError))
+	}
+	if r.Truncated {
+		w.WriteString(`,"truncated":true`)
+	}
+	_, err := w.WriteString("}\n")
+	return err
+}
+
+func writeJSONBytes(w *bufio.Writer, b []byte) {
+	switch {
+	case b == nil:
+		w.WriteString("null")
+	case utf8.Valid(b):
+		writeJSONString(w, b)
+	default:
+		writeBase64(w, `{"base64":"`, b, `"}`)
+	}
+}
+
+func writeJSONString(w *bufio.Writer, text []byte) {
+	w.WriteByte('"')
+	for piece := range textPieces(text) {
+		quoted, _ := json.Marshal(string(piece)) // a string cannot fail
+		w.Write(quoted[1 : len(quoted)-1])
+	}
+	w.WriteByte('"')
+}
+
+func writeBase64(w *bufio.Writer, before string, b []byte, after string) {
+	w.WriteString(before)
+	for piece := range slices.Chunk(b, 3<<10) {
+		w.Write(base64.StdEncoding.AppendEncode(w.AvailableBuffer(), piece))
+	}
+	w.WriteString(after)
 }
 
 // unsupportedVerb matches the verbs of franz-go for which an admin.Record has no value.

@@ -1,13 +1,16 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
+	"math"
 	"os"
 	"os/signal"
+	"runtime/debug"
 	"strings"
 	"sync"
 	"syscall"
@@ -30,7 +33,7 @@ type consumeFlags struct {
 	from, until       string
 	group, shareGroup string
 	filters           []string
-	registry          string
+	registry, maxSize string
 	exitAtEnd, decode bool
 }
 
@@ -61,7 +64,8 @@ A record is printed if it passes every --filter:
 %d{strftime[%F %T]} change the notation. TEXT and the format take \t, \n and \xNN.
 
 --decode prints Avro, Protobuf and JSON Schema as JSON, and likewise the internal topics.
-Filters then apply to the decoded JSON.`,
+Filters then apply to the decoded JSON. What does not fit its schema, or would take too much
+memory, is printed as it is, with a warning.`,
 		Example: `  klamm topic consume orders --exit-at-end
   klamm topic consume orders/0,3 refunds --from 2h --until 1h --filter key=4711 --json
   klamm topic consume orders --schema-registry http://localhost:8081 --format '%p/%o %k %v\n'
@@ -79,7 +83,9 @@ Filters then apply to the decoded JSON.`,
 				if err := f.resolveTopics(ctx, c, args); err != nil {
 					return err
 				}
-				return f.consume(ctx, c, print)
+				defer limitHeap(f.readLimit)()
+				check := truncationCheck{out: cmd.ErrOrStderr(), print: print}
+				return cmp.Or(f.consume(ctx, c, check.handle), check.result())
 			})
 		},
 	}
@@ -97,6 +103,7 @@ Filters then apply to the decoded JSON.`,
 	cmd.Flags().StringVar(&f.layout, "format", "", `text to print for each record, such as '%k %v\n'`)
 	cmd.Flags().BoolVarP(&f.decode, "decode", "d", false, "decode keys and values; "+decode.URLKey+" in the profile names the registry")
 	cmd.Flags().StringVar(&f.registry, "schema-registry", "", "URL of a schema registry; implies --decode")
+	cmd.Flags().StringVar(&f.maxSize, "max-record-size", "32MiB", "size from which only the beginning of a compressed record is printed")
 	_ = cmd.RegisterFlagCompletionFunc("group", f.completeGroups) // the flag exists
 	return cmd
 }
@@ -115,6 +122,11 @@ func (f *consumeFlags) parse(cmd *cobra.Command, args []string) (err error) {
 			return usagef("--until %s comes before --from %s", f.until, f.from)
 		}
 	}
+	size, err := grammar.Size(f.maxSize)
+	if err != nil || size < 1<<20 {
+		return usagef("--max-record-size %s: expected a size of at least 1MiB", f.maxSize)
+	}
+	f.readLimit = int(min(size, math.MaxInt32/2))
 	for _, text := range f.filters {
 		filter, err := admin.ParseFilter(text)
 		if f.selection.Filters = append(f.selection.Filters, filter); err != nil {
@@ -150,7 +162,7 @@ func (f *consumeFlags) loadDecoder(cmd *cobra.Command, topics []string) error {
 			return usagef("decoding %s needs --schema-registry, or %s in the profile", topic, decode.URLKey)
 		}
 	}
-	f.selection.Decoder = &warningDecoder{Decoder: decoder, out: cmd.ErrOrStderr()}
+	f.selection.Decoder = &warningDecoder{Decoder: decoder, out: cmd.ErrOrStderr(), filtered: len(f.filters) > 0}
 	return nil
 }
 
@@ -213,18 +225,56 @@ func (f *consumeFlags) consume(ctx context.Context, c *admin.Client, print func(
 	return err
 }
 
+// limitHeap makes the collector run before large records double the heap, unless GOMEMLIMIT is set.
+func limitHeap(readLimit int) (restore func()) {
+	previous := debug.SetMemoryLimit(-1)
+	if previous == math.MaxInt64 {
+		debug.SetMemoryLimit(64<<20 + 3*int64(max(readLimit, 32<<20)))
+	}
+	return func() { debug.SetMemoryLimit(previous) }
+}
+
+// truncationCheck reports the records that are printed in part.
+type truncationCheck struct {
+	out   io.Writer
+	print func([]admin.Record) error
+	count int
+}
+
+func (c *truncationCheck) handle(records []admin.Record) error {
+	for _, r := range records {
+		if r.Truncated {
+			c.count++
+			fmt.Fprintf(c.out, "klamm: warning: offset %d of %s-%d: %s\n", r.Offset, r.Topic, r.Partition, r.DecodeError)
+		}
+	}
+	return c.print(records)
+}
+
+func (c *truncationCheck) result() error {
+	if c.count == 0 {
+		return nil
+	}
+	return fmt.Errorf("%d record(s) were truncated; raise --max-record-size to print them whole", c.count)
+}
+
 // warningDecoder reports the first record that does not fit its schema, even if a filter drops it.
 type warningDecoder struct {
 	admin.Decoder
-	out  io.Writer
-	once sync.Once
+	out      io.Writer
+	filtered bool
+	once     sync.Once
 }
 
 func (d *warningDecoder) Decode(ctx context.Context, r *admin.Record) error {
 	err := d.Decoder.Decode(ctx, r)
 	if r.DecodeError != "" {
 		d.once.Do(func() {
-			fmt.Fprintf(d.out, "klamm: warning: offset %d of %s-%d is filtered and printed undecoded, as others may be: %s\n", r.Offset, r.Topic, r.Partition, termsafe.Line(r.DecodeError))
+			how := "printed"
+			if d.filtered {
+				how = "filtered and printed"
+			}
+			fmt.Fprintf(d.out, "klamm: warning: offset %d of %s-%d is %s undecoded, as others may be: %s\n", r.Offset, r.Topic, r.Partition, how, termsafe.Line(r.DecodeError))
 		})
 	}
 	return err

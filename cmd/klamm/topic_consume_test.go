@@ -13,7 +13,7 @@ func TestUndecodedRecordIsReportedBeforeFilters(t *testing.T) {
 	d := &warningDecoder{Decoder: new(decode.Decoder), out: &out}
 	for range 2 {
 		err := d.Decode(t.Context(), &admin.Record{Topic: "__consumer_offsets", Key: []byte("x")})
-		if err != nil || strings.Count(out.String(), "undecoded") != 1 {
+		if err != nil || strings.Count(out.String(), "undecoded") != 1 || strings.Contains(out.String(), "filtered") {
 			t.Fatalf("got %q, %v; want one warning", &out, err)
 		}
 	}
