@@ -4,140 +4,173 @@ import (
 	"bufio"
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"regexp"
 	"slices"
 	"sync"
-	"unicode/utf8"
 
 	"github.com/klamm/klamm/admin"
 )
 
-// lineFormat says how a line of input becomes a record.
-type lineFormat struct {
-	json       bool
+const byteOrderMark = "\ufeff"
+
+// inputFormat says how the input becomes records.
+type inputFormat struct {
+	json bool
+	// files, if set, are read instead of the input, each as one record. The input is "-".
+	files []string
+	// delimiter, if set, ends a record instead of the end of a line.
+	delimiter  []byte
 	key        admin.Bytes
 	separator  []byte
 	headers    []admin.Header
 	tombstones bool
-	// onEnvelope, if set, is called if the first line of text is a record in JSON.
-	onEnvelope func()
+	// encode, if set, applies schemas to a record. Its input is then always text.
+	encode func(context.Context, *admin.Record) error
+	// warn, if set, is called at most once if the lines do not look like records.
+	warn func(text string)
 }
 
-// maxLineBytes is that of text. A JSON string takes up to six bytes for each of its own.
-func (f lineFormat) maxLineBytes() int {
-	if f.json {
-		return 6 * admin.MaxRecordBytes
-	}
-	return admin.MaxRecordBytes
-}
-
-// read sends a record for each line.
-func (f lineFormat) read(ctx context.Context, in io.Reader, records chan<- admin.Record) error {
-	lines := bufio.NewScanner(in)
-	lines.Buffer(make([]byte, 64<<10), f.maxLineBytes())
-	lines.Split(new(lineSplitter).split)
-	number := 1
-	for ; lines.Scan(); number++ {
-		line := lines.Bytes()
-		// A blank line is an empty value only where lines have no structure.
-		if len(bytes.TrimSpace(line)) == 0 && (f.json || f.separator != nil && !bytes.Contains(line, f.separator)) {
-			continue
+// read sends the records of the input.
+func (f inputFormat) read(ctx context.Context, in io.Reader, records chan<- admin.Record) error {
+	send := func(r admin.Record) error {
+		r.Headers = append(r.Headers, f.headers...)
+		if f.tombstones && len(r.Value) == 0 {
+			r.Value = nil
 		}
-		if number == 1 && f.onEnvelope != nil && bytes.HasPrefix(line, []byte(`{"topic":`)) {
-			if _, err := parseEnvelope(line); err == nil {
-				f.onEnvelope()
+		if f.encode != nil {
+			if err := f.encode(ctx, &r); err != nil {
+				return err
 			}
-		}
-		r, err := f.parse(line)
-		if err != nil {
-			return fmt.Errorf("line %d %w", number, err)
 		}
 		select {
 		case records <- r:
+			return nil
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
+	switch {
+	case f.json:
+		return eachJSONValue(in, func(value []byte, line int) error {
+			r, err := parseEnvelope(value, f.encode != nil)
+			if err == nil {
+				err = send(r)
+			}
+			if err != nil {
+				return fmt.Errorf("line %d: %w", line, err)
+			}
+			return nil
+		})
+	case f.files != nil:
+		return f.readFiles(in, send)
+	}
+	return f.readText(in, send)
+}
+
+func (f inputFormat) readFiles(in io.Reader, send func(admin.Record) error) error {
+	for _, path := range f.files {
+		value, err := readValue(path, in)
+		if err == nil && f.encode != nil {
+			if isUTF16(value) {
+				err = errUTF16
+			}
+			value = trimLineEnd(bytes.TrimPrefix(value, []byte(byteOrderMark)))
+		}
+		if err == nil {
+			err = send(admin.Record{Key: f.key, Value: value})
+		}
+		if err != nil {
+			return fmt.Errorf("--file %s: %w", path, err)
+		}
+	}
+	return nil
+}
+
+func readValue(path string, in io.Reader) ([]byte, error) {
+	if path != "-" {
+		file, err := os.Open(path)
+		if err != nil {
+			return nil, err
+		}
+		defer file.Close()
+		in = file
+	}
+	value, err := io.ReadAll(io.LimitReader(in, admin.MaxRecordBytes+1))
+	if len(value) > admin.MaxRecordBytes {
+		return nil, fmt.Errorf("it has more than %d MiB", admin.MaxRecordBytes>>20)
+	}
+	return value, err
+}
+
+func trimLineEnd(text []byte) []byte {
+	if line, ok := bytes.CutSuffix(text, []byte("\n")); ok {
+		return bytes.TrimSuffix(line, []byte("\r"))
+	}
+	return text
+}
+
+func (f inputFormat) readText(in io.Reader, send func(admin.Record) error) error {
+	lines, unit := bufio.NewScanner(in), "line"
+	if f.delimiter != nil {
+		unit = "record"
+	}
+	lines.Buffer(make([]byte, 64<<10), admin.MaxRecordBytes)
+	lines.Split((&lineSplitter{delimiter: f.delimiter}).split)
+	number := 1
+	for ; lines.Scan(); number++ {
+		line := lines.Bytes()
+		// A blank line is an empty value only where lines have no structure.
+		structured := f.separator != nil && !bytes.Contains(line, f.separator) || f.separator == nil && f.encode != nil && !f.tombstones
+		if structured && len(bytes.TrimSpace(line)) == 0 {
+			continue
+		}
+		if f.warn != nil {
+			if text := suspicion(line, number); text != "" {
+				f.warn(text)
+				f.warn = nil
+			}
+		}
+		r, found := admin.Record{Key: f.key, Value: bytes.Clone(line)}, true
+		if f.separator != nil {
+			r.Key, r.Value, found = bytes.Cut(r.Value, f.separator)
+		}
+		if !found {
+			return fmt.Errorf("%s %d has no key separator %q", unit, number, f.separator)
+		}
+		if err := send(r); err != nil {
+			return fmt.Errorf("%s %d: %w", unit, number, err)
+		}
+	}
 	if errors.Is(lines.Err(), bufio.ErrTooLong) {
-		return fmt.Errorf("line %d is longer than %d MiB", number, f.maxLineBytes()>>20)
+		return fmt.Errorf("%s %d is longer than %d MiB", unit, number, admin.MaxRecordBytes>>20)
 	}
 	return lines.Err()
 }
 
-// parse returns an error that continues the words "line N".
-func (f lineFormat) parse(line []byte) (admin.Record, error) {
-	if f.json {
-		r, err := parseEnvelope(line)
-		r.Headers = append(r.Headers, f.headers...)
-		return r, err
+// suspicion returns a warning if a line is unlikely to be meant as a value.
+func suspicion(line []byte, number int) string {
+	if text := bytes.TrimSpace(line); string(text) == "{" || string(text) == "[" {
+		return fmt.Sprintf("line %d is only %s, and each line becomes a record; to send formatted JSON as one record, pass --file - or --file PATH", number, text)
 	}
-	r := admin.Record{Key: f.key, Value: bytes.Clone(line), Headers: f.headers}
-	if f.separator != nil {
-		var found bool
-		if r.Key, r.Value, found = bytes.Cut(r.Value, f.separator); !found {
-			return r, fmt.Errorf("has no key separator %q", f.separator)
+	if number == 1 && bytes.HasPrefix(line, []byte(`{"topic":`)) {
+		if _, err := parseEnvelope(line, false); err == nil {
+			return "the input looks like the output of klamm topic consume --json or kcat -J, and each whole line becomes a value; " +
+				"pass --input json to copy the records, or --input text"
 		}
 	}
-	if f.tombstones && len(r.Value) == 0 {
-		r.Value = nil
-	}
-	return r, nil
+	return ""
 }
-
-// parseEnvelope reads a line of klamm topic consume --json. Only the value is required, because a
-// missing one would be a tombstone. The partition is −1 if it is missing.
-func parseEnvelope(line []byte) (admin.Record, error) {
-	if !utf8.Valid(line) { // the decoder would replace the bytes
-		return admin.Record{}, errors.New("is not UTF-8; save the file in that encoding")
-	}
-	envelope := struct {
-		admin.Record
-		Value json.RawMessage `json:"value"`
-	}{Record: admin.Record{Partition: -1}}
-	decoder := json.NewDecoder(bytes.NewReader(line))
-	decoder.DisallowUnknownFields()
-	err := decoder.Decode(&envelope)
-	switch {
-	case err != nil:
-	case decoder.InputOffset() < int64(len(bytes.TrimRight(line, " \t"))):
-		err = errors.New("text follows the object")
-	case hasLoneSurrogate(line):
-		err = errors.New(`it has half of a surrogate pair; write bytes that are not UTF-8 as {"base64": "..."}`)
-	case envelope.Partition < -1:
-		err = errors.New("its partition is negative")
-	case envelope.Value == nil:
-		err = errors.New(`it has no "value"; write null for a tombstone`)
-	default:
-		err = envelope.Record.Value.UnmarshalJSON(envelope.Value)
-	}
-	if err != nil {
-		return admin.Record{}, fmt.Errorf("is not a record as klamm topic consume --json prints it, with one object on each line: %w", err)
-	}
-	return envelope.Record, nil
-}
-
-// hasLoneSurrogate finds the escapes in valid JSON that the decoder would replace with U+FFFD.
-func hasLoneSurrogate(line []byte) bool {
-	if !bytes.Contains(line, []byte(`\ud`)) && !bytes.Contains(line, []byte(`\uD`)) {
-		return false
-	}
-	return len(surrogateEscapes().ReplaceAll(line, []byte("$1"))) > 0
-}
-
-// surrogateEscapes matches every part of JSON, and captures only a surrogate outside a pair.
-var surrogateEscapes = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`(?i)[^\\]+|\\ud[89ab]..\\ud[c-f]..|(\\ud[89a-f])|\\.`)
-})
 
 // lineSplitter splits text as editors save it. It skips a byte order mark. Lines end in LF or
 // CRLF, or in CR if the first line does and no LF follows soon.
 type lineSplitter struct {
-	begun bool
-	end   byte // zero until it is known
+	delimiter []byte // replaces the ends of lines
+	begun     bool
+	end       byte // zero until it is known
 }
 
 // crLookahead is how far a first line that ends in CR is checked for an LF.
@@ -153,12 +186,15 @@ func (s *lineSplitter) split(data []byte, atEOF bool) (advance int, line []byte,
 		if s.begun = true; isUTF16(data) {
 			return 0, nil, errUTF16
 		}
-		if rest, ok := bytes.CutPrefix(data, []byte("\ufeff")); ok {
+		if rest, ok := bytes.CutPrefix(data, []byte(byteOrderMark)); ok {
 			advance, line, err = s.split(rest, atEOF)
 			return advance + len(data) - len(rest), line, err
 		}
 	}
 	switch {
+	case s.delimiter != nil:
+		advance, line = s.splitAtDelimiter(data, atEOF)
+		return advance, line, nil
 	case s.end != 0:
 	case slices.Contains(data, '\n'):
 		s.end = '\n'
@@ -175,6 +211,27 @@ func (s *lineSplitter) split(data []byte, atEOF bool) (advance int, line []byte,
 		return min(len(data), len(line)+1), line, nil
 	}
 	return 0, nil, nil
+}
+
+// splitAtDelimiter takes CRLF for each LF of the delimiter. It drops a line end at the end of the
+// input, which editors and echo add.
+func (s *lineSplitter) splitAtDelimiter(data []byte, atEOF bool) (advance int, record []byte) {
+	record, rest, found := bytes.Cut(data, s.delimiter)
+	if bytes.Contains(s.delimiter, []byte("\n")) && !bytes.Contains(s.delimiter, []byte("\r")) {
+		windows := bytes.ReplaceAll(s.delimiter, []byte("\n"), []byte("\r\n"))
+		if i := bytes.Index(data[:min(len(data), len(record)+len(windows))], windows); i >= 0 && i <= len(record) {
+			record, rest, found = data[:i], data[i+len(windows):], true
+		}
+	}
+	switch {
+	case found:
+		return len(data) - len(rest), record
+	case !atEOF:
+		return 0, nil
+	case len(trimLineEnd(data)) == 0:
+		return len(data), nil
+	}
+	return len(data), trimLineEnd(data)
 }
 
 // isText tells lines that end in CR from one binary value that has this byte.

@@ -4,43 +4,58 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/cmd/internal/decode"
 	"github.com/klamm/klamm/internal/base/grammar"
 )
 
 // produceFlags are the flags of klamm topic produce.
 type produceFlags struct {
 	clusterFlags
-	options               admin.ProduceOptions
-	format                lineFormat
-	partition             int32
-	input, key, separator string
-	headers               []string
-	repartition           bool
+	options                admin.ProduceOptions
+	format                 inputFormat
+	partition              int32
+	input, key, separator  string
+	headers                []string
+	repartition            bool
+	delimiter, registry    string
+	keySchema, valueSchema decode.Choice
+	encode                 bool
 }
 
 func newProduceCommand() *cobra.Command {
 	var f produceFlags
 	cmd := &cobra.Command{
 		Use:   "produce TOPIC[/PARTITION]",
-		Short: "Produce a record for each line of standard input",
+		Short: "Produce a record for each line of standard input, or for each file",
 		Long: `Produce a record for each line of standard input, idempotently and with acks=all. Keys
 choose the partition as with Kafka's producer. The topic must exist.
 
-With --input json, each line is an object as klamm topic consume --json prints it. The record
-keeps its key, value, headers, timestamp and partition. Only "value" is required. Consume with
+--file sends a whole file as one value, and --delimiter splits the input at another text.
+
+With --input json, the input has objects as klamm topic consume --json or kcat -J prints them: on
+a line each, formatted, or in an array. The record keeps its key, value, headers, timestamp and
+partition. Only "value" is required; it may be a string or other JSON. Consume with
 --read-committed, or the copy has the records of aborted transactions as ordinary ones.
-The command ignores "decodedKey" and "decodedValue", so editing them does not change the record.
+
+--encode turns JSON, as klamm topic consume --decode prints it, into Avro or Protobuf, or frames it
+for JSON Schema without validating it. Values take the latest schema of the subject TOPIC-value,
+and keys that of TOPIC-key if it exists. With --input json, "decodedKey" and "decodedValue" are
+encoded if they are there. Without --encode, editing them does not change the record.
 
 Lines end in LF, CRLF or CR. The command skips a byte order mark, and refuses UTF-16. It skips
-blank lines with --key-separator or --input json; otherwise they are empty values. It stops at
+blank lines with --key-separator or --encode; otherwise they are empty values. It stops at
 the first record that fails, and says how many were acknowledged.`,
 		Example: `  echo hello | klamm topic produce greetings
   printf 'eur=1.08\ngbp=\n' | klamm topic produce prices --key-separator = --tombstones
+  klamm topic produce orders --key 4711 --file order.json
+  echo '{"id":1,"price":19.99}' | klamm topic produce payments --schema-registry http://localhost:8081
   klamm topic consume orders -e --read-committed --json | klamm topic produce orders-copy --input json`,
 		Args: oneArg("topic"), ValidArgsFunction: first(f.completeTopics),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -51,7 +66,15 @@ the first record that fails, and says how many were acknowledged.`,
 		},
 	}
 	f.register(cmd)
-	cmd.Flags().StringVarP(&f.input, "input", "i", "text", "format of the input: text, or json for the output of klamm topic consume --json")
+	cmd.Flags().StringVarP(&f.input, "input", "i", "text", "format of the input: text, or json for records as klamm topic consume --json prints them")
+	cmd.Flags().StringArrayVar(&f.format.files, "file", nil, "file to send as one value, or - for all of standard input (repeatable)")
+	cmd.Flags().StringVarP(&f.delimiter, "delimiter", "D", "", `text that ends a record instead of the end of a line; it may have \n and \xNN`)
+	cmd.Flags().BoolVar(&f.encode, "encode", false, "encode JSON by the topic's schemas; "+decode.URLKey+" in the profile names the registry")
+	cmd.Flags().StringVar(&f.registry, "schema-registry", "", "URL of a schema registry; implies --encode")
+	cmd.Flags().StringVar(&f.valueSchema.Schema, "value-schema", "", "schema of the values: an ID, SUBJECT[@VERSION], topic or none; implies --encode")
+	cmd.Flags().StringVar(&f.keySchema.Schema, "key-schema", "", "schema of the keys: an ID, SUBJECT[@VERSION], topic or none; implies --encode")
+	cmd.Flags().StringVar(&f.valueSchema.Message, "value-message", "", "Protobuf message type of the values (default the schema's first)")
+	cmd.Flags().StringVar(&f.keySchema.Message, "key-message", "", "Protobuf message type of the keys (default the schema's first)")
 	cmd.Flags().StringVarP(&f.key, "key", "k", "", "key of all records")
 	cmd.Flags().StringVarP(&f.separator, "key-separator", "K", "", `text between the key and the value in each line; it may have \t and \xNN`)
 	cmd.Flags().BoolVar(&f.format.tombstones, "tombstones", false, "send an empty value as null, which deletes its key from a compacted topic")
@@ -69,6 +92,10 @@ func (f *produceFlags) parse(cmd *cobra.Command) error {
 		return usagef("--input %q: expected text or json", f.input)
 	case f.format.json && (given("key") || f.separator != "" || f.format.tombstones):
 		return usagef("--input json excludes --key, --key-separator and --tombstones")
+	case given("file") && (f.format.json || f.separator != "" || given("delimiter")):
+		return usagef("--file sends a file as one value, so it excludes --input json, --key-separator and --delimiter; to read records from a file, write < FILE")
+	case given("delimiter") && (f.format.json || f.delimiter == ""):
+		return usagef("--delimiter takes a text, and excludes --input json")
 	case given("key") && f.separator != "":
 		return usagef("%s takes one of --key and --key-separator", cmd.CommandPath())
 	case given("key"):
@@ -87,10 +114,16 @@ func (f *produceFlags) parse(cmd *cobra.Command) error {
 		}
 		f.format.headers = append(f.format.headers, admin.Header{Key: name, Value: []byte(value)})
 	}
-	if !f.format.json && !given("input") {
-		f.format.onEnvelope = func() {
-			fmt.Fprintln(cmd.ErrOrStderr(), "klamm: warning: the input looks like the output of klamm topic consume --json, and each whole line becomes a value; "+
-				"pass --input json to copy the records, or --input text")
+	if given("delimiter") {
+		f.format.delimiter = []byte(grammar.Escapes(f.delimiter))
+	} else if !given("input") {
+		f.format.warn = func(text string) { warnf(cmd, "%s", text) }
+	}
+	f.encode = f.encode || slices.ContainsFunc([]string{"schema-registry", "key-schema", "value-schema", "key-message", "value-message"}, given)
+	// A misspelt name must not leave only some of the files produced.
+	for _, path := range f.format.files {
+		if _, err := os.Stat(path); err != nil && path != "-" {
+			return usagef("--file: %w", err)
 		}
 	}
 	return nil
@@ -109,6 +142,11 @@ func (f *produceFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cli
 	case len(partitions) == 1:
 		f.options.Partition = &partitions[0]
 	}
+	if f.encode {
+		if err := f.loadEncoder(ctx, cmd); err != nil {
+			return err
+		}
+	}
 	if f.options.KeepTimestamps {
 		configs, _ := c.Configs(ctx, admin.TopicResource(f.options.Topic)) // the principal may be allowed only to write
 		warnOfAppendTime(cmd.ErrOrStderr(), configs)
@@ -126,6 +164,19 @@ func (f *produceFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cli
 	return err
 }
 
+func (f *produceFlags) loadEncoder(ctx context.Context, cmd *cobra.Command) error {
+	decoder, err := f.decoder(cmd, f.registry)
+	if err != nil {
+		return err
+	}
+	if !decoder.HasRegistry() {
+		return usagef("encoding needs --schema-registry, or %s in the profile", decode.URLKey)
+	}
+	encoder, err := decoder.Encoder(ctx, f.options.Topic, f.keySchema, f.valueSchema)
+	f.format.encode = encoder.Encode
+	return err
+}
+
 func warnOfAppendTime(w io.Writer, configs []admin.ConfigEntry) {
 	for _, e := range configs {
 		if e.Name == "message.timestamp.type" && e.Value != nil && *e.Value == "LogAppendTime" {
@@ -134,7 +185,7 @@ func warnOfAppendTime(w io.Writer, configs []admin.ConfigEntry) {
 	}
 }
 
-func (f lineFormat) produce(ctx context.Context, c *admin.Client, options admin.ProduceOptions, in io.Reader) (int64, error) {
+func (f inputFormat) produce(ctx context.Context, c *admin.Client, options admin.ProduceOptions, in io.Reader) (int64, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	// The buffer lets the reader run ahead; it waits when the buffer is full.

@@ -64,6 +64,53 @@ func TestTopicIsCopiedThroughAPipe(t *testing.T) {
 	s.typing("a\n").expect(1, "topic produce compacted", "record 1: INVALID_RECORD: it has no key")
 }
 
+func TestTopicIsCopiedFromKcat(t *testing.T) {
+	kcat, s := harness.Need(t, "kcat", "apt-get install kcat"), startNode(t)
+	s.expect(0, "topic create from to -p 1")
+	check.NoError(t, s.manualClient().ProduceSync(s.Within(),
+		&kgo.Record{Topic: "from", Key: []byte("gone"), Headers: []kgo.RecordHeader{{Key: "a", Value: []byte("b")}, {Key: "a"}}},
+		&kgo.Record{Topic: "from", Value: []byte("\x00\xff\n\"é")}).FirstErr())
+	lines := check.Output(t, "", kcat, "-b", s.Bootstrap()[0], "-C", "-t", "from", "-e", "-q", "-J")
+	s.typing(lines).expect(0, "topic produce to --input json", "produced 2 record(s)")
+	check.Equal(t, "the copy", fmt.Sprint(s.contents("to", 2)), fmt.Sprint(s.contents("from", 2)))
+}
+
+func TestFormattedJSONIsSentAsOneRecord(t *testing.T) {
+	const document = "{\n  \"id\": 1\n}\n"
+	s := startNode(t)
+	s.expect(0, "topic create t")
+	s.typing(document).expect(0, "topic produce t --file -", "produced 1 record(s)")
+	s.prints("topic consume t -e --format %v", document)
+	s.typing(document+";"+document).expect(0, "topic produce t -D ;", "produced 2 record(s)")
+	s.typing(document).expect(0, "topic produce t", "line 1 is only {", "--file -", "produced 3 record(s)")
+	s.expect(2, "topic produce t --file - --file missing.json", "missing.json")
+	s.expect(2, "topic produce t --value-schema 1", "needs --schema-registry")
+}
+
+func TestBatchThatIsTooLargeToHoldIsConsumedInPieces(t *testing.T) {
+	s := startNode(t)
+	s.expect(0, "topic create t -p 1")
+	client := s.manualClient(kgo.ProducerBatchCompression(kgo.ZstdCompression()), kgo.ProducerBatchMaxBytes(64<<20), kgo.ManualFlushing())
+	for _, sizes := range [][]int{{1}, slices.Repeat([]int{2 << 20}, 10), {1}} {
+		for _, size := range sizes {
+			client.Produce(s.Within(), &kgo.Record{Topic: "t", Value: make([]byte, size)}, nil)
+		}
+		check.NoError(t, client.Flush(s.Within()))
+	}
+	const consume = `topic consume t --format %o\n `
+	s.prints(consume+"-e", numbers(0, 11))
+	s.prints(consume+"-n 12", numbers(0, 11))
+	s.prints(consume+"-f 4 -n 8", numbers(4, 11))
+	s.prints(consume+"-g g -n 5", numbers(0, 4))
+	s.prints(consume+"-g g -n 7", numbers(5, 11))
+	s.expect(1, consume+"-f 10 -e --max-record-size 1MiB", "offset 10 of t-0: only the beginning", "1 record(s) were truncated")
+
+	// Records that a share consumer cannot hold stay available.
+	s.expect(0, "config set groups/jobs share.auto.offset.reset=earliest")
+	s.expect(1, consume+"--share-group jobs --max-record-size 1MiB", "were released")
+	check.Contains(t, s.expect(0, consume+"--share-group jobs -n 11"), numbers(1, 10))
+}
+
 func TestRecordsAreFilteredAndFormatted(t *testing.T) {
 	s := startNode(t)
 	s.expect(0, "topic create a b -p 2")
@@ -77,6 +124,9 @@ func TestRecordsAreFilteredAndFormatted(t *testing.T) {
 	}
 	s.prints("topic consume a -g g -n 1", "3\n")
 	s.expect(1, "topic consume a -e -f 1798306800000", "for that timestamp, write 2026-12-26T17:40:00Z")
+	for _, command := range []string{"topic consume a -e -f", "topic consume a -u", "topic delete-records a -y --before", "group reset-offsets g -t a -y --to"} {
+		s.expect(1, command+" 1798306800", "for that timestamp, write 2026-12-26T17:40:00Z")
+	}
 	s.expect(2, "topic consume a --format %x", "%x is not supported")
 	s.expect(2, "topic consume a --decode", "needs --schema-registry")
 }

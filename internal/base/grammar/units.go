@@ -102,7 +102,7 @@ func Duration(text string) (time.Duration, error) {
 	return time.Duration(total), nil
 }
 
-var timeLayouts = []string{time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04Z07:00", "2006-01-02T15:04", time.DateOnly}
+var timeLayouts = []string{time.RFC3339, "2006-01-02T15:04:05Z0700", "2006-01-02T15:04:05Z07", "2006-01-02T15:04:05 Z0700", "2006-01-02T15:04:05", "2006-01-02T15:04Z07:00", "2006-01-02T15:04", time.DateOnly}
 
 // Time reads now, a time such as 2026-01-31T12:00:00Z, "2026-01-31 12:00:00.000" or 2026-01-31, or
 // a duration such as 15m or "2 h ago" for that long before now. It refuses times before 1970.
