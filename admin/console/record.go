@@ -129,6 +129,9 @@ func (c *Console) download(ctx context.Context, q query) (g.Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	if r.Truncated {
+		return nil, badRequestf("The record is too large for the console: %s. Read it with klamm topic consume --max-record-size.", r.DecodeError)
+	}
 	parts := []attachment{{"key", r.Key}, {"value", r.Value}}
 	for i, h := range r.Headers {
 		parts = append(parts, attachment{headerPart(i), h.Value})

@@ -173,7 +173,7 @@ func startDevConsole(ctx context.Context, listen, registry string, node *config.
 	if err != nil {
 		return "", nil, err
 	}
-	c, err := admin.New(admin.Config{Servers: []string{broker}, Timeout: consoleTimeout})
+	c, err := admin.New(admin.Config{Servers: []string{broker}, Timeout: consoleTimeout, ReadLimit: consoleReadLimit})
 	if err != nil {
 		return "", nil, errors.Join(err, ln.Close())
 	}

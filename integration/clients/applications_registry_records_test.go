@@ -36,7 +36,7 @@ func TestCommandsExchangeRecordsWithConfluentsSerializers(t *testing.T) {
 	})
 	script := func(action string) {
 		t.Helper()
-		check.Output(t, "", slices.Concat([]string{"PYTHONPATH=" + libraries}, python, []string{"testdata/applications/serializers.py", action, servers, url})...)
+		check.Output(t, "", slices.Concat([]string{"env", "PYTHONPATH=" + libraries}, python, []string{"testdata/applications/serializers.py", action, servers, url})...)
 	}
 	klamm := func(input, line string, code int, texts ...string) string {
 		t.Helper()

@@ -70,7 +70,7 @@ func costlyCases() []costlyRecords {
 	return []costlyRecords{
 		{topic: "large-batch", count: 900, zeros: 1 << 20},
 		{"default-values", "PROTOBUF", lines, 1, append([]byte{0}, bytes.Repeat([]byte("\x0a\x00"), 400_000)...), 0, "48 MiB of memory"},
-		{"nested-any", "PROTOBUF", proto3 + `import "google/protobuf/any.proto"; message E { google.protobuf.Any a = 1; }`, 1, nested, 0, "100 levels deep"},
+		{"nested-any", "PROTOBUF", proto3 + `import "google/protobuf/any.proto"; message E { google.protobuf.Any a = 1; }`, 1, nested, 0, "48 MiB of memory"},
 		{"arrays-of-nulls", "AVRO", arrays, 1, nulls(20_000), 0, "more than 8 MiB"},
 		{"doubling-records", "AVRO", doubled, 1, nil, 0, "more than 8 MiB"},
 		{"nested-schema", "PROTOBUF", strings.Repeat("message M{", 200_000) + strings.Repeat("}", 200_000), 1, []byte{0}, 0, "more than 2 MiB"},
@@ -143,7 +143,11 @@ func TestAnyRecordIsShownWithin256MiB(t *testing.T) {
 	for id, c := range cases {
 		c.produce(s, id)
 		var peaks []int64
-		for _, options := range []string{"-e --json", fmt.Sprintf(`-n %d --format %%V\n`, c.count)} {
+		toEnd := "-e --json"
+		if c.count > 100 { // its JSON has gigabytes
+			toEnd = "-e"
+		}
+		for _, options := range []string{toEnd, fmt.Sprintf(`-n %d --format %%V\n`, c.count)} {
 			var lines lineCount
 			var stderr strings.Builder
 			cmd := s.command(fmt.Sprintf("topic consume %s --schema-registry %s %s", c.topic, registry.URL, options))
@@ -185,5 +189,7 @@ func consolePeak(s shell, registry string, c costlyRecords) int64 {
 		}
 		pages.Wait()
 	}
+	status, _ := clustertest.Get("http://" + address + "/download?part=value&partition=0&offset=0&name=" + c.topic)
+	check.Equal(s.T, "whether the download of "+c.topic+" is refused", status != http.StatusOK, c.zeros > 8<<20)
 	return check.UsageOf(s.T, cmd.Process.Pid).Peak
 }
