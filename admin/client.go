@@ -23,6 +23,8 @@ import (
 // DefaultTimeout is the default of Config.Timeout.
 const DefaultTimeout = 30 * time.Second
 
+const defaultClientID = "klamm-admin"
+
 // maxResponseBytes is the largest response of a klamm broker. The Metadata response for all topics
 // passes franz-go's default of 100 MiB at about two million partitions.
 const maxResponseBytes = 512 << 20
@@ -33,7 +35,8 @@ type Config struct {
 	// of them is set. Controllers serve only the operations on the quorum and the metadata log.
 	Servers, Controllers []string
 	// Properties are Kafka's client properties. Those in use are client.id,
-	// security.protocol, ssl.* and sasl.*.
+	// security.protocol, ssl.* and sasl.*, and librdkafka's sasl.username, sasl.password and
+	// enable.ssl.certificate.verification.
 	Properties map[string]string
 	// KafkaOpts holds Java system properties for JAAS and Kerberos, as KAFKA_OPTS does.
 	KafkaOpts string
@@ -81,7 +84,7 @@ func New(cfg Config) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	connection.ClientID = cmp.Or(connection.ClientID, "klamm-admin")
+	connection.ClientID = cmp.Or(connection.ClientID, defaultClientID)
 	connection.MaxFrame = maxResponseBytes
 	c := &Client{cfg: cfg, connection: connection, reads: make(chan struct{}, maxLimitedReads)}
 	if len(cfg.Servers) == 0 {

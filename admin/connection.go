@@ -76,7 +76,7 @@ func (c *Client) addRunningBrokers(ctx context.Context, bootstrap []string) []st
 // connectionAdvice adds the next step to the error of a connection.
 func connectionAdvice(err error) error {
 	if errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, protocol.ErrHeader) {
-		return fmt.Errorf("%w; if the listener uses TLS or SASL, check security.protocol in --command-config", err)
+		return fmt.Errorf("%w; if the listener uses TLS or SASL, pass --username, or check security.protocol in --command-config", err)
 	}
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" {
 		return fmt.Errorf("%w; check the address, and that the node is running", err)
@@ -159,7 +159,7 @@ func (c *Client) dial(ctx context.Context, address string) (*client.Conn, error)
 	defer c.reportDelay(fmt.Errorf("%s does not respond; check the address, which must not be a metrics port, and security.protocol in --command-config", address))()
 	conn, err := client.Dial(ctx, address, c.connection)
 	if client.IsAuthenticationFailure(err) {
-		return nil, finalError{fmt.Errorf("%w; check the credentials and certificates in --command-config", err)}
+		return nil, finalError{fmt.Errorf("%w; check the credentials and certificates of the flags, the profile or --command-config", err)}
 	}
 	return conn, err
 }

@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"strings"
 
 	"github.com/rs/zerolog"
@@ -11,6 +12,7 @@ import (
 	"github.com/klamm/klamm/internal/base/dial"
 	"github.com/klamm/klamm/internal/security/certs"
 	"github.com/klamm/klamm/internal/security/sasl"
+	"github.com/klamm/klamm/internal/security/sasl/jaas"
 	"github.com/klamm/klamm/protocol/client"
 )
 
@@ -19,7 +21,7 @@ import (
 func connectionConfig(settings map[string]string, kafkaOpts string) (client.Config, error) {
 	value := func(key, fallback string) string { return cmp.Or(strings.TrimSpace(settings[key]), fallback) }
 	cfg := client.Config{ClientID: value("client.id", ""), Dialer: new(dial.Dialer)}
-	target := config.Listener{Protocol: strings.ToUpper(value("security.protocol", "PLAINTEXT"))}
+	target := config.Listener{Protocol: strings.ToUpper(value(protocolKey, "PLAINTEXT"))}
 	switch target.Protocol {
 	case "PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL":
 	default:
@@ -30,15 +32,23 @@ func connectionConfig(settings map[string]string, kafkaOpts string) (client.Conf
 		if err != nil {
 			return cfg, err
 		}
+		if strings.EqualFold(value("enable.ssl.certificate.verification", ""), "false") {
+			stores.TrustAnyServer()
+		}
 		cfg.Dialer.TLS = stores.Handshake
 	}
 	if !target.UsesSASL() {
 		return cfg, nil
 	}
+	if mechanism := value(mechanismKey, ""); settings["sasl.username"] != "" && settings["sasl.jaas.config"] == "" && (mechanism == "PLAIN" || strings.HasPrefix(mechanism, "SCRAM-")) {
+		settings = maps.Clone(settings) // either module serves both mechanisms
+		settings["sasl.jaas.config"] = jaas.Format("org.apache.kafka.common.security.scram.ScramLoginModule",
+			map[string]string{"username": settings["sasl.username"], "password": settings["sasl.password"]})
+	}
 	properties := sasl.ParseProperties(kafkaOpts)
 	var err error
 	cfg.SASL, err = sasl.NewClient(sasl.ClientConfig{
-		Mechanism: value("sasl.mechanism", "GSSAPI"), Get: config.FromMap(settings),
+		Mechanism: value(mechanismKey, "GSSAPI"), Get: config.FromMap(settings),
 		JAASFile: properties.JAASFile(), Properties: properties, Log: zerolog.Nop(),
 	})
 	return cfg, err

@@ -3,6 +3,7 @@ package config
 import (
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"os"
 	"slices"
@@ -46,23 +47,56 @@ func ReadVerbatim(path string) (map[string]string, error) {
 	return values, err
 }
 
+// escapesNote is the first line of a file that has Java's escapes whatever its keys are.
+const escapesNote = "# Backslashes are escapes"
+
+// readProperties reads Java's syntax, or that of kcat and librdkafka's tools if the keys are theirs.
+// In that syntax a backslash is an ordinary character, and a value ends before its last spaces.
 func readProperties(path string) ([]properties.Property, error) {
+	const maxBytes = 8 << 20 // more than Parse takes
 	file, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer file.Close()
-	props, err := properties.Parse(file)
+	data, err := io.ReadAll(io.LimitReader(file, maxBytes))
 	if err != nil {
+		return nil, err
+	}
+	text := string(data)
+	props, err := properties.Parse(strings.NewReader(strings.ReplaceAll(text, `\`, `\\`)))
+	if err == nil && isOfLibrdkafka(props) && !strings.HasPrefix(strings.TrimPrefix(text, "\ufeff"), escapesNote) {
+		for i := range props {
+			props[i].Value = strings.TrimRight(props[i].Value, " \t")
+		}
+		return props, nil
+	}
+	if props, err = properties.Parse(strings.NewReader(text)); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	return props, nil
 }
 
+// isOfLibrdkafka reports whether a file has keys that only librdkafka has, and none that it would refuse.
+func isOfLibrdkafka(props []properties.Property) bool {
+	ofJava := func(p properties.Property) bool {
+		return p.Key == "sasl.jaas.config" || strings.HasPrefix(p.Key, "ssl.truststore.") || p.Key == "ssl.keystore.type" || p.Key == "ssl.keystore.key" || p.Key == providersKey
+	}
+	return slices.ContainsFunc(props, func(p properties.Property) bool { return librdkafkaKeys[p.Key] }) && !slices.ContainsFunc(props, ofJava)
+}
+
+// librdkafkaKeys are those of its keys that Java lacks, and that klamm's commands honour or refuse.
+var librdkafkaKeys = words(`metadata.broker.list sasl.mechanisms sasl.username sasl.password enable.ssl.certificate.verification
+	ssl.ca.location ssl.ca.pem ssl.certificate.location ssl.certificate.pem ssl.key.location ssl.key.pem
+	ssl.crl.location ssl.engine.location ssl.engine.id ssl.providers ssl.curves.list ssl.sigalgs.list
+	sasl.kerberos.principal sasl.kerberos.keytab sasl.oauthbearer.method sasl.oauthbearer.client.id sasl.oauthbearer.client.secret
+	sasl.oauthbearer.extensions sasl.oauthbearer.config enable.sasl.oauthbearer.unsecure.jwt`)
+
 // clientKeys are the client properties that brokers do not have. Those of the schema registry have
 // the names of Confluent's serializers.
 var clientKeys = words(`bootstrap.servers bootstrap.controllers client.id security.protocol sasl.mechanism sasl.oauthbearer.header.urlencode
-	schema.registry.url basic.auth.credentials.source basic.auth.user.info bearer.auth.token`)
+	schema.registry.url basic.auth.credentials.source basic.auth.user.info bearer.auth.token
+	bearer.auth.credentials.source schema.registry.basic.auth.credentials.source schema.registry.basic.auth.user.info`)
 
 // RegistryPrefix precedes the ssl.* keys for a schema registry.
 const RegistryPrefix = "schema.registry."
@@ -76,7 +110,7 @@ func IsClientKey(name string) bool {
 		name = base
 	}
 	_, known := staticIndex[name]
-	return known && hasSecurityPrefix(name)
+	return known && hasSecurityPrefix(name) || librdkafkaKeys[name]
 }
 
 func hasSecurityPrefix(name string) bool {

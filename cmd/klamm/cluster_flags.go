@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/cmd/internal/clientfile"
 	"github.com/klamm/klamm/config"
 )
 
@@ -34,12 +35,14 @@ type clusterFlags struct {
 	servers, controllers   []string
 	timeout                time.Duration
 	commandConfig, profile string
+	login                  loginFlags
 	asJSON, yes, dryRun    bool
 	wait                   bool // for an unreachable cluster, even without --timeout
 	readLimit              int  // of one record; the default is consoleReadLimit
 
 	// config sets these.
 	resolved *admin.Config
+	failure  error
 	name     string // of the cluster, for questions
 	file     string // with the client properties
 }
@@ -50,8 +53,9 @@ func (f *clusterFlags) registerConnection(cmd *cobra.Command) {
 		"comma-separated HOST:PORT list of brokers (default $"+serverVariable+", or "+defaultServer+")")
 	durationFlag(cmd, &f.timeout, "timeout", admin.DefaultTimeout, "how long to try an operation; if given, also how long to wait for the cluster")
 	cmd.Flags().StringVar(&f.commandConfig, "command-config", "",
-		"file of Kafka client properties: bootstrap.servers, security.protocol, ssl.* and sasl.* (default $"+commandConfigVariable+")")
-	cmd.Flags().StringVar(&f.profile, "profile", "", "cluster and credentials, as saved by klamm profile set (default $"+profileVariable+")")
+		"file of client properties, as for Java, librdkafka or kcat (default $"+commandConfigVariable+")")
+	cmd.Flags().StringVar(&f.profile, "profile", "", "cluster and credentials, as saved by klamm profile set (default $"+profileVariable+", or klamm profile use)")
+	f.login.register(cmd)
 	_ = cmd.RegisterFlagCompletionFunc("profile", completeProfiles) // the flag exists
 }
 
@@ -79,13 +83,31 @@ func (f *clusterFlags) registerControllers(cmd *cobra.Command) {
 // given reports whether a flag names the cluster.
 func (f *clusterFlags) given() bool { return len(f.servers)+len(f.controllers) > 0 || f.profile != "" }
 
-// config validates the flags, and applies the variables and defaults.
-func (f *clusterFlags) config(cmd *cobra.Command) (cfg admin.Config, err error) {
-	if f.resolved != nil {
-		return *f.resolved, nil
+// config validates the flags, and applies the variables and defaults. The first call may ask for a
+// password, and connect in order to choose the login.
+func (f *clusterFlags) config(cmd *cobra.Command) (admin.Config, error) {
+	if f.resolved == nil {
+		cfg, err := f.resolve(cmd)
+		f.resolved, f.failure = &cfg, err
 	}
+	return *f.resolved, f.failure
+}
+
+// settingsError names the file of the client properties, if there is one.
+func (f *clusterFlags) settingsError(err error) error {
+	switch {
+	case f.file == "":
+		return usageError{err}
+	case f.commandConfig == "":
+		return usagef("%s: %w", f.file, err)
+	}
+	return usagef("--command-config %s: %w", f.file, err)
+}
+
+func (f *clusterFlags) resolve(cmd *cobra.Command) (cfg admin.Config, err error) {
 	cfg = admin.Config{
-		Timeout: f.timeout, Wait: f.wait || cmd.Flags().Changed("timeout"), KafkaOpts: os.Getenv("KAFKA_OPTS"), ReadLimit: cmp.Or(f.readLimit, consoleReadLimit),
+		Properties: make(map[string]string),
+		Timeout:    f.timeout, Wait: f.wait || cmd.Flags().Changed("timeout"), KafkaOpts: os.Getenv("KAFKA_OPTS"), ReadLimit: cmp.Or(f.readLimit, consoleReadLimit),
 		OnDelay: func(reason error) { fmt.Fprintln(cmd.ErrOrStderr(), "klamm: still trying:", reason) },
 	}
 	if f.timeout <= 0 {
@@ -101,6 +123,7 @@ func (f *clusterFlags) config(cmd *cobra.Command) (cfg admin.Config, err error) 
 			return cfg, usagef("--command-config: %w", err)
 		}
 		warnOfIgnored(cmd, f.file, ignored)
+		clientfile.Properties(cfg.Properties).Unalias()
 	}
 	if err := f.chooseAddresses(cmd, &cfg, profile != ""); err != nil {
 		return cfg, err
@@ -108,17 +131,19 @@ func (f *clusterFlags) config(cmd *cobra.Command) (cfg admin.Config, err error) 
 	if f.name = strings.Join(slices.Concat(cfg.Servers, cfg.Controllers), ","); profile != "" {
 		f.name += " (profile " + profile + ")"
 	}
-	f.resolved = new(cfg)
-	return cfg, nil
+	err = f.logIn(cmd, &cfg)
+	return cfg, err
 }
 
 // chooseFile finds the client properties, and returns the name of their profile, if any. A flag
-// overrides both variables.
+// overrides both variables, and the default profile applies only if neither names a cluster or a file.
 func (f *clusterFlags) chooseFile(cmd *cobra.Command) (profile string, err error) {
 	switch profile = f.profile; {
 	case cmd.Flags().Changed("profile") && f.commandConfig != "":
 		return "", usagef("%s takes one of --profile and --command-config", cmd.CommandPath())
 	case cmd.Flags().Changed("profile"):
+	case !namesCluster(cmd) && !f.given() && f.commandConfig == "" && overridingVariable() == "" && defaultProfile() != "":
+		profile = defaultProfile()
 	case f.commandConfig != "" || os.Getenv(profileVariable) == "":
 		f.file = cmp.Or(f.commandConfig, os.Getenv(commandConfigVariable))
 		return "", nil
@@ -180,8 +205,10 @@ func warnOfIgnored(cmd *cobra.Command, file string, keys []string) {
 	}
 }
 
-// variableNamesCluster reports whether the environment chooses a cluster.
-func variableNamesCluster() bool { return os.Getenv(serverVariable)+os.Getenv(profileVariable) != "" }
+// variableNamesCluster reports whether the environment or the default profile chooses a cluster.
+func variableNamesCluster() bool {
+	return os.Getenv(serverVariable)+os.Getenv(profileVariable)+defaultProfile() != ""
+}
 
 func parseAddresses(source string, texts []string) (addresses []string, _ error) {
 	if len(texts) == 0 {
@@ -208,7 +235,7 @@ func (f *clusterFlags) with(cmd *cobra.Command, do func(context.Context, *admin.
 	}
 	c, err := admin.New(cfg)
 	if err != nil {
-		return usagef("--command-config %s: %w", f.file, err)
+		return f.settingsError(err)
 	}
 	defer c.Close()
 	return do(cmd.Context(), c)

@@ -1,8 +1,8 @@
 package main
 
 import (
+	"cmp"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"maps"
@@ -15,6 +15,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/cmd/internal/clientfile"
+	"github.com/klamm/klamm/cmd/internal/decode"
 	"github.com/klamm/klamm/config"
 )
 
@@ -45,7 +48,8 @@ func existingProfile(name string) (string, error) {
 }
 
 func newProfileCommand() *cobra.Command {
-	return group("profile", "Keep the addresses and credentials of clusters", newProfileListCommand(), newProfileSetCommand(), newProfileDeleteCommand())
+	return group("profile", "Keep the addresses and credentials of clusters",
+		newProfileListCommand(), newProfileShowCommand(), newProfileSetCommand(), newProfileUseCommand(), newProfileDeleteCommand())
 }
 
 // profileSummary is a profile in a list, without its secrets.
@@ -54,6 +58,7 @@ type profileSummary struct {
 	Servers  string `json:"servers"`
 	Protocol string `json:"protocol"`
 	File     string `json:"file"`
+	Default  bool   `json:"default"`
 }
 
 func listProfiles() ([]profileSummary, error) {
@@ -70,7 +75,7 @@ func listProfiles() ([]profileSummary, error) {
 		if name, ok := strings.CutSuffix(e.Name(), profileSuffix); ok {
 			path := filepath.Join(dir, e.Name())
 			values, readErr := config.ReadVerbatim(path)
-			all, err = append(all, profileSummary{name, values["bootstrap.servers"], values["security.protocol"], path}), errors.Join(err, readErr)
+			all, err = append(all, profileSummary{name, values["bootstrap.servers"], values["security.protocol"], path, name == defaultProfile()}), errors.Join(err, readErr)
 		}
 	}
 	return all, err
@@ -91,9 +96,9 @@ func newProfileListCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			profiles, err := listProfiles()
 			return errors.Join(err, show(cmd, &flags, profiles, func(w io.Writer, profiles []profileSummary) error {
-				table := newTable(w, "PROFILE", "SERVERS", "PROTOCOL", "FILE")
+				table := newTable(w, "PROFILE", "SERVERS", "PROTOCOL", "FILE", "DEFAULT")
 				for _, p := range profiles {
-					table.row(p.Name, p.Servers, p.Protocol, p.File)
+					table.row(p.Name, p.Servers, p.Protocol, p.File, map[bool]string{true: "yes"}[p.Default])
 				}
 				return table.Flush()
 			}))
@@ -111,11 +116,15 @@ func newProfileSetCommand() *cobra.Command {
 		Use:   "set PROFILE [KEY=VALUE...]",
 		Short: "Create a profile, or change it",
 		Long: `Create a profile, or change some of its keys. A profile is a file of Kafka's client
-properties that only you can read. It needs bootstrap.servers. To keep a password out of the
-shell's history, copy it from a file with --from.
+properties that only you can read. It needs bootstrap.servers. The keys are those of Java or
+of librdkafka, and the command checks their values without connecting.
 
-Any command then takes --profile, or $` + profileVariable + `.`,
+With --username, the command asks for the password, or takes --password-file. A profile without
+one takes $` + passwordVariable + `, or asks each time.
+
+Any command then takes --profile, or $` + profileVariable + `. klamm profile use sets a default.`,
 		Example: `  klamm profile set dev bootstrap.servers=localhost:9092
+  klamm profile set test bootstrap.servers=broker1:9092 --username alice
   klamm profile set prod --from admin.properties bootstrap.servers=broker1:9092,broker2:9092`,
 		ValidArgsFunction: first(completeProfiles),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -126,20 +135,22 @@ Any command then takes --profile, or $` + profileVariable + `.`,
 			if err != nil {
 				return err
 			}
-			if err := setProfile(cmd, args[0], from, changes); err != nil {
+			if err := setProfile(cmd, args[0], from, changes, &flags.login); err != nil {
 				return err
 			}
 			return flags.report(cmd, "saved", "profile", args[0])
 		},
 	}
 	flags.registerJSON(cmd)
+	flags.login.register(cmd)
+	cmd.Flags().Lookup("username").Usage = "user to log in as; the password is asked for"
 	cmd.Flags().StringVar(&from, "from", "", "file of client properties to copy")
 	cmd.Flags().StringSliceVar(&unset, "unset", nil, "keys to remove")
 	return cmd
 }
 
-// setProfile applies a file and then changes, in which nil removes a key.
-func setProfile(cmd *cobra.Command, name, from string, changes map[string]*string) error {
+// setProfile applies a file, then changes, in which nil removes a key, and then the flags.
+func setProfile(cmd *cobra.Command, name, from string, changes map[string]*string, login *loginFlags) error {
 	path, err := profilePath(name)
 	if err != nil {
 		return err
@@ -157,8 +168,10 @@ func setProfile(cmd *cobra.Command, name, from string, changes map[string]*strin
 		}
 		warnOfIgnored(cmd, from, slices.DeleteFunc(slices.Sorted(maps.Keys(added)), config.IsClientKey))
 		maps.DeleteFunc(added, func(key, _ string) bool { return !config.IsClientKey(key) })
+		clientfile.Properties(added).Unalias()
 	}
 	for key, value := range changes {
+		key = clientfile.UsualKey(key)
 		if value == nil {
 			_, saved := values[key]
 			if _, copied := added[key]; !saved && !copied {
@@ -170,24 +183,105 @@ func setProfile(cmd *cobra.Command, name, from string, changes map[string]*strin
 			return usagef("%s is not a client property that klamm uses; see docs/cli.md", key)
 		}
 	}
-	for key, value := range added {
-		// The profile is used from any directory.
-		if strings.HasSuffix(key, ".location") && value != "" && !strings.Contains(value, "${") {
-			if value, err = filepath.Abs(value); err != nil {
-				return err
-			}
-		}
-		values[key] = value
+	saved := maps.Clone(values)
+	// The login of a file replaces the earlier one, whose form may be the one that wins.
+	if added[clientfile.UserKey] != "" {
+		delete(values, clientfile.JAASKey)
 	}
-	if _, err := parseAddresses("bootstrap.servers", splitAddresses(values["bootstrap.servers"])); err != nil {
+	maps.Copy(values, added)
+	if err := login.apply(cmd, values); err != nil {
 		return err
 	}
-	return writeProfile(path, values)
+	if err := checkProfile(values, saved); err != nil {
+		return err
+	}
+	if login.user != "" && values[clientfile.PasswordKey] == "" {
+		password, err := askPassword(cmd, "Password of "+login.user+" (leave it empty to be asked each time): ")
+		if err != nil && err != errNoTerminal {
+			return err
+		}
+		if password != "" {
+			values[clientfile.PasswordKey] = password
+		}
+	}
+	if err := writePrivate(path, profileText(values)); err != nil {
+		return err
+	}
+	if err := tryProfile(path); err != nil {
+		warnf(cmd, "profile %s cannot be used as it is: %v", name, err)
+	}
+	return nil
+}
+
+// checkProfile refuses wrong values, and makes new paths absolute, because a profile is used from any directory.
+func checkProfile(values clientfile.Properties, saved map[string]string) error {
+	for key, value := range values {
+		if value == saved[key] || !clientfile.IsPath(key, value) {
+			continue
+		}
+		path, err := filepath.Abs(strings.TrimSpace(value))
+		if err == nil {
+			_, err = os.Stat(path)
+		}
+		if err != nil {
+			return usagef("%s: %w", key, err)
+		}
+		values[key] = path
+	}
+	if err := values.Check(); err != nil {
+		return usageError{err}
+	}
+	if url := values[decode.URLKey]; url != saved[decode.URLKey] && !config.HasReference(url) {
+		if _, err := decode.New(map[string]string{decode.URLKey: url}); err != nil {
+			return usagef("%s: %w", decode.URLKey, err)
+		}
+	}
+	_, err := parseAddresses("bootstrap.servers", splitAddresses(values["bootstrap.servers"]))
+	return err
+}
+
+// tryProfile does what a command does before it connects. A failure does not keep the profile from
+// being saved, because a script may set the keys one by one.
+func tryProfile(path string) error {
+	values, _, err := config.ReadClient(path, os.Environ())
+	if err != nil {
+		return err
+	}
+	p, kafkaOpts := clientfile.Properties(values), os.Getenv("KAFKA_OPTS")
+	if err := p.Translate(kafkaOpts); err != nil {
+		return err
+	}
+	if hasUser(p) { // what is missing is chosen or asked for later
+		for key, value := range map[string]string{clientfile.ProtocolKey: "SASL_SSL", clientfile.MechanismKey: "PLAIN", clientfile.PasswordKey: "-"} {
+			p[key] = cmp.Or(p[key], value)
+		}
+	}
+	c, err := admin.New(admin.Config{Servers: []string{defaultServer}, Properties: p, KafkaOpts: kafkaOpts})
+	if err != nil {
+		return err
+	}
+	c.Close()
+	_, err = newDecoder(p)
+	return err
 }
 
 var propertyEscapes = strings.NewReplacer(`\`, `\\`, "\n", `\n`, "\r", `\r`)
 
-func writeProfile(path string, values map[string]string) error {
+func profileText(values map[string]string) string {
+	// Package config looks for these words. It would otherwise read librdkafka's keys as kcat does.
+	text := "# Backslashes are escapes, as in Java's properties.\n"
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		value := propertyEscapes.Replace(values[key])
+		if strings.TrimLeft(value, " \t\f") != value {
+			value = `\` + value
+		}
+		text += key + "=" + value + "\n"
+	}
+	return text
+}
+
+// writePrivate replaces a file by one that only its owner can read.
+func writePrivate(path, text string) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
@@ -196,15 +290,7 @@ func writeProfile(path string, values map[string]string) error {
 		return err
 	}
 	defer os.Remove(f.Name())
-	for _, key := range slices.Sorted(maps.Keys(values)) {
-		value := propertyEscapes.Replace(values[key])
-		if strings.TrimLeft(value, " \t\f") != value {
-			value = `\` + value
-		}
-		if _, err = fmt.Fprintf(f, "%s=%s\n", key, value); err != nil {
-			break
-		}
-	}
+	_, err = f.WriteString(text)
 	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return err
 	}
@@ -220,6 +306,9 @@ func newProfileDeleteCommand() *cobra.Command {
 			path, err := existingProfile(args[0])
 			if err == nil {
 				err = flags.approve(cmd, "Delete %s, with its credentials?", path)
+			}
+			if err == nil && args[0] == defaultProfile() {
+				err = setDefaultProfile("")
 			}
 			if err == nil {
 				err = os.Remove(path)

@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/cmd/internal/clientfile"
 	"github.com/klamm/klamm/cmd/internal/decode"
 	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/base/termsafe"
@@ -172,15 +173,24 @@ func (f *clusterFlags) decoder(cmd *cobra.Command, url string) (*decode.Decoder,
 	if err != nil {
 		return nil, err
 	}
-	properties := make(map[string]string)
-	if maps.Copy(properties, cfg.Properties); url != "" {
+	properties := clientfile.Properties(maps.Clone(cfg.Properties))
+	if url != "" {
 		properties[decode.URLKey] = url
 	}
-	decoder, err := decode.New(properties)
+	decoder, err := newDecoder(properties)
 	if err != nil {
 		return nil, usageError{err}
 	}
 	return decoder, nil
+}
+
+func newDecoder(properties clientfile.Properties) (*decode.Decoder, error) {
+	if properties[decode.URLKey] != "" {
+		if err := properties.TranslateRegistry(); err != nil {
+			return nil, err
+		}
+	}
+	return decode.New(properties)
 }
 
 // resolveTopics differs from Client.ResolveTopics in that an ambiguous orders-0 is the topic.

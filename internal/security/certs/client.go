@@ -19,6 +19,7 @@ import (
 type Client struct {
 	stores
 	checkHost bool
+	trustsAny bool
 }
 
 // NewClient reads the ssl.* settings and the stores that they name; see NewServer.
@@ -36,6 +37,9 @@ func NewClient(get config.Lookup) (*Client, error) {
 	}
 	return c, nil
 }
+
+// TrustAnyServer turns the verification of servers off. It must precede the first Handshake.
+func (c *Client) TrustAnyServer() { c.trustsAny = true }
 
 // Handshake secures a connection to host, which has no port. It closes conn if ctx
 // ends first; after other errors, the caller closes it. With TLS 1.3, a server's
@@ -60,6 +64,9 @@ func (c *Client) config(host string, checkHost bool) *tls.Config {
 	// host name or fall back to the common name.
 	config.InsecureSkipVerify = true
 	config.VerifyConnection = func(state tls.ConnectionState) error {
+		if c.trustsAny {
+			return c.settings.protocols.checkSuite(state)
+		}
 		leaf := state.PeerCertificates[0] // crypto/tls refuses a server without one
 		p := asServer
 		if strings.HasPrefix(tls.CipherSuiteName(state.CipherSuite), "TLS_RSA_") {

@@ -1,0 +1,136 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/client"
+)
+
+const (
+	protocolKey  = "security.protocol"
+	mechanismKey = "sasl.mechanism"
+)
+
+// ChooseLogin returns the properties with the security.protocol and sasl.mechanism that they lack
+// for sasl.username and sasl.password. It finds them by logging in.
+//
+// It tries TLS first. It goes without TLS only if the listener has none, no ssl.* key is set, and
+// the mechanism is not PLAIN. It tries SCRAM-SHA-512, SCRAM-SHA-256 and, only with TLS, PLAIN. For a
+// listener that takes no login, it returns SSL or PLAINTEXT.
+func ChooseLogin(ctx context.Context, cfg Config) (map[string]string, error) {
+	timeout := cmp.Or(cfg.Timeout, DefaultTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	for began := time.Now(); ; {
+		var errs []error
+		for _, address := range slices.Concat(cfg.Servers, cfg.Controllers) {
+			chosen, err := chooseLoginAt(ctx, cfg, address)
+			if err == nil || isFinal(err) {
+				return chosen, err
+			}
+			errs = append(errs, fmt.Errorf("%s: %w", address, connectionAdvice(err)))
+		}
+		err := errors.Join(errs...)
+		if cfg.Wait && cfg.OnDelay != nil && time.Since(began) > noticeDelay {
+			cfg.OnDelay(err)
+			cfg.OnDelay = nil
+		}
+		if !cfg.Wait {
+			return nil, err
+		}
+		if !wait.Sleep(ctx, retryPause) {
+			return nil, fmt.Errorf("no response within %v: %w", timeout, err)
+		}
+	}
+}
+
+var errNoTLS = errors.New("the listener does not use TLS")
+
+func chooseLoginAt(ctx context.Context, cfg Config, address string) (map[string]string, error) {
+	given := strings.ToUpper(strings.TrimSpace(cfg.Properties[protocolKey]))
+	chosen, err := chooseMechanism(ctx, cfg, address, cmp.Or(given, "SASL_SSL"))
+	if !errors.Is(err, errNoTLS) {
+		return chosen, err
+	}
+	expectsTLS := cfg.Properties[mechanismKey] == "PLAIN" || given != ""
+	for key, value := range cfg.Properties {
+		expectsTLS = expectsTLS || strings.HasPrefix(key, "ssl.") && value != ""
+	}
+	if !expectsTLS {
+		return chooseMechanism(ctx, cfg, address, "SASL_PLAINTEXT")
+	}
+	// A proxy without a running broker closes a connection just as a listener without TLS does.
+	return nil, fmt.Errorf("%w, so the password was not sent; to log in without TLS, pass --security-protocol SASL_PLAINTEXT", err)
+}
+
+func chooseMechanism(ctx context.Context, cfg Config, address, securityProtocol string) (map[string]string, error) {
+	mechanisms, advice := []string{"SCRAM-SHA-512", "SCRAM-SHA-256", "PLAIN"}, ""
+	if given := cfg.Properties[mechanismKey]; given != "" {
+		mechanisms = []string{given}
+	} else if securityProtocol != "SASL_SSL" {
+		mechanisms = mechanisms[:2]
+		advice = "; PLAIN would send the password unencrypted, and needs --security-protocol SASL_PLAINTEXT --sasl-mechanism PLAIN"
+	}
+	properties := make(map[string]string)
+	maps.Copy(properties, cfg.Properties)
+	var refusal error
+	for _, mechanism := range mechanisms {
+		properties[protocolKey], properties[mechanismKey] = securityProtocol, mechanism
+		switch err := tryLogin(ctx, properties, cfg.KafkaOpts, address); {
+		case err == nil:
+			return properties, nil
+		case errors.Is(err, protocol.ErrIllegalSASLState) && cfg.Properties[protocolKey] == "":
+			properties[protocolKey] = strings.TrimPrefix(securityProtocol, "SASL_")
+			return properties, nil
+		case errors.Is(err, protocol.ErrUnsupportedSASLMechanism):
+			refusal = cmp.Or(refusal, err)
+		case errors.Is(err, protocol.ErrSASLAuthenticationFailed): // a user has a credential for each mechanism
+			refusal = fmt.Errorf("%w; check the user name and the password", err)
+		case client.IsAuthenticationFailure(err) && !errors.Is(err, errNoTLS):
+			return nil, finalError{fmt.Errorf("%s: %w; --tls-ca names the certificates to trust", address, err)}
+		default:
+			return nil, err
+		}
+	}
+	return nil, finalError{fmt.Errorf("%s: %w%s", address, refusal, advice)}
+}
+
+func tryLogin(ctx context.Context, properties map[string]string, kafkaOpts, address string) error {
+	connection, err := connectionConfig(properties, kafkaOpts)
+	if err != nil {
+		return finalError{err}
+	}
+	connection.ClientID = cmp.Or(connection.ClientID, defaultClientID)
+	withoutTLS := false
+	if handshake := connection.Dialer.TLS; handshake != nil {
+		connection.Dialer.TLS = func(ctx context.Context, conn net.Conn, host string) (*tls.Conn, error) {
+			secured, err := handshake(ctx, conn, host)
+			_, plainText := errors.AsType[tls.RecordHeaderError](err)
+			withoutTLS = plainText || errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)
+			return secured, err
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
+	defer cancel()
+	conn, err := client.Dial(ctx, address, connection)
+	if withoutTLS {
+		return errNoTLS
+	}
+	if err == nil {
+		conn.Close()
+	}
+	return err
+}
