@@ -47,7 +47,9 @@ func TestOperatorsWeek(t *testing.T) {
 	w.findAndCopyRecords()
 	w.serveGroupsAndTokens()
 	w.measureAndMove()
+	w.reviewAndApplyPlans()
 	w.restartNodes()
+	w.rehearseARelease()
 	w.deleteOldData()
 	w.reportABug()
 }
@@ -154,6 +156,38 @@ func (w week) measureAndMove() {
 	}
 	w.typing("y\n").expect(0, "topic delete bulk", "(profile operator)")
 	w.expect(0, "cluster rebalance --yes")
+}
+
+func (w week) reviewAndApplyPlans() {
+	replicas := func() int { return len(decode[admin.Topic](w.shell, "topic describe archive").Partitions[0].Replicas) }
+	plan := w.newFile("plan.json")
+	w.expect(0, "topic alter archive -r 3 --save "+plan, "3 partition(s) change")
+	w.expect(1, "reassign apply --yes --profile support "+plan, "AUTHORIZATION_FAILED")
+	w.typing("y\n").expect(0, "reassign apply "+plan, "completed 3 reassignment(s)")
+	w.Await("three replicas", func() bool { return replicas() == 3 })
+	w.expect(0, "reassign apply --yes "+plan, "3 partition(s) of the file are in place")
+	w.expect(0, "reassign apply --revert --yes "+plan, "completed 3 reassignment(s)")
+	w.Await("two replicas", func() bool { return replicas() == 2 })
+	w.awaitNoThrottle("archive")
+}
+
+// rehearseARelease tries a new version of billing on a copy of its offsets, undoes a reset, and cleans up.
+func (w week) rehearseARelease() {
+	saved, undo := w.newFile("groups.json"), w.newFile("undo.json")
+	w.await(0, "group save-offsets billing packers --profile support -o "+saved, "6 offset(s) of 2 group(s)")
+	w.expect(0, "group reset-offsets trial-billing --from-group billing --yes", "orders 0 - 100\n")
+	w.expect(0, "group reset-offsets billing --to start --yes --save-undo "+undo)
+	w.expect(0, "group reset-offsets billing --yes --from-file "+undo, "orders 0 0 100\n")
+	w.expect(0, "group delete billing --yes")
+	w.expect(0, "group reset-offsets billing --yes --from-file "+saved, "the new group")
+	w.expect(0, "group describe *billing", "group billing\n", "group trial-billing\n", "lag 0\n")
+
+	w.expect(0, "topic create trial-in trial-out -r 3")
+	w.expect(0, "topic describe trial-*", "topic trial-in\n", "topic trial-out\n")
+	w.expect(1, "topic delete trial-* --yes --profile support", "TOPIC_AUTHORIZATION_FAILED")
+	w.typing("y\n").expect(0, "topic delete trial-*", "Delete these 2 topics", "(profile operator)")
+	w.expect(0, "group delete trial-* --glob --yes", "deleted group trial-billing\n")
+	w.awaitEverywhere(0, "topic list", "OFFLINE\narchive 3 2 0 0\norders 3 3 0 0\n")
 }
 
 func (w week) restartNodes() {
