@@ -134,17 +134,26 @@ func describeConfigs(ctx context.Context, from kmsg.Requestor, resources []Confi
 			}
 			entries := []ConfigEntry{}
 			for _, e := range described.Configs {
-				source := e.Source.String()
-				if e.Source == kmsg.ConfigSourceGroupConfig {
-					source = "DYNAMIC_GROUP_CONFIG" // kmsg has a name of its own
-				}
-				entries = append(entries, ConfigEntry{Name: e.Name, Value: e.Value, Source: source, Sensitive: e.IsSensitive})
+				entries = append(entries, entryOf(e))
 			}
 			slices.SortFunc(entries, func(a, b ConfigEntry) int { return strings.Compare(a.Name, b.Name) })
 			all[r] = entries
 		}
 	}
 	return all, nil
+}
+
+type describedConfig = kmsg.DescribeConfigsResponseResourceConfig
+
+func entryOf(e describedConfig) ConfigEntry {
+	return ConfigEntry{Name: e.Name, Value: e.Value, Source: sourceName(e.Source), Sensitive: e.IsSensitive}
+}
+
+func sourceName(source kmsg.ConfigSource) string {
+	if source == kmsg.ConfigSourceGroupConfig {
+		return "DYNAMIC_GROUP_CONFIG" // kmsg has a name of its own
+	}
+	return source.String()
 }
 
 // ConfigChanges maps configs to their new values. A nil value restores the default.
@@ -161,7 +170,7 @@ func (c *Client) ValidateConfigs(ctx context.Context, r ConfigResource, changes 
 }
 
 func (c *Client) changeConfigs(ctx context.Context, r ConfigResource, changes ConfigChanges, validateOnly bool) error {
-	return c.run(ctx, func(ctx context.Context) error {
+	return changes.Explain(r, c.run(ctx, func(ctx context.Context) error {
 		if err := c.checkBroker(ctx, r); err != nil {
 			return err
 		}
@@ -169,7 +178,7 @@ func (c *Client) changeConfigs(ctx context.Context, r ConfigResource, changes Co
 			return err
 		}
 		return c.alterConfigs(ctx, map[ConfigResource]ConfigChanges{r: changes}, validateOnly)
-	})
+	}))
 }
 
 // checkConfigNames refuses the misspelt names that brokers would accept without effect: any

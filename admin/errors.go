@@ -42,10 +42,22 @@ func refusal(code protocol.Error, message *string) error {
 	if said := strings.TrimSpace(text(message)); said != "" {
 		err = fmt.Errorf("%w: %s", code, termsafe.Line(said))
 	}
-	if step, ok := nextSteps[code]; ok {
+	if step := nextStep(code, text(message)); step != "" {
 		err = fmt.Errorf("%w (%s)", err, step)
 	}
 	return err
+}
+
+// nextStep tells the faults apart that have the code of an invalid name.
+func nextStep(code protocol.Error, message string) string {
+	switch {
+	case code != protocol.ErrInvalidTopicException:
+	case strings.Contains(message, "collides with"):
+		return "a dot and an underscore are the same in the names of metrics, so choose a name that differs in more than that"
+	case strings.Contains(message, "internal topic"):
+		return ""
+	}
+	return nextSteps[code]
 }
 
 // convert turns an error code of franz-go's into a refusal, and returns other errors as they are.

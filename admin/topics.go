@@ -136,17 +136,22 @@ type NewTopic struct {
 	Configs           map[string]string `json:"configs,omitempty"`
 }
 
+func (t NewTopic) configChanges() ConfigChanges {
+	changes := make(ConfigChanges)
+	for key, value := range t.Configs {
+		changes[key] = &value
+	}
+	return changes
+}
+
 // CreateTopic creates a topic, and returns it with the defaults filled in. They stay -1 if
 // the principal lacks DescribeConfigs.
 func (c *Client) CreateTopic(ctx context.Context, t NewTopic) (NewTopic, error) {
 	return call(ctx, c, func(ctx context.Context) (NewTopic, error) {
-		configs := make(map[string]*string)
-		for key, value := range t.Configs {
-			configs[key] = &value
-		}
+		configs := t.configChanges()
 		resp, err := c.adm.CreateTopic(ctx, cmp.Or(t.Partitions, -1), cmp.Or(t.ReplicationFactor, -1), configs, t.Name)
 		if err != nil {
-			return t, about("topic", t.Name, convert(err, resp.ErrMessage))
+			return t, configs.Explain(TopicResource(t.Name), about("topic", t.Name, convert(err, resp.ErrMessage)))
 		}
 		t.Partitions, t.ReplicationFactor = resp.NumPartitions, resp.ReplicationFactor
 		c.awaitPartitions(ctx, t.Name, max(t.Partitions, 1))

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/klamm/klamm/internal/base/grammar"
 )
 
 // removedKeys were keys of earlier Kafka releases. The value is the successor,
@@ -89,35 +91,5 @@ func explainUnknown(name string) string {
 
 // nearestKey returns the known key that is a few edits from name, if any.
 func nearestKey(name string) string {
-	name = strings.NewReplacer("_", ".", "-", ".").Replace(strings.ToLower(name))
-	name = strings.TrimPrefix(name, "kafka.")
-	nearest, least := "", min(3, len(name)/3)+1
-	for key := range staticIndex {
-		if len(key) > len(name)+least || len(name) > len(key)+least {
-			continue
-		}
-		if d := editDistance(name, key); d < least || d == least && key < nearest {
-			nearest, least = key, d
-		}
-	}
-	return nearest
-}
-
-// editDistance is the Levenshtein distance in bytes.
-func editDistance(a, b string) int {
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		diagonal := row[0]
-		row[0] = i + 1
-		for j := range len(b) {
-			if a[i] != b[j] {
-				diagonal++
-			}
-			diagonal, row[j+1] = row[j+1], min(diagonal, row[j]+1, row[j+1]+1)
-		}
-	}
-	return row[len(b)]
+	return grammar.NearestKey(name, maps.Keys(staticIndex))
 }

@@ -63,12 +63,21 @@ func newACLListCommand() *cobra.Command {
 	var flags clusterFlags
 	var filter admin.ACLFilter
 	cmd := &cobra.Command{
-		Use:   "list [RESOURCE]",
+		Use:   "list [PRINCIPAL] [RESOURCE]",
 		Short: "List ACLs",
-		Long:  "List all ACLs, or those that apply to a resource. These include the rules that match the\nresource by a prefix or by *.\n\n" + aclResources,
-		Example: `  klamm acl list --principal User:alice
+		Long: `List all ACLs, those that name a principal, or those that apply to a resource. The latter
+include the rules that match the resource by a prefix or by *.
+
+` + aclResources + `
+User:alice is the principal. The resource of that user's tokens is user:User:alice.`,
+		Example: `  klamm acl list User:alice
   klamm acl list topic:orders`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if len(args) > 0 && filter.Principal == "" {
+				if principal, ok := asUser(args[0]); ok {
+					filter.Principal, args = principal, args[1:]
+				}
+			}
 			if len(args) > 1 {
 				return wrongArgs(cmd)
 			}
@@ -81,12 +90,42 @@ func newACLListCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return query(cmd, &flags, func(c *admin.Client, ctx context.Context) ([]admin.ACL, error) { return c.ACLs(ctx, filter) }, printACLs)
+			return query(cmd, &flags, func(c *admin.Client, ctx context.Context) ([]admin.ACL, error) {
+				acls, err := c.ACLs(ctx, filter)
+				if err == nil && filter.Principal != "" {
+					explainPrincipal(ctx, cmd, c, filter, len(acls))
+				}
+				return acls, err
+			}, printACLs)
 		},
 	}
 	flags.register(cmd)
 	cmd.Flags().StringVar(&filter.Principal, "principal", "", "list only the rules that name this principal")
 	return cmd
+}
+
+// asUser reads User:alice or users/alice as a principal. A resource of the type user has a whole
+// principal or * as its name, so only User:* can be either, and is the principal.
+func asUser(text string) (principal string, ok bool) {
+	name := grammar.Name(text, "user")
+	if name == text || strings.HasPrefix(name, "User:") || name == "*" && text != "User:*" {
+		return "", false
+	}
+	return "User:" + name, true
+}
+
+// explainPrincipal says what the rules that name a principal leave out, and why there may be none.
+func explainPrincipal(ctx context.Context, cmd *cobra.Command, c *admin.Client, filter admin.ACLFilter, found int) {
+	principal := filter.Principal
+	if meant, ok := asUser(principal); ok && meant != principal && found == 0 {
+		warnf(cmd, "no rule names %q; the type of a principal is compared exactly, so write %q", principal, meant)
+	}
+	if filter.Principal = "User:*"; !strings.HasPrefix(principal, "User:") || principal == filter.Principal {
+		return
+	}
+	if general, _ := c.ACLs(ctx, filter); len(general) > 0 { // the first list has succeeded, and this is only advice
+		warnf(cmd, "%d rule(s) for User:* apply to %s too; klamm acl list 'User:*' shows them", len(general), principal)
+	}
 }
 
 func printACLs(w io.Writer, acls []admin.ACL) error {

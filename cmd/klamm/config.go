@@ -1,10 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 	"strings"
 
@@ -60,7 +60,8 @@ func newConfigDescribeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "describe RESOURCE [KEY...]",
 		Short: "Show the configs of a topic, group or broker",
-		Long:  "Show the given configs, or those that differ from the defaults.\n\n" + configResources,
+		Long: "Show the given configs, or those that differ from the defaults. SOURCE says where a value is set:\n" +
+			"on the topic, group or broker, for all-brokers, in server.properties, or by default.\n\n" + configResources,
 		Example: `  klamm config describe topics/orders --all
   klamm config describe brokers/1 log.retention.ms`,
 		ValidArgsFunction: first(flags.completeConfigResources),
@@ -74,7 +75,7 @@ func newConfigDescribeCommand() *cobra.Command {
 				entries, err := c.Configs(ctx, resource)
 				for _, key := range keys {
 					if err == nil && !slices.ContainsFunc(entries, func(e admin.ConfigEntry) bool { return e.Name == key }) {
-						err = fmt.Errorf("%s has no config %q; --all lists its configs", resource, key)
+						err = admin.ConfigChanges{key: nil}.Explain(resource, fmt.Errorf("%s has no config %q; --all lists its configs", resource, key))
 					}
 				}
 				return slices.DeleteFunc(entries, func(e admin.ConfigEntry) bool {
@@ -91,9 +92,28 @@ func newConfigDescribeCommand() *cobra.Command {
 func printConfigs(w io.Writer, entries []admin.ConfigEntry) error {
 	table := newTable(w, "CONFIG", "SOURCE", "VALUE")
 	for _, e := range entries {
-		table.row(e.Name, e.Source, configValue(e))
+		table.row(e.Name, sourceWord(e.Source), configValue(e))
 	}
 	return table.Flush()
+}
+
+// sourceWord is one word, so that the columns of a table can be counted. The JSON has Kafka's names.
+func sourceWord(source string) string {
+	switch source {
+	case "DYNAMIC_TOPIC_CONFIG":
+		return "topic"
+	case "DYNAMIC_GROUP_CONFIG":
+		return "group"
+	case "DYNAMIC_BROKER_CONFIG", "DYNAMIC_BROKER_LOGGER_CONFIG":
+		return "broker"
+	case "DYNAMIC_DEFAULT_BROKER_CONFIG":
+		return "all-brokers"
+	case "STATIC_BROKER_CONFIG":
+		return "server.properties"
+	case "DEFAULT_CONFIG":
+		return "default"
+	}
+	return source
 }
 
 func configValue(e admin.ConfigEntry) string {
@@ -103,7 +123,7 @@ func configValue(e admin.ConfigEntry) string {
 	case e.Value == nil:
 		return ""
 	}
-	return *e.Value
+	return grammar.WithUnit(e.Name, *e.Value)
 }
 
 func newConfigSetCommand() *cobra.Command {
@@ -113,8 +133,8 @@ func newConfigSetCommand() *cobra.Command {
 		Long: `Set dynamic configs. If the cluster refuses one of them, it sets none. The resource's other
 configs stay as they are. Durations and sizes may have a unit, as in 7d or 1GiB.
 
-The command does not ask for confirmation. With --dry-run, the cluster only validates the
-change, and the command prints the present and the new values.
+The command prints the old and the new values, and warns of one that is almost certainly a
+mistake. It does not ask for confirmation. With --dry-run, the cluster only validates the change.
 
 ` + configResources,
 		Example: `  klamm config set topics/orders retention.ms=1d cleanup.policy=compact,delete
@@ -143,16 +163,15 @@ func alterConfigsCommand(cmd *cobra.Command, parse func([]string) (admin.ConfigC
 		if err != nil {
 			return err
 		}
-		if flags.dryRun {
-			return query(cmd, &flags, func(c *admin.Client, ctx context.Context) ([]plannedConfig, error) {
-				return planConfigs(ctx, c, resource, changes)
-			}, printPlannedConfigs)
-		}
 		return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
-			if err := c.AlterConfigs(ctx, resource, changes); err != nil {
+			if flags.dryRun {
+				return previewConfigs(ctx, cmd, &flags, c, resource, changes)
+			}
+			made, err := alterConfigs(ctx, cmd, c, resource, changes)
+			if err != nil {
 				return err
 			}
-			return flags.report(cmd, "altered", "configs of", resource.String())
+			return flags.reportChanges(cmd, "altered", "configs of", resource.String(), made)
 		})
 	}
 	flags.register(cmd)
@@ -160,42 +179,73 @@ func alterConfigsCommand(cmd *cobra.Command, parse func([]string) (admin.ConfigC
 	return cmd
 }
 
-// plannedConfig is a config with its present value, and the change that a dry run has validated.
-type plannedConfig struct {
-	admin.ConfigEntry
-	NewValue *string `json:"newValue"` // nil if unset or sensitive
-	Unset    bool    `json:"unset"`
+func previewConfigs(ctx context.Context, cmd *cobra.Command, flags *clusterFlags, c *admin.Client, resource admin.ConfigResource, changes admin.ConfigChanges) error {
+	if err := c.ValidateConfigs(ctx, resource, changes); err != nil {
+		return err
+	}
+	compared, err := c.CompareConfigs(ctx, resource, changes)
+	if err != nil {
+		return err
+	}
+	warnOfAll(cmd, c.ConfigWarnings(ctx, resource, changes))
+	return show(cmd, flags, compared, func(w io.Writer, compared []admin.ConfigChange) error {
+		table := newTable(w, "CONFIG", "VALUE", "NEW VALUE")
+		for _, c := range compared {
+			text := configChange(resource, c)
+			table.row(text.name, text.old, text.new)
+		}
+		return table.Flush()
+	})
 }
 
-func planConfigs(ctx context.Context, c *admin.Client, resource admin.ConfigResource, changes admin.ConfigChanges) (plan []plannedConfig, _ error) {
-	if err := c.ValidateConfigs(ctx, resource, changes); err != nil {
+// alterConfigs makes changes, warns of likely mistakes, and returns the old and the new values.
+func alterConfigs(ctx context.Context, cmd *cobra.Command, c *admin.Client, resource admin.ConfigResource, changes admin.ConfigChanges) (made []change, _ error) {
+	compared, unreadable := c.CompareConfigs(ctx, resource, changes)
+	if unreadable != nil && !isRefusal(unreadable) {
+		return nil, unreadable
+	}
+	if err := c.AlterConfigs(ctx, resource, changes); err != nil {
 		return nil, err
 	}
-	entries, err := c.Configs(ctx, resource)
-	for _, name := range slices.Sorted(maps.Keys(changes)) {
-		key, known := config.DynamicKey(name)
-		p := plannedConfig{ConfigEntry: admin.ConfigEntry{Name: name, Sensitive: !known || key.Type == config.Password}, Unset: changes[name] == nil}
-		if i := slices.IndexFunc(entries, func(e admin.ConfigEntry) bool { return e.Name == name }); i >= 0 {
-			p.ConfigEntry = entries[i]
+	warnOfAll(cmd, c.ConfigWarnings(ctx, resource, changes))
+	for _, c := range compared {
+		text := configChange(resource, c)
+		switch {
+		case unreadable != nil:
+			text.old = unknownValue
+		case c.Unset && c.Source != resource.OwnSource():
+			warnf(cmd, "%s was not set on %s, so unsetting it changes nothing", c.Name, resource)
+		case c.Sensitive && text.old == text.new:
+			text.new = "(hidden, replaced)"
 		}
-		if !p.Sensitive {
-			p.NewValue = changes[name]
-		}
-		plan = append(plan, p)
+		made = append(made, text)
 	}
-	return plan, err
+	return made, nil
 }
 
-func printPlannedConfigs(w io.Writer, plan []plannedConfig) error {
-	table := newTable(w, "CONFIG", "VALUE", "NEW VALUE")
-	for _, p := range plan {
-		next := configValue(admin.ConfigEntry{Value: p.NewValue, Sensitive: p.Sensitive})
-		if p.Unset {
-			next = "(default)"
+// configChange says where a value comes from if that is not the resource, because config unset
+// then undoes the change.
+func configChange(resource admin.ConfigResource, c admin.ConfigChange) change {
+	inherited := func(e admin.ConfigEntry) string {
+		value := cmp.Or(configValue(e), `""`)
+		switch {
+		case e.Source == "" || e.Value == nil && (e.IsDefault() || !e.Sensitive):
+			return notSet
+		case e.Source == resource.OwnSource():
+			return value
+		case e.IsDefault():
+			return value + " by default"
 		}
-		table.row(p.Name, configValue(p.ConfigEntry), next)
+		return value + " from " + sourceWord(e.Source)
 	}
-	return table.Flush()
+	text := change{name: c.Name, old: inherited(c.ConfigEntry), new: "(default)"}
+	switch {
+	case !c.Unset:
+		text.new = cmp.Or(configValue(admin.ConfigEntry{Name: c.Name, Value: c.NewValue, Sensitive: c.Sensitive}), `""`)
+	case c.Fallback != nil:
+		text.new = inherited(*c.Fallback)
+	}
+	return text
 }
 
 // parseAssignments reads KEY=VALUE words. Durations and sizes may have units.

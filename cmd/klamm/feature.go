@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/metadata/feature"
 )
 
@@ -89,16 +90,22 @@ func updateFeaturesCommand(cmd *cobra.Command, how func() admin.UpgradeType) *co
 			return err
 		}
 		return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
-			if err := c.UpdateFeatures(ctx, levels, how(), true); err != nil {
+			features, err := c.Features(ctx)
+			if err != nil {
 				return err
 			}
-			if proceed, err := preview(cmd, &flags, levels, printLevels, "Set these levels? It may not be possible to undo that."); !proceed {
+			if err := c.UpdateFeatures(ctx, levels, how(), true); err != nil {
+				return explainFeatures(err, features, levels)
+			}
+			changes := levelChanges(features, levels)
+			print := func(w io.Writer, _ map[string]int16) error { return printLevels(w, changes) }
+			if proceed, err := preview(cmd, &flags, levels, print, "Set these levels? It may not be possible to undo that."); !proceed {
 				return err
 			}
 			if err := c.UpdateFeatures(ctx, levels, how(), false); err != nil {
 				return err
 			}
-			return flags.report(cmd, "set", "features", strings.Join(args, " "))
+			return flags.reportChanges(cmd, "set", "features", strings.Join(args, " "), changes)
 		})
 	}
 	flags.register(cmd)
@@ -122,10 +129,40 @@ func parseLevels(args []string) (map[string]int16, error) {
 	return levels, err
 }
 
-func printLevels(w io.Writer, levels map[string]int16) error {
-	table := newTable(w, "FEATURE", "NEW LEVEL")
+func levelChanges(features []admin.Feature, levels map[string]int16) (changes []change) {
 	for _, name := range slices.Sorted(maps.Keys(levels)) {
-		table.row(name, levelName(name, levels[name]))
+		text := change{name, unknownValue, levelName(name, levels[name])}
+		if i := slices.IndexFunc(features, func(f admin.Feature) bool { return f.Name == name }); i >= 0 {
+			text.old = levelName(name, features[i].Level)
+		}
+		changes = append(changes, text)
+	}
+	return changes
+}
+
+// explainFeatures adds to a refusal which of the names are no features.
+func explainFeatures(err error, features []admin.Feature, levels map[string]int16) error {
+	var names []string
+	for _, f := range features {
+		names = append(names, f.Name)
+	}
+	for _, name := range slices.Sorted(maps.Keys(levels)) {
+		if slices.Contains(names, name) {
+			continue
+		}
+		advice := "klamm feature list shows the features"
+		if meant := grammar.NearestKey(name, slices.Values(names)); meant != "" {
+			advice = "did you mean " + meant + "?"
+		}
+		err = fmt.Errorf("%w; %q is not a feature; %s", err, name, advice)
+	}
+	return err
+}
+
+func printLevels(w io.Writer, changes []change) error {
+	table := newTable(w, "FEATURE", "LEVEL", "NEW LEVEL")
+	for _, c := range changes {
+		table.row(c.name, c.old, c.new)
 	}
 	return table.Flush()
 }

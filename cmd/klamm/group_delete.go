@@ -106,7 +106,7 @@ func (f *groupDeleteFlags) deleteGroups(ctx context.Context, cmd *cobra.Command,
 			err = fmt.Errorf("%w; with --yes, a pattern needs --glob", err)
 		}
 		errs = append(errs, f.excuse(cmd, protocol.ErrGroupIDNotFound, err)...)
-		if _, refused := errors.AsType[protocol.Error](err); !refused {
+		if !isRefusal(err) {
 			break
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/internal/base/grammar"
 )
 
 const quotaLimits = `Users and client IDs, alone or together, have the limits producer_byte_rate,
@@ -46,10 +47,14 @@ func printQuotas(w io.Writer, quotas []admin.Quota) error {
 	table := newTable(w, "ENTITY", "LIMIT", "VALUE")
 	for _, q := range quotas {
 		for _, key := range slices.Sorted(maps.Keys(q.Limits)) {
-			table.row(q.Entity, key, strconv.FormatFloat(q.Limits[key], 'f', -1, 64))
+			table.row(q.Entity, key, quotaValue(key, q.Limits[key]))
 		}
 	}
 	return table.Flush()
+}
+
+func quotaValue(key string, value float64) string {
+	return grammar.WithUnit(key, strconv.FormatFloat(value, 'f', -1, 64))
 }
 
 func newQuotaSetCommand() *cobra.Command {
@@ -70,6 +75,9 @@ func newQuotaSetCommand() *cobra.Command {
 				value = float64(rate)
 			}
 			if changes[key] = &value; err != nil || math.IsNaN(value) || math.IsInf(value, 0) {
+				if advice := admin.AdviseOnLimit(nil, key); advice != "" {
+					return nil, usagef("%s", advice)
+				}
 				return nil, usagef("%s=%s: expected a number, which for a byte rate may have a unit such as MB or MiB", key, text)
 			}
 		}
@@ -122,10 +130,11 @@ func alterQuotaCommand(cmd *cobra.Command, parse func([]string) (admin.QuotaChan
 			return err
 		}
 		return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
-			if err := c.AlterQuota(ctx, entity, changes); err != nil {
+			made, err := alterQuota(ctx, cmd, c, entity, changes)
+			if err != nil {
 				return err
 			}
-			return flags.report(cmd, "altered", "quota of", entity.String())
+			return flags.reportChanges(cmd, "altered", "quota of", entity.String(), made)
 		})
 	}
 	flags.register(cmd)
@@ -134,4 +143,32 @@ func alterQuotaCommand(cmd *cobra.Command, parse func([]string) (admin.QuotaChan
 	}
 	cmd.Flags().StringSliceVar(&defaults, "default", nil, "apply the limits to every user, client-id or ip that has no limit of its own")
 	return cmd
+}
+
+// alterQuota makes changes, warns of likely mistakes, and returns the old and the new values.
+func alterQuota(ctx context.Context, cmd *cobra.Command, c *admin.Client, entity admin.QuotaEntity, changes admin.QuotaChanges) (made []change, _ error) {
+	limits, unreadable := c.QuotaOf(ctx, entity)
+	if unreadable != nil && !isRefusal(unreadable) {
+		return nil, unreadable
+	}
+	if err := c.AlterQuota(ctx, entity, changes); err != nil {
+		return nil, err
+	}
+	warnOfAll(cmd, changes.Warnings())
+	for _, key := range slices.Sorted(maps.Keys(changes)) {
+		text := change{key, notSet, notSet}
+		switch old, wasSet := limits[key]; {
+		case unreadable != nil:
+			text.old = unknownValue
+		case wasSet:
+			text.old = quotaValue(key, old)
+		case changes[key] == nil:
+			warnf(cmd, "%s had no %s of its own, so unsetting it changes nothing; klamm quota list shows the quotas", entity, key)
+		}
+		if changes[key] != nil {
+			text.new = quotaValue(key, *changes[key])
+		}
+		made = append(made, text)
+	}
+	return made, nil
 }

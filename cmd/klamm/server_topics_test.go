@@ -11,7 +11,7 @@ func TestTopicsOfTheFlagAndTheVariableExistAtTheGreeting(t *testing.T) {
 	t.Setenv("KAFKA_CREATE_TOPICS_SEPARATOR", ";")
 	n := startDev(t, t.TempDir(), "--create-topic", "refunds:2", "--create-topic", "plain")
 	n.expect(t, 0, "cluster health --json", `"topics": 4`, `"partitions": 7`)
-	n.expect(t, 0, "config describe prices", "cleanup.policy DYNAMIC_TOPIC_CONFIG compact")
+	n.expect(t, 0, "config describe prices", "cleanup.policy topic compact")
 
 	code, out, errs := klamm("config", "check", serverProperties(t, t.TempDir()))
 	if code != 0 || strings.Contains(out+errs, "CREATE_TOPICS") {

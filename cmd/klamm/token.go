@@ -139,10 +139,14 @@ is its ID, not its HMAC. The principal must be the token's owner, its requester 
 			if err := checkPeriod(cmd, "for", period); err != nil {
 				return err
 			}
-			return query(cmd, &flags, func(c *admin.Client, ctx context.Context) (admin.Token, error) {
+			var before admin.Token
+			return query(cmd, &flags, func(c *admin.Client, ctx context.Context) (_ admin.Token, err error) {
+				if before, err = c.Token(ctx, tokenID(args[0])); err != nil {
+					return before, err
+				}
 				return c.RenewToken(ctx, tokenID(args[0]), period)
 			}, func(w io.Writer, t admin.Token) error {
-				_, err := fmt.Fprintf(w, "renewed token %s until %s\n", t.ID, t.Expires.Format(time.RFC3339))
+				_, err := fmt.Fprintf(w, "renewed token %s until %s, instead of %s\n", t.ID, t.Expires.Format(time.RFC3339), before.Expires.Format(time.RFC3339))
 				return err
 			})
 		},

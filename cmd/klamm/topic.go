@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 
 	"github.com/spf13/cobra"
 
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/internal/base/grammar"
+	"github.com/klamm/klamm/internal/base/termsafe"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -47,6 +49,10 @@ The JSON is an object for one name, and an array for several.`,
 				if len(created) == 0 {
 					return failed
 				}
+				// All of the new topics have the same configs.
+				if i := slices.IndexFunc(created, func(t createdTopic) bool { return !t.Existed }); i >= 0 {
+					warnOfAll(cmd, c.NewTopicWarnings(ctx, created[i].NewTopic))
+				}
 				return errors.Join(showSeveral(cmd, &flags, created, len(args), printCreated), failed)
 			})
 		},
@@ -80,7 +86,7 @@ func createTopics(ctx context.Context, c *admin.Client, template admin.NewTopic,
 		failed = errors.Join(failed, err)
 		if err == nil {
 			results = append(results, createdTopic{t, existed})
-		} else if _, refused := errors.AsType[protocol.Error](err); !refused {
+		} else if !isRefusal(err) {
 			break
 		}
 	}
@@ -95,6 +101,9 @@ func printCreated(w io.Writer, topics []createdTopic) error {
 		}
 		if _, err := fmt.Fprintf(w, "%s: partitions %s, replication factor %s\n", what, known(int64(t.Partitions)), known(int64(t.ReplicationFactor))); err != nil {
 			return err
+		}
+		for _, key := range slices.Sorted(maps.Keys(t.Configs)) {
+			fmt.Fprintln(w, " ", termsafe.Line(key+"="+grammar.WithUnit(key, t.Configs[key])))
 		}
 	}
 	return nil

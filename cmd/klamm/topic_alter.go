@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -56,21 +57,25 @@ out of sync are removed first.
 					}
 					return flags.execute(ctx, cmd, c, plan)
 				}
+				var made []change
 				if grow {
-					if grow, err = approveGrowth(ctx, cmd, &flags.clusterFlags, c, topic, partitions); err != nil {
+					if made, err = approveGrowth(ctx, cmd, &flags.clusterFlags, c, topic, partitions); err != nil {
 						return err
 					}
 				}
 				if len(changes) > 0 {
-					err = c.AlterConfigs(ctx, admin.TopicResource(topic), changes)
+					configs, err := alterConfigs(ctx, cmd, c, admin.TopicResource(topic), changes)
+					if err != nil {
+						return err
+					}
+					made = append(made, configs...)
 				}
-				if grow && err == nil {
-					err = c.SetPartitionCount(ctx, topic, partitions)
+				if grow && made[0].old != made[0].new {
+					if err := c.SetPartitionCount(ctx, topic, partitions); err != nil {
+						return errors.Join(printChanges(cmd.ErrOrStderr(), made[1:]), err) // the configs have changed
+					}
 				}
-				if err != nil {
-					return err
-				}
-				return flags.report(cmd, "altered", "topic", topic)
+				return flags.reportChanges(cmd, "altered", "topic", topic, made)
 			})
 		},
 	}
@@ -82,14 +87,16 @@ out of sync are removed first.
 	return cmd
 }
 
-// approveGrowth reports whether the topic needs more partitions, and then asks for approval.
-func approveGrowth(ctx context.Context, cmd *cobra.Command, flags *clusterFlags, c *admin.Client, topic string, partitions int32) (bool, error) {
+// approveGrowth returns the change of a topic's partitions, and asks for approval if there will be more.
+func approveGrowth(ctx context.Context, cmd *cobra.Command, flags *clusterFlags, c *admin.Client, topic string, partitions int32) ([]change, error) {
 	t, err := c.Topic(ctx, topic)
-	if err != nil || int(partitions) == len(t.Partitions) {
-		return false, err
+	switch {
+	case err != nil:
+		return nil, err
+	case int(partitions) < len(t.Partitions):
+		return nil, fmt.Errorf("topic %q has %d partitions, and none can be removed; create a new topic instead", t.Name, len(t.Partitions))
+	case int(partitions) > len(t.Partitions):
+		err = flags.approve(cmd, "Grow %s from %d to %d partitions? Most keys will go to another partition.", t.Name, len(t.Partitions), partitions)
 	}
-	if int(partitions) < len(t.Partitions) {
-		return false, fmt.Errorf("topic %q has %d partitions, and none can be removed; create a new topic instead", t.Name, len(t.Partitions))
-	}
-	return true, flags.approve(cmd, "Grow %s from %d to %d partitions? Most keys will go to another partition.", t.Name, len(t.Partitions), partitions)
+	return []change{{"partitions", fmt.Sprint(len(t.Partitions)), fmt.Sprint(partitions)}}, err
 }

@@ -73,7 +73,7 @@ func withoutUnit(key, value string) string {
 		if d, err := grammar.Duration(value); err == nil && d >= 0 && d%time.Millisecond == 0 {
 			return strconv.FormatInt(d.Milliseconds(), 10)
 		}
-	case strings.HasSuffix(key, ".bytes"), strings.HasSuffix(key, ".bytes.per.second"), strings.HasSuffix(key, ".throttled.rate"):
+	case grammar.IsSizeKey(key), grammar.IsRateKey(key):
 		if _, notPlain := strconv.ParseFloat(value, 64); notPlain != nil {
 			if n, err := grammar.Size(value); err == nil {
 				return strconv.FormatInt(n, 10)

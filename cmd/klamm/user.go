@@ -62,13 +62,14 @@ each mechanism. USER is the exact name with which the client logs in, without Us
 			warnOfUserPrefix(cmd, credential.User)
 			return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
 				password, err := readPassword(cmd)
-				if err == nil {
-					err = c.SetPassword(ctx, credential, password)
-				}
 				if err != nil {
 					return err
 				}
-				return flags.report(cmd, "set", strings.ToUpper(credential.Mechanism)+" password of", credential.User)
+				made, err := setPassword(ctx, cmd, c, credential, password)
+				if err != nil {
+					return err
+				}
+				return flags.reportChanges(cmd, "set", strings.ToUpper(credential.Mechanism)+" password of", credential.User, []change{made})
 			})
 		},
 	}
@@ -76,6 +77,30 @@ each mechanism. USER is the exact name with which the client logs in, without Us
 	cmd.Flags().StringVar(&credential.Mechanism, "mechanism", "SCRAM-SHA-512", "SCRAM-SHA-256 or SCRAM-SHA-512")
 	cmd.Flags().Int32Var(&credential.Iterations, "iterations", 4096, "number of times that the password is hashed, from 4096 to 16384")
 	return cmd
+}
+
+// setPassword returns whether the credential is new, and warns of another that keeps the old password.
+func setPassword(ctx context.Context, cmd *cobra.Command, c *admin.Client, credential admin.Credential, password string) (change, error) {
+	made := change{"password", notSet, fmt.Sprintf("new, with %d iterations", credential.Iterations)}
+	existing, err := c.Credentials(ctx)
+	if isRefusal(err) {
+		made.old = unknownValue
+	} else if err != nil {
+		return made, err
+	}
+	if err := c.SetPassword(ctx, credential, password); err != nil {
+		return made, err
+	}
+	for _, old := range existing {
+		switch {
+		case old.User != credential.User:
+		case strings.EqualFold(old.Mechanism, credential.Mechanism):
+			made.old = fmt.Sprintf("old, with %d iterations", old.Iterations)
+		default:
+			warnf(cmd, "user %q also has a %s password, which stays valid; change or delete it with --mechanism %[2]s", old.User, old.Mechanism)
+		}
+	}
+	return made, nil
 }
 
 // warnOfUserPrefix is for a name that is stored as it is written. Removing the prefix would let a

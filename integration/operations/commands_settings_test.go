@@ -17,25 +17,78 @@ func TestConfigs(t *testing.T) {
 	s := startNode(t)
 	s.expect(0, "topic create t")
 	s.expect(0, "config set brokers log.retention.ms=7200000")
-	s.await(0, "config describe topics/t", "retention.ms DYNAMIC_DEFAULT_BROKER_CONFIG 7200000\n")
+	s.await(0, "config describe topics/t", "retention.ms all-brokers 7200000 (2h)\n")
 	s.expect(0, "config set topic:t retention.ms=3600000 cleanup.policy=compact,delete")
-	s.await(0, "config describe topics/t retention.ms cleanup.policy", "DYNAMIC_TOPIC_CONFIG compact,delete\nretention.ms DYNAMIC_TOPIC_CONFIG 3600000\n")
-	s.expect(0, "config set t retention.ms=7d --dry-run", "retention.ms 3600000 604800000\n")
-	s.expect(0, "config unset t retention.ms --dry-run", "retention.ms 3600000 (default)\n")
+	s.await(0, "config describe topics/t retention.ms cleanup.policy", "topic compact,delete\nretention.ms topic 3600000 (1h)\n")
+	s.expect(0, "config set t retention.ms=7d --dry-run", "retention.ms 3600000 (1h) 604800000 (7d)\n")
+	s.expect(0, "config unset t retention.ms --dry-run", "retention.ms 3600000 (1h) 7200000 (2h) from all-brokers\n")
 	s.expect(1, "config set t retention.ms=soon --dry-run", "INVALID_CONFIG")
 	s.expect(0, "config unset topics/t cleanup.policy")
-	s.await(0, "config describe topics/t --all", "cleanup.policy DEFAULT_CONFIG delete\n", "retention.ms DYNAMIC_TOPIC_CONFIG 3600000\n")
+	s.await(0, "config describe topics/t --all", "cleanup.policy default delete\n", "retention.ms topic 3600000 (1h)\n")
 	s.expect(0, "config set brokers/1 log.cleaner.backoff.ms=5000")
-	s.await(0, "config describe brokers/1", "log.cleaner.backoff.ms DYNAMIC_BROKER_CONFIG 5000\n", "node.id STATIC_BROKER_CONFIG 1\n")
+	s.await(0, "config describe brokers/1", "log.cleaner.backoff.ms broker 5000 (5s)\n", "node.id server.properties 1\n")
+	s.expect(0, "config describe brokers/1 node.id --json", `"value": "1"`, `"source": "STATIC_BROKER_CONFIG"`)
 	s.expect(0, "config describe brokers/1 ssl.key.password", "(hidden)")
 	s.expect(0, "config set groups/g consumer.session.timeout.ms=50000")
-	s.await(0, "config describe groups/g", "consumer.session.timeout.ms DYNAMIC_GROUP_CONFIG 50000\n")
+	s.await(0, "config describe groups/g", "consumer.session.timeout.ms group 50000 (50s)\n")
 
 	s.expect(1, "config set topics/t retention.ms=soon", "topics/t: INVALID_CONFIG", "soon")
 	s.expect(1, "config describe topics/t retention", `has no config "retention"`)
 	s.expect(1, "config unset topics/t retention", `has no config "retention"`)
 	s.expect(1, "config set brokers/1 log.retention.mss=1", `has no config "log.retention.mss"`)
 	s.expect(1, "config describe brokers/7", "broker 7 is not running")
+}
+
+func TestChangesPrintTheOldAndTheNewValue(t *testing.T) {
+	harness.NotInProduction(t, "cluster without quotas")
+	s := startNode(t)
+	s.expect(0, "topic create t -c segment.bytes=1GiB", "segment.bytes=1073741824 (1.0 GiB)\n")
+	s.expect(0, "config set t retention.ms=7", "retention.ms 604800000 (7d) by default -> 7 (7ms)\n", "warning: retention.ms is 7 (7ms)")
+	s.await(0, "topic describe t", "retention.ms=7 (7ms)\n")
+	s.expect(0, "topic alter t -p 2 --unset retention.ms --yes", "partitions 1 -> 2\n", "retention.ms 7 (7ms) -> 604800000 (7d) by default\n")
+	s.expect(0, "config unset t cleanup.policy", "delete by default, as before", "cleanup.policy was not set on topics/t")
+	s.prints("config set t flush.ms=1h --json", "{\n  \"altered\": \"topics/t\"\n}\n")
+	s.expect(0, "config set brokers log.retention.ms=30d", "log.retention.ms (not set) -> 2592000000 (30d)\n")
+	if r := s.run("config set brokers/1 listener.name.other.ssl.keystore.password=sesame"); r.code != 0 || r.has("sesame") || !r.has("(not set) -> (hidden)") {
+		t.Errorf("a password is set: %+v", r)
+	}
+
+	s.expect(0, "quota set users/alice producer_byte_rate=10", "(not set) -> 10 (10 B/s)\n", "warning: producer_byte_rate is 10 bytes per second")
+	s.await(0, "quota list", "alice")
+	s.expect(0, "quota set users/alice producer_byte_rate=1MiB", "10 (10 B/s) -> 1048576 (1.0 MiB/s)\n")
+	s.expect(0, "quota unset user=<default> producer_byte_rate", "had no producer_byte_rate of its own")
+}
+
+func TestTopicThatCannotLoseAReplicaGetsAWarning(t *testing.T) {
+	s := startRacks(t, "aaa")
+	s.expect(0, "topic create odd -r 2 -c min.insync.replicas=3", "warning: min.insync.replicas is 3", "fail while any replica is down")
+	s.expect(0, "topic create pair -r 2")
+	s.expect(0, "topic create t -r 3")
+	s.expect(0, "config set t min.insync.replicas=5 --dry-run", "warning: min.insync.replicas is 5")
+	s.expect(0, "topic alter t -c min.insync.replicas=3", "warning: the replication factor is 3")
+	s.expect(0, "config set brokers min.insync.replicas=3 --dry-run", "3 broker(s) are running")
+	s.expect(0, "config set brokers min.insync.replicas=2", `1 topic(s), such as "pair"`)
+	s.awaitEverywhere(0, "config describe pair", "min.insync.replicas all-brokers 2")
+	s.expect(0, "topic create heir -r 2", "warning: the replication factor is 2")
+	for _, line := range []string{"topic create fine -r 3 -c retention.ms=1d", "config set t min.insync.replicas=2"} {
+		if r := s.run(line); r.code != 0 || r.stderr != "" {
+			t.Errorf("%s: %+v", line, r)
+		}
+	}
+}
+
+func TestRefusalsNameTheRealFault(t *testing.T) {
+	s := startNode(t)
+	if r := s.run("topic create a.b a_b"); r.code != 1 || !r.has("collides with", "a dot and an underscore") || r.has("249") {
+		t.Errorf("a collision: %+v", r)
+	}
+	s.expect(1, "config set a.b retention.hours=5", "did you mean retention.ms=5h?")
+	s.expect(1, "topic create t -c retention.days=7", "did you mean retention.ms=7d?")
+	s.expect(1, "config describe a.b retention", "did you mean retention.ms?")
+	s.expect(1, "config set brokers log.retention.hours=72", "use log.retention.ms=3d")
+	s.expect(2, "quota set users/alice producer_rate=1MiB", `"producer_rate" is not a limit; did you mean producer_byte_rate?`)
+	s.expect(1, "quota set users/alice consumer_rate=1000", "did you mean consumer_byte_rate?")
+	s.expect(1, "quota set ip=192.0.2.1 producer_byte_rate=1MiB", "has only the limit connection_creation_rate")
 }
 
 func TestOverriddenStaticKeyIsReported(t *testing.T) {
@@ -59,7 +112,7 @@ func TestQuotas(t *testing.T) {
 	s.expect(0, "quota set --user CN=a,O=b producer_byte_rate=10MiB request_percentage=12.5")
 	s.expect(0, "quota set --user alice --default client-id consumer_byte_rate=5000")
 	s.expect(0, "quota set --ip 192.0.2.1 connection_creation_rate=3")
-	s.await(0, "quota list", `ip="192.0.2.1" connection_creation_rate 3`, `user="CN=a,O=b" producer_byte_rate 10485760`,
+	s.await(0, "quota list", `ip="192.0.2.1" connection_creation_rate 3`, `user="CN=a,O=b" producer_byte_rate 10485760 (10.0 MiB/s)`,
 		"request_percentage 12.5", `user="alice" client-id=<default> consumer_byte_rate 5000`)
 	s.expect(0, "quota unset --user CN=a,O=b producer_byte_rate request_percentage")
 	s.Await("the quota to go", func() bool { return len(decode[[]admin.Quota](s, "quota list")) == 2 })
@@ -73,13 +126,14 @@ func TestFeatures(t *testing.T) {
 	n.Format("--release-version", "4.2")
 	n.Restart()
 	s := newShell(n.World())
-	s.expect(0, "feature upgrade metadata.version=4.3 --dry-run", "(4.3-IV0)")
+	s.expect(0, "feature upgrade metadata.version=4.3 --dry-run", "29 (4.2-IV1) 30 (4.3-IV0)")
 	s.expect(1, "feature upgrade metadata.version=4.3", "nothing was changed")
 	s.expect(0, "feature list", "metadata.version 29 (4.2-IV1)")
 	s.expect(0, "feature upgrade metadata.version=4.3 --yes --bootstrap-controller "+n.Controller)
-	s.expect(0, "feature downgrade group.version=0 --yes")
+	s.expect(0, "feature downgrade group.version=0 --yes", "group.version 1 -> 0\n")
 	s.await(0, "feature list", "group.version 0 0 1\n", "metadata.version 30 (4.3-IV0)")
 	s.expect(1, "feature upgrade metadata.version=4.0 --yes", "INVALID_UPDATE_VERSION", "downgrade")
+	s.expect(1, "feature upgrade group.verison=1 --yes", "did you mean group.version?")
 	s.expect(1, "feature upgrade speed.version=1 --yes", "speed.version")
 }
 
@@ -94,8 +148,11 @@ func TestUsersAndACLs(t *testing.T) {
 	s.expect(1, "topic list -b "+n.Controller, "is a controller listener")
 
 	s.expect(1, "user set carol", "the password is empty")
-	s.typing("open sesame\r\n").expect(0, "user set carol")
+	s.typing("open sesame\r\n").expect(0, "user set carol", "password (not set) -> new")
 	s.await(0, "user list", "carol SCRAM-SHA-512 4096\n")
+	s.typing("open sesame\n").expect(0, "user set carol", "password old, with 4096 iterations -> new")
+	s.typing("other\n").expect(0, "user set carol --mechanism SCRAM-SHA-256", "also has a SCRAM-SHA-512 password, which stays valid")
+	s.await(0, "user list", "carol SCRAM-SHA-256 4096\n")
 	s.expect(0, "topic create shop.orders")
 	carol.await(1, "topic describe shop.orders", "TOPIC_AUTHORIZATION_FAILED", "klamm acl explain")
 	for _, line := range []string{"user list", "acl list", "quota list", "cluster rebalance --yes", "config describe brokers/1"} {
@@ -125,6 +182,14 @@ func TestUsersAndACLs(t *testing.T) {
 	s.expect(0, "acl delete users/carol --all --yes", "deleted 2 rule(s)")
 	s.await(1, "acl delete User:carol --all --dry-run", "no rule names")
 	s.await(0, "acl list --principal users/dave", "bill*")
+	s.expect(0, "acl add User:* describe topic:public")
+	s.expect(0, "acl add User:erin create-tokens user:User:dave")
+	s.await(0, "acl list user:User:dave", "NAME\nALLOW User:erin ")
+	for _, principal := range []string{"User:dave", "users/dave", "user:dave"} {
+		s.expect(0, "acl list "+principal, "NAME\nALLOW User:dave * READ GROUP LITERAL bill*\n", "1 rule(s) for User:* apply to User:dave too")
+	}
+	s.expect(0, "acl list User:* topic:public", "ALLOW User:* ")
+	s.expect(0, "acl list --principal user:dave", `write "User:dave"`)
 
 	s.typing("other\n").expect(0, "user set User:carol", "omit the prefix")
 	s.await(0, "user delete User:carol --dry-run", "User:carol SCRAM")

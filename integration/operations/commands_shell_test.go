@@ -92,6 +92,14 @@ func (s shell) await(code int, line string, parts ...string) string {
 	return r.stdout
 }
 
+// awaitEverywhere waits until each broker has applied a change.
+func (s shell) awaitEverywhere(code int, line string, parts ...string) {
+	s.T.Helper()
+	for _, address := range s.Bootstrap() {
+		s.await(code, line+" -b "+address, parts...)
+	}
+}
+
 // prints runs a command that must succeed with exactly this output.
 func (s shell) prints(line, want string) {
 	s.T.Helper()

@@ -34,7 +34,7 @@ func TestTopicLifecycle(t *testing.T) {
 		t.Errorf("after refused changes the topic is %+v", topic)
 	}
 	s.typing("y\n").expect(0, "topic alter orders -p 4 -c segment.ms=60000 --unset retention.ms", "altered topic orders")
-	s.await(0, "topic describe orders", "config cleanup.policy=compact,delete\nconfig segment.ms=60000\n", "\n3 1 0 1 1 - 0 0 0 B\n")
+	s.await(0, "topic describe orders", "config cleanup.policy=compact,delete\nconfig segment.ms=60000 (1m)\n", "\n3 1 0 1 1 - 0 0 0 B\n")
 
 	s.typing("n\n").expect(1, "topic delete orders", "with 4 partition(s)", "nothing was changed")
 	s.expect(0, "topic delete orders --yes", "deleted topic orders")

@@ -58,14 +58,6 @@ func (w week) saveProfile(name, file string) {
 	w.expect(0, "profile set "+name+" --from "+file+" bootstrap.servers="+strings.Join(w.Bootstrap(), ","))
 }
 
-// awaitEverywhere waits until each broker has applied a change.
-func (w week) awaitEverywhere(code int, line string, parts ...string) {
-	w.T.Helper()
-	for _, address := range w.Bootstrap() {
-		w.await(code, line+" -b "+address, parts...)
-	}
-}
-
 func (w week) admitUsers() {
 	for _, user := range []string{"admin", "operator", "shop", "support"} {
 		w.saveProfile(user, w.security.CommandConfig(user, harness.Password(user)))

@@ -1,0 +1,84 @@
+package grammar
+
+import (
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// timeUnits are the ends of the keys whose values are durations, with their units in milliseconds.
+var timeUnits = []struct {
+	suffix string
+	ms     int64
+}{{".ms", 1}, {".seconds", 1000}, {".minutes", 60_000}, {".hours", 3_600_000}, {".days", 86_400_000}}
+
+// CutTimeUnit splits a key such as log.retention.hours into log.retention and the milliseconds of
+// its unit. These are 0 for another key.
+func CutTimeUnit(key string) (stem string, ms int64) {
+	for _, unit := range timeUnits {
+		if stem, ok := strings.CutSuffix(key, unit.suffix); ok {
+			return stem, unit.ms
+		}
+	}
+	return key, 0
+}
+
+func hasSuffix(key string, suffixes ...string) bool {
+	return slices.ContainsFunc(suffixes, func(suffix string) bool { return strings.HasSuffix(key, suffix) })
+}
+
+// IsRateKey reports whether the value of a config or a quota is in bytes per second.
+func IsRateKey(key string) bool {
+	return hasSuffix(key, ".bytes.per.second", ".throttled.rate", "_byte_rate")
+}
+
+// IsSizeKey reports whether the value of a config is in bytes.
+func IsSizeKey(key string) bool { return hasSuffix(key, ".bytes", ".buffer.size") }
+
+// FormatMs formats a positive number of milliseconds exactly, as in 7d or 1h30m.
+func FormatMs(ms int64) (text string) {
+	for i, name := range slices.Backward([]string{"ms", "s", "m", "h", "d"}) {
+		if count := ms / timeUnits[i].ms; count > 0 {
+			text, ms = text+strconv.FormatInt(count, 10)+name, ms%timeUnits[i].ms
+		}
+	}
+	return text
+}
+
+// WithUnit adds its meaning to the value of a config or a quota, as in 604800000 (7d). It returns
+// any other value as it is.
+func WithUnit(key, value string) string {
+	if meaning := meaningOf(key, value); meaning != "" {
+		return value + " (" + meaning + ")"
+	}
+	return value
+}
+
+func meaningOf(key, value string) string {
+	n, err := strconv.ParseFloat(value, 64)
+	stem, unitMs := CutTimeUnit(key)
+	limit := unitMs > 0 || IsSizeKey(key) || IsRateKey(key) || strings.HasSuffix(key, ".messages")
+	retention := strings.HasSuffix(strings.TrimSuffix(stem, ".bytes"), "retention")
+	switch {
+	case err != nil || math.IsNaN(n):
+	case limit && n >= math.MaxInt64, retention && n == -1:
+		return "unlimited"
+	case retention && n == -2 && strings.Contains(key, "local."):
+		return "as " + strings.Replace(key, "local.", "", 1)
+	case n <= 0:
+	case unitMs > 0 && n*float64(unitMs) < 1<<53: // a float has every whole number below that
+		return FormatMs(int64(n) * unitMs)
+	case IsSizeKey(key):
+		return FormatSize(int64(n))
+	case IsRateKey(key):
+		return FormatSize(int64(n)) + "/s"
+	case key == "request_percentage":
+		return "% of one thread"
+	case key == "controller_mutation_rate":
+		return "partitions/s"
+	case key == "connection_creation_rate":
+		return "connections/s"
+	}
+	return ""
+}
