@@ -94,7 +94,8 @@ func TestLongNamesAndADeadNodeInChromium(t *testing.T) {
 	t.Parallel()
 	s, c := startBusyConsole(t)
 	b := s.browse()
-	s.shows("/", http.StatusOK, "Total lag at least", "% on broker", "Backup age", longTopic, "Latest changes When Kind Change Cause")
+	s.shows("/", http.StatusOK, "Total lag at least", "% on broker", "Backup age", longTopic)
+	s.awaitText("/", "Latest changes Timeline When Kind Change Cause")
 	if harness.Soaking() {
 		b.open(s.url + "/")
 		b.checkLayout("healthy")
