@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/klamm/klamm/cmd/internal/nodedirs"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
 	"github.com/klamm/klamm/storage/vfs"
@@ -20,7 +21,7 @@ func (n *node) openDirs() (err error) {
 			n.Dirs = nil
 		}
 	}()
-	known := readDirList(n.Config.Dirs.All())
+	known := nodedirs.ReadList(n.Config.Dirs.All())
 	for _, path := range n.Config.Dirs.All() {
 		dir, err := n.openDir(path, known)
 		if err != nil {
@@ -43,7 +44,7 @@ func (n *node) openDirs() (err error) {
 
 // openDir opens one directory. One that is unusable is taken offline, as in Kafka, unless it
 // holds the metadata log. One that is unformatted or locked is a mistake, and stops the start.
-func (n *node) openDir(path string, known dirList) (*storage.Dir, error) {
+func (n *node) openDir(path string, known nodedirs.List) (*storage.Dir, error) {
 	dir, err := storage.OpenDir(vfs.OS(), path, time.Now())
 	if err == nil || path == n.Config.Dirs.Metadata || errors.Is(err, storage.ErrNotFormatted) || errors.Is(err, vfs.ErrLocked) {
 		return dir, err
@@ -51,7 +52,7 @@ func (n *node) openDir(path string, known dirList) (*storage.Dir, error) {
 	n.Log.Error().Err(err).Str("path", path).Msg("log directory is unusable; its replicas are offline until it is repaired and the node restarts")
 	meta := n.Dirs[0].MetaProperties()
 	meta.DirectoryID = protocol.NewUUID()
-	if i := slices.IndexFunc(known, func(d knownDir) bool { return d.Path == absolute(path) }); i >= 0 {
+	if i := slices.IndexFunc(known, func(d nodedirs.Dir) bool { return d.Path == nodedirs.Absolute(path) }); i >= 0 {
 		meta.DirectoryID = known[i].ID
 	}
 	return storage.OfflineDir(vfs.OS(), path, meta, err), nil

@@ -12,6 +12,7 @@ import (
 
 	"github.com/klamm/klamm/broker"
 	"github.com/klamm/klamm/broker/role"
+	"github.com/klamm/klamm/cmd/internal/nodedirs"
 	"github.com/klamm/klamm/cmd/node/internal/quorum"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/host"
@@ -30,7 +31,7 @@ type node struct {
 	ballast *storage.Ballast
 
 	// missing are directories that the node had, and that are gone without a replacement.
-	missing dirList
+	missing nodedirs.List
 	// unlisted is set if a broker starts without a list of its directories.
 	unlisted bool
 

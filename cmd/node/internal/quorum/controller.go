@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/auth"
+	"github.com/klamm/klamm/cmd/internal/nodedirs"
 	"github.com/klamm/klamm/controller"
 	"github.com/klamm/klamm/controller/decide"
 	"github.com/klamm/klamm/internal/host"
@@ -56,7 +57,7 @@ func openController(ctx context.Context, n *host.Node) (Member, error) {
 		return nil, err
 	}
 	// An earlier release joins without removing the founding mark, so the log must be empty too.
-	if FormattedToJoin(header.KRaft) && meta.Log.LEO() == 0 {
+	if nodedirs.FormattedToJoin(header.KRaft) && meta.Log.LEO() == 0 {
 		if err := raftlog.DiscardEmptyStore(meta.Dir); err != nil {
 			return nil, err
 		}
@@ -164,7 +165,7 @@ func (c *controllerRole) Controllers() []protocol.NodeID { return nil }
 func (c *controllerRole) Resign() { c.engine.Resign() }
 
 func (c *controllerRole) Obstacle() error {
-	if FormattedToJoin(c.voters.formatted) && c.Metadata.Replayer.Image().Offset() < 0 {
+	if nodedirs.FormattedToJoin(c.voters.formatted) && c.Metadata.Replayer.Image().Offset() < 0 {
 		return errNothingToJoin
 	}
 	return c.engine.Obstacle()
@@ -187,9 +188,6 @@ func (c *controllerRole) Close() error {
 	}
 	return nil
 }
-
-// FormattedToJoin reports whether a bootstrap checkpoint is that of --no-initial-controllers.
-func FormattedToJoin(q snapshot.Quorum) bool { return q.Version > 0 && q.Voters == nil }
 
 // prepareToJoin turns the empty directory of a static voter into one that joins the quorum at
 // its next start. The configuration can stay as it is, which a StatefulSet needs.
