@@ -16,6 +16,7 @@ import (
 	"github.com/klamm/klamm/internal/base/finding"
 	"github.com/klamm/klamm/internal/base/termsafe"
 	"github.com/klamm/klamm/internal/remote/objectstore/backend"
+	"github.com/klamm/klamm/internal/unsupported"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/inspect"
 	"github.com/klamm/klamm/protocol"
@@ -32,8 +33,11 @@ print the errors and warnings. It also loads the stores, keytabs and JAAS config
 with the dynamic settings in the node's metadata log, and fetches the OAuth signing keys.
 It warns of each key that a dynamic config in that log overrides.
 
-The command listens on no port, writes no file, and sends no request to remote storage.
-"klamm storage info" checks the log directories.
+It checks CLUSTER_ID, and that the directories belong to this node and leave out none of its
+data. Directories that are yet to be formatted or migrated get only a note.
+
+The command listens on no port, so it does not find one that is in use. It writes no file, and
+sends no request to remote storage. "klamm storage info" reads the logs in the directories.
 
 The exit code is 0 if the configuration is valid, and 2 if it is not.`,
 		Example: `  klamm config check server.properties`,
@@ -45,6 +49,9 @@ The exit code is 0 if the configuration is valid, and 2 if it is not.`,
 			cfg, err := flags.load(cmd)
 			if err == nil {
 				err = report.check(cmd.Context(), cfg)
+			}
+			if err == nil {
+				err = report.checkStart(cfg, flags.overrides)
 			}
 			if err == nil {
 				report.addIneffective(cfg)
@@ -118,6 +125,11 @@ func (r *configReport) addIneffective(cfg *config.Config) {
 	}
 	for _, w := range cfg.Overridden(img.Layers(cfg.Node.ID, nil)) {
 		r.Warnings = append(r.Warnings, w.Text)
+	}
+	for _, use := range unsupported.InMetadata(img, cfg) {
+		if use.Guard && cfg.Node.IsBroker { // no error, because the cluster may have removed it since this node ran
+			r.Warnings = append(r.Warnings, "the broker will not start while the metadata has this: "+use.String())
+		}
 	}
 }
 

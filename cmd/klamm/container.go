@@ -34,15 +34,11 @@ func checkClusterID(id, source string) error {
 	return nil
 }
 
-// formatFromEnvironment formats a new node with CLUSTER_ID, as Kafka's image does, and completes
-// a format that was interrupted. Unless klamm.format.empty.dirs is set, it does nothing once a
-// directory has been used, because an empty one beside it may be an unmounted disk. It skips a
-// controller that has only bootstrap servers, which must be told whether it starts a quorum or
-// joins one.
-func formatFromEnvironment(cfg *config.Config, log zerolog.Logger) error {
+// planFormat returns the options of formatFromEnvironment, or nil if it formats nothing.
+func planFormat(cfg *config.Config, log zerolog.Logger) (*offline.FormatOptions, error) {
 	id, variable := envClusterID()
 	if id == "" {
-		return nil
+		return nil, nil
 	}
 	interrupted, used, empty := false, false, 0
 	for i, dir := range cfg.Dirs.All() {
@@ -54,7 +50,7 @@ func formatFromEnvironment(cfg *config.Config, log zerolog.Logger) error {
 		own := state.Kind == offline.DirFormatted && state.Meta.ClusterID == id && state.Meta.NodeID == cfg.Node.ID
 		switch {
 		case err != nil:
-			return nil // the start reports a directory that it cannot use
+			return nil, nil // the start reports a directory that it cannot use
 		case state.Kind == offline.DirEmpty:
 			empty++
 		case own && state.Unused && (i == 0 || interrupted): // a format writes the metadata log's directory first
@@ -62,18 +58,31 @@ func formatFromEnvironment(cfg *config.Config, log zerolog.Logger) error {
 		case own && cfg.Value("klamm.format.empty.dirs").Bool:
 			used = true
 		default:
-			return nil
+			return nil, nil
 		}
 	}
 	managed := cfg.Node.IsController && len(cfg.Quorum.Controllers) > 0
 	if empty == 0 || cfg.Node.IsController && !managed && len(cfg.Quorum.Voters) == 0 {
-		return nil
+		return nil, nil
 	}
 	if err := checkClusterID(id, variable); err != nil {
+		return nil, err
+	}
+	return &offline.FormatOptions{ClusterID: id, IgnoreFormatted: interrupted || used, NoInitialControllers: managed && used, Unattended: true}, nil
+}
+
+// formatFromEnvironment formats a new node with CLUSTER_ID, as Kafka's image does, and completes
+// a format that was interrupted. Unless klamm.format.empty.dirs is set, it does nothing once a
+// directory has been used, because an empty one beside it may be an unmounted disk. It skips a
+// controller that has only bootstrap servers, which must be told whether it starts a quorum or
+// joins one.
+func formatFromEnvironment(cfg *config.Config, log zerolog.Logger) error {
+	opts, err := planFormat(cfg, log)
+	if opts == nil {
 		return err
 	}
-	opts := offline.FormatOptions{ClusterID: id, IgnoreFormatted: interrupted || used, NoInitialControllers: managed && used, Unattended: true}
-	dirs, err := offline.Format(cfg, opts)
+	id, variable := envClusterID()
+	dirs, err := offline.Format(cfg, *opts)
 	for _, dir := range dirs {
 		log.Info().Str("dir", dir.Path).Str("variable", variable).Str("cluster_id", id).Msg("formatted an empty directory")
 	}
