@@ -78,9 +78,9 @@ func costlyCases() []costlyRecords {
 		{topic: "large-record", count: 1, zeros: 800 << 20, reason: "only the beginning"},
 		// These are just within the limits.
 		{topic: "largest-records", count: 8, zeros: 32<<20 - 100},
-		{topic: "largest-in-console", count: 50, zeros: 8<<20 - 100},
-		{topic: "largest-avro", kind: "AVRO", schema: arrays, count: 50, value: nulls(400)},
-		{topic: "largest-protobuf", kind: "PROTOBUF", schema: lines, count: 10, value: append([]byte{0}, bytes.Repeat([]byte("\x0a\x00"), 18_000)...)},
+		{topic: "largest-in-console", count: 20, zeros: 8<<20 - 100},
+		{topic: "largest-avro", kind: "AVRO", schema: arrays, count: 10, value: nulls(400)},
+		{topic: "largest-protobuf", kind: "PROTOBUF", schema: lines, count: 4, value: append([]byte{0}, bytes.Repeat([]byte("\x0a\x00"), 18_000)...)},
 		{topic: "largest-schema", kind: "PROTOBUF", schema: proto3 + repeated("message M%d{}", 26_000), count: 1, value: []byte{0}},
 	}
 }

@@ -146,6 +146,8 @@ func appendFloat(out []byte, f float64, bits int) []byte {
 		return append(out, `"Infinity"`...)
 	case math.IsInf(f, -1):
 		return append(out, `"-Infinity"`...)
+	case math.Abs(f) >= 1 && math.Abs(f) < 1e21: // a search for 1250000 must find it
+		return strconv.AppendFloat(out, f, 'f', -1, bits)
 	}
 	return strconv.AppendFloat(out, f, 'g', -1, bits)
 }

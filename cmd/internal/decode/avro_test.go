@@ -45,6 +45,7 @@ var (
 		{`"bytes"`, "\x06a\n\xff", `"a\n\u00ff"`},
 		{`{"type":"map","values":{"type":"array","items":"boolean"}}`, "\x02\x02k\x04\x01\x00\x00\x00", `{"k":[true,false]}`},
 		{`["float","double"]`, "\x02\x18\x2d\x44\x54\xfb\x21\x09\x40", `3.141592653589793`},
+		{`"float"`, "\x80\x96\x98\x49", `1250000`},
 		{`["null","float"]`, "\x02\x00\x00\x80\xff", `"-Infinity"`},
 		{`[` + price + `,"string"]`, "\x02\x0812.5", `"12.5"`},
 		{`[` + recordOf("A", `{"name":"a","type":"int"},{"name":"b","type":"int","default":0}`) + `,` + recordOf("B", `{"name":"a","type":"int"}`) + `]`, "\x02\x02", `{"a":1}`},

@@ -38,6 +38,8 @@ func start(t testing.TB) (*Decoder, recorded, *httptest.Server) {
 			w.WriteHeader(http.StatusUnauthorized)
 		case r.Registry[req.URL.Path] != nil:
 			w.Write(r.Registry[req.URL.Path])
+		case req.URL.Path == "/schemas/ids/200", req.URL.Path == "/schemas/ids/201":
+			http.Error(w, `{"error_code": 0, "message": "Illegal character"}`, http.StatusBadRequest)
 		case strings.HasPrefix(req.URL.Path, "/s"):
 			http.Error(w, `{"error_code": 40403}`, http.StatusNotFound)
 		default:
@@ -104,6 +106,16 @@ func TestRegistryThatCannotBeUsedIsAnError(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "a:b") {
 			t.Errorf("got %v, want %q and no password", err, want)
 		}
+	}
+}
+
+func TestSchemaThatTheRegistryCannotParseIsReadByItsSubject(t *testing.T) {
+	d, recorded, _ := start(t)
+	recorded.Registry["/schemas/ids/200/versions"] = json.RawMessage(`[{"subject": "s", "version": 2}]`)
+	recorded.Registry["/subjects/s/versions/2"] = json.RawMessage(`{"schema": "\"int\""}`)
+	r := admin.Record{Key: []byte("\x00\x00\x00\x00\xc8\x02"), Value: []byte("\x00\x00\x00\x00\xc9\x02")}
+	if err := d.Decode(t.Context(), &r); err != nil || string(r.DecodedKey) != "1" || !strings.Contains(r.DecodeError, "201: the registry refuses to return it: Illegal") {
+		t.Errorf("got %s, %q, %v", r.DecodedKey, r.DecodeError, err)
 	}
 }
 

@@ -153,12 +153,30 @@ func (r *registry) schema(ctx context.Context, id schemaID) (*schema, error) {
 	return s, nil
 }
 
+// byID goes by a subject if the registry refuses the ID. Apicurio Registry stores Avro schemas that
+// Java cannot parse, and parses them only for this request.
+func (r *registry) byID(ctx context.Context, id int) (sr.Schema, error) {
+	s, err := r.client.SchemaByID(ctx, id)
+	refusal, ok := errors.AsType[*sr.ResponseError](err)
+	if !ok || !json.Valid(refusal.Raw) || refusal.StatusCode != http.StatusBadRequest && refusal.StatusCode != http.StatusUnprocessableEntity {
+		return s, err
+	}
+	versions, err := r.client.SchemaVersionsByID(ctx, id)
+	if _, refused := errors.AsType[*sr.ResponseError](err); refused || err == nil && len(versions) == 0 {
+		return s, unusableError{fmt.Errorf("the registry refuses to return it: %s", refusal.Message)}
+	} else if err != nil {
+		return s, err
+	}
+	found, err := r.client.SchemaByVersion(ctx, versions[0].Subject, versions[0].Version)
+	return found.Schema, err
+}
+
 func (r *registry) load(ctx context.Context, id schemaID) (s *schema, err error) {
 	var found sr.SubjectSchema
 	if id.guid != "" {
 		found, err = r.client.SchemaByGUID(ctx, id.guid)
 	} else {
-		found.Schema, err = r.client.SchemaByID(ctx, id.id)
+		found.Schema, err = r.byID(ctx, id.id)
 	}
 	if err != nil {
 		return nil, classify(err)
