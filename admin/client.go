@@ -48,8 +48,8 @@ type Config struct {
 	// OnDelay, if set, is called at most once, with the reason why an operation is still waiting.
 	OnDelay func(reason error)
 	// ReadLimit, if set, bounds the memory for reading records, whatever a topic holds. A record that
-	// decompresses to more bytes arrives with Record.Truncated, and at most two calls of Read and
-	// Search run at a time.
+	// decompresses to more bytes arrives with Record.Truncated, and a Search stops when it has found
+	// twice as many.
 	ReadLimit int
 }
 
@@ -59,8 +59,6 @@ type Client struct {
 	connection client.Config
 	kgo        *kgo.Client // nil if the client was given controllers
 	adm        *kadm.Client
-
-	reads chan struct{} // a token for each Read and Search, if Config.ReadLimit is set
 
 	reached  atomic.Bool // a bootstrap address has served a request
 	notified atomic.Bool
@@ -86,7 +84,7 @@ func New(cfg Config) (*Client, error) {
 	}
 	connection.ClientID = cmp.Or(connection.ClientID, defaultClientID)
 	connection.MaxFrame = maxResponseBytes
-	c := &Client{cfg: cfg, connection: connection, reads: make(chan struct{}, maxLimitedReads)}
+	c := &Client{cfg: cfg, connection: connection}
 	if len(cfg.Servers) == 0 {
 		return c, nil
 	}

@@ -23,11 +23,6 @@ func (c *Client) Read(ctx context.Context, s Selection, handle func([]Record) er
 	if err != nil {
 		return err
 	}
-	leave, err := c.enterRead(ctx)
-	if err != nil {
-		return err
-	}
-	defer leave()
 	// The next fetch runs while handle has the records of the last.
 	fetching, stop := context.WithCancel(ctx)
 	batches := make(chan []*kgo.Record)
@@ -48,22 +43,6 @@ func (c *Client) Read(ctx context.Context, s Selection, handle func([]Record) er
 		}
 	}
 	return fetchErr
-}
-
-// maxLimitedReads lets one slow read go on beside the others.
-const maxLimitedReads = 2
-
-// enterRead waits for the turn of a Read or a Search.
-func (c *Client) enterRead(ctx context.Context) (leave func(), _ error) {
-	if c.cfg.ReadLimit == 0 {
-		return func() {}, nil
-	}
-	select {
-	case c.reads <- struct{}{}:
-		return func() { <-c.reads }, nil
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
 }
 
 // reader fetches without a kgo consumer, which does not reveal its position. A log can end

@@ -98,11 +98,6 @@ func (c *Client) Search(ctx context.Context, search Search) (*SearchResult, erro
 	if err != nil {
 		return nil, err
 	}
-	leave, err := c.enterRead(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer leave()
 	s := &searching{maxHeld: cmp.Or(2*int64(c.cfg.ReadLimit), math.MaxInt64), Search: search, deadline: time.Now().Add(search.MaxTime)}
 	partitions := make([]*backwards, len(spans))
 	ends := make(map[int32]int64, len(spans))

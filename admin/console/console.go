@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	g "maragu.dev/gomponents"
 
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/metadata/inspect"
@@ -29,6 +30,9 @@ var assets embed.FS
 
 // maxRequests limits the pages that are being built at once. Further requests wait.
 const maxRequests = 8
+
+// maxReaders limits those of them that read records, since each can hold about 50 MiB.
+const maxReaders = 2
 
 // Config is what a console is made from.
 type Config struct {
@@ -55,10 +59,11 @@ type Config struct {
 
 // Console serves the pages.
 type Console struct {
-	cfg   Config
-	slots chan struct{} // one for each request in progress, up to maxRequests
-	lags  lagHistory
-	rates atomic.Pointer[rates]
+	cfg     Config
+	slots   chan struct{} // one for each request in progress, up to maxRequests
+	readers chan struct{} // one for each of them that reads records, up to maxReaders
+	lags    lagHistory
+	rates   atomic.Pointer[rates]
 
 	token     string // in every form, and unknown to other sites
 	proposals proposals
@@ -72,7 +77,7 @@ func New(cfg Config) *Console {
 	cfg.MetadataLog = cmp.Or(cfg.MetadataLog, cfg.Cluster)
 	cfg.SampleInterval = cmp.Or(cfg.SampleInterval, DefaultSampleInterval)
 	c := &Console{
-		cfg: cfg, slots: make(chan struct{}, maxRequests), token: rand.Text(),
+		cfg: cfg, slots: make(chan struct{}, maxRequests), readers: make(chan struct{}, maxReaders), token: rand.Text(),
 		following: make(chan struct{}, 1), follower: inspect.NewFollower(maxTimelineBytes),
 	}
 	c.rates.Store(&rates{})
@@ -109,10 +114,10 @@ func (c *Console) handler() http.Handler {
 		"/{$}":          {"Overview", c.overview},
 		"/topics":       {"Topics", c.topics},
 		"/topic":        {"Topics", c.topic},
-		"/records":      {"Topics", c.records},
-		"/search":       {"Topics", c.search},
-		"/record":       {"Topics", c.record},
-		"/download":     {"Topics", c.download},
+		"/records":      {"Topics", c.inTurn(c.records)},
+		"/search":       {"Topics", c.inTurn(c.search)},
+		"/record":       {"Topics", c.inTurn(c.record)},
+		"/download":     {"Topics", c.inTurn(c.download)},
 		"/brokers":      {"Brokers", c.brokers},
 		"/broker":       {"Brokers", c.broker},
 		"/acls":         {"ACLs", c.acls},
@@ -144,6 +149,19 @@ func (c *Console) handler() http.Handler {
 		mux.Handle(path, form)
 	}
 	return c.guard(mux, func(path string) bool { return c.cfg.AllowChanges && forms[path] != nil })
+}
+
+// inTurn makes a page wait until it may read records. Its content holds only what it shows of them.
+func (c *Console) inTurn(build func(context.Context, query) (g.Node, error)) func(context.Context, query) (g.Node, error) {
+	return func(ctx context.Context, q query) (g.Node, error) {
+		select {
+		case c.readers <- struct{}{}:
+			defer func() { <-c.readers }()
+			return build(ctx, q)
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
 }
 
 const contentSecurityPolicy = "default-src 'none'; style-src 'self'; img-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
