@@ -89,14 +89,15 @@ func (b *browser) checkLayout(name string) {
 	}
 }
 
-// The gate checks the layout of the pages with the most names, and the soak test that of all.
+// The gate checks what the pages say, and the soak test also their layout.
 func TestLongNamesAndADeadNodeInChromium(t *testing.T) {
 	t.Parallel()
 	s, c := startBusyConsole(t)
-	b := s.browse()
 	s.shows("/", http.StatusOK, "Total lag at least", "% on broker", "Backup age", longTopic)
 	s.awaitText("/", "Latest changes Timeline When Kind Change Cause")
+	var b *browser
 	if harness.Soaking() {
+		b = s.browse()
 		b.open(s.url + "/")
 		b.checkLayout("healthy")
 	}
@@ -116,7 +117,13 @@ func TestLongNamesAndADeadNodeInChromium(t *testing.T) {
 	manual, _, _ := strings.Cut(s.link(overview, "remove it"), "#")
 	s.shows(manual, http.StatusOK, "Remove a node")
 
-	for i, page := range [][2]string{
+	if harness.Soaking() {
+		b.checkAllPages()
+	}
+}
+
+func (b *browser) checkAllPages() {
+	for _, page := range [][2]string{
 		{"overview", "/"},
 		{"topics", "/topics"},
 		{"groups", "/groups"},
@@ -149,17 +156,13 @@ func TestLongNamesAndADeadNodeInChromium(t *testing.T) {
 		{"manual", "/manual?page=troubleshooting.md"},
 		{"missing", "/topic?name=" + longTopic + ".absent"},
 	} {
-		if i < 3 || harness.Soaking() {
-			b.open(s.url + page[1])
-			b.checkLayout(page[0])
-		}
+		b.open(b.url + page[1])
+		b.checkLayout(page[0])
 	}
 	b.checkRecordsUnfold()
-	if harness.Soaking() {
-		b.call("Emulation.setEmulatedMedia", params{"features": []params{{"name": "prefers-color-scheme", "value": "dark"}}}, new(struct{}))
-		b.checkLayout("records-dark")
-		b.checkForms()
-	}
+	b.call("Emulation.setEmulatedMedia", params{"features": []params{{"name": "prefers-color-scheme", "value": "dark"}}}, new(struct{}))
+	b.checkLayout("records-dark")
+	b.checkForms()
 }
 
 func (b *browser) checkRecordsUnfold() {
