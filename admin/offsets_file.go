@@ -158,7 +158,7 @@ func readOffsetsJSON(text string, into *offsetCollector) (err error) {
 	type document struct {
 		groupJSON
 		Version int         `json:"version"`
-		Time    time.Time   `json:"time"`
+		Time    string      `json:"time"`
 		Groups  []groupJSON `json:"groups"`
 	}
 	var file document
@@ -173,7 +173,7 @@ func readOffsetsJSON(text string, into *offsetCollector) (err error) {
 	if file.Version > 1 {
 		return fmt.Errorf("the file has version %d, and this release reads only version 1", file.Version)
 	}
-	into.saved.Time = file.Time
+	into.saved.Time, _ = time.Parse(time.RFC3339, file.Time) // it is only for the reader
 	for _, g := range append(file.Groups, file.groupJSON) {
 		for i, p := range g.Partitions {
 			if g.ID == "" || p.Partition == nil || p.Offset == nil {

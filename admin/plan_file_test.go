@@ -25,6 +25,7 @@ func TestMistakesInPlanFilesAreNamed(t *testing.T) {
 		"{}":                                                                 `has no "partitions"`,
 		`{"version":2,"partitions":[]}`:                                      "version 2",
 		`{"version":1,"topics":[{"topic":"t"}]}`:                             "--generate",
+		`{"version":"1","partitions":[]}`:                                    `line 1: "version" has a JSON string`,
 		`{"moves":[],"brokers":[]}`:                                          "--save FILE",
 		"Current partition replica assignment\n":                             "keep only the line",
 		in(valid + "," + valid):                                              "t-0 is listed twice",

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"reflect"
+	"strconv"
 	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
@@ -66,7 +67,7 @@ func DecodeJSON[T any](text string, strict bool) (value T, _ error) {
 	if mismatch, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		what := "the file"
 		if mismatch.Field != "" {
-			what = fmt.Sprintf("%q", mismatch.Field)
+			what = strconv.Quote(mismatch.Field[strings.LastIndexByte(mismatch.Field, '.')+1:]) // the path has the names of embedded types
 		}
 		return value, fmt.Errorf("line %d: %s has a JSON %s where %s is expected", lineAt(mismatch.Offset), what, mismatch.Value, jsonKind(mismatch.Type.Kind()))
 	}
