@@ -9,6 +9,7 @@ import (
 	g "maragu.dev/gomponents"
 
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/base/urlsecret"
 )
 
@@ -30,7 +31,7 @@ func configValue(e admin.ConfigEntry) g.Node {
 	if e.Value == nil {
 		return muted(choose(e.Sensitive, "hidden", "null"))
 	}
-	value := []byte(urlsecret.HideInConfig(e.Name, *e.Value))
+	value := []byte(grammar.WithUnit(e.Name, urlsecret.HideInConfig(e.Name, *e.Value)))
 	if len(value) == 0 {
 		return muted("empty")
 	}

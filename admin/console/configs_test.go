@@ -14,3 +14,11 @@ func TestConfigsShowNoSecretsOfURLs(t *testing.T) {
 		t.Errorf("the page has %s, with the error %v", &page, err)
 	}
 }
+
+func TestConfigsHaveTheirUnits(t *testing.T) {
+	var page strings.Builder
+	err := configValue(admin.ConfigEntry{Name: "retention.ms", Value: new("604800000")}).Render(&page)
+	if err != nil || !strings.Contains(wordsOf(page.String()), "604800000 (7d)") {
+		t.Errorf("the page has %s, with the error %v", &page, err)
+	}
+}
