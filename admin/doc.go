@@ -16,7 +16,8 @@
 // through with in connection.go.
 //
 // The package keeps no state about the cluster. An interrupted rebalance is resumed from the
-// reassignments that the cluster has in progress.
+// reassignments that the cluster has in progress. Plans and offsets can be saved in the formats
+// of Kafka's tools (plan_file.go, offsets_file.go), and are checked against the cluster when read back.
 //
 // Start reading at client.go, then topics.go.
 package admin
