@@ -43,12 +43,13 @@ func (c *Console) proposeTopic(ctx context.Context, q query) (*proposal, error) 
 	if t, err = c.cfg.Cluster.ValidateNewTopic(ctx, t); err != nil {
 		return nil, err
 	}
+	warnings := c.cfg.Cluster.NewTopicWarnings(ctx, t)
 	orDefault := func(n int32) string { return choose(n > 0, number(n), "The cluster's default") }
 	return &proposal{
 		question: "Create the topic " + t.Name + "?", verb: "Create the topic", cancel: "/topics",
 		details: func(query) g.Node {
-			return facts(fact("Name", named(t.Name)), fact("Partitions", orDefault(t.Partitions)),
-				fact("Replication factor", orDefault(int32(t.ReplicationFactor))), fact("Configs", assignmentChips(configs)))
+			return group(notice(warn, warnings), facts(fact("Name", named(t.Name)), fact("Partitions", orDefault(t.Partitions)),
+				fact("Replication factor", orDefault(int32(t.ReplicationFactor))), fact("Configs", assignmentChips(configs))))
 		},
 		apply: func(ctx context.Context) (string, g.Node, error) {
 			_, err := c.cfg.Cluster.CreateTopic(ctx, t)

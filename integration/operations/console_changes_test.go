@@ -56,6 +56,7 @@ func TestConsoleAppliesWhatWasConfirmed(t *testing.T) {
 	for fields, problem := range map[string]string{"name=a+b": "a name has up to", "name=a&replicas=3": "eplication factor", "name=a&configs=retention=1": "retention"} {
 		s.post("/new-topic", form, fields, http.StatusUnprocessableEntity, problem, "Review")
 	}
+	s.post("/new-topic", form, "name=brief&configs=retention.ms=7", http.StatusOK, "retention.ms is 7")
 	review := s.post("/new-topic", form, "name=prices&configs=cleanup.policy=compact", http.StatusOK, "Partitions 2 Replication factor 1 Configs cleanup.policy=compact")
 	s.shows("/topic?name=prices", http.StatusNotFound)
 	s.post("/confirm", review, "name=other", http.StatusOK, "Created the topic prices")
