@@ -145,7 +145,7 @@ func TestRollbackRestoresASecretOfTheRelease(t *testing.T) {
 	}
 	r := newRelease(t)
 	r.chart = wrapChart(t, "apiVersion: v1\nkind: Secret\nmetadata: {name: extra}\nstringData: {key: value}\n")
-	r.apply(`--set-json=klamm={"controllers": {"replicas": 1}, "rollout": {"settleSeconds": 0},
+	r.apply(`--set-json=klamm={"controllers": {"replicas": 1}, "rollout": {"settleSeconds": 0, "policy": "one-at-a-time"},
 		"extraEnv": [{"name": "UNUSED", "valueFrom": {"secretKeyRef": {"name": "extra", "key": "key"}}}]}`)
 	first := r.revision()
 	r.apply("klamm.controllers.resources.requests.cpu=20m")
@@ -162,7 +162,7 @@ func TestOldValuesStopARolloutThatHasAFinalizer(t *testing.T) {
 		t.Skip("the simulated sync deletes the Job before the check")
 	}
 	r := newRelease(t)
-	r.apply("controllers.replicas=1", noSettling)
+	r.apply("controllers.replicas=1", "rollout.policy=one-at-a-time", noSettling)
 	r.mustFail("klamm-rollout", "controllers.resources.requests.cpu=10000", "--timeout=30s")
 	finalize := func(list string) []string {
 		return r.Command("kubectl", "patch", "job", "klamm-rollout", "--type=merge", `--patch={"metadata": {"finalizers": `+list+`}}`)
@@ -171,13 +171,12 @@ func TestOldValuesStopARolloutThatHasAFinalizer(t *testing.T) {
 	generation := func() string {
 		return r.Kubectl("get", "statefulset", "klamm-controller", "-o", "jsonpath={.metadata.generation}")
 	}
-	before, result := generation(), make(chan error, 1)
-	go func() {
-		_, err := r.try()
-		result <- err
-	}()
-	r.await("the end of the check", func() bool { return generation() != before })
+	before := generation()
+	r.mustFail("post-upgrade hooks failed", "--timeout=2m") // Helm cannot replace the Job either
+	if generation() == before {
+		t.Fatal("the check has not let the old values through")
+	}
 	check.Output(t, "", finalize("null")...)
-	check.NoError(t, <-result)
+	r.apply()
 	r.awaitHealthy(1)
 }
