@@ -17,7 +17,8 @@ type Filter struct {
 	// Types are names such as PARTITION_CHANGE_RECORD or partition-change.
 	Types     []string
 	SkipNoOps bool
-	// Topic selects the records of a topic, its partitions and its configs.
+	// Topic selects the records of a topic, its partitions and its configs. It may instead list
+	// other objects, each followed by a line break, as Object.String prints them.
 	Topic string
 	// From and To are inclusive offsets of the log. With either, checkpoints are left out,
 	// because their records have no offsets in the log.
@@ -38,9 +39,10 @@ func (f *Filter) selectsAll() bool {
 // matcher applies a Filter to the records of all files, in order.
 type matcher struct {
 	Filter
-	names     *dumpNames
-	types     map[string]bool // the record types seen so far, and whether Types selects them
-	topicSeen bool
+	names   *dumpNames
+	types   map[string]bool // the record types seen so far, and whether Types selects them
+	objects []Object        // of Topic
+	seen    bool            // a record has created the topic, or has concerned one of the other objects
 }
 
 func newMatcher(f Filter, names *dumpNames) *matcher {
@@ -48,6 +50,16 @@ func newMatcher(f Filter, names *dumpNames) *matcher {
 	m.Types = nil
 	for _, name := range f.Types {
 		m.Types = append(m.Types, shortType(name))
+	}
+	if f.Topic != "" {
+		m.objects = []Object{{kind: "topic", tp: protocol.TopicPartition{Topic: f.Topic}}}
+	}
+	for line := range strings.Lines(f.Topic) {
+		line, complete := strings.CutSuffix(line, "\n")
+		kind, name, _ := strings.Cut(line, " ")
+		if o, err := ParseObject(kind, name); err == nil && complete {
+			m.objects = append(m.objects, o)
+		}
 	}
 	return m
 }
@@ -67,8 +79,9 @@ func typeName(e record.Entry) string {
 }
 
 func (m *matcher) matches(e record.Entry, inCheckpoint bool) bool {
-	if t, ok := e.Record.(*record.Topic); ok && t.Name == m.Topic {
-		m.topicSeen = true
+	concerned := slices.ContainsFunc(m.objects, func(o Object) bool { return m.concerns(e, o) })
+	if _, creates := e.Record.(*record.Topic); concerned && (creates || len(m.objects) > 1) {
+		m.seen = true
 	}
 	_, noOp := e.Record.(*record.NoOp)
 	switch {
@@ -81,7 +94,18 @@ func (m *matcher) matches(e record.Entry, inCheckpoint bool) bool {
 		!m.Until.IsZero() && e.TimestampMs > m.Until.UnixMilli():
 		return false
 	}
-	return m.Topic == "" || Object{kind: "topic", tp: protocol.TopicPartition{Topic: m.Topic}}.touchedBy(e.Record, m.names.topics.of)
+	return m.Topic == "" || concerned
+}
+
+func (m *matcher) concerns(e record.Entry, o Object) bool {
+	if _, voters := e.Control.(*record.Voters); voters {
+		return o.kind == "voters"
+	}
+	if r, removal := e.Record.(*record.RemoveAccessControlEntry); removal && o.kind == "user" {
+		acl := m.names.acls[r.ACLID]
+		return acl != nil && o.isPrincipal(acl.Principal)
+	}
+	return o.touchedBy(e.Record, m.names.topics.of)
 }
 
 func (m *matcher) selectsType(name string) bool {
@@ -102,7 +126,9 @@ func (m *matcher) unused() error {
 			errs = append(errs, fmt.Errorf("no record has the type %q; the types in these files are %s", wanted, strings.Join(seen, ", ")))
 		}
 	}
-	if m.Topic != "" && !m.topicSeen {
+	if len(m.objects) > 1 && !m.seen {
+		errs = append(errs, fmt.Errorf("no record concerns %s; check the name, and give the whole directory", strings.ReplaceAll(strings.TrimSpace(m.Topic), "\n", " or ")))
+	} else if m.Topic != "" && !m.seen {
 		errs = append(errs, fmt.Errorf("no record creates the topic %q; check the name, and give the whole directory so that its ID can be found", m.Topic))
 	}
 	return errors.Join(errs...)

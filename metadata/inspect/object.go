@@ -66,6 +66,7 @@ func ParseObject(kind, name string) (Object, error) {
 		if o.resource.Type == 0 || of == "" && o.resource.Type != metadata.ResourceBroker {
 			return o, fmt.Errorf("%q is not a config resource such as topics/orders, brokers/1, brokers or groups/billing", name)
 		}
+		o.name = strings.TrimSuffix(resourceTypes(o.resource.Type)+"/"+o.resource.Name, "/")
 		o.directory = "/configs/" + resourceTypes(o.resource.Type) + "/" + nodeName(orDefault(o.resource.Name))
 	case "acl", "user", "feature", "quota", "token", "controller", "voters":
 	default:

@@ -19,8 +19,8 @@ import (
 // Source is a metadata log with its checkpoints, in files or on a running node. An error
 // that matches fs.ErrNotExist means that the node has removed something since Extent.
 //
-// A source may also have the method WantsPartitionsOf(topic string) bool. ReadImage, ReadHistory and
-// ReadExplanation then skip the partitions of the other topics, which saves most of the memory.
+// A source may also have the method WantsPartitionsOf(topic string) bool. ReadImage, ReadHistory,
+// ReadExplanation and a Follower then skip the partitions of the other topics, which saves most of the memory.
 type Source interface {
 	// String names the source in errors.
 	String() string

@@ -89,7 +89,10 @@ func (k *kept) concerns(o Object) bool {
 		return o.kind == "voters"
 	}
 	if _, removal := k.Record.(*record.RemoveAccessControlEntry); removal && o.kind == "user" {
-		return false // the record does not name the principal
+		return o.isPrincipal(k.principal)
+	}
+	if r, clears := k.Record.(*record.ClearELR); clears && r.TopicName == "" {
+		return false // it would concern every name, also a misspelt one
 	}
 	return o.touchedBy(k.Record, func(protocol.UUID) string { return k.topic })
 }
@@ -190,12 +193,14 @@ func (k *kept) action() (Category, string) {
 		return PartitionStep, "eligible leader replicas cleared"
 	case *record.Config, *record.ClientQuota, *record.FeatureLevel:
 		return ConfigStep, "changed"
-	case *record.AccessControlEntry, *record.UserScramCredential, *record.DelegationToken:
+	case *record.UserScramCredential:
+		return SecurityStep, "got a " + scramMechanism(r.Mechanism) + " credential"
+	case *record.AccessControlEntry, *record.DelegationToken:
 		return SecurityStep, "set"
 	case *record.RemoveAccessControlEntry, *record.RemoveDelegationToken:
 		return SecurityStep, "removed"
 	case *record.RemoveUserScramCredential:
-		return SecurityStep, "lost a credential"
+		return SecurityStep, "lost a " + scramMechanism(r.Mechanism) + " credential"
 	case *record.ProducerIDs:
 		return OtherStep, fmt.Sprint("producer IDs allocated to broker ", r.BrokerID)
 	}

@@ -21,13 +21,14 @@ type Follower struct {
 	maxBytes int
 	loader   *loader // nil if the next update must start over
 
-	base    *metadata.Image
-	records []*kept // appended to, never modified
-	steps   []Step
-	bytes   int     // of records
-	open    []*kept // of the open transaction
-	inTxn   bool
-	names   topicNames
+	base       *metadata.Image
+	records    []*kept // appended to, never modified
+	steps      []Step
+	bytes      int     // of records
+	open       []*kept // of the open transaction
+	inTxn      bool
+	names      topicNames
+	principals map[protocol.UUID]string // of the ACLs
 
 	// latest is base with the first applied records. It is derived from base, and not from the
 	// loader's delta, so that the two images share the memory of what has not changed.
@@ -43,6 +44,7 @@ type kept struct {
 	// it is part of a transaction.
 	effectOffset, effectMs int64
 	topic                  string // if the record names a topic by its ID
+	principal              string // if it removes an ACL
 }
 
 // keptOverhead estimates the memory of a decoded record beyond its size in the log.
@@ -60,8 +62,9 @@ func (f *Follower) Update(src Source) (*Timeline, error) {
 			return nil, err
 		}
 		if err = f.resume(src, extent); errors.Is(err, errOtherLog) {
-			*f = Follower{maxBytes: f.maxBytes, base: metadata.Empty(), latest: metadata.Empty(), names: topicNames{}}
+			*f = Follower{maxBytes: f.maxBytes, base: metadata.Empty(), latest: metadata.Empty(), names: topicNames{}, principals: map[protocol.UUID]string{}}
 			l := newLoader(At{}, f)
+			l.selection, _ = src.(selective)
 			if err := l.start(src, extent); err != nil {
 				return nil, err
 			}
@@ -133,6 +136,9 @@ func (f *Follower) begin(img *metadata.Image, _ *record.Voters, _ Extent) {
 	for t := range img.Topics() {
 		f.names[t.ID] = t.Name
 	}
+	for acl := range img.ACLs() {
+		f.principals[acl.ACLID] = acl.Principal
+	}
 }
 
 func (f *Follower) replay(_ *metadata.Delta, e record.Entry, epoch protocol.ControllerEpoch) error {
@@ -174,6 +180,11 @@ func (f *Follower) keep(k *kept) {
 	case *record.RemoveTopic:
 		k.topic = f.names[r.TopicID]
 		delete(f.names, r.TopicID)
+	case *record.AccessControlEntry:
+		f.principals[r.ACLID] = r.Principal
+	case *record.RemoveAccessControlEntry:
+		k.principal = f.principals[r.ACLID]
+		delete(f.principals, r.ACLID)
 	}
 	if n := len(f.steps); n == 0 || !f.steps[n-1].continuesWith(k) {
 		f.steps = append(f.steps, Step{First: k.Offset, TimestampMs: k.effectMs, Epoch: k.epoch, Cause: k.cause()})

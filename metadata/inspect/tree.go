@@ -290,6 +290,11 @@ func (n *Node) remove(name string) {
 // fillObject copies the fields of an object in order. Nested objects become children, as do lists
 // of named objects, whose order is irrelevant. Everything else becomes a value.
 func (n *Node) fillObject(object json.RawMessage) {
+	// Most values are numbers and lists of numbers, for which a decoder would be most of the cost.
+	if !bytes.ContainsRune(object, '{') {
+		n.Value = string(object)
+		return
+	}
 	if n.fillNamed(object) {
 		return
 	}
