@@ -33,7 +33,7 @@ func TestMistakesGetTheNextStep(t *testing.T) {
 		"token create --owner=":                   "is empty",
 		"topic alter t -c a=1 --unset a":          "takes no value",
 		"topic produce t -k a -K :":               "one of --key and --key-separator",
-		"topic consume t --from yesterday":        "expected start, end, an offset",
+		"topic consume t --from overnight":        "expected start, end, an offset",
 		"topic consume t -g g -e":                 "excludes --partitions and --exit-at-end",
 		"topic consume t -n 0":                    "at least 1",
 		"group reset-offsets g":                   "one of --to and --shift-by",

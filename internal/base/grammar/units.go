@@ -109,8 +109,14 @@ var timeLayouts = []string{time.RFC3339, "2006-01-02T15:04:05Z0700", "2006-01-02
 func Time(text string, now time.Time) (time.Time, error) {
 	// Some reports print a time together with its age.
 	rest, _, _ := strings.Cut(strings.TrimSpace(text), " (")
-	if rest == "now" {
+	const day = 24 * time.Hour
+	switch rest {
+	case "now":
 		return now, nil
+	case "today":
+		return now.UTC().Truncate(day), nil
+	case "yesterday":
+		return now.UTC().Truncate(day).Add(-day), nil
 	}
 	for _, layout := range timeLayouts {
 		if t, err := time.Parse(layout, strings.Replace(strings.TrimSuffix(rest, " UTC"), " ", "T", 1)); err == nil && t.Unix() >= 0 {
