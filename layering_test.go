@@ -29,7 +29,7 @@ var layers = [][]string{
 	{"metadata"},
 	{"metadata/snapshot"},
 	{"metadata/replay", "metadata/follower", "metadata/inspect", "internal/kept", "internal/cordoned", "internal/remote/point"},
-	{"auth", "quota", "telemetry", "internal/ageclock"},
+	{"auth", "quota", "telemetry", "internal/ageclock", "internal/changes"},
 	{"internal/security", "internal/unsupported"},
 	{"internal/request"},
 	{"api"},

@@ -76,13 +76,13 @@ func TestExitCodes(t *testing.T) {
 		{"log dump", 2, "file or directory"},
 		{"log dump --records ../../storage/testdata/kafka/clean", 0, "Log starting offset: 18|endTxnMarker: COMMIT"},
 		{"metadata diff /tmp", 2, "two states"},
-		{"metadata history /tmp", 2, "a kind and a name"},
+		{"metadata history /tmp a b c", 2, "a kind and a name"},
 		{"metadata history /tmp topics x", 2, "expected topic, partition, broker"},
 		{"metadata history /tmp topix/x", 2, "expected a path such as topics/orders"},
 		{"help can-stop", 0, "NODE..."},
 		{"help canstop", 2, `"canstop"`},
 		{"help log strayz", 2, `"log strayz"`},
-		{"metadata history ../../metadata/record/testdata/kafka partition orders/0", 0, "PARTITION_CHANGE_RECORD|isr: [1] -> []"},
+		{"metadata history --fields ../../metadata/record/testdata/kafka partition orders/0", 0, "PARTITION_CHANGE_RECORD|isr: [1] -> []"},
 		{"metadata history --at 30 --json ../../metadata/record/testdata/kafka topic orders", 0, `"type":"TOPIC_RECORD"`},
 		{"metadata explain /tmp", 2, "a partition"},
 		{"metadata explain /tmp orders/x", 2, "not a topic or a partition such as"},
@@ -98,7 +98,7 @@ func TestExitCodes(t *testing.T) {
 		{"quorum add 4 --bootstrap-server localhost:1 --timeout 0", 2, "--timeout must be positive"},
 		{"quorum status ../../metadata/record/testdata/kafka", 0, "epoch 1: controller 1 leads|of a dynamic quorum: 1 (tDh8TkleRpSZkmARjBG3LA|log: offsets 0 to 163|offsets below 163, epoch 1"},
 		{"quorum status --json ../../metadata/record/testdata/kafka", 0, `"raft": null`},
-		{"metadata diff ../../metadata/record/testdata/kafka@34 ../../metadata/record/testdata/kafka@40", 0, "--- offset 34|+++ offset 40|+/configs/topics/orders/cleanup.policy: compact"},
+		{"metadata diff --fields ../../metadata/record/testdata/kafka@34 ../../metadata/record/testdata/kafka@40", 0, "--- offset 34|+++ offset 40|+/configs/topics/orders/cleanup.policy: compact"},
 	} {
 		code, out, errs := klamm(strings.Fields(test.args)...)
 		if code != test.code {

@@ -54,7 +54,7 @@ hash, which is the same whether it is read from a broker, a controller or files.
 		},
 	}
 	flags.register(cmd, "print one JSON object")
-	addMomentFlag(cmd, &flags.moment, "use the state at that point")
+	flags.registerMoment(cmd)
 	cmd.Flags().BoolVar(&withoutSecrets, "without-secrets", false, "hash placeholders instead of passwords and SCRAM keys")
 	return cmd
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -14,24 +13,23 @@ import (
 type dumpFlags struct {
 	metadataFlags
 	compact, summary, secrets bool
-	from, to                  string
 	filter                    inspect.Filter
 }
 
 func newDumpCommand() *cobra.Command {
 	var flags dumpFlags
 	cmd := &cobra.Command{
-		Use:   "dump [DIR|FILE]",
+		Use:   "dump [DIR|FILE] [NAME]",
 		Short: "Print or summarize the records of a metadata log or a snapshot",
 		Long: `Print every record of a metadata segment (.log), a snapshot (.checkpoint), or all
 of them in a directory or on a node. The default format is that of kafka-dump-log. A
 record must pass all given filters. --from and --to leave out snapshots.
 
 A damaged or incomplete file makes the command exit with 1, after it has printed what
-it can read.` + sourceHelp,
+it can read.` + namesHelp + sourceHelp,
 		Example: `  klamm metadata dump -b localhost:9092 --compact --skip-no-ops --from 15m
   klamm metadata dump --summary /var/lib/klamm
-  klamm metadata dump --topic orders --type partition-change --from 1200 /var/lib/klamm
+  klamm metadata dump --type partition-change --from 1200 /var/lib/klamm orders
   klamm metadata dump --json 00000000000000000000.log | jq .`,
 		RunE: flags.run,
 	}
@@ -41,14 +39,13 @@ it can read.` + sourceHelp,
 	cmd.Flags().StringSliceVar(&flags.filter.Types, "type", nil, "print only records of these types, such as TOPIC_RECORD or partition-change")
 	cmd.Flags().BoolVar(&flags.filter.SkipNoOps, "skip-no-ops", false, "leave out the records of type NO_OP_RECORD")
 	cmd.Flags().StringVar(&flags.filter.Topic, "topic", "", "print only the records of this topic, its partitions and its configs")
-	cmd.Flags().StringVar(&flags.from, "from", "", "the first OFFSET, TIME (2006-01-02T15:04:05Z) or DURATION ago (5m, 7d) to print")
-	cmd.Flags().StringVar(&flags.to, "to", "", "the last OFFSET, TIME or DURATION ago to print")
+	flags.registerRange(cmd)
 	addSecretsFlag(cmd, &flags.secrets)
 	return cmd
 }
 
 func (f *dumpFlags) run(cmd *cobra.Command, args []string) error {
-	files, err := onlySource(cmd, args)
+	files, name, err := cutObject(cmd, args)
 	if err != nil {
 		return err
 	}
@@ -63,14 +60,16 @@ func (f *dumpFlags) run(cmd *cobra.Command, args []string) error {
 	case f.summary:
 		options.Format = inspect.SummaryFormat
 	}
-	if err := f.completeFilter(cmd); err != nil {
+	if err := f.completeFilter(cmd, name); err != nil {
 		return err
 	}
 	if files != nil {
 		return inspect.DumpMatching(cmd.OutOrStdout(), args[0], options, f.filter)
 	}
-	log, err := readMetadata(cmd, &f.metadataFlags, nil, func(src inspect.Source, _ inspect.At) (*inspect.Copy, error) {
-		return inspect.Download(src)
+	var log *inspect.Copy
+	err = f.withLog(cmd, nil, func(read logReader) (err error) {
+		log, err = readLog(read, inspect.Download)
+		return err
 	})
 	if err != nil {
 		return err
@@ -78,37 +77,20 @@ func (f *dumpFlags) run(cmd *cobra.Command, args []string) error {
 	return log.Dump(cmd.OutOrStdout(), options, f.filter)
 }
 
-// completeFilter parses --topic, --from and --to.
-func (f *dumpFlags) completeFilter(cmd *cobra.Command) (err error) {
+// completeFilter adds the name, --topic, --from and --to.
+func (f *dumpFlags) completeFilter(cmd *cobra.Command, name objectName) error {
 	filter := &f.filter
+	if name.given() && filter.Topic != "" {
+		return usagef("%s takes either --topic or a name, not both", cmd.CommandPath())
+	}
 	filter.Topic = grammar.Name(filter.Topic, "topic")
-	if filter.From, filter.Since, err = parseBound(cmd, "from", f.from); err != nil {
-		return err
+	for _, o := range name.meanings {
+		filter.Topic += o.String() + "\n"
 	}
-	if filter.To, filter.Until, err = parseBound(cmd, "to", f.to); err != nil {
-		return err
+	span, err := f.parseRange(cmd)
+	if cmd.Flags().Changed("to") && span.To == (inspect.At{}) {
+		span.To.Time = time.Now() // a bound leaves out the snapshots
 	}
-	if filter.From != nil && filter.To != nil && *filter.To < *filter.From || !filter.Until.IsZero() && filter.Until.Before(filter.Since) {
-		return usagef("--from and --to must satisfy from <= to, got %s and %s", f.from, f.to)
-	}
-	return nil
-}
-
-// parseBound returns an offset or a time, or neither if the flag is absent.
-func parseBound(cmd *cobra.Command, flag, text string) (offset *int64, _ time.Time, _ error) {
-	if !cmd.Flags().Changed(flag) {
-		return nil, time.Time{}, nil
-	}
-	at, err := inspect.ParseAt(text)
-	if err != nil {
-		// Like all integer flags, these take 0x10 and 1_000.
-		if n, notInteger := strconv.ParseInt(text, 0, 64); notInteger == nil && n >= 0 {
-			return &n, time.Time{}, nil
-		}
-		return nil, time.Time{}, usagef("--%s: %w", flag, err)
-	}
-	if at == (inspect.At{}) {
-		return nil, time.Now(), nil
-	}
-	return at.Offset, at.Time, nil
+	filter.From, filter.Since, filter.To, filter.Until = span.From.Offset, span.From.Time, span.To.Offset, span.To.Time
+	return err
 }

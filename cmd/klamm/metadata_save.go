@@ -80,7 +80,7 @@ broker, or with --without-secrets, it has placeholders instead.` + sourceHelp + 
 	}
 	flags.register(cmd, "print the result as JSON")
 	flags.backup.register(cmd)
-	addMomentFlag(cmd, &flags.moment, "save the state at that point")
+	flags.registerMoment(cmd)
 	cmd.Flags().StringVarP(&dir, "output-dir", "o", ".", "existing directory in which to write the file")
 	cmd.Flags().BoolVar(&withoutSecrets, "without-secrets", false, "save placeholders instead of passwords and SCRAM keys")
 	return cmd

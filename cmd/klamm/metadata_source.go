@@ -1,17 +1,21 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
-	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/internal/changes"
 	"github.com/klamm/klamm/internal/wire/metadatapage"
 	"github.com/klamm/klamm/metadata/inspect"
 )
@@ -31,8 +35,10 @@ With --config, it reads the newest recovery point of the backup, or the last one
 // metadataFlags are the flags of a command that reads files or a cluster's metadata log.
 type metadataFlags struct {
 	clusterFlags
-	moment string
-	backup backupFlags // only for the commands that read states
+	// moment is that of the state, or the end of the range that starts at from.
+	from, moment string
+	backup       backupFlags // only for the commands that read states
+	noted        bool        // the default cluster has been named
 }
 
 func (f *metadataFlags) register(cmd *cobra.Command, jsonUsage string) {
@@ -41,8 +47,55 @@ func (f *metadataFlags) register(cmd *cobra.Command, jsonUsage string) {
 	cmd.Flags().Lookup("json").Usage = jsonUsage
 }
 
-func addMomentFlag(cmd *cobra.Command, value *string, effect string) {
-	cmd.Flags().StringVar(value, "at", "", "OFFSET, TIME (2006-01-02T15:04:05Z) or DURATION ago (5m, 7d): "+effect)
+const momentForms = "OFFSET, TIME (2006-01-02T15:04:05Z, yesterday) or DURATION ago (5m, 7d)"
+
+// registerMoment adds --at to a command that reads one state.
+func (f *metadataFlags) registerMoment(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&f.moment, "at", "", momentForms+": use the state at that point (also --to)")
+	addSynonyms(cmd, map[string]string{"to": "at", "until": "at"})
+}
+
+// registerRange adds --from and --to.
+func (f *metadataFlags) registerRange(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&f.from, "from", "", momentForms+": where to start")
+	cmd.Flags().StringVar(&f.moment, "to", "", "OFFSET, TIME or DURATION ago: where to end (also --at)")
+	addSynonyms(cmd, map[string]string{"at": "to", "until": "to", "since": "from"})
+}
+
+// addSynonyms gives flags further names, which the help does not list.
+func addSynonyms(cmd *cobra.Command, flagOf map[string]string) {
+	cmd.Flags().SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
+		return pflag.NormalizedName(cmp.Or(flagOf[name], name))
+	})
+}
+
+// parseRange reads --from and --to.
+func (f *metadataFlags) parseRange(cmd *cobra.Command) (r changes.Range, err error) {
+	if cmd.Flags().Changed("from") {
+		if r.From, err = parseBound("from", f.from); err != nil {
+			return r, err
+		}
+		if r.From == (inspect.At{}) {
+			r.From.Time = time.Now()
+		}
+	}
+	if f.moment != "" {
+		if r.To, err = parseBound("to", f.moment); err != nil {
+			return r, err
+		}
+	}
+	if r.From.Offset != nil && r.To.Offset != nil && *r.To.Offset < *r.From.Offset || !r.To.Time.IsZero() && r.To.Time.Before(r.From.Time) {
+		return r, usagef("--from and --to must satisfy from <= to, got %s and %s", f.from, f.moment)
+	}
+	return r, nil
+}
+
+func parseBound(flag, text string) (inspect.At, error) {
+	at, err := parseMoment(cmp.Or(text, " "))
+	if err != nil {
+		return at, usagef("--%s: %w", flag, err)
+	}
+	return at, nil
 }
 
 // parseMoment takes "" for the end of the log.
@@ -50,11 +103,15 @@ func parseMoment(text string) (inspect.At, error) {
 	if text == "" {
 		return inspect.At{}, nil
 	}
-	at, err := inspect.ParseAt(text)
-	if err != nil {
-		return at, usageError{err}
+	at, err := inspect.ParseAt(strings.TrimPrefix(text, "@"))
+	if err == nil {
+		return at, nil
 	}
-	return at, nil
+	// Like all integer flags, moments take 0x10 and 1_000.
+	if n, notInteger := strconv.ParseInt(text, 0, 64); notInteger == nil && n >= 0 {
+		return inspect.At{Offset: &n}, nil
+	}
+	return at, usageError{err}
 }
 
 func namesCluster(cmd *cobra.Command) bool {
@@ -94,18 +151,26 @@ func cutDirectory(cmd *cobra.Command, args []string, namesObject bool) (_ inspec
 	return nil, args, nil
 }
 
+// cutSource is cutDirectory for a command that can also read a backup.
+func (f *metadataFlags) cutSource(cmd *cobra.Command, args []string, namesObject bool) (_ inspect.Source, rest []string, _ error) {
+	if f.namesBackup() {
+		return nil, args, nil
+	}
+	return cutDirectory(cmd, args, namesObject)
+}
+
 // onlySource reads the arguments of a command that takes nothing but a directory or file. It
-// returns nil for a cluster, which a flag or a variable must name.
+// returns nil for a cluster.
 func onlySource(cmd *cobra.Command, args []string) (inspect.Source, error) {
 	switch {
 	case len(args) == 1 && namesCluster(cmd):
 		return nil, usagef("%s takes either a directory (%s) or a cluster, not both", cmd.CommandPath(), args[0])
 	case len(args) == 1:
 		return inspect.Files(args[0]), nil
-	case len(args) == 0 && (namesCluster(cmd) || variableNamesCluster()):
+	case len(args) == 0:
 		return nil, nil
 	}
-	return nil, usagef("%s takes one directory or file, or -b, --bootstrap-controller or --profile; see %[1]s --help", cmd.CommandPath())
+	return nil, usagef("%s covers the whole state, and takes no argument but a directory or file; see %[1]s --help", cmd.CommandPath())
 }
 
 var errSecretsOfBroker = usagef("--show-secrets needs a directory or --bootstrap-controller, because brokers never send secrets")
@@ -126,10 +191,7 @@ func readMetadata[T any](cmd *cobra.Command, f *metadataFlags, files inspect.Sou
 	if err != nil {
 		return result, err
 	}
-	if files != nil {
-		return read(files, at)
-	}
-	if f.namesBackup() {
+	if files == nil && f.namesBackup() {
 		src, err := f.openPoint(cmd, at)
 		if err != nil {
 			return result, err
@@ -137,14 +199,35 @@ func readMetadata[T any](cmd *cobra.Command, f *metadataFlags, files inspect.Sou
 		fmt.Fprintln(cmd.ErrOrStderr(), "klamm: reading", src)
 		return read(src, inspect.At{})
 	}
-	if cfg, err := f.config(cmd); err == nil && !namesCluster(cmd) {
-		fmt.Fprintf(cmd.ErrOrStderr(), "klamm: no directory given; reading the metadata log from %s\n", strings.Join(slices.Concat(cfg.Servers, cfg.Controllers), ","))
-	}
-	err = f.with(cmd, func(ctx context.Context, c *admin.Client) error {
-		return c.ReadMetadataLog(ctx, func(src inspect.Source) (err error) {
-			result, err = read(src, at)
-			return err
-		})
+	err = f.withLog(cmd, files, func(log logReader) (err error) {
+		result, err = readLog(log, func(src inspect.Source) (T, error) { return read(src, at) })
+		return err
 	})
 	return result, err
+}
+
+// logReader calls a function with the metadata log as it is now, and again if a node fails meanwhile.
+type logReader func(func(inspect.Source) error) error
+
+func readLog[T any](log logReader, read func(inspect.Source) (T, error)) (result T, _ error) {
+	err := log(func(src inspect.Source) (err error) {
+		result, err = read(src)
+		return err
+	})
+	return result, err
+}
+
+// withLog calls use with a reader of the files, or of the cluster's log if files is nil.
+func (f *metadataFlags) withLog(cmd *cobra.Command, files inspect.Source, use func(logReader) error) error {
+	if files != nil {
+		return use(func(read func(inspect.Source) error) error { return read(files) })
+	}
+	// Whoever has named neither may have meant a directory.
+	if cfg, err := f.config(cmd); err == nil && f.file == "" && !namesCluster(cmd) && !variableNamesCluster() && !f.noted {
+		f.noted = true
+		fmt.Fprintf(cmd.ErrOrStderr(), "(from the cluster at %s)\n", strings.Join(cfg.Servers, ","))
+	}
+	return f.with(cmd, func(ctx context.Context, c *admin.Client) error {
+		return use(func(read func(inspect.Source) error) error { return c.ReadMetadataLog(ctx, read) })
+	})
 }

@@ -1,24 +1,57 @@
 package main
 
 import (
+	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/klamm/klamm/metadata/inspect"
 )
 
 // The variable names a closed port, so that an attempt to reach a cluster shows in the error.
 func TestMetadataArguments(t *testing.T) {
 	t.Setenv(serverVariable, "localhost:1")
-	const cluster = "reading the metadata log from localhost:1"
+	const cluster = "localhost:1: dial tcp"
 	for _, test := range []struct {
 		args      string
 		code      int
 		want, not string // substrings, separated by |
 	}{
-		{"history DIR topics/orders", 0, "topic orders, offsets 0|TOPIC_RECORD", ""},
+		{"history DIR topics/orders", 0, "topic orders, up to offset |  topic orders created: ", "TOPIC_RECORD|partitionEpoch"},
+		{"history --fields DIR topics/orders", 0, "topic orders, offsets 0|TOPIC_RECORD|partitionEpoch", ""},
+		{"history --fields --from 35 DIR orders", 0, "CONFIG_RECORD", "TOPIC_RECORD"},
+		{"history --json --since 35 --until 40 DIR orders", 0, `"type":"CONFIG_RECORD"`, "TOPIC_RECORD|PARTITION_CHANGE"},
+		{"history DIR", 0, "the cluster, up to offset |earlier changes are left out|broker 1 fenced", "topic orders created"},
+		{"history DIR --from 0", 0, "topic orders created|broker 1 fenced", "left out"},
+		{"history DIR --at 34 -n 0", 0, "topic orders created", "broker 1 fenced"},
+		{"history DIR --json", 0, `"object":"partition orders-1","action":"created"|"path":"partitionEpoch"`, "up to offset"},
+		{"history DIR --fields", 0, "partition orders-1 created\n  leader: 1", ""},
+		{"history DIR --from now", 0, "no changes found", ""},
+		{"history DIR --json -n 3", 2, "--last counts the folded lines", ""},
+		{"history DIR --follow --to 5", 2, "--follow has no end", ""},
+		{"history DIR --from 5 --to 4", 2, "from <= to", ""},
+		{"diff DIR@34 DIR@40", 0, "--- offset 34|config topics/orders: cleanup.policy compact", "+/"},
+		{"diff --fields DIR --from 34 --to 40", 0, "+/configs/topics/orders/cleanup.policy: compact", ""},
+		{"diff DIR@1 DIR orders-1", 0, "partition orders-1 created", "orders-0|broker"},
+		{"diff --json --from 1 DIR users/alice", 0, `"path":"/scram/|"path":"/acls/`, "/topics/"},
+		{"diff --fields --from 1 DIR configs/topics", 0, "+/configs/topics/orders/", "+/topics/|/brokers/"},
+		{"diff --from 1 DIR odrers", 1, "there is no odrers at offset", ""},
+		{"diff --from 1 @5", 2, "either --from", ""},
+		{"diff --to 5 DIR", 2, "either --from", ""},
+		{"explain DIR brokers/1", 0, "broker 1 is fenced|latest changes:|broker 1 registered", ""},
+		{"explain --json DIR user alice", 0, `"object": "user alice"|got a SCRAM-SHA-`, ""},
+		{"explain DIR partition orders/1", 0, "orders-1 is offline", "orders-0"},
+		{"explain DIR brokers/9", 1, "there is no broker 9", ""},
+		{"dump --compact DIR orders-1", 0, "partition orders-1 ", "orders-0|checkpoint"},
+		{"dump --compact DIR brokers/1", 0, "register-broker brokers/1", "orders"},
+		{"dump DIR odrers-1", 1, "no record concerns partition odrers-1 or topic odrers-1", ""},
+		{"show DIR topic orders", 0, "topicId", ""},
+		{"show --to 34 DIR image/offset", 0, "34", ""},
+		{"digest --to @163 DIR", 0, "offset 163", ""},
 		{"history DIR topics/orders/partitions/0", 0, "partition orders-0,", ""},
 		{"history DIR /topics/orders/0", 0, "partition orders-0,", ""},
-		{"history DIR configs/topics/orders", 0, "cleanup.policy: compact", ""},
-		{"history DIR brokers/1", 0, "REGISTER_BROKER_RECORD", ""},
+		{"history DIR configs/topics/orders", 0, "cleanup.policy compact", ""},
+		{"history DIR brokers/1", 0, "broker 1 registered", ""},
 		{"history DIR features", 0, "metadata.version", ""},
 		{"history DIR topics/orders/topicId", 2, "neither a topic nor a partition", ""},
 		{"explain DIR orders", 0, "orders-0 is offline|orders-1 is offline|, since offset |orders has ", "since before"},
@@ -59,7 +92,7 @@ func TestMetadataArguments(t *testing.T) {
 		{"show --at 2001-01-01 DIR", 1, "the earliest state is at offset 0, 20", ""},
 		{"history DIR orders-0", 0, "partition orders-0,", ""},
 		{"history DIR orders", 0, "topic orders,", ""},
-		{"history DIR user User:alice", 0, "user alice,|USER_SCRAM", ""},
+		{"history DIR user User:alice", 0, "user alice,|got a SCRAM-SHA-", ""},
 		{"history DIR acl", 0, "ALLOW User:", "permissionType"},
 		{"history DIR brokres", 1, "no record concerns topic brokres", ""},
 		{"history DIR topic", 2, "which topic?", ""},
@@ -67,7 +100,9 @@ func TestMetadataArguments(t *testing.T) {
 		{"recover -y /no/such/directory", 1, "/no/such/directory", ""},
 
 		// A mistyped directory is never taken for a question to the cluster.
-		{"show dta", 1, "dta: no such file", "localhost"},
+		{"show ./dta", 1, "dta: no such file", "localhost"},
+		{"history /no/dta", 1, "dta: no such file", "localhost"},
+		{"dump /no/dta", 1, "dta: no such file", "localhost"},
 		{"show dta topics", 1, "dta: no such file", "localhost"},
 		{"show topics features", 1, "topics: no such file", "localhost"},
 		{"history dta acl", 1, "dta: no such file", "localhost"},
@@ -75,6 +110,11 @@ func TestMetadataArguments(t *testing.T) {
 		{"explain dta orders", 1, "dta: no such file", "localhost"},
 		{"diff dta@1 dta", 1, "dta: no such file", "localhost"},
 
+		// A cluster that a variable names gets no note.
+		{"show orders", 1, cluster, "(from the cluster"},
+		{"history", 1, cluster, ""},
+		{"diff @1m topics/orders", 1, cluster, ""},
+		{"diff --from 1m orders", 1, cluster, ""},
 		{"show topics", 1, cluster, ""},
 		{"show", 1, cluster, ""},
 		{"history topics/orders", 1, cluster, ""},
@@ -101,5 +141,17 @@ func TestMetadataArguments(t *testing.T) {
 				t.Errorf("%s: %q appears in\n%.2000s%s", test.args, not, out, errs)
 			}
 		}
+	}
+}
+
+func TestExplanationOfManyPartitionsListsThoseInOneState(t *testing.T) {
+	e := &inspect.Explanation{Topic: "t"}
+	for i, state := range []string{"online", "online", "online", "offline", "online", "offline"} {
+		e.Partitions = append(e.Partitions, inspect.PartitionExplanation{Partition: int32(i), State: state, Lines: []string{fmt.Sprintf("t-%d is %s", i, state)}})
+	}
+	const want = "t-0 is online\nalso online: partitions 1-2,4\n\nt-3 is offline\nalso offline: partitions 5\n\nt has 6 partitions: 4 online; 2 offline\n"
+	var out strings.Builder
+	if err := printByState(&out, e); err != nil || !strings.HasPrefix(out.String(), want) {
+		t.Errorf("got %q, %v; want %q", &out, err, want)
 	}
 }

@@ -71,7 +71,8 @@ func TestMetadataOfPoints(t *testing.T) {
 	s.Nodes[0].Kill()
 	s.offline(0, "metadata show $C configs --at "+timeOf(before), "123456789")
 	s.offline(1, "metadata show $C topics/orders", "orders")
-	s.offline(0, "metadata diff $C @"+timeOf(before), "topics/orders")
+	s.offline(0, "metadata diff $C @"+timeOf(before), "orders")
+	s.offline(0, "metadata diff --fields $C @"+timeOf(before), "topics/orders")
 	s.offline(0, "metadata save $C -o "+t.TempDir(), "saved the state", "does not hold these secrets: listener.name.other.ssl.key.password of broker 1")
 	s.offline(2, "metadata show $C --at 12", "by a time")
 }

@@ -318,7 +318,7 @@ func (w *World) SameMetadata(nodes ...*Node) {
 	if len(digests) != 1 {
 		w.T.Errorf("the metadata differs: %v", digests)
 		for _, dirs := range digests {
-			w.T.Log(MustRun(w.T, "metadata", "diff", nodes[0].Data()+"@"+at, dirs[0]+"@"+at))
+			w.T.Log(MustRun(w.T, "metadata", "diff", "--fields", nodes[0].Data()+"@"+at, dirs[0]+"@"+at))
 		}
 	}
 }

@@ -73,7 +73,7 @@ func (q *quorum) useMetadataCommands(broker *harness.Node) {
 		if source.dir == "" {
 			states = append(states, source.args...)
 		}
-		run("diff", "+/topics/behind/partitions/0/leader: ", states...)
+		run("diff", "topic behind created", states...)
 	}
 }
 

@@ -146,7 +146,7 @@ func TestCausesAndDigests(t *testing.T) {
 					"the whole log",
 				}},
 			} {
-				out := died.Replace(harness.MustRun(t, append([]string{"metadata", "history", path}, about.object...)...))
+				out := died.Replace(harness.MustRun(t, append([]string{"metadata", "history", "--fields", path}, about.object...)...))
 				check.Contains(t, out, about.texts...)
 			}
 		}

@@ -27,7 +27,7 @@ func sameAsDirectory(w *harness.World, dir string, from int, flags ...string) {
 	end := offsetOf(w, flags...)
 	w.Await("the directory to have the same records", func() bool { return offsetOf(w, dir) >= end })
 	at := strconv.Itoa(end)
-	for _, command := range []string{"show topics", "show --json brokers", "history topics/orders", "history --json brokers/1", "explain orders", "explain --json orders/0"} {
+	for _, command := range []string{"show topics", "show --json brokers", "history topics/orders", "history --fields topics/orders", "history --json brokers/1", "explain orders", "explain --json orders/0"} {
 		words := strings.Fields("metadata " + command)
 		verb, object := append(words[:len(words)-1:len(words)-1], "--at", at), words[len(words)-1:]
 		got, want := harness.MustRun(w.T, slices.Concat(verb, flags, object)...), harness.MustRun(w.T, slices.Concat(verb, []string{dir}, object)...)
@@ -36,7 +36,7 @@ func sameAsDirectory(w *harness.World, dir string, from int, flags ...string) {
 		}
 	}
 	states := []string{"@" + strconv.Itoa(from), "@" + at}
-	got, want := harness.MustRun(w.T, slices.Concat([]string{"metadata", "diff"}, flags, states)...), harness.MustRun(w.T, "metadata", "diff", dir+states[0], dir+states[1])
+	got, want := harness.MustRun(w.T, slices.Concat([]string{"metadata", "diff", "--fields"}, flags, states)...), harness.MustRun(w.T, "metadata", "diff", "--fields", dir+states[0], dir+states[1])
 	if got != want || !strings.Contains(got, "+/topics/last/partitions/0/leader") {
 		w.T.Errorf("diff with %v:\n%s\nwith the directory:\n%s", flags, got, want)
 	}
@@ -76,9 +76,10 @@ func TestNetworkShowsWhatTheDirectoryHas(t *testing.T) {
 	sameAsDirectory(w, whole.Data(), 1, "-b", whole.Address)
 	sameAsDirectory(w, controller.Data(), 1, "--bootstrap-controller", controller.Controller)
 	noExtraObserver(w, controller.Controller, 2)
-	check.Contains(t, harness.MustRun(w.T, "metadata", "history", "-b", short.Address, "topics/orders"), "after a snapshot", "state in the snapshot")
-	check.Contains(t, harness.MustRun(w.T, "metadata", "history", "-b", short.Address, "topics/last"), "TOPIC_RECORD  CreateTopics by User:ANONYMOUS")
-	check.Contains(t, harness.MustRun(w.T, "metadata", "diff", "-b", whole.Address, "@"+strconv.Itoa(from)), "+/topics/last/topicId")
+	check.Contains(t, harness.MustRun(w.T, "metadata", "history", "--fields", "-b", short.Address, "topics/orders"), "after a snapshot", "state in the snapshot")
+	check.Contains(t, harness.MustRun(w.T, "metadata", "history", "-b", short.Address, "topics/orders"), "are no longer in the log")
+	check.Contains(t, harness.MustRun(w.T, "metadata", "history", "-b", short.Address, "topics/last"), "topic last created", "# CreateTopics by User:ANONYMOUS")
+	check.Contains(t, harness.MustRun(w.T, "metadata", "diff", "-b", whole.Address, "@"+strconv.Itoa(from)), "topic last created")
 
 	for args, want := range map[string]string{
 		"show --at 1 -b " + short.Address:                  "holds nothing that early: its log begins at offset",
@@ -120,10 +121,10 @@ func TestTrimmedLogIsReadFromASnapshot(t *testing.T) {
 	w.Await("the log to be trimmed", func() bool {
 		topics++
 		createTopic(w, "padding-"+strconv.Itoa(topics), 5, 1)
-		return strings.Contains(harness.MustRun(w.T, "metadata", "history", n.Data(), "topics/orders"), "state in the snapshot")
+		return strings.Contains(harness.MustRun(w.T, "metadata", "history", "--fields", n.Data(), "topics/orders"), "state in the snapshot")
 	})
-	check.Contains(t, harness.MustRun(w.T, "metadata", "history", "-b", n.Address, "topics/orders"), "state in the snapshot", "partitions/0/leader: 1")
-	check.Contains(t, harness.MustRun(w.T, "metadata", "history", "--bootstrap-controller", n.Controller, "topics/orders"), "partitions/0/leader: 1")
+	check.Contains(t, harness.MustRun(w.T, "metadata", "history", "--fields", "-b", n.Address, "topics/orders"), "state in the snapshot", "partitions/0/leader: 1")
+	check.Contains(t, harness.MustRun(w.T, "metadata", "history", "--fields", "--bootstrap-controller", n.Controller, "topics/orders"), "partitions/0/leader: 1")
 	_, stderr, _ := harness.Run(t, "metadata", "show", "--bootstrap-controller", n.Controller, "--at", "1")
 	check.Contains(t, stderr, "it offers only its newest snapshot")
 }

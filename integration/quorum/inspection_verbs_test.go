@@ -52,7 +52,7 @@ func TestVerbs(t *testing.T) {
 		if filepath.Ext(path) == ".checkpoint" {
 			continue
 		}
-		check.Contains(t, harness.MustRun(w.T, "metadata", "history", path, "topic", "orders"), "the whole log", "TOPIC_RECORD  CreateTopics by User:ANONYMOUS")
+		check.Contains(t, harness.MustRun(w.T, "metadata", "history", "--fields", path, "topic", "orders"), "the whole log", "TOPIC_RECORD  CreateTopics by User:ANONYMOUS")
 		check.Contains(t, harness.MustRun(w.T, "metadata", "explain", path, "orders/0"), "in sync: ", ", since offset ")
 	}
 	then := harness.MustRun(w.T, "metadata", "show", "--at", moment, whole.Data(), "topics")
@@ -77,7 +77,7 @@ func TestVerbs(t *testing.T) {
 			continue
 		}
 		checkVerbs(w, path)
-		history := harness.MustRun(w.T, "metadata", "history", path, "topic", "orders")
+		history := harness.MustRun(w.T, "metadata", "history", "--fields", path, "topic", "orders")
 		check.Contains(t, history, "state in the snapshot")
 		if filepath.Ext(path) != ".checkpoint" {
 			check.Contains(t, history, "offsets "+strconv.FormatInt(base, 10)+" to ", "after a snapshot: earlier records were deleted")

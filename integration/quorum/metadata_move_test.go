@@ -197,7 +197,7 @@ func inspectDirectory(t *testing.T, n *node) {
 	}
 	now := time.Now().UTC().Add(time.Minute).Format(time.RFC3339)
 	want(show("--at", now, n.Data(), "topics/none/partitions/0"), "leaderEpoch: ")
-	want(harness.MustRun(t, "metadata", "diff", n.metadata(firstSegment)+"@40", n.Data()), "+/topics/none/topicId: ", "+/scram/SCRAM-SHA-512/dan")
+	want(harness.MustRun(t, "metadata", "diff", "--fields", n.metadata(firstSegment)+"@40", n.Data()), "+/topics/none/topicId: ", "+/scram/SCRAM-SHA-512/dan")
 	want(harness.MustRun(t, "log", "dump", n.Data("zstd-0")), "compresscodec: zstd", "isvalid: true")
 	want(harness.MustRun(t, "log", "dump", "--records", n.Data("gzip-0", firstSegment)), "first of gzip")
 	want(harness.MustRun(t, "log", "dump", n.Data()), "__consumer_offsets-")

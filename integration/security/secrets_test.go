@@ -117,6 +117,8 @@ func checkCommands(t *testing.T, n *harness.Node) {
 		{"metadata history DIR config brokers/1", passwordKey, false},
 		{"metadata history --json DIR user alice", "iterations", false},
 		{"metadata diff DIR@1 DIR", passwordKey, false},
+		{"metadata diff --fields DIR@1 DIR", passwordKey, false},
+		{"metadata history --json DIR", passwordKey, false},
 		{"metadata explain DIR orders/0", "leader", false},
 		{"log dump --records DIR", "(redacted)", true},
 		{"log dump --records " + copied, "(redacted)", true},

@@ -1,0 +1,169 @@
+package changes
+
+import (
+	"bufio"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/klamm/klamm/internal/base/termsafe"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/inspect"
+	"github.com/klamm/klamm/protocol"
+)
+
+// Change is what a record did to an object, or the difference in an object between two states.
+type Change struct {
+	// Offset is -1 for a difference whose record is unknown. It then has no time or cause either.
+	Offset, TimestampMs int64
+	Epoch               protocol.ControllerEpoch
+	Cause               string
+	// Object is a text such as "partition orders-0". Action completes it to a sentence.
+	Object, Action string
+	Fields         []inspect.Change
+
+	// unlisted counts the records after this one that the same step has, but that were not described.
+	unlisted int
+}
+
+// Actions that decide how a change is put into words.
+const (
+	changed = "changed"
+	created = "created"
+	deleted = "deleted"
+)
+
+// withACL names an ACL by its ID, whether it was added or removed.
+func (c Change) withACL() Change {
+	if len(c.Fields) != 1 {
+		return c
+	}
+	if id, ok := strings.CutPrefix(strings.TrimPrefix(c.Fields[0].Path, "/"), "acls/"); ok {
+		c.Object, c.Action = "acl "+id, "added"
+		if c.Fields[0].To == "" {
+			c.Action = "removed"
+		}
+	}
+	return c
+}
+
+// topic returns the topic of a partition, and "" for any other object.
+func (c Change) topic() string {
+	name, ok := strings.CutPrefix(c.Object, "partition ")
+	if !ok {
+		return ""
+	}
+	return name[:strings.LastIndexByte(name, '-')]
+}
+
+// bookkeeping are the parts of the paths of fields that say little to an operator.
+var bookkeeping = []string{
+	"partitionEpoch", "leaderEpoch", "brokerEpoch", "directories", "logDirs", "incarnationId", "isMigratingZkBroker", "zkMigrationReady",
+	"/minSupportedVersion", "/maxSupportedVersion", "/securityProtocol",
+}
+
+// Notable leaves out bookkeeping, and the new fields that are empty.
+func Notable(fields []inspect.Change) []inspect.Change {
+	return slices.DeleteFunc(slices.Clone(fields), func(f inspect.Change) bool {
+		return isBlank(f) || slices.ContainsFunc(bookkeeping, func(part string) bool { return strings.Contains(f.Path, part) })
+	})
+}
+
+func isBlank(f inspect.Change) bool {
+	return f.From == "" && (f.To == "[]" || f.To == "null" || f.To == "false") || f.From == "[]" && f.To == ""
+}
+
+// telling returns the notable fields, or all if none is. The keys of configs and quotas are always notable.
+func (c Change) telling() []inspect.Change {
+	kind, _, _ := strings.Cut(c.Object, " ")
+	if notable := Notable(c.Fields); len(notable) > 0 && kind != "config" && kind != "quota" {
+		return notable
+	}
+	return c.Fields
+}
+
+// values returns the old and the new value of a field.
+func values(f inspect.Change) string {
+	from, to := f.Text()
+	if f.From == "" {
+		return to
+	}
+	return from + " -> " + cmp.Or(to, "removed")
+}
+
+// Exists reports whether a state has the object or path with this name.
+func Exists(img *metadata.Image, name string) bool {
+	return inspect.Show(io.Discard, img, name, inspect.Options{NoDigest: true}) == nil
+}
+
+// Time formats a record's time as a moment that commands take.
+func Time(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.RFC3339) }
+
+// WriteFields prints each change, followed by its fields.
+func WriteFields(w io.Writer, changes []Change) error {
+	out := bufio.NewWriter(w)
+	for _, c := range changes {
+		fmt.Fprintln(out, row(c, 0, strings.TrimSpace(c.Object+" "+c.Action)))
+		for _, f := range c.Fields {
+			fmt.Fprintf(out, "  %s: %s\n", f.Path, termsafe.Line(values(f)))
+		}
+	}
+	return out.Flush()
+}
+
+// row puts a text between the time and offset of a change, and its cause.
+func row(c Change, offsetWidth int, text string) string {
+	if c.Offset >= 0 {
+		text = fmt.Sprintf("%s  %*d  %s", Time(c.TimestampMs), offsetWidth, c.Offset, text)
+	}
+	if c.Cause != "" {
+		text += "  # " + c.Cause
+	}
+	return termsafe.Line(text)
+}
+
+// jsonField is a field in the JSON of klamm metadata. An absent value is null.
+type jsonField struct {
+	Path string          `json:"path"`
+	From json.RawMessage `json:"from"`
+	To   json.RawMessage `json:"to"`
+}
+
+func jsonFields(fields []inspect.Change) []jsonField {
+	list := make([]jsonField, len(fields))
+	for i, f := range fields {
+		list[i] = jsonField{f.Path, json.RawMessage(cmp.Or(f.From, "null")), json.RawMessage(cmp.Or(f.To, "null"))}
+	}
+	return list
+}
+
+func newEncoder(w io.Writer) *json.Encoder {
+	encoder := json.NewEncoder(w)
+	encoder.SetEscapeHTML(false)
+	return encoder
+}
+
+// WriteJSON prints a line of JSON for each change.
+func WriteJSON(w io.Writer, changes []Change) error {
+	out := bufio.NewWriter(w)
+	encoder := newEncoder(out)
+	for _, c := range changes {
+		err := encoder.Encode(struct {
+			Offset    int64                    `json:"offset"`
+			Timestamp int64                    `json:"timestamp"`
+			Epoch     protocol.ControllerEpoch `json:"epoch"`
+			Object    string                   `json:"object"`
+			Action    string                   `json:"action"`
+			Cause     string                   `json:"cause,omitempty"`
+			Changes   []jsonField              `json:"changes"`
+		}{c.Offset, c.TimestampMs, c.Epoch, c.Object, c.Action, c.Cause, jsonFields(c.Fields)})
+		if err != nil {
+			return err
+		}
+	}
+	return out.Flush()
+}

@@ -1,0 +1,267 @@
+package changes
+
+import (
+	"bufio"
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/inspect"
+	"github.com/klamm/klamm/protocol"
+)
+
+// Diff holds the values that differ between two states, sorted by path.
+type Diff struct {
+	from, to *metadata.Image
+	fields   []inspect.Change
+}
+
+// Compare compares two states. A name other than "" selects an object, or a path as inspect.Show takes it.
+func Compare(from, to *metadata.Image, name string) (*Diff, error) {
+	d := &Diff{from: from, to: to, fields: inspect.Diff(from, to)}
+	if strings.Trim(name, "/") == "" {
+		return d, nil
+	}
+	exists := func(name string) bool { return Exists(to, name) || Exists(from, name) }
+	meanings, _ := inspect.ParseObjects(name) // a path can lead to something other than an object
+	if i := slices.IndexFunc(meanings, func(o inspect.Object) bool { return exists(o.String()) }); i >= 0 {
+		d.fields = slices.DeleteFunc(d.fields, func(f inspect.Change) bool { return !slices.Contains(d.owners(f.Path), meanings[i].String()) })
+		return d, nil
+	}
+	if !exists(name) {
+		return nil, fmt.Errorf("there is no %s at offset %d or at offset %d", name, from.Offset(), to.Offset())
+	}
+	below := "/" + strings.Trim(name, "/") + "/"
+	d.fields = slices.DeleteFunc(d.fields, func(f inspect.Change) bool { return !strings.HasPrefix(f.Path+"/", below) })
+	return d, nil
+}
+
+// objectPath returns the names in the path of the object that has a field.
+func objectPath(field string) []string {
+	names, depth := strings.Split(strings.TrimPrefix(field, "/"), "/"), 2
+	switch {
+	case names[0] == "producerIds":
+		depth = 1
+	case names[0] == "configs", names[0] == "scram":
+		depth = 3
+	case names[0] == "topics" && len(names) > 3:
+		depth = 4
+	}
+	return names[:min(depth, len(names))]
+}
+
+// objectAt returns the name of the object at a path, as a Change has it.
+func objectAt(names ...string) string {
+	path := strings.Join(names, "/")
+	if o, err := inspect.ParsePath(path); err == nil {
+		return o.String()
+	}
+	return path
+}
+
+// topicAt returns the topic that a path belongs to, or "".
+func topicAt(names []string) string {
+	switch {
+	case len(names) > 1 && names[0] == "topics":
+		return names[1]
+	case len(names) > 2 && names[0] == "configs" && names[1] == "topics":
+		return names[2]
+	}
+	return ""
+}
+
+// owners returns all objects that a field is part of.
+func (d *Diff) owners(field string) []string {
+	names := objectPath(field)
+	owners := []string{objectAt(names...), objectAt(names[0])}
+	if topic := topicAt(names); topic != "" {
+		return append(owners, objectAt("topics", topic))
+	}
+	switch names[0] {
+	case "quotas":
+		for part := range strings.SplitSeq(names[1], ",") {
+			if user, ok := strings.CutPrefix(part, "user="); ok {
+				owners = append(owners, objectAt("users", user))
+			}
+		}
+	case "acls":
+		id, _ := protocol.ParseUUID(names[1]) // the path was made from the ID
+		for _, img := range []*metadata.Image{d.from, d.to} {
+			if acl, ok := img.ACL(id); ok && strings.HasPrefix(acl.Principal, "User:") {
+				owners = append(owners, objectAt("users", strings.TrimPrefix(acl.Principal, "User:")))
+			}
+		}
+	}
+	return owners
+}
+
+// Changes returns what differs in each object. If log is not nil, it is the log of both states. Each
+// change then has the fields that one record has changed last, with the time and the cause of that.
+func (d *Diff) Changes(log inspect.Source) ([]Change, error) {
+	var objects []Change
+	var paths [][]string
+	topics := map[string]bool{}
+	for _, f := range inspect.JoinACLs(d.fields) {
+		names := objectPath(f.Path)
+		if len(objects) == 0 || !slices.Equal(names, paths[len(objects)-1]) {
+			objects, paths = append(objects, Change{Offset: -1, Object: objectAt(names...)}), append(paths, names)
+			topics[topicAt(names)] = true
+		}
+		objects[len(objects)-1].Fields = append(objects[len(objects)-1].Fields, f)
+	}
+	records, err := d.records(log, topics)
+	if err != nil {
+		return nil, err
+	}
+	var all []Change
+	for i, c := range objects {
+		c.Action = action(paths[i][0], c.Fields)
+		c = c.withACL()
+		own := records[c.Object]
+		switch topic := topicAt(paths[i]); {
+		case topic != "" && d.cameOrWent(topic) && (paths[i][0] == "topics" || !d.endsWith(topic)):
+			all = append(all, c.causedBy(records[objectAt("topics", topic)], func(r Change) bool { return r.Action == created || r.Action == deleted }))
+		case c.Action == changed:
+			all = append(all, c.splitByRecord(own)...)
+		default:
+			all = append(all, c.causedBy(own, func(r Change) bool { return strings.HasSuffix(r.Action, c.Action) || paths[i][0] == "scram" || paths[i][0] == "tokens" }))
+		}
+	}
+	sortDifferences(all)
+	return all, nil
+}
+
+// causedBy gives a difference the time and the cause of the last of the records that matches.
+func (c Change) causedBy(records []Change, matches func(Change) bool) Change {
+	for _, r := range slices.Backward(records) {
+		if matches(r) {
+			c.Offset, c.TimestampMs, c.Epoch, c.Cause = r.Offset, r.TimestampMs, r.Epoch, r.Cause
+			break
+		}
+	}
+	return c
+}
+
+// splitByRecord divides the fields of a difference among the records that have changed them last.
+// A leader and an ISR that differ often have different causes.
+func (c Change) splitByRecord(records []Change) (parts []Change) {
+	for _, f := range c.telling() {
+		part := Change{Offset: -1, Object: c.Object, Action: c.Action}.causedBy(records, func(r Change) bool {
+			return slices.ContainsFunc(r.Fields, func(set inspect.Change) bool { return strings.HasSuffix(f.Path, "/"+set.Path) })
+		})
+		i := slices.IndexFunc(parts, func(other Change) bool { return other.Offset == part.Offset })
+		if i < 0 {
+			i, parts = len(parts), append(parts, part)
+		}
+		parts[i].Fields = append(parts[i].Fields, f)
+	}
+	return parts
+}
+
+// sortDifferences orders changes by their records. A topic precedes its partitions, although its ID has the later path.
+func sortDifferences(all []Change) {
+	for i, c := range all {
+		first := i
+		for first > 0 && "topic "+all[first-1].topic() == c.Object {
+			first--
+		}
+		copy(all[first+1:i+1], all[first:i])
+		all[first] = c
+	}
+	slices.SortStableFunc(all, func(a, b Change) int { return cmp.Compare(a.Offset, b.Offset) })
+}
+
+// cameOrWent reports whether a topic was created or deleted between the states. That then explains its partitions.
+func (d *Diff) cameOrWent(topic string) bool {
+	before, existed := d.from.Topic(topic)
+	after, exists := d.to.Topic(topic)
+	return !existed || !exists || before.ID != after.ID
+}
+
+func (d *Diff) endsWith(topic string) bool {
+	_, exists := d.to.Topic(topic)
+	return exists
+}
+
+// action says what has happened to an object in a section of the state.
+func action(section string, fields []inspect.Change) string {
+	isNew := !slices.ContainsFunc(fields, func(f inspect.Change) bool { return f.From != "" })
+	isGone := !slices.ContainsFunc(fields, func(f inspect.Change) bool { return f.To != "" })
+	switch isNode := section == "brokers" || section == "controllers"; {
+	case section == "configs", section == "quotas", section == "features", section == "producerIds":
+		return changed
+	case section == "scram" && isGone:
+		return "lost a credential"
+	case section == "scram":
+		return "got a credential"
+	case isNew && isNode:
+		return "registered"
+	case isGone && isNode:
+		return "unregistered"
+	case isNew:
+		return created
+	case isGone:
+		return deleted
+	case fieldName(fields[0]) == "topicId":
+		return "deleted and created again"
+	}
+	return changed
+}
+
+// records returns the changes of each object between the states.
+func (d *Diff) records(log inspect.Source, topics map[string]bool) (map[string][]Change, error) {
+	if log == nil || len(d.fields) == 0 || d.from.Offset() >= d.to.Offset() {
+		return nil, nil
+	}
+	reader := Reader{
+		Range:             Range{From: inspect.At{Offset: new(d.from.Offset() + 1)}, To: inspect.At{Offset: new(d.to.Offset())}},
+		WantsPartitionsOf: func(topic string) bool { return topics[topic] },
+	}
+	page, err := reader.Read(log)
+	if err != nil {
+		return nil, err
+	}
+	records := map[string][]Change{}
+	for _, c := range page.Changes {
+		records[c.Object] = append(records[c.Object], c)
+	}
+	return records, nil
+}
+
+// Heading names the two states.
+func (d *Diff) Heading() string {
+	return fmt.Sprintf("--- offset %d epoch %d\n+++ offset %d epoch %d", d.from.Offset(), d.from.Epoch(), d.to.Offset(), d.to.Epoch())
+}
+
+// WriteFields prints a line for each value: "-" for the old one and "+" for the new.
+func (d *Diff) WriteFields(w io.Writer) error {
+	out := bufio.NewWriter(w)
+	for _, f := range inspect.JoinACLs(d.fields) {
+		before, after := f.Text()
+		if f.From != "" {
+			fmt.Fprintf(out, "-%s: %s\n", f.Path, before)
+		}
+		if f.To != "" {
+			fmt.Fprintf(out, "+%s: %s\n", f.Path, after)
+		}
+	}
+	return out.Flush()
+}
+
+// WriteJSON prints one object, as inspect.ShowDiffJSON does for whole states.
+func (d *Diff) WriteJSON(w io.Writer) error {
+	type position struct {
+		Offset    int64                    `json:"offset"`
+		Epoch     protocol.ControllerEpoch `json:"epoch"`
+		Timestamp int64                    `json:"timestamp"`
+	}
+	of := func(img *metadata.Image) position { return position{img.Offset(), img.Epoch(), img.TimestampMs()} }
+	return newEncoder(w).Encode(struct {
+		From    position    `json:"from"`
+		To      position    `json:"to"`
+		Changes []jsonField `json:"changes"`
+	}{of(d.from), of(d.to), jsonFields(d.fields)})
+}
