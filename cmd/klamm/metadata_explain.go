@@ -39,9 +39,9 @@ object, show its state and its latest changes.` + namesHelp + sourceHelp,
 			}
 			name, err := parseName(cmd, args)
 			// A topic may have the name of a kind, as in brokers/1, and then comes first.
-			topics, _ := inspect.ParseTopicOrPartition(name.String())
-			if len(topics) == 0 && err != nil {
-				return err
+			topics, notTopic := inspect.ParseTopicOrPartition(name.String())
+			if notTopic != nil && err != nil {
+				return usagef("%w, nor another object such as brokers/1", notTopic)
 			}
 			others := slices.DeleteFunc(slices.Clone(name.meanings), func(o inspect.Object) bool { return slices.Contains(topics, o) })
 			if len(others) > 0 && changes.HasPartitions(others[0]) {

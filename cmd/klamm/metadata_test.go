@@ -17,11 +17,11 @@ func TestMetadataArguments(t *testing.T) {
 		code      int
 		want, not string // substrings, separated by |
 	}{
-		{"history DIR topics/orders", 0, "topic orders, up to offset |  topic orders created: ", "TOPIC_RECORD|partitionEpoch"},
+		{"history DIR topics/orders", 0, "topic orders, up to offset |  topic orders created; ", "TOPIC_RECORD|partitionEpoch"},
 		{"history --fields DIR topics/orders", 0, "topic orders, offsets 0|TOPIC_RECORD|partitionEpoch", ""},
 		{"history --fields --from 35 DIR orders", 0, "CONFIG_RECORD", "TOPIC_RECORD"},
 		{"history --json --since 35 --until 40 DIR orders", 0, `"type":"CONFIG_RECORD"`, "TOPIC_RECORD|PARTITION_CHANGE"},
-		{"history DIR", 0, "the cluster, up to offset |earlier changes are left out|broker 1 fenced", "topic orders created"},
+		{"history DIR", 0, "the cluster, up to offset |earlier changes are left out|broker 1 fenced", "became active"},
 		{"history DIR --from 0", 0, "topic orders created|broker 1 fenced", "left out"},
 		{"history DIR --at 34 -n 0", 0, "topic orders created", "broker 1 fenced"},
 		{"history DIR --json", 0, `"object":"partition orders-1","action":"created"|"path":"partitionEpoch"`, "up to offset"},
@@ -42,7 +42,7 @@ func TestMetadataArguments(t *testing.T) {
 		{"explain --json DIR user alice", 0, `"object": "user alice"|got a SCRAM-SHA-`, ""},
 		{"explain DIR partition orders/1", 0, "orders-1 is offline", "orders-0"},
 		{"explain DIR brokers/9", 1, "there is no broker 9", ""},
-		{"dump --compact DIR orders-1", 0, "partition orders-1 ", "orders-0|checkpoint"},
+		{"dump --compact DIR orders-1", 0, "partition orders-1 ", "orders-0|brokers/"},
 		{"dump --compact DIR brokers/1", 0, "register-broker brokers/1", "orders"},
 		{"dump DIR odrers-1", 1, "no record concerns partition odrers-1 or topic odrers-1", ""},
 		{"show DIR topic orders", 0, "topicId", ""},
@@ -50,7 +50,7 @@ func TestMetadataArguments(t *testing.T) {
 		{"digest --to @163 DIR", 0, "offset 163", ""},
 		{"history DIR topics/orders/partitions/0", 0, "partition orders-0,", ""},
 		{"history DIR /topics/orders/0", 0, "partition orders-0,", ""},
-		{"history DIR configs/topics/orders", 0, "cleanup.policy compact", ""},
+		{"history DIR configs/topics/orders", 0, "cleanup.policy compact, retention.ms 3600000 (1h) -> removed", ""},
 		{"history DIR brokers/1", 0, "broker 1 registered", ""},
 		{"history DIR features", 0, "metadata.version", ""},
 		{"history DIR topics/orders/topicId", 2, "neither a topic nor a partition", ""},

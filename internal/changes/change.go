@@ -73,23 +73,36 @@ func Notable(fields []inspect.Change) []inspect.Change {
 	})
 }
 
+// isRoutine reports whether a record has had no effect. After each start, a broker reports that none of
+// its directories is cordoned. Kafka clears the ELRs of a new topic that has min.insync.replicas.
+func (c Change) isRoutine() bool {
+	if c.Action == "eligible leader replicas cleared" {
+		return len(c.Fields) == 0 && c.Object != ""
+	}
+	return c.Action == "changed its directories" && len(c.Fields) == 1 && isBlank(c.Fields[0])
+}
+
 func isBlank(f inspect.Change) bool {
 	return f.From == "" && (f.To == "[]" || f.To == "null" || f.To == "false") || f.From == "[]" && f.To == ""
 }
 
+func (c Change) isSetting() bool {
+	return strings.HasPrefix(c.Object, "config ") || strings.HasPrefix(c.Object, "quota ")
+}
+
 // telling returns the notable fields, or all if none is. The keys of configs and quotas are always notable.
 func (c Change) telling() []inspect.Change {
-	kind, _, _ := strings.Cut(c.Object, " ")
-	if notable := Notable(c.Fields); len(notable) > 0 && kind != "config" && kind != "quota" {
+	if notable := Notable(c.Fields); len(notable) > 0 && !c.isSetting() {
 		return notable
 	}
 	return c.Fields
 }
 
 // values returns the old and the new value of a field.
-func values(f inspect.Change) string {
-	from, to := f.Text()
-	if f.From == "" {
+func values(f inspect.Change) string { return arrow(f.Text()) }
+
+func arrow(from, to string) string {
+	if from == "" {
 		return to
 	}
 	return from + " -> " + cmp.Or(to, "removed")

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/metadata/inspect"
 )
 
@@ -159,6 +160,10 @@ func (c Change) sentence() string {
 
 func (c Change) field(f inspect.Change) string {
 	name, text := fieldName(f), values(f)
+	if c.isSetting() {
+		from, to := f.Text()
+		text = arrow(grammar.WithUnit(name, from), grammar.WithUnit(name, to))
+	}
 	if name == "leader" && c.topic() != "" {
 		text = strings.ReplaceAll(text, "-1", "none")
 	}

@@ -37,7 +37,7 @@ type Reader struct {
 	Meanings []inspect.Object
 	// WantsPartitionsOf, if set, saves the memory for the partitions of other topics.
 	WantsPartitionsOf func(topic string) bool
-	// ForLines leaves out the records that only add an empty field. It also allows the reader to
+	// ForLines leaves out the routine records, which have no effect. It also allows the reader to
 	// count most records of a huge step, instead of describing them.
 	ForLines bool
 	// MaxSteps, if set, limits the first read to that many of the newest steps.
@@ -150,12 +150,11 @@ func Describe(t *inspect.Timeline, steps []inspect.Step, only *inspect.Object, f
 	for i, s := range steps {
 		for _, e := range effects[i] {
 			c := Change{Offset: e.Offset, TimestampMs: s.TimestampMs, Epoch: s.Epoch, Cause: s.Cause, Object: e.Subject, Action: e.Action, Fields: e.Changes}
-			// After each start, a broker reports that none of its directories is cordoned.
-			if !forLines || len(c.Fields) != 1 || !isBlank(c.Fields[0]) || s.Len() > 1 {
+			if !forLines || !c.isRoutine() {
 				all = append(all, c.withACL())
 			}
 		}
-		if s.Len() > limit {
+		if s.Len() > limit && len(all) > 0 {
 			all[len(all)-1].unlisted = s.Len() - limit
 		}
 	}
