@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -28,7 +29,8 @@ type Health struct {
 	Warnings []string `json:"warnings"`
 	// Skipped names the checks that the principal is not allowed to make.
 	Skipped []string `json:"skipped"`
-	// Details has each entry of the three lists above with its kind.
+	// Details has each entry of the three lists above with its kind. The entry of a node that has
+	// failed as a broker and as a voter stands here twice, once for each kind.
 	Details []Problem `json:"details"`
 	// Stale is set without an active controller. Brokers and partitions are then as it last recorded them.
 	Stale bool `json:"stale"`
@@ -50,6 +52,8 @@ type Health struct {
 	UnderMinISR     []string `json:"underMinIsr"`
 	UnderReplicated []string `json:"underReplicated"`
 	Reassigning     int      `json:"reassigning"`
+	// NotPreferred counts the partitions whose preferred leader is in sync, but does not lead.
+	NotPreferred int `json:"notPreferred"`
 }
 
 // controllerTimeout bounds the questions of a health check to the active controller, which
@@ -85,6 +89,7 @@ func (c *Client) Health(ctx context.Context) (*Health, error) {
 		h.checkPartitions(meta.Topics, moving, h.minISRs(ctx, from, meta.Topics))
 		h.addReports(ctx, c, meta.Topics, probes)
 		h.checkControllers(ctx, c, probes)
+		h.checkVoters()
 		h.Healthy = len(h.Problems) == 0
 		return h, nil
 	})
@@ -105,7 +110,7 @@ func (h *Health) add(p Problem) {
 		h.Skipped = append(h.Skipped, p.Message)
 	case p.Severity == problem.Warning:
 		h.Warnings = append(h.Warnings, p.Message)
-	default:
+	case !slices.Contains(h.Problems, p.Message):
 		h.Problems = append(h.Problems, p.Message)
 	}
 }
@@ -140,11 +145,6 @@ func (h *Health) checkQuorum(ctx context.Context, c *Client, from kmsg.Requestor
 		h.failed("quorum", err)
 		return nil
 	}
-	for _, v := range h.Quorum.Voters {
-		if h.Quorum.lags(v) {
-			h.add(problem.New(problem.VoterLagging, "voter %d is down or lagging; %s", v.Node, h.Quorum.adviceForLagging(v.Node)).OnNode(v.Node))
-		}
-	}
 	moves, err := listReassignments(ctx, from)
 	if err != nil {
 		h.failed("reassignments", err)
@@ -155,18 +155,6 @@ func (h *Health) checkQuorum(ctx context.Context, c *Client, from kmsg.Requestor
 	}
 	h.Reassigning = len(moves)
 	return moving
-}
-
-func (q *Quorum) adviceForLagging(id int32) string {
-	advice := fmt.Sprintf("start it or check its disk; if it is permanently gone, run klamm quorum remove %d", id)
-	if q.IsStatic() {
-		advice += ", after making the quorum dynamic with klamm feature upgrade kraft.version=1"
-	}
-	return advice
-}
-
-func (q *Quorum) lags(voter QuorumReplica) bool {
-	return voter.Node != q.Leader && (voter.LagMs < 0 || voter.LagMs > maxVoterLag.Milliseconds())
 }
 
 // minISRs returns min.insync.replicas of the topics that have a replica out of sync.
@@ -185,12 +173,19 @@ func (h *Health) minISRs(ctx context.Context, from kmsg.Requestor, topics []topi
 }
 
 func (h *Health) checkPartitions(topics []topicMetadata, moving map[topicIndex]Reassignment, minISR map[string]int) {
-	var advice string // for the first offline partition
+	var advice string          // for the first offline partition
+	absent := map[int32]bool{} // the brokers with replicas that are out of sync
 	for _, t := range topics {
 		h.Partitions += len(t.Partitions)
 		for _, p := range t.Partitions {
 			key := topicIndex{text(t.Topic), p.Partition}
 			missing := missingReplicas(p, moving[key])
+			for _, id := range missing {
+				absent[id] = true
+			}
+			if p.Leader >= 0 && len(p.Replicas) > 0 && p.Leader != p.Replicas[0] && slices.Contains(p.ISR, p.Replicas[0]) {
+				h.NotPreferred++
+			}
 			switch {
 			case p.Leader < 0:
 				if h.Offline = append(h.Offline, key.String()); advice == "" {
@@ -208,11 +203,26 @@ func (h *Health) checkPartitions(topics []topicMetadata, moving map[topicIndex]R
 	}
 	report := func(kind problem.Kind, state string, partitions []string) {
 		if len(partitions) > 0 {
-			h.add(problem.New(kind, "%s partitions: %d, such as %s", state, len(partitions), partitions[0]))
+			h.add(problem.New(kind, "%s partitions: %d, such as %s%s", state, len(partitions), partitions[0], h.causeOfLag(absent)))
 		}
 	}
 	report(problem.UnderMinISR, "under min ISR", h.UnderMinISR)
 	report(problem.UnderReplicated, "under-replicated", h.UnderReplicated)
+}
+
+// causeOfLag completes a message if all replicas that are out of sync are on brokers that are down.
+// Those have the advice.
+func (h *Health) causeOfLag(brokers map[int32]bool) string {
+	ids := slices.Sorted(maps.Keys(brokers))
+	for _, id := range ids {
+		if !slices.ContainsFunc(h.Details, func(p Problem) bool { return p.Kind == problem.BrokerDown && *p.Node == id }) {
+			return ""
+		}
+	}
+	if len(ids) == 1 {
+		return fmt.Sprintf(", because broker %d is down", ids[0])
+	}
+	return fmt.Sprintf(", because the brokers %v are down", ids)
 }
 
 // missingReplicas returns the replicas that are out of sync, apart from those that a reassignment

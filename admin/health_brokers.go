@@ -163,7 +163,8 @@ func (h *Health) checkBrokers(topics []topicMetadata, moving map[topicIndex]Reas
 		case b.Fenced && p.report != nil:
 			h.add(problem.New(problem.BrokerFenced, "broker %d is running, but fenced; check its disks, and that it can reach the controllers", b.ID).OnNode(b.ID))
 		case b.Fenced:
-			h.add(problem.New(problem.BrokerDown, "broker %d is down; %s", b.ID, target().adviceForDown(b.ID, !h.Stale, d)).OnNode(b.ID))
+			isVoter := h.Quorum != nil && h.Quorum.IsVoter(b.ID)
+			h.add(problem.New(problem.BrokerDown, "broker %d is down; %s", b.ID, target().adviceForDown(b.ID, !h.Stale, isVoter, d)).OnNode(b.ID))
 		case p.err != nil:
 			h.Unreachable = append(h.Unreachable, b.ID)
 			h.add(problem.New(problem.BrokerUnreachable, "broker %d does not respond at %s: %v; check that it is running, and can be reached from here",
@@ -174,7 +175,7 @@ func (h *Health) checkBrokers(topics []topicMetadata, moving map[topicIndex]Reas
 
 // adviceForDown says what can be done about a broker that is down. It offers a decommission only
 // if that would be planned, as far as d tells, which may be nil.
-func (l *layout) adviceForDown(id int32, hasController bool, d *disks) string {
+func (l *layout) adviceForDown(id int32, hasController, isVoter bool, d *disks) string {
 	if !hasController {
 		return "start it"
 	}
@@ -188,8 +189,11 @@ func (l *layout) adviceForDown(id int32, hasController bool, d *disks) string {
 		}
 		replaceable = replaceable && slices.ContainsFunc(l.brokers, func(b Broker) bool { return !b.Fenced && !slices.Contains(p.Replicas, b.ID) })
 	}
+	if isVoter {
+		return replaceAdvice + ", because it is also a voter"
+	}
 	if !replaceable {
-		return "start it; if it is permanently lost, replace it (docs/quorum.md), because the other brokers are too few to take its replicas"
+		return replaceAdvice + ", because the other brokers are too few to take its replicas"
 	}
 	if d != nil {
 		if _, err := (&survey{l, *d}).drain([]int32{id}); err != nil {

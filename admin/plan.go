@@ -74,7 +74,7 @@ func (c *Client) PlanRebalance(ctx context.Context) (*Plan, error) {
 	return c.plan(ctx, func(_ context.Context, s *survey) (*Plan, error) {
 		for _, p := range s.partitions {
 			if i := slices.IndexFunc(p.Replicas, func(id int32) bool { return !s.isUp(id) }); i >= 0 {
-				return nil, fmt.Errorf("broker %d has replicas and is down; %s", p.Replicas[i], s.adviceForDown(p.Replicas[i], true, &s.disks))
+				return nil, fmt.Errorf("broker %d has replicas and is down; %s", p.Replicas[i], s.adviceForDown(p.Replicas[i], true, false, &s.disks))
 			}
 		}
 		return s.newPlan(balance.Rebalance(s.candidates(nil), s.sized()), nil, nil)

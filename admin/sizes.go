@@ -17,6 +17,10 @@ type BrokerUsage struct {
 	Bytes      int64 `json:"bytes"`
 	TotalBytes int64 `json:"totalBytes"`
 	FreeBytes  int64 `json:"freeBytes"`
+	// Leaders counts the partitions that the broker leads, and Preferred those of which it is the
+	// preferred leader. Both cover the topics that the principal may describe.
+	Leaders   int `json:"leaders"`
+	Preferred int `json:"preferred"`
 }
 
 // BrokerUsage is Brokers with sizes. These are unknown for a broker that does not respond, and
@@ -31,9 +35,24 @@ func (c *Client) BrokerUsage(ctx context.Context) ([]BrokerUsage, error) {
 		if err != nil { // a denial
 			usage = &DiskUsage{}
 		}
+		meta, err := c.metadata(ctx)
+		if err != nil {
+			return nil, err
+		}
+		leaders, preferred := map[int32]int{}, map[int32]int{}
+		for _, t := range meta.Topics {
+			for _, p := range t.Partitions {
+				leaders[p.Leader]++
+				if len(p.Replicas) > 0 {
+					preferred[p.Replicas[0]]++
+				}
+			}
+		}
 		all := []BrokerUsage{}
 		for _, b := range brokers {
-			all = append(all, usage.ofBroker(b))
+			sum := usage.ofBroker(b)
+			sum.Leaders, sum.Preferred = leaders[b.ID], preferred[b.ID]
+			all = append(all, sum)
 		}
 		return all, nil
 	})

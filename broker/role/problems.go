@@ -9,6 +9,7 @@ import (
 	"github.com/klamm/klamm/api"
 	"github.com/klamm/klamm/internal/host"
 	"github.com/klamm/klamm/internal/wire/problem"
+	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
 	"github.com/klamm/klamm/storage"
@@ -17,7 +18,7 @@ import (
 
 // problems lists what is wrong with this broker, for admin clients and the metrics.
 func (s *services) problems() []problem.Problem {
-	all := slices.Concat(s.lossProblems(), s.metadataProblems(), s.retentionProblems(), s.diskProblems(), s.VolumeProblems(), s.limitProblems(),
+	all := slices.Concat(s.lossProblems(), s.metadataProblems(), s.voteProblems(), s.retentionProblems(), s.diskProblems(), s.VolumeProblems(), s.limitProblems(),
 		s.stateTopics.problems(), s.backupState().problems())
 	if hang := s.broker.DiskHang(); hang > 0 {
 		// The other checks need locks that the hanging write may hold.
@@ -44,6 +45,15 @@ func (s *services) metadataProblems() []problem.Problem {
 	}
 	return []problem.Problem{problem.New(problem.MetadataStale,
 		"broker %d cannot reach an active controller, so its metadata may be stale; check that a majority of the voters is running and reachable from it", s.Config.Node.ID)}
+}
+
+// voteProblems reports a controller without a vote. Among the observers, it looks like any other broker.
+func (s *services) voteProblems() []problem.Problem {
+	id, quorum := s.Config.Node.ID, s.Metadata.Replayer.Quorum().Voters
+	if !s.Config.Node.IsController || quorum == nil || slices.ContainsFunc(quorum.Voters, func(v record.Voter) bool { return v.ID == id }) {
+		return nil
+	}
+	return []problem.Problem{problem.WithoutVote(int32(id), len(quorum.Voters))}
 }
 
 // limitProblems lists the limits that are filled by state which the broker must not evict.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"text/tabwriter"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -88,13 +88,49 @@ func printStopCheck(w io.Writer, c *admin.StopCheck) error {
 			fmt.Fprintf(w, "  voter %d is down or lagging\n", id)
 		}
 	}
-	if len(c.Partitions) == 0 {
-		return nil
+	table := newTable(w)
+	for i, p := range c.Partitions {
+		if i == 0 {
+			table.row("  TOPIC", "PARTITION", "WOULD BE", "LEADER", "ISR", "REPLICAS", "MIN ISR")
+		}
+		table.row("  "+p.Topic, p.Partition, p.Why, p.Leader, list(p.ISR), list(p.Replicas), p.MinInSync)
 	}
-	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "  TOPIC\tPARTITION\tWOULD BE\tLEADER\tISR\tREPLICAS\tMIN ISR")
-	for _, p := range c.Partitions {
-		fmt.Fprintf(table, "  %s\t%d\t%s\t%d\t%s\t%s\t%d\n", p.Topic, p.Partition, p.Why, p.Leader, list(p.ISR), list(p.Replicas), p.MinInSync)
-	}
+	table.notes("next step", nextSteps(c))
 	return table.Flush()
+}
+
+// nextSteps returns one piece of advice for each reason why the nodes cannot be stopped.
+func nextSteps(c *admin.StopCheck) (steps []string) {
+	byReason := map[string]bool{}
+	add := func(reason, format string, args ...any) {
+		if !byReason[reason] {
+			byReason[reason], steps = true, append(steps, fmt.Sprintf(format, args...))
+		}
+	}
+	const fewer = "stop fewer nodes at a time"
+	wait := "start the nodes that are down, and let them catch up: klamm can-stop " + strings.ReplaceAll(list(c.Nodes), ",", " ") + " --wait 10m"
+	switch v := c.Voters; {
+	case !v.Concerned || v.Left >= v.Needed:
+	case v.Left+len(v.Lagging) >= v.Needed:
+		add(wait, "%s", wait)
+	case v.All > v.Needed:
+		add(fewer, fewer)
+	default:
+		add("voters", "with fewer than three voters, a stop is an outage of the metadata; accept that, or add voters with klamm quorum add")
+	}
+	for _, p := range c.Partitions {
+		others := len(slices.DeleteFunc(slices.Clone(p.Replicas), func(id int32) bool { return slices.Contains(c.Nodes, id) }))
+		switch {
+		case p.Why == "leaderless":
+			add(p.Why, "first bring %s-%d online; klamm cluster health says how", p.Topic, p.Partition)
+		case others >= p.MinInSync:
+			add(wait, "%s", wait)
+		case len(p.Replicas) > p.MinInSync:
+			add(fewer, fewer)
+		default:
+			add("replicas", "%s-%d cannot spare a replica; add one with klamm topic alter %[1]s -r %[3]d, or move it with klamm partition move %[1]s/%[2]d --to BROKER,...",
+				p.Topic, p.Partition, len(p.Replicas)+1)
+		}
+	}
+	return steps
 }

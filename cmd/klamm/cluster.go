@@ -76,6 +76,9 @@ func printHealth(w io.Writer, h *admin.Health) error {
 	table.row("topics", h.Topics)
 	table.row("partitions", h.Partitions)
 	table.row("reassignments", h.Reassigning)
+	if h.NotPreferred > 0 {
+		table.row("leaders", fmt.Sprintf("%d partition(s) are not led by their preferred replica; klamm partition elect --all changes that", h.NotPreferred))
+	}
 	if b := h.Backup; b != nil && b.AtomicMs == 0 {
 		table.row("backup", "no atomic recovery point")
 	} else if b != nil {
@@ -108,7 +111,10 @@ func newBrokerListCommand() *cobra.Command {
 		Short: "List the registered brokers",
 		Long: `List the registered brokers. A cordoned broker is running, but takes no new replicas. SIZE is the
 sum of a broker's replicas, and FREE the free space of its log directories. The sizes and the
-state cordoned are shown only if the principal has Describe on the cluster.`,
+state cordoned are shown only if the principal has Describe on the cluster.
+
+LEADERS counts the partitions that a broker leads, and PREFERRED those that it would lead
+after klamm partition elect --all.`,
 		Example: `  klamm broker list`,
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -127,10 +133,11 @@ state cordoned are shown only if the principal has Describe on the cluster.`,
 
 func printBrokers(w io.Writer, brokers []admin.BrokerUsage) error {
 	sized := slices.ContainsFunc(brokers, func(b admin.BrokerUsage) bool { return b.Bytes >= 0 })
-	table := newTable(w, withColumns([]any{"BROKER", "ADDRESS", "RACK", "STATE"}, sized, "REPLICAS", "SIZE", "FREE")...)
+	table := newTable(w, append(withColumns([]any{"BROKER", "ADDRESS", "RACK", "STATE"}, sized, "REPLICAS", "SIZE", "FREE"), "LEADERS", "PREFERRED")...)
 	for _, b := range brokers {
 		cells := []any{b.ID, b.Address, b.Rack, brokerState(b.Broker, b.Cordoned)}
-		table.row(withColumns(cells, sized, known(int64(b.Replicas)), grammar.FormatSize(b.Bytes), grammar.FormatSize(b.FreeBytes))...)
+		cells = withColumns(cells, sized, known(int64(b.Replicas)), grammar.FormatSize(b.Bytes), grammar.FormatSize(b.FreeBytes))
+		table.row(append(cells, b.Leaders, b.Preferred)...)
 	}
 	return table.Flush()
 }

@@ -77,7 +77,8 @@ func TestHealthAllowsALongHeartbeatInterval(t *testing.T) {
 
 func TestHealthAdviceFitsTheBrokersThatAreLeft(t *testing.T) {
 	t.Parallel()
-	c := harness.StartCluster(t, 3)
+	k := harness.Klamm
+	c := harness.StartSplit(t, []harness.Kind{k}, []harness.Kind{k, k, k})
 	s := newShell(harness.NewWorld(t, c))
 	s.CreateOn("pair", []int32{1, 3})
 	c.Node(3).Stop()
@@ -90,6 +91,32 @@ func TestHealthAdviceFitsTheBrokersThatAreLeft(t *testing.T) {
 	c.Node(3).Stop()
 	s.await(1, "cluster health", "broker 3 is down; start it; if it is permanently lost, replace it")
 	s.expect(1, "broker decommission 3 --dry-run", "add a broker first")
+}
+
+func TestHealthGivesOnePieceOfAdviceForOneCause(t *testing.T) {
+	harness.NotInProduction(t, "combined nodes")
+	t.Parallel()
+	c := harness.StartCluster(t, 3, "auto.leader.rebalance.enable=false")
+	s := newShell(harness.NewWorld(t, c))
+	s.expect(0, "feature upgrade kraft.version=1 --yes")
+	s.CreateOn("t", []int32{3, 1, 2})
+	c.Node(3).Kill()
+	s.await(1, "cluster health --json", `"kind": "voter_lagging"`, `"kind": "broker_down"`)
+	text := s.expect(1, "cluster health", "problem: broker 3 is down; start it; if it is permanently lost, replace it", "such as t-0, because broker 3 is down")
+	check.Equal(t, "problems", strings.Count(text, "problem: "), 2)
+
+	c.Node(3).Restart()
+	s.await(0, "cluster health", "1 partition(s) are not led by their preferred replica")
+	s.await(0, "broker list --json", `"leaders": 0,`+"\n"+` "preferred": 1`)
+	s.expect(0, "partition elect --all --yes")
+	s.await(0, "broker list --json", `"leaders": 1,`+"\n"+` "preferred": 1`)
+
+	s.CreateOn("single", []int32{3})
+	s.await(1, "can-stop 3", "klamm topic alter single -r 2", "klamm partition move single/0 --to")
+
+	s.expect(0, "quorum remove 3")
+	text = s.await(0, "cluster health", "warning: controller 3 has no vote, and the quorum has 2 voters, and so tolerates no failure; run klamm quorum add 3")
+	check.Equal(t, "warnings about the quorum", strings.Count(text, "voters, "), 1)
 }
 
 func TestHealthWithoutAQuorumSaysThatTheMetadataIsStale(t *testing.T) {

@@ -111,6 +111,6 @@ func TestTokenLifecycle(t *testing.T) {
 	root.expect(0, "topic create t")
 	root.expect(0, "acl add User:alice all topic:t")
 	alice.await(0, "topic describe t", "HIGH WATERMARK\n")
-	alice.expect(0, "broker list", "STATE\n")
+	alice.expect(0, "broker list", "STATE LEADERS PREFERRED\n")
 	alice.expect(1, "disk list", "CLUSTER_AUTHORIZATION_FAILED")
 }

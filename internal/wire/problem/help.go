@@ -9,6 +9,8 @@ func (k Kind) Help() string {
 		return "docs/troubleshooting.md#a-dead-disk"
 	case BrokerDown, BrokerUnreachable, VoterLagging:
 		return "docs/troubleshooting.md#a-dead-node"
+	case ControllerWithoutVote, EvenVoters:
+		return "docs/quorum.md#add-a-voter"
 	case PartitionOffline:
 		return "docs/troubleshooting.md#an-offline-partition"
 	case NoQuorum, MetadataStale:

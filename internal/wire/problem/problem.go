@@ -23,6 +23,9 @@ const (
 	MetadataStale  Kind = "metadata_stale"
 	LimitReached   Kind = "limit_reached"
 
+	// The admin client finds this for a controller that is no broker.
+	ControllerWithoutVote Kind = "controller_without_vote"
+
 	// InternalTopicBlocked becomes InternalTopicMissing once a client has needed the topic.
 	InternalTopicBlocked Kind = "internal_topic_blocked"
 	InternalTopicMissing Kind = "internal_topic_missing"
@@ -52,7 +55,7 @@ const (
 // BrokerKinds lists the kinds that a broker reports about itself.
 func BrokerKinds() []Kind {
 	return []Kind{
-		RecordsLost, DiskFull, DiskHanging, DiskShort, DirOffline, ReplicaOffline, ReplicaDamaged, MetadataStale, LimitReached,
+		RecordsLost, DiskFull, DiskHanging, DiskShort, DirOffline, ReplicaOffline, ReplicaDamaged, MetadataStale, LimitReached, ControllerWithoutVote,
 		InternalTopicBlocked, InternalTopicMissing, RetentionPaused, ClockAhead,
 		RemoteUnavailable, RemoteUnreadable, RemoteLeaderWaiting, RemoteSecondWriter, RemoteTaskFailing, RemoteUploadStalled, RemoteExpiryRule, RemoteTopicUnknown,
 		BackupStale, BackupNoBucket, BackupTaskFailing, BackupObjectsLost, BackupPointsLost, BackupHeld, RestoreFailing, RestoreUnfinished,
@@ -63,6 +66,7 @@ func BrokerKinds() []Kind {
 const (
 	NoQuorum          Kind = "no_quorum"
 	VoterLagging      Kind = "voter_lagging"
+	EvenVoters        Kind = "even_voters"
 	BrokerDown        Kind = "broker_down"
 	BrokerFenced      Kind = "broker_fenced"
 	BrokerUnreachable Kind = "broker_unreachable"
@@ -87,7 +91,7 @@ const (
 func (k Kind) Severity() Severity {
 	switch k {
 	case DiskShort, LimitReached, InternalTopicBlocked, RetentionPaused, ClockAhead, NotChecked, RemoteTaskFailing, RemoteUploadStalled, RemoteExpiryRule, RemoteTopicUnknown,
-		BackupTaskFailing, BackupObjectsLost, BackupHeld, RestoreUnfinished:
+		BackupTaskFailing, BackupObjectsLost, BackupHeld, RestoreUnfinished, ControllerWithoutVote, EvenVoters:
 		return Warning
 	}
 	return Error
@@ -134,6 +138,27 @@ func OfflineDir(broker int32, path string, cause error) Problem {
 func ShortDir(broker int32, path string, total, free int64) Problem {
 	return New(DiskShort, "log directory %s of broker %d is short of space, with %d of %d bytes free; lower the retention of topics, or add space",
 		path, broker, free, total).OnNode(broker)
+}
+
+// WithoutVote is the problem of a running controller that is no voter.
+func WithoutVote(controller int32, voters int) Problem {
+	if voters%2 == 0 {
+		return New(ControllerWithoutVote, "controller %d has no vote, and %s; run klamm quorum add %[1]d", controller, describeEven(voters)).OnNode(controller)
+	}
+	return New(ControllerWithoutVote, "controller %d has no vote, so it cannot stand in for a voter; run klamm quorum add %[1]d and keep the number of voters odd, "+
+		"or remove its controller role", controller).OnNode(controller)
+}
+
+// EvenQuorum is the problem of a quorum with an even number of voters.
+func EvenQuorum(voters int) Problem {
+	return New(EvenVoters, "%s; add a voter with klamm quorum add", describeEven(voters))
+}
+
+func describeEven(voters int) string {
+	if voters == 2 {
+		return "the quorum has 2 voters, and so tolerates no failure"
+	}
+	return fmt.Sprintf("the quorum has %d voters, which tolerate no more failures than %d", voters, voters-1)
 }
 
 // Usage is how much of one of its limits a broker uses.

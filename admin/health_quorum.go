@@ -1,0 +1,63 @@
+package admin
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/klamm/klamm/internal/wire/problem"
+)
+
+// replaceAdvice is the one way back for a node that has a vote, or whose replicas no other broker can take.
+var replaceAdvice = "start it; if it is permanently lost, replace it (" + problem.BrokerDown.Help() + ")"
+
+func (q *Quorum) lags(voter QuorumReplica) bool {
+	return voter.Node != q.Leader && (voter.LagMs < 0 || voter.LagMs > maxVoterLag.Milliseconds())
+}
+
+// follows reports whether a node is an observer that keeps up.
+func (q *Quorum) follows(node int32) bool {
+	return slices.ContainsFunc(q.Observers, func(o QuorumReplica) bool { return o.Node == node && !q.lags(o) })
+}
+
+// checkVoters runs after the checks of the brokers, because a node that is down fails in both roles.
+func (h *Health) checkVoters() {
+	if h.Quorum == nil {
+		return
+	}
+	for _, v := range h.Quorum.Voters {
+		if h.Quorum.lags(v) {
+			h.addLaggingVoter(v.Node)
+		}
+	}
+	for _, o := range h.Quorum.Observers {
+		isBroker := slices.ContainsFunc(h.Brokers, func(b Broker) bool { return b.ID == o.Node })
+		// A combined node reports that itself.
+		if !isBroker && !h.Quorum.IsStatic() && !h.Quorum.IsVoter(o.Node) && !h.Quorum.lags(o) {
+			h.add(problem.WithoutVote(o.Node, len(h.Quorum.Voters)))
+		}
+	}
+	// The vote for such a controller is the remedy for both.
+	explained := slices.ContainsFunc(h.Details, func(p Problem) bool { return p.Kind == problem.ControllerWithoutVote })
+	if len(h.Quorum.Voters)%2 == 0 && !explained {
+		h.add(problem.EvenQuorum(len(h.Quorum.Voters)))
+	}
+}
+
+// addLaggingVoter gives a voter whose broker is down the message of that, so that the node has one entry.
+func (h *Health) addLaggingVoter(id int32) {
+	i := slices.IndexFunc(h.Details, func(p Problem) bool {
+		return (p.Kind == problem.BrokerDown || p.Kind == problem.BrokerUnreachable) && *p.Node == id
+	})
+	var message string
+	switch {
+	case i >= 0:
+		message = h.Details[i].Message
+	case h.Quorum.follows(id):
+		message = fmt.Sprintf("voter %d is running with a new disk, which has no vote; run klamm quorum replace %[1]d", id)
+	case slices.ContainsFunc(h.Brokers, func(b Broker) bool { return b.ID == id }):
+		message = fmt.Sprintf("voter %d is lagging, although its broker responds; check its disk, and its connection to the other voters", id)
+	default:
+		message = fmt.Sprintf("voter %d is down or lagging; %s", id, replaceAdvice)
+	}
+	h.add(problem.New(problem.VoterLagging, "%s", message).OnNode(id))
+}
