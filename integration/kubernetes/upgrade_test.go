@@ -32,6 +32,10 @@ func TestUpgradesAndDrains(t *testing.T) {
 			r.oneAtATime(func() { r.apply(`config.log\.retention\.ms=604800001`) })
 			r.mustHaveReplaced(before, all...)
 			check.Contains(t, r.klamm("config", "describe", "brokers/100"), "604800001")
+			r.await("balanced leaders", func() bool {
+				return strings.Contains(r.klamm("cluster", "health", "--json", "--wait", "1m"), `"notPreferred": 0`)
+			})
+			check.Contains(t, r.Kubectl("logs", "job/klamm-rollout"), "elected the preferred leaders")
 		})
 		l.step("upgrade without a change", func() {
 			before := r.uids()

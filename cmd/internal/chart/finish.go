@@ -3,9 +3,12 @@ package chart
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/internal/base/wait"
 )
 
 // finish applies the values that live in the metadata, and unregisters the nodes that were removed.
@@ -23,8 +26,33 @@ func (r *rollout) finish(ctx context.Context, pods []pod) error {
 		if err := r.unregisterBrokers(ctx, c); err != nil {
 			return err
 		}
+		r.balanceLeaders(ctx, c)
 		return r.unregisterControllers(ctx, c)
 	})
+}
+
+// maxCatchUp is how long the election of the preferred leaders waits for the last pod's replicas.
+const maxCatchUp = 30 * time.Second
+
+// balanceLeaders hands the partitions back that the replaced pods have given up. A failure is only
+// logged, because the controller does the same within minutes.
+func (r *rollout) balanceLeaders(ctx context.Context, c *admin.Client) {
+	if !r.replacedPods || !r.Node.Value("auto.leader.rebalance.enable").Bool {
+		return
+	}
+	lags := func(e admin.Election) bool { return e.Error != "" }
+	elections, err := c.PlanElections(ctx, nil)
+	for began := time.Now(); err == nil && slices.ContainsFunc(elections, lags) && time.Since(began) < maxCatchUp && wait.Sleep(ctx, pollInterval); {
+		elections, err = c.PlanElections(ctx, nil)
+	}
+	if err == nil {
+		elections, err = c.ElectPreferred(ctx, elections)
+	}
+	if err != nil {
+		r.Log.Warn().Err(err).Msg("cannot elect the preferred leaders")
+		return
+	}
+	r.Log.Info().Int("partitions", len(slices.DeleteFunc(elections, lags))).Msg("elected the preferred leaders")
 }
 
 // unregisterBrokers fails if brokers without a pod hold replicas. Check cannot know that in a

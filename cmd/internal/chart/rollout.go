@@ -39,6 +39,7 @@ var errNotApplied = errors.New("the release has not been applied")
 type rollout struct {
 	*Hook
 	begun, founded bool
+	replacedPods   bool
 	together       bool           // the outdated pods must restart at once
 	progressed     time.Time      // when a pod was last replaced
 	unsettled      time.Time      // when a pod was last seen not ready
@@ -300,7 +301,7 @@ func (r *rollout) replace(ctx context.Context, p pod, evict bool) (err error) {
 	if err != nil {
 		return err
 	}
-	r.progressed = time.Now()
+	r.progressed, r.replacedPods = time.Now(), true
 	r.Log.Info().Str("pod", p.name).Bool("was_ready", p.ready).Msg("replacing a pod")
 	return nil
 }
