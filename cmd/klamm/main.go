@@ -19,7 +19,6 @@ import (
 	"syscall"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/klamm/klamm/internal/base/termsafe"
 )
@@ -97,39 +96,9 @@ func newRootCommand() *cobra.Command {
 	section("Run a node and inspect its files", newServerCommand(), newProbeCommand(), newMigrateCommand(), newStorageCommand(), newLogCommand(), newFsckCommand())
 	root.AddCommand(newVersionCommand(), newContainerCommand(), newKubernetesCommand())
 	addVersionFlag(root)
+	noteRepeatedFlags(root)
+	root.PersistentPreRunE = checkRepeatedFlags
 	return root
-}
-
-// flagError suggests the command or flag that was probably meant.
-func flagError(cmd *cobra.Command, err error) error {
-	if args := cmd.Flags().Args(); cmd.HasSubCommands() && len(args) > 0 {
-		return unknownCommand(cmd, args)
-	}
-	if name, ok := strings.CutPrefix(err.Error(), "unknown flag: --"); ok {
-		// cobra suggests only commands, so each flag poses as one.
-		flags := &cobra.Command{SuggestionsMinimumDistance: suggestionDistance}
-		cmd.Flags().VisitAll(func(f *pflag.Flag) {
-			flags.AddCommand(&cobra.Command{Use: f.Name, Run: func(*cobra.Command, []string) {}})
-		})
-		if similar := flags.SuggestionsFor(name); len(similar) > 0 {
-			err = fmt.Errorf("%w (did you mean --%s?)", err, strings.Join(similar, " or --"))
-		}
-	}
-	return usagef("%w; see %s --help", err, cmd.CommandPath())
-}
-
-// suggestionDistance is the number of edits within which a name counts as misspelt.
-const suggestionDistance = 2
-
-func unknownCommand(cmd *cobra.Command, args []string) error {
-	if len(args) == 0 {
-		return nil
-	}
-	hint := ""
-	if similar := cmd.SuggestionsFor(args[0]); len(similar) > 0 {
-		hint = fmt.Sprintf(" (did you mean %s?)", strings.Join(similar, " or "))
-	}
-	return usagef("unknown command %q%s; see %s --help", args[0], hint, cmd.CommandPath())
 }
 
 // newHelpCommand is cobra's, which takes what it does not know for the root.

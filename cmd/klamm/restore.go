@@ -2,14 +2,12 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/internal/base/grammar"
@@ -76,26 +74,7 @@ all that is intact.`,
 	set.StringArrayVar(&o.SkipGroup, "skip-group", nil, "group whose positions are not restored (repeatable)")
 	set.BoolVar(&o.SkipACLs, "skip-acls", false, "restore no ACLs")
 	set.BoolVar(&o.ForceACLs, "force-acls", false, "restore the ACLs even if they might lock out the brokers or this command")
-	// These choose what is restored. For the other flags the last value counts, as in every command.
-	for _, name := range []string{"store", "at", "as"} {
-		flag := set.Lookup(name)
-		flag.Value = &singleValue{Value: flag.Value}
-	}
 	return cmd
-}
-
-// singleValue refuses a second, different value, which would silently replace the first.
-type singleValue struct {
-	pflag.Value
-	given *string
-}
-
-func (v *singleValue) Set(text string) error {
-	if v.given != nil && *v.given != text {
-		return errors.New("the flag takes one value, and already has another")
-	}
-	v.given = &text
-	return v.Value.Set(text)
 }
 
 // refuseEmpty keeps an empty shell variable from selecting a flag's default.

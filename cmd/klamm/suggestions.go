@@ -1,0 +1,95 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// suggestionDistance is the number of edits within which a name counts as misspelt.
+const suggestionDistance = 2
+
+// flagError adds to an unknown flag the command or flag that was probably meant.
+func flagError(cmd *cobra.Command, err error) error {
+	if args := cmd.Flags().Args(); cmd.HasSubCommands() && len(args) > 0 {
+		return unknownCommand(cmd, args)
+	}
+	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok {
+		flag := "--" + unknown.GetSpecifiedName()
+		if unknown.GetSpecifiedShortnames() != "" {
+			flag = flag[1:]
+		}
+		if hint := flagHint(cmd, flag); hint != "" {
+			err = fmt.Errorf("%w (%s)", err, hint)
+		}
+	}
+	return usagef("%w; see %s --help", err, cmd.CommandPath())
+}
+
+func flagHint(cmd *cobra.Command, flag string) string {
+	if advice := lookUp(foreignFlags, cmd, flag); advice != "" {
+		return advice
+	}
+	if advice := lookUp(foreignConnectionFlags, cmd, flag); advice != "" && cmd.Flags().Lookup("bootstrap-server") != nil {
+		return advice
+	}
+	name, isLong := strings.CutPrefix(flag, "--")
+	if cmd.HasSubCommands() {
+		// Kafka's tools take the action as a flag, and the other flags before it.
+		if i := slices.IndexFunc(cmd.Commands(), func(c *cobra.Command) bool { return c.Name() == name }); i >= 0 {
+			return "did you mean " + cmd.Commands()[i].CommandPath() + "?"
+		}
+		return "the command comes first, as in klamm topic list -b HOST:PORT"
+	}
+	// cobra suggests only commands, so each flag poses as one.
+	flags := &cobra.Command{SuggestionsMinimumDistance: suggestionDistance}
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		flags.AddCommand(&cobra.Command{Use: f.Name, Run: func(*cobra.Command, []string) {}})
+	})
+	if similar := flags.SuggestionsFor(name); isLong && len(similar) > 0 {
+		return "did you mean --" + strings.Join(similar, " or --") + "?"
+	}
+	// Kafka's tools and kcat name an object with a flag.
+	if _, arguments, ok := strings.Cut(cmd.Use, " "); ok && slices.Contains(strings.Fields(foreignObjectFlags), flag) {
+		return "give that as an argument: " + cmd.CommandPath() + " " + arguments
+	}
+	return ""
+}
+
+func unknownCommand(cmd *cobra.Command, args []string) error {
+	if len(args) == 0 {
+		return nil
+	}
+	hint := lookUp(foreignCommands, cmd, strings.TrimSuffix(args[0], ".sh"))
+	if similar := cmd.SuggestionsFor(args[0]); hint == "" && len(similar) > 0 {
+		hint = "did you mean " + strings.Join(similar, " or ") + "?"
+	}
+	if hint != "" {
+		hint = " (" + hint + ")"
+	}
+	return usagef("unknown command %q%s; see %s --help", args[0], hint, cmd.CommandPath())
+}
+
+// foreign is a flag or a command of another tool, and klamm's form of it.
+type foreign struct {
+	// commands are those below which it is tried, separated by commas. Without any, it is tried below all.
+	commands string
+	words    string // its spellings
+	advice   string
+}
+
+// commandName returns the words of a command after klamm, or klamm for the root.
+func commandName(cmd *cobra.Command) string { return strings.TrimPrefix(cmd.CommandPath(), "klamm ") }
+
+func lookUp(table []foreign, cmd *cobra.Command, word string) string {
+	for _, f := range table {
+		if slices.Contains(strings.Fields(f.words), word) && (f.commands == "" || slices.Contains(strings.Split(f.commands, ", "), commandName(cmd))) {
+			return f.advice
+		}
+	}
+	return ""
+}
