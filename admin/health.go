@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -173,7 +174,7 @@ func (h *Health) minISRs(ctx context.Context, from kmsg.Requestor, topics []topi
 }
 
 func (h *Health) checkPartitions(topics []topicMetadata, moving map[topicIndex]Reassignment, minISR map[string]int) {
-	var advice string          // for the first offline partition
+	var offline, advice string // the example of an offline partition, and the advice for it
 	absent := map[int32]bool{} // the brokers with replicas that are out of sync
 	for _, t := range topics {
 		h.Partitions += len(t.Partitions)
@@ -188,8 +189,9 @@ func (h *Health) checkPartitions(topics []topicMetadata, moving map[topicIndex]R
 			}
 			switch {
 			case p.Leader < 0:
-				if h.Offline = append(h.Offline, key.String()); advice == "" {
-					advice = h.adviceForOffline(key, p)
+				h.Offline = append(h.Offline, key.String())
+				if offline == "" || isOfInternalTopic(offline) && !protocol.IsInternalTopic(key.topic) {
+					offline, advice = key.String(), h.adviceForOffline(key, p)
 				}
 			case len(missing) > 0 && len(p.ISR) < minISR[key.topic]:
 				h.UnderMinISR = append(h.UnderMinISR, key.String())
@@ -199,15 +201,21 @@ func (h *Health) checkPartitions(topics []topicMetadata, moving map[topicIndex]R
 		}
 	}
 	if len(h.Offline) > 0 {
-		h.add(problem.New(problem.PartitionOffline, "offline partitions: %d, such as %s%s", len(h.Offline), h.Offline[0], advice))
+		h.add(problem.New(problem.PartitionOffline, "offline partitions: %d, such as %s%s", len(h.Offline), offline, advice))
 	}
 	report := func(kind problem.Kind, state string, partitions []string) {
 		if len(partitions) > 0 {
-			h.add(problem.New(kind, "%s partitions: %d, such as %s%s", state, len(partitions), partitions[0], h.causeOfLag(absent)))
+			example := max(0, slices.IndexFunc(partitions, func(name string) bool { return !isOfInternalTopic(name) }))
+			h.add(problem.New(kind, "%s partitions: %d, such as %s%s", state, len(partitions), partitions[example], h.causeOfLag(absent)))
 		}
 	}
 	report(problem.UnderMinISR, "under min ISR", h.UnderMinISR)
 	report(problem.UnderReplicated, "under-replicated", h.UnderReplicated)
+}
+
+// isOfInternalTopic takes TOPIC-N. Messages prefer other partitions as examples, because users know those.
+func isOfInternalTopic(partition string) bool {
+	return protocol.IsInternalTopic(partition[:strings.LastIndexByte(partition, '-')])
 }
 
 // causeOfLag completes a message if all replicas that are out of sync are on brokers that are down.

@@ -9,6 +9,7 @@ import (
 
 	g "maragu.dev/gomponents"
 
+	"github.com/klamm/klamm/internal/changes"
 	"github.com/klamm/klamm/metadata/inspect"
 )
 
@@ -47,6 +48,8 @@ func (c *Console) lagCard(latest lagSummary) g.Node {
 const (
 	changesTimeout       = 3 * time.Second
 	maxChangesPartitions = 100_000
+	// recentRecords is how many of the newest records are folded into the latest changes.
+	recentRecords = 1000
 )
 
 func (c *Console) changesCard(ctx context.Context, partitions int) g.Node {
@@ -60,15 +63,9 @@ func (c *Console) changesCard(ctx context.Context, partitions int) g.Node {
 	if err != nil {
 		return card(top, el("p.empty", advice("The changes are unknown: "+err.Error())))
 	}
-	var latest []step
-	for _, s := range slices.Backward(t.Steps) {
-		// The other steps are routine, such as the allocation of producer IDs.
-		if category, headline := s.Summary(nil); category != inspect.OtherStep {
-			latest = append(latest, step{s, category, clip(headline)})
-		}
-		if len(latest) == overviewRows {
-			break
-		}
+	latest, err := latestSteps(t)
+	if err != nil {
+		return card(top, el("p.empty", advice("The changes are unknown: "+err.Error())))
 	}
 	return card(top, table(latest, []string{"When.tight.muted", "Kind.tight", "Change.name", "Cause.text.muted"}, func(s step) []any {
 		return []any{
@@ -76,4 +73,22 @@ func (c *Console) changesCard(ctx context.Context, partitions int) g.Node {
 			link(to("/timeline", "until", s.Last), breakable(s.headline)), breakable(clip(cmp.Or(s.Cause, "–"))),
 		}
 	}))
+}
+
+// latestSteps returns the newest lines of klamm metadata history, each with the last of its steps.
+func latestSteps(t *inspect.Timeline) (latest []step, _ error) {
+	first := len(t.Steps)
+	for records := 0; first > 0 && records < recentRecords; records += t.Steps[first].Len() {
+		first--
+	}
+	steps := t.Steps[first:]
+	all, err := changes.Describe(t, steps, nil, true)
+	for _, line := range slices.Backward(changes.Fold(all)) {
+		s := steps[slices.IndexFunc(steps, func(s inspect.Step) bool { return s.Last >= line[len(line)-1].Offset })]
+		// The other steps are routine, such as the allocation of producer IDs.
+		if category, _ := s.Summary(nil); category != inspect.OtherStep && len(latest) < overviewRows {
+			latest = append(latest, step{s, category, clip(line.String())})
+		}
+	}
+	return latest, err
 }

@@ -10,6 +10,7 @@ import (
 
 	g "maragu.dev/gomponents"
 
+	"github.com/klamm/klamm/internal/changes"
 	"github.com/klamm/klamm/metadata/inspect"
 )
 
@@ -126,15 +127,8 @@ func (s step) item(effects []inspect.Effect) g.Node {
 			el("small", "offset ", s.First, g.If(s.Last > s.First, group("–", s.Last)), " · epoch ", s.Epoch)))
 }
 
-// bookkeeping are the parts of paths that the timeline leaves to the diff.
-var bookkeeping = []string{"partitionEpoch", "leaderEpoch", "directories", "logDirs", "incarnationId", "isMigratingZkBroker", "zkMigrationReady", "/minSupportedVersion", "/maxSupportedVersion", "/securityProtocol"}
-
-func changeChips(changes []inspect.Change) (chips g.Group) {
-	for _, c := range changes {
-		blank := c.From == "" && (c.To == "[]" || c.To == "null" || c.To == "false")
-		if blank || slices.ContainsFunc(bookkeeping, func(part string) bool { return strings.Contains(c.Path, part) }) {
-			continue
-		}
+func changeChips(fields []inspect.Change) (chips g.Group) {
+	for _, c := range changes.Notable(fields) {
 		from, to := c.Text()
 		chips = append(chips, el("code", breakable(clip(c.Path)), " ", g.If(from != "", group(el("del", breakable(clip(from))), " → ")), el("ins", breakable(clip(cmp.Or(to, "removed"))))))
 		if len(chips) == maxEffectChanges {
