@@ -25,7 +25,7 @@ func TestOnlyReadsForKnownHostsAreServed(t *testing.T) {
 		{"GET", "[::1]:8080", "/static/logo.svg", http.StatusOK},
 		{"GET", "Console.Example:443", "/static/logo.svg", http.StatusOK},
 		{"GET", "localhost", "/static/", http.StatusNotFound},
-		{"GET", "localhost", "/timeline?until=yesterday", http.StatusBadRequest},
+		{"GET", "localhost", "/timeline?until=tomorrow", http.StatusBadRequest},
 		{"GET", "rebound.example:8080", "/topics", http.StatusMisdirectedRequest},
 		{"GET", "localhost.rebound.example", "/topics", http.StatusMisdirectedRequest},
 		{"GET", "127.0.0.1.rebound.example", "/topics", http.StatusMisdirectedRequest},
