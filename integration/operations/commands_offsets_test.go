@@ -54,6 +54,7 @@ func TestOffsetsAreSavedCopiedAndRestored(t *testing.T) {
 	s.expect(1, "group reset-offsets other --yes --from-file "+saved, `no offsets of group "other"`, "--from-group")
 	s.expect(0, "group reset-offsets other --from-group g -t u --yes --from-file "+saved, "committed 1 offset(s)")
 	s.expect(1, "group reset-offsets other --from-group g -t t/2", "none in t-2")
+	s.expect(2, "group reset-offsets other --from-group g --from-group copy", "takes one value for --from-group")
 	s.expect(2, "group reset-offsets g --from-group groups/g", "names the group that is to be changed")
 
 	all := s.newFile("all.csv")
