@@ -1,0 +1,144 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/internal/base/grammar"
+)
+
+func newBackupCommand() *cobra.Command {
+	cmd := group("backup", "Turn the backup on, check it, and restore from it",
+		newBackupEnableCommand(), newBackupDisableCommand(), newBackupWaitCommand(),
+		underBackup("klamm remote", newRemoteStatusCommand()), underBackup("klamm remote", newRemoteVerifyCommand()), underBackup("klamm", newRestoreCommand()))
+	cmd.Long = `With the backup on, the brokers write a recovery point to a bucket at each interval. It has all
+topics, the groups' positions and the metadata. docs/backup.md has the details.
+
+  1. Give each broker remote.log.storage.system.enable=true and klamm.remote.url.
+  2. klamm backup enable                        turns the backup on
+  3. klamm backup status                        shows the age of the newest point
+  4. klamm backup verify -c server.properties   checks the objects in the bucket
+  5. klamm backup restore -c server.properties  brings back topics, or the whole cluster
+
+No command takes a point: the brokers do. Before a risky change, klamm backup wait returns once
+a point has all that is committed now. status, verify and restore are the same commands as klamm
+remote status, klamm remote verify and klamm restore.`
+	return cmd
+}
+
+// underBackup fits the examples of a command to its second place.
+func underBackup(parent string, cmd *cobra.Command) *cobra.Command {
+	cmd.Example = strings.ReplaceAll(cmd.Example, parent+" "+cmd.Name(), "klamm backup "+cmd.Name())
+	return cmd
+}
+
+func newBackupEnableCommand() *cobra.Command {
+	var flags clusterFlags
+	var interval time.Duration
+	cmd := &cobra.Command{
+		Use:   "enable",
+		Short: "Turn the backup on, or change its interval",
+		Long: `Check that each running broker has a bucket, and set ` + admin.BackupIntervalKey + ` for all brokers.
+Brokers of Kafka, of earlier releases and without a bucket cannot join the cluster afterwards, so
+the command asks first, unless --yes is given.`,
+		Example: `  klamm backup enable
+  klamm backup enable --interval 5m --yes`,
+		Args: noArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if interval < time.Millisecond {
+				return usagef("--interval must be at least 1ms; klamm backup disable turns the backup off")
+			}
+			return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
+				if err := c.CheckBuckets(ctx); err != nil {
+					return err
+				}
+				return setBackupInterval(ctx, cmd, &flags, c, interval, "Take a recovery point every "+grammar.FormatMs(interval.Milliseconds())+
+					"? Brokers of Kafka, of earlier releases and without a bucket cannot join afterwards.")
+			})
+		},
+	}
+	flags.register(cmd)
+	flags.registerDryRun(cmd)
+	durationFlag(cmd, &interval, "interval", time.Minute, "time between two recovery points")
+	return cmd
+}
+
+func newBackupDisableCommand() *cobra.Command {
+	var flags clusterFlags
+	cmd := &cobra.Command{
+		Use:   "disable",
+		Short: "Turn the backup off",
+		Long: `Set ` + admin.BackupIntervalKey + ` to 0 for all brokers. The points stay in the bucket until you
+delete them, but lose their tiered topics as those segments expire. The command asks first,
+unless --yes is given.`,
+		Example: `  klamm backup disable`,
+		Args:    noArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
+				return setBackupInterval(ctx, cmd, &flags, c, 0, "Stop taking recovery points? Nothing that is written afterwards can be restored.")
+			})
+		},
+	}
+	flags.register(cmd)
+	flags.registerDryRun(cmd)
+	return cmd
+}
+
+func setBackupInterval(ctx context.Context, cmd *cobra.Command, flags *clusterFlags, c *admin.Client, interval time.Duration, question string) error {
+	brokers := admin.ConfigResource{Type: kmsg.ConfigResourceTypeBroker}
+	changes := admin.ConfigChanges{admin.BackupIntervalKey: new(strconv.FormatInt(interval.Milliseconds(), 10))}
+	if flags.dryRun {
+		return previewConfigs(ctx, cmd, flags, c, brokers, changes)
+	}
+	if err := flags.approve(cmd, "%s", question); err != nil {
+		return err
+	}
+	made, err := alterConfigs(ctx, cmd, c, brokers, changes)
+	if err != nil {
+		return err
+	}
+	return flags.reportChanges(cmd, "altered", "configs of", brokers.String(), made)
+}
+
+// awaitedPoint is the result of backup wait.
+type awaitedPoint struct {
+	TimeMs int64 `json:"pointMs"`
+}
+
+func newBackupWaitCommand() *cobra.Command {
+	var flags clusterFlags
+	var limit time.Duration
+	cmd := &cobra.Command{
+		Use:   "wait",
+		Short: "Wait for a recovery point that has all that is committed now",
+		Long: `Wait until the brokers have taken an atomic recovery point that they began after this command.
+That takes up to two intervals and the uploads; klamm backup enable --interval shortens it. The
+command prints the time of the point, which klamm restore takes as --at.`,
+		Example:    `  klamm backup wait && klamm topic delete orders`,
+		Args:       noArgs,
+		SuggestFor: []string{"now", "create", "take", "start", "run"},
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if limit < 0 {
+				return usagef("--wait must not be negative")
+			}
+			return query(cmd, &flags, func(c *admin.Client, ctx context.Context) (awaitedPoint, error) {
+				at, err := c.AwaitPoint(ctx, limit)
+				return awaitedPoint{at.UnixMilli()}, err
+			}, func(w io.Writer, p awaitedPoint) error {
+				_, err := fmt.Fprintf(w, "the atomic recovery point %s has all that was committed before this command\n", grammar.FormatTime(p.TimeMs))
+				return err
+			})
+		},
+	}
+	flags.register(cmd)
+	durationFlag(cmd, &limit, "wait", 0, "how long to wait for the point (default: three intervals and 5m)")
+	return cmd
+}

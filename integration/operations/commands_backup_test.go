@@ -1,0 +1,36 @@
+//go:build integration
+
+package operations
+
+import (
+	"testing"
+
+	"github.com/klamm/klamm/integration/harness"
+)
+
+func TestBackupCommandsLeadFromEnablingToARestore(t *testing.T) {
+	if onKafka() {
+		t.Skip("Kafka has no backup")
+	}
+	harness.NotInProduction(t, "bucket in a directory")
+	s := startNode(t, "remote.log.storage.system.enable=true", "klamm.remote.url=file://"+t.TempDir())
+	file := " -c " + s.Nodes[0].Config()
+	s.expect(0, "backup", "klamm backup enable", "klamm backup wait")
+	s.expect(2, "backup now", "did you mean wait?")
+	s.expect(1, "backup wait", "the backup is off")
+	s.expect(1, "backup enable", "every 1m?", "nothing was changed")
+	s.expect(0, "backup enable --interval 300ms --yes", "klamm.backup.interval.ms (not set) -> 300 (300ms)")
+	s.expect(0, "topic create t")
+	s.typing(numbers(1, 5)).expect(0, "topic produce t")
+	s.expect(0, "backup wait", "has all that was committed")
+	s.expect(0, "backup disable --yes", "300 (300ms) -> 0")
+	s.expect(0, "backup status"+file, "NEWEST ATOMIC")
+	s.expect(0, "backup verify --offline"+file, " 0 broken")
+	s.expect(0, "backup restore --topic t --as copy --yes"+file)
+	s.prints("topic consume copy -e", numbers(1, 5))
+}
+
+func TestBackupIsNotEnabledWithoutABucket(t *testing.T) {
+	harness.NotInProduction(t, "cluster without a bucket")
+	startNode(t).expect(1, "backup enable --yes", "klamm.remote.url")
+}
