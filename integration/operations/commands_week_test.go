@@ -78,6 +78,12 @@ func (w week) admitUsers() {
 	w.expect(0, "cluster health --wait 2m")
 	w.expect(0, "topic create orders archive -p 3 -r 2")
 	w.typing("x\n").expect(1, "topic produce archive --profile shop", "TOPIC_AUTHORIZATION_FAILED")
+
+	// The operator's profile lends its address and its CAs to another user.
+	password := filepath.Join(w.T.TempDir(), "password")
+	check.WriteFile(w.T, password, harness.Password("shop")+"\r\n")
+	w.typing("x\n").expect(1, "topic produce archive --username shop --password-file "+password, "TOPIC_AUTHORIZATION_FAILED")
+	w.expect(0, "acl list User:shop", "orders")
 }
 
 // records returns a topic's records as sorted lines of JSON, without the topic's name.
@@ -100,6 +106,12 @@ func (w week) findAndCopyRecords() {
 	w.typing(w.expect(0, "topic consume orders -e --json")).expect(0, "topic produce archive --input json", fmt.Sprint("produced ", weekOrders))
 	check.Equal(w.T, "the copy", w.records("archive"), w.records("orders"))
 	w.prints("topic consume orders archive -e --filter header:till~^t7$", "confidential-7\nconfidential-7\n")
+
+	const document = "{\n  \"id\": 1\n}\n"
+	w.expect(0, "topic create documents")
+	w.typing(document).expect(0, "topic produce documents --file -", "produced 1 ")
+	w.prints("topic consume documents -e --format %v", document)
+	w.expect(0, "topic delete doc* --yes", "deleted topic documents")
 }
 
 func (w week) serveGroupsAndTokens() {
@@ -196,6 +208,7 @@ func (w week) restartNodes() {
 		r := w.run("partition elect --all --dry-run")
 		return r.code == 0 && !r.has("\norders ")
 	})
+	w.await(0, "metadata history orders-0 --from yesterday --profile support", "leader 3 -> 1", "# broker 3: controlled shutdown", "# preferred election by User:operator")
 	w.expect(0, "replicas verify orders archive")
 	check.Equal(w.T, "the records after all moves", w.records("orders"), w.records("archive"))
 }
