@@ -39,6 +39,9 @@ type OffsetPlan struct {
 	// Skipped says why saved offsets are left out, and Warnings what else needs attention in a restore.
 	Skipped  []string `json:"skipped,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
+
+	// topicIDs has the ID that each topic had before its offsets were read.
+	topicIDs map[string]string
 }
 
 // OffsetChange is the reset of one partition. From is -1 if the group has no offset there.
@@ -85,6 +88,11 @@ func (c *Client) PlanOffsetReset(ctx context.Context, r OffsetReset) (*OffsetPla
 	if len(r.Topics) == 0 {
 		plan.Omitted = g.PartitionsWithoutOffset
 	}
+	described, err := c.topicsByName(ctx, slices.Collect(maps.Keys(topics)))
+	if err != nil {
+		return nil, err
+	}
+	plan.noteTopicIDs(described)
 	position := *cmp.Or(r.To, new(Position))
 	for _, topic := range slices.Sorted(maps.Keys(topics)) {
 		spans, err := c.spans(ctx, Selection{Topic: topic, Partitions: topics[topic], From: position})
@@ -140,6 +148,9 @@ func (g *Group) committed() map[topicIndex]int64 {
 
 // ResetOffsets commits a plan. The coordinator refuses it if a member has joined since.
 func (c *Client) ResetOffsets(ctx context.Context, plan *OffsetPlan) error {
+	if err := c.checkTopicIDs(ctx, plan); err != nil {
+		return err
+	}
 	var offsets kadm.Offsets
 	for _, change := range plan.Changes {
 		offsets.Add(kadm.Offset{Topic: change.Topic, Partition: change.Partition, At: change.To, LeaderEpoch: -1, Metadata: change.Metadata})
@@ -158,4 +169,25 @@ func (c *Client) ResetOffsets(ctx context.Context, plan *OffsetPlan) error {
 		}
 		return about("group", plan.Group, err)
 	})
+}
+
+func (p *OffsetPlan) noteTopicIDs(topics map[string]topicMetadata) {
+	p.topicIDs = make(map[string]string)
+	for name, t := range topics {
+		if id := topicID(t); id != "" {
+			p.topicIDs[name] = id
+		}
+	}
+}
+
+// checkTopicIDs refuses a plan whose topic has been created again while it awaited its confirmation.
+// The group would skip the first records of the new topic.
+func (c *Client) checkTopicIDs(ctx context.Context, plan *OffsetPlan) error {
+	topics, err := c.topicsByName(ctx, slices.Collect(maps.Keys(plan.topicIDs)))
+	for name, planned := range plan.topicIDs {
+		if id := topicID(topics[name]); err == nil && id != "" && id != planned {
+			return fmt.Errorf("topic %q has been deleted and created again since the reset was planned, so nothing was reset; plan it again", name)
+		}
+	}
+	return err
 }

@@ -158,6 +158,7 @@ func (c *Client) savedSpans(ctx context.Context, r OffsetRestore, wanted []Saved
 	if err != nil {
 		return nil, err
 	}
+	plan.noteTopicIDs(topics)
 	existing := make(map[string][]int32)
 	for _, o := range wanted {
 		t := topics[o.Topic]
