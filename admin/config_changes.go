@@ -165,6 +165,9 @@ func (c *Client) NewTopicWarnings(ctx context.Context, t NewTopic) []string {
 	required, err := call(ctx, c, func(ctx context.Context) (map[string]int, error) {
 		return minInSyncReplicas(ctx, c.kgo, []topicMetadata{{Topic: &t.Name}})
 	})
+	if own, notSet := strconv.Atoi(t.Configs["min.insync.replicas"]); notSet == nil { // the topic may not exist yet
+		required, err = map[string]int{t.Name: own}, nil
+	}
 	if risk := checkMinISR(required[t.Name], int(t.ReplicationFactor)); err == nil && risk != nil && t.ReplicationFactor > 0 {
 		warnings = append(warnings, risk.Error())
 	}

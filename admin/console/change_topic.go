@@ -8,6 +8,7 @@ import (
 	g "maragu.dev/gomponents"
 
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/internal/base/grammar"
 )
 
 func newTopicForm(_ context.Context, q query) (heading, fields g.Node, _ error) {
@@ -23,11 +24,12 @@ func parseNewTopic(q query) (admin.NewTopic, []assignment, error) {
 	replicas, replicasErr := q.count("The replication factor", "replicas", math.MaxInt16)
 	configs, configsErr := q.assignments("configs")
 	t := admin.NewTopic{Name: q.trimmed("name"), Partitions: int32(partitions), ReplicationFactor: int16(replicas), Configs: map[string]string{}}
-	for _, config := range configs {
+	for i, config := range configs {
 		if _, twice := t.Configs[config.name]; twice {
 			return t, nil, badRequestf("The config %s is given twice.", clip(config.name))
 		}
-		t.Configs[config.name] = config.value
+		t.Configs[config.name] = grammar.WithoutUnit(config.name, config.value)
+		configs[i].value = grammar.WithUnit(config.name, t.Configs[config.name])
 	}
 	if isInternal(t.Name) {
 		return t, nil, badRequestf("Names that begin with two underscores are for internal topics, which the brokers create.")

@@ -258,7 +258,7 @@ func parseAssignments(words []string) (map[string]string, error) {
 		} else if !ok || key == "" {
 			return nil, usagef("%q: expected KEY=VALUE", config.HideSecrets(word))
 		}
-		values[key] = withoutUnit(key, value)
+		values[key] = grammar.WithoutUnit(key, value)
 	}
 	return values, nil
 }

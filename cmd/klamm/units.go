@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -63,22 +62,4 @@ func (*durationValue) Type() string { return "duration" }
 func durationFlag(cmd *cobra.Command, value *time.Duration, name string, preset time.Duration, usage string) {
 	*value = preset
 	cmd.Flags().Var((*durationValue)(value), name, usage)
-}
-
-// withoutUnit converts a config value such as 7d or 1GiB to the unit in its key's name. It leaves
-// any other value to the broker's validation.
-func withoutUnit(key, value string) string {
-	switch {
-	case strings.HasSuffix(key, ".ms"):
-		if d, err := grammar.Duration(value); err == nil && d >= 0 && d%time.Millisecond == 0 {
-			return strconv.FormatInt(d.Milliseconds(), 10)
-		}
-	case grammar.IsSizeKey(key), grammar.IsRateKey(key):
-		if _, notPlain := strconv.ParseFloat(value, 64); notPlain != nil {
-			if n, err := grammar.Size(value); err == nil {
-				return strconv.FormatInt(n, 10)
-			}
-		}
-	}
-	return value
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/klamm/klamm/internal/base/grammar"
 )
 
 func TestMistakesGetTheNextStep(t *testing.T) {
@@ -102,7 +104,7 @@ func TestConfigValuesMayHaveUnits(t *testing.T) {
 		"retention.bytes=-1": "-1", "segment.bytes=1.5": "1.5", "leader.replication.throttled.rate=10MB/s": "10000000", "cleanup.policy=7d": "7d",
 	} {
 		key, value, _ := strings.Cut(assignment, "=")
-		if got := withoutUnit(key, value); got != want {
+		if got := grammar.WithoutUnit(key, value); got != want {
 			t.Errorf("%s is %s, want %s", assignment, got, want)
 		}
 	}

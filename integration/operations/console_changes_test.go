@@ -57,6 +57,8 @@ func TestConsoleAppliesWhatWasConfirmed(t *testing.T) {
 		s.post("/new-topic", form, fields, http.StatusUnprocessableEntity, problem, "Review")
 	}
 	s.post("/new-topic", form, "name=brief&configs=retention.ms=7", http.StatusOK, "retention.ms is 7")
+	s.post("/new-topic", form, "name=week&configs=retention.ms=7d", http.StatusOK, "retention.ms=604800000 (7d)")
+	s.post("/new-topic", form, "name=strict&configs=min.insync.replicas=5", http.StatusOK, "min.insync.replicas is 5")
 	review := s.post("/new-topic", form, "name=prices&configs=cleanup.policy=compact", http.StatusOK, "Partitions 2 Replication factor 1 Configs cleanup.policy=compact")
 	s.shows("/topic?name=prices", http.StatusNotFound)
 	s.post("/confirm", review, "name=other", http.StatusOK, "Created the topic prices")
@@ -83,6 +85,14 @@ func TestConsoleAppliesWhatWasConfirmed(t *testing.T) {
 	w.Produce("orders", "d")
 	s.post("/confirm", review, "", http.StatusOK, "Done")
 	s.shows("/group?id=billing", http.StatusOK, "orders-0 – 3 4 1")
+
+	commands := newShell(w)
+	commands.expect(0, "topic create again -p 1")
+	commands.typing("a\n").expect(0, "topic produce again")
+	review = s.post("/reset", form, "to=end&topic=again", http.StatusOK, "again-0")
+	commands.expect(0, "topic delete again --yes")
+	commands.expect(0, "topic create again -p 1")
+	s.post("/confirm", review, "", http.StatusBadGateway, "has been deleted and created again")
 
 	review = s.post("/reset", form, "to=start", http.StatusOK, "orders-0 3 0 reads 3 again")
 	w.Commit("billing", "orders", 4)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // timeUnits are the ends of the keys whose values are durations, with their units in milliseconds.
@@ -81,4 +82,22 @@ func meaningOf(key, value string) string {
 		return "connections/s"
 	}
 	return ""
+}
+
+// WithoutUnit converts a config value such as 7d or 1GiB to the unit in its key's name. It leaves
+// any other value to the broker's validation.
+func WithoutUnit(key, value string) string {
+	switch {
+	case strings.HasSuffix(key, ".ms"):
+		if d, err := Duration(value); err == nil && d >= 0 && d%time.Millisecond == 0 {
+			return strconv.FormatInt(d.Milliseconds(), 10)
+		}
+	case IsSizeKey(key), IsRateKey(key):
+		if _, notPlain := strconv.ParseFloat(value, 64); notPlain != nil {
+			if n, err := Size(value); err == nil {
+				return strconv.FormatInt(n, 10)
+			}
+		}
+	}
+	return value
 }
