@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"github.com/klamm/klamm/internal/base/termsafe"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/changes"
+	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/inspect"
 )
 
@@ -36,8 +38,9 @@ func newHistoryCommand() *cobra.Command {
 		Use:   "history [DIR|FILE] [NAME]",
 		Short: "Print what has changed, and why",
 		Long: `Print a line for each change of the cluster or of one object, with its time, offset and
-cause. Changes with one cause share a line. Without --from, only the newest lines are
-printed. --fields and --json print every record instead, with all that it has changed.
+cause. Changes with one cause share a line. A long history leaves out the changes of
+only the ISRs, and without --from it is cut to the newest lines; --last 0 prints all.
+--fields and --json print every record instead, with all that it has changed.
 
 Only klamm's controllers record causes. That of an administrative change names the
 client's principal and address.` + namesHelp + sourceHelp,
@@ -51,7 +54,7 @@ client's principal and address.` + namesHelp + sourceHelp,
 	flags.registerRange(cmd)
 	cmd.Flags().BoolVar(&flags.fields, "fields", false, "print every record with all the fields that it has changed")
 	cmd.Flags().BoolVarP(&flags.follow, "follow", "f", false, "go on printing new changes, until SIGTERM or SIGINT")
-	cmd.Flags().IntVarP(&flags.last, "last", "n", screenLines, "print only this many of the newest lines; 0 prints all, which is the default with --from")
+	cmd.Flags().IntVarP(&flags.last, "last", "n", screenLines, "print this many of the newest lines, or all for 0")
 	return cmd
 }
 
@@ -84,7 +87,7 @@ func (f *historyFlags) run(cmd *cobra.Command, args []string) error {
 		}
 		page, err := readLog(read, reader.Read)
 		if err == nil && page.Object == nil && !f.follow {
-			err = name.unknown()
+			err = name.unknown(page.Latest, page.Gap)
 		}
 		if err == nil {
 			err = f.printFirst(cmd, name, page)
@@ -105,7 +108,7 @@ func (f *historyFlags) printRecords(cmd *cobra.Command, read logReader, name obj
 		return err
 	}
 	found := slices.IndexFunc(name.meanings, history.Has)
-	if err := name.unknown(); found < 0 && err != nil {
+	if err := name.unknown(history.Image, ""); found < 0 && err != nil {
 		return err
 	}
 	history.Events = slices.DeleteFunc(history.Events, func(e inspect.Event) bool { return !span.Contains(e.Offset, e.TimestampMs) })
@@ -122,10 +125,15 @@ func (f *historyFlags) printFirst(cmd *cobra.Command, name objectName, page *cha
 	if page.Object != nil {
 		subject = page.Object.String()
 	} else if name.given() {
-		subject = name.meanings[len(name.meanings)-1].String()
+		subject = name.meanings[0].String()
 	}
 	fmt.Fprintf(out, "%s, up to offset %d\n", subject, page.Latest.Offset())
 	lines := changes.Fold(page.Changes)
+	// Replicas leave and join far more often than anything else changes.
+	if others := slices.DeleteFunc(slices.Clone(lines), changes.Line.OnlyChangesISRs); len(lines) > screenLines && len(others) < len(lines) && !f.fields && !cmd.Flags().Changed("last") {
+		fmt.Fprintf(out, "(%d changes of only the ISRs are left out; --last 0 prints them)\n", len(lines)-len(others))
+		lines = others
+	}
 	if f.last > 0 && (len(lines) > f.last || page.Cut) {
 		lines = lines[max(0, len(lines)-f.last):]
 		fmt.Fprintln(out, "(earlier changes are left out; use --from, or --last 0 for all)")
@@ -181,7 +189,7 @@ func (f *historyFlags) printNew(cmd *cobra.Command, read logReader, reader *chan
 
 // unknown returns the error for a name of which the log knows nothing. It is nil unless the name was
 // only assumed to be a topic's, because it may then be a misspelt kind or directory.
-func (n objectName) unknown() error {
+func (n objectName) unknown(end *metadata.Image, gap string) error {
 	if len(n.words) != 1 || inspect.IsPath(strings.TrimPrefix(n.words[0], "/")) || inspect.IsPath(n.words[0]+"s") {
 		return nil
 	}
@@ -189,6 +197,6 @@ func (n objectName) unknown() error {
 	for _, o := range n.meanings {
 		names = append(names, o.String())
 	}
-	return fmt.Errorf("no record concerns %s; expected a topic, a partition, a path such as brokers/1, acls or users/alice, or a directory",
-		termsafe.Line(strings.Join(names, " or ")))
+	reason := cmp.Or(gap, "expected a topic that existed by then, a partition, a path such as brokers/1, acls or users/alice, or a directory")
+	return fmt.Errorf("no record concerns %s up to offset %d (%s); %s", termsafe.Line(strings.Join(names, " or ")), end.Offset(), changes.Time(end.TimestampMs()), reason)
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -55,6 +56,9 @@ func parseName(cmd *cobra.Command, args []string) (n objectName, err error) {
 	case 0:
 	case 1:
 		n.meanings, err = inspect.ParseObjects(args[0])
+		if err != nil && strings.HasPrefix(err.Error(), "which ") {
+			err = fmt.Errorf("%w Name one, as in topics/orders or brokers/1. For a topic with that name, write topics/%s", err, args[0])
+		}
 	case 2:
 		exact, err := inspect.ParseObject(args[0], args[1])
 		if err != nil {

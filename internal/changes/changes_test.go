@@ -132,6 +132,9 @@ func TestEveryChangeOfOnePartitionHasItsOwnLine(t *testing.T) {
 		"partition orders-0: isr [1,3] -> [1] # lagged",
 		"partition orders-0: isr [1] -> [1,3] # 3 caught up",
 		"partition orders-0: leader 1 -> 3 # 3 caught up")
+	if others := slices.DeleteFunc(Fold(read(t, about(t, "orders-0"), l).Changes), Line.OnlyChangesISRs); len(others) != 3 {
+		t.Errorf("the lines with more than an ISR are %v, want the creation and two elections", others)
+	}
 }
 
 func TestRangeIncludesBothEndsAlsoWithinABatch(t *testing.T) {
@@ -161,6 +164,12 @@ func TestHugeStepIsCountedForALineAndListedForJSON(t *testing.T) {
 	if n := len(read(t, &Reader{}, l).Changes); n != maxFolded+11 {
 		t.Errorf("got %d changes, want %d", n, maxFolded+11)
 	}
+	var offline []record.Record
+	for i := range int32(maxFolded + 10) {
+		offline = append(offline, change(i, protocol.NoNode))
+	}
+	l.add(2, "fenced", offline...)
+	expect(t, texts(read(t, &Reader{ForLines: true}, l).Changes)[1:], "2010 partitions changed (among the first 2000: 2000 went offline) # fenced")
 }
 
 func TestHistoryOfAUserHasTheRemovalOfItsACLs(t *testing.T) {
@@ -218,6 +227,14 @@ func TestCreationAndDeletionExplainATopicsPartitions(t *testing.T) {
 	expect(t, differences(t, compare(t, l, 0, "orders"), nil), "config topics/orders: cleanup.policy compact", "topic orders created: 3 partitions")
 	l.add(300, "DeleteTopics", &record.RemoveTopic{TopicID: ordersID})
 	expect(t, differences(t, compare(t, l, 4, "orders"), l), "topic orders deleted: 3 partitions # DeleteTopics")
+
+	otherID := protocol.UUID{2}
+	replicas := []protocol.NodeID{1}
+	l.add(301, "again", &record.Topic{Name: "orders", TopicID: otherID},
+		&record.Partition{TopicID: otherID, Replicas: replicas, ISR: replicas, Leader: 1, Directories: make([]protocol.UUID, 1)})
+	expect(t, differences(t, compare(t, l, 11, "orders"), l),
+		"config topics/orders: cleanup.policy compact -> removed; topic orders deleted; 3 partitions # DeleteTopics", "topic orders created: 1 partition # again")
+	expect(t, differences(t, compare(t, l, 11, "orders/2"), l), "partition orders-2 deleted # DeleteTopics")
 }
 
 func TestUnfoldedDiffIsThatOfPackageInspect(t *testing.T) {

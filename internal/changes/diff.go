@@ -120,18 +120,62 @@ func (d *Diff) Changes(log inspect.Source) ([]Change, error) {
 	for i, c := range objects {
 		c.Action = action(paths[i][0], c.Fields)
 		c = c.withACL()
-		own := records[c.Object]
-		switch topic := topicAt(paths[i]); {
-		case topic != "" && d.cameOrWent(topic) && (paths[i][0] == "topics" || !d.endsWith(topic)):
-			all = append(all, c.causedBy(records[objectAt("topics", topic)], func(r Change) bool { return r.Action == created || r.Action == deleted }))
+		section, topic, own := paths[i][0], topicAt(paths[i]), records[c.Object]
+		replaced := topic != "" && d.cameOrWent(topic)
+		switch ofTopic := records[objectAt("topics", topic)]; {
+		case replaced && section == "topics":
+			// The topic's own entry covers its partitions, unless one of those was asked for.
+			if c.topic() == "" || len(objects) == 1 {
+				all = append(all, d.lifeOf(topic, c.Object, ofTopic)...)
+			}
 		case c.Action == changed:
-			all = append(all, c.splitByRecord(own)...)
+			for _, part := range c.splitByRecord(own) {
+				if replaced && part.Offset < 0 { // a topic's configs go with it
+					part = part.causedBy(ofTopic, hasAction(deleted))
+				}
+				all = append(all, part)
+			}
+		case section == "scram" || section == "tokens":
+			all = append(all, c.causedBy(own, func(Change) bool { return true }))
 		default:
-			all = append(all, c.causedBy(own, func(r Change) bool { return strings.HasSuffix(r.Action, c.Action) || paths[i][0] == "scram" || paths[i][0] == "tokens" }))
+			if c.topic() != "" {
+				c.Fields = nil // later records may have set them
+			}
+			all = append(all, c.causedBy(own, hasAction(c.Action)))
 		}
 	}
-	sortDifferences(all)
+	slices.SortStableFunc(all, func(a, b Change) int { return cmp.Compare(a.Offset, b.Offset) })
 	return all, nil
+}
+
+func hasAction(action string) func(Change) bool {
+	return func(c Change) bool { return c.Action == action }
+}
+
+// lifeOf returns the deletion of a topic in the first state and the creation of that in the second,
+// each with its partitions. object is the topic, or the only partition that is wanted.
+func (d *Diff) lifeOf(name, object string, records []Change) (all []Change) {
+	for _, end := range []struct {
+		img    *metadata.Image
+		action string
+	}{{d.from, deleted}, {d.to, created}} {
+		t, exists := end.img.Topic(name)
+		if !exists {
+			continue
+		}
+		c := Change{Offset: -1, Object: objectAt("topics", name), Action: end.action}.causedBy(records, hasAction(end.action))
+		whole := c.Object == object
+		if whole {
+			all = append(all, c)
+		}
+		for p := range t.Partitions() {
+			c.Object = fmt.Sprintf("partition %s-%d", name, p.ID)
+			if whole || c.Object == object {
+				all = append(all, c)
+			}
+		}
+	}
+	return all
 }
 
 // causedBy gives a difference the time and the cause of the last of the records that matches.
@@ -161,29 +205,11 @@ func (c Change) splitByRecord(records []Change) (parts []Change) {
 	return parts
 }
 
-// sortDifferences orders changes by their records. A topic precedes its partitions, although its ID has the later path.
-func sortDifferences(all []Change) {
-	for i, c := range all {
-		first := i
-		for first > 0 && "topic "+all[first-1].topic() == c.Object {
-			first--
-		}
-		copy(all[first+1:i+1], all[first:i])
-		all[first] = c
-	}
-	slices.SortStableFunc(all, func(a, b Change) int { return cmp.Compare(a.Offset, b.Offset) })
-}
-
 // cameOrWent reports whether a topic was created or deleted between the states. That then explains its partitions.
 func (d *Diff) cameOrWent(topic string) bool {
 	before, existed := d.from.Topic(topic)
 	after, exists := d.to.Topic(topic)
 	return !existed || !exists || before.ID != after.ID
-}
-
-func (d *Diff) endsWith(topic string) bool {
-	_, exists := d.to.Topic(topic)
-	return exists
 }
 
 // action says what has happened to an object in a section of the state.
@@ -205,8 +231,6 @@ func action(section string, fields []inspect.Change) string {
 		return created
 	case isGone:
 		return deleted
-	case fieldName(fields[0]) == "topicId":
-		return "deleted and created again"
 	}
 	return changed
 }

@@ -57,9 +57,14 @@ func Fold(changes []Change) (lines []Line) {
 // those of one topic belong together.
 func isSameStep(a, b Change) bool {
 	if a.Offset < 0 || b.Offset < 0 {
-		return a.Offset == b.Offset && b.topic() != "" && (a.topic() == b.topic() || a.Object == "topic "+b.topic())
+		return a.Offset == b.Offset && a.Action == b.Action && b.topic() != "" && (a.topic() == b.topic() || a.Object == "topic "+b.topic())
 	}
 	return a.TimestampMs == b.TimestampMs && a.Cause == b.Cause
+}
+
+// OnlyChangesISRs reports whether replicas have left or joined, without any other change.
+func (l Line) OnlyChangesISRs() bool {
+	return !slices.ContainsFunc(l, func(c Change) bool { return c.Action != "changed its ISR" || c.unlisted > 0 })
 }
 
 // Rows returns each line with its time, its first offset and its cause.
@@ -195,7 +200,7 @@ func length(list string) int {
 	return len(strings.FieldsFunc(list, func(c rune) bool { return strings.ContainsRune("[,]", c) }))
 }
 
-// countPartitions sums up the changes of partitions. It omits the effects if some were not described.
+// countPartitions sums up the changes of partitions.
 func countPartitions(partitions []Change, unlisted int, withTopic bool) string {
 	first := partitions[0]
 	text := counted(len(partitions)+unlisted, "partition", "partitions")
@@ -220,8 +225,11 @@ func countPartitions(partitions []Change, unlisted int, withTopic bool) string {
 			parts = append(parts, counted(n, effect.one, effect.many))
 		}
 	}
-	if unlisted > 0 || len(parts) == 0 {
+	switch {
+	case len(parts) == 0:
 		return text + " changed"
+	case unlisted > 0:
+		return fmt.Sprintf("%s changed (among the first %d: %s)", text, len(partitions), strings.Join(parts, ", "))
 	}
 	return text + " changed (" + strings.Join(parts, ", ") + ")"
 }
