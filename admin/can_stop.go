@@ -58,7 +58,9 @@ func (c *Client) CanStop(ctx context.Context, nodes ...int32) (*StopCheck, error
 	err := c.with(ctx, func(ctx context.Context, conn *client.Conn) error {
 		began := time.Now()
 		ask := func(ctx context.Context) (*Quorum, error) { return voters(ctx, conn) }
+		stop := c.reportDelay(errNoController)
 		quorum, err := ask(ctx)
+		stop()
 		if err != nil {
 			return err
 		}

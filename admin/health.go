@@ -31,7 +31,8 @@ type Health struct {
 	// Skipped names the checks that the principal is not allowed to make.
 	Skipped []string `json:"skipped"`
 	// Details has each entry of the three lists above with its kind. The entry of a node that has
-	// failed as a broker and as a voter stands here twice, once for each kind.
+	// failed as a broker and as a voter stands here twice, once for each kind. Retention that is
+	// paused for lack of a quorum stands only here.
 	Details []Problem `json:"details"`
 	// Stale is set without an active controller. Brokers and partitions are then as it last recorded them.
 	Stale bool `json:"stale"`
@@ -105,8 +106,14 @@ func (c *Client) AwaitHealth(ctx context.Context, limit time.Duration) (*Health,
 
 func (h *Health) add(p Problem) {
 	p.Help = p.Kind.Help()
+	// Without a quorum, these have its cause and its remedy.
+	follows := h.Stale && slices.Contains([]problem.Kind{problem.BrokerDown, problem.BrokerUnreachable, problem.RetentionPaused}, p.Kind)
+	if follows {
+		p.Help = problem.NoQuorum.Help()
+	}
 	h.Details = append(h.Details, p)
 	switch {
+	case follows && p.Kind == problem.RetentionPaused:
 	case p.Kind == problem.NotChecked:
 		h.Skipped = append(h.Skipped, p.Message)
 	case p.Severity == problem.Warning:

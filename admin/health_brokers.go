@@ -167,8 +167,11 @@ func (h *Health) checkBrokers(topics []topicMetadata, moving map[topicIndex]Reas
 			h.add(problem.New(problem.BrokerDown, "broker %d is down; %s", b.ID, target().adviceForDown(b.ID, !h.Stale, isVoter, d)).OnNode(b.ID))
 		case p.err != nil:
 			h.Unreachable = append(h.Unreachable, b.ID)
-			h.add(problem.New(problem.BrokerUnreachable, "broker %d does not respond at %s: %v; check that it is running, and can be reached from here",
-				b.ID, b.Address, p.err).OnNode(b.ID))
+			advice := "; check that it is running, and can be reached from here"
+			if h.Stale { // the entry of the quorum has the advice
+				advice = ""
+			}
+			h.add(problem.New(problem.BrokerUnreachable, "broker %d does not respond at %s: %v%s", b.ID, b.Address, p.err, advice).OnNode(b.ID))
 		}
 	}
 }

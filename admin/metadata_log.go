@@ -34,6 +34,9 @@ func (c *Client) ReadMetadataLog(ctx context.Context, read func(inspect.Source) 
 		if len(c.cfg.Controllers) > 0 {
 			log.node = &controllerPages{conn: timed}
 		}
+		if len(c.cfg.Controllers) == 0 {
+			c.noteSource(bootstrapBroker{c})
+		}
 		err := read(log)
 		if _, retry := errors.AsType[nodeError](err); err == nil || retry {
 			return err

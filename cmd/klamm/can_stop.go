@@ -127,9 +127,12 @@ func nextSteps(c *admin.StopCheck) (steps []string) {
 			add(wait, "%s", wait)
 		case len(p.Replicas) > p.MinInSync:
 			add(fewer, fewer)
+		case len(p.Replicas) == 1:
+			add("only", "%s-%d has no other replica; accept its outage, or use another broker: klamm topic alter %[1]s -r 2, or klamm partition move %[1]s/%[2]d --to BROKER",
+				p.Topic, p.Partition)
 		default:
-			add("replicas", "%s-%d cannot spare a replica; add one with klamm topic alter %[1]s -r %[3]d, or move it with klamm partition move %[1]s/%[2]d --to BROKER,...",
-				p.Topic, p.Partition, len(p.Replicas)+1)
+			add("all", "%s needs all of its replicas; run klamm config set topics/%[1]s min.insync.replicas=%d, or with a further broker klamm topic alter %[1]s -r %[3]d",
+				p.Topic, len(p.Replicas)-1, len(p.Replicas)+1)
 		}
 	}
 	return steps

@@ -76,7 +76,7 @@ func printHealth(w io.Writer, h *admin.Health) error {
 	table.row("topics", h.Topics)
 	table.row("partitions", h.Partitions)
 	table.row("reassignments", h.Reassigning)
-	if h.NotPreferred > 0 {
+	if h.NotPreferred > 0 && !h.Stale {
 		table.row("leaders", fmt.Sprintf("%d partition(s) are not led by their preferred replica; klamm partition elect --all changes that", h.NotPreferred))
 	}
 	if b := h.Backup; b != nil && b.AtomicMs == 0 {
@@ -97,10 +97,12 @@ func printHealth(w io.Writer, h *admin.Health) error {
 	return table.Flush()
 }
 
+const staleWarning = "this may be out of date, because the broker cannot reach an active controller; see klamm cluster health"
+
 // warnIfStale qualifies what a command is about to show of brokers, leaders or ISRs.
 func warnIfStale(ctx context.Context, cmd *cobra.Command, c *admin.Client) {
 	if stale, err := c.MetadataIsStale(ctx); err == nil && stale {
-		fmt.Fprintln(cmd.ErrOrStderr(), "klamm: warning: this may be out of date, because the broker cannot reach an active controller; see klamm cluster health")
+		warnf(cmd, staleWarning)
 	}
 }
 

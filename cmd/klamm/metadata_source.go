@@ -38,6 +38,7 @@ type metadataFlags struct {
 	// moment is that of the state, or the end of the range that starts at from.
 	from, moment string
 	backup       backupFlags // only for the commands that read states
+	stale        bool        // the broker had no controller at the last read
 	noted        bool        // the default cluster has been named
 }
 
@@ -228,6 +229,24 @@ func (f *metadataFlags) withLog(cmd *cobra.Command, files inspect.Source, use fu
 		fmt.Fprintf(cmd.ErrOrStderr(), "(from the cluster at %s)\n", strings.Join(cfg.Servers, ","))
 	}
 	return f.with(cmd, func(ctx context.Context, c *admin.Client) error {
-		return use(func(read func(inspect.Source) error) error { return c.ReadMetadataLog(ctx, read) })
+		return use(func(read func(inspect.Source) error) error {
+			err := c.ReadMetadataLog(ctx, read)
+			if err == nil && f.readsBroker(cmd, nil) {
+				f.warnOnceIfStale(ctx, cmd, c)
+			}
+			return err
+		})
 	})
+}
+
+// warnOnceIfStale warns when the broker has lost its controller, and not again until it has had one.
+func (f *metadataFlags) warnOnceIfStale(ctx context.Context, cmd *cobra.Command, c *admin.Client) {
+	stale, err := c.MetadataIsStale(ctx)
+	if err != nil {
+		return
+	}
+	if stale && !f.stale {
+		warnf(cmd, staleWarning)
+	}
+	f.stale = stale
 }
