@@ -3,7 +3,6 @@ package storage
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"math"
 	"path/filepath"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/internal/logfile/dirname"
 	"github.com/klamm/klamm/internal/logfile/filecache"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage/vfs"
@@ -123,8 +123,7 @@ func (s *Store) findLogs() (map[*Dir][]foundLog, error) {
 			path := filepath.Join(d.path, e.Name)
 			switch tp, kind := parseDirName(e.Name); kind {
 			case dirUnknown:
-				return nil, fmt.Errorf("found directory %s: %q is not in the form of topic-partition or "+
-					"topic-partition.uniqueId-delete; a log directory may only hold replicas", path, e.Name)
+				return nil, dirname.Check(path)
 			case dirDeleted:
 				s.deleteLater(d, path, s.cfg.LogConfig(tp.Topic), nil)
 			case dirLog, dirFuture:

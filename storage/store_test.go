@@ -167,7 +167,7 @@ func TestStoreRefusesDirectories(t *testing.T) {
 	check(t, mem.Mkdir("/a/lost+found"))
 	check(t, writeFile(mem, "/a/a file", nil))
 	check(t, mem.Mkdir("/a/__cluster_metadata-0"))
-	check(t, mem.Mkdir("/a/"+remoteIndexDir))
+	check(t, mem.Mkdir("/a/remote-log-index-cache"))
 	_, err := OpenStore(context.Background(), mem, []*Dir{d}, storeConfig(), zerolog.Nop())
 	if err == nil || !strings.Contains(err.Error(), "/a/lost+found") {
 		t.Errorf("an unknown directory: %v", err)

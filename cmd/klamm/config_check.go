@@ -34,7 +34,8 @@ with the dynamic settings in the node's metadata log, and fetches the OAuth sign
 It warns of each key that a dynamic config in that log overrides.
 
 It checks CLUSTER_ID, and that the directories belong to this node and leave out none of its
-data. Directories that are yet to be formatted or migrated get only a note.
+data, that log directories hold only replicas, and that static voters are those of the metadata
+log. Directories that are yet to be formatted or migrated get only a note.
 
 The command listens on no port, so it does not find one that is in use. It writes no file, and
 sends no request to remote storage. "klamm storage info" reads the logs in the directories.

@@ -29,6 +29,9 @@ func (r *configReport) checkStart(cfg *config.Config, overrides []string) error 
 	if err == nil {
 		err = errors.Join(checkMetricsPort(cfg), r.checkAuditLog(cfg), r.checkDirs(cfg, invocation(overrides), format != nil))
 	}
+	if err == nil {
+		err = errors.Join(nodedirs.CheckNames(cfg), nodedirs.CheckVoters(cfg))
+	}
 	if err != nil {
 		return usageError{err}
 	}
@@ -41,13 +44,30 @@ func checkMetricsPort(cfg *config.Config) error {
 	if err != nil || port == "0" || cfg.Value("klamm.image.defaults").Bool { // the image's default moves to a free port
 		return nil
 	}
-	everywhere := func(host string) bool { return host == "" || net.ParseIP(host).IsUnspecified() }
 	for _, l := range slices.Concat(cfg.Listeners.Broker, cfg.Listeners.Controller) {
-		if strconv.Itoa(int(l.Port)) == port && (l.Host == host || everywhere(l.Host) || everywhere(host)) {
+		if strconv.Itoa(int(l.Port)) == port && hostsCollide(l.Host, host) {
 			return fmt.Errorf("%s: klamm.metrics.listener has port %s, as the listener %s has; give it another", cfg.File, port, l.Name)
 		}
 	}
 	return nil
+}
+
+// hostsCollide reports whether listeners on two hosts cannot share a port. It resolves a name to the
+// address that a listener would bind.
+func hostsCollide(a, b string) bool {
+	if a == b || a == "" || b == "" {
+		return true
+	}
+	var ips [2]net.IP
+	for i, host := range []string{a, b} {
+		if addr, err := net.ResolveIPAddr("ip", host); err == nil { // the name may be known only where the node runs
+			ips[i] = addr.IP
+		}
+		if ips[i].IsUnspecified() {
+			return true
+		}
+	}
+	return ips[0] != nil && ips[0].Equal(ips[1])
 }
 
 func (r *configReport) checkAuditLog(cfg *config.Config) error {

@@ -55,3 +55,34 @@ func TestConfigCheckComesBeforeTheFormat(t *testing.T) {
 	expectOutput(t, []string{"config", "check", "--strict", file}, 0, "CLUSTER_ID is ignored")
 	expectOutput(t, []string{"config", "check", serverProperties(t, first+","+second)}, 0, "warning: the node does not start until "+second)
 }
+
+func TestConfigCheckRefusesWhatOpeningTheStoresRefuses(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "a")
+	const noReplica = "is not in the form of topic-partition"
+	refuses := func(want, dirs string, extra ...string) {
+		t.Helper()
+		expectOutput(t, []string{"config", "check", serverProperties(t, dirs, extra...)}, 2, want)
+	}
+	refuses(noReplica, dir+","+dir+"/x")
+	refuses(noReplica, dir, "metadata.log.dir="+dir+"/x/meta")
+	refuses("as the listener PLAINTEXT has", dir, "klamm.metrics.listener=127.0.0.1:9092")
+	expectOutput(t, []string{"config", "check", serverProperties(t, dir+","+dir+"b", "klamm.metrics.listener=127.0.0.2:9092")}, 0)
+
+	dir = t.TempDir()
+	n := startDev(t, dir)
+	n.expect(t, 0, "topic create t")
+	const added = "controller.quorum.voters=1@localhost:9093,2@localhost:9094"
+	for range 2 { // running, and then stopped
+		expectOutput(t, []string{"config", "check", serverProperties(t, dir)}, 0)
+		refuses("the configured voters [1 2] are not those of the metadata log, [1]", dir, added)
+		n.stop()
+	}
+	if err := os.Mkdir(filepath.Join(dir, "lost+found"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	refuses(noReplica, dir)
+	if code, log := refusedStart(t, "server --dev --listen localhost:0 --data "+dir); code == 0 || !strings.Contains(log, noReplica) {
+		t.Errorf("the start ended with %d:\n%s", code, log)
+	}
+	expectOutput(t, []string{"config", "check", serverProperties(t, dir, "process.roles=controller", "listeners=CONTROLLER://localhost:9093")}, 0)
+}
