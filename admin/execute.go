@@ -202,6 +202,10 @@ func (progress Progress) add(moves []Move, status *Reassignments) Progress {
 			progress.Bytes += m.BytesToCopy()
 			continue
 		}
+		kept := idsWithout(r.To, idsWithout(r.To, r.From))
+		if behind := idsWithout(kept, r.isr); len(r.To) < len(r.From) && len(behind) > 0 {
+			progress.Waiting = fmt.Sprintf("%s waits for broker %d, which keeps its replica and is not in sync", r.key, behind[0])
+		}
 		if r.Leader < 0 {
 			progress.Waiting = fmt.Sprintf("%s has no leader", r.key)
 		}

@@ -133,3 +133,25 @@ func FuzzReadPlanFile(f *testing.F) {
 		}
 	})
 }
+
+func TestSavedPlanDoesNotShrinkToAReplicaThatIsDown(t *testing.T) {
+	for _, test := range []struct {
+		to      []int32
+		refused bool
+	}{{[]int32{1, 4}, true}, {[]int32{4}, true}, {[]int32{1, 2}, false}, {[]int32{2, 1, 4}, false}} {
+		s := savedSurvey()
+		s.partitions[0].Replicas = []int32{1, 2, 4}
+		_, err := s.apply(&PlanFile{Partitions: []PlannedPartition{{Topic: "t", Replicas: test.to}}}, false)
+		if (err != nil) != test.refused || err != nil && !strings.Contains(err.Error(), "broker 4 is down") {
+			t.Errorf("to %v: got %v", test.to, err)
+		}
+	}
+}
+
+func TestProgressNamesTheReplicaThatAShrinkWaitsFor(t *testing.T) {
+	r := Reassignment{key: topicIndex{"t", 0}, Leader: 1, From: []int32{1, 2, 3}, To: []int32{1, 3}, isr: []int32{1, 2}}
+	got := Progress{}.add([]Move{{Topic: "t", From: r.From, To: r.To}}, &Reassignments{Partitions: []Reassignment{r}})
+	if !strings.Contains(got.Waiting, "t-0 waits for broker 3") {
+		t.Errorf("got %+v", got)
+	}
+}

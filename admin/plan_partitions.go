@@ -113,6 +113,9 @@ func (s *survey) assign(targets map[topicIndex][]int32, leaving []int32) (*Plan,
 				return nil, fmt.Errorf("broker %d is down, so it cannot take a replica of %s", id, key)
 			}
 		}
+		if err := s.checkShrink(key, p.Replicas, to); err != nil {
+			return nil, err
+		}
 		if len(to) != len(p.Replicas) {
 			warnings.add(key.String(), fmt.Errorf("it will have %d replica(s) instead of %d", len(to), len(p.Replicas)))
 		}
@@ -126,6 +129,20 @@ func (s *survey) assign(targets map[topicIndex][]int32, leaving []int32) (*Plan,
 		plan.Risks = append(plan.Risks, warnings.list()...)
 	}
 	return plan, err
+}
+
+// checkShrink refuses to start a reassignment that lowers the number of replicas and keeps one that
+// is down. The controller completes it only once all remaining replicas are in sync.
+func (l *layout) checkShrink(key topicIndex, now, to []int32) error {
+	from := now
+	if ongoing, moving := l.moving[key]; moving {
+		from = ongoing.From
+	}
+	i := slices.IndexFunc(to, func(id int32) bool { return !l.isUp(id) })
+	if i < 0 || len(to) >= len(from) || slices.Equal(to, now) {
+		return nil
+	}
+	return fmt.Errorf("broker %d is down, so %s cannot go from brokers %v to %v; start that broker, or make a plan that keeps only running ones", to[i], key, from, to)
 }
 
 func (l *layout) countRacks(ids []int32) int {
