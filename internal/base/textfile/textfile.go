@@ -52,8 +52,8 @@ func DecodeUTF16(data []byte) string {
 	return string(data)
 }
 
-// DecodeJSON decodes a text that is one JSON value. Its errors name the line, and no Go type. With
-// strict, it refuses the fields that T lacks.
+// DecodeJSON decodes a text that is one JSON value. Its errors name the line, and no Go type. It
+// refuses a key that an object has twice, and with strict the fields that T lacks.
 func DecodeJSON[T any](text string, strict bool) (value T, _ error) {
 	decoder := json.NewDecoder(strings.NewReader(text))
 	if strict {
@@ -82,7 +82,41 @@ func DecodeJSON[T any](text string, strict bool) (value T, _ error) {
 	if rest := strings.TrimLeft(text[decoder.InputOffset():], " \t\n"); rest != "" {
 		return value, fmt.Errorf("line %d: more text follows the JSON", lineAt(int64(len(text)-len(rest))))
 	}
+	decoder = json.NewDecoder(strings.NewReader(text))
+	decoder.UseNumber()
+	if key, found := repeatedKey(decoder, strict); found {
+		return value, fmt.Errorf("line %d: an object has the key %q twice; merge the two, or remove one", lineAt(decoder.InputOffset()), key)
+	}
 	return value, nil
+}
+
+// repeatedKey reads a valid value, and stops after the first key that an object has twice. With
+// onlyFields, case does not count, as it does not when a field is decoded.
+func repeatedKey(decoder *json.Decoder, onlyFields bool) (key string, found bool) {
+	token, _ := decoder.Token() // the text has been decoded once, so there are no errors
+	opening, nested := token.(json.Delim)
+	if !nested {
+		return "", false
+	}
+	seen := make(map[string]bool)
+	for decoder.More() {
+		if opening == '{' {
+			token, _ = decoder.Token()
+			key, _ = token.(string)
+			if onlyFields {
+				key = strings.ToLower(key)
+			}
+			if seen[key] {
+				return key, true
+			}
+			seen[key] = true
+		}
+		if key, found = repeatedKey(decoder, onlyFields); found {
+			return key, true
+		}
+	}
+	_, _ = decoder.Token() // the closing bracket
+	return "", false
 }
 
 func jsonKind(kind reflect.Kind) string {
