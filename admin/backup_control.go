@@ -5,9 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
+	"slices"
 	"time"
 
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/wire/remotereport"
+	"github.com/klamm/klamm/protocol"
 )
 
 // BackupIntervalKey is the config of the brokers that turns the backup on: the time between two points.
@@ -31,34 +36,110 @@ func (c *Client) CheckBuckets(ctx context.Context) error {
 // ErrNoBackup is the error of AwaitPoint for a cluster that takes no recovery points.
 var ErrNoBackup = errors.New("the backup is off; klamm backup enable turns it on")
 
-// AwaitPoint returns the time of an atomic recovery point that has all that was committed before the
-// call. That takes up to two intervals and the uploads. It gives up after the limit, or for 0 after
+// AwaitedPoint is an atomic recovery point, and what it leaves out.
+type AwaitedPoint struct {
+	TimeMs int64 `json:"pointMs"`
+	// ExcludedTopics counts the topics whose records the point lacks. Excluded names those that the
+	// principal may describe, if it may also describe the brokers' configs.
+	ExcludedTopics int      `json:"excludedTopics"`
+	Excluded       []string `json:"excluded"`
+}
+
+// AwaitPoint returns an atomic recovery point that has all that was committed before the call,
+// except in excluded topics. It fails if one of the given topics is excluded or does not exist.
+// The wait takes up to two intervals and the uploads. It gives up after the limit, or for 0 after
 // three intervals and five minutes.
-func (c *Client) AwaitPoint(ctx context.Context, limit time.Duration) (time.Time, error) {
+func (c *Client) AwaitPoint(ctx context.Context, limit time.Duration, topics ...string) (*AwaitedPoint, error) {
+	for _, name := range topics {
+		if _, err := call(ctx, c, func(ctx context.Context) (topicMetadata, error) { return c.topic(ctx, name) }); err != nil {
+			return nil, err
+		}
+	}
 	var watch pointWatch
 	for began := time.Now(); ; {
 		status, err := c.RemoteStatus(ctx)
 		switch {
 		case err != nil && (!watch.begun || isFinal(err)):
-			return time.Time{}, err
+			return nil, err
 		case err != nil: // the wait outlasts a broker's restart
 		case status.Backup != nil && status.Backup.IntervalMs > 0:
+			if !watch.begun && len(topics) > 0 {
+				exclude, _ := c.backupExclusion(ctx, status.Backup.Coordinator) // describePoint asks again
+				if err := checkIncluded(exclude, topics); err != nil {
+					return nil, err
+				}
+			}
 			if watch.covers(status.Backup.NewestMs, status.Backup.AtomicMs, began.UnixMilli()) {
-				return time.UnixMilli(status.Backup.AtomicMs).UTC(), nil
+				return c.describePoint(ctx, status.Backup, topics)
 			}
 			if limit == 0 {
 				limit = 3*time.Duration(status.Backup.IntervalMs)*time.Millisecond + 5*time.Minute
 			}
 		case len(status.Missing) == 0 && time.Since(began) > noticeDelay: // brokers learn of a new interval after the controller
-			return time.Time{}, ErrNoBackup
+			return nil, ErrNoBackup
 		}
 		if time.Since(began) > cmp.Or(limit, c.cfg.Timeout) {
-			return time.Time{}, errors.Join(fmt.Errorf("no new atomic recovery point within %v; klamm backup status shows the problems", cmp.Or(limit, c.cfg.Timeout)), err)
+			return nil, errors.Join(fmt.Errorf("no new atomic recovery point within %v; klamm backup status shows the problems", cmp.Or(limit, c.cfg.Timeout)), err)
 		}
 		if !wait.Sleep(ctx, progressInterval) {
-			return time.Time{}, ctx.Err()
+			return nil, ctx.Err()
 		}
 	}
+}
+
+const backupExcludeKey = "klamm.backup.exclude.topics"
+
+// backupExclusion returns the pattern with which a broker takes points, or nil if it has none.
+func (c *Client) backupExclusion(ctx context.Context, coordinator int32) (*regexp.Regexp, error) {
+	entries, err := c.Configs(ctx, BrokerResource(coordinator))
+	i := slices.IndexFunc(entries, func(e ConfigEntry) bool { return e.Name == backupExcludeKey })
+	if i < 0 {
+		return nil, err
+	}
+	lookup := func(key string) (string, bool) { return text(entries[i].Value), key == backupExcludeKey }
+	return config.Layers{Static: lookup}.Backup().Exclude, nil
+}
+
+func isExcluded(exclude *regexp.Regexp, topic string) bool {
+	return exclude != nil && !protocol.IsInternalTopic(topic) && exclude.MatchString(topic)
+}
+
+func checkIncluded(exclude *regexp.Regexp, topics []string) error {
+	var errs []error
+	for _, name := range topics {
+		if isExcluded(exclude, name) {
+			errs = append(errs, fmt.Errorf("the backup leaves out the records of topic %q, because %s matches it", name, backupExcludeKey))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// describePoint names the topics that the brokers only count, and fails unless the point has the given ones.
+func (c *Client) describePoint(ctx context.Context, b *remotereport.Backup, topics []string) (*AwaitedPoint, error) {
+	point := &AwaitedPoint{TimeMs: b.AtomicMs, ExcludedTopics: b.ExcludedTopics, Excluded: []string{}}
+	exclude, err := c.backupExclusion(ctx, b.Coordinator)
+	if exclude == nil && b.ExcludedTopics > 0 && len(topics) > 0 {
+		return nil, fmt.Errorf("the point leaves out %d topic(s), and their names are unknown: %w", b.ExcludedTopics,
+			cmp.Or(err, errors.New(backupExcludeKey+" has just been changed; run the command again")))
+	}
+	if exclude == nil {
+		return point, nil
+	}
+	if err := checkIncluded(exclude, topics); err != nil {
+		return nil, err
+	}
+	all, err := c.topicLister(ctx)()
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range all {
+		if isExcluded(exclude, text(t.Topic)) {
+			point.Excluded = append(point.Excluded, text(t.Topic))
+		}
+	}
+	slices.Sort(point.Excluded)
+	point.ExcludedTopics = max(point.ExcludedTopics, len(point.Excluded))
+	return point, nil
 }
 
 // pointWatch finds a point that was begun after its first look. The first new point may have been

@@ -29,8 +29,8 @@ topics, the groups' positions and the metadata. docs/backup.md has the details.
   5. klamm backup restore -c server.properties  brings back topics, or the whole cluster
 
 No command takes a point: the brokers do. Before a risky change, klamm backup wait returns once
-a point has all that is committed now. status, verify and restore are the same commands as klamm
-remote status, klamm remote verify and klamm restore.`
+a point has all that is committed now, except in excluded topics. status, verify and restore are
+the same commands as klamm remote status, klamm remote verify and klamm restore.`
 	return cmd
 }
 
@@ -108,37 +108,51 @@ func setBackupInterval(ctx context.Context, cmd *cobra.Command, flags *clusterFl
 	return flags.reportChanges(cmd, "altered", "configs of", brokers.String(), made)
 }
 
-// awaitedPoint is the result of backup wait.
-type awaitedPoint struct {
-	TimeMs int64 `json:"pointMs"`
-}
-
 func newBackupWaitCommand() *cobra.Command {
 	var flags clusterFlags
 	var limit time.Duration
 	cmd := &cobra.Command{
-		Use:   "wait",
+		Use:   "wait [TOPIC...]",
 		Short: "Wait for a recovery point that has all that is committed now",
 		Long: `Wait until the brokers have taken an atomic recovery point that they began after this command.
 That takes up to two intervals and the uploads; klamm backup enable --interval shortens it. The
-command prints the time of the point, which klamm restore takes as --at.`,
-		Example:    `  klamm backup wait && klamm topic delete orders`,
-		Args:       noArgs,
-		SuggestFor: []string{"now", "create", "take", "start", "run"},
-		RunE: func(cmd *cobra.Command, _ []string) error {
+command prints the time of the point, which klamm restore takes as --at.
+
+A point lacks the records of the topics that klamm.backup.exclude.topics matches, and the command
+names these. Name the topics that you rely on: it then fails if one is excluded or does not exist.`,
+		Example: `  klamm backup wait
+  klamm backup wait orders && klamm topic delete orders`,
+		ValidArgsFunction: flags.completeTopics,
+		SuggestFor:        []string{"now", "create", "take", "start", "run"},
+		RunE: func(cmd *cobra.Command, args []string) error {
 			if limit < 0 {
 				return usagef("--wait must not be negative")
 			}
-			return query(cmd, &flags, func(c *admin.Client, ctx context.Context) (awaitedPoint, error) {
-				at, err := c.AwaitPoint(ctx, limit)
-				return awaitedPoint{at.UnixMilli()}, err
-			}, func(w io.Writer, p awaitedPoint) error {
-				_, err := fmt.Fprintf(w, "the atomic recovery point %s has all that was committed before this command\n", grammar.FormatTime(p.TimeMs))
-				return err
-			})
+			return query(cmd, &flags, func(c *admin.Client, ctx context.Context) (*admin.AwaitedPoint, error) {
+				return c.AwaitPoint(ctx, limit, wholeTopics(args)...)
+			}, printAwaitedPoint)
 		},
 	}
 	flags.register(cmd)
 	durationFlag(cmd, &limit, "wait", 0, "how long to wait for the point (default: three intervals and 5m)")
 	return cmd
+}
+
+// listedExclusions limits the excluded topics in the text. JSON has all.
+const listedExclusions = 20
+
+func printAwaitedPoint(w io.Writer, p *admin.AwaitedPoint) error {
+	text := fmt.Sprintf("the atomic recovery point %s has all that was committed before this command", grammar.FormatTime(p.TimeMs))
+	if p.ExcludedTopics > 0 {
+		text = fmt.Sprintf("the atomic recovery point %s has what was committed before this command, except in %d topic(s) that klamm.backup.exclude.topics matches",
+			grammar.FormatTime(p.TimeMs), p.ExcludedTopics)
+	}
+	if names := p.Excluded[:min(len(p.Excluded), listedExclusions)]; len(names) > 0 {
+		text += ": " + strings.Join(names, ", ")
+		if more := p.ExcludedTopics - len(names); more > 0 {
+			text += fmt.Sprintf(" and %d more", more)
+		}
+	}
+	_, err := fmt.Fprintln(w, text)
+	return err
 }

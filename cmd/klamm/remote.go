@@ -57,6 +57,9 @@ with 1 if a broker does not respond, or reports a problem that is more than a wa
 			}
 			return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
 				status, err := c.RemoteStatus(ctx, wholeTopics(args)...)
+				if errors.Is(err, admin.ErrNoRemoteStorage) && cmd.Parent().Name() == "backup" {
+					return fmt.Errorf("the backup is off: %w", err)
+				}
 				if err != nil {
 					return err
 				}

@@ -62,6 +62,8 @@ func printBackupStatus(table table, s *admin.RemoteStatus) {
 		if b.ExcludedTopics > 0 {
 			table.row("excluded topics", b.ExcludedTopics)
 		}
+	} else {
+		table.row("backup", "off; klamm backup enable turns it on")
 	}
 	if len(s.Restores) > 0 {
 		table.section("RESTORED TOPIC", "FROM STORE", "POINT", "STATE", "ERROR")
