@@ -22,7 +22,8 @@ type ConfigChange struct {
 	ConfigEntry
 	NewValue *string `json:"newValue"` // nil if unset or sensitive
 	Unset    bool    `json:"unset"`
-	// Fallback is what applies after the config is unset, if that is known.
+	// Fallback is what applies after the config is unset, if that is known. The secrets of a URL are
+	// hidden in it. Value and NewValue are whole, because scripts compare and restore them.
 	Fallback *ConfigEntry `json:"fallback,omitempty"`
 }
 
@@ -69,7 +70,10 @@ func (c *Client) CompareConfigs(ctx context.Context, r ConfigResource, changes C
 			}
 		}
 		if !change.Sensitive && !change.Unset {
-			change.NewValue = new(urlsecret.HideInConfig(name, *changes[name]))
+			change.NewValue = changes[name]
+		}
+		if change.Fallback != nil && change.Fallback.Value != nil {
+			change.Fallback.Value = new(urlsecret.HideInConfig(name, *change.Fallback.Value))
 		}
 		compared = append(compared, change)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/base/grammar"
+	"github.com/klamm/klamm/internal/base/urlsecret"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -226,6 +227,8 @@ func alterConfigs(ctx context.Context, cmd *cobra.Command, c *admin.Client, reso
 // configChange says where a value comes from if that is not the resource, because config unset
 // then undoes the change.
 func configChange(resource admin.ConfigResource, c admin.ConfigChange) change {
+	replaced := c.Value != nil && c.NewValue != nil && *c.Value != *c.NewValue
+	c.Value, c.NewValue = withoutSecrets(c.Name, c.Value), withoutSecrets(c.Name, c.NewValue)
 	inherited := func(e admin.ConfigEntry) string {
 		value := cmp.Or(configValue(e), `""`)
 		switch {
@@ -245,7 +248,18 @@ func configChange(resource admin.ConfigResource, c admin.ConfigChange) change {
 	case c.Fallback != nil:
 		text.new = inherited(*c.Fallback)
 	}
+	if replaced && text.old == text.new {
+		text.new += " (replaced)"
+	}
 	return text
+}
+
+// withoutSecrets hides the credentials and the query of a URL.
+func withoutSecrets(key string, value *string) *string {
+	if value == nil {
+		return nil
+	}
+	return new(urlsecret.HideInConfig(key, *value))
 }
 
 // parseAssignments reads KEY=VALUE words. Durations and sizes may have units.
