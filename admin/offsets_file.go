@@ -57,12 +57,17 @@ func (s *SavedOffsets) WriteJSON(w io.Writer) error {
 
 // WriteCSV writes the offsets as kafka-consumer-groups --export does: TOPIC,PARTITION,OFFSET for
 // one group, and with the group in front for several.
-func (s *SavedOffsets) WriteCSV(w io.Writer) error {
+func (s *SavedOffsets) WriteCSV(w io.Writer) error { return s.writeCSV(w, len(s.Groups) != 1) }
+
+// WriteCSVWithGroups is WriteCSV with the group in front even if there is only one.
+func (s *SavedOffsets) WriteCSVWithGroups(w io.Writer) error { return s.writeCSV(w, true) }
+
+func (s *SavedOffsets) writeCSV(w io.Writer, withGroups bool) error {
 	var rows [][]string
 	for _, g := range s.Groups {
 		for _, o := range g.Partitions {
 			row := []string{g.ID, o.Topic, strconv.Itoa(int(o.Partition)), strconv.FormatInt(o.Offset, 10)}
-			rows = append(rows, row[boolInt(len(s.Groups) == 1):])
+			rows = append(rows, row[boolInt(!withGroups):])
 		}
 	}
 	return csv.NewWriter(w).WriteAll(rows)

@@ -81,6 +81,12 @@ User:alice is the principal. The resource of that user's tokens is user:User:ali
 			if len(args) > 1 {
 				return wrongArgs(cmd)
 			}
+			// After a principal, User:* and user:NAME are resources.
+			if len(args) == 1 && args[0] != "User:*" && !strings.HasPrefix(args[0], "user:") {
+				if second, ok := asUser(args[0]); ok {
+					return usagef("%s takes one principal, but got %q and %q; the resource of a user's tokens is user:%[3]s", cmd.CommandPath(), filter.Principal, second)
+				}
+			}
 			if len(args) == 1 {
 				filter.ResourceType, filter.ResourceName, err = parseACLResource(args[0])
 			}

@@ -37,11 +37,26 @@ func checkNewFiles(cmd *cobra.Command, flags ...string) error {
 		case !cmd.Flags().Changed(name):
 		case path == "" || path == "-":
 			return usagef("--%s needs the name of a file", name)
+		case name == "save-undo" && pathExists(path):
+			return usagef("--save-undo: %s exists already, and is never replaced. To complete an earlier run, %s. For another change, choose another name", path, keepUndoFile(path))
 		case pathExists(path):
 			return usagef("--%s: %s exists already, and is never replaced; remove it, or choose another name", name, path)
 		}
 	}
 	return nil
+}
+
+// keepUndoFile is the advice for a second run, whose own file would lack what the first has changed.
+func keepUndoFile(path string) string {
+	return fmt.Sprintf("keep %s, which has the whole way back, and run the command without --save-undo", path)
+}
+
+// withUndoAdvice adds that advice to the error of a change that has written such a file.
+func withUndoAdvice(err error, path string) error {
+	if err == nil || path == "" {
+		return err
+	}
+	return fmt.Errorf("%w\nTo try again, %s", err, keepUndoFile(path))
 }
 
 // writeNewFile creates a file and syncs it. After an error it leaves none.

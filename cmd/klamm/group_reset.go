@@ -60,7 +60,7 @@ were saved. They skip a partition that does not exist, and the command then exit
 				return err
 			}
 			return flags.withTopics(cmd, flags.topics, func(ctx context.Context, c *admin.Client, topics map[string][]int32) error {
-				plans, err := flags.plan(ctx, c, args, topics)
+				plans, err := flags.plan(ctx, cmd, c, args, topics)
 				if err != nil {
 					return err
 				}
@@ -116,10 +116,15 @@ func (f *resetFlags) parse(cmd *cobra.Command, args []string) (err error) {
 }
 
 // plan returns a plan for each group. It fails if any group cannot be planned.
-func (f *resetFlags) plan(ctx context.Context, c *admin.Client, args []string, topics map[string][]int32) (plans []*admin.OffsetPlan, _ error) {
+func (f *resetFlags) plan(ctx context.Context, cmd *cobra.Command, c *admin.Client, args []string, topics map[string][]int32) (plans []*admin.OffsetPlan, _ error) {
 	ids, err := c.ResolveGroups(ctx, args...)
 	if err != nil {
 		return nil, err
+	}
+	for _, id := range ids {
+		if err := f.checkNoPattern(ctx, cmd, c, id); err != nil {
+			return nil, err
+		}
 	}
 	if f.saved == nil && f.fromGroup == "" {
 		f.reset.Group, f.reset.Topics = ids[0], topics
@@ -148,6 +153,27 @@ func (f *resetFlags) plan(ctx context.Context, c *admin.Client, args []string, t
 		return nil, fmt.Errorf("%s has no offsets in these topics", f.fromFile)
 	}
 	return plans, errors.Join(errs...)
+}
+
+// checkNoPattern finds the ID of a missing group that was probably meant as a pattern. Scripts may
+// create such a group with --to or --shift-by, so they get only a warning.
+func (f *resetFlags) checkNoPattern(ctx context.Context, cmd *cobra.Command, c *admin.Client, id string) error {
+	if !grammar.IsGlob(id) || f.saved != nil && slices.Contains(f.savedIDs(), id) {
+		return nil
+	}
+	matches, _ := c.MatchGroups(ctx, []string{id}, false) // the reset itself needs no list of groups
+	if matches == nil || len(matches.Patterns) == 0 || len(matches.IDs) == 0 {
+		return nil
+	}
+	mistake := fmt.Sprintf("no group has the ID %q, and reset-offsets takes no pattern, so it does not change the %d group(s) that match, such as %q", id, len(matches.IDs), matches.IDs[0])
+	switch {
+	case f.saved != nil || f.fromGroup != "":
+		return usagef("%s; name each group", mistake)
+	case !f.yes && !f.dryRun:
+		return usagef("%s; name each group, or pass --yes to create a group with this ID", mistake)
+	}
+	warnf(cmd, "%s", mistake)
+	return nil
 }
 
 // savedAmong returns those of the topics in which a group has a saved offset.
@@ -221,7 +247,12 @@ func (f *resetFlags) commit(ctx context.Context, cmd *cobra.Command, c *admin.Cl
 	if proceed, err := preview(cmd, &f.clusterFlags, plans, print, "Commit these offsets?"); !proceed {
 		return err
 	}
-	if err := f.saveUndo(ctx, cmd, c, plans); err != nil {
+	if f.yes && f.asJSON { // preview has printed nothing
+		for _, plan := range plans {
+			warnOfAll(cmd, plan.Warnings)
+		}
+	}
+	if err := f.saveUndo(ctx, cmd, c, plans, oneName); err != nil {
 		return fmt.Errorf("nothing was changed: --save-undo: %w", err)
 	}
 	var committed []*admin.OffsetPlan
@@ -233,10 +264,10 @@ func (f *resetFlags) commit(ctx context.Context, cmd *cobra.Command, c *admin.Cl
 			committed = append(committed, plan)
 		}
 	}
-	return errors.Join(showChosen(cmd, &f.clusterFlags, committed, oneName, printCommitted), failed, incomplete(skipped))
+	return errors.Join(showChosen(cmd, &f.clusterFlags, committed, oneName, printCommitted), withUndoAdvice(failed, f.undoFile), incomplete(skipped))
 }
 
-func (f *resetFlags) saveUndo(ctx context.Context, cmd *cobra.Command, c *admin.Client, plans []*admin.OffsetPlan) error {
+func (f *resetFlags) saveUndo(ctx context.Context, cmd *cobra.Command, c *admin.Client, plans []*admin.OffsetPlan, oneName bool) error {
 	if f.undoFile == "" {
 		return nil
 	}
@@ -249,7 +280,7 @@ func (f *resetFlags) saveUndo(ctx context.Context, cmd *cobra.Command, c *admin.
 			warnf(cmd, "group %q gets offsets where it had none, which %s cannot undo; klamm group delete-offsets can", plan.Group, f.undoFile)
 		}
 	}
-	return writeNewFile(f.undoFile, offsetsWriter(before, f.undoFile, false))
+	return writeNewFile(f.undoFile, offsetsWriter(before, f.undoFile, false, oneName))
 }
 
 func printCommitted(w io.Writer, plans []*admin.OffsetPlan) error {

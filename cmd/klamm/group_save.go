@@ -26,7 +26,7 @@ group reset-offsets --from-file restores the offsets, also into another group.
 
 The file is JSON, which also has the topics' IDs, the type of each group and the metadata of its
 commits. With --csv, or if the file's name ends in .csv, it is the CSV of kafka-consumer-groups
---export, which has only the offsets.
+--export, which has only the offsets. For a pattern or several groups, each row begins with its group.
 
 In a pattern, * stands for any text and ? for one character. A group whose ID is the whole
 argument wins.`,
@@ -62,10 +62,11 @@ argument wins.`,
 						warnf(cmd, "group %q has no offsets", g.ID)
 					}
 				}
+				write := offsetsWriter(saved, output, asCSV, len(args) == 1 && len(matches.Patterns) == 0)
 				if output == "" {
-					return offsetsWriter(saved, output, asCSV)(cmd.OutOrStdout())
+					return write(cmd.OutOrStdout())
 				}
-				if err := writeNewFile(output, offsetsWriter(saved, output, asCSV)); err != nil {
+				if err := writeNewFile(output, write); err != nil {
 					return err
 				}
 				return show(cmd, &flags, result, func(w io.Writer, r savedFile) error {
@@ -88,9 +89,13 @@ type savedFile struct {
 	Offsets int    `json:"offsets"`
 }
 
-func offsetsWriter(saved *admin.SavedOffsets, path string, asCSV bool) func(io.Writer) error {
-	if asCSV || strings.EqualFold(filepath.Ext(path), ".csv") {
+// offsetsWriter chooses the form of the CSV by the command line, so that it does not depend on how many groups match.
+func offsetsWriter(saved *admin.SavedOffsets, path string, asCSV, oneName bool) func(io.Writer) error {
+	switch {
+	case !asCSV && !strings.EqualFold(filepath.Ext(path), ".csv"):
+		return saved.WriteJSON
+	case oneName:
 		return saved.WriteCSV
 	}
-	return saved.WriteJSON
+	return saved.WriteCSVWithGroups
 }

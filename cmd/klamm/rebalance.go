@@ -23,7 +23,8 @@ the moving partitions. If the command is interrupted, the moves that have starte
 again to complete the rest, or cancel them with klamm reassign cancel.
 
 --save writes the plan to a file instead, for klamm reassign apply or kafka-reassign-partitions.
---save-undo writes the plan that moves the replicas back, before the first move.`
+--save-undo writes the plan that moves the replicas back, before the first move. After an
+interruption, keep that file, and run the command without --save-undo.`
 
 func newRebalanceCommand() *cobra.Command {
 	return planCommand(&cobra.Command{
@@ -128,8 +129,14 @@ func (f *planFlags) execute(ctx context.Context, cmd *cobra.Command, c *admin.Cl
 	if len(plan.Moves) == 0 && len(plan.Dirs) == 0 && len(plan.Leaving) == 0 {
 		question = "Elect the preferred leaders, and remove replication throttles?"
 	}
+	if f.undoFile != "" && plan.Unchanged > 0 {
+		warnf(cmd, "%s omits the %d partition(s) that are in place already, so it cannot move them back; keep the file of any earlier run", f.undoFile, plan.Unchanged)
+	}
 	if proceed, err := preview(cmd, &f.clusterFlags, plan, printPlan, question); !proceed {
 		return err
+	}
+	if f.yes && f.asJSON { // preview has printed nothing
+		warnOfAll(cmd, plan.Risks)
 	}
 	if err := f.save(cmd, plan); err != nil {
 		return err
@@ -137,7 +144,7 @@ func (f *planFlags) execute(ctx context.Context, cmd *cobra.Command, c *admin.Cl
 	display := newMoveDisplay(cmd.ErrOrStderr(), len(plan.Moves), plan.Bytes)
 	outcome, err := c.Execute(ctx, plan, admin.Execution{Throttle: int64(f.throttle), OnProgress: display.update, RemoveVoters: true})
 	if display.bar.erase(); err != nil {
-		return err
+		return withUndoAdvice(err, f.undoFile)
 	}
 	return show(cmd, &f.clusterFlags, executed{plan, outcome}, printExecuted)
 }

@@ -1,0 +1,52 @@
+package main
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/klamm/klamm/admin"
+)
+
+func TestACLListTakesOnePrincipal(t *testing.T) {
+	for _, line := range []string{"acl list User:alice --principal User:bob", "acl list User:bob users/alice"} {
+		expectOutput(t, strings.Fields(line), 2, `takes one principal, but got "User:bob" and "User:alice"`)
+	}
+}
+
+func TestTextOfAConfigChangeHidesTheSecretsOfURLs(t *testing.T) {
+	const key, hidden = "sasl.oauthbearer.jwks.endpoint.url", "http://[hidden]@host"
+	broker := admin.BrokerResource(1)
+	old := admin.ConfigEntry{Name: key, Value: new("http://u:OLD@host"), Source: broker.OwnSource()}
+	for want, c := range map[string]admin.ConfigChange{
+		hidden + " (replaced)": {ConfigEntry: old, NewValue: new("http://u:NEW@host")},
+		hidden:                 {ConfigEntry: old, NewValue: old.Value},
+		"(default)":            {ConfigEntry: old, Unset: true},
+	} {
+		if got := configChange(broker, c); got.old != hidden || got.new != want {
+			t.Errorf("got %+v, want %s -> %s", got, hidden, want)
+		}
+	}
+}
+
+func TestMistakesWithARunningNodeAreNamed(t *testing.T) {
+	const key = "sasl.oauthbearer.jwks.endpoint.url"
+	n := startDev(t, t.TempDir(), "--override", key+"=http://u:SECRET@localhost/keys")
+	n.expect(t, 0, "config unset brokers/1 "+key+" --dry-run --json", `"value": "http://u:SECRET@localhost/keys"`, `"value": "http://[hidden]@localhost/keys"`)
+	n.expect(t, 1, "backup status", "the backup is off")
+
+	n.expect(t, 0, "topic create orders")
+	const reset = " --to start --topic orders"
+	undo, saved := filepath.Join(t.TempDir(), "undo.json"), filepath.Join(t.TempDir(), "saved.csv")
+	n.expect(t, 0, "group reset-offsets billing --yes --save-undo "+undo+reset)
+	n.expect(t, 2, "group reset-offsets billing --yes --save-undo "+undo+reset, "keep "+undo, "without --save-undo")
+	n.expect(t, 0, "group save-offsets bil* -o "+saved)
+	n.expect(t, 0, "group reset-offsets --all --yes --from-file "+saved, `for group "billing"`)
+
+	const noPattern = `takes no pattern, so it does not change the 1 group(s) that match, such as "billing"`
+	n.expect(t, 2, "group reset-offsets bil*"+reset, noPattern)
+	n.expect(t, 2, "group reset-offsets bil* --yes --from-group billing", noPattern)
+	n.expect(t, 2, "group reset-offsets bil* --yes --from-file "+saved, noPattern)
+	n.expect(t, 0, "group reset-offsets bil* --yes"+reset, noPattern, `the new group "bil*"`)
+	n.expect(t, 0, "group reset-offsets bil* --yes --from-group billing", `for group "bil*"`)
+}
