@@ -19,7 +19,7 @@ import (
 //
 // With a group, it shares the partitions with the other members, and commits what handle has
 // accepted or the filters have dropped. The position then applies only where the group has no offset.
-// It fails if the group has no coordinator within the timeout.
+// It fails if the group has no coordinator within the timeout, and before a record that it would truncate.
 func (c *Client) Consume(ctx context.Context, s Selection, group string, handle func([]Record) error) (err error) {
 	if err := s.checkUnbounded(group != ""); err != nil {
 		return err
@@ -29,7 +29,7 @@ func (c *Client) Consume(ctx context.Context, s Selection, group string, handle 
 		return err
 	}
 	offsets := make(map[string]map[int32]kgo.Offset)
-	m := c.newMember(s, group, handle, &fetched.Budget{Bytes: pollBytes})
+	m := c.newMember(s, group, handle, &fetched.Budget{Bytes: wholeBatchBytes})
 	for _, span := range spans {
 		if offsets[span.topic] == nil {
 			offsets[span.topic] = make(map[int32]kgo.Offset)
@@ -112,7 +112,7 @@ func (c *Client) ConsumeShared(ctx context.Context, s Selection, group string, h
 		return err
 	}
 	var refused atomic.Pointer[error]
-	m := c.newMember(s, group, handle, &fetched.Budget{Bytes: 2 * cmp.Or(c.cfg.ReadLimit, math.MaxInt32/2), Shared: true})
+	m := c.newMember(s, group, handle, &fetched.Budget{Bytes: wholeBatchBytes, StubBytes: 2 * cmp.Or(c.cfg.ReadLimit, math.MaxInt32/2)})
 	consumer, err := m.connect(kgo.ShareGroup(group), kgo.ConsumeTopics(topics...),
 		kgo.ShareMaxRecords(int32(min(s.remaining(0), maxShareRecords))), kgo.ShareMaxRecordsStrict(),
 		kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) {

@@ -3,15 +3,18 @@
 package operations
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/txntest"
@@ -105,10 +108,85 @@ func TestBatchThatIsTooLargeToHoldIsConsumedInPieces(t *testing.T) {
 	s.prints(consume+"-g g -n 7", numbers(5, 11))
 	s.expect(1, consume+"-f 10 -e --max-record-size 1MiB", "offset 10 of t-0: only the beginning", "1 record(s) were truncated")
 
-	// Records that a share consumer cannot hold stay available.
+	// A record that a group cannot hold stays available.
+	s.expect(1, consume+"-g small -n 12 --max-record-size 1MiB", "offset 1 of t-0", "is not committed", "reset-offsets small --topic t/0 --to 2")
+	s.prints(consume+"-g small -n 2", numbers(1, 2))
+	s.expect(0, "group reset-offsets small --topic t/0 --to 4 --yes")
 	s.expect(0, "config set groups/jobs share.auto.offset.reset=earliest")
-	s.expect(1, consume+"--share-group jobs --max-record-size 1MiB", "were released")
-	check.Contains(t, s.expect(0, consume+"--share-group jobs -n 11"), numbers(1, 10))
+	s.expect(1, consume+"--share-group jobs -n 12 --max-record-size 1MiB", "offset 1 of t-0", "was released")
+	s.prints(consume+"--share-group jobs -n 11", numbers(1, 11))
+}
+
+// fillCompressed produces zeros to three partitions. A batch holds up to batchBytes of them.
+func (s shell) fillCompressed(topic string, count, size int, batchBytes int32) {
+	client := s.manualClient(kgo.ProducerBatchCompression(kgo.ZstdCompression()), kgo.ProducerBatchMaxBytes(batchBytes), kgo.ManualFlushing())
+	value := make([]byte, size)
+	for i := range count {
+		client.Produce(s.Within(), &kgo.Record{Topic: topic, Partition: int32(i % 3), Value: value}, nil)
+	}
+	check.NoError(s.T, client.Flush(s.Within()))
+}
+
+func TestEveryPartitionOfACompressedTopicIsConsumed(t *testing.T) {
+	s := startNode(t)
+	s.expect(0, "topic create t -p 3")
+	s.expect(0, "config set groups/jobs share.auto.offset.reset=earliest")
+	s.fillCompressed("t", 300, 300_000, 1<<20)
+	s.fillCompressed("t", 60, 1<<20, 30<<20) // one batch of each partition is read in pieces
+	s.fillCompressed("t", 30, 300_000, 1<<20)
+	for _, group := range []string{"", " -g g", " --share-group jobs"} {
+		lines := strings.Fields(s.expect(0, `topic consume t -n 390 --format %p/%o:%V\n`+group))
+		slices.Sort(lines)
+		check.Equal(t, "the distinct records with"+group, len(slices.Compact(lines)), 390)
+		whole := slices.DeleteFunc(lines, func(line string) bool { return !strings.HasSuffix(line, ":300000") })
+		check.Equal(t, "the smaller records with"+group, len(whole), 330)
+	}
+}
+
+func TestCompressedTopicIsConsumedWhileAMemberJoins(t *testing.T) {
+	s := startNode(t)
+	s.expect(0, "topic create t -p 3")
+	s.fillCompressed("t", 150, 300_000, 1<<20)
+	s.fillCompressed("t", 60, 1<<20, 30<<20)
+	s.fillCompressed("t", 150, 300_000, 1<<20)
+	c, err := admin.New(admin.Config{Servers: s.Bootstrap(), ReadLimit: 32 << 20})
+	check.NoError(t, err)
+	defer c.Close()
+	ctx, stop := context.WithCancel(s.Within())
+	defer stop()
+	var mu sync.Mutex
+	var members sync.WaitGroup
+	seen, started, joined := make(map[[2]int64]bool), make(chan struct{}), make(chan struct{})
+	consume := func(first func()) {
+		first = sync.OnceFunc(first)
+		err := c.Consume(ctx, admin.Selection{Topic: "t"}, "g", func(records []admin.Record) error {
+			first()
+			mu.Lock()
+			defer mu.Unlock()
+			for _, r := range records {
+				seen[[2]int64{int64(r.Partition), r.Offset}] = true
+			}
+			if len(seen) == 360 {
+				stop()
+			}
+			return nil
+		})
+		if err != nil {
+			t.Error(err)
+		}
+	}
+	await := func(event chan struct{}) {
+		select {
+		case <-event:
+		case <-ctx.Done():
+		}
+	}
+	// The first member loses a partition while it holds records and has fetched more.
+	members.Go(func() { consume(func() { close(started); await(joined) }) })
+	await(started)
+	members.Go(func() { consume(func() { close(joined) }) })
+	members.Wait()
+	check.Equal(t, "the distinct records", len(seen), 360)
 }
 
 func TestRecordsAreFilteredAndFormatted(t *testing.T) {

@@ -142,11 +142,31 @@ func TestBudgetCountsAllBatchesAndTheirRecordsUntilItIsRenewed(t *testing.T) {
 		}
 	}
 	expect(large, nil)
-	expect(large, kgo.ErrMaxDecompress)
+	expect(large, ErrSpent)
 	budget.Renew()
 	expect(large, nil)
 	budget.Renew()
-	expect(many, kgo.ErrMaxDecompress)
+	expect(many, ErrUnfit)
+}
+
+func TestShareConsumerGetsStubsBeyondItsBudget(t *testing.T) {
+	large := build(t, batch.Options{Codec: batch.CodecZstd}, batch.Record{Value: make([]byte, 3<<20)}, batch.Record{Key: []byte("k")})
+	many := build(t, batch.Options{Codec: batch.CodecZstd}, make([]batch.Record, 2000)...)
+	budget := Budget{Bytes: 100 << 10, StubBytes: 1 << 20}
+	fetch := func(b batch.Batch) []*kgo.Record {
+		p, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{}, partition(b).Response, &budget, nil)
+		return p.Records
+	}
+	if got := fetch(large); len(got) != 2 || !budget.IsStub(got[0]) || !budget.IsStub(got[1]) || got[1].Offset != 1 {
+		t.Errorf("got %v", got)
+	}
+	if first, second := fetch(many), fetch(many); len(first) != 2000 || len(second) != 0 || !budget.Released() || budget.Refused() {
+		t.Errorf("got %d and %d records", len(first), len(second))
+	}
+	budget.Renew()
+	if got := fetch(build(t, batch.Options{Codec: batch.CodecZstd}, make([]batch.Record, 3000)...)); len(got) != 0 || !budget.Refused() {
+		t.Errorf("got %d records of a batch whose stubs do not fit", len(got))
+	}
 }
 
 // What package batch accepts is read as franz-go reads it.
@@ -160,7 +180,7 @@ func FuzzEach(f *testing.F) {
 		b := recompressed(header, batch.Codec(codec%8), records)
 		p := partition(b)
 		got, _, err := read(t, p)
-		new(Budget{Bytes: 1 << 20}).Decompress(records, kgo.CompressionCodecType(b.Codec()))
+		new(Budget{Bytes: 1 << 10, StubBytes: 1 << 20}).Decompress(records, kgo.CompressionCodecType(b.Codec()))
 		if b.Each(func(batch.Record) error { return nil }) != nil {
 			return
 		}
