@@ -100,12 +100,20 @@ func chooseMechanism(ctx context.Context, cfg Config, address, securityProtocol 
 		case errors.Is(err, protocol.ErrSASLAuthenticationFailed): // a user has a credential for each mechanism
 			refusal = fmt.Errorf("%w; check the user name and the password", err)
 		case client.IsAuthenticationFailure(err) && !errors.Is(err, errNoTLS):
-			return nil, finalError{fmt.Errorf("%s: %w; --tls-ca names the certificates to trust", address, err)}
+			return nil, finalError{fmt.Errorf("%s: %w; %s", address, err, certificateAdvice(err))}
 		default:
 			return nil, err
 		}
 	}
 	return nil, finalError{fmt.Errorf("%s: %w%s", address, refusal, advice)}
+}
+
+// certificateAdvice tells an alert of the listener from a certificate that the client does not trust.
+func certificateAdvice(err error) string {
+	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "remote error" {
+		return "the listener refused the connection; if it requires a client certificate, set ssl.certificate.location and ssl.key.location in the profile or --command-config"
+	}
+	return "--tls-ca names the certificates to trust"
 }
 
 func tryLogin(ctx context.Context, properties map[string]string, kafkaOpts, address string) error {

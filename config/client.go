@@ -77,10 +77,14 @@ func readProperties(path string) ([]properties.Property, error) {
 	return props, nil
 }
 
-// isOfLibrdkafka reports whether a file has keys that only librdkafka has, and none that it would refuse.
+// isOfLibrdkafka reports whether a file has keys that only librdkafka has, and nothing that it would refuse.
 func isOfLibrdkafka(props []properties.Property) bool {
 	ofJava := func(p properties.Property) bool {
-		return p.Key == "sasl.jaas.config" || strings.HasPrefix(p.Key, "ssl.truststore.") || p.Key == "ssl.keystore.type" || p.Key == "ssl.keystore.key" || p.Key == providersKey
+		// An address or a name has a backslash only as an escape.
+		isPlain := strings.HasPrefix(p.Key, "bootstrap.") || strings.HasSuffix(p.Key, ".url") ||
+			slices.Contains([]string{"metadata.broker.list", "client.id", "security.protocol", "sasl.mechanism"}, p.Key)
+		return isPlain && strings.Contains(p.Value, `\`) ||
+			p.Key == "sasl.jaas.config" || strings.HasPrefix(p.Key, "ssl.truststore.") || p.Key == "ssl.keystore.type" || p.Key == "ssl.keystore.key" || p.Key == providersKey
 	}
 	return slices.ContainsFunc(props, func(p properties.Property) bool { return librdkafkaKeys[p.Key] }) && !slices.ContainsFunc(props, ofJava)
 }

@@ -131,7 +131,7 @@ func (f *clusterFlags) resolve(cmd *cobra.Command) (cfg admin.Config, err error)
 	if f.name = strings.Join(slices.Concat(cfg.Servers, cfg.Controllers), ","); profile != "" {
 		f.name += " (profile " + profile + ")"
 	}
-	err = f.logIn(cmd, &cfg)
+	err = f.logIn(cmd, &cfg, profile != "")
 	return cfg, err
 }
 
@@ -144,6 +144,9 @@ func (f *clusterFlags) chooseFile(cmd *cobra.Command) (profile string, err error
 	case cmd.Flags().Changed("profile"):
 	case !namesCluster(cmd) && !f.given() && f.commandConfig == "" && overridingVariable() == "" && defaultProfile() != "":
 		profile = defaultProfile()
+		if name := emptySetting(cmd); name != "" {
+			return "", usagef("%s is empty, and may have been meant to name another cluster than the default profile %s; give it a value, remove it, or pass --profile", name, profile)
+		}
 	case f.commandConfig != "" || os.Getenv(profileVariable) == "":
 		f.file = cmp.Or(f.commandConfig, os.Getenv(commandConfigVariable))
 		return "", nil
@@ -154,6 +157,20 @@ func (f *clusterFlags) chooseFile(cmd *cobra.Command) (profile string, err error
 	}
 	f.file, err = existingProfile(profile)
 	return profile, err
+}
+
+// emptySetting returns a flag or variable for the cluster that is there without a value, as after a
+// mistake in a script.
+func emptySetting(cmd *cobra.Command) string {
+	if cmd.Flags().Changed("command-config") {
+		return "--command-config"
+	}
+	for _, name := range []string{profileVariable, commandConfigVariable, serverVariable} {
+		if value, set := os.LookupEnv(name); set && value == "" {
+			return name
+		}
+	}
+	return ""
 }
 
 // chooseAddresses prefers an address flag, then a file that a flag names, then the variable, and

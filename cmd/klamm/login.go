@@ -50,7 +50,9 @@ func (f *loginFlags) apply(cmd *cobra.Command, p clientfile.Properties) error {
 		return usagef("--username is empty")
 	}
 	if f.caFile != "" {
-		maps.DeleteFunc(p, func(key, _ string) bool { return strings.HasPrefix(key, "ssl.truststore.") })
+		maps.DeleteFunc(p, func(key, _ string) bool {
+			return strings.HasPrefix(key, "ssl.truststore.") || key == clientfile.VerifyKey
+		})
 		protocol := "SSL"
 		if p.UsesSASL() {
 			protocol = "SASL_SSL"
@@ -167,13 +169,17 @@ func askPassword(cmd *cobra.Command, prompt string) (string, error) {
 
 // logIn completes the login from the variables, the flags and the terminal, and asks the cluster for
 // what is still open.
-func (f *clusterFlags) logIn(cmd *cobra.Command, cfg *admin.Config) error {
+func (f *clusterFlags) logIn(cmd *cobra.Command, cfg *admin.Config, isProfile bool) error {
 	p := clientfile.Properties(cfg.Properties)
 	// A file that a flag names may be that of another cluster, with a login of its own or with none.
 	ownLogin := (f.profile != "" || f.commandConfig != "") && (p[clientfile.UserKey]+p[clientfile.JAASKey] != "" || p[clientfile.ProtocolKey] != "" && !p.UsesSASL())
 	user, password := os.Getenv(userVariable), os.Getenv(passwordVariable)
 	if user != "" && !ownLogin && f.login.user == "" {
 		setUser(p, user)
+	} else if !isProfile && f.login == (loginFlags{}) && p.Text(clientfile.ProtocolKey) == "" && p.UsesSASL() {
+		// This is the default of Java and librdkafka, whose file this is.
+		p[clientfile.ProtocolKey] = "PLAINTEXT"
+		warnf(cmd, "%s has no %s, so %s is not used; to log in, set that key or pass --username", f.file, clientfile.ProtocolKey, clientfile.UserKey)
 	}
 	if err := f.login.apply(cmd, p); err != nil {
 		return err
@@ -186,7 +192,7 @@ func (f *clusterFlags) logIn(cmd *cobra.Command, cfg *admin.Config) error {
 	if err := cmp.Or(p.CheckInUse(), p.Translate(cfg.KafkaOpts)); err != nil {
 		return f.settingsError(err)
 	}
-	if strings.EqualFold(p.Text(clientfile.VerifyKey), "false") && !strings.HasSuffix(strings.ToUpper(p.Text(clientfile.ProtocolKey)), "PLAINTEXT") {
+	if strings.EqualFold(p.Text(clientfile.VerifyKey), "false") && p.MayUseTLS() {
 		warnf(cmd, "%s=false: anyone on the network can pose as the cluster", clientfile.VerifyKey)
 	}
 	if !hasUser(p) {

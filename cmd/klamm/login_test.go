@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"github.com/klamm/klamm/config"
 )
 
 // inEmptyHome gives a test its own profiles and working directory, with these files.
@@ -17,13 +19,18 @@ func inEmptyHome(t *testing.T, files map[string]string) {
 	t.Setenv("HOME", dir)
 	t.Setenv("XDG_CONFIG_HOME", dir)
 	for _, name := range []string{serverVariable, commandConfigVariable, profileVariable, userVariable, passwordVariable, "KAFKA_OPTS"} {
-		t.Setenv(name, "")
+		unsetenv(t, name)
 	}
 	for name, text := range files {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
+}
+
+func unsetenv(t *testing.T, name string) {
+	t.Setenv(name, "") // which restores it after the test
+	os.Unsetenv(name)
 }
 
 // loginOf returns the login of a command line that needs no connection to choose it, or the error.
@@ -53,12 +60,17 @@ func TestLoginComesFromFlagsFilesAndVariables(t *testing.T) {
 		"java":     "security.protocol=SASL_SSL\nsasl.mechanism=PLAIN\nsasl.username=unused\nsasl.jaas.config=" + strings.Replace(jaas, " user", " \\\n  user", 1),
 		"template": "security.protocol=SASL_SSL\nsasl.username={{ CLUSTER_API_KEY }}", "tls": "security.protocol=SSL", "crl": "security.protocol=SSL\nssl.crl.location=x",
 		"bare": "security.protocol=SASL_SSL", "half": "security.protocol=SSL\nssl.key.pem=x", "unused": "sasl.mechanism=AWS_MSK_IAM\nssl.crl.location=x",
+		"user": "sasl.username=ann\nenable.ssl.certificate.verification=0", "plain": "sasl.username=ann\nsasl.password=a\nsasl.mechanism=PLAIN",
+		"escaped":  "bootstrap.servers=java\\:1\nmetadata.broker.list=other:1",
 		"password": "\ufeff\r\n s \r\n\r\n", "utf16": "\xff\xfes\x00", "lines": "a\nb\n",
 	})
 	for _, c := range []struct{ user, password, line, want string }{
 		{line: "--command-config kcat", want: `kcat:1 sasl_ssl PLAIN ann:a\u\ `},
 		{line: "--command-config windows", want: `kcat:1 sasl_ssl PLAIN ann:a\u\ `},
 		{line: "--command-config java", want: `username='k' password='a\b';`},
+		{line: "--command-config user", want: "localhost:9092 PLAINTEXT "},
+		{line: "--command-config plain", want: "localhost:9092 PLAINTEXT "},
+		{line: "--command-config escaped", want: "java:1 "},
 		{line: "--command-config template", want: "sasl.username is still the placeholder"},
 		{line: "--command-config crl", want: "ssl.crl.location needs OpenSSL"},
 		{line: "--command-config bare", want: "SASL_SSL needs a login; pass --username"},
@@ -119,9 +131,37 @@ func TestDefaultProfileAppliesOnlyIfNothingNamesACluster(t *testing.T) {
 	expect(loginOf(t, ""), "env:1   : ")
 	expectOutput(t, []string{"profile", "use", "prod"}, 0, serverVariable+" is set")
 	t.Setenv(serverVariable, "")
+	expect(loginOf(t, ""), serverVariable+" is empty")
+	unsetenv(t, serverVariable)
+	expect(loginOf(t, "--command-config="), "--command-config is empty")
+	t.Setenv(serverVariable, "")
 	expectOutput(t, []string{"profile", "use", "--none"}, 0)
 	expect(loginOf(t, ""), "localhost:9092")
 	expectOutput(t, []string{"profile", "use", "prod"}, 0)
 	expectOutput(t, []string{"profile", "delete", "prod", "-y"}, 0)
 	expect(loginOf(t, ""), "localhost:9092")
+}
+
+func TestChangeOfAProfileTakesEffectOrIsRefused(t *testing.T) {
+	inEmptyHome(t, map[string]string{"ca": "-----BEGIN", "password": "secret"})
+	set := func(line string, code int, want ...string) map[string]string {
+		t.Helper()
+		expectOutput(t, strings.Fields("profile set p "+line), code, want...)
+		path, _ := profilePath("p")
+		values, _ := config.ReadVerbatim(path)
+		return values
+	}
+	expectOutput(t, []string{"profile", "set", "p", "bootstrap.servers=p:1", "ssl.truststore.location=ca", `sasl.jaas.config=M required username="a" password="b";`}, 0)
+	set("sasl.password=new", 2, "no effect beside sasl.jaas.config")
+	set("ssl.ca.location=ca ssl.truststore.location=ca", 2, "no effect beside ssl.truststore.location")
+	if got := set("ssl.ca.location=ca enable.ssl.certificate.verification=false", 0); got["ssl.truststore.location"] != "" {
+		t.Errorf("the trust store still wins: %q", got)
+	}
+	if got := set("--tls-ca ca", 0); got["enable.ssl.certificate.verification"] != "" {
+		t.Errorf("any certificate is still trusted: %q", got)
+	}
+	set("--username ann sasl.password=new", 0)
+	if got := set("--username ann", 0, "no terminal, so the saved password of ann stays"); got["sasl.password"] != "new" {
+		t.Errorf("got %q", got)
+	}
 }

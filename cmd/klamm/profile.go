@@ -184,24 +184,29 @@ func setProfile(cmd *cobra.Command, name, from string, changes map[string]*strin
 		}
 	}
 	saved := maps.Clone(values)
-	// The login of a file replaces the earlier one, whose form may be the one that wins.
-	if added[clientfile.UserKey] != "" {
-		delete(values, clientfile.JAASKey)
-	}
+	removeOverriding(values, added)
 	maps.Copy(values, added)
 	if err := login.apply(cmd, values); err != nil {
 		return err
 	}
+	if password := changes[clientfile.PasswordKey]; password != nil && values[clientfile.PasswordKey] == "" {
+		values[clientfile.PasswordKey] = *password // it is that of --username
+	}
 	if err := checkProfile(values, saved); err != nil {
 		return err
 	}
-	if login.user != "" && values[clientfile.PasswordKey] == "" {
-		password, err := askPassword(cmd, "Password of "+login.user+" (leave it empty to be asked each time): ")
-		if err != nil && err != errNoTerminal {
-			return err
+	for _, key := range slices.Sorted(maps.Keys(added)) {
+		for _, other := range clientfile.Properties(values).Overriding(key) {
+			// A copied file may have both forms.
+			if values[key] != "" && (changes[key] != nil || added[other] == "") {
+				return usagef("%s would have no effect beside %s; add --unset %s, or change a login with --username", key, other, other)
+			}
 		}
-		if password != "" {
-			values[clientfile.PasswordKey] = password
+	}
+	isNew := added[clientfile.PasswordKey]+login.password+login.passwordFile != "" && values[clientfile.PasswordKey] != ""
+	if login.user != "" && !isNew {
+		if err := askForProfile(cmd, login.user, values); err != nil {
+			return err
 		}
 	}
 	if err := writePrivate(path, profileText(values)); err != nil {
@@ -209,6 +214,35 @@ func setProfile(cmd *cobra.Command, name, from string, changes map[string]*strin
 	}
 	if err := tryProfile(path); err != nil {
 		warnf(cmd, "profile %s cannot be used as it is: %v", name, err)
+	}
+	return nil
+}
+
+// removeOverriding lets a new user or certificate replace the saved one, whose form would win.
+func removeOverriding(values clientfile.Properties, added map[string]string) {
+	for key, value := range added {
+		if value != "" && (key == clientfile.UserKey || !strings.HasPrefix(key, "sasl.")) {
+			for _, other := range values.Overriding(key) {
+				delete(values, other)
+			}
+		}
+	}
+}
+
+// askForProfile replaces the password. Without a terminal, a saved one stays.
+func askForProfile(cmd *cobra.Command, user string, values map[string]string) error {
+	password, err := askPassword(cmd, "Password of "+user+" (leave it empty to be asked each time): ")
+	switch {
+	case errors.Is(err, errNoTerminal):
+		if values[clientfile.PasswordKey] != "" {
+			warnf(cmd, "there is no terminal, so the saved password of %s stays; --password-file replaces it", user)
+		}
+	case err != nil:
+		return err
+	case password == "":
+		delete(values, clientfile.PasswordKey)
+	default:
+		values[clientfile.PasswordKey] = password
 	}
 	return nil
 }

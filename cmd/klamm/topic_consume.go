@@ -174,8 +174,8 @@ func (f *clusterFlags) decoder(cmd *cobra.Command, url string) (*decode.Decoder,
 		return nil, err
 	}
 	properties := clientfile.Properties(maps.Clone(cfg.Properties))
-	if url != "" {
-		properties[decode.URLKey] = url
+	if url != "" && properties.SetRegistry(url) {
+		warnf(cmd, "%s does not name this registry in %s, so its login is not sent there", f.file, decode.URLKey)
 	}
 	decoder, err := newDecoder(properties)
 	if err != nil {

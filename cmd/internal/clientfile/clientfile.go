@@ -12,6 +12,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -115,7 +116,7 @@ func (p Properties) Check() error {
 func (p Properties) CheckInUse() error {
 	used := maps.Clone(p)
 	maps.DeleteFunc(used, func(key, _ string) bool {
-		return key != ProtocolKey && key != VerifyKey && !(p.UsesSASL() && strings.HasPrefix(key, "sasl."))
+		return key != ProtocolKey && !(p.MayUseTLS() && key == VerifyKey) && !(p.UsesSASL() && strings.HasPrefix(key, "sasl."))
 	})
 	return used.Check()
 }
@@ -131,11 +132,17 @@ func (p Properties) UsesSASL() bool {
 	return strings.HasPrefix(protocol, "SASL_") || protocol == "" && p[UserKey] != "" && p[JAASKey] == ""
 }
 
+// MayUseTLS reports whether the protocol has TLS, or is left to be chosen for a login.
+func (p Properties) MayUseTLS() bool {
+	protocol := strings.ToUpper(p.Text(ProtocolKey))
+	return strings.HasSuffix(protocol, "SSL") || protocol == "" && p.UsesSASL()
+}
+
 // Translate adds Java's keys for the connections to brokers. It reads the files that librdkafka's keys
 // name. kafkaOpts may name a JAAS file.
 func (p Properties) Translate(kafkaOpts string) error {
 	protocol := strings.ToUpper(p.Text(ProtocolKey))
-	if strings.HasSuffix(protocol, "SSL") || protocol == "" && p.UsesSASL() {
+	if p.MayUseTLS() {
 		if err := p.translateTLS(""); err != nil {
 			return err
 		}
@@ -155,6 +162,62 @@ func (p Properties) Translate(kafkaOpts string) error {
 		return fmt.Errorf("%s needs a login; pass --username, or set %s and %s", protocol, UserKey, PasswordKey)
 	}
 	return nil
+}
+
+// SetRegistry names the schema registry, and removes the credentials that are meant for another. It
+// reports whether there were any. Properties that name no registry lend theirs to any, but never the
+// password for the brokers.
+func (p Properties) SetRegistry(urls string) (withheld bool) {
+	const urlKey, sourceKey = config.RegistryPrefix + "url", "basic.auth.credentials.source"
+	own := origins(p[urlKey])
+	p[urlKey] = urls
+	if !slices.ContainsFunc(origins(urls), func(origin string) bool { return !slices.Contains(own, origin) }) {
+		return false
+	}
+	withheld = strings.EqualFold(p.Text(sourceKey), "SASL_INHERIT")
+	delete(p, sourceKey)
+	if len(own) > 0 {
+		for _, key := range []string{"basic.auth.user.info", "bearer.auth.token", "bearer.auth.credentials.source"} {
+			withheld = withheld || p[key] != ""
+			delete(p, key)
+		}
+	}
+	return withheld
+}
+
+// origins returns the scheme, host and port of each URL in a list.
+func origins(urls string) []string {
+	all := strings.Fields(strings.ReplaceAll(urls, ",", " "))
+	for i, text := range all {
+		if u, err := url.Parse(text); err == nil {
+			port := cmp.Or(u.Port(), map[string]string{"http": "80", "https": "443"}[u.Scheme])
+			all[i] = u.Scheme + " " + strings.ToLower(u.Hostname()) + " " + port
+		}
+	}
+	return all
+}
+
+// Overriding returns the keys with a value that keep a key of librdkafka from having an effect, sorted.
+func (p Properties) Overriding(key string) (keys []string) {
+	name := strings.TrimPrefix(key, config.RegistryPrefix)
+	var stems []string
+	switch name {
+	case CAKey, "ssl.ca.pem":
+		stems = []string{"ssl.truststore."}
+	case "ssl.certificate.location", "ssl.certificate.pem", "ssl.key.location", "ssl.key.pem":
+		stems = []string{"ssl.keystore."}
+	case UserKey, PasswordKey, "sasl.kerberos.keytab", "sasl.kerberos.principal", "sasl.oauthbearer.client.id", "sasl.oauthbearer.client.secret":
+		stems = []string{JAASKey}
+	}
+	if stem, ok := strings.CutSuffix(name, ".pem"); ok {
+		stems = append(stems, stem+".location")
+	}
+	for _, other := range slices.Sorted(maps.Keys(p)) {
+		if p[other] != "" && slices.ContainsFunc(stems, func(stem string) bool { return strings.HasPrefix(other, strings.TrimSuffix(key, name)+stem) }) {
+			keys = append(keys, other)
+		}
+	}
+	return keys
 }
 
 // TranslateRegistry adds the keys that package decode reads.

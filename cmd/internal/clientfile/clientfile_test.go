@@ -37,3 +37,20 @@ func TestKeysOfTheRegistryAreTranslated(t *testing.T) {
 		}
 	}
 }
+
+func TestCredentialsGoOnlyToTheirRegistry(t *testing.T) {
+	for _, c := range []struct{ file, flag, own, want string }{
+		{file: "http://a,http://b:1", flag: "http://A:80/", want: "ann:secret"},
+		{file: "http://a", flag: "http://other"},
+		{file: "https://a", flag: "http://a"},
+		{file: "http://a", flag: "http://a,http://other", own: "r:s"},
+		{flag: "http://other"},
+		{flag: "http://other", own: "r:s", want: "r:s"},
+	} {
+		p := Properties{"schema.registry.url": c.file, "basic.auth.credentials.source": "SASL_INHERIT", "basic.auth.user.info": c.own, UserKey: "ann", PasswordKey: "secret"}
+		p.SetRegistry(c.flag)
+		if err := p.TranslateRegistry(); err != nil || p["basic.auth.user.info"] != c.want || p["schema.registry.url"] != c.flag {
+			t.Errorf("%+v: got %q, %v", c, p, err)
+		}
+	}
+}
