@@ -47,7 +47,8 @@ partition. Only "value" is required; it may be a string or other JSON. Consume w
 --encode turns JSON, as klamm topic consume --decode prints it, into Avro or Protobuf, or frames it
 for JSON Schema without validating it. Values take the latest schema of the subject TOPIC-value,
 and keys that of TOPIC-key if it exists. With --input json, "decodedKey" and "decodedValue" are
-encoded if they are there. Without --encode, editing them does not change the record.
+encoded if they are there, with the record's own Protobuf message type. Without --encode, editing
+them does not change the record.
 
 Lines end in LF, CRLF or CR. The command skips a byte order mark, and refuses UTF-16. It skips
 blank lines with --key-separator or --encode; otherwise they are empty values. It stops at

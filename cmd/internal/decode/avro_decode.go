@@ -1,11 +1,13 @@
 package decode
 
 import (
+	"crypto/sha256"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"unicode/utf8"
 )
@@ -15,8 +17,8 @@ const maxAvroDepth = 2000
 
 var errAvroDepth = fmt.Errorf("it is nested more than %d levels deep", maxAvroDepth)
 
-// decode prints Avro's JSON encoding, but without the type names of unions, and with logical types
-// as numbers and times.
+// decode prints Avro's JSON encoding, but with the name of a union's branch only where the value does not
+// tell it, and with logical types as numbers and times.
 func (t *avroType) decode(f frame) (json.RawMessage, error) {
 	r := avroReader{in: f.payload, limit: maxGrowthBytes + len(f.payload)}
 	r.steps = r.limit
@@ -115,7 +117,7 @@ func (r *avroReader) value(t *avroType, depth int) {
 		}
 	case avroUnion:
 		if i, ok := r.index(len(t.branches), "a union"); ok {
-			r.value(t.branches[i], depth+1)
+			r.branch(t, t.branches[i], depth+1)
 		}
 	case avroRecord:
 		r.record(t, depth)
@@ -124,6 +126,53 @@ func (r *avroReader) value(t *avroType, depth int) {
 	case avroMap:
 		r.blocks(t, "{}", depth)
 	}
+}
+
+func (r *avroReader) branch(union, t *avroType, depth int) {
+	if !r.hasTwin(union, t) {
+		r.value(t, depth)
+		return
+	}
+	r.out = append(r.out, '{')
+	r.quote([]byte(t.name.full()), false)
+	r.out = append(r.out, ':')
+	r.value(t, depth)
+	r.out = append(r.out, '}')
+}
+
+// hasTwin reports whether the next value, of a named type, could look like one of another branch.
+func (r *avroReader) hasTwin(union, t *avroType) bool {
+	const comparisonsPerStep = 16
+	if t.name == (avroName{}) {
+		return false
+	}
+	r.steps -= len(union.branches) / comparisonsPerStep
+	return slices.ContainsFunc(union.branches, func(other *avroType) bool {
+		switch {
+		case other == t || other.kind != t.kind:
+			return false
+		case t.kind == avroRecord:
+			return other.fieldShape() == t.fieldShape()
+		case t.kind == avroEnum:
+			r.steps -= len(other.symbols) / comparisonsPerStep
+			i, _ := binary.Varint(r.in) // reading the value reports an error
+			return r.steps >= 0 && i >= 0 && i < int64(len(t.symbols)) && slices.Contains(other.symbols, t.symbols[i])
+		}
+		return other.logical == t.logical && (other.size == t.size || t.logical != "")
+	})
+}
+
+// fieldShape is equal for records whose fields have the same names.
+func (t *avroType) fieldShape() [sha256.Size]byte {
+	t.shapeOnce.Do(func() {
+		var names []string
+		for _, field := range t.fields {
+			names = append(names, field.name)
+		}
+		slices.Sort(names)
+		t.shape = sha256.Sum256(fmt.Appendf(nil, "%q", names))
+	})
+	return t.shape
 }
 
 func (r *avroReader) integer(t *avroType) {

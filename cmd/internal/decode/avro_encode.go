@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
+	"unicode"
 
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/cmd/internal/jsontree"
@@ -53,6 +55,8 @@ func (t *avroType) encoder(message string) (encodeFunc, error) {
 type mismatch struct {
 	path    []string // innermost first
 	problem func() string
+	// doubtful is set if the value fits, but may not mean what it says. A union then tries no other branch.
+	doubtful bool
 }
 
 func (m *mismatch) Error() string {
@@ -137,6 +141,23 @@ func (w *avroWriter) value(t *avroType, v *jsontree.Value, depth int) error {
 		return w.block(t, v, depth)
 	case !w.scalar(t, v):
 		return wrongValue(t, v)
+	case strings.Contains(t.logical, "timestamp") && !w.inDefault:
+		return checkUnit(t, v)
+	}
+	return nil
+}
+
+// checkUnit refuses a number that is a time of the years 2001 to 2106 in a coarser unit than its type's.
+func checkUnit(t *avroType, v *jsontree.Value) error {
+	n, _ := strconv.ParseInt(v.Source, 10, 64) // a string is not in doubt
+	notation := timeNotationOf(t.logical)
+	for unit := time.Second; unit > notation.unit; unit /= 1000 {
+		if seconds := n / int64(time.Second/unit); seconds >= 1e9 && seconds < math.MaxUint32 {
+			meant := n * int64(unit/notation.unit)
+			return &mismatch{doubtful: true, problem: func() string {
+				return fmt.Sprintf("is %d, which as a %s is in 1970; write %d or %s, or else %s", n, t.logical, meant, notation.append(nil, meant), notation.append(nil, n))
+			}}
+		}
 	}
 	return nil
 }
@@ -198,15 +219,34 @@ func parseFloat(v *jsontree.Value, bits int) (float64, bool) {
 	return f, err == nil
 }
 
-// bytesOf takes the bytes of a logical type only if they cannot be a mistyped value, such as "19,99".
+// bytesOf takes the bytes of a logical type only if they are valid for it, and cannot be a mistyped
+// value, such as "19,99" or "19.99\r".
 func (w *avroWriter) bytesOf(t *avroType, v *jsontree.Value) (data []byte, ok bool) {
-	if t.logical != "" && !(w.inDefault && v.Kind == jsontree.String) {
-		data, ok = t.logicalBytes(v)
-		isBinary := v.Text == "" || strings.ContainsFunc(v.Text, func(c rune) bool { return c < ' ' })
-		if ok || !isBinary {
-			return data, ok
-		}
+	if t.logical == "" || w.inDefault && v.Kind == jsontree.String {
+		return rawBytes(v)
 	}
+	if data, ok = t.logicalBytes(v); ok || !isBinary(v.Text) {
+		return data, ok
+	}
+	if data, ok = rawBytes(v); !ok || t.kind == avroFixed && len(data) != t.size {
+		return nil, false
+	}
+	text, ok := t.appendLogical(nil, data)
+	if ok && t.logical == "decimal" {
+		_, ok = t.logicalBytes(&jsontree.Value{Kind: jsontree.Number, Source: string(text)}) // checks the precision
+	}
+	return data, ok
+}
+
+// isBinary reports whether a text has a control character other than white space, and is not a number
+// apart from those.
+func isBinary(text string) bool {
+	printed := strings.TrimFunc(text, func(c rune) bool { return c <= ' ' })
+	_, notNumber := strconv.ParseFloat(printed, 64)
+	return notNumber != nil && strings.ContainsFunc(text, func(c rune) bool { return c < ' ' && !unicode.IsSpace(c) })
+}
+
+func rawBytes(v *jsontree.Value) (data []byte, ok bool) {
 	data = make([]byte, 0, len(v.Text))
 	for _, c := range v.Text {
 		if c > 0xff {
@@ -286,7 +326,7 @@ func (w *avroWriter) block(t *avroType, v *jsontree.Value, depth int) error {
 }
 
 // union takes the first branch that would print the value as it is, then one that {"TYPE": VALUE}
-// names, and then the first that fits at all.
+// names, and then the first that fits at all. It does not choose between named types.
 func (w *avroWriter) union(t *avroType, v *jsontree.Value, depth int) error {
 	const exact, named, loose = 0, 1, 2
 	start, closest, closestPath := len(w.out), wrongValue(t, v), 0
@@ -301,7 +341,10 @@ func (w *avroWriter) union(t *avroType, v *jsontree.Value, depth int) error {
 			w.out = binary.AppendVarint(w.out[:start], int64(i))
 			err := w.value(branch, value, depth+1)
 			m, ok := err.(*mismatch)
-			if !ok {
+			if err == nil && pass != named && !w.inDefault {
+				return w.checkOnlyFit(branch, t.branches[i+1:], v, depth)
+			}
+			if !ok || m.doubtful {
 				return err
 			}
 			if len(m.path) > closestPath {
@@ -310,6 +353,27 @@ func (w *avroWriter) union(t *avroType, v *jsontree.Value, depth int) error {
 		}
 	}
 	return closest
+}
+
+// checkOnlyFit refuses a value that fits a later branch as well as it fits a named type.
+func (w *avroWriter) checkOnlyFit(t *avroType, later []*avroType, v *jsontree.Value, depth int) error {
+	end := len(w.out)
+	for _, other := range later {
+		if t.name == (avroName{}) || other.kind != t.kind || other.keeps(v) != t.keeps(v) {
+			continue
+		}
+		err := w.value(other, v, depth+1)
+		w.out = w.out[:end]
+		if err == nil {
+			return &mismatch{doubtful: true, problem: func() string {
+				return fmt.Sprintf("fits both %s and %s; name the branch, as in {%q: ...}", t.name.full(), other.name.full(), other.name.full())
+			}}
+		}
+		if _, ok := err.(*mismatch); !ok {
+			return err
+		}
+	}
+	return nil
 }
 
 // keeps reports false if the type would add defaults to the value, round it, or print it in another way.

@@ -1,11 +1,13 @@
 package decode
 
 import (
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/klamm/klamm/cmd/internal/jsontree"
 )
@@ -44,9 +46,14 @@ type avroType struct {
 
 	logical          string // empty unless it fits the kind
 	precision, scale int    // of a decimal
+
+	shapeOnce sync.Once
+	shape     [sha256.Size]byte // of a record; see fieldShape
 }
 
 type avroName struct{ namespace, short string }
+
+func (n avroName) full() string { return strings.TrimPrefix(n.namespace+"."+n.short, ".") }
 
 // resolveName splits a full name, or puts a short one into the namespace.
 func resolveName(name, namespace string) avroName {

@@ -18,14 +18,16 @@ func recordOf(name, fields string) string {
 }
 
 var (
-	price = logical("bytes", "decimal", `,"precision":6,"scale":2`)
+	price  = logical("bytes", "decimal", `,"precision":6,"scale":2`)
+	events = `[` + recordOf("shop.Created", `{"name":"id","type":"int"}`) + `,` + recordOf("shop.Cancelled", `{"name":"id","type":"int"}`) + `]`
 	// avroCases convert in both directions.
 	avroCases = []struct{ schema, data, json string }{
 		{price, "\x04\x07\xcf", `19.99`},
 		{price, "\x02\x80", `-1.28`},
 		{price, "\x04\x00\x80", `1.28`},
 		{price, "\x02\x00", `0.00`},
-		{price, "\x00", `""`},
+		{events, "\x02\x02", `{"shop.Cancelled":{"id":1}}`},
+		{`[{"type":"enum","name":"A","symbols":["X"]},{"type":"enum","name":"B","symbols":["Y","X"]}]`, "\x02\x02", `{"B":"X"}`},
 		{logical("fixed", "decimal", `,"size":4,"precision":9,"scale":4`), "\xff\xff\xff\xfb", `-0.0005`},
 		{logical("bytes", "decimal", `,"precision":38`), "\x12\x01\x00\x00\x00\x00\x00\x00\x00\x01", `18446744073709551617`},
 		{logical("bytes", "big-decimal", ""), "\x08\x04\x07\xcf\x04", `19.99`},
@@ -106,9 +108,9 @@ func TestAvroMistakesNameTheFieldAndItsForm(t *testing.T) {
 		`{"lines":[{"price":"19,99"}]}`:                       "at most 6 digits",
 		`{"lines":[{"price":1},{}]}`:                          "lines[1].price is missing",
 		`{"lines":[{"price":1,"on":"2026-01-31T12:00:00Z"}]}`: `expected null, or a date such as "2026-01-31"`,
-		`{"line":[]}`:                                         "the field line is not one of Order, which has lines",
-		`[]`:                                                  "it is []; expected an object with the fields of Order",
-		`{`:                                                   "not JSON",
+		`{"line":[]}`: "the field line is not one of Order, which has lines",
+		`[]`:          "it is []; expected an object with the fields of Order",
+		`{`:           "not JSON",
 	} {
 		if _, err := encodeAvro(t, order, text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", text, err, want)
@@ -116,6 +118,24 @@ func TestAvroMistakesNameTheFieldAndItsForm(t *testing.T) {
 	}
 	if _, err := encodeAvro(t, recordOf("R", `{"name":"r","type":"R","default":{}}`), `{}`); err != errAvroDepth {
 		t.Errorf("a default that contains itself gives %v", err)
+	}
+}
+
+func TestAvroRefusesWhatWouldBecomeAnotherValue(t *testing.T) {
+	for _, c := range []struct{ schema, json, want string }{
+		{price, `"19.99\r"`, "at most 6 digits"},
+		{price, `"5\n"`, "at most 6 digits"},
+		{price, `"\t5"`, "at most 6 digits"},
+		{price, `"5\u0000"`, "at most 6 digits"},
+		{price, `""`, "at most 6 digits"},
+		{price, `"\u0007abc"`, "at most 6 digits"},
+		{`["null",` + logical("long", "timestamp-millis", "") + `]`, `1798541571`, "is in 1970; write 1798541571000"},
+		{logical("long", "timestamp-micros", ""), `1798541571000`, "is in 1970; write 1798541571000000"},
+		{events, `{"id":1}`, "fits both shop.Created and shop.Cancelled"},
+	} {
+		if got, err := encodeAvro(t, c.schema, c.json); err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s of %s: got %q, %v; want %q", c.json, c.schema, got, err, c.want)
+		}
 	}
 }
 

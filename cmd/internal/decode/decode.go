@@ -136,6 +136,10 @@ func frameOf(data []byte, header string, headers []admin.Header) (f frame, ok bo
 type schema struct {
 	decode  func(frame) (json.RawMessage, error)
 	encoder func(message string) (encodeFunc, error)
+	// messageName and messageCount are set for Protobuf. The name is empty if the schema lacks the type.
+	messageName  func(frame) string
+	messageCount int
+
 	bytes   int       // an estimate of its memory, apart from its text
 	expires time.Time // zero for a usable schema, which never changes
 }

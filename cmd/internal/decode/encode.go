@@ -45,7 +45,10 @@ type part struct {
 
 	found  bool
 	id     int
+	schema *schema
 	encode encodeFunc // nil without a schema
+	// byMessage has the encoders of the Protobuf message types that copied records have had.
+	byMessage map[string]encodeFunc
 }
 
 // encodeFunc appends the encoding of a text.
@@ -66,29 +69,78 @@ func (d *Decoder) Encoder(ctx context.Context, topic string, key, value Choice) 
 }
 
 // Encode replaces the key and the value of a record. It takes the decoded ones if the record has
-// them. Null stays null.
+// them. Null stays null, and data that has the schema already stays as it is, unless its JSON was edited.
 func (e *Encoder) Encode(ctx context.Context, r *admin.Record) (err error) {
-	if r.Key, err = e.key.apply(ctx, e.registry, r, r.Key, r.ReadableKey()); err != nil {
+	if r.Key, err = e.key.apply(ctx, e.registry, r, r.Key, r.DecodedKey); err != nil {
 		return err
 	}
-	r.Value, err = e.value.apply(ctx, e.registry, r, r.Value, r.ReadableValue())
+	r.Value, err = e.value.apply(ctx, e.registry, r, r.Value, r.DecodedValue)
 	return err
 }
 
-func (p *part) apply(ctx context.Context, registry *registry, r *admin.Record, raw, text []byte) ([]byte, error) {
-	if text == nil {
+func (p *part) apply(ctx context.Context, registry *registry, r *admin.Record, raw, decoded []byte) ([]byte, error) {
+	if raw == nil && decoded == nil {
 		return nil, nil
 	}
 	if err := p.find(ctx, registry); err != nil || p.encode == nil {
 		return raw, err
 	}
-	data, err := p.encode(binary.BigEndian.AppendUint32([]byte{0}, uint32(p.id)), text)
+	text, encode := decoded, p.encode
+	f, framed := frameOf(raw, p.header, r.Headers)
+	switch {
+	case framed && p.isUnchanged(f, decoded):
+		return raw, nil
+	case framed && decoded == nil:
+		return nil, fmt.Errorf("the %s is encoded already, with schema %s, and is not data of schema %d; consume it with --decode, or copy it as it is with --%[1]s-schema %[4]s",
+			p.name, f.schema, p.id, NoSchema)
+	case decoded == nil:
+		text = raw
+	case framed && p.Message == "" && p.schema.messageCount > 1:
+		var err error
+		if encode, err = p.encoderLike(ctx, registry, f); err != nil {
+			return nil, err
+		}
+	}
+	data, err := encode(binary.BigEndian.AppendUint32([]byte{0}, uint32(p.id)), text)
 	if err != nil {
 		return nil, fmt.Errorf("the %s does not fit schema %d: %s", p.name, p.id, clip(err))
 	}
 	// A consumer would prefer the schema that a copied header names.
 	r.Headers = slices.DeleteFunc(slices.Clone(r.Headers), func(h admin.Header) bool { return h.Key == p.header })
 	return data, nil
+}
+
+// isUnchanged reports whether data has the part's schema, and says what its decoded form does, if any.
+// JSON does not tell every branch of a union.
+func (p *part) isUnchanged(f frame, decoded []byte) bool {
+	if f.schema != (schemaID{id: p.id}) || p.Message != "" {
+		return false
+	}
+	original, err := p.schema.decode(f)
+	if err != nil || decoded == nil {
+		return err == nil
+	}
+	edited, err := decodeJSON(frame{payload: decoded})
+	return err == nil && bytes.Equal(original, edited)
+}
+
+// encoderLike returns the encoder of the Protobuf message type that a copied key or value had.
+func (p *part) encoderLike(ctx context.Context, r *registry, f frame) (encodeFunc, error) {
+	source, err := r.schema(ctx, f.schema)
+	if err != nil {
+		return nil, err
+	}
+	name := ""
+	if source.messageName != nil {
+		name = source.messageName(f)
+	}
+	if name != "" && p.byMessage[name] == nil {
+		p.byMessage[name], _ = p.schema.encoder(name) // it is nil if the schema lacks the type
+	}
+	if p.byMessage[name] == nil {
+		return nil, fmt.Errorf("schema %d has several message types, and the registry does not tell which of them the %s of schema %s has; pass --%[2]s-message", p.id, p.name, f.schema)
+	}
+	return p.byMessage[name], nil
 }
 
 func (p *part) find(ctx context.Context, r *registry) (err error) {
@@ -125,6 +177,7 @@ func (p *part) find(ctx context.Context, r *registry) (err error) {
 	if err != nil {
 		return err
 	}
+	p.schema, p.byMessage = s, make(map[string]encodeFunc)
 	if p.encode, err = s.encoder(p.Message); err != nil {
 		return fmt.Errorf("schema %d cannot encode the %s: %s", p.id, p.name, clip(err))
 	}

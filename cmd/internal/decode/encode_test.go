@@ -72,3 +72,32 @@ func TestSchemaIsChosenBySubjectVersionOrID(t *testing.T) {
 		}
 	}
 }
+
+func TestCopyKeepsItsBranchAndMessageType(t *testing.T) {
+	d, recorded, _ := start(t)
+	events := json.RawMessage(`{"schemaType":"PROTOBUF","schema":"syntax = 'proto3'; message Created { int32 id = 1; } message Cancelled { int32 id = 1; }"}`)
+	recorded.Registry["/schemas/ids/65"], recorded.Registry["/schemas/ids/66"] = events, events
+	recorded.Registry["/schemas/ids/67"] = json.RawMessage(`{"schema":"[\"int\",\"long\",\"string\"]"}`)
+	const magic = "\x00\x00\x00\x00"
+	for _, c := range []struct{ schema, raw, decoded, want string }{
+		{"65", "A\x02\x02\x08\x01", `{"id":1}`, "A\x02\x02\x08\x01"},
+		{"65", "A\x02\x02\x08\x01", `{"id":2}`, "A\x02\x02\x08\x02"},
+		{"66", "A\x02\x02\x08\x01", `{"id":1}`, "B\x02\x02\x08\x01"},
+		{"66", "Z\x02\x02\x08\x01", `{"id":1}`, "pass --value-message"},
+		{"67", "C\x02\x02", `1`, "C\x02\x02"},
+		{"67", "C\x04\x02a", "", "C\x04\x02a"},
+		{"67", "Z\x02a", "", "encoded already, with schema 90"},
+	} {
+		r := admin.Record{Value: []byte(magic + c.raw)}
+		if c.decoded != "" {
+			r.DecodedValue = []byte(c.decoded)
+		}
+		e, err := d.Encoder(t.Context(), "t", Choice{}, Choice{Schema: c.schema})
+		if err == nil {
+			err = e.Encode(t.Context(), &r)
+		}
+		if err == nil && string(r.Value) != magic+c.want || err != nil && !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%q: got %q, %v", c, r.Value, err)
+		}
+	}
+}

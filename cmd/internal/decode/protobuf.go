@@ -77,7 +77,7 @@ func compileProtobuf(ctx context.Context, text string, references []reference) (
 	}
 	s := protobufSchema{files[0], files.AsResolver()}
 	// The syntax tree, which is most of what was counted, is not kept.
-	return &schema{decode: s.decode, encoder: s.encoder, bytes: memory.spent / 2}, nil
+	return &schema{decode: s.decode, encoder: s.encoder, messageName: s.messageName, messageCount: len(messageTypes(s.file.Messages())), bytes: memory.spent / 2}, nil
 }
 
 // protobufSource takes the text of a file, or its descriptor in base64 as Python's client registers it.
@@ -115,6 +115,14 @@ func (s protobufSchema) decode(f frame) (_ json.RawMessage, err error) {
 		return nil, err
 	}
 	return decodeJSON(frame{payload: text}) // protojson varies its spaces
+}
+
+func (s protobufSchema) messageName(f frame) string {
+	descriptor, _, err := messageOf(s.file, f)
+	if err != nil || descriptor == nil {
+		return ""
+	}
+	return string(descriptor.FullName())
 }
 
 // recoverAs returns a panic as an error. protojson panics on a schema that defines a well-known
