@@ -58,17 +58,6 @@ func (f *clusterFlags) withTopics(cmd *cobra.Command, texts []string, do func(co
 	})
 }
 
-// withGroup is with for a command that takes a group.
-func (f *clusterFlags) withGroup(cmd *cobra.Command, text string, do func(context.Context, *admin.Client, string) error) error {
-	return f.with(cmd, func(ctx context.Context, c *admin.Client) error {
-		id, err := c.ResolveGroup(ctx, text)
-		if err != nil {
-			return err
-		}
-		return do(ctx, c, id)
-	})
-}
-
 // onlyTopic returns the topic of a command that takes one.
 func onlyTopic(topics map[string][]int32) (topic string, partitions []int32) {
 	for topic, partitions = range topics {
