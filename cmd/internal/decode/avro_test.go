@@ -108,9 +108,9 @@ func TestAvroMistakesNameTheFieldAndItsForm(t *testing.T) {
 		`{"lines":[{"price":"19,99"}]}`:                       "at most 6 digits",
 		`{"lines":[{"price":1},{}]}`:                          "lines[1].price is missing",
 		`{"lines":[{"price":1,"on":"2026-01-31T12:00:00Z"}]}`: `expected null, or a date such as "2026-01-31"`,
-		`{"line":[]}`: "the field line is not one of Order, which has lines",
-		`[]`:          "it is []; expected an object with the fields of Order",
-		`{`:           "not JSON",
+		`{"line":[]}`:                                         "the field line is not one of Order, which has lines",
+		`[]`:                                                  "it is []; expected an object with the fields of Order",
+		`{`:                                                   "not JSON",
 	} {
 		if _, err := encodeAvro(t, order, text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", text, err, want)
