@@ -12,7 +12,7 @@ import (
 // targetFlags name what a command changes. With the last value alone, it would silently do a part
 // of what was meant, or do it in the wrong place.
 const targetFlags = `profile command-config store remote-dir at point as topic partition start-offset broker dir directory
-	group share-group principal host owner user client-id ip cluster-id from-file from-group`
+	group share-group principal host owner user client-id ip from-file from-group`
 
 // readingCommands are the names of the commands that change nothing, or only what a node owns.
 const readingCommands = `list describe status show explain history diff dump digest save health can-stop verify check losses info
