@@ -87,6 +87,7 @@ func latestSteps(t *inspect.Timeline) (latest []step, _ error) {
 		s := steps[slices.IndexFunc(steps, func(s inspect.Step) bool { return s.Last >= line[len(line)-1].Offset })]
 		// The other steps are routine, such as the allocation of producer IDs.
 		if category, _ := s.Summary(nil); category != inspect.OtherStep && len(latest) < overviewRows {
+			s.Cause = line.Cause()
 			latest = append(latest, step{s, category, clip(line.String())})
 		}
 	}

@@ -81,7 +81,7 @@ func night() *memoryLog {
 // texts returns the rows without their times and offsets.
 func texts(all []Change) (rows []string) {
 	for _, l := range Fold(all) {
-		rows = append(rows, strings.TrimSuffix(l.String()+" # "+l[0].Cause, " # "))
+		rows = append(rows, strings.TrimSuffix(l.String()+" # "+l.Cause(), " # "))
 	}
 	return rows
 }
@@ -135,6 +135,16 @@ func TestEveryChangeOfOnePartitionHasItsOwnLine(t *testing.T) {
 	if others := slices.DeleteFunc(Fold(read(t, about(t, "orders-0"), l).Changes), Line.OnlyChangesISRs); len(others) != 3 {
 		t.Errorf("the lines with more than an ISR are %v, want the creation and two elections", others)
 	}
+}
+
+func TestCausesThatDifferOnlyInOffsetsShareALine(t *testing.T) {
+	l := night()
+	for i := range int32(3) {
+		l.add(300, fmt.Sprint("broker 3: its log is whole and ends at offset ", 10*i), change(i, 3))
+	}
+	r := &Reader{Range: Range{From: inspect.At{Offset: new(l.next - 3)}}}
+	expect(t, texts(read(t, r, l).Changes), "3 partitions of orders changed (3 new leaders) # broker 3: its log is whole and ends at offset ...")
+	expect(t, texts(read(t, about(t, "orders-2"), l).Changes)[2:], "partition orders-2: leader none -> 3 # broker 3: its log is whole and ends at offset 20")
 }
 
 func TestRangeIncludesBothEndsAlsoWithinABatch(t *testing.T) {

@@ -4,9 +4,11 @@ import (
 	"bufio"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/metadata/inspect"
@@ -34,7 +36,7 @@ func Fold(changes []Change) (lines []Line) {
 		for n < len(changes) && isSameStep(changes[0], changes[n]) {
 			n++
 		}
-		step, cause := changes[:n], changes[0].Cause
+		step, cause := changes[:n], changes[0].sharedCause()
 		changes = changes[n:]
 		at, joins := lineOfCause[cause]
 		joins = joins && cause != "" && step[0].TimestampMs-lines[at][0].TimestampMs <= foldTimeMs
@@ -59,7 +61,26 @@ func isSameStep(a, b Change) bool {
 	if a.Offset < 0 || b.Offset < 0 {
 		return a.Offset == b.Offset && a.Action == b.Action && b.topic() != "" && (a.topic() == b.topic() || a.Object == "topic "+b.topic())
 	}
-	return a.TimestampMs == b.TimestampMs && a.Cause == b.Cause
+	return a.TimestampMs == b.TimestampMs && (a.Cause == b.Cause || a.sharedCause() == b.sharedCause())
+}
+
+var offsetsOfALog = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\b(offsets?) \d+( to \d+)?`) })
+
+// sharedCause returns the cause without the offsets of a partition's log. After a restart, the
+// causes of the elections differ only in those.
+func (c Change) sharedCause() string {
+	if c.topic() == "" || !strings.Contains(c.Cause, "offset") {
+		return c.Cause
+	}
+	return offsetsOfALog().ReplaceAllString(c.Cause, "$1 ...")
+}
+
+// Cause returns what the causes of the changes have in common.
+func (l Line) Cause() string {
+	if slices.ContainsFunc(l, func(c Change) bool { return c.Cause != l[0].Cause }) {
+		return l[0].sharedCause()
+	}
+	return l[0].Cause
 }
 
 // OnlyChangesISRs reports whether replicas have left or joined, without any other change.
@@ -75,7 +96,9 @@ func Rows(lines []Line) []string {
 	}
 	rows := make([]string, len(lines))
 	for i, l := range lines {
-		rows[i] = row(l[0], width, l.String())
+		first := l[0]
+		first.Cause = l.Cause()
+		rows[i] = row(first, width, l.String())
 	}
 	return rows
 }
