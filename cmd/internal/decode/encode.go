@@ -90,6 +90,8 @@ func (p *part) apply(ctx context.Context, registry *registry, r *admin.Record, r
 	switch {
 	case framed && p.isUnchanged(f, decoded):
 		return raw, nil
+	case framed && decoded == nil && p.Message != "":
+		return nil, fmt.Errorf("the %s is encoded already, so --%[1]s-message cannot change its type; consume it with --decode, or leave the flag out", p.name)
 	case framed && decoded == nil:
 		return nil, fmt.Errorf("the %s is encoded already, with schema %s, and is not data of schema %d; consume it with --decode, or copy it as it is with --%[1]s-schema %[4]s",
 			p.name, f.schema, p.id, NoSchema)
