@@ -122,8 +122,8 @@ func (m *member) handleError(ctx context.Context, consumer *kgo.Client, p kgo.Fe
 	case errors.Is(p.Err, fetched.ErrUnfit):
 		return m.readPast(ctx, consumer, p)
 	case emptied && m.budget.Refused():
-		return fmt.Errorf("a batch of %s-%d is damaged or needs more than %d bytes, and its records were released; "+
-			"read them without the share group, or raise --max-record-size", p.Topic, p.Partition, m.budget.StubBytes)
+		return fmt.Errorf("a batch of %s-%d is damaged or needs more than %d bytes, and its records were released, which counts as one of their delivery attempts; "+
+			"before the attempts run out, read them without the share group, or raise --max-record-size", p.Topic, p.Partition, m.budget.StubBytes)
 	case emptied && m.budget.Released():
 	case recoverable(p.Err):
 		m.c.notify(p.Err)
@@ -148,14 +148,19 @@ func (m *member) readPast(ctx context.Context, consumer *kgo.Client, p kgo.Fetch
 	if m.ReadCommitted {
 		s.end = p.LastStableOffset
 	}
+	moveTo := func(offset int64) {
+		m.setNext(partition, offset)
+		consumer.SetOffsets(map[string]map[int32]kgo.EpochOffset{p.Topic: {p.Partition: {Epoch: -1, Offset: offset}}})
+	}
 	if s.at < s.end {
+		// franz-go ignores the marks for a partition that has neither an offset nor a polled record.
+		moveTo(s.at)
 		err := m.readOnce(ctx, m.c.newReader(m.Selection), &s, func(piece []*kgo.Record) error { return m.deliver(ctx, piece) })
 		if err != nil {
 			return err
 		}
 	}
-	m.setNext(partition, s.at)
-	consumer.SetOffsets(map[string]map[int32]kgo.EpochOffset{p.Topic: {p.Partition: {Epoch: -1, Offset: s.at}}})
+	moveTo(s.at)
 	return nil
 }
 

@@ -234,3 +234,27 @@ func TestShareConsumerAcceptsOnlyWhatItPrints(t *testing.T) {
 	producer.Send("t", 0, "6")
 	s.await(0, "topic consume __transaction_state -e --decode --json", `"decodedKey":{"type":"0","data":{"transactionalId":"payments"}}`, `"transactionStatus":"Ongoing"`, `["t-0"]`)
 }
+
+func TestNewGroupCommitsWithinAFirstBatchThatIsReadInPieces(t *testing.T) {
+	s := startNode(t)
+	s.expect(0, "topic create t -p 3")
+	s.fillCompressed("t", 60, 1<<20, 30<<20)
+	var printed []string
+	for range 3 {
+		printed = append(printed, strings.Fields(s.expect(0, `topic consume t -g g -n 2 --format %p/%o\n`))...)
+	}
+	slices.Sort(printed)
+	check.Equal(t, "the distinct records of three runs", len(slices.Compact(printed)), 6)
+}
+
+func TestShareConsumerReadsABatchOfManySmallRecords(t *testing.T) {
+	s := startNode(t)
+	s.expect(0, "topic create t -p 1")
+	s.expect(0, "config set groups/jobs share.auto.offset.reset=earliest")
+	client := s.manualClient(kgo.ProducerBatchCompression(kgo.ZstdCompression()), kgo.ProducerBatchMaxBytes(30<<20), kgo.ManualFlushing(), kgo.MaxBufferedRecords(200_000))
+	for i := range 200_000 {
+		client.Produce(s.Within(), &kgo.Record{Topic: "t", Value: fmt.Append(nil, i+1)}, nil)
+	}
+	check.NoError(t, client.Flush(s.Within()))
+	s.prints("topic consume t --share-group jobs -n 3", numbers(1, 3))
+}

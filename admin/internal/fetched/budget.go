@@ -22,6 +22,9 @@ var (
 	ErrUnfit = errors.New("the batch cannot be decompressed at once")
 )
 
+// stubBytes is the memory of a stub. Unlike a record that is delivered, it has only franz-go's struct.
+const stubBytes = recordBytes / 2
+
 // Budget is a decompressor that limits the memory of the compressed batches that a franz-go
 // consumer reads between two polls.
 type Budget struct {
@@ -84,7 +87,7 @@ func (b *Budget) stubs(codec batch.Codec, data []byte) (stubs []byte, _ error) {
 	if b.mark == nil {
 		b.mark = []byte(rand.Text())
 	}
-	for memory := 0; len(src.peek(1)) > 0; memory += recordBytes {
+	for memory := 0; len(src.peek(1)) > 0; memory += stubBytes {
 		if memory > b.StubBytes {
 			return nil, ErrUnfit
 		}
@@ -100,7 +103,7 @@ func (b *Budget) stubs(codec batch.Codec, data []byte) (stubs []byte, _ error) {
 		stub := bytes.Clone(head[:len(head)-len(in.Src)])
 		stub = kbin.AppendVarintBytes(kbin.AppendVarintBytes(stub, nil), b.mark)
 		stubs = kbin.AppendVarintBytes(stubs, kbin.AppendVarint(stub, 0))
-		b.stubsSpent += recordBytes
+		b.stubsSpent += stubBytes
 		if err := src.skip(size); err != nil {
 			return nil, err
 		}

@@ -152,7 +152,7 @@ func TestBudgetCountsAllBatchesAndTheirRecordsUntilItIsRenewed(t *testing.T) {
 func TestShareConsumerGetsStubsBeyondItsBudget(t *testing.T) {
 	large := build(t, batch.Options{Codec: batch.CodecZstd}, batch.Record{Value: make([]byte, 3<<20)}, batch.Record{Key: []byte("k")})
 	many := build(t, batch.Options{Codec: batch.CodecZstd}, make([]batch.Record, 2000)...)
-	budget := Budget{Bytes: 100 << 10, StubBytes: 1 << 20}
+	budget := Budget{Bytes: 100 << 10, StubBytes: 512 << 10}
 	fetch := func(b batch.Batch) []*kgo.Record {
 		p, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{}, partition(b).Response, &budget, nil)
 		return p.Records
