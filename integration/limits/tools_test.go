@@ -54,7 +54,7 @@ func (q *quorum) useMetadataCommands(broker *harness.Node) {
 		run := func(command, want string, args ...string) string {
 			q.T.Helper()
 			what := fmt.Sprintf("metadata %s %s", command, source.name)
-			out := q.command(what, 0, slices.Concat([]string{"metadata", command}, args)...)
+			out := q.command(what, 0, slices.Concat([]string{"metadata"}, strings.Fields(command), args)...)
 			if !strings.Contains(out, want) {
 				q.T.Fatalf("%s lacks %q:\n%.2000s", what, want, out)
 			}
@@ -64,7 +64,7 @@ func (q *quorum) useMetadataCommands(broker *harness.Node) {
 		run("show", fmt.Sprint("leader: ", realBroker, "\n"), about("topics/"+smallTopic)...)
 		run("explain", fmt.Sprintf("%s has %d partitions: %[2]d online", smallTopic, perTopic), about(smallTopic)...)
 		// The history of the newest topic gives the moments before and after its creation.
-		history := run("history", `"path":"partitions/0/leader"`, append(about("topics/behind"), "--json")...)
+		history := run("history --json", `"path":"partitions/0/leader"`, about("topics/behind")...)
 		var first, last struct{ Offset int64 }
 		events := slices.Collect(strings.Lines(history))
 		check.NoError(q.T, json.Unmarshal([]byte(events[0]), &first))
@@ -73,7 +73,10 @@ func (q *quorum) useMetadataCommands(broker *harness.Node) {
 		if source.dir == "" {
 			states = append(states, source.args...)
 		}
+		run("diff --fields", "+/topics/behind/partitions/0/leader: ", states...)
 		run("diff", "topic behind created", states...)
+		run("history", "topic behind created", about("behind")...)
+		run("history --from 0", "topic behind created", source.args...)
 	}
 }
 
