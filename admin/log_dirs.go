@@ -88,7 +88,7 @@ func (c *Client) diskUsage(ctx context.Context, brokers []Broker, wanted []kmsg.
 		if isDenial(r.err) {
 			return nil, r.err
 		}
-		missing.add(fmt.Sprint("sizes on broker ", brokers[i].ID), r.err)
+		missing.add(fmt.Sprint("no sizes from broker ", brokers[i].ID), r.err)
 		usage.Dirs = append(usage.Dirs, r.dirs...)
 		if r.remote != nil {
 			usage.remote = append(usage.remote, r.remote)
