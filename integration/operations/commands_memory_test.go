@@ -10,12 +10,13 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"os/exec"
 	"path"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -152,11 +153,11 @@ func TestAnyRecordIsShownWithin256MiB(t *testing.T) {
 			var stderr strings.Builder
 			cmd := s.command(fmt.Sprintf("topic consume %s --schema-registry %s %s", c.topic, registry.URL, options))
 			cmd.Stdout, cmd.Stderr = &lines, &stderr
-			err := cmd.Run()
+			peak, err := runForPeak(t, cmd)
 			if int(lines) != c.count || !strings.Contains(stderr.String(), c.reason) || c.reason == "" && (err != nil || stderr.Len() > 0) {
 				t.Fatalf("%s %s printed %d records, %v:\n%s", c.topic, options, lines, err, check.Clip(stderr.String()))
 			}
-			peaks = append(peaks, cmd.ProcessState.SysUsage().(*syscall.Rusage).Maxrss<<10)
+			peaks = append(peaks, peak)
 		}
 		peaks = append(peaks, consolePeak(s, registry.URL, c))
 		t.Logf("%-18s MiB: %3d to the end, %3d following, %3d console", c.topic, peaks[0]>>20, peaks[1]>>20, peaks[2]>>20)
@@ -164,6 +165,18 @@ func TestAnyRecordIsShownWithin256MiB(t *testing.T) {
 			t.Errorf("%s needs more than %d MiB", c.topic, limit>>20)
 		}
 	}
+}
+
+// runForPeak runs a command below GNU time. Linux counts a parent's memory towards its child's
+// peak, and the test process can hold more than the limit.
+func runForPeak(t *testing.T, cmd *exec.Cmd) (peak int64, _ error) {
+	file := filepath.Join(t.TempDir(), "peak")
+	cmd.Path = harness.Need(t, "time", "apt-get install time")
+	cmd.Args = append([]string{"time", "--quiet", "--format=%M", "--output=" + file}, cmd.Args...)
+	runErr := cmd.Run()
+	kib, err := strconv.ParseInt(strings.TrimSpace(string(check.ReadFile(t, file))), 10, 64)
+	check.NoError(t, err)
+	return kib << 10, runErr
 }
 
 // consolePeak opens each page of the records eight times at once, in a new console.
