@@ -130,7 +130,9 @@ func (f *historyFlags) printFirst(cmd *cobra.Command, name objectName, page *cha
 	fmt.Fprintf(out, "%s, up to offset %d\n", subject, page.Latest.Offset())
 	lines := changes.Fold(page.Changes)
 	// Replicas leave and join far more often than anything else changes.
-	if others := slices.DeleteFunc(slices.Clone(lines), changes.Line.OnlyChangesISRs); len(lines) > screenLines && len(others) < len(lines) && !f.fields && !cmd.Flags().Changed("last") {
+	others := slices.DeleteFunc(slices.Clone(lines), changes.Line.OnlyChangesISRs)
+	mayShorten := len(lines) > screenLines && !f.fields && !cmd.Flags().Changed("last")
+	if mayShorten && len(others) > 0 && len(others) < len(lines) {
 		fmt.Fprintf(out, "(%d changes of only the ISRs are left out; --last 0 prints them)\n", len(lines)-len(others))
 		lines = others
 	}

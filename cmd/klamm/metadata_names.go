@@ -96,8 +96,7 @@ func isName(cmd *cobra.Command, args []string) bool {
 // cutObject reads an optional directory or file, and an optional object.
 func cutObject(cmd *cobra.Command, args []string) (inspect.Source, objectName, error) {
 	_, notName := parseName(cmd, args)
-	// A single argument that is no object is a directory only if it looks like one.
-	if len(args) == 1 && notName != nil && !pathExists(args[0]) && (inspect.IsPath(strings.TrimPrefix(args[0], "/")) || !strings.ContainsAny(args[0][:min(1, len(args[0]))], "/.")) {
+	if len(args) == 1 && notName != nil && !looksLikeFile(args[0]) {
 		return nil, objectName{}, notName
 	}
 	files, rest, err := cutDirectory(cmd, args, notName == nil)
@@ -106,4 +105,10 @@ func cutObject(cmd *cobra.Command, args []string) (inspect.Source, objectName, e
 	}
 	name, err := parseName(cmd, rest)
 	return files, name, err
+}
+
+// looksLikeFile reports whether an argument that is no object was meant as a file or a directory.
+func looksLikeFile(arg string) bool {
+	hasPathPrefix := strings.HasPrefix(arg, "/") || strings.HasPrefix(arg, ".")
+	return pathExists(arg) || hasPathPrefix && !inspect.IsPath(strings.TrimPrefix(arg, "/"))
 }
