@@ -18,7 +18,7 @@ type BrokerUsage struct {
 	TotalBytes int64 `json:"totalBytes"`
 	FreeBytes  int64 `json:"freeBytes"`
 	// Leaders counts the partitions that the broker leads, and Preferred those of which it is the
-	// preferred leader. Both cover the topics that the principal may describe.
+	// preferred leader. CountLeaders sets both, from the topics that the principal may describe.
 	Leaders   int `json:"leaders"`
 	Preferred int `json:"preferred"`
 }
@@ -35,27 +35,33 @@ func (c *Client) BrokerUsage(ctx context.Context) ([]BrokerUsage, error) {
 		if err != nil { // a denial
 			usage = &DiskUsage{}
 		}
-		meta, err := c.metadata(ctx)
-		if err != nil {
-			return nil, err
-		}
-		leaders, preferred := map[int32]int{}, map[int32]int{}
-		for _, t := range meta.Topics {
-			for _, p := range t.Partitions {
-				leaders[p.Leader]++
-				if len(p.Replicas) > 0 {
-					preferred[p.Replicas[0]]++
-				}
-			}
-		}
 		all := []BrokerUsage{}
 		for _, b := range brokers {
-			sum := usage.ofBroker(b)
-			sum.Leaders, sum.Preferred = leaders[b.ID], preferred[b.ID]
-			all = append(all, sum)
+			all = append(all, usage.ofBroker(b))
 		}
 		return all, nil
 	})
+}
+
+// CountLeaders sets Leaders and Preferred of the brokers. It reads the metadata of all partitions.
+func (c *Client) CountLeaders(ctx context.Context, brokers []BrokerUsage) error {
+	topics, err := c.topicLister(ctx)()
+	if err != nil {
+		return err
+	}
+	leaders, preferred := map[int32]int{}, map[int32]int{}
+	for _, t := range topics {
+		for _, p := range t.Partitions {
+			leaders[p.Leader]++
+			if len(p.Replicas) > 0 {
+				preferred[p.Replicas[0]]++
+			}
+		}
+	}
+	for i, b := range brokers {
+		brokers[i].Leaders, brokers[i].Preferred = leaders[b.ID], preferred[b.ID]
+	}
+	return nil
 }
 
 func (u *DiskUsage) ofBroker(b Broker) BrokerUsage {

@@ -123,6 +123,9 @@ after klamm partition elect --all.`,
 			return query(cmd, &flags, func(c *admin.Client, ctx context.Context) ([]admin.BrokerUsage, error) {
 				brokers, err := c.BrokerUsage(ctx)
 				if err == nil {
+					err = c.CountLeaders(ctx, brokers)
+				}
+				if err == nil {
 					warnIfStale(ctx, cmd, c)
 				}
 				return brokers, err
