@@ -166,13 +166,14 @@ func (c *Client) ConfigWarnings(ctx context.Context, r ConfigResource, changes C
 // min.insync.replicas that the topic has inherited.
 func (c *Client) NewTopicWarnings(ctx context.Context, t NewTopic) []string {
 	warnings := t.configChanges().lowValues()
-	required, err := call(ctx, c, func(ctx context.Context) (map[string]int, error) {
-		return minInSyncReplicas(ctx, c.kgo, []topicMetadata{{Topic: &t.Name}})
-	})
-	if own, notSet := strconv.Atoi(t.Configs["min.insync.replicas"]); notSet == nil { // the topic may not exist yet
-		required, err = map[string]int{t.Name: own}, nil
+	required, notSet := strconv.Atoi(t.Configs[minISRKey])
+	if notSet != nil {
+		inherited, _ := call(ctx, c, func(ctx context.Context) (map[string]int, error) { // the topic may not exist yet
+			return minInSyncReplicas(ctx, c.kgo, []topicMetadata{{Topic: &t.Name}})
+		})
+		required = inherited[t.Name]
 	}
-	if risk := checkMinISR(required[t.Name], int(t.ReplicationFactor)); err == nil && risk != nil && t.ReplicationFactor > 0 {
+	if risk := checkMinISR(required, int(t.ReplicationFactor)); risk != nil && t.ReplicationFactor > 0 {
 		warnings = append(warnings, risk.Error())
 	}
 	return warnings
