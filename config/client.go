@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/klamm/klamm/config/properties"
+	"github.com/klamm/klamm/internal/base/textfile"
 )
 
 // LoadClient reads a file of Kafka's client properties, and resolves the references to
@@ -47,9 +48,6 @@ func ReadVerbatim(path string) (map[string]string, error) {
 	return values, err
 }
 
-// escapesNote is the first line of a file that has Java's escapes whatever its keys are.
-const escapesNote = "# Backslashes are escapes"
-
 // readProperties reads Java's syntax, or that of kcat and librdkafka's tools if the keys are theirs.
 // In that syntax a backslash is an ordinary character, and a value ends before its last spaces.
 func readProperties(path string) ([]properties.Property, error) {
@@ -65,7 +63,7 @@ func readProperties(path string) ([]properties.Property, error) {
 	}
 	text := string(data)
 	props, err := properties.Parse(strings.NewReader(strings.ReplaceAll(text, `\`, `\\`)))
-	if err == nil && isOfLibrdkafka(props) && !strings.HasPrefix(strings.TrimPrefix(text, "\ufeff"), escapesNote) {
+	if err == nil && isOfLibrdkafka(props) && !strings.HasPrefix(strings.TrimPrefix(text, "\ufeff"), textfile.EscapesNote) {
 		for i := range props {
 			props[i].Value = strings.TrimRight(props[i].Value, " \t")
 		}

@@ -19,6 +19,7 @@ import (
 	"github.com/klamm/klamm/cmd/internal/clientfile"
 	"github.com/klamm/klamm/cmd/internal/decode"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/textfile"
 )
 
 const profileSuffix = ".properties"
@@ -302,8 +303,8 @@ func tryProfile(path string) error {
 var propertyEscapes = strings.NewReplacer(`\`, `\\`, "\n", `\n`, "\r", `\r`)
 
 func profileText(values map[string]string) string {
-	// Package config looks for these words. It would otherwise read librdkafka's keys as kcat does.
-	text := "# Backslashes are escapes, as in Java's properties.\n"
+	// Package config would otherwise read librdkafka's keys as kcat does.
+	text := textfile.EscapesNote + ", as in Java's properties.\n"
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		value := propertyEscapes.Replace(values[key])
 		if strings.TrimLeft(value, " \t\f") != value {

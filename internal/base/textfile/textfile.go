@@ -15,6 +15,9 @@ import (
 	"unicode/utf8"
 )
 
+// EscapesNote begins a file of client properties that has Java's escapes, whatever its keys are.
+const EscapesNote = "# Backslashes are escapes"
+
 // Read returns a text of at most limit bytes in UTF-8, with LF line ends and without byte order
 // marks. Any line may start with one, because files get concatenated.
 func Read(r io.Reader, limit int) (string, error) {
