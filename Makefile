@@ -76,7 +76,7 @@ compat: build ## the Go API and a rolling upgrade, against each release
 	scripts/apidiff
 	$(INTEGRATION) -parallel 4 ./integration/upgrade -run '^TestRelease'
 
-# Each part fails if it takes longer than 40 minutes. docs/testing.md says what it guards.
+# Each part fails if it takes longer than 40 minutes. docs/internals/testing.md says what it guards.
 FEATURES := backup clients containers failover groups install limits operations quorum regressions replication security storage tiering transactions upgrade
 SIM_PARTS := sim-1 sim-2 sim-pairs sim-tiered sim-backup mutations
 KUBERNETES_PARTS := kubernetes-1 kubernetes-2 kubernetes-3 argocd-1 argocd-2 argocd-3
@@ -181,7 +181,7 @@ stress: build ## 30 minutes of saturation, pauses and packet loss without a fals
 bench: ## benchmarks of the hot paths
 	$(GO) test -run '^$$' -bench . -benchmem ./...
 
-compare: PAGE = docs/performance.md
+compare: PAGE = docs/internals/performance.md
 compare: build ## klamm against Apache Kafka, the last release and the floor, into PAGE; about two hours. ONLY=regexp selects cases, ARGS adds flags
 	$(GO) build -o bin/compare ./integration/compare
 	bin/compare suite -json bin/compare.json -page '$(PAGE)' -only '$(value ONLY)' $(ARGS)

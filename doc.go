@@ -12,6 +12,6 @@
 // A node panics if one of its invariants is broken, because going on could corrupt a log.
 // That happens on the node's own goroutines, so it ends the host process.
 //
-// docs/embedding.md has the details. The program is in cmd/klamm, and docs/architecture.md
+// docs/develop/embedding.md has the details. The program is in cmd/klamm, and docs/internals/architecture.md
 // describes the other packages.
 package klamm

@@ -17,7 +17,7 @@ import (
 var rewriteExported = flag.Bool("rewrite", false, "rewrite "+exportedList)
 
 // exportedList has a line for each package and for each type with members, followed by their names.
-const exportedList = "docs/exported-names.txt"
+const exportedList = "docs/internals/exported-names.txt"
 
 // TestExportedNamesAreListed keeps the public API from growing unnoticed, because a released name
 // can never be removed. scripts/apidiff keeps the list itself from growing where it must not.

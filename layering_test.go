@@ -60,7 +60,7 @@ func why(from, to string) string {
 	top := func(pkg string) string { return strings.Split(pkg, "/")[0] }
 	switch {
 	case fromLayer < 0:
-		return "belongs to no layer: add it to the list in this test and to docs/architecture.md"
+		return "belongs to no layer: add it to the list in this test and to docs/internals/architecture.md"
 	case toLayer < 0:
 		return "imports " + to + ", which belongs to no layer"
 	case toLayer > fromLayer:
@@ -116,7 +116,7 @@ func sources(t *testing.T) []file {
 	return files
 }
 
-// TestImportsPointDown checks the import rule of docs/architecture.md, and that
+// TestImportsPointDown checks the import rule of docs/internals/architecture.md, and that
 // raftlog alone knows hashicorp/raft.
 func TestImportsPointDown(t *testing.T) {
 	for _, f := range sources(t) {

@@ -15,7 +15,7 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// Problem is one finding of a health check. docs/health.md lists the kinds.
+// Problem is one finding of a health check. docs/reference/health.md lists the kinds.
 type Problem = problem.Problem
 
 // BackupHealth says how recent the backup is.

@@ -3,7 +3,7 @@
 //
 // The tables in broker_keys.go, topic.go and group.go have one Key for each key
 // of Kafka 4.4: type, default, limits, description, and whether klamm honours it
-// (support.go). Validation, DescribeConfigs and docs/configs.md all use them.
+// (support.go). Validation, DescribeConfigs and docs/reference/configs.md all use them.
 //
 // Layers resolves a value from the topic, this broker's dynamic configs, the
 // cluster-wide dynamic configs, the static configuration and the default, in

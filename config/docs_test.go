@@ -31,7 +31,7 @@ func TestEveryKeyIsClassifiedAndDescribed(t *testing.T) {
 }
 
 func TestReferenceMatchesKeyTables(t *testing.T) {
-	const path = "../docs/configs.md"
+	const path = "../docs/reference/configs.md"
 	data, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -48,7 +48,7 @@ func TestReferenceMatchesKeyTables(t *testing.T) {
 			t.Fatal(err)
 		}
 	} else if string(data) != want {
-		t.Error("docs/configs.md is out of date; run: go test ./config -run TestReference -rewrite")
+		t.Error("docs/reference/configs.md is out of date; run: go test ./config -run TestReference -rewrite")
 	}
 }
 

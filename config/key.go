@@ -59,7 +59,7 @@ type Key struct {
 	// NoEffect marks the topic keys that are not honoured. They can be set.
 	NoEffect bool
 
-	// Doc describes the key in one line, for DescribeConfigs and docs/configs.md.
+	// Doc describes the key in one line, for DescribeConfigs and docs/reference/configs.md.
 	Doc string
 }
 

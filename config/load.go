@@ -56,7 +56,7 @@ func ParseWithEnv(file string, props []properties.Property, env []string) (*Conf
 	r := &reader{file: file, values: make(map[string]properties.Property), references: make(map[string]string), wrong: make(map[string]bool)}
 	repeated := r.merge(props)
 	if r.set("zookeeper.connect") && !r.set("process.roles") {
-		return nil, fmt.Errorf("%s: this configuration is for ZooKeeper mode, which klamm does not support; migrate the cluster to KRaft with Kafka 3.9 first (docs/migration.md)", r.source("zookeeper.connect"))
+		return nil, fmt.Errorf("%s: this configuration is for ZooKeeper mode, which klamm does not support; migrate the cluster to KRaft with Kafka 3.9 first (docs/operate/migration.md)", r.source("zookeeper.connect"))
 	}
 	r.resolveReferences(env)
 	r.findRespelledDirs()

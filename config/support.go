@@ -17,7 +17,7 @@ const (
 	Guard                       // unsupported, and ignoring it would remove a protection
 )
 
-// String returns the name that docs/configs.md uses.
+// String returns the name that docs/reference/configs.md uses.
 func (s Status) String() string {
 	switch s {
 	case Honoured:
@@ -77,13 +77,13 @@ var klammKeys = []Key{
 	{Name: "klamm.audit.log.files", Type: Int, Default: "10", Valid: between{1, 1000}, Support: honoured, Doc: "Number of rotated audit logs that are kept."},
 	{Name: "klamm.audit.log.max.bytes", Type: Long, Default: "104857600", Valid: atLeast(1024), Support: honoured, Doc: "Size at which the audit log is rotated."},
 	{Name: "klamm.create.topics", Type: String, Valid: topicList{}, Support: honoured, Doc: "Topics that a broker creates at its start unless they exist, such as orders:3:1,prices:1:1:compact."},
-	{Name: "klamm.fast.failure.detection", Type: Boolean, Default: "true", Support: honoured, Doc: "Whether a node that has crashed, is silent or has a hanging disk is replaced without waiting for Kafka's timeouts (docs/failover.md)."},
+	{Name: "klamm.fast.failure.detection", Type: Boolean, Default: "true", Support: honoured, Doc: "Whether a node that has crashed, is silent or has a hanging disk is replaced without waiting for Kafka's timeouts (docs/internals/failover.md)."},
 	{Name: "klamm.follower.cache.eviction", Type: Boolean, Default: "true", Support: honoured, Doc: "Whether data that a follower copies in bulk is dropped from the page cache."},
 	{Name: "klamm.fetch.verification", Type: String, Default: "preexisting", Valid: oneOf{"none", "preexisting", "all"}, Support: honoured, Doc: "Which batches are checked for damage before they are served: none, preexisting (written before the broker started) or all."},
 	{Name: "klamm.scrub.bytes.per.second", Type: Long, Default: "8388608", Valid: atLeast(0), Support: honoured, Doc: "The rate at which the scrub reads each log directory. 0 turns it off."},
 	{Name: "klamm.scrub.interval.ms", Type: Long, Default: "604800000", Valid: atLeast(100), Support: honoured, Doc: "The pause between two passes of the scrub, which checks all segments for damage."},
 	{Name: "klamm.format.empty.dirs", Type: Boolean, Default: "false", Support: honoured, Doc: "Whether CLUSTER_ID also formats an empty directory beside one in use. Set it only where a volume cannot fail to be mounted."},
-	{Name: imageDefaultsKey, Type: Boolean, Default: "false", Support: honoured, Doc: "Marks the container image's own files, whose settings adapt to the container's variables and mounts (docs/containers.md)."},
+	{Name: imageDefaultsKey, Type: Boolean, Default: "false", Support: honoured, Doc: "Marks the container image's own files, whose settings adapt to the container's variables and mounts (docs/reference/containers.md)."},
 	{Name: "klamm.quorum.controllers", Type: List, Support: honoured, Doc: "All controllers, as ID@HOST:PORT. They found a dynamic quorum, and a new or wiped one becomes a voter by itself."},
 	{Name: "klamm.quorum.founded.file", Type: String, Support: honoured, Doc: "A file outside the data volumes that klamm.quorum.controllers create once they have a quorum. While it exists, an empty controller only joins."},
 	{Name: "klamm.quorum.founded.file.create", Type: Boolean, Default: "true", Support: honoured, Doc: "Whether the controllers create klamm.quorum.founded.file. Turn it off only if the platform provides the file."},

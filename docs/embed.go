@@ -7,7 +7,7 @@ import (
 	"github.com/klamm/klamm/internal/base/manual"
 )
 
-//go:embed *.md
+//go:embed *.md */*.md
 var pages embed.FS
 
 func init() { manual.Pages = pages }

@@ -1,5 +1,5 @@
 // Package integration holds no code. Its subdirectories test the real binary with real clients, one
-// package for each feature. docs/testing.md lists them. Their tests have the build tag integration,
+// package for each feature. docs/internals/testing.md lists them. Their tests have the build tag integration,
 // and make integration runs them.
 //
 // A test starts its own nodes with package harness, in its own directories and on its own ports. If

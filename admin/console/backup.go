@@ -16,7 +16,7 @@ import (
 	"github.com/klamm/klamm/internal/remote/point"
 )
 
-const backupManual = "docs/backup.md"
+const backupManual = "docs/operate/backup.md"
 
 // bucketTimeout limits the listing of the points, whose requests are otherwise retried for long.
 const bucketTimeout = 10 * time.Second

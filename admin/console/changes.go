@@ -94,9 +94,9 @@ func (c *Console) mayChange(r *http.Request) error {
 	forwarded := slices.ContainsFunc([]string{"Forwarded", "Via", "X-Forwarded-For", "X-Forwarded-Host", "X-Real-Ip"}, func(name string) bool { return r.Header.Get(name) != "" })
 	switch {
 	case !c.cfg.AllowChanges:
-		return failure{http.StatusForbidden, "The console is read-only", "To make changes, start it with --allow-changes and without --allow-remote (docs/console.md#changes)."}
+		return failure{http.StatusForbidden, "The console is read-only", "To make changes, start it with --allow-changes and without --allow-remote (docs/reference/console.md#changes)."}
 	case forwarded || !isLoopback(hostOf(r.RemoteAddr)) || !isLoopback(host) && !strings.EqualFold(host, "localhost"):
-		return failure{http.StatusForbidden, "The console is read-only from here", "To make changes, open it at localhost or a loopback address, without a proxy (docs/console.md#changes)."}
+		return failure{http.StatusForbidden, "The console is read-only from here", "To make changes, open it at localhost or a loopback address, without a proxy (docs/reference/console.md#changes)."}
 	}
 	return nil
 }

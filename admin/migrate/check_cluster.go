@@ -57,7 +57,7 @@ func CheckCluster(ctx context.Context, c *admin.Client) (*Report, error) {
 
 func (r *Report) planCluster(health *admin.Health) {
 	if health.Quorum == nil {
-		addf(&r.Unchecked, "the steps, which depend on the quorum: see docs/migration.md")
+		addf(&r.Unchecked, "the steps, which depend on the quorum: see docs/operate/migration.md")
 		return
 	}
 	var brokers, voters []protocol.NodeID

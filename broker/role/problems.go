@@ -73,7 +73,7 @@ func (s *services) limitProblems() (all []problem.Problem) {
 	} {
 		if limit.Reached {
 			all = append(all, problem.New(problem.LimitReached,
-				"broker %d refuses clients at its limit for %s, with %d of %d %s in use; %s, or give the broker more memory (docs/limits.md)",
+				"broker %d refuses clients at its limit for %s, with %d of %d %s in use; %s, or give the broker more memory (docs/reference/limits.md)",
 				s.Config.Node.ID, limit.what, limit.Used, limit.Limit, limit.unit, limit.remedy))
 		}
 	}
@@ -88,7 +88,7 @@ func (s *services) diskProblems() (all []problem.Problem) {
 			all = append(all, problem.OfflineDir(id, dir.Path(), dir.Err()))
 		case space.Full:
 			all = append(all, problem.New(problem.DiskFull,
-				"log directory %s of broker %d is full and refuses writes, with %d of %d bytes free; delete topics, lower their retention, or enlarge the volume (docs/troubleshooting.md#a-full-disk)",
+				"log directory %s of broker %d is full and refuses writes, with %d of %d bytes free; delete topics, lower their retention, or enlarge the volume (docs/operate/runbook.md#a-full-disk)",
 				dir.Path(), id, space.FreeBytes, space.TotalBytes))
 		case space.Short:
 			all = append(all, problem.ShortDir(id, dir.Path(), space.TotalBytes, space.FreeBytes))
@@ -112,7 +112,7 @@ func (s *services) damageProblems() (all []problem.Problem) {
 		damage := log.Damage()
 		if i := slices.IndexFunc(damage, func(r storage.DamagedRange) bool { return !r.Suspected }); i >= 0 {
 			all = append(all, problem.New(problem.ReplicaDamaged,
-				"offsets %d to %d of %s are unreadable on broker %d; it repairs them once a replica that has them is running and its disk has room for two segments; if no replica has them, give them up with klamm.discard-damage (docs/disks.md)",
+				"offsets %d to %d of %s are unreadable on broker %d; it repairs them once a replica that has them is running and its disk has room for two segments; if no replica has them, give them up with klamm.discard-damage (docs/reference/disks.md)",
 				damage[i].From, damage[i].To-1, tp, s.Config.Node.ID).OfTopic(tp.Topic))
 		}
 	}

@@ -20,7 +20,7 @@ func newBackupCommand() *cobra.Command {
 		newBackupEnableCommand(), newBackupDisableCommand(), newBackupWaitCommand(),
 		underBackup("klamm remote", newRemoteStatusCommand()), underBackup("klamm remote", newRemoteVerifyCommand()), underBackup("klamm", newRestoreCommand()))
 	cmd.Long = `With the backup on, the brokers write a recovery point to a bucket at each interval. It has all
-topics, the groups' positions and the metadata. docs/backup.md has the details.
+topics, the groups' positions and the metadata. docs/operate/backup.md has the details.
 
   1. Give each broker remote.log.storage.system.enable=true and klamm.remote.url.
   2. klamm backup enable                        turns the backup on

@@ -1,5 +1,5 @@
 // Command klamm runs a node, prepares and inspects its directories, and operates a running
-// klamm or Kafka cluster. klamm --help lists the commands, and docs/cli.md describes them.
+// klamm or Kafka cluster. klamm --help lists the commands, and docs/reference/cli.md describes them.
 //
 // The commands parse flags and print. Package admin has their logic, and cmd/node is the
 // node. Only main exits: with 0 after success or a clean shutdown, 1 when something failed,

@@ -114,7 +114,7 @@ func printMigrationReport(w io.Writer, r *migrate.Report) error {
 	for i, step := range r.Steps {
 		steps = append(steps, fmt.Sprintf("%d. %s", i+1, step))
 	}
-	printSection(w, "Steps (docs/migration.md)", steps)
+	printSection(w, "Steps (docs/operate/migration.md)", steps)
 	return nil
 }
 

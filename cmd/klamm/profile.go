@@ -181,7 +181,7 @@ func setProfile(cmd *cobra.Command, name, from string, changes map[string]*strin
 			delete(added, key)
 			delete(values, key)
 		} else if added[key] = *value; !config.IsClientKey(key) {
-			return usagef("%s is not a client property that klamm uses; see docs/cli.md", key)
+			return usagef("%s is not a client property that klamm uses; see docs/reference/cli.md", key)
 		}
 	}
 	saved := maps.Clone(values)

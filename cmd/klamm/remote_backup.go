@@ -135,9 +135,9 @@ func backupVerdict(b *admin.BackupCheck) error {
 	switch {
 	case b == nil:
 	case len(b.Faults) > 0:
-		return fmt.Errorf("%d object(s) of the backup are missing or damaged; see docs/backup.md#check-a-backup", len(b.Faults))
+		return fmt.Errorf("%d object(s) of the backup are missing or damaged; see docs/operate/backup.md#check-a-backup", len(b.Faults))
 	case len(b.Missing) > 0:
-		return errors.New("recovery points are missing; see docs/backup.md#check-a-backup")
+		return errors.New("recovery points are missing; see docs/operate/backup.md#check-a-backup")
 	case b.NewestWholeMs == 0:
 		return errors.New("no atomic recovery point is among those checked; klamm cluster health says why")
 	}

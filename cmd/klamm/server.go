@@ -74,7 +74,7 @@ Durations in JSON log lines are milliseconds.`,
 				flags.logLevel = "warn"
 			}
 			if cmd.Flags().Changed("schema-registry") && flags.console == "" {
-				return usagef("--schema-registry requires --dev and --console, whose records it decodes; klamm has no registry of its own (docs/schema-registry.md)")
+				return usagef("--schema-registry requires --dev and --console, whose records it decodes; klamm has no registry of its own (docs/develop/schema-registry.md)")
 			}
 			log, err := newLogger(cmd.ErrOrStderr(), flags.logLevel, flags.logFormat)
 			if err != nil {

@@ -30,9 +30,9 @@ func TestAuthorizationCountersAreServedFromTheStart(t *testing.T) {
 	}
 }
 
-// docs/metrics.md names every metric, and no other.
+// docs/reference/metrics.md names every metric, and no other.
 func TestMetricsAreDocumented(t *testing.T) {
-	text, err := os.ReadFile("../../docs/metrics.md")
+	text, err := os.ReadFile("../../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,15 +45,15 @@ func TestMetricsAreDocumented(t *testing.T) {
 	names := metricNames(t)
 	for _, name := range names {
 		if !slices.Contains(documented, name) {
-			t.Errorf("%s is not in docs/metrics.md", name)
+			t.Errorf("%s is not in docs/reference/metrics.md", name)
 		}
 	}
 	for i, name := range documented {
 		if !slices.Contains(names, name) {
-			t.Errorf("docs/metrics.md has %s, which the node does not serve", name)
+			t.Errorf("docs/reference/metrics.md has %s, which the node does not serve", name)
 		}
 		if i > 0 && documented[i-1] == name {
-			t.Errorf("docs/metrics.md has %s twice", name)
+			t.Errorf("docs/reference/metrics.md has %s twice", name)
 		}
 	}
 }

@@ -76,7 +76,7 @@ func remoteObstacle(img *metadata.Image, env Env) string {
 	}
 	if topics := slices.Collect(img.TieredTopics()); len(topics) > 0 {
 		return fmt.Sprintf("klamm cannot read the remote segments of the topics that Kafka has tiered (%s). "+
-			"Delete these topics, or give up their remote records as docs/migration.md describes.", someNames(topics))
+			"Delete these topics, or give up their remote records as docs/operate/migration.md describes.", someNames(topics))
 	}
 	if !img.Level().HasControllerRegistration() {
 		return "It requires metadata.version 3.7-IV0 or later."

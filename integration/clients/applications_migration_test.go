@@ -16,7 +16,7 @@ import (
 )
 
 // A secured cluster of three combined Kafka nodes becomes klamm by the steps of
-// docs/migration.md, while Streams keeps running as a user with ACLs.
+// docs/operate/migration.md, while Streams keeps running as a user with ACLs.
 func TestStreamsCountsExactlyOnceAcrossAMigration(t *testing.T) {
 	harness.Soak(t)
 	classPath := harness.JavaClassPath(t, "testdata/applications/streams/pom.xml", "StreamsCount.java")

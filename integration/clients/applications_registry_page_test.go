@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	registryPage = "../../docs/schema-registry.md"
+	registryPage = "../../docs/develop/schema-registry.md"
 	registryPin  = "testdata/applications/registry.txt" // later versions need Java 21
 	// avroPins adds the extra "avro" of confluent-kafka to the libraries of harness.Python.
 	avroPins = "testdata/applications/avro-requirements.txt"

@@ -18,7 +18,7 @@
 //     is recreated, or while a subscription, a config or the coordinators change. Subtests are
 //     named CHANGE/LIBRARY-KIND. The expectations also hold for Kafka, and clientFaults lists the
 //     combinations that fail there too. Two soak tests measure the faults that
-//     docs/client-faults.md describes.
+//     docs/develop/client-faults.md describes.
 //   - applications: Kafka Streams, Connect, MirrorMaker 2 and Flink with exactly-once processing,
 //     and Apicurio Registry, while brokers and applications are killed. The output must hold each
 //     input exactly once, and at least one kill must have left aborted records. -seed repeats the

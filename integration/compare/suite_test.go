@@ -15,7 +15,7 @@ import (
 )
 
 func TestThePageHasABlockForEachGroup(t *testing.T) {
-	if err := checkPage("../../docs/performance.md", new(suite).groups()); err != nil {
+	if err := checkPage("../../docs/internals/performance.md", new(suite).groups()); err != nil {
 		t.Error(err)
 	}
 }

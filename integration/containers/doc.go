@@ -2,7 +2,7 @@
 // skipped, with the reason, where none can run. One test of the image is in the gate, and the others
 // run only in make soak.
 //
-//   - image_test.go starts the image as docs/install.md does.
+//   - image_test.go starts the image as docs/start/install.md does.
 //   - compose_test.go operates the files in deploy/compose with Docker's Compose.
 //   - vendors_test.go starts files with the variables and mounts that the examples of Apache Kafka,
 //     Confluent and Bitnami have.

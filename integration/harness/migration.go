@@ -50,7 +50,7 @@ func (n *Node) Revert() {
 	MustRun(n.t, "migrate", "revert", n.Config())
 }
 
-// StopVoters stops a whole quorum as docs/migration.md says: a majority cleanly, and the rest,
+// StopVoters stops a whole quorum as docs/operate/migration.md says: a majority cleanly, and the rest,
 // whose controlled shutdown would wait for a controller, with SIGKILL.
 func StopVoters(voters ...*Node) {
 	for i, n := range voters {

@@ -29,7 +29,7 @@ import (
 //   - Controllers and brokers are separate processes.
 //   - Every Kafka listener has TLS and SCRAM, and the metrics listener requires a client certificate.
 //   - An authorizer is on. Only the controllers and the harness are super users. The brokers have the ACLs
-//     that docs/authorization.md names, and the tests' clients have ACLs on all resources.
+//     that docs/reference/authorization.md names, and the tests' clients have ACLs on all resources.
 //   - Brokers have two log directories, and all clients have a default quota, which a test's own overrides.
 //   - No listener is reached at the address that it binds, unless its node has a host of its own.
 //
@@ -233,7 +233,7 @@ func (p *production) prepare() {
 	})
 }
 
-// admitKafka grants the brokers what docs/authorization.md adds for a cluster with Kafka nodes.
+// admitKafka grants the brokers what docs/reference/authorization.md adds for a cluster with Kafka nodes.
 func (p *production) admitKafka() {
 	p.t.Helper()
 	p.grant(

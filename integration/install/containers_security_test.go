@@ -14,10 +14,10 @@ func TestSecurityManualRunsInOrder(t *testing.T) {
 	harness.Soak(t)
 	harness.Need(t, "openssl", "apt-get install openssl")
 	// The page tells its reader to copy this function.
-	restart := regexp.MustCompile(`(?s)\nrestart_node\(\) \{\n.*?\n\}\n`).FindString(commandsOf(t, "docs/quorum.md"))
+	restart := regexp.MustCompile(`(?s)\nrestart_node\(\) \{\n.*?\n\}\n`).FindString(commandsOf(t, "docs/reference/quorum.md"))
 	if restart == "" {
-		t.Fatal("docs/quorum.md does not define restart_node")
+		t.Fatal("docs/reference/quorum.md does not define restart_node")
 	}
-	runCommands(t, "PATH=$PWD/bin:$PATH"+restart+commandsOf(t, "docs/security.md"),
+	runCommands(t, "PATH=$PWD/bin:$PATH"+restart+commandsOf(t, "docs/operate/security.md"),
 		map[string]int{"hello": 1, "kept": 1, "restarted node 1": 3, "restarted node 2": 3, "restarted node 3": 3})
 }

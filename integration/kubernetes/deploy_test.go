@@ -140,7 +140,7 @@ func (r *release) apply(values ...string) {
 	r.flags = append(r.flags, asFlags(values)...)
 }
 
-// applyReusingValues upgrades as docs/upgrading.md does, with the defaults of the installed chart.
+// applyReusingValues upgrades as docs/operate/upgrading.md does, with the defaults of the installed chart.
 func (r *release) applyReusingValues(values ...string) {
 	r.t.Helper()
 	if usesArgoCD() {

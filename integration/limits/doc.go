@@ -1,6 +1,6 @@
 // Package limits tests a node under resource limits, overload, bad input and misbehaving clients,
 // and clusters with many partitions. The tests assert correctness, and log the figures for
-// docs/performance.md:
+// docs/internals/performance.md:
 //
 //	KLAMM_SOAK=1 go test -tags integration -run Slopes -v -timeout 30m ./integration/limits -most 100000
 //	go test -tags integration -run TestManyPartitions -v -timeout 30m ./integration/limits -partitions 10000

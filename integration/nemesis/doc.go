@@ -1,5 +1,5 @@
 // Package nemesis injects faults into clusters under load, and checks the clients'
-// histories with package history. docs/testing.md lists the scenarios.
+// histories with package history. docs/internals/testing.md lists the scenarios.
 //
 // The default cluster has three controllers and three brokers in separate network
 // namespaces, and a topic with eight partitions, three replicas and

@@ -68,7 +68,7 @@ func (w *world) startLoad() {
 	level := map[string]kgo.Acks{"all": kgo.AllISRAcks(), "1": kgo.LeaderAck()}[acks]
 	if acks == "all" && !w.loses { // such a producer may stop where records are lost
 		l.producer("franz-idempotent", false)
-		// After a rebootstrap it may trust a former leader, and fail. See docs/client-faults.md.
+		// After a rebootstrap it may trust a former leader, and fail. See docs/develop/client-faults.md.
 		l.librdkafkaProducer("librdkafka-idempotent", false, "enable.idempotence=true", "delivery.timeout.ms=600000", "metadata.recovery.strategy=none")
 	}
 	// Without retries librdkafka still sends again what a leader no longer is one for,

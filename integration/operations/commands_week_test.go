@@ -68,7 +68,7 @@ func (w week) admitUsers() {
 	w.expect(0, "profile list", "operator", "shop")
 	for _, rule := range []string{
 		"shop read,write topic:orders", "shop read group:billing group:packers",
-		// These are the permissions that docs/bug-reports.md names.
+		// These are the permissions that docs/reference/bug-reports.md names.
 		"support describe,describe-configs cluster topic:* group:*", "support read topic:*", "support describe transactional-id:*",
 		"operator all cluster topic:* group:*",
 	} {

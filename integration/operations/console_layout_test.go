@@ -153,7 +153,7 @@ func (b *browser) checkAllPages() {
 		{"diff", "/diff?q=topics/prod"},
 		{"explain", "/explain?name=" + longTopic},
 		{"contents", "/manual"},
-		{"manual", "/manual?page=troubleshooting.md"},
+		{"manual", "/manual?page=operate/runbook.md"},
 		{"missing", "/topic?name=" + longTopic + ".absent"},
 	} {
 		b.open(b.url + page[1])

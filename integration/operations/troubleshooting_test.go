@@ -28,7 +28,7 @@ func TestTroubleshooting(t *testing.T) {
 		"A full disk": fullDisk, "A dead disk": deadDisk, "A dead node": deadNode,
 		"An offline partition": offlinePartition, "A lost quorum": lostQuorum, "A stuck consumer": stuckConsumer,
 	}
-	entries := strings.Split(string(check.ReadFile(t, checkout.Path(t, "docs", "troubleshooting.md"))), "\n## ")[1:]
+	entries := strings.Split(string(check.ReadFile(t, checkout.Path(t, "docs/operate/runbook.md"))), "\n## ")[1:]
 	check.Equal(t, "entries", len(entries), len(faults))
 	for _, entry := range entries {
 		title, text, _ := strings.Cut(entry, "\n")
@@ -54,7 +54,7 @@ type runbook struct {
 func (b *runbook) awaitSymptom(s shell, more ...string) {
 	s.T.Helper()
 	anchor := strings.ReplaceAll(strings.ToLower(b.title), " ", "-")
-	s.await(1, "cluster health", append(more, strings.Split(b.text, `"`)[1], "see: docs/troubleshooting.md#"+anchor+"\n")...)
+	s.await(1, "cluster health", append(more, strings.Split(b.text, `"`)[1], "see: docs/operate/runbook.md#"+anchor+"\n")...)
 }
 
 // next runs the next block in a node's directory, and answers its questions with yes. Every command
@@ -166,7 +166,7 @@ func offlinePartition(t *testing.T, book *runbook) {
 	book.next(s, n, "only on broker 3 will be lost")
 	book.next(s, n)
 	book.next(s, n, "survives\n", "\n0 2 ")
-	s.await(1, "cluster health", "see: docs/recovery.md#records-are-lost")
+	s.await(1, "cluster health", "see: docs/reference/recovery.md#records-are-lost")
 	s.typing("again\n").expect(0, "topic produce orders")
 	s.prints("topic consume orders -e", "survives\nagain\n")
 }

@@ -122,7 +122,7 @@ func (v *volumes) changeMetadata() {
 	v.Produce("late", "late")
 }
 
-// newest returns the report with which docs/quorum.md finds the latest metadata.
+// newest returns the report with which docs/reference/quorum.md finds the latest metadata.
 func (v *volumes) newest() string {
 	args := []string{"metadata", "recover"}
 	for _, n := range v.All() {
@@ -134,7 +134,7 @@ func (v *volumes) newest() string {
 	return longest
 }
 
-// The steps are those of docs/quorum.md. The wrong order is refused.
+// The steps are those of docs/reference/quorum.md. The wrong order is refused.
 func TestVotersStartFromSnapshotsWithDifferentMetadata(t *testing.T) {
 	harness.Soak(t)
 	t.Parallel()
@@ -155,7 +155,7 @@ func TestVotersStartFromSnapshotsWithDifferentMetadata(t *testing.T) {
 	v.SameLogs("t")
 }
 
-// The steps are those of docs/quorum.md. The topic that only the brokers knew becomes a stray log.
+// The steps are those of docs/reference/quorum.md. The topic that only the brokers knew becomes a stray log.
 func TestBrokersStartFromSnapshotsWithLaterMetadata(t *testing.T) {
 	harness.Soak(t)
 	t.Parallel()
@@ -176,7 +176,7 @@ func TestBrokersStartFromSnapshotsWithLaterMetadata(t *testing.T) {
 	v.SameLogs("t")
 }
 
-// The steps are those of docs/quorum.md. The controller has been elected since the restore, so its
+// The steps are those of docs/reference/quorum.md. The controller has been elected since the restore, so its
 // log counts as the longest, and the recovery gets only the directories of the brokers.
 func TestRecoveryKeepsTheLaterMetadataOfABrokersSnapshot(t *testing.T) {
 	harness.Soak(t)

@@ -21,8 +21,8 @@ const (
 	refused      = "refused"
 )
 
-// stricter lists what Kafka accepts and klamm refuses, with the message. docs/tls.md and
-// docs/sasl.md name each kind. A name without a slash stands for clients and servers.
+// stricter lists what Kafka accepts and klamm refuses, with the message. docs/reference/tls.md and
+// docs/reference/sasl.md name each kind. A name without a slash stands for clients and servers.
 var stricter = map[string]string{
 	"root-name-constraints":   `not permitted by any constraint (the chain leads to the CA "CN=constrained")`,
 	"underscore-in-printable": "violates RFC 5280",

@@ -15,7 +15,7 @@ import (
 	"github.com/klamm/klamm/protocol/client"
 )
 
-// These are the steps of docs/security.md for the controller listener, with separate
+// These are the steps of docs/operate/security.md for the controller listener, with separate
 // brokers, which must be sent to the listener whose protocol they speak.
 func TestRollingRestartsSecureControllerListener(t *testing.T) {
 	t.Parallel()

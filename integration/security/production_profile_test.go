@@ -39,7 +39,7 @@ func TestProfileHasItsFeatures(t *testing.T) {
 		t.Errorf("roles %q, mechanisms %q", roles, mechanisms)
 	}
 
-	// These are the ACLs of docs/authorization.md.
+	// These are the ACLs of docs/reference/authorization.md.
 	acls := kmsg.NewPtrDescribeACLsRequest()
 	acls.ResourceType, acls.ResourcePatternType = kmsg.ACLResourceTypeAny, kmsg.ACLResourcePatternTypeAny
 	acls.Operation, acls.PermissionType, acls.Principal = kmsg.ACLOperationAny, kmsg.ACLPermissionTypeAny, new("User:broker")

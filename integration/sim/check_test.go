@@ -29,7 +29,7 @@ type brokerLife struct {
 }
 
 // checks is what has been seen, and what is wrong with it. Invariants have the
-// numbers of docs/architecture.md.
+// numbers of docs/internals/architecture.md.
 type checks struct {
 	w *world
 

@@ -56,14 +56,14 @@ func TestNodeServesItsUsableDirectory(t *testing.T) {
 	w.mustHaveAll()
 }
 
-// The commands are those of docs/quorum.md.
+// The commands are those of docs/reference/quorum.md.
 func TestMetadataLogMovesToItsOwnDisk(t *testing.T) {
 	t.Parallel()
-	_, steps, _ := strings.Cut(string(check.ReadFile(t, "../../docs/quorum.md")), "### Move the metadata log")
+	_, steps, _ := strings.Cut(string(check.ReadFile(t, "../../docs/reference/quorum.md")), "### Move the metadata log")
 	_, steps, _ = strings.Cut(steps, "stop_node 2\n")
 	steps, _, ok := strings.Cut(steps, "start_node 2\n")
 	if !ok {
-		t.Fatal("docs/quorum.md lacks the steps")
+		t.Fatal("docs/reference/quorum.md lacks the steps")
 	}
 	for name, count := range map[string]int{"single node": 1, "three nodes": 3} {
 		t.Run(name, func(t *testing.T) {
@@ -163,7 +163,7 @@ func TestDirectoryThatIsDroppedDuringAnUpgradeIsNoticed(t *testing.T) {
 	w.mustHaveAll()
 }
 
-// The steps are those of docs/quorum.md.
+// The steps are those of docs/reference/quorum.md.
 func TestVoterWithoutItsMetadataLogKeepsItsReplicas(t *testing.T) {
 	harness.Soak(t)
 	t.Parallel()

@@ -13,5 +13,5 @@ import (
 func TestManualOfTieredStorage(t *testing.T) {
 	remotetest.NeedDirectory(t, "the manual's commands name one")
 	t.Parallel()
-	check.Contains(t, clustertest.RunManual(t, "tiered-storage.md"), " 0-999 ", "\n1000\n", " ok\n")
+	check.Contains(t, clustertest.RunManual(t, "operate/tiered-storage.md"), " 0-999 ", "\n1000\n", " ok\n")
 }

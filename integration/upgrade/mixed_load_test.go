@@ -68,7 +68,7 @@ func startLoad(w *harness.World, topic string) *load {
 	reader := w.NewClient(kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	dir, words := harness.Python.Ready(w.T)
 	// With several requests in flight, librdkafka itself can duplicate a record at a leader change
-	// (docs/client-faults.md). franz-go covers pipelined requests.
+	// (docs/develop/client-faults.md). franz-go covers pipelined requests.
 	words = append(words, filepath.Join(dir, "confluent.py"), "produce", strings.Join(w.Bootstrap(), ","), topic, "lz4", "max.in.flight=1")
 	l.confluent = check.Command(w.T, "env", words...)
 	l.confluent.Stdout, l.confluent.Stderr = &l.said, &l.said

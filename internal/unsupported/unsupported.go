@@ -69,7 +69,7 @@ func topics(img *metadata.Image) []Use {
 	if level, _ := img.Feature(feature.Remote); level > 0 {
 		return []Use{{
 			Feature: "feature without its store ID", Objects: []string{feature.Remote}, Guard: true,
-			Effect: "Kafka or an older release has written a metadata snapshot without the ID. On a broker, move __cluster_metadata-0 away, so that it fetches the metadata again. Replace a controller's directory as docs/quorum.md describes",
+			Effect: "Kafka or an older release has written a metadata snapshot without the ID. On a broker, move __cluster_metadata-0 away, so that it fetches the metadata again. Replace a controller's directory as docs/reference/quorum.md describes",
 		}}
 	}
 	tiered := Use{Feature: "tiered storage", LosesData: true, Effect: "records that exist only in remote storage cannot be read, so a klamm broker keeps its replicas of these topics offline"}
@@ -92,7 +92,7 @@ func CheckTopic(name string, topic config.Layers) error {
 		return nil
 	}
 	return fmt.Errorf("topic %s uses tiered storage (remote.storage.enable) from Kafka, which klamm cannot read, and serving it would delete its remote segments. "+
-		"Move its replicas to Kafka brokers, or give up the remote records as docs/migration.md describes", name)
+		"Move its replicas to Kafka brokers, or give up the remote records as docs/operate/migration.md describes", name)
 }
 
 func clientMetrics(img *metadata.Image) []Use {
@@ -112,7 +112,7 @@ func brokerConfigs(img *metadata.Image, cfg *config.Config) []Use {
 	}
 	layers := img.Layers(cfg.Node.ID, config.FromMap(cfg.Static))
 	var uses []Use
-	ignored := Use{Feature: "dynamic broker configs", Effect: "stored, but without effect; see docs/configs.md"}
+	ignored := Use{Feature: "dynamic broker configs", Effect: "stored, but without effect; see docs/reference/configs.md"}
 	for _, name := range []string{"", strconv.Itoa(int(cfg.Node.ID))} {
 		for key, value := range img.Configs(metadata.Resource{Type: metadata.ResourceBroker, Name: name}) {
 			switch support := config.DynamicSupport(key, value, layers); support.Status {

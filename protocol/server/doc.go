@@ -31,7 +31,7 @@
 // leave state half changed, so it ends the process, and the next start recovers as
 // after a crash. Parsers of client bytes in handlers must not panic, and are fuzzed.
 //
-// docs/limits.md lists the limits. They are in decode.go (structure, entries, strings),
+// docs/reference/limits.md lists the limits. They are in decode.go (structure, entries, strings),
 // memory.go and budget.go (shared memory), connections.go and config.go (timeouts).
 //
 // Differences from Kafka: connections beyond max.connections are closed, not left

@@ -26,5 +26,5 @@
 // time. cache.mu is taken before a queue's lock, and all other mutexes are leaves. None is held
 // during a request or a call to a replica.
 //
-// docs/compatibility.md lists the differences from Kafka. Start reading at Service.maintain.
+// docs/reference/compatibility.md lists the differences from Kafka. Start reading at Service.maintain.
 package tier

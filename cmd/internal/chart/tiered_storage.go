@@ -25,7 +25,7 @@ func (h *Hook) checkTieredStorage(ctx context.Context, pods []pod) error {
 	store := h.Node.Remote
 	if !store.Enabled {
 		return fmt.Errorf("the cluster has finalized %s, so brokers cannot start without tieredStorage.url. "+
-			`Keep the value, or follow "Turn it off" in docs/tiered-storage.md`, feature.Remote)
+			`Keep the value, or follow "Turn it off" in docs/operate/tiered-storage.md`, feature.Remote)
 	}
 	// A hook has neither the brokers' workload identity nor their volumes.
 	accessible := store.AccessKeyID != "" && strings.HasPrefix(store.URL, "s3://")

@@ -16,14 +16,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: No node of cluster {{ $labels.job }} reports metrics.
-          description: Check the nodes' processes and their klamm.metrics.listener. See docs/troubleshooting.md#a-lost-quorum.
+          description: Check the nodes' processes and their klamm.metrics.listener. See docs/operate/runbook.md#a-lost-quorum.
       - alert: KlammNodeDown
         expr: up{job=~".*klamm.*"} == 0 or (up == 0 and on (job, instance) last_over_time(klamm_build_info[1d]))
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: Prometheus cannot scrape {{ $labels.instance }}.
-          description: Check the node's process and its klamm.metrics.listener. See docs/troubleshooting.md#a-dead-node.
+          description: Check the node's process and its klamm.metrics.listener. See docs/operate/runbook.md#a-dead-node.
       - alert: KlammNodeNotReady
         expr: klamm_ready == 0
         for: 10m
@@ -37,28 +37,28 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Cluster {{ $labels.job }} has no active controller.
-          description: Failed brokers cannot be replaced as leaders. Start a majority of the controllers. See docs/troubleshooting.md#a-lost-quorum.
+          description: Failed brokers cannot be replaced as leaders. Start a majority of the controllers. See docs/operate/runbook.md#a-lost-quorum.
       - alert: KlammOfflinePartitions
         expr: max by (job) (kafka_controller_kafkacontroller_offlinepartitionscount) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: Cluster {{ $labels.job }} has {{ $value }} partitions without a leader.
-          description: klamm cluster health names the brokers that must return. See docs/troubleshooting.md#an-offline-partition.
+          description: klamm cluster health names the brokers that must return. See docs/operate/runbook.md#an-offline-partition.
       - alert: KlammUnderMinISR
         expr: sum by (job) (kafka_server_replicamanager_underminisrpartitioncount) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: Cluster {{ $labels.job }} has {{ $value }} partitions that refuse writes with acks=all.
-          description: Their ISR is below min.insync.replicas. Start the missing brokers. See docs/troubleshooting.md#a-dead-node.
+          description: Their ISR is below min.insync.replicas. Start the missing brokers. See docs/operate/runbook.md#a-dead-node.
       - alert: KlammUnderReplicatedPartitions
         expr: sum by (job) (kafka_server_replicamanager_underreplicatedpartitions) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: Cluster {{ $labels.job }} has {{ $value }} under-replicated partitions.
-          description: A broker is down or too slow. klamm cluster health lists the problems. See docs/troubleshooting.md#a-dead-node.
+          description: A broker is down or too slow. klamm cluster health lists the problems. See docs/operate/runbook.md#a-dead-node.
       - alert: KlammUncleanLeaderElection
         # increase() misses an election before the first scrape of a new instance.
         expr: >-
@@ -74,76 +74,76 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Broker {{ $labels.instance }} reports lost records.
-          description: klamm cluster health lists them until an operator acknowledges them. See docs/recovery.md.
+          description: klamm cluster health lists them until an operator acknowledges them. See docs/reference/recovery.md.
       - alert: KlammDiskShortOfSpace
         expr: klamm_problems{kind="disk_short"} > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: A log directory of {{ $labels.instance }} is short of space.
-          description: klamm cluster health names it. Lower the retention of topics, or add space. See docs/troubleshooting.md#a-full-disk.
+          description: klamm cluster health names it. Lower the retention of topics, or add space. See docs/operate/runbook.md#a-full-disk.
       - alert: KlammRetentionPaused
         expr: klamm_problems{kind=~"retention_paused|clock_ahead"} > 0
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: Broker {{ $labels.instance }} has paused compaction and the deletion of records by age.
-          description: klamm cluster health says why. See docs/durability.md#where-a-log-begins.
+          description: klamm cluster health says why. See docs/internals/durability.md#where-a-log-begins.
       - alert: KlammLimitReached
         expr: klamm_problems{kind="limit_reached"} > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: Broker {{ $labels.instance }} refuses clients at a memory limit.
-          description: klamm cluster health names the limit. See docs/limits.md.
+          description: klamm cluster health names the limit. See docs/reference/limits.md.
       - alert: KlammRemoteStorageUnavailable
         expr: klamm_problems{kind="remote_unavailable"} > 0
         for: 2m
         labels: {severity: critical}
         annotations:
           summary: Broker {{ $labels.instance }} cannot use remote storage.
-          description: Remote records are unavailable, and the disks grow. klamm remote status has the cause. See docs/tiered-storage.md#failures.
+          description: Remote records are unavailable, and the disks grow. klamm remote status has the cause. See docs/operate/tiered-storage.md#failures.
       - alert: KlammRemoteTasksStuck
         expr: klamm_problems{kind=~"remote_task_failing|remote_upload_stalled"} > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: Uploads or deletions of tiered storage are stuck on {{ $labels.instance }}.
-          description: klamm remote status has the errors and the upload lag. See docs/tiered-storage.md#failures.
+          description: klamm remote status has the errors and the upload lag. See docs/operate/tiered-storage.md#failures.
       - alert: KlammRemoteObjectsExpire
         expr: klamm_problems{kind="remote_expiry_rule"} > 0
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: A lifecycle rule will delete the remote objects of broker {{ $labels.instance }}.
-          description: klamm remote status names the rule and its date. See docs/tiered-storage.md#failures.
+          description: klamm remote status names the rule and its date. See docs/operate/tiered-storage.md#failures.
       - alert: KlammRemoteTopicUnknown
         expr: klamm_problems{kind="remote_topic_unknown"} > 0
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: Broker {{ $labels.instance }} has found remote objects of an unknown topic or a former store.
-          description: klamm remote status names its ID. See docs/tiered-storage.md#unknown-topics and the section after it.
+          description: klamm remote status names its ID. See docs/operate/tiered-storage.md#unknown-topics and the section after it.
       - alert: KlammBackupStale
         expr: max by (job) (klamm_problems{kind="backup_stale"}) > 0
         for: 2m
         labels: {severity: critical}
         annotations:
           summary: The backup of cluster {{ $labels.job }} has no recent atomic recovery point.
-          description: klamm cluster health has its age and the cause. See docs/health.md#backup-and-restore.
+          description: klamm cluster health has its age and the cause. See docs/reference/health.md#backup-and-restore.
       - alert: KlammBackupObjectsLost
         expr: increase(klamm_backup_lost_objects_total[1h]) > 0 or (klamm_backup_lost_objects_total > 0 unless klamm_backup_lost_objects_total offset 1h)
         labels: {severity: warning}
         annotations:
           summary: Broker {{ $labels.instance }} has found objects of the backup missing.
-          description: klamm remote verify names the newest point that is whole. See docs/health.md#backup-and-restore.
+          description: klamm remote verify names the newest point that is whole. See docs/reference/health.md#backup-and-restore.
       - alert: KlammBackupNeedsAttention
         expr: klamm_problems{kind=~"backup_task_failing|backup_held|restore_unfinished"} > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: Broker {{ $labels.instance }} reports the warning {{ $labels.kind }}.
-          description: klamm cluster health says what to do. See docs/health.md#backup-and-restore.
+          description: klamm cluster health says what to do. See docs/reference/health.md#backup-and-restore.
       # The remaining errors that a broker reports. The kinds that are left out have their own rules.
       - alert: KlammBrokerProblem
         expr: klamm_problems{severity="error", kind!~"records_lost|log_dir_offline|replica_damaged|remote_unavailable|backup_stale"} > 0
@@ -151,35 +151,35 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Node {{ $labels.instance }} reports the problem {{ $labels.kind }}.
-          description: klamm cluster health has the details and says what to do. See docs/troubleshooting.md.
+          description: klamm cluster health has the details and says what to do. See docs/operate/runbook.md.
       - alert: KlammLogDirectoryOffline
         expr: kafka_log_logmanager_logdirectoryoffline > 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: Log directory {{ $labels.logDirectory }} of {{ $labels.instance }} is offline.
-          description: Repair or replace the disk, and restart the broker. See docs/troubleshooting.md#a-dead-disk.
+          description: Repair or replace the disk, and restart the broker. See docs/operate/runbook.md#a-dead-disk.
       - alert: KlammDamagedLog
         expr: klamm_log_damaged_offsets > 0
         for: 15m
         labels: {severity: critical}
         annotations:
           summary: Partition {{ $labels.topic }}-{{ $labels.partition }} has unreadable offsets on {{ $labels.instance }}.
-          description: No replica has supplied them. See docs/disks.md.
+          description: No replica has supplied them. See docs/reference/disks.md.
       - alert: KlammHangingTransaction
         expr: kafka_server_replicamanager_partitionswithlatetransactionscount > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: A hanging transaction blocks read_committed consumers on {{ $labels.instance }}.
-          description: Find it with klamm txn list. See docs/troubleshooting.md#a-stuck-consumer.
+          description: Find it with klamm txn list. See docs/operate/runbook.md#a-stuck-consumer.
       - alert: KlammGroupLagging
         expr: max by (job, group, topic) (klamm_group_lag_seconds) > 300
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: Group {{ $labels.group }} is {{ $value | humanizeDuration }} behind on topic {{ $labels.topic }}.
-          description: klamm group describe shows the lag of each partition. See docs/troubleshooting.md#a-stuck-consumer.
+          description: klamm group describe shows the lag of each partition. See docs/operate/runbook.md#a-stuck-consumer.
       - alert: KlammSlowProduce
         expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(klamm_request_duration_seconds_bucket{request="Produce"}[5m]))) > 1
         for: 10m
@@ -193,4 +193,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The certificate of listener {{ $labels.listener }} on {{ $labels.instance }} expires within 14 days.
-          description: Renew it. See docs/security.md.
+          description: Renew it. See docs/operate/security.md.

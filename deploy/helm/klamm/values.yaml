@@ -1,6 +1,6 @@
-# docs/kubernetes.md explains these values, and examples/secured.yaml sets up a production cluster.
+# docs/operate/kubernetes.md explains these values, and examples/secured.yaml sets up a production cluster.
 
-# No registry has klamm's image. Build it, and push or load it yourself (docs/install.md).
+# No registry has klamm's image. Build it, and push or load it yourself (docs/start/install.md).
 # The chart's hooks run in this image, so it must be of the chart's version.
 image:
   repository: localhost/klamm

@@ -63,7 +63,7 @@ def produce(address, topic, name, partitions, rate, seed, *settings):
 
 
 def restart_when_deadlocked(alive):
-    """librdkafka's main thread emits statistics whatever the brokers do. See docs/client-faults.md."""
+    """librdkafka's main thread emits statistics whatever the brokers do. See docs/develop/client-faults.md."""
     while alive.wait(20):
         alive.clear()
     if not ended.is_set():

@@ -1,7 +1,7 @@
 // Package resources reads the limits of the process and divides them among the
 // parts of a node, so that no client can use up what another part needs.
 //
-// Detect reads the limits, and Limits.Budget divides them. docs/limits.md lists
+// Detect reads the limits, and Limits.Budget divides them. docs/reference/limits.md lists
 // the shares and what a client sees when one is used up.
 package resources
 

@@ -4,7 +4,7 @@
 // but it is not synced. When the file is full it is rotated. Since anybody can cause logins and
 // denials, those are limited in rate, and the next line that is written counts the dropped ones.
 //
-// docs/authorization.md has the fields. Start reading at Open; changes.go has the requests that
+// docs/reference/authorization.md has the fields. Start reading at Open; changes.go has the requests that
 // count as changes.
 package audit
 

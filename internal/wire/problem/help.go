@@ -4,39 +4,39 @@ package problem
 func (k Kind) Help() string {
 	switch k {
 	case DiskFull, DiskShort:
-		return "docs/troubleshooting.md#a-full-disk"
+		return "docs/operate/runbook.md#a-full-disk"
 	case DirOffline, DiskHanging:
-		return "docs/troubleshooting.md#a-dead-disk"
+		return "docs/operate/runbook.md#a-dead-disk"
 	case BrokerDown, BrokerUnreachable, VoterLagging:
-		return "docs/troubleshooting.md#a-dead-node"
+		return "docs/operate/runbook.md#a-dead-node"
 	case ControllerWithoutVote, EvenVoters:
-		return "docs/quorum.md#add-a-voter"
+		return "docs/reference/quorum.md#add-a-voter"
 	case PartitionOffline:
-		return "docs/troubleshooting.md#an-offline-partition"
+		return "docs/operate/runbook.md#an-offline-partition"
 	case NoQuorum, MetadataStale:
-		return "docs/troubleshooting.md#a-lost-quorum"
+		return "docs/operate/runbook.md#a-lost-quorum"
 	case RecordsLost:
-		return "docs/recovery.md#records-are-lost"
+		return "docs/reference/recovery.md#records-are-lost"
 	case ReplicaOffline:
-		return "docs/disks.md#replicas-that-do-not-open"
+		return "docs/reference/disks.md#replicas-that-do-not-open"
 	case ReplicaDamaged:
-		return "docs/disks.md#damaged-records"
+		return "docs/reference/disks.md#damaged-records"
 	case RetentionPaused, ClockAhead:
-		return "docs/durability.md#where-a-log-begins"
+		return "docs/internals/durability.md#where-a-log-begins"
 	case LimitReached:
-		return "docs/limits.md#when-state-fills-a-limit"
+		return "docs/reference/limits.md#when-state-fills-a-limit"
 	case InternalTopicBlocked, InternalTopicMissing:
-		return "docs/health.md#internal-topics"
+		return "docs/reference/health.md#internal-topics"
 	case RemoteUnavailable, RemoteUnreadable, RemoteLeaderWaiting, RemoteTaskFailing, RemoteUploadStalled, RemoteExpiryRule:
-		return "docs/tiered-storage.md#failures"
+		return "docs/operate/tiered-storage.md#failures"
 	case RemoteSecondWriter:
-		return "docs/tiered-storage.md#copies-of-a-cluster"
+		return "docs/operate/tiered-storage.md#copies-of-a-cluster"
 	case RemoteTopicUnknown:
-		return "docs/tiered-storage.md#unknown-topics"
+		return "docs/operate/tiered-storage.md#unknown-topics"
 	case BackupStale, BackupNoBucket, BackupTaskFailing, BackupObjectsLost, BackupPointsLost, BackupHeld, RestoreFailing, RestoreUnfinished:
-		return "docs/health.md#backup-and-restore"
+		return "docs/reference/health.md#backup-and-restore"
 	case NotChecked, HiddenImpaired:
-		return "docs/health.md#permissions"
+		return "docs/reference/health.md#permissions"
 	}
-	return "docs/health.md"
+	return "docs/reference/health.md"
 }

@@ -1,5 +1,5 @@
 # Three controllers and three brokers in three zones, with TLS, SCRAM, ACLs, access from outside,
-# and monitoring. docs/kubernetes.md says how to create the two Secrets.
+# and monitoring. docs/operate/kubernetes.md says how to create the two Secrets.
 quorum: split
 
 controllers:

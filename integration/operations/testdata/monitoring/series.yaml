@@ -30,14 +30,14 @@ tests:
           - exp_labels: {severity: critical, job: pods}
             exp_annotations:
               summary: No node of cluster pods reports metrics.
-              description: Check the nodes' processes and their klamm.metrics.listener. See docs/troubleshooting.md#a-lost-quorum.
+              description: Check the nodes' processes and their klamm.metrics.listener. See docs/operate/runbook.md#a-lost-quorum.
       - eval_time: 5m
         alertname: KlammNodeDown
         exp_alerts:
           - exp_labels: {severity: warning, job: pods, instance: a}
             exp_annotations:
               summary: Prometheus cannot scrape a.
-              description: Check the node's process and its klamm.metrics.listener. See docs/troubleshooting.md#a-dead-node.
+              description: Check the node's process and its klamm.metrics.listener. See docs/operate/runbook.md#a-dead-node.
 
   - name: an unclean election precedes the first scrape
     interval: 1m
@@ -69,28 +69,28 @@ tests:
           - exp_labels: {severity: critical, instance: a, kind: records_lost}
             exp_annotations:
               summary: Broker a reports lost records.
-              description: klamm cluster health lists them until an operator acknowledges them. See docs/recovery.md.
+              description: klamm cluster health lists them until an operator acknowledges them. See docs/reference/recovery.md.
       - eval_time: 6m
         alertname: KlammDiskShortOfSpace
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, kind: disk_short}
             exp_annotations:
               summary: A log directory of a is short of space.
-              description: klamm cluster health names it. Lower the retention of topics, or add space. See docs/troubleshooting.md#a-full-disk.
+              description: klamm cluster health names it. Lower the retention of topics, or add space. See docs/operate/runbook.md#a-full-disk.
       - eval_time: 6m
         alertname: KlammLimitReached
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, kind: limit_reached}
             exp_annotations:
               summary: Broker a refuses clients at a memory limit.
-              description: klamm cluster health names the limit. See docs/limits.md.
+              description: klamm cluster health names the limit. See docs/reference/limits.md.
       - eval_time: 6m
         alertname: KlammBrokerProblem
         exp_alerts:
           - exp_labels: {severity: critical, instance: a, kind: disk_full}
             exp_annotations:
               summary: Node a reports the problem disk_full.
-              description: klamm cluster health has the details and says what to do. See docs/troubleshooting.md.
+              description: klamm cluster health has the details and says what to do. See docs/operate/runbook.md.
   - name: tiered storage has problems
     interval: 1m
     input_series:
@@ -105,28 +105,28 @@ tests:
           - exp_labels: {severity: critical, instance: a, kind: remote_unavailable}
             exp_annotations:
               summary: Broker a cannot use remote storage.
-              description: Remote records are unavailable, and the disks grow. klamm remote status has the cause. See docs/tiered-storage.md#failures.
+              description: Remote records are unavailable, and the disks grow. klamm remote status has the cause. See docs/operate/tiered-storage.md#failures.
       - eval_time: 16m
         alertname: KlammRemoteTasksStuck
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, kind: remote_task_failing}
             exp_annotations:
               summary: Uploads or deletions of tiered storage are stuck on a.
-              description: klamm remote status has the errors and the upload lag. See docs/tiered-storage.md#failures.
+              description: klamm remote status has the errors and the upload lag. See docs/operate/tiered-storage.md#failures.
       - eval_time: 16m
         alertname: KlammRemoteObjectsExpire
         exp_alerts:
           - exp_labels: {severity: critical, instance: a, kind: remote_expiry_rule}
             exp_annotations:
               summary: A lifecycle rule will delete the remote objects of broker a.
-              description: klamm remote status names the rule and its date. See docs/tiered-storage.md#failures.
+              description: klamm remote status names the rule and its date. See docs/operate/tiered-storage.md#failures.
       - eval_time: 16m
         alertname: KlammRemoteTopicUnknown
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, kind: remote_topic_unknown}
             exp_annotations:
               summary: Broker a has found remote objects of an unknown topic or a former store.
-              description: klamm remote status names its ID. See docs/tiered-storage.md#unknown-topics and the section after it.
+              description: klamm remote status names its ID. See docs/operate/tiered-storage.md#unknown-topics and the section after it.
       - {eval_time: 16m, alertname: KlammBrokerProblem, exp_alerts: []}
   - name: a clock is ahead
     interval: 1m
@@ -140,7 +140,7 @@ tests:
           - exp_labels: {severity: warning, instance: a, kind: clock_ahead}
             exp_annotations:
               summary: Broker a has paused compaction and the deletion of records by age.
-              description: klamm cluster health says why. See docs/durability.md#where-a-log-begins.
+              description: klamm cluster health says why. See docs/internals/durability.md#where-a-log-begins.
   - name: the backup has problems
     interval: 1m
     input_series:
@@ -155,20 +155,20 @@ tests:
           - exp_labels: {severity: critical, job: klamm}
             exp_annotations:
               summary: The backup of cluster klamm has no recent atomic recovery point.
-              description: klamm cluster health has its age and the cause. See docs/health.md#backup-and-restore.
+              description: klamm cluster health has its age and the cause. See docs/reference/health.md#backup-and-restore.
       - eval_time: 6m
         alertname: KlammBackupObjectsLost
         exp_alerts:
           - exp_labels: {severity: warning, instance: a}
             exp_annotations:
               summary: Broker a has found objects of the backup missing.
-              description: klamm remote verify names the newest point that is whole. See docs/health.md#backup-and-restore.
+              description: klamm remote verify names the newest point that is whole. See docs/reference/health.md#backup-and-restore.
       - eval_time: 6m
         alertname: KlammBackupNeedsAttention
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, kind: backup_held}
             exp_annotations:
               summary: Broker a reports the warning backup_held.
-              description: klamm cluster health says what to do. See docs/health.md#backup-and-restore.
+              description: klamm cluster health says what to do. See docs/reference/health.md#backup-and-restore.
       - {eval_time: 6m, alertname: KlammBrokerProblem, exp_alerts: []}
       - {eval_time: 70m, alertname: KlammBackupObjectsLost, exp_alerts: []}
