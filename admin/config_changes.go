@@ -126,10 +126,8 @@ func (c *Client) topicDefault(ctx context.Context, name string) *ConfigEntry {
 
 // inUnitOf converts the value of a synonym, such as log.retention.hours for retention.ms.
 func inUnitOf(key, synonym string, value *string) *string {
-	_, unit := grammar.CutTimeUnit(key)
-	_, synonymUnit := grammar.CutTimeUnit(synonym)
-	if n, err := strconv.ParseInt(text(value), 10, 32); err == nil && unit == 1 && synonymUnit > 1 {
-		return new(strconv.FormatInt(max(-1, n*synonymUnit), 10))
+	if ms, ok := grammar.SynonymInMs(key, synonym, text(value)); ok {
+		return new(strconv.FormatInt(max(-1, ms), 10))
 	}
 	return value
 }

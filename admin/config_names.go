@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -98,10 +97,8 @@ func relatedKey(name string, settable []string) string {
 
 // asAssignment returns key, with the value if that was given in another unit of time.
 func asAssignment(key, given, value string) string {
-	_, unit := grammar.CutTimeUnit(key)
-	_, givenUnit := grammar.CutTimeUnit(given)
-	if n, err := strconv.ParseInt(value, 10, 32); err == nil && n > 0 && unit == 1 && givenUnit > 1 {
-		return key + "=" + grammar.FormatMs(n*givenUnit)
+	if ms, ok := grammar.SynonymInMs(key, given, value); ok && ms > 0 {
+		return key + "=" + grammar.FormatMs(ms)
 	}
 	return key
 }

@@ -21,9 +21,14 @@ import (
 const retryPause = 200 * time.Millisecond
 
 // with calls do with a connection to a broker, or to the active controller if the client
-// was given controllers. It retries with all bootstrap addresses until the timeout, unless
-// the error is final.
+// was given controllers. It retries as atAnyAddress does.
 func (c *Client) with(ctx context.Context, do func(context.Context, *client.Conn) error) error {
+	return c.atAnyAddress(ctx, func(ctx context.Context, address string) error { return c.withOne(ctx, address, do) })
+}
+
+// atAnyAddress calls try with the bootstrap addresses in turn, until it succeeds or its error is
+// final. It starts over until the timeout if the cluster has responded before, or Config.Wait is set.
+func (c *Client) atAnyAddress(ctx context.Context, try func(ctx context.Context, address string) error) error {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
 	defer cancel()
 	bootstrap := slices.Concat(c.cfg.Servers, c.cfg.Controllers)
@@ -33,7 +38,7 @@ func (c *Client) with(ctx context.Context, do func(context.Context, *client.Conn
 	for began, addresses := time.Now(), bootstrap; ; addresses = c.addRunningBrokers(ctx, bootstrap) {
 		var errs []error
 		for _, address := range addresses {
-			err := c.withOne(ctx, address, do)
+			err := try(ctx, address)
 			if err == nil || isFinal(err) {
 				return err
 			}

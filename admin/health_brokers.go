@@ -308,7 +308,11 @@ func (c *Client) MetadataIsStale(ctx context.Context) (bool, error) {
 		if source := c.source.Load(); source != nil {
 			from = *source
 		}
-		report, _, err := askReport(ctx, from, problem.Question{})
-		return report != nil && slices.ContainsFunc(report.Problems, func(p Problem) bool { return p.Kind == problem.MetadataStale }), err
+		return saysStale(ctx, from)
 	})
+}
+
+func saysStale(ctx context.Context, broker kmsg.Requestor) (bool, error) {
+	report, _, err := askReport(ctx, broker, problem.Question{})
+	return report != nil && slices.ContainsFunc(report.Problems, func(p Problem) bool { return p.Kind == problem.MetadataStale }), err
 }

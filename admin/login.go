@@ -9,12 +9,9 @@ import (
 	"io"
 	"maps"
 	"net"
-	"slices"
 	"strings"
 	"syscall"
-	"time"
 
-	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
 )
@@ -31,30 +28,13 @@ const (
 // the mechanism is not PLAIN. It tries SCRAM-SHA-512, SCRAM-SHA-256 and, only with TLS, PLAIN. For a
 // listener that takes no login, it returns SSL or PLAINTEXT.
 func ChooseLogin(ctx context.Context, cfg Config) (map[string]string, error) {
-	timeout := cmp.Or(cfg.Timeout, DefaultTimeout)
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	for began := time.Now(); ; {
-		var errs []error
-		for _, address := range slices.Concat(cfg.Servers, cfg.Controllers) {
-			chosen, err := chooseLoginAt(ctx, cfg, address)
-			if err == nil || isFinal(err) {
-				return chosen, err
-			}
-			errs = append(errs, fmt.Errorf("%s: %w", address, connectionAdvice(err)))
-		}
-		err := errors.Join(errs...)
-		if cfg.Wait && cfg.OnDelay != nil && time.Since(began) > noticeDelay {
-			cfg.OnDelay(err)
-			cfg.OnDelay = nil
-		}
-		if !cfg.Wait {
-			return nil, err
-		}
-		if !wait.Sleep(ctx, retryPause) {
-			return nil, fmt.Errorf("no response within %v: %w", timeout, err)
-		}
-	}
+	cfg.Timeout = cmp.Or(cfg.Timeout, DefaultTimeout)
+	var chosen map[string]string
+	err := (&Client{cfg: cfg}).atAnyAddress(ctx, func(ctx context.Context, address string) (err error) {
+		chosen, err = chooseLoginAt(ctx, cfg, address)
+		return err
+	})
+	return chosen, err
 }
 
 var errNoTLS = errors.New("the listener does not use TLS")

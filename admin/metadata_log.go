@@ -34,15 +34,26 @@ func (c *Client) ReadMetadataLog(ctx context.Context, read func(inspect.Source) 
 		if len(c.cfg.Controllers) > 0 {
 			log.node = &controllerPages{conn: timed}
 		}
-		if len(c.cfg.Controllers) == 0 {
-			c.noteSource(bootstrapBroker{c})
-		}
 		err := read(log)
 		if _, retry := errors.AsType[nodeError](err); err == nil || retry {
 			return err
 		}
 		return finalError{err}
 	})
+}
+
+// LogIsStale is MetadataIsStale for the source that ReadMetadataLog passes to its function. It asks
+// on the connection that reads the log. It returns false for the active controller and for files.
+func LogIsStale(src inspect.Source) (bool, error) {
+	log, ok := src.(*remoteLog)
+	if !ok {
+		return false, nil
+	}
+	broker, ok := log.node.(*brokerPages)
+	if !ok {
+		return false, nil
+	}
+	return saysStale(log.ctx, broker.conn)
 }
 
 // timedRequests gives each request a timeout of its own.

@@ -230,18 +230,20 @@ func (f *metadataFlags) withLog(cmd *cobra.Command, files inspect.Source, use fu
 	}
 	return f.with(cmd, func(ctx context.Context, c *admin.Client) error {
 		return use(func(read func(inspect.Source) error) error {
-			err := c.ReadMetadataLog(ctx, read)
-			if err == nil && f.readsBroker(cmd, nil) {
-				f.warnOnceIfStale(ctx, cmd, c)
-			}
-			return err
+			return c.ReadMetadataLog(ctx, func(src inspect.Source) error {
+				if err := read(src); err != nil {
+					return err
+				}
+				f.warnOnceIfStale(cmd, src)
+				return nil
+			})
 		})
 	})
 }
 
 // warnOnceIfStale warns when the broker has lost its controller, and not again until it has had one.
-func (f *metadataFlags) warnOnceIfStale(ctx context.Context, cmd *cobra.Command, c *admin.Client) {
-	stale, err := c.MetadataIsStale(ctx)
+func (f *metadataFlags) warnOnceIfStale(cmd *cobra.Command, src inspect.Source) {
+	stale, err := admin.LogIsStale(src)
 	if err != nil {
 		return
 	}

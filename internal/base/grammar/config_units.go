@@ -25,6 +25,18 @@ func CutTimeUnit(key string) (stem string, ms int64) {
 	return key, 0
 }
 
+// SynonymInMs converts the value of a synonym such as log.retention.hours for a key that counts
+// milliseconds. It returns false for other pairs of keys, and for a value that is no 32-bit integer.
+func SynonymInMs(key, synonym, value string) (ms int64, ok bool) {
+	_, unit := CutTimeUnit(key)
+	_, synonymUnit := CutTimeUnit(synonym)
+	n, err := strconv.ParseInt(value, 10, 32)
+	if err != nil || unit != 1 || synonymUnit <= 1 {
+		return 0, false
+	}
+	return n * synonymUnit, true
+}
+
 func hasSuffix(key string, suffixes ...string) bool {
 	return slices.ContainsFunc(suffixes, func(suffix string) bool { return strings.HasSuffix(key, suffix) })
 }

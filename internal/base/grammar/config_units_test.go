@@ -34,3 +34,20 @@ func TestMisspeltKeysFindTheNearest(t *testing.T) {
 		}
 	}
 }
+
+func TestSynonymInMs(t *testing.T) {
+	for _, c := range []struct {
+		key, synonym, value string
+		want                int64 // 0 if the value is not converted
+	}{
+		{"retention.ms", "log.retention.hours", "2", 7_200_000},
+		{"retention.ms", "log.retention.minutes", "-1", -60_000},
+		{"retention.ms", "log.retention.ms", "2", 0},
+		{"retention.bytes", "log.retention.hours", "2", 0},
+		{"retention.ms", "log.retention.hours", "9000000000000000", 0},
+	} {
+		if got, ok := SynonymInMs(c.key, c.synonym, c.value); got != c.want || ok != (c.want != 0) {
+			t.Errorf("%s=%s as %s: got %d and %v, want %d", c.synonym, c.value, c.key, got, ok, c.want)
+		}
+	}
+}
