@@ -4,13 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
-	"time"
+	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sync/errgroup"
 
-	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/wire/logreport"
 	"github.com/klamm/klamm/protocol"
 )
@@ -54,29 +55,113 @@ func (c *Client) PlanRecovery(ctx context.Context, tp protocol.TopicPartition, l
 		if p.Leader >= 0 {
 			return plan, fmt.Errorf("%s needs no recovery: broker %d leads it; klamm partition elect hands it to its preferred leader", tp, p.Leader)
 		}
-		brokers, err := c.brokers(ctx)
-		if err != nil {
-			return plan, err
+		plans := []Recovery{newRecovery(tp.Topic, p)}
+		if err := c.compareReplicas(ctx, plans); err != nil {
+			return plans[0], err
 		}
-		plan.Replicas = make([]ReplicaLog, len(p.Replicas))
-		errs := make([]error, len(p.Replicas))
-		var queries sync.WaitGroup
-		for i, id := range p.Replicas {
-			r := &plan.Replicas[i]
-			*r = ReplicaLog{Broker: id, State: "broker is not running", LogStartOffset: -1, LogEndOffset: -1, LastEpoch: -1, LostFrom: -1}
-			if slices.ContainsFunc(brokers, func(b Broker) bool { return b.ID == id && !b.Fenced }) {
-				queries.Go(func() { errs[i] = c.describeReplica(ctx, tp, r) })
-			}
-		}
-		queries.Wait()
-		if err := errors.Join(errs...); err != nil {
-			return plan, err
-		}
-		return plan, plan.choose(leader)
+		err = plans[0].choose(leader)
+		return plans[0], err
 	})
 }
 
-// describeReplica fills r in. Only a refusal is an error: a broker that does not respond is a result.
+// PlanRecoveries is PlanRecovery for all partitions of the topics that have no leader, sorted. The
+// topics map to their partitions, or to nil for all. Without topics it covers the whole cluster.
+// The client's timeout applies to each request, because there is one for each replica.
+func (c *Client) PlanRecoveries(ctx context.Context, topics map[string][]int32) ([]Recovery, error) {
+	resp, err := call(ctx, c, func(ctx context.Context) (*kmsg.MetadataResponse, error) {
+		return c.metadata(ctx, slices.Collect(maps.Keys(topics))...)
+	})
+	if err != nil {
+		return nil, err
+	}
+	plans := []Recovery{}
+	for _, t := range resp.Topics {
+		if len(topics) > 0 {
+			if t, err = checkSelection(t, topics[text(t.Topic)]); err != nil {
+				return nil, err
+			}
+		}
+		for _, p := range t.Partitions {
+			if p.Leader < 0 {
+				plans = append(plans, newRecovery(text(t.Topic), p))
+			}
+		}
+	}
+	if err := c.compareReplicas(ctx, plans); err != nil {
+		return nil, err
+	}
+	for i := range plans {
+		_ = plans[i].choose(-1) // it fails only for a named leader
+	}
+	return plans, ctx.Err()
+}
+
+// newRecovery returns a plan in which no replica is available yet.
+func newRecovery(topic string, p kmsg.MetadataResponseTopicPartition) Recovery {
+	plan := Recovery{Topic: topic, Partition: p.Partition, Leader: -1, Replicas: make([]ReplicaLog, len(p.Replicas))}
+	for i, id := range p.Replicas {
+		plan.Replicas[i] = ReplicaLog{Broker: id, State: "broker is not running", LogStartOffset: -1, LogEndOffset: -1, LastEpoch: -1, LostFrom: -1}
+	}
+	return plan
+}
+
+// compareReplicas fills in the replicas that are on running brokers.
+func (c *Client) compareReplicas(ctx context.Context, plans []Recovery) error {
+	brokers, err := c.Brokers(ctx)
+	if err != nil {
+		return err
+	}
+	errs := make([]error, len(brokers))
+	var queries sync.WaitGroup
+	for i, b := range brokers {
+		if !b.Fenced {
+			queries.Go(func() { errs[i] = describeReplicasOf(ctx, b.ID, plans, c.describeReplica) })
+		}
+	}
+	queries.Wait()
+	return errors.Join(errs...)
+}
+
+// queriesPerBroker is how many replicas a broker is asked about at a time.
+const queriesPerBroker = 32
+
+// describeReplicasOf fills in the replicas of one broker. A broker that does not respond is a result,
+// and is not asked again, because each of its thousands of replicas would wait for a timeout.
+func describeReplicasOf(ctx context.Context, broker int32, plans []Recovery, describe func(context.Context, protocol.TopicPartition, *ReplicaLog) error) error {
+	var failure atomic.Pointer[error]
+	var queries errgroup.Group
+	queries.SetLimit(queriesPerBroker)
+	ask := func(tp protocol.TopicPartition, r *ReplicaLog) error {
+		if err := failure.Load(); err != nil {
+			return *err
+		}
+		err := describe(ctx, tp, r)
+		// Another error code concerns only this replica.
+		if code, ok := errors.AsType[protocol.Error](err); err != nil && (!ok || code == protocol.ErrClusterAuthorizationFailed) {
+			failure.Store(&err)
+		}
+		return err
+	}
+	for _, plan := range plans {
+		for i := range plan.Replicas {
+			r := &plan.Replicas[i]
+			if r.Broker != broker {
+				continue
+			}
+			queries.Go(func() error {
+				err := ask(protocol.TopicPartition{Topic: plan.Topic, Partition: plan.Partition}, r)
+				if err == nil || errors.Is(err, protocol.ErrClusterAuthorizationFailed) {
+					return err
+				}
+				r.State = "broker does not respond: " + err.Error()
+				return nil
+			})
+		}
+	}
+	return queries.Wait()
+}
+
+// describeReplica fills r in.
 func (c *Client) describeReplica(ctx context.Context, tp protocol.TopicPartition, r *ReplicaLog) error {
 	result, reports, err := c.queryLogs(ctx, r.Broker, logreport.Query{Replica: &tp})
 	if err == nil && !reports {
@@ -85,11 +170,8 @@ func (c *Client) describeReplica(ctx context.Context, tp protocol.TopicPartition
 		r.log.LEO, err = c.replicaEnd(ctx, r.Broker, tp)
 	}
 	switch replica := result.Replica; {
-	case errors.Is(err, protocol.ErrClusterAuthorizationFailed):
-		return err
 	case err != nil:
-		r.State = "broker does not respond: " + err.Error()
-		return nil
+		return err
 	case !reports:
 	case replica == nil:
 		r.State = "broker does not know the replica yet"
@@ -113,7 +195,7 @@ func (c *Client) replicaEnd(ctx context.Context, broker int32, tp protocol.Topic
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.ReplicaID = debuggingReplica
 	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: tp.Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}}
-	resp, err := req.RequestWith(ctx, c.kgo.Broker(int(broker)))
+	resp, err := req.RequestWith(ctx, timedRequests{c.kgo.Broker(int(broker)), c.cfg.Timeout})
 	if err != nil {
 		return -1, err
 	}
@@ -184,59 +266,4 @@ func commonEnd(a, b ReplicaLog) int64 {
 		}
 	}
 	return min(endA, endB)
-}
-
-// Recover waits this often and this long for the controller to have the chosen replica's report.
-const (
-	reportAttempts = 15
-	reportPause    = 200 * time.Millisecond
-)
-
-// Recover elects the leader of a plan.
-func (c *Client) Recover(ctx context.Context, plan Recovery) error {
-	return c.run(ctx, func(ctx context.Context) error {
-		req := kmsg.NewPtrElectLeadersRequest()
-		req.Topics = []kmsg.ElectLeadersRequestTopic{{Topic: plan.Topic, Partitions: []int32{plan.Partition}}}
-		req.TimeoutMillis = timeoutMs(c.cfg.Timeout)
-		logreport.Choose(req, protocol.NodeID(plan.Leader))
-		err := c.elect(ctx, req)
-		// Just after a partition has lost its leader, the replica's log report is still on its way.
-		for attempt := 0; attempt < reportAttempts && errors.Is(err, protocol.ErrEligibleLeadersNotAvailable); attempt++ {
-			wait.Sleep(ctx, reportPause)
-			err = c.elect(ctx, req)
-		}
-		if errors.Is(err, protocol.ErrInvalidRequest) {
-			// Kafka's controllers and those of older releases take the first replica that runs.
-			first := plan.Replicas[slices.IndexFunc(plan.Replicas, func(r ReplicaLog) bool { return r.Available })]
-			if first.Broker != plan.Leader {
-				return fmt.Errorf("the active controller is Kafka's or of an older release, and would elect broker %d instead of %d; stop broker %d and repeat the command",
-					first.Broker, plan.Leader, first.Broker)
-			}
-			const unclean = 1
-			req.ElectionType, req.UnknownTags = unclean, kmsg.Tags{}
-			err = c.elect(ctx, req)
-		}
-		if errors.Is(err, protocol.ErrElectionNotNeeded) {
-			return fmt.Errorf("%s-%d has got a leader meanwhile, so nothing was changed", plan.Topic, plan.Partition)
-		}
-		return err
-	})
-}
-
-func (c *Client) elect(ctx context.Context, req *kmsg.ElectLeadersRequest) error {
-	resp, err := req.RequestWith(ctx, c.kgo)
-	if err != nil {
-		return err
-	}
-	for _, t := range resp.Topics {
-		for _, p := range t.Partitions {
-			if p.ErrorCode != 0 || resp.ErrorCode == 0 {
-				return refusal(protocol.Error(p.ErrorCode), p.ErrorMessage)
-			}
-		}
-	}
-	if resp.ErrorCode == 0 {
-		return errors.New("the ElectLeaders response has no partition")
-	}
-	return refusal(protocol.Error(resp.ErrorCode), nil)
 }

@@ -1,7 +1,11 @@
 package admin
 
 import (
+	"context"
+	"sync/atomic"
 	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/internal/wire/logreport"
 	"github.com/klamm/klamm/protocol"
@@ -46,6 +50,35 @@ func TestRecoveryDoesNotProposeToOverwriteACompleteReplica(t *testing.T) {
 		}}
 		if err := plan.choose(named); err != nil || plan.Leader != want {
 			t.Errorf("with --leader %d: got leader %d and error %v, want leader %d", named, plan.Leader, err, want)
+		}
+	}
+}
+
+func TestABrokerThatDoesNotRespondIsNotAskedAboutEachReplica(t *testing.T) {
+	for _, c := range []struct {
+		failure   error
+		mostAsked int32
+		refused   bool
+	}{
+		{context.DeadlineExceeded, queriesPerBroker, false},
+		{protocol.ErrClusterAuthorizationFailed, queriesPerBroker, true},
+		{protocol.ErrUnknownTopicOrPartition, 1000, false},
+	} {
+		var plans []Recovery
+		for i := range int32(1000) {
+			plans = append(plans, newRecovery("t", kmsg.MetadataResponseTopicPartition{Partition: i, Replicas: []int32{1, 2}}))
+		}
+		var asked atomic.Int32
+		err := describeReplicasOf(t.Context(), 2, plans, func(context.Context, protocol.TopicPartition, *ReplicaLog) error {
+			asked.Add(1)
+			return c.failure
+		})
+		if got := asked.Load(); got > c.mostAsked || c.mostAsked == 1000 && got != 1000 || (err != nil) != c.refused {
+			t.Errorf("after %v: %d queries, and the error %v", c.failure, got, err)
+		}
+		last := plans[999].Replicas
+		if !c.refused && (last[0].State != "broker is not running" || last[1].State != "broker does not respond: "+c.failure.Error()) {
+			t.Errorf("after %v: the last replicas are %+v", c.failure, last)
 		}
 	}
 }

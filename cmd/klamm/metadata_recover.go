@@ -176,6 +176,6 @@ func printRecovered(w io.Writer, p *offline.RecoveryPlan) {
 	} else {
 		fmt.Fprintln(w, "   klamm feature upgrade kraft.version=1 makes the quorum dynamic, and klamm quorum add then lets them vote again;")
 	}
-	fmt.Fprintln(w, "5. a partition without a leader had its last in-sync replicas on brokers that are lost too. To elect a surviving\n"+
-		"   replica, run klamm partition recover TOPIC/PARTITION.")
+	fmt.Fprintln(w, "5. a partition without a leader had its last in-sync replicas on brokers that are lost too. To elect surviving\n"+
+		"   replicas, run klamm partition recover --all.")
 }

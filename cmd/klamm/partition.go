@@ -21,45 +21,71 @@ func newPartitionCommand() *cobra.Command {
 func newPartitionRecoverCommand() *cobra.Command {
 	var flags clusterFlags
 	var named string
+	var all bool
 	cmd := &cobra.Command{
-		Use:   "recover TOPIC/PARTITION",
-		Short: "Elect a leader for an offline partition",
-		Long: `Elect a leader for a partition that waits for a replica which will not return.
+		Use:   "recover {TOPIC[/PARTITIONS]... | --all}",
+		Short: "Elect leaders for offline partitions",
+		Long: `Elect leaders for offline partitions that wait for a replica which will not return. This can
+lose records. If you can start the missing broker, do that instead: the controller then elects
+the most complete replica by itself.
 
-The command shows where each log ends and which records would be lost, and asks
-first. It elects the available replica with the highest last leader epoch and log end
-offset, unless --leader names another. A replica that later truncates records keeps a
-copy of them; see klamm partition losses.
+The command shows which records would be lost, and asks once, unless --yes is given. It elects
+the available replica with the highest last leader epoch and log end offset. A replica that
+later truncates records keeps a copy of them; see klamm partition losses.
 
-If you can start the missing broker, do that instead. The controller then elects the
-most complete replica by itself.
+For one partition, the command shows each replica, and --leader can name another. It fails if
+the partition has a leader. The JSON is an object.
+
+For topics, several partitions or --all, it shows a line for each offline partition, and skips
+those that have a leader. If a partition has no available replica, the command recovers the
+others and exits with code 1. The JSON is an array.
 
 A Kafka cluster reports only the log end offsets, keeps no copy of lost records, and always
 elects the first replica that is running. If that is not the chosen one, the command says
 which broker to stop first.`,
-		Example: `  klamm partition recover orders/3 --dry-run
-  klamm partition recover orders/3 --leader 2 --yes`,
-		Args: oneArg("partition"),
+		Example: `  klamm partition recover --all --dry-run
+  klamm partition recover orders/3 --leader 2 --yes
+  klamm partition recover orders/0,3 refunds`,
+		ValidArgsFunction: flags.completeTopics,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			topic, index, err := grammar.Partition(args[0])
-			if err != nil {
-				return usageError{err}
+			if err := namesOrAll(cmd, args, all); err != nil {
+				return err
 			}
-			tp, leader := protocol.TopicPartition{Topic: topic, Partition: index}, int32(-1)
+			tp, isOne := onePartition(args)
+			leader := int32(-1)
 			if cmd.Flags().Changed("leader") {
+				if !isOne {
+					return usagef("--leader needs exactly one partition, such as orders/0")
+				}
+				var err error
 				if leader, err = grammar.NodeID(named); err != nil {
 					return usagef("--leader must be a broker ID: %w", err)
 				}
 			}
-			return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
-				return recoverPartition(ctx, cmd, &flags, c, tp, leader)
+			if isOne {
+				return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
+					return recoverPartition(ctx, cmd, &flags, c, tp, leader)
+				})
+			}
+			return flags.withTopics(cmd, args, func(ctx context.Context, c *admin.Client, topics map[string][]int32) error {
+				return recoverPartitions(ctx, cmd, &flags, c, topics)
 			})
 		},
 	}
 	flags.register(cmd)
 	flags.registerDryRun(cmd)
-	cmd.Flags().StringVar(&named, "leader", "", "broker to elect (default: the most complete replica)")
+	cmd.Flags().BoolVar(&all, "all", false, "recover every offline partition")
+	cmd.Flags().StringVar(&named, "leader", "", "with one partition: the broker to elect (default: the most complete replica)")
 	return cmd
+}
+
+// onePartition returns the partition if the arguments name exactly one.
+func onePartition(args []string) (_ protocol.TopicPartition, ok bool) {
+	if len(args) != 1 {
+		return protocol.TopicPartition{}, false
+	}
+	topic, index, err := grammar.Partition(args[0])
+	return protocol.TopicPartition{Topic: topic, Partition: index}, err == nil
 }
 
 func recoverPartition(ctx context.Context, cmd *cobra.Command, flags *clusterFlags, c *admin.Client, tp protocol.TopicPartition, leader int32) error {
@@ -101,7 +127,12 @@ func printRecovery(w io.Writer, plan admin.Recovery) error {
 		t.row(r.Broker, known(r.LogStartOffset), known(r.LogEndOffset), orDash(int64(r.LastEpoch)), lost, r.State)
 	}
 	if len(unknown) > 0 && plan.Leader >= 0 {
-		t.notes("warning", []string{fmt.Sprintf("records that exist only on broker %s will be lost", strings.ReplaceAll(list(unknown), ",", " or "))})
+		t.notes("warning", []string{onlyOn(unknown) + " will be lost"})
 	}
 	return t.Flush()
+}
+
+// onlyOn describes the records of replicas that could not be compared.
+func onlyOn(brokers []int32) string {
+	return "records that exist only on broker " + strings.ReplaceAll(list(brokers), ",", " or ")
 }
