@@ -32,7 +32,7 @@ const maxResponseBytes = 512 << 20
 // Config names a cluster and says how to connect to it.
 type Config struct {
 	// Servers are HOST:PORT addresses of brokers, and Controllers of controllers. Exactly one
-	// of them is set. Controllers serve only the operations on the quorum and the metadata log.
+	// of them is set. Controllers serve only the operations on the quorum, the metadata log and configs.
 	Servers, Controllers []string
 	// Properties are Kafka's client properties. Those in use are client.id,
 	// security.protocol, ssl.* and sasl.*, and librdkafka's sasl.username, sasl.password and

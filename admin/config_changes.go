@@ -46,17 +46,10 @@ func (r ConfigResource) OwnSource() string {
 // them. After an error, it returns them without these values.
 func (c *Client) CompareConfigs(ctx context.Context, r ConfigResource, changes ConfigChanges) ([]ConfigChange, error) {
 	names := slices.Sorted(maps.Keys(changes))
-	described, err := call(ctx, c, func(ctx context.Context) ([]describedConfig, error) {
-		if err := c.checkBroker(ctx, r); err != nil {
-			return nil, err
-		}
-		req := kmsg.NewPtrDescribeConfigsRequest()
-		req.IncludeSynonyms, req.Resources = true, []kmsg.DescribeConfigsRequestResource{{ResourceType: r.Type, ResourceName: r.Name, ConfigNames: names}}
-		resp, err := req.RequestWith(ctx, c.kgo)
-		if err != nil || len(resp.Resources) == 0 {
-			return nil, err
-		}
-		return resp.Resources[0].Configs, refusal(protocol.Error(resp.Resources[0].ErrorCode), resp.Resources[0].ErrorMessage)
+	var described []describedConfig
+	err := c.runOnConfigs(ctx, func(ctx context.Context) (err error) {
+		described, err = c.configsWithSynonyms(ctx, r, names)
+		return err
 	})
 	var compared []ConfigChange
 	for _, name := range names {
@@ -78,6 +71,23 @@ func (c *Client) CompareConfigs(ctx context.Context, r ConfigResource, changes C
 		compared = append(compared, change)
 	}
 	return compared, err
+}
+
+// configsWithSynonyms describes at least the named configs that the resource has.
+func (c *Client) configsWithSynonyms(ctx context.Context, r ConfigResource, names []string) ([]describedConfig, error) {
+	if c.onlyInLog(r) {
+		return c.configsInLog(ctx, r)
+	}
+	if err := c.checkBroker(ctx, r); err != nil {
+		return nil, err
+	}
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	req.IncludeSynonyms, req.Resources = true, []kmsg.DescribeConfigsRequestResource{{ResourceType: r.Type, ResourceName: r.Name, ConfigNames: names}}
+	resp, err := req.RequestWith(ctx, c.configNode())
+	if err != nil || len(resp.Resources) == 0 {
+		return nil, err
+	}
+	return resp.Resources[0].Configs, refusal(protocol.Error(resp.Resources[0].ErrorCode), resp.Resources[0].ErrorMessage)
 }
 
 // mayBeSecret judges a key that the cluster has not described.

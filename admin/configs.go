@@ -79,30 +79,41 @@ type ConfigEntry struct {
 // IsDefault reports whether nobody has set the config.
 func (e ConfigEntry) IsDefault() bool { return e.Source == kmsg.ConfigSourceDefaultConfig.String() }
 
-// Configs returns all configs of a resource, by name.
-func (c *Client) Configs(ctx context.Context, r ConfigResource) ([]ConfigEntry, error) {
-	return call(ctx, c, func(ctx context.Context) ([]ConfigEntry, error) {
+// Configs returns all configs of a resource, by name. If the client was given controllers, it returns
+// only the dynamic configs of a broker, and needs the permissions of ReadMetadataLog for them.
+func (c *Client) Configs(ctx context.Context, r ConfigResource) (entries []ConfigEntry, _ error) {
+	err := c.runOnConfigs(ctx, func(ctx context.Context) (err error) {
 		if err := c.checkBroker(ctx, r); err != nil {
-			return nil, err
+			return err
 		}
-		return c.configs(ctx, r)
+		entries, err = c.configs(ctx, r)
+		return err
 	})
+	return entries, err
 }
 
 // checkBroker refuses a broker that is not running, which franz-go would wait for.
 func (c *Client) checkBroker(ctx context.Context, r ConfigResource) error {
-	if r.Name == "" || r.Type != kmsg.ConfigResourceTypeBroker && r.Type != kmsg.ConfigResourceTypeBrokerLogger {
+	if c.kgo == nil || r.Name == "" || r.Type != kmsg.ConfigResourceTypeBroker && r.Type != kmsg.ConfigResourceTypeBrokerLogger {
 		return nil
 	}
 	brokers, err := c.brokers(ctx)
 	if err == nil && !slices.ContainsFunc(brokers, func(b Broker) bool { return !b.Fenced && BrokerResource(b.ID).Name == r.Name }) {
-		return fmt.Errorf("broker %s is not running; klamm broker list shows the brokers", r.Name)
+		advice := ""
+		if r.Type == kmsg.ConfigResourceTypeBroker {
+			advice = ", and --bootstrap-controller reaches the dynamic configs of one that is down"
+		}
+		return fmt.Errorf("broker %s is not running; klamm broker list shows the brokers%s", r.Name, advice)
 	}
 	return err
 }
 
 func (c *Client) configs(ctx context.Context, r ConfigResource) ([]ConfigEntry, error) {
-	all, err := describeConfigs(ctx, c.kgo, []ConfigResource{r})
+	if c.onlyInLog(r) {
+		described, err := c.configsInLog(ctx, r)
+		return entriesOf(described), err
+	}
+	all, err := describeConfigs(ctx, c.configNode(), []ConfigResource{r})
 	if entries, ok := all[r]; ok || err != nil {
 		return entries, err
 	}
@@ -132,18 +143,23 @@ func describeConfigs(ctx context.Context, from kmsg.Requestor, resources []Confi
 			} else if code != protocol.None {
 				return nil, fmt.Errorf("%s: %w", r, refusal(code, described.ErrorMessage))
 			}
-			entries := []ConfigEntry{}
-			for _, e := range described.Configs {
-				entries = append(entries, entryOf(e))
-			}
-			slices.SortFunc(entries, func(a, b ConfigEntry) int { return strings.Compare(a.Name, b.Name) })
-			all[r] = entries
+			all[r] = entriesOf(described.Configs)
 		}
 	}
 	return all, nil
 }
 
 type describedConfig = kmsg.DescribeConfigsResponseResourceConfig
+
+// entriesOf sorts the entries by name.
+func entriesOf(described []describedConfig) []ConfigEntry {
+	entries := []ConfigEntry{}
+	for _, e := range described {
+		entries = append(entries, entryOf(e))
+	}
+	slices.SortFunc(entries, func(a, b ConfigEntry) int { return strings.Compare(a.Name, b.Name) })
+	return entries
+}
 
 func entryOf(e describedConfig) ConfigEntry {
 	return ConfigEntry{Name: e.Name, Value: e.Value, Source: sourceName(e.Source), Sensitive: e.IsSensitive}
@@ -170,7 +186,7 @@ func (c *Client) ValidateConfigs(ctx context.Context, r ConfigResource, changes 
 }
 
 func (c *Client) changeConfigs(ctx context.Context, r ConfigResource, changes ConfigChanges, validateOnly bool) error {
-	return changes.Explain(r, c.run(ctx, func(ctx context.Context) error {
+	return changes.Explain(r, c.runOnConfigs(ctx, func(ctx context.Context) error {
 		if err := c.checkBroker(ctx, r); err != nil {
 			return err
 		}
@@ -184,6 +200,9 @@ func (c *Client) changeConfigs(ctx context.Context, r ConfigResource, changes Co
 // checkConfigNames refuses the misspelt names that brokers would accept without effect: any
 // in a deletion, and any of a broker. It passes what it is not allowed to look up.
 func (c *Client) checkConfigNames(ctx context.Context, r ConfigResource, changes ConfigChanges) error {
+	if c.ConfigsBypassBrokers(r) {
+		return c.checkNamesWithoutBroker(ctx, r, changes)
+	}
 	known, err := c.configs(ctx, r)
 	if r.Type == kmsg.ConfigResourceTypeBroker && err == nil && r.Name == "" {
 		var brokers kadm.BrokerDetails
@@ -228,7 +247,7 @@ func (c *Client) alterConfigs(ctx context.Context, changes map[ConfigResource]Co
 			}
 			req.Resources = append(req.Resources, altered)
 		}
-		resp, err := req.RequestWith(ctx, c.kgo)
+		resp, err := req.RequestWith(ctx, c.configNode())
 		if err != nil {
 			return err
 		}

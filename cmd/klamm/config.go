@@ -20,6 +20,16 @@ import (
 const configResources = `RESOURCE is topics/NAME, groups/NAME, brokers/ID, broker-loggers/ID, or brokers for the
 default of all brokers. A name without a kind is a topic, unless it is a number.`
 
+const changeThroughController = `
+
+With --bootstrap-controller, the change goes straight to the active controller. Use that to repair
+a dynamic config that keeps a broker from starting, such as a wrong login or a key store that is
+gone. No broker checks such a change. A broker that cannot load the new value logs an error and
+keeps its old settings, and may refuse to start.
+
+A majority of the controllers must be running. If they are brokers too, start them for the repair
+with --override process.roles=controller, and with only their controller listener in listeners.`
+
 func newConfigCommand() *cobra.Command {
 	return group("config", "Show and change dynamic configs, and check a server.properties",
 		newConfigDescribeCommand(), newConfigSetCommand(), newConfigUnsetCommand(), newConfigCheckCommand())
@@ -62,9 +72,14 @@ func newConfigDescribeCommand() *cobra.Command {
 		Use:   "describe RESOURCE [KEY...]",
 		Short: "Show the configs of a topic, group or broker",
 		Long: "Show the given configs, or those that differ from the defaults. SOURCE says where a value is set:\n" +
-			"on the topic, group or broker, for all-brokers, in server.properties, or by default.\n\n" + configResources,
+			"on the topic, group or broker, for all-brokers, in server.properties, or by default.\n\n" + configResources + `
+
+With --bootstrap-controller, the command works while no broker runs. For brokers/ID, it then shows
+only the dynamic configs. It reads them from the metadata log, which needs Alter and ClusterAction
+on the cluster.`,
 		Example: `  klamm config describe topics/orders --all
-  klamm config describe brokers/1 log.retention.ms`,
+  klamm config describe brokers/1 log.retention.ms
+  klamm config describe brokers/1 --bootstrap-controller localhost:9093`,
 		ValidArgsFunction: first(flags.completeConfigResources),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			resource, err := configResource(cmd, args, 0)
@@ -86,6 +101,7 @@ func newConfigDescribeCommand() *cobra.Command {
 		},
 	}
 	flags.register(cmd)
+	flags.registerControllers(cmd)
 	cmd.Flags().BoolVarP(&all, "all", "a", false, "include the defaults")
 	return cmd
 }
@@ -137,7 +153,7 @@ configs stay as they are. Durations and sizes may have a unit, as in 7d or 1GiB.
 The command prints the old and the new values, and warns of one that is almost certainly a
 mistake. It does not ask for confirmation. With --dry-run, the cluster only validates the change.
 
-` + configResources,
+` + configResources + changeThroughController,
 		Example: `  klamm config set topics/orders retention.ms=1d cleanup.policy=compact,delete
   klamm config set brokers min.insync.replicas=2`,
 	}, func(args []string) (admin.ConfigChanges, error) { return parseConfigChanges(args, nil) })
@@ -145,10 +161,11 @@ mistake. It does not ask for confirmation. With --dry-run, the cluster only vali
 
 func newConfigUnsetCommand() *cobra.Command {
 	return alterConfigsCommand(&cobra.Command{
-		Use:     "unset RESOURCE KEY...",
-		Short:   "Return dynamic configs to their defaults",
-		Long:    "Return dynamic configs to their defaults.\n\n" + configResources,
-		Example: `  klamm config unset topics/orders retention.ms`,
+		Use:   "unset RESOURCE KEY...",
+		Short: "Return dynamic configs to their defaults",
+		Long:  "Return dynamic configs to their defaults.\n\n" + configResources + changeThroughController,
+		Example: `  klamm config unset topics/orders retention.ms
+  klamm config unset brokers/1 listener.name.client.ssl.keystore.location --bootstrap-controller localhost:9093`,
 	}, func(args []string) (admin.ConfigChanges, error) { return parseConfigChanges(nil, args) })
 }
 
@@ -165,6 +182,9 @@ func alterConfigsCommand(cmd *cobra.Command, parse func([]string) (admin.ConfigC
 			return err
 		}
 		return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
+			if c.ConfigsBypassBrokers(resource) {
+				warnf(cmd, "no broker checks a change that is sent to the controllers")
+			}
 			if flags.dryRun {
 				return previewConfigs(ctx, cmd, &flags, c, resource, changes)
 			}
@@ -176,6 +196,7 @@ func alterConfigsCommand(cmd *cobra.Command, parse func([]string) (admin.ConfigC
 		})
 	}
 	flags.register(cmd)
+	flags.registerControllers(cmd)
 	flags.registerOnlyDryRun(cmd)
 	return cmd
 }

@@ -9,13 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
-	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/internal/security/certs/certstest"
-	"github.com/klamm/klamm/protocol/client"
 )
 
 // A broker without a vote must use its dynamic settings before it can reach a controller.
@@ -61,15 +57,51 @@ func TestStartsWithAMistakenDynamicLogin(t *testing.T) {
 	w.Await("the mistaken login", func() bool { return strings.Contains(broker.Log(), "applied new security settings") })
 	broker.Kill()
 
-	conn, err := client.Dial(w.Within(), c.Controllers[0].Controller, as(s, "admin"))
-	check.NoError(t, err)
-	defer conn.Close()
-	req := requests.AlterConfigs(requests.Changes(kmsg.ConfigResourceTypeBroker, "1", key))
-	if resp, err := req.RequestWith(w.Within(), conn); err != nil || resp.Resources[0].ErrorCode != 0 {
-		t.Fatalf("delete the login: %+v, %v", resp, err)
+	flags := []string{"--bootstrap-controller", c.Controllers[0].Controller, "--command-config", s.CommandConfig("admin", harness.Password("admin"))}
+	described := harness.MustRun(t, append([]string{"config", "describe", "brokers/1", "--json"}, flags...)...)
+	if check.Contains(t, described, key); strings.Contains(described, "mistyped") {
+		t.Errorf("the description has the password:\n%s", described)
 	}
+	harness.MustRun(t, append([]string{"config", "unset", "brokers/1", key}, flags...)...)
 	broker.Restart()
 	w.CreateOn("t", []int32{1})
+	check.Contains(t, broker.Log(), "klamm config unset brokers/1 "+key+" --bootstrap-controller")
+}
+
+func TestALostKeyStoreIsUnsetThroughTheController(t *testing.T) {
+	t.Parallel()
+	s, one := harness.NewSecurity(t, "SSL", ""), []harness.Kind{harness.Klamm}
+	c := harness.StartSplit(t, one, one, s.Settings()...)
+	w, broker := harness.NewWorld(t, c, s.Options("admin")...), c.Nodes[0]
+	const key = "listener.name.plaintext.ssl.keystore.location"
+	renewed := s.CA.Issue(t, harness.NodeUser)
+	store := certstest.WriteFile(t, filepath.Join(t.TempDir(), "new.pem"), renewed.KeyStore(t, certstest.PEM))
+	check.NoError(t, alter(w, 1, key+"="+store))
+	w.Await("the new certificate", func() bool { return serves(s, broker.Address, renewed) })
+	broker.Stop()
+	check.NoError(t, os.Remove(store))
+
+	const advice = "klamm config unset brokers/1 " + key + " --bootstrap-controller"
+	check.Contains(t, harness.MustRun(t, "config", "check", broker.Config()), advice)
+	check.Contains(t, broker.Refuses("its key store is gone"), advice)
+
+	flags := []string{"--bootstrap-controller", c.Controllers[0].Controller, "--command-config", s.CommandConfig("admin", "")}
+	config := func(line string, succeeds bool, parts ...string) {
+		t.Helper()
+		stdout, stderr, ok := harness.Run(t, append(strings.Fields("config "+line), flags...)...)
+		if check.Contains(t, stdout+stderr, parts...); ok != succeeds {
+			t.Fatalf("config %s: success is %v:\n%s%s", line, ok, stdout, stderr)
+		}
+	}
+	config("describe brokers/1", true, key, store)
+	config("set brokers/1 log.retention.hours=1", false, "can be set only in server.properties")
+	config("set brokers log.retention.ms=1d", true, "-> 86400000")
+	config("describe brokers/1 log.retention.ms", true, "all-brokers")
+	config("unset brokers/1 "+key+" --dry-run", true, store)
+	config("unset brokers/1 "+key, true, "no broker checks", store+" -> ")
+	broker.Restart()
+	w.CreateOn("t", []int32{1})
+	config("set topics/t retention.ms=1h", true, "-> 3600000")
 }
 
 // This test also passes with KLAMM_NODE=kafka.

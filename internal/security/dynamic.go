@@ -76,13 +76,27 @@ func (s *Security) dynamicForLocked(e *endpoint, dynamic map[string]string) map[
 	if e.refused.Swap(false) {
 		_, _, err := s.load(e, nil)
 		if e.usesFile = !e.usesFile && err == nil; e.usesFile {
-			s.cfg.Log.Warn().Str("listener", e.listener.Name).Msg("cannot authenticate with the dynamic security settings; trying those of the configuration file")
+			s.cfg.Log.Warn().Str("listener", e.listener.Name).Str("detail", s.repairAdvice(e.listener, dynamic)).
+				Msg("cannot authenticate with the dynamic security settings; trying those of the configuration file")
 		}
 	}
 	if e.usesFile {
 		return nil
 	}
 	return dynamic
+}
+
+// keysOf returns the names of the dynamic configs that apply to a listener, sorted.
+func keysOf(l config.Listener, dynamic map[string]string) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(dynamic)), func(name string) bool {
+		return len(config.SecuritySettings(l, nil, map[string]string{name: ""})) == 0
+	})
+}
+
+// repairAdvice says how to change a listener's dynamic configs while the broker does not serve.
+func (s *Security) repairAdvice(l config.Listener, dynamic map[string]string) string {
+	return fmt.Sprintf("to return to the settings of the configuration file, run klamm config unset brokers/%d %s --bootstrap-controller HOST:PORT",
+		s.cfg.Node.Node.ID, strings.Join(keysOf(l, dynamic), " "))
 }
 
 // withProviders returns a node's dynamic configs, and the declarations of config providers for all brokers.
@@ -98,8 +112,8 @@ func withProviders(img *metadata.Image, own map[string]string) map[string]string
 // error: taken literally, it would become a password that is easy to guess.
 func (s *Security) resolve(l config.Listener, dynamic map[string]string) (resolved map[string]string, provided providedValues, err error) {
 	resolved = maps.Clone(dynamic)
-	for _, name := range slices.Sorted(maps.Keys(dynamic)) {
-		if !config.HasReference(dynamic[name]) || len(config.SecuritySettings(l, nil, map[string]string{name: ""})) == 0 {
+	for _, name := range keysOf(l, dynamic) {
+		if !config.HasReference(dynamic[name]) {
 			continue
 		}
 		providers := config.Providers{Static: s.cfg.Node.Static, Dynamic: dynamic, Env: os.Environ()}

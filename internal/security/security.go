@@ -114,7 +114,7 @@ func (s *Security) start(e *endpoint) error {
 	if slices.Contains(s.cfg.Node.Listeners.Broker, e.listener) {
 		level = finding.Blocker // see BrokerListener
 	}
-	s.unread = append(s.unread, finding.New(level, "%v", err))
+	s.unread = append(s.unread, finding.New(level, "%v; %s", err, s.repairAdvice(e.listener, dynamic)))
 	return nil
 }
 
@@ -165,7 +165,11 @@ func (s *Security) BrokerListener(l config.Listener) (server.Security, error) {
 	defer s.applying.Unlock()
 	s.stored.Store(nil) // the broker has caught up, and its log may have been truncated
 	e := s.endpointOf(l)
-	if _, err := s.applyLocked(e, s.dynamic()); err != nil {
+	dynamic := s.dynamic()
+	if _, err := s.applyLocked(e, dynamic); err != nil {
+		if len(keysOf(l, dynamic)) > 0 {
+			err = fmt.Errorf("%w; %s", err, s.repairAdvice(l, dynamic))
+		}
 		return server.Security{}, err
 	}
 	s.mu.Lock()

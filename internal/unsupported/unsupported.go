@@ -119,7 +119,8 @@ func brokerConfigs(img *metadata.Image, cfg *config.Config) []Use {
 			case config.Guard:
 				uses = append(uses, Use{
 					Feature: "dynamic broker config", Objects: []string{key}, Guard: true,
-					Effect: support.Reason + ". The broker starts only if klamm.allow.unsupported lists " + key + ", or after klamm config unset has deleted the config",
+					Effect: support.Reason + ". The broker starts only if klamm.allow.unsupported lists " + key + ", or after klamm config unset has deleted the config; " +
+						"pass --bootstrap-controller if no broker runs",
 				})
 			case config.Unsupported, config.Unknown:
 				ignored.Objects = append(ignored.Objects, key)
