@@ -85,14 +85,20 @@ func formatCommand(cfg *config.Config, in Invocation) string {
 		}
 		extra += " --override " + shellWord(override)
 	}
-	if cfg.Node.IsController && len(cfg.Quorum.Voters) == 0 {
+	if cfg.Node.IsController && len(listedVoters(cfg)) == 0 {
 		extra += " " + firstControllers(cfg)
 	}
 	return "klamm storage format --cluster-id " + clusterID + extra
 }
 
+// listedVoters returns the controllers that found the quorum without a format option.
+func listedVoters(cfg *config.Config) []config.Voter {
+	return slices.Concat(cfg.Quorum.Voters, cfg.Quorum.Controllers)
+}
+
 func isWholeQuorum(cfg *config.Config) bool {
-	return cfg.Node.IsController && (len(cfg.Quorum.Voters) == 1 || len(cfg.Quorum.Voters) == 0 && !namesOtherControllers(cfg))
+	voters := listedVoters(cfg)
+	return cfg.Node.IsController && (len(voters) == 1 || len(voters) == 0 && !namesOtherControllers(cfg))
 }
 
 // firstControllers returns the format option for a controller of a dynamic quorum.
@@ -105,9 +111,12 @@ func firstControllers(cfg *config.Config) string {
 	return "--standalone"
 }
 
-// joinAdvice explains what --no-initial-controllers leaves to do.
+// joinAdvice explains how a controller of a dynamic quorum joins one that exists.
 func joinAdvice(cfg *config.Config) string {
-	if !cfg.Node.IsController || len(cfg.Quorum.Voters) > 0 || !namesOtherControllers(cfg) {
+	if cfg.Node.IsController && len(cfg.Quorum.Controllers) > 1 {
+		return "If the cluster exists already, add --no-initial-controllers: the node then joins it, and becomes a voter by itself. "
+	}
+	if !cfg.Node.IsController || len(listedVoters(cfg)) > 0 || !namesOtherControllers(cfg) {
 		return ""
 	}
 	return fmt.Sprintf("This command prepares the node to join an existing quorum: start it, and then run klamm quorum replace %d if it was a voter before, or klamm quorum add %[1]d. "+

@@ -17,6 +17,9 @@ func TestCheckStartNamesTheCommandThatFormatsTheNode(t *testing.T) {
 		{dynamic, Invocation{}, " --config server.properties --standalone\n"},
 		{dynamic + ",two:9093", Invocation{}, command + "<cluster-id> --config server.properties --no-initial-controllers\n"},
 		{dynamic + ",two:9093", Invocation{}, "klamm quorum replace 1 if it was a voter before"},
+		{"klamm.quorum.controllers=1@one:9093", Invocation{}, " --config server.properties\n"},
+		{selfFounding, Invocation{}, command + "<cluster-id> --config server.properties\n"},
+		{selfFounding, Invocation{}, "If the cluster exists already, add --no-initial-controllers"},
 		{oneVoter, Invocation{Overrides: []string{"node.id=1", "ssl.key.password=hunter2"}}, " --override node.id=1 --override ssl.key.password=...\n"},
 	} {
 		wantError(t, CheckStart(newNode(t, c.settings).Config, c.in), c.want)
