@@ -19,7 +19,9 @@ deb:
 contents:
   - {src: "${STAGE}/klamm", dst: /usr/bin/klamm, expand: true, file_info: {mode: 0755}}
   - {src: deploy/deb/klamm.service, dst: /usr/lib/systemd/system/klamm.service, file_info: {mode: 0644}}
-  - {src: deploy/deb/server.properties, dst: /etc/klamm/server.properties, type: config, file_info: {mode: 0640, group: klamm}}
+  # postinst copies this template to /etc/klamm, and explains why it is not a conffile.
+  - {src: deploy/deb/server.properties, dst: /usr/share/klamm/server.properties, file_info: {mode: 0644}}
+  - {dst: /etc/klamm, type: dir, file_info: {mode: 0755}}
   - {dst: /var/lib/klamm, type: dir, file_info: {mode: 0750, owner: klamm, group: klamm}}
   - {src: "${WORK}/doc", dst: /usr/share/doc/klamm, type: tree, expand: true}
   # Minimal systems install no documentation but files of this name.

@@ -4,6 +4,7 @@ package install
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -31,7 +32,8 @@ func TestMain(m *testing.M) {
 		fmt.Fprintf(os.Stderr, "install Kafka's tools: %v\n%s", err, out)
 	}
 	if harness.Soaking() {
-		if err := harness.MakeDist(distVariable, checkout); err != nil {
+		err := errors.Join(harness.MakeDist(distVariable, checkout), firstDeb.makeDist(), secondDeb.makeDist())
+		if err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}

@@ -62,6 +62,7 @@ func TestOperateFromTheDeb(t *testing.T) {
 	harness.Soak(t)
 	dir := t.TempDir()
 	check.Output(t, "", harness.Need(t, "dpkg-deb", "apt-get install dpkg"), "--extract", artifact(".deb"), dir)
+	expectLinkedFiles(t, dir+"/usr/share/doc/klamm")
 	operate(outside(t, dir+"/usr/bin/klamm"))
 }
 
@@ -79,41 +80,4 @@ func TestOperateFromGoInstall(t *testing.T) {
 	klamm := outside(t, dir+"/bin/klamm")
 	klamm.expectVersion(`^v0\.7\.1$`)
 	operate(klamm)
-}
-
-// installDeb installs the package over private copies of the system's directories, runs the
-// unit's command as the unit's user, and purges the package.
-const installDeb = `
-for dir in etc usr var; do
-  mkdir -p "$WORK/$dir/upper" "$WORK/$dir/work"
-  mount -t overlay overlay -o "lowerdir=/$dir,upperdir=$WORK/$dir/upper,workdir=$WORK/$dir/work" /$dir
-done
-mount -t tmpfs tmpfs /run # hides this machine's systemd
-dpkg --install "$DEB"
-unit=/usr/lib/systemd/system/klamm.service
-systemd-analyze verify $unit
-systemd-analyze security --offline=true --threshold=20 $unit >/dev/null
-as="setpriv --reuid $(sed -n 's/^User=//p' $unit) --regid $(sed -n 's/^Group=//p' $unit) --clear-groups --pdeathsig KILL"
-cd /var/lib/klamm
-$as klamm storage format -c /etc/klamm/server.properties -t "$(klamm storage random-uuid)"
-$as $(sed -n 's/^ExecStart=//p' $unit) &
-klamm probe --wait 2m localhost:9404
-klamm topic create t -b localhost:9092
-kill $! && wait $!
-
-echo '# edited' >>/etc/klamm/server.properties
-dpkg --install "$DEB"
-grep edited /etc/klamm/server.properties
-stat -c 'config: %U %G %a' /etc/klamm/server.properties
-dpkg --purge klamm
-test ! -e /usr/bin/klamm -a ! -e /etc/klamm
-stat -c 'data: %U' /var/lib/klamm/data/t-0
-`
-
-func TestDebInstallsAndKeepsItsData(t *testing.T) {
-	harness.Soak(t)
-	harness.PrivateLoopback(t)
-	harness.Need(t, "systemd-analyze", "apt-get install systemd")
-	out := check.Output(t, "", "env", "WORK="+t.TempDir(), "DEB="+artifact(".deb"), "unshare", "--mount", "sh", "-exc", `mount -t tmpfs tmpfs "$WORK"`+installDeb)
-	check.Contains(t, out, "config: root klamm 640", "data: klamm")
 }
