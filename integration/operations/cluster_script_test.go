@@ -141,3 +141,45 @@ func TestClusterScript(t *testing.T) {
 		t.Errorf("stop was not clean: %v", err)
 	}
 }
+
+func TestClusterScriptChoosesTheQuorum(t *testing.T) {
+	t.Parallel()
+	// start starts a node, waits for the kind of its quorum, and stops it.
+	start := func(t *testing.T, dir, port, key, level string, settings ...string) {
+		t.Helper()
+		if out, ok := startByScript(t, dir, port, settings...); !ok {
+			t.Fatal(out)
+		}
+		config := string(check.ReadFile(t, filepath.Join(dir, "node1", "server.properties")))
+		check.Contains(t, config, "\n"+key+"=1@localhost:")
+		check.Eventually(t, patience, "kraft.version "+level, func() bool {
+			out, _, _ := harness.Run(t, "feature", "list", "-b", "localhost:"+port)
+			return regexp.MustCompile(`kraft\.version +` + level).MatchString(out)
+		})
+		if out, ok := runClusterScript(t, "stop", dir); !ok {
+			t.Fatal(out)
+		}
+	}
+	t.Run("a new cluster is dynamic", func(t *testing.T) {
+		t.Parallel()
+		dir, port := t.TempDir(), harness.FreePort(t)
+		start(t, dir, port, "klamm.quorum.controllers", "1")
+		start(t, dir, port, "klamm.quorum.controllers", "1")
+	})
+	t.Run("a static cluster stays static", func(t *testing.T) {
+		t.Parallel()
+		dir, port := t.TempDir(), harness.FreePort(t)
+		number, err := strconv.Atoi(port)
+		check.NoError(t, err)
+		start(t, dir, port, "controller.quorum.voters", "0", fmt.Sprint("controller.quorum.voters=1@localhost:", number+100))
+		start(t, dir, port, "controller.quorum.voters", "0")
+	})
+}
+
+func TestClusterScriptRunsAReleaseWithoutTheKeyOfTheDynamicQuorum(t *testing.T) {
+	t.Parallel()
+	dir, script := t.TempDir(), checkout.Path(t, "scripts", "cluster")
+	t.Cleanup(func() { _ = exec.Command(script, "stop", dir).Run() })
+	check.Output(t, "", "env", "KLAMM="+harness.Released(t), script, "start", dir, "1", harness.FreePort(t))
+	check.Contains(t, string(check.ReadFile(t, filepath.Join(dir, "node1", "server.properties"))), "\ncontroller.quorum.voters=1@")
+}
