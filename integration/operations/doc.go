@@ -7,7 +7,7 @@
 //   - commands: klamm topic, group, config, acl, user, quota, feature, broker and cluster. With
 //     KLAMM_NODE=kafka they run against Kafka nodes.
 //   - console: the web console, over HTTP and in headless Chromium. If KLAMM_SCREENSHOTS names a
-//     directory, every page is saved there in both themes.
+//     directory, every page is saved there in both themes, and TestTimelinePicture takes the README's picture.
 //   - settings: a setting takes effect or is refused by name. The expectations are Kafka's
 //     behaviour at non-default values, and make soak checks them against Kafka.
 //   - monitoring: health checks, metrics, and the dashboard and alerts of deploy/monitoring in a
