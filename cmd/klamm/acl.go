@@ -65,11 +65,12 @@ func newACLListCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "list [PRINCIPAL] [RESOURCE]",
 		Short: "List ACLs",
-		Long: `List all ACLs, those that name a principal, or those that apply to a resource. The latter
-include the rules that match the resource by a prefix or by *.
+		Long: `List all ACLs, or only those of a principal or of a resource. For a resource, the list includes
+the rules that match it by a prefix or by *.
 
 ` + aclResources + `
-User:alice is the principal. The resource of that user's tokens is user:User:alice.`,
+An argument such as User:alice is read as a principal. To name that user as a resource, which
+governs who may create its tokens, write user:User:alice.`,
 		Example: `  klamm acl list User:alice
   klamm acl list topic:orders`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
@@ -190,7 +191,8 @@ func newACLAddCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "add PRINCIPAL OPERATION[,OPERATION...] RESOURCE...",
 		Short: "Allow or deny operations",
-		Long:  "Add a rule for each operation and resource. The operation all matches every operation, and\nthe name * matches every resource of its type.\n\n" + aclResources,
+		Long: "Allow a principal some operations on some resources, or forbid them with --deny. The command adds\n" +
+			"one rule for each operation and resource. The operation \"all\" matches every operation, and\nthe name * matches every resource of its type.\n\n" + aclResources,
 		Example: `  klamm acl add User:alice read topic:orders group:billing
   klamm acl add User:shop write,create topic:shop. --prefixed --host 10.0.0.7`,
 		RunE: func(cmd *cobra.Command, args []string) error {

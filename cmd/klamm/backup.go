@@ -28,9 +28,11 @@ topics, the groups' positions and the metadata. docs/operate/backup.md has the d
   4. klamm backup verify -c server.properties   checks the objects in the bucket
   5. klamm backup restore -c server.properties  brings back topics, or the whole cluster
 
-No command takes a point: the brokers do. Before a risky change, klamm backup wait returns once
-a point has all that is committed now, except in excluded topics. status, verify and restore are
-the same commands as klamm remote status, klamm remote verify and klamm restore.`
+The brokers take the recovery points by themselves. Before a risky change, run klamm backup wait.
+It returns once a point has everything that is committed now, except in excluded topics.
+
+The commands status, verify and restore are the same as klamm remote status, klamm remote verify
+and klamm restore.`
 	return cmd
 }
 
@@ -47,8 +49,8 @@ func newBackupEnableCommand() *cobra.Command {
 		Use:   "enable",
 		Short: "Turn the backup on, or change its interval",
 		Long: `Check that each running broker has a bucket, and set ` + admin.BackupIntervalKey + ` for all brokers.
-Brokers of Kafka, of earlier releases and without a bucket cannot join the cluster afterwards, so
-the command asks first, unless --yes is given.`,
+Afterwards, a broker can join the cluster only if it has a bucket and runs a klamm that supports
+the backup. The command therefore asks first, unless --yes is given.`,
 		Example: `  klamm backup enable
   klamm backup enable --interval 5m --yes`,
 		Args: noArgs,
@@ -76,9 +78,9 @@ func newBackupDisableCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "disable",
 		Short: "Turn the backup off",
-		Long: `Set ` + admin.BackupIntervalKey + ` to 0 for all brokers. The points stay in the bucket until you
-delete them, but lose their tiered topics as those segments expire. The command asks first,
-unless --yes is given.`,
+		Long: `Set ` + admin.BackupIntervalKey + ` to 0 for all brokers. The recovery points stay in the bucket until
+you delete them. They lose the records of tiered topics as retention deletes those. The command
+asks first, unless --yes is given.`,
 		Example: `  klamm backup disable`,
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -113,13 +115,13 @@ func newBackupWaitCommand() *cobra.Command {
 	var limit time.Duration
 	cmd := &cobra.Command{
 		Use:   "wait [TOPIC...]",
-		Short: "Wait for a recovery point that has all that is committed now",
-		Long: `Wait until the brokers have taken an atomic recovery point that they began after this command.
-That takes up to two intervals and the uploads; klamm backup enable --interval shortens it. The
+		Short: "Wait until the backup has everything that is committed now",
+		Long: `Wait until the backup has an atomic recovery point with everything that is committed now. That takes
+up to two intervals, plus the time for the uploads. klamm backup enable --interval shortens it. The
 command prints the time of the point, which klamm restore takes as --at.
 
-A point lacks the records of the topics that klamm.backup.exclude.topics matches, and the command
-names these. Name the topics that you rely on: it then fails if one is excluded or does not exist.`,
+A recovery point has no records of the topics that match klamm.backup.exclude.topics. The command
+lists those topics. If you pass topics, it fails if one of them is excluded or does not exist.`,
 		Example: `  klamm backup wait
   klamm backup wait orders && klamm topic delete orders`,
 		ValidArgsFunction: flags.completeTopics,

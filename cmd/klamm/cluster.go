@@ -112,8 +112,8 @@ func newBrokerListCommand() *cobra.Command {
 		Use:   "list",
 		Short: "List the registered brokers",
 		Long: `List the registered brokers. A cordoned broker is running, but takes no new replicas. SIZE is the
-sum of a broker's replicas, and FREE the free space of its log directories. The sizes and the
-state cordoned are shown only if the principal has Describe on the cluster.
+sum of a broker's replicas, and FREE the free space of its log directories. The sizes, and
+whether a broker is cordoned, are shown only if the principal has Describe on the cluster.
 
 LEADERS counts the partitions that a broker leads, and PREFERRED those that it would lead
 after klamm partition elect --all.`,

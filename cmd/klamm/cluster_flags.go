@@ -51,7 +51,7 @@ type clusterFlags struct {
 func (f *clusterFlags) registerConnection(cmd *cobra.Command) {
 	cmd.Flags().StringSliceVarP(&f.servers, "bootstrap-server", "b", nil,
 		"comma-separated HOST:PORT list of brokers (default $"+serverVariable+", or "+defaultServer+")")
-	durationFlag(cmd, &f.timeout, "timeout", admin.DefaultTimeout, "how long to try an operation; if given, also how long to wait for the cluster")
+	durationFlag(cmd, &f.timeout, "timeout", admin.DefaultTimeout, "how long to try an operation; with this flag, the command also waits that long for an unreachable cluster")
 	cmd.Flags().StringVar(&f.commandConfig, "command-config", "",
 		"file of client properties, as for Java, librdkafka or kcat (default $"+commandConfigVariable+")")
 	cmd.Flags().StringVar(&f.profile, "profile", "", "cluster and credentials, as saved by klamm profile set (default $"+profileVariable+", or klamm profile use)")

@@ -29,13 +29,14 @@ func newConfigCheckCommand() *cobra.Command {
 		Use:   "check FILE",
 		Short: "Validate a configuration without starting a node",
 		Long: `Read a server.properties and the KAFKA_* variables as "klamm server" does, and
-print the errors and warnings. It also loads the stores, keytabs and JAAS configuration,
-with the dynamic settings in the node's metadata log, and fetches the OAuth signing keys.
-It warns of each key that a dynamic config in that log overrides.
+print the errors and warnings. The command loads the key stores, keytabs and JAAS configuration,
+and fetches the OAuth signing keys. It applies the dynamic configs in the node's metadata log,
+and warns of each key of the file that one of them overrides.
 
-It checks CLUSTER_ID, and that the directories belong to this node and leave out none of its
-data, that log directories hold only replicas, and that static voters are those of the metadata
-log. Directories that are yet to be formatted or migrated get only a note.
+The command also checks CLUSTER_ID and the node's directories. They must belong to this node, and
+the file must list all that have its data. A log directory must hold only replicas. The
+voters of a static quorum must match the metadata log. A directory that is yet to be formatted
+or migrated gets only a note.
 
 The command listens on no port, so it does not find one that is in use. It writes no file, and
 sends no request to remote storage. "klamm storage info" reads the logs in the directories.

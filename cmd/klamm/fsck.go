@@ -138,7 +138,7 @@ func formatCheck(w *strings.Builder, report storage.CheckReport, count map[stora
 		}
 		fmt.Fprintf(w, "\n  %.500s\n", printable(f.Problem))
 		if f.AtStart != "" {
-			fmt.Fprintf(w, "  A start %s.\n", f.AtStart)
+			fmt.Fprintf(w, "  At its next start, the node %s.\n", f.AtStart)
 		}
 	}
 	var bytes int64

@@ -14,9 +14,9 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-const aboutGroupPatterns = `In a pattern, * stands for any text and ? for one character. A group's ID may contain them
-too, and a group whose ID is the whole argument wins. The JSON is an object for one ID, and an
-array for several or for a pattern.`
+const aboutGroupPatterns = `In a pattern, * stands for any text and ? for one character. If a group has exactly that ID,
+the argument means only that group. The JSON is an object for one ID, and an array for several
+or for a pattern.`
 
 type groupDeleteFlags struct {
 	deleteFlags
@@ -34,8 +34,8 @@ the command deletes the others and exits with code 1.
 
 ` + aboutGroupPatterns + `
 
-With --yes, a pattern needs --glob. A script that deletes the group "app*" twice would otherwise
-delete other groups the second time.`,
+With --yes, a pattern also needs --glob. This protects a script that deletes a group with an ID
+such as "app*": once that group is gone, the ID would match other groups.`,
 		Example: `  klamm group delete billing --yes
   klamm group delete 'console-consumer-*' --dry-run
   klamm group delete 'console-consumer-*' --glob --yes`,

@@ -44,11 +44,13 @@ its nearest end, and the plan marks it as clamped.
 Without --topic, the command moves the offsets that the group has. With --topic, it also sets
 offsets that the group lacks, and creates the group if it does not exist.
 
---from-group copies the offsets of another group. --from-file reads a file of klamm group
-save-offsets, or the CSV of kafka-consumer-groups --export; with it, --from-group chooses among
-the file's groups. It also takes several groups, or --all. Both create a missing group, and
---topic limits them to some topics. They refuse a topic that was created again after its offsets
-were saved. They skip a partition that does not exist, and the command then exits with code 1.`,
+--from-group copies the offsets of another group. --from-file restores those in a file of klamm
+group save-offsets, or in the CSV of kafka-consumer-groups --export. With a file, you can name
+several groups or pass --all, and --from-group chooses one of the file's groups as the source.
+
+A copy or a restore creates the group if it is missing, and --topic limits it to some topics. The
+command refuses a topic that was created again after its offsets were saved. It skips a partition
+that does not exist, and then exits with code 1.`,
 		Example: `  klamm group reset-offsets billing --to start --dry-run
   klamm group reset-offsets billing --to 2h --topic orders --save-undo billing.json
   klamm group reset-offsets billing --shift-by 1 --topic orders/3 --yes

@@ -28,8 +28,8 @@ The file is JSON, which also has the topics' IDs, the type of each group and the
 commits. With --csv, or if the file's name ends in .csv, it is the CSV of kafka-consumer-groups
 --export, which has only the offsets. For a pattern or several groups, each row begins with its group.
 
-In a pattern, * stands for any text and ? for one character. A group whose ID is the whole
-argument wins.`,
+In a pattern, * stands for any text and ? for one character. If a group has exactly that ID,
+the argument means only that group.`,
 		Example: `  klamm group save-offsets billing -o billing.json
   klamm group save-offsets '*' --csv >offsets.csv`,
 		Args: atLeastOne("group ID"), ValidArgsFunction: flags.completeGroups,

@@ -36,9 +36,9 @@ func (f *loginFlags) register(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.user, "username", "", "user to log in as; the password is $"+passwordVariable+", or is asked for (default $"+userVariable+")")
 	cmd.Flags().StringVar(&f.passwordFile, "password-file", "", "file with the password of --username")
 	cmd.Flags().StringVar(&f.password, "password", "", "password of --username, which others can see in the list of processes")
-	cmd.Flags().StringVar(&f.mechanism, "sasl-mechanism", "", "SCRAM-SHA-512, SCRAM-SHA-256 or PLAIN (default the first that logs in; PLAIN only with TLS)")
+	cmd.Flags().StringVar(&f.mechanism, "sasl-mechanism", "", "SCRAM-SHA-512, SCRAM-SHA-256 or PLAIN (default: each is tried in this order, but PLAIN only with TLS)")
 	cmd.Flags().StringVar(&f.protocol, "security-protocol", "", "PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL (with --username, the default is TLS if the listener has it)")
-	cmd.Flags().StringVar(&f.caFile, "tls-ca", "", "PEM file with the certificates to trust; implies TLS (default the system's)")
+	cmd.Flags().StringVar(&f.caFile, "tls-ca", "", "PEM file with the certificates to trust; implies TLS (default: the system's certificates)")
 	_ = cmd.Flags().MarkHidden("password") // the flag exists
 }
 

@@ -38,8 +38,8 @@ change. Objects with one cause share a line. --fields and --json print every val
 
 Give the states with --from and --to, or as arguments. Such an argument is a directory or
 file, optionally followed by @OFFSET, @TIME or @DURATION. One that starts with @ is read
-from the running cluster, and TO then defaults to @now. States from different places have
-no causes.` + namesHelp + sourceHelp + backupHelp,
+from the running cluster, and TO then defaults to @now. No causes are shown if the two
+states come from different places.` + namesHelp + sourceHelp + backupHelp,
 		Example: `  klamm metadata diff --from 10m
   klamm metadata diff -b localhost:9092 @1200 @1300 topics/orders
   klamm metadata diff --fields /var/lib/klamm@1200 /var/lib/klamm

@@ -14,9 +14,8 @@ func newDigestCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "digest [DIR|FILE]",
 		Short: "Print a hash of the cluster's state",
-		Long: `Print a hash of the cluster's metadata, now or at an earlier offset or time: it is
-the same on every node at the same offset, whether it replayed the log or began
-with a snapshot.
+		Long: `Print a hash of the cluster's metadata, now or at an earlier offset or time. Use it to
+compare nodes: at the same offset, every node has the same hash.
 
 The hash covers passwords and SCRAM keys, which brokers never send. To ask a broker of a
 cluster that has such secrets, pass --without-secrets. The command then prints a different

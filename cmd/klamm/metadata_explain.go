@@ -23,7 +23,7 @@ func newExplainCommand() *cobra.Command {
 		Short: "Explain the state of a topic, a partition or another object",
 		Long: `Show a partition's leader and ISR, when and why they last changed, and which
 brokers must be started if the partition is offline. For a topic with more than four
-partitions, explain one of each state, and list the others. For a broker or another
+partitions, explain one partition in each state, and list the others. For a broker or another
 object, show its state and its latest changes.` + namesHelp + sourceHelp,
 		Example: `  klamm metadata explain -b localhost:9092 orders
   klamm metadata explain brokers/3

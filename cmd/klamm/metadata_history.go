@@ -38,12 +38,12 @@ func newHistoryCommand() *cobra.Command {
 		Use:   "history [DIR|FILE] [NAME]",
 		Short: "Print what has changed, and why",
 		Long: `Print a line for each change of the cluster or of one object, with its time, offset and
-cause. Changes with one cause share a line. A long history leaves out the changes of
-only the ISRs, and without --from it is cut to the newest lines; --last 0 prints all.
+cause. Changes with one cause share a line. A long history leaves out the lines in which
+only ISRs changed. Without --from, it shows only the newest lines. --last 0 prints all.
 --fields and --json print every record instead, with all that it has changed.
 
-Only klamm's controllers record causes. That of an administrative change names the
-client's principal and address.` + namesHelp + sourceHelp,
+Only klamm's controllers record causes. For an administrative change, the cause names
+the client's principal and address.` + namesHelp + sourceHelp,
 		Example: `  klamm metadata history orders-3 --from yesterday
   klamm metadata history --follow
   klamm metadata history -b localhost:9092 brokers/3 --from 2h --to 1h

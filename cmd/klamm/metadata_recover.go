@@ -27,9 +27,10 @@ changing it. Recover only once: two recovered directories are two clusters. With
 storage, the new controller raises all leader epochs by 1,000 when it starts, and
 skips producer IDs.
 
-With --skip-epochs, the command does only that, and keeps the quorum. Use it on the
-directories of all voters after restoring snapshots of a cluster that has a bucket, or
-when health reports remote_second_writer. Stop every other copy of the cluster first.`,
+With --skip-epochs, the quorum stays as it is. The next controller only raises the leader
+epochs and skips producer IDs. Use it on the directories of all voters after restoring
+snapshots of a cluster that has a bucket, or when health reports remote_second_writer.
+Stop every other copy of the cluster first.`,
 		Example: `  klamm metadata recover /mnt/node1 /mnt/node4
   klamm metadata recover --yes /mnt/node1 /mnt/node4
   klamm metadata recover --skip-epochs --yes /mnt/node1`,

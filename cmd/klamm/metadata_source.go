@@ -24,13 +24,14 @@ import (
 const sourceHelp = `
 
 With a directory or file, the command reads the files of a klamm or Kafka node, which
-may be running. Otherwise it asks a klamm broker (-b), which needs
+may be running. Otherwise it asks a klamm broker (-b). For that, you need
 ` + metadatapage.Permissions + `.
 For Kafka, use --bootstrap-controller.`
 
 // backupHelp follows sourceHelp for the commands that also read a backup.
 const backupHelp = `
-With --config, it reads the newest recovery point of the backup, or the last one up to a time.`
+With --config, it reads the backup instead. It takes the newest recovery point, or the last one
+up to the time that you give.`
 
 // metadataFlags are the flags of a command that reads files or a cluster's metadata log.
 type metadataFlags struct {

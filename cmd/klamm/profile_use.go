@@ -64,8 +64,9 @@ func newProfileUseCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "use PROFILE",
 		Short: "Make a profile the default",
-		Long: `Make a profile the default of all commands, in every shell. It does not apply to a command
-whose flags or variables name a cluster or a file, so its password never goes to another address.`,
+		Long: `Make a profile the default of all commands, in every shell. A command ignores the default if its
+flags or variables name a cluster or a file of client properties. The profile's password therefore
+never goes to another address.`,
 		Example: `  klamm profile use prod
   klamm profile use --none`,
 		ValidArgsFunction: first(completeProfiles),

@@ -17,7 +17,7 @@ func newQuorumAddCommand() *cobra.Command {
 	return changeCommand("add", "Promote an observer to voter",
 		`Promote an observer to voter, and wait until it has caught up. The controller must
 have been formatted with --no-initial-controllers and be running; klamm quorum status
-then lists it as an observer.`,
+then lists it as an observer. With klamm.quorum.controllers, a new controller adds itself.`,
 		(*admin.Client).AddVoter, nil)
 }
 
@@ -34,7 +34,7 @@ does not check that majority.`,
 
 func newQuorumReplaceCommand() *cobra.Command {
 	return changeCommand("replace", "Replace a voter's lost directory with a new one",
-		`Replace the directory of a voter that lost its disk, and with it its votes and records.
+		`Make a controller a voter again after it has lost its disk.
 First format the new disk with --no-initial-controllers and start the node. This command
 removes the old directory from the voters and adds the new one once it has caught up.
 A majority of the voters must be running.`,

@@ -19,8 +19,9 @@ written with --save, or the JSON of kafka-reassign-partitions, with its log_dirs
 for standard input. Partitions that are in place already are left alone, so a file can be
 applied twice. --revert moves the replicas of a saved plan back.
 
-The command refuses a stale plan: one of whose partitions has been deleted, created again or
-moved elsewhere since, or that would leave replicas on a broker that it decommissions.
+The command refuses a stale plan. A plan is stale if one of its partitions has since been deleted,
+created again or moved elsewhere. A plan to decommission a broker is also stale if it would leave
+replicas on that broker.
 
 ` + aboutPlans,
 		Example: `  klamm cluster rebalance --save plan.json
@@ -49,7 +50,7 @@ moved elsewhere since, or that would leave replicas on a broker that it decommis
 		},
 	}
 	flags.registerPlan(cmd)
-	cmd.Flags().BoolVar(&revert, "revert", false, "move the replicas back to where the plan has found them")
+	cmd.Flags().BoolVar(&revert, "revert", false, "move the replicas back to where they were when the plan was made")
 	cmd.Flags().BoolVar(&allowStale, "allow-stale", false, "move the partitions that exist, although the cluster has changed")
 	return cmd
 }

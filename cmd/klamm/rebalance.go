@@ -53,8 +53,8 @@ func newDecommissionCommand() *cobra.Command {
 cordoned, so that new topics avoid it. Once it is empty, stop it and run the command again to
 unregister it. A broker that is down is emptied and unregistered in one run.
 
-A node that is also a controller keeps its vote while it runs. In a dynamic quorum, the run that
-unregisters the broker also removes its vote and its registration as a controller. Remove it
+A node that is also a controller keeps its vote while it runs. In a dynamic quorum, the command
+removes its vote and its registration as a controller when it unregisters the broker. Remove it
 from controller.quorum.bootstrap.servers or klamm.quorum.controllers afterwards.
 
 ` + aboutPlans,
@@ -87,7 +87,7 @@ func (f *planFlags) registerPlan(cmd *cobra.Command) {
 	f.register(cmd)
 	f.registerDryRun(cmd)
 	f.throttle = 50_000_000
-	cmd.Flags().Var(&f.throttle, "throttle", "bytes per second that each broker sends or receives for the moves; 0 neither sets nor removes a throttle")
+	cmd.Flags().Var(&f.throttle, "throttle", "bytes per second that each broker sends or receives for the moves; 0 leaves the throttles as they are")
 	cmd.Flags().StringVar(&f.planFile, "save", "", "file to create with the plan, which is then not carried out")
 	cmd.Flags().StringVar(&f.undoFile, "save-undo", "", "file to create with the plan that moves the replicas back")
 }

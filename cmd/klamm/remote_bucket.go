@@ -67,10 +67,14 @@ func newRemoteVerifyCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "verify [TOPIC...]",
 		Short: "Verify that the bucket has the records of tiered topics and of the backup",
-		Long: `Check that each object in a partition's manifest exists with its size, and that the manifest
-reaches the leader's local records. Check the objects of all recovery points, name the newest
-point that is whole, and list the points that are missing. Only --crc finds damage within an
-object. With --repair, the brokers then upload the records of damaged backup objects again.
+		Long: `For a tiered partition, check that each of its objects exists and has the right size, and that no
+offsets are missing between the bucket and the leader's disk.
+
+For the backup, check the objects of all recovery points. The command names the newest point that
+has all of its objects, and lists the points that are missing.
+
+Only --crc finds damage within an object. With --repair, the brokers then upload the records of
+damaged backup objects again.
 
 The command reads the bucket itself, and asks the brokers for the offsets, which needs Describe
 on the cluster and on the topics. It exits with 0 if it has checked every partition and found
@@ -162,10 +166,14 @@ func newRemoteReleaseCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "release TOPIC-ID | --point TIME",
 		Short: "Give up the objects of an unknown topic, or a held recovery point",
-		Long: `Mark a topic ID as deleted in the bucket, so that a broker removes its objects after
-klamm.remote.delete.delay.ms. Brokers keep the objects of a topic that is missing from the
-metadata without having been deleted, because they may be the last copy of its records.
-For the same reason they hold recovery points; --point ends such a hold.
+		Long: `Let the brokers delete objects that they keep because these may be the last copy of some records.
+
+If a topic is missing from the metadata although nobody deleted it, its objects stay in the bucket.
+Pass the topic's ID to mark it as deleted. A broker then removes its objects after
+klamm.remote.delete.delay.ms.
+
+A recovery point that klamm remote status lists as held does not expire. Pass its time to --point
+to let it expire.
 
 The command writes to the bucket itself, and refuses a topic that exists.`,
 		Example: `  klamm remote release q1Sh9yTnRaO3vXk0bWm2Zw -c server.properties

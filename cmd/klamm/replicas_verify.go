@@ -26,9 +26,9 @@ func newReplicasVerifyCommand() *cobra.Command {
 		Short: "Verify that the replicas of topics are identical",
 		Long: `Fetch each partition from its leader and all followers, and compare checksums of
 the committed offsets that all replicas still have. If they differ, print the first
-offset that differs. Brokers compact at different times, so for a compacted topic
-compare the records that they share and the last committed value of each key.
-For a compacted topic, the command needs about 80 bytes of memory per key and replica.
+offset that differs. Brokers compact at different times. For a compacted topic, the
+command therefore compares the records that all replicas have, and the last committed
+value of each key. That takes about 80 bytes of memory per key and replica.
 For a tiered topic, it begins at the local records; klamm remote verify checks the others.
 
 The command fetches as a consumer, so it works with klamm and Kafka brokers. The
@@ -76,7 +76,7 @@ exit code is 0 if all replicas responded and are equal.`,
 		},
 	}
 	flags.registerWaiting(cmd)
-	cmd.Flags().Int32SliceVarP(&partitions, "partitions", "p", nil, "partitions to verify, separated by commas (default all)")
+	cmd.Flags().Int32SliceVarP(&partitions, "partitions", "p", nil, "partitions to verify, separated by commas; an empty list means all")
 	cmd.Flags().BoolVar(&ranges, "ranges", false, "print every range with its checksum")
 	return cmd
 }

@@ -29,9 +29,10 @@ func newRestoreCommand() *cobra.Command {
 		Long: `Restore topics at their offsets, with their configs and the groups' positions, into a running
 cluster. Without --topic, also add the ACLs, quotas, SCRAM users and group configs that it lacks.
 
-The command takes the newest atomic recovery point whose objects all exist, prints its plan, and
-returns when all partitions serve. It never overwrites a topic, and only reads the backup. After
-an interruption, run it again. --config is the file of one of this cluster's brokers.
+The command takes the newest recovery point whose objects all exist and that is atomic, which means
+that it has no partial transaction. It prints its plan, and returns when all partitions are online.
+It never overwrites a topic, and only reads the backup. After an interruption, run it again.
+--config names the server.properties of one of this cluster's brokers.
 
 If the backup has lost objects, --skip-topic leaves their topics out, and --accept-missing restores
 all that is intact.`,
@@ -63,7 +64,7 @@ all that is intact.`,
 	f.registerDryRun(cmd)
 	f.backup.register(cmd)
 	set, o := cmd.Flags(), &f.options
-	set.StringVar(&f.at, "at", "", "TIME (2006-01-02T15:04:05Z) or DURATION ago (5m, 7d): take no later point")
+	set.StringVar(&f.at, "at", "", "TIME (2006-01-02T15:04:05Z) or DURATION ago (5m, 7d): use the newest recovery point up to that time")
 	set.BoolVar(&o.AllowNonAtomic, "allow-non-atomic", false, "also take a point that may hold parts of transactions")
 	set.StringArrayVar(&o.Topics, "topic", nil, "restore only this topic, from the newest point that has all of them (repeatable)")
 	set.StringVar(&o.As, "as", "", "new name for a single --topic")

@@ -108,7 +108,7 @@ Durations in JSON log lines are milliseconds.`,
 		},
 	}
 	cmd.Flags().BoolVar(&flags.dev, "dev", false, "run a development node without a configuration file")
-	cmd.Flags().StringVar(&flags.data, "data", "", "with --dev: the data directory (default "+defaultDataDir()+")")
+	cmd.Flags().StringVar(&flags.data, "data", "", "with --dev: the data directory (default $XDG_DATA_HOME/klamm, or ~/.local/share/klamm)")
 	cmd.Flags().StringVar(&flags.listen, "listen", "localhost:9092", "with --dev: HOST:PORT for clients; port 0 takes a free one")
 	cmd.Flags().StringVar(&flags.remoteDir, "remote-dir", "", "with --dev: enable tiered storage in this directory, which is created if it is missing")
 	cmd.Flags().StringVar(&flags.console, "console", "", "with --dev: also serve the web console, with changes allowed, on this loopback HOST:PORT")

@@ -69,7 +69,7 @@ certificate, and not with another token.`,
 		},
 	}
 	flags.register(cmd)
-	cmd.Flags().StringVar(&token.Owner, "owner", "", "user that the token logs in as (default the user that runs the command)")
+	cmd.Flags().StringVar(&token.Owner, "owner", "", "user that the token logs in as (default: the user that runs the command)")
 	cmd.Flags().StringArrayVar(&token.Renewers, "renewer", nil, "further user that may renew and expire the token (repeatable)")
 	durationFlag(cmd, &token.MaxLifetime, "max-lifetime", 0, "how long the token can be renewed (the default and the maximum is delegation.token.max.lifetime.ms)")
 	return cmd

@@ -119,7 +119,8 @@ func newTopicListCommand() *cobra.Command {
 pattern, * stands for any text and ? for one character.
 
 --sizes needs Describe on the cluster. SIZE counts the largest replica of each partition, and
-ON DISK counts all replicas. Both are local. REMOTE is the size of a tiered topic in the bucket.`,
+ON DISK counts all replicas. Both count only the brokers' disks.
+REMOTE is the size of a tiered topic in the bucket.`,
 		Example: `  klamm topic list
   klamm topic list 'shop.*' --sizes
   klamm topic list --internal --json`,

@@ -65,8 +65,8 @@ A record is printed if it passes every --filter:
 %d{strftime[%F %T]} change the notation. TEXT and the format take \t, \n and \xNN.
 
 --decode prints Avro, Protobuf and JSON Schema as JSON, and likewise the internal topics.
-Filters then apply to the decoded JSON. What does not fit its schema, or would take too much
-memory, is printed as it is, with a warning.`,
+Filters then apply to the decoded JSON. A record that does not fit its schema, or would take too
+much memory to decode, is printed as it is, with a warning.`,
 		Example: `  klamm topic consume orders --exit-at-end
   klamm topic consume orders/0,3 refunds --from 2h --until 1h --filter key=4711 --json
   klamm topic consume orders --schema-registry http://localhost:8081 --format '%p/%o %k %v\n'
@@ -93,7 +93,7 @@ memory, is printed as it is, with a warning.`,
 	f.clusterFlags.register(cmd)
 	cmd.Flags().StringVarP(&f.from, "from", "f", "start", "position of the first record")
 	cmd.Flags().StringVarP(&f.until, "until", "u", "", "exit before this position, or at the present end if that comes first")
-	cmd.Flags().Int32SliceVarP(&f.partitions, "partitions", "p", nil, "partitions to read, separated by commas (default all)")
+	cmd.Flags().Int32SliceVarP(&f.partitions, "partitions", "p", nil, "partitions to read, separated by commas; an empty list means all")
 	cmd.Flags().IntVarP(&f.selection.Limit, "num", "n", 0, "exit after printing this many records")
 	cmd.Flags().BoolVarP(&f.exitAtEnd, "exit-at-end", "e", false, "read the partitions in turn, up to their present ends, and exit")
 	cmd.Flags().StringVarP(&f.group, "group", "g", "", "consume as a member of this group")
@@ -104,7 +104,7 @@ memory, is printed as it is, with a warning.`,
 	cmd.Flags().StringVar(&f.layout, "format", "", `text to print for each record, such as '%k %v\n'`)
 	cmd.Flags().BoolVarP(&f.decode, "decode", "d", false, "decode keys and values; "+decode.URLKey+" in the profile names the registry")
 	cmd.Flags().StringVar(&f.registry, "schema-registry", "", "URL of a schema registry; implies --decode")
-	cmd.Flags().StringVar(&f.maxSize, "max-record-size", "32MiB", "size from which only the beginning of a compressed record is printed")
+	cmd.Flags().StringVar(&f.maxSize, "max-record-size", "32MiB", "print only the beginning of a compressed record that is larger than this")
 	_ = cmd.RegisterFlagCompletionFunc("group", f.completeGroups) // the flag exists
 	return cmd
 }

@@ -41,14 +41,16 @@ choose the partition as with Kafka's producer. The topic must exist.
 
 With --input json, the input has objects as klamm topic consume --json or kcat -J prints them: on
 a line each, formatted, or in an array. The record keeps its key, value, headers, timestamp and
-partition. Only "value" is required; it may be a string or other JSON. Consume with
---read-committed, or the copy has the records of aborted transactions as ordinary ones.
+partition. Only "value" is required; it may be a string or other JSON. To copy a topic, consume it
+with --read-committed. Otherwise the records of aborted transactions become ordinary records.
 
---encode turns JSON, as klamm topic consume --decode prints it, into Avro or Protobuf, or frames it
-for JSON Schema without validating it. Values take the latest schema of the subject TOPIC-value,
-and keys that of TOPIC-key if it exists. With --input json, "decodedKey" and "decodedValue" are
-encoded if they are there, with the record's own Protobuf message type. Without --encode, editing
-them does not change the record.
+--encode turns JSON, as klamm topic consume --decode prints it, into Avro or Protobuf. For JSON
+Schema it adds the schema's ID, and does not validate the JSON. Values use the latest schema of the
+subject TOPIC-value. Keys use that of TOPIC-key, if it exists.
+
+With both --input json and --encode, the fields "decodedKey" and "decodedValue" are encoded where
+the input has them. A Protobuf record keeps its message type. Without --encode, the command ignores
+these two fields.
 
 Lines end in LF, CRLF or CR. The command skips a byte order mark, and refuses UTF-16. It skips
 blank lines with --key-separator or --encode; otherwise they are empty values. It stops at

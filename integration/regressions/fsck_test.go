@@ -37,7 +37,7 @@ func TestLostTopicIDIsRestored(t *testing.T) {
 	wantFsck(t, 0, "notes: 0", n.Data())
 	path := n.Data(topic+"-0", "partition.metadata")
 	check.NoError(t, os.Remove(path))
-	wantFsck(t, 3, "A start leaves this replica offline.", n.Data())
+	wantFsck(t, 3, "At its next start, the node leaves this replica offline.", n.Data())
 	other := createTopic(mustStart(t, n))
 	mustProduce(dial(t, n.Address), other, "a")
 	eventually(t, "the log names the steps", func() bool { return strings.Contains(n.Log(), "klamm fsck --repair") })

@@ -190,7 +190,7 @@ func (c *checker) checkSegment(i int) (bool, error) {
 	for _, fault := range report.Indexes {
 		f := Finding{
 			Severity: Repairable, Path: fault.Path, Problem: describe(fault.Err),
-			AtStart: "does not rely on it, and rebuilds it at once, on first use or in the scrub",
+			AtStart: "does not trust this index. It rebuilds the index by itself, and loses no records",
 			rebuild: func() ([]byte, error) { return c.rebuildIndex(i, fault) },
 		}
 		if errors.Is(fault.Err, segment.ErrSparse) || !c.Clean && noIndex != nil {
