@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/klamm/klamm/config/properties"
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/base/textfile"
 )
 
@@ -88,17 +89,10 @@ func isOfLibrdkafka(props []properties.Property) bool {
 }
 
 // librdkafkaKeys are those of its keys that Java lacks, and that klamm's commands honour or refuse.
-var librdkafkaKeys = words(`metadata.broker.list sasl.mechanisms sasl.username sasl.password enable.ssl.certificate.verification
-	ssl.ca.location ssl.ca.pem ssl.certificate.location ssl.certificate.pem ssl.key.location ssl.key.pem
-	ssl.crl.location ssl.engine.location ssl.engine.id ssl.providers ssl.curves.list ssl.sigalgs.list
-	sasl.kerberos.principal sasl.kerberos.keytab sasl.oauthbearer.method sasl.oauthbearer.client.id sasl.oauthbearer.client.secret
-	sasl.oauthbearer.extensions sasl.oauthbearer.config enable.sasl.oauthbearer.unsecure.jwt`)
+var librdkafkaKeys = words(grammar.LibrdkafkaKeys + " " + grammar.OpenSSLKeys)
 
-// clientKeys are the client properties that brokers do not have. Those of the schema registry have
-// the names of Confluent's serializers.
-var clientKeys = words(`bootstrap.servers bootstrap.controllers client.id security.protocol sasl.mechanism sasl.oauthbearer.header.urlencode
-	schema.registry.url basic.auth.credentials.source basic.auth.user.info bearer.auth.token
-	bearer.auth.credentials.source schema.registry.basic.auth.credentials.source schema.registry.basic.auth.user.info`)
+// clientKeys are the client properties that brokers do not have.
+var clientKeys = words(grammar.ClientKeys + " " + grammar.RegistryKeys)
 
 // RegistryPrefix precedes the ssl.* keys for a schema registry.
 const RegistryPrefix = "schema.registry."

@@ -118,10 +118,11 @@ func newProfileSetCommand() *cobra.Command {
 		Short: "Create a profile, or change it",
 		Long: `Create a profile, or change some of its keys. A profile is a file of Kafka's client
 properties that only you can read. It needs bootstrap.servers. The keys are those of Java or
-of librdkafka, and the command checks their values without connecting.
+of librdkafka; docs/reference/commands.md#client-properties lists them. The command checks their
+values without connecting.
 
-With --username, the command asks for the password, or takes --password-file. A profile without
-one takes $` + passwordVariable + `, or asks each time.
+With --username, the command asks for the password, or takes --password-file. If the profile has
+no password, each command takes $` + passwordVariable + `, or asks each time.
 
 Any command then takes --profile, or $` + profileVariable + `. klamm profile use sets a default.`,
 		Example: `  klamm profile set dev bootstrap.servers=localhost:9092
@@ -181,7 +182,7 @@ func setProfile(cmd *cobra.Command, name, from string, changes map[string]*strin
 			delete(added, key)
 			delete(values, key)
 		} else if added[key] = *value; !config.IsClientKey(key) {
-			return usagef("%s is not a client property that klamm uses; see docs/reference/cli.md", key)
+			return usagef("%s is not a client property that klamm uses; see docs/reference/commands.md#client-properties", key)
 		}
 	}
 	saved := maps.Clone(values)

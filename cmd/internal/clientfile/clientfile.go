@@ -19,6 +19,7 @@ import (
 	"strings"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/base/urlsecret"
 	"github.com/klamm/klamm/internal/security/sasl"
 	"github.com/klamm/klamm/internal/security/sasl/jaas"
@@ -241,7 +242,7 @@ func (p Properties) TranslateRegistry() error {
 }
 
 func (p Properties) translateTLS(prefix string) error {
-	for _, key := range []string{"ssl.crl.location", "ssl.engine.location", "ssl.engine.id", "ssl.providers", "ssl.curves.list", "ssl.sigalgs.list"} {
+	for key := range strings.FieldsSeq(grammar.OpenSSLKeys) {
 		if p[prefix+key] != "" {
 			return fmt.Errorf("%s needs OpenSSL, which klamm does not use; remove the key to connect without it", prefix+key)
 		}
