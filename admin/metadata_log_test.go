@@ -1,0 +1,37 @@
+package admin
+
+import (
+	"context"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/internal/wire/problem"
+	"github.com/klamm/klamm/metadata/inspect"
+)
+
+// reportingBroker responds to every request with its problems.
+type reportingBroker []Problem
+
+func (b reportingBroker) Request(context.Context, kmsg.Request) (kmsg.Response, error) {
+	resp := kmsg.NewPtrDescribeClusterResponse()
+	(&problem.Report{Problems: b}).Attach(&resp.UnknownTags)
+	return resp, nil
+}
+
+func TestTheConnectionThatReadsTheLogTellsWhetherItIsStale(t *testing.T) {
+	stale := reportingBroker{{Kind: problem.MetadataStale}}
+	for name, c := range map[string]struct {
+		src  inspect.Source
+		want bool
+	}{
+		"a broker without a controller": {&remoteLog{ctx: t.Context(), node: &brokerPages{stale}}, true},
+		"a broker with one":             {&remoteLog{ctx: t.Context(), node: &brokerPages{reportingBroker{}}}, false},
+		"the active controller":         {&remoteLog{ctx: t.Context(), node: &controllerPages{conn: stale}}, false},
+		"files":                         {inspect.Files(t.TempDir()), false},
+	} {
+		if got, err := LogIsStale(c.src); got != c.want || err != nil {
+			t.Errorf("%s: got %v and the error %v, want %v", name, got, err, c.want)
+		}
+	}
+}
