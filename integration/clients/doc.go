@@ -27,6 +27,10 @@
 //     that klamm accepts and a consumer cannot read would block its partition. The verdicts are
 //     recorded in testdata/codecs. With KLAMM_SOAK=1 the Java client gives them again, and -rewrite
 //     records them.
+//   - connect_page: the programs of docs/develop/connect.md, plain and with SCRAM over TLS and ACLs,
+//     and the page's table of versions. Where Confluent's addon for Node.js cannot be downloaded, the
+//     first run compiles it, which takes minutes.
+//   - embedding_page: the test of docs/develop/embedding.md, in a module of its own.
 //
 // Start reading at client_test.go, then life_test.go.
 package clients

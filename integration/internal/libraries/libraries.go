@@ -32,6 +32,13 @@ func Python(t *testing.T, dir string) []string {
 // environment variable and the interpreter.
 func Node(t *testing.T, dir string) []string {
 	t.Helper()
+	return []string{"NODE_PATH=" + NodeModules(t, dir), "node"}
+}
+
+// NodeModules installs the package-lock.json of a directory, and returns the path of node_modules.
+// Only the packages in native may run their installation scripts, which download or compile an addon.
+func NodeModules(t *testing.T, dir string, native ...string) string {
+	t.Helper()
 	pins := []string{"package.json", "package-lock.json"}
 	at := Cached(t, "javascript", dir, pins, func(to string) {
 		check.NoError(t, os.MkdirAll(to, 0o755))
@@ -39,8 +46,12 @@ func Node(t *testing.T, dir string) []string {
 			check.WriteFile(t, filepath.Join(to, name), check.ReadFile(t, filepath.Join(dir, name)))
 		}
 		run(t, to, "apt-get install nodejs npm; npm must reach a registry", "npm", "ci", "--no-audit", "--no-fund", "--ignore-scripts", "--loglevel", "error")
+		for _, name := range native {
+			// If Confluent's addon cannot be downloaded, the variable has it compiled with the system's OpenSSL.
+			run(t, to, "apt-get install g++ make libssl-dev zlib1g-dev", "env", "CKJS_LINKING=dynamic", "npm", "rebuild", name)
+		}
 	})
-	return []string{"NODE_PATH=" + filepath.Join(at, "node_modules"), "node"}
+	return filepath.Join(at, "node_modules")
 }
 
 // ClassPath returns a class path with the dependencies that a Maven POM pins, and with the classes
