@@ -7,4 +7,6 @@
 //   - vendors_test.go starts files with the variables and mounts that the examples of Apache Kafka,
 //     Confluent and Bitnami have.
 //   - testcontainers_test.go runs a program with the real Kafka module of each language.
+//   - laptop_page_test.go runs the recipes of docs/develop/laptop-and-ci.md. Those without a container
+//     use the engine's host too, where the page's ports are free.
 package containers

@@ -15,19 +15,19 @@ import org.testcontainers.utility.DockerImageName;
 /** Starts IMAGE several times with the two classes of Testcontainers' Kafka module in turn, and prints one line for each. */
 public class Start {
     public static void main(String[] args) throws Exception {
-        DockerImageName image = DockerImageName.parse(args[0]);
+        String image = args[0];
         startEmpty(image); // the library's first container also connects to the engine
         for (int i = 0; i < Integer.parseInt(args[1]); i++) {
             long emptyMs = startEmpty(image);
             long began = System.nanoTime();
             if (i % 2 == 0) {
-                try (var kafka = new KafkaContainer(image.asCompatibleSubstituteFor("apache/kafka"))) {
+                try (var kafka = new KafkaContainer(DockerImageName.parse(image).asCompatibleSubstituteFor("apache/kafka"))) {
                     kafka.start();
                     use(kafka.getBootstrapServers(), began, emptyMs);
                     Wait.forListeningPort().waitUntilReady(kafka); // this executes grep in the container
                 }
             } else {
-                try (var kafka = new ConfluentKafkaContainer(image.asCompatibleSubstituteFor("confluentinc/cp-kafka"))) {
+                try (var kafka = new ConfluentKafkaContainer(DockerImageName.parse(image).asCompatibleSubstituteFor("confluentinc/cp-kafka"))) {
                     kafka.start();
                     use(kafka.getBootstrapServers(), began, emptyMs);
                 }
@@ -39,7 +39,7 @@ public class Start {
         return (System.nanoTime() - began) / 1_000_000;
     }
 
-    static long startEmpty(DockerImageName image) {
+    static long startEmpty(String image) {
         long began = System.nanoTime();
         try (var empty = new GenericContainer<>(image)) {
             empty.withCommand("sh", "-c", "echo ready; sleep 300").waitingFor(Wait.forLogMessage("ready.*", 1)).start();
