@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"time"
 
@@ -161,6 +162,25 @@ func listenConsole(ctx context.Context, flag, address string, allowRemote bool) 
 	return l, nil
 }
 
+// checkConsolePort refuses an address that the development node uses itself.
+func checkConsolePort(listen string, node *config.Config) error {
+	wanted, err := net.ResolveTCPAddr("tcp", listen)
+	if err != nil {
+		return nil // listenConsole explains it
+	}
+	takes := func(l config.Listener) bool {
+		own, err := net.ResolveTCPAddr("tcp", l.Address())
+		return err == nil && own.Port == wanted.Port && (own.IP == nil || own.IP.IsUnspecified() || own.IP.Equal(wanted.IP))
+	}
+	switch {
+	case slices.ContainsFunc(node.Listeners.Broker, takes):
+		return fmt.Errorf("--console %s: the node serves clients on that port; give --console another one, or port 0 for any", listen)
+	case slices.ContainsFunc(node.Listeners.Controller, takes):
+		return fmt.Errorf("--console %s: the node's own controller uses that port, the one after that of --listen; give --console another one, or port 0 for any", listen)
+	}
+	return nil
+}
+
 // startDevConsole serves the console of a development node until stop is called. The node
 // need not be running yet.
 func startDevConsole(ctx context.Context, listen, registry string, node *config.Config) (url string, stop func() error, _ error) {
@@ -168,6 +188,9 @@ func startDevConsole(ctx context.Context, listen, registry string, node *config.
 	decoder, err := decode.New(map[string]string{decode.URLKey: registry})
 	if err != nil {
 		return "", nil, usagef("--schema-registry: %w", err)
+	}
+	if err := checkConsolePort(listen, node); err != nil {
+		return "", nil, err
 	}
 	ln, err := listenConsole(ctx, "--console", listen, false)
 	if err != nil {
