@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/klamm/klamm/internal/wire/logreport"
+	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -40,6 +42,8 @@ type ReplicaLog struct {
 
 	log    logreport.Claim
 	epochs []logreport.EpochStart
+	// noResponse is set if the broker is running, and a request to it has failed.
+	noResponse error
 }
 
 // PlanRecovery compares the replicas of a partition that has no leader. It chooses the most
@@ -67,6 +71,7 @@ func (c *Client) PlanRecovery(ctx context.Context, tp protocol.TopicPartition, l
 // PlanRecoveries is PlanRecovery for all partitions of the topics that have no leader, sorted. The
 // topics map to their partitions, or to nil for all. Without topics it covers the whole cluster.
 // The client's timeout applies to each request, because there is one for each replica.
+// It fails if a running broker does not respond: one pause would otherwise give up all of its replicas.
 func (c *Client) PlanRecoveries(ctx context.Context, topics map[string][]int32) ([]Recovery, error) {
 	resp, err := call(ctx, c, func(ctx context.Context) (*kmsg.MetadataResponse, error) {
 		return c.metadata(ctx, slices.Collect(maps.Keys(topics))...)
@@ -90,10 +95,37 @@ func (c *Client) PlanRecoveries(ctx context.Context, topics map[string][]int32) 
 	if err := c.compareReplicas(ctx, plans); err != nil {
 		return nil, err
 	}
+	if err := cmp.Or(ctx.Err(), checkAllResponded(plans)); err != nil {
+		return nil, err
+	}
 	for i := range plans {
 		_ = plans[i].choose(-1) // it fails only for a named leader
 	}
-	return plans, ctx.Err()
+	return plans, nil
+}
+
+func checkAllResponded(plans []Recovery) error {
+	for _, plan := range plans {
+		for _, r := range plan.Replicas {
+			if r.noResponse != nil {
+				return fmt.Errorf("broker %d is running but does not respond, so its replicas cannot be compared: %w; "+
+					"repeat the command, or stop the broker to recover without it", r.Broker, r.noResponse)
+			}
+		}
+	}
+	return nil
+}
+
+// HiddenImpaired counts the offline or under-replicated partitions of the topics that the principal
+// may not describe, which PlanRecoveries does not see. Kafka's brokers do not report them.
+func (c *Client) HiddenImpaired(ctx context.Context) (int, error) {
+	return call(ctx, c, func(ctx context.Context) (int, error) {
+		report, _, err := askReport(ctx, c.respondingBroker(ctx), problem.Question{})
+		if report == nil {
+			return 0, err
+		}
+		return report.HiddenImpaired, err
+	})
 }
 
 // newRecovery returns a plan in which no replica is available yet.
@@ -136,8 +168,8 @@ func describeReplicasOf(ctx context.Context, broker int32, plans []Recovery, des
 			return *err
 		}
 		err := describe(ctx, tp, r)
-		// Another error code concerns only this replica.
-		if code, ok := errors.AsType[protocol.Error](err); err != nil && (!ok || code == protocol.ErrClusterAuthorizationFailed) {
+		// Any other error concerns only this replica.
+		if isNoResponse(err) || errors.Is(err, protocol.ErrClusterAuthorizationFailed) {
 			failure.Store(&err)
 		}
 		return err
@@ -154,11 +186,20 @@ func describeReplicasOf(ctx context.Context, broker int32, plans []Recovery, des
 					return err
 				}
 				r.State = "broker does not respond: " + err.Error()
+				if isNoResponse(err) {
+					r.noResponse = err
+				}
 				return nil
 			})
 		}
 	}
 	return queries.Wait()
+}
+
+// isNoResponse reports whether a request has failed without an error code from the broker.
+func isNoResponse(err error) bool {
+	_, hasCode := errors.AsType[protocol.Error](err)
+	return err != nil && !hasCode
 }
 
 // describeReplica fills r in.

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"testing"
 
@@ -75,6 +76,9 @@ func TestABrokerThatDoesNotRespondIsNotAskedAboutEachReplica(t *testing.T) {
 		})
 		if got := asked.Load(); got > c.mostAsked || c.mostAsked == 1000 && got != 1000 || (err != nil) != c.refused {
 			t.Errorf("after %v: %d queries, and the error %v", c.failure, got, err)
+		}
+		if err := checkAllResponded(plans); (err != nil) != errors.Is(c.failure, context.DeadlineExceeded) {
+			t.Errorf("after %v: the check for a broker without a response returned %v", c.failure, err)
 		}
 		last := plans[999].Replicas
 		if !c.refused && (last[0].State != "broker is not running" || last[1].State != "broker does not respond: "+c.failure.Error()) {

@@ -38,7 +38,8 @@ the partition has a leader. The JSON is an object.
 
 For topics, several partitions or --all, it shows a line for each offline partition, and skips
 those that have a leader. If a partition has no available replica, the command recovers the
-others and exits with code 1. The JSON is an array.
+others and exits with code 1. It elects nothing while a running broker does not respond. The JSON
+is an array.
 
 A Kafka cluster reports only the log end offsets, keeps no copy of lost records, and always
 elects the first replica that is running. If that is not the chosen one, the command says
@@ -101,6 +102,15 @@ func recoverPartition(ctx context.Context, cmd *cobra.Command, flags *clusterFla
 	}
 	if proceed, err := preview(cmd, flags, plan, printRecovery, fmt.Sprintf("Elect broker %d as the leader of %s?", plan.Leader, tp)); !proceed {
 		return err
+	}
+	if !flags.yes {
+		current, err := c.PlanRecovery(ctx, tp, leader)
+		if err != nil {
+			return fmt.Errorf("nothing was changed: %w", err)
+		}
+		if err := checkUnchanged([]admin.Recovery{plan}, []admin.Recovery{current}); err != nil {
+			return err
+		}
 	}
 	if err := c.Recover(ctx, plan); err != nil {
 		return err

@@ -13,33 +13,86 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/protocol"
 )
 
-// recoverPartitions recovers the offline partitions of the topics, or of all for none, with one question.
+// recoverPartitions recovers the offline partitions of the topics, or of the whole cluster if there
+// are no topics. It asks one question for all of them.
 func recoverPartitions(ctx context.Context, cmd *cobra.Command, flags *clusterFlags, c *admin.Client, topics map[string][]int32) error {
 	plans, err := c.PlanRecoveries(ctx, topics)
 	if err != nil {
 		return err
 	}
 	warnIfStale(ctx, cmd, c)
+	var hidden error
+	if len(topics) == 0 {
+		hidden = checkNoneHidden(ctx, c)
+	}
+	if len(plans) == 0 && hidden != nil && !flags.asJSON {
+		return hidden // instead of "no partition is offline"
+	}
 	stranded := slices.DeleteFunc(slices.Clone(plans), func(plan admin.Recovery) bool { return plan.Leader >= 0 })
 	possible := len(plans) - len(stranded)
-	if flags.dryRun || len(plans) == 0 {
-		return errors.Join(show(cmd, flags, plans, printRecoveries), strandedError(stranded))
+	leftOffline := errors.Join(strandedError(stranded), hidden)
+	// Without --dry-run, the JSON always has results, also if no election is possible.
+	if flags.dryRun || possible == 0 && !flags.asJSON {
+		return errors.Join(show(cmd, flags, plans, printRecoveries), leftOffline)
 	}
 	if possible > 0 {
 		question := fmt.Sprintf("Elect the leaders of %d partition(s)?", possible)
 		if proceed, err := preview(cmd, flags, plans, printRecoveries, question); !proceed {
 			return err
 		}
-	} else if !flags.asJSON {
-		return errors.Join(printRecoveries(cmd.OutOrStdout(), plans), strandedError(stranded))
+	}
+	if possible > 0 && !flags.yes {
+		current, err := c.PlanRecoveries(ctx, topics)
+		if err != nil {
+			return err
+		}
+		if err := checkUnchanged(plans, current); err != nil {
+			return err
+		}
 	}
 	results, err := c.RecoverAll(ctx, plans)
 	if err != nil {
 		return err
 	}
-	return errors.Join(show(cmd, flags, results, printRecoveryResults), failedRecoveries(results), strandedError(stranded))
+	return errors.Join(show(cmd, flags, results, printRecoveryResults), failedRecoveries(results), leftOffline)
+}
+
+// checkNoneHidden fails if partitions may be offline in topics that the principal may not describe.
+func checkNoneHidden(ctx context.Context, c *admin.Client) error {
+	count, err := c.HiddenImpaired(ctx)
+	if err != nil {
+		return fmt.Errorf("look for topics that this principal may not describe: %w", err)
+	}
+	if count > 0 {
+		return fmt.Errorf("%d partition(s) are offline or under-replicated in topics that this principal may not describe; repeat the command with Describe on all topics", count)
+	}
+	return nil
+}
+
+// checkUnchanged fails if the replicas of a partition have changed since its plan was approved. A broker
+// with more records may have returned while the question was open. Partitions that have got a leader
+// or have lost theirs meanwhile do not matter, because no election changes them.
+func checkUnchanged(approved, current []admin.Recovery) error {
+	partitionOf := func(plan admin.Recovery) protocol.TopicPartition {
+		return protocol.TopicPartition{Topic: plan.Topic, Partition: plan.Partition}
+	}
+	sameLog := func(a, b admin.ReplicaLog) bool {
+		return a.Broker == b.Broker && a.Available == b.Available && a.LogEndOffset == b.LogEndOffset && a.LostFrom == b.LostFrom
+	}
+	before := make(map[protocol.TopicPartition]admin.Recovery)
+	for _, plan := range approved {
+		before[partitionOf(plan)] = plan
+	}
+	for _, plan := range current {
+		old, planned := before[partitionOf(plan)]
+		if planned && old.Leader >= 0 && (old.Leader != plan.Leader || !slices.EqualFunc(old.Replicas, plan.Replicas, sameLog)) {
+			return fmt.Errorf("the replicas of %s have changed while the question was open, so no leader was elected; repeat the command", partitionOf(plan))
+		}
+	}
+	return nil
 }
 
 // strandedError is nil without plans.
@@ -95,7 +148,6 @@ func wouldLose(plan admin.Recovery) string {
 }
 
 // unreadReplicas says for each broker why its replicas are not available, with the first reason.
-// A broker that runs but does not respond is better awaited than given up.
 func unreadReplicas(plans []admin.Recovery) (texts []string) {
 	counts, reasons := make(map[int32]int), make(map[int32]string)
 	for _, plan := range plans {

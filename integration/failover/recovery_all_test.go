@@ -3,7 +3,9 @@
 package failover
 
 import (
+	"bufio"
 	"encoding/json"
+	"io"
 	"slices"
 	"strings"
 	"testing"
@@ -41,4 +43,52 @@ func TestRecoverElectsLeadersForAllOfflinePartitions(t *testing.T) {
 	}
 	c.expect(2, "partition recover t wide", true, "no partition is offline")
 	c.expect(2, "partition recover --all --yes", false, "alone 0 - - no replica is available")
+}
+
+func TestRecoverElectsNothingIfABetterReplicaReturnsDuringTheQuestion(t *testing.T) {
+	t.Parallel()
+	c := startWithTopic(t, harness.Klamm, 3)
+	c.endInTurn((*harness.Node).Stop, 3)
+	c.write(5)
+	c.endInTurn((*harness.Node).Stop, 2)
+	c.write(5)
+	c.endInTurn((*harness.Node).Kill, 1)
+	c.Node(3).Restart()
+
+	one, all := c.ask(3, "partition recover t/0"), c.ask(3, "partition recover --all")
+	c.Node(2).Restart()
+	c.Await("the replica on broker 2", func() bool {
+		out, _ := c.run(3, "partition", "recover", "t/0", "--leader", "2", "--dry-run")
+		return strings.Contains(out, "(leader)")
+	})
+	contains(t, "the recovery of one partition", one(), "have changed while the question was open")
+	contains(t, "the recovery of all partitions", all(), "have changed while the question was open")
+	c.expect(3, "partition recover --all --dry-run", true, "t 0 2 15")
+}
+
+// ask runs a command up to its question. approve answers yes, and returns the rest of standard error.
+func (c *cluster) ask(broker int32, command string) (approve func() string) {
+	c.T.Helper()
+	cmd := check.Command(c.T, harness.Binary(c.T), append(strings.Fields(command), "-b", c.Node(broker).Address)...)
+	stdin, err := cmd.StdinPipe()
+	check.NoError(c.T, err)
+	stderr, err := cmd.StderrPipe()
+	check.NoError(c.T, err)
+	check.NoError(c.T, cmd.Start())
+	printed := bufio.NewReader(stderr)
+	for text := ""; !strings.HasSuffix(text, "[y/N]"); {
+		if text, err = printed.ReadString(']'); err != nil {
+			c.T.Fatalf("klamm %s ended without a question: %s", command, text)
+		}
+	}
+	return func() string {
+		_, err := io.WriteString(stdin, "y\n")
+		check.NoError(c.T, err)
+		rest, err := io.ReadAll(printed)
+		check.NoError(c.T, err)
+		if cmd.Wait() == nil {
+			c.T.Errorf("klamm %s has succeeded", command)
+		}
+		return string(rest)
+	}
 }

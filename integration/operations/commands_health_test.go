@@ -190,3 +190,18 @@ func TestChecksSayWhatThePrincipalCannotSee(t *testing.T) {
 		t.Errorf("can-stop exited with %d:\n%s%s", r.code, r.stdout, r.stderr)
 	}
 }
+
+func TestRecoverAllSaysThatOfflinePartitionsAreHidden(t *testing.T) {
+	t.Parallel()
+	security := harness.NewSecurity(t, "SASL_PLAINTEXT", "PLAIN")
+	n := security.Start(harness.Authorizer...)
+	s := newShell(n.World(security.Options("admin")...))
+	admin, alice := s.as(security.CommandConfig("admin", harness.Password("admin"))), s.as(security.CommandConfig("alice", harness.Password("alice")))
+	admin.expect(0, "acl add User:alice alter cluster")
+	admin.expect(0, "topic create healthy")
+	alice.await(0, "partition recover --all", "no partition is offline")
+	check.WriteFile(t, n.Data("secret-0"), "")
+	admin.expect(0, "topic create secret")
+	admin.await(1, "partition recover --all --dry-run", "secret")
+	alice.await(1, "partition recover --all --yes", "1 partition(s) are offline or under-replicated in topics that this principal may not describe")
+}
