@@ -2,13 +2,17 @@ package admin
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/inspect"
+	"github.com/klamm/klamm/protocol"
 )
 
 // This file lets a client that was given controllers read and change configs. That repairs a
@@ -31,7 +35,7 @@ func (c *Client) runOnConfigs(ctx context.Context, do func(context.Context) erro
 }
 
 // ConfigsBypassBrokers reports whether the resource has broker configs, and the client was given
-// controllers. No broker then checks a change, and only the dynamic configs can be listed.
+// controllers. The client then checks a change instead of a broker, and only the dynamic configs can be listed.
 func (c *Client) ConfigsBypassBrokers(r ConfigResource) bool {
 	return c.kgo == nil && r.Type == kmsg.ConfigResourceTypeBroker
 }
@@ -44,14 +48,24 @@ func (c *Client) onlyInLog(r ConfigResource) bool { return c.ConfigsBypassBroker
 func (c *Client) configsInLog(ctx context.Context, broker ConfigResource) (described []describedConfig, _ error) {
 	err := c.ReadMetadataLog(ctx, func(src inspect.Source) error {
 		img, err := inspect.ReadImage(src, inspect.At{})
-		if err == nil {
-			described = describeStored(broker,
-				maps.Collect(img.Configs(metadata.Resource{Type: metadata.ResourceBroker, Name: broker.Name})),
-				maps.Collect(img.Configs(metadata.Resource{Type: metadata.ResourceBroker})))
+		if err != nil {
+			return err
 		}
-		return err
+		own := maps.Collect(img.Configs(metadata.Resource{Type: metadata.ResourceBroker, Name: broker.Name}))
+		if len(own) == 0 && !isRegistered(img, broker.Name) {
+			return fmt.Errorf("no node with ID %s is registered", broker.Name)
+		}
+		described = describeStored(broker, own, maps.Collect(img.Configs(metadata.Resource{Type: metadata.ResourceBroker})))
+		return nil
 	})
 	return described, err
+}
+
+func isRegistered(img *metadata.Image, name string) bool {
+	id, err := grammar.NodeID(name)
+	_, isBroker := img.Broker(protocol.NodeID(id))
+	_, isController := img.Controller(protocol.NodeID(id))
+	return err == nil && (isBroker || isController)
 }
 
 // describeStored describes a broker's own configs and those of all brokers as the broker would,
@@ -95,4 +109,22 @@ func (c *Client) checkNamesWithoutBroker(ctx context.Context, r ConfigResource, 
 		return nil
 	}
 	return changes.checkNames(r, append(known, stored...))
+}
+
+// checkValuesWithoutBroker refuses what a broker with default settings would refuse. A controller
+// stores any value, and one that is invalid makes the cluster refuse unrelated changes.
+// Deletions always pass, because they are the repair.
+func (changes ConfigChanges) checkValuesWithoutBroker(r ConfigResource) error {
+	values := make(map[string]string)
+	for name, value := range changes {
+		if value != nil {
+			values[name] = *value
+		}
+	}
+	// The broker's current values are unknown. With the new ones in their place, no step is too large.
+	current := config.Layers{Static: config.FromMap(values)}
+	if err := config.ValidateDynamic(values, r.Name != "", current); err != nil {
+		return fmt.Errorf("%s: %w (if the broker's other configs make this valid, use --bootstrap-server)", r, err)
+	}
+	return nil
 }

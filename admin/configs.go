@@ -193,6 +193,11 @@ func (c *Client) changeConfigs(ctx context.Context, r ConfigResource, changes Co
 		if err := c.checkConfigNames(ctx, r, changes); err != nil {
 			return err
 		}
+		if c.ConfigsBypassBrokers(r) {
+			if err := changes.checkValuesWithoutBroker(r); err != nil {
+				return err
+			}
+		}
 		return c.alterConfigs(ctx, map[ConfigResource]ConfigChanges{r: changes}, validateOnly)
 	}))
 }

@@ -24,8 +24,9 @@ const changeThroughController = `
 
 With --bootstrap-controller, the change goes straight to the active controller. Use that to repair
 a dynamic config that keeps a broker from starting, such as a wrong login or a key store that is
-gone. No broker checks such a change. A broker that cannot load the new value logs an error and
-keeps its old settings, and may refuse to start.
+gone. No broker checks such a change. The command refuses the values that a broker with default
+settings would refuse, but it cannot test a file or a login. A broker that cannot load the new
+value logs an error and keeps its old settings, and may refuse to start.
 
 A majority of the controllers must be running. If they are brokers too, start them for the repair
 with --override process.roles=controller, and with only their controller listener in listeners.`
@@ -89,9 +90,13 @@ on the cluster.`,
 			keys := args[1:]
 			return query(cmd, &flags, func(c *admin.Client, ctx context.Context) ([]admin.ConfigEntry, error) {
 				entries, err := c.Configs(ctx, resource)
+				missing := "%s has no config %q; --all lists its configs"
+				if c.ConfigsBypassBrokers(resource) {
+					missing = "%s has no dynamic config %q; only a running broker knows its other configs"
+				}
 				for _, key := range keys {
 					if err == nil && !slices.ContainsFunc(entries, func(e admin.ConfigEntry) bool { return e.Name == key }) {
-						err = admin.ConfigChanges{key: nil}.Explain(resource, fmt.Errorf("%s has no config %q; --all lists its configs", resource, key))
+						err = admin.ConfigChanges{key: nil}.Explain(resource, fmt.Errorf(missing, resource, key))
 					}
 				}
 				return slices.DeleteFunc(entries, func(e admin.ConfigEntry) bool {

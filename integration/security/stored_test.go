@@ -59,7 +59,8 @@ func TestStartsWithAMistakenDynamicLogin(t *testing.T) {
 
 	flags := []string{"--bootstrap-controller", c.Controllers[0].Controller, "--command-config", s.CommandConfig("admin", harness.Password("admin"))}
 	described := harness.MustRun(t, append([]string{"config", "describe", "brokers/1", "--json"}, flags...)...)
-	if check.Contains(t, described, key); strings.Contains(described, "mistyped") {
+	check.Contains(t, described, key)
+	if strings.Contains(described, "mistyped") {
 		t.Errorf("the description has the password:\n%s", described)
 	}
 	harness.MustRun(t, append([]string{"config", "unset", "brokers/1", key}, flags...)...)
@@ -89,12 +90,16 @@ func TestALostKeyStoreIsUnsetThroughTheController(t *testing.T) {
 	config := func(line string, succeeds bool, parts ...string) {
 		t.Helper()
 		stdout, stderr, ok := harness.Run(t, append(strings.Fields("config "+line), flags...)...)
-		if check.Contains(t, stdout+stderr, parts...); ok != succeeds {
+		check.Contains(t, stdout+stderr, parts...)
+		if ok != succeeds {
 			t.Fatalf("config %s: success is %v:\n%s%s", line, ok, stdout, stderr)
 		}
 	}
 	config("describe brokers/1", true, key, store)
 	config("set brokers/1 log.retention.hours=1", false, "can be set only in server.properties")
+	config("set brokers/1 log.retention.ms=abc", false, "Not a number")
+	config("describe brokers/1 log.retention.ms", false, "has no dynamic config")
+	config("describe brokers/77", false, "no node with ID 77")
 	config("set brokers log.retention.ms=1d", true, "-> 86400000")
 	config("describe brokers/1 log.retention.ms", true, "all-brokers")
 	config("unset brokers/1 "+key+" --dry-run", true, store)
