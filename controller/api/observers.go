@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -81,6 +82,14 @@ func (o *observers) follows(key replicaKey, epoch protocol.ControllerEpoch, now 
 	defer o.mu.Unlock()
 	r, ok := o.known[key]
 	return ok && epoch == o.epoch && !r.caughtUp.IsZero() && now.Sub(r.fetched) < observerSession
+}
+
+// forget drops a node that was unregistered. Health would otherwise take a removed broker for a
+// controller without a vote. A node that still runs is listed again after its next fetch.
+func (o *observers) forget(id protocol.NodeID) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	maps.DeleteFunc(o.known, func(key replicaKey, _ *observer) bool { return key.id == id })
 }
 
 func (o *observers) expireLocked(now time.Time) {

@@ -18,6 +18,7 @@ func (h *handlers) unregisterBroker(c call) completion {
 			resp.ErrorCode, resp.ErrorMessage = h.code(err, kmsg.UnregisterBroker), protocol.MessageOf(err)
 		} else {
 			resp.ErrorMessage = new(string) // empty instead of null, as in Kafka
+			h.observers.forget(protocol.NodeID(req.BrokerID))
 		}
 		return resp, err
 	}

@@ -18,6 +18,7 @@ func (h *handlers) unregisterController(c call) completion {
 			resp.ErrorCode, resp.ErrorMessage = h.code(err, kmsg.UnregisterController), protocol.MessageOf(err)
 		} else {
 			resp.ErrorMessage = new(string) // empty instead of null, as in Kafka
+			h.observers.forget(protocol.NodeID(req.ControllerID))
 		}
 		return resp, err
 	}
