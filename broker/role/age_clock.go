@@ -85,7 +85,7 @@ func (s *services) compactionPaused() bool {
 }
 
 func (s *services) retentionProblems() []problem.Problem {
-	cause := s.ageClock.Paused()
+	cause := s.ageClock.LastingPause()
 	if cause == nil {
 		return nil
 	}

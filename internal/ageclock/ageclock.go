@@ -42,6 +42,8 @@ const (
 	retryInterval = time.Second
 	// timeout limits a request, and then the wait for the metadata.
 	timeout = 2 * time.Second
+	// briefPause is how long a pause may last while the nodes of a cluster start.
+	briefPause = 3 * time.Second
 )
 
 // These are the causes of a pause.
@@ -87,9 +89,15 @@ type Clock struct {
 	cfg         Config
 	log         zerolog.Logger
 	confirmedMs atomic.Int64
-	paused      atomic.Pointer[error]
+	paused      atomic.Pointer[pause]
 
 	links map[Peer]*link // only Run's goroutine uses the map
+}
+
+// pause is a series of failed checks.
+type pause struct {
+	since time.Time
+	cause error // of the last one
 }
 
 // New returns a clock that stands at the Unix epoch until its first check.
@@ -102,8 +110,16 @@ func (c *Clock) Now() time.Time { return time.UnixMilli(c.confirmedMs.Load()) }
 
 // Paused returns why the last check has failed, or nil.
 func (c *Clock) Paused() error {
-	if cause := c.paused.Load(); cause != nil {
-		return *cause
+	if p := c.paused.Load(); p != nil {
+		return p.cause
+	}
+	return nil
+}
+
+// LastingPause is Paused for a report to the operator, which leaves out a brief pause.
+func (c *Clock) LastingPause() error {
+	if p := c.paused.Load(); p != nil && time.Since(p.since) >= briefPause {
+		return p.cause
 	}
 	return nil
 }
@@ -118,20 +134,23 @@ func (c *Clock) Run(ctx context.Context) error {
 			return nil
 		}
 		c.notePause(err)
-		pause := interval
+		delay := interval
 		if err != nil {
-			pause = min(pause, retryInterval)
+			delay = min(delay, retryInterval)
 		}
-		if !wait.Sleep(ctx, pause) {
+		if !wait.Sleep(ctx, delay) {
 			return nil
 		}
 	}
 }
 
 func (c *Clock) notePause(cause error) {
-	var next *error
+	var next *pause
 	if cause != nil {
-		next = &cause
+		next = &pause{time.Now(), cause}
+		if earlier := c.paused.Load(); earlier != nil {
+			next.since = earlier.since
+		}
 	}
 	switch was := c.paused.Swap(next) != nil; {
 	case cause != nil && !was:

@@ -164,3 +164,22 @@ func TestOnlyVoterWaitsForTheClockOfAnotherBroker(t *testing.T) {
 		t.Errorf("the check returns %v, want %v", err, errNoClocks)
 	}
 }
+
+func TestOnlyALastingPauseIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		clock := New(Config{}, zerolog.Nop())
+		for range 2 {
+			for range briefPause / retryInterval {
+				clock.notePause(errNoClocks)
+				if clock.Paused() == nil || clock.LastingPause() != nil {
+					t.Fatalf("a brief pause is %v, and is reported as %v", clock.Paused(), clock.LastingPause())
+				}
+				time.Sleep(retryInterval)
+			}
+			if !errors.Is(clock.LastingPause(), errNoClocks) {
+				t.Fatalf("a lasting pause is reported as %v", clock.LastingPause())
+			}
+			clock.notePause(nil)
+		}
+	})
+}
