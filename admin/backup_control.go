@@ -27,7 +27,7 @@ func (c *Client) CheckBuckets(ctx context.Context) error {
 	brokers, err := c.Brokers(ctx)
 	for _, b := range brokers {
 		if _, has := status.URLs[b.ID]; !has && !b.Fenced {
-			return fmt.Errorf("broker %d has no bucket, or does not respond; it needs remote.log.storage.system.enable=true and klamm.remote.url (docs/operate/tiered-storage.md)", b.ID)
+			return fmt.Errorf("broker %d has no bucket, or does not respond; it needs remote.log.storage.system.enable=true and klamm.remote.url (docs/operate/backup.md#give-the-brokers-a-bucket)", b.ID)
 		}
 	}
 	return err

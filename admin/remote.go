@@ -70,7 +70,7 @@ func (c *Client) RemoteStatus(ctx context.Context, topics ...string) (*RemoteSta
 }
 
 // ErrNoRemoteStorage is the error of RemoteStatus for a cluster in which no broker has a bucket.
-var ErrNoRemoteStorage = errors.New("no broker has klamm's tiered storage; it needs remote.log.storage.system.enable=true and klamm.remote.url (docs/operate/tiered-storage.md)")
+var ErrNoRemoteStorage = errors.New("no broker has klamm's tiered storage; it needs remote.log.storage.system.enable=true and klamm.remote.url (docs/operate/backup.md#give-the-brokers-a-bucket)")
 
 var errNotTiered = errors.New("is not tiered; that needs remote.storage.enable=true")
 

@@ -93,7 +93,7 @@ func (c *Client) describeAgain(ctx context.Context, p RemotePartition) (*RemoteP
 	return nil, nil
 }
 
-// open returns the cluster's part of a bucket. It refuses a bucket that lacks the cluster's marker.
+// open returns the cluster's part of a bucket. It refuses a bucket that lacks the cluster's identity object.
 func (s *RemoteStatus) open(ctx context.Context, bucket Bucket) (cluster remote.Cluster, err error) {
 	if s.StoreID == "" {
 		return cluster, errors.New("the cluster has no objects in remote storage, because no topic has been tiered and no backup was taken")
@@ -106,7 +106,7 @@ func (s *RemoteStatus) open(ctx context.Context, bucket Bucket) (cluster remote.
 	}
 	found, err := cluster.Store.List(ctx, objectstore.Query{Prefix: cluster.MarkerKey(), Limit: 1})
 	if err == nil && len(found) == 0 {
-		err = fmt.Errorf("%s lacks this cluster's marker %s; compare it with the URL that klamm remote status shows", bucket.stores.URL(), cluster.MarkerKey())
+		err = fmt.Errorf("%s lacks this cluster's identity object %s; compare it with the URL that klamm remote status shows", bucket.stores.URL(), cluster.MarkerKey())
 	}
 	return cluster, err
 }

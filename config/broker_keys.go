@@ -25,7 +25,7 @@ var generalKeys = []Key{
 	{Name: "broker.heartbeat.interval.ms", Type: Int, Default: "2000", Support: honoured, Doc: "How often a broker sends a heartbeat to the active controller. Fast failure detection lowers it to 500 ms."},
 	{Name: "broker.id", Type: Int, Default: "-1", Support: honoured, Doc: "Former name of node.id."},
 	{Name: "broker.rack", Type: String, Null: true, Support: honoured, Doc: "Rack or zone of this broker, used to spread replicas and to serve nearby consumers."},
-	{Name: "broker.session.timeout.ms", Type: Int, Default: "9000", Support: honoured, Doc: "How long the controller waits for a heartbeat before it fences a broker. Unless this key is set, a silent broker is replaced sooner (docs/internals/failover.md)."},
+	{Name: "broker.session.timeout.ms", Type: Int, Default: "9000", Support: honoured, Doc: "How long the controller waits for a heartbeat before it fences a broker. Unless this key is set, a silent broker is replaced sooner (docs/reference/quorum.md#failure-detection)."},
 	{Name: "client.quota.callback.class", Type: Class, Null: true, Support: guardPlugin, Doc: "Java class that decides the quota of each client."},
 	{Name: "compression.gzip.level", Type: Int, Default: "-1", Valid: betweenOr{1, 9, -1}, Support: honoured, Doc: "Compression level where compression.type is gzip. Default of the topic config compression.gzip.level."},
 	{Name: "compression.lz4.level", Type: Int, Default: "9", Valid: between{1, 17}, Support: honoured, Doc: "Compression level where compression.type is lz4. Default of the topic config compression.lz4.level."},

@@ -2,7 +2,7 @@ package config
 
 import "strings"
 
-// plugin is a common Java plugin of Kafka. docs/operate/migration.md lists them.
+// plugin is a common Java plugin of Kafka. docs/reference/migration.md lists them.
 type plugin struct {
 	prefix string // of its classes
 	name   string

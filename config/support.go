@@ -52,8 +52,8 @@ var (
 	noWarmups       = Support{NotApplicable, "like Kafka 4.4, klamm assigns no warm-up tasks"}
 	kafkaInternal   = Support{NotApplicable, "it is specific to Kafka's implementation"}
 
-	remoteBuiltIn     = Support{NotApplicable, "klamm has a built-in client for the store in klamm.remote.url"}
-	remoteManifests   = Support{NotApplicable, "klamm keeps the list of remote segments in the object store"}
+	remoteBuiltIn     = Support{NotApplicable, "klamm has a built-in client for the bucket in klamm.remote.url"}
+	remoteManifests   = Support{NotApplicable, "klamm keeps the list of remote segments in the bucket"}
 	remoteMemoryCache = Support{NotApplicable, "klamm caches remote data only in memory"}
 	remoteReadsAhead  = Support{NotApplicable, "klamm loads remote data in the background, and a fetch waits only for its own fetch.max.wait.ms"}
 
@@ -77,7 +77,7 @@ var klammKeys = []Key{
 	{Name: "klamm.audit.log.files", Type: Int, Default: "10", Valid: between{1, 1000}, Support: honoured, Doc: "Number of rotated audit logs that are kept."},
 	{Name: "klamm.audit.log.max.bytes", Type: Long, Default: "104857600", Valid: atLeast(1024), Support: honoured, Doc: "Size at which the audit log is rotated."},
 	{Name: "klamm.create.topics", Type: String, Valid: topicList{}, Support: honoured, Doc: "Topics that a broker creates at its start unless they exist, such as orders:3:1,prices:1:1:compact."},
-	{Name: "klamm.fast.failure.detection", Type: Boolean, Default: "true", Support: honoured, Doc: "Whether a node that has crashed, is silent or has a hanging disk is replaced without waiting for Kafka's timeouts (docs/internals/failover.md)."},
+	{Name: "klamm.fast.failure.detection", Type: Boolean, Default: "true", Support: honoured, Doc: "Whether a node that has crashed, is silent or has a hanging disk is replaced without waiting for Kafka's timeouts (docs/reference/quorum.md#failure-detection)."},
 	{Name: "klamm.follower.cache.eviction", Type: Boolean, Default: "true", Support: honoured, Doc: "Whether data that a follower copies in bulk is dropped from the page cache."},
 	{Name: "klamm.fetch.verification", Type: String, Default: "preexisting", Valid: oneOf{"none", "preexisting", "all"}, Support: honoured, Doc: "Which batches are checked for damage before they are served: none, preexisting (written before the broker started) or all."},
 	{Name: "klamm.scrub.bytes.per.second", Type: Long, Default: "8388608", Valid: atLeast(0), Support: honoured, Doc: "The rate at which the scrub reads each log directory. 0 turns it off."},
@@ -87,7 +87,7 @@ var klammKeys = []Key{
 	{Name: "klamm.quorum.controllers", Type: List, Support: honoured, Doc: "All controllers, as ID@HOST:PORT. They found a dynamic quorum, and a new or wiped one becomes a voter by itself."},
 	{Name: "klamm.quorum.founded.file", Type: String, Support: honoured, Doc: "A file outside the data volumes that klamm.quorum.controllers create once they have a quorum. While it exists, an empty controller only joins."},
 	{Name: "klamm.quorum.founded.file.create", Type: Boolean, Default: "true", Support: honoured, Doc: "Whether the controllers create klamm.quorum.founded.file. Turn it off only if the platform provides the file."},
-	{Name: remoteURLKey, Type: String, Support: honoured, Doc: "The store of tiered topics and of the backup: s3://BUCKET/PREFIX, or file:///DIRECTORY if all brokers share one host. Default: from rsm.config.storage.s3.bucket.name and rsm.config.key.prefix."},
+	{Name: remoteURLKey, Type: String, Support: honoured, Doc: "The bucket of tiered topics and of the backup: s3://BUCKET/PREFIX, or file:///DIRECTORY if all brokers share one host. Default: from rsm.config.storage.s3.bucket.name and rsm.config.key.prefix."},
 	{Name: remoteEndpointKey, Type: String, Support: honoured, Doc: "https://HOST:PORT or http://HOST:PORT of an S3 service other than AWS. Synonym: rsm.config.storage.s3.endpoint.url."},
 	{Name: remoteRegionKey, Type: String, Support: honoured, Doc: "The region of the bucket. Synonym: rsm.config.storage.s3.region."},
 	{Name: remoteAccessKey, Type: Password, Null: true, Support: honoured, Doc: "The ID of the bucket's access key. Without a key, the broker uses environment, web identity, container or instance credentials. Synonym: rsm.config.storage.aws.access.key.id."},

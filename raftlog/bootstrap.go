@@ -94,7 +94,7 @@ func dropFirstEntry(logs *logStore) error {
 	return logs.write("delete the first entry", func() error { return logs.db.DeleteRange(first, first) })
 }
 
-const movedAdvice = "To move a controller's metadata log, move its meta.properties with it (docs/reference/quorum.md)"
+const movedAdvice = "To move a controller's metadata log, move its meta.properties with it (docs/reference/quorum.md#move-the-metadata-log)"
 
 // isOwn reports whether the store has an owner. It fails if the owner is another node.
 func isOwn(cfg *Config, logs *logStore) (bool, error) {
@@ -248,7 +248,7 @@ func sameVoters(cfg *Config, log raft.Configuration) error {
 	if ok {
 		return nil
 	}
-	return fmt.Errorf("the configured voters %v are not those of the metadata log, %v: restore controller.quorum.voters or klamm.quorum.controllers; docs/reference/quorum.md describes how to change the voters", ids(cfg.membership()), ids(log))
+	return fmt.Errorf("the configured voters %v are not those of the metadata log, %v: restore controller.quorum.voters or klamm.quorum.controllers; docs/reference/quorum.md#ways-to-form-a-quorum describes how to change the voters", ids(cfg.membership()), ids(log))
 }
 
 func ids(c raft.Configuration) []raft.ServerID {

@@ -39,7 +39,7 @@ func (g *divergenceGuard) check(r *raft.Raft, req *raft.AppendEntriesRequest) er
 	err := fmt.Errorf("controller %d leads with other entries than this voter has at Raft index %d: the metadata logs have diverged. "+
 		"Some voters were restored from old copies, and this node may hold the last copy of the cluster's metadata; it has deleted nothing. "+
 		"Give those voters their current volumes back, or stop them and run klamm metadata recover on this node's directory. "+
-		"After a restore of all nodes, see \"Restore from volume snapshots\", and to follow the leader anyway, see \"Replace only the metadata log\" in docs/reference/quorum.md", nodeOf(raft.ServerID(req.ID)), index)
+		"After a restore of all nodes, see docs/reference/snapshots.md#restore-all-nodes, and to follow the leader anyway, see docs/operate/runbook.md#a-lost-metadata-log", nodeOf(raft.ServerID(req.ID)), index)
 	g.fail.set(err)
 	return err
 }

@@ -199,7 +199,7 @@ func (c census) waitingError() error {
 	}
 	if len(c.holding) > 0 {
 		return fmt.Errorf("this voter's metadata log is empty, but the voters %v hold metadata, so it does not found a new quorum. "+
-			"Start the other voters and mount their volumes; if a majority has lost its disks, run klamm metadata recover (docs/reference/quorum.md)", c.holding)
+			"Start the other voters and mount their volumes; if a majority has lost its disks, run klamm metadata recover (docs/operate/runbook.md#a-lost-quorum)", c.holding)
 	}
 	return fmt.Errorf("this voter's metadata log is empty, and the voters %v have not responded. "+
 		"A new quorum is founded only by all of its voters, because a missing one may hold the cluster's metadata: start them", c.silent)
@@ -211,7 +211,7 @@ func (c census) refusalError(cfg *Config) error {
 		steps = "run klamm feature upgrade kraft.version=1, restart this node when it exits"
 	}
 	return fmt.Errorf("this voter's metadata log is empty, but the voters %v knew node %d with another disk: %w. If its volume is not mounted, mount it. "+
-		"If it is lost and a majority of the voters is running, %s, and run klamm quorum replace %[2]d. If a majority is lost, run klamm metadata recover (docs/reference/quorum.md)",
+		"If it is lost and a majority of the voters is running, %s, and run klamm quorum replace %[2]d. If a majority is lost, run klamm metadata recover (docs/operate/runbook.md#a-lost-quorum)",
 		c.refusing, cfg.NodeID, ErrDiskReplaced, steps)
 }
 

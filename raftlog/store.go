@@ -139,7 +139,7 @@ func (s *logStore) GetLog(index uint64, log *raft.Log) error {
 	if err == nil || notFound {
 		return err
 	}
-	err = fmt.Errorf("raft store: read entry %d: %w; check the disk, and replace this controller if a restart fails too (docs/reference/quorum.md)", index, err)
+	err = fmt.Errorf("raft store: read entry %d: %w; check the disk, and replace this controller if a restart fails too (docs/operate/runbook.md#a-lost-metadata-log)", index, err)
 	if s.guarded.Load() {
 		s.fail.set(err)
 	}

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"io/fs"
 	"path"
@@ -27,14 +28,25 @@ func readManual(name string) (_ manualPage, found bool) {
 	return manualPage{name, strings.Split(strings.ReplaceAll(string(text), "\r\n", "\n"), "\n")}, err == nil
 }
 
-// manualURL takes a page and an optional anchor, as in quorum.md#add-a-voter. It returns "" if the
-// page does not exist, which happens if a broker of another release names it.
+// The index lists the pages. Its last section has those that brokers of earlier releases name.
+const (
+	manualIndex = "README.md"
+	movedPages  = "pages-that-have-moved"
+)
+
+// manualURL takes a page and an optional anchor, as in operate/nodes.md#add-a-voter. It returns "" if
+// the page is unknown, which happens if a broker of a later release names it.
 func manualURL(target string) string {
 	name, anchor, hasAnchor := strings.Cut(target, "#")
-	if info, err := fs.Stat(manual.Pages, name); err != nil || info.IsDir() {
-		return ""
+	if info, err := fs.Stat(manual.Pages, name); err == nil && !info.IsDir() {
+		return to("/manual", "page", name) + choose(hasAnchor, "#"+anchor, "")
 	}
-	return to("/manual", "page", name) + choose(hasAnchor, "#"+anchor, "")
+	index, _ := readManual(manualIndex)
+	_, moved := index.section(movedPages)
+	if slices.ContainsFunc(moved, func(row string) bool { return strings.HasPrefix(row, "| "+name+" |") }) {
+		return manualURL(manualIndex + "#" + movedPages)
+	}
+	return ""
 }
 
 func (p manualPage) render(lines []string) g.Node {
@@ -66,26 +78,8 @@ func (p manualPage) section(anchor string) (heading string, lines []string) {
 	return heading, choose(heading == "", nil, p.lines[start:])
 }
 
-func manualNames() (names []string) {
-	_ = fs.WalkDir(manual.Pages, ".", func(name string, entry fs.DirEntry, err error) error { // embedded files do not fail
-		if err == nil && !entry.IsDir() {
-			names = append(names, name)
-		}
-		return err
-	})
-	return names
-}
-
 func showManual(_ context.Context, q query) (g.Node, error) {
-	if q.Get("page") == "" {
-		return group(title("Manual", nil, "These pages describe the release of klamm that serves this console."),
-			card(el("ul.contents", g.Map(manualNames(), func(name string) g.Node {
-				p, _ := readManual(name)
-				heading, _ := p.section("")
-				return el("li", link(manualURL(name), strings.ReplaceAll(heading, "`", "")), el("small", name))
-			})))), nil
-	}
-	p, found := readManual(q.Get("page"))
+	p, found := readManual(cmp.Or(q.Get("page"), manualIndex))
 	if !found {
 		return nil, notFoundf("The manual has no page %q.", clip(q.Get("page")))
 	}

@@ -32,7 +32,7 @@ func transactionsCard(q query, report *admin.TransactionReport) g.Node {
 	})
 	columns := []string{"Transactional ID.name", "State", "Age.num", "Timeout.num", "Producer ID.num", "Partitions.text"}
 	return group(problems,
-		g.If(hanging, notice(bad, []string{"No coordinator will end a hanging transaction. Abort it as docs/develop/transactions.md#inspect-and-abort-transactions describes."})),
+		g.If(hanging, notice(bad, []string{"No coordinator will end a hanging transaction. Abort it as docs/reference/transactions.md#inspect-and-abort-transactions describes."})),
 		card(q.form(nil, q.search("Filter by ID or topic"), submit("Apply")), pagedTable(q, listed, columns, transactionCells)))
 }
 

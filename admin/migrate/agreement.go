@@ -88,7 +88,7 @@ func (a *agreement) failed(id protocol.NodeID, sent status, err error) {
 		case sent.Plan != nil:
 			a.finished = true
 		case a.own.Plan == nil:
-			a.conflict = fmt.Errorf("node %d runs klamm already, without this node's log. Replace this controller's directory as docs/reference/quorum.md describes, or %s", id, startOver)
+			a.conflict = fmt.Errorf("node %d runs klamm already, without this node's log. Replace this controller's directory as docs/operate/runbook.md#a-lost-metadata-log describes, or %s", id, startOver)
 		}
 	})
 }

@@ -13,7 +13,7 @@ import (
 var (
 	errRemoteActive = errors.New("the cluster has finalized " + feature.Remote + ", and Kafka cannot read what klamm has tiered. " +
 		"Start klamm, delete the tiered topics or disable their tiering, turn the backup off with klamm.backup.interval.ms=0, finish any restore, " +
-		"and run klamm feature downgrade " + feature.Remote + "=0 (docs/operate/migration.md)")
+		"and run klamm feature downgrade " + feature.Remote + "=0 (docs/reference/tiered-storage.md#remove-the-bucket)")
 	errRemoteInLog = errors.New("the metadata log has changed " + feature.Remote + " since its last snapshot, and Kafka does not know that feature. " +
 		"Run klamm with the feature at level 0 until it has written a snapshot; metadata.log.max.snapshot.interval.ms sets how soon")
 )

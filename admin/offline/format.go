@@ -124,7 +124,7 @@ func (p *formatPlan) write(cfg *config.Config) ([]string, error) {
 		case state.Kind == DirForeign:
 			return nil, fmt.Errorf("%s is not empty: it holds %s", dir, state.Sample)
 		case state.Kind == DirEmpty && strings.Contains(dir, "${"):
-			return nil, invalidf("the directory %s contains an unresolved reference; set config.providers as docs/reference/configs.md describes", dir)
+			return nil, invalidf("the directory %s contains an unresolved reference; set config.providers as docs/reference/configs.md#config-providers describes", dir)
 		case state.Kind == DirEmpty:
 			missing = append(missing, dir)
 		case !p.ignoreFormatted:

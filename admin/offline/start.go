@@ -50,8 +50,8 @@ func checkDir(cfg *config.Config, dir string, state DirState, in Invocation) err
 	case state.Meta.NodeID != cfg.Node.ID:
 		return fmt.Errorf("%s belongs to node %d (node.id in its meta.properties), and %s says node.id=%d", dir, state.Meta.NodeID, cfg.File, cfg.Node.ID)
 	case !in.Migrating && cfg.Node.IsController && dir == cfg.Dirs.Metadata && state.NoRaftStore && len(cfg.Quorum.Voters) > 1:
-		return fmt.Errorf("%s has a metadata log without raft.db: if it comes from an Apache Kafka quorum of several controllers, run klamm migrate node (docs/operate/migration.md); if raft.db is lost, restore %s from a copy. "+
-			"If this node was a broker only, controller.quorum.voters cannot make it a voter: follow \"Change a node's roles\" in docs/reference/quorum.md", dir, MetadataLogDir)
+		return fmt.Errorf("%s has a metadata log without raft.db: if it comes from an Apache Kafka quorum of several controllers, run klamm migrate node (docs/operate/migration.md#migrate-the-controllers); if raft.db is lost, restore %s from a copy. "+
+			"If this node was a broker only, controller.quorum.voters cannot make it a voter: see docs/reference/quorum.md#change-a-nodes-roles", dir, MetadataLogDir)
 	}
 	return nil
 }
@@ -120,7 +120,7 @@ func joinAdvice(cfg *config.Config) string {
 		return ""
 	}
 	return fmt.Sprintf("This command prepares the node to join an existing quorum: start it, and then run klamm quorum replace %d if it was a voter before, or klamm quorum add %[1]d. "+
-		"For a new cluster, format all controllers with the same --initial-controllers instead (docs/reference/quorum.md). ", cfg.Node.ID)
+		"For a new cluster, format all controllers with the same --initial-controllers instead (docs/reference/quorum.md#ways-to-form-a-quorum). ", cfg.Node.ID)
 }
 
 // namesOtherControllers reports whether a bootstrap server may be another node.

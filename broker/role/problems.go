@@ -73,7 +73,7 @@ func (s *services) limitProblems() (all []problem.Problem) {
 	} {
 		if limit.Reached {
 			all = append(all, problem.New(problem.LimitReached,
-				"broker %d refuses clients at its limit for %s, with %d of %d %s in use; %s, or give the broker more memory (docs/reference/limits.md)",
+				"broker %d refuses clients at its limit for %s, with %d of %d %s in use; %s, or give the broker more memory (docs/operate/runbook.md#a-limit-is-reached)",
 				s.Config.Node.ID, limit.what, limit.Used, limit.Limit, limit.unit, limit.remedy))
 		}
 	}
@@ -112,7 +112,7 @@ func (s *services) damageProblems() (all []problem.Problem) {
 		damage := log.Damage()
 		if i := slices.IndexFunc(damage, func(r storage.DamagedRange) bool { return !r.Suspected }); i >= 0 {
 			all = append(all, problem.New(problem.ReplicaDamaged,
-				"offsets %d to %d of %s are unreadable on broker %d; it repairs them once a replica that has them is running and its disk has room for two segments; if no replica has them, give them up with klamm.discard-damage (docs/reference/disks.md)",
+				"offsets %d to %d of %s are unreadable on broker %d; it repairs them once a replica that has them is running and its disk has room for two segments; if no replica has them, give them up with klamm.discard-damage (docs/operate/runbook.md#damaged-records)",
 				damage[i].From, damage[i].To-1, tp, s.Config.Node.ID).OfTopic(tp.Topic))
 		}
 	}

@@ -107,7 +107,7 @@ func (r *configReport) checkDirs(cfg *config.Config, in offline.Invocation, form
 			r.Warnings = append(r.Warnings, fmt.Sprintf("the node will take %s offline: %v", dir, err))
 			continue
 		case state.Kind == offline.DirEmpty && strings.Contains(dir, "${"):
-			return fmt.Errorf("the directory %s contains an unresolved reference; set config.providers as docs/reference/configs.md describes", dir)
+			return fmt.Errorf("the directory %s contains an unresolved reference; set config.providers as docs/reference/configs.md#config-providers describes", dir)
 		case state.Kind == offline.DirEmpty:
 			empty = append(empty, dir)
 			continue

@@ -70,7 +70,7 @@ func loadNodeConfig(file string, env ...string) (*config.Config, error) {
 func checkChange(cmd *cobra.Command, release chart.Release, log zerolog.Logger) (err error) {
 	defer func() {
 		if err != nil && release.Rollback {
-			err = fmt.Errorf("%w\nHelm leaves this rollback pending; see \"A rollback that fails\" in docs/operate/kubernetes.md", err)
+			err = fmt.Errorf("%w\nHelm leaves this rollback pending; see docs/reference/helm.md#a-rollback-that-fails", err)
 		}
 	}()
 	hook, err := newHook(cmd, release, log)

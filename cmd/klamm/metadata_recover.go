@@ -112,7 +112,7 @@ func runSkipEpochs(w io.Writer, r *offline.Recovery, yes, asJSON bool) error {
 
 func printSurvivors(w io.Writer, p *offline.RecoveryPlan) {
 	fmt.Fprintf(w, "cluster %s\n\n", p.ClusterID)
-	t := newTable(w, "DIRECTORY", "NODE", "LAST OFFSET", "EPOCH", "WRITTEN", "SNAPSHOT", "RAFT'S STORE")
+	t := newTable(w, "DIRECTORY", "NODE", "LAST OFFSET", "EPOCH", "WRITTEN", "SNAPSHOT", "RAFT LOG")
 	for _, s := range p.Directories {
 		snapshot, store := "-", "none"
 		if s.SnapshotEnd > 0 {

@@ -27,6 +27,6 @@ func checkCredentials(ctx context.Context, cfg *config.Config, report *migrate.R
 	}
 	if slices.ContainsFunc(slices.Concat(cfg.Listeners.Broker, cfg.Listeners.Controller), config.Listener.UsesTLS) {
 		report.Unchecked = append(report.Unchecked, "the certificates of clients: klamm refuses SHA-1 signatures, DSA, Ed448 and RSASSA-PSS keys, "+
-			"and some violations of RFC 5280 (docs/reference/tls.md)")
+			"and some violations of RFC 5280 (docs/reference/compatibility.md#tls)")
 	}
 }

@@ -55,7 +55,7 @@ func commandReference(root *cobra.Command) string {
 
 	r.paragraph("# Commands")
 	r.paragraph("<!-- Generated from the commands' help by: " + rewriteCommand + " -->")
-	r.paragraph("This page has the help of every command, as `klamm COMMAND --help` prints it. [Command line](cli.md) describes what all commands\n" +
+	r.paragraph("This page has the help of every command, as `klamm COMMAND --help` prints it. [Conventions of the commands](cli.md) describes what all commands\n" +
 		"share, such as names, confirmations, JSON and exit codes. To set up completion in your shell, see `klamm completion --help`.")
 	sections := append(slices.Clone(root.Groups()), &cobra.Group{Title: "Other commands"})
 	for _, section := range sections {

@@ -111,8 +111,8 @@ func verifyOffline(cmd *cobra.Command, flags *clusterFlags, backup *backupFlags,
 
 func printBackupCheck(w io.Writer, b *admin.BackupCheck) error {
 	table := newTable(w, "backup in store", b.Store)
-	table.row("points", fmt.Sprintf("%d whole, %d broken, %d expired", b.Whole, b.Broken, b.Expired))
-	table.row("newest whole atomic point", pointAge(b.NewestWholeMs))
+	table.row("points", fmt.Sprintf("%d intact, %d broken, %d expired", b.Whole, b.Broken, b.Expired))
+	table.row("newest intact atomic point", pointAge(b.NewestWholeMs))
 	var faults []string
 	for _, f := range b.Faults {
 		text := fmt.Sprintf("%s; it affects the points from %s to %s", f.Message, grammar.FormatTime(f.OldestMs), grammar.FormatTime(f.NewestMs))
@@ -135,9 +135,9 @@ func backupVerdict(b *admin.BackupCheck) error {
 	switch {
 	case b == nil:
 	case len(b.Faults) > 0:
-		return fmt.Errorf("%d object(s) of the backup are missing or damaged; see docs/operate/backup.md#check-a-backup", len(b.Faults))
+		return fmt.Errorf("%d object(s) of the backup are missing or damaged; see docs/operate/runbook.md#the-bucket-has-lost-objects", len(b.Faults))
 	case len(b.Missing) > 0:
-		return errors.New("recovery points are missing; see docs/operate/backup.md#check-a-backup")
+		return errors.New("recovery points are missing; see docs/operate/runbook.md#the-bucket-has-lost-objects")
 	case b.NewestWholeMs == 0:
 		return errors.New("no atomic recovery point is among those checked; klamm cluster health says why")
 	}

@@ -131,7 +131,7 @@ func remoteVerdict(v *admin.RemoteVerification) error {
 	if faults == 0 {
 		return incomplete(unchecked)
 	}
-	return errors.Join(fmt.Errorf("found %d fault(s); see docs/operate/tiered-storage.md#failures", faults), incomplete(unchecked))
+	return errors.Join(fmt.Errorf("found %d fault(s); see docs/operate/runbook.md#the-bucket-has-lost-objects", faults), incomplete(unchecked))
 }
 
 func printRemoteVerification(w io.Writer, v *admin.RemoteVerification) error {

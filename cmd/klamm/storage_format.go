@@ -24,7 +24,10 @@ func newFormatCommand() *cobra.Command {
 controller. Format all nodes of a cluster with the same cluster ID, release,
 features and credentials.
 
-A controller of a dynamic quorum (controller.quorum.bootstrap.servers) needs one of:
+With klamm.quorum.controllers, the nodes of a new cluster need no further flag. A controller
+that joins an existing cluster, also after its disk is lost, needs --no-initial-controllers.
+
+With controller.quorum.bootstrap.servers, a controller needs one of:
 
   --standalone               on exactly one controller of a new cluster
   --initial-controllers      the same list on all controllers of a new cluster, with

@@ -61,7 +61,7 @@ func (n *node) checkMissingDirs(img *metadata.Image) error {
 			continue
 		}
 		return fmt.Errorf("log directory %s is gone and no longer in log.dirs, but it held %s, which no other broker leads. Mount it and add it to log.dirs again. "+
-			"If it is lost, add an empty directory in its place and run klamm storage format --ignore-formatted (docs/reference/quorum.md)",
+			"If it is lost, add an empty directory in its place and run klamm storage format --ignore-formatted (docs/reference/quorum.md#change-the-directories)",
 			cmp.Or(missing[i].Path, "with the ID "+dir.String()), tp)
 	}
 	n.saveDirList()

@@ -76,7 +76,7 @@ func remoteObstacle(img *metadata.Image, env Env) string {
 	}
 	if topics := slices.Collect(img.TieredTopics()); len(topics) > 0 {
 		return fmt.Sprintf("klamm cannot read the remote segments of the topics that Kafka has tiered (%s). "+
-			"Delete these topics, or give up their remote records as docs/operate/migration.md describes.", someNames(topics))
+			"Delete these topics, or give up their remote records as docs/reference/migration.md#tiered-topics describes.", someNames(topics))
 	}
 	if !img.Level().HasControllerRegistration() {
 		return "It requires metadata.version 3.7-IV0 or later."
@@ -118,7 +118,7 @@ func markRemote(img *metadata.Image, broker protocol.NodeID, found protocol.UUID
 	}
 	level, _ := img.Feature(feature.Remote)
 	return because([]record.Record{&record.FeatureLevel{Name: feature.Remote, Level: level, StoreID: found, StoreMarked: true}},
-		ofBroker(broker, "found the marker in remote storage"))
+		ofBroker(broker, "found the identity object in the bucket"))
 }
 
 // updateRemote returns the record for a supported level, or why it is refused. An unchanged level

@@ -1,4 +1,4 @@
-# Three nodes that are both brokers and controllers. Load the image first (docs/start/install.md).
+# Three nodes that are both brokers and controllers. Load the image first (docs/start/install.md#compose).
 # The host connects to localhost:19092, and other containers to klamm-1:9092.
 name: klamm
 

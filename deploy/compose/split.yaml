@@ -1,4 +1,4 @@
-# Three controllers and three brokers. Load the image first (docs/start/install.md).
+# Three controllers and three brokers. Load the image first (docs/start/install.md#compose).
 # The host connects to localhost:19092, and other containers to broker-1:9092.
 name: klamm-split
 

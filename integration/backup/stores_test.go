@@ -157,7 +157,7 @@ func TestRestoresSucceedWhileRequestsFail(t *testing.T) {
 	t.Logf("the proxy has failed %d requests", failed.Load())
 }
 
-// This test follows "Protect the backup" in docs/reference/stores.md.
+// This test follows "Protect the backup" in docs/reference/buckets.md.
 func TestLockedBucketOutlastsABrokersKeys(t *testing.T) {
 	harness.Soak(t)
 	t.Parallel()

@@ -33,7 +33,7 @@ func TestLostObjectsAreNamedAndSkipped(t *testing.T) {
 	listed, err := b.Points(t.Context())
 	check.NoError(t, err)
 	// Unless the test has kept pace with the points, removing the others leaves gaps, which verify reports.
-	code, parts := 0, []string{"4 whole, 0 broken", "atomic point " + timeOf(points[3])}
+	code, parts := 0, []string{"4 intact, 0 broken", "atomic point " + timeOf(points[3])}
 	for _, l := range listed {
 		if !slices.ContainsFunc(points[:], func(p *point.Point) bool { return p.ID == l.ID }) {
 			old.bucket.Remove(b.Key(l.ID))
@@ -50,7 +50,7 @@ func TestLostObjectsAreNamedAndSkipped(t *testing.T) {
 	old.bucket.Write(b.Key(points[3].ID), []byte("garbage"))
 	old.bucket.Remove(data(2))
 	old.bucket.FlipBit(data(1), -1)
-	old.offline(1, "remote verify $C --offline", "2 whole, 2 broken", b.Key(points[3].ID), data(2), "atomic point "+timeOf(points[1]))
+	old.offline(1, "remote verify $C --offline", "2 intact, 2 broken", b.Key(points[3].ID), data(2), "atomic point "+timeOf(points[1]))
 	old.offline(1, "remote verify $C --offline --crc", "3 object(s)", data(1), "atomic point "+timeOf(points[0]))
 
 	s := start(t, old.asSource())

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -117,7 +118,7 @@ func startSecuredNode(t *testing.T) (address string, security *harness.Security)
 	security = harness.NewSecurity(t, "SASL_SSL", "SCRAM-SHA-512")
 	address = security.Start(append([]string{"auto.create.topics.enable=false"}, harness.Authorizer...)...).Address
 	admin := []string{"-b", address, "--command-config", security.CommandConfig("admin", harness.Password("admin"))}
-	for _, command := range []string{"topic create orders", "acl add User:alice all topic:orders", "acl add User:alice read group:billing"} {
+	for _, command := range []string{"topic create orders", "acl add User:alice read,write topic:orders", "acl add User:alice read group:billing"} {
 		harness.MustRun(t, append(strings.Fields(command), admin...)...)
 	}
 	return address, security
@@ -168,6 +169,32 @@ func TestConnectManualsProgramsProduceConsumeAndCommit(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+func TestTransactionsManualsProgramContinuesAfterAKill(t *testing.T) {
+	harness.Soak(t)
+	harness.NotInProduction(t, "development mode")
+	t.Parallel()
+	e := example{t: t, section: string(check.ReadFile(t, "../../docs/develop/transactions.md")), dir: t.TempDir(), address: startDevelopmentNode(t)}
+	harness.MustRun(t, "topic", "create", "invoices", "-b", e.address)
+	e.write("payments.py", e.configured("python"))
+	python := libraries.Python(t, "testdata/python")
+	var want string
+	for _, order := range []string{"tea", "cocoa"} {
+		check.Output(t, order+"\n", harness.Binary(t), "topic", "produce", "orders", "-b", e.address)
+		program := check.Command(t, python[0], append(python[1:], filepath.Join(e.dir, "payments.py"))...)
+		program.Stderr = t.Output()
+		check.NoError(t, program.Start())
+		want += "invoice for " + order + "\n"
+		var got string
+		check.Poll(t, patience, time.Second, func() bool {
+			got = check.Output(t, "", harness.Binary(t), "topic", "consume", "invoices", "--read-committed", "--exit-at-end", "-b", e.address)
+			return strings.Contains(got, order)
+		})
+		check.NoError(t, program.Process.Kill())
+		check.Contains(t, fmt.Sprint(program.Wait()), "killed")
+		check.Equal(t, "the invoices", got, want)
 	}
 }
 

@@ -23,12 +23,12 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// failoverSettings returns the lines of the code block under a heading of docs/internals/failover.md.
+// failoverSettings returns the lines of the code block under a heading of docs/develop/client-faults.md.
 func failoverSettings(t *testing.T, heading string) []string {
-	page := check.ReadFile(t, checkout.Path(t, "docs/internals/failover.md"))
+	page := check.ReadFile(t, checkout.Path(t, "docs/develop/client-faults.md"))
 	block := regexp.MustCompile("(?s)### " + heading + "\n\n```\\w+\n(.*?)\n```").FindSubmatch(page)
 	if block == nil {
-		t.Fatalf("docs/internals/failover.md has no settings for %s", heading)
+		t.Fatalf("docs/develop/client-faults.md has no settings for %s", heading)
 	}
 	return strings.Split(string(block[1]), "\n")
 }
@@ -47,7 +47,7 @@ func franzFailoverOptions(t *testing.T, bootstrap []string) []kgo.Opt {
 	for _, line := range failoverSettings(t, "franz-go") {
 		m := option.FindStringSubmatch(line)
 		if m == nil || known[m[1]] == nil {
-			t.Fatalf("docs/internals/failover.md has the unknown option %q", line)
+			t.Fatalf("docs/develop/client-faults.md has the unknown option %q", line)
 		}
 		d, err := time.ParseDuration(m[2] + "ms")
 		check.NoError(t, err)

@@ -6,6 +6,9 @@
 // integration/kubernetes runs it.
 //
 // The containers files test clusters with wildcard binds, the same ports on every host, and port
-// mappings that can misroute, stall and slow down connections. They also run the commands of the
-// README and the manuals, which use fixed ports.
+// mappings that can misroute, stall and slow down connections.
+//
+// The manual files follow the README, the tutorial and the operator's pages as they are printed, and
+// compare the output with the page's. The operator's pages run on machines that are namespaces, each
+// with the deb installed.
 package install

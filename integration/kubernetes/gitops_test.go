@@ -23,7 +23,7 @@ func TestFixedValuesAreRefused(t *testing.T) {
 	before := statefulSets()
 	r.mustRefuse("cannot change", "quorum=split")
 	r.mustRefuse("cannot change", "clusterId=another")
-	r.mustRefuse("Grow the volumes", "controllers.storage.size=20Gi")
+	r.mustRefuse("#grow-the-volumes", "controllers.storage.size=20Gi")
 	check.Equal(t, "generations of the StatefulSets", statefulSets(), before)
 
 	// Without the StatefulSet, Kubernetes would accept other claim templates.

@@ -30,7 +30,7 @@ func TestAllPodsRestartTogetherOnlyIfTheyMust(t *testing.T) {
 	out, _ := r.tryRollback(1)
 	check.Contains(t, out, "set rollout.policy=all-at-once")
 	if !usesArgoCD() { // this follows the manual
-		check.Contains(t, out, "A rollback that fails")
+		check.Contains(t, out, "#a-rollback-that-fails")
 		r.mustHelm("rollback", "klamm", "5", "--no-hooks")
 	}
 	r.flags = asFlags([]string{noSettling})

@@ -73,7 +73,7 @@ func TestTieredStorage(t *testing.T) {
 
 	r.mustRefuse("contains no PEM certificate", "tieredStorage.caSecretName=wrong-ca")
 	r.mustRefuse("klamm.remote.s3.secret.access.key", "tieredStorage.secretName=wrong-keys")
-	r.mustRefuse("cannot read the cluster's marker", bucket+"/staging")
+	r.mustRefuse("cannot read the cluster's identity object", bucket+"/staging")
 	r.mustRefuse("cannot start without tieredStorage.url", "tieredStorage.url=,tieredStorage.endpoint=,tieredStorage.secretName=,tieredStorage.caSecretName=")
 	r.apply()
 

@@ -46,7 +46,7 @@ func TestUpgradesAndDrains(t *testing.T) {
 		l.step("upgrade with a wrong value", func() {
 			r.mustRefuse("log.retention.hours", `config.log\.retention\.hours=7d`)
 			r.mustRefuse("cannot change", "clusterId=another")
-			r.mustRefuse("Grow the volumes", "controllers.storage.size=20Gi")
+			r.mustRefuse("#grow-the-volumes", "controllers.storage.size=20Gi")
 		})
 		l.step("upgrade that fails only in a pod, and rollback", func() { r.rollBackBadRevision(all) })
 		l.step("drain", func() {

@@ -67,7 +67,7 @@ func TestLostVolumes(t *testing.T) {
 	})
 }
 
-// recoverFromTwoLostVoters follows "Recover from the loss of a majority" in docs/operate/kubernetes.md.
+// recoverFromTwoLostVoters follows "A lost quorum" in docs/operate/runbook.md.
 func (r *release) recoverFromTwoLostVoters(quorum string, pods int) {
 	const survivor = "klamm-controller-2"
 	r.loseVolumes("data", "klamm-controller-0", "klamm-controller-1")

@@ -201,9 +201,9 @@ func TestBrokerOfAStaticQuorumBecomesAVoter(t *testing.T) {
 			}
 			combine()
 			n.Configure("controller.quorum.voters=1@" + n.controller + ",101@" + first.Controller)
-			check.Contains(t, n.Refuses("a new voter of a static quorum"), "Change a node's roles")
+			check.Contains(t, n.Refuses("a new voter of a static quorum"), "#change-a-nodes-roles")
 			n.Configure("controller.quorum.voters=", "controller.quorum.bootstrap.servers="+first.Controller)
-			check.Contains(t, n.Refuses("a new controller while the quorum is static"), "Change a node's roles")
+			check.Contains(t, n.Refuses("a new controller while the quorum is static"), "#change-a-nodes-roles")
 
 			check.WriteFile(t, n.Config(), asBroker)
 			n.Become(kind)

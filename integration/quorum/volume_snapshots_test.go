@@ -122,7 +122,7 @@ func (v *volumes) changeMetadata() {
 	v.Produce("late", "late")
 }
 
-// newest returns the report with which docs/reference/quorum.md finds the latest metadata.
+// newest returns the report with which docs/reference/snapshots.md finds the latest metadata.
 func (v *volumes) newest() string {
 	args := []string{"metadata", "recover"}
 	for _, n := range v.All() {
@@ -134,7 +134,7 @@ func (v *volumes) newest() string {
 	return longest
 }
 
-// The steps are those of docs/reference/quorum.md. The wrong order is refused.
+// The steps are those of docs/reference/snapshots.md. The wrong order is refused.
 func TestVotersStartFromSnapshotsWithDifferentMetadata(t *testing.T) {
 	harness.Soak(t)
 	t.Parallel()
@@ -144,7 +144,7 @@ func TestVotersStartFromSnapshotsWithDifferentMetadata(t *testing.T) {
 	v.snapshot(v.Node(3))
 	v.restore()
 	start(v.Node(1), v.Node(2))
-	check.Contains(t, v.Node(3).Refuses("a voter with later metadata"), "the metadata logs have diverged", "Restore from volume snapshots")
+	check.Contains(t, v.Node(3).Refuses("a voter with later metadata"), "the metadata logs have diverged", "snapshots.md#restore-all-nodes")
 
 	v.restore()
 	check.Contains(t, v.newest(), v.Node(3).Data())
@@ -155,7 +155,7 @@ func TestVotersStartFromSnapshotsWithDifferentMetadata(t *testing.T) {
 	v.SameLogs("t")
 }
 
-// The steps are those of docs/reference/quorum.md. The topic that only the brokers knew becomes a stray log.
+// The steps are those of docs/reference/snapshots.md. The topic that only the brokers knew becomes a stray log.
 func TestBrokersStartFromSnapshotsWithLaterMetadata(t *testing.T) {
 	harness.Soak(t)
 	t.Parallel()
@@ -167,7 +167,7 @@ func TestBrokersStartFromSnapshotsWithLaterMetadata(t *testing.T) {
 	check.Contains(t, v.newest(), v.Node(3).Data())
 	start(v.Controllers[0])
 	for _, n := range v.Nodes[1:] {
-		check.Contains(t, n.Refuses("a broker with later metadata"), "the metadata logs have diverged", "Restore from volume snapshots")
+		check.Contains(t, n.Refuses("a broker with later metadata"), "the metadata logs have diverged", "snapshots.md#restore-all-nodes")
 		check.NoError(t, os.Rename(n.Data("__cluster_metadata-0"), t.TempDir()+"/old-metadata"))
 	}
 	start(v.Nodes...)
@@ -176,7 +176,7 @@ func TestBrokersStartFromSnapshotsWithLaterMetadata(t *testing.T) {
 	v.SameLogs("t")
 }
 
-// The steps are those of docs/reference/quorum.md. The controller has been elected since the restore, so its
+// The steps are those of docs/reference/snapshots.md. The controller has been elected since the restore, so its
 // log counts as the longest, and the recovery gets only the directories of the brokers.
 func TestRecoveryKeepsTheLaterMetadataOfABrokersSnapshot(t *testing.T) {
 	harness.Soak(t)

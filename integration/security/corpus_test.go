@@ -21,7 +21,7 @@ const (
 	refused      = "refused"
 )
 
-// stricter lists what Kafka accepts and klamm refuses, with the message. docs/reference/tls.md and
+// stricter lists what Kafka accepts and klamm refuses, with the message. docs/reference/compatibility.md and
 // docs/reference/sasl.md name each kind. A name without a slash stands for clients and servers.
 var stricter = map[string]string{
 	"root-name-constraints":   `not permitted by any constraint (the chain leads to the CA "CN=constrained")`,

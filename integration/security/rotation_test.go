@@ -23,7 +23,7 @@ import (
 // successor is the user that replaces harness.NodeUser.
 const successor = "node2"
 
-// operator runs the commands of docs/operate/credentials.md.
+// operator runs the commands of the manual.
 type operator struct {
 	*harness.World
 	s     *harness.Security
@@ -123,7 +123,7 @@ func TestStaticVoterLearnsAUserThatItMissed(t *testing.T) {
 	o.AwaitISR("t", 2, 3)
 }
 
-// These are the steps of docs/operate/credentials.md, under a producer that must lose nothing.
+// These are the steps of docs/operate/credentials.md and docs/reference/sasl.md, under a producer that must lose nothing.
 func TestRotationWithoutAFullStop(t *testing.T) {
 	harness.Soak(t)
 	for _, quorum := range []string{"static", "dynamic"} {

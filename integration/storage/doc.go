@@ -11,7 +11,7 @@
 //   - mistakes: an operator's wrong directories, roles and voters, unmounted and lost volumes, and
 //     restored copies. However often it is started, a node must not treat missing data as a new
 //     cluster. Every record must be back once the mistake is undone. The tests also run the repair
-//     procedures of docs/reference/quorum.md and docs/start/install.md.
+//     procedures of docs/reference/quorum.md and docs/operate/runbook.md.
 //
 // The tests of compaction and healing start with these words, so that make production can select
 // them. Two longer runs:

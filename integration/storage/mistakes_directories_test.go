@@ -60,9 +60,8 @@ func TestNodeServesItsUsableDirectory(t *testing.T) {
 func TestMetadataLogMovesToItsOwnDisk(t *testing.T) {
 	t.Parallel()
 	_, steps, _ := strings.Cut(string(check.ReadFile(t, "../../docs/reference/quorum.md")), "### Move the metadata log")
-	_, steps, _ = strings.Cut(steps, "stop_node 2\n")
-	steps, _, ok := strings.Cut(steps, "start_node 2\n")
-	if !ok {
+	blocks := check.Blocks(steps, "sh")
+	if len(blocks) == 0 {
 		t.Fatal("docs/reference/quorum.md lacks the steps")
 	}
 	for name, count := range map[string]int{"single node": 1, "three nodes": 3} {
@@ -74,7 +73,7 @@ func TestMetadataLogMovesToItsOwnDisk(t *testing.T) {
 			w := withData(t, startFromEnvironment(t, count, quickStop))
 			for _, n := range w.Nodes {
 				n.Stop()
-				cmd := check.Command(t, "sh", "-ec", strings.NewReplacer("data2", "data", "2.properties", "server.properties").Replace(steps))
+				cmd := check.Command(t, "sh", "-ec", "OLD=data NEW=$PWD/metadata-data CONFIG=server.properties\n"+blocks[0])
 				cmd.Dir = beside(n)
 				if out, err := cmd.CombinedOutput(); err != nil {
 					t.Fatalf("%v: %s", err, out)
@@ -163,7 +162,7 @@ func TestDirectoryThatIsDroppedDuringAnUpgradeIsNoticed(t *testing.T) {
 	w.mustHaveAll()
 }
 
-// The steps are those of docs/reference/quorum.md.
+// The steps are those of docs/operate/runbook.md, for a quorum with Kafka's settings.
 func TestVoterWithoutItsMetadataLogKeepsItsReplicas(t *testing.T) {
 	harness.Soak(t)
 	t.Parallel()
@@ -172,7 +171,7 @@ func TestVoterWithoutItsMetadataLogKeepsItsReplicas(t *testing.T) {
 	harness.MustRun(t, "feature", "upgrade", "kraft.version=1", "--yes", "-b", n.Address)
 	n.Stop()
 	check.NoError(t, os.RemoveAll(n.Data("__cluster_metadata-0")))
-	check.Contains(t, n.Refuses("its metadata log is lost"), "Replace only the metadata log")
+	check.Contains(t, n.Refuses("its metadata log is lost"), "#a-lost-metadata-log")
 	n.Configure("controller.quorum.voters=", "controller.quorum.bootstrap.servers="+w.Node(1).Controller+","+w.Node(2).Controller, "metadata.log.dir="+beside(n, "metadata"))
 	n.Format("--no-initial-controllers", "--ignore-formatted")
 	n.Restart()

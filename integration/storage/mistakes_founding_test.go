@@ -73,7 +73,7 @@ func TestTwoLostVolumesFoundNoCluster(t *testing.T) {
 	w.mustHaveAll()
 }
 
-// The steps are those of docs/start/install.md, which change no configuration.
+// The steps are those of docs/reference/quorum.md, which change no configuration.
 func TestVoterWithALostVolumeIsReplaced(t *testing.T) {
 	t.Parallel()
 	c := unformatted(t, 3)

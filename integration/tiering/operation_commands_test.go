@@ -104,7 +104,7 @@ func TestVerifyNamesEachFault(t *testing.T) {
 	s, verify := opShell{World: n.World()}, "remote verify -c "+n.Config()
 	s.tier("a", "b", "c")
 	s.run(true, verify+" --crc", "ok")
-	s.run(false, "remote verify --remote-dir "+t.TempDir(), "lacks this cluster's marker")
+	s.run(false, "remote verify --remote-dir "+t.TempDir(), "lacks this cluster's identity object")
 	logs, metas := bucket.Glob(segmentKeys), bucket.Glob("*/topics/*/0/*.meta")
 	bucket.FlipBit(logs[0], 30)
 	bucket.FlipBit(metas[0], -1)

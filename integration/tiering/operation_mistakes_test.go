@@ -81,7 +81,7 @@ func TestAChangedURLGetsNoSecondMarker(t *testing.T) {
 	n.Stop()
 	n.Configure(opSettings(wrong)...)
 	n.Restart()
-	s.await("cluster health", "lacks this cluster's marker")
+	s.await("cluster health", "lacks this cluster's identity object")
 }
 
 // Some clients fail at batches that compaction has emptied, in whichever tier they are.

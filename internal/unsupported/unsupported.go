@@ -69,7 +69,7 @@ func topics(img *metadata.Image) []Use {
 	if level, _ := img.Feature(feature.Remote); level > 0 {
 		return []Use{{
 			Feature: "feature without its store ID", Objects: []string{feature.Remote}, Guard: true,
-			Effect: "Kafka or an older release has written a metadata snapshot without the ID. On a broker, move __cluster_metadata-0 away, so that it fetches the metadata again. Replace a controller's directory as docs/reference/quorum.md describes",
+			Effect: "Kafka or an older release has written a metadata snapshot without the ID. On a broker, move __cluster_metadata-0 away, so that it fetches the metadata again. Replace a controller's directory as docs/operate/runbook.md#a-lost-metadata-log describes",
 		}}
 	}
 	tiered := Use{Feature: "tiered storage", LosesData: true, Effect: "records that exist only in remote storage cannot be read, so a klamm broker keeps its replicas of these topics offline"}
@@ -92,7 +92,7 @@ func CheckTopic(name string, topic config.Layers) error {
 		return nil
 	}
 	return fmt.Errorf("topic %s uses tiered storage (remote.storage.enable) from Kafka, which klamm cannot read, and serving it would delete its remote segments. "+
-		"Move its replicas to Kafka brokers, or give up the remote records as docs/operate/migration.md describes", name)
+		"Move its replicas to Kafka brokers, or give up the remote records as docs/reference/migration.md#tiered-topics describes", name)
 }
 
 func clientMetrics(img *metadata.Image) []Use {

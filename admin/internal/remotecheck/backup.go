@@ -21,7 +21,7 @@ type BackupResult struct {
 	Whole   int `json:"whole"`
 	Broken  int `json:"broken"`
 	Expired int `json:"expired"`
-	// NewestWholeMs is the time of the newest point that is whole and atomic, or 0.
+	// NewestWholeMs is the time of the newest intact point and atomic, or 0.
 	NewestWholeMs int64          `json:"newestWholeMs"`
 	Faults        []*BackupFault `json:"faults"` // sorted by key
 	// Missing are the spans of time in which points are gone that have neither expired nor been thinned out.

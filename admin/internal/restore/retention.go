@@ -128,5 +128,5 @@ func adviseVerify(err error) error {
 	if !remote.IsLost(err) {
 		return err
 	}
-	return fmt.Errorf("%w; klamm remote verify --crc names the newest point that is whole, and --accept-missing restores what is intact of this one", err)
+	return fmt.Errorf("%w; klamm remote verify --crc names the newest intact point, and --accept-missing restores what is intact of this one", err)
 }

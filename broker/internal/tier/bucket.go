@@ -30,8 +30,8 @@ type bucketState struct {
 var (
 	errNoStore    = errors.New("the metadata has no store ID")
 	errUnchecked  = errors.New("the bucket has not responded yet")
-	errUnrecorded = errors.New("the controller has not recorded the bucket's marker yet")
-	errNoMarker   = errors.New("the bucket lacks this cluster's marker")
+	errUnrecorded = errors.New("the controller has not recorded the bucket's identity object yet")
+	errNoMarker   = errors.New("the bucket lacks this cluster's identity object")
 )
 
 const (

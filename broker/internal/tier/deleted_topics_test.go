@@ -69,7 +69,7 @@ func TestABrokerDoesNotUseABucketWithoutTheMarker(t *testing.T) {
 		b.Start()
 		topic.Write("a b c")
 		c.Pass(rounds)
-		c.WantError(b.Tier.Status().Bucket.Err, "the bucket lacks this cluster's marker")
+		c.WantError(b.Tier.Status().Bucket.Err, "the bucket lacks this cluster's identity object")
 		if puts := wrong.Counts().Puts; puts != 0 || topic.LogOn(b).LocalLogStartOffset() != 0 {
 			t.Errorf("the broker has written %d objects, and its records begin at offset %d", puts, topic.LogOn(b).LocalLogStartOffset())
 		}

@@ -67,7 +67,7 @@ func TestNothingIsCommittedOrDeletedWithAnotherStore(t *testing.T) {
 				if lagging {
 					c.WantError(topic.StatusOn(leader).Failure.Err, "has lost the manifest that this leader has committed")
 				} else {
-					c.WantError(leader.Tier.Status().Bucket.Err, "lacks this cluster's marker")
+					c.WantError(leader.Tier.Status().Bucket.Err, "lacks this cluster's identity object")
 				}
 
 				swap(c, own)

@@ -120,7 +120,7 @@ func TestCheckComparesTheValuesThatCannotChange(t *testing.T) {
 		{"claims without a record", annotated{claim: nil}, "kubectl annotate configmap k-founded"},
 		{"fewer volumes", annotated{founded: fixed(combined), "persistentvolumeclaims/data-1-k-controller-0": nil}, "cannot be lowered to 1"},
 		{"the second volume of a removed pod", annotated{founded: fixed(combined), "persistentvolumeclaims/data-1-k-controller-4": nil}, ""},
-		{"another size", annotated{set: {fixedAnnotation: combined, storageAnnotation: "size=2"}}, "Grow the volumes"},
+		{"another size", annotated{set: {fixedAnnotation: combined, storageAnnotation: "size=2"}}, "#grow-the-volumes"},
 	} {
 		hook, _ := newHook(t, test.objects)
 		wantError(t, test.name, hook.Check(t.Context()), test.refusal)

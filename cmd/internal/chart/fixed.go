@@ -74,7 +74,7 @@ func (h *Hook) checkStorage(sets []kubeapi.StatefulSet, claims []kubeapi.Object)
 	for _, set := range sets {
 		installed, wanted := set.Metadata.Annotations[storageAnnotation], h.Storage[h.roleOf(set)].Text
 		if installed != "" && wanted != "" && installed != wanted {
-			return fmt.Errorf(`the StatefulSet %s has the storage %s, which Kubernetes cannot change to %s; see "Grow the volumes" in docs/operate/kubernetes.md`,
+			return fmt.Errorf(`the StatefulSet %s has the storage %s, which Kubernetes cannot change to %s; see docs/operate/kubernetes.md#grow-the-volumes`,
 				set.Metadata.Name, installed, wanted)
 		}
 	}

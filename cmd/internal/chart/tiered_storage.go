@@ -25,7 +25,7 @@ func (h *Hook) checkTieredStorage(ctx context.Context, pods []pod) error {
 	store := h.Node.Remote
 	if !store.Enabled {
 		return fmt.Errorf("the cluster has finalized %s, so brokers cannot start without tieredStorage.url. "+
-			`Keep the value, or follow "Turn it off" in docs/operate/tiered-storage.md`, feature.Remote)
+			`Keep the value, or follow docs/reference/tiered-storage.md#remove-the-bucket`, feature.Remote)
 	}
 	// A hook has neither the brokers' workload identity nor their volumes.
 	accessible := store.AccessKeyID != "" && strings.HasPrefix(store.URL, "s3://")
@@ -34,7 +34,7 @@ func (h *Hook) checkTieredStorage(ctx context.Context, pods []pod) error {
 		return nil
 	}
 	if err := readMarker(ctx, backend.SettingsOf(h.Node).Own, status.StoreID); err != nil {
-		return fmt.Errorf("cannot read the cluster's marker in %s with the new settings: %w. Check the values of tieredStorage, "+
+		return fmt.Errorf("cannot read the cluster's identity object in %s with the new settings: %w. Check the values of tieredStorage, "+
 			"and that no NetworkPolicy blocks this Job. rollout.policy=%s skips this check", store.URL, err, OneAtATime)
 	}
 	return nil

@@ -59,7 +59,7 @@ func (m *metadataLog) checkRaft() {
 	}
 	m.report("", err, "fails")
 	_, err = raftlog.ReadStored(m.dir, newest, func(e raftlog.Entry) error { return replay.VerifyEntry(e.Data) })
-	m.report(sidefile.RaftStore.Name, err, "may fail; see docs/reference/quorum.md")
+	m.report(sidefile.RaftStore.Name, err, "may fail; see docs/operate/runbook.md#a-lost-metadata-log")
 }
 
 // load replays the log as a start does. A broker that cannot fetches the metadata again.

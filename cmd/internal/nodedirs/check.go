@@ -56,7 +56,7 @@ func checkMetadataLocation(cfg *config.Config, dropped []string) error {
 		case !hasMetadataLog(dir):
 		case !hasMetadataLog(want):
 			return fmt.Errorf("found the metadata log in %s, but the configuration expects it in %s (metadata.log.dir, or else the first of log.dirs). "+
-				"Starting would begin a second one. Restore the order of log.dirs, or set metadata.log.dir=%s; to move the log, see docs/reference/quorum.md", found, want, dir)
+				"Starting would begin a second one. Restore the order of log.dirs, or set metadata.log.dir=%s; to move the log, see docs/reference/quorum.md#move-the-metadata-log", found, want, dir)
 		case cfg.Node.IsController && !slices.Contains(dropped, dir):
 			return fmt.Errorf("found two metadata logs, %s and %s. Compare them with klamm metadata show, move the wrong one out of the log directories, "+
 				"and set metadata.log.dir to the directory of the other", filepath.Join(want, metadataLogName), found)
@@ -76,7 +76,7 @@ func checkDroppedDirs(cfg *config.Config, dropped []string) error {
 	for _, dir := range dropped {
 		if replicas := ReplicasIn(dir); len(replicas) > 0 {
 			return fmt.Errorf("%s is not in log.dirs, but holds %d of this node's replicas, such as %s. Add it to log.dirs again. "+
-				"To retire the directory, first move its replicas away; to give them up, unmount or rename it (docs/reference/quorum.md)", dir, len(replicas), replicas[0])
+				"To retire the directory, first move its replicas away; to give them up, unmount or rename it (docs/reference/quorum.md#change-the-directories)", dir, len(replicas), replicas[0])
 		}
 	}
 	return nil
@@ -97,7 +97,7 @@ func checkNewQuorum(cfg *config.Config) error {
 		if replicas := ReplicasIn(dir); len(replicas) > 0 {
 			return fmt.Errorf("%s holds %d replicas, such as %s, but %s has no metadata log. Starting would found an empty cluster. "+
 				"Check log.dirs and metadata.log.dir, and that all disks are mounted. If the log is lost and a majority of the voters is running, "+
-				"keep the replicas, and follow \"Replace only the metadata log\" in docs/reference/quorum.md", dir, len(replicas), replicas[0], meta)
+				"keep the replicas, and follow docs/operate/runbook.md#a-lost-metadata-log", dir, len(replicas), replicas[0], meta)
 		}
 	}
 	return nil
@@ -132,7 +132,7 @@ func checkRole(cfg *config.Config, directory protocol.UUID) error {
 			id, voters, filepath.Join(meta, metadataLogName))
 	case becomesLone && (slices.ContainsFunc(voters, func(v protocol.NodeID) bool { return v != id }) || len(voters) == 0 && q.Leader >= 0 && q.Leader != id):
 		return fmt.Errorf("controller.quorum.voters names node %d as the only voter, but its metadata log in %s comes from a quorum with other voters. "+
-			"Starting would split the cluster. Restore process.roles and controller.quorum.voters; if the other voters are lost, run klamm metadata recover (docs/reference/quorum.md)", id, meta)
+			"Starting would split the cluster. Restore process.roles and controller.quorum.voters; if the other voters are lost, run klamm metadata recover (docs/operate/runbook.md#a-lost-quorum)", id, meta)
 	}
 	return nil
 }

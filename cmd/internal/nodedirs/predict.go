@@ -81,5 +81,5 @@ func CheckVoters(cfg *config.Config) error {
 		return nil
 	}
 	return fmt.Errorf("the configured voters %v are not those of the metadata log, %v: restore controller.quorum.voters or klamm.quorum.controllers; "+
-		"docs/reference/quorum.md describes how to change the voters", configured, stored)
+		"docs/reference/quorum.md#ways-to-form-a-quorum describes how to change the voters", configured, stored)
 }

@@ -51,14 +51,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Cluster {{ $labels.job }} has {{ $value }} partitions that refuse writes with acks=all.
-          description: Their ISR is below min.insync.replicas. Start the missing brokers. See docs/operate/runbook.md#a-dead-node.
+          description: Their ISR is below min.insync.replicas. Start the missing brokers. See docs/operate/runbook.md#replicas-are-out-of-sync.
       - alert: KlammUnderReplicatedPartitions
         expr: sum by (job) (kafka_server_replicamanager_underreplicatedpartitions) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: Cluster {{ $labels.job }} has {{ $value }} under-replicated partitions.
-          description: A broker is down or too slow. klamm cluster health lists the problems. See docs/operate/runbook.md#a-dead-node.
+          description: A broker is down or too slow. klamm cluster health lists the problems. See docs/operate/runbook.md#replicas-are-out-of-sync.
       - alert: KlammUncleanLeaderElection
         # increase() misses an election before the first scrape of a new instance.
         expr: >-
@@ -74,7 +74,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Broker {{ $labels.instance }} reports lost records.
-          description: klamm cluster health lists them until an operator acknowledges them. See docs/reference/recovery.md.
+          description: klamm cluster health lists them until an operator acknowledges them. See docs/operate/runbook.md#lost-records.
       - alert: KlammDiskShortOfSpace
         expr: klamm_problems{kind="disk_short"} > 0
         for: 5m
@@ -88,62 +88,62 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Broker {{ $labels.instance }} has paused compaction and the deletion of records by age.
-          description: klamm cluster health says why. See docs/internals/durability.md#where-a-log-begins.
+          description: klamm cluster health says why. See docs/operate/runbook.md#retention-is-paused.
       - alert: KlammLimitReached
         expr: klamm_problems{kind="limit_reached"} > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: Broker {{ $labels.instance }} refuses clients at a memory limit.
-          description: klamm cluster health names the limit. See docs/reference/limits.md.
+          description: klamm cluster health names the limit. See docs/operate/runbook.md#a-limit-is-reached.
       - alert: KlammRemoteStorageUnavailable
         expr: klamm_problems{kind="remote_unavailable"} > 0
         for: 2m
         labels: {severity: critical}
         annotations:
           summary: Broker {{ $labels.instance }} cannot use remote storage.
-          description: Remote records are unavailable, and the disks grow. klamm remote status has the cause. See docs/operate/tiered-storage.md#failures.
+          description: Remote records are unavailable, and the disks grow. klamm remote status has the cause. See docs/operate/runbook.md#the-bucket-fails.
       - alert: KlammRemoteTasksStuck
         expr: klamm_problems{kind=~"remote_task_failing|remote_upload_stalled"} > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: Uploads or deletions of tiered storage are stuck on {{ $labels.instance }}.
-          description: klamm remote status has the errors and the upload lag. See docs/operate/tiered-storage.md#failures.
+          description: klamm remote status has the errors and the upload lag. See docs/operate/runbook.md#the-bucket-fails.
       - alert: KlammRemoteObjectsExpire
         expr: klamm_problems{kind="remote_expiry_rule"} > 0
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: A lifecycle rule will delete the remote objects of broker {{ $labels.instance }}.
-          description: klamm remote status names the rule and its date. See docs/operate/tiered-storage.md#failures.
+          description: klamm remote status names the rule and its date. See docs/operate/runbook.md#the-bucket-fails.
       - alert: KlammRemoteTopicUnknown
         expr: klamm_problems{kind="remote_topic_unknown"} > 0
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: Broker {{ $labels.instance }} has found remote objects of an unknown topic or a former store.
-          description: klamm remote status names its ID. See docs/operate/tiered-storage.md#unknown-topics and the section after it.
+          description: klamm remote status names its ID. See docs/operate/runbook.md#the-bucket-has-foreign-objects.
       - alert: KlammBackupStale
         expr: max by (job) (klamm_problems{kind="backup_stale"}) > 0
         for: 2m
         labels: {severity: critical}
         annotations:
           summary: The backup of cluster {{ $labels.job }} has no recent atomic recovery point.
-          description: klamm cluster health has its age and the cause. See docs/reference/health.md#backup-and-restore.
+          description: klamm cluster health has its age and the cause. See docs/operate/runbook.md#the-backup-needs-attention.
       - alert: KlammBackupObjectsLost
         expr: increase(klamm_backup_lost_objects_total[1h]) > 0 or (klamm_backup_lost_objects_total > 0 unless klamm_backup_lost_objects_total offset 1h)
         labels: {severity: warning}
         annotations:
           summary: Broker {{ $labels.instance }} has found objects of the backup missing.
-          description: klamm remote verify names the newest point that is whole. See docs/reference/health.md#backup-and-restore.
+          description: klamm remote verify names the newest intact point. See docs/operate/runbook.md#the-bucket-has-lost-objects.
       - alert: KlammBackupNeedsAttention
         expr: klamm_problems{kind=~"backup_task_failing|backup_held|restore_unfinished"} > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: Broker {{ $labels.instance }} reports the warning {{ $labels.kind }}.
-          description: klamm cluster health says what to do. See docs/reference/health.md#backup-and-restore.
+          description: klamm cluster health says what to do. See docs/operate/runbook.md#the-backup-needs-attention.
       # The remaining errors that a broker reports. The kinds that are left out have their own rules.
       - alert: KlammBrokerProblem
         expr: klamm_problems{severity="error", kind!~"records_lost|log_dir_offline|replica_damaged|remote_unavailable|backup_stale"} > 0
@@ -165,7 +165,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Partition {{ $labels.topic }}-{{ $labels.partition }} has unreadable offsets on {{ $labels.instance }}.
-          description: No replica has supplied them. See docs/reference/disks.md.
+          description: No replica has supplied them. See docs/operate/runbook.md#damaged-records.
       - alert: KlammHangingTransaction
         expr: kafka_server_replicamanager_partitionswithlatetransactionscount > 0
         for: 5m
@@ -193,4 +193,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The certificate of listener {{ $labels.listener }} on {{ $labels.instance }} expires within 14 days.
-          description: Renew it. See docs/operate/security.md.
+          description: Renew it. See docs/operate/credentials.md#certificates.

@@ -13,6 +13,6 @@
 // Files with variable names are not listed: the sidecars of snapshots (metadata/snapshot), and the
 // copies that a recovery, a repair or a migration sets aside.
 //
-// To add a file, declare it in list.go and give it a row in docs/reference/disks.md. Choose a name and a place
+// To add a file, declare it in list.go and give it a row in docs/internals/formats.md. Choose a name and a place
 // that Kafka and earlier releases ignore.
 package sidefile

@@ -3,7 +3,7 @@ package sidefile
 // Place is the kind of directory that holds a file.
 type Place string
 
-// These are the places, as docs/reference/disks.md calls them.
+// These are the places, as docs/internals/formats.md calls them.
 const (
 	EveryDir     Place = "Every directory of a node"
 	LogDir       Place = "Log directory"

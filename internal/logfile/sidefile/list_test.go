@@ -37,18 +37,18 @@ func declared(t *testing.T) map[string]Place {
 }
 
 func TestManualDescribesEachFile(t *testing.T) {
-	_, section, _ := strings.Cut(readText(t, "../../../docs/reference/disks.md"), "\n## klamm's own files\n")
+	_, section, _ := strings.Cut(readText(t, "../../../docs/internals/formats.md"), "\n## klamm's own files\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	files := declared(t)
 	// The columns are the name, the place, the meaning and the effect of a deletion.
 	row := regexp.MustCompile("(?m)^\\| `([^`]+)` \\| ([^|]+) \\| [^|]+ \\| [^|]+ \\|$")
 	for _, m := range row.FindAllStringSubmatch(section, -1) {
 		if name, place := m[1], Place(m[2]); files[name] != place {
-			t.Errorf("docs/reference/disks.md has %s in %q, but the list has it in %q", name, place, files[name])
+			t.Errorf("docs/internals/formats.md has %s in %q, but the list has it in %q", name, place, files[name])
 		}
 		delete(files, m[1])
 	}
 	if len(files) > 0 {
-		t.Errorf("docs/reference/disks.md has no complete row for %v", slices.Sorted(maps.Keys(files)))
+		t.Errorf("docs/internals/formats.md has no complete row for %v", slices.Sorted(maps.Keys(files)))
 	}
 }

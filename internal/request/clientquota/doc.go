@@ -18,5 +18,5 @@
 //
 // Kafka averages over a sliding window, which lets a client send ten seconds'
 // worth at once and then makes its rate oscillate. A bucket keeps the rate even.
-// docs/reference/quotas.md lists the other differences. Start reading at enforce.go.
+// docs/reference/compatibility.md lists the other differences. Start reading at enforce.go.
 package clientquota

@@ -14,5 +14,5 @@
 // the tests compare the results with the recorded ones of Kafka's classes. An entry that
 // cannot be used is skipped, and Findings reports it.
 //
-// docs/reference/tls.md lists the differences from Kafka. Start reading at server.go.
+// docs/reference/compatibility.md lists the differences from Kafka. Start reading at server.go.
 package certs

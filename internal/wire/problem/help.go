@@ -3,40 +3,42 @@ package problem
 // Help returns the section of the manual that says what to do about a problem of the kind.
 func (k Kind) Help() string {
 	switch k {
+	case NoQuorum, MetadataStale:
+		return "docs/operate/runbook.md#a-lost-quorum"
+	case BrokerDown, BrokerUnreachable, VoterLagging:
+		return "docs/operate/runbook.md#a-dead-node"
+	case UnderReplicated, UnderMinISR, BrokerFenced:
+		return "docs/operate/runbook.md#replicas-are-out-of-sync"
+	case PartitionOffline:
+		return "docs/operate/runbook.md#an-offline-partition"
+	case RecordsLost:
+		return "docs/operate/runbook.md#lost-records"
 	case DiskFull, DiskShort:
 		return "docs/operate/runbook.md#a-full-disk"
 	case DirOffline, DiskHanging:
 		return "docs/operate/runbook.md#a-dead-disk"
-	case BrokerDown, BrokerUnreachable, VoterLagging:
-		return "docs/operate/runbook.md#a-dead-node"
-	case ControllerWithoutVote, EvenVoters:
-		return "docs/reference/quorum.md#add-a-voter"
-	case PartitionOffline:
-		return "docs/operate/runbook.md#an-offline-partition"
-	case NoQuorum, MetadataStale:
-		return "docs/operate/runbook.md#a-lost-quorum"
-	case RecordsLost:
-		return "docs/reference/recovery.md#records-are-lost"
-	case ReplicaOffline:
-		return "docs/reference/disks.md#replicas-that-do-not-open"
 	case ReplicaDamaged:
-		return "docs/reference/disks.md#damaged-records"
+		return "docs/operate/runbook.md#damaged-records"
+	case ReplicaOffline:
+		return "docs/operate/runbook.md#a-replica-does-not-open"
+	case ControllerWithoutVote, EvenVoters:
+		return "docs/operate/nodes.md#add-a-voter"
 	case RetentionPaused, ClockAhead:
-		return "docs/internals/durability.md#where-a-log-begins"
+		return "docs/operate/runbook.md#retention-is-paused"
 	case LimitReached:
-		return "docs/reference/limits.md#when-state-fills-a-limit"
+		return "docs/operate/runbook.md#a-limit-is-reached"
 	case InternalTopicBlocked, InternalTopicMissing:
-		return "docs/reference/health.md#internal-topics"
-	case RemoteUnavailable, RemoteUnreadable, RemoteLeaderWaiting, RemoteTaskFailing, RemoteUploadStalled, RemoteExpiryRule:
-		return "docs/operate/tiered-storage.md#failures"
-	case RemoteSecondWriter:
-		return "docs/operate/tiered-storage.md#copies-of-a-cluster"
-	case RemoteTopicUnknown:
-		return "docs/operate/tiered-storage.md#unknown-topics"
-	case BackupStale, BackupNoBucket, BackupTaskFailing, BackupObjectsLost, BackupPointsLost, BackupHeld, RestoreFailing, RestoreUnfinished:
-		return "docs/reference/health.md#backup-and-restore"
-	case NotChecked, HiddenImpaired:
-		return "docs/reference/health.md#permissions"
+		return "docs/operate/runbook.md#an-internal-topic-is-missing"
+	case RemoteUnavailable, RemoteLeaderWaiting, RemoteTaskFailing, RemoteUploadStalled, RemoteExpiryRule:
+		return "docs/operate/runbook.md#the-bucket-fails"
+	case RemoteUnreadable, BackupObjectsLost, BackupPointsLost:
+		return "docs/operate/runbook.md#the-bucket-has-lost-objects"
+	case RemoteSecondWriter, RemoteTopicUnknown:
+		return "docs/operate/runbook.md#the-bucket-has-foreign-objects"
+	case BackupStale, BackupNoBucket, BackupTaskFailing, BackupHeld, RestoreFailing, RestoreUnfinished:
+		return "docs/operate/runbook.md#the-backup-needs-attention"
+	case CheckFailed, NotChecked, HiddenImpaired:
+		return "docs/operate/runbook.md#health-cannot-check-everything"
 	}
-	return "docs/reference/health.md"
+	return "docs/operate/runbook.md" // a newer broker has reported the kind
 }

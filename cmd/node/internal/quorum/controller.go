@@ -172,8 +172,8 @@ func (c *controllerRole) Obstacle() error {
 }
 
 var errNothingToJoin = errors.New("this controller has no metadata and only joins an existing quorum, but it finds no active controller. " +
-	"Start the other controllers, mount their volumes, and check that all have one cluster ID; if a majority has lost its disks, run klamm metadata recover. " +
-	"For a new cluster, remove klamm.quorum.founded.file and this node's directories (docs/reference/quorum.md)")
+	"Start the other controllers, mount their volumes, and check that all have one cluster ID; if a majority has lost its disks, run klamm metadata recover (docs/operate/runbook.md#a-lost-quorum). " +
+	"For a new cluster, remove klamm.quorum.founded.file and this node's directories")
 
 func (c *controllerRole) MissingVote() error {
 	if c.managed == nil {
@@ -210,7 +210,7 @@ func (c *controllerRole) checkPeersAdmitted() error {
 		return nil
 	}
 	return fmt.Errorf("%s: authorizer.class.name is set and the controllers connect to listener %s as %[3]s, so they would deny each other. "+
-		"Add %[3]s to super.users on every node, or secure the listener (docs/operate/upgrading.md)", c.Config.File, listener.Name, server.Anonymous)
+		"Add %[3]s to super.users on every node, or secure the listener (docs/operate/security.md#secure-a-cluster-without-downtime)", c.Config.File, listener.Name, server.Anonymous)
 }
 
 func (c *controllerRole) openRaft(snapshots raftlog.SnapshotStore) (*raftlog.Engine, error) {

@@ -70,7 +70,7 @@ func (g *splitGuard) check(ctx context.Context) error {
 			recorded := sidefile.Split.Replace(vfs.OS(), g.Metadata.Dir, []byte(addr+"\n"))
 			return errors.Join(recorded, fmt.Errorf("node %d is the only voter of its quorum, but bootstrap server %s belongs to another quorum of cluster %s, led by node %d. "+
 				"Serving would split the cluster. Only one node may be formatted with --standalone: to join the other quorum, "+
-				"format empty directories for this node with --no-initial-controllers (docs/reference/quorum.md)",
+				"format empty directories for this node with --no-initial-controllers (docs/reference/quorum.md#when-a-node-refuses-to-start)",
 				g.Config.Node.ID, addr, g.ClusterID, other.LeaderID))
 		})
 	}
@@ -93,7 +93,7 @@ func (g *splitGuard) checkRecorded(ctx context.Context) error {
 		if !wait.Sleep(attempt, firstSplitCheck) {
 			return cmp.Or(ctx.Err(), fmt.Errorf("an earlier start found bootstrap server %s in another quorum of cluster %s, and nothing shows that this has changed. "+
 				"Serving would split the cluster. Format empty directories for one of the two nodes with --no-initial-controllers, and start it; "+
-				"if the other quorum is gone, delete %s (docs/reference/quorum.md)", addr, g.ClusterID, sidefile.Split.Path(g.Metadata.Dir)))
+				"if the other quorum is gone, delete %s (docs/reference/quorum.md#when-a-node-refuses-to-start)", addr, g.ClusterID, sidefile.Split.Path(g.Metadata.Dir)))
 		}
 	}
 	return sidefile.Split.RemoveUnsynced(vfs.OS(), g.Metadata.Dir) // if it comes back, the next start checks again

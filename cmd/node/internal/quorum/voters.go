@@ -46,7 +46,7 @@ func newVoterSet(n *host.Node, formatted snapshot.Quorum) (*voterSet, error) {
 	}
 	if !s.begin(configured) {
 		return nil, fmt.Errorf("%s: controller.quorum.voters is empty, and %s was not formatted with --standalone, --initial-controllers or --no-initial-controllers: name the voters, such as %d@localhost:9093, or format it again. "+
-			"If this node was a broker of a static quorum, do neither: follow \"Change a node's roles\" in docs/reference/quorum.md",
+			"If this node was a broker of a static quorum, do neither: see docs/reference/quorum.md#change-a-nodes-roles",
 			n.Config.File, n.Config.Dirs.Metadata, n.Config.Node.ID)
 	}
 	return s, nil

@@ -19,7 +19,7 @@
 {{- end }}
 {{- $installed := dig "metadata" "annotations" "klamm/storage" $storage (lookup "apps/v1" "StatefulSet" $.Release.Namespace (printf "%s-%s" $name $role)) }}
 {{- if ne $installed $storage }}
-{{- fail (printf "the StatefulSet %s-%s has the storage %s, which Kubernetes cannot change to %s; see \"Grow the volumes\" in docs/operate/kubernetes.md" $name $role $installed $storage) }}
+{{- fail (printf "the StatefulSet %s-%s has the storage %s, which Kubernetes cannot change to %s; see docs/operate/kubernetes.md#grow-the-volumes" $name $role $installed $storage) }}
 {{- end }}
 ---
 apiVersion: apps/v1

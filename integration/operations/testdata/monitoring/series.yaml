@@ -69,7 +69,7 @@ tests:
           - exp_labels: {severity: critical, instance: a, kind: records_lost}
             exp_annotations:
               summary: Broker a reports lost records.
-              description: klamm cluster health lists them until an operator acknowledges them. See docs/reference/recovery.md.
+              description: klamm cluster health lists them until an operator acknowledges them. See docs/operate/runbook.md#lost-records.
       - eval_time: 6m
         alertname: KlammDiskShortOfSpace
         exp_alerts:
@@ -83,7 +83,7 @@ tests:
           - exp_labels: {severity: warning, instance: a, kind: limit_reached}
             exp_annotations:
               summary: Broker a refuses clients at a memory limit.
-              description: klamm cluster health names the limit. See docs/reference/limits.md.
+              description: klamm cluster health names the limit. See docs/operate/runbook.md#a-limit-is-reached.
       - eval_time: 6m
         alertname: KlammBrokerProblem
         exp_alerts:
@@ -105,28 +105,28 @@ tests:
           - exp_labels: {severity: critical, instance: a, kind: remote_unavailable}
             exp_annotations:
               summary: Broker a cannot use remote storage.
-              description: Remote records are unavailable, and the disks grow. klamm remote status has the cause. See docs/operate/tiered-storage.md#failures.
+              description: Remote records are unavailable, and the disks grow. klamm remote status has the cause. See docs/operate/runbook.md#the-bucket-fails.
       - eval_time: 16m
         alertname: KlammRemoteTasksStuck
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, kind: remote_task_failing}
             exp_annotations:
               summary: Uploads or deletions of tiered storage are stuck on a.
-              description: klamm remote status has the errors and the upload lag. See docs/operate/tiered-storage.md#failures.
+              description: klamm remote status has the errors and the upload lag. See docs/operate/runbook.md#the-bucket-fails.
       - eval_time: 16m
         alertname: KlammRemoteObjectsExpire
         exp_alerts:
           - exp_labels: {severity: critical, instance: a, kind: remote_expiry_rule}
             exp_annotations:
               summary: A lifecycle rule will delete the remote objects of broker a.
-              description: klamm remote status names the rule and its date. See docs/operate/tiered-storage.md#failures.
+              description: klamm remote status names the rule and its date. See docs/operate/runbook.md#the-bucket-fails.
       - eval_time: 16m
         alertname: KlammRemoteTopicUnknown
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, kind: remote_topic_unknown}
             exp_annotations:
               summary: Broker a has found remote objects of an unknown topic or a former store.
-              description: klamm remote status names its ID. See docs/operate/tiered-storage.md#unknown-topics and the section after it.
+              description: klamm remote status names its ID. See docs/operate/runbook.md#the-bucket-has-foreign-objects.
       - {eval_time: 16m, alertname: KlammBrokerProblem, exp_alerts: []}
   - name: a clock is ahead
     interval: 1m
@@ -140,7 +140,7 @@ tests:
           - exp_labels: {severity: warning, instance: a, kind: clock_ahead}
             exp_annotations:
               summary: Broker a has paused compaction and the deletion of records by age.
-              description: klamm cluster health says why. See docs/internals/durability.md#where-a-log-begins.
+              description: klamm cluster health says why. See docs/operate/runbook.md#retention-is-paused.
   - name: the backup has problems
     interval: 1m
     input_series:
@@ -155,20 +155,20 @@ tests:
           - exp_labels: {severity: critical, job: klamm}
             exp_annotations:
               summary: The backup of cluster klamm has no recent atomic recovery point.
-              description: klamm cluster health has its age and the cause. See docs/reference/health.md#backup-and-restore.
+              description: klamm cluster health has its age and the cause. See docs/operate/runbook.md#the-backup-needs-attention.
       - eval_time: 6m
         alertname: KlammBackupObjectsLost
         exp_alerts:
           - exp_labels: {severity: warning, instance: a}
             exp_annotations:
               summary: Broker a has found objects of the backup missing.
-              description: klamm remote verify names the newest point that is whole. See docs/reference/health.md#backup-and-restore.
+              description: klamm remote verify names the newest intact point. See docs/operate/runbook.md#the-bucket-has-lost-objects.
       - eval_time: 6m
         alertname: KlammBackupNeedsAttention
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, kind: backup_held}
             exp_annotations:
               summary: Broker a reports the warning backup_held.
-              description: klamm cluster health says what to do. See docs/reference/health.md#backup-and-restore.
+              description: klamm cluster health says what to do. See docs/operate/runbook.md#the-backup-needs-attention.
       - {eval_time: 6m, alertname: KlammBrokerProblem, exp_alerts: []}
       - {eval_time: 70m, alertname: KlammBackupObjectsLost, exp_alerts: []}

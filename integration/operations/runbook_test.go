@@ -19,29 +19,33 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// TestTroubleshooting causes the fault of each entry of the page, and runs all of its sh blocks.
-func TestTroubleshooting(t *testing.T) {
+// TestRunbook causes the fault of each entry that has commands, and runs all of them.
+func TestRunbook(t *testing.T) {
 	harness.Soak(t)
 	harness.NotInProduction(t, "combined nodes")
 	t.Parallel()
 	faults := map[string]func(*testing.T, *runbook){
-		"A full disk": fullDisk, "A dead disk": deadDisk, "A dead node": deadNode,
-		"An offline partition": offlinePartition, "A lost quorum": lostQuorum, "A stuck consumer": stuckConsumer,
+		"A full disk": fullDisk, "A dead disk": deadDisk, "An offline partition": offlinePartition, "Lost records": lostRecords, "A stuck consumer": stuckConsumer,
 	}
-	entries := strings.Split(string(check.ReadFile(t, checkout.Path(t, "docs/operate/runbook.md"))), "\n## ")[1:]
-	check.Equal(t, "entries", len(entries), len(faults))
-	for _, entry := range entries {
+	// integration/install follows the other entries, which replace whole machines.
+	onMachines := string(check.ReadFile(t, checkout.Path(t, "integration/install/manual_machines_test.go")))
+	for _, entry := range strings.Split(string(check.ReadFile(t, checkout.Path(t, "docs/operate/runbook.md"))), "\n## ")[1:] {
 		title, text, _ := strings.Cut(entry, "\n")
-		t.Run(title, func(t *testing.T) {
-			if faults[title] == nil {
-				t.Fatal("no test causes this fault")
-			}
+		book, fault := &runbook{title: title, text: text, blocks: check.Blocks(text, "sh")}, faults[title]
+		delete(faults, title)
+		if len(book.blocks) > 0 {
 			check.Contains(t, text, "**Symptom.**", "**Commands.**", "**Check.**")
-			book := &runbook{title: title, text: text, blocks: check.Blocks(text, "sh")}
-			faults[title](t, book)
-			check.Equal(t, "blocks that were not run", len(book.blocks), 0)
-		})
+		}
+		if fault != nil {
+			t.Run(title, func(t *testing.T) {
+				fault(t, book)
+				check.Equal(t, "blocks that were not run", len(book.blocks), 0)
+			})
+		} else if len(book.blocks) > 0 && !strings.Contains(onMachines, `followSection(runbook, "`+title+`")`) {
+			t.Errorf("no test runs the commands of %q", title)
+		}
 	}
+	check.Equal(t, "faults without an entry", len(faults), 0)
 }
 
 // runbook is an entry of the page, with the blocks that have yet to run.
@@ -58,7 +62,7 @@ func (b *runbook) awaitSymptom(s shell, more ...string) {
 }
 
 // next runs the next block in a node's directory, and answers its questions with yes. Every command
-// must succeed, and together they must print the parts.
+// must succeed, and together they must print the parts. The test itself starts and stops the node.
 func (b *runbook) next(s shell, n *harness.Node, parts ...string) {
 	s.T.Helper()
 	if len(b.blocks) == 0 {
@@ -66,9 +70,10 @@ func (b *runbook) next(s shell, n *harness.Node, parts ...string) {
 	}
 	block := b.blocks[0]
 	b.blocks = b.blocks[1:]
-	cmd := exec.CommandContext(s.Within(), "bash", "-euc", `klamm() { timeout 2m "$KLAMM" "$@" <<<y; }`+"\n"+block)
+	cmd := exec.CommandContext(s.Within(), "bash", "-euc", `klamm() { timeout 2m "$KLAMM" "$@" <<<y; }; systemctl() { :; }`+"\n"+
+		strings.NewReplacer("sudo -u klamm ", "", "sudo ", "", "/etc/klamm/server.properties", n.Config(), "q1Sh9yTnRaO3vXk0bWm2Zw", harness.ClusterID).Replace(block))
 	cmd.Dir = filepath.Dir(n.Config())
-	cmd.Env = slices.Concat(os.Environ(), s.env, []string{"KLAMM=" + harness.Binary(s.T), "CLUSTER=" + harness.ClusterID, "DIR=" + n.Data()})
+	cmd.Env = slices.Concat(os.Environ(), s.env, []string{"KLAMM=" + harness.Binary(s.T)})
 	out, err := cmd.CombinedOutput()
 	s.T.Logf("\n%s%s", block, out)
 	if err != nil || !(result{stdout: string(out)}).has(parts...) {
@@ -135,23 +140,8 @@ func deadDisk(t *testing.T, book *runbook) {
 	s.expectOrders()
 }
 
-func deadNode(t *testing.T, book *runbook) {
-	s := startWithOrders(t, "auto.leader.rebalance.enable=false")
-	n := s.Node(3)
-	n.Kill()
-	check.NoError(t, os.RemoveAll(n.Data()))
-	book.awaitSymptom(s, "broker 3 is down", "under-replicated")
-	book.next(s, n, " down")
-	book.next(s, n)
-	n.Restart()
-	book.next(s, n)
-	book.next(s, n, "healthy true", "leaders of 1 partition(s)")
-	s.Node(1).Stop() // the quorum and the partition now depend on the new node
-	s.expect(0, "quorum status")
-	s.expectOrders()
-}
-
-func offlinePartition(t *testing.T, book *runbook) {
+// startOffline starts a cluster in which only a dead broker has the last record of a partition.
+func startOffline(t *testing.T) (shell, *harness.Node) {
 	t.Parallel()
 	s := newShell(harness.NewWorld(t, harness.StartLed(t, 3, "min.insync.replicas=1")))
 	s.CreateOn("orders", []int32{3, 2})
@@ -162,37 +152,41 @@ func offlinePartition(t *testing.T, book *runbook) {
 	s.Node(3).Kill()
 	s.await(1, "cluster health", "broker 3 is down")
 	n.Restart()
-	book.awaitSymptom(s, "brokers [3]")
+	s.await(1, "cluster health", "offline partitions", "brokers [3]")
+	return s, n
+}
+
+func offlinePartition(t *testing.T, book *runbook) {
+	s, n := startOffline(t)
+	book.awaitSymptom(s)
 	book.next(s, n, "only on broker 3 will be lost")
 	book.next(s, n)
 	book.next(s, n, "survives\n", "\n0 2 ")
-	s.await(1, "cluster health", "see: docs/reference/recovery.md#records-are-lost")
 	s.typing("again\n").expect(0, "topic produce orders")
 	s.prints("topic consume orders -e", "survives\nagain\n")
 }
 
-func lostQuorum(t *testing.T, book *runbook) {
+func lostRecords(t *testing.T, book *runbook) {
+	s, n := startOffline(t)
+	s.await(0, "partition recover orders/0 --yes")
+	s.Node(3).Restart()
+	book.awaitSymptom(s, "on broker 3, ")
+	book.next(s, n, s.Node(3).Data())
+	book.next(s, n)
+	s.expect(0, "cluster health --wait 2m")
+}
+
+func TestBundleOfAClusterWithoutAQuorum(t *testing.T) {
+	harness.Soak(t)
+	harness.NotInProduction(t, "combined nodes")
 	s := startWithOrders(t)
-	survivor, lost := s.Node(1), s.Nodes[1:]
-	for _, n := range lost {
+	for _, n := range s.Nodes[1:] {
 		n.Kill()
 	}
-	book.awaitSymptom(s)
-	files := s.bundle(1, "--timeout 15s -c "+survivor.Config())
+	s.await(1, "cluster health", "the metadata is stale")
+	files := s.bundle(1, "--timeout 15s -c "+s.Node(1).Config())
 	check.Contains(t, files["cluster/health.json"], "no_quorum")
 	check.Contains(t, files["cluster/metadata.txt"], "orders")
-	book.next(s, survivor, survivor.Controller)
-	survivor.Stop()
-	book.next(s, survivor, "Nothing was changed")
-	book.next(s, survivor, "is the only voter of a new quorum now")
-	survivor.Restart()
-	book.next(s, survivor, survivor.Controller)
-	for i, n := range lost {
-		n.WipeDynamic()
-		n.Restart()
-		s.expect(0, fmt.Sprint("quorum add ", i+2))
-	}
-	s.expectOrders()
 }
 
 func stuckConsumer(t *testing.T, book *runbook) {

@@ -8,14 +8,12 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
-	"github.com/klamm/klamm/integration/internal/checkout"
 )
 
-// RunManual runs the sh blocks of a page in docs as one script, on a free port, and returns its output.
-func RunManual(t *testing.T, name string) string {
+// RunWithDevNode runs a script that starts one development node, on a free port, and returns its output.
+func RunWithDevNode(t *testing.T, script string) string {
 	t.Helper()
-	page := check.ReadFile(t, checkout.Path(t, "docs", name))
-	script := `set -u; exec 2>&1; trap 'kill $!; wait' EXIT; klamm() { "$KLAMM" "$@"; }` + "\n" + strings.Join(check.Blocks(string(page), "sh"), "")
+	script = `set -u; exec 2>&1; trap 'kill $!; wait' EXIT; klamm() { "$KLAMM" "$@"; }` + "\n" + script
 	address := "localhost:" + harness.FreePort(t)
 	env := []string{"KLAMM=" + harness.Binary(t), "KLAMM_BOOTSTRAP_SERVER=" + address}
 	out, _, err := check.Script(t, t.TempDir(), env, strings.ReplaceAll(script, "klamm server", `"$KLAMM" server --listen `+address))

@@ -12,24 +12,11 @@ import (
 	"github.com/klamm/klamm/integration/internal/check"
 )
 
-// The test is not parallel, because docs/reference/quorum.md uses the same ports.
+// The test is not parallel, because the README uses a fixed port.
 func TestReadmeRunsInOrder(t *testing.T) {
-	// The binary is already built, and the test run must not start another one.
-	script := commandsOf(t, "README.md", "make build", "make test")
-	runCommands(t, script, map[string]int{"hello": 1, "order-1": 1})
-}
-
-func TestQuorumManualRunsInOrder(t *testing.T) {
-	harness.Soak(t)
-	t.Parallel()
-	runCommands(t, "PATH=$PWD/bin:$PATH\n"+commandsOf(t, "docs/reference/quorum.md"),
-		map[string]int{"hello": 2, "restarted node 1": 1, "restarted node 2": 1, "restarted node 3": 1})
-}
-
-// The test is not parallel, because the README uses the same port.
-func TestCommandLineManualRunsInOrder(t *testing.T) {
-	const start, stop = "PATH=$PWD/bin:$PATH\nklamm server --dev --override group.initial.rebalance.delay.ms=0 &\nklamm cluster health --wait 3m\n", "kill $!; wait $!\n"
-	runCommands(t, start+commandsOf(t, "docs/reference/cli.md")+"klamm topic consume prices -e -K =\n"+stop, map[string]int{"gbp=1.27": 1})
+	// The binary is already built.
+	script := commandsOf(t, "README.md", "make build")
+	runCommands(t, script, map[string]int{"hello": 1})
 }
 
 // commandsOf joins the sh blocks of a page, without the lines to skip.

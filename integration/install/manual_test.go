@@ -1,0 +1,38 @@
+//go:build integration
+
+package install
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+)
+
+// isolated are the words that give a shell a loopback interface of its own, for a page's fixed ports.
+var isolated = []string{"unshare", "--net"}
+
+func followOnOneMachine(t *testing.T, page, before string) string {
+	harness.PrivateLoopback(t)
+	t.Parallel()
+	term := openTerminal(t, isolated...)
+	term.run("ip link set lo up\n" + before)
+	var output strings.Builder
+	for _, s := range stepsOf(t, page, "") {
+		output.WriteString(term.follow(s))
+	}
+	return output.String()
+}
+
+func TestTutorialPrintsWhatItShows(t *testing.T) {
+	output := followOnOneMachine(t, "start/tutorial.md", "")
+	// The comparison with the page ignores numbers.
+	check.ContainsWords(t, output, "running brokers 1,2,3", "replication factor 3", "under-replicated partitions: 53", "1 new leader, 3 ISRs shrank", "broker 3: process gone")
+}
+
+func TestEverydayTasksPrintWhatTheyShow(t *testing.T) {
+	const start = `klamm server --dev --override group.initial.rebalance.delay.ms=0 >"$WORK/log" 2>&1 &` + "\nklamm cluster health --wait 2m"
+	output := followOnOneMachine(t, "operate/tasks.md", start)
+	check.ContainsWords(t, output, "604800000 (7d) by default -> 259200000 (3d)", "0/0 eur 1.08", "0/2 eur 1.09", "lag 0")
+}
