@@ -28,7 +28,7 @@ var layers = [][]string{
 	{"metadata/record"},
 	{"metadata"},
 	{"metadata/snapshot"},
-	{"metadata/replay", "metadata/follower", "metadata/inspect", "internal/kept", "internal/cordoned", "internal/remote/point"},
+	{"metadata/replay", "metadata/follower", "metadata/inspect", "internal/kept", "internal/cordoned", "internal/mirrorstate", "internal/remote/point"},
 	{"auth", "quota", "telemetry", "internal/ageclock", "internal/changes"},
 	{"internal/security", "internal/unsupported"},
 	{"internal/request"},

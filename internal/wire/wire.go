@@ -32,6 +32,7 @@ const (
 	Delegation   Tag = 10_101 // ListOffsets: broker/internal/tier/delegate.go
 	RemoteReport Tag = 10_101 // DescribeLogDirs: package remotereport
 	RemoteMarker Tag = 10_101 // BrokerHeartbeat: the 16 bytes of the store ID whose marker the broker has found
+	Mirror       Tag = 10_300 // DescribeLogDirs, OffsetCommit and the requests that change topics: package mirrorstate
 	Synced       Tag = 10_200 // a partition of ListOffsets: broker/replica/departure.go
 	ScramKeys    Tag = 10_100 // an upsertion of AlterUserScramCredentials without a salted password: the stored key, then the server key
 )

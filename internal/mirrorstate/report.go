@@ -1,0 +1,112 @@
+package mirrorstate
+
+import (
+	"context"
+	"errors"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/internal/wire"
+	"github.com/klamm/klamm/protocol"
+)
+
+// Report is what one broker knows of the mirrors. It travels in wire.Mirror of a DescribeLogDirs response,
+// if the request has that field, and so needs Describe or ClusterAction on the cluster.
+type Report struct {
+	Broker int32 `json:"broker"`
+	// Offset is that of the metadata which the broker has applied.
+	Offset int64 `json:"offset"`
+	// NowMs is the broker's clock, to which the times below refer.
+	NowMs   int64          `json:"nowMs"`
+	Mirrors []MirrorReport `json:"mirrors"`
+}
+
+// MirrorReport describes a mirror.
+type MirrorReport struct {
+	Definition
+	// Error says why this broker cannot use the source.
+	Error string `json:"error,omitempty"`
+	// BytesPerSecond is what this broker has lately copied.
+	BytesPerSecond int64 `json:"bytesPerSecond"`
+	// Members are all topics of the mirror that the principal may describe. HiddenTopics counts the others.
+	Members      []TopicReport `json:"members"`
+	HiddenTopics int           `json:"hiddenTopics,omitempty"`
+	// Sync is set by the one broker that creates the topics and copies the configs and the group offsets.
+	Sync *SyncReport `json:"sync,omitempty"`
+}
+
+// SyncReport describes the periodic work for a whole mirror.
+type SyncReport struct {
+	// TopicsMs is when the last successful pass over the source's topics and configs began, or 0.
+	TopicsMs int64 `json:"topicsMs"`
+	// Conflicts are topics that match the pattern, but whose names other topics have here. At most 100 are listed.
+	Conflicts []string `json:"conflicts,omitempty"`
+	// OffsetsMs is when the last complete round of group offsets began, or 0. Every offset that was
+	// committed on the source before then is copied, except in stopped partitions and in topics that have not caught up.
+	OffsetsMs int64 `json:"offsetsMs"`
+	// Waiting says what delays the current round, such as an open transaction.
+	Waiting string `json:"waiting,omitempty"`
+	// Error says why the last pass or round has failed, in part or entirely.
+	Error string `json:"error,omitempty"`
+	// LateWrites names partitions of promoted topics that have more records on the source than were copied. At most 100 are listed.
+	LateWrites []string `json:"lateWrites,omitempty"`
+}
+
+// TopicReport describes a mirrored topic.
+type TopicReport struct {
+	Topic
+	Name          string `json:"name"`
+	ID            string `json:"id"`
+	NumPartitions int    `json:"numPartitions"`
+	// Notes are those of all partitions.
+	Notes []NoteChange `json:"notes,omitempty"`
+	// Partitions are those that this broker leads.
+	Partitions []Partition `json:"partitions,omitempty"`
+}
+
+// Partition is the leader's view of a mirrored partition.
+type Partition struct {
+	Partition   int32 `json:"partition"`
+	LeaderEpoch int32 `json:"leaderEpoch"`
+
+	LogStartOffset   int64 `json:"start"`
+	LogEndOffset     int64 `json:"end"`
+	LastStableOffset int64 `json:"stable"`
+
+	// Checked is set while the leader fetches from the source, and has found its last records there unchanged.
+	// Otherwise the lag is unknown.
+	Checked bool `json:"checked,omitempty"`
+	// SourceEnd is the source's high watermark when this leader last saw it, or -1.
+	SourceEnd int64 `json:"sourceEnd"`
+	// BehindMs is the time since the partition last had all of the source's records, or -1 if this leader has never seen that.
+	BehindMs int64 `json:"behindMs"`
+	// OpenTransactions counts the transactions without a marker.
+	OpenTransactions int `json:"open,omitempty"`
+	// Settled is set in any state but Mirroring, once the leader has done what the state asks for. In Paused and Closing, all
+	// in-sync replicas then have the whole log, and nothing more is appended before the next state.
+	Settled bool `json:"settled,omitempty"`
+	// Error says why the partition makes no progress.
+	Error string `json:"error,omitempty"`
+}
+
+// ErrNoReport means that a broker is Kafka's, is of an earlier release, or lacks klamm.mirror.sources.dir.
+var ErrNoReport = errors.New("the broker does not support mirrors; it needs this release of klamm and klamm.mirror.sources.dir")
+
+// AskReport asks one broker for its report.
+func AskReport(ctx context.Context, broker kmsg.Requestor) (Report, error) {
+	req := kmsg.NewPtrDescribeLogDirsRequest()
+	req.Topics = []kmsg.DescribeLogDirsRequestTopic{} // nil would list all replicas
+	wire.Mirror.Set(&req.UnknownTags, nil)
+	resp, err := req.RequestWith(ctx, broker)
+	if err != nil {
+		return Report{}, err
+	}
+	if code := protocol.Error(resp.ErrorCode); code != protocol.None {
+		return Report{}, code
+	}
+	text, ok := wire.Mirror.Lookup(&resp.UnknownTags)
+	if !ok {
+		return Report{}, ErrNoReport
+	}
+	return Decode[Report](text)
+}

@@ -1,0 +1,219 @@
+package mirrorstate
+
+import (
+	"encoding/json"
+	"fmt"
+	"iter"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+)
+
+const (
+	// Feature is finalized by the first mirror. A broker supports it if it has klamm.mirror.sources.dir.
+	Feature = "klamm.mirror.version"
+	// FeatureMax is the highest level of Feature.
+	FeatureMax = 1
+
+	// MaxMirrors limits a cluster's mirrors, each of which has a connection to every broker of its source.
+	MaxMirrors = 16
+	// MaxPatternBytes limits each pattern of a Definition.
+	MaxPatternBytes = 4096
+)
+
+// The config records. A mirror is a resource of a type that Kafka does not have, with the key
+// DefinitionKey. The other keys belong to the mirrored topic, so they end with it.
+const (
+	ResourceType int8 = 100
+
+	KeyPrefix     = "klamm.mirror."
+	DefinitionKey = KeyPrefix + "definition"
+	TopicKey      = KeyPrefix + "topic"
+)
+
+// IsTopicKey reports whether a topic's config record belongs to a mirror.
+func IsTopicKey(name string) bool { return strings.HasPrefix(name, KeyPrefix) }
+
+// Definition is a mirror.
+type Definition struct {
+	// Name is also that of the source's file in klamm.mirror.sources.dir, without ".properties".
+	Name string `json:"name"`
+	// ClusterID is the source's. Brokers copy nothing from another cluster.
+	ClusterID string `json:"clusterId"`
+	// Topics and Groups are regular expressions for whole names. An empty one matches nothing.
+	Topics string `json:"topics"`
+	Groups string `json:"groups"`
+	// Paused stops everything: records, new topics, configs and group offsets.
+	Paused bool `json:"paused,omitempty"`
+}
+
+// Validate checks what does not depend on the cluster.
+func (d Definition) Validate() error {
+	if protocol.ValidateTopicName(d.Name) != nil || strings.HasPrefix(d.Name, ".") {
+		return fmt.Errorf("%.100q cannot name a mirror; use letters, digits, '.', '_' and '-'", d.Name)
+	}
+	if d.ClusterID == "" || len(d.ClusterID) > MaxPatternBytes {
+		return fmt.Errorf("mirror %s lacks the cluster ID of its source", d.Name)
+	}
+	for _, pattern := range []string{d.Topics, d.Groups} {
+		if _, err := Matcher(pattern); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Matcher compiles a pattern of a Definition.
+func Matcher(pattern string) (func(name string) bool, error) {
+	if len(pattern) > MaxPatternBytes {
+		return nil, fmt.Errorf("a pattern has %d bytes, but at most %d are allowed", len(pattern), MaxPatternBytes)
+	}
+	// The pattern is checked alone, because one such as "a)(b" would fit into the group.
+	if _, err := regexp.Compile(pattern); err != nil {
+		return nil, fmt.Errorf("%.100q is not a regular expression, such as 'orders|shop\\..*' or '.*': %w", pattern, err)
+	}
+	whole, err := regexp.Compile(`^(?s:` + pattern + `)$`)
+	if err != nil {
+		return nil, fmt.Errorf("%.100q cannot match a whole name: %w", pattern, err)
+	}
+	return func(name string) bool { return pattern != "" && whole.MatchString(name) }, nil
+}
+
+// IsInternal reports whether a topic belongs to a cluster itself, so that no pattern selects it.
+// Brokers of other vendors do not mark all of theirs as internal.
+func IsInternal(topic string) bool {
+	return strings.HasPrefix(topic, "__") || strings.HasPrefix(topic, "_confluent") || strings.HasPrefix(topic, "_redpanda")
+}
+
+// CopiedConfigs are the topic configs whose effective values on the source become the topic's own.
+// They cannot be changed here until the topic is promoted.
+func CopiedConfigs() []string {
+	return []string{
+		"cleanup.policy", "compression.type", "delete.retention.ms", "max.compaction.lag.ms", "max.message.bytes",
+		"message.timestamp.after.max.ms", "message.timestamp.before.max.ms", "message.timestamp.type",
+		"min.cleanable.dirty.ratio", "min.compaction.lag.ms", "retention.bytes", "retention.ms",
+	}
+}
+
+// State is the stage of a mirrored topic. It is empty for any other topic.
+type State string
+
+// The states. Only the first two alternate.
+const (
+	// Mirroring: the leaders append the source's batches.
+	Mirroring State = "mirroring"
+	// Paused: nothing is appended.
+	Paused State = "paused"
+	// Closing: the leaders abort the open transactions.
+	Closing State = "closing"
+	// Promoted: the topic is an ordinary one.
+	Promoted State = "promoted"
+)
+
+// IsReadOnly reports whether clients may not write.
+func (s State) IsReadOnly() bool { return s != "" && s != Promoted }
+
+// Topic is the state of a mirrored topic.
+type Topic struct {
+	Mirror string `json:"mirror"`
+	// SourceID is the topic's ID on the source. It is empty if the source has no topic IDs.
+	SourceID string `json:"sourceId,omitempty"`
+	// StartMs is when the topic was created here.
+	StartMs int64 `json:"startMs"`
+	State   State `json:"state"`
+	// CaughtUp is set once the first copy has ended. Group offsets are copied, and wait for the topic, from then on.
+	CaughtUp bool `json:"caughtUp,omitempty"`
+}
+
+// Note is a kind of fact about one partition of a mirrored topic, which must outlast its leader.
+type Note string
+
+// The notes.
+const (
+	// Stopped says why the partition can never continue, such as the offset at which the source differs.
+	Stopped Note = "stopped"
+	// Unverified says where the source may have removed a tombstone or a transaction marker before it was copied.
+	Unverified Note = "unverified"
+	// Skipped says which offsets the source had deleted before they were copied.
+	Skipped Note = "skipped"
+	// End is the log end offset at which the copy has ended, in decimal. It exists from the state Closing on.
+	End Note = "end"
+)
+
+// MaxNoteBytes limits the text of a note.
+const MaxNoteBytes = 512
+
+// Key returns the name of the note's config record.
+func (n Note) Key(partition int32) string {
+	return KeyPrefix + string(n) + "." + strconv.Itoa(int(partition))
+}
+
+// Of returns the note of a partition, or "".
+func (n Note) Of(img *metadata.Image, topic string, partition int32) string {
+	text, _ := img.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: topic}, n.Key(partition))
+	return text
+}
+
+// Encode returns the JSON of a value of this package.
+func Encode[T Definition | Topic | Change | Report](value T) []byte {
+	text, _ := json.Marshal(value) // numbers and strings always marshal
+	return text
+}
+
+func lookup[T Definition | Topic](img *metadata.Image, res metadata.Resource, key string) (value T, found bool) {
+	text, found := img.Config(res, key)
+	if found {
+		_ = json.Unmarshal([]byte(text), &value) // the controller has written it
+	}
+	return value, found
+}
+
+// Find returns a mirror.
+func Find(img *metadata.Image, name string) (Definition, bool) {
+	return lookup[Definition](img, metadata.Resource{Type: ResourceType, Name: name}, DefinitionKey)
+}
+
+// IsActive reports whether Feature is finalized. Otherwise there are no mirrors.
+func IsActive(img *metadata.Image) bool {
+	level, _ := img.Feature(Feature)
+	return level > 0
+}
+
+// All returns the mirrors, by name.
+func All(img *metadata.Image) (all []Definition) {
+	if !IsActive(img) {
+		return nil
+	}
+	for res := range img.ConfigResources() {
+		if res.Type != ResourceType {
+			continue
+		}
+		if d, ok := Find(img, res.Name); ok {
+			all = append(all, d)
+		}
+	}
+	return all
+}
+
+// TopicOf returns the state of a topic, or the zero value if no mirror has it.
+func TopicOf(img *metadata.Image, topic string) Topic {
+	t, _ := lookup[Topic](img, metadata.Resource{Type: metadata.ResourceTopic, Name: topic}, TopicKey)
+	return t
+}
+
+// Topics yields the topics of all mirrors, including the promoted ones.
+func Topics(img *metadata.Image) iter.Seq2[*metadata.Topic, Topic] {
+	return func(yield func(*metadata.Topic, Topic) bool) {
+		if !IsActive(img) {
+			return
+		}
+		for t := range img.Topics() {
+			if state := TopicOf(img, t.Name); state.State != "" && !yield(t, state) {
+				return
+			}
+		}
+	}
+}
