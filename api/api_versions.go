@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/ownfeature"
 	"github.com/klamm/klamm/internal/wire/nodetime"
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/protocol"
@@ -46,8 +47,10 @@ func apiVersions(env Env, served []server.VersionRange, req *kmsg.ApiVersionsReq
 		return resp
 	}
 	img, supported := env.Image(), SupportedFeatures()
-	if _, active := img.RemoteStore(); active { // otherwise the list equals Kafka's
-		supported = append(supported, RemoteFeature())
+	for _, f := range ownfeature.All() {
+		if f.IsActive(img) { // otherwise the list equals Kafka's
+			supported = append(supported, f.Range())
+		}
 	}
 	for _, f := range supported {
 		// Clients older than KIP-584's fix choke on a minimum of 0, so that v3

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"github.com/klamm/klamm/internal/ownfeature"
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/metadata/record"
 )
@@ -18,5 +19,5 @@ func SupportedFeatures() []record.FeatureRange {
 
 // RemoteFeature returns the levels of klamm.remote.version that this build supports.
 func RemoteFeature() record.FeatureRange {
-	return record.FeatureRange{Name: feature.Remote, Max: feature.RemoteMax}
+	return ownfeature.Remote.Range()
 }

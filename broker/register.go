@@ -11,6 +11,7 @@ import (
 
 	"github.com/klamm/klamm/api"
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/ownfeature"
 	"github.com/klamm/klamm/internal/wire/incarnationid"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
@@ -128,6 +129,10 @@ func (b *Broker) registration() *kmsg.BrokerRegistrationRequest {
 	if b.cfg.RemoteStorage {
 		features = append(features, api.RemoteFeature())
 	}
+	// Config is released and gets no new field.
+	if r, ok := b.cfg.Replicas.(interface{ SupportsMirrors() bool }); ok && r.SupportsMirrors() {
+		features = append(features, ownfeature.Mirror.Range())
+	}
 	for _, f := range features {
 		r := kmsg.NewBrokerRegistrationRequestFeature()
 		r.Name, r.MinSupportedVersion, r.MaxSupportedVersion = f.Name, f.Min, f.Max
@@ -150,7 +155,7 @@ func (b *Broker) registration() *kmsg.BrokerRegistrationRequest {
 var registrationReasons = map[protocol.Error]string{
 	protocol.ErrDuplicateBrokerRegistration: "a broker with this node.id still has a session. This is normal just after a restart; otherwise stop that broker or change node.id",
 	protocol.ErrInconsistentClusterID:       "cluster ID mismatch: the controllers belong to another cluster. Check cluster.id in meta.properties, log.dirs and the controller addresses",
-	protocol.ErrUnsupportedVersion:          "the cluster has finalized a feature level that this version does not support: start a newer version, or lower the level (klamm feature downgrade). If the cluster uses tiered storage (klamm.remote.version), set remote.log.storage.system.enable=true and klamm.remote.url",
+	protocol.ErrUnsupportedVersion:          "the cluster has finalized a feature level that this version does not support: start a newer version, or lower the level (klamm feature downgrade). If the cluster uses tiered storage (klamm.remote.version), set remote.log.storage.system.enable=true and klamm.remote.url. If it has had a mirror (klamm.mirror.version), set klamm.mirror.sources.dir",
 	protocol.ErrInvalidRegistration:         "the controller rejected the registration; check that no other broker has the same log directory id",
 	protocol.ErrInvalidRequest:              "the controller rejected the registration as invalid",
 	protocol.ErrBrokerIDNotRegistered:       "this node.id has been unregistered",

@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/controller/decide"
+	"github.com/klamm/klamm/internal/ownfeature"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/metadata/record"
@@ -267,9 +268,9 @@ func (a *activeState) settle(result outcome) error {
 			panic(fmt.Sprintf("controller: the image is at %d after the batch up to %d", a.base.Offset(), a.pending.Offset()))
 		}
 		a.pending = a.base
-		if a.base.Level() > before.Level() || decide.RemoteAvailable(a.base) && !decide.RemoteAvailable(before) {
-			// The new metadata.version may support controller registrations, and remote storage
-			// adds a feature to them.
+		if a.base.Level() > before.Level() || ownfeature.BecameAvailable(before, a.base) {
+			// The new metadata.version may support controller registrations, and a feature that
+			// has become available is added to them.
 			a.c.submitOwn(a.registration())
 		}
 	}

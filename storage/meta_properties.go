@@ -8,18 +8,14 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/config/properties"
+	"github.com/klamm/klamm/internal/logfile/metaversion"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
 const metaPropertiesFile = "meta.properties"
 
-// These versions have the same keys. Releases without tiered storage refuse the second, and quote
-// it in their error.
-const (
-	plainVersion  = "1"
-	tieredVersion = "1+klamm.remote.version"
-)
+const plainVersion = metaversion.Plain
 
 // MetaProperties is the identity of a log directory: whose it is and which.
 type MetaProperties struct {
@@ -51,7 +47,7 @@ func parseMetaProperties(data []byte) (MetaProperties, error) {
 	}
 	nodeKey := "node.id"
 	switch version := props["version"]; version {
-	case plainVersion, tieredVersion:
+	case plainVersion, metaversion.Tiered, metaversion.Mirrored:
 	case "0":
 		nodeKey = "broker.id"
 	default:
@@ -81,17 +77,31 @@ func parseMetaProperties(data []byte) (MetaProperties, error) {
 // RequireTiering sets whether only releases with tiered storage can open a directory. The caller
 // holds its lock.
 func RequireTiering(fsys vfs.FS, path string, required bool, now time.Time) error {
+	if required {
+		return setMetaVersion(fsys, path, metaversion.Tiered, now)
+	}
+	return setMetaVersion(fsys, path, plainVersion, now)
+}
+
+func init() { metaversion.Set = setMetaVersion }
+
+func setMetaVersion(fsys vfs.FS, path, version string, now time.Time) error {
 	data, err := vfs.ReadFile(fsys, filepath.Join(path, metaPropertiesFile))
-	if err != nil || bytes.Contains(data, []byte("version="+tieredVersion)) == required {
+	if err != nil {
 		return err
+	}
+	current := plainVersion // in any spelling, because only klamm writes the others
+	for _, guarded := range []string{metaversion.Tiered, metaversion.Mirrored} {
+		if bytes.Contains(data, []byte("version="+guarded)) {
+			current = guarded
+		}
+	}
+	if current == version {
+		return nil
 	}
 	meta, err := parseMetaProperties(data)
 	if err != nil {
 		return err
-	}
-	version := plainVersion
-	if required {
-		version = tieredVersion
 	}
 	return writeMeta(fsys, path, meta, version, now)
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/klamm/klamm/admin/offline"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/ownfeature"
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/protocol"
 )
@@ -72,8 +73,9 @@ func InvalidConfig(err error) *Report {
 const leaveTieredStorage = "Wait until all wanted records are local, then set remote.storage.enable=false and remote.log.delete.on.disable=true"
 
 func (r *Report) checkFeature(name string, level int16) {
+	own, _ := ownfeature.Find(name)
 	switch f, known := feature.Find(name); {
-	case level == 0, name == feature.Remote && level <= feature.RemoteMax:
+	case level == 0, level > 0 && level <= own.Max:
 	case !known:
 		addf(&r.Blockers, "klamm does not know the feature %s, which has level %d; disable it, or use a newer klamm", name, level)
 	case level < f.Min || level > f.Max:

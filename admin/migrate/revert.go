@@ -30,7 +30,7 @@ func revert(cfg *config.Config, afterChange func() error) (*Result, error) {
 	result := &Result{Node: int32(cfg.Node.ID)}
 	switch {
 	case !cfg.Node.IsController:
-		if err := w.checkNotTiered(); err != nil {
+		if err := w.checkNoOwnFeature(); err != nil {
 			return nil, err
 		}
 		return result, nil
@@ -50,7 +50,7 @@ func revert(cfg *config.Config, afterChange func() error) (*Result, error) {
 		} else if !converted {
 			return result, nil
 		}
-		if err := w.checkNotTiered(); err != nil {
+		if err := w.checkNoOwnFeature(); err != nil {
 			return nil, err
 		}
 		if w.state, err = w.describe(); err != nil {

@@ -2,9 +2,11 @@ package migrate
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 
+	"github.com/klamm/klamm/internal/ownfeature"
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/metadata/inspect"
 	"github.com/klamm/klamm/metadata/record"
@@ -14,12 +16,12 @@ var (
 	errRemoteActive = errors.New("the cluster has finalized " + feature.Remote + ", and Kafka cannot read what klamm has tiered. " +
 		"Start klamm, delete the tiered topics or disable their tiering, turn the backup off with klamm.backup.interval.ms=0, finish any restore, " +
 		"and run klamm feature downgrade " + feature.Remote + "=0 (docs/reference/tiered-storage.md#remove-the-bucket)")
-	errRemoteInLog = errors.New("the metadata log has changed " + feature.Remote + " since its last snapshot, and Kafka does not know that feature. " +
-		"Run klamm with the feature at level 0 until it has written a snapshot; metadata.log.max.snapshot.interval.ms sets how soon")
+	errMirrorActive = errors.New("the cluster has finalized " + ownfeature.Mirror.Name + ", and Kafka would accept writes to mirrored topics. " +
+		"Start klamm, promote or delete the mirrored topics, delete the mirrors, and run klamm feature downgrade " + ownfeature.Mirror.Name + "=0")
 )
 
-// checkNotTiered refuses to give Kafka a node of a cluster that uses klamm's tiered storage.
-func (w *workspace) checkNotTiered() error {
+// checkNoOwnFeature refuses to give Kafka a node of a cluster that uses one of klamm's own features.
+func (w *workspace) checkNoOwnFeature() error {
 	if _, err := os.Stat(w.dir); errors.Is(err, fs.ErrNotExist) {
 		return nil // a broker that has never run
 	}
@@ -27,10 +29,12 @@ func (w *workspace) checkNotTiered() error {
 	if err != nil {
 		return err
 	}
-	if level, _ := img.Feature(feature.Remote); level > 0 {
+	switch {
+	case ownfeature.Remote.IsFinalized(img):
 		return errRemoteActive
-	}
-	if !w.cfg.Node.IsController {
+	case ownfeature.Mirror.IsFinalized(img):
+		return errMirrorActive
+	case !w.cfg.Node.IsController:
 		return nil
 	}
 	// Kafka replays these entries, of which the last may not be in the image.
@@ -40,8 +44,13 @@ func (w *workspace) checkNotTiered() error {
 	}
 	for _, entry := range entries {
 		if err := record.Each(entry.Data, func(e record.Entry) error {
-			if f, ok := e.Record.(*record.FeatureLevel); ok && f.Name == feature.Remote {
-				return errRemoteInLog
+			f, ok := e.Record.(*record.FeatureLevel)
+			if !ok {
+				return nil
+			}
+			if _, own := ownfeature.Find(f.Name); own {
+				return fmt.Errorf("the metadata log has changed %s since its last snapshot, and Kafka does not know that feature. "+
+					"Run klamm with the feature at level 0 until it has written a snapshot; metadata.log.max.snapshot.interval.ms sets how soon", f.Name)
 			}
 			return nil
 		}); err != nil {

@@ -11,6 +11,7 @@ import (
 
 	shared "github.com/klamm/klamm/api"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
@@ -52,8 +53,10 @@ func (a *Admin) incrementalAlterConfigs(_ context.Context, req *server.Request) 
 		forwarded.Resources = append(forwarded.Resources, body.Resources[i])
 	}
 	reassemble := func(resp kmsg.Response) kmsg.Response {
+		understood := false // the change of a mirror, which is the only resource
 		if r, ok := resp.(*kmsg.IncrementalAlterConfigsResponse); ok {
 			for _, result := range r.Resources {
+				understood = understood || wire.Mirror.In(&result.UnknownTags)
 				checks.setResult(int8(result.ResourceType), result.ResourceName, result.ErrorCode, result.ErrorMessage)
 			}
 		}
@@ -63,6 +66,9 @@ func (a *Admin) incrementalAlterConfigs(_ context.Context, req *server.Request) 
 			result := kmsg.NewIncrementalAlterConfigsResponseResource()
 			result.ResourceType, result.ResourceName = kmsg.ConfigResourceType(res.Type), res.Name
 			result.ErrorCode, result.ErrorMessage = code, message
+			if understood {
+				wire.Mirror.Set(&result.UnknownTags, nil)
+			}
 			whole.Resources = append(whole.Resources, result)
 		})
 		return whole

@@ -12,6 +12,7 @@ import (
 	"github.com/klamm/klamm/broker/controllerclient"
 	"github.com/klamm/klamm/broker/coordinator/group"
 	"github.com/klamm/klamm/broker/internal/group/topology"
+	"github.com/klamm/klamm/internal/mirrorstate"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 )
@@ -62,6 +63,12 @@ func (h *Groups) createInternalTopics(ctx context.Context, topics []kmsg.CreateT
 		}
 		if len(denied) > 0 {
 			return "; Unauthorized to CREATE on topics " + strings.Join(denied[:min(len(denied), shown)], ", ") + "."
+		}
+	}
+	reserver := mirrorstate.Reservations(h.images.Image())
+	for _, t := range topics {
+		if mirror := reserver(t.Topic); mirror != "" {
+			return fmt.Sprintf("; Creation failed: %s matches the pattern of mirror %s. Promote its topics, or change the pattern.", t.Topic, mirror)
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, internalTopicsWait)

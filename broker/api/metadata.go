@@ -11,6 +11,7 @@ import (
 	shared "github.com/klamm/klamm/api"
 	"github.com/klamm/klamm/auth"
 	"github.com/klamm/klamm/broker/internal/fetch"
+	"github.com/klamm/klamm/internal/mirrorstate"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
@@ -66,7 +67,8 @@ func (a *Admin) metadata(_ context.Context, req *server.Request) server.Answer {
 			return server.Answer{Close: errNoBroker}, false
 		}
 		if current && len(m.missing) > 0 {
-			a.AutoCreate.Add(m.missing, client)
+			reserver := mirrorstate.Reservations(m.img)
+			a.AutoCreate.Add(slices.DeleteFunc(m.missing, func(name string) bool { return reserver(name) != "" }), client)
 		}
 		return server.Answer{Response: resp}, m.unknown
 	})

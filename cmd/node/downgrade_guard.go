@@ -5,15 +5,16 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/logfile/metaversion"
+	"github.com/klamm/klamm/internal/ownfeature"
 	"github.com/klamm/klamm/metadata"
-	"github.com/klamm/klamm/metadata/feature"
-	"github.com/klamm/klamm/storage"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
 // downgradeGuard keeps earlier releases from starting on a controller's directory while
-// klamm.remote.version is finalized, because their snapshots would drop the store ID. A broker
-// needs no guard, because its registration is refused.
+// one of klamm's own features is finalized. Their snapshots would drop the store ID, and they would
+// treat mirrored topics as ordinary ones. A broker needs no guard, because its registration is
+// refused.
 type downgradeGuard struct {
 	n       *node
 	changed chan struct{} // size 1
@@ -45,8 +46,15 @@ func (g downgradeGuard) run(ctx context.Context) error {
 }
 
 func (g downgradeGuard) update() (ok bool) {
-	level, _ := g.n.Metadata.Replayer.Image().Feature(feature.Remote)
-	err := storage.RequireTiering(vfs.OS(), g.n.Config.Dirs.Metadata, level > 0 && g.n.Config.Node.IsController, time.Now())
+	img, version := g.n.Metadata.Replayer.Image(), metaversion.Plain
+	switch {
+	case !g.n.Config.Node.IsController:
+	case ownfeature.Mirror.IsFinalized(img):
+		version = metaversion.Mirrored
+	case ownfeature.Remote.IsFinalized(img):
+		version = metaversion.Tiered
+	}
+	err := metaversion.Set(vfs.OS(), g.n.Config.Dirs.Metadata, version, time.Now())
 	if err != nil {
 		g.n.Log.Warn().Err(err).Msg("cannot record in meta.properties whether earlier releases may start")
 	}

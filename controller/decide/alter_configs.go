@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/mirrorstate"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
@@ -23,6 +24,9 @@ func IncrementalAlterConfigs(img *metadata.Image, req *kmsg.IncrementalAlterConf
 	records := eachResource(len(req.Resources), func(i int) metadata.Resource {
 		return metadata.Resource{Type: int8(req.Resources[i].ResourceType), Name: req.Resources[i].ResourceName}
 	}, func(i int, res metadata.Resource) ([]record.Record, error) {
+		if wire.Mirror.In(&req.Resources[i].UnknownTags) {
+			return changeMirror(img, req, &req.Resources[i], tiers, env)
+		}
 		if wire.Origin.In(&req.Resources[i].UnknownTags) {
 			return advanceRestore(img, &req.Resources[i])
 		}
@@ -35,6 +39,9 @@ func IncrementalAlterConfigs(img *metadata.Image, req *kmsg.IncrementalAlterConf
 		result := kmsg.NewIncrementalAlterConfigsResponseResource()
 		result.ResourceType, result.ResourceName = req.Resources[i].ResourceType, req.Resources[i].ResourceName
 		result.ErrorCode, result.ErrorMessage = int16(protocol.CodeOf(err)), messageOf(err)
+		if wire.Mirror.In(&req.Resources[i].UnknownTags) {
+			wire.Mirror.Set(&result.UnknownTags, nil)
+		}
 		resp.Resources = append(resp.Resources, result)
 	})
 	if req.ValidateOnly {
@@ -234,11 +241,16 @@ func fullRecords(img *metadata.Image, res metadata.Resource, configs []kmsg.Alte
 		altered = appendConfig(altered, res, c.Name, current, isSet, c.Value)
 	}
 	for key := range img.Configs(res) {
-		if _, given := last[key]; !given && key != metadata.OriginConfig {
+		if _, given := last[key]; !given && !isHidden(res, key) {
 			deleted = append(deleted, &record.Config{ResourceType: res.Type, ResourceName: res.Name, Name: key})
 		}
 	}
 	return altered, deleted
+}
+
+// isHidden reports whether a config record holds the state of a restore or a mirror, which the config APIs leave alone.
+func isHidden(res metadata.Resource, key string) bool {
+	return key == metadata.OriginConfig || res.Type == metadata.ResourceTopic && mirrorstate.IsTopicKey(key)
 }
 
 // validateConfigs checks a resource's configs as they would be after the records. It checks names
@@ -246,10 +258,15 @@ func fullRecords(img *metadata.Image, res metadata.Resource, configs []kmsg.Alte
 func validateConfigs(img *metadata.Image, res metadata.Resource, altered, deleted []record.Record, tiers *tiering, env Env) error {
 	all := make(map[string]string)
 	for key, value := range img.Configs(res) {
-		all[key] = value
+		if !isHidden(res, key) {
+			all[key] = value
+		}
 	}
-	delete(all, metadata.OriginConfig)
-	for _, rec := range slices.Concat(altered, deleted) {
+	records := slices.Concat(altered, deleted)
+	if err := checkCopiedConfigs(img, res, records); err != nil {
+		return err
+	}
+	for _, rec := range records {
 		c := rec.(*record.Config)
 		if err := checkMinISR(img, res, c); err != nil {
 			return err
@@ -292,6 +309,8 @@ func checkValue(img *metadata.Image, c *record.Config) error {
 	switch {
 	case c.Name == metadata.OriginConfig:
 		return protocol.Errorf(protocol.ErrInvalidConfig, "Only a restore changes %s.", c.Name)
+	case c.ResourceType == metadata.ResourceTopic && mirrorstate.IsTopicKey(c.Name):
+		return protocol.Errorf(protocol.ErrInvalidConfig, "Only a mirror changes %s.", quotable(c.Name))
 	case c.Value == nil || *c.Value == "":
 	case len(*c.Value) > record.MaxStringBytes:
 		return errValueTooLong

@@ -4,6 +4,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/controller/placement"
+	"github.com/klamm/klamm/internal/mirrorstate"
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -63,6 +65,9 @@ func grow(img *metadata.Image, req *kmsg.CreatePartitionsRequestTopic, env Env) 
 	if !ok {
 		return nil, protocol.ErrUnknownTopicOrPartition
 	}
+	if err := checkGrowth(img, t, req); err != nil {
+		return nil, err
+	}
 	have := t.NumPartitions()
 	additional := int(req.Count) - have
 	switch {
@@ -82,6 +87,9 @@ func grow(img *metadata.Image, req *kmsg.CreatePartitionsRequestTopic, env Env) 
 	records := make([]record.Record, additional)
 	for i := range records {
 		records[i] = newPartition(img, t.ID, int32(have+i), replicas[i])
+	}
+	if wire.Mirror.In(&req.UnknownTags) {
+		because(records, ofMirror(mirrorstate.TopicOf(img, t.Name).Mirror, "partitions added on the source"))
 	}
 	return records, nil
 }

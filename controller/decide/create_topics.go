@@ -126,6 +126,10 @@ func createTopic(img *metadata.Image, topic *kmsg.CreateTopicsRequestTopic, inhe
 	if err != nil {
 		return nil, none, err
 	}
+	mirrored, err := beginMirroring(img, topic)
+	if err != nil {
+		return nil, none, err
+	}
 	origin, err := beginRestore(topic, tiers)
 	if err != nil {
 		return nil, none, err
@@ -141,9 +145,13 @@ func createTopic(img *metadata.Image, topic *kmsg.CreateTopicsRequestTopic, inhe
 	records := make([]record.Record, 0, 2+len(configs)+len(replicas))
 	records = append(records, &record.Topic{Name: topic.Topic, TopicID: id})
 	records = append(records, origin...)
+	records = append(records, mirrored...)
 	records = append(records, configRecords(img, topic.Topic, configs)...)
 	for i, assigned := range replicas {
 		records = append(records, newPartition(img, id, int32(i), assigned))
+	}
+	if len(mirrored) > 0 {
+		because(records, record.CauseOf(mirrored[0]))
 	}
 	return records, createdTopic(topic.Topic, id, replicas, configs, inherited), nil
 }

@@ -3,8 +3,8 @@ package decide
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/ownfeature"
 	"github.com/klamm/klamm/metadata"
-	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 )
@@ -32,8 +32,10 @@ func RegisterController(img *metadata.Image, req *kmsg.ControllerRegistrationReq
 			Name: f.Name, Min: f.MinSupportedVersion, Max: f.MaxSupportedVersion,
 		})
 	}
-	if remoteActive(img) && !supportsRemote(reg.Features) {
-		return nil, protocol.Errorf(protocol.ErrUnsupportedVersion, "Unable to register because the controller does not support the finalized feature %s.", feature.Remote)
+	for _, f := range ownfeature.All() {
+		if f.IsActive(img) && !f.IsIn(reg.Features) {
+			return nil, protocol.Errorf(protocol.ErrUnsupportedVersion, "Unable to register because the controller does not support the finalized feature %s.", f.Name)
+		}
 	}
 	return []record.Record{reg}, nil
 }

@@ -6,6 +6,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/mirrorstate"
+	"github.com/klamm/klamm/internal/ownfeature"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/metadata/record"
@@ -114,8 +116,12 @@ func updateFeature(img *metadata.Image, name string, level int16, kind int8, val
 			return nil, refuse(env.KRaftUpgrade.Error())
 		}
 		return nil, nil // stored in control records; see RaisesKRaft
-	case name == feature.Remote:
-		rec, why := updateRemote(img, current, level, env)
+	case name == feature.Remote, name == mirrorstate.Feature:
+		update := updateRemote
+		if name == mirrorstate.Feature {
+			update = updateMirrorFeature
+		}
+		rec, why := update(img, current, level, env)
 		if why != "" {
 			return nil, refuse(why)
 		}
@@ -133,15 +139,16 @@ func updateFeature(img *metadata.Image, name string, level int16, kind int8, val
 
 // notSupported describes the first node that does not support a level, or returns "".
 func notSupported(img *metadata.Image, name string, level int16, env Env) string {
-	local := []record.FeatureRange{{Name: feature.Remote, Max: feature.RemoteMax}}
+	own, isOwn := ownfeature.Find(name)
+	local := []record.FeatureRange{own.Range()}
 	for _, f := range feature.All() {
 		local = append(local, record.FeatureRange{Name: f.Name, Min: f.Min, Max: f.Max})
 	}
 	if why := outside(local, name, level, fmt.Sprintf("Local controller %d", env.NodeID)); why != "" {
 		return why
 	}
-	if name == feature.Remote {
-		return "" // updateRemote names all nodes that lack it
+	if isOwn {
+		return "" // lackingNodes names all nodes that lack it
 	}
 	for b := range img.Brokers() {
 		if why := outside(b.Features, name, level, fmt.Sprintf("Broker %d", b.ID)); why != "" {

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/internal/base/grammar"
+	"github.com/klamm/klamm/internal/mirrorstate"
 	"github.com/klamm/klamm/internal/remote/point"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
@@ -189,7 +190,8 @@ func (p *Plan) newTopic(source *point.Topic, described *metadata.Topic) *Topic {
 func (p *Plan) configsOf(topic string) map[string]string {
 	configs := maps.Collect(p.image.Configs(metadata.Resource{Type: metadata.ResourceTopic, Name: topic}))
 	maps.DeleteFunc(configs, func(name, value string) bool {
-		return name == metadata.OriginConfig || strings.HasSuffix(name, ".replication.throttled.replicas") && strings.Contains(value, ":")
+		return name == metadata.OriginConfig || mirrorstate.IsTopicKey(name) ||
+			strings.HasSuffix(name, ".replication.throttled.replicas") && strings.Contains(value, ":")
 	})
 	maps.Copy(configs, p.options.Configs)
 	return configs

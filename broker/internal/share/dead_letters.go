@@ -14,6 +14,7 @@ import (
 	"github.com/klamm/klamm/broker/internal/share/inflight"
 	"github.com/klamm/klamm/broker/internal/share/sharestate"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/mirrorstate"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
@@ -118,6 +119,8 @@ func (s *Service) prepareDeadLetterTopic(ctx context.Context, name string) error
 	case exists(ctx):
 	case !rules.AutoCreate:
 		return fmt.Errorf("topic %q does not exist; create it, or set errors.deadletterqueue.auto.create.topics.enable", name)
+	case mirrorstate.Reservations(s.image.Load())(name) != "":
+		return fmt.Errorf("topic %q does not exist, and matches the pattern of a mirror; create it, or change the pattern", name)
 	default:
 		configs := map[string]string{config.DeadLetterTopicKey: "true", "message.timestamp.type": "CreateTime"}
 		creating, cancel := context.WithTimeout(ctx, retryTimeout)

@@ -15,6 +15,9 @@ import (
 
 // createTopics returns a new topic's configs only to a client that may describe them.
 func createTopics(c *check, req *kmsg.CreateTopicsRequest) verdict {
+	if slices.ContainsFunc(req.Topics, func(t kmsg.CreateTopicsRequestTopic) bool { return wire.Mirror.In(&t.UnknownTags) }) {
+		return require(req, c.denyMirrors())
+	}
 	if slices.ContainsFunc(req.Topics, func(t kmsg.CreateTopicsRequestTopic) bool { return wire.Origin.In(&t.UnknownTags) }) {
 		return require(req, c.denyBackups()) // a restore can read any topic of any backup
 	}
@@ -41,6 +44,14 @@ func (c *check) denyBackups() protocol.Error {
 	return c.deny(alter, kmsg.ACLResourceTypeCluster, auth.ClusterName)
 }
 
+// denyMirrors authorizes the steps of a mirror, which operators and brokers take.
+func (c *check) denyMirrors() protocol.Error {
+	if c.hasCluster(clusterAction) || c.onCluster(alter) && c.onCluster(alterConfigs) {
+		return protocol.None
+	}
+	return protocol.ErrClusterAuthorizationFailed
+}
+
 // updateFeatures lets a broker finalize klamm.remote.version for its first recovery point.
 func updateFeatures(c *check, req *kmsg.UpdateFeaturesRequest) verdict {
 	if u := req.FeatureUpdates; len(u) == 1 && u[0].Feature == feature.Remote && u[0].MaxVersionLevel == 1 {
@@ -51,7 +62,12 @@ func updateFeatures(c *check, req *kmsg.UpdateFeaturesRequest) verdict {
 
 func createPartitions(c *check, req *kmsg.CreatePartitionsRequest) verdict {
 	return perItem(req, &req.Topics, func(r *kmsg.CreatePartitionsResponse) *[]kmsg.CreatePartitionsResponseTopic { return &r.Topics },
-		func(t kmsg.CreatePartitionsRequestTopic) protocol.Error { return c.denyTopic(alter, t.Topic) })
+		func(t kmsg.CreatePartitionsRequestTopic) protocol.Error {
+			if wire.Mirror.In(&t.UnknownTags) {
+				return c.denyMirrors()
+			}
+			return c.denyTopic(alter, t.Topic)
+		})
 }
 
 func deleteTopics(c *check, req *kmsg.DeleteTopicsRequest) verdict {
@@ -125,6 +141,9 @@ func changeConfigs(loggerOp kmsg.ACLOperation) rule {
 		return perItem(req, &req.Resources, list, func(r kmsg.IncrementalAlterConfigsRequestResource) protocol.Error {
 			if int8(r.ResourceType) == metadata.ResourceBrokerLogger {
 				return c.denyConfigs(loggerOp, r.ResourceType, r.ResourceName)
+			}
+			if wire.Mirror.In(&r.UnknownTags) {
+				return c.denyMirrors()
 			}
 			if wire.Origin.In(&r.UnknownTags) && len(r.Configs) == 0 {
 				return c.denyBackups()

@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"reflect"
@@ -10,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/auth"
+	"github.com/klamm/klamm/internal/mirrorstate"
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -179,6 +182,9 @@ func (r *resources) addSettings(req kmsg.Request) {
 		}
 	case *kmsg.IncrementalAlterConfigsRequest:
 		for _, res := range req.Resources {
+			if text, ok := wire.Mirror.Lookup(&res.UnknownTags); ok && !r.forwards {
+				r.addMirror(res.ResourceName, text)
+			}
 			for _, c := range res.Configs {
 				if !r.forwards || int8(res.ResourceType) == metadata.ResourceBrokerLogger {
 					r.add("%s:%s %s", res.ResourceType, res.ResourceName, c.Name)
@@ -197,6 +203,16 @@ func (r *resources) addSettings(req kmsg.Request) {
 		for _, u := range req.FeatureUpdates {
 			r.add("%s=%d", u.Feature, u.MaxVersionLevel)
 		}
+	}
+}
+
+func (r *resources) addMirror(name string, text []byte) {
+	change, _ := mirrorstate.DecodeChange(text) // the response has the error
+	if action := change.Action(); action != "" || len(change.TopicChanges) == 0 {
+		r.add("MIRROR:%s %s", name, cmp.Or(action, "unchanged"))
+	}
+	for _, t := range change.TopicChanges {
+		r.add("MIRROR:%s topic id %s %s", name, t.ID, cmp.Or(string(t.State), "updated"))
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/klamm/klamm/internal/base/dial"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/host"
+	"github.com/klamm/klamm/internal/ownfeature"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/raftlog"
@@ -65,7 +66,7 @@ func (c *controllerRole) advertisedListeners() []config.Listener {
 type registrar struct {
 	*controllerRole
 	changes chan struct{} // size 1: the registration may be outdated
-	remote  chan struct{} // size 1: remote storage has become available, which ends a pause
+	feature chan struct{} // size 1: one of klamm's own features has become available, which ends a pause
 }
 
 // registrationPause lets the metadata show the result of an attempt, and registrationTimeout bounds
@@ -77,8 +78,8 @@ const (
 
 // Publish wakes the registrar if a registration is due.
 func (r *registrar) Publish(delta *metadata.Delta, img *metadata.Image) {
-	if delta != nil && decide.RemoteAvailable(img) && !decide.RemoteAvailable(delta.Base()) {
-		wait.Signal(r.remote)
+	if delta != nil && ownfeature.BecameAvailable(delta.Base(), img) {
+		wait.Signal(r.feature)
 	}
 	if decide.DueRegistration(img, r.registration) != nil {
 		wait.Signal(r.changes)
@@ -96,7 +97,7 @@ func (r *registrar) run(ctx context.Context) error {
 			return nil
 		}
 		select {
-		case <-r.remote: // the image below has that change
+		case <-r.feature: // the image below has that change
 		default:
 		}
 		leader, changed := r.Leader()
@@ -111,7 +112,7 @@ func (r *registrar) run(ctx context.Context) error {
 		select {
 		case <-timer.C:
 		case <-changed:
-		case <-r.remote:
+		case <-r.feature:
 		case <-ctx.Done():
 		}
 		timer.Stop()

@@ -11,6 +11,7 @@ import (
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/controller"
 	"github.com/klamm/klamm/internal/host"
+	"github.com/klamm/klamm/internal/ownfeature"
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/metadata/snapshot"
@@ -164,10 +165,12 @@ func (c *controllerRole) kraftVersions(ctx context.Context, addr string) (low, h
 		return 0, 0, fmt.Errorf("controller %s responded to ApiVersions with %w", addr, protocol.Error(resp.ErrorCode))
 	}
 	// Its registration is not enough, because an earlier incarnation may have written that.
-	isRemote := func(f kmsg.ApiVersionsResponseSupportedFeature) bool { return f.Name == feature.Remote }
-	if _, active := c.Metadata.Replayer.Image().RemoteStore(); active && !slices.ContainsFunc(resp.SupportedFeatures, isRemote) {
-		return 0, 0, protocol.Errorf(protocol.ErrInvalidRequest,
-			"The controller at %s does not support %s, which the cluster has finalized. Start it with this release and an empty metadata directory.", addr, feature.Remote)
+	for _, own := range ownfeature.All() {
+		listed := slices.ContainsFunc(resp.SupportedFeatures, func(f kmsg.ApiVersionsResponseSupportedFeature) bool { return f.Name == own.Name })
+		if !listed && own.IsActive(c.Metadata.Replayer.Image()) {
+			return 0, 0, protocol.Errorf(protocol.ErrInvalidRequest,
+				"The controller at %s does not support %s, which the cluster has finalized. Start it with this release and an empty metadata directory.", addr, own.Name)
+		}
 	}
 	for _, f := range resp.SupportedFeatures {
 		if f.Name == feature.KRaftVersion {

@@ -1,0 +1,86 @@
+// Package ownfeature lists the features that klamm adds to Kafka's.
+//
+// None is ever a default. A broker registers support for one only if it is configured for it, and
+// the controllers then do so too, so the metadata of any other cluster equals Kafka's. The first use
+// finalizes it, which keeps out the nodes that lack it. controller/decide has those decisions.
+package ownfeature
+
+import (
+	"slices"
+
+	"github.com/klamm/klamm/internal/mirrorstate"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/feature"
+	"github.com/klamm/klamm/metadata/record"
+)
+
+// Feature is one of klamm's own features.
+type Feature struct {
+	Name string
+	// Max is the highest level that this build supports.
+	Max int16
+	// Needs lists what a broker must run with to support the feature.
+	Needs string
+}
+
+// The features.
+var (
+	Mirror = Feature{mirrorstate.Feature, mirrorstate.FeatureMax, "this release and klamm.mirror.sources.dir"}
+	Remote = Feature{feature.Remote, feature.RemoteMax, "this release, remote.log.storage.system.enable=true and klamm.remote.url"}
+)
+
+// All returns the features, sorted by name.
+func All() [2]Feature { return [...]Feature{Mirror, Remote} }
+
+// Find returns a feature.
+func Find(name string) (Feature, bool) {
+	for _, f := range All() {
+		if f.Name == name {
+			return f, true
+		}
+	}
+	return Feature{}, false
+}
+
+// Range returns the levels that this build supports.
+func (f Feature) Range() record.FeatureRange { return record.FeatureRange{Name: f.Name, Max: f.Max} }
+
+// IsIn reports whether a node with these features supports f.
+func (f Feature) IsIn(features []record.FeatureRange) bool {
+	return slices.ContainsFunc(features, func(r record.FeatureRange) bool { return r.Name == f.Name && r.Min <= 1 && r.Max >= 1 })
+}
+
+// IsFinalized reports whether the feature's level is above 0.
+func (f Feature) IsFinalized(img *metadata.Image) bool {
+	level, _ := img.Feature(f.Name)
+	return level > 0
+}
+
+// IsActive reports whether the feature is finalized and usable. Remote also needs its store ID.
+func (f Feature) IsActive(img *metadata.Image) bool {
+	if f.Name == feature.Remote {
+		_, active := img.RemoteStore()
+		return active
+	}
+	return f.IsFinalized(img)
+}
+
+// IsAvailable reports whether the feature is finalized, or a broker is configured for it.
+func (f Feature) IsAvailable(img *metadata.Image) bool {
+	for b := range img.Brokers() {
+		if f.IsIn(b.Features) {
+			return true
+		}
+	}
+	return f.IsFinalized(img)
+}
+
+// BecameAvailable reports whether a feature is available only in the later image. The controllers must then register again.
+func BecameAvailable(before, after *metadata.Image) bool {
+	for _, f := range All() {
+		if f.IsAvailable(after) && !f.IsAvailable(before) {
+			return true
+		}
+	}
+	return false
+}
