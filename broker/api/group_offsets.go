@@ -6,6 +6,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/coordinator/group"
+	"github.com/klamm/klamm/broker/internal/group/offsetcopy"
+	"github.com/klamm/klamm/internal/mirrorstate"
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
@@ -72,11 +75,26 @@ func (h *Groups) commit(_ context.Context, req *server.Request) server.Answer {
 	if len(commit.codes) == 0 {
 		return server.Answer{Response: resp}
 	}
-	return h.respondAfter(h.submit(img, body.Group, commit.event), func(reply any, err error) kmsg.Response {
+	var event any = commit.event
+	if wire.Mirror.In(&body.UnknownTags) {
+		event = offsetcopy.Event[group.Commit]{Commit: commit.event, Accepts: h.acceptsCopies}
+	}
+	return h.respondAfter(h.submit(img, body.Group, event), func(reply any, err error) kmsg.Response {
 		committed, _ := reply.([]group.Committed)
 		commit.setResults(committed, protocol.CodeOf(err))
 		return resp
 	})
+}
+
+// acceptsCopies reports whether a mirror may still copy offsets of a topic, and when it has created it.
+func (h *Groups) acceptsCopies(id protocol.UUID) (startMs int64, ok bool) {
+	img := h.images.Image()
+	topic, ok := img.TopicByID(id)
+	if !ok {
+		return 0, false
+	}
+	t := mirrorstate.TopicOf(img, topic.Name)
+	return t.StartMs, t.State == mirrorstate.Mirroring || t.State == mirrorstate.Paused
 }
 
 // groupFetch is one group of an OffsetFetch request.

@@ -40,6 +40,7 @@ const (
 // The fields of stored records. Package metadata/record has its own codec, hence no type.
 const (
 	LastEpoch Tag = 10_000 // a value in __transaction_state: package txnstate
+	Copied    Tag = 10_300 // an offset's value in __consumer_offsets, empty: a mirror has copied it
 
 	Cause         = 10_000 // any metadata record; it is written last, and tags must ascend
 	UncleanEpoch  = 9_999  // a partition in a metadata snapshot

@@ -9,6 +9,7 @@ import (
 
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/internal/group/grouprecord"
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -35,6 +36,7 @@ type offset struct {
 	topicID     protocol.UUID // zero: not known
 	offset      int64
 	leaderEpoch int32 // −1: not known
+	copied      bool  // by a mirror, which may replace it
 	metadata    string
 	commitMs    int64
 	expireMs    int64 // −1: as the broker says
@@ -58,6 +60,9 @@ func offsetRecord(group, topic string, partition int32, o offset) coordinator.Re
 	}
 	if o.expireMs >= 0 {
 		value.Version = expiringOffsetValue
+	}
+	if o.copied {
+		wire.Copied.Set(&value.UnknownTags, nil)
 	}
 	encoded := value.AppendTo(make([]byte, 0, offsetValueOverhead+len(o.metadata)))
 	return coordinator.Record{Key: offsetRecordKey(group, topic, partition), Value: encoded}
@@ -162,7 +167,7 @@ func (m *Machine) replayOffset(rec coordinator.Record) error {
 	}
 	o := offset{
 		topicID: value.TopicID, offset: value.Offset, leaderEpoch: value.LeaderEpoch, metadata: value.Metadata,
-		commitMs: value.CommitTimestamp, expireMs: value.ExpireTimestamp,
+		commitMs: value.CommitTimestamp, expireMs: value.ExpireTimestamp, copied: wire.Copied.In(&value.UnknownTags),
 	}
 	m.ensureGroup(key.Group)
 	if rec.Transactional {

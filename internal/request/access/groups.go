@@ -6,7 +6,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/auth"
+	"github.com/klamm/klamm/internal/mirrorstate"
 	"github.com/klamm/klamm/internal/request/refusal"
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -15,6 +17,9 @@ func findCoordinator(c *check, req *kmsg.FindCoordinatorRequest) verdict {
 	deny := func(key string) protocol.Error {
 		switch req.CoordinatorType {
 		case group:
+			if mirrorstate.IsActive(c.img) && c.hasCluster(clusterAction) {
+				return protocol.None // a broker copies offsets
+			}
 			return c.denyGroup(describe, key)
 		case transaction:
 			return c.denyTransaction(describe, key)
@@ -62,6 +67,9 @@ func listGroups(c *check, _ kmsg.Request) verdict {
 const offsetsByID = 10
 
 func offsetCommit(c *check, req *kmsg.OffsetCommitRequest) verdict {
+	if wire.Mirror.In(&req.UnknownTags) {
+		return require(req, c.denyMirrors())
+	}
 	if code := c.denyGroup(read, req.Group); code != protocol.None {
 		return refuse(req, code)
 	}
