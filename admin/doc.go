@@ -19,5 +19,7 @@
 // reassignments that the cluster has in progress. Plans and offsets can be saved in the formats
 // of Kafka's tools (plan_file.go, offsets_file.go), and are checked against the cluster when read back.
 //
+// Operations on a mirror take a second Client for its source, from which they only read (mirror.go).
+//
 // Start reading at client.go, then topics.go.
 package admin

@@ -35,6 +35,19 @@ type replicaCopy struct {
 	next int64         // the offset behind them
 }
 
+// These stand for a broker where a mirror is compared with its source.
+const holderSource, holderMirror int32 = -2, -3
+
+func holderName(broker int32) string {
+	switch broker {
+	case holderSource:
+		return "the source"
+	case holderMirror:
+		return "the copy"
+	}
+	return fmt.Sprint("broker ", broker)
+}
+
 // partition compares the replicas of one partition.
 func (v *verification) partition(ctx context.Context, p *kmsg.MetadataResponseTopicPartition) VerifiedPartition {
 	// Retention can delete what is being read, and compaction can remove a tombstone after
@@ -165,6 +178,9 @@ func (v *verification) reader(b *replicaHost, partition int32) func(context.Cont
 // oldestFollowerFetch is the first version in which a follower answers (KIP-392).
 const oldestFollowerFetch = 11
 
+// newestFetchByName is the last version that needs no topic ID (KIP-516).
+const newestFetchByName = 12
+
 func (v *verification) fetch(ctx context.Context, conn *client.Conn, partition int32, offset int64, waitMs int32) ([]batch.Batch, int64, error) {
 	req := kmsg.NewPtrFetchRequest()
 	req.MinBytes, req.MaxBytes, req.MaxWaitMillis = 1, rangeBytes, waitMs
@@ -174,12 +190,17 @@ func (v *verification) fetch(ctx context.Context, conn *client.Conn, partition i
 	p.Partition, p.FetchOffset, p.PartitionMaxBytes = partition, offset, rangeBytes
 	t.Partitions = append(t.Partitions, p)
 	req.Topics = append(req.Topics, t)
-	if version, err := conn.Version(req); err != nil {
+	version, err := conn.Version(req)
+	if err != nil {
 		return nil, 0, err
-	} else if version < oldestFollowerFetch {
+	} else if version < oldestFollowerFetch && !v.leadersOnly {
 		return nil, 0, fmt.Errorf("cannot fetch from followers: %w", protocol.ErrUnsupportedVersion)
 	}
-	response, err := conn.Request(ctx, req)
+	if t.TopicID == [16]byte{} {
+		version = min(version, newestFetchByName)
+	}
+	req.SetVersion(version)
+	response, err := conn.RequestVersion(ctx, req)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -270,7 +291,7 @@ func readRange(ctx context.Context, copies []*replicaCopy, at, last int64) (int6
 			for first := true; c.next < to || first && c.next == at; first = false {
 				batches, _, err := c.read(ctx, c.next)
 				if err != nil {
-					return 0, fmt.Errorf("broker %d: %w", c.broker, err)
+					return 0, fmt.Errorf("%s: %w", holderName(c.broker), err)
 				}
 				reached := c.next
 				for _, b := range batches {
@@ -289,7 +310,7 @@ func readRange(ctx context.Context, copies []*replicaCopy, at, last int64) (int6
 				case len(batches) > 0:
 					reached = last
 				default:
-					return 0, fmt.Errorf("broker %d returns nothing at offset %d, which is below its high watermark", c.broker, c.next)
+					return 0, fmt.Errorf("%s returns nothing at offset %d, which is below its high watermark", holderName(c.broker), c.next)
 				}
 				c.next = reached
 			}

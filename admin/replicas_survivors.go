@@ -52,7 +52,7 @@ func newSurvivorCheck(copies []*replicaCopy, from, to int64) *survivorCheck {
 func (s *survivorCheck) add(broker int32, batches []batch.Batch) error {
 	for _, b := range batches {
 		if err := b.Each(func(r batch.Record) error { return s.replay(s.replicas[broker], b, r) }); err != nil {
-			return fmt.Errorf("broker %d: batch at offset %d: %w", broker, b.BaseOffset(), err)
+			return fmt.Errorf("%s: batch at offset %d: %w", holderName(broker), b.BaseOffset(), err)
 		}
 	}
 	return nil
@@ -101,7 +101,7 @@ func (s *survivorCheck) finish(ctx context.Context, copies []*replicaCopy) (prob
 		for end := int64(math.MaxInt64); c.next < end; {
 			batches, highWatermark, err := c.read(ctx, c.next)
 			if err != nil {
-				return nil, fmt.Errorf("broker %d: %w", c.broker, err)
+				return nil, fmt.Errorf("%s: %w", holderName(c.broker), err)
 			}
 			if len(batches) == 0 {
 				break
@@ -127,11 +127,11 @@ func (s *survivorCheck) surplus(one, other int32) (problems []string) {
 		}
 	}
 	if count > 0 {
-		problems = append(problems, fmt.Sprintf("broker %d has the current values of %d key(s) that differ or are absent on broker %d, the first at offset %d", one, count, other, first))
+		problems = append(problems, fmt.Sprintf("%s has the current values of %d key(s) that differ or are absent on %s, the first at offset %d", holderName(one), count, holderName(other), first))
 	}
 	for _, producer := range slices.Sorted(maps.Keys(s.replicas[one].open)) {
 		if s.replicas[other].open[producer] == nil && !s.laterProducers[producer] {
-			problems = append(problems, fmt.Sprintf("producer %d has an open transaction on broker %d but not on broker %d", producer, one, other))
+			problems = append(problems, fmt.Sprintf("producer %d has an open transaction on %s but not on %s", producer, holderName(one), holderName(other)))
 		}
 	}
 	return problems

@@ -45,7 +45,9 @@ type verification struct {
 	topic   kmsg.MetadataResponseTopic
 	compact bool
 	tiered  bool
-	brokers map[int32]*replicaHost
+	// leadersOnly allows brokers that cannot serve a fetch as followers.
+	leadersOnly bool
+	brokers     map[int32]*replicaHost
 }
 
 // replicaHost is a broker whose replicas are read.

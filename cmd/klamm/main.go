@@ -93,7 +93,7 @@ func newRootCommand() *cobra.Command {
 		newTokenCommand(), newProfileCommand())
 	section("Operate a cluster", newClusterCommand(), newBrokerCommand(), newQuorumCommand(), newFeatureCommand(), newMetadataCommand(), newConsoleCommand(),
 		newCanStopCommand(), newReassignCommand(), newReplicasCommand(), newPartitionCommand(), newDiskCommand(), newRemoteCommand(),
-		newBackupCommand(), newRestoreCommand(), newDebugCommand())
+		newBackupCommand(), newRestoreCommand(), newMirrorCommand(), newDebugCommand())
 	section("Run a node and inspect its files", newServerCommand(), newProbeCommand(), newMigrateCommand(), newStorageCommand(), newLogCommand(), newFsckCommand())
 	root.AddCommand(newVersionCommand(), newContainerCommand(), newKubernetesCommand())
 	addVersionFlag(root)

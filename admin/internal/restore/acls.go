@@ -42,10 +42,11 @@ func (p *Plan) compareACLs(ctx context.Context) (Setting, error) {
 	}
 	current, err := p.cluster.acls(ctx)
 	if protocol.CodeOf(err) == protocol.ErrSecurityDisabled {
-		s.refused = []string{fmt.Sprintf("all %d, because the cluster has no authorizer; every client can read the restored topics", total)}
+		s.refused = []string{fmt.Sprintf("all %d, because the cluster has no authorizer; every client can read the topics", total)}
 		return s, nil
 	}
 	lacking = slices.DeleteFunc(lacking, func(r *record.AccessControlEntry) bool { return current[aclOf(r)] })
+	s.rules = lacking
 	if s.Added, s.Existing = len(lacking), total-len(lacking); err != nil || s.Added == 0 || p.options.ForceACLs {
 		return s, err
 	}

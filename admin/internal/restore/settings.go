@@ -24,6 +24,7 @@ type Setting struct {
 
 	// refused describes the entries that the cluster would not accept.
 	refused []string
+	rules   []*record.AccessControlEntry // the added ACLs
 	add     func(context.Context) error
 }
 

@@ -1,0 +1,422 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/admin/internal/restore"
+	"github.com/klamm/klamm/internal/mirrorstate"
+	"github.com/klamm/klamm/protocol"
+)
+
+// MirrorSettings say what a mirror copies. The patterns are regular expressions for whole names. An
+// empty one matches nothing, and nil keeps that of an existing mirror.
+type MirrorSettings struct {
+	Name           string
+	Topics, Groups *string
+}
+
+// MirrorPlan is what a new or altered mirror will copy.
+type MirrorPlan struct {
+	Name            string          `json:"name"`
+	SourceClusterID string          `json:"sourceClusterId"`
+	TopicPattern    string          `json:"topicPattern"`
+	GroupPattern    string          `json:"groupPattern"`
+	Topics          []TopicToMirror `json:"topics"`
+	Groups          []string        `json:"groups"`
+	// Conflicts match the pattern, but are left out because other topics here have their names.
+	Conflicts []string `json:"conflicts"`
+	// MissingPermissions are those of the source's client, which may differ from the brokers'.
+	MissingPermissions []string `json:"missingPermissions"`
+	// Users are the source's SCRAM users that this cluster lacks. Their passwords cannot be copied.
+	Users    []string `json:"users"`
+	Warnings []string `json:"warnings"`
+
+	change mirrorstate.Change
+}
+
+// TopicToMirror is a topic of the source.
+type TopicToMirror struct {
+	Name       string `json:"name"`
+	Partitions int    `json:"partitions"`
+	// Bytes is the size of one replica of each partition, or -1 if it is unknown.
+	Bytes int64 `json:"bytes"`
+	// New is set unless the mirror has the topic already.
+	New bool `json:"new"`
+}
+
+// PlanMirror describes a new mirror of the source. It changes nothing.
+func (c *Client) PlanMirror(ctx context.Context, source *Client, s MirrorSettings) (*MirrorPlan, error) {
+	d := mirrorstate.Definition{Name: s.Name, Topics: text(s.Topics), Groups: text(s.Groups)}
+	m, err := c.Mirror(ctx, s.Name)
+	switch {
+	case errors.Is(err, errNoMirror):
+		m = &Mirror{}
+	case err != nil:
+		return nil, err
+	case m.TopicPattern != d.Topics || m.GroupPattern != d.Groups:
+		return nil, fmt.Errorf("mirror %s exists with other patterns; change them with klamm mirror alter", s.Name)
+	default:
+		d.Paused = m.Paused
+	}
+	if d.ClusterID, err = source.checkIsSourceOf(ctx, m); err != nil {
+		return nil, err
+	}
+	own, err := c.idOfCluster(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if own == d.ClusterID {
+		return nil, fmt.Errorf("the source has the ID of this cluster, %s; check bootstrap.servers in --source-config", own)
+	}
+	return c.planMirror(ctx, source, m, d, mirrorstate.Change{Mirror: s.Name, Create: &d})
+}
+
+// PlanMirrorChange describes a mirror with other patterns. It changes nothing.
+func (c *Client) PlanMirrorChange(ctx context.Context, source *Client, s MirrorSettings) (*MirrorPlan, error) {
+	m, err := c.mirrorOf(ctx, source, s.Name)
+	if err != nil {
+		return nil, err
+	}
+	d := mirrorstate.Definition{Name: m.Name, ClusterID: m.SourceClusterID, Topics: *cmp.Or(s.Topics, &m.TopicPattern), Groups: *cmp.Or(s.Groups, &m.GroupPattern)}
+	return c.planMirror(ctx, source, m, d, mirrorstate.Change{Mirror: s.Name, Topics: s.Topics, Groups: s.Groups})
+}
+
+// mirrorOf returns a mirror, unless its source is another cluster.
+func (c *Client) mirrorOf(ctx context.Context, source *Client, name string) (*Mirror, error) {
+	m, err := c.Mirror(ctx, name)
+	if err == nil {
+		_, err = source.checkIsSourceOf(ctx, m)
+	}
+	return m, err
+}
+
+// checkIsSourceOf returns the cluster's ID, which must be that of the mirror's source if the mirror exists.
+func (c *Client) checkIsSourceOf(ctx context.Context, m *Mirror) (string, error) {
+	id, err := c.idOfCluster(ctx)
+	if err == nil && m.Name != "" && id != m.SourceClusterID {
+		return "", fmt.Errorf("--source-config leads to the cluster %q, but the source of mirror %s is %q", id, m.Name, m.SourceClusterID)
+	}
+	return id, onSource(err)
+}
+
+// idOfCluster uses Metadata, because Kafka before 2.8 lacks DescribeCluster.
+func (c *Client) idOfCluster(ctx context.Context) (string, error) {
+	return call(ctx, c, func(ctx context.Context) (string, error) {
+		resp, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, anyBroker{c})
+		if err != nil {
+			return "", err
+		}
+		return text(resp.ClusterID), nil
+	})
+}
+
+// onSource tells an error of the source from one of this cluster. It returns nil for nil.
+func onSource(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("the source: %w", err)
+}
+
+// matchingTopics returns the brokers, and the topics that a mirror's pattern selects, with the principal's permissions.
+func (c *Client) matchingTopics(ctx context.Context, pattern string) (*kmsg.MetadataResponse, error) {
+	matches, err := mirrorstate.Matcher(pattern)
+	if err != nil {
+		return nil, err
+	}
+	return call(ctx, c, func(ctx context.Context) (*kmsg.MetadataResponse, error) {
+		resp, err := (&kmsg.MetadataRequest{IncludeTopicAuthorizedOperations: true}).RequestWith(ctx, c.respondingBroker(ctx))
+		if err != nil {
+			return nil, err
+		}
+		resp.Topics = slices.DeleteFunc(resp.Topics, func(t topicMetadata) bool {
+			return t.IsInternal || mirrorstate.IsInternal(text(t.Topic)) || !matches(text(t.Topic))
+		})
+		slices.SortFunc(resp.Topics, func(a, b topicMetadata) int { return cmp.Compare(text(a.Topic), text(b.Topic)) })
+		return resp, nil
+	})
+}
+
+// matchingGroups returns the groups that a mirror's pattern selects.
+func (c *Client) matchingGroups(ctx context.Context, pattern string) ([]GroupSummary, error) {
+	matches, err := mirrorstate.Matcher(pattern)
+	if err != nil || pattern == "" {
+		return nil, err
+	}
+	groups, err := c.Groups(ctx)
+	return slices.DeleteFunc(groups, func(g GroupSummary) bool { return !matches(g.ID) }), err
+}
+
+func (c *Client) planMirror(ctx context.Context, source *Client, m *Mirror, d mirrorstate.Definition, change mirrorstate.Change) (*MirrorPlan, error) {
+	if err := d.Validate(); err != nil {
+		return nil, err
+	}
+	p := &MirrorPlan{
+		Name: d.Name, SourceClusterID: d.ClusterID, TopicPattern: d.Topics, GroupPattern: d.Groups, change: change,
+		Topics: []TopicToMirror{}, Groups: []string{}, Conflicts: []string{}, MissingPermissions: []string{}, Users: []string{}, Warnings: []string{},
+	}
+	there, err := source.matchingTopics(ctx, d.Topics)
+	if err != nil {
+		return nil, onSource(err)
+	}
+	here, err := c.matchingTopics(ctx, d.Topics)
+	if err != nil {
+		return nil, err
+	}
+	p.addTopics(m, there.Topics, here.Topics, source.logSizes(ctx, there.Brokers))
+	groups, err := source.matchingGroups(ctx, d.Groups)
+	for _, g := range groups {
+		p.Groups = append(p.Groups, g.ID)
+	}
+	switch {
+	case d.Groups == "":
+		p.warnf("no group offsets are copied; --groups '.*' copies all")
+	case err != nil:
+		p.warnf("the list of the source's groups is incomplete: %v", err)
+	case len(groups) == 0:
+		p.warnf("no group matches yet; the source hides those for which the principal lacks Describe")
+	}
+	p.addUsers(ctx, c, source)
+	return p, nil
+}
+
+func (p *MirrorPlan) warnf(format string, args ...any) {
+	p.Warnings = append(p.Warnings, fmt.Sprintf(format, args...))
+}
+
+// logSizes returns the size of each topic, or nothing if the brokers do not tell.
+func (c *Client) logSizes(ctx context.Context, running []kmsg.MetadataResponseBroker) map[string]int64 {
+	var brokers []Broker
+	for _, b := range running {
+		brokers = append(brokers, Broker{ID: b.NodeID})
+	}
+	usage, err := c.diskUsage(ctx, brokers, nil, brokerTimeout)
+	if err != nil {
+		return nil
+	}
+	sizes := make(map[string]int64)
+	for tp, size := range usage.PartitionBytes() {
+		sizes[tp.Topic] += size
+	}
+	return sizes
+}
+
+func (p *MirrorPlan) addTopics(m *Mirror, there, here []topicMetadata, sizes map[string]int64) {
+	taken, matching, denied := make(map[string]bool), make(map[string]bool), make(map[kmsg.ACLOperation][]string)
+	for _, t := range here {
+		taken[text(t.Topic)] = true
+	}
+	needed := []kmsg.ACLOperation{kmsg.ACLOperationRead, kmsg.ACLOperationDescribeConfigs}
+	for _, t := range there {
+		name := text(t.Topic)
+		matching[name] = true
+		if taken[name] && m.topic(name) == nil {
+			p.Conflicts = append(p.Conflicts, name)
+			continue
+		}
+		p.Topics = append(p.Topics, TopicToMirror{name, len(t.Partitions), sizeOf(sizes, name), m.topic(name) == nil})
+		for _, operation := range needed {
+			// Kafka before 2.3 does not report permissions.
+			if t.AuthorizedOperations != math.MinInt32 && t.AuthorizedOperations&(1<<operation) == 0 {
+				denied[operation] = append(denied[operation], name)
+			}
+		}
+	}
+	for _, operation := range needed {
+		if len(denied[operation]) > 0 {
+			p.MissingPermissions = append(p.MissingPermissions, fmt.Sprintf("%v on %s", operation, some(denied[operation])))
+		}
+	}
+	if len(there) == 0 && p.TopicPattern != "" {
+		p.warnf("no topic matches yet; the pattern must match a whole name, and the source hides the topics for which the principal lacks Describe")
+	}
+	var kept []string
+	for _, t := range m.Topics {
+		if !matching[t.Name] && !t.in(mirrorstate.Promoted) {
+			kept = append(kept, t.Name)
+		}
+	}
+	if len(kept) > 0 {
+		p.warnf("these topics do not match, but stay in the mirror until you promote or delete them: %s", some(kept))
+	}
+}
+
+func (p *MirrorPlan) addUsers(ctx context.Context, c, source *Client) {
+	there, err := source.Credentials(ctx)
+	if err != nil {
+		p.warnf("the source's SCRAM users are unknown; listing them needs Describe on its cluster, and Kafka 2.7 or later")
+		return
+	}
+	here, _ := c.Credentials(ctx) // without them, all of the source's users are listed
+	exists := make(map[string]bool)
+	for _, credential := range here {
+		exists[credential.User] = true
+	}
+	for _, credential := range there {
+		if !exists[credential.User] {
+			p.Users, exists[credential.User] = append(p.Users, credential.User), true
+		}
+	}
+}
+
+// firstReportsTimeout is how long a new mirror's brokers get to try the source.
+const firstReportsTimeout = 10 * time.Second
+
+// ApplyMirror creates or alters a mirror. It fails if a broker cannot use the source of a new mirror, which stays.
+func (c *Client) ApplyMirror(ctx context.Context, p *MirrorPlan) error {
+	if err := c.changeMirror(ctx, p.change); err != nil {
+		return err
+	}
+	brokers, _ := c.Brokers(ctx) // without them, one report is enough
+	brokers = slices.DeleteFunc(brokers, func(b Broker) bool { return b.Fenced })
+	return c.awaitChange(ctx, p.Name, firstReportsTimeout, func(m *Mirror) (bool, error) {
+		if p.change.Create == nil {
+			return m.TopicPattern == p.TopicPattern && m.GroupPattern == p.GroupPattern, nil
+		}
+		if m.reporters < len(brokers) {
+			return false, nil
+		}
+		errs := m.brokerErrors
+		if len(errs) == 0 && m.sync != nil && m.sync.Error != "" {
+			errs = []string{m.sync.Error}
+		}
+		if len(errs) > 0 {
+			return false, fmt.Errorf("mirror %s exists, but does not work yet: %s; the brokers keep trying, and reread %[1]s.properties in klamm.mirror.sources.dir when it changes", m.Name, some(errs))
+		}
+		return m.Paused || m.sync != nil && m.sync.TopicsMs > 0, nil
+	})
+}
+
+// awaitChange lets the next command see a change. That is committed, so a slow broker is no error.
+func (c *Client) awaitChange(ctx context.Context, name string, limit time.Duration, seen func(*Mirror) (bool, error)) error {
+	err := c.awaitMirror(ctx, name, limit, func(m *Mirror) (string, error) {
+		if done, err := seen(m); done || err != nil {
+			return "", err
+		}
+		return "the brokers do not have the change yet", nil
+	})
+	if _, slow := errors.AsType[mirrorTimeout](err); slow {
+		return nil
+	}
+	return err
+}
+
+// changeMirror sends a change in as many requests as its size needs. Only the first changes the definition.
+func (c *Client) changeMirror(ctx context.Context, whole mirrorstate.Change) error {
+	for _, change := range splitChange(whole) {
+		_, err := repeat(ctx, c.cfg.Timeout, func() (struct{}, error) {
+			return struct{}{}, c.run(ctx, func(ctx context.Context) error { return change.Send(ctx, anyBroker{c}.Request) })
+		}, func(_ struct{}, err error) bool {
+			return !errors.Is(err, protocol.ErrNotController) && !errors.Is(err, protocol.ErrRequestTimedOut)
+		})
+		if err != nil {
+			return about("mirror", whole.Mirror, err)
+		}
+	}
+	return nil
+}
+
+// splitChange keeps the order, and sets a topic's state after its notes.
+func splitChange(whole mirrorstate.Change) []mirrorstate.Change {
+	changes, items := []mirrorstate.Change{whole}, 0
+	changes[0].TopicChanges = nil
+	add := func(t mirrorstate.TopicChange) {
+		if items += 1 + len(t.Notes); items > mirrorstate.MaxChangeItems {
+			changes, items = append(changes, mirrorstate.Change{Mirror: whole.Mirror}), 1+len(t.Notes)
+		}
+		last := &changes[len(changes)-1]
+		last.TopicChanges = append(last.TopicChanges, t)
+	}
+	for _, t := range whole.TopicChanges {
+		const most = mirrorstate.MaxChangeItems - 1
+		for ; len(t.Notes) > most; t.Notes = t.Notes[most:] {
+			add(mirrorstate.TopicChange{ID: t.ID, Notes: t.Notes[:most]})
+		}
+		add(t)
+	}
+	return changes
+}
+
+// PauseMirror stops the copy of records, topics, configs and group offsets.
+func (c *Client) PauseMirror(ctx context.Context, name string) error {
+	if err := c.changeMirror(ctx, mirrorstate.Change{Mirror: name, Paused: new(true)}); err != nil {
+		return err
+	}
+	return c.awaitChange(ctx, name, brokerTimeout, func(m *Mirror) (bool, error) { return m.Paused, nil })
+}
+
+// ResumeMirror continues the copy, also of the topics that an unfinished promotion has paused. It
+// removes the notes of skipped offsets that the status has.
+func (c *Client) ResumeMirror(ctx context.Context, m *Mirror) error {
+	change := mirrorstate.Change{Mirror: m.Name, Paused: new(false)}
+	for _, t := range m.Topics {
+		resumed := mirrorstate.TopicChange{ID: t.id}
+		if t.in(mirrorstate.Paused) {
+			resumed.State = mirrorstate.Mirroring
+		}
+		for _, p := range t.Partitions {
+			if p.Skipped != "" {
+				resumed.Notes = append(resumed.Notes, mirrorstate.NoteChange{Note: mirrorstate.Skipped, Partition: p.Partition})
+			}
+		}
+		if resumed.State != "" || len(resumed.Notes) > 0 {
+			change.TopicChanges = append(change.TopicChanges, resumed)
+		}
+	}
+	if err := c.changeMirror(ctx, change); err != nil {
+		return err
+	}
+	return c.awaitChange(ctx, m.Name, brokerTimeout, func(now *Mirror) (bool, error) {
+		return !now.Paused && (len(change.TopicChanges) == 0 || now.offset > m.offset), nil
+	})
+}
+
+// CheckDeletion returns why the mirror cannot be deleted, or nil.
+func (m *Mirror) CheckDeletion() error {
+	var open []string
+	for _, t := range m.Topics {
+		if !t.in(mirrorstate.Promoted) {
+			open = append(open, t.Name)
+		}
+	}
+	if len(open) == 0 {
+		return nil
+	}
+	return fmt.Errorf("mirror %s has topics that are not promoted: %s; keep them with klamm mirror promote or failover, or pause the mirror and delete them", m.Name, some(open))
+}
+
+// DeleteMirror removes a mirror whose topics are all promoted or deleted. The promoted ones stay.
+func (c *Client) DeleteMirror(ctx context.Context, name string) error {
+	if err := c.changeMirror(ctx, mirrorstate.Change{Mirror: name, Delete: true}); err != nil {
+		return err
+	}
+	// The change is committed, so a slow broker is no error.
+	_, _ = repeat(ctx, brokerTimeout, func() (*Mirror, error) { return c.Mirror(ctx, name) }, func(_ *Mirror, err error) bool { return err != nil })
+	return nil
+}
+
+type (
+	// AccessOptions say how to copy ACLs.
+	AccessOptions = restore.AccessOptions
+	// AccessPlan has the ACLs and quotas of another cluster that this one lacks. Its Run adds them.
+	AccessPlan = restore.AccessPlan
+)
+
+// PlanAccessCopy compares the ACLs and quotas with those of a mirror's source. It changes nothing.
+func (c *Client) PlanAccessCopy(ctx context.Context, source *Client, name string, options AccessOptions) (*AccessPlan, error) {
+	if _, err := c.mirrorOf(ctx, source, name); err != nil {
+		return nil, err
+	}
+	cluster := func(c *Client) restore.Cluster {
+		return restore.Cluster{Requestor: timedRequestor{c}, Timeout: c.cfg.Timeout, Refusal: refusal}
+	}
+	return restore.NewAccessPlan(ctx, cluster(c), cluster(source), options)
+}

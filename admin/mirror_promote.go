@@ -1,0 +1,429 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/mirrorstate"
+)
+
+// DefaultQuiet is how long the source must have had no writes before a promotion.
+const DefaultQuiet = 5 * time.Second
+
+// PromotionOptions say which topics of a mirror become writable.
+type PromotionOptions struct {
+	Mirror string
+	// Topics must be empty if All is set. All also ends the search for new topics on the source.
+	Topics []string
+	All    bool
+	// Quiet is how long PlanPromotion watches the source for writes.
+	Quiet time.Duration
+	// OnWait, if set, is called about every five seconds while Run waits.
+	OnWait func(reason string)
+}
+
+// Promotion makes topics of a mirror writable. After an interruption, plan and run it again.
+type Promotion struct {
+	Mirror string `json:"mirror"`
+	// Failover is set if the source is not asked, so that records may be missing.
+	Failover bool `json:"failover"`
+	// Topics are the selected ones, in their state at the time of the plan. Run updates them.
+	Topics []*MirrorTopic `json:"topics"`
+	// OffsetsAgeMs is the age of the copied group offsets, or -1.
+	OffsetsAgeMs int64    `json:"offsetsAgeMs"`
+	Warnings     []string `json:"warnings"`
+
+	c       *Client
+	options PromotionOptions
+	status  *Mirror // the newest
+	// source is nil in a failover. quiet is its state in the plan, which must not change any more.
+	source *Client
+	quiet  *sourceState
+	// floor is the offset of the newest metadata before the last change. An older report may show
+	// the same state from an earlier attempt.
+	floor int64
+}
+
+func (c *Client) newPromotion(m *Mirror, o PromotionOptions) (*Promotion, error) {
+	p := &Promotion{Mirror: m.Name, Topics: []*MirrorTopic{}, OffsetsAgeMs: m.OffsetsAgeMs, Warnings: []string{}, c: c, options: o, status: m}
+	switch {
+	case o.All == (len(o.Topics) > 0):
+		return nil, errors.New("expected either topics or all of the mirror")
+	case o.All && m.HiddenTopics > 0:
+		return nil, fmt.Errorf("the principal may not describe %d topic(s) of mirror %s; name the topics, or use another principal", m.HiddenTopics, m.Name)
+	}
+	var err error
+	p.Topics, err = m.selectTopics(o.Topics)
+	return p, err
+}
+
+// selectTopics returns the named topics, or all for none.
+func (m *Mirror) selectTopics(names []string) ([]*MirrorTopic, error) {
+	if len(names) == 0 {
+		return slices.Clone(m.Topics), nil
+	}
+	var topics []*MirrorTopic
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+		if m.topic(name) == nil {
+			return nil, fmt.Errorf("mirror %s has no topic %q; klamm mirror status %[1]s lists its topics", m.Name, name)
+		}
+		topics = append(topics, m.topic(name))
+	}
+	return topics, nil
+}
+
+func (p *Promotion) warnf(format string, args ...any) {
+	p.Warnings = append(p.Warnings, fmt.Sprintf(format, args...))
+}
+
+// topicsIn returns the selected topics that are in one of the states.
+func (p *Promotion) topicsIn(states ...mirrorstate.State) []*MirrorTopic {
+	return slices.DeleteFunc(slices.Clone(p.Topics), func(t *MirrorTopic) bool { return !t.in(states...) })
+}
+
+// copying returns the selected topics whose copy can still continue.
+func (p *Promotion) copying() []*MirrorTopic {
+	return p.topicsIn(mirrorstate.Mirroring, mirrorstate.Paused)
+}
+
+// PlanPromotion checks that topics can become writable without losing or repeating a record. It
+// takes PromotionOptions.Quiet, and changes nothing.
+func (c *Client) PlanPromotion(ctx context.Context, source *Client, o PromotionOptions) (*Promotion, error) {
+	m, err := c.mirrorOf(ctx, source, o.Mirror)
+	if err != nil {
+		return nil, err
+	}
+	p, err := c.newPromotion(m, o)
+	if err != nil {
+		return nil, err
+	}
+	p.source = source
+	if err := p.checkCopy(); err != nil {
+		return nil, err
+	}
+	if p.quiet, err = p.readSource(ctx); err != nil {
+		return nil, err
+	}
+	if len(p.copying()) == 0 {
+		return p, nil
+	}
+	if !wait.Sleep(ctx, o.Quiet) {
+		return nil, ctx.Err()
+	}
+	if err := cmp.Or(p.checkSourceUnchanged(ctx), p.await(ctx, func() (string, error) { return "", nil })); err != nil {
+		return nil, err
+	}
+	if m.GroupPattern == "" {
+		p.warnf("the mirror copies no group offsets; add them with klamm mirror alter %s --groups", m.Name)
+	}
+	if o.All && len(m.Conflicts) > 0 {
+		p.warnf("these topics of the source were never copied, because other topics here have their names: %s", some(m.Conflicts))
+	}
+	return p, nil
+}
+
+// checkCopy refuses a copy that is not, or may not be, complete.
+func (p *Promotion) checkCopy() error {
+	for _, t := range p.copying() {
+		if p.status.Paused {
+			return fmt.Errorf("mirror %s is paused; run klamm mirror resume %[1]s first", p.Mirror)
+		}
+		for _, part := range t.Partitions {
+			switch name := (topicIndex{t.Name, part.Partition}); {
+			case part.Stopped != "":
+				return fmt.Errorf("%s has stopped: %s; delete the topic here to copy it again, or keep it as it is with klamm mirror failover", name, part.Stopped)
+			case part.Unverified != "":
+				return fmt.Errorf("%s is unverified: %s; run klamm mirror verify %s %s first", name, part.Unverified, p.Mirror, t.Name)
+			case part.Leader < 0:
+				return fmt.Errorf("%s: %w", name, errNoLeader)
+			}
+		}
+	}
+	return nil
+}
+
+// PlanFailover describes what topics may lack if they become writable without the source. It changes nothing.
+func (c *Client) PlanFailover(ctx context.Context, o PromotionOptions) (*Promotion, error) {
+	m, err := c.Mirror(ctx, o.Mirror)
+	if err != nil {
+		return nil, err
+	}
+	p, err := c.newPromotion(m, o)
+	if err != nil {
+		return nil, err
+	}
+	p.Failover = true
+	var first, open []string
+	for _, t := range p.copying() {
+		if !t.CaughtUp {
+			first = append(first, t.Name)
+		}
+		for _, part := range t.Partitions {
+			if part.OpenTransactions > 0 {
+				open = append(open, topicIndex{t.Name, part.Partition}.String())
+			}
+		}
+	}
+	if len(first) > 0 {
+		p.warnf("the first copy of these topics has not ended, so they have no group offsets: %s", some(first))
+	}
+	if len(open) > 0 {
+		p.warnf("the open transactions of these partitions will be aborted: %s", some(open))
+	}
+	if len(p.copying()) > 0 {
+		p.warnf("a failover can commit a transaction in one partition and abort it in another; use klamm restore if atomicity matters more than recency")
+	}
+	return p, nil
+}
+
+// waitNotice is the time between two calls of OnWait.
+const waitNotice = 5 * time.Second
+
+// await updates the topics until pending returns no reason to wait, or an error.
+func (p *Promotion) await(ctx context.Context, pending func() (reason string, _ error)) error {
+	noticed := time.Now()
+	return p.c.awaitMirror(ctx, p.Mirror, p.c.cfg.Timeout, func(m *Mirror) (string, error) {
+		if m.offset < p.status.offset {
+			return "the broker with the newest metadata does not respond", nil
+		}
+		p.status = m
+		for i, t := range p.Topics {
+			now := m.topic(t.Name)
+			if now == nil || now.id != t.id {
+				return "", fmt.Errorf("topic %s was deleted meanwhile; run the command again", t.Name)
+			}
+			p.Topics[i] = now
+		}
+		reason, err := pending()
+		if reason != "" && p.options.OnWait != nil && time.Since(noticed) > waitNotice {
+			noticed = time.Now()
+			p.options.OnWait(reason)
+		}
+		return reason, err
+	})
+}
+
+// send makes a change, after which older reports do not count.
+func (p *Promotion) send(ctx context.Context, change mirrorstate.Change) error {
+	if len(change.TopicChanges) == 0 && change.Topics == nil {
+		return nil
+	}
+	change.Mirror, p.floor = p.Mirror, p.status.offset
+	return p.c.changeMirror(ctx, change)
+}
+
+// moveTo returns the changes that give topics a state. Closing records where their logs end.
+func moveTo(state mirrorstate.State, topics ...*MirrorTopic) (changes []mirrorstate.TopicChange) {
+	for _, t := range topics {
+		change := mirrorstate.TopicChange{ID: t.id, State: state}
+		for _, part := range t.Partitions {
+			if state == mirrorstate.Closing {
+				change.Notes = append(change.Notes, mirrorstate.NoteChange{Note: mirrorstate.End, Partition: part.Partition, Text: strconv.FormatInt(part.LogEndOffset, 10)})
+			}
+		}
+		changes = append(changes, change)
+	}
+	return changes
+}
+
+// unsettled says why a topic's leaders have not all done what the state asks for, or returns "".
+func (p *Promotion) unsettled(t *MirrorTopic, state mirrorstate.State) string {
+	for _, part := range t.Partitions {
+		switch name := (topicIndex{t.Name, part.Partition}); {
+		case part.Leader < 0:
+			return fmt.Sprintf("%s has no leader", name)
+		case !t.in(state) || part.state != state || part.offset < p.floor:
+			return fmt.Sprintf("broker %d has not reported %s as %s", part.Leader, name, state)
+		case !part.settled:
+			return fmt.Sprintf("%s is %s, but %s", name, state, cmp.Or(part.Error, "its in-sync replicas do not have the whole log yet"))
+		}
+	}
+	return ""
+}
+
+// Run makes the topics writable. A promotion that is refused leaves them mirroring. A failover
+// opens the topics that it can, and names the others in its error.
+func (p *Promotion) Run(ctx context.Context) error {
+	if err := p.await(ctx, func() (string, error) { return "", nil }); err != nil {
+		return err
+	}
+	var change mirrorstate.Change
+	if p.options.All {
+		change.Topics = new("")
+	}
+	switch copying := p.copying(); {
+	case p.Failover:
+		change.TopicChanges = moveTo(mirrorstate.Paused, p.topicsIn(mirrorstate.Mirroring)...)
+	case len(copying) > 0:
+		if err := p.finishCopy(ctx); err != nil {
+			return err
+		}
+		change.TopicChanges = moveTo(mirrorstate.Closing, p.copying()...)
+	}
+	err := p.send(ctx, change)
+	if err == nil {
+		err = p.open(ctx)
+	}
+	if err != nil {
+		return fmt.Errorf("%w; run the command again to continue", err)
+	}
+	return nil
+}
+
+// open takes each topic to Promoted as soon as its leaders allow, so that one topic does not delay the others.
+func (p *Promotion) open(ctx context.Context) error {
+	sent := make(map[string]mirrorstate.State)
+	return p.await(ctx, func() (string, error) {
+		if p.options.All && p.status.TopicPattern != "" {
+			return "the brokers still look for new topics", nil
+		}
+		if p.options.All && p.Failover { // a topic may have appeared since the plan
+			p.Topics = slices.Clone(p.status.Topics)
+		}
+		var change mirrorstate.Change
+		var waiting, offline []string
+		for _, t := range p.Topics {
+			state := cmp.Or(sent[t.Name], mirrorstate.State(t.State))
+			if t.in(mirrorstate.Promoted) {
+				state = mirrorstate.Promoted
+			}
+			reason, next := p.unsettled(t, state), mirrorstate.State("")
+			switch {
+			case !p.Failover && (state == mirrorstate.Mirroring || state == mirrorstate.Paused):
+				reason = fmt.Sprintf("%s is still %s", t.Name, state) // only finishCopy may close it
+			case state == mirrorstate.Mirroring:
+				next = mirrorstate.Paused
+			case reason != "" && p.Failover && slices.ContainsFunc(t.Partitions, func(part MirrorPartition) bool { return part.Leader < 0 }):
+				offline = append(offline, fmt.Sprintf("%s stays %s, because %s", t.Name, state, reason))
+				continue
+			case reason != "":
+			case state == mirrorstate.Paused:
+				next = mirrorstate.Closing
+			case state == mirrorstate.Closing:
+				next = mirrorstate.Promoted
+			default:
+				continue
+			}
+			if next != "" {
+				change.TopicChanges, sent[t.Name], reason = append(change.TopicChanges, moveTo(next, t)...), next, fmt.Sprintf("%s becomes %s", t.Name, next)
+			}
+			waiting = append(waiting, reason)
+		}
+		if len(waiting) == 0 && len(offline) > 0 {
+			return "", errors.New(some(offline))
+		}
+		return some(append(waiting, offline...)), p.send(ctx, change)
+	})
+}
+
+// finishCopy leaves the topics paused with all of the source's records and group offsets, or else mirroring.
+func (p *Promotion) finishCopy(ctx context.Context) error {
+	if err := p.checkCopy(); err != nil {
+		return err
+	}
+	// An interrupted run may have paused a topic before the source's last writes.
+	if err := p.send(ctx, mirrorstate.Change{TopicChanges: moveTo(mirrorstate.Mirroring, p.topicsIn(mirrorstate.Paused)...)}); err != nil {
+		return err
+	}
+	if err := p.checkSourceUnchanged(ctx); err != nil {
+		return err
+	}
+	if err := p.await(ctx, p.lagging); err != nil {
+		return err
+	}
+	pause := moveTo(mirrorstate.Paused, p.copying()...)
+	for i := range pause {
+		pause[i].CaughtUp = true // a round of group offsets would leave the topic out otherwise
+	}
+	err := p.send(ctx, mirrorstate.Change{TopicChanges: pause})
+	if err == nil {
+		err = p.checkPaused(ctx)
+	}
+	if err == nil {
+		return nil
+	}
+	resume := mirrorstate.Change{TopicChanges: moveTo(mirrorstate.Mirroring, p.copying()...)}
+	if resumeErr := p.send(context.WithoutCancel(ctx), resume); resumeErr != nil {
+		return fmt.Errorf("%w; the topics may still be paused, so run the command again or klamm mirror resume %s: %w", err, p.Mirror, resumeErr)
+	}
+	return fmt.Errorf("%w (the copy continues)", err)
+}
+
+// lagging says what the copy still lacks of the quiet source.
+func (p *Promotion) lagging() (string, error) {
+	if err := p.checkCopy(); err != nil {
+		return "", err
+	}
+	first, lag := "", int64(0)
+	for _, t := range p.copying() {
+		for _, part := range t.Partitions {
+			name := topicIndex{t.Name, part.Partition}
+			end := p.quiet.ends[name]
+			lag += max(0, end-max(0, part.LogEndOffset))
+			switch {
+			case !t.in(mirrorstate.Mirroring) || part.state != mirrorstate.Mirroring || part.offset < p.floor || part.Lag < 0:
+				first = cmp.Or(first, fmt.Sprintf("%s is not being copied: %s", name, cmp.Or(part.Error, "its leader has not reached the source")))
+			case part.LogEndOffset > end:
+				return "", errWrites([]string{name.String()})
+			case part.LogEndOffset < end:
+				first = cmp.Or(first, fmt.Sprintf("%s is %s", name, cmp.Or(part.Error, "behind")))
+			}
+		}
+	}
+	if first == "" {
+		return "", nil
+	}
+	return fmt.Sprintf("%d offset(s) are not copied yet; %s", lag, first), nil
+}
+
+// checkPaused waits for the final group offsets, and compares the clusters a last time.
+func (p *Promotion) checkPaused(ctx context.Context) error {
+	var paused *mirrorSync // the first report since the pause of the broker that copies the offsets
+	settled := func() (string, error) {
+		if err := p.checkCopy(); err != nil {
+			return "", err
+		}
+		for _, t := range p.copying() {
+			if reason := p.unsettled(t, mirrorstate.Paused); reason != "" {
+				return reason, nil
+			}
+			if err := p.quiet.checkCopied(t); err != nil {
+				return "", err
+			}
+		}
+		return "", nil
+	}
+	pausedOffset := int64(-1)
+	err := p.await(ctx, func() (string, error) {
+		if reason, err := settled(); reason != "" || err != nil || p.status.GroupPattern == "" {
+			return reason, err
+		}
+		if pausedOffset < 0 {
+			pausedOffset = p.status.offset
+		}
+		now := p.status.sync
+		if now == nil || now.offset < pausedOffset {
+			return "no broker copies the group offsets", nil
+		}
+		if paused == nil || paused.broker != now.broker {
+			paused = now
+		}
+		if now.OffsetsMs <= paused.nowMs {
+			return "the last group offsets are not copied yet: " + cmp.Or(now.Error, now.Waiting, "the next round has not ended"), nil
+		}
+		return "", nil
+	})
+	if err == nil {
+		err = p.copyShareOffsets(ctx)
+	}
+	if err == nil {
+		err = p.checkSourceUnchanged(ctx)
+	}
+	return err
+}
