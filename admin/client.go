@@ -16,6 +16,7 @@ import (
 
 	"github.com/klamm/klamm/internal/base/dial"
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/security/clientfile"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
 )
@@ -78,7 +79,7 @@ func New(cfg Config) (*Client, error) {
 		return nil, errors.New("expected the addresses of either brokers or controllers")
 	}
 	cfg.Timeout = cmp.Or(cfg.Timeout, DefaultTimeout)
-	connection, err := connectionConfig(cfg.Properties, cfg.KafkaOpts)
+	connection, err := clientfile.Properties(cfg.Properties).Connection(cfg.KafkaOpts)
 	if err != nil {
 		return nil, err
 	}

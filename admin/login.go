@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/klamm/klamm/internal/security/clientfile"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
 )
@@ -97,7 +98,7 @@ func certificateAdvice(err error) string {
 }
 
 func tryLogin(ctx context.Context, properties map[string]string, kafkaOpts, address string) error {
-	connection, err := connectionConfig(properties, kafkaOpts)
+	connection, err := clientfile.Properties(properties).Connection(kafkaOpts)
 	if err != nil {
 		return finalError{err}
 	}

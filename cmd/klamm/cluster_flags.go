@@ -15,8 +15,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/klamm/klamm/admin"
-	"github.com/klamm/klamm/cmd/internal/clientfile"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/security/clientfile"
 )
 
 // The cluster of a command without flags.

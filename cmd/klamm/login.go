@@ -17,8 +17,8 @@ import (
 	"golang.org/x/term"
 
 	"github.com/klamm/klamm/admin"
-	"github.com/klamm/klamm/cmd/internal/clientfile"
 	"github.com/klamm/klamm/internal/base/termsafe"
+	"github.com/klamm/klamm/internal/security/clientfile"
 )
 
 const (

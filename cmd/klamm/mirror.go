@@ -12,11 +12,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/klamm/klamm/admin"
-	"github.com/klamm/klamm/cmd/internal/clientfile"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/base/termsafe"
 	"github.com/klamm/klamm/internal/mirrorstate"
+	"github.com/klamm/klamm/internal/security/clientfile"
 )
 
 func newMirrorCommand() *cobra.Command {

@@ -16,10 +16,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/klamm/klamm/admin"
-	"github.com/klamm/klamm/cmd/internal/clientfile"
 	"github.com/klamm/klamm/cmd/internal/decode"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/base/textfile"
+	"github.com/klamm/klamm/internal/security/clientfile"
 )
 
 const profileSuffix = ".properties"

@@ -13,8 +13,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/klamm/klamm/cmd/internal/clientfile"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/security/clientfile"
 )
 
 // defaultProfilePath is the file with the name of the default profile.

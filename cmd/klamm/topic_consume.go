@@ -19,10 +19,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/klamm/klamm/admin"
-	"github.com/klamm/klamm/cmd/internal/clientfile"
 	"github.com/klamm/klamm/cmd/internal/decode"
 	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/base/termsafe"
+	"github.com/klamm/klamm/internal/security/clientfile"
 )
 
 // consumeFlags are the flags of klamm topic consume.

@@ -1,4 +1,4 @@
-package admin
+package clientfile
 
 import (
 	"cmp"
@@ -16,12 +16,13 @@ import (
 	"github.com/klamm/klamm/protocol/client"
 )
 
-// connectionConfig returns the connection settings that Kafka's client properties describe. It uses
+// Connection returns the connection settings that the properties describe. It uses
 // client.id, security.protocol and the ssl.* and sasl.* keys, and ignores the others.
-func connectionConfig(settings map[string]string, kafkaOpts string) (client.Config, error) {
+func (p Properties) Connection(kafkaOpts string) (client.Config, error) {
+	settings := map[string]string(p)
 	value := func(key, fallback string) string { return cmp.Or(strings.TrimSpace(settings[key]), fallback) }
 	cfg := client.Config{ClientID: value("client.id", ""), Dialer: new(dial.Dialer)}
-	target := config.Listener{Protocol: strings.ToUpper(value(protocolKey, "PLAINTEXT"))}
+	target := config.Listener{Protocol: strings.ToUpper(value(ProtocolKey, "PLAINTEXT"))}
 	switch target.Protocol {
 	case "PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL":
 	default:
@@ -40,7 +41,7 @@ func connectionConfig(settings map[string]string, kafkaOpts string) (client.Conf
 	if !target.UsesSASL() {
 		return cfg, nil
 	}
-	if mechanism := value(mechanismKey, ""); settings["sasl.username"] != "" && settings["sasl.jaas.config"] == "" && (mechanism == "PLAIN" || strings.HasPrefix(mechanism, "SCRAM-")) {
+	if mechanism := value(MechanismKey, ""); settings["sasl.username"] != "" && settings["sasl.jaas.config"] == "" && (mechanism == "PLAIN" || strings.HasPrefix(mechanism, "SCRAM-")) {
 		settings = maps.Clone(settings) // either module serves both mechanisms
 		settings["sasl.jaas.config"] = jaas.Format("org.apache.kafka.common.security.scram.ScramLoginModule",
 			map[string]string{"username": settings["sasl.username"], "password": settings["sasl.password"]})
@@ -48,7 +49,7 @@ func connectionConfig(settings map[string]string, kafkaOpts string) (client.Conf
 	properties := sasl.ParseProperties(kafkaOpts)
 	var err error
 	cfg.SASL, err = sasl.NewClient(sasl.ClientConfig{
-		Mechanism: value(mechanismKey, "GSSAPI"), Get: config.FromMap(settings),
+		Mechanism: value(MechanismKey, "GSSAPI"), Get: config.FromMap(settings),
 		JAASFile: properties.JAASFile(), Properties: properties, Log: zerolog.Nop(),
 	})
 	return cfg, err
