@@ -39,6 +39,9 @@ func (c *Conn) negotiate(ctx context.Context) error {
 			resp, err = c.apiVersions(ctx, nil)
 		}
 	}
+	if errors.Is(err, protocol.ErrUnsupportedVersion) {
+		resp, err = c.exchangeVersions(ctx, kmsg.NewPtrApiVersionsRequest()) // Kafka before 2.4, as the source of a mirror
+	}
 	if err != nil {
 		return err
 	}
@@ -56,6 +59,10 @@ func (c *Conn) apiVersions(ctx context.Context, peer *Peer) (*versionsResponse, 
 	if peer != nil {
 		req.Version, req.ClusterID, req.NodeID = identityVersion, &peer.ClusterID, int32(peer.NodeID)
 	}
+	return c.exchangeVersions(ctx, req)
+}
+
+func (c *Conn) exchangeVersions(ctx context.Context, req *kmsg.ApiVersionsRequest) (*versionsResponse, error) {
 	resp := new(versionsResponse)
 	resp.Version = req.Version
 	if err := c.exchange(ctx, req, resp); err != nil {
