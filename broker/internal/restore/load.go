@@ -3,10 +3,10 @@ package restore
 import (
 	"context"
 	"fmt"
-	"math"
 	"time"
 
 	"github.com/klamm/klamm/broker/coordinator"
+	"github.com/klamm/klamm/broker/internal/detach"
 	"github.com/klamm/klamm/broker/internal/tier"
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/internal/base/wait"
@@ -124,7 +124,7 @@ func (l *loader) addBatches(ctx context.Context, from point.Backup, topic *point
 		if b.NextOffset() <= loaded {
 			return nil
 		}
-		if err := detach(b); err != nil {
+		if err := detach.Batch(b); err != nil {
 			return err
 		}
 		return l.add(ctx, b)
@@ -137,22 +137,6 @@ func (l *loader) addBatches(ctx context.Context, from point.Backup, topic *point
 	l.gaps, err = from.ResumeSalvage(ctx, topic, index, l.loaded(ctx), add)
 	return err
 }
-
-// detach separates a batch from its producer, which may still run, and whose ID another cluster allocates too.
-func detach(b batch.Batch) error {
-	switch err := b.CheckCRC(); {
-	case err != nil || !b.HasProducerID():
-		return err
-	case b.IsTransactional():
-		b.SetProducer(batch.Producer{ID: (b.ProducerID() + point.ProducerIDShift) & math.MaxInt64, Epoch: b.ProducerEpoch(), BaseSequence: b.BaseSequence()})
-	default:
-		b.SetProducer(batch.Producer{ID: -1, Epoch: -1, BaseSequence: -1})
-	}
-	return nil
-}
-
-// sourceID returns the ID that the producer of a detached transaction has in the backup.
-func sourceID(id int64) int64 { return (id - point.ProducerIDShift) & math.MaxInt64 }
 
 func (l *loader) add(ctx context.Context, b batch.Batch) error {
 	if len(l.pending) == 0 && l.isEmpty() {
@@ -229,7 +213,7 @@ func (l *loader) endTransactions(ctx context.Context) error {
 	for _, t := range l.Log.OpenTransactions() {
 		marker, err := txnmarker.Marker{
 			ProducerID: t.ProducerID, ProducerEpoch: t.ProducerEpoch, CoordinatorEpoch: max(t.CoordinatorEpoch, 0),
-			Commit: l.point.Commits(l.source, sourceID(t.ProducerID)),
+			Commit: l.point.Commits(l.source, detach.SourceID(t.ProducerID)),
 		}.Batch(l.point.ID.Time(), l.Config.AppendTime)
 		if err == nil {
 			batch.Batch(marker).SetBaseOffset(l.leo)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/klamm/klamm/broker/internal/detach"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/remote/point"
 	"github.com/klamm/klamm/protocol/batch"
@@ -17,7 +18,7 @@ func (l *loader) loaded(ctx context.Context) point.Loaded {
 	}
 	end, open := l.leo, l.Log.OpenTransactions()
 	for i := range open {
-		open[i].ProducerID = sourceID(open[i].ProducerID)
+		open[i].ProducerID = detach.SourceID(open[i].ProducerID)
 	}
 	return point.Loaded{End: end, Open: open, Read: func(from int64) ([]byte, error) {
 		data, err := l.readBack(ctx, from, end)
@@ -45,7 +46,7 @@ func (l *loader) readBack(ctx context.Context, from, limit int64) ([]byte, error
 		data = append(data, b...)
 		b = data[len(data)-len(b):]
 		if err = b.CheckCRC(); err == nil && b.IsTransactional() {
-			b.SetProducer(batch.Producer{ID: sourceID(b.ProducerID()), Epoch: b.ProducerEpoch(), BaseSequence: b.BaseSequence()})
+			b.SetProducer(batch.Producer{ID: detach.SourceID(b.ProducerID()), Epoch: b.ProducerEpoch(), BaseSequence: b.BaseSequence()})
 		}
 	}
 	return data, err
