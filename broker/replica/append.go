@@ -77,7 +77,7 @@ func (p *Partition) AppendInEpoch(epoch protocol.LeaderEpoch, batch []byte, inSy
 }
 
 func (p *Partition) appendLocked(batch []byte, inSync bool, opts storage.AppendOptions) (Appended, error) {
-	if err := p.checkServingLocked(-1); err != nil {
+	if err := p.checkWritableLocked(); err != nil {
 		return Appended{}, err
 	}
 	if guard, ok := p.tier.(producerGuard); ok && p.config.Log.Tiered && !opts.Coordinator {

@@ -24,7 +24,7 @@ type Deletion struct {
 func (p *Partition) DeleteRecords(offset int64) (Deletion, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if err := p.checkServingLocked(-1); err != nil {
+	if err := p.checkWritableLocked(); err != nil {
 		return Deletion{}, err
 	}
 	if !p.config.Deletes {

@@ -247,8 +247,7 @@ func (m *Manager) plan(delta *metadata.Delta, img *metadata.Image) plan {
 			}
 			if !hosted {
 				if config == nil {
-					resolved := m.cfg.TopicConfig(img, topic.Name)
-					config = &resolved
+					config = m.topicConfig(img, topic.Name)
 				}
 				p = newPartition(protocol.TopicPartition{Topic: topic.Name, Partition: id.ID}, topic.ID, m.cfg.Node, config, m)
 				p.traffic, p.writes = m.joinTopic(topic.ID), &m.writes[(uint(topic.ID[15])+uint(id.ID))%writeShards]
@@ -378,8 +377,7 @@ func (m *Manager) reconfigure(delta *metadata.Delta, img *metadata.Image) (refus
 			continue
 		}
 		if config == nil {
-			resolved := m.cfg.TopicConfig(img, p.tp.Topic)
-			config = &resolved
+			config = m.topicConfig(img, p.tp.Topic)
 			topics[p.tp.Topic] = config
 		}
 		p.setConfig(config)

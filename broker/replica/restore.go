@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/klamm/klamm/internal/mirrorstate"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -21,15 +22,23 @@ func (p *Partition) checkServingLocked(currentEpoch protocol.LeaderEpoch) error 
 }
 
 // checkRestoreLocked refuses a consumer. It also refuses a follower that is ahead of an empty
-// leader, which has yet to move to the backup's first offset.
+// leader, which has yet to move to the first offset of the backup or of the mirror's source.
 func (p *Partition) checkRestoreLocked(req FetchRequest) error {
-	if p.config.Restoring && (req.Replica == protocol.NoNode || req.Offset > 0 && p.log.LEO() == 0) {
+	if !p.takesCopiesLocked() {
+		return nil
+	}
+	if req.Replica == protocol.NoNode && p.config.Restoring || req.Replica != protocol.NoNode && req.Offset > 0 && p.log.LEO() == 0 {
 		return errRestoring
 	}
 	return nil
 }
 
-// AppendRestored appends batches with the offsets that they have, unless the leader epoch or the
+// takesCopiesLocked reports whether a restore or a mirror appends.
+func (p *Partition) takesCopiesLocked() bool {
+	return p.config.Restoring || p.config.mirrorState == mirrorstate.Mirroring
+}
+
+// AppendRestored appends the batches of a backup or a mirror with the offsets that they have, unless the leader epoch or the
 // LEO has changed. The caller has set that epoch in them.
 func (p *Partition) AppendRestored(epoch protocol.LeaderEpoch, leo int64, batches []byte) (Appended, error) {
 	p.mu.Lock()
@@ -37,7 +46,7 @@ func (p *Partition) AppendRestored(epoch protocol.LeaderEpoch, leo int64, batche
 	if err := p.checkRoleLocked(epoch); err != nil {
 		return Appended{}, err
 	}
-	if !p.config.Restoring || p.log.LEO() != leo {
+	if !p.takesCopiesLocked() || p.log.LEO() != leo {
 		return Appended{}, errStalePosition
 	}
 	if dir := p.log.Dir(); dir != nil && dir.Full() { // a follower's append may use the reserve

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/mirrorstate"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/quota"
 	"github.com/klamm/klamm/storage"
@@ -48,6 +49,10 @@ type TopicConfig struct {
 	Restoring bool
 	// Refusal, if set, is why this broker must not serve the topic. Its replicas stay offline.
 	Refusal error
+
+	// The manager sets these from the metadata. They are empty unless a mirror has the topic.
+	mirror      string
+	mirrorState mirrorstate.State
 }
 
 // FetchNeedsZstd reports whether only clients that support zstd may fetch the topic (KIP-110). As

@@ -33,7 +33,7 @@ type OpenTransaction struct {
 func (p *Partition) OpenTransactions() []OpenTransaction {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.role != roleLeader || p.config.Restoring { // no coordinator knows those of a backup
+	if p.role != roleLeader || p.config.Restoring || p.config.mirrorState.IsReadOnly() { // no coordinator here knows those
 		return nil
 	}
 	var open []OpenTransaction

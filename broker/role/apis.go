@@ -31,7 +31,7 @@ func (s *services) apis() []server.API {
 	}
 
 	all := broker.APIConfig{
-		Data: append(brokerapi.WithLogReports(s.replicas, s.withRemoteReport(brokerapi.NewLogDirs(b, s.replicas, s.store, s.replicas, log).APIs())),
+		Data: append(brokerapi.WithLogReports(s.replicas, s.withMirrorReport(s.withRemoteReport(brokerapi.NewLogDirs(b, s.replicas, s.store, s.replicas, log).APIs()))),
 			s.transactions.Produce(brokerapi.NewProduce(b, s.replicas, log)).API(),
 			brokerapi.NewFetch(fetch, b, s.replicas, log).API(),
 			offsetsAPI,

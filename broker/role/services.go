@@ -11,6 +11,7 @@ import (
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/coordinator/group"
 	"github.com/klamm/klamm/broker/internal/backup"
+	"github.com/klamm/klamm/broker/internal/mirror"
 	"github.com/klamm/klamm/broker/internal/proof"
 	"github.com/klamm/klamm/broker/internal/restore"
 	"github.com/klamm/klamm/broker/internal/tier"
@@ -36,6 +37,7 @@ type services struct {
 	tier      *tier.Service // nil without remote storage, as are backup and restores
 	backup    *backup.Service
 	restores  *restore.Service
+	mirrors   *mirror.Service // nil without klamm.mirror.sources.dir
 
 	autoCreate    *brokerapi.AutoCreate
 	stateTopics   *internalTopics
@@ -84,6 +86,7 @@ func (r *role) load(ctx context.Context, img *metadata.Image) error {
 		Replicas: replicas, Groups: s.groups, InternalTopics: s.autoCreate, Dial: r.peerDialer("transactions", client.Config{}),
 	})
 	s.newBackup(dynamic.Backup)
+	s.mirrors = s.newMirrors()
 	s.shares = r.broker.NewShares(broker.SharesConfig{
 		Share: cfg.Share, Static: r.Static,
 		MemoryBytes: r.Budget.ShareBytes, SessionPartitions: r.Budget.SessionPartitions, PartitionBytes: r.Budget.SharePartitionBytes,
@@ -120,6 +123,9 @@ func (s *services) run(ctx context.Context) error {
 		tasks = append(tasks, s.tier.Run, s.backup.Run, s.restores.Run)
 	}
 	tasks = append(tasks, s.stateTopics.run)
+	if s.mirrors != nil {
+		tasks = append(tasks, s.mirrors.Run)
+	}
 	failed := make(chan error, len(tasks)) // no task blocks on it
 	for i, task := range tasks {
 		s.tasks.Go(func() {
@@ -157,6 +163,9 @@ func (s *services) apply(delta *metadata.Delta, img *metadata.Image) {
 	s.replicas.Apply(delta, img)
 	if s.restores != nil {
 		s.restores.Apply(delta, img)
+	}
+	if s.mirrors != nil {
+		s.mirrors.Apply(delta, img)
 	}
 	for range delta.ChangedConfigs() {
 		s.fetchers.Recheck() // a config of the broker or of a topic may have lifted a throttle

@@ -3,6 +3,7 @@ package role
 import (
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/mirrorstate"
 	"github.com/klamm/klamm/internal/unsupported"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol/batch"
@@ -49,7 +50,8 @@ func (c configs) topic(img *metadata.Image, topic string) replica.TopicConfig {
 		LeaderThrottled:      quota.ReplicasOf(v.LeaderThrottled, c.node),
 		FollowerThrottled:    quota.ReplicasOf(v.FollowerThrottled, c.node),
 	}
-	if v.Delete {
+	// A mirrored log begins where the source's does.
+	if v.Delete && !mirrorstate.TopicOf(img, topic).State.IsReadOnly() {
 		cfg.Log.RetentionMs, cfg.Log.RetentionBytes = v.RetentionMs, v.RetentionBytes
 	}
 	cfg.Log.KeepRemote = !v.Remote.DeleteOnDisable // also without a store, which the metadata may have lost

@@ -32,6 +32,8 @@ type Platform struct {
 	Peers func(client.Config) Connect
 	// Bucket is nil without remote storage, and Source is nil without klamm.remote.source.url.
 	Bucket, Source objectstore.Store
+	// MirrorSource returns the way to a mirror's source. It is nil without klamm.mirror.sources.dir.
+	MirrorSource func(mirror string) (MirrorSource, error)
 
 	// Simulation is zero on a machine.
 	Simulation Simulation
@@ -68,6 +70,9 @@ func (n *Node) OpenPlatform() (p Platform, err error) {
 	p = Platform{
 		FS: vfs.OS(), BootID: vfs.BootID(), LockFileID: lockFileID, Now: time.Now,
 		Peers: func(cfg client.Config) Connect { return n.Connector(n.Config.Listeners.InterBroker, cfg, nil) },
+	}
+	if dir := n.Config.Value("klamm.mirror.sources.dir").Text; dir != "" {
+		p.MirrorSource = (&mirrorSources{dir: dir, clientID: "klamm-mirror"}).open
 	}
 	if n.Config.Remote.Enabled {
 		p.Bucket, p.Source, err = backend.SettingsOf(n.Config).Open()

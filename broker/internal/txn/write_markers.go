@@ -2,6 +2,7 @@ package txn
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/klamm/klamm/broker/coordinator"
@@ -85,12 +86,15 @@ func (s *Service) appendMarker(m Marker, tp protocol.TopicPartition) markerAppen
 		return markerAppend{err: err}
 	}
 	appended, err := p.AppendAsLeader(b, true, opts)
+	if errors.Is(err, protocol.ErrPolicyViolation) {
+		return markerAppend{} // a mirrored topic has refused the transaction's records too
+	}
 	return markerAppend{err: err, partition: p, appended: appended}
 }
 
 func (a *markerAppend) wait(ctx context.Context) error {
 	switch {
-	case a.err != nil:
+	case a.err != nil || a.call == nil && a.partition == nil:
 		return a.err
 	case a.call != nil:
 		_, err := a.call.Wait(ctx)

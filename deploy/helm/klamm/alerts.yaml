@@ -144,6 +144,20 @@ groups:
         annotations:
           summary: Broker {{ $labels.instance }} reports the warning {{ $labels.kind }}.
           description: klamm cluster health says what to do. See docs/operate/runbook.md#the-backup-needs-attention.
+      - alert: KlammMirrorLagging
+        expr: max by (job, mirror) (klamm_mirror_lag_seconds) > 300
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Mirror {{ $labels.mirror }} is more than five minutes behind its source.
+          description: klamm mirror status shows the lag of each topic. See docs/operate/runbook.md#a-mirror-has-a-problem.
+      - alert: KlammMirrorNeedsAttention
+        expr: klamm_problems{kind=~"mirror_failing|mirror_incomplete"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Broker {{ $labels.instance }} reports the warning {{ $labels.kind }}.
+          description: klamm mirror status has the cause. See docs/operate/runbook.md#a-mirror-has-a-problem.
       # The remaining errors that a broker reports. The kinds that are left out have their own rules.
       - alert: KlammBrokerProblem
         expr: klamm_problems{severity="error", kind!~"records_lost|log_dir_offline|replica_damaged|remote_unavailable|backup_stale"} > 0

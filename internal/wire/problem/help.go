@@ -37,6 +37,8 @@ func (k Kind) Help() string {
 		return "docs/operate/runbook.md#the-bucket-has-foreign-objects"
 	case BackupStale, BackupNoBucket, BackupTaskFailing, BackupHeld, RestoreFailing, RestoreUnfinished:
 		return "docs/operate/runbook.md#the-backup-needs-attention"
+	case MirrorFailing, MirrorStopped, MirrorIncomplete:
+		return "docs/operate/runbook.md#a-mirror-has-a-problem"
 	case CheckFailed, NotChecked, HiddenImpaired:
 		return "docs/operate/runbook.md#health-cannot-check-everything"
 	}

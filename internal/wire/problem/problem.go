@@ -50,6 +50,10 @@ const (
 	BackupHeld        Kind = "backup_held"
 	RestoreFailing    Kind = "restore_failing"
 	RestoreUnfinished Kind = "restore_unfinished"
+
+	MirrorFailing    Kind = "mirror_failing"
+	MirrorStopped    Kind = "mirror_stopped"
+	MirrorIncomplete Kind = "mirror_incomplete"
 )
 
 // BrokerKinds lists the kinds that a broker reports about itself.
@@ -59,6 +63,7 @@ func BrokerKinds() []Kind {
 		InternalTopicBlocked, InternalTopicMissing, RetentionPaused, ClockAhead,
 		RemoteUnavailable, RemoteUnreadable, RemoteLeaderWaiting, RemoteSecondWriter, RemoteTaskFailing, RemoteUploadStalled, RemoteExpiryRule, RemoteTopicUnknown,
 		BackupStale, BackupNoBucket, BackupTaskFailing, BackupObjectsLost, BackupPointsLost, BackupHeld, RestoreFailing, RestoreUnfinished,
+		MirrorFailing, MirrorStopped, MirrorIncomplete,
 	}
 }
 
@@ -91,7 +96,7 @@ const (
 func (k Kind) Severity() Severity {
 	switch k {
 	case DiskShort, LimitReached, InternalTopicBlocked, RetentionPaused, ClockAhead, NotChecked, RemoteTaskFailing, RemoteUploadStalled, RemoteExpiryRule, RemoteTopicUnknown,
-		BackupTaskFailing, BackupObjectsLost, BackupHeld, RestoreUnfinished, ControllerWithoutVote, EvenVoters:
+		BackupTaskFailing, BackupObjectsLost, BackupHeld, RestoreUnfinished, MirrorFailing, MirrorIncomplete, ControllerWithoutVote, EvenVoters:
 		return Warning
 	}
 	return Error

@@ -172,3 +172,25 @@ tests:
               description: klamm cluster health says what to do. See docs/operate/runbook.md#the-backup-needs-attention.
       - {eval_time: 6m, alertname: KlammBrokerProblem, exp_alerts: []}
       - {eval_time: 70m, alertname: KlammBackupObjectsLost, exp_alerts: []}
+
+  - name: a mirror falls behind
+    interval: 1m
+    input_series:
+      - {series: 'klamm_mirror_lag_seconds{job="klamm", instance="a", mirror="old", topic="t"}', values: 400x20}
+      - {series: 'klamm_mirror_lag_seconds{job="klamm", instance="b", mirror="old", topic="t"}', values: 1x20}
+      - {series: 'klamm_problems{instance="a", kind="mirror_failing", severity="warning"}', values: 1x20}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: KlammMirrorLagging
+        exp_alerts:
+          - exp_labels: {severity: warning, job: klamm, mirror: old}
+            exp_annotations:
+              summary: Mirror old is more than five minutes behind its source.
+              description: klamm mirror status shows the lag of each topic. See docs/operate/runbook.md#a-mirror-has-a-problem.
+      - eval_time: 6m
+        alertname: KlammMirrorNeedsAttention
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, kind: mirror_failing}
+            exp_annotations:
+              summary: Broker a reports the warning mirror_failing.
+              description: klamm mirror status has the cause. See docs/operate/runbook.md#a-mirror-has-a-problem.

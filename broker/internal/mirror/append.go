@@ -1,0 +1,162 @@
+package mirror
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/klamm/klamm/broker/internal/detach"
+	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/mirrorstate"
+	"github.com/klamm/klamm/protocol/batch"
+)
+
+// fetched is a batch of a response, with magic 2.
+type fetched struct {
+	batch.Batch
+	// rest is the response from the batch on.
+	rest []byte
+}
+
+// split returns the whole batches of a response.
+func split(records []byte) (batches []fetched, _ error) {
+	for len(records) > 0 {
+		b, rest, err := batch.Upconvert(records)
+		if errors.Is(err, batch.ErrIncomplete) || err != nil && len(batches) > 0 {
+			break // the next fetch begins with it
+		}
+		if err != nil {
+			return nil, err
+		}
+		batches, records = append(batches, fetched{b, records}), rest
+	}
+	return batches, nil
+}
+
+// run collects consecutive batches for one append. It copies them only if one was rebuilt.
+type run struct {
+	bytes []byte
+	// response is the memory from the first batch on, while all lie in it.
+	response []byte
+}
+
+func (r *run) add(b batch.Batch, from fetched) {
+	inPlace := &b[0] == &from.rest[0]
+	if inPlace && len(r.bytes) == 0 {
+		r.response = from.rest
+	}
+	if inPlace && r.response != nil {
+		r.bytes = slices.Clip(r.response[:len(r.bytes)+len(b)])
+		return
+	}
+	r.bytes, r.response = append(r.bytes, b...), nil
+}
+
+// append adds the batches that lie beyond the log end offset. After an error, those before it are in the log.
+func (p *partition) append(st replica.TierState, batches []fetched) error {
+	var ready run
+	last := p.last
+	flush := func() error {
+		if len(ready.bytes) == 0 {
+			return nil
+		}
+		appended, err := p.replica.AppendRestored(p.epoch, p.leo, ready.bytes)
+		if err != nil {
+			return err
+		}
+		p.leo, p.last, p.aheadBytes = last.nextOffset, last, p.aheadBytes+len(ready.bytes)
+		p.rate.Add(len(ready.bytes))
+		p.copiedBytes.Add(int64(len(ready.bytes)))
+		ready = run{}
+		if appended.FlushDue {
+			return st.Log.Flush(p.leo)
+		}
+		return nil
+	}
+	next := p.leo
+	for _, got := range batches {
+		if got.NextOffset() <= next {
+			continue
+		}
+		sourceEpoch, wasDetached := got.LeaderEpoch(), got.IsTransactional() && detach.IsDetached(got.ProducerID())
+		b, err := p.prepare(st, got.Batch, next, last.timestampMs)
+		if err == nil && wasDetached {
+			err = flush()
+			continueTransaction(st, b)
+		}
+		if err != nil {
+			return errors.Join(flush(), err)
+		}
+		ready.add(b, got)
+		next = b.NextOffset()
+		last = lastBatch{next, sourceEpoch, max(last.timestampMs, b.MaxTimestamp())}
+	}
+	return flush()
+}
+
+// prepare turns a batch of the source into one for the log, which ends at next.
+func (p *partition) prepare(st replica.TierState, b batch.Batch, next, newestMs int64) (batch.Batch, error) {
+	base := b.BaseOffset()
+	err := detach.Batch(b)
+	if err == nil && base < next {
+		b, err = trim(b, next)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("the source has sent a corrupt batch at offset %d: %w", base, err)
+	}
+	skipsOffsets := b.BaseOffset() > next || b.RecordCount() <= b.LastOffsetDelta()
+	if skipsOffsets && next > st.Log.LogStartOffset() && p.mayHaveMissedRemovals(st, newestMs) && p.noted(mirrorstate.Unverified) == "" {
+		return nil, &noteError{mirrorstate.Unverified, fmt.Sprintf(
+			"the source has compacted the records from offset %d on, and may have removed tombstones before they were copied", next)}
+	}
+	b.SetLeaderEpoch(int32(p.epoch))
+	return b, nil
+}
+
+// mayHaveMissedRemovals reports whether the source can have removed a tombstone or a marker that the log lacks. It keeps
+// each for delete.retention.ms after it has removed what came before, and that is after each of these times.
+func (p *partition) mayHaveMissedRemovals(st replica.TierState, newestMs int64) bool {
+	nowMs := p.cfg.Now().UnixMilli()
+	if newestMs > nowMs {
+		newestMs = 0 // a producer has made it up
+	}
+	return nowMs-max(p.topic.StartMs, p.caughtUpMs, newestMs) > st.Config.Log.Compaction.DeleteRetentionMs
+}
+
+// trim returns a batch without its records below an offset. If none is left, it is empty, and ends where the original does.
+func trim(b batch.Batch, from int64) (batch.Batch, error) {
+	options := batch.Options{BaseOffset: from, Codec: b.Codec(), Transactional: b.IsTransactional(), Control: b.IsControl(), AppendTime: b.IsAppendTime()}
+	if b.HasProducerID() {
+		options.Producer = &batch.Producer{ID: b.ProducerID(), Epoch: b.ProducerEpoch(), BaseSequence: b.BaseSequence()}
+	}
+	builder, skipped := batch.NewBuilder(options), int32(from-b.BaseOffset())
+	err := b.Each(func(r batch.Record) error {
+		if r.OffsetDelta -= skipped; r.OffsetDelta >= 0 {
+			builder.AppendAt(r)
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	if builder.Count() > 0 {
+		return builder.Build()
+	}
+	builder.AppendAt(batch.Record{OffsetDelta: b.LastOffsetDelta() - skipped, Timestamp: b.MaxTimestamp()})
+	whole, err := builder.Build()
+	if err != nil {
+		return nil, err
+	}
+	return whole.AppendEmpty(nil), nil
+}
+
+// continueTransaction gives a batch the ID under which its transaction is open. They differ if the source is a
+// restored topic, and the transaction begins in a segment that the restore has borrowed.
+func continueTransaction(st replica.TierState, b batch.Batch) {
+	for _, open := range st.Log.OpenTransactions() {
+		if open.ProducerID < b.ProducerID() && detach.SameProducer(open.ProducerID, b.ProducerID()) {
+			b.SetProducer(batch.Producer{ID: open.ProducerID, Epoch: b.ProducerEpoch(), BaseSequence: b.BaseSequence()})
+			return
+		}
+	}
+}

@@ -1,0 +1,237 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/auth"
+	"github.com/klamm/klamm/broker/internal/tier"
+	"github.com/klamm/klamm/internal/mirrorstate"
+	"github.com/klamm/klamm/internal/wire"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol/server"
+)
+
+// Serve adds the report to the handler of DescribeLogDirs.
+func (s *Service) Serve(api server.API) server.API {
+	next := api.Handle
+	api.Handle = func(ctx context.Context, req *server.Request) server.Answer {
+		answer := next(ctx, req)
+		if !wire.Mirror.In(&req.Body.(*kmsg.DescribeLogDirsRequest).UnknownTags) {
+			return answer
+		}
+		isBroker := req.Allows(kmsg.ACLOperationClusterAction, kmsg.ACLResourceTypeCluster, auth.ClusterName)
+		report := s.Report(func(topic string) bool {
+			return isBroker || req.Allows(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTopic, topic)
+		})
+		wire.Mirror.Set(&answer.Response.(*kmsg.DescribeLogDirsResponse).UnknownTags, mirrorstate.Encode(report))
+		return answer
+	}
+	return api
+}
+
+// Report describes the mirrors, without the topics that may not be described.
+func (s *Service) Report(mayDescribe func(topic string) bool) mirrorstate.Report {
+	img := s.image.Load()
+	report := mirrorstate.Report{Broker: int32(s.cfg.Node), Offset: -1, NowMs: s.cfg.Now().UnixMilli()}
+	if img == nil {
+		return report
+	}
+	report.Offset = img.Offset()
+	for _, d := range mirrorstate.All(img) {
+		report.Mirrors = append(report.Mirrors, s.describe(img, d, mayDescribe))
+	}
+	return report
+}
+
+// running returns the work for a mirror, or nil if it has yet to start.
+func (s *Service) running(name string) *mirror {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.mirrors[name]
+}
+
+func (s *Service) describe(img *metadata.Image, d mirrorstate.Definition, mayDescribe func(string) bool) mirrorstate.MirrorReport {
+	report, m := mirrorstate.MirrorReport{Definition: d}, s.running(d.Name)
+	for t, state := range mirrorstate.Topics(img) {
+		if state.Mirror != d.Name {
+			continue
+		}
+		if !mayDescribe(t.Name) {
+			report.HiddenTopics++
+			continue
+		}
+		topic := mirrorstate.TopicReport{Topic: state, Name: t.Name, ID: t.ID.String(), NumPartitions: t.NumPartitions(), Notes: notesOf(img, t.Name)}
+		for _, l := range s.led(t) {
+			if p := m.partitionOf(l); p != nil {
+				topic.Partitions = p.appendReport(topic.Partitions, state.State)
+			}
+		}
+		report.Members = append(report.Members, topic)
+	}
+	if m == nil {
+		return report
+	}
+	report.BytesPerSecond, report.Error = int64(m.rate.BytesPerSecond()), textOf(m.sourceFailure().Err)
+	if s.syncs(img) {
+		sync, failure, _ := m.syncer.status()
+		sync.Error = textOf(failure.Err)
+		if report.HiddenTopics > 0 { // its texts name topics and groups
+			sync = mirrorstate.SyncReport{TopicsMs: sync.TopicsMs, OffsetsMs: sync.OffsetsMs}
+		}
+		report.Sync = &sync
+	}
+	return report
+}
+
+func textOf(err error) string {
+	if err == nil {
+		return ""
+	}
+	return err.Error()
+}
+
+// sourceFailure returns why this broker cannot use the source. A wrong file counts even while no partition needs it.
+func (m *mirror) sourceFailure() tier.Failure {
+	if _, err := m.cfg.Open(m.name); err != nil {
+		return tier.Failure{Err: err}
+	}
+	m.router.mu.Lock()
+	defer m.router.mu.Unlock()
+	for _, p := range m.router.partitions {
+		if p.isRunning() && p.lastError() != nil {
+			return m.router.failure
+		}
+	}
+	return tier.Failure{}
+}
+
+func (s *syncer) status() (_ mirrorstate.SyncReport, failure tier.Failure, waitingSince time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	failure = s.topicsFailure
+	if failure.Err == nil {
+		failure = s.offsetsFailure
+	}
+	return s.report, failure, s.waitingSince
+}
+
+func notesOf(img *metadata.Image, topic string) (notes []mirrorstate.NoteChange) {
+	for key, text := range img.Configs(metadata.Resource{Type: metadata.ResourceTopic, Name: topic}) {
+		name, isOwn := strings.CutPrefix(key, mirrorstate.KeyPrefix)
+		note, number, _ := strings.Cut(name, ".")
+		if partition, err := strconv.ParseInt(number, 10, 32); isOwn && err == nil {
+			notes = append(notes, mirrorstate.NoteChange{Note: mirrorstate.Note(note), Partition: int32(partition), Text: text})
+		}
+	}
+	return notes
+}
+
+// partitionOf returns nil until the router knows of a leadership. m may be nil.
+func (m *mirror) partitionOf(l leadership) *partition {
+	if m == nil {
+		return nil
+	}
+	m.router.mu.Lock()
+	defer m.router.mu.Unlock()
+	if p := m.router.partitions[l.replica]; p != nil && p.leadership == l {
+		return p
+	}
+	return nil
+}
+
+// appendReport adds nothing unless the replica leads.
+func (p *partition) appendReport(all []mirrorstate.Partition, state mirrorstate.State) []mirrorstate.Partition {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	st, ok := p.state()
+	if !ok {
+		return all
+	}
+	r := mirrorstate.Partition{
+		Partition: p.tp.Partition, LeaderEpoch: int32(p.epoch), LogStartOffset: st.Log.LogStartOffset(), LogEndOffset: st.Log.LEO(),
+		LastStableOffset: st.Log.LastStableOffset(st.HighWatermark), OpenTransactions: len(st.Log.OpenTransactions()),
+		Checked: p.checked, SourceEnd: p.sourceEnd, BehindMs: -1, Error: textOf(p.failure.Err),
+	}
+	if caughtUpMs := p.caughtUpMsLocked(); caughtUpMs > 0 {
+		r.BehindMs = max(p.cfg.Now().UnixMilli()-caughtUpMs, 0)
+	}
+	switch state {
+	case mirrorstate.Paused:
+		r.Settled = !p.running && p.replica.FullyReplicated(p.epoch)
+	case mirrorstate.Closing:
+		r.Settled = !p.running && r.OpenTransactions == 0 && p.replica.FullyReplicated(p.epoch)
+	case mirrorstate.Promoted:
+		r.Settled = true
+	}
+	return append(all, r)
+}
+
+// TopicLag is what the partitions of a topic that this broker leads have yet to copy.
+type TopicLag struct {
+	Mirror, Topic string
+	// Records leaves out the Unknown partitions.
+	Records int64
+	Unknown int
+	// Behind is the longest time since one had all records, or since this broker began to copy it.
+	Behind time.Duration
+}
+
+// Stats are the figures of a mirror on this broker.
+type Stats struct {
+	Mirror      string
+	CopiedBytes int64
+	Topics      []TopicLag
+	// OffsetsAge is that of the last complete round of group offsets, or -1 if this broker knows of none.
+	OffsetsAge time.Duration
+}
+
+// Stats makes no request.
+func (s *Service) Stats() (all []Stats) {
+	img, now := s.image.Load(), s.cfg.Now()
+	if img == nil {
+		return nil
+	}
+	for _, d := range mirrorstate.All(img) {
+		m := s.running(d.Name)
+		if m == nil {
+			continue
+		}
+		stats := Stats{Mirror: d.Name, CopiedBytes: m.copiedBytes.Load(), OffsetsAge: -1}
+		if sync, _, _ := m.syncer.status(); s.syncs(img) && sync.OffsetsMs > 0 {
+			stats.OffsetsAge = now.Sub(time.UnixMilli(sync.OffsetsMs))
+		}
+		for t, state := range mirrorstate.Topics(img) {
+			if led := s.led(t); state.Mirror == d.Name && state.State.IsReadOnly() && len(led) > 0 {
+				stats.Topics = append(stats.Topics, m.lagOf(t.Name, led, now))
+			}
+		}
+		all = append(all, stats)
+	}
+	return all
+}
+
+func (m *mirror) lagOf(topic string, led []leadership, now time.Time) TopicLag {
+	lag := TopicLag{Mirror: m.name, Topic: topic}
+	for _, l := range led {
+		p := m.partitionOf(l)
+		if p == nil {
+			lag.Unknown++
+			continue
+		}
+		p.mu.Lock()
+		if p.checked {
+			lag.Records += max(p.sourceEnd-p.leo, 0)
+		} else {
+			lag.Unknown++
+		}
+		lag.Behind = max(lag.Behind, now.Sub(time.UnixMilli(cmp.Or(p.caughtUpMsLocked(), p.startedMs))))
+		p.mu.Unlock()
+	}
+	return lag
+}

@@ -1,0 +1,186 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/klamm/klamm/broker/internal/tier"
+	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/mirrorstate"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+)
+
+const (
+	// A partition that has failed waits for firstRetry, doubling up to lastRetry.
+	firstRetry = 20 * time.Millisecond
+	lastRetry  = 2 * time.Second
+)
+
+// router gives a mirror's partitions to the fetchers for their leaders on the source.
+type router struct {
+	*mirror
+	changed chan struct{} // size 1
+
+	mu sync.Mutex
+	// partitions has all that this broker leads, also those that are not being copied.
+	partitions map[*replica.Partition]*partition
+	// waiting are those that need a fetcher.
+	waiting []*partition
+	failure tier.Failure // of the last attempt to reach the source
+
+	// Only run's goroutine uses these.
+	source *source
+	active map[string]*fetcher // by address
+}
+
+func newRouter(m *mirror) *router {
+	return &router{mirror: m, changed: make(chan struct{}, 1), source: newSource(m), active: make(map[string]*fetcher)}
+}
+
+// update starts and ends the copies. When it returns, those that have ended change their logs no more.
+func (r *router) update(img *metadata.Image, d mirrorstate.Definition) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	next := make(map[*replica.Partition]*partition, len(r.partitions))
+	for t, state := range mirrorstate.Topics(img) {
+		if state.Mirror != r.name {
+			continue
+		}
+		for _, l := range r.led(t) {
+			runs := state.State == mirrorstate.Mirroring && !d.Paused && mirrorstate.Stopped.Of(img, t.Name, l.replica.TopicPartition().Partition) == ""
+			p := r.partitions[l.replica]
+			if p == nil || p.leadership != l || p.isRunning() != runs {
+				p = r.newPartition(l, state, p.end(), runs)
+				if runs {
+					r.waiting = append(r.waiting, p)
+					wait.Signal(r.changed)
+				}
+			}
+			next[l.replica] = p
+		}
+	}
+	for local, p := range r.partitions {
+		if next[local] == nil {
+			p.end()
+		}
+	}
+	r.partitions = next
+}
+
+// takeBack takes partitions from a fetcher after they have failed.
+func (r *router) takeBack(failed ...*partition) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.waiting = append(r.waiting, failed...)
+	wait.Signal(r.changed)
+}
+
+func (r *router) run(ctx context.Context) {
+	var fetchers sync.WaitGroup
+	defer fetchers.Wait()
+	defer r.source.close()
+	for ctx.Err() == nil {
+		due, next := r.takeDue(time.Now())
+		switch {
+		case len(due) > 0:
+			r.writeNotes(ctx, due)
+			r.assign(ctx, &fetchers, due)
+			wait.Sleep(ctx, firstRetry) // so that many partitions share the next request
+		case next.IsZero():
+			wait.Receive(ctx, r.changed)
+		default:
+			wait.ReceiveWithin(ctx, r.changed, time.Until(next))
+		}
+	}
+}
+
+// takeDue removes the partitions whose backoff has ended. It also returns when the next one ends.
+func (r *router) takeDue(now time.Time) (due []*partition, next time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.waiting = slices.DeleteFunc(r.waiting, func(p *partition) bool {
+		switch {
+		case !p.isRunning():
+		case !p.retryAt.After(now):
+			due = append(due, p)
+		default:
+			if next.IsZero() || p.retryAt.Before(next) {
+				next = p.retryAt
+			}
+			return false
+		}
+		return true
+	})
+	slices.SortFunc(due, func(a, b *partition) int { return a.tp.Compare(b.tp) })
+	return due, next
+}
+
+// writeNotes sends the notes for which partitions have failed. A partition fails again until it finds its note in the metadata.
+func (r *router) writeNotes(ctx context.Context, due []*partition) {
+	var changes []mirrorstate.TopicChange
+	for _, p := range due {
+		if n, ok := errors.AsType[*noteError](p.lastError()); ok {
+			changes = append(changes, mirrorstate.TopicChange{
+				ID: p.replica.TopicID().String(), Notes: []mirrorstate.NoteChange{{Note: n.note, Partition: p.tp.Partition, Text: n.text}},
+			})
+		}
+	}
+	for _, change := range changes {
+		if err := r.change(ctx, change); err != nil {
+			r.log.Warn().Err(err).Msg("cannot record the state of a mirrored partition; retrying")
+			return
+		}
+	}
+}
+
+// assign asks the source for the leaders of partitions.
+func (r *router) assign(ctx context.Context, fetchers *sync.WaitGroup, due []*partition) {
+	var names []string
+	for _, p := range due {
+		names = append(names, p.tp.Topic)
+	}
+	c, err := r.source.describe(ctx, slices.Compact(names))
+	r.mu.Lock()
+	if r.failure.Set(err) && ctx.Err() == nil {
+		r.log.Warn().Err(err).Msg("cannot reach the source; retrying")
+	}
+	r.mu.Unlock()
+
+	maps.DeleteFunc(r.active, func(_ string, f *fetcher) bool { return f.hasEnded() })
+	for _, p := range due {
+		to, failure := route{}, err
+		if failure == nil {
+			to, failure = r.find(c, p)
+		}
+		if failure != nil {
+			p.fail(failure)
+			r.takeBack(p)
+			// The broker that has responded may be cut off from its cluster.
+			r.source.seed = ""
+			continue
+		}
+		if f := r.active[to.address]; f == nil || !f.add(p, to) {
+			f = newFetcher(r, to.address)
+			f.add(p, to)
+			r.active[to.address] = f
+			fetchers.Go(func() { f.run(ctx) })
+		}
+	}
+}
+
+func (r *router) find(c cluster, p *partition) (route, error) {
+	if _, ok := p.state(); !ok {
+		return route{}, protocol.ErrNotLeaderForPartition
+	}
+	t, err := c.topic(p.tp.Topic, p.topic.SourceID)
+	if err != nil {
+		return route{}, err
+	}
+	return r.source.routeOf(c, t, p.tp.Partition)
+}
