@@ -2,7 +2,10 @@ package inspect
 
 import (
 	"encoding/base64"
+	"encoding/json"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 
 	"github.com/klamm/klamm/metadata/feature"
@@ -28,9 +31,17 @@ func (l *line) record(rec record.Record, names *dumpNames) {
 		l.addIf(r.TopicName != "", word(r.TopicName))
 	case *record.Config:
 		l.add(word("configs/" + resourceTypes(r.ResourceType) + "/" + nodeName(orDefault(r.ResourceName))))
-		if r.Value == nil {
+		switch fields := mirrorFields(r); {
+		case r.Value == nil:
 			l.add(word(r.Name), "removed")
-		} else {
+		case len(fields) > 0:
+			l.add(word(r.Name))
+			for _, name := range slices.Sorted(maps.Keys(fields)) {
+				text := string(fields[name])
+				_ = json.Unmarshal(fields[name], &text) // only a string loses its quotes
+				l.field(word(name), word(text))
+			}
+		default:
 			l.field(word(r.Name), word(*r.Value))
 		}
 	case *record.FeatureLevel:

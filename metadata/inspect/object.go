@@ -9,6 +9,7 @@ import (
 
 	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/base/termsafe"
+	"github.com/klamm/klamm/internal/mirrorstate"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -57,7 +58,7 @@ func ParseObject(kind, name string) (Object, error) {
 		types, of, _ := grammar.CutKind(strings.Trim(name, "/"))
 		for _, t := range []int8{
 			metadata.ResourceTopic, metadata.ResourceBroker, metadata.ResourceBrokerLogger,
-			metadata.ResourceClientMetrics, metadata.ResourceGroup,
+			metadata.ResourceClientMetrics, metadata.ResourceGroup, mirrorstate.ResourceType,
 		} {
 			if resourceTypes(t) == types || resourceTypes(t) == types+"s" {
 				o.resource = metadata.Resource{Type: t, Name: strings.Replace(of, "<default>", "", 1)}

@@ -4,11 +4,13 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/klamm/klamm/internal/base/termsafe"
+	"github.com/klamm/klamm/internal/mirrorstate"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/metadata/record"
@@ -196,7 +198,14 @@ func (n *Node) placeWith(opts Options, rec record.Record, topics map[string]stri
 		at("topics", topics[r.TopicID.String()], "partitions", strconv.Itoa(int(r.PartitionID))).fill(rec, "partitionId", "topicId")
 	case *record.Config:
 		value, _ := json.Marshal(r.Value)
-		at("configs", resourceTypes(r.ResourceType), orDefault(r.ResourceName), r.Name).Value = string(value)
+		key := at("configs", resourceTypes(r.ResourceType), orDefault(r.ResourceName), r.Name)
+		fields := mirrorFields(r)
+		for _, name := range slices.Sorted(maps.Keys(fields)) {
+			at("configs", resourceTypes(r.ResourceType), orDefault(r.ResourceName), r.Name, name).Value = string(fields[name])
+		}
+		if len(fields) == 0 {
+			key.Value = string(value)
+		}
 	case *record.ClientQuota:
 		value, _ := json.Marshal(r.Value)
 		at("quotas", quotaEntity(r.Entity), r.Key).Value = string(value)
@@ -227,6 +236,15 @@ func orDefault(name string) string {
 	return name
 }
 
+// mirrorFields returns the fields of a config record that holds the state of a mirror or of its topic, or nil.
+func mirrorFields(r *record.Config) (fields map[string]json.RawMessage) {
+	isState := r.ResourceType == mirrorstate.ResourceType || r.ResourceType == metadata.ResourceTopic && r.Name == mirrorstate.TopicKey
+	if !isState || r.Value == nil || json.Unmarshal([]byte(*r.Value), &fields) != nil {
+		return nil
+	}
+	return fields
+}
+
 func resourceTypes(kind int8) string {
 	switch kind {
 	case metadata.ResourceTopic:
@@ -239,6 +257,8 @@ func resourceTypes(kind int8) string {
 		return "clientMetrics"
 	case metadata.ResourceGroup:
 		return "groups"
+	case mirrorstate.ResourceType:
+		return "mirrors"
 	}
 	return fmt.Sprintf("type%d", kind)
 }
