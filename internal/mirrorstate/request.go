@@ -3,6 +3,7 @@ package mirrorstate
 import (
 	"fmt"
 	"strings"
+	"sync"
 
 	"github.com/klamm/klamm/metadata"
 )
@@ -51,20 +52,17 @@ func (c Change) Action() string {
 // Nothing creates such a topic automatically, because the mirror skips a name that exists. A mirror
 // whose topics are all promoted has done its work, and reserves nothing.
 func Reservations(img *metadata.Image) func(topic string) (mirror string) {
-	type reservation struct {
-		mirror  string
-		matches func(string) bool
-	}
-	var all []reservation
-	for _, d := range All(img) {
-		if matches, err := Matcher(d.Topics); err == nil && !isPromoted(img, d.Name) {
-			all = append(all, reservation{d.Name, matches})
-		}
+	mirrors := All(img)
+	reserves := make([]func(string) bool, len(mirrors))
+	for i, d := range mirrors {
+		matches, err := Matcher(d.Topics)
+		promoted := sync.OnceValue(func() bool { return isPromoted(img, d.Name) }) // it reads all topics
+		reserves[i] = func(topic string) bool { return err == nil && !IsInternal(topic) && matches(topic) && !promoted() }
 	}
 	return func(topic string) string {
-		for _, r := range all {
-			if r.matches(topic) && !IsInternal(topic) {
-				return r.mirror
+		for i, d := range mirrors {
+			if reserves[i](topic) {
+				return d.Name
 			}
 		}
 		return ""
