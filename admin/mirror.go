@@ -285,7 +285,7 @@ func (c *Client) ApplyMirror(ctx context.Context, p *MirrorPlan) error {
 			return false, nil
 		}
 		errs := m.brokerErrors
-		if len(errs) == 0 && m.sync != nil && m.sync.Error != "" {
+		if len(errs) == 0 && m.sync != nil && m.sync.TopicsMs == 0 && m.sync.Error != "" {
 			errs = []string{m.sync.Error}
 		}
 		if len(errs) > 0 {

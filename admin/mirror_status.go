@@ -118,6 +118,17 @@ func (m *Mirror) IsHealthy() bool {
 	return len(m.Problems) == 0 && !slices.ContainsFunc(m.Topics, func(t *MirrorTopic) bool { return len(t.Problems) > 0 })
 }
 
+// Stage is the state of one of the mirror's topics for a person. It also tells a paused mirror and the first copy.
+func (m *Mirror) Stage(t *MirrorTopic) string {
+	switch {
+	case t.in(mirrorstate.Mirroring) && m.Paused:
+		return string(mirrorstate.Paused)
+	case t.in(mirrorstate.Mirroring) && !t.CaughtUp:
+		return "first copy"
+	}
+	return t.State
+}
+
 func (m *Mirror) topic(name string) *MirrorTopic {
 	i, found := slices.BinarySearchFunc(m.Topics, name, func(t *MirrorTopic, name string) int { return strings.Compare(t.Name, name) })
 	if !found {
@@ -146,6 +157,27 @@ func (c *Client) Mirrors(ctx context.Context) ([]*Mirror, error) {
 		topics, err := c.topicsByName(ctx, names)
 		return mergeMirrors(reports, missing, topics), err
 	})
+}
+
+// MirrorsIfEnabled is Mirrors, but asks only one broker, and needs no permission, if the cluster has never had a mirror.
+func (c *Client) MirrorsIfEnabled(ctx context.Context) ([]*Mirror, error) {
+	features, err := c.Features(ctx)
+	if !slices.ContainsFunc(features, func(f Feature) bool { return f.Name == mirrorstate.Feature && f.Level > 0 }) {
+		return []*Mirror{}, err
+	}
+	return c.Mirrors(ctx)
+}
+
+// noteMirrors names the mirrors of read-only topics, if the principal may know them.
+func (c *Client) noteMirrors(ctx context.Context, topics []*TopicUsage) {
+	all, _ := c.MirrorsIfEnabled(ctx) // like the sizes, this is optional
+	for _, m := range all {
+		for _, t := range topics {
+			if mirrored := m.topic(t.Name); mirrored != nil && !mirrored.in(mirrorstate.Promoted) {
+				t.Mirror = m.Name
+			}
+		}
+	}
 }
 
 var errNoMirror = errors.New("it does not exist; klamm mirror status lists the mirrors")

@@ -288,7 +288,7 @@ func readRange(ctx context.Context, copies []*replicaCopy, at, last int64) (int6
 	for {
 		before := to
 		for _, c := range copies {
-			for first := true; c.next < to || first && c.next == at; first = false {
+			for first := true; c.next < min(to, last) || first && c.next == at; first = false {
 				batches, _, err := c.read(ctx, c.next)
 				if err != nil {
 					return 0, fmt.Errorf("%s: %w", holderName(c.broker), err)

@@ -91,6 +91,8 @@ type TopicUsage struct {
 	Bytes int64 `json:"bytes"`
 	// RemoteBytes is the size in remote storage, or nil if the topic is not tiered.
 	RemoteBytes *int64 `json:"remoteBytes,omitempty"`
+	// Mirror names the mirror that copies the topic, which is then read-only. Only DescribeTopics sets it.
+	Mirror string `json:"mirror,omitempty"`
 }
 
 // PartitionUsage is a partition with the size of its largest replica.

@@ -57,7 +57,9 @@ func (c *Client) DescribeTopics(ctx context.Context, texts ...string) ([]*TopicU
 		})
 	}
 	_ = running.Wait() // each topic has its own error
-	return slices.DeleteFunc(described, func(t *TopicUsage) bool { return t == nil }), errors.Join(append(errs, failures...)...)
+	described = slices.DeleteFunc(described, func(t *TopicUsage) bool { return t == nil })
+	c.noteMirrors(ctx, described)
+	return described, errors.Join(append(errs, failures...)...)
 }
 
 // TopicDeletion is a list of topics to delete.

@@ -64,6 +64,8 @@ type Console struct {
 	readers chan struct{} // one for each of them that reads records, up to maxReaders
 	lags    lagHistory
 	rates   atomic.Pointer[rates]
+	// hasMirrors puts their page into the menu.
+	hasMirrors atomic.Bool
 
 	token     string // in every form, and unknown to other sites
 	proposals proposals
@@ -125,6 +127,7 @@ func (c *Console) handler() http.Handler {
 		"/quotas":       {"Quotas", c.quotas},
 		"/transactions": {"Transactions", c.transactions},
 		"/backup":       {"Backup", c.backup},
+		"/mirrors":      {"Mirrors", c.mirrors},
 		"/groups":       {"Groups", c.groups},
 		"/group":        {"Groups", c.groupDetails},
 		"/timeline":     {"Timeline", c.timeline},

@@ -71,6 +71,7 @@ func (c *Console) sampleRates(ctx context.Context) {
 		if now.Sub(denied) > deniedPause {
 			if usage, err := c.cfg.Cluster.DiskUsage(ctx); err == nil {
 				sizes, disks = usage.PartitionBytes(), usage.Dirs
+				c.sampleMirrors(ctx)
 			} else if protocol.CodeOf(err) == protocol.ErrClusterAuthorizationFailed {
 				denied = now
 			}

@@ -184,7 +184,7 @@ func printMirrorPlan(w io.Writer, p *admin.MirrorPlan) error {
 	table.notes("conflict", conflicts)
 	table.notes("missing permission on the source", p.MissingPermissions)
 	if len(p.Users) > 0 {
-		table.notes("SCRAM users to create here, with klamm user", []string{strings.Join(p.Users, ", ")})
+		table.notes("SCRAM users to create here, with klamm user set", []string{strings.Join(p.Users, ", ")})
 	}
 	table.notes("warning", p.Warnings)
 	return table.Flush()

@@ -74,20 +74,15 @@ func printMirror(w io.Writer, m *admin.Mirror) error {
 	table := newTable(w, "TOPIC", "STATE", "LAG", "BEHIND", "PROBLEM")
 	copying, problems := false, m.Problems
 	for _, t := range m.Topics {
-		state, lag, behind, problem := t.State, known(t.Lag), roughly(t.BehindMs), ""
-		switch {
-		case t.State == string(mirrorstate.Promoted):
+		lag, behind, problem := known(t.Lag), roughly(t.BehindMs), ""
+		if t.State == string(mirrorstate.Promoted) {
 			lag, behind = "", ""
-		case t.State == string(mirrorstate.Mirroring) && m.Paused:
-			state = string(mirrorstate.Paused)
-		case t.State == string(mirrorstate.Mirroring) && !t.CaughtUp:
-			state = "first copy"
 		}
 		if len(t.Problems) > 0 {
 			problem, problems = t.Problems[0], slices.Concat(problems, t.Problems[1:])
 		}
 		copying = copying || t.State != string(mirrorstate.Promoted)
-		table.row(t.Name, state, lag, behind, problem)
+		table.row(t.Name, m.Stage(t), lag, behind, problem)
 	}
 	if err := table.Flush(); err != nil {
 		return err

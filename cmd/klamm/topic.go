@@ -221,6 +221,9 @@ func printTopic(w io.Writer, t *admin.TopicUsage) error {
 	table, sized, tiered := newTable(w), t.Bytes >= 0, t.RemoteBytes != nil
 	table.row("topic", t.Name)
 	table.row("ID", t.ID)
+	if t.Mirror != "" {
+		table.row("mirror", t.Mirror+"; the topic is read-only until it is promoted")
+	}
 	for _, entry := range t.Configs {
 		table.row("config", entry.Name+"="+configValue(entry))
 	}

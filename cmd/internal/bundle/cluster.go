@@ -67,6 +67,7 @@ func Cluster(c *admin.Client) []Part {
 			}
 			return status, err
 		}),
+		jsonPart("cluster/mirrors.json", c.MirrorsIfEnabled),
 		jsonPart("cluster/groups.json", func(ctx context.Context) ([]*admin.Group, error) {
 			listed, err := c.Groups(ctx)
 			if err != nil {
