@@ -96,7 +96,7 @@ func (term *terminal) follow(s step) string {
 		return term.run(s.script)
 	}
 	// A reader types more slowly than the cluster notices a failure, so a question may be repeated.
-	isQuestion := slices.ContainsFunc([]string{"klamm cluster health", "klamm metadata", "klamm topic describe", "klamm group describe"},
+	isQuestion := slices.ContainsFunc([]string{"klamm cluster health", "klamm metadata", "klamm topic describe", "klamm group describe", "klamm mirror status"},
 		func(command string) bool { return strings.HasPrefix(s.script, command) })
 	showsFailure := slices.ContainsFunc(s.output, regexp.MustCompile(`^(problem|DENIED):`).MatchString)
 	var output string
@@ -104,7 +104,8 @@ func (term *terminal) follow(s step) string {
 	check.Poll(term.t, 30*time.Second, 200*time.Millisecond, func() bool {
 		var ok bool
 		output, ok = term.try(s.script)
-		printed := strings.Split(output, "\n")
+		// A terminal would echo the end of the answer's line.
+		printed := strings.Split(strings.ReplaceAll(output, "[y/N] ", "[y/N]\n"), "\n")
 		matches = ok != showsFailure && resembles(printed[:len(printed)-1], s.output)
 		return matches || !isQuestion
 	})
