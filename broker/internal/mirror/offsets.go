@@ -174,6 +174,9 @@ func (s *syncer) continueRound(ctx context.Context) {
 		}
 	}
 	failed := firstError{r.err}
+	if _, exists := img.Topic(protocol.OffsetsTopic); !exists && waiting == "" && len(r.offsets) > 0 {
+		waiting = s.createOffsetsTopic(ctx, r.offsets[0].group)
+	}
 	for changes := range slices.Chunk(caughtUp, mirrorstate.MaxChangeItems) {
 		failed.add(s.change(ctx, changes...))
 	}
@@ -273,14 +276,12 @@ func (s *syncer) writeOffsets(ctx context.Context, img *metadata.Image, offsets 
 		if n < 0 {
 			n = len(offsets)
 		}
-		coordinator, err := s.coordinatorOf(ctx, img, group)
-		if err != nil {
-			return err
-		}
-		if !unreachable[coordinator] {
-			err := s.commit(ctx, coordinator, offsets[:n])
+		t, _ := img.Topic(protocol.OffsetsTopic) // the round has waited for it
+		p, _ := t.Partition(coordinator.PartitionOf(group, t.NumPartitions()))
+		if !unreachable[p.Leader] {
+			err := s.commit(ctx, p.Leader, offsets[:n])
 			if _, refused := errors.AsType[protocol.Error](err); err != nil {
-				unreachable[coordinator] = !refused
+				unreachable[p.Leader] = !refused
 				failed.add(fmt.Errorf("write the offsets of the group %.250q: %w", group, err))
 			}
 		}
@@ -289,16 +290,14 @@ func (s *syncer) writeOffsets(ctx context.Context, img *metadata.Image, offsets 
 	return failed.err
 }
 
-// coordinatorOf has the topic for group offsets created if it is missing.
-func (s *syncer) coordinatorOf(ctx context.Context, img *metadata.Image, group string) (protocol.NodeID, error) {
-	if t, ok := img.Topic(protocol.OffsetsTopic); ok {
-		p, _ := t.Partition(coordinator.PartitionOf(group, t.NumPartitions()))
-		return p.Leader, nil
-	}
+// createOffsetsTopic has the topic for group offsets created, as a group's first request does. It says what the round waits for.
+func (s *syncer) createOffsetsTopic(ctx context.Context, group string) string {
 	req := kmsg.NewPtrFindCoordinatorRequest()
 	req.CoordinatorKey, req.CoordinatorKeys = group, []string{group}
-	_, err := peer.Request[*kmsg.FindCoordinatorResponse](ctx, s.link(s.cfg.Node), req)
-	return protocol.NoNode, errors.Join(fmt.Errorf("%s does not exist yet", protocol.OffsetsTopic), err)
+	if _, err := peer.Request[*kmsg.FindCoordinatorResponse](ctx, s.link(s.cfg.Node), req); err != nil {
+		return fmt.Sprintf("%s cannot be created: %v", protocol.OffsetsTopic, err)
+	}
+	return protocol.OffsetsTopic + " does not exist yet"
 }
 
 func (s *syncer) commit(ctx context.Context, to protocol.NodeID, offsets []writtenOffset) error {

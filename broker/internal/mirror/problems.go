@@ -97,7 +97,7 @@ func (m *mirror) syncProblems(d mirrorstate.Definition, copyFails bool) (all []p
 	case d.Paused:
 		all = append(all, problem.New(problem.MirrorIncomplete, "mirror %s is paused, so its copy gets older; continue it with klamm mirror resume %[1]s", m.name))
 	case copyFails:
-	case lasts(failure):
+	case failure.Err != nil && time.Since(failure.Since) >= m.cfg.SyncInterval+failureGrace: // the next attempt has failed too
 		all = append(all, problem.New(problem.MirrorFailing, "mirror %s cannot copy all topics, configs and group offsets: %v", m.name, failure.Err))
 	case report.Waiting != "" && time.Since(waitingSince) >= waitingGrace:
 		all = append(all, problem.New(problem.MirrorFailing, "mirror %s has copied no group offsets for %v, because %s",
