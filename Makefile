@@ -187,6 +187,7 @@ compare: build ## klamm against Apache Kafka, the last release and the floor, in
 	bin/compare suite -json bin/compare.json -page '$(PAGE)' -only '$(value ONLY)' $(ARGS)
 	$(if $(ONLY),,bin/compare tiering -json bin/compare-tiering.json)
 	$(if $(ONLY),,bin/compare backup -json bin/compare-backup.json)
+	$(if $(ONLY),,bin/compare mirror -json bin/compare-mirror.json)
 
 lint: ## format, vet, staticcheck
 	@unformatted=$$($(GO) tool gofumpt -l .); if [ -n "$$unformatted" ]; then echo "not formatted (go tool gofumpt -w .):"; echo "$$unformatted"; exit 1; fi

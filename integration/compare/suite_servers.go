@@ -38,6 +38,7 @@ type setup struct {
 	// controllerOnly is one node without a broker. Each run starts it anew.
 	controllerOnly bool
 	settings       []string
+	clusterID      string        // replaces that of klamm's launcher
 	warmup         time.Duration // the least load that Kafka gets before its first case
 	standIn        *suiteCase    // provides that load if the first case is an outage
 }
@@ -143,7 +144,7 @@ func (s *servers) launchLocked(dir string, c contender, of *setup) (*target, err
 	if of.controllerOnly {
 		tg.heap = controllerHeap
 	}
-	args := []string{tg.environment(), tg.launcher(), "start", tg.dir, strconv.Itoa(of.nodes), strconv.Itoa(port), "log.segment.delete.delay.ms=100"}
+	args := []string{tg.environment(), "LOCAL_CLUSTER_ID=" + of.clusterID, tg.launcher(), "start", tg.dir, strconv.Itoa(of.nodes), strconv.Itoa(port), "log.segment.delete.delay.ms=100"}
 	args = append(args, of.settings...)
 	if tg.suspendable = of.suspend && c.name == "kafka"; tg.suspendable {
 		args = append(args, patientKafka...)
