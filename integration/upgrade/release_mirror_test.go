@@ -29,6 +29,14 @@ func TestReleaseJoinsOnlyAfterTheMirrorFeatureIsLowered(t *testing.T) {
 		check.Equal(t, "success", ok, false)
 		check.Contains(t, text, want)
 	}
+	w.Await("the observer to register", func() bool {
+		img, err := inspect.Load(voter.Data(), inspect.At{})
+		if err != nil {
+			return false
+		}
+		_, registered := img.Controller(102)
+		return registered
+	})
 	observer.Stop() // before its directory refuses earlier releases
 
 	client := w.NewClient()
