@@ -39,7 +39,6 @@ func (p fakePeer) respond(ctx context.Context, conn net.Conn) error {
 		Key, Version int16
 		ID           uint32
 		ClientID     int16 // its length, which is zero
-		Tags         byte
 	}
 	if err := binary.Read(conn, binary.BigEndian, &header); err != nil {
 		return err
@@ -50,6 +49,9 @@ func (p fakePeer) respond(ctx context.Context, conn net.Conn) error {
 	}
 	req, resp := kmsg.NewApiVersionsRequest(), kmsg.NewApiVersionsResponse()
 	req.Version, resp.Version = header.Version, header.Version
+	if req.IsFlexible() {
+		body = body[1:] // the header's tags
+	}
 	if err := req.ReadFrom(body); err != nil {
 		return err
 	}
@@ -85,6 +87,7 @@ func TestDialChecksIdentityAndProgress(t *testing.T) {
 		"other node":       {fakePeer{5, 0}, "c", 2, client.ErrWrongPeer},
 		"other cluster":    {fakePeer{5, 0}, "d", 1, client.ErrWrongPeer},
 		"older peer":       {fakePeer{4, 0}, "c", 1, nil},
+		"Kafka before 2.4": {fakePeer{2, 0}, "c", 1, nil},
 		"slow response":    {fakePeer{5, 900 * time.Millisecond}, "c", 1, nil},
 		"stalled response": {fakePeer{5, time.Minute}, "c", 1, client.ErrStalled},
 	} {
