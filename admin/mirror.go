@@ -289,7 +289,7 @@ func (c *Client) ApplyMirror(ctx context.Context, p *MirrorPlan) error {
 			errs = []string{m.sync.Error}
 		}
 		if len(errs) > 0 {
-			return false, fmt.Errorf("mirror %s exists, but does not work yet: %s; the brokers keep trying, and reread %[1]s.properties in klamm.mirror.sources.dir when it changes", m.Name, some(errs))
+			return false, fmt.Errorf("mirror %s exists, but does not work yet: %s; the brokers keep trying, and reread %[1]s.properties in klamm.mirror.sources.dir when it changes", m.Name, errs[0])
 		}
 		return m.Paused || m.sync != nil && m.sync.TopicsMs > 0, nil
 	})

@@ -294,12 +294,15 @@ func (p *Promotion) open(ctx context.Context) error {
 				state = mirrorstate.Promoted
 			}
 			reason, next := p.unsettled(t, state), mirrorstate.State("")
+			leaderless := slices.ContainsFunc(t.Partitions, func(part MirrorPartition) bool { return part.Leader < 0 })
 			switch {
+			case leaderless && t.in(mirrorstate.Promoted):
+				continue // its next leader accepts writes
 			case !p.Failover && (state == mirrorstate.Mirroring || state == mirrorstate.Paused):
 				reason = fmt.Sprintf("%s is still %s", t.Name, state) // only finishCopy may close it
 			case state == mirrorstate.Mirroring:
 				next = mirrorstate.Paused
-			case reason != "" && p.Failover && slices.ContainsFunc(t.Partitions, func(part MirrorPartition) bool { return part.Leader < 0 }):
+			case leaderless && p.Failover:
 				offline = append(offline, fmt.Sprintf("%s stays %s, because %s", t.Name, state, reason))
 				continue
 			case reason != "":
