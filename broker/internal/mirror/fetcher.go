@@ -195,7 +195,7 @@ func (f *fetcher) nextRequest(queue []*partition) (_ *kmsg.FetchRequest, polls b
 	req := kmsg.NewPtrFetchRequest()
 	req.SessionID, req.SessionEpoch = f.sessionID, f.sessionEpoch
 	req.MaxWaitMillis, req.MinBytes = int32(maxWait.Milliseconds()), 1
-	req.MaxBytes = int32(min(max(f.router.cfg.MemoryBytes/f.router.fetchers.Load(), minResponseBytes), maxResponseBytes))
+	req.MaxBytes = f.router.cfg.responseBytes(f.router.fetchers.Load())
 	// Without a session, the first partitions could fill every response.
 	f.rounds++
 	for _, p := range rotated(queue, f.rounds) {
@@ -220,6 +220,15 @@ func (f *fetcher) nextRequest(queue []*partition) (_ *kmsg.FetchRequest, polls b
 		}
 	}
 	return req, polls
+}
+
+// responseBytes returns the size of a fetcher's responses. With a limit on the rate, all fetchers together get a second's share.
+func (c Config) responseBytes(fetchers int64) int32 {
+	size := min(max(c.MemoryBytes/fetchers, minResponseBytes), maxResponseBytes)
+	if c.BytesPerSecond > 0 {
+		size = min(size, max(c.BytesPerSecond/fetchers, 1))
+	}
+	return int32(size)
 }
 
 // admit makes a new partition a member, and reports whether the session has an earlier copy of it.
