@@ -18,17 +18,17 @@ type fetched struct {
 	rest []byte
 }
 
-// split returns the whole batches of a response.
-func split(records []byte) (batches []fetched, _ error) {
+// split returns the whole batches of a response to a fetch at an offset. With an error, it returns those before the corrupt one.
+func split(records []byte, offset int64) (batches []fetched, _ error) {
 	for len(records) > 0 {
 		b, rest, err := batch.Upconvert(records)
-		if errors.Is(err, batch.ErrIncomplete) || err != nil && len(batches) > 0 {
+		if errors.Is(err, batch.ErrIncomplete) {
 			break // the next fetch begins with it
 		}
 		if err != nil {
-			return nil, err
+			return batches, fmt.Errorf("the source has sent a corrupt batch at or after offset %d: %w", offset, err)
 		}
-		batches, records = append(batches, fetched{b, records}), rest
+		batches, records, offset = append(batches, fetched{b, records}), rest, b.NextOffset()
 	}
 	return batches, nil
 }

@@ -82,7 +82,7 @@ func TestRunCopiesOnlyAfterARebuiltBatch(t *testing.T) {
 	a, b, c := build(t, batch.Options{}, "a"), build(t, batch.Options{BaseOffset: 1}, "b"), build(t, batch.Options{BaseOffset: 2}, "c")
 	response := slices.Concat(a, b, c, c[:20])
 	before := bytes.Clone(response)
-	batches, err := split(response)
+	batches, err := split(response, 0)
 	if err != nil || len(batches) != 3 {
 		t.Fatalf("got %d batches: %v", len(batches), err)
 	}
@@ -107,7 +107,7 @@ func FuzzResponse(f *testing.F) {
 	ours := build(f, batch.Options{}, "a b c")
 	f.Add([]byte(slices.Concat(ours, build(f, batch.Options{BaseOffset: 3, Codec: batch.CodecGzip}, "d - f"))))
 	f.Fuzz(func(t *testing.T, response []byte) {
-		batches, _ := split(response)
+		batches, _ := split(response, 0)
 		for _, b := range batches {
 			_, _, _ = firstDifference(ours, b.Batch)
 			if from := b.BaseOffset() + 1; b.BaseOffset() >= 0 && from < b.NextOffset() {

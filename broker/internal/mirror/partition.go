@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"sync"
@@ -221,20 +222,17 @@ func (p *partition) receive(f *fetcher, offset int64, got *kmsg.FetchResponseTop
 		return p.sourceIsShort(got.HighWatermark, leo, false)
 	}
 	p.sourceEnd, p.shortSince = got.HighWatermark, time.Time{}
-	batches, err := split(got.RecordBatches)
-	if err != nil {
-		return fmt.Errorf("the source has sent a corrupt batch at or after offset %d: %w", offset, err)
-	}
+	batches, corrupt := split(got.RecordBatches, offset)
 	if !p.checked && offset < leo {
 		if len(batches) == 0 {
-			return nil // other partitions have filled the response, or the source is loading the records
+			return corrupt // if nil, other partitions have filled the response, or the source is loading the records
 		}
 		if err := p.checkOverlap(st, batches[0].Batch); err != nil {
 			return err
 		}
 	}
 	p.checked, p.leo, p.sourceStart = true, leo, got.LogStartOffset
-	if err := p.append(st, batches); err != nil {
+	if err := cmp.Or(p.append(st, batches), corrupt); err != nil {
 		return err
 	}
 	p.failure.Set(nil)

@@ -202,6 +202,20 @@ func TestCorruptBatchIsNotSkipped(t *testing.T) {
 	})
 }
 
+// Each retry begins with the overlap check, whose success must not hide the failure.
+func TestCorruptOldMessageFailsEveryAttempt(t *testing.T) {
+	testCopy(t, func(t *testing.T, c *copyTest) {
+		corrupt := (&kmsg.MessageV1{Offset: 1, MessageSize: 23, CRC: 1, Magic: 1, Value: []byte("b")}).AppendTo(nil)
+		for range 2 {
+			if err := c.respond(0, 2, at(t, 0, "a"), corrupt); err == nil || !strings.Contains(err.Error(), "corrupt batch at or after offset 1") {
+				t.Fatalf("got %v", err)
+			}
+			c.mustHave(t, "0=a")
+			c.reconnect()
+		}
+	})
+}
+
 func TestOnlyTheMirrorWritesBeforeThePromotion(t *testing.T) {
 	for _, state := range []mirrorstate.State{mirrorstate.Mirroring, mirrorstate.Paused, mirrorstate.Closing, mirrorstate.Promoted} {
 		testCopy(t, func(t *testing.T, c *copyTest) {
