@@ -68,6 +68,8 @@ const (
 	Kafka Kind = "kafka"
 	// Kafka39 is the last release of Kafka 3.
 	Kafka39 Kind = "kafka-3.9"
+	// kafka21 needs ZooKeeper, with which package mirrortest starts it.
+	kafka21 Kind = "kafka-2.1"
 )
 
 // Start formats and starts a combined node. The settings are additional lines of server.properties.
@@ -189,7 +191,7 @@ func (n *Node) Become(kind Kind) {
 		binary := cmp.Or(n.binary, Binary(t))
 		n.storage = []string{binary, "storage"}
 		n.command = []string{binary, "server", n.Config()}
-	case Kafka, Kafka39:
+	case Kafka, Kafka39, kafka21:
 		java := []string{"env", "KAFKA_HEAP=" + cmp.Or(os.Getenv("KAFKA_HEAP"), "512M"), KafkaTools(t), "java" + strings.TrimPrefix(string(kind), string(Kafka))}
 		n.storage = append(slices.Clip(java), "kafka.tools.StorageTool")
 		n.command = append(slices.Clip(java), "kafka.Kafka", n.Config())
