@@ -32,10 +32,11 @@ type feed struct {
 	stop func()
 }
 
-func startFeed(t *testing.T, write func(n int) error) *feed {
+func startFeed(t *testing.T, first int, write func(n int) error) *feed {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	f := &feed{stop: func() { cancel(); running.Wait() }}
+	f.written.Store(int64(first))
 	running.Go(func() {
 		for ; ctx.Err() == nil; time.Sleep(feedInterval) {
 			if err := write(f.count()); err != nil {
@@ -62,7 +63,7 @@ func feedTopic(w *harness.World) *feed {
 	w.Create(inputTopic, pipelinePartitions)
 	producer := w.NewClient(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.UnknownTopicRetries(-1))
 	ctx := w.T.Context()
-	return startFeed(w.T, func(n int) error {
+	return startFeed(w.T, 0, func(n int) error {
 		producer.Produce(ctx, inputRecord(n), func(_ *kgo.Record, err error) {
 			if err != nil && ctx.Err() == nil {
 				w.T.Errorf("produce input %d: %v", n, err)
@@ -82,7 +83,7 @@ func feedFiles(t *testing.T, paths [pipelinePartitions]string) *feed {
 		t.Cleanup(func() { file.Close() })
 		files[i] = file
 	}
-	return startFeed(t, func(n int) error {
+	return startFeed(t, 0, func(n int) error {
 		_, err := fmt.Fprintln(files[n%pipelinePartitions], n)
 		return err
 	})

@@ -23,6 +23,7 @@
 //     and Apicurio Registry, while brokers and applications are killed. The output must hold each
 //     input exactly once, and at least one kill must have left aborted records. -seed repeats the
 //     faults' order, targets and delays, but not the processes' timing. -artifacts keeps all logs.
+//     Streams, Flink and the registry also move from Kafka to klamm by a mirror.
 //   - codecs: damaged compressed batches, compared with the verdicts of the Java client. A batch
 //     that klamm accepts and a consumer cannot read would block its partition. The verdicts are
 //     recorded in testdata/codecs. With KLAMM_SOAK=1 the Java client gives them again, and -rewrite
