@@ -147,6 +147,28 @@ func (s *syncer) readRunningEnds(ctx context.Context, states map[string]mirrorst
 	return s.readEnds(ctx, c, topics)
 }
 
+// dropHopelessRound ends a round that waits for records which the source no longer has, because it has
+// deleted their topic or has truncated its log. The next round reads the offsets again.
+func (s *syncer) dropHopelessRound(ctx context.Context) {
+	r, img := s.copier.round, s.image.Load()
+	if r == nil {
+		return
+	}
+	states := make(map[string]mirrorstate.Topic)
+	for _, t := range r.topics {
+		states[t.Name] = mirrorstate.TopicOf(img, t.Name)
+	}
+	ends, err := s.readRunningEnds(ctx, states)
+	if err != nil {
+		return // the round can still end without the source
+	}
+	for tp, end := range r.ends {
+		if now, exists := ends[tp]; !exists || now < end {
+			s.copier.round = nil
+		}
+	}
+}
+
 // continueRound writes the offsets if the partitions have got far enough.
 func (s *syncer) continueRound(ctx context.Context) {
 	r, img := s.copier.round, s.image.Load()
@@ -160,7 +182,12 @@ func (s *syncer) continueRound(ctx context.Context) {
 	waiting := ""
 	for _, t := range r.topics {
 		state := mirrorstate.TopicOf(img, t.Name)
-		if now, _ := img.Topic(t.Name); now == nil || now.ID != t.ID || !s.isOpen(state) || ends[t.Name] == nil {
+		if now, _ := img.Topic(t.Name); now == nil || now.ID != t.ID || !s.isOpen(state) {
+			// A failover closes topics one by one, and this one may lack the output behind the others' offsets.
+			s.copier.round = nil
+			return
+		}
+		if ends[t.Name] == nil {
 			continue
 		}
 		reason := whyBehind(img, t.Name, state, ends[t.Name], leaders)

@@ -57,10 +57,8 @@ func (s *syncer) run(ctx context.Context) {
 		}
 		if !time.Now().Before(nextPass) {
 			nextPass = time.Now().Add(s.cfg.SyncInterval)
-			s.passOverTopics(ctx, d)
-			if s.copier.round == nil {
+			if s.pass(ctx, d) {
 				poll.Reset()
-				s.beginRound(ctx, d)
 			}
 		}
 		if s.copier.round != nil {
@@ -74,6 +72,17 @@ func (s *syncer) run(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// pass does the work of one interval, and reports whether a new round was due.
+func (s *syncer) pass(ctx context.Context, d mirrorstate.Definition) bool {
+	s.passOverTopics(ctx, d)
+	s.dropHopelessRound(ctx)
+	if s.copier.round != nil {
+		return false
+	}
+	s.beginRound(ctx, d)
+	return true
 }
 
 // rest forgets everything, because another broker may write other offsets meanwhile.
