@@ -47,7 +47,7 @@ func (a *actor) call(n *node, req kmsg.Request) kmsg.Response {
 	if n == nil || a.ended {
 		return nil
 	}
-	c := a.w.connect(n)
+	c := n.w.connect(n)
 	if c == nil {
 		return nil
 	}

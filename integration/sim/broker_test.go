@@ -35,12 +35,12 @@ func (l *life) brokerParams() (p host.BrokerParams, err error) {
 	budget := resources.Limits{Descriptors: 1024, MemoryBytes: 256 << 20}.Budget()
 	budget.CleanerBytes = 16 << 10 // a config below 1 MiB would make all dynamic configs invalid
 	shared := &host.Node{
-		Config: n.config, Static: config.FromMap(n.config.Static), ClusterID: clusterID, Dirs: l.dirs,
+		Config: n.config, Static: config.FromMap(n.config.Static), ClusterID: n.w.clusterID, Dirs: l.dirs,
 		Budget: budget, Log: log, RequestLog: log, CaughtUp: func() {}, Listeners: noListeners{},
 		Quotas:   clientquota.New(clientquota.Config{Clients: window, Mutations: window}, log),
 		Metadata: &host.Metadata{Dir: metadataDir, Log: l.log, Replayer: l.replayer},
 	}
-	shared.Security, err = security.New(security.Config{Node: n.config, ClusterID: clusterID, Image: l.replayer.Image, Log: log})
+	shared.Security, err = security.New(security.Config{Node: n.config, ClusterID: n.w.clusterID, Image: l.replayer.Image, Log: log})
 	return host.BrokerParams{
 		Node: shared, Platform: l.platform(), Quorum: quorumView{l}, Lost: l.lost,
 		Created: func(b *broker.Broker) { l.broker = b }, BeforeLoad: func(*metadata.Image) error { return nil }, Ready: func() {},
@@ -59,6 +59,9 @@ func (l *life) platform() host.Platform {
 	}
 	if n.w.mix.tiered {
 		p.Bucket, p.Source, p.Simulation.SweepInterval = n.bucket(), n.w.tiers.source, 500*time.Millisecond+37
+	}
+	if n.w.mix.mirrors {
+		p.MirrorSource = l.mirrorSource
 	}
 	if n.w.mix.backup {
 		p.Simulation.ObjectBytes = n.w.backups.objectBytes

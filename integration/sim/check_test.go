@@ -421,6 +421,9 @@ func (c *checks) step() {
 		if strings.HasPrefix(topic.Name, restoredPrefix) {
 			continue // its leader skips offsets; restoredPartition has the checks
 		}
+		if c.w.mix.mirrors && !safe(topic.Name) {
+			continue // its leader may skip offsets too; mirror.step has the checks
+		}
 		for p := range topic.Partitions() {
 			c.leads(topic, p)
 			if c.w.tiered(topic.Name) {

@@ -42,7 +42,7 @@ func (l *life) openController() error {
 	var newID sync.Mutex
 	cfg := controller.Config{
 		Env: decide.Env{
-			ClusterID: clusterID, NodeID: n.id, Static: config.FromMap(nil), NumPartitions: 1, ReplicationFactor: 3, DeleteTopics: true,
+			ClusterID: n.w.clusterID, NodeID: n.id, Static: config.FromMap(nil), NumPartitions: 1, ReplicationFactor: 3, DeleteTopics: true,
 			NewID: func() (id protocol.UUID) {
 				newID.Lock()
 				defer newID.Unlock()
@@ -75,7 +75,7 @@ func (l *life) openController() error {
 	ctl := controller.New(cfg, log, l.replayer, n.w.log)
 	l.replayer.Subscribe(ctl)
 	served := &controllerapi.MetadataLog{
-		ClusterID: clusterID, Log: l.log, FS: n.fs, Dir: metadataDir,
+		ClusterID: n.w.clusterID, Log: l.log, FS: n.fs, Dir: metadataDir,
 		Leadership: l.member.Leadership, Grown: l.replayer.Grown, Endpoint: n.w.controllerEndpoint,
 	}
 	l.serveAll(protocol.ControllerListener, controllerapi.APIs(controllerapi.Config{
@@ -116,7 +116,7 @@ func (l *life) openFollower() error {
 		voters[c.id] = hostPort(c.id, protocol.ControllerListener)
 	}
 	l.follower = follower.New(follower.Config{
-		NodeID: n.id, DirectoryID: l.dirs[0].ID(), ClusterID: clusterID, Voters: voters,
+		NodeID: n.id, DirectoryID: l.dirs[0].ID(), ClusterID: n.w.clusterID, Voters: voters,
 		Dial: func(ctx context.Context, addr string) (follower.Conn, error) {
 			c, err := n.w.net.dial(ctx, n, addr)
 			if err != nil {

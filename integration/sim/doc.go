@@ -128,6 +128,15 @@
 // The brokers then restore one point into new topics while they are killed and frozen, and a
 // consumer must get exactly its records. backup_failures_test.go has scripted failures.
 //
+// # Mirrors
+//
+// The seeds from 3,000,000,000 on (TestMirror) run two clusters, each with its own faults, and cut the
+// links between them. The source has the usual load with transactions, and also DeleteRecords and unclean
+// elections that lose copied records. The target mirrors it, while its own clients keep trying to write, with
+// the same producer IDs. Even seeds fail over amid the faults. In odd ones, each partition must catch up or
+// stop once the faults have ended, and is then promoted under new faults. The checks cover invariants 16 to 20.
+// Package admin cannot use the simulated network, so mirror.close takes its steps.
+//
 // Start reading at world.run, then faults_test.go, check_test.go, records_test.go,
 // groups_test.go, team_test.go, ledger_test.go and script_test.go.
 package sim

@@ -101,6 +101,9 @@ type keyedRecord struct {
 func (l *ledger) read(reader string, partition int32, from, to int64, records []keyedRecord) {
 	seen := map[*write]bool{}
 	for _, r := range records {
+		if l.w.mix.mirrors && !isOwn(r.value) {
+			continue // the source's ledger has it
+		}
 		w := l.byValue[r.value]
 		if w == nil || w.partition != partition {
 			l.w.failf("invariant 6: %s has %q in %s-%d, which nobody wrote there", reader, r.value, ledgerTopic, partition)

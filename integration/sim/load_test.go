@@ -35,7 +35,7 @@ type load struct {
 func (l *load) begin() {
 	img := l.w.check.newestImage()
 	for i, partitions := range []int32{2, 1} {
-		if name := fmt.Sprintf("safe%d", i); !has(img, name) {
+		if name := fmt.Sprintf("safe%d", i); !has(img, name) && !l.w.mix.mirrors {
 			l.create(name, partitions)
 		}
 	}
@@ -45,7 +45,7 @@ func (l *load) begin() {
 	if l.w.mix.transactions && !has(img, protocol.TransactionStateTopic) {
 		l.create(protocol.TransactionStateTopic, txnPartitions)
 	}
-	if l.w.mix.transactions && !has(img, ledgerTopic) {
+	if l.w.mix.transactions && !has(img, ledgerTopic) && !l.w.mix.mirrors {
 		l.create(ledgerTopic, ledgerPartitions)
 	}
 	if l.w.mix.shares && !has(img, protocol.ShareGroupStateTopic) {

@@ -23,6 +23,9 @@ import (
 // outside is where clients are: no partition lies between them and a node.
 const outside protocol.NodeID = 0
 
+// foreign is added to the ID of a node on the network of another cluster.
+const foreign protocol.NodeID = 100
+
 // network carries requests and answers, encoded, between connections. What is sent
 // waits in outbox for the driver, which gives it a delay. Over a link that is cut
 // nothing gets: it waits for the link to heal, as TCP would send it again then.
@@ -79,8 +82,11 @@ type conn struct {
 }
 
 func (c *conn) fromID() protocol.NodeID {
-	if c.from == nil {
+	switch {
+	case c.from == nil:
 		return outside
+	case c.from.w != c.net.w:
+		return foreign + c.from.id
 	}
 	return c.from.id
 }

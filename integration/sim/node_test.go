@@ -32,8 +32,6 @@ import (
 	"github.com/klamm/klamm/storage/vfs"
 )
 
-const clusterID = "sim"
-
 // node is one machine: a disk, and a process while it runs.
 type node struct {
 	w                  *world
@@ -153,7 +151,7 @@ func (n *node) format() error {
 	}
 	for i, dir := range n.logDirs() {
 		id := protocol.UUID{0: 0xd1, 1: byte(n.id), 2: byte(n.disks), 15: byte(i + 1)}
-		meta := storage.MetaProperties{ClusterID: clusterID, NodeID: n.id, DirectoryID: id}
+		meta := storage.MetaProperties{ClusterID: n.w.clusterID, NodeID: n.id, DirectoryID: id}
 		if err := storage.Format(n.fs, dir, meta, time.Now()); err != nil {
 			return err
 		}
@@ -327,6 +325,9 @@ func (n *node) end(rest *vfs.Mem, lostPower bool) {
 	n.fs = rest
 	disk.SetHook(func(vfs.Op) error { return errors.New("the process is dead") })
 	n.w.net.died(n.id)
+	if n.w.mix.mirrors {
+		n.w.mirror.source.net.died(foreign + n.id)
+	}
 	close(l.lost)
 	l.cancel()
 	l.group.Wait()

@@ -216,7 +216,7 @@ func (c *checks) finalPartition(topic *metadata.Topic, p *metadata.Partition) {
 		}
 		if i == 0 {
 			first = content
-		} else if !bytes.Equal(content, first) && !c.w.compacted(topic.Name) {
+		} else if !c.alike(topic.Name, content, first) {
 			c.w.failf("invariant 2: %s-%d is another one on %d than on %d", topic.Name, p.ID, id, p.Replicas[0])
 		}
 	}
@@ -250,6 +250,15 @@ func (c *checks) finalPartition(topic *metadata.Topic, p *metadata.Partition) {
 			c.w.failf("invariant 1: %s-%d has %q at offset %d, and %q was acknowledged", topic.Name, p.ID, got[offset], offset, value)
 		}
 	}
+}
+
+// alike compares the batches of two replicas. In a run with a mirror, the records of wild topics are deleted,
+// and a deposed leader may have deleted more than its successor.
+func (c *checks) alike(topic string, a, b []byte) bool {
+	if len(c.w.worlds) > 1 && !safe(topic) {
+		return bytes.HasSuffix(a, b) || bytes.HasSuffix(b, a)
+	}
+	return bytes.Equal(a, b) || c.w.compacted(topic)
 }
 
 // content returns the local batches of a log.

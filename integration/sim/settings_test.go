@@ -118,6 +118,9 @@ func (n *node) brokerConfig() (*config.Config, error) {
 			"klamm.remote.audit.bytes.per.second": "20971520",
 		})
 	}
+	if w.mix.mirrors {
+		s["klamm.mirror.sources.dir"], s["klamm.mirror.sync.interval.ms"] = "/sources", "1009"
+	}
 	if w.mix.backup {
 		s["klamm.backup.interval.ms"] = ms(w.backups.interval)
 	}

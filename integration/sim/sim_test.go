@@ -45,6 +45,9 @@ const firstTieredSeed = 1_000_000_000
 // firstBackupSeed selects those of them that also take recovery points.
 const firstBackupSeed = 2_000_000_000
 
+// firstMirrorSeed selects the seeds in which one cluster mirrors another. They have no tiered storage.
+const firstMirrorSeed = 3_000_000_000
+
 // One processor, and no collection of garbage but between two seeds, since it
 // interrupts who runs: which goroutine goes first is then the same in every run,
 // as long as the operating system does not take the processor away for the 10 ms
@@ -139,6 +142,21 @@ func TestBackup(t *testing.T) {
 	}
 }
 
+// TestMirror runs the seeds with two clusters, a fiftieth as many as TestSim.
+func TestMirror(t *testing.T) {
+	var all counts
+	for i := range uint64(*seeds / 50) {
+		seed := firstMirrorSeed + *firstSeed + i
+		fmt.Fprintf(os.Stderr, "seed %d\n", seed)
+		runSeed(t, seed, false, &all)
+	}
+	t.Logf("%+v", all)
+	if *seeds >= 100 && min(all.copied, all.copiedOffsets, all.committed) == 0 ||
+		*seeds >= 2000 && min(all.stoppedCopies, all.trimmedCopies, all.abortedCopies) == 0 {
+		t.Errorf("the seeds try too little: %+v", all)
+	}
+}
+
 func runSeed(t *testing.T, seed uint64, verbose bool, all *counts) bool {
 	return t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
 		out := play(t, seed, *withLog)
@@ -169,7 +187,7 @@ func TestReplay(t *testing.T) {
 	if shuffled {
 		t.Skip("with the race detector the runtime shuffles who runs")
 	}
-	for seed := range uint64(3) {
+	for _, seed := range replayed() {
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
 			// The machine may interfere with one run, which may as well be the first.
 			alike, most := map[uint64]int{}, 0
@@ -195,6 +213,14 @@ func TestReplay(t *testing.T) {
 			}
 		})
 	}
+}
+
+// replayed returns the seeds of TestReplay, or the one that -seed names.
+func replayed() []uint64 {
+	if *oneSeed >= 0 {
+		return []uint64{uint64(*oneSeed)}
+	}
+	return []uint64{0, 1, 2}
 }
 
 // differ says where two runs part.

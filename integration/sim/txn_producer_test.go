@@ -43,6 +43,9 @@ type txnProducer struct {
 func (l *load) startTransactions() {
 	for i, version := range []int{1, 2, 1, 2} {
 		p := &txnProducer{id: fmt.Sprintf("txn%d", i), version: version, producerID: -1, epoch: -1}
+		if l.w.mix.mirrors {
+			p.id = ownPrefix + p.id
+		}
 		l.ledger.producers = append(l.ledger.producers, p)
 		l.w.act(func(a *actor) {
 			p.actor = a
@@ -253,6 +256,12 @@ func (p *txnProducer) send(req kmsg.Request, to func() *node, handle func(kmsg.R
 			return true
 		case protocol.ErrProducerFenced, protocol.ErrInvalidProducerEpoch, protocol.ErrInvalidTxnState,
 			protocol.ErrTransactionAbortable, protocol.ErrOutOfOrderSequenceNumber:
+			return false
+		case protocol.ErrPolicyViolation:
+			if !w.mix.mirrors {
+				w.failf("%s of %s is answered %v", api.Name(), p.id, code)
+			}
+			p.sleep(200*time.Millisecond, time.Second)
 			return false
 		case protocol.ErrConcurrentTransactions:
 		case protocol.ErrRequestTimedOut, protocol.ErrNotCoordinator, protocol.ErrCoordinatorNotAvailable, protocol.ErrCoordinatorLoadInProgress,

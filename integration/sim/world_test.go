@@ -18,9 +18,11 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// world is one cluster in one bubble, under one seed. Its driver, the goroutine of
-// run, alone takes steps; between two of them everything else is at rest.
+// world is one cluster in one bubble, under one seed.
 type world struct {
+	*driver
+	clusterID string
+
 	t    *testing.T
 	seed uint64
 	rng  *rand.Rand // the driver's
@@ -34,17 +36,24 @@ type world struct {
 	load    load
 	tiers   *tiers   // nil unless mix.tiered
 	backups *backups // nil unless mix.backup
+	mirror  *mirror  // nil unless the cluster copies another
 
 	afterStep func() // a script's own check; may be nil
 
-	began  time.Time
-	events []event       // by time
-	serial int           // of events, for those at one instant
-	wake   chan struct{} // size 1: something was sent or proposed
 	done   context.Context
 	cancel context.CancelFunc
 	ops    sync.WaitGroup // clients' operations
 	actors []func()       // each ends one
+}
+
+// driver is the goroutine of run. It alone takes steps, for all clusters of a bubble; between two
+// of them everything else is at rest.
+type driver struct {
+	worlds []*world
+	began  time.Time
+	events []event       // by time
+	serial int           // of events, for those at one instant
+	wake   chan struct{} // size 1: something was sent or proposed
 
 	mu     sync.Mutex
 	trace  []string
@@ -54,6 +63,7 @@ type world struct {
 
 // event is something that the driver will do.
 type event struct {
+	w      *world
 	at     time.Time
 	serial int
 	what   string // for the trace; "" for what is not worth a line
@@ -95,6 +105,8 @@ type mix struct {
 	tiered bool
 	// backup takes recovery points, and leaves some topics untiered. It needs tiered and transactions.
 	backup bool
+	// mirrors makes the cluster copy the topics of another. It needs transactions.
+	mirrors bool
 }
 
 func newMix(rng *rand.Rand) mix {
@@ -130,6 +142,9 @@ func newMix(rng *rand.Rand) mix {
 	return m
 }
 
+// calm lowers the rates of faults. A transaction or a rebalance takes dozens of messages, so few would end at the usual ones.
+func (m *mix) calm() { m.gap, m.slow, m.stray = 2*m.gap, m.slow/3, (m.stray+1)/2 }
+
 // outcome is what came of a run.
 type outcome struct {
 	failed string // "" where nothing is wrong
@@ -157,12 +172,20 @@ type counts struct {
 	uploaded, offloaded, trimmed int
 	// backup counts the backupEvents.
 	backup map[backupEvent]int
+	// Records that a mirror has copied, group offsets likewise, partitions that it has stopped or whose log
+	// start it has raised, and transactions that a failover has aborted.
+	copied, copiedOffsets, stoppedCopies, trimmedCopies, abortedCopies int
 }
 
 func (c *counts) add(o counts) {
 	for event, n := range o.backup {
 		c.note(event, n)
 	}
+	c.copied += o.copied
+	c.copiedOffsets += o.copiedOffsets
+	c.stoppedCopies += o.stoppedCopies
+	c.trimmedCopies += o.trimmedCopies
+	c.abortedCopies += o.abortedCopies
 	c.commits += o.commits
 	c.committed += o.committed
 	c.aborted += o.aborted
@@ -195,6 +218,11 @@ func (c *counts) add(o counts) {
 func simulate(t *testing.T, seed uint64, log bool) (out outcome) {
 	synctest.Test(t, func(t *testing.T) {
 		rng := rand.New(rand.NewPCG(seed, 0))
+		if seed >= firstMirrorSeed {
+			w := newMirror(t, seed, rng, log).run()
+			out = outcome{failed: w.failed, hash: w.hash, trace: w.trace, counts: w.check.counts}
+			return
+		}
 		m := newMix(rng)
 		// A rebalance does not fit into the small segments of a compacted __consumer_offsets.
 		m.members = *allMembers || !*allTransactions && seed%transactionsEvery == membersSeed
@@ -209,8 +237,7 @@ func simulate(t *testing.T, seed uint64, log bool) (out outcome) {
 			m.backup, m.transactions = true, true
 		}
 		if m.transactions || m.members || m.shares {
-			// A transaction or a rebalance takes dozens of messages, so few would end at the usual rates.
-			m.gap, m.slow, m.stray = 2*m.gap, m.slow/3, (m.stray+1)/2
+			m.calm()
 		}
 		w := newWorld(t, seed, rng, m, log)
 		w.run()
@@ -220,10 +247,16 @@ func simulate(t *testing.T, seed uint64, log bool) (out outcome) {
 }
 
 func newWorld(t *testing.T, seed uint64, rng *rand.Rand, m mix, log bool) *world {
-	w := &world{
-		t: t, seed: seed, rng: rng, mix: m, log: zerolog.Nop(),
-		began: time.Now(), wake: make(chan struct{}, 1), hash: 14695981039346656037,
+	d := &driver{began: time.Now(), wake: make(chan struct{}, 1), hash: 14695981039346656037}
+	return d.addWorld(t, seed, rng, m, log)
+}
+
+func (d *driver) addWorld(t *testing.T, seed uint64, rng *rand.Rand, m mix, log bool) *world {
+	w := &world{driver: d, clusterID: "sim", t: t, seed: seed, rng: rng, mix: m, log: zerolog.Nop()}
+	if m.mirrors {
+		w.clusterID = "target"
 	}
+	d.worlds = append(d.worlds, w)
 	w.done, w.cancel = context.WithCancel(context.Background())
 	if log {
 		w.log = zerolog.New(logWriter{w})
@@ -250,13 +283,21 @@ type logWriter struct{ w *world }
 func (l logWriter) Write(p []byte) (int, error) {
 	l.w.mu.Lock()
 	defer l.w.mu.Unlock()
-	l.w.trace = append(l.w.trace, fmt.Sprintf("%12v   %s", time.Since(l.w.began), strings.TrimSpace(string(p))))
+	l.w.trace = append(l.w.trace, fmt.Sprintf("%12v   %s%s", time.Since(l.w.began), l.w.label(), strings.TrimSpace(string(p))))
 	return len(p), nil
+}
+
+// label tells the lines of a mirror's target from those of its source.
+func (w *world) label() string {
+	if w.mix.mirrors {
+		return "target: "
+	}
+	return ""
 }
 
 // tracef adds a line to what happened, from which a replay is told to be one.
 func (w *world) tracef(format string, args ...any) {
-	line := fmt.Sprintf("%12v %s", time.Since(w.began), fmt.Sprintf(format, args...))
+	line := fmt.Sprintf("%12v %s%s", time.Since(w.began), w.label(), fmt.Sprintf(format, args...))
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.trace = append(w.trace, line)
@@ -270,7 +311,7 @@ func (w *world) failf(format string, args ...any) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.failed == "" {
-		w.failed = fmt.Sprintf("at %v: %s", time.Since(w.began), fmt.Sprintf(format, args...))
+		w.failed = fmt.Sprintf("at %v: %s%s", time.Since(w.began), w.label(), fmt.Sprintf(format, args...))
 	}
 	w.ring()
 }
@@ -291,7 +332,7 @@ func (w *world) ring() {
 // after has the driver do something later.
 func (w *world) after(d time.Duration, what string, do func()) {
 	w.serial++
-	e := event{at: time.Now().Add(d), serial: w.serial, what: what, do: do}
+	e := event{w: w, at: time.Now().Add(d), serial: w.serial, what: what, do: do}
 	i := sort.Search(len(w.events), func(i int) bool { return w.events[i].at.After(e.at) })
 	w.events = slices.Insert(w.events, i, e)
 }
@@ -306,18 +347,28 @@ func (w *world) between(least, most time.Duration) time.Duration {
 // and has to be whole again.
 func (w *world) run() {
 	defer w.end()
-	w.tracef("seed %d: %+v", w.seed, w.mix)
-	for _, n := range w.nodes {
-		w.after(w.between(0, 50*time.Millisecond), "", func() { n.start() })
-	}
-	w.startQuorum()
-	w.load.begin()
+	w.boot()
 	w.drive(2*time.Second, nil)
 	w.after(0, "", w.fault)
 	w.load.start()
 	w.drive(w.mix.during, nil)
 	w.load.stop()
 	w.heal()
+	w.checkHealed()
+}
+
+// boot starts the nodes, and has the first topics created.
+func (w *world) boot() {
+	w.tracef("seed %d: %+v", w.seed, w.mix)
+	for _, n := range w.nodes {
+		w.after(w.between(0, 50*time.Millisecond), "", func() { n.start() })
+	}
+	w.startQuorum()
+	w.load.begin()
+}
+
+// checkHealed waits for a cluster without faults and load to be whole, and compares everything.
+func (w *world) checkHealed() {
 	w.drive(5*time.Minute, w.check.whole)
 	if why := w.check.missing(); why != "" {
 		w.failf("five minutes after the last fault the cluster is not whole: %s", why)
@@ -355,9 +406,7 @@ func (w *world) run() {
 func (w *world) drive(d time.Duration, until func() bool) {
 	end := time.Now().Add(d)
 	for w.failure() == "" {
-		synctest.Wait()
-		w.net.collect()
-		w.collectProposals()
+		w.collectAll()
 		next := end
 		if len(w.events) > 0 && w.events[0].at.Before(end) {
 			next = w.events[0].at
@@ -370,9 +419,7 @@ func (w *world) drive(d time.Duration, until func() bool) {
 				timer.Stop()
 				continue
 			}
-			synctest.Wait() // timers of others at the same instant
-			w.net.collect()
-			w.collectProposals()
+			w.collectAll() // timers of others at the same instant
 		}
 		if len(w.events) == 0 || w.events[0].at.After(time.Now()) {
 			if time.Now().Before(end) {
@@ -383,18 +430,27 @@ func (w *world) drive(d time.Duration, until func() bool) {
 		e := w.events[0]
 		w.events = w.events[1:]
 		if e.what != "" {
-			w.tracef("%s", e.what)
+			e.w.tracef("%s", e.what)
 		}
 		e.do()
-		w.check.steps++
+		e.w.check.steps++
 		synctest.Wait()
-		w.check.step()
-		if w.afterStep != nil {
-			w.afterStep()
+		e.w.check.step()
+		if e.w.afterStep != nil {
+			e.w.afterStep()
 		}
 		if until != nil && until() {
 			return
 		}
+	}
+}
+
+// collectAll waits until everything is at rest, and schedules what was sent and proposed.
+func (d *driver) collectAll() {
+	synctest.Wait()
+	for _, w := range d.worlds {
+		w.net.collect()
+		w.collectProposals()
 	}
 }
 
