@@ -6,6 +6,7 @@
 //   - promotion: promote and failover, and what clients do afterwards.
 //   - sources: klamm and Kafka 4.4, 3.9 and 2.1 as sources. Java, librdkafka and franz-go read the same
 //     records from both clusters after kills on both sides. Each source also goes through the failures of one topic.
+//   - contents: each message format, and Kafka's tiered topics, compacted transactions, large batches and quotas.
 //   - topic_failures: a topic that is recreated, emptied, damaged or compacted too early on the source.
 //   - cluster_failures: a source that is down, denies access, is another cluster or loses records.
 //   - buckets: mirrors together with tiered storage, backups and restores.
