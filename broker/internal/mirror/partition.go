@@ -20,6 +20,8 @@ import (
 const (
 	// maxAheadBytes is how much a leader appends before it waits for its followers.
 	maxAheadBytes = 8 << 20
+	// followerPatience is how long that wait may last without progress. The copy then fails, because it no longer knows its lag.
+	followerPatience = 15 * time.Second
 	// shortLogPatience is how long the source's log must be shorter than the copy before that is final. Until then
 	// the response may come from a leader that has been replaced without knowing it.
 	shortLogPatience = 20 * time.Second
@@ -31,6 +33,7 @@ type partition struct {
 	leadership
 	tp    protocol.TopicPartition
 	topic mirrorstate.Topic
+	since time.Time
 
 	// The router reads retryAt while the partition is waiting, when nothing writes it.
 	retryAt time.Time
@@ -53,6 +56,9 @@ type partition struct {
 	// aheadBytes were appended since the high watermark has reached aheadOf.
 	aheadBytes int
 	aheadOf    int64
+	// heldSince is zero unless the partition waits for its followers, whose high watermark has stayed at heldAt since then.
+	heldSince time.Time
+	heldAt    int64
 	// leo is the log end offset after the last response.
 	leo int64
 }
@@ -79,7 +85,7 @@ func (r *router) newPartition(l leadership, topic mirrorstate.Topic, before prog
 		before = progress{sourceEnd: -1, startedMs: r.cfg.Now().UnixMilli()}
 	}
 	return &partition{
-		mirror: r.mirror, leadership: l, tp: l.replica.TopicPartition(), topic: topic,
+		mirror: r.mirror, leadership: l, tp: l.replica.TopicPartition(), topic: topic, since: time.Now(),
 		running: runs, progress: before, backoff: wait.NewBackoff(firstRetry, lastRetry),
 	}
 }
@@ -108,7 +114,7 @@ func (p *partition) leaveLocked() {
 
 // caughtUpMsLocked includes the responses that have left the partition out, because it had nothing new.
 func (p *partition) caughtUpMsLocked() int64 {
-	if p.checked && p.leo >= p.sourceEnd {
+	if p.checked && p.heldSince.IsZero() && p.leo >= p.sourceEnd {
 		return max(p.caughtUpMs, p.owner.respondedMs.Load())
 	}
 	return p.caughtUpMs
@@ -189,19 +195,34 @@ func (p *partition) nextFetch(f *fetcher) position {
 		return next
 	}
 	next.offset = st.Log.LEO()
+	next.held, next.err = p.holdLocked(st)
 	if !p.checked {
-		next.offset = max(next.offset-1, st.Log.LogStartOffset())
+		next.offset, next.polls = max(next.offset-1, st.Log.LogStartOffset()), next.held
 		return next
 	}
-	if st.HighWatermark >= p.aheadOf {
-		p.aheadOf, p.aheadBytes = next.offset, 0
-	}
-	next.held = p.aheadBytes >= maxAheadBytes
 	if st.Log.LogStartOffset() < min(p.sourceStart, st.HighWatermark) {
 		_ = p.replica.Expire(p.epoch, p.sourceStart) // the next poll repeats it, or finds that the leadership has ended
 	}
 	next.polls = next.held || st.Log.LogStartOffset() < min(p.sourceStart, next.offset)
 	return next
+}
+
+// holdLocked reports whether the partition must wait for its followers. The fetches leave it out meanwhile.
+func (p *partition) holdLocked(st replica.TierState) (held bool, _ error) {
+	if st.HighWatermark >= p.aheadOf {
+		p.aheadOf, p.aheadBytes = st.Log.LEO(), 0
+	}
+	switch {
+	case p.aheadBytes < maxAheadBytes:
+		p.heldSince = time.Time{}
+		return false, nil
+	case p.heldSince.IsZero() || p.heldAt != st.HighWatermark:
+		p.caughtUpMs = p.caughtUpMsLocked()
+		p.heldSince, p.heldAt = time.Now(), st.HighWatermark
+	case time.Since(p.heldSince) >= followerPatience:
+		return true, fmt.Errorf("the copy waits until offset %d is replicated here; its in-sync replicas are fewer than min.insync.replicas, or have stalled", p.heldAt)
+	}
+	return true, nil
 }
 
 // receive applies the source's response to a fetch at an offset.

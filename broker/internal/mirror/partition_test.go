@@ -13,6 +13,7 @@ import (
 
 	"github.com/klamm/klamm/broker/internal/datatest"
 	"github.com/klamm/klamm/broker/internal/detach"
+	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/internal/mirrorstate"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
@@ -29,10 +30,10 @@ type copyTest struct {
 }
 
 // testCopy runs a test on an empty partition of the mirrored topic "t".
-func testCopy(t *testing.T, test func(*testing.T, *copyTest)) {
+func testCopy(t *testing.T, test func(*testing.T, *copyTest), replicas ...protocol.NodeID) {
 	synctest.Test(t, func(t *testing.T) {
 		w := datatest.New(t)
-		id := w.DeletableTopic("t")
+		id := w.DeletableTopic("t", replicas...)
 		m := &mirror{Service: New(Config{Node: 1, Replicas: w.Manager, Now: time.Now}, w.Log()), name: "old", rate: newRate()}
 		topic := mirrorstate.Topic{Mirror: "old", StartMs: time.Now().UnixMilli(), State: mirrorstate.Mirroring}
 		r := newRouter(m)
@@ -189,6 +190,50 @@ func TestLateGapIsCopiedOnlyOnceItIsNoted(t *testing.T) {
 		mustNote(t, c.respond(0, 6, at(t, 5, "d")), "")
 		c.mustHave(t, "0=a 2=b 3=c 5=d")
 	})
+}
+
+func TestCopyThatWaitsForItsFollowersIsNotCaughtUp(t *testing.T) {
+	testCopy(t, func(t *testing.T, c *copyTest) {
+		mustNote(t, c.respond(0, 1, at(t, 0, "a")), "")
+		c.nextFetch(c.fetcher)
+		c.aheadBytes = maxAheadBytes
+		c.fetcher.respondedMs.Store(time.Now().UnixMilli())
+		if next := c.nextFetch(c.fetcher); !next.held || next.err != nil {
+			t.Fatalf("got %+v, want a partition that waits", next)
+		}
+		time.Sleep(followerPatience)
+		c.fetcher.respondedMs.Store(time.Now().UnixMilli()) // for other partitions
+		if got := c.appendReport(nil, mirrorstate.Mirroring)[0].BehindMs; got != followerPatience.Milliseconds() {
+			t.Errorf("the partition is %d ms behind, want %v", got, followerPatience)
+		}
+		for range 2 {
+			if next := c.nextFetch(c.fetcher); !next.held || next.err == nil {
+				t.Fatalf("got %+v, want a partition that fails", next)
+			}
+			c.reconnect()
+		}
+		c.Apply(&record.PartitionChange{TopicID: c.replica.TopicID(), ISR: []protocol.NodeID{1}, Leader: record.LeaderUnchanged, LeaderRecovery: record.RecoveryUnchanged})
+		mustNote(t, c.respond(0, 2, at(t, 0, "a"), at(t, 1, "b")), "")
+		if next := c.nextFetch(c.fetcher); next.held || next.err != nil || next.offset != 2 {
+			t.Fatalf("got %+v, want a fetch at offset 2", next)
+		}
+	}, 1, 2)
+}
+
+func TestUnfinishedPromotionBecomesAProblem(t *testing.T) {
+	for state, want := range map[mirrorstate.State]int{mirrorstate.Mirroring: 0, mirrorstate.Paused: 1, mirrorstate.Closing: 1, mirrorstate.Promoted: 0} {
+		testCopy(t, func(t *testing.T, c *copyTest) {
+			c.setState(state)
+			c.end()
+			c.mirror.router = c.fetcher.router
+			c.router.partitions = map[*replica.Partition]*partition{c.replica: c.partition}
+			early := c.promotionProblems(c.Image())
+			time.Sleep(promotionGrace)
+			if late := c.promotionProblems(c.Image()); len(early) != 0 || len(late) != want {
+				t.Errorf("%s: got %v at first, and then %v", state, early, late)
+			}
+		})
+	}
 }
 
 func TestCorruptBatchIsNotSkipped(t *testing.T) {

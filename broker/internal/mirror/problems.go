@@ -15,6 +15,8 @@ const (
 	failureGrace = 3 * time.Second
 	// waitingGrace is the same for a round of group offsets. It is the default timeout of a transaction.
 	waitingGrace = time.Minute
+	// promotionGrace is the same for a topic that is paused or closing.
+	promotionGrace = time.Minute
 )
 
 func lasts(f tier.Failure) bool { return f.Err != nil && time.Since(f.Since) >= failureGrace }
@@ -32,6 +34,7 @@ func (s *Service) Problems() (all []problem.Problem) {
 		}
 		failing := m.copyProblems()
 		all = append(all, failing...)
+		all = append(all, m.promotionProblems(img)...)
 		if s.syncs(img) {
 			all = append(all, m.noteProblems(img)...)
 			all = append(all, m.syncProblems(d, len(failing) > 0)...)
@@ -65,6 +68,26 @@ func (m *mirror) copyProblems() []problem.Problem {
 	}
 	return []problem.Problem{problem.New(problem.MirrorFailing, "broker %d cannot copy %d partition(s) of mirror %s, such as %s: %v",
 		m.cfg.Node, count, m.name, first, cause).OfTopic(first.Topic)}
+}
+
+// promotionProblems reports the first topic that an interrupted command has left neither copying nor writable.
+func (m *mirror) promotionProblems(img *metadata.Image) []problem.Problem {
+	m.router.mu.Lock()
+	defer m.router.mu.Unlock()
+	first, firstState := "", mirrorstate.State("")
+	for _, p := range m.router.partitions {
+		if p.isRunning() || time.Since(p.since) < promotionGrace || first != "" && p.tp.Topic >= first {
+			continue
+		}
+		if state := mirrorstate.TopicOf(img, p.tp.Topic).State; state == mirrorstate.Paused || state == mirrorstate.Closing {
+			first, firstState = p.tp.Topic, state
+		}
+	}
+	if first == "" {
+		return nil
+	}
+	return []problem.Problem{problem.New(problem.MirrorIncomplete,
+		"topic %s of mirror %s is %s, so it is neither copied nor writable; run the unfinished klamm mirror promote or failover again", first, m.name, firstState).OfTopic(first)}
 }
 
 func (m *mirror) noteProblems(img *metadata.Image) (all []problem.Problem) {
