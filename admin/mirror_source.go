@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -194,6 +195,46 @@ func (p *Promotion) checkSourceUnchanged(ctx context.Context) error {
 	}
 	if len(committed) > 0 {
 		return fmt.Errorf("these groups still commit offsets on the source: %s; stop them, or move them to this cluster", some(committed))
+	}
+	return p.checkRetention(ctx)
+}
+
+// checkRetention refuses a topic that could delete records which the source keeps. Retention begins
+// with the promotion, and the mirror may not have been able to copy the source's configs.
+func (p *Promotion) checkRetention(ctx context.Context) error {
+	var topics []ConfigResource
+	for _, t := range p.copying() {
+		topics = append(topics, TopicResource(t.Name))
+	}
+	read := func(c *Client) (map[ConfigResource][]ConfigEntry, error) {
+		return call(ctx, c, func(ctx context.Context) (map[ConfigResource][]ConfigEntry, error) {
+			return describeConfigs(ctx, c.configNode(), topics, "cleanup.policy", "retention.bytes", "retention.ms")
+		})
+	}
+	there, err := read(p.source)
+	if err != nil {
+		return onSource(err)
+	}
+	here, err := read(p.c)
+	if err != nil {
+		return err
+	}
+	for _, t := range topics {
+		if err := compareRetention(here[t], there[t]); err != nil {
+			return fmt.Errorf("topic %s has %w; the mirror copies configs within seconds, or klamm mirror status says why it cannot", t.Name, err)
+		}
+	}
+	return nil
+}
+
+// compareRetention names the first config with another value. Sources format lists in their own ways.
+func compareRetention(here, there []ConfigEntry) error {
+	for _, theirs := range there {
+		for _, own := range here {
+			if own.Name == theirs.Name && theirs.Value != nil && strings.ReplaceAll(text(own.Value), " ", "") != strings.ReplaceAll(*theirs.Value, " ", "") {
+				return fmt.Errorf("%s=%s here, but %.100q on the source", own.Name, text(own.Value), *theirs.Value)
+			}
+		}
 	}
 	return nil
 }

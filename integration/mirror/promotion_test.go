@@ -59,6 +59,19 @@ func TestPromoteRefusesUntilTheSourceIsIdle(t *testing.T) {
 }
 
 // New clusters give out the same producer IDs.
+func TestPromoteRefusesARetentionThatTheSourceLacks(t *testing.T) {
+	t.Parallel()
+	m := mirrortest.Start(mirrortest.StartSource(t, mirrortest.SourceConfig{}), 1, "remote.log.storage.system.enable=true", "klamm.remote.url=file://"+t.TempDir())
+	create(m.Source.World, "orders", 1)
+	m.Create(".*", ".*")
+	m.AwaitCopy("orders")
+	m.Target.SetTopicConfigs("orders", "remote.storage.enable=true")
+	m.Source.World.SetTopicConfigs("orders", "cleanup.policy=compact")
+	m.Run(1, promote, "cleanup.policy=delete here")
+	m.Source.World.SetTopicConfigs("orders", "cleanup.policy=delete")
+	m.Promote()
+}
+
 func TestFailoverAbortsOpenTransactionsAndKeepsProducersApart(t *testing.T) {
 	t.Parallel()
 	m, source, target := start(t)
