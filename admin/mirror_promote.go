@@ -171,7 +171,7 @@ func (c *Client) PlanFailover(ctx context.Context, o PromotionOptions) (*Promoti
 		}
 	}
 	if len(first) > 0 {
-		p.warnf("the first copy of these topics has not ended, so they have no group offsets: %s", some(first))
+		p.warnf("the first copy of these topics has not ended, so they have no group offsets, and consumers of other topics may skip input whose output they lack: %s", some(first))
 	}
 	if len(open) > 0 {
 		p.warnf("the open transactions of these partitions will be aborted: %s", some(open))
@@ -214,6 +214,9 @@ func (p *Promotion) send(ctx context.Context, change mirrorstate.Change) error {
 	if len(change.TopicChanges) == 0 && change.Topics == nil {
 		return nil
 	}
+	for i, t := range change.TopicChanges {
+		change.TopicChanges[i].FailingOver = p.Failover && t.State == mirrorstate.Paused
+	}
 	change.Mirror, p.floor = p.Mirror, p.status.offset
 	return p.c.changeMirror(ctx, change)
 }
@@ -241,7 +244,7 @@ func (p *Promotion) unsettled(t *MirrorTopic, state mirrorstate.State) string {
 		case !t.in(state) || part.state != state || part.offset < p.floor:
 			return fmt.Sprintf("broker %d has not reported %s as %s", part.Leader, name, state)
 		case !part.settled:
-			return fmt.Sprintf("%s is %s, but %s", name, state, cmp.Or(part.Error, "its in-sync replicas do not have the whole log yet"))
+			return fmt.Sprintf("%s is %s, but %s", name, state, cmp.Or(part.Error, "its in-sync replicas are fewer than min.insync.replicas, or do not have the whole log yet"))
 		}
 	}
 	return ""
@@ -259,7 +262,7 @@ func (p *Promotion) Run(ctx context.Context) error {
 	}
 	switch copying := p.copying(); {
 	case p.Failover:
-		change.TopicChanges = moveTo(mirrorstate.Paused, p.topicsIn(mirrorstate.Mirroring)...)
+		change.TopicChanges = moveTo(mirrorstate.Paused, copying...)
 	case len(copying) > 0:
 		if err := p.finishCopy(ctx); err != nil {
 			return err

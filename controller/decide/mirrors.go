@@ -215,9 +215,10 @@ func (e *mirrorEdit) changeTopic(c mirrorstate.TopicChange, tiers *tiering) erro
 		return err
 	}
 	why := "first copy ended"
-	if next != state.State {
+	if next != state.State || c.FailingOver {
 		why = "topic " + string(next)
 	}
+	state.FailingOver = next == mirrorstate.Paused && (state.FailingOver || c.FailingOver)
 	state.State, state.CaughtUp = next, state.CaughtUp || c.CaughtUp
 	e.set(res, mirrorstate.TopicKey, new(string(mirrorstate.Encode(state))), why)
 	return nil

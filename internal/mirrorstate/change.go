@@ -49,6 +49,8 @@ type TopicChange struct {
 	State State `json:"state,omitempty"`
 	// CaughtUp sets Topic.CaughtUp.
 	CaughtUp bool `json:"caughtUp,omitempty"`
+	// FailingOver sets Topic.FailingOver, until the topic leaves the state Paused.
+	FailingOver bool `json:"failingOver,omitempty"`
 	// Configs sets keys of CopiedConfigs. From the state Closing on, it has no effect.
 	Configs map[string]string `json:"configs,omitempty"`
 	Notes   []NoteChange      `json:"notes,omitempty"`

@@ -126,6 +126,9 @@ type Topic struct {
 	State   State `json:"state"`
 	// CaughtUp is set once the first copy has ended. Group offsets are copied, and wait for the topic, from then on.
 	CaughtUp bool `json:"caughtUp,omitempty"`
+	// FailingOver is set while a failover keeps the topic paused. No group offsets are copied then, because
+	// the failover may already have closed a topic that lacks the output behind them.
+	FailingOver bool `json:"failingOver,omitempty"`
 }
 
 // Note is a kind of fact about one partition of a mirrored topic, which must outlast its leader.

@@ -241,6 +241,9 @@ func byTopic(ends map[protocol.TopicPartition]int64) map[string][]int64 {
 
 // whyBehind names a partition of a topic that lacks stable records below its end, or returns "".
 func whyBehind(img *metadata.Image, topic string, state mirrorstate.Topic, ends []int64, leaders map[protocol.TopicPartition]mirrorstate.Partition) string {
+	if state.FailingOver {
+		return fmt.Sprintf("the failover of %s has not ended", topic)
+	}
 	for index, end := range ends {
 		tp := protocol.TopicPartition{Topic: topic, Partition: int32(index)}
 		switch p, known := leaders[tp]; {

@@ -61,7 +61,11 @@ func testRound(t *testing.T, test func(*testing.T, *roundTest)) {
 }
 
 func (r *roundTest) setState(topic string, state mirrorstate.State) {
-	value := string(mirrorstate.Encode(mirrorstate.Topic{Mirror: "old", State: state, CaughtUp: true}))
+	r.setTopic(topic, mirrorstate.Topic{Mirror: "old", State: state, CaughtUp: true})
+}
+
+func (r *roundTest) setTopic(topic string, state mirrorstate.Topic) {
+	value := string(mirrorstate.Encode(state))
 	r.Apply(&record.Config{ResourceType: int8(metadata.ResourceTopic), ResourceName: topic, Name: mirrorstate.TopicKey, Value: &value})
 	r.syncer.image.Store(r.Image())
 	r.syncer.router.update(r.Image(), r.definition)
@@ -128,6 +132,18 @@ func TestFailoverOfOneTopicReleasesNoOffsetsOfAnother(t *testing.T) {
 	testRound(t, func(t *testing.T, r *roundTest) {
 		r.setState("out", mirrorstate.Closing)
 		r.syncer.continueRound(t.Context())
+		if r.commits > 0 {
+			t.Error("the offset of the input is copied, although the output is lost")
+		}
+	})
+}
+
+func TestUnfinishedFailoverTakesNoNewOffsets(t *testing.T) {
+	testRound(t, func(t *testing.T, r *roundTest) {
+		r.setTopic("in", mirrorstate.Topic{Mirror: "old", State: mirrorstate.Paused, CaughtUp: true, FailingOver: true})
+		r.setState("out", mirrorstate.Promoted)
+		r.pass(t.Context()) // drops the round that waits for the output
+		r.pass(t.Context())
 		if r.commits > 0 {
 			t.Error("the offset of the input is copied, although the output is lost")
 		}
