@@ -323,7 +323,7 @@ func (m *mirror) close(a *actor) {
 			next := mirrorstate.TopicChange{ID: t.ID.String()}
 			switch {
 			case state.State == mirrorstate.Mirroring:
-				next.State = mirrorstate.Paused
+				next.State, next.FailingOver = mirrorstate.Paused, true
 			case state.State == mirrorstate.Paused && settled:
 				next.State, next.Notes = mirrorstate.Closing, ends
 			case state.State == mirrorstate.Closing && settled:
