@@ -86,7 +86,7 @@ func (m *mirroring) mirrorCopier(partitions int) (*copier, error) {
 	}
 	return &copier{
 		copiedTopic: t, from: m.origin, to: m.standby.as("klamm mirror"),
-		pause: func() error { return m.command("pause") }, resume: func() error { return m.command("resume") },
+		pause: func() error { return m.command("pause", "--yes") }, resume: func() error { return m.command("resume", "--yes") },
 	}, m.createMirror(t)
 }
 
@@ -163,7 +163,7 @@ func (m *mirroring) idle() error {
 		return err
 	}
 	return m.alternate("10,000 idle partitions on three nodes", 15*time.Second, func(tg *target, duration time.Duration) ([]metric, error) {
-		if err := m.command(tg.name); err != nil {
+		if err := m.command(tg.name, "--yes"); err != nil {
 			return nil, err
 		}
 		time.Sleep(duration / 2) // the partitions start or stop meanwhile
