@@ -36,15 +36,16 @@ func runMirror(args []string) error {
 	return m.runCases(fs, args, []bucketCase{{"copy", m.besideMirrorMaker}, {"distance", m.distance}, {"idle", m.idle}, {"promotion", m.promotion}})
 }
 
-// startClusters starts both clusters. The standby's topics get so many replicas.
-func (m *mirroring) startClusters(replication int, originSettings ...string) (err error) {
-	// Small segments leave the disk soon after their records are deleted.
-	settings := []string{"log.segment.bytes=67108864", "log.retention.check.interval.ms=500", "log.initial.task.delay.ms=100"}
+// promptDeletion makes a backlog leave the disk soon after its records are deleted.
+var promptDeletion = []string{"log.segment.bytes=67108864", "log.retention.check.interval.ms=500", "log.initial.task.delay.ms=100"}
+
+// startClusters starts both clusters with the settings. The standby's topics get so many replicas.
+func (m *mirroring) startClusters(replication int, settings []string, originSettings ...string) (err error) {
 	m.origin, err = m.servers.launch(m.dir, "origin", kafkaPort, &setup{nodes: 1, clusterID: originClusterID, settings: slices.Concat(settings, originSettings)})
 	if err != nil {
 		return err
 	}
-	settings = append(settings, "klamm.mirror.sources.dir="+m.dir, fmt.Sprint("default.replication.factor=", replication))
+	settings = append(slices.Clip(settings), "klamm.mirror.sources.dir="+m.dir, fmt.Sprint("default.replication.factor=", replication))
 	if m.standby, err = m.servers.launch(m.dir, "klamm", klammPort, &setup{nodes: 3, settings: settings}); err != nil {
 		return err
 	}
@@ -92,7 +93,7 @@ func (m *mirroring) mirrorCopier(partitions int) (*copier, error) {
 
 // besideMirrorMaker gives each copier a topic of its own on the same two clusters.
 func (m *mirroring) besideMirrorMaker() error {
-	if err := m.startClusters(3); err != nil {
+	if err := m.startClusters(3, promptDeletion); err != nil {
 		return err
 	}
 	own, err := m.mirrorCopier(6)
@@ -133,7 +134,7 @@ func (m *mirroring) distance() error {
 		return err
 	}
 	m.servers.onStop(link.Close)
-	err = m.startClusters(3, fmt.Sprintf("listeners=PLAINTEXT://%s,FAR://%s,CONTROLLER://localhost:%d", near, far, kafkaPort+100),
+	err = m.startClusters(3, promptDeletion, fmt.Sprintf("listeners=PLAINTEXT://%s,FAR://%s,CONTROLLER://localhost:%d", near, far, kafkaPort+100),
 		fmt.Sprintf("advertised.listeners=PLAINTEXT://%s,FAR://%s", near, link.Addr()),
 		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,FAR:PLAINTEXT,CONTROLLER:PLAINTEXT")
 	if err == nil {
@@ -151,7 +152,7 @@ func (m *mirroring) distance() error {
 
 // idle uses one replica, because only leaders copy.
 func (m *mirroring) idle() error {
-	err := m.startClusters(1)
+	err := m.startClusters(1, nil)
 	topics := make([]*copiedTopic, 10)
 	for i := 0; i < len(topics) && err == nil; i++ {
 		topics[i], err = newCopiedTopic(m.origin, 1000)
@@ -166,7 +167,7 @@ func (m *mirroring) idle() error {
 		if err := m.command(tg.name, "--yes"); err != nil {
 			return nil, err
 		}
-		time.Sleep(duration / 2) // the partitions start or stop meanwhile
+		time.Sleep(duration / 3) // the partitions start or stop meanwhile
 		meter := startMeter(tg.pids)
 		time.Sleep(duration)
 		u, err := meter.stop()
@@ -176,7 +177,7 @@ func (m *mirroring) idle() error {
 }
 
 func (m *mirroring) promotion() error {
-	if err := m.startClusters(3); err != nil {
+	if err := m.startClusters(3, nil); err != nil {
 		return err
 	}
 	batch, records := fullBatch(1<<10, 100)
