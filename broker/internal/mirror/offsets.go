@@ -144,7 +144,11 @@ func (s *syncer) readRunningEnds(ctx context.Context, states map[string]mirrorst
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}
 	}
-	return s.readEnds(ctx, c, topics)
+	ends, err := s.readEnds(ctx, c, topics)
+	if err != nil {
+		return nil, err
+	}
+	return ends, s.source.checkLeaders(ctx, topics)
 }
 
 // dropHopelessRound ends a round that waits for records which the source no longer has, because it has
