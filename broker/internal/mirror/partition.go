@@ -197,7 +197,11 @@ func (p *partition) nextFetch(f *fetcher) position {
 	next.offset = st.Log.LEO()
 	next.held, next.err = p.holdLocked(st)
 	if !p.checked {
-		next.offset, next.polls = max(next.offset-1, st.Log.LogStartOffset()), next.held
+		// A short source is asked for the log end offset, because the one before is in range if it lacks only one record.
+		if p.shortSince.IsZero() {
+			next.offset = max(next.offset-1, st.Log.LogStartOffset())
+		}
+		next.polls = next.held
 		return next
 	}
 	if st.Log.LogStartOffset() < min(p.sourceStart, st.HighWatermark) {
@@ -243,6 +247,9 @@ func (p *partition) receive(f *fetcher, offset int64, got *kmsg.FetchResponseTop
 		return p.sourceIsShort(got.HighWatermark, leo, false)
 	}
 	p.sourceEnd, p.shortSince = got.HighWatermark, time.Time{}
+	if !p.checked && offset == leo && leo > st.Log.LogStartOffset() {
+		return nil // the source is no longer short, and the next fetch is for the overlap check
+	}
 	batches, corrupt := split(got.RecordBatches, offset)
 	if !p.checked && offset < leo {
 		if len(batches) == 0 {

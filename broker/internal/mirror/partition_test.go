@@ -151,6 +151,37 @@ func TestShortSourceStopsTheCopyOnlyWhenItStaysShort(t *testing.T) {
 	})
 }
 
+// The offset of the overlap check is then still in range.
+func TestSourceThatLacksOnlyTheLastRecordStopsTheCopy(t *testing.T) {
+	testCopy(t, func(t *testing.T, c *copyTest) {
+		mustNote(t, c.respond(0, 2, at(t, 0, "a b")), "")
+		var err error
+		for range 2 {
+			c.reconnect()
+			if c.nextFetch(c.fetcher).offset > 1 {
+				err = c.outOfRange(c.fetcher, 0, 1)
+			} else {
+				err = c.respond(0, 1)
+			}
+			time.Sleep(shortLogPatience)
+		}
+		mustNote(t, err, mirrorstate.Stopped)
+	})
+}
+
+func TestSourceThatWasShortIsComparedAgain(t *testing.T) {
+	testCopy(t, func(t *testing.T, c *copyTest) {
+		mustNote(t, c.respond(0, 2, at(t, 0, "a b")), "")
+		if c.respond(0, 1) == nil {
+			t.Fatal("a short source is accepted")
+		}
+		c.reconnect()
+		mustNote(t, c.respond(0, 3, at(t, 2, "y")), "")
+		mustNote(t, c.respond(0, 3, at(t, 1, "x"), at(t, 2, "y")), mirrorstate.Stopped)
+		c.mustHave(t, "0=a 1=b")
+	})
+}
+
 func TestLogStartFollowsTheSourceOnlyAfterTheCheck(t *testing.T) {
 	testCopy(t, func(t *testing.T, c *copyTest) {
 		mustNote(t, c.respond(0, 2, at(t, 0, "a"), at(t, 1, "b")), "")
