@@ -158,7 +158,7 @@ func (w *world) progress(a *actor) int64 {
 	return resp.Groups[0].Topics[0].Partitions[0].Offset
 }
 
-// followProgress is invariant 18. While the source is there, a topic that has been failed over no longer counts.
+// followProgress is invariant 18.
 func (m *mirror) followProgress(a *actor) {
 	w := m.target
 	for ; !a.ended && !w.load.stopped; a.sleep(20*time.Millisecond, 200*time.Millisecond) {
@@ -176,7 +176,7 @@ func (m *mirror) followProgress(a *actor) {
 			if log, highWatermark := w.leaderLog(tp); log != nil {
 				has = max(has, min(end, highWatermark))
 			}
-			if has < ends[tp] && (m.sourceLost || end == math.MaxInt64) {
+			if has < ends[tp] {
 				w.failf("invariant 18: offset %d of the group is copied, but %s reaches only to %d, and the source had %d before that commit", offset, tp, has, ends[tp])
 			}
 		}

@@ -35,8 +35,6 @@ type mirror struct {
 	source, target *world
 	// copiesWild is unset in some seeds, because wild topics often lack a leader, for which the group offsets wait.
 	copiesWild bool
-	// sourceLost is set once nothing passes between the clusters any more.
-	sourceLost bool
 	// closing is set once the promotion or the failover has begun.
 	closing bool
 
@@ -103,7 +101,7 @@ func (m *mirror) run() *world {
 	return target
 }
 
-// failOver begins once the topics exist that the target's clients need.
+// failOver does nothing unless the topics exist that the target's clients need. The run then ends with a promotion.
 func (m *mirror) failOver() {
 	w := m.target
 	for _, name := range []string{"safe0", "safe1", ledgerTopic} {
@@ -111,9 +109,10 @@ func (m *mirror) failOver() {
 			return
 		}
 	}
-	m.closing, m.sourceLost = true, w.rng.IntN(3) > 0
-	w.tracef("fail over, the source is lost: %t", m.sourceLost)
-	if m.sourceLost {
+	m.closing = true
+	sourceLost := w.rng.IntN(3) > 0
+	w.tracef("fail over, the source is lost: %t", sourceLost)
+	if sourceLost {
 		m.source.net.gate = func(message *message) bool { return message.conn.fromID() > foreign }
 	}
 	w.act(m.close)
@@ -269,11 +268,12 @@ func (m *mirror) anyCopy() (target, bool) {
 	return t, ok && !mirrorstate.IsInternal(t.topic.Name)
 }
 
-// administer makes a copy's segments small, moves it, or elects its preferred leader.
+// administer makes a copy's segments small, moves it, or elects its preferred leader. It ends with the faults,
+// because each new leader waits anew before it stops a partition whose source is too short.
 func (m *mirror) administer() {
 	w := m.target
 	t, ok := m.anyCopy()
-	if !ok {
+	if !ok || w.mix.faults == nil {
 		return
 	}
 	_, small := w.check.newestImage().Config(metadata.Resource{Type: metadata.ResourceTopic, Name: t.topic.Name}, segmentBytesKey)
