@@ -208,7 +208,7 @@ func (p *Promotion) checkRetention(ctx context.Context) error {
 	}
 	read := func(c *Client) (map[ConfigResource][]ConfigEntry, error) {
 		return call(ctx, c, func(ctx context.Context) (map[ConfigResource][]ConfigEntry, error) {
-			return describeConfigs(ctx, c.configNode(), topics, "cleanup.policy", "retention.bytes", "retention.ms")
+			return describeConfigs(ctx, c.configNode(), topics, "cleanup.policy", "delete.retention.ms", "retention.bytes", "retention.ms")
 		})
 	}
 	there, err := read(p.source)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/klamm/klamm/broker/internal/detach"
 	"github.com/klamm/klamm/broker/replica"
@@ -105,22 +106,54 @@ func (p *partition) prepare(st replica.TierState, b batch.Batch, next, newestMs 
 		return nil, fmt.Errorf("the source has sent a corrupt batch at offset %d: %w", base, err)
 	}
 	skipsOffsets := b.BaseOffset() > next || b.RecordCount() <= b.LastOffsetDelta()
-	if skipsOffsets && next > st.Log.LogStartOffset() && p.mayHaveMissedRemovals(st, newestMs) && p.noted(mirrorstate.Unverified) == "" {
-		return nil, &noteError{mirrorstate.Unverified, fmt.Sprintf(
-			"the source has compacted the records from offset %d on, and may have removed tombstones before they were copied", next)}
+	if skipsOffsets && next > st.Log.LogStartOffset() {
+		p.rememberGap(next, newestMs)
+		if err := p.checkGap(st); err != nil {
+			return nil, err
+		}
 	}
 	b.SetLeaderEpoch(int32(p.epoch))
 	return b, nil
 }
 
-// mayHaveMissedRemovals reports whether the source can have removed a tombstone or a marker that the log lacks. It keeps
-// each for delete.retention.ms after it has removed what came before, and that is after each of these times.
-func (p *partition) mayHaveMissedRemovals(st replica.TierState, newestMs int64) bool {
+// gap is where the source had compacted records before they were copied.
+type gap struct {
+	offset int64
+	// lateMs is the longest that the source can have kept a tombstone or a marker there.
+	lateMs int64
+	// until is when the configs that the source had at that time are here. After a pause, the records come first.
+	until time.Time
+}
+
+// configDelay is how long the copy of a config may take, beyond the interval of the syncer.
+const configDelay = time.Minute
+
+// rememberGap keeps the recent gap that was copied with the longest delay. The source keeps a tombstone or a marker
+// for delete.retention.ms after it has removed what came before, and that is after each of these times.
+func (p *partition) rememberGap(offset, newestMs int64) {
 	nowMs := p.cfg.Now().UnixMilli()
 	if newestMs > nowMs {
 		newestMs = 0 // a producer has made it up
 	}
-	return nowMs-max(p.topic.StartMs, p.caughtUpMs, newestMs) > st.Config.Log.Compaction.DeleteRetentionMs
+	lateMs := nowMs - max(p.topic.StartMs, p.caughtUpMs, newestMs)
+	if lateMs > p.gap.lateMs || !p.hasRecentGap() {
+		p.gap = gap{offset, lateMs, time.Now().Add(p.cfg.SyncInterval + configDelay)}
+	}
+}
+
+func (p *partition) hasRecentGap() bool { return time.Now().Before(p.gap.until) }
+
+// checkGap asks for a note if the source can have removed a tombstone or a marker that the log lacks.
+func (p *partition) checkGap(st replica.TierState) error {
+	if !p.hasRecentGap() || p.gap.lateMs <= st.Config.Log.Compaction.DeleteRetentionMs {
+		return nil
+	}
+	if p.noted(mirrorstate.Unverified) != "" {
+		p.gap = gap{} // so that verify can remove the note
+		return nil
+	}
+	return &noteError{mirrorstate.Unverified, fmt.Sprintf(
+		"the source has compacted the records from offset %d on, and may have removed tombstones before they were copied", p.gap.offset)}
 }
 
 // trim returns a batch without its records below an offset. If none is left, it is empty, and ends where the original does.

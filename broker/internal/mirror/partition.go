@@ -71,6 +71,7 @@ type progress struct {
 	caughtUpMs, startedMs int64
 	// last describes the last batch that this broker has appended or compared.
 	last lastBatch
+	gap  gap
 }
 
 // lastBatch is what the local log does not tell, or only by a read.
@@ -105,6 +106,16 @@ func (p *partition) end() progress {
 		owner.enqueue(p)
 	}
 	return result
+}
+
+// reconsider has the fetcher look at a recent gap again, because delete.retention.ms may have changed.
+func (p *partition) reconsider() {
+	p.mu.Lock()
+	owner, due := p.owner, p.hasRecentGap()
+	p.mu.Unlock()
+	if owner != nil && due {
+		owner.enqueue(p)
+	}
 }
 
 func (p *partition) leaveLocked() {
@@ -195,6 +206,10 @@ func (p *partition) nextFetch(f *fetcher) position {
 		return next
 	}
 	next.offset = st.Log.LEO()
+	if err := p.checkGap(st); err != nil {
+		next.held, next.err = true, err
+		return next
+	}
 	next.held, next.err = p.holdLocked(st)
 	if !p.checked {
 		// A short source is asked for the log end offset, because the one before is in range if it lacks only one record.

@@ -223,6 +223,31 @@ func TestLateGapIsCopiedOnlyOnceItIsNoted(t *testing.T) {
 	})
 }
 
+func TestGapIsNotedIfTheSourcesShorterDeleteRetentionArrivesAfterIt(t *testing.T) {
+	for delay, want := range map[time.Duration]mirrorstate.Note{time.Second: mirrorstate.Unverified, configDelay: ""} {
+		testCopy(t, func(t *testing.T, c *copyTest) {
+			setRetention := func(d time.Duration) {
+				cfg := c.Configs["t"]
+				cfg.Log.Compaction.DeleteRetentionMs = d.Milliseconds()
+				c.Configs["t"] = cfg
+				c.setConfig("delete.retention.ms", d.String())
+			}
+			setRetention(24 * time.Hour)
+			mustNote(t, c.respond(0, 1, at(t, 0, "a")), "")
+			time.Sleep(time.Hour)
+			mustNote(t, c.respond(0, 3, at(t, 2, "b")), "")
+			time.Sleep(delay)
+			setRetention(time.Minute)
+			mustNote(t, c.nextFetch(c.fetcher).err, want)
+			// Once it is noted, the gap does not bring back a note that verify has removed.
+			for _, text := range []string{"noted", ""} {
+				c.setConfig(mirrorstate.Unverified.Key(0), text)
+				mustNote(t, c.nextFetch(c.fetcher).err, "")
+			}
+		})
+	}
+}
+
 func TestCopyThatWaitsForItsFollowersIsNotCaughtUp(t *testing.T) {
 	testCopy(t, func(t *testing.T, c *copyTest) {
 		mustNote(t, c.respond(0, 1, at(t, 0, "a")), "")

@@ -62,6 +62,7 @@ func (r *router) update(img *metadata.Image, d mirrorstate.Definition) {
 					wait.Signal(r.changed)
 				}
 			}
+			p.reconsider()
 			next[l.replica] = p
 		}
 	}
