@@ -25,16 +25,16 @@ type VerifiedCopy struct {
 	From  int64 `json:"from"`
 	To    int64 `json:"to"`
 	Equal bool  `json:"equal"`
-	// Unverified is set if the partition is still marked as unverified, and Cleared if it no longer is.
+	// Unverified is set if the partition is now marked as unverified, and Cleared if it no longer is.
 	Unverified bool     `json:"unverified"`
 	Cleared    bool     `json:"cleared"`
 	Problems   []string `json:"problems"`
 
-	caughtUp, survivorsDiffer, transactional bool
+	caughtUp, differs, survivorsDiffer, transactional bool
 }
 
 // VerifyMirror compares the given topics of a mirror, or all, with the source, and calls each with every
-// result. A partition that passes is no longer marked as unverified, unless dryRun is set.
+// result. Unless dryRun is set, a partition that differs is marked as unverified, and one that passes no longer is.
 func (c *Client) VerifyMirror(ctx context.Context, source *Client, name string, topics []string, dryRun bool, each func(VerifiedCopy)) error {
 	m, err := c.mirrorOf(ctx, source, name)
 	if err != nil {
@@ -47,18 +47,35 @@ func (c *Client) VerifyMirror(ctx context.Context, source *Client, name string, 
 	for _, t := range selected {
 		v := &copyVerification{topic: t}
 		err := v.run(ctx, c, source, func(result VerifiedCopy) error {
-			if result.Unverified && result.Equal && result.caughtUp && !dryRun {
-				note := mirrorstate.NoteChange{Note: mirrorstate.Unverified, Partition: result.Partition}
-				if err := c.changeMirror(ctx, mirrorstate.Change{Mirror: name, TopicChanges: []mirrorstate.TopicChange{{ID: t.id, Notes: []mirrorstate.NoteChange{note}}}}); err != nil {
+			if !dryRun {
+				if err := c.recordVerification(ctx, name, t, &result); err != nil {
 					return err
 				}
-				result.Unverified, result.Cleared = false, true
 			}
 			each(result)
 			return ctx.Err()
 		})
 		if err != nil {
 			return err
+		}
+	}
+	return nil
+}
+
+// recordVerification sets or removes the mark that keeps a partition from being promoted.
+func (c *Client) recordVerification(ctx context.Context, mirror string, t *MirrorTopic, result *VerifiedCopy) error {
+	setNote := func(text string) error {
+		note := mirrorstate.NoteChange{Note: mirrorstate.Unverified, Partition: result.Partition, Text: text}
+		return c.changeMirror(ctx, mirrorstate.Change{Mirror: mirror, TopicChanges: []mirrorstate.TopicChange{{ID: t.id, Notes: []mirrorstate.NoteChange{note}}}})
+	}
+	switch {
+	case result.Unverified && result.Equal && result.caughtUp:
+		result.Unverified, result.Cleared = false, true
+		return setNote("")
+	case !result.Unverified && result.differs && t.in(mirrorstate.Mirroring, mirrorstate.Paused):
+		err := setNote(fmt.Sprintf("a comparison has found a difference from the source below offset %d", result.To))
+		if result.Unverified = err == nil; err != nil { // a principal that may only read still gets all results
+			result.Problems = append(result.Problems, "the partition cannot be marked as unverified: "+err.Error())
 		}
 	}
 	return nil
@@ -93,6 +110,7 @@ func (v *copyVerification) run(ctx context.Context, c, source *Client, each func
 				break
 			}
 		}
+		out.differs = len(out.Problems) > 0
 		if err != nil {
 			out.Problems = append(out.Problems, err.Error())
 		}

@@ -347,8 +347,8 @@ epochs and producer IDs may differ. Consumers must get the same records at both 
 For a compacted topic, the command compares the records that both clusters have, and the last
 committed value of each key. That takes about 160 bytes of memory per key.
 
-A partition that passes and has caught up is no longer marked as unverified, so that it can be
-promoted. The exit code is 0 if all partitions are equal.`,
+A partition that differs is marked as unverified, and cannot be promoted. One that passes and has
+caught up loses that mark. The exit code is 0 if all partitions are equal.`,
 		Example: `  klamm mirror verify old --source-config old.properties
   klamm mirror verify old prices --source-config old.properties`,
 		Args: atLeastOne("name"),
@@ -373,7 +373,7 @@ promoted. The exit code is 0 if all partitions are equal.`,
 	}
 	flags.register(cmd)
 	flags.registerOnlyDryRun(cmd)
-	cmd.Flags().Lookup("dry-run").Usage = "only compare, and leave partitions marked as unverified"
+	cmd.Flags().Lookup("dry-run").Usage = "only compare, and neither set nor remove the mark as unverified"
 	return cmd
 }
 

@@ -92,6 +92,8 @@ func printMirror(w io.Writer, m *admin.Mirror) error {
 	}
 	switch p := m.FirstCopy; {
 	case p == nil:
+	case p.Copied == p.Total:
+		fmt.Fprintf(w, "The first copy of %d topic(s) has all records. It ends once they are replicated and their transactions have ended.\n", p.Topics)
 	case p.Total < 0 || p.LeftMs < 0:
 		fmt.Fprintf(w, "The first copy of %d topic(s) has %d of %s offsets. Their group offsets follow afterwards.\n", p.Topics, p.Copied, known(p.Total))
 	default:

@@ -4,6 +4,7 @@ package mirror
 
 import (
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -182,4 +183,32 @@ func loop(w *harness.World, until int64, padding int) {
 		check.NoError(w.T, err)
 		check.Equal(w.T, "committed", committed, true)
 	}
+}
+
+// The source keeps tombstones for a day again before the copy continues, so only a comparison finds the missed one.
+func TestDifferenceThatVerifyFindsBlocksPromotion(t *testing.T) {
+	t.Parallel()
+	m, source, _ := start(t, "log.cleaner.backoff.ms=50")
+	create(source, "prices", 1, "cleanup.policy=compact", "segment.ms=100", "min.cleanable.dirty.ratio=0")
+	mirrortest.Write(source, "prices", 0, "tea=1", "jam=1")
+	m.Create(".*", ".*")
+	m.AwaitCopy("prices")
+	m.Pause("prices")
+	keepTombstones := func(ms string) {
+		source.SetTopicConfigs("prices", "delete.retention.ms="+ms)
+		source.Await("the config", func() bool { return configOf(source, "prices", "delete.retention.ms") == ms })
+	}
+	keepTombstones("0")
+	mirrortest.Write(source, "prices", 0, "jam=")
+	source.Await("the tombstone to expire", func() bool {
+		mirrortest.Write(source, "prices", 0, "filler=x")
+		return !strings.Contains(mirrortest.Values(source, "prices"), "jam")
+	})
+	keepTombstones("86400000")
+	m.Resume()
+	m.AwaitCopy("prices")
+
+	m.Run(1, verify, "prices-0")
+	m.AwaitOutput(health, "a comparison has found a difference")
+	m.Run(1, promote, "unverified")
 }
