@@ -146,7 +146,7 @@ func (m *mirror) startLoad() {
 	source.start()
 	source.repeat(time.Second, 10*time.Second, m.cutBetween)
 	source.repeat(200*time.Millisecond, 3*time.Second, m.deleteRecords)
-	source.repeat(time.Second, 10*time.Second, m.diverge)
+	source.repeat(time.Second, 6*time.Second, m.diverge)
 	m.source.act(m.commitProgress)
 
 	target.startTransactions()
@@ -217,6 +217,12 @@ func (m *mirror) diverge() {
 		a.sleep(time.Second, sessionTimeout)
 		w.net.setCut(links, false)
 		w.net.reopen()
+		for n := w.rng.IntN(8); n > 0 && !a.ended && !w.load.stopped; n-- { // the source may outgrow the copy
+			if p, ok := w.check.newestImage().Partition(protocol.TopicPartition{Topic: t.topic.Name, Partition: t.partition.ID}); ok {
+				w.load.produceTo(target{t.topic, p})
+			}
+			a.sleep(50*time.Millisecond, 500*time.Millisecond)
+		}
 	})
 }
 
