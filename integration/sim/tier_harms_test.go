@@ -104,7 +104,7 @@ func TestTieredHarms(t *testing.T) {
 					case 2:
 						start, swapBack := s.logOf(s.first).LocalLogStartOffset(), s.swapStore()
 						write()
-						s.await("health names the marker", func() bool { return s.reports(problem.RemoteUnavailable, "marker") })
+						s.await("health names the identity object", func() bool { return s.reports(problem.RemoteUnavailable, "identity object") })
 						s.drive(s.between(0, 2*time.Second), nil)
 						s.require(s.logOf(s.first).LocalLogStartOffset() == start, "a broker has deleted segments for another store")
 						swapBack()
