@@ -48,6 +48,8 @@ type Promotion struct {
 	// floor is the offset of the newest metadata before the last change. An older report may show
 	// the same state from an earlier attempt.
 	floor int64
+	// closing is set once a promotion has passed its last check.
+	closing bool
 }
 
 func (c *Client) newPromotion(m *Mirror, o PromotionOptions) (*Promotion, error) {
@@ -192,13 +194,8 @@ func (p *Promotion) await(ctx context.Context, pending func() (reason string, _ 
 		if m.offset < p.status.offset {
 			return "the broker with the newest metadata does not respond", nil
 		}
-		p.status = m
-		for i, t := range p.Topics {
-			now := m.topic(t.Name)
-			if now == nil || now.id != t.id {
-				return "", fmt.Errorf("topic %s was deleted meanwhile; run the command again", t.Name)
-			}
-			p.Topics[i] = now
+		if err := p.update(m); err != nil {
+			return "", err
 		}
 		reason, err := pending()
 		if reason != "" && p.options.OnWait != nil && time.Since(noticed) > waitNotice {
@@ -207,6 +204,27 @@ func (p *Promotion) await(ctx context.Context, pending func() (reason string, _ 
 		}
 		return reason, err
 	})
+}
+
+// update takes the topics from a newer status. A promotion must not report success for a topic that
+// another command has closed, because a failover may have left records behind.
+func (p *Promotion) update(m *Mirror) error {
+	p.status = m
+	var closed []string
+	for i, t := range p.Topics {
+		now := m.topic(t.Name)
+		if now == nil || now.id != t.id {
+			return fmt.Errorf("topic %s was deleted meanwhile; run the command again", t.Name)
+		}
+		if t.in(mirrorstate.Mirroring, mirrorstate.Paused) && now.in(mirrorstate.Closing, mirrorstate.Promoted) {
+			closed = append(closed, t.Name)
+		}
+		p.Topics[i] = now
+	}
+	if len(closed) == 0 || p.Failover || p.closing {
+		return nil
+	}
+	return fmt.Errorf("another command has ended the copy of %s meanwhile, so records or group offsets may be missing; check klamm mirror status %s", some(closed), p.Mirror)
 }
 
 // send makes a change, after which older reports do not count.
@@ -267,7 +285,7 @@ func (p *Promotion) Run(ctx context.Context) error {
 		if err := p.finishCopy(ctx); err != nil {
 			return err
 		}
-		change.TopicChanges = moveTo(mirrorstate.Closing, p.copying()...)
+		change.TopicChanges, p.closing = moveTo(mirrorstate.Closing, p.copying()...), true
 	}
 	err := p.send(ctx, change)
 	if err == nil {
@@ -351,8 +369,8 @@ func (p *Promotion) finishCopy(ctx context.Context) error {
 	if err == nil {
 		err = p.checkPaused(ctx)
 	}
-	if err == nil {
-		return nil
+	if err == nil || len(p.copying()) == 0 {
+		return err
 	}
 	resume := mirrorstate.Change{TopicChanges: moveTo(mirrorstate.Mirroring, p.copying()...)}
 	if resumeErr := p.send(context.WithoutCancel(ctx), resume); resumeErr != nil {

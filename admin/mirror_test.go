@@ -143,3 +143,25 @@ func TestPlanNamesConflictsAndMissingPermissions(t *testing.T) {
 		t.Errorf("%+v", p)
 	}
 }
+
+func TestPromotionFailsIfAnotherCommandEndsTheCopy(t *testing.T) {
+	for name, test := range map[string]struct {
+		promotion Promotion
+		from, to  mirrorstate.State
+		fails     bool
+	}{
+		"closed by another":    {Promotion{}, mirrorstate.Paused, mirrorstate.Closing, true},
+		"promoted by another":  {Promotion{}, mirrorstate.Mirroring, mirrorstate.Promoted, true},
+		"paused":               {Promotion{}, mirrorstate.Mirroring, mirrorstate.Paused, false},
+		"closed by itself":     {Promotion{closing: true}, mirrorstate.Paused, mirrorstate.Closing, false},
+		"closed before a plan": {Promotion{}, mirrorstate.Closing, mirrorstate.Promoted, false},
+		"a failover":           {Promotion{Failover: true}, mirrorstate.Paused, mirrorstate.Promoted, false},
+	} {
+		p := test.promotion
+		p.Topics = merged(reportOf(1, 9, test.from)).Topics
+		err := p.update(merged(reportOf(1, 10, test.to)))
+		if (err != nil) != test.fails || !p.Topics[0].in(test.to) {
+			t.Errorf("%s: the topic is %s, with the error %v", name, p.Topics[0].State, err)
+		}
+	}
+}
