@@ -48,8 +48,8 @@ type Promotion struct {
 	// floor is the offset of the newest metadata before the last change. An older report may show
 	// the same state from an earlier attempt.
 	floor int64
-	// closing is set once a promotion has passed its last check.
-	closing bool
+	// paused is set once a promotion has paused the topics, and closing once it has passed its last check.
+	paused, closing bool
 }
 
 func (c *Client) newPromotion(m *Mirror, o PromotionOptions) (*Promotion, error) {
@@ -210,7 +210,7 @@ func (p *Promotion) await(ctx context.Context, pending func() (reason string, _ 
 // another command has closed, because a failover may have left records behind.
 func (p *Promotion) update(m *Mirror) error {
 	p.status = m
-	var closed []string
+	var closed, resumed []string
 	for i, t := range p.Topics {
 		now := m.topic(t.Name)
 		if now == nil || now.id != t.id {
@@ -219,7 +219,13 @@ func (p *Promotion) update(m *Mirror) error {
 		if t.in(mirrorstate.Mirroring, mirrorstate.Paused) && now.in(mirrorstate.Closing, mirrorstate.Promoted) {
 			closed = append(closed, t.Name)
 		}
+		if p.paused && t.in(mirrorstate.Paused) && now.in(mirrorstate.Mirroring) {
+			resumed = append(resumed, t.Name)
+		}
 		p.Topics[i] = now
+	}
+	if len(resumed) > 0 {
+		return fmt.Errorf("another command has resumed the copy of %s meanwhile", some(resumed))
 	}
 	if len(closed) == 0 || p.Failover || p.closing {
 		return nil
@@ -367,6 +373,7 @@ func (p *Promotion) finishCopy(ctx context.Context) error {
 	}
 	err := p.send(ctx, mirrorstate.Change{TopicChanges: pause})
 	if err == nil {
+		p.paused = true
 		err = p.checkPaused(ctx)
 	}
 	if err == nil || len(p.copying()) == 0 {

@@ -144,7 +144,7 @@ func TestPlanNamesConflictsAndMissingPermissions(t *testing.T) {
 	}
 }
 
-func TestPromotionFailsIfAnotherCommandEndsTheCopy(t *testing.T) {
+func TestPromotionFailsIfAnotherCommandEndsOrResumesTheCopy(t *testing.T) {
 	for name, test := range map[string]struct {
 		promotion Promotion
 		from, to  mirrorstate.State
@@ -152,6 +152,8 @@ func TestPromotionFailsIfAnotherCommandEndsTheCopy(t *testing.T) {
 	}{
 		"closed by another":    {Promotion{}, mirrorstate.Paused, mirrorstate.Closing, true},
 		"promoted by another":  {Promotion{}, mirrorstate.Mirroring, mirrorstate.Promoted, true},
+		"resumed by another":   {Promotion{paused: true}, mirrorstate.Paused, mirrorstate.Mirroring, true},
+		"resumed by itself":    {Promotion{}, mirrorstate.Paused, mirrorstate.Mirroring, false},
 		"paused":               {Promotion{}, mirrorstate.Mirroring, mirrorstate.Paused, false},
 		"closed by itself":     {Promotion{closing: true}, mirrorstate.Paused, mirrorstate.Closing, false},
 		"closed before a plan": {Promotion{}, mirrorstate.Closing, mirrorstate.Promoted, false},
