@@ -2,10 +2,12 @@ package api
 
 import (
 	"context"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/auth"
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
@@ -35,6 +37,9 @@ func describeACLs(env Env, req *kmsg.DescribeACLsRequest) server.Answer {
 		return server.Answer{Response: resp}
 	}
 	resp.ErrorMessage = new(string) // as Kafka has it
+	if wire.OpenAccess.In(&req.UnknownTags) && allowsEveryone(env) {
+		wire.OpenAccess.Set(&resp.UnknownTags, nil)
+	}
 	type pattern struct {
 		kind    int8
 		name    string
@@ -58,6 +63,16 @@ func describeACLs(env Env, req *kmsg.DescribeACLsRequest) server.Answer {
 		resp.Resources[i].ACLs = append(resp.Resources[i].ACLs, describedACL(acl))
 	}
 	return server.Answer{Response: resp}
+}
+
+// allowsEveryone reports whether resources without ACLs are open. The key is not a broker config, so
+// DescribeConfigs does not list it.
+func allowsEveryone(env Env) bool {
+	if env.Static == nil {
+		return false
+	}
+	value, _ := env.Static("allow.everyone.if.no.acl.found")
+	return strings.EqualFold(strings.TrimSpace(value), "true")
 }
 
 func describedACL(acl *record.AccessControlEntry) kmsg.DescribeACLsResponseResourceACL {

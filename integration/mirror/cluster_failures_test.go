@@ -95,6 +95,18 @@ func TestAccessIsCopiedOnlyOnRequest(t *testing.T) {
 	m.AwaitOutput("acl list", "carol")
 }
 
+// The source's file says that resources without ACLs are closed. Here they are open, so the first ACL would end that.
+func TestAccessIsNotCopiedOnTheWordOfTheSourcesFile(t *testing.T) {
+	t.Parallel()
+	const authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+	s := mirrortest.StartSource(t, mirrortest.SourceConfig{Settings: []string{authorizer, "super.users=User:ANONYMOUS"}})
+	m := mirrortest.Start(s, 1, authorizer, "allow.everyone.if.no.acl.found=true")
+	clustertest.Allow(s.World, requests.Allow(kmsg.ACLResourceTypeCluster, "kafka-cluster", "User:carol", kmsg.ACLOperationAll))
+	m.Create("orders", ".*")
+	m.Run(1, "mirror copy-access old $S --yes --config "+s.Nodes[0].Config(), "lock out", "allow.everyone.if.no.acl.found")
+	check.Equal(t, "the target has the ACL", strings.Contains(m.Run(0, "acl list"), "carol"), false)
+}
+
 // The other cluster has the same records and one more, and neither shows topic IDs. Only its cluster ID differs.
 func TestAnotherClusterIsNotCopied(t *testing.T) {
 	harness.Soak(t)

@@ -22,6 +22,7 @@ const (
 	Page        Tag = 10_000 // DescribeCluster: package metadatapage
 	PageBatches Tag = 10_001 // DescribeCluster: package metadatapage
 	Problems    Tag = 10_002 // DescribeCluster: package problem
+	OpenAccess  Tag = 10_000 // DescribeAcls, empty: in the request it asks, and in the response it says, that resources without ACLs are open
 	Loss        Tag = 10_000 // a partition of AlterPartition: protocol/loss.go
 	Transaction Tag = 10_000 // ListTransactions and DescribeTransactions: protocol/transaction_tag.go
 	Marker      Tag = 10_000 // WriteTxnMarkers and its topics: broker/internal/txn/late_markers.go

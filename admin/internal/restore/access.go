@@ -41,7 +41,7 @@ func NewAccessPlan(ctx context.Context, target, source Cluster, o AccessOptions)
 	}
 	var rules map[acl]bool
 	if !o.SkipACLs {
-		rules, err = source.acls(ctx)
+		rules, _, err = source.acls(ctx)
 		if protocol.CodeOf(err) == protocol.ErrSecurityDisabled {
 			a.Warnings = append(a.Warnings, "the source has no authorizer, and so no ACLs")
 		} else if err != nil {

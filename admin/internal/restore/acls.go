@@ -10,6 +10,7 @@ import (
 
 	"github.com/klamm/klamm/auth"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 )
@@ -40,7 +41,7 @@ func (p *Plan) compareACLs(ctx context.Context) (Setting, error) {
 		s.refused = []string{fmt.Sprintf("all %d, because of --skip-acls", total)}
 		return s, nil
 	}
-	current, err := p.cluster.acls(ctx)
+	current, open, err := p.cluster.acls(ctx)
 	if protocol.CodeOf(err) == protocol.ErrSecurityDisabled {
 		s.refused = []string{fmt.Sprintf("all %d, because the cluster has no authorizer; every client can read the topics", total)}
 		return s, nil
@@ -50,7 +51,10 @@ func (p *Plan) compareACLs(ctx context.Context) (Setting, error) {
 	if s.Added, s.Existing = len(lacking), total-len(lacking); err != nil || s.Added == 0 || p.options.ForceACLs {
 		return s, err
 	}
-	if risk := lockoutRisk(p.options.Authorization, current, lacking); risk != "" {
+	// The file may be that of another cluster, such as the one whose ACLs these are.
+	settings := p.options.Authorization
+	settings.AllowIfNoACL = settings.AllowIfNoACL || open
+	if risk := lockoutRisk(settings, current, lacking); risk != "" {
 		return s, fmt.Errorf("they could lock out the brokers or this command, because %s; pass --force-acls if both are super users or keep their access, or else --skip-acls", risk)
 	}
 	return s, nil
@@ -81,13 +85,15 @@ func lockoutRisk(settings config.Authorization, current map[acl]bool, added []*r
 	return ""
 }
 
-func (c Cluster) acls(ctx context.Context) (map[acl]bool, error) {
+// acls returns all rules, and whether the cluster says that resources without one are open. Kafka does not say.
+func (c Cluster) acls(ctx context.Context) (_ map[acl]bool, open bool, _ error) {
 	req := &kmsg.DescribeACLsRequest{
 		ResourceType: kmsg.ACLResourceTypeAny, ResourcePatternType: kmsg.ACLResourcePatternTypeAny, Operation: kmsg.ACLOperationAny, PermissionType: kmsg.ACLPermissionTypeAny,
 	}
+	wire.OpenAccess.Set(&req.UnknownTags, nil)
 	resp, err := req.RequestWith(ctx, c)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	all := make(map[acl]bool)
 	for _, r := range resp.Resources {
@@ -95,7 +101,7 @@ func (c Cluster) acls(ctx context.Context) (map[acl]bool, error) {
 			all[acl{a.Principal, a.Host, r.ResourceName, r.ResourceType, r.ResourcePatternType, a.Operation, a.PermissionType}] = true
 		}
 	}
-	return all, c.Refusal(protocol.Error(resp.ErrorCode), resp.ErrorMessage)
+	return all, wire.OpenAccess.In(&resp.UnknownTags), c.Refusal(protocol.Error(resp.ErrorCode), resp.ErrorMessage)
 }
 
 func (c Cluster) addACLs(ctx context.Context, rules []*record.AccessControlEntry) error {
