@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/klamm/klamm/admin/internal/balance"
+	"github.com/klamm/klamm/internal/balance"
 	"github.com/klamm/klamm/internal/base/wait"
 )
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/klamm/klamm/admin/internal/balance"
+	"github.com/klamm/klamm/internal/balance"
 )
 
 // Plan is a set of reassignments. It includes those that are already in progress in the

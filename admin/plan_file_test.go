@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/klamm/klamm/admin/internal/balance"
+	"github.com/klamm/klamm/internal/balance"
 )
 
 func TestPlanFilesAreReadInEveryForm(t *testing.T) {

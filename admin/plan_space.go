@@ -6,10 +6,9 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/klamm/klamm/admin/internal/balance"
+	"github.com/klamm/klamm/internal/balance"
 	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/protocol"
-	"github.com/klamm/klamm/storage"
 )
 
 // disks is what the log directories of the running brokers hold.
@@ -55,37 +54,29 @@ func disksOf(dirs []LogDir) disks {
 func (d disks) accepts(id int32) bool { return len(d.open[id]) > 0 }
 
 // usableBytes returns how much a directory can take before its broker counts it as full.
-func (dir LogDir) usableBytes() int64 {
-	// The broker's reserve is found by bisection, so that it is defined only in package storage.
-	low, high := int64(0), dir.FreeBytes
-	for low < high {
-		if middle := high - (high-low)/2; storage.HasSpace(dir.TotalBytes, dir.FreeBytes-middle) {
-			low = middle
-		} else {
-			high = middle - 1
-		}
+func (dir LogDir) usableBytes() int64 { return dir.volume().UsableBytes() }
+
+func (dir LogDir) volume() balance.Disk {
+	return balance.Disk{TotalBytes: dir.TotalBytes, FreeBytes: dir.FreeBytes}
+}
+
+// volumes returns those of a broker's directories that can get new replicas.
+func (d disks) volumes(id int32) (volumes []balance.Disk) {
+	for _, dir := range d.open[id] {
+		volumes = append(volumes, dir.volume())
 	}
-	return low
+	return volumes
 }
 
 // space returns a broker's room after the reassignments in progress, or nil if it is unknown.
-// A directory is short of space with less than an eighth of its volume free.
 func (d disks) space(l *layout, id int32) *balance.Space {
-	if !d.accepts(id) || slices.ContainsFunc(d.open[id], func(dir LogDir) bool { return dir.TotalBytes <= 0 }) {
-		return nil
-	}
-	var space balance.Space
-	for _, dir := range d.open[id] {
-		space.Comfortable += dir.FreeBytes - dir.TotalBytes/8
-		space.Usable += dir.usableBytes()
-	}
+	var pending int64
 	for key, m := range l.moving {
 		if slices.Contains(m.To, id) {
-			pending := d.sizes[key] - d.held[id][key]
-			space.Comfortable, space.Usable = space.Comfortable-pending, max(0, space.Usable-pending)
+			pending += d.sizes[key] - d.held[id][key]
 		}
 	}
-	return &space
+	return balance.SpaceOf(d.volumes(id), balance.ShortShare, pending)
 }
 
 // checkSpace refuses a plan that would fill a broker's disks, and warns if it leaves them short
@@ -105,10 +96,7 @@ func (d disks) checkSpace(l *layout, plan *Plan) error {
 			continue
 		}
 		const advice = "free some space, add a broker, or choose other brokers with klamm partition move"
-		m, roomiest := largest[b.ID], int64(0)
-		for _, dir := range d.open[b.ID] {
-			roomiest = max(roomiest, dir.usableBytes())
-		}
+		m, roomiest := largest[b.ID], balance.LargestReplica(d.volumes(b.ID))
 		switch need := grammar.FormatSize(incoming[b.ID]); {
 		case incoming[b.ID] > space.Usable:
 			return fmt.Errorf("broker %d has room for %s, but the plan would copy %s to it, such as %s with %s; %s",

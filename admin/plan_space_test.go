@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/klamm/klamm/admin/internal/balance"
+	"github.com/klamm/klamm/internal/balance"
 )
 
 func TestPlansDoNotFillADisk(t *testing.T) {

@@ -47,13 +47,13 @@ func largestFirst(partitions []placement) []placement {
 	return slices.SortedStableFunc(slices.Values(partitions), func(a, b placement) int { return bySize(b, a) })
 }
 
-// relieve moves the largest replicas off each broker that is short of space, until it no longer is.
-func (c *cluster) relieve() {
+// relieve moves the largest replicas off each of the sources that is short of space, until it no longer is.
+func (c *cluster) relieve(sources []*host) {
 	if c.allShort {
 		return
 	}
 	partitions := largestFirst(c.partitions)
-	for _, from := range c.targets {
+	for _, from := range sources {
 		if from.Space == nil {
 			continue
 		}

@@ -3,6 +3,7 @@
 //
 // Drain moves only the replicas of leaving brokers, and Resize only adds or removes replicas.
 // Both may return a result that a disk cannot hold, so the caller checks the free space.
+// The balancer uses Replace, Relieve and SpreadRacks, which do what they can, and fill no disk.
 //
 // Rebalance works in five steps, and puts no replica on a broker that lacks room for it:
 //

@@ -23,6 +23,8 @@ type Partition struct {
 	Replicas  []int32
 	Bytes     int64 // of one replica
 	OutOfSync []int32
+	// Pinned keeps Rebalance, SpreadRacks and Relieve from changing the replicas. They still count.
+	Pinned bool
 }
 
 // placement is a partition that is being placed. Its copies share the list of replicas.
@@ -148,13 +150,10 @@ func Drain(brokers []Broker, partitions []Partition) ([]Partition, error) {
 // a replica on a broker that accepts none, because controllers refuse a target that names one.
 func Rebalance(brokers []Broker, partitions []Partition) []Partition {
 	c := newCluster(brokers, partitions)
-	all := c.partitions
-	c.partitions = slices.DeleteFunc(slices.Clone(all), func(p placement) bool {
-		return slices.ContainsFunc(p.Replicas, func(id int32) bool { return !c.hosts[id].Accepts })
-	})
+	all := c.keepMovable()
 	if len(c.targets) > 0 {
 		c.spreadRacks()
-		c.relieve()
+		c.relieve(c.targets)
 		// A swap can allow a move that the racks did not allow before.
 		for changed := true; changed; changed = c.evenBytes() {
 			c.evenReplicas()
@@ -162,6 +161,15 @@ func Rebalance(brokers []Broker, partitions []Partition) []Partition {
 		c.evenLeaders()
 	}
 	return partitionsOf(all)
+}
+
+// keepMovable drops the partitions that a rebalance leaves as they are, and returns all.
+func (c *cluster) keepMovable() (all []placement) {
+	all = c.partitions
+	c.partitions = slices.DeleteFunc(slices.Clone(all), func(p placement) bool {
+		return p.Pinned || slices.ContainsFunc(p.Replicas, func(id int32) bool { return !c.hosts[id].Accepts })
+	})
+	return all
 }
 
 func (c *cluster) spreadRacks() {
