@@ -125,7 +125,7 @@ func (b *Broker) registration() *kmsg.BrokerRegistrationRequest {
 		l.Name, l.Host, l.Port, l.SecurityProtocol = ep.Name, ep.Host, ep.Port, ep.SecurityProtocol
 		req.Listeners = append(req.Listeners, l)
 	}
-	features := api.SupportedFeatures()
+	features := append(api.SupportedFeatures(), ownfeature.Cluster.Range())
 	if b.cfg.RemoteStorage {
 		features = append(features, api.RemoteFeature())
 	}

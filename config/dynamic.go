@@ -81,8 +81,8 @@ func words(text string) map[string]bool {
 
 // DynamicMode says whether a key can be set at run time.
 func DynamicMode(name string) Mode {
-	switch {
-	case clusterWideKeys[name], isBackupKey(name):
+	switch _, isClusterKey := clusterKey(name); {
+	case clusterWideKeys[name], isBackupKey(name), isClusterKey:
 		return ClusterWide
 	case perBrokerKeys[name]:
 		return PerBroker
@@ -98,6 +98,9 @@ func DynamicKey(name string) (*Key, bool) {
 	}
 	if isBackupKey(name) {
 		return staticIndex[name], true
+	}
+	if key, ok := clusterKey(name); ok {
+		return key, true
 	}
 	for i := range throttleKeys {
 		if throttleKeys[i].Name == name {

@@ -47,7 +47,7 @@ func parseMetaProperties(data []byte) (MetaProperties, error) {
 	}
 	nodeKey := "node.id"
 	switch version := props["version"]; version {
-	case plainVersion, metaversion.Tiered, metaversion.Mirrored:
+	case plainVersion, metaversion.Tiered, metaversion.Mirrored, metaversion.Managed:
 	case "0":
 		nodeKey = "broker.id"
 	default:
@@ -91,7 +91,7 @@ func setMetaVersion(fsys vfs.FS, path, version string, now time.Time) error {
 		return err
 	}
 	current := plainVersion // in any spelling, because only klamm writes the others
-	for _, guarded := range []string{metaversion.Tiered, metaversion.Mirrored} {
+	for _, guarded := range []string{metaversion.Tiered, metaversion.Mirrored, metaversion.Managed} {
 		if bytes.Contains(data, []byte("version="+guarded)) {
 			current = guarded
 		}

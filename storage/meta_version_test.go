@@ -12,7 +12,7 @@ import (
 func TestMetaVersionChangesAndKeepsTheIdentity(t *testing.T) {
 	fsys, dir, want := vfs.OS(), t.TempDir(), MetaProperties{ClusterID: "c", NodeID: 3, DirectoryID: protocol.UUID{1}}
 	check(t, writeMeta(fsys, dir, want, plainVersion, testNow))
-	for _, version := range []string{metaversion.Tiered, metaversion.Mirrored, metaversion.Tiered, metaversion.Plain, metaversion.Mirrored, metaversion.Plain} {
+	for _, version := range []string{metaversion.Tiered, metaversion.Mirrored, metaversion.Managed, metaversion.Tiered, metaversion.Plain, metaversion.Mirrored, metaversion.Plain} {
 		check(t, metaversion.Set(fsys, dir, version, testNow))
 		text, err := vfs.ReadFile(fsys, dir+"/"+metaPropertiesFile)
 		check(t, err)

@@ -18,6 +18,8 @@ var (
 		"and run klamm feature downgrade " + feature.Remote + "=0 (docs/reference/tiered-storage.md#remove-the-bucket)")
 	errMirrorActive = errors.New("the cluster has finalized " + ownfeature.Mirror.Name + ", and Kafka would accept writes to mirrored topics. " +
 		"Start klamm, promote or delete the mirrored topics, delete the mirrors, and run klamm feature downgrade " + ownfeature.Mirror.Name + "=0")
+	errClusterActive = errors.New("the cluster has finalized " + ownfeature.Cluster.Name + ", and Kafka would ignore its topic policies and the balancer. " +
+		"Start klamm, unset the klamm.policy and klamm.balancer configs, and run klamm feature downgrade " + ownfeature.Cluster.Name + "=0")
 )
 
 // checkNoOwnFeature refuses to give Kafka a node of a cluster that uses one of klamm's own features.
@@ -34,6 +36,8 @@ func (w *workspace) checkNoOwnFeature() error {
 		return errRemoteActive
 	case ownfeature.Mirror.IsFinalized(img):
 		return errMirrorActive
+	case ownfeature.Cluster.IsFinalized(img):
+		return errClusterActive
 	case !w.cfg.Node.IsController:
 		return nil
 	}

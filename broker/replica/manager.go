@@ -12,6 +12,7 @@ import (
 	"github.com/klamm/klamm/broker/internal/peer"
 	"github.com/klamm/klamm/broker/internal/repair"
 	"github.com/klamm/klamm/broker/internal/tombstone"
+	"github.com/klamm/klamm/internal/balancerstate"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
@@ -361,7 +362,7 @@ func (m *Manager) reconfigure(delta *metadata.Delta, img *metadata.Image) (refus
 	topics := make(map[string]*TopicConfig)
 	for res := range delta.ChangedConfigs() {
 		switch res.Type {
-		case metadata.ResourceTopic:
+		case metadata.ResourceTopic, balancerstate.ResourceType:
 			topics[res.Name] = nil
 		case metadata.ResourceBroker:
 			all = true // the defaults of topic configs may have changed

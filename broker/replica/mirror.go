@@ -9,11 +9,12 @@ import (
 // Until a mirrored topic is promoted, only its mirror appends, with AppendRestored and RestoreMarker.
 // Clients can read it.
 
-// topicConfig returns a topic's configuration with its place in a mirror.
+// topicConfig returns a topic's configuration with its place in a mirror, and its automatic moves.
 func (m *Manager) topicConfig(img *metadata.Image, topic string) *TopicConfig {
 	config := m.cfg.TopicConfig(img, topic)
 	state := mirrorstate.TopicOf(img, topic)
 	config.mirror, config.mirrorState = state.Mirror, state.State
+	config.automatic = automaticMoves(img, topic)
 	return &config
 }
 

@@ -1,17 +1,47 @@
 package replica
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/klamm/klamm/internal/balancerstate"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+)
 
 // A replication throttle (KIP-73) limits replicas that are catching up, mainly those of
 // reassignments. Neither side throttles an in-sync replica, because it would fall out of the ISR.
+// The new replicas of the balancer's moves are throttled without a topic config.
+
+// automaticMoves returns TopicConfig.automatic.
+func automaticMoves(img *metadata.Image, topic string) (added map[int32]protocol.NodeID) {
+	for e := range balancerstate.EntriesOf(img, topic) {
+		if e.State == nil {
+			continue
+		}
+		if added == nil {
+			added = make(map[int32]protocol.NodeID)
+		}
+		added[e.Partition] = e.To
+	}
+	return added
+}
+
+// isAutomaticLocked reports whether the balancer is adding a replica.
+func (p *Partition) isAutomaticLocked(replica protocol.NodeID) bool {
+	if !slices.Contains(p.adding, replica) {
+		return false
+	}
+	added, ok := p.config.automatic[p.tp.Partition]
+	return ok && added == replica
+}
 
 // leaderThrottledLocked reports whether a follower's fetch counts toward the leader throttle.
 func (p *Partition) leaderThrottledLocked(req FetchRequest) bool {
 	return req.Throttle != nil && req.Replica >= 0 && p.role == roleLeader &&
-		p.config.LeaderThrottled.Has(p.tp.Partition) && !slices.Contains(p.isr.committed, req.Replica)
+		(p.config.LeaderThrottled.Has(p.tp.Partition) || p.isAutomaticLocked(req.Replica)) && !slices.Contains(p.isr.committed, req.Replica)
 }
 
 // followerThrottledLocked reports whether this replica's fetches count toward the follower throttle.
 func (p *Partition) followerThrottledLocked() bool {
-	return p.config.FollowerThrottled.Has(p.tp.Partition) && !slices.Contains(p.isr.committed, p.local)
+	return (p.config.FollowerThrottled.Has(p.tp.Partition) || p.isAutomaticLocked(p.local)) && !slices.Contains(p.isr.committed, p.local)
 }

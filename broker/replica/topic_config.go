@@ -3,6 +3,7 @@ package replica
 import (
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/mirrorstate"
+	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/quota"
 	"github.com/klamm/klamm/storage"
@@ -53,6 +54,8 @@ type TopicConfig struct {
 	// The manager sets these from the metadata. They are empty unless a mirror has the topic.
 	mirror      string
 	mirrorState mirrorstate.State
+	// automatic holds the new replica of each partition that the balancer moves.
+	automatic map[int32]protocol.NodeID
 }
 
 // FetchNeedsZstd reports whether only clients that support zstd may fetch the topic (KIP-110). As

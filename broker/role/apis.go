@@ -30,8 +30,9 @@ func (s *services) apis() []server.API {
 		listOffsets.RemoteTimeout, offsetsAPI = s.tier.LookupTimeout, s.tier.Serve(s.backup.Serve(offsetsAPI))
 	}
 
+	logDirs := brokerapi.NewLogDirs(b, s.replicas, s.store, s.replicas, log).APIs()
 	all := broker.APIConfig{
-		Data: append(brokerapi.WithLogReports(s.replicas, s.withMirrorReport(s.withRemoteReport(brokerapi.NewLogDirs(b, s.replicas, s.store, s.replicas, log).APIs()))),
+		Data: append(brokerapi.WithLogReports(s.replicas, s.withBalancerReport(s.withMirrorReport(s.withRemoteReport(logDirs)))),
 			s.transactions.Produce(brokerapi.NewProduce(b, s.replicas, log)).API(),
 			brokerapi.NewFetch(fetch, b, s.replicas, log).API(),
 			offsetsAPI,

@@ -45,7 +45,6 @@ func (c configs) changedIn(delta *metadata.Delta) bool {
 
 // applyConfigs applies this broker's dynamic configs. The replicas apply the defaults of topics.
 func (s *services) applyConfigs(dynamic config.Dynamic) {
-	s.throttles.set(dynamic)
 	s.transactions.SetVerification(dynamic.VerifyTransactions)
 	s.cordonDirs(dynamic.CordonedDirs)
 	if limit := s.Budget.CleanerBytes; dynamic.Cleaner.MapBytes > limit {

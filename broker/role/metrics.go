@@ -20,6 +20,7 @@ func (s *services) registerMetrics(m *telemetry.Metrics) {
 		remoteRequests, remoteErrors, remoteCached)
 	m.Collect(s.emitBackup, backupAge, backupPoints, backupHold, backupLost)
 	m.Collect(s.emitMirrors, mirrorBytes, mirrorLagRecords, mirrorLagUnknown, mirrorLagSeconds, mirrorOffsetsAge)
+	m.Collect(s.emitBalancer, balancerMoves, balancerBytes, balancerBlocked)
 	m.Collect(s.emitProblems, host.ProblemCount)
 	m.Collect(s.emitDisks, host.ProblemCount, host.DirSize, host.DirFree, dirFull, dirRefused)
 	m.Collect(s.emitGroups, groupFamilies()...)

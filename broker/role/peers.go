@@ -58,9 +58,10 @@ func newThrottles(cfg config.Replicas) throttles {
 	}
 }
 
-func (t throttles) set(d config.Dynamic) {
-	t.leader.Set(d.LeaderRate)
-	t.follower.Set(d.FollowerRate)
+// set applies the rates. Automatic moves and an operator's share a throttle, so that neither limit is exceeded.
+func (t throttles) set(d config.Dynamic, automatic int64) {
+	t.leader.Set(min(d.LeaderRate, automatic))
+	t.follower.Set(min(d.FollowerRate, automatic))
 	t.moves.Set(d.MoveRate)
 }
 

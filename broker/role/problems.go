@@ -25,7 +25,8 @@ func (s *services) problems() []problem.Problem {
 		return append(all, problem.New(problem.DiskHanging, "a write to a log directory of broker %d has hung for %v; check its disks",
 			s.Config.Node.ID, hang.Round(time.Second)))
 	}
-	return slices.Concat(all, s.offlineReplicaProblems(), s.damageProblems(), s.tierState().problems(), s.lostStoreProblems(), s.restoreProblems(), s.mirrorProblems())
+	return slices.Concat(all, s.offlineReplicaProblems(), s.damageProblems(), s.tierState().problems(), s.lostStoreProblems(), s.restoreProblems(), s.mirrorProblems(),
+		s.balancer.Problems())
 }
 
 func (s *services) lossProblems() (all []problem.Problem) {

@@ -11,6 +11,7 @@ import (
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/coordinator/group"
 	"github.com/klamm/klamm/broker/internal/backup"
+	"github.com/klamm/klamm/broker/internal/balancer"
 	"github.com/klamm/klamm/broker/internal/mirror"
 	"github.com/klamm/klamm/broker/internal/proof"
 	"github.com/klamm/klamm/broker/internal/restore"
@@ -38,6 +39,7 @@ type services struct {
 	backup    *backup.Service
 	restores  *restore.Service
 	mirrors   *mirror.Service // nil without klamm.mirror.sources.dir
+	balancer  *balancer.Service
 
 	autoCreate    *brokerapi.AutoCreate
 	stateTopics   *internalTopics
@@ -87,6 +89,7 @@ func (r *role) load(ctx context.Context, img *metadata.Image) error {
 	})
 	s.newBackup(dynamic.Backup)
 	s.mirrors = s.newMirrors()
+	s.balancer = s.newBalancer()
 	s.shares = r.broker.NewShares(broker.SharesConfig{
 		Share: cfg.Share, Static: r.Static,
 		MemoryBytes: r.Budget.ShareBytes, SessionPartitions: r.Budget.SessionPartitions, PartitionBytes: r.Budget.SharePartitionBytes,
@@ -126,6 +129,7 @@ func (s *services) run(ctx context.Context) error {
 	if s.mirrors != nil {
 		tasks = append(tasks, s.mirrors.Run)
 	}
+	tasks = append(tasks, s.balancer.Run)
 	failed := make(chan error, len(tasks)) // no task blocks on it
 	for i, task := range tasks {
 		s.tasks.Go(func() {
@@ -152,6 +156,9 @@ func (s *services) apply(delta *metadata.Delta, img *metadata.Image) {
 	if first || s.configs.changedIn(delta) {
 		s.applyConfigs(s.configs.dynamic(img))
 	}
+	if first || s.configs.changedIn(delta) || changesMoves(delta) {
+		s.throttles.set(s.configs.dynamic(img), balancerRate(img))
+	}
 	if first {
 		for _, w := range s.Config.Overridden(img.Layers(s.configs.node, nil)) {
 			s.Log.Warn().Str("config", s.Config.File).Strs("keys", []string{w.Key}).Str("detail", w.Text).Msg("configuration warning")
@@ -175,4 +182,5 @@ func (s *services) apply(delta *metadata.Delta, img *metadata.Image) {
 	s.applyGroups(delta, img, first)
 	s.transactions.Apply(delta, img)
 	s.stateTopics.apply(delta, img, first)
+	s.balancer.Apply(delta, img)
 }

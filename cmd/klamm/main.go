@@ -92,7 +92,7 @@ func newRootCommand() *cobra.Command {
 	section("Use a cluster", newTopicCommand(), newGroupCommand(), newConfigCommand(), newACLCommand(), newUserCommand(), newQuotaCommand(), newTxnCommand(),
 		newTokenCommand(), newProfileCommand())
 	section("Operate a cluster", newClusterCommand(), newBrokerCommand(), newQuorumCommand(), newFeatureCommand(), newMetadataCommand(), newConsoleCommand(),
-		newCanStopCommand(), newReassignCommand(), newReplicasCommand(), newPartitionCommand(), newDiskCommand(), newRemoteCommand(),
+		newCanStopCommand(), newReassignCommand(), newBalancerCommand(), newReplicasCommand(), newPartitionCommand(), newDiskCommand(), newRemoteCommand(),
 		newBackupCommand(), newRestoreCommand(), newMirrorCommand(), newDebugCommand())
 	section("Run a node and inspect its files", newServerCommand(), newProbeCommand(), newMigrateCommand(), newStorageCommand(), newLogCommand(), newFsckCommand())
 	root.AddCommand(newVersionCommand(), newContainerCommand(), newKubernetesCommand())

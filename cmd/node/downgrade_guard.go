@@ -13,8 +13,8 @@ import (
 
 // downgradeGuard keeps earlier releases from starting on a controller's directory while
 // one of klamm's own features is finalized. Their snapshots would drop the store ID, and they would
-// treat mirrored topics as ordinary ones. A broker needs no guard, because its registration is
-// refused.
+// ignore mirrors, policies and the balancer's rules. A broker needs no guard, because its
+// registration is refused.
 type downgradeGuard struct {
 	n       *node
 	changed chan struct{} // size 1
@@ -49,6 +49,8 @@ func (g downgradeGuard) update() (ok bool) {
 	img, version := g.n.Metadata.Replayer.Image(), metaversion.Plain
 	switch {
 	case !g.n.Config.Node.IsController:
+	case ownfeature.Cluster.IsFinalized(img):
+		version = metaversion.Managed
 	case ownfeature.Mirror.IsFinalized(img):
 		version = metaversion.Mirrored
 	case ownfeature.Remote.IsFinalized(img):

@@ -47,7 +47,7 @@ func IncrementalAlterConfigs(img *metadata.Image, req *kmsg.IncrementalAlterConf
 	if req.ValidateOnly {
 		return nil, resp
 	}
-	return tiers.activate(append(records, clearELR(img, records)...)), resp
+	return activateCluster(img, tiers.activate(append(records, clearELR(img, records)...))), resp
 }
 
 // AlterConfigs decides the replacement of resources' configs. Keys that the request omits are
@@ -69,7 +69,7 @@ func AlterConfigs(img *metadata.Image, req *kmsg.AlterConfigsRequest, env Env) (
 	if req.ValidateOnly {
 		return nil, resp
 	}
-	return tiers.activate(append(records, clearELR(img, records)...)), resp
+	return activateCluster(img, tiers.activate(append(records, clearELR(img, records)...))), resp
 }
 
 // eachResource calls decide for each resource in a request, and respond once per distinct resource.
@@ -272,6 +272,9 @@ func validateConfigs(img *metadata.Image, res metadata.Resource, altered, delete
 			return err
 		}
 		if err := checkValue(img, c); err != nil {
+			return err
+		}
+		if err := checkClusterKey(img, c, env); err != nil {
 			return err
 		}
 		if c.Value == nil {

@@ -13,7 +13,8 @@
 //   - broker and controller registration, fencing, early eviction and controlled shutdown;
 //   - topics, partitions, reassignments and log directory assignments;
 //   - configs, features, client quotas, SCRAM credentials and ACLs;
-//   - klamm's own features (own_features.go), restores and mirrors (mirrors.go);
+//   - klamm's own features (own_features.go), restores, mirrors (mirrors.go) and the
+//     balancer's steps (automatic_moves.go);
 //   - producer IDs, voters and the first records of a new cluster;
 //   - leaders and ISRs, always through partitionChange in election.go, which holds
 //     the rules of KIP-966. recovery.go compares the logs that brokers report

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/klamm/klamm/internal/balancerstate"
+	"github.com/klamm/klamm/internal/ownfeature"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -27,6 +29,23 @@ type rules struct {
 	chosen *protocol.NodeID
 	// logsOf returns a broker's log reports.
 	logsOf func(protocol.NodeID) *brokerLogs
+	// automatic returns the record of a partition's last automatic move. It may be nil.
+	automatic func(partition int32) (balancerstate.Move, bool)
+}
+
+func (r rules) automaticMove(partition int32) (balancerstate.Move, bool) {
+	if r.automatic == nil {
+		return balancerstate.Move{}, false
+	}
+	return r.automatic(partition)
+}
+
+// movesOf returns rules.automatic for a topic.
+func movesOf(img *metadata.Image, t *metadata.Topic) func(int32) (balancerstate.Move, bool) {
+	if !ownfeature.Cluster.IsFinalized(img) {
+		return nil
+	}
+	return func(partition int32) (balancerstate.Move, bool) { return balancerstate.Recorded(img, t, partition) }
 }
 
 // recovering is the leader recovery state of a leader that may lack committed records (KIP-704).
@@ -80,7 +99,7 @@ func (t *target) setDirectory(id protocol.NodeID, dir protocol.UUID) {
 // starts an ISR of one, marked as recovering if it may lack committed records.
 func partitionChange(topic protocol.UUID, p *metadata.Partition, want target, r rules) *record.PartitionChange {
 	rec := record.NewPartitionChange(topic, p.ID)
-	if want.completeReassignment() {
+	if want.completeReassignment(p, r) {
 		rec.Cause = reassigned
 	}
 	isr := want.isr
@@ -221,7 +240,8 @@ func rulesFor(img *metadata.Image, env Env, t *metadata.Topic, mayLead func(prot
 		mayLead: func(id protocol.NodeID, dir protocol.UUID) bool {
 			return mayLead(id) && dirOnline(img, id, dir)
 		},
-		logsOf: func(id protocol.NodeID) *brokerLogs { return env.Logs.of(img, id) },
+		logsOf:    func(id protocol.NodeID) *brokerLogs { return env.Logs.of(img, id) },
+		automatic: movesOf(img, t),
 	}
 }
 
@@ -261,7 +281,7 @@ func (c *rulesCache) of(t *metadata.Topic) rules {
 	if !inherits || !c.inherited {
 		c.rules = rulesFor(c.img, c.env, t, c.mayLead)
 	}
-	c.topic, c.inherited = t, inherits
+	c.topic, c.inherited, c.rules.automatic = t, inherits, movesOf(c.img, t)
 	return c.rules
 }
 

@@ -16,8 +16,7 @@ import (
 // and every voter supports it.
 
 // DueRegistration returns the registration that a controller must send, or nil if the image has it.
-// It adds one of klamm's own features only if that is finalized or a broker supports it, so that the
-// metadata of any other cluster equals Kafka's.
+// It adds those of klamm's own features that are available.
 func DueRegistration(img *metadata.Image, own *kmsg.ControllerRegistrationRequest) *kmsg.ControllerRegistrationRequest {
 	if !img.Level().HasControllerRegistration() {
 		return nil

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -21,8 +22,8 @@ func reassigning(p *metadata.Partition) bool {
 
 // completeReassignment completes a reassignment once the added replicas are in the ISR,
 // and reports whether it did. As in Kafka, a replica that stays need not be in sync
-// unless the replication factor decreases.
-func (t *target) completeReassignment() bool {
+// unless the replication factor decreases. The balancer's moves have a stricter rule.
+func (t *target) completeReassignment(p *metadata.Partition, r rules) bool {
 	if len(t.adding) == 0 && len(t.removing) == 0 {
 		return false
 	}
@@ -32,6 +33,9 @@ func (t *target) completeReassignment() bool {
 		required = replicas
 	}
 	if len(isr) == 0 || !containsAll(isr, required) {
+		return false
+	}
+	if m, ok := r.automaticMove(p.ID); ok && m.Is(t.adding, t.removing) && !m.MayComplete(replicas, isr, !r.mayLead(m.From, t.directory(p, m.From))) {
 		return false
 	}
 	t.isr, t.replicas, t.adding, t.removing = isr, replicas, nil, nil
@@ -44,16 +48,25 @@ func AlterPartitionReassignments(img *metadata.Image, req *kmsg.AlterPartitionAs
 	resp := kmsg.NewPtrAlterPartitionAssignmentsResponse()
 	resp.AllowReplicationFactorChange = req.AllowReplicationFactorChange
 	var records []record.Record
+	var steps *automatic // made for the first step, because that reads all partitions
+	decide := func(topic string, partition *kmsg.AlterPartitionAssignmentsRequestTopicPartition) ([]record.Record, error) {
+		step, isAutomatic := wire.Balancer.Lookup(&partition.UnknownTags)
+		if !isAutomatic {
+			return reassign(img, topic, partition, req.AllowReplicationFactorChange, env)
+		}
+		if steps == nil {
+			steps = newAutomatic(img, env)
+		}
+		return steps.decide(topic, partition, step)
+	}
 	for i := range req.Topics {
 		requested := &req.Topics[i]
 		result := kmsg.NewAlterPartitionAssignmentsResponseTopic()
 		result.Topic = requested.Topic
 		for j := range requested.Partitions {
 			partition := &requested.Partitions[j]
-			rec, err := reassign(img, requested.Topic, partition, req.AllowReplicationFactorChange, env)
-			if rec != nil {
-				records = append(records, rec)
-			}
+			decided, err := decide(requested.Topic, partition)
+			records = append(records, decided...)
 			p := kmsg.NewAlterPartitionAssignmentsResponseTopicPartition()
 			p.Partition, p.ErrorCode, p.ErrorMessage = partition.Partition, int16(protocol.CodeOf(err)), messageOf(err)
 			result.Partitions = append(result.Partitions, p)
@@ -63,8 +76,8 @@ func AlterPartitionReassignments(img *metadata.Image, req *kmsg.AlterPartitionAs
 	return records, resp
 }
 
-// reassign decides one partition. It returns a nil record if nothing changes.
-func reassign(img *metadata.Image, topic string, req *kmsg.AlterPartitionAssignmentsRequestTopicPartition, mayResize bool, env Env) (record.Record, error) {
+// reassign decides an operator's request for one partition.
+func reassign(img *metadata.Image, topic string, req *kmsg.AlterPartitionAssignmentsRequestTopicPartition, mayResize bool, env Env) ([]record.Record, error) {
 	t, ok := img.Topic(topic)
 	if !ok {
 		return nil, protocol.Errorf(protocol.ErrUnknownTopicOrPartition, "Unable to find a topic named %s.", quotable(topic))
@@ -88,11 +101,15 @@ func reassign(img *metadata.Image, topic string, req *kmsg.AlterPartitionAssignm
 	if err != nil {
 		return nil, err
 	}
+	var records []record.Record
+	if rec := takeOver(img, topic, p.ID); rec != nil {
+		records, r.automatic = append(records, rec), nil
+	}
 	if rec := partitionChange(t.ID, p, want, r); rec != nil {
 		explain(rec, cause)
-		return rec, nil
+		records = append(records, rec)
 	}
-	return nil, nil
+	return records, nil
 }
 
 // moved returns the target of a reassignment: the new replicas, followed by those that leave once
@@ -108,6 +125,11 @@ func moved(img *metadata.Image, t *metadata.Topic, p *metadata.Partition, replic
 		return target{}, protocol.Errorf(protocol.ErrInvalidReplicationFactor,
 			"The replication factor is changed from %d to %d", size, len(replicas))
 	}
+	return movedTo(img, p, replicas), nil
+}
+
+// movedTo is moved for replicas that have been checked.
+func movedTo(img *metadata.Image, p *metadata.Partition, replicas []protocol.NodeID) target {
 	want := targetOf(p)
 	come := without(replicas, p.Replicas...)
 	want.removing = slices.Sorted(slices.Values(without(p.Replicas, replicas...)))
@@ -117,7 +139,7 @@ func moved(img *metadata.Image, t *metadata.Topic, p *metadata.Partition, replic
 	for _, id := range come {
 		want.dirs[id] = defaultDir(img, id)
 	}
-	return want, nil
+	return want
 }
 
 // cancelled returns the partition with the replicas that it had before its reassignment. Kafka

@@ -6,7 +6,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/klamm/klamm/internal/mirrorstate"
 	"github.com/klamm/klamm/internal/ownfeature"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
@@ -20,6 +19,13 @@ const (
 	safeDowngrade   = 2
 	unsafeDowngrade = 3
 )
+
+// ownUpdates decide the levels of klamm's own features. Each returns the record, or why it is refused.
+var ownUpdates = map[string]func(img *metadata.Image, current, level int16, env Env) (record.Record, string){
+	ownfeature.Cluster.Name: updateClusterFeature,
+	ownfeature.Mirror.Name:  updateMirrorFeature,
+	ownfeature.Remote.Name:  updateRemote,
+}
 
 // UpdateFeatures decides new feature levels. Either all updates of the request succeed, or none.
 func UpdateFeatures(img *metadata.Image, req *kmsg.UpdateFeaturesRequest, env Env) ([]record.Record, *kmsg.UpdateFeaturesResponse) {
@@ -62,7 +68,7 @@ func UpdateFeatures(img *metadata.Image, req *kmsg.UpdateFeaturesRequest, env En
 	if validateOnly {
 		records = nil
 	}
-	return dropOrigins(img, records), resp
+	return dropMoves(img, dropOrigins(img, records)), resp
 }
 
 // RaisesKRaft reports whether a request that UpdateFeatures accepts makes a static quorum dynamic.
@@ -116,12 +122,8 @@ func updateFeature(img *metadata.Image, name string, level int16, kind int8, val
 			return nil, refuse(env.KRaftUpgrade.Error())
 		}
 		return nil, nil // stored in control records; see RaisesKRaft
-	case name == feature.Remote, name == mirrorstate.Feature:
-		update := updateRemote
-		if name == mirrorstate.Feature {
-			update = updateMirrorFeature
-		}
-		rec, why := update(img, current, level, env)
+	case ownUpdates[name] != nil:
+		rec, why := ownUpdates[name](img, current, level, env)
 		if why != "" {
 			return nil, refuse(why)
 		}

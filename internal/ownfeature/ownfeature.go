@@ -1,8 +1,8 @@
 // Package ownfeature lists the features that klamm adds to Kafka's.
 //
-// None is ever a default. A broker registers support for one only if it is configured for it, and
-// the controllers then do so too, so the metadata of any other cluster equals Kafka's. The first use
-// finalizes it, which keeps out the nodes that lack it. controller/decide has those decisions.
+// None is ever a default. The first use finalizes a feature, which keeps out the nodes that lack it.
+// controller/decide has those decisions. Every node registers support for Cluster. A broker registers
+// support for another feature only if it is configured for it, and the controllers then do so too.
 package ownfeature
 
 import (
@@ -25,12 +25,14 @@ type Feature struct {
 
 // The features.
 var (
-	Mirror = Feature{mirrorstate.Feature, mirrorstate.FeatureMax, "this release and klamm.mirror.sources.dir"}
-	Remote = Feature{feature.Remote, feature.RemoteMax, "this release, remote.log.storage.system.enable=true and klamm.remote.url"}
+	// Cluster is that of the balancer and of the topic policies.
+	Cluster = Feature{"klamm.cluster.version", 1, "this release"}
+	Mirror  = Feature{mirrorstate.Feature, mirrorstate.FeatureMax, "this release and klamm.mirror.sources.dir"}
+	Remote  = Feature{feature.Remote, feature.RemoteMax, "this release, remote.log.storage.system.enable=true and klamm.remote.url"}
 )
 
 // All returns the features, sorted by name.
-func All() [2]Feature { return [...]Feature{Mirror, Remote} }
+func All() [3]Feature { return [...]Feature{Cluster, Mirror, Remote} }
 
 // Find returns a feature.
 func Find(name string) (Feature, bool) {
@@ -65,8 +67,11 @@ func (f Feature) IsActive(img *metadata.Image) bool {
 	return f.IsFinalized(img)
 }
 
-// IsAvailable reports whether the feature is finalized, or a broker is configured for it.
+// IsAvailable reports whether the feature needs no configuration, a broker is configured for it, or it is finalized.
 func (f Feature) IsAvailable(img *metadata.Image) bool {
+	if f == Cluster {
+		return true
+	}
 	for b := range img.Brokers() {
 		if f.IsIn(b.Features) {
 			return true

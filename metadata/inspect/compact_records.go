@@ -31,7 +31,7 @@ func (l *line) record(rec record.Record, names *dumpNames) {
 		l.addIf(r.TopicName != "", word(r.TopicName))
 	case *record.Config:
 		l.add(word("configs/" + resourceTypes(r.ResourceType) + "/" + nodeName(orDefault(r.ResourceName))))
-		switch fields := mirrorFields(r); {
+		switch fields := stateFields(r); {
 		case r.Value == nil:
 			l.add(word(r.Name), "removed")
 		case len(fields) > 0:

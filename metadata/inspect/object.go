@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/klamm/klamm/internal/balancerstate"
 	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/base/termsafe"
 	"github.com/klamm/klamm/internal/mirrorstate"
@@ -58,7 +59,7 @@ func ParseObject(kind, name string) (Object, error) {
 		types, of, _ := grammar.CutKind(strings.Trim(name, "/"))
 		for _, t := range []int8{
 			metadata.ResourceTopic, metadata.ResourceBroker, metadata.ResourceBrokerLogger,
-			metadata.ResourceClientMetrics, metadata.ResourceGroup, mirrorstate.ResourceType,
+			metadata.ResourceClientMetrics, metadata.ResourceGroup, mirrorstate.ResourceType, balancerstate.ResourceType,
 		} {
 			if resourceTypes(t) == types || resourceTypes(t) == types+"s" {
 				o.resource = metadata.Resource{Type: t, Name: strings.Replace(of, "<default>", "", 1)}

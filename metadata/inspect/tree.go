@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/klamm/klamm/internal/balancerstate"
 	"github.com/klamm/klamm/internal/base/termsafe"
 	"github.com/klamm/klamm/internal/mirrorstate"
 	"github.com/klamm/klamm/metadata"
@@ -199,7 +200,7 @@ func (n *Node) placeWith(opts Options, rec record.Record, topics map[string]stri
 	case *record.Config:
 		value, _ := json.Marshal(r.Value)
 		key := at("configs", resourceTypes(r.ResourceType), orDefault(r.ResourceName), r.Name)
-		fields := mirrorFields(r)
+		fields := stateFields(r)
 		for _, name := range slices.Sorted(maps.Keys(fields)) {
 			at("configs", resourceTypes(r.ResourceType), orDefault(r.ResourceName), r.Name, name).Value = string(fields[name])
 		}
@@ -236,9 +237,10 @@ func orDefault(name string) string {
 	return name
 }
 
-// mirrorFields returns the fields of a config record that holds the state of a mirror or of its topic, or nil.
-func mirrorFields(r *record.Config) (fields map[string]json.RawMessage) {
-	isState := r.ResourceType == mirrorstate.ResourceType || r.ResourceType == metadata.ResourceTopic && r.Name == mirrorstate.TopicKey
+// stateFields returns the fields of a config record that holds a mirror, a mirrored topic's state or an automatic move, or nil.
+func stateFields(r *record.Config) (fields map[string]json.RawMessage) {
+	isState := r.ResourceType == mirrorstate.ResourceType || r.ResourceType == balancerstate.ResourceType ||
+		r.ResourceType == metadata.ResourceTopic && r.Name == mirrorstate.TopicKey
 	if !isState || r.Value == nil || json.Unmarshal([]byte(*r.Value), &fields) != nil {
 		return nil
 	}
@@ -259,6 +261,8 @@ func resourceTypes(kind int8) string {
 		return "groups"
 	case mirrorstate.ResourceType:
 		return "mirrors"
+	case balancerstate.ResourceType:
+		return "moves"
 	}
 	return fmt.Sprintf("type%d", kind)
 }

@@ -158,6 +158,13 @@ groups:
         annotations:
           summary: Broker {{ $labels.instance }} reports the warning {{ $labels.kind }}.
           description: klamm mirror status has the cause. See docs/operate/runbook.md#a-mirror-has-a-problem.
+      - alert: KlammBalancerBlocked
+        expr: klamm_problems{kind="balancer_blocked"} > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The balancer cannot repair or move some replicas.
+          description: klamm balancer status has the cause. See docs/operate/runbook.md#the-balancer-is-blocked.
       # The remaining errors that a broker reports. The kinds that are left out have their own rules.
       - alert: KlammBrokerProblem
         expr: klamm_problems{severity="error", kind!~"records_lost|log_dir_offline|replica_damaged|remote_unavailable|backup_stale"} > 0

@@ -14,6 +14,7 @@ const (
 	Plain    = "1"
 	Tiered   = "1+klamm.remote.version"
 	Mirrored = "1+klamm.mirror.version"
+	Managed  = "1+klamm.cluster.version"
 )
 
 // Set changes the version of a directory, whose lock the caller holds. Package storage is public

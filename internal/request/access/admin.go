@@ -152,3 +152,18 @@ func changeConfigs(loggerOp kmsg.ACLOperation) rule {
 		})
 	})
 }
+
+// reassignPartitions lets only a broker send the steps of the balancer.
+func reassignPartitions(c *check, req *kmsg.AlterPartitionAssignmentsRequest) verdict {
+	var hasSteps, hasOthers bool
+	for _, t := range req.Topics {
+		for i := range t.Partitions {
+			isStep := wire.Balancer.In(&t.Partitions[i].UnknownTags)
+			hasSteps, hasOthers = hasSteps || isStep, hasOthers || !isStep
+		}
+	}
+	if hasSteps && !c.onCluster(clusterAction) || (hasOthers || !hasSteps) && !c.onCluster(alter) {
+		return refuse(req, protocol.ErrClusterAuthorizationFailed)
+	}
+	return verdict{}
+}

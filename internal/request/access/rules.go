@@ -123,7 +123,7 @@ var rules = map[protocol.ListenerKind]map[kmsg.Key]rule{
 		kmsg.DeleteTopics:               typed(deleteTopics),
 		kmsg.CreatePartitions:           typed(createPartitions),
 		kmsg.ElectLeaders:               clusterOrNode(alter),
-		kmsg.AlterPartitionAssignments:  cluster(alter),
+		kmsg.AlterPartitionAssignments:  typed(reassignPartitions),
 		kmsg.ListPartitionReassignments: cluster(describe),
 
 		kmsg.DescribeConfigs:           typed(describeConfigResources),

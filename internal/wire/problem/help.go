@@ -39,6 +39,8 @@ func (k Kind) Help() string {
 		return "docs/operate/runbook.md#the-backup-needs-attention"
 	case MirrorFailing, MirrorStopped, MirrorIncomplete:
 		return "docs/operate/runbook.md#a-mirror-has-a-problem"
+	case BalancerBlocked:
+		return "docs/operate/runbook.md#the-balancer-is-blocked"
 	case CheckFailed, NotChecked, HiddenImpaired:
 		return "docs/operate/runbook.md#health-cannot-check-everything"
 	}

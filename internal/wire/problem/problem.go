@@ -54,6 +54,8 @@ const (
 	MirrorFailing    Kind = "mirror_failing"
 	MirrorStopped    Kind = "mirror_stopped"
 	MirrorIncomplete Kind = "mirror_incomplete"
+
+	BalancerBlocked Kind = "balancer_blocked"
 )
 
 // BrokerKinds lists the kinds that a broker reports about itself.
@@ -63,7 +65,7 @@ func BrokerKinds() []Kind {
 		InternalTopicBlocked, InternalTopicMissing, RetentionPaused, ClockAhead,
 		RemoteUnavailable, RemoteUnreadable, RemoteLeaderWaiting, RemoteSecondWriter, RemoteTaskFailing, RemoteUploadStalled, RemoteExpiryRule, RemoteTopicUnknown,
 		BackupStale, BackupNoBucket, BackupTaskFailing, BackupObjectsLost, BackupPointsLost, BackupHeld, RestoreFailing, RestoreUnfinished,
-		MirrorFailing, MirrorStopped, MirrorIncomplete,
+		MirrorFailing, MirrorStopped, MirrorIncomplete, BalancerBlocked,
 	}
 }
 
@@ -96,7 +98,7 @@ const (
 func (k Kind) Severity() Severity {
 	switch k {
 	case DiskShort, LimitReached, InternalTopicBlocked, RetentionPaused, ClockAhead, NotChecked, RemoteTaskFailing, RemoteUploadStalled, RemoteExpiryRule, RemoteTopicUnknown,
-		BackupTaskFailing, BackupObjectsLost, BackupHeld, RestoreUnfinished, MirrorFailing, MirrorIncomplete, ControllerWithoutVote, EvenVoters:
+		BackupTaskFailing, BackupObjectsLost, BackupHeld, RestoreUnfinished, MirrorFailing, MirrorIncomplete, BalancerBlocked, ControllerWithoutVote, EvenVoters:
 		return Warning
 	}
 	return Error

@@ -1,0 +1,19 @@
+// Package balancer plans the automatic moves of replicas (package balancerstate).
+//
+// Every broker times the outages of the others (history.go), so a restart or a new planner can only
+// lengthen a delay. The unfenced broker with the lowest ID plans. In each pass it asks the brokers for
+// their disks (survey.go), and then decides, without I/O, in this order:
+//
+//  1. It cancels or changes the moves in progress that cannot end (supervise.go).
+//  2. It replaces the replicas that have been down for the whole delay (repair.go).
+//  3. If nothing can be repaired, it continues or makes a plan that relieves full disks, spreads partitions
+//     over racks, or evens out the brokers (plan.go). Package balance chooses the moves.
+//
+// A plan is kept until it ends, because planning anew from sizes that moves are changing would oscillate.
+// Repairs need no plan, since they never reverse. Moves start in waves (pass.go).
+//
+// The controller decides every step again, and completes the moves. Nothing here deletes a log: a replaced
+// replica's broker does, once the new replica has synced its records (broker/replica/departure.go).
+//
+// Run owns the planner. Service.mu is a leaf. Start reading at planner.decide.
+package balancer

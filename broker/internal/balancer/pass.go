@@ -1,0 +1,343 @@
+package balancer
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/klamm/klamm/internal/balance"
+	"github.com/klamm/klamm/internal/balancerstate"
+	"github.com/klamm/klamm/internal/base/grammar"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+)
+
+// The planner's waits, in intervals. The comments give them at the default of 30 s.
+const (
+	// troubleIntervals is how long the target of a move may be down or short of space: five minutes.
+	troubleIntervals = 10
+	// calmIntervals is how long all brokers must run before a plan, how long a move may make no progress,
+	// and how long replaced logs get to disappear before the next plan: ten minutes.
+	calmIntervals = 20
+	// restIntervals is the time between two plans that even out the cluster, and how long the balancer
+	// keeps out of an operator's way: an hour.
+	restIntervals = 120
+)
+
+const (
+	// waveBytes limits what one broker has yet to copy, unless that is a single replica.
+	waveBytes = 5 << 30
+	// roomyShare is the share of its space, as its denominator, that relief frees and a target keeps.
+	// The distance from balance.ShortShare keeps replicas from moving back and forth.
+	roomyShare = 5
+)
+
+// The obstacles that only the brokers' responses show.
+const (
+	isDamaged    balancerstate.Obstacle = "has a damaged replica; see klamm cluster health"
+	hasLoss      balancerstate.Obstacle = "has lost records; see klamm partition losses"
+	isUnreported balancerstate.Obstacle = "has a leader that does not respond"
+	noTarget     balancerstate.Obstacle = "has no other broker that can take a replica; add a broker, or free some space"
+)
+
+// planner holds what outlasts a pass. It belongs to one goroutine.
+type planner struct {
+	// offline times the replicas that are down on running brokers.
+	offline timers[replicaName]
+	// troubled times the moves whose targets are down or short of space, and takenOver those of operators.
+	troubled  timers[replicaName]
+	takenOver timers[replicaName]
+	// progress is the least that each new replica has lacked, and since when.
+	progress map[replicaName]lag
+	// wideOutage is when a pass last found one.
+	wideOutage time.Time
+	plan       plan
+}
+
+// replicaName names one replica of a partition.
+type replicaName struct {
+	topic     protocol.UUID
+	partition int32
+	broker    protocol.NodeID
+}
+
+// partition is one in the image.
+type partition struct {
+	topic *metadata.Topic
+	*metadata.Partition
+}
+
+func (p partition) name() protocol.TopicPartition {
+	return protocol.TopicPartition{Topic: p.topic.Name, Partition: p.ID}
+}
+
+func (p partition) replica(id protocol.NodeID) replicaName { return replicaName{p.topic.ID, p.ID, id} }
+
+// step is a request for one partition.
+type step struct {
+	protocol.TopicPartition
+	balancerstate.Step
+	order []protocol.NodeID // of a Reorder
+	bytes int64             // of a Replace
+}
+
+// view is what a pass knows.
+type view struct {
+	img      *metadata.Image
+	settings balancerstate.Settings
+	history  history
+	// now is from the wait.Clock, and nowMs from the wall clock.
+	now   time.Time
+	nowMs int64
+	// isAsked is set if a client waits for the report.
+	isAsked bool
+	// survey asks the brokers.
+	survey func(withSizes bool) *survey
+}
+
+func (v *view) intervals(count int) time.Duration { return time.Duration(count) * v.settings.Interval }
+
+// pass is one decision of the planner.
+type pass struct {
+	*planner
+	view
+	rules *balancerstate.Rules
+	disks *survey
+	// pending is what each broker has yet to copy for all reassignments, and incoming counts those.
+	pending  map[protocol.NodeID]int64
+	incoming map[protocol.NodeID]int
+	// moves counts the automatic moves in progress and the steps that change a partition.
+	moves int
+	// ended are the records of the moves that are no longer the balancer's.
+	ended []balancerstate.Entry
+
+	steps  []step
+	report balancerstate.Report
+	// isBusy is set if more steps will soon be possible.
+	isBusy bool
+}
+
+// decide returns the next steps and the report. It does no I/O, apart from calling view.survey.
+func (pl *planner) decide(v view) *pass {
+	p := &pass{planner: pl, view: v, rules: balancerstate.NewRules(v.img, v.settings)}
+	p.report = balancerstate.Report{Mode: v.settings.Mode, Notes: []string{}, Work: []balancerstate.Work{}}
+	if v.nowMs < v.settings.PausedUntilMs {
+		p.report.PausedUntilMs = v.settings.PausedUntilMs
+	}
+	p.moves = p.rules.Moves
+	p.offline.begin()
+	p.troubled.begin()
+	p.takenOver.begin()
+	if p.rules.WideOutage {
+		p.wideOutage = v.now
+	}
+	p.noteBrokers()
+	handled := p.supervise()
+	if p.repair(handled) {
+		p.plan.discard()
+	} else {
+		p.followPlan()
+	}
+	p.forget()
+	p.finishReport()
+	return p
+}
+
+// mayStart reports whether the steps for a reason are sent. Otherwise they are only reported.
+func (p *pass) mayStart(reason balancerstate.Reason) bool {
+	return p.settings.Mode.Allows(reason) && p.report.PausedUntilMs == 0
+}
+
+// ask makes sure that the pass has a survey.
+func (p *pass) ask(withSizes bool) {
+	if p.disks != nil && (p.disks.hasSizes || !withSizes) {
+		return
+	}
+	p.disks, p.pending, p.incoming = p.survey(withSizes), make(map[protocol.NodeID]int64), make(map[protocol.NodeID]int)
+	if !withSizes {
+		return
+	}
+	for part := range p.partitions {
+		for _, id := range part.AddingReplicas {
+			if !slices.Contains(part.ISR, id) {
+				p.pending[id] += p.lacking(part, id)
+				p.incoming[id]++
+			}
+		}
+	}
+}
+
+// partitions yields all partitions, in a fixed order.
+func (p *pass) partitions(yield func(partition) bool) {
+	for t := range p.img.Topics() {
+		for state := range t.Partitions() {
+			if !yield(partition{t, state}) {
+				return
+			}
+		}
+	}
+}
+
+func (p *pass) size(part partition) int64 { return p.disks.size(part.name(), part.Partition) }
+
+// lacking returns the bytes that a new replica has yet to copy.
+func (p *pass) lacking(part partition, id protocol.NodeID) int64 {
+	return p.size(part) - p.disks.sizeOn(id, part.name())
+}
+
+// accepts reports whether a broker can get replicas, and has said so itself.
+func (p *pass) accepts(id protocol.NodeID) bool {
+	d := p.disks.brokers[id]
+	return d != nil && len(d.open) > 0 && balancerstate.Accepts(p.img, id)
+}
+
+// space returns a broker's room after the moves so far, or nil if it is unknown.
+func (p *pass) space(id protocol.NodeID) *balance.Space {
+	if d := p.disks.brokers[id]; d != nil {
+		return balance.SpaceOf(d.open, roomyShare, p.pending[id])
+	}
+	return nil
+}
+
+// hasRoom reports whether a move may copy bytes to a broker. Only a repair may leave it short of space.
+func (p *pass) hasRoom(id protocol.NodeID, bytes int64, reason balancerstate.Reason) bool {
+	space := p.space(id)
+	switch {
+	case space == nil:
+		return true
+	case space.Usable == 0 || bytes > space.Usable || bytes > balance.LargestReplica(p.disks.brokers[id].open):
+		return false
+	}
+	return reason == balancerstate.Repair || bytes <= space.Comfortable
+}
+
+// fitsWave reports whether a move can start now, or must wait for others to end.
+func (p *pass) fitsWave(to protocol.NodeID, bytes int64) bool {
+	return p.moves < balancerstate.MaxMoves && (p.incoming[to] == 0 || p.pending[to]+bytes <= waveBytes)
+}
+
+// check adds what the brokers have reported to the rules of the image.
+func (p *pass) check(part partition, reason balancerstate.Reason) balancerstate.Obstacle {
+	switch obstacle := p.rules.CheckPartition(part.topic, part.Partition, reason); {
+	case obstacle != balancerstate.None:
+		return obstacle
+	case p.disks.brokers[part.Leader] == nil:
+		return isUnreported
+	case p.disks.damaged[part.name()]:
+		// Even a replica that is down may have the only intact copy of those records.
+		return isDamaged
+	case p.disks.lost[part.name()] && reason != balancerstate.Repair:
+		return hasLoss
+	}
+	return balancerstate.None
+}
+
+// send adds a step for a partition.
+func (p *pass) send(part partition, action balancerstate.Action, m balancerstate.Move, cause string) *step {
+	m.TopicID = part.topic.ID.String()
+	p.steps = append(p.steps, step{TopicPartition: part.name(), Step: balancerstate.Step{
+		Action: action, Move: m, Epoch: part.PartitionEpoch, NowMs: p.nowMs, Cause: cause,
+	}})
+	return &p.steps[len(p.steps)-1]
+}
+
+// start begins a move if the mode and the wave allow it, reports it, and returns whether it has begun.
+func (p *pass) start(part partition, m balancerstate.Move, cause string) bool {
+	bytes := p.size(part)
+	if !p.mayStart(m.Reason) || !p.fitsWave(m.To, bytes) {
+		p.addWork(balancerstate.Work{Reason: m.Reason, State: balancerstate.Planned, Partitions: 1, Bytes: bytes})
+		p.isBusy = p.isBusy || p.mayStart(m.Reason)
+		return false
+	}
+	p.send(part, balancerstate.Replace, m, cause).bytes = bytes
+	p.pending[m.To] += bytes
+	p.incoming[m.To]++
+	p.moves++
+	p.isBusy = true
+	p.addWork(balancerstate.Work{Reason: m.Reason, State: balancerstate.Copying, Partitions: 1, Bytes: bytes})
+	return true
+}
+
+// layout returns the input of package balance, and the partitions in the same order. A reassignment counts as ended.
+func (p *pass) layout(pinned func(partition) bool) (brokers []balance.Broker, placed []balance.Partition, parts []partition) {
+	ids := slices.Clone(p.rules.Holders)
+	for b := range p.img.Brokers() {
+		ids = append(ids, b.ID)
+	}
+	slices.Sort(ids)
+	for _, id := range slices.Compact(ids) {
+		b, _ := p.img.Broker(id)
+		brokers = append(brokers, balance.Broker{ID: int32(id), Rack: p.rack(id), Accepts: p.accepts(id), Leaving: !isUp(b), Space: p.space(id)})
+	}
+	for part := range p.partitions {
+		replicas := slices.DeleteFunc(protocol.Int32s(part.Replicas), func(id int32) bool { return slices.Contains(part.RemovingReplicas, protocol.NodeID(id)) })
+		placed = append(placed, balance.Partition{Topic: part.topic.Name, Index: part.ID, Replicas: replicas, Bytes: p.size(part), Pinned: pinned(part)})
+		parts = append(parts, part)
+	}
+	return brokers, placed, parts
+}
+
+func (p *pass) rack(id protocol.NodeID) string {
+	if b, ok := p.img.Broker(id); ok && b.Rack != nil {
+		return *b.Rack
+	}
+	return ""
+}
+
+// addWork adds to the entry with the same reason, state and explanation. The first partition names it.
+func (p *pass) addWork(w balancerstate.Work) {
+	for i := range p.report.Work {
+		if known := &p.report.Work[i]; known.Reason == w.Reason && known.State == w.State && known.Why == w.Why {
+			known.Partitions, known.Bytes = known.Partitions+w.Partitions, known.Bytes+w.Bytes
+			return
+		}
+	}
+	p.report.Work = append(p.report.Work, w)
+}
+
+// hold reports a partition that an obstacle keeps from moving.
+func (p *pass) hold(part partition, reason balancerstate.Reason, obstacle balancerstate.Obstacle) {
+	state := balancerstate.Blocked
+	if obstacle == balancerstate.Excluded || obstacle == balancerstate.TakenOver {
+		state = balancerstate.Waiting // the operator has chosen this
+	}
+	p.addWork(balancerstate.Work{
+		Reason: reason, State: state, Partitions: 1, Bytes: p.size(part), Why: string(obstacle), Topic: part.topic.Name, Partition: part.ID,
+	})
+}
+
+func (p *pass) noteBrokers() {
+	for _, id := range p.rules.Holders {
+		if b, _ := p.img.Broker(id); !isUp(b) {
+			p.report.Notes = append(p.report.Notes, fmt.Sprintf("Broker %d has been down for %s.", id, roughly(p.now.Sub(p.history.since(id)))))
+		}
+	}
+}
+
+// finishReport sorts the work, and estimates how long each reason's copies take if they spread like those in progress.
+func (p *pass) finishReport() {
+	states := []balancerstate.State{balancerstate.Copying, balancerstate.Planned, balancerstate.Waiting, balancerstate.Blocked}
+	slices.SortStableFunc(p.report.Work, func(a, b balancerstate.Work) int {
+		return cmp.Or(cmp.Compare(slices.Index(balancerstate.Reasons(), a.Reason), slices.Index(balancerstate.Reasons(), b.Reason)),
+			cmp.Compare(slices.Index(states, a.State), slices.Index(states, b.State)))
+	})
+	for i := range p.report.Work {
+		if w := &p.report.Work[i]; w.State == balancerstate.Copying {
+			bytes := w.Bytes
+			if next := p.report.Work[i+1:]; len(next) > 0 && next[0].Reason == w.Reason && next[0].State == balancerstate.Planned {
+				bytes += next[0].Bytes
+			}
+			w.LeftMs = int64(1000 * float64(bytes) / float64(p.settings.BytesPerSecond) / float64(max(1, len(p.incoming))))
+		}
+	}
+}
+
+// roughly formats a duration in whole seconds, or in whole minutes from the first minute on.
+func roughly(d time.Duration) string {
+	unit := time.Second
+	if d >= time.Minute {
+		unit = time.Minute
+	}
+	return cmp.Or(grammar.FormatMs(d.Truncate(unit).Milliseconds()), "0s")
+}

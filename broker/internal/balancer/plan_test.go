@@ -1,0 +1,218 @@
+package balancer
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"github.com/klamm/klamm/internal/balancerstate"
+	"github.com/klamm/klamm/protocol"
+)
+
+// grown has three even brokers that have run for an hour, and a fourth that has just joined.
+func grown(t *testing.T, mode balancerstate.Mode) *world {
+	w := newWorld(t, mode, "", "", "")
+	w.create("orders", gib, spread(12, 3)...)
+	w.run(time.Hour)
+	w.wantNoMove()
+	w.join(4, "")
+	return w
+}
+
+func TestNewBrokerIsFilledAndLeads(t *testing.T) {
+	w := grown(t, balancerstate.Full)
+	w.run(5 * interval)
+	leaders := make(map[protocol.NodeID]int)
+	for _, p := range w.partitions() {
+		leaders[p.Leader]++
+	}
+	if w.count(4) != 9 || leaders[4] != 3 || w.copied != 9*gib || w.causes[0] != "balancer: broker 4 has 0% of the average replicas" {
+		t.Errorf("broker 4 has %d replicas after %d GiB, the leaders are %v, and the causes %q", w.count(4), w.copied/gib, leaders, w.causes)
+	}
+	w.wantStatus()
+}
+
+func TestOnlyTheModeFullEvensOut(t *testing.T) {
+	w := grown(t, balancerstate.Off)
+	w.wantStatus("evenness planned")
+	w.set(balancerstate.ModeKey, "repair")
+	w.run(2 * time.Hour)
+	w.wantStatus()
+	w.wantNoMove()
+}
+
+func TestRollingRestartCausesNoMove(t *testing.T) {
+	w := grown(t, balancerstate.Full)
+	for id := range protocol.NodeID(3) {
+		w.fence(id + 1)
+		w.run(2 * time.Minute)
+		w.join(id+1, "")
+		w.run(9 * time.Minute)
+	}
+	w.wantStatus("evenness waiting", "broker 3 has run for less than 10m")
+	w.wantNoMove()
+	w.run(2 * time.Minute)
+	if w.copied == 0 {
+		t.Error("the new broker is not filled after the restart")
+	}
+}
+
+func TestOperatorsReassignmentDelaysEvenness(t *testing.T) {
+	w := grown(t, balancerstate.Full)
+	w.reassign("orders", 0, 1, 2, 4)
+	w.run(time.Hour - interval)
+	w.wantStatus("an operator has reassigned partitions within the last 1h")
+	w.wantNoMove()
+}
+
+func TestBrokerThatDoesNotRespondBlocksAllButRepairs(t *testing.T) {
+	w := grown(t, balancerstate.Full)
+	w.silent[2] = true
+	w.run(time.Hour)
+	w.wantStatus("evenness blocked", "broker 2 does not report its disks")
+	w.wantNoMove()
+}
+
+func TestSuspectAndSingleReplicasStay(t *testing.T) {
+	w := newWorld(t, balancerstate.Full, "", "", "")
+	w.set(balancerstate.ExcludeKey, "managed")
+	w.create("single", gib, on(1), on(1), on(1))
+	for _, topic := range []string{"managed", "damaged", "lost"} {
+		w.create(topic, gib, on(1, 2))
+	}
+	w.damaged[protocol.TopicPartition{Topic: "damaged"}], w.lost[protocol.TopicPartition{Topic: "lost"}] = true, true
+	w.run(2 * time.Hour)
+	w.wantNoMove()
+}
+
+func TestRacksAreRestored(t *testing.T) {
+	w := newWorld(t, balancerstate.Full, "a", "a", "b", "b")
+	w.create("orders", gib, on(1, 2), on(3, 4), on(1, 3), on(2, 4))
+	w.run(15 * time.Minute)
+	for _, p := range w.partitions() {
+		if (p.Replicas[0] > 2) == (p.Replicas[1] > 2) {
+			t.Errorf("%s is on %v after %q", p.name(), p.Replicas, w.causes)
+		}
+	}
+}
+
+func TestMoveWaitsForTheReplicasThatStayAndThenRepairsThem(t *testing.T) {
+	w := grown(t, balancerstate.Full)
+	w.run(interval)
+	i := slices.IndexFunc(w.partitions(), func(p partition) bool { return len(p.AddingReplicas) > 0 })
+	p := w.partitions()[i]
+	failed := missing(p.Replicas, on(4, p.RemovingReplicas[0]))[0]
+	w.fence(failed)
+	w.run(delay - interval)
+	w.wantReplicas("orders", p.ID, 1, 2, 3, 4)
+	w.wantStatus("keeps the old one until the others are in sync")
+	w.run(2 * interval)
+	w.wantReplicas("orders", p.ID, missing(on(1, 2, 3, 4), on(failed))...)
+}
+
+func TestMoveWithoutProgressIsCancelledAndNotRepeated(t *testing.T) {
+	w := grown(t, balancerstate.Full)
+	w.frozen = true
+	w.run(50 * time.Minute)
+	w.wantStatus("evenness blocked", balancerstate.RateKey)
+	if w.count(4) != 0 || w.copied > 5*gib {
+		t.Errorf("broker 4 has %d replicas after %q", w.count(4), w.causes)
+	}
+}
+
+func TestReliefFreesAFifth(t *testing.T) {
+	w := newWorld(t, balancerstate.RepairOnly, "", "", "")
+	w.create("orders", 5*gib, slices.Repeat([][]protocol.NodeID{on(1, 2)}, 18)...)
+	w.capacity[1] = 104 * gib
+	w.run(time.Hour)
+	w.wantNoMove()
+	w.capacity[1], w.capacity[3] = 100*gib, 6*gib
+	w.run(time.Hour)
+	w.wantStatus("relief blocked 0: broker 1 is short of space")
+	w.wantNoMove()
+	w.capacity[3] = 100 * gib
+	w.run(time.Hour)
+	if w.used(1) != 80*gib || w.causes[0] != "balancer: broker 1 short of space" {
+		t.Errorf("broker 1 holds %d GiB after %q", w.used(1)/gib, w.causes)
+	}
+	w.wantStatus()
+}
+
+// The sizes that the brokers report vary by up to 2 %. A move that is no repair must also leave its target a fifth.
+func TestBalancerComesToRest(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		racks := rapid.SliceOfN(rapid.SampledFrom([]string{"a", "b", "c"}), 3, 6).Draw(t, "racks")
+		w := newWorld(t, balancerstate.Full, racks...)
+		w.set(balancerstate.IntervalKey, "3000") // so a plan is due after six minutes
+		random := rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 0))
+		w.noise = func(size int64) int64 { return random.Int64N(size/50 + 1) }
+		for i := range rapid.IntRange(1, 15).Draw(t, "topics") {
+			var replicas []protocol.NodeID
+			for _, at := range random.Perm(len(racks))[:1+random.IntN(3)] {
+				replicas = append(replicas, protocol.NodeID(at+1))
+			}
+			w.create(fmt.Sprint("topic", i), gib<<random.IntN(5)/4, replicas)
+		}
+		before := make(map[protocol.NodeID]int64)
+		for id := range protocol.NodeID(len(racks)) {
+			before[id+1] = w.used(id + 1)
+			w.capacity[id+1] = 2*gib + before[id+1] + random.Int64N(20)*random.Int64N(gib)
+		}
+		w.run(time.Hour)
+		for id, used := range before {
+			if w.used(id) > max(used, w.total(id)*4/5) {
+				t.Fatalf("broker %d has grown from %d to %d of %d bytes", id, used, w.used(id), w.total(id))
+			}
+		}
+		w.causes = nil
+		w.run(30 * time.Minute)
+		w.wantNoMove()
+		if status := w.status(); strings.Contains(status, "copying") {
+			t.Fatalf("the status is %q", status)
+		}
+	})
+}
+
+func largeWorld(b *testing.B) *world {
+	w := newWorld(b, balancerstate.Full, "a", "b", "c", "a", "b", "c")
+	for i := range 1000 {
+		w.create(fmt.Sprint("topic", i), int64(i%20+1)<<19, spread(102, 6)...)
+	}
+	w.now = w.now.Add(time.Hour)
+	return w
+}
+
+// BenchmarkPass decides for 102,000 partitions. The brokers' responses are ready.
+func BenchmarkPass(b *testing.B) {
+	for _, name := range []string{"balanced", "balanced with sizes", "new broker", "dead broker"} {
+		b.Run(name, func(b *testing.B) {
+			w := largeWorld(b)
+			switch name {
+			case "new broker":
+				w.join(7, "a")
+			case "dead broker":
+				w.fence(6)
+				w.now = w.now.Add(delay)
+			}
+			surveys := map[bool]*survey{false: w.survey(false), true: w.survey(true)}
+			for b.Loop() {
+				var pl planner
+				if name == "balanced" {
+					pl.plan.checked, pl.plan.joins = w.now, w.service.history.joins
+				}
+				p := pl.decide(view{
+					img: w.img, settings: balancerstate.SettingsOf(w.img), history: w.service.history, now: w.now,
+					survey: func(withSizes bool) *survey { return surveys[withSizes] },
+				})
+				if hasSteps := len(p.steps) > 0; hasSteps == strings.HasPrefix(name, "balanced") {
+					b.Fatalf("the pass has %d steps", len(p.steps))
+				}
+			}
+		})
+	}
+}

@@ -1,0 +1,113 @@
+package balancer
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/klamm/klamm/internal/balance"
+	"github.com/klamm/klamm/internal/balancerstate"
+	"github.com/klamm/klamm/protocol"
+)
+
+// downFor returns for how long a replica that is down has been so, and what is down.
+func (p *pass) downFor(part partition, id protocol.NodeID) (_ time.Duration, isDirectory bool) {
+	if b, _ := p.img.Broker(id); !isUp(b) {
+		return p.now.Sub(p.history.since(id)), false
+	}
+	return min(p.offline.held(part.replica(id), p.now), p.now.Sub(p.history.since(id))), true
+}
+
+// lostReplica returns the first replica that has been down for the whole delay, or NoNode, and the cause of its repair.
+func (p *pass) lostReplica(part partition) (lost protocol.NodeID, cause string) {
+	lost = protocol.NoNode
+	for _, id := range part.Replicas {
+		if !balancerstate.IsDown(p.img, part.Partition, id) {
+			continue
+		}
+		// This times every replica that is down, so it must not end the loop.
+		down, isDirectory := p.downFor(part, id)
+		if down < p.settings.ReplaceAfter || lost != protocol.NoNode || p.isAfterWideOutage() {
+			continue
+		}
+		lost, cause = id, fmt.Sprintf("broker %d down for %s", id, roughly(down))
+		if isDirectory {
+			cause = fmt.Sprintf("replica on broker %d offline for %s", id, roughly(down))
+		}
+	}
+	return lost, cause
+}
+
+// isAfterWideOutage reports whether a zone has just begun to return. Its last brokers get some time.
+func (p *pass) isAfterWideOutage() bool {
+	return !p.rules.WideOutage && !p.wideOutage.IsZero() && p.now.Sub(p.wideOutage) < min(p.settings.ReplaceAfter, p.intervals(calmIntervals))
+}
+
+func (p *pass) hasReplicaDown(part partition) bool {
+	return slices.ContainsFunc(part.Replicas, func(id protocol.NodeID) bool { return balancerstate.IsDown(p.img, part.Partition, id) })
+}
+
+// loss is a replica that needs a repair.
+type loss struct {
+	partition
+	broker protocol.NodeID
+	cause  string
+}
+
+// repair replaces lost replicas, starting with the partitions that have the fewest in sync. It reports whether it can replace any.
+func (p *pass) repair(moving map[protocol.TopicPartition]bool) (isRepairing bool) {
+	var losses []loss
+	for part := range p.partitions {
+		if len(part.ISR) == len(part.Replicas) && part.Leader != protocol.NoNode || moving[part.name()] || !p.hasReplicaDown(part) {
+			continue
+		}
+		p.ask(true)
+		id, cause := p.lostReplica(part)
+		if id == protocol.NoNode {
+			p.addWork(balancerstate.Work{
+				Reason: balancerstate.Repair, State: balancerstate.Waiting, Partitions: 1, Bytes: p.size(part),
+				Why: "a replica is replaced once it has been down for " + roughly(p.settings.ReplaceAfter),
+			})
+		} else if obstacle := p.check(part, balancerstate.Repair); obstacle != balancerstate.None {
+			p.hold(part, balancerstate.Repair, obstacle)
+		} else {
+			losses = append(losses, loss{part, id, cause})
+		}
+	}
+	if len(losses) == 0 {
+		return false
+	}
+	slices.SortStableFunc(losses, func(a, b loss) int { return cmp.Compare(len(a.ISR), len(b.ISR)) })
+	for i, to := range p.chooseTargets(losses) {
+		if l := losses[i]; to == balance.NoTarget {
+			p.hold(l.partition, balancerstate.Repair, noTarget)
+		} else {
+			isRepairing = true
+			p.start(l.partition, balancerstate.Move{Reason: balancerstate.Repair, From: l.broker, To: protocol.NodeID(to)}, l.cause)
+		}
+	}
+	return isRepairing
+}
+
+func (p *pass) chooseTargets(losses []loss) []int32 {
+	brokers, placed, parts := p.layout(func(partition) bool { return false })
+	index := make(map[partition]int, len(parts))
+	for i, part := range parts {
+		index[part] = i
+	}
+	wanted := make([]balance.Loss, len(losses))
+	for i, l := range losses {
+		wanted[i] = balance.Loss{Partition: index[l.partition], Broker: int32(l.broker)}
+	}
+	largest := make(map[int32]int64)
+	for _, b := range brokers {
+		if b.Space != nil {
+			largest[b.ID] = balance.LargestReplica(p.disks.brokers[protocol.NodeID(b.ID)].open)
+		}
+	}
+	return balance.Replace(brokers, placed, wanted, func(id int32, part balance.Partition) bool {
+		room, known := largest[id]
+		return !known || room > 0 && part.Bytes <= room
+	})
+}

@@ -1,0 +1,183 @@
+package balancer
+
+import (
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/klamm/klamm/internal/balancerstate"
+	"github.com/klamm/klamm/metadata/record"
+	"github.com/klamm/klamm/protocol"
+)
+
+func fiveBrokers(t *testing.T, mode balancerstate.Mode) *world {
+	return newWorld(t, mode, "", "", "", "", "")
+}
+
+func TestReplicasAreReplacedOnlyAfterTheWholeDelay(t *testing.T) {
+	w := fiveBrokers(t, balancerstate.RepairOnly)
+	w.create("orders", gib, spread(10, 5)...)
+	w.fence(4)
+	w.run(delay - time.Minute)
+	w.join(4, "")
+	w.fence(4)
+	w.run(delay - interval)
+	w.wantStatus("repair waiting 6: a replica is replaced once it has been down for 30m")
+	w.wantNoMove()
+	w.run(3 * interval)
+	if w.count(4) != 0 || w.causes[0] != "balancer: broker 4 down for 30m" || len(balancerstate.Entries(w.img)) > 0 {
+		t.Errorf("broker 4 has %d replicas after %q, with the records %v", w.count(4), w.causes, balancerstate.Entries(w.img))
+	}
+	w.wantStatus()
+}
+
+func TestNothingMovesWhileOffOrPaused(t *testing.T) {
+	w := fiveBrokers(t, balancerstate.Off)
+	w.create("orders", gib, spread(10, 5)...)
+	w.fence(4)
+	w.run(2 * delay)
+	w.wantStatus("repair planned 6")
+	w.set(balancerstate.PausedUntilKey, strconv.FormatInt(w.now.Add(time.Hour).UnixMilli(), 10))
+	w.set(balancerstate.ModeKey, "full")
+	w.run(time.Hour - interval)
+	w.wantStatus("repair planned 6")
+	w.wantNoMove()
+	w.run(interval)
+	w.wantStatus("repair copying 6")
+}
+
+func TestBlockedRepairSaysWhy(t *testing.T) {
+	tp := protocol.TopicPartition{Topic: "orders"}
+	for want, prepare := range map[string]func(w *world){
+		"blocked 1: orders-0 has no leader":            func(w *world) { w.create("orders", gib, on(4)) },
+		"blocked 1: orders-0 has no other broker":      func(w *world) { w.create("orders", gib, on(1, 2, 3, 4, 5)) },
+		"blocked 1: orders-0 has no other broker that": func(w *world) { w.create("orders", 1000*gib, on(1, 2, 4)) },
+		"blocked 1: orders-0 has a damaged replica":    func(w *world) { w.create("orders", gib, on(1, 4)); w.damaged[tp] = true },
+		"blocked 1: orders-0 has a leader that does":   func(w *world) { w.create("orders", gib, on(1, 4)); w.silent[1] = true },
+		"blocked 1: orders-0 is being reassigned":      func(w *world) { w.create("orders", gib, on(1, 4)); w.reassign("orders", 0, 2, 4); w.frozen = true },
+		"blocked 1: orders-0 is not repaired while":    func(w *world) { w.create("orders", gib, on(1, 4, 5)); w.fence(5) },
+		"waiting 1: orders-0 matches":                  func(w *world) { w.create("orders", gib, on(1, 4)); w.set(balancerstate.ExcludeKey, "ord.*") },
+	} {
+		w := fiveBrokers(t, balancerstate.RepairOnly)
+		prepare(w)
+		w.fence(4)
+		w.run(2 * delay)
+		w.wantStatus(want)
+		w.wantNoMove()
+	}
+}
+
+func TestZoneThatFailsAndReturnsCausesNoMove(t *testing.T) {
+	w := newWorld(t, balancerstate.Full, "a", "b", "c", "d", "a", "b", "c", "d")
+	w.create("orders", gib, spread(16, 8)...)
+	w.fence(2, 6)
+	w.run(4 * delay)
+	w.join(2, "b")
+	w.run(5 * time.Minute)
+	w.join(6, "b")
+	w.run(4 * delay)
+	w.wantNoMove()
+}
+
+func TestReplacedBrokerDoesNotCountAsPartOfAnOutage(t *testing.T) {
+	w := fiveBrokers(t, balancerstate.RepairOnly)
+	w.create("orders", gib, on(3, 4, 5))
+	for _, id := range on(5, 4) {
+		w.fence(id)
+		w.run(delay + 2*interval)
+	}
+	w.wantReplicas("orders", 0, 1, 2, 3)
+}
+
+func TestRepairPrefersTheRackAndAvoidsAFullDisk(t *testing.T) {
+	for capacity, want := range map[int64]protocol.NodeID{1000 * gib: 5, 11 * gib: 5, 10 * gib: 4} {
+		w := newWorld(t, balancerstate.RepairOnly, "a", "b", "c", "a", "c")
+		w.create("orders", 10*gib, on(1, 2, 3))
+		w.capacity[5] = capacity
+		w.fence(3)
+		w.run(delay + 2*interval)
+		w.wantReplicas("orders", 0, 1, 2, want)
+	}
+}
+
+func TestWaveIsLimitedAndBeginsWithTheFewestInSync(t *testing.T) {
+	w := newWorld(t, balancerstate.RepairOnly, "", "", "", "")
+	w.create("large", 4*gib, slices.Repeat([][]protocol.NodeID{on(1, 2, 4)}, 3)...)
+	w.create("weak", 4*gib, on(2, 4))
+	w.create("tiny", 0, slices.Repeat([][]protocol.NodeID{on(2, 3, 4)}, 600)...)
+	w.fence(4)
+	w.now = w.now.Add(delay)
+	w.wantStatus("repair copying 500", "repair planned 104")
+	if len(w.partition("weak", 0).AddingReplicas) == 0 || w.copied > 8*gib {
+		t.Errorf("the first wave copies %d GiB, and weak-0 is %+v", w.copied/gib, w.partition("weak", 0).Partition)
+	}
+}
+
+func TestOfflineReplicaOfARunningBrokerIsReplaced(t *testing.T) {
+	w := fiveBrokers(t, balancerstate.RepairOnly)
+	w.create("orders", gib, on(1, 2), on(1, 2))
+	change := record.NewPartitionChange(w.partition("orders", 0).topic.ID, 0)
+	change.ISR, change.Directories = on(1), []protocol.UUID{{}, protocol.LostDir}
+	w.run(delay)
+	w.apply(change)
+	w.run(delay)
+	w.wantNoMove()
+	w.run(2 * interval)
+	w.wantReplicas("orders", 0, 1, 3)
+	w.wantReplicas("orders", 1, 1, 2)
+}
+
+// repairing has a repair of orders-0 from broker 3 to broker 4 in progress.
+func repairing(t *testing.T) *world {
+	w := newWorld(t, balancerstate.RepairOnly, "", "", "", "", "", "", "")
+	w.create("orders", gib, on(1, 2, 3))
+	w.fence(3)
+	w.frozen = true
+	w.run(delay)
+	w.wantReplicas("orders", 0, 1, 2, 3, 4)
+	return w
+}
+
+func TestRepairIsCancelledIfTheOldReplicaIsInSyncFirst(t *testing.T) {
+	w := repairing(t)
+	w.join(3, "")
+	w.catchUp(w.partition("orders", 0), 3)
+	w.run(interval)
+	w.wantReplicas("orders", 0, 1, 2, 3)
+}
+
+func TestRepairFindsAnotherTargetIfItsOwnDies(t *testing.T) {
+	w := repairing(t)
+	w.fence(4)
+	w.run(5 * time.Minute)
+	w.wantReplicas("orders", 0, 1, 2, 3, 4)
+	w.run(2 * interval)
+	w.wantReplicas("orders", 0, 1, 2, 3, 5)
+}
+
+func TestMoveWithoutALeaderIsNotCancelled(t *testing.T) {
+	w := repairing(t)
+	w.set("unclean.leader.election.enable", "true")
+	w.fence(4, 2, 1)
+	w.run(2 * delay)
+	w.wantReplicas("orders", 0, 1, 2, 3, 4)
+	w.wantStatus("repair blocked 1: orders-0 has no leader")
+}
+
+func TestRepairWithoutProgressContinuesAndNamesTheRate(t *testing.T) {
+	w := repairing(t)
+	w.run(11 * time.Minute)
+	w.wantStatus("repair blocked 1", balancerstate.RateKey)
+	w.wantReplicas("orders", 0, 1, 2, 3, 4)
+}
+
+func TestOperatorsCancellationHoldsForAnHour(t *testing.T) {
+	w := repairing(t)
+	w.reassign("orders", 0)
+	w.run(time.Hour)
+	w.wantStatus("repair waiting 1: orders-0 was taken over")
+	w.wantReplicas("orders", 0, 1, 2, 3)
+	w.run(2 * interval)
+	w.wantReplicas("orders", 0, 1, 2, 3, 4)
+}

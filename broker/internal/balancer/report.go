@@ -1,0 +1,137 @@
+package balancer
+
+import (
+	"context"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/auth"
+	"github.com/klamm/klamm/internal/balancerstate"
+	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/wire"
+	"github.com/klamm/klamm/internal/wire/problem"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/server"
+)
+
+// Serve adds the balancer's response to the handler of DescribeLogDirs.
+func (s *Service) Serve(api server.API) server.API {
+	next := api.Handle
+	api.Handle = func(ctx context.Context, req *server.Request) server.Answer {
+		answer := next(ctx, req)
+		question, err := balancerstate.Decode[balancerstate.Question](wire.Balancer.Value(&req.Body.(*kmsg.DescribeLogDirsRequest).UnknownTags))
+		if err != nil {
+			return answer
+		}
+		isBroker := req.Allows(kmsg.ACLOperationClusterAction, kmsg.ACLResourceTypeCluster, auth.ClusterName)
+		respond := func(response balancerstate.Response) server.Answer {
+			wire.Balancer.Set(&answer.Response.(*kmsg.DescribeLogDirsResponse).UnknownTags, balancerstate.Encode(response))
+			return answer
+		}
+		response := balancerstate.Response{Planner: s.plannerID()}
+		switch {
+		case !question.Report && !isBroker:
+			return answer // an empty list would pass for the evidence that no replica is suspect
+		case !question.Report:
+			response.Suspects = s.cfg.Suspects()
+			return respond(response)
+		case response.Planner != s.cfg.Node:
+			return respond(response)
+		}
+		return server.Answer{Wait: func(ctx context.Context) server.Answer {
+			response.Report = s.freshReport(ctx, func(topic string) bool {
+				return req.Allows(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTopic, topic)
+			})
+			return respond(response)
+		}}
+	}
+	return api
+}
+
+func (s *Service) plannerID() protocol.NodeID {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.img == nil {
+		return protocol.NoNode
+	}
+	return balancerstate.Planner(s.img)
+}
+
+// freshReport waits for a new pass. It returns nil if this broker no longer plans.
+func (s *Service) freshReport(ctx context.Context, mayDescribe func(topic string) bool) *balancerstate.Report {
+	s.mu.Lock()
+	if s.asked == nil {
+		s.asked = make(chan struct{})
+	}
+	asked := s.asked
+	s.mu.Unlock()
+	wait.Signal(s.wake)
+	select {
+	case <-asked:
+	case <-ctx.Done():
+		return nil
+	}
+	last := s.lastReport()
+	if last == nil {
+		return nil
+	}
+	report := *last
+	report.Work = slices.Clone(report.Work)
+	for i, w := range report.Work {
+		if w.Topic != "" && !mayDescribe(w.Topic) {
+			report.Work[i] = w.Anonymous()
+		}
+	}
+	return &report
+}
+
+func (s *Service) lastReport() *balancerstate.Report {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.report
+}
+
+// blocked returns the work that needs an operator. A balancer that is off or paused has none.
+func (s *Service) blocked() []balancerstate.Work {
+	report := s.lastReport()
+	if report == nil || report.PausedUntilMs > 0 {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(report.Work), func(w balancerstate.Work) bool {
+		return w.State != balancerstate.Blocked || report.Mode == balancerstate.Off
+	})
+}
+
+// Problems says why the balancer is blocked, if this broker plans.
+func (s *Service) Problems() (all []problem.Problem) {
+	for _, w := range s.blocked() {
+		if w.Topic == "" {
+			all = append(all, problem.New(problem.BalancerBlocked, "the balancer is blocked (%s): %s", w.Reason, w.Explanation()))
+		} else {
+			all = append(all, problem.New(problem.BalancerBlocked, "the balancer is blocked for %d partition(s) (%s): %s", w.Partitions, w.Reason, w.Explanation()).OfTopic(w.Topic))
+		}
+	}
+	return all
+}
+
+// Totals are the moves for one reason.
+type Totals struct {
+	// Moves have been started by this broker, and Bytes is the size of their replicas.
+	Moves, Bytes int64
+	// Blocked counts the partitions that are blocked now.
+	Blocked int
+}
+
+// Stats returns the totals for a reason.
+func (s *Service) Stats(reason balancerstate.Reason) Totals {
+	s.mu.Lock()
+	totals := s.started[reason]
+	s.mu.Unlock()
+	for _, w := range s.blocked() {
+		if w.Reason == reason {
+			totals.Blocked += w.Partitions
+		}
+	}
+	return totals
+}

@@ -1,0 +1,138 @@
+package balancer
+
+import (
+	"context"
+	"errors"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/broker/internal/peer"
+	"github.com/klamm/klamm/internal/balance"
+	"github.com/klamm/klamm/internal/balancerstate"
+	"github.com/klamm/klamm/internal/wire"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+)
+
+// survey is what the running brokers have reported of their disks.
+type survey struct {
+	// brokers holds those that have responded.
+	brokers map[protocol.NodeID]*disks
+	// failures holds the others.
+	failures map[protocol.NodeID]error
+	// hasSizes is false if the brokers were asked only for their free space, which costs them almost nothing.
+	hasSizes      bool
+	damaged, lost map[protocol.TopicPartition]bool
+}
+
+// disks are one broker's log directories.
+type disks struct {
+	online []balance.Disk
+	open   []balance.Disk // online and not cordoned
+	sizes  map[protocol.TopicPartition]int64
+}
+
+func newSurvey(hasSizes bool) *survey {
+	return &survey{
+		brokers: make(map[protocol.NodeID]*disks), failures: make(map[protocol.NodeID]error), hasSizes: hasSizes,
+		damaged: make(map[protocol.TopicPartition]bool), lost: make(map[protocol.TopicPartition]bool),
+	}
+}
+
+var errNoBalancer = errors.New("it runs Kafka or an earlier release")
+
+// takeSurvey asks all running brokers at once.
+func takeSurvey(ctx context.Context, dial peer.Dial, img *metadata.Image, withSizes bool) *survey {
+	s := newSurvey(withSizes)
+	var mu sync.Mutex // guards s
+	var requests sync.WaitGroup
+	for b := range img.Brokers() {
+		if b.Fenced {
+			continue
+		}
+		requests.Go(func() {
+			req := kmsg.NewPtrDescribeLogDirsRequest()
+			if !withSizes {
+				req.Topics = []kmsg.DescribeLogDirsRequestTopic{}
+			}
+			wire.Balancer.Set(&req.UnknownTags, balancerstate.Encode(balancerstate.Question{}))
+			link := peer.Link{Broker: b.ID, Dial: dial}
+			defer link.Close()
+			resp, err := peer.Request[*kmsg.DescribeLogDirsResponse](ctx, &link, req)
+			mu.Lock()
+			defer mu.Unlock()
+			if err == nil {
+				err = s.add(b.ID, resp)
+			}
+			if err != nil {
+				s.failures[b.ID] = err
+			}
+		})
+	}
+	requests.Wait()
+	return s
+}
+
+func (s *survey) add(id protocol.NodeID, resp *kmsg.DescribeLogDirsResponse) error {
+	text, found := wire.Balancer.Lookup(&resp.UnknownTags)
+	if resp.ErrorCode != 0 {
+		return protocol.Error(resp.ErrorCode)
+	} else if !found {
+		return errNoBalancer
+	}
+	response, err := balancerstate.Decode[balancerstate.Response](text)
+	if err != nil {
+		return err
+	}
+	for _, tp := range response.Damaged {
+		s.damaged[tp] = true
+	}
+	for _, tp := range response.Lost {
+		s.lost[tp] = true
+	}
+	d := &disks{sizes: make(map[protocol.TopicPartition]int64)}
+	for _, dir := range resp.Dirs {
+		if dir.ErrorCode != 0 {
+			continue
+		}
+		disk := balance.Disk{TotalBytes: dir.TotalBytes, FreeBytes: dir.UsableBytes}
+		d.online = append(d.online, disk)
+		if !dir.IsCordoned {
+			d.open = append(d.open, disk)
+		}
+		for _, t := range dir.Topics {
+			for _, p := range t.Partitions {
+				tp := protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}
+				d.sizes[tp] = max(d.sizes[tp], p.Size)
+			}
+		}
+	}
+	s.brokers[id] = d
+	return nil
+}
+
+// sizeOn returns the bytes of one replica, or 0 if they are unknown.
+func (s *survey) sizeOn(id protocol.NodeID, tp protocol.TopicPartition) int64 {
+	if d := s.brokers[id]; d != nil {
+		return d.sizes[tp]
+	}
+	return 0
+}
+
+// size returns the bytes of a partition's largest replica.
+func (s *survey) size(tp protocol.TopicPartition, p *metadata.Partition) (largest int64) {
+	for _, id := range p.Replicas {
+		largest = max(largest, s.sizeOn(id, tp))
+	}
+	return largest
+}
+
+// isShort reports whether a broker has less than an eighth of its space free.
+func (s *survey) isShort(id protocol.NodeID) bool {
+	if s.brokers[id] == nil {
+		return false
+	}
+	space := balance.SpaceOf(s.brokers[id].online, balance.ShortShare, 0)
+	return space != nil && space.Comfortable < 0
+}

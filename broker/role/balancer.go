@@ -1,0 +1,78 @@
+package role
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/broker/internal/balancer"
+	"github.com/klamm/klamm/internal/balancerstate"
+	"github.com/klamm/klamm/internal/host"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/client"
+	"github.com/klamm/klamm/protocol/server"
+	"github.com/klamm/klamm/quota"
+	"github.com/klamm/klamm/telemetry"
+)
+
+func (s *services) newBalancer() *balancer.Service {
+	return balancer.New(balancer.Config{
+		Node: s.Config.Node.ID, Controller: s.requests, Dial: s.peerDialer("balancer", client.Config{}), Suspects: s.suspects, Now: s.Now,
+	}, s.RequestLog)
+}
+
+// suspects lists the replicas on this broker that are damaged or have lost records.
+func (s *services) suspects() (found balancerstate.Suspects) {
+	for _, loss := range s.replicas.Losses() {
+		found.Lost = append(found.Lost, protocol.TopicPartition{Topic: loss.Topic, Partition: loss.Partition})
+	}
+	if len(s.store.DamagedLogs()) == 0 {
+		return found
+	}
+	for tp, log := range s.store.Logs() {
+		if len(log.Damage()) > 0 {
+			found.Damaged = append(found.Damaged, tp)
+		}
+	}
+	return found
+}
+
+// withBalancerReport makes DescribeLogDirs, among apis, respond to the planner and to klamm balancer status.
+func (s *services) withBalancerReport(apis []server.API) []server.API {
+	i := slices.IndexFunc(apis, func(api server.API) bool { return api.Key == int16(kmsg.DescribeLogDirs) })
+	apis[i] = s.balancer.Serve(apis[i])
+	return apis
+}
+
+// balancerRate returns the limit that automatic moves put on this broker's replication throttles.
+func balancerRate(img *metadata.Image) int64 {
+	if slices.ContainsFunc(balancerstate.Entries(img), func(e balancerstate.Entry) bool { return !e.TakenOver }) {
+		return balancerstate.SettingsOf(img).BytesPerSecond
+	}
+	return quota.Unlimited
+}
+
+func changesMoves(delta *metadata.Delta) bool {
+	for res := range delta.ChangedConfigs() {
+		if res.Type == balancerstate.ResourceType {
+			return true
+		}
+	}
+	return false
+}
+
+var (
+	balancerMoves   = host.Counter("klamm_balancer_moves_total", "Automatic moves that this broker has started.")
+	balancerBytes   = host.Counter("klamm_balancer_bytes_total", "Bytes of the replicas whose automatic moves this broker has started.")
+	balancerBlocked = host.Gauge("klamm_balancer_blocked_partitions", "Partitions that the balancer cannot move, on the broker that plans.")
+)
+
+func (s *services) emitBalancer(emit telemetry.Emit) {
+	for _, reason := range balancerstate.Reasons() {
+		totals := s.balancer.Stats(reason)
+		emit(balancerMoves, float64(totals.Moves), "reason", string(reason))
+		emit(balancerBytes, float64(totals.Bytes), "reason", string(reason))
+		emit(balancerBlocked, float64(totals.Blocked), "reason", string(reason))
+	}
+}

@@ -1,0 +1,22 @@
+package config
+
+import "slices"
+
+// clusterKeys can be set only at run time, and only for all brokers. The whole cluster must agree on
+// them, which the brokers' files could not ensure.
+var clusterKeys = []Key{
+	{Name: "klamm.balancer.mode", Type: String, Default: "off", Valid: oneOf{"off", "repair", "full"}, Support: honoured, Doc: "Which replicas move by themselves. repair replaces lost replicas and relieves full disks, and full also evens out the cluster."},
+	{Name: "klamm.balancer.replace.after.ms", Type: Int, Default: "1800000", Valid: atLeast(1000), Support: honoured, Doc: "How long a broker or a log directory must be down before its replicas are replaced."},
+	{Name: "klamm.balancer.max.bytes.per.second", Type: Long, Default: "50000000", Valid: atLeast(1024), Support: honoured, Doc: "The rate at which each broker sends, and at which it fetches, for automatic moves."},
+	{Name: "klamm.balancer.exclude.topics", Type: String, Valid: topicPattern{}, Support: honoured, Doc: "Topics whose whole names match are never moved or repaired automatically."},
+	{Name: "klamm.balancer.paused.until", Type: Long, Default: "0", Valid: atLeast(0), Support: honoured, Doc: "The time, in milliseconds since the epoch, until which no automatic move starts. klamm balancer pause sets it."},
+	{Name: "klamm.balancer.interval.ms", Type: Int, Default: "30000", Valid: between{100, 3_600_000}, Support: honoured, Doc: "How often the balancer checks the cluster. Its waits of five minutes, ten minutes and an hour change in proportion."},
+}
+
+func clusterKey(name string) (*Key, bool) {
+	i := slices.IndexFunc(clusterKeys, func(k Key) bool { return k.Name == name })
+	if i < 0 {
+		return nil, false
+	}
+	return &clusterKeys[i], true
+}

@@ -1,0 +1,183 @@
+package balancerstate
+
+import (
+	"slices"
+
+	"github.com/klamm/klamm/internal/cordoned"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+)
+
+// Obstacle says why a partition's replica must not move. It is a predicate whose subject is the partition.
+type Obstacle string
+
+// The obstacles that the image shows. None is the empty text.
+const (
+	None            Obstacle = ""
+	Excluded        Obstacle = "matches " + ExcludeKey
+	TakenOver       Obstacle = "was taken over by an operator, so the balancer leaves it alone for an hour"
+	Reassigning     Obstacle = "is being reassigned; see klamm reassign status"
+	NoLeader        Obstacle = "has no leader; see klamm partition recover"
+	OneReplica      Obstacle = "has only one replica; raise its replication factor, or use klamm partition move"
+	UnderReplicated Obstacle = "is under-replicated"
+	OperatorIsBusy  Obstacle = "must wait for the reassignments that an operator has started"
+	WideOutage      Obstacle = "is not repaired while a third of the brokers or a whole rack is down; start them, or use klamm broker decommission"
+	NotAReplacement Obstacle = "would not have exactly one replica replaced"
+	ReplicaIsUp     Obstacle = "has no replica that is down on that broker"
+	TargetRefuses   Obstacle = "cannot move to a broker that is down or cordoned"
+)
+
+// Rules are the conditions of an automatic move that an image can show.
+type Rules struct {
+	img      *metadata.Image
+	settings Settings
+	// OperatorIsBusy is set while a reassignment that is not the balancer's is in progress.
+	OperatorIsBusy bool
+	// WideOutage is set while the brokers that are down suggest a failed zone or network.
+	WideOutage bool
+	// Moves counts the automatic moves in progress.
+	Moves int
+	// Holders are the brokers that have replicas, sorted. They need not be registered.
+	Holders []protocol.NodeID
+}
+
+// NewRules reads all partitions once.
+func NewRules(img *metadata.Image, s Settings) *Rules {
+	r := &Rules{img: img, settings: s}
+	for t := range img.Topics() {
+		for p := range t.Partitions() {
+			for _, id := range p.Replicas {
+				if at, found := slices.BinarySearch(r.Holders, id); !found {
+					r.Holders = slices.Insert(r.Holders, at, id)
+				}
+			}
+			if _, automatic := InProgress(img, t, p); automatic {
+				r.Moves++
+			} else if IsReassigning(p) {
+				r.OperatorIsBusy = true
+			}
+		}
+	}
+	r.WideOutage = r.isWideOutage()
+	return r
+}
+
+// isWideOutage reports whether several brokers are down that make up a third of the cluster, or a
+// whole rack. Copying their replicas would overload the others. A broker without replicas has been
+// replaced, and an unregistered one has been given up, so neither counts.
+func (r *Rules) isWideOutage() bool {
+	type count struct{ all, down int }
+	var cluster count
+	racks := make(map[string]count)
+	for b := range r.img.Brokers() {
+		down := 0
+		if b.Fenced {
+			if !slices.Contains(r.Holders, b.ID) {
+				continue
+			}
+			down = 1
+		}
+		cluster = count{cluster.all + 1, cluster.down + down}
+		if b.Rack != nil && *b.Rack != "" {
+			racks[*b.Rack] = count{racks[*b.Rack].all + 1, racks[*b.Rack].down + down}
+		}
+	}
+	for _, rack := range racks {
+		if rack.down > 1 && rack.down == rack.all {
+			return true
+		}
+	}
+	return cluster.down > 1 && 3*cluster.down >= cluster.all
+}
+
+// IsReassigning reports whether a partition has a reassignment in progress.
+func IsReassigning(p *metadata.Partition) bool {
+	return len(p.AddingReplicas) > 0 || len(p.RemovingReplicas) > 0
+}
+
+// IsDown reports whether a replica's broker is fenced or unregistered, or its log directory offline.
+func IsDown(img *metadata.Image, p *metadata.Partition, id protocol.NodeID) bool {
+	b, registered := img.Broker(id)
+	at := slices.Index(p.Replicas, id)
+	switch {
+	case !registered || b.Fenced:
+		return true
+	case at < 0 || at >= len(p.Directories):
+		return false
+	}
+	switch dir := p.Directories[at]; dir {
+	case protocol.UnassignedDir, protocol.MigratingDir:
+		return false
+	default:
+		return dir == protocol.LostDir || len(b.LogDirs) > 0 && !slices.Contains(b.LogDirs, dir)
+	}
+}
+
+// Accepts reports whether a broker can get a new replica.
+func Accepts(img *metadata.Image, id protocol.NodeID) bool {
+	b, registered := img.Broker(id)
+	return registered && !b.Fenced && !b.InControlledShutdown && !cordoned.Broker(b)
+}
+
+// CheckPartition says why no replica of a partition may move for a reason.
+func (r *Rules) CheckPartition(t *metadata.Topic, p *metadata.Partition, reason Reason) Obstacle {
+	m, recorded := Recorded(r.img, t, p.ID)
+	automatic := recorded && m.Is(p.AddingReplicas, p.RemovingReplicas)
+	switch {
+	case r.settings.Excludes(t.Name):
+		return Excluded
+	case recorded && m.TakenOver:
+		return TakenOver
+	case IsReassigning(p) && (!automatic || reason != Repair):
+		return Reassigning
+	case p.Leader == protocol.NoNode || p.LeaderRecovery != 0:
+		return NoLeader
+	case len(p.Replicas)-len(p.AddingReplicas) < 2:
+		// The new replica joins the ISR before its records are synced, so a power loss could take them.
+		return OneReplica
+	case reason == Repair && r.WideOutage:
+		return WideOutage
+	case reason == Repair:
+		return None
+	case len(p.ISR) < len(p.Replicas):
+		return UnderReplicated
+	case r.OperatorIsBusy:
+		return OperatorIsBusy
+	}
+	return None
+}
+
+// Check says why a move must not start. A partition that is moving already keeps its new replica.
+func (r *Rules) Check(t *metadata.Topic, p *metadata.Partition, m Move) Obstacle {
+	if obstacle := r.CheckPartition(t, p, m.Reason); obstacle != None {
+		return obstacle
+	}
+	isNew := !slices.Contains(p.Replicas, m.To)
+	if IsReassigning(p) {
+		isNew = p.AddingReplicas[0] == m.To
+	}
+	switch {
+	case !isNew || m.From == m.To || !slices.Contains(p.Replicas, m.From):
+		return NotAReplacement
+	case m.Reason == Repair && (!IsDown(r.img, p, m.From) || slices.Contains(p.ISR, m.From)):
+		return ReplicaIsUp
+	case !Accepts(r.img, m.To):
+		return TargetRefuses
+	}
+	return None
+}
+
+// MayComplete reports whether a move may remove its old replica. replicas and isr are those after
+// the move. Kafka's rule needs only the new replica in sync, and so could exchange a good replica
+// for an unsynced one while those that stay have failed.
+func (m Move) MayComplete(replicas, isr []protocol.NodeID, oldIsDown bool) bool {
+	if m.Reason == Repair && oldIsDown {
+		return slices.Contains(isr, m.To)
+	}
+	return !slices.ContainsFunc(replicas, func(id protocol.NodeID) bool { return !slices.Contains(isr, id) })
+}
+
+// MayCancel reports whether a move can end without an election, and without lowering the ISR.
+func (m Move) MayCancel(p *metadata.Partition) bool {
+	return p.Leader != protocol.NoNode && !slices.Contains(p.ISR, m.To)
+}

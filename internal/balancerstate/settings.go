@@ -1,0 +1,102 @@
+package balancerstate
+
+import (
+	"regexp"
+	"time"
+
+	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/metadata"
+)
+
+// The keys of Settings. Package config has their defaults and ranges.
+const (
+	ModeKey         = "klamm.balancer.mode"
+	ReplaceAfterKey = "klamm.balancer.replace.after.ms"
+	RateKey         = "klamm.balancer.max.bytes.per.second"
+	ExcludeKey      = "klamm.balancer.exclude.topics"
+	PausedUntilKey  = "klamm.balancer.paused.until"
+	IntervalKey     = "klamm.balancer.interval.ms"
+)
+
+// Mode says which moves the balancer may start.
+type Mode string
+
+// The modes.
+const (
+	Off        Mode = "off"
+	RepairOnly Mode = "repair"
+	Full       Mode = "full"
+)
+
+// Reason is why a replica moves.
+type Reason string
+
+// The reasons.
+const (
+	Repair   Reason = "repair"   // its broker or log directory stays down
+	Relief   Reason = "relief"   // its broker is short of space
+	Racks    Reason = "racks"    // the partition can span more racks
+	Evenness Reason = "evenness" // the brokers' replicas or bytes differ
+)
+
+// Reasons returns all reasons, the most urgent first.
+func Reasons() []Reason { return []Reason{Repair, Relief, Racks, Evenness} }
+
+// Allows reports whether the mode starts moves for a reason.
+func (m Mode) Allows(r Reason) bool {
+	switch r {
+	case Repair, Relief:
+		return m == RepairOnly || m == Full
+	case Racks, Evenness:
+		return m == Full
+	}
+	return false
+}
+
+// Settings are the balancer's configs.
+type Settings struct {
+	Mode           Mode
+	ReplaceAfter   time.Duration
+	BytesPerSecond int64
+	// Exclude matches the topics whose placement the operator manages, or is nil.
+	Exclude *regexp.Regexp
+	// PausedUntilMs is a time since the epoch, or 0.
+	PausedUntilMs int64
+	// Interval is the time between two checks. The planner's other waits are multiples of it.
+	Interval time.Duration
+}
+
+// SettingsOf returns the settings in an image.
+func SettingsOf(img *metadata.Image) Settings {
+	s := Settings{
+		Mode:           ModeOf(img),
+		ReplaceAfter:   time.Duration(setting(img, ReplaceAfterKey).Int) * time.Millisecond,
+		BytesPerSecond: setting(img, RateKey).Int,
+		PausedUntilMs:  setting(img, PausedUntilKey).Int,
+		Interval:       time.Duration(setting(img, IntervalKey).Int) * time.Millisecond,
+	}
+	if pattern := setting(img, ExcludeKey).Text; pattern != "" {
+		s.Exclude, _ = regexp.Compile("^(?:" + pattern + ")$") // setting has compiled it
+	}
+	return s
+}
+
+// ModeOf returns the mode in an image.
+func ModeOf(img *metadata.Image) Mode { return Mode(setting(img, ModeKey).Text) }
+
+// setting returns a key's value, or its default if an earlier release has stored an invalid one.
+func setting(img *metadata.Image, name string) config.Value {
+	key, _ := config.DynamicKey(name)
+	if text, isSet := img.Config(metadata.Resource{Type: metadata.ResourceBroker}, name); isSet {
+		if value, err := key.Parse(text); err == nil {
+			return value
+		}
+	}
+	value, _ := key.Parse(key.Default)
+	return value
+}
+
+// Excludes reports whether the operator manages a topic's placement.
+func (s Settings) Excludes(topic string) bool {
+	return s.Exclude != nil && s.Exclude.MatchString(topic)
+}
