@@ -70,7 +70,7 @@ func (a *automatic) decideValid(tp protocol.TopicPartition, step balancerstate.S
 	}
 	// No automatic step causes an unclean election.
 	r := rulesFor(a.img, a.env, t, func(id protocol.NodeID) bool { return active(a.img, id) })
-	r.unclean = false
+	r.unclean, r.isStep = false, true
 	switch {
 	case step.Action == balancerstate.Cancel:
 		return a.cancel(t, p, r)
@@ -107,12 +107,15 @@ func (a *automatic) cancel(t *metadata.Topic, p *metadata.Partition, r rules) ([
 	case !inProgress:
 		return nil, protocol.ErrNoReassignmentInProgress
 	case !m.MayCancel(p):
-		return nil, violationf("The move of %s-%d cannot be cancelled, because the partition has no leader or its new replica is in sync.", t.Name, p.ID)
+		return nil, violationf("The move of %s-%d cannot be cancelled, because the partition has no leader or its new replica is in sync or eligible to lead.", t.Name, p.ID)
 	}
 	want, err := cancelled(t, p, r)
 	if err != nil {
 		return nil, err
 	}
+	// The old replica returns to its place, so that it stays the preferred leader if it was.
+	want.replicas = without(p.Replicas, m.From)
+	want.replicas[slices.Index(want.replicas, m.To)] = m.From
 	return []record.Record{partitionChange(t.ID, p, want, r)}, nil
 }
 
@@ -152,6 +155,14 @@ func (a *automatic) reorder(t *metadata.Topic, p *metadata.Partition, order []pr
 		return []record.Record{rec}, nil
 	}
 	return nil, nil
+}
+
+// isLost reports whether the old replica of a repair has been down for the whole delay. The planner
+// has said so at the start. If the move has waited with its new replica in sync, the old one has run
+// meanwhile, so the planner must say so again.
+func (t *target) isLost(p *metadata.Partition, m balancerstate.Move, r rules) bool {
+	isDown := !r.mayLead(m.From, t.directory(p, m.From)) && !slices.Contains(p.ISR, m.From)
+	return isDown && (r.isStep || !slices.Contains(p.ISR, m.To))
 }
 
 // takeOver returns the record for an operator's reassignment of a partition that has a move's

@@ -31,6 +31,8 @@ type rules struct {
 	logsOf func(protocol.NodeID) *brokerLogs
 	// automatic returns the record of a partition's last automatic move. It may be nil.
 	automatic func(partition int32) (balancerstate.Move, bool)
+	// isStep is set if the balancer's planner asks for the change.
+	isStep bool
 }
 
 func (r rules) automaticMove(partition int32) (balancerstate.Move, bool) {

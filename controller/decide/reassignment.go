@@ -35,7 +35,7 @@ func (t *target) completeReassignment(p *metadata.Partition, r rules) bool {
 	if len(isr) == 0 || !containsAll(isr, required) {
 		return false
 	}
-	if m, ok := r.automaticMove(p.ID); ok && m.Is(t.adding, t.removing) && !m.MayComplete(replicas, isr, !r.mayLead(m.From, t.directory(p, m.From))) {
+	if m, ok := r.automaticMove(p.ID); ok && m.Is(t.adding, t.removing) && !m.MayComplete(replicas, isr, t.isLost(p, m, r)) {
 		return false
 	}
 	t.isr, t.replicas, t.adding, t.removing = isr, replicas, nil, nil

@@ -27,7 +27,7 @@ func TestOnlyARepairOfAReplicaThatIsDownCompletesWithoutAllInSync(t *testing.T) 
 	for _, test := range []struct {
 		reason    Reason
 		isr       []protocol.NodeID
-		oldIsDown bool
+		oldIsLost bool
 		want      bool
 	}{
 		{Evenness, replicas, false, true},
@@ -35,8 +35,9 @@ func TestOnlyARepairOfAReplicaThatIsDownCompletesWithoutAllInSync(t *testing.T) 
 		{Repair, []protocol.NodeID{1, 4}, false, false},
 		{Repair, []protocol.NodeID{1, 4}, true, true},
 		{Repair, []protocol.NodeID{1, 2}, true, false},
+		{Repair, []protocol.NodeID{4}, true, false},
 	} {
-		if got := (Move{Reason: test.reason, From: 3, To: 4}).MayComplete(replicas, test.isr, test.oldIsDown); got != test.want {
+		if got := (Move{Reason: test.reason, From: 3, To: 4}).MayComplete(replicas, test.isr, test.oldIsLost); got != test.want {
 			t.Errorf("%+v: got %t", test, got)
 		}
 	}

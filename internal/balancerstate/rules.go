@@ -139,7 +139,7 @@ func (r *Rules) CheckPartition(t *metadata.Topic, p *metadata.Partition, reason 
 		return WideOutage
 	case reason == Repair:
 		return None
-	case len(p.ISR) < len(p.Replicas):
+	case len(p.ISR) < len(p.Replicas), slices.Contains(p.Directories, protocol.LostDir): // a withdrawn replica may still be in the ISR
 		return UnderReplicated
 	case r.OperatorIsBusy:
 		return OperatorIsBusy
@@ -168,16 +168,18 @@ func (r *Rules) Check(t *metadata.Topic, p *metadata.Partition, m Move) Obstacle
 }
 
 // MayComplete reports whether a move may remove its old replica. replicas and isr are those after
-// the move. Kafka's rule needs only the new replica in sync, and so could exchange a good replica
-// for an unsynced one while those that stay have failed.
-func (m Move) MayComplete(replicas, isr []protocol.NodeID, oldIsDown bool) bool {
-	if m.Reason == Repair && oldIsDown {
-		return slices.Contains(isr, m.To)
+// the move, and oldIsLost says that the old replica has been down for the whole delay. Kafka's rule
+// needs only the new replica in sync, and so could exchange a good replica for an unsynced one while
+// those that stay have failed.
+func (m Move) MayComplete(replicas, isr []protocol.NodeID, oldIsLost bool) bool {
+	if m.Reason == Repair && oldIsLost {
+		return slices.Contains(isr, m.To) && len(isr) > 1
 	}
 	return !slices.ContainsFunc(replicas, func(id protocol.NodeID) bool { return !slices.Contains(isr, id) })
 }
 
-// MayCancel reports whether a move can end without an election, and without lowering the ISR.
+// MayCancel reports whether a move can end without an election, and without a replica that vouches
+// for acknowledged records.
 func (m Move) MayCancel(p *metadata.Partition) bool {
-	return p.Leader != protocol.NoNode && !slices.Contains(p.ISR, m.To)
+	return p.Leader != protocol.NoNode && !slices.Contains(p.ISR, m.To) && !slices.Contains(p.ELR, m.To)
 }

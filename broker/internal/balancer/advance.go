@@ -34,8 +34,8 @@ func (p *pass) find(it item) (partition, bool) {
 
 // advanceItem reports whether the item needs more steps.
 func (p *pass) advanceItem(part partition, it item) bool {
-	if _, isMoving := balancerstate.InProgress(p.img, part.topic, part.Partition); isMoving {
-		return true
+	if isCopying, isMoving := p.copying[part.name()]; isMoving {
+		return isCopying // a move that waits must not keep its plan from ending
 	}
 	hasChanged := len(part.Replicas) != len(it.want) || len(missing(missing(part.Replicas, it.was), it.want)) > 0
 	if hasChanged || p.check(part, it.reason) != balancerstate.None {

@@ -37,7 +37,7 @@ const (
 const (
 	isDamaged    balancerstate.Obstacle = "has a damaged replica; see klamm cluster health"
 	hasLoss      balancerstate.Obstacle = "has lost records; see klamm partition losses"
-	isUnreported balancerstate.Obstacle = "has a leader that does not respond"
+	isUnreported balancerstate.Obstacle = "has a replica on a running broker that does not respond"
 	noTarget     balancerstate.Obstacle = "has no other broker that can take a replica; add a broker, or free some space"
 )
 
@@ -45,9 +45,9 @@ const (
 type planner struct {
 	// offline times the replicas that are down on running brokers.
 	offline timers[replicaName]
-	// troubled times the moves whose targets are down or short of space, and takenOver those of operators.
-	troubled  timers[replicaName]
-	takenOver timers[replicaName]
+	// These time the moves whose targets are down or short of space, those that wait for the replicas
+	// that stay, and those that operators have taken over.
+	troubled, waiting, takenOver timers[replicaName]
 	// progress is the least that each new replica has lacked, and since when.
 	progress map[replicaName]lag
 	// wideOutage is when a pass last found one.
@@ -111,6 +111,8 @@ type pass struct {
 	moves int
 	// ended are the records of the moves that are no longer the balancer's.
 	ended []balancerstate.Entry
+	// copying holds each partition that is moving, and whether its move makes progress.
+	copying map[protocol.TopicPartition]bool
 
 	steps  []step
 	report balancerstate.Report
@@ -128,13 +130,14 @@ func (pl *planner) decide(v view) *pass {
 	p.moves = p.rules.Moves
 	p.offline.begin()
 	p.troubled.begin()
+	p.waiting.begin()
 	p.takenOver.begin()
 	if p.rules.WideOutage {
 		p.wideOutage = v.now
 	}
 	p.noteBrokers()
-	handled := p.supervise()
-	if p.repair(handled) {
+	p.supervise()
+	if p.repair() {
 		p.plan.discard()
 	} else {
 		p.followPlan()
@@ -222,7 +225,7 @@ func (p *pass) check(part partition, reason balancerstate.Reason) balancerstate.
 	switch obstacle := p.rules.CheckPartition(part.topic, part.Partition, reason); {
 	case obstacle != balancerstate.None:
 		return obstacle
-	case p.disks.brokers[part.Leader] == nil:
+	case slices.ContainsFunc(part.Replicas, func(id protocol.NodeID) bool { return p.disks.failures[id] != nil }):
 		return isUnreported
 	case p.disks.damaged[part.name()]:
 		// Even a replica that is down may have the only intact copy of those records.
@@ -254,7 +257,7 @@ func (p *pass) start(part partition, m balancerstate.Move, cause string) bool {
 	p.pending[m.To] += bytes
 	p.incoming[m.To]++
 	p.moves++
-	p.isBusy = true
+	p.isBusy, p.plan.lastMove = true, p.now
 	p.addWork(balancerstate.Work{Reason: m.Reason, State: balancerstate.Copying, Partitions: 1, Bytes: bytes})
 	return true
 }

@@ -21,7 +21,7 @@ type plan struct {
 	checked, notBefore time.Time
 	// joins is that of the history at that check.
 	joins int
-	// lastMove is when a pass last saw a move or a plan. The logs that it replaced take a while to disappear.
+	// lastMove is when a pass last saw a move start, copy or end. The logs that it replaced take a while to disappear.
 	lastMove time.Time
 	// stalled is the reason of a move that was cancelled for lack of progress. It is reported until notBefore.
 	stalled balancerstate.Reason
@@ -52,9 +52,6 @@ func (pl *plan) isRelief() bool {
 
 // followPlan makes a plan if one is due, and starts its next moves.
 func (p *pass) followPlan() {
-	if p.rules.Moves > 0 || len(p.plan.items) > 0 {
-		p.plan.lastMove = p.now
-	}
 	if len(p.plan.items) > 0 && !p.mayStart(p.plan.items[0].reason) {
 		p.plan.discard()
 	}
@@ -105,7 +102,7 @@ func (p *pass) isSettled() bool {
 // planRelief returns the moves that free a fifth of each broker that has less than an eighth free.
 func (p *pass) planRelief() []item {
 	short := slices.DeleteFunc(slices.Sorted(maps.Keys(p.disks.brokers)), func(id protocol.NodeID) bool { return !p.disks.isShort(id) })
-	if len(short) == 0 {
+	if len(short) == 0 || p.plan.stalled == balancerstate.Relief {
 		return nil
 	}
 	excess := func(id protocol.NodeID) int64 {

@@ -23,7 +23,7 @@ func (p *pass) downFor(part partition, id protocol.NodeID) (_ time.Duration, isD
 func (p *pass) lostReplica(part partition) (lost protocol.NodeID, cause string) {
 	lost = protocol.NoNode
 	for _, id := range part.Replicas {
-		if !balancerstate.IsDown(p.img, part.Partition, id) {
+		if !p.needsRepair(part, id) {
 			continue
 		}
 		// This times every replica that is down, so it must not end the loop.
@@ -44,8 +44,13 @@ func (p *pass) isAfterWideOutage() bool {
 	return !p.rules.WideOutage && !p.wideOutage.IsZero() && p.now.Sub(p.wideOutage) < min(p.settings.ReplaceAfter, p.intervals(calmIntervals))
 }
 
+// needsRepair reports whether a replica is down. One that has withdrawn from an idle partition still has all records.
+func (p *pass) needsRepair(part partition, id protocol.NodeID) bool {
+	return balancerstate.IsDown(p.img, part.Partition, id) && (part.Leader == protocol.NoNode || !slices.Contains(part.ISR, id))
+}
+
 func (p *pass) hasReplicaDown(part partition) bool {
-	return slices.ContainsFunc(part.Replicas, func(id protocol.NodeID) bool { return balancerstate.IsDown(p.img, part.Partition, id) })
+	return slices.ContainsFunc(part.Replicas, func(id protocol.NodeID) bool { return p.needsRepair(part, id) })
 }
 
 // loss is a replica that needs a repair.
@@ -56,10 +61,13 @@ type loss struct {
 }
 
 // repair replaces lost replicas, starting with the partitions that have the fewest in sync. It reports whether it can replace any.
-func (p *pass) repair(moving map[protocol.TopicPartition]bool) (isRepairing bool) {
+func (p *pass) repair() (isRepairing bool) {
 	var losses []loss
 	for part := range p.partitions {
-		if len(part.ISR) == len(part.Replicas) && part.Leader != protocol.NoNode || moving[part.name()] || !p.hasReplicaDown(part) {
+		if len(part.ISR) == len(part.Replicas) && part.Leader != protocol.NoNode || !p.hasReplicaDown(part) {
+			continue
+		}
+		if _, isMoving := p.copying[part.name()]; isMoving {
 			continue
 		}
 		p.ask(true)

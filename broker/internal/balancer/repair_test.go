@@ -54,7 +54,7 @@ func TestBlockedRepairSaysWhy(t *testing.T) {
 		"blocked 1: orders-0 has no other broker":      func(w *world) { w.create("orders", gib, on(1, 2, 3, 4, 5)) },
 		"blocked 1: orders-0 has no other broker that": func(w *world) { w.create("orders", 1000*gib, on(1, 2, 4)) },
 		"blocked 1: orders-0 has a damaged replica":    func(w *world) { w.create("orders", gib, on(1, 4)); w.damaged[tp] = true },
-		"blocked 1: orders-0 has a leader that does":   func(w *world) { w.create("orders", gib, on(1, 4)); w.silent[1] = true },
+		"blocked 1: orders-0 has a replica on a runn":  func(w *world) { w.create("orders", gib, on(1, 4)); w.silent[1] = true },
 		"blocked 1: orders-0 is being reassigned":      func(w *world) { w.create("orders", gib, on(1, 4)); w.reassign("orders", 0, 2, 4); w.frozen = true },
 		"blocked 1: orders-0 is not repaired while":    func(w *world) { w.create("orders", gib, on(1, 4, 5)); w.fence(5) },
 		"waiting 1: orders-0 matches":                  func(w *world) { w.create("orders", gib, on(1, 4)); w.set(balancerstate.ExcludeKey, "ord.*") },
@@ -145,6 +145,98 @@ func TestRepairIsCancelledIfTheOldReplicaIsInSyncFirst(t *testing.T) {
 	w.catchUp(w.partition("orders", 0), 3)
 	w.run(interval)
 	w.wantReplicas("orders", 0, 1, 2, 3)
+}
+
+func TestCancelledRepairKeepsThePreferredLeader(t *testing.T) {
+	w := fiveBrokers(t, balancerstate.RepairOnly)
+	w.create("orders", gib, on(3, 1, 2))
+	w.fence(3)
+	w.frozen = true
+	w.run(delay)
+	w.join(3, "")
+	w.catchUp(w.partition("orders", 0), 3)
+	w.run(interval)
+	if got := w.partition("orders", 0).Replicas; !slices.Equal(got, on(3, 1, 2)) || len(w.causes) != 2 {
+		t.Errorf("the replicas are %v after %q", got, w.causes)
+	}
+}
+
+// waitingRepair has broker 3 back, broker 2 down, and the new replica on broker 4 in sync.
+func waitingRepair(t *testing.T) *world {
+	w := repairing(t)
+	w.set("min.insync.replicas", "2")
+	w.join(3, "")
+	w.fence(2)
+	w.catchUp(w.partition("orders", 0), 4)
+	w.wantReplicas("orders", 0, 1, 2, 3, 4)
+	return w
+}
+
+func TestReplicaThatHasReturnedGetsAnotherDelay(t *testing.T) {
+	w := waitingRepair(t)
+	w.catchUp(w.partition("orders", 0), 3)
+	w.fence(3)
+	w.fence(1)
+	w.run(2 * delay)
+	w.wantReplicas("orders", 0, 1, 2, 3, 4)
+}
+
+func TestWaitingRepairEndsOnceTheOldReplicaIsLostAgain(t *testing.T) {
+	w := waitingRepair(t)
+	w.fence(3)
+	w.frozen = false
+	w.run(delay + 3*interval)
+	w.wantReplicas("orders", 0, 1, 4, 5)
+}
+
+func TestNewReplicaThatMayLeadIsNotCancelled(t *testing.T) {
+	w := waitingRepair(t)
+	w.fence(4)
+	w.run(10 * time.Minute)
+	w.wantReplicas("orders", 0, 1, 2, 3, 4)
+	w.wantStatus("repair blocked 1: orders-0 keeps a new replica")
+}
+
+func TestWithdrawnReplicaInSyncDoesNotHideADeadOne(t *testing.T) {
+	w := fiveBrokers(t, balancerstate.RepairOnly)
+	w.create("orders", gib, on(1, 2, 3))
+	change := record.NewPartitionChange(w.partition("orders", 0).topic.ID, 0)
+	change.Leader, change.Directories = 2, []protocol.UUID{protocol.LostDir, {}, {}}
+	w.apply(change)
+	w.fence(3)
+	w.run(delay + 3*interval)
+	w.wantReplicas("orders", 0, 1, 2, 4)
+}
+
+func TestMissingSizesAreNoProgress(t *testing.T) {
+	w := repairing(t)
+	w.silent[1], w.silent[2] = true, true
+	w.run(interval)
+	clear(w.silent)
+	for range 30 {
+		w.sizes[protocol.TopicPartition{Topic: "orders"}]--
+		w.run(interval)
+	}
+	w.wantStatus("repair copying 1")
+}
+
+func TestStuckMoveDoesNotPreventARelief(t *testing.T) {
+	w := repairing(t)
+	w.create("large", 10*gib, on(5, 6), on(5, 6))
+	w.capacity[5] = 21 * gib
+	w.run(21 * time.Minute)
+	w.wantStatus("repair blocked 1", "relief copying 1")
+}
+
+func TestStepsThatKeepFailingAreReported(t *testing.T) {
+	w := fiveBrokers(t, balancerstate.RepairOnly)
+	for i := range 2 {
+		p := &pass{view: view{now: w.now.Add(time.Duration(i) * interval), settings: balancerstate.SettingsOf(w.img)}, steps: []step{{}, {}}}
+		w.service.sendAll(t.Context(), p)
+		if len(p.report.Work) != i {
+			t.Errorf("pass %d reports %+v", i, p.report.Work)
+		}
+	}
 }
 
 func TestRepairFindsAnotherTargetIfItsOwnDies(t *testing.T) {

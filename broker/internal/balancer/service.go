@@ -1,6 +1,7 @@
 package balancer
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -42,8 +43,9 @@ type Service struct {
 	log   zerolog.Logger
 	clock wait.Clock
 	wake  chan struct{} // size 1: one pass covers all changes and questions
-	// planner belongs to Run's goroutine.
-	planner planner
+	// These belong to Run's goroutine. refusedSince is when the steps began to fail, or zero.
+	planner      planner
+	refusedSince time.Time
 
 	mu      sync.Mutex
 	img     *metadata.Image // nil before the first Apply
@@ -112,19 +114,14 @@ func (s *Service) runPass(ctx context.Context) (pause, least time.Duration) {
 	v.survey = func(withSizes bool) *survey { return takeSurvey(ctx, s.cfg.Dial, v.img, withSizes) }
 	isIdle := v.settings.Mode == balancerstate.Off && !v.isAsked && len(balancerstate.Entries(v.img)) == 0
 	if isIdle || balancerstate.Planner(v.img) != s.cfg.Node {
-		s.planner = planner{}
+		s.planner, s.refusedSince = planner{}, time.Time{}
 		s.publish(nil)
 		return v.settings.Interval, 0
 	}
 	began := time.Now()
 	p := s.planner.decide(v)
 	pause, least = v.settings.Interval, min(time.Since(began), v.settings.Interval/busyShare)
-	for steps := range slices.Chunk(p.steps, balancerstate.MaxMoves) {
-		if err := s.send(ctx, steps); err != nil && ctx.Err() == nil {
-			s.log.Warn().Err(err).Msg("cannot send the balancer's steps to the controller; retrying")
-			break
-		}
-	}
+	s.sendAll(ctx, p)
 	s.publish(&p.report)
 	if p.isBusy {
 		pause /= busyShare
@@ -138,7 +135,26 @@ func (s *Service) publish(report *balancerstate.Report) {
 	s.report = report
 }
 
-// send asks the controller for some steps. It refuses those whose partitions have changed, and the next pass decides those again.
+// sendAll sends the steps of a pass. If that has failed for a whole interval, it adds that to the report.
+func (s *Service) sendAll(ctx context.Context, p *pass) {
+	var err error
+	for steps := range slices.Chunk(p.steps, balancerstate.MaxMoves) {
+		err = cmp.Or(s.send(ctx, steps), err)
+	}
+	switch {
+	case err == nil || ctx.Err() != nil:
+		s.refusedSince = time.Time{}
+	case s.refusedSince.IsZero():
+		s.refusedSince = p.now
+	case p.now.Sub(s.refusedSince) >= p.settings.Interval:
+		s.log.Warn().Err(err).Msg("the controller does not take the balancer's steps; retrying")
+		// The error may name a topic.
+		why := fmt.Sprintf("the controller does not take its steps; see the log of broker %d", s.cfg.Node)
+		p.addWork(balancerstate.Work{Reason: p.steps[0].Reason, State: balancerstate.Blocked, Why: why})
+	}
+}
+
+// send asks the controller for some steps, and returns the first error. A partition that has changed is none: the next pass decides it again.
 func (s *Service) send(ctx context.Context, steps []step) error {
 	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	req.TimeoutMillis = int32(requestTimeout.Milliseconds())
@@ -163,17 +179,19 @@ func (s *Service) send(ctx context.Context, steps []step) error {
 	}
 	for i, t := range resp.Topics {
 		for _, result := range t.Partitions {
-			s.noteResult(steps[i], peer.ErrorOf(result.ErrorCode, result.ErrorMessage))
+			switch protocol.Error(result.ErrorCode) {
+			case protocol.None:
+				s.noteDone(steps[i])
+			case protocol.ErrInvalidUpdateVersion:
+			default:
+				err = cmp.Or(err, peer.ErrorOf(result.ErrorCode, result.ErrorMessage))
+			}
 		}
 	}
-	return nil
+	return err
 }
 
-func (s *Service) noteResult(st step, err error) {
-	if err != nil {
-		s.log.Debug().Err(err).Str("topic", st.Topic).Int32("partition", st.Partition).Msg("the controller has refused a step of the balancer")
-		return
-	}
+func (s *Service) noteDone(st step) {
 	if st.Action != balancerstate.Replace && st.Action != balancerstate.Cancel {
 		return
 	}

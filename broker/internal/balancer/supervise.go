@@ -2,6 +2,7 @@ package balancer
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -10,9 +11,10 @@ import (
 )
 
 const (
-	isStalled balancerstate.Obstacle = "is copied no faster than it grows; raise " + balancerstate.RateKey + ", or check the replication throttles"
-	isStuck   balancerstate.Obstacle = "has no leader, so its move can neither end nor be cancelled; see klamm partition recover"
-	staysDown balancerstate.Obstacle = "has its new replica, and keeps the old one until the others are in sync"
+	isStalled  balancerstate.Obstacle = "is copied no faster than it grows; raise " + balancerstate.RateKey + ", or check the replication throttles"
+	isStuck    balancerstate.Obstacle = "has no leader, so its move can neither end nor be cancelled; see klamm partition recover"
+	isEligible balancerstate.Obstacle = "keeps a new replica that is out of sync, because it may have acknowledged records; bring the replicas back in sync"
+	staysDown  balancerstate.Obstacle = "has its new replica, and keeps the old one until the others are in sync"
 )
 
 // lag is what a new replica lacks, and since when it has not lacked less.
@@ -21,27 +23,40 @@ type lag struct {
 	since time.Time
 }
 
-// supervise looks after the moves in progress. It returns their partitions.
-func (p *pass) supervise() (moving map[protocol.TopicPartition]bool) {
-	moving = make(map[protocol.TopicPartition]bool)
+// supervise looks after the moves in progress.
+func (p *pass) supervise() {
+	p.copying = make(map[protocol.TopicPartition]bool)
 	progress := make(map[replicaName]lag)
 	for _, e := range balancerstate.Entries(p.img) {
 		if e.State == nil {
 			p.ended = append(p.ended, e)
+			if !e.TakenOver {
+				p.plan.lastMove = p.now
+			}
 			continue
 		}
 		p.ask(true)
 		t, _ := p.img.Topic(e.Topic)
 		part := partition{t, e.State}
-		now := lag{p.lacking(part, e.To), p.now}
-		if best, known := p.progress[part.replica(e.To)]; known && best.bytes <= now.bytes {
-			now = best
-		}
-		progress[part.replica(e.To)], moving[e.TopicPartition] = now, true
-		p.superviseMove(part, e.Move, p.now.Sub(now.since))
+		least := p.leastLag(part, e.To)
+		progress[part.replica(e.To)] = least
+		p.copying[e.TopicPartition] = p.superviseMove(part, e.Move, p.now.Sub(least.since))
 	}
 	p.progress = progress
-	return moving
+}
+
+// leastLag returns the progress of a new replica.
+func (p *pass) leastLag(part partition, id protocol.NodeID) lag {
+	least, known := p.progress[part.replica(id)]
+	if !known || part.Leader == protocol.NoNode || slices.Contains(part.ISR, id) {
+		least = lag{math.MaxInt64, p.now}
+	}
+	// Without both sizes, the lag would seem to be 0, and never to shrink afterwards.
+	isMeasured := p.disks.brokers[part.Leader] != nil && p.disks.brokers[id] != nil && !slices.Contains(part.ISR, id)
+	if bytes := p.lacking(part, id); isMeasured && bytes < least.bytes {
+		return lag{bytes, p.now}
+	}
+	return least
 }
 
 // forget removes the records of moves that have ended, or that an operator took over an hour ago.
@@ -60,34 +75,48 @@ func (p *pass) forget() {
 	}
 }
 
-// superviseMove cancels, changes or reports one move. idle is the time since its last progress.
-func (p *pass) superviseMove(part partition, m balancerstate.Move, idle time.Duration) {
-	if cause := p.causeToCancel(part, m, idle); cause != "" && m.MayCancel(part.Partition) {
+// superviseMove cancels, changes or reports one move, and returns whether it is copying. idle is the time since its last progress.
+func (p *pass) superviseMove(part partition, m balancerstate.Move, idle time.Duration) bool {
+	cause := p.causeToCancel(part, m, idle)
+	if cause != "" && m.MayCancel(part.Partition) {
 		p.send(part, balancerstate.Cancel, m, "move cancelled, because "+cause)
 		p.plan.abandon(p.now.Add(p.intervals(restIntervals)))
 		p.isBusy = true
-		return
+		return false
 	}
-	if down, cause := p.lostReplica(part); down != protocol.NoNode && down != m.To && p.mayStart(balancerstate.Repair) {
-		// A repair whose old replica is still down ends by itself, and the next one replaces any other.
-		isRepairing := m.Reason == balancerstate.Repair && balancerstate.IsDown(p.img, part.Partition, m.From)
-		repair := balancerstate.Move{Reason: balancerstate.Repair, From: down, To: m.To}
-		if !isRepairing && p.check(part, repair.Reason) == balancerstate.None && p.rules.Check(part.topic, part.Partition, repair) == balancerstate.None {
-			p.send(part, balancerstate.Replace, repair, cause)
-			m = repair
-		}
-	}
-	switch {
+	m = p.maybeRepairInstead(part, m)
+	switch isInSync := slices.Contains(part.ISR, m.To); {
 	case part.Leader == protocol.NoNode:
 		p.hold(part, m.Reason, isStuck)
-	case slices.Contains(part.ISR, m.To):
+	case isInSync && p.waiting.held(part.replica(m.To), p.now) < p.settings.ReplaceAfter+p.intervals(calmIntervals):
 		p.addWork(balancerstate.Work{Reason: m.Reason, State: balancerstate.Waiting, Partitions: 1, Why: string(staysDown), Topic: part.topic.Name, Partition: part.ID})
+	case isInSync:
+		p.hold(part, m.Reason, staysDown)
+	case cause != "":
+		p.hold(part, m.Reason, isEligible)
 	case idle >= p.intervals(calmIntervals):
 		p.hold(part, m.Reason, isStalled)
 	default:
-		p.isBusy = true
+		p.isBusy, p.plan.lastMove = true, p.now
 		p.addWork(balancerstate.Work{Reason: m.Reason, State: balancerstate.Copying, Partitions: 1, Bytes: p.lacking(part, m.To)})
+		return true
 	}
+	return false
+}
+
+// maybeRepairInstead makes a move replace a replica that has been down for the whole delay, and returns the move.
+func (p *pass) maybeRepairInstead(part partition, m balancerstate.Move) balancerstate.Move {
+	lost, cause := p.lostReplica(part)
+	repair := balancerstate.Move{Reason: balancerstate.Repair, From: lost, To: m.To}
+	switch isInSync := slices.Contains(part.ISR, m.To); {
+	case lost == protocol.NoNode || !p.mayStart(repair.Reason):
+	case isInSync && !repair.MayComplete(nil, part.ISR, true):
+	case !isInSync && m.Reason == balancerstate.Repair && p.needsRepair(part, m.From): // it ends by itself, and the next one replaces any other
+	case p.check(part, repair.Reason) == balancerstate.None && p.rules.Check(part.topic, part.Partition, repair) == balancerstate.None:
+		p.send(part, balancerstate.Replace, repair, cause)
+		return repair
+	}
+	return m
 }
 
 // causeToCancel says why a move should end without its new replica, or returns "".
