@@ -178,8 +178,8 @@ func TestRemoteFeatureKeepsItsStoreID(t *testing.T) {
 func TestRemoteFeatureNeedsAllNodes(t *testing.T) {
 	tieredCluster(false).expect(t, "create a"+enable, "Tiered Storage functionality is disabled in the broker", false)
 	own := &kmsg.ControllerRegistrationRequest{ControllerID: 7}
-	if DueRegistration(tieredCluster(false).img, own) != own {
-		t.Error("a cluster without remote storage has another registration than Kafka's")
+	if features := DueRegistration(tieredCluster(false).img, own).Features; len(features) != 1 || features[0].Name != "klamm.cluster.version" {
+		t.Errorf("a controller of a cluster without remote storage registers the features %v", features)
 	}
 	for _, line := range []string{"create a" + enable, "upgrade 1"} {
 		tieredCluster(true, false, false).expect(t, line, "brokers do not support klamm.remote.version: 2 and 3.", false)
