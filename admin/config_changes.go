@@ -162,6 +162,9 @@ const minISRKey = "min.insync.replicas"
 // what the principal may not look up.
 func (c *Client) ConfigWarnings(ctx context.Context, r ConfigResource, changes ConfigChanges) []string {
 	warnings := changes.lowValues()
+	if changes.setsPolicy(r) && c.kgo != nil {
+		warnings = append(warnings, c.policyWarnings(ctx, changes)...)
+	}
 	minISR, err := strconv.Atoi(text(changes[minISRKey]))
 	if err != nil || minISR < 2 {
 		return warnings

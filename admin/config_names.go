@@ -10,6 +10,7 @@ import (
 
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/base/grammar"
+	"github.com/klamm/klamm/internal/policy"
 )
 
 // Explain adds to an error which keys were probably meant by those that the resource cannot take.
@@ -35,7 +36,7 @@ func settableKeys(r ConfigResource) (names []string) {
 	case kmsg.ConfigResourceTypeGroupConfig:
 		keys = config.GroupKeys()
 	case kmsg.ConfigResourceTypeBroker:
-		names = []string{leaderRate, followerRate}
+		names = append(policy.Keys(), leaderRate, followerRate)
 		for _, key := range config.BrokerKeys() {
 			if config.DynamicMode(key.Name) != config.ReadOnly {
 				names = append(names, key.Name)

@@ -193,6 +193,9 @@ func (c *Client) changeConfigs(ctx context.Context, r ConfigResource, changes Co
 		if err := c.checkConfigNames(ctx, r, changes); err != nil {
 			return err
 		}
+		if err := c.checkPolicySupport(ctx, r, changes); err != nil {
+			return err
+		}
 		if c.ConfigsBypassBrokers(r) {
 			if err := changes.checkValuesWithoutBroker(r); err != nil {
 				return err
@@ -227,7 +230,8 @@ func (changes ConfigChanges) checkNames(r ConfigResource, known []ConfigEntry) e
 	for _, name := range slices.Sorted(maps.Keys(changes)) {
 		// Brokers do not list these until they are set.
 		unlisted := strings.HasPrefix(name, "listener.name.") || config.IsProviderKey(name) || strings.HasPrefix(name, "klamm.backup.") ||
-			strings.Contains(name, ".throttled.rate") || name == "replica.alter.log.dirs.io.max.bytes.per.second"
+			strings.Contains(name, ".throttled.rate") || name == "replica.alter.log.dirs.io.max.bytes.per.second" ||
+			strings.HasPrefix(name, "klamm.") && config.DynamicMode(name) != config.ReadOnly
 		if !unlisted && !slices.ContainsFunc(known, func(e ConfigEntry) bool { return e.Name == name }) &&
 			(changes[name] == nil || r.Type == kmsg.ConfigResourceTypeBroker) {
 			return fmt.Errorf("%s has no config %q; klamm config describe --all lists the configs", r, name)

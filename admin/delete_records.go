@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/klamm/klamm/protocol"
 )
@@ -45,6 +46,9 @@ func (c *Client) PlanRecordDeletion(ctx context.Context, topic string, partition
 			return nil, err
 		}
 		// Without DescribeConfigs, the broker's refusal comes only with the deletion.
+		if err := c.protection(ctx).CheckRecordDeletion(topic); err != nil {
+			return nil, err
+		}
 		configs, _ := c.configs(ctx, TopicResource(topic))
 		if slices.ContainsFunc(configs, func(e ConfigEntry) bool { return e.Name == "cleanup.policy" && onlyCompacts(text(e.Value)) }) {
 			return nil, fmt.Errorf("topic %q has cleanup.policy=compact, which allows no deletion by position; produce tombstones instead, or add delete to the policy", topic)
@@ -64,6 +68,14 @@ func (c *Client) PlanRecordDeletion(ctx context.Context, topic string, partition
 		}
 		return plan, nil
 	})
+}
+
+// explainDeletion names the causes of POLICY_VIOLATION, because a DeleteRecords response has no message.
+func explainDeletion(err error) error {
+	if errors.Is(err, kerr.PolicyViolation) {
+		return convert(err, "the topic is protected (klamm.policy.protected.topics) or mirrored, or its cleanup.policy lacks delete")
+	}
+	return convert(err, "")
 }
 
 func onlyCompacts(policy string) bool {
@@ -100,7 +112,7 @@ func (c *Client) DeleteRecords(ctx context.Context, plan *RecordDeletion) error 
 		}
 		if first != nil {
 			// run would replace an error that wraps a code of franz-go's, so it is converted first.
-			return fmt.Errorf("the deletion failed in %d of %d partition(s) of %q, %v: %w", len(failed), len(offsets[plan.Topic]), plan.Topic, failed, convert(first, ""))
+			return fmt.Errorf("the deletion failed in %d of %d partition(s) of %q, %v: %w", len(failed), len(offsets[plan.Topic]), plan.Topic, failed, explainDeletion(first))
 		}
 		return nil
 	})

@@ -93,6 +93,8 @@ type TopicUsage struct {
 	RemoteBytes *int64 `json:"remoteBytes,omitempty"`
 	// Mirror names the mirror that copies the topic, which is then read-only. Only DescribeTopics sets it.
 	Mirror string `json:"mirror,omitempty"`
+	// Protected is the result of IsProtected. Only DescribeTopics sets it.
+	Protected bool `json:"protected,omitempty"`
 }
 
 // PartitionUsage is a partition with the size of its largest replica.

@@ -59,13 +59,17 @@ func (c *Client) DescribeTopics(ctx context.Context, texts ...string) ([]*TopicU
 	_ = running.Wait() // each topic has its own error
 	described = slices.DeleteFunc(described, func(t *TopicUsage) bool { return t == nil })
 	c.noteMirrors(ctx, described)
+	protection := c.protection(ctx)
+	for _, t := range described {
+		t.Protected = protection.Protects(t.Name)
+	}
 	return described, errors.Join(append(errs, failures...)...)
 }
 
 // TopicDeletion is a list of topics to delete.
 type TopicDeletion struct {
 	Topics []TopicToDelete
-	// Skipped has an error for each name or pattern that has given no topic. It matches
+	// Skipped has an error for each name or pattern that has given no topic, and for each protected topic. It matches
 	// protocol.ErrUnknownTopicOrPartition if there is no such topic.
 	Skipped []error
 }
@@ -97,6 +101,14 @@ func (c *Client) PlanTopicDeletion(ctx context.Context, texts ...string) (*Topic
 		found = append(found, topics...)
 	}
 	found = distinct(found, func(t topicMetadata) string { return text(t.Topic) })
+	protection := c.protection(ctx)
+	found = slices.DeleteFunc(found, func(t topicMetadata) bool {
+		err := protection.CheckDeletion(text(t.Topic))
+		if err != nil {
+			plan.Skipped = append(plan.Skipped, err)
+		}
+		return err != nil
+	})
 	starts, ends := c.listOffsets(ctx, earliestTimestamp, false, found...), c.listOffsets(ctx, latestTimestamp, false, found...)
 	for _, t := range found {
 		doomed := TopicToDelete{Name: text(t.Topic), ID: protocol.UUID(t.TopicID).String(), Partitions: len(t.Partitions)}

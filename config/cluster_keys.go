@@ -11,12 +11,15 @@ var clusterKeys = []Key{
 	{Name: "klamm.balancer.exclude.topics", Type: String, Valid: topicPattern{}, Support: honoured, Doc: "Topics whose whole names match are never moved or repaired automatically."},
 	{Name: "klamm.balancer.paused.until", Type: Long, Default: "0", Valid: atLeast(0), Support: honoured, Doc: "The time, in milliseconds since the epoch, until which no automatic move starts. klamm balancer pause sets it."},
 	{Name: "klamm.balancer.interval.ms", Type: Int, Default: "30000", Valid: between{100, 3_600_000}, Support: honoured, Doc: "How often the balancer checks the cluster. Its waits of five minutes, ten minutes and an hour change in proportion."},
+	{Name: protectedTopicsKey, Type: String, Valid: topicPattern{}, Support: honoured, Doc: "Topics whose whole names match cannot be deleted, and refuse the requests that would destroy their records."},
 }
 
+// clusterKey finds one of clusterKeys or policyKeys.
 func clusterKey(name string) (*Key, bool) {
-	i := slices.IndexFunc(clusterKeys, func(k Key) bool { return k.Name == name })
-	if i < 0 {
-		return nil, false
+	for _, keys := range [][]Key{clusterKeys, policyKeys} {
+		if i := slices.IndexFunc(keys, func(k Key) bool { return k.Name == name }); i >= 0 {
+			return &keys[i], true
+		}
 	}
-	return &clusterKeys[i], true
+	return nil, false
 }

@@ -13,7 +13,7 @@ import (
 const referenceMarker = "<!-- Generated from the key tables by: go test ./config -run TestReference -rewrite -->\n"
 
 func TestEveryKeyIsClassifiedAndDescribed(t *testing.T) {
-	for _, key := range slices.Concat(brokerKeys, authorizerKeys, klammKeys, clusterKeys, throttleKeys, topicKeys, groupKeys, clientMetricsKeys) {
+	for _, key := range slices.Concat(brokerKeys, authorizerKeys, klammKeys, policyKeys, clusterKeys, throttleKeys, topicKeys, groupKeys, clientMetricsKeys) {
 		if key.Support.Status == Unknown || !strings.HasSuffix(key.Doc, ".") {
 			t.Errorf("%s: status %v, description %q", key.Name, key.Support.Status, key.Doc)
 		}
@@ -38,7 +38,7 @@ func TestReferenceMatchesKeyTables(t *testing.T) {
 	}
 	manual, _, _ := strings.Cut(string(data), referenceMarker)
 	want := manual + referenceMarker +
-		referenceSection("klamm's own keys", slices.Concat(klammKeys, clusterKeys), true) +
+		referenceSection("klamm's own keys", slices.Concat(klammKeys, policyKeys, clusterKeys), true) +
 		referenceSection("Broker keys", slices.Concat(brokerKeys, authorizerKeys, throttleKeys), true) +
 		referenceSection("Topic keys", topicKeys, false) +
 		referenceSection("Group keys", groupKeys, false) +

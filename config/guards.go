@@ -66,10 +66,11 @@ func (r *reader) checkAllowList() {
 func DynamicSupport(name, value string, l Layers) Support {
 	support := SupportOf(name)
 	_, perListener := listenerKey(name)
+	_, isClusterKey := clusterKey(name)
 	switch {
 	case name == "listeners" && movesFixedListener(value, l), name == protocolMapKey && changesFixedProtocol(value, l):
 		support = guardListeners
-	case IsProviderKey(name):
+	case IsProviderKey(name), isClusterKey:
 		return honoured
 	case support == honoured && DynamicMode(name) == ReadOnly && !perListener:
 		return staticOnly

@@ -117,7 +117,7 @@ func (r *reader) lookup(name string) (string, bool) {
 // start with a wrong value either, and a mistake in a key that is not used yet
 // should not wait until it is.
 func (r *reader) checkAll() {
-	for _, key := range slices.Concat(brokerKeys, klammKeys) {
+	for _, key := range slices.Concat(brokerKeys, klammKeys, policyKeys) {
 		p, ok := r.values[key.Name]
 		switch {
 		case !ok && key.Required && key.Name != "node.id":

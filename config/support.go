@@ -67,6 +67,7 @@ var (
 	staticOnly        = Support{Unsupported, "klamm reads the key only from the static configuration"}
 
 	guardPlugin    = Support{Guard, "klamm cannot load Java classes, so the plugin's rules are not enforced"}
+	guardPolicy    = Support{Guard, "klamm cannot load Java classes, so the plugin's rules are not enforced; set them in the controllers' files with klamm.policy.min.replication.factor, klamm.policy.max.partitions, klamm.policy.topic.names and klamm.policy.config.limits"}
 	guardListeners = Support{Guard, "advertised listeners and controller listeners cannot be closed, moved or given another protocol at run time"}
 )
 
@@ -121,7 +122,7 @@ var klammKeys = []Key{
 }
 
 // staticIndex holds every key that the static configuration can have.
-var _, staticIndex = listKeys(slices.Concat(brokerKeys, authorizerKeys, klammKeys))
+var _, staticIndex = listKeys(slices.Concat(brokerKeys, authorizerKeys, klammKeys, policyKeys))
 
 // SupportOf classifies a key of the static configuration, including keys with
 // the prefix of a listener or a plugin.

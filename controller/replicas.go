@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/controller/decide"
+	"github.com/klamm/klamm/internal/policy"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata/record"
 )
@@ -55,6 +56,10 @@ func (c *Controller) AlterPartitionReassignments(req *kmsg.AlterPartitionAssignm
 func (c *Controller) ListPartitionReassignments(req *kmsg.ListPartitionReassignmentsRequest, deadline time.Time) *Pending[*kmsg.ListPartitionReassignmentsResponse] {
 	p := newPending(req, "ListPartitionReassignments", "", deadline, func(a *activeState, resp **kmsg.ListPartitionReassignmentsResponse) (decision, error) {
 		*resp = decide.ListPartitionReassignments(a.pending, req)
+		// Brokers forward this request, so it can tell a client the policies in this controller's file.
+		if wire.Policy.In(&req.UnknownTags) {
+			wire.Policy.Set(&(*resp).UnknownTags, policy.SettingsOf(a.pending, c.cfg.Env.Static).Encode())
+		}
 		return decision{}, nil
 	})
 	c.submit(p.op)

@@ -48,7 +48,7 @@ func (c *Console) records(ctx context.Context, q query) (g.Node, error) {
 		}
 		list = recordsTable(rows)
 	}
-	return group(c.topicTop(t, "records"), card(
+	return group(c.topicTop(ctx, t, "records"), card(
 		q.form([]string{"name"},
 			el("label", "Partition", el("input", attrs("type", "number", "name", "partition", "min", "0", "value", q.Get("partition")))),
 			q.field("From", "from", "start, an offset, -50, 15m or a time"), submit("Read"),

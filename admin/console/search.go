@@ -119,7 +119,7 @@ func (c *Console) search(ctx context.Context, q query) (g.Node, error) {
 		return nil, err
 	}
 	results, err := c.searchResults(ctx, q, t)
-	content := group(c.topicTop(t, "search"), el("div.toolbar", searchForm(q)), results)
+	content := group(c.topicTop(ctx, t, "search"), el("div.toolbar", searchForm(q)), results)
 	if next, ok := results.(reloading); ok {
 		return reloading{content, next.url}, err
 	}

@@ -71,13 +71,20 @@ func topicCells(t admin.TopicSize, r rate) []any {
 }
 
 // topicTop is the heading and the tabs that a topic's pages share.
-func (c *Console) topicTop(t *admin.Topic, current string) g.Node {
+func (c *Console) topicTop(ctx context.Context, t *admin.Topic, current string) g.Node {
 	page := func(name, label string) g.Node { return tab(to("/"+name, "name", t.Name), name == current, label) }
 	view := func(name, label string) g.Node {
 		return tab(to("/topic", "name", t.Name, "view", name), name == current, label)
 	}
+	var marks []g.Node
+	if t.Internal {
+		marks = append(marks, pill(neutral, "internal"))
+	}
+	if c.cfg.Cluster.IsProtected(ctx, t.Name) {
+		marks = append(marks, pill(good, "protected"))
+	}
 	return group(
-		title(group(link("/topics", "Topics"), " / ", named(t.Name)), g.If(t.Internal, pill(neutral, "internal")), nil,
+		title(group(link("/topics", "Topics"), " / ", named(t.Name)), g.Group(marks), nil,
 			g.If(!t.Internal, c.changeButton(to("/send", "name", t.Name), "Send a record"))),
 		el("nav.tabs", page("topic", "Partitions"), page("search", "Records"), page("records", "Browse a partition"), view("groups", "Groups"),
 			view("producers", "Producers"), view("configs", "Configs"), view("acls", "ACLs"), tab(topicHistory(t.Name), false, "History")))
@@ -102,7 +109,7 @@ func (c *Console) topic(ctx context.Context, q query) (g.Node, error) {
 	default:
 		view, body = "topic", c.topicPartitions(ctx, q, t)
 	}
-	return group(c.topicTop(t, view), body), err
+	return group(c.topicTop(ctx, t, view), body), err
 }
 
 func (c *Console) topicPartitions(ctx context.Context, q query, t *admin.Topic) g.Node {

@@ -55,6 +55,8 @@ func TestCommonPluginsAreNamedWithTheirReplacements(t *testing.T) {
 		{cruiseControl, kmsg.ConfigSourceStaticBrokerConfig, "klamm cluster rebalance"},
 		{cruiseControl, kmsg.ConfigSourceDynamicDefaultBrokerConfig, "Cruise Control: it gets no samples"},
 		{"authorizer.class.name=org.apache.ranger.authorization.kafka.authorizer.RangerKafkaAuthorizer", kmsg.ConfigSourceStaticBrokerConfig, "Apache Ranger"},
+		{"create.topic.policy.class.name=com.example.Policy", kmsg.ConfigSourceStaticBrokerConfig, "klamm.policy.min.replication.factor"},
+		{"alter.config.policy.class.name=com.example.Policy", kmsg.ConfigSourceDynamicDefaultBrokerConfig, "klamm.policy.config.limits"},
 		{"client.quota.callback.class=io.strimzi.kafka.quotas.StaticQuotaCallback", kmsg.ConfigSourceStaticBrokerConfig, "klamm quota set"},
 		{"sasl.server.callback.handler.class=io.strimzi.kafka.oauth.server.JaasServerOauthValidatorCallbackHandler", kmsg.ConfigSourceStaticBrokerConfig, "jwks"},
 	} {

@@ -26,6 +26,9 @@ func (a *AutoCreate) CreateNow(ctx context.Context, name string, configs map[str
 		return fmt.Errorf("unexpected response %T from the controller", resp)
 	}
 	if code := protocol.Error(created.Topics[0].ErrorCode); code != protocol.None && code != protocol.ErrTopicAlreadyExists {
+		if reason := created.Topics[0].ErrorMessage; reason != nil {
+			return protocol.Errorf(code, "%s", *reason)
+		}
 		return code
 	}
 	return nil

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/policy"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
@@ -38,6 +39,8 @@ type deleteRun struct {
 	version  int16
 	deadline time.Time
 	entries  []deleteEntry // one per partition, in the request's order
+
+	protection policy.Protection
 }
 
 // deleteEntry is the state of one partition.
@@ -60,6 +63,7 @@ func (h *DeleteRecords) Handle(_ context.Context, req *server.Request) server.An
 	}
 	run.list(body)
 	img := h.images.Image()
+	run.protection = policy.NewProtection(policy.SettingsOf(img, nil))
 	for i := range run.entries {
 		e := &run.entries[i]
 		e.low = -1
@@ -95,6 +99,9 @@ func (run *deleteRun) delete(img *metadata.Image, e *deleteEntry) error {
 	case protocol.IsInternalTopic(e.tp.Topic):
 		return fmt.Errorf("%q is internal: %w", e.tp.Topic, protocol.ErrInvalidTopicException)
 	case err != nil:
+		return err
+	}
+	if err := run.protection.CheckRecordDeletion(e.tp.Topic); err != nil {
 		return err
 	}
 	e.partition = p

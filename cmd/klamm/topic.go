@@ -18,7 +18,7 @@ import (
 
 func newTopicCommand() *cobra.Command {
 	return group("topic", "Manage topics, and produce and consume records", newTopicCreateCommand(), newTopicListCommand(),
-		newTopicDescribeCommand(), newTopicAlterCommand(), newTopicDeleteCommand(), newDeleteRecordsCommand(), newProduceCommand(), newConsumeCommand())
+		newTopicDescribeCommand(), newTopicCheckCommand(), newTopicAlterCommand(), newTopicDeleteCommand(), newDeleteRecordsCommand(), newProduceCommand(), newConsumeCommand())
 }
 
 func newTopicCreateCommand() *cobra.Command {
@@ -223,6 +223,9 @@ func printTopic(w io.Writer, t *admin.TopicUsage) error {
 	table.row("ID", t.ID)
 	if t.Mirror != "" {
 		table.row("mirror", t.Mirror+"; the topic is read-only until it is promoted")
+	}
+	if t.Protected {
+		table.row("protected", "by klamm.policy.protected.topics")
 	}
 	for _, entry := range t.Configs {
 		table.row("config", entry.Name+"="+configValue(entry))

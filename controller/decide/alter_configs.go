@@ -21,11 +21,12 @@ import (
 func IncrementalAlterConfigs(img *metadata.Image, req *kmsg.IncrementalAlterConfigsRequest, env Env) ([]record.Record, *kmsg.IncrementalAlterConfigsResponse) {
 	resp := kmsg.NewPtrIncrementalAlterConfigsResponse()
 	tiers := newTiering(img, env)
+	policies := newConfigPolicy(tiers)
 	records := eachResource(len(req.Resources), func(i int) metadata.Resource {
 		return metadata.Resource{Type: int8(req.Resources[i].ResourceType), Name: req.Resources[i].ResourceName}
 	}, func(i int, res metadata.Resource) ([]record.Record, error) {
 		if wire.Mirror.In(&req.Resources[i].UnknownTags) {
-			return changeMirror(img, req, &req.Resources[i], tiers, env)
+			return changeMirror(img, req, &req.Resources[i], policies, env)
 		}
 		if wire.Origin.In(&req.Resources[i].UnknownTags) {
 			return advanceRestore(img, &req.Resources[i])
@@ -34,7 +35,7 @@ func IncrementalAlterConfigs(img *metadata.Image, req *kmsg.IncrementalAlterConf
 		if err != nil {
 			return nil, err
 		}
-		return altered, validateConfigs(img, res, altered, nil, tiers, env)
+		return altered, validateConfigs(img, res, altered, nil, policies, env)
 	}, func(i int, err error) {
 		result := kmsg.NewIncrementalAlterConfigsResponseResource()
 		result.ResourceType, result.ResourceName = req.Resources[i].ResourceType, req.Resources[i].ResourceName
@@ -55,11 +56,12 @@ func IncrementalAlterConfigs(img *metadata.Image, req *kmsg.IncrementalAlterConf
 func AlterConfigs(img *metadata.Image, req *kmsg.AlterConfigsRequest, env Env) ([]record.Record, *kmsg.AlterConfigsResponse) {
 	resp := kmsg.NewPtrAlterConfigsResponse()
 	tiers := newTiering(img, env)
+	policies := newConfigPolicy(tiers)
 	records := eachResource(len(req.Resources), func(i int) metadata.Resource {
 		return metadata.Resource{Type: int8(req.Resources[i].ResourceType), Name: req.Resources[i].ResourceName}
 	}, func(i int, res metadata.Resource) ([]record.Record, error) {
 		altered, deleted := fullRecords(img, res, req.Resources[i].Configs)
-		return slices.Concat(altered, deleted), validateConfigs(img, res, altered, deleted, tiers, env)
+		return slices.Concat(altered, deleted), validateConfigs(img, res, altered, deleted, policies, env)
 	}, func(i int, err error) {
 		result := kmsg.NewAlterConfigsResponseResource()
 		result.ResourceType, result.ResourceName = req.Resources[i].ResourceType, req.Resources[i].ResourceName
@@ -254,8 +256,8 @@ func isHidden(res metadata.Resource, key string) bool {
 }
 
 // validateConfigs checks a resource's configs as they would be after the records. It checks names
-// and values first, and then that the resource exists.
-func validateConfigs(img *metadata.Image, res metadata.Resource, altered, deleted []record.Record, tiers *tiering, env Env) error {
+// and values first, then that the resource exists, and then the topic policies.
+func validateConfigs(img *metadata.Image, res metadata.Resource, altered, deleted []record.Record, policies *configPolicy, env Env) error {
 	all := make(map[string]string)
 	for key, value := range img.Configs(res) {
 		if !isHidden(res, key) {
@@ -285,15 +287,15 @@ func validateConfigs(img *metadata.Image, res metadata.Resource, altered, delete
 	}
 	switch res.Type {
 	case metadata.ResourceTopic:
-		if err := validateTopicConfigs(img, res.Name, all, tiers); err != nil {
+		if err := validateTopicConfigs(img, res.Name, all, policies.tiers); err != nil {
 			return err
 		}
-		return tiers.accept(res, all)
+		return policies.accept(res, all)
 	case metadata.ResourceBroker:
 		if err := validateBrokerName(img, res.Name); err != nil {
 			return err
 		}
-		return tiers.accept(res, all)
+		return policies.accept(res, all)
 	case metadata.ResourceClientMetrics:
 		if res.Name == "" {
 			return protocol.Errorf(protocol.ErrInvalidRequest, "Subscription name can't be empty")

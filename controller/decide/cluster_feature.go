@@ -7,6 +7,7 @@ import (
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/balancerstate"
 	"github.com/klamm/klamm/internal/ownfeature"
+	"github.com/klamm/klamm/internal/policy"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -18,11 +19,13 @@ import (
 var allBrokers = metadata.Resource{Type: metadata.ResourceBroker}
 
 // isClusterKey reports whether a broker config has one of the prefixes that are reserved for the whole cluster.
-func isClusterKey(name string) bool { return strings.HasPrefix(name, "klamm.balancer.") }
+func isClusterKey(name string) bool {
+	return strings.HasPrefix(name, "klamm.balancer.") || strings.HasPrefix(name, policy.Prefix)
+}
 
 // needsClusterFeature reports whether a cluster-wide config has an effect that every node must know.
 func needsClusterFeature(name, value string) bool {
-	return name == balancerstate.ModeKey && strings.TrimSpace(value) != string(balancerstate.Off)
+	return strings.HasPrefix(name, policy.Prefix) || name == balancerstate.ModeKey && strings.TrimSpace(value) != string(balancerstate.Off)
 }
 
 func setsClusterFeature(rec record.Record) bool {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/klamm/klamm/controller/placement"
 	"github.com/klamm/klamm/internal/mirrorstate"
+	"github.com/klamm/klamm/internal/policy"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
@@ -19,7 +20,7 @@ func CreatePartitions(img *metadata.Image, req *kmsg.CreatePartitionsRequest, en
 	for i := range req.Topics {
 		count[req.Topics[i].Topic]++
 	}
-	excessive := tooManyAdditions(img, req.Topics, count)
+	excessive, policies := tooManyAdditions(img, req.Topics, count), policyOf(img, env)
 	var records []record.Record
 	for i := range req.Topics {
 		topic := &req.Topics[i]
@@ -34,7 +35,7 @@ func CreatePartitions(img *metadata.Image, req *kmsg.CreatePartitionsRequest, en
 			err = protocol.Errorf(protocol.ErrPolicyViolation, "Excessively large number of additional partitions per request.")
 		default:
 			var added []record.Record
-			added, err = grow(img, topic, env)
+			added, err = grow(img, topic, policies, env)
 			records = append(records, added...)
 		}
 		t := kmsg.NewCreatePartitionsResponseTopic()
@@ -60,7 +61,7 @@ func tooManyAdditions(img *metadata.Image, topics []kmsg.CreatePartitionsRequest
 }
 
 // grow decides the new partitions of one topic.
-func grow(img *metadata.Image, req *kmsg.CreatePartitionsRequestTopic, env Env) ([]record.Record, error) {
+func grow(img *metadata.Image, req *kmsg.CreatePartitionsRequestTopic, policies *policy.Policy, env Env) ([]record.Record, error) {
 	t, ok := img.Topic(req.Topic)
 	if !ok {
 		return nil, protocol.ErrUnknownTopicOrPartition
@@ -79,6 +80,9 @@ func grow(img *metadata.Image, req *kmsg.CreatePartitionsRequestTopic, env Env) 
 	}
 	replicas, err := additionalReplicas(img, t, req.Assignment, additional, env)
 	if err != nil {
+		return nil, err
+	}
+	if err := policies.CheckGrowth(t.Name, int(req.Count)); err != nil {
 		return nil, err
 	}
 	if err := env.Admit.charge(additional); err != nil {

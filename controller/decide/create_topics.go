@@ -29,6 +29,7 @@ func CreateTopics(img *metadata.Image, req *kmsg.CreateTopicsRequest, env Env) (
 		return nil, resp
 	}
 	inherited, tiers := inheritedConfigs(img, env), newTiering(img, env)
+	policies := newConfigPolicy(tiers)
 	var records []record.Record
 	var reserved []kmsg.CreateTopicsResponseTopic
 	for _, topic := range once {
@@ -37,7 +38,7 @@ func CreateTopics(img *metadata.Image, req *kmsg.CreateTopicsRequest, env Env) (
 				"Creation of internal topic %s is prohibited.", protocol.MetadataTopic)))
 			continue
 		}
-		created, result, err := createTopic(img, topic, inherited, tiers, env)
+		created, result, err := createTopic(img, topic, inherited, policies, env)
 		if err != nil {
 			result = refusedTopic(topic.Topic, err)
 		}
@@ -109,8 +110,8 @@ func messageOf(err error) *string {
 }
 
 // createTopic decides one topic. The checks run in Kafka's order, which clients can observe if
-// several fail: name, existence, configs, counts, placement.
-func createTopic(img *metadata.Image, topic *kmsg.CreateTopicsRequestTopic, inherited []kmsg.CreateTopicsResponseTopicConfig, tiers *tiering, env Env) ([]record.Record, kmsg.CreateTopicsResponseTopic, error) {
+// several fail: name, existence, configs, counts, placement, policies.
+func createTopic(img *metadata.Image, topic *kmsg.CreateTopicsRequestTopic, inherited []kmsg.CreateTopicsResponseTopicConfig, policies *configPolicy, env Env) ([]record.Record, kmsg.CreateTopicsResponseTopic, error) {
 	var none kmsg.CreateTopicsResponseTopic
 	if _, ok := img.Topic(topic.Topic); ok {
 		return nil, none, protocol.Errorf(protocol.ErrTopicAlreadyExists, "Topic '%s' already exists.", topic.Topic)
@@ -122,7 +123,7 @@ func createTopic(img *metadata.Image, topic *kmsg.CreateTopicsRequestTopic, inhe
 		return nil, none, protocol.Errorf(protocol.ErrInvalidTopicException,
 			"Topic '%s' collides with existing topic: %s", topic.Topic, other)
 	}
-	configs, err := topicConfigs(topic.Topic, topic.Configs, tiers)
+	configs, err := topicConfigs(topic.Topic, topic.Configs, policies.tiers)
 	if err != nil {
 		return nil, none, err
 	}
@@ -130,12 +131,15 @@ func createTopic(img *metadata.Image, topic *kmsg.CreateTopicsRequestTopic, inhe
 	if err != nil {
 		return nil, none, err
 	}
-	origin, err := beginRestore(topic, tiers)
+	origin, err := beginRestore(topic, policies.tiers)
 	if err != nil {
 		return nil, none, err
 	}
 	replicas, err := assignReplicas(img, topic, env)
 	if err != nil {
+		return nil, none, err
+	}
+	if err := policies.checkCreation(topic.Topic, replicas, configs); err != nil {
 		return nil, none, err
 	}
 	if err := env.Admit.charge(len(replicas)); err != nil {

@@ -30,10 +30,13 @@ func DeleteTopics(img *metadata.Image, req *kmsg.DeleteTopicsRequest, env Env) (
 		}
 		return nil, d.resp
 	}
-	topics := d.resolve(d.validate(wanted))
+	topics, protection := d.resolve(d.validate(wanted)), protectionOf(img)
 	var records []record.Record
 	for _, t := range topics {
-		err := env.Admit.charge(t.NumPartitions())
+		err := protection.CheckDeletion(t.Name)
+		if err == nil {
+			err = env.Admit.charge(t.NumPartitions())
+		}
 		if d.respond(&t.Name, t.ID, err); err == nil {
 			records = append(records, &record.RemoveTopic{TopicID: t.ID})
 		}

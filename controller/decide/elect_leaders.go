@@ -3,6 +3,7 @@ package decide
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/policy"
 	"github.com/klamm/klamm/internal/wire/logreport"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
@@ -30,6 +31,11 @@ func ElectLeaders(img *metadata.Image, req *kmsg.ElectLeadersRequest, env Env) (
 	if kind != electPreferred && kind != electUnclean {
 		return nil, nil, protocol.Errorf(protocol.ErrInvalidRequest, "Unknown election type %d", kind)
 	}
+	// klamm partition recover names the replica, after it has shown the operator what would be lost.
+	var protection policy.Protection
+	if kind == electUnclean && chosen == nil {
+		protection = protectionOf(img)
+	}
 	resp := kmsg.NewPtrElectLeadersResponse()
 	var records []record.Record
 	result := func(topic string) *kmsg.ElectLeadersResponseTopic {
@@ -39,7 +45,7 @@ func ElectLeaders(img *metadata.Image, req *kmsg.ElectLeadersRequest, env Env) (
 		return &resp.Topics[len(resp.Topics)-1]
 	}
 	elect := func(to *kmsg.ElectLeadersResponseTopic, id int32) {
-		rec, err := electLeader(img, to.Topic, id, kind, chosen, env)
+		rec, err := electLeader(img, to.Topic, id, kind, chosen, protection, env)
 		if rec != nil {
 			records = append(records, rec)
 		}
@@ -74,7 +80,7 @@ func needsElection(p *metadata.Partition, kind int8) bool {
 	return leaderless(p)
 }
 
-func electLeader(img *metadata.Image, topic string, id int32, kind int8, chosen *protocol.NodeID, env Env) (record.Record, error) {
+func electLeader(img *metadata.Image, topic string, id int32, kind int8, chosen *protocol.NodeID, protection policy.Protection, env Env) (record.Record, error) {
 	t, ok := img.Topic(topic)
 	if !ok {
 		return nil, protocol.Errorf(protocol.ErrUnknownTopicOrPartition, "No such topic as %s", quotable(topic))
@@ -85,6 +91,9 @@ func electLeader(img *metadata.Image, topic string, id int32, kind int8, chosen 
 	}
 	if !needsElection(p, kind) {
 		return nil, protocol.Errorf(protocol.ErrElectionNotNeeded, "Leader election not needed for topic partition.")
+	}
+	if err := protection.CheckUncleanElection(topic); err != nil {
+		return nil, err
 	}
 	want := targetOf(p)
 	r := rulesFor(img, env, t, func(id protocol.NodeID) bool { return active(img, id) })

@@ -50,8 +50,8 @@ func TestDeleteACLsBoundsItsResponse(t *testing.T) {
 
 func TestPartitionErrorsDoNotRepeatALongName(t *testing.T) {
 	c, name := newCluster(), strings.Repeat("x", 30_000)
-	_, electErr := electLeader(c.img, name, 0, electPreferred, nil, c.env)
-	_, reassignErr := reassign(c.img, name, nil, true, c.env)
+	_, electErr := electLeader(c.img, name, 0, electPreferred, nil, protectionOf(c.img), c.env)
+	_, reassignErr := reassign(c.img, name, nil, true, policyOf(c.img, c.env), c.env)
 	for _, err := range []error{electErr, reassignErr} {
 		if n := len(*messageOf(err)); n > 300 {
 			t.Errorf("the message has %d bytes", n)

@@ -50,7 +50,7 @@ func updateMirrorFeature(img *metadata.Image, current, level int16, env Env) (_ 
 }
 
 // changeMirror decides the Change in a request's resource.
-func changeMirror(img *metadata.Image, req *kmsg.IncrementalAlterConfigsRequest, r *kmsg.IncrementalAlterConfigsRequestResource, tiers *tiering, env Env) ([]record.Record, error) {
+func changeMirror(img *metadata.Image, req *kmsg.IncrementalAlterConfigsRequest, r *kmsg.IncrementalAlterConfigsRequestResource, policies *configPolicy, env Env) ([]record.Record, error) {
 	c, err := mirrorstate.DecodeChange(wire.Mirror.Value(&r.UnknownTags))
 	switch {
 	case err != nil:
@@ -65,7 +65,7 @@ func changeMirror(img *metadata.Image, req *kmsg.IncrementalAlterConfigsRequest,
 		err = e.define(c, env)
 	}
 	for i := 0; err == nil && i < len(c.TopicChanges); i++ {
-		err = e.changeTopic(c.TopicChanges[i], tiers)
+		err = e.changeTopic(c.TopicChanges[i], policies)
 	}
 	return e.records, err
 }
@@ -188,7 +188,7 @@ func (e *mirrorEdit) delete(c mirrorstate.Change) error {
 	return nil
 }
 
-func (e *mirrorEdit) changeTopic(c mirrorstate.TopicChange, tiers *tiering) error {
+func (e *mirrorEdit) changeTopic(c mirrorstate.TopicChange, policies *configPolicy) error {
 	id, err := protocol.ParseUUID(c.ID)
 	if err != nil {
 		return invalidf("%.100q is not a topic ID.", c.ID)
@@ -202,7 +202,7 @@ func (e *mirrorEdit) changeTopic(c mirrorstate.TopicChange, tiers *tiering) erro
 	if err != nil || state.Mirror != e.mirror {
 		return invalidf("The topic '%s' does not belong to mirror %s.", t.Name, e.mirror)
 	}
-	if err := e.copyConfigs(res, state.State, c.Configs, tiers); err != nil {
+	if err := e.copyConfigs(res, state.State, c.Configs, policies); err != nil {
 		return err
 	}
 	for _, n := range c.Notes {
@@ -277,7 +277,7 @@ func (e *mirrorEdit) note(t *metadata.Topic, state mirrorstate.State, n mirrorst
 }
 
 // copyConfigs sets the source's configs. It ignores those that arrive after the copy has ended.
-func (e *mirrorEdit) copyConfigs(res metadata.Resource, state mirrorstate.State, configs map[string]string, tiers *tiering) error {
+func (e *mirrorEdit) copyConfigs(res metadata.Resource, state mirrorstate.State, configs map[string]string, policies *configPolicy) error {
 	before := len(e.records)
 	for _, key := range slices.Sorted(maps.Keys(configs)) {
 		switch value := configs[key]; {
@@ -294,8 +294,8 @@ func (e *mirrorEdit) copyConfigs(res metadata.Resource, state mirrorstate.State,
 	}
 	visible := maps.Clone(e.configs(res))
 	maps.DeleteFunc(visible, func(key, _ string) bool { return isHidden(res, key) })
-	if err := tiers.validateTopic(res.Name, visible); err != nil {
+	if err := policies.tiers.validateTopic(res.Name, visible); err != nil {
 		return protocol.Errorf(protocol.ErrInvalidConfig, "The topic '%s' cannot have the configs of its source: %s", res.Name, *cmp.Or(messageOf(err), new(err.Error())))
 	}
-	return nil
+	return policies.checkTopic(res, visible)
 }

@@ -69,7 +69,7 @@ func (c *cluster) mirrorRequest(t *testing.T, d *datadriven.TestData, line strin
 	}
 	var features []record.FeatureRange
 	if strings.HasSuffix(line, " supports") {
-		features = []record.FeatureRange{ownfeature.Mirror.Range(), ownfeature.Remote.Range()}
+		features = []record.FeatureRange{ownfeature.Cluster.Range(), ownfeature.Mirror.Range(), ownfeature.Remote.Range()}
 	}
 	switch d.Cmd {
 	case "broker": // ID [supports]
@@ -127,8 +127,8 @@ func (c *cluster) mirrorRequest(t *testing.T, d *datadriven.TestData, line strin
 	case "delete": // TOPIC
 		records, resp := DeleteTopics(c.img, &kmsg.DeleteTopicsRequest{Version: 5, TopicNames: words}, c.env)
 		return records, failure(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
-	case "alter": // TOPIC KEY[=VALUE]...
-		req := &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{alteration("alter " + line)}}
+	case "alter", "default": // TOPIC or BROKER, and KEY[=VALUE]...
+		req := &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{alteration(d.Cmd + " " + line)}}
 		records, resp := IncrementalAlterConfigs(c.img, req, c.env)
 		return records, failure(resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage)
 	case "replace": // TOPIC KEY=VALUE...

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/policy"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
@@ -48,11 +49,12 @@ func AlterPartitionReassignments(img *metadata.Image, req *kmsg.AlterPartitionAs
 	resp := kmsg.NewPtrAlterPartitionAssignmentsResponse()
 	resp.AllowReplicationFactorChange = req.AllowReplicationFactorChange
 	var records []record.Record
+	policies := policyOf(img, env)
 	var steps *automatic // made for the first step, because that reads all partitions
 	decide := func(topic string, partition *kmsg.AlterPartitionAssignmentsRequestTopicPartition) ([]record.Record, error) {
 		step, isAutomatic := wire.Balancer.Lookup(&partition.UnknownTags)
 		if !isAutomatic {
-			return reassign(img, topic, partition, req.AllowReplicationFactorChange, env)
+			return reassign(img, topic, partition, req.AllowReplicationFactorChange, policies, env)
 		}
 		if steps == nil {
 			steps = newAutomatic(img, env)
@@ -77,7 +79,7 @@ func AlterPartitionReassignments(img *metadata.Image, req *kmsg.AlterPartitionAs
 }
 
 // reassign decides an operator's request for one partition.
-func reassign(img *metadata.Image, topic string, req *kmsg.AlterPartitionAssignmentsRequestTopicPartition, mayResize bool, env Env) ([]record.Record, error) {
+func reassign(img *metadata.Image, topic string, req *kmsg.AlterPartitionAssignmentsRequestTopicPartition, mayResize bool, policies *policy.Policy, env Env) ([]record.Record, error) {
 	t, ok := img.Topic(topic)
 	if !ok {
 		return nil, protocol.Errorf(protocol.ErrUnknownTopicOrPartition, "Unable to find a topic named %s.", quotable(topic))
@@ -97,6 +99,9 @@ func reassign(img *metadata.Image, topic string, req *kmsg.AlterPartitionAssignm
 		// Starting a reassignment never causes an unclean election.
 		r.unclean = false
 		want, err = moved(img, t, p, nodes(req.Replicas), mayResize)
+		if err == nil {
+			err = policies.CheckReplicas(topic, replicationFactor(p), len(req.Replicas))
+		}
 	}
 	if err != nil {
 		return nil, err

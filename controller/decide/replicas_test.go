@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/wire/logreport"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -144,6 +145,9 @@ func (c *cluster) elect(t *testing.T, d *datadriven.TestData) {
 	kind := 0
 	d.MaybeScanArgs(t, "type", &kind)
 	req.ElectionType = int8(kind)
+	if chosen := -1; d.MaybeScanArgs(t, "chosen", &chosen) {
+		logreport.Choose(req, protocol.NodeID(chosen))
+	}
 	for line := range strings.Lines(d.Input) {
 		name, id := partition(t, d, strings.TrimSpace(line))
 		topic := kmsg.NewElectLeadersRequestTopic()

@@ -1,0 +1,138 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/internal/mirrorstate"
+	"github.com/klamm/klamm/internal/policy"
+	"github.com/klamm/klamm/protocol"
+)
+
+// policyWarnings describes what new policies mean for the cluster, whether or not they are set yet.
+func (c *Client) policyWarnings(ctx context.Context, changes ConfigChanges) (warnings []string) {
+	settings, err := call(ctx, c, c.policySettings)
+	if err != nil {
+		return nil
+	}
+	topics, err := c.Topics(ctx)
+	if err != nil {
+		return nil
+	}
+	setsRule := false
+	for name, value := range changes {
+		if value == nil {
+			delete(settings, name)
+		} else if strings.HasPrefix(name, policy.Prefix) {
+			settings[name], setsRule = *value, setsRule || name != policy.ProtectedKey
+		}
+	}
+	p := policy.New(settings)
+	if setsRule {
+		if check, err := c.checkTopics(ctx, settings, topics); err == nil && len(check.Violations) > 0 {
+			warnings = append(warnings, fmt.Sprintf("%d existing topic(s) break these rules; see klamm topic check", check.ViolatingTopics()))
+		}
+	}
+	if changes[policy.MinReplicasKey] != nil {
+		if brokers, err := c.Brokers(ctx); err == nil && len(brokers) < p.MinReplicas() {
+			warnings = append(warnings, fmt.Sprintf("%s is %d, and the cluster has %d broker(s), so new topics are refused", policy.MinReplicasKey, p.MinReplicas(), len(brokers)))
+		}
+	}
+	if strings.TrimSpace(text(changes[policy.ProtectedKey])) != "" {
+		warnings = append(warnings, protectionWarnings(p.Protection, topics)...)
+	}
+	return warnings
+}
+
+func protectionWarnings(p policy.Protection, topics []TopicSummary) []string {
+	var protected []string
+	for _, t := range topics {
+		if p.Protects(t.Name) {
+			protected = append(protected, t.Name)
+		}
+	}
+	if len(protected) == 0 {
+		return []string{policy.ProtectedKey + " matches no topic yet; it is a regular expression for whole names, such as orders|ledger-.*"}
+	}
+	repartition := slices.DeleteFunc(protected, func(name string) bool { return !strings.HasSuffix(name, "-repartition") })
+	if len(repartition) > 0 {
+		return []string{"Kafka Streams deletes the records that it has processed from its repartition topics, so these will grow while they are protected: " + some(repartition)}
+	}
+	return nil
+}
+
+// A request that validates a mirror's topics has at most so many topics and partitions.
+const (
+	validatedTopics     = 200
+	validatedPartitions = 5000
+)
+
+// addViolations warns of the topics that the policies would keep a mirror from creating.
+func (p *MirrorPlan) addViolations(ctx context.Context, c, source *Client) {
+	if settings, err := call(ctx, c, c.policySettings); err != nil || !policy.New(settings).HasRules() {
+		return
+	}
+	var found problems
+	pending := slices.DeleteFunc(slices.Clone(p.Topics), func(t TopicToMirror) bool { return !t.New })
+	for len(pending) > 0 {
+		n, partitions := 1, pending[0].Partitions
+		for ; n < min(len(pending), validatedTopics) && partitions+pending[n].Partitions <= validatedPartitions; n++ {
+			partitions += pending[n].Partitions
+		}
+		refused, err := c.validateMirrored(ctx, source, pending[:n])
+		if err != nil {
+			p.warnf("the topics were not compared with the topic policies: %v", err)
+			break
+		}
+		for _, name := range slices.Sorted(maps.Keys(refused)) {
+			found.add(fmt.Sprintf("topic %s will not be copied", name), refused[name])
+		}
+		pending = pending[n:]
+	}
+	p.Warnings = append(p.Warnings, found.list()...)
+}
+
+// validateMirrored returns the violations of some topics, if they were created as a mirror creates them.
+func (c *Client) validateMirrored(ctx context.Context, source *Client, topics []TopicToMirror) (map[string]error, error) {
+	var resources []ConfigResource
+	for _, t := range topics {
+		resources = append(resources, TopicResource(t.Name))
+	}
+	configs, err := call(ctx, source, func(ctx context.Context) (map[ConfigResource][]ConfigEntry, error) {
+		return describeConfigs(ctx, source.kgo, resources, mirrorstate.CopiedConfigs()...)
+	})
+	if err != nil {
+		return nil, onSource(err)
+	}
+	req := &kmsg.CreateTopicsRequest{TimeoutMillis: timeoutMs(c.cfg.Timeout), ValidateOnly: true}
+	for _, t := range topics {
+		topic := kmsg.CreateTopicsRequestTopic{Topic: t.Name, NumPartitions: int32(t.Partitions), ReplicationFactor: -1}
+		for _, e := range configs[TopicResource(t.Name)] {
+			if e.Value != nil {
+				topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: e.Name, Value: e.Value})
+			}
+		}
+		req.Topics = append(req.Topics, topic)
+	}
+	return call(ctx, c, func(ctx context.Context) (map[string]error, error) {
+		resp, err := req.RequestWith(ctx, c.kgo)
+		if err != nil {
+			return nil, err
+		}
+		refused := make(map[string]error)
+		for _, t := range resp.Topics {
+			switch code := protocol.Error(t.ErrorCode); code {
+			case protocol.ErrPolicyViolation:
+				refused[t.Topic] = refusal(code, t.ErrorMessage)
+			case protocol.ErrTopicAuthorizationFailed:
+				return nil, about("topic", t.Topic, refusal(code, t.ErrorMessage))
+			}
+		}
+		return refused, nil
+	})
+}

@@ -1,0 +1,103 @@
+package decide
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/internal/policy"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/record"
+	"github.com/klamm/klamm/protocol"
+)
+
+var allPolicies = policy.Settings{
+	policy.MinReplicasKey:   "3",
+	policy.MaxPartitionsKey: "100",
+	policy.NamesKey:         `[a-z]+\.[a-z0-9-]+`,
+	policy.LimitsKey:        "retention.ms=1h..30d,min.insync.replicas=1..,unclean.leader.election.enable=false",
+	policy.ExemptKey:        "tmp-.*",
+	policy.ProtectedKey:     `orders|ledger\..*`,
+}
+
+// clusterWith returns three brokers with some policies.
+func clusterWith(settings policy.Settings) *cluster {
+	c := tieredCluster()
+	for id := range int32(3) {
+		c.start(id + 1)
+	}
+	for key, value := range settings {
+		c.apply([]record.Record{&record.Config{ResourceType: metadata.ResourceBroker, Name: key, Value: &value}})
+	}
+	ids := 0
+	c.env.NewID = func() protocol.UUID {
+		ids++
+		return protocol.UUID{'T', byte(ids >> 24), byte(ids >> 16), byte(ids >> 8), byte(ids)}
+	}
+	return c
+}
+
+// creations requests 10,000 topics with one config each.
+func creations(prefix string) *kmsg.CreateTopicsRequest {
+	req := kmsg.NewPtrCreateTopicsRequest()
+	for i := range maxPartitionsPerRequest {
+		req.Topics = append(req.Topics, kmsg.CreateTopicsRequestTopic{
+			Topic: fmt.Sprintf("%s-%d", prefix, i), NumPartitions: 1, ReplicationFactor: 3,
+			Configs: []kmsg.CreateTopicsRequestTopicConfig{{Name: "segment.ms", Value: new("86400000")}},
+		})
+	}
+	return req
+}
+
+// afterCreation decides a request, and replays its records.
+func (c *cluster) afterCreation(b *testing.B, req *kmsg.CreateTopicsRequest) *metadata.Image {
+	records, resp := CreateTopics(c.img, req, c.env)
+	if first := resp.Topics[0]; first.ErrorCode != 0 {
+		b.Fatal(outcome(first.ErrorCode, first.ErrorMessage))
+	}
+	delta := metadata.NewDelta(c.img)
+	for _, rec := range records {
+		if err := delta.Replay(rec); err != nil {
+			b.Fatal(err)
+		}
+	}
+	return delta.Apply(c.img.Offset()+int64(len(records)), 1, 0)
+}
+
+// With all policies, the creation should take at most 5 % longer.
+func BenchmarkCreateTenThousandTopics(b *testing.B) {
+	for _, settings := range []policy.Settings{nil, allPolicies} {
+		b.Run(fmt.Sprint("policies=", len(settings)), func(b *testing.B) {
+			c, req := clusterWith(settings), creations("shop.events")
+			for b.Loop() {
+				c.afterCreation(b, req)
+			}
+		})
+	}
+}
+
+// A default should be judged for 100,000 topics within 100 ms. Only a harmful one reads the topics.
+func BenchmarkJudgeADefault(b *testing.B) {
+	c := clusterWith(allPolicies)
+	for i := range 10 {
+		c.img = c.afterCreation(b, creations(fmt.Sprint("shop.events", i)))
+	}
+	for _, test := range []struct {
+		name, value string
+		want        protocol.Error
+	}{
+		{"higher", "700000000", protocol.None},
+		{"lower", "86400000", protocol.None}, // no topic is protected
+		{"refused", "1000", protocol.ErrPolicyViolation},
+	} {
+		b.Run(test.name, func(b *testing.B) {
+			req := &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{alteration("default - log.retention.ms=" + test.value)}}
+			for b.Loop() {
+				if _, resp := IncrementalAlterConfigs(c.img, req, c.env); protocol.Error(resp.Resources[0].ErrorCode) != test.want {
+					b.Fatal(outcome(resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage))
+				}
+			}
+		})
+	}
+}

@@ -1,0 +1,195 @@
+package policy
+
+import (
+	"iter"
+	"slices"
+
+	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/policy/limits"
+	"github.com/klamm/klamm/protocol"
+)
+
+// This file judges topic configs, and the brokers' defaults for them.
+
+// emptyList is the one word of a list without items. No limit can name it, because an empty
+// cleanup.policy would otherwise pass them all and keep every record.
+const emptyList = ""
+
+// A positive value of smallSegmentKey takes the place of segmentKey.
+const segmentKey, smallSegmentKey = "segment.bytes", "internal.segment.bytes"
+
+// valueOf reads a topic config. Its text was valid when it was set, unless a controller has stored a
+// broker default unchecked. The brokers then use the key's default.
+func valueOf(name, text string) limits.Value {
+	if name == segmentKey {
+		name = smallSegmentKey // the text may be of either key, and this one has no minimum
+	}
+	key, _ := config.TopicKey(name)
+	v, err := key.Parse(text)
+	if err != nil {
+		v, _ = key.Parse(key.Default)
+	}
+	switch key.Type {
+	case config.Int, config.Short, config.Long:
+		return limits.Value{Number: float64(v.Int)}
+	case config.Double:
+		return limits.Value{Number: v.Double}
+	case config.List:
+		if len(v.List) > 0 {
+			return limits.Value{Words: v.List}
+		}
+		return limits.Value{Words: []string{emptyList}}
+	}
+	return limits.Value{Words: []string{key.Format(v)}}
+}
+
+// own returns a config that is set on a topic.
+func own(configs config.Lookup, key string) (string, bool) {
+	if configs == nil {
+		return "", false
+	}
+	if key == segmentKey {
+		if text, isSet := configs(smallSegmentKey); isSet && valueOf(smallSegmentKey, text).Number > 0 {
+			return text, true
+		}
+	}
+	return configs(key)
+}
+
+// effective returns the values that a topic config has on the brokers.
+func effective(configs config.Lookup, key string, inherited Inherited) []string {
+	if text, isSet := own(configs, key); isSet {
+		return []string{text}
+	}
+	return inherited(key)
+}
+
+func assignment(key, text string) string { return key + "=" + text }
+
+func beyond(topic string, l limits.Limit, text string) Violation {
+	return Violation{topic, LimitsKey, assignment(l.Key, text), assignment(l.Key, l.Text)}
+}
+
+// LimitedConfigs returns the topic configs that have a limit.
+func (p *Policy) LimitedConfigs() (keys []string) {
+	for _, l := range p.limits {
+		keys = append(keys, l.Key)
+	}
+	return keys
+}
+
+// JudgesConfigs reports whether a change of a default can be refused.
+func (p *Policy) JudgesConfigs() bool { return len(p.limits) > 0 || p.isSet() }
+
+// harm is a change of a config that moves away from a limit. It is refused if the limit applies to the topic.
+type harm struct {
+	limit         limits.Limit
+	ofProtection  bool
+	before, after string
+}
+
+// change is a config's value on one broker, before and after a request.
+type change struct{ before, after string }
+
+// harms returns the first harmful change for each limit, those of the protection first.
+func (p *Policy) harms(changes func(key string) []change) (found []harm) {
+	judge := func(all []limits.Limit, ofProtection bool) {
+		for _, l := range all {
+			for _, c := range changes(l.Key) {
+				if c.before != c.after && !l.AllowsChange(valueOf(l.Key, c.before), valueOf(l.Key, c.after)) {
+					found = append(found, harm{l, ofProtection, c.before, c.after})
+					break
+				}
+			}
+		}
+	}
+	if p.isSet() {
+		judge(safest, true)
+	}
+	judge(p.limits, false)
+	return found
+}
+
+func (p *Policy) forbids(h harm, topic string) bool {
+	if h.ofProtection {
+		return p.Protects(topic)
+	}
+	return p.governs(topic)
+}
+
+func (p *Policy) refuse(h harm, topic string) error {
+	if h.ofProtection {
+		return p.refusal(topic, "%s cannot change from %.100q to %.100q", h.limit.Key, h.before, h.after)
+	}
+	return beyond(topic, h.limit, h.after).err()
+}
+
+// CheckConfigs judges a change of the configs that are set on a topic.
+func (p *Policy) CheckConfigs(topic string, before, after config.Lookup, inherited Inherited) error {
+	harms := p.harms(func(key string) (changes []change) {
+		_, wasSet := own(before, key)
+		if _, isSet := own(after, key); !wasSet && !isSet {
+			return nil
+		}
+		for _, from := range effective(before, key, inherited) {
+			for _, to := range effective(after, key, inherited) {
+				changes = append(changes, change{from, to})
+			}
+		}
+		return changes
+	})
+	for _, h := range harms {
+		if p.forbids(h, topic) {
+			return p.refuse(h, topic)
+		}
+	}
+	return p.checkReadable(topic)
+}
+
+// Defaults holds the layers below a topic's own configs, one entry for each broker.
+type Defaults []config.Layers
+
+// Inherited returns the distinct defaults of a topic config.
+func (d Defaults) Inherited(name string) (values []string) {
+	key, _ := config.TopicKey(name)
+	for _, layers := range d {
+		if value := key.Resolve(layers).Value; !slices.Contains(values, value) {
+			values = append(values, value)
+		}
+	}
+	return values
+}
+
+// CheckDefaults judges a change of the brokers' configs for each topic that inherits it. before and
+// after list the same brokers. topics yields each topic's name and own configs, and is read only if
+// the change is harmful.
+func (p *Policy) CheckDefaults(before, after Defaults, topics iter.Seq2[string, config.Lookup]) error {
+	harms := p.harms(func(name string) (changes []change) {
+		key, _ := config.TopicKey(name)
+		for i := range before {
+			changes = append(changes, change{key.Resolve(before[i]).Value, key.Resolve(after[i]).Value})
+		}
+		return changes
+	})
+	if len(harms) == 0 {
+		return nil
+	}
+	var first error
+	affected := 0
+	for topic, configs := range topics {
+		i := slices.IndexFunc(harms, func(h harm) bool {
+			_, isSet := own(configs, h.limit.Key)
+			return !isSet && p.forbids(h, topic)
+		})
+		if i < 0 {
+			continue
+		}
+		if affected++; first == nil {
+			first = p.refuse(harms[i], topic)
+		}
+	}
+	if first == nil {
+		return nil
+	}
+	return protocol.Errorf(protocol.ErrPolicyViolation, "The new default is refused for %d topic(s) that inherit it. %s", affected, *protocol.MessageOf(first))
+}

@@ -1,0 +1,15 @@
+// Package policy holds the rules of the klamm.policy keys: four rules for all topics, and the
+// protection of chosen ones. They take the place of Kafka's CreateTopicPolicy and AlterConfigPolicy.
+//
+//	p := policy.New(policy.SettingsOf(img, static))
+//	err := p.CheckDeletion("orders")
+//
+// Every check is a pure function, and its error is POLICY_VIOLATION. controller/decide calls them after
+// Kafka's validation. A leader checks DeleteRecords, and admin lists the existing violations.
+//
+// A change is refused only if it creates a violation or makes one worse, so an existing topic can
+// still be moved, throttled or corrected. Each topic config is judged alone, by its effective value.
+// A protection is a fixed list of limits from which a topic must not move away.
+//
+// Start reading at Policy.
+package policy

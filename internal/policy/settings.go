@@ -1,0 +1,101 @@
+package policy
+
+import (
+	"cmp"
+	"encoding/json"
+	"regexp"
+
+	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/policy/limits"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+)
+
+// The keys. Package config has their types and ranges.
+const (
+	Prefix           = "klamm.policy."
+	MinReplicasKey   = Prefix + "min.replication.factor"
+	MaxPartitionsKey = Prefix + "max.partitions"
+	NamesKey         = Prefix + "topic.names"
+	LimitsKey        = Prefix + "config.limits"
+	ExemptKey        = Prefix + "exempt.topics"
+	ProtectedKey     = Prefix + "protected.topics"
+)
+
+// Keys returns all keys.
+func Keys() []string {
+	return []string{MinReplicasKey, MaxPartitionsKey, NamesKey, LimitsKey, ExemptKey, ProtectedKey}
+}
+
+// Settings holds the values of the keys that are set. The active controller sends them as JSON in
+// wire.Policy, because no broker knows the controller's file.
+type Settings map[string]string
+
+// SettingsOf returns the cluster-wide dynamic values, or else those of a controller's file. A
+// protection is only dynamic, because the brokers must know it too.
+func SettingsOf(img *metadata.Image, static config.Lookup) Settings {
+	s := make(Settings)
+	for _, key := range Keys() {
+		value, isSet := img.Config(metadata.Resource{Type: metadata.ResourceBroker}, key)
+		if !isSet && static != nil && key != ProtectedKey {
+			value, isSet = static(key)
+		}
+		if isSet {
+			s[key] = value
+		}
+	}
+	return s
+}
+
+// Encode returns the settings as JSON.
+func (s Settings) Encode() []byte {
+	text, _ := json.Marshal(s) // strings cannot fail
+	return text
+}
+
+// value returns the zero value for a key that is not set.
+func (s Settings) value(name string) (config.Value, error) {
+	text, isSet := s[name]
+	if !isSet {
+		return config.Value{}, nil
+	}
+	key, _ := config.DynamicKey(name)
+	value, err := key.Parse(text)
+	if err != nil {
+		return value, protocol.Errorf(protocol.ErrPolicyViolation, "%s has an invalid value. Correct it with klamm config set brokers.", name)
+	}
+	return value, nil
+}
+
+// pattern returns nil for a key that is not set or is empty.
+func (s Settings) pattern(name string) (*regexp.Regexp, error) {
+	value, err := s.value(name)
+	if value.Text == "" {
+		return nil, err
+	}
+	if whole, err := regexp.Compile("^(?:" + value.Text + ")$"); err == nil {
+		return whole, nil
+	}
+	// The pattern is valid by itself, so it ends within \Q, which would quote the parenthesis.
+	whole, err := regexp.Compile("^(?:" + value.Text + `\E)$`)
+	if err != nil {
+		return nil, protocol.Errorf(protocol.ErrPolicyViolation, "%s is too complex. Shorten it with klamm config set brokers.", name)
+	}
+	return whole, nil
+}
+
+// New compiles the settings. Kafka and earlier releases store any text for these keys. An invalid
+// one must not lift a rule, so the checks then refuse what it might have forbidden.
+func New(s Settings) *Policy {
+	minReplicas, errReplicas := s.value(MinReplicasKey)
+	maxPartitions, errPartitions := s.value(MaxPartitionsKey)
+	text, errLimits := s.value(LimitsKey)
+	names, errNames := s.pattern(NamesKey)
+	exempt, errExempt := s.pattern(ExemptKey)
+	p := &Policy{
+		minReplicas: int(minReplicas.Int), maxPartitions: int(maxPartitions.Int), names: names, exempt: exempt,
+		invalidRules: cmp.Or(errReplicas, errPartitions, errLimits, errNames, errExempt), Protection: NewProtection(s),
+	}
+	p.limits, _ = limits.Parse(text.Text) // value has parsed it
+	return p
+}
