@@ -94,6 +94,9 @@ func rollOut(cmd *cobra.Command, release chart.Release, log zerolog.Logger) erro
 // newHook validates the configuration, unless it lacks a Secret or a ConfigMap. Only the check
 // starts without those, so the rollout makes up for what that has skipped.
 func newHook(cmd *cobra.Command, release chart.Release, log zerolog.Logger) (*chart.Hook, error) {
+	if err := release.ValidateClusterConfigs(); err != nil {
+		return nil, usageError{err}
+	}
 	missing, err := release.MissingInputs()
 	if err != nil {
 		return nil, err

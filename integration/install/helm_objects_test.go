@@ -99,6 +99,16 @@ func TestHelmChartShowsTheValuesOfHooksWithoutRestartingPods(t *testing.T) {
 	check.Contains(t, after[rolloutJob].pod("spec", "containers", 0, "args"), `"revision":"`+revision+`"`)
 }
 
+func TestHelmChartPassesPoliciesAndTheBalancerToTheRollout(t *testing.T) {
+	t.Parallel()
+	before := renderObjects(t, "--set=policy=null") // as with --reuse-values from an earlier chart
+	after := renderObjects(t, valuesFile(t, `{policy: {minReplicationFactor: 3, protectedTopics: 'a|b\..*'}, balancer: {mode: full, maxBytesPerSecond: 100000000}}`))
+	check.Equal(t, "the pod template", after[controllerSet].pod(), before[controllerSet].pod())
+	check.Contains(t, before[rolloutJob].pod("spec", "containers", 0, "args"), `"clusterConfigs":{}`)
+	check.Contains(t, after[rolloutJob].pod("spec", "containers", 0, "args"),
+		`"clusterConfigs":{"klamm.balancer.max.bytes.per.second":"100000000","klamm.balancer.mode":"full","klamm.policy.min.replication.factor":"3","klamm.policy.protected.topics":"a|b\\..*"}`)
+}
+
 func TestHelmChartQuotesTheNameOfTheRelease(t *testing.T) {
 	t.Parallel()
 	text, err := helm(t, "template", "y", chart, securedExample)

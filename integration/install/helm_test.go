@@ -87,6 +87,10 @@ func TestHelmChartRefusesInvalidValues(t *testing.T) {
 		"{tieredStorage: {url: 's3://bucket'}, config: {rsm.config.storage.aws.secret.access.key: a}}":              "use tieredStorage.secretName",
 		"{tieredStorage: {url: 's3://bucket', secretName: a}, config: {klamm.remote.s3.access.key.id: '${env:A}'}}": "conflicts",
 
+		"balancer: {mode: on}":                "mode",
+		"policy: {protected: a}":              "protected",
+		"config: {klamm.balancer.mode: full}": "use balancer.mode",
+
 		"backup: {intervalMs: 60000}":                                                                             "needs a bucket",
 		"{tieredStorage: {url: 's3://bucket'}, backup: {intervalMs: 60}}":                                         "intervalMs",
 		"{tieredStorage: {url: 's3://bucket'}, backup: {intervalMs: 100}, config: {klamm.backup.interval.ms: 0}}": "conflicts",

@@ -6,6 +6,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -31,6 +32,7 @@ type fakeAPI struct {
 	mu       sync.Mutex
 	failures int      // the number of requests that are still to fail
 	changes  []string // RESOURCE/NAME
+	lastBody []byte   // of a change
 }
 
 func (a *fakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -43,6 +45,7 @@ func (a *fakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusServiceUnavailable)
 	case r.Method != http.MethodGet:
 		a.changes = append(a.changes, key)
+		a.lastBody, _ = io.ReadAll(r.Body)
 		fmt.Fprint(w, "{}")
 	case !strings.Contains(key, "/"):
 		name := strings.TrimPrefix(r.URL.Query().Get("fieldSelector"), "metadata.name=")

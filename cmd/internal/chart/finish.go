@@ -26,6 +26,10 @@ func (r *rollout) finish(ctx context.Context, pods []pod) error {
 		if err := r.unregisterBrokers(ctx, c); err != nil {
 			return err
 		}
+		// This comes later, because the cluster refuses these keys while a registered broker lacks their feature.
+		if err := r.applyClusterConfigs(ctx, c); err != nil {
+			return err
+		}
 		r.balanceLeaders(ctx, c)
 		return r.unregisterControllers(ctx, c)
 	})

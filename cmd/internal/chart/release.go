@@ -45,6 +45,8 @@ type Release struct {
 	Revision string
 	// MinISR is min.insync.replicas if the values set it.
 	MinISR string
+	// ClusterConfigs are the dynamic configs for all brokers that the values of policy and balancer set.
+	ClusterConfigs map[string]string
 
 	Rollback                      bool // set for Check only
 	Policy                        Policy

@@ -146,6 +146,30 @@ backup:
   # s3://BUCKET/PREFIX with another cluster's backup, for klamm restore. The default is tieredStorage.url.
   sourceUrl: ""
 
+# Rules for topics (docs/operate/policies.md). 0 and "" set nothing. Like those of balancer, these values
+# become dynamic configs at the end of each installation or upgrade, and restart no pod.
+policy:
+  minReplicationFactor: 0
+  maxPartitions: 0
+  # Ranges or values of topic configs, for example retention.ms=1h..30d,min.insync.replicas=2..
+  configLimits: ""
+  # Regular expressions for whole names: those that new topics must have, those to which the rules
+  # do not apply, and those of the topics that cannot be deleted.
+  topicNames: ""
+  exemptTopics: ""
+  protectedTopics: ""
+
+# Moves replicas automatically (docs/operate/balancer.md). 0 and "" set nothing.
+balancer:
+  # repair, full, or "off" in quotes, which is the default.
+  mode: ""
+  # How long a broker must be down before its replicas are replaced. The default is 30 minutes.
+  replaceAfterMs: 0
+  # The rate at which each broker copies. The default is 50 MB/s.
+  maxBytesPerSecond: 0
+  # A regular expression. Topics whose whole names match are never moved.
+  excludeTopics: ""
+
 # Objects for the Prometheus Operator.
 monitoring:
   podMonitor: false

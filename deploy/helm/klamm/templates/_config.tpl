@@ -59,6 +59,24 @@
 {{- end -}}
 {{- end -}}
 
+{{/* The dynamic configs for the values of policy and balancer, as JSON. The rollout sets them. */}}
+{{- define "klamm.clusterConfigs" -}}
+{{- $configs := dict -}}
+{{- range $group, $keys := dict
+  "policy" (dict "minReplicationFactor" "min.replication.factor" "maxPartitions" "max.partitions" "topicNames" "topic.names"
+    "configLimits" "config.limits" "exemptTopics" "exempt.topics" "protectedTopics" "protected.topics")
+  "balancer" (dict "mode" "mode" "replaceAfterMs" "replace.after.ms" "maxBytesPerSecond" "max.bytes.per.second" "excludeTopics" "exclude.topics") -}}
+{{- range $name, $suffix := $keys -}}
+{{- $key := printf "klamm.%s.%s" $group $suffix -}}
+{{- if hasKey $.Values.config $key }}{{ fail (printf "config.%s is a dynamic config; use %s.%s" $key $group $name) }}{{ end -}}
+{{- with get (default dict (get $.Values $group)) $name -}}
+{{- $_ := set $configs $key (ternary (toString .) (toJson .) (kindIs "string" .)) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- toJson $configs -}}
+{{- end -}}
+
 {{/* The names of a pool's claim templates, separated by spaces. */}}
 {{- define "klamm.claims" -}}
 data{{ range untilStep 1 (int (default 1 (.storage).volumes)) 1 }} data-{{ . }}{{ end }}

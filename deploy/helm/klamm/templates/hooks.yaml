@@ -32,6 +32,7 @@ StatefulSets, although only rollout replaces a broken pod. As a Sync hook, it st
   "combined" (eq $v.quorum "combined") "controllers" (int $v.controllers.replicas) "brokers" (int (include "klamm.brokers" .))
   "policy" $v.rollout.policy "settleSeconds" (int $v.rollout.settleSeconds) "timeoutSeconds" (int $v.rollout.timeoutSeconds)
   "fixed" (include "klamm.fixed" .) "minISR" (get $v.config "min.insync.replicas" | toString)
+  "clusterConfigs" (include "klamm.clusterConfigs" . | fromJson)
   "revision" (include "klamm.revision" .) "storage" $storage "users" $users "controllerEnv" $controllerEnv }}
 {{- /* A hook has no claims, so it gets only the mounts of extraVolumes. */}}
 {{- $mounts := list }}
