@@ -77,7 +77,7 @@ compat: build ## the Go API and a rolling upgrade, against each release
 	$(INTEGRATION) -parallel 4 ./integration/upgrade -run '^TestRelease'
 
 # Each part fails if it takes longer than 40 minutes. docs/internals/testing.md says what it guards.
-FEATURES := backup clients containers failover groups install limits mirror operations quorum regressions replication security storage tiering transactions upgrade
+FEATURES := backup balancer clients containers failover groups install limits mirror operations quorum regressions replication security storage tiering transactions upgrade
 SIM_PARTS := sim-1 sim-2 sim-pairs sim-tiered sim-backup sim-mirror mutations
 KUBERNETES_PARTS := kubernetes-1 kubernetes-2 kubernetes-3 argocd-1 argocd-2 argocd-3
 PARTS ?= packages $(SIM_PARTS) nemesis-1 nemesis-2 nemesis-controls $(FEATURES) $(KUBERNETES_PARTS) rates production tiered mixed franz stops stress
