@@ -503,7 +503,7 @@ func TestRegistrationRequest(t *testing.T) {
 	if len(req.LogDirs) != 2 || req.LogDirs[0][0] != 3 || len(req.Listeners) != 1 || req.Listeners[0].Port != 9092 {
 		t.Errorf("got dirs %v, listeners %v", req.LogDirs, req.Listeners)
 	}
-	if len(req.Features) != 7 || req.Features[3].Name != "metadata.version" || req.Features[3].MaxSupportedVersion != 33 {
+	if len(req.Features) != 8 || req.Features[3].Name != "metadata.version" || req.Features[3].MaxSupportedVersion != 33 || req.Features[7].Name != "klamm.cluster.version" {
 		t.Errorf("got features %v", req.Features)
 	}
 	again := New(b.cfg, zerolog.Nop()).registration()
