@@ -13,6 +13,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/internal/ownfeature"
 	"github.com/klamm/klamm/metadata/feature"
 	metarecord "github.com/klamm/klamm/metadata/record"
 )
@@ -24,31 +25,42 @@ func dumpLog(t *testing.T, paths ...string) map[string]string {
 	dumps := map[string]string{}
 	for _, dump := range strings.Split("\n"+out, "\nDumping ")[1:] {
 		path, text, _ := strings.Cut(dump, "\n")
-		dumps[path] = withoutCauses(t, path, text)
+		dumps[path] = withoutAdditions(t, path, text)
 	}
 	return dumps
 }
 
 var valueSize = regexp.MustCompile(`(?m)^(\| offset: (\d+) .* valueSize: )(\d+)`)
 
-// withoutCauses subtracts klamm's causes, which the tool skips, from the records' sizes.
-func withoutCauses(t *testing.T, path, dump string) string {
+// clusterFeature is the one feature that every registration of klamm has beside Kafka's.
+const clusterFeature = `,{"name":"klamm.cluster.version","minSupportedVersion":0,"maxSupportedVersion":1}`
+
+// withoutAdditions subtracts klamm's causes, which the tool skips, from the records' sizes. It also removes clusterFeature.
+func withoutAdditions(t *testing.T, path, dump string) string {
 	t.Helper()
-	causes := map[string]int{}
+	added := map[string]int{}
 	eachRecord(t, path, func(e metarecord.Entry) {
-		if e.Record == nil || metarecord.CauseOf(e.Record) == "" {
+		if e.Record == nil {
 			return
 		}
 		size := func() int { return len(metarecord.AppendFrame(nil, e.Record, feature.Latest)) }
+		isOwn := func(f metarecord.FeatureRange) bool { return f == ownfeature.Cluster.Range() }
 		whole := size()
 		metarecord.SetCause(e.Record, "")
-		causes[strconv.FormatInt(e.Offset, 10)] = whole - size()
+		switch r := e.Record.(type) {
+		case *metarecord.RegisterBroker:
+			r.Features = slices.DeleteFunc(r.Features, isOwn)
+		case *metarecord.RegisterController:
+			r.Features = slices.DeleteFunc(r.Features, isOwn)
+		}
+		added[strconv.FormatInt(e.Offset, 10)] = whole - size()
 	})
+	dump = strings.ReplaceAll(dump, clusterFeature, "")
 	return valueSize.ReplaceAllStringFunc(dump, func(line string) string {
 		m := valueSize.FindStringSubmatch(line)
 		size, err := strconv.Atoi(m[3])
 		check.NoError(t, err)
-		return m[1] + strconv.Itoa(size-causes[m[2]])
+		return m[1] + strconv.Itoa(size-added[m[2]])
 	})
 }
 
