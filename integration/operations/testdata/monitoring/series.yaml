@@ -194,3 +194,17 @@ tests:
             exp_annotations:
               summary: Broker a reports the warning mirror_failing.
               description: klamm mirror status has the cause. See docs/operate/runbook.md#a-mirror-has-a-problem.
+
+  - name: the balancer is blocked
+    interval: 1m
+    input_series:
+      - {series: 'klamm_problems{instance="a", kind="balancer_blocked", severity="warning"}', values: 1x20}
+    alert_rule_test:
+      - {eval_time: 6m, alertname: KlammBalancerBlocked, exp_alerts: []}
+      - eval_time: 11m
+        alertname: KlammBalancerBlocked
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, kind: balancer_blocked}
+            exp_annotations:
+              summary: The balancer cannot repair or move some replicas.
+              description: klamm balancer status has the cause. See docs/operate/runbook.md#the-balancer-is-blocked.
