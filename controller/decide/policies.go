@@ -114,12 +114,8 @@ func (p *configPolicy) checkBroker(res metadata.Resource) error {
 		}
 		return p.brokerConfigs(name)
 	})
-	return p.CheckDefaults(before, p.layers(p.brokerConfigs), func(yield func(string, config.Lookup) bool) {
-		for t := range p.tiers.img.Topics() {
-			if !yield(t.Name, p.tiers.configsOf(metadata.ResourceTopic, t.Name)) {
-				return
-			}
-		}
+	return p.CheckDefaults(before, p.layers(p.brokerConfigs), p.tiers.img.Topics(), func(topic string) config.Lookup {
+		return p.tiers.configsOf(metadata.ResourceTopic, topic)
 	})
 }
 

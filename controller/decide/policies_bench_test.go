@@ -16,7 +16,7 @@ var allPolicies = policy.Settings{
 	policy.MinReplicasKey:   "3",
 	policy.MaxPartitionsKey: "100",
 	policy.NamesKey:         `[a-z]+\.[a-z0-9-]+`,
-	policy.LimitsKey:        "retention.ms=1h..30d,min.insync.replicas=1..,unclean.leader.election.enable=false",
+	policy.LimitsKey:        "retention.ms=1h..30d,segment.ms=1h..,min.insync.replicas=1..,unclean.leader.election.enable=false",
 	policy.ExemptKey:        "tmp-.*",
 	policy.ProtectedKey:     `orders|ledger\..*`,
 }
@@ -84,15 +84,16 @@ func BenchmarkJudgeADefault(b *testing.B) {
 		c.img = c.afterCreation(b, creations(fmt.Sprint("shop.events", i)))
 	}
 	for _, test := range []struct {
-		name, value string
-		want        protocol.Error
+		name, setting string
+		want          protocol.Error
 	}{
-		{"higher", "700000000", protocol.None},
-		{"lower", "86400000", protocol.None}, // no topic is protected
-		{"refused", "1000", protocol.ErrPolicyViolation},
+		{"higher", "log.retention.ms=700000000", protocol.None},
+		{"lower", "log.retention.ms=86400000", protocol.None}, // no topic is protected
+		{"overridden", "log.roll.ms=1000", protocol.None},     // no topic inherits it
+		{"refused", "log.retention.ms=1000", protocol.ErrPolicyViolation},
 	} {
 		b.Run(test.name, func(b *testing.B) {
-			req := &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{alteration("default - log.retention.ms=" + test.value)}}
+			req := &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{alteration("default - " + test.setting)}}
 			for b.Loop() {
 				if _, resp := IncrementalAlterConfigs(c.img, req, c.env); protocol.Error(resp.Resources[0].ErrorCode) != test.want {
 					b.Fatal(outcome(resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage))

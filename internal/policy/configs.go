@@ -3,9 +3,11 @@ package policy
 import (
 	"iter"
 	"slices"
+	"strconv"
 
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/policy/limits"
+	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -110,13 +112,6 @@ func (p *Policy) harms(changes func(key string) []change) (found []harm) {
 	return found
 }
 
-func (p *Policy) forbids(h harm, topic string) bool {
-	if h.ofProtection {
-		return p.Protects(topic)
-	}
-	return p.governs(topic)
-}
-
 func (p *Policy) refuse(h harm, topic string) error {
 	if h.ofProtection {
 		return p.refusal(topic, "%s cannot change from %.100q to %.100q", h.limit.Key, h.before, h.after)
@@ -139,7 +134,7 @@ func (p *Policy) CheckConfigs(topic string, before, after config.Lookup, inherit
 		return changes
 	})
 	for _, h := range harms {
-		if p.forbids(h, topic) {
+		if h.ofProtection && p.Protects(topic) || !h.ofProtection && p.governs(topic) {
 			return p.refuse(h, topic)
 		}
 	}
@@ -160,10 +155,14 @@ func (d Defaults) Inherited(name string) (values []string) {
 	return values
 }
 
+// maxAffected ends the search for the topics that refuse a default, because the controller serves
+// no other request meanwhile.
+const maxAffected = 100
+
 // CheckDefaults judges a change of the brokers' configs for each topic that inherits it. before and
-// after list the same brokers. topics yields each topic's name and own configs, and is read only if
-// the change is harmful.
-func (p *Policy) CheckDefaults(before, after Defaults, topics iter.Seq2[string, config.Lookup]) error {
+// after list the same brokers. topics is read only if the change is harmful, and configsOf returns
+// the configs that are set on one of them.
+func (p *Policy) CheckDefaults(before, after Defaults, topics iter.Seq[*metadata.Topic], configsOf func(topic string) config.Lookup) error {
 	harms := p.harms(func(name string) (changes []change) {
 		key, _ := config.TopicKey(name)
 		for i := range before {
@@ -174,22 +173,36 @@ func (p *Policy) CheckDefaults(before, after Defaults, topics iter.Seq2[string, 
 	if len(harms) == 0 {
 		return nil
 	}
+	inherits := func(topic, key string) bool {
+		_, isSet := own(configsOf(topic), key)
+		return !isSet
+	}
 	var first error
 	affected := 0
-	for topic, configs := range topics {
+	for t := range topics {
+		// Few topics are protected, and few are exempt, so the likelier reason to pass is tested first.
 		i := slices.IndexFunc(harms, func(h harm) bool {
-			_, isSet := own(configs, h.limit.Key)
-			return !isSet && p.forbids(h, topic)
+			if h.ofProtection {
+				return p.Protects(t.Name) && inherits(t.Name, h.limit.Key)
+			}
+			return inherits(t.Name, h.limit.Key) && p.governs(t.Name)
 		})
 		if i < 0 {
 			continue
 		}
-		if affected++; first == nil {
-			first = p.refuse(harms[i], topic)
+		if first == nil {
+			first = p.refuse(harms[i], t.Name)
+		}
+		if affected++; affected == maxAffected {
+			break
 		}
 	}
 	if first == nil {
 		return nil
 	}
-	return protocol.Errorf(protocol.ErrPolicyViolation, "The new default is refused for %d topic(s) that inherit it. %s", affected, *protocol.MessageOf(first))
+	count := strconv.Itoa(affected)
+	if affected == maxAffected {
+		count += " or more"
+	}
+	return protocol.Errorf(protocol.ErrPolicyViolation, "The new default is refused for %s topic(s) that inherit it. %s", count, *protocol.MessageOf(first))
 }
