@@ -36,7 +36,6 @@ func TestAdminClientsReportPolicyViolations(t *testing.T) {
 		"validate":       few,
 		"grow":           "Topic 'orders' may have at most 4 partitions, but would have 5",
 		"alter":          unlimited,
-		"delete":         undeletable,
 		"delete records": "", // the response has no message
 		"elect":          "Topic 'offline' is protected, so only klamm partition recover",
 	}
@@ -53,6 +52,7 @@ func TestAdminClientsReportPolicyViolations(t *testing.T) {
 	java := check.Output(t, "", tools, "java", "testdata/policies/Violations.java", address)
 	check.Contains(t, java, "create java: ok")
 	expect(java, "PolicyViolationException", common, map[string]string{
+		"delete":       undeletable,
 		"delete by ID": undeletable,
 		"reassign":     "Topic 'orders' is protected, so its replication factor cannot drop from 2 to 1.",
 		"default":      "The new default is refused for 2 topic(s) that inherit it. Topic 'offline' is protected, so retention.ms cannot change",
@@ -61,7 +61,10 @@ func TestAdminClientsReportPolicyViolations(t *testing.T) {
 	_, python := harness.Python.Ready(t)
 	librdkafka := check.Output(t, "", append(append([]string{"env"}, python...), "testdata/policies/violations.py", address)...)
 	check.Contains(t, librdkafka, "create librdkafka: ok")
-	expect(librdkafka, "POLICY_VIOLATION", common, map[string]string{"replace": unlimited})
+	expect(librdkafka, "POLICY_VIOLATION", common, map[string]string{
+		"replace": unlimited,
+		"delete":  "", // DeleteTopics has a message only from v5
+	})
 
 	for args, message := range map[string]string{"--create --topic few --replication-factor 1": few, "--delete --topic orders": undeletable} {
 		out, err := check.Command(t, tools, append([]string{"topics", "--bootstrap-server", address}, strings.Fields(args)...)...).CombinedOutput()
