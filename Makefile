@@ -78,7 +78,7 @@ compat: build ## the Go API and a rolling upgrade, against each release
 
 # Each part fails if it takes longer than 40 minutes. docs/internals/testing.md says what it guards.
 FEATURES := backup balancer clients containers failover groups install limits mirror operations quorum regressions replication security storage tiering transactions upgrade
-SIM_PARTS := sim-1 sim-2 sim-pairs sim-tiered sim-backup sim-mirror mutations
+SIM_PARTS := sim-1 sim-2 sim-pairs sim-tiered sim-backup sim-mirror sim-balancer mutations
 KUBERNETES_PARTS := kubernetes-1 kubernetes-2 kubernetes-3 argocd-1 argocd-2 argocd-3
 PARTS ?= packages $(SIM_PARTS) nemesis-1 nemesis-2 nemesis-controls $(FEATURES) $(KUBERNETES_PARTS) rates production tiered mixed franz stops stress
 SOAK := KLAMM_SOAK=1 $(INTEGRATION) -timeout 40m
@@ -110,6 +110,9 @@ soak-sim-backup:
 
 soak-sim-mirror:
 	$(TEST) -count 1 -timeout 40m ./integration/sim -run '^TestMirror' -args -seeds $(SEEDS)
+
+soak-sim-balancer:
+	$(TEST) -count 1 -timeout 40m ./integration/sim -run '^TestBalancer' -args -seeds $(SEEDS) -pair-rounds 2
 
 soak-sim-tiered:
 	$(TEST) -count 1 -timeout 40m ./integration/sim -run '^TestTiered' -args -seeds $$(($(SEEDS) / 2))

@@ -54,6 +54,7 @@ type checks struct {
 	starts    map[key]map[protocol.LeaderEpoch]int64 // of leader epochs
 	blocks    map[int64]bool                         // of producer ids, by their first
 	lastLook  time.Time
+	balancing balancing
 }
 
 func (c *checks) init(w *world) {
@@ -64,7 +65,7 @@ func (c *checks) init(w *world) {
 		lives: map[brokerLife]bool{}, unfenced: map[brokerLife]bool{},
 		acked: map[key]map[int64]string{}, highest: map[key]int64{}, seen: map[key]map[int64]string{},
 		committedEnds: map[key]int64{}, deletedTo: map[key]int64{}, starts: map[key]map[protocol.LeaderEpoch]int64{},
-		blocks: map[int64]bool{},
+		blocks: map[int64]bool{}, balancing: balancing{inProgress: map[key]*automaticMove{}},
 	}
 }
 
@@ -192,6 +193,9 @@ func (c *checks) committed(b batch.Batch, to *metadata.Image) {
 		}
 		return nil
 	})
+	if err == nil && c.w.mix.balancer {
+		err = c.followMoves(b, to)
+	}
 	if err != nil {
 		c.w.failf("a committed batch can not be read: %v", err)
 	}
@@ -512,7 +516,7 @@ func (c *checks) whole() bool {
 // missing says what is not back yet.
 func (c *checks) missing() string {
 	img := c.newestImage()
-	for _, n := range c.w.nodes {
+	for _, n := range c.w.present() {
 		l := n.running()
 		if l == nil {
 			return fmt.Sprintf("node %d is down", n.id)
@@ -576,7 +580,7 @@ func (c *checks) final() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var digest string
-	for _, n := range c.w.nodes {
+	for _, n := range c.w.present() {
 		if got := n.running().replayer.Image().Digest(); digest == "" {
 			digest = got
 		} else if got != digest {
@@ -591,7 +595,9 @@ func (c *checks) final() {
 	if c.w.failure() != "" { // a replica may lack its log
 		return
 	}
-	for _, n := range c.w.brokers() {
-		c.finalConfigs(n)
+	for _, n := range c.w.present() {
+		if n.broker {
+			c.finalConfigs(n)
+		}
 	}
 }

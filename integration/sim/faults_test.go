@@ -39,6 +39,8 @@ func (w *world) fault() {
 		w.tracef("fault: %s", name)
 		if do, ok := faults[name]; ok {
 			do(w)
+		} else if name == "long outage" {
+			w.longOutage(w.load.anyBroker())
 		} else {
 			tierFaults[name](w)
 		}

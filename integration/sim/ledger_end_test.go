@@ -48,6 +48,9 @@ func (l *ledger) awaitClosed() {
 func (l *ledger) openAtCoordinators(a *actor) string {
 	states := map[string]string{}
 	for _, n := range l.w.brokers() {
+		if n.gone {
+			continue
+		}
 		resp, ok := a.call(n, kmsg.NewPtrListTransactionsRequest()).(*kmsg.ListTransactionsResponse)
 		if !ok || resp.ErrorCode != 0 {
 			return fmt.Sprintf("node %d does not list its transactions", n.id)

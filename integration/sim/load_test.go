@@ -331,7 +331,7 @@ func (l *load) grow() {
 func (l *load) reassign() {
 	w := l.w
 	t, ok := l.anyPartition(false)
-	if !ok {
+	if !ok || w.operatorHoldsBack() {
 		return
 	}
 	brokers := w.brokers()
@@ -351,6 +351,9 @@ func (l *load) reassign() {
 // be the only others that have what was acknowledged, so whose power may be cut does
 // without in safe topics: those would be two losses.
 func (l *load) cancelReassignments() {
+	if l.w.operatorHoldsBack() {
+		return
+	}
 	for t := range l.w.check.newestImage().Topics() {
 		if safe(t.Name) && l.w.mix.faults["power cut"] > 0 {
 			continue

@@ -185,29 +185,6 @@ func (r *moveRun) prepare() {
 	}
 }
 
-// write repeats a value with acks=all until it is acknowledged.
-func (r *moveRun) write(value string) {
-	r.repeat(value+" is acknowledged", func() {
-		if f := r.produce(value, -1); f != nil {
-			r.until("the leader responds", func() bool { _, over := f.landed(); return over })
-			r.outcome(value, f)
-		}
-	}, func() bool { return slices.Contains(r.acked, value) })
-}
-
-// repeat does something every second until a condition holds.
-func (r *moveRun) repeat(what string, do func(), holds func() bool) {
-	for attempt := 0; r.failure() == "" && !holds(); attempt++ {
-		if attempt == 60 {
-			_, p := r.partition()
-			r.failf("in a minute it never was that %s: %s", what, brief(p))
-			return
-		}
-		do()
-		r.drive(time.Second, holds)
-	}
-}
-
 func (r *moveRun) inflict(f moveFault) {
 	_, p := r.partition()
 	victim := map[string]*node{"old": r.oldNode(), "new": r.node(newBroker), "leader": r.node(p.Leader), "controller": r.activeController()}[f.victim]

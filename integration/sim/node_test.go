@@ -47,6 +47,7 @@ type node struct {
 	disks  int          // how often its disk was replaced
 	volume int64        // the size of its disk; 0 for no limit
 	skew   atomic.Int64 // of its wall clock, in nanoseconds
+	gone   bool         // it is lost, and does not start
 
 	mu        sync.Mutex
 	life      *life // nil while it is down
@@ -161,7 +162,7 @@ func (n *node) format() error {
 
 // start begins a life.
 func (n *node) start() {
-	if !n.dead() {
+	if !n.dead() || n.gone {
 		return
 	}
 	if n.lives == 0 {

@@ -46,6 +46,7 @@ type pair struct {
 	first, second      pairFault
 	twoNodes, crashAll bool
 	seed               uint64
+	balancer           bool
 }
 
 func (p pair) String() string {
@@ -61,7 +62,7 @@ func allPairs(rounds int) (pairs []pair) {
 		for _, first := range pairFaults {
 			for _, second := range pairFaults {
 				for variant := range 4 {
-					pairs = append(pairs, pair{first, second, variant&1 != 0, variant&2 != 0, uint64(len(pairs))})
+					pairs = append(pairs, pair{first: first, second: second, twoNodes: variant&1 != 0, crashAll: variant&2 != 0, seed: uint64(len(pairs))})
 				}
 			}
 		}
@@ -73,18 +74,29 @@ func allPairs(rounds int) (pairs []pair) {
 // checks invariant 15. The seed decides the rest: min.insync.replicas, the ELR, whether a
 // replica lags, whether the faults overlap, and the order in which brokers stop and return.
 func TestPairs(t *testing.T) {
-	stride := 1
-	switch {
-	case *pairRounds > 0:
-	case shuffled:
+	stride := 11
+	if shuffled {
 		stride = 149
-	default:
-		stride = 11
 	}
+	playPairs(t, stride, false)
+}
+
+// TestBalancerPairs plays them while the balancer replaces the replicas that are down for a second.
+func TestBalancerPairs(t *testing.T) {
+	all := playPairs(t, 149, true)
+	t.Logf("%v", all.moves)
+	if all.steps > 0 && *pairRounds > 0 && all.moves[completedRepairs] == 0 {
+		t.Error("the balancer has completed no repair")
+	}
+}
+
+// playPairs plays all pairs with -pair-rounds, and otherwise one of every stride.
+func playPairs(t *testing.T, stride int, balancer bool) (all counts) {
 	for i, p := range allPairs(max(*pairRounds, 1)) {
-		if i%stride != 0 {
+		if *pairRounds == 0 && i%stride != 0 {
 			continue
 		}
+		p.balancer = balancer
 		t.Run(p.String(), func(t *testing.T) {
 			cryptotest.SetGlobalRandom(t, p.seed)
 			defer runtime.GC()
@@ -93,9 +105,11 @@ func TestPairs(t *testing.T) {
 				if r.play(); r.failed != "" {
 					t.Errorf("%s\n%s", r.failed, strings.Join(r.trace, "\n"))
 				}
+				all.add(r.check.counts)
 			})
 		})
 	}
+	return all
 }
 
 // pairRun has the controller 1, the replicas 2 (the leader), 3 and 4, and the spare broker 5.
@@ -113,7 +127,7 @@ type pairRun struct {
 
 func newPairRun(t *testing.T, p pair) *pairRun {
 	rng := rand.New(rand.NewPCG(p.seed, 1))
-	m := mix{brokers: 4, controllers: 1, evidence: rng.IntN(4) > 0, diskFaults: true, withoutELR: rng.IntN(5) == 0}
+	m := mix{brokers: 4, controllers: 1, evidence: rng.IntN(4) > 0, diskFaults: true, withoutELR: rng.IntN(5) == 0, balancer: p.balancer}
 	s := &script{world: newWorld(t, p.seed, rng, m, *withLog), topic: "pairs", spares: 1}
 	return &pairRun{script: s, pair: p, tp: protocol.TopicPartition{Topic: s.topic}, inFlight: map[string]*flight{}, destroyed: map[string]bool{}}
 }
@@ -122,6 +136,10 @@ func (r *pairRun) play() {
 	defer r.end()
 	r.begin(map[string]string{"min.insync.replicas": fmt.Sprint(2 - r.rng.IntN(4)/3), "retention.ms": fmt.Sprint(pairRetention.Milliseconds())})
 	r.afterStep = r.checkStarts
+	if r.balancer {
+		r.enableBalancer(balancerSettings{interval: 101 * time.Millisecond, replaceAfter: time.Second, bytesPerSecond: unthrottled})
+		r.until("the balancer is on", r.balancerIsOn)
+	}
 	r.write(30)
 	if r.rng.IntN(4) > 0 {
 		r.deleteFirstRecords()
@@ -146,12 +164,16 @@ func (r *pairRun) play() {
 	}
 	r.inflict(r.first, victims[0])
 	r.write(5)
-	r.wait(r.between(0, 2*sessionTimeout))
-	if r.rng.IntN(2) == 0 {
-		r.endFaults(victims[0])
-		r.wait(r.between(0, time.Second))
+	if r.balancer && r.rng.IntN(2) == 0 {
+		r.awaitMoveEvent(r.rng.IntN(2) == 0)
+	} else {
+		r.wait(r.between(0, 2*sessionTimeout))
+		if r.rng.IntN(2) == 0 {
+			r.endFaults(victims[0])
+			r.wait(r.between(0, time.Second))
+		}
+		r.write(5)
 	}
-	r.write(5)
 	r.inflict(r.second, victims[1])
 	r.write(5)
 	r.wait(r.between(0, 2*sessionTimeout))
@@ -173,6 +195,18 @@ func (r *pairRun) play() {
 			r.settle()
 		}
 	}
+	if r.balancer {
+		r.awaitRest()
+		r.settle()
+	}
+}
+
+// awaitMoveEvent returns at the start or the completion of an automatic move, if the first fault causes one.
+func (r *pairRun) awaitMoveEvent(completed bool) {
+	r.check.takeMoveEvents()
+	r.drive(2*sessionTimeout, func() bool {
+		return slices.ContainsFunc(r.check.takeMoveEvents(), func(e moveEvent) bool { return e.completed == completed })
+	})
 }
 
 func (r *pairRun) settle() {

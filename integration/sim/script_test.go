@@ -178,6 +178,29 @@ func (s *script) outcome(value string, f *flight) string {
 	return "acknowledged"
 }
 
+// write repeats a value with acks=all until it is acknowledged.
+func (s *script) write(value string) {
+	s.repeat(value+" is acknowledged", func() {
+		if f := s.produce(value, -1); f != nil {
+			s.until("the leader responds", func() bool { _, over := f.landed(); return over })
+			s.outcome(value, f)
+		}
+	}, func() bool { return slices.Contains(s.acked, value) })
+}
+
+// repeat does something every second until a condition holds.
+func (s *script) repeat(what string, do func(), holds func() bool) {
+	for attempt := 0; s.failure() == "" && !holds(); attempt++ {
+		if attempt == 60 {
+			_, p := s.partition()
+			s.failf("in a minute it never was that %s: %s", what, brief(p))
+			return
+		}
+		do()
+		s.drive(time.Second, holds)
+	}
+}
+
 func (s *script) key() key {
 	t, _ := s.partition()
 	return key{t.ID, 0}

@@ -99,6 +99,13 @@ func (n *node) brokerConfig() (*config.Config, error) {
 	if !w.mix.earlyFencing { // a broker whose file has this key does not ping
 		s["broker.session.timeout.ms"] = ms(sessionTimeout)
 	}
+	if w.mix.balancer {
+		// A throttled fetcher can pause for all windows, and the balancer's short intervals would take that for a stalled move.
+		s["replication.quota.window.num"] = "2"
+	}
+	if rack := w.mix.racks[n.id]; rack != "" {
+		s["broker.rack"] = rack
+	}
 	if w.mix.transactions {
 		s["log.cleaner.backoff.ms"] = "701"
 	}

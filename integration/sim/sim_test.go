@@ -48,6 +48,9 @@ const firstBackupSeed = 2_000_000_000
 // firstMirrorSeed selects the seeds in which one cluster mirrors another. They have no tiered storage.
 const firstMirrorSeed = 3_000_000_000
 
+// firstBalancerSeed selects the seeds with the balancer in the mode full. They have one cluster and no tiered storage.
+const firstBalancerSeed = 4_000_000_000
+
 // One processor, and no collection of garbage but between two seeds, since it
 // interrupts who runs: which goroutine goes first is then the same in every run,
 // as long as the operating system does not take the processor away for the 10 ms
@@ -154,6 +157,22 @@ func TestMirror(t *testing.T) {
 	if *seeds >= 100 && min(all.copied, all.copiedOffsets, all.committed) == 0 ||
 		*seeds >= 2000 && min(all.stoppedCopies, all.trimmedCopies, all.abortedCopies) == 0 {
 		t.Errorf("the seeds try too little: %+v", all)
+	}
+}
+
+// TestBalancer runs the seeds with the balancer, a fiftieth as many as TestSim.
+func TestBalancer(t *testing.T) {
+	var all counts
+	for i := range uint64(*seeds / 50) {
+		seed := firstBalancerSeed + *firstSeed + i
+		fmt.Fprintf(os.Stderr, "seed %d\n", seed)
+		runSeed(t, seed, false, &all)
+	}
+	t.Logf("%+v", all)
+	for _, what := range moveCounts {
+		if all.moves[what] == 0 && (*seeds >= 5000 || *seeds >= 100 && what == completedRepairs) {
+			t.Errorf("the seeds try too little: they have no %s", what)
+		}
 	}
 }
 

@@ -107,6 +107,10 @@ type mix struct {
 	backup bool
 	// mirrors makes the cluster copy the topics of another. It needs transactions.
 	mirrors bool
+	// balancer checks the balancer's moves. handsOff then keeps the load from reassigning partitions.
+	balancer, handsOff bool
+	// racks holds each broker's rack, or is nil.
+	racks map[protocol.NodeID]string
 }
 
 func newMix(rng *rand.Rand) mix {
@@ -175,11 +179,16 @@ type counts struct {
 	// Records that a mirror has copied, group offsets likewise, partitions that it has stopped or whose log
 	// start it has raised, and transactions that a failover has aborted.
 	copied, copiedOffsets, stoppedCopies, trimmedCopies, abortedCopies int
+	// moves counts what has happened to the balancer.
+	moves map[moveCount]int
 }
 
 func (c *counts) add(o counts) {
 	for event, n := range o.backup {
 		c.note(event, n)
+	}
+	for what, n := range o.moves {
+		c.addMoves(what, n)
 	}
 	c.copied += o.copied
 	c.copiedOffsets += o.copiedOffsets
@@ -218,7 +227,7 @@ func (c *counts) add(o counts) {
 func simulate(t *testing.T, seed uint64, log bool) (out outcome) {
 	synctest.Test(t, func(t *testing.T) {
 		rng := rand.New(rand.NewPCG(seed, 0))
-		if seed >= firstMirrorSeed {
+		if seed >= firstMirrorSeed && seed < firstBalancerSeed {
 			w := newMirror(t, seed, rng, log).run()
 			out = outcome{failed: w.failed, hash: w.hash, trace: w.trace, counts: w.check.counts}
 			return
@@ -230,11 +239,14 @@ func simulate(t *testing.T, seed uint64, log bool) (out outcome) {
 		m.shares = *allShares || !m.members && !m.transactions && seed%transactionsEvery == sharesSeed
 		m.twoDirs = seed%twoDirsOf < 2
 		m.earlyFencing = seed%earlyFencingEvery == 0
-		if seed >= firstTieredSeed {
+		switch {
+		case seed >= firstBalancerSeed:
+			m.addBalancer(rng)
+		case seed >= firstBackupSeed:
 			m.addTiering(rng)
-		}
-		if seed >= firstBackupSeed {
 			m.backup, m.transactions = true, true
+		case seed >= firstTieredSeed:
+			m.addTiering(rng)
 		}
 		if m.transactions || m.members || m.shares {
 			m.calm()
@@ -348,6 +360,9 @@ func (w *world) between(least, most time.Duration) time.Duration {
 func (w *world) run() {
 	defer w.end()
 	w.boot()
+	if w.mix.balancer {
+		w.startBalancer()
+	}
 	w.drive(2*time.Second, nil)
 	w.after(0, "", w.fault)
 	w.load.start()
@@ -369,10 +384,12 @@ func (w *world) boot() {
 
 // checkHealed waits for a cluster without faults and load to be whole, and compares everything.
 func (w *world) checkHealed() {
-	w.drive(5*time.Minute, w.check.whole)
-	if why := w.check.missing(); why != "" {
-		w.failf("five minutes after the last fault the cluster is not whole: %s", why)
+	if w.mix.balancer {
+		w.awaitRepairs()
+		w.awaitWhole()
+		w.awaitRest()
 	}
+	w.awaitWhole()
 	if w.mix.transactions {
 		w.load.ledger.awaitClosed()
 	}
@@ -399,6 +416,13 @@ func (w *world) checkHealed() {
 	if w.mix.backup {
 		w.backups.awaitSettled()
 		w.backups.restoreOne()
+	}
+}
+
+func (w *world) awaitWhole() {
+	w.drive(5*time.Minute, w.check.whole)
+	if why := w.check.missing(); why != "" {
+		w.failf("five minutes after the last fault the cluster is not whole: %s", why)
 	}
 }
 
@@ -490,6 +514,11 @@ func (w *world) node(id protocol.NodeID) *node { return w.nodes[id-1] }
 
 func (w *world) brokers() []*node {
 	return slices.DeleteFunc(slices.Clone(w.nodes), func(n *node) bool { return !n.broker })
+}
+
+// present returns the nodes that are not lost for good.
+func (w *world) present() []*node {
+	return slices.DeleteFunc(slices.Clone(w.nodes), func(n *node) bool { return n.gone })
 }
 
 func (w *world) controllers() []*node {
