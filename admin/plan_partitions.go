@@ -29,6 +29,9 @@ func (c *Client) PlanReplicationFactor(ctx context.Context, topic string, factor
 		if err != nil {
 			return nil, err
 		}
+		if err := c.checkReplicaPolicy(ctx, plan); err != nil {
+			return nil, err
+		}
 		return plan, c.addMinISRRisks(ctx, plan)
 	})
 }

@@ -170,3 +170,19 @@ func (c *Client) checkPolicySupport(ctx context.Context, r ConfigResource, chang
 	}
 	return nil
 }
+
+// checkReplicaPolicy refuses a plan whose replication factors the controller would refuse. It passes
+// if the principal may not ask, because the controller decides anyway.
+func (c *Client) checkReplicaPolicy(ctx context.Context, plan *Plan) error {
+	settings, err := c.policySettings(ctx)
+	if err != nil {
+		return nil
+	}
+	p := policy.New(settings)
+	for _, m := range plan.Moves {
+		if err := p.CheckReplicas(m.Topic, len(m.base), len(m.To)); err != nil {
+			return err
+		}
+	}
+	return nil
+}

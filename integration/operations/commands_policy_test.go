@@ -71,3 +71,12 @@ func TestTopicPoliciesAndProtection(t *testing.T) {
 	s.Await("the end of the protection", func() bool { return deleteRecords() == protocol.None })
 	s.expect(0, "topic delete orders --yes")
 }
+
+func TestPlanShowsThatAProtectionKeepsTheReplicas(t *testing.T) {
+	t.Parallel()
+	s := newShell(harness.NewWorld(t, harness.StartLed(t, 2)))
+	s.expect(0, "topic create orders -p 1 -r 2")
+	s.await(0, "topic alter orders -r 1 --dry-run")
+	s.expect(0, "config set brokers klamm.policy.protected.topics=orders")
+	s.expect(1, "topic alter orders -r 1 --dry-run", "its replication factor cannot drop from 2 to 1")
+}
