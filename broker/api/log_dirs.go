@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 	"github.com/klamm/klamm/storage"
@@ -81,7 +82,9 @@ func (h *LogDirs) Describe(_ context.Context, req *server.Request) server.Answer
 			out.TotalBytes, out.UsableBytes, err = dir.Space()
 		}
 		if err != nil {
-			h.log.Warn().Err(err).Str("path", dir.Path()).Msg("log directory cannot be described")
+			if !wire.Balancer.In(&body.UnknownTags) { // the balancer asks at every check
+				h.log.Warn().Err(err).Str("path", dir.Path()).Msg("log directory cannot be described")
+			}
 			out.ErrorCode, out.Topics = int16(protocol.ErrKafkaStorageError), nil
 		}
 		resp.Dirs = append(resp.Dirs, out)

@@ -24,6 +24,9 @@ A reassignment is not cancelled if none of the old replicas is in sync, because 
 may then have the last copy of some records. The command cancels the others, and exits with
 code 1.
 
+The balancer's moves are reassignments too. It leaves a partition alone for an hour after you
+have cancelled its move, even a repair; klamm balancer status shows what it is moving.
+
 If no reassignment is left, the command removes all replication throttles. So --all also
 removes throttles that were left behind.`,
 		Example: `  klamm reassign cancel orders/0 --dry-run

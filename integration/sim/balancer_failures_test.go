@@ -40,6 +40,7 @@ var balancerFailures = []struct {
 	{"eligible-target-fails", mix{brokers: 4, racks: sharedRack}, (*balancerScript).loseEligibleTarget},
 	{"returned-replica-restarts", mix{brokers: 4}, (*balancerScript).restartReturnedReplica},
 	{"returned-replica-fails-again", mix{brokers: 7}, (*balancerScript).loseReturnedReplica},
+	{"repair-after-unclean-election", mix{brokers: 4, diskFaults: true}, (*balancerScript).repairAfterUncleanElection},
 	{"full-replica-in-sync", mix{brokers: 4, diskFaults: true}, (*balancerScript).repairBesideFullDisk},
 }
 
@@ -182,6 +183,22 @@ func (s *balancerScript) repairBesideFullDisk() {
 	s.node(5).start()
 	s.awaitReplicas(2, 3, 5)
 	s.node(3).freeSpace()
+}
+
+// repairAfterUncleanElection loses the last member of the ISR for good, so that an operator elects another replica.
+func (s *balancerScript) repairAfterUncleanElection() {
+	// With two replicas, no follower joins the ISR after the election.
+	t, p := s.partition()
+	s.load.alterAssignments(target{t, p}, []int32{2, 3})
+	s.awaitReplicas(2, 3)
+	s.node(3).kill(nil)
+	s.awaitISR(2)
+	s.node(2).kill(nil)
+	s.node(3).start()
+	s.repeat("broker 3 leads", func() { s.load.elect(s.topic, 0, true) }, func() bool { return s.leading() == s.node(3) })
+	s.until("broker 2 is replaced", func() bool { _, p := s.partition(); return !slices.Contains(p.Replicas, 2) })
+	t, p = s.partition()
+	s.load.alterAssignmentsAt(s.node(3), target{t, p}, []int32{3, 4, 5})
 }
 
 // startStalledRepair kills broker 4, and returns when its repair has begun. The new replica does not fetch.

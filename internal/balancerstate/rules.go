@@ -126,11 +126,12 @@ func (r *Rules) CheckPartition(t *metadata.Topic, p *metadata.Partition, reason 
 	switch {
 	case r.settings.Excludes(t.Name):
 		return Excluded
-	case recorded && m.TakenOver:
+	case recorded && m.TakenOver && (reason != Repair || m.Reason == Repair):
+		// An operator who has changed another kind of move has not decided against a repair.
 		return TakenOver
 	case IsReassigning(p) && (!automatic || reason != Repair):
 		return Reassigning
-	case p.Leader == protocol.NoNode || p.LeaderRecovery != 0:
+	case p.Leader == protocol.NoNode:
 		return NoLeader
 	case len(p.Replicas)-len(p.AddingReplicas) < 2:
 		// The new replica joins the ISR before its records are synced, so a power loss could take them.

@@ -242,7 +242,8 @@ func uneven(brokers []balance.Broker, placed []balance.Partition) string {
 			bytes[id] += part.Bytes
 		}
 	}
-	brokers = slices.DeleteFunc(slices.Clone(brokers), func(b balance.Broker) bool { return !b.Accepts })
+	// A broker without room can never reach the average.
+	brokers = slices.DeleteFunc(slices.Clone(brokers), func(b balance.Broker) bool { return !b.Accepts || b.Space != nil && b.Space.Usable == 0 })
 	for _, measure := range []struct {
 		name string
 		of   map[int32]int64

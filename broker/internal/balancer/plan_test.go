@@ -70,6 +70,24 @@ func TestOperatorsReassignmentDelaysEvenness(t *testing.T) {
 	w.wantNoMove()
 }
 
+func TestCancelledEvennessDoesNotDelayARepair(t *testing.T) {
+	w := grown(t, balancerstate.Full)
+	w.run(interval)
+	p := w.partitions()[slices.IndexFunc(w.partitions(), func(p partition) bool { return len(p.AddingReplicas) > 0 })]
+	w.reassign("orders", p.ID)
+	w.fence(3)
+	w.run(delay + 10*interval)
+	w.wantReplicas("orders", p.ID, 1, 2, 4)
+}
+
+func TestBrokerWithoutRoomIsNoCauseOfMoves(t *testing.T) {
+	w := newWorld(t, balancerstate.Full, "", "", "", "")
+	w.create("orders", gib, slices.Concat(slices.Repeat([][]protocol.NodeID{on(1, 2), on(2, 3), on(3, 1)}, 6), [][]protocol.NodeID{on(1, 2), on(2, 1)}, [][]protocol.NodeID{on(4)})...)
+	w.capacity[4] = 1200 << 20
+	w.run(time.Hour)
+	w.wantNoMove()
+}
+
 func TestBrokerThatDoesNotRespondBlocksAllButRepairs(t *testing.T) {
 	w := grown(t, balancerstate.Full)
 	w.silent[2] = true
