@@ -51,11 +51,13 @@ func TestRolloutUnsetsOnlyTheConfigsThatItHasSet(t *testing.T) {
 		}
 		var patch kubeapi.Object
 		var recorded values
-		if api.mu.Lock(); test.applied != "" || test.values != nil {
+		api.mu.Lock()
+		if test.applied != "" || test.values != nil {
 			wantError(t, test.name, json.Unmarshal(api.lastBody, &patch), "")
 			wantError(t, test.name, json.Unmarshal([]byte(patch.Metadata.Annotations[clusterConfigsAnnotation]), &recorded), "")
 		}
-		if api.mu.Unlock(); !maps.Equal(recorded, test.values) {
+		api.mu.Unlock()
+		if !maps.Equal(recorded, test.values) {
 			t.Errorf("%s: the annotation has %v, want %v", test.name, recorded, test.values)
 		}
 	}
