@@ -2,11 +2,11 @@ package api
 
 import (
 	"context"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/auth"
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -71,8 +71,10 @@ func allowsEveryone(env Env) bool {
 	if env.Static == nil {
 		return false
 	}
-	value, _ := env.Static("allow.everyone.if.no.acl.found")
-	return strings.EqualFold(strings.TrimSpace(value), "true")
+	text, _ := env.Static("allow.everyone.if.no.acl.found")
+	key := config.Key{Type: config.Boolean}
+	value, err := key.Parse(text)
+	return err == nil && value.Bool
 }
 
 func describedACL(acl *record.AccessControlEntry) kmsg.DescribeACLsResponseResourceACL {

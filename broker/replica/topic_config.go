@@ -3,6 +3,7 @@ package replica
 import (
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/mirrorstate"
+	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/quota"
@@ -61,3 +62,12 @@ type TopicConfig struct {
 // FetchNeedsZstd reports whether only clients that support zstd may fetch the topic (KIP-110). As
 // in Kafka, a batch that its producer compressed with zstd is served to all clients.
 func (c *TopicConfig) FetchNeedsZstd() bool { return c.Recompress && c.Codec == batch.CodecZstd }
+
+// topicConfig returns a topic's configuration with its place in a mirror, and its automatic moves.
+func (m *Manager) topicConfig(img *metadata.Image, topic string) *TopicConfig {
+	config := m.cfg.TopicConfig(img, topic)
+	state := mirrorstate.TopicOf(img, topic)
+	config.mirror, config.mirrorState = state.Mirror, state.State
+	config.automatic = automaticMoves(img, topic)
+	return &config
+}

@@ -2,6 +2,9 @@ package role
 
 import (
 	"cmp"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker"
 	brokerapi "github.com/klamm/klamm/broker/api"
@@ -30,9 +33,8 @@ func (s *services) apis() []server.API {
 		listOffsets.RemoteTimeout, offsetsAPI = s.tier.LookupTimeout, s.tier.Serve(s.backup.Serve(offsetsAPI))
 	}
 
-	logDirs := brokerapi.NewLogDirs(b, s.replicas, s.store, s.replicas, log).APIs()
 	all := broker.APIConfig{
-		Data: append(brokerapi.WithLogReports(s.replicas, s.withBalancerReport(s.withMirrorReport(s.withRemoteReport(logDirs)))),
+		Data: append(s.logDirAPIs(),
 			s.transactions.Produce(brokerapi.NewProduce(b, s.replicas, log)).API(),
 			brokerapi.NewFetch(fetch, b, s.replicas, log).API(),
 			offsetsAPI,
@@ -61,4 +63,19 @@ func (s *services) apis() []server.API {
 		all.AutoCreate = s.autoCreate
 	}
 	return s.Listeners.WrapAPIs(protocol.BrokerListener, b.APIs(all))
+}
+
+// logDirAPIs returns the APIs of the log directories. DescribeLogDirs also carries the reports of
+// klamm's own services, for a client that asks.
+func (s *services) logDirAPIs() []server.API {
+	apis := brokerapi.NewLogDirs(s.broker, s.replicas, s.store, s.replicas, s.RequestLog).APIs()
+	describe := &apis[slices.IndexFunc(apis, func(api server.API) bool { return api.Key == int16(kmsg.DescribeLogDirs) })]
+	if s.tier != nil {
+		*describe = s.withRemoteReport(*describe)
+	}
+	if s.mirrors != nil {
+		*describe = s.mirrors.Serve(*describe)
+	}
+	*describe = s.balancer.Serve(*describe)
+	return brokerapi.WithLogReports(s.replicas, apis)
 }

@@ -3,15 +3,12 @@ package role
 import (
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/klamm/klamm/broker/internal/balancer"
 	"github.com/klamm/klamm/internal/balancerstate"
 	"github.com/klamm/klamm/internal/host"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
-	"github.com/klamm/klamm/protocol/server"
 	"github.com/klamm/klamm/quota"
 	"github.com/klamm/klamm/telemetry"
 )
@@ -36,13 +33,6 @@ func (s *services) suspects() (found balancerstate.Suspects) {
 		}
 	}
 	return found
-}
-
-// withBalancerReport makes DescribeLogDirs, among apis, respond to the planner and to klamm balancer status.
-func (s *services) withBalancerReport(apis []server.API) []server.API {
-	i := slices.IndexFunc(apis, func(api server.API) bool { return api.Key == int16(kmsg.DescribeLogDirs) })
-	apis[i] = s.balancer.Serve(apis[i])
-	return apis
 }
 
 // balancerRate returns the limit that automatic moves put on this broker's replication throttles.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/klamm/klamm/broker/controllerclient"
 	"github.com/klamm/klamm/internal/base/wait"
-	"github.com/klamm/klamm/internal/cordoned"
+	"github.com/klamm/klamm/internal/clusterstate"
 	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
@@ -120,7 +120,7 @@ func (t *internalTopics) apply(delta *metadata.Delta, img *metadata.Image, first
 // fenced. The first count includes stopped brokers, so a restart does not lower it.
 func countBrokers(img *metadata.Image) (usable, running int) {
 	for b := range img.Brokers() {
-		if cordoned.Broker(b) {
+		if clusterstate.IsCordoned(b) {
 			continue
 		}
 		usable++

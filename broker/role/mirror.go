@@ -2,16 +2,12 @@ package role
 
 import (
 	"context"
-	"slices"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/internal/mirror"
 	"github.com/klamm/klamm/broker/internal/peer"
 	"github.com/klamm/klamm/internal/host"
 	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/protocol/client"
-	"github.com/klamm/klamm/protocol/server"
 	"github.com/klamm/klamm/telemetry"
 )
 
@@ -31,15 +27,6 @@ func (s *services) newMirrors() *mirror.Service {
 			}}, err
 		},
 	}, s.RequestLog)
-}
-
-// withMirrorReport makes DescribeLogDirs, among apis, describe the mirrors to a client that asks.
-func (s *services) withMirrorReport(apis []server.API) []server.API {
-	if s.mirrors != nil {
-		i := slices.IndexFunc(apis, func(api server.API) bool { return api.Key == int16(kmsg.DescribeLogDirs) })
-		apis[i] = s.mirrors.Serve(apis[i])
-	}
-	return apis
 }
 
 func (s *services) mirrorProblems() []problem.Problem {

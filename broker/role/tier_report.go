@@ -12,24 +12,20 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// withRemoteReport makes DescribeLogDirs, among apis, describe tiered storage to a client that asks.
-func (s *services) withRemoteReport(apis []server.API) []server.API {
-	for i, api := range apis {
-		if api.Key != int16(kmsg.DescribeLogDirs) || s.tier == nil {
-			continue
+// withRemoteReport makes DescribeLogDirs describe tiered storage to a client that asks.
+func (s *services) withRemoteReport(api server.API) server.API {
+	next := api.Handle
+	api.Handle = func(ctx context.Context, req *server.Request) server.Answer {
+		answer := next(ctx, req)
+		if body := req.Body.(*kmsg.DescribeLogDirsRequest); remotereport.Asked(&body.UnknownTags) {
+			report := s.remoteReport(body.Topics, func(topic string) bool {
+				return req.Allows(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTopic, topic)
+			})
+			report.Attach(&answer.Response.(*kmsg.DescribeLogDirsResponse).UnknownTags)
 		}
-		apis[i].Handle = func(ctx context.Context, req *server.Request) server.Answer {
-			answer := api.Handle(ctx, req)
-			if body := req.Body.(*kmsg.DescribeLogDirsRequest); remotereport.Asked(&body.UnknownTags) {
-				report := s.remoteReport(body.Topics, func(topic string) bool {
-					return req.Allows(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTopic, topic)
-				})
-				report.Attach(&answer.Response.(*kmsg.DescribeLogDirsResponse).UnknownTags)
-			}
-			return answer
-		}
+		return answer
 	}
-	return apis
+	return api
 }
 
 // remoteReport describes the requested topics, or all for nil.

@@ -38,7 +38,7 @@ leader epochs belong to the source.`,
 				if err != nil {
 					return err
 				}
-				return runPromotion(ctx, cmd, &flags.clusterFlags, p, "Promote %d topic(s)? Their copy ends for good.")
+				return runPromotion(ctx, cmd, &flags.clusterFlags, p, "Promote %d topic(s)? Their copy ends permanently.")
 			})
 		},
 	}

@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/controller/placement"
-	"github.com/klamm/klamm/internal/cordoned"
+	"github.com/klamm/klamm/internal/clusterstate"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
@@ -50,7 +50,7 @@ func assignReplicas(img *metadata.Image, topic *kmsg.CreateTopicsRequestTopic, e
 func placeable(img *metadata.Image) []placement.Broker {
 	var brokers []placement.Broker
 	for b := range img.Brokers() {
-		if cordoned.Broker(b) {
+		if clusterstate.IsCordoned(b) {
 			continue
 		}
 		p := placement.Broker{ID: b.ID, Fenced: b.Fenced || b.InControlledShutdown}
@@ -115,7 +115,7 @@ func checkAssignment(img *metadata.Image, replicas []protocol.NodeID, factor int
 			return protocol.Errorf(protocol.ErrInvalidReplicaAssignment,
 				"The manual partition assignment includes broker %d, but no such broker is registered.", id)
 		}
-		if cordoned.Broker(b) {
+		if clusterstate.IsCordoned(b) {
 			return protocol.Errorf(protocol.ErrInvalidReplicaAssignment,
 				"The manual partition assignment includes broker %d, but all its log directories are cordoned.", id)
 		}

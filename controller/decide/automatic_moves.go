@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/internal/balancerstate"
+	"github.com/klamm/klamm/internal/clusterstate"
 	"github.com/klamm/klamm/internal/ownfeature"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
@@ -69,7 +70,7 @@ func (a *automatic) decideValid(tp protocol.TopicPartition, step balancerstate.S
 		return nil, protocol.Errorf(protocol.ErrInvalidUpdateVersion, "The partition has changed since the balancer planned this step.")
 	}
 	// No automatic step causes an unclean election.
-	r := rulesFor(a.img, a.env, t, func(id protocol.NodeID) bool { return active(a.img, id) })
+	r := rulesFor(a.img, a.env, t, func(id protocol.NodeID) bool { return clusterstate.IsActive(a.img, id) })
 	r.unclean, r.isStep = false, true
 	switch {
 	case step.Action == balancerstate.Cancel:
@@ -114,7 +115,7 @@ func (a *automatic) cancel(t *metadata.Topic, p *metadata.Partition, r rules) ([
 		return nil, err
 	}
 	// The old replica returns to its place, so that it stays the preferred leader if it was.
-	want.replicas = without(p.Replicas, m.From)
+	want.replicas = clusterstate.Without(p.Replicas, m.From)
 	want.replicas[slices.Index(want.replicas, m.To)] = m.From
 	return []record.Record{partitionChange(t.ID, p, want, r)}, nil
 }
@@ -125,8 +126,8 @@ func (a *automatic) replace(t *metadata.Topic, p *metadata.Partition, m balancer
 	}
 	replicas := slices.Clone(p.Replicas)
 	switch {
-	case reassigning(p):
-		replicas = without(replicas, m.From)
+	case clusterstate.IsReassigning(p):
+		replicas = clusterstate.Without(replicas, m.From)
 	case a.rules.Moves >= balancerstate.MaxMoves:
 		return nil, violationf("The balancer already moves %d partitions.", balancerstate.MaxMoves)
 	default:

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/klamm/klamm/internal/clusterstate"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 )
@@ -53,10 +54,10 @@ func ofBroker(id protocol.NodeID, what string) string { return fmt.Sprintf("brok
 // to truncate.
 func proposed(leader protocol.NodeID, before, after []protocol.NodeID, loss protocol.Loss) string {
 	var parts []string
-	if late := without(before, after...); len(late) > 0 {
+	if late := clusterstate.Without(before, after...); len(late) > 0 {
 		parts = append(parts, "lag of "+list(late))
 	}
-	if back := without(after, before...); len(back) > 0 {
+	if back := clusterstate.Without(after, before...); len(back) > 0 {
 		parts = append(parts, list(back)+" caught up")
 	}
 	if len(parts) == 0 {

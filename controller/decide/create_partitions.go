@@ -4,6 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/controller/placement"
+	"github.com/klamm/klamm/internal/clusterstate"
 	"github.com/klamm/klamm/internal/mirrorstate"
 	"github.com/klamm/klamm/internal/policy"
 	"github.com/klamm/klamm/internal/wire"
@@ -105,7 +106,7 @@ func additionalReplicas(img *metadata.Image, t *metadata.Topic, assigned []kmsg.
 	if !ok {
 		return nil, protocol.Errorf(protocol.ErrUnknownServerError, "Invalid state: topic %s appears to have no partitions.", t.Name)
 	}
-	factor := len(without(first.Replicas, first.RemovingReplicas...)) // Kafka counts both sides of a reassignment
+	factor := len(clusterstate.Without(first.Replicas, first.RemovingReplicas...)) // Kafka counts both sides of a reassignment
 	if assigned == nil {
 		placed, err := placement.Place(placeable(img), additional, factor, env.Rand)
 		if err != nil {

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/clusterstate"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -222,7 +223,7 @@ func newPartition(img *metadata.Image, topic protocol.UUID, id int32, replicas [
 func activeReplicas(img *metadata.Image, replicas []protocol.NodeID) []protocol.NodeID {
 	ids := make([]protocol.NodeID, 0, len(replicas))
 	for _, id := range replicas {
-		if active(img, id) {
+		if clusterstate.IsActive(img, id) {
 			ids = append(ids, id)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/clusterstate"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -39,7 +40,7 @@ func AssignReplicasToDirs(img *metadata.Image, req *kmsg.AssignReplicasToDirsReq
 					if rec := moveTo(img, at, broker, dir.ID); rec != nil {
 						records = append(records, rec)
 					}
-					if !dirOnline(img, broker, dir.ID) {
+					if !clusterstate.IsDirOnline(img, broker, dir.ID) {
 						offline = append(offline, at)
 					}
 				}
@@ -94,7 +95,7 @@ func moveTo(img *metadata.Image, at hosted, broker protocol.NodeID, dir protocol
 	rec.Directories = dirs
 	want := targetOf(p)
 	previous := want.directory(p, broker)
-	if !reservedDir(previous) && !reservedDir(dir) && !dirOnline(img, broker, previous) && disqualify(rec, p, broker) {
+	if !reservedDir(previous) && !reservedDir(dir) && !clusterstate.IsDirOnline(img, broker, previous) && disqualify(rec, p, broker) {
 		rec.Cause = fmt.Sprintf("the new directory %s replaces %s", dir, previous)
 	}
 	return rec
@@ -137,7 +138,7 @@ func leaveISRsOf(img *metadata.Image, env Env, broker protocol.NodeID, leaving [
 	var records []record.Record
 	for _, h := range leaving {
 		want := targetOf(h.partition)
-		want.isr = without(h.partition.ISR, broker)
+		want.isr = clusterstate.Without(h.partition.ISR, broker)
 		if rec := partitionChange(h.topic.ID, h.partition, want, cache.of(h.topic)); rec != nil {
 			records = append(records, rec)
 		}

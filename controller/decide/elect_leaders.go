@@ -3,6 +3,7 @@ package decide
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/clusterstate"
 	"github.com/klamm/klamm/internal/policy"
 	"github.com/klamm/klamm/internal/wire/logreport"
 	"github.com/klamm/klamm/metadata"
@@ -96,7 +97,7 @@ func electLeader(img *metadata.Image, topic string, id int32, kind int8, chosen 
 		return nil, err
 	}
 	want := targetOf(p)
-	r := rulesFor(img, env, t, func(id protocol.NodeID) bool { return active(img, id) })
+	r := rulesFor(img, env, t, func(id protocol.NodeID) bool { return clusterstate.IsActive(img, id) })
 	r.unclean, r.immediately, r.chosen = kind == electUnclean, true, chosen
 	want.preferred = kind == electPreferred
 	rec := partitionChange(t.ID, p, want, r)

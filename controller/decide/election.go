@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/klamm/klamm/internal/balancerstate"
+	"github.com/klamm/klamm/internal/clusterstate"
 	"github.com/klamm/klamm/internal/ownfeature"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
@@ -127,7 +128,7 @@ func partitionChange(topic protocol.UUID, p *metadata.Partition, want target, r 
 			want.setDirectory(leader, elected.directory) // the replica had withdrawn, or its disk is new
 		}
 	case leader != protocol.NoNode && !slices.Contains(isr, leader):
-		isr, elr = []protocol.NodeID{leader}, without(elr, leader)
+		isr, elr = []protocol.NodeID{leader}, clusterstate.Without(elr, leader)
 	}
 	// Without ELR the last member stays in the ISR, which is the only record of who has all
 	// committed records.
@@ -174,7 +175,7 @@ func setAssignment(rec *record.PartitionChange, p *metadata.Partition, want targ
 // commits reports whether a leader with an ISR commits records. Below min.insync.replicas it does
 // if the ISR lacks only replicas that a reassignment adds.
 func (t *target) commits(isr []protocol.NodeID, r rules) bool {
-	return len(isr) >= r.minISR || len(isr) > 0 && containsAll(isr, without(t.replicas, t.adding...))
+	return len(isr) >= r.minISR || len(isr) > 0 && containsAll(isr, clusterstate.Without(t.replicas, t.adding...))
 }
 
 // eligible returns the ELR for the target's ISR. The replicas that were in the ISR when it fell
@@ -240,23 +241,11 @@ func rulesFor(img *metadata.Image, env Env, t *metadata.Topic, mayLead func(prot
 		elr:     elrEnabled(img),
 		unclean: topicValue(img, env, t.Name, "unclean.leader.election.enable").Bool,
 		mayLead: func(id protocol.NodeID, dir protocol.UUID) bool {
-			return mayLead(id) && dirOnline(img, id, dir)
+			return mayLead(id) && clusterstate.IsDirOnline(img, id, dir)
 		},
 		logsOf:    func(id protocol.NodeID) *brokerLogs { return env.Logs.of(img, id) },
 		automatic: movesOf(img, t),
 	}
-}
-
-// dirOnline reports whether a replica's directory is not known to be offline.
-func dirOnline(img *metadata.Image, id protocol.NodeID, dir protocol.UUID) bool {
-	switch dir {
-	case protocol.UnassignedDir, protocol.MigratingDir:
-		return true
-	case protocol.LostDir:
-		return false
-	}
-	b, ok := img.Broker(id)
-	return ok && (len(b.LogDirs) == 0 || slices.Contains(b.LogDirs, dir))
 }
 
 // rulesCache computes each topic's rules once, given partitions that are grouped by topic.
@@ -272,7 +261,7 @@ type rulesCache struct {
 
 // activeRules returns the rules under which every active broker may lead, except the given one.
 func activeRules(img *metadata.Image, env Env, except protocol.NodeID) rulesCache {
-	return rulesCache{img: img, env: env, mayLead: func(id protocol.NodeID) bool { return id != except && active(img, id) }}
+	return rulesCache{img: img, env: env, mayLead: func(id protocol.NodeID) bool { return id != except && clusterstate.IsActive(img, id) }}
 }
 
 func (c *rulesCache) of(t *metadata.Topic) rules {
@@ -357,7 +346,7 @@ func leaveISRs(img *metadata.Image, env Env, broker protocol.NodeID, lostRecords
 			return nil
 		}
 		want := targetOf(p)
-		want.isr, want.lost = without(p.ISR, broker), lost
+		want.isr, want.lost = clusterstate.Without(p.ISR, broker), lost
 		return partitionChange(t.ID, p, want, cache.of(t))
 	}
 	for {
@@ -384,7 +373,7 @@ func leaveISRs(img *metadata.Image, env Env, broker protocol.NodeID, lostRecords
 // broker is back.
 func electLeaderless(img *metadata.Image, env Env, broker protocol.NodeID) []record.Record {
 	cache := rulesCache{img: img, env: env, mayLead: func(id protocol.NodeID) bool {
-		return id == broker || active(img, id)
+		return id == broker || clusterstate.IsActive(img, id)
 	}}
 	var records []record.Record
 	for t, p := range img.PartitionsOn(broker) {
@@ -399,17 +388,6 @@ func electLeaderless(img *metadata.Image, env Env, broker protocol.NodeID) []rec
 		}
 	}
 	return records
-}
-
-// without returns the IDs that are not in out, in their order.
-func without(ids []protocol.NodeID, out ...protocol.NodeID) []protocol.NodeID {
-	var rest []protocol.NodeID
-	for _, id := range ids {
-		if !slices.Contains(out, id) {
-			rest = append(rest, id)
-		}
-	}
-	return rest
 }
 
 // notNil turns nil, which means unchanged in a record, into an empty list.

@@ -3,6 +3,7 @@ package decide
 import (
 	"testing"
 
+	"github.com/klamm/klamm/internal/clusterstate"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -34,7 +35,7 @@ func TestDirOnline(t *testing.T) {
 		{2, gone, true},
 		{3, here, false},
 	} {
-		if got := dirOnline(img, tc.broker, tc.dir); got != tc.want {
+		if got := clusterstate.IsDirOnline(img, tc.broker, tc.dir); got != tc.want {
 			t.Errorf("broker %d, directory %s: %t, want %t", tc.broker, tc.dir, got, tc.want)
 		}
 	}

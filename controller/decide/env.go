@@ -86,13 +86,6 @@ func elrEnabled(img *metadata.Image) bool {
 	return level >= 1
 }
 
-// active reports whether a broker may lead: it is registered, unfenced, and not in controlled
-// shutdown.
-func active(img *metadata.Image, id protocol.NodeID) bool {
-	b, ok := img.Broker(id)
-	return ok && !b.Fenced && !b.InControlledShutdown
-}
-
 // checkBrokerEpoch refuses a request from an earlier incarnation of a broker.
 func checkBrokerEpoch(img *metadata.Image, id protocol.NodeID, epoch protocol.BrokerEpoch) (*metadata.Broker, error) {
 	b, ok := img.Broker(id)

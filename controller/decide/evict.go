@@ -3,6 +3,7 @@ package decide
 import (
 	"slices"
 
+	"github.com/klamm/klamm/internal/clusterstate"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -55,7 +56,7 @@ func Evict(img *metadata.Image, id protocol.NodeID, why string, fence bool, env 
 
 // needs reports whether a partition would lack in-sync replicas or a leader without a broker.
 func needs(p *metadata.Partition, id protocol.NodeID, r rules) bool {
-	want, isr := targetOf(p), without(p.ISR, id)
+	want, isr := targetOf(p), clusterstate.Without(p.ISR, id)
 	return !want.commits(isr, r) || !slices.ContainsFunc(isr, func(other protocol.NodeID) bool {
 		return r.mayLead(other, want.directory(p, other))
 	})

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/klamm/klamm/internal/clusterstate"
 	"github.com/klamm/klamm/internal/wire/logreport"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
@@ -115,13 +116,13 @@ func disqualifyReported(img *metadata.Image, env Env, b *metadata.Broker) []reco
 // without a comparison of logs. It reports whether the replica was in any.
 func disqualify(rec *record.PartitionChange, p *metadata.Partition, id protocol.NodeID) bool {
 	if p.Leader == protocol.NoNode && slices.Contains(p.ISR, id) {
-		rec.ISR = notNil(without(p.ISR, id))
+		rec.ISR = notNil(clusterstate.Without(p.ISR, id))
 	}
 	if slices.Contains(p.ELR, id) {
-		rec.ELR = notNil(without(p.ELR, id))
+		rec.ELR = notNil(clusterstate.Without(p.ELR, id))
 	}
 	if slices.Contains(p.LastKnownELR, id) {
-		rec.LastKnownELR = notNil(without(p.LastKnownELR, id))
+		rec.LastKnownELR = notNil(clusterstate.Without(p.LastKnownELR, id))
 	}
 	return rec.ISR != nil || rec.ELR != nil || rec.LastKnownELR != nil
 }

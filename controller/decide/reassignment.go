@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/clusterstate"
 	"github.com/klamm/klamm/internal/policy"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
@@ -17,10 +18,6 @@ import (
 // there are replicas to add or remove, and Replicas holds both the old and the new ones. It ends in
 // the same record that adds the last new replica to the ISR.
 
-func reassigning(p *metadata.Partition) bool {
-	return len(p.AddingReplicas) > 0 || len(p.RemovingReplicas) > 0
-}
-
 // completeReassignment completes a reassignment once the added replicas are in the ISR,
 // and reports whether it did. As in Kafka, a replica that stays need not be in sync
 // unless the replication factor decreases. The balancer's moves have a stricter rule.
@@ -28,8 +25,8 @@ func (t *target) completeReassignment(p *metadata.Partition, r rules) bool {
 	if len(t.adding) == 0 && len(t.removing) == 0 {
 		return false
 	}
-	isr, replicas := without(t.isr, t.removing...), without(t.replicas, t.removing...)
-	required := without(t.adding, t.removing...)
+	isr, replicas := clusterstate.Without(t.isr, t.removing...), clusterstate.Without(t.replicas, t.removing...)
+	required := clusterstate.Without(t.adding, t.removing...)
 	if len(t.adding) < len(t.removing) {
 		required = replicas
 	}
@@ -88,7 +85,7 @@ func reassign(img *metadata.Image, topic string, req *kmsg.AlterPartitionAssignm
 	if !ok {
 		return nil, protocol.Errorf(protocol.ErrUnknownTopicOrPartition, "Unable to find partition %s:%d.", topic, req.Partition)
 	}
-	r := rulesFor(img, env, t, func(id protocol.NodeID) bool { return active(img, id) })
+	r := rulesFor(img, env, t, func(id protocol.NodeID) bool { return clusterstate.IsActive(img, id) })
 	var want target
 	var err error
 	cause := "reassignment"
@@ -126,7 +123,7 @@ func moved(img *metadata.Image, t *metadata.Topic, p *metadata.Partition, replic
 		return target{}, err
 	}
 	// During a reassignment, compare with the target's replication factor.
-	if size := len(without(p.Replicas, p.RemovingReplicas...)); !mayResize && len(replicas) != size {
+	if size := len(clusterstate.Without(p.Replicas, p.RemovingReplicas...)); !mayResize && len(replicas) != size {
 		return target{}, protocol.Errorf(protocol.ErrInvalidReplicationFactor,
 			"The replication factor is changed from %d to %d", size, len(replicas))
 	}
@@ -136,8 +133,8 @@ func moved(img *metadata.Image, t *metadata.Topic, p *metadata.Partition, replic
 // movedTo is moved for replicas that have been checked.
 func movedTo(img *metadata.Image, p *metadata.Partition, replicas []protocol.NodeID) target {
 	want := targetOf(p)
-	come := without(replicas, p.Replicas...)
-	want.removing = slices.Sorted(slices.Values(without(p.Replicas, replicas...)))
+	come := clusterstate.Without(replicas, p.Replicas...)
+	want.removing = slices.Sorted(slices.Values(clusterstate.Without(p.Replicas, replicas...)))
 	want.adding = slices.Sorted(slices.Values(slices.Concat(p.AddingReplicas, come)))
 	want.replicas = slices.Concat(replicas, want.removing)
 	want.dirs = make(map[protocol.NodeID]protocol.UUID, len(come))
@@ -150,11 +147,11 @@ func movedTo(img *metadata.Image, p *metadata.Partition, replicas []protocol.Nod
 // cancelled returns the partition with the replicas that it had before its reassignment. Kafka
 // refuses that whenever none of them is in sync, unless unclean elections are enabled.
 func cancelled(t *metadata.Topic, p *metadata.Partition, r rules) (target, error) {
-	if !reassigning(p) {
+	if !clusterstate.IsReassigning(p) {
 		return target{}, protocol.ErrNoReassignmentInProgress
 	}
 	want := targetOf(p)
-	want.replicas, want.isr = without(p.Replicas, p.AddingReplicas...), without(p.ISR, p.AddingReplicas...)
+	want.replicas, want.isr = clusterstate.Without(p.Replicas, p.AddingReplicas...), clusterstate.Without(p.ISR, p.AddingReplicas...)
 	want.adding, want.removing = nil, nil
 	if !keepsCandidate(p, p.AddingReplicas) && !r.unclean {
 		return target{}, protocol.Errorf(protocol.ErrInvalidReplicaAssignment,
@@ -168,10 +165,10 @@ func cancelled(t *metadata.Topic, p *metadata.Partition, r rules) (target, error
 // last known leader, because an ELR member may lose its eligibility when it returns.
 func keepsCandidate(p *metadata.Partition, leave []protocol.NodeID) bool {
 	if len(p.ISR) > 0 {
-		return len(without(p.ISR, leave...)) > 0
+		return len(clusterstate.Without(p.ISR, leave...)) > 0
 	}
-	return (len(p.ELR) == 0 || len(without(p.ELR, leave...)) > 0) &&
-		(len(p.LastKnownELR) == 0 || len(without(p.LastKnownELR, leave...)) > 0)
+	return (len(p.ELR) == 0 || len(clusterstate.Without(p.ELR, leave...)) > 0) &&
+		(len(p.LastKnownELR) == 0 || len(clusterstate.Without(p.LastKnownELR, leave...)) > 0)
 }
 
 // ListPartitionReassignments lists the reassignments in progress, of all topics or of the requested
@@ -182,7 +179,7 @@ func ListPartitionReassignments(img *metadata.Image, req *kmsg.ListPartitionReas
 		result := kmsg.NewListPartitionReassignmentsResponseTopic()
 		result.Topic = t.Name
 		for p := range partitions {
-			if !reassigning(p) {
+			if !clusterstate.IsReassigning(p) {
 				continue
 			}
 			entry := kmsg.NewListPartitionReassignmentsResponseTopicPartition()

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/internal/balancerstate"
+	"github.com/klamm/klamm/internal/clusterstate"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -198,11 +199,11 @@ func (c *checks) checkMoveStep(s partitionStep, img *metadata.Image) {
 	if isOwn {
 		b.lastStep = time.Now()
 		switch {
-		case m == nil && balancerstate.IsReassigning(s.before):
+		case m == nil && clusterstate.IsReassigning(s.before):
 			c.w.failf("the balancer changes an operator's reassignment: %s", s)
 		case s.before.Leader == protocol.NoNode || s.after.Leader == protocol.NoNode || s.after.UncleanEpoch != s.before.UncleanEpoch:
 			c.w.failf("the balancer touches a partition without a clean leader: %s", s)
-		case m == nil && balancerstate.IsReassigning(s.after):
+		case m == nil && clusterstate.IsReassigning(s.after):
 			m = &automaticMove{inSyncAtStart: len(s.before.ISR)}
 			b.inProgress[s.key], b.events = m, append(b.events, moveEvent{replicas: s.after.Replicas})
 		case m != nil && !slices.Equal(removedBy(s), s.before.AddingReplicas):

@@ -185,7 +185,7 @@ func (s *balancerScript) repairBesideFullDisk() {
 	s.node(3).freeSpace()
 }
 
-// repairAfterUncleanElection loses the last member of the ISR for good, so that an operator elects another replica.
+// repairAfterUncleanElection permanently loses the last member of the ISR, so that an operator elects another replica.
 func (s *balancerScript) repairAfterUncleanElection() {
 	// With two replicas, no follower joins the ISR after the election.
 	t, p := s.partition()

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/internal/balancerstate"
+	"github.com/klamm/klamm/internal/clusterstate"
 	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
@@ -82,7 +83,7 @@ func (w *world) operatorHoldsBack() bool {
 	return w.mix.balancer && (w.mix.handsOff || w.rng.IntN(4) > 0)
 }
 
-// loseBroker ends a broker for good. It spares the voters, of which the faults could then take a majority.
+// loseBroker stops a broker permanently. It spares the voters, of which the faults could then take a majority.
 func (w *world) loseBroker() {
 	candidates := slices.DeleteFunc(w.brokers(), func(n *node) bool { return n.controller })
 	n := candidates[w.rng.IntN(len(candidates))]
@@ -185,5 +186,5 @@ func (w *world) unrepaired(lost *node) string {
 
 func mayRepair(img *metadata.Image, t *metadata.Topic, p *metadata.Partition) bool {
 	_, isAutomatic := balancerstate.InProgress(img, t, p)
-	return p.Leader != protocol.NoNode && len(p.Replicas) > 1 && (isAutomatic || !balancerstate.IsReassigning(p))
+	return p.Leader != protocol.NoNode && len(p.Replicas) > 1 && (isAutomatic || !clusterstate.IsReassigning(p))
 }

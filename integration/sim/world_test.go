@@ -516,7 +516,7 @@ func (w *world) brokers() []*node {
 	return slices.DeleteFunc(slices.Clone(w.nodes), func(n *node) bool { return !n.broker })
 }
 
-// present returns the nodes that are not lost for good.
+// present returns the nodes that are not permanently lost.
 func (w *world) present() []*node {
 	return slices.DeleteFunc(slices.Clone(w.nodes), func(n *node) bool { return n.gone })
 }

@@ -72,6 +72,10 @@ type Entry struct {
 
 // Entries returns the records of all moves, including those of deleted topics.
 func Entries(img *metadata.Image) (all []Entry) {
+	// Lowering the feature removes all records, and a large cluster has many config resources to search.
+	if level, _ := img.Feature(Feature); level == 0 {
+		return nil
+	}
 	for res := range img.ConfigResources() {
 		if res.Type == ResourceType {
 			all = slices.AppendSeq(all, EntriesOf(img, res.Name))

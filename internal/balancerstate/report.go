@@ -3,20 +3,8 @@ package balancerstate
 import (
 	"fmt"
 
-	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
-
-// Planner returns the broker that plans, which is the unfenced one with the lowest ID, or NoNode.
-func Planner(img *metadata.Image) protocol.NodeID {
-	lowest := protocol.NoNode
-	for b := range img.Brokers() {
-		if !b.Fenced && (lowest == protocol.NoNode || b.ID < lowest) {
-			lowest = b.ID
-		}
-	}
-	return lowest
-}
 
 // Question is in wire.Balancer of a DescribeLogDirs request.
 type Question struct {

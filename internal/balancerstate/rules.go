@@ -3,7 +3,7 @@ package balancerstate
 import (
 	"slices"
 
-	"github.com/klamm/klamm/internal/cordoned"
+	"github.com/klamm/klamm/internal/clusterstate"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
@@ -53,7 +53,7 @@ func NewRules(img *metadata.Image, s Settings) *Rules {
 			}
 			if _, automatic := InProgress(img, t, p); automatic {
 				r.Moves++
-			} else if IsReassigning(p) {
+			} else if clusterstate.IsReassigning(p) {
 				r.OperatorIsBusy = true
 			}
 		}
@@ -90,33 +90,17 @@ func (r *Rules) isWideOutage() bool {
 	return cluster.down > 1 && 3*cluster.down >= cluster.all
 }
 
-// IsReassigning reports whether a partition has a reassignment in progress.
-func IsReassigning(p *metadata.Partition) bool {
-	return len(p.AddingReplicas) > 0 || len(p.RemovingReplicas) > 0
-}
-
 // IsDown reports whether a replica's broker is fenced or unregistered, or its log directory offline.
 func IsDown(img *metadata.Image, p *metadata.Partition, id protocol.NodeID) bool {
 	b, registered := img.Broker(id)
 	at := slices.Index(p.Replicas, id)
-	switch {
-	case !registered || b.Fenced:
-		return true
-	case at < 0 || at >= len(p.Directories):
-		return false
-	}
-	switch dir := p.Directories[at]; dir {
-	case protocol.UnassignedDir, protocol.MigratingDir:
-		return false
-	default:
-		return dir == protocol.LostDir || len(b.LogDirs) > 0 && !slices.Contains(b.LogDirs, dir)
-	}
+	return !registered || b.Fenced || at >= 0 && at < len(p.Directories) && !clusterstate.IsDirOnline(img, id, p.Directories[at])
 }
 
 // Accepts reports whether a broker can get a new replica.
 func Accepts(img *metadata.Image, id protocol.NodeID) bool {
-	b, registered := img.Broker(id)
-	return registered && !b.Fenced && !b.InControlledShutdown && !cordoned.Broker(b)
+	b, _ := img.Broker(id)
+	return clusterstate.IsActive(img, id) && !clusterstate.IsCordoned(b)
 }
 
 // CheckPartition says why no replica of a partition may move for a reason.
@@ -129,7 +113,7 @@ func (r *Rules) CheckPartition(t *metadata.Topic, p *metadata.Partition, reason 
 	case recorded && m.TakenOver && (reason != Repair || m.Reason == Repair):
 		// An operator who has changed another kind of move has not decided against a repair.
 		return TakenOver
-	case IsReassigning(p) && (!automatic || reason != Repair):
+	case clusterstate.IsReassigning(p) && (!automatic || reason != Repair):
 		return Reassigning
 	case p.Leader == protocol.NoNode:
 		return NoLeader
@@ -154,7 +138,7 @@ func (r *Rules) Check(t *metadata.Topic, p *metadata.Partition, m Move) Obstacle
 		return obstacle
 	}
 	isNew := !slices.Contains(p.Replicas, m.To)
-	if IsReassigning(p) {
+	if clusterstate.IsReassigning(p) {
 		isNew = p.AddingReplicas[0] == m.To
 	}
 	switch {

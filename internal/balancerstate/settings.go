@@ -8,6 +8,9 @@ import (
 	"github.com/klamm/klamm/metadata"
 )
 
+// Feature is finalized by the first use of the balancer or of a topic policy.
+const Feature = "klamm.cluster.version"
+
 // The keys of Settings. Package config has their defaults and ranges.
 const (
 	ModeKey         = "klamm.balancer.mode"

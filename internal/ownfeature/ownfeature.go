@@ -8,6 +8,7 @@ package ownfeature
 import (
 	"slices"
 
+	"github.com/klamm/klamm/internal/balancerstate"
 	"github.com/klamm/klamm/internal/mirrorstate"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
@@ -26,7 +27,7 @@ type Feature struct {
 // The features.
 var (
 	// Cluster is that of the balancer and of the topic policies.
-	Cluster = Feature{"klamm.cluster.version", 1, "this release"}
+	Cluster = Feature{balancerstate.Feature, 1, "this release"}
 	Mirror  = Feature{mirrorstate.Feature, mirrorstate.FeatureMax, "this release and klamm.mirror.sources.dir"}
 	Remote  = Feature{feature.Remote, feature.RemoteMax, "this release, remote.log.storage.system.enable=true and klamm.remote.url"}
 )

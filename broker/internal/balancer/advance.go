@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/klamm/klamm/internal/balancerstate"
+	"github.com/klamm/klamm/internal/clusterstate"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -37,11 +38,11 @@ func (p *pass) advanceItem(part partition, it item) bool {
 	if isCopying, isMoving := p.copying[part.name()]; isMoving {
 		return isCopying // a move that waits must not keep its plan from ending
 	}
-	hasChanged := len(part.Replicas) != len(it.want) || len(missing(missing(part.Replicas, it.was), it.want)) > 0
+	hasChanged := len(part.Replicas) != len(it.want) || len(clusterstate.Without(part.Replicas, slices.Concat(it.was, it.want)...)) > 0
 	if hasChanged || p.check(part, it.reason) != balancerstate.None {
 		return false
 	}
-	if len(missing(it.want, part.Replicas)) == 0 {
+	if len(clusterstate.Without(it.want, part.Replicas...)) == 0 {
 		return p.reorder(part, it)
 	}
 	m := p.nextMove(part, it)
@@ -61,9 +62,9 @@ func (p *pass) advanceItem(part partition, it item) bool {
 // nextMove replaces one replica. Of several, it takes the one that leaves the most racks.
 func (p *pass) nextMove(part partition, it item) (best balancerstate.Move) {
 	most := 0
-	for _, from := range missing(part.Replicas, it.want) {
-		for _, to := range missing(it.want, part.Replicas) {
-			if racks := p.countRacks(append(missing(part.Replicas, []protocol.NodeID{from}), to)); racks > most {
+	for _, from := range clusterstate.Without(part.Replicas, it.want...) {
+		for _, to := range clusterstate.Without(it.want, part.Replicas...) {
+			if racks := p.countRacks(append(clusterstate.Without(part.Replicas, from), to)); racks > most {
 				most, best = racks, balancerstate.Move{Reason: it.reason, From: from, To: to}
 			}
 		}
@@ -84,9 +85,4 @@ func (p *pass) reorder(part partition, it item) bool {
 	p.send(part, balancerstate.Reorder, balancerstate.Move{Reason: it.reason}, "the leaders are spread after a plan").order = it.want
 	p.moves++
 	return false
-}
-
-// missing returns the IDs that others lacks.
-func missing(ids, others []protocol.NodeID) []protocol.NodeID {
-	return slices.DeleteFunc(slices.Clone(ids), func(id protocol.NodeID) bool { return slices.Contains(others, id) })
 }

@@ -1,6 +1,7 @@
 package balancer
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -98,8 +99,8 @@ func TestFeatureIsLoweredOnlyWhenTheBalancerIsOffAndIdle(t *testing.T) {
 	lower("still moving")
 	w.catchUp(w.partition("orders", 0), 4)
 	lower("")
-	if ownfeature.Cluster.IsFinalized(w.img) || len(balancerstate.Entries(w.img)) > 0 {
-		t.Errorf("the feature or the records %v remain", balancerstate.Entries(w.img))
+	if left := slices.Collect(balancerstate.EntriesOf(w.img, "orders")); ownfeature.Cluster.IsFinalized(w.img) || len(left) > 0 {
+		t.Errorf("the feature or the records %v remain", left)
 	}
 }
 

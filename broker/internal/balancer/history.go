@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/internal/balancerstate"
+	"github.com/klamm/klamm/internal/clusterstate"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
@@ -45,7 +46,7 @@ func (h *history) apply(delta *metadata.Delta, img *metadata.Image, now time.Tim
 	}
 	for topic := range delta.ChangedTopics() {
 		for before, after := range topic.Partitions() {
-			if before == nil || after == nil || !balancerstate.IsReassigning(after) || slices.Equal(before.Replicas, after.Replicas) {
+			if before == nil || after == nil || !clusterstate.IsReassigning(after) || slices.Equal(before.Replicas, after.Replicas) {
 				continue
 			}
 			if t, ok := img.TopicByID(topic.ID); ok {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/klamm/klamm/internal/balance"
 	"github.com/klamm/klamm/internal/balancerstate"
+	"github.com/klamm/klamm/internal/clusterstate"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -298,7 +299,7 @@ func (p *pass) reportHeld(items []item, state balancerstate.State, why string) {
 	}
 	for _, it := range items {
 		if part, ok := p.find(it); ok {
-			p.addWork(balancerstate.Work{Reason: it.reason, State: state, Partitions: 1, Bytes: p.size(part) * int64(len(missing(it.want, it.was))), Why: why})
+			p.addWork(balancerstate.Work{Reason: it.reason, State: state, Partitions: 1, Bytes: p.size(part) * int64(len(clusterstate.Without(it.want, it.was...))), Why: why})
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/klamm/klamm/internal/balancerstate"
+	"github.com/klamm/klamm/internal/clusterstate"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -124,13 +125,13 @@ func TestMoveWaitsForTheReplicasThatStayAndThenRepairsThem(t *testing.T) {
 	w.run(interval)
 	i := slices.IndexFunc(w.partitions(), func(p partition) bool { return len(p.AddingReplicas) > 0 })
 	p := w.partitions()[i]
-	failed := missing(p.Replicas, on(4, p.RemovingReplicas[0]))[0]
+	failed := clusterstate.Without(p.Replicas, 4, p.RemovingReplicas[0])[0]
 	w.fence(failed)
 	w.run(delay - interval)
 	w.wantReplicas("orders", p.ID, 1, 2, 3, 4)
 	w.wantStatus("keeps the old one until the others are in sync")
 	w.run(2 * interval)
-	w.wantReplicas("orders", p.ID, missing(on(1, 2, 3, 4), on(failed))...)
+	w.wantReplicas("orders", p.ID, clusterstate.Without(on(1, 2, 3, 4), failed)...)
 }
 
 func TestMoveWithoutProgressIsCancelledAndNotRepeated(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"github.com/klamm/klamm/auth"
 	"github.com/klamm/klamm/internal/balancerstate"
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/clusterstate"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/protocol"
@@ -55,7 +56,7 @@ func (s *Service) plannerID() protocol.NodeID {
 	if s.img == nil {
 		return protocol.NoNode
 	}
-	return balancerstate.Planner(s.img)
+	return clusterstate.FirstUnfenced(s.img)
 }
 
 // freshReport waits for a new pass. It returns nil if this broker no longer plans.

@@ -14,6 +14,7 @@ import (
 	"github.com/klamm/klamm/broker/internal/peer"
 	"github.com/klamm/klamm/internal/balancerstate"
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/clusterstate"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
@@ -104,7 +105,8 @@ func (s *Service) runPass(ctx context.Context) (pause, least time.Duration) {
 	v, asked := view{img: s.img, history: s.history.clone(), now: s.clock.Now(), nowMs: s.cfg.Now().UnixMilli()}, s.asked
 	s.asked = nil
 	s.mu.Unlock()
-	if v.isAsked = asked != nil; v.isAsked {
+	v.isAsked = asked != nil
+	if v.isAsked {
 		defer close(asked)
 	}
 	if v.img == nil {
@@ -113,7 +115,7 @@ func (s *Service) runPass(ctx context.Context) (pause, least time.Duration) {
 	v.settings = balancerstate.SettingsOf(v.img)
 	v.survey = func(withSizes bool) *survey { return takeSurvey(ctx, s.cfg.Dial, v.img, withSizes) }
 	isIdle := v.settings.Mode == balancerstate.Off && !v.isAsked && len(balancerstate.Entries(v.img)) == 0
-	if isIdle || balancerstate.Planner(v.img) != s.cfg.Node {
+	if isIdle || clusterstate.FirstUnfenced(v.img) != s.cfg.Node {
 		s.planner, s.refusedSince = planner{}, time.Time{}
 		s.publish(nil)
 		return v.settings.Interval, 0

@@ -13,6 +13,7 @@ import (
 	"github.com/klamm/klamm/controller/decide"
 	"github.com/klamm/klamm/internal/balance"
 	"github.com/klamm/klamm/internal/balancerstate"
+	"github.com/klamm/klamm/internal/clusterstate"
 	"github.com/klamm/klamm/internal/ownfeature"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
@@ -154,7 +155,7 @@ func (w *world) Do(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
 		if len(now.ISR) < len(was.ISR) || len(now.Replicas)-len(now.AddingReplicas) != len(was.Replicas)-len(was.AddingReplicas) {
 			w.t.Fatalf("%s has changed %+v to %+v", change.Cause, was, now.Partition)
 		}
-		w.copied += int64(len(missing(now.Replicas, was.Replicas))) * w.sizes[now.name()]
+		w.copied += int64(len(clusterstate.Without(now.Replicas, was.Replicas...))) * w.sizes[now.name()]
 	}
 	return resp, nil
 }
@@ -215,7 +216,7 @@ func (w *world) survey(withSizes bool) *survey {
 // catchUp adds those of the given replicas that run to the ISR.
 func (w *world) catchUp(p partition, ids ...protocol.NodeID) {
 	w.t.Helper()
-	ids = slices.DeleteFunc(missing(ids, p.ISR), func(id protocol.NodeID) bool { return balancerstate.IsDown(w.img, p.Partition, id) })
+	ids = slices.DeleteFunc(clusterstate.Without(ids, p.ISR...), func(id protocol.NodeID) bool { return balancerstate.IsDown(w.img, p.Partition, id) })
 	if len(ids) == 0 || p.Leader == protocol.NoNode {
 		return
 	}

@@ -347,5 +347,5 @@ func (p *partition) noted(note mirrorstate.Note) string {
 	return note.Of(p.image.Load(), p.tp.Topic, p.tp.Partition)
 }
 
-// stop returns the error that ends the copy for good. The records stay, because they may be the last copy.
+// stop returns the error that ends the copy permanently. The records stay, because they may be the last copy.
 func (p *partition) stop(reason string) error { return &noteError{mirrorstate.Stopped, reason} }

@@ -8,9 +8,9 @@ import (
 
 	"github.com/klamm/klamm/broker/internal/tier"
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/clusterstate"
 	"github.com/klamm/klamm/internal/mirrorstate"
 	"github.com/klamm/klamm/metadata"
-	"github.com/klamm/klamm/protocol"
 )
 
 // syncer does a mirror's periodic work, while this is the unfenced broker with the lowest ID.
@@ -32,13 +32,7 @@ func newSyncer(m *mirror) *syncer { return &syncer{mirror: m, source: newSource(
 
 // syncs reports whether this broker does the periodic work.
 func (s *Service) syncs(img *metadata.Image) bool {
-	lowest := protocol.NoNode
-	for b := range img.Brokers() {
-		if !b.Fenced && (lowest == protocol.NoNode || b.ID < lowest) {
-			lowest = b.ID
-		}
-	}
-	return lowest == s.cfg.Node
+	return clusterstate.FirstUnfenced(img) == s.cfg.Node
 }
 
 func (s *syncer) run(ctx context.Context) {

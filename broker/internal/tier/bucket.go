@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/clusterstate"
 	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/protocol"
@@ -185,11 +186,5 @@ func (s *Service) isNew(store protocol.UUID) bool {
 
 // Sweeper returns the unfenced broker with the lowest ID, which does the work that no leader has.
 func (s *Service) Sweeper() protocol.NodeID {
-	lowest := protocol.NoNode
-	for b := range s.image.Load().Brokers() {
-		if !b.Fenced && (lowest == protocol.NoNode || b.ID < lowest) {
-			lowest = b.ID
-		}
-	}
-	return lowest
+	return clusterstate.FirstUnfenced(s.image.Load())
 }
