@@ -16,7 +16,7 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// The scripts' delay outlasts a session and a lagging replica's removal from the ISR. A copy counts as stalled after 10 s.
+// The scripts' delay outlasts a session and a lagging replica's removal from the ISR.
 var scriptedBalancer = balancerSettings{interval: 503 * time.Millisecond, replaceAfter: 8 * time.Second, bytesPerSecond: unthrottled}
 
 // sharedRack makes the balancer move a follower to broker 5.

@@ -17,6 +17,8 @@ type Response struct {
 	// Planner is the broker that plans, as far as this one knows. Only that one sends a Report.
 	Planner protocol.NodeID `json:"planner"`
 	Report  *Report         `json:"report,omitempty"`
+	// SinceOperatorMs is how long ago this broker has last seen an operator start a reassignment, if it has.
+	SinceOperatorMs *int64 `json:"sinceOperatorMs,omitempty"`
 	Suspects
 }
 

@@ -38,8 +38,7 @@ func (p *pass) advanceItem(part partition, it item) bool {
 	if isCopying, isMoving := p.copying[part.name()]; isMoving {
 		return isCopying // a move that waits must not keep its plan from ending
 	}
-	hasChanged := len(part.Replicas) != len(it.want) || len(clusterstate.Without(part.Replicas, slices.Concat(it.was, it.want)...)) > 0
-	if hasChanged || p.check(part, it.reason) != balancerstate.None {
+	if !it.explains(part.Replicas) || p.check(part, it.reason) != balancerstate.None {
 		return false
 	}
 	if len(clusterstate.Without(it.want, part.Replicas...)) == 0 {
@@ -57,6 +56,14 @@ func (p *pass) advanceItem(part partition, it item) bool {
 	}
 	p.start(part, m, it.cause)
 	return true
+}
+
+// explains reports whether only the item's own steps have changed a partition's replicas. A move
+// puts the new replica in the place of the old one, so any other order is an operator's.
+func (it item) explains(replicas []protocol.NodeID) bool {
+	return slices.Equal(replicas, it.want) || slices.EqualFunc(it.was, replicas, func(was, now protocol.NodeID) bool {
+		return now == was || !slices.Contains(it.want, was) && slices.Contains(it.want, now) && !slices.Contains(it.was, now)
+	})
 }
 
 // nextMove replaces one replica. Of several, it takes the one that leaves the most racks.

@@ -6,8 +6,8 @@
 //
 //  1. It cancels or changes the moves in progress that cannot end (supervise.go).
 //  2. It replaces the replicas that have been down for the whole delay (repair.go).
-//  3. If nothing can be repaired, it continues or makes a plan that relieves full disks, spreads partitions
-//     over racks, or evens out the brokers (plan.go). Package balance chooses the moves.
+//  3. If nothing can be repaired, it continues or makes a plan (plan.go) that relieves full disks (relief.go),
+//     or spreads partitions over racks and evens out the brokers (evenness.go). Package balance chooses the moves.
 //
 // A plan is kept until it ends, because planning anew from sizes that moves are changing would oscillate.
 // Repairs need no plan, since they never reverse. Moves start in waves (pass.go).

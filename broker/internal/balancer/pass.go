@@ -33,6 +33,10 @@ const (
 	roomyShare = 5
 )
 
+// leastStall is the shortest time without progress that stalls a move, however short the interval is.
+// A replication throttle holds a copy back for up to its quota window, which is 11 s by default.
+const leastStall = 30 * time.Second
+
 // The obstacles that only the brokers' responses show.
 const (
 	isDamaged    balancerstate.Obstacle = "has a damaged replica; see klamm cluster health"
@@ -97,6 +101,9 @@ type view struct {
 }
 
 func (v *view) intervals(count int) time.Duration { return time.Duration(count) * v.settings.Interval }
+
+// stallsAfter returns how long a move may make no progress.
+func (v *view) stallsAfter() time.Duration { return max(v.intervals(calmIntervals), leastStall) }
 
 // pass is one decision of the planner.
 type pass struct {

@@ -12,9 +12,6 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// unevenShare is the share of the average, as its denominator, by which a broker's replicas or bytes may differ.
-const unevenShare = 5
-
 // plan is the moves of running replicas that have yet to end.
 type plan struct {
 	items []item
@@ -100,44 +97,6 @@ func (p *pass) isSettled() bool {
 	return p.plan.lastMove.IsZero() || p.now.Sub(p.plan.lastMove) >= p.intervals(calmIntervals)
 }
 
-// planRelief returns the moves that free a fifth of each broker that has less than an eighth free.
-func (p *pass) planRelief() []item {
-	short := slices.DeleteFunc(slices.Sorted(maps.Keys(p.disks.brokers)), func(id protocol.NodeID) bool { return !p.disks.isShort(id) })
-	if len(short) == 0 || p.plan.stalled == balancerstate.Relief {
-		return nil
-	}
-	excess := func(id protocol.NodeID) int64 {
-		return -balance.SpaceOf(p.disks.brokers[id].online, roomyShare, 0).Comfortable
-	}
-	state, why := p.whyNotNow()
-	if why == "" && !p.isSettled() {
-		// A relief has priority, so the other plan must not delay it any further.
-		p.plan.discard()
-		state, why = balancerstate.Waiting, fmt.Sprintf("broker %d is short of space, but the last moves may still free some", short[0])
-	}
-	if why != "" {
-		p.addWork(balancerstate.Work{Reason: balancerstate.Relief, State: state, Bytes: excess(short[0]), Why: why})
-		return nil
-	}
-	p.ask(true)
-	brokers, placed, parts := p.movableLayout()
-	for i, b := range brokers {
-		if p.disks.isShort(protocol.NodeID(b.ID)) {
-			brokers[i].Space = &balance.Space{Comfortable: -excess(protocol.NodeID(b.ID))}
-		}
-	}
-	items := itemsOf(parts, balance.Relieve(brokers, placed), balancerstate.Relief, "")
-	for _, id := range short {
-		if p.disks.isShort(id) && !slices.ContainsFunc(items, func(it item) bool { return slices.Contains(it.was, id) && !slices.Contains(it.want, id) }) {
-			p.addWork(balancerstate.Work{
-				Reason: balancerstate.Relief, State: balancerstate.Blocked, Bytes: excess(id),
-				Why: fmt.Sprintf("broker %d is short of space, and none of its replicas can move to a broker with room; add a broker, or lower the retention of topics", id),
-			})
-		}
-	}
-	return items
-}
-
 // movableLayout is layout for a plan. A broker with between an eighth and a fifth free needs no relief, and gets no bytes.
 func (p *pass) movableLayout() ([]balance.Broker, []balance.Partition, []partition) {
 	brokers, placed, parts := p.layout(func(part partition) bool { return p.check(part, balancerstate.Evenness) != balancerstate.None })
@@ -150,122 +109,6 @@ func (p *pass) movableLayout() ([]balance.Broker, []balance.Partition, []partiti
 		}
 	}
 	return brokers, placed, parts
-}
-
-// planEvenness returns the kept plan, or a new one for racks and evenness. If the mode or a pause
-// allows no move, the plan is only for the report, and so needs no wait.
-func (p *pass) planEvenness() []item {
-	if p.settings.Mode == balancerstate.RepairOnly {
-		return nil
-	}
-	isSent := p.mayStart(balancerstate.Evenness)
-	state, why := p.whyNotNow()
-	if why == "" {
-		state, why = balancerstate.Waiting, p.whyNotCalm(isSent)
-	}
-	if why != "" {
-		p.plan.discard()
-	} else if len(p.plan.items) > 0 {
-		return p.plan.items
-	}
-	hasJoined := p.history.joins != p.plan.joins
-	switch {
-	case why != "" || !isSent || hasJoined && p.rules.Moves == 0:
-	case p.rules.Moves > 0 || !p.isSettled():
-		state, why = balancerstate.Waiting, "the last moves ended less than "+roughly(p.intervals(calmIntervals))+" ago"
-	case p.now.Before(p.plan.notBefore):
-		state, why = balancerstate.Waiting, "the next plan is due in "+roughly(p.plan.notBefore.Sub(p.now))
-	}
-	// Sizes and plans are costly, so a pass that nobody has asked for looks only every ten minutes.
-	if !p.isAsked && (why != "" || !isSent || !hasJoined && !p.plan.checked.IsZero() && p.now.Sub(p.plan.checked) < p.intervals(calmIntervals)) {
-		if state == balancerstate.Blocked {
-			p.addWork(balancerstate.Work{Reason: balancerstate.Evenness, State: state, Why: why})
-		}
-		return nil
-	}
-	p.ask(true)
-	if _, failure := p.whyNotNow(); failure != "" && why == "" {
-		return nil // the second survey has failed
-	}
-	items := p.evenOut()
-	if why != "" {
-		p.reportHeld(items, state, why)
-		return nil
-	}
-	if isSent {
-		p.plan.checked, p.plan.joins = p.now, p.history.joins
-		if len(items) > 0 {
-			p.plan.notBefore = p.now.Add(p.intervals(restIntervals))
-		}
-	}
-	return items
-}
-
-// whyNotCalm says which recent event suggests that an operator is at work, or returns "".
-func (p *pass) whyNotCalm(isSent bool) string {
-	for _, id := range p.rules.Holders {
-		b, _ := p.img.Broker(id)
-		switch {
-		case !isUp(b) || b.InControlledShutdown:
-			return fmt.Sprintf("broker %d is down", id)
-		case isSent && len(p.plan.items) == 0 && p.now.Sub(p.history.since(id)) < p.intervals(calmIntervals),
-			len(p.plan.items) > 0 && p.history.since(id).After(p.plan.checked):
-			return fmt.Sprintf("broker %d has run for less than %s", id, roughly(p.intervals(calmIntervals)))
-		}
-	}
-	if isSent && !p.history.reassigned.IsZero() && p.now.Sub(p.history.reassigned) < p.intervals(restIntervals) {
-		return "an operator has reassigned partitions within the last " + roughly(p.intervals(restIntervals))
-	}
-	return ""
-}
-
-// evenOut returns the moves that spread partitions over racks, and that even out the brokers if they differ too much.
-func (p *pass) evenOut() []item {
-	brokers, placed, parts := p.movableLayout()
-	if cause := uneven(brokers, placed); cause != "" {
-		items := itemsOf(parts, balance.Rebalance(brokers, placed), balancerstate.Evenness, cause)
-		for i, it := range items {
-			if p.countRacks(it.want) > p.countRacks(it.was) {
-				items[i].reason = balancerstate.Racks
-			}
-		}
-		return items
-	}
-	return itemsOf(parts, balance.SpreadRacks(brokers, placed), balancerstate.Racks, "")
-}
-
-// uneven names the broker whose replicas, or else whose bytes, differ most from the average, if that is too much.
-func uneven(brokers []balance.Broker, placed []balance.Partition) string {
-	replicas, bytes := make(map[int32]int64), make(map[int32]int64)
-	for _, part := range placed {
-		for _, id := range part.Replicas {
-			replicas[id]++
-			bytes[id] += part.Bytes
-		}
-	}
-	// A broker without room can never reach the average.
-	brokers = slices.DeleteFunc(slices.Clone(brokers), func(b balance.Broker) bool { return !b.Accepts || b.Space != nil && b.Space.Usable == 0 })
-	for _, measure := range []struct {
-		name string
-		of   map[int32]int64
-	}{{"replicas", replicas}, {"bytes", bytes}} {
-		var total, most int64
-		var furthest int32
-		for _, b := range brokers {
-			total += measure.of[b.ID]
-		}
-		for _, b := range brokers {
-			excess := measure.of[b.ID]*int64(len(brokers)) - total
-			if distance := max(excess, -excess); distance > most {
-				most, furthest = distance, b.ID
-			}
-		}
-		if most > total/unevenShare {
-			percent := 100 * float64(measure.of[furthest]) * float64(len(brokers)) / float64(total)
-			return fmt.Sprintf("broker %d has %.0f%% of the average %s", furthest, percent, measure.name)
-		}
-	}
-	return ""
 }
 
 func itemsOf(parts []partition, after []balance.Partition, reason balancerstate.Reason, cause string) (items []item) {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rs/zerolog"
 	"pgregory.net/rapid"
 
 	"github.com/klamm/klamm/internal/balancerstate"
@@ -71,6 +72,66 @@ func TestOperatorsReassignmentDelaysEvenness(t *testing.T) {
 	w.wantNoMove()
 }
 
+func TestOperatorsHourOutlastsThePlannersRestart(t *testing.T) {
+	w := grown(t, balancerstate.Full)
+	w.reassign("orders", 0, 1, 2, 4)
+	w.run(interval)
+	w.othersSawOperator = w.service.history.reassigned
+	w.service = New(Config{Controller: w}, zerolog.Nop())
+	w.apply()
+	w.run(time.Hour - 2*interval)
+	w.wantNoMove()
+	w.run(2 * interval)
+	if w.copied == 0 {
+		t.Error("the new broker is not filled after the hour")
+	}
+}
+
+func TestRunningPlanKeepsAnOperatorsNewOrder(t *testing.T) {
+	w := grown(t, balancerstate.Full)
+	w.run(interval)
+	want := make(map[int32][]protocol.NodeID)
+	for _, it := range w.service.planner.plan.items {
+		order := on(it.was[2], it.was[1], it.was[0])
+		if p := w.partition("orders", it.partition); !clusterstate.IsReassigning(p.Partition) && !slices.Equal(order, it.want) {
+			w.reassign("orders", p.ID, protocol.Int32s(order)...)
+			want[p.ID] = order
+		}
+	}
+	if len(want) == 0 {
+		t.Fatal("the first wave has started the whole plan")
+	}
+	w.run(30 * time.Minute)
+	for index, order := range want {
+		if got := w.partition("orders", index).Replicas; !slices.Equal(got, order) {
+			t.Errorf("orders-%d has the replicas %v, want the operator's %v", index, got, order)
+		}
+	}
+}
+
+func TestBrokerThatCannotBeRelievedDoesNotEndAnotherPlan(t *testing.T) {
+	w := grown(t, balancerstate.Full)
+	w.join(5, "")
+	w.create("single", 9*gib, on(5))
+	w.capacity[5] = 10 * gib
+	w.run(11*time.Minute + 5*interval)
+	if w.count(4) != 9 {
+		t.Errorf("broker 4 has %d replicas after %q, want 9", w.count(4), w.causes)
+	}
+}
+
+func TestPauseOfAThrottleIsNoStallAtAShortInterval(t *testing.T) {
+	w := grown(t, balancerstate.Full)
+	w.set(balancerstate.IntervalKey, "100")
+	for range 12 {
+		w.pass(false)
+		w.now = w.now.Add(time.Second)
+	}
+	if w.count(4) == 0 || strings.Contains(w.status(), "blocked") {
+		t.Errorf("broker 4 has %d replicas after %q, and the status is %q", w.count(4), w.causes, w.status())
+	}
+}
+
 func TestCancelledEvennessDoesNotDelayARepair(t *testing.T) {
 	w := grown(t, balancerstate.Full)
 	w.run(interval)
@@ -87,6 +148,9 @@ func TestBrokerWithoutRoomIsNoCauseOfMoves(t *testing.T) {
 	w.capacity[4] = 1200 << 20
 	w.run(time.Hour)
 	w.wantNoMove()
+	if notes := w.pass(true).report.Notes; len(notes) != 1 || !strings.HasPrefix(notes[0], "Broker 4 has few replicas, but gets no more") {
+		t.Errorf("the notes are %q", notes)
+	}
 }
 
 func TestBrokerThatDoesNotRespondBlocksAllButRepairs(t *testing.T) {

@@ -35,7 +35,7 @@ func (s *Service) Serve(api server.API) server.API {
 		case !question.Report && !isBroker:
 			return answer // an empty list would pass for the evidence that no replica is suspect
 		case !question.Report:
-			response.Suspects = s.cfg.Suspects()
+			response.Suspects, response.SinceOperatorMs = s.cfg.Suspects(), s.sinceOperatorMs()
 			return respond(response)
 		case response.Planner != s.cfg.Node:
 			return respond(response)
@@ -57,6 +57,15 @@ func (s *Service) plannerID() protocol.NodeID {
 		return protocol.NoNode
 	}
 	return clusterstate.FirstUnfenced(s.img)
+}
+
+func (s *Service) sinceOperatorMs() *int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.history.reassigned.IsZero() {
+		return nil
+	}
+	return new(s.clock.Now().Sub(s.history.reassigned).Milliseconds())
 }
 
 // freshReport waits for a new pass. It returns nil if this broker no longer plans.

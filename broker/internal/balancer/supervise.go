@@ -94,7 +94,7 @@ func (p *pass) superviseMove(part partition, m balancerstate.Move, idle time.Dur
 		p.hold(part, m.Reason, staysDown)
 	case cause != "":
 		p.hold(part, m.Reason, isEligible)
-	case idle >= p.intervals(calmIntervals):
+	case idle >= p.stallsAfter():
 		p.hold(part, m.Reason, isStalled)
 	default:
 		p.isBusy, p.plan.lastMove = true, p.now
@@ -134,7 +134,7 @@ func (p *pass) causeToCancel(part partition, m balancerstate.Move, idle time.Dur
 	if trouble != "" && p.troubled.held(part.replica(m.To), p.now) >= p.intervals(troubleIntervals) {
 		return fmt.Sprintf("broker %d %s", m.To, trouble)
 	}
-	if !isRepair && idle >= p.intervals(calmIntervals) {
+	if !isRepair && idle >= p.stallsAfter() {
 		if m.MayCancel(part.Partition) {
 			p.plan.stalled = m.Reason
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -24,6 +25,8 @@ type survey struct {
 	// hasSizes is false if the brokers were asked only for their free space, which costs them almost nothing.
 	hasSizes      bool
 	damaged, lost map[protocol.TopicPartition]bool
+	// sinceOperator holds how long ago each broker that has seen an operator start a reassignment last did.
+	sinceOperator []time.Duration
 }
 
 // disks are one broker's log directories.
@@ -90,6 +93,9 @@ func (s *survey) add(id protocol.NodeID, resp *kmsg.DescribeLogDirsResponse) err
 	}
 	for _, tp := range response.Lost {
 		s.lost[tp] = true
+	}
+	if response.SinceOperatorMs != nil {
+		s.sinceOperator = append(s.sinceOperator, time.Duration(*response.SinceOperatorMs)*time.Millisecond)
 	}
 	d := &disks{sizes: make(map[protocol.TopicPartition]int64)}
 	for _, dir := range resp.Dirs {

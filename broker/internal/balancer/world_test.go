@@ -46,6 +46,8 @@ type world struct {
 	damaged, lost map[protocol.TopicPartition]bool
 	// noise is added to a reported size, if it is set.
 	noise func(size int64) int64
+	// othersSawOperator is when the brokers that do not plan have last seen an operator reassign, or zero.
+	othersSawOperator time.Time
 	// frozen keeps new replicas from catching up.
 	frozen bool
 	// causes are those of the changes that the balancer has made, and copied the bytes of its moves.
@@ -191,6 +193,9 @@ func (w *world) total(id protocol.NodeID) int64 {
 func (w *world) survey(withSizes bool) *survey {
 	s := newSurvey(withSizes)
 	s.damaged, s.lost = w.damaged, w.lost
+	if !w.othersSawOperator.IsZero() {
+		s.sinceOperator = []time.Duration{w.now.Sub(w.othersSawOperator)}
+	}
 	for b := range w.img.Brokers() {
 		if b.Fenced {
 			continue
