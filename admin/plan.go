@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/klamm/klamm/internal/balance"
+	"github.com/klamm/klamm/internal/balancerstate"
+	"github.com/klamm/klamm/internal/base/grammar"
 )
 
 // Plan is a set of reassignments. It includes those that are already in progress in the
@@ -190,17 +192,34 @@ func (s *survey) newPlan(after []balance.Partition, leaving []int32, scope func(
 		}
 		plan.Moves, plan.Copies, plan.Bytes = append(plan.Moves, m), plan.Copies+len(m.Added()), plan.Bytes+m.BytesToCopy()
 	}
-	others := 0
-	for key := range s.moving {
-		others += boolInt(!plan.covers(key))
-	}
-	if others > 0 && plan.Copies > 0 {
-		plan.Risks = append(plan.Risks, fmt.Sprintf("%d other reassignment(s) are in progress, and this plan's throttle replaces their rate unless it is 0; klamm reassign status shows that rate", others))
+	if plan.Copies > 0 {
+		plan.Risks = append(plan.Risks, s.risksOfOtherMoves(plan)...)
 	}
 	if err := s.disks.checkSpace(s.layout, plan); err != nil {
 		return nil, err
 	}
 	return plan, nil
+}
+
+// risksOfOtherMoves says how a plan and the reassignments in progress affect each other's rate.
+func (l *layout) risksOfOtherMoves(plan *Plan) (risks []string) {
+	var others, automatic int
+	var rate int64
+	for key, m := range l.moving {
+		if m.Balancer != nil {
+			automatic, rate = automatic+1, m.Balancer.BytesPerSecond
+		} else if !plan.covers(key) {
+			others++
+		}
+	}
+	if others > 0 {
+		risks = append(risks, fmt.Sprintf("%d other reassignment(s) are in progress, and this plan's throttle replaces their rate unless it is 0; klamm reassign status shows that rate", others))
+	}
+	if automatic > 0 {
+		risks = append(risks, fmt.Sprintf("the balancer is moving %d partition(s); until they end, they and this plan share the lower of its throttle and %s/s (%s), unless the throttle is 0",
+			automatic, grammar.FormatSize(rate), balancerstate.RateKey))
+	}
+	return risks
 }
 
 // checkMove refuses a move that the controller would refuse, or that could not complete.

@@ -12,6 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/balancerstate"
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
 )
@@ -32,8 +34,18 @@ type Reassignment struct {
 	From      []int32      `json:"from"`
 	To        []int32      `json:"to"`
 	Copies    []NewReplica `json:"copies"`
-	isr       []int32      // as the metadata has it
-	key       topicIndex   // of its sizes
+	// Balancer is set if the balancer has started the move.
+	Balancer *AutomaticMove `json:"balancer,omitempty"`
+	isr      []int32        // as the metadata has it
+	key      topicIndex     // of its sizes
+}
+
+// AutomaticMove describes a reassignment of the balancer.
+type AutomaticMove struct {
+	// Reason is repair, relief, racks or evenness.
+	Reason string `json:"reason"`
+	// BytesPerSecond limits each broker's automatic moves, together with any throttled reassignments.
+	BytesPerSecond int64 `json:"bytesPerSecond"`
 }
 
 // NewReplica is a replica that is being added. Bytes is its size and Of the leader's,
@@ -76,6 +88,7 @@ func listReassignments(ctx context.Context, to kmsg.Requestor) ([]Reassignment, 
 	req := kmsg.NewPtrListPartitionReassignmentsRequest() // of all topics
 	deadline, _ := ctx.Deadline()
 	req.TimeoutMillis = timeoutMs(time.Until(deadline))
+	wire.Balancer.Set(&req.UnknownTags, nil)
 	resp, err := req.RequestWith(ctx, to)
 	if err != nil {
 		return nil, err
@@ -93,6 +106,9 @@ func partitionsMoving(list *kmsg.ListPartitionReassignmentsResponse) []Reassignm
 			}
 			for _, id := range idsWithout(p.AddingReplicas, p.RemovingReplicas) {
 				m.Copies = append(m.Copies, NewReplica{Broker: id, Bytes: -1, Of: -1})
+			}
+			if listing, err := balancerstate.Decode[balancerstate.Listing](wire.Balancer.Value(&p.UnknownTags)); err == nil {
+				m.Balancer = &AutomaticMove{Reason: string(listing.Reason), BytesPerSecond: listing.BytesPerSecond}
 			}
 			out = append(out, m)
 		}

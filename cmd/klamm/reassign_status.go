@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"text/tabwriter"
 
@@ -10,6 +11,7 @@ import (
 
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/internal/base/grammar"
+	"github.com/klamm/klamm/internal/base/termsafe"
 )
 
 func newReassignCommand() *cobra.Command {
@@ -25,6 +27,7 @@ func newReassignStatusCommand() *cobra.Command {
 show how many of the leader's bytes it has. If the replica's broker is down, the reassignment
 waits until that broker returns, or until you run klamm reassign cancel. Replication throttles
 are listed even if no reassignment is in progress, because they are easily left behind.
+The balancer's moves are marked with their reason.
 
 Sizes are those of the logs on disk, so the replica's and the leader's both grow while
 clients produce.`,
@@ -91,15 +94,23 @@ func printReassignments(w io.Writer, s *admin.Reassignments) error {
 				fmt.Fprintf(table, "%s\t-\t-\t-\t-\n", where)
 			}
 			for _, c := range m.Copies {
-				fmt.Fprintf(table, "%s\t%d\t%s\t%s\t%s\n", where, c.Broker, grammar.FormatSize(c.Bytes), grammar.FormatSize(c.Of), replicaProgress(c))
+				state := replicaProgress(c)
+				if m.Balancer != nil {
+					state += " (balancer: " + termsafe.Line(m.Balancer.Reason) + ")"
+				}
+				fmt.Fprintf(table, "%s\t%d\t%s\t%s\t%s\n", where, c.Broker, grammar.FormatSize(c.Bytes), grammar.FormatSize(c.Of), state)
 			}
 		}
 		if err := table.Flush(); err != nil {
 			return err
 		}
 	}
-	if len(s.Throttles)+len(s.Problems) > 0 {
+	automatic := slices.IndexFunc(s.Partitions, func(m admin.Reassignment) bool { return m.Balancer != nil })
+	if len(s.Throttles)+len(s.Problems) > 0 || automatic >= 0 {
 		fmt.Fprintln(w)
+	}
+	if automatic >= 0 {
+		fmt.Fprintf(w, "the balancer limits each broker to %s\n", throttleRate(s.Partitions[automatic].Balancer.BytesPerSecond))
 	}
 	for _, t := range s.Throttles {
 		if t.Leader >= 0 {

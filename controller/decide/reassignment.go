@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/balancerstate"
 	"github.com/klamm/klamm/internal/clusterstate"
 	"github.com/klamm/klamm/internal/policy"
 	"github.com/klamm/klamm/internal/wire"
@@ -175,6 +176,7 @@ func keepsCandidate(p *metadata.Partition, leave []protocol.NodeID) bool {
 // ones. Unknown topics and partitions are omitted.
 func ListPartitionReassignments(img *metadata.Image, req *kmsg.ListPartitionReassignmentsRequest) *kmsg.ListPartitionReassignmentsResponse {
 	resp := kmsg.NewPtrListPartitionReassignmentsResponse()
+	marksMoves, rate := wire.Balancer.In(&req.UnknownTags), balancerstate.SettingsOf(img).BytesPerSecond
 	list := func(t *metadata.Topic, partitions iter.Seq[*metadata.Partition]) {
 		result := kmsg.NewListPartitionReassignmentsResponseTopic()
 		result.Topic = t.Name
@@ -185,6 +187,9 @@ func ListPartitionReassignments(img *metadata.Image, req *kmsg.ListPartitionReas
 			entry := kmsg.NewListPartitionReassignmentsResponseTopicPartition()
 			entry.Partition = p.ID
 			entry.Replicas, entry.AddingReplicas, entry.RemovingReplicas = protocol.Int32s(p.Replicas), protocol.Int32s(p.AddingReplicas), protocol.Int32s(p.RemovingReplicas)
+			if m, isAutomatic := balancerstate.InProgress(img, t, p); isAutomatic && marksMoves {
+				wire.Balancer.Set(&entry.UnknownTags, balancerstate.Encode(balancerstate.Listing{Reason: m.Reason, BytesPerSecond: rate}))
+			}
 			result.Partitions = append(result.Partitions, entry)
 		}
 		if len(result.Partitions) > 0 {

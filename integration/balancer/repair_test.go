@@ -103,7 +103,10 @@ func TestKafkasToolsListAndCancelAMove(t *testing.T) {
 	w.fill("orders", 1, 32<<20)
 	w.enable(balancerstate.RepairOnly, balancerstate.IntervalKey+"=2000", balancerstate.RateKey+"=100000")
 	w.Node(4).Kill()
-	w.awaitOutput("reassign status", "orders")
+	w.awaitOutput("reassign status", "(balancer: repair)")
+	w.run("reassign status", "the balancer limits each broker to 100000 bytes/s")
+	w.CreateOn("other", []int32{1, 2})
+	w.run("partition move other/0 --to 1,3 --dry-run", "the balancer is moving 1 partition(s)", "97.7 KiB/s")
 	tool := func(name string, args ...string) string {
 		return clustertest.Tool(t, name, append(args, "--bootstrap-server", w.Node(1).Address)...)
 	}

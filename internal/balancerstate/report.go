@@ -22,6 +22,12 @@ type Response struct {
 	Suspects
 }
 
+// Listing is in wire.Balancer of each automatic move in a ListPartitionReassignments response, if the request has that field.
+type Listing struct {
+	Reason         Reason `json:"reason"`
+	BytesPerSecond int64  `json:"bytesPerSecond"`
+}
+
 // Suspects are the partitions whose replica on a broker may lack records.
 type Suspects struct {
 	Damaged []protocol.TopicPartition `json:"damaged,omitempty"`

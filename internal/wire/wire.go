@@ -34,7 +34,7 @@ const (
 	RemoteReport Tag = 10_101 // DescribeLogDirs: package remotereport
 	RemoteMarker Tag = 10_101 // BrokerHeartbeat: the 16 bytes of the store ID whose marker the broker has found
 	Mirror       Tag = 10_300 // DescribeLogDirs, OffsetCommit and the requests that change topics: package mirrorstate
-	Balancer     Tag = 10_400 // DescribeLogDirs, and a partition of AlterPartitionReassignments: package balancerstate
+	Balancer     Tag = 10_400 // DescribeLogDirs, and both APIs of reassignments: package balancerstate
 	Policy       Tag = 10_500 // ListPartitionReassignments: empty in the request, and policy.Settings as JSON in the response
 	Synced       Tag = 10_200 // a partition of ListOffsets: broker/replica/departure.go
 	ScramKeys    Tag = 10_100 // an upsertion of AlterUserScramCredentials without a salted password: the stored key, then the server key
