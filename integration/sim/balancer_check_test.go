@@ -20,20 +20,23 @@ import (
 type moveCount string
 
 const (
-	completedRepairs moveCount = "completed repairs"
-	completedOthers  moveCount = "completed moves of running replicas"
-	cancelledMoves   moveCount = "cancelled moves"
-	convertedMoves   moveCount = "moves that became repairs"
-	waitingMoves     moveCount = "moves that waited with the new replica in sync"
-	takenOverMoves   moveCount = "moves that an operator took over"
-	secondFailures   moveCount = "failures during a move"
-	powerLosses      moveCount = "power losses after a move"
-	lostForGood      moveCount = "brokers that never returned"
-	lateReturns      moveCount = "brokers that returned after their repair"
+	completedRepairs  moveCount = "completed repairs"
+	completedOthers   moveCount = "completed moves of running replicas"
+	completedReliefs  moveCount = "completed reliefs"
+	movesToSmallDisks moveCount = "moves to a disk with a size"
+	cancelledMoves    moveCount = "cancelled moves"
+	convertedMoves    moveCount = "moves that became repairs"
+	waitingMoves      moveCount = "moves that waited with the new replica in sync"
+	takenOverMoves    moveCount = "moves that an operator took over"
+	secondFailures    moveCount = "failures during a move"
+	powerLosses       moveCount = "power losses after a move"
+	lostForGood       moveCount = "brokers that never returned"
+	lateReturns       moveCount = "brokers that returned after their repair"
 )
 
 var moveCounts = []moveCount{
-	completedRepairs, completedOthers, cancelledMoves, convertedMoves, waitingMoves, takenOverMoves, secondFailures, powerLosses, lostForGood, lateReturns,
+	completedRepairs, completedOthers, completedReliefs, movesToSmallDisks, cancelledMoves, convertedMoves, waitingMoves,
+	takenOverMoves, secondFailures, powerLosses, lostForGood, lateReturns,
 }
 
 func (c *counts) addMoves(what moveCount, n int) {
@@ -66,6 +69,7 @@ type balancing struct {
 	// lastStep is when the balancer last changed a partition.
 	lastStep time.Time
 	events   []moveEvent
+	started  []startedMove
 }
 
 type replicaKey struct {
@@ -75,8 +79,8 @@ type replicaKey struct {
 
 // automaticMove is a reassignment that the balancer has started.
 type automaticMove struct {
-	inSyncAtStart int
-	hasWaited     bool
+	inSyncAtStart       int
+	hasWaited, isRelief bool
 }
 
 // moveEvent is the start or the completion of a move, and the replicas afterwards.
@@ -204,7 +208,8 @@ func (c *checks) checkMoveStep(s partitionStep, img *metadata.Image) {
 		case s.before.Leader == protocol.NoNode || s.after.Leader == protocol.NoNode || s.after.UncleanEpoch != s.before.UncleanEpoch:
 			c.w.failf("the balancer touches a partition without a clean leader: %s", s)
 		case m == nil && clusterstate.IsReassigning(s.after):
-			m = &automaticMove{inSyncAtStart: len(s.before.ISR)}
+			m = &automaticMove{inSyncAtStart: len(s.before.ISR), isRelief: strings.Contains(s.cause, "short of space")}
+			b.started = append(b.started, startedMove{s, isOffline(img, s.before, s.after.RemovingReplicas[0])})
 			b.inProgress[s.key], b.events = m, append(b.events, moveEvent{replicas: s.after.Replicas})
 		case m != nil && !slices.Equal(removedBy(s), s.before.AddingReplicas):
 			c.addMoves(convertedMoves, 1)
@@ -254,6 +259,9 @@ func (c *checks) checkEndOfMove(s partitionStep, m *automaticMove, removed proto
 		c.addMoves(completedRepairs, 1)
 	} else {
 		c.addMoves(completedOthers, 1)
+	}
+	if m.isRelief {
+		c.addMoves(completedReliefs, 1)
 	}
 	failed := c.balancing.failed[replicaKey{s.key, removed}]
 	switch {

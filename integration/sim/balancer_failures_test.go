@@ -42,6 +42,8 @@ var balancerFailures = []struct {
 	{"returned-replica-fails-again", mix{brokers: 7}, (*balancerScript).loseReturnedReplica},
 	{"repair-after-unclean-election", mix{brokers: 4, diskFaults: true}, (*balancerScript).repairAfterUncleanElection},
 	{"full-replica-in-sync", mix{brokers: 4, diskFaults: true}, (*balancerScript).repairBesideFullDisk},
+	{"relief-needs-room", mix{brokers: 5}, (*balancerScript).relieveDisk},
+	{"repair-spares-the-reserve", mix{brokers: 4}, (*balancerScript).repairOntoShortDisk},
 }
 
 // TestBalancerFailures plays failures that need an exact order. Afterwards the partition must have three

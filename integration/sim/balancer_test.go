@@ -66,6 +66,9 @@ func (m *mix) addBalancer(rng *rand.Rand) {
 
 // startBalancer turns the balancer on in a random run, and plans the faults that are aimed at it.
 func (w *world) startBalancer() {
+	if w.mix.smallDisks {
+		w.after(time.Second, "", w.limitDisks) // the nodes have formatted them by then
+	}
 	w.enableBalancer(balancerSettings{
 		interval:       w.between(150*time.Millisecond, 250*time.Millisecond),
 		replaceAfter:   w.between(time.Second, 4*time.Second),
@@ -143,6 +146,11 @@ func (w *world) awaitRepairs() {
 		return
 	}
 	lost := w.nodes[i]
+	if w.mix.smallDisks { // or a partition might have no broker with room
+		for _, n := range w.brokers() {
+			n.freeSpace()
+		}
+	}
 	// A reassignment or a new topic that is still on its way could name the broker.
 	w.drive(10*time.Second, nil)
 	w.drive(5*time.Minute, func() bool { return w.check.steps%16 == 0 && w.unrepaired(lost) == "" })

@@ -418,6 +418,7 @@ func (c *checks) step() {
 	if c.w.mix.tiered {
 		c.w.tiers.noteDeletions()
 	}
+	c.checkRoom()
 	if c.steps%4 != 0 {
 		return
 	}

@@ -3,6 +3,7 @@ package sim
 import (
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
@@ -93,9 +94,10 @@ const (
 )
 
 // fill leaves so little of the volume that only the metadata log can grow.
-func (n *node) fill() {
-	const left = volumeSize / 50
-	n.volume = volumeSize
+func (n *node) fill() { n.fillUpTo(volumeSize / 50) }
+
+func (n *node) fillUpTo(left int64) {
+	n.volume, n.filled = volumeSize, time.Now()
 	n.fs.SetVolume(n.volume)
 	if _, free, _ := n.fs.Space(root); free > left {
 		n.write(filler, n.fs.Create, make([]byte, free-left), 0)

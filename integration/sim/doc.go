@@ -142,9 +142,10 @@
 // The seeds from 4,000,000,000 on (TestBalancer) have four to seven brokers, some with racks, and the mode full with
 // a delay of seconds. They add long outages, a broker that is lost, failures at the start of a move, and power losses
 // at its completion. In half of them, an operator also reassigns partitions. Every committed record is checked against
-// invariants 21 and 22. After the faults, the lost broker must be replaced in each partition that has a leader and
+// invariants 21 to 23. After the faults, the lost broker must be replaced in each partition that has a leader and
 // another replica, unless an operator is reassigning it. It returns if a partition needs it, and in half of the other
-// runs. The balancer must then come to rest (invariant 24). Volumes have no size, so no seed relieves a disk.
+// runs. The balancer must then come to rest (invariant 24). In two of seven seeds, the brokers have small disks,
+// and one of them is short of space.
 //
 // TestBalancerPairs plays the pairs of faults with the balancer, and times half of the second faults by its
 // moves. balancer_failures_test.go has scripted failures.

@@ -46,6 +46,7 @@ type node struct {
 	boots  int          // how often the machine has lost power
 	disks  int          // how often its disk was replaced
 	volume int64        // the size of its disk; 0 for no limit
+	filled time.Time    // when a filler last took some of it
 	skew   atomic.Int64 // of its wall clock, in nanoseconds
 	gone   bool         // it is lost, and does not start
 

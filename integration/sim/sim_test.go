@@ -36,6 +36,9 @@ const sharesSeed = 2
 // twoDirsOf selects the seeds whose brokers have two log directories: two of this many.
 const twoDirsOf = 5
 
+// smallDisksOf selects the balancer's seeds whose brokers have small disks: two of this many.
+const smallDisksOf = 7
+
 // earlyFencingEvery selects the seeds with early fencing: its multiples.
 const earlyFencingEvery = 3
 

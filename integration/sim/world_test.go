@@ -109,6 +109,8 @@ type mix struct {
 	mirrors bool
 	// balancer checks the balancer's moves. handsOff then keeps the load from reassigning partitions.
 	balancer, handsOff bool
+	// smallDisks gives the brokers volumes, of which one needs the balancer's relief.
+	smallDisks bool
 	// racks holds each broker's rack, or is nil.
 	racks map[protocol.NodeID]string
 }
@@ -242,6 +244,7 @@ func simulate(t *testing.T, seed uint64, log bool) (out outcome) {
 		switch {
 		case seed >= firstBalancerSeed:
 			m.addBalancer(rng)
+			m.smallDisks = seed%smallDisksOf < 2
 		case seed >= firstBackupSeed:
 			m.addTiering(rng)
 			m.backup, m.transactions = true, true
