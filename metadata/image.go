@@ -253,11 +253,25 @@ func (img *Image) PartitionsOn(broker protocol.NodeID) iter.Seq2[*Topic, *Partit
 // Config returns the value of a resource's dynamic config.
 func (img *Image) Config(res Resource, key string) (string, bool) {
 	e, _ := img.configs.get(configEntry{resource: res})
-	i, ok := findConfig(e.values, key)
+	return configIn(e.values, key)
+}
+
+// configIn tests a few values for equality, which is cheaper than ordering keys with common prefixes.
+func configIn(values []configValue, key string) (string, bool) {
+	const few = 32
+	if len(values) <= few {
+		for i := range values {
+			if values[i].key == key {
+				return values[i].value, true
+			}
+		}
+		return "", false
+	}
+	i, ok := findConfig(values, key)
 	if !ok {
 		return "", false
 	}
-	return e.values[i].value, true
+	return values[i].value, true
 }
 
 // Configs yields a resource's dynamic configs, sorted by key.

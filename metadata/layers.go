@@ -20,5 +20,8 @@ func (img *Image) Layers(node protocol.NodeID, static config.Lookup) config.Laye
 
 // ConfigsOf returns the layer of a resource's dynamic configs.
 func (img *Image) ConfigsOf(res Resource) config.Lookup {
-	return func(key string) (string, bool) { return img.Config(res, key) }
+	// Resolving a topic's configs asks each layer for about fifty keys, so the resource is found once.
+	e, _ := img.configs.get(configEntry{resource: res})
+	values := e.values
+	return func(key string) (string, bool) { return configIn(values, key) }
 }
