@@ -28,6 +28,8 @@ type configPolicy struct {
 	tiers *tiering
 	// defaults caches inherited until a broker's configs change.
 	defaults map[string][]string
+	// offending caches the defaults that new topics must override.
+	offending policy.Inherited
 }
 
 func newConfigPolicy(tiers *tiering) *configPolicy {
@@ -69,6 +71,9 @@ func (p *configPolicy) checkCreation(name string, replicas [][]protocol.NodeID, 
 	if !p.HasRules() {
 		return nil
 	}
+	if p.offending == nil {
+		p.offending = p.Offending(p.inherited)
+	}
 	configs := func(key string) (string, bool) {
 		for _, s := range settings {
 			if s.name == key {
@@ -77,7 +82,7 @@ func (p *configPolicy) checkCreation(name string, replicas [][]protocol.NodeID, 
 		}
 		return "", false
 	}
-	return p.CheckCreation(policy.Topic{Name: name, Partitions: len(replicas), Replicas: len(replicas[0]), Configs: configs}, p.inherited)
+	return p.CheckCreation(policy.Topic{Name: name, Partitions: len(replicas), Replicas: len(replicas[0]), Configs: configs}, p.offending)
 }
 
 // checkTopic judges the new configs of a topic.
@@ -114,9 +119,17 @@ func (p *configPolicy) checkBroker(res metadata.Resource) error {
 		}
 		return p.brokerConfigs(name)
 	})
-	return p.CheckDefaults(before, p.layers(p.brokerConfigs), p.tiers.img.Topics(), func(topic string) config.Lookup {
-		return p.tiers.configsOf(metadata.ResourceTopic, topic)
-	})
+	return p.CheckDefaults(before, p.layers(p.brokerConfigs), p.tiers.img.Topics(), p.topicConfig)
+}
+
+// topicConfig is tiering.configsOf without an allocation for each topic.
+func (p *configPolicy) topicConfig(topic, key string) (string, bool) {
+	res := metadata.Resource{Type: metadata.ResourceTopic, Name: topic}
+	if configs, accepted := p.tiers.accepted[res]; accepted {
+		value, isSet := configs[key]
+		return value, isSet
+	}
+	return p.tiers.img.Config(res, key)
 }
 
 // replicationFactor returns the lower one of a partition's factors before and after its

@@ -72,6 +72,20 @@ func beyond(topic string, l limits.Limit, text string) Violation {
 	return Violation{topic, LimitsKey, assignment(l.Key, text), assignment(l.Key, l.Text)}
 }
 
+// Offending returns only those defaults that break their limits. New topics get the same verdicts with
+// them as with all defaults, which a request thus parses once.
+func (p *Policy) Offending(inherited Inherited) Inherited {
+	offending := make(map[string][]string)
+	for _, l := range p.limits {
+		for _, text := range inherited(l.Key) {
+			if !l.Allows(valueOf(l.Key, text)) {
+				offending[l.Key] = append(offending[l.Key], text)
+			}
+		}
+	}
+	return func(key string) []string { return offending[key] }
+}
+
 // LimitedConfigs returns the topic configs that have a limit.
 func (p *Policy) LimitedConfigs() (keys []string) {
 	for _, l := range p.limits {
@@ -160,9 +174,9 @@ func (d Defaults) Inherited(name string) (values []string) {
 const maxAffected = 100
 
 // CheckDefaults judges a change of the brokers' configs for each topic that inherits it. before and
-// after list the same brokers. topics is read only if the change is harmful, and configsOf returns
-// the configs that are set on one of them.
-func (p *Policy) CheckDefaults(before, after Defaults, topics iter.Seq[*metadata.Topic], configsOf func(topic string) config.Lookup) error {
+// after list the same brokers. topics is read only if the change is harmful, and configOf returns
+// a config that is set on one of them.
+func (p *Policy) CheckDefaults(before, after Defaults, topics iter.Seq[*metadata.Topic], configOf func(topic, key string) (string, bool)) error {
 	harms := p.harms(func(name string) (changes []change) {
 		key, _ := config.TopicKey(name)
 		for i := range before {
@@ -174,24 +188,28 @@ func (p *Policy) CheckDefaults(before, after Defaults, topics iter.Seq[*metadata
 		return nil
 	}
 	inherits := func(topic, key string) bool {
-		_, isSet := own(configsOf(topic), key)
+		_, isSet := own(func(key string) (string, bool) { return configOf(topic, key) }, key)
 		return !isSet
+	}
+	// Few topics are protected, and few are exempt, so the likelier reason to pass is tested first.
+	harmTo := func(topic string) *harm {
+		for i := range harms {
+			h := &harms[i]
+			if h.ofProtection && p.Protects(topic) && inherits(topic, h.limit.Key) || !h.ofProtection && inherits(topic, h.limit.Key) && p.governs(topic) {
+				return h
+			}
+		}
+		return nil
 	}
 	var first error
 	affected := 0
 	for t := range topics {
-		// Few topics are protected, and few are exempt, so the likelier reason to pass is tested first.
-		i := slices.IndexFunc(harms, func(h harm) bool {
-			if h.ofProtection {
-				return p.Protects(t.Name) && inherits(t.Name, h.limit.Key)
-			}
-			return inherits(t.Name, h.limit.Key) && p.governs(t.Name)
-		})
-		if i < 0 {
+		h := harmTo(t.Name)
+		if h == nil {
 			continue
 		}
 		if first == nil {
-			first = p.refuse(harms[i], t.Name)
+			first = p.refuse(*h, t.Name)
 		}
 		if affected++; affected == maxAffected {
 			break
