@@ -193,7 +193,7 @@ func (c *Client) changeConfigs(ctx context.Context, r ConfigResource, changes Co
 		if err := c.checkConfigNames(ctx, r, changes); err != nil {
 			return err
 		}
-		if err := c.checkPolicySupport(ctx, r, changes); err != nil {
+		if err := c.checkClusterFeature(ctx, r, changes); err != nil {
 			return err
 		}
 		if c.ConfigsBypassBrokers(r) {

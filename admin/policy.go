@@ -43,8 +43,25 @@ func (t *TopicCheck) ViolatingTopics() int {
 
 var errNoPolicies = errors.New("the active controller has no topic policies, because it runs Kafka or an earlier release; upgrade all nodes first")
 
-// policySettings asks the active controller, because the policies may be in its file.
-func (c *Client) policySettings(ctx context.Context) (settings policy.Settings, _ error) {
+func (c *Client) policySettings(ctx context.Context) (policy.Settings, error) {
+	report, err := c.policyReport(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return report.Settings, nil
+}
+
+// policiesIfAny returns no settings for a controller that has no topic policies.
+func (c *Client) policiesIfAny(ctx context.Context) (policy.Settings, error) {
+	settings, err := call(ctx, c, c.policySettings)
+	if errors.Is(err, errNoPolicies) {
+		return nil, nil
+	}
+	return settings, err
+}
+
+// policyReport asks the active controller, because the policies may be in its file.
+func (c *Client) policyReport(ctx context.Context) (*policy.Report, error) {
 	req := kmsg.NewPtrListPartitionReassignmentsRequest()
 	req.Topics, req.TimeoutMillis = []kmsg.ListPartitionReassignmentsRequestTopic{}, timeoutMs(c.cfg.Timeout)
 	wire.Policy.Set(&req.UnknownTags, nil)
@@ -59,11 +76,11 @@ func (c *Client) policySettings(ctx context.Context) (settings policy.Settings, 
 	if !found {
 		return nil, errNoPolicies
 	}
-	settings = make(policy.Settings)
-	if err := json.Unmarshal(encoded, &settings); err != nil {
+	report := &policy.Report{Settings: make(policy.Settings)}
+	if err := json.Unmarshal(encoded, report); err != nil {
 		return nil, fmt.Errorf("read the controller's topic policies: %w", err)
 	}
-	return settings, nil
+	return report, nil
 }
 
 // CheckTopics lists the violations of the topic policies, by topic. It needs Describe on the cluster,
@@ -157,18 +174,6 @@ func (changes ConfigChanges) setsPolicy(r ConfigResource) bool {
 		}
 	}
 	return false
-}
-
-// checkPolicySupport refuses a policy that the active controller would store and ignore. It passes
-// if the principal may not ask.
-func (c *Client) checkPolicySupport(ctx context.Context, r ConfigResource, changes ConfigChanges) error {
-	if !changes.setsPolicy(r) {
-		return nil
-	}
-	if _, err := c.policySettings(ctx); errors.Is(err, errNoPolicies) {
-		return err
-	}
-	return nil
 }
 
 // checkReplicaPolicy refuses a plan whose replication factors the controller would refuse. It passes

@@ -16,7 +16,7 @@ import (
 
 // policyWarnings describes what new policies mean for the cluster, whether or not they are set yet.
 func (c *Client) policyWarnings(ctx context.Context, changes ConfigChanges) (warnings []string) {
-	settings, err := call(ctx, c, c.policySettings)
+	report, err := call(ctx, c, c.policyReport)
 	if err != nil {
 		return nil
 	}
@@ -24,7 +24,7 @@ func (c *Client) policyWarnings(ctx context.Context, changes ConfigChanges) (war
 	if err != nil {
 		return nil
 	}
-	setsRule := false
+	settings, setsRule := report.Settings, false
 	for name, value := range changes {
 		if value == nil {
 			delete(settings, name)
@@ -37,6 +37,7 @@ func (c *Client) policyWarnings(ctx context.Context, changes ConfigChanges) (war
 		if check, err := c.checkTopics(ctx, settings, topics); err == nil && len(check.Violations) > 0 {
 			warnings = append(warnings, fmt.Sprintf("%d existing topic(s) break these rules; see klamm topic check", check.ViolatingTopics()))
 		}
+		warnings = append(warnings, defaultWarnings(p, report, c.configsOfRunningBrokers(ctx), changes)...)
 	}
 	if changes[policy.MinReplicasKey] != nil {
 		if brokers, err := c.Brokers(ctx); err == nil && len(brokers) < p.MinReplicas() {
@@ -45,6 +46,7 @@ func (c *Client) policyWarnings(ctx context.Context, changes ConfigChanges) (war
 	}
 	if strings.TrimSpace(text(changes[policy.ProtectedKey])) != "" {
 		warnings = append(warnings, protectionWarnings(p.Protection, topics)...)
+		warnings = append(warnings, mirroredWarnings(p.Protection, c.mirroredTopics(ctx))...)
 	}
 	return warnings
 }
@@ -66,20 +68,49 @@ func protectionWarnings(p policy.Protection, topics []TopicSummary) []string {
 	return nil
 }
 
+// mirroredTopics returns the topics that are not promoted yet, if the principal may know them.
+func (c *Client) mirroredTopics(ctx context.Context) (names []string) {
+	mirrors, _ := c.MirrorsIfEnabled(ctx)
+	for _, m := range mirrors {
+		for _, t := range m.Topics {
+			if !t.in(mirrorstate.Promoted) {
+				names = append(names, t.Name)
+			}
+		}
+	}
+	return names
+}
+
+// mirroredWarnings names the protected ones among some mirrored topics.
+func mirroredWarnings(p policy.Protection, mirrored []string) []string {
+	protected := slices.DeleteFunc(mirrored, func(name string) bool { return !p.Protects(name) })
+	if len(protected) == 0 {
+		return nil
+	}
+	return []string{"a mirror deletes the records that its source has deleted, even of a protected topic, so protect these on the source too: " + some(protected)}
+}
+
 // A request that validates a mirror's topics has at most so many topics and partitions.
 const (
 	validatedTopics     = 200
 	validatedPartitions = 5000
 )
 
-// addViolations warns of the topics that the policies would keep a mirror from creating.
+// addViolations warns of the topics that the policies would keep a mirror from creating, or cannot protect.
 func (p *MirrorPlan) addViolations(ctx context.Context, c, source *Client) {
-	if settings, err := call(ctx, c, c.policySettings); err != nil || !policy.New(settings).HasRules() {
+	settings, err := call(ctx, c, c.policySettings)
+	if err != nil {
 		return
 	}
-	var found problems
+	rules := policy.New(settings)
 	pending := slices.DeleteFunc(slices.Clone(p.Topics), func(t TopicToMirror) bool { return !t.New })
-	for len(pending) > 0 {
+	var names []string
+	for _, t := range pending {
+		names = append(names, t.Name)
+	}
+	p.Warnings = append(p.Warnings, mirroredWarnings(rules.Protection, names)...)
+	var found problems
+	for rules.HasRules() && len(pending) > 0 {
 		n, partitions := 1, pending[0].Partitions
 		for ; n < min(len(pending), validatedTopics) && partitions+pending[n].Partitions <= validatedPartitions; n++ {
 			partitions += pending[n].Partitions

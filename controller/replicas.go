@@ -58,7 +58,11 @@ func (c *Controller) ListPartitionReassignments(req *kmsg.ListPartitionReassignm
 		*resp = decide.ListPartitionReassignments(a.pending, req)
 		// Brokers forward this request, so it can tell a client the policies in this controller's file.
 		if wire.Policy.In(&req.UnknownTags) {
-			wire.Policy.Set(&(*resp).UnknownTags, policy.SettingsOf(a.pending, c.cfg.Env.Static).Encode())
+			env := &c.cfg.Env
+			wire.Policy.Set(&(*resp).UnknownTags, policy.Report{
+				Settings:   policy.SettingsOf(a.pending, env.Static),
+				Partitions: int(env.NumPartitions), Replicas: int(env.ReplicationFactor), FileDefaults: policy.FileDefaults(env.Static),
+			}.Encode())
 		}
 		return decision{}, nil
 	})

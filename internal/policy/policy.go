@@ -3,6 +3,7 @@ package policy
 import (
 	"cmp"
 	"regexp"
+	"slices"
 	"strconv"
 
 	"github.com/klamm/klamm/config"
@@ -71,7 +72,20 @@ type Topic struct {
 type Inherited func(key string) []string
 
 // Violations returns the rules that a topic breaks.
-func (p *Policy) Violations(t Topic, inherited Inherited) (found []Violation) {
+func (p *Policy) Violations(t Topic, inherited Inherited) []Violation {
+	if found := p.violations(t, inherited); len(found) > 0 && p.governs(t.Name) {
+		return found
+	}
+	return nil
+}
+
+// ViolationsOfDefaults returns the rules that a topic with a valid name breaks if it has only defaults.
+func (p *Policy) ViolationsOfDefaults(partitions, replicas int, inherited Inherited) []Violation {
+	found := p.violations(Topic{Partitions: partitions, Replicas: replicas}, inherited)
+	return slices.DeleteFunc(found, func(v Violation) bool { return v.Rule == NamesKey })
+}
+
+func (p *Policy) violations(t Topic, inherited Inherited) (found []Violation) {
 	if p.names != nil && !p.names.MatchString(t.Name) {
 		found = append(found, Violation{t.Name, NamesKey, t.Name, patternText(p.names)})
 	}
@@ -87,9 +101,6 @@ func (p *Policy) Violations(t Topic, inherited Inherited) (found []Violation) {
 				found = append(found, beyond(t.Name, l, text))
 			}
 		}
-	}
-	if len(found) == 0 || !p.governs(t.Name) {
-		return nil
 	}
 	return found
 }

@@ -2,7 +2,6 @@ package policy
 
 import (
 	"cmp"
-	"encoding/json"
 	"regexp"
 
 	"github.com/klamm/klamm/config"
@@ -27,8 +26,7 @@ func Keys() []string {
 	return []string{MinReplicasKey, MaxPartitionsKey, NamesKey, LimitsKey, ExemptKey, ProtectedKey}
 }
 
-// Settings holds the values of the keys that are set. The active controller sends them as JSON in
-// wire.Policy, because no broker knows the controller's file.
+// Settings holds the values of the keys that are set.
 type Settings map[string]string
 
 // SettingsOf returns the cluster-wide dynamic values, or else those of a controller's file. A
@@ -45,12 +43,6 @@ func SettingsOf(img *metadata.Image, static config.Lookup) Settings {
 		}
 	}
 	return s
-}
-
-// Encode returns the settings as JSON.
-func (s Settings) Encode() []byte {
-	text, _ := json.Marshal(s) // strings cannot fail
-	return text
 }
 
 // value returns the zero value for a key that is not set.

@@ -35,7 +35,7 @@ const (
 	RemoteMarker Tag = 10_101 // BrokerHeartbeat: the 16 bytes of the store ID whose marker the broker has found
 	Mirror       Tag = 10_300 // DescribeLogDirs, OffsetCommit and the requests that change topics: package mirrorstate
 	Balancer     Tag = 10_400 // DescribeLogDirs, and both APIs of reassignments: package balancerstate
-	Policy       Tag = 10_500 // ListPartitionReassignments: empty in the request, and policy.Settings as JSON in the response
+	Policy       Tag = 10_500 // ListPartitionReassignments: empty in the request, and policy.Report as JSON in the response
 	Synced       Tag = 10_200 // a partition of ListOffsets: broker/replica/departure.go
 	ScramKeys    Tag = 10_100 // an upsertion of AlterUserScramCredentials without a salted password: the stored key, then the server key
 )

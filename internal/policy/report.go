@@ -1,0 +1,39 @@
+package policy
+
+import (
+	"encoding/json"
+
+	"github.com/klamm/klamm/config"
+)
+
+// Report is what the active controller sends as JSON in wire.Policy, because no broker knows its file.
+type Report struct {
+	Settings Settings `json:"settings"`
+	// Partitions and Replicas are those of a topic that is created without them.
+	Partitions int `json:"partitions"`
+	Replicas   int `json:"replicas"`
+	// FileDefaults are the keys in the controller's file that give topic configs their defaults.
+	FileDefaults map[string]string `json:"fileDefaults"`
+}
+
+// FileDefaults returns Report.FileDefaults for a file, which may be nil.
+func FileDefaults(static config.Lookup) map[string]string {
+	if static == nil {
+		return nil
+	}
+	defaults := make(map[string]string)
+	for _, key := range config.TopicKeys() {
+		for _, synonym := range key.Synonyms {
+			if value, isSet := static(synonym.Name); isSet {
+				defaults[synonym.Name] = value
+			}
+		}
+	}
+	return defaults
+}
+
+// Encode returns the report as JSON.
+func (r Report) Encode() []byte {
+	text, _ := json.Marshal(r) // strings and integers cannot fail
+	return text
+}
