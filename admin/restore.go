@@ -30,7 +30,9 @@ type (
 
 // PlanRestore chooses a recovery point, or takes that of an interrupted restore. It changes nothing.
 func (c *Client) PlanRestore(ctx context.Context, options RestoreOptions) (*RestorePlan, error) {
-	return restore.NewPlan(ctx, restore.Cluster{Requestor: timedRequestor{c}, Timeout: c.cfg.Timeout, Reports: c.remoteReports, Refusal: refusal}, options)
+	return restore.NewPlan(ctx, restore.Cluster{
+		Requestor: timedRequestor{c}, Timeout: c.cfg.Timeout, Reports: c.remoteReports, Refusal: refusal, Policies: c.policiesIfAny,
+	}, options)
 }
 
 func (c *Client) remoteReports(ctx context.Context) (_ []*remotereport.Report, missing []string, _ error) {

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/policy"
 	"github.com/klamm/klamm/internal/wire/remotereport"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
@@ -35,6 +36,8 @@ type Cluster struct {
 	Reports func(context.Context) (_ []*remotereport.Report, missing []string, _ error)
 	// Refusal turns an error code into an error with advice, or nil.
 	Refusal func(code protocol.Error, message *string) error
+	// Policies returns the topic policies that the active controller applies.
+	Policies func(context.Context) (policy.Settings, error)
 }
 
 // refused returns the error of one entry of a response, or nil.

@@ -15,6 +15,7 @@ import (
 	"github.com/klamm/klamm/admin/internal/restore"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/controller/decide"
+	"github.com/klamm/klamm/internal/policy"
 	"github.com/klamm/klamm/internal/wire/remotereport"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
@@ -58,7 +59,11 @@ func run(t *testing.T, test func(t *testing.T, s *source, c *target)) {
 // plan plans a restore from the source's bucket.
 func (c *target) plan(o restore.Options) (*restore.Plan, error) {
 	o.Bucket = c.source.bucket
-	return restore.NewPlan(c.t.Context(), restore.Cluster{Requestor: c, Timeout: 10 * time.Second, Reports: c.reports, Refusal: refusal}, o)
+	return restore.NewPlan(c.t.Context(), restore.Cluster{Requestor: c, Timeout: 10 * time.Second, Reports: c.reports, Refusal: refusal, Policies: c.policies}, o)
+}
+
+func (c *target) policies(context.Context) (policy.Settings, error) {
+	return policy.SettingsOf(c.image, c.env.Static), nil
 }
 
 // restore plans a restore and runs it.

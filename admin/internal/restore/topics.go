@@ -15,6 +15,7 @@ import (
 
 	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/mirrorstate"
+	"github.com/klamm/klamm/internal/policy"
 	"github.com/klamm/klamm/internal/remote/point"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
@@ -203,6 +204,9 @@ func (p *Plan) validateTopics(ctx context.Context) error {
 	if err := p.createTopics(ctx, topics, metadata.RestoreLoading, true); err != nil || len(topics) == 0 {
 		return err
 	}
+	if err := p.validateGrowth(ctx); err != nil {
+		return err
+	}
 	// A controller that knows origins refuses this one. Any other would create empty topics.
 	switch err := p.createTopics(ctx, topics[:1], metadata.RestoreDone, true); {
 	case err == nil:
@@ -213,7 +217,42 @@ func (p *Plan) validateTopics(ctx context.Context) error {
 	return nil
 }
 
+// validateGrowth judges the partitions that do not fit into CreateTopics. The controller can validate
+// them only once their topic exists.
+func (p *Plan) validateGrowth(ctx context.Context) error {
+	wide := slices.DeleteFunc(p.topicsIn(absent), func(t *Topic) bool { return t.Partitions <= maxNewPartitions })
+	if len(wide) == 0 {
+		return nil
+	}
+	settings, err := p.cluster.Policies(ctx)
+	if err != nil {
+		return fmt.Errorf("read the topic policies: %w", err)
+	}
+	var found violations
+	rules := policy.New(settings)
+	for _, t := range wide {
+		if err := rules.CheckGrowth(t.Name, t.Partitions); err != nil {
+			found = append(found, p.cluster.refused(int16(protocol.CodeOf(err)), protocol.MessageOf(err), "create topic %q", t.Name))
+		}
+	}
+	return found.err()
+}
+
+// violations are the refusals of topics by the topic policies.
+type violations []error
+
+func (v violations) err() error {
+	if len(v) == 0 {
+		return nil
+	}
+	const shown = 10
+	return fmt.Errorf("%w\n%d topic(s) break the topic policies; use --topic-config, --as or --skip-topic, or add them to %s",
+		errors.Join(v[:min(len(v), shown)]...), len(v), policy.ExemptKey)
+}
+
+// createTopics goes on after a violation of the topic policies if it only validates, to name them all.
 func (p *Plan) createTopics(ctx context.Context, topics []*Topic, state metadata.RestoreState, validateOnly bool) error {
+	var found violations
 	for len(topics) > 0 {
 		req := &kmsg.CreateTopicsRequest{TimeoutMillis: int32(min(p.cluster.Timeout.Milliseconds(), math.MaxInt32)), ValidateOnly: validateOnly}
 		named := make(map[string]*Topic)
@@ -229,22 +268,25 @@ func (p *Plan) createTopics(ctx context.Context, topics []*Topic, state metadata
 			wire.Origin.Set(&entry.UnknownTags, []byte(p.origin(t, state).String()))
 			req.Topics, named[t.Name] = append(req.Topics, entry), t
 		}
-		if err := p.cluster.retry(ctx, func() error { return p.sendCreate(ctx, req, named) }); err != nil {
+		if err := p.cluster.retry(ctx, func() error { return p.sendCreate(ctx, req, named, &found) }); err != nil {
 			return err
 		}
 	}
-	return nil
+	return found.err()
 }
 
-func (p *Plan) sendCreate(ctx context.Context, req *kmsg.CreateTopicsRequest, named map[string]*Topic) error {
+func (p *Plan) sendCreate(ctx context.Context, req *kmsg.CreateTopicsRequest, named map[string]*Topic, found *violations) error {
 	resp, err := req.RequestWith(ctx, p.cluster)
 	if err != nil {
 		return err
 	}
+	var violated []error
 	for _, r := range resp.Topics {
 		switch t, code := named[r.Topic], protocol.Error(r.ErrorCode); {
 		case code == protocol.ErrTopicAlreadyExists && !req.ValidateOnly:
 			// The request may have been repeated. awaitLoads compares the origin.
+		case code == protocol.ErrPolicyViolation && req.ValidateOnly:
+			violated = append(violated, p.cluster.refused(r.ErrorCode, r.ErrorMessage, "create topic %q", r.Topic))
 		case code != protocol.None:
 			return p.cluster.refused(r.ErrorCode, r.ErrorMessage, "create topic %q", r.Topic)
 		case t != nil:
@@ -256,6 +298,7 @@ func (p *Plan) sendCreate(ctx context.Context, req *kmsg.CreateTopicsRequest, na
 			}
 		}
 	}
+	*found = append(*found, violated...) // only now, because a request that has failed is repeated
 	return nil
 }
 
