@@ -40,21 +40,37 @@ func TestConnectCopiesFilesExactlyOnce(t *testing.T) {
 	w := newPipeline(t)
 	var url string
 	for _, name := range []string{"worker-1", "worker-2"} {
-		url = "http://localhost:" + harness.FreePort(t)
-		config := properties(t, append([]string{
-			"bootstrap.servers=" + clustertest.Servers(w.World),
-			"listeners=" + url,
-			"group.id=connect",
-			"config.storage.topic=connect-configs",
-			"offset.storage.topic=connect-offsets",
-			"status.storage.topic=connect-status",
-			"key.converter=org.apache.kafka.connect.storage.StringConverter",
-			"value.converter=org.apache.kafka.connect.storage.StringConverter",
-		}, workerSettings...)...)
-		w.instances = append(w.instances, startJVM(t, name, classPath, func() []string {
-			return []string{"org.apache.kafka.connect.cli.ConnectDistributed", config}
-		}))
+		url = w.startWorker(name, classPath)
 	}
+	w.copyFiles(url)
+	w.run(copied, soakFaults...)
+}
+
+// startWorker starts a worker of Connect, and returns the address of its REST API.
+func (w *pipeline) startWorker(name, classPath string) (url string) {
+	t := w.T
+	t.Helper()
+	url = "http://localhost:" + harness.FreePort(t)
+	config := properties(t, append([]string{
+		"bootstrap.servers=" + clustertest.Servers(w.World),
+		"listeners=" + url,
+		"group.id=connect",
+		"config.storage.topic=connect-configs",
+		"offset.storage.topic=connect-offsets",
+		"status.storage.topic=connect-status",
+		"key.converter=org.apache.kafka.connect.storage.StringConverter",
+		"value.converter=org.apache.kafka.connect.storage.StringConverter",
+	}, workerSettings...)...)
+	w.instances = append(w.instances, startJVM(t, name, classPath, func() []string {
+		return []string{"org.apache.kafka.connect.cli.ConnectDistributed", config}
+	}))
+	return url
+}
+
+// copyFiles feeds the input files, and creates a source connector for each.
+func (w *pipeline) copyFiles(url string) {
+	t := w.T
+	t.Helper()
 	w.watchStatus("connect-status")
 	var files [pipelinePartitions]string
 	for i := range files {
@@ -71,7 +87,6 @@ func TestConnectCopiesFilesExactlyOnce(t *testing.T) {
 			"transaction.boundary.interval.ms": "1500",
 		})
 	}
-	w.run(copied, soakFaults...)
 }
 
 // MirrorMaker runs in dedicated mode on two nodes, between two clusters.
