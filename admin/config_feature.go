@@ -60,7 +60,7 @@ func (c *Client) nodesWithoutClusterFeature(ctx context.Context) (names []string
 	if err != nil {
 		return nil
 	}
-	var ids []protocol.NodeID
+	ids := []protocol.NodeID{protocol.NodeID(quorum.Leader)} // its registration may still be that of an earlier incarnation
 	for b := range img.Brokers() {
 		if !ownfeature.Cluster.IsIn(b.Features) {
 			ids = append(ids, b.ID)

@@ -5,6 +5,7 @@ package upgrade
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
@@ -22,10 +23,15 @@ func TestReleaseAsActiveControllerGetsNoPolicyAndNoBalancer(t *testing.T) {
 		n.Restart()
 	}
 	settings := []string{"klamm.policy.protected.topics=orders", "klamm.policy.max.partitions=4", "klamm.balancer.mode=repair"}
-	set := func(code int, way []string, parts ...string) {
+	refused := func(way []string, text string) {
 		t.Helper()
+		// The registration of a restarted node takes a moment to reach the others.
+		check.Eventually(t, time.Minute, "a dry run to print "+text, func() bool {
+			stdout, stderr, _ := harness.Run(t, append([]string{"config", "set", "brokers", settings[0], "--dry-run"}, way...)...)
+			return strings.Contains(stdout+stderr, text)
+		})
 		for _, setting := range settings {
-			clustertest.Expect(t, "", append([]string{"config", "set", "brokers", setting}, way...), code, parts...)
+			clustertest.Expect(t, "", append([]string{"config", "set", "brokers", setting}, way...), 1, text)
 		}
 	}
 	viaUpgraded := []string{"-b", upgraded.Address}
@@ -33,13 +39,15 @@ func TestReleaseAsActiveControllerGetsNoPolicyAndNoBalancer(t *testing.T) {
 	use(old, harness.Release(t, "cd980a53"))
 	use(controller, harness.Release(t, "cd980a53"))
 	for _, way := range [][]string{viaUpgraded, {"-b", old.Address}, {"--bootstrap-controller", controller.Controller}} {
-		set(1, way, "would ignore it", "the nodes that lack klamm.cluster.version (2, 101)")
+		refused(way, "would ignore it; first upgrade the nodes that lack klamm.cluster.version (2, 101)")
 	}
 	check.Equal(t, "a key is stored", strings.Contains(harness.MustRun(t, "config", "describe", "brokers", "-b", upgraded.Address), "klamm."), false)
 	harness.MustRun(t, "config", "set", "brokers", "klamm.balancer.mode=off", "-b", upgraded.Address)
 
 	use(controller, harness.Binary(t))
-	set(1, viaUpgraded, "These brokers do not support klamm.cluster.version: 2.")
+	refused(viaUpgraded, "These brokers do not support klamm.cluster.version: 2.")
 	use(old, harness.Binary(t))
-	set(0, viaUpgraded)
+	for _, setting := range settings {
+		harness.MustRun(t, "config", "set", "brokers", setting, "-b", upgraded.Address)
+	}
 }
