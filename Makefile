@@ -80,7 +80,7 @@ compat: build ## the Go API and a rolling upgrade, against each release
 FEATURES := backup balancer clients containers failover groups install limits mirror operations quorum regressions replication security storage tiering transactions upgrade
 SIM_PARTS := sim-1 sim-2 sim-pairs sim-tiered sim-backup sim-mirror sim-balancer mutations
 KUBERNETES_PARTS := kubernetes-1 kubernetes-2 kubernetes-3 argocd-1 argocd-2 argocd-3
-PARTS ?= packages $(SIM_PARTS) nemesis-1 nemesis-2 nemesis-controls $(FEATURES) $(KUBERNETES_PARTS) rates production tiered mixed franz stops stress
+PARTS ?= packages $(SIM_PARTS) nemesis-1 nemesis-2 nemesis-3 nemesis-controls $(FEATURES) $(KUBERNETES_PARTS) rates production tiered mixed franz stops stress
 SOAK := KLAMM_SOAK=1 $(INTEGRATION) -timeout 40m
 
 soak: ## the long tests; PARTS selects some, and a part that fails does not stop the others
@@ -121,9 +121,10 @@ soak-mutations:
 	$(TEST) -count 1 -timeout 40m ./integration/mutation -args -catch
 
 soak-nemesis-1: SCENARIO = 1-30
-soak-nemesis-2: SCENARIO = 31-100
+soak-nemesis-2: SCENARIO = 31-56
+soak-nemesis-3: SCENARIO = 57-100
 soak-nemesis-controls: SCENARIO = 101-200
-soak-nemesis-1 soak-nemesis-2 soak-nemesis-controls: build
+soak-nemesis-1 soak-nemesis-2 soak-nemesis-3 soak-nemesis-controls: build
 	$(SOAK) -v ./integration/nemesis -scenario $(SCENARIO)
 
 ON_STORES := backup tiering

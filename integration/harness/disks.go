@@ -80,6 +80,14 @@ func (w *World) BreakSyncs(n *Node, fault string, paths ...string) (trace func()
 	return trace
 }
 
+// FailWrites makes the writes of a running node to some files fail with EIO, until one has.
+func (w *World) FailWrites(n *Node, paths ...string) {
+	w.T.Helper()
+	trace, stop := w.inject(n, "pwrite64", "error=EIO", paths)
+	defer stop()
+	w.Await("a write to fail", func() bool { return strings.Contains(trace(), "EIO") })
+}
+
 // HangWrites blocks every write of a running node to some files, until release.
 func (w *World) HangWrites(n *Node, paths ...string) (release func()) {
 	w.T.Helper()

@@ -16,7 +16,9 @@
 // two more topics, with a history of their own (transactions_test.go). Scenario 24 adds
 // three groups whose members record what they own and commit (storm_test.go), and
 // scenario 30 a share group on the default topic (share_test.go). Scenarios 53 to 56 tier
-// their topics to MinIO (tier_test.go), and also check the bucket (bucket_test.go).
+// their topics to MinIO (tier_test.go), and also check the bucket (bucket_test.go). Scenarios
+// 57 to 65 run the balancer on five brokers (balancer_test.go), 60 to 65 under every pair of
+// six faults (balancer_pairs_test.go).
 //
 //	go test -tags integration -v -timeout 2h ./integration/nemesis -scenario all
 //

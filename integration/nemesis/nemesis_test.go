@@ -48,6 +48,9 @@ type scenario struct {
 	short          time.Duration     // how long it is broken for in `make integration`; 0 is that it is not part of it
 	atLeast        time.Duration     // how long it must be broken for to be worth it
 
+	// buildsVolatile builds world.volatile before the load starts, which would slow the compiler down.
+	buildsVolatile bool
+
 	// variant, if set, is built into the binary.
 	variant *mutation.Mutation
 

@@ -46,6 +46,8 @@ type world struct {
 	report  *history.Report // once end has checked the history
 	least   int             // in-sync replicas that a partition had at any time, likewise
 
+	volatile string // the binary whose files lose what was not synced, with buildsVolatile
+
 	txnHistory *history.Recorder // of the transactional load; nil in scenarios without one
 
 	// replicas are the brokers that have the topic in the end; scenarios that move it
@@ -55,6 +57,8 @@ type world struct {
 	until  time.Time // when the faults end
 	dead   map[int32]bool
 	frozen map[int32]bool
+	// isolated holds the brokers that world.isolate has cut off.
+	isolated map[int32]bool
 }
 
 // begin starts a cluster and the load on it.
@@ -64,7 +68,7 @@ func begin(t *testing.T, s scenario, seed uint64) *world {
 	w := &world{
 		scenario: &s, seed: seed, rand: rand.New(rand.NewPCG(seed, uint64(s.number))),
 		history: history.NewRecorder(), replicas: []int32{1, 2, 3},
-		dead: make(map[int32]bool), frozen: make(map[int32]bool),
+		dead: make(map[int32]bool), frozen: make(map[int32]bool), isolated: make(map[int32]bool),
 	}
 	hosts := harness.Hosts{
 		Brokers: cmp.Or(s.brokers, 3), Controllers: 3, Dynamic: s.dynamic, Waiting: s.waiting, Production: s.production, Binary: mutated(t, s.mutation),
@@ -79,6 +83,9 @@ func begin(t *testing.T, s scenario, seed uint64) *world {
 	if !s.defaultSession {
 		short := []string{fmt.Sprint("broker.session.timeout.ms=", session.Milliseconds()), "broker.heartbeat.interval.ms=500"}
 		hosts.Settings = append(short, hosts.Settings...)
+	}
+	if s.buildsVolatile {
+		w.volatile = harness.Build(t, "powercut")
 	}
 	if s.variant != nil {
 		hosts.Binary = harness.BuildWith(t, s.variant.Overlay(t))
