@@ -4,6 +4,7 @@
 //
 //   - repair: a broker that is killed and never returns, also in the production profile and under Java's and librdkafka's load.
 //   - plans: a new broker, a disk that fills, and the events that must cause no move.
+//   - benchmarks: the latency of a producer during moves, and the time until the first repair.
 //
-// The tests shorten the balancer's interval, and with it all of its waits. Start reading at repair_test.go.
+// The other tests shorten the balancer's interval, and with it all of its waits. Start reading at repair_test.go.
 package balancer

@@ -32,7 +32,12 @@ func (w world) enable(mode balancerstate.Mode, more ...string) {
 		key, _, _ := strings.Cut(change, "=")
 		return slices.ContainsFunc(more, func(other string) bool { return strings.HasPrefix(other, key+"=") })
 	})
-	clustertest.Configure(w.World, kmsg.ConfigResourceTypeBroker, "", append(changes, more...)...)
+	w.configure(append(changes, more...)...)
+}
+
+func (w world) configure(changes ...string) {
+	w.T.Helper()
+	clustertest.Configure(w.World, kmsg.ConfigResourceTypeBroker, "", changes...)
 }
 
 // args are those of a command for broker 1, which no test kills.
