@@ -11,10 +11,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
 func TestTimelineExplainsAFailure(t *testing.T) {
@@ -57,6 +59,35 @@ func TestTimelineExplainsAFailure(t *testing.T) {
 	c.Nodes[0].Kill()
 	if _, stderr, ok := harness.Run(t, "console", "-b", c.Nodes[0].Address, "--listen", "localhost:0"); ok || !strings.Contains(stderr, "check the address") {
 		t.Errorf("a console without a cluster: success %t: %s", ok, stderr)
+	}
+}
+
+func TestTimelineGivesTheCauseOfAutomaticMoves(t *testing.T) {
+	t.Parallel()
+	const repair, evenness = "balancer: broker 3 down for", "balancer: broker 3 has 0% of the average replicas"
+	c := harness.StartLed(t, 3)
+	w := harness.NewWorld(t, c)
+	w.CreateOn("orders", []int32{1, 3}, []int32{3, 1})
+	// At the lowest rate, these records keep a repair from ending.
+	client := w.NewClient(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()))
+	for range 8 {
+		check.NoError(t, client.ProduceSync(w.Within(), &kgo.Record{Topic: "orders", Value: make([]byte, 600_000)}).FirstErr())
+	}
+	s := startConsole(w)
+	set := func(configs ...string) { clustertest.Configure(w, kmsg.ConfigResourceTypeBroker, "", configs...) }
+	set("klamm.balancer.mode=repair", "klamm.balancer.interval.ms=100", "klamm.balancer.replace.after.ms=1000", "klamm.balancer.max.bytes.per.second=1024")
+	c.Node(3).Kill()
+	s.awaitText("/explain?name=orders", repair)
+	check.Contains(t, harness.MustRun(t, "metadata", "explain", "orders-0", "-b", c.Node(1).Address), "reassignment: adds [2], removes [3]", repair)
+
+	set("klamm.balancer.mode=full", "klamm.balancer.max.bytes.per.second=50000000")
+	w.AwaitISR("orders", 1, 2)
+	c.Node(3).Restart()
+	s.awaitText("/timeline", "Cause "+evenness)
+	s.shows("/timeline?q=orders-0", http.StatusOK, "partition orders-0 changed its replicas", "Cause "+repair)
+	s.shows("/timeline?q=balancer", http.StatusOK, "Cause "+repair, "Cause "+evenness, "!topic orders created")
+	if harness.Soaking() {
+		check.Contains(t, textOf(s.chromium("/timeline")), "Cause "+repair, "Cause "+evenness)
 	}
 }
 
