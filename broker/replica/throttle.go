@@ -11,6 +11,9 @@ import (
 // A replication throttle (KIP-73) limits replicas that are catching up, mainly those of
 // reassignments. Neither side throttles an in-sync replica, because it would fall out of the ISR.
 // The new replicas of the balancer's moves are throttled without a topic config.
+//
+// Such a replica is no longer throttled once it has all that the leader had at its last fetch. It joins
+// the ISR only by a fetch at the high watermark, which steady writes would move during every pause.
 
 // automaticMoves returns TopicConfig.automatic.
 func automaticMoves(img *metadata.Image, topic string) (added map[int32]protocol.NodeID) {
@@ -37,11 +40,23 @@ func (p *Partition) isAutomaticLocked(replica protocol.NodeID) bool {
 
 // leaderThrottledLocked reports whether a follower's fetch counts toward the leader throttle.
 func (p *Partition) leaderThrottledLocked(req FetchRequest) bool {
-	return req.Throttle != nil && req.Replica >= 0 && p.role == roleLeader &&
-		(p.config.LeaderThrottled.Has(p.tp.Partition) || p.isAutomaticLocked(req.Replica)) && !slices.Contains(p.isr.committed, req.Replica)
+	if req.Throttle == nil || req.Replica < 0 || p.role != roleLeader || slices.Contains(p.isr.committed, req.Replica) {
+		return false
+	}
+	if p.isAutomaticLocked(req.Replica) {
+		f := p.followerLocked(req.Replica)
+		return f == nil || f.leo == unknownLEO || req.Offset < f.fetchedEnd
+	}
+	return p.config.LeaderThrottled.Has(p.tp.Partition)
 }
 
 // followerThrottledLocked reports whether this replica's fetches count toward the follower throttle.
 func (p *Partition) followerThrottledLocked() bool {
-	return (p.config.FollowerThrottled.Has(p.tp.Partition) || p.isAutomaticLocked(p.local)) && !slices.Contains(p.isr.committed, p.local)
+	switch {
+	case slices.Contains(p.isr.committed, p.local):
+		return false
+	case p.isAutomaticLocked(p.local):
+		return p.matchedIn != p.leaderEpoch || p.log.LEO() < p.leaderHighWatermark
+	}
+	return p.config.FollowerThrottled.Has(p.tp.Partition)
 }

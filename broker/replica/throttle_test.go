@@ -87,3 +87,41 @@ func TestFollowerThrottle(t *testing.T) {
 		t.Error("a follower in sync is throttled")
 	}
 }
+
+func TestLeaderLetsAnAutomaticMoveCatchUpWithSteadyWrites(t *testing.T) {
+	log := &fakeLog{}
+	p := leading(log, TopicConfig{automatic: map[int32]protocol.NodeID{0: 2}}, 1, 2)
+	after := registration(1, 0, 1, 2)
+	after.PartitionEpoch, after.ISR, after.AddingReplicas = 1, []protocol.NodeID{1}, []protocol.NodeID{2}
+	p.become(after, actionUpdate, log, 0)
+	// Before each fetch, the log grows by five records.
+	for _, step := range []struct {
+		offset int64
+		held   bool
+	}{{0, true}, {4, true}, {10, false}, {15, false}, {16, true}} {
+		mustAppend(t, p, 5)
+		got, err := p.Fetch(FetchRequest{Offset: step.offset, MaxBytes: 100, Replica: 2, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, Throttle: exhausted()})
+		if err != nil || got.Held != step.held {
+			t.Errorf("the fetch at offset %d: held %v, %v", step.offset, got.Held, err)
+		}
+	}
+}
+
+func TestFollowerOfAnAutomaticMoveIsThrottledOnlyBelowTheHighWatermark(t *testing.T) {
+	log := &fakeLog{}
+	p := newPartition(protocol.TopicPartition{Topic: "t"}, protocol.UUID{1}, 1, &TopicConfig{automatic: map[int32]protocol.NodeID{0: 1}}, &recordedEvents{})
+	after := registration(2, 3, 1, 2)
+	after.ISR, after.AddingReplicas = []protocol.NodeID{2}, []protocol.NodeID{1}
+	p.become(after, actionFollow, log, 0)
+	if !position(t, p).Throttled {
+		t.Error("the first fetch is not throttled")
+	}
+	for highWatermark := range int64(2) {
+		if err := p.AppendAsFollower(position(t, p), nil, highWatermark, 0); err != nil {
+			t.Fatal(err)
+		}
+		if got := position(t, p).Throttled; got != (highWatermark > 0) {
+			t.Errorf("at offset 0 and the high watermark %d: throttled %v", highWatermark, got)
+		}
+	}
+}
