@@ -28,7 +28,8 @@ type Stray struct {
 	Origin    string    `json:"origin"`
 	Removed   bool      `json:"removed"`
 	// Kept is set for what a node has given up in favour of another node's data: the records of
-	// a partition's loss, or metadata. It may be the last copy.
+	// a partition's loss, or metadata. It may be the last copy. So may a whole stray log, while a loss
+	// of its partition in the same log directory is unacknowledged.
 	Kept bool `json:"kept,omitempty"`
 }
 
@@ -67,6 +68,7 @@ func keptMetadata(dir string) (out []Stray, isCopy bool, _ error) {
 func FindStrays(dirs []string) ([]Stray, error) {
 	var found []storage.Stray
 	own := origin{node: protocol.NoNode}
+	hasLoss := make(map[replicaDir]bool)
 	out := []Stray{}
 	for _, dir := range dirs {
 		copies, isCopy, err := keptMetadata(dir)
@@ -87,6 +89,9 @@ func FindStrays(dirs []string) ([]Stray, error) {
 		}
 		before := len(found)
 		for _, s := range strays {
+			if s.Loss != nil {
+				hasLoss[replicaDirOf(s)] = true
+			}
 			if name == "" || filepath.Base(s.Path) == name {
 				found = append(found, s)
 			}
@@ -105,12 +110,27 @@ func FindStrays(dirs []string) ([]Stray, error) {
 		}
 	}
 	for _, s := range found {
+		why, isKept := own.of(s), hasLoss[replicaDirOf(s)]
+		if isKept && s.Loss == nil {
+			why += "; it may have records of a loss that is not acknowledged"
+		}
 		out = append(out, Stray{
 			Path: s.Path, Topic: s.Topic, Partition: s.Partition, TopicID: s.TopicID.String(),
-			Bytes: s.Bytes, Written: s.Written.UTC(), Origin: own.of(s), Kept: s.Loss != nil,
+			Bytes: s.Bytes, Written: s.Written.UTC(), Origin: why, Kept: isKept,
 		})
 	}
 	return out, nil
+}
+
+// replicaDir is a partition in one log directory.
+type replicaDir struct {
+	logDir    string
+	topicID   protocol.UUID
+	partition int32
+}
+
+func replicaDirOf(s storage.Stray) replicaDir {
+	return replicaDir{filepath.Dir(s.Path), s.TopicID, s.Partition}
 }
 
 // origin explains from the node's metadata why a log was set aside.

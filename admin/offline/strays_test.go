@@ -94,6 +94,11 @@ func TestLossesAndCopiesOfTheMetadataAreMarkedAsKept(t *testing.T) {
 	if err != nil || slices.ContainsFunc(strays, func(s Stray) bool { return !s.Kept }) {
 		t.Errorf("got %+v and %v, want only kept copies", strays, err)
 	}
+	for path, want := range map[string]bool{n.setAside("orders-0", protocol.UUID{1}): true, n.setAside("orders-1", protocol.UUID{1}): false} {
+		if strays, err := FindStrays([]string{path}); err != nil || len(strays) != 1 || strays[0].Kept != want {
+			t.Errorf("got %+v and %v, want a log with Kept %v", strays, err, want)
+		}
+	}
 }
 
 func TestRemovingStraysLeavesAllElse(t *testing.T) {

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"errors"
 	"slices"
 
 	"github.com/klamm/klamm/broker/internal/repair"
@@ -41,9 +42,7 @@ const deletionChunk = 500
 // removeLogs deletes some logs, and renames others to strays.
 func (m *Manager) removeLogs(deleted []protocol.TopicPartition, strays map[protocol.TopicPartition]bool) {
 	if len(strays) > 0 {
-		if err := m.cfg.Store.SetAside(func(tp protocol.TopicPartition, _ protocol.UUID) bool { return !strays[tp] }); err != nil {
-			m.log.Error().Err(err).Msg("cannot rename stray logs")
-		}
+		m.makeStrays(func(tp protocol.TopicPartition, _ protocol.UUID) bool { return !strays[tp] })
 	}
 	// Each chunk counts as one write, so that a large deletion is not taken for a hanging disk.
 	for chunk := range slices.Chunk(deleted, deletionChunk) {
@@ -54,6 +53,22 @@ func (m *Manager) removeLogs(deleted []protocol.TopicPartition, strays map[proto
 			// The next start sets them aside.
 			m.log.Error().Err(err).Msg("cannot delete logs")
 		}
+	}
+}
+
+// makeStrays renames all logs but those to keep.
+func (m *Manager) makeStrays(keep func(protocol.TopicPartition, protocol.UUID) bool) {
+	var failures []error
+	err := m.cfg.Store.SetAside(func(tp protocol.TopicPartition, topicID protocol.UUID) bool {
+		if keep(tp, topicID) {
+			return true
+		}
+		err := m.recovery.beforeStray(tp)
+		failures = append(failures, err)
+		return err != nil // the next start tries again
+	})
+	if err := errors.Join(append(failures, err)...); err != nil {
+		m.log.Error().Err(err).Msg("cannot rename stray logs")
 	}
 }
 

@@ -101,7 +101,7 @@ func TestReplacedLogWithoutAReportOfTheSync(t *testing.T) {
 				func(c *record.PartitionChange) { c.Leader, c.ISR = protocol.NoNode, brokerIDs{} },
 				func(c *record.PartitionChange) { electCleanly(c); c.LeaderRecovery = recovering },
 			)
-			h.wantDirs("t-0-stray")
+			h.wantStraysWithLosses(1, 1)
 		},
 		"this broker restarts": func(h *handover) {
 			h.restart(h.image)

@@ -262,3 +262,27 @@ func (r *storeRecovery) recordLoss(p *Partition, from int64, reason string) erro
 		Msg("records are lost; see klamm partition losses")
 	return r.logs.NoteLoss(p.tp, state.Log, storage.Loss{Reason: reason, From: from, To: from, Expires: state.Config.UncleanElections})
 }
+
+// beforeStray records a loss if a log has no record from after its partition's last unclean election. No
+// leader will compare the log, so nothing else would say that it may have the last copy of some records.
+func (r *storeRecovery) beforeStray(tp protocol.TopicPartition) error {
+	log, isOpen := r.logs.Get(tp)
+	if !isOpen || log.Err() != nil || log.LEO() == log.LogStartOffset() {
+		return nil
+	}
+	img := r.image()
+	t, exists := img.TopicByID(log.TopicID())
+	if !exists {
+		return nil
+	}
+	state, exists := t.Partition(tp.Partition)
+	if last, _ := log.LatestEpoch(); !exists || state.UncleanEpoch <= max(last, 0) {
+		return nil
+	}
+	defer r.readLosses()
+	from := log.LogStartOffset()
+	return r.logs.NoteLoss(tp, log, storage.Loss{
+		From: from, To: from, Expires: r.cfg.TopicConfig(img, t.Name).UncleanElections,
+		Reason: fmt.Sprintf("broker %d was removed after an unclean election, and may have them in a stray log that ends at offset %d; see klamm log strays", r.cfg.Node, log.LEO()),
+	})
+}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -145,10 +146,38 @@ func TestReassignedReplicaIsDeletedOnlyIfRedundant(t *testing.T) {
 				}
 				n.change(edits...)
 			}
-			if strays, err := n.store.Strays(); err != nil || len(strays) != c.strays {
-				t.Errorf("got the strays %+v and %v, want %d", strays, err, c.strays)
-			}
+			n.wantStraysWithLosses(c.strays, c.strays)
 		})
+	}
+}
+
+// wantStraysWithLosses counts the whole stray logs, and the recorded losses.
+func (n *node) wantStraysWithLosses(logs, losses int) {
+	n.t.Helper()
+	strays, err := n.store.Strays()
+	if err != nil || len(strays) != logs+losses || len(n.manager.Losses()) != losses {
+		n.t.Errorf("got the strays %+v and %v, want %d logs and %d losses", strays, err, logs, losses)
+	}
+}
+
+func TestReplicaThatWasReplacedAfterAnUncleanElectionRecordsALossOnItsReturn(t *testing.T) {
+	for losses, election := range [][]func(*record.PartitionChange){{electCleanly}, electUncleanly} {
+		n, _ := formerLeader(t)
+		missed := metadata.NewDelta(n.image)
+		for _, edit := range append(slices.Clone(election), func(c *record.PartitionChange) {
+			c.Replicas, c.Directories = []protocol.NodeID{2}, make([]protocol.UUID, 1)
+		}) {
+			c := record.NewPartitionChange(firstTopic, 0)
+			edit(c)
+			if err := missed.Replay(c); err != nil {
+				t.Fatal(err)
+			}
+		}
+		img := missed.Apply(n.image.Offset()+1, 1, 0)
+		for range 2 {
+			n.restart(img)
+			n.wantStraysWithLosses(1, losses)
+		}
 	}
 }
 

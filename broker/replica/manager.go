@@ -345,14 +345,11 @@ func (m *Manager) prepareLog(p *Partition, after *metadata.Partition) (log parti
 // setAside renames the logs of partitions that are not assigned to this broker, such as those that
 // were deleted while it was down. It matches logs by topic ID.
 func (m *Manager) setAside(img *metadata.Image) {
-	err := m.cfg.Store.SetAside(func(tp protocol.TopicPartition, topicID protocol.UUID) bool {
+	m.makeStrays(func(tp protocol.TopicPartition, topicID protocol.UUID) bool {
 		_, ok := m.Partition(topicID, tp.Partition)
 		t, named := img.Topic(tp.Topic)
 		return ok && named && t.ID == topicID
 	})
-	if err != nil {
-		m.log.Error().Err(err).Msg("cannot rename stray logs")
-	}
 }
 
 // reconfigure applies changed configurations to the partitions that existed before this delta. It

@@ -34,6 +34,8 @@ type recovery interface {
 	forget(p *Partition)
 	// keep copies records before they are truncated. It is called without Partition.mu.
 	keep(p *Partition, log partitionLog, loss storage.Loss) error
+	// beforeStray is called before a log becomes a stray. After an error, the log must keep its name.
+	beforeStray(tp protocol.TopicPartition) error
 	// maintain does the disk work that the other methods have queued, on the maintenance goroutine.
 	// started is set once the first image has been applied.
 	maintain(started bool)
@@ -171,6 +173,7 @@ func (noRecovery) afterRole(step)                                    {}
 func (noRecovery) track(*Partition, *metadata.Partition)             {}
 func (noRecovery) forget(*Partition)                                 {}
 func (noRecovery) keep(*Partition, partitionLog, storage.Loss) error { return nil }
+func (noRecovery) beforeStray(protocol.TopicPartition) error         { return nil }
 func (noRecovery) maintain(bool)                                     {}
 func (noRecovery) hasLog(*Partition) bool                            { return false }
 func (noRecovery) hasUnsavedLoss(*Partition) bool                    { return false }

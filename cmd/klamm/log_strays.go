@@ -32,7 +32,8 @@ of the node's log directories. If the metadata log is among them, it also shows 
 happened to each topic.
 
 --remove deletes the listed logs permanently, without asking. A kept copy may be the last
-copy of its records, so it is removed only if you name its path.
+copy of its records, so it is removed only if you name its path. So is a stray log whose
+partition has a loss on this node that you have not acknowledged.
 
 A klamm node may be running. Stop a Kafka node first, because Kafka keeps stray logs open.`,
 		Example: `  klamm log strays /var/lib/klamm
