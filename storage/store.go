@@ -408,9 +408,12 @@ func (s *Store) SetAside(tp protocol.TopicPartition) error {
 }
 
 func (s *Store) setAside(d *Dir, l *Log, tp protocol.TopicPartition) error {
+	wasOffline := d.Err() != nil
 	path, err := l.retire(tp, strayDirSuffix)
 	if err == nil {
 		err = d.syncNames()
+	} else if wasOffline {
+		return nil // a start with that directory sets the log aside
 	}
 	if isFull(err) {
 		return err // Create finds the directory, and refuses to replace it
