@@ -26,7 +26,7 @@ func (s *services) problems() []problem.Problem {
 			s.Config.Node.ID, hang.Round(time.Second)))
 	}
 	return slices.Concat(all, s.offlineReplicaProblems(), s.damageProblems(), s.tierState().problems(), s.lostStoreProblems(), s.restoreProblems(), s.mirrorProblems(),
-		s.balancer.Problems())
+		s.balancer.Problems(), s.strays.problems())
 }
 
 func (s *services) lossProblems() (all []problem.Problem) {

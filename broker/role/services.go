@@ -40,6 +40,7 @@ type services struct {
 	restores  *restore.Service
 	mirrors   *mirror.Service // nil without klamm.mirror.sources.dir
 	balancer  *balancer.Service
+	strays    *strayWatch
 
 	autoCreate    *brokerapi.AutoCreate
 	stateTopics   *internalTopics
@@ -90,6 +91,7 @@ func (r *role) load(ctx context.Context, img *metadata.Image) error {
 	s.newBackup(dynamic.Backup)
 	s.mirrors = s.newMirrors()
 	s.balancer = s.newBalancer()
+	s.strays = newStrayWatch(cfg.Node.ID, store.Strays)
 	s.shares = r.broker.NewShares(broker.SharesConfig{
 		Share: cfg.Share, Static: r.Static,
 		MemoryBytes: r.Budget.ShareBytes, SessionPartitions: r.Budget.SessionPartitions, PartitionBytes: r.Budget.SharePartitionBytes,
@@ -129,7 +131,7 @@ func (s *services) run(ctx context.Context) error {
 	if s.mirrors != nil {
 		tasks = append(tasks, s.mirrors.Run)
 	}
-	tasks = append(tasks, s.balancer.Run)
+	tasks = append(tasks, s.balancer.Run, s.strays.run)
 	failed := make(chan error, len(tasks)) // no task blocks on it
 	for i, task := range tasks {
 		s.tasks.Go(func() {
@@ -168,6 +170,7 @@ func (s *services) apply(delta *metadata.Delta, img *metadata.Image) {
 		s.tier.Apply(delta, img)
 	}
 	s.replicas.Apply(delta, img)
+	s.strays.apply()
 	if s.restores != nil {
 		s.restores.Apply(delta, img)
 	}

@@ -15,6 +15,8 @@ func (k Kind) Help() string {
 		return "docs/operate/runbook.md#lost-records"
 	case DiskFull, DiskShort:
 		return "docs/operate/runbook.md#a-full-disk"
+	case StrayLogs:
+		return "docs/operate/runbook.md#stray-logs"
 	case DirOffline, DiskHanging:
 		return "docs/operate/runbook.md#a-dead-disk"
 	case ReplicaDamaged:

@@ -17,6 +17,7 @@ const (
 	DiskFull       Kind = "disk_full"
 	DiskHanging    Kind = "disk_hanging"
 	DiskShort      Kind = "disk_short"
+	StrayLogs      Kind = "stray_logs"
 	DirOffline     Kind = "log_dir_offline"
 	ReplicaOffline Kind = "replica_offline"
 	ReplicaDamaged Kind = "replica_damaged"
@@ -61,7 +62,7 @@ const (
 // BrokerKinds lists the kinds that a broker reports about itself.
 func BrokerKinds() []Kind {
 	return []Kind{
-		RecordsLost, DiskFull, DiskHanging, DiskShort, DirOffline, ReplicaOffline, ReplicaDamaged, MetadataStale, LimitReached, ControllerWithoutVote,
+		RecordsLost, DiskFull, DiskHanging, DiskShort, StrayLogs, DirOffline, ReplicaOffline, ReplicaDamaged, MetadataStale, LimitReached, ControllerWithoutVote,
 		InternalTopicBlocked, InternalTopicMissing, RetentionPaused, ClockAhead,
 		RemoteUnavailable, RemoteUnreadable, RemoteLeaderWaiting, RemoteSecondWriter, RemoteTaskFailing, RemoteUploadStalled, RemoteExpiryRule, RemoteTopicUnknown,
 		BackupStale, BackupNoBucket, BackupTaskFailing, BackupObjectsLost, BackupPointsLost, BackupHeld, RestoreFailing, RestoreUnfinished,
@@ -98,7 +99,7 @@ const (
 func (k Kind) Severity() Severity {
 	switch k {
 	case DiskShort, LimitReached, InternalTopicBlocked, RetentionPaused, ClockAhead, NotChecked, RemoteTaskFailing, RemoteUploadStalled, RemoteExpiryRule, RemoteTopicUnknown,
-		BackupTaskFailing, BackupObjectsLost, BackupHeld, RestoreUnfinished, MirrorFailing, MirrorIncomplete, BalancerBlocked, ControllerWithoutVote, EvenVoters:
+		BackupTaskFailing, BackupObjectsLost, BackupHeld, RestoreUnfinished, MirrorFailing, MirrorIncomplete, BalancerBlocked, ControllerWithoutVote, EvenVoters, StrayLogs:
 		return Warning
 	}
 	return Error
