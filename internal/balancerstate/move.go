@@ -20,6 +20,8 @@ const (
 	MaxMoves = 500
 	// MaxCauseBytes limits Step.Cause.
 	MaxCauseBytes = 200
+	// CausePrefix begins the cause of each metadata record that a Step makes.
+	CausePrefix = "balancer: "
 )
 
 // Move is the record of an automatic move. It stays after the move has ended, until the planner removes it.

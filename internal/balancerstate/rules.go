@@ -18,6 +18,7 @@ const (
 	TakenOver       Obstacle = "was taken over by an operator, so the balancer leaves it alone for an hour"
 	Reassigning     Obstacle = "is being reassigned; see klamm reassign status"
 	NoLeader        Obstacle = "has no leader; see klamm partition recover"
+	OnlyReplicaDown Obstacle = "has its only replica on a broker or log directory that is down; bring that back, or delete the topic"
 	OneReplica      Obstacle = "has only one replica; raise its replication factor, or use klamm partition move"
 	UnderReplicated Obstacle = "is under-replicated"
 	OperatorIsBusy  Obstacle = "must wait for the reassignments that an operator has started"
@@ -39,17 +40,20 @@ type Rules struct {
 	Moves int
 	// Holders are the brokers that have replicas, sorted. They need not be registered.
 	Holders []protocol.NodeID
+	// Replaceable are those of them that have a replica which the balancer could replace. Any other one
+	// that is down has been replaced as far as it can be, and must not hold the balancer back permanently.
+	Replaceable []protocol.NodeID
 }
 
 // NewRules reads all partitions once.
 func NewRules(img *metadata.Image, s Settings) *Rules {
 	r := &Rules{img: img, settings: s}
 	for t := range img.Topics() {
+		isExcluded := s.Excludes(t.Name)
 		for p := range t.Partitions() {
-			for _, id := range p.Replicas {
-				if at, found := slices.BinarySearch(r.Holders, id); !found {
-					r.Holders = slices.Insert(r.Holders, at, id)
-				}
+			r.Holders = withAll(r.Holders, p.Replicas)
+			if !isExcluded && len(p.Replicas) > 1 {
+				r.Replaceable = withAll(r.Replaceable, p.Replicas)
 			}
 			if _, automatic := InProgress(img, t, p); automatic {
 				r.Moves++
@@ -62,9 +66,19 @@ func NewRules(img *metadata.Image, s Settings) *Rules {
 	return r
 }
 
+// withAll adds IDs to a sorted set.
+func withAll(set, ids []protocol.NodeID) []protocol.NodeID {
+	for _, id := range ids {
+		if at, found := slices.BinarySearch(set, id); !found {
+			set = slices.Insert(set, at, id)
+		}
+	}
+	return set
+}
+
 // isWideOutage reports whether several brokers are down that make up a third of the cluster, or a
-// whole rack. Copying their replicas would overload the others. A broker without replicas has been
-// replaced, and an unregistered one has been given up, so neither counts.
+// whole rack. Copying their replicas would overload the others. A broker that has been replaced does not
+// count, nor does an unregistered one, which has been given up.
 func (r *Rules) isWideOutage() bool {
 	type count struct{ all, down int }
 	var cluster count
@@ -72,7 +86,7 @@ func (r *Rules) isWideOutage() bool {
 	for b := range r.img.Brokers() {
 		down := 0
 		if b.Fenced {
-			if !slices.Contains(r.Holders, b.ID) {
+			if !slices.Contains(r.Replaceable, b.ID) {
 				continue
 			}
 			down = 1
@@ -115,6 +129,8 @@ func (r *Rules) CheckPartition(t *metadata.Topic, p *metadata.Partition, reason 
 		return TakenOver
 	case clusterstate.IsReassigning(p) && (!automatic || reason != Repair):
 		return Reassigning
+	case len(p.Replicas) == 1 && IsDown(r.img, p, p.Replicas[0]):
+		return OnlyReplicaDown
 	case p.Leader == protocol.NoNode:
 		return NoLeader
 	case len(p.Replicas)-len(p.AddingReplicas) < 2:

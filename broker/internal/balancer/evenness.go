@@ -7,10 +7,9 @@ import (
 
 	"github.com/klamm/klamm/internal/balance"
 	"github.com/klamm/klamm/internal/balancerstate"
+	"github.com/klamm/klamm/internal/clusterstate"
+	"github.com/klamm/klamm/protocol"
 )
-
-// unevenShare is the share of the average, as its denominator, by which a broker's replicas or bytes may differ.
-const unevenShare = 5
 
 // planEvenness returns the kept plan, or a new one for racks and evenness. If the mode or a pause
 // allows no move, the plan is only for the report, and so needs no wait.
@@ -79,7 +78,7 @@ func (p *pass) whyNotDue() string {
 
 // whyNotCalm says which recent event suggests that an operator is at work, or returns "".
 func (p *pass) whyNotCalm(isSent bool) string {
-	for _, id := range p.rules.Holders {
+	for _, id := range p.rules.Replaceable {
 		b, _ := p.img.Broker(id)
 		switch {
 		case !isUp(b) || b.InControlledShutdown:
@@ -111,75 +110,43 @@ func (p *pass) sinceOperator() (_ time.Duration, isKnown bool) {
 // evenOut returns the moves that spread partitions over racks, and that even out the brokers if they differ too much.
 func (p *pass) evenOut() []item {
 	brokers, placed, parts := p.movableLayout()
-	p.noteBrokersWithoutRoom(brokers, placed)
-	if cause := uneven(brokers, placed); cause != "" {
-		items := itemsOf(parts, balance.Rebalance(brokers, placed), balancerstate.Evenness, cause)
-		for i, it := range items {
-			if p.countRacks(it.want) > p.countRacks(it.was) {
-				items[i].reason = balancerstate.Racks
-			}
+	p.noteUnfilledBrokers(brokers, placed)
+	if off := imbalances(brokers, placed); len(off) > 0 {
+		// Racks of unequal size, or a few large partitions, keep brokers from the average permanently.
+		after := balance.Rebalance(brokers, placed)
+		loadsAfter := loadsOf(after)
+		if i := slices.IndexFunc(off, func(m imbalance) bool { return m.isReducedBy(loadsAfter) }); i >= 0 {
+			return p.markRacks(itemsOf(parts, after, balancerstate.Evenness, off[i].String()))
 		}
-		return items
 	}
 	return itemsOf(parts, balance.SpreadRacks(brokers, placed), balancerstate.Racks, "")
 }
 
-func lacksRoom(b balance.Broker) bool { return b.Space != nil && b.Space.Usable == 0 }
+// markRacks gives the more urgent reason to the items that add a rack.
+func (p *pass) markRacks(items []item) []item {
+	for i, it := range items {
+		if p.countRacks(it.want) > p.countRacks(it.was) {
+			items[i].reason = balancerstate.Racks
+		}
+	}
+	return items
+}
 
-// noteBrokersWithoutRoom explains why a broker that has too few replicas gets no more.
-func (p *pass) noteBrokersWithoutRoom(brokers []balance.Broker, placed []balance.Partition) {
-	brokers = slices.DeleteFunc(slices.Clone(brokers), func(b balance.Broker) bool { return !b.Accepts })
-	replicas, _ := loads(placed)
-	total := totalOf(brokers, replicas)
+// noteUnfilledBrokers explains why a running broker that has too few replicas gets no more.
+func (p *pass) noteUnfilledBrokers(brokers []balance.Broker, placed []balance.Partition) {
+	brokers = slices.DeleteFunc(slices.Clone(brokers), func(b balance.Broker) bool { return b.Leaving })
+	replicas := loadsOf(placed)[byReplicas]
+	average := averageOf(brokers, replicas)
 	for _, b := range brokers {
-		if lacksRoom(b) && total-replicas[b.ID]*int64(len(brokers)) > total/unevenShare {
+		registered, _ := p.img.Broker(protocol.NodeID(b.ID))
+		switch {
+		case float64(replicas[b.ID]) >= average*(1-unevenShare):
+		case clusterstate.IsCordoned(registered):
 			p.report.Notes = append(p.report.Notes, fmt.Sprintf(
-				"Broker %d has few replicas, but gets no more while less than a fifth of its space is free; klamm cluster health lists any strays that you can delete.", b.ID))
+				"Broker %d is cordoned, so it gets no replicas; unless you are removing it, run klamm config unset brokers/%[1]d cordoned.log.dirs.", b.ID))
+		case lacksRoom(b):
+			p.report.Notes = append(p.report.Notes, fmt.Sprintf(
+				"Broker %d has few replicas, but gets no more while less than a fifth of its space is free; see whether klamm log strays on that broker lists logs that you can delete.", b.ID))
 		}
 	}
-}
-
-// loads returns the replicas and the bytes of each broker.
-func loads(placed []balance.Partition) (replicas, bytes map[int32]int64) {
-	replicas, bytes = make(map[int32]int64), make(map[int32]int64)
-	for _, part := range placed {
-		for _, id := range part.Replicas {
-			replicas[id]++
-			bytes[id] += part.Bytes
-		}
-	}
-	return replicas, bytes
-}
-
-func totalOf(brokers []balance.Broker, load map[int32]int64) (total int64) {
-	for _, b := range brokers {
-		total += load[b.ID]
-	}
-	return total
-}
-
-// uneven names the broker whose replicas, or else whose bytes, differ most from the average, if that is too much.
-func uneven(brokers []balance.Broker, placed []balance.Partition) string {
-	replicas, bytes := loads(placed)
-	// A broker without room can never reach the average.
-	brokers = slices.DeleteFunc(slices.Clone(brokers), func(b balance.Broker) bool { return !b.Accepts || lacksRoom(b) })
-	for _, measure := range []struct {
-		name string
-		of   map[int32]int64
-	}{{"replicas", replicas}, {"bytes", bytes}} {
-		total := totalOf(brokers, measure.of)
-		var most int64
-		var furthest int32
-		for _, b := range brokers {
-			excess := measure.of[b.ID]*int64(len(brokers)) - total
-			if distance := max(excess, -excess); distance > most {
-				most, furthest = distance, b.ID
-			}
-		}
-		if most > total/unevenShare {
-			percent := 100 * float64(measure.of[furthest]) * float64(len(brokers)) / float64(total)
-			return fmt.Sprintf("broker %d has %.0f%% of the average %s", furthest, percent, measure.name)
-		}
-	}
-	return ""
 }

@@ -42,7 +42,7 @@ const (
 	isDamaged    balancerstate.Obstacle = "has a damaged replica; see klamm cluster health"
 	hasLoss      balancerstate.Obstacle = "has lost records; see klamm partition losses"
 	isUnreported balancerstate.Obstacle = "has a replica on a running broker that does not respond"
-	noTarget     balancerstate.Obstacle = "has no other broker that can take a replica; add a broker, or free some space"
+	noTarget     balancerstate.Obstacle = "has no other broker that can take a replica; add or uncordon a broker, replace a failed disk, or free some space"
 )
 
 // planner holds what outlasts a pass. It belongs to one goroutine.

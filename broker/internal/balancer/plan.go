@@ -21,8 +21,10 @@ type plan struct {
 	joins int
 	// lastMove is when a pass last saw a move start, copy or end. The logs that it replaced take a while to disappear.
 	lastMove time.Time
-	// stalled is the reason of a move that was cancelled for lack of progress. It is reported until notBefore.
-	stalled balancerstate.Reason
+	// stalled is the reason of a move that was cancelled for lack of progress. It is reported until
+	// notBefore, or until the rate is above stalledRate.
+	stalled     balancerstate.Reason
+	stalledRate int64
 }
 
 // item is the target of one partition.
@@ -52,6 +54,9 @@ func (pl *plan) isRelief() bool {
 func (p *pass) followPlan() {
 	if len(p.plan.items) > 0 && !p.mayStart(p.plan.items[0].reason) {
 		p.plan.discard()
+	}
+	if p.plan.stalled != "" && p.settings.BytesPerSecond > p.plan.stalledRate {
+		p.plan.notBefore = time.Time{}
 	}
 	if !p.now.Before(p.plan.notBefore) {
 		p.plan.stalled = ""

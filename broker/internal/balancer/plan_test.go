@@ -13,6 +13,7 @@ import (
 
 	"github.com/klamm/klamm/internal/balancerstate"
 	"github.com/klamm/klamm/internal/clusterstate"
+	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -205,6 +206,63 @@ func TestMoveWithoutProgressIsCancelledAndNotRepeated(t *testing.T) {
 	w.wantStatus("evenness blocked", balancerstate.RateKey)
 	if w.count(4) != 0 || w.copied > 5*gib {
 		t.Errorf("broker 4 has %d replicas after %q", w.count(4), w.causes)
+	}
+}
+
+func TestHigherRateEndsTheWaitAfterAStall(t *testing.T) {
+	w := grown(t, balancerstate.Full)
+	w.frozen = true
+	w.run(25 * time.Minute)
+	w.wantStatus("evenness blocked")
+	w.frozen = false
+	w.set(balancerstate.RateKey, "100000000")
+	w.run(5 * interval)
+	w.wantStatus()
+	if w.count(4) != 9 {
+		t.Errorf("broker 4 has %d replicas after %q", w.count(4), w.causes)
+	}
+}
+
+func TestMoveIsNotStalledWhileOthersUseTheRate(t *testing.T) {
+	w := grown(t, balancerstate.Full)
+	w.frozen = true
+	w.run(interval)
+	moves := balancerstate.Entries(w.img)
+	for _, advancing := range moves[1:] {
+		for range 25 {
+			w.sizes[advancing.TopicPartition] -= 1 << 20
+			w.sizes[moves[0].TopicPartition] += 1 << 20
+			w.run(interval)
+		}
+		w.catchUp(w.partition("orders", advancing.Partition), 4)
+	}
+	if i := slices.IndexFunc(w.causes, func(cause string) bool { return strings.Contains(cause, "cancelled") }); i >= 0 || len(moves) < 2 {
+		t.Errorf("%d moves have led to %q", len(moves), w.causes)
+	}
+}
+
+// The only broker of a rack has a replica of every partition, and so is always far above the average.
+func TestUnequalRacksAreNoCauseOfMoves(t *testing.T) {
+	w := newWorld(t, balancerstate.Full, "a", "b", "c", "a", "b")
+	w.create("orders", gib, slices.Repeat([][]protocol.NodeID{on(3, 1, 2), on(3, 4, 5)}, 10)...)
+	w.sizes[protocol.TopicPartition{Topic: "orders"}] = 3 * gib
+	w.run(2 * time.Hour)
+	w.wantNoMove()
+	w.join(6, "c")
+	w.run(time.Hour)
+	if w.count(6) != 10 || w.causes[0] != "balancer: broker 3 has 200% of the average replicas" {
+		t.Errorf("broker 6 has %d replicas after %q", w.count(6), w.causes)
+	}
+}
+
+func TestStatusNamesACordonedBrokerThatStaysEmpty(t *testing.T) {
+	w := grown(t, balancerstate.Full)
+	dirs := []protocol.UUID{{4, 4}}
+	w.apply(&record.RegisterBroker{BrokerID: 4, BrokerEpoch: 100, LogDirs: dirs, CordonedLogDirs: dirs})
+	w.run(time.Hour)
+	w.wantNoMove()
+	if notes := w.pass(true).report.Notes; len(notes) != 1 || !strings.Contains(notes[0], "klamm config unset brokers/4 cordoned.log.dirs") {
+		t.Errorf("the notes are %q", notes)
 	}
 }
 

@@ -40,7 +40,7 @@ func (p *pass) planRelief() []item {
 		if !slices.ContainsFunc(items, func(it item) bool { return slices.Contains(it.was, id) && !slices.Contains(it.want, id) }) {
 			p.addWork(balancerstate.Work{
 				Reason: balancerstate.Relief, State: balancerstate.Blocked, Bytes: p.excess(id),
-				Why: fmt.Sprintf("broker %d is short of space, and none of its replicas can move to a broker with room; add a broker, or lower the retention of topics", id),
+				Why: fmt.Sprintf("broker %d is short of space, and none of its replicas can move to a broker with room; add a broker to its rack if it has one, or lower the retention of topics", id),
 			})
 		}
 	}

@@ -47,10 +47,20 @@ func TestNothingMovesWhileOffOrPaused(t *testing.T) {
 	w.wantStatus("repair copying 6")
 }
 
+func TestRepairOfAnOfflinePartitionNamesTheRecovery(t *testing.T) {
+	w := fiveBrokers(t, balancerstate.RepairOnly)
+	w.create("orders", gib, on(4, 5))
+	w.fence(5, 4)
+	w.join(5, "")
+	w.run(2 * delay)
+	w.wantStatus("blocked 1: orders-0 has no leader; see klamm partition recover")
+	w.wantNoMove()
+}
+
 func TestBlockedRepairSaysWhy(t *testing.T) {
 	tp := protocol.TopicPartition{Topic: "orders"}
 	for want, prepare := range map[string]func(w *world){
-		"blocked 1: orders-0 has no leader":            func(w *world) { w.create("orders", gib, on(4)) },
+		"blocked 1: orders-0 has its only replica":     func(w *world) { w.create("orders", gib, on(4)) },
 		"blocked 1: orders-0 has no other broker":      func(w *world) { w.create("orders", gib, on(1, 2, 3, 4, 5)) },
 		"blocked 1: orders-0 has no other broker that": func(w *world) { w.create("orders", 1000*gib, on(1, 2, 4)) },
 		"blocked 1: orders-0 has a damaged replica":    func(w *world) { w.create("orders", gib, on(1, 4)); w.damaged[tp] = true },
@@ -218,6 +228,22 @@ func TestMissingSizesAreNoProgress(t *testing.T) {
 		w.run(interval)
 	}
 	w.wantStatus("repair copying 1")
+}
+
+func TestDeadBrokerWithOnlyASingleReplicaHoldsNothingBack(t *testing.T) {
+	w := fiveBrokers(t, balancerstate.Full)
+	w.create("orders", gib, spread(10, 5)...)
+	w.create("scratch", gib, on(4))
+	w.fence(4)
+	w.run(2 * delay)
+	w.fence(3)
+	w.run(2 * delay)
+	w.join(6, "")
+	w.run(2 * delay)
+	if w.count(3) != 0 || w.count(4) != 1 || w.count(6) < 7 {
+		t.Errorf("brokers 3, 4 and 6 have %d, %d and %d replicas", w.count(3), w.count(4), w.count(6))
+	}
+	w.wantStatus("repair blocked 1: scratch-0 has its only replica")
 }
 
 func TestStuckMoveDoesNotPreventARelief(t *testing.T) {

@@ -2,6 +2,7 @@ package balancer
 
 import (
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -21,40 +22,77 @@ const (
 type lag struct {
 	bytes int64
 	since time.Time
+	// isStalled stays set until the replica itself makes progress.
+	isStalled bool
 }
+
+// unmeasured is the lag of a replica that is in sync, or whose size is not yet known.
+const unmeasured = math.MaxInt64
 
 // supervise looks after the moves in progress.
 func (p *pass) supervise() {
 	p.copying = make(map[protocol.TopicPartition]bool)
-	progress := make(map[replicaName]lag)
+	var moving []balancerstate.Entry
+	hasEnded := false
 	for _, e := range balancerstate.Entries(p.img) {
-		if e.State == nil {
-			p.ended = append(p.ended, e)
-			if !e.TakenOver {
-				p.plan.lastMove = p.now
-			}
+		if e.State != nil {
+			moving = append(moving, e)
 			continue
 		}
+		p.ended = append(p.ended, e)
+		if !e.TakenOver {
+			p.plan.lastMove, hasEnded = p.now, true
+		}
+	}
+	if hasEnded {
+		// The other moves get a larger share of the rate now, so their progress is measured anew.
+		maps.DeleteFunc(p.progress, func(_ replicaName, l lag) bool { return !l.isStalled })
+	}
+	latest := p.measureProgress(moving)
+	for _, e := range moving {
+		part := p.partitionOf(e)
+		least := p.progress[part.replica(e.To)]
+		idle := p.now.Sub(least.since)
+		if !least.isStalled {
+			idle = min(idle, p.now.Sub(latest)) // a move may fall behind while others use the rate
+		}
+		least.isStalled = idle >= p.stallsAfter()
+		p.progress[part.replica(e.To)] = least
+		p.copying[e.TopicPartition] = p.superviseMove(part, e.Move, idle)
+	}
+}
+
+func (p *pass) partitionOf(e balancerstate.Entry) partition {
+	t, _ := p.img.Topic(e.Topic)
+	return partition{t, e.State}
+}
+
+// measureProgress updates the progress of the moves, and returns when any of them last made some.
+func (p *pass) measureProgress(moving []balancerstate.Entry) (latest time.Time) {
+	progress := make(map[replicaName]lag)
+	for _, e := range moving {
 		p.ask(true)
-		t, _ := p.img.Topic(e.Topic)
-		part := partition{t, e.State}
+		part := p.partitionOf(e)
 		least := p.leastLag(part, e.To)
 		progress[part.replica(e.To)] = least
-		p.copying[e.TopicPartition] = p.superviseMove(part, e.Move, p.now.Sub(least.since))
+		if least.bytes != unmeasured && least.since.After(latest) {
+			latest = least.since
+		}
 	}
 	p.progress = progress
+	return latest
 }
 
 // leastLag returns the progress of a new replica.
 func (p *pass) leastLag(part partition, id protocol.NodeID) lag {
 	least, known := p.progress[part.replica(id)]
 	if !known || part.Leader == protocol.NoNode || slices.Contains(part.ISR, id) {
-		least = lag{math.MaxInt64, p.now}
+		least = lag{bytes: unmeasured, since: p.now}
 	}
 	// Without both sizes, the lag would seem to be 0, and never to shrink afterwards.
 	isMeasured := p.disks.brokers[part.Leader] != nil && p.disks.brokers[id] != nil && !slices.Contains(part.ISR, id)
 	if bytes := p.lacking(part, id); isMeasured && bytes < least.bytes {
-		return lag{bytes, p.now}
+		return lag{bytes: bytes, since: p.now}
 	}
 	return least
 }
@@ -136,7 +174,7 @@ func (p *pass) causeToCancel(part partition, m balancerstate.Move, idle time.Dur
 	}
 	if !isRepair && idle >= p.stallsAfter() {
 		if m.MayCancel(part.Partition) {
-			p.plan.stalled = m.Reason
+			p.plan.stalled, p.plan.stalledRate = m.Reason, p.settings.BytesPerSecond
 		}
 		return "it made no progress for " + roughly(idle)
 	}
