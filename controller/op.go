@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/balancerstate"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 )
@@ -84,6 +85,9 @@ func (o *op) explain(d decision) {
 		cause := cmp.Or(record.CauseOf(rec), o.name)
 		if cause != what {
 			what, whole = cause, cause+by
+			if by != "" && strings.HasPrefix(cause, balancerstate.CausePrefix) {
+				whole = cause + "; sent" + by // the principal is a broker's, and has not caused the event
+			}
 		}
 		record.SetCause(rec, whole)
 	}

@@ -57,7 +57,7 @@ func (a *automatic) decide(topic string, req *kmsg.AlterPartitionAssignmentsRequ
 	}
 	a.decided[tp] = true
 	records, err := a.decideValid(tp, step, nodes(req.Replicas))
-	return because(records, "balancer: "+step.Cause), err
+	return because(records, balancerstate.CausePrefix+step.Cause), err
 }
 
 func (a *automatic) decideValid(tp protocol.TopicPartition, step balancerstate.Step, order []protocol.NodeID) ([]record.Record, error) {

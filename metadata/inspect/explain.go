@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/klamm/klamm/internal/clusterstate"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/protocol"
@@ -171,31 +172,37 @@ func (e *explanation) status(id protocol.NodeID) (text string, ok bool) {
 		return fmt.Sprintf("broker %d is shutting down%s", id, e.since(events, "inControlledShutdown")), false
 	}
 	at := slices.Index(e.p.Replicas, id)
-	if at >= 0 && at < len(e.p.Directories) && e.lost(b, e.p.Directories[at]) {
+	if at >= 0 && at < len(e.p.Directories) && !clusterstate.IsDirOnline(e.img, id, e.p.Directories[at]) {
 		return fmt.Sprintf("its directory %s on broker %d is offline", e.p.Directories[at], id), false
 	}
 	return "", true
 }
 
-func (e *explanation) lost(b *metadata.Broker, dir protocol.UUID) bool {
-	switch dir {
-	case protocol.UnassignedDir, protocol.MigratingDir:
-		return false
-	case protocol.LostDir:
-		return true
+// lastReassignment returns the newest event that has started or changed a reassignment, or nil.
+func (e *explanation) lastReassignment() *Event {
+	for _, event := range slices.Backward(e.events) {
+		if event.Record != "" && slices.ContainsFunc(event.Changes, func(c Change) bool {
+			return (c.Path == "addingReplicas" || c.Path == "removingReplicas") && len(parseIDs(c.To)) > 0
+		}) {
+			return &event
+		}
 	}
-	return len(b.LogDirs) > 0 && !slices.Contains(b.LogDirs, dir)
+	return nil
 }
 
 func (e *explanation) reassignment() {
+	last := e.lastReassignment()
 	if len(e.p.AddingReplicas)+len(e.p.RemovingReplicas) == 0 {
+		if last != nil {
+			e.say("the last reassignment began at offset %d (%s): %s", last.Offset, timeText(last.TimestampMs), last.why())
+		}
 		return
 	}
-	path := "addingReplicas"
-	if len(e.p.AddingReplicas) == 0 {
-		path = "removingReplicas"
+	since := e.unknown()
+	if last != nil {
+		since = last.when()
 	}
-	e.say("reassignment: adds %s, removes %s%s", ids(e.p.AddingReplicas), ids(e.p.RemovingReplicas), e.since(e.events, path))
+	e.say("reassignment: adds %s, removes %s%s", ids(e.p.AddingReplicas), ids(e.p.RemovingReplicas), since)
 	for _, id := range e.p.AddingReplicas {
 		if slices.Contains(e.p.ISR, id) {
 			continue
