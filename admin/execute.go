@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/balancerstate"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 )
@@ -62,13 +64,8 @@ const movesPerWave = 500
 // completes the rest.
 func (c *Client) Execute(ctx context.Context, plan *Plan, how Execution) (*Outcome, error) {
 	out := &Outcome{Unregistered: []int32{}, Running: []int32{}, RemovedVoters: []int32{}, Warnings: []string{}}
-	for _, b := range plan.Brokers {
-		if !b.Accepts || !slices.Contains(plan.Leaving, b.ID) {
-			continue
-		}
-		if err := c.cordon(ctx, b.ID); err != nil {
-			out.Warnings = append(out.Warnings, fmt.Sprintf("broker %d may get replicas of new topics until it is unregistered, because cordoning failed: %v", b.ID, err))
-		}
+	if err := c.cordonLeaving(ctx, plan, out); err != nil {
+		return nil, err
 	}
 	c.announceDirs(ctx, plan)
 	moves := slices.Clone(plan.Moves)
@@ -90,6 +87,27 @@ func (c *Client) Execute(ctx context.Context, plan *Plan, how Execution) (*Outco
 		return out, fmt.Errorf("%w\nThe reassignments are complete. Run the command again to move the replicas into their log directories", err)
 	}
 	return out, nil
+}
+
+// cordonLeaving cordons the running brokers that a plan decommissions. Older clusters cannot do that,
+// which is harmless unless the balancer would fill such a broker again.
+func (c *Client) cordonLeaving(ctx context.Context, plan *Plan, out *Outcome) error {
+	for _, b := range plan.Brokers {
+		if !b.Accepts || !slices.Contains(plan.Leaving, b.ID) {
+			continue
+		}
+		failure := c.cordon(ctx, b.ID)
+		if failure == nil {
+			continue
+		}
+		status, err := c.BalancerStatus(ctx)
+		if err == nil && status.Mode == string(balancerstate.Full) && status.PausedUntilMs == 0 {
+			return fmt.Errorf("broker %d cannot be cordoned, so the balancer would fill it again: %w\n"+
+				"Pause the balancer with klamm balancer pause until the broker has stopped, and run the command again", b.ID, failure)
+		}
+		out.Warnings = append(out.Warnings, fmt.Sprintf("broker %d may get new replicas until it is unregistered, because cordoning failed: %v", b.ID, failure))
+	}
+	return nil
 }
 
 // cordon keeps new topics off a broker (KIP-1066, from Kafka 4.3). It returns after the
@@ -129,15 +147,22 @@ func (c *Client) start(ctx context.Context, earlier, moves []Move, rate int64) e
 			return err
 		}
 	}
-	return c.reassign(ctx, moves)
+	return c.reassign(ctx, l, moves)
 }
 
-func (c *Client) reassign(ctx context.Context, moves []Move) error {
+// takesOver reports whether a plan that covers a partition takes its move from the balancer, which could
+// otherwise cancel it. A move that has its copy stays, because only the balancer waits for the other replicas.
+func (l *layout) takesOver(key topicIndex) bool {
+	m := l.moving[key]
+	return m.Balancer != nil && len(idsWithout(m.To, slices.Concat(m.From, l.isr[key]))) > 0
+}
+
+func (c *Client) reassign(ctx context.Context, l *layout, moves []Move) error {
 	var moved, resized kadm.AlterPartitionAssignmentsReq
 	for _, m := range moves {
 		if len(m.To) != len(m.base) {
 			resized.Assign(m.Topic, m.Partition, m.To)
-		} else if !slices.Equal(m.To, m.base) {
+		} else if !slices.Equal(m.To, m.base) || l.takesOver(m.key()) {
 			moved.Assign(m.Topic, m.Partition, m.To)
 		}
 	}
@@ -226,7 +251,7 @@ func (c *Client) complete(ctx context.Context, plan *Plan, how Execution, out *O
 	}
 	switch {
 	case how.Throttle == 0:
-	case len(l.moving) > 0:
+	case slices.ContainsFunc(slices.Collect(maps.Values(l.moving)), Reassignment.needsThrottle):
 		out.Warnings = append(out.Warnings, "other reassignments are in progress, so the throttle stays; run the command again to remove it")
 	default:
 		if err := c.removeThrottle(ctx, l); err != nil {

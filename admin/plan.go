@@ -203,14 +203,20 @@ func (s *survey) newPlan(after []balance.Partition, leaving []int32, scope func(
 
 // risksOfOtherMoves says how a plan and the reassignments in progress affect each other's rate.
 func (l *layout) risksOfOtherMoves(plan *Plan) (risks []string) {
-	var others, automatic int
+	var others, automatic, taken int
 	var rate int64
 	for key, m := range l.moving {
-		if m.Balancer != nil {
+		switch {
+		case plan.covers(key):
+			taken += boolInt(l.takesOver(key))
+		case m.Balancer != nil:
 			automatic, rate = automatic+1, m.Balancer.BytesPerSecond
-		} else if !plan.covers(key) {
+		default:
 			others++
 		}
+	}
+	if taken > 0 {
+		risks = append(risks, fmt.Sprintf("this plan takes over %d move(s) from the balancer", taken))
 	}
 	if others > 0 {
 		risks = append(risks, fmt.Sprintf("%d other reassignment(s) are in progress, and this plan's throttle replaces their rate unless it is 0; klamm reassign status shows that rate", others))

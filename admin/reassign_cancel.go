@@ -14,7 +14,7 @@ type CancelPlan struct {
 	Partitions []Cancellation `json:"partitions"`
 	// Refused says which reassignments must go on, and why.
 	Refused []string `json:"refused"`
-	// Remaining counts the reassignments that go on. The throttles are removed if it is 0.
+	// Remaining counts the reassignments that go on, other than the balancer's. The throttles are removed if it is 0.
 	Remaining int      `json:"remaining"`
 	Warnings  []string `json:"warnings"`
 }
@@ -76,7 +76,12 @@ func (c *Client) PlanCancel(ctx context.Context, topics map[string][]int32) (*Ca
 				plan.Refused = append(plan.Refused, fmt.Sprintf("%s cannot be checked; that needs Describe on its topic", key))
 			}
 		}
-		plan.Remaining = len(l.moving) - len(plan.Partitions)
+		for _, m := range l.moving {
+			plan.Remaining += boolInt(m.needsThrottle())
+		}
+		for _, p := range plan.Partitions {
+			plan.Remaining -= boolInt(l.moving[p.key()].needsThrottle())
+		}
 		var warnings problems
 		required, err := minInSyncReplicas(ctx, c.kgo, affected)
 		warnings.add("min.insync.replicas was not checked", err)
@@ -130,7 +135,7 @@ func (c *Client) CancelReassignments(ctx context.Context, plan *CancelPlan) (thr
 		}
 		err = c.alterAssignments(ctx, req)
 		left, listErr := listReassignments(ctx, c.kgo)
-		if err = cmp.Or(err, listErr); err != nil || len(left) > 0 {
+		if err = cmp.Or(err, listErr); err != nil || slices.ContainsFunc(left, Reassignment.needsThrottle) {
 			return false, err
 		}
 		if err := c.removeThrottle(ctx, l); err != nil {

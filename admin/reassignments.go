@@ -40,6 +40,9 @@ type Reassignment struct {
 	key      topicIndex     // of its sizes
 }
 
+// needsThrottle reports whether throttle configs may be meant for a reassignment. The balancer sets none.
+func (m Reassignment) needsThrottle() bool { return m.Balancer == nil }
+
 // AutomaticMove describes a reassignment of the balancer.
 type AutomaticMove struct {
 	// Reason is repair, relief, racks or evenness.

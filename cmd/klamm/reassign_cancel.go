@@ -27,8 +27,8 @@ code 1.
 The balancer's moves are reassignments too. It leaves a partition alone for an hour after you
 have cancelled its move, even a repair; klamm balancer status shows what it is moving.
 
-If no reassignment is left, the command removes all replication throttles. So --all also
-removes throttles that were left behind.`,
+If no reassignment but the balancer's is left, the command removes all replication throttles.
+So --all also removes throttles that were left behind.`,
 		Example: `  klamm reassign cancel orders/0 --dry-run
   klamm reassign cancel --all --yes`,
 		ValidArgsFunction: flags.completeTopics,
@@ -94,7 +94,7 @@ func printCancelPlan(w io.Writer, plan *admin.CancelPlan) error {
 	table.notes("refused", plan.Refused)
 	table.notes("warning", plan.Warnings)
 	if plan.Remaining == 0 {
-		table.notes("note", []string{"no reassignment will be left, so all replication throttles are removed"})
+		table.notes("note", []string{"all replication throttles are removed, because no reassignment will need them"})
 	}
 	return table.Flush()
 }

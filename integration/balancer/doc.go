@@ -3,6 +3,7 @@
 // The files test:
 //
 //   - repair: a broker that is killed and never returns, also in the production profile and under Java's and librdkafka's load.
+//   - returns: what a broker keeps when it returns after its repair.
 //   - plans: a new broker, a disk that fills, and the events that must cause no move.
 //   - benchmarks: the latency of a producer during moves, and the time until the first repair.
 //

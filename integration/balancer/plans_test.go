@@ -4,6 +4,7 @@ package balancer
 
 import (
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -99,4 +100,23 @@ func TestRestartsAndALostRackCauseNoMove(t *testing.T) {
 	w.awaitRest()
 	load.MustHaveEachOnce()
 	check.Equal(t, "moves", w.moves(), 0)
+}
+
+func TestDecommissionRefusesWhileTheBalancerWouldRefillTheBroker(t *testing.T) {
+	harness.Soak(t)
+	t.Parallel()
+	c := harness.StartLed(t, 3, small...)
+	for _, n := range c.Nodes {
+		n.Kill()
+		check.NoError(t, os.RemoveAll(n.Data()))
+		n.Format("--release-version", "4.0") // which has no cordons
+	}
+	c.Restart()
+	w := newWorld(t, c)
+	w.CreateOn("orders", []int32{1, 3})
+	w.enable(balancerstate.Full)
+	clustertest.Expect(t, "", w.args("broker decommission 3 --yes"), 1, "the balancer would fill it again", "klamm balancer pause")
+	check.Equal(t, "replicas on broker 3", w.replicasOn(3), 1)
+	w.run("balancer pause --for 1h")
+	w.run("broker decommission 3 --yes", "broker 3 is empty")
 }

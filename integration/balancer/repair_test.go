@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
@@ -95,6 +97,21 @@ func TestOneOfFiveBrokersIsKilledUnderTransactions(t *testing.T) {
 	}
 }
 
+func TestDecommissionTakesOverARepairAtItsOwnRate(t *testing.T) {
+	harness.Soak(t)
+	t.Parallel()
+	w := newWorld(t, harness.StartLed(t, 4, small...))
+	w.CreateOn("orders", []int32{1, 2, 4})
+	w.fill("orders", 1, 64<<20)
+	w.enable(balancerstate.RepairOnly, balancerstate.RateKey+"=1024")
+	w.Node(4).Kill()
+	w.awaitOutput("reassign status", "(balancer: repair)")
+	w.run("broker decommission 4 --dry-run", "takes over 1 move(s) from the balancer")
+	w.run("broker decommission 4 --yes")
+	w.awaitRepair(4)
+	w.run("metadata history --fields", "an operator takes over from the balancer")
+}
+
 func TestKafkasToolsListAndCancelAMove(t *testing.T) {
 	harness.Soak(t)
 	t.Parallel()
@@ -107,6 +124,10 @@ func TestKafkasToolsListAndCancelAMove(t *testing.T) {
 	w.run("reassign status", "the balancer limits each broker to 100000 bytes/s")
 	w.CreateOn("other", []int32{1, 2})
 	w.run("partition move other/0 --to 1,3 --dry-run", "the balancer is moving 1 partition(s)", "97.7 KiB/s")
+	w.run("partition move other/0 --to 1,3 --yes")
+	if status := w.run("reassign status", "(balancer: repair)"); strings.Contains(status, "throttle of") {
+		t.Errorf("the plan has left its throttle behind:\n%s", status)
+	}
 	tool := func(name string, args ...string) string {
 		return clustertest.Tool(t, name, append(args, "--bootstrap-server", w.Node(1).Address)...)
 	}
@@ -119,4 +140,27 @@ func TestKafkasToolsListAndCancelAMove(t *testing.T) {
 	check.Contains(t, tool("reassign-partitions", "--cancel", "--preserve-throttles", "--reassignment-json-file", plan), "Successfully cancelled")
 	w.awaitOutput("balancer status", "waiting: orders-0 was taken over by an operator")
 	check.Equal(t, "replicas", fmt.Sprint(slices.Sorted(slices.Values(w.Partitions("orders")[0].Replicas))), "[1 2 4]")
+}
+
+func TestBusyPartitionIsRepairedWhileOthersUseTheWholeRate(t *testing.T) {
+	harness.Soak(t)
+	t.Parallel()
+	w := newWorld(t, harness.StartLed(t, 4, small...))
+	w.CreateOn("bulk", []int32{1, 2, 4})
+	w.CreateOn("busy", []int32{1, 2, 4})
+	w.fill("bulk", 1, 256<<20) // 20 minutes at this rate
+	client := w.NewClient(kgo.ProducerLinger(0))
+	done := make(chan struct{})
+	t.Cleanup(func() { <-done })
+	go func() {
+		defer close(done)
+		for t.Context().Err() == nil {
+			client.Produce(t.Context(), &kgo.Record{Topic: "busy", Value: []byte("steady")}, nil)
+			time.Sleep(3 * time.Millisecond)
+		}
+	}()
+	w.enable(balancerstate.RepairOnly, balancerstate.RateKey+"=200000")
+	w.Node(4).Kill()
+	w.Await("the repair of the busy partition", func() bool { return !slices.Contains(w.Partitions("busy")[0].Replicas, 4) })
+	w.run("reassign status", "bulk", "(balancer: repair)")
 }

@@ -7,10 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"sync"
 
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/internal/balancerstate"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/inspect"
 )
@@ -68,6 +70,13 @@ func Cluster(c *admin.Client) []Part {
 			return status, err
 		}),
 		jsonPart("cluster/mirrors.json", c.MirrorsIfEnabled),
+		jsonPart("cluster/balancer.json", func(ctx context.Context) (*admin.BalancerStatus, error) {
+			features, err := c.Features(ctx)
+			if !slices.ContainsFunc(features, func(f admin.Feature) bool { return f.Name == balancerstate.Feature && f.Level > 0 }) {
+				return nil, err // the balancer has never been on
+			}
+			return c.BalancerStatus(ctx)
+		}),
 		jsonPart("cluster/groups.json", func(ctx context.Context) ([]*admin.Group, error) {
 			listed, err := c.Groups(ctx)
 			if err != nil {
