@@ -6,13 +6,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/klamm/klamm/internal/balancerstate"
 	"github.com/klamm/klamm/internal/ownfeature"
-	"github.com/klamm/klamm/internal/policy"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/inspect"
 	"github.com/klamm/klamm/protocol"
@@ -25,7 +22,7 @@ func (c *Client) checkClusterFeature(ctx context.Context, r ConfigResource, chan
 	names := slices.Sorted(maps.Keys(changes))
 	i := slices.IndexFunc(names, func(name string) bool {
 		value := changes[name]
-		return value != nil && (strings.HasPrefix(name, policy.Prefix) || name == balancerstate.ModeKey && strings.TrimSpace(*value) != string(balancerstate.Off))
+		return value != nil && ownfeature.NeedsCluster(name, *value)
 	})
 	if r.Type != kmsg.ConfigResourceTypeBroker || i < 0 {
 		return nil

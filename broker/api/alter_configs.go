@@ -11,6 +11,7 @@ import (
 
 	shared "github.com/klamm/klamm/api"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/ownfeature"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
@@ -270,12 +271,39 @@ func (a *Admin) validateBroker(name string, props map[string]string) error {
 		return err
 	}
 	if name == "" {
+		if err := checkControllersKnow(a.Image(), props); err != nil {
+			return err
+		}
 		return validateSharedProviders(a.Image(), props)
 	}
 	if a.ValidateSecurity == nil {
 		return nil
 	}
 	return a.ValidateSecurity(props)
+}
+
+// checkControllersKnow refuses a new value of a config that needs klamm.cluster.version while a
+// controller lacks that feature, because such a controller would store the value and ignore it.
+func checkControllersKnow(img *metadata.Image, next map[string]string) error {
+	if ownfeature.Cluster.IsFinalized(img) {
+		return nil
+	}
+	var lacking []string
+	for c := range img.Controllers() {
+		if !ownfeature.Cluster.IsIn(c.Features) {
+			lacking = append(lacking, strconv.Itoa(int(c.ID)))
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(next)) {
+		value := next[key]
+		stored, isSet := img.Config(metadata.Resource{Type: metadata.ResourceBroker}, key)
+		if len(lacking) > 0 && ownfeature.NeedsCluster(key, value) && (!isSet || stored != value) {
+			// The registration of a removed controller remains, and only the active one knows the voters.
+			return protocol.Errorf(protocol.ErrInvalidConfig, "%s cannot be set. These controllers have not registered support for %s: %s. "+
+				"Run them with this release. If they have left the quorum, first run klamm feature upgrade %[2]s=1.", key, ownfeature.Cluster.Name, strings.Join(lacking, ", "))
+		}
+	}
+	return nil
 }
 
 // validateSharedProviders checks new configs for all brokers against those of each registered node.

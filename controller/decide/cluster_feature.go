@@ -23,14 +23,9 @@ func isClusterKey(name string) bool {
 	return strings.HasPrefix(name, "klamm.balancer.") || strings.HasPrefix(name, policy.Prefix)
 }
 
-// needsClusterFeature reports whether a cluster-wide config has an effect that every node must know.
-func needsClusterFeature(name, value string) bool {
-	return strings.HasPrefix(name, policy.Prefix) || name == balancerstate.ModeKey && strings.TrimSpace(value) != string(balancerstate.Off)
-}
-
 func setsClusterFeature(rec record.Record) bool {
 	c, ok := rec.(*record.Config)
-	return ok && c.ResourceType == metadata.ResourceBroker && c.ResourceName == "" && c.Value != nil && needsClusterFeature(c.Name, *c.Value)
+	return ok && c.ResourceType == metadata.ResourceBroker && c.ResourceName == "" && c.Value != nil && ownfeature.NeedsCluster(c.Name, *c.Value)
 }
 
 // checkClusterKey validates such a config. Brokers validate the others, but a request may come from
@@ -70,7 +65,7 @@ func activateCluster(img *metadata.Image, records []record.Record) []record.Reco
 func updateClusterFeature(img *metadata.Image, current, level int16, env Env) (_ record.Record, refusal string) {
 	var keys []string
 	for name, value := range img.Configs(allBrokers) {
-		if needsClusterFeature(name, value) {
+		if ownfeature.NeedsCluster(name, value) {
 			keys = append(keys, name)
 		}
 	}

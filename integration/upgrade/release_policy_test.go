@@ -7,9 +7,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/requests"
+	"github.com/klamm/klamm/protocol"
 )
 
 // The last release stores any config of the brokers, so the command must refuse in its place.
@@ -40,6 +44,12 @@ func TestReleaseAsActiveControllerGetsNoPolicyAndNoBalancer(t *testing.T) {
 	use(controller, harness.Release(t, "cd980a53"))
 	for _, way := range [][]string{viaUpgraded, {"-b", old.Address}, {"--bootstrap-controller", controller.Controller}} {
 		refused(way, "would ignore it; first upgrade the nodes that lack klamm.cluster.version (2, 101)")
+	}
+	w := harness.NewWorld(t, c)
+	for _, setting := range settings {
+		req := requests.AlterConfigs(requests.Changes(kmsg.ConfigResourceTypeBroker, "", setting))
+		result := harness.AskAt[*kmsg.IncrementalAlterConfigsResponse](w, 1, req).Resources[0]
+		check.Equal(t, "the code for another client", protocol.Error(result.ErrorCode), protocol.ErrInvalidConfig)
 	}
 	check.Equal(t, "a key is stored", strings.Contains(harness.MustRun(t, "config", "describe", "brokers", "-b", upgraded.Address), "klamm."), false)
 	harness.MustRun(t, "config", "set", "brokers", "klamm.balancer.mode=off", "-b", upgraded.Address)

@@ -7,9 +7,11 @@ package ownfeature
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/klamm/klamm/internal/balancerstate"
 	"github.com/klamm/klamm/internal/mirrorstate"
+	"github.com/klamm/klamm/internal/policy"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/metadata/record"
@@ -31,6 +33,11 @@ var (
 	Mirror  = Feature{mirrorstate.Feature, mirrorstate.FeatureMax, "this release and klamm.mirror.sources.dir"}
 	Remote  = Feature{feature.Remote, feature.RemoteMax, "this release, remote.log.storage.system.enable=true and klamm.remote.url"}
 )
+
+// NeedsCluster reports whether a config for all brokers has an effect that every node must know.
+func NeedsCluster(name, value string) bool {
+	return strings.HasPrefix(name, policy.Prefix) || name == balancerstate.ModeKey && strings.TrimSpace(value) != string(balancerstate.Off)
+}
 
 // All returns the features, sorted by name.
 func All() [3]Feature { return [...]Feature{Cluster, Mirror, Remote} }
