@@ -13,7 +13,8 @@
 // (KIP-595), or with an error, which puts the partition into backoff. The replica
 // ignores a response from before a change of its epoch or role. Lasting errors are
 // logged and exported, and can cause a reconnect (stalls.go). A throttled partition is
-// left out of fetches until its rate allows more.
+// left out of fetches until its rate allows more, and has a separate fetcher until it has
+// caught up (catch_up.go).
 //
 // Before a fetch, the fetcher rereads the positions that may have changed: those of new
 // partitions, of partitions in the last response, and of those whose backoff has ended.

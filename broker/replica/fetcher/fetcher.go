@@ -79,6 +79,8 @@ type entry struct {
 	synced bool
 	// checkedStart is the last log start offset for which confirmStarts had nothing left to do.
 	checkedStart int64
+	// catchUpTo is the high watermark in the last response, and replica.Never before the first.
+	catchUpTo int64
 }
 
 // target is a partition and the position to fetch it from.
@@ -101,7 +103,7 @@ func (f *fetcher) add(partitions []*replica.Partition) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, p := range partitions {
-		e := &entry{key: keyOf(p), partition: p, backoff: wait.NewBackoff(firstBackoff, f.pool.cfg.Backoff)}
+		e := &entry{key: keyOf(p), partition: p, catchUpTo: replica.Never, backoff: wait.NewBackoff(firstBackoff, f.pool.cfg.Backoff)}
 		f.entries[e.key] = e
 		f.enqueueLocked(e)
 	}
@@ -206,7 +208,7 @@ func (f *fetcher) targets(now time.Time) ([]target, time.Duration) {
 			}
 			continue
 		}
-		if at.Throttled {
+		if at.Throttled && !f.isCatchUp {
 			if held := f.pool.cfg.Throttle.Wait(); held > 0 {
 				if next < 0 || held < next {
 					next = held
@@ -300,6 +302,12 @@ func (f *fetcher) round(targets []target, next time.Duration) error {
 		return err
 	}
 	targets = f.flush(targets)
+	if f.isCatchUp {
+		targets = f.handOver(targets)
+		if f.awaitRate(targets, next) {
+			return nil
+		}
+	}
 	if len(targets) == 0 && len(f.session.known) == 0 {
 		return nil
 	}
@@ -312,6 +320,9 @@ func (f *fetcher) round(targets []target, next time.Duration) error {
 		wait = min(wait, next+time.Millisecond)
 	}
 	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = int32(wait.Milliseconds()), cfg.MinBytes, cfg.MaxBytes
+	if f.isCatchUp {
+		req.MaxBytes = min(cfg.MaxBytes, cfg.PartitionBytes)
+	}
 	for i := range req.Topics {
 		for j := range req.Topics[i].Partitions {
 			req.Topics[i].Partitions[j].PartitionMaxBytes = cfg.PartitionBytes

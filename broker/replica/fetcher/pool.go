@@ -97,6 +97,14 @@ type Pool struct {
 type share struct {
 	source protocol.NodeID
 	number int
+	// isCatchUp is set for a fetcher of throttled replicas (catch_up.go).
+	isCatchUp bool
+}
+
+// placement is a partition and the fetcher that it needs.
+type placement struct {
+	partition *replica.Partition
+	share
 }
 
 // New returns a pool without fetchers.
@@ -121,6 +129,11 @@ func (p *Pool) Close() {
 
 // Update implements replica.Puller.
 func (p *Pool) Update(follow []replica.Following, leave []*replica.Partition) {
+	places := make([]placement, len(follow))
+	for i, following := range follow {
+		at, _ := following.Position() // may wait for a disk, so mu is not yet held
+		places[i] = placement{following.Partition, share{source: following.Leader, isCatchUp: at.Throttled}}
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
@@ -129,27 +142,28 @@ func (p *Pool) Update(follow []replica.Following, leave []*replica.Partition) {
 	for _, partition := range leave {
 		p.leaveLocked(partition)
 	}
-	for _, following := range follow {
-		if before := p.at[following.Partition]; before != nil && before.source != following.Leader {
-			p.leaveLocked(following.Partition)
-		}
-	}
-	p.joinLocked(follow)
+	p.placeLocked(places)
 }
 
-// joinLocked assigns partitions to fetchers. Call it after all removals, because those can end a
-// fetcher.
-func (p *Pool) joinLocked(follow []replica.Following) {
-	added := make(map[*fetcher][]*replica.Partition)
-	for _, following := range follow {
-		s := share{following.Leader, p.number(following.Partition)}
-		f := p.fetchers[s]
-		if f == nil {
-			f = newFetcher(p, s)
-			p.fetchers[s] = f
+// placeLocked gives each partition the fetcher of its placement, whose number it chooses.
+func (p *Pool) placeLocked(places []placement) {
+	// The removals come first, because they can end a fetcher.
+	for i := range places {
+		place := &places[i]
+		place.number = p.number(place.partition)
+		if before := p.at[place.partition]; before != nil && before.share != place.share {
+			p.leaveLocked(place.partition)
 		}
-		p.at[following.Partition] = f
-		added[f] = append(added[f], following.Partition)
+	}
+	added := make(map[*fetcher][]*replica.Partition)
+	for _, place := range places {
+		f := p.fetchers[place.share]
+		if f == nil {
+			f = newFetcher(p, place.share)
+			p.fetchers[place.share] = f
+		}
+		p.at[place.partition] = f
+		added[f] = append(added[f], place.partition)
 	}
 	for f, partitions := range added {
 		f.add(partitions)
@@ -168,16 +182,13 @@ func (p *Pool) Resize(perSource int) {
 		return
 	}
 	p.cfg.PerSource = perSource
-	var moving []replica.Following
+	var moving []placement
 	for partition, f := range p.at {
 		if f.number != p.number(partition) {
-			moving = append(moving, replica.Following{Partition: partition, Leader: f.source})
+			moving = append(moving, placement{partition, f.share})
 		}
 	}
-	for _, m := range moving {
-		p.leaveLocked(m.Partition)
-	}
-	p.joinLocked(moving)
+	p.placeLocked(moving)
 	p.log.Info().Int("fetchers", perSource).Int("moved", len(moving)).Msg("resized the replica fetcher pool")
 }
 
@@ -187,6 +198,11 @@ func (p *Pool) Recheck() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, f := range p.fetchers {
+		if f.isCatchUp {
+			f.mu.Lock()
+			f.enqueueAllLocked()
+			f.mu.Unlock()
+		}
 		wait.Signal(f.changed)
 	}
 }

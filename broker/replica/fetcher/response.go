@@ -57,6 +57,7 @@ func (f *fetcher) handlePartition(w target, p *kmsg.FetchResponseTopicPartition)
 	default:
 		records, err := batch.WholeStored(p.RecordBatches)
 		if err == nil {
+			w.catchUpTo = p.HighWatermark
 			w.synced = w.synced && len(records) == 0 && p.LogStartOffset <= w.at.LogStartOffset
 			err = w.partition.AppendAsFollower(w.at, records, p.HighWatermark, p.LogStartOffset)
 		}

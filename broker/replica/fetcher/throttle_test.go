@@ -8,15 +8,15 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/quota"
 )
 
 // While the rate is used up, fetches omit the throttled partition but include the others. They end
-// in time for it to be fetched again.
+// in time for it to be fetched again. Its throttle is set last, so it stays in the ordinary fetcher.
 func TestThrottle(t *testing.T) {
-	throttled = quota.ReplicasOf([]string{"1:1"}, 1)
 	defer func() { throttled = quota.Replicas{} }()
 	run(t, 2, func(w *world) {
 		rate := quota.NewRate(11, time.Second)
@@ -26,6 +26,7 @@ func TestThrottle(t *testing.T) {
 		w.replay(t, &record.PartitionChange{
 			TopicID: topicID, PartitionID: 1, Leader: record.LeaderUnchanged, LeaderRecovery: record.RecoveryUnchanged, ISR: []protocol.NodeID{2},
 		})
+		w.throttle(t, "1:1")
 		w.responses <- response(9)
 		if req := w.fetch(t); req.MaxWaitMillis != 500 {
 			t.Fatalf("fetch for %d ms", req.MaxWaitMillis)
@@ -55,6 +56,11 @@ func TestThrottle(t *testing.T) {
 	})
 }
 
+func (w *world) throttle(t *testing.T, replicas string) {
+	throttled = quota.ReplicasOf([]string{replicas}, 1)
+	w.replay(t, &record.Config{ResourceType: metadata.ResourceTopic, ResourceName: "t", Name: "follower.replication.throttled.replicas", Value: &replicas})
+}
+
 // holdOnly removes the only partition from the ISR, and uses up its rate for ten seconds.
 func (w *world) holdOnly(t *testing.T) *quota.Rate {
 	rate := quota.NewRate(11, time.Second)
@@ -63,6 +69,7 @@ func (w *world) holdOnly(t *testing.T) *quota.Rate {
 	w.replay(t, &record.PartitionChange{
 		TopicID: topicID, PartitionID: 0, Leader: record.LeaderUnchanged, LeaderRecovery: record.RecoveryUnchanged, ISR: []protocol.NodeID{2},
 	})
+	w.throttle(t, "*")
 	rate.Set(1)
 	rate.Add(100)
 	return rate
@@ -70,7 +77,6 @@ func (w *world) holdOnly(t *testing.T) *quota.Rate {
 
 // When a throttle is lifted, Recheck resumes fetching at once.
 func TestThrottleLifted(t *testing.T) {
-	throttled = quota.ReplicasOf([]string{"*"}, 1)
 	defer func() { throttled = quota.Replicas{} }()
 	run(t, 1, func(w *world) {
 		rate := w.holdOnly(t)
@@ -90,7 +96,6 @@ func TestThrottleLifted(t *testing.T) {
 
 // No fetch is sent while all partitions are throttled.
 func TestNoFetchWhileAllPartitionsAreThrottled(t *testing.T) {
-	throttled = quota.ReplicasOf([]string{"*"}, 1)
 	defer func() { throttled = quota.Replicas{} }()
 	run(t, 1, func(w *world) {
 		w.holdOnly(t)
