@@ -225,6 +225,11 @@ func (p *Partition) updateFollower(req FetchRequest, epoch protocol.LeaderEpoch,
 		if f.leo == unknownLEO {
 			p.events.firstFetch(p, f.id, epoch)
 		}
+		if req.Offset < f.leo {
+			// This may be a late fetch from the follower's previous fetcher. The session of the current one
+			// takes the partition for idle, and must report its offset again.
+			p.waiters.wakeWatches()
+		}
 		f.recordFetch(req.Offset, leo, req.ReplicaEpoch, time.Now())
 		if f.diverged != nil {
 			p.recordTruncationLocked(f, req.Offset)

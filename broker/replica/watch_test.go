@@ -154,3 +154,20 @@ func TestWatcherDoesNotLag(t *testing.T) {
 		}
 	}
 }
+
+// A partition that moves between two fetchers of a follower is in both sessions for a moment.
+func TestLateFetchOfAPreviousSessionWakesTheWatch(t *testing.T) {
+	w := watching(t, 1, 2, 3)
+	mustAppend(t, w.Partition, 1)
+	if !w.begin(1) {
+		t.Fatal("the follower cannot watch at the end of the log")
+	}
+	w.fetch(2, 0)
+	w.fetch(3, 1)
+	if !w.woken() {
+		t.Fatal("the session does not report its offset again, so the high watermark stays")
+	}
+	if sent := w.fetch(2, 1); sent.HighWatermark != 1 {
+		t.Errorf("the high watermark is %d", sent.HighWatermark)
+	}
+}
