@@ -75,8 +75,9 @@ type entry struct {
 	// backoff is reset after a success.
 	backoff wait.Backoff
 	// synced is set if neither the records nor the log start offset have changed since flush last
-	// checked the replica.
-	synced bool
+	// checked the replica, at the offset syncedAt. A previous fetcher's last response can change that.
+	synced   bool
+	syncedAt int64
 	// checkedStart is the last log start offset for which confirmStarts had nothing left to do.
 	checkedStart int64
 	// catchUpTo is the high watermark in the last response, and replica.Never before the first.
@@ -363,10 +364,10 @@ const maxFlushes = 16
 func (f *fetcher) flush(targets []target) []target {
 	var due []target
 	for _, w := range targets {
-		if w.synced {
+		if w.synced && w.syncedAt == w.at.Offset {
 			continue
 		}
-		w.synced = true
+		w.synced, w.syncedAt = true, w.at.Offset
 		if w.partition.FollowedDue() {
 			due = append(due, w)
 		}
