@@ -12,7 +12,7 @@ import (
 // reassignments. Neither side throttles an in-sync replica, because it would fall out of the ISR.
 // The new replicas of the balancer's moves are throttled without a topic config.
 //
-// Such a replica is no longer throttled once it has all that the leader had at its last fetch. It joins
+// A replica that is being added is no longer throttled once it has all that the leader had at its last fetch. It joins
 // the ISR only by a fetch at the high watermark, which steady writes would move during every pause.
 
 // automaticMoves returns TopicConfig.automatic.
@@ -43,20 +43,19 @@ func (p *Partition) leaderThrottledLocked(req FetchRequest) bool {
 	if req.Throttle == nil || req.Replica < 0 || p.role != roleLeader || slices.Contains(p.isr.committed, req.Replica) {
 		return false
 	}
-	if p.isAutomaticLocked(req.Replica) {
-		f := p.followerLocked(req.Replica)
-		return f == nil || f.leo == unknownLEO || req.Offset < f.fetchedEnd
+	if !p.config.LeaderThrottled.Has(p.tp.Partition) && !p.isAutomaticLocked(req.Replica) {
+		return false
 	}
-	return p.config.LeaderThrottled.Has(p.tp.Partition)
+	f := p.followerLocked(req.Replica)
+	hasCaughtUp := f != nil && f.leo != unknownLEO && req.Offset >= f.fetchedEnd
+	return !hasCaughtUp || !slices.Contains(p.adding, req.Replica)
 }
 
 // followerThrottledLocked reports whether this replica's fetches count toward the follower throttle.
 func (p *Partition) followerThrottledLocked() bool {
-	switch {
-	case slices.Contains(p.isr.committed, p.local):
+	if !p.config.FollowerThrottled.Has(p.tp.Partition) && !p.isAutomaticLocked(p.local) || slices.Contains(p.isr.committed, p.local) {
 		return false
-	case p.isAutomaticLocked(p.local):
-		return p.matchedIn != p.leaderEpoch || p.log.LEO() < p.leaderHighWatermark
 	}
-	return p.config.FollowerThrottled.Has(p.tp.Partition)
+	hasCaughtUp := p.matchedIn == p.leaderEpoch && p.log.LEO() >= p.leaderHighWatermark
+	return !hasCaughtUp || !slices.Contains(p.adding, p.local)
 }

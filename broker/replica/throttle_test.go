@@ -88,9 +88,18 @@ func TestFollowerThrottle(t *testing.T) {
 	}
 }
 
-func TestLeaderLetsAnAutomaticMoveCatchUpWithSteadyWrites(t *testing.T) {
+func TestLeaderLetsANewReplicaCatchUpWithSteadyWrites(t *testing.T) {
+	for name, config := range map[string]TopicConfig{
+		"an automatic move":          {automatic: map[int32]protocol.NodeID{0: 2}},
+		"an operator's reassignment": {LeaderThrottled: quota.ReplicasOf([]string{"0:1"}, 1)},
+	} {
+		t.Run(name, func(t *testing.T) { catchUpWithSteadyWrites(t, config) })
+	}
+}
+
+func catchUpWithSteadyWrites(t *testing.T, config TopicConfig) {
 	log := &fakeLog{}
-	p := leading(log, TopicConfig{automatic: map[int32]protocol.NodeID{0: 2}}, 1, 2)
+	p := leading(log, config, 1, 2)
 	after := registration(1, 0, 1, 2)
 	after.PartitionEpoch, after.ISR, after.AddingReplicas = 1, []protocol.NodeID{1}, []protocol.NodeID{2}
 	p.become(after, actionUpdate, log, 0)
