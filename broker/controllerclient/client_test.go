@@ -419,6 +419,9 @@ func TestNotController(t *testing.T) {
 		new(kmsg.ElectLeadersRequest), new(kmsg.UpdateFeaturesRequest),
 		&kmsg.CreateTopicsRequest{Topics: make([]kmsg.CreateTopicsRequestTopic, 1)},
 		&kmsg.IncrementalAlterConfigsRequest{Resources: make([]kmsg.IncrementalAlterConfigsRequestResource, 1)},
+		&kmsg.CreatePartitionsRequest{Topics: make([]kmsg.CreatePartitionsRequestTopic, 1)},
+		&kmsg.DeleteTopicsRequest{Topics: make([]kmsg.DeleteTopicsRequestTopic, 1)},
+		new(kmsg.AlterPartitionAssignmentsRequest),
 	} {
 		req.SetVersion(req.MaxVersion())
 		if !notController(refusal.Response(req, int16(protocol.ErrNotController), nil)) {

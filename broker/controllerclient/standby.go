@@ -1,14 +1,15 @@
 package controllerclient
 
 import (
+	"reflect"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/protocol"
 )
 
-// notController reports whether a response says that its node is not the active controller. It must
-// know the response to every request that a node sends: the client stays with a controller whose
-// response it accepts.
+// notController reports whether a response says that its node is not the active controller. The client
+// stays with a controller whose response it accepts.
 func notController(resp kmsg.Response) bool {
 	if code, ok := raftErrorCode(resp); ok {
 		return protocol.Error(code) == protocol.ErrNotLeaderForPartition || protocol.Error(code) == protocol.ErrNotController
@@ -35,34 +36,19 @@ func raftErrorCode(resp kmsg.Response) (code int16, ok bool) {
 	return 0, false
 }
 
-// errorCode returns the error of a whole response, or else that of its first entry.
+// errorCode returns the error of a whole response, or else that of its first entry. It finds them by
+// the name that kmsg gives these fields, so that a new kind of request needs no change here.
 func errorCode(resp kmsg.Response) int16 {
-	switch r := resp.(type) {
-	case *kmsg.EnvelopeResponse:
-		return r.ErrorCode
-	case *kmsg.BrokerRegistrationResponse:
-		return r.ErrorCode
-	case *kmsg.BrokerHeartbeatResponse:
-		return r.ErrorCode
-	case *kmsg.AllocateProducerIDsResponse:
-		return r.ErrorCode
-	case *kmsg.AlterPartitionResponse:
-		return r.ErrorCode
-	case *kmsg.AssignReplicasToDirsResponse:
-		return r.ErrorCode
-	case *kmsg.ControllerRegistrationResponse:
-		return r.ErrorCode
-	case *kmsg.ElectLeadersResponse:
-		return r.ErrorCode
-	case *kmsg.UpdateFeaturesResponse:
-		return r.ErrorCode
-	case *kmsg.CreateTopicsResponse:
-		if len(r.Topics) > 0 {
-			return r.Topics[0].ErrorCode
+	whole := reflect.ValueOf(resp).Elem()
+	if code := whole.FieldByName("ErrorCode"); code.IsValid() {
+		return int16(code.Int())
+	}
+	for _, field := range whole.Fields() {
+		if field.Kind() != reflect.Slice || field.Len() == 0 || field.Index(0).Kind() != reflect.Struct {
+			continue
 		}
-	case *kmsg.IncrementalAlterConfigsResponse:
-		if len(r.Resources) > 0 {
-			return r.Resources[0].ErrorCode
+		if code := field.Index(0).FieldByName("ErrorCode"); code.IsValid() {
+			return int16(code.Int())
 		}
 	}
 	return 0
