@@ -12,8 +12,9 @@ import (
 // reassignments. Neither side throttles an in-sync replica, because it would fall out of the ISR.
 // The new replicas of the balancer's moves are throttled without a topic config.
 //
-// A replica that is being added is no longer throttled once it has all that the leader had at its last fetch. It joins
-// the ISR only by a fetch at the high watermark, which steady writes would move during every pause.
+// A replica that is being added is no longer throttled once it has all that the leader had at its last
+// fetch. It joins the ISR only by a fetch at the high watermark, which steady writes would move during
+// every pause.
 
 // automaticMoves returns TopicConfig.automatic.
 func automaticMoves(img *metadata.Image, topic string) (added map[int32]protocol.NodeID) {
