@@ -6,13 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
 
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/strace"
 )
 
 // Segments returns the paths of a replica's log files, in order.
@@ -80,14 +80,6 @@ func (w *World) BreakSyncs(n *Node, fault string, paths ...string) (trace func()
 	return trace
 }
 
-// FailWrites makes the writes of a running node to some files fail with EIO, until one has.
-func (w *World) FailWrites(n *Node, paths ...string) {
-	w.T.Helper()
-	trace, stop := w.inject(n, "pwrite64", "error=EIO", paths)
-	defer stop()
-	w.Await("a write to fail", func() bool { return strings.Contains(trace(), "EIO") })
-}
-
 // HangWrites blocks every write of a running node to some files, until release.
 func (w *World) HangWrites(n *Node, paths ...string) (release func()) {
 	w.T.Helper()
@@ -104,26 +96,7 @@ func (w *World) HangWrites(n *Node, paths ...string) (release func()) {
 
 func (w *World) inject(n *Node, calls, fault string, paths []string) (trace func() string, stop func()) {
 	w.T.Helper()
-	out := filepath.Join(w.T.TempDir(), "trace")
-	args := []string{
-		"-f", "-y", "-qq", "-o", out, "-p", fmt.Sprint(n.cmd.Process.Pid),
-		"-e", "signal=none", "-e", "trace=" + calls, "-e", "inject=" + calls + ":" + fault,
-	}
-	for _, path := range paths {
-		args = append(args, "-P", path)
-	}
-	cmd := exec.Command(Need(w.T, "strace", "apt-get install strace"), args...)
-	cmd.Stderr = os.Stderr
-	check.NoError(n.t, cmd.Start())
-	stop = func() {
-		_ = cmd.Process.Kill() // it ends with the node
-		_ = cmd.Wait()
-	}
-	w.T.Cleanup(stop)
-	return func() string {
-		text, _ := os.ReadFile(out) // missing until strace has started
-		return string(text)
-	}, stop
+	return strace.Inject(w.T, Need(w.T, "strace", "apt-get install strace"), n.cmd.Process.Pid, strace.Fault{Calls: calls, Effect: fault, Paths: paths})
 }
 
 // Exited reports whether the node's main thread has ended. Another one can still hang in a

@@ -7,12 +7,15 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/strace"
 	"github.com/klamm/klamm/internal/balancerstate"
 )
 
@@ -150,7 +153,25 @@ func (w *world) failDirectory(id int32) {
 	})
 	dir := filepath.Dir(filepath.Dir(files[0]))
 	w.fault("a write fails in %s of %d", filepath.Base(dir), id)
-	w.FailWrites(w.Node(id), check.Glob(w.T, filepath.Join(dir, topic+"-*", "*.log"))...)
+	fault := strace.Fault{Calls: "pwrite64", Effect: "error=EIO", Paths: check.Glob(w.T, filepath.Join(dir, topic+"-*", "*.log"))}
+	trace, stop := strace.Inject(w.T, harness.Need(w.T, "strace", "apt-get install strace"), w.pidOf(id), fault)
+	defer stop()
+	w.Await("a write to fail", func() bool { return strings.Contains(trace(), "EIO") })
+}
+
+// pidOf finds the process of a running node by its configuration file.
+func (w *world) pidOf(id int32) int {
+	w.T.Helper()
+	for _, path := range check.Glob(w.T, "/proc/[0-9]*/cmdline") {
+		command, _ := os.ReadFile(path) // the process may have ended
+		if strings.Contains(string(command), w.Node(id).Config()) {
+			pid, err := strconv.Atoi(filepath.Base(filepath.Dir(path)))
+			check.NoError(w.T, err)
+			return pid
+		}
+	}
+	w.T.Fatalf("node %d has no process", id)
+	return 0
 }
 
 func (w *world) loseDisks(id int32) {

@@ -1,0 +1,46 @@
+//go:build integration
+
+// Package strace injects faults into the system calls of a running process.
+package strace
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"github.com/klamm/klamm/integration/internal/check"
+)
+
+// Fault is a fault in strace's syntax, for some calls on some files.
+type Fault struct {
+	Calls, Effect string
+	Paths         []string
+}
+
+// Inject attaches program, which is strace, to a process until stop or the end of the test. trace
+// returns the affected calls so far.
+func Inject(t testing.TB, program string, pid int, f Fault) (trace func() string, stop func()) {
+	t.Helper()
+	out := filepath.Join(t.TempDir(), "trace")
+	args := []string{
+		"-f", "-y", "-qq", "-o", out, "-p", fmt.Sprint(pid),
+		"-e", "signal=none", "-e", "trace=" + f.Calls, "-e", "inject=" + f.Calls + ":" + f.Effect,
+	}
+	for _, path := range f.Paths {
+		args = append(args, "-P", path)
+	}
+	cmd := exec.Command(program, args...)
+	cmd.Stderr = os.Stderr
+	check.NoError(t, cmd.Start())
+	stop = func() {
+		_ = cmd.Process.Kill() // it ends with the process
+		_ = cmd.Wait()
+	}
+	t.Cleanup(stop)
+	return func() string {
+		text, _ := os.ReadFile(out) // missing until strace has started
+		return string(text)
+	}, stop
+}
