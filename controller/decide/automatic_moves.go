@@ -158,12 +158,10 @@ func (a *automatic) reorder(t *metadata.Topic, p *metadata.Partition, order []pr
 	return nil, nil
 }
 
-// isLost reports whether the old replica of a repair has been down for the whole delay. The planner
-// has said so at the start. If the move has waited with its new replica in sync, the old one has run
-// meanwhile, so the planner must say so again.
+// isLost reports whether the old replica of a repair has been down for the whole delay. Only the
+// planner's present step says so, because that replica may have been in sync again since the move began.
 func (t *target) isLost(p *metadata.Partition, m balancerstate.Move, r rules) bool {
-	isDown := !r.mayLead(m.From, t.directory(p, m.From)) && !slices.Contains(p.ISR, m.From)
-	return isDown && (r.isStep || !slices.Contains(p.ISR, m.To))
+	return r.isStep && !r.mayLead(m.From, t.directory(p, m.From)) && !slices.Contains(p.ISR, m.From)
 }
 
 // takeOver returns the record for an operator's reassignment of a partition that has a move's

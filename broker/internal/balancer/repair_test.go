@@ -47,6 +47,24 @@ func TestNothingMovesWhileOffOrPaused(t *testing.T) {
 	w.wantStatus("repair copying 6")
 }
 
+func TestRepairKeepsAReplicaThatWasInSyncAgainBetweenTwoPasses(t *testing.T) {
+	w := newWorld(t, balancerstate.RepairOnly, "", "", "", "", "", "", "")
+	w.create("orders", gib, on(1, 2, 3))
+	w.fence(2)
+	w.run(delay)
+	added := w.partition("orders", 0).AddingReplicas[0]
+	w.join(2, "")
+	w.catchUp(w.partition("orders", 0), 2)
+	w.fence(3, 2)
+	w.catchUp(w.partition("orders", 0), added)
+	w.run(delay - interval)
+	w.wantReplicas("orders", 0, 1, 2, 3, added)
+	w.run(5 * interval)
+	if p := w.partition("orders", 0); w.count(2)+w.count(3) > 0 || len(p.ISR) != 3 {
+		t.Errorf("after the delay, the partition is %+v", p.Partition)
+	}
+}
+
 func TestRepairOfAnOfflinePartitionNamesTheRecovery(t *testing.T) {
 	w := fiveBrokers(t, balancerstate.RepairOnly)
 	w.create("orders", gib, on(4, 5))
