@@ -124,6 +124,23 @@ func TestLastBatchOfTheLogDoesNotExpire(t *testing.T) {
 	c.expect("a=1 b=1")
 }
 
+// A follower or consumer that finds no batch below the log end offset never reaches it.
+func TestLogEndsWithABatchAfterItsUncommittedRecordsAreTruncated(t *testing.T) {
+	const highWatermark = 2
+	c := newCompactedLog(t)
+	c.put("a=1")
+	c.put("k=")
+	c.put("uncommitted=1")
+	check(t, c.Roll())
+	for range 2 { // the first pass sets the tombstone's horizon
+		_, _, err := c.pass(highWatermark)
+		check(t, err)
+		c.wait(deleteRetention)
+	}
+	check(t, c.TruncateTo(highWatermark))
+	c.expect("a=1 -")
+}
+
 func TestMarkerOutlivesItsRecords(t *testing.T) {
 	const commitKey = "\x00\x00\x00\x01=x" // the key of a commit marker
 	c := newCompactedLog(t)

@@ -14,7 +14,7 @@
 //   - Tombstones and markers also wait for a Permit, which the replicas agree on.
 //   - The first batch of each leader epoch and the last of each segment remain, if only as
 //     a header. A follower then learns the true epoch history, and a swap file covers all
-//     the segments that it replaces.
+//     the segments that it replaces. The last batch of a pass remains too, as in Kafka.
 //   - A segment that would not change is not written.
 //   - Segments are merged by their cleaned size, so one pass is enough.
 //   - A key takes 16 bytes of the map, not 24, and the map exists only during a pass.

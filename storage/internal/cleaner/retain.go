@@ -16,7 +16,10 @@ func (p *pass) copyBatch(ctx context.Context, b stored, out *output) error {
 	}
 	if kept == 0 {
 		out.drop(b)
-		if last, active := p.Producers[b.ProducerID()]; startsEpoch || active && last.Is(b.Batch) || b.NextOffset() > p.End {
+		// A truncation can remove everything from p.End on, and the log must then still end with a batch.
+		reachesEnd := b.NextOffset() >= p.End
+		last, active := p.Producers[b.ProducerID()]
+		if startsEpoch || reachesEnd || active && last.Is(b.Batch) {
 			return out.keepHeader(ctx)
 		}
 		return nil
