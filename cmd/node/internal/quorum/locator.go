@@ -103,7 +103,7 @@ func (l *locator) locate(ctx context.Context, v raftlog.Voter) string {
 func (l *locator) candidates(v raftlog.Voter) (usable []string) {
 	all := []string{v.Endpoint}
 	for _, initial := range l.voters.initial {
-		if initial.ID == v.ID && !l.speaksOtherProtocol(initial) {
+		if initial.ID == v.ID && !l.maySpeakOtherProtocol(initial) {
 			all = append(all, initial.Endpoint)
 		}
 	}
@@ -115,9 +115,9 @@ func (l *locator) candidates(v raftlog.Voter) (usable []string) {
 	return usable
 }
 
-// speaksOtherProtocol reports whether the log records an address for a listener whose security
-// protocol this node does not dial with, as while the controllers are switched to TLS.
-func (l *locator) speaksOtherProtocol(at raftlog.Voter) bool {
+// maySpeakOtherProtocol reports whether the log records an address for a listener that this node
+// has with another security protocol, or no longer has, as while the controllers are switched to TLS.
+func (l *locator) maySpeakOtherProtocol(at raftlog.Voter) bool {
 	listeners := l.Config.Listeners.Controller
 	recorded := l.voters.log().Voters
 	if recorded == nil {
@@ -126,8 +126,8 @@ func (l *locator) speaksOtherProtocol(at raftlog.Voter) bool {
 	for _, v := range recorded.Voters {
 		for _, e := range v.Endpoints {
 			if v.ID == at.ID && e.Address() == at.Endpoint {
-				return slices.ContainsFunc(listeners, func(own config.Listener) bool {
-					return own.Name == e.Name && own.Protocol != listeners[0].Protocol
+				return !slices.ContainsFunc(listeners, func(own config.Listener) bool {
+					return own.Name == e.Name && own.Protocol == listeners[0].Protocol
 				})
 			}
 		}

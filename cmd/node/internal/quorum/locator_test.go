@@ -18,15 +18,19 @@ func TestLocatorSkipsAnInitialAddressWithAnotherProtocol(t *testing.T) {
 	for oldProtocol, want := range map[string][]string{
 		"PLAINTEXT": {"b:2", "c:2"},
 		"SSL":       {"b:2", "b:1", "c:2"},
+		"":          {"b:2", "c:2"}, // this node no longer has the listener
 	} {
 		cfg := &config.Config{Quorum: config.Quorum{Bootstrap: []string{"b:2", "0.0.0.0:2", "c:2"}}}
-		cfg.Listeners.Controller = []config.Listener{{Name: "NEW", Protocol: "SSL"}, {Name: "OLD", Protocol: oldProtocol}}
+		cfg.Listeners.Controller = []config.Listener{{Name: "NEW", Protocol: "SSL"}}
+		if oldProtocol != "" {
+			cfg.Listeners.Controller = append(cfg.Listeners.Controller, config.Listener{Name: "OLD", Protocol: oldProtocol})
+		}
 		l := locator{controllerRole: &controllerRole{
 			Node:   &host.Node{Config: cfg},
 			voters: &voterSet{log: func() snapshot.Quorum { return recorded }, initial: []raftlog.Voter{{ID: 2, Endpoint: "b:1"}}},
 		}}
 		if got := l.candidates(raftlog.Voter{ID: 2, Endpoint: "b:2"}); !slices.Equal(got, want) {
-			t.Errorf("if the initial listener speaks %s: got %v, want %v", oldProtocol, got, want)
+			t.Errorf("if the initial listener speaks %q: got %v, want %v", oldProtocol, got, want)
 		}
 	}
 }
