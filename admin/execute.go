@@ -100,12 +100,25 @@ func (c *Client) cordonLeaving(ctx context.Context, plan *Plan, out *Outcome) er
 		if failure == nil {
 			continue
 		}
-		status, err := c.BalancerStatus(ctx)
-		if err == nil && status.Mode == string(balancerstate.Full) && status.PausedUntilMs == 0 {
-			return fmt.Errorf("broker %d cannot be cordoned, so the balancer would fill it again: %w\n"+
-				"Pause the balancer with klamm balancer pause until the broker has stopped, and run the command again", b.ID, failure)
+		if err := checkNotRefilled(c.BalancerStatus(ctx)); err != nil {
+			return fmt.Errorf("broker %d cannot be cordoned (%w), %w", b.ID, failure, err)
 		}
 		out.Warnings = append(out.Warnings, fmt.Sprintf("broker %d may get new replicas until it is unregistered, because cordoning failed: %v", b.ID, failure))
+	}
+	return nil
+}
+
+// checkNotRefilled returns an error unless the balancer is known to leave an empty broker empty.
+func checkNotRefilled(status *BalancerStatus, err error) error {
+	switch {
+	case errors.Is(err, errNoBalancer):
+		return nil
+	case err != nil:
+		return fmt.Errorf("and the balancer might fill it again, but its status is unavailable: %w\n"+
+			"Run the command again when klamm balancer status responds", err)
+	case status.Mode == string(balancerstate.Full) && status.PausedUntilMs == 0:
+		return errors.New("so the balancer would fill it again\n" +
+			"Pause the balancer with klamm balancer pause until the broker has stopped, and run the command again")
 	}
 	return nil
 }
