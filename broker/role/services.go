@@ -170,7 +170,9 @@ func (s *services) apply(delta *metadata.Delta, img *metadata.Image) {
 		s.tier.Apply(delta, img)
 	}
 	s.replicas.Apply(delta, img)
-	s.strays.apply()
+	if first {
+		s.strays.start()
+	}
 	if s.restores != nil {
 		s.restores.Apply(delta, img)
 	}

@@ -18,7 +18,7 @@ import (
 const (
 	// notableStrayBytes is the size from which the stray logs of a log directory are worth an operator's time.
 	notableStrayBytes = 16 << 20
-	// strayScanInterval is the least time between two listings of the log directories.
+	// strayScanInterval is the time between two listings of the log directories.
 	strayScanInterval = 30 * time.Second
 )
 
@@ -27,28 +27,25 @@ const (
 type strayWatch struct {
 	broker protocol.NodeID
 	scan   func() ([]storage.Stray, error)
-	// changed has size 1: one scan covers all changes of the metadata.
-	changed chan struct{}
+	// started is signalled once the first image has been applied, which makes most strays.
+	started chan struct{}
 	found   atomic.Pointer[[]problem.Problem]
 }
 
 func newStrayWatch(broker protocol.NodeID, scan func() ([]storage.Stray, error)) *strayWatch {
-	w := &strayWatch{broker: broker, scan: scan, changed: make(chan struct{}, 1)}
+	w := &strayWatch{broker: broker, scan: scan, started: make(chan struct{}, 1)}
 	w.found.Store(new([]problem.Problem))
 	return w
 }
 
-// apply is called after the replicas have applied a change, which may have made strays.
-func (w *strayWatch) apply() { wait.Signal(w.changed) }
+func (w *strayWatch) start() { wait.Signal(w.started) }
 
-// run scans after changes, and while an operator may remove what it has found.
+// run scans periodically, because strays also come and go without a change of the metadata: a
+// reassigned replica can wait in vain for its replacement, and an operator can remove a stray.
 func (w *strayWatch) run(ctx context.Context) error {
-	for len(w.problems()) > 0 || wait.Receive(ctx, w.changed) {
+	for running := wait.Receive(ctx, w.started); running; running = wait.Sleep(ctx, strayScanInterval) {
 		strays, _ := w.scan() // a directory that cannot be read has a problem of its own
 		w.found.Store(new(strayProblems(w.broker, strays)))
-		if !wait.Sleep(ctx, strayScanInterval) {
-			break
-		}
 	}
 	return nil
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/klamm/klamm/storage"
 )
 
-func TestLargeStrayLogsAreReportedUntilTheNextScanAfterTheirRemoval(t *testing.T) {
+func TestEachScanReportsTheLargeStrayLogsThatExist(t *testing.T) {
 	strays := []storage.Stray{
 		{Path: "/a/orders-0.1-stray", RecordBytes: 10 << 20},
 		{Path: "/a/orders-1.1-stray", RecordBytes: 10 << 20},
@@ -26,7 +26,7 @@ func TestLargeStrayLogsAreReportedUntilTheNextScanAfterTheirRemoval(t *testing.T
 			return strays, nil
 		})
 		go w.run(t.Context())
-		w.apply()
+		w.start()
 		synctest.Wait()
 		got := w.problems()
 		if len(got) != 1 || !strings.HasPrefix(got[0].Message, "broker 4 keeps 20.0 MiB") || !strings.Contains(got[0].Message, "klamm log strays /a ") {
@@ -37,6 +37,12 @@ func TestLargeStrayLogsAreReportedUntilTheNextScanAfterTheirRemoval(t *testing.T
 		synctest.Wait()
 		if got := w.problems(); len(got) > 0 {
 			t.Errorf("after the removal, got %+v", got)
+		}
+		isRemoved.Store(false)
+		time.Sleep(strayScanInterval)
+		synctest.Wait()
+		if got := w.problems(); len(got) != 1 {
+			t.Errorf("after new strays without a change of the metadata, got %+v", got)
 		}
 	})
 }
