@@ -58,16 +58,19 @@ func (m *Manager) removeLogs(deleted []protocol.TopicPartition, strays map[proto
 
 // makeStrays renames all logs but those to keep.
 func (m *Manager) makeStrays(keep func(protocol.TopicPartition, protocol.UUID) bool) {
-	var failures []error
+	var results []error // one for each log that is not kept
 	err := m.cfg.Store.SetAside(func(tp protocol.TopicPartition, topicID protocol.UUID) bool {
 		if keep(tp, topicID) {
 			return true
 		}
 		err := m.recovery.beforeStray(tp)
-		failures = append(failures, err)
+		results = append(results, err)
 		return err != nil // the next start tries again
 	})
-	if err := errors.Join(append(failures, err)...); err != nil {
+	if len(results) > 0 {
+		m.recovery.readLosses()
+	}
+	if err := errors.Join(append(results, err)...); err != nil {
 		m.log.Error().Err(err).Msg("cannot rename stray logs")
 	}
 }

@@ -279,7 +279,6 @@ func (r *storeRecovery) beforeStray(tp protocol.TopicPartition) error {
 	if last, _ := log.LatestEpoch(); !exists || state.UncleanEpoch <= max(last, 0) {
 		return nil
 	}
-	defer r.readLosses()
 	from := log.LogStartOffset()
 	return r.logs.NoteLoss(tp, log, storage.Loss{
 		From: from, To: from, Expires: r.cfg.TopicConfig(img, t.Name).UncleanElections,

@@ -36,6 +36,8 @@ type recovery interface {
 	keep(p *Partition, log partitionLog, loss storage.Loss) error
 	// beforeStray is called before a log becomes a stray. After an error, the log must keep its name.
 	beforeStray(tp protocol.TopicPartition) error
+	// readLosses updates the list of losses, to which beforeStray may have added.
+	readLosses()
 	// maintain does the disk work that the other methods have queued, on the maintenance goroutine.
 	// started is set once the first image has been applied.
 	maintain(started bool)
@@ -174,6 +176,7 @@ func (noRecovery) track(*Partition, *metadata.Partition)             {}
 func (noRecovery) forget(*Partition)                                 {}
 func (noRecovery) keep(*Partition, partitionLog, storage.Loss) error { return nil }
 func (noRecovery) beforeStray(protocol.TopicPartition) error         { return nil }
+func (noRecovery) readLosses()                                       {}
 func (noRecovery) maintain(bool)                                     {}
 func (noRecovery) hasLog(*Partition) bool                            { return false }
 func (noRecovery) hasUnsavedLoss(*Partition) bool                    { return false }
