@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/clusterstate"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -178,10 +179,10 @@ type proposal struct {
 func (m *Manager) propose(ctx context.Context) (retry []*Partition) {
 	img := m.image.Load()
 	brokerEpoch := func(id protocol.NodeID) (protocol.BrokerEpoch, bool) {
-		b, ok := img.Broker(id)
-		if !ok || b.Fenced || b.InControlledShutdown {
+		if !clusterstate.IsActive(img, id) {
 			return 0, false
 		}
+		b, _ := img.Broker(id)
 		return b.Epoch, true
 	}
 	now := time.Now()

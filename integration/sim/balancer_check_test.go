@@ -230,14 +230,14 @@ func (c *checks) checkMoveStep(s partitionStep, img *metadata.Image) {
 		c.checkEndOfMove(s, m, removed[0], img)
 		delete(b.inProgress, s.key)
 		b.lastStep = time.Now()
-	case m != nil && !m.hasWaited && len(except(s.after.AddingReplicas, s.after.ISR...)) == 0:
+	case m != nil && !m.hasWaited && len(clusterstate.Without(s.after.AddingReplicas, s.after.ISR...)) == 0:
 		m.hasWaited = true
 		c.addMoves(waitingMoves, 1)
 	}
 }
 
 func removedBy(s partitionStep) []protocol.NodeID {
-	return except(s.before.Replicas, s.after.Replicas...)
+	return clusterstate.Without(s.before.Replicas, s.after.Replicas...)
 }
 
 // checkEndOfMove checks a completion or a cancellation.
@@ -289,8 +289,4 @@ func (w *world) awaitRest() {
 	if !isQuiet() || len(moves()) > 0 {
 		w.failf("invariant 24: the balancer has not come to rest in five minutes; its moves are %+v", moves())
 	}
-}
-
-func except(ids []protocol.NodeID, omitted ...protocol.NodeID) []protocol.NodeID {
-	return slices.DeleteFunc(slices.Clone(ids), func(id protocol.NodeID) bool { return slices.Contains(omitted, id) })
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/clusterstate"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -109,7 +110,7 @@ func (s *balancerScript) losePowerAfterRepair() {
 func (s *balancerScript) losePowerAtCompletion() {
 	s.until("the move is complete", func() bool { return s.check.countOf(completedRepairs)+s.check.countOf(completedOthers) > 0 })
 	_, p := s.partition()
-	for _, id := range except(p.Replicas, p.RemovingReplicas...) {
+	for _, id := range clusterstate.Without(p.Replicas, p.RemovingReplicas...) {
 		s.node(id).cutPower()
 		s.after(time.Second, "", s.node(id).start)
 	}
@@ -255,7 +256,9 @@ func (s *balancerScript) awaitMove() {
 	s.until("a move to broker 5 has begun", func() bool { _, p := s.partition(); return slices.Contains(p.AddingReplicas, 5) })
 }
 
-func sameNodes(a, b []protocol.NodeID) bool { return len(a) == len(b) && len(except(a, b...)) == 0 }
+func sameNodes(a, b []protocol.NodeID) bool {
+	return len(a) == len(b) && len(clusterstate.Without(a, b...)) == 0
+}
 
 func (s *balancerScript) awaitISR(ids ...protocol.NodeID) {
 	s.until(fmt.Sprint("the ISR is ", ids), func() bool { _, p := s.partition(); return sameNodes(p.ISR, ids) })

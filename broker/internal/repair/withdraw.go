@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/clusterstate"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
@@ -71,8 +72,7 @@ func electable(img *metadata.Image, p *metadata.Partition) []protocol.NodeID {
 // available returns those of the replicas that are running and have not withdrawn.
 func available(img *metadata.Image, p *metadata.Partition, ids []protocol.NodeID) []protocol.NodeID {
 	return slices.DeleteFunc(slices.Clone(ids), func(id protocol.NodeID) bool {
-		b, ok := img.Broker(id)
-		return !ok || b.Fenced || b.InControlledShutdown || IsWithdrawn(p, id)
+		return !clusterstate.IsActive(img, id) || IsWithdrawn(p, id)
 	})
 }
 
