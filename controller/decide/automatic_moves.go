@@ -72,15 +72,18 @@ func (a *automatic) decideValid(tp protocol.TopicPartition, step balancerstate.S
 	// No automatic step causes an unclean election.
 	r := rulesFor(a.img, a.env, t, func(id protocol.NodeID) bool { return clusterstate.IsActive(a.img, id) })
 	r.unclean, r.isStep = false, true
+	m := balancerstate.Move{TopicID: step.TopicID, Reason: step.Reason, From: step.From, To: step.To}
 	switch {
 	case step.Action == balancerstate.Cancel:
 		return a.cancel(t, p, r)
+	case step.Action == balancerstate.Replace && balancerstate.Confirms(a.img, t, p, m):
+		return confirm(t, p, r), nil
 	case !a.settings.Mode.Allows(step.Reason):
 		return nil, violationf("The mode %s of the balancer does not allow this step.", a.settings.Mode)
 	case step.NowMs < a.settings.PausedUntilMs:
 		return nil, violationf("The balancer is paused.")
 	case step.Action == balancerstate.Replace:
-		return a.replace(t, p, balancerstate.Move{TopicID: step.TopicID, Reason: step.Reason, From: step.From, To: step.To}, r)
+		return a.replace(t, p, m, r)
 	case step.Action == balancerstate.Reorder && step.Reason != balancerstate.Repair:
 		return a.reorder(t, p, order, step.Reason, r)
 	}
@@ -118,6 +121,14 @@ func (a *automatic) cancel(t *metadata.Topic, p *metadata.Partition, r rules) ([
 	want.replicas = clusterstate.Without(p.Replicas, m.From)
 	want.replicas[slices.Index(want.replicas, m.To)] = m.From
 	return []record.Record{partitionChange(t.ID, p, want, r)}, nil
+}
+
+// confirm ends a repair if its old replica is still down, and another one is in sync with the new one.
+func confirm(t *metadata.Topic, p *metadata.Partition, r rules) []record.Record {
+	if rec := partitionChange(t.ID, p, targetOf(p), r); rec != nil {
+		return []record.Record{rec}
+	}
+	return nil
 }
 
 func (a *automatic) replace(t *metadata.Topic, p *metadata.Partition, m balancerstate.Move, r rules) ([]record.Record, error) {

@@ -142,6 +142,23 @@ func TestKafkasToolsListAndCancelAMove(t *testing.T) {
 	check.Equal(t, "replicas", fmt.Sprint(slices.Sorted(slices.Values(w.Partitions("orders")[0].Replicas))), "[1 2 4]")
 }
 
+// Two of five brokers are a wide outage, until the first has been replaced.
+func TestSecondBrokerThatDiesDuringARepairIsRepairedToo(t *testing.T) {
+	harness.Soak(t)
+	t.Parallel()
+	w := newWorld(t, harness.StartLed(t, 5, small...))
+	w.CreateOn("orders", []int32{1, 5, 4})
+	w.fill("orders", 1, 16<<20)
+	w.enable(balancerstate.RepairOnly, balancerstate.RateKey+"=1024")
+	w.Node(4).Kill()
+	w.awaitOutput("reassign status", "(balancer: repair)")
+	w.Node(5).Kill()
+	w.AwaitISR("orders", 1)
+	w.configure(balancerstate.RateKey + "=50000000")
+	w.awaitRepair(4)
+	w.awaitRepair(5)
+}
+
 func TestBusyPartitionIsRepairedWhileOthersUseTheWholeRate(t *testing.T) {
 	harness.Soak(t)
 	t.Parallel()

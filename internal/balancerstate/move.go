@@ -112,7 +112,7 @@ type Action string
 
 // The actions.
 const (
-	// Replace moves a replica. During an automatic move, it makes that a repair of another replica.
+	// Replace moves a replica. During an automatic move, it makes that a repair of another replica, or confirms it.
 	Replace Action = "replace"
 	// Reorder gives the replicas the order of the request, and elects the first.
 	Reorder Action = "reorder"

@@ -168,6 +168,13 @@ func (r *Rules) Check(t *metadata.Topic, p *metadata.Partition, m Move) Obstacle
 	return None
 }
 
+// Confirms reports whether a step's move is the partition's repair in progress, and has its new replica in sync.
+// Such a step starts no copy, so neither the mode, a pause nor the conditions of Check apply to it.
+func Confirms(img *metadata.Image, t *metadata.Topic, p *metadata.Partition, m Move) bool {
+	repair, inProgress := InProgress(img, t, p)
+	return inProgress && repair == m && m.Reason == Repair && slices.Contains(p.ISR, m.To)
+}
+
 // MayComplete reports whether a move may remove its old replica. replicas and isr are those after
 // the move, and oldIsLost says that the old replica has been down for the whole delay. Kafka's rule
 // needs only the new replica in sync, and so could exchange a good replica for an unsynced one while

@@ -83,7 +83,9 @@ type step struct {
 	protocol.TopicPartition
 	balancerstate.Step
 	order []protocol.NodeID // of a Reorder
-	bytes int64             // of a Replace
+	// isStart is set for a Replace that begins a move, which copies bytes.
+	isStart bool
+	bytes   int64
 }
 
 // view is what a pass knows.
@@ -229,9 +231,15 @@ func (p *pass) fitsWave(to protocol.NodeID, bytes int64) bool {
 
 // check adds what the brokers have reported to the rules of the image.
 func (p *pass) check(part partition, reason balancerstate.Reason) balancerstate.Obstacle {
-	switch obstacle := p.rules.CheckPartition(part.topic, part.Partition, reason); {
-	case obstacle != balancerstate.None:
+	if obstacle := p.rules.CheckPartition(part.topic, part.Partition, reason); obstacle != balancerstate.None {
 		return obstacle
+	}
+	return p.checkReports(part, reason)
+}
+
+// checkReports returns the obstacle that the brokers' responses show.
+func (p *pass) checkReports(part partition, reason balancerstate.Reason) balancerstate.Obstacle {
+	switch {
 	case slices.ContainsFunc(part.Replicas, func(id protocol.NodeID) bool { return p.disks.failures[id] != nil }):
 		return isUnreported
 	case p.disks.damaged[part.name()]:
@@ -260,7 +268,8 @@ func (p *pass) start(part partition, m balancerstate.Move, cause string) bool {
 		p.isBusy = p.isBusy || p.mayStart(m.Reason)
 		return false
 	}
-	p.send(part, balancerstate.Replace, m, cause).bytes = bytes
+	sent := p.send(part, balancerstate.Replace, m, cause)
+	sent.isStart, sent.bytes = true, bytes
 	p.pending[m.To] += bytes
 	p.incoming[m.To]++
 	p.moves++

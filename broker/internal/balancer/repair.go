@@ -23,20 +23,27 @@ func (p *pass) downFor(part partition, id protocol.NodeID) (_ time.Duration, isD
 func (p *pass) lostReplica(part partition) (lost protocol.NodeID, cause string) {
 	lost = protocol.NoNode
 	for _, id := range part.Replicas {
-		if !p.needsRepair(part, id) {
-			continue
-		}
 		// This times every replica that is down, so it must not end the loop.
-		down, isDirectory := p.downFor(part, id)
-		if down < p.settings.ReplaceAfter || lost != protocol.NoNode || p.isAfterWideOutage() {
-			continue
-		}
-		lost, cause = id, fmt.Sprintf("broker %d down for %s", id, roughly(down))
-		if isDirectory {
-			cause = fmt.Sprintf("replica on broker %d offline for %s", id, roughly(down))
+		if why := p.causeToReplace(part, id); why != "" && lost == protocol.NoNode {
+			lost, cause = id, why
 		}
 	}
 	return lost, cause
+}
+
+// causeToReplace says for how long a replica has been down, or returns "" if that is not the whole delay.
+func (p *pass) causeToReplace(part partition, id protocol.NodeID) string {
+	if !p.needsRepair(part, id) {
+		return ""
+	}
+	switch down, isDirectory := p.downFor(part, id); {
+	case down < p.settings.ReplaceAfter || p.isAfterWideOutage():
+		return ""
+	case isDirectory:
+		return fmt.Sprintf("replica on broker %d offline for %s", id, roughly(down))
+	default:
+		return fmt.Sprintf("broker %d down for %s", id, roughly(down))
+	}
 }
 
 // isAfterWideOutage reports whether a zone has just begun to return. Its last brokers get some time.

@@ -65,6 +65,34 @@ func TestRepairKeepsAReplicaThatWasInSyncAgainBetweenTwoPasses(t *testing.T) {
 	}
 }
 
+func TestRepairThatHasItsCopyEndsWhileNoOtherMayStart(t *testing.T) {
+	for name, stop := range map[string]func(*world){
+		"wide outage": func(*world) {},
+		"off":         func(w *world) { w.set(balancerstate.ModeKey, "off") },
+		"paused": func(w *world) {
+			w.set(balancerstate.PausedUntilKey, strconv.FormatInt(w.now.Add(24*time.Hour).UnixMilli(), 10))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := fiveBrokers(t, balancerstate.RepairOnly)
+			w.create("orders", gib, on(1, 5, 4))
+			w.frozen = true
+			w.fence(4)
+			w.run(delay)
+			added := w.partition("orders", 0).AddingReplicas[0]
+			w.fence(5)
+			stop(w)
+			w.run(delay) // both are lost now, and broker 5 comes first
+			w.frozen = false
+			w.run(interval)
+			w.wantReplicas("orders", 0, 1, added, 5)
+			if started := w.service.started[balancerstate.Repair].Moves; started != 1 {
+				t.Errorf("%d repairs count as started, want 1", started)
+			}
+		})
+	}
+}
+
 func TestRepairOfAnOfflinePartitionNamesTheRecovery(t *testing.T) {
 	w := fiveBrokers(t, balancerstate.RepairOnly)
 	w.create("orders", gib, on(4, 5))

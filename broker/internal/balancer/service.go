@@ -198,7 +198,7 @@ func (s *Service) noteDone(st step) {
 		return
 	}
 	s.log.Info().Str("topic", st.Topic).Int32("partition", st.Partition).Str("action", string(st.Action)).Str("cause", st.Cause).Msg("the balancer has changed an assignment")
-	if st.Action == balancerstate.Replace {
+	if st.isStart {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		totals := s.started[st.Reason]

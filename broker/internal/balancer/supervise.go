@@ -122,7 +122,12 @@ func (p *pass) superviseMove(part partition, m balancerstate.Move, idle time.Dur
 		p.isBusy = true
 		return false
 	}
-	m = p.maybeRepairInstead(part, m)
+	lost, lossCause := p.lostReplica(part) // which also times the replicas that are down
+	if p.maybeConfirm(part, m) {
+		p.isBusy = true
+		return false
+	}
+	m = p.maybeRepairInstead(part, m, lost, lossCause)
 	switch isInSync := slices.Contains(part.ISR, m.To); {
 	case part.Leader == protocol.NoNode:
 		p.hold(part, m.Reason, isStuck)
@@ -142,9 +147,22 @@ func (p *pass) superviseMove(part partition, m balancerstate.Move, idle time.Dur
 	return false
 }
 
+// maybeConfirm ends a repair that has its copy, and waits only because another replica is out of sync.
+// It does so even while no repair may start: the old replica would otherwise count toward a wide outage for ever.
+func (p *pass) maybeConfirm(part partition, m balancerstate.Move) bool {
+	if !balancerstate.Confirms(p.img, part.topic, part.Partition, m) || !m.MayComplete(nil, part.ISR, true) {
+		return false
+	}
+	cause := p.causeToReplace(part, m.From)
+	if cause == "" || p.checkReports(part, m.Reason) != balancerstate.None {
+		return false
+	}
+	p.send(part, balancerstate.Replace, m, cause)
+	return true
+}
+
 // maybeRepairInstead makes a move replace a replica that has been down for the whole delay, and returns the move.
-func (p *pass) maybeRepairInstead(part partition, m balancerstate.Move) balancerstate.Move {
-	lost, cause := p.lostReplica(part)
+func (p *pass) maybeRepairInstead(part partition, m balancerstate.Move, lost protocol.NodeID, cause string) balancerstate.Move {
 	repair := balancerstate.Move{Reason: balancerstate.Repair, From: lost, To: m.To}
 	switch isInSync := slices.Contains(part.ISR, m.To); {
 	case lost == protocol.NoNode || !p.mayStart(repair.Reason):
