@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/internal/balancerstate"
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 )
@@ -100,10 +101,15 @@ func (c *Client) cordonLeaving(ctx context.Context, plan *Plan, out *Outcome) er
 		if failure == nil {
 			continue
 		}
-		if err := checkNotRefilled(c.BalancerStatus(ctx)); err != nil {
+		status, err := c.BalancerStatus(ctx)
+		if err := checkNotRefilled(status, err); err != nil {
 			return fmt.Errorf("broker %d cannot be cordoned (%w), %w", b.ID, failure, err)
 		}
 		out.Warnings = append(out.Warnings, fmt.Sprintf("broker %d may get new replicas until it is unregistered, because cordoning failed: %v", b.ID, failure))
+		if err == nil && status.Mode == string(balancerstate.Full) {
+			out.Warnings = append(out.Warnings, fmt.Sprintf("stop broker %d before the balancer's pause ends at %s, or the balancer will fill it again",
+				b.ID, grammar.FormatTime(status.PausedUntilMs)))
+		}
 	}
 	return nil
 }
@@ -241,7 +247,8 @@ func (progress Progress) add(moves []Move, status *Reassignments) Progress {
 			continue
 		}
 		kept := idsWithout(r.To, idsWithout(r.To, r.From))
-		if behind := idsWithout(kept, r.isr); len(r.To) < len(r.From) && len(behind) > 0 {
+		needsAll := len(r.To) < len(r.From) || r.Balancer != nil
+		if behind := idsWithout(kept, r.isr); needsAll && len(behind) > 0 {
 			progress.Waiting = fmt.Sprintf("%s waits for broker %d, which keeps its replica and is not in sync", r.key, behind[0])
 		}
 		if r.Leader < 0 {

@@ -87,7 +87,12 @@ func (c *Client) stableLayout(ctx context.Context) (*layout, error) {
 		if err != nil || last != nil && reflect.DeepEqual(l.partitions, last.partitions) {
 			return l, err
 		}
-		if last = l; !wait.Sleep(ctx, retryPause) {
+		switch {
+		case wait.Sleep(ctx, retryPause):
+			last = l
+		case last == nil:
+			return nil, ctx.Err()
+		default:
 			return nil, fmt.Errorf("the partitions keep changing: %w", ctx.Err())
 		}
 	}

@@ -148,10 +148,15 @@ func TestSavedPlanDoesNotShrinkToAReplicaThatIsDown(t *testing.T) {
 	}
 }
 
-func TestProgressNamesTheReplicaThatAShrinkWaitsFor(t *testing.T) {
-	r := Reassignment{key: topicIndex{"t", 0}, Leader: 1, From: []int32{1, 2, 3}, To: []int32{1, 3}, isr: []int32{1, 2}}
-	got := Progress{}.add([]Move{{Topic: "t", From: r.From, To: r.To}}, &Reassignments{Partitions: []Reassignment{r}})
-	if !strings.Contains(got.Waiting, "t-0 waits for broker 3") {
-		t.Errorf("got %+v", got)
+func TestProgressNamesTheReplicaThatAMoveWaitsFor(t *testing.T) {
+	for name, r := range map[string]Reassignment{
+		"shrink":    {To: []int32{1, 3}, isr: []int32{1, 2}},
+		"automatic": {To: []int32{1, 4, 3}, isr: []int32{1, 2, 4}, Balancer: new(AutomaticMove)},
+	} {
+		r.key, r.Leader, r.From = topicIndex{"t", 0}, 1, []int32{1, 2, 3}
+		got := Progress{}.add([]Move{{Topic: "t", From: r.From, To: r.To}}, &Reassignments{Partitions: []Reassignment{r}})
+		if !strings.Contains(got.Waiting, "t-0 waits for broker 3") {
+			t.Errorf("%s: got %+v", name, got)
+		}
 	}
 }
