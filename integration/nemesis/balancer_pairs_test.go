@@ -76,7 +76,7 @@ func (w *world) playPair(first, second brokerFault) (hitsMove bool) {
 	// The restarts below must not cost the victims their replicas.
 	w.configureBalancer(balancerstate.ReplaceAfterKey + "=600000")
 	w.awaitThreeInSync("the earlier moves")
-	replicas, order := w.partition(w.anyPartition()).Replicas, w.rand.Perm(3)
+	replicas, order := w.agreedReplicas(w.anyPartition()), w.rand.Perm(3)
 	victims, faults := []int32{replicas[order[0]], replicas[order[1]]}, []brokerFault{first, second}
 	w.fault("the pair %s of %d and %s of %d", first.name, victims[0], second.name, victims[1])
 	for i, id := range victims {
@@ -93,11 +93,14 @@ func (w *world) playPair(first, second brokerFault) (hitsMove bool) {
 	w.configureBalancer(balancerstate.RateKey+"=1024", fmt.Sprint(balancerstate.ReplaceAfterKey, "=", replaceAfter.Milliseconds()))
 	first.begin(w, victims[0])
 	var moving []kmsg.MetadataResponseTopicPartition
-	w.Await("a repair to be copying", func() bool {
-		moving = slices.DeleteFunc(w.partitionsAt(w.witness()), func(p kmsg.MetadataResponseTopicPartition) bool {
+	w.Await("a repair to be copying, or all to have ended", func() bool {
+		left := slices.DeleteFunc(w.partitionsAt(w.witness()), func(p kmsg.MetadataResponseTopicPartition) bool {
+			return !slices.Contains(p.Replicas, victims[0])
+		})
+		moving = slices.DeleteFunc(left, func(p kmsg.MetadataResponseTopicPartition) bool {
 			return len(p.Replicas) == 3 || !slices.Contains(p.OfflineReplicas, victims[0])
 		})
-		return len(moving) > 0
+		return len(moving) > 0 || len(left) == 0
 	})
 	for _, p := range moving {
 		if slices.Contains(p.Replicas, victims[1]) {
@@ -116,6 +119,20 @@ func (w *world) playPair(first, second brokerFault) (hitsMove bool) {
 	}
 	w.goesOn()
 	return hitsMove
+}
+
+// agreedReplicas returns a partition's three replicas once all brokers name the same. One that has just
+// returned may not know yet that it was replaced.
+func (w *world) agreedReplicas(partition int32) (replicas []int32) {
+	w.T.Helper()
+	name := fmt.Sprint(topic, "-", partition)
+	w.Await("the brokers to agree on the replicas", func() bool {
+		replicas = w.allPartitions(w.witness())[name].Replicas
+		return len(replicas) == 3 && !slices.ContainsFunc(w.witnesses(), func(id int32) bool {
+			return !slices.Equal(w.allPartitions(id)[name].Replicas, replicas)
+		})
+	})
+	return replicas
 }
 
 // startAsUsual starts a broker with the binary under test.
