@@ -202,10 +202,9 @@ func (c *conn) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, er
 		return nil, err
 	}
 	req.SetVersion(version)
-	select {
-	case <-c.broken:
+	// A killed node's goroutines run until they notice, and its connection to a node that died earlier is not broken yet.
+	if c.isBroken() || c.from != nil && c.from.dead() {
 		return nil, errReset
-	default:
 	}
 	m := &message{
 		conn: c, from: c.fromID(), to: c.to.id, kind: "request", key: req.Key(), version: req.GetVersion(),
