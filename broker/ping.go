@@ -48,8 +48,9 @@ func (p *pinger) tick() int32 {
 func (p *pinger) run(ctx context.Context) {
 	for backoff := wait.NewBackoff(pingInterval, maxPingBackoff); p.pingOnNewConnection(ctx); {
 		pause := backoff.Next()
-		if !p.reached.Load() {
-			wait.Sleep(ctx, pause)
+		// A timer would expire together with a tick, and a simulation could not replay which comes first.
+		for ; pause > pingInterval && !p.reached.Load(); pause -= pingInterval {
+			wait.Receive(ctx, p.due)
 		}
 	}
 	p.reached.Store(false)
