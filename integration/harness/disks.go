@@ -99,9 +99,9 @@ func (w *World) inject(n *Node, calls, fault string, paths []string) (trace func
 	return strace.Inject(w.T, Need(w.T, "strace", "apt-get install strace"), n.cmd.Process.Pid, strace.Fault{Calls: calls, Effect: fault, Paths: paths})
 }
 
-// Exited reports whether the node's main thread has ended. Another one can still hang in a
-// system call.
+// Exited reports whether the node has exited, even if one of its threads still hangs in a system
+// call.
 func (n *Node) Exited() bool {
 	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", n.cmd.Process.Pid)) // missing once it is reaped
-	return !n.runs() || strings.Contains(string(stat), ") Z ")
+	return !n.runs() || strace.ShowsExit(string(stat))
 }
