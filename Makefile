@@ -48,9 +48,11 @@ test: ## unit and datadriven tests
 # These tests repeat one goroutine's work thousands of times. The race detector has nothing to
 # find in them, and makes them ten times slower.
 EXHAUSTIVE := ^Test(NoSpaceAtEveryWrite|PowerCutAtEvery(Change|WriteOfATrim)|CheckAcceptsAKillAtAnyWrite|MissingSegmentsAreRepairedInPieces|OffsetForTimestamp|CheckBolt(Noise)?|Levels|RecompressionStreams|ClaimedLengthsAllocateNothing)$$
+# These tests only read the source and the manual, so they run no code that could race.
+SOURCE_CHECKS := ^Test(LinksResolve|PathsInMessagesResolve|ExportedNamesAreListed|ImportsPointDown|DecideIsPure|OwnFilesAreNamedInOnePlace)$$
 
 race: ## the same tests and a short simulation, with the race detector
-	CGO_ENABLED=1 $(TEST) -race -p 3 -timeout 5m -skip '$(EXHAUSTIVE)' ./raftlog ./integration/sim $(PACKAGES)
+	CGO_ENABLED=1 $(TEST) -race -p 3 -timeout 5m -skip '$(EXHAUSTIVE)|$(SOURCE_CHECKS)' ./raftlog ./integration/sim $(PACKAGES)
 
 # These tests compare exact histories or rates, and so need a quiet machine.
 QUIET := ^Test(Replay|Cells)$$|^TestRatesHold
