@@ -67,7 +67,10 @@ func (a *automatic) decideValid(tp protocol.TopicPartition, step balancerstate.S
 	p, exists := a.img.Partition(tp)
 	t, _ := a.img.Topic(tp.Topic)
 	if !exists || t.ID.String() != step.TopicID || p.PartitionEpoch != step.Epoch {
-		return nil, protocol.Errorf(protocol.ErrInvalidUpdateVersion, "The partition has changed since the balancer planned this step.")
+		return nil, outdated("partition")
+	}
+	if step.ControllerEpoch != a.img.Epoch() {
+		return nil, outdated("active controller")
 	}
 	// No automatic step causes an unclean election.
 	r := rulesFor(a.img, a.env, t, func(id protocol.NodeID) bool { return clusterstate.IsActive(a.img, id) })
@@ -77,7 +80,7 @@ func (a *automatic) decideValid(tp protocol.TopicPartition, step balancerstate.S
 	case step.Action == balancerstate.Cancel:
 		return a.cancel(t, p, r)
 	case step.Action == balancerstate.Replace && balancerstate.Confirms(a.img, t, p, m):
-		return confirm(t, p, r), nil
+		return confirm(t, p, r)
 	case !a.settings.Mode.Allows(step.Reason):
 		return nil, violationf("The mode %s of the balancer does not allow this step.", a.settings.Mode)
 	case step.NowMs < a.settings.PausedUntilMs:
@@ -88,6 +91,11 @@ func (a *automatic) decideValid(tp protocol.TopicPartition, step balancerstate.S
 		return a.reorder(t, p, order, step.Reason, r)
 	}
 	return nil, invalidf("The step of the balancer is invalid.")
+}
+
+// outdated is the error for a step that the planner must decide again.
+func outdated(what string) error {
+	return protocol.Errorf(protocol.ErrInvalidUpdateVersion, "The %s has changed since the balancer planned this step.", what)
 }
 
 // forget removes a move's record, unless it has changed or the move is in progress.
@@ -124,11 +132,12 @@ func (a *automatic) cancel(t *metadata.Topic, p *metadata.Partition, r rules) ([
 }
 
 // confirm ends a repair if its old replica is still down, and another one is in sync with the new one.
-func confirm(t *metadata.Topic, p *metadata.Partition, r rules) []record.Record {
-	if rec := partitionChange(t.ID, p, targetOf(p), r); rec != nil {
-		return []record.Record{rec}
+func confirm(t *metadata.Topic, p *metadata.Partition, r rules) ([]record.Record, error) {
+	rec := partitionChange(t.ID, p, targetOf(p), r)
+	if rec == nil {
+		return nil, outdated("state of the replicas")
 	}
-	return nil
+	return []record.Record{rec}, nil
 }
 
 func (a *automatic) replace(t *metadata.Topic, p *metadata.Partition, m balancerstate.Move, r rules) ([]record.Record, error) {

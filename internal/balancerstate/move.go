@@ -129,6 +129,9 @@ type Step struct {
 	Move
 	// Epoch is the partition epoch that the planner has seen.
 	Epoch protocol.PartitionEpoch `json:"epoch"`
+	// ControllerEpoch is that of the planner's image. Under an earlier one, a broker may have
+	// seemed to be down only because it found no controller.
+	ControllerEpoch protocol.ControllerEpoch `json:"controllerEpoch"`
 	// NowMs is the planner's time, because a decision has no clock.
 	NowMs int64 `json:"nowMs"`
 	// Cause is for the metadata record, such as "broker 4 down for 30m".

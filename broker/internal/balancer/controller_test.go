@@ -20,6 +20,7 @@ import (
 func (w *world) refusal(st balancerstate.Step) string {
 	p := w.partition("orders", 0)
 	st.TopicID, st.Epoch, st.NowMs = p.topic.ID.String(), st.Epoch+p.PartitionEpoch, w.now.UnixMilli()
+	st.ControllerEpoch = 1
 	req := kmsg.AlterPartitionAssignmentsRequestTopicPartition{Replicas: []int32{}}
 	wire.Balancer.Set(&req.UnknownTags, balancerstate.Encode(st))
 	records, resp := decide.AlterPartitionReassignments(w.img, &kmsg.AlterPartitionAssignmentsRequest{Topics: []kmsg.AlterPartitionAssignmentsRequestTopic{{
@@ -44,6 +45,7 @@ func TestControllerRefusesWhatAWrongPlannerAsks(t *testing.T) {
 		step    balancerstate.Step
 	}{
 		"has changed since":             {func(*world) {}, stale},
+		"active controller has changed": {(*world).electController, even},
 		"mode repair":                   {func(w *world) { w.set(balancerstate.ModeKey, "repair") }, even},
 		"mode off":                      {func(w *world) { w.set(balancerstate.ModeKey, "off"); w.fence(3) }, replace(balancerstate.Repair, 3, 4)},
 		"is paused":                     {func(w *world) { w.set(balancerstate.PausedUntilKey, strconv.FormatInt(w.now.UnixMilli()+1, 10)) }, even},
@@ -80,6 +82,14 @@ func TestControllerCancelsNoMoveOfAnOperatorAndNoneThatIsInSync(t *testing.T) {
 	w.reassign("orders", 0, 1, 2, 5)
 	w.refusal(balancerstate.Step{Action: balancerstate.Cancel})
 	w.wantReplicas("orders", 0, 1, 2, 3, 4, 5)
+}
+
+func TestControllerConfirmsNoRepairOfAReplicaThatIsUp(t *testing.T) {
+	w := waitingRepair(t)
+	if got := w.refusal(replace(balancerstate.Repair, 3, 4)); !strings.Contains(got, "state of the replicas has changed") {
+		t.Errorf("got the error %q", got)
+	}
+	w.wantReplicas("orders", 0, 1, 2, 3, 4)
 }
 
 func TestFeatureIsLoweredOnlyWhenTheBalancerIsOffAndIdle(t *testing.T) {

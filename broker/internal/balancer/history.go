@@ -20,6 +20,11 @@ type history struct {
 	joins int
 	// reassigned is when an operator last started a reassignment.
 	reassigned time.Time
+	// applied is when the last delta arrived, and epoch is its controller epoch.
+	applied time.Time
+	epoch   protocol.ControllerEpoch
+	// graceEnd is until when the brokers that are down get back the time without an active controller.
+	graceEnd time.Time
 }
 
 func isUp(b *metadata.Broker) bool { return b != nil && !b.Fenced }
@@ -28,8 +33,10 @@ func isUp(b *metadata.Broker) bool { return b != nil && !b.Fenced }
 func (h *history) apply(delta *metadata.Delta, img *metadata.Image, now time.Time) {
 	if h.changed == nil {
 		h.started, h.changed = now, make(map[protocol.NodeID]time.Time)
+		h.applied, h.epoch = now, img.Epoch()
 		return
 	}
+	h.noteFailover(img, now)
 	for before, after := range delta.ChangedBrokers() {
 		// A delta that merges several batches may hide a restart. A broker that registers again and again, but
 		// never finishes its start, stays down.
@@ -56,6 +63,18 @@ func (h *history) apply(delta *metadata.Delta, img *metadata.Image, now time.Tim
 			}
 		}
 	}
+}
+
+// noteFailover sets graceEnd when the controller epoch changes. No broker can register while there is
+// no active controller, and that has lasted at most since the previous delta.
+func (h *history) noteFailover(img *metadata.Image, now time.Time) {
+	if img.Epoch() != h.epoch {
+		end := now.Add(min(now.Sub(h.applied), longestGrace(balancerstate.SettingsOf(img))))
+		if end.After(h.graceEnd) {
+			h.graceEnd = end
+		}
+	}
+	h.applied, h.epoch = now, img.Epoch()
 }
 
 func holdsReplicas(img *metadata.Image, id protocol.NodeID) bool {

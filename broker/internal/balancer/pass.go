@@ -255,7 +255,7 @@ func (p *pass) checkReports(part partition, reason balancerstate.Reason) balance
 func (p *pass) send(part partition, action balancerstate.Action, m balancerstate.Move, cause string) *step {
 	m.TopicID = part.topic.ID.String()
 	p.steps = append(p.steps, step{TopicPartition: part.name(), Step: balancerstate.Step{
-		Action: action, Move: m, Epoch: part.PartitionEpoch, NowMs: p.nowMs, Cause: cause,
+		Action: action, Move: m, Epoch: part.PartitionEpoch, ControllerEpoch: p.img.Epoch(), NowMs: p.nowMs, Cause: cause,
 	}})
 	return &p.steps[len(p.steps)-1]
 }

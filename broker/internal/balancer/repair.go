@@ -37,7 +37,7 @@ func (p *pass) causeToReplace(part partition, id protocol.NodeID) string {
 		return ""
 	}
 	switch down, isDirectory := p.downFor(part, id); {
-	case down < p.settings.ReplaceAfter || p.isAfterWideOutage():
+	case down < p.settings.ReplaceAfter || p.graceLeft() > 0:
 		return ""
 	case isDirectory:
 		return fmt.Sprintf("replica on broker %d offline for %s", id, roughly(down))
@@ -46,9 +46,27 @@ func (p *pass) causeToReplace(part partition, id protocol.NodeID) string {
 	}
 }
 
-// isAfterWideOutage reports whether a zone has just begun to return. Its last brokers get some time.
-func (p *pass) isAfterWideOutage() bool {
-	return !p.rules.WideOutage && !p.wideOutage.IsZero() && p.now.Sub(p.wideOutage) < min(p.settings.ReplaceAfter, p.intervals(calmIntervals))
+// longestGrace returns how long the brokers that are still down get after a wide outage, and at most after one of the quorum.
+func longestGrace(s balancerstate.Settings) time.Duration {
+	return min(s.ReplaceAfter, calmIntervals*s.Interval)
+}
+
+// graceLeft returns for how long no replica counts as lost, because such an outage has just ended.
+func (p *pass) graceLeft() time.Duration {
+	left := max(0, p.history.graceEnd.Sub(p.now))
+	if p.rules.WideOutage {
+		return left
+	}
+	return max(left, p.wideOutage.Add(longestGrace(p.settings)).Sub(p.now))
+}
+
+// whyNotLost explains why a replica that is down is not replaced yet.
+func (p *pass) whyNotLost() string {
+	why := "a replica is replaced once it has been down for " + roughly(p.settings.ReplaceAfter)
+	if left := p.graceLeft(); left > 0 {
+		why += fmt.Sprintf(", but not in the next %s, because an outage of several brokers or of the controller has just ended", roughly(max(left, time.Second)))
+	}
+	return why
 }
 
 // needsRepair reports whether a replica is down. One that has withdrawn from an idle partition still has all records.
@@ -80,10 +98,7 @@ func (p *pass) repair() (isRepairing bool) {
 		p.ask(true)
 		id, cause := p.lostReplica(part)
 		if id == protocol.NoNode {
-			p.addWork(balancerstate.Work{
-				Reason: balancerstate.Repair, State: balancerstate.Waiting, Partitions: 1, Bytes: p.size(part),
-				Why: "a replica is replaced once it has been down for " + roughly(p.settings.ReplaceAfter),
-			})
+			p.addWork(balancerstate.Work{Reason: balancerstate.Repair, State: balancerstate.Waiting, Partitions: 1, Bytes: p.size(part), Why: p.whyNotLost()})
 		} else if obstacle := p.check(part, balancerstate.Repair); obstacle != balancerstate.None {
 			p.hold(part, balancerstate.Repair, obstacle)
 		} else {

@@ -131,9 +131,27 @@ func TestZoneThatFailsAndReturnsCausesNoMove(t *testing.T) {
 	w.run(4 * delay)
 	w.join(2, "b")
 	w.run(5 * time.Minute)
+	w.wantStatus("not in the next 5m, because an outage of several brokers")
 	w.join(6, "b")
 	w.run(4 * delay)
 	w.wantNoMove()
+}
+
+func TestBrokerGetsBackTheTimeWithoutAController(t *testing.T) {
+	for outage, grace := range map[time.Duration]time.Duration{2 * time.Minute: 2 * time.Minute, time.Hour: 10 * time.Minute} {
+		w := fiveBrokers(t, balancerstate.RepairOnly)
+		w.create("orders", gib, on(1, 2, 4))
+		w.fence(4)
+		w.run(delay - time.Minute)
+		w.now = w.now.Add(outage)
+		w.electController()
+		w.electController() // a quick second election does not shorten the grace period
+		w.wantStatus("repair waiting 1", "not in the next "+roughly(grace))
+		w.run(grace - interval)
+		w.wantNoMove()
+		w.run(interval)
+		w.wantStatus("repair copying 1")
+	}
 }
 
 func TestReplacedBrokerDoesNotCountAsPartOfAnOutage(t *testing.T) {

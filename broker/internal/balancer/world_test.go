@@ -36,6 +36,7 @@ type fataler interface {
 type world struct {
 	t       fataler
 	img     *metadata.Image
+	epoch   protocol.ControllerEpoch
 	now     time.Time
 	service *Service
 
@@ -58,7 +59,7 @@ type world struct {
 // newWorld has a broker for each rack, with IDs from 1.
 func newWorld(t fataler, mode balancerstate.Mode, racks ...string) *world {
 	w := &world{
-		t: t, img: metadata.Empty(), now: time.Unix(1_800_000_000, 0),
+		t: t, img: metadata.Empty(), epoch: 1, now: time.Unix(1_800_000_000, 0),
 		sizes: map[protocol.TopicPartition]int64{}, capacity: map[protocol.NodeID]int64{}, silent: map[protocol.NodeID]bool{},
 		damaged: map[protocol.TopicPartition]bool{}, lost: map[protocol.TopicPartition]bool{},
 	}
@@ -79,7 +80,7 @@ func (w *world) apply(records ...record.Record) {
 			w.t.Fatalf("replay: %v", err)
 		}
 	}
-	w.img = delta.Apply(w.img.Offset()+1, 1, 0)
+	w.img = delta.Apply(w.img.Offset()+1, w.epoch, 0)
 	w.service.history.apply(delta, w.img, w.now)
 }
 
@@ -93,6 +94,12 @@ func (w *world) fence(ids ...protocol.NodeID) {
 		records, _ := decide.Fence(w.img, id, "test", decide.Env{MaxPartitions: 1 << 20}, nil)
 		w.apply(records...)
 	}
+}
+
+// electController ends a time without an active controller.
+func (w *world) electController() {
+	w.epoch++
+	w.apply()
 }
 
 func (w *world) set(key, value string) {
@@ -257,6 +264,7 @@ func (w *world) run(d time.Duration) {
 	w.t.Helper()
 	for end := w.now.Add(d); w.now.Before(end); {
 		w.now = w.now.Add(interval)
+		w.apply(&record.NoOp{})
 		for _, p := range w.partitions() {
 			if !w.frozen {
 				w.catchUp(p, p.Replicas...)
