@@ -23,6 +23,7 @@ type BalancerStatus struct {
 	// PausedUntilMs is the end of the pause, or 0 if there is none.
 	PausedUntilMs int64 `json:"pausedUntilMs"`
 	// Notes name the brokers that are down, and those that get no replicas because they are cordoned or nearly full.
+	// They also say if the controller does not respond.
 	Notes []string `json:"notes"`
 	// Work has the most urgent reason first. It is empty if the cluster needs no move.
 	Work []BalancerWork `json:"work"`

@@ -250,6 +250,9 @@ func (progress Progress) add(moves []Move, status *Reassignments) Progress {
 		needsAll := len(r.To) < len(r.From) || r.Balancer != nil
 		if behind := idsWithout(kept, r.isr); needsAll && len(behind) > 0 {
 			progress.Waiting = fmt.Sprintf("%s waits for broker %d, which keeps its replica and is not in sync", r.key, behind[0])
+			if r.Balancer != nil && r.Balancer.Reason == string(balancerstate.Repair) {
+				progress.Waiting += ", or for the balancer to confirm that the old replica is lost"
+			}
 		}
 		if r.Leader < 0 {
 			progress.Waiting = fmt.Sprintf("%s has no leader", r.key)

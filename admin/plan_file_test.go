@@ -152,10 +152,11 @@ func TestProgressNamesTheReplicaThatAMoveWaitsFor(t *testing.T) {
 	for name, r := range map[string]Reassignment{
 		"shrink":    {To: []int32{1, 3}, isr: []int32{1, 2}},
 		"automatic": {To: []int32{1, 4, 3}, isr: []int32{1, 2, 4}, Balancer: new(AutomaticMove)},
+		"repair":    {To: []int32{1, 4, 3}, isr: []int32{1, 4}, Balancer: &AutomaticMove{Reason: "repair"}},
 	} {
 		r.key, r.Leader, r.From = topicIndex{"t", 0}, 1, []int32{1, 2, 3}
 		got := Progress{}.add([]Move{{Topic: "t", From: r.From, To: r.To}}, &Reassignments{Partitions: []Reassignment{r}})
-		if !strings.Contains(got.Waiting, "t-0 waits for broker 3") {
+		if !strings.Contains(got.Waiting, "t-0 waits for broker 3") || strings.Contains(got.Waiting, "or for the balancer") != (name == "repair") {
 			t.Errorf("%s: got %+v", name, got)
 		}
 	}

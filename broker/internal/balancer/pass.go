@@ -326,6 +326,11 @@ func (p *pass) hold(part partition, reason balancerstate.Reason, obstacle balanc
 	})
 }
 
+// await reports a partition whose move has nothing left to copy, and waits for something that ends by itself.
+func (p *pass) await(part partition, reason balancerstate.Reason, obstacle balancerstate.Obstacle) {
+	p.addWork(balancerstate.Work{Reason: reason, State: balancerstate.Waiting, Partitions: 1, Why: string(obstacle), Topic: part.topic.Name, Partition: part.ID})
+}
+
 func (p *pass) noteBrokers() {
 	for _, id := range p.rules.Holders {
 		if b, _ := p.img.Broker(id); !isUp(b) {

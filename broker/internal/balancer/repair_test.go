@@ -263,6 +263,21 @@ func TestWaitingRepairEndsOnceTheOldReplicaIsLostAgain(t *testing.T) {
 	w.wantReplicas("orders", 0, 1, 4, 5)
 }
 
+func TestPassThatEndsAMoveStillReportsItsPartition(t *testing.T) {
+	confirmed := repairing(t)
+	confirmed.fence(2)
+	confirmed.catchUp(confirmed.partition("orders", 0), 4)
+	confirmed.wantStatus("repair waiting 1: orders-0 is ending its move")
+	confirmed.wantReplicas("orders", 0, 1, 2, 4)
+
+	cancelled := repairing(t)
+	cancelled.fence(4)
+	cancelled.run(5 * time.Minute)
+	cancelled.now = cancelled.now.Add(interval)
+	cancelled.wantStatus("repair waiting 1: orders-0 is ending its move")
+	cancelled.wantReplicas("orders", 0, 1, 2, 3)
+}
+
 func TestNewReplicaThatMayLeadIsNotCancelled(t *testing.T) {
 	w := waitingRepair(t)
 	w.fence(4)

@@ -3,6 +3,7 @@ package balancer
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -15,6 +16,10 @@ import (
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 )
+
+// reportPatience is how long a client waits for a pass whose steps are with the controller. Without a
+// quorum, such a pass takes requestTimeout, and the client would give up first.
+const reportPatience = 3 * time.Second
 
 // Serve adds the balancer's response to the handler of DescribeLogDirs.
 func (s *Service) Serve(api server.API) server.API {
@@ -68,8 +73,8 @@ func (s *Service) sinceOperatorMs() *int64 {
 	return new(s.clock.Now().Sub(s.history.reassigned).Milliseconds())
 }
 
-// freshReport waits for a new pass. It returns nil if this broker no longer plans.
-func (s *Service) freshReport(ctx context.Context, mayDescribe func(topic string) bool) *balancerstate.Report {
+// awaitPass returns the report of a new pass, or of the one that waits for the controller. It returns nil if this broker no longer plans.
+func (s *Service) awaitPass(ctx context.Context) *balancerstate.Report {
 	s.mu.Lock()
 	if s.asked == nil {
 		s.asked = make(chan struct{})
@@ -77,12 +82,26 @@ func (s *Service) freshReport(ctx context.Context, mayDescribe func(topic string
 	asked := s.asked
 	s.mu.Unlock()
 	wait.Signal(s.wake)
-	select {
-	case <-asked:
-	case <-ctx.Done():
-		return nil
+	for {
+		select {
+		case <-asked:
+			return s.lastReport()
+		case <-ctx.Done():
+			return nil
+		case <-time.After(reportPatience):
+		}
+		s.mu.Lock()
+		sending := s.sending
+		s.mu.Unlock()
+		if sending != nil {
+			return sending
+		}
 	}
-	last := s.lastReport()
+}
+
+// freshReport is awaitPass without the names of the topics that the client may not describe.
+func (s *Service) freshReport(ctx context.Context, mayDescribe func(topic string) bool) *balancerstate.Report {
+	last := s.awaitPass(ctx)
 	if last == nil {
 		return nil
 	}

@@ -55,6 +55,8 @@ type Service struct {
 	asked chan struct{}
 	// report is that of the last pass, or nil if this broker does not plan.
 	report *balancerstate.Report
+	// sending is that of the pass whose steps the controller has yet to respond to, or nil.
+	sending *balancerstate.Report
 	// started counts the moves that this broker has started.
 	started map[balancerstate.Reason]Totals
 }
@@ -134,11 +136,23 @@ func (s *Service) runPass(ctx context.Context) (pause, least time.Duration) {
 func (s *Service) publish(report *balancerstate.Report) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.report = report
+	s.report, s.sending = report, nil
+}
+
+// noteSending keeps a copy of the report for the clients that cannot wait for the controller.
+func (s *Service) noteSending(report balancerstate.Report) {
+	report.Work = slices.Clone(report.Work)
+	report.Notes = append(slices.Clone(report.Notes), "The controller has not responded to the next steps; see klamm quorum status.")
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.sending = &report
 }
 
 // sendAll sends the steps of a pass. If that has failed for a whole interval, it adds that to the report.
 func (s *Service) sendAll(ctx context.Context, p *pass) {
+	if len(p.steps) > 0 {
+		s.noteSending(p.report)
+	}
 	var err error
 	for steps := range slices.Chunk(p.steps, balancerstate.MaxMoves) {
 		err = cmp.Or(s.send(ctx, steps), err)

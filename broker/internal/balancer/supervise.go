@@ -16,6 +16,7 @@ const (
 	isStuck    balancerstate.Obstacle = "has no leader, so its move can neither end nor be cancelled; see klamm partition recover"
 	isEligible balancerstate.Obstacle = "keeps a new replica that is out of sync, because it may have acknowledged records; bring the replicas back in sync"
 	staysDown  balancerstate.Obstacle = "has its new replica, and keeps the old one until the others are in sync"
+	isEnding   balancerstate.Obstacle = "is ending its move; the next check shows whether it needs another"
 )
 
 // lag is what a new replica lacks, and since when it has not lacked less.
@@ -120,11 +121,13 @@ func (p *pass) superviseMove(part partition, m balancerstate.Move, idle time.Dur
 		p.send(part, balancerstate.Cancel, m, "move cancelled, because "+cause)
 		p.plan.abandon(p.now.Add(p.intervals(restIntervals)))
 		p.isBusy = true
+		p.await(part, m.Reason, isEnding)
 		return false
 	}
 	lost, lossCause := p.lostReplica(part) // which also times the replicas that are down
 	if p.maybeConfirm(part, m) {
 		p.isBusy = true
+		p.await(part, m.Reason, isEnding)
 		return false
 	}
 	m = p.maybeRepairInstead(part, m, lost, lossCause)
@@ -132,7 +135,7 @@ func (p *pass) superviseMove(part partition, m balancerstate.Move, idle time.Dur
 	case part.Leader == protocol.NoNode:
 		p.hold(part, m.Reason, isStuck)
 	case isInSync && p.waiting.held(part.replica(m.To), p.now) < p.settings.ReplaceAfter+p.intervals(calmIntervals):
-		p.addWork(balancerstate.Work{Reason: m.Reason, State: balancerstate.Waiting, Partitions: 1, Why: string(staysDown), Topic: part.topic.Name, Partition: part.ID})
+		p.await(part, m.Reason, staysDown)
 	case isInSync:
 		p.hold(part, m.Reason, staysDown)
 	case cause != "":
