@@ -284,7 +284,8 @@ func TestReliefFreesAFifth(t *testing.T) {
 	w.wantStatus()
 }
 
-// The sizes that the brokers report vary by up to 2 %. A move that is no repair must also leave its target a fifth.
+// With steady sizes, nothing moves after an hour. Sizes that vary by up to 2 % can take a broker across a threshold
+// later, but the one plan that follows must settle it. A move that is no repair must also leave its target a fifth.
 func TestBalancerComesToRest(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		racks := rapid.SliceOfN(rapid.SampledFrom([]string{"a", "b", "c"}), 3, 6).Draw(t, "racks")
@@ -292,7 +293,11 @@ func TestBalancerComesToRest(t *testing.T) {
 		w.set(balancerstate.IntervalKey, "3000") // so a plan is due after six minutes
 		random := rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 0))
 		w.noise = func(size int64) int64 { return random.Int64N(size/50 + 1) }
-		for i := range rapid.IntRange(1, 15).Draw(t, "topics") {
+		topics := rapid.IntRange(1, 15).Draw(t, "topics")
+		if rapid.Bool().Draw(t, "steady sizes") {
+			w.noise = nil
+		}
+		for i := range topics {
 			var replicas []protocol.NodeID
 			for _, at := range random.Perm(len(racks))[:1+random.IntN(3)] {
 				replicas = append(replicas, protocol.NodeID(at+1))
@@ -312,6 +317,11 @@ func TestBalancerComesToRest(t *testing.T) {
 		}
 		w.causes = nil
 		w.run(30 * time.Minute)
+		if w.noise != nil && len(w.causes) > 0 {
+			w.run(6 * time.Minute) // the plan may have just begun
+			w.causes = nil
+			w.run(2 * time.Hour)
+		}
 		w.wantNoMove()
 		if status := w.status(); strings.Contains(status, "copying") {
 			t.Fatalf("the status is %q", status)
