@@ -23,7 +23,7 @@ type history struct {
 	// applied is when the last delta arrived, and epoch is its controller epoch.
 	applied time.Time
 	epoch   protocol.ControllerEpoch
-	// graceEnd is until when the brokers that are down get back the time without an active controller.
+	// graceEnd is the end of the grace period that follows a time without an active controller.
 	graceEnd time.Time
 }
 

@@ -46,12 +46,13 @@ func (p *pass) causeToReplace(part partition, id protocol.NodeID) string {
 	}
 }
 
-// longestGrace returns how long the brokers that are still down get after a wide outage, and at most after one of the quorum.
+// longestGrace returns the grace period of the brokers that are still down after a wide outage.
+// It also limits the grace period after an outage of the quorum.
 func longestGrace(s balancerstate.Settings) time.Duration {
 	return min(s.ReplaceAfter, calmIntervals*s.Interval)
 }
 
-// graceLeft returns for how long no replica counts as lost, because such an outage has just ended.
+// graceLeft returns the rest of the grace period, in which no replica counts as lost.
 func (p *pass) graceLeft() time.Duration {
 	left := max(0, p.history.graceEnd.Sub(p.now))
 	if p.rules.WideOutage {

@@ -55,7 +55,7 @@ type Service struct {
 	asked chan struct{}
 	// report is that of the last pass, or nil if this broker does not plan.
 	report *balancerstate.Report
-	// sending is that of the pass whose steps the controller has yet to respond to, or nil.
+	// sending is the report of the pass that waits for the controller's response, or nil.
 	sending *balancerstate.Report
 	// started counts the moves that this broker has started.
 	started map[balancerstate.Reason]Totals
@@ -170,7 +170,7 @@ func (s *Service) sendAll(ctx context.Context, p *pass) {
 	}
 }
 
-// send asks the controller for some steps, and returns the first error. A partition that has changed is none: the next pass decides it again.
+// send asks the controller for some steps, and returns the first error. An outdated step is no error: the next pass decides it again.
 func (s *Service) send(ctx context.Context, steps []step) error {
 	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	req.TimeoutMillis = int32(requestTimeout.Milliseconds())
