@@ -28,27 +28,44 @@ func FreePort(t *testing.T) string {
 	return freePorts(t, 1)[0]
 }
 
+// FreePortPair reserves a port and the one that lies a distance above it, and returns the first.
+// It is for programs that derive one port from another.
+func FreePortPair(t *testing.T, distance int) string {
+	t.Helper()
+	for range portCount {
+		port := firstPort + rand.IntN(portCount-distance)
+		if reserve(port) && reserve(port+distance) {
+			return strconv.Itoa(port)
+		}
+	}
+	t.Fatal("no free pair of ports")
+	return ""
+}
+
 func freePorts(t *testing.T, count int) []string {
 	t.Helper()
-	reserved.Lock()
-	defer reserved.Unlock()
 	var ports []string
 	for tries := 0; len(ports) < count; tries++ {
 		if tries == portCount {
 			t.Fatal("no free port")
 		}
-		number := firstPort + rand.IntN(portCount)
-		port := strconv.Itoa(number)
-		socket, err := net.ListenPacket("udp4", "127.0.0.1:"+port)
-		if err != nil {
-			continue
-		}
-		reserved.sockets = append(reserved.sockets, socket)
-		if canBind(number) {
-			ports = append(ports, port)
+		if port := firstPort + rand.IntN(portCount); reserve(port) {
+			ports = append(ports, strconv.Itoa(port))
 		}
 	}
 	return ports
+}
+
+// reserve takes a port for this process, and reports whether it was free.
+func reserve(port int) bool {
+	socket, err := net.ListenPacket("udp4", "127.0.0.1:"+strconv.Itoa(port))
+	if err != nil {
+		return false
+	}
+	reserved.Lock()
+	defer reserved.Unlock()
+	reserved.sockets = append(reserved.sockets, socket)
+	return canBind(port)
 }
 
 // canBind reports whether nothing listens on a TCP port. It does not listen itself: a process that

@@ -18,6 +18,9 @@ import (
 	"github.com/klamm/klamm/integration/internal/rawconn"
 )
 
+// controllerPortOffset is how far the script puts a node's controller port above its broker port.
+const controllerPortOffset = 100
+
 // The node's process ends and is reaped just before the script reads its state.
 func TestClusterScriptStartsANodeThatHasJustEnded(t *testing.T) {
 	t.Parallel()
@@ -67,7 +70,7 @@ func startByScript(t *testing.T, dir, port string, settings ...string) (string, 
 
 func TestClusterScriptSignalsOnlyItsOwnNodes(t *testing.T) {
 	t.Parallel()
-	original, copied, port := t.TempDir(), t.TempDir(), harness.FreePort(t)
+	original, copied, port := t.TempDir(), t.TempDir(), harness.FreePortPair(t, controllerPortOffset)
 	if out, ok := startByScript(t, original, port); !ok {
 		t.Fatal(out)
 	}
@@ -86,7 +89,7 @@ func TestClusterScriptSignalsOnlyItsOwnNodes(t *testing.T) {
 
 func TestClusterScriptRefusesThePortOfAnotherProcess(t *testing.T) {
 	t.Parallel()
-	port := harness.FreePort(t)
+	port := harness.FreePortPair(t, controllerPortOffset)
 	if out, ok := startByScript(t, t.TempDir(), port); !ok {
 		t.Fatal(out)
 	}
@@ -104,7 +107,7 @@ func TestClusterScriptRefusesThePortOfAnotherProcess(t *testing.T) {
 func TestClusterScript(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	port := harness.FreePort(t)
+	port := harness.FreePortPair(t, controllerPortOffset)
 	cluster := func(args ...string) string {
 		t.Helper()
 		out, ok := runClusterScript(t, args...)
@@ -162,16 +165,16 @@ func TestClusterScriptChoosesTheQuorum(t *testing.T) {
 	}
 	t.Run("a new cluster is dynamic", func(t *testing.T) {
 		t.Parallel()
-		dir, port := t.TempDir(), harness.FreePort(t)
+		dir, port := t.TempDir(), harness.FreePortPair(t, controllerPortOffset)
 		start(t, dir, port, "klamm.quorum.controllers", "1")
 		start(t, dir, port, "klamm.quorum.controllers", "1")
 	})
 	t.Run("a static cluster stays static", func(t *testing.T) {
 		t.Parallel()
-		dir, port := t.TempDir(), harness.FreePort(t)
+		dir, port := t.TempDir(), harness.FreePortPair(t, controllerPortOffset)
 		number, err := strconv.Atoi(port)
 		check.NoError(t, err)
-		start(t, dir, port, "controller.quorum.voters", "0", fmt.Sprint("controller.quorum.voters=1@localhost:", number+100))
+		start(t, dir, port, "controller.quorum.voters", "0", fmt.Sprint("controller.quorum.voters=1@localhost:", number+controllerPortOffset))
 		start(t, dir, port, "controller.quorum.voters", "0")
 	})
 }
@@ -180,6 +183,6 @@ func TestClusterScriptRunsAReleaseWithoutTheKeyOfTheDynamicQuorum(t *testing.T) 
 	t.Parallel()
 	dir, script := t.TempDir(), checkout.Path(t, "scripts", "cluster")
 	t.Cleanup(func() { _ = exec.Command(script, "stop", dir).Run() })
-	check.Output(t, "", "env", "KLAMM="+harness.Released(t), script, "start", dir, "1", harness.FreePort(t))
+	check.Output(t, "", "env", "KLAMM="+harness.Released(t), script, "start", dir, "1", harness.FreePortPair(t, controllerPortOffset))
 	check.Contains(t, string(check.ReadFile(t, filepath.Join(dir, "node1", "server.properties"))), "\ncontroller.quorum.voters=1@")
 }
