@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/klamm/klamm/integration/internal/freeport"
 )
 
 // Cluster is the nodes of one cluster. Node i has the ID i+1.
@@ -30,7 +32,7 @@ func ConfiguredCluster(t *testing.T, kind Kind, count int, settings ...string) *
 	if p := productionFor(t, settings, kind); p != nil {
 		return splitCluster(t, p, make([]Kind, min(count, 3)|1), make([]Kind, count), settings)
 	}
-	ports := freePorts(t, 2*count)
+	ports := freeport.Several(t, 2*count)
 	c := &Cluster{}
 	var voters []string
 	for i := range count {
@@ -63,7 +65,7 @@ func (c *Cluster) start() *Cluster {
 // splitCluster configures nodes with one role each. It formats the controllers unless p is set.
 func splitCluster(t *testing.T, p *production, controllers, brokers []Kind, settings []string) *Cluster {
 	t.Helper()
-	ports := freePorts(t, len(controllers)+len(brokers))
+	ports := freeport.Several(t, len(controllers)+len(brokers))
 	c := &Cluster{}
 	var voters []string
 	for i, kind := range controllers {
@@ -97,7 +99,7 @@ func StartLed(t *testing.T, count int, settings ...string) *Cluster {
 	if productionFor(t, settings) != nil {
 		return StartSplit(t, make([]Kind, 1), make([]Kind, count), settings...)
 	}
-	ports := freePorts(t, count+1)
+	ports := freeport.Several(t, count+1)
 	c := &Cluster{}
 	settings = append([]string{"controller.quorum.voters=1@localhost:" + ports[count]}, settings...)
 	for i := range count {

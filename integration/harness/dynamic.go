@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/freeport"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -20,7 +21,7 @@ func StartDynamic(t *testing.T, voters, waiting, brokers int, settings ...string
 	t.Helper()
 	NotInProduction(t, "dynamic quorum on the loopback interface")
 	count := voters + waiting
-	ports := freePorts(t, count+brokers)
+	ports := freeport.Several(t, count+brokers)
 	c := &Cluster{}
 	var servers, initial []string
 	for i := range count {

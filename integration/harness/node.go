@@ -20,6 +20,7 @@ import (
 
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/checkout"
+	"github.com/klamm/klamm/integration/internal/freeport"
 	"github.com/klamm/klamm/integration/internal/rawconn"
 	"github.com/klamm/klamm/integration/internal/watchdog"
 )
@@ -106,7 +107,7 @@ func Configured(t *testing.T, kind Kind, settings ...string) *Node {
 // single configures a one-node cluster in a directory.
 func single(t *testing.T, kind Kind, dir string, settings []string) *Node {
 	t.Helper()
-	ports := freePorts(t, 2)
+	ports := freeport.Several(t, 2)
 	n := &Node{t: t, dir: dir, Kind: kind, Address: "localhost:" + ports[0], Controller: "localhost:" + ports[1]}
 	n.configure(1, slices.Concat([]string{"controller.quorum.voters=1@" + n.Controller}, singleReplicas, settings))
 	return n

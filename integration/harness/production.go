@@ -22,6 +22,8 @@ import (
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/klamm/klamm/integration/internal/freeport"
 )
 
 // The production profile runs a test's nodes as a careful operator would:
@@ -109,7 +111,7 @@ func (n *Node) isProductionController() bool { return n.production != nil && n.A
 
 // onLoopback puts a node behind port mappings at its addresses, and returns its settings.
 func (p *production) onLoopback(n *Node) []string {
-	ports := freePorts(p.t, 3)
+	ports := freeport.Several(p.t, 3)
 	n.bound = "localhost:" + ports[0]
 	if n.Address == "" {
 		// The nodes use the first listener, and the test the second.

@@ -15,6 +15,7 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/checkout"
+	"github.com/klamm/klamm/integration/internal/freeport"
 	"github.com/klamm/klamm/integration/internal/rawconn"
 )
 
@@ -70,7 +71,7 @@ func startByScript(t *testing.T, dir, port string, settings ...string) (string, 
 
 func TestClusterScriptSignalsOnlyItsOwnNodes(t *testing.T) {
 	t.Parallel()
-	original, copied, port := t.TempDir(), t.TempDir(), harness.FreePortPair(t, controllerPortOffset)
+	original, copied, port := t.TempDir(), t.TempDir(), freeport.Pair(t, controllerPortOffset)
 	if out, ok := startByScript(t, original, port); !ok {
 		t.Fatal(out)
 	}
@@ -89,7 +90,7 @@ func TestClusterScriptSignalsOnlyItsOwnNodes(t *testing.T) {
 
 func TestClusterScriptRefusesThePortOfAnotherProcess(t *testing.T) {
 	t.Parallel()
-	port := harness.FreePortPair(t, controllerPortOffset)
+	port := freeport.Pair(t, controllerPortOffset)
 	if out, ok := startByScript(t, t.TempDir(), port); !ok {
 		t.Fatal(out)
 	}
@@ -107,7 +108,7 @@ func TestClusterScriptRefusesThePortOfAnotherProcess(t *testing.T) {
 func TestClusterScript(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	port := harness.FreePortPair(t, controllerPortOffset)
+	port := freeport.Pair(t, controllerPortOffset)
 	cluster := func(args ...string) string {
 		t.Helper()
 		out, ok := runClusterScript(t, args...)
@@ -165,13 +166,13 @@ func TestClusterScriptChoosesTheQuorum(t *testing.T) {
 	}
 	t.Run("a new cluster is dynamic", func(t *testing.T) {
 		t.Parallel()
-		dir, port := t.TempDir(), harness.FreePortPair(t, controllerPortOffset)
+		dir, port := t.TempDir(), freeport.Pair(t, controllerPortOffset)
 		start(t, dir, port, "klamm.quorum.controllers", "1")
 		start(t, dir, port, "klamm.quorum.controllers", "1")
 	})
 	t.Run("a static cluster stays static", func(t *testing.T) {
 		t.Parallel()
-		dir, port := t.TempDir(), harness.FreePortPair(t, controllerPortOffset)
+		dir, port := t.TempDir(), freeport.Pair(t, controllerPortOffset)
 		number, err := strconv.Atoi(port)
 		check.NoError(t, err)
 		start(t, dir, port, "controller.quorum.voters", "0", fmt.Sprint("controller.quorum.voters=1@localhost:", number+controllerPortOffset))
@@ -183,6 +184,6 @@ func TestClusterScriptRunsAReleaseWithoutTheKeyOfTheDynamicQuorum(t *testing.T) 
 	t.Parallel()
 	dir, script := t.TempDir(), checkout.Path(t, "scripts", "cluster")
 	t.Cleanup(func() { _ = exec.Command(script, "stop", dir).Run() })
-	check.Output(t, "", "env", "KLAMM="+harness.Released(t), script, "start", dir, "1", harness.FreePortPair(t, controllerPortOffset))
+	check.Output(t, "", "env", "KLAMM="+harness.Released(t), script, "start", dir, "1", freeport.Pair(t, controllerPortOffset))
 	check.Contains(t, string(check.ReadFile(t, filepath.Join(dir, "node1", "server.properties"))), "\ncontroller.quorum.voters=1@")
 }
