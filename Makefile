@@ -51,8 +51,9 @@ EXHAUSTIVE := ^Test(NoSpaceAtEveryWrite|PowerCutAtEvery(Change|WriteOfATrim)|Che
 # These tests only read the source and the manual, so they run no code that could race.
 SOURCE_CHECKS := ^Test(LinksResolve|PathsInMessagesResolve|ExportedNamesAreListed|ImportsPointDown|DecideIsPure|OwnFilesAreNamedInOnePlace)$$
 
+# The timeout only ends a hang. The simulation can take five minutes when it shares two cores.
 race: ## the same tests and a short simulation, with the race detector
-	CGO_ENABLED=1 $(TEST) -race -p 3 -timeout 5m -skip '$(EXHAUSTIVE)|$(SOURCE_CHECKS)' ./raftlog ./integration/sim $(PACKAGES)
+	CGO_ENABLED=1 $(TEST) -race -p 3 -timeout 10m -skip '$(EXHAUSTIVE)|$(SOURCE_CHECKS)' ./raftlog ./integration/sim $(PACKAGES)
 
 # These tests compare exact histories or rates, and so need a quiet machine.
 QUIET := ^Test(Replay|Cells)$$|^TestRatesHold
