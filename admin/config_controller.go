@@ -111,8 +111,8 @@ func (c *Client) checkNamesWithoutBroker(ctx context.Context, r ConfigResource, 
 	return changes.checkNames(r, append(known, stored...))
 }
 
-// checkValuesWithoutBroker refuses what a broker with default settings would refuse. A controller
-// stores any value, and one that is invalid makes the cluster refuse unrelated changes.
+// checkValuesWithoutBroker refuses what a broker with default settings would refuse, because the
+// controllers of Kafka and of earlier releases store any value.
 // Deletions always pass, because they are the repair.
 func (changes ConfigChanges) checkValuesWithoutBroker(r ConfigResource) error {
 	values := make(map[string]string)

@@ -105,6 +105,9 @@ func (c *Client) AwaitHealth(ctx context.Context, limit time.Duration) (*Health,
 }
 
 func (h *Health) add(p Problem) {
+	if p.Severity == problem.Warning && slices.Contains(h.Warnings, p.Message) {
+		return // several brokers have found it in the metadata
+	}
 	p.Help = p.Kind.Help()
 	// Without a quorum, these have its cause and its remedy.
 	follows := h.Stale && slices.Contains([]problem.Kind{problem.BrokerDown, problem.BrokerUnreachable, problem.RetentionPaused}, p.Kind)

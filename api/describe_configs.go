@@ -187,9 +187,10 @@ func (d *configAnswer) broker(name string, keys []string) ([]kmsg.DescribeConfig
 	if err := d.checkBroker(name, "Unexpected broker id, expected %d or empty string, but received %s"); err != nil {
 		return nil, err
 	}
+	layers := d.img.Layers(d.self, d.static)
 	for _, key := range d.brokerNames() {
 		if asked(keys, key) {
-			out = append(out, d.brokerEntry(key, d.brokerPlaces(key)))
+			out = append(out, d.brokerEntry(key, layers.DescribeBroker(key)))
 		}
 	}
 	return out, nil
@@ -246,46 +247,6 @@ func (d *configAnswer) brokerEntry(name string, places []config.Setting) kmsg.De
 	entry.ConfigType = kmsg.ConfigType(key.Type)
 	entry.ReadOnly = config.DynamicMode(name) == config.ReadOnly
 	return entry
-}
-
-// brokerPlaces lists where a key of this broker is set, the strongest first. Of
-// keys that stand for one another those before the key's own are left out.
-func (d *configAnswer) brokerPlaces(name string) []config.Setting {
-	layers := d.img.Layers(d.self, d.static)
-	names := config.BrokerSynonyms(name)
-	var places []config.Setting
-	for _, layer := range []struct {
-		lookup config.Lookup
-		source config.Source
-	}{
-		{layers.Broker, config.FromBroker},
-		{layers.BrokerDefault, config.FromBrokerDefault},
-		{layers.Static, config.FromFile},
-		{brokerDefault, config.FromDefault},
-	} {
-		for _, synonym := range names {
-			if layer.lookup == nil {
-				continue
-			}
-			if value, ok := layer.lookup(synonym); ok {
-				places = append(places, config.Setting{Name: synonym, Value: value, Source: layer.source})
-			}
-		}
-	}
-	at := slices.IndexFunc(places, func(s config.Setting) bool { return s.Name == name })
-	if at < 0 {
-		return nil
-	}
-	return places[at:]
-}
-
-// brokerDefault is the layer of the values that nobody set.
-func brokerDefault(name string) (string, bool) {
-	key, ok := config.BrokerKey(name)
-	if !ok || key.Null || key.Required {
-		return "", false
-	}
-	return key.Default, true
 }
 
 func (d *configAnswer) entry(key *config.Key, effective config.Setting, places []config.Setting) kmsg.DescribeConfigsResponseResourceConfig {

@@ -40,8 +40,6 @@ func validateBackup(props map[string]string, perBroker bool, now, next Layers) e
 	for _, name := range sortedNames(props) {
 		switch {
 		case !strings.HasPrefix(name, "klamm.backup."):
-		case name == backupHourlyKey || name == backupDailyKey:
-			return errorf("%s cannot be changed at run time; set it in the files of all brokers", name)
 		case !isBackupKey(name):
 			return errorf("Unknown config %s; a backup has %s and %s", name, backupIntervalKey, backupExcludeKey)
 		case perBroker:

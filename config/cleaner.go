@@ -30,9 +30,20 @@ const (
 // positiveCleanerKeys have no validator in Kafka, but no cleaner can work unless they are positive.
 var positiveCleanerKeys = []string{cleanerMapKey, cleanerLoadKey, cleanerRateKey}
 
+// minCleanerMapBytes is the size that each thread's map must exceed after a dynamic change.
+const minCleanerMapBytes = 1 << 20
+
+// Kafka refuses a dynamic change with these texts.
+var (
+	errNoCleanerThreads   = errorf("/ by zero")
+	errCleanerMapTooSmall = errorf("requirement failed: log.cleaner.dedupe.buffer.size must be at least 1MB per cleaner thread.")
+)
+
+func (v Value) isPositive() bool { return v.Int > 0 || v.Double > 0 }
+
 // positive returns the value of a numeric key, or its default and false if that is not positive.
 func (l Layers) positive(name string) (Value, bool) {
-	if v := l.brokerParsed(name); v.Int > 0 || v.Double > 0 {
+	if v := l.brokerParsed(name); v.isPositive() {
 		return v, true
 	}
 	return Layers{}.brokerParsed(name), false

@@ -7,7 +7,8 @@
 //
 // Layers resolves a value from the topic, this broker's dynamic configs, the
 // cluster-wide dynamic configs, the static configuration and the default, in
-// that order. dynamic.go validates changes at run time.
+// that order. It skips a stored value that is invalid or read-only (stored.go).
+// dynamic.go validates changes at run time.
 //
 // Load reads the static configuration once, at startup:
 //

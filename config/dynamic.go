@@ -174,10 +174,7 @@ func validateDynamic(props map[string]string, perBroker bool, now Layers) error 
 		}
 		return errorf("%s: [%s]", text, strings.Join(found, ", "))
 	}
-	if err := refuse("Cannot update these configs dynamically", func(name string) bool {
-		_, known := BrokerKey(name)
-		return known && DynamicMode(name) == ReadOnly || strings.HasPrefix(name, "klamm.remote.")
-	}); err != nil {
+	if err := refuse("Cannot update these configs dynamically", isReadOnly); err != nil {
 		return err
 	}
 	if err := refuse("These security configs can be dynamically updated only per-listener using the listener prefix",
@@ -189,7 +186,7 @@ func validateDynamic(props map[string]string, perBroker bool, now Layers) error 
 		if !ok {
 			continue // keys of plug-ins; nobody knows what is valid
 		}
-		if _, err := key.Parse(props[name]); err != nil {
+		if err := key.checkDynamicValue(props[name]); err != nil {
 			return err
 		}
 		if value := trim(props[name]); key.Type == Class && value != key.Default {
@@ -197,10 +194,7 @@ func validateDynamic(props map[string]string, perBroker bool, now Layers) error 
 		}
 	}
 	if !perBroker {
-		if err := refuse("Cannot update these configs at default cluster level, broker id must be specified", func(name string) bool {
-			base, prefixed := listenerKey(name)
-			return perBrokerKeys[name] || prefixed && !listenerClusterKeys[base]
-		}); err != nil {
+		if err := refuse("Cannot update these configs at default cluster level, broker id must be specified", needsBrokerID); err != nil {
 			return err
 		}
 	}
@@ -219,17 +213,14 @@ func validateDynamic(props map[string]string, perBroker bool, now Layers) error 
 // validateEffective checks what a change would make of the broker's effective
 // values.
 func validateEffective(now, next Layers) error {
-	if err := validateLogTimes(next); err != nil {
-		return err
-	}
 	if err := validatePerIP(next); err != nil {
 		return err
 	}
 	switch threads := next.brokerInt("log.cleaner.threads"); {
 	case threads == 0:
-		return errorf("/ by zero") // so Kafka says
-	case next.brokerInt("log.cleaner.dedupe.buffer.size")/threads <= 1<<20:
-		return errorf("requirement failed: log.cleaner.dedupe.buffer.size must be at least 1MB per cleaner thread.")
+		return errNoCleanerThreads
+	case next.brokerInt(cleanerMapKey)/threads <= minCleanerMapBytes:
+		return errCleanerMapTooSmall
 	}
 	for _, kind := range []string{"consumer", "share", "streams"} {
 		interval, most := "group."+kind+".assignment.interval.ms", "group."+kind+".max.assignment.interval.ms"
@@ -246,42 +237,21 @@ func validateEffective(now, next Layers) error {
 	if err := validateThreads(now, next); err != nil {
 		return dynamicError(err)
 	}
-	if err := validateConnections(next); err != nil {
-		return dynamicError(err)
-	}
 	return validateLocalRetention(next)
 }
 
-// validateLogTimes checks the times that the table of broker keys leaves open.
-func validateLogTimes(next Layers) error {
-	switch {
-	case topicInt(next, "segment.ms") < 1:
-		return errorf("requirement failed: log.roll.ms must be greater than or equal to 1")
-	case topicInt(next, "segment.jitter.ms") < 0:
-		return errorf("requirement failed: log.roll.jitter.ms must be greater than or equal to 0")
-	case topicInt(next, "retention.ms") == 0:
-		return errorf("requirement failed: log.retention.ms must be unlimited (-1) or, greater than or equal to 1")
-	}
-	return nil
-}
-
-// topicInt is the value that counts for a topic that says nothing itself.
-func topicInt(l Layers, name string) int64 {
-	key := topicIndex[name]
-	value, err := key.parse(key.Resolve(l).Value)
-	if err != nil {
-		value, _ = key.parse(key.Default)
-	}
-	return value.Int
-}
-
 func validatePerIP(next Layers) error {
-	overrides, err := parsePerIP(next.brokerText(perIPOverridesKey))
+	overrides := next.brokerText(perIPOverridesKey)
+	if next.brokerInt("max.connections.per.ip") == 0 && overrides == "" {
+		return errorf("requirement failed: max.connections.per.ip can be set to zero only if max.connections.per.ip.overrides property is set.")
+	}
+	return checkPerIPOverrides(overrides)
+}
+
+func checkPerIPOverrides(text string) error {
+	overrides, err := parsePerIP(text)
 	if err != nil {
 		return err
-	}
-	if next.brokerInt("max.connections.per.ip") == 0 && len(overrides) == 0 {
-		return errorf("requirement failed: max.connections.per.ip can be set to zero only if max.connections.per.ip.overrides property is set.")
 	}
 	var wrong []string
 	for _, o := range overrides {
@@ -291,27 +261,6 @@ func validatePerIP(next Layers) error {
 	}
 	if len(wrong) > 0 {
 		return errorf("%s contains invalid addresses : %s", perIPOverridesKey, strings.Join(wrong, ","))
-	}
-	return nil
-}
-
-// validateConnections refuses bounds that would let nobody in, of the broker and
-// of each of its listeners.
-func validateConnections(next Layers) error {
-	prefixes := []string{""}
-	for _, l := range validListeners(next.brokerText("listeners")) {
-		prefixes = append(prefixes, listenerPrefix(l.Name))
-	}
-	for _, prefix := range prefixes {
-		for _, name := range listenerNames {
-			text, ok := next.BrokerValue(prefix + name)
-			if !ok {
-				continue
-			}
-			if value, err := brokerIndex[name].parse(text); err == nil && value.Int <= 0 {
-				return errorf("Invalid %s %d", name, value.Int)
-			}
-		}
 	}
 	return nil
 }
@@ -351,11 +300,6 @@ func validateThreads(now, next Layers) error {
 			return errorf("Dynamic thread count update validation failed for %s=%d, value should not be greater than double the current value %d", name, after, before)
 		}
 	}
-	for _, name := range positiveCleanerKeys {
-		if _, ok := next.positive(name); !ok && next.brokerText(name) != now.brokerText(name) {
-			return errorf("%s must be positive", name)
-		}
-	}
 	before, after := now.brokerInt("log.cleaner.threads"), next.brokerInt("log.cleaner.threads")
 	switch {
 	case after == before:
@@ -378,10 +322,8 @@ func validateLocalRetention(next Layers) error {
 // BrokerValue is the value of a broker key that counts, as it was written; false
 // where there is none.
 func (l Layers) BrokerValue(name string) (string, bool) {
-	for _, layer := range l.shared() {
-		if value, ok := layer.lookup.get(name); ok {
-			return value, true
-		}
+	if set, ok := l.brokerSetting(name, true); ok {
+		return set.Value, true
 	}
 	return brokerDefault(name)
 }
@@ -396,14 +338,8 @@ func (l Layers) brokerText(name string) string {
 
 func (l Layers) brokerInt(name string) int64 { return l.brokerParsed(name).Int }
 
-// brokerParsed returns the value of a key. Values were validated when they were set.
 func (l Layers) brokerParsed(name string) Value {
-	key := brokerIndex[name]
-	v, err := key.parse(l.brokerText(name))
-	if err != nil {
-		v, _ = key.parse(key.Default)
-	}
-	return v
+	return brokerIndex[name].parseResolved(l.brokerText(name))
 }
 
 // splitList reads the items of a list, none for an empty text.

@@ -108,15 +108,7 @@ func ResolveDynamic(l Layers, listeners []string) Dynamic {
 func (l Layers) throttleRate(name string) int64 {
 	key, _ := DynamicKey(name)
 	l.Static = nil
-	text, ok := l.BrokerValue(name)
-	if !ok {
-		text = key.Default
-	}
-	value, err := key.Parse(text)
-	if err != nil {
-		value, _ = key.Parse(key.Default)
-	}
-	return value.Int
+	return key.valueOr(l.BrokerValue(name)).Int
 }
 
 // listenerPrefix is what stands before the keys of one listener.
@@ -124,15 +116,7 @@ func listenerPrefix(name string) string { return "listener.name." + strings.ToLo
 
 func (l Layers) connectionLimits(prefix string) ConnectionLimits {
 	bound := func(name string) int {
-		text, ok := l.BrokerValue(prefix + name)
-		if !ok {
-			return math.MaxInt32
-		}
-		value, err := brokerIndex[name].Parse(text)
-		if err != nil {
-			return math.MaxInt32
-		}
-		return int(value.Int)
+		return int(brokerIndex[name].parseResolved(l.brokerText(prefix + name)).Int)
 	}
 	return ConnectionLimits{Max: bound("max.connections"), Rate: bound("max.connection.creation.rate")}
 }

@@ -84,6 +84,12 @@ func listKeys(keys []Key) (listed []*Key, index map[string]*Key) {
 // is shared: nobody changes it.
 func GroupKeys() []*Key { return groupListed }
 
+// GroupKey finds a group key by its name, internal ones too.
+func GroupKey(name string) (*Key, bool) {
+	key, ok := groupIndex[name]
+	return key, ok
+}
+
 // ValidateGroup checks the configs that a group has, or would have, against the
 // bounds that the broker sets. Errors are as those of ValidateTopic.
 func ValidateGroup(overrides map[string]string, layers Layers) error {
@@ -96,7 +102,7 @@ func ValidateGroup(overrides map[string]string, layers Layers) error {
 	values := make(map[string]Value, len(groupKeys))
 	for i := range groupKeys {
 		key := &groupKeys[i]
-		v, err := key.Parse(key.Resolve(layers).Value)
+		v, err := key.Parse(key.resolveRequested(layers).Value)
 		if err != nil {
 			return err
 		}

@@ -127,10 +127,7 @@ func (l Layers) membership(protocol string) Membership {
 func (l Layers) groupValue(name string) Value {
 	key := groupIndex[name]
 	setting := key.Resolve(l)
-	v, err := key.Parse(setting.Value)
-	if err != nil {
-		v, _ = key.Parse(key.Default)
-	}
+	v := key.parseResolved(setting.Value)
 	for _, bound := range groupBounds {
 		if bound.key != name || setting.Source != FromTopic {
 			continue

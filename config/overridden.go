@@ -17,11 +17,10 @@ func (c *Config) Overridden(l Layers) (warnings []Warning) {
 		if _, both := c.Static[dynamicName]; both && dynamicName != name {
 			continue // the file itself prefers the synonym
 		}
-		resource := fmt.Sprint("brokers/", c.Node.ID)
-		dynamic, set := l.Broker.get(dynamicName)
-		if !set {
-			resource = "brokers"
-			dynamic, set = l.BrokerDefault.get(dynamicName)
+		stored, set := Layers{Broker: l.Broker, BrokerDefault: l.BrokerDefault}.brokerSetting(dynamicName, true)
+		dynamic, resource := stored.Value, "brokers"
+		if stored.Source == FromBroker {
+			resource = fmt.Sprint("brokers/", c.Node.ID)
 		}
 		// A reference may resolve to the static value.
 		if !set || key.Normalize(trim(dynamic)) == key.Normalize(trim(value)) || reference().MatchString(dynamic) {
@@ -43,12 +42,6 @@ func inMilliseconds(name, value string) (string, string) {
 	if BrokerSynonyms(name)[0] == name {
 		return name, value
 	}
-	for _, key := range topicIndex {
-		for _, synonym := range key.Synonyms {
-			if synonym.Name == name {
-				return key.Synonyms[0].Name, synonym.convert(value)
-			}
-		}
-	}
-	return name, value
+	inheriting := inheritingKeys[name]
+	return inheriting.key.Synonyms[0].Name, inheriting.synonym.convert(value)
 }

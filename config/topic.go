@@ -268,7 +268,7 @@ func ValidateTopicChange(overrides map[string]string, layers Layers, from Tierin
 	var minLag, maxLag int64
 	for i := range topicKeys {
 		key := &topicKeys[i]
-		set := key.Resolve(layers)
+		set := key.resolveRequested(layers)
 		if set.Null {
 			continue
 		}

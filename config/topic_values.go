@@ -63,9 +63,7 @@ type Topic struct {
 	Remote TopicRemote
 }
 
-// ResolveTopic parses the values that count for a topic. Values that are in an
-// image were checked when they were set; should one not parse all the same
-// (another version wrote it), the key's default stands in for it.
+// ResolveTopic parses the values that count for a topic.
 func ResolveTopic(layers Layers) Topic {
 	get := layers.topicValue
 	policy := get("cleanup.policy").List
@@ -103,7 +101,7 @@ func ResolveTopic(layers Layers) Topic {
 		ProducerIDExpirationMs:      layers.brokerInt("producer.id.expiration.ms"),
 		Remote:                      layers.topicRemote(),
 	}
-	// The controller refuses compaction of a tiered topic, but cannot see a default in a broker's file.
+	// The controller refuses compaction of a tiered topic, but cannot refuse a new default in a broker's file.
 	t.Compact = t.Compact && !t.Remote.Enabled
 	if size := get("internal.segment.bytes").Int; size > 0 {
 		t.SegmentBytes = int32(size)
@@ -112,15 +110,4 @@ func ResolveTopic(layers Layers) Topic {
 }
 
 // topicValue returns the value that counts for a topic key.
-func (l Layers) topicValue(name string) Value {
-	key := topicIndex[name]
-	set := key.Resolve(l)
-	if set.Null {
-		return Value{}
-	}
-	value, err := key.Parse(set.Value)
-	if err != nil {
-		value, _ = key.Parse(key.Default)
-	}
-	return value
-}
+func (l Layers) topicValue(name string) Value { return topicIndex[name].ValueIn(l) }

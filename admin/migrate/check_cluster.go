@@ -14,6 +14,7 @@ import (
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/config/properties"
 	"github.com/klamm/klamm/internal/unsupported"
+	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/protocol"
 )
@@ -25,8 +26,13 @@ func CheckCluster(ctx context.Context, c *admin.Client) (*Report, error) {
 		return nil, err
 	}
 	r := newReport()
-	for _, problem := range health.Problems {
-		addf(&r.Blockers, "the cluster is not healthy: %s", problem)
+	for _, text := range health.Problems {
+		addf(&r.Blockers, "the cluster is not healthy: %s", text)
+	}
+	for _, p := range health.Details {
+		if p.Kind == problem.ConfigIgnored {
+			addf(&r.Warnings, "%s", p.Message)
+		}
 	}
 	r.Unchecked = append(r.Unchecked, health.Skipped...)
 	if health.Reassigning > 0 {
@@ -48,7 +54,7 @@ func CheckCluster(ctx context.Context, c *admin.Client) (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	addf(&r.Unchecked, "the controllers' configuration, key stores, JAAS files, config providers and other hidden settings: run klamm migrate check FILE on every node")
+	addf(&r.Unchecked, "the controllers' configuration, key stores, JAAS files, config providers, invalid or read-only stored configs and other hidden settings: run klamm migrate check FILE on every node")
 	addf(&r.Unchecked, "topics that this principal may not describe")
 	addf(&r.Unchecked, "whether clients or monitoring depend on JMX, client metrics (KIP-714) or two-phase commit (KIP-939)")
 	r.planCluster(health)

@@ -339,8 +339,8 @@ func (a *Admin) brokerLayers() config.Layers {
 func (a *Admin) alteredProps(res metadata.Resource, ops []kmsg.IncrementalAlterConfigsRequestResourceConfig) (map[string]string, error) {
 	props := make(map[string]string)
 	for key, value := range a.Image().Configs(res) {
-		// A stored key that has become read-only must not block other changes.
-		if _, known := config.BrokerKey(key); !known || config.DynamicMode(key) != config.ReadOnly {
+		// A stored value that is invalid or read-only must not block other changes.
+		if res.CheckConfig(key, value) == nil {
 			props[key] = value
 		}
 	}

@@ -2,10 +2,10 @@ package role
 
 import (
 	"slices"
-	"strconv"
 
 	"github.com/klamm/klamm/broker/internal/backup"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/unsupported"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
@@ -36,7 +36,7 @@ func (c configs) brokerListeners(img *metadata.Image) ([]config.Listener, error)
 // changedIn reports whether a delta changes configs of this broker or of all brokers.
 func (c configs) changedIn(delta *metadata.Delta) bool {
 	for res := range delta.ChangedConfigs() {
-		if res.Type == metadata.ResourceBroker && (res.Name == "" || res.Name == strconv.Itoa(int(c.node))) {
+		if res.Type == metadata.ResourceBroker && unsupported.AppliesTo(c.node, res) {
 			return true
 		}
 	}

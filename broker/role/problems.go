@@ -19,7 +19,7 @@ import (
 // problems lists what is wrong with this broker, for admin clients and the metrics.
 func (s *services) problems() []problem.Problem {
 	all := slices.Concat(s.lossProblems(), s.metadataProblems(), s.voteProblems(), s.retentionProblems(), s.diskProblems(), s.VolumeProblems(), s.limitProblems(),
-		s.stateTopics.problems(), s.backupState().problems())
+		s.stateTopics.problems(), s.backupState().problems(), s.configProblems())
 	if hang := s.broker.DiskHang(); hang > 0 {
 		// The other checks need locks that the hanging write may hold.
 		return append(all, problem.New(problem.DiskHanging, "a write to a log directory of broker %d has hung for %v; check its disks",

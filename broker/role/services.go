@@ -41,6 +41,7 @@ type services struct {
 	mirrors   *mirror.Service // nil without klamm.mirror.sources.dir
 	balancer  *balancer.Service
 	strays    *strayWatch
+	ignored   ignoredConfigs
 
 	autoCreate    *brokerapi.AutoCreate
 	stateTopics   *internalTopics
@@ -166,6 +167,7 @@ func (s *services) apply(delta *metadata.Delta, img *metadata.Image) {
 			s.Log.Warn().Str("config", s.Config.File).Strs("keys", []string{w.Key}).Str("detail", w.Text).Msg("configuration warning")
 		}
 	}
+	s.ignored.apply(s.configs.node, delta, img)
 	if s.tier != nil {
 		s.tier.Apply(delta, img)
 	}

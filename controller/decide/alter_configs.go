@@ -1,6 +1,7 @@
 package decide
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -260,7 +261,9 @@ func isHidden(res metadata.Resource, key string) bool {
 func validateConfigs(img *metadata.Image, res metadata.Resource, altered, deleted []record.Record, policies *configPolicy, env Env) error {
 	all := make(map[string]string)
 	for key, value := range img.Configs(res) {
-		if !isHidden(res, key) {
+		// An ignored value must not block the change of another one. A broker's stay, because brokers
+		// of earlier releases apply them, and only its changed values are checked.
+		if !isHidden(res, key) && (res.Type == metadata.ResourceBroker || res.CheckConfig(key, value) == nil) {
 			all[key] = value
 		}
 	}
@@ -292,7 +295,7 @@ func validateConfigs(img *metadata.Image, res metadata.Resource, altered, delete
 		}
 		return policies.accept(res, all)
 	case metadata.ResourceBroker:
-		if err := validateBrokerName(img, res.Name); err != nil {
+		if err := cmp.Or(validateBrokerName(img, res.Name), validateBrokerValues(res, altered)); err != nil {
 			return err
 		}
 		return policies.accept(res, all)
@@ -356,8 +359,21 @@ func validateTopicConfigs(img *metadata.Image, name string, all map[string]strin
 	return nil
 }
 
-// validateBrokerName checks only the name. The broker that received the request has checked the
-// values, because it knows its own configuration file.
+// validateBrokerValues refuses what no broker could apply, because a request may come straight from a
+// client. Kafka stores such a value. Only a broker checks a value against its other configs.
+func validateBrokerValues(res metadata.Resource, altered []record.Record) error {
+	for _, rec := range altered {
+		c := rec.(*record.Config)
+		if c.Value == nil {
+			continue
+		}
+		if err := res.CheckConfig(c.Name, *c.Value); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func validateBrokerName(img *metadata.Image, name string) error {
 	if name == "" {
 		return nil

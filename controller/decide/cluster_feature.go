@@ -28,8 +28,7 @@ func setsClusterFeature(rec record.Record) bool {
 	return ok && c.ResourceType == metadata.ResourceBroker && c.ResourceName == "" && c.Value != nil && ownfeature.NeedsCluster(c.Name, *c.Value)
 }
 
-// checkClusterKey validates such a config. Brokers validate the others, but a request may come from
-// a broker of an earlier release, or straight from a client.
+// checkClusterKey validates such a config, and checks that all nodes support it.
 func checkClusterKey(img *metadata.Image, c *record.Config, env Env) error {
 	if c.ResourceType != metadata.ResourceBroker || c.Value == nil || !isClusterKey(c.Name) {
 		return nil

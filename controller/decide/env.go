@@ -69,14 +69,7 @@ func topicValue(img *metadata.Image, env Env, topic, name string) config.Value {
 	if !ok {
 		panic("decide: no topic key " + name)
 	}
-	set := key.Resolve(topicLayers(img, env, img.ConfigsOf(metadata.Resource{Type: metadata.ResourceTopic, Name: topic})))
-	value, err := key.Parse(set.Value)
-	if err != nil {
-		// The value was valid when it was written, or is a static value that another release
-		// accepted. Fall back to the default.
-		value, _ = key.Parse(key.Default)
-	}
-	return value
+	return key.ValueIn(topicLayers(img, env, img.ConfigsOf(metadata.Resource{Type: metadata.ResourceTopic, Name: topic})))
 }
 
 // elrEnabled reports whether replicas that leave an ISR below its minimum stay eligible to lead

@@ -77,7 +77,7 @@ func backupBrokers(img *metadata.Image) (ids []protocol.NodeID) {
 	for b := range img.Brokers() {
 		static := slices.ContainsFunc(b.Features, func(f record.FeatureRange) bool { return f.Name == feature.StaticBackup })
 		dynamic := img.Layers(b.ID, nil)
-		_, overridden := dynamic.BrokerDefault(backupIntervalKey)
+		_, overridden := dynamic.BrokerValue(backupIntervalKey)
 		if dynamic.Backup().Interval > 0 || static && !overridden {
 			ids = append(ids, b.ID)
 		}

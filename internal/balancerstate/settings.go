@@ -87,15 +87,14 @@ func SettingsOf(img *metadata.Image) Settings {
 // ModeOf returns the mode in an image.
 func ModeOf(img *metadata.Image) Mode { return Mode(setting(img, ModeKey).Text) }
 
-// setting returns a key's value, or its default if an earlier release has stored an invalid one.
+// setting returns a key's value for all brokers, or its default.
 func setting(img *metadata.Image, name string) config.Value {
 	key, _ := config.DynamicKey(name)
-	if text, isSet := img.Config(metadata.Resource{Type: metadata.ResourceBroker}, name); isSet {
-		if value, err := key.Parse(text); err == nil {
-			return value
-		}
+	text, isSet := config.Layers{BrokerDefault: img.ConfigsOf(metadata.Resource{Type: metadata.ResourceBroker})}.BrokerValue(name)
+	if !isSet {
+		text = key.Default
 	}
-	value, _ := key.Parse(key.Default)
+	value, _ := key.Parse(text) // Layers skips an invalid value
 	return value
 }
 

@@ -20,17 +20,13 @@ const emptyList = ""
 // A positive value of smallSegmentKey takes the place of segmentKey.
 const segmentKey, smallSegmentKey = "segment.bytes", "internal.segment.bytes"
 
-// valueOf reads a topic config. Its text was valid when it was set, unless a controller has stored a
-// broker default unchecked. The brokers then use the key's default.
+// valueOf reads a valid value of a topic config.
 func valueOf(name, text string) limits.Value {
 	if name == segmentKey {
 		name = smallSegmentKey // the text may be of either key, and this one has no minimum
 	}
 	key, _ := config.TopicKey(name)
-	v, err := key.Parse(text)
-	if err != nil {
-		v, _ = key.Parse(key.Default)
-	}
+	v, _ := key.Parse(text)
 	switch key.Type {
 	case config.Int, config.Short, config.Long:
 		return limits.Value{Number: float64(v.Int)}
@@ -45,7 +41,7 @@ func valueOf(name, text string) limits.Value {
 	return limits.Value{Words: []string{key.Format(v)}}
 }
 
-// own returns a config that is set on a topic.
+// own returns a config that is set on a topic, unless the brokers ignore it as invalid.
 func own(configs config.Lookup, key string) (string, bool) {
 	if configs == nil {
 		return "", false
@@ -55,7 +51,8 @@ func own(configs config.Lookup, key string) (string, bool) {
 			return text, true
 		}
 	}
-	return configs(key)
+	text, isSet := configs(key)
+	return text, isSet && metadata.Resource{Type: metadata.ResourceTopic}.CheckConfig(key, text) == nil
 }
 
 // effective returns the values that a topic config has on the brokers.

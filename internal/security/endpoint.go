@@ -174,8 +174,11 @@ func (a *saslSide) offers(mechanism string) bool {
 func maxSession(settings map[string]string, mechanism string) time.Duration {
 	const key = "connections.max.reauth.ms"
 	const longestMs = int64(100 * 365 * 24 * time.Hour / time.Millisecond)
-	own := config.Layers{Static: config.FromMap(settings), Broker: func(name string) (string, bool) {
+	own := config.Layers{Static: func(name string) (string, bool) {
 		value, ok := settings[strings.ToLower(mechanism)+"."+name]
+		if !ok {
+			value, ok = settings[name]
+		}
 		return value, ok
 	}}
 	return time.Duration(min(max(own.BrokerInt(key), 0), longestMs)) * time.Millisecond

@@ -47,7 +47,7 @@ func found(uses ...Use) []Use {
 
 // InMetadata returns the uses that the cluster's metadata shows.
 func InMetadata(img *metadata.Image, cfg *config.Config) []Use {
-	return found(slices.Concat(security(img, cfg), topics(img), clientMetrics(img), brokerConfigs(img, cfg))...)
+	return found(slices.Concat(security(img, cfg), topics(img), clientMetrics(img), brokerConfigs(img, cfg), ignoredConfigs(img, cfg), retentionCuts(img, cfg))...)
 }
 
 func security(img *metadata.Image, cfg *config.Config) []Use {
@@ -123,7 +123,9 @@ func brokerConfigs(img *metadata.Image, cfg *config.Config) []Use {
 						"pass --bootstrap-controller if no broker runs",
 				})
 			case config.Unsupported, config.Unknown:
-				ignored.Objects = append(ignored.Objects, key)
+				if config.CheckDynamic(key, value, name != "") == nil { // ignoredConfigs lists the others
+					ignored.Objects = append(ignored.Objects, key)
+				}
 			}
 		}
 	}

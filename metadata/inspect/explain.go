@@ -225,7 +225,7 @@ func (e *explanation) writes() {
 		{metadata.Resource{Type: metadata.ResourceTopic, Name: e.t.Name}, "the topic's config"},
 		{metadata.Resource{Type: metadata.ResourceBroker}, "the brokers' default config"},
 	} {
-		if value, ok := e.img.Config(layer.res, "min.insync.replicas"); ok {
+		if value, ok := e.img.Config(layer.res, "min.insync.replicas"); ok && layer.res.CheckConfig("min.insync.replicas", value) == nil {
 			if n, err := strconv.Atoi(value); err == nil {
 				least, from = n, layer.name
 				break

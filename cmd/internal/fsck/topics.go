@@ -5,9 +5,8 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strconv"
-	"strings"
 
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/inspect"
 	"github.com/klamm/klamm/protocol"
@@ -47,15 +46,10 @@ func (t topics) describe(tp protocol.TopicPartition) (id protocol.UUID, cfg stor
 			id = topic.ID
 		}
 	}
-	setting := func(key string) string {
-		own, _ := t.image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: tp.Topic}, key)
-		shared, _ := t.image.Config(metadata.Resource{Type: metadata.ResourceBroker}, "log."+key)
-		return cmp.Or(own, shared)
-	}
+	layers := t.image.Layers(t.node, nil)
+	layers.Topic = t.image.ConfigsOf(metadata.Resource{Type: metadata.ResourceTopic, Name: tp.Topic})
+	values := config.ResolveTopic(layers)
 	cfg = storage.DefaultLogConfig()
-	cfg.Compaction.Enabled = strings.Contains(setting("cleanup.policy"), "compact")
-	if interval, err := strconv.ParseInt(setting("index.interval.bytes"), 10, 32); err == nil {
-		cfg.IndexIntervalBytes = int32(interval)
-	}
+	cfg.Compaction.Enabled, cfg.IndexIntervalBytes = values.Compact, values.IndexIntervalBytes
 	return id, cfg
 }

@@ -57,6 +57,9 @@ const (
 	MirrorIncomplete Kind = "mirror_incomplete"
 
 	BalancerBlocked Kind = "balancer_blocked"
+
+	// Every broker finds these in the metadata, and the admin client lists each once.
+	ConfigIgnored Kind = "config_ignored"
 )
 
 // BrokerKinds lists the kinds that a broker reports about itself.
@@ -66,7 +69,7 @@ func BrokerKinds() []Kind {
 		InternalTopicBlocked, InternalTopicMissing, RetentionPaused, ClockAhead,
 		RemoteUnavailable, RemoteUnreadable, RemoteLeaderWaiting, RemoteSecondWriter, RemoteTaskFailing, RemoteUploadStalled, RemoteExpiryRule, RemoteTopicUnknown,
 		BackupStale, BackupNoBucket, BackupTaskFailing, BackupObjectsLost, BackupPointsLost, BackupHeld, RestoreFailing, RestoreUnfinished,
-		MirrorFailing, MirrorStopped, MirrorIncomplete, BalancerBlocked,
+		MirrorFailing, MirrorStopped, MirrorIncomplete, BalancerBlocked, ConfigIgnored,
 	}
 }
 
@@ -99,7 +102,8 @@ const (
 func (k Kind) Severity() Severity {
 	switch k {
 	case DiskShort, LimitReached, InternalTopicBlocked, RetentionPaused, ClockAhead, NotChecked, RemoteTaskFailing, RemoteUploadStalled, RemoteExpiryRule, RemoteTopicUnknown,
-		BackupTaskFailing, BackupObjectsLost, BackupHeld, RestoreUnfinished, MirrorFailing, MirrorIncomplete, BalancerBlocked, ControllerWithoutVote, EvenVoters, StrayLogs:
+		BackupTaskFailing, BackupObjectsLost, BackupHeld, RestoreUnfinished, MirrorFailing, MirrorIncomplete, BalancerBlocked, ControllerWithoutVote, EvenVoters, StrayLogs,
+		ConfigIgnored:
 		return Warning
 	}
 	return Error

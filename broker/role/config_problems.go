@@ -1,0 +1,59 @@
+package role
+
+import (
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/klamm/klamm/internal/unsupported"
+	"github.com/klamm/klamm/internal/wire/problem"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+)
+
+// configProblems lists the settings that do not do what their author has meant.
+func (s *services) configProblems() []problem.Problem {
+	return s.ignored.problems(s.broker.Image())
+}
+
+// ignoredConfigs remembers the resources with invalid or read-only configs, so that a health check or
+// a scrape need not read the configs of all topics.
+type ignoredConfigs struct {
+	mu sync.Mutex
+	// resources may include deleted topics.
+	resources map[metadata.Resource]bool
+}
+
+func (c *ignoredConfigs) apply(broker protocol.NodeID, delta *metadata.Delta, img *metadata.Image) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.resources == nil {
+		c.resources = make(map[metadata.Resource]bool)
+	}
+	for res := range delta.ChangedConfigs() {
+		if !unsupported.AppliesTo(broker, res) {
+			continue
+		}
+		delete(c.resources, res)
+		for range img.IgnoredConfigs(res) {
+			c.resources[res] = true
+		}
+	}
+}
+
+func (c *ignoredConfigs) problems(img *metadata.Image) (all []problem.Problem) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for res := range c.resources {
+		for name, reason := range img.IgnoredConfigs(res) {
+			p := problem.New(problem.ConfigIgnored, "the stored config %.200[1]s of %.300[2]s cannot be applied (%.300[3]v); "+
+				"set a valid value, or run klamm config unset %.300[2]s %.200[1]s", name, unsupported.ResourceArgument(res), reason)
+			if res.Type == metadata.ResourceTopic {
+				p = p.OfTopic(res.Name)
+			}
+			all = append(all, p)
+		}
+	}
+	slices.SortFunc(all, func(a, b problem.Problem) int { return strings.Compare(a.Message, b.Message) })
+	return all
+}
