@@ -145,6 +145,11 @@ func (d *configAnswer) resource(kind int8, name string, keys []string) ([]kmsg.D
 // asked tells whether a key is to be answered: all are where none is named.
 func asked(keys []string, name string) bool { return len(keys) == 0 || slices.Contains(keys, name) }
 
+// isListed reports whether a response has a key. An internal key is hidden until it is set somewhere.
+func isListed(key *config.Key, places []config.Setting) bool {
+	return !key.Internal || len(places) > 0 && places[0].Source != config.FromDefault
+}
+
 func (d *configAnswer) topic(name string, keys []string) ([]kmsg.DescribeConfigsResponseResourceConfig, error) {
 	if err := protocol.ValidateTopicName(name); err != nil {
 		return nil, err
@@ -154,12 +159,13 @@ func (d *configAnswer) topic(name string, keys []string) ([]kmsg.DescribeConfigs
 	}
 	layers := d.layers(metadata.Resource{Type: metadata.ResourceTopic, Name: name})
 	var out []kmsg.DescribeConfigsResponseResourceConfig
-	for _, key := range config.TopicKeys() {
+	for _, key := range config.AllTopicKeys() {
 		if !asked(keys, key.Name) {
 			continue
 		}
-		effective, places := key.Describe(layers)
-		out = append(out, d.entry(key, effective, places))
+		if effective, places := key.Describe(layers); isListed(key, places) {
+			out = append(out, d.entry(key, effective, places))
+		}
 	}
 	return out, nil
 }
@@ -188,7 +194,7 @@ func (d *configAnswer) broker(name string, keys []string) ([]kmsg.DescribeConfig
 		return nil, err
 	}
 	layers := d.img.Layers(d.self, d.static)
-	for _, key := range d.brokerNames() {
+	for _, key := range d.brokerNames(layers) {
 		if asked(keys, key) {
 			out = append(out, d.brokerEntry(key, layers.DescribeBroker(key)))
 		}
@@ -207,12 +213,12 @@ func (d *configAnswer) checkBroker(name, text string) error {
 	return nil
 }
 
-// brokerNames are the keys that are listed for this broker, sorted: all but the
-// internal ones, and whatever else is set at run time.
-func (d *configAnswer) brokerNames() []string {
+// brokerNames returns the keys that are listed for this broker, sorted. They include unknown keys
+// that are set at run time.
+func (d *configAnswer) brokerNames(layers config.Layers) []string {
 	var names []string
 	for _, key := range config.BrokerKeys() {
-		if !key.Internal {
+		if isListed(&key, layers.DescribeBroker(key.Name)) {
 			names = append(names, key.Name)
 		}
 	}

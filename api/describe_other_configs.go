@@ -33,9 +33,11 @@ func (d *configAnswer) group(name string, keys []string) ([]kmsg.DescribeConfigs
 	}
 	layers := d.layers(metadata.Resource{Type: metadata.ResourceGroup, Name: name})
 	var out []kmsg.DescribeConfigsResponseResourceConfig
-	for _, key := range config.GroupKeys() {
-		if asked(keys, key.Name) {
-			effective, places := key.DescribeGroup(layers)
+	for _, key := range config.AllGroupKeys() {
+		if !asked(keys, key.Name) {
+			continue
+		}
+		if effective, places := key.DescribeGroup(layers); isListed(key, places) {
 			out = append(out, d.entry(key, effective, places))
 		}
 	}

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -65,19 +66,25 @@ var groupBounds = []struct{ key, min, max string }{
 	{"streams.task.offset.interval.ms", "group.streams.min.task.offset.interval.ms", ""},
 }
 
-var groupListed, groupIndex = listKeys(groupKeys)
+var (
+	groupListed, groupIndex = listKeys(groupKeys)
+	allGroupKeys            = sortedKeys(groupIndex)
+)
+
+// AllGroupKeys is GroupKeys with the internal keys.
+func AllGroupKeys() []*Key { return allGroupKeys }
+
+func sortedKeys(index map[string]*Key) []*Key {
+	return slices.SortedFunc(maps.Values(index), func(a, b *Key) int { return strings.Compare(a.Name, b.Name) })
+}
 
 // listKeys returns the keys that an answer lists, by name, and all by name.
 func listKeys(keys []Key) (listed []*Key, index map[string]*Key) {
 	index = make(map[string]*Key, len(keys))
 	for i := range keys {
 		index[keys[i].Name] = &keys[i]
-		if !keys[i].Internal {
-			listed = append(listed, &keys[i])
-		}
 	}
-	slices.SortFunc(listed, func(a, b *Key) int { return strings.Compare(a.Name, b.Name) })
-	return listed, index
+	return slices.DeleteFunc(sortedKeys(index), func(k *Key) bool { return k.Internal }), index
 }
 
 // GroupKeys are the group keys that an answer lists, sorted by name. The slice

@@ -50,7 +50,7 @@ type Key struct {
 	// default and Kafka does not start without it either.
 	Required bool
 
-	// Internal keys can be set, but no answer lists them.
+	// Internal keys are listed in a response only once they are set.
 	Internal bool
 
 	// Support says whether klamm honours the key.

@@ -217,24 +217,13 @@ func same(names ...string) []Synonym {
 	return s
 }
 
-var topicIndex = func() map[string]*Key {
-	index := make(map[string]*Key, len(topicKeys))
-	for i := range topicKeys {
-		index[topicKeys[i].Name] = &topicKeys[i]
-	}
-	return index
-}()
+var (
+	topicListed, topicIndex = listKeys(topicKeys)
+	allTopicKeys            = sortedKeys(topicIndex)
+)
 
-var topicListed = func() []*Key {
-	var listed []*Key
-	for i := range topicKeys {
-		if !topicKeys[i].Internal {
-			listed = append(listed, &topicKeys[i])
-		}
-	}
-	slices.SortFunc(listed, func(a, b *Key) int { return strings.Compare(a.Name, b.Name) })
-	return listed
-}()
+// AllTopicKeys is TopicKeys with the internal keys.
+func AllTopicKeys() []*Key { return allTopicKeys }
 
 // TopicKeys are the keys that an answer lists, sorted by name. The slice is
 // shared: nobody changes it.

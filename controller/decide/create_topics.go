@@ -257,6 +257,8 @@ func createdTopic(name string, id protocol.UUID, replicas [][]protocol.NodeID, s
 	for _, s := range settings {
 		if i := slices.IndexFunc(t.Configs, func(c kmsg.CreateTopicsResponseTopicConfig) bool { return c.Name == s.name }); i >= 0 {
 			t.Configs[i].Value, t.Configs[i].Source = &s.value, int8(config.FromTopic)
+		} else if key, known := config.TopicKey(s.name); known && key.Internal {
+			t.Configs = append(t.Configs, kmsg.CreateTopicsResponseTopicConfig{Name: s.name, Value: &s.value, Source: int8(config.FromTopic)})
 		}
 	}
 	return t
