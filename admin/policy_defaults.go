@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -36,14 +37,14 @@ func (c *Client) configsOfRunningBrokers(ctx context.Context) map[int32][]Config
 }
 
 // defaultWarnings names the defaults that break a rule that the changes set. CreateTopics takes its
-// counts from the active controller's file, and an auto-creation from the file of its broker.
+// counts from the active controller's file, and so does an auto-creation unless its broker's file has them.
 func defaultWarnings(p *policy.Policy, controller *policy.Report, brokers map[int32][]ConfigEntry, changes ConfigChanges) (warnings []string) {
 	var ofController []string // the rules
 	for _, v := range p.ViolationsOfDefaults(controller.Partitions, controller.Replicas, defaultsAfter(changes, controller, brokers).Inherited) {
 		if changes[v.Rule] == nil {
 			continue
 		}
-		value, remedy := countKeys[v.Rule]+"="+v.Value, "change it in the files of all nodes"
+		value, remedy := countKeys[v.Rule]+"="+v.Value, "change it in the files of the controllers, and of each broker that sets it"
 		if v.Rule == policy.LimitsKey {
 			value, remedy = v.Value, remedyForDefault(v.Value)
 		}
@@ -52,7 +53,8 @@ func defaultWarnings(p *policy.Policy, controller *policy.Report, brokers map[in
 	}
 	ofBrokers := make(map[string][]string) // the brokers for each rule
 	for _, id := range slices.Sorted(maps.Keys(brokers)) {
-		partitions, replicas := countIn(brokers[id], policy.MaxPartitionsKey), countIn(brokers[id], policy.MinReplicasKey)
+		partitions := cmp.Or(countIn(brokers[id], policy.MaxPartitionsKey), controller.Partitions)
+		replicas := cmp.Or(countIn(brokers[id], policy.MinReplicasKey), controller.Replicas)
 		for _, v := range p.ViolationsOfDefaults(partitions, replicas, func(string) []string { return nil }) {
 			if changes[v.Rule] != nil && !slices.Contains(ofController, v.Rule) {
 				ofBrokers[v.Rule] = append(ofBrokers[v.Rule], fmt.Sprintf("%d (%s)", id, v.Value))
@@ -65,14 +67,14 @@ func defaultWarnings(p *policy.Policy, controller *policy.Report, brokers map[in
 	return warnings
 }
 
-// countIn returns a broker's default for the count that a rule limits. Kafka's own default is 1 for both.
+// countIn returns what a broker's file sets for the count that a rule limits, or 0.
 func countIn(entries []ConfigEntry, rule string) int {
 	for _, e := range entries {
-		if count, err := strconv.Atoi(text(e.Value)); e.Name == countKeys[rule] && err == nil {
+		if count, err := strconv.Atoi(text(e.Value)); e.Name == countKeys[rule] && !e.IsDefault() && err == nil {
 			return count
 		}
 	}
-	return 1
+	return 0
 }
 
 // remedyForDefault takes a topic config as KEY=VALUE.

@@ -43,8 +43,8 @@ type autoCreation struct {
 // maxAutoCreations limits the queued topics. Further ones are dropped, and their clients retry.
 const maxAutoCreations = 1000
 
-// NewAutoCreate returns a creator of topics with the broker's defaults. timeout
-// bounds one request to the controller.
+// NewAutoCreate returns a creator of topics with the given counts, or with the controller's
+// default for a count of -1. timeout bounds one request to the controller.
 func NewAutoCreate(partitions int32, replicas int16, timeout time.Duration, forward Forwarder, log zerolog.Logger) *AutoCreate {
 	return &AutoCreate{
 		partitions: partitions, replicas: replicas, timeout: timeout, forward: forward, log: log,

@@ -82,7 +82,7 @@ func (r *role) load(ctx context.Context, img *metadata.Image) error {
 
 	replicas := func() *replica.Manager { return s.replicas }
 	s.stateTopics = s.newInternalTopics()
-	s.autoCreate = brokerapi.NewAutoCreate(cfg.Topics.NumPartitions, cfg.Topics.ReplicationFactor, cfg.Broker.RequestTimeout, s.stateTopics, r.RequestLog)
+	s.autoCreate = s.newAutoCreate()
 	s.confirmations = proof.NewController(cfg.Node.ID, r.broker.Epoch, r.requests.Do)
 	s.groups = s.newGroups()
 	s.transactions = r.broker.NewTransactions(broker.TransactionsConfig{
@@ -111,6 +111,18 @@ func (r *role) load(ctx context.Context, img *metadata.Image) error {
 		loaded(host.Loaded{Store: store, Replicas: s.replicas, Problems: s.problems})
 	}
 	return nil
+}
+
+// newAutoCreate leaves each count that this broker's file does not set to the controller, as Kafka does.
+func (s *services) newAutoCreate() *brokerapi.AutoCreate {
+	partitions, replicas := int32(-1), int16(-1)
+	if _, isSet := s.Static("num.partitions"); isSet {
+		partitions = s.Config.Topics.NumPartitions
+	}
+	if _, isSet := s.Static("default.replication.factor"); isSet {
+		replicas = s.Config.Topics.ReplicationFactor
+	}
+	return brokerapi.NewAutoCreate(partitions, replicas, s.Config.Broker.RequestTimeout, s.stateTopics, s.RequestLog)
 }
 
 // run starts the background tasks, which end with ctx. It returns the first error at once, so that
