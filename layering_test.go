@@ -27,7 +27,7 @@ var layers = [][]string{
 	{"metadata/feature", "internal/remote"},
 	{"metadata/record"},
 	{"metadata"},
-	{"metadata/snapshot", "internal/mirrorstate", "internal/balancerstate", "internal/policy", "internal/clusterstate"},
+	{"metadata/snapshot", "internal/mirrorstate", "internal/balancerstate", "internal/policy", "internal/clusterstate", "internal/staticconfig"},
 	{"metadata/replay", "metadata/follower", "metadata/inspect", "internal/kept", "internal/balance", "internal/ownfeature", "internal/remote/point"},
 	{"auth", "quota", "telemetry", "internal/ageclock", "internal/changes"},
 	{"internal/security", "internal/unsupported"},

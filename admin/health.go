@@ -89,6 +89,7 @@ func (c *Client) Health(ctx context.Context) (*Health, error) {
 		probes := c.probeBrokers(ctx, h.ClusterID, h.Brokers)
 		h.checkBrokers(meta.Topics, moving, probes, h.disksForAdvice(ctx, c, probes))
 		h.checkPartitions(meta.Topics, moving, h.minISRs(ctx, from, meta.Topics))
+		h.checkSingleReplicas(meta.Topics)
 		h.addReports(ctx, c, meta.Topics, probes)
 		h.checkControllers(ctx, c, probes)
 		h.checkVoters()
@@ -221,6 +222,24 @@ func (h *Health) checkPartitions(topics []topicMetadata, moving map[topicIndex]R
 	}
 	report(problem.UnderMinISR, "under min ISR", h.UnderMinISR)
 	report(problem.UnderReplicated, "under-replicated", h.UnderReplicated)
+}
+
+// replicatedBrokers is the size from which a cluster is taken to be meant to survive the loss of a broker.
+const replicatedBrokers = 3
+
+// checkSingleReplicas warns of the topics that have a partition with one replica.
+func (h *Health) checkSingleReplicas(topics []topicMetadata) {
+	var names []string
+	for _, t := range topics {
+		if lowestFactor(t) == 1 {
+			names = append(names, text(t.Topic))
+		}
+	}
+	if len(names) > 0 && len(h.Brokers) >= replicatedBrokers {
+		slices.Sort(names)
+		h.add(problem.New(problem.SingleReplica, "topics with one replica, which the loss of one disk destroys: %s; "+
+			"add replicas with klamm topic alter TOPIC --replication-factor 3", some(names)))
+	}
 }
 
 // isOfInternalTopic takes TOPIC-N. Messages prefer other partitions as examples, because users know those.

@@ -106,7 +106,7 @@ func (c *Client) checkTopics(ctx context.Context, settings policy.Settings, topi
 	values, missing := c.valuesOnBrokers(ctx, topics, p.LimitedConfigs())
 	result := &TopicCheck{Policies: settings, Topics: len(topics), Violations: []PolicyViolation{}, Problems: missing.list()}
 	for _, t := range topics {
-		onBrokers := func(key string) []string { return values[topicConfig{t.Name, key}] }
+		onBrokers := func(key string) []policy.Value { return values[topicConfig{t.Name, key}] }
 		for _, v := range p.Violations(policy.Topic{Name: t.Name, Partitions: t.Partitions, Replicas: t.ReplicationFactor}, onBrokers) {
 			result.Violations = append(result.Violations, PolicyViolation(v))
 		}
@@ -118,7 +118,7 @@ type topicConfig struct{ topic, key string }
 
 // valuesOnBrokers returns the distinct effective values of some topic configs. It asks every running
 // broker, because each may have other defaults in its file.
-func (c *Client) valuesOnBrokers(ctx context.Context, topics []TopicSummary, keys []string) (values map[topicConfig][]string, missing problems) {
+func (c *Client) valuesOnBrokers(ctx context.Context, topics []TopicSummary, keys []string) (values map[topicConfig][]policy.Value, missing problems) {
 	if len(keys) == 0 || len(topics) == 0 {
 		return nil, missing
 	}
@@ -128,7 +128,7 @@ func (c *Client) valuesOnBrokers(ctx context.Context, topics []TopicSummary, key
 	}
 	brokers, err := call(ctx, c, c.brokers)
 	missing.add("brokers", err)
-	values = make(map[topicConfig][]string)
+	values = make(map[topicConfig][]policy.Value)
 	for _, b := range brokers {
 		if b.Fenced {
 			continue
@@ -137,8 +137,9 @@ func (c *Client) valuesOnBrokers(ctx context.Context, topics []TopicSummary, key
 		missing.add(fmt.Sprint("configs on broker ", b.ID), err)
 		for r, entries := range configs {
 			for _, e := range entries {
-				if key := (topicConfig{r.Name, e.Name}); !slices.Contains(values[key], text(e.Value)) {
-					values[key] = append(values[key], text(e.Value))
+				key, value := topicConfig{r.Name, e.Name}, policy.Value{Text: text(e.Value)}
+				if !slices.Contains(values[key], value) {
+					values[key] = append(values[key], value)
 				}
 			}
 		}

@@ -40,7 +40,7 @@ func (c *Client) configsOfRunningBrokers(ctx context.Context) map[int32][]Config
 // counts from the active controller's file, and so does an auto-creation unless its broker's file has them.
 func defaultWarnings(p *policy.Policy, controller *policy.Report, brokers map[int32][]ConfigEntry, changes ConfigChanges) (warnings []string) {
 	var ofController []string // the rules
-	for _, v := range p.ViolationsOfDefaults(controller.Partitions, controller.Replicas, defaultsAfter(changes, controller, brokers).Inherited) {
+	for _, v := range p.ViolationsOfDefaults(controller.Partitions, controller.Replicas, defaultsAfter(changes, brokers).Inherited) {
 		if changes[v.Rule] == nil {
 			continue
 		}
@@ -55,7 +55,7 @@ func defaultWarnings(p *policy.Policy, controller *policy.Report, brokers map[in
 	for _, id := range slices.Sorted(maps.Keys(brokers)) {
 		partitions := cmp.Or(countIn(brokers[id], policy.MaxPartitionsKey), controller.Partitions)
 		replicas := cmp.Or(countIn(brokers[id], policy.MinReplicasKey), controller.Replicas)
-		for _, v := range p.ViolationsOfDefaults(partitions, replicas, func(string) []string { return nil }) {
+		for _, v := range p.ViolationsOfDefaults(partitions, replicas, func(string) []policy.Value { return nil }) {
 			if changes[v.Rule] != nil && !slices.Contains(ofController, v.Rule) {
 				ofBrokers[v.Rule] = append(ofBrokers[v.Rule], fmt.Sprintf("%d (%s)", id, v.Value))
 			}
@@ -88,7 +88,7 @@ func remedyForDefault(assignment string) string {
 
 // defaultsAfter returns the layers by which the controller will judge new topics. It applies the
 // changes, because they may be a dry run, or the brokers may not have them yet.
-func defaultsAfter(changes ConfigChanges, controller *policy.Report, brokers map[int32][]ConfigEntry) (all policy.Defaults) {
+func defaultsAfter(changes ConfigChanges, brokers map[int32][]ConfigEntry) (all policy.Defaults) {
 	from := func(source kmsg.ConfigSource, entries []ConfigEntry) map[string]string {
 		values := make(map[string]string)
 		for _, e := range entries {
@@ -105,10 +105,11 @@ func defaultsAfter(changes ConfigChanges, controller *policy.Report, brokers map
 				shared[name] = *value
 			}
 		}
-		all = append(all, config.Layers{
+		all = append(all, policy.NodeDefaults{Layers: config.Layers{
 			Broker:        config.FromMap(from(kmsg.ConfigSourceDynamicBrokerConfig, brokers[id])),
-			BrokerDefault: config.FromMap(shared), Static: config.FromMap(controller.FileDefaults),
-		})
+			BrokerDefault: config.FromMap(shared),
+			Static:        config.FromMap(from(kmsg.ConfigSourceStaticBrokerConfig, brokers[id])),
+		}})
 	}
 	return all
 }

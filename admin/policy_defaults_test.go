@@ -13,11 +13,13 @@ func TestDefaultWarnings(t *testing.T) {
 	entry := func(name, value string, source kmsg.ConfigSource) ConfigEntry {
 		return ConfigEntry{Name: name, Value: &value, Source: sourceName(source)}
 	}
-	controller := &policy.Report{Partitions: 6, Replicas: 3, FileDefaults: map[string]string{"log.retention.hours": "48"}}
+	controller := &policy.Report{Partitions: 6, Replicas: 3, FileDefaults: map[string]string{"log.retention.hours": "1"}}
+	retention := entry("log.retention.hours", "48", kmsg.ConfigSourceStaticBrokerConfig)
 	shared := entry("min.insync.replicas", "2", kmsg.ConfigSourceDynamicDefaultBrokerConfig)
 	brokers := map[int32][]ConfigEntry{
-		1: {shared, entry("default.replication.factor", "3", kmsg.ConfigSourceStaticBrokerConfig)},
-		2: {shared, entry("default.replication.factor", "2", kmsg.ConfigSourceStaticBrokerConfig), entry("compression.type", "gzip", kmsg.ConfigSourceDynamicBrokerConfig)},
+		1: {shared, retention, entry("default.replication.factor", "3", kmsg.ConfigSourceStaticBrokerConfig)},
+		2: {shared, retention, entry("default.replication.factor", "2", kmsg.ConfigSourceStaticBrokerConfig), entry("compression.type", "gzip", kmsg.ConfigSourceDynamicBrokerConfig)},
+		3: {shared, retention, entry("default.replication.factor", "1", kmsg.ConfigSourceDefaultConfig)},
 	}
 	for command, want := range map[string]string{
 		"klamm.policy.min.replication.factor=2":                                  "",

@@ -44,6 +44,9 @@ type Config struct {
 	RemoteStorage bool
 	// StaticBackup is set if the static configuration has klamm.backup.interval.ms above 0.
 	StaticBackup bool
+	// Shared is config.Config.Shared, which the broker registers. If it is nil, the other nodes treat
+	// this broker's static configuration as unknown.
+	Shared map[string]string
 
 	// HeartbeatInterval is how often a heartbeat is due
 	// (broker.heartbeat.interval.ms, default 2 s). Some are sent sooner.

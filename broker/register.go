@@ -12,6 +12,7 @@ import (
 	"github.com/klamm/klamm/api"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/ownfeature"
+	"github.com/klamm/klamm/internal/staticconfig"
 	"github.com/klamm/klamm/internal/wire/incarnationid"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
@@ -132,6 +133,9 @@ func (b *Broker) registration() *kmsg.BrokerRegistrationRequest {
 	// Config is released and gets no new field.
 	if r, ok := b.cfg.Replicas.(interface{ SupportsMirrors() bool }); ok && r.SupportsMirrors() {
 		features = append(features, ownfeature.Mirror.Range())
+	}
+	if b.cfg.Shared != nil {
+		features = append(features, staticconfig.Features(b.cfg.Shared)...)
 	}
 	for _, f := range features {
 		r := kmsg.NewBrokerRegistrationRequestFeature()

@@ -78,6 +78,9 @@ func referenceSection(title string, keys []Key, broker bool) string {
 				doc += " *Dynamic.*"
 			}
 		}
+		if broker {
+			doc += map[Role]string{Brokers: " *Brokers.*", Controllers: " *Controllers.*", AllNodes: " *All nodes.*"}[RoleOf(key.Name)]
+		}
 		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", key.Name, strings.ToLower(key.Type.String()), value, doc)
 	}
 	return b.String()

@@ -5,15 +5,35 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/staticconfig"
 	"github.com/klamm/klamm/internal/unsupported"
 	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 )
 
 // configProblems lists the settings that do not do what their author has meant.
 func (s *services) configProblems() []problem.Problem {
-	return s.ignored.problems(s.broker.Image())
+	img := s.broker.Image()
+	all := s.ignored.problems(img)
+	for _, m := range staticconfig.Mismatches(img, staticconfig.Files(img, s.isVoter)) {
+		all = append(all, problem.New(problem.ConfigMismatch, "%s", m.Text))
+	}
+	return all
+}
+
+// isVoter reads the voters from the metadata log, or from the file if the quorum is static.
+func (s *services) isVoter(id protocol.NodeID) bool {
+	if quorum := s.Metadata.Replayer.Quorum().Voters; quorum != nil {
+		return slices.ContainsFunc(quorum.Voters, func(v record.Voter) bool { return v.ID == id })
+	}
+	if static := s.Config.Quorum.Voters; len(static) > 0 {
+		return slices.ContainsFunc(static, func(v config.Voter) bool { return v.ID == id })
+	}
+	_, isRegistered := s.broker.Image().Controller(id)
+	return isRegistered
 }
 
 // ignoredConfigs remembers the resources with invalid or read-only configs, so that a health check or

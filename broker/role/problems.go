@@ -9,7 +9,6 @@ import (
 	"github.com/klamm/klamm/api"
 	"github.com/klamm/klamm/internal/host"
 	"github.com/klamm/klamm/internal/wire/problem"
-	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
 	"github.com/klamm/klamm/storage"
@@ -51,7 +50,7 @@ func (s *services) metadataProblems() []problem.Problem {
 // voteProblems reports a controller without a vote. Among the observers, it looks like any other broker.
 func (s *services) voteProblems() []problem.Problem {
 	id, quorum := s.Config.Node.ID, s.Metadata.Replayer.Quorum().Voters
-	if !s.Config.Node.IsController || quorum == nil || slices.ContainsFunc(quorum.Voters, func(v record.Voter) bool { return v.ID == id }) {
+	if !s.Config.Node.IsController || quorum == nil || s.isVoter(id) {
 		return nil
 	}
 	return []problem.Problem{problem.WithoutVote(int32(id), len(quorum.Voters))}

@@ -128,6 +128,7 @@ func (r *role) brokerConfig() (broker.Config, error) {
 		ControlledShutdown:  cfg.Broker.ControlledShutdown,
 		RemoteStorage:       cfg.Remote.Enabled,
 		StaticBackup:        cfg.Dynamic.Backup.Interval > 0,
+		Shared:              cfg.Shared(),
 		Detection:           r.detection(),
 		Controller:          r.heartbeats,
 		Ended:               r.heartbeats.Ended,

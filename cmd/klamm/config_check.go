@@ -16,6 +16,7 @@ import (
 	"github.com/klamm/klamm/internal/base/finding"
 	"github.com/klamm/klamm/internal/base/termsafe"
 	"github.com/klamm/klamm/internal/remote/objectstore/backend"
+	"github.com/klamm/klamm/internal/staticconfig"
 	"github.com/klamm/klamm/internal/unsupported"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/inspect"
@@ -31,7 +32,8 @@ func newConfigCheckCommand() *cobra.Command {
 		Long: `Read a server.properties and the KAFKA_* variables as "klamm server" does, and
 print the errors and warnings. The command loads the key stores, keytabs and JAAS configuration,
 and fetches the OAuth signing keys. It applies the dynamic configs in the node's metadata log,
-and warns of each key of the file that one of them overrides.
+and warns of each key of the file that one of them overrides. It also warns of a key that only
+the other role reads, unless that log shows that the other role has the same value.
 
 The command also checks CLUSTER_ID and the node's directories. They must belong to this node, and
 the file must list all that have its data. A log directory must hold only replicas. The
@@ -111,20 +113,15 @@ func (r *configReport) check(ctx context.Context, cfg *config.Config) error {
 	return nil
 }
 
-// addIneffective adds the keys that klamm does not need, and those that dynamic configs override.
+// addIneffective adds the keys that klamm does not need, those for the other role, and those that
+// dynamic configs override.
 func (r *configReport) addIneffective(cfg *config.Config) {
 	for _, key := range notApplicable(cfg) {
 		r.Notes = append(r.Notes, key+" is not needed: "+config.SupportOf(key).Reason)
 	}
-	dir := filepath.Join(cfg.Dirs.Metadata, protocol.MetadataTopic+"-0")
-	if !pathExists(dir) {
-		return
-	}
-	img, err := inspect.Load(dir, inspect.At{})
-	if err != nil {
-		r.Notes = append(r.Notes, "the keys were not compared with the dynamic configs: "+err.Error())
-		return
-	}
+	img := r.loadMetadata(cfg)
+	warnings, notes := staticconfig.Review(img, cfg)
+	r.Warnings, r.Notes = append(r.Warnings, warnings...), append(r.Notes, notes...)
 	for _, w := range cfg.Overridden(img.Layers(cfg.Node.ID, nil)) {
 		r.Warnings = append(r.Warnings, w.Text)
 	}
@@ -133,6 +130,20 @@ func (r *configReport) addIneffective(cfg *config.Config) {
 			r.Warnings = append(r.Warnings, "the broker will not start while the metadata has this: "+use.String())
 		}
 	}
+}
+
+// loadMetadata returns the node's copy of the metadata, or an empty image.
+func (r *configReport) loadMetadata(cfg *config.Config) *metadata.Image {
+	dir := filepath.Join(cfg.Dirs.Metadata, protocol.MetadataTopic+"-0")
+	if !pathExists(dir) {
+		return metadata.Empty()
+	}
+	img, err := inspect.Load(dir, inspect.At{})
+	if err != nil {
+		r.Notes = append(r.Notes, "the keys were not compared with the dynamic configs: "+err.Error())
+		return metadata.Empty()
+	}
+	return img
 }
 
 func (r *configReport) print(out io.Writer) {

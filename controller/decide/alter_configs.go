@@ -308,7 +308,7 @@ func validateConfigs(img *metadata.Image, res metadata.Resource, altered, delete
 		if res.Name == "" {
 			return protocol.Errorf(protocol.ErrInvalidRequest, "Default group resources are not allowed.")
 		}
-		return config.ValidateGroup(all, topicLayers(img, env, nil))
+		return config.ValidateGroup(all, policies.tiers.defaults)
 	}
 }
 

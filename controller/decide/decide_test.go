@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/staticconfig"
 	"github.com/klamm/klamm/internal/wire/logreport"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
@@ -66,6 +67,8 @@ func (c *cluster) run(t *testing.T, d *datadriven.TestData) string {
 			static[arg.Key] = arg.Vals[0]
 		}
 		c.env.Static = config.FromMap(static)
+	case "file": // id=BROKER [unknown], and the broker's settings as input
+		c.file(t, d)
 	case "env":
 		d.MaybeScanArgs(t, "partitions", &c.env.NumPartitions)
 		replicas := int(c.env.ReplicationFactor)
@@ -125,6 +128,24 @@ func (c *cluster) run(t *testing.T, d *datadriven.TestData) string {
 		c.admin(t, d)
 	}
 	return c.out.String()
+}
+
+// file replaces the settings in a broker's registration.
+func (c *cluster) file(t *testing.T, d *datadriven.TestData) {
+	var id protocol.NodeID
+	d.ScanArgs(t, "id", (*int32)(&id))
+	b, _ := c.img.Broker(id)
+	settings := make(map[string]string)
+	for word := range strings.FieldsSeq(d.Input) {
+		key, value, _ := strings.Cut(word, "=")
+		settings[key] = value
+	}
+	registration := &record.RegisterBroker{BrokerID: id, BrokerEpoch: b.Epoch, LogDirs: b.LogDirs, Fenced: b.Fenced}
+	if !d.HasArg("unknown") {
+		registration.Features = staticconfig.Features(settings)
+	}
+	c.apply([]record.Record{registration})
+	c.out.Reset()
 }
 
 func (c *cluster) more(more bool) {
@@ -259,6 +280,7 @@ func (c *cluster) start(id int32) {
 	for name, level := range c.img.Features() {
 		req.Features = append(req.Features, kmsg.BrokerRegistrationRequestFeature{Name: name, MaxSupportedVersion: level})
 	}
+	req.Features = append(req.Features, kmsg.BrokerRegistrationRequestFeature{Name: staticconfig.Features(nil)[0].Name})
 	epoch := c.registration(req)
 	c.beat(&kmsg.BrokerHeartbeatRequest{BrokerID: id, BrokerEpoch: int64(epoch), CurrentMetadataOffset: c.img.Offset()})
 }

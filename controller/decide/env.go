@@ -17,8 +17,8 @@ const minISRKey = "min.insync.replicas"
 type Env struct {
 	// ClusterID is the cluster ID that brokers must register with.
 	ClusterID string
-	// NodeID is the active controller's own ID. As in Kafka, a new topic inherits its defaults from
-	// the controller's broker configs.
+	// NodeID is the active controller's own ID. As in Kafka, its configs supply the defaults for
+	// elections and for the response to CreateTopics.
 	NodeID protocol.NodeID
 	// KRaftVersion is the finalized kraft.version, which no image holds.
 	KRaftVersion int16

@@ -14,6 +14,7 @@ import (
 
 	"github.com/klamm/klamm/internal/mirrorstate"
 	"github.com/klamm/klamm/internal/ownfeature"
+	"github.com/klamm/klamm/internal/staticconfig"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/metadata/record"
@@ -69,7 +70,7 @@ func (c *cluster) mirrorRequest(t *testing.T, d *datadriven.TestData, line strin
 	}
 	var features []record.FeatureRange
 	if strings.HasSuffix(line, " supports") {
-		features = []record.FeatureRange{ownfeature.Cluster.Range(), ownfeature.Mirror.Range(), ownfeature.Remote.Range()}
+		features = append(staticconfig.Features(nil), ownfeature.Cluster.Range(), ownfeature.Mirror.Range(), ownfeature.Remote.Range())
 	}
 	switch d.Cmd {
 	case "broker": // ID [supports]

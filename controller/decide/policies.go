@@ -1,8 +1,6 @@
 package decide
 
 import (
-	"strconv"
-
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/policy"
 	"github.com/klamm/klamm/metadata"
@@ -27,39 +25,24 @@ type configPolicy struct {
 	// earlier ones, because removing an override and lowering its default may each be valid alone.
 	tiers *tiering
 	// defaults caches inherited until a broker's configs change.
-	defaults map[string][]string
+	defaults map[string][]policy.Value
 	// offending caches the defaults that new topics must override.
 	offending policy.Inherited
 }
 
 func newConfigPolicy(tiers *tiering) *configPolicy {
-	return &configPolicy{Policy: policyOf(tiers.img, tiers.env), tiers: tiers, defaults: make(map[string][]string)}
+	return &configPolicy{Policy: policyOf(tiers.img, tiers.env), tiers: tiers, defaults: make(map[string][]policy.Value)}
 }
 
-// layers returns the defaults of a new broker and of each registered node. A controller counts
-// because it reads unclean.leader.election.enable. Its own file stands in for those of the brokers.
-func (p *configPolicy) layers(configsOf func(broker string) config.Lookup) policy.Defaults {
-	shared := config.Layers{BrokerDefault: configsOf(""), Static: p.tiers.env.Static}
-	all := policy.Defaults{shared}
-	add := func(id protocol.NodeID) {
-		layers := shared
-		layers.Broker = configsOf(strconv.Itoa(int(id)))
-		all = append(all, layers)
-	}
-	for b := range p.tiers.img.Brokers() {
-		add(b.ID)
-	}
-	for c := range p.tiers.img.Controllers() {
-		add(c.ID)
-	}
-	return all
+func (p *configPolicy) layers(configsOf func(node string) config.Lookup) policy.Defaults {
+	return nodeDefaults(p.tiers.img, p.tiers.env, configsOf)
 }
 
 func (p *configPolicy) brokerConfigs(name string) config.Lookup {
 	return p.tiers.configsOf(metadata.ResourceBroker, name)
 }
 
-func (p *configPolicy) inherited(key string) []string {
+func (p *configPolicy) inherited(key string) []policy.Value {
 	if p.defaults[key] == nil {
 		p.defaults[key] = p.layers(p.brokerConfigs).Inherited(key)
 	}

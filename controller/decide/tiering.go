@@ -16,6 +16,8 @@ const tieredKey = "remote.storage.enable"
 type tiering struct {
 	img *metadata.Image
 	env Env
+	// defaults are the validationLayers.
+	defaults config.Layers
 	// accepted holds the new configs of the request's earlier resources, so that two changes that
 	// are valid alone cannot make a tiered topic compacted.
 	accepted map[metadata.Resource]map[string]string
@@ -24,7 +26,7 @@ type tiering struct {
 }
 
 func newTiering(img *metadata.Image, env Env) *tiering {
-	return &tiering{img: img, env: env, accepted: make(map[metadata.Resource]map[string]string)}
+	return &tiering{img: img, env: env, defaults: validationLayers(img, env), accepted: make(map[metadata.Resource]map[string]string)}
 }
 
 func enablesTiering(value string) bool {
@@ -43,7 +45,7 @@ func (t *tiering) configsOf(kind int8, name string) config.Lookup {
 // validateTopic checks all configs that a topic would have.
 func (t *tiering) validateTopic(name string, configs map[string]string) error {
 	from := config.Tiering{Available: RemoteAvailable(t.img), WasEnabled: t.img.IsTiered(name)}
-	if err := config.ValidateTopicChange(configs, topicLayers(t.img, t.env, nil), from); err != nil || !enablesTiering(configs[tieredKey]) {
+	if err := config.ValidateTopicChange(configs, t.defaults, from); err != nil || !enablesTiering(configs[tieredKey]) {
 		return err
 	}
 	if protocol.IsInternalTopic(name) {
@@ -69,11 +71,12 @@ func (t *tiering) whyInactive() string {
 	return *t.obstacle
 }
 
-// checkPolicy finds a broker on which a topic would be compacted. The controller's own file stands
-// in for those of the brokers.
+// checkPolicy finds a broker on which a topic would be compacted. A broker whose file is unknown
+// never compacts a tiered topic.
 func (t *tiering) checkPolicy(topic config.Lookup) (protocol.NodeID, error) {
-	layers := config.Layers{Topic: topic, BrokerDefault: t.configsOf(metadata.ResourceBroker, ""), Static: t.env.Static}
+	layers := config.Layers{Topic: topic, BrokerDefault: t.configsOf(metadata.ResourceBroker, "")}
 	for b := range t.img.Brokers() {
+		layers.Static, _ = fileOf(b.Features, t.env)
 		layers.Broker = t.configsOf(metadata.ResourceBroker, strconv.Itoa(int(b.ID)))
 		if err := config.ValidateTieredPolicy(layers); err != nil {
 			return b.ID, err

@@ -32,10 +32,13 @@ func dumpLog(t *testing.T, paths ...string) map[string]string {
 
 var valueSize = regexp.MustCompile(`(?m)^(\| offset: (\d+) .* valueSize: )(\d+)`)
 
-// clusterFeature is the one feature that every registration of klamm has beside Kafka's.
-const clusterFeature = `,{"name":"klamm.cluster.version","minSupportedVersion":0,"maxSupportedVersion":1}`
+// These match the features that klamm's registrations have beside Kafka's, in a dump and in the shell's tree.
+var (
+	ownFeatureInDump = regexp.MustCompile(`,\{"name":"klamm\.(cluster\.version|static[^"]*)","minSupportedVersion":0,"maxSupportedVersion":[01]\}`)
+	ownFeatureInTree = regexp.MustCompile(` klamm\.(cluster\.version: 0-1|static\S*: 0),`)
+)
 
-// withoutAdditions subtracts klamm's causes, which the tool skips, from the records' sizes. It also removes clusterFeature.
+// withoutAdditions subtracts klamm's causes, which the tool skips, from the records' sizes. It also removes klamm's own features.
 func withoutAdditions(t *testing.T, path, dump string) string {
 	t.Helper()
 	added := map[string]int{}
@@ -44,7 +47,9 @@ func withoutAdditions(t *testing.T, path, dump string) string {
 			return
 		}
 		size := func() int { return len(metarecord.AppendFrame(nil, e.Record, feature.Latest)) }
-		isOwn := func(f metarecord.FeatureRange) bool { return f == ownfeature.Cluster.Range() }
+		isOwn := func(f metarecord.FeatureRange) bool {
+			return f == ownfeature.Cluster.Range() || strings.HasPrefix(f.Name, "klamm.static")
+		}
 		whole := size()
 		metarecord.SetCause(e.Record, "")
 		switch r := e.Record.(type) {
@@ -55,7 +60,7 @@ func withoutAdditions(t *testing.T, path, dump string) string {
 		}
 		added[strconv.FormatInt(e.Offset, 10)] = whole - size()
 	})
-	dump = strings.ReplaceAll(dump, clusterFeature, "")
+	dump = ownFeatureInDump.ReplaceAllString(dump, "")
 	return valueSize.ReplaceAllStringFunc(dump, func(line string) string {
 		m := valueSize.FindStringSubmatch(line)
 		size, err := strconv.Atoi(m[3])

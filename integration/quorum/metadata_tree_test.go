@@ -61,7 +61,7 @@ func treeText(text string, nodes ...*node) string {
 		return m[1] + z.name("id", m[2]) + m[3]
 	})
 	text = strings.NewReplacer(portNames(nodes...)...).Replace(text)
-	text = strings.ReplaceAll(text, " klamm.cluster.version: 0-1,", "") // see clusterFeature
+	text = ownFeatureInTree.ReplaceAllString(text, "")
 	text = treeEpoch.ReplaceAllString(text, "epoch=<epoch>")
 	text = provenance.ReplaceAllString(text, "offset <offset>, epoch <epoch>, time <time>")
 	text = shell.ReplaceAllString(text, "\n")

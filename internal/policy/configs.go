@@ -2,7 +2,6 @@ package policy
 
 import (
 	"iter"
-	"slices"
 	"strconv"
 
 	"github.com/klamm/klamm/config"
@@ -56,9 +55,9 @@ func own(configs config.Lookup, key string) (string, bool) {
 }
 
 // effective returns the values that a topic config has on the brokers.
-func effective(configs config.Lookup, key string, inherited Inherited) []string {
+func effective(configs config.Lookup, key string, inherited Inherited) []Value {
 	if text, isSet := own(configs, key); isSet {
-		return []string{text}
+		return []Value{{Text: text}}
 	}
 	return inherited(key)
 }
@@ -72,15 +71,15 @@ func beyond(topic string, l limits.Limit, text string) Violation {
 // Offending returns only those defaults that break their limits. New topics get the same verdicts with
 // them as with all defaults, which a request thus parses once.
 func (p *Policy) Offending(inherited Inherited) Inherited {
-	offending := make(map[string][]string)
+	offending := make(map[string][]Value)
 	for _, l := range p.limits {
-		for _, text := range inherited(l.Key) {
-			if !l.Allows(valueOf(l.Key, text)) {
-				offending[l.Key] = append(offending[l.Key], text)
+		for _, value := range inherited(l.Key) {
+			if !l.Allows(valueOf(l.Key, value.Text)) {
+				offending[l.Key] = append(offending[l.Key], value)
 			}
 		}
 	}
-	return func(key string) []string { return offending[key] }
+	return func(key string) []Value { return offending[key] }
 }
 
 // LimitedConfigs returns the topic configs that have a limit.
@@ -96,21 +95,36 @@ func (p *Policy) JudgesConfigs() bool { return len(p.limits) > 0 || p.isSet() }
 
 // harm is a change of a config that moves away from a limit. It is refused if the limit applies to the topic.
 type harm struct {
-	limit         limits.Limit
-	ofProtection  bool
-	before, after string
+	limit        limits.Limit
+	ofProtection bool
+	change
 }
 
 // change is a config's value on one broker, before and after a request.
-type change struct{ before, after string }
+type change struct{ before, after Value }
+
+func (c change) leaves(l limits.Limit) bool {
+	return c.before.Text != c.after.Text && !l.AllowsChange(valueOf(l.Key, c.before.Text), valueOf(l.Key, c.after.Text))
+}
+
+// mayLeave is leaves for any value that an unknown file might have.
+func (c change) mayLeave(l limits.Limit) bool {
+	switch {
+	case c.after.guessed:
+		return !c.before.guessed
+	case c.before.guessed:
+		return !l.Allows(valueOf(l.Key, c.after.Text))
+	}
+	return c.leaves(l)
+}
 
 // harms returns the first harmful change for each limit, those of the protection first.
 func (p *Policy) harms(changes func(key string) []change) (found []harm) {
 	judge := func(all []limits.Limit, ofProtection bool) {
 		for _, l := range all {
 			for _, c := range changes(l.Key) {
-				if c.before != c.after && !l.AllowsChange(valueOf(l.Key, c.before), valueOf(l.Key, c.after)) {
-					found = append(found, harm{l, ofProtection, c.before, c.after})
+				if ofProtection && c.mayLeave(l) || !ofProtection && c.leaves(l) {
+					found = append(found, harm{l, ofProtection, c})
 					break
 				}
 			}
@@ -124,10 +138,16 @@ func (p *Policy) harms(changes func(key string) []change) (found []harm) {
 }
 
 func (p *Policy) refuse(h harm, topic string) error {
-	if h.ofProtection {
-		return p.refusal(topic, "%s cannot change from %.100q to %.100q", h.limit.Key, h.before, h.after)
+	if !h.ofProtection {
+		return beyond(topic, h.limit, h.after.Text).err()
 	}
-	return beyond(topic, h.limit, h.after).err()
+	for _, value := range []Value{h.before, h.after} {
+		if value.guessed && p.invalidProtection == nil {
+			return protocol.Errorf(protocol.ErrPolicyViolation, "Topic '%s' is protected, and its %s depends on the file of node %d, which has not reported its defaults. "+
+				"Start that node with this release, or remove the topic from %s first.", topic, h.limit.Key, value.node, ProtectedKey)
+		}
+	}
+	return p.refusal(topic, "%s cannot change from %.100q to %.100q", h.limit.Key, h.before.Text, h.after.Text)
 }
 
 // CheckConfigs judges a change of the configs that are set on a topic.
@@ -152,32 +172,20 @@ func (p *Policy) CheckConfigs(topic string, before, after config.Lookup, inherit
 	return p.checkReadable(topic)
 }
 
-// Defaults holds the layers below a topic's own configs, one entry for each broker.
-type Defaults []config.Layers
-
-// Inherited returns the distinct defaults of a topic config.
-func (d Defaults) Inherited(name string) (values []string) {
-	key, _ := config.TopicKey(name)
-	for _, layers := range d {
-		if value := key.Resolve(layers).Value; !slices.Contains(values, value) {
-			values = append(values, value)
-		}
-	}
-	return values
-}
-
 // maxAffected ends the search for the topics that refuse a default, because the controller serves
 // no other request meanwhile.
 const maxAffected = 100
 
 // CheckDefaults judges a change of the brokers' configs for each topic that inherits it. before and
-// after list the same brokers. topics is read only if the change is harmful, and configOf returns
+// after list the same nodes. topics is read only if the change is harmful, and configOf returns
 // a config that is set on one of them.
 func (p *Policy) CheckDefaults(before, after Defaults, topics iter.Seq[*metadata.Topic], configOf func(topic, key string) (string, bool)) error {
 	harms := p.harms(func(name string) (changes []change) {
 		key, _ := config.TopicKey(name)
 		for i := range before {
-			changes = append(changes, change{key.Resolve(before[i]).Value, key.Resolve(after[i]).Value})
+			if before[i].reads(name) {
+				changes = append(changes, change{before[i].value(key), after[i].value(key)})
+			}
 		}
 		return changes
 	})

@@ -68,9 +68,6 @@ type Topic struct {
 	Configs config.Lookup
 }
 
-// Inherited returns the distinct defaults that the brokers have for a topic config.
-type Inherited func(key string) []string
-
 // Violations returns the rules that a topic breaks.
 func (p *Policy) Violations(t Topic, inherited Inherited) []Violation {
 	if found := p.violations(t, inherited); len(found) > 0 && p.governs(t.Name) {
@@ -96,9 +93,9 @@ func (p *Policy) violations(t Topic, inherited Inherited) (found []Violation) {
 		found = append(found, p.manyPartitions(t.Name, t.Partitions))
 	}
 	for _, l := range p.limits {
-		for _, text := range effective(t.Configs, l.Key, inherited) {
-			if !l.Allows(valueOf(l.Key, text)) {
-				found = append(found, beyond(t.Name, l, text))
+		for _, value := range effective(t.Configs, l.Key, inherited) {
+			if !l.Allows(valueOf(l.Key, value.Text)) {
+				found = append(found, beyond(t.Name, l, value.Text))
 			}
 		}
 	}

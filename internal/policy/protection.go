@@ -28,7 +28,7 @@ var safest = []limits.Limit{
 	unlimited("min.compaction.lag.ms"),
 	unlimited("delete.retention.ms"),
 	{Key: "cleanup.policy", Words: []string{emptyList}},
-	{Key: "unclean.leader.election.enable", Words: []string{"false"}},
+	{Key: uncleanKey, Words: []string{"false"}},
 	{Key: "remote.storage.enable", Words: []string{"true"}}, // disabling it deletes the remote segments
 }
 

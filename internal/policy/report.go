@@ -13,6 +13,7 @@ type Report struct {
 	Partitions int `json:"partitions"`
 	Replicas   int `json:"replicas"`
 	// FileDefaults are the keys in the controller's file that give topic configs their defaults.
+	// Only the commands of release bfd54c24 read them.
 	FileDefaults map[string]string `json:"fileDefaults"`
 }
 

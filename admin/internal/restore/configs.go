@@ -58,12 +58,14 @@ func (p *Plan) keepDefaults(ctx context.Context) error {
 }
 
 // effectiveValue corrects a config in a response to CreateTopics, because a dedicated controller
-// does not know the defaults in the brokers' files.
+// responds with the defaults in its own file.
 func (p *Plan) effectiveValue(c kmsg.CreateTopicsResponseTopicConfig) string {
 	source := kmsg.ConfigSource(c.Source)
 	key, known := config.TopicKey(c.Name)
 	if known && p.options.Node != nil && (source == kmsg.ConfigSourceDefaultConfig || source == kmsg.ConfigSourceStaticBrokerConfig) {
-		if set := key.Resolve(config.Layers{Static: config.FromMap(p.options.Node.Static)}); set.Source == config.FromFile {
+		set := key.Resolve(config.Layers{Static: config.FromMap(p.options.Node.Static)})
+		// A value that only the controller's file has must not pass for the source's default.
+		if set.Source == config.FromFile || sameValue(key, *c.Value, key.Resolve(p.sourceDefaults()).Value) {
 			return set.Value
 		}
 	}

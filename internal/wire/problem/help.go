@@ -43,7 +43,9 @@ func (k Kind) Help() string {
 		return "docs/operate/runbook.md#a-mirror-has-a-problem"
 	case BalancerBlocked:
 		return "docs/operate/runbook.md#the-balancer-is-blocked"
-	case ConfigIgnored:
+	case SingleReplica:
+		return "docs/operate/runbook.md#a-topic-has-one-replica"
+	case ConfigIgnored, ConfigMismatch:
 		return "docs/operate/runbook.md#a-setting-does-not-apply"
 	case CheckFailed, NotChecked, HiddenImpaired:
 		return "docs/operate/runbook.md#health-cannot-check-everything"

@@ -59,7 +59,8 @@ const (
 	BalancerBlocked Kind = "balancer_blocked"
 
 	// Every broker finds these in the metadata, and the admin client lists each once.
-	ConfigIgnored Kind = "config_ignored"
+	ConfigIgnored  Kind = "config_ignored"
+	ConfigMismatch Kind = "config_mismatch"
 )
 
 // BrokerKinds lists the kinds that a broker reports about itself.
@@ -69,7 +70,7 @@ func BrokerKinds() []Kind {
 		InternalTopicBlocked, InternalTopicMissing, RetentionPaused, ClockAhead,
 		RemoteUnavailable, RemoteUnreadable, RemoteLeaderWaiting, RemoteSecondWriter, RemoteTaskFailing, RemoteUploadStalled, RemoteExpiryRule, RemoteTopicUnknown,
 		BackupStale, BackupNoBucket, BackupTaskFailing, BackupObjectsLost, BackupPointsLost, BackupHeld, RestoreFailing, RestoreUnfinished,
-		MirrorFailing, MirrorStopped, MirrorIncomplete, BalancerBlocked, ConfigIgnored,
+		MirrorFailing, MirrorStopped, MirrorIncomplete, BalancerBlocked, ConfigIgnored, ConfigMismatch,
 	}
 }
 
@@ -84,6 +85,7 @@ const (
 	PartitionOffline  Kind = "partition_offline"
 	UnderMinISR       Kind = "under_min_isr"
 	UnderReplicated   Kind = "under_replicated"
+	SingleReplica     Kind = "single_replica"
 	HiddenImpaired    Kind = "hidden_partitions_impaired"
 	CheckFailed       Kind = "check_failed"
 	NotChecked        Kind = "not_checked"
@@ -103,7 +105,7 @@ func (k Kind) Severity() Severity {
 	switch k {
 	case DiskShort, LimitReached, InternalTopicBlocked, RetentionPaused, ClockAhead, NotChecked, RemoteTaskFailing, RemoteUploadStalled, RemoteExpiryRule, RemoteTopicUnknown,
 		BackupTaskFailing, BackupObjectsLost, BackupHeld, RestoreUnfinished, MirrorFailing, MirrorIncomplete, BalancerBlocked, ControllerWithoutVote, EvenVoters, StrayLogs,
-		ConfigIgnored:
+		ConfigIgnored, ConfigMismatch, SingleReplica:
 		return Warning
 	}
 	return Error

@@ -16,13 +16,14 @@ import (
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/host"
 	"github.com/klamm/klamm/internal/ownfeature"
+	"github.com/klamm/klamm/internal/staticconfig"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/raftlog"
 )
 
-// newRegistration returns this controller's registration (KIP-919): its advertised listeners and
-// the feature levels that it supports.
+// newRegistration returns this controller's registration (KIP-919): its advertised listeners,
+// the feature levels that it supports, and the settings that concern other nodes.
 func (c *controllerRole) newRegistration() (*kmsg.ControllerRegistrationRequest, error) {
 	req := kmsg.NewPtrControllerRegistrationRequest()
 	req.ControllerID = int32(c.Config.Node.ID)
@@ -36,7 +37,7 @@ func (c *controllerRole) newRegistration() (*kmsg.ControllerRegistrationRequest,
 		listener.Name, listener.Host, listener.Port, listener.SecurityProtocol = l.Name, l.Host, l.Port, l.SecurityProtocol
 		req.Listeners = append(req.Listeners, listener)
 	}
-	for _, f := range api.SupportedFeatures() {
+	for _, f := range append(api.SupportedFeatures(), staticconfig.Features(c.Config.Shared())...) {
 		feature := kmsg.NewControllerRegistrationRequestFeature()
 		feature.Name, feature.MinSupportedVersion, feature.MaxSupportedVersion = f.Name, f.Min, f.Max
 		req.Features = append(req.Features, feature)

@@ -1,0 +1,64 @@
+package decide
+
+import (
+	"slices"
+	"strconv"
+
+	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/clusterstate"
+	"github.com/klamm/klamm/internal/policy"
+	"github.com/klamm/klamm/internal/staticconfig"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/record"
+	"github.com/klamm/klamm/protocol"
+)
+
+// This file finds the defaults that topics and groups inherit. They are in the brokers' files, which
+// a dedicated controller knows only from the registrations.
+
+// fileOf returns a node's static configuration. If the node has not reported it, fileOf returns this
+// controller's as a guess, and false.
+func fileOf(features []record.FeatureRange, env Env) (config.Lookup, bool) {
+	if settings, reported := staticconfig.Of(features); reported {
+		return config.FromMap(settings), true
+	}
+	return env.Static, false
+}
+
+// validationLayers returns the defaults with which the configs of a topic or a group must be
+// consistent. They are those of one broker, preferably a running one.
+func validationLayers(img *metadata.Image, env Env) config.Layers {
+	for _, id := range []protocol.NodeID{env.NodeID, clusterstate.FirstUnfenced(img)} {
+		if b, isBroker := img.Broker(id); isBroker {
+			file, _ := fileOf(b.Features, env)
+			return img.Layers(id, file)
+		}
+	}
+	return topicLayers(img, env, nil)
+}
+
+// nodeDefaults returns the defaults of each node that applies some to topics. configsOf returns the
+// dynamic configs of a node, or those of all brokers for "".
+func nodeDefaults(img *metadata.Image, env Env, configsOf func(node string) config.Lookup) (all policy.Defaults) {
+	shared := configsOf("")
+	add := func(d policy.NodeDefaults, file config.Lookup) {
+		// Without its own dynamic configs, the node stands for a new one that gets a copy of its file.
+		d.Layers = config.Layers{BrokerDefault: shared, Static: file}
+		all = append(all, d)
+		d.Layers.Broker = configsOf(strconv.Itoa(int(d.Node)))
+		all = append(all, d)
+	}
+	for b := range img.Brokers() {
+		file, reported := fileOf(b.Features, env)
+		add(policy.NodeDefaults{Node: b.ID, FileUnknown: !reported}, file)
+	}
+	add(policy.NodeDefaults{Node: env.NodeID, IsController: true}, env.Static)
+	for c := range img.Controllers() {
+		// The registration of a removed controller remains.
+		if c.ID != env.NodeID && (env.Voters == nil || slices.Contains(env.Voters(), c.ID)) {
+			file, reported := fileOf(c.Features, env)
+			add(policy.NodeDefaults{Node: c.ID, IsController: true, FileUnknown: !reported}, file)
+		}
+	}
+	return all
+}
