@@ -161,7 +161,7 @@ const minISRKey = "min.insync.replicas"
 // ConfigWarnings describes the changes that are valid, but almost certainly mistakes. It leaves out
 // what the principal may not look up.
 func (c *Client) ConfigWarnings(ctx context.Context, r ConfigResource, changes ConfigChanges) []string {
-	warnings := changes.lowValues()
+	warnings := append(changes.lowValues(), c.patternWarnings(ctx, r, changes)...)
 	if changes.setsPolicy(r) && c.kgo != nil {
 		warnings = append(warnings, c.policyWarnings(ctx, changes)...)
 	}

@@ -172,6 +172,7 @@ func (c *Client) planMirror(ctx context.Context, source *Client, m *Mirror, d mi
 		return nil, err
 	}
 	p.addTopics(m, there.Topics, here.Topics, source.logSizes(ctx, there.Brokers))
+	p.addGlobWarnings(ctx, source)
 	p.addViolations(ctx, c, source)
 	groups, err := source.matchingGroups(ctx, d.Groups)
 	for _, g := range groups {

@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/klamm/klamm/internal/base/grammar"
 )
 
 // Backup are the settings of the continuous backup.
@@ -30,7 +32,7 @@ func (l Layers) Backup() (b Backup) {
 	// The values were validated when they were set.
 	ms, _ := strconv.ParseInt(l.brokerText(backupIntervalKey), 10, 32)
 	if b.Interval = milliseconds(max(ms, 0)); l.brokerText(backupExcludeKey) != "" {
-		b.Exclude, _ = regexp.Compile("^(?:" + l.brokerText(backupExcludeKey) + ")$")
+		b.Exclude, _ = grammar.WholeName(l.brokerText(backupExcludeKey))
 	}
 	return b
 }
@@ -65,18 +67,3 @@ func (min zeroOrAtLeast) check(key string, v Value) error {
 }
 
 func (min zeroOrAtLeast) String() string { return "0, or " + atLeast(min).String() }
-
-// topicPattern is a regular expression for topic names.
-type topicPattern struct{}
-
-func (topicPattern) check(key string, v Value) error {
-	if _, err := regexp.Compile(v.Text); err != nil {
-		return invalid(key, v.Text, err.Error())
-	}
-	if strings.Contains(v.Text, ",") && !strings.Contains(v.Text, "{") {
-		return invalid(key, v.Text, "No topic name has a comma; separate alternatives with |")
-	}
-	return nil
-}
-
-func (topicPattern) String() string { return "a regular expression" }

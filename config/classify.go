@@ -48,6 +48,7 @@ func (r *reader) classify(c *Config) (unknown, unused []string) {
 			unknown = append(unknown, name)
 			continue
 		case Honoured:
+			r.checkPattern(name)
 			if advice := r.pluginAdvice(name); advice != "" && IsProviderKey(name) {
 				r.note(name, "klamm cannot load Java classes"+advice)
 			}

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/staticconfig"
 	"github.com/klamm/klamm/internal/unsupported"
 	"github.com/klamm/klamm/internal/wire/problem"
@@ -17,9 +18,31 @@ import (
 // configProblems lists the settings that do not do what their author has meant.
 func (s *services) configProblems() []problem.Problem {
 	img := s.broker.Image()
-	all := s.ignored.problems(img)
+	all := append(s.ignored.problems(img), globProblems(img)...)
 	for _, m := range staticconfig.Mismatches(img, staticconfig.Files(img, s.isVoter)) {
 		all = append(all, problem.New(problem.ConfigMismatch, "%s", m.Text))
+	}
+	return all
+}
+
+// globProblems reports the stored patterns that miss topics which they would match as globs. The
+// chart and Kafka's tools set them without a warning.
+func globProblems(img *metadata.Image) (all []problem.Problem) {
+	names := func(yield func(string) bool) {
+		for t := range img.Topics() {
+			if !yield(t.Name) {
+				return
+			}
+		}
+	}
+	for key, value := range img.Configs(metadata.Resource{Type: metadata.ResourceBroker}) {
+		if !config.IsTopicPattern(key) {
+			continue
+		}
+		pattern := strings.TrimSpace(value)
+		if missed := grammar.MissedByRegexp(pattern, names); len(missed) > 0 {
+			all = append(all, problem.New(problem.MistakenGlob, "%s: %s, which would add %d topic(s)", key, grammar.GlobWarning(pattern), len(missed)))
+		}
 	}
 	return all
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/base/grammar"
+	"github.com/klamm/klamm/internal/base/termsafe"
 	"github.com/klamm/klamm/internal/base/urlsecret"
 	"github.com/klamm/klamm/protocol"
 )
@@ -156,7 +157,8 @@ func newConfigSetCommand() *cobra.Command {
 configs stay as they are. Durations and sizes may have a unit, as in 7d or 1GiB.
 
 The command prints the old and the new values, and warns of one that is almost certainly a
-mistake. It does not ask for confirmation. With --dry-run, the cluster only validates the change.
+mistake. For a key that takes a regular expression, it also prints the topics that match.
+It does not ask for confirmation. With --dry-run, the cluster only validates the change.
 
 ` + configResources + changeThroughController,
 		Example: `  klamm config set topics/orders retention.ms=1d cleanup.policy=compact,delete
@@ -214,7 +216,7 @@ func previewConfigs(ctx context.Context, cmd *cobra.Command, flags *clusterFlags
 	if err != nil {
 		return err
 	}
-	warnOfAll(cmd, c.ConfigWarnings(ctx, resource, changes))
+	explainConfigs(ctx, cmd, c, resource, changes)
 	return show(cmd, flags, compared, func(w io.Writer, compared []admin.ConfigChange) error {
 		table := newTable(w, "CONFIG", "VALUE", "NEW VALUE")
 		for _, c := range compared {
@@ -223,6 +225,15 @@ func previewConfigs(ctx context.Context, cmd *cobra.Command, flags *clusterFlags
 		}
 		return table.Flush()
 	})
+}
+
+// explainConfigs prints what new patterns match, and warns of likely mistakes. It leaves the standard
+// output to the result.
+func explainConfigs(ctx context.Context, cmd *cobra.Command, c *admin.Client, resource admin.ConfigResource, changes admin.ConfigChanges) {
+	for _, line := range c.PatternMatches(ctx, resource, changes) {
+		fmt.Fprintln(cmd.ErrOrStderr(), "klamm: note:", termsafe.Line(line))
+	}
+	warnOfAll(cmd, c.ConfigWarnings(ctx, resource, changes))
 }
 
 // alterConfigs makes changes, warns of likely mistakes, and returns the old and the new values.
@@ -234,7 +245,7 @@ func alterConfigs(ctx context.Context, cmd *cobra.Command, c *admin.Client, reso
 	if err := c.AlterConfigs(ctx, resource, changes); err != nil {
 		return nil, err
 	}
-	warnOfAll(cmd, c.ConfigWarnings(ctx, resource, changes))
+	explainConfigs(ctx, cmd, c, resource, changes)
 	for _, c := range compared {
 		text := configChange(resource, c)
 		switch {

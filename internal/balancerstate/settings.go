@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/metadata"
 )
 
@@ -79,7 +80,7 @@ func SettingsOf(img *metadata.Image) Settings {
 		Interval:       time.Duration(setting(img, IntervalKey).Int) * time.Millisecond,
 	}
 	if pattern := setting(img, ExcludeKey).Text; pattern != "" {
-		s.Exclude, _ = regexp.Compile("^(?:" + pattern + ")$") // setting has compiled it
+		s.Exclude, _ = grammar.WholeName(pattern) // setting has compiled it
 	}
 	return s
 }

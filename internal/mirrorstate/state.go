@@ -4,10 +4,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"iter"
-	"regexp"
 	"strconv"
 	"strings"
 
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
@@ -71,13 +71,9 @@ func Matcher(pattern string) (func(name string) bool, error) {
 	if len(pattern) > MaxPatternBytes {
 		return nil, fmt.Errorf("a pattern has %d bytes, but at most %d are allowed", len(pattern), MaxPatternBytes)
 	}
-	// The pattern is checked alone, because one such as "a)(b" would fit into the group.
-	if _, err := regexp.Compile(pattern); err != nil {
-		return nil, fmt.Errorf("%.100q is not a regular expression, such as 'orders|shop\\..*' or '.*': %w", pattern, err)
-	}
-	whole, err := regexp.Compile(`^(?s:` + pattern + `)$`)
+	whole, err := grammar.WholeName(pattern)
 	if err != nil {
-		return nil, fmt.Errorf("%.100q cannot match a whole name: %w", pattern, err)
+		return nil, fmt.Errorf("%.100q is not a regular expression, such as 'orders|shop\\..*' or '.*': %w", pattern, err)
 	}
 	return func(name string) bool { return pattern != "" && whole.MatchString(name) }, nil
 }

@@ -102,10 +102,10 @@ func (p *Policy) violations(t Topic, inherited Inherited) (found []Violation) {
 	return found
 }
 
-// patternText undoes what Settings.pattern has added.
+// patternText undoes what grammar.WholeName has added.
 func patternText(whole *regexp.Regexp) string {
 	text := whole.String()
-	return text[len("^(?:") : len(text)-len(")$")]
+	return text[len("^(?s:") : len(text)-len(")$")]
 }
 
 func (p *Policy) fewReplicas(topic string, replicas int) Violation {

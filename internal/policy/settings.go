@@ -5,6 +5,7 @@ import (
 	"regexp"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/policy/limits"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
@@ -65,15 +66,7 @@ func (s Settings) pattern(name string) (*regexp.Regexp, error) {
 	if value.Text == "" {
 		return nil, err
 	}
-	if whole, err := regexp.Compile("^(?:" + value.Text + ")$"); err == nil {
-		return whole, nil
-	}
-	// The pattern is valid by itself, so it ends within \Q, which would quote the parenthesis.
-	whole, err := regexp.Compile("^(?:" + value.Text + `\E)$`)
-	if err != nil {
-		return nil, protocol.Errorf(protocol.ErrPolicyViolation, "%s is too complex. Shorten it with klamm config set brokers.", name)
-	}
-	return whole, nil
+	return grammar.WholeName(value.Text)
 }
 
 // New compiles the settings. Kafka and earlier releases store any text for these keys. An invalid

@@ -45,7 +45,7 @@ func (k Kind) Help() string {
 		return "docs/operate/runbook.md#the-balancer-is-blocked"
 	case SingleReplica:
 		return "docs/operate/runbook.md#a-topic-has-one-replica"
-	case ConfigIgnored, ConfigMismatch:
+	case ConfigIgnored, ConfigMismatch, MistakenGlob:
 		return "docs/operate/runbook.md#a-setting-does-not-apply"
 	case CheckFailed, NotChecked, HiddenImpaired:
 		return "docs/operate/runbook.md#health-cannot-check-everything"

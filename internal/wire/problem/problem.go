@@ -61,6 +61,7 @@ const (
 	// Every broker finds these in the metadata, and the admin client lists each once.
 	ConfigIgnored  Kind = "config_ignored"
 	ConfigMismatch Kind = "config_mismatch"
+	MistakenGlob   Kind = "mistaken_glob"
 )
 
 // BrokerKinds lists the kinds that a broker reports about itself.
@@ -70,7 +71,7 @@ func BrokerKinds() []Kind {
 		InternalTopicBlocked, InternalTopicMissing, RetentionPaused, ClockAhead,
 		RemoteUnavailable, RemoteUnreadable, RemoteLeaderWaiting, RemoteSecondWriter, RemoteTaskFailing, RemoteUploadStalled, RemoteExpiryRule, RemoteTopicUnknown,
 		BackupStale, BackupNoBucket, BackupTaskFailing, BackupObjectsLost, BackupPointsLost, BackupHeld, RestoreFailing, RestoreUnfinished,
-		MirrorFailing, MirrorStopped, MirrorIncomplete, BalancerBlocked, ConfigIgnored, ConfigMismatch,
+		MirrorFailing, MirrorStopped, MirrorIncomplete, BalancerBlocked, ConfigIgnored, ConfigMismatch, MistakenGlob,
 	}
 }
 
@@ -105,7 +106,7 @@ func (k Kind) Severity() Severity {
 	switch k {
 	case DiskShort, LimitReached, InternalTopicBlocked, RetentionPaused, ClockAhead, NotChecked, RemoteTaskFailing, RemoteUploadStalled, RemoteExpiryRule, RemoteTopicUnknown,
 		BackupTaskFailing, BackupObjectsLost, BackupHeld, RestoreUnfinished, MirrorFailing, MirrorIncomplete, BalancerBlocked, ControllerWithoutVote, EvenVoters, StrayLogs,
-		ConfigIgnored, ConfigMismatch, SingleReplica:
+		ConfigIgnored, ConfigMismatch, MistakenGlob, SingleReplica:
 		return Warning
 	}
 	return Error
