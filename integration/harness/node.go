@@ -165,7 +165,7 @@ func (n *Node) configure(id int, settings []string) {
 	if !has("controller.listener.names") {
 		lines = append(lines, "controller.listener.names=CONTROLLER")
 	}
-	lines = append(lines, settings...)
+	lines = append(lines, n.ofOwnRole(settings)...)
 	if !has("log.dirs") {
 		lines = append(lines, "log.dirs="+n.Data())
 	}

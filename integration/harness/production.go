@@ -14,21 +14,21 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/auth"
+	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/integration/internal/freeport"
 	"github.com/klamm/klamm/integration/internal/tiertest"
 	"github.com/klamm/klamm/internal/security/certs/certstest"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
-	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/klamm/klamm/integration/internal/freeport"
 )
 
 // The production profile runs a test's nodes as a careful operator would:
 //
-//   - Controllers and brokers are separate processes.
+//   - Controllers and brokers are separate processes, and the file of each has only the keys of its role.
 //   - Every Kafka listener has TLS and SCRAM, and the metrics listener requires a client certificate.
 //   - An authorizer is on. Only the controllers and the harness are super users. The brokers have the ACLs
 //     that docs/reference/authorization.md names, and the tests' clients have ACLs on all resources.
@@ -108,6 +108,15 @@ func newProduction(t *testing.T) *production {
 
 func (n *Node) isProductionBroker() bool     { return n.production != nil && n.Address != "" }
 func (n *Node) isProductionController() bool { return n.production != nil && n.Address == "" }
+
+// ofOwnRole leaves out the settings for the other role, if the node is in the profile.
+func (n *Node) ofOwnRole(settings []string) []string {
+	return slices.DeleteFunc(slices.Clone(settings), func(setting string) bool {
+		key, _, _ := strings.Cut(setting, "=")
+		role := config.RoleOf(key)
+		return n.isProductionBroker() && role == config.Controllers || n.isProductionController() && role == config.Brokers
+	})
+}
 
 // onLoopback puts a node behind port mappings at its addresses, and returns its settings.
 func (p *production) onLoopback(n *Node) []string {
