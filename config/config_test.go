@@ -177,7 +177,7 @@ func TestResolveTopic(t *testing.T) {
 	}
 	// An image may hold what another version wrote.
 	layers.Topic = FromMap(map[string]string{"segment.bytes": "5", "internal.segment.bytes": "1000", "retention.ms": "x"})
-	if topic := ResolveTopic(layers); topic.SegmentBytes != 1000 || topic.RetentionMs != 604800000 {
+	if topic := ResolveTopic(layers); topic.SegmentBytes != 1000 || topic.RetentionMs != 2*hourMs {
 		t.Errorf("%+v", topic)
 	}
 }

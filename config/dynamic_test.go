@@ -80,11 +80,11 @@ func TestValidateDynamic(t *testing.T) {
 		{true, "log.roll.ms", "0", "requirement failed: log.roll.ms must be greater than or equal to 1"},
 		{false, "log.roll.ms", "-1", "requirement failed: log.roll.ms must be greater than or equal to 1"},
 		{true, "log.roll.jitter.ms", "-1", "requirement failed: log.roll.jitter.ms must be greater than or equal to 0"},
-		{true, "log.flush.interval.ms", "-1", ""},
+		{true, "log.flush.interval.ms", "-1", "Invalid value -1 for configuration flush.ms: Value must be at least 0"}, // Kafka accepts it
 		{true, "group.min.session.timeout.ms", "1", "Cannot update these configs dynamically: [group.min.session.timeout.ms]"},
 		{true, "listener.name.plaintext.max.connections", "0", "Invalid value org.apache.kafka.common.config.ConfigException: Invalid max.connections 0 for configuration Invalid dynamic configuration"},
 		{false, "listener.name.plaintext.max.connection.creation.rate", "0", "Invalid value org.apache.kafka.common.config.ConfigException: Invalid max.connection.creation.rate 0 for configuration Invalid dynamic configuration"},
-		{true, "listener.name.nothere.max.connections", "0", ""},
+		{true, "listener.name.nothere.max.connections", "0", dynamicError(errorf("Invalid max.connections 0")).Error()}, // Kafka accepts it
 		{true, "max.connections.per.ip", "0", "requirement failed: max.connections.per.ip can be set to zero only if max.connections.per.ip.overrides property is set."},
 		{true, "max.connections.per.ip", "-1", "Invalid value -1 for configuration max.connections.per.ip: Value must be at least 0"},
 		{true, "max.connection.creation.rate", "0", "Invalid value org.apache.kafka.common.config.ConfigException: Invalid max.connection.creation.rate 0 for configuration Invalid dynamic configuration"},

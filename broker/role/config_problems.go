@@ -19,8 +19,8 @@ import (
 func (s *services) configProblems() []problem.Problem {
 	img := s.broker.Image()
 	all := append(s.ignored.problems(img), globProblems(img)...)
-	for _, m := range staticconfig.Mismatches(img, staticconfig.Files(img, s.isVoter)) {
-		all = append(all, problem.New(problem.ConfigMismatch, "%s", m.Text))
+	for _, text := range staticconfig.Mismatches(img, staticconfig.Files(img, s.isVoter)) {
+		all = append(all, problem.New(problem.ConfigMismatch, "%s", text))
 	}
 	return all
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // The controller's file has a policy that the broker does not know, and the broker's file has a
-// default that the controller does not know.
+// default that the controller's lacks.
 func TestTopicPoliciesAndProtection(t *testing.T) {
 	harness.NotInProduction(t, "the files of single nodes")
 	t.Parallel()
@@ -38,8 +38,8 @@ func TestTopicPoliciesAndProtection(t *testing.T) {
 	s.expect(1, "config set brokers klamm.policy.max.partition=1", "did you mean klamm.policy.max.partitions?")
 	s.expect(1, "config set brokers klamm.policy.config.limits=retention.ms=2d..1d", "empty range")
 	s.await(0, "config set brokers klamm.policy.min.replication.factor=2 --dry-run", "3 existing topic(s) break", "has 1 broker(s), so new topics are refused", "the default default.replication.factor=1 breaks")
-	s.expect(0, "config set brokers klamm.policy.max.partitions=2 klamm.policy.config.limits=retention.ms=..1d --dry-run",
-		"num.partitions breaks klamm.policy.max.partitions on these brokers, so their auto-creations are refused: 1 (3)", "the default retention.ms=604800000 breaks")
+	s.expect(0, "config set brokers klamm.policy.max.partitions=2 klamm.policy.config.limits=retention.ms=..30m --dry-run",
+		"num.partitions breaks klamm.policy.max.partitions on these brokers, so their auto-creations are refused: 1 (3)", "the default retention.ms=3600000 breaks")
 	s.expect(0, "config set brokers klamm.policy.config.limits=retention.ms=1d.. klamm.policy.topic.names=[a-z-]+", "1 existing topic(s) break")
 	s.expect(1, "topic check", "scratch klamm.policy.config.limits retention.ms=3600000 retention.ms=1d..", "1 of 3 topic(s) break")
 	s.expect(0, "topic alter scratch -c retention.ms=1d")

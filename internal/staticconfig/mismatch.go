@@ -16,16 +16,9 @@ import (
 
 const minISRKey = "min.insync.replicas"
 
-// Mismatch is a key that does not have the effect that some node's file asks for.
-type Mismatch struct {
-	Key string
-	// Text gives the nodes' values, and says what to do.
-	Text string
-}
-
-// Mismatches compares the files, and returns the result by key. One file for all roles has none.
-// Brokers may differ from each other in their own keys.
-func Mismatches(img *metadata.Image, files []File) (found []Mismatch) {
+// Mismatches returns a message for each key that does not have the effect that some file asks for.
+// One file for all roles causes none, and brokers may differ from each other in their own keys.
+func Mismatches(img *metadata.Image, files []File) (found []string) {
 	keys := make(map[string]bool)
 	for _, f := range files {
 		for key := range f.Settings {
@@ -34,7 +27,7 @@ func Mismatches(img *metadata.Image, files []File) (found []Mismatch) {
 	}
 	for _, key := range slices.Sorted(maps.Keys(keys)) {
 		if text := newComparison(img, key).mismatch(files); text != "" {
-			found = append(found, Mismatch{key, text})
+			found = append(found, text)
 		}
 	}
 	return found

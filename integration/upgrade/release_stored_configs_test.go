@@ -1,0 +1,76 @@
+//go:build integration
+
+package upgrade
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/requests"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/client"
+)
+
+// The test follows the page on upgrades. The controller of bfd54c24 stores any broker config, as Kafka's does.
+func TestReleaseWithAReadOnlyRetentionKeepsItsRecordsInAnUpgrade(t *testing.T) {
+	t.Parallel()
+	n := harness.Configured(t, harness.Klamm, "log.retention.check.interval.ms=100", "log.initial.task.delay.ms=100")
+	n.Use(harness.Release(t, "bfd54c24"))
+	n.Format()
+	n.Restart()
+	w := n.World()
+	klamm := func(line string) string {
+		t.Helper()
+		return harness.MustRun(t, append(strings.Fields(line), "-b", n.Address)...)
+	}
+	store := func(broker, setting string) protocol.Error {
+		t.Helper()
+		conn, err := client.Dial(w.Within(), n.Controller, client.Config{})
+		check.NoError(t, err)
+		defer conn.Close()
+		resp, err := requests.AlterConfigs(requests.Changes(kmsg.ConfigResourceTypeBroker, broker, setting)).RequestWith(w.Within(), conn)
+		check.NoError(t, err)
+		return protocol.Error(resp.Resources[0].ErrorCode)
+	}
+	writeOld := func(topic string) {
+		t.Helper()
+		old := &kgo.Record{Topic: topic, Value: []byte("old"), Timestamp: time.Now().AddDate(0, 0, -40)}
+		check.NoError(t, w.NewClient().ProduceSync(w.Within(), old).FirstErr())
+	}
+	check.Equal(t, "a read-only value", store("", "log.retention.hours=-1"), protocol.None)
+	klamm("topic create orders")
+	writeOld("orders")
+	check.Equal(t, "an invalid value", store("1", "log.retention.bytes=1TB"), protocol.None)
+
+	const advice = "klamm config set brokers log.retention.ms=-1"
+	clustertest.Expect(t, "", []string{"config", "check", n.Config()}, 0, advice)
+	n.Stop()
+	clustertest.Expect(t, "", []string{"migrate", "check", n.Config()}, 1, advice, "log.retention.bytes of brokers/1")
+	n.Use(harness.Binary(t))
+	n.Refuses(advice)
+	n.Configure("log.retention.ms=-1")
+	n.Restart()
+
+	check.Contains(t, klamm("cluster health --wait 1m"), "klamm config unset brokers log.retention.hours", "klamm config unset brokers/1 log.retention.bytes")
+	check.Equal(t, "a new invalid value", store("", "log.retention.ms=365d"), protocol.ErrInvalidConfig)
+	klamm("config set brokers/1 log.roll.ms=1d")
+	klamm("config set brokers log.retention.ms=-1")
+	klamm("config unset brokers log.retention.hours")
+	klamm("config unset brokers/1 log.retention.bytes")
+	w.Await("the end of the warnings", func() bool { return !strings.Contains(klamm("cluster health"), "log.retention") })
+
+	// The deletion in another topic shows that retention has run.
+	klamm("topic create control -c retention.ms=7d")
+	writeOld("control")
+	w.Await("retention", func() bool {
+		return harness.Ask[*kmsg.ListOffsetsResponse](w, requests.ListOffsets("control", -2, 0)).Topics[0].Partitions[0].Offset == 1
+	})
+	w.MustHave("orders", []string{"old"})
+}
