@@ -82,13 +82,9 @@ func (s *Service) awaitPass(ctx context.Context) *balancerstate.Report {
 	asked := s.asked
 	s.mu.Unlock()
 	wait.Signal(s.wake)
-	for {
-		select {
-		case <-asked:
-			return s.lastReport()
-		case <-ctx.Done():
+	for !wait.ReceiveWithin(ctx, asked, reportPatience) {
+		if ctx.Err() != nil {
 			return nil
-		case <-time.After(reportPatience):
 		}
 		s.mu.Lock()
 		sending := s.sending
@@ -97,6 +93,7 @@ func (s *Service) awaitPass(ctx context.Context) *balancerstate.Report {
 			return sending
 		}
 	}
+	return s.lastReport()
 }
 
 // freshReport is awaitPass without the names of the topics that the client may not describe.
