@@ -1,7 +1,6 @@
 package check
 
 import (
-	"bytes"
 	"fmt"
 	"strconv"
 	"strings"
@@ -19,14 +18,20 @@ type Usage struct {
 // userHz is the unit of the times in /proc/PID/stat.
 const userHz = 10 * time.Millisecond
 
+// StatFields returns the fields of /proc/PID/stat from the state on. The name before them may
+// contain spaces and parentheses.
+func StatFields(stat string) []string {
+	return strings.Fields(stat[strings.LastIndexByte(stat, ')')+1:])
+}
+
 // UsageOf returns the resource usage of a running process.
 func UsageOf(t testing.TB, pid int) Usage {
 	t.Helper()
 	stat := ReadFile(t, fmt.Sprintf("/proc/%d/stat", pid))
 	var u Usage
-	fields := bytes.Fields(stat[bytes.LastIndexByte(stat, ')')+1:]) // the name may contain spaces
+	fields := StatFields(string(stat))
 	for _, i := range []int{11, 12} {
-		ticks, err := strconv.ParseInt(string(fields[i]), 10, 64)
+		ticks, err := strconv.ParseInt(fields[i], 10, 64)
 		NoError(t, err)
 		u.CPU += time.Duration(ticks) * userHz
 	}

@@ -3,8 +3,9 @@
 package strace
 
 import (
-	"fmt"
-	"strings"
+	"strconv"
+
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 // killedFlag is Linux's PF_SIGNALED. A thread gets it when another thread exits the process.
@@ -14,11 +15,12 @@ const killedFlag = 0x400
 // exited. Its main thread is usually a zombie then. But if strace delays a call of the main thread,
 // it holds the killed thread in a tracing stop until the delay is over.
 func ShowsExit(stat string) bool {
-	var (
-		state        string
-		other, flags int64
-	)
-	afterName := stat[strings.LastIndexByte(stat, ')')+1:]
-	_, err := fmt.Sscan(afterName, &state, &other, &other, &other, &other, &other, &flags)
+	const stateField, flagsField = 0, 6
+	fields := check.StatFields(stat)
+	if len(fields) <= flagsField {
+		return false
+	}
+	state := fields[stateField]
+	flags, err := strconv.ParseInt(fields[flagsField], 10, 64)
 	return err == nil && (state == "Z" || state == "t" && flags&killedFlag != 0)
 }
