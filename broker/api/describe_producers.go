@@ -10,7 +10,7 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// DescribeProducers returns the producer states of a partition's leader.
+// DescribeProducers returns the producer states of this broker's replicas.
 type DescribeProducers struct {
 	images     imageSource
 	partitions partitionSource

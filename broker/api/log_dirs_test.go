@@ -174,8 +174,8 @@ func TestLogDirs(t *testing.T) {
 	}
 }
 
-// Only the leader describes producers and leader epochs.
-func TestDescribeLeader(t *testing.T) {
+// Any replica describes its producers, but only the leader describes leader epochs.
+func TestDescribeProducersAndEpochs(t *testing.T) {
 	w := newDataWorld(t)
 	id := w.Topic("t", 1, 1, 1, 2)
 	w.call(produceRequest(9, acksOne, "t", datatest.BuiltBatch(3, batch.Options{Producer: &batch.Producer{ID: 7, Epoch: 1}})))
@@ -225,5 +225,5 @@ func TestDescribeLeader(t *testing.T) {
 	w.Lead(id, 2)
 	check(epochs("t", -1, 0), "NOT_LEADER_FOR_PARTITION epoch -1 end -1")
 	check(epochs("t", 0, 0), "FENCED_LEADER_EPOCH epoch -1 end -1")
-	check(producers("t"), protocol.ErrNotLeaderForPartition.Error())
+	check(producers("t"), protocol.None.Error()+" id 7 epoch 1 sequence 2 coordinator -1 txn -1")
 }

@@ -17,9 +17,12 @@ func (p *Partition) EndOffsetForEpoch(currentEpoch, epoch protocol.LeaderEpoch) 
 	return found, end, nil
 }
 
-// ActiveProducers returns the producer states of the leader's log.
+// ActiveProducers returns the producer states of the local log. A follower responds too, so that
+// an operator can compare the replicas (KIP-664).
 func (p *Partition) ActiveProducers() ([]storage.ActiveProducer, error) {
-	log, err := p.leaderLog(-1)
+	p.mu.Lock()
+	log, err := p.log, p.checkReaderLocked(-1, true)
+	p.mu.Unlock()
 	if err != nil {
 		return nil, err
 	}
