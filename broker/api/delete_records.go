@@ -111,18 +111,13 @@ func (run *deleteRun) delete(img *metadata.Image, e *deleteEntry) error {
 
 // countPending updates the pending partitions, and returns how many remain.
 func (run *deleteRun) countPending() int {
-	img := run.h.images.Image()
-	alive := func(id protocol.NodeID) bool {
-		b, ok := img.Broker(id)
-		return ok && !b.Fenced
-	}
 	pending := 0
 	for i := range run.entries {
 		e := &run.entries[i]
 		if !e.pending {
 			continue
 		}
-		low, done, err := e.partition.Deleted(e.deletion, alive)
+		low, done, err := e.partition.Deleted(e.deletion, nil)
 		e.low, e.err, e.pending = low, err, !done && err == nil
 		if e.pending {
 			pending++

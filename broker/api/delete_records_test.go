@@ -122,3 +122,60 @@ func TestDeleteRecordsWaits(t *testing.T) {
 		}
 	})
 }
+
+// The result at the deadline is also a success, so the test checks that the response needs no timer.
+func TestDeleteRecordsEndsWithItsLastObstacle(t *testing.T) {
+	for _, order := range [][]string{
+		{"fence", "shrink", "fetch"},
+		{"fetch", "fence", "shrink"},
+		{"fetch", "shrink", "fence"},
+		{"fetch", "shrink", "unregister"},
+		{"fetch", "fence", "elr", "shrink"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newDataWorld(t)
+			id := w.DeletableTopic("t", 1, 2, 3)
+			w.Apply(&record.RegisterBroker{BrokerID: 3, BrokerEpoch: 3})
+			fetch := func(follower protocol.NodeID, start int64) {
+				_, err := w.Partition(id).Fetch(replica.FetchRequest{
+					Offset: 10, Replica: follower, LogStartOffset: start, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1,
+				})
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			shrink := func(elr []protocol.NodeID) {
+				w.Apply(&record.PartitionChange{
+					TopicID: id, Leader: record.LeaderUnchanged, LeaderRecovery: record.RecoveryUnchanged,
+					ISR: []protocol.NodeID{1, 2}, ELR: elr,
+				})
+			}
+			steps := map[string]func(){
+				"fetch":      func() { fetch(2, 4) },
+				"fence":      func() { w.Apply(&record.BrokerRegistrationChange{BrokerID: 3, BrokerEpoch: 3, Fenced: 1}) },
+				"unregister": func() { w.Apply(&record.UnregisterBroker{BrokerID: 3, BrokerEpoch: 3}) },
+				"elr":        func() { shrink([]protocol.NodeID{3}) },
+				"shrink":     func() { shrink([]protocol.NodeID{}) },
+			}
+			w.Append("t", 10)
+			fetch(2, 0)
+			fetch(3, 0)
+			result := make(chan string, 1)
+			go func() { result <- w.deleted(deleteRequest(1000, "t", 0, 4)) }()
+			for _, step := range order {
+				synctest.Wait()
+				if len(result) > 0 {
+					t.Fatalf("%v: got %s before %q", order, <-result, step)
+				}
+				steps[step]()
+			}
+			synctest.Wait()
+			if len(result) == 0 {
+				t.Errorf("%v: the request still waits", order)
+			}
+			if got := <-result; got != "NONE 4" {
+				t.Errorf("%v: got %s", order, got)
+			}
+		})
+	}
+}

@@ -2,9 +2,9 @@ package replica
 
 import (
 	"fmt"
-	"math"
 	"slices"
 
+	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -65,20 +65,22 @@ func (p *Partition) SaveDeletion() error {
 // Deleted returns the low watermark and whether it has reached the deletion. The low
 // watermark is the lowest log start offset of the replicas that are alive or could win a
 // clean election. Kafka counts only the former, so an election can undo its deletions.
+//
+// If alive is nil, the brokers that are not fenced count as alive.
 func (p *Partition) Deleted(d Deletion, alive func(protocol.NodeID) bool) (low int64, done bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if err := p.checkRoleLocked(-1); err != nil {
 		return -1, false, err
 	}
-	low = lowWatermark(p.log.LogStartOffset(), p.followers, func(id protocol.NodeID) bool {
-		return alive(id) || p.isr.inMaximal(id) || slices.Contains(p.eligible, id)
-	})
+	if alive == nil {
+		alive = p.events.isAlive
+	}
+	low = p.lowWatermarkLocked(alive)
 	return low, low >= d.Before, nil
 }
 
-// ParkForDeletion parks a waiter until all replicas have applied the deletion, or the role changes.
-// The failure of a follower's broker does not wake it.
+// ParkForDeletion parks a waiter until Deleted(d, nil) reports the deletion as done, or the role changes.
 func (p *Partition) ParkForDeletion(w *Waiter, d Deletion) {
 	p.mu.Lock()
 	epoch := p.leaderEpoch
@@ -86,22 +88,42 @@ func (p *Partition) ParkForDeletion(w *Waiter, d Deletion) {
 	w.Park(p, Condition{HighWatermark: Never, LEO: Never, LowWatermark: d.Before, LeaderEpoch: epoch})
 }
 
-// lowWatermark returns the lowest log start offset of the leader and the live followers. A follower
-// that has not reported its offset yet counts as 0.
-func lowWatermark(leaderStart int64, followers []follower, alive func(protocol.NodeID) bool) int64 {
-	low := leaderStart
-	for _, f := range followers {
-		if alive(f.id) {
+// lowWatermarkLocked computes the low watermark. A follower that has not reported its log start
+// offset yet counts as 0. Whatever can raise the result must call wakeDeletionsLocked.
+func (p *Partition) lowWatermarkLocked(alive func(protocol.NodeID) bool) int64 {
+	low := p.log.LogStartOffset()
+	for _, f := range p.followers {
+		if alive(f.id) || p.isr.inMaximal(f.id) || slices.Contains(p.eligible, f.id) {
 			low = min(low, f.start)
 		}
 	}
 	return low
 }
 
-// lowWatermarkLocked returns the low watermark over all replicas, which waiters wait for.
-func (p *Partition) lowWatermarkLocked() int64 {
-	if p.log == nil {
-		return math.MinInt64
+func (p *Partition) meetsLowWatermarkLocked(at *waitEntry) bool {
+	return at.cond.LowWatermark > 0 && p.lowWatermarkLocked(p.events.isAlive) >= at.cond.LowWatermark
+}
+
+// wakeDeletionsLocked wakes the requests whose deletion is done.
+func (p *Partition) wakeDeletionsLocked() { p.waiters.wakeIf(p.meetsLowWatermarkLocked) }
+
+func (m *Manager) isAlive(id protocol.NodeID) bool {
+	b, ok := m.image.Load().Broker(id)
+	return ok && !b.Fenced
+}
+
+// wakeDeletions wakes the requests that waited only for a broker that is no longer alive. If its
+// replica was outside of the ISR, no change of the partition does that.
+func (m *Manager) wakeDeletions(delta *metadata.Delta) {
+	for before := range delta.ChangedBrokers() {
+		if before == nil || before.Fenced || m.isAlive(before.ID) {
+			continue
+		}
+		for p := range m.partitions.all() {
+			p.mu.Lock()
+			p.wakeDeletionsLocked()
+			p.mu.Unlock()
+		}
+		return
 	}
-	return lowWatermark(p.log.LogStartOffset(), p.followers, func(protocol.NodeID) bool { return true })
 }

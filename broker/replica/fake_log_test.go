@@ -199,6 +199,8 @@ type recordedEvents struct {
 
 func (t *recordedEvents) isrMayChange(*Partition) { t.isrChecks++ }
 
+func (t *recordedEvents) isAlive(protocol.NodeID) bool { return true }
+
 func (t *recordedEvents) isHealing() bool { return false }
 
 func (t *recordedEvents) keep(*Partition, partitionLog, storage.Loss) error { return nil }

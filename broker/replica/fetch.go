@@ -238,7 +238,7 @@ func (p *Partition) updateFollower(req FetchRequest, epoch protocol.LeaderEpoch,
 		p.maybeExpandISRLocked(f)
 		if f.start != req.LogStartOffset {
 			f.start = req.LogStartOffset
-			p.waiters.wakeDeletions(p.lowWatermarkLocked())
+			p.wakeDeletionsLocked()
 		}
 		break
 	}

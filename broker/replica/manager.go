@@ -178,6 +178,7 @@ func (m *Manager) Apply(delta *metadata.Delta, img *metadata.Image) {
 	m.applyPlan(plan, img)
 	m.started.Store(true)
 	m.reassignRoles(refused)
+	m.wakeDeletions(delta)
 	if leading, following := plan.count(actionLead), plan.count(actionFollow); leading+following+len(plan.deleted) > 0 {
 		m.log.Info().Int("leading", leading).Int("following", following).
 			Int("deleted", len(plan.deleted)).Int64("offset", img.Offset()).Msg("applied partition changes")
@@ -402,6 +403,8 @@ type events interface {
 	isrMayChange(p *Partition)
 	// isHealing reports whether damaged replicas are repaired. It takes no lock.
 	isHealing() bool
+	// isAlive reports whether a broker is registered and not fenced. It takes no lock.
+	isAlive(id protocol.NodeID) bool
 	// firstFetch reports a follower's first fetch in a leader epoch.
 	firstFetch(p *Partition, follower protocol.NodeID, epoch protocol.LeaderEpoch)
 	// truncated reports a truncation to offset. end is the previous LEO.

@@ -236,6 +236,7 @@ func (p *Partition) become(after *metadata.Partition, act action, log partitionL
 		p.waiters.wakeAll()
 	case actionUpdate:
 		p.waiters.wakeWatches() // the ISR may have changed
+		p.wakeDeletionsLocked()
 	default:
 		panic(fmt.Sprintf("replica: %s cannot %s", p.tp, act))
 	}
@@ -341,7 +342,7 @@ func (p *Partition) park(at *waitEntry) {
 	if !(p.role == roleLeader || p.role == roleFollower && at.cond.FollowerToo) || p.leaderEpoch != at.cond.LeaderEpoch ||
 		p.highWatermark >= at.cond.HighWatermark || p.log.LEO() >= at.cond.LEO ||
 		at.cond.Download.wakeups > 0 && p.remoteWakeups.Load() >= at.cond.Download.wakeups ||
-		at.cond.LowWatermark > 0 && p.lowWatermarkLocked() >= at.cond.LowWatermark {
+		p.meetsLowWatermarkLocked(at) {
 		at.waiter.signal()
 		return
 	}

@@ -358,6 +358,7 @@ func (p *Partition) handleProposalResponse(want proposal, code protocol.Error, p
 	case protocol.None:
 		if partitionEpoch <= p.partitionEpoch { // nothing has changed, so no image will follow
 			p.isr.proposed = nil
+			p.wakeDeletionsLocked()
 		}
 		return false
 	case protocol.ErrIneligibleReplica, protocol.ErrInvalidRequest:
@@ -365,6 +366,7 @@ func (p *Partition) handleProposalResponse(want proposal, code protocol.Error, p
 		// Kafka, the controller could still accept a copy that timed out earlier and arrives after
 		// this one.
 		p.isr.proposed = nil
+		p.wakeDeletionsLocked()
 		p.advanceLocked()
 		return false // the follower's next fetch triggers another check
 	case protocol.ErrFencedLeaderEpoch, protocol.ErrInvalidUpdateVersion, protocol.ErrNewLeaderElected,

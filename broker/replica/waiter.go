@@ -20,7 +20,7 @@ type Condition struct {
 	// either.
 	HighWatermark int64
 	LEO           int64
-	// LowWatermark is met when the log start offset of every replica reaches it. 0 disables it.
+	// LowWatermark is met when the low watermark (see Partition.Deleted) reaches it. 0 disables it.
 	LowWatermark int64
 	// LeaderEpoch is the epoch that the caller has seen. Any other epoch meets the condition.
 	LeaderEpoch protocol.LeaderEpoch
@@ -167,11 +167,6 @@ func (l *waiterList) wakeIf(match func(*waitEntry) bool) {
 // wake wakes the entries whose condition is met.
 func (l *waiterList) wake(highWatermark, leo int64) {
 	l.wakeIf(func(at *waitEntry) bool { return highWatermark >= at.cond.HighWatermark || leo >= at.cond.LEO })
-}
-
-// wakeDeletions wakes the entries whose low watermark is reached.
-func (l *waiterList) wakeDeletions(lowWatermark int64) {
-	l.wakeIf(func(at *waitEntry) bool { return at.cond.LowWatermark > 0 && lowWatermark >= at.cond.LowWatermark })
 }
 
 // wakeAll wakes all entries, after a role change.
