@@ -113,7 +113,7 @@ type fetchRun struct {
 	// parked is the fetch's share of Handler.parkedItems.
 	parked int
 
-	// behind is set if the follower does not know some high watermark yet.
+	// behind is set if the follower does not know some high watermark or new log start offset yet.
 	behind bool
 	remote remoteState
 

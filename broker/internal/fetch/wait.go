@@ -87,8 +87,8 @@ const watermarkHold, shortWatermarkHold = 25 * time.Millisecond, 5 * time.Millis
 // arrive a few milliseconds later.
 const registrationHold = 20 * time.Millisecond
 
-// shortenWait ends a follower's fetch early if the follower lacks a high watermark, or if its
-// registration is unknown.
+// shortenWait ends a follower's fetch early if the follower lacks a high watermark or a new log
+// start offset, or if its registration is unknown.
 func (run *fetchRun) shortenWait() {
 	switch {
 	case run.behind && run.h.cfg.RackAware:

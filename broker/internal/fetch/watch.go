@@ -119,6 +119,13 @@ func (it *fetchItem) followerIsBehind() bool {
 		(it.params.highWatermark < it.fetched.HighWatermark || it.params.logStartOffset < it.fetched.LogStartOffset)
 }
 
+// hasUnsentLogStart reports whether the follower lacks a log start offset that its session has not
+// sent yet. One that was sent does not count, because a follower may be unable to apply it. The
+// caller holds the session's mu.
+func (it *fetchItem) hasUnsentLogStart() bool {
+	return it.logStartOffset() > max(it.params.logStartOffset, it.cached.logStartOffset, 0)
+}
+
 // watch starts watching a partition, unless it has changed.
 func (run *fetchRun) watch(it *fetchItem) bool {
 	s, p := run.session, it.cached
@@ -150,6 +157,9 @@ func (run *fetchRun) watchIdle() bool {
 	s.setParkedLocked(run.waiter)
 	n := 0
 	for i := range run.items {
+		if run.follower && run.items[i].hasUnsentLogStart() {
+			run.behind = true // DeleteRecords may be waiting for this follower
+		}
 		if !run.items[i].watched {
 			run.items[n] = run.items[i]
 			n++

@@ -131,7 +131,7 @@ func TestFetchSkipsIdlePartitions(t *testing.T) {
 		// A new log start offset is sent at the end of the fetch, and the follower then confirms
 		// it.
 		w.deleteRecords("a", 1)
-		s.want(2, s.fetch(), "[a bytes:false hw:2 start:1] after 500ms")
+		s.want(2, s.fetch(), "[a bytes:false hw:2 start:1] after 25ms")
 		s.want(3, s.fetch("a 2 2 1"), "[] after 500ms")
 		// Every fetch reads a partition whose ISR lacks the follower.
 		w.Apply(&record.PartitionChange{TopicID: b, Leader: 1, ISR: []protocol.NodeID{1}, LeaderRecovery: record.RecoveryUnchanged})
@@ -172,7 +172,7 @@ func TestFetchRepeatsOffsetsThatTheFollowerMissed(t *testing.T) {
 		}
 		s.want(1, s.fetch("a 2 2 0"), "[] after 500ms")
 		w.deleteRecords("a", 1)
-		s.want(0, s.fetch(), "[a bytes:false hw:2 start:1] after 500ms")
+		s.want(0, s.fetch(), "[a bytes:false hw:2 start:1] after 25ms")
 		s.want(0, s.fetch("a 2 2 0"), "[a bytes:false hw:2 start:1] after 500ms")
 		s.want(1, s.fetch("a 2 2 1"), "[] after 500ms")
 	})
