@@ -98,7 +98,7 @@ func (s *Security) load(e *endpoint, dynamic map[string]string) (t *tlsSide, a *
 func (s *Security) loadResolved(e *endpoint, dynamic map[string]string) (t *tlsSide, a *saslSide, err error) {
 	tlsKeys, saslKeys := s.settings(e, dynamic)
 	if t = e.tls.Load(); e.listener.UsesTLS() && (t == nil || !maps.Equal(t.settings, tlsKeys)) {
-		if t, err = e.loadTLS(tlsKeys); err != nil {
+		if t, err = s.loadTLS(e, tlsKeys); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -110,7 +110,7 @@ func (s *Security) loadResolved(e *endpoint, dynamic map[string]string) (t *tlsS
 	return t, a, nil
 }
 
-func (e *endpoint) loadTLS(settings map[string]string) (*tlsSide, error) {
+func (s *Security) loadTLS(e *endpoint, settings map[string]string) (*tlsSide, error) {
 	t := &tlsSide{settings: settings}
 	var err error
 	if e.accepts {
@@ -121,6 +121,13 @@ func (e *endpoint) loadTLS(settings map[string]string) (*tlsSide, error) {
 	}
 	if err != nil {
 		return nil, fmt.Errorf("listener %s: %w", e.listener.Name, err)
+	}
+	if t.server != nil {
+		// While the quorum moves to another listener, peers dial one that this node does not.
+		t.server.BetweenNodes = e.dials() || slices.Contains(s.cfg.Node.Listeners.ControllerNames, e.listener.Name)
+	}
+	if t.client != nil {
+		t.client.BetweenNodes = true
 	}
 	if e.mechanismKey == interBrokerMechanism {
 		if err := certs.CheckTrust(t.client, t.server); err != nil {
@@ -212,6 +219,14 @@ func (t *tlsSide) reload() (changed bool, err error) {
 	}
 	clientChanged, err := t.client.Reload()
 	return changed || clientChanged, err
+}
+
+// checkReload returns the error that reload would return.
+func (t *tlsSide) checkReload() error {
+	if t.server != nil {
+		return t.server.CheckReload()
+	}
+	return t.client.CheckReload()
 }
 
 // expiry is zero if there is no key store.

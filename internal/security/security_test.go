@@ -41,7 +41,12 @@ listener.name.ctl.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.securit
 
 func load(t *testing.T, more ...string) *Security {
 	t.Helper()
-	props, err := properties.Parse(strings.NewReader(broker + "log.dirs=" + t.TempDir() + "\n" + strings.Join(more, "\n")))
+	return loadFile(t, broker, more...)
+}
+
+func loadFile(t *testing.T, file string, more ...string) *Security {
+	t.Helper()
+	props, err := properties.Parse(strings.NewReader(file + "log.dirs=" + t.TempDir() + "\n" + strings.Join(more, "\n")))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -177,5 +182,31 @@ func TestRepeatedReferencesAreLimited(t *testing.T) {
 	dynamic["listener.name.in.plain.sasl.jaas.config"] = strings.Replace(plainLogin, ";", ` user_ann="`+strings.Repeat(reference, 5)+`";`, 1)
 	if err := load(t).Validate(dynamic); err == nil || !strings.Contains(err.Error(), "more than 4194304 bytes") {
 		t.Errorf("got %v", err)
+	}
+}
+
+// A request to read the file again succeeds exactly if the node then uses the file.
+func TestOnlyClientListenersReloadACertificateOfAnUntrustedCA(t *testing.T) {
+	ca, public := certstest.NewCA(t, "root"), certstest.NewCA(t, "public")
+	for listener, want := range map[string]bool{"OUT": true, "IN": false, "CTL": false} {
+		file := strings.NewReplacer(":9092", ":9092,OUT://localhost:9094", "map=", "map=OUT:SASL_PLAINTEXT,").Replace(broker)
+		file = strings.Replace(file, listener+":SASL_PLAINTEXT", listener+":SASL_SSL", 1)
+		settings := []string{
+			"listener.name.out.sasl.enabled.mechanisms=PLAIN",
+			"listener.name.out.plain.sasl.jaas.config=" + plainLogin,
+		}
+		stores := certstest.Settings(t, certstest.PEM, ca.Issue(t, "node"), ca)
+		for key, value := range stores {
+			settings = append(settings, key+"="+value)
+		}
+		s := loadFile(t, file, settings...)
+		path := certstest.WriteFile(t, stores["ssl.keystore.location"], public.Issue(t, "node").KeyStore(t, certstest.PEM))
+		err := s.Validate(map[string]string{"listener.name." + strings.ToLower(listener) + ".ssl.keystore.location": path})
+		if (err == nil) != want {
+			t.Errorf("%s: the request's error is %v", listener, err)
+		}
+		if changed, err := s.endpoints[listener].tls.Load().reload(); changed != want {
+			t.Errorf("%s: reloaded is %t, with the error %v", listener, changed, err)
+		}
 	}
 }

@@ -61,8 +61,11 @@ func (s *Security) validateResolved(e *endpoint, next map[string]string) error {
 			return nil
 		}
 		// Setting a location to its present value asks for the file to be read again.
-		if t, err = e.loadTLS(old.settings); err != nil {
+		if t, err = s.loadTLS(e, old.settings); err != nil {
 			return err
+		}
+		if err := old.checkReload(); err != nil {
+			return fmt.Errorf("listener %s: %w", e.listener.Name, err)
 		}
 	}
 	if e.accepts {

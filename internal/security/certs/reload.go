@@ -24,6 +24,10 @@ type material struct {
 
 // stores holds the current material of a Server or a Client.
 type stores struct {
+	// BetweenNodes is set, before the first Reload, if the peers are nodes of this cluster. These
+	// usually share a trust store, so they would refuse a certificate that this one does not trust.
+	BetweenNodes bool
+
 	settings settings
 	current  atomic.Pointer[material]
 
@@ -69,21 +73,39 @@ func (s *stores) readLocked() (*material, error) {
 func (s *stores) Reload() (changed bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	next, err := s.nextLocked()
+	if err != nil {
+		return false, err
+	}
+	return s.current.Swap(next) != next, nil
+}
+
+// CheckReload returns the error that Reload would return, and leaves the current stores in use.
+func (s *stores) CheckReload() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_, err := s.nextLocked()
+	return err
+}
+
+// nextLocked returns the content of the files, or why it cannot replace the current stores.
+func (s *stores) nextLocked() (*material, error) {
 	old := s.current.Load()
 	next, err := s.readLocked()
 	if err != nil || next == old {
-		return false, err
+		return next, err
 	}
 	if err := s.settings.checkKeys(old, next); err != nil {
-		return false, err
+		return nil, err
 	}
-	// Nodes usually share a trust store, so the peers would refuse this one too.
-	if err := next.verifyOwn(); err != nil && old.verifyOwn() == nil {
-		return false, fmt.Errorf("%s no longer trusts the certificate of %s; add the new CA to the trust stores first, and remove the old one last: %w",
+	if !s.BetweenNodes || old.verifyOwn() != nil {
+		return next, nil
+	}
+	if err := next.verifyOwn(); err != nil {
+		return nil, fmt.Errorf("%s no longer trusts the certificate of %s; add the new CA to the trust stores first, and remove the old one last: %w",
 			s.settings.trustStore, s.settings.keyStore, err)
 	}
-	s.current.Store(next)
-	return true, nil
+	return next, nil
 }
 
 // Expiry returns when the first certificate of the key store's chains expires, or

@@ -38,6 +38,7 @@ func TestBadFilesLeaveTheOldCertificateServing(t *testing.T) {
 	settings := certstest.Settings(t, certstest.PEM, first, ca)
 	path := settings[keyStoreLocation]
 	s, c := newServer(t, with(settings)), newClient(t, with(settings))
+	s.BetweenNodes = true
 	expectReload(t, s, false, "")
 	for want, data := range map[string][]byte{
 		"empty":             nil,
@@ -88,6 +89,7 @@ func TestCAIsRotatedInThreeSteps(t *testing.T) {
 	old, next := certstest.NewCA(t, "old"), certstest.NewCA(t, "next")
 	settings := certstest.Settings(t, certstest.PKCS12, old.Issue(t, "node"), old)
 	s, c := newServer(t, with(settings, "ssl.client.auth=required")), newClient(t, with(settings))
+	s.BetweenNodes, c.BetweenNodes = true, true
 	stale := newClient(t, with(certstest.Settings(t, certstest.PEM, old.Issue(t, "client"), old, next)))
 	for _, step := range []struct {
 		key  string
