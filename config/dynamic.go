@@ -2,7 +2,6 @@ package config
 
 import (
 	"cmp"
-	"slices"
 	"strings"
 
 	"github.com/klamm/klamm/protocol"
@@ -269,7 +268,7 @@ func checkPerIPOverrides(text string) error {
 func validateCordoned(next Layers) error {
 	var missing []string
 	for _, dir := range splitList(next.brokerText("cordoned.log.dirs")) {
-		if dir != "*" && !slices.Contains(next.logDirs(), dir) {
+		if dir != "*" && !containsDir(next.logDirs(), dir) {
 			missing = append(missing, dir)
 		}
 	}

@@ -160,8 +160,8 @@ func (l Layers) cordonedDirs() []string {
 	listed := splitList(l.brokerText("cordoned.log.dirs"))
 	var dirs []string
 	for _, dir := range l.logDirs() {
-		if slices.Contains(listed, "*") || slices.Contains(listed, dir) {
-			dirs = append(dirs, dir)
+		if slices.Contains(listed, "*") || containsDir(listed, dir) {
+			dirs = append(dirs, absoluteDir(dir))
 		}
 	}
 	return dirs

@@ -157,7 +157,7 @@ func (r *reader) dirs() Dirs {
 	if d.Metadata = r.text("metadata.log.dir"); d.Metadata == "" && len(d.Log) > 0 {
 		d.Metadata = d.Log[0]
 	}
-	return d
+	return Dirs{Log: absoluteDirs(d.Log), Metadata: absoluteDir(d.Metadata)}
 }
 
 func (r *reader) topics() Topics {

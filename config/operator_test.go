@@ -44,7 +44,7 @@ func TestOperatorInputIsRead(t *testing.T) {
 		{"directory provider", minimal + providers + "broker.rack=${dir:init:rack.id}", "", "Rack:zone-a"},
 		{"file provider", minimal + providers + "num.partitions=${file:more.properties:partitions}", "", "NumPartitions:7"},
 		{"provided values are not expanded", minimal + providers + "broker.rack=${env:A}", "A=${env:B} B=b", "Rack:${env:B}"},
-		{"directory that Kafka formatted", minimal + "log.dirs=zürich", "", "Log:[zÃ¼rich]"},
+		{"directory that Kafka formatted", minimal + "log.dirs=zürich", "", "/zÃ¼rich]"},
 		{"Latin-1 comment", "# ge\xe4ndert\n" + minimal, "", "IsBroker:true"},
 		{"byte order mark", "\ufeffnum.partitions=3\n" + minimal, "", "NumPartitions:3"},
 		{"surrogate pair", minimal + `broker.rack=\ud83d\ude00`, "", "Rack:\U0001f600"},
@@ -58,10 +58,10 @@ func TestOperatorInputIsRead(t *testing.T) {
 		{"supported key in the allow list", minimal + "klamm.allow.unsupported=delete.topic.enable\ndelete.topic.enable=false", "", "AutoCreate:true Delete:false"},
 
 		// These ran with the previous release, and must keep their directories.
-		{"existing UTF-8 directory", minimal + "log.dirs=bär", "", "Log:[bär]"},
-		{"existing literal directory", minimal + providers + "log.dirs=${env:OLD}", "OLD=/d", "Log:[${env:OLD}]"},
-		{"existing quoted directory", minimal, `KAFKA_LOG_DIRS="old"`, `Log:["old"]`},
-		{"existing directory of a split pair", minimal + `log.dirs=\ud83d\ude00`, "", "Log:[\ufffd\ufffd]"},
+		{"existing UTF-8 directory", minimal + "log.dirs=bär", "", "/bär]"},
+		{"existing literal directory", minimal + providers + "log.dirs=${env:OLD}", "OLD=/d", "/${env:OLD}]"},
+		{"existing quoted directory", minimal, `KAFKA_LOG_DIRS="old"`, `/"old"]`},
+		{"existing directory of a split pair", minimal + `log.dirs=\ud83d\ude00`, "", "/\ufffd\ufffd]"},
 		{"leftover Bitnami variables", minimal, bitnami, "Log:[/data]"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -153,7 +153,7 @@ func TestLiteralDirectoryCanBeMoved(t *testing.T) {
 	writeFile(t, "${env:DATA}/meta.properties", "")
 	check := func(want string) {
 		t.Helper()
-		if c, err := loadText(t, minimal+providers+"log.dirs=${env:DATA}", "DATA=data"); err != nil || c.Dirs.Metadata != want {
+		if c, err := loadText(t, minimal+providers+"log.dirs=${env:DATA}", "DATA=data"); err != nil || c.Dirs.Metadata != absoluteDir(want) {
 			t.Errorf("got %+v, %v; want the directory %s", c, err, want)
 		}
 	}
