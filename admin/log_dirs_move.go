@@ -119,12 +119,30 @@ func newDirPlan(broker int32, dirs []LogDir, topics map[string][]int32, to strin
 	return plan, nil
 }
 
+// resolveDir returns the clean path of a log directory. A broker reports a relative entry of
+// log.dirs as an absolute path, so a relative name stands for the only path that ends with it.
+func resolveDir(dirs []LogDir, name string) string {
+	name = path.Clean(name)
+	var matches []string
+	for _, dir := range dirs {
+		clean := path.Clean(dir.Path)
+		if clean == name || path.IsAbs(clean) && !path.IsAbs(name) && strings.HasSuffix(clean, "/"+name) {
+			matches = append(matches, clean)
+		}
+	}
+	if len(matches) == 1 {
+		return matches[0]
+	}
+	return name
+}
+
 // openDir finds a directory that takes replicas.
 func openDir(broker int32, dirs []LogDir, name string) (LogDir, error) {
+	wanted := resolveDir(dirs, name)
 	var paths []string
 	for _, dir := range dirs {
 		switch paths = append(paths, dir.Path); {
-		case path.Clean(dir.Path) != path.Clean(name):
+		case path.Clean(dir.Path) != wanted:
 		case dir.Error != "":
 			return dir, fmt.Errorf("log directory %s of broker %d is offline: %s", dir.Path, broker, dir.Error)
 		case dir.Cordoned:
