@@ -63,6 +63,7 @@ func (b *Broker) APIs(cfg APIConfig) []server.API {
 		NodeID: b.cfg.NodeID, ClusterID: b.cfg.ClusterID, Image: b.Image, Loggers: env.Loggers,
 		Static: cfg.Static, RequestTimeout: cfg.RequestTimeout, Forward: cfg.Forward, ProducerIDs: b.producerIDs, AutoCreate: cfg.AutoCreate, InternalTopics: cfg.InternalTopics, Log: b.log,
 		CatchUp: b.CatchUp, ApplyReceived: b.applyReceived, TokenSecretKey: cfg.TokenSecretKey, ValidateSecurity: cfg.ValidateSecurity,
+		AwaitCordon: b.awaitCordon,
 		ExpectTopics: func(appear bool, names []string) brokerapi.Expectation {
 			return b.applied.ExpectTopics(appear, names)
 		},

@@ -160,10 +160,16 @@ func (b *Broker) applyReceived(ctx context.Context) error {
 	return b.applied.WaitApplied(ctx, b.received.Image().Offset())
 }
 
-// progressed reports newly applied metadata to the controller, if it waits for that.
+// progressed reports newly applied metadata to the controller, if it waits for that or if the
+// cordoned directories have changed.
 func (b *Broker) progressed() {
-	if h := b.heartbeater.Load(); h != nil {
-		h.progressed()
+	h := b.heartbeater.Load()
+	if h == nil {
+		return
+	}
+	h.progressed()
+	if !b.isCordonRecorded(b.Image()) {
+		h.sendNow()
 	}
 }
 

@@ -33,7 +33,7 @@ type Config struct {
 	// LogDirs are the IDs of the online log directories.
 	LogDirs []protocol.UUID
 	// Cordoned returns the log directories that take no new replicas
-	// (cordoned.log.dirs). Nil means none.
+	// (cordoned.log.dirs). It is called for every image. Nil means none.
 	Cordoned func() []protocol.UUID
 	// PreviousEpoch is the broker epoch in the clean-shutdown markers, or −1 after an unclean
 	// shutdown and at the first start. With −1 the controller removes the broker from every ISR

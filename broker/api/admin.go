@@ -63,6 +63,8 @@ type Admin struct {
 	CatchUp func(ctx context.Context) error
 	// ApplyReceived, if set, waits until this broker has applied the metadata that has reached its node.
 	ApplyReceived func(ctx context.Context) error
+	// AwaitCordon, if set, waits until the controller knows which of this broker's directories are cordoned.
+	AwaitCordon func(ctx context.Context) error
 	// ProducerIDs allocates the IDs of idempotent producers.
 	ProducerIDs ProducerIDs
 	// AutoCreate creates the unknown topics of Metadata requests. It is nil if

@@ -43,6 +43,7 @@ func (a *Admin) incrementalAlterConfigs(_ context.Context, req *server.Request) 
 				if err != nil {
 					return true, err
 				}
+				checks.cordon = checks.cordon || a.changesCordon(res, props)
 				return false, a.validateBroker(res.Name, props)
 			}
 			return false, nil
@@ -74,7 +75,7 @@ func (a *Admin) incrementalAlterConfigs(_ context.Context, req *server.Request) 
 		})
 		return whole
 	}
-	return a.forwardRest(req, forwarded, len(forwarded.Resources), reassemble)
+	return a.forwardRest(req, forwarded, checks, reassemble)
 }
 
 // alterConfigs replaces the configs of resources.
@@ -96,6 +97,7 @@ func (a *Admin) alterConfigs(_ context.Context, req *server.Request) server.Answ
 				for _, c := range configs {
 					props[c.Name] = *c.Value
 				}
+				checks.cordon = checks.cordon || a.changesCordon(res, props)
 				return false, a.validateBroker(res.Name, props)
 			}
 			return false, nil
@@ -122,17 +124,21 @@ func (a *Admin) alterConfigs(_ context.Context, req *server.Request) server.Answ
 		})
 		return whole
 	}
-	return a.forwardRest(req, forwarded, len(forwarded.Resources), reassemble)
+	return a.forwardRest(req, forwarded, checks, reassemble)
 }
 
-// forwardRest forwards the n remaining resources of a request, if there are any.
-func (a *Admin) forwardRest(req *server.Request, rest kmsg.Request, n int, reassemble func(resp kmsg.Response) kmsg.Response) server.Answer {
-	if n == 0 {
+// forwardRest forwards the remaining resources of a request, if there are any.
+func (a *Admin) forwardRest(req *server.Request, rest kmsg.Request, checks *configChecks, reassemble func(resp kmsg.Response) kmsg.Response) server.Answer {
+	if len(checks.open()) == 0 {
 		return server.Answer{Response: reassemble(nil)}
 	}
 	part := *req
 	part.Body = rest
-	answer := a.forward(&part, a.RequestTimeout, nil)
+	var await func(context.Context, kmsg.Response)
+	if checks.cordon && a.AwaitCordon != nil {
+		await = a.awaitCordon
+	}
+	answer := a.forward(&part, a.RequestTimeout, await)
 	return server.Answer{Wait: func(ctx context.Context) server.Answer {
 		done := answer.Wait(ctx)
 		if done.Response != nil { // otherwise the connection is closed
@@ -149,6 +155,7 @@ type configChecks struct {
 	codes     []int16
 	messages  []*string
 	index     map[metadata.Resource]int // position in resources
+	cordon    bool                      // the request changes cordoned.log.dirs
 }
 
 // newChecks refuses resources that are named more than once.

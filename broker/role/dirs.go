@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -65,23 +64,18 @@ func (s *services) watchDirs(ctx context.Context) error {
 // cordonDirs closes the log directories with these paths to new replicas, and opens the others.
 func (r *role) cordonDirs(paths []string) {
 	for _, dir := range r.LogDirs() {
-		dir.SetCordoned(isAmong(dir, paths))
+		dir.SetCordoned(slices.Contains(paths, dir.Path()))
 	}
 }
 
-// cordonedDirIDs returns the IDs of the log directories that cordoned.log.dirs selects.
+// cordonedDirIDs returns the IDs of the log directories that cordonDirs has closed.
 func (r *role) cordonedDirIDs() (ids []protocol.UUID) {
-	paths := r.configs.dynamic(r.Metadata.Replayer.Image()).CordonedDirs
 	for _, dir := range r.LogDirs() {
-		if isAmong(dir, paths) {
+		if dir.Cordoned() {
 			ids = append(ids, dir.ID())
 		}
 	}
 	return ids
-}
-
-func isAmong(dir *storage.Dir, paths []string) bool {
-	return slices.ContainsFunc(paths, func(path string) bool { return filepath.Clean(path) == filepath.Clean(dir.Path()) })
 }
 
 // previousEpoch returns the broker epoch in the clean-shutdown markers, or −1 if one is missing or

@@ -78,6 +78,23 @@ func TestDynamicConfigsApplyAtOnceAndAfterARestart(t *testing.T) {
 	})
 }
 
+func TestCordonAppliesToTheNextTopic(t *testing.T) {
+	withBroker(t, "", func(t *testing.T, n *node) {
+		began := time.Now() // the fake clock advances only if a step waits for a timer
+		n.configure("1", "cordoned.log.dirs", "*")
+		req := &kmsg.CreateTopicsRequest{TimeoutMillis: 5000, Topics: []kmsg.CreateTopicsRequestTopic{topicRequest("t")}}
+		refused := ask[*kmsg.CreateTopicsResponse](n, req).Topics[0]
+		if refused.ErrorMessage == nil || !strings.Contains(*refused.ErrorMessage, "cordoned") {
+			t.Fatalf("a topic on a cordoned broker gets %v, without a mention of the cordon", protocol.Error(refused.ErrorCode))
+		}
+		n.configure("1", "cordoned.log.dirs", logDirs[0])
+		n.create(topicRequest("t"))
+		if waited := time.Since(began); waited > 0 {
+			t.Errorf("the requests waited for %v", waited)
+		}
+	})
+}
+
 func otherDir(dir string) string {
 	if dir == logDirs[0] {
 		return logDirs[1]
