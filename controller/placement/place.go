@@ -40,7 +40,7 @@ func Place(brokers []Broker, partitions, replicas int, rng Rand) ([][]protocol.N
 	case replicas <= 0:
 		return nil, Refusal(fmt.Sprintf("Invalid replication factor %d: the replication factor must be positive.", replicas))
 	case unfenced == 0:
-		return nil, Refusal("All brokers are currently fenced.")
+		return nil, Refusal("All brokers are currently fenced, or have all their log directories cordoned.")
 	case replicas > len(brokers):
 		return nil, Refusal(fmt.Sprintf("The target replication factor of %d cannot be reached because only %d broker(s) "+
 			"are registered or some brokers have all their log directories cordoned.", replicas, len(brokers)))

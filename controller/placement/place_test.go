@@ -58,8 +58,8 @@ func TestPlaceRefusals(t *testing.T) {
 		want     string
 	}{
 		{"1", 0, "Invalid replication factor 0: the replication factor must be positive."},
-		{"1! 2!", 1, "All brokers are currently fenced."},
-		{"", 1, "All brokers are currently fenced."},
+		{"1! 2!", 1, "All brokers are currently fenced, or have all their log directories cordoned."},
+		{"", 1, "All brokers are currently fenced, or have all their log directories cordoned."},
 		{"1", 2, "The target replication factor of 2 cannot be reached because only 1 broker(s) are registered or some brokers have all their log directories cordoned."},
 	} {
 		if _, err := Place(cluster(tc.brokers), 1, tc.replicas, fixed(0)); err == nil || err.Error() != tc.want {
