@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -127,22 +126,6 @@ func checkNotRefilled(status *BalancerStatus, err error) error {
 			"Pause the balancer with klamm balancer pause until the broker has stopped, and run the command again")
 	}
 	return nil
-}
-
-// cordon keeps new topics off a broker (KIP-1066, from Kafka 4.3). It returns after the
-// broker's next heartbeat, by which the controller learns of that.
-func (c *Client) cordon(ctx context.Context, id int32) error {
-	broker := BrokerResource(id)
-	if err := c.AlterConfigs(ctx, broker, ConfigChanges{"cordoned.log.dirs": new("*")}); err != nil {
-		return err
-	}
-	configs, err := c.Configs(ctx, broker)
-	for _, entry := range configs {
-		if ms, _ := strconv.Atoi(text(entry.Value)); entry.Name == "broker.heartbeat.interval.ms" {
-			wait.Sleep(ctx, time.Duration(ms)*time.Millisecond)
-		}
-	}
-	return err
 }
 
 // start throttles and starts the moves, unless their partitions have changed, or somebody has
