@@ -279,6 +279,9 @@ func validateConfigs(img *metadata.Image, res metadata.Resource, altered, delete
 		if err := checkValue(img, c); err != nil {
 			return err
 		}
+		if err := checkCordonConfig(img, res, c, env); err != nil {
+			return err
+		}
 		if err := checkClusterKey(img, c, env); err != nil {
 			return err
 		}
@@ -322,8 +325,6 @@ func checkValue(img *metadata.Image, c *record.Config) error {
 	case c.Value == nil || *c.Value == "":
 	case len(*c.Value) > record.MaxStringBytes:
 		return errValueTooLong
-	case c.ResourceType == metadata.ResourceBroker && c.Name == "cordoned.log.dirs" && !img.Level().HasCordonedDirs():
-		return protocol.Errorf(protocol.ErrInvalidConfig, "cordoned.log.dirs requires metadata.version 4.3-IV0 or later.")
 	}
 	return nil
 }

@@ -44,6 +44,8 @@ type Env struct {
 	MaxPartitions int
 	// Admit is the mutation quota of the client whose request is decided.
 	Admit Admit
+	// Direct is set for a change of configs that no broker has checked and forwarded.
+	Direct bool
 	// Logs are the brokers' reports of their logs. The controller sets it.
 	Logs *LogReports
 	// Voters returns the IDs of the quorum's voters. The controller sets it.
