@@ -27,6 +27,26 @@ func (c *Controller) AlterConfigs(req *kmsg.AlterConfigsRequest, by string, dead
 	})
 }
 
+// IncrementalAlterConfigsDirect is IncrementalAlterConfigs for a request that no broker has forwarded.
+func (c *Controller) IncrementalAlterConfigsDirect(req *kmsg.IncrementalAlterConfigsRequest, by string, deadline time.Time) *Pending[Change[*kmsg.IncrementalAlterConfigsResponse]] {
+	return change(c, req, "IncrementalAlterConfigs", by, deadline, func(a *activeState) ([]record.Record, *kmsg.IncrementalAlterConfigsResponse) {
+		return decide.IncrementalAlterConfigs(a.pending, req, c.directEnv())
+	})
+}
+
+// AlterConfigsDirect is AlterConfigs for a request that no broker has forwarded.
+func (c *Controller) AlterConfigsDirect(req *kmsg.AlterConfigsRequest, by string, deadline time.Time) *Pending[Change[*kmsg.AlterConfigsResponse]] {
+	return change(c, req, "AlterConfigs", by, deadline, func(a *activeState) ([]record.Record, *kmsg.AlterConfigsResponse) {
+		return decide.AlterConfigs(a.pending, req, c.directEnv())
+	})
+}
+
+func (c *Controller) directEnv() decide.Env {
+	env := c.cfg.Env
+	env.Direct = true
+	return env
+}
+
 // UpdateFeatures finalizes feature levels.
 func (c *Controller) UpdateFeatures(req *kmsg.UpdateFeaturesRequest, by string, deadline time.Time) *Pending[Change[*kmsg.UpdateFeaturesResponse]] {
 	p := newPending(req, "UpdateFeatures", by, deadline, func(a *activeState, result *Change[*kmsg.UpdateFeaturesResponse]) (decision, error) {

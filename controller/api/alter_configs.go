@@ -23,7 +23,11 @@ func (h *handlers) incrementalAlterConfigs(c call) completion {
 	}
 	deadline := c.received.Add(requestTimeout)
 	c.body = &req
-	finish := change(h, c, "configs altered", deadline, h.Controller.IncrementalAlterConfigs(&req, c.caller.String(), deadline))
+	alter := h.Controller.IncrementalAlterConfigsDirect
+	if c.request.Forwarded {
+		alter = h.Controller.IncrementalAlterConfigs
+	}
+	finish := change(h, c, "configs altered", deadline, alter(&req, c.caller.String(), deadline))
 	return func(ctx context.Context) (kmsg.Response, error) {
 		resp, err := finish(ctx)
 		whole := resp.(*kmsg.IncrementalAlterConfigsResponse)
@@ -56,5 +60,9 @@ func (h *handlers) alterLoggers(req *kmsg.IncrementalAlterConfigsRequest) (done 
 func (h *handlers) alterConfigs(c call) completion {
 	req := c.body.(*kmsg.AlterConfigsRequest)
 	deadline := c.received.Add(requestTimeout)
-	return change(h, c, "configs altered", deadline, h.Controller.AlterConfigs(req, c.caller.String(), deadline))
+	alter := h.Controller.AlterConfigsDirect
+	if c.request.Forwarded {
+		alter = h.Controller.AlterConfigs
+	}
+	return change(h, c, "configs altered", deadline, alter(req, c.caller.String(), deadline))
 }
