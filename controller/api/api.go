@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"errors"
+	"net"
 	"net/netip"
 	"time"
 
@@ -42,6 +43,8 @@ type Config struct {
 	Loggers shared.Loggers
 	// Quotas, if set, limit the rate of creations and deletions.
 	Quotas *clientquota.Quotas
+	// LookupHost resolves the hosts of IP quotas. If it is nil, the default resolver does.
+	LookupHost func(ctx context.Context, host string) (addresses []string, err error)
 	// Wrap, if set, adds access rules and quotas to the APIs. They also apply to the requests
 	// inside an Envelope.
 	Wrap func([]server.API) []server.API
@@ -92,6 +95,9 @@ type handlers struct {
 
 // APIs returns the APIs of the controller listener that are served here.
 func APIs(cfg Config) []server.API {
+	if cfg.LookupHost == nil {
+		cfg.LookupHost = net.DefaultResolver.LookupHost
+	}
 	h := &handlers{Config: cfg, heartbeats: heartbeatConns{of: make(map[uint64]heartbeatSender)}}
 	forwarded := map[int16]handler{
 		int16(kmsg.CreateTopics):               h.createTopics,

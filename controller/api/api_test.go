@@ -96,6 +96,7 @@ func newNode(t *testing.T) *node {
 	})
 	for _, api := range APIs(Config{
 		Controller: c, Log: zerolog.Nop(), Loggers: shared.Loggers{NodeID: 1, Level: &n.level},
+		LookupHost: lookupHost,
 		Applied: func(_ context.Context, offset int64) error {
 			n.applied = append(n.applied, offset)
 			return nil

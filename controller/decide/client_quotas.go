@@ -147,8 +147,8 @@ func quotaKeysOf(entity metadata.QuotaEntity) (map[string]quotaKey, error) {
 	return ipQuotaKeys, nil
 }
 
-// hostPattern matches a possible address or host name. Kafka resolves the name, which a decision
-// cannot do.
+// hostPattern matches a possible address or host name. The handler resolves the name, which a
+// decision cannot do.
 var hostPattern = regexp.MustCompile(`^([0-9A-Za-z_.-]+|[0-9A-Fa-f:.]+(%[0-9A-Za-z_.-]+)?)$`)
 
 // A name of only digits and dots must be a valid IPv4 address.

@@ -37,6 +37,7 @@ const (
 	Balancer     Tag = 10_400 // DescribeLogDirs, and both APIs of reassignments: package balancerstate
 	Policy       Tag = 10_500 // ListPartitionReassignments: empty in the request, and policy.Report as JSON in the response
 	Synced       Tag = 10_200 // a partition of ListOffsets: broker/replica/departure.go
+	Restored     Tag = 10_100 // an entry of AlterClientQuotas, empty: it is from a backup, so its host need not resolve
 	ScramKeys    Tag = 10_100 // an upsertion of AlterUserScramCredentials without a salted password: the stored key, then the server key
 )
 

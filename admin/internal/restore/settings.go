@@ -197,6 +197,7 @@ func (p *Plan) compareQuotas(ctx context.Context) (Setting, error) {
 	}
 	for entity, quotas := range p.image.Quotas() {
 		var entry kmsg.AlterClientQuotasRequestEntry
+		wire.Restored.Set(&entry.UnknownTags, nil)
 		for _, part := range entity {
 			entry.Entity = append(entry.Entity, kmsg.AlterClientQuotasRequestEntryEntity{Type: part.Type, Name: part.Name})
 		}
