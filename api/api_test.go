@@ -11,6 +11,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -175,6 +176,31 @@ func TestDescribeCluster(t *testing.T) {
 		}
 		if (resp.ErrorMessage == nil) != (test.message == "") || resp.ErrorMessage != nil && *resp.ErrorMessage != test.message {
 			t.Errorf("%s: got message %v, want %q", test.name, resp.ErrorMessage, test.message)
+		}
+	}
+}
+
+func TestControllersAreNotDescribedBeforeTheyCanRegister(t *testing.T) {
+	old := imageOf(t, &record.FeatureLevel{Name: "metadata.version", Level: 14})
+	for name, test := range map[string]struct {
+		img      *metadata.Image
+		problems bool
+		want     protocol.Error
+	}{
+		"3.6":               {old, false, protocol.ErrUnsupportedVersion},
+		"3.6, for problems": {old, true, protocol.None},
+		"3.7":               {imageOf(t, &record.FeatureLevel{Name: "metadata.version", Level: 15}), false, protocol.None},
+		"no metadata yet":   {metadata.Empty(), false, protocol.None},
+	} {
+		env := testEnv(t, protocol.ControllerListener)
+		env.Image = func() *metadata.Image { return test.img }
+		req := &kmsg.DescribeClusterRequest{Version: 1, EndpointType: controllerEndpoints}
+		if test.problems {
+			wire.Problems.Set(&req.UnknownTags, nil)
+		}
+		resp := describeCluster(env, "CONTROLLER", req)
+		if got := protocol.Error(resp.ErrorCode); got != test.want || resp.ClusterID != env.ClusterID {
+			t.Errorf("%s: got %v and the cluster ID %q, want %v", name, got, resp.ClusterID, test.want)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -47,6 +48,11 @@ func describeCluster(env Env, listener string, req *kmsg.DescribeClusterRequest)
 	img := env.Image()
 	if env.Kind == protocol.ControllerListener {
 		resp.EndpointType = controllerEndpoints
+		if err := checkControllersRegister(img, req); err != nil {
+			// The cluster ID stays, because other nodes compare it with their own.
+			resp.ErrorCode, resp.ErrorMessage = int16(protocol.CodeOf(err)), protocol.MessageOf(err)
+			return resp
+		}
 		describeControllers(env, listener, img, resp)
 		return resp
 	}
@@ -60,6 +66,16 @@ func describeCluster(env Env, listener string, req *kmsg.DescribeClusterRequest)
 	}
 	resp.ControllerID = int32(StandInController(img, listener, env.NodeID))
 	return resp
+}
+
+// checkControllersRegister refuses a client that would wait in vain for the list of controllers
+// (KIP-919). A broker's request for problems needs no list.
+func checkControllersRegister(img *metadata.Image, req *kmsg.DescribeClusterRequest) error {
+	if img.Level().HasControllerRegistration() || wire.Problems.In(&req.UnknownTags) {
+		return nil
+	}
+	return protocol.Errorf(protocol.ErrUnsupportedVersion,
+		"Clients can use the controllers directly only from metadata.version 3.7-IV0. Connect to a broker instead.")
 }
 
 func describeControllers(env Env, listener string, img *metadata.Image, resp *kmsg.DescribeClusterResponse) {
