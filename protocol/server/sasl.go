@@ -111,13 +111,8 @@ func (c *Conn) checkSession(ctx context.Context, f *frame, now time.Time) (pass 
 func (c *Conn) loginRequest(ctx context.Context, h protocol.RequestHeader, body []byte) error {
 	s := c.session
 	info, _ := protocol.API(h.Key)
-	if h.Key != keySASLHandshake && (h.Key != keySASLAuthenticate || s.state != awaitAuthenticate) {
-		if doomed, ok := s.exchange.(login.Doomed); ok {
-			if failure, ok := errors.AsType[*login.Failure](doomed.Failure()); ok {
-				return c.loginFailed(ctx, s.mechanism, failure.User, failure)
-			}
-		}
-		return c.loginFailed(ctx, s.mechanism, "", fmt.Errorf(
+	if h.Key != keySASLHandshake && h.Key != protocol.KeyAPIVersions && (h.Key != keySASLAuthenticate || s.state != awaitAuthenticate) {
+		return c.unexpectedRequest(ctx, fmt.Errorf(
 			"unexpected %s request before the login; the client's security.protocol must be SASL_PLAINTEXT or SASL_SSL", info.Name))
 	}
 	if h.Version < info.Min || h.Version > info.Max {
@@ -138,12 +133,28 @@ func (c *Conn) loginRequest(ctx context.Context, h protocol.RequestHeader, body 
 		resp, err = c.saslHandshake(ctx, body)
 	case *kmsg.SASLAuthenticateRequest:
 		resp, err = c.saslAuthenticate(ctx, body)
+	case *kmsg.ApiVersionsRequest:
+		refusal := kmsg.NewPtrApiVersionsResponse()
+		refusal.ErrorCode = int16(protocol.ErrIllegalSASLState)
+		resp, err = refusal, c.unexpectedRequest(ctx, errors.New("unexpected ApiVersions request after SaslHandshake"))
 	}
 	p := pending{key: h.Key, version: h.Version, correlationID: h.CorrelationID, answer: Answer{Response: resp}}
 	if writeErr := c.write(ctx, &p); err == nil {
 		return writeErr
 	}
 	return err
+}
+
+// unexpectedRequest fails a login that the client has not finished. If the mechanism has already
+// refused the credentials, that is the reason to log.
+func (c *Conn) unexpectedRequest(ctx context.Context, reason error) error {
+	s := c.session
+	if doomed, ok := s.exchange.(login.Doomed); ok {
+		if failure, ok := errors.AsType[*login.Failure](doomed.Failure()); ok {
+			return c.loginFailed(ctx, s.mechanism, failure.User, failure)
+		}
+	}
+	return c.loginFailed(ctx, s.mechanism, "", reason)
 }
 
 // saslHandshake starts an exchange. It returns a response even with an error.

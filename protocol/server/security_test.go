@@ -151,6 +151,10 @@ func TestSASLStateMachine(t *testing.T) {
 			steps:  []step{{send: handshakeFrame(1, "C"), want: wantCode(protocol.ErrUnsupportedSASLMechanism)}, {send: hello.send, want: wantClosed}},
 			logged: "not enabled",
 		},
+		"ApiVersions after the handshake": {
+			steps:  []step{hello, {send: encode(1, &kmsg.ApiVersionsRequest{}), want: wantCode(protocol.ErrIllegalSASLState)}, refused},
+			logged: "unexpected ApiVersions",
+		},
 		"two handshakes": {steps: []step{hello, {send: hello.send, want: wantCode(protocol.ErrIllegalSASLState)}, refused}, logged: "second SaslHandshake"},
 		"client ignores a failure": {
 			steps: []step{hello, {send: slices.Concat(authenticateFrame("ann"), authenticateFrame("user ann"), request), want: failed}, refused}, logged: "wrong password",
