@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
 )
@@ -38,13 +39,40 @@ type GroupSummary struct {
 func (c *Client) Groups(ctx context.Context) ([]GroupSummary, error) { return call(ctx, c, c.groups) }
 
 func (c *Client) groups(ctx context.Context) ([]GroupSummary, error) {
-	listed, err := c.adm.ListGroups(ctx)
+	return c.listGroups(ctx, kmsg.NewPtrListGroupsRequest())
+}
+
+// provenGroups is groups for a decision that must not miss a group. It fails at a coordinator that
+// cannot prove that it still leads.
+func (c *Client) provenGroups(ctx context.Context) ([]GroupSummary, error) {
+	req := kmsg.NewPtrListGroupsRequest()
+	wire.Proof.Set(&req.UnknownTags, nil)
+	return c.listGroups(ctx, req)
+}
+
+func (c *Client) listGroups(ctx context.Context, req *kmsg.ListGroupsRequest) ([]GroupSummary, error) {
 	groups := []GroupSummary{}
-	for _, g := range listed.Sorted() {
-		groups = append(groups, GroupSummary{ID: g.Group, Type: cmp.Or(strings.ToLower(g.GroupType), ClassicGroup), State: g.State, Coordinator: g.Coordinator})
+	var failed error
+	for _, shard := range c.kgo.RequestSharded(ctx, req) {
+		resp, _ := shard.Resp.(*kmsg.ListGroupsResponse)
+		err := shard.Err
+		if err == nil {
+			err = kerr.ErrorForCode(resp.ErrorCode)
+		}
+		if err != nil {
+			failed = cmp.Or(failed, fmt.Errorf("ListGroups to broker %d: %w", shard.Meta.NodeID, convert(err, "")))
+			continue
+		}
+		for _, g := range resp.Groups {
+			kind := cmp.Or(strings.ToLower(g.GroupType), ClassicGroup)
+			groups = append(groups, GroupSummary{ID: g.Group, Type: kind, State: g.GroupState, Coordinator: shard.Meta.NodeID})
+		}
 	}
-	if err != nil {
-		return groups, err
+	slices.SortFunc(groups, func(a, b GroupSummary) int { return strings.Compare(a.ID, b.ID) })
+	// A replaced coordinator may still list the groups of its successor.
+	groups = slices.CompactFunc(groups, func(a, b GroupSummary) bool { return a.ID == b.ID })
+	if failed != nil {
+		return groups, failed
 	}
 	return groups, c.checkCoordinators(ctx)
 }

@@ -151,7 +151,7 @@ func (c *Client) matchingGroups(ctx context.Context, pattern string) ([]GroupSum
 	if err != nil || pattern == "" {
 		return nil, err
 	}
-	groups, err := c.Groups(ctx)
+	groups, err := call(ctx, c, c.provenGroups)
 	return slices.DeleteFunc(groups, func(g GroupSummary) bool { return !matches(g.ID) }), err
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/broker/internal/proof"
 	"github.com/klamm/klamm/broker/internal/txn"
 	"github.com/klamm/klamm/broker/internal/txn/txnstate"
 	"github.com/klamm/klamm/internal/base/clientregexp"
@@ -18,13 +19,12 @@ import (
 
 func (a *Admin) describeTransactions(_ context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.DescribeTransactionsRequest)
-	fromLeader := protocol.HasTransactionTag(&body.UnknownTags)
 	return respondLater(func(ctx context.Context) kmsg.Response {
 		resp := &kmsg.DescribeTransactionsResponse{Version: body.Version}
 		described := make(map[string]kmsg.DescribeTransactionsResponseTransactionState) // a repeated ID shares its lists
 		for _, id := range body.TransactionalIDs {
 			if _, ok := described[id]; !ok {
-				described[id] = a.describeTransaction(ctx, id, fromLeader)
+				described[id] = a.describeTransaction(ctx, id, &body.UnknownTags)
 			}
 			resp.TransactionStates = append(resp.TransactionStates, described[id])
 		}
@@ -32,8 +32,8 @@ func (a *Admin) describeTransactions(_ context.Context, req *server.Request) ser
 	})
 }
 
-func (a *Admin) describeTransaction(ctx context.Context, id string, fromLeader bool) kmsg.DescribeTransactionsResponseTransactionState {
-	d, err := a.Transactions.Describe(ctx, id)
+func (a *Admin) describeTransaction(ctx context.Context, id string, tags *kmsg.Tags) kmsg.DescribeTransactionsResponseTransactionState {
+	d, err := a.Transactions.Describe(ctx, id, transactionProof(tags))
 	out := kmsg.DescribeTransactionsResponseTransactionState{TransactionalID: id, ErrorCode: int16(txn.CodeOf(err))}
 	if err != nil {
 		return out
@@ -43,10 +43,19 @@ func (a *Admin) describeTransaction(ctx context.Context, id string, fromLeader b
 	for topic, partitions := range protocol.ByTopic(d.Partitions) {
 		out.Topics = append(out.Topics, kmsg.DescribeTransactionsResponseTransactionStateTopic{Topic: topic, Partitions: partitions})
 	}
-	if fromLeader && d.OwnEpoch {
+	if protocol.HasTransactionTag(tags) && d.OwnEpoch {
 		protocol.SetTransactionTag(&out.UnknownTags)
 	}
 	return out
+}
+
+// transactionProof returns the proof that a request needs. A partition leader asks in order to end
+// a transaction, so it must not get the state of a replaced coordinator.
+func transactionProof(tags *kmsg.Tags) proof.Level {
+	if protocol.HasTransactionTag(tags) {
+		return proof.Fresh
+	}
+	return proof.Requested(tags)
 }
 
 // maxPatternBytes limits the pattern of ListTransactions, which is matched against every ID.
@@ -80,7 +89,7 @@ func (a *Admin) listTransactions(_ context.Context, req *server.Request) server.
 			(body.DurationFilterMillis < 0 || nowMs-d.StartMs > body.DurationFilterMillis)
 	}
 	return respondLater(func(ctx context.Context) kmsg.Response {
-		found, err := a.findTransactions(ctx, match, pattern)
+		found, err := a.findTransactions(ctx, match, pattern, transactionProof(&body.UnknownTags))
 		resp.ErrorCode = int16(txn.CodeOf(err))
 		slices.SortFunc(found, func(a, b txnstate.Description) int { return cmp.Compare(a.TransactionalID, b.TransactionalID) })
 		for _, d := range found {
@@ -100,9 +109,9 @@ func checkIDPattern(pattern string) error {
 }
 
 // findTransactions lists the IDs that match accepts. As in Kafka, a pattern must match a whole ID.
-func (a *Admin) findTransactions(ctx context.Context, match func(*txnstate.Description) bool, pattern string) ([]txnstate.Description, error) {
+func (a *Admin) findTransactions(ctx context.Context, match func(*txnstate.Description) bool, pattern string, level proof.Level) ([]txnstate.Description, error) {
 	if pattern == "" {
-		return a.Transactions.List(ctx, match)
+		return a.Transactions.List(ctx, match, level)
 	}
 	var found []txnstate.Description
 	err := a.patterns.Do(func() error {
@@ -110,7 +119,7 @@ func (a *Admin) findTransactions(ctx context.Context, match func(*txnstate.Descr
 		if err != nil {
 			return protocol.ErrInvalidRegularExpression
 		}
-		found, err = a.Transactions.List(ctx, match)
+		found, err = a.Transactions.List(ctx, match, level)
 		found = slices.DeleteFunc(found, func(d txnstate.Description) bool { return ctx.Err() != nil || !whole.MatchString(d.TransactionalID) })
 		return err
 	})

@@ -31,7 +31,9 @@ func (d description[G]) serve(h *Groups, req *server.Request) server.Answer {
 	// A group that is named twice is listed twice, but described only once.
 	names, byName := distinct(d.names), make(map[string]G)
 	return h.each(names,
-		func(i int) any { return proof.Description(group.DescribeModern{Group: names[i], Type: d.kind}) },
+		func(i int) any {
+			return proof.Description(group.DescribeModern{Group: names[i], Type: d.kind}, proof.None)
+		},
 		func(i int, reply any, err error) {
 			if names[i] == "" {
 				err = protocol.ErrInvalidGroupID

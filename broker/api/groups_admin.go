@@ -60,9 +60,9 @@ func (h *Groups) describe(_ context.Context, req *server.Request) server.Answer 
 	return h.each(names,
 		func(i int) any {
 			if explain.Requested(&body.UnknownTags) {
-				return proof.Description(group.Explain{Group: names[i]})
+				return proof.Description(group.Explain{Group: names[i]}, proof.None)
 			}
-			return proof.Description(group.Describe{Group: names[i]})
+			return proof.Description(group.Describe{Group: names[i]}, proof.None)
 		},
 		func(i int, reply any, err error) {
 			name := names[i]
@@ -92,7 +92,8 @@ func (h *Groups) describe(_ context.Context, req *server.Request) server.Answer 
 // list queries all coordinators on this broker. Clients send the request to every broker.
 func (h *Groups) list(_ context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.ListGroupsRequest)
-	calls := h.shards.SubmitAll(proof.Description(group.List{States: body.StatesFilter, Types: body.TypesFilter}))
+	list := group.List{States: body.StatesFilter, Types: body.TypesFilter}
+	calls := h.shards.SubmitAll(proof.Description(list, proof.Requested(&body.UnknownTags)))
 	resp := kmsg.NewPtrListGroupsResponse()
 	resp.Version = body.Version
 	return server.Answer{Wait: func(ctx context.Context) server.Answer {

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/internal/datatest"
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/metadata/record"
@@ -73,14 +74,10 @@ func TestReplacedCoordinatorRepliesNothingFromMemory(t *testing.T) {
 		"LeaveGroup": func(w *groupWorld, _ members) int16 {
 			return w.do(&kmsg.LeaveGroupRequest{Group: "g", MemberID: never}).(*kmsg.LeaveGroupResponse).ErrorCode
 		},
-		"DescribeGroups": func(w *groupWorld, _ members) int16 {
-			return w.do(&kmsg.DescribeGroupsRequest{Groups: []string{"g"}}).(*kmsg.DescribeGroupsResponse).Groups[0].ErrorCode
-		},
-		"ConsumerGroupDescribe": func(w *groupWorld, _ members) int16 {
-			return w.do(&kmsg.ConsumerGroupDescribeRequest{Groups: []string{never}}).(*kmsg.ConsumerGroupDescribeResponse).Groups[0].ErrorCode
-		},
-		"ListGroups": func(w *groupWorld, _ members) int16 {
-			return w.do(&kmsg.ListGroupsRequest{}).(*kmsg.ListGroupsResponse).ErrorCode
+		"ListGroups that asks for proof": func(w *groupWorld, _ members) int16 {
+			req := &kmsg.ListGroupsRequest{Version: 5}
+			wire.Proof.Set(&req.UnknownTags, nil)
+			return w.do(req).(*kmsg.ListGroupsResponse).ErrorCode
 		},
 		"DeleteGroups": func(w *groupWorld, _ members) int16 {
 			return w.do(&kmsg.DeleteGroupsRequest{Groups: []string{never}}).(*kmsg.DeleteGroupsResponse).Groups[0].ErrorCode
@@ -114,4 +111,35 @@ func TestReplacedCoordinatorRepliesNothingFromMemory(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestGroupsAreListedAndDescribedWhileNothingCommits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, end := newGroupWorld(t)
+		defer end()
+		w.Apply(&record.FeatureLevel{Name: feature.Group, Level: 1})
+		w.coordinate(1)
+		synctest.Wait()
+		join := func(member string) int16 {
+			return w.do(&kmsg.ConsumerGroupHeartbeatRequest{
+				Version: 1, Group: "g", MemberID: member, RebalanceTimeoutMillis: 60_000,
+				SubscribedTopicNames: []string{"t"}, Topics: []kmsg.ConsumerGroupHeartbeatRequestTopic{},
+			}).(*kmsg.ConsumerGroupHeartbeatResponse).ErrorCode
+		}
+		join("first")
+		w.cutOff()
+		if join("second") == 0 {
+			t.Fatal("a write was committed without the follower")
+		}
+
+		listed := w.do(&kmsg.ListGroupsRequest{}).(*kmsg.ListGroupsResponse)
+		if listed.ErrorCode != 0 || len(listed.Groups) != 1 {
+			t.Errorf("ListGroups returns %+v, want one group", listed)
+		}
+		classic := w.do(&kmsg.DescribeGroupsRequest{Groups: []string{"g"}}).(*kmsg.DescribeGroupsResponse).Groups[0]
+		consumer := w.do(&kmsg.ConsumerGroupDescribeRequest{Groups: []string{"g"}}).(*kmsg.ConsumerGroupDescribeResponse).Groups[0]
+		if classic.ErrorCode != 0 || consumer.ErrorCode != 0 {
+			t.Errorf("the descriptions have the error codes %d and %d", classic.ErrorCode, consumer.ErrorCode)
+		}
+	})
 }

@@ -58,28 +58,20 @@ type proofRound struct {
 // isOnlyReplica reports whether no other broker could replace this one.
 func (s *shard) isOnlyReplica() bool { return len(s.registration.Load().Replicas) == 1 }
 
-// isBelowMinISR reports whether the partition refuses appends because too few replicas are in sync.
-func (s *shard) isBelowMinISR() bool {
-	p := s.registration.Load()
-	return len(p.ISR) < min(s.replica.Config().MinInSyncReplicas, len(p.Replicas)-len(p.AddingReplicas))
-}
-
 // settle decides a call, or holds its reply for a proof.
 func (s *shard) settle(call *Call, r Reply) {
 	level := call.proof.Needed(r.Answer, r.Err)
 	var d decision
-	if !r.Immediate && (level != proof.Recent || !call.proof.Uncommitted) {
+	if !r.Immediate && (level == proof.Fresh || !call.proof.Uncommitted) {
 		d = s.decide()
 	}
 	d.answer, d.err = r.Answer, r.Err
 	wrote := d.from != nil && s.stateNumber > call.appends // the commit that it waits for is its proof
 	d.readOnly = !wrote
 	switch {
-	case wrote, s.barriers.key == nil, s.isOnlyReplica(),
+	case wrote, r.Immediate, s.barriers.key == nil, s.isOnlyReplica(),
 		level == proof.None,
-		level == proof.Recent && time.Since(s.barriers.provenAt) < proof.Lease,
-		level == proof.IfWritable && s.isBelowMinISR(),
-		level != proof.IfWritable && r.Immediate:
+		level == proof.Recent && time.Since(s.barriers.provenAt) < proof.Lease:
 		call.decided <- d
 	default:
 		s.barriers.held = append(s.barriers.held, heldReply{call, d, level})

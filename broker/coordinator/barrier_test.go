@@ -99,7 +99,7 @@ func TestWriteServesAsABarrier(t *testing.T) {
 
 func TestReplacedShardRepliesToNoReadAndWritesOneBarrier(t *testing.T) {
 	withFollower(t, func(_ *testing.T, w *world) {
-		for _, event := range []any{get{"a"}, get{"a"}, proof.Description(get{"a"}), heartbeat} {
+		for _, event := range []any{get{"a"}, get{"a"}, proof.Description(get{"a"}, proof.Fresh), heartbeat} {
 			w.expect(event, "COORDINATOR_NOT_AVAILABLE")
 		}
 		w.mustEndAt(1)
@@ -107,6 +107,17 @@ func TestReplacedShardRepliesToNoReadAndWritesOneBarrier(t *testing.T) {
 		w.lead(2)
 		synctest.Wait()
 		w.mustHave(held, "NOT_COORDINATOR")
+	})
+}
+
+func TestDescriptionWritesNothingAndWaitsForNoCommit(t *testing.T) {
+	withFollower(t, func(_ *testing.T, w *world) {
+		w.mustHave(w.ask(proof.Description(get{"a"}, proof.None)), "0")
+		w.mustEndAt(0)
+		w.ask(add{"a"})
+		w.mustHave(w.ask(proof.Description(get{"a"}, proof.None)), "1")
+		w.replicate()
+		w.mustEndAt(1)
 	})
 }
 
@@ -148,7 +159,7 @@ func (w *world) shrinkISR() {
 func TestWithoutAConfirmerOnlyDescriptionsAreServedBelowMinISR(t *testing.T) {
 	withFollower(t, func(_ *testing.T, w *world) {
 		w.shrinkISR()
-		w.mustHave(w.ask(proof.Description(get{"a"})), "0")
+		w.mustHave(w.ask(proof.Description(get{"a"}, proof.None)), "0")
 		w.mustHave(w.ask(get{"a"}), "COORDINATOR_NOT_AVAILABLE")
 		w.mustHave(w.ask(heartbeat), "COORDINATOR_NOT_AVAILABLE")
 	})

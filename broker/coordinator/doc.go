@@ -28,7 +28,7 @@
 // reply therefore also waits for a record that was appended after its call arrived. If there is
 // none, the shard appends a barrier, which the machine replays like any tombstone (barrier.go).
 // If the barrier is refused or late, the controller's confirmation of the leader epoch serves too.
-// Package proof has the reasons, and the exceptions that keep heartbeats cheap.
+// Package proof has the reasons, and the exceptions for heartbeats and descriptions.
 //
 // Goroutines: Run, one loop per shard, one more per shard that loads or uses AfterCommit, up to
 // two per shard that waits for a proof, and one per pending task (Outcome.Tasks).

@@ -95,9 +95,8 @@ type Reply struct {
 	To     Token
 	Answer any
 	Err    error
-	// Immediate sends the reply without waiting for the commit, and without proof of leadership
-	// unless the caller asks for it. It is for monitoring, which must work while the partition is
-	// not writable.
+	// Immediate sends the reply without waiting for the commit, and without proof of leadership.
+	// It is for monitoring, which must work while the partition is not writable.
 	Immediate bool
 }
 

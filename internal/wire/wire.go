@@ -25,6 +25,7 @@ const (
 	OpenAccess  Tag = 10_000 // DescribeAcls, empty: in the request it asks, and in the response it says, that resources without ACLs are open
 	Loss        Tag = 10_000 // a partition of AlterPartition: protocol/loss.go
 	Transaction Tag = 10_000 // ListTransactions and DescribeTransactions: protocol/transaction_tag.go
+	Proof       Tag = 10_001 // ListGroups, ListTransactions and DescribeTransactions, empty: the coordinator must prove that it leads
 	Marker      Tag = 10_000 // WriteTxnMarkers and its topics: broker/internal/txn/late_markers.go
 	Compaction  Tag = 10_000 // a partition of ListOffsets: broker/replica/compaction.go
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/klamm/klamm/admin/internal/positions"
 	"github.com/klamm/klamm/internal/remote/point"
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -89,7 +90,9 @@ func (p *Plan) checkGroups(ctx context.Context) error {
 	if len(p.Groups) == 0 {
 		return nil
 	}
-	resp, err := kmsg.NewPtrListGroupsRequest().RequestWith(ctx, p.cluster)
+	req := kmsg.NewPtrListGroupsRequest()
+	wire.Proof.Set(&req.UnknownTags, nil)
+	resp, err := req.RequestWith(ctx, p.cluster)
 	if err != nil {
 		return err
 	}

@@ -70,6 +70,7 @@ func askCoordinator(ctx context.Context, b *broker, filter kmsg.ListTransactions
 	}
 	for chunk := range slices.Chunk(list.TransactionStates, maxPerRequest) {
 		req := kmsg.NewPtrDescribeTransactionsRequest()
+		req.UnknownTags = filter.UnknownTags
 		for _, t := range chunk {
 			req.TransactionalIDs = append(req.TransactionalIDs, t.TransactionalID)
 		}

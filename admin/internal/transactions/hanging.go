@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -48,7 +49,10 @@ func (c *Cluster) findHanging(ctx context.Context, tp protocol.TopicPartition, s
 		}
 		return Transaction{}, openTxn{}, refusef("the cluster has no partition %d of topic %q", tp.Partition, tp.Topic)
 	}
-	return c.survey(ctx, []protocol.TopicPartition{tp}).hanging(tp, startOffset)
+	// A replaced coordinator does not know its successor's transactions, which would seem to hang.
+	var tags kmsg.Tags
+	wire.Proof.Set(&tags, nil)
+	return c.survey(ctx, []protocol.TopicPartition{tp}, tags).hanging(tp, startOffset)
 }
 
 // hanging returns the transaction at an offset if it is safe to write its abort marker.

@@ -23,7 +23,7 @@ func (c *Cluster) List(ctx context.Context) (*Report, error) {
 		partitions := slices.DeleteFunc(slices.Collect(maps.Keys(c.leaders)), func(tp protocol.TopicPartition) bool {
 			return tp.Topic == protocol.TransactionStateTopic // it has no producers
 		})
-		s := c.survey(ctx, partitions)
+		s := c.survey(ctx, partitions, kmsg.Tags{})
 		return s.transactions(), s.problems(), nil
 	})
 }
@@ -78,9 +78,11 @@ type survey struct {
 	after        partitionStates
 }
 
-func (c *Cluster) survey(ctx context.Context, partitions []protocol.TopicPartition) *survey {
+// survey takes the three steps. The requests to coordinators get the given tagged fields.
+func (c *Cluster) survey(ctx context.Context, partitions []protocol.TopicPartition, tags kmsg.Tags) *survey {
 	s := &survey{before: c.askLeaders(ctx, partitions, describeProducers)}
 	filter := kmsg.NewListTransactionsRequest()
+	filter.UnknownTags = tags
 	for _, state := range openStates {
 		filter.StateFilters = append(filter.StateFilters, string(state))
 	}
@@ -90,7 +92,7 @@ func (c *Cluster) survey(ctx context.Context, partitions []protocol.TopicPartiti
 	for _, t := range s.open.transactions {
 		involved = append(involved, t.topicPartitions()...)
 	}
-	filter = kmsg.NewListTransactionsRequest()
+	filter.StateFilters = nil
 	for tp, o := range s.suspects {
 		involved, filter.ProducerIDFilters = append(involved, tp), append(filter.ProducerIDFilters, o.producerID)
 	}

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/klamm/klamm/broker/internal/peer"
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -57,7 +58,9 @@ func (s *source) readGroupOffsets(ctx context.Context, matches func(group string
 
 // listGroups returns the matching groups that a broker coordinates. A share group has no committed offsets.
 func listGroups(ctx context.Context, conn peer.Conn, matches func(string) bool) (groups []string, _ error) {
-	resp, err := request[*kmsg.ListGroupsResponse](ctx, conn, kmsg.NewPtrListGroupsRequest())
+	req := kmsg.NewPtrListGroupsRequest()
+	wire.Proof.Set(&req.UnknownTags, nil) // a promotion must not miss a group
+	resp, err := request[*kmsg.ListGroupsResponse](ctx, conn, req)
 	if err != nil {
 		return nil, err
 	}

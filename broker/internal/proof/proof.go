@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -32,10 +33,7 @@ const (
 	// Recent accepts a proof of the last Lease. It is for frequent replies that only let a client
 	// continue. Errors need Fresh.
 	Recent
-	// IfWritable is Fresh, except that a partition with too few in-sync replicas replies without
-	// proof. It is for descriptions, which an operator needs most in that state.
-	IfWritable
-	// None is for replies that stay in the broker and report on its own state.
+	// None is for replies that only report state, and may be stale.
 	None
 )
 
@@ -51,13 +49,25 @@ type Event struct {
 	Level Level
 	// Covers reports whether Recent is enough for an answer. If it is nil, it is enough for all.
 	Covers func(answer any) bool
-	// Uncommitted lets a reply for which Recent is enough skip the wait for earlier writes. It is
-	// for replies that show no state.
+	// Uncommitted lets a reply that needs less than Fresh skip the wait for earlier writes. It is
+	// for replies that show no state, or on which nothing depends.
 	Uncommitted bool
 }
 
-// Description wraps an event that describes or lists state.
-func Description(event any) Event { return Event{Event: event, Level: IfWritable} }
+// Description wraps an event that describes or lists state. With None, the reply writes nothing and
+// waits for nothing, so it also comes during an outage, but it may be stale or uncommitted. A caller
+// that decides something from the reply needs Fresh.
+func Description(event any, level Level) Event {
+	return Event{Event: event, Level: level, Uncommitted: true}
+}
+
+// Requested returns the level for a listing or description whose request has the given tagged fields.
+func Requested(tags *kmsg.Tags) Level {
+	if wire.Proof.In(tags) {
+		return Fresh
+	}
+	return None
+}
 
 // Needed returns the level for one reply to the event.
 func (e Event) Needed(answer any, err error) Level {

@@ -143,21 +143,21 @@ func fill(codes []protocol.Error, err error) []protocol.Error {
 	return codes
 }
 
-// Describe returns the state of a transactional ID. It may not be committed while too few replicas are in sync.
-func (s *Service) Describe(ctx context.Context, id string) (txnstate.Description, error) {
+// Describe returns the state of a transactional ID. With proof.None, it may be stale or uncommitted.
+func (s *Service) Describe(ctx context.Context, id string, level proof.Level) (txnstate.Description, error) {
 	if id == "" {
 		return txnstate.Description{}, protocol.ErrInvalidRequest
 	}
-	answer, err := s.submit(id, proof.Description(txnstate.Describe{TransactionalID: id})).Wait(ctx)
+	answer, err := s.submit(id, proof.Description(txnstate.Describe{TransactionalID: id}, level)).Wait(ctx)
 	d, _ := answer.(txnstate.Description)
 	return d, err
 }
 
 // List returns the transactional IDs of this broker that match accepts. It runs on the
 // shards' loops, so it must be quick.
-func (s *Service) List(ctx context.Context, match func(*txnstate.Description) bool) ([]txnstate.Description, error) {
+func (s *Service) List(ctx context.Context, match func(*txnstate.Description) bool, level proof.Level) ([]txnstate.Description, error) {
 	var all []txnstate.Description
-	for _, call := range s.shards.SubmitAll(proof.Description(txnstate.List{Match: match})) {
+	for _, call := range s.shards.SubmitAll(proof.Description(txnstate.List{Match: match}, level)) {
 		answer, err := call.Wait(ctx)
 		if err != nil && !errors.Is(err, protocol.ErrNotCoordinator) {
 			return nil, err

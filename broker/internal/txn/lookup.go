@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/internal/peer"
+	"github.com/klamm/klamm/broker/internal/proof"
 	"github.com/klamm/klamm/broker/internal/txn/txnstate"
 	"github.com/klamm/klamm/protocol"
 )
@@ -60,7 +61,7 @@ func (s *Service) lookUpAt(ctx context.Context, broker protocol.NodeID, producer
 		return s.List(ctx, func(d *txnstate.Description) bool {
 			_, ok := slices.BinarySearch(producerIDs, d.Producer.ID)
 			return ok
-		})
+		}, proof.Fresh)
 	}
 	link := &peer.Link{Broker: broker, Dial: s.cfg.Dial}
 	defer link.Close()

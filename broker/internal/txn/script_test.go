@@ -12,6 +12,7 @@ import (
 
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/coordinator/group"
+	"github.com/klamm/klamm/broker/internal/proof"
 	"github.com/klamm/klamm/broker/internal/scripttest"
 	"github.com/klamm/klamm/broker/internal/txn"
 	"github.com/klamm/klamm/broker/internal/txn/txnstate"
@@ -104,7 +105,9 @@ func (p *producerIDs) Wait(ctx context.Context) error {
 func (s *script) run(cmd scripttest.Command) {
 	switch cmd.Cmd {
 	case "list":
-		s.Do("list", s.list)
+		s.Do("list", func(ctx context.Context) string { return s.list(ctx, proof.None) })
+	case "list-proven":
+		s.Do("list", func(ctx context.Context) string { return s.list(ctx, proof.Fresh) })
 	case "stats":
 		s.Do("stats", s.stats)
 	case "fetch-offset":
@@ -168,7 +171,7 @@ func (s *script) runForID(cmd scripttest.Command, id string) {
 		})
 	case "describe":
 		s.Do(name, func(ctx context.Context) string {
-			d, err := s.service.Describe(ctx, id)
+			d, err := s.service.Describe(ctx, id, proof.None)
 			if err != nil {
 				return code(err)
 			}
@@ -226,8 +229,8 @@ func (s *script) fetchOffset(ctx context.Context) string {
 	return "unstable"
 }
 
-func (s *script) list(ctx context.Context) string {
-	all, err := s.service.List(ctx, func(*txnstate.Description) bool { return true })
+func (s *script) list(ctx context.Context, level proof.Level) string {
+	all, err := s.service.List(ctx, func(*txnstate.Description) bool { return true }, level)
 	var lines []string
 	for _, d := range all {
 		lines = append(lines, "\n  "+d.TransactionalID+": "+describe(d))

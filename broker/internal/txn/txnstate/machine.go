@@ -116,9 +116,9 @@ func (m *Machine) Handle(now time.Time, to coordinator.Token, event any) coordin
 		}
 		return immediate(coordinator.Reply{To: to})
 	case Describe:
-		return immediate(m.describe(to, e.TransactionalID))
+		return coordinator.Outcome{Replies: []coordinator.Reply{m.describe(to, e.TransactionalID)}}
 	case List:
-		return immediate(coordinator.Reply{To: to, Answer: m.list(e.Match)})
+		return coordinator.Outcome{Replies: []coordinator.Reply{{To: to, Answer: m.list(e.Match)}}}
 	case ListCommitting:
 		return coordinator.Outcome{Replies: []coordinator.Reply{{To: to, Answer: m.committing()}}}
 	case Count:
