@@ -2,7 +2,6 @@ package role
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	"github.com/klamm/klamm/internal/ageclock"
@@ -23,6 +22,7 @@ func (r *role) newAgeClock() *ageclock.Clock {
 	dialVoter := r.Quorum.Connector(client.Config{ClientID: r.BrokerClientID() + "-clock"})
 	return ageclock.New(ageclock.Config{
 		Node: r.Config.Node.ID, Interval: interval, Now: r.Now, Metadata: r.broker.Applied(), Voters: r.voters,
+		FS: r.FS, Dir: r.Config.Dirs.Metadata,
 		Dial: func(ctx context.Context, peer ageclock.Peer) (ageclock.Conn, error) {
 			if !peer.Voter {
 				return dialBroker(ctx, peer.ID)
@@ -85,14 +85,14 @@ func (s *services) compactionPaused() bool {
 }
 
 func (s *services) retentionProblems() []problem.Problem {
-	cause := s.ageClock.LastingPause()
-	if cause == nil {
-		return nil
+	id := s.Config.Node.ID
+	if cause := s.ageClock.LastingPause(); cause != nil {
+		return []problem.Problem{problem.New(problem.RetentionPaused,
+			"broker %d has paused compaction and the deletion of records by age, except on a volume that is short of space, because %v", id, cause)}
 	}
-	kind := problem.RetentionPaused
-	if errors.Is(cause, ageclock.ErrClockAhead) {
-		kind = problem.ClockAhead
+	if lead := s.ageClock.Ahead(); lead != nil {
+		return []problem.Problem{problem.New(problem.ClockAhead,
+			"broker %d measures the age of records by an earlier time than its own, because %v", id, lead)}
 	}
-	return []problem.Problem{problem.New(kind,
-		"broker %d has paused compaction and the deletion of records by age, except on a volume that is short of space, because %v", s.Config.Node.ID, cause)}
+	return nil
 }

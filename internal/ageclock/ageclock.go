@@ -2,10 +2,11 @@
 //
 // A broker with stale metadata may have missed that a retention was raised, and one whose clock is
 // ahead takes new records for old ones. So a Clock reads the wall clock, and then asks other nodes for
-// their clocks and metadata offsets. It publishes the reading only if a majority of the voters has
-// responded, the broker has applied the newest metadata that anyone has, and most nodes' clocks are
-// not far behind. Otherwise the published time stands still. A pause or a step of the clock at any
-// moment therefore deletes nothing that had not expired under a current config.
+// their clocks and metadata offsets. It publishes a time only if a majority of the voters has responded,
+// and the broker has applied the newest metadata that anyone has. Otherwise the published time stands
+// still. If the reading is far ahead of a reference time (reference.go), the Clock publishes the
+// reference instead. A pause or a step of the clock at any moment therefore deletes nothing that had
+// not expired under a current config.
 //
 // The question is an ApiVersions request with a tagged field. Kafka and earlier releases skip it, so
 // they count as responding voters, but show no clock.
@@ -28,10 +29,11 @@ import (
 	"github.com/klamm/klamm/internal/wire/nodetime"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage/vfs"
 )
 
 const (
-	// MaxLead is how far the wall clock may be ahead of most other nodes' clocks.
+	// MaxLead is how far the wall clock may be ahead of the reference time.
 	MaxLead = time.Minute
 	// MaxBrokers is how many brokers are asked besides the voters.
 	MaxBrokers = 5
@@ -49,7 +51,6 @@ const (
 // These are the causes of a pause.
 var (
 	ErrStaleMetadata = errors.New("its metadata may be stale")
-	ErrClockAhead    = errors.New("its clock is ahead")
 	errNoClocks      = errors.New("it cannot compare its clock")
 )
 
@@ -82,6 +83,9 @@ type Config struct {
 	// Voters returns the quorum's voters, which may include this node.
 	Voters func() []protocol.NodeID
 	Dial   func(ctx context.Context, peer Peer) (Conn, error)
+	// FS and Dir are the place of sidefile.ConfirmedTime.
+	FS  vfs.FS
+	Dir string
 }
 
 // Clock holds the last confirmed time. Run must run.
@@ -90,8 +94,12 @@ type Clock struct {
 	log         zerolog.Logger
 	confirmedMs atomic.Int64
 	paused      atomic.Pointer[pause]
+	lead        atomic.Pointer[Lead]
 
-	links map[Peer]*link // only Run's goroutine uses the map
+	// Only Run's goroutine uses these.
+	links   map[Peer]*link
+	anchor  anchor
+	savedAt time.Time // of the last attempt to save the anchor
 }
 
 // pause is a series of failed checks.
@@ -124,9 +132,14 @@ func (c *Clock) LastingPause() error {
 	return nil
 }
 
+// Ahead returns the lead of the wall clock while the reference time is published in its place, or nil.
+func (c *Clock) Ahead() *Lead { return c.lead.Load() }
+
 // Run checks the time periodically until ctx ends.
 func (c *Clock) Run(ctx context.Context) error {
 	defer c.keepLinks(nil)
+	c.loadAnchor()
+	defer c.maybeSaveAnchor(0)
 	interval := min(max(c.cfg.Interval, minInterval), maxInterval)
 	for {
 		err := c.check(ctx)
@@ -134,6 +147,7 @@ func (c *Clock) Run(ctx context.Context) error {
 			return nil
 		}
 		c.notePause(err)
+		c.maybeSaveAnchor(saveInterval)
 		delay := interval
 		if err != nil {
 			delay = min(delay, retryInterval)
@@ -165,22 +179,43 @@ func (c *Clock) check(ctx context.Context) error {
 	if err := c.cfg.Metadata.WaitApplied(ctx, 0); err != nil {
 		return err
 	}
-	nowMs, voters := c.cfg.Now().UnixMilli(), c.cfg.Voters()
+	nowMs, began := c.cfg.Now().UnixMilli(), time.Now()
+	voters := c.cfg.Voters()
 	responses := c.ask(ctx, c.peers(voters))
 	if err := checkVoters(c.cfg.Node, voters, responses); err != nil {
-		return err
-	}
-	if len(responses) == 0 && c.hasOtherBrokers() {
-		return fmt.Errorf("%w: no other node responds; start one, or unregister the brokers that will not return", errNoClocks)
-	}
-	if err := checkLead(nowMs, responses); err != nil {
 		return err
 	}
 	if err := c.catchUp(ctx, responses); err != nil {
 		return err
 	}
-	c.confirmedMs.Store(nowMs)
+	alone := len(responses) == 0 && c.hasOtherBrokers()
+	var referenceMs int64
+	switch {
+	case !alone:
+		referenceMs = peersTimeMs(responses, began, nowMs)
+		c.anchor = anchor{timeMs: min(nowMs, referenceMs), at: began}
+	case c.anchor.isSet():
+		referenceMs = c.anchor.timeMsAt(began)
+	default:
+		return fmt.Errorf("%w: no other node responds; start one, or unregister the brokers that will not return", errNoClocks)
+	}
+	c.publish(nowMs, referenceMs, alone)
 	return nil
+}
+
+// publish confirms the reading of the wall clock, or the reference time if the reading is too far ahead.
+func (c *Clock) publish(nowMs, referenceMs int64, alone bool) {
+	var ahead *Lead
+	if lead := time.UnixMilli(nowMs).Sub(time.UnixMilli(referenceMs)); lead > MaxLead {
+		ahead, nowMs = &Lead{By: lead.Round(time.Second), Alone: alone}, referenceMs
+	}
+	c.confirmedMs.Store(nowMs)
+	switch was := c.lead.Swap(ahead) != nil; {
+	case ahead != nil && !was:
+		c.log.Warn().Stringer("reason", ahead).Msg("measuring the age of records by an earlier time than this node's clock")
+	case ahead == nil && was:
+		c.log.Info().Msg("measuring the age of records by this node's clock again")
+	}
 }
 
 // peers returns the other voters, and the unfenced brokers that follow this one by ID.
@@ -217,6 +252,7 @@ func (c *Clock) hasOtherBrokers() bool {
 type response struct {
 	Peer
 	reading *nodetime.Reading
+	arrived time.Time
 }
 
 // ask returns the responses that arrive in time.
@@ -233,7 +269,7 @@ func (c *Clock) ask(ctx context.Context, peers []Peer) []response {
 		l := c.links[peer]
 		requests.Go(func() {
 			reading, err := l.ask(ctx, func() (Conn, error) { return c.cfg.Dial(ctx, peer) })
-			all[i], failed[i] = response{peer, reading}, err != nil
+			all[i], failed[i] = response{peer, reading, time.Now()}, err != nil
 		})
 	}
 	requests.Wait()
@@ -267,24 +303,6 @@ func checkVoters(own protocol.NodeID, voters []protocol.NodeID, responses []resp
 	}
 	if reached <= len(voters)/2 {
 		return fmt.Errorf("%w: it reaches %d of %d voters; check that they are running and reachable from it", ErrStaleMetadata, reached, len(voters))
-	}
-	return nil
-}
-
-// checkLead fails if more than half of the peers' clocks are over MaxLead behind a time.
-func checkLead(nowMs int64, responses []response) error {
-	var leads []time.Duration
-	for _, r := range responses {
-		if r.reading != nil {
-			leads = append(leads, time.UnixMilli(nowMs).Sub(time.UnixMilli(r.reading.TimeMs)))
-		}
-	}
-	if len(leads) == 0 {
-		return nil
-	}
-	slices.Sort(leads)
-	if lead := leads[(len(leads)-1)/2]; lead > MaxLead {
-		return fmt.Errorf("%w of most other nodes' by %v, and the limit is %v; synchronize the clocks", ErrClockAhead, lead.Round(time.Second), MaxLead)
 	}
 	return nil
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage/vfs"
 )
 
 const appliedOffset = 100
@@ -67,7 +68,7 @@ func (*voter) Close() error { return nil }
 // newClock returns the clock of voter 0.
 func newClock(others ...*voter) *Clock {
 	return New(Config{
-		Now: time.Now, Metadata: fixedMetadata{metadata.Empty()}, Interval: time.Second,
+		Now: time.Now, Metadata: fixedMetadata{metadata.Empty()}, Interval: time.Second, FS: vfs.NewMem(), Dir: "/",
 		Voters: func() (ids []protocol.NodeID) {
 			for id := range len(others) + 1 {
 				ids = append(ids, protocol.NodeID(id))
@@ -84,23 +85,40 @@ func TestTimeIsConfirmedOnlyByEvidence(t *testing.T) {
 		others []*voter
 		want   error
 	}{
-		"a single node":                     {nil, nil},
-		"one of three voters is frozen":     {[]*voter{{}, {frozen: true}}, nil},
-		"two are":                           {[]*voter{{frozen: true}, {frozen: true}}, ErrStaleMetadata},
-		"one has newer metadata":            {[]*voter{{}, {newer: 1}}, ErrStaleMetadata},
-		"all clocks are behind":             {[]*voter{{behind: far}, {behind: far}}, ErrClockAhead},
-		"most are":                          {[]*voter{{behind: far}, {}, {behind: far}}, ErrClockAhead},
-		"half are":                          {[]*voter{{behind: far}, {}}, nil},
-		"all are, within the limit":         {[]*voter{{behind: MaxLead}, {behind: MaxLead}}, nil},
-		"all are ahead":                     {[]*voter{{behind: -far}, {behind: -far}}, nil},
-		"Kafka's voters show no clock":      {[]*voter{{kafka: true}, {kafka: true}}, nil},
-		"the only one that shows is behind": {[]*voter{{kafka: true}, {behind: far}}, ErrClockAhead},
+		"a single node":                 {nil, nil},
+		"one of three voters is frozen": {[]*voter{{}, {frozen: true}}, nil},
+		"two are":                       {[]*voter{{frozen: true}, {frozen: true}}, ErrStaleMetadata},
+		"one has newer metadata":        {[]*voter{{}, {newer: 1}}, ErrStaleMetadata},
+		"half of the clocks are behind": {[]*voter{{behind: far}, {}}, nil},
+		"all are, within the limit":     {[]*voter{{behind: MaxLead}, {behind: MaxLead}}, nil},
+		"all are ahead":                 {[]*voter{{behind: -far}, {behind: -far}}, nil},
+		"Kafka's voters show no clock":  {[]*voter{{kafka: true}, {kafka: true}}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				clock, began := newClock(c.others...), time.Now()
 				if err := clock.check(t.Context()); !errors.Is(err, c.want) || clock.Now().Equal(began) != (c.want == nil) {
 					t.Errorf("the check returns %v and the time %v, want %v", err, clock.Now(), c.want)
+				}
+			})
+		})
+	}
+}
+
+func TestClockThatIsAheadIsReplacedByTheOthersTime(t *testing.T) {
+	const far = MaxLead + time.Second
+	for name, others := range map[string][]*voter{
+		"all clocks are behind":      {{behind: far}, {behind: far}},
+		"most are":                   {{behind: 2 * far}, {}, {behind: far}},
+		"the only one that shows is": {{kafka: true}, {behind: far}},
+		"its response is late":       {{behind: far, asked: func() { time.Sleep(time.Second) }}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				clock, want := newClock(others...), time.Now().Add(-far)
+				err := clock.check(t.Context())
+				if err != nil || !clock.Now().Equal(want) || clock.Ahead() == nil {
+					t.Errorf("the check returns %v, the time %v and the lead %v; want the time %v", err, clock.Now(), clock.Ahead(), want)
 				}
 			})
 		})
@@ -131,17 +149,18 @@ func TestRestartOfAVoterPausesNothing(t *testing.T) {
 
 func TestPauseEndsWithItsCause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		other := &voter{behind: time.Hour}
+		other := &voter{newer: 1}
 		var corrected atomic.Bool
 		other.asked = func() {
 			if corrected.Load() {
-				other.behind = 0
+				other.newer = 0
 			}
 		}
 		clock := newClock(other)
 		go clock.Run(t.Context())
+		time.Sleep(timeout)
 		synctest.Wait()
-		if err := clock.Paused(); !errors.Is(err, ErrClockAhead) {
+		if err := clock.Paused(); !errors.Is(err, ErrStaleMetadata) {
 			t.Fatalf("the clock is paused by %v", err)
 		}
 		corrected.Store(true)
@@ -153,16 +172,67 @@ func TestPauseEndsWithItsCause(t *testing.T) {
 	})
 }
 
-func TestOnlyVoterWaitsForTheClockOfAnotherBroker(t *testing.T) {
+// newOnlyVoter returns the clock of the only voter. The other broker responds to the given number of checks.
+func newOnlyVoter(t *testing.T, responses int) *Clock {
 	delta := metadata.NewDelta(metadata.Empty())
-	if err := delta.Replay(&record.RegisterBroker{BrokerID: 1, Fenced: true}); err != nil {
+	if err := delta.Replay(&record.RegisterBroker{BrokerID: 1}); err != nil {
 		t.Fatal(err)
 	}
-	clock := newClock()
+	other := &voter{}
+	other.asked = func() {
+		responses--
+		other.restarted = responses < 0
+	}
+	clock := newClock(other)
+	clock.cfg.Voters = func() []protocol.NodeID { return []protocol.NodeID{0} }
 	clock.cfg.Metadata = fixedMetadata{delta.Apply(appliedOffset, 1, 0)}
-	if err := clock.check(t.Context()); !errors.Is(err, errNoClocks) {
+	return clock
+}
+
+// runFor runs a clock until just after the check at the end of a duration.
+func runFor(t *testing.T, clock *Clock, d time.Duration) {
+	ctx, cancel := context.WithCancel(t.Context())
+	go clock.Run(ctx)
+	time.Sleep(d)
+	synctest.Wait()
+	cancel()
+	synctest.Wait()
+}
+
+func TestOnlyVoterWaitsForAFirstComparison(t *testing.T) {
+	if err := newOnlyVoter(t, 0).check(t.Context()); !errors.Is(err, errNoClocks) {
 		t.Errorf("the check returns %v, want %v", err, errNoClocks)
 	}
+}
+
+func TestOnlyVoterCountsOnWhileTheOtherBrokerIsDown(t *testing.T) {
+	for name, speed := range map[string]time.Duration{"a right clock": 1, "small steps": 2, "large steps": 100_000} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				clock, began := newOnlyVoter(t, 1), time.Now()
+				clock.cfg.Now = func() time.Time { return began.Add(speed * time.Since(began)) }
+				runFor(t, clock, 5*MaxLead)
+				if clock.Paused() != nil || !clock.Now().Equal(time.Now()) || (clock.Ahead() != nil) != (speed > 1) {
+					t.Errorf("at %v, the time is %v with the pause %v and the lead %v", time.Now(), clock.Now(), clock.Paused(), clock.Ahead())
+				}
+			})
+		})
+	}
+}
+
+func TestOnlyVoterCountsOnAfterARestartWithAWrongClock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const downtime = time.Hour
+		first := newOnlyVoter(t, 1)
+		runFor(t, first, 5*time.Second)
+		time.Sleep(downtime)
+		second := New(first.cfg, zerolog.Nop())
+		second.cfg.Now = func() time.Time { return time.Now().AddDate(1, 0, 0) }
+		runFor(t, second, time.Minute)
+		if want := time.Now().Add(-downtime); second.Paused() != nil || !second.Now().Equal(want) {
+			t.Errorf("the time is %v with the pause %v, want %v", second.Now(), second.Paused(), want)
+		}
+	})
 }
 
 func TestOnlyALastingPauseIsReported(t *testing.T) {

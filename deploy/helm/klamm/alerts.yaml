@@ -87,7 +87,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: Broker {{ $labels.instance }} has paused compaction and the deletion of records by age.
+          summary: Broker {{ $labels.instance }} has paused or delayed compaction and the deletion of records by age.
           description: klamm cluster health says why. See docs/operate/runbook.md#retention-is-paused.
       - alert: KlammLimitReached
         expr: klamm_problems{kind="limit_reached"} > 0

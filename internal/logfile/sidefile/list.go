@@ -19,6 +19,10 @@ const (
 // Directories lists all directories of a node, so that a start notices when one is no longer configured.
 var Directories = File{"klamm.directories", EveryDir}
 
+// ConfirmedTime holds a time that has certainly passed, in milliseconds since the Unix epoch. The only
+// voter of a cluster counts on from it if no other node responds after a start.
+var ConfirmedTime = File{"klamm.confirmed-time", MetadataDir}
+
 // The files of a log directory.
 var (
 	// Boot names the last broker process that found all logs of the directory whole.

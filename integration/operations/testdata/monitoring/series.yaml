@@ -139,7 +139,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, kind: clock_ahead}
             exp_annotations:
-              summary: Broker a has paused compaction and the deletion of records by age.
+              summary: Broker a has paused or delayed compaction and the deletion of records by age.
               description: klamm cluster health says why. See docs/operate/runbook.md#retention-is-paused.
   - name: the backup has problems
     interval: 1m
