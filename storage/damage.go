@@ -35,6 +35,7 @@ type damageState struct {
 	// orphans are the base offsets of index files whose segment was found missing at the start.
 	orphans      []int64
 	repairFailed bool // the last Repair had sources, and failed
+	onlyReplica  bool // see SetOnlyReplica
 	loaded       bool // OpenLog has returned
 	// replayedFrom and replayedTo enclose the offsets whose producer state was read back from
 	// the disk. Damage elsewhere has not affected it.
@@ -115,6 +116,7 @@ func (l *Log) rangeErrLocked(r damage.Range) error {
 
 // setDamageLocked replaces what is known of a segment.
 func (l *Log) setDamageLocked(s *segment.Segment, f findings) {
+	f.ranges = l.maybeDismissSuspectedLocked(f.ranges)
 	before := l.damage.ranges[s]
 	if slices.Equal(before, f.ranges) {
 		return
@@ -132,6 +134,11 @@ func (l *Log) setDamageLocked(s *segment.Segment, f findings) {
 	put(&l.damage.ranges, s, f.ranges)
 	l.damage.transactional = l.damage.transactional || f.transactional && len(f.ranges) > 0
 	l.opts.health.add(l)
+}
+
+func (l *Log) warnUnconfirmedLocked(r damage.Range, cause error) {
+	l.log.Warn().Err(cause).Str("path", l.path).Int64("from", r.From).Int64("to", r.To).Str("reason", r.Reason).
+		Msg("log may be damaged, but no other replica confirms it")
 }
 
 // put adds to a map that most logs never need.

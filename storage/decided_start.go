@@ -246,8 +246,8 @@ func (l *Log) moveStartBack(from int64) error {
 	return l.prependEpochsLocked()
 }
 
-// missingStartEndLocked returns the end of the missing batches that were given up with the remote
-// records, or the log start offset.
+// missingStartEndLocked returns the end of the missing batches that begin the log or were given up
+// with the remote records. Without any, it returns the log start offset.
 func (l *Log) missingStartEndLocked() int64 {
 	end := l.logStart
 	for _, r := range l.damageLocked() {

@@ -62,7 +62,7 @@ func (s *Slice) verify(to int64, suspects bool) error {
 	l := s.log
 	l.mu.Lock()
 	scan := l.scanLocked(s.file, s.segment, s.read.End(), s.next)
-	suspicious := suspects && !l.damage.inspected[s.segment]
+	suspicious := suspects && !l.damage.onlyReplica && !l.damage.inspected[s.segment]
 	l.mu.Unlock()
 	var found *damage.Range
 	scan.Start, scan.From, scan.To = s.read.Position, s.offset, to

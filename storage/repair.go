@@ -196,8 +196,7 @@ func (r *repair) dismiss(bad damage.Range, cause error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if cause != errHarmless {
-		l.log.Warn().Err(cause).Str("path", l.path).Int64("from", bad.From).Int64("to", bad.To).Str("reason", bad.Reason).
-			Msg("log may be damaged, but no other replica confirms it")
+		l.warnUnconfirmedLocked(bad, cause)
 	}
 	l.damage.ranges[r.segment] = slices.DeleteFunc(slices.Clone(l.damage.ranges[r.segment]), func(other damage.Range) bool { return other == bad })
 }

@@ -36,6 +36,8 @@ func (m *Manager) RecordLoss(p *Partition, from int64, reason string) error {
 type lossList struct {
 	// listed is the result of the last scan of the disks, oldest first.
 	listed atomic.Pointer[[]storage.Stray]
+	// outdated asks the maintenance goroutine for a scan, so that many new losses share one.
+	outdated atomic.Bool
 	// reading serializes the scans, so that an older result never replaces a newer one.
 	reading sync.Mutex
 	// unsaved are the losses without records that the maintenance goroutine has yet to write.

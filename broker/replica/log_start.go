@@ -2,15 +2,18 @@ package replica
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/klamm/klamm/internal/logfile/logstart"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage"
 )
 
 // Only the leader decides where a log begins: by retention, or for DeleteRecords. A follower adopts
 // the offset in each fetch response. A log that begins after the decided offset lists the missing
-// records as damage (storage/decided_start.go), so that the replica withdraws and is repaired.
+// records as damage (storage/decided_start.go), so that the replica withdraws and is repaired. The only
+// replica of a partition records a loss instead.
 //
 // A follower keeps an offset that an earlier leader has decided, even if this one's is lower.
 
@@ -38,6 +41,39 @@ func (p *Partition) assignStartRole(log partitionLog, after *metadata.Partition)
 		return nil
 	}
 	return control.Confirm(disk.LogStartOffset()) // nothing would fetch what it lacks
+}
+
+func (r *storeRecovery) maybeSkipMissingStart(p *Partition, log partitionLog, after *metadata.Partition) error {
+	p.mu.Lock()
+	config := p.config
+	p.mu.Unlock()
+	// The oldest records of these topics can be current state, which only an operator may give up.
+	holdsState := config.Log.Compaction.Enabled || protocol.IsInternalTopic(p.tp.Topic)
+	if len(after.Replicas) > 1 || holdsState || config.Log.Tiered {
+		return nil
+	}
+	disk := log.local()
+	from, to := disk.MissingStart()
+	if from == to {
+		return nil
+	}
+	loss := storage.Loss{
+		Reason: "the first segments of its only replica were missing",
+		Time:   time.Now().UTC(), From: from, To: to, Expires: config.UncleanElections,
+	}
+	r.log.Error().Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).Int64("offset", from).Str("reason", loss.Reason).
+		Msg("records are lost; see klamm partition losses")
+	// The loss is saved first, because the new log start offset removes its evidence.
+	if r.logs.NoteLoss(p.tp, disk, loss) != nil {
+		r.losses.unsaved.add(p, loss) // the volume may still be full
+	}
+	r.losses.outdated.Store(true)
+	r.notify()
+	if err := disk.AdvanceLogStart(to); err != nil {
+		return err
+	}
+	_, err := disk.DeleteSegmentsBelowStart() // the empty ones that stand for the missing offsets
+	return err
 }
 
 // startWatcher implements logstart.Leader.

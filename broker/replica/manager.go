@@ -340,6 +340,12 @@ func (m *Manager) prepareLog(p *Partition, after *metadata.Partition) (log parti
 	if err := m.maybeResetAddingReplica(p, log, after); err != nil {
 		return nil, 0, err
 	}
+	if err := m.recovery.maybeSkipMissingStart(p, log, after); err != nil {
+		return nil, 0, err
+	}
+	if disk := log.local(); disk != nil {
+		disk.SetOnlyReplica(len(after.Replicas) == 1)
+	}
 	return log, checkpointed, p.assignStartRole(log, after)
 }
 

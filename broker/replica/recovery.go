@@ -23,6 +23,9 @@ type recovery interface {
 	noteOrigins(plan plan, img *metadata.Image)
 	// openLog returns a replica's log, and opens it the first time.
 	openLog(p *Partition, after *metadata.Partition) (log partitionLog, checkpointed int64, err error)
+	// maybeSkipMissingStart records missing first segments as a loss, and lets the log begin after
+	// them, if nothing can supply the records or depends on them.
+	maybeSkipMissingStart(p *Partition, log partitionLog, after *metadata.Partition) error
 	// beforeRole is called before a replica takes its role. It reports whether the log comes from
 	// an old copy of the broker's directories, and has not been in the ISR since.
 	beforeRole(s step, log partitionLog) (oldCopy bool)
@@ -137,7 +140,7 @@ func (r *storeRecovery) maintain(started bool) {
 	if started {
 		r.saveBoots()
 	}
-	if len(r.losses.saved()) > 0 && time.Since(r.scanned) >= lossInterval {
+	if r.losses.outdated.Swap(false) || len(r.losses.saved()) > 0 && time.Since(r.scanned) >= lossInterval {
 		r.readLosses()
 		r.scanned = time.Now()
 	}
@@ -163,6 +166,10 @@ func (noRecovery) completeness(_ *Partition, log *storage.Log, _ *TopicConfig) l
 		return 0
 	}
 	return logreport.Whole
+}
+
+func (noRecovery) maybeSkipMissingStart(*Partition, partitionLog, *metadata.Partition) error {
+	return nil
 }
 
 func (noRecovery) recordLoss(*Partition, int64, string) error {
