@@ -22,6 +22,7 @@ func TestMirrorNamesTheTopicsThatThePoliciesRefuse(t *testing.T) {
 	source.Produce("archive", "a")
 
 	const violation = "Topic 'archive' would have retention.ms=-1"
+	m.Run(0, "mirror create old $S --topics order* --dry-run", "--topics: 'order*' is a regular expression", "which would add orders")
 	m.Run(0, "mirror create old $S --topics orders|archive --dry-run", "topic archive will not be copied", violation)
 	m.Run(1, "mirror create old $S --topics orders|archive --yes", "does not work yet", violation)
 	m.AwaitCopy("orders")

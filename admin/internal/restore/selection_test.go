@@ -69,6 +69,7 @@ func TestATopicKeepsTheDefaultsOfItsSourcesFile(t *testing.T) {
 		must(t, err)
 		stored.FileDefaults = map[string]string{"log.retention.hours": "1000"}
 		must(t, s.backup.Write(t.Context(), stored))
+		c.env.Static = config.FromMap(stored.FileDefaults) // a retention in the controller's file keeps nothing
 		p := c.mustRestore(restore.Options{Node: &config.Config{Remote: s.bucket, Static: map[string]string{"log.retention.bytes": "1"}}})
 		if got, want := p.Topics[0].KeptDefaults, map[string]string{"retention.ms": "3600000000", "retention.bytes": "-1"}; !maps.Equal(got, want) {
 			t.Errorf("the topic keeps the defaults %v, want %v", got, want)
