@@ -51,6 +51,21 @@ func (c *Client) queryLogs(ctx context.Context, broker int32, query logreport.Qu
 	return result, ok, nil
 }
 
+// queryBrokers asks brokers in parallel, and returns a result and an error for each.
+func (c *Client) queryBrokers(ctx context.Context, brokers []Broker, query logreport.Query) ([]logreport.Result, []error) {
+	results, errs := make([]logreport.Result, len(brokers)), make([]error, len(brokers))
+	var queries sync.WaitGroup
+	for i, b := range brokers {
+		if b.Fenced {
+			errs[i] = errors.New("it is not running")
+			continue
+		}
+		queries.Go(func() { results[i], _, errs[i] = c.queryLogs(ctx, b.ID, query) })
+	}
+	queries.Wait()
+	return results, errs
+}
+
 // Losses lists the losses of all brokers, by broker and then by age.
 func (c *Client) Losses(ctx context.Context) (Losses, error) {
 	return call(ctx, c, func(ctx context.Context) (Losses, error) {
@@ -58,14 +73,7 @@ func (c *Client) Losses(ctx context.Context) (Losses, error) {
 		if err != nil {
 			return Losses{}, err
 		}
-		results, errs := make([]logreport.Result, len(brokers)), make([]error, len(brokers))
-		var queries sync.WaitGroup
-		for i, b := range brokers {
-			if errs[i] = errors.New("it is not running"); !b.Fenced {
-				queries.Go(func() { results[i], _, errs[i] = c.queryLogs(ctx, b.ID, logreport.Query{}) })
-			}
-		}
-		queries.Wait()
+		results, errs := c.queryBrokers(ctx, brokers, logreport.Query{})
 		var missing problems
 		out := Losses{Losses: []Loss{}}
 		for i, b := range brokers {
@@ -120,7 +128,7 @@ func (c *Client) releaseLosses(ctx context.Context, broker int32, release logrep
 	result, ok := logreport.Get[logreport.Result](&resp.UnknownTags)
 	switch {
 	case !ok: // the response has no error code of its own
-		return nil, refusal(protocol.ErrClusterAuthorizationFailed, new("acknowledging needs Alter on the cluster"))
+		return nil, refusal(protocol.ErrClusterAuthorizationFailed, new("giving up records needs Alter on the cluster"))
 	case result.Error != "":
 		return result.Losses, errors.New(termsafe.Line(result.Error))
 	case len(result.Losses) < len(release.Paths):

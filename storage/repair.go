@@ -21,6 +21,13 @@ var errChanged = errors.New("the log changed during the repair")
 // their number. Each segment is copied with its patches and then renamed, so a failure at any
 // point leaves every intact record in place. One Repair of a log runs at a time.
 func (s *Store) Repair(ctx context.Context, l *Log, sources []Source) (repaired int, err error) {
+	return s.RepairOrDiscard(ctx, l, sources, nil)
+}
+
+// RepairOrDiscard is Repair for a log of which an operator has given up some offsets. Where no source
+// supplies one of those, empty batches replace the rest of its range, and the damaged bytes move to a
+// .corrupt file. The ranges must begin and end between batches.
+func (s *Store) RepairOrDiscard(ctx context.Context, l *Log, sources []Source, givenUp []DamagedRange) (repaired int, err error) {
 	dir := l.Path()
 	discard, _ := sidefile.DiscardDamage.Exists(l.fs, dir) // in doubt, nothing is given up
 	l.setRepairFailed(false)
@@ -29,7 +36,7 @@ func (s *Store) Repair(ctx context.Context, l *Log, sources []Source) (repaired 
 		if err = cmp.Or(err, splitErr); !ok {
 			break
 		}
-		r := &repair{store: s, discard: discard}
+		r := &repair{store: s, discardAll: discard, givenUp: givenUp}
 		failure := r.run(ctx, l, base, sources)
 		if from, repaired, err = base+1, repaired+r.repaired, cmp.Or(err, failure); r.unfinished {
 			from = base
@@ -101,11 +108,12 @@ func (l *Log) nextToRepair(from int64) (base int64, ok bool, _ error) {
 // repair is the repair of one segment.
 type repair struct {
 	*inspection
-	store    *Store
-	discard  bool
-	staged   *scratch
-	patches  []patch
-	repaired int
+	store      *Store
+	discardAll bool // sidefile.DiscardDamage exists
+	givenUp    []DamagedRange
+	staged     *scratch
+	patches    []patch
+	repaired   int
 	// unfinished is set if the segment is full, and more batches are missing after it.
 	unfinished bool
 	// earlierBase is set if the segment is empty, and its first batch begins before it does.
@@ -138,16 +146,18 @@ func (r *repair) run(ctx context.Context, l *Log, base int64, sources []Source) 
 		return err
 	}
 	for _, p := range r.patches {
+		for _, lost := range p.discarded {
+			l.log.Error().Str("path", l.Path()).Int64("from", lost.From).Int64("to", lost.To).Str("reason", p.Reason).
+				Msg("discarded damaged records as requested")
+		}
 		if r.unfinished = p.partial; p.partial {
 			l.log.Info().Str("path", l.Path()).Int64("from", p.From).Int64("to", p.after).Msg("fetched missing records, continuing")
 			continue
 		}
-		event, text := l.log.Error(), "discarded damaged records as requested"
-		if !p.discarded {
-			event, text = l.log.Info(), "repaired damaged records"
+		if len(p.discarded) == 0 {
 			r.repaired++
+			l.log.Info().Str("path", l.Path()).Int64("from", p.From).Int64("to", p.To).Str("reason", p.Reason).Msg("repaired damaged records")
 		}
-		event.Str("path", l.Path()).Int64("from", p.From).Int64("to", p.To).Str("reason", p.Reason).Msg(text)
 	}
 	return missing
 }
@@ -163,9 +173,9 @@ func (r *repair) fetchPatches(ctx context.Context, sources []Source) (missing er
 		case bad.Suspected:
 			r.dismiss(bad, err)
 			continue
-		case r.discard && !lacksRoom(err):
-			p = patch{Range: bad, at: r.staged.size, after: bad.From, discarded: true}
-			err = r.pad(&p)
+		case r.discardAll && !lacksRoom(err):
+			p = patch{Range: bad, at: r.staged.size, after: bad.From, discarded: []DamagedRange{{From: bad.From, To: bad.To}}}
+			err = r.pad(&p, p.To)
 		}
 		if missing = cmp.Or(missing, err); err == nil {
 			r.patches = append(r.patches, p)
@@ -349,7 +359,7 @@ func (l *Log) firstBase() int64 {
 func (r *repair) keepDiscarded() error {
 	size, err := r.file.Size()
 	for _, p := range r.patches {
-		if end := min(p.End, size); err == nil && p.discarded && p.Start < end {
+		if end := min(p.End, size); err == nil && len(p.discarded) > 0 && p.Start < end {
 			_, err = r.log.saveCorrupt(r.scan.File, r.scan.Base, p.Start, end)
 		}
 	}

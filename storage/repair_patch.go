@@ -31,7 +31,7 @@ var errHarmless = errors.New("the other replicas have the same")
 type patch struct {
 	damage.Range
 	at, size  int64 // in the scratch file
-	discarded bool
+	discarded []DamagedRange
 	// partial is set if the patch fills the segment, and ends before the range does.
 	partial bool
 
@@ -69,7 +69,16 @@ func (r *repair) fill(ctx context.Context, p *patch, sources []Source) error {
 	var failures []error
 	for i := 0; p.next < p.To && !p.partial; {
 		if len(failures) == len(sources) {
-			return fmt.Errorf("fetch offset %d: %w", p.next, cmp.Or(errors.Join(failures...), errors.New("no other replica is available")))
+			to, ok := r.givenUpEnd(p)
+			if !ok || ctx.Err() != nil {
+				return fmt.Errorf("fetch offset %d: %w", p.next, cmp.Or(errors.Join(failures...), errors.New("no other replica is available")))
+			}
+			if err := r.pad(p, to); err != nil {
+				return err
+			}
+			p.discarded = append(p.discarded, DamagedRange{From: p.next, To: to})
+			p.next, failures = to, nil
+			continue
 		}
 		before := p.next
 		data, err := sources[i].Fetch(ctx, p.next)
@@ -100,10 +109,20 @@ func (r *repair) fill(ctx context.Context, p *patch, sources []Source) error {
 			}
 		}
 	}
-	if p.partial {
+	if p.partial || p.size > 0 && p.End < r.scan.End {
 		return nil
 	}
-	return r.pad(p)
+	return r.pad(p, p.To)
+}
+
+// givenUpEnd returns the offset at which a patch continues if an operator has given up its next offset.
+func (r *repair) givenUpEnd(p *patch) (to int64, ok bool) {
+	for _, lost := range r.givenUp {
+		if !p.Suspected && lost.From <= p.next && p.next < lost.To {
+			return min(lost.To, p.To), true
+		}
+	}
+	return 0, false
 }
 
 // wasCompacted reports whether an earlier compaction explains the gaps of a patch.
@@ -177,15 +196,12 @@ func (r *repair) hasEpoch(p *patch, b batch.Batch) bool {
 	return epoch == known || !p.Suspected && (known < 0 || epoch == -1 || epoch == following || between)
 }
 
-// pad covers the rest of a range with empty batches, one for each leader epoch, so that the
+// pad extends a patch up to an offset with empty batches, one for each leader epoch, so that the
 // gap does not look like damage.
-func (r *repair) pad(p *patch) error {
-	if p.size > 0 && p.End < r.scan.End {
-		return nil
-	}
-	for p.after < p.To {
+func (r *repair) pad(p *patch, limit int64) error {
+	for p.after < limit {
 		epoch := r.log.EpochFor(p.after)
-		to := min(p.To, p.after+math.MaxInt32)
+		to := min(limit, p.after+math.MaxInt32)
 		if _, end := r.log.EndOffsetFor(epoch); end > p.after {
 			to = min(to, end)
 		}

@@ -279,6 +279,24 @@ func TestRepairLeavesWhatNoReplicaHas(t *testing.T) {
 	}
 }
 
+func TestDiscardRemovesOnlyWhatIsGivenUpAndUnavailable(t *testing.T) {
+	a, b := fullReplica(t).spoil(3, 11, 12, 13, 14, 25), fullReplica(t).spoil(12, 13, 25)
+	_, err := a.store.RepairOrDiscard(t.Context(), a.Log, []Source{b}, []DamagedRange{{From: 3, To: 4}, {From: 12, To: 14}})
+	left := []DamagedRange{{From: 25, To: 26}}
+	if err == nil || !slices.Equal(a.Damage(), left) {
+		t.Fatalf("the damage is %v with the error %v, want %v", a.Damage(), err, left)
+	}
+	check(t, a.repair(fullReplica(t)))
+	check(t, b.repair(a))
+	for _, r := range []*testReplica{a, b} {
+		r.open(r.mem.Kill())
+		r.scrub()
+		if got, want := values(t, r.Log, 0), values(t, fullReplica(t, 12, 13).Log, 0); !slices.Equal(got, want) {
+			t.Errorf("%d records are left, want all but offsets 12 and 13", len(got))
+		}
+	}
+}
+
 func TestGapsThatAllReplicasHaveAreHarmless(t *testing.T) {
 	for _, sources := range [][]Source{nil, {fullReplica(t, 3, 15)}} {
 		r := fullReplica(t, 3, 15)

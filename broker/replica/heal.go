@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/internal/repair"
+	"github.com/klamm/klamm/internal/wire/logreport"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
@@ -38,6 +39,17 @@ func (m *Manager) HealingStats() (withdrawn, repaired int64) { return m.repairs.
 // RunHealing repairs damaged replicas, and keeps them and those on full disks from leading,
 // until ctx ends.
 func (m *Manager) RunHealing(ctx context.Context) error { return m.repairs.Run(ctx) }
+
+// Damage lists the online replicas that have unreadable offsets. The result is never nil.
+func (m *Manager) Damage() []logreport.Damage { return m.repairs.Damage() }
+
+// DiscardDamage gives up the named offsets of a damaged replica, except those that another replica supplies.
+func (m *Manager) DiscardDamage(ctx context.Context, lost logreport.Damage) error {
+	if !m.isHealing() {
+		return errors.New("this broker does not repair replicas")
+	}
+	return m.repairs.Discard(ctx, lost)
+}
 
 // isHealing reports whether RunHealing runs.
 func (m *Manager) isHealing() bool { return m.cfg.Healing.Logs != nil }

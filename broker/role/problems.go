@@ -112,8 +112,8 @@ func (s *services) damageProblems() (all []problem.Problem) {
 		damage := log.Damage()
 		if i := slices.IndexFunc(damage, func(r storage.DamagedRange) bool { return !r.Suspected }); i >= 0 {
 			all = append(all, problem.New(problem.ReplicaDamaged,
-				"offsets %d to %d of %s are unreadable on broker %d; it repairs them once a replica that has them is running and its disk has room for two segments; if no replica has them, give them up with klamm.discard-damage (docs/operate/runbook.md#damaged-records)",
-				damage[i].From, damage[i].To-1, tp, s.Config.Node.ID).OfTopic(tp.Topic))
+				"offsets %d to %d of %s are unreadable on broker %d; it repairs them once a replica that has them is running and its disk has room for two segments; if no replica has them, give them up with klamm partition discard-damage %s/%d (docs/operate/runbook.md#damaged-records)",
+				damage[i].From, damage[i].To-1, tp, s.Config.Node.ID, tp.Topic, tp.Partition).OfTopic(tp.Topic))
 		}
 	}
 	return all

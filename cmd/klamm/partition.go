@@ -15,7 +15,7 @@ import (
 
 func newPartitionCommand() *cobra.Command {
 	return group("partition", "Move partitions, elect their leaders, and review lost records", newPartitionMoveCommand(), newPartitionElectCommand(),
-		newPartitionRecoverCommand(), newPartitionLossesCommand(), newPartitionAcknowledgeCommand())
+		newPartitionRecoverCommand(), newPartitionLossesCommand(), newPartitionAcknowledgeCommand(), newPartitionDiscardCommand())
 }
 
 func newPartitionRecoverCommand() *cobra.Command {

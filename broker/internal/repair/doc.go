@@ -14,6 +14,9 @@
 // moves the leadership and does not elect it, and the metadata remembers that across restarts. The
 // replica keeps following and can rejoin the ISR. This package stores nothing.
 //
+// An operator can give up the offsets that no replica has (discard.go). That repair runs on the
+// goroutine of the request.
+//
 // Goroutines: Run, one for each of up to four repairs, and one for each broker that is asked for its
 // free space. They hold no lock during a call into another package.
 //

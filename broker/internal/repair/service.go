@@ -73,6 +73,8 @@ type Service struct {
 	controllerElects    atomic.Bool
 	withdrawn, repaired atomic.Int64
 	running             atomic.Int32
+	// claimed has a key for each *storage.Log that a round or Discard is repairing.
+	claimed sync.Map
 
 	// Only Run's goroutine uses these.
 	spacePolled time.Time
@@ -143,6 +145,12 @@ func (s *Service) round(ctx context.Context) {
 	}
 }
 
+// claim reserves a log for one repair. It reports false while another repair has it.
+func (s *Service) claim(log *storage.Log) bool {
+	_, taken := s.claimed.LoadOrStore(log, true)
+	return !taken
+}
+
 // maybeRepair starts the repair of a damaged replica. New damage or another set of running peers
 // ends its backoff.
 func (s *Service) maybeRepair(ctx context.Context, img *metadata.Image, r assessment) {
@@ -161,7 +169,7 @@ func (s *Service) maybeRepair(ctx context.Context, img *metadata.Image, r assess
 		a = &attempt{damage: damage, peers: peers, backoff: wait.NewBackoff(roundInterval, maxBackoff)}
 		s.attempts[r.Log] = a
 	}
-	if time.Now().Before(a.retryAt) {
+	if time.Now().Before(a.retryAt) || !s.claim(r.Log) {
 		return
 	}
 	a.running.Store(true)
@@ -169,6 +177,7 @@ func (s *Service) maybeRepair(ctx context.Context, img *metadata.Image, r assess
 	s.repairs.Go(func() {
 		defer s.running.Add(-1)
 		defer a.running.Store(false)
+		defer s.claimed.Delete(r.Log)
 		repaired, err := s.cfg.Logs.Repair(ctx, r.Log, sources)
 		s.repaired.Add(int64(repaired))
 		a.retryAt = time.Now().Add(a.backoff.Next())

@@ -32,7 +32,7 @@ import (
 //	marker ID commit|abort t-0...         WriteTxnMarkers, with [coordinator-epoch=N]
 //	commit-offset ID OFFSET               TxnOffsetCommit for group g and partition t-0
 //	fetch-offset                          OffsetFetch for the same, with RequireStable
-//	describe ID, list, stats
+//	describe ID, list, list-proven, stats
 //	producer ID PRODUCER_ID EPOCH         sets a producer that another coordinator has issued
 //	remote ID STATE [t-0...] [own-epoch]  sets how other coordinators describe it; "unknown" omits it
 //	verification on|off                   transaction.partition.verification.enable

@@ -13,6 +13,7 @@ import (
 	"github.com/klamm/klamm/auth"
 	"github.com/klamm/klamm/internal/mirrorstate"
 	"github.com/klamm/klamm/internal/wire"
+	"github.com/klamm/klamm/internal/wire/logreport"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -171,6 +172,21 @@ func (r *resources) addTopics(req kmsg.Request) {
 				r.add("%s to %s", t.Topic, dir.Dir)
 			}
 		}
+		if release, ok := logreport.Get[logreport.Release](&req.UnknownTags); ok {
+			r.addRelease(release)
+		}
+	}
+}
+
+func (r *resources) addRelease(release logreport.Release) {
+	if d := release.Discard; d != nil {
+		for _, offsets := range d.Ranges {
+			r.add("%s-%d discard damaged offsets %v", d.Topic, d.Partition, offsets)
+		}
+		return
+	}
+	for _, path := range release.Paths {
+		r.add("acknowledge loss %s", path)
 	}
 }
 

@@ -12,17 +12,21 @@ import (
 )
 
 // A Query travels as JSON in a DescribeLogDirs request, and a Release in an AlterReplicaLogDirs
-// request. They therefore need Describe and Alter on the cluster. Both responses have a Result.
+// request. They therefore need Describe and Alter on the cluster. The audit log records a Release.
+// Both responses have a Result.
 
-// Query asks a broker for one replica or, if that is nil, for its losses.
+// Query asks a broker for one replica, for its damaged replicas, or else for its losses.
 type Query struct {
 	Replica *protocol.TopicPartition `json:"replica,omitempty"`
+	Damage  bool                     `json:"damage,omitempty"`
 }
 
 // Release asks a broker to remove losses, with their copies. It names them by path, so that
 // a loss that the operator has not seen stays.
 type Release struct {
 	Paths []string `json:"paths"`
+	// Discard, if set, gives up these damaged offsets instead.
+	Discard *Damage `json:"discard,omitempty"`
 }
 
 // MaxLosses limits the losses in a Result and a Release.
@@ -35,8 +39,43 @@ type Result struct {
 	// Losses are the oldest ones, or those that were released. Omitted counts the others.
 	Losses  []Loss `json:"losses,omitempty"`
 	Omitted int    `json:"omitted,omitempty"`
+	// Damage is nil unless the broker has understood a Query for it.
+	Damage []Damage `json:"damage,omitzero"`
 	// Error says why a Release has stopped.
 	Error string `json:"error,omitempty"`
+}
+
+// Damage names unreadable offsets of one replica.
+type Damage struct {
+	Topic     string        `json:"topic"`
+	TopicID   protocol.UUID `json:"topicId"`
+	Partition int32         `json:"partition"`
+	// Ranges are in ascending order.
+	Ranges []Range `json:"ranges"`
+}
+
+// Range is a range of offsets. To is exclusive.
+type Range struct {
+	From int64 `json:"from"`
+	To   int64 `json:"to"`
+}
+
+// String names the first and the last offset.
+func (r Range) String() string { return fmt.Sprintf("%d to %d", r.From, r.To-1) }
+
+// Intersect returns the offsets that are in both lists. Each list must be ascending and without overlaps.
+func Intersect(a, b []Range) (both []Range) {
+	for len(a) > 0 && len(b) > 0 {
+		if r := (Range{max(a[0].From, b[0].From), min(a[0].To, b[0].To)}); r.From < r.To {
+			both = append(both, r)
+		}
+		if a[0].To < b[0].To {
+			a = a[1:]
+		} else {
+			b = b[1:]
+		}
+	}
+	return both
 }
 
 // Replica describes a replica to an operator.

@@ -1,0 +1,34 @@
+package repair
+
+import (
+	"testing"
+
+	"github.com/klamm/klamm/internal/wire/logreport"
+	"github.com/klamm/klamm/protocol"
+)
+
+func TestDiscardGivesUpOnlyWhatNoReplicaSupplies(t *testing.T) {
+	for name, c := range map[string]struct {
+		prepare  func(*broker, *logreport.Damage)
+		refused  bool
+		repaired int64
+	}{
+		"the other replica has them": {prepare: func(*broker, *logreport.Damage) {}, repaired: 1},
+		"it ends before them":        {prepare: func(b *broker, _ *logreport.Damage) { b.batches = b.batches[:1] }},
+		"it does not respond":        {prepare: func(b *broker, _ *logreport.Damage) { b.peerErr = protocol.ErrBrokerNotAvailable }, refused: true},
+		"the topic was created anew": {prepare: func(_ *broker, d *logreport.Damage) { d.TopicID = protocol.UUID{2} }, refused: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runBroker(t, func(b *broker) {
+				b.damage()
+				lost := b.Damage()[0]
+				c.prepare(b, &lost)
+				err := b.Discard(b.t.Context(), lost)
+				_, repaired := b.Stats()
+				if (err != nil) != c.refused || (len(b.Damage()) > 0) != c.refused || repaired != c.repaired {
+					b.t.Errorf("Discard returns %v, repairs %d ranges, and leaves %v", err, repaired, b.Damage())
+				}
+			})
+		})
+	}
+}
