@@ -130,6 +130,8 @@ func (s *ticketSource) logIn(p principal, keys *keytab.Keytab) (messages.ASRep, 
 		return messages.ASRep{}, err
 	}
 	request.ReqBody.EType = typesWithKeys(request.ReqBody.EType, keys, p)
+	// gokrb5 would send an empty list, which RFC 4120 (5.4.1) forbids. ApacheDS then closes the connection.
+	request.PAData = nil
 	return s.connect(p, keys).ASExchange(p.realm, request, 0)
 }
 
