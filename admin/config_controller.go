@@ -122,7 +122,9 @@ func (changes ConfigChanges) checkValuesWithoutBroker(r ConfigResource) error {
 		}
 	}
 	// The broker's current values are unknown. With the new ones in their place, no step is too large.
-	current := config.Layers{Static: config.FromMap(values)}
+	assumed := maps.Clone(values)
+	assumed["log.dirs"] = values["cordoned.log.dirs"] // the controller accepts only paths that are cordoned already
+	current := config.Layers{Static: config.FromMap(assumed)}
 	if err := config.ValidateDynamic(values, r.Name != "", current); err != nil {
 		return fmt.Errorf("%s: %w (if the broker's other configs make this valid, use --bootstrap-server)", r, err)
 	}

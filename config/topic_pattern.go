@@ -10,11 +10,12 @@ import (
 type topicPattern struct{}
 
 func (topicPattern) check(key string, v Value) error {
-	if strings.HasPrefix(v.Text, "*") {
-		return invalid(key, v.Text, "The value is a regular expression; write .* for any text")
-	}
 	if _, err := grammar.WholeName(v.Text); err != nil {
-		return invalid(key, v.Text, err.Error())
+		why := err.Error()
+		if strings.HasPrefix(v.Text, "*") {
+			why += "; write .* for any text"
+		}
+		return invalid(key, v.Text, why)
 	}
 	if strings.Contains(v.Text, ",") && !strings.Contains(v.Text, "{") {
 		return invalid(key, v.Text, "No topic name has a comma; separate alternatives with |")

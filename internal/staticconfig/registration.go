@@ -3,7 +3,7 @@
 // A node puts those that concern others (config.Config.Shared) into its registration, as supported
 // features with only level 0:
 //
-//	klamm.static                           the node reports its settings
+//	klamm.static.reported                  the node reports its settings
 //	klamm.static.log.retention.hours=-1    one setting
 //
 // Kafka and earlier releases store such features and keep them in their snapshots, which they would
@@ -26,8 +26,8 @@ import (
 )
 
 const (
-	marker        = "klamm.static"
-	settingPrefix = marker + "."
+	settingPrefix = "klamm.static."
+	marker        = settingPrefix + "reported"
 )
 
 // Features returns the features with which a node registers its settings, sorted.
@@ -44,8 +44,9 @@ func Features(settings map[string]string) []record.FeatureRange {
 func Of(features []record.FeatureRange) (settings map[string]string, reported bool) {
 	settings = make(map[string]string)
 	for _, f := range features {
-		reported = reported || f.Name == marker
-		if setting, ok := strings.CutPrefix(f.Name, settingPrefix); ok {
+		if f.Name == marker {
+			reported = true
+		} else if setting, ok := strings.CutPrefix(f.Name, settingPrefix); ok {
 			key, value, _ := strings.Cut(setting, "=")
 			settings[key] = value
 		}
