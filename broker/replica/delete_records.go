@@ -114,16 +114,18 @@ func (m *Manager) isAlive(id protocol.NodeID) bool {
 
 // wakeDeletions wakes the requests that waited only for a broker that is no longer alive. If its
 // replica was outside of the ISR, no change of the partition does that.
-func (m *Manager) wakeDeletions(delta *metadata.Delta) {
+func (m *Manager) wakeDeletions(delta *metadata.Delta, img *metadata.Image) {
 	for before := range delta.ChangedBrokers() {
 		if before == nil || before.Fenced || m.isAlive(before.ID) {
 			continue
 		}
-		for p := range m.partitions.all() {
-			p.mu.Lock()
-			p.wakeDeletionsLocked()
-			p.mu.Unlock()
+		for topic, assigned := range img.PartitionsOn(before.ID) {
+			p, hosted := m.Partition(topic.ID, assigned.ID)
+			if hosted && assigned.Leader == m.cfg.Node {
+				p.mu.Lock()
+				p.wakeDeletionsLocked()
+				p.mu.Unlock()
+			}
 		}
-		return
 	}
 }

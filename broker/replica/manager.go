@@ -178,7 +178,7 @@ func (m *Manager) Apply(delta *metadata.Delta, img *metadata.Image) {
 	m.applyPlan(plan, img)
 	m.started.Store(true)
 	m.reassignRoles(refused)
-	m.wakeDeletions(delta)
+	m.wakeDeletions(delta, img)
 	if leading, following := plan.count(actionLead), plan.count(actionFollow); leading+following+len(plan.deleted) > 0 {
 		m.log.Info().Int("leading", leading).Int("following", following).
 			Int("deleted", len(plan.deleted)).Int64("offset", img.Offset()).Msg("applied partition changes")
