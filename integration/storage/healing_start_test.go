@@ -209,6 +209,24 @@ func TestDeletionByAgePausesWithoutAController(t *testing.T) {
 	w.Await("retention by age", func() bool { return removed("aged", 2) })
 }
 
+func TestOnlyVoterDeletesByAgeWhileTheOtherBrokerIsDown(t *testing.T) {
+	t.Parallel()
+	w := harness.NewWorld(t, harness.StartLed(t, 2, "log.retention.check.interval.ms=100", "log.retention.ms=1"))
+	w.CreateOn(topic, []int32{1})
+	for i, fault := range []func(){
+		func() {},
+		func() { w.Node(2).Stop() },
+		func() {
+			w.Node(1).Stop()
+			w.Node(1).Restart()
+		},
+	} {
+		fault()
+		w.Produce(topic, "expired")
+		w.Await("the removal of the record", func() bool { return beginsAt(w, i+1, 1) })
+	}
+}
+
 // The last leader has two batches that nobody has acknowledged, and the first is damaged.
 func TestUncommittedDamageDoesNotStopRecovery(t *testing.T) {
 	for name, end := range map[string]func(*harness.Node){"after a crash": (*harness.Node).Kill, "after a shutdown": (*harness.Node).Stop} {
