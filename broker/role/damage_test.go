@@ -37,13 +37,19 @@ func (n *node) fetchOnce(offset int64) kmsg.FetchResponseTopicPartition {
 	return ask[*kmsg.FetchResponse](n, req).Topics[0].Partitions[0]
 }
 
+// awaitLeadership waits until the broker serves the last segment of the topic t.
+func (n *node) awaitLeadership() {
+	n.await("the broker leads", func() bool { return n.fetchOnce(4).ErrorCode == 0 })
+}
+
 func TestOnlyReplicaBeginsAfterItsRemovedFirstSegment(t *testing.T) {
 	withBroker(t, "", func(t *testing.T, n *node) {
 		n.must(segment.RemoveFiles(n.fs, n.stopWithSegments("delete"), 0))
 		for range 2 {
 			n.must(n.startBroker())
-			if got := n.fetchOnce(2); got.ErrorCode != 0 || got.LogStartOffset != 2 {
-				t.Fatalf("a fetch has the error code %d and the log start offset %d, want 0 and 2", got.ErrorCode, got.LogStartOffset)
+			n.awaitLeadership()
+			if got := n.fetchOnce(2).LogStartOffset; got != 2 {
+				t.Fatalf("the log start offset is %d, want 2", got)
 			}
 			n.awaitProblem(problem.RecordsLost, true)
 			req := kmsg.NewPtrDescribeLogDirsRequest()
@@ -65,6 +71,7 @@ func TestCompactedLogWithoutItsFirstSegmentWaitsForAnOperator(t *testing.T) {
 		withBroker(t, "", func(t *testing.T, n *node) {
 			n.must(segment.RemoveFiles(n.fs, n.stopWithSegments(policy), 0))
 			n.must(n.startBroker())
+			n.awaitLeadership()
 			n.awaitProblem(problem.ReplicaDamaged, true)
 			if got := protocol.Error(n.fetchOnce(0).ErrorCode); got != protocol.ErrCorruptMessage {
 				t.Errorf("with the policy %s, a fetch gets %v", policy, got)
@@ -87,7 +94,7 @@ func TestOnlyReplicaServesCleanerGapsAfterACrashWithoutIndexesAndRecoveryPoints(
 			n.must(n.fs.Remove(filepath.Join(filepath.Dir(dir), name)))
 		}
 		n.must(n.startBroker())
-		n.await("the broker leads", func() bool { return n.fetchOnce(4).ErrorCode == 0 })
+		n.awaitLeadership()
 		if got := strings.ReplaceAll(n.consume("t"), "="+largeValue, ""); got != "a a a b" {
 			t.Errorf("the topic has the keys %q", got)
 		}
