@@ -21,7 +21,7 @@ func (s *Service) Damage() []logreport.Damage {
 	_, replicas := s.cfg.Replicas()
 	for _, r := range replicas {
 		if ranges := unreadable(r.Log); len(ranges) > 0 {
-			all = append(all, logreport.Damage{Topic: r.Topic, TopicID: r.TopicID, Partition: r.Partition, Ranges: ranges})
+			all = append(all, logreport.Damage{Topic: r.Topic, TopicID: r.TopicID.String(), Partition: r.Partition, Ranges: ranges})
 		}
 	}
 	return all
@@ -44,7 +44,7 @@ func (s *Service) Discard(ctx context.Context, lost logreport.Damage) error {
 	_, replicas := s.cfg.Replicas()
 	i := slices.IndexFunc(replicas, func(r Replica) bool {
 		// The audit log records the name, so it must match too.
-		return r.TopicID == lost.TopicID && r.Topic == lost.Topic && r.Partition == lost.Partition
+		return r.TopicID.String() == lost.TopicID && r.Topic == lost.Topic && r.Partition == lost.Partition
 	})
 	if i < 0 {
 		return errors.New("the broker has no such online replica")

@@ -16,7 +16,7 @@ func TestDiscardGivesUpOnlyWhatNoReplicaSupplies(t *testing.T) {
 		"the other replica has them": {prepare: func(*broker, *logreport.Damage) {}, repaired: 1},
 		"it ends before them":        {prepare: func(b *broker, _ *logreport.Damage) { b.batches = b.batches[:1] }},
 		"it does not respond":        {prepare: func(b *broker, _ *logreport.Damage) { b.peerErr = protocol.ErrBrokerNotAvailable }, refused: true},
-		"the topic was created anew": {prepare: func(_ *broker, d *logreport.Damage) { d.TopicID = protocol.UUID{2} }, refused: true},
+		"the topic was created anew": {prepare: func(_ *broker, d *logreport.Damage) { d.TopicID = protocol.UUID{2}.String() }, refused: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			runBroker(t, func(b *broker) {

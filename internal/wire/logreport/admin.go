@@ -47,9 +47,9 @@ type Result struct {
 
 // Damage names unreadable offsets of one replica.
 type Damage struct {
-	Topic     string        `json:"topic"`
-	TopicID   protocol.UUID `json:"topicId"`
-	Partition int32         `json:"partition"`
+	Topic     string `json:"topic"`
+	TopicID   string `json:"topicId"`
+	Partition int32  `json:"partition"`
 	// Ranges are in ascending order.
 	Ranges []Range `json:"ranges"`
 }
