@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -122,10 +123,8 @@ func (changes ConfigChanges) checkValuesWithoutBroker(r ConfigResource) error {
 		}
 	}
 	// The broker's current values are unknown. With the new ones in their place, no step is too large.
-	assumed := maps.Clone(values)
-	assumed["log.dirs"] = values["cordoned.log.dirs"] // the controller accepts only paths that are cordoned already
-	current := config.Layers{Static: config.FromMap(assumed)}
-	if err := config.ValidateDynamic(values, r.Name != "", current); err != nil {
+	current := config.Layers{Static: config.FromMap(values)}
+	if err := cmp.Or(config.ValidateDynamic(values, r.Name != "", current), config.ValidateConflicts(config.Layers{}, current)); err != nil {
 		return fmt.Errorf("%s: %w (if the broker's other configs make this valid, use --bootstrap-server)", r, err)
 	}
 	return nil

@@ -33,11 +33,8 @@ var positiveCleanerKeys = []string{cleanerMapKey, cleanerLoadKey, cleanerRateKey
 // minCleanerMapBytes is the size that each thread's map must exceed after a dynamic change.
 const minCleanerMapBytes = 1 << 20
 
-// Kafka refuses a dynamic change with these texts.
-var (
-	errNoCleanerThreads   = errorf("/ by zero")
-	errCleanerMapTooSmall = errorf("requirement failed: log.cleaner.dedupe.buffer.size must be at least 1MB per cleaner thread.")
-)
+// errCleanerMapTooSmall has Kafka's text.
+var errCleanerMapTooSmall = errorf("requirement failed: log.cleaner.dedupe.buffer.size must be at least 1MB per cleaner thread.")
 
 func (v Value) isPositive() bool { return v.Int > 0 || v.Double > 0 }
 

@@ -212,39 +212,19 @@ func validateDynamic(props map[string]string, perBroker bool, now Layers) error 
 // validateEffective checks what a change would make of the broker's effective
 // values.
 func validateEffective(now, next Layers) error {
-	if err := validatePerIP(next); err != nil {
+	if err := ValidateConflicts(now, next); err != nil {
 		return err
 	}
-	switch threads := next.brokerInt("log.cleaner.threads"); {
-	case threads == 0:
-		return errNoCleanerThreads
-	case next.brokerInt(cleanerMapKey)/threads <= minCleanerMapBytes:
-		return errCleanerMapTooSmall
-	}
-	for _, kind := range []string{"consumer", "share", "streams"} {
-		interval, most := "group."+kind+".assignment.interval.ms", "group."+kind+".max.assignment.interval.ms"
-		if next.brokerInt(interval) > next.brokerInt(most) {
-			return errorf("%s must be less than or equal to %s", interval, most)
-		}
-	}
-	if err := validateCordoned(next); err != nil {
+	// A cordoned directory that has left log.dirs must not block the change of other keys.
+	if err := validateCordoned(next); err != nil && next.brokerText("cordoned.log.dirs") != now.brokerText("cordoned.log.dirs") {
 		return err
 	}
-	if err := validateListeners(now, next); err != nil {
-		return err
-	}
-	if err := validateThreads(now, next); err != nil {
-		return dynamicError(err)
-	}
-	return validateLocalRetention(next)
+	return cmp.Or(validateListeners(now, next), dynamicError(validateThreads(now, next)))
 }
 
-func validatePerIP(next Layers) error {
-	overrides := next.brokerText(perIPOverridesKey)
-	if next.brokerInt("max.connections.per.ip") == 0 && overrides == "" {
-		return errorf("requirement failed: max.connections.per.ip can be set to zero only if max.connections.per.ip.overrides property is set.")
-	}
-	return checkPerIPOverrides(overrides)
+func validatePerIP(l Layers) error {
+	const key = "max.connections.per.ip"
+	return cmp.Or(l.checkBounded(key, l.brokerText(key)), checkPerIPOverrides(l.brokerText(perIPOverridesKey)))
 }
 
 func checkPerIPOverrides(text string) error {
@@ -279,8 +259,11 @@ func validateCordoned(next Layers) error {
 }
 
 // dynamicError puts an error into the words in which Kafka reports what a part
-// of the broker objects to.
+// of the broker objects to. It returns nil for nil.
 func dynamicError(err error) error {
+	if err == nil {
+		return nil
+	}
 	return errorf("Invalid value org.apache.kafka.common.config.ConfigException: %s for configuration Invalid dynamic configuration", err)
 }
 
@@ -306,14 +289,6 @@ func validateThreads(now, next Layers) error {
 		return errorf("Log cleaner threads cannot be reduced to less than half the current value %d", before)
 	case after > before*2:
 		return errorf("Log cleaner threads cannot be increased to more than double the current value %d", before)
-	}
-	return nil
-}
-
-func validateLocalRetention(next Layers) error {
-	age, size := next.retention("ms"), next.retention("bytes")
-	if err := cmp.Or(age.checkLocal("log."), size.checkLocal("log."), age.checkCopyLag("log."), size.checkCopyLag("log.")); err != nil {
-		return dynamicError(err)
 	}
 	return nil
 }

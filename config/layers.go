@@ -1,5 +1,9 @@
 package config
 
+import (
+	"cmp"
+)
+
 // Source says which layer a value comes from, with the number that
 // DescribeConfigs and CreateTopics give it.
 type Source int8
@@ -61,7 +65,7 @@ func (k *Key) resolve(l Layers, checked bool) Setting {
 	}
 	for _, layer := range l.shared(checked) {
 		for _, synonym := range k.Synonyms {
-			if value, ok := layer.get(synonym.Name); ok {
+			if value, ok := l.get(layer, synonym.Name); ok {
 				return Setting{Name: synonym.Name, Value: synonym.convert(value), Source: layer.source}
 			}
 		}
@@ -103,16 +107,17 @@ func (k *Key) parseResolved(text string) Value {
 type sharedLayer struct {
 	lookup  Lookup
 	source  Source
-	checked bool // values must pass CheckDynamic
+	checked bool // invalid and read-only values are skipped
 }
 
 func (l Layers) shared(checked bool) [3]sharedLayer {
 	return [3]sharedLayer{{l.Broker, FromBroker, checked}, {l.BrokerDefault, FromBrokerDefault, checked}, {l.Static, FromFile, false}}
 }
 
-func (s sharedLayer) get(name string) (string, bool) {
+// get returns a value of one layer, unless it cannot take effect.
+func (l Layers) get(s sharedLayer, name string) (string, bool) {
 	value, ok := s.lookup.get(name)
-	if !ok || s.checked && CheckDynamic(name, value, s.source == FromBroker) != nil {
+	if !ok || s.checked && cmp.Or(CheckDynamic(name, value, s.source == FromBroker), l.checkBounded(name, value)) != nil {
 		return "", false
 	}
 	return value, true
@@ -121,7 +126,7 @@ func (s sharedLayer) get(name string) (string, bool) {
 // brokerSetting returns a broker key's value in the strongest layer that has one.
 func (l Layers) brokerSetting(name string, checked bool) (Setting, bool) {
 	for _, layer := range l.shared(checked) {
-		if value, ok := layer.get(name); ok {
+		if value, ok := l.get(layer, name); ok {
 			return Setting{Name: name, Value: value, Source: layer.source}, true
 		}
 	}
@@ -135,7 +140,7 @@ func (l Layers) DescribeBroker(name string) []Setting {
 	var places []Setting
 	for _, layer := range append(shared[:], sharedLayer{lookup: brokerDefault, source: FromDefault}) {
 		for _, synonym := range synonyms {
-			if value, ok := layer.get(synonym); ok && (synonym == name || len(places) > 0) {
+			if value, ok := l.get(layer, synonym); ok && (synonym == name || len(places) > 0) {
 				places = append(places, Setting{Name: synonym, Value: value, Source: layer.source})
 			}
 		}
@@ -175,7 +180,7 @@ func (k *Key) sharedPlaces(l Layers) []Setting {
 	var places []Setting
 	for _, synonym := range k.Synonyms {
 		for _, layer := range l.shared(true) {
-			if value, ok := layer.get(synonym.Name); ok {
+			if value, ok := l.get(layer, synonym.Name); ok {
 				places = append(places, Setting{Name: synonym.Name, Value: value, Source: layer.source})
 			}
 		}

@@ -10,7 +10,7 @@ import (
 
 // CheckDynamic returns why no broker can apply a dynamic broker config, or nil. perBroker says
 // whether the config is that of one broker or of all. Layers skips a config that fails this check,
-// and the controller refuses it. The checks that depend on other keys are in ValidateDynamic.
+// and the controller refuses it. The checks that depend on other keys are in ValidateConflicts.
 func CheckDynamic(name, value string, perBroker bool) error {
 	_, isClusterKey := clusterKey(name)
 	switch {
@@ -61,7 +61,7 @@ func (k *Key) checkDynamicValue(text string) error {
 	case slices.Contains(listenerNames, k.Name) && !value.isPositive():
 		return dynamicError(errorf("Invalid %s %d", k.Name, value.Int))
 	case k.Name == "log.cleaner.threads" && value.Int == 0:
-		return errNoCleanerThreads
+		return errorf("/ by zero")
 	}
 	if inheriting := inheritingKeys[k.Name]; inheriting.key != nil {
 		_, err = inheriting.key.Parse(inheriting.synonym.convert(text))

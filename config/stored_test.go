@@ -30,7 +30,7 @@ func TestInvalidAndReadOnlyStoredValuesLeaveTheNextLayerInEffect(t *testing.T) {
 		"log.retention.ms=365d", "log.retention.ms=0", "log.retention.hours=1", "log.retention.minutes=1", "log.cleanup.policy=Compact",
 		"log.roll.ms=0", "log.roll.hours=1", "log.flush.interval.ms=-1", "min.insync.replicas=0", "max.connections=0", "num.replica.fetchers=0",
 		"log.cleaner.threads=0", "log.cleaner.enable=false", "log.cleaner.dedupe.buffer.size=1", "max.connections.per.ip.overrides=a",
-		"klamm.backup.interval.ms=1m",
+		"klamm.backup.interval.ms=1m", "log.cleaner.threads=200",
 	} {
 		check(stored+" for one broker", Layers{Broker: layerOf(stored)})
 		check(stored+" for all brokers", Layers{BrokerDefault: layerOf(stored)})
@@ -77,6 +77,23 @@ func TestRetentionCuts(t *testing.T) {
 		}
 		if got != test.want {
 			t.Errorf("%q stored over %q: got %q, want %q", test.stored, test.file, got, test.want)
+		}
+	}
+}
+
+func TestStoredConflictIsNamedAndBlocksNoOtherChange(t *testing.T) {
+	for key, value := range map[string]string{
+		"max.connections.per.ip": "0", "log.cleaner.threads": "200", "group.share.assignment.interval.ms": "99999999", "log.local.retention.ms": "-1",
+	} {
+		now := Layers{BrokerDefault: layerOf(key + "=" + value)}
+		if got := now.StoredConflicts(); len(got) != 1 || got[0].Key != key {
+			t.Errorf("%s causes the conflicts %v", key, got)
+		}
+		if err := ValidateDynamic(map[string]string{key: value, "log.roll.ms": "5"}, false, now); err != nil {
+			t.Errorf("%s blocks another key: %v", key, err)
+		}
+		if ResolveDynamic(now, nil).Connections.PerIP == 0 {
+			t.Error("no client can connect")
 		}
 	}
 }

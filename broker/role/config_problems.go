@@ -11,7 +11,6 @@ import (
 	"github.com/klamm/klamm/internal/unsupported"
 	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/metadata"
-	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -19,6 +18,9 @@ import (
 func (s *services) configProblems() []problem.Problem {
 	img := s.broker.Image()
 	all := append(s.ignored.problems(img), globProblems(img)...)
+	for _, c := range img.Layers(s.configs.node, s.Static).StoredConflicts() {
+		all = append(all, problem.New(problem.ConfigIgnored, "the stored broker configs make %s invalid (%s); correct them with klamm config set or unset", c.Key, c.Reason))
+	}
 	for _, text := range staticconfig.Mismatches(img, staticconfig.Files(img, s.isVoter)) {
 		all = append(all, problem.New(problem.ConfigMismatch, "%s", text))
 	}
@@ -47,17 +49,7 @@ func globProblems(img *metadata.Image) (all []problem.Problem) {
 	return all
 }
 
-// isVoter reads the voters from the metadata log, or from the file if the quorum is static.
-func (s *services) isVoter(id protocol.NodeID) bool {
-	if quorum := s.Metadata.Replayer.Quorum().Voters; quorum != nil {
-		return slices.ContainsFunc(quorum.Voters, func(v record.Voter) bool { return v.ID == id })
-	}
-	if static := s.Config.Quorum.Voters; len(static) > 0 {
-		return slices.ContainsFunc(static, func(v config.Voter) bool { return v.ID == id })
-	}
-	_, isRegistered := s.broker.Image().Controller(id)
-	return isRegistered
-}
+func (s *services) isVoter(id protocol.NodeID) bool { return slices.Contains(s.voters(), id) }
 
 // ignoredConfigs remembers the resources with invalid or read-only configs, so that a health check or
 // a scrape need not read the configs of all topics.

@@ -301,6 +301,12 @@ func validateConfigs(img *metadata.Image, res metadata.Resource, altered, delete
 		if err := cmp.Or(validateBrokerName(img, res.Name), validateBrokerValues(res, altered)); err != nil {
 			return err
 		}
+		// A broker has checked a request that it forwards, with its whole file.
+		if env.Direct {
+			if err := checkConflicts(img, res, all, env); err != nil {
+				return err
+			}
+		}
 		return policies.accept(res, all)
 	case metadata.ResourceClientMetrics:
 		if res.Name == "" {
@@ -361,7 +367,7 @@ func validateTopicConfigs(img *metadata.Image, name string, all map[string]strin
 }
 
 // validateBrokerValues refuses what no broker could apply, because a request may come straight from a
-// client. Kafka stores such a value. Only a broker checks a value against its other configs.
+// client. Kafka stores such a value.
 func validateBrokerValues(res metadata.Resource, altered []record.Record) error {
 	for _, rec := range altered {
 		c := rec.(*record.Config)

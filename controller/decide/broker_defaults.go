@@ -62,3 +62,24 @@ func nodeDefaults(img *metadata.Image, env Env, configsOf func(node string) conf
 	}
 	return all
 }
+
+// checkConflicts refuses the new configs of one broker, or of all, if they conflict with a broker's other configs.
+func checkConflicts(img *metadata.Image, res metadata.Resource, configs map[string]string, env Env) error {
+	for b := range img.Brokers() {
+		file, _ := fileOf(b.Features, env)
+		now := img.Layers(b.ID, file)
+		next := now
+		switch res.Name {
+		case "":
+			next.BrokerDefault = config.FromMap(configs)
+		case strconv.Itoa(int(b.ID)):
+			next.Broker = config.FromMap(configs)
+		default:
+			continue
+		}
+		if err := config.ValidateConflicts(now, next); err != nil {
+			return protocol.Errorf(protocol.ErrInvalidConfig, "%v (if the file of broker %d makes this valid, send the request to a broker)", err, b.ID)
+		}
+	}
+	return nil
+}

@@ -33,7 +33,7 @@ func clearELR(img *metadata.Image, configs []record.Record) []record.Record {
 // on, min.insync.replicas has one recorded cluster-wide value, and no broker has its own (KIP-966).
 func elrConfigs(img *metadata.Image, env Env) []record.Record {
 	var records []record.Record
-	if _, ok := img.Config(metadata.Resource{Type: metadata.ResourceBroker}, minISRKey); !ok {
+	if value, ok := img.Config(allBrokers, minISRKey); !ok || allBrokers.CheckConfig(minISRKey, value) != nil {
 		records = append(records, clusterMinISR(env))
 	}
 	for res := range img.ConfigResources() {

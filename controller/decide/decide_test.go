@@ -74,6 +74,7 @@ func (c *cluster) run(t *testing.T, d *datadriven.TestData) string {
 		replicas := int(c.env.ReplicationFactor)
 		d.MaybeScanArgs(t, "replicas", &replicas)
 		c.env.ReplicationFactor = int16(replicas)
+		d.MaybeScanArgs(t, "direct", &c.env.Direct)
 		d.MaybeScanArgs(t, "delete", &c.env.DeleteTopics)
 		d.MaybeScanArgs(t, "at-a-time", &c.env.MaxPartitions)
 	case "bootstrap":

@@ -39,6 +39,11 @@ func ignoredConfigs(img *metadata.Image, cfg *config.Config) []Use {
 			ignored.Objects = append(ignored.Objects, name+" of "+ResourceArgument(res))
 		}
 	}
+	if cfg.Node.IsBroker {
+		for _, c := range img.Layers(cfg.Node.ID, config.FromMap(cfg.Static)).StoredConflicts() {
+			ignored.Objects = append(ignored.Objects, c.Key)
+		}
+	}
 	return []Use{ignored}
 }
 
