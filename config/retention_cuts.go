@@ -1,11 +1,12 @@
 package config
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 )
 
-// This file finds the stored configs that Layers skips, although they have kept records until now.
+// This file finds the stored configs under which Kafka or an earlier release has kept more records than klamm would.
 
 // retentionKeys are the topic keys that decide how long a record is kept.
 var retentionKeys = []string{"retention.ms", "retention.bytes", "min.compaction.lag.ms", "delete.retention.ms", "cleanup.policy"}
@@ -13,12 +14,16 @@ var retentionKeys = []string{"retention.ms", "retention.bytes", "min.compaction.
 // cleanerOff are the settings that stop compaction. Only a file can have them.
 var cleanerOff = []Setting{{Name: "log.cleaner.enable", Value: "false"}, {Name: "log.cleaner.threads", Value: "0"}}
 
-// canCutRetention reports whether a broker key can be that of a RetentionCut.
-func canCutRetention(name string) bool {
-	if inheriting := inheritingKeys[name].key; inheriting != nil {
-		return slices.Contains(retentionKeys, inheriting.Name)
+// RetentionKey returns the key that sets the same as a broker key, and overrides its synonyms. It
+// returns "" unless that decides how long records are kept.
+func RetentionKey(name string) string {
+	if inheriting := inheritingKeys[name].key; inheriting != nil && slices.Contains(retentionKeys, inheriting.Name) {
+		return inheriting.Synonyms[0].Name
 	}
-	return slices.ContainsFunc(cleanerOff, func(off Setting) bool { return off.Name == name })
+	if slices.ContainsFunc(cleanerOff, func(off Setting) bool { return off.Name == name }) {
+		return name
+	}
+	return ""
 }
 
 // ResolveUnchecked returns the value that releases up to bfd54c24 apply for a topic key. They take
@@ -29,6 +34,24 @@ func (k *Key) ResolveUnchecked(l Layers) Setting {
 		set.Value = k.Default
 	}
 	return set
+}
+
+// ResolveLongest is Resolve for a topic key, unless Kafka or an earlier release may have kept more
+// records with the same layers. It then returns their value.
+func (k *Key) ResolveLongest(l Layers) Setting {
+	now := k.Resolve(l)
+	if !slices.Contains(retentionKeys, k.Name) {
+		return now
+	}
+	before := k.ResolveUnchecked(l)
+	// Kafka resolves a reference in any key, so the value may have been the one that keeps the most.
+	if reference().MatchString(k.resolve(l, false).Value) {
+		before.Value = keepsMost(k)
+	}
+	if keepsLess(k, before.Value, now.Value) {
+		return before
+	}
+	return now
 }
 
 // RetentionCut is a stored config that is ignored now, but that has kept records which the next layer would delete.
@@ -44,12 +67,8 @@ type RetentionCut struct {
 func RetentionCuts(l Layers) (cuts []RetentionCut) {
 	for _, name := range retentionKeys {
 		key := topicIndex[name]
-		before, after := key.ResolveUnchecked(l), key.Resolve(l)
-		// Kafka resolves a reference in any key, so the value may have been the one that keeps the most.
-		if reference().MatchString(key.resolve(l, false).Value) {
-			before.Value = keepsMost(key)
-		}
-		if keepsLess(key, before.Value, after.Value) {
+		before, after := key.ResolveLongest(l), key.Resolve(l)
+		if before != after {
 			stored := Setting{Name: before.Name, Source: before.Source}
 			cuts = append(cuts, RetentionCut{stored, key.Synonyms[0].Name, key.Normalize(before.Value), key.Normalize(after.Value)})
 		}
@@ -61,6 +80,32 @@ func RetentionCuts(l Layers) (cuts []RetentionCut) {
 		}
 	}
 	return cuts
+}
+
+// UnprovenRetention returns the stored limits on retention that Kafka may never have applied, and the
+// fault that causes the doubt. Kafka drops a read-only or unparsable value alone, but for any other fault
+// it rejects the whole update. names are the keys of the stored configs.
+func UnprovenRetention(l Layers, names []string) (limits []Setting, cause error) {
+	file := Layers{Static: l.Static}
+	cause = cmp.Or(ValidateConflicts(file, l), validateCordoned(l), validateThreads(file, l))
+	for _, name := range names {
+		set, _ := l.brokerSetting(name, false)
+		if key, known := DynamicKey(name); known && !isReadOnly(name) && key.accepts(set.Value) {
+			cause = cmp.Or(cause, key.checkDynamicValue(set.Value))
+		}
+	}
+	if cause == nil {
+		return nil, nil
+	}
+	for _, name := range retentionKeys {
+		key := topicIndex[name]
+		set := key.Resolve(l)
+		set.Value = key.Normalize(set.Value)
+		if set.Value != key.Normalize(key.Resolve(file).Value) && keepsLess(key, keepsMost(key), set.Value) {
+			limits = append(limits, set)
+		}
+	}
+	return limits, cause
 }
 
 func keepsMost(key *Key) string {

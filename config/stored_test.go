@@ -97,3 +97,20 @@ func TestStoredConflictIsNamedAndBlocksNoOtherChange(t *testing.T) {
 		}
 	}
 }
+
+func TestRetentionThatKafkaMayHaveRejectedIsUnproven(t *testing.T) {
+	for stored, want := range map[string]int{
+		"log.retention.ms=5":                             0,
+		"log.retention.ms=5 log.roll.ms=1d":              0, // Kafka drops that key alone
+		"log.retention.ms=5 log.roll.ms=0":               1,
+		"log.retention.ms=5 num.io.threads=32":           1,
+		"log.retention.bytes=5 max.connections.per.ip=0": 1,
+		"log.retention.ms=-1 log.roll.ms=0":              0,
+		"log.retention.ms=3600000 log.roll.ms=0":         0, // the file confirms it
+	} {
+		layers := Layers{BrokerDefault: layerOf(stored), Static: layerOf("log.retention.hours=1")}
+		if limits, cause := UnprovenRetention(layers, []string{"log.roll.ms"}); len(limits) != want {
+			t.Errorf("%s: got %v because of %v, want %d limit(s)", stored, limits, cause, want)
+		}
+	}
+}

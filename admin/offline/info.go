@@ -74,7 +74,11 @@ func Describe(cfg *config.Config, in Invocation) (*Info, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, use := range unsupported.InMetadata(img, cfg) {
+	uses := unsupported.InMetadata(img, cfg)
+	if in.Migrating {
+		uses = append(uses, unsupported.InMigration(img, cfg)...)
+	}
+	for _, use := range uses {
 		if use.Guard {
 			info.problemf("%s", use)
 		} else {

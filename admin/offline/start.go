@@ -18,7 +18,8 @@ import (
 type Invocation struct {
 	Overrides []string // KEY=VALUE
 	ClusterID string   // from the environment; empty if there is none
-	// Migrating accepts the metadata log of one of several Kafka controllers.
+	// Migrating accepts the metadata log of one of several Kafka controllers. Describe then also
+	// reports the stored configs that Kafka may not have applied.
 	Migrating bool
 }
 

@@ -81,8 +81,8 @@ func (c *ignoredConfigs) problems(img *metadata.Image) (all []problem.Problem) {
 	defer c.mu.Unlock()
 	for res := range c.resources {
 		for name, reason := range img.IgnoredConfigs(res) {
-			p := problem.New(problem.ConfigIgnored, "the stored config %.200[1]s of %.300[2]s cannot be applied (%.300[3]v); "+
-				"set a valid value, or run klamm config unset %.300[2]s %.200[1]s", name, unsupported.ResourceArgument(res), reason)
+			p := problem.New(problem.ConfigIgnored, "the stored config %.200s of %.300s cannot be applied (%.300v); %s",
+				name, unsupported.ResourceArgument(res), reason, unsupported.Remedy(res, name))
 			if res.Type == metadata.ResourceTopic {
 				p = p.OfTopic(res.Name)
 			}

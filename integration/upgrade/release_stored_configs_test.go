@@ -58,7 +58,8 @@ func TestReleaseWithAReadOnlyRetentionKeepsItsRecordsInAnUpgrade(t *testing.T) {
 	n.Configure("log.retention.ms=-1")
 	n.Restart()
 
-	check.Contains(t, klamm("cluster health --wait 1m"), "klamm config unset brokers log.retention.hours", "klamm config unset brokers/1 log.retention.bytes")
+	check.Contains(t, klamm("cluster health --wait 1m"),
+		"log.retention.ms=VALUE, and then run klamm config unset brokers log.retention.hours", "klamm config set brokers/1 log.retention.bytes=VALUE")
 	check.Equal(t, "a new invalid value", store("", "log.retention.ms=365d"), protocol.ErrInvalidConfig)
 	klamm("config set brokers/1 log.roll.ms=1d")
 	klamm("config set brokers log.retention.ms=-1")

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/metadata"
@@ -28,15 +29,39 @@ func ResourceArgument(res metadata.Resource) string {
 	return "brokers/" + res.Name
 }
 
+// Remedy says what to do about an invalid or read-only config.
+func Remedy(res metadata.Resource, name string) string {
+	argument, key := ResourceArgument(res), config.RetentionKey(name)
+	unset := fmt.Sprintf("run klamm config unset %.300s %.200s", argument, name)
+	const caution = "brokers of earlier releases may keep records because of it, so "
+	switch {
+	case res.Type == metadata.ResourceBroker && name == "min.insync.replicas" && res.Name == "":
+		return "run klamm config set brokers min.insync.replicas=VALUE" // eligible leader replicas need a value
+	case res.Type != metadata.ResourceBroker || key == "":
+		return unset
+	case config.DynamicMode(key) == config.ReadOnly:
+		return caution + "first put the value that you want into the files of all brokers and restart them, and then " + unset
+	case key == name:
+		return fmt.Sprintf("%sreplace it with klamm config set %s %s=VALUE", caution, argument, key)
+	}
+	return fmt.Sprintf("%sfirst run klamm config set %s %s=VALUE, and then %s", caution, argument, key, unset)
+}
+
 // ignoredConfigs returns the stored configs that this node cannot apply.
-func ignoredConfigs(img *metadata.Image, cfg *config.Config) []Use {
-	ignored := Use{Feature: "invalid or read-only configs", Effect: "stored, but without effect; correct them with klamm config set, or remove them with klamm config unset"}
+func ignoredConfigs(img *metadata.Image, cfg *config.Config) (uses []Use) {
+	const feature = "invalid or read-only configs"
+	ignored := Use{Feature: feature, Effect: "stored, but without effect; correct them with klamm config set, or remove them with klamm config unset"}
 	for res := range img.ConfigResources() {
 		if !AppliesTo(cfg.Node.ID, res) {
 			continue
 		}
 		for name := range img.IgnoredConfigs(res) {
-			ignored.Objects = append(ignored.Objects, name+" of "+ResourceArgument(res))
+			object := name + " of " + ResourceArgument(res)
+			if config.RetentionKey(name) == "" {
+				ignored.Objects = append(ignored.Objects, object)
+			} else {
+				uses = append(uses, Use{Feature: feature, Objects: []string{object}, Effect: "this release ignores it, but " + Remedy(res, name)})
+			}
 		}
 	}
 	if cfg.Node.IsBroker {
@@ -44,7 +69,7 @@ func ignoredConfigs(img *metadata.Image, cfg *config.Config) []Use {
 			ignored.Objects = append(ignored.Objects, c.Key)
 		}
 	}
-	return []Use{ignored}
+	return append(uses, ignored)
 }
 
 // retentionCuts returns a guard for each ignored config that may have kept records until this start.
@@ -53,7 +78,8 @@ func retentionCuts(img *metadata.Image, cfg *config.Config) (uses []Use) {
 	if !cfg.Node.IsBroker {
 		return nil
 	}
-	for _, cut := range config.RetentionCuts(img.Layers(cfg.Node.ID, config.FromMap(cfg.Static))) {
+	layers := img.Layers(cfg.Node.ID, config.FromMap(cfg.Static))
+	for _, cut := range config.RetentionCuts(layers) {
 		if slices.Contains(cfg.Value("klamm.allow.unsupported").List, cut.Stored.Name) {
 			continue
 		}
@@ -61,15 +87,41 @@ func retentionCuts(img *metadata.Image, cfg *config.Config) (uses []Use) {
 		if cut.Stored.Source == config.FromBroker {
 			res.Name = strconv.Itoa(int(cfg.Node.ID))
 		}
-		keep := fmt.Sprintf("put %s=%s into this broker's file", cut.Key, cut.Before)
+		var ways []string
 		if res.CheckConfig(cut.Key, cut.Before) == nil {
-			keep = fmt.Sprintf("run klamm config set %s %s=%s, or put that value into this broker's file", ResourceArgument(res), cut.Key, cut.Before)
+			ways = append(ways, fmt.Sprintf("run klamm config set %s %s=%s --bootstrap-controller HOST:PORT", ResourceArgument(res), cut.Key, cut.Before))
+		}
+		if len(ways) == 0 || layers.Effective(cut.Key).Source != config.FromBrokerDefault {
+			ways = append(ways, fmt.Sprintf("put %s=%s into the files of all brokers", cut.Key, cut.Before))
 		}
 		uses = append(uses, Use{
 			Feature: "invalid or read-only config", Objects: []string{cut.Stored.Name}, Guard: true,
 			Effect: fmt.Sprintf("it is ignored, so %s is %q, but it may have been %q before this release, and a start could delete records. To keep them, %s. "+
-				"To accept the change, run klamm config unset %s %s, or list that key in klamm.allow.unsupported",
-				cut.Key, cut.After, cut.Before, keep, ResourceArgument(res), cut.Stored.Name),
+				"To accept the change, run klamm config unset %s %s --bootstrap-controller HOST:PORT, or list that key in klamm.allow.unsupported",
+				cut.Key, cut.After, cut.Before, strings.Join(ways, ", or "), ResourceArgument(res), cut.Stored.Name),
+		})
+	}
+	return uses
+}
+
+// InMigration returns the guards for a broker that Kafka has run until now.
+func InMigration(img *metadata.Image, cfg *config.Config) (uses []Use) {
+	if !cfg.Node.IsBroker {
+		return nil
+	}
+	var names []string
+	for _, broker := range []string{"", strconv.Itoa(int(cfg.Node.ID))} {
+		for name := range img.Configs(metadata.Resource{Type: metadata.ResourceBroker, Name: broker}) {
+			names = append(names, name)
+		}
+	}
+	limits, cause := config.UnprovenRetention(img.Layers(cfg.Node.ID, config.FromMap(cfg.Static)), names)
+	for _, limit := range limits {
+		uses = append(uses, Use{
+			Feature: "stored retention", Objects: []string{limit.Name}, Guard: true,
+			Effect: fmt.Sprintf("klamm would apply %s=%s, but Kafka may have rejected it together with another stored config (%v), and kept more records. "+
+				"If you want that value, put it into this broker's file too. Otherwise change it with klamm config set --bootstrap-controller HOST:PORT, "+
+				"before you correct the other config", limit.Name, limit.Value, cause),
 		})
 	}
 	return uses

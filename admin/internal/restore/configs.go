@@ -13,22 +13,23 @@ import (
 	"github.com/klamm/klamm/metadata"
 )
 
-// sourceDefaults returns the layers from which the source's topics took their defaults.
-func (p *Plan) sourceDefaults() config.Layers {
-	return config.Layers{BrokerDefault: p.image.ConfigsOf(metadata.Resource{Type: metadata.ResourceBroker}), Static: config.FromMap(p.point.FileDefaults)}
+// sourceDefault returns the value that the source's topics inherited. If an earlier release would have
+// kept more records by a config that is ignored now, it returns that value.
+func (p *Plan) sourceDefault(key *config.Key) config.Setting {
+	layers := config.Layers{BrokerDefault: p.image.ConfigsOf(metadata.Resource{Type: metadata.ResourceBroker}), Static: config.FromMap(p.point.FileDefaults)}
+	return key.ResolveLongest(layers)
 }
 
 // keepDefaults gives the new topics the source's defaults as configs where this cluster's differ. It
 // names the differences that remain.
 func (p *Plan) keepDefaults(ctx context.Context) error {
-	source := p.sourceDefaults()
 	notes := make(map[string][]string) // the topics of each
 	var changed []*Topic
 	for _, t := range p.topicsIn(absent) {
 		for _, key := range config.TopicKeys() {
 			_, own := t.Configs[key.Name]
 			now, known := t.effective[key.Name]
-			switch former := key.Resolve(source); {
+			switch former := p.sourceDefault(key); {
 			case own || !known || former.Null || key.NoEffect || sameValue(key, now, former.Value):
 			case former.Source == config.FromDefault && p.point.FileDefaults == nil:
 				note := fmt.Sprintf("this cluster's default %s=%s applies, but the source's was %s unless its server.properties had another; --topic-config sets it", key.Name, now, former.Value)
@@ -65,7 +66,7 @@ func (p *Plan) effectiveValue(c kmsg.CreateTopicsResponseTopicConfig) string {
 	if known && p.options.Node != nil && (source == kmsg.ConfigSourceDefaultConfig || source == kmsg.ConfigSourceStaticBrokerConfig) {
 		set := key.Resolve(config.Layers{Static: config.FromMap(p.options.Node.Static)})
 		// A value that only the controller's file has must not pass for the source's default.
-		if set.Source == config.FromFile || sameValue(key, *c.Value, key.Resolve(p.sourceDefaults()).Value) {
+		if set.Source == config.FromFile || sameValue(key, *c.Value, p.sourceDefault(key).Value) {
 			return set.Value
 		}
 	}

@@ -63,6 +63,16 @@ func TestATopicKeepsTheDefaultsOfItsSource(t *testing.T) {
 	})
 }
 
+func TestATopicKeepsAReadOnlyRetentionThatItsSourceMayHaveApplied(t *testing.T) {
+	run(t, func(t *testing.T, s *source, c *target) {
+		s.configure(metadata.ResourceBroker, "", "log.retention.hours=-1")
+		s.point()
+		if got := c.mustRestore(restore.Options{}).Topics[0].KeptDefaults["retention.ms"]; got != "-1" {
+			t.Errorf("the topic keeps retention.ms=%q, want -1", got)
+		}
+	})
+}
+
 func TestATopicKeepsTheDefaultsOfItsSourcesFile(t *testing.T) {
 	run(t, func(t *testing.T, s *source, c *target) {
 		stored, err := s.backup.Read(t.Context(), s.point())
