@@ -58,11 +58,11 @@ func matchRole(name string) (Role, bool) {
 // withheldValue takes the place of a value that may be secret, or may differ between nodes.
 const withheldValue = "set"
 
-// maxSharedValueBytes keeps a registration small. Only the topic policies can have longer values.
+// maxSharedValueBytes keeps a registration small. Only patterns and topic policies can have longer values.
 const maxSharedValueBytes = 1024
 
 // Shared returns the settings of the file that concern other nodes too. It gives the values of
-// numbers, fixed choices, defaults and topic policies. Of any other key it says only that it is set.
+// numbers, fixed choices, defaults, patterns and topic policies. Of any other key it says only that it is set.
 func (c *Config) Shared() map[string]string {
 	shared := make(map[string]string)
 	for name, text := range c.Static {
@@ -82,7 +82,7 @@ func (c *Config) Shared() map[string]string {
 func (k *Key) hasPublicValues() bool {
 	_, isChoice := k.Valid.(oneOf)
 	isText := slices.Contains([]Type{String, List, Class, Password}, k.Type)
-	return !isText || isChoice || inheritingKeys[k.Name].key != nil || strings.HasPrefix(k.Name, policyPrefix)
+	return !isText || isChoice || inheritingKeys[k.Name].key != nil || IsTopicPattern(k.Name) || strings.HasPrefix(k.Name, policyPrefix)
 }
 
 // Effective returns the setting that decides what a key of the static configuration controls. For

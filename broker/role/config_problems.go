@@ -1,6 +1,7 @@
 package role
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -17,19 +18,20 @@ import (
 // configProblems lists the settings that do not do what their author has meant.
 func (s *services) configProblems() []problem.Problem {
 	img := s.broker.Image()
-	all := append(s.ignored.problems(img), globProblems(img)...)
+	files := staticconfig.Files(img, s.isVoter)
+	all := append(s.ignored.problems(img), globProblems(img, files)...)
 	for _, c := range img.Layers(s.configs.node, s.Static).StoredConflicts() {
 		all = append(all, problem.New(problem.ConfigIgnored, "the stored broker configs make %s invalid (%s); correct them with klamm config set or unset", c.Key, c.Reason))
 	}
-	for _, text := range staticconfig.Mismatches(img, staticconfig.Files(img, s.isVoter)) {
+	for _, text := range staticconfig.Mismatches(img, files) {
 		all = append(all, problem.New(problem.ConfigMismatch, "%s", text))
 	}
 	return all
 }
 
-// globProblems reports the stored patterns that miss topics which they would match as globs. The
+// globProblems reports the patterns that miss topics which they would match as globs. The
 // chart and Kafka's tools set them without a warning.
-func globProblems(img *metadata.Image) (all []problem.Problem) {
+func globProblems(img *metadata.Image, files []staticconfig.File) (all []problem.Problem) {
 	names := func(yield func(string) bool) {
 		for t := range img.Topics() {
 			if !yield(t.Name) {
@@ -37,11 +39,16 @@ func globProblems(img *metadata.Image) (all []problem.Problem) {
 			}
 		}
 	}
-	for key, value := range img.Configs(metadata.Resource{Type: metadata.ResourceBroker}) {
+	settings := make(map[string]string)
+	for _, f := range files {
+		maps.Copy(settings, f.Settings)
+	}
+	maps.Insert(settings, img.Configs(metadata.Resource{Type: metadata.ResourceBroker}))
+	for _, key := range slices.Sorted(maps.Keys(settings)) {
 		if !config.IsTopicPattern(key) {
 			continue
 		}
-		pattern := strings.TrimSpace(value)
+		pattern := strings.TrimSpace(settings[key])
 		if missed := grammar.MissedByRegexp(pattern, names); len(missed) > 0 {
 			all = append(all, problem.New(problem.MistakenGlob, "%s: %s, which would add %d topic(s)", key, grammar.GlobWarning(pattern), len(missed)))
 		}

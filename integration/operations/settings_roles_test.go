@@ -31,7 +31,7 @@ func startWithFiles(t *testing.T, brokers int, ofController, ofBrokers []string)
 func TestEachRoleHasItsOwnFile(t *testing.T) {
 	t.Parallel()
 	cluster := startWithFiles(t, 3,
-		[]string{"default.replication.factor=3", "num.partitions=2", "log.flush.interval.messages=1"},
+		[]string{"default.replication.factor=3", "num.partitions=2", "log.flush.interval.messages=1", "klamm.policy.exempt.topics=orders-{eu,us}"},
 		[]string{"num.partitions=4", "min.insync.replicas=2", "klamm.policy.max.partitions=9", "log.retention.hours=-1", "log.initial.task.delay.ms=77"})
 	controller := cluster.Controllers[0]
 	cluster.await(0, "cluster health")
@@ -64,6 +64,7 @@ func TestEachRoleHasItsOwnFile(t *testing.T) {
 		s.await(0, "cluster health", "topics with one replica, which the loss of one disk destroys: lone-a, lone-b;")
 	})
 	run("a pattern says what it matches", func(s shell) {
+		s.await(0, "cluster health", "write 'orders-(eu|us)', which would add 1 topic(s)")
 		for _, key := range []string{"klamm.policy.protected.topics", "klamm.balancer.exclude.topics", "klamm.backup.exclude.topics"} {
 			s.await(0, "config set brokers "+key+"=orders*", key+" matches 1 of", "topic(s): orders\n", "write 'orders.*', which would add orders-eu")
 			s.await(0, "cluster health", key+": 'orders*' is a regular expression")

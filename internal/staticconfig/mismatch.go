@@ -14,7 +14,10 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-const minISRKey = "min.insync.replicas"
+const (
+	minISRKey  = "min.insync.replicas"
+	sessionKey = "broker.session.timeout.ms"
+)
 
 // Mismatches returns a message for each key that does not have the effect that some file asks for.
 // One file for all roles causes none, and brokers may differ from each other in their own keys.
@@ -112,6 +115,8 @@ func (c comparison) whoReads() string {
 		return "only brokers read it"
 	case c.key == "num.partitions" || c.key == "default.replication.factor":
 		return "a broker's value applies only to the topics that it creates automatically"
+	case c.key == sessionKey:
+		return "on a broker it only turns off early fencing, while the controllers decide the timeout"
 	case c.key == minISRKey:
 		return "a new cluster takes it from the controllers"
 	}
@@ -119,7 +124,12 @@ func (c comparison) whoReads() string {
 }
 
 func (c comparison) remedy() string {
-	if c.role == config.Brokers {
+	switch {
+	case c.key == sessionKey:
+		return "give the controllers and these brokers the same value"
+	case config.RetentionKey(c.key) != "":
+		return "remove it from the files of the controllers; in those of the brokers, a shorter retention would delete records at once"
+	case c.role == config.Brokers:
 		return "set it in the files of all brokers, or remove it from those of the controllers"
 	}
 	return "set it in the files of all controllers, or remove it from those of the brokers"

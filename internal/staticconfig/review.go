@@ -34,7 +34,7 @@ func Review(img *metadata.Image, cfg *config.Config) (warnings, notes []string) 
 			notes = append(notes, key+" must be in the files of both the brokers and the controllers")
 		case c.isReadBy(own):
 		case len(readers) > 0 || c.valueIn(own) == c.stored.Value:
-			notes = append(notes, fmt.Sprintf("%s is not needed in this file: %s", key, c.whoReads()))
+			notes = append(notes, fmt.Sprintf("%s is in this file, but %s", key, c.whoReads()))
 		default:
 			warnings = append(warnings, fmt.Sprintf("%s is in this file, but %s; %s", key, c.whoReads(), c.remedy()))
 		}

@@ -63,7 +63,7 @@ func TestMismatches(t *testing.T) {
 		"a removed controller":        {imageOf(t, "", "", "", "", "num.partitions=3"), ""},
 		"a controller's key":          {imageOf(t, "", "delete.topic.enable=false", ""), "is false on node [1], but the controllers decide it, and it is true on node [101]"},
 		"a policy":                    {imageOf(t, "", "klamm.policy.topic.names=a", ""), "and it is not set on node [101]"},
-		"a broker's key":              {imageOf(t, "", "", "log.retention.hours=-1"), "is -1 on node [101], but only brokers read it, and it is 7d on node [1]"},
+		"a broker's key":              {imageOf(t, "", "", "log.retention.hours=-1"), "is -1 on node [101], but only brokers read it, and it is 7d on node [1]; remove it"},
 		"a key for all nodes":         {imageOf(t, "", "authorizer.class.name=set", ""), "give all nodes the same one"},
 		"controllers that differ":     {imageOf(t, "", "", "num.partitions=3", ""), "changes with the active controller"},
 		"a lower stored minimum":      {imageOf(t, "min.insync.replicas=1", "min.insync.replicas=2", ""), "klamm config set brokers min.insync.replicas=2"},
@@ -92,9 +92,10 @@ func TestReviewOfABrokersFile(t *testing.T) {
 	}{
 		"its own key":            {metadata.Empty(), "log.retention.hours=1", "", ""},
 		"before the first start": {metadata.Empty(), "min.insync.replicas=2", "a new cluster takes it from the controllers", ""},
-		"the default":            {metadata.Empty(), "num.partitions=1", "", "is not needed"},
+		"a broker's session":     {metadata.Empty(), "broker.session.timeout.ms=9000", "", "turns off early fencing"},
+		"the default":            {metadata.Empty(), "num.partitions=1", "", "is in this file, but"},
 		"a key for all nodes":    {metadata.Empty(), "super.users=User:a", "", "both the brokers and the controllers"},
-		"the controller agrees":  {imageOf(t, "", "", "num.partitions=3"), "num.partitions=3", "", "is not needed"},
+		"the controller agrees":  {imageOf(t, "", "", "num.partitions=3"), "num.partitions=3", "", "is in this file, but"},
 		"the controller differs": {imageOf(t, "", "", "num.partitions=3"), "num.partitions=1", "it is 3 on node [101]", ""},
 	} {
 		warnings, notes := Review(test.img, &config.Config{Node: config.Node{ID: 1, IsBroker: true}, Static: settingsOf(test.file)})

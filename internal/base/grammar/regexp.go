@@ -22,17 +22,20 @@ func WholeName(pattern string) (*regexp.Regexp, error) {
 }
 
 // patternToken matches the parts of a regular expression that matter for wildcards. Its groups are a
-// character of a name, and the * or ? that repeats it. The other alternatives skip quoted text,
-// classes and escapes.
+// character of a name, the * or ? that repeats it, and a list in braces. The other alternatives
+// skip quoted text, classes and escapes.
 var patternToken = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`(\\[.-]|[\pL\pN_-])([*?]+)|\\Q.*?(?:\\E|$)|\[\^?\]?(?:\[:\w+:\]|\\.|[^\]])*\]|\\x\w\w|\\[pP]?.`)
+	return regexp.MustCompile(`(\\[.-]|[\pL\pN_-])([*?]+)|\{([\w.-]*(?:,[\w.-]*)+)\}|\\Q.*?(?:\\E|$)|\[\^?\]?(?:\[:\w+:\]|\\.|[^\]])*\]|\\x\w\w|\\[pP]?.`)
 })
 
 // AsGlob returns the regular expression that a pattern would be if its author has meant * and ? after
-// a character of a name as wildcards. It returns any other pattern unchanged.
+// a character of a name as wildcards, and {a,b} as alternatives. It returns any other pattern unchanged.
 func AsGlob(pattern string) string {
 	return patternToken().ReplaceAllStringFunc(pattern, func(token string) string {
 		parts := patternToken().FindStringSubmatch(token)
+		if strings.Trim(parts[3], "0123456789,") != "" { // numbers are a repetition
+			return "(" + strings.ReplaceAll(parts[3], ",", "|") + ")"
+		}
 		if parts[2] == "" {
 			return token
 		}
@@ -46,7 +49,7 @@ func GlobWarning(pattern string) string {
 	if meant == pattern {
 		return ""
 	}
-	return fmt.Sprintf("'%.200s' is a regular expression, in which * and ? apply to the character before them; for wildcards, write '%.200s'", pattern, meant)
+	return fmt.Sprintf("'%.200s' is a regular expression, in which *, ? and {} apply to the character before them; if you mean a glob, write '%.200s'", pattern, meant)
 }
 
 // MissedByRegexp returns the names that a pattern matches as a glob, but not as a regular expression.

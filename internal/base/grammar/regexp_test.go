@@ -8,13 +8,13 @@ import (
 
 func TestMistakenGlobsAreRecognized(t *testing.T) {
 	for pattern, want := range map[string]string{
-		"orders*": "orders.*", "tmp-*|a_*": "tmp-.*|a_.*", "eu-??": "eu-..", `shop\.*`: `shop\..*`, "v1*[a*]": "v1.*[a*]",
+		"orders*": "orders.*", "tmp-*|a_*": "tmp-.*|a_.*", "a-{eu,us}": "a-(eu|us)", "eu-??": "eu-..", `shop\.*`: `shop\..*`, "v1*[a*]": "v1.*[a*]",
 	} {
 		if got := AsGlob(pattern); got != want || !strings.Contains(GlobWarning(pattern), want) {
 			t.Errorf("%s as a glob is %s, want %s", pattern, got, want)
 		}
 	}
-	for _, pattern := range []string{"", "orders", "orders.*?", `a\d*`, `\pL*`, `\p{Lu}?`, `[a-z]*`, `[[:alpha:]x*]`, "order(s)?", "(?i)a+", `\Qa*`, `\x41*`, `a\*`} {
+	for _, pattern := range []string{"", "orders", "orders.*?", "a{1,2}", `a\d*`, `\pL*`, `\p{Lu}?`, `[a-z]*`, `[[:alpha:]x*]`, "order(s)?", "(?i)a+", `\Qa*`, `\x41*`, `a\*`} {
 		if warning := GlobWarning(pattern); warning != "" {
 			t.Errorf("%s gets the warning %s", pattern, warning)
 		}
@@ -40,7 +40,7 @@ func TestWholeNameMatchesNoPartOfAName(t *testing.T) {
 func FuzzAsGlob(f *testing.F) {
 	f.Add(`orders*|[a*]\Qb?\E\d*`)
 	f.Fuzz(func(t *testing.T, pattern string) {
-		if meant := AsGlob(pattern); meant != pattern && !IsGlob(pattern) {
+		if meant := AsGlob(pattern); meant != pattern && !strings.ContainsAny(pattern, "*?{") {
 			t.Errorf("%q has no wildcard, but became %q", pattern, meant)
 		}
 	})
