@@ -19,6 +19,7 @@ var differences = map[string]string{
 	"credentials described by a controller":                               "Kafka's controller advertises this and fails whatever is asked; klamm's does not serve it",
 	"access":                                                              "Kafka fails with an unknown error, and creates nothing, where an operation is none; klamm says what is wrong",
 	"requests to a controller that does not lead":                         "Kafka's answers some of them by what it knows itself, a deletion that of an unknown topic; klamm's refers to the leader",
+	"configs asked of the controller":                                     "Kafka's stores a read-only broker config, which never takes effect; klamm's refuses it",
 	"what a controller serves":                                            "klamm's voters speak Raft among themselves (docs/internals/architecture.md), and its controllers describe neither credentials nor tokens",
 
 	"it is put back, and the broker started again": wholeLastLeader,
