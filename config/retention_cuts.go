@@ -82,21 +82,25 @@ func RetentionCuts(l Layers) (cuts []RetentionCut) {
 	return cuts
 }
 
-// UnprovenRetention returns the stored limits on retention that Kafka may never have applied, and the
-// fault that causes the doubt. Kafka drops a read-only or unparsable value alone, but for any other fault
-// it rejects the whole update. names are the keys of the stored configs.
-func UnprovenRetention(l Layers, names []string) (limits []Setting, cause error) {
-	file := Layers{Static: l.Static}
-	cause = cmp.Or(ValidateConflicts(file, l), validateCordoned(l), validateThreads(file, l))
+// KafkaRejection returns a fault for which Kafka may have rejected all of a broker's stored configs,
+// or nil. Kafka drops only a read-only or unparsable value alone. names are the keys of the stored
+// configs. The rejection is not certain if it depends on what the broker was running with.
+func KafkaRejection(l Layers, names []string) (certain bool, fault error) {
 	for _, name := range names {
 		set, _ := l.brokerSetting(name, false)
 		if key, known := DynamicKey(name); known && !isReadOnly(name) && key.accepts(set.Value) {
-			cause = cmp.Or(cause, key.checkDynamicValue(set.Value))
+			fault = cmp.Or(fault, key.checkDynamicValue(set.Value))
 		}
 	}
-	if cause == nil {
-		return nil, nil
+	if fault != nil {
+		return true, fault
 	}
+	return false, validateEffective(Layers{Static: l.Static}, l)
+}
+
+// StoredRetention returns the limits on retention that a broker has only from its dynamic configs.
+func StoredRetention(l Layers) (limits []Setting) {
+	file := Layers{Static: l.Static}
 	for _, name := range retentionKeys {
 		key := topicIndex[name]
 		set := key.Resolve(l)
@@ -105,7 +109,7 @@ func UnprovenRetention(l Layers, names []string) (limits []Setting, cause error)
 			limits = append(limits, set)
 		}
 	}
-	return limits, cause
+	return limits
 }
 
 func keepsMost(key *Key) string {

@@ -99,18 +99,19 @@ func TestStoredConflictIsNamedAndBlocksNoOtherChange(t *testing.T) {
 }
 
 func TestRetentionThatKafkaMayHaveRejectedIsUnproven(t *testing.T) {
-	for stored, want := range map[string]int{
-		"log.retention.ms=5":                             0,
-		"log.retention.ms=5 log.roll.ms=1d":              0, // Kafka drops that key alone
-		"log.retention.ms=5 log.roll.ms=0":               1,
-		"log.retention.ms=5 num.io.threads=32":           1,
-		"log.retention.bytes=5 max.connections.per.ip=0": 1,
-		"log.retention.ms=-1 log.roll.ms=0":              0,
-		"log.retention.ms=3600000 log.roll.ms=0":         0, // the file confirms it
+	for stored, want := range map[string]bool{
+		"log.retention.ms=5":                             false,
+		"log.retention.ms=5 log.roll.ms=1d":              false, // Kafka drops that key alone
+		"log.retention.ms=5 log.roll.ms=0":               true,
+		"log.retention.ms=5 num.io.threads=32":           true,
+		"log.retention.bytes=5 max.connections.per.ip=0": true,
+		"log.retention.ms=-1 log.roll.ms=0":              false,
+		"log.retention.ms=3600000 log.roll.ms=0":         false, // the file confirms it
 	} {
 		layers := Layers{BrokerDefault: layerOf(stored), Static: layerOf("log.retention.hours=1")}
-		if limits, cause := UnprovenRetention(layers, []string{"log.roll.ms"}); len(limits) != want {
-			t.Errorf("%s: got %v because of %v, want %d limit(s)", stored, limits, cause, want)
+		_, fault := KafkaRejection(layers, []string{"log.roll.ms"})
+		if limits := StoredRetention(layers); (fault != nil && len(limits) > 0) != want {
+			t.Errorf("%s: got the limits %v and the fault %v", stored, limits, fault)
 		}
 	}
 }

@@ -99,7 +99,12 @@ func (r *Report) checkBrokers(ctx context.Context, c *admin.Client, brokers []ad
 			return false, err
 		}
 		tiered = tiered || isTrue(entries, "remote.log.storage.system.enable")
+		unapplied, err := c.UnappliedConfigs(ctx, b.ID)
+		if err != nil {
+			return false, err
+		}
 		found := checkBrokerConfigs(entries)
+		found.addUnapplied(unapplied)
 		for _, text := range found.Blockers {
 			blockers[text] = append(blockers[text], protocol.NodeID(b.ID))
 		}
@@ -113,6 +118,18 @@ func (r *Report) checkBrokers(ctx context.Context, c *admin.Client, brokers []ad
 		}
 	}
 	return tiered, nil
+}
+
+// addUnapplied reports the stored configs that Kafka has rejected. klamm would apply the valid ones among them.
+func (r *Report) addUnapplied(configs []admin.ConfigChange) {
+	for _, c := range configs {
+		if config.RetentionKey(c.Name) == "" {
+			addf(&r.Warnings, "the stored config %s is not in effect; Kafka's log says why it has rejected the update", c.Name)
+			continue
+		}
+		addf(&r.Blockers, "the stored config %s is not in effect, and could delete records under klamm. Set the value that you want with "+
+			"klamm config set --bootstrap-controller HOST:PORT, and only then correct the config for which Kafka has rejected the update", c.Name)
+	}
 }
 
 func isTrue(entries []admin.ConfigEntry, name string) bool {

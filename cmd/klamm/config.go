@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/config"
@@ -251,6 +252,9 @@ func alterConfigs(ctx context.Context, cmd *cobra.Command, c *admin.Client, reso
 		switch {
 		case unreadable != nil:
 			text.old = unknownValue
+		case c.Unset && c.Source != resource.OwnSource() && resource.Type == kmsg.ConfigResourceTypeBroker && resource.Name != "":
+			// A broker does not describe a stored value that it ignores.
+			warnf(cmd, "%s was not set on %s, or had no effect there", c.Name, resource)
 		case c.Unset && c.Source != resource.OwnSource():
 			warnf(cmd, "%s was not set on %s, so unsetting it changes nothing", c.Name, resource)
 		case c.Sensitive && text.old == text.new:

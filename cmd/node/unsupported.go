@@ -4,20 +4,27 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"slices"
 	"time"
 
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/internal/unsupported"
 	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/storage/vfs"
 )
 
 // checkBeforeLoad runs before a broker loads its logs, and reports the unsupported features in use.
 // The image is up to date here, so a guard that was deleted while the broker was down does not stop
 // it.
 func (n *node) checkBeforeLoad(img *metadata.Image) error {
-	for _, use := range unsupported.InMetadata(img, n.Config) {
+	uses := unsupported.InMetadata(img, n.Config)
+	if !slices.ContainsFunc(n.Config.Dirs.Log, wasServed) {
+		uses = append(uses, unsupported.AtFirstStart(img, n.Config)...)
+	}
+	for _, use := range uses {
 		if use.Guard {
 			return errors.New(use.String())
 		}
@@ -27,6 +34,13 @@ func (n *node) checkBeforeLoad(img *metadata.Image) error {
 	}
 	n.uses.report(img)
 	return nil
+}
+
+// wasServed reports whether a log directory has a file that klamm writes only after it has loaded the logs.
+func wasServed(dir string) bool {
+	hasBoot, _ := sidefile.Boot.Exists(vfs.OS(), dir)
+	hasStarts, _ := sidefile.LogStarts.Exists(vfs.OS(), dir)
+	return hasBoot || hasStarts
 }
 
 // useReporter logs the unsupported features that the metadata uses, at startup

@@ -37,8 +37,10 @@ func Remedy(res metadata.Resource, name string) string {
 	switch {
 	case res.Type == metadata.ResourceBroker && name == "min.insync.replicas" && res.Name == "":
 		return "run klamm config set brokers min.insync.replicas=VALUE" // eligible leader replicas need a value
-	case res.Type != metadata.ResourceBroker || key == "":
+	case res.Type != metadata.ResourceBroker:
 		return unset
+	case key == "":
+		return unset + "; if some brokers run Kafka, first run klamm migrate check, because they may then apply other stored configs"
 	case config.DynamicMode(key) == config.ReadOnly:
 		return caution + "first put the value that you want into the files of all brokers and restart them, and then " + unset
 	case key == name:
@@ -50,7 +52,7 @@ func Remedy(res metadata.Resource, name string) string {
 // ignoredConfigs returns the stored configs that this node cannot apply.
 func ignoredConfigs(img *metadata.Image, cfg *config.Config) (uses []Use) {
 	const feature = "invalid or read-only configs"
-	ignored := Use{Feature: feature, Effect: "stored, but without effect; correct them with klamm config set, or remove them with klamm config unset"}
+	ignored := Use{Feature: feature, Effect: "stored, but without effect; once no other finding is about a retention, correct them with klamm config set, or remove them with klamm config unset"}
 	for res := range img.ConfigResources() {
 		if !AppliesTo(cfg.Node.ID, res) {
 			continue
@@ -99,29 +101,6 @@ func retentionCuts(img *metadata.Image, cfg *config.Config) (uses []Use) {
 			Effect: fmt.Sprintf("it is ignored, so %s is %q, but it may have been %q before this release, and a start could delete records. To keep them, %s. "+
 				"To accept the change, run klamm config unset %s %s --bootstrap-controller HOST:PORT, or list that key in klamm.allow.unsupported",
 				cut.Key, cut.After, cut.Before, strings.Join(ways, ", or "), ResourceArgument(res), cut.Stored.Name),
-		})
-	}
-	return uses
-}
-
-// InMigration returns the guards for a broker that Kafka has run until now.
-func InMigration(img *metadata.Image, cfg *config.Config) (uses []Use) {
-	if !cfg.Node.IsBroker {
-		return nil
-	}
-	var names []string
-	for _, broker := range []string{"", strconv.Itoa(int(cfg.Node.ID))} {
-		for name := range img.Configs(metadata.Resource{Type: metadata.ResourceBroker, Name: broker}) {
-			names = append(names, name)
-		}
-	}
-	limits, cause := config.UnprovenRetention(img.Layers(cfg.Node.ID, config.FromMap(cfg.Static)), names)
-	for _, limit := range limits {
-		uses = append(uses, Use{
-			Feature: "stored retention", Objects: []string{limit.Name}, Guard: true,
-			Effect: fmt.Sprintf("klamm would apply %s=%s, but Kafka may have rejected it together with another stored config (%v), and kept more records. "+
-				"If you want that value, put it into this broker's file too. Otherwise change it with klamm config set --bootstrap-controller HOST:PORT, "+
-				"before you correct the other config", limit.Name, limit.Value, cause),
 		})
 	}
 	return uses

@@ -50,12 +50,15 @@ func TestGuardOfARetentionNamesOnlyTheWaysThatWork(t *testing.T) {
 	}
 }
 
-func TestOnlyAMigrationStopsAtARetentionThatKafkaMayHaveRejected(t *testing.T) {
+func TestOnlyTheMoveFromKafkaStopsAtARetentionThatKafkaMayHaveRejected(t *testing.T) {
 	const stored = "log.roll.ms=0 log.retention.ms=60000"
 	if got := guardsOf(t, InMigration, stored, ""); !strings.Contains(got, "klamm would apply log.retention.ms=60000") {
 		t.Errorf("a migration has the guards %q", got)
 	}
+	if guardsOf(t, AtFirstStart, stored, "") == "" || guardsOf(t, AtFirstStart, "num.io.threads=32 log.retention.ms=60000", "") != "" {
+		t.Error("a first start must stop at a certain rejection, and at no other")
+	}
 	if got := guardsOf(t, InMetadata, stored, ""); got != "" {
-		t.Errorf("a start has the guards %q", got)
+		t.Errorf("a later start has the guards %q", got)
 	}
 }
