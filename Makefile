@@ -83,7 +83,8 @@ compat: build ## the Go API and a rolling upgrade, against each release
 FEATURES := backup balancer clients containers failover groups install limits mirror operations quorum regressions replication security storage tiering transactions upgrade
 SIM_PARTS := sim-1 sim-2 sim-pairs sim-tiered sim-backup sim-mirror sim-balancer mutations
 KUBERNETES_PARTS := kubernetes-1 kubernetes-2 kubernetes-3 argocd-1 argocd-2 argocd-3
-PARTS ?= packages $(SIM_PARTS) nemesis-1 nemesis-2 nemesis-3 nemesis-controls $(FEATURES) $(KUBERNETES_PARTS) rates production tiered mixed franz stops stress
+UPSTREAM_PARTS := $(sort $(basename $(notdir $(wildcard integration/upstream/parts/*.txt))))
+PARTS ?= packages $(SIM_PARTS) nemesis-1 nemesis-2 nemesis-3 nemesis-controls $(FEATURES) $(KUBERNETES_PARTS) $(UPSTREAM_PARTS) rates production tiered mixed franz stops stress
 SOAK := KLAMM_SOAK=1 $(INTEGRATION) -timeout 40m
 
 soak: ## the long tests; PARTS selects some, and a part that fails does not stop the others
@@ -154,6 +155,9 @@ soak-kubernetes-1 soak-kubernetes-2 soak-kubernetes-3: soak-kubernetes-%: build
 
 soak-argocd-1 soak-argocd-2 soak-argocd-3: soak-argocd-%: build
 	KLAMM_DEPLOYER=argocd $(SOAK) -v ./integration/kubernetes $(KUBERNETES_$*)
+
+$(addprefix soak-,$(UPSTREAM_PARTS)): soak-%: build
+	$(GO) run ./integration/upstream -klamm $(BIN) -part $*
 
 soak-rates: build
 	$(SOAK) ./integration/security -run '$(QUIET)'

@@ -37,7 +37,8 @@ func pagesIn(t *testing.T, folder string) []string {
 }
 
 func allPages(t *testing.T) []string {
-	return append(pagesIn(t, "*"), manualIndex, "README.md", "CONTRIBUTING.md", "integration/compare/README.md", "integration/oracle/README.md")
+	return append(pagesIn(t, "*"), manualIndex, "README.md", "CONTRIBUTING.md",
+		"integration/compare/README.md", "integration/oracle/README.md", "integration/upstream/README.md")
 }
 
 var (
