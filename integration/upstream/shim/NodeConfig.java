@@ -18,6 +18,7 @@ import org.apache.kafka.common.Endpoint;
 import org.apache.kafka.common.config.types.Password;
 import org.apache.kafka.common.security.auth.KafkaPrincipalBuilder;
 import org.apache.kafka.common.security.auth.SecurityProtocol;
+import org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule;
 import org.apache.kafka.metadata.authorizer.StandardAuthorizer;
 import scala.jdk.javaapi.CollectionConverters;
 
@@ -223,8 +224,7 @@ final class NodeConfig {
         properties.put(prefix + ".sasl.enabled.mechanisms", "OAUTHBEARER");
         properties.put(
                 prefix + ".oauthbearer.sasl.jaas.config",
-                "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required unsecuredLoginStringClaim_sub=\""
-                        + user + "\";");
+                OAuthBearerLoginModule.class.getName() + " required unsecuredLoginStringClaim_sub=\"" + user + "\";");
     }
 
     private void append(String key, String separator, String value) {
