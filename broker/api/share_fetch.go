@@ -56,11 +56,12 @@ type acknowledged struct {
 func (h *Shares) fetch(ctx context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.ShareFetchRequest)
 	deadline := req.Received.Add(time.Duration(body.MaxWaitMillis) * time.Millisecond)
+	sessionClosed := h.Service.SessionClosed()
 	session, err := h.fetchSession(ctx, body)
 	if protocol.CodeOf(err) == protocol.ErrShareSessionLimitReached {
-		// The client retries at once, so the response waits, as Kafka's does.
+		// The client retries at once, so the response waits until a retry may succeed.
 		return server.Answer{Wait: func(ctx context.Context) server.Answer {
-			wait.Sleep(ctx, time.Until(deadline))
+			wait.ReceiveWithin(ctx, sessionClosed, time.Until(deadline))
 			return refuseShare(body, err)
 		}}
 	} else if err != nil {

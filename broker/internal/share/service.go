@@ -73,6 +73,8 @@ type Service struct {
 	tasks   []func(context.Context)
 	stopped bool
 
+	sessionClosed wait.Broadcast
+
 	// mu guards the rest, and the groups and their sessions. It is taken before partition.mu.
 	mu                sync.Mutex
 	groups            map[string]*group

@@ -173,8 +173,12 @@ func (x *Session) Close() bool {
 		}
 	}
 	s.forgetIfEmptyLocked(g)
+	s.sessionClosed.Notify()
 	return true
 }
+
+// SessionClosed returns a channel that is closed when the next session closes, which makes room for another.
+func (s *Service) SessionClosed() <-chan struct{} { return s.sessionClosed.Changed() }
 
 func (x *Session) removeLocked() {
 	x.detach()
