@@ -83,9 +83,10 @@ public final class Runner {
         return planned;
     }
 
-    /** Reports whether the methods of a class share a cluster or, as in Connect, static fields of their plugins. */
+    /** Reports whether the methods of a class share a cluster, or static fields of their plugins. */
     private static boolean sharesState(Class<?> type) {
         return type.getPackageName().equals("org.apache.kafka.connect.integration")
+                || type.getSimpleName().equals("ControllerMutationQuotaTest")
                 || Arrays.stream(type.getDeclaredMethods()).anyMatch(m -> m.isAnnotationPresent(BeforeAll.class));
     }
 
