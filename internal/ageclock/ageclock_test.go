@@ -11,6 +11,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/internal/wire/nodetime"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
@@ -250,6 +251,27 @@ func TestOnlyALastingPauseIsReported(t *testing.T) {
 				t.Fatalf("a lasting pause is reported as %v", clock.LastingPause())
 			}
 			clock.notePause(nil)
+		}
+	})
+}
+
+func TestChangedDigitInTheSavedTimeConfirmsNoClock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		first := newOnlyVoter(t, 1)
+		runFor(t, first, 5*time.Second)
+		data, err := sidefile.ConfirmedTime.Read(first.cfg.FS, first.cfg.Dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		data[1] = '9'
+		if err := sidefile.ConfirmedTime.Replace(first.cfg.FS, first.cfg.Dir, data); err != nil {
+			t.Fatal(err)
+		}
+		second := New(first.cfg, zerolog.Nop())
+		second.cfg.Now = func() time.Time { return time.Now().AddDate(1, 0, 0) }
+		runFor(t, second, time.Minute)
+		if second.Now().After(time.Now()) {
+			t.Errorf("the confirmed time is %v at %v", second.Now(), time.Now())
 		}
 	})
 }

@@ -1,12 +1,13 @@
 package ageclock
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io/fs"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/klamm/klamm/internal/logfile/sidefile"
@@ -62,12 +63,28 @@ func (a anchor) isSet() bool { return !a.at.IsZero() }
 
 func (a anchor) timeMsAt(at time.Time) int64 { return a.timeMs + at.Sub(a.at).Milliseconds() }
 
+// formatTime returns the content of sidefile.ConfirmedTime: the decimal time, and the CRC-32 of its
+// digits. Without the checksum, one changed digit could confirm a clock that is years ahead.
+func formatTime(timeMs int64) []byte {
+	digits := strconv.AppendInt(nil, timeMs, 10)
+	return fmt.Appendf(digits, " %08x\n", crc32.ChecksumIEEE(digits))
+}
+
+func parseTime(data []byte) (timeMs int64, _ error) {
+	digits, _, _ := bytes.Cut(data, []byte(" "))
+	timeMs, err := strconv.ParseInt(string(digits), 10, 64)
+	if err != nil || !bytes.Equal(data, formatTime(timeMs)) {
+		return 0, errors.New("the time does not match its checksum")
+	}
+	return timeMs, nil
+}
+
 // loadAnchor continues from the time that an earlier process has saved, if there is one.
 func (c *Clock) loadAnchor() {
 	data, err := sidefile.ConfirmedTime.Read(c.cfg.FS, c.cfg.Dir)
 	var timeMs int64
 	if err == nil {
-		timeMs, err = strconv.ParseInt(strings.TrimSpace(string(data)), 10, 64)
+		timeMs, err = parseTime(data)
 	}
 	switch {
 	case err == nil:
@@ -87,7 +104,7 @@ func (c *Clock) maybeSaveAnchor(minAge time.Duration) {
 		return
 	}
 	c.savedAt = time.Now()
-	data := fmt.Appendln(nil, c.anchor.timeMsAt(c.savedAt))
+	data := formatTime(c.anchor.timeMsAt(c.savedAt))
 	// A power loss may bring back an earlier time, which is safe.
 	if err := sidefile.ConfirmedTime.ReplaceUnsynced(c.cfg.FS, c.cfg.Dir, data); err != nil {
 		c.log.Warn().Err(err).Str("path", sidefile.ConfirmedTime.Path(c.cfg.Dir)).Msg("cannot save the confirmed time")
