@@ -30,8 +30,13 @@ type AutoCreate struct {
 	warned map[string]time.Time
 
 	mu      sync.Mutex
-	known   map[string]struct{} // queued or being created
+	known   map[string]creationAttempt // queued or being created
 	batches []autoCreation
+}
+
+// creationAttempt is one attempt to create a topic.
+type creationAttempt struct {
+	refused chan struct{} // closed if the controller refuses the topic
 }
 
 // autoCreation holds the topics of one client's request.
@@ -48,7 +53,7 @@ const maxAutoCreations = 1000
 func NewAutoCreate(partitions int32, replicas int16, timeout time.Duration, forward Forwarder, log zerolog.Logger) *AutoCreate {
 	return &AutoCreate{
 		partitions: partitions, replicas: replicas, timeout: timeout, forward: forward, log: log,
-		wake: make(chan struct{}, 1), known: make(map[string]struct{}), warned: make(map[string]time.Time),
+		wake: make(chan struct{}, 1), known: make(map[string]creationAttempt), warned: make(map[string]time.Time),
 	}
 }
 
@@ -72,6 +77,18 @@ func (a *AutoCreate) Internal(name string, topic InternalTopic) {
 func (a *AutoCreate) Add(names []string, origin controllerclient.Origin) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	a.addLocked(names, origin)
+}
+
+// addInternal is Add for a coordinator's topic, which the client need not be allowed to create.
+func (a *AutoCreate) addInternal(name string) creationAttempt {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.addLocked([]string{name}, controllerclient.Origin{Self: true})
+	return a.known[name]
+}
+
+func (a *AutoCreate) addLocked(names []string, origin controllerclient.Origin) {
 	var add []string
 	for _, name := range names {
 		_, known := a.known[name]
@@ -79,7 +96,7 @@ func (a *AutoCreate) Add(names []string, origin controllerclient.Origin) {
 		if known || protocol.IsInternalTopic(name) && !configured || len(a.known) >= maxAutoCreations {
 			continue
 		}
-		a.known[name] = struct{}{}
+		a.known[name] = creationAttempt{refused: make(chan struct{})}
 		add = append(add, name)
 	}
 	if len(add) == 0 {
@@ -101,7 +118,7 @@ func (a *AutoCreate) Run(ctx context.Context) error {
 			next := a.batches[0]
 			a.batches = a.batches[1:]
 			a.mu.Unlock()
-			err := a.create(ctx, next)
+			refused, err := a.create(ctx, next)
 			if ctx.Err() != nil {
 				return nil
 			}
@@ -110,6 +127,9 @@ func (a *AutoCreate) Run(ctx context.Context) error {
 			}
 			a.mu.Lock()
 			for _, name := range next.names {
+				if slices.Contains(refused, name) {
+					close(a.known[name].refused)
+				}
 				delete(a.known, name)
 			}
 			a.mu.Unlock()
@@ -119,16 +139,16 @@ func (a *AutoCreate) Run(ctx context.Context) error {
 }
 
 // create sends one CreateTopics, which the controller authorizes for the batch's origin.
-func (a *AutoCreate) create(ctx context.Context, batch autoCreation) error {
+func (a *AutoCreate) create(ctx context.Context, batch autoCreation) (refused []string, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, a.timeout)
 	defer cancel()
 	resp, err := a.forward.Forward(ctx, controllerclient.Wrap(a.request(batch.names), batch.origin))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	created, ok := resp.(*kmsg.CreateTopicsResponse)
 	if !ok {
-		return fmt.Errorf("unexpected response %T from the controller", resp)
+		return nil, fmt.Errorf("unexpected response %T from the controller", resp)
 	}
 	for _, t := range created.Topics {
 		switch code := protocol.Error(t.ErrorCode); code {
@@ -137,9 +157,10 @@ func (a *AutoCreate) create(ctx context.Context, batch autoCreation) error {
 		case protocol.ErrTopicAlreadyExists:
 		default:
 			a.logRefusal(t)
+			refused = append(refused, t.Topic)
 		}
 	}
-	return nil
+	return refused, nil
 }
 
 // refusalLogPause spaces the warnings about one internal topic, which every client retries for as long as it runs.

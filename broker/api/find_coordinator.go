@@ -2,12 +2,12 @@ package api
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	shared "github.com/klamm/klamm/api"
-	"github.com/klamm/klamm/broker/controllerclient"
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/internal/share/sharestate"
 	"github.com/klamm/klamm/metadata/record"
@@ -46,15 +46,24 @@ func (a *Admin) findCoordinator(ctx context.Context, req *server.Request) server
 	}
 	names := []string{topic}
 	expected := a.expect(true, false, names)
-	a.InternalTopics.Add(names, controllerclient.Origin{Self: true}) // the client need not be allowed to create it
+	attempt := a.InternalTopics.addInternal(topic)
 	if expected == nil {
 		return respond()
 	}
 	deadline := req.Received.Add(internalTopicWait)
 	return closing(expected, server.Answer{Wait: func(ctx context.Context) server.Answer {
 		ctx, cancel := context.WithDeadline(ctx, deadline)
-		defer cancel()
+		var watching sync.WaitGroup
+		watching.Go(func() {
+			select {
+			case <-attempt.refused:
+				cancel()
+			case <-ctx.Done():
+			}
+		})
 		_ = expected.Wait(ctx, names) // otherwise the client retries, and the creation has logged why
+		cancel()
+		watching.Wait()
 		return respond()
 	}})
 }

@@ -414,6 +414,42 @@ func TestFindCoordinatorCreatesItsTopic(t *testing.T) {
 	})
 }
 
+func TestFindCoordinatorStopsWaitingWhenItsTopicIsRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		refuse := forwarderFunc(func(context.Context, *controllerclient.Forwarded) (kmsg.Response, error) {
+			return createdTopics(protocol.OffsetsTopic, protocol.ErrInvalidReplicationFactor), nil
+		})
+		auto := NewAutoCreate(1, 1, time.Second, refuse, zerolog.Nop())
+		auto.Internal(protocol.OffsetsTopic, InternalTopic{Partitions: 1, Replicas: 3})
+		ctx, cancel := context.WithCancel(t.Context())
+		done := make(chan error, 1)
+		go func() { done <- auto.Run(ctx) }()
+		defer func() { cancel(); <-done }()
+		img, expected := parseImage(t, "broker 1 PLAINTEXT=one:9092"), new(unmetExpectation)
+		a := &Admin{
+			Image: func() *metadata.Image { return img }, InternalTopics: auto, Log: zerolog.Nop(),
+			ExpectTopics: func(bool, []string) Expectation { return expected },
+		}
+		for range 2 {
+			resp := call(ctx, a.findCoordinator, &kmsg.FindCoordinatorRequest{CoordinatorKey: "g"}).(*kmsg.FindCoordinatorResponse)
+			if resp.ErrorCode != int16(protocol.ErrCoordinatorNotAvailable) || expected.ended != context.Canceled {
+				t.Errorf("got the code %d after a wait that ended with %v", resp.ErrorCode, expected.ended)
+			}
+		}
+	})
+}
+
+// unmetExpectation waits until its context ends, and records why that happened.
+type unmetExpectation struct{ ended error }
+
+func (e *unmetExpectation) Wait(ctx context.Context, _ []string) error {
+	<-ctx.Done()
+	e.ended = ctx.Err()
+	return e.ended
+}
+
+func (*unmetExpectation) Close() {}
+
 // waitASecond is an expectation that is fulfilled after a second.
 type waitASecond struct{}
 
