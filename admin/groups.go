@@ -201,7 +201,19 @@ func (c *Client) DescribeExistingGroups(ctx context.Context, ids []string) (grou
 	return groups, missing, err
 }
 
+// findGroups looks up groups by their IDs. It waits long for a broker only if the others lack one of
+// them, so that a frozen broker does not use up the time for describing the others' groups.
 func (c *Client) findGroups(ctx context.Context, ids []string) (found []GroupSummary, missing []error) {
+	brief, cancel := context.WithTimeout(ctx, min(brokerQueryTimeout, c.cfg.Timeout/2))
+	defer cancel()
+	found, missing = c.findGroupsOnce(brief, ids)
+	if len(missing) > 0 && brief.Err() != nil {
+		return c.findGroupsOnce(ctx, ids)
+	}
+	return found, missing
+}
+
+func (c *Client) findGroupsOnce(ctx context.Context, ids []string) (found []GroupSummary, missing []error) {
 	all, listErr := c.groups(ctx)
 	for _, id := range ids {
 		i, ok := slices.BinarySearchFunc(all, id, func(g GroupSummary, id string) int { return strings.Compare(g.ID, id) })

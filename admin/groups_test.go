@@ -26,13 +26,15 @@ type offsetsBroker struct {
 	// beforeLookup runs before the response to a Metadata request for topic IDs.
 	beforeLookup func()
 	deleted      string // a topic that Metadata does not know
+	// hangingPeer adds a second broker, which never responds.
+	hangingPeer bool
 }
 
 func (b *offsetsBroker) client(t *testing.T) *Client {
 	cl, err := kgo.NewClient(kgo.MetadataMinAge(10*time.Millisecond), kgo.DisableClientMetrics(),
-		kgo.Dialer(func(context.Context, string, string) (net.Conn, error) {
+		kgo.Dialer(func(_ context.Context, _, address string) (net.Conn, error) {
 			ours, theirs := net.Pipe()
-			go b.serve(theirs)
+			go b.serve(theirs, address == "127.0.0.1:2")
 			return ours, nil
 		}))
 	if err != nil {
@@ -42,7 +44,7 @@ func (b *offsetsBroker) client(t *testing.T) *Client {
 	return &Client{kgo: cl, adm: kadm.NewClient(cl)}
 }
 
-func (b *offsetsBroker) serve(conn net.Conn) {
+func (b *offsetsBroker) serve(conn net.Conn, isPeer bool) {
 	defer conn.Close()
 	for {
 		var size int32
@@ -62,6 +64,9 @@ func (b *offsetsBroker) serve(conn net.Conn) {
 		if req.ReadFrom(body) != nil {
 			return
 		}
+		if isPeer {
+			continue
+		}
 		frame := protocol.AppendResponseHeader(nil, header.Key, header.Version, header.CorrelationID)
 		if _, err := conn.Write(kbin.AppendBytes(nil, b.respond(req).AppendTo(frame))); err != nil {
 			return
@@ -73,9 +78,11 @@ func (b *offsetsBroker) respond(req kmsg.Request) kmsg.Response {
 	resp := req.ResponseKind()
 	switch resp := resp.(type) {
 	case *kmsg.ApiVersionsResponse:
-		for key, version := range map[kmsg.Key]int16{kmsg.Metadata: 12, kmsg.FindCoordinator: 3, kmsg.OffsetFetch: 10} {
+		for key, version := range map[kmsg.Key]int16{kmsg.Metadata: 12, kmsg.FindCoordinator: 3, kmsg.OffsetFetch: 10, kmsg.ListGroups: 5} {
 			resp.ApiKeys = append(resp.ApiKeys, kmsg.ApiVersionsResponseApiKey{ApiKey: key.Int16(), MaxVersion: version})
 		}
+	case *kmsg.ListGroupsResponse:
+		resp.Groups = []kmsg.ListGroupsResponseGroup{{Group: "g"}}
 	case *kmsg.FindCoordinatorResponse:
 		resp.NodeID, resp.Host, resp.Port = 1, "127.0.0.1", 1
 	case *kmsg.OffsetFetchResponse:
@@ -88,6 +95,9 @@ func (b *offsetsBroker) respond(req kmsg.Request) kmsg.Response {
 		resp.Groups = append(resp.Groups, group)
 	case *kmsg.MetadataResponse:
 		resp.Brokers = []kmsg.MetadataResponseBroker{{NodeID: 1, Host: "127.0.0.1", Port: 1}}
+		if b.hangingPeer {
+			resp.Brokers = append(resp.Brokers, kmsg.MetadataResponseBroker{NodeID: 2, Host: "127.0.0.1", Port: 2})
+		}
 		asked := req.(*kmsg.MetadataRequest).Topics
 		if slices.ContainsFunc(asked, func(t kmsg.MetadataRequestTopic) bool { return t.Topic == nil }) && b.beforeLookup != nil {
 			b.beforeLookup()
@@ -158,6 +168,19 @@ func TestGroupOffsetsOmitATopicThatIsDeletedAfterTheFetch(t *testing.T) {
 		}
 		if len(g.partitions) != 2 || g.partition("a", 0).Offset != 'a' || g.partition("c", 0).Offset != 'c' {
 			t.Errorf("got %v, want the offsets of a and c", g.partitions)
+		}
+	})
+}
+
+func TestHangingBrokerLeavesTimeToDescribeTheGroupsOfOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := (&offsetsBroker{hangingPeer: true}).client(t)
+		c.cfg.Timeout = DefaultTimeout
+		ctx, cancel := context.WithTimeout(t.Context(), c.cfg.Timeout)
+		defer cancel()
+		found, missing := c.findGroups(ctx, []string{"g"})
+		if len(found) != 1 || ctx.Err() != nil {
+			t.Errorf("found %v with the errors %v, and the context has the error %v", found, missing, ctx.Err())
 		}
 	})
 }
