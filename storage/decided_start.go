@@ -34,6 +34,7 @@ type startState struct {
 	releasedTo int64
 	// dropped is nil unless the log begins after the decided offset.
 	dropped *droppedPrefix
+	skipped skippedRange
 }
 
 // droppedPrefix describes the records from the decided offset up to Log.logStart.
@@ -59,6 +60,10 @@ func (c startControl) Lead(leader logstart.Leader) error {
 		l.decideStartLocked(l.missingStartEndLocked())
 	}
 	l.mu.Unlock()
+	// A full volume must not keep the replica from leading. The next election tries again.
+	if err := l.maybeShrinkSkipped(); err != nil && !isFull(err) {
+		return err
+	}
 	return l.settleStart()
 }
 
@@ -351,5 +356,10 @@ func (l *Log) inheritStart(source *Log) error {
 	}
 	l.start = state
 	l.mu.Unlock()
+	if state.skipped.from < state.skipped.to {
+		if err := l.MarkSkipped(state.skipped.from, state.skipped.to); err != nil {
+			return err
+		}
+	}
 	return l.settleStart()
 }

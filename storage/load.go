@@ -422,6 +422,10 @@ func (l *Log) reportMissing() {
 // where there is none.
 func (l *Log) loadEndsLocked(entries []vfs.Entry) error {
 	start, remote := l.loadedStartLocked(entries)
+	start, err := l.loadSkippedLocked(entries, start)
+	if err != nil {
+		return err
+	}
 	if n := len(l.segments); n > 0 {
 		l.leo = l.segments[n-1].Next
 		if l.leo < start {

@@ -57,6 +57,11 @@ func (r *storeRecovery) maybeSkipMissingStart(p *Partition, log partitionLog, af
 	if from == to {
 		return nil
 	}
+	if err := disk.MarkSkipped(from, to); err != nil {
+		r.log.Warn().Err(err).Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).
+			Msg("cannot skip the missing first segments; they remain listed as damage")
+		return nil
+	}
 	loss := storage.Loss{
 		Reason: "the first segments of its only replica were missing",
 		Time:   time.Now().UTC(), From: from, To: to, Expires: config.UncleanElections,

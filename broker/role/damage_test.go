@@ -100,3 +100,37 @@ func TestOnlyReplicaServesCleanerGapsAfterACrashWithoutIndexesAndRecoveryPoints(
 		}
 	})
 }
+
+func TestOnlyReplicaServesSkippedSegmentsThatArePutBack(t *testing.T) {
+	withBroker(t, "", func(t *testing.T, n *node) {
+		dir := n.stopWithSegments("delete")
+		path := func(base int64) string { return filepath.Join(dir, segment.FileName(base, segment.LogSuffix)) }
+		startAt := func(want int64) {
+			t.Helper()
+			n.must(n.startBroker())
+			n.awaitLeadership()
+			got := n.fetchOnce(want)
+			if got.LogStartOffset != want || len(got.RecordBatches) == 0 {
+				t.Fatalf("the log begins at %d and a fetch gets the code %d, want records from %d", got.LogStartOffset, got.ErrorCode, want)
+			}
+		}
+		for _, base := range []int64{0, 2} {
+			n.must(n.fs.Rename(path(base), path(base)+".away"))
+			startAt(base + 2)
+			n.must(n.stopBroker())
+		}
+		for _, base := range []int64{2, 0} {
+			n.must(n.fs.Rename(path(base)+".away", path(base)))
+			startAt(base)
+			n.must(n.stopBroker())
+		}
+		startAt(0)
+
+		// A deletion of the same offsets outlasts a restart.
+		req := kmsg.NewPtrDeleteRecordsRequest()
+		req.Topics = []kmsg.DeleteRecordsRequestTopic{{Topic: "t", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: 4}}}}
+		ask[*kmsg.DeleteRecordsResponse](n, req)
+		n.must(n.stopBroker())
+		startAt(4)
+	})
+}

@@ -47,6 +47,8 @@ var (
 	DiscardDamage = File{"klamm.discard-damage", PartitionDir}
 	// Incomplete marks a log that may have lost records at its end.
 	Incomplete = File{"klamm.incomplete", PartitionDir}
+	// SkippedStart has the offsets that the log start offset has passed only because they were missing.
+	SkippedStart = File{"klamm.skipped-start", PartitionDir}
 	// Tiered marks a log that has relied on remote storage.
 	Tiered = File{"klamm.tiered", PartitionDir}
 	// Loss describes the records that a replica has given up. It distinguishes their copy from a
