@@ -43,7 +43,8 @@ Describe on the topics.`,
 }
 
 const discardQuestion = `Keys and committed offsets among these records can vanish or return to an earlier value.
-Tombstones and transaction markers among them lose their effect.
+Tombstones among them lose their effect. A transaction that loses its marker can change its outcome,
+also outside these offsets: aborted records can appear, and committed ones can vanish.
 Permanently give up these records?`
 
 func discardDamage(ctx context.Context, cmd *cobra.Command, flags *clusterFlags, c *admin.Client, names []string) error {
