@@ -23,6 +23,13 @@ func (l *Log) SetOnlyReplica(only bool) {
 	}
 }
 
+// IsOnlyReplica returns the value of the last SetOnlyReplica.
+func (l *Log) IsOnlyReplica() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.damage.onlyReplica
+}
+
 // maybeDismissSuspectedLocked returns the ranges without the suspected ones, if no replica could confirm them.
 func (l *Log) maybeDismissSuspectedLocked(ranges []damage.Range) []damage.Range {
 	if !l.damage.onlyReplica {

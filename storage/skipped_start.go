@@ -30,6 +30,13 @@ func (l *Log) MarkSkipped(from, to int64) error {
 	return l.saveSkipped(skippedRange{from, to})
 }
 
+// Skipped returns the offsets that the log has last skipped because they were missing; to is exclusive.
+func (l *Log) Skipped() (from, to int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.start.skipped.from, l.start.skipped.to
+}
+
 // saveSkipped replaces sidefile.SkippedStart, or removes it for an empty range. The caller holds syncing.
 func (l *Log) saveSkipped(skipped skippedRange) (err error) {
 	if skipped.from < skipped.to {

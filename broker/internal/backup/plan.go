@@ -75,7 +75,8 @@ func (p *plan) inherit(old point.Partition, lost []point.Object) {
 	for n := all; n > 0 && !c.has(kept[n-1]); n-- {
 		kept = kept[:n-1]
 	}
-	p.lostRecords = p.lostRecords || (len(kept) < all || old.End > c.end && old.End > old.Start) && !c.Config.UncleanElections
+	lostEnd := len(kept) < all || old.End > c.end && old.End > old.Start
+	p.lostRecords = p.lostRecords || (lostEnd || c.hasSkipped(old)) && !c.Config.UncleanElections
 	if i := slices.IndexFunc(kept, func(e point.Extent) bool { _, found := slices.BinarySearch(lost, e.Object); return found }); i >= 0 {
 		kept = kept[:i]
 	}
@@ -83,7 +84,7 @@ func (p *plan) inherit(old point.Partition, lost []point.Object) {
 	case len(kept) < all && p.compacted():
 		kept = nil // the dropped records may have replaced earlier ones
 	case old.From <= p.next.From:
-	case len(kept) == all && all > 0 && old.Manifest == nil && p.next.Manifest == nil:
+	case len(kept) == all && all > 0 && old.Manifest == nil && p.next.Manifest == nil && !c.Log.IsOnlyReplica():
 		p.next.Start, p.next.From = old.From, old.From // this leader has yet to learn the log start offset
 	default:
 		kept = nil
@@ -94,6 +95,12 @@ func (p *plan) inherit(old point.Partition, lost []point.Object) {
 // has reports whether an extent's last record is from the log's history, or has just been deleted.
 func (c *cut) has(e point.Extent) bool {
 	return e.End <= c.end && (c.Log.EpochFor(e.End-1) == e.Epoch || e.End <= c.Log.LogStartOffset())
+}
+
+// hasSkipped reports whether the log begins after records of an earlier backup only because their files are missing.
+func (c *cut) hasSkipped(old point.Partition) bool {
+	from, to := c.Log.Skipped()
+	return max(from, old.Start) < min(to, old.End, c.start)
 }
 
 // after returns the offset that follows a number of the extents.

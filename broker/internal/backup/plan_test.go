@@ -4,11 +4,13 @@ import (
 	"context"
 	"fmt"
 	"reflect"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/klamm/klamm/broker/internal/buckettest"
+	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/internal/remote/objectstore/memstore"
 	"github.com/klamm/klamm/internal/remote/point"
 )
@@ -135,6 +137,37 @@ func TestAPointBeginsAtTheLogStartOffset(t *testing.T) {
 		c.Must(err)
 		topic.ExpectIn(c.NextPoint(), "2:c 3:d")
 		topic.ExpectIn(before, "0:a 1:b 2:c 3:d")
+	})
+}
+
+func TestMissingFirstSegmentsAreHeldAndCopiedAgainWhenTheyReturn(t *testing.T) {
+	buckettest.Run(t, func(t *testing.T, c *buckettest.Cluster) {
+		b := c.Start(1)
+		topic := c.CreateTopic("t", "", b)
+		topic.Write("a b")
+		c.Must(topic.LogOn(b).Roll())
+		topic.Write("c")
+		c.Configure(buckettest.BackupOn)
+		before := c.NextPoint()
+		first := filepath.Join(topic.LogOn(b).Path(), segment.FileName(0, segment.LogSuffix))
+		restartWithRename := func(from, to string) {
+			b.Stop()
+			c.Must(b.FS.Rename(from, to))
+			b.Start()
+			topic.Elect(b)
+			c.Pass(3 * buckettest.DeleteDelay)
+		}
+
+		restartWithRename(first, first+".away")
+		p := c.NextPoint()
+		topic.ExpectIn(p, "2:c")
+		if len(p.Holds) != 1 {
+			t.Errorf("the holds are %+v, want one", p.Holds)
+		}
+		topic.ExpectIn(before, "0:a 1:b 2:c")
+
+		restartWithRename(first+".away", first)
+		topic.ExpectIn(c.NextPoint(), "0:a 1:b 2:c")
 	})
 }
 
