@@ -166,7 +166,9 @@ func TestMirror(t *testing.T) {
 // TestBalancer runs the seeds with the balancer, a fiftieth as many as TestSim.
 func TestBalancer(t *testing.T) {
 	var all counts
-	for i := range uint64(*seeds / 50) {
+	// Not every seed has a repair, and any change to the brokers' timing changes which ones do.
+	const maxSeedsForARepair = 10
+	for i := uint64(0); i < uint64(*seeds/50) || *seeds >= 100 && all.moves[completedRepairs] == 0 && i < maxSeedsForARepair; i++ {
 		seed := firstBalancerSeed + *firstSeed + i
 		fmt.Fprintf(os.Stderr, "seed %d\n", seed)
 		runSeed(t, seed, false, &all)
