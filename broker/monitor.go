@@ -36,8 +36,9 @@ const (
 	pingInterval = 250 * time.Millisecond
 	// silentTicks lets a peer pause for a second and then lose a packet twice.
 	silentTicks = 7
-	// pingTimeout replaces a connection that a proxy or NAT has dropped without a reset.
-	pingTimeout = 3 * time.Second
+	// pingTimeout replaces a connection that a proxy or NAT has dropped without a reset. It ends
+	// between two ticks, because a simulation cannot replay the order of simultaneous timers.
+	pingTimeout = 3*time.Second - time.Millisecond
 	// maxPingBackoff applies to a peer that has never responded.
 	maxPingBackoff = 10 * time.Second
 	// diskHangTimeout is well above what an append takes on a saturated disk.
