@@ -130,7 +130,6 @@ func (b *Broker) registration() *kmsg.BrokerRegistrationRequest {
 	if b.cfg.RemoteStorage {
 		features = append(features, api.RemoteFeature())
 	}
-	// Config is released and gets no new field.
 	if r, ok := b.cfg.Replicas.(interface{ SupportsMirrors() bool }); ok && r.SupportsMirrors() {
 		features = append(features, ownfeature.Mirror.Range())
 	}
