@@ -108,15 +108,17 @@ func (s *Setup) choosePorts(spec Spec) (broker, controller config.Listener, err 
 	if err != nil || portErr != nil {
 		return broker, controller, errors.New("expected HOST:PORT, such as localhost:9092")
 	}
-	broker, err = s.bind("PLAINTEXT", host, int(port))
+	if port == 0 {
+		broker, err = s.bind("PLAINTEXT", host, 0)
+	} else {
+		// Scripts wait for a known port to accept, so the broker opens it only once it serves.
+		broker = config.Listener{Name: "PLAINTEXT", Host: host, Port: int(port)}
+		err = checkPort(broker)
+	}
 	if errors.Is(err, syscall.EADDRINUSE) {
 		return broker, controller, errors.New("the port is in use; give another one, or 0 for any")
 	} else if err != nil {
 		return broker, controller, err
-	}
-	if port != 0 {
-		// Scripts wait for a known port to accept, so the broker binds it only once it serves.
-		s.Close()
 	}
 	if port != 0 && spec.AdjacentController {
 		if controller, err = s.bind("CONTROLLER", "localhost", int(port)+1); err == nil {
