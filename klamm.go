@@ -14,7 +14,7 @@ import (
 	"github.com/klamm/klamm/cmd/node"
 	"github.com/klamm/klamm/config/properties"
 	"github.com/klamm/klamm/internal/base/configline"
-	"github.com/klamm/klamm/internal/single"
+	"github.com/klamm/klamm/internal/node/single"
 )
 
 // Config describes a node. The zero value is a node on a free port with a temporary directory.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/base/grammar"
-	"github.com/klamm/klamm/internal/policy"
+	"github.com/klamm/klamm/internal/cluster/policy"
 )
 
 // Explain adds to an error which keys were probably meant by those that the resource cannot take.

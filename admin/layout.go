@@ -11,8 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/klamm/klamm/internal/balance"
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/cluster/balance"
 )
 
 // layout is where the replicas are, or will be once the reassignments in progress are complete.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/internal/base/wait"
-	"github.com/klamm/klamm/internal/mirrorstate"
+	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 )
 
 // DefaultQuiet is how long the source must have had no writes before a promotion.

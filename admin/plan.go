@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/klamm/klamm/internal/balance"
-	"github.com/klamm/klamm/internal/balancerstate"
 	"github.com/klamm/klamm/internal/base/grammar"
+	"github.com/klamm/klamm/internal/cluster/balance"
+	"github.com/klamm/klamm/internal/cluster/balancerstate"
 )
 
 // Plan is a set of reassignments. It includes those that are already in progress in the

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/klamm/klamm/internal/balance"
+	"github.com/klamm/klamm/internal/cluster/balance"
 )
 
 func TestPlanFilesAreReadInEveryForm(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/klamm/klamm/internal/balance"
+	"github.com/klamm/klamm/internal/cluster/balance"
 )
 
 // PlanReplicationFactor plans to add or remove replicas until each partition of a topic has

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/klamm/klamm/internal/balance"
 	"github.com/klamm/klamm/internal/base/grammar"
+	"github.com/klamm/klamm/internal/cluster/balance"
 	"github.com/klamm/klamm/protocol"
 )
 

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/klamm/klamm/internal/balance"
+	"github.com/klamm/klamm/internal/cluster/balance"
 )
 
 func TestPlansDoNotFillADisk(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/klamm/klamm/internal/mirrorstate"
-	"github.com/klamm/klamm/internal/policy"
+	"github.com/klamm/klamm/internal/cluster/mirrorstate"
+	"github.com/klamm/klamm/internal/cluster/policy"
 	"github.com/klamm/klamm/protocol"
 )
 

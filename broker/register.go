@@ -11,8 +11,8 @@ import (
 
 	"github.com/klamm/klamm/api"
 	"github.com/klamm/klamm/internal/base/wait"
-	"github.com/klamm/klamm/internal/ownfeature"
-	"github.com/klamm/klamm/internal/staticconfig"
+	"github.com/klamm/klamm/internal/cluster/ownfeature"
+	"github.com/klamm/klamm/internal/cluster/staticconfig"
 	"github.com/klamm/klamm/internal/wire/incarnationid"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/klamm/klamm/config/properties"
-	"github.com/klamm/klamm/internal/starttopics"
+	"github.com/klamm/klamm/internal/node/starttopics"
 )
 
 // Load reads a server.properties; an empty path means no file. KAFKA_* variables

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/klamm/klamm/internal/policy/limits"
+	"github.com/klamm/klamm/internal/cluster/policy/limits"
 )
 
 const (

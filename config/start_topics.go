@@ -1,6 +1,6 @@
 package config
 
-import "github.com/klamm/klamm/internal/starttopics"
+import "github.com/klamm/klamm/internal/node/starttopics"
 
 // topicList is a list of topics to create.
 type topicList struct{}

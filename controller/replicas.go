@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/controller/decide"
-	"github.com/klamm/klamm/internal/policy"
+	"github.com/klamm/klamm/internal/cluster/policy"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata/record"
 )

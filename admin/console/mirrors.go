@@ -8,7 +8,7 @@ import (
 	g "maragu.dev/gomponents"
 
 	"github.com/klamm/klamm/admin"
-	"github.com/klamm/klamm/internal/mirrorstate"
+	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 )
 
 // sampleMirrors finds out whether the menu needs the page. After an error, it stays as it is.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/klamm/klamm/internal/kept"
+	"github.com/klamm/klamm/internal/node/kept"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/inspect"
 	"github.com/klamm/klamm/protocol"

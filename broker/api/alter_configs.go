@@ -11,7 +11,7 @@ import (
 
 	shared "github.com/klamm/klamm/api"
 	"github.com/klamm/klamm/config"
-	"github.com/klamm/klamm/internal/ownfeature"
+	"github.com/klamm/klamm/internal/cluster/ownfeature"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"

@@ -11,7 +11,7 @@ import (
 	shared "github.com/klamm/klamm/api"
 	"github.com/klamm/klamm/auth"
 	"github.com/klamm/klamm/broker/internal/fetch"
-	"github.com/klamm/klamm/internal/mirrorstate"
+	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"

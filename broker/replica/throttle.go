@@ -3,7 +3,7 @@ package replica
 import (
 	"slices"
 
-	"github.com/klamm/klamm/internal/balancerstate"
+	"github.com/klamm/klamm/internal/cluster/balancerstate"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/klamm/klamm/internal/ageclock"
+	"github.com/klamm/klamm/broker/internal/ageclock"
 	"github.com/klamm/klamm/internal/base/dial"
 	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/protocol"

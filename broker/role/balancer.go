@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/klamm/klamm/broker/internal/balancer"
-	"github.com/klamm/klamm/internal/balancerstate"
-	"github.com/klamm/klamm/internal/host"
+	"github.com/klamm/klamm/internal/cluster/balancerstate"
+	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"

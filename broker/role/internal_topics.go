@@ -10,7 +10,7 @@ import (
 
 	"github.com/klamm/klamm/broker/controllerclient"
 	"github.com/klamm/klamm/internal/base/wait"
-	"github.com/klamm/klamm/internal/clusterstate"
+	"github.com/klamm/klamm/internal/cluster/clusterstate"
 	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"

@@ -3,7 +3,7 @@ package role
 import (
 	"strconv"
 
-	"github.com/klamm/klamm/internal/host"
+	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/telemetry"
 )

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/broker/coordinator/group"
-	"github.com/klamm/klamm/internal/host"
+	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/telemetry"
 )
 

@@ -1,7 +1,7 @@
 package role
 
 import (
-	"github.com/klamm/klamm/internal/host"
+	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/telemetry"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/klamm/klamm/broker/replica"
-	"github.com/klamm/klamm/internal/host"
+	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/telemetry"
 )
 

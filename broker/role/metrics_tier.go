@@ -2,7 +2,7 @@ package role
 
 import (
 	"github.com/klamm/klamm/broker/internal/tier"
-	"github.com/klamm/klamm/internal/host"
+	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/telemetry"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/klamm/klamm/internal/host"
+	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/telemetry"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/klamm/klamm/broker/internal/mirror"
 	"github.com/klamm/klamm/broker/internal/peer"
-	"github.com/klamm/klamm/internal/host"
+	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/protocol/client"
 	"github.com/klamm/klamm/telemetry"

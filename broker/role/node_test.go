@@ -20,7 +20,7 @@ import (
 	controllerapi "github.com/klamm/klamm/controller/api"
 	"github.com/klamm/klamm/controller/decide"
 	"github.com/klamm/klamm/internal/base/resources"
-	"github.com/klamm/klamm/internal/host"
+	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/internal/remote/objectstore/memstore"
 	"github.com/klamm/klamm/internal/request/clientquota"
 	"github.com/klamm/klamm/internal/security"

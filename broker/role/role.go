@@ -6,7 +6,7 @@ import (
 
 	"github.com/klamm/klamm/broker"
 	"github.com/klamm/klamm/broker/controllerclient"
-	"github.com/klamm/klamm/internal/host"
+	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/internal/wire/incarnationid"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol/client"

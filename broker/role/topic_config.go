@@ -3,7 +3,7 @@ package role
 import (
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/config"
-	"github.com/klamm/klamm/internal/mirrorstate"
+	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 	"github.com/klamm/klamm/internal/unsupported"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol/batch"

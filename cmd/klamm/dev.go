@@ -15,7 +15,7 @@ import (
 	"github.com/klamm/klamm/cmd/node"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/config/properties"
-	"github.com/klamm/klamm/internal/single"
+	"github.com/klamm/klamm/internal/node/single"
 	"github.com/klamm/klamm/metadata/inspect"
 	"github.com/klamm/klamm/protocol"
 )

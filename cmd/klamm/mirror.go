@@ -15,7 +15,7 @@ import (
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/base/termsafe"
-	"github.com/klamm/klamm/internal/mirrorstate"
+	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 	"github.com/klamm/klamm/internal/security/clientfile"
 )
 

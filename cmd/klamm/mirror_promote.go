@@ -11,7 +11,7 @@ import (
 
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/internal/base/termsafe"
-	"github.com/klamm/klamm/internal/mirrorstate"
+	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 )
 
 func newMirrorPromoteCommand() *cobra.Command {

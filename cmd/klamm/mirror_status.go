@@ -12,7 +12,7 @@ import (
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/base/termsafe"
-	"github.com/klamm/klamm/internal/mirrorstate"
+	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 )
 
 func newMirrorStatusCommand() *cobra.Command {

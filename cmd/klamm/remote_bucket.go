@@ -13,7 +13,7 @@ import (
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/base/grammar"
-	"github.com/klamm/klamm/internal/single"
+	"github.com/klamm/klamm/internal/node/single"
 	"github.com/klamm/klamm/protocol"
 )
 

@@ -17,7 +17,7 @@ import (
 	"github.com/klamm/klamm/admin/offline"
 	"github.com/klamm/klamm/cmd/node"
 	"github.com/klamm/klamm/config"
-	"github.com/klamm/klamm/internal/starttopics"
+	"github.com/klamm/klamm/internal/node/starttopics"
 )
 
 type serverFlags struct {

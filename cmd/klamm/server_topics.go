@@ -3,7 +3,7 @@ package main
 import (
 	"os"
 
-	"github.com/klamm/klamm/internal/starttopics"
+	"github.com/klamm/klamm/internal/node/starttopics"
 )
 
 // topicsOverride returns the override that sets klamm.create.topics to the topics of

@@ -12,7 +12,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/config"
-	"github.com/klamm/klamm/internal/host"
+	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/protocol/server"
 )
 

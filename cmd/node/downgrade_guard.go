@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/cluster/ownfeature"
 	"github.com/klamm/klamm/internal/logfile/metaversion"
-	"github.com/klamm/klamm/internal/ownfeature"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/storage/vfs"
 )

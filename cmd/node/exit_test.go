@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/klamm/klamm/internal/host"
+	"github.com/klamm/klamm/internal/node/host"
 )
 
 func TestOnlyAFailedQuorumMemberLimitsTheShutdown(t *testing.T) {

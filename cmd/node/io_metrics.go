@@ -3,7 +3,7 @@ package node
 import (
 	"github.com/prometheus/procfs"
 
-	"github.com/klamm/klamm/internal/host"
+	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/protocol/server"
 	"github.com/klamm/klamm/telemetry"
 )

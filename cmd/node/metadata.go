@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/klamm/klamm/internal/host"
-	"github.com/klamm/klamm/internal/kept"
+	"github.com/klamm/klamm/internal/node/host"
+	"github.com/klamm/klamm/internal/node/kept"
 	"github.com/klamm/klamm/metadata/replay"
 	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/protocol"

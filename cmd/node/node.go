@@ -15,7 +15,7 @@ import (
 	"github.com/klamm/klamm/cmd/internal/nodedirs"
 	"github.com/klamm/klamm/cmd/node/internal/quorum"
 	"github.com/klamm/klamm/config"
-	"github.com/klamm/klamm/internal/host"
+	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/metadata/replay"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"

@@ -3,7 +3,7 @@ package node
 import (
 	"time"
 
-	"github.com/klamm/klamm/internal/host"
+	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/internal/request/clientquota"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/telemetry"

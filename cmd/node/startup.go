@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/internal/base/wait"
-	"github.com/klamm/klamm/internal/host"
+	"github.com/klamm/klamm/internal/node/host"
 )
 
 // runWithStartupLimit runs the roles, and stops them if the node is not ready by

@@ -5,9 +5,9 @@ import (
 	"strconv"
 
 	"github.com/klamm/klamm/config"
-	"github.com/klamm/klamm/internal/clusterstate"
-	"github.com/klamm/klamm/internal/policy"
-	"github.com/klamm/klamm/internal/staticconfig"
+	"github.com/klamm/klamm/internal/cluster/clusterstate"
+	"github.com/klamm/klamm/internal/cluster/policy"
+	"github.com/klamm/klamm/internal/cluster/staticconfig"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"

@@ -5,9 +5,9 @@ import (
 	"strings"
 
 	"github.com/klamm/klamm/config"
-	"github.com/klamm/klamm/internal/balancerstate"
-	"github.com/klamm/klamm/internal/ownfeature"
-	"github.com/klamm/klamm/internal/policy"
+	"github.com/klamm/klamm/internal/cluster/balancerstate"
+	"github.com/klamm/klamm/internal/cluster/ownfeature"
+	"github.com/klamm/klamm/internal/cluster/policy"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"

@@ -4,9 +4,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/controller/placement"
-	"github.com/klamm/klamm/internal/clusterstate"
-	"github.com/klamm/klamm/internal/mirrorstate"
-	"github.com/klamm/klamm/internal/policy"
+	"github.com/klamm/klamm/internal/cluster/clusterstate"
+	"github.com/klamm/klamm/internal/cluster/mirrorstate"
+	"github.com/klamm/klamm/internal/cluster/policy"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"

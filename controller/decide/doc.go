@@ -15,7 +15,7 @@
 //   - configs, features, client quotas, SCRAM credentials and ACLs;
 //   - klamm's own features (own_features.go), restores, mirrors (mirrors.go) and the
 //     balancer's steps (automatic_moves.go);
-//   - topic policies and protected topics, whose rules are in internal/policy (policies.go);
+//   - topic policies and protected topics, whose rules are in internal/cluster/policy (policies.go);
 //   - producer IDs, voters and the first records of a new cluster;
 //   - leaders and ISRs, always through partitionChange in election.go, which holds
 //     the rules of KIP-966. recovery.go compares the logs that brokers report

@@ -3,7 +3,7 @@ package decide
 import (
 	"testing"
 
-	"github.com/klamm/klamm/internal/clusterstate"
+	"github.com/klamm/klamm/internal/cluster/clusterstate"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"

@@ -12,9 +12,9 @@ import (
 	"github.com/cockroachdb/datadriven"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/klamm/klamm/internal/mirrorstate"
-	"github.com/klamm/klamm/internal/ownfeature"
-	"github.com/klamm/klamm/internal/staticconfig"
+	"github.com/klamm/klamm/internal/cluster/mirrorstate"
+	"github.com/klamm/klamm/internal/cluster/ownfeature"
+	"github.com/klamm/klamm/internal/cluster/staticconfig"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/metadata/record"

@@ -2,7 +2,7 @@ package decide
 
 import (
 	"github.com/klamm/klamm/config"
-	"github.com/klamm/klamm/internal/policy"
+	"github.com/klamm/klamm/internal/cluster/policy"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )

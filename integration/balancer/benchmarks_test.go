@@ -16,7 +16,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
-	"github.com/klamm/klamm/internal/balancerstate"
+	"github.com/klamm/klamm/internal/cluster/balancerstate"
 )
 
 // These tests log figures that docs/internals/performance.md reports. They need a quiet machine, so none is parallel.

@@ -14,7 +14,7 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
-	"github.com/klamm/klamm/internal/balancerstate"
+	"github.com/klamm/klamm/internal/cluster/balancerstate"
 )
 
 // small keeps the internal topics small, and lets the tests read the metrics.

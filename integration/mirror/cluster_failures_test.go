@@ -15,7 +15,7 @@ import (
 	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/integration/internal/mirrortest"
 	"github.com/klamm/klamm/integration/internal/requests"
-	"github.com/klamm/klamm/internal/mirrorstate"
+	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 )
 
 func TestNothingExpiresWhileTheSourceIsDown(t *testing.T) {

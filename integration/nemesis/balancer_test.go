@@ -13,7 +13,7 @@ import (
 
 	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/integration/internal/requests"
-	"github.com/klamm/klamm/internal/balancerstate"
+	"github.com/klamm/klamm/internal/cluster/balancerstate"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
-	"github.com/klamm/klamm/internal/ownfeature"
+	"github.com/klamm/klamm/internal/cluster/ownfeature"
 	"github.com/klamm/klamm/metadata/feature"
 	metarecord "github.com/klamm/klamm/metadata/record"
 )

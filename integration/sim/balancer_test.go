@@ -9,8 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/klamm/klamm/internal/balancerstate"
-	"github.com/klamm/klamm/internal/clusterstate"
+	"github.com/klamm/klamm/internal/cluster/balancerstate"
+	"github.com/klamm/klamm/internal/cluster/clusterstate"
 	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"

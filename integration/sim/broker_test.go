@@ -12,7 +12,7 @@ import (
 	"github.com/klamm/klamm/broker/role"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/base/resources"
-	"github.com/klamm/klamm/internal/host"
+	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/internal/request/clientquota"
 	"github.com/klamm/klamm/internal/security"
 	"github.com/klamm/klamm/internal/wire/problem"

@@ -17,7 +17,7 @@ import (
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/controller/decide"
-	"github.com/klamm/klamm/internal/host"
+	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"

@@ -11,7 +11,7 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
-	"github.com/klamm/klamm/internal/kept"
+	"github.com/klamm/klamm/internal/node/kept"
 )
 
 const diverged = "the metadata logs have diverged"

@@ -3,7 +3,7 @@ package inspect
 import (
 	"testing"
 
-	"github.com/klamm/klamm/internal/mirrorstate"
+	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 	"github.com/klamm/klamm/metadata/record"
 )
 

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/admin/internal/restore"
-	"github.com/klamm/klamm/internal/mirrorstate"
+	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 	"github.com/klamm/klamm/metadata"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/klamm/klamm/admin/internal/restore"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/controller/decide"
-	"github.com/klamm/klamm/internal/policy"
+	"github.com/klamm/klamm/internal/cluster/policy"
 	"github.com/klamm/klamm/internal/wire/remotereport"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"

@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/internal/base/grammar"
-	"github.com/klamm/klamm/internal/mirrorstate"
-	"github.com/klamm/klamm/internal/policy"
+	"github.com/klamm/klamm/internal/cluster/mirrorstate"
+	"github.com/klamm/klamm/internal/cluster/policy"
 	"github.com/klamm/klamm/internal/remote/point"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"

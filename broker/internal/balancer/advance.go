@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/klamm/klamm/internal/balancerstate"
-	"github.com/klamm/klamm/internal/clusterstate"
+	"github.com/klamm/klamm/internal/cluster/balancerstate"
+	"github.com/klamm/klamm/internal/cluster/clusterstate"
 	"github.com/klamm/klamm/protocol"
 )
 

@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/controller/decide"
-	"github.com/klamm/klamm/internal/balancerstate"
-	"github.com/klamm/klamm/internal/ownfeature"
+	"github.com/klamm/klamm/internal/cluster/balancerstate"
+	"github.com/klamm/klamm/internal/cluster/ownfeature"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"

@@ -6,7 +6,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/klamm/klamm/internal/balance"
+	"github.com/klamm/klamm/internal/cluster/balance"
 )
 
 // These are shares of the average load.

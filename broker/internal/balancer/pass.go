@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/klamm/klamm/internal/balance"
-	"github.com/klamm/klamm/internal/balancerstate"
 	"github.com/klamm/klamm/internal/base/grammar"
+	"github.com/klamm/klamm/internal/cluster/balance"
+	"github.com/klamm/klamm/internal/cluster/balancerstate"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )

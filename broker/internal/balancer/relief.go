@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/klamm/klamm/internal/balance"
-	"github.com/klamm/klamm/internal/balancerstate"
+	"github.com/klamm/klamm/internal/cluster/balance"
+	"github.com/klamm/klamm/internal/cluster/balancerstate"
 	"github.com/klamm/klamm/protocol"
 )
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/klamm/klamm/internal/balance"
-	"github.com/klamm/klamm/internal/balancerstate"
+	"github.com/klamm/klamm/internal/cluster/balance"
+	"github.com/klamm/klamm/internal/cluster/balancerstate"
 	"github.com/klamm/klamm/protocol"
 )
 

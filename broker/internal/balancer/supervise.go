@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/klamm/klamm/internal/balancerstate"
+	"github.com/klamm/klamm/internal/cluster/balancerstate"
 	"github.com/klamm/klamm/protocol"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/klamm/klamm/broker/internal/detach"
 	"github.com/klamm/klamm/broker/replica"
-	"github.com/klamm/klamm/internal/mirrorstate"
+	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 	"github.com/klamm/klamm/protocol/batch"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/klamm/klamm/broker/internal/tier"
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/internal/base/wait"
-	"github.com/klamm/klamm/internal/mirrorstate"
+	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
 )

@@ -8,8 +8,8 @@ import (
 
 	"github.com/klamm/klamm/broker/internal/tier"
 	"github.com/klamm/klamm/internal/base/wait"
-	"github.com/klamm/klamm/internal/clusterstate"
-	"github.com/klamm/klamm/internal/mirrorstate"
+	"github.com/klamm/klamm/internal/cluster/clusterstate"
+	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 	"github.com/klamm/klamm/metadata"
 )
 

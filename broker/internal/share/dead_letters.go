@@ -14,7 +14,7 @@ import (
 	"github.com/klamm/klamm/broker/internal/share/inflight"
 	"github.com/klamm/klamm/broker/internal/share/sharestate"
 	"github.com/klamm/klamm/config"
-	"github.com/klamm/klamm/internal/mirrorstate"
+	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )

@@ -12,7 +12,7 @@ import (
 	"sync"
 
 	"github.com/klamm/klamm/admin"
-	"github.com/klamm/klamm/internal/balancerstate"
+	"github.com/klamm/klamm/internal/cluster/balancerstate"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/inspect"
 )

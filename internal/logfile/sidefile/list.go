@@ -92,6 +92,6 @@ var (
 	RaftFounding = File{"raft.founding", MetadataLog}
 	// RaftMark distinguishes a directory that has lost its RaftStore from one that never had one.
 	RaftMark = File{"raft.mark", MetadataLog}
-	// KeptReason says why a copy of the metadata log was kept. internal/kept writes it with the copy.
+	// KeptReason says why a copy of the metadata log was kept. internal/node/kept writes it with the copy.
 	KeptReason = File{"reason", KeptCopy}
 )

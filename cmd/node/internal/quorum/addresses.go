@@ -3,7 +3,7 @@ package quorum
 import (
 	"github.com/klamm/klamm/api"
 	"github.com/klamm/klamm/internal/base/dial"
-	"github.com/klamm/klamm/internal/host"
+	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
 )

@@ -10,7 +10,7 @@ import (
 	"github.com/klamm/klamm/auth"
 	"github.com/klamm/klamm/config"
 	controllerapi "github.com/klamm/klamm/controller/api"
-	"github.com/klamm/klamm/internal/host"
+	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/config"
-	"github.com/klamm/klamm/internal/host"
+	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/raftlog"

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/klamm/klamm/internal/host"
+	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/metadata/follower"
 	"github.com/klamm/klamm/metadata/replay"
 	"github.com/klamm/klamm/protocol"

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/internal/base/wait"
-	"github.com/klamm/klamm/internal/host"
+	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/raftlog"
 	"github.com/klamm/klamm/telemetry"

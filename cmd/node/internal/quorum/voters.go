@@ -10,8 +10,8 @@ import (
 
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/controller"
-	"github.com/klamm/klamm/internal/host"
-	"github.com/klamm/klamm/internal/ownfeature"
+	"github.com/klamm/klamm/internal/cluster/ownfeature"
+	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/metadata/snapshot"

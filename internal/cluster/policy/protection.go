@@ -5,7 +5,7 @@ import (
 	"math"
 	"regexp"
 
-	"github.com/klamm/klamm/internal/policy/limits"
+	"github.com/klamm/klamm/internal/cluster/policy/limits"
 	"github.com/klamm/klamm/protocol"
 )
 

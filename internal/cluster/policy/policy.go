@@ -7,7 +7,7 @@ import (
 	"strconv"
 
 	"github.com/klamm/klamm/config"
-	"github.com/klamm/klamm/internal/policy/limits"
+	"github.com/klamm/klamm/internal/cluster/policy/limits"
 	"github.com/klamm/klamm/protocol"
 )
 

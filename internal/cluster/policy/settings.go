@@ -6,7 +6,7 @@ import (
 
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/base/grammar"
-	"github.com/klamm/klamm/internal/policy/limits"
+	"github.com/klamm/klamm/internal/cluster/policy/limits"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )

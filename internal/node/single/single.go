@@ -13,7 +13,7 @@ import (
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/config/properties"
 	"github.com/klamm/klamm/internal/base/configline"
-	"github.com/klamm/klamm/internal/starttopics"
+	"github.com/klamm/klamm/internal/node/starttopics"
 	"github.com/klamm/klamm/protocol"
 )
 
