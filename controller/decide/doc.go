@@ -5,7 +5,7 @@
 //
 // Settings, randomness and new IDs come from Env, so the same arguments give the same
 // records. A decision changes no state. The controller appends the records, and sends
-// the response once they are committed (invariant 9). layering_test.go forbids
+// the response once they are committed (invariant 9). internal/lint forbids
 // contexts, locks, I/O, loggers, clocks and random sources here.
 //
 // The decisions cover:

@@ -1,4 +1,4 @@
-package klamm
+package lint
 
 import (
 	"flag"
@@ -21,6 +21,7 @@ const exportedList = "docs/internals/exported-names.txt"
 // TestExportedNamesAreListed keeps the public API from growing unnoticed, because a released name
 // can never be removed. scripts/apidiff checks that the released names remain.
 func TestExportedNamesAreListed(t *testing.T) {
+	enterModuleRoot(t)
 	text, err := os.ReadFile(exportedList)
 	if err != nil {
 		t.Fatal(err)
@@ -28,7 +29,7 @@ func TestExportedNamesAreListed(t *testing.T) {
 	found := exportedNames(sources(t))
 	if !*rewriteExported {
 		for _, problem := range compareExported(string(text), found) {
-			t.Errorf("%s; if that is intended, run go test . -run TestExportedNamesAreListed -rewrite", problem)
+			t.Errorf("%s; if that is intended, run go test ./internal/lint -run TestExportedNamesAreListed -rewrite", problem)
 		}
 		return
 	}

@@ -1,19 +1,11 @@
-package klamm
+package lint
 
 import (
 	"go/ast"
-	"go/parser"
-	"go/token"
-	"io/fs"
-	"path"
-	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 )
-
-const module = "github.com/klamm/klamm/"
 
 // layers are the packages from the bottom up. A package imports from the
 // layers below its own, and from its own tree (the first path element) at the
@@ -71,54 +63,10 @@ func why(from, to string) string {
 	return ""
 }
 
-// file is one source file that is no test.
-type file struct {
-	name, pkg string
-	syntax    *ast.File
-	positions *token.FileSet
-}
-
-func (f file) imports() []string {
-	var paths []string
-	for _, spec := range f.syntax.Imports {
-		p, _ := strconv.Unquote(spec.Path.Value)
-		paths = append(paths, p)
-	}
-	return paths
-}
-
-func sources(t *testing.T) []file {
-	t.Helper()
-	var files []file
-	err := filepath.WalkDir(".", func(name string, entry fs.DirEntry, err error) error {
-		switch {
-		case err != nil:
-			return err
-		case entry.IsDir() && name != "." && (strings.HasPrefix(entry.Name(), ".") || entry.Name() == "testdata" || entry.Name() == "bin"):
-			return filepath.SkipDir
-		case entry.IsDir() || !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go"):
-			return nil
-		}
-		positions := token.NewFileSet()
-		syntax, err := parser.ParseFile(positions, name, nil, parser.SkipObjectResolution)
-		if err != nil {
-			return err
-		}
-		files = append(files, file{name: name, pkg: path.Dir(filepath.ToSlash(name)), syntax: syntax, positions: positions})
-		return nil
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if len(files) == 0 {
-		t.Fatal("no sources found")
-	}
-	return files
-}
-
 // TestImportsPointDown checks the import rule of docs/internals/architecture.md, and that
 // raftlog alone knows hashicorp/raft.
 func TestImportsPointDown(t *testing.T) {
+	enterModuleRoot(t)
 	for _, f := range sources(t) {
 		if f.pkg == "." {
 			continue
@@ -139,6 +87,7 @@ func TestImportsPointDown(t *testing.T) {
 // TestDecideIsPure checks that a decision can depend on nothing but its
 // arguments: no clock, no chance, no lock, no I/O.
 func TestDecideIsPure(t *testing.T) {
+	enterModuleRoot(t)
 	forbidden := []string{"context", "sync", "os", "net", "log", "io", "syscall", "math/rand", "crypto/rand", "github.com/rs/zerolog"}
 	calls := map[string][]string{
 		"time":     {"Now", "Since", "Until", "After", "AfterFunc", "Tick", "NewTimer", "NewTicker", "Sleep"},

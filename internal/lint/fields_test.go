@@ -1,4 +1,4 @@
-package klamm
+package lint
 
 import (
 	"reflect"

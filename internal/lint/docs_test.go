@@ -1,4 +1,4 @@
-package klamm
+package lint
 
 import (
 	"cmp"
@@ -77,6 +77,7 @@ func expectTarget(t *testing.T, from, file, anchor string) {
 }
 
 func TestLinksResolve(t *testing.T) {
+	enterModuleRoot(t)
 	found := 0
 	for _, page := range allPages(t) {
 		for _, match := range linkTarget.FindAllStringSubmatch(prose(t, page), -1) {
@@ -90,6 +91,7 @@ func TestLinksResolve(t *testing.T) {
 }
 
 func TestPagesNameFilesThatExist(t *testing.T) {
+	enterModuleRoot(t)
 	quoted := regexp.MustCompile("`([a-z.]+/[a-zA-Z0-9_./-]+)`")
 	for _, page := range append(pagesIn(t, "*"), manualIndex, "README.md", "CONTRIBUTING.md") {
 		for _, match := range quoted.FindAllStringSubmatch(prose(t, page), -1) {
@@ -103,6 +105,7 @@ func TestPagesNameFilesThatExist(t *testing.T) {
 // TestPathsInMessagesResolve covers the program's messages and comments, the alerts, the chart and
 // the packages.
 func TestPathsInMessagesResolve(t *testing.T) {
+	enterModuleRoot(t)
 	var files []string
 	for _, f := range sources(t) {
 		files = append(files, f.name)
@@ -125,6 +128,7 @@ func TestPathsInMessagesResolve(t *testing.T) {
 }
 
 func TestIndexListsEveryPage(t *testing.T) {
+	enterModuleRoot(t)
 	current, _, _ := strings.Cut(readText(t, manualIndex), "\n## Pages that have moved\n")
 	for _, page := range pagesIn(t, "*") {
 		if !strings.Contains(current, "]("+strings.TrimPrefix(page, "docs/")+")") {
@@ -135,6 +139,7 @@ func TestIndexListsEveryPage(t *testing.T) {
 
 // The messages, alerts and packages of the releases name these pages.
 func TestIndexSaysWhereReleasedPagesHaveGone(t *testing.T) {
+	enterModuleRoot(t)
 	const released = `architecture authorization backup bug-reports cli client-faults compaction compatibility configs console disks
 		durability embedding failover fsck groups health install kubernetes limits metadata metrics migration performance quorum quotas
 		recovery rotation sasl secrets security share-groups testing tiered-storage tls transactions troubleshooting upgrading`

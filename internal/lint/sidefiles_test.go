@@ -1,4 +1,4 @@
-package klamm
+package lint
 
 import (
 	"go/ast"
@@ -10,6 +10,7 @@ import (
 // TestOwnFilesAreNamedInOnePlace fails on a string that looks like the name of one of klamm's own
 // files. The config keys of klamm have more than one dot.
 func TestOwnFilesAreNamedInOnePlace(t *testing.T) {
+	enterModuleRoot(t)
 	fileName := regexp.MustCompile(`^"(.*/)?(klamm|raft)\.[a-z-]+"$`)
 	listed := 0
 	for _, f := range sources(t) {
