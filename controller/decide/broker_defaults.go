@@ -37,28 +37,33 @@ func validationLayers(img *metadata.Image, env Env) config.Layers {
 	return topicLayers(img, env, nil)
 }
 
-// nodeDefaults returns the defaults of each node that applies some to topics. configsOf returns the
-// dynamic configs of a node, or those of all brokers for "".
-func nodeDefaults(img *metadata.Image, env Env, configsOf func(node string) config.Lookup) (all policy.Defaults) {
-	shared := configsOf("")
-	add := func(d policy.NodeDefaults, file config.Lookup) {
-		// Without its own dynamic configs, the node stands for a new one that gets a copy of its file.
-		d.Layers = config.Layers{BrokerDefault: shared, Static: file}
-		all = append(all, d)
-		d.Layers.Broker = configsOf(strconv.Itoa(int(d.Node)))
-		all = append(all, d)
-	}
+// nodeFiles returns each node that applies defaults to topics, with only its static layer.
+func nodeFiles(img *metadata.Image, env Env) (nodes []policy.NodeDefaults) {
 	for b := range img.Brokers() {
 		file, reported := fileOf(b.Features, env)
-		add(policy.NodeDefaults{Node: b.ID, FileUnknown: !reported}, file)
+		nodes = append(nodes, policy.NodeDefaults{Node: b.ID, Layers: config.Layers{Static: file}, FileUnknown: !reported})
 	}
-	add(policy.NodeDefaults{Node: env.NodeID, IsController: true}, env.Static)
+	nodes = append(nodes, policy.NodeDefaults{Node: env.NodeID, Layers: config.Layers{Static: env.Static}, IsController: true})
 	for c := range img.Controllers() {
 		// The registration of a removed controller remains.
 		if c.ID != env.NodeID && (env.Voters == nil || slices.Contains(env.Voters(), c.ID)) {
 			file, reported := fileOf(c.Features, env)
-			add(policy.NodeDefaults{Node: c.ID, IsController: true, FileUnknown: !reported}, file)
+			nodes = append(nodes, policy.NodeDefaults{Node: c.ID, Layers: config.Layers{Static: file}, IsController: true, FileUnknown: !reported})
 		}
+	}
+	return nodes
+}
+
+// nodeDefaults adds the dynamic layers to the result of nodeFiles. configsOf returns the dynamic
+// configs of a node, or those of all brokers for "".
+func nodeDefaults(nodes []policy.NodeDefaults, configsOf func(node string) config.Lookup) (all policy.Defaults) {
+	shared := configsOf("")
+	for _, d := range nodes {
+		// Without its own dynamic configs, the node stands for a new one that gets a copy of its file.
+		d.Layers.BrokerDefault = shared
+		all = append(all, d)
+		d.Layers.Broker = configsOf(strconv.Itoa(int(d.Node)))
+		all = append(all, d)
 	}
 	return all
 }

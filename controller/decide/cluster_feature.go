@@ -28,20 +28,13 @@ func setsClusterFeature(rec record.Record) bool {
 	return ok && c.ResourceType == metadata.ResourceBroker && c.ResourceName == "" && c.Value != nil && ownfeature.NeedsCluster(c.Name, *c.Value)
 }
 
-// checkClusterKey validates such a config, and checks that all nodes support it.
+// checkClusterKey checks that such a config exists, and that all nodes support it.
 func checkClusterKey(img *metadata.Image, c *record.Config, env Env) error {
 	if c.ResourceType != metadata.ResourceBroker || c.Value == nil || !isClusterKey(c.Name) {
 		return nil
 	}
-	key, known := config.DynamicKey(c.Name)
-	switch {
-	case !known:
+	if _, known := config.DynamicKey(c.Name); !known {
 		return protocol.Errorf(protocol.ErrInvalidConfig, "Unknown config %s; docs/reference/configs.md lists the keys.", quotable(c.Name))
-	case c.ResourceName != "":
-		return protocol.Errorf(protocol.ErrInvalidConfig, "%s can be set only for all brokers.", c.Name)
-	}
-	if _, err := key.Parse(*c.Value); err != nil {
-		return err
 	}
 	if !setsClusterFeature(c) || ownfeature.Cluster.IsFinalized(img) {
 		return nil

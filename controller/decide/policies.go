@@ -35,7 +35,7 @@ func newConfigPolicy(tiers *tiering) *configPolicy {
 }
 
 func (p *configPolicy) layers(configsOf func(node string) config.Lookup) policy.Defaults {
-	return nodeDefaults(p.tiers.img, p.tiers.env, configsOf)
+	return nodeDefaults(p.tiers.nodes(), configsOf)
 }
 
 func (p *configPolicy) brokerConfigs(name string) config.Lookup {

@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/cluster/policy"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -23,10 +24,19 @@ type tiering struct {
 	accepted map[metadata.Resource]map[string]string
 	// obstacle caches remoteObstacle, which reads all topics.
 	obstacle *string
+	// files caches nodeFiles, which decodes all registrations.
+	files []policy.NodeDefaults
 }
 
 func newTiering(img *metadata.Image, env Env) *tiering {
 	return &tiering{img: img, env: env, defaults: validationLayers(img, env), accepted: make(map[metadata.Resource]map[string]string)}
+}
+
+func (t *tiering) nodes() []policy.NodeDefaults {
+	if t.files == nil {
+		t.files = nodeFiles(t.img, t.env)
+	}
+	return t.files
 }
 
 func enablesTiering(value string) bool {
@@ -75,11 +85,14 @@ func (t *tiering) whyInactive() string {
 // never compacts a tiered topic.
 func (t *tiering) checkPolicy(topic config.Lookup) (protocol.NodeID, error) {
 	layers := config.Layers{Topic: topic, BrokerDefault: t.configsOf(metadata.ResourceBroker, "")}
-	for b := range t.img.Brokers() {
-		layers.Static, _ = fileOf(b.Features, t.env)
-		layers.Broker = t.configsOf(metadata.ResourceBroker, strconv.Itoa(int(b.ID)))
+	for _, d := range t.nodes() {
+		if d.IsController {
+			continue
+		}
+		layers.Static = d.Layers.Static
+		layers.Broker = t.configsOf(metadata.ResourceBroker, strconv.Itoa(int(d.Node)))
 		if err := config.ValidateTieredPolicy(layers); err != nil {
-			return b.ID, err
+			return d.Node, err
 		}
 	}
 	return protocol.NoNode, nil
