@@ -2,19 +2,24 @@ package admin
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/config"
 )
 
-// UnappliedConfigs returns the dynamic configs that a broker has not applied, each with the value in
-// effect, and with the stored one as NewValue. Kafka's brokers keep their values if they reject an update.
-func (c *Client) UnappliedConfigs(ctx context.Context, broker int32) ([]ConfigChange, error) {
-	return call(ctx, c, func(ctx context.Context) ([]ConfigChange, error) {
-		described, err := c.configsWithSynonyms(ctx, BrokerResource(broker), nil)
-		return unapplied(described), err
+// BrokerConfigs returns all configs of a broker, by name. It also returns the dynamic configs that the
+// broker has not applied, each with the stored value as NewValue. Kafka's brokers keep their values if
+// they reject an update.
+func (c *Client) BrokerConfigs(ctx context.Context, broker int32) (all []ConfigEntry, notApplied []ConfigChange, _ error) {
+	described, err := call(ctx, c, func(ctx context.Context) ([]describedConfig, error) {
+		return c.configsWithSynonyms(ctx, BrokerResource(broker), nil)
 	})
+	if err != nil {
+		return nil, nil, fmt.Errorf("%s: %w", BrokerResource(broker), err)
+	}
+	return entriesOf(described), unapplied(described), nil
 }
 
 func unapplied(described []describedConfig) (found []ConfigChange) {

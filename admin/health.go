@@ -106,8 +106,10 @@ func (c *Client) AwaitHealth(ctx context.Context, limit time.Duration) (*Health,
 }
 
 func (h *Health) add(p Problem) {
-	if p.Severity == problem.Warning && slices.Contains(h.Warnings, p.Message) {
-		return // several brokers have found it in the metadata
+	// Every broker finds these in the metadata.
+	isShared := p.Kind == problem.ConfigIgnored || p.Kind == problem.ConfigMismatch || p.Kind == problem.MistakenGlob
+	if isShared && slices.Contains(h.Warnings, p.Message) {
+		return
 	}
 	p.Help = p.Kind.Help()
 	// Without a quorum, these have its cause and its remedy.

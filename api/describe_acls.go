@@ -37,7 +37,8 @@ func describeACLs(env Env, req *kmsg.DescribeACLsRequest) server.Answer {
 		return server.Answer{Response: resp}
 	}
 	resp.ErrorMessage = new(string) // as Kafka has it
-	if wire.OpenAccess.In(&req.UnknownTags) && allowsEveryone(env) {
+	// allow.everyone.if.no.acl.found is not a broker config, so DescribeConfigs does not list it.
+	if wire.OpenAccess.In(&req.UnknownTags) && config.AllowsIfNoACL(env.Static) {
 		wire.OpenAccess.Set(&resp.UnknownTags, nil)
 	}
 	type pattern struct {
@@ -63,18 +64,6 @@ func describeACLs(env Env, req *kmsg.DescribeACLsRequest) server.Answer {
 		resp.Resources[i].ACLs = append(resp.Resources[i].ACLs, describedACL(acl))
 	}
 	return server.Answer{Response: resp}
-}
-
-// allowsEveryone reports whether resources without ACLs are open. The key is not a broker config, so
-// DescribeConfigs does not list it.
-func allowsEveryone(env Env) bool {
-	if env.Static == nil {
-		return false
-	}
-	text, _ := env.Static("allow.everyone.if.no.acl.found")
-	key := config.Key{Type: config.Boolean}
-	value, err := key.Parse(text)
-	return err == nil && value.Bool
 }
 
 func describedACL(acl *record.AccessControlEntry) kmsg.DescribeACLsResponseResourceACL {

@@ -218,7 +218,8 @@ func (d *configAnswer) checkBroker(name, text string) error {
 func (d *configAnswer) brokerNames(layers config.Layers) []string {
 	var names []string
 	for _, key := range config.BrokerKeys() {
-		if isListed(&key, layers.DescribeBroker(key.Name)) {
+		// Resolving a key is costly, and only an internal one can be hidden.
+		if !key.Internal || isListed(&key, layers.DescribeBroker(key.Name)) {
 			names = append(names, key.Name)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/cluster/clusterstate"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
@@ -70,7 +71,7 @@ func (b *Broker) retire(ctx context.Context) (length time.Duration) {
 // hasPeers reports whether another broker can take over.
 func hasPeers(img *metadata.Image, node protocol.NodeID) bool {
 	for other := range img.Brokers() {
-		if other.ID != node && !other.Fenced && !other.InControlledShutdown {
+		if other.ID != node && clusterstate.IsActive(img, other.ID) {
 			return true
 		}
 	}

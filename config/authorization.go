@@ -89,3 +89,8 @@ func (r *reader) tokens() Tokens {
 		ExpiryMs: r.long("delegation.token.expiry.time.ms"), CheckInterval: r.ms("delegation.token.expiry.check.interval.ms"),
 	}
 }
+
+// AllowsIfNoACL returns Authorization.AllowIfNoACL for a static configuration, which may be nil.
+func AllowsIfNoACL(static Lookup) bool {
+	return staticIndex[allowEveryoneKey].valueOr(static.get(allowEveryoneKey)).Bool
+}

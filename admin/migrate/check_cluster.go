@@ -90,7 +90,7 @@ func (r *Report) checkBrokers(ctx context.Context, c *admin.Client, brokers []ad
 		if b.Fenced {
 			continue // a blocker already
 		}
-		entries, err := c.Configs(ctx, admin.BrokerResource(b.ID))
+		entries, unapplied, err := c.BrokerConfigs(ctx, b.ID)
 		if errors.Is(err, protocol.ErrClusterAuthorizationFailed) {
 			addf(&r.Unchecked, "the configuration of %v", err)
 			tiered = true
@@ -99,10 +99,6 @@ func (r *Report) checkBrokers(ctx context.Context, c *admin.Client, brokers []ad
 			return false, err
 		}
 		tiered = tiered || isTrue(entries, "remote.log.storage.system.enable")
-		unapplied, err := c.UnappliedConfigs(ctx, b.ID)
-		if err != nil {
-			return false, err
-		}
 		found := checkBrokerConfigs(entries)
 		found.addUnapplied(unapplied)
 		for _, text := range found.Blockers {

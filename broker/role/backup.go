@@ -8,6 +8,7 @@ import (
 	"github.com/klamm/klamm/broker/internal/restore"
 	"github.com/klamm/klamm/broker/internal/txn"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/cluster/policy"
 	"github.com/klamm/klamm/internal/remote/point"
 	"github.com/klamm/klamm/internal/wire/remotereport"
 	"github.com/klamm/klamm/metadata"
@@ -27,7 +28,7 @@ func (s *services) newBackup(settings config.Backup) {
 		ActivateStore: backup.StoreActivator(s.requests),
 		DeleteDelay:   s.Config.Remote.DeleteDelay, ObjectBytes: s.Simulation.ObjectBytes,
 		Schedule: point.Schedule{HourlyAfter: s.duration("klamm.backup.hourly.after.ms"), DailyAfter: s.duration("klamm.backup.daily.after.ms")},
-		Now:      s.Now, FS: s.FS, Dir: s.Config.Dirs.Metadata, FileDefaults: fileDefaults(s.Config.Static),
+		Now:      s.Now, FS: s.FS, Dir: s.Config.Dirs.Metadata, FileDefaults: policy.FileDefaults(s.Static),
 	}, s.RequestLog)
 	s.backup.SetSettings(backup.Settings(settings))
 	s.restores = restore.New(restore.Config{
@@ -38,19 +39,6 @@ func (s *services) newBackup(settings config.Backup) {
 // duration returns the value of a key in milliseconds, up to the longest duration.
 func (r *role) duration(key string) time.Duration {
 	return time.Duration(min(r.Config.Value(key).Int, math.MaxInt64/int64(time.Millisecond))) * time.Millisecond
-}
-
-// fileDefaults returns the settings of a broker's file that are defaults of topic configs. None is a secret.
-func fileDefaults(file map[string]string) map[string]string {
-	defaults := make(map[string]string)
-	for _, key := range config.TopicKeys() {
-		for _, synonym := range key.Synonyms {
-			if value, ok := file[synonym.Name]; ok {
-				defaults[synonym.Name] = value
-			}
-		}
-	}
-	return defaults
 }
 
 // cleanerLimit returns the offset up to which a replica may be compacted.

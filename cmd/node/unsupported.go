@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"errors"
-	"iter"
 	"slices"
 	"time"
 
@@ -57,16 +56,9 @@ const useCheckInterval = 5 * time.Second
 
 // Publish implements replay.Subscriber.
 func (r *useReporter) Publish(delta *metadata.Delta, img *metadata.Image) {
-	if nonEmpty(delta.ChangedConfigs()) || nonEmpty(delta.Base().ACLs()) != nonEmpty(img.ACLs()) {
+	if unsupported.MayChange(delta, img) {
 		wait.Signal(r.changed)
 	}
-}
-
-func nonEmpty[T any](seq iter.Seq[T]) bool {
-	for range seq {
-		return true
-	}
-	return false
 }
 
 func (r *useReporter) run(ctx context.Context) error {

@@ -50,6 +50,36 @@ func InMetadata(img *metadata.Image, cfg *config.Config) []Use {
 	return found(slices.Concat(security(img, cfg), topics(img), clientMetrics(img), brokerConfigs(img, cfg), ignoredConfigs(img, cfg), retentionCuts(img, cfg))...)
 }
 
+// MayChange reports whether a delta, which has led to img, can add or remove a use. It lets a caller
+// skip InMetadata, which reads the configs of all topics, after an ordinary change of one.
+func MayChange(delta *metadata.Delta, img *metadata.Image) bool {
+	base := delta.Base()
+	for res := range delta.ChangedConfigs() {
+		if res.Type == metadata.ResourceBroker || res.Type == metadata.ResourceClientMetrics {
+			return true
+		}
+		tieringChanged := res.Type == metadata.ResourceTopic && base.IsTiered(res.Name) != img.IsTiered(res.Name)
+		if tieringChanged || hasIgnoredConfigs(base, res) || hasIgnoredConfigs(img, res) {
+			return true
+		}
+	}
+	return hasACLs(base) != hasACLs(img)
+}
+
+func hasIgnoredConfigs(img *metadata.Image, res metadata.Resource) bool {
+	for range img.IgnoredConfigs(res) {
+		return true
+	}
+	return false
+}
+
+func hasACLs(img *metadata.Image) bool {
+	for range img.ACLs() {
+		return true
+	}
+	return false
+}
+
 func security(img *metadata.Image, cfg *config.Config) []Use {
 	if cfg.Authorization.Enabled {
 		return nil
