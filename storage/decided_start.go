@@ -5,7 +5,6 @@ import (
 	"math"
 	"time"
 
-	"github.com/klamm/klamm/internal/logfile/logstart"
 	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/storage/internal/damage"
 )
@@ -19,15 +18,10 @@ import (
 // The exception is records that this replica's own retention does not keep. As a leader it would
 // delete them at once, so it neither fetches them again nor withdraws for them.
 
-func init() {
-	logstart.Of = func(log logstart.StoredLog) logstart.Log { return startControl{log.(*Log)} }
-	logstart.SetAgeClock = func(store logstart.Store, now func() time.Time) { store.(*Store).ageClock = now }
-}
-
 // startState is guarded by Log.mu.
 type startState struct {
 	follows bool
-	leader  logstart.Leader // may be nil
+	leader  StartWatcher // may be nil
 	// unconfirmed is set while the start offset is one that klamm has not recorded as decided.
 	unconfirmed bool
 	// releasedTo is the first offset that was local when tiering was turned off, or 0 after a restart.
@@ -48,64 +42,6 @@ type droppedPrefix struct {
 
 // unknownAge is a timestamp that never expires.
 const unknownAge = math.MaxInt64
-
-// startControl implements logstart.Log.
-type startControl struct{ log *Log }
-
-func (c startControl) Lead(leader logstart.Leader) error {
-	l := c.log
-	l.mu.Lock()
-	l.start.follows, l.start.unconfirmed, l.start.leader = false, false, leader
-	if l.releasedLocked() { // waiting for a replica that has them would stop the readers
-		l.decideStartLocked(l.missingStartEndLocked())
-	}
-	l.mu.Unlock()
-	// A full volume must not keep the replica from leading. The next election tries again.
-	if err := l.maybeShrinkSkipped(); err != nil && !isFull(err) {
-		return err
-	}
-	return l.settleStart()
-}
-
-func (c startControl) Follow() {
-	c.log.mu.Lock()
-	defer c.log.mu.Unlock()
-	c.log.start.follows, c.log.start.leader = true, nil
-}
-
-func (c startControl) Decided() (offset int64, pending logstart.Comparison) {
-	l := c.log
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	switch {
-	case !l.start.unconfirmed:
-	case l.releasedLocked():
-		pending = logstart.LeaderLocalStart
-	default:
-		pending = logstart.LeaderStart
-	}
-	return l.decidedStartLocked(), pending
-}
-
-func (c startControl) Confirm(leaderStart int64) error {
-	l := c.log
-	l.mu.Lock()
-	lower := l.start.unconfirmed && leaderStart >= 0 && leaderStart < l.decidedStartLocked()
-	if lower {
-		l.start.dropped = &droppedPrefix{from: leaderStart, newestMs: unknownAge}
-	}
-	l.start.unconfirmed = false
-	l.mu.Unlock()
-	if !lower {
-		return nil
-	}
-	if err := l.maybeSettleStart(); err != nil {
-		return err
-	}
-	return l.SaveLogStart()
-}
-
-func (c startControl) AgeTime() time.Time { return c.log.ageTime() }
 
 // ageTime returns the time against which retention measures ages. Freeing a volume cannot wait
 // until the clock is confirmed.

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/internal/logfile/durable"
-	"github.com/klamm/klamm/internal/logfile/logstart"
 	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
@@ -62,7 +61,7 @@ func (r *testReplica) replaceIn(name, old, changed string) {
 
 func (r *testReplica) expectStart(readable, decided int64) {
 	r.t.Helper()
-	gotDecided, _ := logstart.Of(r.Log).Decided()
+	gotDecided, _ := r.Log.StartControl().Decided()
 	if got := r.LogStartOffset(); got != readable || gotDecided != decided {
 		r.t.Fatalf("the log starts at %d, decided %d; want %d, decided %d", got, gotDecided, readable, decided)
 	}
@@ -71,7 +70,7 @@ func (r *testReplica) expectStart(readable, decided int64) {
 // compareStart shows the leader's start offset to a log whose own is from other software.
 func (r *testReplica) compareStart(leaderStart int64) error {
 	r.start.unconfirmed = true
-	return logstart.Of(r.Log).Confirm(leaderStart)
+	return r.Log.StartControl().Confirm(leaderStart)
 }
 
 func (r *testReplica) retain() {
@@ -143,7 +142,7 @@ func TestRemovedFirstSegmentsAreRepaired(t *testing.T) {
 // laterReplica is a follower that begins at offset 20, and knows no earlier leader epoch.
 func laterReplica(t *testing.T) *testReplica {
 	r := fullReplica(t)
-	logstart.Of(r.Log).Follow()
+	r.Log.StartControl().Follow()
 	check(t, r.AdvanceLogStart(20))
 	r.retain()
 	check(t, r.writeEpochs())
@@ -162,16 +161,16 @@ func TestStartMovesBackToTheLeaders(t *testing.T) {
 func TestOnlyAnUnrecordedStartMovesBack(t *testing.T) {
 	r := laterReplica(t)
 	r.open(r.mem.Kill())
-	check(t, logstart.Of(r.Log).Confirm(0))
+	check(t, r.Log.StartControl().Confirm(0))
 	r.expectStart(20, 20) // an earlier leader has decided it
 
 	check(t, r.mem.Remove(sidefile.LogStarts.Path("/d")))
 	for range 2 { // the first start writes the file again
 		r.open(r.mem.Kill())
 	}
-	check(t, logstart.Of(r.Log).Confirm(0))
+	check(t, r.Log.StartControl().Confirm(0))
 	r.open(r.mem.Kill())
-	if start, pending := logstart.Of(r.Log).Decided(); start != 0 || pending != logstart.Confirmed {
+	if start, pending := r.Log.StartControl().Decided(); start != 0 || pending != StartConfirmed {
 		t.Fatalf("the log starts at %d, and awaits the comparison %d", start, pending)
 	}
 	r.expectDamage(0, 20)
@@ -248,8 +247,8 @@ func TestPowerCutWhileTheStartMovesBack(t *testing.T) {
 
 func TestFollowerAppliesNoRetentionOfItsOwn(t *testing.T) {
 	r := fullReplica(t)
-	logstart.Of(r.Log).Follow()
-	logstart.SetAgeClock(r.store, func() time.Time { return testNow.Add(time.Hour) })
+	r.Log.StartControl().Follow()
+	r.store.SetAgeClock(func() time.Time { return testNow.Add(time.Hour) })
 	r.setRetention(1, 1)
 	r.retain()
 	r.expectIntact()
@@ -267,8 +266,8 @@ func (l *countingLeader) LogStartRaised() { l.raised++ }
 
 func TestLeaderDeletesByTheAgeClock(t *testing.T) {
 	r, leader, confirmed := fullReplica(t), &countingLeader{}, testNow
-	logstart.SetAgeClock(r.store, func() time.Time { return confirmed })
-	check(t, logstart.Of(r.Log).Lead(leader))
+	r.store.SetAgeClock(func() time.Time { return confirmed })
+	check(t, r.Log.StartControl().Lead(leader))
 	r.now = func() time.Time { return testNow.Add(time.Hour) }
 	r.setRetention(1000, 20*replicaBatchBytes)
 	r.retain()
@@ -284,7 +283,7 @@ func TestLeaderDeletesByTheAgeClock(t *testing.T) {
 // shortFollower has freed its volume by a retention that keeps only its last segment.
 func shortFollower(t *testing.T) *testReplica {
 	r := fullReplica(t)
-	logstart.Of(r.Log).Follow()
+	r.Log.StartControl().Follow()
 	r.setRetention(-1, 10*replicaBatchBytes)
 	r.owner.space.total.Store(1 << 30)
 	r.retain()
@@ -306,12 +305,12 @@ func TestFollowerFreesAShortVolumeWithoutDeciding(t *testing.T) {
 	})
 	t.Run("it leads with the same retention", func(t *testing.T) {
 		r := shortFollower(t)
-		check(t, logstart.Of(r.Log).Lead(nil))
+		check(t, r.Log.StartControl().Lead(nil))
 		r.expectStart(20, 20)
 	})
 	for name, next := range map[string]func(*testReplica){
 		"its config was stale":   (*testReplica).retain,
-		"it leads with new ones": func(r *testReplica) { check(r.t, logstart.Of(r.Log).Lead(nil)) },
+		"it leads with new ones": func(r *testReplica) { check(r.t, r.Log.StartControl().Lead(nil)) },
 		"it restarts":            func(r *testReplica) { r.open(r.mem.Kill()) },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -369,13 +368,13 @@ func (r *testReplica) release(offset int64) {
 func TestFollowerKeepsTheLeadersLocalRecordsWhenTieringEnds(t *testing.T) {
 	follower := func(t *testing.T) *testReplica {
 		r := fullReplica(t)
-		logstart.Of(r.Log).Follow()
+		r.Log.StartControl().Follow()
 		r.release(20)
 		r.retain()
-		if _, pending := logstart.Of(r.Log).Decided(); pending != logstart.LeaderLocalStart {
+		if _, pending := r.Log.StartControl().Decided(); pending != CompareWithLeaderLocalStart {
 			t.Fatalf("the log awaits the comparison %d", pending)
 		}
-		check(t, logstart.Of(r.Log).Confirm(0))
+		check(t, r.Log.StartControl().Confirm(0))
 		r.retain()
 		r.expectDamage(0, 20)
 		return r
@@ -403,22 +402,22 @@ func TestFollowerKeepsTheLeadersLocalRecordsWhenTieringEnds(t *testing.T) {
 	t.Run("it gives them up if it must lead", func(t *testing.T) {
 		r := follower(t)
 		r.open(r.mem.Kill())
-		check(t, logstart.Of(r.Log).Lead(&countingLeader{}))
+		check(t, r.Log.StartControl().Lead(&countingLeader{}))
 		r.expectStart(20, 20)
 	})
 }
 
 func TestFollowerComparesItsStartWhenTieringIsOnAgain(t *testing.T) {
 	r := fullReplica(t)
-	logstart.Of(r.Log).Follow()
+	r.Log.StartControl().Follow()
 	r.release(20)
 	cfg := r.Config()
 	cfg.Tiered = true
 	r.SetConfig(cfg)
-	if _, pending := logstart.Of(r.Log).Decided(); pending != logstart.LeaderStart {
+	if _, pending := r.Log.StartControl().Decided(); pending != CompareWithLeaderStart {
 		t.Fatalf("the log awaits the comparison %d", pending)
 	}
-	check(t, logstart.Of(r.Log).Confirm(0))
+	check(t, r.Log.StartControl().Confirm(0))
 	r.expectStart(0, 0)
 }
 
@@ -441,7 +440,7 @@ func TestTieredFollowerThatStartedOverHasNoDamageAfterACrash(t *testing.T) {
 
 func TestCompactionLagCountsToTheConfirmedTime(t *testing.T) {
 	r, confirmed := fullReplica(t), testNow
-	logstart.SetAgeClock(r.store, func() time.Time { return confirmed })
+	r.store.SetAgeClock(func() time.Time { return confirmed })
 	r.now = func() time.Time { return testNow.Add(time.Hour) }
 	cfg := r.Config()
 	cfg.Compaction = CompactionConfig{Enabled: true, MinLagMs: 1000}
@@ -458,8 +457,8 @@ func TestCompactionLagCountsToTheConfirmedTime(t *testing.T) {
 
 func TestShortFollowerWithAnUnconfirmedClockCountsAsDamaged(t *testing.T) {
 	r, confirmed := fullReplica(t), testNow
-	logstart.Of(r.Log).Follow()
-	logstart.SetAgeClock(r.store, func() time.Time { return confirmed })
+	r.Log.StartControl().Follow()
+	r.store.SetAgeClock(func() time.Time { return confirmed })
 	r.now = func() time.Time { return testNow.Add(24 * time.Hour) }
 	r.setRetention(time.Hour.Milliseconds(), -1)
 	r.owner.space.total.Store(1 << 30)

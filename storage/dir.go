@@ -73,10 +73,10 @@ func Format(fsys vfs.FS, path string, meta MetaProperties, now time.Time) error 
 	if err := durable.MkdirAll(fsys, path); err != nil {
 		return fmt.Errorf("make log directory: %w", err)
 	}
-	return writeMeta(fsys, path, meta, plainVersion, now)
+	return writeMeta(fsys, path, meta, MetaPlain, now)
 }
 
-func writeMeta(fsys vfs.FS, path string, meta MetaProperties, version string, now time.Time) error {
+func writeMeta(fsys vfs.FS, path string, meta MetaProperties, version MetaVersion, now time.Time) error {
 	file := filepath.Join(path, metaPropertiesFile)
 	if err := durable.WriteFile(fsys, file, meta.format(version, now)); err != nil {
 		return fmt.Errorf("write %s: %w", file, err)
@@ -138,7 +138,7 @@ func (d *Dir) read(now time.Time) (err error) {
 	}
 	if d.meta.DirectoryID == protocol.ZeroUUID {
 		d.meta.DirectoryID = protocol.NewUUID()
-		if err := writeMeta(d.fs, d.path, d.meta, plainVersion, now); err != nil {
+		if err := writeMeta(d.fs, d.path, d.meta, MetaPlain, now); err != nil {
 			return err
 		}
 	}

@@ -33,7 +33,7 @@ func FuzzMetaProperties(f *testing.F) {
 		if err != nil || !plainText(meta.ClusterID) {
 			return
 		}
-		again, err := parseMetaProperties(meta.format(plainVersion, testNow))
+		again, err := parseMetaProperties(meta.format(MetaPlain, testNow))
 		if meta.ClusterID != "" && (err != nil || again != meta) {
 			t.Fatalf("%+v was written and read as %+v, %v", meta, again, err)
 		}

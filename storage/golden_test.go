@@ -238,7 +238,7 @@ func TestRewriteKafkasFiles(t *testing.T) {
 	check(t, err)
 	at, err := time.Parse("Mon Jan 02 15:04:05 UTC 2006", strings.TrimPrefix(strings.Split(string(data), "\n")[1], "#"))
 	check(t, err)
-	if got := meta.format(plainVersion, at); !bytes.Equal(got, data) {
+	if got := meta.format(MetaPlain, at); !bytes.Equal(got, data) {
 		t.Errorf("meta.properties: %q, want %q", got, data)
 	}
 	for _, name := range []string{checkpoint.RecoveryPointFile, checkpoint.LogStartOffsetFile, checkpoint.HighWatermarkFile} {

@@ -8,14 +8,23 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/config/properties"
-	"github.com/klamm/klamm/internal/logfile/metaversion"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
 const metaPropertiesFile = "meta.properties"
 
-const plainVersion = metaversion.Plain
+// MetaVersion is a value of the key version in meta.properties. All versions have the same keys. Kafka
+// and the releases that lack a feature refuse its version, and quote it in their error.
+type MetaVersion string
+
+// A release that knows a version also knows those before it.
+const (
+	MetaPlain    MetaVersion = "1"
+	MetaTiered   MetaVersion = "1+klamm.remote.version"
+	MetaMirrored MetaVersion = "1+klamm.mirror.version"
+	MetaManaged  MetaVersion = "1+klamm.cluster.version"
+)
 
 // MetaProperties is the identity of a log directory: whose it is and which.
 type MetaProperties struct {
@@ -25,7 +34,7 @@ type MetaProperties struct {
 }
 
 // format writes Java properties, in the order of Kafka's format tool.
-func (m MetaProperties) format(version string, now time.Time) []byte {
+func (m MetaProperties) format(version MetaVersion, now time.Time) []byte {
 	b := fmt.Appendf(nil, "#\n#%s\n", now.UTC().Format("Mon Jan 02 15:04:05 UTC 2006"))
 	b = fmt.Appendf(b, "node.id=%d\n", m.NodeID)
 	if m.DirectoryID != protocol.ZeroUUID {
@@ -46,8 +55,8 @@ func parseMetaProperties(data []byte) (MetaProperties, error) {
 		props[p.Key] = p.Value
 	}
 	nodeKey := "node.id"
-	switch version := props["version"]; version {
-	case plainVersion, metaversion.Tiered, metaversion.Mirrored, metaversion.Managed:
+	switch version := MetaVersion(props["version"]); version {
+	case MetaPlain, MetaTiered, MetaMirrored, MetaManaged:
 	case "0":
 		nodeKey = "broker.id"
 	default:
@@ -78,20 +87,19 @@ func parseMetaProperties(data []byte) (MetaProperties, error) {
 // holds its lock.
 func RequireTiering(fsys vfs.FS, path string, required bool, now time.Time) error {
 	if required {
-		return setMetaVersion(fsys, path, metaversion.Tiered, now)
+		return SetMetaVersion(fsys, path, MetaTiered, now)
 	}
-	return setMetaVersion(fsys, path, plainVersion, now)
+	return SetMetaVersion(fsys, path, MetaPlain, now)
 }
 
-func init() { metaversion.Set = setMetaVersion }
-
-func setMetaVersion(fsys vfs.FS, path, version string, now time.Time) error {
+// SetMetaVersion changes the version of a directory, whose lock the caller holds.
+func SetMetaVersion(fsys vfs.FS, path string, version MetaVersion, now time.Time) error {
 	data, err := vfs.ReadFile(fsys, filepath.Join(path, metaPropertiesFile))
 	if err != nil {
 		return err
 	}
-	current := plainVersion // in any spelling, because only klamm writes the others
-	for _, guarded := range []string{metaversion.Tiered, metaversion.Mirrored, metaversion.Managed} {
+	current := MetaPlain // in any spelling, because only klamm writes the others
+	for _, guarded := range []MetaVersion{MetaTiered, MetaMirrored, MetaManaged} {
 		if bytes.Contains(data, []byte("version="+guarded)) {
 			current = guarded
 		}

@@ -69,6 +69,14 @@ func (d *Dir) SpaceStatus() SpaceStatus {
 // exhaustedFor is how long a directory counts as full after such a write.
 const exhaustedFor = 10 * time.Second
 
+// UsableBytes returns how much can be written to a volume while HasSpace stays true.
+func UsableBytes(total, free int64) int64 {
+	if total > 0 {
+		free -= 2*reserve(total) + 1
+	}
+	return max(0, free)
+}
+
 // HasSpace reports whether a volume has twice its reserve free, or an unknown size. The margin
 // keeps leadership from moving back and forth.
 func HasSpace(total, free int64) bool { return total <= 0 || free > 2*reserve(total) }

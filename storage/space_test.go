@@ -332,3 +332,16 @@ func TestReplicationLeavesRoomForOffsetCommits(t *testing.T) {
 		check(t, err)
 	})
 }
+
+func TestUsableBytesEndWhereAVolumeHasNoSpace(t *testing.T) {
+	for _, total := range []int64{1000, 1 << 30, 1 << 40} {
+		free := total / 2
+		left := free - UsableBytes(total, free)
+		if !HasSpace(total, left) || HasSpace(total, left-1) {
+			t.Errorf("a volume of %d bytes is left with %d", total, left)
+		}
+		if got := UsableBytes(total, 1); got != 0 {
+			t.Errorf("a full volume of %d bytes has %d usable ones", total, got)
+		}
+	}
+}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/internal/logfile/durable"
-	"github.com/klamm/klamm/internal/logfile/logstart"
 	"github.com/klamm/klamm/internal/logfile/producer"
 	"github.com/klamm/klamm/internal/logfile/segment"
 )
@@ -44,7 +43,7 @@ type trim struct {
 	// newestMs is the largest timestamp before them.
 	newestMs int64
 	// leader is set once the log start offset of a leader has risen.
-	leader logstart.Leader
+	leader StartWatcher
 }
 
 // maybeTrim removes the expired batches of the first segment if the volume is full.

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/klamm/klamm/internal/logfile/logstart"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
@@ -17,12 +16,12 @@ import (
 //
 // A follower keeps an offset that an earlier leader has decided, even if this one's is lower.
 
-// decidedStart is logstart.Log.Decided for any log.
-func decidedStart(log partitionLog) (offset int64, pending logstart.Comparison) {
+// decidedStart is storage.StartControl.Decided for any log.
+func decidedStart(log partitionLog) (offset int64, pending storage.StartComparison) {
 	if disk := log.local(); disk != nil {
-		return logstart.Of(disk).Decided()
+		return disk.StartControl().Decided()
 	}
-	return log.LogStartOffset(), logstart.Confirmed
+	return log.LogStartOffset(), storage.StartConfirmed
 }
 
 // assignStartRole tells a log whether its retention decides the log start offset. It is called before
@@ -32,7 +31,7 @@ func (p *Partition) assignStartRole(log partitionLog, after *metadata.Partition)
 	if disk == nil {
 		return nil
 	}
-	control := logstart.Of(disk)
+	control := disk.StartControl()
 	if after.Leader == p.local {
 		return control.Lead(startWatcher{p})
 	}
@@ -81,7 +80,7 @@ func (r *storeRecovery) maybeSkipMissingStart(p *Partition, log partitionLog, af
 	return err
 }
 
-// startWatcher implements logstart.Leader.
+// startWatcher implements storage.StartWatcher.
 type startWatcher struct{ partition *Partition }
 
 // LogStartRaised lets the followers of an idle partition learn the new offset.
@@ -100,17 +99,17 @@ func (p *Partition) hasReleasedRemote() (leader protocol.NodeID, ok bool) {
 		return protocol.NoNode, false
 	}
 	_, pending := decidedStart(p.log)
-	return p.leader, pending == logstart.LeaderLocalStart
+	return p.leader, pending == storage.CompareWithLeaderLocalStart
 }
 
 // adoptStartLocked applies the log start offset of a fetch response, which is −1 if that has none.
 // The caller holds truncation and mu; mu is released while the start moves back.
 func (p *Partition) adoptStartLocked(leaderStart int64) error {
 	own, pending := decidedStart(p.log)
-	if pending == logstart.LeaderStart {
+	if pending == storage.CompareWithLeaderStart {
 		disk := p.log.local()
 		p.mu.Unlock()
-		err := logstart.Of(disk).Confirm(leaderStart)
+		err := disk.StartControl().Confirm(leaderStart)
 		p.mu.Lock()
 		if err != nil {
 			return fmt.Errorf("move the start of %s back to %d: %w", p.tp, leaderStart, err)

@@ -19,7 +19,6 @@ import (
 	"github.com/klamm/klamm/broker/internal/tier"
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/broker/replica/fetcher"
-	"github.com/klamm/klamm/internal/logfile/logstart"
 	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol/client"
@@ -68,7 +67,7 @@ func (r *role) load(ctx context.Context, img *metadata.Image) error {
 	}
 
 	s := &services{role: r, store: store, throttles: newThrottles(cfg.Replicas), ageClock: r.newAgeClock()}
-	logstart.SetAgeClock(store, s.ageClock.Now)
+	store.SetAgeClock(s.ageClock.Now)
 	s.fetchers = s.newFetchers()
 	s.replicas = replica.NewManager(replica.Config{
 		Node: cfg.Node.ID, Store: replica.NewStore(store), TopicConfig: r.configs.topic, Puller: s.fetchers, BootID: r.BootID,

@@ -6,8 +6,8 @@ import (
 
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/cluster/ownfeature"
-	"github.com/klamm/klamm/internal/logfile/metaversion"
 	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/storage"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -46,17 +46,17 @@ func (g downgradeGuard) run(ctx context.Context) error {
 }
 
 func (g downgradeGuard) update() (ok bool) {
-	img, version := g.n.Metadata.Replayer.Image(), metaversion.Plain
+	img, version := g.n.Metadata.Replayer.Image(), storage.MetaPlain
 	switch {
 	case !g.n.Config.Node.IsController:
 	case ownfeature.Cluster.IsFinalized(img):
-		version = metaversion.Managed
+		version = storage.MetaManaged
 	case ownfeature.Mirror.IsFinalized(img):
-		version = metaversion.Mirrored
+		version = storage.MetaMirrored
 	case ownfeature.Remote.IsFinalized(img):
-		version = metaversion.Tiered
+		version = storage.MetaTiered
 	}
-	err := metaversion.Set(vfs.OS(), g.n.Config.Dirs.Metadata, version, time.Now())
+	err := storage.SetMetaVersion(vfs.OS(), g.n.Config.Dirs.Metadata, version, time.Now())
 	if err != nil {
 		g.n.Log.Warn().Err(err).Msg("cannot record in meta.properties whether earlier releases may start")
 	}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/klamm/klamm/internal/logfile/logstart"
 	"github.com/klamm/klamm/internal/wire/nodetime"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
@@ -141,7 +140,7 @@ func (r *pairRun) checkStarts() {
 		if log == nil {
 			continue
 		}
-		start, _ := logstart.Of(log).Decided()
+		start, _ := log.StartControl().Decided()
 		if replica, ok := n.running().repl.Partition(t.ID, 0); ok && replica.TierState().Leads && log.Dir().SpaceStatus().Short &&
 			(n.skew.Load() > 0 || log.Config().RetentionMs < pairRetention.Milliseconds()) {
 			r.deletedTo = max(r.deletedTo, start)

@@ -3,7 +3,6 @@ package tier
 import (
 	"path/filepath"
 
-	"github.com/klamm/klamm/internal/logfile/logstart"
 	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/storage"
@@ -17,7 +16,7 @@ func (k task) expire() error {
 	}
 	localBytes, _ := extentAbove(k.Log.SegmentExtents(), m.End)
 	limits := k.t.Config().Log
-	return k.expireTo(m.Expired(remote.Retention{Ms: limits.RetentionMs, Bytes: limits.RetentionBytes}, localBytes, logstart.Of(k.Log).AgeTime().UnixMilli()))
+	return k.expireTo(m.Expired(remote.Retention{Ms: limits.RetentionMs, Bytes: limits.RetentionBytes}, localBytes, k.Log.StartControl().AgeTime().UnixMilli()))
 }
 
 func (k task) expireTo(start int64) error {
@@ -44,7 +43,7 @@ func (k task) expireAfterFailure() error {
 	}
 	// Without a manifest, the remote records' timestamps are unknown. But all of them were appended
 	// before the records of the first local segment.
-	expired, err := k.isOlder(first, logstart.Of(k.Log).AgeTime().UnixMilli()-keepMs)
+	expired, err := k.isOlder(first, k.Log.StartControl().AgeTime().UnixMilli()-keepMs)
 	if !expired {
 		return err
 	}

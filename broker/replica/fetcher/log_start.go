@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/replica"
-	"github.com/klamm/klamm/internal/logfile/logstart"
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage"
 )
 
 // confirmStarts compares the log start offsets that no leader has confirmed with the
@@ -21,7 +21,7 @@ func (f *fetcher) confirmStarts(targets []target) ([]target, error) {
 		if w.checkedStart == w.at.LogStartOffset {
 			continue
 		}
-		if _, pending := pendingComparison(w); pending == logstart.Confirmed {
+		if _, pending := pendingComparison(w); pending == storage.StartConfirmed {
 			w.checkedStart = w.at.LogStartOffset
 		} else {
 			due = append(due, w)
@@ -62,7 +62,7 @@ func (f *fetcher) confirmStarts(targets []target) ([]target, error) {
 func (f *fetcher) confirmStart(w target, result kmsg.ListOffsetsResponseTopicPartition) {
 	code := protocol.Error(result.ErrorCode)
 	switch log, pending := pendingComparison(w); {
-	case pending == logstart.Confirmed, f.denials.Check(f.log, kmsg.ListOffsets, code):
+	case pending == storage.StartConfirmed, f.denials.Check(f.log, kmsg.ListOffsets, code):
 		w.checkedStart = w.at.LogStartOffset // a fetch response has the leader's start offset too
 	case code != protocol.None:
 		f.failed(w, code)
@@ -72,19 +72,19 @@ func (f *fetcher) confirmStart(w target, result kmsg.ListOffsetsResponseTopicPar
 }
 
 // pendingComparison returns a replica's log, and the comparison that its start offset awaits.
-func pendingComparison(w target) (logstart.Log, logstart.Comparison) {
+func pendingComparison(w target) (storage.StartControl, storage.StartComparison) {
 	disk := w.partition.TierState().Log
 	if disk == nil {
-		return nil, logstart.Confirmed
+		return storage.StartControl{}, storage.StartConfirmed
 	}
-	log := logstart.Of(disk)
+	log := disk.StartControl()
 	_, pending := log.Decided()
 	return log, pending
 }
 
 // comparedOffset returns which of the leader's offsets a replica's start offset is compared with.
 func comparedOffset(w target) int64 {
-	if _, pending := pendingComparison(w); pending == logstart.LeaderLocalStart {
+	if _, pending := pendingComparison(w); pending == storage.CompareWithLeaderLocalStart {
 		return replica.EarliestLocal
 	}
 	return replica.EarliestTimestamp

@@ -9,18 +9,7 @@ type Disk struct{ TotalBytes, FreeBytes int64 }
 const ShortShare = 8
 
 // UsableBytes returns how much the directory can take before its broker counts it as full.
-func (d Disk) UsableBytes() int64 {
-	// The broker's reserve is found by bisection, so that it is defined only in package storage.
-	low, high := int64(0), d.FreeBytes
-	for low < high {
-		if middle := high - (high-low)/2; storage.HasSpace(d.TotalBytes, d.FreeBytes-middle) {
-			low = middle
-		} else {
-			high = middle - 1
-		}
-	}
-	return low
-}
+func (d Disk) UsableBytes() int64 { return storage.UsableBytes(d.TotalBytes, d.FreeBytes) }
 
 // SpaceOf returns a broker's room after it has received pending bytes, or nil if that is unknown.
 // It is comfortable while one share-th of each volume is free.
