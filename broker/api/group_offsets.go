@@ -6,7 +6,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/coordinator/group"
-	"github.com/klamm/klamm/broker/internal/group/offsetcopy"
 	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
@@ -77,7 +76,7 @@ func (h *Groups) commit(_ context.Context, req *server.Request) server.Answer {
 	}
 	var event any = commit.event
 	if wire.Mirror.In(&body.UnknownTags) {
-		event = offsetcopy.Event[group.Commit]{Commit: commit.event, Accepts: h.acceptsCopies}
+		event = group.CopyOffsets{Commit: commit.event, Accepts: h.acceptsCopies}
 	}
 	return h.respondAfter(h.submit(img, body.Group, event), func(reply any, err error) kmsg.Response {
 		committed, _ := reply.([]group.Committed)

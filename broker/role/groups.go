@@ -7,7 +7,6 @@ import (
 	brokerapi "github.com/klamm/klamm/broker/api"
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/coordinator/group"
-	"github.com/klamm/klamm/broker/internal/group/expiry"
 	"github.com/klamm/klamm/broker/internal/proof"
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/metadata"
@@ -58,7 +57,7 @@ func (s *services) newGroups() *coordinator.Coordinator {
 		Node:  s.Config.Node.ID,
 		NewMachine: func(partition int32) coordinator.Machine {
 			groups := group.NewMachine(machine, log.With().Int32("partition", partition).Logger())
-			expiry.SetClock(groups, s.ageClock.Now)
+			groups.SetExpiryClock(s.ageClock.Now)
 			if wrap := s.Simulation.Groups; wrap != nil {
 				return wrap(groups)
 			}

@@ -2,13 +2,21 @@ package group
 
 import (
 	"github.com/klamm/klamm/broker/coordinator"
-	"github.com/klamm/klamm/broker/internal/group/offsetcopy"
 	"github.com/klamm/klamm/protocol"
 )
 
+// CopyOffsets is the event with which a mirror copies offsets into a group. Its reply is that of a Commit.
+type CopyOffsets struct {
+	// Only the group and the offsets of Commit count.
+	Commit Commit
+	// Accepts reports whether a topic still takes copies, and when it was created. The coordinator
+	// asks when it handles the event, which may have waited in its queue.
+	Accepts func(topic protocol.UUID) (startMs int64, ok bool)
+}
+
 // copyOffsets stores the offsets that a mirror has read from its source, whatever members the group has.
 // It reports success for those that it leaves alone.
-func (t *turn) copyOffsets(to coordinator.Token, e offsetcopy.Event[Commit]) {
+func (t *turn) copyOffsets(to coordinator.Token, e CopyOffsets) {
 	commit := Commit{Group: e.Commit.Group}
 	if g := t.modern[commit.Group]; g != nil && g.kind == Share {
 		t.refuse(to, protocol.ErrInconsistentGroupProtocol) // a share group has no committed offsets

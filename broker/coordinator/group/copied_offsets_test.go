@@ -9,14 +9,13 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"github.com/klamm/klamm/broker/coordinator"
-	"github.com/klamm/klamm/broker/internal/group/offsetcopy"
 	"github.com/klamm/klamm/protocol"
 )
 
 const mirrorStartMs = 5000
 
-func copyOf(offset int64) offsetcopy.Event[Commit] {
-	return offsetcopy.Event[Commit]{
+func copyOf(offset int64) CopyOffsets {
+	return CopyOffsets{
 		Commit:  Commit{Group: "g", Generation: -1, Offsets: []NewOffset{{TopicIDPartition: partition("t-0"), Offset: offset, LeaderEpoch: 7}}},
 		Accepts: func(protocol.UUID) (int64, bool) { return mirrorStartMs, true },
 	}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/internal/group/grouprecord"
-	"github.com/klamm/klamm/broker/internal/group/offsetcopy"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/wire/explain"
 	"github.com/klamm/klamm/metadata"
@@ -190,7 +189,7 @@ func (m *Machine) Handle(now time.Time, to coordinator.Token, event any) coordin
 		t.listOffsets(to)
 	case Commit:
 		t.commit(to, e)
-	case offsetcopy.Event[Commit]:
+	case CopyOffsets:
 		t.copyOffsets(to, e)
 	case Marker:
 		t.writeMarker(to, e)

@@ -7,7 +7,6 @@ import (
 	"unicode/utf16"
 
 	"github.com/klamm/klamm/broker/coordinator"
-	"github.com/klamm/klamm/broker/internal/group/expiry"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -231,9 +230,9 @@ func (t *turn) topicsDeleted(topics map[string]protocol.UUID) {
 // group. Each repeats the group ID, so they can be much larger than the state that they remove.
 const maxExpiryBytes = 1 << 20
 
-func init() {
-	expiry.SetClock = func(groups coordinator.Machine, now func() time.Time) { groups.(*Machine).expiryClock = now }
-}
+// SetExpiryClock keeps the machine from expiring offsets by a later time than the clock shows. It must
+// be called before the first event.
+func (m *Machine) SetExpiryClock(now func() time.Time) { m.expiryClock = now }
 
 // expiryMs returns the time against which the age of offsets is measured.
 func (t *turn) expiryMs() int64 {

@@ -5,13 +5,12 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/broker/coordinator"
-	"github.com/klamm/klamm/broker/internal/group/expiry"
 )
 
 func TestOffsetsExpireOnlyByTheConfirmedTime(t *testing.T) {
 	s := newScript()
 	confirmed, ahead := s.now, s.now.Add(2*s.cfg.Retention)
-	expiry.SetClock(s.m, func() time.Time { return confirmed })
+	s.m.SetExpiryClock(func() time.Time { return confirmed })
 	offsets := []NewOffset{{TopicIDPartition: TopicIDPartition{Topic: "t"}, Offset: 60}}
 	s.follow(s.m.Handle(s.now, coordinator.NoToken, Commit{Group: "g", Generation: -1, RetentionMs: -1, Offsets: offsets}))
 	if out := s.m.Handle(ahead, coordinator.NoToken, retentionCheck{}); len(out.Records) > 0 {
