@@ -1,13 +1,10 @@
-// Package docs embeds the manual, which the web console serves. It exports nothing.
+// Package docs embeds the manual, which the web console serves.
 package docs
 
-import (
-	"embed"
-
-	"github.com/klamm/klamm/internal/base/manual"
-)
+import "embed"
 
 //go:embed *.md */*.md
 var pages embed.FS
 
-func init() { manual.Pages = pages }
+// Pages returns the Markdown files, by their paths below docs.
+func Pages() embed.FS { return pages }

@@ -13,8 +13,7 @@ import (
 	g "maragu.dev/gomponents"
 
 	"github.com/klamm/klamm/admin"
-	_ "github.com/klamm/klamm/docs" // sets manual.Pages
-	"github.com/klamm/klamm/internal/base/manual"
+	"github.com/klamm/klamm/docs"
 )
 
 // manualPage is a page of the manual.
@@ -24,7 +23,7 @@ type manualPage struct {
 }
 
 func readManual(name string) (_ manualPage, found bool) {
-	text, err := manual.Pages.ReadFile(name)
+	text, err := docs.Pages().ReadFile(name)
 	return manualPage{name, strings.Split(strings.ReplaceAll(string(text), "\r\n", "\n"), "\n")}, err == nil
 }
 
@@ -38,7 +37,7 @@ const (
 // the page is unknown, which happens if a broker of a later release names it.
 func manualURL(target string) string {
 	name, anchor, hasAnchor := strings.Cut(target, "#")
-	if info, err := fs.Stat(manual.Pages, name); err == nil && !info.IsDir() {
+	if info, err := fs.Stat(docs.Pages(), name); err == nil && !info.IsDir() {
 		return to("/manual", "page", name) + choose(hasAnchor, "#"+anchor, "")
 	}
 	index, _ := readManual(manualIndex)
