@@ -13,7 +13,6 @@ import (
 
 	"github.com/klamm/klamm/cmd/node"
 	"github.com/klamm/klamm/config/properties"
-	"github.com/klamm/klamm/internal/base/configline"
 	"github.com/klamm/klamm/internal/node/single"
 )
 
@@ -107,10 +106,10 @@ func (n *Node) prepare(cfg Config) (_ *single.Setup, err error) {
 	spec := single.Spec{
 		Dir: dir, Listen: cmp.Or(cfg.Listen, "127.0.0.1:0"), Env: os.Environ(),
 		Name: "Config.Settings", DirName: "Config.Dir", ListenName: "Config.Listen",
-		Settings: []properties.Property{{Key: "group.initial.rebalance.delay.ms", Value: "0", Line: configline.Program}},
+		Settings: []properties.Property{{Key: "group.initial.rebalance.delay.ms", Value: "0", Line: properties.LineProgram}},
 	}
 	for _, key := range slices.Sorted(maps.Keys(cfg.Settings)) {
-		spec.Settings = append(spec.Settings, properties.Property{Key: key, Value: cfg.Settings[key], Line: configline.Program})
+		spec.Settings = append(spec.Settings, properties.Property{Key: key, Value: cfg.Settings[key], Line: properties.LineProgram})
 	}
 	setup, err := single.Configure(spec)
 	if err != nil {

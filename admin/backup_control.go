@@ -16,7 +16,7 @@ import (
 )
 
 // BackupIntervalKey is the config of the brokers that turns the backup on: the time between two points.
-const BackupIntervalKey = "klamm.backup.interval.ms"
+const BackupIntervalKey = config.BackupIntervalKey
 
 // CheckBuckets fails unless each running broker has a bucket. The partitions of another would have no backup.
 func (c *Client) CheckBuckets(ctx context.Context) error {
@@ -87,16 +87,14 @@ func (c *Client) AwaitPoint(ctx context.Context, limit time.Duration, topics ...
 	}
 }
 
-const backupExcludeKey = "klamm.backup.exclude.topics"
-
 // backupExclusion returns the pattern with which a broker takes points, or nil if it has none.
 func (c *Client) backupExclusion(ctx context.Context, coordinator int32) (*regexp.Regexp, error) {
 	entries, err := c.Configs(ctx, BrokerResource(coordinator))
-	i := slices.IndexFunc(entries, func(e ConfigEntry) bool { return e.Name == backupExcludeKey })
+	i := slices.IndexFunc(entries, func(e ConfigEntry) bool { return e.Name == config.BackupExcludeKey })
 	if i < 0 {
 		return nil, err
 	}
-	lookup := func(key string) (string, bool) { return text(entries[i].Value), key == backupExcludeKey }
+	lookup := func(key string) (string, bool) { return text(entries[i].Value), key == config.BackupExcludeKey }
 	return config.Layers{Static: lookup}.Backup().Exclude, nil
 }
 
@@ -108,7 +106,7 @@ func checkIncluded(exclude *regexp.Regexp, topics []string) error {
 	var errs []error
 	for _, name := range topics {
 		if isExcluded(exclude, name) {
-			errs = append(errs, fmt.Errorf("the backup leaves out the records of topic %q, because %s matches it", name, backupExcludeKey))
+			errs = append(errs, fmt.Errorf("the backup leaves out the records of topic %q, because %s matches it", name, config.BackupExcludeKey))
 		}
 	}
 	return errors.Join(errs...)
@@ -120,7 +118,7 @@ func (c *Client) describePoint(ctx context.Context, b *remotereport.Backup, topi
 	exclude, err := c.backupExclusion(ctx, b.Coordinator)
 	if exclude == nil && b.ExcludedTopics > 0 && len(topics) > 0 {
 		return nil, fmt.Errorf("the point leaves out %d topic(s), and their names are unknown: %w", b.ExcludedTopics,
-			cmp.Or(err, errors.New(backupExcludeKey+" has just been changed; run the command again")))
+			cmp.Or(err, errors.New(config.BackupExcludeKey+" has just been changed; run the command again")))
 	}
 	if exclude == nil {
 		return point, nil

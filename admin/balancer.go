@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/cluster/balancerstate"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
@@ -98,9 +99,9 @@ func askBalancer(ctx context.Context, broker kmsg.Requestor) (none balancerstate
 
 // PauseBalancer keeps the balancer from starting moves until a time. Those in progress continue. The zero time ends a pause.
 func (c *Client) PauseBalancer(ctx context.Context, until time.Time) error {
-	changes := ConfigChanges{balancerstate.PausedUntilKey: nil}
+	changes := ConfigChanges{config.BalancerPausedUntilKey: nil}
 	if !until.IsZero() {
-		changes[balancerstate.PausedUntilKey] = new(strconv.FormatInt(until.UnixMilli(), 10))
+		changes[config.BalancerPausedUntilKey] = new(strconv.FormatInt(until.UnixMilli(), 10))
 	}
 	return c.AlterConfigs(ctx, ConfigResource{Type: kmsg.ConfigResourceTypeBroker}, changes)
 }

@@ -229,7 +229,7 @@ func (c *Client) checkConfigNames(ctx context.Context, r ConfigResource, changes
 func (changes ConfigChanges) checkNames(r ConfigResource, known []ConfigEntry) error {
 	for _, name := range slices.Sorted(maps.Keys(changes)) {
 		// Brokers do not list these until they are set.
-		unlisted := strings.HasPrefix(name, "listener.name.") || config.IsProviderKey(name) || strings.HasPrefix(name, "klamm.backup.") ||
+		unlisted := strings.HasPrefix(name, "listener.name.") || config.IsProviderKey(name) || strings.HasPrefix(name, config.BackupPrefix) ||
 			strings.Contains(name, ".throttled.rate") || name == "replica.alter.log.dirs.io.max.bytes.per.second" ||
 			strings.HasPrefix(name, "klamm.") && config.DynamicMode(name) != config.ReadOnly
 		if !unlisted && !slices.ContainsFunc(known, func(e ConfigEntry) bool { return e.Name == name }) &&

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/cluster/balance"
-	"github.com/klamm/klamm/internal/cluster/balancerstate"
 )
 
 // Plan is a set of reassignments. It includes those that are already in progress in the
@@ -223,7 +223,7 @@ func (l *layout) risksOfOtherMoves(plan *Plan) (risks []string) {
 	}
 	if automatic > 0 {
 		risks = append(risks, fmt.Sprintf("the balancer is moving %d partition(s); until they end, they and this plan share the lower of its throttle and %s/s (%s), unless the throttle is 0",
-			automatic, grammar.FormatSize(rate), balancerstate.RateKey))
+			automatic, grammar.FormatSize(rate), config.BalancerRateKey))
 	}
 	return risks
 }

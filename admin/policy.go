@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/cluster/policy"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
@@ -152,7 +153,7 @@ func (c *Client) valuesOnBrokers(ctx context.Context, topics []TopicSummary, key
 func (c *Client) protection(ctx context.Context) policy.Protection {
 	all := ConfigResource{Type: kmsg.ConfigResourceTypeBroker}
 	configs, _ := call(ctx, c, func(ctx context.Context) (map[ConfigResource][]ConfigEntry, error) {
-		return describeConfigs(ctx, c.kgo, []ConfigResource{all}, policy.ProtectedKey)
+		return describeConfigs(ctx, c.kgo, []ConfigResource{all}, config.PolicyProtectedKey)
 	})
 	settings := make(policy.Settings)
 	for _, e := range configs[all] {
@@ -170,7 +171,7 @@ func (c *Client) IsProtected(ctx context.Context, topic string) bool {
 // setsPolicy reports whether the changes give a value to one of the klamm.policy keys.
 func (changes ConfigChanges) setsPolicy(r ConfigResource) bool {
 	for name, value := range changes {
-		if r.Type == kmsg.ConfigResourceTypeBroker && value != nil && strings.HasPrefix(name, policy.Prefix) {
+		if r.Type == kmsg.ConfigResourceTypeBroker && value != nil && strings.HasPrefix(name, config.PolicyPrefix) {
 			return true
 		}
 	}

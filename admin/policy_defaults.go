@@ -18,7 +18,7 @@ import (
 // This file compares the defaults of new topics with the rules that a command sets.
 
 // countKeys maps a rule to the key in the nodes' files that must follow it.
-var countKeys = map[string]string{policy.MinReplicasKey: "default.replication.factor", policy.MaxPartitionsKey: "num.partitions"}
+var countKeys = map[string]string{config.PolicyMinReplicasKey: "default.replication.factor", config.PolicyMaxPartitionsKey: "num.partitions"}
 
 // configsOfRunningBrokers leaves out the brokers that do not describe themselves to the principal.
 func (c *Client) configsOfRunningBrokers(ctx context.Context) map[int32][]ConfigEntry {
@@ -45,7 +45,7 @@ func defaultWarnings(p *policy.Policy, controller *policy.Report, brokers map[in
 			continue
 		}
 		value, remedy := countKeys[v.Rule]+"="+v.Value, "change it in the files of the controllers, and of each broker that sets it"
-		if v.Rule == policy.LimitsKey {
+		if v.Rule == config.PolicyLimitsKey {
 			value, remedy = v.Value, remedyForDefault(v.Value)
 		}
 		ofController = append(ofController, v.Rule)
@@ -53,8 +53,8 @@ func defaultWarnings(p *policy.Policy, controller *policy.Report, brokers map[in
 	}
 	ofBrokers := make(map[string][]string) // the brokers for each rule
 	for _, id := range slices.Sorted(maps.Keys(brokers)) {
-		partitions := cmp.Or(countIn(brokers[id], policy.MaxPartitionsKey), controller.Partitions)
-		replicas := cmp.Or(countIn(brokers[id], policy.MinReplicasKey), controller.Replicas)
+		partitions := cmp.Or(countIn(brokers[id], config.PolicyMaxPartitionsKey), controller.Partitions)
+		replicas := cmp.Or(countIn(brokers[id], config.PolicyMinReplicasKey), controller.Replicas)
 		for _, v := range p.ViolationsOfDefaults(partitions, replicas, func(string) []policy.Value { return nil }) {
 			if changes[v.Rule] != nil && !slices.Contains(ofController, v.Rule) {
 				ofBrokers[v.Rule] = append(ofBrokers[v.Rule], fmt.Sprintf("%d (%s)", id, v.Value))

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/cluster/policy"
 )
 
@@ -35,7 +36,7 @@ func TestDefaultWarnings(t *testing.T) {
 		"klamm.policy.config.limits=remote.storage.enable=true":                  "each topic must set it",
 	} {
 		// The command says nothing of a rule that was set earlier.
-		changes, settings := make(ConfigChanges), policy.Settings{policy.MaxPartitionsKey: "1"}
+		changes, settings := make(ConfigChanges), policy.Settings{config.PolicyMaxPartitionsKey: "1"}
 		for word := range strings.FieldsSeq(command) {
 			name, value, isSet := strings.Cut(word, "=")
 			if changes[name] = nil; isSet {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 	"github.com/klamm/klamm/internal/cluster/policy"
 	"github.com/klamm/klamm/protocol"
@@ -28,8 +29,8 @@ func (c *Client) policyWarnings(ctx context.Context, changes ConfigChanges) (war
 	for name, value := range changes {
 		if value == nil {
 			delete(settings, name)
-		} else if strings.HasPrefix(name, policy.Prefix) {
-			settings[name], setsRule = *value, setsRule || name != policy.ProtectedKey
+		} else if strings.HasPrefix(name, config.PolicyPrefix) {
+			settings[name], setsRule = *value, setsRule || name != config.PolicyProtectedKey
 		}
 	}
 	p := policy.New(settings)
@@ -39,12 +40,12 @@ func (c *Client) policyWarnings(ctx context.Context, changes ConfigChanges) (war
 		}
 		warnings = append(warnings, defaultWarnings(p, report, c.configsOfRunningBrokers(ctx), changes)...)
 	}
-	if changes[policy.MinReplicasKey] != nil {
+	if changes[config.PolicyMinReplicasKey] != nil {
 		if brokers, err := c.Brokers(ctx); err == nil && len(brokers) < p.MinReplicas() {
-			warnings = append(warnings, fmt.Sprintf("%s is %d, and the cluster has %d broker(s), so new topics are refused", policy.MinReplicasKey, p.MinReplicas(), len(brokers)))
+			warnings = append(warnings, fmt.Sprintf("%s is %d, and the cluster has %d broker(s), so new topics are refused", config.PolicyMinReplicasKey, p.MinReplicas(), len(brokers)))
 		}
 	}
-	if strings.TrimSpace(text(changes[policy.ProtectedKey])) != "" {
+	if strings.TrimSpace(text(changes[config.PolicyProtectedKey])) != "" {
 		warnings = append(warnings, protectionWarnings(p.Protection, topics)...)
 		warnings = append(warnings, mirroredWarnings(p.Protection, c.mirroredTopics(ctx))...)
 	}
@@ -59,7 +60,7 @@ func protectionWarnings(p policy.Protection, topics []TopicSummary) []string {
 		}
 	}
 	if len(protected) == 0 {
-		return []string{policy.ProtectedKey + " matches no topic yet; it is a regular expression for whole names, such as orders|ledger-.*"}
+		return []string{config.PolicyProtectedKey + " matches no topic yet; it is a regular expression for whole names, such as orders|ledger-.*"}
 	}
 	repartition := slices.DeleteFunc(protected, func(name string) bool { return !strings.HasSuffix(name, "-repartition") })
 	if len(repartition) > 0 {

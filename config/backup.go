@@ -17,22 +17,24 @@ type Backup struct {
 	Exclude *regexp.Regexp
 }
 
+// The keys of the backup.
 const (
-	backupIntervalKey = "klamm.backup.interval.ms"
-	backupExcludeKey  = "klamm.backup.exclude.topics"
+	BackupPrefix      = "klamm.backup."
+	BackupIntervalKey = "klamm.backup.interval.ms"
+	BackupExcludeKey  = "klamm.backup.exclude.topics"
 	// These delete points, so like the delay they can be set only in a broker's file.
 	backupHourlyKey = "klamm.backup.hourly.after.ms"
 	backupDailyKey  = "klamm.backup.daily.after.ms"
 )
 
-func isBackupKey(name string) bool { return name == backupIntervalKey || name == backupExcludeKey }
+func isBackupKey(name string) bool { return name == BackupIntervalKey || name == BackupExcludeKey }
 
 // Backup returns the settings that count.
 func (l Layers) Backup() (b Backup) {
 	// The values were validated when they were set.
-	ms, _ := strconv.ParseInt(l.brokerText(backupIntervalKey), 10, 32)
-	if b.Interval = milliseconds(max(ms, 0)); l.brokerText(backupExcludeKey) != "" {
-		b.Exclude, _ = grammar.WholeName(l.brokerText(backupExcludeKey))
+	ms, _ := strconv.ParseInt(l.brokerText(BackupIntervalKey), 10, 32)
+	if b.Interval = milliseconds(max(ms, 0)); l.brokerText(BackupExcludeKey) != "" {
+		b.Exclude, _ = grammar.WholeName(l.brokerText(BackupExcludeKey))
 	}
 	return b
 }
@@ -41,20 +43,20 @@ func (l Layers) Backup() (b Backup) {
 func validateBackup(props map[string]string, perBroker bool, now, next Layers) error {
 	for _, name := range sortedNames(props) {
 		switch {
-		case !strings.HasPrefix(name, "klamm.backup."):
+		case !strings.HasPrefix(name, BackupPrefix):
 		case !isBackupKey(name):
-			return errorf("Unknown config %s; a backup has %s and %s", name, backupIntervalKey, backupExcludeKey)
+			return errorf("Unknown config %s; a backup has %s and %s", name, BackupIntervalKey, BackupExcludeKey)
 		case perBroker:
 			return errorf("%s can be set only for all brokers, because any of them may take the recovery points", name)
 		}
 	}
 	if now.Backup().Interval == 0 && next.Backup().Interval > 0 && !next.brokerParsed(remoteSystemKey).Bool {
-		return errorf("%s: %s", backupIntervalKey, backupNeedsStore)
+		return errorf("%s: %s", BackupIntervalKey, backupNeedsStore)
 	}
 	return nil
 }
 
-const backupNeedsStore = "a backup needs " + remoteSystemKey + "=true and " + remoteURLKey
+const backupNeedsStore = "a backup needs " + remoteSystemKey + "=true and " + RemoteURLKey
 
 // zeroOrAtLeast is a lower bound for a value that 0 turns off.
 type zeroOrAtLeast int64

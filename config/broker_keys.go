@@ -2,6 +2,7 @@ package config
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -195,7 +196,7 @@ var generalKeys = []Key{
 	{Name: "max.request.partition.size.limit", Type: Int, Default: "2000", Valid: atLeast(1), Support: honoured, Doc: "Most partitions in one DescribeTopicPartitions response."},
 	{Name: "message.max.bytes", Type: Int, Default: "1048588", Valid: atLeast(0), Support: honoured, Doc: "Largest record batch that is accepted, in bytes as it is sent (after compression). Default of the topic config max.message.bytes."},
 	{Name: "metadata.log.dir", Type: String, Null: true, Support: honoured, Doc: "Directory of the metadata log. Defaults to the first log directory."},
-	{Name: "metadata.log.max.record.bytes.between.snapshots", Type: Long, Default: "20971520", Valid: atLeast(1), Support: honoured, Doc: "Bytes of new metadata records that trigger a snapshot. Unless it is set, it grows to the size of the newest snapshot."},
+	{Name: "metadata.log.max.record.bytes.between.snapshots", Type: Long, Default: strconv.Itoa(DefaultSnapshotBytes), Valid: atLeast(1), Support: honoured, Doc: "Bytes of new metadata records that trigger a snapshot. Unless it is set, it grows to the size of the newest snapshot."},
 	{Name: "metadata.log.max.snapshot.interval.ms", Type: Long, Default: "3600000", Valid: atLeast(0), Support: honoured, Doc: "Longest time between metadata snapshots while there are new records; 0 disables the timer."},
 	{Name: "metadata.log.segment.bytes", Type: Int, Default: "1073741824", Valid: atLeast(8388608), Support: honoured, Doc: "Size at which a segment of the metadata log is rolled."},
 	{Name: "metadata.log.segment.ms", Type: Long, Default: "604800000", Support: honoured, Doc: "Age at which a segment of the metadata log is rolled."},

@@ -40,7 +40,7 @@ func (r *reader) classify(c *Config) (unknown, unused []string) {
 		support := SupportOf(name)
 		switch support.Status {
 		case Unknown:
-			if name == protectedTopicsKey && trim(r.values[name].Value) != "" {
+			if name == PolicyProtectedKey && trim(r.values[name].Value) != "" {
 				r.fail(name, "a file cannot protect topics, because all nodes must agree on them; remove the key, and set it with klamm config set brokers")
 				continue
 			}

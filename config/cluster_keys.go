@@ -2,16 +2,27 @@ package config
 
 import "slices"
 
+// The keys of the balancer.
+const (
+	BalancerPrefix          = "klamm.balancer."
+	BalancerModeKey         = "klamm.balancer.mode"
+	BalancerReplaceAfterKey = "klamm.balancer.replace.after.ms"
+	BalancerRateKey         = "klamm.balancer.max.bytes.per.second"
+	BalancerExcludeKey      = "klamm.balancer.exclude.topics"
+	BalancerPausedUntilKey  = "klamm.balancer.paused.until"
+	BalancerIntervalKey     = "klamm.balancer.interval.ms"
+)
+
 // clusterKeys can be set only at run time, and only for all brokers. The whole cluster must agree on
 // them, which the brokers' files could not ensure.
 var clusterKeys = []Key{
-	{Name: "klamm.balancer.mode", Type: String, Default: "off", Valid: oneOf{"off", "repair", "full"}, Support: honoured, Doc: "Which replicas move by themselves. repair replaces lost replicas and relieves full disks, and full also evens out the cluster."},
-	{Name: "klamm.balancer.replace.after.ms", Type: Int, Default: "1800000", Valid: atLeast(1000), Support: honoured, Doc: "How long a broker or a log directory must be down before its replicas are replaced."},
-	{Name: "klamm.balancer.max.bytes.per.second", Type: Long, Default: "50000000", Valid: atLeast(1024), Support: honoured, Doc: "The rate at which each broker sends, and at which it fetches, for automatic moves."},
-	{Name: "klamm.balancer.exclude.topics", Type: String, Valid: topicPattern{}, Support: honoured, Doc: "Topics whose whole names match are never moved or repaired automatically."},
-	{Name: "klamm.balancer.paused.until", Type: Long, Default: "0", Valid: atLeast(0), Support: honoured, Doc: "The time, in milliseconds since the epoch, until which no automatic move starts. klamm balancer pause sets it."},
-	{Name: "klamm.balancer.interval.ms", Type: Int, Default: "30000", Valid: between{100, 3_600_000}, Support: honoured, Doc: "How often the balancer checks the cluster. Its waits of five minutes, ten minutes and an hour change in proportion."},
-	{Name: protectedTopicsKey, Type: String, Valid: topicPattern{}, Support: honoured, Doc: "Topics whose whole names match cannot be deleted, and refuse the requests that would destroy their records."},
+	{Name: BalancerModeKey, Type: String, Default: "off", Valid: oneOf{"off", "repair", "full"}, Support: honoured, Doc: "Which replicas move by themselves. repair replaces lost replicas and relieves full disks, and full also evens out the cluster."},
+	{Name: BalancerReplaceAfterKey, Type: Int, Default: "1800000", Valid: atLeast(1000), Support: honoured, Doc: "How long a broker or a log directory must be down before its replicas are replaced."},
+	{Name: BalancerRateKey, Type: Long, Default: "50000000", Valid: atLeast(1024), Support: honoured, Doc: "The rate at which each broker sends, and at which it fetches, for automatic moves."},
+	{Name: BalancerExcludeKey, Type: String, Valid: topicPattern{}, Support: honoured, Doc: "Topics whose whole names match are never moved or repaired automatically."},
+	{Name: BalancerPausedUntilKey, Type: Long, Default: "0", Valid: atLeast(0), Support: honoured, Doc: "The time, in milliseconds since the epoch, until which no automatic move starts. klamm balancer pause sets it."},
+	{Name: BalancerIntervalKey, Type: Int, Default: "30000", Valid: between{100, 3_600_000}, Support: honoured, Doc: "How often the balancer checks the cluster. Its waits of five minutes, ten minutes and an hour change in proportion."},
+	{Name: PolicyProtectedKey, Type: String, Valid: topicPattern{}, Support: honoured, Doc: "Topics whose whole names match cannot be deleted, and refuse the requests that would destroy their records."},
 }
 
 // clusterKey finds one of clusterKeys or policyKeys.

@@ -8,7 +8,6 @@ import (
 	"sync"
 
 	"github.com/klamm/klamm/config/properties"
-	"github.com/klamm/klamm/internal/base/configline"
 )
 
 // Environment is the File of a configuration without one.
@@ -53,7 +52,7 @@ func FromEnvironment(env []string) []properties.Property {
 	}
 	var props []properties.Property
 	for _, key := range slices.Sorted(maps.Keys(values)) {
-		props = append(props, properties.Property{Key: key, Value: values[key], Line: configline.Variable})
+		props = append(props, properties.Property{Key: key, Value: values[key], Line: properties.LineVariable})
 	}
 	return props
 }
@@ -83,11 +82,11 @@ func environmentFor(file []properties.Property, env, overrides []string) []prope
 		key, prefixed := strings.CutPrefix(p.Key, bitnamiPrefix)
 		switch {
 		case prefixed && !complete:
-			bitnami = append(bitnami, properties.Property{Key: key, Value: p.Value, Line: configline.Bitnami})
+			bitnami = append(bitnami, properties.Property{Key: key, Value: p.Value, Line: properties.LineBitnami})
 		case p.Key != "listeners" || !derived || p.Value == "":
 			plain = append(plain, p)
 		case !has(file, p.Key) && !has(bitnami, p.Key):
-			p.Line = configline.Derived
+			p.Line = properties.LineDerived
 			plain = append(plain, p)
 		}
 	}

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/klamm/klamm/config/properties"
-	"github.com/klamm/klamm/internal/base/configline"
 )
 
 // This file adapts the container image's defaults to the variables and mounts of a file that was
@@ -71,7 +70,7 @@ func loadImage(root, path string, file []properties.Property, env []string, give
 
 	var props []properties.Property
 	for _, key := range slices.Sorted(maps.Keys(s.defaults)) {
-		props = append(props, properties.Property{Key: key, Value: s.defaults[key], Line: configline.Image})
+		props = append(props, properties.Property{Key: key, Value: s.defaults[key], Line: properties.LineImage})
 	}
 	for _, key := range slices.Sorted(maps.Keys(s.given)) {
 		props = append(props, s.given[key])
@@ -138,7 +137,7 @@ func (s *imageSettings) useInitialControllers() {
 
 // hasBitnamisRoles reports whether the variables were written for Bitnami's image.
 func (s *imageSettings) hasBitnamisRoles() bool {
-	return s.given["process.roles"].Line == configline.Bitnami
+	return s.given["process.roles"].Line == properties.LineBitnami
 }
 
 func (s *imageSettings) isCombined() bool {

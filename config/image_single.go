@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/klamm/klamm/config/properties"
-	"github.com/klamm/klamm/internal/base/configline"
 )
 
 // This file completes the settings of a container that has no roles, which includes every file from
@@ -45,7 +44,7 @@ func (s *imageSettings) completeSingleNode() error {
 
 // prefixOf returns the start of the variable that sets a key.
 func (s *imageSettings) prefixOf(key string) string {
-	if s.given[key].Line == configline.Bitnami {
+	if s.given[key].Line == properties.LineBitnami {
 		return envName(bitnamiPrefix)
 	}
 	return envPrefix
@@ -62,7 +61,7 @@ func (s *imageSettings) nodeIDIn(dirs string) string {
 // keepEarlierData ignores the KAFKA_CFG_ variables that would separate a node from its data, because
 // earlier releases did not read them on a single node. It reports whether there is such data.
 func (s *imageSettings) keepEarlierData() bool {
-	isNewlyRead := func(key string) bool { return s.given[key].Line == configline.Bitnami }
+	isNewlyRead := func(key string) bool { return s.given[key].Line == properties.LineBitnami }
 	dirs := s.text("log.dirs")
 	if isNewlyRead("log.dirs") {
 		dirs = s.dataDir
@@ -114,7 +113,7 @@ func (s *imageSettings) useAdvertisedHost() {
 	port := cmp.Or(s.text("port"), "9092")
 	s.defaults["listeners"] = "PLAINTEXT://:" + port
 	advertised := "PLAINTEXT://" + host + ":" + cmp.Or(s.text("advertised.port"), port)
-	s.given["advertised.listeners"] = properties.Property{Key: "advertised.listeners", Value: advertised, Line: configline.Image}
+	s.given["advertised.listeners"] = properties.Property{Key: "advertised.listeners", Value: advertised, Line: properties.LineImage}
 	for _, key := range []string{"advertised.host.name", "advertised.port", "port"} {
 		delete(s.given, key)
 	}
@@ -125,7 +124,7 @@ func (s *imageSettings) chooseListeners() {
 	isPlaintext := func(l Listener) bool { return l.Name == "PLAINTEXT" }
 	advertised := validListeners(s.text("advertised.listeners"))
 	onlyPlaintext := len(advertised) == 1 && isPlaintext(advertised[0])
-	derived := s.given["listeners"].Line == configline.Derived
+	derived := s.given["listeners"].Line == properties.LineDerived
 	switch {
 	case derived && onlyPlaintext && !s.fromZooKeeper:
 		// A port mapping may lead from the advertised port to 9092. Confluent's image binds the advertised one.

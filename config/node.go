@@ -98,6 +98,9 @@ func (d Dirs) All() []string {
 	return dirs
 }
 
+// DefaultSnapshotBytes is the default of Metadata.SnapshotBytes.
+const DefaultSnapshotBytes = 20 << 20
+
 // Metadata is how the metadata log is kept.
 type Metadata struct {
 	// SegmentBytes, SegmentAge (metadata.log.segment.bytes, .ms): when a

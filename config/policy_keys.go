@@ -7,19 +7,25 @@ import (
 	"github.com/klamm/klamm/internal/cluster/policy/limits"
 )
 
+// The keys of the topic policies.
 const (
-	policyPrefix       = "klamm.policy."
-	protectedTopicsKey = policyPrefix + "protected.topics"
+	PolicyPrefix           = "klamm.policy."
+	PolicyMinReplicasKey   = "klamm.policy.min.replication.factor"
+	PolicyMaxPartitionsKey = "klamm.policy.max.partitions"
+	PolicyNamesKey         = "klamm.policy.topic.names"
+	PolicyLimitsKey        = "klamm.policy.config.limits"
+	PolicyExemptKey        = "klamm.policy.exempt.topics"
+	PolicyProtectedKey     = "klamm.policy.protected.topics"
 )
 
 // policyKeys are cluster-wide dynamic configs that may also be in a controller's file, so that they
 // apply from the first moment of a migration.
 var policyKeys = []Key{
-	{Name: policyPrefix + "min.replication.factor", Type: Short, Default: "0", Valid: atLeast(0), Support: honoured, Doc: "The fewest replicas that a request may give a partition. 0 sets no limit."},
-	{Name: policyPrefix + "max.partitions", Type: Int, Default: "0", Valid: atLeast(0), Support: honoured, Doc: "The most partitions that a request may give a topic. 0 sets no limit."},
-	{Name: policyPrefix + "topic.names", Type: String, Valid: topicPattern{}, Support: honoured, Doc: "A pattern that the whole name of a new topic must match."},
-	{Name: policyPrefix + "config.limits", Type: String, Valid: configLimits{}, Support: honoured, Doc: "Ranges or values for the effective configs of topics, such as retention.ms=1h..30d,min.insync.replicas=2..,cleanup.policy=delete."},
-	{Name: policyPrefix + "exempt.topics", Type: String, Valid: topicPattern{}, Support: honoured, Doc: "Topics whose whole names match need not follow the rules for replicas, partitions, names and configs."},
+	{Name: PolicyMinReplicasKey, Type: Short, Default: "0", Valid: atLeast(0), Support: honoured, Doc: "The fewest replicas that a request may give a partition. 0 sets no limit."},
+	{Name: PolicyMaxPartitionsKey, Type: Int, Default: "0", Valid: atLeast(0), Support: honoured, Doc: "The most partitions that a request may give a topic. 0 sets no limit."},
+	{Name: PolicyNamesKey, Type: String, Valid: topicPattern{}, Support: honoured, Doc: "A pattern that the whole name of a new topic must match."},
+	{Name: PolicyLimitsKey, Type: String, Valid: configLimits{}, Support: honoured, Doc: "Ranges or values for the effective configs of topics, such as retention.ms=1h..30d,min.insync.replicas=2..,cleanup.policy=delete."},
+	{Name: PolicyExemptKey, Type: String, Valid: topicPattern{}, Support: honoured, Doc: "Topics whose whole names match need not follow the rules for replicas, partitions, names and configs."},
 }
 
 // configLimits is the value of klamm.policy.config.limits.

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/config/properties"
-	"github.com/klamm/klamm/internal/base/configline"
 )
 
 // reader returns typed values and collects errors and warnings, so that one
@@ -87,15 +86,15 @@ func (hidden) Format(f fmt.State, _ rune) { fmt.Fprint(f, hiddenText) }
 func (r *reader) source(key string) string {
 	p, ok := r.values[key]
 	switch {
-	case !ok, p.Line == configline.Program:
+	case !ok, p.Line == properties.LineProgram:
 		return r.file + ": " + key
-	case p.Line == configline.Variable:
+	case p.Line == properties.LineVariable:
 		return envName(key)
-	case p.Line == configline.Bitnami:
+	case p.Line == properties.LineBitnami:
 		return envName(bitnamiPrefix + key)
-	case p.Line == configline.Derived:
+	case p.Line == properties.LineDerived:
 		return "(derived from KAFKA_ADVERTISED_LISTENERS) " + key
-	case p.Line == configline.Image:
+	case p.Line == properties.LineImage:
 		return "(chosen by the image) " + key
 	case p.Line == 0:
 		return "--override " + key

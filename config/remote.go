@@ -61,25 +61,9 @@ func (l Layers) remoteLimits() RemoteLimits {
 }
 
 const (
-	remoteSystemKey   = "remote.log.storage.system.enable"
-	remotePluginKey   = "remote.log.storage.manager.class.name"
-	remotePrefixKey   = "remote.log.storage.manager.impl.prefix"
-	remoteURLKey      = "klamm.remote.url"
-	remoteSourceKey   = "klamm.remote.source.url"
-	remoteEndpointKey = "klamm.remote.s3.endpoint"
-	remoteRegionKey   = "klamm.remote.s3.region"
-	remoteAccessKey   = "klamm.remote.s3.access.key.id"
-	remoteSecretKey   = "klamm.remote.s3.secret.access.key"
-	remoteCAFileKey   = "klamm.remote.s3.ca.file"
-
-	remoteEncryptionKey = "klamm.remote.s3.encryption"
-	remoteKMSKey        = "klamm.remote.s3.encryption.kms.key"
-	sourceEndpointKey   = "klamm.remote.source.s3.endpoint"
-	sourceRegionKey     = "klamm.remote.source.s3.region"
-	sourceAccessKey     = "klamm.remote.source.s3.access.key.id"
-	sourceSecretKey     = "klamm.remote.source.s3.secret.access.key"
-	sourceCAFileKey     = "klamm.remote.source.s3.ca.file"
-	sourceAddressingKey = "klamm.remote.source.s3.addressing"
+	remoteSystemKey = "remote.log.storage.system.enable"
+	remotePluginKey = "remote.log.storage.manager.class.name"
+	remotePrefixKey = "remote.log.storage.manager.impl.prefix"
 
 	aivenPlugin        = "io.aiven.kafka.tieredstorage.RemoteStorageManager"
 	aivenS3Backend     = "io.aiven.kafka.tieredstorage.storage.s3.S3Storage"
@@ -91,11 +75,11 @@ const (
 
 // aivenSynonyms maps klamm's keys to those of Aiven's plugin, which count if klamm's are not set.
 var aivenSynonyms = map[string]string{
-	remoteURLKey:      aivenBucketKey,
-	remoteEndpointKey: "rsm.config.storage.s3.endpoint.url",
-	remoteRegionKey:   "rsm.config.storage.s3.region",
-	remoteAccessKey:   "rsm.config.storage.aws.access.key.id",
-	remoteSecretKey:   "rsm.config.storage.aws.secret.access.key",
+	RemoteURLKey:     aivenBucketKey,
+	S3EndpointKey:    "rsm.config.storage.s3.endpoint.url",
+	S3RegionKey:      "rsm.config.storage.s3.region",
+	S3AccessKeyIDKey: "rsm.config.storage.aws.access.key.id",
+	S3SecretKey:      "rsm.config.storage.aws.secret.access.key",
 }
 
 // isAivenKey reports whether klamm reads this key of Aiven's plugin.
@@ -117,7 +101,7 @@ type remoteProblem struct{ key, text string }
 // keeps Kafka's tiered topics offline, and cannot register with a cluster that klamm has tiered.
 func (r *reader) remote(node Node) Remote {
 	off := Remote{DeleteDelay: r.ms("klamm.remote.delete.delay.ms"), TaskInterval: r.ms("remote.log.manager.task.interval.ms")}
-	wanted, explicit := node.IsBroker && r.flag(remoteSystemKey), r.text(remoteURLKey) != ""
+	wanted, explicit := node.IsBroker && r.flag(remoteSystemKey), r.text(RemoteURLKey) != ""
 	store := off
 	problems := r.remoteStore(&store)
 	if wanted {
@@ -133,8 +117,8 @@ func (r *reader) remote(node Node) Remote {
 			r.note(p.key, "tiered storage is off: "+p.text)
 		}
 	}
-	if node.IsBroker && r.ms(backupIntervalKey) > 0 && (!wanted || len(problems) > 0 && !explicit) {
-		r.errs = append(r.errs, fmt.Errorf("%s: %s", r.source(backupIntervalKey), backupNeedsStore))
+	if node.IsBroker && r.ms(BackupIntervalKey) > 0 && (!wanted || len(problems) > 0 && !explicit) {
+		r.errs = append(r.errs, fmt.Errorf("%s: %s", r.source(BackupIntervalKey), backupNeedsStore))
 	}
 	if hourly, daily := r.ms(backupHourlyKey), r.ms(backupDailyKey); node.IsBroker && daily > 0 && daily < hourly {
 		r.errs = append(r.errs, fmt.Errorf("%s: it is below %s, so no hourly point would be kept; exchange the two values, or remove %[2]s", r.source(backupDailyKey), backupHourlyKey))
@@ -143,7 +127,7 @@ func (r *reader) remote(node Node) Remote {
 		return off
 	}
 	if explicit && node.IsBroker && !wanted {
-		r.note(remoteURLKey, "tiered storage is off, because "+remoteSystemKey+" is not true")
+		r.note(RemoteURLKey, "tiered storage is off, because "+remoteSystemKey+" is not true")
 	}
 	store.Enabled = wanted
 	return store
@@ -168,29 +152,29 @@ func (r *reader) remoteStore(store *Remote) (problems []remoteProblem) {
 			problems = append(problems, remoteProblem{r.remoteSource(name), err.Error()})
 		}
 	}
-	store.URL, store.Endpoint, store.Region = value(remoteURLKey), value(remoteEndpointKey), value(remoteRegionKey)
-	store.AccessKeyID, store.SecretAccessKey = value(remoteAccessKey), value(remoteSecretKey)
-	store.CAFile = r.text(remoteCAFileKey)
+	store.URL, store.Endpoint, store.Region = value(RemoteURLKey), value(S3EndpointKey), value(S3RegionKey)
+	store.AccessKeyID, store.SecretAccessKey = value(S3AccessKeyIDKey), value(S3SecretKey)
+	store.CAFile = r.text(S3CAFileKey)
 	// Errors quote the path, and clients see the prefix in the URL.
-	for _, name := range []string{remoteCAFileKey, sourceCAFileKey, remoteKMSKey, aivenPrefixKey} {
+	for _, name := range []string{S3CAFileKey, sourceCAFileKey, S3KMSKey, aivenPrefixKey} {
 		if secretSetting().MatchString(r.raw(name)) {
 			report(name, errors.New("the value contains the setting of a secret; check for a backslash at the end of the line"))
 		}
 	}
-	if r.remoteSource(remoteURLKey) == aivenBucketKey {
+	if r.remoteSource(RemoteURLKey) == aivenBucketKey {
 		prefix := url.URL{Path: "/" + strings.Trim(r.raw(aivenPrefixKey), "/")}
 		store.URL = "s3://" + store.URL + strings.TrimSuffix(prefix.EscapedPath(), "/")
 	}
 	if store.URL == "" {
-		report(remoteSystemKey, errors.New("it needs "+remoteURLKey))
+		report(remoteSystemKey, errors.New("it needs "+RemoteURLKey))
 	} else {
-		report(remoteURLKey, checkStoreURL(store.URL))
+		report(RemoteURLKey, checkStoreURL(store.URL))
 	}
-	if store.SourceURL = value(remoteSourceKey); store.SourceURL != "" {
-		report(remoteSourceKey, checkStoreURL(store.SourceURL))
+	if store.SourceURL = value(RemoteSourceURLKey); store.SourceURL != "" {
+		report(RemoteSourceURLKey, checkStoreURL(store.SourceURL))
 	}
 	for _, keys := range []struct{ endpoint, region, id, secret string }{
-		{remoteEndpointKey, remoteRegionKey, remoteAccessKey, remoteSecretKey},
+		{S3EndpointKey, S3RegionKey, S3AccessKeyIDKey, S3SecretKey},
 		{sourceEndpointKey, sourceRegionKey, sourceAccessKey, sourceSecretKey},
 	} {
 		if endpoint := value(keys.endpoint); endpoint != "" {
@@ -207,17 +191,17 @@ func (r *reader) remoteStore(store *Remote) (problems []remoteProblem) {
 		}
 	}
 	if value(sourceEndpointKey) != "" && store.SourceURL == "" {
-		report(sourceEndpointKey, errors.New("it needs "+remoteSourceKey))
+		report(sourceEndpointKey, errors.New("it needs "+RemoteSourceURLKey))
 	}
-	if value(remoteKMSKey) != "" && value(remoteEncryptionKey) != "aws:kms" {
-		report(remoteKMSKey, errors.New("it needs "+remoteEncryptionKey+"=aws:kms"))
+	if value(S3KMSKey) != "" && value(S3EncryptionKey) != "aws:kms" {
+		report(S3KMSKey, errors.New("it needs "+S3EncryptionKey+"=aws:kms"))
 	}
 	return problems
 }
 
 // remotePluginProblems finds the settings of Kafka's plugins that the built-in store cannot replace.
 func (r *reader) remotePluginProblems() (problems []remoteProblem) {
-	const noClasses = "klamm cannot load Java classes; remove the setting, and name the store in " + remoteURLKey
+	const noClasses = "klamm cannot load Java classes; remove the setting, and name the store in " + RemoteURLKey
 	for _, only := range []struct{ key, value, text string }{
 		{remotePluginKey, aivenPlugin, noClasses},
 		{aivenBackendKey, aivenS3Backend, noClasses},
@@ -247,7 +231,7 @@ func mayHoldCredentials(address string) bool {
 
 func checkStoreURL(text string) error {
 	if mayHoldCredentials(text) {
-		return credentialsInURL(remoteAccessKey, remoteSecretKey)
+		return credentialsInURL(S3AccessKeyIDKey, S3SecretKey)
 	}
 	u, err := url.Parse(text)
 	isDir := err == nil && strings.HasPrefix(text, "file:///") && u.Path != "/"

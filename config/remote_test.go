@@ -23,7 +23,7 @@ func TestRemoteAtTheStart(t *testing.T) {
 		{remoteOn + "klamm.remote.url=file:///srv/a@b", "on", "file:///srv/a@b"},
 		{fromAiven, "on", "s3://aiven/x/y"},
 		{fromAiven + "klamm.remote.url=s3://b", "on", "s3://b"},
-		{ownStore + remoteAccessKey + "=HUSH " + remoteSecretKey + "=HUSH", "on", ""},
+		{ownStore + S3AccessKeyIDKey + "=HUSH " + S3SecretKey + "=HUSH", "on", ""},
 		{remoteOn, "off", "tiered storage is off: it needs klamm.remote.url"},
 		{"klamm.remote.url=s3://b", "off", "is not true"},
 		{fromAiven + "rsm.config.encryption.enabled=true", "off", "does not encrypt"},
@@ -31,32 +31,32 @@ func TestRemoteAtTheStart(t *testing.T) {
 		{fromAiven + "rsm.config.storage.s3.endpoint.url=http://a:HUSH@h", "off", "credentials"},
 		{ownStore + "rsm.config.encryption.enabled=true", "refused", "does not encrypt"},
 		{ownStore + remotePluginKey + "=Other", "refused", "cannot load Java classes"},
-		{ownStore + remoteSecretKey + "=HUSH", "refused", "it needs " + remoteAccessKey},
-		{ownStore + remoteAccessKey + "=HUSH", "refused", "it needs " + remoteSecretKey},
-		{ownStore + remoteEndpointKey + "=host:9000", "refused", "expected https://"},
-		{ownStore + remoteEndpointKey + "=http://h:99999", "refused", "expected https://"},
-		{ownStore + remoteEndpointKey + "=http://h?key=HUSH", "refused", "credentials"},
-		{ownStore + remoteCAFileKey + "=/ca\\ ssl.key.password=HUSH", "refused", "backslash"},
+		{ownStore + S3SecretKey + "=HUSH", "refused", "it needs " + S3AccessKeyIDKey},
+		{ownStore + S3AccessKeyIDKey + "=HUSH", "refused", "it needs " + S3SecretKey},
+		{ownStore + S3EndpointKey + "=host:9000", "refused", "expected https://"},
+		{ownStore + S3EndpointKey + "=http://h:99999", "refused", "expected https://"},
+		{ownStore + S3EndpointKey + "=http://h?key=HUSH", "refused", "credentials"},
+		{ownStore + S3CAFileKey + "=/ca\\ ssl.key.password=HUSH", "refused", "backslash"},
 		{remoteOn + aivenBucketKey + "=aiven " + aivenPrefixKey + "=x\\ ssl.key.password\t=HUSH", "off", "backslash"},
 		{ownStore + "klamm.remote.delete.delay.ms=999", "refused", "at least 1000"},
-		{ownStore + backupIntervalKey + "=60000 " + backupExcludeKey + "=tmp-.*|x{1,2}", "on", ""},
-		{backupIntervalKey + "=60000", "refused", "a backup needs"},
-		{remoteOn + backupIntervalKey + "=60000", "refused", "a backup needs"},
-		{ownStore + backupIntervalKey + "=60", "refused", "0, or at least 100"},
+		{ownStore + BackupIntervalKey + "=60000 " + BackupExcludeKey + "=tmp-.*|x{1,2}", "on", ""},
+		{BackupIntervalKey + "=60000", "refused", "a backup needs"},
+		{remoteOn + BackupIntervalKey + "=60000", "refused", "a backup needs"},
+		{ownStore + BackupIntervalKey + "=60", "refused", "0, or at least 100"},
 		{ownStore + backupHourlyKey + "=604800000 " + backupDailyKey + "=86400000", "refused", "it is below " + backupHourlyKey},
 		{ownStore + backupHourlyKey + "=86400000 " + backupDailyKey + "=86400000", "on", ""},
 		{ownStore + backupHourlyKey + "=604800000", "on", ""},
-		{ownStore + backupExcludeKey + "=a,b", "refused", "separate alternatives"},
-		{ownStore + backupExcludeKey + "=*", "refused", "regexp"},
-		{ownStore + remoteSourceKey + "=s3://a:HUSH@b", "refused", "credentials"},
+		{ownStore + BackupExcludeKey + "=a,b", "refused", "separate alternatives"},
+		{ownStore + BackupExcludeKey + "=*", "refused", "regexp"},
+		{ownStore + RemoteSourceURLKey + "=s3://a:HUSH@b", "refused", "credentials"},
 		{"klamm.remote.url=s3://a:HUSH/x@b", "refused", "credentials"},
-		{ownStore + remoteSourceKey + "=s3://c " + sourceEndpointKey + "=http://h " + sourceAccessKey + "=HUSH " + sourceSecretKey + "=HUSH", "on", ""},
-		{ownStore + remoteSourceKey + "=s3://c " + sourceEndpointKey + "=http://a:HUSH@h", "refused", "credentials"},
-		{ownStore + sourceEndpointKey + "=http://h", "refused", "it needs " + remoteSourceKey},
+		{ownStore + RemoteSourceURLKey + "=s3://c " + sourceEndpointKey + "=http://h " + sourceAccessKey + "=HUSH " + sourceSecretKey + "=HUSH", "on", ""},
+		{ownStore + RemoteSourceURLKey + "=s3://c " + sourceEndpointKey + "=http://a:HUSH@h", "refused", "credentials"},
+		{ownStore + sourceEndpointKey + "=http://h", "refused", "it needs " + RemoteSourceURLKey},
 		{ownStore + sourceSecretKey + "=HUSH", "refused", "it needs " + sourceAccessKey},
 		{ownStore + sourceCAFileKey + "=/ca\\ " + sourceSecretKey + "=HUSH", "refused", "backslash"},
-		{ownStore + remoteEncryptionKey + "=aws:kms " + remoteKMSKey + "=alias/k", "on", ""},
-		{ownStore + remoteKMSKey + "=alias/k", "refused", "it needs " + remoteEncryptionKey},
+		{ownStore + S3EncryptionKey + "=aws:kms " + S3KMSKey + "=alias/k", "on", ""},
+		{ownStore + S3KMSKey + "=alias/k", "refused", "it needs " + S3EncryptionKey},
 		{"klamm.remote.url=file://relative", "refused", "expected s3://"},
 		{"klamm.remote.url=s3://b/../c", "refused", "the path"},
 	} {
@@ -77,9 +77,9 @@ func TestRemoteAtTheStart(t *testing.T) {
 
 func TestRemoteSynonymsAndSecrets(t *testing.T) {
 	text := minimal + strings.ReplaceAll(fromAiven, " ", "\n")
-	for key, value := range map[string]string{remoteEndpointKey: "http://h:1", remoteRegionKey: "r", remoteAccessKey: "id", remoteSecretKey: "key"} {
+	for key, value := range map[string]string{S3EndpointKey: "http://h:1", S3RegionKey: "r", S3AccessKeyIDKey: "id", S3SecretKey: "key"} {
 		text += aivenSynonyms[key] + "=" + value + "\n"
-		if secret := key == remoteAccessKey || key == remoteSecretKey; IsSecret(key) != secret || IsSecret(aivenSynonyms[key]) != secret {
+		if secret := key == S3AccessKeyIDKey || key == S3SecretKey; IsSecret(key) != secret || IsSecret(aivenSynonyms[key]) != secret {
 			t.Errorf("%s and its synonym: want secret %t", key, secret)
 		}
 		if ValidateDynamic(map[string]string{key: value}, true, Layers{}) == nil {
@@ -135,7 +135,7 @@ func FuzzStoreAddress(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		if checkStoreURL(text) != nil && checkStoreEndpoint(text, remoteAccessKey, remoteSecretKey) != nil {
+		if checkStoreURL(text) != nil && checkStoreEndpoint(text, S3AccessKeyIDKey, S3SecretKey) != nil {
 			return
 		}
 		if u, err := url.Parse(text); err != nil || u.User != nil || u.RawQuery != "" {

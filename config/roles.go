@@ -82,7 +82,7 @@ func (c *Config) Shared() map[string]string {
 func (k *Key) hasPublicValues() bool {
 	_, isChoice := k.Valid.(oneOf)
 	isText := slices.Contains([]Type{String, List, Class, Password}, k.Type)
-	return !isText || isChoice || inheritingKeys[k.Name].key != nil || IsTopicPattern(k.Name) || strings.HasPrefix(k.Name, policyPrefix)
+	return !isText || isChoice || inheritingKeys[k.Name].key != nil || IsTopicPattern(k.Name) || strings.HasPrefix(k.Name, PolicyPrefix)
 }
 
 // Effective returns the setting that decides what a key of the static configuration controls. For

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/cluster/balancerstate"
 )
@@ -19,8 +20,8 @@ func newBalancerCommand() *cobra.Command {
 		newBalancerStatusCommand(), newBalancerPauseCommand(), newBalancerResumeCommand())
 	cmd.Long = `The balancer is off until you choose a mode. docs/operate/balancer.md has the details.
 
-  klamm config set brokers ` + balancerstate.ModeKey + `=repair   replaces lost replicas, and relieves full disks
-  klamm config set brokers ` + balancerstate.ModeKey + `=full     also fills new brokers, and spreads over racks`
+  klamm config set brokers ` + config.BalancerModeKey + `=repair   replaces lost replicas, and relieves full disks
+  klamm config set brokers ` + config.BalancerModeKey + `=full     also fills new brokers, and spreads over racks`
 	return cmd
 }
 

@@ -17,8 +17,18 @@ import (
 // Property is one key and value of a file in the syntax of Java's Properties.
 type Property struct {
 	Key, Value string
-	Line       int // where it begins, from 1
+	Line       int // where it begins, from 1, or one of the constants below
 }
+
+// These values of Property.Line name the origin of a property that comes from no file. Line 0 is the
+// flag --override.
+const (
+	LineVariable = -1 // a KAFKA_ variable
+	LineBitnami  = -2 // a KAFKA_CFG_ variable
+	LineDerived  = -3 // listeners, derived from KAFKA_ADVERTISED_LISTENERS
+	LineImage    = -4 // a default of the container image
+	LineProgram  = -5 // the program that runs the node, which the configuration's name stands for
+)
 
 // maxSize bounds what is read: a real file has some kilobytes, and a
 // log segment given by mistake should not be read into memory first.

@@ -7,7 +7,6 @@ import (
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/cluster/balancerstate"
 	"github.com/klamm/klamm/internal/cluster/ownfeature"
-	"github.com/klamm/klamm/internal/cluster/policy"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -20,7 +19,7 @@ var allBrokers = metadata.Resource{Type: metadata.ResourceBroker}
 
 // isClusterKey reports whether a broker config has one of the prefixes that are reserved for the whole cluster.
 func isClusterKey(name string) bool {
-	return strings.HasPrefix(name, "klamm.balancer.") || strings.HasPrefix(name, policy.Prefix)
+	return strings.HasPrefix(name, config.BalancerPrefix) || strings.HasPrefix(name, config.PolicyPrefix)
 }
 
 func setsClusterFeature(rec record.Record) bool {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/cluster/policy"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
@@ -13,12 +14,12 @@ import (
 )
 
 var allPolicies = policy.Settings{
-	policy.MinReplicasKey:   "3",
-	policy.MaxPartitionsKey: "100",
-	policy.NamesKey:         `[a-z]+\.[a-z0-9-]+`,
-	policy.LimitsKey:        "retention.ms=1h..30d,segment.ms=1h..,min.insync.replicas=1..,unclean.leader.election.enable=false",
-	policy.ExemptKey:        "tmp-.*",
-	policy.ProtectedKey:     `orders|ledger\..*`,
+	config.PolicyMinReplicasKey:   "3",
+	config.PolicyMaxPartitionsKey: "100",
+	config.PolicyNamesKey:         `[a-z]+\.[a-z0-9-]+`,
+	config.PolicyLimitsKey:        "retention.ms=1h..30d,segment.ms=1h..,min.insync.replicas=1..,unclean.leader.election.enable=false",
+	config.PolicyExemptKey:        "tmp-.*",
+	config.PolicyProtectedKey:     `orders|ledger\..*`,
 }
 
 // clusterWith returns three brokers with some policies.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
@@ -17,8 +18,6 @@ import (
 
 // maxOriginBytes limits an origin as text.
 const maxOriginBytes = 256
-
-const backupIntervalKey = "klamm.backup.interval.ms"
 
 func parseOrigin(text []byte) (metadata.Origin, error) {
 	o, err := metadata.ParseOrigin(string(text))
@@ -77,7 +76,7 @@ func backupBrokers(img *metadata.Image) (ids []protocol.NodeID) {
 	for b := range img.Brokers() {
 		static := slices.ContainsFunc(b.Features, func(f record.FeatureRange) bool { return f.Name == feature.StaticBackup })
 		dynamic := img.Layers(b.ID, nil)
-		_, overridden := dynamic.BrokerValue(backupIntervalKey)
+		_, overridden := dynamic.BrokerValue(config.BackupIntervalKey)
 		if dynamic.Backup().Interval > 0 || static && !overridden {
 			ids = append(ids, b.ID)
 		}
@@ -88,7 +87,7 @@ func backupBrokers(img *metadata.Image) (ids []protocol.NodeID) {
 // backupObstacle says why a backup or a restore still needs klamm.remote.version, or returns "".
 func backupObstacle(img *metadata.Image) string {
 	if ids := backupBrokers(img); len(ids) > 0 {
-		return "The backup is on for these brokers: " + list(ids) + ". Set " + backupIntervalKey + "=0 for all brokers."
+		return "The backup is on for these brokers: " + list(ids) + ". Set " + config.BackupIntervalKey + "=0 for all brokers."
 	}
 	var topics []string
 	for t, o := range img.RestoredTopics() {

@@ -14,9 +14,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
-	"github.com/klamm/klamm/internal/cluster/balancerstate"
 )
 
 // These tests log figures that docs/internals/performance.md reports. They need a quiet machine, so none is parallel.
@@ -47,14 +47,14 @@ func TestMeasureProduceDuringMoves(t *testing.T) {
 		check.Output(t, "", "sync", "--file-system", w.Node(1).Data())
 		idle := w.produceDuring(producer, func() { time.Sleep(*roundLength) })
 		busy := w.produceDuring(producer, func() {
-			w.configure(balancerstate.ModeKey+"=repair", balancerstate.ReplaceAfterKey+"=1000")
+			w.configure(config.BalancerModeKey+"=repair", config.BalancerReplaceAfterKey+"=1000")
 			w.awaitRepair(4)
 		})
 		t.Logf("round %d: p99 %v without moves, and %v while they copy %.0f MB/s", round+1, percentile(idle, 99), percentile(busy, 99),
 			float64(bytes)/1e6/(time.Duration(len(busy))*recordGap).Seconds())
 		without, during = append(without, idle...), append(during, busy...)
 
-		w.configure(balancerstate.ModeKey + "=off")
+		w.configure(config.BalancerModeKey + "=off")
 		w.Node(4).Restart()
 		w.Move("moved", original...)
 		w.AwaitISR("moved", 1, 2, 4)
@@ -119,7 +119,7 @@ func TestMeasureFirstRepair(t *testing.T) {
 	w.AwaitISR("orders", 1, 2)
 	fenced := time.Now()
 	time.Sleep(delay - margin)
-	w.configure(balancerstate.ModeKey+"=repair", fmt.Sprint(balancerstate.ReplaceAfterKey, "=", delay.Milliseconds()))
+	w.configure(config.BalancerModeKey+"=repair", fmt.Sprint(config.BalancerReplaceAfterKey, "=", delay.Milliseconds()))
 	w.Await("the repair", func() bool { return w.replicasOn(3) > 0 })
 	t.Logf("the first repair started %v after the delay, which ended %v after a check", (time.Since(fenced) - delay).Round(10*time.Millisecond), margin)
 	w.awaitRepair(4)

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
@@ -27,7 +28,7 @@ func newWorld(t *testing.T, c *harness.Cluster) world { return world{harness.New
 // enable sets a mode with a delay of two seconds. The balancer's ten minutes become four seconds.
 func (w world) enable(mode balancerstate.Mode, more ...string) {
 	w.T.Helper()
-	changes := []string{balancerstate.ModeKey + "=" + string(mode), balancerstate.IntervalKey + "=200", balancerstate.ReplaceAfterKey + "=2000"}
+	changes := []string{config.BalancerModeKey + "=" + string(mode), config.BalancerIntervalKey + "=200", config.BalancerReplaceAfterKey + "=2000"}
 	changes = slices.DeleteFunc(changes, func(change string) bool {
 		key, _, _ := strings.Cut(change, "=")
 		return slices.ContainsFunc(more, func(other string) bool { return strings.HasPrefix(other, key+"=") })

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
@@ -30,7 +31,7 @@ func TestNewBrokerIsFilledAtTheRate(t *testing.T) {
 	w.Node(4).Stop()
 	w.CreateOn("orders", slices.Repeat([][]int32{{1, 2, 3}, {2, 3, 1}, {3, 1, 2}}, partitions/3)...)
 	w.fill("orders", partitions, size)
-	w.enable(balancerstate.Full, balancerstate.IntervalKey+"=500", fmt.Sprint(balancerstate.RateKey, "=", rate))
+	w.enable(balancerstate.Full, config.BalancerIntervalKey+"=500", fmt.Sprint(config.BalancerRateKey, "=", rate))
 	w.Node(4).Restart()
 	w.Pause = 100 * time.Millisecond
 	w.Await("the first move", func() bool { return w.moves() > 0 })
@@ -82,7 +83,7 @@ func TestRestartsAndALostRackCauseNoMove(t *testing.T) {
 	w := newWorld(t, c)
 	w.CreateOn("orders", []int32{1, 2, 3}, []int32{4, 5, 6}, []int32{2, 3, 4}, []int32{5, 6, 1}, []int32{3, 4, 5}, []int32{6, 1, 2})
 	load := clustertest.StartLoad(w.World, "orders", clustertest.LoadConfig{Pause: 5 * time.Millisecond})
-	w.enable(balancerstate.Full, balancerstate.IntervalKey+"=500", balancerstate.ReplaceAfterKey+"=15000")
+	w.enable(balancerstate.Full, config.BalancerIntervalKey+"=500", config.BalancerReplaceAfterKey+"=15000")
 	for _, n := range c.Nodes[1:] {
 		n.Stop()
 		n.Restart()

@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
@@ -25,7 +26,7 @@ func TestDeadBrokersReplicasAreReplaced(t *testing.T) {
 	w.CreateOn("audit", []int32{4})
 	load := clustertest.StartLoad(w.World, "orders", clustertest.LoadConfig{Pause: time.Millisecond})
 	load.AwaitMore(100)
-	w.enable(balancerstate.Off, balancerstate.ReplaceAfterKey+"=1000")
+	w.enable(balancerstate.Off, config.BalancerReplaceAfterKey+"=1000")
 	w.Node(4).Kill()
 	w.awaitOutput("balancer status", "planned")
 	w.run("balancer status", "Mode: off. Broker 4 has been down for", "The mode full would do this", "blocked: audit-0 has its only replica")
@@ -64,7 +65,7 @@ func TestOneOfFiveBrokersIsKilledUnderTransactions(t *testing.T) {
 	const records = 30_000
 	w := newWorld(t, harness.StartLed(t, 5, small...))
 	w.Create("orders", 10)
-	w.enable(balancerstate.Full, balancerstate.ReplaceAfterKey+"=5000")
+	w.enable(balancerstate.Full, config.BalancerReplaceAfterKey+"=5000")
 	servers := clustertest.Servers(w.World)
 	var produced, consumed strings.Builder
 	producer := check.Command(t, harness.KafkaTools(t), "producer-perf-test", "--bootstrap-server", servers, "--topic", "orders", "--payload-monotonic",
@@ -103,7 +104,7 @@ func TestDecommissionTakesOverARepairAtItsOwnRate(t *testing.T) {
 	w := newWorld(t, harness.StartLed(t, 4, small...))
 	w.CreateOn("orders", []int32{1, 2, 4})
 	w.fill("orders", 1, 64<<20)
-	w.enable(balancerstate.RepairOnly, balancerstate.RateKey+"=1024")
+	w.enable(balancerstate.RepairOnly, config.BalancerRateKey+"=1024")
 	w.Node(4).Kill()
 	w.awaitOutput("reassign status", "(balancer: repair)")
 	w.run("broker decommission 4 --dry-run", "takes over 1 move(s) from the balancer")
@@ -118,7 +119,7 @@ func TestKafkasToolsListAndCancelAMove(t *testing.T) {
 	w := newWorld(t, harness.StartLed(t, 4, small...))
 	w.CreateOn("orders", []int32{1, 2, 4})
 	w.fill("orders", 1, 32<<20)
-	w.enable(balancerstate.RepairOnly, balancerstate.IntervalKey+"=2000", balancerstate.RateKey+"=100000")
+	w.enable(balancerstate.RepairOnly, config.BalancerIntervalKey+"=2000", config.BalancerRateKey+"=100000")
 	w.Node(4).Kill()
 	w.awaitOutput("reassign status", "(balancer: repair)")
 	w.run("reassign status", "the balancer limits each broker to 100000 bytes/s")
@@ -149,12 +150,12 @@ func TestSecondBrokerThatDiesDuringARepairIsRepairedToo(t *testing.T) {
 	w := newWorld(t, harness.StartLed(t, 5, small...))
 	w.CreateOn("orders", []int32{1, 5, 4})
 	w.fill("orders", 1, 16<<20)
-	w.enable(balancerstate.RepairOnly, balancerstate.RateKey+"=1024")
+	w.enable(balancerstate.RepairOnly, config.BalancerRateKey+"=1024")
 	w.Node(4).Kill()
 	w.awaitOutput("reassign status", "(balancer: repair)")
 	w.Node(5).Kill()
 	w.AwaitISR("orders", 1)
-	w.configure(balancerstate.RateKey + "=50000000")
+	w.configure(config.BalancerRateKey + "=50000000")
 	w.awaitRepair(4)
 	w.awaitRepair(5)
 }
@@ -176,7 +177,7 @@ func TestBusyPartitionIsRepairedWhileOthersUseTheWholeRate(t *testing.T) {
 			time.Sleep(3 * time.Millisecond)
 		}
 	}()
-	w.enable(balancerstate.RepairOnly, balancerstate.RateKey+"=200000")
+	w.enable(balancerstate.RepairOnly, config.BalancerRateKey+"=200000")
 	w.Node(4).Kill()
 	w.Await("the repair of the busy partition", func() bool { return !slices.Contains(w.Partitions("busy")[0].Replicas, 4) })
 	w.run("reassign status", "bulk", "(balancer: repair)")

@@ -13,10 +13,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/strace"
-	"github.com/klamm/klamm/internal/cluster/balancerstate"
 )
 
 // brokerFault is a kind of fault that takes one broker's replicas away, until it ends.
@@ -74,7 +74,7 @@ func init() {
 func (w *world) playPair(first, second brokerFault) (hitsMove bool) {
 	w.T.Helper()
 	// The restarts below must not cost the victims their replicas.
-	w.configureBalancer(balancerstate.ReplaceAfterKey + "=600000")
+	w.configureBalancer(config.BalancerReplaceAfterKey + "=600000")
 	w.awaitThreeInSync("the earlier moves")
 	replicas, order := w.agreedReplicas(w.anyPartition()), w.rand.Perm(3)
 	victims, faults := []int32{replicas[order[0]], replicas[order[1]]}, []brokerFault{first, second}
@@ -90,7 +90,7 @@ func (w *world) playPair(first, second brokerFault) (hitsMove bool) {
 	w.goesOn()
 
 	// At the usual rate, the moves would end within milliseconds.
-	w.configureBalancer(balancerstate.RateKey+"=1024", fmt.Sprint(balancerstate.ReplaceAfterKey, "=", replaceAfter.Milliseconds()))
+	w.configureBalancer(config.BalancerRateKey+"=1024", fmt.Sprint(config.BalancerReplaceAfterKey, "=", replaceAfter.Milliseconds()))
 	first.begin(w, victims[0])
 	var moving []kmsg.MetadataResponseTopicPartition
 	w.Await("a repair to be copying, or all to have ended", func() bool {
@@ -109,7 +109,7 @@ func (w *world) playPair(first, second brokerFault) (hitsMove bool) {
 		}
 	}
 	second.begin(w, victims[1])
-	w.configureBalancer(balancerstate.RateKey + "=50000000")
+	w.configureBalancer(config.BalancerRateKey + "=50000000")
 
 	// Some pairs end before the controller knows of the second fault, and others after its delay.
 	w.rest(time.Duration(w.rand.Int64N(int64(2 * (session + replaceAfter)))))

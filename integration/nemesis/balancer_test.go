@@ -11,9 +11,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/integration/internal/requests"
-	"github.com/klamm/klamm/internal/cluster/balancerstate"
 )
 
 const (
@@ -112,8 +112,8 @@ var _ = register(scenario{
 // startBalancer sets the mode full, and returns when the balancer has begun to fill the empty brokers.
 func (w *world) startBalancer() {
 	w.T.Helper()
-	w.configureBalancer(balancerstate.ModeKey+"=full", fmt.Sprint(balancerstate.IntervalKey, "=", calm.Milliseconds()/20),
-		fmt.Sprint(balancerstate.ReplaceAfterKey, "=", replaceAfter.Milliseconds()))
+	w.configureBalancer(config.BalancerModeKey+"=full", fmt.Sprint(config.BalancerIntervalKey, "=", calm.Milliseconds()/20),
+		fmt.Sprint(config.BalancerReplaceAfterKey, "=", replaceAfter.Milliseconds()))
 	w.awaitReplicasOn(5)
 }
 
@@ -122,7 +122,7 @@ func (w *world) endBalancer() {
 	w.T.Helper()
 	w.load.admin.end() // new topics could call for further moves
 	w.awaitBalancerAtRest()
-	w.configureBalancer(balancerstate.ModeKey + "=off")
+	w.configureBalancer(config.BalancerModeKey + "=off")
 	w.move(1, 2, 3)
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/cluster/balancerstate"
 	"github.com/klamm/klamm/internal/cluster/clusterstate"
 	"github.com/klamm/klamm/internal/wire/problem"
@@ -36,10 +37,10 @@ func (w *world) enableBalancer(s balancerSettings) {
 	w.load.ask(w.load.anyBroker(), &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
 		ResourceType: kmsg.ConfigResourceTypeBroker,
 		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{
-			{Name: balancerstate.ModeKey, Value: new(string(balancerstate.Full))},
-			{Name: balancerstate.IntervalKey, Value: new(ms(s.interval))},
-			{Name: balancerstate.ReplaceAfterKey, Value: new(ms(s.replaceAfter))},
-			{Name: balancerstate.RateKey, Value: new(fmt.Sprint(s.bytesPerSecond))},
+			{Name: config.BalancerModeKey, Value: new(string(balancerstate.Full))},
+			{Name: config.BalancerIntervalKey, Value: new(ms(s.interval))},
+			{Name: config.BalancerReplaceAfterKey, Value: new(ms(s.replaceAfter))},
+			{Name: config.BalancerRateKey, Value: new(fmt.Sprint(s.bytesPerSecond))},
 		},
 	}}}, nil)
 	w.after(w.between(300*time.Millisecond, 500*time.Millisecond), "", func() { w.enableBalancer(s) })

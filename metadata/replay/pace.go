@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/snapshot"
@@ -31,9 +32,6 @@ type SnapshotPace struct {
 
 // behind returns the size of the batches that no snapshot covers.
 func (r *Replayer) behind() int64 { return r.size.Load() - r.covered.Load() }
-
-// leastSnapshotBytes is Kafka's default for SnapshotPace.Bytes.
-const leastSnapshotBytes = 20 << 20
 
 // snapshotRetry is the backoff after a failed snapshot. A snapshot fails while Raft repeats entries
 // that the log has, while a metadata transaction is open, and before there is a leader.
@@ -107,7 +105,7 @@ func (r *Replayer) RunSnapshots(ctx context.Context, pace SnapshotPace) error {
 
 // due reports whether a snapshot is due, given the uncovered bytes and the size and age of the newest one.
 func (p SnapshotPace) due(behind, size int64, age time.Duration) bool {
-	return behind >= cmp.Or(p.Bytes, max(size, leastSnapshotBytes)) || p.Age > 0 && behind > 0 && age >= p.Age
+	return behind >= cmp.Or(p.Bytes, max(size, config.DefaultSnapshotBytes)) || p.Age > 0 && behind > 0 && age >= p.Age
 }
 
 // wait returns the time until age alone makes a snapshot due, or a long time if it never does.

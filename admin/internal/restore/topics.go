@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 	"github.com/klamm/klamm/internal/cluster/policy"
@@ -247,7 +248,7 @@ func (v violations) err() error {
 	}
 	const shown = 10
 	return fmt.Errorf("%w\n%d topic(s) break the topic policies; use --topic-config, --as or --skip-topic, or add them to %s",
-		errors.Join(v[:min(len(v), shown)]...), len(v), policy.ExemptKey)
+		errors.Join(v[:min(len(v), shown)]...), len(v), config.PolicyExemptKey)
 }
 
 // createTopics goes on after a violation of the topic policies if it only validates, to name them all.

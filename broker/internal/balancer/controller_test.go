@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/controller/decide"
 	"github.com/klamm/klamm/internal/cluster/balancerstate"
 	"github.com/klamm/klamm/internal/cluster/ownfeature"
@@ -46,10 +47,10 @@ func TestControllerRefusesWhatAWrongPlannerAsks(t *testing.T) {
 	}{
 		"has changed since":             {func(*world) {}, stale},
 		"active controller has changed": {(*world).electController, even},
-		"mode repair":                   {func(w *world) { w.set(balancerstate.ModeKey, "repair") }, even},
-		"mode off":                      {func(w *world) { w.set(balancerstate.ModeKey, "off"); w.fence(3) }, replace(balancerstate.Repair, 3, 4)},
-		"is paused":                     {func(w *world) { w.set(balancerstate.PausedUntilKey, strconv.FormatInt(w.now.UnixMilli()+1, 10)) }, even},
-		"matches":                       {func(w *world) { w.set(balancerstate.ExcludeKey, "orders") }, even},
+		"mode repair":                   {func(w *world) { w.set(config.BalancerModeKey, "repair") }, even},
+		"mode off":                      {func(w *world) { w.set(config.BalancerModeKey, "off"); w.fence(3) }, replace(balancerstate.Repair, 3, 4)},
+		"is paused":                     {func(w *world) { w.set(config.BalancerPausedUntilKey, strconv.FormatInt(w.now.UnixMilli()+1, 10)) }, even},
+		"matches":                       {func(w *world) { w.set(config.BalancerExcludeKey, "orders") }, even},
 		"is under-replicated":           {func(w *world) { w.fence(2) }, even},
 		"has no replica that is down":   {func(w *world) { w.fence(2) }, replace(balancerstate.Repair, 3, 4)},
 		"a third of the brokers":        {func(w *world) { w.fence(2, 3) }, replace(balancerstate.Repair, 3, 4)},
@@ -104,8 +105,8 @@ func TestFeatureIsLoweredOnlyWhenTheBalancerIsOffAndIdle(t *testing.T) {
 		}
 		w.apply(records...)
 	}
-	lower(balancerstate.ModeKey)
-	w.set(balancerstate.ModeKey, "off")
+	lower(config.BalancerModeKey)
+	w.set(config.BalancerModeKey, "off")
 	lower("still moving")
 	w.catchUp(w.partition("orders", 0), 4)
 	lower("")
@@ -118,7 +119,7 @@ func TestModeIsRefusedWhileABrokerLacksTheFeature(t *testing.T) {
 	w := fiveBrokers(t, balancerstate.Off)
 	w.apply(&record.RegisterBroker{BrokerID: 6})
 	records, resp := decide.IncrementalAlterConfigs(w.img, &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
-		ResourceType: kmsg.ConfigResourceTypeBroker, Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: balancerstate.ModeKey, Value: new("repair")}},
+		ResourceType: kmsg.ConfigResourceTypeBroker, Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: config.BalancerModeKey, Value: new("repair")}},
 	}}}, decide.Env{})
 	if message := resp.Resources[0].ErrorMessage; len(records) > 0 || ownfeature.Cluster.IsFinalized(w.img) || !strings.Contains(*message, "do not support klamm.cluster.version: 6") {
 		t.Errorf("got %d records, and the error %q", len(records), *message)

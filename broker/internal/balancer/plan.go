@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/cluster/balance"
 	"github.com/klamm/klamm/internal/cluster/balancerstate"
 	"github.com/klamm/klamm/internal/cluster/clusterstate"
@@ -64,7 +65,7 @@ func (p *pass) followPlan() {
 	if p.plan.stalled != "" {
 		p.addWork(balancerstate.Work{
 			Reason: p.plan.stalled, State: balancerstate.Blocked,
-			Why: "a move was cancelled, because it was copied no faster than its partition grew; raise " + balancerstate.RateKey,
+			Why: "a move was cancelled, because it was copied no faster than its partition grew; raise " + config.BalancerRateKey,
 		})
 	}
 	p.ask(len(p.plan.items) > 0)

@@ -11,6 +11,7 @@ import (
 	"github.com/rs/zerolog"
 	"pgregory.net/rapid"
 
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/cluster/balancerstate"
 	"github.com/klamm/klamm/internal/cluster/clusterstate"
 	"github.com/klamm/klamm/metadata/record"
@@ -43,7 +44,7 @@ func TestNewBrokerIsFilledAndLeads(t *testing.T) {
 func TestOnlyTheModeFullEvensOut(t *testing.T) {
 	w := grown(t, balancerstate.Off)
 	w.wantStatus("evenness planned")
-	w.set(balancerstate.ModeKey, "repair")
+	w.set(config.BalancerModeKey, "repair")
 	w.run(2 * time.Hour)
 	w.wantStatus()
 	w.wantNoMove()
@@ -123,7 +124,7 @@ func TestBrokerThatCannotBeRelievedDoesNotEndAnotherPlan(t *testing.T) {
 
 func TestPauseOfAThrottleIsNoStallAtAShortInterval(t *testing.T) {
 	w := grown(t, balancerstate.Full)
-	w.set(balancerstate.IntervalKey, "100")
+	w.set(config.BalancerIntervalKey, "100")
 	for range 12 {
 		w.pass(false)
 		w.now = w.now.Add(time.Second)
@@ -164,7 +165,7 @@ func TestBrokerThatDoesNotRespondBlocksAllButRepairs(t *testing.T) {
 
 func TestSuspectAndSingleReplicasStay(t *testing.T) {
 	w := newWorld(t, balancerstate.Full, "", "", "")
-	w.set(balancerstate.ExcludeKey, "managed")
+	w.set(config.BalancerExcludeKey, "managed")
 	w.create("single", gib, on(1), on(1), on(1))
 	for _, topic := range []string{"managed", "damaged", "lost"} {
 		w.create(topic, gib, on(1, 2))
@@ -203,7 +204,7 @@ func TestMoveWithoutProgressIsCancelledAndNotRepeated(t *testing.T) {
 	w := grown(t, balancerstate.Full)
 	w.frozen = true
 	w.run(50 * time.Minute)
-	w.wantStatus("evenness blocked", balancerstate.RateKey)
+	w.wantStatus("evenness blocked", config.BalancerRateKey)
 	if w.count(4) != 0 || w.copied > 5*gib {
 		t.Errorf("broker 4 has %d replicas after %q", w.count(4), w.causes)
 	}
@@ -215,7 +216,7 @@ func TestHigherRateEndsTheWaitAfterAStall(t *testing.T) {
 	w.run(25 * time.Minute)
 	w.wantStatus("evenness blocked")
 	w.frozen = false
-	w.set(balancerstate.RateKey, "100000000")
+	w.set(config.BalancerRateKey, "100000000")
 	w.run(5 * interval)
 	w.wantStatus()
 	if w.count(4) != 9 {
@@ -290,7 +291,7 @@ func TestBalancerComesToRest(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		racks := rapid.SliceOfN(rapid.SampledFrom([]string{"a", "b", "c"}), 3, 6).Draw(t, "racks")
 		w := newWorld(t, balancerstate.Full, racks...)
-		w.set(balancerstate.IntervalKey, "3000") // so a plan is due after six minutes
+		w.set(config.BalancerIntervalKey, "3000") // so a plan is due after six minutes
 		random := rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 0))
 		w.noise = func(size int64) int64 { return random.Int64N(size/50 + 1) }
 		topics := rapid.IntRange(1, 15).Draw(t, "topics")

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/cluster/balancerstate"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -38,8 +39,8 @@ func TestNothingMovesWhileOffOrPaused(t *testing.T) {
 	w.fence(4)
 	w.run(2 * delay)
 	w.wantStatus("repair planned 6")
-	w.set(balancerstate.PausedUntilKey, strconv.FormatInt(w.now.Add(time.Hour).UnixMilli(), 10))
-	w.set(balancerstate.ModeKey, "full")
+	w.set(config.BalancerPausedUntilKey, strconv.FormatInt(w.now.Add(time.Hour).UnixMilli(), 10))
+	w.set(config.BalancerModeKey, "full")
 	w.run(time.Hour - interval)
 	w.wantStatus("repair planned 6")
 	w.wantNoMove()
@@ -68,9 +69,9 @@ func TestRepairKeepsAReplicaThatWasInSyncAgainBetweenTwoPasses(t *testing.T) {
 func TestRepairThatHasItsCopyEndsWhileNoOtherMayStart(t *testing.T) {
 	for name, stop := range map[string]func(*world){
 		"wide outage": func(*world) {},
-		"off":         func(w *world) { w.set(balancerstate.ModeKey, "off") },
+		"off":         func(w *world) { w.set(config.BalancerModeKey, "off") },
 		"paused": func(w *world) {
-			w.set(balancerstate.PausedUntilKey, strconv.FormatInt(w.now.Add(24*time.Hour).UnixMilli(), 10))
+			w.set(config.BalancerPausedUntilKey, strconv.FormatInt(w.now.Add(24*time.Hour).UnixMilli(), 10))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -113,7 +114,7 @@ func TestBlockedRepairSaysWhy(t *testing.T) {
 		"blocked 1: orders-0 has a replica on a runn":  func(w *world) { w.create("orders", gib, on(1, 4)); w.silent[1] = true },
 		"blocked 1: orders-0 is being reassigned":      func(w *world) { w.create("orders", gib, on(1, 4)); w.reassign("orders", 0, 2, 4); w.frozen = true },
 		"blocked 1: orders-0 is not repaired while":    func(w *world) { w.create("orders", gib, on(1, 4, 5)); w.fence(5) },
-		"waiting 1: orders-0 matches":                  func(w *world) { w.create("orders", gib, on(1, 4)); w.set(balancerstate.ExcludeKey, "ord.*") },
+		"waiting 1: orders-0 matches":                  func(w *world) { w.create("orders", gib, on(1, 4)); w.set(config.BalancerExcludeKey, "ord.*") },
 	} {
 		w := fiveBrokers(t, balancerstate.RepairOnly)
 		prepare(w)
@@ -365,7 +366,7 @@ func TestMoveWithoutALeaderIsNotCancelled(t *testing.T) {
 func TestRepairWithoutProgressContinuesAndNamesTheRate(t *testing.T) {
 	w := repairing(t)
 	w.run(11 * time.Minute)
-	w.wantStatus("repair blocked 1", balancerstate.RateKey)
+	w.wantStatus("repair blocked 1", config.BalancerRateKey)
 	w.wantReplicas("orders", 0, 1, 2, 3, 4)
 }
 

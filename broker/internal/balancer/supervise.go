@@ -7,12 +7,13 @@ import (
 	"slices"
 	"time"
 
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/cluster/balancerstate"
 	"github.com/klamm/klamm/protocol"
 )
 
 const (
-	isStalled  balancerstate.Obstacle = "is copied no faster than it grows; raise " + balancerstate.RateKey + ", or check the replication throttles"
+	isStalled  balancerstate.Obstacle = "is copied no faster than it grows; raise " + config.BalancerRateKey + ", or check the replication throttles"
 	isStuck    balancerstate.Obstacle = "has no leader, so its move can neither end nor be cancelled; see klamm partition recover"
 	isEligible balancerstate.Obstacle = "keeps a new replica that is out of sync, because it may have acknowledged records; bring the replicas back in sync"
 	staysDown  balancerstate.Obstacle = "has its new replica, and keeps the old one until the others are in sync"

@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/controller/decide"
 	"github.com/klamm/klamm/internal/cluster/balance"
 	"github.com/klamm/klamm/internal/cluster/balancerstate"
@@ -68,7 +69,7 @@ func newWorld(t fataler, mode balancerstate.Mode, racks ...string) *world {
 	for i, rack := range racks {
 		w.join(protocol.NodeID(i+1), rack)
 	}
-	w.set(balancerstate.ModeKey, string(mode))
+	w.set(config.BalancerModeKey, string(mode))
 	return w
 }
 

@@ -3,6 +3,7 @@ package balancerstate
 import (
 	"slices"
 
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/cluster/clusterstate"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
@@ -14,7 +15,7 @@ type Obstacle string
 // The obstacles that the image shows. None is the empty text.
 const (
 	None            Obstacle = ""
-	Excluded        Obstacle = "matches " + ExcludeKey
+	Excluded        Obstacle = "matches " + config.BalancerExcludeKey
 	TakenOver       Obstacle = "was taken over by an operator, so the balancer leaves it alone for an hour"
 	Reassigning     Obstacle = "is being reassigned; see klamm reassign status"
 	NoLeader        Obstacle = "has no leader; see klamm partition recover"

@@ -12,16 +12,6 @@ import (
 // Feature is finalized by the first use of the balancer or of a topic policy.
 const Feature = "klamm.cluster.version"
 
-// The keys of Settings. Package config has their defaults and ranges.
-const (
-	ModeKey         = "klamm.balancer.mode"
-	ReplaceAfterKey = "klamm.balancer.replace.after.ms"
-	RateKey         = "klamm.balancer.max.bytes.per.second"
-	ExcludeKey      = "klamm.balancer.exclude.topics"
-	PausedUntilKey  = "klamm.balancer.paused.until"
-	IntervalKey     = "klamm.balancer.interval.ms"
-)
-
 // Mode says which moves the balancer may start.
 type Mode string
 
@@ -74,19 +64,19 @@ type Settings struct {
 func SettingsOf(img *metadata.Image) Settings {
 	s := Settings{
 		Mode:           ModeOf(img),
-		ReplaceAfter:   time.Duration(setting(img, ReplaceAfterKey).Int) * time.Millisecond,
-		BytesPerSecond: setting(img, RateKey).Int,
-		PausedUntilMs:  setting(img, PausedUntilKey).Int,
-		Interval:       time.Duration(setting(img, IntervalKey).Int) * time.Millisecond,
+		ReplaceAfter:   time.Duration(setting(img, config.BalancerReplaceAfterKey).Int) * time.Millisecond,
+		BytesPerSecond: setting(img, config.BalancerRateKey).Int,
+		PausedUntilMs:  setting(img, config.BalancerPausedUntilKey).Int,
+		Interval:       time.Duration(setting(img, config.BalancerIntervalKey).Int) * time.Millisecond,
 	}
-	if pattern := setting(img, ExcludeKey).Text; pattern != "" {
+	if pattern := setting(img, config.BalancerExcludeKey).Text; pattern != "" {
 		s.Exclude, _ = grammar.WholeName(pattern) // setting has compiled it
 	}
 	return s
 }
 
 // ModeOf returns the mode in an image.
-func ModeOf(img *metadata.Image) Mode { return Mode(setting(img, ModeKey).Text) }
+func ModeOf(img *metadata.Image) Mode { return Mode(setting(img, config.BalancerModeKey).Text) }
 
 // setting returns a key's value for all brokers, or its default.
 func setting(img *metadata.Image, name string) config.Value {

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/cluster/balancerstate"
 	"github.com/klamm/klamm/internal/cluster/mirrorstate"
-	"github.com/klamm/klamm/internal/cluster/policy"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/metadata/record"
@@ -36,7 +36,7 @@ var (
 
 // NeedsCluster reports whether a config for all brokers has an effect that every node must know.
 func NeedsCluster(name, value string) bool {
-	return strings.HasPrefix(name, policy.Prefix) || name == balancerstate.ModeKey && strings.TrimSpace(value) != string(balancerstate.Off)
+	return strings.HasPrefix(name, config.PolicyPrefix) || name == config.BalancerModeKey && strings.TrimSpace(value) != string(balancerstate.Off)
 }
 
 // All returns the features, sorted by name.

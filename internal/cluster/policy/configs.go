@@ -65,7 +65,7 @@ func effective(configs config.Lookup, key string, inherited Inherited) []Value {
 func assignment(key, text string) string { return key + "=" + text }
 
 func beyond(topic string, l limits.Limit, text string) Violation {
-	return Violation{topic, LimitsKey, assignment(l.Key, text), assignment(l.Key, l.Text)}
+	return Violation{topic, config.PolicyLimitsKey, assignment(l.Key, text), assignment(l.Key, l.Text)}
 }
 
 // Offending returns only those defaults that break their limits. New topics get the same verdicts with
@@ -144,7 +144,7 @@ func (p *Policy) refuse(h harm, topic string) error {
 	for _, value := range []Value{h.before, h.after} {
 		if value.guessed && p.invalidProtection == nil {
 			return protocol.Errorf(protocol.ErrPolicyViolation, "Topic '%s' is protected, and its %s depends on the file of node %d, which has not reported its defaults. "+
-				"Start that node with this release, or remove the topic from %s first.", topic, h.limit.Key, value.node, ProtectedKey)
+				"Start that node with this release, or remove the topic from %s first.", topic, h.limit.Key, value.node, config.PolicyProtectedKey)
 		}
 	}
 	return p.refusal(topic, "%s cannot change from %.100q to %.100q", h.limit.Key, h.before.Text, h.after.Text)

@@ -49,11 +49,11 @@ type Violation struct {
 func (v Violation) err() error {
 	format := "Topic '%[1]s' would have %.200[2]s, but the limit is %.200[3]s (%[4]s)."
 	switch v.Rule {
-	case MinReplicasKey:
+	case config.PolicyMinReplicasKey:
 		format = "Topic '%[1]s' needs at least %[3]s replicas, but would have %[2]s (%[4]s)."
-	case MaxPartitionsKey:
+	case config.PolicyMaxPartitionsKey:
 		format = "Topic '%[1]s' may have at most %[3]s partitions, but would have %[2]s (%[4]s)."
-	case NamesKey:
+	case config.PolicyNamesKey:
 		format = "The topic name '%[2]s' does not match %.200[3]s (%[4]s)."
 	}
 	return protocol.Errorf(protocol.ErrPolicyViolation, format, v.Topic, v.Value, v.Limit, v.Rule)
@@ -79,12 +79,12 @@ func (p *Policy) Violations(t Topic, inherited Inherited) []Violation {
 // ViolationsOfDefaults returns the rules that a topic with a valid name breaks if it has only defaults.
 func (p *Policy) ViolationsOfDefaults(partitions, replicas int, inherited Inherited) []Violation {
 	found := p.violations(Topic{Partitions: partitions, Replicas: replicas}, inherited)
-	return slices.DeleteFunc(found, func(v Violation) bool { return v.Rule == NamesKey })
+	return slices.DeleteFunc(found, func(v Violation) bool { return v.Rule == config.PolicyNamesKey })
 }
 
 func (p *Policy) violations(t Topic, inherited Inherited) (found []Violation) {
 	if p.names != nil && !p.names.MatchString(t.Name) {
-		found = append(found, Violation{t.Name, NamesKey, t.Name, patternText(p.names)})
+		found = append(found, Violation{t.Name, config.PolicyNamesKey, t.Name, patternText(p.names)})
 	}
 	if t.Replicas < p.minReplicas {
 		found = append(found, p.fewReplicas(t.Name, t.Replicas))
@@ -109,11 +109,11 @@ func patternText(whole *regexp.Regexp) string {
 }
 
 func (p *Policy) fewReplicas(topic string, replicas int) Violation {
-	return Violation{topic, MinReplicasKey, strconv.Itoa(replicas), strconv.Itoa(p.minReplicas)}
+	return Violation{topic, config.PolicyMinReplicasKey, strconv.Itoa(replicas), strconv.Itoa(p.minReplicas)}
 }
 
 func (p *Policy) manyPartitions(topic string, partitions int) Violation {
-	return Violation{topic, MaxPartitionsKey, strconv.Itoa(partitions), strconv.Itoa(p.maxPartitions)}
+	return Violation{topic, config.PolicyMaxPartitionsKey, strconv.Itoa(partitions), strconv.Itoa(p.maxPartitions)}
 }
 
 // CheckCreation judges a new topic.

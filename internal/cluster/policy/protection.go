@@ -5,6 +5,7 @@ import (
 	"math"
 	"regexp"
 
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/cluster/policy/limits"
 	"github.com/klamm/klamm/protocol"
 )
@@ -15,9 +16,9 @@ type Protection struct {
 	invalidProtection error
 }
 
-// NewProtection compiles only ProtectedKey. If that is invalid, it protects all topics.
+// NewProtection compiles only config.PolicyProtectedKey. If that is invalid, it protects all topics.
 func NewProtection(s Settings) Protection {
-	protected, err := s.pattern(ProtectedKey)
+	protected, err := s.pattern(config.PolicyProtectedKey)
 	return Protection{protected, err}
 }
 
@@ -47,7 +48,7 @@ func (p Protection) refusal(topic, format string, args ...any) error {
 	if p.invalidProtection != nil {
 		return p.invalidProtection
 	}
-	return protocol.Errorf(protocol.ErrPolicyViolation, "Topic '%s' is protected, so %s. Remove it from %s first.", topic, fmt.Sprintf(format, args...), ProtectedKey)
+	return protocol.Errorf(protocol.ErrPolicyViolation, "Topic '%s' is protected, so %s. Remove it from %s first.", topic, fmt.Sprintf(format, args...), config.PolicyProtectedKey)
 }
 
 func (p Protection) check(topic, consequence string) error {

@@ -11,20 +11,9 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// The keys. Package config has their types and ranges.
-const (
-	Prefix           = "klamm.policy."
-	MinReplicasKey   = Prefix + "min.replication.factor"
-	MaxPartitionsKey = Prefix + "max.partitions"
-	NamesKey         = Prefix + "topic.names"
-	LimitsKey        = Prefix + "config.limits"
-	ExemptKey        = Prefix + "exempt.topics"
-	ProtectedKey     = Prefix + "protected.topics"
-)
-
 // Keys returns all keys.
 func Keys() []string {
-	return []string{MinReplicasKey, MaxPartitionsKey, NamesKey, LimitsKey, ExemptKey, ProtectedKey}
+	return []string{config.PolicyMinReplicasKey, config.PolicyMaxPartitionsKey, config.PolicyNamesKey, config.PolicyLimitsKey, config.PolicyExemptKey, config.PolicyProtectedKey}
 }
 
 // Settings holds the values of the keys that are set.
@@ -36,7 +25,7 @@ func SettingsOf(img *metadata.Image, static config.Lookup) Settings {
 	s := make(Settings)
 	for _, key := range Keys() {
 		value, isSet := img.Config(metadata.Resource{Type: metadata.ResourceBroker}, key)
-		if !isSet && static != nil && key != ProtectedKey {
+		if !isSet && static != nil && key != config.PolicyProtectedKey {
 			value, isSet = static(key)
 		}
 		if isSet {
@@ -72,11 +61,11 @@ func (s Settings) pattern(name string) (*regexp.Regexp, error) {
 // New compiles the settings. Kafka and earlier releases store any text for these keys. An invalid
 // one must not lift a rule, so the checks then refuse what it might have forbidden.
 func New(s Settings) *Policy {
-	minReplicas, errReplicas := s.value(MinReplicasKey)
-	maxPartitions, errPartitions := s.value(MaxPartitionsKey)
-	text, errLimits := s.value(LimitsKey)
-	names, errNames := s.pattern(NamesKey)
-	exempt, errExempt := s.pattern(ExemptKey)
+	minReplicas, errReplicas := s.value(config.PolicyMinReplicasKey)
+	maxPartitions, errPartitions := s.value(config.PolicyMaxPartitionsKey)
+	text, errLimits := s.value(config.PolicyLimitsKey)
+	names, errNames := s.pattern(config.PolicyNamesKey)
+	exempt, errExempt := s.pattern(config.PolicyExemptKey)
 	p := &Policy{
 		minReplicas: int(minReplicas.Int), maxPartitions: int(maxPartitions.Int), names: names, exempt: exempt,
 		invalidRules: cmp.Or(errReplicas, errPartitions, errLimits, errNames, errExempt), Protection: NewProtection(s),

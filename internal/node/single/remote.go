@@ -3,6 +3,7 @@ package single
 import (
 	"net/url"
 
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/config/properties"
 )
 
@@ -13,7 +14,7 @@ func RemoteURL(dir string) string { return (&url.URL{Scheme: "file", Path: dir})
 func RemoteSettings(dir string) []properties.Property {
 	return []properties.Property{
 		{Key: "remote.log.storage.system.enable", Value: "true"},
-		{Key: "klamm.remote.url", Value: RemoteURL(dir)},
+		{Key: config.RemoteURLKey, Value: RemoteURL(dir)},
 		{Key: "remote.log.manager.task.interval.ms", Value: "500"},
 	}
 }

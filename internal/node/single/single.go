@@ -12,7 +12,6 @@ import (
 	"github.com/klamm/klamm/admin/offline"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/config/properties"
-	"github.com/klamm/klamm/internal/base/configline"
 	"github.com/klamm/klamm/internal/node/starttopics"
 	"github.com/klamm/klamm/protocol"
 )
@@ -79,7 +78,7 @@ func Configure(spec Spec) (_ *Setup, err error) {
 		{"share.coordinator.state.topic.replication.factor", "1"},
 		{"share.coordinator.state.topic.min.isr", "1"},
 	} {
-		props = append(props, properties.Property{Key: p[0], Value: p[1], Line: configline.Program})
+		props = append(props, properties.Property{Key: p[0], Value: p[1], Line: properties.LineProgram})
 	}
 	if s.Config, err = config.ParseWithEnv(spec.Name, append(props, spec.Settings...), spec.Env); err != nil {
 		return nil, err

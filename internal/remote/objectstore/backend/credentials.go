@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
+
+	"github.com/klamm/klamm/config"
 )
 
 const (
@@ -132,5 +134,5 @@ func (c *chain) search() (credentials.Value, error) {
 			return value, nil
 		}
 	}
-	return credentials.Value{}, localError{fmt.Errorf("found no credentials in %s: %.300q; set %s and %s", c.places, cause, keyAccessID, keySecret)}
+	return credentials.Value{}, localError{fmt.Errorf("found no credentials in %s: %.300q; set %s and %s", c.places, cause, config.S3AccessKeyIDKey, config.S3SecretKey)}
 }

@@ -17,6 +17,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 )
 
@@ -56,10 +57,10 @@ func absent(err error) bool { return errors.Is(err, fs.ErrNotExist) || errors.Is
 // confirm returns a request's result, which may be nil, only if the root exists.
 func (d *directory) confirm(result error) error {
 	if _, err := os.Stat(d.root + "/."); err != nil {
-		return d.config.named(advise(fmt.Errorf("cannot use the directory %s: %w", d.root, errors.Unwrap(err)), keyURL))
+		return d.config.named(advise(fmt.Errorf("cannot use the directory %s: %w", d.root, errors.Unwrap(err)), config.RemoteURLKey))
 	}
 	if errors.Is(result, fs.ErrPermission) {
-		return d.config.named(advise(result, keyURL))
+		return d.config.named(advise(result, config.RemoteURLKey))
 	}
 	return result
 }

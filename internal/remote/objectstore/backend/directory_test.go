@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/internal/remote/objectstore/storetest"
 )
@@ -30,9 +31,9 @@ func TestDirectoryConformance(t *testing.T) {
 func TestDirectoryNeedsItsRoot(t *testing.T) {
 	root := filepath.Join(t.TempDir(), "root")
 	s := mustOpen(t, Config{URL: "file://" + root})
-	storetest.WantUnusable(t, s, keyURL)
+	storetest.WantUnusable(t, s, config.RemoteURLKey)
 	storetest.WantError(t, os.WriteFile(root, nil, 0o600), nil)
-	storetest.WantUnusable(t, s, keyURL)
+	storetest.WantUnusable(t, s, config.RemoteURLKey)
 }
 
 func TestDirectoryLeavesOnlyActiveUploads(t *testing.T) {

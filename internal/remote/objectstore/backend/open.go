@@ -14,20 +14,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/remote/objectstore"
-)
-
-const (
-	keyURL      = "klamm.remote.url"
-	keyEndpoint = "klamm.remote.s3.endpoint"
-	keyRegion   = "klamm.remote.s3.region"
-	keyAccessID = "klamm.remote.s3.access.key.id"
-	keySecret   = "klamm.remote.s3.secret.access.key"
-	keyCAFile   = "klamm.remote.s3.ca.file"
-
-	keyAddressing = "klamm.remote.s3.addressing"
-	keyEncryption = "klamm.remote.s3.encryption"
-	keyKMSKey     = "klamm.remote.s3.encryption.kms.key"
 )
 
 // Config says where a store is. A directory needs only the URL.
@@ -67,7 +55,7 @@ func open(c Config) (objectstore.Store, error) {
 		return openS3(c, u.Host, strings.Trim(u.Path, "/"))
 	}
 	// The value is left out, because it may contain a password.
-	return nil, errors.New(keyURL + " must be s3://BUCKET/PREFIX or file:///DIR, without credentials or a query")
+	return nil, errors.New(config.RemoteURLKey + " must be s3://BUCKET/PREFIX or file:///DIR, without credentials or a query")
 }
 
 func parseURL(text string) (*url.URL, bool) {
@@ -81,7 +69,7 @@ func advise(err error, keys ...string) error {
 }
 
 // sourceKeys turns the config keys of the cluster's own store into those of the source.
-var sourceKeys = strings.NewReplacer(keyURL, "klamm.remote.source.url", "klamm.remote.s3.", "klamm.remote.source.s3.")
+var sourceKeys = strings.NewReplacer(config.RemoteURLKey, config.RemoteSourceURLKey, config.S3Prefix, config.SourceS3Prefix)
 
 // sourceError is an error of the source.
 type sourceError struct{ error }

@@ -18,6 +18,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/encrypt"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 )
 
@@ -44,31 +45,31 @@ type s3 struct {
 
 func openS3(c Config, bucket, prefix string) (objectstore.Store, error) {
 	if err := s3utils.CheckValidBucketName(bucket); err != nil || strings.Contains(bucket, ":") {
-		return nil, errors.New(keyURL + " has no valid bucket name; a server's address belongs in " + keyEndpoint)
+		return nil, errors.New(config.RemoteURLKey + " has no valid bucket name; a server's address belongs in " + config.S3EndpointKey)
 	}
 	if s3utils.IsS3ExpressBucket(bucket) {
-		return nil, errors.New(keyURL + " names a directory bucket, whose listings are not ordered; use a general purpose bucket")
+		return nil, errors.New(config.RemoteURLKey + " names a directory bucket, whose listings are not ordered; use a general purpose bucket")
 	}
 	if prefix != "" {
 		if err := objectstore.CheckKey(prefix); err != nil {
-			return nil, advise(err, keyURL)
+			return nil, advise(err, config.RemoteURLKey)
 		}
 		prefix += "/"
 	}
 	endpoint, ok := parseURL(cmp.Or(c.Endpoint, "https://s3.amazonaws.com"))
 	if !ok || endpoint.Scheme != "http" && endpoint.Scheme != "https" || endpoint.Hostname() == "" || len(endpoint.Path) > 1 {
-		return nil, errors.New(keyEndpoint + " must be https://HOST[:PORT] or http://HOST[:PORT], without credentials or a path")
+		return nil, errors.New(config.S3EndpointKey + " must be https://HOST[:PORT] or http://HOST[:PORT], without credentials or a path")
 	}
 	if c.CAFile != "" && endpoint.Scheme == "http" {
-		return nil, errors.New(keyCAFile + " is set, but " + keyEndpoint + " does not begin with https://")
+		return nil, errors.New(config.S3CAFileKey + " is set, but " + config.S3EndpointKey + " does not begin with https://")
 	}
 	if url.QueryEscape(c.Region) != c.Region {
-		return nil, fmt.Errorf("%s is %q, which is not the name of a region", keyRegion, c.Region)
+		return nil, fmt.Errorf("%s is %q, which is not the name of a region", config.S3RegionKey, c.Region)
 	}
 	// A key from a file often ends in a newline.
 	c.AccessKeyID, c.SecretAccessKey = strings.TrimSpace(c.AccessKeyID), strings.TrimSpace(c.SecretAccessKey)
 	if (c.AccessKeyID == "") != (c.SecretAccessKey == "") {
-		return nil, errors.New("set both " + keyAccessID + " and " + keySecret + ", or neither")
+		return nil, errors.New("set both " + config.S3AccessKeyIDKey + " and " + config.S3SecretKey + ", or neither")
 	}
 	encryption, err := encryptionOf(c)
 	if err != nil {
@@ -76,11 +77,11 @@ func openS3(c Config, bucket, prefix string) (objectstore.Store, error) {
 	}
 	transport, err := newTransport(c.CAFile)
 	if err != nil {
-		return nil, advise(err, keyCAFile)
+		return nil, advise(err, config.S3CAFileKey)
 	}
 	s := &s3{config: c, endpoint: endpoint, bucket: bucket, prefix: prefix, credentials: newCredentials(c), encryption: encryption, reads: transport, writes: transport.Clone()}
 	if _, err := s.client(context.Background(), s.reads, c.Region); err != nil {
-		return nil, advise(err, keyEndpoint)
+		return nil, advise(err, config.S3EndpointKey)
 	}
 	return s, nil
 }
@@ -90,7 +91,7 @@ func encryptionOf(c Config) (encrypt.ServerSide, error) {
 	case c.Encryption == "aws:kms":
 		return encrypt.NewSSEKMS(c.KMSKey, nil)
 	case c.KMSKey != "":
-		return nil, errors.New(keyKMSKey + " needs " + keyEncryption + "=aws:kms")
+		return nil, errors.New(config.S3KMSKey + " needs " + config.S3EncryptionKey + "=aws:kms")
 	case c.Encryption == "AES256":
 		return encrypt.NewSSE(), nil
 	}

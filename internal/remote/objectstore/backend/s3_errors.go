@@ -14,6 +14,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 )
 
@@ -55,7 +56,7 @@ func (s *s3) failed(ctx context.Context, operation, key string, err error) error
 
 func (s *s3) explain(err error) error {
 	if errors.As(err, new(deniedWrite)) && s.encryption == nil {
-		return fmt.Errorf("%w; if the bucket's policy requires encryption, set %s", s.explain(errors.Unwrap(err)), keyEncryption)
+		return fmt.Errorf("%w; if the bucket's policy requires encryption, set %s", s.explain(errors.Unwrap(err)), config.S3EncryptionKey)
 	}
 	if errors.As(err, new(localError)) || errors.Is(err, objectstore.ErrNotFound) || errors.Is(err, objectstore.ErrChecksum) {
 		return err
@@ -68,13 +69,13 @@ func (s *s3) explain(err error) error {
 	}
 	switch {
 	case errors.As(err, new(*tls.CertificateVerificationError)):
-		return advise(err, keyCAFile, keyEndpoint)
+		return advise(err, config.S3CAFileKey, config.S3EndpointKey)
 	case errors.As(err, new(*net.DNSError)) && s.config.Addressing == "virtual":
-		return advise(err, keyEndpoint, keyAddressing)
+		return advise(err, config.S3EndpointKey, config.S3AddressingKey)
 	case err == io.EOF || errors.As(err, new(*xml.SyntaxError)):
 		err = errors.New("the response is not an S3 document")
 	}
-	return advise(err, keyEndpoint)
+	return advise(err, config.S3EndpointKey)
 }
 
 func (s *s3) explainResponse(r minio.ErrorResponse) error {
@@ -90,34 +91,34 @@ func (s *s3) explainResponse(r minio.ErrorResponse) error {
 	case "":
 		// The body is left out, because a proxy's error page can repeat the request's headers.
 		if r.StatusCode == 0 {
-			return advise(errors.New("the response lacks fields that S3 sends"), keyEndpoint)
+			return advise(errors.New("the response lacks fields that S3 sends"), config.S3EndpointKey)
 		}
-		return advise(fmt.Errorf("the server responded with %d %s and no S3 document", r.StatusCode, http.StatusText(r.StatusCode)), "the scheme, host and port of "+keyEndpoint)
+		return advise(fmt.Errorf("the server responded with %d %s and no S3 document", r.StatusCode, http.StatusText(r.StatusCode)), "the scheme, host and port of "+config.S3EndpointKey)
 	case "NoSuchBucket", "InvalidBucketName":
-		return advise(err, keyURL)
+		return advise(err, config.RemoteURLKey)
 	case "InvalidAccessKeyId", "ExpiredToken", "InvalidToken":
-		return advise(err, keyAccessID)
+		return advise(err, config.S3AccessKeyIDKey)
 	case "SignatureDoesNotMatch":
-		return advise(err, keySecret)
+		return advise(err, config.S3SecretKey)
 	case "AuthorizationHeaderMalformed", "InvalidRegion", "PermanentRedirect", "TemporaryRedirect", "IllegalLocationConstraintException":
 		if r.Region != "" {
 			err = fmt.Errorf("%w, and its region is %s", err, s.quote(r.Region))
 		}
-		return advise(err, keyRegion)
+		return advise(err, config.S3RegionKey)
 	case "InvalidObjectState":
 		return fmt.Errorf("%w; move it back to a storage class that can be read, and remove the lifecycle rule that archives it", objectstore.ErrArchived)
 	case "KMS.NotFoundException", "KMS.DisabledException", "InvalidEncryptionAlgorithmError":
-		return advise(err, keyEncryption, keyKMSKey)
+		return advise(err, config.S3EncryptionKey, config.S3KMSKey)
 	case "RequestTimeTooSkewed":
 		return advise(err, "this host's clock")
 	case "AccessDenied", "AllAccessDisabled":
-		return advise(err, keyAccessID+", "+keySecret, "the permission to list, read, write and delete under "+keyURL)
+		return advise(err, config.S3AccessKeyIDKey+", "+config.S3SecretKey, "the permission to list, read, write and delete under "+config.RemoteURLKey)
 	}
 	if r.StatusCode == http.StatusNotImplemented && s.encryption != nil {
-		return advise(err, keyEncryption)
+		return advise(err, config.S3EncryptionKey)
 	}
 	if r.StatusCode < http.StatusInternalServerError {
-		return advise(err, keyEndpoint, keyURL)
+		return advise(err, config.S3EndpointKey, config.RemoteURLKey)
 	}
 	return err
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/internal/remote/objectstore/storetest"
 )
@@ -18,10 +19,10 @@ func TestFirstRequestGoesToTheEnvironmentsRegion(t *testing.T) {
 		{"AWS_REGION=eu-west-1", "", "us-east-1", "eu-west-1 us-east-1"},
 	} {
 		setAWS(t, c.variable)
-		config := configFor("http://127.0.0.1")
-		config.Region = c.configured
+		cfg := configFor("http://127.0.0.1")
+		cfg.Region = c.configured
 		var regions []string
-		withConfig(t, config, func(w http.ResponseWriter, r *http.Request) {
+		withConfig(t, cfg, func(w http.ResponseWriter, r *http.Request) {
 			region := strings.Split(r.Header.Get("Authorization"), "/")[2]
 			if regions = append(regions, region); region == c.accepted {
 				respond(200, emptyListing)(w, r)
@@ -43,9 +44,9 @@ func TestAddressing(t *testing.T) {
 		{fips, "auto", "bucket." + fips + "/"},
 		{fips, "path", fips + "/bucket/"},
 	} {
-		config := configFor("http://" + c.host)
-		config.Addressing = c.addressing
-		withConfig(t, config, func(w http.ResponseWriter, r *http.Request) {
+		cfg := configFor("http://" + c.host)
+		cfg.Addressing = c.addressing
+		withConfig(t, cfg, func(w http.ResponseWriter, r *http.Request) {
 			if got := r.Host + r.URL.Path; got != c.want {
 				t.Errorf("%+v: the request is for %s", c, got)
 			}
@@ -55,10 +56,10 @@ func TestAddressing(t *testing.T) {
 }
 
 func TestRequiredEncryption(t *testing.T) {
-	for _, c := range []struct{ method, key, want string }{{"AES256", "", "<nil>"}, {"aws:kms", "alias/k", "<nil>"}, {"", "", keyEncryption}} {
-		config := configFor("http://127.0.0.1")
-		config.Encryption, config.KMSKey = c.method, c.key
-		withConfig(t, config, func(w http.ResponseWriter, r *http.Request) {
+	for _, c := range []struct{ method, key, want string }{{"AES256", "", "<nil>"}, {"aws:kms", "alias/k", "<nil>"}, {"", "", config.S3EncryptionKey}} {
+		cfg := configFor("http://127.0.0.1")
+		cfg.Encryption, cfg.KMSKey = c.method, c.key
+		withConfig(t, cfg, func(w http.ResponseWriter, r *http.Request) {
 			method, key := r.Header.Get("X-Amz-Server-Side-Encryption"), r.Header.Get("X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id")
 			if method == "" || method != c.method || key != c.key {
 				respond(403, "<Error><Code>AccessDenied</Code></Error>")(w, r)
@@ -77,20 +78,20 @@ func TestRequiredEncryption(t *testing.T) {
 }
 
 func TestAStoreWithoutEncryptionNamesTheSetting(t *testing.T) {
-	config := configFor("http://127.0.0.1")
-	config.Encryption = "AES256"
-	withConfig(t, config, respond(501, "<Error><Code>NotImplemented</Code></Error>"), func(t *testing.T, s *s3) {
+	cfg := configFor("http://127.0.0.1")
+	cfg.Encryption = "AES256"
+	withConfig(t, cfg, respond(501, "<Error><Code>NotImplemented</Code></Error>"), func(t *testing.T, s *s3) {
 		assumeProbed(s)
-		if err := s.CheckWrite(t.Context()); !strings.Contains(fmt.Sprint(err), keyEncryption) {
-			t.Errorf("got %v, want the advice to check %s", err, keyEncryption)
+		if err := s.CheckWrite(t.Context()); !strings.Contains(fmt.Sprint(err), config.S3EncryptionKey) {
+			t.Errorf("got %v, want the advice to check %s", err, config.S3EncryptionKey)
 		}
 	})
 }
 
 func TestErrorsOfTheSourceNameItsKeys(t *testing.T) {
-	config := configFor("http://127.0.0.1")
-	config.IsSource = true
-	withConfig(t, config, respond(403, "<Error><Code>SignatureDoesNotMatch</Code></Error>"), func(t *testing.T, s *s3) {
+	cfg := configFor("http://127.0.0.1")
+	cfg.IsSource = true
+	withConfig(t, cfg, respond(403, "<Error><Code>SignatureDoesNotMatch</Code></Error>"), func(t *testing.T, s *s3) {
 		storetest.WantUnusable(t, s, "klamm.remote.source.s3.secret.access.key")
 	})
 	storetest.WantUnusable(t, mustOpen(t, Config{URL: "file://" + t.TempDir() + "/missing", IsSource: true}), "klamm.remote.source.url")

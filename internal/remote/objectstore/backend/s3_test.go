@@ -20,6 +20,7 @@ import (
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/internal/remote/objectstore/storetest"
 )
@@ -93,9 +94,9 @@ func TestOtherServersAreNotBuckets(t *testing.T) {
 		respond(404, ""), respond(404, "<html></html>"), respond(403, "no"), respond(302, "", "Location", "/login"),
 	} {
 		withServer(t, handler, func(t *testing.T, s *s3) {
-			storetest.WantUnusable(t, s, keyEndpoint)
+			storetest.WantUnusable(t, s, config.S3EndpointKey)
 			assumeProbed(s)
-			storetest.WantUnusable(t, s, keyEndpoint)
+			storetest.WantUnusable(t, s, config.S3EndpointKey)
 		})
 	}
 }
@@ -242,7 +243,7 @@ func TestCAFile(t *testing.T) {
 	server := httptest.NewTLSServer(respond(200, emptyListing))
 	defer server.Close()
 	c := configFor(server.URL)
-	storetest.WantUnusable(t, mustOpen(t, c), keyCAFile)
+	storetest.WantUnusable(t, mustOpen(t, c), config.S3CAFileKey)
 	c.CAFile = filepath.Join(t.TempDir(), "ca.crt")
 	storetest.WantError(t, os.WriteFile(c.CAFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600), nil)
 	storetest.WantKeys(t, mustOpen(t, c), objectstore.Query{}, "")
@@ -261,17 +262,17 @@ func TestChainNeverContinuesAnonymously(t *testing.T) {
 
 func TestOpenRefuses(t *testing.T) {
 	for c, key := range map[Config]string{
-		{URL: "file://relative/dir"}:                        keyURL,
-		{URL: "gs://bucket"}:                                keyURL,
-		{URL: "s3://id:the-secret@bucket"}:                  keyURL,
-		{URL: "s3://host:9000/bucket"}:                      keyURL,
-		{URL: "s3://bucket/a/../b"}:                         keyURL,
-		{URL: "s3://bucket", Region: "a/b"}:                 keyRegion,
-		{URL: "s3://bucket", SecretAccessKey: "the-secret"}: keyAccessID,
-		{URL: "s3://bucket", CAFile: os.DevNull}:            keyCAFile,
-		configFor("127.0.0.1:9000"):                         keyEndpoint,
-		configFor("http://127.0.0.1/bucket"):                keyEndpoint,
-		configFor("http://id:the-secret@127.0.0.1"):         keyEndpoint,
+		{URL: "file://relative/dir"}:                        config.RemoteURLKey,
+		{URL: "gs://bucket"}:                                config.RemoteURLKey,
+		{URL: "s3://id:the-secret@bucket"}:                  config.RemoteURLKey,
+		{URL: "s3://host:9000/bucket"}:                      config.RemoteURLKey,
+		{URL: "s3://bucket/a/../b"}:                         config.RemoteURLKey,
+		{URL: "s3://bucket", Region: "a/b"}:                 config.S3RegionKey,
+		{URL: "s3://bucket", SecretAccessKey: "the-secret"}: config.S3AccessKeyIDKey,
+		{URL: "s3://bucket", CAFile: os.DevNull}:            config.S3CAFileKey,
+		configFor("127.0.0.1:9000"):                         config.S3EndpointKey,
+		configFor("http://127.0.0.1/bucket"):                config.S3EndpointKey,
+		configFor("http://id:the-secret@127.0.0.1"):         config.S3EndpointKey,
 	} {
 		if _, err := Open(c); err == nil || !strings.Contains(err.Error(), key) || strings.Contains(err.Error(), "the-secret") {
 			t.Errorf("%+v: got %v, want an error about %s", c, err, key)

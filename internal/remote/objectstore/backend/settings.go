@@ -1,8 +1,6 @@
 package backend
 
 import (
-	"cmp"
-
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 )
@@ -13,27 +11,26 @@ type Settings struct {
 	Own, Source Config
 }
 
-// SettingsOf reads the stores. The source shares each setting that it does not replace, except that
-// another endpoint gets none of those that describe the cluster's own.
+// SettingsOf returns the stores of a node.
 func SettingsOf(cfg *config.Config) Settings {
-	remote, text := cfg.Remote, func(key string) string { return cfg.Value(key).Text }
-	own := Config{
-		URL: remote.URL, Endpoint: remote.Endpoint, Region: remote.Region, AccessKeyID: remote.AccessKeyID, SecretAccessKey: remote.SecretAccessKey,
-		CAFile: remote.CAFile, Addressing: text(keyAddressing), Encryption: text(keyEncryption), KMSKey: text(keyKMSKey),
+	own, source := cfg.ObjectStores()
+	s := Settings{Own: configOf(own), Source: configOf(source)}
+	s.Source.IsSource = true
+	return s
+}
+
+func configOf(s config.ObjectStore) Config {
+	return Config{
+		URL:             s.URL,
+		Endpoint:        s.Endpoint,
+		Region:          s.Region,
+		AccessKeyID:     s.AccessKeyID,
+		SecretAccessKey: s.SecretAccessKey,
+		CAFile:          s.CAFile,
+		Addressing:      s.Addressing,
+		Encryption:      s.Encryption,
+		KMSKey:          s.KMSKey,
 	}
-	ofSource := func(key string) string { return text(sourceKeys.Replace(key)) }
-	source := Config{URL: remote.SourceURL, IsSource: true, Endpoint: cmp.Or(ofSource(keyEndpoint), own.Endpoint)}
-	var shared Config
-	if source.Endpoint == own.Endpoint {
-		shared = own
-	}
-	source.Region, source.CAFile = cmp.Or(ofSource(keyRegion), shared.Region), cmp.Or(ofSource(keyCAFile), shared.CAFile)
-	source.Addressing = cmp.Or(ofSource(keyAddressing), shared.Addressing)
-	source.AccessKeyID, source.SecretAccessKey = ofSource(keyAccessID), ofSource(keySecret)
-	if source.AccessKeyID == "" && source.SecretAccessKey == "" {
-		source.AccessKeyID, source.SecretAccessKey = own.AccessKeyID, own.SecretAccessKey
-	}
-	return Settings{own, source}
 }
 
 // Open returns the stores, and a nil source if there is none. It makes no request.

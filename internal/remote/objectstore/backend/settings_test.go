@@ -23,7 +23,7 @@ func TestSourceSharesWhatItDoesNotReplace(t *testing.T) {
 			Config{Endpoint: "https://other", AccessKeyID: "id", SecretAccessKey: "s", CAFile: "ca2", Addressing: "path"},
 		},
 	} {
-		static := map[string]string{keyAddressing: "virtual", keyEncryption: "aws:kms", keyKMSKey: "k"}
+		static := map[string]string{config.S3AddressingKey: "virtual", config.S3EncryptionKey: "aws:kms", config.S3KMSKey: "k"}
 		for key, value := range c.set {
 			static["klamm.remote.source.s3."+key] = value
 		}
