@@ -27,6 +27,9 @@ type Config struct {
 	Network      Network
 	Storage      Storage
 	Remote       Remote
+	Mirrors      Mirrors
+	Quotas       Quotas
+	Startup      Startup
 	Telemetry    Telemetry
 
 	Authorization Authorization
@@ -48,8 +51,8 @@ type Config struct {
 	Warnings []Warning
 }
 
-// Value returns the value that the file gives a key, or the key's default. It lets a component
-// read a setting that has no field here. It panics if no table has the key.
+// Value returns the value that the file gives a key, or the key's default. It panics if no table has
+// the key, so klamm's components read typed fields instead.
 func (c *Config) Value(name string) Value {
 	text, set := c.Static[name]
 	return staticIndex[name].valueOr(text, set)

@@ -59,6 +59,9 @@ func (r *reader) config() *Config {
 	c.Share = r.share()
 	c.Network = r.network()
 	c.Remote = r.remote(c.Node)
+	c.Mirrors = r.mirrors()
+	c.Quotas = r.quotas()
+	c.Startup = r.startup()
 	c.Telemetry = r.telemetry()
 	c.Storage = Storage{
 		CheckpointInterval:      r.ms("log.flush.offset.checkpoint.interval.ms"),

@@ -35,6 +35,13 @@ type Remote struct {
 	// TaskInterval (remote.log.manager.task.interval.ms) is how often uploads and remote retention
 	// run. Default 30 s.
 	TaskInterval time.Duration
+	// AuditBytesPerSecond and AuditInterval (klamm.remote.audit.bytes.per.second, .interval.ms) are the
+	// rate at which objects are read back, and the pause between two passes. Default 1 MiB and 7 days.
+	AuditBytesPerSecond int64
+	AuditInterval       time.Duration
+	// HourlyPointsAfter and DailyPointsAfter (klamm.backup.hourly.after.ms, .daily.after.ms) are the ages
+	// from which a backup keeps one recovery point for each hour or day. Default 0: it keeps all.
+	HourlyPointsAfter, DailyPointsAfter time.Duration
 }
 
 // String returns the URL, so that printing a Remote does not show its keys.
@@ -100,7 +107,14 @@ type remoteProblem struct{ key, text string }
 // file was written for Kafka, and the broker starts without tiered storage. That loses no data: it
 // keeps Kafka's tiered topics offline, and cannot register with a cluster that klamm has tiered.
 func (r *reader) remote(node Node) Remote {
-	off := Remote{DeleteDelay: r.ms("klamm.remote.delete.delay.ms"), TaskInterval: r.ms("remote.log.manager.task.interval.ms")}
+	off := Remote{
+		DeleteDelay:         r.ms("klamm.remote.delete.delay.ms"),
+		TaskInterval:        r.ms("remote.log.manager.task.interval.ms"),
+		AuditBytesPerSecond: r.long("klamm.remote.audit.bytes.per.second"),
+		AuditInterval:       r.ms("klamm.remote.audit.interval.ms"),
+		HourlyPointsAfter:   r.ms(backupHourlyKey),
+		DailyPointsAfter:    r.ms(backupDailyKey),
+	}
 	wanted, explicit := node.IsBroker && r.flag(remoteSystemKey), r.text(RemoteURLKey) != ""
 	store := off
 	problems := r.remoteStore(&store)
@@ -120,7 +134,7 @@ func (r *reader) remote(node Node) Remote {
 	if node.IsBroker && r.ms(BackupIntervalKey) > 0 && (!wanted || len(problems) > 0 && !explicit) {
 		r.errs = append(r.errs, fmt.Errorf("%s: %s", r.source(BackupIntervalKey), backupNeedsStore))
 	}
-	if hourly, daily := r.ms(backupHourlyKey), r.ms(backupDailyKey); node.IsBroker && daily > 0 && daily < hourly {
+	if node.IsBroker && off.DailyPointsAfter > 0 && off.DailyPointsAfter < off.HourlyPointsAfter {
 		r.errs = append(r.errs, fmt.Errorf("%s: it is below %s, so no hourly point would be kept; exchange the two values, or remove %[2]s", r.source(backupDailyKey), backupHourlyKey))
 	}
 	if len(problems) > 0 {

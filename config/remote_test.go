@@ -86,7 +86,10 @@ func TestRemoteSynonymsAndSecrets(t *testing.T) {
 			t.Errorf("%s can be set dynamically", key)
 		}
 	}
-	want := Remote{true, "s3://aiven/x/y", "", "http://h:1", "r", "id", "key", "", 24 * time.Hour, 30 * time.Second}
+	want := Remote{
+		Enabled: true, URL: "s3://aiven/x/y", Endpoint: "http://h:1", Region: "r", AccessKeyID: "id", SecretAccessKey: "key",
+		DeleteDelay: 24 * time.Hour, TaskInterval: 30 * time.Second, AuditBytesPerSecond: 1 << 20, AuditInterval: 7 * 24 * time.Hour,
+	}
 	if c := parseText(t, text); c.Remote != want || len(c.Warnings) > 0 {
 		t.Errorf("%#v, %v", c.Remote, c.Warnings)
 	}

@@ -18,6 +18,8 @@ type Telemetry struct {
 	LagInterval time.Duration
 	// MaxLagSeries (klamm.metrics.lag.max.series, 10,000) limits the pairs of group and topic.
 	MaxLagSeries int
+	// Profiles (klamm.metrics.pprof.enable) makes the metrics listener serve Go's profiles. Default false.
+	Profiles bool
 }
 
 // MetricsListenerName is the name under which the metrics listener takes overrides.
@@ -36,7 +38,10 @@ func (r *reader) telemetry() Telemetry {
 		r.fail(key, "expected HOST:PORT, such as localhost:9404, or nothing for no metrics")
 	}
 	return Telemetry{
-		MetricsListener: address, MetricsTLS: r.text("klamm.metrics.security.protocol") == "SSL",
-		LagInterval: r.ms("klamm.metrics.lag.interval.ms"), MaxLagSeries: int(r.int32("klamm.metrics.lag.max.series")),
+		MetricsListener: address,
+		MetricsTLS:      r.text("klamm.metrics.security.protocol") == "SSL",
+		LagInterval:     r.ms("klamm.metrics.lag.interval.ms"),
+		MaxLagSeries:    int(r.int32("klamm.metrics.lag.max.series")),
+		Profiles:        r.flag("klamm.metrics.pprof.enable"),
 	}
 }

@@ -2,7 +2,6 @@ package role
 
 import (
 	"math"
-	"time"
 
 	"github.com/klamm/klamm/broker/internal/backup"
 	"github.com/klamm/klamm/broker/internal/restore"
@@ -27,18 +26,13 @@ func (s *services) newBackup(settings config.Backup) {
 		Dial:          s.peerDialer("backup", client.Config{MaxFrame: math.MaxInt32}),
 		ActivateStore: backup.StoreActivator(s.requests),
 		DeleteDelay:   s.Config.Remote.DeleteDelay, ObjectBytes: s.Simulation.ObjectBytes,
-		Schedule: point.Schedule{HourlyAfter: s.duration("klamm.backup.hourly.after.ms"), DailyAfter: s.duration("klamm.backup.daily.after.ms")},
+		Schedule: point.Schedule{HourlyAfter: s.Config.Remote.HourlyPointsAfter, DailyAfter: s.Config.Remote.DailyPointsAfter},
 		Now:      s.Now, FS: s.FS, Dir: s.Config.Dirs.Metadata, FileDefaults: policy.FileDefaults(s.Static),
 	}, s.RequestLog)
 	s.backup.SetSettings(backup.Settings(settings))
 	s.restores = restore.New(restore.Config{
 		Node: s.Config.Node.ID, Replicas: s.replicas, Tier: s.tier, Backup: s.backup, Finish: restore.Finisher(s.requests, s.broker.Image),
 	}, s.RequestLog)
-}
-
-// duration returns the value of a key in milliseconds, up to the longest duration.
-func (r *role) duration(key string) time.Duration {
-	return time.Duration(min(r.Config.Value(key).Int, math.MaxInt64/int64(time.Millisecond))) * time.Millisecond
 }
 
 // cleanerLimit returns the offset up to which a replica may be compacted.

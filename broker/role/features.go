@@ -1,4 +1,4 @@
 package role
 
 // SupportsMirrors makes the broker register support for klamm.mirror.version.
-func (r *role) SupportsMirrors() bool { return r.Config.Value("klamm.mirror.sources.dir").Text != "" }
+func (r *role) SupportsMirrors() bool { return r.Config.Mirrors.SourcesDir != "" }

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/controllerclient"
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/cluster/clusterstate"
 	"github.com/klamm/klamm/internal/wire/problem"
@@ -27,15 +28,16 @@ const (
 
 // internalTopic is the topic of a coordinator, which is created when a client first needs it.
 type internalTopic struct {
-	name, users, replicasKey string
+	name, users string
 	// settings is the prefix of the keys that shape the topic.
 	settings string
+	replicas func(*config.Config) int16
 }
 
 var coordinatorTopics = []internalTopic{
-	{protocol.OffsetsTopic, "consumer groups", "offsets.topic.replication.factor", "offsets.topic."},
-	{protocol.TransactionStateTopic, "transactions", "transaction.state.log.replication.factor", "transaction.state.log."},
-	{protocol.ShareGroupStateTopic, "share groups", "share.coordinator.state.topic.replication.factor", "share.coordinator.state.topic."},
+	{protocol.OffsetsTopic, "consumer groups", "offsets.topic.", func(c *config.Config) int16 { return c.Groups.OffsetsReplicas }},
+	{protocol.TransactionStateTopic, "transactions", "transaction.state.log.", func(c *config.Config) int16 { return c.Transactions.Replicas }},
+	{protocol.ShareGroupStateTopic, "share groups", "share.coordinator.state.topic.", func(c *config.Config) int16 { return c.Share.Replicas }},
 }
 
 // internalTopics finds the internal topics that cannot be created. It forwards the requests of
@@ -192,13 +194,13 @@ func (t *internalTopics) problems() (all []problem.Problem) {
 		if needed {
 			kind, effect = problem.InternalTopicMissing, "are unavailable"
 		}
-		switch replicas := t.Config.Value(topic.replicasKey).Int; {
+		switch replicas := topic.replicas(t.Config); {
 		case obstacle != nil:
 			all = append(all, problem.New(kind, "%s %s, because the controller refuses to create %s for broker %d: %v; check that broker's %s* keys, and that its principal has Create on the cluster",
 				topic.users, effect, topic.name, id, obstacle, topic.settings))
-		case (settled || needed) && replicas > int64(brokers):
+		case (settled || needed) && int(replicas) > brokers:
 			all = append(all, problem.New(kind, "%s %s, because %s cannot be created: %s is %d on broker %d, and the cluster has %d usable broker(s); add brokers, or lower the key and restart",
-				topic.users, effect, topic.name, topic.replicasKey, replicas, id, brokers))
+				topic.users, effect, topic.name, topic.settings+"replication.factor", replicas, id, brokers))
 		}
 	}
 	return all

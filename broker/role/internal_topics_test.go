@@ -72,7 +72,7 @@ func TestInternalTopicWithTooFewBrokersIsAWarningAndThenAProblem(t *testing.T) {
 		var log bytes.Buffer
 		n.must(n.startBroker(func(p *host.BrokerParams) { p.RequestLog = zerolog.New(zerolog.SyncWriter(&log)) }))
 		for _, topic := range coordinatorTopics {
-			n.expectInternalProblem(topic.name, "internal_topic_blocked", topic.replicasKey+" is 3 on broker 1", "1 usable broker")
+			n.expectInternalProblem(topic.name, "internal_topic_blocked", topic.settings+"replication.factor is 3 on broker 1", "1 usable broker")
 		}
 		for range 10 {
 			if code := n.findGroupCoordinator(); code != protocol.ErrCoordinatorNotAvailable {

@@ -18,7 +18,7 @@ func (s *services) newMirrors() *mirror.Service {
 	}
 	return mirror.New(mirror.Config{
 		Node: s.Config.Node.ID, Replicas: s.replicas, Controller: s.requests, Dial: s.peerDialer("mirror", client.Config{}), Now: s.Now,
-		SyncInterval: s.duration("klamm.mirror.sync.interval.ms"), BytesPerSecond: s.Config.Value("klamm.mirror.max.bytes.per.second").Int,
+		SyncInterval: s.Config.Mirrors.SyncInterval, BytesPerSecond: s.Config.Mirrors.BytesPerSecond,
 		MemoryBytes: s.Budget.RemoteReadBytes,
 		Open: func(name string) (mirror.Access, error) {
 			source, err := s.MirrorSource(name)

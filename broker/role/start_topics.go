@@ -29,7 +29,7 @@ type startTopics struct {
 }
 
 func (s *services) newStartTopics() (*startTopics, error) {
-	topics, err := starttopics.Parse(s.Config.Value(starttopics.Key).Text)
+	topics, err := starttopics.Parse(s.Config.Startup.CreateTopics)
 	t := &startTopics{services: s, pending: topics, logged: make(map[string]string)}
 	t.dropExisting()
 	return t, err

@@ -15,8 +15,8 @@ func (s *services) newTier() replica.Tier {
 	s.tier = tier.New(tier.Config{
 		Node: s.Config.Node.ID, Store: s.Bucket, Source: s.Source, Logs: s.store, Replicas: func() *replica.Manager { return s.replicas }, TopicConfig: s.configs.topic,
 		Interval: s.Config.Remote.TaskInterval, DeleteDelay: s.Config.Remote.DeleteDelay, SweepInterval: s.Simulation.SweepInterval, ReadBytes: s.Budget.RemoteReadBytes,
-		AuditBytesPerSecond: s.Config.Value("klamm.remote.audit.bytes.per.second").Int,
-		AuditInterval:       s.duration("klamm.remote.audit.interval.ms"),
+		AuditBytesPerSecond: s.Config.Remote.AuditBytesPerSecond,
+		AuditInterval:       s.Config.Remote.AuditInterval,
 
 		FS: s.FS, Dir: s.Config.Dirs.Metadata, FoundMarker: s.broker.ReportMarker, CatchUp: s.broker.CatchUp, MetadataEpochAt: s.metadataEpochAt,
 		Dial: s.peerDialer("tier", client.Config{}),

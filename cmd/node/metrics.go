@@ -18,7 +18,7 @@ func (n *node) serveMetrics(ctx context.Context) (*host.Stage, error) {
 	if m == nil {
 		return s, nil
 	}
-	if n.Config.Value("klamm.metrics.pprof.enable").Bool {
+	if n.Config.Telemetry.Profiles {
 		m.EnableProfiles()
 	}
 	ready := &readiness{n: n, stopping: ctx.Done()}
@@ -27,7 +27,7 @@ func (n *node) serveMetrics(ctx context.Context) (*host.Stage, error) {
 	quorumMetrics := &quorum.Metrics{Node: &n.Node, Member: n.quorumMember}
 	quorumMetrics.Register(m)
 
-	ln, moved, err := metricsport.Listen(ctx, address, n.Config.Value("klamm.image.defaults").Bool)
+	ln, moved, err := metricsport.Listen(ctx, address, n.Config.Startup.ImageDefaults)
 	if err != nil {
 		return nil, fmt.Errorf("%s: klamm.metrics.listener: %w", n.Config.File, err)
 	}

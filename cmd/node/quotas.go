@@ -1,8 +1,6 @@
 package node
 
 import (
-	"time"
-
 	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/internal/request/clientquota"
 	"github.com/klamm/klamm/protocol"
@@ -11,13 +9,10 @@ import (
 
 // startQuotas makes the node enforce the client quotas of its metadata.
 func (n *node) startQuotas(s *host.Stage) {
-	window := func(prefix string) clientquota.Window {
-		return clientquota.Window{
-			Num:  int(n.Config.Value(prefix + "quota.window.num").Int),
-			Size: time.Duration(n.Config.Value(prefix+"quota.window.size.seconds").Int) * time.Second,
-		}
-	}
-	n.Quotas = clientquota.New(clientquota.Config{Clients: window(""), Mutations: window("controller.")}, n.RequestLog)
+	n.Quotas = clientquota.New(clientquota.Config{
+		Clients:   clientquota.Window(n.Config.Quotas.Clients),
+		Mutations: clientquota.Window(n.Config.Quotas.Mutations),
+	}, n.RequestLog)
 	n.Metadata.Replayer.Subscribe(n.Quotas)
 	n.connections[protocol.BrokerListener].SetAddressQuota(n.Quotas.AdmitConnection)
 	s.Run("client quotas", n.Quotas.Run)

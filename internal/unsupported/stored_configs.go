@@ -82,7 +82,7 @@ func retentionCuts(img *metadata.Image, cfg *config.Config) (uses []Use) {
 	}
 	layers := img.Layers(cfg.Node.ID, config.FromMap(cfg.Static))
 	for _, cut := range config.RetentionCuts(layers) {
-		if slices.Contains(cfg.Value("klamm.allow.unsupported").List, cut.Stored.Name) {
+		if slices.Contains(cfg.Startup.AllowUnsupported, cut.Stored.Name) {
 			continue
 		}
 		res := metadata.Resource{Type: metadata.ResourceBroker}

@@ -41,7 +41,7 @@ const maxCatchUp = 30 * time.Second
 // balanceLeaders hands the partitions back that the replaced pods have given up. A failure is only
 // logged, because the controller does the same within minutes.
 func (r *rollout) balanceLeaders(ctx context.Context, c *admin.Client) {
-	if !r.replacedPods || !r.Node.Value("auto.leader.rebalance.enable").Bool {
+	if !r.replacedPods || r.Node.Controller.RebalanceInterval == 0 {
 		return
 	}
 	lags := func(e admin.Election) bool { return e.Error != "" }

@@ -71,7 +71,7 @@ func (n *Node) OpenPlatform() (p Platform, err error) {
 		FS: vfs.OS(), BootID: vfs.BootID(), LockFileID: lockFileID, Now: time.Now,
 		Peers: func(cfg client.Config) Connect { return n.Connector(n.Config.Listeners.InterBroker, cfg, nil) },
 	}
-	if dir := n.Config.Value("klamm.mirror.sources.dir").Text; dir != "" {
+	if dir := n.Config.Mirrors.SourcesDir; dir != "" {
 		p.MirrorSource = (&mirrorSources{dir: dir, clientID: "klamm-mirror"}).open
 	}
 	if n.Config.Remote.Enabled {

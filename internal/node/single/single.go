@@ -91,7 +91,7 @@ func Configure(spec Spec) (_ *Setup, err error) {
 
 // checkReplicas refuses a topic for which the node would wait forever.
 func checkReplicas(cfg *config.Config) error {
-	topics, err := starttopics.Parse(cfg.Value(starttopics.Key).Text)
+	topics, err := starttopics.Parse(cfg.Startup.CreateTopics)
 	for _, topic := range topics {
 		if topic.Replicas > 1 {
 			return fmt.Errorf("topic %q needs %d brokers, and this node is the only one; give it 1 replica", topic, topic.Replicas)
