@@ -69,7 +69,7 @@ func (b *Broker) APIs(cfg APIConfig) []server.API {
 		},
 	}
 	if cfg.Transactions != nil {
-		admin.Transactions = cfg.Transactions.service()
+		admin.Transactions = cfg.Transactions.service
 	}
 	if cfg.Shares != nil {
 		admin.Shares = cfg.Shares.service

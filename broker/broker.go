@@ -10,6 +10,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/internal/wire/incarnationid"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
@@ -45,7 +46,7 @@ func New(cfg Config, log zerolog.Logger) *Broker {
 		cfg:         cfg,
 		log:         log.With().Str("component", "broker").Int32("broker", int32(cfg.NodeID)).Logger(),
 		baseLog:     log,
-		incarnation: newIncarnationID(cfg.Replicas),
+		incarnation: incarnationid.New(cfg.LockID),
 		received:    newApplied(nil, nil),
 		serving:     make(chan struct{}),
 		done:        make(chan struct{}),

@@ -42,6 +42,13 @@ type Config struct {
 	// RemoteStorage is set if the broker has an object store. It then registers support for
 	// klamm.remote.version.
 	RemoteStorage bool
+	// Mirrors is set if the broker can reach the sources of mirrors. It then registers support for
+	// klamm.mirror.version.
+	Mirrors bool
+	// LockID identifies a lock that this process holds until it has ended, among all locks on all
+	// machines. A controller then sees that a restarted broker has replaced its previous process. It
+	// may be empty.
+	LockID string
 	// StaticBackup is set if the static configuration has klamm.backup.interval.ms above 0.
 	StaticBackup bool
 	// Shared is config.Config.Shared, which the broker registers. If it is nil, the other nodes treat

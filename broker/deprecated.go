@@ -144,7 +144,7 @@ type BackupSettings struct {
 // Deprecated: Embed a whole node with the root package.
 func (b *Broker) NewBackup(cfg BackupConfig, transactions *Transactions) *Backup {
 	if transactions != nil {
-		cfg.Transactions = transactions.service()
+		cfg.Transactions = transactions.service
 	}
 	return &Backup{backup.New(backup.Config{
 		Node: b.cfg.NodeID, ClusterID: b.cfg.ClusterID, Broker: b, ActivateStore: backup.StoreActivator(b.cfg.Requests),

@@ -26,7 +26,7 @@ func (b *Broker) ControllerSilence() time.Duration {
 }
 
 // Memory returns how much of its limit the transaction coordinator uses.
-func (t *Transactions) Memory() problem.Usage { return t.service().Memory() }
+func (t *Transactions) Memory() problem.Usage { return t.service.Memory() }
 
 // withProblems makes DescribeCluster report the broker's problems to a client that asks for
 // them and has Describe on the cluster.

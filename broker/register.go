@@ -13,7 +13,6 @@ import (
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/cluster/ownfeature"
 	"github.com/klamm/klamm/internal/cluster/staticconfig"
-	"github.com/klamm/klamm/internal/wire/incarnationid"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/protocol"
@@ -130,7 +129,7 @@ func (b *Broker) registration() *kmsg.BrokerRegistrationRequest {
 	if b.cfg.RemoteStorage {
 		features = append(features, api.RemoteFeature())
 	}
-	if r, ok := b.cfg.Replicas.(interface{ SupportsMirrors() bool }); ok && r.SupportsMirrors() {
+	if b.cfg.Mirrors {
 		features = append(features, ownfeature.Mirror.Range())
 	}
 	if b.cfg.Shared != nil {
@@ -180,13 +179,4 @@ func isFatalRefusal(err error) bool {
 		return true
 	}
 	return false
-}
-
-// newIncarnationID includes the lock of the log directories, if the replicas know it. A controller
-// then sees that a restarted broker has replaced its previous process.
-func newIncarnationID(replicas Replicas) protocol.UUID {
-	if holder, ok := replicas.(incarnationid.LockHolder); ok {
-		return incarnationid.New(holder.LockID())
-	}
-	return protocol.NewUUID()
 }

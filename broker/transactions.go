@@ -35,9 +35,10 @@ type TransactionsConfig struct {
 type PeerConn = peer.Conn
 
 // Transactions is a broker's part in transactions, as coordinator and as partition leader.
-type Transactions txn.Handle
+type Transactions struct{ service *txn.Service }
 
-func (t *Transactions) service() *txn.Service { return txn.ServiceOf((*txn.Handle)(t)) }
+// Service returns the implementation, for the broker's other services. Its methods are internal.
+func (t *Transactions) Service() *txn.Service { return t.service }
 
 // TransactionStats are the metrics of transactions.
 type TransactionStats txn.Stats
@@ -59,31 +60,31 @@ func (b *Broker) NewTransactions(cfg TransactionsConfig) *Transactions {
 		Transactions: cfg.Transactions, Node: b.cfg.NodeID, OffsetsPartitions: cfg.OffsetsPartitions, MemoryBytes: cfg.MemoryBytes,
 		Replicas: cfg.Replicas, Groups: cfg.Groups, ProducerIDs: b.producerIDs, Dial: cfg.Dial, CatchUp: b.CatchUp,
 	}, b.baseLog)
-	return (*Transactions)(txn.NewHandle(service))
+	return &Transactions{service}
 }
 
 // Run does the background work until ctx ends.
-func (t *Transactions) Run(ctx context.Context) error { return t.service().Run(ctx) }
+func (t *Transactions) Run(ctx context.Context) error { return t.service.Run(ctx) }
 
 // Apply applies a metadata change, after the replicas and the group coordinator have.
 func (t *Transactions) Apply(delta *metadata.Delta, img *metadata.Image) {
-	t.service().Apply(delta, img)
+	t.service.Apply(delta, img)
 }
 
 // SetVerification sets transaction.partition.verification.enable, which is true at first.
-func (t *Transactions) SetVerification(enabled bool) { t.service().SetVerification(enabled) }
+func (t *Transactions) SetVerification(enabled bool) { t.service.SetVerification(enabled) }
 
 // HasCommittedOffsets reports whether a transactional producer has used this broker as the
 // coordinator of a group, and so may have it cached.
-func (t *Transactions) HasCommittedOffsets() bool { return t.service().HasCommittedOffsets() }
+func (t *Transactions) HasCommittedOffsets() bool { return t.service.HasCommittedOffsets() }
 
 // Stats returns the current metrics.
 func (t *Transactions) Stats(ctx context.Context) TransactionStats {
-	return TransactionStats(t.service().Stats(ctx))
+	return TransactionStats(t.service.Stats(ctx))
 }
 
 // Produce makes a handler accept transactional batches, and returns it.
 func (t *Transactions) Produce(h *brokerapi.Produce) *brokerapi.Produce {
-	h.Transactions = t.service()
+	h.Transactions = t.service
 	return h
 }

@@ -5,7 +5,6 @@ import (
 
 	"github.com/klamm/klamm/broker/internal/backup"
 	"github.com/klamm/klamm/broker/internal/restore"
-	"github.com/klamm/klamm/broker/internal/txn"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/cluster/policy"
 	"github.com/klamm/klamm/internal/remote/point"
@@ -22,7 +21,7 @@ func (s *services) newBackup(settings config.Backup) {
 	}
 	s.backup = backup.New(backup.Config{
 		Node: s.Config.Node.ID, ClusterID: s.ClusterID, Broker: s.broker, Replicas: s.replicas, Tier: s.tier,
-		Transactions:  txn.ServiceOf((*txn.Handle)(s.transactions)),
+		Transactions:  s.transactions.Service(),
 		Dial:          s.peerDialer("backup", client.Config{MaxFrame: math.MaxInt32}),
 		ActivateStore: backup.StoreActivator(s.requests),
 		DeleteDelay:   s.Config.Remote.DeleteDelay, ObjectBytes: s.Simulation.ObjectBytes,

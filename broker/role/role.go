@@ -7,7 +7,6 @@ import (
 	"github.com/klamm/klamm/broker"
 	"github.com/klamm/klamm/broker/controllerclient"
 	"github.com/klamm/klamm/internal/node/host"
-	"github.com/klamm/klamm/internal/wire/incarnationid"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol/client"
 )
@@ -95,10 +94,8 @@ func (s *services) finishStart(ctx context.Context, listeners *host.Stage) error
 	return nil
 }
 
-var _ incarnationid.LockHolder = (*role)(nil)
-
-// LockID identifies the lock of the first log directory.
-func (r *role) LockID() string {
+// lockID identifies the lock of the first log directory.
+func (r *role) lockID() string {
 	dirs := r.LogDirs()
 	if r.BootID == "" || r.LockFileID == nil || len(dirs) == 0 {
 		return ""
@@ -127,6 +124,8 @@ func (r *role) brokerConfig() (broker.Config, error) {
 		RegistrationTimeout: cfg.Broker.RegistrationTimeout,
 		ControlledShutdown:  cfg.Broker.ControlledShutdown,
 		RemoteStorage:       cfg.Remote.Enabled,
+		Mirrors:             cfg.Mirrors.SourcesDir != "",
+		LockID:              r.lockID(),
 		StaticBackup:        cfg.Dynamic.Backup.Interval > 0,
 		Shared:              cfg.Shared(),
 		Detection:           r.detection(),

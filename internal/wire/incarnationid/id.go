@@ -17,13 +17,7 @@ import (
 
 const lockBytes = 8
 
-// LockHolder is a process that holds a lock until it has ended.
-type LockHolder interface {
-	// LockID tells the lock from every other one, on any machine. It is empty if that is not possible.
-	LockID() string
-}
-
-// New returns a new ID for the holder of a lock.
+// New returns a new ID for the holder of a lock. With an empty lockID, the whole ID is random.
 func New(lockID string) protocol.UUID {
 	id := protocol.NewUUID()
 	if lockID != "" {
