@@ -32,6 +32,8 @@ import (
 // Deprecated: Embed a whole node with the root package.
 type Tier struct{ releasedTier }
 
+var _ replica.ProducerGuard = (*Tier)(nil)
+
 type releasedTier interface {
 	Read(p *replica.Partition, offset int64, maxBytes int) (*storage.Blocks, error)
 	FindTimestamp(ctx context.Context, p *replica.Partition, timestampMs, below int64) (storage.TimestampOffset, bool, error)
@@ -39,6 +41,7 @@ type releasedTier interface {
 	RoleChanged(*replica.Partition)
 	Redirected(*replica.Partition)
 	SkipRemote(p *replica.Partition, at replica.Position, leaderLogStart, leaderLocalStart int64)
+	RefusesProducers() error
 
 	Apply(*metadata.Delta, *metadata.Image)
 	Run(context.Context) error

@@ -244,14 +244,17 @@ func (v *Voters) awaitsPromotion(voter raftlog.Voter) bool {
 	})
 }
 
-// resigner is a Members that can transfer the leadership, as raftlog.Engine does.
-type resigner interface{ Resign() }
+// Resigner is a Members that can transfer the leadership. With it, the active controller hands over
+// before it is removed from the voters. A wrapper of Members must implement it too.
+type Resigner interface{ Resign() }
+
+var _ Resigner = (*raftlog.Engine)(nil)
 
 // handOver makes another voter the leader before this one is removed, and then returns
 // protocol.ErrNotController. Only the leader that changes Raft's members learns when that is
 // committed, and a leader cannot safely take itself out of them. Kafka's leader removes itself.
 func (c *Controller) handOver(ctx context.Context) error {
-	members, ok := c.cfg.Voters.Members.(resigner)
+	members, ok := c.cfg.Voters.Members.(Resigner)
 	if !ok {
 		return nil
 	}

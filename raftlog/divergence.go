@@ -14,8 +14,8 @@ import (
 // anything. The state machine decides what counts as applied: after a restart, it leaves out last
 // entries that have no effect.
 
-// lastApplier is a StateMachine that remembers across restarts which entry it applied last.
-type lastApplier interface {
+// LastApplier is a StateMachine that remembers across restarts which entry it applied last.
+type LastApplier interface {
 	IsLastApplied(data []byte) bool
 }
 
@@ -68,7 +68,7 @@ func (g *divergenceGuard) divergence(entries []*raft.Log, last uint64) (index ui
 
 // holdsApplied reports whether the state machine's last entry is among those from first to last.
 func (g *divergenceGuard) holdsApplied(first, last uint64) bool {
-	sm, ok := g.sm.(lastApplier)
+	sm, ok := g.sm.(LastApplier)
 	for index := last; ok && index >= first; index-- {
 		var own raft.Log
 		if g.logs.read(index, &own) != nil {

@@ -85,19 +85,19 @@ func (s *shard) flush() {
 	}
 }
 
-// epochAppender is a Partition that checks the leader epoch atomically with the
+// EpochAppender is a Partition that checks the leader epoch atomically with the
 // append.
-type epochAppender interface {
+type EpochAppender interface {
 	AppendInEpoch(epoch protocol.LeaderEpoch, batch []byte, inSync bool, opts storage.AppendOptions) (replica.Appended, error)
 }
 
-var _ epochAppender = (*replica.Partition)(nil)
+var _ EpochAppender = (*replica.Partition)(nil)
 
 // appendInEpoch succeeds only in the shard's own leader epoch. The shard of a later
 // epoch may already have loaded the log, and would never see the batch.
 func (s *shard) appendInEpoch(b batch.Batch, opts storage.AppendOptions) (replica.Appended, error) {
 	opts.Coordinator = true
-	if p, ok := s.replica.(epochAppender); ok {
+	if p, ok := s.replica.(EpochAppender); ok {
 		return p.AppendInEpoch(s.epoch, b, true, opts)
 	}
 	// Another implementation may append the batch, but it is not acknowledged.

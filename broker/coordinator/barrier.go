@@ -157,7 +157,7 @@ func (s *shard) awaitProof(ctx context.Context, round *proofRound) (confirmed bo
 		}
 		return err
 	}
-	confirmer, ok := s.replica.(proof.Confirmer)
+	confirmer, ok := s.replica.(Confirmer)
 	if !ok {
 		return false, awaitTail(ctx, deadline)
 	}
@@ -216,7 +216,7 @@ func (s *shard) refuseHeld() {
 func (s *shard) confirmWhileLoading(ctx context.Context) {
 	for wait.Sleep(ctx, proof.Lease/3) {
 		partition, _ := s.cfg.Partition(s.topicID, s.partition)
-		confirmer, ok := partition.(proof.Confirmer)
+		confirmer, ok := partition.(Confirmer)
 		began := time.Now()
 		if ok && confirmer.ConfirmLeader(ctx, s.epoch) == nil {
 			s.mu.Lock()
@@ -224,4 +224,11 @@ func (s *shard) confirmWhileLoading(ctx context.Context) {
 			s.mu.Unlock()
 		}
 	}
+}
+
+// Confirmer is a Partition that can have its leadership confirmed without a record.
+type Confirmer interface {
+	// ConfirmLeader returns nil if this broker led in the epoch at some time during the call, and
+	// protocol.ErrNotLeaderForPartition if it has been replaced. Other errors decide nothing.
+	ConfirmLeader(ctx context.Context, epoch protocol.LeaderEpoch) error
 }

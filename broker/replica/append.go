@@ -80,7 +80,7 @@ func (p *Partition) appendLocked(batch []byte, inSync bool, opts storage.AppendO
 	if err := p.checkWritableLocked(); err != nil {
 		return Appended{}, err
 	}
-	if guard, ok := p.tier.(producerGuard); ok && p.config.Log.Tiered && !opts.Coordinator {
+	if guard, ok := p.tier.(ProducerGuard); ok && p.config.Log.Tiered && !opts.Coordinator {
 		if err := guard.RefusesProducers(); err != nil {
 			return Appended{}, err
 		}

@@ -30,9 +30,12 @@ type Tier interface {
 	SkipRemote(p *Partition, at Position, leaderLogStart, leaderLocalStart int64)
 }
 
-// producerGuard is a Tier that can stop the producers of tiered topics. It is called with the
-// partition's lock.
-type producerGuard interface{ RefusesProducers() error }
+// ProducerGuard is a Tier that can stop the producers of tiered topics. A wrapper of a Tier must
+// implement it too, or the broker accepts records that it cannot keep.
+type ProducerGuard interface {
+	// RefusesProducers returns the error for producers, or nil. It is called with the partition's lock.
+	RefusesProducers() error
+}
 
 var errNoTier = fmt.Errorf("the records are in remote storage, which this broker is not configured for: %w", protocol.ErrKafkaStorageError)
 

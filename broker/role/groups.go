@@ -14,7 +14,7 @@ import (
 	"github.com/klamm/klamm/protocol/batch"
 )
 
-// confirmedPartition is a partition of __consumer_offsets that implements proof.Confirmer. The
+// confirmedPartition is a partition of __consumer_offsets that implements coordinator.Confirmer. The
 // other coordinators need none, because their clients cannot continue without writes.
 type confirmedPartition struct {
 	*replica.Partition
@@ -22,6 +22,11 @@ type confirmedPartition struct {
 	topicID    protocol.UUID
 	index      int32
 }
+
+var (
+	_ coordinator.Confirmer     = confirmedPartition{}
+	_ coordinator.EpochAppender = confirmedPartition{}
+)
 
 func (p confirmedPartition) ConfirmLeader(ctx context.Context, epoch protocol.LeaderEpoch) error {
 	return p.controller.Confirm(ctx, proof.Leadership{TopicID: p.topicID, Partition: p.index, Epoch: epoch})

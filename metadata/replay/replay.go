@@ -161,6 +161,8 @@ func (r *Replayer) Apply(entries []raftlog.Entry) ([]int64, error) {
 	return offsets, nil
 }
 
+var _ raftlog.LastApplier = (*Replayer)(nil)
+
 // IsLastApplied reports whether the data of a Raft entry is the last replayed batch. raftlog
 // checks this before a leader may replace that entry.
 func (r *Replayer) IsLastApplied(data []byte) bool {

@@ -47,3 +47,10 @@ func (api *API) Serve(ctx context.Context, req *Request) Answer {
 	}
 	return api.Access(ctx, req, api.Handle)
 }
+
+// Refresher is implemented by Permissions that keep the ACLs from the start of their request. A request
+// that waits uses it to notice a revocation.
+type Refresher interface {
+	// Refresh switches to the current ACLs, and reports whether they may differ.
+	Refresh() bool
+}

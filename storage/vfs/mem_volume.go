@@ -14,6 +14,8 @@ func (m *Mem) SetVolume(bytes int64) {
 	m.volume = bytes
 }
 
+var _ SpaceReporter = (*Mem)(nil)
+
 // Space returns the size of the volume and what is left of it, as the function
 // Space does.
 func (m *Mem) Space(string) (total, usable int64, err error) {

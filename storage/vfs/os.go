@@ -57,6 +57,8 @@ func (osFS) Create(path string) (File, error) {
 	return wrap(openWrite(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC))
 }
 
+var _ WriteOnlyCreator = osFS{}
+
 // CreateWriteOnly is Create for a caller that reads nothing back.
 func (osFS) CreateWriteOnly(path string) (File, error) {
 	return wrap(openWrite(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC))

@@ -32,6 +32,8 @@ func openFile(path string, flags int, mode fs.FileMode) (*os.File, error) {
 	return os.NewFile(uintptr(fd), path), nil
 }
 
+var _ WholeReader = osFS{}
+
 // ReadWhole implements ReadFile without the cost of an os.File.
 func (osFS) ReadWhole(path string) ([]byte, error) {
 	fd, err := openDescriptor(path, os.O_RDONLY, 0)

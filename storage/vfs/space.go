@@ -9,14 +9,15 @@ import (
 // Space returns the size of the volume that a path is on and what of it may
 // still be written, in bytes; −1 each for a file system that has no volume.
 func Space(fsys FS, path string) (total, usable int64, err error) {
-	if v, ok := fsys.(interface {
-		Space(path string) (total, usable int64, err error)
-	}); ok {
+	if v, ok := fsys.(SpaceReporter); ok {
 		return v.Space(path)
 	}
-	if _, real := fsys.(osFS); !real {
-		return -1, -1, nil
-	}
+	return -1, -1, nil
+}
+
+var _ SpaceReporter = osFS{}
+
+func (osFS) Space(path string) (total, usable int64, err error) {
 	var stat unix.Statfs_t
 	if err := unix.Statfs(path, &stat); err != nil {
 		return -1, -1, err

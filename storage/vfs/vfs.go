@@ -78,9 +78,7 @@ type Entry struct {
 
 // ReadFile returns the whole content of a file.
 func ReadFile(fs FS, path string) ([]byte, error) {
-	if r, ok := fs.(interface {
-		ReadWhole(path string) ([]byte, error)
-	}); ok {
+	if r, ok := fs.(WholeReader); ok {
 		return r.ReadWhole(path)
 	}
 	f, err := fs.Open(path)

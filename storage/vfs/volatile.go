@@ -445,6 +445,8 @@ func (n *cached) syncBytes() error {
 // Lock implements FS.
 func (v *Volatile) Lock(path string) (io.Closer, error) { return osFS{}.Lock(path) }
 
+var _ SpaceReporter = (*Volatile)(nil)
+
 // Space returns the size of the volume below and what is left of it, as the
 // function Space does.
 func (v *Volatile) Space(path string) (total, usable int64, err error) { return Space(osFS{}, path) }

@@ -18,9 +18,7 @@ type Volume interface {
 // OpenVolume opens the volume of a directory. It returns errors.ErrUnsupported unless
 // Volume.Sync is as reliable there as a sync of each file.
 func OpenVolume(fsys FS, dir string) (Volume, error) {
-	if v, ok := fsys.(interface {
-		OpenVolume(dir string) (Volume, error)
-	}); ok {
+	if v, ok := fsys.(VolumeOpener); ok {
 		return v.OpenVolume(dir)
 	}
 	return nil, errors.ErrUnsupported

@@ -13,6 +13,8 @@ type osVolume struct {
 	device uint64
 }
 
+var _ VolumeOpener = osFS{}
+
 func (osFS) OpenVolume(path string) (Volume, error) {
 	dir, err := openFile(path, os.O_RDONLY|unix.O_DIRECTORY, 0)
 	if err != nil {

@@ -14,6 +14,8 @@ func (v simulatedVolume) Contains(path string) bool {
 func (v simulatedVolume) Sync() error { return v.sync() }
 func (simulatedVolume) Close() error  { return nil }
 
+var _ VolumeOpener = (*Mem)(nil)
+
 // OpenVolume implements the function OpenVolume. A sync is one change.
 func (m *Mem) OpenVolume(dir string) (Volume, error) {
 	return simulatedVolume{m, func() error {
@@ -34,6 +36,8 @@ func (n *node) syncTree() {
 		child.syncTree()
 	}
 }
+
+var _ VolumeOpener = (*Volatile)(nil)
 
 // OpenVolume implements the function OpenVolume.
 func (v *Volatile) OpenVolume(string) (Volume, error) {

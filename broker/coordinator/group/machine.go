@@ -149,6 +149,8 @@ func (m *Machine) Loaded(now time.Time) coordinator.Outcome {
 	return t.out
 }
 
+var _ coordinator.Combiner = (*Machine)(nil)
+
 // Combines implements coordinator.Combiner: offset commits depend only on membership.
 func (m *Machine) Combines(event any) bool {
 	e, ok := event.(Commit)

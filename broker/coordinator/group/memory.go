@@ -139,6 +139,8 @@ func (g *modernGroup) maybeShrink() {
 	}
 }
 
+var _ coordinator.Releaser = (*Machine)(nil)
+
 // Release implements coordinator.Releaser.
 func (m *Machine) Release() {
 	for name := range m.groups {

@@ -44,17 +44,11 @@ func (run *fetchRun) wait(ctx context.Context) server.Answer {
 	}
 }
 
-// refresher is implemented by permissions that keep the ACLs from the start of their request.
-type refresher interface {
-	// Refresh switches to the current ACLs, and reports whether they may differ.
-	Refresh() bool
-}
-
 // reauthorize checks the items after a wait. It skips the first ones, which this request has
 // authorized, unless the ACLs may have changed. The others come from watches, which an earlier
 // request with other permissions may have started.
 func (run *fetchRun) reauthorize(authorized int) {
-	if p, ok := run.permissions.(refresher); ok && p.Refresh() {
+	if p, ok := run.permissions.(server.Refresher); ok && p.Refresh() {
 		authorized = 0
 	}
 	for i := authorized; i < len(run.items); i++ {

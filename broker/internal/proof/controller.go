@@ -13,13 +13,6 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// Confirmer is a coordinator's partition that can have its leadership confirmed without a record.
-type Confirmer interface {
-	// ConfirmLeader returns nil if this broker led in the epoch at some time during the call, and
-	// protocol.ErrNotLeaderForPartition if it has been replaced. Other errors decide nothing.
-	ConfirmLeader(ctx context.Context, epoch protocol.LeaderEpoch) error
-}
-
 const (
 	// confirmTimeout limits one request to the controller.
 	confirmTimeout = 5 * time.Second
@@ -65,7 +58,7 @@ func NewController(node protocol.NodeID, brokerEpoch func() protocol.BrokerEpoch
 	return &Controller{node: node, brokerEpoch: brokerEpoch, do: do, wake: make(chan struct{}, 1), next: newQuestions()}
 }
 
-// Confirm is Confirmer.ConfirmLeader for any partition. It needs Run.
+// Confirm is coordinator.Confirmer.ConfirmLeader for any partition. It needs Run.
 func (c *Controller) Confirm(ctx context.Context, l Leadership) error {
 	c.mu.Lock()
 	q := c.next

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/metadata"
@@ -102,6 +103,8 @@ func (s *Service) conflictErr() error {
 	}
 	return nil
 }
+
+var _ replica.ProducerGuard = (*Service)(nil)
 
 // RefusesProducers returns the error for an append to a tiered topic, or nil. It takes no lock.
 func (s *Service) RefusesProducers() error {

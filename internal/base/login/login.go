@@ -8,6 +8,8 @@ import (
 	"crypto/hmac"
 	"crypto/sha512"
 	"time"
+
+	"github.com/klamm/klamm/internal/base/finding"
 )
 
 // Mechanism is a SASL mechanism that a listener offers.
@@ -24,6 +26,17 @@ type Exchange interface {
 	// The identity is nil until the client is authenticated. An error, which is a *Failure,
 	// ends the exchange.
 	Step(ctx context.Context, message []byte) (reply []byte, id *Identity, err error)
+}
+
+// Checked is a Mechanism that reports the keys and settings that it skips or refuses.
+type Checked interface {
+	Findings(ctx context.Context) []finding.Finding
+}
+
+// Refreshed is a Mechanism that must refresh what it has cached.
+type Refreshed interface {
+	// Run returns when ctx ends.
+	Run(ctx context.Context)
 }
 
 // Doomed is an Exchange that tells the client of its failure in an ordinary reply, as

@@ -38,10 +38,7 @@ func WriteFile(fsys vfs.FS, path string, data []byte) error {
 // createWriteOnly asks for no read access where the file system has that choice. Such an open blocks
 // on a FIFO, which lets a test stall a replacement as a hanging volume does.
 func createWriteOnly(fsys vfs.FS, path string) (vfs.File, error) {
-	type creator interface {
-		CreateWriteOnly(path string) (vfs.File, error)
-	}
-	if c, ok := fsys.(creator); ok {
+	if c, ok := fsys.(vfs.WriteOnlyCreator); ok {
 		return c.CreateWriteOnly(path)
 	}
 	return fsys.Create(path)

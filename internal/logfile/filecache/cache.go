@@ -172,6 +172,8 @@ func (c *Cache) ReadDir(path string) (entries []vfs.Entry, err error) {
 	return entries, err
 }
 
+var _ vfs.WholeReader = (*Cache)(nil)
+
 // ReadWhole is vfs.ReadFile of the underlying file system. Like ReadDir, it needs a descriptor
 // only during the call.
 func (c *Cache) ReadWhole(path string) (data []byte, err error) {
@@ -202,6 +204,8 @@ func (c *Cache) SyncDir(path string) error {
 
 // Lock implements vfs.FS. A lock keeps its descriptor and is not counted.
 func (c *Cache) Lock(path string) (io.Closer, error) { return c.fs.Lock(path) }
+
+var _ vfs.SpaceReporter = (*Cache)(nil)
 
 // Space is vfs.Space of the underlying file system.
 func (c *Cache) Space(path string) (total, usable int64, err error) { return vfs.Space(c.fs, path) }

@@ -146,6 +146,8 @@ func (c *check) Authorize(op kmsg.ACLOperation, kind kmsg.ACLResourceType, name 
 	return c.decision.Allowed
 }
 
+var _ server.Refresher = (*check)(nil)
+
 // Refresh makes later decisions use the newest image, and reports whether that is a different one.
 // A parked fetch calls it, because the client chooses how long the fetch waits.
 func (c *check) Refresh() bool {

@@ -110,9 +110,7 @@ func (s *Server) Mechanisms() []login.Mechanism { return s.mechanisms }
 // network, and must not be called together with Run.
 func (s *Server) Findings(ctx context.Context) (all []finding.Finding) {
 	for _, mechanism := range s.mechanisms {
-		if checked, ok := mechanism.(interface {
-			Findings(context.Context) []finding.Finding
-		}); ok {
+		if checked, ok := mechanism.(login.Checked); ok {
 			all = append(all, checked.Findings(ctx)...)
 		}
 	}
@@ -123,7 +121,7 @@ func (s *Server) Findings(ctx context.Context) (all []finding.Finding) {
 func (s *Server) Run(ctx context.Context) error {
 	var tasks sync.WaitGroup
 	for _, mechanism := range s.mechanisms {
-		if task, ok := mechanism.(interface{ Run(context.Context) }); ok {
+		if task, ok := mechanism.(login.Refreshed); ok {
 			tasks.Go(func() { task.Run(ctx) })
 		}
 	}

@@ -1,6 +1,7 @@
 package sharestate
 
 import (
+	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -41,6 +42,8 @@ func (m *Machine) put(key Key, e *entry) {
 		m.entries[key] = e
 	}
 }
+
+var _ coordinator.Releaser = (*Machine)(nil)
 
 // Release implements coordinator.Releaser.
 func (m *Machine) Release() {

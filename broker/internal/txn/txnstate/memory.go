@@ -1,5 +1,9 @@
 package txnstate
 
+import (
+	"github.com/klamm/klamm/broker/coordinator"
+)
+
 // Estimated heap bytes of each object, without its strings.
 const (
 	transactionOverhead = 176
@@ -56,6 +60,8 @@ func (m *Machine) remove(id string) {
 		delete(m.transactions, id)
 	}
 }
+
+var _ coordinator.Releaser = (*Machine)(nil)
 
 // Release implements coordinator.Releaser.
 func (m *Machine) Release() {

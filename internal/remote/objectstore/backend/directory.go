@@ -94,6 +94,8 @@ func (d *directory) putVia(ctx context.Context, folder, key string, body objects
 	return err
 }
 
+var _ objectstore.WriteChecker = (*directory)(nil)
+
 // CheckWrite implements objectstore.WriteChecker.
 func (d *directory) CheckWrite(ctx context.Context) error {
 	upload := d.path(uploadPrefix + rand.Text())

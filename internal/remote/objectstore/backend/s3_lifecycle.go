@@ -47,6 +47,8 @@ func (l *lifecycle) due() *objectstore.Expiry {
 	return l.expiry
 }
 
+var _ objectstore.Expirer = (*s3)(nil)
+
 // Expiry implements objectstore.Expirer.
 func (s *s3) Expiry() *objectstore.Expiry {
 	s.lifecycle.mu.Lock()

@@ -43,6 +43,8 @@ func (s *s3) Put(ctx context.Context, key string, body objectstore.Body) error {
 	return s.failed(ctx, "write", key, err)
 }
 
+var _ objectstore.WriteChecker = (*s3)(nil)
+
 // CheckWrite implements objectstore.WriteChecker.
 func (s *s3) CheckWrite(ctx context.Context) error {
 	if err := s.put(ctx, newProbeKey(), objectstore.Bytes([]byte("probe"))); err != nil {

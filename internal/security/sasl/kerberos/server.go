@@ -77,6 +77,8 @@ func (s *server) checkKeyTypes() []finding.Finding {
 	return nil
 }
 
+var _ login.Checked = (*server)(nil)
+
 // Findings reports the skipped settings of krb5.conf, and keys of weak types.
 func (s *server) Findings(context.Context) []finding.Finding { return s.findings }
 

@@ -47,6 +47,12 @@ func (*Server) Name() string { return Name }
 // Start begins the exchange with one client.
 func (s *Server) Start() login.Exchange { return &exchange{server: s} }
 
+var (
+	_ login.Checked   = (*Server)(nil)
+	_ login.Refreshed = (*Server)(nil)
+	_ login.Doomed    = (*exchange)(nil)
+)
+
 // Run keeps the signing keys current until ctx ends.
 func (s *Server) Run(ctx context.Context) {
 	if s.keys != nil {
