@@ -10,6 +10,7 @@ import (
 
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/cluster/mirrorstate"
+	"github.com/klamm/klamm/internal/cluster/ownfeature"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
@@ -244,16 +245,11 @@ func fullRecords(img *metadata.Image, res metadata.Resource, configs []kmsg.Alte
 		altered = appendConfig(altered, res, c.Name, current, isSet, c.Value)
 	}
 	for key := range img.Configs(res) {
-		if _, given := last[key]; !given && !isHidden(res, key) {
+		if _, given := last[key]; !given && !ownfeature.IsState(res, key) {
 			deleted = append(deleted, &record.Config{ResourceType: res.Type, ResourceName: res.Name, Name: key})
 		}
 	}
 	return altered, deleted
-}
-
-// isHidden reports whether a config record holds the state of a restore or a mirror, which the config APIs leave alone.
-func isHidden(res metadata.Resource, key string) bool {
-	return key == metadata.OriginConfig || res.Type == metadata.ResourceTopic && mirrorstate.IsTopicKey(key)
 }
 
 // validateConfigs checks a resource's configs as they would be after the records. It checks names
@@ -263,7 +259,7 @@ func validateConfigs(img *metadata.Image, res metadata.Resource, altered, delete
 	for key, value := range img.Configs(res) {
 		// An ignored value must not block the change of another one. A broker's stay, because brokers
 		// of earlier releases apply them, and only its changed values are checked.
-		if !isHidden(res, key) && (res.Type == metadata.ResourceBroker || res.CheckConfig(key, value) == nil) {
+		if !ownfeature.IsState(res, key) && (res.Type == metadata.ResourceBroker || res.CheckConfig(key, value) == nil) {
 			all[key] = value
 		}
 	}

@@ -293,7 +293,7 @@ func (e *mirrorEdit) copyConfigs(res metadata.Resource, state mirrorstate.State,
 		return nil
 	}
 	visible := maps.Clone(e.configs(res))
-	maps.DeleteFunc(visible, func(key, _ string) bool { return isHidden(res, key) })
+	maps.DeleteFunc(visible, func(key, _ string) bool { return ownfeature.IsState(res, key) })
 	if err := policies.tiers.validateTopic(res.Name, visible); err != nil {
 		return protocol.Errorf(protocol.ErrInvalidConfig, "The topic '%s' cannot have the configs of its source: %s", res.Name, *cmp.Or(messageOf(err), new(err.Error())))
 	}

@@ -15,7 +15,7 @@ import (
 
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/base/grammar"
-	"github.com/klamm/klamm/internal/cluster/mirrorstate"
+	"github.com/klamm/klamm/internal/cluster/ownfeature"
 	"github.com/klamm/klamm/internal/cluster/policy"
 	"github.com/klamm/klamm/internal/remote/point"
 	"github.com/klamm/klamm/internal/wire"
@@ -190,9 +190,10 @@ func (p *Plan) newTopic(source *point.Topic, described *metadata.Topic) *Topic {
 
 // configsOf returns a topic's configs without those that refer to the old cluster.
 func (p *Plan) configsOf(topic string) map[string]string {
-	configs := maps.Collect(p.image.Configs(metadata.Resource{Type: metadata.ResourceTopic, Name: topic}))
+	res := metadata.Resource{Type: metadata.ResourceTopic, Name: topic}
+	configs := maps.Collect(p.image.Configs(res))
 	maps.DeleteFunc(configs, func(name, value string) bool {
-		return name == metadata.OriginConfig || mirrorstate.IsTopicKey(name) ||
+		return ownfeature.IsState(res, name) ||
 			strings.HasSuffix(name, ".replication.throttled.replicas") && strings.Contains(value, ":")
 	})
 	maps.Copy(configs, p.options.Configs)

@@ -39,6 +39,12 @@ func NeedsCluster(name, value string) bool {
 	return strings.HasPrefix(name, config.PolicyPrefix) || name == config.BalancerModeKey && strings.TrimSpace(value) != string(balancerstate.Off)
 }
 
+// IsState reports whether a config record holds the state of a restore or a mirror. The config APIs
+// neither show nor change it, and a restore does not copy it.
+func IsState(res metadata.Resource, key string) bool {
+	return key == metadata.OriginConfig || res.Type == metadata.ResourceTopic && mirrorstate.IsTopicKey(key)
+}
+
 // All returns the features, sorted by name.
 func All() [3]Feature { return [...]Feature{Cluster, Mirror, Remote} }
 
