@@ -10,6 +10,7 @@ import (
 	"github.com/klamm/klamm/broker/internal/backup"
 	"github.com/klamm/klamm/broker/internal/restore"
 	"github.com/klamm/klamm/broker/internal/tier"
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/internal/remote/point"
 	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/metadata"
@@ -36,7 +37,7 @@ func TestBackupProblems(t *testing.T) {
 	type change func(*backupState)
 	atomicAt := func(at time.Time) change { return func(b *backupState) { b.Newest.AtomicMs = at.UnixMilli() } }
 	failing := func(since time.Time) change {
-		return func(b *backupState) { b.Failure = tier.Failure{Err: denied, Since: since} }
+		return func(b *backupState) { b.Failure = tier.Failure{Streak: failure.Streak{Err: denied, Since: since}} }
 	}
 	held := func(vanished bool, since time.Duration) change {
 		return func(b *backupState) {
@@ -68,7 +69,7 @@ func TestBackupProblems(t *testing.T) {
 		"idle coordinator":      {[]change{old, member}, problem.BackupStale, "1h0m0s old; broker 1 takes the points"},
 		"future":                {[]change{atomicAt(now.Add(time.Hour))}, problem.BackupStale, "its clock is behind"},
 		"failing":               {[]change{failing(earlier)}, problem.BackupTaskFailing, "denied"},
-		"collection":            {[]change{func(b *backupState) { b.Collection = tier.Failure{Err: denied, Since: earlier} }}, problem.BackupTaskFailing, "expired objects: denied"},
+		"collection":            {[]change{func(b *backupState) { b.Collection = tier.Failure{Streak: failure.Streak{Err: denied, Since: earlier}} }}, problem.BackupTaskFailing, "expired objects: denied"},
 		"lost objects":          {[]change{func(b *backupState) { b.LostObjects, b.LostAt = 2, earlier }}, problem.BackupObjectsLost, "2 object(s)"},
 		"damaged older points":  {[]change{func(b *backupState) { b.Damage = backup.Damage{Objects: 1, Err: denied} }}, problem.BackupObjectsLost, "klamm restore --accept-missing"},
 		"lost points":           {[]change{func(b *backupState) { b.Newest.Losses = []point.Loss{{ToMs: earlier.UnixMilli()}} }}, problem.BackupPointsLost, "release --point 2026-01-02T11:00:00.000Z"},
@@ -90,7 +91,7 @@ func TestBackupProblems(t *testing.T) {
 func TestRestoreProblems(t *testing.T) {
 	began := time.UnixMilli(1e12)
 	later := began.Add(time.Hour)
-	failing := restore.PartitionStatus{TopicPartition: protocol.TopicPartition{Topic: "orders"}, Failure: tier.Failure{Err: errors.New("denied"), Since: began}}
+	failing := restore.PartitionStatus{TopicPartition: protocol.TopicPartition{Topic: "orders"}, Failure: tier.Failure{Streak: failure.Streak{Err: errors.New("denied"), Since: began}}}
 	loads := append(slices.Repeat([]restore.PartitionStatus{failing}, 2), restore.PartitionStatus{Loaded: true})
 	expectProblem(t, failingLoads(1, loads, began), "", "")
 	expectProblem(t, failingLoads(1, loads, later), problem.RestoreFailing, "2 partition(s), such as orders-0: denied")

@@ -9,8 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/klamm/klamm/broker/internal/tier"
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 	"github.com/klamm/klamm/protocol"
@@ -43,7 +43,7 @@ type partition struct {
 	owner   *fetcher // nil while the router has the partition
 	route   route
 	backoff wait.Backoff
-	failure tier.Failure
+	failure failure.Streak
 	progress
 	// checked is set once the overlap check has passed, until the next failure.
 	checked bool

@@ -3,7 +3,7 @@ package mirror
 import (
 	"time"
 
-	"github.com/klamm/klamm/broker/internal/tier"
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/metadata"
@@ -19,7 +19,7 @@ const (
 	promotionGrace = time.Minute
 )
 
-func lasts(f tier.Failure) bool { return f.Err != nil && time.Since(f.Since) >= failureGrace }
+func lasts(f failure.Streak) bool { return f.Err != nil && time.Since(f.Since) >= failureGrace }
 
 // Problems lists what is wrong with the mirrors. What concerns the whole cluster comes from one broker only.
 func (s *Service) Problems() (all []problem.Problem) {
@@ -45,8 +45,8 @@ func (s *Service) Problems() (all []problem.Problem) {
 
 // copyProblems reports all failing partitions as one problem, because they usually have one cause.
 func (m *mirror) copyProblems() []problem.Problem {
-	if failure := m.sourceFailure(); lasts(failure) {
-		return []problem.Problem{problem.New(problem.MirrorFailing, "broker %d cannot use the source of mirror %s: %v", m.cfg.Node, m.name, failure.Err)}
+	if streak := m.sourceFailure(); lasts(streak) {
+		return []problem.Problem{problem.New(problem.MirrorFailing, "broker %d cannot use the source of mirror %s: %v", m.cfg.Node, m.name, streak.Err)}
 	}
 	m.router.mu.Lock()
 	defer m.router.mu.Unlock()
@@ -115,13 +115,13 @@ func (m *mirror) noteProblems(img *metadata.Image) (all []problem.Problem) {
 
 // syncProblems leaves out the failures that a failing copy explains.
 func (m *mirror) syncProblems(d mirrorstate.Definition, copyFails bool) (all []problem.Problem) {
-	report, failure, waitingSince := m.syncer.status()
+	report, streak, waitingSince := m.syncer.status()
 	switch {
 	case d.Paused:
 		all = append(all, problem.New(problem.MirrorIncomplete, "mirror %s is paused, so its copy gets older; continue it with klamm mirror resume %[1]s", m.name))
 	case copyFails:
-	case failure.Err != nil && time.Since(failure.Since) >= m.cfg.SyncInterval+failureGrace: // the next attempt has failed too
-		all = append(all, problem.New(problem.MirrorFailing, "mirror %s cannot copy all topics, configs and group offsets: %v", m.name, failure.Err))
+	case streak.Err != nil && time.Since(streak.Since) >= m.cfg.SyncInterval+failureGrace: // the next attempt has failed too
+		all = append(all, problem.New(problem.MirrorFailing, "mirror %s cannot copy all topics, configs and group offsets: %v", m.name, streak.Err))
 	case report.Waiting != "" && time.Since(waitingSince) >= waitingGrace:
 		all = append(all, problem.New(problem.MirrorFailing, "mirror %s has copied no group offsets for %v, because %s",
 			m.name, time.Since(waitingSince).Round(time.Second), report.Waiting))

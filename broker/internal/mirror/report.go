@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/auth"
-	"github.com/klamm/klamm/broker/internal/tier"
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
@@ -79,8 +79,8 @@ func (s *Service) describe(img *metadata.Image, d mirrorstate.Definition, mayDes
 	}
 	report.BytesPerSecond, report.Error = int64(m.rate.BytesPerSecond()), textOf(m.sourceFailure().Err)
 	if s.syncs(img) {
-		sync, failure, _ := m.syncer.status()
-		sync.Error = textOf(failure.Err)
+		sync, streak, _ := m.syncer.status()
+		sync.Error = textOf(streak.Err)
 		if report.HiddenTopics > 0 { // its texts name topics and groups
 			sync = mirrorstate.SyncReport{TopicsMs: sync.TopicsMs, OffsetsMs: sync.OffsetsMs}
 		}
@@ -97,9 +97,9 @@ func textOf(err error) string {
 }
 
 // sourceFailure returns why this broker cannot use the source. A wrong file counts even while no partition needs it.
-func (m *mirror) sourceFailure() tier.Failure {
+func (m *mirror) sourceFailure() failure.Streak {
 	if _, err := m.cfg.Open(m.name); err != nil {
-		return tier.Failure{Err: err}
+		return failure.Streak{Err: err}
 	}
 	m.router.mu.Lock()
 	defer m.router.mu.Unlock()
@@ -108,17 +108,17 @@ func (m *mirror) sourceFailure() tier.Failure {
 			return m.router.failure
 		}
 	}
-	return tier.Failure{}
+	return failure.Streak{}
 }
 
-func (s *syncer) status() (_ mirrorstate.SyncReport, failure tier.Failure, waitingSince time.Time) {
+func (s *syncer) status() (_ mirrorstate.SyncReport, streak failure.Streak, waitingSince time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	failure = s.topicsFailure
-	if failure.Err == nil {
-		failure = s.offsetsFailure
+	streak = s.topicsFailure
+	if streak.Err == nil {
+		streak = s.offsetsFailure
 	}
-	return s.report, failure, s.waitingSince
+	return s.report, streak, s.waitingSince
 }
 
 func notesOf(img *metadata.Image, topic string) (notes []mirrorstate.NoteChange) {

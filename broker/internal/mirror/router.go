@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/klamm/klamm/broker/internal/tier"
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 	"github.com/klamm/klamm/metadata"
@@ -32,7 +32,7 @@ type router struct {
 	partitions map[*replica.Partition]*partition
 	// waiting are those that need a fetcher.
 	waiting []*partition
-	failure tier.Failure // of the last attempt to reach the source
+	failure failure.Streak // of the last attempt to reach the source
 
 	// Only run's goroutine uses these.
 	source *source
@@ -155,12 +155,12 @@ func (r *router) assign(ctx context.Context, fetchers *sync.WaitGroup, due []*pa
 
 	maps.DeleteFunc(r.active, func(_ string, f *fetcher) bool { return f.hasEnded() })
 	for _, p := range due {
-		to, failure := route{}, err
-		if failure == nil {
-			to, failure = r.find(c, p)
+		to, cause := route{}, err
+		if cause == nil {
+			to, cause = r.find(c, p)
 		}
-		if failure != nil {
-			p.fail(failure)
+		if cause != nil {
+			p.fail(cause)
 			r.takeBack(p)
 			// The broker that has responded may be cut off from its cluster.
 			r.source.seed = ""

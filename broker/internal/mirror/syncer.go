@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/klamm/klamm/broker/internal/tier"
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/cluster/clusterstate"
 	"github.com/klamm/klamm/internal/cluster/mirrorstate"
@@ -20,7 +20,7 @@ type syncer struct {
 	mu     sync.Mutex
 	report mirrorstate.SyncReport
 	// topicsFailure and offsetsFailure are those of the two kinds of work.
-	topicsFailure, offsetsFailure tier.Failure
+	topicsFailure, offsetsFailure failure.Streak
 	waitingSince                  time.Time
 
 	// Only run's goroutine uses these.
@@ -86,7 +86,7 @@ func (s *syncer) rest() {
 	s.copier = offsetCopier{}
 	s.update(func(r *mirrorstate.SyncReport) {
 		*r = mirrorstate.SyncReport{TopicsMs: r.TopicsMs, OffsetsMs: r.OffsetsMs}
-		s.topicsFailure, s.offsetsFailure = tier.Failure{}, tier.Failure{}
+		s.topicsFailure, s.offsetsFailure = failure.Streak{}, failure.Streak{}
 	})
 }
 
@@ -98,10 +98,10 @@ func (s *syncer) update(change func(*mirrorstate.SyncReport)) {
 }
 
 // note records the result of some work.
-func (s *syncer) note(ctx context.Context, failure *tier.Failure, err error) {
+func (s *syncer) note(ctx context.Context, streak *failure.Streak, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if failure.Set(err) && ctx.Err() == nil {
+	if streak.Set(err) && ctx.Err() == nil {
 		s.log.Warn().Err(err).Msg("cannot copy all topics, configs and group offsets; retrying")
 	}
 }

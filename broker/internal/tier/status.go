@@ -4,24 +4,13 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/protocol"
 )
 
-// Failure is a run of errors without a success. Err is the latest, or nil.
-type Failure struct {
-	Err   error
-	Since time.Time
-}
-
-// Set records a result, and reports whether a run begins.
-func (f *Failure) Set(err error) (first bool) {
-	if first = err != nil && f.Err == nil; first {
-		f.Since = time.Now()
-	}
-	f.Err = err
-	return first
-}
+// Failure is a streak of errors from a bucket.
+type Failure struct{ failure.Streak }
 
 // IsUnreadable reports whether the bucket has responded, and lacks intact records.
 func (f Failure) IsUnreadable() bool { return isUnreadable(f.Err) }
