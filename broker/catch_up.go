@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/broker/internal/fetch"
 	"github.com/klamm/klamm/broker/internal/peer"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
@@ -103,6 +104,9 @@ func (c *catchUp) send(ctx context.Context) (int64, error) {
 	}
 	return p.HighWatermark - 1, nil
 }
+
+// OffsetForLeaderEpoch catches up only if its source of images implements this.
+var _ fetch.Images = (*Broker)(nil)
 
 // CatchUp waits until this broker has applied everything that the controller had committed before
 // the call. An object that is still unknown afterwards did not exist at that time.

@@ -43,7 +43,8 @@ func (m *Manager) takeOffline(p *Partition, after *metadata.Partition, cause err
 	m.recovery.track(p, after)
 }
 
-// directoryOnline reports whether the controller considers a replica's directory usable.
+// directoryOnline reports whether the controller considers a replica's directory usable. Unlike
+// clusterstate.IsDirOnline, it takes no named directory for online on a broker that lists none.
 func directoryOnline(img *metadata.Image, p *metadata.Partition, id protocol.NodeID) bool {
 	dir := assignedDirectory(p, id)
 	b, ok := img.Broker(id)
