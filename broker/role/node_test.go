@@ -62,6 +62,7 @@ type node struct {
 	raft     *memlog.Log
 	metadata *host.Metadata
 	tasks    sync.WaitGroup
+	wrap     apiWrapper // may be nil
 
 	// These belong to the current run of the broker.
 	params host.BrokerParams
@@ -70,15 +71,22 @@ type node struct {
 	ended  chan error // size 1: the result of Run
 }
 
+// An apiWrapper surrounds the handlers of a listener, as a real node does with its authorizer.
+type apiWrapper func(*node, protocol.ListenerKind, []server.API) []server.API
+
 // withNode runs a test with a node whose broker has not started. settings are added to its server.properties.
 func withNode(t *testing.T, settings string, test func(t *testing.T, n *node)) {
+	withWrappedNode(t, settings, nil, test)
+}
+
+func withWrappedNode(t *testing.T, settings string, wrap apiWrapper, test func(t *testing.T, n *node)) {
 	synctest.Test(t, func(t *testing.T) {
 		var props []properties.Property
 		for setting := range strings.FieldsSeq(baseSettings + " " + settings) {
 			key, value, _ := strings.Cut(setting, "=")
 			props = append(props, properties.Property{Key: key, Value: value, Line: len(props) + 1})
 		}
-		n := &node{t: t, fs: vfs.NewMem(), bucket: memstore.New(), network: network{listeners: map[string]*pipeListener{}}}
+		n := &node{t: t, wrap: wrap, fs: vfs.NewMem(), bucket: memstore.New(), network: network{listeners: map[string]*pipeListener{}}}
 		var err error
 		n.config, err = config.Parse("server.properties", props)
 		n.must(err)
@@ -146,7 +154,8 @@ func (n *node) startController(ctx context.Context) {
 		ClusterID: clusterID, Log: log, FS: n.fs, Dir: dir, Leadership: n.raft.Leadership, Grown: replayer.Grown,
 		Endpoint: func(protocol.NodeID) (string, uint16, bool) { return "node", 9093, true },
 	}
-	apis := append(controllerapi.APIs(controllerapi.Config{Controller: active, Metadata: served}),
+	wrap := func(apis []server.API) []server.API { return n.WrapAPIs(protocol.ControllerListener, apis) }
+	apis := append(controllerapi.APIs(controllerapi.Config{Controller: active, Metadata: served, Wrap: wrap}),
 		api.ApiVersions(api.Env{Kind: protocol.ControllerListener, Image: replayer.Image}))
 	srv, err := server.New(server.Config{Listener: "CONTROLLER", Kind: protocol.ControllerListener}, apis, zerolog.Nop())
 	n.must(err)
@@ -251,5 +260,11 @@ func (n *node) ServerConfig(l config.Listener, kind protocol.ListenerKind) serve
 	return server.Config{Listener: l.Name, Kind: kind}
 }
 
-func (n *node) WrapAPIs(_ protocol.ListenerKind, apis []server.API) []server.API { return apis }
-func (n *node) SetConnectionLimits(config.Connections)                           {}
+func (n *node) WrapAPIs(kind protocol.ListenerKind, apis []server.API) []server.API {
+	if n.wrap == nil {
+		return apis
+	}
+	return n.wrap(n, kind, apis)
+}
+
+func (n *node) SetConnectionLimits(config.Connections) {}
