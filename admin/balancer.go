@@ -82,7 +82,7 @@ func (c *Client) BalancerStatus(ctx context.Context) (*BalancerStatus, error) {
 
 func askBalancer(ctx context.Context, broker kmsg.Requestor) (none balancerstate.Response, _ error) {
 	req := &kmsg.DescribeLogDirsRequest{Topics: []kmsg.DescribeLogDirsRequestTopic{}}
-	wire.Balancer.Set(&req.UnknownTags, balancerstate.Encode(balancerstate.Question{Report: true}))
+	balancerstate.ReportCall.Ask(req, balancerstate.Question{Report: true})
 	resp, err := req.RequestWith(ctx, broker)
 	if err != nil {
 		return none, err
@@ -90,11 +90,11 @@ func askBalancer(ctx context.Context, broker kmsg.Requestor) (none balancerstate
 	if code := protocol.Error(resp.ErrorCode); code != protocol.None {
 		return none, refusal(code, nil)
 	}
-	text, found := wire.Balancer.Lookup(&resp.UnknownTags)
-	if !found {
+	response, err := balancerstate.ReportCall.Read(resp)
+	if errors.Is(err, wire.ErrNoResponse) {
 		return none, errNoBalancer
 	}
-	return balancerstate.Decode[balancerstate.Response](text)
+	return response, err
 }
 
 // PauseBalancer keeps the balancer from starting moves until a time. Those in progress continue. The zero time ends a pause.

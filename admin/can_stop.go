@@ -97,7 +97,7 @@ func (c *Client) CanStop(ctx context.Context, nodes ...int32) (*StopCheck, error
 // the principal may not describe it.
 func (c *Client) checkSeesAllOn(ctx context.Context, conn *client.Conn, nodes []int32, visible []topicMetadata) error {
 	req := kmsg.NewPtrDescribeClusterRequest()
-	problem.Ask(&req.UnknownTags, problem.Question{})
+	problem.Call.Ask(req, problem.Question{})
 	cluster, err := req.RequestWith(ctx, conn)
 	if err != nil {
 		return err
@@ -106,7 +106,7 @@ func (c *Client) checkSeesAllOn(ctx context.Context, conn *client.Conn, nodes []
 	if len(running) == 0 {
 		return nil
 	}
-	report, err := problem.Read(&cluster.UnknownTags)
+	report, err := problem.Call.ReadIfAny(cluster)
 	if err != nil {
 		return err
 	}

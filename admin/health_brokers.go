@@ -82,7 +82,7 @@ func (c *Client) probeBroker(ctx context.Context, cluster string, b Broker) prob
 // askReport returns a broker's report, which is nil if it gives none, and its cluster ID.
 func askReport(ctx context.Context, broker kmsg.Requestor, q problem.Question) (*problem.Report, string, error) {
 	req := kmsg.NewPtrDescribeClusterRequest()
-	problem.Ask(&req.UnknownTags, q)
+	problem.Call.Ask(req, q)
 	resp, err := req.RequestWith(ctx, broker)
 	if err == nil {
 		err = refusal(protocol.Error(resp.ErrorCode), resp.ErrorMessage)
@@ -90,7 +90,7 @@ func askReport(ctx context.Context, broker kmsg.Requestor, q problem.Question) (
 	if err != nil {
 		return nil, "", err
 	}
-	report, err := problem.Read(&resp.UnknownTags)
+	report, err := problem.Call.ReadIfAny(resp)
 	return report, resp.ClusterID, err
 }
 

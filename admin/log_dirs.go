@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/internal/wire/remotereport"
 	"github.com/klamm/klamm/protocol"
 )
@@ -120,12 +121,12 @@ func (c *Client) logDirs(ctx context.Context, b Broker, topics []kmsg.DescribeLo
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	req := &kmsg.DescribeLogDirsRequest{Topics: topics}
-	remotereport.Ask(&req.UnknownTags)
+	remotereport.Call.Ask(req, wire.Empty{})
 	resp, err := req.RequestWith(ctx, c.kgo.Broker(int(b.ID)))
 	if err != nil {
 		return nil, nil, err
 	}
-	report, err := remotereport.Read(&resp.UnknownTags)
+	report, err := remotereport.Call.ReadIfAny(resp)
 	if err != nil {
 		return nil, nil, err
 	}

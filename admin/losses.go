@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/internal/base/termsafe"
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/internal/wire/logreport"
 	"github.com/klamm/klamm/protocol"
 )
@@ -39,7 +40,7 @@ func (c *Client) queryLogs(ctx context.Context, broker int32, query logreport.Qu
 	defer cancel()
 	req := kmsg.NewPtrDescribeLogDirsRequest()
 	req.Topics = []kmsg.DescribeLogDirsRequestTopic{}
-	logreport.Put(&req.UnknownTags, query)
+	logreport.QueryCall.Ask(req, query)
 	resp, err := req.RequestWith(ctx, c.kgo.Broker(int(broker)))
 	if err == nil {
 		err = refusal(protocol.Error(resp.ErrorCode), nil)
@@ -47,8 +48,11 @@ func (c *Client) queryLogs(ctx context.Context, broker int32, query logreport.Qu
 	if err != nil {
 		return logreport.Result{}, false, err
 	}
-	result, ok := logreport.Get[logreport.Result](&resp.UnknownTags)
-	return result, ok, nil
+	result, err := logreport.QueryCall.Read(resp)
+	if errors.Is(err, wire.ErrNoResponse) {
+		return result, false, nil
+	}
+	return result, err == nil, err
 }
 
 // queryBrokers asks brokers in parallel, and returns a result and an error for each.
@@ -120,17 +124,18 @@ func (c *Client) AcknowledgeLosses(ctx context.Context, losses []Loss) ([]Loss, 
 
 func (c *Client) releaseLosses(ctx context.Context, broker int32, release logreport.Release) ([]logreport.Loss, error) {
 	req := kmsg.NewPtrAlterReplicaLogDirsRequest()
-	logreport.Put(&req.UnknownTags, release)
+	logreport.ReleaseCall.Ask(req, release)
 	resp, err := req.RequestWith(ctx, c.kgo.Broker(int(broker)))
 	if err != nil {
 		return nil, err
 	}
-	result, ok := logreport.Get[logreport.Result](&resp.UnknownTags)
+	result, err := logreport.ReleaseCall.Read(resp)
 	switch {
-	case !ok: // the response has no error code of its own
-		return nil, refusal(protocol.ErrClusterAuthorizationFailed, new("giving up records needs Alter on the cluster"))
-	case result.Error != "":
-		return result.Losses, errors.New(termsafe.Line(result.Error))
+	case errors.Is(err, wire.ErrNoResponse):
+		// The broker has listed these records, so it knows the request. The carrier's access rule has no field for its error.
+		return nil, refusal(protocol.ErrClusterAuthorizationFailed, new(logreport.ReleaseCall.Denial()))
+	case err != nil:
+		return result.Losses, errors.New(termsafe.Line(err.Error()))
 	case len(result.Losses) < len(release.Paths):
 		return result.Losses, fmt.Errorf("%d losses were gone already or are not yet on its disk; list them again", len(release.Paths)-len(result.Losses))
 	}

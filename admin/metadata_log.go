@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/internal/wire/metadatapage"
 	"github.com/klamm/klamm/metadata/inspect"
 	"github.com/klamm/klamm/metadata/record"
@@ -176,7 +177,7 @@ var errNoMetadataLog = errors.New("the broker does not serve the metadata log, s
 
 func (b *brokerPages) page(ctx context.Context, asked metadatapage.Request) (*metadatapage.Page, error) {
 	req := kmsg.NewPtrDescribeClusterRequest()
-	asked.Attach(&req.UnknownTags)
+	metadatapage.Call.Ask(req, asked)
 	resp, err := req.RequestWith(ctx, b.conn)
 	if err != nil {
 		return nil, nodeError{err}
@@ -184,11 +185,11 @@ func (b *brokerPages) page(ctx context.Context, asked metadatapage.Request) (*me
 	if err := logError(protocol.Error(resp.ErrorCode), resp.ErrorMessage); err != nil {
 		return nil, err
 	}
-	page, err := metadatapage.ReadPage(&resp.UnknownTags)
-	if page == nil {
+	page, err := metadatapage.Call.Read(resp)
+	if errors.Is(err, wire.ErrNoResponse) {
 		return nil, errNoMetadataLog
 	}
-	return page, err
+	return &page, err
 }
 
 func (b *brokerPages) extent(ctx context.Context) (inspect.Extent, int64, error) {

@@ -15,7 +15,7 @@ type reportingBroker []Problem
 
 func (b reportingBroker) Request(context.Context, kmsg.Request) (kmsg.Response, error) {
 	resp := kmsg.NewPtrDescribeClusterResponse()
-	(&problem.Report{Problems: b}).Attach(&resp.UnknownTags)
+	problem.Call.Respond(resp, problem.Report{Problems: b})
 	return resp, nil
 }
 

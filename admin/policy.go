@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -65,7 +64,7 @@ func (c *Client) policiesIfAny(ctx context.Context) (policy.Settings, error) {
 func (c *Client) policyReport(ctx context.Context) (*policy.Report, error) {
 	req := kmsg.NewPtrListPartitionReassignmentsRequest()
 	req.Topics, req.TimeoutMillis = []kmsg.ListPartitionReassignmentsRequestTopic{}, timeoutMs(c.cfg.Timeout)
-	wire.Policy.Set(&req.UnknownTags, nil)
+	policy.ReportCall.Ask(req, wire.Empty{})
 	resp, err := req.RequestWith(ctx, c.configNode())
 	if err == nil {
 		err = refusal(protocol.Error(resp.ErrorCode), resp.ErrorMessage)
@@ -73,15 +72,14 @@ func (c *Client) policyReport(ctx context.Context) (*policy.Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	encoded, found := wire.Policy.Lookup(&resp.UnknownTags)
-	if !found {
+	report, err := policy.ReportCall.Read(resp)
+	switch {
+	case errors.Is(err, wire.ErrNoResponse):
 		return nil, errNoPolicies
+	case err != nil:
+		return nil, err
 	}
-	report := &policy.Report{Settings: make(policy.Settings)}
-	if err := json.Unmarshal(encoded, report); err != nil {
-		return nil, fmt.Errorf("read the controller's topic policies: %w", err)
-	}
-	return report, nil
+	return &report, nil
 }
 
 // CheckTopics lists the violations of the topic policies, by topic. It needs Describe on the cluster,

@@ -71,7 +71,7 @@ func describeCluster(env Env, listener string, req *kmsg.DescribeClusterRequest)
 // checkControllersRegister refuses a client that would wait in vain for the list of controllers
 // (KIP-919). A broker's request for problems needs no list.
 func checkControllersRegister(img *metadata.Image, req *kmsg.DescribeClusterRequest) error {
-	if img.Level().HasControllerRegistration() || wire.Problems.In(&req.UnknownTags) {
+	if img.Level().HasControllerRegistration() || wire.ControllerProblems.IsIn(req) {
 		return nil
 	}
 	return protocol.Errorf(protocol.ErrUnsupportedVersion,

@@ -5,9 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/klamm/klamm/auth"
+	"github.com/klamm/klamm/internal/request/calls"
 	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
@@ -28,42 +26,30 @@ func (b *Broker) ControllerSilence() time.Duration {
 // Memory returns how much of its limit the transaction coordinator uses.
 func (t *Transactions) Memory() problem.Usage { return t.service.Memory() }
 
-// withProblems makes DescribeCluster report the broker's problems to a client that asks for
-// them and has Describe on the cluster.
+// withProblems makes DescribeCluster report the broker's problems, or those of controllers, to a client that asks.
 func (b *Broker) withProblems(describeCluster server.API, cfg APIConfig) server.API {
-	describe := describeCluster.Handle
-	describeCluster.Handle = func(ctx context.Context, req *server.Request) server.Answer {
-		question, requested := problem.Asked(&req.Body.(*kmsg.DescribeClusterRequest).UnknownTags)
-		described := describe(ctx, req)
-		resp := described.Response.(*kmsg.DescribeClusterResponse)
-		if !requested || resp.ErrorCode != 0 || !req.Allows(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeCluster, auth.ClusterName) {
-			return described
-		}
-		id := int32(b.cfg.NodeID)
+	serve := func(ctx context.Context, req *server.Request, question problem.Question) (problem.Report, error) {
 		if len(question.Controllers) > 0 && cfg.ControllerProblems != nil {
-			return server.Answer{Wait: func(ctx context.Context) server.Answer {
-				report := problem.Report{Broker: id, Problems: cfg.ControllerProblems(ctx, question.Controllers)}
-				report.Attach(&resp.UnknownTags)
-				return described
-			}}
+			return problem.Report{Broker: int32(b.cfg.NodeID), Problems: cfg.ControllerProblems(ctx, question.Controllers)}, nil
 		}
-		mayDescribe := func(topic string) bool {
-			return req.Allows(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTopic, topic)
-		}
-		report := problem.Report{Broker: id, Problems: problem.Summarize(id, cfg.Problems(), mayDescribe)}
-		if cfg.Backup != nil {
-			report.Backup = cfg.Backup()
-		}
-		for topic := range b.Image().Topics() {
-			if !mayDescribe(topic.Name) {
-				report.HiddenTopics++
-				report.HiddenImpaired += countImpaired(topic)
-			}
-		}
-		report.Attach(&resp.UnknownTags)
-		return described
+		return b.problemReport(cfg, calls.TopicFilter(req)), nil
 	}
-	return describeCluster
+	return calls.Extend(describeCluster, calls.HandleLater(problem.Call, serve))
+}
+
+func (b *Broker) problemReport(cfg APIConfig, mayDescribe func(topic string) bool) problem.Report {
+	id := int32(b.cfg.NodeID)
+	report := problem.Report{Broker: id, Problems: problem.Summarize(id, cfg.Problems(), mayDescribe)}
+	if cfg.Backup != nil {
+		report.Backup = cfg.Backup()
+	}
+	for topic := range b.Image().Topics() {
+		if !mayDescribe(topic.Name) {
+			report.HiddenTopics++
+			report.HiddenImpaired += countImpaired(topic)
+		}
+	}
+	return report
 }
 
 // countImpaired counts the partitions that have no leader, or a replica out of sync other

@@ -57,12 +57,12 @@ func (c *Controller) ListPartitionReassignments(req *kmsg.ListPartitionReassignm
 	p := newPending(req, "ListPartitionReassignments", "", deadline, func(a *activeState, resp **kmsg.ListPartitionReassignmentsResponse) (decision, error) {
 		*resp = decide.ListPartitionReassignments(a.pending, req)
 		// Brokers forward this request, so it can tell a client the policies in this controller's file.
-		if wire.Policy.In(&req.UnknownTags) {
+		if policy.ReportCall.IsIn(req) {
 			env := &c.cfg.Env
-			wire.Policy.Set(&(*resp).UnknownTags, policy.Report{
+			policy.ReportCall.Respond(*resp, policy.Report{
 				Settings:   policy.SettingsOf(a.pending, env.Static),
 				Partitions: int(env.NumPartitions), Replicas: int(env.ReplicationFactor), FileDefaults: policy.FileDefaults(env.Static),
-			}.Encode())
+			})
 		}
 		return decision{}, nil
 	})

@@ -2,10 +2,9 @@ package api
 
 import (
 	"context"
+	"errors"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/request/calls"
 	"github.com/klamm/klamm/internal/wire/logreport"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
@@ -18,75 +17,49 @@ type lossSource interface {
 	ReleaseLosses(paths []string) ([]logreport.Loss, error)
 }
 
-// damageSource is a lossSource that can also list and give up damaged records.
+// damageSource lists and gives up damaged records. *replica.Manager implements it.
 type damageSource interface {
 	Damage() []logreport.Damage
 	DiscardDamage(ctx context.Context, lost logreport.Damage) error
 }
 
-var _ damageSource = (*replica.Manager)(nil)
+// LogReportHandlers serve the requests of the klamm partition commands. damage may be nil.
+func LogReportHandlers(losses lossSource, damage damageSource) []calls.Handler {
+	h := logReports{losses, damage}
+	return []calls.Handler{calls.Handle(logreport.QueryCall, h.query), calls.HandleLater(logreport.ReleaseCall, h.release)}
+}
 
-// WithLogReports extends DescribeLogDirs and AlterReplicaLogDirs among apis with the tagged
-// fields of the klamm partition commands.
+// WithLogReports adds LogReportHandlers to DescribeLogDirs and AlterReplicaLogDirs among apis.
+// They neither list nor discard damage.
 func WithLogReports(source lossSource, apis []server.API) []server.API {
-	for i, api := range apis {
-		if api.Key != int16(kmsg.DescribeLogDirs) && api.Key != int16(kmsg.AlterReplicaLogDirs) {
-			continue
-		}
-		apis[i].Handle = func(ctx context.Context, req *server.Request) server.Answer {
-			answer := api.Handle(ctx, req)
-			switch resp := answer.Response.(type) {
-			case *kmsg.DescribeLogDirsResponse:
-				if query, ok := logreport.Get[logreport.Query](&req.Body.(*kmsg.DescribeLogDirsRequest).UnknownTags); ok {
-					logreport.Put(&resp.UnknownTags, queryLogs(source, query))
-				}
-			case *kmsg.AlterReplicaLogDirsResponse:
-				release, ok := logreport.Get[logreport.Release](&req.Body.(*kmsg.AlterReplicaLogDirsRequest).UnknownTags)
-				damage, repairs := source.(damageSource)
-				switch {
-				case ok && repairs && release.Discard != nil:
-					return discardDamage(damage, *release.Discard, resp)
-				case ok:
-					logreport.Put(&resp.UnknownTags, releaseLosses(source, release))
-				}
-			}
-			return answer
-		}
-	}
-	return apis
+	return calls.ExtendAll(apis, LogReportHandlers(source, nil)...)
 }
 
-func queryLogs(source lossSource, query logreport.Query) logreport.Result {
+type logReports struct {
+	losses lossSource
+	damage damageSource
+}
+
+func (h logReports) query(_ context.Context, _ *server.Request, query logreport.Query) (logreport.Result, error) {
 	if query.Replica != nil {
-		return logreport.Result{Replica: source.DescribeReplica(*query.Replica)}
+		return logreport.Result{Replica: h.losses.DescribeReplica(*query.Replica)}, nil
 	}
-	if damage, ok := source.(damageSource); ok && query.Damage {
-		return logreport.Result{Damage: damage.Damage()}
+	if query.Damage && h.damage != nil {
+		return logreport.Result{Damage: h.damage.Damage()}, nil
 	}
-	losses := source.Losses()
+	losses := h.losses.Losses()
 	listed := min(len(losses), logreport.MaxLosses)
-	return logreport.Result{Losses: losses[:listed], Omitted: len(losses) - listed}
+	return logreport.Result{Losses: losses[:listed], Omitted: len(losses) - listed}, nil
 }
 
-func releaseLosses(source lossSource, release logreport.Release) logreport.Result {
-	released, err := source.ReleaseLosses(release.Paths[:min(len(release.Paths), logreport.MaxLosses)])
-	result := logreport.Result{Losses: released}
-	if err != nil {
-		result.Error = err.Error()
+func (h logReports) release(ctx context.Context, _ *server.Request, release logreport.Release) (result logreport.Result, err error) {
+	switch {
+	case release.Discard == nil:
+		result.Losses, err = h.losses.ReleaseLosses(release.Paths[:min(len(release.Paths), logreport.MaxLosses)])
+	case h.damage == nil:
+		err = errors.New("this broker cannot discard damaged records")
+	default:
+		err = h.damage.DiscardDamage(ctx, *release.Discard)
 	}
-	return result
-}
-
-func discardDamage(source damageSource, lost logreport.Damage, resp *kmsg.AlterReplicaLogDirsResponse) server.Answer {
-	return respondLater(func(ctx context.Context) kmsg.Response {
-		var result logreport.Result
-		if err := source.DiscardDamage(ctx, lost); err != nil {
-			result.Error = err.Error()
-			// The audit log takes the outcome from Kafka's fields.
-			failed := []kmsg.AlterReplicaLogDirsResponseTopicPartition{{Partition: lost.Partition, ErrorCode: int16(protocol.ErrKafkaStorageError)}}
-			resp.Topics = append(resp.Topics, kmsg.AlterReplicaLogDirsResponseTopic{Topic: lost.Topic, Partitions: failed})
-		}
-		logreport.Put(&resp.UnknownTags, result)
-		return resp
-	})
+	return result, err
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/klamm/klamm/auth"
+	"github.com/klamm/klamm/internal/request/calls"
 	"github.com/klamm/klamm/internal/wire/metadatapage"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
@@ -44,29 +44,19 @@ type MetadataLog struct {
 
 // Extend returns DescribeCluster with pages added to the responses that request one.
 func (m *MetadataLog) Extend(describeCluster server.API) server.API {
-	describe := describeCluster.Handle
-	describeCluster.Handle = func(ctx context.Context, req *server.Request) server.Answer {
-		requested, err := metadatapage.ReadRequest(&req.Body.(*kmsg.DescribeClusterRequest).UnknownTags)
-		answer := describe(ctx, req)
-		resp := answer.Response.(*kmsg.DescribeClusterResponse)
-		if requested == nil || resp.ErrorCode != 0 {
-			return answer
-		}
-		var page *metadatapage.Page
-		if err != nil {
-			err = protocol.Errorf(protocol.ErrInvalidRequest, "invalid request for the metadata log")
-		} else if page, err = m.page(req, requested); err == nil {
-			page.Attach(&resp.UnknownTags)
-			return answer
-		}
-		if !isExpected(err) {
-			m.Log.Error().Err(err).Msg("cannot read the metadata log for a client")
-			err = protocol.Errorf(protocol.ErrKafkaStorageError, "the broker cannot read its metadata log; see its log for the reason")
-		}
-		resp.ErrorCode, resp.ErrorMessage = int16(protocol.CodeOf(err)), protocol.MessageOf(err)
-		return answer
+	return calls.Extend(describeCluster, calls.Handle(metadatapage.Call, m.serve))
+}
+
+func (m *MetadataLog) serve(_ context.Context, req *server.Request, requested metadatapage.Request) (metadatapage.Page, error) {
+	page, err := m.page(req, &requested)
+	if err == nil {
+		return *page, nil
 	}
-	return describeCluster
+	if !isExpected(err) {
+		m.Log.Error().Err(err).Msg("cannot read the metadata log for a client")
+		err = protocol.Errorf(protocol.ErrKafkaStorageError, "the broker cannot read its metadata log; see its log for the reason")
+	}
+	return metadatapage.Page{}, err
 }
 
 func isExpected(err error) bool {
@@ -78,10 +68,6 @@ func isExpected(err error) bool {
 }
 
 func (m *MetadataLog) page(req *server.Request, requested *metadatapage.Request) (*metadatapage.Page, error) {
-	if !mayDescribe(req, kmsg.ACLResourceTypeCluster, auth.ClusterName) ||
-		!mayDescribe(req, kmsg.ACLResourceTypeTopic, "*") || !mayDescribe(req, kmsg.ACLResourceTypeGroup, "*") {
-		return nil, errMetadataLogDenied
-	}
 	if requested.Offset == nil {
 		return m.extent()
 	}
@@ -97,7 +83,7 @@ func (m *MetadataLog) page(req *server.Request, requested *metadatapage.Request)
 	return page, m.readLog(*requested.Offset, add)
 }
 
-var errMetadataLogDenied = protocol.Errorf(protocol.ErrClusterAuthorizationFailed, "reading the metadata log needs %s", metadatapage.Permissions)
+var errMetadataLogDenied = protocol.Errorf(protocol.ErrClusterAuthorizationFailed, "%s", metadatapage.Call.Denial())
 
 func mayDescribe(req *server.Request, kind kmsg.ACLResourceType, name string) bool {
 	return req.Authorize(kmsg.ACLOperationDescribe, kind, name) && req.Authorize(kmsg.ACLOperationDescribeConfigs, kind, name)

@@ -2,13 +2,12 @@ package role
 
 import (
 	"cmp"
-	"slices"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker"
 	brokerapi "github.com/klamm/klamm/broker/api"
 	"github.com/klamm/klamm/broker/coordinator/group"
+	"github.com/klamm/klamm/internal/request/calls"
+	"github.com/klamm/klamm/internal/wire/remotereport"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 )
@@ -28,16 +27,15 @@ func (s *services) apis() []server.API {
 	shares := s.shares.Handlers(groups, int(cfg.Broker.FetchMaxBytes), s.Quotas)
 	groups.Shares = shares
 	listOffsets := brokerapi.NewListOffsets(b, s.replicas, log)
-	offsetsAPI := listOffsets.API()
 	if s.tier != nil {
-		listOffsets.RemoteTimeout, offsetsAPI = s.tier.LookupTimeout, s.tier.Serve(s.backup.Serve(offsetsAPI))
+		listOffsets.RemoteTimeout = s.tier.LookupTimeout
 	}
 
 	all := broker.APIConfig{
-		Data: append(s.logDirAPIs(),
+		Data: append(brokerapi.NewLogDirs(b, s.replicas, s.store, s.replicas, log).APIs(),
 			s.transactions.Produce(brokerapi.NewProduce(b, s.replicas, log)).API(),
 			brokerapi.NewFetch(fetch, b, s.replicas, log).API(),
-			offsetsAPI,
+			listOffsets.API(),
 			brokerapi.NewDeleteRecords(b, s.replicas, log).API(),
 			brokerapi.NewOffsetForLeaderEpoch(b, s.replicas, log).API(),
 			brokerapi.NewDescribeProducers(b, s.replicas).API(),
@@ -59,23 +57,21 @@ func (s *services) apis() []server.API {
 		ControllerProblems: s.controllerProblems,
 		Backup:             s.backupSummary,
 	}
+	all.Data = calls.ExtendAll(all.Data, s.callHandlers()...)
 	if cfg.Topics.AutoCreate {
 		all.AutoCreate = s.autoCreate
 	}
 	return s.Listeners.WrapAPIs(protocol.BrokerListener, b.APIs(all))
 }
 
-// logDirAPIs returns the APIs of the log directories. DescribeLogDirs also carries the reports of
-// klamm's own services, for a client that asks.
-func (s *services) logDirAPIs() []server.API {
-	apis := brokerapi.NewLogDirs(s.broker, s.replicas, s.store, s.replicas, s.RequestLog).APIs()
-	describe := &apis[slices.IndexFunc(apis, func(api server.API) bool { return api.Key == int16(kmsg.DescribeLogDirs) })]
+// callHandlers returns the handlers of klamm's own requests. Broker.APIs adds those that DescribeCluster carries.
+func (s *services) callHandlers() []calls.Handler {
+	handlers := append(brokerapi.LogReportHandlers(s.replicas, s.replicas), s.balancer.Handlers()...)
 	if s.tier != nil {
-		*describe = s.withRemoteReport(*describe)
+		handlers = append(handlers, s.tier.Handler(), s.backup.Handler(), calls.Handle(remotereport.Call, s.serveRemoteReport))
 	}
 	if s.mirrors != nil {
-		*describe = s.mirrors.Serve(*describe)
+		handlers = append(handlers, s.mirrors.Handler())
 	}
-	*describe = s.balancer.Serve(*describe)
-	return brokerapi.WithLogReports(s.replicas, apis)
+	return handlers
 }

@@ -21,8 +21,8 @@ const bucketSettings = "remote.log.storage.system.enable=true klamm.remote.url=s
 func (n *node) remoteReport() *remotereport.Report {
 	n.t.Helper()
 	req := kmsg.NewPtrDescribeLogDirsRequest()
-	remotereport.Ask(&req.UnknownTags)
-	report, err := remotereport.Read(&ask[*kmsg.DescribeLogDirsResponse](n, req).UnknownTags)
+	remotereport.Call.Ask(req, wire.Empty{})
+	report, err := remotereport.Call.ReadIfAny(ask[*kmsg.DescribeLogDirsResponse](n, req))
 	n.must(err)
 	return report
 }

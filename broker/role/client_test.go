@@ -180,8 +180,8 @@ func (n *node) awaitMetric(series string, want float64) {
 func (n *node) problems() (kinds []problem.Kind) {
 	n.t.Helper()
 	req := kmsg.NewPtrDescribeClusterRequest()
-	problem.Ask(&req.UnknownTags, problem.Question{})
-	report, err := problem.Read(&ask[*kmsg.DescribeClusterResponse](n, req).UnknownTags)
+	problem.Call.Ask(req, problem.Question{})
+	report, err := problem.Call.ReadIfAny(ask[*kmsg.DescribeClusterResponse](n, req))
 	n.must(err)
 	for _, p := range report.Problems {
 		kinds = append(kinds, p.Kind)

@@ -53,8 +53,8 @@ func TestOnlyReplicaBeginsAfterItsRemovedFirstSegment(t *testing.T) {
 			}
 			n.awaitProblem(problem.RecordsLost, true)
 			req := kmsg.NewPtrDescribeLogDirsRequest()
-			logreport.Put(&req.UnknownTags, logreport.Query{})
-			result, _ := logreport.Get[logreport.Result](&ask[*kmsg.DescribeLogDirsResponse](n, req).UnknownTags)
+			logreport.QueryCall.Ask(req, logreport.Query{})
+			result, _ := logreport.QueryCall.Read(ask[*kmsg.DescribeLogDirsResponse](n, req))
 			if got := result.Losses; len(got) != 1 || got[0].From != 0 || got[0].To != 2 {
 				t.Errorf("the losses are %v, want offsets 0 to 1", got)
 			}

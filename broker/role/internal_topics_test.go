@@ -21,8 +21,8 @@ import (
 func (n *node) internalProblems(topic string) string {
 	n.t.Helper()
 	req := kmsg.NewPtrDescribeClusterRequest()
-	problem.Ask(&req.UnknownTags, problem.Question{})
-	report, err := problem.Read(&ask[*kmsg.DescribeClusterResponse](n, req).UnknownTags)
+	problem.Call.Ask(req, problem.Question{})
+	report, err := problem.Call.ReadIfAny(ask[*kmsg.DescribeClusterResponse](n, req))
 	n.must(err)
 	var found []string
 	for _, p := range report.Problems {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/api"
 	"github.com/klamm/klamm/broker"
@@ -22,8 +23,10 @@ import (
 	"github.com/klamm/klamm/internal/base/resources"
 	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/internal/remote/objectstore/memstore"
+	"github.com/klamm/klamm/internal/request/calls"
 	"github.com/klamm/klamm/internal/request/clientquota"
 	"github.com/klamm/klamm/internal/security"
+	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/replay"
 	"github.com/klamm/klamm/protocol"
@@ -145,7 +148,7 @@ func (n *node) startController(ctx context.Context) {
 	active := controller.New(controller.Config{
 		Env: decide.Env{
 			ClusterID: clusterID, NodeID: nodeID, Static: config.FromMap(n.config.Static), NumPartitions: 1, ReplicationFactor: 1,
-			DeleteTopics: true, NewID: protocol.NewUUID, Rand: rand.New(rand.NewPCG(1, 1)),
+			DeleteTopics: true, Authorizer: n.wrap != nil, NewID: protocol.NewUUID, Rand: rand.New(rand.NewPCG(1, 1)),
 		},
 		SessionTimeout: n.config.Controller.SessionTimeout, InterBroker: "PLAINTEXT", Bootstrap: decide.DefaultFeatures(),
 	}, n.raft, replayer, zerolog.Nop())
@@ -157,6 +160,7 @@ func (n *node) startController(ctx context.Context) {
 	wrap := func(apis []server.API) []server.API { return n.WrapAPIs(protocol.ControllerListener, apis) }
 	apis := append(controllerapi.APIs(controllerapi.Config{Controller: active, Metadata: served, Wrap: wrap}),
 		api.ApiVersions(api.Env{Kind: protocol.ControllerListener, Image: replayer.Image}))
+	apis = append(apis, wrap([]server.API{describeController()})...)
 	srv, err := server.New(server.Config{Listener: "CONTROLLER", Kind: protocol.ControllerListener}, apis, zerolog.Nop())
 	n.must(err)
 	ln, err := n.listen(controllerAddress)
@@ -168,6 +172,17 @@ func (n *node) startController(ctx context.Context) {
 			}
 		})
 	}
+}
+
+// describeController stands in for the DescribeCluster that cmd/node gives a controller.
+func describeController() server.API {
+	describe := func(_ context.Context, req *server.Request) server.Answer {
+		return server.Answer{Response: req.Body.ResponseKind()}
+	}
+	report := func(context.Context, *server.Request, problem.Question) (problem.Report, error) {
+		return problem.Report{}, nil
+	}
+	return calls.Extend(server.Serve(kmsg.DescribeCluster, describe), calls.Handle(problem.ControllerCall, report))
 }
 
 // startBroker returns nil once the broker serves, or else the error with which it has ended.

@@ -157,7 +157,7 @@ func (s *services) problemsOfController(ctx context.Context, id protocol.NodeID,
 	}
 	defer conn.Close()
 	req := host.DescribeControllers()
-	problem.Ask(&req.UnknownTags, problem.Question{})
+	problem.ControllerCall.Ask(req, problem.Question{})
 	resp, err := req.RequestWith(ctx, conn)
 	if err != nil {
 		return nil, err
@@ -165,7 +165,7 @@ func (s *services) problemsOfController(ctx context.Context, id protocol.NodeID,
 	if code := protocol.Error(resp.ErrorCode); code != protocol.None {
 		return nil, code
 	}
-	report, err := problem.Read(&resp.UnknownTags)
+	report, err := problem.ControllerCall.ReadIfAny(resp)
 	if report == nil {
 		return nil, err
 	}

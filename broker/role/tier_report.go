@@ -7,25 +7,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/internal/tier"
+	"github.com/klamm/klamm/internal/request/calls"
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/internal/wire/remotereport"
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// withRemoteReport makes DescribeLogDirs describe tiered storage to a client that asks.
-func (s *services) withRemoteReport(api server.API) server.API {
-	next := api.Handle
-	api.Handle = func(ctx context.Context, req *server.Request) server.Answer {
-		answer := next(ctx, req)
-		if body := req.Body.(*kmsg.DescribeLogDirsRequest); remotereport.Asked(&body.UnknownTags) {
-			report := s.remoteReport(body.Topics, func(topic string) bool {
-				return req.Allows(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTopic, topic)
-			})
-			report.Attach(&answer.Response.(*kmsg.DescribeLogDirsResponse).UnknownTags)
-		}
-		return answer
-	}
-	return api
+func (s *services) serveRemoteReport(_ context.Context, req *server.Request, _ wire.Empty) (remotereport.Report, error) {
+	return *s.remoteReport(req.Body.(*kmsg.DescribeLogDirsRequest).Topics, calls.TopicFilter(req)), nil
 }
 
 // remoteReport describes the requested topics, or all for nil.

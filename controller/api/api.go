@@ -12,7 +12,9 @@ import (
 
 	shared "github.com/klamm/klamm/api"
 	"github.com/klamm/klamm/controller"
+	"github.com/klamm/klamm/internal/request/calls"
 	"github.com/klamm/klamm/internal/request/clientquota"
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 )
@@ -138,7 +140,11 @@ func APIs(cfg Config) []server.API {
 			server.Serve(kmsg.UpdateRaftVoter, direct(h.updateRaftVoter)))
 	}
 	for key, handle := range forwarded {
-		apis = append(apis, server.Serve(kmsg.Key(key), direct(handle)))
+		api := server.Serve(kmsg.Key(key), direct(handle))
+		if key == wire.DescribePolicies.Carrier.Int16() {
+			api.Handle = calls.Require(wire.DescribePolicies, api.Handle)
+		}
+		apis = append(apis, api)
 	}
 	if cfg.Wrap != nil {
 		apis = cfg.Wrap(apis)

@@ -59,12 +59,12 @@ func awaitPoint(tg *target, from time.Time) (time.Duration, error) {
 	}
 	defer c.Close()
 	req := kmsg.NewPtrDescribeClusterRequest()
-	for problem.Ask(&req.UnknownTags, problem.Question{}); ; time.Sleep(200 * time.Millisecond) {
+	for problem.Call.Ask(req, problem.Question{}); ; time.Sleep(200 * time.Millisecond) {
 		resp, err := c.call(req)
 		if err != nil {
 			return 0, err
 		}
-		switch report, err := problem.Read(&resp.(*kmsg.DescribeClusterResponse).UnknownTags); {
+		switch report, err := problem.Call.ReadIfAny(resp); {
 		case report == nil:
 			return 0, errors.Join(errors.New("the broker does not report on its backup"), err)
 		case report.Backup != nil && report.Backup.AtomicMs >= from.UnixMilli():

@@ -62,9 +62,9 @@ func TestMetadataLogNeedsEveryPermission(t *testing.T) {
 func (w *aclNode) page(conn *client.Conn, asked metadatapage.Request) (*metadatapage.Page, protocol.Error) {
 	w.T.Helper()
 	req := kmsg.NewPtrDescribeClusterRequest()
-	asked.Attach(&req.UnknownTags)
+	metadatapage.Call.Ask(req, asked)
 	resp := askOn[*kmsg.DescribeClusterResponse](w, conn, req)
-	page, err := metadatapage.ReadPage(&resp.UnknownTags)
+	page, err := metadatapage.Call.ReadIfAny(resp)
 	check.NoError(w.T, err)
 	return page, protocol.Error(resp.ErrorCode)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/internal/remote/objectstore/memstore"
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/internal/wire/remotereport"
 	"github.com/klamm/klamm/metadata"
@@ -100,14 +101,14 @@ func (s *tiers) noteDeletions() {
 func (n *node) remoteReport() *remotereport.Report {
 	req := kmsg.NewPtrDescribeLogDirsRequest()
 	req.Version = req.MaxVersion()
-	remotereport.Ask(&req.UnknownTags)
+	remotereport.Call.Ask(req, wire.Empty{})
 	handle := n.running().apis[protocol.BrokerListener][req.Key()].Handle
 	answer := handle(n.w.done, &server.Request{Key: req.Key(), Version: req.Version, Body: req, Conn: &server.Conn{}})
 	resp, ok := answer.Response.(*kmsg.DescribeLogDirsResponse)
 	if !ok {
 		return new(remotereport.Report)
 	}
-	report, err := remotereport.Read(&resp.UnknownTags)
+	report, err := remotereport.Call.ReadIfAny(resp)
 	n.w.tiers.must(err)
 	return report
 }

@@ -3,6 +3,9 @@
 // Kafka numbers its own fields from 0 without gaps and skips those that it does not know, as do
 // older releases of klamm. A number needs to be unique only within one struct, and never changes.
 // The subpackages define the values that several layers exchange.
+//
+// Most fields qualify the message that has them. Some are whole requests: routes.go declares
+// those with their permissions, and call.go encodes them.
 package wire
 
 import (
@@ -36,7 +39,7 @@ const (
 	RemoteMarker Tag = 10_101 // BrokerHeartbeat: the 16 bytes of the store ID whose marker the broker has found
 	Mirror       Tag = 10_300 // DescribeLogDirs, OffsetCommit and the requests that change topics: package mirrorstate
 	Balancer     Tag = 10_400 // DescribeLogDirs, and both APIs of reassignments: package balancerstate
-	Policy       Tag = 10_500 // ListPartitionReassignments: empty in the request, and policy.Report as JSON in the response
+	Policy       Tag = 10_500 // ListPartitionReassignments: package policy
 	Synced       Tag = 10_200 // a partition of ListOffsets: broker/replica/departure.go
 	Restored     Tag = 10_100 // an entry of AlterClientQuotas, empty: it is from a backup, so its host need not resolve
 	ScramKeys    Tag = 10_100 // an upsertion of AlterUserScramCredentials without a salted password: the stored key, then the server key

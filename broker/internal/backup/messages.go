@@ -2,20 +2,18 @@ package backup
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
-	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/internal/peer"
 	"github.com/klamm/klamm/internal/remote/point"
+	"github.com/klamm/klamm/internal/request/calls"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// A step travels as JSON in the field wire.Backup of a ListOffsets request without topics.
+var stepCall = wire.Call[request, response]{Route: wire.BackupStep, ErrorField: func(r *response) *string { return &r.Error }}
 
 type step string
 
@@ -94,27 +92,25 @@ func errorText(err error) string {
 	return err.Error()
 }
 
-// Serve adds the steps to the handler of ListOffsets.
-func (s *Service) Serve(api server.API) server.API {
-	return peer.ServeTagged(api, wire.Backup, s.handle, func(r *response, err error) { r.Error = err.Error() })
+// Handler serves the steps that the coordinator sends.
+func (s *Service) Handler() calls.Handler {
+	return calls.HandleLater(stepCall, func(ctx context.Context, _ *server.Request, in request) (response, error) {
+		return s.handle(ctx, in)
+	})
 }
+
+// Serve adds Handler to ListOffsets. It is the released method of broker.Backup.
+func (s *Service) Serve(api server.API) server.API { return calls.Extend(api, s.Handler()) }
 
 func (s *Service) send(ctx context.Context, link *peer.Link, in request) (out response, _ error) {
 	if link.Broker == s.cfg.Node {
 		return s.handle(ctx, in)
 	}
 	req := kmsg.NewPtrListOffsetsRequest()
-	text, _ := json.Marshal(in) // numbers and strings always marshal
-	wire.Backup.Set(&req.UnknownTags, text)
+	stepCall.Ask(req, in)
 	resp, err := peer.Request[*kmsg.ListOffsetsResponse](ctx, link, req)
 	if err != nil {
 		return out, err
 	}
-	if err := json.Unmarshal(wire.Backup.Value(&resp.UnknownTags), &out); err != nil {
-		return out, fmt.Errorf("its release does not take part in backups: %w", err)
-	}
-	if out.Error != "" {
-		return out, errors.New(out.Error)
-	}
-	return out, nil
+	return stepCall.Read(resp)
 }

@@ -43,7 +43,7 @@ func TestABrokerRefusesStepsThatDoNotFit(t *testing.T) {
 			want                string
 		}{
 			{"hold", 1, 5, nil, "the round has ended"},
-			{"prepare", 1, 5, denyAll{}, "lacks ClusterAction"},
+			{"prepare", 1, 5, denyAll{}, "needs ClusterAction"},
 			{"prepare", 3, 5, nil, "it expects broker 1"},
 			{"prepare", 1, 5, nil, `{"nowMs":`},
 			{"records", 1, 5, nil, "cannot follow"},

@@ -5,13 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/klamm/klamm/auth"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/cluster/balancerstate"
 	"github.com/klamm/klamm/internal/cluster/clusterstate"
-	"github.com/klamm/klamm/internal/wire"
+	"github.com/klamm/klamm/internal/request/calls"
 	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
@@ -21,38 +18,24 @@ import (
 // quorum, such a pass takes requestTimeout, and the client would give up first.
 const reportPatience = 3 * time.Second
 
-// Serve adds the balancer's response to the handler of DescribeLogDirs.
-func (s *Service) Serve(api server.API) server.API {
-	next := api.Handle
-	api.Handle = func(ctx context.Context, req *server.Request) server.Answer {
-		answer := next(ctx, req)
-		question, err := balancerstate.Decode[balancerstate.Question](wire.Balancer.Value(&req.Body.(*kmsg.DescribeLogDirsRequest).UnknownTags))
-		if err != nil {
-			return answer
-		}
-		isBroker := req.Allows(kmsg.ACLOperationClusterAction, kmsg.ACLResourceTypeCluster, auth.ClusterName)
-		respond := func(response balancerstate.Response) server.Answer {
-			wire.Balancer.Set(&answer.Response.(*kmsg.DescribeLogDirsResponse).UnknownTags, balancerstate.Encode(response))
-			return answer
-		}
-		response := balancerstate.Response{Planner: s.plannerID()}
-		switch {
-		case !question.Report && !isBroker:
-			return answer // an empty list would pass for the evidence that no replica is suspect
-		case !question.Report:
-			response.Suspects, response.SinceOperatorMs = s.cfg.Suspects(), s.sinceOperatorMs()
-			return respond(response)
-		case response.Planner != s.cfg.Node:
-			return respond(response)
-		}
-		return server.Answer{Wait: func(ctx context.Context) server.Answer {
-			response.Report = s.freshReport(ctx, func(topic string) bool {
-				return req.Allows(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTopic, topic)
-			})
-			return respond(response)
-		}}
+// Handlers serve the report to clients, and this broker's suspect replicas to the planner.
+func (s *Service) Handlers() []calls.Handler {
+	return []calls.Handler{
+		calls.HandleLater(balancerstate.ReportCall, s.serveReport),
+		calls.Handle(balancerstate.SuspectsCall, s.serveSuspects),
 	}
-	return api
+}
+
+func (s *Service) serveReport(ctx context.Context, req *server.Request, _ balancerstate.Question) (balancerstate.Response, error) {
+	response := balancerstate.Response{Planner: s.plannerID()}
+	if response.Planner == s.cfg.Node {
+		response.Report = s.freshReport(ctx, calls.TopicFilter(req))
+	}
+	return response, nil
+}
+
+func (s *Service) serveSuspects(context.Context, *server.Request, balancerstate.Question) (balancerstate.Response, error) {
+	return balancerstate.Response{Planner: s.plannerID(), Suspects: s.cfg.Suspects(), SinceOperatorMs: s.sinceOperatorMs()}, nil
 }
 
 func (s *Service) plannerID() protocol.NodeID {

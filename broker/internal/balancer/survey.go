@@ -59,7 +59,7 @@ func takeSurvey(ctx context.Context, dial peer.Dial, img *metadata.Image, withSi
 			if !withSizes {
 				req.Topics = []kmsg.DescribeLogDirsRequestTopic{}
 			}
-			wire.Balancer.Set(&req.UnknownTags, balancerstate.Encode(balancerstate.Question{}))
+			balancerstate.SuspectsCall.Ask(req, balancerstate.Question{})
 			link := peer.Link{Broker: b.ID, Dial: dial}
 			defer link.Close()
 			resp, err := peer.Request[*kmsg.DescribeLogDirsResponse](ctx, &link, req)
@@ -78,13 +78,13 @@ func takeSurvey(ctx context.Context, dial peer.Dial, img *metadata.Image, withSi
 }
 
 func (s *survey) add(id protocol.NodeID, resp *kmsg.DescribeLogDirsResponse) error {
-	text, found := wire.Balancer.Lookup(&resp.UnknownTags)
 	if resp.ErrorCode != 0 {
 		return protocol.Error(resp.ErrorCode)
-	} else if !found {
+	}
+	response, err := balancerstate.SuspectsCall.Read(resp)
+	if errors.Is(err, wire.ErrNoResponse) {
 		return errNoBalancer
 	}
-	response, err := balancerstate.Decode[balancerstate.Response](text)
 	if err != nil {
 		return err
 	}

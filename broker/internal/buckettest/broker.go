@@ -22,6 +22,7 @@ import (
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/remote/objectstore/memstore"
+	"github.com/klamm/klamm/internal/request/calls"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -229,7 +230,8 @@ func (c conn) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, err
 		return nil, errors.New("connection refused")
 	}
 	req.SetVersion(req.MaxVersion())
-	answer := b.Tier.Serve(b.Backup.Serve(server.API{})).Handle(ctx, &server.Request{Key: req.Key(), Version: req.GetVersion(), Body: req})
+	api := calls.Extend(server.API{}, b.Tier.Handler(), b.Backup.Handler())
+	answer := api.Handle(ctx, &server.Request{Key: req.Key(), Version: req.GetVersion(), Body: req})
 	return datatest.DecodeResponse(req, datatest.Complete(ctx, answer))
 }
 

@@ -7,32 +7,20 @@ import (
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/klamm/klamm/auth"
 	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/internal/cluster/mirrorstate"
+	"github.com/klamm/klamm/internal/request/calls"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// Serve adds the report to the handler of DescribeLogDirs.
-func (s *Service) Serve(api server.API) server.API {
-	next := api.Handle
-	api.Handle = func(ctx context.Context, req *server.Request) server.Answer {
-		answer := next(ctx, req)
-		if !wire.Mirror.In(&req.Body.(*kmsg.DescribeLogDirsRequest).UnknownTags) {
-			return answer
-		}
-		isBroker := req.Allows(kmsg.ACLOperationClusterAction, kmsg.ACLResourceTypeCluster, auth.ClusterName)
-		report := s.Report(func(topic string) bool {
-			return isBroker || req.Allows(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTopic, topic)
-		})
-		wire.Mirror.Set(&answer.Response.(*kmsg.DescribeLogDirsResponse).UnknownTags, mirrorstate.Encode(report))
-		return answer
-	}
-	return api
+// Handler serves the report. Another broker sees all topics, because it copies their groups' offsets.
+func (s *Service) Handler() calls.Handler {
+	return calls.Handle(mirrorstate.ReportCall, func(_ context.Context, req *server.Request, _ wire.Empty) (mirrorstate.Report, error) {
+		isBroker, mayDescribe := calls.IsFromNode(req), calls.TopicFilter(req)
+		return s.Report(func(topic string) bool { return isBroker || mayDescribe(topic) }), nil
+	})
 }
 
 // Report describes the mirrors, without the topics that may not be described.

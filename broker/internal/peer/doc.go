@@ -11,7 +11,6 @@
 // send function builds the request, interprets the response and decides about retries.
 //
 // A Poller asks the replicas on other brokers about their logs, with tagged fields of ListOffsets.
-// ServeTagged serves a request that travels as JSON in such a field.
 //
 // Goroutines: Run, and one per link, which it starts and waits for. A poll has one per broker.
 // Batcher.mu is a leaf lock.

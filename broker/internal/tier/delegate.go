@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -12,8 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/klamm/klamm/broker/internal/peer"
 	"github.com/klamm/klamm/internal/remote"
+	"github.com/klamm/klamm/internal/request/calls"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
@@ -34,7 +33,11 @@ const (
 	keepRounds = 10
 )
 
-// delegation travels as JSON in the field wire.Delegation of a ListOffsets request without topics.
+var delegationCall = wire.Call[delegation, delegationResult]{
+	Route:      wire.DelegateUpload,
+	ErrorField: func(r *delegationResult) *string { return &r.Error },
+}
+
 type delegation struct {
 	StoreID     string               `json:"storeId"`
 	TopicID     string               `json:"topicId"`
@@ -128,34 +131,28 @@ func (k task) uploadOn(ctx context.Context, follower protocol.NodeID, lost remot
 func (k task) ask(ctx context.Context, follower protocol.NodeID, upload *delegatedUpload, timeout time.Duration) (result delegationResult, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	text, _ := json.Marshal(delegation{ // numbers and strings always marshal
+	req := kmsg.NewPtrListOffsetsRequest()
+	delegationCall.Ask(req, delegation{
 		StoreID: k.t.storeID.String(), TopicID: k.t.TopicID().String(), Partition: k.t.TopicPartition().Partition, LeaderEpoch: k.LeaderEpoch, Upload: upload,
 	})
-	req := kmsg.NewPtrListOffsetsRequest()
-	wire.Delegation.Set(&req.UnknownTags, text)
 	resp, err := k.s.cfg.Dial.Request(ctx, follower, req)
 	if err == nil {
-		// An earlier release ignores the field, and so counts as a follower without records.
-		if text, ok := wire.Delegation.Lookup(&resp.(*kmsg.ListOffsetsResponse).UnknownTags); ok {
-			err = json.Unmarshal(text, &result)
-		}
+		result, err = delegationCall.Read(resp)
 	}
-	if err == nil && result.Error != "" {
-		err = errors.New(result.Error)
-	}
-	if err != nil {
+	// An earlier release ignores the request, and so counts as a follower without records.
+	if err != nil && !errors.Is(err, wire.ErrNoResponse) {
 		return result, fmt.Errorf("ask broker %d to upload a lost segment again: %w", follower, cmp.Or(ctx.Err(), err))
 	}
 	return result, nil
 }
 
-// Serve adds the uploads that leaders delegate to the handler of ListOffsets.
-func (s *Service) Serve(api server.API) server.API {
-	return peer.ServeTagged(api, wire.Delegation, s.serveDelegation, func(r *delegationResult, err error) { r.Error = err.Error() })
+// Handler serves the uploads that leaders delegate.
+func (s *Service) Handler() calls.Handler {
+	return calls.HandleLater(delegationCall, s.serveDelegation)
 }
 
 // serveDelegation reports no records unless this broker follows the leader that asks.
-func (s *Service) serveDelegation(ctx context.Context, d delegation) (result delegationResult, err error) {
+func (s *Service) serveDelegation(ctx context.Context, _ *server.Request, d delegation) (result delegationResult, err error) {
 	topicID, _ := protocol.ParseUUID(d.TopicID) // no partition has an invalid one
 	p, ok := s.cfg.Replicas().Partition(topicID, d.Partition)
 	if cluster, _ := s.cluster(); !ok || cluster.ID.String() != d.StoreID {

@@ -139,13 +139,13 @@ type Step struct {
 }
 
 // Encode returns a value as it is stored and sent.
-func Encode[T Move | Step | Question | Response | Listing](value T) []byte {
+func Encode[T Move | Step | Listing](value T) []byte {
 	text, _ := json.Marshal(value) // numbers and strings always marshal
 	return text
 }
 
 // Decode is the inverse of Encode.
-func Decode[T Move | Step | Question | Response | Listing](text []byte) (value T, _ error) {
+func Decode[T Move | Step | Listing](text []byte) (value T, _ error) {
 	if err := json.Unmarshal(text, &value); err != nil {
 		return value, fmt.Errorf("decode the %T of the balancer: %w", value, err)
 	}

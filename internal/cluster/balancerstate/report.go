@@ -3,16 +3,23 @@ package balancerstate
 import (
 	"fmt"
 
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 )
 
-// Question is in wire.Balancer of a DescribeLogDirs request.
+// Clients send ReportCall, and the planner sends SuspectsCall to each broker.
+var (
+	ReportCall   = wire.Call[Question, Response]{Route: wire.DescribeBalancer, Selects: func(q Question) bool { return q.Report }}
+	SuspectsCall = wire.Call[Question, Response]{Route: wire.ListSuspects, Selects: func(q Question) bool { return !q.Report }}
+)
+
+// Question is the request of both calls.
 type Question struct {
 	// Report asks the planner for its Report. Otherwise the planner is asking for a broker's Suspects.
 	Report bool `json:"report,omitempty"`
 }
 
-// Response is in wire.Balancer of a DescribeLogDirs response. Kafka and earlier releases send none.
+// Response is the response of both calls.
 type Response struct {
 	// Planner is the broker that plans, as far as this one knows. Only that one sends a Report.
 	Planner protocol.NodeID `json:"planner"`

@@ -94,7 +94,7 @@ func (c Change) Send(ctx context.Context, do func(context.Context, kmsg.Request)
 }
 
 // Decode reads what Encode returns.
-func Decode[T Topic | Change | Report](text []byte) (value T, _ error) {
+func Decode[T Topic | Change](text []byte) (value T, _ error) {
 	if err := json.Unmarshal(text, &value); err != nil {
 		return value, fmt.Errorf("decode the %T of a mirror: %w", value, err)
 	}

@@ -10,8 +10,10 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// Report is what one broker knows of the mirrors. It travels in wire.Mirror of a DescribeLogDirs response,
-// if the request has that field, and so needs Describe or ClusterAction on the cluster.
+// ReportCall asks a broker for its Report.
+var ReportCall = wire.Call[wire.Empty, Report]{Route: wire.DescribeMirrors}
+
+// Report is what one broker knows of the mirrors.
 type Report struct {
 	Broker int32 `json:"broker"`
 	// Offset is that of the metadata which the broker has applied.
@@ -96,7 +98,7 @@ var ErrNoReport = errors.New("the broker does not support mirrors; it needs this
 func AskReport(ctx context.Context, broker kmsg.Requestor) (Report, error) {
 	req := kmsg.NewPtrDescribeLogDirsRequest()
 	req.Topics = []kmsg.DescribeLogDirsRequestTopic{} // nil would list all replicas
-	wire.Mirror.Set(&req.UnknownTags, nil)
+	ReportCall.Ask(req, wire.Empty{})
 	resp, err := req.RequestWith(ctx, broker)
 	if err != nil {
 		return Report{}, err
@@ -104,9 +106,9 @@ func AskReport(ctx context.Context, broker kmsg.Requestor) (Report, error) {
 	if code := protocol.Error(resp.ErrorCode); code != protocol.None {
 		return Report{}, code
 	}
-	text, ok := wire.Mirror.Lookup(&resp.UnknownTags)
-	if !ok {
-		return Report{}, ErrNoReport
+	report, err := ReportCall.Read(resp)
+	if errors.Is(err, wire.ErrNoResponse) {
+		err = ErrNoReport
 	}
-	return Decode[Report](text)
+	return report, err
 }

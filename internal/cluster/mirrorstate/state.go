@@ -157,7 +157,7 @@ func (n Note) Of(img *metadata.Image, topic string, partition int32) string {
 }
 
 // Encode returns the JSON of a value of this package.
-func Encode[T Definition | Topic | Change | Report](value T) []byte {
+func Encode[T Definition | Topic | Change](value T) []byte {
 	text, _ := json.Marshal(value) // numbers and strings always marshal
 	return text
 }

@@ -1,12 +1,14 @@
 package policy
 
 import (
-	"encoding/json"
-
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/wire"
 )
 
-// Report is what the active controller sends as JSON in wire.Policy, because no broker knows its file.
+// ReportCall asks the active controller, because no broker knows its file.
+var ReportCall = wire.Call[wire.Empty, Report]{Route: wire.DescribePolicies}
+
+// Report has the policies and the defaults that the active controller applies.
 type Report struct {
 	Settings Settings `json:"settings"`
 	// Partitions and Replicas are those of a topic that is created without them.
@@ -31,10 +33,4 @@ func FileDefaults(static config.Lookup) map[string]string {
 		}
 	}
 	return defaults
-}
-
-// Encode returns the report as JSON.
-func (r Report) Encode() []byte {
-	text, _ := json.Marshal(r) // strings and integers cannot fail
-	return text
 }

@@ -172,7 +172,7 @@ func (r *resources) addTopics(req kmsg.Request) {
 				r.add("%s to %s", t.Topic, dir.Dir)
 			}
 		}
-		if release, ok := logreport.Get[logreport.Release](&req.UnknownTags); ok {
+		if release, err := logreport.ReleaseCall.Decode(req); err == nil {
 			r.addRelease(release)
 		}
 	}

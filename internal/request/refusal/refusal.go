@@ -14,13 +14,7 @@ import (
 // may be called after the request's frame is gone.
 func Response(req kmsg.Request, code int16, message *string) kmsg.Response {
 	resp, e := req.ResponseKind(), cause{code, message}
-	fields := reflect.ValueOf(resp).Elem()
-	if f := fields.FieldByName("ErrorCode"); f.IsValid() {
-		f.SetInt(int64(code))
-	}
-	if f := fields.FieldByName("ErrorMessage"); f.IsValid() {
-		f.Set(reflect.ValueOf(message))
-	}
+	SetError(resp, code, message)
 	e.fillRecords(req, resp)
 	e.fillGroups(req, resp)
 	e.fillShares(req, resp)
@@ -29,6 +23,17 @@ func Response(req kmsg.Request, code int16, message *string) kmsg.Response {
 	e.fillSettings(req, resp)
 	fillTokens(resp)
 	return resp
+}
+
+// SetError sets the error of a whole response, as far as its API has fields for one.
+func SetError(resp kmsg.Response, code int16, message *string) {
+	fields := reflect.ValueOf(resp).Elem()
+	if f := fields.FieldByName("ErrorCode"); f.IsValid() {
+		f.SetInt(int64(code))
+	}
+	if f := fields.FieldByName("ErrorMessage"); f.IsValid() {
+		f.Set(reflect.ValueOf(message))
+	}
 }
 
 // cause is the error. Each fill method sets the other fields of the responses that it knows.

@@ -1,19 +1,18 @@
 package logreport
 
 import (
-	"encoding/json"
 	"fmt"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 )
 
-// A Query travels as JSON in a DescribeLogDirs request, and a Release in an AlterReplicaLogDirs
-// request. They therefore need Describe and Alter on the cluster. The audit log records a Release.
-// Both responses have a Result.
+// The requests of the klamm partition commands.
+var (
+	QueryCall   = wire.Call[Query, Result]{Route: wire.DescribeLogs}
+	ReleaseCall = wire.Call[Release, Result]{Route: wire.ReleaseLosses, ErrorField: func(r *Result) *string { return &r.Error }}
+)
 
 // Query asks a broker for one replica, for its damaged replicas, or else for its losses.
 type Query struct {
@@ -130,19 +129,4 @@ func (l Loss) String() string {
 		return fmt.Sprintf("%s-%d may have lost records from offset %d on: %s", l.Topic, l.Partition, l.From, l.Reason)
 	}
 	return fmt.Sprintf("%s-%d has lost offsets %d to %d: %s", l.Topic, l.Partition, l.From, l.To-1, l.Reason)
-}
-
-// Message is what travels as JSON.
-type Message interface{ Query | Release | Result }
-
-// Put adds a message to a request or response.
-func Put[M Message](tags *kmsg.Tags, message M) {
-	b, _ := json.Marshal(message) // it fails only for times beyond the year 9999
-	wire.LogReport.Set(tags, b)
-}
-
-// Get returns the message of a request or response, if it has a valid one.
-func Get[M Message](tags *kmsg.Tags) (message M, ok bool) {
-	b, ok := wire.LogReport.Lookup(tags)
-	return message, ok && json.Unmarshal(b, &message) == nil
 }

@@ -6,13 +6,17 @@
 package metadatapage
 
 import (
-	"encoding/json"
-
 	"github.com/klamm/klamm/internal/wire"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Permissions names what a client needs in order to read pages.
+// Call reads one page.
+var Call = wire.Call[Request, Page]{
+	Route:       wire.ReadMetadataLog,
+	BinaryField: func(p *Page) *[]byte { return &p.Batches },
+	BinaryTag:   wire.PageBatches,
+}
+
+// Permissions names what Call needs, for help texts that are constants.
 const Permissions = "Describe and DescribeConfigs on the cluster, on all topics and on all groups"
 
 // Checkpoint identifies a snapshot of the log.
@@ -38,39 +42,4 @@ type Page struct {
 	Checkpoints []Checkpoint `json:"checkpoints,omitempty"`
 	// Batches are whole record batches without secrets. They are empty at the end.
 	Batches []byte `json:"-"`
-}
-
-// Attach adds the request to the tags of a DescribeCluster request.
-func (r Request) Attach(tags *kmsg.Tags) { attach(tags, r) }
-
-// Attach adds the page to the tags of a DescribeCluster response.
-func (p *Page) Attach(tags *kmsg.Tags) {
-	attach(tags, p)
-	wire.PageBatches.Set(tags, p.Batches)
-}
-
-func attach(tags *kmsg.Tags, value any) {
-	text, _ := json.Marshal(value) // numbers always marshal
-	wire.Page.Set(tags, text)
-}
-
-// ReadRequest returns the request in the tags, or nil if they have none.
-func ReadRequest(tags *kmsg.Tags) (*Request, error) { return read[Request](tags) }
-
-// ReadPage returns the page in the tags, or nil if they have none.
-func ReadPage(tags *kmsg.Tags) (*Page, error) {
-	p, err := read[Page](tags)
-	if p != nil {
-		p.Batches = wire.PageBatches.Value(tags)
-	}
-	return p, err
-}
-
-func read[T Request | Page](tags *kmsg.Tags) (*T, error) {
-	text, ok := wire.Page.Lookup(tags)
-	if !ok {
-		return nil, nil
-	}
-	value := new(T)
-	return value, json.Unmarshal(text, value)
 }

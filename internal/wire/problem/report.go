@@ -1,10 +1,7 @@
 package problem
 
 import (
-	"encoding/json"
-
 	"github.com/klamm/klamm/internal/wire"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // MaxPerKind bounds the problems of one kind that a Report spells out.
@@ -64,37 +61,8 @@ type Question struct {
 	Controllers []int32 `json:"controllers,omitempty"`
 }
 
-// maxQuestionBytes bounds what a node decodes for a client.
-const maxQuestionBytes = 4096
-
-// Ask marks a DescribeCluster request as asking for a Report.
-func Ask(tags *kmsg.Tags, q Question) {
-	text, _ := json.Marshal(q) // numbers always marshal
-	wire.Problems.Set(tags, text)
-}
-
-// Asked returns the question of a DescribeCluster request, if it has a valid one.
-func Asked(tags *kmsg.Tags) (q Question, ok bool) {
-	text := wire.Problems.Value(tags)
-	ok = len(text) <= maxQuestionBytes && json.Unmarshal(text, &q) == nil
-	return q, ok
-}
-
-// Attach adds the report to the tags of a DescribeCluster response.
-func (r *Report) Attach(tags *kmsg.Tags) {
-	text, _ := json.Marshal(r) // numbers and strings always marshal
-	wire.Problems.Set(tags, text)
-}
-
-// Read returns the report in the tags of a DescribeCluster response, or nil if they have none.
-func Read(tags *kmsg.Tags) (*Report, error) {
-	text := wire.Problems.Value(tags)
-	if text == nil {
-		return nil, nil
-	}
-	r := new(Report)
-	if err := json.Unmarshal(text, r); err != nil {
-		return nil, err
-	}
-	return r, nil
-}
+// Clients send Call to a broker, which sends ControllerCall to the controllers that the Question names.
+var (
+	Call           = wire.Call[Question, Report]{Route: wire.BrokerProblems}
+	ControllerCall = wire.Call[Question, Report]{Route: wire.ControllerProblems}
+)

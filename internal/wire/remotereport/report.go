@@ -1,18 +1,13 @@
 // Package remotereport defines what a broker tells admin clients about tiered storage.
-//
-// A DescribeLogDirs request, which needs Describe on the cluster, asks with an empty tagged field.
-// The response has a Report on the request's topics as JSON in the same field. Kafka, earlier
-// releases and brokers without a bucket send none.
 package remotereport
 
 import (
-	"encoding/json"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/internal/wire/problem"
 )
+
+// Call asks for a Report on the topics that its carrier names. A broker without a bucket ignores it.
+var Call = wire.Call[wire.Empty, Report]{Route: wire.DescribeRemote}
 
 // Report names only topics that the principal may describe.
 type Report struct {
@@ -71,24 +66,4 @@ func (t Topic) Unknown(index int32) Partition {
 		LogStartOffset: -1, RemoteEndOffset: -1, LocalStartOffset: -1, LogEndOffset: -1,
 		LocalBytes: -1, RemoteBytes: -1, RemoteSegments: -1, LagBytes: -1, LagSegments: -1,
 	}
-}
-
-// Ask marks a request as asking for a Report.
-func Ask(tags *kmsg.Tags) { wire.RemoteReport.Set(tags, nil) }
-
-// Asked reports whether a request asks for a Report.
-func Asked(tags *kmsg.Tags) bool { return wire.RemoteReport.In(tags) }
-
-// Attach adds the report to a response.
-func (r *Report) Attach(tags *kmsg.Tags) {
-	text, _ := json.Marshal(r) // numbers and strings always marshal
-	wire.RemoteReport.Set(tags, text)
-}
-
-// Read returns the report of a response, or nil if it has none.
-func Read(tags *kmsg.Tags) (r *Report, err error) {
-	if text, ok := wire.RemoteReport.Lookup(tags); ok {
-		err = json.Unmarshal(text, &r)
-	}
-	return r, err
 }

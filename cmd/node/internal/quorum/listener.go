@@ -4,13 +4,11 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/klamm/klamm/api"
-	"github.com/klamm/klamm/auth"
 	"github.com/klamm/klamm/config"
 	controllerapi "github.com/klamm/klamm/controller/api"
 	"github.com/klamm/klamm/internal/node/host"
+	"github.com/klamm/klamm/internal/request/calls"
 	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
@@ -58,15 +56,8 @@ func (c *controllerRole) serve(ctx context.Context, stage *host.Stage, listener 
 
 // withVolumeProblems makes a controller's DescribeCluster report its volume to a broker that asks.
 func (c *controllerRole) withVolumeProblems(describeCluster server.API) server.API {
-	describe := describeCluster.Handle
-	describeCluster.Handle = func(ctx context.Context, req *server.Request) server.Answer {
-		_, requested := problem.Asked(&req.Body.(*kmsg.DescribeClusterRequest).UnknownTags)
-		described := describe(ctx, req)
-		if requested && req.Allows(kmsg.ACLOperationClusterAction, kmsg.ACLResourceTypeCluster, auth.ClusterName) {
-			report := problem.Report{Broker: int32(c.Config.Node.ID), Problems: c.VolumeProblems()}
-			report.Attach(&described.Response.(*kmsg.DescribeClusterResponse).UnknownTags)
-		}
-		return described
+	serve := func(context.Context, *server.Request, problem.Question) (problem.Report, error) {
+		return problem.Report{Broker: int32(c.Config.Node.ID), Problems: c.VolumeProblems()}, nil
 	}
-	return describeCluster
+	return calls.Extend(describeCluster, calls.Handle(problem.ControllerCall, serve))
 }
