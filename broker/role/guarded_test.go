@@ -53,7 +53,7 @@ func withGuardedBroker(t *testing.T, test func(t *testing.T, n *guardedNode)) {
 }
 
 func (g *guardedNode) guard(n *node, kind protocol.ListenerKind, apis []server.API) []server.API {
-	log, err := audit.Open(audit.Config{Path: g.auditPath, MaxBytes: 1 << 30}, zerolog.Nop())
+	log, err := audit.Open(audit.Config{Path: g.auditPath, MaxBytes: 1 << 30, Image: n.image}, zerolog.Nop())
 	n.must(err)
 	n.t.Cleanup(func() { n.must(log.Close()) })
 	loaded := make(chan struct{})

@@ -22,7 +22,10 @@ type authorization struct {
 func (n *node) openAuthorization() error {
 	cfg, a := n.Config.Authorization, &n.authorization
 	if cfg.AuditLog != "" {
-		log, err := audit.Open(audit.Config{Path: cfg.AuditLog, MaxBytes: cfg.AuditLogBytes, Files: cfg.AuditLogFiles, Node: n.Config.Node.ID}, n.RequestLog)
+		log, err := audit.Open(audit.Config{
+			Path: cfg.AuditLog, MaxBytes: cfg.AuditLogBytes, Files: cfg.AuditLogFiles,
+			Node: n.Config.Node.ID, Image: n.Metadata.Replayer.Image,
+		}, n.RequestLog)
 		if err != nil {
 			return err
 		}

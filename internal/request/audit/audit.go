@@ -5,10 +5,11 @@
 // denials, those are limited in rate, and the next line that is written counts the dropped ones.
 //
 // docs/reference/authorization.md has the fields. Start reading at Open; changes.go has the requests that
-// count as changes.
+// count as changes, and routine.go limits those that applications send too.
 package audit
 
 import (
+	"hash/maphash"
 	"net/netip"
 	"strings"
 	"sync/atomic"
@@ -19,12 +20,13 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/klamm/klamm/auth"
+	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 )
 
 const (
-	// The limit on logins, on failed logins and on denials, each.
+	// The limit on logins, on failed logins, on denials and on changes that may be routine, each.
 	eventsPerSecond, eventBurst = 100, 10_000
 	// maxText bounds each text that a client chooses.
 	maxText = 1024
@@ -37,13 +39,18 @@ type Config struct {
 	MaxBytes int64
 	Files    int
 	Node     protocol.NodeID
+	// Image returns the newest image. Watch needs it for the topics that a request names by ID.
+	Image func() *metadata.Image
 }
 
 // Log is an open audit log. It is safe for concurrent use.
 type Log struct {
-	file                      *file
-	out                       zerolog.Logger
-	logins, failures, denials limit
+	file  *file
+	out   zerolog.Logger
+	image func() *metadata.Image
+
+	logins, failures, denials, routine limit
+	repeats                            repeats
 }
 
 // Open opens or creates the log. Failures to write to it are reported to log.
@@ -52,8 +59,9 @@ func Open(cfg Config, log zerolog.Logger) (*Log, error) {
 	if err := f.open(); err != nil {
 		return nil, err
 	}
-	l := &Log{file: f, out: zerolog.New(f).With().Int32("node", int32(cfg.Node)).Logger()}
-	for _, limit := range []*limit{&l.logins, &l.failures, &l.denials} {
+	l := &Log{file: f, out: zerolog.New(f).With().Int32("node", int32(cfg.Node)).Logger(), image: cfg.Image}
+	l.repeats.seed = maphash.MakeSeed()
+	for _, limit := range []*limit{&l.logins, &l.failures, &l.denials, &l.routine} {
 		limit.rate = rate.NewLimiter(eventsPerSecond, eventBurst)
 	}
 	return l, nil
@@ -72,7 +80,7 @@ func (l *Log) Lost() int64 {
 	if l == nil {
 		return 0
 	}
-	return l.file.failures.Load() + l.logins.total.Load() + l.failures.total.Load() + l.denials.total.Load()
+	return l.file.failures.Load() + l.logins.total.Load() + l.failures.total.Load() + l.denials.total.Load() + l.routine.total.Load()
 }
 
 // event starts a line. It has no level, so the node's log level does not apply.

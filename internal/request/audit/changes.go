@@ -1,29 +1,27 @@
 package audit
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"reflect"
 	"slices"
-	"strings"
 
+	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/klamm/klamm/auth"
-	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 	"github.com/klamm/klamm/internal/wire"
-	"github.com/klamm/klamm/internal/wire/logreport"
 	"github.com/klamm/klamm/metadata"
-	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// changeAPIs are the APIs whose changes each kind of listener makes itself. A broker forwards
-// the others, except for log levels.
+// changeAPIs are Kafka's APIs whose changes each kind of listener records. wire.Routes has klamm's own requests.
 var changeAPIs = map[protocol.ListenerKind][]kmsg.Key{
-	protocol.BrokerListener: {kmsg.DeleteRecords, kmsg.DeleteGroups, kmsg.OffsetDelete, kmsg.AlterReplicaLogDirs, kmsg.IncrementalAlterConfigs},
+	protocol.BrokerListener: {
+		kmsg.DeleteRecords, kmsg.AlterReplicaLogDirs, kmsg.AlterConfigs, kmsg.IncrementalAlterConfigs,
+		kmsg.DeleteGroups, kmsg.OffsetDelete, kmsg.OffsetCommit, kmsg.LeaveGroup,
+		kmsg.AlterShareGroupOffsets, kmsg.DeleteShareGroupOffsets, kmsg.InitProducerID, kmsg.WriteTxnMarkers,
+	},
 	protocol.ControllerListener: {
 		kmsg.CreateTopics, kmsg.DeleteTopics, kmsg.CreatePartitions, kmsg.ElectLeaders, kmsg.AlterPartitionAssignments,
 		kmsg.AlterConfigs, kmsg.IncrementalAlterConfigs, kmsg.AlterClientQuotas, kmsg.CreateACLs, kmsg.DeleteACLs, kmsg.AlterUserSCRAMCredentials,
@@ -32,9 +30,6 @@ var changeAPIs = map[protocol.ListenerKind][]kmsg.Key{
 	},
 }
 
-// maxResources bounds the resources that one line lists.
-const maxResources = 100
-
 // Watch returns the APIs with handlers that record each change. A request is recorded even if it
 // fails or its client disconnects, since the change may have been made nevertheless.
 func (l *Log) Watch(kind protocol.ListenerKind, apis []server.API) []server.API {
@@ -42,24 +37,36 @@ func (l *Log) Watch(kind protocol.ListenerKind, apis []server.API) []server.API 
 		return apis
 	}
 	apis = slices.Clone(apis)
-	for i, api := range apis {
-		if !slices.Contains(changeAPIs[kind], kmsg.Key(api.Key)) {
-			continue
+	for i := range apis {
+		api := &apis[i]
+		if slices.Contains(changeAPIs[kind], kmsg.Key(api.Key)) {
+			api.Handle = l.watch(kind, api.Handle, (*change).describe)
 		}
-		apis[i].Handle = func(ctx context.Context, req *server.Request) server.Answer {
-			r := resources{forwards: kind == protocol.BrokerListener}
-			if r.addAll(req.Body); r.count == 0 || validatesOnly(req.Body) {
-				return api.Handle(ctx, req)
+		for _, route := range wire.Routes {
+			if route.Audited && route.Carrier.Int16() == api.Key && route.OnController == (kind == protocol.ControllerListener) {
+				api.Handle = l.watch(kind, api.Handle, func(c *change, req kmsg.Request) { c.describeCall(route, req) })
 			}
-			return api.Handle(ctx, req).Then(func(a server.Answer) server.Answer {
-				l.event("change").Str("principal", shorten(req.Conn.Principal)).Stringer("address", req.Conn.Address()).
-					Str("client_id", shorten(req.ClientID)).Str("api", kmsg.NameForKey(req.Key)).
-					Strs("resources", r.names).Int("resource_count", r.count).Strs("errors", errorsOf(a)).Send()
-				return a
-			})
 		}
 	}
 	return apis
+}
+
+// watch describes a request before its handler runs, while a topic that it deletes still has a name.
+func (l *Log) watch(kind protocol.ListenerKind, handle server.Handler, describe func(*change, kmsg.Request)) server.Handler {
+	return func(ctx context.Context, req *server.Request) server.Answer {
+		c := &change{onBroker: kind == protocol.BrokerListener, image: l.image}
+		describe(c, req.Body)
+		if c.resources.count == 0 && c.onResponse == nil || validatesOnly(req.Body) {
+			return handle(ctx, req)
+		}
+		return handle(ctx, req).Then(func(a server.Answer) server.Answer {
+			c.addOutcome(a)
+			if c.resources.count > 0 {
+				l.write(req, c)
+			}
+			return a
+		})
+	}
 }
 
 func validatesOnly(req kmsg.Request) bool {
@@ -67,198 +74,89 @@ func validatesOnly(req kmsg.Request) bool {
 	return flag.IsValid() && flag.Bool()
 }
 
-// errorsOf returns the distinct errors anywhere in a response.
-func errorsOf(a server.Answer) []string {
+func (l *Log) write(req *server.Request, c *change) {
+	var e *zerolog.Event
+	if c.mayBeRoutine {
+		e = l.routineEvent(req, slices.Min(c.resources.items))
+	} else {
+		e = l.event("change")
+	}
+	e.Str("principal", shorten(req.Conn.Principal)).Stringer("address", req.Conn.Address()).
+		Str("client_id", shorten(req.ClientID)).Str("api", kmsg.NameForKey(req.Key)).
+		Strs("resources", c.resources.items).Int("resource_count", c.resources.count)
+	if c.details.count > 0 {
+		e.Strs("details", c.details.items)
+	}
+	e.Strs("errors", c.errors).Send()
+}
+
+// change describes what a request is to change. It never includes a config's value or a credential.
+// A request without resources is not recorded.
+type change struct {
+	onBroker bool
+	image    func() *metadata.Image
+
+	resources, details list
+	errors             []string
+	// onResponse, if set, adds what only the response shows.
+	onResponse func(kmsg.Response)
+	// mayBeRoutine is set if applications or Kafka's brokers send the same request as operators do.
+	mayBeRoutine bool
+}
+
+func (c *change) describe(req kmsg.Request) {
+	c.describeTopics(req)
+	c.describePartitions(req)
+	c.describeGroups(req)
+	c.describeTransactions(req)
+	c.describeConfigs(req)
+	c.describeCluster(req)
+	c.describeCredentials(req)
+}
+
+// addOutcome adds the distinct errors anywhere in a response.
+func (c *change) addOutcome(a server.Answer) {
 	if a.Response == nil {
-		return []string{protocol.CodeOf(a.Close).Error()}
-	}
-	var names []string
-	var walk func(reflect.Value)
-	walk = func(v reflect.Value) {
-		switch v.Kind() {
-		case reflect.Slice:
-			for i := 0; v.Type().Elem().Kind() == reflect.Struct && i < v.Len(); i++ {
-				walk(v.Index(i))
-			}
-		case reflect.Struct:
-			if code := v.FieldByName("ErrorCode"); code.IsValid() && code.Int() != 0 {
-				if name := protocol.Error(code.Int()).Error(); !slices.Contains(names, name) {
-					names = append(names, name)
-				}
-			}
-			for i := range v.NumField() {
-				walk(v.Field(i))
-			}
-		}
-	}
-	walk(reflect.ValueOf(a.Response).Elem())
-	return names
-}
-
-// resources describes what a request is to change. It never includes a config's value.
-type resources struct {
-	forwards bool // the controller records the changes of configs
-	names    []string
-	count    int
-}
-
-func (r *resources) add(format string, args ...any) {
-	if r.count++; r.count <= maxResources {
-		r.names = append(r.names, shorten(fmt.Sprintf(format, args...)))
-	}
-}
-
-func (r *resources) addAll(req kmsg.Request) {
-	r.addTopics(req)
-	r.addSettings(req)
-	r.addCredentials(req)
-	switch req := req.(type) {
-	case *kmsg.DeleteGroupsRequest:
-		for _, group := range req.Groups {
-			r.add("%s", group)
-		}
-	case *kmsg.OffsetDeleteRequest:
-		for _, t := range req.Topics {
-			r.add("%s: %s", req.Group, t.Topic)
-		}
-	case *kmsg.AddRaftVoterRequest:
-		r.add("%d", req.VoterID)
-	case *kmsg.RemoveRaftVoterRequest:
-		r.add("%d", req.VoterID)
-	case *kmsg.UnregisterBrokerRequest:
-		r.add("%d", req.BrokerID)
-	case *kmsg.UnregisterControllerRequest:
-		r.add("%d", req.ControllerID)
-	}
-}
-
-func (r *resources) addTopics(req kmsg.Request) {
-	switch req := req.(type) {
-	case *kmsg.CreateTopicsRequest:
-		for _, t := range req.Topics {
-			r.add("%s", t.Topic)
-		}
-	case *kmsg.CreatePartitionsRequest:
-		for _, t := range req.Topics {
-			r.add("%s", t.Topic)
-		}
-	case *kmsg.DeleteTopicsRequest:
-		for _, name := range req.TopicNames {
-			r.add("%s", name)
-		}
-		for _, t := range req.Topics {
-			r.add("%s", textOr(t.Topic, "id "+protocol.UUID(t.TopicID).String()))
-		}
-	case *kmsg.ElectLeadersRequest:
-		if req.Topics == nil {
-			r.add("*")
-		}
-		for _, t := range req.Topics {
-			r.add("%s", t.Topic)
-		}
-	case *kmsg.AlterPartitionAssignmentsRequest:
-		for _, t := range req.Topics {
-			r.add("%s", t.Topic)
-		}
-	case *kmsg.DeleteRecordsRequest:
-		for _, t := range req.Topics {
-			for _, p := range t.Partitions {
-				r.add("%s-%d before %d", t.Topic, p.Partition, p.Offset)
-			}
-		}
-	case *kmsg.AlterReplicaLogDirsRequest:
-		for _, dir := range req.Dirs {
-			for _, t := range dir.Topics {
-				r.add("%s to %s", t.Topic, dir.Dir)
-			}
-		}
-		if release, err := logreport.ReleaseCall.Decode(req); err == nil {
-			r.addRelease(release)
-		}
-	}
-}
-
-func (r *resources) addRelease(release logreport.Release) {
-	if d := release.Discard; d != nil {
-		for _, offsets := range d.Ranges {
-			r.add("%s-%d discard damaged offsets %v", d.Topic, d.Partition, offsets)
-		}
+		c.addError(protocol.CodeOf(a.Close))
 		return
 	}
-	for _, path := range release.Paths {
-		r.add("acknowledge loss %s", path)
+	for code := range wire.ErrorCodes(a.Response) {
+		if code != 0 {
+			c.addError(protocol.Error(code))
+		}
+	}
+	if c.onResponse != nil {
+		c.onResponse(a.Response)
 	}
 }
 
-func (r *resources) addSettings(req kmsg.Request) {
-	switch req := req.(type) {
-	case *kmsg.AlterConfigsRequest:
-		for _, res := range req.Resources {
-			r.add("%s:%s", res.ResourceType, res.ResourceName)
-		}
-	case *kmsg.IncrementalAlterConfigsRequest:
-		for _, res := range req.Resources {
-			if text, ok := wire.Mirror.Lookup(&res.UnknownTags); ok && !r.forwards {
-				r.addMirror(res.ResourceName, text)
-			}
-			for _, c := range res.Configs {
-				if !r.forwards || int8(res.ResourceType) == metadata.ResourceBrokerLogger {
-					r.add("%s:%s %s", res.ResourceType, res.ResourceName, c.Name)
-				}
-			}
-		}
-	case *kmsg.AlterClientQuotasRequest:
-		for _, entry := range req.Entries {
-			var parts []string
-			for _, e := range entry.Entity {
-				parts = append(parts, e.Type+":"+textOr(e.Name, "<default>"))
-			}
-			r.add("%s", strings.Join(parts, " "))
-		}
-	case *kmsg.UpdateFeaturesRequest:
-		for _, u := range req.FeatureUpdates {
-			r.add("%s=%d", u.Feature, u.MaxVersionLevel)
-		}
+func (c *change) addError(err error) {
+	if text := shorten(err.Error()); !slices.Contains(c.errors, text) {
+		c.errors = append(c.errors, text)
 	}
 }
 
-func (r *resources) addMirror(name string, text []byte) {
-	change, _ := mirrorstate.DecodeChange(text) // the response has the error
-	if action := change.Action(); action != "" || len(change.TopicChanges) == 0 {
-		r.add("MIRROR:%s %s", name, cmp.Or(action, "unchanged"))
+// topicName falls back to the ID if the topic is unknown.
+func (c *change) topicName(id protocol.UUID) string {
+	if topic, ok := c.image().TopicByID(id); ok {
+		return topic.Name
 	}
-	for _, t := range change.TopicChanges {
-		r.add("MIRROR:%s topic id %s %s", name, t.ID, cmp.Or(string(t.State), "updated"))
-	}
+	return "id " + id.String()
 }
 
-func (r *resources) addCredentials(req kmsg.Request) {
-	switch req := req.(type) {
-	case *kmsg.CreateACLsRequest:
-		for _, c := range req.Creations {
-			r.add("%s", auth.DescribeACL(&record.AccessControlEntry{
-				ResourceType: int8(c.ResourceType), ResourceName: c.ResourceName, PatternType: int8(c.ResourcePatternType),
-				Principal: c.Principal, Host: c.Host, Operation: int8(c.Operation), PermissionType: int8(c.PermissionType),
-			}))
-		}
-	case *kmsg.DeleteACLsRequest:
-		for _, f := range req.Filters {
-			r.add("%s", auth.DescribeACL(&record.AccessControlEntry{
-				ResourceType: int8(f.ResourceType), ResourceName: textOr(f.ResourceName, "ANY"), PatternType: int8(f.ResourcePatternType),
-				Principal: textOr(f.Principal, "ANY"), Host: textOr(f.Host, "ANY"), Operation: int8(f.Operation), PermissionType: int8(f.PermissionType),
-			}))
-		}
-	case *kmsg.AlterUserSCRAMCredentialsRequest:
-		for _, d := range req.Deletions {
-			r.add("delete %s", d.Name)
-		}
-		for _, u := range req.Upsertions {
-			r.add("set %s", u.Name)
-		}
-	case *kmsg.CreateDelegationTokenRequest:
-		r.add("token of %s", textOr(req.OwnerPrincipalName, "the principal"))
-	case *kmsg.RenewDelegationTokenRequest, *kmsg.ExpireDelegationTokenRequest:
-		r.add("token") // the request names it by its secret
+// maxItems bounds the resources, and the details, that one line lists.
+const maxItems = 100
+
+// list keeps the first maxItems texts, and counts all.
+type list struct {
+	items []string
+	count int
+}
+
+func (l *list) add(format string, args ...any) {
+	l.count++
+	if l.count <= maxItems {
+		l.items = append(l.items, shorten(fmt.Sprintf(format, args...)))
 	}
 }
 
