@@ -69,7 +69,7 @@ func (c *Console) timeline(ctx context.Context, q query) (g.Node, error) {
 	}
 	// A partition's name is also part of others, and of few headlines. A topic's stays a text, which finds similar names.
 	meanings, _ := inspect.ParseTopicOrPartition(strings.TrimSpace(q.Get("q"))) // the filter may be any text
-	if only == nil && len(meanings) > 0 && strings.HasPrefix(meanings[0].String(), "partition ") && changes.Exists(t.Latest, meanings[0].String()) {
+	if only == nil && len(meanings) > 0 && meanings[0].Kind() == inspect.KindPartition && inspect.Exists(t.Latest, meanings[0].String()) {
 		only = &meanings[0]
 	}
 	var steps []step // newest first

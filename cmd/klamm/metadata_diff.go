@@ -69,17 +69,17 @@ func (f *diffFlags) run(cmd *cobra.Command, args []string) error {
 			return err
 		}
 	}
-	diff, err := changes.Compare(images[0], images[1], name.String())
+	from, to := images[0], images[1]
+	diff, err := changes.Compare(from, to, name.String())
 	if err != nil {
 		return err
 	}
 	out := cmd.OutOrStdout()
 	if f.asJSON {
-		return diff.WriteJSON(out)
+		return inspect.ShowChangesJSON(out, from, to, diff.Fields())
 	}
 	if f.fields {
-		fmt.Fprintln(out, diff.Heading())
-		return diff.WriteFields(out)
+		return inspect.ShowChanges(out, from, to, diff.Fields())
 	}
 	var all []changes.Change
 	if isBackup := states[0].path == "" && f.namesBackup(); isBackup || states[0].path != states[1].path {
@@ -93,7 +93,7 @@ func (f *diffFlags) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintln(out, diff.Heading())
+	fmt.Fprintln(out, inspect.DiffHeading(from, to))
 	return changes.WriteLines(out, changes.Fold(all))
 }
 

@@ -44,7 +44,7 @@ object, show its state and its latest changes.` + namesHelp + sourceHelp,
 				return usagef("%w, nor another object such as brokers/1", notTopic)
 			}
 			others := slices.DeleteFunc(slices.Clone(name.meanings), func(o inspect.Object) bool { return slices.Contains(topics, o) })
-			if len(others) > 0 && changes.HasPartitions(others[0]) {
+			if len(others) > 0 && others[0].Topic() != "" {
 				topics, others = append(topics, others...), nil
 			}
 			result, err := readMetadata(cmd, &flags, files, func(src inspect.Source, at inspect.At) (explanation, error) {
@@ -86,7 +86,7 @@ func readExplanation(src namedTopics, at inspect.At, topics, others []inspect.Ob
 		if err != nil {
 			return e, err
 		}
-		if !slices.ContainsFunc(topics, func(o inspect.Object) bool { return changes.Exists(img, o.String()) }) {
+		if !slices.ContainsFunc(topics, func(o inspect.Object) bool { return inspect.Exists(img, o.String()) }) {
 			e.object, err = changes.Explain(src, img, others)
 			return e, err
 		}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 
@@ -56,7 +57,7 @@ func parseName(cmd *cobra.Command, args []string) (n objectName, err error) {
 	case 0:
 	case 1:
 		n.meanings, err = inspect.ParseObjects(args[0])
-		if err != nil && strings.HasPrefix(err.Error(), "which ") {
+		if _, unnamed := errors.AsType[*inspect.MissingNameError](err); unnamed {
 			err = fmt.Errorf("%w Name one, as in topics/orders or brokers/1. For a topic with that name, write topics/%s", err, args[0])
 		}
 	case 2:

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/internal/base/termsafe"
-	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/inspect"
 	"github.com/klamm/klamm/protocol"
 )
@@ -22,43 +21,32 @@ type Change struct {
 	Offset, TimestampMs int64
 	Epoch               protocol.ControllerEpoch
 	Cause               string
-	// Object is a text such as "partition orders-0". Action completes it to a sentence.
-	Object, Action string
-	Fields         []inspect.Change
+	// Subject is a text such as "partition orders-0". Action completes it to a sentence.
+	Subject, Action string
+	Fields          []inspect.Change
 
+	// object is zero for a subject without a history of its own, such as the producer IDs.
+	object inspect.Object
 	// unlisted counts the records after this one that the same step has, but that were not described.
 	unlisted int
 }
 
-// Actions that decide how a change is put into words.
-const (
-	changed = "changed"
-	created = "created"
-	deleted = "deleted"
-)
-
 // withACL names an ACL by its ID, whether it was added or removed.
 func (c Change) withACL() Change {
-	if len(c.Fields) != 1 {
+	if !c.isACL() {
 		return c
 	}
-	if id, ok := strings.CutPrefix(strings.TrimPrefix(c.Fields[0].Path, "/"), "acls/"); ok {
-		c.Object, c.Action = "acl "+id, "added"
-		if c.Fields[0].To == "" {
-			c.Action = "removed"
-		}
+	c.Subject, c.Action = c.object.String(), "added"
+	if c.Fields[0].To == "" {
+		c.Action = "removed"
 	}
 	return c
 }
 
-// topic returns the topic of a partition, and "" for any other object.
-func (c Change) topic() string {
-	name, ok := strings.CutPrefix(c.Object, "partition ")
-	if !ok {
-		return ""
-	}
-	return name[:strings.LastIndexByte(name, '-')]
-}
+// isACL reports whether a whole ACL was added or removed, which inspect.JoinACLs makes one field.
+func (c Change) isACL() bool { return c.object.Kind() == inspect.KindACL && len(c.Fields) == 1 }
+
+func (c Change) isPartition() bool { return c.object.Kind() == inspect.KindPartition }
 
 // bookkeeping are the parts of the paths of fields that say little to an operator.
 var bookkeeping = []string{
@@ -76,10 +64,10 @@ func Notable(fields []inspect.Change) []inspect.Change {
 // isRoutine reports whether a record has had no effect. After each start, a broker reports that none of
 // its directories is cordoned. Kafka clears the ELRs of a new topic that has min.insync.replicas.
 func (c Change) isRoutine() bool {
-	if c.Action == "eligible leader replicas cleared" {
-		return len(c.Fields) == 0 && c.Object != ""
+	if c.Action == inspect.ActionClearedELR {
+		return len(c.Fields) == 0 && c.Subject != ""
 	}
-	return c.Action == "changed its directories" && len(c.Fields) == 1 && isBlank(c.Fields[0])
+	return c.Action == inspect.ActionChangedDirectories && len(c.Fields) == 1 && isBlank(c.Fields[0])
 }
 
 func isBlank(f inspect.Change) bool {
@@ -87,7 +75,7 @@ func isBlank(f inspect.Change) bool {
 }
 
 func (c Change) isSetting() bool {
-	return strings.HasPrefix(c.Object, "config ") || strings.HasPrefix(c.Object, "quota ")
+	return c.object.Kind() == inspect.KindConfig || c.object.Kind() == inspect.KindQuota
 }
 
 // telling returns the notable fields, or all if none is. The keys of configs and quotas are always notable.
@@ -108,11 +96,6 @@ func arrow(from, to string) string {
 	return from + " -> " + cmp.Or(to, "removed")
 }
 
-// Exists reports whether a state has the object or path with this name.
-func Exists(img *metadata.Image, name string) bool {
-	return inspect.Show(io.Discard, img, name, inspect.Options{NoDigest: true}) == nil
-}
-
 // Time formats a record's time as a moment that commands take.
 func Time(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.RFC3339) }
 
@@ -120,7 +103,7 @@ func Time(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.RFC3339
 func WriteFields(w io.Writer, changes []Change) error {
 	out := bufio.NewWriter(w)
 	for _, c := range changes {
-		fmt.Fprintln(out, row(c, 0, strings.TrimSpace(c.Object+" "+c.Action)))
+		fmt.Fprintln(out, row(c, 0, strings.TrimSpace(c.Subject+" "+c.Action)))
 		for _, f := range c.Fields {
 			fmt.Fprintf(out, "  %s: %s\n", f.Path, termsafe.Line(values(f)))
 		}
@@ -154,16 +137,11 @@ func jsonFields(fields []inspect.Change) []jsonField {
 	return list
 }
 
-func newEncoder(w io.Writer) *json.Encoder {
-	encoder := json.NewEncoder(w)
-	encoder.SetEscapeHTML(false)
-	return encoder
-}
-
 // WriteJSON prints a line of JSON for each change.
 func WriteJSON(w io.Writer, changes []Change) error {
 	out := bufio.NewWriter(w)
-	encoder := newEncoder(out)
+	encoder := json.NewEncoder(out)
+	encoder.SetEscapeHTML(false)
 	for _, c := range changes {
 		err := encoder.Encode(struct {
 			Offset    int64                    `json:"offset"`
@@ -173,7 +151,7 @@ func WriteJSON(w io.Writer, changes []Change) error {
 			Action    string                   `json:"action"`
 			Cause     string                   `json:"cause,omitempty"`
 			Changes   []jsonField              `json:"changes"`
-		}{c.Offset, c.TimestampMs, c.Epoch, c.Object, c.Action, c.Cause, jsonFields(c.Fields)})
+		}{c.Offset, c.TimestampMs, c.Epoch, c.Subject, c.Action, c.Cause, jsonFields(c.Fields)})
 		if err != nil {
 			return err
 		}

@@ -2,6 +2,7 @@ package changes
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -247,14 +248,16 @@ func TestCreationAndDeletionExplainATopicsPartitions(t *testing.T) {
 	expect(t, differences(t, compare(t, l, 11, "orders/2"), l), "partition orders-2 deleted # DeleteTopics")
 }
 
-func TestUnfoldedDiffIsThatOfPackageInspect(t *testing.T) {
-	d := compare(t, night(), 0, "")
-	var got, want bytes.Buffer
-	got.WriteString(d.Heading() + "\n")
-	for _, err := range []error{d.WriteFields(&got), d.WriteJSON(&got), inspect.ShowDiff(&want, d.from, d.to), inspect.ShowDiffJSON(&want, d.from, d.to)} {
-		if err != nil {
-			t.Fatal(err)
-		}
+func TestUnfoldedDiffHasOnlyTheNamedObject(t *testing.T) {
+	d := compare(t, night(), 0, "configs/topics/orders")
+	var text, object bytes.Buffer
+	err := errors.Join(inspect.ShowChanges(&text, d.from, d.to, d.Fields()), inspect.ShowChangesJSON(&object, d.from, d.to, d.Fields()))
+	if err != nil {
+		t.Fatal(err)
 	}
-	expect(t, []string{got.String()}, want.String())
+	expect(t, strings.Split(text.String(), "\n"),
+		"--- offset 0 epoch 1", "+++ offset 11 epoch 1", "+/configs/topics/orders/cleanup.policy: compact", "")
+	expect(t, []string{strings.TrimSpace(object.String())},
+		`{"from":{"offset":0,"epoch":1,"timestamp":1000},"to":{"offset":11,"epoch":1,"timestamp":202000},`+
+			`"changes":[{"path":"/configs/topics/orders/cleanup.policy","from":null,"to":"compact"}]}`)
 }

@@ -1,11 +1,10 @@
 package changes
 
 import (
-	"bufio"
 	"cmp"
 	"fmt"
-	"io"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/klamm/klamm/metadata"
@@ -25,7 +24,7 @@ func Compare(from, to *metadata.Image, name string) (*Diff, error) {
 	if strings.Trim(name, "/") == "" {
 		return d, nil
 	}
-	exists := func(name string) bool { return Exists(to, name) || Exists(from, name) }
+	exists := func(name string) bool { return inspect.Exists(to, name) || inspect.Exists(from, name) }
 	meanings, _ := inspect.ParseObjects(name) // a path can lead to something other than an object
 	if i := slices.IndexFunc(meanings, func(o inspect.Object) bool { return exists(o.String()) }); i >= 0 {
 		d.fields = slices.DeleteFunc(d.fields, func(f inspect.Change) bool { return !slices.Contains(d.owners(f.Path), meanings[i].String()) })
@@ -38,6 +37,9 @@ func Compare(from, to *metadata.Image, name string) (*Diff, error) {
 	d.fields = slices.DeleteFunc(d.fields, func(f inspect.Change) bool { return !strings.HasPrefix(f.Path+"/", below) })
 	return d, nil
 }
+
+// Fields returns the values that differ, for the printers of package inspect.
+func (d *Diff) Fields() []inspect.Change { return d.fields }
 
 // objectPath returns the names in the path of the object that has a field.
 func objectPath(field string) []string {
@@ -53,14 +55,18 @@ func objectPath(field string) []string {
 	return names[:min(depth, len(names))]
 }
 
-// objectAt returns the name of the object at a path, as a Change has it.
-func objectAt(names ...string) string {
+// differenceAt returns a change of the object at a path, without an action or a record.
+func differenceAt(names ...string) Change {
 	path := strings.Join(names, "/")
-	if o, err := inspect.ParsePath(path); err == nil {
-		return o.String()
+	o, err := inspect.ParsePath(path)
+	if err != nil {
+		return Change{Offset: -1, Subject: path}
 	}
-	return path
+	return Change{Offset: -1, Subject: o.String(), object: o}
 }
+
+// subjectAt returns the Subject of the changes of the object at a path.
+func subjectAt(names ...string) string { return differenceAt(names...).Subject }
 
 // topicAt returns the topic that a path belongs to, or "".
 func topicAt(names []string) string {
@@ -76,22 +82,22 @@ func topicAt(names []string) string {
 // owners returns all objects that a field is part of.
 func (d *Diff) owners(field string) []string {
 	names := objectPath(field)
-	owners := []string{objectAt(names...), objectAt(names[0])}
+	owners := []string{subjectAt(names...), subjectAt(names[0])}
 	if topic := topicAt(names); topic != "" {
-		return append(owners, objectAt("topics", topic))
+		return append(owners, subjectAt("topics", topic))
 	}
 	switch names[0] {
 	case "quotas":
 		for part := range strings.SplitSeq(names[1], ",") {
 			if user, ok := strings.CutPrefix(part, "user="); ok {
-				owners = append(owners, objectAt("users", user))
+				owners = append(owners, subjectAt("users", user))
 			}
 		}
 	case "acls":
 		id, _ := protocol.ParseUUID(names[1]) // the path was made from the ID
 		for _, img := range []*metadata.Image{d.from, d.to} {
 			if acl, ok := img.ACL(id); ok && strings.HasPrefix(acl.Principal, "User:") {
-				owners = append(owners, objectAt("users", strings.TrimPrefix(acl.Principal, "User:")))
+				owners = append(owners, subjectAt("users", strings.TrimPrefix(acl.Principal, "User:")))
 			}
 		}
 	}
@@ -107,7 +113,7 @@ func (d *Diff) Changes(log inspect.Source) ([]Change, error) {
 	for _, f := range inspect.JoinACLs(d.fields) {
 		names := objectPath(f.Path)
 		if len(objects) == 0 || !slices.Equal(names, paths[len(objects)-1]) {
-			objects, paths = append(objects, Change{Offset: -1, Object: objectAt(names...)}), append(paths, names)
+			objects, paths = append(objects, differenceAt(names...)), append(paths, names)
 			topics[topicAt(names)] = true
 		}
 		objects[len(objects)-1].Fields = append(objects[len(objects)-1].Fields, f)
@@ -120,25 +126,25 @@ func (d *Diff) Changes(log inspect.Source) ([]Change, error) {
 	for i, c := range objects {
 		c.Action = action(paths[i][0], c.Fields)
 		c = c.withACL()
-		section, topic, own := paths[i][0], topicAt(paths[i]), records[c.Object]
+		section, topic, own := paths[i][0], topicAt(paths[i]), records[c.Subject]
 		replaced := topic != "" && d.cameOrWent(topic)
-		switch ofTopic := records[objectAt("topics", topic)]; {
+		switch ofTopic := records[subjectAt("topics", topic)]; {
 		case replaced && section == "topics":
 			// The topic's own entry covers its partitions, unless one of those was asked for.
-			if c.topic() == "" || len(objects) == 1 {
-				all = append(all, d.lifeOf(topic, c.Object, ofTopic)...)
+			if !c.isPartition() || len(objects) == 1 {
+				all = append(all, d.lifeOf(topic, c.Subject, ofTopic)...)
 			}
-		case c.Action == changed:
+		case c.Action == inspect.ActionChanged:
 			for _, part := range c.splitByRecord(own) {
 				if replaced && part.Offset < 0 { // a topic's configs go with it
-					part = part.causedBy(ofTopic, hasAction(deleted))
+					part = part.causedBy(ofTopic, hasAction(inspect.ActionDeleted))
 				}
 				all = append(all, part)
 			}
 		case section == "scram" || section == "tokens":
 			all = append(all, c.causedBy(own, func(Change) bool { return true }))
 		default:
-			if c.topic() != "" {
+			if c.isPartition() {
 				c.Fields = nil // later records may have set them
 			}
 			all = append(all, c.causedBy(own, hasAction(c.Action)))
@@ -153,24 +159,27 @@ func hasAction(action string) func(Change) bool {
 }
 
 // lifeOf returns the deletion of a topic in the first state and the creation of that in the second,
-// each with its partitions. object is the topic, or the only partition that is wanted.
-func (d *Diff) lifeOf(name, object string, records []Change) (all []Change) {
+// each with its partitions. The subject is the topic, or the only partition that is wanted.
+func (d *Diff) lifeOf(name, subject string, records []Change) (all []Change) {
 	for _, end := range []struct {
 		img    *metadata.Image
 		action string
-	}{{d.from, deleted}, {d.to, created}} {
+	}{{d.from, inspect.ActionDeleted}, {d.to, inspect.ActionCreated}} {
 		t, exists := end.img.Topic(name)
 		if !exists {
 			continue
 		}
-		c := Change{Offset: -1, Object: objectAt("topics", name), Action: end.action}.causedBy(records, hasAction(end.action))
-		whole := c.Object == object
+		topic := differenceAt("topics", name).causedBy(records, hasAction(end.action))
+		topic.Action = end.action
+		whole := topic.Subject == subject
 		if whole {
-			all = append(all, c)
+			all = append(all, topic)
 		}
 		for p := range t.Partitions() {
-			c.Object = fmt.Sprintf("partition %s-%d", name, p.ID)
-			if whole || c.Object == object {
+			partition := differenceAt("topics", name, strconv.Itoa(int(p.ID)))
+			if whole || partition.Subject == subject {
+				c := topic
+				c.Subject, c.object = partition.Subject, partition.object
 				all = append(all, c)
 			}
 		}
@@ -193,7 +202,8 @@ func (c Change) causedBy(records []Change, matches func(Change) bool) Change {
 // A leader and an ISR that differ often have different causes.
 func (c Change) splitByRecord(records []Change) (parts []Change) {
 	for _, f := range c.telling() {
-		part := Change{Offset: -1, Object: c.Object, Action: c.Action}.causedBy(records, func(r Change) bool {
+		part := Change{Offset: -1, Subject: c.Subject, Action: c.Action, object: c.object}
+		part = part.causedBy(records, func(r Change) bool {
 			return slices.ContainsFunc(r.Fields, func(set inspect.Change) bool { return strings.HasSuffix(f.Path, "/"+set.Path) })
 		})
 		i := slices.IndexFunc(parts, func(other Change) bool { return other.Offset == part.Offset })
@@ -218,21 +228,21 @@ func action(section string, fields []inspect.Change) string {
 	isGone := !slices.ContainsFunc(fields, func(f inspect.Change) bool { return f.To != "" })
 	switch isNode := section == "brokers" || section == "controllers"; {
 	case section == "configs", section == "quotas", section == "features", section == "producerIds":
-		return changed
+		return inspect.ActionChanged
 	case section == "scram" && isGone:
 		return "lost a credential"
 	case section == "scram":
 		return "got a credential"
 	case isNew && isNode:
-		return "registered"
+		return inspect.ActionRegistered
 	case isGone && isNode:
-		return "unregistered"
+		return inspect.ActionUnregistered
 	case isNew:
-		return created
+		return inspect.ActionCreated
 	case isGone:
-		return deleted
+		return inspect.ActionDeleted
 	}
-	return changed
+	return inspect.ActionChanged
 }
 
 // records returns the changes of each object between the states.
@@ -250,42 +260,7 @@ func (d *Diff) records(log inspect.Source, topics map[string]bool) (map[string][
 	}
 	records := map[string][]Change{}
 	for _, c := range page.Changes {
-		records[c.Object] = append(records[c.Object], c)
+		records[c.Subject] = append(records[c.Subject], c)
 	}
 	return records, nil
-}
-
-// Heading names the two states.
-func (d *Diff) Heading() string {
-	return fmt.Sprintf("--- offset %d epoch %d\n+++ offset %d epoch %d", d.from.Offset(), d.from.Epoch(), d.to.Offset(), d.to.Epoch())
-}
-
-// WriteFields prints a line for each value: "-" for the old one and "+" for the new.
-func (d *Diff) WriteFields(w io.Writer) error {
-	out := bufio.NewWriter(w)
-	for _, f := range inspect.JoinACLs(d.fields) {
-		before, after := f.Text()
-		if f.From != "" {
-			fmt.Fprintf(out, "-%s: %s\n", f.Path, before)
-		}
-		if f.To != "" {
-			fmt.Fprintf(out, "+%s: %s\n", f.Path, after)
-		}
-	}
-	return out.Flush()
-}
-
-// WriteJSON prints one object, as inspect.ShowDiffJSON does for whole states.
-func (d *Diff) WriteJSON(w io.Writer) error {
-	type position struct {
-		Offset    int64                    `json:"offset"`
-		Epoch     protocol.ControllerEpoch `json:"epoch"`
-		Timestamp int64                    `json:"timestamp"`
-	}
-	of := func(img *metadata.Image) position { return position{img.Offset(), img.Epoch(), img.TimestampMs()} }
-	return newEncoder(w).Encode(struct {
-		From    position    `json:"from"`
-		To      position    `json:"to"`
-		Changes []jsonField `json:"changes"`
-	}{of(d.from), of(d.to), jsonFields(d.fields)})
 }

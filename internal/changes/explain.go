@@ -2,12 +2,10 @@ package changes
 
 import (
 	"fmt"
-	"strconv"
 	"strings"
 
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/inspect"
-	"github.com/klamm/klamm/protocol"
 )
 
 // explainedLines is the number of an object's latest changes in its explanation.
@@ -21,12 +19,6 @@ type Explanation struct {
 	Lines       []string `json:"explanation"`
 }
 
-// HasPartitions reports whether an object is a topic or a partition.
-func HasPartitions(o inspect.Object) bool {
-	kind, _, _ := strings.Cut(o.String(), " ")
-	return kind == "topic" || kind == "partition"
-}
-
 // Explain explains the first of the objects that the log knows, up to a state.
 func Explain(log inspect.Source, img *metadata.Image, meanings []inspect.Object) (*Explanation, error) {
 	reader := Reader{Range: Range{To: inspect.At{Offset: new(img.Offset())}}, Meanings: meanings, ForLines: true, WantsPartitionsOf: func(string) bool { return false }}
@@ -38,7 +30,7 @@ func Explain(log inspect.Source, img *metadata.Image, meanings []inspect.Object)
 		return nil, fmt.Errorf("there is no %s at offset %d", meanings[0], img.Offset())
 	}
 	e := &Explanation{Object: page.Object.String(), Offset: img.Offset(), TimestampMs: img.TimestampMs()}
-	summary, details := stateOf(img, e.Object)
+	summary, details := stateOf(img, *page.Object)
 	e.Lines = append(e.Lines, fmt.Sprintf("%s%s, at offset %d (%s)", e.Object, summary, e.Offset, Time(e.TimestampMs)))
 	for line := range strings.Lines(details) {
 		e.Lines = append(e.Lines, "  "+strings.TrimSuffix(line, "\n"))
@@ -56,15 +48,13 @@ func Explain(log inspect.Source, img *metadata.Image, meanings []inspect.Object)
 }
 
 // stateOf returns a predicate for a broker, and the values of any other object.
-func stateOf(img *metadata.Image, object string) (summary, details string) {
-	name, isBroker := strings.CutPrefix(object, "broker ")
-	if !isBroker {
+func stateOf(img *metadata.Image, object inspect.Object) (summary, details string) {
+	if object.Kind() != inspect.KindBroker {
 		var values strings.Builder
-		_ = inspect.Show(&values, img, object, inspect.Options{NoDigest: true}) // a removed object and the voters have only changes
+		_ = inspect.Show(&values, img, object.String(), inspect.Options{NoDigest: true}) // a removed object and the voters have only changes
 		return "", values.String()
 	}
-	id, _ := strconv.Atoi(name) // it was parsed as an ID
-	switch b, registered := img.Broker(protocol.NodeID(id)); {
+	switch b, registered := img.Broker(object.BrokerID()); {
 	case !registered:
 		return " is not registered", ""
 	case b.Fenced:

@@ -41,15 +41,15 @@ func Fold(changes []Change) (lines []Line) {
 		at, joins := lineOfCause[cause]
 		joins = joins && cause != "" && step[0].TimestampMs-lines[at][0].TimestampMs <= foldTimeMs
 		for _, c := range step {
-			last, seen := lineOfObject[c.Object]
-			joins = joins && c.topic() != "" && (!seen || last < at)
+			last, seen := lineOfObject[c.Subject]
+			joins = joins && c.isPartition() && (!seen || last < at)
 		}
 		if !joins {
 			at, lines = len(lines), append(lines, nil)
 		}
 		lines[at], lineOfCause[cause] = append(lines[at], step...), at
 		for _, c := range step {
-			lineOfObject[c.Object] = at
+			lineOfObject[c.Subject] = at
 		}
 	}
 	return lines
@@ -59,7 +59,7 @@ func Fold(changes []Change) (lines []Line) {
 // those of one topic belong together.
 func isSameStep(a, b Change) bool {
 	if a.Offset < 0 || b.Offset < 0 {
-		return a.Offset == b.Offset && a.Action == b.Action && b.topic() != "" && (a.topic() == b.topic() || a.Object == "topic "+b.topic())
+		return a.Offset == b.Offset && a.Action == b.Action && b.isPartition() && a.object.Topic() == b.object.Topic()
 	}
 	return a.TimestampMs == b.TimestampMs && (a.Cause == b.Cause || a.sharedCause() == b.sharedCause())
 }
@@ -69,7 +69,7 @@ var offsetsOfALog = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCom
 // sharedCause returns the cause without the offsets of a partition's log. After a restart, the
 // causes of the elections differ only in those.
 func (c Change) sharedCause() string {
-	if c.topic() == "" || !strings.Contains(c.Cause, "offset") {
+	if !c.isPartition() || !strings.Contains(c.Cause, "offset") {
 		return c.Cause
 	}
 	return offsetsOfALog().ReplaceAllString(c.Cause, "$1 ...")
@@ -85,7 +85,7 @@ func (l Line) Cause() string {
 
 // OnlyChangesISRs reports whether replicas have left or joined, without any other change.
 func (l Line) OnlyChangesISRs() bool {
-	return !slices.ContainsFunc(l, func(c Change) bool { return c.Action != "changed its ISR" || c.unlisted > 0 })
+	return !slices.ContainsFunc(l, func(c Change) bool { return c.Action != inspect.ActionChangedISR || c.unlisted > 0 })
 }
 
 // Rows returns each line with its time, its first offset and its cause.
@@ -117,10 +117,10 @@ func (l Line) String() string {
 	var others, partitions []Change
 	moreOthers, morePartitions := 0, 0
 	for _, c := range l.merged() {
-		if c.topic() == "" {
-			others, moreOthers = append(others, c), moreOthers+c.unlisted
-		} else {
+		if c.isPartition() {
 			partitions, morePartitions = append(partitions, c), morePartitions+c.unlisted
+		} else {
+			others, moreOthers = append(others, c), moreOthers+c.unlisted
 		}
 	}
 	var parts []string
@@ -149,8 +149,8 @@ func (l Line) String() string {
 func (l Line) merged() (all []Change) {
 	index := map[[2]string]int{}
 	for _, c := range l {
-		key := [2]string{c.Object, c.Action}
-		if c.topic() != "" {
+		key := [2]string{c.Subject, c.Action}
+		if c.isPartition() {
 			key[1] = ""
 		}
 		if i, seen := index[key]; seen {
@@ -164,13 +164,13 @@ func (l Line) merged() (all []Change) {
 
 // sentence describes one change, by its fields if the action alone says too little.
 func (c Change) sentence() string {
-	if strings.HasPrefix(c.Object, "acl ") && len(c.Fields) == 1 {
+	if c.isACL() {
 		from, to := c.Fields[0].Text()
 		return "ACL " + c.Action + ": " + from + to
 	}
-	needsFields := c.Action == changed || c.topic() != "" && c.Action != deleted
+	needsFields := c.Action == inspect.ActionChanged || c.isPartition() && c.Action != inspect.ActionDeleted
 	if !needsFields || len(c.Fields) == 0 {
-		return strings.TrimSpace(c.Object + " " + c.Action)
+		return strings.TrimSpace(c.Subject + " " + c.Action)
 	}
 	fields := c.telling()
 	var parts []string
@@ -180,10 +180,10 @@ func (c Change) sentence() string {
 	if more := len(fields) - len(parts); more > 0 {
 		parts = append(parts, fmt.Sprintf("and %d more", more))
 	}
-	if c.Action == created {
-		return c.Object + " created: " + strings.Join(parts, ", ")
+	if c.Action == inspect.ActionCreated {
+		return c.Subject + " created: " + strings.Join(parts, ", ")
 	}
-	return c.Object + ": " + strings.Join(parts, ", ")
+	return c.Subject + ": " + strings.Join(parts, ", ")
 }
 
 func (c Change) field(f inspect.Change) string {
@@ -192,13 +192,13 @@ func (c Change) field(f inspect.Change) string {
 		from, to := f.Text()
 		text = arrow(grammar.WithUnit(name, from), grammar.WithUnit(name, to))
 	}
-	if name == "leader" && c.topic() != "" {
+	if name == "leader" && c.isPartition() {
 		text = strings.ReplaceAll(text, "-1", "none")
 	}
 	if runes := []rune(text); len(runes) > maxValue {
 		text = string(runes[:maxValue]) + "..."
 	}
-	if c.Object == "feature "+name {
+	if c.object.Kind() == inspect.KindFeature && c.object.Name() == name {
 		return text
 	}
 	return name + " " + text
@@ -227,10 +227,11 @@ func length(list string) int {
 func countPartitions(partitions []Change, unlisted int, withTopic bool) string {
 	first := partitions[0]
 	text := counted(len(partitions)+unlisted, "partition", "partitions")
-	if withTopic && unlisted == 0 && !slices.ContainsFunc(partitions, func(c Change) bool { return c.topic() != first.topic() }) {
-		text += " of " + first.topic()
+	if withTopic && unlisted == 0 && !slices.ContainsFunc(partitions, func(c Change) bool { return c.object.Topic() != first.object.Topic() }) {
+		text += " of " + first.object.Topic()
 	}
-	if (first.Action == created || first.Action == deleted) && !slices.ContainsFunc(partitions, func(c Change) bool { return c.Action != first.Action }) {
+	cameOrWent := first.Action == inspect.ActionCreated || first.Action == inspect.ActionDeleted
+	if cameOrWent && !slices.ContainsFunc(partitions, func(c Change) bool { return c.Action != first.Action }) {
 		if !withTopic {
 			return text
 		}

@@ -113,7 +113,7 @@ func (r *Reader) resume(t *inspect.Timeline, part *window) (next int64, gap stri
 
 func choose(t *inspect.Timeline, meanings []inspect.Object) *inspect.Object {
 	for _, o := range meanings {
-		if slices.ContainsFunc(t.Steps, func(s inspect.Step) bool { return s.Concerns(o) }) || Exists(t.Base, o.String()) {
+		if slices.ContainsFunc(t.Steps, func(s inspect.Step) bool { return s.Concerns(o) }) || inspect.Exists(t.Base, o.String()) {
 			return &o
 		}
 	}
@@ -149,7 +149,16 @@ func Describe(t *inspect.Timeline, steps []inspect.Step, only *inspect.Object, f
 	}
 	for i, s := range steps {
 		for _, e := range effects[i] {
-			c := Change{Offset: e.Offset, TimestampMs: s.TimestampMs, Epoch: s.Epoch, Cause: s.Cause, Object: e.Subject, Action: e.Action, Fields: e.Changes}
+			c := Change{
+				Offset:      e.Offset,
+				TimestampMs: s.TimestampMs,
+				Epoch:       s.Epoch,
+				Cause:       s.Cause,
+				Subject:     e.Subject,
+				Action:      e.Action,
+				Fields:      e.Changes,
+				object:      e.Object,
+			}
 			if !forLines || !c.isRoutine() {
 				all = append(all, c.withACL())
 			}

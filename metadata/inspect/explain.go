@@ -14,7 +14,7 @@ import (
 )
 
 func brokerObject(id protocol.NodeID) Object {
-	o, err := ParseObject("broker", strconv.Itoa(int(id)))
+	o, err := ParseObject(KindBroker, strconv.Itoa(int(id)))
 	if err != nil {
 		panic(fmt.Sprintf("inspect: broker %d: %v", id, err))
 	}

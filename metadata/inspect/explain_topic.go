@@ -79,7 +79,7 @@ func explainFirst(img *metadata.Image, candidates []Object, historyOf func([]Obj
 
 // partitions returns the partitions of the object.
 func (o Object) partitions(img *metadata.Image) []*metadata.Partition {
-	if t, ok := img.Topic(o.tp.Topic); ok && o.kind == "topic" {
+	if t, ok := img.Topic(o.tp.Topic); ok && o.kind == KindTopic {
 		return slices.Collect(t.Partitions())
 	}
 	if p, ok := img.Partition(o.tp); ok {
@@ -92,12 +92,12 @@ func explainAll(h *History, o Object, partitions []*metadata.Partition) *Explana
 	t, _ := h.Image.Topic(o.tp.Topic)
 	brokers := map[protocol.NodeID][]Event{}
 	for _, e := range h.Events {
-		if e.object.kind == "broker" {
+		if e.object.kind == KindBroker {
 			brokers[e.object.broker] = append(brokers[e.object.broker], e)
 		}
 	}
 	events := map[int32][]Event{o.tp.Partition: h.of(o)}
-	if o.kind == "topic" {
+	if o.kind == KindTopic {
 		events = byPartition(h.of(o))
 	}
 	all := &Explanation{Topic: t.Name, Offset: h.Image.Offset(), TimestampMs: h.Image.TimestampMs()}

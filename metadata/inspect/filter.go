@@ -52,7 +52,7 @@ func newMatcher(f Filter, names *dumpNames) *matcher {
 		m.Types = append(m.Types, shortType(name))
 	}
 	if f.Topic != "" {
-		m.objects = []Object{{kind: "topic", tp: protocol.TopicPartition{Topic: f.Topic}}}
+		m.objects = []Object{{kind: KindTopic, tp: protocol.TopicPartition{Topic: f.Topic}}}
 	}
 	for line := range strings.Lines(f.Topic) {
 		line, complete := strings.CutSuffix(line, "\n")
@@ -99,9 +99,9 @@ func (m *matcher) matches(e record.Entry, inCheckpoint bool) bool {
 
 func (m *matcher) concerns(e record.Entry, o Object) bool {
 	if _, voters := e.Control.(*record.Voters); voters {
-		return o.kind == "voters"
+		return o.kind == KindVoters
 	}
-	if r, removal := e.Record.(*record.RemoveAccessControlEntry); removal && o.kind == "user" {
+	if r, removal := e.Record.(*record.RemoveAccessControlEntry); removal && o.kind == KindUser {
 		acl := m.names.acls[r.ACLID]
 		return acl != nil && o.isPrincipal(acl.Principal)
 	}

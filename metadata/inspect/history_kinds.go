@@ -15,17 +15,17 @@ import (
 func listing(rec record.Record) (kind, name string) {
 	switch r := rec.(type) {
 	case *record.FeatureLevel:
-		return "feature", r.Name
+		return KindFeature, r.Name
 	case *record.ClientQuota:
-		return "quota", quotaEntity(r.Entity)
+		return KindQuota, quotaEntity(r.Entity)
 	case *record.DelegationToken:
-		return "token", r.TokenID
+		return KindToken, r.TokenID
 	case *record.RemoveDelegationToken:
-		return "token", r.TokenID
+		return KindToken, r.TokenID
 	case *record.RegisterController:
-		return "controller", strconv.Itoa(int(r.ControllerID))
+		return KindController, strconv.Itoa(int(r.ControllerID))
 	case *record.UnregisterController:
-		return "controller", strconv.Itoa(int(r.ControllerID))
+		return KindController, strconv.Itoa(int(r.ControllerID))
 	}
 	return "", ""
 }
@@ -46,21 +46,21 @@ func (o Object) placeListed(root *Node, img *metadata.Image, rec record.Record) 
 		}
 	}
 	switch o.kind {
-	case "feature":
+	case KindFeature:
 		for name, level := range img.Features() {
 			place(&record.FeatureLevel{Name: name, Level: level})
 		}
-	case "quota":
+	case KindQuota:
 		for entity, quotas := range img.Quotas() {
 			for _, q := range quotas {
 				place(&record.ClientQuota{Entity: entity, Key: q.Key, Value: q.Value})
 			}
 		}
-	case "token":
+	case KindToken:
 		for token := range img.DelegationTokens() {
 			place(token)
 		}
-	case "controller":
+	case KindController:
 		for c := range img.Controllers() {
 			place(&record.RegisterController{ControllerID: c.ID, IncarnationID: c.IncarnationID, Endpoints: c.Endpoints, Features: c.Features})
 		}
@@ -84,7 +84,7 @@ func (h *history) control(rec record.Control, event Event) {
 	}
 	event.Changes = []Change{{Path: "voters", From: before, To: h.voters}}
 	for _, event.object = range h.objects {
-		if event.object.kind == "voters" {
+		if event.object.kind == KindVoters {
 			h.Events = append(h.Events, event)
 		}
 	}

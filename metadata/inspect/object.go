@@ -27,35 +27,55 @@ type Object struct {
 	directory string // the object's path in Tree
 }
 
+// The kinds of objects, as ParseObject takes them and Object.Kind returns them.
+const (
+	KindTopic      = "topic"
+	KindPartition  = "partition"
+	KindBroker     = "broker"
+	KindConfig     = "config"
+	KindACL        = "acl"
+	KindUser       = "user"
+	KindFeature    = "feature"
+	KindQuota      = "quota"
+	KindToken      = "token"
+	KindController = "controller"
+	KindVoters     = "voters"
+)
+
 // Kinds are the main kinds of objects, for messages. history_kinds.go has the others.
 const Kinds = "topic, partition, broker, config, acl or user"
+
+// MissingNameError is the error for a kind of object that was given without the name that it needs.
+type MissingNameError struct{ Kind string }
+
+func (e *MissingNameError) Error() string { return "which " + e.Kind + "?" }
 
 // ParseObject parses the name of an object of the given kind. A partition is TOPIC/N, TOPIC-N
 // or its path. A config is named by its resource as in Tree, such as topics/orders or brokers/1, or
 // brokers for the cluster-wide default. An ACL's ID selects one ACL, and an empty name all.
 func ParseObject(kind, name string) (Object, error) {
 	o := Object{kind: kind, name: name}
-	if name == "" && slices.Contains([]string{"topic", "partition", "broker", "config", "user"}, kind) {
-		return o, fmt.Errorf("which %s?", kind)
+	if name == "" && slices.Contains([]string{KindTopic, KindPartition, KindBroker, KindConfig, KindUser}, kind) {
+		return o, &MissingNameError{Kind: kind}
 	}
 	switch kind {
-	case "topic":
+	case KindTopic:
 		o.tp.Topic, o.directory = name, "/topics/"+nodeName(name)
-	case "partition":
+	case KindPartition:
 		topic, id, err := grammar.Partition(name)
 		if err != nil {
 			return o, fmt.Errorf("%q is not a partition name such as orders/0", name)
 		}
 		o.tp = protocol.TopicPartition{Topic: topic, Partition: id}
 		o.name, o.directory = o.tp.String(), fmt.Sprintf("/topics/%s/partitions/%d", nodeName(o.tp.Topic), id)
-	case "broker":
+	case KindBroker:
 		id, err := grammar.NodeID(name)
 		if err != nil {
 			return o, fmt.Errorf("%q is not a valid broker ID", name)
 		}
 		o.name = strconv.Itoa(int(id))
 		o.broker, o.directory = protocol.NodeID(id), "/brokers/"+o.name
-	case "config":
+	case KindConfig:
 		types, of, _ := grammar.CutKind(strings.Trim(name, "/"))
 		for _, t := range []int8{
 			metadata.ResourceTopic, metadata.ResourceBroker, metadata.ResourceBrokerLogger,
@@ -70,7 +90,7 @@ func ParseObject(kind, name string) (Object, error) {
 		}
 		o.name = strings.TrimSuffix(resourceTypes(o.resource.Type)+"/"+o.resource.Name, "/")
 		o.directory = "/configs/" + resourceTypes(o.resource.Type) + "/" + nodeName(orDefault(o.resource.Name))
-	case "acl", "user", "feature", "quota", "token", "controller", "voters":
+	case KindACL, KindUser, KindFeature, KindQuota, KindToken, KindController, KindVoters:
 	default:
 		return o, fmt.Errorf("unknown kind %q; expected %s, or feature, quota, token, controller or voters", kind, Kinds)
 	}
@@ -78,6 +98,18 @@ func ParseObject(kind, name string) (Object, error) {
 }
 
 func (o Object) String() string { return termsafe.Line(strings.TrimSpace(o.kind + " " + o.name)) }
+
+// Kind returns one of the Kind constants, or "" for the zero Object.
+func (o Object) Kind() string { return o.kind }
+
+// Name returns the name without the kind. Unlike String, it does not escape control characters.
+func (o Object) Name() string { return o.name }
+
+// Topic returns the name of a topic or of a partition's topic, and "" for the other kinds.
+func (o Object) Topic() string { return o.tp.Topic }
+
+// BrokerID returns the ID of an object of KindBroker.
+func (o Object) BrokerID() protocol.NodeID { return o.broker }
 
 // path returns where Show finds the object.
 func (o Object) path() string {
@@ -93,7 +125,7 @@ func (n topicNames) of(id protocol.UUID) string { return n[id] }
 func (o Object) touchedBy(rec record.Record, topicName func(protocol.UUID) string) bool {
 	switch r := rec.(type) {
 	case *record.Topic:
-		return o.kind == "topic" && r.Name == o.tp.Topic
+		return o.kind == KindTopic && r.Name == o.tp.Topic
 	case *record.RemoveTopic:
 		name := topicName(r.TopicID)
 		return o.tp.Topic == name && name != "" || o.resource == metadata.Resource{Type: metadata.ResourceTopic, Name: name}
@@ -105,25 +137,25 @@ func (o Object) touchedBy(rec record.Record, topicName func(protocol.UUID) strin
 		return o.tp.Topic != "" && (r.TopicName == "" || r.TopicName == o.tp.Topic)
 	case *record.Config:
 		of := metadata.Resource{Type: r.ResourceType, Name: r.ResourceName}
-		return o.kind == "config" && o.resource == of || o.kind == "topic" && of == o.topicConfig()
+		return o.kind == KindConfig && o.resource == of || o.kind == KindTopic && of == o.topicConfig()
 	case *record.RegisterBroker:
-		return o.kind == "broker" && r.BrokerID == o.broker
+		return o.kind == KindBroker && r.BrokerID == o.broker
 	case *record.UnregisterBroker:
-		return o.kind == "broker" && r.BrokerID == o.broker
+		return o.kind == KindBroker && r.BrokerID == o.broker
 	case *record.BrokerRegistrationChange:
-		return o.kind == "broker" && r.BrokerID == o.broker
+		return o.kind == KindBroker && r.BrokerID == o.broker
 	case *record.FenceBroker:
-		return o.kind == "broker" && r.BrokerID == o.broker
+		return o.kind == KindBroker && r.BrokerID == o.broker
 	case *record.UnfenceBroker:
-		return o.kind == "broker" && r.BrokerID == o.broker
+		return o.kind == KindBroker && r.BrokerID == o.broker
 	case *record.AccessControlEntry:
-		return o.kind == "acl" && (o.name == "" || o.name == r.ACLID.String()) || o.isPrincipal(r.Principal)
+		return o.kind == KindACL && (o.name == "" || o.name == r.ACLID.String()) || o.isPrincipal(r.Principal)
 	case *record.RemoveAccessControlEntry:
-		return o.kind == "acl" && (o.name == "" || o.name == r.ACLID.String()) || o.kind == "user"
+		return o.kind == KindACL && (o.name == "" || o.name == r.ACLID.String()) || o.kind == KindUser
 	case *record.UserScramCredential:
-		return o.kind == "user" && r.Name == o.name
+		return o.kind == KindUser && r.Name == o.name
 	case *record.RemoveUserScramCredential:
-		return o.kind == "user" && r.Name == o.name
+		return o.kind == KindUser && r.Name == o.name
 	case *record.ClientQuota:
 		return o.hasQuota(metadata.NewQuotaEntity(r.Entity)) || o.lists(rec)
 	}
@@ -131,8 +163,8 @@ func (o Object) touchedBy(rec record.Record, topicName func(protocol.UUID) strin
 }
 
 func (o Object) holds(topic string, partition int32) bool {
-	return o.kind == "topic" && o.tp.Topic == topic ||
-		o.kind == "partition" && o.tp == protocol.TopicPartition{Topic: topic, Partition: partition}
+	return o.kind == KindTopic && o.tp.Topic == topic ||
+		o.kind == KindPartition && o.tp == protocol.TopicPartition{Topic: topic, Partition: partition}
 }
 
 func (o Object) topicConfig() metadata.Resource {
@@ -140,12 +172,12 @@ func (o Object) topicConfig() metadata.Resource {
 }
 
 func (o Object) isPrincipal(principal string) bool {
-	return o.kind == "user" && principal == "User:"+strings.TrimPrefix(o.name, "User:")
+	return o.kind == KindUser && principal == "User:"+strings.TrimPrefix(o.name, "User:")
 }
 
 func (o Object) hasQuota(entity metadata.QuotaEntity) bool {
 	user, ok := entity.Part("user")
-	return o.kind == "user" && ok && user != nil && *user == o.name
+	return o.kind == KindUser && ok && user != nil && *user == o.name
 }
 
 // tree returns the part of the object in an image that rec can have changed, or the whole object if
@@ -153,21 +185,21 @@ func (o Object) hasQuota(entity metadata.QuotaEntity) bool {
 func (o Object) tree(img *metadata.Image, rec record.Record) *Node {
 	root := &Node{}
 	switch o.kind {
-	case "topic":
+	case KindTopic:
 		o.placeTopic(root, img, rec)
-	case "partition":
+	case KindPartition:
 		if t, ok := img.Topic(o.tp.Topic); ok {
 			if p, ok := t.Partition(o.tp.Partition); ok {
 				root.place(p.Record(t.ID), map[string]string{t.ID.String(): t.Name})
 			}
 		}
-	case "broker":
+	case KindBroker:
 		if b, ok := img.Broker(o.broker); ok {
 			root.place(b.Record(), nil)
 		}
-	case "config":
+	case KindConfig:
 		placeConfigs(root, img, o.resource)
-	case "feature", "quota", "token", "controller", "voters":
+	case KindFeature, KindQuota, KindToken, KindController, KindVoters:
 		o.placeListed(root, img, rec)
 	default:
 		o.placeSecurity(root, img, rec)
@@ -235,7 +267,7 @@ func (o Object) placeSecurity(root *Node, img *metadata.Image, rec record.Record
 			acl(a)
 		}
 	}
-	if o.kind != "user" {
+	if o.kind != KindUser {
 		return
 	}
 	for c := range img.ScramCredentials() {

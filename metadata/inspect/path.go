@@ -10,8 +10,8 @@ import (
 
 // sections maps the first name of a path to the kind of the objects below it.
 var sections = map[string]string{
-	"topics": "topic", "brokers": "broker", "controllers": "controller", "configs": "config", "acls": "acl",
-	"users": "user", "scram": "user", "features": "feature", "quotas": "quota", "tokens": "token", "voters": "voters",
+	"topics": KindTopic, "brokers": KindBroker, "controllers": KindController, "configs": KindConfig, "acls": KindACL,
+	"users": KindUser, "scram": KindUser, "features": KindFeature, "quotas": KindQuota, "tokens": KindToken, "voters": KindVoters,
 }
 
 // IsPath reports whether text starts like a path of Show or ParsePath, or with a kind and a
@@ -28,7 +28,7 @@ func cutKind(text string) (kind, name string, ok bool) {
 		text = word + ":" + rest
 	}
 	kind, name, _ = grammar.CutKind(text)
-	if kind = strings.ToLower(kind); kind == "partition" || kind == "group" {
+	if kind = strings.ToLower(kind); kind == KindPartition || kind == "group" {
 		return kind, name, true
 	}
 	kind = sections[kind+"s"]
@@ -52,11 +52,11 @@ func ParseObjects(text string) (meanings []Object, err error) {
 	}
 	switch {
 	case kind == "group" && name != "":
-		add(ParseObject("config", "groups/"+name))
-	case kind == "user" && name != "":
+		add(ParseObject(KindConfig, "groups/"+name))
+	case kind == KindUser && name != "":
 		add(ParseObject(kind, name))
 		add(ParseObject(kind, grammar.Name(name, kind)))
-	case isKind && (kind != "topic" || !strings.ContainsAny(name, "/:")):
+	case isKind && (kind != KindTopic || !strings.ContainsAny(name, "/:")):
 		add(ParseObject(kind, name))
 	}
 	// A kind alone, as in "history topic", is an incomplete command rather than a topic's name.
@@ -87,7 +87,7 @@ func ParsePath(path string) (Object, error) {
 			if index = strings.TrimPrefix(index, "partitions/"); !isNumber(index) {
 				return Object{}, fmt.Errorf("%q is neither a topic nor a partition; expected topics/orders or topics/orders/partitions/0", path)
 			}
-			kind, name = "partition", topic+"/"+index
+			kind, name = KindPartition, topic+"/"+index
 		}
 	case "scram":
 		_, name, _ = strings.Cut(name, "/")
@@ -110,13 +110,13 @@ func ParseTopicOrPartition(name string) (meanings []Object, _ error) {
 	// Partitions come first, because these commands print orders-0 for one.
 	for _, t := range topics {
 		if len(t.Partitions) == 1 {
-			if o, err := ParseObject("partition", fmt.Sprint(t.Name, "/", t.Partitions[0])); err == nil {
+			if o, err := ParseObject(KindPartition, fmt.Sprint(t.Name, "/", t.Partitions[0])); err == nil {
 				meanings = append(meanings, o)
 			}
 		}
 	}
 	for _, t := range topics {
-		if o, err := ParseObject("topic", t.Name); err == nil && len(t.Partitions) == 0 {
+		if o, err := ParseObject(KindTopic, t.Name); err == nil && len(t.Partitions) == 0 {
 			meanings = append(meanings, o)
 		}
 	}

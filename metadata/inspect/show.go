@@ -15,11 +15,7 @@ import (
 // Show prints an image, or the part of it at a path, as an indented tree or as
 // one JSON object. The path can also be users/NAME, or any text that ParseObjects takes.
 func Show(w io.Writer, img *metadata.Image, path string, opts Options) error {
-	root := tree(img, opts)
-	if opts.NoDigest {
-		root.child("image").remove("digest")
-	}
-	node, found, ok := locate(root, img, path, opts)
+	node, found, ok := locate(img, path, opts)
 	if !ok {
 		return fmt.Errorf("there is no %s at offset %d", path, img.Offset())
 	}
@@ -33,8 +29,18 @@ func Show(w io.Writer, img *metadata.Image, path string, opts Options) error {
 	return out.Flush()
 }
 
+// Exists reports whether an image has an object or a value at a path, as Show takes it. The digest does not count.
+func Exists(img *metadata.Image, path string) bool {
+	_, _, ok := locate(img, path, Options{NoDigest: true})
+	return ok
+}
+
 // locate returns the node that a text names, and its path.
-func locate(root *Node, img *metadata.Image, text string, opts Options) (_ *Node, path string, ok bool) {
+func locate(img *metadata.Image, text string, opts Options) (_ *Node, path string, ok bool) {
+	root := tree(img, opts)
+	if opts.NoDigest {
+		root.child("image").remove("digest")
+	}
 	paths := []string{text}
 	objects, _ := ParseObjects(text) // a path can lead to something other than an object
 	for _, o := range objects {
@@ -207,11 +213,22 @@ func comparePaths(a, b string) int {
 
 func isNumber(s string) bool { return s != "" && strings.Trim(s, "0123456789") == "" }
 
-// ShowDiff prints the differences, one line per value: "-" for the old value and "+" for the new.
+// DiffHeading returns the two lines that name the compared images, without a final line feed.
+func DiffHeading(from, to *metadata.Image) string {
+	return fmt.Sprintf("--- offset %d epoch %d\n+++ offset %d epoch %d", from.Offset(), from.Epoch(), to.Offset(), to.Epoch())
+}
+
+// ShowDiff prints all differences between two images with ShowChanges.
 func ShowDiff(w io.Writer, from, to *metadata.Image) error {
+	return ShowChanges(w, from, to, Diff(from, to))
+}
+
+// ShowChanges prints the DiffHeading and a selection from Diff, one line per value: "-" for the
+// old value and "+" for the new.
+func ShowChanges(w io.Writer, from, to *metadata.Image, changes []Change) error {
 	out := bufio.NewWriter(w)
-	fmt.Fprintf(out, "--- offset %d epoch %d\n+++ offset %d epoch %d\n", from.Offset(), from.Epoch(), to.Offset(), to.Epoch())
-	for _, c := range JoinACLs(Diff(from, to)) {
+	fmt.Fprintln(out, DiffHeading(from, to))
+	for _, c := range JoinACLs(changes) {
 		before, after := c.Text()
 		if c.From != "" {
 			fmt.Fprintf(out, "-%s: %s\n", c.Path, before)
@@ -223,8 +240,13 @@ func ShowDiff(w io.Writer, from, to *metadata.Image) error {
 	return out.Flush()
 }
 
-// ShowDiffJSON prints the differences as one JSON object. An absent value is null.
+// ShowDiffJSON prints all differences between two images with ShowChangesJSON.
 func ShowDiffJSON(w io.Writer, from, to *metadata.Image) error {
+	return ShowChangesJSON(w, from, to, Diff(from, to))
+}
+
+// ShowChangesJSON prints a selection from Diff as one JSON object. An absent value is null.
+func ShowChangesJSON(w io.Writer, from, to *metadata.Image, changes []Change) error {
 	type position struct {
 		Offset    int64 `json:"offset"`
 		Epoch     int32 `json:"epoch"`
@@ -238,6 +260,6 @@ func ShowDiffJSON(w io.Writer, from, to *metadata.Image) error {
 		From    position     `json:"from"`
 		To      position     `json:"to"`
 		Changes []jsonChange `json:"changes"`
-	}{of(from), of(to), jsonChanges(Diff(from, to))})
+	}{of(from), of(to), jsonChanges(changes)})
 	return out.Flush()
 }

@@ -86,9 +86,9 @@ func (s *Step) Concerns(o Object) bool {
 
 func (k *kept) concerns(o Object) bool {
 	if _, voters := k.Control.(*record.Voters); voters {
-		return o.kind == "voters"
+		return o.kind == KindVoters
 	}
-	if _, removal := k.Record.(*record.RemoveAccessControlEntry); removal && o.kind == "user" {
+	if _, removal := k.Record.(*record.RemoveAccessControlEntry); removal && o.kind == KindUser {
 		return o.isPrincipal(k.principal)
 	}
 	if r, clears := k.Record.(*record.ClearELR); clears && r.TopicName == "" {
@@ -110,35 +110,35 @@ func (k *kept) object() Object {
 	id := func(id protocol.NodeID) string { return strconv.Itoa(int(id)) }
 	switch r := k.Record.(type) {
 	case *record.Topic:
-		kind, name = "topic", r.Name
+		kind, name = KindTopic, r.Name
 	case *record.RemoveTopic:
-		kind, name = "topic", k.topic
+		kind, name = KindTopic, k.topic
 	case *record.ClearELR:
-		kind, name = "topic", r.TopicName
+		kind, name = KindTopic, r.TopicName
 	case *record.Partition:
-		kind, name = "partition", k.topic+"/"+strconv.Itoa(int(r.PartitionID))
+		kind, name = KindPartition, k.topic+"/"+strconv.Itoa(int(r.PartitionID))
 	case *record.PartitionChange:
-		kind, name = "partition", k.topic+"/"+strconv.Itoa(int(r.PartitionID))
+		kind, name = KindPartition, k.topic+"/"+strconv.Itoa(int(r.PartitionID))
 	case *record.Config:
-		kind, name = "config", strings.TrimSuffix(resourceTypes(r.ResourceType)+"/"+r.ResourceName, "/")
+		kind, name = KindConfig, strings.TrimSuffix(resourceTypes(r.ResourceType)+"/"+r.ResourceName, "/")
 	case *record.RegisterBroker:
-		kind, name = "broker", id(r.BrokerID)
+		kind, name = KindBroker, id(r.BrokerID)
 	case *record.UnregisterBroker:
-		kind, name = "broker", id(r.BrokerID)
+		kind, name = KindBroker, id(r.BrokerID)
 	case *record.BrokerRegistrationChange:
-		kind, name = "broker", id(r.BrokerID)
+		kind, name = KindBroker, id(r.BrokerID)
 	case *record.FenceBroker:
-		kind, name = "broker", id(r.BrokerID)
+		kind, name = KindBroker, id(r.BrokerID)
 	case *record.UnfenceBroker:
-		kind, name = "broker", id(r.BrokerID)
+		kind, name = KindBroker, id(r.BrokerID)
 	case *record.AccessControlEntry:
-		kind, name = "acl", r.ACLID.String()
+		kind, name = KindACL, r.ACLID.String()
 	case *record.RemoveAccessControlEntry:
-		kind, name = "acl", r.ACLID.String()
+		kind, name = KindACL, r.ACLID.String()
 	case *record.UserScramCredential:
-		kind, name = "user", r.Name
+		kind, name = KindUser, r.Name
 	case *record.RemoveUserScramCredential:
-		kind, name = "user", r.Name
+		kind, name = KindUser, r.Name
 	}
 	if o, err := ParseObject(kind, name); err == nil {
 		return o
@@ -156,19 +156,31 @@ func (k *kept) subject() string {
 	return k.object().String()
 }
 
+// The values of Effect.Action that a caller may compare with. The others are only for display.
+const (
+	ActionCreated            = "created"
+	ActionChanged            = "changed"
+	ActionDeleted            = "deleted"
+	ActionRegistered         = "registered"
+	ActionUnregistered       = "unregistered"
+	ActionChangedDirectories = "changed its directories"
+	ActionChangedISR         = "changed its ISR"
+	ActionClearedELR         = "eligible leader replicas cleared"
+)
+
 // action completes a sentence that starts with the subject.
 func (k *kept) action() (Category, string) {
 	switch r := k.Record.(type) {
 	case nil:
 		return k.controlAction()
 	case *record.RegisterController:
-		return QuorumStep, "registered"
+		return QuorumStep, ActionRegistered
 	case *record.UnregisterController:
-		return QuorumStep, "unregistered"
+		return QuorumStep, ActionUnregistered
 	case *record.RegisterBroker:
-		return BrokerStep, "registered"
+		return BrokerStep, ActionRegistered
 	case *record.UnregisterBroker:
-		return BrokerStep, "unregistered"
+		return BrokerStep, ActionUnregistered
 	case *record.FenceBroker:
 		return BrokerStep, "fenced"
 	case *record.UnfenceBroker:
@@ -177,22 +189,22 @@ func (k *kept) action() (Category, string) {
 		if r.InControlledShutdown == 1 {
 			return BrokerStep, "began to shut down"
 		}
-		return BrokerStep, cmp.Or(map[int8]string{1: "fenced", -1: "unfenced"}[r.Fenced], "changed its directories")
+		return BrokerStep, cmp.Or(map[int8]string{1: "fenced", -1: "unfenced"}[r.Fenced], ActionChangedDirectories)
 	case *record.Topic:
-		return TopicStep, "created"
+		return TopicStep, ActionCreated
 	case *record.RemoveTopic:
-		return TopicStep, "deleted"
+		return TopicStep, ActionDeleted
 	case *record.Partition:
 		if r.LeaderEpoch > 0 {
 			return PartitionStep, "leader epoch raised"
 		}
-		return PartitionStep, "created"
+		return PartitionStep, ActionCreated
 	case *record.PartitionChange:
 		return PartitionStep, partitionAction(r)
 	case *record.ClearELR:
-		return PartitionStep, "eligible leader replicas cleared"
+		return PartitionStep, ActionClearedELR
 	case *record.Config, *record.ClientQuota, *record.FeatureLevel:
-		return ConfigStep, "changed"
+		return ConfigStep, ActionChanged
 	case *record.UserScramCredential:
 		return SecurityStep, "got a " + scramMechanism(r.Mechanism) + " credential"
 	case *record.AccessControlEntry, *record.DelegationToken:
@@ -232,9 +244,9 @@ func partitionAction(r *record.PartitionChange) string {
 	case r.Leader != record.LeaderUnchanged:
 		return fmt.Sprint("elected broker ", r.Leader)
 	case r.ISR != nil:
-		return "changed its ISR"
+		return ActionChangedISR
 	}
-	return "changed"
+	return ActionChanged
 }
 
 // Effect is what one record did.
@@ -243,6 +255,8 @@ type Effect struct {
 	Subject, Action string
 	// Changes have paths within the subject. They are empty for a deleted topic. An ACL is one change.
 	Changes []Change
+	// Object is what the record is about. It is zero for a record that changes no object.
+	Object Object
 }
 
 // Effects returns, for each of the steps, the effects of up to limit records, the most
@@ -276,11 +290,11 @@ func (t *Timeline) Effects(steps []Step, only *Object, limit int) ([][]Effect, e
 }
 
 func (k *kept) effect(before, after *metadata.Image) Effect {
-	e := Effect{Offset: k.Offset, Subject: k.subject()}
+	e := Effect{Offset: k.Offset, Subject: k.subject(), Object: k.object()}
 	_, e.Action = k.action()
 	_, deleted := k.Record.(*record.RemoveTopic)
-	if o := k.object(); o != (Object{}) && !deleted {
-		e.Changes = JoinACLs(o.changes(before, after, k.Record))
+	if e.Object != (Object{}) && !deleted {
+		e.Changes = JoinACLs(e.Object.changes(before, after, k.Record))
 	}
 	return e
 }
