@@ -43,10 +43,7 @@ func (c *Console) backup(ctx context.Context, q query) (g.Node, error) {
 		return group(top, card(el("p.empty", advice(none))), g.Iff(err == nil, func() g.Node { return restoresCard(status.Restores) })), nil
 	}
 	b := status.Backup
-	var problems []string
-	for _, missing := range status.Missing { // the reports come with the sizes, and fail as those
-		problems = append(problems, strings.Replace(missing, "sizes on ", "no report from ", 1))
-	}
+	problems := slices.Clone(status.Missing)
 	for _, p := range status.Problems {
 		problems = append(problems, p.Message)
 	}
