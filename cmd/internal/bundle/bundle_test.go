@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -12,6 +13,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/klamm/klamm/config"
 )
 
 func TestPartThatFailsOrHangsCostsOnlyItself(t *testing.T) {
@@ -84,6 +87,21 @@ func TestSecretsInAnyURLAreRedacted(t *testing.T) {
 		if strings.Contains(string(got), "HUSH") || json.Valid([]byte(text)) && !json.Valid(got) {
 			t.Errorf("%s became %s", text, got)
 		}
+	}
+}
+
+func TestWarningAboutAnUnknownKeyIsHidden(t *testing.T) {
+	cfg, err := config.Load("", nil, []string{
+		"process.roles=controller", "node.id=1", "controller.quorum.voters=1@localhost:9093",
+		"listeners=CONTROLLER://localhost:9093", "controller.listener.names=CONTROLLER", "HUSH=",
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	warnings := fmt.Sprint(cfg.Warnings)
+	got := string(redact([]byte(warnings)))
+	if !strings.Contains(warnings, "HUSH") || strings.Contains(got, "HUSH") {
+		t.Errorf("%s became %s", warnings, got)
 	}
 }
 

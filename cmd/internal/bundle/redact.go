@@ -39,6 +39,7 @@ func redact(text []byte) []byte {
 	for line := range bytes.Lines(text) {
 		// The expressions are too slow for every line of a large log.
 		lower := strings.ToLower(string(line))
+		// An earlier release may have written the log, so this text must stay if package config rewords it.
 		if strings.Contains(lower, "ignored: unknown key") {
 			line = []byte("a warning about an unknown configuration key: " + hidden + "\n")
 		}
