@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/klamm/klamm/cmd/klamm/internal/cli"
 )
 
 func TestConfigCheckRefusesWhatTheStartRefuses(t *testing.T) {
@@ -47,7 +49,7 @@ func TestConfigCheckComesBeforeTheFormat(t *testing.T) {
 	file := serverProperties(t, first)
 	expectOutput(t, []string{"config", "check", "--strict", file}, 0, "is not formatted yet")
 	t.Setenv("CLUSTER_ID", "c")
-	if out := expectOutput(t, []string{"config", "check", file}, 0); strings.Contains(out, "formatted") || pathExists(first) {
+	if out := expectOutput(t, []string{"config", "check", file}, 0); strings.Contains(out, "formatted") || cli.PathExists(first) {
 		t.Errorf("the start would format the directory, and the check must not:\n%s", out)
 	}
 	expectOutput(t, []string{"storage", "format", "-c", file}, 0)

@@ -15,8 +15,6 @@ import (
 
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/klamm/klamm/config"
 )
 
 // devNode is klamm server --dev in this process.
@@ -137,25 +135,6 @@ func TestDevelopmentConsoleDecodesWithARegistry(t *testing.T) {
 		code, errs := refusedStart(t, "server --dev --listen localhost:0 --data "+t.TempDir()+" "+args)
 		if code != 2 || !strings.Contains(errs, want) {
 			t.Errorf("%s: got %d and %q, want 2 and %q", args, code, errs, want)
-		}
-	}
-}
-
-func TestTheConsoleIsToldWhichPortsTheNodeUses(t *testing.T) {
-	node := &config.Config{Listeners: config.Listeners{
-		Broker:     []config.Listener{{Host: "0.0.0.0", Port: 9092}},
-		Controller: []config.Listener{{Host: "localhost", Port: 9093}},
-		Advertised: []config.Listener{{Host: "localhost", Port: 9092}},
-	}}
-	for address, want := range map[string]string{"localhost:9092": "serves clients", "127.0.0.1:9093": "own controller"} {
-		_, _, err := startDevConsole(t.Context(), address, "", node)
-		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: got %v, want %q", address, err, want)
-		}
-	}
-	for _, address := range []string{"localhost:0", "localhost:9094", "127.0.0.2:9093"} {
-		if err := checkConsolePort(address, node); err != nil {
-			t.Errorf("%s: %v", address, err)
 		}
 	}
 }

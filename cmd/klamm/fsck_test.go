@@ -54,18 +54,6 @@ func TestFsck(t *testing.T) {
 	}
 }
 
-func TestProgressBarRedrawsOnlyChanges(t *testing.T) {
-	var out strings.Builder
-	bar := progressBar{out: &out}
-	bar.update(1<<20, 4<<20)
-	bar.update(1<<20+1, 4<<20)
-	bar.erase()
-	const line = "[##########                              ]  25.0% of 4 MiB"
-	if want := "\r" + line + "\r" + strings.Repeat(" ", len(line)) + "\r"; out.String() != want {
-		t.Errorf("got %q, want %q", out.String(), want)
-	}
-}
-
 func TestFsckOfSeveralDirectories(t *testing.T) {
 	const healthy = "../../storage/testdata/kafka/clean"
 	dir := t.TempDir()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/klamm/klamm/cmd/klamm/internal/cli"
 	"github.com/klamm/klamm/config"
 )
 
@@ -18,7 +19,7 @@ func inEmptyHome(t *testing.T, files map[string]string) {
 	t.Chdir(dir)
 	t.Setenv("HOME", dir)
 	t.Setenv("XDG_CONFIG_HOME", dir)
-	for _, name := range []string{serverVariable, commandConfigVariable, profileVariable, userVariable, passwordVariable, "KAFKA_OPTS"} {
+	for _, name := range []string{cli.ServerVariable, cli.CommandConfigVariable, cli.ProfileVariable, cli.UserVariable, cli.PasswordVariable, "KAFKA_OPTS"} {
 		unsetenv(t, name)
 	}
 	for name, text := range files {
@@ -36,14 +37,14 @@ func unsetenv(t *testing.T, name string) {
 // loginOf returns the login of a command line that needs no connection to choose it, or the error.
 func loginOf(t *testing.T, line string) string {
 	t.Helper()
-	var flags clusterFlags
+	var flags cli.ClusterFlags
 	cmd := &cobra.Command{}
 	cmd.SetErr(io.Discard)
-	flags.register(cmd)
+	flags.Register(cmd)
 	if err := cmd.ParseFlags(strings.Fields(line)); err != nil {
 		t.Fatal(err)
 	}
-	cfg, err := flags.config(cmd)
+	cfg, err := flags.Config(cmd)
 	if err != nil {
 		return err.Error()
 	}
@@ -91,8 +92,8 @@ func TestLoginComesFromFlagsFilesAndVariables(t *testing.T) {
 		{line: "--sasl-mechanism scram", want: "expected PLAIN, SCRAM-SHA-256"},
 		{line: "--tls-ca lines", want: "lines has no PEM"},
 	} {
-		t.Setenv(userVariable, c.user)
-		t.Setenv(passwordVariable, c.password)
+		t.Setenv(cli.UserVariable, c.user)
+		t.Setenv(cli.PasswordVariable, c.password)
 		if got := loginOf(t, c.line); !strings.Contains(got, c.want) {
 			t.Errorf("%+v: got %q", c, got)
 		}
@@ -127,14 +128,14 @@ func TestDefaultProfileAppliesOnlyIfNothingNamesACluster(t *testing.T) {
 	expect(loginOf(t, ""), `ann:a\u\ `)
 	expect(loginOf(t, "-b other:1"), "other:1   : ")
 	expect(loginOf(t, "--command-config empty"), "localhost:9092   : ")
-	t.Setenv(serverVariable, "env:1")
+	t.Setenv(cli.ServerVariable, "env:1")
 	expect(loginOf(t, ""), "env:1   : ")
-	expectOutput(t, []string{"profile", "use", "prod"}, 0, serverVariable+" is set")
-	t.Setenv(serverVariable, "")
-	expect(loginOf(t, ""), serverVariable+" is empty")
-	unsetenv(t, serverVariable)
+	expectOutput(t, []string{"profile", "use", "prod"}, 0, cli.ServerVariable+" is set")
+	t.Setenv(cli.ServerVariable, "")
+	expect(loginOf(t, ""), cli.ServerVariable+" is empty")
+	unsetenv(t, cli.ServerVariable)
 	expect(loginOf(t, "--command-config="), "--command-config is empty")
-	t.Setenv(serverVariable, "")
+	t.Setenv(cli.ServerVariable, "")
 	expectOutput(t, []string{"profile", "use", "--none"}, 0)
 	expect(loginOf(t, ""), "localhost:9092")
 	expectOutput(t, []string{"profile", "use", "prod"}, 0)
@@ -147,8 +148,7 @@ func TestChangeOfAProfileTakesEffectOrIsRefused(t *testing.T) {
 	set := func(line string, code int, want ...string) map[string]string {
 		t.Helper()
 		expectOutput(t, strings.Fields("profile set p "+line), code, want...)
-		path, _ := profilePath("p")
-		values, _ := config.ReadVerbatim(path)
+		values, _ := config.ReadVerbatim(profileFile(t, "p"))
 		return values
 	}
 	expectOutput(t, []string{"profile", "set", "p", "bootstrap.servers=p:1", "ssl.truststore.location=ca", `sasl.jaas.config=M required username="a" password="b";`}, 0)

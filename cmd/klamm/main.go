@@ -1,8 +1,11 @@
 // Command klamm runs a node, prepares and inspects its directories, and operates a running
 // klamm or Kafka cluster. klamm --help lists the commands, and docs/reference/cli.md describes them.
 //
-// The commands parse flags and print. Package admin has their logic, and cmd/node is the
-// node. Only main exits: with 0 after success or a clean shutdown, 1 when something failed,
+// Package main assembles the commands, and has what concerns all of them: suggestions for unknown
+// names, and the check for repeated flags. Each family of commands has a package under internal. The
+// commands parse flags and print. Package admin has their logic, and cmd/node is the node.
+//
+// Only main exits: with 0 after success or a clean shutdown, 1 when something failed,
 // and 2 when the command line or the configuration is wrong. fsck and can-stop have further
 // codes for what they find. A panic or a fatal runtime error ends the process with SIGABRT.
 package main
@@ -20,6 +23,15 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/klamm/klamm/cmd/klamm/internal/backupcmd"
+	"github.com/klamm/klamm/cmd/klamm/internal/cli"
+	"github.com/klamm/klamm/cmd/klamm/internal/clustercmd"
+	"github.com/klamm/klamm/cmd/klamm/internal/groupcmd"
+	"github.com/klamm/klamm/cmd/klamm/internal/metadatacmd"
+	"github.com/klamm/klamm/cmd/klamm/internal/mirrorcmd"
+	"github.com/klamm/klamm/cmd/klamm/internal/nodecmd"
+	"github.com/klamm/klamm/cmd/klamm/internal/securitycmd"
+	"github.com/klamm/klamm/cmd/klamm/internal/topiccmd"
 	"github.com/klamm/klamm/internal/base/termsafe"
 )
 
@@ -46,39 +58,26 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	root.SetOut(stdout)
 	root.SetErr(stderr)
 	err := root.ExecuteContext(ctx)
-	var usage usageError
-	var code exitCode
+	var code cli.ExitCode
 	switch {
 	case err == nil:
 		return 0
 	case errors.As(err, &code):
 		return int(code)
 	}
-	if strings.HasPrefix(err.Error(), "klamm ") { // the message begins with the command
+	if strings.HasPrefix(err.Error(), root.Name()+" ") { // the message begins with the command
 		fmt.Fprintln(stderr, err)
 	} else {
 		fmt.Fprintln(stderr, "klamm:", err)
 	}
-	if errors.As(err, &usage) {
+	if cli.IsUsage(err) {
 		return 2
 	}
 	return 1
 }
 
-// exitCode is the result of a command that has printed all there is to say.
-type exitCode int
-
-func (c exitCode) Error() string { return fmt.Sprintf("exit code %d", int(c)) }
-
-// usageError is a mistake of the caller: exit code 2.
-type usageError struct{ error }
-
-func (e usageError) Unwrap() error { return e.error }
-
-func usagef(format string, args ...any) error { return usageError{fmt.Errorf(format, args...)} }
-
 func newRootCommand() *cobra.Command {
-	root := group("klamm", "A Kafka-compatible broker with Raft metadata")
+	root := cli.Group("klamm", "A Kafka-compatible broker with Raft metadata")
 	root.SilenceUsage, root.SilenceErrors = true, true
 	root.SetFlagErrorFunc(flagError)
 	root.SetHelpCommand(newHelpCommand())
@@ -89,13 +88,21 @@ func newRootCommand() *cobra.Command {
 		}
 		root.AddCommand(commands...)
 	}
-	section("Use a cluster", newTopicCommand(), newGroupCommand(), newConfigCommand(), newACLCommand(), newUserCommand(), newQuotaCommand(), newTxnCommand(),
-		newTokenCommand(), newProfileCommand())
-	section("Operate a cluster", newClusterCommand(), newBrokerCommand(), newQuorumCommand(), newFeatureCommand(), newMetadataCommand(), newConsoleCommand(),
-		newCanStopCommand(), newReassignCommand(), newBalancerCommand(), newReplicasCommand(), newPartitionCommand(), newDiskCommand(), newRemoteCommand(),
-		newBackupCommand(), newRestoreCommand(), newMirrorCommand(), newDebugCommand())
-	section("Run a node and inspect its files", newServerCommand(), newProbeCommand(), newMigrateCommand(), newStorageCommand(), newLogCommand(), newFsckCommand())
-	root.AddCommand(newVersionCommand(), newContainerCommand(), newKubernetesCommand())
+	config := clustercmd.NewConfig()
+	config.AddCommand(nodecmd.NewConfigCheck())
+	section("Use a cluster",
+		topiccmd.New(), groupcmd.New(), config, securitycmd.NewACL(), securitycmd.NewUser(), securitycmd.NewQuota(),
+		groupcmd.NewTxn(), securitycmd.NewToken(), cli.NewProfileCommand())
+	section("Operate a cluster",
+		clustercmd.New(), clustercmd.NewBroker(), clustercmd.NewQuorum(), clustercmd.NewFeature(), metadatacmd.New(),
+		nodecmd.NewConsole(), clustercmd.NewCanStop(), clustercmd.NewReassign(), clustercmd.NewBalancer(),
+		clustercmd.NewReplicas(), clustercmd.NewPartition(), clustercmd.NewDisk(), backupcmd.NewRemote(),
+		backupcmd.New(), backupcmd.NewRestore(), mirrorcmd.New(), nodecmd.NewDebug(currentVersion().String()))
+	section("Run a node and inspect its files",
+		nodecmd.NewServer(version), nodecmd.NewProbe(), nodecmd.NewMigrate(), nodecmd.NewStorage(), nodecmd.NewLog(),
+		nodecmd.NewFsck())
+	root.AddCommand(newVersionCommand(), nodecmd.NewContainer(version), nodecmd.NewKubernetes())
+	refuseUnknownCommands(root)
 	addVersionFlag(root)
 	noteRepeatedFlags(root)
 	root.PersistentPreRunE = checkRepeatedFlags
@@ -110,42 +117,10 @@ func newHelpCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			about, rest, err := cmd.Root().Find(args)
 			if err != nil || len(rest) > 0 {
-				return usagef("unknown command %q; see klamm --help", strings.Join(args, " "))
+				return cli.Usagef("unknown command %q; see klamm --help", strings.Join(args, " "))
 			}
 			about.InitDefaultHelpFlag()
 			return about.Help()
 		},
 	}
-}
-
-// noArgs and oneArg are cobra's, with our exit code.
-func noArgs(cmd *cobra.Command, args []string) error {
-	if len(args) > 0 {
-		return usagef("%s: unexpected argument %q; see %s --help", cmd.CommandPath(), args[0], cmd.CommandPath())
-	}
-	return nil
-}
-
-func oneArg(what string) cobra.PositionalArgs {
-	return func(cmd *cobra.Command, args []string) error {
-		if len(args) != 1 {
-			return usagef("%s takes one %s, not %d; see %s --help", cmd.CommandPath(), what, len(args), cmd.CommandPath())
-		}
-		return nil
-	}
-}
-
-// wrongArgs is the error for arguments that do not fit the command's usage line.
-func wrongArgs(cmd *cobra.Command) error {
-	return usagef("%s takes %s; see %[1]s --help", cmd.CommandPath(), strings.TrimPrefix(cmd.Use, cmd.Name()+" "))
-}
-
-// group is a command that only holds others.
-func group(use, short string, commands ...*cobra.Command) *cobra.Command {
-	cmd := &cobra.Command{
-		Use: use, Short: short, Args: unknownCommand, SuggestionsMinimumDistance: suggestionDistance,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-	}
-	cmd.AddCommand(commands...)
-	return cmd
 }

@@ -4,28 +4,11 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/klamm/klamm/admin"
 )
 
 func TestACLListTakesOnePrincipal(t *testing.T) {
 	for _, line := range []string{"acl list User:alice --principal User:bob", "acl list User:bob users/alice"} {
 		expectOutput(t, strings.Fields(line), 2, `takes one principal, but got "User:bob" and "User:alice"`)
-	}
-}
-
-func TestTextOfAConfigChangeHidesTheSecretsOfURLs(t *testing.T) {
-	const key, hidden = "sasl.oauthbearer.jwks.endpoint.url", "http://[hidden]@host"
-	broker := admin.BrokerResource(1)
-	old := admin.ConfigEntry{Name: key, Value: new("http://u:OLD@host"), Source: broker.OwnSource()}
-	for want, c := range map[string]admin.ConfigChange{
-		hidden + " (replaced)": {ConfigEntry: old, NewValue: new("http://u:NEW@host")},
-		hidden:                 {ConfigEntry: old, NewValue: old.Value},
-		"(default)":            {ConfigEntry: old, Unset: true},
-	} {
-		if got := configChange(broker, c); got.old != hidden || got.new != want {
-			t.Errorf("got %+v, want %s -> %s", got, hidden, want)
-		}
 	}
 }
 

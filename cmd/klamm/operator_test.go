@@ -5,11 +5,9 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 	"testing/fstest"
-	"time"
 
 	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/protocol/batch"
@@ -132,20 +130,6 @@ func TestStorageInfoNamesUnsupportedFeatures(t *testing.T) {
 			t.Errorf("transactions or consumer groups are named as unsupported:\n%s", out)
 		}
 		expectOutput(t, append(info, "--override", "create.topic.policy.class.name=com.example.Policy"), 1, append(uses, "klamm.allow.unsupported")...)
-	}
-}
-
-func TestLogHasMillisecondsAndUnits(t *testing.T) {
-	for format, want := range map[string]string{"json": `"took":1500,"time":"[^"]*:\d\d\.\d{3}`, "text": `took=1\.5s`} {
-		var out strings.Builder
-		log, err := newLogger(&out, "info", format)
-		if err != nil {
-			t.Fatal(err)
-		}
-		log.Info().Dur("took", 1500*time.Millisecond).Msg("done")
-		if !regexp.MustCompile(want).MatchString(out.String()) {
-			t.Errorf("%s does not match %s", &out, want)
-		}
 	}
 }
 

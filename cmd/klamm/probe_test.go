@@ -37,7 +37,7 @@ func TestProbe(t *testing.T) {
 	if err := os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: secured.Certificate().Raw}), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	t.Setenv(metricsListenerVariable, strings.Replace(node.URL, "http://127.0.0.1", "0.0.0.0", 1))
+	t.Setenv("KAFKA_KLAMM_METRICS_LISTENER", strings.Replace(node.URL, "http://127.0.0.1", "0.0.0.0", 1))
 	for _, test := range []struct {
 		args []string
 		code int
@@ -63,7 +63,7 @@ func TestProbe(t *testing.T) {
 			t.Errorf("%q: exit code %d, output %q", test.args, code, out.String())
 		}
 	}
-	t.Setenv(metricsListenerVariable, secured.Listener.Addr().String())
+	t.Setenv("KAFKA_KLAMM_METRICS_LISTENER", secured.Listener.Addr().String())
 	var out bytes.Buffer
 	if code := run(t.Context(), []string{"probe", "--timeout", "1m"}, &out, &out); code != 0 {
 		t.Errorf("the local node with HTTPS: exit code %d, output %q", code, out.String())

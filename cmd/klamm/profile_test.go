@@ -9,27 +9,37 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/klamm/klamm/cmd/klamm/internal/cli"
 	"github.com/klamm/klamm/config"
 )
 
 // clusterOf returns the name that a question would have, or the error, and the warnings.
 func clusterOf(t *testing.T, line string) string {
 	t.Helper()
-	var flags clusterFlags
+	var flags cli.ClusterFlags
 	var out strings.Builder
 	cmd := &cobra.Command{}
 	cmd.SetErr(&out)
-	flags.register(cmd)
+	flags.Register(cmd)
 	if err := cmd.ParseFlags(strings.Fields(line)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := flags.config(cmd); err != nil {
+	if _, err := flags.Config(cmd); err != nil {
 		return err.Error()
 	}
 	cmd.SetContext(t.Context())
 	cmd.SetIn(io.MultiReader())
-	flags.confirm(cmd, "Go on?")
+	flags.Confirm(cmd, "Go on?")
 	return out.String()
+}
+
+func profileFile(t *testing.T, name string) string {
+	t.Helper()
+	dir, err := os.UserConfigDir()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return filepath.Join(dir, "klamm", "profiles", name+".properties")
 }
 
 func TestFlagsOverrideVariablesInNamingTheCluster(t *testing.T) {
@@ -46,7 +56,7 @@ func TestFlagsOverrideVariablesInNamingTheCluster(t *testing.T) {
 	expectOutput(t, []string{"profile", "set", "empty"}, 2, "bootstrap.servers is empty")
 	expectOutput(t, []string{"profile", "set", "../prod"}, 2, "not a profile name")
 	expectOutput(t, []string{"profile", "list"}, 0, "prod", "saved:1")
-	path, _ := profilePath("prod")
+	path := profileFile(t, "prod")
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("the profile is %v, %v", info, err)
 	}
@@ -66,9 +76,9 @@ func TestFlagsOverrideVariablesInNamingTheCluster(t *testing.T) {
 		{line: "--profile prd", want: `there is no profile "prd"`},
 		{line: "--profile=", want: "not a profile name"},
 	} {
-		t.Setenv(serverVariable, test.server)
-		t.Setenv(commandConfigVariable, test.config)
-		t.Setenv(profileVariable, test.profile)
+		t.Setenv(cli.ServerVariable, test.server)
+		t.Setenv(cli.CommandConfigVariable, test.config)
+		t.Setenv(cli.ProfileVariable, test.profile)
 		if got := clusterOf(t, test.line); !strings.Contains(got, test.want) {
 			t.Errorf("%+v: got %q", test, got)
 		}

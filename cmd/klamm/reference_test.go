@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/klamm/klamm/cmd/klamm/internal/cli"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/base/grammar"
 )
@@ -25,7 +26,7 @@ const (
 
 func TestReference(t *testing.T) {
 	// The page would differ if a help text showed one of these.
-	for _, name := range []string{"HOME", "XDG_DATA_HOME", "XDG_CONFIG_HOME", "CLUSTER_ID", serverVariable, userVariable} {
+	for _, name := range []string{"HOME", "XDG_DATA_HOME", "XDG_CONFIG_HOME", "CLUSTER_ID", cli.ServerVariable, cli.UserVariable} {
 		t.Setenv(name, t.TempDir())
 	}
 	want := commandReference(newRootCommand())
@@ -47,10 +48,10 @@ type reference struct {
 }
 
 func commandReference(root *cobra.Command) string {
-	var flags clusterFlags
+	var flags cli.ClusterFlags
 	connecting := new(cobra.Command)
-	flags.registerConnection(connecting)
-	flags.registerControllers(connecting)
+	flags.RegisterConnection(connecting)
+	flags.RegisterControllers(connecting)
 	r := &reference{shared: connecting.Flags()}
 
 	r.paragraph("# Commands")

@@ -7,6 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/klamm/klamm/cmd/klamm/internal/cli"
 )
 
 // targetFlags name what a command changes. With the last value alone, it would silently do a part
@@ -62,9 +64,9 @@ func checkRepeatedFlags(cmd *cobra.Command, _ []string) (err error) {
 			return
 		}
 		if namesTarget(cmd, f.Name) {
-			err = errors.Join(err, usagef("%s takes one value for --%s, and was given several; run the command once for each", cmd.CommandPath(), f.Name))
+			err = errors.Join(err, cli.Usagef("%s takes one value for --%s, and was given several; run the command once for each", cmd.CommandPath(), f.Name))
 		} else {
-			warnf(cmd, "--%s takes one value, and was given several; the last one is used", f.Name)
+			cli.Warnf(cmd, "--%s takes one value, and was given several; the last one is used", f.Name)
 		}
 	})
 	return err

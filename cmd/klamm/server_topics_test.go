@@ -4,6 +4,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/klamm/klamm/cmd/klamm/internal/cli"
 )
 
 func TestTopicsOfTheFlagAndTheVariableExistAtTheGreeting(t *testing.T) {
@@ -34,7 +36,7 @@ func TestWrongTopicsAreRefusedBeforeAnythingIsWritten(t *testing.T) {
 		{"a:1:3", dev, `topic "a:1:3" needs 3 brokers`},
 	} {
 		t.Setenv("KAFKA_CREATE_TOPICS", test.variable)
-		if code, errs := refusedStart(t, test.args); code != 2 || !strings.Contains(errs, test.want) || pathExists(dir) {
+		if code, errs := refusedStart(t, test.args); code != 2 || !strings.Contains(errs, test.want) || cli.PathExists(dir) {
 			t.Fatalf("klamm %s with %q: got %d and %q, want 2, %q and no directory", test.args, test.variable, code, errs, test.want)
 		}
 	}

@@ -8,6 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/klamm/klamm/cmd/klamm/internal/cli"
 )
 
 // suggestionDistance is the number of edits within which a name counts as misspelt.
@@ -27,7 +29,7 @@ func flagError(cmd *cobra.Command, err error) error {
 			err = fmt.Errorf("%w (%s)", err, hint)
 		}
 	}
-	return usagef("%w; see %s --help", err, cmd.CommandPath())
+	return cli.Usagef("%w; see %s --help", err, cmd.CommandPath())
 }
 
 func flagHint(cmd *cobra.Command, flag string) string {
@@ -60,6 +62,16 @@ func flagHint(cmd *cobra.Command, flag string) string {
 	return ""
 }
 
+// refuseUnknownCommands makes each group in a tree refuse an argument that names none of its commands.
+func refuseUnknownCommands(cmd *cobra.Command) {
+	if cmd.HasSubCommands() {
+		cmd.Args, cmd.SuggestionsMinimumDistance = unknownCommand, suggestionDistance
+	}
+	for _, child := range cmd.Commands() {
+		refuseUnknownCommands(child)
+	}
+}
+
 func unknownCommand(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
@@ -71,7 +83,7 @@ func unknownCommand(cmd *cobra.Command, args []string) error {
 	if hint != "" {
 		hint = " (" + hint + ")"
 	}
-	return usagef("unknown command %q%s; see %s --help", args[0], hint, cmd.CommandPath())
+	return cli.Usagef("unknown command %q%s; see %s --help", args[0], hint, cmd.CommandPath())
 }
 
 // foreign is a flag or a command of another tool, and klamm's form of it.

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"github.com/klamm/klamm/cmd/klamm/internal/cli"
 )
 
 func TestOtherToolsGetKlammsForm(t *testing.T) {
@@ -72,7 +74,7 @@ func TestSuggestionsNameWhatKlammHas(t *testing.T) {
 }
 
 func TestSecondValueOfAFlagIsNeverSilent(t *testing.T) {
-	t.Setenv(serverVariable, "localhost:1")
+	t.Setenv(cli.ServerVariable, "localhost:1")
 	for _, line := range []string{
 		"restore -c f --topic a --as b --as c", "quota set --user a --user b producer_byte_rate=1", "txn abort --topic a --topic b --partition 0 --start-offset 1",
 		"topic delete t --profile a --profile b", "topic consume t -g a --group b", "user delete a --mechanism SCRAM-SHA-256 --mechanism SCRAM-SHA-512",

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/klamm/klamm/cmd/klamm/internal/cli"
 	"github.com/klamm/klamm/internal/base/grammar"
 )
 
@@ -71,10 +72,10 @@ func TestMistakesGetTheNextStep(t *testing.T) {
 }
 
 func TestVariableNamesTheCluster(t *testing.T) {
-	t.Setenv(serverVariable, "nowhere")
-	expectOutput(t, []string{"topic", "list"}, 2, serverVariable, "HOST:PORT")
-	t.Setenv(serverVariable, "")
-	if cfg, err := (&clusterFlags{timeout: time.Second}).config(&cobra.Command{}); err != nil || !slices.Equal(cfg.Servers, []string{"localhost:9092"}) {
+	t.Setenv(cli.ServerVariable, "nowhere")
+	expectOutput(t, []string{"topic", "list"}, 2, cli.ServerVariable, "HOST:PORT")
+	t.Setenv(cli.ServerVariable, "")
+	if cfg, err := (&cli.ClusterFlags{Timeout: time.Second}).Config(&cobra.Command{}); err != nil || !slices.Equal(cfg.Servers, []string{"localhost:9092"}) {
 		t.Errorf("the default is %v, %v", cfg.Servers, err)
 	}
 }
@@ -114,25 +115,8 @@ func TestConfigValuesMayHaveUnits(t *testing.T) {
 	}
 }
 
-func TestNamesAndPatterns(t *testing.T) {
-	for text, want := range map[string]string{"orders": "orders", "topics/orders": "orders", "/topics/orders": "orders", "orders-0": "orders-0", "orders/0": "orders/0"} {
-		if got := wholeTopic(text); got != want {
-			t.Errorf("%s is the topic %s, want %s", text, got, want)
-		}
+func TestUsageErrorNamesTheProgramOnce(t *testing.T) {
+	if _, _, text := klamm("topic", "create"); !strings.HasPrefix(text, "klamm topic create takes") {
+		t.Error(text)
 	}
-	for pattern, want := range map[string]bool{"a.b/c": true, "a*": true, "groups/a?b*": true, "*/c": true, "a": false, "a.b/c?": false, "[a]*": false, "...*": false} {
-		if got := nameFilter("group", []string{pattern})("a.b/c"); got != want {
-			t.Errorf("%s matches: %v, want %v", pattern, got, want)
-		}
-	}
-}
-
-func FuzzArguments(f *testing.F) {
-	f.Add("orders/0,3")
-	f.Add("\\*\xff(")
-	f.Fuzz(func(t *testing.T, text string) {
-		if !nameFilter("group", []string{text})(strings.ToValidUTF8(text, "?")) {
-			t.Errorf("%q does not match itself", text)
-		}
-	})
 }

@@ -6,6 +6,8 @@ import (
 	"runtime/debug"
 
 	"github.com/spf13/cobra"
+
+	"github.com/klamm/klamm/cmd/klamm/internal/cli"
 )
 
 // unknownVersion is the value of version in a binary that the Makefile did not stamp.
@@ -61,10 +63,10 @@ func newVersionCommand() *cobra.Command {
 		Use:     "version",
 		Short:   "Print the version",
 		Example: "  klamm version\n  klamm version --json",
-		Args:    noArgs,
+		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if asJSON {
-				return writeJSON(cmd.OutOrStdout(), currentVersion())
+				return cli.WriteJSON(cmd.OutOrStdout(), currentVersion())
 			}
 			_, err := fmt.Fprintln(cmd.OutOrStdout(), currentVersion())
 			return err

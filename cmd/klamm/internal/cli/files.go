@@ -1,0 +1,85 @@
+package cli
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+
+	"github.com/spf13/cobra"
+)
+
+// This file reads and writes the files of offsets and reassignments.
+
+// ReadInput parses a file, or standard input for -. A file that cannot be used is a mistake of the caller.
+func ReadInput[T any](cmd *cobra.Command, path string, parse func(io.Reader) (T, error)) (value T, err error) {
+	in, name := cmd.InOrStdin(), "standard input"
+	if path != "-" {
+		file, err := os.Open(path)
+		if err != nil {
+			return value, Usage(err)
+		}
+		defer file.Close()
+		in, name = file, path
+	}
+	if value, err = parse(in); err != nil {
+		return value, Usagef("%s: %w", name, err)
+	}
+	return value, nil
+}
+
+// CheckNewFiles refuses the flags that name an existing file, before the command does anything. A
+// second run must not replace the only record of the state before the first.
+func CheckNewFiles(cmd *cobra.Command, flags ...string) error {
+	for _, name := range flags {
+		switch path := cmd.Flags().Lookup(name).Value.String(); {
+		case !cmd.Flags().Changed(name):
+		case path == "" || path == "-":
+			return Usagef("--%s needs the name of a file", name)
+		case name == "save-undo" && PathExists(path):
+			return Usagef("--save-undo: %s exists already, and is never replaced. To complete an earlier run, %s. For another change, choose another name", path, keepUndoFile(path))
+		case PathExists(path):
+			return Usagef("--%s: %s exists already, and is never replaced; remove it, or choose another name", name, path)
+		}
+	}
+	return nil
+}
+
+// keepUndoFile is the advice for a second run, whose own file would lack what the first has changed.
+func keepUndoFile(path string) string {
+	return fmt.Sprintf("keep %s, which has the whole way back, and run the command without --save-undo", path)
+}
+
+// WithUndoAdvice tells how to repeat a failed change that has written an undo file. It returns the error unchanged
+// if the path is empty.
+func WithUndoAdvice(err error, path string) error {
+	if err == nil || path == "" {
+		return err
+	}
+	return fmt.Errorf("%w\nTo try again, %s", err, keepUndoFile(path))
+}
+
+// WriteNewFile creates a file and syncs it. After an error it leaves none.
+func WriteNewFile(path string, write func(io.Writer) error) error {
+	var content bytes.Buffer
+	if err := write(&content); err != nil {
+		return err
+	}
+	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
+	if err != nil {
+		return err
+	}
+	_, err = file.Write(content.Bytes())
+	if err = errors.Join(err, file.Sync(), file.Close()); err != nil {
+		return errors.Join(fmt.Errorf("write %s: %w", path, err), os.Remove(path))
+	}
+	return nil
+}
+
+// PathExists reports whether a path may exist. It is true if that cannot be checked.
+func PathExists(path string) bool {
+	_, err := os.Stat(path)
+	return !errors.Is(err, fs.ErrNotExist)
+}

@@ -1,0 +1,45 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"strings"
+)
+
+// ProgressBar redraws one line of a terminal.
+type ProgressBar struct {
+	Out  io.Writer
+	line string
+}
+
+// Update shows the progress of reading bytes.
+func (p *ProgressBar) Update(done, total int64) {
+	p.Draw(40, float64(done)/float64(max(total, 1)), fmt.Sprintf("of %d MiB", total>>20))
+}
+
+// Draw shows a share between 0 and 1 as a bar of the given width, followed by text.
+func (p *ProgressBar) Draw(width int, share float64, text string) {
+	if line := fmt.Sprintf("[%-*s] %5.1f%% %s", width, strings.Repeat("#", int(share*float64(width))), 100*share, text); line != p.line {
+		fmt.Fprintf(p.Out, "\r%-*s", len(p.line), line)
+		p.line = line
+	}
+}
+
+// Erase clears the line, if a bar has been drawn.
+func (p *ProgressBar) Erase() {
+	if p.line != "" {
+		fmt.Fprintf(p.Out, "\r%*s\r", len(p.line), "")
+		p.line = ""
+	}
+}
+
+// IsTerminal reports whether a writer is a character device. Unwrap a writer of package termsafe first.
+func IsTerminal(out io.Writer) bool {
+	f, ok := out.(*os.File)
+	if !ok {
+		return false
+	}
+	info, err := f.Stat()
+	return err == nil && info.Mode()&os.ModeCharDevice != 0
+}

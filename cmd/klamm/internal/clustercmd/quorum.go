@@ -1,0 +1,13 @@
+package clustercmd
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/klamm/klamm/cmd/klamm/internal/cli"
+)
+
+// NewQuorum returns the command klamm quorum.
+func NewQuorum() *cobra.Command {
+	return cli.Group("quorum", "Inspect the controller quorum and change its voters",
+		newQuorumStatusCommand(), newQuorumAddCommand(), newQuorumRemoveCommand(), newQuorumReplaceCommand())
+}
