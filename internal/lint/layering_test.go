@@ -45,6 +45,16 @@ func layerOf(pkg string) (layer int, entry string) {
 	return layer, entry
 }
 
+// commandFamily returns the family of klamm's commands that a package belongs to, such as topiccmd, or "".
+func commandFamily(pkg string) string {
+	below, ok := strings.CutPrefix(pkg, "cmd/klamm/internal/")
+	name, _, _ := strings.Cut(below, "/")
+	if !ok || name == "cli" || name == "plans" { // all families share these
+		return ""
+	}
+	return name
+}
+
 // why says what is wrong with an import, or "".
 func why(from, to string) string {
 	fromLayer, _ := layerOf(from)
@@ -59,6 +69,8 @@ func why(from, to string) string {
 		return "imports " + to + ", which lies above it"
 	case toLayer == fromLayer && top(from) != top(to):
 		return "imports " + to + ", which lies beside it"
+	case commandFamily(to) != "" && commandFamily(to) != commandFamily(from) && from != "cmd/klamm":
+		return "imports " + to + ", a family of commands that only main may import: move the shared code to cli"
 	}
 	return ""
 }
@@ -134,6 +146,10 @@ func TestLayerRule(t *testing.T) {
 		{"controller/api", "protocol/server", true},
 		{"metadata", "metadata/record", true},
 		{"metadata/snapshot", "raftlog", true},
+		{"cmd/klamm", "cmd/klamm/internal/topiccmd", true},
+		{"cmd/klamm/internal/topiccmd", "cmd/klamm/internal/cli", true},
+		{"cmd/klamm/internal/topiccmd", "cmd/klamm/internal/groupcmd", false},
+		{"cmd/klamm/internal/plans", "cmd/klamm/internal/clustercmd", false},
 		{"broker", "controller", false},
 		{"controller/decide", "broker/replica", false},
 		{"storage", "metadata", false},
