@@ -17,6 +17,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"runtime"
 	"runtime/debug"
 	"strings"
 	"syscall"
@@ -39,6 +40,10 @@ import (
 var version = unknownVersion
 
 func main() {
+	// The runtime samples allocations in every binary that can write a heap profile. That costs memory
+	// for the samples, and for the symbol tables that their stack traces page in. A node turns sampling
+	// on again if klamm.metrics.pprof.enable is set.
+	runtime.MemProfileRate = 0
 	// By default the runtime exits with 2 after a panic or a fatal error, which tells a
 	// service manager not to restart the node. With this setting it raises SIGABRT.
 	debug.SetTraceback("crash")
