@@ -26,6 +26,7 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/internal/base/pagetest"
 	"github.com/klamm/klamm/protocol/batch"
 )
 
@@ -195,7 +196,7 @@ func consolePeak(s shell, registry string, c costlyRecords) int64 {
 		for range 8 {
 			pages.Go(func() {
 				status, body := clustertest.Get("http://" + address + page + "&partition=0&name=" + c.topic)
-				if text := textOf(body); status != http.StatusOK || !strings.Contains(text, c.reason) {
+				if text := pagetest.Text(body); status != http.StatusOK || !strings.Contains(text, c.reason) {
 					s.T.Errorf("%s of %s has status %d, and lacks %q: %s", page, c.topic, status, c.reason, check.Clip(text))
 				}
 			})

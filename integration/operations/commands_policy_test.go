@@ -55,8 +55,8 @@ func TestTopicPoliciesAndProtection(t *testing.T) {
 	s.await(0, "topic describe orders", "protected by klamm.policy.protected.topics")
 	check.Equal(t, "scratch is protected", decode[admin.TopicUsage](s, "topic describe scratch").Protected, false)
 	console := startConsole(s.World)
-	console.shows("/topic?name=orders", http.StatusOK, "protected")
-	console.shows("/topic?name=scratch", http.StatusOK, "!protected")
+	console.Shows("/topic?name=orders", http.StatusOK, "protected")
+	console.Shows("/topic?name=scratch", http.StatusOK, "!protected")
 
 	s.Produce("orders", "a", "b")
 	deleteRecords := func() protocol.Error {

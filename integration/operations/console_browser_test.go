@@ -18,6 +18,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/internal/base/pagetest"
 )
 
 // chromiumFlags start a browser that can resolve only localhost.
@@ -32,7 +33,7 @@ func (s *site) chromiumFlags() []string {
 func (s *site) chromium(path string, flags ...string) string {
 	s.T.Helper()
 	var messages bytes.Buffer
-	flags = slices.Concat(flags, s.chromiumFlags(), []string{"--enable-logging=stderr", "--window-size=1280,900", "--dump-dom", s.url + path})
+	flags = slices.Concat(flags, s.chromiumFlags(), []string{"--enable-logging=stderr", "--window-size=1280,900", "--dump-dom", s.URL + path})
 	cmd := exec.CommandContext(s.Within(), harness.Need(s.T, "chromium", "apt-get install chromium"), flags...)
 	cmd.Stderr = &messages
 	dom, err := cmd.Output()
@@ -72,9 +73,9 @@ func TestPagesInChromium(t *testing.T) {
 	harness.MustRun(t, "config", "set", "-b", n.Address, "groups/"+markup, "consumer.session.timeout.ms=50000")
 	s := startConsole(w)
 	escaped := url.QueryEscape(markup)
-	s.awaitText("/state?view=settings&q=groups", "50000")
+	s.AwaitText("/state?view=settings&q=groups", "50000")
 	s.Await("a chart", func() bool {
-		_, page := s.get("/group?id=" + escaped)
+		_, page := s.Get("/group?id=" + escaped)
 		return strings.Contains(page, `class="line"`)
 	})
 
@@ -107,7 +108,7 @@ func TestPagesInChromium(t *testing.T) {
 		{"/explain?name=orders", []string{"orders-0 is online"}},
 		{"/state?at=" + escaped, []string{"Invalid request", "<img id=injected"}},
 	} {
-		_, dom := s.get(page.path)
+		_, dom := s.Get(page.path)
 		if shots != "" {
 			s.chromium(page.path, "--screenshot="+filepath.Join(shots, fmt.Sprintf("%02d-light.png", i)))
 			s.chromium(page.path, "--screenshot="+filepath.Join(shots, fmt.Sprintf("%02d-dark.png", i)), "--blink-settings=preferredColorScheme=0")
@@ -118,6 +119,6 @@ func TestPagesInChromium(t *testing.T) {
 		if regexp.MustCompile(`<script|<img id`).MatchString(regexp.MustCompile(`="[^"]*"`).ReplaceAllString(dom, "")) {
 			t.Errorf("%s has a client's markup: %s", page.path, dom)
 		}
-		check.Contains(t, textOf(dom), page.texts...)
+		check.Contains(t, pagetest.Text(dom), page.texts...)
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/internal/base/pagetest"
 )
 
 const (
@@ -50,7 +51,7 @@ func startBusyConsole(t *testing.T) (*site, *harness.Cluster) {
 		ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: longTopic, Pattern: kmsg.ACLResourcePatternTypeLiteral,
 	}}))
 	s := startConsole(w, "--allow-changes", "--remote-dir", bucket)
-	s.awaitText("/", "Records/s 0")
+	s.AwaitText("/", "Records/s 0")
 
 	var records []*kgo.Record
 	for i := range 90 {
@@ -65,9 +66,9 @@ func startBusyConsole(t *testing.T) (*site, *harness.Cluster) {
 	producer := w.NewClient(kgo.TransactionalID(longGroup+"-0"), kgo.TransactionTimeout(10*time.Minute))
 	check.NoError(t, producer.BeginTransaction())
 	check.NoError(t, producer.ProduceSync(w.Within(), &kgo.Record{Topic: longChangelog, Value: []byte("open")}).FirstErr())
-	s.awaitText("/", longGroup+" Empty at least 18")
+	s.AwaitText("/", longGroup+" Empty at least 18")
 	s.Await("three recovery points", func() bool {
-		_, page := s.get("/backup")
+		_, page := s.Get("/backup")
 		return strings.Count(page, `data-label="Point"`) >= 3
 	})
 	return s, c
@@ -93,29 +94,29 @@ func (b *browser) checkLayout(name string) {
 func TestLongNamesAndADeadNodeInChromium(t *testing.T) {
 	t.Parallel()
 	s, c := startBusyConsole(t)
-	s.shows("/", http.StatusOK, "Total lag at least", "% on broker", "Backup age", longTopic)
-	s.awaitText("/", "Latest changes Timeline When Kind Change Cause")
+	s.Shows("/", http.StatusOK, "Total lag at least", "% on broker", "Backup age", longTopic)
+	s.AwaitText("/", "Latest changes Timeline When Kind Change Cause")
 	var b *browser
 	if harness.Soaking() {
 		b = s.browse()
-		b.open(s.url + "/")
+		b.open(s.URL + "/")
 		b.checkLayout("healthy")
 	}
-	s.shows("/users", http.StatusOK, longUser+" SCRAM-SHA-512 4,096 iterations", "!"+userPassword)
-	s.shows("/quotas", http.StatusOK, "user "+longUser+" client-id default 10.0 MiB/s producer_byte_rate 200% of a core")
-	s.shows("/transactions", http.StatusOK, longGroup+"-0 Ongoing", longChangelog+"-0 from offset 0, 1 held back")
-	startConsole(s.World).shows("/backup", http.StatusOK, "Brokers report only these points", "Interval 250 ms")
+	s.Shows("/users", http.StatusOK, longUser+" SCRAM-SHA-512 4,096 iterations", "!"+userPassword)
+	s.Shows("/quotas", http.StatusOK, "user "+longUser+" client-id default 10.0 MiB/s producer_byte_rate 200% of a core")
+	s.Shows("/transactions", http.StatusOK, longGroup+"-0 Ongoing", longChangelog+"-0 from offset 0, 1 held back")
+	startConsole(s.World).Shows("/backup", http.StatusOK, "Brokers report only these points", "Interval 250 ms")
 
 	c.Node(3).Kill()
-	s.awaitText("/", "prices offline")
-	s.awaitText("/groups", "billing classic Stable")
-	s.awaitText("/brokers", "– down")
-	overview := s.shows("/", http.StatusOK, "What to do: A dead node", "klamm quorum replace", "Impaired partitions Topic State Count Partitions prices offline")
-	if text := textOf(overview); strings.Count(text, " 3 down ") != 2 {
+	s.AwaitText("/", "prices offline")
+	s.AwaitText("/groups", "billing classic Stable")
+	s.AwaitText("/brokers", "– down")
+	overview := s.Shows("/", http.StatusOK, "What to do: A dead node", "klamm quorum replace", "Impaired partitions Topic State Count Partitions prices offline")
+	if text := pagetest.Text(overview); strings.Count(text, " 3 down ") != 2 {
 		t.Errorf("the broker and the voter are not both down: %s", text)
 	}
-	manual, _, _ := strings.Cut(s.link(overview, "remove it"), "#")
-	s.shows(manual, http.StatusOK, "Remove a node")
+	manual, _, _ := strings.Cut(s.Link(overview, "remove it"), "#")
+	s.Shows(manual, http.StatusOK, "Remove a node")
 
 	if harness.Soaking() {
 		b.checkAllPages()
@@ -156,7 +157,7 @@ func (b *browser) checkAllPages() {
 		{"manual", "/manual?page=operate/runbook.md"},
 		{"missing", "/topic?name=" + longTopic + ".absent"},
 	} {
-		b.open(b.url + page[1])
+		b.open(b.URL + page[1])
 		b.checkLayout(page[0])
 	}
 	b.checkRecordsUnfold()
@@ -166,7 +167,7 @@ func (b *browser) checkAllPages() {
 }
 
 func (b *browser) checkRecordsUnfold() {
-	if text := b.open(b.url + "/search?name=" + longTopic); strings.Contains(text, "trace-id") {
+	if text := b.open(b.URL + "/search?name=" + longTopic); strings.Contains(text, "trace-id") {
 		b.T.Errorf("the rows are not folded: %s", text)
 	}
 	visible, err := strconv.Atoi(b.evaluate(`[...document.querySelectorAll(".records summary")].filter(e => e.getBoundingClientRect().bottom < innerHeight).length`))
@@ -182,7 +183,7 @@ func (b *browser) checkRecordsUnfold() {
 }
 
 func (b *browser) checkForms() {
-	b.open(b.url + "/")
+	b.open(b.URL + "/")
 	b.evaluate(`document.querySelector(".help summary").click()`)
 	b.checkLayout("advice")
 	for _, form := range []struct {
@@ -193,7 +194,7 @@ func (b *browser) checkForms() {
 		{"send", "/send?name=" + longTopic, "Send the record", []string{"key", "c-01", "value", `{"id": "pay-1", "amount": 9.95}`, "headers", "source=console"}},
 		{"reset", "/reset?id=" + longGroup, "Reset the offsets", []string{"to", "-5", "topic", longTopic}},
 	} {
-		b.open(b.url + form.path)
+		b.open(b.URL + form.path)
 		b.fill(form.fields...)
 		b.checkLayout(form.name)
 		b.click("Review")

@@ -17,6 +17,7 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/internal/base/pagetest"
 )
 
 func TestTimelineExplainsAFailure(t *testing.T) {
@@ -28,33 +29,33 @@ func TestTimelineExplainsAFailure(t *testing.T) {
 	w.AwaitISR("orders", 1, 2)
 	// The console must outlast its bootstrap broker.
 	s := startConsole(harness.NewWorld(t, &harness.Cluster{Nodes: c.Nodes[1:]}))
-	s.awaitText("/", "Brokers up 2 of 2 Topics 2 Partitions 2 Offline 0")
-	s.shows("/", http.StatusOK, "101 leader", "2 observer")
-	s.shows("/timeline", http.StatusOK, "topic orders created", "Cause CreateTopics by User:ANONYMOUS", "controller 101 became active", "!broker 2 fenced Cause")
+	s.AwaitText("/", "Brokers up 2 of 2 Topics 2 Partitions 2 Offline 0")
+	s.Shows("/", http.StatusOK, "101 leader", "2 observer")
+	s.Shows("/timeline", http.StatusOK, "topic orders created", "Cause CreateTopics by User:ANONYMOUS", "controller 101 became active", "!broker 2 fenced Cause")
 
 	c.Nodes[1].Kill()
-	page := s.awaitText("/timeline?q=brokers/2&kind=broker", "broker 2 fenced Cause")
-	s.awaitText("/", "single offline 1 0")
-	s.shows("/", http.StatusOK, "Not healthy", "2 down", "single offline 1 0 Explain orders under-replicated 1 0")
-	s.shows(s.link(page, "Diff"), http.StatusOK, "brokers/2/fenced false true", "topics/single/partitions/0/leader 2 -1")
-	state := s.shows(s.link(page, "State"), http.StatusOK, "2 down", "single-0 offline")
-	s.shows(s.link(state, "Explain"), http.StatusOK, "orders-0 is online, under-replicated", "broker 2 is fenced")
-	s.shows("/explain?name=single", http.StatusOK, "to bring the partition online: start broker 2")
-	s.shows("/records?name=single", http.StatusOK, "This partition is offline")
-	s.shows("/search?name=single", http.StatusOK, "were not searched: 0")
-	s.shows("/topic?name=single&view=producers", http.StatusOK, "it has no leader")
-	s.shows("/broker?id=2", http.StatusOK, "2 down", "Size –", "single-0 offline", "orders-0 out of sync")
-	s.shows("/topics?impaired=1", http.StatusOK, "single 1 offline")
+	page := s.AwaitText("/timeline?q=brokers/2&kind=broker", "broker 2 fenced Cause")
+	s.AwaitText("/", "single offline 1 0")
+	s.Shows("/", http.StatusOK, "Not healthy", "2 down", "single offline 1 0 Explain orders under-replicated 1 0")
+	s.Shows(s.Link(page, "Diff"), http.StatusOK, "brokers/2/fenced false true", "topics/single/partitions/0/leader 2 -1")
+	state := s.Shows(s.Link(page, "State"), http.StatusOK, "2 down", "single-0 offline")
+	s.Shows(s.Link(state, "Explain"), http.StatusOK, "orders-0 is online, under-replicated", "broker 2 is fenced")
+	s.Shows("/explain?name=single", http.StatusOK, "to bring the partition online: start broker 2")
+	s.Shows("/records?name=single", http.StatusOK, "This partition is offline")
+	s.Shows("/search?name=single", http.StatusOK, "were not searched: 0")
+	s.Shows("/topic?name=single&view=producers", http.StatusOK, "it has no leader")
+	s.Shows("/broker?id=2", http.StatusOK, "2 down", "Size –", "single-0 offline", "orders-0 out of sync")
+	s.Shows("/topics?impaired=1", http.StatusOK, "single 1 offline")
 
-	creation := s.shows("/timeline?q=createtopics", http.StatusOK, "topic orders created", "!broker 2 fenced Cause")
-	s.shows(s.link(creation, "State"), http.StatusOK, "2 up", "single-0 in sync 2")
-	s.shows(s.link(creation, "Since"), http.StatusOK, "brokers/2/fenced false true")
-	s.shows("/state?view=settings&q=metadata.version", http.StatusOK, "features/metadata.version")
-	s.shows("/diff?from=24h", http.StatusOK, "before the first record", "0 changed 0 removed")
+	creation := s.Shows("/timeline?q=createtopics", http.StatusOK, "topic orders created", "!broker 2 fenced Cause")
+	s.Shows(s.Link(creation, "State"), http.StatusOK, "2 up", "single-0 in sync 2")
+	s.Shows(s.Link(creation, "Since"), http.StatusOK, "brokers/2/fenced false true")
+	s.Shows("/state?view=settings&q=metadata.version", http.StatusOK, "features/metadata.version")
+	s.Shows("/diff?from=24h", http.StatusOK, "before the first record", "0 changed 0 removed")
 
 	w.CreateOn("moving", []int32{1})
 	w.Move("moving", []int32{2})
-	s.awaitText("/", "moving-0 1 2 Broker 2: down")
+	s.AwaitText("/", "moving-0 1 2 Broker 2: down")
 
 	c.Nodes[0].Kill()
 	if _, stderr, ok := harness.Run(t, "console", "-b", c.Nodes[0].Address, "--listen", "localhost:0"); ok || !strings.Contains(stderr, "check the address") {
@@ -77,52 +78,18 @@ func TestTimelineGivesTheCauseOfAutomaticMoves(t *testing.T) {
 	set := func(configs ...string) { clustertest.Configure(w, kmsg.ConfigResourceTypeBroker, "", configs...) }
 	set("klamm.balancer.mode=repair", "klamm.balancer.interval.ms=100", "klamm.balancer.replace.after.ms=1000", "klamm.balancer.max.bytes.per.second=1024")
 	c.Node(3).Kill()
-	s.awaitText("/explain?name=orders", repair)
+	s.AwaitText("/explain?name=orders", repair)
 	check.Contains(t, harness.MustRun(t, "metadata", "explain", "orders-0", "-b", c.Node(1).Address), "reassignment: adds [2], removes [3]", repair)
 
 	set("klamm.balancer.mode=full", "klamm.balancer.max.bytes.per.second=50000000")
 	w.AwaitISR("orders", 1, 2)
 	c.Node(3).Restart()
-	s.awaitText("/timeline", "Cause "+evenness)
-	s.shows("/timeline?q=orders-0", http.StatusOK, "partition orders-0 changed its replicas", "Cause "+repair)
-	s.shows("/timeline?q=balancer", http.StatusOK, "Cause "+repair, "Cause "+evenness, "!topic orders created")
+	s.AwaitText("/timeline", "Cause "+evenness)
+	s.Shows("/timeline?q=orders-0", http.StatusOK, "partition orders-0 changed its replicas", "Cause "+repair)
+	s.Shows("/timeline?q=balancer", http.StatusOK, "Cause "+repair, "Cause "+evenness, "!topic orders created")
 	if harness.Soaking() {
-		check.Contains(t, textOf(s.chromium("/timeline")), "Cause "+repair, "Cause "+evenness)
+		check.Contains(t, pagetest.Text(s.chromium("/timeline")), "Cause "+repair, "Cause "+evenness)
 	}
-}
-
-func TestRecordsAndLag(t *testing.T) {
-	t.Parallel()
-	w := harness.Start(t, "offsets.topic.num.partitions=1", "auto.create.topics.enable=true").World()
-	w.CreateOn("orders", []int32{1})
-	var values []string
-	for i := range 120 {
-		values = append(values, fmt.Sprintf("order-%03d", i))
-	}
-	w.Produce("orders", values...)
-	s := startConsole(w)
-
-	// No page creates what it does not find.
-	for _, path := range []string{"/topic?name=absent", "/records?name=absent", "/group?id=absent&view=rebalances", "/explain?name=absent", "/absent"} {
-		s.shows(path, http.StatusNotFound, "Not found")
-	}
-	s.shows("/groups", http.StatusOK, "Nothing to show")
-	s.shows("/timeline?kind=topic", http.StatusOK, "topic orders created", "!absent", "!__consumer_offsets")
-	for _, path := range []string{"/records?name=orders&partition=1", "/records?name=orders&from=soon", "/state?at=soon", "/diff?to=soon"} {
-		s.shows(path, http.StatusBadRequest, "Invalid request")
-	}
-
-	last := s.shows("/records?name=orders", http.StatusOK, "order-070", "order-119", "!order-069")
-	older := s.shows("/records"+s.link(last, "Older"), http.StatusOK, "order-020", "order-069", "!order-070")
-	s.shows("/records"+s.link(older, "Newer"), http.StatusOK, "order-070", "!order-069")
-	s.shows("/records?name=orders&from=end", http.StatusOK, "no records")
-
-	w.Commit("billing", "orders", 20)
-	s.awaitText("/group?id=billing", ": 100 ")
-	w.Commit("billing", "orders", 113)
-	s.awaitText("/group?id=billing", ": 7 ")
-	s.shows("/group?id=billing", http.StatusOK, ": 100 ", "orders-0 – 113 120 7")
-	check.Contains(t, s.shows("/groups", http.StatusOK, "billing classic Empty 0 1 7", "Groups 1"), `<path class="line" d="M`)
 }
 
 func TestConsoleActsAsItsUser(t *testing.T) {
@@ -138,29 +105,29 @@ func TestConsoleActsAsItsUser(t *testing.T) {
 	}}})
 	w.Produce("visible", "confidential")
 	s := startConsole(w, "--command-config", security.CommandConfig("alice", harness.Password("alice")))
-	s.awaitText("/topics", "visible")
-	s.shows("/topics", http.StatusOK, "!payroll")
-	s.shows("/", http.StatusOK, "Not checked: quorum")
-	s.shows("/records?name=visible", http.StatusForbidden, "Not authorized", "!confidential")
-	s.shows("/timeline", http.StatusForbidden, "needs Describe and DescribeConfigs on the cluster", "!payroll")
+	s.AwaitText("/topics", "visible")
+	s.Shows("/topics", http.StatusOK, "!payroll")
+	s.Shows("/", http.StatusOK, "Not checked: quorum")
+	s.Shows("/records?name=visible", http.StatusForbidden, "Not authorized", "!confidential")
+	s.Shows("/timeline", http.StatusForbidden, "needs Describe and DescribeConfigs on the cluster", "!payroll")
 	for _, path := range []string{"/search?", "/record?partition=0&offset=0&", "/download?partition=0&offset=0&part=value&", "/topic?view=producers&", "/topic?view=acls&"} {
-		s.shows(path+"name=visible", http.StatusForbidden, "Not authorized", "!confidential")
+		s.Shows(path+"name=visible", http.StatusForbidden, "Not authorized", "!confidential")
 	}
-	s.shows("/topic?name=visible", http.StatusOK, "The sizes are unknown", "Retention Unknown")
-	s.shows("/broker?id=1", http.StatusOK, "visible-0 leader", "!payroll")
-	s.shows("/brokers", http.StatusOK, "– up –") // as on the overview, although its sizes are denied
-	s.shows("/", http.StatusOK, "Fullest disk –", "The changes are unknown", "!payroll")
+	s.Shows("/topic?name=visible", http.StatusOK, "The sizes are unknown", "Retention Unknown")
+	s.Shows("/broker?id=1", http.StatusOK, "visible-0 leader", "!payroll")
+	s.Shows("/brokers", http.StatusOK, "– up –") // as on the overview, although its sizes are denied
+	s.Shows("/", http.StatusOK, "Fullest disk –", "The changes are unknown", "!payroll")
 	for _, path := range []string{"/users", "/quotas", "/backup"} {
-		s.shows(path, http.StatusForbidden, "the console's principal needs Describe")
+		s.Shows(path, http.StatusForbidden, "the console's principal needs Describe")
 	}
-	s.shows("/transactions", http.StatusOK, "the list is incomplete")
+	s.Shows("/transactions", http.StatusOK, "the list is incomplete")
 
 	s = startConsole(w, "--command-config", security.CommandConfig("admin", harness.Password("admin")))
-	s.shows("/acls", http.StatusOK, `User:alice may describe the topic "visible" from any host.`)
-	s.shows(s.link(s.shows("/users", http.StatusOK, "alice None stored 1 rule"), "1 rule"), http.StatusOK, "User:alice may describe")
-	s.shows("/topic?name=visible&view=acls", http.StatusOK, "User:alice")
-	s.shows("/topic?name=payroll&view=acls", http.StatusOK, "!User:alice")
-	s.shows("/diff?from=24h&q=acls", http.StatusOK, "ALLOW User:alice from * to DESCRIBE LITERAL TOPIC:visible", "!permissionType")
+	s.Shows("/acls", http.StatusOK, `User:alice may describe the topic "visible" from any host.`)
+	s.Shows(s.Link(s.Shows("/users", http.StatusOK, "alice None stored 1 rule"), "1 rule"), http.StatusOK, "User:alice may describe")
+	s.Shows("/topic?name=visible&view=acls", http.StatusOK, "User:alice")
+	s.Shows("/topic?name=payroll&view=acls", http.StatusOK, "!User:alice")
+	s.Shows("/diff?from=24h&q=acls", http.StatusOK, "ALLOW User:alice from * to DESCRIBE LITERAL TOPIC:visible", "!permissionType")
 
 	_, stderr, ok := harness.Run(t, "console", "-b", n.Address, "--listen", "localhost:0", "--command-config", security.CommandConfig("alice", "wrong"))
 	if ok || !strings.Contains(stderr, "check the credentials") {
@@ -208,7 +175,7 @@ func TestLongListsArePaged(t *testing.T) {
 		"/explain?name=wide" + lastPage:        "wide-" + last + " is online",
 		"/timeline?q=topics/wide/" + last:      "partition wide-" + last,
 	} {
-		if page := s.shows(path, http.StatusOK, text); len(page) > 64<<10 {
+		if page := s.Shows(path, http.StatusOK, text); len(page) > 64<<10 {
 			t.Errorf("%s has %d bytes", path, len(page))
 		}
 	}
@@ -223,7 +190,7 @@ func TestConsoleOfKafka(t *testing.T) {
 	w.CreateOn("orders", []int32{1})
 	w.Produce("orders", "first", "second")
 	w.Commit("billing", "orders", 1)
-	startConsole(w).shows("/timeline", http.StatusBadGateway, "Kafka broker", "--bootstrap-controller")
+	startConsole(w).Shows("/timeline", http.StatusBadGateway, "Kafka broker", "--bootstrap-controller")
 	s := startConsole(w, "--bootstrap-controller", n.Controller)
 	for path, text := range map[string]string{
 		"/": "Healthy", "/topic?name=orders": "Retained offsets 2", "/records?name=orders": "second", "/group?id=billing": "orders-0 – 1 2 1",
@@ -232,16 +199,16 @@ func TestConsoleOfKafka(t *testing.T) {
 		"/topic?name=orders&view=producers": "Last sequence", "/topic?name=orders&view=groups": "billing", "/acls": "no authorizer",
 		"/users": "No user has", "/quotas": "No quota is set", "/transactions": "No transaction", "/backup": "No broker reports a backup",
 	} {
-		s.shows(path, http.StatusOK, text)
+		s.Shows(path, http.StatusOK, text)
 	}
 }
 
 func TestDevelopmentNodeServesAConsole(t *testing.T) {
 	t.Parallel()
 	s := startSite(&harness.World{T: t, Patience: 3 * time.Minute, Pause: 10 * time.Millisecond}, "server", "--dev", "--data", t.TempDir(), "--listen", "localhost:0", "--console", "localhost:0")
-	s.shows("/", http.StatusOK, "Healthy", "Brokers up 1 of 1")
-	s.shows("/timeline", http.StatusOK, "broker 1 unfenced")
+	s.Shows("/", http.StatusOK, "Healthy", "Brokers up 1 of 1")
+	s.Shows("/timeline", http.StatusOK, "broker 1 unfenced")
 	for path, text := range map[string]string{"/users": "No user has", "/quotas": "No quota is set", "/transactions": "No transaction", "/backup": "No broker reports a backup"} {
-		s.shows(path, http.StatusOK, text)
+		s.Shows(path, http.StatusOK, text)
 	}
 }

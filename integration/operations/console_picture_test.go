@@ -37,7 +37,7 @@ func TestTimelinePicture(t *testing.T) {
 
 	b := s.browse()
 	b.resize(1200, 650)
-	check.Contains(t, b.open(s.url+"/timeline?q=orders"), "process gone")
+	check.Contains(t, b.open(s.URL+"/timeline?q=orders"), "process gone")
 	// screenshot would take the whole page.
 	var shot struct{ Data []byte }
 	b.call("Page.captureScreenshot", params{}, &shot)

@@ -8,6 +8,7 @@
 //     KLAMM_NODE=kafka they run against Kafka nodes.
 //   - console: the web console, over HTTP and in headless Chromium. If KLAMM_SCREENSHOTS names a
 //     directory, every page is saved there in both themes, and TestTimelinePicture takes the README's picture.
+//     The tests of pages that need only one healthy node are in package admin.
 //   - settings: a setting takes effect or is refused by name. The expectations are Kafka's
 //     behaviour at non-default values, and make soak checks them against Kafka.
 //   - monitoring: health checks, metrics, and the dashboard and alerts of deploy/monitoring in a
