@@ -63,7 +63,7 @@ func TestEveryPageOfTheManualIsServed(t *testing.T) {
 		}
 		pages[name] = markupOf(t, node)
 	}
-	code, syntax := regexp.MustCompile(`(?s)<pre>.*?</pre>|<code>.*?</code>`), regexp.MustCompile("[^>]{0,40}(`|\\]\\(|\\*\\*|\\|-|<p>[#|]|<p>&[lg]t;)[^<]{0,40}")
+	code, syntax := regexp.MustCompile(`(?s)<pre>.*?</pre>|<code>.*?</code>`), regexp.MustCompile("(`|\\]\\(|\\*\\*|\\|-|<p>[#|]|<p>&[lg]t;)[^<]{0,80}")
 	links := regexp.MustCompile(`href="/manual\?page=([^"#]+)#([^"]+)"`)
 	for name, page := range pages {
 		if left := syntax.FindString(code.ReplaceAllString(page, "")); left != "" {
