@@ -13,7 +13,7 @@ import (
 )
 
 // Some requests of operators cannot be told from routine traffic. For example, a consumer that assigns its own
-// partitions commits exactly as a tool resets offsets. The consumer repeats its request for good, and the tool does not.
+// partitions commits exactly as a tool resets offsets. The consumer keeps repeating its request, and the tool does not.
 const (
 	// A client's requests about one resource are recorded repeatBurst times, and then once per repeatInterval.
 	repeatBurst, repeatInterval = 10, time.Hour

@@ -42,7 +42,7 @@ func (r *configReport) checkStart(cfg *config.Config, overrides []string) error 
 // checkMetricsPort refuses a metrics listener that takes the address of another listener.
 func checkMetricsPort(cfg *config.Config) error {
 	host, port, err := net.SplitHostPort(cfg.Telemetry.MetricsListener)
-	if err != nil || port == "0" || cfg.Value("klamm.image.defaults").Bool { // the image's default moves to a free port
+	if err != nil || port == "0" || cfg.Startup.ImageDefaults { // the image's default moves to a free port
 		return nil
 	}
 	for _, l := range slices.Concat(cfg.Listeners.Broker, cfg.Listeners.Controller) {

@@ -56,7 +56,7 @@ func planFormat(cfg *config.Config, log zerolog.Logger) (*offline.FormatOptions,
 			empty++
 		case own && state.Unused && (i == 0 || interrupted): // a format writes the metadata log's directory first
 			interrupted = true
-		case own && cfg.Value("klamm.format.empty.dirs").Bool:
+		case own && cfg.Startup.FormatEmptyDirs:
 			used = true
 		default:
 			return nil, nil
