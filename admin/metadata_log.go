@@ -96,12 +96,14 @@ type logPages interface {
 	checkpoint(ctx context.Context, id snapshot.ID) func() ([]byte, error)
 }
 
-// remoteLog implements inspect.RawSource.
+// remoteLog is the metadata log of a running node.
 type remoteLog struct {
 	ctx  context.Context // of ReadMetadataLog, which the source does not outlive
 	node logPages
 	end  int64
 }
+
+var _ inspect.RawSource = (*remoteLog)(nil)
 
 func (l *remoteLog) String() string { return "the node" }
 

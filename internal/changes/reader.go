@@ -181,6 +181,8 @@ type window struct {
 
 var errEndOfRange = errors.New("reached the end of the range")
 
+var _ inspect.Selective = (*window)(nil)
+
 func (w *window) WantsPartitionsOf(topic string) bool {
 	return w.reader.WantsPartitionsOf == nil || w.reader.WantsPartitionsOf(topic)
 }

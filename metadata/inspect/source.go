@@ -18,9 +18,6 @@ import (
 
 // Source is a metadata log with its checkpoints, in files or on a running node. An error
 // that matches fs.ErrNotExist means that the node has removed something since Extent.
-//
-// A source may also have the method WantsPartitionsOf(topic string) bool. ReadImage, ReadHistory,
-// ReadExplanation and a Follower then skip the partitions of the other topics, which saves most of the memory.
 type Source interface {
 	// String names the source in errors.
 	String() string
@@ -33,8 +30,9 @@ type Source interface {
 	ReadLog(from int64, each func(batch.Batch) error) error
 }
 
-// selective is the optional method of a Source.
-type selective interface {
+// Selective is a Source that needs only some topics. ReadImage, ReadHistory, ReadExplanation and a
+// Follower skip the partitions of the others, which saves most of the memory.
+type Selective interface {
 	WantsPartitionsOf(topic string) bool
 }
 

@@ -103,7 +103,7 @@ func replayUpTo(src Source, at At, past observer) (*loader, error) {
 		return nil, err
 	}
 	l := newLoader(at, past)
-	l.selection, _ = src.(selective)
+	l.selection, _ = src.(Selective)
 	if err := l.start(src, extent); err != nil {
 		return nil, err
 	}
@@ -149,7 +149,7 @@ type loader struct {
 	// quorum is the state from the control records.
 	quorum snapshot.Quorum
 	// selection, if set, chooses the topics whose partitions are replayed. selected has their IDs.
-	selection selective
+	selection Selective
 	selected  map[protocol.UUID]bool
 
 	// last, epoch and timeMs describe the last record in delta, if pending is set.

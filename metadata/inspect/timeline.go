@@ -64,7 +64,7 @@ func (f *Follower) Update(src Source) (*Timeline, error) {
 		if err = f.resume(src, extent); errors.Is(err, errOtherLog) {
 			*f = Follower{maxBytes: f.maxBytes, base: metadata.Empty(), latest: metadata.Empty(), names: topicNames{}, principals: map[protocol.UUID]string{}}
 			l := newLoader(At{}, f)
-			l.selection, _ = src.(selective)
+			l.selection, _ = src.(Selective)
 			if err := l.start(src, extent); err != nil {
 				return nil, err
 			}

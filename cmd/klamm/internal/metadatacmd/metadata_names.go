@@ -50,6 +50,8 @@ type namedTopics struct {
 	name objectName
 }
 
+var _ inspect.Selective = namedTopics{}
+
 func (s namedTopics) WantsPartitionsOf(topic string) bool { return s.name.mentions(topic) }
 
 // parseName reads no argument, the name of an object, or a kind and a name.
