@@ -19,17 +19,21 @@ SCENARIO ?= stated
 TARGETS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 FORMATS ?= archive deb image testcontainers
 DIST ?= dist
+VULNDB ?= https://vuln.go.dev
+TESTFLAGS ?=
 # make lint vets everything, so the tests need not do it again for each kind of build.
-TEST := $(GO) test -vet=off
+TEST := $(GO) test -vet=off $(TESTFLAGS)
 # Go's test cache does not notice RAPID_SEED, so only the default seed may use the cache.
 ifneq ($(RAPID_SEED),1)
 TEST += -count 1
 endif
 INTEGRATION := KLAMM=$(CURDIR)/$(BIN) $(TEST) -tags integration -count 1
 # The slowest packages start first. The tests of raftlog mostly wait, so a third package runs beside two.
-PACKAGES = ./raftlog ./storage $$($(GO) list ./... | grep -v /integration)
+# The argument matches the packages to leave out.
+packages = ./raftlog ./storage $$($(GO) list ./... | grep -Ev '$(1)')
 
-.PHONY: all build dist run test race sim integration production compat soak nemesis mixed franz stops stress bench compare lint fuzz clean help
+.PHONY: all build dist run test race sim integration production compat soak nemesis mixed franz stops stress bench compare lint vuln fuzz clean help
+.PHONY: race-packages race-sim integration-nodes integration-sim integration-quiet releases
 
 all: build
 
@@ -43,25 +47,41 @@ run: build ## a development node on localhost:9092 and its console on localhost:
 	./$(BIN) server --dev --listen $(LISTEN) $(if $(CONSOLE),--console $(CONSOLE)) $(if $(DATA),--data $(DATA))
 
 test: ## unit and datadriven tests
-	$(TEST) -p 3 -parallel 4 -timeout 5m $(PACKAGES)
+	$(TEST) -p 3 -parallel 4 -timeout 5m $(call packages,/integration)
 
 # These tests repeat one goroutine's work thousands of times. The race detector has nothing to
 # find in them, and makes them ten times slower.
 EXHAUSTIVE := ^Test(NoSpaceAtEveryWrite|PowerCutAtEvery(Change|WriteOfATrim)|CheckAcceptsAKillAtAnyWrite|MissingSegmentsAreRepairedInPieces|OffsetForTimestamp|CheckBolt(Noise)?|Levels|RecompressionStreams|ClaimedLengthsAllocateNothing)$$
-# These tests only read the source and the manual, so they run no code that could race.
-SOURCE_CHECKS := ^Test(LinksResolve|PathsInMessagesResolve|ExportedNamesAreListed|ImportsPointDown|DecideIsPure|OwnFilesAreNamedInOnePlace)$$
+# By default, each test binary sleeps for a second before it exits. A goroutine that outlives the tests needs less.
+RACE := CGO_ENABLED=1 GORACE="atexit_sleep_ms=100 $$GORACE" $(TEST) -race
 
-# The timeout only ends a hang. The simulation can take five minutes when it shares two cores.
-race: ## the same tests and a short simulation, with the race detector
-	CGO_ENABLED=1 $(TEST) -race -p 3 -timeout 10m -skip '$(EXHAUSTIVE)|$(SOURCE_CHECKS)' ./raftlog ./integration/sim $(PACKAGES)
+race: race-packages race-sim ## the same tests and a short simulation, with the race detector
+
+# internal/lint only reads the source and the manual, so it runs no code that could race.
+race-packages:
+	$(RACE) -p 3 -timeout 10m -skip '$(EXHAUSTIVE)' $(call packages,/integration|/internal/lint$$)
+
+# The timeout only ends a hang. In the gate, this gets only the CPU time that other tests leave.
+race-sim:
+	$(RACE) -timeout 40m ./integration/sim
 
 # These tests compare exact histories or rates, and so need a quiet machine.
 QUIET := ^Test(Replay|Cells)$$|^TestRatesHold
 
-# The tests mostly wait for timeouts, so more of them run at once than there may be cores.
+integration: integration-nodes integration-sim ## the real binary with real clients, and 100 simulated clusters, without the long tests
+	@$(MAKE) --no-print-directory integration-quiet
+
+# The tests often wait for timeouts, so more of them run at once than there may be cores.
 # The slowest packages start first. make compat runs the tests with earlier releases.
-integration: build ## the real binary with real clients, and 100 simulated clusters, without the long tests
-	$(INTEGRATION) -timeout 15m -p 3 -parallel 3 -skip '$(QUIET)|^TestRelease' $(addprefix ./integration/,clients quorum operations replication sim ...)
+integration-nodes: build
+	$(INTEGRATION) -timeout 15m -p 3 -parallel 3 -skip '$(QUIET)|^TestRelease' \
+	  $(addprefix ./integration/,clients quorum operations replication storage security failover upgrade) \
+	  $$($(GO) list -e -tags integration ./integration/... | grep -v '/sim$$')
+
+integration-sim:
+	$(INTEGRATION) -timeout 15m ./integration/sim -skip '$(QUIET)'
+
+integration-quiet:
 	$(INTEGRATION) ./integration/sim -run '$(QUIET)'
 
 # The gate runs a few tests that cross brokers. KLAMM_SOAK=1 selects all tests of these features.
@@ -74,6 +94,10 @@ ifdef KLAMM_SOAK
 else
 	$(PRODUCTION) ./integration/transactions ./integration/groups ./integration/storage -run '$(PRODUCTION_SHORT)'
 endif
+
+# Tests build a release on first use. This builds them all in advance.
+releases:
+	for release in $$(scripts/released); do scripts/released $$release || exit; done
 
 compat: build ## the Go API and a rolling upgrade, against each release
 	scripts/apidiff
@@ -207,6 +231,9 @@ lint: ## format, vet, staticcheck
 	@unformatted=$$($(GO) tool gofumpt -l .); if [ -n "$$unformatted" ]; then echo "not formatted (go tool gofumpt -w .):"; echo "$$unformatted"; exit 1; fi
 	$(GO) vet -tags integration ./...
 	GOGC=300 $(GO) tool staticcheck -tags integration ./...
+
+vuln: ## known vulnerabilities in the code that klamm calls; VULNDB is the database's URL
+	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 -db '$(VULNDB)' ./...
 
 fuzz: ## every fuzz target for FUZZTIME
 	@set -e; for file in $$(grep -rl --include='*_test.go' '^func Fuzz' .); do \
