@@ -73,7 +73,7 @@ func (l controllerLoad) run(tg *target, _ time.Duration) (_ []metric, err error)
 	if err != nil {
 		return nil, err
 	}
-	shutdown, err := brokers.shutDownOne()
+	shutdown, err := brokers.all[0].ShutDown(controllerTimeout)
 	if err != nil {
 		return nil, err
 	}

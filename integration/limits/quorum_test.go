@@ -4,7 +4,6 @@ package limits
 
 import (
 	"context"
-	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"net"
@@ -20,6 +19,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/fakebroker"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
 )
@@ -126,71 +126,21 @@ func (q *quorum) activeNode() *harness.Node {
 	return nil
 }
 
-// fake is a broker that only registers and sends heartbeats.
-type fake struct {
-	q     *quorum
-	id    int32
-	epoch int64
-	stop  chan struct{}
-	done  chan struct{}
-}
-
-func (q *quorum) register(id int32) *fake {
+// register starts a fake broker. The test fails if it is fenced before it stops.
+func (q *quorum) register(id int32) *fakebroker.Broker {
 	q.T.Helper()
-	req := &kmsg.BrokerRegistrationRequest{BrokerID: id, ClusterID: harness.ClusterID, PreviousBrokerEpoch: -1}
-	_, _ = rand.Read(req.IncarnationID[:])
 	address, err := net.ResolveTCPAddr("tcp", q.advertised)
 	check.NoError(q.T, err)
-	req.Listeners = append(req.Listeners, kmsg.BrokerRegistrationRequestListener{Name: "PLAINTEXT", Host: "localhost", Port: uint16(address.Port)})
-	c, err := q.conn(id, q.Controllers[0].Controller)
+	b, err := fakebroker.Start(fakebroker.Config{
+		ID:                id,
+		ClusterID:         harness.ClusterID,
+		Port:              uint16(address.Port),
+		HeartbeatInterval: 500 * time.Millisecond,
+		Send:              func(req kmsg.Request) (kmsg.Response, error) { return do(q, id, req, fakebroker.ErrorCode) },
+	})
 	check.NoError(q.T, err)
-	versions := kmsg.NewPtrApiVersionsRequest()
-	versions.ClientSoftwareName, versions.ClientSoftwareVersion = "limits", "1"
-	supported, err := c.Request(q.Within(), versions)
-	check.NoError(q.T, err)
-	for _, s := range supported.(*kmsg.ApiVersionsResponse).SupportedFeatures {
-		f := kmsg.BrokerRegistrationRequestFeature{Name: s.Name, MinSupportedVersion: s.MinVersion, MaxSupportedVersion: s.MaxVersion}
-		req.Features = append(req.Features, f)
-	}
-	var dir [16]byte
-	_, _ = rand.Read(dir[:])
-	req.LogDirs = append(req.LogDirs, dir)
-	resp, err := do(q, id, req, func(r *kmsg.BrokerRegistrationResponse) int16 { return r.ErrorCode })
-	if err != nil || resp.ErrorCode != 0 {
-		q.T.Fatalf("register %d: %+v, %v", id, resp, err)
-	}
-	f := &fake{q: q, id: id, epoch: resp.BrokerEpoch, stop: make(chan struct{}), done: make(chan struct{})}
-	f.beat()
-	go func() {
-		defer close(f.done)
-		for {
-			select {
-			case <-f.stop:
-				return
-			case <-time.After(500 * time.Millisecond):
-				f.beat()
-			}
-		}
-	}()
-	q.T.Cleanup(f.end)
-	return f
-}
-
-func (f *fake) end() {
-	select {
-	case <-f.stop:
-	default:
-		close(f.stop)
-	}
-	<-f.done
-}
-
-func (f *fake) beat() {
-	req := &kmsg.BrokerHeartbeatRequest{BrokerID: f.id, BrokerEpoch: f.epoch, CurrentMetadataOffset: 1 << 40}
-	resp, err := do(f.q, f.id, req, func(r *kmsg.BrokerHeartbeatResponse) int16 { return r.ErrorCode })
-	if err != nil || resp.ErrorCode != 0 || resp.IsFenced {
-		f.q.T.Errorf("heartbeat of %d: %+v, %v", f.id, resp, err)
-	}
+	q.T.Cleanup(func() { check.NoError(q.T, b.Stop()) })
+	return b
 }
 
 func (q *quorum) create(req *kmsg.CreateTopicsRequest) {

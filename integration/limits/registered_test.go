@@ -14,6 +14,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/fakebroker"
 	"github.com/klamm/klamm/integration/internal/requests"
 )
 
@@ -35,7 +36,7 @@ func TestManyRegistered(t *testing.T) {
 	}
 	q := startQuorum(t, 3, "auto.leader.rebalance.enable=false")
 	broker := q.newBroker()
-	var fakes []*fake
+	var fakes []*fakebroker.Broker
 	for i := range int32(*registered) {
 		fakes = append(fakes, q.register(firstFake+i))
 	}
@@ -45,14 +46,14 @@ func TestManyRegistered(t *testing.T) {
 	q.electPreferred()
 	q.join(broker)
 	size = size.plus(1, perTopic)
-	q.killActive(topicOn("without", stays.id))
+	q.killActive(topicOn("without", stays.ID))
 	q.unregister(unregistered)
-	q.silence(silent, topicOn("behind", stays.id))
+	q.silence(silent, topicOn("behind", stays.ID))
 	size = size.plus(2, 2)
-	q.useTools(broker, size, silent.id)
+	q.useTools(broker, size, silent.ID)
 
 	for _, f := range q.fencings() {
-		if f.Broker != silent.id && f.Broker != unregistered.id {
+		if f.Broker != silent.ID && f.Broker != unregistered.ID {
 			t.Fatalf("broker %d was fenced or evicted while it was alive", f.Broker)
 		}
 	}
@@ -63,7 +64,7 @@ func TestManyRegistered(t *testing.T) {
 
 	q.Nodes = nil // the real broker keeps running
 	for _, f := range fakes {
-		f.end()
+		check.NoError(q.T, f.Stop())
 	}
 	for _, n := range q.Controllers {
 		n.Stop()
@@ -71,7 +72,7 @@ func TestManyRegistered(t *testing.T) {
 	q.stepOf(nil)
 	q.Restart()
 	q.report("all controllers stopped and started, listeners open", q.All()...)
-	q.create(topicOn("again", stays.id))
+	q.create(topicOn("again", stays.ID))
 	q.report("the first creation", q.All()...)
 }
 
@@ -190,11 +191,11 @@ func (q *quorum) killActive(next *kmsg.CreateTopicsRequest) {
 }
 
 // unregister removes a broker, which moves its partitions in one request.
-func (q *quorum) unregister(f *fake) {
+func (q *quorum) unregister(f *fakebroker.Broker) {
 	q.T.Helper()
-	f.end()
+	check.NoError(q.T, f.Stop())
 	q.step()
-	resp, err := do(q, admin, &kmsg.UnregisterBrokerRequest{BrokerID: f.id}, func(r *kmsg.UnregisterBrokerResponse) int16 { return r.ErrorCode })
+	resp, err := do(q, admin, &kmsg.UnregisterBrokerRequest{BrokerID: f.ID}, func(r *kmsg.UnregisterBrokerResponse) int16 { return r.ErrorCode })
 	if err != nil || resp.ErrorCode != 0 {
 		q.T.Fatalf("unregister: %+v, %v", resp, err)
 	}
@@ -203,14 +204,14 @@ func (q *quorum) unregister(f *fake) {
 
 // silence stops a broker's heartbeats, so that it loses its partitions a few at a time. The response
 // to the next creation follows the fencing.
-func (q *quorum) silence(f *fake, next *kmsg.CreateTopicsRequest) {
+func (q *quorum) silence(f *fakebroker.Broker, next *kmsg.CreateTopicsRequest) {
 	q.T.Helper()
-	f.end()
+	check.NoError(q.T, f.Stop())
 	q.Await("the start of the fencing", func() bool {
-		return slices.ContainsFunc(q.fencings(), func(logged fencing) bool { return logged.Broker == f.id })
+		return slices.ContainsFunc(q.fencings(), func(logged fencing) bool { return logged.Broker == f.ID })
 	})
 	q.step()
-	q.Await("the end of the fencing", func() bool { return slices.Contains(q.fencings(), fencing{Broker: f.id}) })
+	q.Await("the end of the fencing", func() bool { return slices.Contains(q.fencings(), fencing{Broker: f.ID}) })
 	q.create(next)
 	q.report("a silent broker fenced, from the first of it on", q.All()...)
 }
