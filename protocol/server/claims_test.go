@@ -66,6 +66,8 @@ var claims = [][]byte{
 // an array within one, and whatever it claims, decoding allocates by what is
 // there: every API, every version, every position.
 func TestClaimedLengthsAllocateNothing(t *testing.T) {
+	// Each measurement stops the world, which on a busy machine waits long for a second processor.
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	s, err := New(Config{}, nil, nopLog)
 	if err != nil {
 		t.Fatal(err)
