@@ -3,7 +3,6 @@ package vfs
 import (
 	"bytes"
 	"os"
-	"slices"
 )
 
 // memFile is an open file of a Mem. Like a descriptor it stays usable when
@@ -124,9 +123,13 @@ func (w write) applyTo(data []byte) []byte {
 		clear(data[end:])
 		return data[:end]
 	}
-	if missing := end - int64(len(data)); missing > 0 {
+	if end > int64(len(data)) {
 		old := len(data)
-		data = slices.Grow(data, int(missing))[:end]
+		if end > int64(cap(data)) {
+			// Growing by a quarter, as append does, would copy a large file five times over.
+			data = append(make([]byte, 0, max(end, 2*int64(old))), data...)
+		}
+		data = data[:end]
 		clear(data[old:])
 	}
 	copy(data[w.at:], w.data)
