@@ -6,7 +6,8 @@ VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unkn
 LDFLAGS := -s -w -X main.version=$(VERSION)
 # The binary, the tests and the linters use the same flags, and so share compiled packages.
 TRIMPATH ?= -trimpath
-export GOFLAGS := $(shell $(GO) env GOFLAGS) $(TRIMPATH)
+# The linker drops the debugger's tables from the binary and the tests, so the compiler need not write them.
+export GOFLAGS := -gcflags=all=-dwarf=false $(shell $(GO) env GOFLAGS) $(TRIMPATH)
 export CGO_ENABLED := 0
 # The property tests try the same cases in every run. make soak tries many new ones.
 export RAPID_SEED ?= 1

@@ -73,10 +73,11 @@ func TestOperateFromGoInstall(t *testing.T) {
 	check.Output(t, "", "git", "clone", "--quiet", "--bare", "--no-tags", checkout, dir+"/klamm.git")
 	check.Output(t, "", "git", "-C", dir+"/klamm.git", "tag", "v0.7.1")
 	check.Output(t, "", "git", "config", "--file", dir+"/gitconfig", "url.file://"+dir+"/klamm.git.insteadOf", "https://"+module)
-	// The dependencies come from this machine's module cache. -trimpath lets the build cache apply.
+	// The dependencies come from this machine's module cache. The Makefile's flags let the build cache apply.
 	downloads := strings.TrimSpace(check.Output(t, "", "go", "env", "GOMODCACHE")) + "/cache/download"
 	check.Output(t, "", "env", "-C", dir, "GIT_CONFIG_GLOBAL="+dir+"/gitconfig", "GOMODCACHE="+dir+"/modules", "GOBIN="+dir+"/bin", "GOPRIVATE="+module,
-		"GOPROXY=file://"+downloads, "GOSUMDB=off", "GOFLAGS=-modcacherw -trimpath", "CGO_ENABLED=0", "go", "install", module+"/cmd/klamm@latest")
+		"GOPROXY=file://"+downloads, "GOSUMDB=off", "GOFLAGS=-modcacherw -trimpath -gcflags=all=-dwarf=false",
+		"CGO_ENABLED=0", "go", "install", module+"/cmd/klamm@latest")
 	klamm := outside(t, dir+"/bin/klamm")
 	klamm.expectVersion(`^v0\.7\.1$`)
 	operate(klamm)
