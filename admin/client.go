@@ -17,14 +17,13 @@ import (
 	"github.com/klamm/klamm/internal/base/dial"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/security/clientfile"
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
 )
 
 // DefaultTimeout is the default of Config.Timeout.
 const DefaultTimeout = 30 * time.Second
-
-const defaultClientID = "klamm-admin"
 
 // maxResponseBytes is the largest response of a klamm broker. The Metadata response for all topics
 // passes franz-go's default of 100 MiB at about two million partitions.
@@ -83,7 +82,7 @@ func New(cfg Config) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	connection.ClientID = cmp.Or(connection.ClientID, defaultClientID)
+	connection.ClientID = cmp.Or(connection.ClientID, wire.CommandClientID)
 	connection.MaxFrame = maxResponseBytes
 	c := &Client{cfg: cfg, connection: connection}
 	if len(cfg.Servers) == 0 {

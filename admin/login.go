@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"github.com/klamm/klamm/internal/security/clientfile"
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
 )
@@ -102,7 +103,7 @@ func tryLogin(ctx context.Context, properties map[string]string, kafkaOpts, addr
 	if err != nil {
 		return finalError{err}
 	}
-	connection.ClientID = cmp.Or(connection.ClientID, defaultClientID)
+	connection.ClientID = cmp.Or(connection.ClientID, wire.CommandClientID)
 	withoutTLS := false
 	if handshake := connection.Dialer.TLS; handshake != nil {
 		connection.Dialer.TLS = func(ctx context.Context, conn net.Conn, host string) (*tls.Conn, error) {

@@ -85,3 +85,6 @@ func (t Tag) In(tags *kmsg.Tags) bool {
 // ConfirmLeaderEpoch is the partition epoch in an AlterPartition request that only asks whether
 // the sender still leads (broker/internal/proof). No partition has it, so nothing changes.
 const ConfirmLeaderEpoch = -1
+
+// CommandClientID is the default client ID of package admin, by which the audit log knows an operator's command.
+const CommandClientID = "klamm-admin"

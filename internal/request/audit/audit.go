@@ -5,11 +5,10 @@
 // denials, those are limited in rate, and the next line that is written counts the dropped ones.
 //
 // docs/reference/authorization.md has the fields. Start reading at Open; changes.go has the requests that
-// count as changes, and routine.go limits those that applications send too.
+// count as changes, and applications.go limits those that applications may make too.
 package audit
 
 import (
-	"hash/maphash"
 	"net/netip"
 	"strings"
 	"sync/atomic"
@@ -26,7 +25,7 @@ import (
 )
 
 const (
-	// The limit on logins, on failed logins, on denials and on changes that may be routine, each.
+	// The limit on logins, on failed logins and on denials, each.
 	eventsPerSecond, eventBurst = 100, 10_000
 	// maxText bounds each text that a client chooses.
 	maxText = 1024
@@ -49,8 +48,11 @@ type Log struct {
 	out   zerolog.Logger
 	image func() *metadata.Image
 
-	logins, failures, denials, routine limit
-	repeats                            repeats
+	logins, failures, denials limit
+	principals                *limits[string]
+	repeats                   *limits[repeatedRequest]
+	// dropped counts the events that have exceeded a limit, except for routine repeats.
+	dropped atomic.Int64
 }
 
 // Open opens or creates the log. Failures to write to it are reported to log.
@@ -60,8 +62,9 @@ func Open(cfg Config, log zerolog.Logger) (*Log, error) {
 		return nil, err
 	}
 	l := &Log{file: f, out: zerolog.New(f).With().Int32("node", int32(cfg.Node)).Logger(), image: cfg.Image}
-	l.repeats.seed = maphash.MakeSeed()
-	for _, limit := range []*limit{&l.logins, &l.failures, &l.denials, &l.routine} {
+	l.principals = newLimits[string](principalBytesPerSecond, principalBurstBytes)
+	l.repeats = newLimits[repeatedRequest](rate.Every(repeatInterval), repeatBurst)
+	for _, limit := range []*limit{&l.logins, &l.failures, &l.denials} {
 		limit.rate = rate.NewLimiter(eventsPerSecond, eventBurst)
 	}
 	return l, nil
@@ -80,7 +83,7 @@ func (l *Log) Lost() int64 {
 	if l == nil {
 		return 0
 	}
-	return l.file.failures.Load() + l.logins.total.Load() + l.failures.total.Load() + l.denials.total.Load() + l.routine.total.Load()
+	return l.file.failures.Load() + l.dropped.Load()
 }
 
 // event starts a line. It has no level, so the node's log level does not apply.
@@ -90,15 +93,15 @@ func (l *Log) event(kind string) *zerolog.Event {
 
 // limit drops the events beyond a rate.
 type limit struct {
-	rate           *rate.Limiter
-	dropped, total atomic.Int64
+	rate    *rate.Limiter
+	dropped atomic.Int64 // since the last event that was written
 }
 
 // limited is event, or nil if the event is dropped.
-func (l *Log) limited(limit *limit, kind string) *zerolog.Event {
-	if !limit.rate.Allow() {
+func (l *Log) limited(limit *limit, cost int, kind string) *zerolog.Event {
+	if !limit.rate.AllowN(time.Now(), cost) {
 		limit.dropped.Add(1)
-		limit.total.Add(1)
+		l.dropped.Add(1)
 		return nil
 	}
 	e := l.event(kind)
@@ -115,9 +118,9 @@ func (l *Log) Login(c *server.Conn, mechanism, user string, err error) {
 	}
 	var e *zerolog.Event
 	if err == nil {
-		e = l.limited(&l.logins, "login").Str("principal", shorten(c.Principal)).Bool("token", c.TokenAuthenticated)
+		e = l.limited(&l.logins, 1, "login").Str("principal", shorten(c.Principal)).Bool("token", c.TokenAuthenticated)
 	} else {
-		e = l.limited(&l.failures, "login_failed").Str("user", shorten(user)).Str("error", shorten(err.Error()))
+		e = l.limited(&l.failures, 1, "login_failed").Str("user", shorten(user)).Str("error", shorten(err.Error()))
 	}
 	e.Stringer("address", c.Address()).Str("listener", c.Listener).Str("mechanism", shorten(mechanism)).Send()
 }
@@ -143,7 +146,7 @@ func (d Denial) MarshalZerologObject(e *zerolog.Event) {
 // Denial records a denial.
 func (l *Log) Denial(d Denial) {
 	if l != nil {
-		l.limited(&l.denials, "denial").EmbedObject(d).Send()
+		l.limited(&l.denials, 1, "denial").EmbedObject(d).Send()
 	}
 }
 

@@ -54,7 +54,7 @@ func (l *Log) Watch(kind protocol.ListenerKind, apis []server.API) []server.API 
 // watch describes a request before its handler runs, while a topic that it deletes still has a name.
 func (l *Log) watch(kind protocol.ListenerKind, handle server.Handler, describe func(*change, kmsg.Request)) server.Handler {
 	return func(ctx context.Context, req *server.Request) server.Answer {
-		c := &change{onBroker: kind == protocol.BrokerListener, image: l.image}
+		c := &change{request: req, onBroker: kind == protocol.BrokerListener, image: l.image}
 		describe(c, req.Body)
 		if c.resources.count == 0 && c.onResponse == nil || validatesOnly(req.Body) {
 			return handle(ctx, req)
@@ -76,8 +76,8 @@ func validatesOnly(req kmsg.Request) bool {
 
 func (l *Log) write(req *server.Request, c *change) {
 	var e *zerolog.Event
-	if c.mayBeRoutine {
-		e = l.routineEvent(req, slices.Min(c.resources.items))
+	if c.mayBeRoutine || c.needsOnlyRead {
+		e = l.applicationEvent(req, c)
 	} else {
 		e = l.event("change")
 	}
@@ -93,6 +93,7 @@ func (l *Log) write(req *server.Request, c *change) {
 // change describes what a request is to change. It never includes a config's value or a credential.
 // A request without resources is not recorded.
 type change struct {
+	request  *server.Request
 	onBroker bool
 	image    func() *metadata.Image
 
@@ -102,6 +103,8 @@ type change struct {
 	onResponse func(kmsg.Response)
 	// mayBeRoutine is set if applications or Kafka's brokers send the same request as operators do.
 	mayBeRoutine bool
+	// needsOnlyRead is set if every member of the group may send the request.
+	needsOnlyRead bool
 }
 
 func (c *change) describe(req kmsg.Request) {
@@ -151,12 +154,15 @@ const maxItems = 100
 type list struct {
 	items []string
 	count int
+	bytes int // of items
 }
 
 func (l *list) add(format string, args ...any) {
 	l.count++
 	if l.count <= maxItems {
-		l.items = append(l.items, shorten(fmt.Sprintf(format, args...)))
+		item := shorten(fmt.Sprintf(format, args...))
+		l.items = append(l.items, item)
+		l.bytes += len(item)
 	}
 }
 

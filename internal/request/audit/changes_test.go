@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -33,6 +34,9 @@ type watched struct {
 	t    *testing.T
 	log  *Log
 	path string
+	// The client has this principal, and all permissions unless they are set.
+	principal   string
+	permissions server.Permissions
 }
 
 func newWatched(t *testing.T) watched {
@@ -41,7 +45,8 @@ func newWatched(t *testing.T) watched {
 		t.Fatal(err)
 	}
 	img, path := delta.Apply(0, 0, 0), filepath.Join(t.TempDir(), "audit")
-	return watched{t, open(t, Config{Path: path, MaxBytes: 1 << 30, Image: func() *metadata.Image { return img }}, zerolog.Nop()), path}
+	log := open(t, Config{Path: path, MaxBytes: 1 << 30, Image: func() *metadata.Image { return img }}, zerolog.Nop())
+	return watched{t: t, log: log, path: path}
 }
 
 // serve passes a request to a handler that returns resp, or an empty response for nil.
@@ -49,7 +54,7 @@ func (w watched) serve(kind protocol.ListenerKind, clientID string, req kmsg.Req
 	api := server.Serve(kmsg.Key(req.Key()), func(context.Context, *server.Request) server.Answer {
 		return server.Answer{Response: cmp.Or(resp, req.ResponseKind())}
 	})
-	request := &server.Request{Key: api.Key, Body: req, ClientID: clientID, Conn: &server.Conn{}}
+	request := &server.Request{Key: api.Key, Body: req, ClientID: clientID, Conn: &server.Conn{Principal: w.principal}, Permissions: w.permissions}
 	w.log.Watch(kind, []server.API{api})[0].Handle(w.t.Context(), request)
 }
 
@@ -128,6 +133,15 @@ func TestBrokerRecordsOperatorsButNotApplications(t *testing.T) {
 		"deleted offsets of a share group": {
 			req:  parse[kmsg.DeleteShareGroupOffsetsRequest](`{"groupID":"s","topics":[{"topic":"orders"}]}`),
 			want: "s: orders",
+		},
+		"deleted offsets": {
+			req:  parse[kmsg.OffsetDeleteRequest](`{"group":"g","topics":[{"topic":"t","partitions":[{"partition":1}]}]}`),
+			want: "g: t | t-1",
+		},
+		"deletion of all records": {
+			req:  parse[kmsg.DeleteRecordsRequest](`{"topics":[{"topic":"t","partitions":[{"offset":-1}]}]}`),
+			resp: parse[kmsg.DeleteRecordsResponse](`{"topics":[{"topic":"t","partitions":[{"lowWatermark":5}]}]}`),
+			want: "t-0 before -1 | t-0 starts at 5",
 		},
 		"abort by a marker":       {req: abort, want: "orders-2 abort the transaction of producer 9"},
 		"marker of a coordinator": {req: &kmsg.WriteTxnMarkersRequest{Markers: abort.Markers, UnknownTags: tagged(wire.Marker, "")}},
@@ -231,4 +245,58 @@ func TestConsumerWithoutMembershipNeitherFloodsTheLogNorHidesAReset(t *testing.T
 			t.Errorf("%d events are lost, and after the burst there are %q", w.log.Lost(), later)
 		}
 	})
+}
+
+func TestRepeatsHideNeitherAToolNorAnotherTopic(t *testing.T) {
+	w := newWatched(t)
+	for range 2 * repeatBurst {
+		for _, clientID := range []string{wire.CommandClientID, "adminclient-1", "consumer"} {
+			w.serve(protocol.BrokerListener, clientID, commit(-1, kmsg.Tags{}), nil)
+		}
+	}
+	both := parse[kmsg.OffsetCommitRequest](`{"group":"g","generation":-1,"topics":[{"topic":"orders"},{"topic":"refunds"}]}`)
+	w.serve(protocol.BrokerListener, "consumer", both, nil)
+	if got, want := len(lines(t, w.path)), 5*repeatBurst+1; got != want {
+		t.Errorf("got %d events, want %d", got, want)
+	}
+}
+
+func TestApplicationUsesUpOnlyItsOwnBudget(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWatched(t)
+		member := kmsg.LeaveGroupRequestMember{InstanceID: new(strings.Repeat("i", maxText))}
+		leave := &kmsg.LeaveGroupRequest{Members: slices.Repeat([]kmsg.LeaveGroupRequestMember{member}, maxItems)}
+		const requests = 2 * principalBurstBytes / (maxText * maxItems)
+		w.principal = "User:application"
+		for i := range requests {
+			w.serve(protocol.BrokerListener, strconv.Itoa(i), leave, nil)
+		}
+		w.principal = "User:operator"
+		w.serve(protocol.BrokerListener, "", leave, nil)
+		written := lines(t, w.path)
+		if len(written) > requests/2+1 || len(written)+int(w.log.Lost()) != requests+1 {
+			t.Errorf("of %d events, %d are written and %d are counted as lost", requests+1, len(written), w.log.Lost())
+		}
+		if !strings.Contains(written[len(written)-1], w.principal) {
+			t.Error("the operator's change is missing")
+		}
+	})
+}
+
+// onlyAlter are the permissions of an operator.
+type onlyAlter struct{ server.Permissions }
+
+func (onlyAlter) Allows(op kmsg.ACLOperation, _ kmsg.ACLResourceType, _ string) bool {
+	return op == kmsg.ACLOperationAlter
+}
+
+func TestOperatorCannotPassForACoordinator(t *testing.T) {
+	w := newWatched(t)
+	w.permissions = onlyAlter{}
+	req := parse[kmsg.WriteTxnMarkersRequest](`{"markers":[{"producerID":9,"committed":true,"topics":[{"topic":"t","partitions":[2]}]}]}`)
+	req.UnknownTags = tagged(wire.Marker, "")
+	w.serve(protocol.BrokerListener, "", req, nil)
+	if got := w.summary(); got != "t-2 commit the transaction of producer 9" {
+		t.Errorf("got %q", got)
+	}
 }

@@ -3,6 +3,7 @@ package audit
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/request/calls"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 )
@@ -19,6 +20,9 @@ func (c *change) describeGroups(req kmsg.Request) {
 	case *kmsg.OffsetDeleteRequest:
 		for _, t := range req.Topics {
 			c.resources.add("%s: %s", req.Group, t.Topic)
+			for _, p := range t.Partitions {
+				c.details.add("%s-%d", t.Topic, p.Partition)
+			}
 		}
 	case *kmsg.OffsetCommitRequest:
 		// Members and mirrors commit all the time.
@@ -26,6 +30,7 @@ func (c *change) describeGroups(req kmsg.Request) {
 			c.describeReset(req)
 		}
 	case *kmsg.LeaveGroupRequest:
+		c.needsOnlyRead = true
 		for _, m := range req.Members {
 			// A member that leaves by itself sends its member ID.
 			if m.MemberID == "" && m.InstanceID != nil || textOr(m.Reason, "") == removedByAdmin {
@@ -33,6 +38,7 @@ func (c *change) describeGroups(req kmsg.Request) {
 			}
 		}
 	case *kmsg.AlterShareGroupOffsetsRequest:
+		c.needsOnlyRead = true
 		for _, t := range req.Topics {
 			c.resources.add("%s: %s", req.GroupID, t.Topic)
 			for _, p := range t.Partitions {
@@ -74,22 +80,25 @@ func (c *change) describeTransactions(req kmsg.Request) {
 			}
 		}
 	case *kmsg.WriteTxnMarkersRequest:
-		if wire.Marker.In(&req.UnknownTags) {
-			return // it is from a klamm coordinator
-		}
-		c.mayBeRoutine = true
-		for _, m := range req.Markers {
-			if !m.Committed {
-				c.describeAbort(m)
-			}
-		}
+		c.describeMarkers(req)
 	}
 }
 
-func (c *change) describeAbort(m kmsg.WriteTxnMarkersRequestMarker) {
-	for _, t := range m.Topics {
-		for _, partition := range t.Partitions {
-			c.resources.add("%s-%d abort the transaction of producer %d", t.Topic, partition, m.ProducerID)
+// describeMarkers leaves out the markers that only a coordinator sends, if the client may be one.
+func (c *change) describeMarkers(req *kmsg.WriteTxnMarkersRequest) {
+	c.mayBeRoutine = calls.IsFromNode(c.request)
+	for _, m := range req.Markers {
+		if c.mayBeRoutine && (m.Committed || wire.Marker.In(&req.UnknownTags)) {
+			continue
+		}
+		action := "abort"
+		if m.Committed {
+			action = "commit"
+		}
+		for _, t := range m.Topics {
+			for _, partition := range t.Partitions {
+				c.resources.add("%s-%d %s the transaction of producer %d", t.Topic, partition, action, m.ProducerID)
+			}
 		}
 	}
 }

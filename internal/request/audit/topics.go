@@ -69,6 +69,7 @@ func (c *change) describePartitions(req kmsg.Request) {
 			}
 		}
 	case *kmsg.DeleteRecordsRequest:
+		c.onResponse = c.describeLogStarts
 		for _, t := range req.Topics {
 			for _, p := range t.Partitions {
 				c.resources.add("%s-%d before %d", t.Topic, p.Partition, p.Offset)
@@ -79,6 +80,17 @@ func (c *change) describePartitions(req kmsg.Request) {
 			for _, t := range dir.Topics {
 				c.resources.add("%s to %s", t.Topic, dir.Dir)
 				c.details.add("%s partitions %v", t.Topic, t.Partitions)
+			}
+		}
+	}
+}
+
+// describeLogStarts adds the result of DeleteRecords, whose request may name the high watermark as -1.
+func (c *change) describeLogStarts(resp kmsg.Response) {
+	for _, t := range resp.(*kmsg.DeleteRecordsResponse).Topics {
+		for _, p := range t.Partitions {
+			if p.ErrorCode == 0 {
+				c.details.add("%s-%d starts at %d", t.Topic, p.Partition, p.LowWatermark)
 			}
 		}
 	}
