@@ -118,7 +118,7 @@ var klammKeys = []Key{
 	{Name: "klamm.metrics.lag.interval.ms", Type: Int, Default: "15000", Valid: atLeast(0), Support: honoured, Doc: "The pause between two measurements of the groups' lag, if klamm.metrics.listener is set. 0 turns them off."},
 	{Name: "klamm.metrics.lag.max.series", Type: Int, Default: "10000", Valid: atLeast(1), Support: honoured, Doc: "The most pairs of group and topic whose lag a broker measures."},
 	{Name: "klamm.metrics.pprof.enable", Type: Boolean, Default: "false", Support: honoured, Doc: "Whether klamm.metrics.listener, if it is set, serves Go's profiles under /debug/pprof/."},
-	{Name: "klamm.metrics.security.protocol", Type: String, Default: "PLAINTEXT", Valid: oneOf{"PLAINTEXT", "SSL"}, Support: honoured, Doc: "Whether metrics are served over HTTP or HTTPS. The prefix listener.name.metrics. overrides the ssl.* keys for it."},
+	{Name: MetricsProtocolKey, Type: String, Default: "PLAINTEXT", Valid: oneOf{"PLAINTEXT", "SSL"}, Support: honoured, Doc: "Whether metrics are served over HTTP or HTTPS. The prefix listener.name.metrics. overrides the ssl.* keys for it."},
 }
 
 // staticIndex holds every key that the static configuration can have.

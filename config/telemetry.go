@@ -22,6 +22,9 @@ type Telemetry struct {
 	Profiles bool
 }
 
+// MetricsProtocolKey is the key of Telemetry.MetricsTLS.
+const MetricsProtocolKey = "klamm.metrics.security.protocol"
+
 // MetricsListenerName is the name under which the metrics listener takes overrides.
 const MetricsListenerName = "METRICS"
 
@@ -39,7 +42,7 @@ func (r *reader) telemetry() Telemetry {
 	}
 	return Telemetry{
 		MetricsListener: address,
-		MetricsTLS:      r.text("klamm.metrics.security.protocol") == "SSL",
+		MetricsTLS:      r.text(MetricsProtocolKey) == "SSL",
 		LagInterval:     r.ms("klamm.metrics.lag.interval.ms"),
 		MaxLagSeries:    int(r.int32("klamm.metrics.lag.max.series")),
 		Profiles:        r.flag("klamm.metrics.pprof.enable"),

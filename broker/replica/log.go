@@ -38,8 +38,8 @@ type Log interface {
 // implement it. So a partition uses only this interface, and resolveLog alone inspects a log's type.
 type partitionLog interface {
 	Log
-	abortedIndex
-	transactionLog
+	AbortedIndex
+	TransactionLog
 	ReadRecords(offset int64, maxBytes int, limit int64, minOneBatch bool) (*storage.Slice, error)
 	ReadOutline(req storage.OutlineRequest, limit int64) (*storage.Slice, []storage.BatchOutline, error)
 	// local returns the files on this broker, for compaction, repairs, log reports and copies of
@@ -47,16 +47,24 @@ type partitionLog interface {
 	local() *storage.Log
 }
 
-type abortedIndex interface {
+// AbortedIndex is a Log that lists its aborted transactions. A wrapper of a Log must implement it
+// too, or read_committed consumers see aborted records.
+type AbortedIndex interface {
 	AbortedTransactions(from, to int64) ([]storage.AbortedTransaction, error)
 	CheckTransactions() error
 }
 
-type transactionLog interface {
+// TransactionLog is a Log that accepts transactional batches.
+type TransactionLog interface {
 	GuardTransaction(p batch.Producer, epochBump bool) (storage.TxnGuard, error)
 	ReleaseGuard(g storage.TxnGuard)
 	OpenTransactions() []storage.OpenTransaction
 }
+
+var (
+	_ AbortedIndex   = (*storage.Log)(nil)
+	_ TransactionLog = (*storage.Log)(nil)
+)
 
 // resolveLog adapts a log that a Store has opened.
 func resolveLog(log Log) partitionLog {
@@ -64,11 +72,11 @@ func resolveLog(log Log) partitionLog {
 		return storedLog{stored}
 	}
 	adapted := foreignLog{log, noTransactions{}, noTransactions{}}
-	if index, ok := log.(abortedIndex); ok {
-		adapted.abortedIndex = index
+	if index, ok := log.(AbortedIndex); ok {
+		adapted.AbortedIndex = index
 	}
-	if transactions, ok := log.(transactionLog); ok {
-		adapted.transactionLog = transactions
+	if transactions, ok := log.(TransactionLog); ok {
+		adapted.TransactionLog = transactions
 	}
 	return adapted
 }
@@ -81,8 +89,8 @@ func (l storedLog) local() *storage.Log { return l.Log }
 // foreignLog is any other Log. It supports transactions only if it has their methods.
 type foreignLog struct {
 	Log
-	abortedIndex
-	transactionLog
+	AbortedIndex
+	TransactionLog
 }
 
 func (l foreignLog) ReadRecords(offset int64, maxBytes int, limit int64, minOneBatch bool) (*storage.Slice, error) {

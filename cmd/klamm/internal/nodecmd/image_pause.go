@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/cmd/internal/chart"
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/config/properties"
 	"github.com/klamm/klamm/telemetry"
 )
@@ -65,6 +66,6 @@ func fileEnablesMetricsTLS(path string) bool {
 	defer file.Close()
 	props, _ := properties.Parse(file) // a file that cannot be parsed enables nothing
 	return slices.ContainsFunc(props, func(p properties.Property) bool {
-		return p.Key == "klamm.metrics.security.protocol" && p.Value == "SSL"
+		return p.Key == config.MetricsProtocolKey && p.Value == "SSL"
 	})
 }
