@@ -55,7 +55,14 @@ func TestReleaseAsActiveControllerGetsNoPolicyAndNoBalancer(t *testing.T) {
 	harness.MustRun(t, "config", "set", "brokers", "klamm.balancer.mode=off", "-b", upgraded.Address)
 
 	use(controller, harness.Binary(t))
-	refused(viaUpgraded, "These brokers do not support klamm.cluster.version: 2.")
+	// The command may ask either broker, and only the upgraded one waits for the controller's registration.
+	const onlyBrokerLacks = "These brokers do not support klamm.cluster.version: 2."
+	check.Eventually(t, time.Minute, "broker 1 to see the upgraded controller", func() bool {
+		req := requests.AlterConfigs(requests.Changes(kmsg.ConfigResourceTypeBroker, "", settings[0]))
+		message := harness.AskAt[*kmsg.IncrementalAlterConfigsResponse](w, 1, req).Resources[0].ErrorMessage
+		return message != nil && strings.Contains(*message, onlyBrokerLacks)
+	})
+	refused(viaUpgraded, onlyBrokerLacks)
 	use(old, harness.Binary(t))
 	for _, setting := range settings {
 		harness.MustRun(t, "config", "set", "brokers", setting, "-b", upgraded.Address)
