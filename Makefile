@@ -54,7 +54,8 @@ test: ## unit and datadriven tests
 # find in them, and makes them ten times slower.
 EXHAUSTIVE := ^Test(NoSpaceAtEveryWrite|PowerCutAtEvery(Change|WriteOfATrim)|CheckAcceptsAKillAtAnyWrite|MissingSegmentsAreRepairedInPieces|OffsetForTimestamp|CheckBolt(Noise)?|Levels|RecompressionStreams|ClaimedLengthsAllocateNothing)$$
 # By default, each test binary sleeps for a second before it exits. A goroutine that outlives the tests needs less.
-RACE := CGO_ENABLED=1 GORACE="atexit_sleep_ms=100 $$GORACE" $(TEST) -race
+# The threshold makes the detector clear its memory in place, which saves the page faults of mapping it again.
+RACE := CGO_ENABLED=1 GORACE="atexit_sleep_ms=100 clear_shadow_mmap_threshold=16777216 $$GORACE" $(TEST) -race
 
 race: race-packages race-sim ## the same tests and a short simulation, with the race detector
 
