@@ -52,7 +52,7 @@ test: ## unit and datadriven tests
 
 # These tests repeat one goroutine's work thousands of times. The race detector has nothing to
 # find in them, and makes them ten times slower.
-EXHAUSTIVE := ^Test(NoSpaceAtEveryWrite|PowerCutAtEvery(Change|WriteOfATrim)|CheckAcceptsAKillAtAnyWrite|MissingSegmentsAreRepairedInPieces|OffsetForTimestamp|CheckBolt(Noise)?|Levels|RecompressionStreams|ClaimedLengthsAllocateNothing)$$
+EXHAUSTIVE := ^Test(NoSpaceAtEveryWrite|PowerCutAtEvery(Change|WriteOfATrim|StepOfAResumePoint)|ResumePointsChangeNoResult|CheckAcceptsAKillAtAnyWrite|MissingSegmentsAreRepairedInPieces|OffsetForTimestamp|CheckBolt(Noise)?|Levels|RecompressionStreams|ClaimedLengthsAllocateNothing)$$
 # By default, each test binary sleeps for a second before it exits. A goroutine that outlives the tests needs less.
 # The threshold makes the detector clear its memory in place, which saves the page faults of mapping it again.
 RACE := CGO_ENABLED=1 GORACE="atexit_sleep_ms=100 clear_shadow_mmap_threshold=16777216 $$GORACE" $(TEST) -race
@@ -121,7 +121,7 @@ soak: ## the long tests; PARTS selects some, and a part that fails does not stop
 	done; test -z "$$failed" || { echo "failed parts:$$failed"; exit 1; }
 
 soak-packages:
-	$(TEST) -count 1 -timeout 30m ./storage -args -all-faults -compaction-seeds 2000
+	$(TEST) -count 1 -timeout 30m ./storage -args -all-faults -compaction-seeds 2000 -resume-seeds 2000
 	$(TEST) -count 1 -timeout 10m ./broker/coordinator/group -args -modern-seeds 5000
 	KLAMM_SOAK=1 $(TEST) -count 1 -timeout 10m ./raftlog -run TestEveryStepOfAVoterChange
 	KLAMM_SOAK=1 $(TEST) -count 1 -timeout 20m -v ./broker/internal/backup -run TestCostOfAThinnedMonth

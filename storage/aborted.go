@@ -73,22 +73,34 @@ func (l *Log) nextTxnIndex(q *segment.AbortedSearch, next int64) (index segment.
 	}
 	for i := max(l.segmentIndexLocked(next), 0); i < len(l.segments) && next < l.leo && !q.Done; i++ {
 		s := l.segments[i]
-		if next = l.endLocked(i); !s.Offsets.OnDisk || !s.HasTxnIndex {
+		next = l.endLocked(i)
+		if !s.HasTxnIndex || s.TxnIndexEnd > 0 && s.TxnIndexEnd <= q.From {
 			q.Add(s.Aborted)
 			continue
 		}
+		file, err := l.openTxnIndexLocked(s)
 		path := l.file(s.Base, segment.TxnIndexSuffix)
-		info, err := l.fs.Stat(path)
-		if s.TxnIndexSize = cmp.Or(s.TxnIndexSize, info.Size); errors.Is(err, fs.ErrNotExist) || err == nil && info.Size != s.TxnIndexSize {
-			return index, nil, &producer.Mismatch{Marker: s.Base, Since: s.Base, Reason: "the file was removed or resized"}
-		}
-		if err == nil {
-			file, err = l.fs.Open(path)
-		}
-		if err != nil {
-			return index, nil, l.failLocked(err)
-		}
-		return segment.TxnIndex{File: file, Path: path, Size: s.TxnIndexSize, Base: s.Base, End: next}, file, nil
+		return segment.TxnIndex{File: file, Path: path, Size: s.TxnIndexSize, Base: s.Base, End: next, Tail: s.Aborted}, file, err
 	}
 	return index, nil, nil
+}
+
+// openTxnIndexLocked opens a segment's transaction index, and makes its size known.
+func (l *Log) openTxnIndexLocked(s *segment.Segment) (vfs.File, error) {
+	changed := &producer.Mismatch{Marker: s.Base, Since: s.Base, Reason: "the file was removed or resized"}
+	file, err := s.OpenIndex(l.fs, l.path, segment.TxnIndexSuffix)
+	if err == nil {
+		var size int64
+		size, err = file.Size()
+		s.TxnIndexSize = cmp.Or(s.TxnIndexSize, size)
+		// An open index is longer while its tail is being written, and after a truncation.
+		if err == nil && (size == s.TxnIndexSize || size > s.TxnIndexSize && !s.Sealed) {
+			return file, nil
+		}
+		_ = file.Close() // it was only read
+	}
+	if err == nil || errors.Is(err, fs.ErrNotExist) {
+		return nil, changed
+	}
+	return nil, l.failLocked(err)
 }

@@ -268,6 +268,7 @@ func (l *Log) writeLocked(batches []byte, set appendSet) (AppendResult, error) {
 	}
 	l.leo, s.Next = set.next, set.next
 	l.flushWithinLocked()
+	l.maybeQueueResumePointLocked()
 	if len(l.producers.Pending) > 0 {
 		s.Aborted = l.producers.Commit(s.Aborted, l.now())
 		l.countProducersLocked()

@@ -39,6 +39,8 @@ type compactedLog struct {
 	epoch protocol.LeaderEpoch
 	// mapKeys is the capacity of the offset map.
 	mapKeys int64
+	// verification decides whether a start may resume, or reads whole segments.
+	verification Verification
 
 	committed []keyed
 	open      map[int64][]keyed // by producer
@@ -59,6 +61,7 @@ func newCompactedLog(t *testing.T) *compactedLog {
 func (c *compactedLog) start(dirs []*Dir) {
 	cfg := DefaultStoreConfig()
 	cfg.Now, cfg.LogConfig = func() time.Time { return c.clock }, func(string) LogConfig { return c.cfg }
+	cfg.VerifyReads = c.verification
 	c.store = openStore(c.t, c.mem, dirs, cfg)
 	var err error
 	c.Log, err = c.store.Create(tp("t", 0), protocol.UUID{7}, dirs[0])

@@ -121,8 +121,10 @@ type LogOptions struct {
 	// recordedStart is the log start offset in klamm's copy of the checkpoint, or nil without one.
 	recordedStart *recordedStart
 
-	producerLimit *producerLimit // nil outside a Store
-	health        *health        // likewise
+	producerLimit *producerLimit          // nil outside a Store
+	health        *health                 // likewise
+	resumes       *resumeQueue            // likewise
+	partition     protocol.TopicPartition // zero outside a Store
 	verifyReads   Verification
 	highWatermark int64 // from the checkpoint
 	history       history

@@ -37,6 +37,8 @@ type damageState struct {
 	repairFailed bool // the last Repair had sources, and failed
 	onlyReplica  bool // see SetOnlyReplica
 	loaded       bool // OpenLog has returned
+	// resumedAt is the resume point whose segment recovery has not read whole, or 0.
+	resumedAt int64
 	// replayedFrom and replayedTo enclose the offsets whose producer state was read back from
 	// the disk. Damage elsewhere has not affected it.
 	replayedFrom, replayedTo int64

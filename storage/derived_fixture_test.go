@@ -125,11 +125,17 @@ func eachStoppedLog(t *testing.T, test func(*testing.T, *stoppedLog)) {
 		"written by Kafka":   func(t *testing.T) *stoppedLog { return copiedLog(t, kafkaClean+"/golden-0", 42) },
 		"compacted by Kafka": func(t *testing.T) *stoppedLog { return copiedLog(t, kafkaCompacted, 455) },
 	} {
-		for _, shutdown := range []string{"clean", "unclean"} {
+		for _, shutdown := range []string{"clean", "unclean", "resumed"} {
+			if shutdown == "resumed" && name != "written" && !*allFaults {
+				continue
+			}
 			t.Run(name+"/"+shutdown, func(t *testing.T) {
 				t.Parallel()
 				s := build(t)
-				if shutdown == "unclean" {
+				if shutdown == "resumed" {
+					s.verification = VerifyPreexisting
+				}
+				if shutdown != "clean" {
 					check(t, s.mem.Remove("/a/"+cleanShutdownFile))
 				}
 				test(t, s)

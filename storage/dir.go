@@ -36,6 +36,8 @@ type Dir struct {
 	// scans has a token for each large segment that is being recovered. Beyond
 	// StoreConfig.RecoveryThreads, recovery waits. It is nil without a Store.
 	scans chan struct{}
+	// resumes is nil without a Store.
+	resumes *resumeQueue
 
 	// clean: it was closed in order by the broker of this epoch.
 	clean      bool

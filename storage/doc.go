@@ -17,11 +17,12 @@
 // read copies nothing: a Slice refers to the file, and truncation or deletion never
 // changes its bytes.
 //
-// Only Flush, truncation, renames and checkpoints sync. An I/O error takes the log
+// Only Flush, resume points, truncation, renames and checkpoints sync. An I/O error takes the log
 // directory offline; a full volume (space.go) or a lack of descriptors does not.
 // A shutdown with many changed logs syncs their volume instead of each file (store_close.go).
 // FlushedTo is the recovery point. After an unclean shutdown, recovery checks every
-// batch from there and truncates at the first invalid one. If that removes complete batches,
+// batch from the last resume point (resume_point.go), or else from the segment of the recovery
+// point, and truncates at the first invalid one. If that removes complete batches,
 // they are kept in *.corrupt files and the log is Incomplete. A single changed batch, and damage
 // below the recovery point, stay in place until they are repaired (damage.go, scrub.go, repair.go).
 // A replica that cannot be opened does not affect the others (unopened.go).
@@ -31,8 +32,8 @@
 // A tiered log begins before its first segment (tiered.go). Export reads a range for an upload,
 // and Blocks serves downloaded batches as slices.
 //
-// A Log has no goroutines. Store.Run flushes closed segments, writes checkpoints, applies
-// retention, scrubs, and removes deleted logs. Lock order: Store.changing, Log.confirming
+// A Log has no goroutines. Store.Run flushes closed segments, takes resume points, writes
+// checkpoints, applies retention, scrubs, and removes deleted logs. Lock order: Store.changing, Log.confirming
 // or Log.auditing, Log.syncing, Dir.checkpoint, Store.mu, Log.mu.
 // Log.mu is held during an append's write, not a sync.
 //
@@ -43,14 +44,14 @@
 // internal/logfile/sidefile lists. Those with content are JSON, except for the copies of checkpoints.
 //
 // Differences from Kafka:
-//   - The active segment's indexes are on the heap until a roll or a clean shutdown.
+//   - The active segment's indexes have other names, and grow only at resume points.
 //   - Files are neither memory-mapped nor preallocated.
 //   - flush.ms counts from the append, not from a scheduler's next run.
 //   - A follower's log leaves its start offset to the leader (decided_start.go), and a start
 //     believes no checkpointed one that the other files contradict (load_start.go).
 //   - On a nearly full volume, a log with a retention limit rolls early. On a full one,
 //     retention also removes the beginning of a segment (trim.go).
-//   - Recovery writes no producer snapshot; the next roll or clean shutdown does.
+//   - Only a long recovery writes a producer snapshot.
 //   - Producer states are limited, and a new log requires sequence 0 (producer_limit.go).
 //   - Unread data that a follower copies in bulk leaves the page cache (evict.go).
 //   - Startup resolves a directory move that a crash has interrupted (future.go).

@@ -4,10 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"slices"
 
 	"github.com/klamm/klamm/internal/logfile/durable"
-	"github.com/klamm/klamm/internal/logfile/producer"
 	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
 	"github.com/klamm/klamm/storage/vfs"
@@ -22,35 +20,47 @@ import (
 // failed fsync the kernel may have dropped what it could not write. A full volume is no
 // error: the indexes and other derived files wait for a later flush, or a start rebuilds them.
 func (l *Log) Flush(upTo int64) error {
-	return l.flush(func() (*flushWork, error) { return l.flushWorkLocked(upTo, true) })
+	return l.flush(false, func() (*flushWork, error) { return l.flushWorkLocked(upTo, true) })
 }
 
 // flushClosed makes the closed segments durable and leaves the active one to
 // the page cache.
 func (l *Log) flushClosed() error {
-	return l.flush(func() (*flushWork, error) {
+	return l.flush(false, func() (*flushWork, error) {
 		return l.flushWorkLocked(l.activeLocked().Base, false)
 	})
 }
 
-func (l *Log) flush(workLocked func() (*flushWork, error)) error {
-	l.lockForSealing(false)
+// flush does some work, and once more if it has had to rebuild an index that has lost its file.
+func (l *Log) flush(confirmActive bool, workLocked func() (*flushWork, error)) error {
+	work, err := l.flushOnce(confirmActive, workLocked)
+	if err != nil || work == nil || work.lost == nil || len(l.Damage()) > 0 {
+		return err
+	}
+	if l.rebuildIndexes(work.lost.Base, segment.ErrIndexLost) != nil {
+		return l.Err() // the records are durable, and a later flush tries again
+	}
+	_, err = l.flushOnce(confirmActive, workLocked)
+	return err
+}
+
+func (l *Log) flushOnce(confirmActive bool, workLocked func() (*flushWork, error)) (*flushWork, error) {
+	l.lockForSealing(confirmActive)
 	defer l.syncing.Unlock()
 	work, err := workLocked()
 	l.mu.Unlock()
 	if err != nil || work == nil {
-		return err
+		return nil, err
 	}
-	err = l.sync(work)
-	work.release()
-	if err != nil {
-		return l.fail(err)
+	defer work.release()
+	if err := l.complete(work); err != nil {
+		return nil, err
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.flushedLocked(work)
-	return l.usableLocked()
+	return work, l.Err()
 }
+
+// canWait reports whether an error leaves derived files to a later flush or start, and the log in service.
+func canWait(err error) bool { return isFull(err) || errors.Is(err, segment.ErrIndexLost) }
 
 // flushWork is what one flush has to make durable, taken under the lock.
 type flushWork struct {
@@ -59,22 +69,18 @@ type flushWork struct {
 	files     []*segment.Handle // of the segments with unsynced bytes
 	bases     []int64           // one per file
 	seal      []*segment.Segment
-	indexes   []sealing // one per seal
+	indexes   []segment.Tails // one per seal
+	point     *resumePoint    // may be nil
 	snapshots []snapshot
 	epochs    []checkpoint.EpochEntry
 	hasEpochs bool
 	dir       bool
 	// parentLater: the caller syncs the directory that the log's own lies in.
 	parentLater bool
-	// postponed is set if the derived files found no space.
+	// postponed is set if the derived files were not all written. lost is set too if the reason is
+	// that an open index has lost its file.
 	postponed bool
-}
-
-// sealing is the content of the index files of a closed segment.
-type sealing struct {
-	base           int64
-	offsets, times []byte
-	aborted        []producer.AbortedTxn
+	lost      *segment.Tails
 }
 
 func (w *flushWork) release() {
@@ -129,19 +135,19 @@ func (l *Log) flushWorkLocked(upTo int64, active bool) (*flushWork, error) {
 
 func (w *flushWork) addSeal(s *segment.Segment) {
 	w.seal = append(w.seal, s)
-	w.indexes = append(w.indexes, sealing{s.Base, s.Offsets.Heap, s.Times.Heap, slices.Clone(s.Aborted)})
+	w.indexes = append(w.indexes, s.Tails())
 	w.dir = true
 }
 
-// sync does the work. Nothing is locked but syncing. The order matters to
-// nobody: the recovery point moves when all of it is done.
+// sync does the work. Nothing is locked but syncing. The records come first, because a start takes
+// a sealed index or a snapshot as proof of them.
 func (l *Log) sync(w *flushWork) error {
 	for _, h := range w.files {
 		if err := h.Sync(); err != nil {
 			return fmt.Errorf("sync %s: %w", w.path, err)
 		}
 	}
-	if err := l.writeDerived(l.fs, w); isFull(err) {
+	if err := l.writeDerived(l.fs, w); canWait(err) {
 		w.postponed = true
 	} else if err != nil {
 		return err
@@ -156,12 +162,15 @@ func (l *Log) sync(w *flushWork) error {
 
 // writeDerived writes the indexes, producer snapshots and leader epochs of a flush.
 func (l *Log) writeDerived(fsys vfs.FS, w *flushWork) error {
-	if len(w.indexes)+len(w.snapshots) == 0 && !w.hasEpochs {
+	if len(w.indexes)+len(w.snapshots) == 0 && !w.hasEpochs && w.point == nil {
 		return nil
 	}
 	size := smallFilesBytes
 	for _, x := range w.indexes {
-		size += len(x.offsets) + len(x.times)
+		size += x.Size()
+	}
+	if w.point != nil {
+		size += w.point.tails.Size() + len(w.point.producers.data)
 	}
 	for _, snap := range w.snapshots {
 		size += len(snap.data)
@@ -170,15 +179,14 @@ func (l *Log) writeDerived(fsys vfs.FS, w *flushWork) error {
 		return err
 	}
 	for _, x := range w.indexes {
-		if err := segment.WriteIndexFiles(fsys, w.path, x.base, x.offsets, x.times, x.aborted); err != nil {
-			return err
+		if err := x.Seal(fsys, w.path); err != nil {
+			return w.indexFailed(x, err)
 		}
 	}
 	for _, snap := range w.snapshots {
-		if err := durable.WriteFile(fsys, filepath.Join(w.path, segment.FileName(snap.offset, segment.SnapshotSuffix)), snap.data); err != nil {
-			return fmt.Errorf("write producer snapshot %d in %s: %w", snap.offset, w.path, err)
+		if err := w.writeSnapshot(fsys, snap); err != nil {
+			return err
 		}
-		w.dir = true
 	}
 	if w.hasEpochs {
 		if err := durable.WriteFile(fsys, filepath.Join(w.path, checkpoint.EpochsFile), checkpoint.FormatEpochs(w.epochs)); err != nil {
@@ -186,6 +194,25 @@ func (l *Log) writeDerived(fsys vfs.FS, w *flushWork) error {
 		}
 		w.dir = true
 	}
+	if w.point != nil {
+		return w.writeResumePoint(fsys)
+	}
+	return nil
+}
+
+func (w *flushWork) indexFailed(tails segment.Tails, err error) error {
+	if errors.Is(err, segment.ErrIndexLost) {
+		w.lost = &tails
+	}
+	return err
+}
+
+func (w *flushWork) writeSnapshot(fsys vfs.FS, snap snapshot) error {
+	path := filepath.Join(w.path, segment.FileName(snap.offset, segment.SnapshotSuffix))
+	if err := durable.WriteFile(fsys, path, snap.data); err != nil {
+		return fmt.Errorf("write producer snapshot %d in %s: %w", snap.offset, w.path, err)
+	}
+	w.dir = true
 	return nil
 }
 
@@ -217,6 +244,11 @@ func (l *Log) flushedLocked(w *flushWork) {
 	}
 	for _, s := range w.seal {
 		s.MarkSealed()
+	}
+	if p := w.point; p != nil {
+		p.segment.MarkStored(p.tails)
+		p.segment.Resumed = p.size
+		l.snapshotAt = max(l.snapshotAt, p.producers.offset)
 	}
 	l.snapshots = l.snapshots[len(w.snapshots):]
 	if len(l.snapshots) == 0 {
@@ -256,15 +288,9 @@ func (l *Log) closeSyncing(finish func(*flushWork) error) error {
 	if l.leo > l.snapshotAt {
 		l.snapshotLocked(l.leo)
 	}
-	work, err := l.flushWorkLocked(l.leo, true)
-	if err == nil && work == nil {
-		work = &flushWork{to: l.leo, path: l.path}
-	}
+	work, err := l.allWorkLocked()
 	if err == nil && !s.Sealed {
 		work.addSeal(s)
-	}
-	if err == nil && l.epochs.Unsaved(l.leo) {
-		work.epochs, work.hasEpochs, l.epochs.Saved = l.epochs.Entries, true, l.epochs.Entries
 	}
 	l.mu.Unlock()
 	if err != nil {
@@ -272,6 +298,21 @@ func (l *Log) closeSyncing(finish func(*flushWork) error) error {
 	}
 	defer work.release()
 	return finish(work)
+}
+
+// allWorkLocked returns the work that makes the whole log durable, even if its records already are.
+func (l *Log) allWorkLocked() (*flushWork, error) {
+	work, err := l.flushWorkLocked(l.leo, true)
+	if err != nil {
+		return nil, err
+	}
+	if work == nil {
+		work = &flushWork{to: l.leo, path: l.path}
+	}
+	if l.epochs.Unsaved(l.leo) {
+		work.epochs, work.hasEpochs, l.epochs.Saved = l.epochs.Entries, true, l.epochs.Entries
+	}
+	return work, nil
 }
 
 // complete does the work and moves the recovery point.

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/klamm/klamm/internal/logfile/durable"
 	"github.com/klamm/klamm/internal/logfile/filecache"
 	"github.com/klamm/klamm/internal/logfile/producer"
 	"github.com/klamm/klamm/internal/logfile/segment"
@@ -24,8 +25,8 @@ import (
 const standaloneFiles = 16
 
 // OpenLog opens the log in a directory, which it makes where it is missing.
-// Unless opts say that the log was closed in order, everything from the segment
-// of the recovery point on is read and checked, its indexes are made anew, and
+// Unless opts say that the log was closed in order, everything from its last resume point,
+// or else from the segment of the recovery point, is read and checked, its indexes are made anew, and
 // it is cut at the first batch that is not whole (Log.Recovery tells). Indexes
 // that are missing elsewhere are made too, and what was in the making when the
 // last process ended is finished or removed.
@@ -50,6 +51,9 @@ func OpenLog(fsys vfs.FS, path string, opts LogOptions) (*Log, error) {
 	l.mu.Unlock()
 	if err == nil {
 		err = l.maybeSettleStart()
+	}
+	if err == nil && opts.resumes != nil {
+		err = opts.resumes.addOpened(l)
 	}
 	if err == nil {
 		return l, nil
@@ -101,7 +105,7 @@ func (l *Log) loadLocked() error {
 	if err != nil {
 		return err
 	}
-	checked, err := l.loadSegmentsLocked(entries)
+	checked, err := l.loadSegmentsLocked(entries, epochsKnown)
 	if err != nil {
 		return err
 	}
@@ -118,8 +122,8 @@ func (l *Log) loadLocked() error {
 	}
 	l.auditBelow = l.leo
 	from := l.leo
-	for s := range checked {
-		from = min(from, s.Base)
+	for _, offset := range checked {
+		from = min(from, offset)
 	}
 	// Loading writes no snapshot, so entries still names all of them.
 	if err := l.loadSnapshotsLocked(entries); err != nil {
@@ -201,7 +205,7 @@ func writeFile(fsys vfs.FS, path string, data []byte) error {
 
 // loadSegmentsLocked finds the segments and checks those that must be. It
 // returns those whose indexes were made anew from checked batches.
-func (l *Log) loadSegmentsLocked(entries []vfs.Entry) (map[*segment.Segment]bool, error) {
+func (l *Log) loadSegmentsLocked(entries []vfs.Entry, epochsKnown bool) (rebuiltFrom, error) {
 	if err := l.readDamageFile(entries); err != nil {
 		return nil, err
 	}
@@ -246,7 +250,14 @@ func (l *Log) loadSegmentsLocked(entries []vfs.Entry) (map[*segment.Segment]bool
 		}
 		l.segments = append(l.segments, s)
 	}
-	checked, err := l.checkSegmentsLocked()
+	var point resumption
+	if epochsKnown {
+		point = l.findResumePointLocked(entries)
+	}
+	if err := l.removeOpenIndexes(entries, point); err != nil {
+		return nil, err
+	}
+	checked, err := l.checkSegmentsLocked(point)
 	orphans := l.damage.orphans
 	l.damage.orphans = nil
 	for _, base := range orphans {
@@ -260,10 +271,9 @@ func (l *Log) loadSegmentsLocked(entries []vfs.Entry) (map[*segment.Segment]bool
 }
 
 // checkSegmentsLocked recovers what an unclean stop may have damaged and makes
-// missing indexes. Afterwards all segments but the last are sealed or have
-// their indexes on the heap, and the last has them on the heap.
-func (l *Log) checkSegmentsLocked() (map[*segment.Segment]bool, error) {
-	checked := map[*segment.Segment]bool{}
+// missing indexes.
+func (l *Log) checkSegmentsLocked(point resumption) (rebuiltFrom, error) {
+	checked := rebuiltFrom{}
 	firstUnsynced := 0
 	if l.opts.RecoveryPoint > 0 {
 		firstUnsynced = max(l.segmentIndexLocked(l.opts.RecoveryPoint), 0)
@@ -285,11 +295,11 @@ func (l *Log) checkSegmentsLocked() (map[*segment.Segment]bool, error) {
 			}
 		}
 		suspect := unsynced && !s.Sealed && !s.Stale && !active
-		bad, err := l.recoverLocked(i)
+		from, bad, err := l.recoverLocked(i, point)
 		if err != nil {
 			return nil, err
 		}
-		checked[s] = true
+		checked[s] = from
 		if short := suspect && bad == nil && s.Next < l.segments[i+1].Base; short && (s.Next < l.opts.history.firstDirty || compacted()) {
 			l.suspectEndLocked(s, l.segments[i+1].Base)
 		} else if short {
@@ -310,6 +320,12 @@ func (l *Log) checkSegmentsLocked() (map[*segment.Segment]bool, error) {
 			}
 			delete(checked, s)
 		}
+		// Without their aborted transactions, these files must not pass for those of a resume point.
+		if !active && !s.Sealed && !point.isIn(s.Base, l.segments[i+1].Base) {
+			if err := l.maybeStoreTailsLocked(s); err != nil {
+				return nil, err
+			}
+		}
 	}
 	return checked, nil
 }
@@ -325,8 +341,7 @@ func (l *Log) believeLocked(s *segment.Segment, active bool) (bool, error) {
 	}
 	size := s.Size
 	err := l.loadActiveLocked(s)
-	var bad *FormatError
-	if segment.IsDamage(err) || errors.As(err, &bad) {
+	if segment.IsDamage(err) || errors.Is(err, segment.ErrWrongIndex) {
 		l.log.Warn().Err(err).Str("path", l.path).Msg("active segment changed after the clean shutdown, recovering it")
 		s.Size = size // whatever the attempt took for the end
 		return false, nil
@@ -334,19 +349,10 @@ func (l *Log) believeLocked(s *segment.Segment, active bool) (bool, error) {
 	return err == nil, err
 }
 
-// loadActiveLocked puts the active segment's index files on the heap, and reads the batches
-// after their last entries.
+// loadActiveLocked reads the last entries of the active segment's index files, and the batches after them.
 func (l *Log) loadActiveLocked(s *segment.Segment) error {
-	for suffix, x := range map[string]*segment.Index{segment.IndexSuffix: &s.Offsets, segment.TimeIndexSuffix: &s.Times} {
-		path := l.file(s.Base, suffix)
-		data, err := vfs.ReadFile(l.fs, path)
-		if err != nil {
-			return err
-		}
-		if err := segment.CheckIndex(data, x.EntrySize, s.Size); err != nil {
-			return &FormatError{path, err}
-		}
-		x.Heap, x.Entries = data, len(data)/x.EntrySize
+	if err := s.LoadIndexes(l.fs, l.path); err != nil {
+		return err
 	}
 	size := s.Size
 	s.Rewind()
@@ -357,21 +363,35 @@ func (l *Log) loadActiveLocked(s *segment.Segment) error {
 	if s.MaxTimestamp != last.Key || s.Times.Entries > 0 && s.OffsetOfMax >= s.Next {
 		return &FormatError{l.file(s.Base, segment.TimeIndexSuffix), segment.ErrWrongIndex}
 	}
-	if size > 0 {
-		s.Loaded, s.Claim = true, &segment.Claim{Entry: last, End: s.Next}
+	if s.TxnIndexEnd > s.Next {
+		return &FormatError{l.file(s.Base, segment.TxnIndexSuffix), segment.ErrWrongIndex}
 	}
-	if !s.HasTxnIndex {
-		return nil
-	}
-	path := l.file(s.Base, segment.TxnIndexSuffix)
-	data, err := vfs.ReadFile(l.fs, path)
-	if err != nil {
-		return err
-	}
-	if s.Aborted, err = producer.ParseAbortedIn(data, s.Base, s.Next); err != nil {
-		return &FormatError{path, err}
+	s.Loaded, s.Resumed = size > 0, size
+	if s.Loaded {
+		s.Claim = &segment.Claim{Entry: last, End: s.Next}
 	}
 	return nil
+}
+
+// maxRecoveredTails is the size from which the index entries of a segment leave the heap during a
+// recovery, which may cover any number of segments.
+const maxRecoveredTails = 32 << 10
+
+// maybeStoreTailsLocked moves the index entries of a closed segment to its open files. The flush that
+// seals it syncs them. On a full volume they stay on the heap.
+func (l *Log) maybeStoreTailsLocked(s *segment.Segment) error {
+	tails := s.Tails()
+	if tails.Size() < maxRecoveredTails || l.admitFiles(int64(tails.Size())) != nil {
+		return nil
+	}
+	err := tails.Append(&durable.Staged{FS: l.fs}, l.path)
+	if err == nil {
+		s.MarkStored(tails)
+	}
+	if canWait(err) {
+		return nil
+	}
+	return err
 }
 
 // sealReplayedLocked writes the indexes of flushed segments whose aborted transactions
@@ -389,11 +409,11 @@ func (l *Log) sealReplayedLocked() error {
 
 // sealNowLocked writes the index files that were missing. On a full volume they stay on the heap.
 func (l *Log) sealNowLocked(s *segment.Segment) error {
-	err := l.admitFiles(smallFilesBytes + int64(len(s.Offsets.Heap)+len(s.Times.Heap)))
+	err := l.admitFiles(smallFilesBytes + int64(s.TailBytes()))
 	if err == nil {
-		err = segment.WriteIndexFiles(l.fs, l.path, s.Base, s.Offsets.Heap, s.Times.Heap, s.Aborted)
+		err = s.Tails().Seal(l.fs, l.path)
 	}
-	if isFull(err) {
+	if canWait(err) {
 		return nil
 	}
 	if err != nil {

@@ -36,9 +36,9 @@ func (l *Log) loadEpochs() (bool, error) {
 // confirmEpochsLocked rebuilds the epochs if the checkpoint is stale. Logs that agree on the
 // epoch at an offset agree on all before it (KIP-101), so it is enough to check the last batch
 // that recovery has not read.
-func (l *Log) confirmEpochsLocked(checked map[*segment.Segment]bool) error {
+func (l *Log) confirmEpochsLocked(checked rebuiltFrom) error {
 	i := len(l.segments) - 1
-	for i >= 0 && (checked[l.segments[i]] || l.segments[i].Size == 0) {
+	for i >= 0 && (checked.hasWhole(l.segments[i]) || l.segments[i].Size == 0) {
 		i--
 	}
 	if i < 0 || l.endLocked(i) <= l.localStartLocked() {

@@ -10,8 +10,7 @@ import (
 	"github.com/klamm/klamm/storage/vfs"
 )
 
-// loadSnapshotsLocked removes the snapshots of producers that nothing needs:
-// those above the log end, and those at no segment's base but the newest.
+// loadSnapshotsLocked removes the producer snapshots that are spare, or above the log end offset.
 func (l *Log) loadSnapshotsLocked(entries []vfs.Entry) error {
 	offsets := segment.Offsets(entries, segment.SnapshotSuffix)
 	if len(offsets) > 0 && slices.Max(offsets) > l.leo {
@@ -20,11 +19,25 @@ func (l *Log) loadSnapshotsLocked(entries []vfs.Entry) error {
 		}
 	}
 	offsets = slices.DeleteFunc(offsets, func(at int64) bool { return at > l.leo })
-	for i, at := range offsets {
+	return l.removeSnapshots(l.spareSnapshotsLocked(offsets, l.opts.RecoveryPoint, l.opts.highWatermark))
+}
+
+// spareSnapshotsLocked returns those of the ascending offsets that are neither a segment's base, nor
+// the newest, nor the newest at or below one of the limits. Recovery begins below the recovery point,
+// and a truncation can reach down to the high watermark.
+func (l *Log) spareSnapshotsLocked(offsets []int64, limits ...int64) (spare []int64) {
+	for i := 0; i < len(offsets)-1; i++ {
+		at, next := offsets[i], offsets[i+1]
 		j := l.segmentIndexLocked(at)
-		if i == len(offsets)-1 || j >= 0 && l.segments[j].Base == at {
-			continue
+		if j < 0 || l.segments[j].Base != at && !slices.ContainsFunc(limits, func(limit int64) bool { return at <= limit && limit < next }) {
+			spare = append(spare, at)
 		}
+	}
+	return spare
+}
+
+func (l *Log) removeSnapshots(offsets []int64) error {
+	for _, at := range offsets {
 		if err := durable.Remove(l.fs, l.file(at, segment.SnapshotSuffix)); err != nil {
 			return err
 		}
@@ -38,29 +51,50 @@ func listSnapshots(fsys vfs.FS, path string) ([]int64, error) {
 	return segment.Offsets(entries, segment.SnapshotSuffix), err
 }
 
+// rebuiltFrom has the segments whose transaction indexes need a replay, each with the offset from
+// which it lacks the markers.
+type rebuiltFrom map[*segment.Segment]int64
+
+func (r rebuiltFrom) hasWhole(s *segment.Segment) bool {
+	from, ok := r[s]
+	return ok && from == s.Base
+}
+
+// addAbortedLocked adds a replayed abort to its segment, if that lacks it.
+func (l *Log) addAbortedLocked(t producer.AbortedTxn, rebuilt rebuiltFrom) error {
+	s := l.segments[l.segmentIndexLocked(t.LastOffset)]
+	if from, ok := rebuilt[s]; !ok || t.LastOffset < from {
+		return nil
+	}
+	s.Aborted, rebuilt[s] = append(s.Aborted, t), t.LastOffset+1
+	if l.damage.loaded || len(s.Aborted)%(maxRecoveredTails/producer.TxnEntrySize) != 0 || l.admitFiles(maxRecoveredTails) != nil {
+		return nil
+	}
+	if err := s.StoreAborted(&durable.Staged{FS: l.fs}, l.path); !canWait(err) {
+		return err
+	}
+	return nil
+}
+
 // replayProducersLocked sets the producer state to that before end, starting at a snapshot
 // that is not above from. The segments in rebuilt get their aborted transactions.
-func (l *Log) replayProducersLocked(from, end int64, rebuilt map[*segment.Segment]bool) error {
+func (l *Log) replayProducersLocked(from, end int64, rebuilt rebuiltFrom) error {
 	return l.replayListedLocked(nil, from, end, rebuilt)
 }
 
 // replayListedLocked is replayProducersLocked for a caller that has listed the log's directory.
-func (l *Log) replayListedLocked(entries []vfs.Entry, from, end int64, rebuilt map[*segment.Segment]bool) error {
+func (l *Log) replayListedLocked(entries []vfs.Entry, from, end int64, rebuilt rebuiltFrom) error {
 	h := l.historyLocked(l.openSegmentLocked)
 	h.Listing = entries
 	h.Rejected = func(path string, reason error) error {
 		l.log.Warn().Err(reason).Str("path", path).Msg("producer snapshot is corrupt, using an older one")
 		return durable.Remove(l.fs, path)
 	}
-	restored, err := h.Restore(from, end, func(t producer.AbortedTxn) {
-		if s := l.segments[l.segmentIndexLocked(t.LastOffset)]; rebuilt[s] {
-			s.Aborted = append(s.Aborted, t)
-		}
-	})
+	if !l.damage.loaded {
+		h.HighWatermark = l.opts.highWatermark
+	}
+	restored, err := h.Restore(from, end, func(t producer.AbortedTxn) error { return l.addAbortedLocked(t, rebuilt) })
 	if l.inspectLocked(err) {
-		for s := range rebuilt {
-			s.Aborted = nil
-		}
 		return l.replayProducersLocked(from, end, rebuilt)
 	}
 	if err == nil {
@@ -71,10 +105,7 @@ func (l *Log) replayListedLocked(entries []vfs.Entry, from, end int64, rebuilt m
 
 // setProducersLocked replaces the producer state with one for the log end offset.
 func (l *Log) setProducersLocked(r segment.Restored) {
-	l.producers, l.snapshotAt, l.endedFrom = r.State, r.Snapshot, 0
-	if r.Transactional {
-		l.endedFrom = r.Snapshot
-	}
+	l.producers, l.snapshotAt, l.endedFrom = r.State, r.Snapshot, r.EndedFrom
 	l.auditBelow = min(l.auditBelow, l.leo)
 	l.replays++
 	l.damage.noteReplay(r.Snapshot, l.leo)
@@ -87,10 +118,11 @@ func (l *Log) rederiveLocked(base int64) error {
 	if err := l.dropSnapshotsLocked(base); err != nil {
 		return err
 	}
-	rebuilt := map[*segment.Segment]bool{}
+	rebuilt := rebuiltFrom{}
 	for _, s := range l.segments {
 		if s.Base >= base && !s.Sealed {
-			s.Aborted, rebuilt[s] = nil, true
+			s.ForgetAborted()
+			rebuilt[s] = s.Base
 		}
 	}
 	l.auditBelow = l.leo

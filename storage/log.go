@@ -86,6 +86,8 @@ type Log struct {
 	snapshots []snapshot
 	// snapshotAt is the offset of the newest snapshot, on disk or not; 0 for none.
 	snapshotAt int64
+	// awaitsResumePoint is set while the log is in its directory's resumeQueue.
+	awaitsResumePoint bool
 	// dirDirty: names in the directory have changed since it was last synced.
 	dirDirty bool
 	// unread counts the bytes copied in bulk since the last read or eviction (evict.go).
@@ -397,20 +399,19 @@ func (l *Log) openLocked(s *segment.Segment) (*segment.Handle, error) {
 // releases it.
 func (l *Log) viewLocked(s *segment.Segment, x *segment.Index, suffix string) (segment.View, error) {
 	v := segment.View{EntrySize: x.EntrySize, Entries: x.Entries, Heap: x.Heap}
-	if !x.OnDisk {
+	if !x.NeedsFile() {
 		return v, nil
 	}
 	if x.File == nil {
-		path := l.file(s.Base, suffix)
-		h, err := segment.OpenHandle(l.fs, path, false)
+		f, err := s.OpenIndex(l.fs, l.path, suffix)
 		if errors.Is(err, fs.ErrNotExist) {
-			return segment.View{EntrySize: x.EntrySize}, nil // lookups scan until it is rebuilt
+			return v, nil // lookups scan until it is rebuilt
 		}
 		if err != nil {
 			return segment.View{}, l.failLocked(fmt.Errorf("open index of segment %d of %s: %w", s.Base, l.path, err))
 		}
-		if err := x.Use(h); err != nil {
-			l.log.Warn().Err(err).Str("path", path).Msg("ignoring corrupt index; reads of this segment will be slow")
+		if err := x.Use(segment.NewHandle(f)); err != nil {
+			l.log.Warn().Err(err).Str("path", l.file(s.Base, suffix)).Msg("ignoring corrupt index; reads of this segment will be slow")
 		}
 		v.Entries = x.Entries
 	}

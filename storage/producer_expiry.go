@@ -95,3 +95,56 @@ func lastOffsetOf(p *producer.Entry) int64 {
 	}
 	return p.Batches[p.Count-1].LastOffset
 }
+
+// sparedProducers is how many of a log's latest producers a replay keeps whatever their timestamps
+// are, unless memory is short.
+const sparedProducers = 16384
+
+// expireReplayed removes the producers that a replay has revived although the log had forgotten them.
+// Only their own timestamps tell when they wrote, so it keeps every producer that wrote after a recent
+// one. others is the number of states in the node's other logs.
+func (p *producerLimit) expireReplayed(state *producer.State, replayedFrom, others int64, now time.Time, expirationMs int64) {
+	n := int64(len(state.ByID))
+	spared, crowded := int64(sparedProducers), others+n >= p.max
+	if crowded {
+		spared = reservedProducers
+	}
+	if n <= spared {
+		return
+	}
+	offsets, newestMs := make([]int64, 0, n), int64(0)
+	for _, e := range state.ByID {
+		offsets = append(offsets, lastOffsetOf(e))
+		newestMs = max(newestMs, e.LastTimestamp)
+	}
+	slices.Sort(offsets)
+	recentMs := now.UnixMilli() - expirationMs
+	if crowded || n > p.max/replayShare {
+		recentMs = max(recentMs, min(now.UnixMilli(), newestMs)-crowdedExpiration.Milliseconds())
+	}
+	keptFrom := offsets[n-spared]
+	for _, e := range state.ByID {
+		if e.LastTimestamp > recentMs && lastOffsetOf(e) >= replayedFrom {
+			keptFrom = min(keptFrom, lastOffsetOf(e))
+		}
+	}
+	// A follower copies producers beyond its limit, so only a multiple of it shows that they were forgotten.
+	if n/2 > max(p.max, sparedProducers) {
+		keptFrom = max(keptFrom, offsets[n/2])
+	}
+	kept := make(map[int64]*producer.Entry) // a map never shrinks
+	for id, e := range state.ByID {
+		idle := replayedFrom <= lastOffsetOf(e) && lastOffsetOf(e) < keptFrom
+		if e.Count == 0 { // its timestamp is that of a marker, which a broker has set
+			idle = e.LastTimestamp <= recentMs
+		}
+		if !idle || e.TxnFirstOffset != producer.NoTxn {
+			kept[id] = e
+		}
+	}
+	state.ByID = kept
+}
+
+// replayShare is the part of the limit, as its denominator, from which one replay counts as crowded.
+// That many logs may be opened at once, and are not counted until then.
+const replayShare = 16

@@ -103,6 +103,7 @@ func (r *segmentRead) finish(selected segment.Selection) (*Slice, error) {
 	}
 	s := new(r.slice)
 	s.read, s.next, s.position, s.size = selected.Span, selected.Next, selected.Position, int(selected.Size)
+	s.file.Narrow(s.read.End())
 	if r.verify {
 		if err := s.Verify(); err != nil {
 			s.Release()

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 
 	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/protocol"
@@ -36,33 +37,66 @@ type Recovery struct {
 	Kept []string
 }
 
-// recoverLocked checks every batch of segment i and builds its indexes on the heap. It lists
-// the damage that can stay, and returns the position at which the log must be truncated.
-func (l *Log) recoverLocked(i int) (cut *segment.Damage, _ error) {
+// recoverLocked checks the batches of segment i and builds its indexes, from a resume point if that
+// is in the segment. It lists the damage that can stay. It returns the offset from which the
+// transaction index has yet to be rebuilt, and the position at which the log must be truncated.
+func (l *Log) recoverLocked(i int, point resumption) (from int64, cut *segment.Damage, _ error) {
 	s := l.segments[i]
-	if d := l.owner; d != nil && d.scans != nil && s.Size > segment.ScanSize {
+	file, err := l.openLocked(s)
+	if err != nil {
+		return 0, nil, err
+	}
+	found, err := l.maybeResumeLocked(i, point)
+	from = point.offset
+	if found == nil && err == nil {
+		empty := segment.New(s.Base, s.Created)
+		empty.File, empty.Stale = file, s.Sealed || s.Stale
+		found, err = l.scanRestLocked(i, empty)
+		from = s.Base
+	}
+	if err != nil {
+		return 0, nil, fmt.Errorf("recover %s: %w", l.path, err)
+	}
+	*s = *found.segment
+	l.epochs.Replace(found.from, s.Next, found.epochs.Entries)
+	l.setDamageLocked(s, found.kept)
+	if found.skips && i == len(l.segments)-1 && !l.opts.Clean && s.Next > max(l.syncedLocked(), l.opts.highWatermark) && !l.cfg.Compaction.Enabled {
+		// No CRC covers the offset, and a raised one would win an election.
+		err = l.foundIncompleteLocked("nothing confirms the offset of its last batch, which follows a gap")
+	}
+	return from, found.cut, err
+}
+
+// recoveryScan is what recovery has found in a segment from an offset on.
+type recoveryScan struct {
+	segment *segment.Segment
+	from    int64
+	epochs  checkpoint.Epochs
+	kept    findings
+	cut     *segment.Damage
+	skips   bool // the last batch follows a gap
+}
+
+// scanRestLocked extends s, which describes the beginning of segment i, by the rest of the file.
+// It does not change the log.
+func (l *Log) scanRestLocked(i int, s *segment.Segment) (*recoveryScan, error) {
+	file, size := s.File, l.segments[i].Size
+	if d := l.owner; d != nil && d.scans != nil && size-s.Size > segment.ScanSize {
 		d.scans <- struct{}{}
 		defer func() { <-d.scans }()
 	}
-	file, err := l.openLocked(s)
-	if err != nil {
-		return nil, err
-	}
-	scan := l.scanLocked(file, s.Base, s.Size, l.syncedLocked())
+	scan := l.scanLocked(file, s.Base, size, l.syncedLocked())
+	scan.Start, scan.From = s.Size, s.Next
 	if scan.Limit = math.MaxInt64; i+1 < len(l.segments) {
 		scan.To, scan.Limit = l.segments[i+1].Base, l.segments[i+1].Base
 	}
 	if l.listedLocked(i) {
 		scan.File = damage.SkipBadSectors{File: file}
 	}
-	stale := s.Sealed || s.Stale
-	*s = *segment.New(s.Base, s.Created)
-	s.File, s.Stale = file, stale
-	var epochs checkpoint.Epochs
-	var kept findings
-	skips := false // the last batch follows a gap
+	found := &recoveryScan{segment: s, from: s.Next}
+	epochs, kept := &found.epochs, &found.kept
 	scan.Intact = func(b batch.Batch, position int64) bool {
-		skips = b.BaseOffset() > s.Next && !b.IsLegacy()
+		found.skips = b.BaseOffset() > s.Next && !b.IsLegacy()
 		indexBatch(s, b, position, l.cfg.IndexIntervalBytes)
 		epochs.Observe(protocol.LeaderEpoch(b.LeaderEpoch()), b.BaseOffset())
 		kept.transactional = kept.transactional || b.IsTransactional()
@@ -85,20 +119,11 @@ func (l *Log) recoverLocked(i int) (cut *segment.Damage, _ error) {
 			kept.transactional = kept.transactional || changed.IsTransactional()
 			epochs.Observe(protocol.LeaderEpoch(changed.LeaderEpoch()), r.From)
 		case r.Start < r.End:
-			cut = &segment.Damage{Path: l.file(s.Base, segment.LogSuffix), Position: r.Start, Reason: r.Reason}
+			found.cut = &segment.Damage{Path: l.file(s.Base, segment.LogSuffix), Position: r.Start, Reason: r.Reason}
 		}
-		return cut == nil
+		return found.cut == nil
 	}
-	if err := scan.Run(); err != nil {
-		return nil, fmt.Errorf("recover %s: %w", l.path, err)
-	}
-	l.epochs.Replace(s.Base, s.Next, epochs.Entries)
-	l.setDamageLocked(s, kept)
-	if skips && i == len(l.segments)-1 && !l.opts.Clean && s.Next > max(l.syncedLocked(), l.opts.highWatermark) && !l.cfg.Compaction.Enabled {
-		// No CRC covers the offset, and a raised one would win an election.
-		return cut, l.foundIncompleteLocked("nothing confirms the offset of its last batch, which follows a gap")
-	}
-	return cut, nil
+	return found, scan.Run()
 }
 
 // indexBatch extends a segment's description by the batch at a position.
@@ -150,10 +175,9 @@ func (l *Log) cutDamageLocked(i int, bad *segment.Damage) error {
 	if err := l.removeFromLocked(i + 1); err != nil {
 		return err
 	}
-	if err := segment.RemoveIndexFiles(l.fs, l.path, s.Base); err != nil {
+	if err := s.Unseal(l.fs, l.path); err != nil {
 		return err
 	}
-	s.Stale = false
 	if err := s.File.Truncate(bad.Position); err != nil {
 		return err
 	}
@@ -277,8 +301,8 @@ func (l *Log) wholeBatchFrom(s *segment.Segment, from, size int64) (bool, error)
 }
 
 // rebuildEpochsLocked takes the epochs from the batches of all segments.
-func (l *Log) rebuildEpochsLocked(checked map[*segment.Segment]bool) error {
-	if len(checked) == len(l.segments) {
+func (l *Log) rebuildEpochsLocked(checked rebuiltFrom) error {
+	if !slices.ContainsFunc(l.segments, func(s *segment.Segment) bool { return !checked.hasWhole(s) }) {
 		return nil // recovery has seen them all
 	}
 	l.epochs.Entries = nil

@@ -175,9 +175,8 @@ func (l *Log) regrowLocked(s *segment.Segment, size, offset int64) error {
 			return err
 		}
 	}
-	file, aborted := s.File, s.Aborted
-	*s = *segment.New(s.Base, s.Created)
-	s.File, s.Aborted = file, aborted
+	file := s.File
+	s.ForgetBatches()
 	scan := l.scanLocked(damage.SkipBadSectors{File: file}, s.Base, size, offset)
 	scan.Limit = l.leo
 	scan.Intact = func(b batch.Batch, position int64) bool {

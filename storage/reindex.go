@@ -48,14 +48,14 @@ func (l *Log) installIndexes(r *segment.Reader, rebuilt *segment.Segment, produc
 	if s == nil {
 		return err
 	}
-	if err = segment.WriteIndexFiles(l.fs, l.path, s.Base, rebuilt.Offsets.Heap, rebuilt.Times.Heap, rebuilt.Aborted); err == nil {
+	if err = rebuilt.Tails().Seal(l.fs, l.path); err == nil {
 		err = l.fs.SyncDir(l.path)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err == nil {
 		s.MarkSealed()
-	} else if !isFull(err) {
+	} else if !canWait(err) {
 		return l.failLocked(err)
 	}
 	return nil
@@ -78,6 +78,7 @@ func (l *Log) takeIndexes(r *segment.Reader, rebuilt *segment.Segment, producers
 	}
 	if s == l.activeLocked() {
 		s.TakeIndexes(rebuilt)
+		defer l.maybeQueueResumePointLocked()
 		return nil, l.unsealLocked(s)
 	}
 	rebuilt.IndexMaxTimestamp()

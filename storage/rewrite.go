@@ -52,13 +52,13 @@ func (in *inspection) index(out *scratch, base int64) (*segment.Segment, finding
 // stay on the heap. The caller holds syncing.
 func (l *Log) seal(s *segment.Segment) error {
 	l.mu.Lock()
-	offsets, times, aborted := s.Offsets.Heap, s.Times.Heap, s.Aborted
+	tails := s.Tails()
 	l.mu.Unlock()
-	unwritten := segment.WriteIndexFiles(l.fs, l.path, s.Base, offsets, times, aborted)
+	unwritten := tails.Seal(l.fs, l.path)
 	if err := l.fs.SyncDir(l.path); err != nil {
 		return l.fail(err)
 	}
-	if isFull(unwritten) {
+	if canWait(unwritten) {
 		return nil
 	}
 	l.mu.Lock()

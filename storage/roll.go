@@ -130,13 +130,11 @@ func (l *Log) removeEmptyLocked(s *segment.Segment) error {
 	return nil
 }
 
-// unsealLocked removes the index files of a segment that is about to grow: as
-// long as they are gone a crash makes them anew.
+// unsealLocked takes Kafka's names from the index files of a segment that is about to change.
 func (l *Log) unsealLocked(s *segment.Segment) error {
-	if err := segment.RemoveIndexFiles(l.fs, l.path, s.Base); err != nil {
-		return l.failLocked(fmt.Errorf("remove indexes of active segment %d of %s: %w", s.Base, l.path, err))
+	if err := s.Unseal(l.fs, l.path); err != nil {
+		return l.failLocked(fmt.Errorf("reopen the indexes of segment %d of %s: %w", s.Base, l.path, err))
 	}
-	s.Sealed, s.Stale, s.HasTxnIndex = false, false, false
 	l.dirDirty = true
 	return nil
 }

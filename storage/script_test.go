@@ -2,12 +2,14 @@ package storage
 
 import (
 	"fmt"
+	"io"
 	"strings"
 	"testing"
 
 	"github.com/cockroachdb/datadriven"
 
 	"github.com/klamm/klamm/internal/logfile/producer"
+	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/storage/vfs"
@@ -152,7 +154,13 @@ func describe(t *testing.T, l *Log) string {
 	l.mu.Lock()
 	for _, s := range l.segments {
 		fmt.Fprintf(&out, "segment %d: %d bytes", s.Base, s.Size)
-		for _, txn := range s.Aborted {
+		var stored []producer.AbortedTxn
+		if file, err := s.OpenIndex(l.fs, l.path, segment.TxnIndexSuffix); err == nil {
+			data, _ := io.ReadAll(io.NewSectionReader(file, 0, s.TxnIndexSize))
+			stored, _ = producer.ParseAborted(data) // the script misses what cannot be read
+			file.Close()
+		}
+		for _, txn := range append(stored, s.Aborted...) {
 			fmt.Fprintf(&out, ", aborted %+v", txn)
 		}
 		fmt.Fprintln(&out)

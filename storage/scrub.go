@@ -54,6 +54,8 @@ func (s *Store) runScrub(ctx context.Context, d *Dir) {
 	if data, err := sidefile.Scrub.Read(s.fs, d.path); err != nil || json.Unmarshal(data, &c.cursor) != nil {
 		c.cursor = scrubCursor{}
 	}
+	d.scrub.completedMs.Store(c.cursor.CompletedMs)
+	c.scrubResumed(ctx)
 	for d.Err() == nil {
 		d.scrub.completedMs.Store(c.cursor.CompletedMs)
 		pause := s.cfg.InitialTaskDelay

@@ -93,7 +93,7 @@ func (s *Slice) Release() {
 		s.file.Unhold()
 	}
 	if s.file != nil {
-		s.file.Release()
+		s.file.ReleaseNarrowed(s.read.End())
 	}
 }
 

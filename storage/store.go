@@ -58,6 +58,11 @@ type StoreConfig struct {
 	// MaxOpenFiles limits the descriptors of all logs together. Beyond it, files are
 	// closed and reopened on demand. Zero means no limit.
 	MaxOpenFiles int
+	// MaxIndexBytes is the memory for the index entries that await a resume point. Beyond it, resume
+	// points are taken without delay. Zero means no limit.
+	MaxIndexBytes int64
+	// ResumeBytes is the growth of a log that is worth a resume point. Zero means 64 KiB.
+	ResumeBytes int64
 	// MaxProducerStates limits the pairs of producer ID and partition
 	// (producer_limit.go). Zero means no limit.
 	MaxProducerStates int
@@ -145,6 +150,8 @@ func (s *Store) options(d *Dir, tp protocol.TopicPartition) LogOptions {
 		Config: s.cfg.LogConfig(tp.Topic), Dir: d, FlushSoon: s.flushSoon, FlushWithin: s.clock.within, Now: s.cfg.Now, Log: s.log,
 		KeepDamage: true, health: &s.health, verifyReads: s.cfg.VerifyReads,
 		producerLimit:  &s.producerLimit,
+		resumes:        d.resumes,
+		partition:      tp,
 		internalTopic:  protocol.IsInternalTopic(tp.Topic),
 		EvictSoon:      s.evictSoon,
 		retainSoon:     s.retainSoon,

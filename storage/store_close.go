@@ -160,7 +160,7 @@ type stagedLog struct {
 // stage writes the derived files, and syncs nothing. A start rebuilds those that find no space.
 func (l *Log) stage(w *flushWork) (*stagedLog, error) {
 	staged := &stagedLog{log: l, files: durable.Staged{FS: l.fs}, to: w.to}
-	if err := l.writeDerived(&staged.files, w); err != nil && !isFull(err) {
+	if err := l.writeDerived(&staged.files, w); err != nil && !canWait(err) {
 		return nil, l.fail(err)
 	}
 	return staged, nil

@@ -37,6 +37,7 @@ func OpenStore(ctx context.Context, fsys vfs.FS, dirs []*Dir, cfg StoreConfig, l
 	files := filecache.New(fsys, cmp.Or(cfg.MaxOpenFiles, math.MaxInt), log)
 	for _, d := range dirs {
 		d.fs, d.scans = files, make(chan struct{}, max(cfg.RecoveryThreads, 1))
+		d.resumes = newResumeQueue(cfg, len(dirs))
 	}
 	s := &Store{
 		producerLimit: producerLimit{max: int64(cmp.Or(cfg.MaxProducerStates, math.MaxInt))},

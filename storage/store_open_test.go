@@ -35,7 +35,7 @@ func TestStartListsEachDirectoryOnce(t *testing.T) {
 	}
 }
 
-// segmentGate blocks the opening of segments until open is closed.
+// segmentGate blocks the reading of segments until open is closed.
 type segmentGate struct {
 	vfs.FS
 	arrived atomic.Int64
@@ -43,9 +43,11 @@ type segmentGate struct {
 }
 
 func (g *segmentGate) OpenWrite(path string) (vfs.File, error) {
-	g.arrived.Add(1)
-	<-g.open
-	return g.FS.OpenWrite(path)
+	gated := &interceptedFS{g.FS, func(int) {
+		g.arrived.Add(1)
+		<-g.open
+	}}
+	return gated.OpenWrite(path)
 }
 
 func TestOpenParallelism(t *testing.T) {

@@ -31,6 +31,9 @@ func (s *Store) Run(ctx context.Context, highWatermarks func() iter.Seq2[protoco
 	group.Go(func() { s.runSpace(ctx) })
 	group.Go(func() { s.runEvictions(ctx) })
 	group.Go(func() { s.health.run(ctx) })
+	for _, d := range s.dirs {
+		group.Go(func() { d.resumes.run(ctx) })
+	}
 	if s.cfg.ScrubInterval > 0 && s.cfg.ScrubBytesPerSecond > 0 {
 		for _, d := range s.dirs {
 			group.Go(func() { s.runScrub(ctx, d) })
@@ -64,6 +67,7 @@ func (s *Store) Run(ctx context.Context, highWatermarks func() iter.Seq2[protoco
 		case <-starts.C:
 			s.eachDir(s.checkpointLogStarts)
 		case <-watermarks.C:
+			s.eachDir(s.checkpointResumePoints)
 			if skip--; highWatermarks != nil && skip < 0 {
 				skip = s.checkpointHighWatermarks(highWatermarks())
 			}

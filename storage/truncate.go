@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
@@ -70,7 +71,7 @@ func (l *Log) TruncateFullyAndStartAt(offset int64) error {
 //
 // It is the one place where mu is held over more than one call to the disk:
 // it is rare, the caller has stopped appending, and what is read meanwhile is
-// at most the batch headers of one segment, for the producers' state.
+// the batch headers since the last resume point, for the producers' state.
 func (l *Log) truncate(offset int64) error {
 	if err := l.keepDamagedTail(offset); err != nil {
 		return err
@@ -81,7 +82,11 @@ func (l *Log) truncate(offset int64) error {
 	l.mu.Lock()
 	l.cutting = true
 	l.truncateCompactionLocked(offset) // again, for a pass that has just started
-	err := l.removeFromLocked(l.segmentIndexLocked(offset) + 1)
+	// A start would take a snapshot that outlives its records for a sign that the log has lost them.
+	err := l.dropSnapshotsLocked(offset)
+	if err == nil {
+		err = l.removeFromLocked(l.segmentIndexLocked(offset) + 1)
+	}
 	path := l.path
 	l.mu.Unlock()
 	defer func() {
@@ -114,7 +119,7 @@ func (l *Log) finishCut() error {
 		return err
 	}
 	s := l.activeLocked()
-	file, position, shared, offset := s.File, s.Size, s.File.Shared(), l.leo
+	file, position, shared, offset := s.File, s.Size, s.File.SharedBeyond(s.Size), l.leo
 	l.mu.Unlock()
 	if err := l.cutFile(s, file, position, shared); err != nil {
 		err = fmt.Errorf("truncate segment %d of %s to %d bytes: %w", s.Base, l.path, position, err)
@@ -149,8 +154,17 @@ func (l *Log) resumeCut() {
 // memory. From here on nobody is given bytes that will be cut.
 func (l *Log) forgetFromLocked(offset int64) error {
 	s := l.activeLocked()
-	// A wrong index file must not decide where the segment is cut, or outlive the cut.
-	reindex := s.Loaded || s.Offsets.OnDisk
+	if _, err := l.openLocked(s); err != nil {
+		return err
+	}
+	err := s.TruncateIndexes(l.fs, l.path, offset)
+	if err == nil && s.Loaded { // a wrong index file must not decide where the segment is cut
+		_, err = l.lastIndexedBatchLocked(s)
+	}
+	reindex := errors.Is(err, segment.ErrWrongIndex)
+	if err != nil && !reindex {
+		return err
+	}
 	if reindex {
 		s.TakeIndexes(segment.New(s.Base, s.Created))
 	}
@@ -160,17 +174,14 @@ func (l *Log) forgetFromLocked(offset int64) error {
 	l.leo = offset
 	l.logStart = min(l.logStart, offset)
 	l.epochs.TruncateFromEnd(offset)
-	if err := l.dropSnapshotsLocked(offset); err != nil {
-		return err
-	}
 	if reindex {
-		return l.replayProducersLocked(s.Base, offset, map[*segment.Segment]bool{s: true})
+		return l.replayProducersLocked(s.Base, offset, rebuiltFrom{s: s.Base})
 	}
 	return l.replayProducersLocked(offset, offset, nil)
 }
 
-// cutFile cuts N.log and syncs it. Where somebody has been promised bytes of
-// the file, the file goes on without a name, and the log gets a copy of what
+// cutFile cuts N.log and syncs it. Where somebody has been promised bytes beyond
+// the cut, the file goes on without a name, and the log gets a copy of what
 // it keeps: no reader, however slow, can hold up a truncation.
 func (l *Log) cutFile(s *segment.Segment, file *segment.Handle, size int64, shared bool) error {
 	if !shared {
@@ -227,25 +238,23 @@ func (l *Log) removeFromLocked(i int) error {
 }
 
 // cutSegmentLocked makes a segment's description that of what stays of it below
-// an offset, and takes away its mark of being sealed. The file is not cut yet.
+// an offset, and takes away its mark of being sealed. Its indexes are shortened already, and its
+// file is not cut yet.
 func (l *Log) cutSegmentLocked(s *segment.Segment, offset int64) error {
-	if _, err := l.openLocked(s); err != nil {
+	if err := l.unsealLocked(s); err != nil {
 		return err
 	}
-	if s.Sealed || s.Stale {
-		if err := l.unsealLocked(s); err != nil {
-			return err
-		}
+	s.Claim = nil
+	if s.Loaded && s.Offsets.Entries+s.Times.Entries > 0 {
+		s.ClaimLastEntries()
 	}
-	relative := offset - 1 - s.Base
-	s.Offsets.TruncateAt(segment.ByKey, relative)
-	s.Times.TruncateAt(segment.ByValue, relative)
-	s.Aborted = slices.DeleteFunc(s.Aborted, func(t producer.AbortedTxn) bool { return t.LastOffset >= offset })
 	old := s.Size
 	s.Rewind()
 	if err := l.regrowLocked(s, old, offset); err != nil {
 		return err
 	}
+	s.Resumed = min(s.Resumed, s.Size)
+	l.maybeQueueResumePointLocked()
 	if s.Size == 0 {
 		s.Created, s.FirstTimestamp = l.now(), segment.NoTimestamp
 	}

@@ -1,6 +1,9 @@
 package storage
 
-import "github.com/klamm/klamm/internal/logfile/segment"
+import (
+	"github.com/klamm/klamm/internal/logfile/producer"
+	"github.com/klamm/klamm/internal/logfile/segment"
+)
 
 // openSegment is the log's segment.Source.
 func (l *Log) openSegment(offset int64) (*segment.Reader, error) {
@@ -54,6 +57,12 @@ func (l *Log) historyLocked(source segment.Source) segment.History {
 		Source: source, FS: l.fs, Dir: l.path, First: l.segments[0].Base, Unwritten: map[int64][]byte{},
 		Now: l.now(), ExpirationMs: l.cfg.ProducerIDExpirationMs,
 	}
+	if limit := l.opts.producerLimit; limit != nil {
+		own, now, expirationMs := int64(l.countedProducers), h.Now, h.ExpirationMs
+		h.Expire = func(state *producer.State, replayedFrom int64) {
+			limit.expireReplayed(state, replayedFrom, limit.count.Load()-own, now, expirationMs)
+		}
+	}
 	for _, s := range l.snapshots {
 		h.Unwritten[s.offset] = s.data
 	}
@@ -61,7 +70,7 @@ func (l *Log) historyLocked(source segment.Source) segment.History {
 }
 
 // restoreProducers derives the producer state before end from a snapshot at or below from,
-// while appends continue.
+// while appends continue. It has only the transactions that have ended since from.
 func (l *Log) restoreProducers(from, end int64) (segment.Restored, error) {
 	l.mu.Lock()
 	if err := l.usableLocked(); err != nil {
@@ -70,5 +79,6 @@ func (l *Log) restoreProducers(from, end int64) (segment.Restored, error) {
 	}
 	h := l.historyLocked(l.openSegment)
 	l.mu.Unlock()
+	h.HighWatermark = from
 	return h.Restore(from, end, nil)
 }

@@ -46,6 +46,8 @@ func (r *role) openStore(ctx context.Context, img *metadata.Image, dynamic confi
 	cfg.ScrubInterval, cfg.ScrubBytesPerSecond = settings.ScrubInterval, settings.ScrubBytesPerSecond
 	cfg.VerifyReads = verifications[settings.FetchVerification]
 	cfg.MaxOpenFiles = r.Budget.StorageFiles
+	cfg.MaxIndexBytes = r.Budget.IndexBytes
+	cfg.ResumeBytes = r.Simulation.ResumeBytes
 	cfg.MaxProducerStates = r.Budget.ProducerStates
 	return storage.OpenStore(ctx, r.FS, dirs, cfg, r.Log)
 }

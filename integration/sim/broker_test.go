@@ -54,7 +54,7 @@ func (l *life) platform() host.Platform {
 		LockFileID: func(dir string) (string, bool) { return fmt.Sprint(n.id, dir), true },
 		Simulation: host.Simulation{
 			Serve:  func(apis []server.API) { l.serveAll(protocol.BrokerListener, apis) },
-			Loaded: l.loaded, Jitter: l.jitter(), Groups: l.slowGroups, BeforeTask: stagger,
+			Loaded: l.loaded, Jitter: l.jitter(), Groups: l.slowGroups, BeforeTask: stagger, ResumeBytes: 256,
 		},
 	}
 	if n.w.mix.tiered {

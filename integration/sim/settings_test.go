@@ -50,6 +50,8 @@ var commonSettings = settings{
 
 	"num.recovery.threads.per.data.dir":             "1",
 	"replica.high.watermark.checkpoint.interval.ms": "5003",
+	"log.flush.offset.checkpoint.interval.ms":       "3001", // also the delay of a resume point
+	"log.index.interval.bytes":                      "200",
 	"log.retention.check.interval.ms":               ms(retentionCheck),
 	"klamm.scrub.bytes.per.second":                  "0",
 

@@ -34,6 +34,8 @@ type Budget struct {
 	CodecBytes int64
 	// CleanerBytes is for the log cleaner's offset maps, which are outside the heap.
 	CleanerBytes int64
+	// IndexBytes is for the index entries that are not yet in their files.
+	IndexBytes int64
 	// GroupBytes is for consumer groups, their members and their offsets.
 	GroupBytes int64
 	// TransactionBytes is for transactional IDs and the partitions of their transactions.
@@ -63,6 +65,7 @@ func (l Limits) Budget() Budget {
 		FrameBytes:           l.MemoryBytes / 8,
 		CodecBytes:           min(l.MemoryBytes/8, 1024*mib),
 		CleanerBytes:         l.MemoryBytes / 8,
+		IndexBytes:           l.MemoryBytes / 32,
 		GroupBytes:           l.MemoryBytes / 8,
 		TransactionBytes:     l.MemoryBytes / 16,
 		ShareBytes:           l.MemoryBytes / 32,

@@ -33,6 +33,15 @@ func (s *Staged) Create(path string) (vfs.File, error) {
 	return unsyncedFile{f}, nil
 }
 
+// OpenWrite returns a file whose Sync does nothing.
+func (s *Staged) OpenWrite(path string) (vfs.File, error) {
+	f, err := s.FS.OpenWrite(path)
+	if err != nil {
+		return nil, err
+	}
+	return unsyncedFile{f}, nil
+}
+
 // Rename takes effect in Publish.
 func (s *Staged) Rename(from, to string) error {
 	if strings.HasPrefix(from, to) {

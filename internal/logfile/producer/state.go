@@ -343,6 +343,23 @@ func (s *State) PruneEnded(highWatermark int64) {
 	}
 }
 
+// maxEnded bounds the ended transactions of a replay, whose high watermark may be unknown.
+const maxEnded = 512
+
+// MergeEnded joins the older ended transactions in pairs, if there are too many. The last stable offset
+// then stays below a pair until both markers are committed.
+func (s *State) MergeEnded() {
+	if len(s.Ended) < maxEnded {
+		return
+	}
+	const pairs = maxEnded / 4
+	for i := range pairs {
+		earlier, later := s.Ended[2*i], s.Ended[2*i+1]
+		s.Ended[i] = endedTxn{firstOffset: min(earlier.firstOffset, later.firstOffset), marker: later.marker}
+	}
+	s.Ended = slices.Delete(s.Ended, pairs, 2*pairs)
+}
+
 // FirstUnstable returns the first offset of a transaction that is open, or
 // whose marker a reader below the high watermark does not see yet.
 func (s *State) FirstUnstable(highWatermark int64) (int64, bool) {

@@ -36,6 +36,8 @@ type TxnIndex struct {
 	Path      string
 	Size      int64
 	Base, End int64
+	// Tail are the entries after those of the file.
+	Tail []producer.AbortedTxn
 }
 
 // AddFile searches an index file, reading only the pages that it needs. It returns a
@@ -47,7 +49,11 @@ func (q *AbortedSearch) AddFile(x TxnIndex) error {
 	read := func(page int) ([]producer.AbortedTxn, error) {
 		at := int64(page) * step
 		p := buf[:min(step, x.Size-at)]
-		if n, err := x.File.ReadAt(p, at); n < len(p) {
+		switch n, err := x.File.ReadAt(p, at); {
+		case n == len(p):
+		case isGone(err):
+			return nil, &producer.Mismatch{Marker: x.Base, Since: x.Base, Reason: "the file was removed or resized"}
+		default:
 			return nil, fmt.Errorf("read %s at %d: %w", x.Path, at, err)
 		}
 		txns, err := producer.ParseAbortedIn(p, x.Base, x.End)
@@ -67,6 +73,9 @@ func (q *AbortedSearch) AddFile(x TxnIndex) error {
 			return err
 		}
 		q.Add(txns)
+	}
+	if !q.Done {
+		q.Add(x.Tail)
 	}
 	return nil
 }

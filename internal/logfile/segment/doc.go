@@ -4,7 +4,8 @@
 // A Segment describes these files and has no lock; its log guards it. A Handle shares an
 // open file with readers, so a segment can be deleted or replaced while it is read. A
 // Scanner walks the batches and reports invalid content as a *Damage. swap.go replaces
-// segments with the cleaner's output, in steps that a start can finish.
+// segments with the cleaner's output, in steps that a start can finish. The indexes of a segment that
+// is not sealed grow by Tails (growing.go), and shorten.go takes them back to an offset.
 //
 // A Reader runs the queries on one segment: by offset (read.go) and by time (time.go).
 // AbortedSearch reads the transaction indexes. Both need only an io.ReaderAt, and know no log.

@@ -1,13 +1,15 @@
 package segment
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/klamm/klamm/internal/logfile/durable"
-	"github.com/klamm/klamm/internal/logfile/producer"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -43,35 +45,26 @@ func ParseFileName(name, suffix string) (int64, bool) {
 	return base, true
 }
 
-// WriteIndexFiles replaces and syncs the index files of a closed segment. N.index comes last,
-// because it marks the segment as sealed. The caller syncs the directory.
-func WriteIndexFiles(fsys vfs.FS, dir string, base int64, offsets, times []byte, aborted []producer.AbortedTxn) error {
-	var err error
-	if path := filepath.Join(dir, FileName(base, TxnIndexSuffix)); len(aborted) > 0 {
-		err = durable.WriteFile(fsys, path, producer.AppendAborted(nil, aborted))
-	} else if _, missing := fsys.Stat(path); missing == nil {
-		err = fsys.Remove(path)
-	}
-	if err != nil {
-		return fmt.Errorf("write transaction index of segment %d in %s: %w", base, dir, err)
-	}
-	if err := durable.WriteFile(fsys, filepath.Join(dir, FileName(base, TimeIndexSuffix)), times); err != nil {
-		return fmt.Errorf("write time index of segment %d in %s: %w", base, dir, err)
-	}
-	if err := durable.WriteFile(fsys, filepath.Join(dir, FileName(base, IndexSuffix)), offsets); err != nil {
-		return fmt.Errorf("write index of segment %d in %s: %w", base, dir, err)
-	}
-	return nil
-}
-
 // RemoveIndexFiles removes a segment's index files, N.index first.
 func RemoveIndexFiles(fsys vfs.FS, dir string, base int64) error {
-	for _, suffix := range []string{IndexSuffix, TimeIndexSuffix, TxnIndexSuffix} {
-		if err := durable.Remove(fsys, filepath.Join(dir, FileName(base, suffix))); err != nil {
+	for _, suffix := range slices.Backward(IndexSuffixes[:]) {
+		path := filepath.Join(dir, FileName(base, suffix))
+		if err := durable.Remove(fsys, path); err != nil {
+			return err
+		}
+		if err := removeIfPresent(fsys, path+OpenSuffix); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// removeIfPresent is durable.Remove for a file that seldom exists. It changes nothing otherwise.
+func removeIfPresent(fsys vfs.FS, path string) error {
+	if _, err := fsys.Stat(path); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return durable.Remove(fsys, path)
 }
 
 // RemoveFiles removes a segment's files. N.log comes last, so a crash leaves no orphans.

@@ -30,7 +30,7 @@ func FuzzIndex(f *testing.F) {
 		h, err := OpenHandle(filecache.New(mem, 1, zerolog.Nop()), "/index", false)
 		check(t, err)
 		defer h.Release()
-		onDisk := Index{EntrySize: size}
+		onDisk := Index{EntrySize: size, OnDisk: true}
 		check(t, onDisk.Use(h))
 		for _, c := range []Column{ByKey, ByValue} {
 			want, found := Entry{}, false

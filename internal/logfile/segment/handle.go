@@ -1,6 +1,8 @@
 package segment
 
 import (
+	"slices"
+	"sync"
 	"sync/atomic"
 
 	"github.com/klamm/klamm/internal/logfile/filecache"
@@ -12,6 +14,10 @@ import (
 type Handle struct {
 	*filecache.File
 	refs atomic.Int32
+
+	mu sync.Mutex
+	// ends has a position for each reference that reads nothing beyond it.
+	ends []int64
 }
 
 // NewHandle takes ownership of a file that a filecache.Cache has opened.
@@ -35,8 +41,29 @@ func (h *Handle) Release() {
 	}
 }
 
-// Shared reports whether there is more than one reference.
-func (h *Handle) Shared() bool { return h.refs.Load() > 1 }
+// Narrow declares that the caller's reference reads nothing beyond a position. The caller must
+// release it with ReleaseNarrowed.
+func (h *Handle) Narrow(end int64) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.ends = append(h.ends, end)
+}
+
+// ReleaseNarrowed is Release after Narrow.
+func (h *Handle) ReleaseNarrowed(end int64) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	i := slices.Index(h.ends, end)
+	h.ends = slices.Delete(h.ends, i, i+1)
+	h.Release()
+}
+
+// SharedBeyond reports whether another reference than the caller's may read beyond a position.
+func (h *Handle) SharedBeyond(position int64) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return int(h.refs.Load()) > 1+len(h.ends) || slices.ContainsFunc(h.ends, func(end int64) bool { return end > position })
+}
 
 // OpenHandle opens an existing file.
 func OpenHandle(fsys *filecache.Cache, path string, write bool) (*Handle, error) {

@@ -27,6 +27,11 @@ type History struct {
 	ExpirationMs int64 // producer.id.expiration.ms, or 0 if it is unknown
 	// Rejected is called for each snapshot that is corrupt or stale. It may be nil.
 	Rejected func(path string, reason error) error
+	// HighWatermark is the offset below which the caller needs no ended transactions.
+	HighWatermark int64
+	// Expire, unless nil, is called as the producers grow in number, and at the end. It removes those that
+	// the log had forgotten. The replay has begun at the given offset.
+	Expire func(state *producer.State, replayedFrom int64)
 }
 
 // Restored is a producer state and the snapshot that it started from.
@@ -34,8 +39,8 @@ type Restored struct {
 	*producer.State
 	// Snapshot is its offset, or 0 if there was none.
 	Snapshot int64
-	// Transactional is set if the snapshot shows that a transaction has ended before it.
-	Transactional bool
+	// EndedFrom is the offset below which the state may lack ended transactions.
+	EndedFrom int64
 }
 
 // Offsets returns the offsets in the names that have a suffix, in the order of the entries.
@@ -50,7 +55,7 @@ func Offsets(entries []vfs.Entry, suffix string) (offsets []int64) {
 
 // Restore returns the state before offset end. It replays the batches after the latest valid
 // snapshot that is not above from, and calls aborted, unless nil, for each abort among them.
-func (h History) Restore(from, end int64, aborted func(producer.AbortedTxn)) (Restored, error) {
+func (h History) Restore(from, end int64, aborted func(producer.AbortedTxn) error) (Restored, error) {
 	entries, offset, err := h.snapshot(from)
 	if err != nil {
 		return Restored{}, err
@@ -58,13 +63,16 @@ func (h History) Restore(from, end int64, aborted func(producer.AbortedTxn)) (Re
 	r := Restored{State: producer.NewState(), Snapshot: offset}
 	writes := writeTimes{History: &h}
 	for _, p := range entries {
-		r.Transactional = r.Transactional || p.CoordinatorEpoch >= 0
+		if p.CoordinatorEpoch >= 0 { // a transaction has ended before the snapshot
+			r.EndedFrom = offset
+		}
 		if !writes.expired(&p) {
 			p.SeenMs = h.Now.UnixMilli()
 			r.Load(p)
 		}
 	}
 	next, compacted := max(offset, h.First), false
+	expireAt := len(r.ByID) + expiryStep
 	err = h.Source.Walk(next, end, func(b batch.Batch) error {
 		if !compacted && (b.BaseOffset() > next || b.RecordCount() == 0) {
 			compacted = true
@@ -74,12 +82,28 @@ func (h History) Restore(from, end int64, aborted func(producer.AbortedTxn)) (Re
 		}
 		next = b.NextOffset()
 		if txns := r.Replay(nil, b, h.Now); len(txns) > 0 && aborted != nil {
-			aborted(txns[0])
+			if err := aborted(txns[0]); err != nil {
+				return err
+			}
+		}
+		if len(r.Ended) > 0 && next <= h.HighWatermark {
+			r.Ended, r.EndedFrom = r.Ended[:0], next
+		}
+		r.MergeEnded()
+		if h.Expire != nil && len(r.ByID) >= expireAt {
+			h.Expire(r.State, offset)
+			expireAt = len(r.ByID) + max(expiryStep, len(r.ByID)/4)
 		}
 		return nil
 	})
+	if h.Expire != nil && offset < end {
+		h.Expire(r.State, offset)
+	}
 	return r, err
 }
+
+// expiryStep is the least number of new producers between two calls of History.Expire.
+const expiryStep = 4096
 
 // writeTimes finds out when the producers of a snapshot wrote last. The snapshot has only their
 // own timestamps, but no batch is newer than the modification time of its segment.

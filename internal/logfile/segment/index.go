@@ -2,10 +2,14 @@ package segment
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
+	"io"
+	"io/fs"
 	"math"
 
 	"github.com/klamm/klamm/internal/base/reuse"
+	"github.com/klamm/klamm/internal/logfile/filecache"
 )
 
 // The sparse indexes of a segment, big-endian:
@@ -25,16 +29,23 @@ const (
 // Entry is one entry of either index: (offset − N, position) or (timestamp, offset − N).
 type Entry struct{ Key, Value int64 }
 
-// Index is one index of one segment. While the segment is active, and until a
-// flush has written the file, the entries are on the heap. Then they are read
-// from the file, which is opened at the first lookup. Guarded by Log.mu.
+// Index is one index of one segment: a file, and the newest entries on the heap. The two overlap,
+// so that appends and reads at the end of a log need no file. Guarded by Log.mu.
 type Index struct {
 	EntrySize int
 	Entries   int
-	Heap      []byte  // all entries, in the file's form; meaningless once OnDisk
-	OnDisk    bool    // the file holds all entries
-	File      *Handle // of the file, once it is used; only if OnDisk
+	Heap      []byte // the last entries, in the file's form
+	// Stored is the number of valid entries at the start of the file.
+	Stored int
+	// OnDisk is set if the segment is closed and sealed. The file's size then gives Entries.
+	OnDisk bool
+	File   *Handle // opened at the first lookup that may need it
 }
+
+// NeedsFile reports whether some entries are not on the heap.
+func (x *Index) NeedsFile() bool { return x.OnDisk || x.firstOnHeap() > 0 }
+
+func (x *Index) firstOnHeap() int { return x.Entries - len(x.Heap)/x.EntrySize }
 
 // View is what a lookup needs, taken under the lock and used without it.
 type View struct {
@@ -66,35 +77,22 @@ func (x *Index) appendTime(timestamp int64, relative int32) {
 	x.Entries++
 }
 
-// truncate keeps the first n entries. Later appends use a new array, because lookups in
-// progress hold the old one.
-func (x *Index) truncate(n int) {
-	end := n * x.EntrySize
-	x.Heap = x.Heap[:end:end]
-	x.Entries = n
-}
-
-// TruncateAt keeps the entries whose column is at most key.
-func (x *Index) TruncateAt(c Column, key int64) {
-	n := 0
-	for n < x.Entries && DecodeEntry(x.Heap[n*x.EntrySize:(n+1)*x.EntrySize]).At(c) <= key {
-		n++
-	}
-	x.truncate(n)
-}
-
-// last returns the last entry of an index on the heap.
-func (x *Index) last() (Entry, bool) {
-	if x.Entries == 0 {
+// Last returns the last entry of an index that is not OnDisk.
+func (x *Index) Last() (Entry, bool) {
+	if len(x.Heap) == 0 {
 		return Entry{}, false
 	}
-	return DecodeEntry(x.Heap[(x.Entries-1)*x.EntrySize : x.Entries*x.EntrySize]), true
+	return DecodeEntry(x.Heap[len(x.Heap)-x.EntrySize:]), true
 }
 
 // Use attaches an open index file. One of an invalid size counts as empty, so reads scan
 // the segment.
 func (x *Index) Use(h *Handle) error {
-	x.File, x.Entries = h, 0
+	x.File = h
+	if !x.OnDisk {
+		return nil
+	}
+	x.Entries = 0
 	size, err := h.Size()
 	if err != nil {
 		return err
@@ -148,14 +146,13 @@ func (e Entry) At(c Column) int64 {
 
 // Floor returns the last entry whose column is at most key; false if there is none.
 func (v View) Floor(c Column, key int64) (Entry, bool, error) {
-	if v.File == nil {
-		e, ok := floorIn(v.Heap[:v.Entries*v.EntrySize], v.EntrySize, c, key)
+	if e, ok := floorIn(v.Heap, v.EntrySize, c, key); ok || v.File == nil {
 		return e, ok, nil
 	}
 	page := PageBuffers.Get().(*[PageSize]byte)
 	defer PageBuffers.Put(page)
 	// Entries before lo are at most key, those from hi on are above it.
-	lo, hi := 0, v.Entries
+	lo, hi := 0, v.Entries-len(v.Heap)/v.EntrySize
 	for (hi-lo)*v.EntrySize > PageSize {
 		mid := int(uint(lo+hi) / 2)
 		p := page[:v.EntrySize]
@@ -185,12 +182,20 @@ func (v View) Claim(end int64) (Claim, error) {
 	return Claim{Entry: e, End: end}, err
 }
 
-// read reads entries. Those that were cut off since the file was opened read as zeros, which
-// callers reject like any other wrong entry.
+// read reads entries. Those that were cut off or removed since the file was opened read as zeros,
+// which callers reject like any other wrong entry.
 func (v View) read(p []byte, first int) error {
 	n, err := v.File.ReadAt(p, int64(first*v.EntrySize))
 	clear(p[n:])
-	return ignoreEOF(err)
+	if isGone(err) {
+		return nil
+	}
+	return err
+}
+
+// isGone reports whether a read has failed because the file was shortened or removed.
+func isGone(err error) bool {
+	return err == io.EOF || errors.Is(err, fs.ErrNotExist) || errors.Is(err, filecache.ErrRemoved)
 }
 
 // floorIn is Floor for entries in memory.

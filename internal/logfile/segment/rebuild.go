@@ -25,9 +25,25 @@ func (s *Segment) Reindex(r *Reader, state *producer.State, interval int32) erro
 func (s *Segment) TakeIndexes(from *Segment) {
 	s.Offsets.Close()
 	s.Times.Close()
+	s.ForgetAborted()
 	s.Offsets, s.Times, s.Aborted = from.Offsets, from.Times, from.Aborted
 	s.MaxTimestamp, s.OffsetOfMax, s.bytesSinceIndex = from.MaxTimestamp, from.OffsetOfMax, from.bytesSinceIndex
-	s.HasTxnIndex, s.TxnIndexSize, s.Loaded, s.Claim = false, 0, false, nil
+	s.Loaded, s.Claim = false, nil
+}
+
+// ForgetBatches empties the description of an unsealed segment, except for its transaction index.
+func (s *Segment) ForgetBatches() {
+	s.Offsets.Close()
+	s.Times.Close()
+	s.Offsets, s.Times = Index{EntrySize: OffsetEntrySize}, Index{EntrySize: TimeEntrySize}
+	s.FirstTimestamp, s.Resumed, s.Loaded, s.Claim = NoTimestamp, 0, false, nil
+	s.Rewind()
+}
+
+// ForgetAborted empties the transaction index before a rebuild. That outdates the last resume point.
+func (s *Segment) ForgetAborted() {
+	s.Aborted, s.HasTxnIndex = nil, false
+	s.TxnIndexSize, s.TxnIndexEnd, s.Resumed = 0, 0, 0
 }
 
 // ErrWrongIndex marks an index that contradicts the batches.

@@ -15,8 +15,8 @@ const NoTimestamp = -1
 // Segment is N.log and its indexes. The log's lock guards all fields. The bytes below Size
 // change only in a truncation.
 //
-// A segment is sealed once its bytes are synced and its index files are written; until then
-// those do not exist. A start rebuilds the indexes of a segment that is not sealed.
+// A segment is sealed once its bytes are synced and its index files are complete. Until then
+// those have OpenSuffix, if they exist (growing.go).
 type Segment struct {
 	Base    int64
 	Size    int64 // bytes of whole batches in N.log
@@ -26,19 +26,23 @@ type Segment struct {
 
 	Offsets Index
 	Times   Index
-	Aborted []producer.AbortedTxn // only while it is not sealed
-	// HasTxnIndex is set if a sealed segment has an N.txnindex.
+	// Aborted are the entries after those of the transaction index's file. Readers share the array.
+	Aborted []producer.AbortedTxn
+	// HasTxnIndex is set if there is such a file.
 	HasTxnIndex bool
-	// TxnIndexSize is the size of that file when it was written or first read, or 0.
-	TxnIndexSize int64
-	// Loaded is set if the indexes on the heap began as files from before the start.
+	// TxnIndexSize is the size of its valid entries, and TxnIndexEnd an offset above all their
+	// markers. Each is 0 if it is unknown.
+	TxnIndexSize, TxnIndexEnd int64
+	// Resumed is the position from which a start after a crash would have to scan the segment.
+	Resumed int64
+	// Loaded is set if entries on the heap were read back from their files.
 	Loaded bool
 	// Claim is set while MaxTimestamp depends on such a file.
 	Claim *Claim
 	// HasMarkers is set if recovery found control batches in the segment.
 	HasMarkers bool
 	Sealed     bool
-	// Stale is set if index files exist that must not be used.
+	// Stale is set if index files with Kafka's names exist that must not be used.
 	Stale bool
 
 	// bytesSinceIndex is the size of the batches since the last index entry.
@@ -102,7 +106,7 @@ func (s *Segment) AddBatch(b batch.Batch, position int64, interval int32) {
 
 // IndexMaxTimestamp adds the largest timestamp to the time index, if it has increased.
 func (s *Segment) IndexMaxTimestamp() {
-	e, ok := s.Times.last()
+	e, ok := s.Times.Last()
 	if s.MaxTimestamp > e.Key || !ok && s.MaxTimestamp > NoTimestamp {
 		s.Times.appendTime(s.MaxTimestamp, int32(s.OffsetOfMax-s.Base))
 	}
@@ -141,10 +145,10 @@ func (s *Segment) CheckOffsets(b batch.Batch, walk *Scanner, limit int64) error 
 func (s *Segment) Rewind() {
 	s.Size, s.Next, s.hints = 0, s.Base, [len(s.hints)]hint{}
 	s.MaxTimestamp, s.OffsetOfMax, s.bytesSinceIndex = NoTimestamp, s.Base, 0
-	if e, ok := s.Times.last(); ok {
+	if e, ok := s.Times.Last(); ok {
 		s.MaxTimestamp, s.OffsetOfMax = e.Key, s.Base+e.Value
 	}
-	if e, ok := s.Offsets.last(); ok {
+	if e, ok := s.Offsets.Last(); ok {
 		s.Size = e.Value
 	}
 }
@@ -152,10 +156,19 @@ func (s *Segment) Rewind() {
 // MarkSealed frees the indexes on the heap, once their files are written.
 func (s *Segment) MarkSealed() {
 	s.Sealed = true
-	s.Offsets.OnDisk, s.Offsets.Heap = true, nil
-	s.Times.OnDisk, s.Times.Heap = true, nil
-	if len(s.Aborted) > 0 {
-		s.HasTxnIndex, s.TxnIndexSize = true, int64(len(s.Aborted))*producer.TxnEntrySize
+	for _, x := range []*Index{&s.Offsets, &s.Times} {
+		x.Close() // it may have missed the rename
+		x.OnDisk, x.Heap = true, nil
 	}
-	s.Aborted = nil
+	s.markAbortedStored(len(s.Aborted))
+}
+
+// ClaimLastEntries makes the time index's last entry the Claim, up to the last entry of either index.
+func (s *Segment) ClaimLastEntries() {
+	indexed, _ := s.Offsets.Last()
+	newest, ok := s.Times.Last()
+	if !ok {
+		newest.Key = NoTimestamp
+	}
+	s.Claim = &Claim{Entry: newest, End: s.Base + max(indexed.Key, newest.Value) + 1}
 }

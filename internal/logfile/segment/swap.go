@@ -100,8 +100,8 @@ func (w Swap) rename(suffixes []string, from, to string) error {
 }
 
 // FinishSwaps completes or discards the swaps that a crash has interrupted, removes
-// temporary and deleted files, and returns the directory's new entries. Producer snapshots
-// stay, because compaction does not change the state at an offset.
+// temporary and deleted files, and returns the directory's new entries. Open indexes stay. So do
+// producer snapshots, because compaction does not change the state at an offset.
 func FinishSwaps(fsys vfs.FS, dir string, entries []vfs.Entry) ([]vfs.Entry, error) {
 	incomplete := int64(math.MaxInt64) // Kafka can split a segment into several in one swap
 	swaps := map[int64]bool{}
@@ -109,7 +109,7 @@ func FinishSwaps(fsys vfs.FS, dir string, entries []vfs.Entry) ([]vfs.Entry, err
 	for _, e := range entries {
 		base, ok := leadingOffset(e.Name)
 		switch suffix := filepath.Ext(e.Name); {
-		case e.IsDir:
+		case e.IsDir, IsOpenIndex(e.Name):
 		case suffix == SwapSuffix && ok:
 			swaps[base] = true
 		case suffix == CleanedSuffix && ok:

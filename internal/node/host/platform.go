@@ -55,6 +55,8 @@ type Simulation struct {
 	// 64 MiB of a backup's objects, which a run of seconds and kilobytes would never reach.
 	SweepInterval time.Duration
 	ObjectBytes   int64
+	// ResumeBytes likewise replaces the growth that gives a log a resume point.
+	ResumeBytes int64
 }
 
 // Loaded is what a broker has once its logs are open.
