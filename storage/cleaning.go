@@ -10,7 +10,9 @@ import (
 	"slices"
 
 	"github.com/klamm/klamm/internal/logfile/durable"
+	"github.com/klamm/klamm/internal/logfile/producer"
 	"github.com/klamm/klamm/internal/logfile/segment"
+	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/storage/internal/cleaner"
 	"github.com/klamm/klamm/storage/vfs"
 )
@@ -54,9 +56,7 @@ func (l *Log) clean(ctx context.Context, highWatermark func() int64, r cleaner.R
 	if err := l.flushClosed(); err != nil {
 		return result, false, err
 	}
-	plan := c.plan(d)
-	result, err = cleaner.Clean(ctx, c, plan, r)
-	c.discard()
+	plan, result, err := c.run(ctx, d, r)
 	if _, failedIO := errors.AsType[*fs.PathError](err); segment.IsDamage(err) || failedIO && !isFull(err) {
 		err = l.readFailed(err)
 	}
@@ -70,6 +70,24 @@ func (l *Log) clean(ctx context.Context, highWatermark func() int64, r cleaner.R
 	state.unfinished, state.usedPermit = plan.End, plan.Permit
 	state.notBefore = l.now().Add(extraPassPause * l.now().Sub(began))
 	return result, true, nil
+}
+
+// run plans and runs a pass. If that finds a wrong transaction index, run has the index rebuilt and starts over once.
+func (c *cleaning) run(ctx context.Context, d dirtiness, r cleaner.Resources) (cleaner.Plan, cleaner.Result, error) {
+	for audited := false; ; audited = true {
+		plan := c.plan(d)
+		result, err := cleaner.Clean(ctx, c, plan, r)
+		c.discard()
+		if _, wrong := errors.AsType[*producer.Mismatch](err); !wrong || audited {
+			return plan, result, err
+		}
+		for _, s := range plan.Segments {
+			_, err := c.log.abortedBetween(s.Base, s.End)
+			if err := cmp.Or(err, ctx.Err()); err != nil {
+				return plan, result, err
+			}
+		}
+	}
 }
 
 func (c *cleaning) plan(d dirtiness) cleaner.Plan {
@@ -145,7 +163,7 @@ func (c *cleaning) release() error {
 // Open implements cleaner.Log.
 func (c *cleaning) Open(s cleaner.Segment) (in cleaner.Input, err error) {
 	l := c.log
-	if in.Aborted, err = l.abortedBetween(s.Base, s.End); err != nil {
+	if in.Aborted, err = l.searchAborted(s.Base, s.End); err != nil {
 		return in, err
 	}
 	l.mu.Lock()
@@ -159,6 +177,17 @@ func (c *cleaning) Open(s cleaner.Segment) (in cleaner.Input, err error) {
 		in.File.Retain()
 	}
 	return in, err
+}
+
+// Walk implements cleaner.Log.
+func (c *cleaning) Walk(from int64, visit func(batch.Batch) bool) error {
+	l := c.log
+	return l.walkFailed(segment.Source(l.openSegment).WalkIntact(from, l.LEO(), func(b batch.Batch) error {
+		if !visit(b) {
+			return io.EOF
+		}
+		return nil
+	}))
 }
 
 // swap names the files of the cleaned segment. The caller holds syncing, because a deleted

@@ -55,7 +55,7 @@ func (p *pass) read(ctx context.Context, s Segment, visit func(stored) error) er
 		if err := visit(b); err != nil {
 			return fmt.Errorf("batch at offset %d: %w", b.BaseOffset(), err)
 		}
-		seen.Next = b.NextOffset()
+		seen.Next, p.readTo = b.NextOffset(), b.NextOffset()
 		if size := b.header.Size(); min(2*size, maxBuffer) > cap(p.readBuffer) {
 			p.readBuffer = make([]byte, 0, min(4*size, maxBuffer))
 			walk.Buffer = p.readBuffer

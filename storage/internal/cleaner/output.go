@@ -162,6 +162,9 @@ func (o *output) finish(ctx context.Context) error {
 	if err := o.flush(ctx); err != nil {
 		return err
 	}
+	if err := o.confirmOpenTransactions(ctx); err != nil {
+		return err
+	}
 	o.segment.IndexMaxTimestamp()
 	return o.log.Swap(o.inputs, o.segment)
 }

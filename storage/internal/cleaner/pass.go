@@ -71,12 +71,13 @@ type pass struct {
 	selected []bool // the records of the current batch that remain
 	txns     transactions
 	epoch    int32 // the leader epoch of the previous batch
+	readTo   int64 // the offset after the previous batch
 	result   Result
 
 	readBuffer, writeBuffer []byte
 }
 
-// Clean runs one pass.
+// Clean runs one pass. It returns a *producer.Mismatch if a transaction index is wrong.
 func Clean(ctx context.Context, log Log, plan Plan, r Resources) (Result, error) {
 	offsets, err := newOffsetMap(plan.End-plan.FirstDirty, r.MapBytes, r.LoadFactor)
 	if err != nil {
@@ -111,22 +112,25 @@ func (p *pass) mapKeys(ctx context.Context) error {
 		if max(s.Base, p.FirstDirty) >= min(s.End, p.End) {
 			continue
 		}
-		err := p.read(ctx, s, func(b stored) (err error) {
-			switch {
-			case b.BaseOffset() >= p.End:
+		err := p.read(ctx, s, func(b stored) error {
+			if b.BaseOffset() >= p.End {
 				return errMapped
-			case b.IsControl():
-				_, err = p.txns.end(b.Batch)
-			case !p.txns.observe(b.Batch) && b.NextOffset() > p.FirstDirty:
-				err = p.offsets.scan(&p.filter, b.Batch, put)
 			}
-			return err
+			if b.IsControl() {
+				_, err := p.txns.end(b.Batch)
+				return err
+			}
+			aborted, err := p.txns.observe(b.Batch)
+			if err != nil || aborted || b.NextOffset() <= p.FirstDirty {
+				return err
+			}
+			return p.offsets.scan(&p.filter, b.Batch, put)
 		})
 		if err != nil && !errors.Is(err, errMapped) && !errors.Is(err, ErrDeleted) {
 			return fmt.Errorf("map the keys of segment %d: %w", s.Base, err)
 		}
 	}
-	return nil
+	return p.confirmOpenTransactions(ctx)
 }
 
 // copySegments cleans the segments below End.

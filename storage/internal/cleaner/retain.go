@@ -56,11 +56,11 @@ func (p *pass) selectRecords(b batch.Batch, out *output) (kept int, expiring boo
 		kept, err = p.selectIf(b, func(*record) bool { return true })
 		return kept, !needed, err
 	}
-	switch {
-	case b.BaseOffset() >= p.End:
+	if b.BaseOffset() >= p.End {
 		return int(b.RecordCount()), false, nil
-	case p.txns.observe(b):
-		return 0, false, nil
+	}
+	if aborted, err := p.txns.observe(b); err != nil || aborted {
+		return 0, false, err
 	}
 	kept, err = p.selectIf(b, func(r *record) bool {
 		switch {

@@ -1,6 +1,8 @@
 package cleaner
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 
 	"github.com/klamm/klamm/internal/logfile/producer"
@@ -17,6 +19,7 @@ type transactions struct {
 type transaction struct {
 	hasRecords bool
 	aborted    bool // according to the transaction index
+	confirmed  bool // confirmOpenTransactions has compared aborted with the marker
 	retained   bool // the output has one of its batches
 }
 
@@ -45,16 +48,20 @@ func (t *transactions) indexEntry(b batch.Batch) (producer.AbortedTxn, bool) {
 	return txns[0], true
 }
 
-// observe notes a data batch and reports whether it is aborted.
-func (t *transactions) observe(b batch.Batch) bool {
+// observe notes a data batch and reports whether it is aborted. It fails if the transaction index
+// covers only a part of the transaction.
+func (t *transactions) observe(b batch.Batch) (aborted bool, _ error) {
 	if !b.IsTransactional() || b.RecordCount() == 0 {
-		return false
+		return false, nil
 	}
 	txn := t.open[b.ProducerID()]
-	_, txn.aborted = t.indexEntry(b)
-	txn.hasRecords = true
+	_, aborted = t.indexEntry(b)
+	if txn.hasRecords && txn.aborted != aborted {
+		return false, contradiction(b)
+	}
+	txn.hasRecords, txn.aborted = true, aborted
 	t.open[b.ProducerID()] = txn
-	return txn.aborted
+	return aborted, nil
 }
 
 // retain notes that a batch is in the output, with or without records.
@@ -76,7 +83,40 @@ func (t *transactions) end(b batch.Batch) (needed bool, err error) {
 	txn := t.open[b.ProducerID()]
 	delete(t.open, b.ProducerID())
 	if txn.hasRecords && txn.aborted != marker.Abort {
-		return true, fmt.Errorf("the marker of producer %d contradicts the transaction index; run klamm fsck", b.ProducerID())
+		return true, contradiction(b)
 	}
 	return txn.retained, nil
+}
+
+// contradiction returns the error for a batch that shows the transaction index to be wrong.
+func contradiction(b batch.Batch) error {
+	return &producer.Mismatch{
+		Marker: b.BaseOffset(),
+		Since:  b.BaseOffset(),
+		Reason: fmt.Sprintf("a transaction of producer %d contradicts the transaction index; run klamm fsck", b.ProducerID()),
+	}
+}
+
+// confirmOpenTransactions reads ahead to the markers of the open transactions, and compares them with the
+// transaction index. The index has no checksum, so it alone must never cause the removal of a record.
+func (p *pass) confirmOpenTransactions(ctx context.Context) error {
+	ahead := newTransactions()
+	for id, txn := range p.txns.open {
+		if txn.hasRecords && !txn.confirmed {
+			txn.confirmed = true
+			ahead.open[id], p.txns.open[id] = txn, txn
+		}
+	}
+	if len(ahead.open) == 0 {
+		return nil
+	}
+	var err error
+	walkErr := p.log.Walk(p.readTo, func(b batch.Batch) bool {
+		err = p.throttle(ctx, b.Size())
+		if err == nil && b.IsControl() {
+			_, err = ahead.end(b)
+		}
+		return err == nil && len(ahead.open) > 0
+	})
+	return cmp.Or(err, walkErr)
 }

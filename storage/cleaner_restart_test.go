@@ -1,0 +1,55 @@
+package storage
+
+import (
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/klamm/klamm/internal/logfile/segment"
+)
+
+func (c *compactedLog) restartedCleanly() *compactedLog {
+	closeStore(c.t, c.store, 1)
+	return c.restartedOn(c.mem.Kill())
+}
+
+func TestPassAfterARestartReadsTheCleanSectionOnce(t *testing.T) {
+	c := newCompactedLog(t)
+	c.configure(func(cfg *LogConfig) { cfg.SegmentBytes = 1 << 20 })
+	for i := range 200 {
+		c.putInTxn(1, fmt.Sprint(i, "=", strings.Repeat("v", 100)))
+		c.endTxn(1, false)
+	}
+	c.cleanAll()
+	closeStore(t, c.store, 1)
+
+	var read atomic.Int64
+	c.Log = openTest(t, countingFS{c.mem, &read}, c.Path(), cleanOptions())
+	c.SetConfig(c.cfg)
+	c.compaction.firstDirty = c.LEO()
+	c.PermitRemoval(c.LEO(), c.clock)
+	read.Store(0)
+	_, ran, err := c.clean(t.Context(), c.LEO, c.resources())
+	check(t, err)
+	if !ran || read.Load() > c.Size()*11/10 { // a batch at the end of a buffer is read twice
+		t.Errorf("the pass read %d bytes of a log of %d", read.Load(), c.Size())
+	}
+}
+
+func TestAbortBeyondThePassIsFoundWithoutItsIndex(t *testing.T) {
+	c := newCompactedLog(t)
+	c.put("a=1")
+	c.putInTxn(1, "a=aborted")
+	check(t, c.Roll())
+	c.endTxn(1, true)
+	check(t, c.Roll())
+	c.put("b=1")
+	closeStore(t, c.store, 1)
+	check(t, c.mem.Remove(c.file(2, segment.TxnIndexSuffix)))
+	c = c.restartedOn(c.mem.Kill())
+	c.configure(func(cfg *LogConfig) { cfg.Compaction.MinDirtyRatio = 1 })
+	c.RequestCleaning(2)
+	c.cleanDue()
+	c.expect("a=1 - marker b=1")
+}
