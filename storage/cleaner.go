@@ -13,9 +13,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/klamm/klamm/internal/base/wait"
-	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
-	"github.com/klamm/klamm/storage/internal/checkpoint"
 	"github.com/klamm/klamm/storage/internal/cleaner"
 )
 
@@ -259,46 +257,4 @@ func (c *Cleaner) noteOutcome(d dirtyLog, err error) {
 	c.uncleanable[d.log] = UncleanableLog{d.tp, d.log.owner, d.dirtyBytes, err, backoff, c.store.cfg.Now().Add(pause)}
 	c.log.Error().Err(err).Str("topic", d.tp.Topic).Int32("partition", d.tp.Partition).Dur("retry_in", pause).
 		Msg("cannot compact the log; it grows until the cause is fixed")
-}
-
-// checkpointCleaner writes the first dirty offsets of a directory's logs.
-func (s *Store) checkpointCleaner(d *Dir) error {
-	d.checkpoint.Lock()
-	defer d.checkpoint.Unlock()
-	offsets := s.offsetsOfUnopened(d, d.firstDirtyOffsets)
-	for tp := range offsets {
-		offsets[tp] = d.firstDirtyLocked(tp)
-	}
-	for tp, l := range s.everyLog() {
-		l.mu.Lock()
-		if l.owner == d && l.compaction.firstDirty > 0 {
-			offsets[tp] = l.compaction.firstDirty
-		}
-		l.mu.Unlock()
-	}
-	if err := d.saveLocked(sidefile.CleanerOffsets.Name, &d.checkedFirstDirty, offsets); err != nil {
-		return err
-	}
-	return d.saveLocked(checkpoint.CleanerFile, &d.firstDirtyOffsets, offsets)
-}
-
-// firstDirtyLocked returns the lower of a partition's two saved offsets. One that is too low costs
-// a pass. One that is too high would let a tombstone go before the value that it deletes.
-func (d *Dir) firstDirtyLocked(tp protocol.TopicPartition) int64 {
-	if checked := recordedOffset[int64](d.checkedFirstDirty, tp); checked != nil {
-		return min(*checked, d.firstDirtyOffsets[tp])
-	}
-	return d.firstDirtyOffsets[tp]
-}
-
-// loadFirstDirty gives a log that was just opened its checkpointed first dirty offset. An offset
-// beyond the closed segments is of records that are gone, and is dropped.
-func (d *Dir) loadFirstDirty(tp protocol.TopicPartition, l *Log) {
-	d.checkpoint.Lock()
-	defer d.checkpoint.Unlock()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if offset := d.firstDirtyLocked(tp); offset <= l.activeLocked().Base {
-		l.compaction.firstDirty = offset
-	}
 }

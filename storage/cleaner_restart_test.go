@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/internal/logfile/segment"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 )
 
 func (c *compactedLog) restartedCleanly() *compactedLog {
@@ -52,4 +53,39 @@ func TestAbortBeyondThePassIsFoundWithoutItsIndex(t *testing.T) {
 	c.RequestCleaning(2)
 	c.cleanDue()
 	c.expect("a=1 - marker b=1")
+}
+
+func TestRestartCausesNoPassWithoutTombstones(t *testing.T) {
+	c := newCompactedLog(t)
+	c.put("a=1", "b=1")
+	c.cleanAll()
+	c = c.restartedCleanly()
+	c.wait(2 * deleteRetention)
+	if passes := c.cleanDue(); passes > 0 {
+		t.Errorf("%d passes, want none", passes)
+	}
+}
+
+func TestTombstonesExpireDespiteFrequentRestarts(t *testing.T) {
+	for _, file := range []string{"current", "stale", "corrupt"} {
+		t.Run(file, func(t *testing.T) {
+			c := newCompactedLog(t)
+			path := sidefile.DeleteHorizons.Path("/a")
+			c.put("a=1")
+			c.cleanAll()
+			contents := map[string][]byte{"stale": readFile(t, c.mem, path), "corrupt": []byte("{")}
+			c.put("k=")
+			c.put("b=1")
+			c.cleanAll()
+			contents["current"] = readFile(t, c.mem, path)
+			check(t, sidefile.DeleteHorizons.Replace(c.mem, "/a", contents[file]))
+			for range 2 {
+				c.expect("a=1 k= b=1")
+				c = c.restartedCleanly()
+				c.wait(deleteRetention / 2)
+				c.cleanDue()
+			}
+			c.expect("a=1 b=1")
+		})
+	}
 }

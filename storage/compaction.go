@@ -68,19 +68,24 @@ type CompactionState struct {
 func (l *Log) CompactionState() CompactionState {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	c, now := &l.compaction, l.now()
-	if c.earliestHorizon == 0 {
-		// Finding out would mean reading every compacted log after each start.
-		c.earliestHorizon = l.cfg.Compaction.deleteHorizon(now)
-	}
+	c, horizon := &l.compaction, l.earliestHorizonLocked()
 	if ranges := l.damageLocked(); len(ranges) > 0 {
 		// The repair can bring back records that were compacted away.
 		return CompactionState{FirstDirtyOffset: max(min(c.firstDirty, ranges[0].From), l.localStartLocked())}
 	}
 	return CompactionState{
 		FirstDirtyOffset: max(c.firstDirty, l.localStartLocked()),
-		NeedsPermit:      c.firstDirty > l.localStartLocked() && c.earliestHorizon <= l.ageTime().UnixMilli() && c.permit == c.usedPermit,
+		NeedsPermit:      c.firstDirty > l.localStartLocked() && horizon <= l.ageTime().UnixMilli() && c.permit == c.usedPermit,
 	}
+}
+
+// earliestHorizonLocked returns the first delete horizon in the clean section. If that is unknown, it
+// assumes the latest possible one, because finding out would mean reading the log.
+func (l *Log) earliestHorizonLocked() int64 {
+	if l.compaction.earliestHorizon == 0 {
+		l.compaction.earliestHorizon = l.cfg.Compaction.deleteHorizon(l.now())
+	}
+	return l.compaction.earliestHorizon
 }
 
 // RequestCleaning has the log compacted up to an offset once that is committed, whatever

@@ -58,6 +58,8 @@ type Dir struct {
 	firstDirtyOffsets map[protocol.TopicPartition]int64
 	// These are from klamm's copies with a checksum. Each is nil without a usable file.
 	decidedStarts, checkedFirstDirty map[protocol.TopicPartition]int64
+	// horizons is nil until horizonsLocked has read the file.
+	horizons savedHorizons
 	// found describes the directory before this process wrote to it. Its firstDirty is unused.
 	found history
 }

@@ -41,14 +41,19 @@ func isChecked(name string) bool {
 
 // writeCheckpoint replaces an offset checkpoint, durably.
 func (d *Dir) writeCheckpoint(name string, offsets map[protocol.TopicPartition]int64) error {
-	if err := d.Err(); err != nil {
-		return err
-	}
 	encode := checkpoint.AppendOffsets
 	if isChecked(name) {
 		encode = checkpoint.AppendChecked
 	}
-	err := durable.WriteFile(d.fs, filepath.Join(d.path, name), encode(nil, offsets))
+	return d.replaceFile(name, encode(nil, offsets))
+}
+
+// replaceFile durably sets the content of a file. Any error but a full volume fails the directory.
+func (d *Dir) replaceFile(name string, data []byte) error {
+	if err := d.Err(); err != nil {
+		return err
+	}
+	err := durable.WriteFile(d.fs, filepath.Join(d.path, name), data)
 	if err == nil {
 		err = d.fs.SyncDir(d.path)
 	}

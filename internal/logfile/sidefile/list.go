@@ -34,6 +34,8 @@ var (
 	// them in the same way as those.
 	LogStarts      = File{"klamm.log-starts", LogDir}
 	CleanerOffsets = File{"klamm.cleaner-offsets", LogDir}
+	// DeleteHorizons holds the time at which the first tombstone or marker of each compacted log expires.
+	DeleteHorizons = File{"klamm.delete-horizons", LogDir}
 	// Scrub holds the position of the scrubber.
 	Scrub = File{"klamm.scrub", LogDir}
 )
