@@ -19,7 +19,8 @@ import (
 
 // CleanerConfig are the settings of a Cleaner. All but Threads must be positive.
 type CleanerConfig struct {
-	// Threads is how many logs are cleaned at a time; 0 cleans none. log.cleaner.threads.
+	// Threads is how many logs are cleaned at a time, besides one of an internal topic; 0 cleans none.
+	// log.cleaner.threads.
 	Threads int
 	// MapBytes is the memory for the offset maps of all threads. A dirty section with more
 	// keys takes several passes. log.cleaner.dedupe.buffer.size.
@@ -70,7 +71,21 @@ const (
 	maxInterruptions = 3
 	// cleanerBurst is how many bytes may exceed the I/O limit at once.
 	cleanerBurst = 64 << 10
+	// maxInternalMapBytes bounds the offset map for internal topics, which holds 470,000 keys by default.
+	maxInternalMapBytes = 8 << 20
 )
+
+// cleanerPool is a set of logs with its own queue and threads. Internal topics have their own
+// pool, because a pass over a large changelog can take hours.
+type cleanerPool int
+
+const (
+	userPool cleanerPool = iota
+	internalPool
+	cleanerPools
+)
+
+func (p cleanerPool) has(l *Log) bool { return l.opts.internalTopic == (p == internalPool) }
 
 // Cleaner compacts the logs of a Store whose configuration asks for it, the dirtiest first.
 type Cleaner struct {
@@ -85,6 +100,9 @@ type Cleaner struct {
 	uncleanable map[*Log]UncleanableLog
 	// interruptions counts the consecutive passes that a change of the log has ended.
 	interruptions map[*Log]int
+	// maxRatio and maxOverdue are from the last check of each pool.
+	maxRatio   [cleanerPools]float64
+	maxOverdue [cleanerPools]time.Duration
 }
 
 // NewCleaner returns a cleaner that is not running. highWatermark returns a partition's
@@ -119,6 +137,7 @@ func (c *Cleaner) Stats() CleanerStats {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	stats := c.stats
+	stats.MaxDirtyRatio, stats.MaxOverdue = slices.Max(c.maxRatio[:]), slices.Max(c.maxOverdue[:])
 	stats.Uncleanable = slices.Collect(maps.Values(c.uncleanable))
 	return stats
 }
@@ -132,27 +151,37 @@ func (c *Cleaner) Run(ctx context.Context) error {
 		c.restart = cancel
 		c.mu.Unlock()
 		if cfg.Threads > 0 {
-			c.schedule(untilRestart, cfg)
+			c.runPools(untilRestart, cfg)
 		}
 		<-untilRestart.Done()
 	}
 	return nil
 }
 
-// schedule keeps up to cfg.Threads passes running. It works off one list of due logs before
-// it makes the next, so a busy log cannot starve the others.
-func (c *Cleaner) schedule(ctx context.Context, cfg CleanerConfig) {
+// runPools cleans until ctx ends. The pools share the I/O limit.
+func (c *Cleaner) runPools(ctx context.Context, cfg CleanerConfig) {
 	resources := cleaner.Resources{
 		MapBytes: cfg.MapBytes / int64(cfg.Threads), LoadFactor: cfg.LoadFactor, BufferBytes: cfg.BufferBytes / cfg.Threads,
 		Limiter: rate.NewLimiter(rate.Limit(cfg.BytesPerSecond), cleanerBurst),
 	}
+	small := resources
+	small.MapBytes = min(small.MapBytes, maxInternalMapBytes)
+	var pools sync.WaitGroup
+	pools.Go(func() { c.schedule(ctx, internalPool, 1, cfg.Backoff, small) })
+	c.schedule(ctx, userPool, cfg.Threads, cfg.Backoff, resources)
+	pools.Wait()
+}
+
+// schedule runs the passes of a pool. It works off one list of due logs before it makes the next,
+// so a busy log cannot starve the others.
+func (c *Cleaner) schedule(ctx context.Context, pool cleanerPool, threads int, backoff time.Duration, resources cleaner.Resources) {
 	running, finished := map[*Log]bool{}, make(chan *Log)
 	var queue []dirtyLog
 	for ctx.Err() == nil {
 		if len(queue) == 0 {
-			queue = c.dueLogs(running)
+			queue = c.dueLogs(pool, running)
 		}
-		for ; len(queue) > 0 && len(running) < cfg.Threads; queue = queue[1:] {
+		for ; len(queue) > 0 && len(running) < threads; queue = queue[1:] {
 			next := queue[0]
 			running[next.log] = true
 			go func() {
@@ -163,7 +192,7 @@ func (c *Cleaner) schedule(ctx context.Context, cfg CleanerConfig) {
 		select {
 		case l := <-finished:
 			delete(running, l)
-		case <-time.After(cfg.Backoff):
+		case <-time.After(backoff):
 		case <-ctx.Done():
 		}
 	}
@@ -178,8 +207,8 @@ type dirtyLog struct {
 	dirtiness
 }
 
-// dueLogs returns the logs that need a pass, the dirtiest first.
-func (c *Cleaner) dueLogs(running map[*Log]bool) (due []dirtyLog) {
+// dueLogs returns the logs of a pool that need a pass, the dirtiest first.
+func (c *Cleaner) dueLogs(pool cleanerPool, running map[*Log]bool) (due []dirtyLog) {
 	now, compacted := c.store.cfg.Now(), map[*Log]bool{}
 	c.mu.Lock()
 	failed := maps.Clone(c.uncleanable)
@@ -187,7 +216,7 @@ func (c *Cleaner) dueLogs(running map[*Log]bool) (due []dirtyLog) {
 	var ratio float64
 	var overdue time.Duration
 	for tp, l := range c.store.Logs() {
-		if !l.Config().Compaction.Enabled || l.Err() != nil {
+		if !pool.has(l) || !l.Config().Compaction.Enabled || l.Err() != nil {
 			continue
 		}
 		if compacted[l] = true; running[l] || now.Before(failed[l].retryAt) {
@@ -204,9 +233,12 @@ func (c *Cleaner) dueLogs(running map[*Log]bool) (due []dirtyLog) {
 	slices.SortStableFunc(due, func(a, b dirtyLog) int { return cmp.Compare(b.ratio(), a.ratio()) })
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	maps.DeleteFunc(c.uncleanable, func(l *Log, _ UncleanableLog) bool { return !compacted[l] })
-	maps.DeleteFunc(c.interruptions, func(l *Log, _ int) bool { return !compacted[l] })
-	c.stats.LastCheck, c.stats.MaxDirtyRatio, c.stats.MaxOverdue = now, ratio, overdue
+	maps.DeleteFunc(c.uncleanable, func(l *Log, _ UncleanableLog) bool { return pool.has(l) && !compacted[l] })
+	maps.DeleteFunc(c.interruptions, func(l *Log, _ int) bool { return pool.has(l) && !compacted[l] })
+	c.maxRatio[pool], c.maxOverdue[pool] = ratio, overdue
+	if pool == userPool { // the checks of the internal topics would hide a backlog
+		c.stats.LastCheck = now
+	}
 	return due
 }
 

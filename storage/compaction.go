@@ -154,7 +154,8 @@ func (l *Log) dirtiness(highWatermark int64) (dirtiness, error) {
 	}
 	active := l.activeLocked()
 	wanted := c.wanted > max(active.Base, l.localStartLocked()) && c.wanted <= stable
-	if active.Size > 0 && (wanted || cfg.hasMaxLag() && now.Sub(active.Created).Milliseconds() > cfg.MaxLagMs) {
+	overdue := cfg.hasMaxLag() && now.Sub(active.Created).Milliseconds() > cfg.MaxLagMs
+	if active.Size > 0 && (wanted || overdue || l.delaysTakeoverLocked()) {
 		if err := l.rollLocked(appendSet{first: l.leo, next: l.leo}); err != nil {
 			return dirtiness{}, err
 		}

@@ -1,0 +1,80 @@
+package storage
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/klamm/klamm/protocol"
+)
+
+// sibling creates a log with the default settings of an internal topic in the same store. It follows c's clock.
+func (c *compactedLog) sibling(topic string) *compactedLog {
+	other := *c
+	var err error
+	other.Log, err = c.store.Create(tp(topic, 0), protocol.UUID{8}, c.owner)
+	check(c.t, err)
+	other.configure(func(cfg *LogConfig) {
+		*cfg = DefaultLogConfig()
+		cfg.Compaction = CompactionConfig{Enabled: true, DeleteRetentionMs: (24 * time.Hour).Milliseconds(), MinDirtyRatio: 0.5}
+	})
+	return &other
+}
+
+// commitOffsets overwrites 100 keys with 100 KB.
+func (c *compactedLog) commitOffsets() {
+	pairs := make([]string, 100)
+	for i := range pairs {
+		pairs[i] = fmt.Sprint(i, "=", strings.Repeat("v", 1000))
+	}
+	c.put(pairs...)
+}
+
+func TestInternalTopicsStayCloseToTheirLiveState(t *testing.T) {
+	for topic, want := range map[string]int{protocol.OffsetsTopic: 300, protocol.TransactionStateTopic: 300, "changelog": 3500} {
+		c := newCompactedLog(t).sibling(topic)
+		for range 35 { // 11 of them exceed 1 MiB
+			c.commitOffsets()
+			c.cleanDue()
+		}
+		c.verify(topic)
+		if got := len(consumeCommitted(t, c.Log)); got != want {
+			t.Errorf("%s has %d records, want %d", topic, got, want)
+		}
+	}
+}
+
+func TestHangingTransactionLeavesFewInternalSegments(t *testing.T) {
+	c := newCompactedLog(t).sibling(protocol.OffsetsTopic)
+	c.putInTxn(1, "a=1")
+	for range 80 {
+		c.commitOffsets()
+		c.cleanDue()
+	}
+	if got := c.SegmentCount(); got != 4 {
+		t.Errorf("%d segments, want 4", got)
+	}
+}
+
+func TestInternalTopicsDoNotWaitForAChangelog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		changelog := newCompactedLog(t)
+		offsets := changelog.sibling(protocol.OffsetsTopic)
+		changelog.SetConfig(offsets.cfg)
+		for range 30 {
+			changelog.commitOffsets()
+		}
+		check(t, changelog.Roll())
+		changelog.runCleaner(1000) // the pass takes 100 minutes
+		offsets.put("a=1", "a=2")
+		check(t, offsets.Roll())
+		time.Sleep(30 * time.Minute)
+		synctest.Wait()
+		offsets.expect("a=2")
+		if changelog.CompactionState().FirstDirtyOffset > 0 {
+			t.Error("the pass over the changelog has ended")
+		}
+	})
+}
