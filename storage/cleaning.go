@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"slices"
+	"time"
 
 	"github.com/klamm/klamm/internal/logfile/durable"
 	"github.com/klamm/klamm/internal/logfile/producer"
@@ -35,6 +36,7 @@ const (
 type cleaning struct {
 	log         *Log
 	truncations int
+	planned     time.Time // from which the delete horizon counts
 
 	// The cleaned segment, if one is being written.
 	file *segment.Handle
@@ -63,9 +65,13 @@ func (l *Log) clean(ctx context.Context, highWatermark func() int64, r cleaner.R
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := cmp.Or(c.checkLocked(), err); err != nil {
+		l.compaction.markers = markerExpiry{}
 		return result, false, err
 	}
 	state := &l.compaction
+	if l.opts.internalTopic {
+		state.markers = state.markers.after(plan, result, c.planned, l.now())
+	}
 	state.firstDirty, state.earliestHorizon = result.FirstDirty, result.EarliestHorizon
 	state.unfinished, state.usedPermit = plan.End, plan.Permit
 	state.notBefore = l.now().Add(extraPassPause * l.now().Sub(began))
@@ -81,6 +87,9 @@ func (c *cleaning) run(ctx context.Context, d dirtiness, r cleaner.Resources) (c
 		if _, wrong := errors.AsType[*producer.Mismatch](err); !wrong || audited {
 			return plan, result, err
 		}
+		c.log.mu.Lock()
+		c.log.compaction.markers = markerExpiry{} // as after any failed pass
+		c.log.mu.Unlock()
 		for _, s := range plan.Segments {
 			_, err := c.log.abortedBetween(s.Base, s.End)
 			if err := cmp.Or(err, ctx.Err()); err != nil {
@@ -94,10 +103,14 @@ func (c *cleaning) plan(d dirtiness) cleaner.Plan {
 	l := c.log
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	c.planned = l.now()
 	plan := cleaner.Plan{
 		FirstDirty: d.firstDirty, End: d.end, LogStart: l.localStartLocked(), LogEnd: l.leo,
-		DeleteHorizon: l.cfg.Compaction.deleteHorizon(l.now()), Permit: l.compaction.permit, Producers: l.producers.LastBatches(),
+		DeleteHorizon: l.cfg.Compaction.deleteHorizon(c.planned), Permit: l.compaction.permit, Producers: l.producers.LastBatches(),
 		SegmentBytes: l.cfg.SegmentBytes, IndexBytes: l.cfg.SegmentIndexBytes, IndexInterval: l.cfg.IndexIntervalBytes,
+	}
+	if plan.Permit.Early && l.compaction.markers.isDue(plan.Permit.TimeMs) {
+		plan.MarkerLeadMs = l.compaction.markers.leadMs
 	}
 	for i, s := range l.segments[:len(l.segments)-1] {
 		if s.Base < d.end {

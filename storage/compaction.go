@@ -48,6 +48,8 @@ type compaction struct {
 	unfinished int64
 	// earliestHorizon is the first delete horizon in the clean section; 0 until it is known.
 	earliestHorizon int64
+	// markers is used only for internal topics.
+	markers markerExpiry
 	// permit is the latest one, usedPermit that of the last complete pass.
 	permit, usedPermit cleaner.Permit
 	// notBefore delays passes that the dirty ratio does not justify.
@@ -62,6 +64,8 @@ type CompactionState struct {
 	FirstDirtyOffset int64
 	// NeedsPermit is set while expired tombstones or markers wait for PermitRemoval.
 	NeedsPermit bool
+	// NeedsEarlyPermit is set while markers of an internal topic wait for PermitEarlyRemoval.
+	NeedsEarlyPermit bool
 }
 
 // CompactionState returns how far the log is compacted.
@@ -73,9 +77,12 @@ func (l *Log) CompactionState() CompactionState {
 		// The repair can bring back records that were compacted away.
 		return CompactionState{FirstDirtyOffset: max(min(c.firstDirty, ranges[0].From), l.localStartLocked())}
 	}
+	nowMs := l.ageTime().UnixMilli()
+	canUsePermit := c.firstDirty > l.localStartLocked() && c.permit == c.usedPermit
 	return CompactionState{
 		FirstDirtyOffset: max(c.firstDirty, l.localStartLocked()),
-		NeedsPermit:      c.firstDirty > l.localStartLocked() && horizon <= l.ageTime().UnixMilli() && c.permit == c.usedPermit,
+		NeedsPermit:      canUsePermit && horizon <= nowMs,
+		NeedsEarlyPermit: canUsePermit && c.markers.isDue(nowMs),
 	}
 }
 

@@ -78,3 +78,45 @@ func TestInternalTopicsDoNotWaitForAChangelog(t *testing.T) {
 		}
 	})
 }
+
+func TestInternalMarkersExpireEarly(t *testing.T) {
+	const kept, removed = "k= marker marker a=2 marker b=1", "k= a=2 marker b=1"
+	for name, test := range map[string]struct {
+		topic     string
+		wait      time.Duration
+		permit    func(*Log, int64, time.Time)
+		retention time.Duration // from the second pass on
+		due       bool
+		want      string
+	}{
+		"all replicas report": {protocol.OffsetsTopic, 10 * time.Minute, (*Log).PermitEarlyRemoval, 24 * time.Hour, true, removed},
+		"too recent":          {protocol.OffsetsTopic, 9 * time.Minute, (*Log).PermitEarlyRemoval, 24 * time.Hour, false, kept},
+		"raised retention":    {protocol.OffsetsTopic, time.Minute, (*Log).PermitEarlyRemoval, 48 * time.Hour, false, kept},
+		"replica on Kafka":    {protocol.OffsetsTopic, 23 * time.Hour, (*Log).PermitRemoval, 24 * time.Hour, true, kept},
+		"other topic":         {"changelog", 23 * time.Hour, (*Log).PermitEarlyRemoval, 24 * time.Hour, false, kept},
+	} {
+		t.Run(name, func(t *testing.T) {
+			world := newCompactedLog(t)
+			c := world.sibling(test.topic)
+			c.put("k=")
+			for i := range 3 {
+				c.putInTxn(1, fmt.Sprint("a=", i))
+				c.endTxn(1, i == 1)
+			}
+			c.put("b=1")
+			c.cleanAll()
+			c.configure(func(cfg *LogConfig) { cfg.Compaction.DeleteRetentionMs = test.retention.Milliseconds() })
+			world.wait(test.wait)
+			if state := c.CompactionState(); state.NeedsPermit || state.NeedsEarlyPermit != test.due {
+				t.Errorf("the state is %+v", state)
+			}
+			for range 2 {
+				test.permit(c.Log, c.LEO(), world.clock)
+				c.cleanDue()
+				world.wait(time.Second)
+			}
+			c.expect(test.want)
+			c.verify("at the end")
+		})
+	}
+}

@@ -11,6 +11,8 @@
 //  3. Later polls carry the target, which makes the others compact up to it.
 //  4. After two polls in a row have found all at the target, the log gets its permit.
 //
+// If every replica has sent a report, the permit also lets an internal topic remove its markers early.
+//
 // The cleaner in package storage does the removal. Package replica lists the compacted replicas,
 // and responds to the polls of other brokers (broker/replica/compaction.go). report.go has the
 // format. Nothing is stored, so a restart merely starts over.

@@ -39,6 +39,8 @@ type removal struct {
 	target    int64
 	targetAt  time.Time // zero until all replicas have responded
 	confirmed int
+	// unreported is set once a replica has responded without a report.
+	unreported bool
 
 	// These belong to the current poll. A replica that responds without a report has a nil entry.
 	Replica
@@ -53,6 +55,17 @@ func (r *removal) isConfirmed() bool {
 	return r.confirmed >= min(confirmations, len(r.Assignment.Replicas))
 }
 
+// permit gives the log the permit that the polls justify. A replica without a report may still have the
+// records of any marker, so only delete.retention.ms protects it.
+func (r *removal) permit() {
+	switch {
+	case !r.unreported:
+		r.Log.PermitEarlyRemoval(r.target, r.targetAt)
+	case r.Log.CompactionState().NeedsPermit:
+		r.Log.PermitRemoval(r.target, r.targetAt)
+	}
+}
+
 // evaluate processes a poll that began at the given time, and returns the replicas that hold back
 // the removal.
 func (r *removal) evaluate(began time.Time) (holds []Hold) {
@@ -65,6 +78,7 @@ func (r *removal) evaluate(began time.Time) (holds []Hold) {
 		case !responded:
 			hold(id, Unavailable)
 		case report == nil:
+			r.unreported = true
 			if !slices.Contains(r.Assignment.ISR, id) {
 				hold(id, OutOfSync)
 			}

@@ -2,6 +2,7 @@ package tombstone
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -40,6 +41,33 @@ func TestRemovalWaitsForEveryReplica(t *testing.T) {
 		}
 		if got := strings.Join(holds, ", "); got != poll.holds || r.target != poll.target || r.confirmed != poll.confirmed {
 			t.Errorf("poll %d: held by %q, target %d, confirmed %d times", i, got, r.target, r.confirmed)
+		}
+	}
+}
+
+func TestEarlyRemovalNeedsReportsInEveryPoll(t *testing.T) {
+	report, ids := &Report{TopicID: topicID, Offset: 5}, []protocol.NodeID{1, 2}
+	for name, test := range map[string]struct {
+		polls       []*Report
+		onlyMarkers bool
+		permitted   int64
+		early       bool
+	}{
+		"klamm":                      {[]*Report{report, report}, true, 5, true},
+		"Kafka":                      {[]*Report{nil, nil}, true, 0, false},
+		"upgraded between the polls": {[]*Report{nil, report}, true, 0, false},
+		"Kafka, after the horizon":   {[]*Report{nil, nil}, false, 5, false},
+	} {
+		log := &fakeLog{compacted: 5, onlyMarkers: test.onlyMarkers}
+		replica := Replica{TopicID: topicID, Log: log, Assignment: &metadata.Partition{Replicas: ids, ISR: ids}}
+		r := pendingRemovals(slices.Values([]Replica{replica}), nil)[log]
+		for _, other := range test.polls {
+			r.reports = map[protocol.NodeID]*Report{1: report, 2: other}
+			r.evaluate(time.Now())
+		}
+		r.permit()
+		if log.permitted != test.permitted || log.early != test.early {
+			t.Errorf("%s: permitted up to %d, early: %t", name, log.permitted, log.early)
 		}
 	}
 }

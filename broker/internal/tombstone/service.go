@@ -20,6 +20,7 @@ import (
 type Log interface {
 	CompactionState() storage.CompactionState
 	PermitRemoval(offset int64, expiredAt time.Time)
+	PermitEarlyRemoval(offset int64, expiredAt time.Time)
 }
 
 // Replica is an online replica of a compacted topic on this broker, as one poll sees it.
@@ -67,7 +68,7 @@ func (s *Service) Run(ctx context.Context, cfg Config) error {
 		for log, r := range pending {
 			holds = append(holds, r.evaluate(began)...)
 			if r.isConfirmed() {
-				log.PermitRemoval(r.target, r.targetAt)
+				r.permit()
 				delete(pending, log)
 			}
 		}
@@ -80,7 +81,8 @@ func (s *Service) Run(ctx context.Context, cfg Config) error {
 func pendingRemovals(replicas iter.Seq[Replica], earlier map[Log]*removal) map[Log]*removal {
 	pending := map[Log]*removal{}
 	for replica := range replicas {
-		if !replica.Log.CompactionState().NeedsPermit {
+		state := replica.Log.CompactionState()
+		if !state.NeedsPermit && !state.NeedsEarlyPermit {
 			continue
 		}
 		r := cmp.Or(earlier[replica.Log], &removal{since: time.Now()})

@@ -21,13 +21,17 @@ var topicID = protocol.UUID{1}
 // fakeLog has expired tombstones until it gets a permit.
 type fakeLog struct {
 	compacted, permitted int64
+	// onlyMarkers is set if nothing has reached its delete horizon. early is the kind of the permit.
+	onlyMarkers, early bool
 }
 
 func (l *fakeLog) CompactionState() storage.CompactionState {
-	return storage.CompactionState{FirstDirtyOffset: l.compacted, NeedsPermit: l.permitted == 0}
+	return storage.CompactionState{FirstDirtyOffset: l.compacted, NeedsPermit: l.permitted == 0 && !l.onlyMarkers, NeedsEarlyPermit: l.onlyMarkers}
 }
 
 func (l *fakeLog) PermitRemoval(offset int64, _ time.Time) { l.permitted = offset }
+
+func (l *fakeLog) PermitEarlyRemoval(offset int64, _ time.Time) { l.permitted, l.early = offset, true }
 
 // cluster runs the service of broker 1, whose replica is compacted up to offset 5.
 type cluster struct {

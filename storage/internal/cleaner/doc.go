@@ -12,6 +12,7 @@
 //
 // Differences from Kafka:
 //   - Tombstones and markers also wait for a Permit, which the replicas agree on.
+//   - The markers of internal topics can expire before their horizon (Plan.MarkerLeadMs).
 //   - The first batch of each leader epoch and the last of each segment remain, if only as
 //     a header. A follower then learns the true epoch history, and a swap file covers all
 //     the segments that it replaces. The last batch of a pass remains too, as in Kafka.

@@ -17,7 +17,11 @@ const NoHorizon = math.MaxInt64
 
 // Permit allows the removal of the tombstones and markers below Offset whose delete
 // horizon is at most TimeMs. The zero value allows none.
-type Permit struct{ Offset, TimeMs int64 }
+type Permit struct {
+	Offset, TimeMs int64
+	// Early is set if every replica has reported that it is compacted up to Offset.
+	Early bool
+}
 
 // Plan is the work of one pass.
 type Plan struct {
@@ -31,6 +35,8 @@ type Plan struct {
 	// DeleteHorizon is given to the batches that need one.
 	DeleteHorizon int64
 	Permit        Permit
+	// MarkerLeadMs is how long before its delete horizon a marker expires.
+	MarkerLeadMs int64
 	// Producers are the active producers, by ID.
 	Producers map[int64]producer.Last
 
@@ -53,6 +59,8 @@ type Result struct {
 	FirstDirty int64
 	// EarliestHorizon is that of the tombstones and markers left in the clean section.
 	EarliestHorizon int64
+	// EarliestMarkerHorizon is that of the markers alone.
+	EarliestMarkerHorizon int64
 	// InputBytes and OutputBytes are the sizes of the segments before and after.
 	InputBytes, OutputBytes int64
 	WrittenBytes            int64
@@ -92,7 +100,12 @@ func Clean(ctx context.Context, log Log, plan Plan, r Resources) (Result, error)
 	if err := p.mapKeys(ctx); err != nil {
 		return Result{}, err
 	}
-	p.result = Result{FirstDirty: p.End, EarliestHorizon: NoHorizon, MapUtilization: float64(int64(offsets.used)*slotBytes) / float64(r.MapBytes)}
+	p.result = Result{
+		FirstDirty:            p.End,
+		EarliestHorizon:       NoHorizon,
+		EarliestMarkerHorizon: NoHorizon,
+		MapUtilization:        float64(int64(offsets.used)*slotBytes) / float64(r.MapBytes),
+	}
 	err = p.copySegments(ctx)
 	return p.result, err
 }

@@ -42,8 +42,11 @@ func (p *pass) copyBatch(ctx context.Context, b stored, out *output) error {
 // selectRecords chooses the records that remain. expiring reports that they include a
 // tombstone or a marker that is no longer needed.
 func (p *pass) selectRecords(b batch.Batch, out *output) (kept int, expiring bool, err error) {
-	// Only a complete earlier pass guarantees that what the batch deletes or ends is gone.
 	horizon, hasHorizon := b.DeleteHorizon()
+	if b.IsControl() {
+		horizon -= p.MarkerLeadMs
+	}
+	// Only a complete earlier pass guarantees that what the batch deletes or ends is gone.
 	expired := hasHorizon && horizon <= p.Permit.TimeMs && b.NextOffset() <= min(p.FirstDirty, p.Permit.Offset) && !p.endsLog(b)
 	if b.IsControl() {
 		needed, err := p.txns.end(b)
@@ -104,6 +107,9 @@ func (p *pass) scheduleRemoval(b batch.Batch) (newHorizon int64) {
 	}
 	if !p.endsLog(b) {
 		p.result.EarliestHorizon = min(p.result.EarliestHorizon, horizon)
+		if b.IsControl() {
+			p.result.EarliestMarkerHorizon = min(p.result.EarliestMarkerHorizon, horizon)
+		}
 	}
 	return newHorizon
 }
