@@ -20,6 +20,35 @@ func (m *Machine) coldSnapshotTimer() coordinator.Timer {
 	return coordinator.Timer{Key: "cold", After: m.cfg.ColdSnapshotInterval, Event: coldSnapshotDue{}}
 }
 
+// The log is pruned ahead of the interval once the new records exceed both of these, because a takeover
+// replays them all. The second bounds the share of the snapshots in the writes.
+const (
+	minRecordsPerPrune       = 50_000
+	recordsPerSharePartition = 4
+)
+
+// fullSnapshotDue is the event after many writes.
+type fullSnapshotDue struct{}
+
+// countWrites counts the records of a request. It returns a timer if the log has outgrown the state.
+func (m *Machine) countWrites(records int) []coordinator.Timer {
+	m.written += records
+	if m.written < max(minRecordsPerPrune, recordsPerSharePartition*len(m.entries)) {
+		return nil
+	}
+	m.written = 0
+	return []coordinator.Timer{{Key: "full", After: time.Millisecond, Event: fullSnapshotDue{}}}
+}
+
+// snapshotAll makes all earlier records obsolete, and brings the next pruning forward.
+func (m *Machine) snapshotAll(now time.Time) coordinator.Outcome {
+	out := m.snapshots(now.UnixMilli(), m.sortedKeys(func(_ Key, e *entry) bool { return !e.undecodable }))
+	prune := m.pruneTimer()
+	prune.After = time.Millisecond
+	out.Timers = []coordinator.Timer{prune}
+	return out
+}
+
 func (m *Machine) sortedKeys(match func(Key, *entry) bool) []Key {
 	var keys []Key
 	for key, e := range m.entries {

@@ -37,6 +37,8 @@ type Machine struct {
 	lastOffset int64
 	// barrierOffset is the offset of the last barrier (see package proof), or 0.
 	barrierOffset int64
+	// written counts the records of requests since countWrites last scheduled snapshots.
+	written int
 }
 
 // entry is the state of one share partition.
@@ -74,7 +76,14 @@ func (m *Machine) Handle(now time.Time, to coordinator.Token, event any) coordin
 	case Request:
 		state, records, err := m.decide(now.UnixMilli(), e)
 		// A snapshot must not be refused for its size, or the share partition would be stuck.
-		return coordinator.Outcome{Records: records, Mandatory: true, Replies: []coordinator.Reply{{To: to, Answer: state, Err: err}}}
+		return coordinator.Outcome{
+			Records:   records,
+			Mandatory: true,
+			Replies:   []coordinator.Reply{{To: to, Answer: state, Err: err}},
+			Timers:    m.countWrites(len(records)),
+		}
+	case fullSnapshotDue:
+		return m.snapshotAll(now)
 	case TopicsDeleted:
 		return m.removeDeletedTopics()
 	case pruneDue:

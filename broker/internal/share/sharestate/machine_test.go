@@ -96,3 +96,35 @@ func TestBarriersArePrunedAfterAColdSnapshot(t *testing.T) {
 		t.Errorf("the barrier's key is %x, want a snapshot's with empty fields", barrierKey)
 	}
 }
+
+func TestBusyLogIsPrunedAheadOfTheInterval(t *testing.T) {
+	m, now := newTestMachine(), time.UnixMilli(1000)
+	var next, pruned int64
+	m.cfg.PruneInterval = time.Hour
+	m.cfg.Prune = func(offset int64) { pruned = offset }
+	var handle func(event any)
+	handle = func(event any) {
+		out := m.Handle(now, 1, event)
+		for _, r := range out.Records {
+			r.Offset, next = next, next+1
+			m.Replay(r)
+		}
+		if out.AfterCommit != nil {
+			out.AfterCommit(coordinator.Shard{})
+		}
+		for _, timer := range out.Timers {
+			if timer.After < m.cfg.PruneInterval {
+				handle(timer.Event)
+			}
+		}
+	}
+	idle, busy := Key{Group: "idle"}, Key{Group: "busy"}
+	handle(Request{Operation: Initialize, Key: idle})
+	handle(Request{Operation: Initialize, Key: busy})
+	for offset := range int64(minRecordsPerPrune) {
+		handle(Request{Operation: Write, Key: busy, State: State{StartOffset: offset}})
+	}
+	if next-pruned != 4 || m.entries[idle].snapshotOffset < pruned {
+		t.Errorf("the log has the offsets from %d to %d, want two snapshots and two writes", pruned, next-1)
+	}
+}
