@@ -67,7 +67,11 @@ func TestInternalTopicsDoNotWaitForAChangelog(t *testing.T) {
 			changelog.commitOffsets()
 		}
 		check(t, changelog.Roll())
-		changelog.runCleaner(1000) // the pass takes 100 minutes
+		running := changelog.runCleaner(1000) // the pass takes 100 minutes
+		cfg := running.Config()
+		cfg.Threads = 1
+		running.SetConfig(cfg)
+		synctest.Wait()
 		offsets.put("a=1", "a=2")
 		check(t, offsets.Roll())
 		time.Sleep(30 * time.Minute)
