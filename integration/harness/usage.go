@@ -20,3 +20,6 @@ func (n *Node) Usage() Usage {
 	n.t.Helper()
 	return Usage(check.UsageOf(n.t, n.cmd.Process.Pid))
 }
+
+// PID returns the ID of the node's process.
+func (n *Node) PID() int { return n.cmd.Process.Pid }
