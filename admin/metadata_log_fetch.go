@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/metadata/inspect"
 	"github.com/klamm/klamm/metadata/record"
@@ -21,9 +23,9 @@ const logFetchBytes = 4 << 20
 // controllerPages reads the log from the active controller with Fetch and FetchSnapshot
 // (KIP-595, KIP-630). Its replica ID is -1, so the quorum does not list it as an observer.
 type controllerPages struct {
-	conn   kmsg.Requestor
-	epoch  int32
-	newest snapshot.ID // zero if there is none
+	conn        kmsg.Requestor
+	epoch       int32
+	checkpoints []snapshot.ID // of the last extent
 }
 
 func (c *controllerPages) extent(ctx context.Context) (extent inspect.Extent, end int64, _ error) {
@@ -38,25 +40,48 @@ func (c *controllerPages) extent(ctx context.Context) (extent inspect.Extent, en
 	if err != nil {
 		return extent, 0, nodeError{err}
 	}
-	c.epoch, c.newest = quorum.Epoch, snapshot.ID{}
+	c.epoch = quorum.Epoch
+	extent, err = c.findCheckpoints(ctx)
+	c.checkpoints = extent.Checkpoints
+	return extent, quorum.HighWatermark, err
+}
+
+// findCheckpoints asks for the newest snapshot, and for the oldest if the log's start was deleted.
+func (c *controllerPages) findCheckpoints(ctx context.Context) (inspect.Extent, error) {
 	p, err := c.fetch(ctx, 0, 0, 1)
 	if err != nil {
-		return extent, 0, err
+		return inspect.Extent{}, err
 	}
-	extent = inspect.Extent{Start: p.LogStartOffset, NewestOnly: true}
-	if p.SnapshotID.EndOffset > 0 {
-		c.newest = snapshot.ID{Offset: p.SnapshotID.EndOffset, Epoch: protocol.ControllerEpoch(p.SnapshotID.Epoch)}
-		extent.Checkpoints = []snapshot.ID{c.newest}
+	extent, newest := inspect.Extent{Start: p.LogStartOffset, NewestOnly: true}, offeredSnapshot(p)
+	if newest.Offset > 0 {
+		extent.Checkpoints = []snapshot.ID{newest}
 	}
-	return extent, quorum.HighWatermark, nil
+	if extent.Start == 0 {
+		return extent, nil
+	}
+	p, err = c.fetch(ctx, 0, 0, 1, wire.OldestSnapshot)
+	if err != nil || !wire.OldestSnapshot.In(&p.UnknownTags) {
+		return extent, err
+	}
+	oldest := offeredSnapshot(p)
+	// Fetch serves the log's first offset only if a snapshot ends there.
+	extent = inspect.Extent{Start: min(p.LogStartOffset+1, oldest.Offset), Checkpoints: []snapshot.ID{oldest}}
+	if newest.Offset > oldest.Offset {
+		extent.Checkpoints = append(extent.Checkpoints, newest)
+	}
+	return extent, nil
+}
+
+func offeredSnapshot(p *kmsg.FetchResponseTopicPartition) snapshot.ID {
+	return snapshot.ID{Offset: p.SnapshotID.EndOffset, Epoch: protocol.ControllerEpoch(p.SnapshotID.Epoch)}
 }
 
 func (c *controllerPages) batches(ctx context.Context, offset int64) ([]byte, error) {
 	// Only committed records are used, so the check for divergence is not needed. Every
 	// offset passes it with the current epoch, except the log start.
 	lastEpoch := c.epoch
-	if offset == c.newest.Offset && offset > 0 {
-		lastEpoch = int32(c.newest.Epoch)
+	if i := slices.IndexFunc(c.checkpoints, func(id snapshot.ID) bool { return id.Offset == offset }); i >= 0 {
+		lastEpoch = int32(c.checkpoints[i].Epoch)
 	}
 	// A fetch at offset 0 would be sent to the snapshot.
 	p, err := c.fetch(ctx, max(offset, 1), lastEpoch, logFetchBytes)
@@ -74,9 +99,12 @@ func (c *controllerPages) batches(ctx context.Context, offset int64) ([]byte, er
 	return p.RecordBatches, nil
 }
 
-func (c *controllerPages) fetch(ctx context.Context, offset int64, lastEpoch, maxBytes int32) (*kmsg.FetchResponseTopicPartition, error) {
+func (c *controllerPages) fetch(ctx context.Context, offset int64, lastEpoch, maxBytes int32, flags ...wire.Tag) (*kmsg.FetchResponseTopicPartition, error) {
 	at := kmsg.NewFetchRequestTopicPartition()
 	at.CurrentLeaderEpoch, at.FetchOffset, at.LastFetchedEpoch, at.PartitionMaxBytes = c.epoch, offset, lastEpoch, maxBytes
+	for _, flag := range flags {
+		flag.Set(&at.UnknownTags, nil)
+	}
 	req := kmsg.NewPtrFetchRequest()
 	req.ReplicaID, req.MaxBytes = -1, maxBytes
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: protocol.MetadataTopic, TopicID: protocol.MetadataTopicID, Partitions: []kmsg.FetchRequestTopicPartition{at}}}

@@ -86,7 +86,8 @@ func (c *Console) timeline(ctx context.Context, q query) (g.Node, error) {
 	}))
 	list, err := stepList(t, p.rows, only)
 	return group(
-		timelineTop("/timeline", "Every change of the metadata log and its cause, from offset ", number(t.Base.Offset()+1), " to ", number(t.Latest.Offset()), "."),
+		timelineTop("/timeline", "Every change of the metadata log and its cause, from offset ", number(t.Base.Offset()+1), " to ", number(t.Latest.Offset()), ".",
+			choose(t.Base.Offset() < 0, "", " The timeline reaches back to "+exactTime(t.Base.TimestampMs())+".")),
 		overview,
 		card(q.form([]string{"kind"}, q.search("Text, or a path such as topics/orders or brokers/1"), q.field("Until", "until", "offset, time or 5m"),
 			submit("Apply"), g.If(text+kind+q.Get("until") != "", link("/timeline", "Clear filters"))), list, p.pager()),

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
@@ -107,7 +108,11 @@ func (f *logFetch) try() (*kmsg.FetchResponse, bool) {
 	p := f.empty(protocol.None)
 	end := m.Log.LEO()
 	p.HighWatermark, p.LogStartOffset = end, m.Log.LogStartOffset()
-	at, err := m.locate(f.at.FetchOffset, protocol.LeaderEpoch(f.at.LastFetchedEpoch))
+	wantsOldest := wire.OldestSnapshot.In(&f.at.UnknownTags)
+	if wantsOldest {
+		wire.OldestSnapshot.Set(&p.UnknownTags, nil)
+	}
+	at, err := m.locate(f.at.FetchOffset, protocol.LeaderEpoch(f.at.LastFetchedEpoch), wantsOldest)
 	if err == nil && at == located {
 		f.h.observers.note(f.replica, leadership.Epoch, f.at.FetchOffset, end, time.Now())
 		p.RecordBatches, err = f.read(end)
@@ -187,8 +192,8 @@ type location struct {
 var located = location{epoch: -1, end: -1, snapshot: snapshot.ID{Offset: -1, Epoch: -1}}
 
 // locate checks whether this log continues a follower's, which ends at offset with a record of
-// epoch.
-func (m *MetadataLog) locate(offset int64, epoch protocol.LeaderEpoch) (location, error) {
+// epoch. A follower that needs a checkpoint gets the newest, unless it wants the oldest.
+func (m *MetadataLog) locate(offset int64, epoch protocol.LeaderEpoch, wantsOldest bool) (location, error) {
 	start := m.Log.LogStartOffset()
 	own, end := m.Log.EndOffsetFor(epoch)
 	if own < 0 { // the follower's epoch is newer than all of this log's
@@ -210,6 +215,10 @@ func (m *MetadataLog) locate(offset int64, epoch protocol.LeaderEpoch) (location
 		// An empty follower also gets the checkpoint, which is smaller than the log.
 		loc := located
 		loc.snapshot = ids[len(ids)-1]
+		oldest := slices.IndexFunc(ids, func(id snapshot.ID) bool { return id.Offset >= start })
+		if wantsOldest && oldest >= 0 {
+			loc.snapshot = ids[oldest]
+		}
 		return loc, nil
 	case offset < start:
 		return located, errors.New("the log starts later, and no snapshot covers the earlier records")

@@ -126,5 +126,23 @@ func TestTrimmedLogIsReadFromASnapshot(t *testing.T) {
 	check.Contains(t, harness.MustRun(w.T, "metadata", "history", "--fields", "-b", n.Address, "topics/orders"), "state in the snapshot", "partitions/0/leader: 1")
 	check.Contains(t, harness.MustRun(w.T, "metadata", "history", "--fields", "--bootstrap-controller", n.Controller, "topics/orders"), "partitions/0/leader: 1")
 	_, stderr, _ := harness.Run(t, "metadata", "show", "--bootstrap-controller", n.Controller, "--at", "1")
-	check.Contains(t, stderr, "it offers only its newest snapshot")
+	check.Contains(t, stderr, "holds nothing that early")
+}
+
+func TestHistoryOutlastsTheNewestSnapshots(t *testing.T) {
+	t.Parallel()
+	n := harness.Start(t, "metadata.log.max.record.bytes.between.snapshots=1000", "metadata.log.segment.ms=1", "metadata.max.retention.bytes=30000")
+	w, topics := n.World(), 0
+	w.Await("the log to be trimmed", func() bool {
+		for range 4 {
+			topics++
+			createTopic(w, "t"+strconv.Itoa(topics), 5, 1)
+		}
+		return strings.Contains(harness.MustRun(t, "metadata", "history", "--fields", n.Data(), "brokers/1"), "after a snapshot")
+	})
+	old := "t" + strconv.Itoa(topics*2/3)
+	for _, source := range []string{n.Data(), "-b=" + n.Address, "--bootstrap-controller=" + n.Controller} {
+		check.Contains(t, harness.MustRun(t, "metadata", "history", source, "topics/"+old), "topic "+old+" created")
+	}
+	check.Contains(t, harness.MustRun(t, "metadata", "dump", "--bootstrap-controller", n.Controller), old)
 }

@@ -105,8 +105,11 @@ func (r *Reader) resume(t *inspect.Timeline, part *window) (next int64, gap stri
 		return next, ""
 	case offset >= part.afterSnapshot:
 		return next, fmt.Sprintf("the changes up to offset %d (%s) are too many to print with these; ask for them with --to %[1]d", offset, since)
-	case part.newestOnly:
+	case part.extent.NewestOnly:
 		return next, fmt.Sprintf("the node serves no changes up to offset %d (%s); a node's directory may hold them", offset, since)
+	case part.extent.Start > 0 && part.extent.Start <= offset:
+		return next, fmt.Sprintf("the history begins after the snapshot at offset %d (%s); klamm metadata dump prints the records from offset %d",
+			offset, since, part.extent.Start)
 	}
 	return next, fmt.Sprintf("the changes up to offset %d (%s) are no longer in the log", offset, since)
 }
@@ -176,7 +179,7 @@ type window struct {
 	reader *Reader
 
 	afterSnapshot int64 // the first offset after the snapshot that was read
-	newestOnly    bool
+	extent        inspect.Extent
 }
 
 var errEndOfRange = errors.New("reached the end of the range")
@@ -189,7 +192,7 @@ func (w *window) WantsPartitionsOf(topic string) bool {
 
 func (w *window) Extent() (inspect.Extent, error) {
 	extent, err := w.Source.Extent()
-	w.newestOnly = extent.NewestOnly
+	w.extent = extent
 	return extent, err
 }
 

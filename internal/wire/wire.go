@@ -43,6 +43,10 @@ const (
 	Synced       Tag = 10_200 // a partition of ListOffsets: broker/replica/departure.go
 	Restored     Tag = 10_100 // an entry of AlterClientQuotas, empty: it is from a backup, so its host need not resolve
 	ScramKeys    Tag = 10_100 // an upsertion of AlterUserScramCredentials without a salted password: the stored key, then the server key
+
+	// OldestSnapshot is an empty field of a partition in a Fetch of the metadata log. The request asks
+	// for the oldest snapshot that the log continues instead of the newest, and the response confirms that.
+	OldestSnapshot Tag = 10_600
 )
 
 // The fields of stored records. Package metadata/record has its own codec, hence no type.

@@ -38,6 +38,7 @@ type History struct {
 	From int64
 
 	newestOnly bool // as in Extent
+	logStart   int64
 }
 
 // LoadHistory is ReadHistory of Files(path).
@@ -96,7 +97,7 @@ func (h *history) finish(img *metadata.Image) *History {
 }
 
 func (h *history) begin(img *metadata.Image, voters *record.Voters, extent Extent) {
-	h.newestOnly = extent.NewestOnly
+	h.newestOnly, h.logStart = extent.NewestOnly, extent.Start
 	h.From = img.Offset() + 1
 	for t := range img.Topics() {
 		h.names[t.ID] = t.Name
@@ -199,6 +200,8 @@ func (h *History) span() string {
 		return fmt.Sprintf("offset %d, a snapshot: no log is available for its history", last)
 	case h.newestOnly:
 		return fmt.Sprintf("offsets %d to %d, after the newest snapshot: a node's directory may hold earlier records", h.From, last)
+	case h.logStart > 0 && h.logStart < h.From:
+		return fmt.Sprintf("offsets %d to %d, after a snapshot: klamm metadata dump prints the records from offset %d", h.From, last, h.logStart)
 	default:
 		return fmt.Sprintf("offsets %d to %d, after a snapshot: earlier records were deleted", h.From, last)
 	}

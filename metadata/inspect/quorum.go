@@ -109,28 +109,17 @@ func (q *Quorum) readOwner() error {
 // readLog finds the bounds of the log and the voters.
 func (q *Quorum) readLog(files []string) error {
 	var segments []string
-	var kraft snapshot.Quorum
+	var newest string // the bootstrap checkpoint, if there is no other
 	for _, file := range files {
-		id, isCheckpoint := snapshot.ParseFileName(filepath.Base(file))
-		if !isCheckpoint {
+		if _, isCheckpoint := snapshot.ParseFileName(filepath.Base(file)); isCheckpoint {
+			newest = file
+		} else {
 			segments = append(segments, file)
-			continue
 		}
-		// This is the newest checkpoint, or the bootstrap checkpoint of an empty log.
-		header, err := snapshot.Read(vfs.OS(), filepath.Dir(file), id, func(record.Record) error { return nil })
-		if err != nil {
-			return err
-		}
-		kraft = header.KRaft
-		if id.Offset == 0 {
-			continue
-		}
-		info, err := os.Stat(file)
-		if err != nil {
-			return err
-		}
-		q.Snapshot, q.SnapshotSize, q.HasSnapshot = id, info.Size(), true
-		q.LastMs = header.LastTimestampMs
+	}
+	kraft, err := q.readCheckpoint(newest)
+	if err != nil {
+		return err
 	}
 	q.EndOffset, q.LastEpoch = q.Snapshot.Offset, q.Snapshot.Epoch
 	if len(segments) > 0 {
@@ -149,6 +138,25 @@ func (q *Quorum) readLog(files []string) error {
 		q.Members = kraft.Voters.Voters
 	}
 	return nil
+}
+
+// readCheckpoint describes a checkpoint and returns its voters. An empty path means no checkpoint.
+func (q *Quorum) readCheckpoint(path string) (snapshot.Quorum, error) {
+	id, ok := snapshot.ParseFileName(filepath.Base(path))
+	if !ok {
+		return snapshot.Quorum{}, nil
+	}
+	header, err := snapshot.Read(vfs.OS(), filepath.Dir(path), id, func(record.Record) error { return nil })
+	if err != nil || id.Offset == 0 {
+		return header.KRaft, err
+	}
+	info, err := os.Stat(path)
+	if err != nil {
+		return header.KRaft, err
+	}
+	q.Snapshot, q.SnapshotSize, q.HasSnapshot = id, info.Size(), true
+	q.LastMs = header.LastTimestampMs
+	return header.KRaft, nil
 }
 
 func (q *Quorum) readSegment(path string, kraft *snapshot.Quorum) error {

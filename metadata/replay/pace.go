@@ -132,11 +132,10 @@ func (r *Replayer) newestSnapshot() (vfs.Info, error) {
 	return info, nil
 }
 
-// trim deletes the segments below the oldest retained checkpoint, as far as the log's retention
-// allows. It uses the oldest so that a restart can still fall back to it. A failure takes the log
-// offline, which the next append reports.
+// trim deletes the segments that no restart needs, as far as the log's retention allows. A failure
+// takes the log offline, which the next append reports.
 func (r *Replayer) trim() {
-	ids, err := snapshot.Checkpoints(r.cfg.FS, r.cfg.Dir)
+	ids, err := snapshot.RestartCheckpoints(r.cfg.FS, r.cfg.Dir)
 	if err != nil || len(ids) == 0 {
 		if err != nil {
 			r.log.Warn().Err(err).Msg("metadata log was not trimmed")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -256,6 +257,41 @@ func TestSnapshotsKeepInProportionToTheState(t *testing.T) {
 	} {
 		if got := (SnapshotPace{Bytes: c.bytes}).due(c.behind, c.size, 0); got != c.want {
 			t.Errorf("%+v: due is %t", c, got)
+		}
+	}
+}
+
+// A replay can begin near the start of the log, while retention goes on and few checkpoints stay.
+func TestCheckpointStaysNearTheLogStart(t *testing.T) {
+	for _, c := range []struct{ retentionBytes, maxGap int64 }{{2000, 1}, {10_000, 40}} {
+		for _, voter := range []bool{true, false} {
+			synctest.Test(t, func(t *testing.T) {
+				p := &paced{world: newWorld(t)}
+				cfg := p.log.Config()
+				cfg.SegmentBytes, cfg.RetentionBytes, cfg.RetentionMs = 500, c.retentionBytes, -1
+				p.log.SetConfig(cfg)
+				take := p.r.WriteSnapshot
+				if voter {
+					take = func(context.Context) error { return p.takeSnapshot(uint64(len(p.entries))) }
+				}
+				for range 110 {
+					p.record(t)
+					p.record(t)
+					if err := take(t.Context()); err != nil {
+						t.Fatal(err)
+					}
+					p.r.trim()
+					ids, err := snapshot.Checkpoints(p.fs, metadataDir)
+					if err != nil || len(ids) > 8 || p.log.Size() > c.retentionBytes+500 {
+						t.Fatalf("%+v: the log has %d bytes and the checkpoints %v, error %v", c, p.log.Size(), ids, err)
+					}
+					start := p.log.LogStartOffset()
+					near := func(id snapshot.ID) bool { return id.Offset >= start && id.Offset <= start+c.maxGap }
+					if start > 0 && !slices.ContainsFunc(ids, near) {
+						t.Fatalf("%+v: the log starts at %d, and the checkpoints are %v", c, start, ids)
+					}
+				}
+			})
 		}
 	}
 }

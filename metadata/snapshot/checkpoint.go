@@ -3,9 +3,7 @@ package snapshot
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/klamm/klamm/storage/vfs"
@@ -91,28 +89,6 @@ func RemoveUnfinished(fsys vfs.FS, dir string) error {
 		}
 		if err := fsys.Remove(filepath.Join(dir, e.Name)); err != nil {
 			return fmt.Errorf("remove an unfinished snapshot: %w", err)
-		}
-	}
-	return nil
-}
-
-// Reap removes all but the newest checkpoints of a node that is not a voter. It keeps older ones
-// that Raft's sidecars refer to, in case the node was a voter before.
-func Reap(fsys vfs.FS, dir string) error {
-	ids, err := Checkpoints(fsys, dir)
-	if err != nil {
-		return err
-	}
-	sidecars, err := (&Store{fs: fsys, dir: dir}).sidecars()
-	if err != nil {
-		return err
-	}
-	for _, id := range ids[:max(0, len(ids)-retain)] {
-		if slices.ContainsFunc(sidecars, func(s *sidecar) bool { return s.Checkpoint == id.FileName() }) {
-			continue
-		}
-		if err := fsys.Remove(filepath.Join(dir, id.FileName())); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("remove an old checkpoint: %w", err)
 		}
 	}
 	return nil

@@ -17,7 +17,7 @@
 // verified, made read-only, synced and renamed; the sidecar follows. So every sidecar
 // has its checkpoint, and Raft ignores a checkpoint without one. Two sidecars share a
 // checkpoint if Raft appended only its own entries between them. A valid checkpoint is
-// never rewritten.
+// never rewritten. Some old checkpoints stay for the metadata history (retention.go).
 //
 // A snapshot sent to a Raft peer starts with a preamble, from which the peer derives
 // the file's name:

@@ -62,6 +62,10 @@ func Checkpoints(fsys vfs.FS, dir string) ([]ID, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list checkpoints: %w", err)
 	}
+	return checkpointsAmong(entries), nil
+}
+
+func checkpointsAmong(entries []vfs.Entry) []ID {
 	var ids []ID
 	for _, e := range entries {
 		if id, ok := ParseFileName(e.Name); ok && !e.IsDir && id != bootstrapID {
@@ -69,7 +73,7 @@ func Checkpoints(fsys vfs.FS, dir string) ([]ID, error) {
 		}
 	}
 	slices.SortFunc(ids, ID.compare)
-	return ids, nil
+	return ids
 }
 
 // Read decodes the checkpoint id of a metadata directory.

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -16,10 +15,6 @@ import (
 	"github.com/klamm/klamm/raftlog"
 	"github.com/klamm/klamm/storage/vfs"
 )
-
-// retain is the number of snapshots to keep: the newest, and the one before, in case a peer is
-// still reading it or the newest is damaged.
-const retain = 2
 
 // Store keeps Raft's snapshots as checkpoints. It implements raftlog.SnapshotStore.
 type Store struct {
@@ -136,7 +131,7 @@ func (s *Store) Create(meta raftlog.SnapshotMeta) (raftlog.SnapshotSink, error) 
 	return &sink{store: s, id: id, meta: meta, part: part, file: f, out: newFileWriter(f)}, nil
 }
 
-// reap removes all but the newest snapshots. It durably removes the sidecars first, so that no
+// reap removes Raft's old snapshots. It durably removes the sidecars first, so that no
 // sidecar is ever without its checkpoint.
 func (s *Store) reap() error {
 	sidecars, err := s.sidecars()
@@ -153,19 +148,7 @@ func (s *Store) reap() error {
 		return fmt.Errorf("remove old snapshots: %w", err)
 	}
 	oldest, _ := ParseFileName(sidecars[retain-1].Checkpoint)
-	checkpoints, err := Checkpoints(s.fs, s.dir)
-	if err != nil {
-		return err
-	}
-	for _, id := range checkpoints {
-		if id.compare(oldest) >= 0 {
-			break
-		}
-		if err := s.fs.Remove(filepath.Join(s.dir, id.FileName())); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("remove an old checkpoint: %w", err)
-		}
-	}
-	return nil
+	return removeCheckpoints(s.fs, s.dir, func(id ID) bool { return id.compare(oldest) >= 0 })
 }
 
 // verify reads a checkpoint from end to end. Its errors name file and position.

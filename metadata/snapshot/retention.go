@@ -1,0 +1,97 @@
+package snapshot
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+
+	"github.com/klamm/klamm/internal/logfile/segment"
+	"github.com/klamm/klamm/storage/vfs"
+)
+
+const (
+	// retain is the number of snapshots to keep for a restart: the newest, and the one before, in
+	// case a peer is still reading it or the newest is damaged.
+	retain = 2
+	// maxHistoryCheckpoints limits the older checkpoints, which are kept for the history. With the
+	// default settings, the log has two or three segments and needs as many.
+	maxHistoryCheckpoints = 6
+)
+
+// RestartCheckpoints lists the checkpoints from which a node may have to restart, oldest first: the
+// two newest, and those of Raft's snapshots. The log must keep the records after them.
+func RestartCheckpoints(fsys vfs.FS, dir string) ([]ID, error) {
+	ids, err := Checkpoints(fsys, dir)
+	if err != nil || len(ids) <= retain {
+		return ids, err
+	}
+	sidecars, err := (&Store{fs: fsys, dir: dir}).sidecars()
+	if err != nil {
+		return nil, err
+	}
+	var needed []ID
+	for i, id := range ids {
+		hasSidecar := slices.ContainsFunc(sidecars, func(s *sidecar) bool { return s.Checkpoint == id.FileName() })
+		if hasSidecar || i >= len(ids)-retain {
+			needed = append(needed, id)
+		}
+	}
+	return needed, nil
+}
+
+// Reap removes the checkpoints that neither a restart nor the history needs, on a node that is not
+// a voter.
+func Reap(fsys vfs.FS, dir string) error {
+	needed, err := RestartCheckpoints(fsys, dir)
+	if err != nil || len(needed) == 0 {
+		return err
+	}
+	newest := needed[len(needed)-1] // a later one may be published meanwhile
+	return removeCheckpoints(fsys, dir, func(id ID) bool { return slices.Contains(needed, id) || id.compare(newest) > 0 })
+}
+
+// removeCheckpoints removes all checkpoints except those for a restart and for the history.
+func removeCheckpoints(fsys vfs.FS, dir string, forRestart func(ID) bool) error {
+	entries, err := fsys.ReadDir(dir)
+	if err != nil {
+		return fmt.Errorf("list checkpoints: %w", err)
+	}
+	old := slices.DeleteFunc(checkpointsAmong(entries), forRestart)
+	history := historyCheckpoints(old, segment.Offsets(entries, segment.LogSuffix))
+	for _, id := range old {
+		if slices.Contains(history, id) {
+			continue
+		}
+		if err := fsys.Remove(filepath.Join(dir, id.FileName())); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("remove an old checkpoint: %w", err)
+		}
+	}
+	return nil
+}
+
+// historyCheckpoints chooses the first checkpoint in each segment. A replay begins there once
+// retention has deleted the earlier segments. Both arguments are sorted.
+func historyCheckpoints(ids []ID, segmentBases []int64) []ID {
+	var kept []ID
+	for _, base := range segmentBases {
+		first := slices.IndexFunc(ids, func(id ID) bool { return id.Offset >= base })
+		if base > 0 && first >= 0 { // a replay from offset 0 needs no checkpoint
+			kept = append(kept, ids[first])
+		}
+	}
+	kept = slices.Compact(kept)
+	// Beyond the limit, drop the checkpoint that leaves the smallest gap, so that the rest stay spread out.
+	gapWithout := func(i int) int64 { return kept[i+1].Offset - kept[i-1].Offset }
+	for len(kept) > maxHistoryCheckpoints {
+		drop := 1
+		for i := 2; i < len(kept)-1; i++ {
+			if gapWithout(i) < gapWithout(drop) {
+				drop = i
+			}
+		}
+		kept = slices.Delete(kept, drop, drop+1)
+	}
+	return kept
+}
