@@ -48,6 +48,7 @@ type Dir struct {
 	failing  sync.Once
 	space    space
 	scrub    scrubStats
+	progress openProgress
 	cordoned atomic.Bool
 
 	// checkpoint guards the maps and the files, which say the same.

@@ -50,7 +50,9 @@ func OpenStore(ctx context.Context, fsys vfs.FS, dirs []*Dir, cfg StoreConfig, l
 	}
 	found, err := s.findLogs()
 	if err == nil {
+		stop := s.trackProgress(ctx)
 		err = inParallel(len(dirs), dirs, func(d *Dir) error { return s.openDir(ctx, d, found[d]) })
+		stop()
 	}
 	if err == nil {
 		err = s.openDuplicates(found)
@@ -159,10 +161,12 @@ func (s *Store) openDir(ctx context.Context, d *Dir, found []foundLog) error {
 	if err != nil {
 		return s.dirFailed(d, err)
 	}
+	d.progress.remainingLogs.Store(int64(len(found)))
 	if err := inParallel(max(s.cfg.RecoveryThreads, s.cfg.OpenThreads), found, func(f foundLog) error {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
+		defer d.progress.remainingLogs.Add(-1)
 		if f.future {
 			return s.openFuture(d, f.path, f.tp)
 		}

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/klamm/klamm/broker"
+	"github.com/klamm/klamm/cmd/internal/metricsport"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
@@ -27,6 +28,9 @@ type readiness struct {
 func (r *readiness) check() error {
 	if wait.IsClosed(r.stopping) || r.n.quorumFailed.Load() {
 		return errShuttingDown
+	}
+	if err := r.checkLogs(); err != nil {
+		return err
 	}
 	member := r.n.quorumMember()
 	if member == nil {
@@ -51,6 +55,20 @@ var (
 	errShuttingDown = errors.New("the node is shutting down")
 	errNoQuorum     = errors.New("no quorum: this node knows no active controller; check that a majority of the controllers is running and reachable")
 )
+
+// checkLogs returns the progress while the broker opens its logs, which goes on without a quorum.
+func (r *readiness) checkLogs() error {
+	var remaining, scanned int64
+	for _, dir := range r.n.Dirs {
+		logs, bytes := dir.OpenProgress()
+		remaining += logs
+		scanned += bytes
+	}
+	if remaining == 0 {
+		return nil
+	}
+	return fmt.Errorf("%s%d remaining, %d bytes recovered", metricsport.LoadingLogs, remaining, scanned)
+}
 
 func (r *readiness) checkBroker(b *broker.Broker) error {
 	state := broker.NotRunning

@@ -45,7 +45,13 @@ func production(binary, version string) *flavour {
 		ExposedPorts: map[string]struct{}{"9092/tcp": {}, "9404/tcp": {}},
 		Volumes:      map[string]struct{}{"/var/lib/kafka/data": {}},
 		Healthcheck: &v1.HealthConfig{
-			Test: []string{"CMD", "/usr/bin/klamm", "probe"}, Interval: 5 * time.Second, Timeout: 5 * time.Second, StartPeriod: time.Minute, Retries: 3,
+			// One check lasts as long as a recovery advances, so the container stays "starting". A check
+			// that passed instead would let a rolling restart go on. The probe limits its own requests.
+			Test:        []string{"CMD", "/usr/bin/klamm", "probe", "--recovery-wait", "2m"},
+			Interval:    5 * time.Second,
+			Timeout:     24 * time.Hour,
+			StartPeriod: time.Minute,
+			Retries:     3,
 		},
 		Labels: map[string]string{
 			"org.opencontainers.image.title":   "klamm",

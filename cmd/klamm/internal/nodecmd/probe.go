@@ -37,6 +37,7 @@ type probeFlags struct {
 	live, insecure, asJSON bool
 	caFile                 string
 	timeout, wait          time.Duration
+	recoveryWait           time.Duration
 }
 
 // probeResult is the output of klamm probe --json.
@@ -70,6 +71,7 @@ The exit code is 0 if the check passes, and 1 if it does not.`,
 	cmd.Flags().BoolVar(&flags.live, "live", false, "check liveness instead of readiness")
 	cli.DurationFlag(cmd, &flags.timeout, "timeout", 2*time.Second, "how long one attempt may take")
 	cli.DurationFlag(cmd, &flags.wait, "wait", 0, "repeat a failed check for this long")
+	cli.DurationFlag(cmd, &flags.recoveryWait, "recovery-wait", 0, "repeat a failed check for this long after each advance of log recovery")
 	cmd.Flags().StringVar(&flags.caFile, "ca-file", "", "with https: PEM file of trusted certificates (default: the system's)")
 	cmd.Flags().BoolVar(&flags.insecure, "insecure", false, "with https: do not verify the certificate")
 	cmd.Flags().BoolVar(&flags.asJSON, "json", false, "print the result as JSON")
@@ -100,11 +102,7 @@ func runProbe(cmd *cobra.Command, args []string, flags probeFlags) error {
 		}
 		return result
 	}
-	deadline := time.Now().Add(flags.wait)
-	result := probe()
-	for !result.OK && time.Now().Before(deadline) && wait.Sleep(cmd.Context(), probePause) {
-		result = probe()
-	}
+	result := flags.repeat(cmd.Context(), probe)
 	if flags.asJSON {
 		err = cli.WriteJSON(cmd.OutOrStdout(), result)
 	} else {
@@ -114,6 +112,23 @@ func runProbe(cmd *cobra.Command, args []string, flags probeFlags) error {
 		return cli.ExitCode(1)
 	}
 	return err
+}
+
+// repeat probes until the check passes or the waits have ended, and returns the last result.
+func (f probeFlags) repeat(ctx context.Context, probe func() probeResult) probeResult {
+	deadline := time.Now().Add(f.wait)
+	var progress string
+	var advanced time.Time
+	for {
+		result := probe()
+		if strings.Contains(result.Status, metricsport.LoadingLogs) && result.Status != progress {
+			progress, advanced = result.Status, time.Now()
+		}
+		waiting := time.Now().Before(deadline) || time.Since(advanced) < f.recoveryWait
+		if result.OK || !waiting || !wait.Sleep(ctx, probePause) {
+			return result
+		}
+	}
 }
 
 // probeURL returns the scheme and host that the argument or the node's variables name.
