@@ -93,6 +93,7 @@ func (l *Log) scanRestLocked(i int, s *segment.Segment) (*recoveryScan, error) {
 	if l.listedLocked(i) {
 		scan.File = damage.SkipBadSectors{File: file}
 	}
+	scan.File = l.owner.countScan(scan.File)
 	found := &recoveryScan{segment: s, from: s.Next}
 	epochs, kept := &found.epochs, &found.kept
 	scan.Intact = func(b batch.Batch, position int64) bool {
