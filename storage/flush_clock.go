@@ -3,6 +3,8 @@ package storage
 import (
 	"context"
 	"math"
+	"slices"
+	"sort"
 	"sync"
 	"time"
 
@@ -14,16 +16,22 @@ import (
 const maxFlushMs = math.MaxInt64 / int64(time.Millisecond)
 
 // flushClock knows when logs that are to be synced by time (flush.ms) are due. A
-// log is in it from its first append until its flush, so logs without such a
+// log is in it from its first append until it is due, so logs without such a
 // setting, and quiet ones, cost nothing.
 type flushClock struct {
 	// wake tells run that something is due earlier than what it waits for. Size 1:
 	// run looks at everything each time.
 	wake chan struct{}
 
-	mu   sync.Mutex
-	due  map[*Log]time.Time
-	next time.Time // what run waits for; zero for nothing
+	mu  sync.Mutex
+	due map[*Log]time.Time
+	// deadlines is sorted by time, and then by arrival. An entry that differs from due is obsolete.
+	deadlines []flushDeadline
+}
+
+type flushDeadline struct {
+	log *Log
+	at  time.Time
 }
 
 func newFlushClock() *flushClock {
@@ -40,7 +48,9 @@ func (c *flushClock) within(l *Log, d time.Duration) {
 		return
 	}
 	c.due[l] = at
-	if c.next.IsZero() || at.Before(c.next) {
+	i := sort.Search(len(c.deadlines), func(i int) bool { return c.deadlines[i].at.After(at) })
+	c.deadlines = slices.Insert(c.deadlines, i, flushDeadline{l, at})
+	if i == 0 {
 		wait.Signal(c.wake)
 	}
 }
@@ -50,25 +60,23 @@ func (c *flushClock) within(l *Log, d time.Duration) {
 func (c *flushClock) take(now time.Time) (*Log, time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.next = time.Time{}
-	for l, at := range c.due {
-		if !at.After(now) {
+	for len(c.deadlines) > 0 {
+		first := c.deadlines[0]
+		if first.at.After(now) {
+			return nil, first.at.Sub(now)
+		}
+		c.deadlines[0], c.deadlines = flushDeadline{}, c.deadlines[1:]
+		if c.due[first.log].Equal(first.at) {
 			// An append from here on sets it anew: the flush may miss it.
-			delete(c.due, l)
-			return l, 0
-		}
-		if c.next.IsZero() || at.Before(c.next) {
-			c.next = at
+			delete(c.due, first.log)
+			return first.log, 0
 		}
 	}
-	if c.next.IsZero() {
-		return nil, math.MaxInt64
-	}
-	return nil, c.next.Sub(now)
+	return nil, math.MaxInt64
 }
 
-// run syncs logs when they are due, until ctx ends.
-func (c *flushClock) run(ctx context.Context) {
+// run passes each log to the callback when it is due, until ctx ends.
+func (c *flushClock) run(ctx context.Context, enqueue func(*Log)) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -84,8 +92,7 @@ func (c *flushClock) run(ctx context.Context) {
 				timer.Reset(wait)
 				break
 			}
-			// An error has taken the directory offline and been logged.
-			_ = l.Flush(math.MaxInt64)
+			enqueue(l)
 		}
 	}
 }

@@ -89,7 +89,7 @@ func DefaultStoreConfig() StoreConfig {
 
 // Store is the logs of a node's log directories. All methods may be called
 // from several goroutines. Lock order: changing, Log.syncing, Dir.checkpoint,
-// Store.mu, Log.mu, and flushMu under all of them.
+// Store.mu, Log.mu, and those of the flush clock and queues under all of them.
 type Store struct {
 	fs   *filecache.Cache
 	cfg  StoreConfig
@@ -122,11 +122,11 @@ type Store struct {
 	deleted []deletion
 	closed  bool
 
-	// wake tells Run that toFlush or deleted has something new. Size 1: Run
+	// wake tells runDeletions that something may be due earlier. Size 1: it
 	// looks at everything each time, so one token stands for all.
-	wake    chan struct{}
-	flushMu sync.Mutex
-	toFlush map[*Log]struct{}
+	wake chan struct{}
+	// flushers has an entry for each directory, and never changes.
+	flushers map[*Dir]flusher
 	// retainNow asks for a pass of retention. Size 1: one pass does for all.
 	retainNow chan struct{}
 	// toEvict are the logs that wait for an eviction, evictQueue at most.

@@ -27,7 +27,8 @@ func (s *Store) Run(ctx context.Context, highWatermarks func() iter.Seq2[protoco
 		// On its own: removing large files must not hold up the checkpoints.
 		group.Go(func() { s.runRetention(ctx, highWatermarks) })
 	}
-	group.Go(func() { s.clock.run(ctx) })
+	group.Go(func() { s.runFlushers(ctx) })
+	group.Go(func() { s.runDeletions(ctx) })
 	group.Go(func() { s.runSpace(ctx) })
 	group.Go(func() { s.runEvictions(ctx) })
 	group.Go(func() { s.health.run(ctx) })
@@ -49,19 +50,11 @@ func (s *Store) Run(ctx context.Context, highWatermarks func() iter.Seq2[protoco
 	defer expire.Stop()
 	loaded, crowded := s.cfg.Now(), time.NewTimer(0)
 	defer crowded.Stop()
-	removal := time.NewTimer(0)
-	defer removal.Stop()
 	skip := 0 // ticks of watermarks
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-s.wake:
-			s.flushRolled(ctx)
-			removal.Reset(s.untilRemoval())
-		case <-removal.C:
-			s.removeDeleted()
-			removal.Reset(s.untilRemoval())
 		case <-recovery.C:
 			s.eachDir(s.checkpointRecoveryPoints)
 		case <-starts.C:
@@ -109,40 +102,8 @@ func newTicker(every time.Duration) *time.Ticker {
 	return time.NewTicker(every)
 }
 
-// flushSoon puts a log on the list of those to be synced. It is called under
-// the log's lock.
-func (s *Store) flushSoon(l *Log) {
-	s.flushMu.Lock()
-	s.toFlush[l] = struct{}{}
-	s.flushMu.Unlock()
-	s.signal()
-	if l.owner.tight() {
-		s.retainSoon()
-	}
-}
-
 func (s *Store) signal() {
 	wait.Signal(s.wake)
-}
-
-// flushRolled syncs the logs that have closed a segment, up to where the new
-// one begins: the active one is left to the page cache.
-func (s *Store) flushRolled(ctx context.Context) {
-	for ctx.Err() == nil {
-		var next *Log
-		s.flushMu.Lock()
-		for l := range s.toFlush {
-			next = l
-			delete(s.toFlush, l)
-			break
-		}
-		s.flushMu.Unlock()
-		if next == nil {
-			return
-		}
-		// An error has taken the directory offline and been logged.
-		_ = next.flushClosed()
-	}
 }
 
 // eachDir does something for every directory in service. What fails takes its
@@ -258,6 +219,14 @@ func (s *Store) checkpointHighWatermarks(offsets iter.Seq2[protocol.TopicPartiti
 		return 0
 	}
 	return len(all) / idleLogsPerTick
+}
+
+// runDeletions removes deleted logs when they are due, until ctx ends.
+func (s *Store) runDeletions(ctx context.Context) {
+	for ctx.Err() == nil {
+		s.removeDeleted()
+		wait.ReceiveWithin(ctx, s.wake, s.untilRemoval())
+	}
 }
 
 // untilRemoval is the time until a deleted log is due; long where there is none.
