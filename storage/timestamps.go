@@ -24,22 +24,14 @@ func (l *Log) OffsetForTimestamp(timestampMs int64) (TimestampOffset, bool, erro
 func (l *Log) OffsetOfMaxTimestamp() (TimestampOffset, bool, error) {
 	largest := int64(segment.NoTimestamp)
 	var where int64
-	for from := int64(0); ; {
-		s, err := l.openTimes(from)
-		if err != nil {
-			return TimestampOffset{}, false, err
+	err := l.visitMaxTimestamps(0, func(i int) (bool, error) {
+		if s := l.segments[i]; s.MaxTimestamp > largest {
+			largest, where = s.MaxTimestamp, s.OffsetOfMax
 		}
-		if s == nil {
-			break
-		}
-		if s.max.Key > largest {
-			largest, where = s.max.Key, s.Base+s.max.Value
-		}
-		from = s.End
-		s.release()
-	}
-	if largest == segment.NoTimestamp {
-		return TimestampOffset{}, false, nil
+		return false, nil
+	})
+	if err != nil || largest == segment.NoTimestamp {
+		return TimestampOffset{}, false, err
 	}
 	return l.search(largest, 0, func(*timeSearch) (int64, error) { return where, nil })
 }
@@ -48,7 +40,6 @@ func (l *Log) OffsetOfMaxTimestamp() (TimestampOffset, bool, error) {
 type timeSearch struct {
 	*segment.Reader
 	times segment.View
-	max   segment.Entry // largest timestamp, and the offset relative to the base where it is
 }
 
 func (s *timeSearch) release() {
@@ -60,17 +51,15 @@ func (s *timeSearch) release() {
 // start. near returns an offset in a segment before which no record matches.
 func (l *Log) search(timestampMs, start int64, near func(*timeSearch) (int64, error)) (TimestampOffset, bool, error) {
 	for from := start; ; {
-		s, err := l.openTimes(from)
+		s, err := l.openTimes(from, timestampMs)
 		if err != nil || s == nil {
 			return TimestampOffset{}, false, err
 		}
 		var found segment.TimedRecord
 		ok := false
-		if s.max.Key >= timestampMs {
-			var offset int64
-			if offset, err = near(s); err == nil {
-				found, ok, err = s.FindTime(timestampMs, max(offset, from), start)
-			}
+		offset, err := near(s)
+		if err == nil {
+			found, ok, err = s.FindTime(timestampMs, max(offset, from, s.Base), start)
 		}
 		s.release()
 		if ok || err != nil {
@@ -80,32 +69,51 @@ func (l *Log) search(timestampMs, start int64, near func(*timeSearch) (int64, er
 	}
 }
 
-// openTimes opens the segment that holds an offset. It returns nil at the end of the log.
-func (l *Log) openTimes(from int64) (*timeSearch, error) {
+// visitMaxTimestamps calls the visitor, under mu, with the index of each segment from an offset on,
+// until it is done. It first confirms the segment's largest timestamp, and otherwise opens no file.
+func (l *Log) visitMaxTimestamps(from int64, visitLocked func(i int) (done bool, _ error)) error {
 	l.mu.Lock()
-	for l.usableLocked() == nil {
-		seg := l.segments[max(l.segmentIndexLocked(from), 0)]
-		if !unconfirmed(seg) {
-			break
-		}
-		l.mu.Unlock()
-		if err := l.confirmMaxTimestamp(seg); err != nil {
-			return nil, err
-		}
-		l.mu.Lock()
-	}
 	defer l.mu.Unlock()
-	if err := l.usableLocked(); err != nil {
-		return nil, err
+	for {
+		if err := l.usableLocked(); err != nil {
+			return err
+		}
+		i := max(l.segmentIndexLocked(from), 0)
+		var done bool
+		var err error
+		switch seg := l.segments[i]; {
+		case unconfirmed(seg):
+			l.mu.Unlock()
+			err = l.confirmMaxTimestamp(seg)
+			l.mu.Lock()
+		case from >= l.leo:
+			return nil
+		case seg.Claim != nil:
+			return seg.Claim.Damage
+		default:
+			from = l.endLocked(i)
+			done, err = visitLocked(i)
+		}
+		if done || err != nil {
+			return err
+		}
 	}
-	if from >= l.leo {
-		return nil, nil
-	}
-	i := max(l.segmentIndexLocked(from), 0)
+}
+
+// openTimes opens the first segment from an offset on that reaches a time. It returns nil if there
+// is none.
+func (l *Log) openTimes(from, timestampMs int64) (s *timeSearch, err error) {
+	err = l.visitMaxTimestamps(from, func(i int) (_ bool, err error) {
+		if l.segments[i].MaxTimestamp >= timestampMs {
+			s, err = l.timeSearchLocked(i)
+		}
+		return s != nil, err
+	})
+	return s, err
+}
+
+func (l *Log) timeSearchLocked(i int) (*timeSearch, error) {
 	seg := l.segments[i]
-	if seg.Claim != nil {
-		return nil, seg.Claim.Damage
-	}
 	if err := l.readyLocked(seg); err != nil {
 		return nil, err
 	}
@@ -118,5 +126,5 @@ func (l *Log) openTimes(from int64) (*timeSearch, error) {
 		r.Release()
 		return nil, err
 	}
-	return &timeSearch{r, times, segment.Entry{Key: seg.MaxTimestamp, Value: seg.OffsetOfMax - seg.Base}}, nil
+	return &timeSearch{r, times}, nil
 }

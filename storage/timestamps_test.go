@@ -2,6 +2,7 @@ package storage
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/klamm/klamm/protocol"
@@ -97,4 +98,39 @@ func TestTimeInDamagedRecords(t *testing.T) {
 	}
 	appendTest(t, l, record(t, "x"), 1)
 	check(t, l.Close())
+}
+
+// openedSegments records the segments of which any file is opened.
+type openedSegments struct {
+	vfs.FS
+	stems map[string]bool
+}
+
+func (o openedSegments) Open(path string) (vfs.File, error) {
+	o.stems[strings.Split(path, ".")[0]] = true
+	return o.FS.Open(path)
+}
+
+func (o openedSegments) OpenWrite(path string) (vfs.File, error) {
+	o.stems[strings.Split(path, ".")[0]] = true
+	return o.FS.OpenWrite(path)
+}
+
+func TestLookupByTimeSkipsOlderSegments(t *testing.T) {
+	const last = 40
+	fsys, base := openedSegments{vfs.NewMem(), map[string]bool{}}, testNow.UnixMilli()
+	l := openTest(t, fsys, "/t-0", smallOptions())
+	for i := range int64(last + 1) {
+		appendTest(t, l, produced{timestamp: base + i}.build(t), 0)
+		check(t, l.Roll())
+	}
+	check(t, l.flushClosed())
+	clear(fsys.stems)
+	byTime, _, err := l.OffsetForTimestamp(base + last)
+	check(t, err)
+	newest, _, err := l.OffsetOfMaxTimestamp()
+	check(t, err)
+	if byTime.Offset != last || newest.Offset != last || len(fsys.stems) > 1 {
+		t.Errorf("found %+v and %+v after opening %d segments", byTime, newest, len(fsys.stems))
+	}
 }

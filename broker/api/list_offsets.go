@@ -49,7 +49,7 @@ func (h *ListOffsets) API() server.API {
 	return server.Serve(kmsg.ListOffsets, h.Handle)
 }
 
-// parallelLookups limits the partitions of one request that wait for remote storage at a time.
+// parallelLookups limits the partitions of one request that wait for the disk or remote storage at a time.
 const parallelLookups = 16
 
 // Handle responds at once, unless a lookup may need remote storage (KIP-1075).
@@ -58,7 +58,7 @@ func (h *ListOffsets) Handle(ctx context.Context, req *server.Request) server.An
 	resp := kmsg.NewPtrListOffsetsResponse()
 	resp.Version = body.Version
 	img := h.images.Image()
-	var remote []func(context.Context)
+	var local, remote []func(context.Context)
 	seen := make(map[protocol.TopicPartition]int)
 	for i := range body.Topics {
 		for j := range body.Topics[i].Partitions {
@@ -86,6 +86,8 @@ func (h *ListOffsets) Handle(ctx context.Context, req *server.Request) server.An
 				result.ErrorCode = int16(h.code(body.Version, tp, err))
 			case partition.MayWaitFor(wanted.Timestamp):
 				remote = append(remote, func(ctx context.Context) { h.list(ctx, partition, body, wanted, result) })
+			case wanted.Timestamp >= 0 || wanted.Timestamp == replica.MaxTimestamp:
+				local = append(local, func(ctx context.Context) { h.list(ctx, partition, body, wanted, result) })
 			default:
 				h.list(ctx, partition, body, wanted, result)
 			}
@@ -94,6 +96,7 @@ func (h *ListOffsets) Handle(ctx context.Context, req *server.Request) server.An
 			resp.Topics = append(resp.Topics, out)
 		}
 	}
+	runLookups(ctx, local)
 	if len(remote) == 0 {
 		return server.Answer{Response: resp}
 	}
@@ -104,14 +107,22 @@ func (h *ListOffsets) Handle(ctx context.Context, req *server.Request) server.An
 			ctx, cancel = context.WithDeadline(ctx, received.Add(timeout))
 			defer cancel()
 		}
-		var lookups errgroup.Group
-		lookups.SetLimit(parallelLookups)
-		for _, lookup := range remote {
-			lookups.Go(func() error { lookup(ctx); return nil })
-		}
-		_ = lookups.Wait() // the errors are in the response
+		runLookups(ctx, remote)
 		return server.Answer{Response: resp}
 	}}
+}
+
+// runLookups runs lookups concurrently, and waits for them.
+func runLookups(ctx context.Context, lookups []func(context.Context)) {
+	if len(lookups) == 0 {
+		return
+	}
+	var group errgroup.Group
+	group.SetLimit(parallelLookups)
+	for _, lookup := range lookups {
+		group.Go(func() error { lookup(ctx); return nil })
+	}
+	_ = group.Wait() // the errors are in the response
 }
 
 func (h *ListOffsets) remoteTimeout(body *kmsg.ListOffsetsRequest) time.Duration {

@@ -2,13 +2,16 @@ package api
 
 import (
 	"fmt"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage"
 )
 
 // listRequest returns a request for a timestamp in partition 0 of a topic.
@@ -167,4 +170,37 @@ func TestListOffsetsOfNewLeader(t *testing.T) {
 	if got := w.listed(debugger); got != "NONE 5 -1 2" {
 		t.Errorf("lost, to a debugger: %s", got)
 	}
+}
+
+// slowLookupLog calls a function before each lookup by time.
+type slowLookupLog struct {
+	replica.Log
+	before func()
+}
+
+func (l slowLookupLog) OffsetForTimestamp(timestampMs int64) (storage.TimestampOffset, bool, error) {
+	l.before()
+	return l.Log.OffsetForTimestamp(timestampMs)
+}
+
+func TestListOffsetsSearchesPartitionsConcurrently(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, disk := newDataWorld(t), make(chan struct{})
+		var lookups atomic.Int32
+		w.Wrap = func(l replica.Log) replica.Log { return slowLookupLog{l, func() { lookups.Add(1); <-disk }} }
+		req := listRequest(7, "unknown", 1)
+		for i := range parallelLookups + 1 {
+			name := fmt.Sprint("t", i)
+			w.Topic(name, 1, 1)
+			req.Topics = append(req.Topics, listRequest(7, name, 1).Topics...)
+		}
+		go func() {
+			defer close(disk)
+			synctest.Wait()
+			if got := lookups.Load(); got != parallelLookups {
+				t.Errorf("%d lookups run at a time, want %d", got, parallelLookups)
+			}
+		}()
+		w.call(req)
+	})
 }
