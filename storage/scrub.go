@@ -32,13 +32,17 @@ type scrubCursor struct {
 	Offset      int64  `json:"offset"`
 }
 
-type scrubStats struct{ bytes, completedMs atomic.Int64 }
+type scrubStats struct{ bytes, completedMs, passSeconds atomic.Int64 }
 
 // ScrubStats returns how many bytes this process has scrubbed in the directory, and when the
 // last pass ended: the Unix epoch if none has.
 func (d *Dir) ScrubStats() (bytes int64, completed time.Time) {
 	return d.scrub.bytes.Load(), time.UnixMilli(d.scrub.completedMs.Load())
 }
+
+// ScrubPassSeconds returns how long a pass over the directory takes at the scrub's rate, as
+// estimated at the start and before each pass. It is 0 if the scrub is off.
+func (d *Dir) ScrubPassSeconds() int64 { return d.scrub.passSeconds.Load() }
 
 // scrubber verifies the segments of one log directory.
 type scrubber struct {
@@ -54,6 +58,7 @@ func (s *Store) runScrub(ctx context.Context, d *Dir) {
 	if data, err := sidefile.Scrub.Read(s.fs, d.path); err != nil || json.Unmarshal(data, &c.cursor) != nil {
 		c.cursor = scrubCursor{}
 	}
+	c.estimatePass()
 	d.scrub.completedMs.Store(c.cursor.CompletedMs)
 	c.scrubResumed(ctx)
 	for d.Err() == nil {
@@ -70,7 +75,25 @@ func (s *Store) runScrub(ctx context.Context, d *Dir) {
 	}
 }
 
+// estimatePass publishes the duration of a pass, and warns if it far exceeds the interval.
+func (c *scrubber) estimatePass() {
+	var bytes int64
+	for _, l := range c.store.Logs() {
+		if l.owner == c.dir {
+			bytes += l.Size() + int64(l.SegmentCount())*scrubOpenCost
+		}
+	}
+	cfg := &c.store.cfg
+	seconds := bytes / cfg.ScrubBytesPerSecond
+	c.dir.scrub.passSeconds.Store(seconds)
+	if float64(seconds) > 2*max(cfg.ScrubInterval, time.Hour).Seconds() {
+		c.store.log.Warn().Str("path", c.dir.path).Int64("pass_seconds", seconds).
+			Msg("a pass of the scrub takes over twice its interval; raise klamm.scrub.bytes.per.second to find damage sooner")
+	}
+}
+
 func (c *scrubber) pass(ctx context.Context) {
+	c.estimatePass()
 	for tp, l := range c.store.Logs() {
 		switch order := tp.Compare(protocol.TopicPartition{Topic: c.cursor.Topic, Partition: c.cursor.Partition}); {
 		case l.owner != c.dir, order < 0:

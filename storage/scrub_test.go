@@ -7,6 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rs/zerolog"
+
 	"github.com/klamm/klamm/internal/logfile/segment"
 )
 
@@ -35,6 +37,22 @@ func TestScrubIsPacedAndResumesAfterRestart(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestScrubWarnsOfALongPass(t *testing.T) {
+	r := fullReplica(t)
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	for rate, warns := range map[int64]bool{1: true, 1000: false} {
+		var out bytes.Buffer
+		r.store.log = zerolog.New(&out)
+		r.store.cfg.ScrubInterval, r.store.cfg.ScrubBytesPerSecond = time.Hour, rate
+		r.store.runScrub(ctx, r.owner)
+		want := 3 * (10*replicaBatchBytes + scrubOpenCost) / rate
+		if got := r.owner.ScrubPassSeconds(); got != want || (out.Len() > 0) != warns {
+			t.Errorf("at %d bytes a second, a pass takes %d s, want %d; the log is %q", rate, got, want, &out)
+		}
+	}
 }
 
 func TestScrubRebuildsIndexes(t *testing.T) {

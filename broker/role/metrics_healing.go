@@ -8,6 +8,7 @@ import (
 var (
 	scrubBytes        = host.Counter("klamm_scrub_bytes_total", "Bytes that the scrub has read.")
 	scrubCompleted    = host.Gauge("klamm_scrub_completed_timestamp_seconds", "When the last pass of the scrub ended, or 0.")
+	scrubPass         = host.Gauge("klamm_scrub_pass_seconds", "Estimated duration of a pass of the scrub.")
 	damagedOffsets    = host.Gauge("klamm_log_damaged_offsets", "Offsets that cannot be read, for each damaged log.")
 	repairedRanges    = host.Counter("klamm_log_repairs_total", "Damaged ranges that were repaired.")
 	withdrawnReplicas = host.Gauge("klamm_replicas_withdrawn", "Replicas that cannot be elected because of damage or a full disk.")
@@ -17,6 +18,7 @@ func (s *services) emitHealing(emit telemetry.Emit) {
 	for _, dir := range s.store.Dirs() {
 		bytes, completed := dir.ScrubStats()
 		emit(scrubBytes, float64(bytes), "logDirectory", dir.Path())
+		emit(scrubPass, float64(dir.ScrubPassSeconds()), "logDirectory", dir.Path())
 		emit(scrubCompleted, float64(completed.Unix()), "logDirectory", dir.Path())
 	}
 	withdrawn, repaired := s.replicas.HealingStats()

@@ -15,6 +15,7 @@ var (
 	remoteDownloaded  = host.Counter("kafka_server_brokertopicmetrics_remotefetchbytes_total", "Bytes downloaded from remote storage.")
 	remoteRequests    = host.Counter("klamm_remote_requests_total", "Requests to remote storage.")
 	remoteErrors      = host.Counter("klamm_remote_request_errors_total", "Requests to remote storage that have failed.")
+	remoteAuditPass   = host.Gauge("klamm_remote_audit_pass_seconds", "Estimated time to read back the tiered partitions that the broker leads.")
 	remoteCached      = host.Gauge("klamm_remote_cache_bytes", "Memory that holds downloaded records.")
 )
 
@@ -22,6 +23,11 @@ func (s *services) emitTier(emit telemetry.Emit) {
 	state := s.tierState()
 	emit(remoteUploaded, float64(state.Bytes[tier.Put]))
 	emit(remoteDownloaded, float64(state.Bytes[tier.Get]))
+	var auditSeconds int64
+	if s.tier != nil {
+		auditSeconds = s.tier.AuditPassSeconds()
+	}
+	emit(remoteAuditPass, float64(auditSeconds))
 	emit(remoteCached, float64(state.CachedBytes))
 	for op := range tier.Operations {
 		emit(remoteRequests, float64(state.Requests[op]), "operation", op.String())

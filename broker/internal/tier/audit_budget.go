@@ -42,3 +42,35 @@ func (s *Service) AdmitAudit(ctx context.Context, bytes int64) error {
 	wait.Sleep(ctx, pause)
 	return ctx.Err()
 }
+
+// AuditPassSeconds estimates how long it takes to read back the partitions that this broker leads,
+// if nothing else uses the budget. It is 0 if reading back is off.
+func (s *Service) AuditPassSeconds() int64 {
+	if s.AuditInterval() == 0 {
+		return 0
+	}
+	var bytes int64
+	for _, t := range s.all() {
+		m := t.auditable()
+		if m == nil {
+			continue
+		}
+		for _, segment := range m.Segments {
+			// The index and the producer snapshot take a request each.
+			bytes += max(segment.Bytes, minAuditBytes) + 2*minAuditBytes
+		}
+	}
+	return bytes / s.cfg.AuditBytesPerSecond
+}
+
+// watchAuditPace warns daily while a pass far exceeds the interval. It does not wait for the next
+// pass, which may be a year away.
+func (s *Service) watchAuditPace(ctx context.Context) {
+	for pause := time.Hour; wait.Sleep(ctx, pause); pause = 24 * time.Hour {
+		seconds := s.AuditPassSeconds()
+		if float64(seconds) > 2*max(s.AuditInterval(), time.Hour).Seconds() {
+			s.log.Warn().Int64("pass_seconds", seconds).
+				Msg("a pass of the bucket's audit takes over twice its interval; raise klamm.remote.audit.bytes.per.second to find damage sooner")
+		}
+	}
+}

@@ -243,3 +243,16 @@ func TestTheAuditOfABrokerThatRestartsOftenReachesEverySegment(t *testing.T) {
 		})
 	})
 }
+
+func TestAuditEstimatesItsPass(t *testing.T) {
+	buckettest.Run(t, func(t *testing.T, c *buckettest.Cluster) {
+		c.AuditInterval = time.Hour
+		b := c.Start(1)
+		topic := c.CreateTopic("t", tiered, b)
+		topic.Write("a b c d e f g h i j k")
+		topic.AwaitOffloaded(10, b)
+		if got := b.Tier.AuditPassSeconds(); got != 3 {
+			t.Errorf("a pass takes %d s, want 3 for 30 requests", got)
+		}
+	})
+}

@@ -188,6 +188,7 @@ func (s *Service) Run(ctx context.Context) error {
 	if pause := s.AuditInterval(); pause > 0 {
 		tasks.Go(func() { s.runAudit(ctx, min(pause, s.cfg.SweepInterval), s.auditListing) })
 		tasks.Go(func() { s.runAudit(ctx, pause, s.auditContents) })
+		tasks.Go(func() { s.watchAuditPace(ctx) })
 	}
 	s.schedule(ctx)
 	tasks.Wait()
