@@ -4,6 +4,7 @@ package quorum
 
 import (
 	"encoding/json"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -145,4 +146,27 @@ func TestHistoryOutlastsTheNewestSnapshots(t *testing.T) {
 		check.Contains(t, harness.MustRun(t, "metadata", "history", source, "topics/"+old), "topic "+old+" created")
 	}
 	check.Contains(t, harness.MustRun(t, "metadata", "dump", "--bootstrap-controller", n.Controller), old)
+}
+
+func TestKafkaAndTheReleaseOpenALogWithOldSnapshots(t *testing.T) {
+	harness.Soak(t)
+	n := harness.Start(t, "metadata.log.max.record.bytes.between.snapshots=1000", "metadata.log.segment.ms=1", "metadata.max.retention.bytes=15000")
+	w, topics := n.World(), 0
+	w.Await("a trimmed log with old snapshots", func() bool {
+		topics++
+		createTopic(w, "t"+strconv.Itoa(topics), 5, 1)
+		history := harness.MustRun(t, "metadata", "history", "--fields", n.Data(), "brokers/1")
+		return strings.Contains(history, "after a snapshot") && len(checkpoints(t, n)) > 5
+	})
+	n.Stop()
+	kafka := harness.Configured(t, harness.Kafka)
+	check.NoError(t, os.CopyFS(kafka.Data(), os.DirFS(n.Data())))
+	n.Use(harness.Released(t))
+	for _, other := range []*harness.Node{n, kafka} {
+		other.Restart()
+		for _, topic := range []int{1, topics} {
+			harness.MustRun(t, "topic", "describe", "-b", other.Address, "t"+strconv.Itoa(topic))
+		}
+		other.Stop()
+	}
 }
