@@ -187,6 +187,7 @@ func (c *dirCheck) describe(path string) (fsck.Replica, LogOptions) {
 	tp, _ := parseDirName(filepath.Base(path))
 	opts := LogOptions{
 		Config: DefaultLogConfig(), Clean: c.report.CleanShutdown, KeepDamage: true, needsTopicID: c.formatted,
+		verifyReads:   VerifyPreexisting, // the broker's default, with which recovery begins at a resume point
 		RecoveryPoint: c.checkpoints[checkpoint.RecoveryPointFile][tp], LogStartOffset: c.checkpoints[checkpoint.LogStartOffsetFile][tp],
 		highWatermark: c.checkpoints[checkpoint.HighWatermarkFile][tp], recordedStart: recordedOffset[recordedStart](c.checkpoints[sidefile.LogStarts.Name], tp),
 	}

@@ -38,6 +38,7 @@ func (c *compactedLog) checkDir(mem *vfs.Mem, repair bool) (CheckReport, []Findi
 // expectPrediction starts the log and compares it with a report.
 func (c *compactedLog) expectPrediction(mem *vfs.Mem, report CheckReport) {
 	c.t.Helper()
+	c.verification = VerifyPreexisting // as the check assumes
 	l := c.restartedOn(mem)
 	says := func(text string) bool {
 		return slices.ContainsFunc(report.Findings, func(f Finding) bool { return strings.Contains(f.AtStart, text) })

@@ -92,6 +92,7 @@ func (l *Log) replayListedLocked(entries []vfs.Entry, from, end int64, rebuilt r
 	}
 	if !l.damage.loaded {
 		h.HighWatermark = l.opts.highWatermark
+		h.Source = l.owner.countReplay(h.Source)
 	}
 	restored, err := h.Restore(from, end, func(t producer.AbortedTxn) error { return l.addAbortedLocked(t, rebuilt) })
 	if l.inspectLocked(err) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
 )
@@ -34,6 +35,25 @@ func (d *Dir) countScan(file io.ReaderAt) io.ReaderAt {
 		return nil
 	}}
 }
+
+// countReplay is countScan for the replay of the producer state, which can take as long.
+func (d *Dir) countReplay(open segment.Source) segment.Source {
+	return func(offset int64) (*segment.Reader, error) {
+		r, err := open(offset)
+		if r != nil {
+			r.File = countedFile{d.countScan(r.File), r.File}
+		}
+		return r, err
+	}
+}
+
+// countedFile reads a segment through countScan.
+type countedFile struct {
+	io.ReaderAt
+	file segment.File
+}
+
+func (f countedFile) Release() { f.file.Release() }
 
 // trackProgress logs and saves the progress periodically. Stopping it saves the progress once more.
 func (s *Store) trackProgress(ctx context.Context) (stop func()) {

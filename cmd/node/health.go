@@ -67,7 +67,7 @@ func (r *readiness) checkLogs() error {
 	if remaining == 0 {
 		return nil
 	}
-	return fmt.Errorf("%s%d remaining, %d bytes recovered", metricsport.LoadingLogs, remaining, scanned)
+	return fmt.Errorf("%s%d remaining, %d bytes read", metricsport.LoadingLogs, remaining, scanned)
 }
 
 func (r *readiness) checkBroker(b *broker.Broker) error {
