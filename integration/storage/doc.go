@@ -4,6 +4,7 @@
 //
 //   - kill: one node that is killed repeatedly under load. -kills sets how often, and -kill-seed
 //     repeats a run.
+//   - aged: the memory of a node with much stored data, and what it reads to start, recover and truncate.
 //   - kafka_formats: Kafka's dump tool and broker read klamm's files.
 //   - compaction: the log cleaner, against Kafka's, across replicas and on __consumer_offsets.
 //   - healing: damaged replicas are repaired, and a replica that is damaged or on a full disk hands
