@@ -46,7 +46,7 @@ func runSuite(args []string) error {
 	fs.DurationVar(&s.duration, "duration", 0, "length of a run, instead of each case's own")
 	fs.IntVar(&s.partitions, "partitions", 1_000_000, "partitions of the group controller")
 	fs.BoolVar(&s.kafka, "kafka", true, "run Apache Kafka")
-	fs.StringVar(&s.release, "release", "cd980a53", "also run klamm at this `commit`; empty for none")
+	fs.StringVar(&s.release, "release", "bfd54c24", "also run klamm at this `commit`; empty for none")
 	fs.StringVar(&s.page, "page", "", "replace the table of each group that runs in full in this Markdown `file`, and the chart beside it")
 	fs.StringVar(&s.json, "json", "", "write every figure to this file")
 	pattern := fs.String("only", "", "run only the cases whose name or group matches this `regexp`")

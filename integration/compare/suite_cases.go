@@ -91,9 +91,9 @@ func (s *suite) groups() []caseGroup {
 		{name: "controller", release: true, outages: true, cases: []suiteCase{controllerCase(s.partitions)}},
 		{name: "single", cases: s.singleNode(one)},
 		{name: "restart", outages: true, cases: []suiteCase{{name: "Restart of an empty node", setup: &setup{nodes: 1}, run: restart, stopsServer: true, measures: []measure{
-			{metric: "first acked record ms", label: "first acknowledged record, ms"},
-			{metric: "idle RSS MiB", label: "idle RSS, MiB"},
+			firstWrite, idleMemory,
 		}}}},
+		s.agedGroup(),
 	}
 }
 
