@@ -85,6 +85,14 @@ func (l *Log) damageLocked() (ranges []damage.Range) {
 	return ranges
 }
 
+// isDamaged reports whether the segment that holds an offset has listed damage.
+func (l *Log) isDamaged(offset int64) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	i := l.segmentIndexLocked(offset)
+	return i >= 0 && len(l.damage.ranges[l.segments[i]]) > 0
+}
+
 func (l *Log) hasSegmentLocked(s *segment.Segment) bool {
 	i := l.segmentIndexLocked(s.Base)
 	return i >= 0 && l.segments[i] == s

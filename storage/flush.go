@@ -34,7 +34,7 @@ func (l *Log) flushClosed() error {
 // flush does some work, and once more if it has had to rebuild an index that has lost its file.
 func (l *Log) flush(confirmActive bool, workLocked func() (*flushWork, error)) error {
 	work, err := l.flushOnce(confirmActive, workLocked)
-	if err != nil || work == nil || work.lost == nil || len(l.Damage()) > 0 {
+	if err != nil || work == nil || work.lost == nil || l.isDamaged(work.lost.Base) {
 		return err
 	}
 	if l.rebuildIndexes(work.lost.Base, segment.ErrIndexLost) != nil {
@@ -81,6 +81,8 @@ type flushWork struct {
 	// that an open index has lost its file.
 	postponed bool
 	lost      *segment.Tails
+	// sealed are the segments whose index files were completed, even if the rest was postponed.
+	sealed []*segment.Segment
 }
 
 func (w *flushWork) release() {
@@ -178,8 +180,13 @@ func (l *Log) writeDerived(fsys vfs.FS, w *flushWork) error {
 	if err := l.admitFiles(int64(size)); err != nil {
 		return err
 	}
-	for _, x := range w.indexes {
-		if err := x.Seal(fsys, w.path); err != nil {
+	for i, x := range w.indexes {
+		switch err := x.Seal(fsys, w.path); {
+		case err == nil:
+			w.sealed = append(w.sealed, w.seal[i])
+		case errors.Is(err, segment.ErrIndexLost) && l.isDamaged(x.Base):
+			// Only its repair or a start can rebuild that index, and the later segments must not wait.
+		default:
 			return w.indexFailed(x, err)
 		}
 	}
@@ -238,12 +245,13 @@ func (l *Log) syncCreation(path string, parentLater bool) error {
 
 // flushedLocked makes the outcome true.
 func (l *Log) flushedLocked(w *flushWork) {
-	if l.flushedTo = max(l.flushedTo, w.to); w.postponed {
+	for _, s := range w.sealed {
+		s.MarkSealed()
+	}
+	l.flushedTo = max(l.flushedTo, w.to)
+	if w.postponed {
 		l.epochs.Saved = checkpoint.UnreadableEpochs
 		return
-	}
-	for _, s := range w.seal {
-		s.MarkSealed()
 	}
 	if p := w.point; p != nil {
 		p.segment.MarkStored(p.tails)

@@ -19,7 +19,21 @@ func (l *Log) loadSnapshotsLocked(entries []vfs.Entry) error {
 		}
 	}
 	offsets = slices.DeleteFunc(offsets, func(at int64) bool { return at > l.leo })
-	return l.removeSnapshots(l.spareSnapshotsLocked(offsets, l.opts.RecoveryPoint, l.opts.highWatermark))
+	// Recovery has given up the index entries of the resume points after its own.
+	var outdated, valid []int64
+	for _, at := range offsets {
+		if l.damage.resumedAt > 0 && at > l.damage.resumedAt && !l.isBaseLocked(at) {
+			outdated, l.dirDirty = append(outdated, at), true
+		} else {
+			valid = append(valid, at)
+		}
+	}
+	return l.removeSnapshots(append(outdated, l.spareSnapshotsLocked(valid, l.opts.RecoveryPoint, l.opts.highWatermark)...))
+}
+
+func (l *Log) isBaseLocked(offset int64) bool {
+	i := l.segmentIndexLocked(offset)
+	return i >= 0 && l.segments[i].Base == offset
 }
 
 // spareSnapshotsLocked returns those of the ascending offsets that are neither a segment's base, nor
@@ -28,8 +42,8 @@ func (l *Log) loadSnapshotsLocked(entries []vfs.Entry) error {
 func (l *Log) spareSnapshotsLocked(offsets []int64, limits ...int64) (spare []int64) {
 	for i := 0; i < len(offsets)-1; i++ {
 		at, next := offsets[i], offsets[i+1]
-		j := l.segmentIndexLocked(at)
-		if j < 0 || l.segments[j].Base != at && !slices.ContainsFunc(limits, func(limit int64) bool { return at <= limit && limit < next }) {
+		wanted := slices.ContainsFunc(limits, func(limit int64) bool { return at <= limit && limit < next })
+		if at < l.segments[0].Base || !wanted && !l.isBaseLocked(at) {
 			spare = append(spare, at)
 		}
 	}
@@ -89,6 +103,9 @@ func (l *Log) replayListedLocked(entries []vfs.Entry, from, end int64, rebuilt r
 	h.Rejected = func(path string, reason error) error {
 		l.log.Warn().Err(reason).Str("path", path).Msg("producer snapshot is corrupt, using an older one")
 		return durable.Remove(l.fs, path)
+	}
+	if l.opts.producerLimit != nil {
+		h.Expire = l.expireReplayedLocked
 	}
 	if !l.damage.loaded {
 		h.HighWatermark = l.opts.highWatermark

@@ -98,14 +98,15 @@ func lastOffsetOf(p *producer.Entry) int64 {
 
 // sparedProducers is how many of a log's latest producers a replay keeps whatever their timestamps
 // are, unless memory is short.
-const sparedProducers = 16384
+const sparedProducers = 1024
 
-// expireReplayed removes the producers that a replay has revived although the log had forgotten them.
+// expireReplayedLocked removes the producers that a replay has revived although the log had forgotten them.
 // Only their own timestamps tell when they wrote, so it keeps every producer that wrote after a recent
-// one. others is the number of states in the node's other logs.
-func (p *producerLimit) expireReplayed(state *producer.State, replayedFrom, others int64, now time.Time, expirationMs int64) {
-	n := int64(len(state.ByID))
-	spared, crowded := int64(sparedProducers), others+n >= p.max
+// one, and every producer that the running log still knows.
+func (l *Log) expireReplayedLocked(state *producer.State, replayedFrom int64) {
+	limit, now, n := l.opts.producerLimit, l.now(), int64(len(state.ByID))
+	crowded := limit.count.Load()-int64(l.countedProducers)+n >= limit.max
+	spared := int64(sparedProducers)
 	if crowded {
 		spared = reservedProducers
 	}
@@ -118,8 +119,8 @@ func (p *producerLimit) expireReplayed(state *producer.State, replayedFrom, othe
 		newestMs = max(newestMs, e.LastTimestamp)
 	}
 	slices.Sort(offsets)
-	recentMs := now.UnixMilli() - expirationMs
-	if crowded || n > p.max/replayShare {
+	recentMs := now.UnixMilli() - l.cfg.ProducerIDExpirationMs
+	if crowded || n > limit.max/replayShare {
 		recentMs = max(recentMs, min(now.UnixMilli(), newestMs)-crowdedExpiration.Milliseconds())
 	}
 	keptFrom := offsets[n-spared]
@@ -129,7 +130,7 @@ func (p *producerLimit) expireReplayed(state *producer.State, replayedFrom, othe
 		}
 	}
 	// A follower copies producers beyond its limit, so only a multiple of it shows that they were forgotten.
-	if n/2 > max(p.max, sparedProducers) {
+	if n/2 > max(limit.max, sparedProducers) {
 		keptFrom = max(keptFrom, offsets[n/2])
 	}
 	kept := make(map[int64]*producer.Entry) // a map never shrinks
@@ -138,7 +139,7 @@ func (p *producerLimit) expireReplayed(state *producer.State, replayedFrom, othe
 		if e.Count == 0 { // its timestamp is that of a marker, which a broker has set
 			idle = e.LastTimestamp <= recentMs
 		}
-		if !idle || e.TxnFirstOffset != producer.NoTxn {
+		if !idle || l.producers.ByID[id] != nil || e.TxnFirstOffset != producer.NoTxn {
 			kept[id] = e
 		}
 	}

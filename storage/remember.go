@@ -10,8 +10,8 @@ import (
 	"github.com/klamm/klamm/protocol/batch"
 )
 
-// rememberWindow bounds how far in front of a producer's known batches its
-// earlier ones are looked for. What it had in flight stands close together: five
+// rememberWindow is how far before a producer's known batches the search for
+// its earlier ones begins. What it had in flight stands close together: five
 // batches, and what others have written meanwhile.
 const rememberWindow = 16 << 20
 
@@ -27,20 +27,8 @@ func (l *Log) rememberLocked(p *producer.Entry) error {
 	first, budget := p.Batches[0].FirstOffset(), int64(rememberWindow)
 	for i := l.segmentIndexLocked(first - 1); i >= 0 && budget > 0 && len(found) < missing; i-- {
 		s := l.segments[i]
-		from, position, err := l.beforeLocked(s, first, budget)
+		here, position, err := l.earlierBatchesLocked(s, p, budget)
 		if err != nil {
-			return l.rememberFailedLocked(err)
-		}
-		var here []producer.Batch
-		if err := l.walkLocked(s, from, func(b batch.Batch, _ *segment.Scanner) error {
-			if b.BaseOffset() >= first {
-				return io.EOF
-			}
-			if isDataOf(b, p) {
-				here = append(here, producer.Summarize(b))
-			}
-			return nil
-		}); err != nil {
 			return l.rememberFailedLocked(err)
 		}
 		found = append(here, found...)
@@ -51,6 +39,43 @@ func (l *Log) rememberLocked(p *producer.Entry) error {
 		p.Partial, p.SearchBytes, p.SearchEnd = true, int32(budget), min(first, l.segments[0].Base)
 	}
 	return nil
+}
+
+// rememberFurtherLocked searches beyond rememberWindow for a batch that seems to be a retry, up to the
+// start of a segment. Resume points would otherwise forget what a replay of that segment knows.
+func (l *Log) rememberFurtherLocked(p *producer.Entry, b batch.Batch) error {
+	i := l.segmentIndexLocked(p.Batches[p.Count-1].LastOffset)
+	for window := int64(2 * rememberWindow); i >= 0 && p.Count < producer.MaxBatches && p.BeginsAfter(b); window *= 2 {
+		found, position, err := l.earlierBatchesLocked(l.segments[i], p, window)
+		if err != nil {
+			return l.rememberFailedLocked(err)
+		}
+		p.Prepend(found)
+		if position == 0 {
+			break
+		}
+	}
+	return nil
+}
+
+// earlierBatchesLocked returns a producer's last batches in a segment that lie within a number of bytes
+// before those that it remembers. It also returns the position at which the search has begun.
+func (l *Log) earlierBatchesLocked(s *segment.Segment, p *producer.Entry, window int64) (found []producer.Batch, position int64, _ error) {
+	first := p.Batches[0].FirstOffset()
+	from, position, err := l.beforeLocked(s, first, window)
+	if err != nil {
+		return nil, 0, err
+	}
+	err = l.walkLocked(s, from, func(b batch.Batch, _ *segment.Scanner) error {
+		if b.BaseOffset() >= first {
+			return io.EOF
+		}
+		if isDataOf(b, p) {
+			found = append(found[max(len(found)-producer.MaxBatches, 0):], producer.Summarize(b))
+		}
+		return nil
+	})
+	return found, position, err
 }
 
 func isDataOf(b batch.Batch, p *producer.Entry) bool {
@@ -66,7 +91,11 @@ func (l *Log) findDuplicateLocked(b batch.Batch) (known producer.Batch, ok bool,
 		return known, ok, nil
 	}
 	if p.SearchBytes == 0 {
-		if err := l.rememberLocked(p); err != nil {
+		err := l.rememberLocked(p)
+		if err == nil && !p.Partial {
+			err = l.rememberFurtherLocked(p, b)
+		}
+		if err != nil {
 			return known, false, err
 		}
 		known, ok = l.producers.Find(b)

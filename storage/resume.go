@@ -108,11 +108,13 @@ func (l *Log) describeUpToLocked(point resumption) (*segment.Segment, error) {
 		return nil, err
 	}
 	b, err := l.lastIndexedBatchLocked(s)
-	if err != nil {
-		return nil, err
+	if b == nil {
+		return nil, cmp.Or(err, segment.ErrWrongIndex)
 	}
-	// Logs that agree on the epoch at an offset agree on all before it (KIP-101).
-	if b == nil || l.epochs.EpochFor(b.LastOffset()) != protocol.LeaderEpoch(b.LeaderEpoch()) {
+	// Logs that agree on the epoch at an offset agree on all before it (KIP-101). The epochs below the
+	// log start offset are not kept.
+	deleted := len(l.epochs.Entries) > 0 && b.LastOffset() < l.epochs.Entries[0].Start
+	if !deleted && l.epochs.EpochFor(b.LastOffset()) != protocol.LeaderEpoch(b.LeaderEpoch()) {
 		return nil, segment.ErrWrongIndex
 	}
 	s.Rewind()

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"context"
+	"errors"
 	"iter"
 	"maps"
 	"sync/atomic"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -160,5 +162,47 @@ func TestRecoveryRevivesNoIdleProducersBeyondTheLimit(t *testing.T) {
 	f.restart()
 	if got, want := f.store.ProducerStates(), 1+15+50; got != want || !f.HasOpenTransaction(0) {
 		t.Errorf("got %d producers, want %d with an open transaction", got, want)
+	}
+}
+
+func TestTruncationAtTheLimitForgetsNoKnownProducer(t *testing.T) {
+	f := newFullLog(t)
+	f.store.producerLimit.max = 30
+	replicate(t, f.Log, produced{timestamp: 1, producer: producerOf(100)}.build(t))
+	for id := range int64(40) {
+		replicate(t, f.Log, produced{producer: producerOf(id)}.build(t))
+	}
+	check(t, f.TruncateTo(f.LEO()-1))
+	if f.producers.ByID[100] == nil {
+		t.Error("the producer with an old timestamp is gone")
+	}
+}
+
+func TestLogWhoseRecordsAreAllDeletedResumes(t *testing.T) {
+	f := newFullLog(t)
+	for range 100 {
+		appendTest(t, f.Log, records(t, 1, 4096), 1)
+	}
+	check(t, errors.Join(f.AdvanceLogStart(f.LEO()), f.SaveLogStart()))
+	appendTest(t, f.Log, record(t, "kept"), 1)
+	check(t, resume(f.store, f.Log, f.LEO()-1))
+	f.restart()
+	f.expectSmall("a start after a crash")
+}
+
+func TestRetryFromLongBeforeAResumePointIsADuplicate(t *testing.T) {
+	f := newFullLog(t)
+	send := func(sequence int32) AppendResult {
+		return appendTest(t, f.Log, produced{producer: &batch.Producer{ID: 7, BaseSequence: sequence}}.build(t), 0)
+	}
+	send(0)
+	for filler := records(t, 1, 512<<10); f.Size() < rememberWindow+2<<20; {
+		appendTest(t, f.Log, filler, 0)
+	}
+	send(1)
+	check(t, resume(f.store, f.Log, f.LEO()))
+	f.restart()
+	if r := send(0); !r.Duplicate || r.FirstOffset != 0 {
+		t.Errorf("the retry has the result %+v", r)
 	}
 }

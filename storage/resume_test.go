@@ -14,6 +14,7 @@ import (
 	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage/internal/damage"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -235,5 +236,51 @@ func TestOpenIndexesThatAreRemovedAreRebuilt(t *testing.T) {
 				t.Errorf("the segment without the %s is not sealed", suffix)
 			}
 		}
+	}
+}
+
+func TestResumePointThatAStartHasPassedOverIsNotUsedLater(t *testing.T) {
+	c := newResumingLog(t)
+	for range 10 {
+		c.put("a=1")
+	}
+	check(t, resume(c.store, c.Log, c.LEO()))
+	c.putInTxn(1, "b=aborted")
+	c.endTxn(1, true)
+	check(t, c.takeResumePoint()) // without its checkpoint
+	c = c.restartedOn(c.mem.Kill())
+	check(t, errors.Join(c.Flush(c.LEO()), c.store.checkpointRecoveryPoints(c.owner)))
+	c.restartedOn(c.mem.Crash(nil)).expectStateOfItsBatches("after the second crash")
+}
+
+func TestDamagedSegmentWithoutItsIndexHoldsUpNoOther(t *testing.T) {
+	c, rng := newResumingLog(t), rand.New(rand.NewPCG(1, 1))
+	check(t, errors.Join(c.copyAtRandom(rng, 30), c.takeResumePoint()))
+	put(&c.damage.ranges, c.segments[0], []damage.Range{{From: 0, To: 1, End: 1}})
+	check(t, c.mem.Remove(c.file(0, segment.IndexSuffix+segment.OpenSuffix)))
+	for range 3 {
+		check(t, errors.Join(c.Roll(), c.copyAtRandom(rng, 5), c.takeResumePoint()))
+	}
+	if scanBytes, _ := c.unresumedLocked(); scanBytes > 0 || len(c.snapshots) > 0 {
+		t.Errorf("%d bytes and %d snapshots still wait", scanBytes, len(c.snapshots))
+	}
+}
+
+func TestTruncationDoesNotHideACutTimeIndex(t *testing.T) {
+	mem := vfs.NewMem()
+	l := openTest(t, mem, "/t-0", smallOptions())
+	write := func(timestamps ...int64) {
+		for _, timestamp := range timestamps {
+			appendTest(t, l, produced{size: 300, timestamp: timestamp}.build(t), 0)
+		}
+	}
+	write(100, 300, 9000, 200, 200)
+	check(t, l.Close())
+	change(t, mem, l.file(0, segment.TimeIndexSuffix), func(p []byte) []byte { return p[:12] })
+	l = openTest(t, mem, "/t-0", cleanOptions())
+	write(400, 500, 600)
+	check(t, l.TruncateTo(l.LEO()-1))
+	if found, _, err := l.OffsetOfMaxTimestamp(); err != nil || found.TimestampMs != 9000 {
+		t.Errorf("found %+v, %v", found, err)
 	}
 }

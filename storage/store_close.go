@@ -3,6 +3,7 @@ package storage
 import (
 	"cmp"
 	"errors"
+	"io/fs"
 	"iter"
 	"path/filepath"
 	"slices"
@@ -173,7 +174,8 @@ func (d *Dir) commit(staged []*stagedLog) error {
 		return err
 	}
 	if err := inParallel(closeParallel, staged, func(s *stagedLog) error {
-		if err := s.files.Publish(); !isFull(err) {
+		// A start rebuilds the files that have found no space, or were removed meanwhile.
+		if err := s.files.Publish(); !isFull(err) && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 		return nil

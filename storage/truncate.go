@@ -244,10 +244,7 @@ func (l *Log) cutSegmentLocked(s *segment.Segment, offset int64) error {
 	if err := l.unsealLocked(s); err != nil {
 		return err
 	}
-	s.Claim = nil
-	if s.Loaded && s.Offsets.Entries+s.Times.Entries > 0 {
-		s.ClaimLastEntries()
-	}
+	s.TruncateClaim(offset)
 	old := s.Size
 	s.Rewind()
 	if err := l.regrowLocked(s, old, offset); err != nil {

@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"github.com/klamm/klamm/internal/logfile/producer"
 	"github.com/klamm/klamm/internal/logfile/segment"
 )
 
@@ -56,12 +55,6 @@ func (l *Log) historyLocked(source segment.Source) segment.History {
 	h := segment.History{
 		Source: source, FS: l.fs, Dir: l.path, First: l.segments[0].Base, Unwritten: map[int64][]byte{},
 		Now: l.now(), ExpirationMs: l.cfg.ProducerIDExpirationMs,
-	}
-	if limit := l.opts.producerLimit; limit != nil {
-		own, now, expirationMs := int64(l.countedProducers), h.Now, h.ExpirationMs
-		h.Expire = func(state *producer.State, replayedFrom int64) {
-			limit.expireReplayed(state, replayedFrom, limit.count.Load()-own, now, expirationMs)
-		}
 	}
 	for _, s := range l.snapshots {
 		h.Unwritten[s.offset] = s.data

@@ -195,7 +195,7 @@ func TestAgedNodeRecoversUnderItsMemoryCap(t *testing.T) {
 	}
 }
 
-// A recovery keeps expired producers up to the limit on their states, because it cannot trust their
+// A recovery keeps the latest expired producers of each log, because it cannot trust their
 // timestamps. They must neither exhaust the memory nor keep new producers out.
 func TestAgedRecoveryLeavesRoomForNewProducers(t *testing.T) {
 	harness.Soak(t)
@@ -208,7 +208,7 @@ func TestAgedRecoveryLeavesRoomForNewProducers(t *testing.T) {
 	capMemory(t, n)
 	n.Restart()
 	mustEndAt(w, log.LEO)
-	bytesAtMost(t, "peak RSS", n.Usage().Peak, 320<<20)
+	bytesAtMost(t, "peak RSS", n.Usage().Peak, 128<<20)
 
 	id := clustertest.TopicID(w, agedTopic)
 	producer := harness.Ask[*kmsg.InitProducerIDResponse](w, kmsg.NewPtrInitProducerIDRequest())

@@ -172,3 +172,15 @@ func (s *Segment) ClaimLastEntries() {
 	}
 	s.Claim = &Claim{Entry: newest, End: s.Base + max(indexed.Key, newest.Value) + 1}
 }
+
+// TruncateClaim adapts the Claim to indexes that were truncated at an offset.
+func (s *Segment) TruncateClaim(offset int64) {
+	switch c := s.Claim; {
+	case c != nil && c.End > 0 && s.Base+c.Value < offset: // the later entries would hide that it is wrong
+		s.Claim = &Claim{Entry: c.Entry, End: min(c.End, offset)}
+	case s.Loaded && s.Offsets.Entries+s.Times.Entries > 0:
+		s.ClaimLastEntries()
+	default:
+		s.Claim = nil
+	}
+}
