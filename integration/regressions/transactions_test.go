@@ -52,6 +52,7 @@ func TestAbortedRangesAreSortedAndOnlyForReadCommitted(t *testing.T) {
 	p.Abort()
 	p.Send(topic, 0, "c", "d")
 	p.Commit()
+	p.AwaitState("CompleteCommit") // otherwise the coordinator may write the marker again, which takes an offset
 	restart(n, syscall.SIGTERM)
 	p.Send(topic, 0, "e", "f")
 	p.Abort()
