@@ -2,6 +2,7 @@ package damage
 
 import (
 	"io"
+	"math"
 
 	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/protocol/batch"
@@ -17,12 +18,18 @@ func ShowsCompaction(file io.ReaderAt, base, size int64) bool {
 	defer segment.ScanBuffers.Put(buf)
 	walk := segment.Scanner{File: file, Base: base, End: size, Buffer: buf[:0]}
 	for next := base; ; {
+		start := walk.Position
 		b, err := walk.Next()
 		if err != nil {
 			return false
 		}
 		if Sparse(b) || !b.IsLegacy() && b.BaseOffset() > next {
-			return true
+			// A header that a power loss has partly zeroed looks sparse too, and does not say where its offsets end.
+			if valid, _ := MatchesCRC(file, start, walk.Position); valid {
+				return true
+			}
+			next = math.MaxInt64
+			continue
 		}
 		next = b.NextOffset()
 	}
