@@ -23,11 +23,19 @@ const (
 // RestartCheckpoints lists the checkpoints from which a node may have to restart, oldest first: the
 // two newest, and those of Raft's snapshots. The log must keep the records after them.
 func RestartCheckpoints(fsys vfs.FS, dir string) ([]ID, error) {
-	ids, err := Checkpoints(fsys, dir)
-	if err != nil || len(ids) <= retain {
-		return ids, err
+	entries, err := fsys.ReadDir(dir)
+	if err != nil {
+		return nil, fmt.Errorf("list checkpoints: %w", err)
 	}
-	sidecars, err := (&Store{fs: fsys, dir: dir}).sidecars()
+	return restartCheckpointsAmong(fsys, dir, entries)
+}
+
+func restartCheckpointsAmong(fsys vfs.FS, dir string, entries []vfs.Entry) ([]ID, error) {
+	ids := checkpointsAmong(entries)
+	if len(ids) <= retain {
+		return ids, nil
+	}
+	sidecars, err := sidecarsAmong(fsys, dir, entries)
 	if err != nil {
 		return nil, err
 	}
@@ -44,20 +52,19 @@ func RestartCheckpoints(fsys vfs.FS, dir string) ([]ID, error) {
 // Reap removes the checkpoints that neither a restart nor the history needs, on a node that is not
 // a voter.
 func Reap(fsys vfs.FS, dir string) error {
-	needed, err := RestartCheckpoints(fsys, dir)
-	if err != nil || len(needed) == 0 {
-		return err
-	}
-	newest := needed[len(needed)-1] // a later one may be published meanwhile
-	return removeCheckpoints(fsys, dir, func(id ID) bool { return slices.Contains(needed, id) || id.compare(newest) > 0 })
-}
-
-// removeCheckpoints removes all checkpoints except those for a restart and for the history.
-func removeCheckpoints(fsys vfs.FS, dir string, forRestart func(ID) bool) error {
 	entries, err := fsys.ReadDir(dir)
 	if err != nil {
 		return fmt.Errorf("list checkpoints: %w", err)
 	}
+	needed, err := restartCheckpointsAmong(fsys, dir, entries)
+	if err != nil {
+		return err
+	}
+	return removeCheckpoints(fsys, dir, entries, func(id ID) bool { return slices.Contains(needed, id) })
+}
+
+// removeCheckpoints removes the checkpoints among the entries, except those for a restart and for the history.
+func removeCheckpoints(fsys vfs.FS, dir string, entries []vfs.Entry, forRestart func(ID) bool) error {
 	old := slices.DeleteFunc(checkpointsAmong(entries), forRestart)
 	history := historyCheckpoints(old, segment.Offsets(entries, segment.LogSuffix))
 	for _, id := range old {

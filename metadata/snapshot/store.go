@@ -64,12 +64,16 @@ func (s *Store) sidecars() ([]*sidecar, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list snapshots: %w", err)
 	}
+	return sidecarsAmong(s.fs, s.dir, entries)
+}
+
+func sidecarsAmong(fsys vfs.FS, dir string, entries []vfs.Entry) ([]*sidecar, error) {
 	var all []*sidecar
 	for _, e := range slices.Backward(entries) { // sorted by name: by index, then term
 		if e.IsDir || !IsSidecar(e.Name) {
 			continue
 		}
-		sc, err := readSidecar(s.fs, filepath.Join(s.dir, e.Name))
+		sc, err := readSidecar(fsys, filepath.Join(dir, e.Name))
 		if err != nil {
 			return nil, err
 		}
@@ -134,7 +138,11 @@ func (s *Store) Create(meta raftlog.SnapshotMeta) (raftlog.SnapshotSink, error) 
 // reap removes Raft's old snapshots. It durably removes the sidecars first, so that no
 // sidecar is ever without its checkpoint.
 func (s *Store) reap() error {
-	sidecars, err := s.sidecars()
+	entries, err := s.fs.ReadDir(s.dir)
+	if err != nil {
+		return fmt.Errorf("list snapshots: %w", err)
+	}
+	sidecars, err := sidecarsAmong(s.fs, s.dir, entries)
 	if err != nil || len(sidecars) <= retain {
 		return err
 	}
@@ -148,7 +156,7 @@ func (s *Store) reap() error {
 		return fmt.Errorf("remove old snapshots: %w", err)
 	}
 	oldest, _ := ParseFileName(sidecars[retain-1].Checkpoint)
-	return removeCheckpoints(s.fs, s.dir, func(id ID) bool { return id.compare(oldest) >= 0 })
+	return removeCheckpoints(s.fs, s.dir, entries, func(id ID) bool { return id.compare(oldest) >= 0 })
 }
 
 // verify reads a checkpoint from end to end. Its errors name file and position.

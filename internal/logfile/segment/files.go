@@ -49,7 +49,7 @@ func ParseFileName(name, suffix string) (int64, bool) {
 func RemoveIndexFiles(fsys vfs.FS, dir string, base int64) error {
 	for _, suffix := range slices.Backward(IndexSuffixes[:]) {
 		path := filepath.Join(dir, FileName(base, suffix))
-		if err := durable.Remove(fsys, path); err != nil {
+		if err := removeIfPresent(fsys, path); err != nil {
 			return err
 		}
 		if err := removeIfPresent(fsys, path+OpenSuffix); err != nil {
@@ -59,7 +59,8 @@ func RemoveIndexFiles(fsys vfs.FS, dir string, base int64) error {
 	return nil
 }
 
-// removeIfPresent is durable.Remove for a file that seldom exists. It changes nothing otherwise.
+// removeIfPresent looks for the file first, because durable.Staged postpones a removal, and then
+// fails if the file is missing.
 func removeIfPresent(fsys vfs.FS, path string) error {
 	if _, err := fsys.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		return nil

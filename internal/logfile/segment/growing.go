@@ -72,23 +72,8 @@ func (t Tails) CreatesTxnIndex() bool { return t.aborted.position == 0 && len(t.
 // Append completes and syncs the open index files. The caller syncs the directory, and then calls
 // Segment.MarkStored. After an error it can try again.
 func (t Tails) Append(fsys vfs.FS, dir string) error {
-	for i, part := range [...]tail{t.aborted, t.times, t.offsets} {
-		path := filepath.Join(dir, FileName(t.Base, IndexSuffixes[i]+OpenSuffix))
-		var err error
-		if t.lacks(IndexSuffixes[i]) {
-			err = removeIfPresent(fsys, path)
-		} else {
-			err = part.write(fsys, path)
-		}
-		if err != nil {
-			return fmt.Errorf("write %s: %w", path, err)
-		}
-	}
-	return nil
+	return t.updateFiles(fsys, dir, OpenSuffix, func(part tail, path string) error { return part.write(fsys, path) })
 }
-
-// lacks reports whether an index has no file. Only a segment with aborts has a transaction index.
-func (t Tails) lacks(suffix string) bool { return suffix == TxnIndexSuffix && t.aborted.end() == 0 }
 
 // Seal is Append, and gives the files Kafka's names. The caller syncs the directory, and then calls
 // Segment.MarkSealed.
@@ -96,16 +81,25 @@ func (t Tails) Seal(fsys vfs.FS, dir string) error {
 	if err := t.Append(fsys, dir); err != nil {
 		return err
 	}
-	for _, suffix := range IndexSuffixes {
-		path := filepath.Join(dir, FileName(t.Base, suffix))
+	return t.updateFiles(fsys, dir, "", func(_ tail, path string) error {
+		err := fsys.Rename(path+OpenSuffix, path)
+		if errors.Is(err, fs.ErrNotExist) {
+			return ErrIndexLost
+		}
+		return err
+	})
+}
+
+// updateFiles calls the callback for each index file whose name has the extra suffix. Only a segment
+// with aborts has a transaction index, so that of any other is left from before a truncation, and is removed.
+func (t Tails) updateFiles(fsys vfs.FS, dir, extraSuffix string, update func(part tail, path string) error) error {
+	for i, part := range [...]tail{t.aborted, t.times, t.offsets} {
+		path := filepath.Join(dir, FileName(t.Base, IndexSuffixes[i]+extraSuffix))
 		var err error
-		if t.lacks(suffix) {
+		if IndexSuffixes[i] == TxnIndexSuffix && part.end() == 0 {
 			err = removeIfPresent(fsys, path)
 		} else {
-			err = fsys.Rename(path+OpenSuffix, path)
-		}
-		if errors.Is(err, fs.ErrNotExist) {
-			err = ErrIndexLost
+			err = update(part, path)
 		}
 		if err != nil {
 			return fmt.Errorf("write %s: %w", path, err)
@@ -148,7 +142,9 @@ func (t tail) writeTo(f vfs.File) error {
 	if err == nil && len(t.data) > 0 {
 		_, err = f.WriteAt(t.data, t.position)
 	}
-	if err != nil || t.end() == 0 { // an empty file has no bytes to lose
+	// An empty file has no bytes to lose. Any other is synced even without new entries, because a
+	// process that was killed may have shortened it.
+	if err != nil || t.end() == 0 {
 		return err
 	}
 	return f.Sync()
