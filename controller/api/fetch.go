@@ -116,6 +116,10 @@ func (f *logFetch) try() (*kmsg.FetchResponse, bool) {
 	if err == nil && at == located {
 		f.h.observers.note(f.replica, leadership.Epoch, f.at.FetchOffset, end, time.Now())
 		p.RecordBatches, err = f.read(end)
+		if err != nil && f.isFollower() {
+			p.RecordBatches = []byte{}
+			at, err = f.skipUnreadable(err)
+		}
 	}
 	if err != nil {
 		f.h.Log.Error().Err(err).Int64("offset", f.at.FetchOffset).Int32("replica", int32(f.replica.id)).Msg("metadata log cannot be read")
@@ -135,7 +139,29 @@ func (f *logFetch) read(end int64) ([]byte, error) {
 		return nil, err
 	}
 	defer slice.Release()
+	if f.isFollower() {
+		if err := slice.Verify(); err != nil {
+			return nil, err
+		}
+	}
 	return slice.Bytes()
+}
+
+// isFollower is false for the tools that inspect the log, which report damage themselves.
+func (f *logFetch) isFollower() bool { return f.replica.id >= 0 }
+
+// skipUnreadable sends a follower to the newest checkpoint, if that is ahead of it. Nothing repairs
+// the records that a checkpoint covers, so the follower would otherwise wait until they expire.
+func (f *logFetch) skipUnreadable(cause error) (location, error) {
+	ids, err := snapshot.Checkpoints(f.h.Metadata.FS, f.h.Metadata.Dir)
+	if len(ids) == 0 || ids[len(ids)-1].Offset <= f.at.FetchOffset {
+		return located, errors.Join(cause, err)
+	}
+	f.h.Log.Warn().Err(cause).Int64("offset", f.at.FetchOffset).Int32("replica", int32(f.replica.id)).
+		Msg("metadata log cannot be read; the follower gets a snapshot instead")
+	at := located
+	at.snapshot = ids[len(ids)-1]
+	return at, nil
 }
 
 func (f *logFetch) refuse(code protocol.Error) *kmsg.FetchResponse {

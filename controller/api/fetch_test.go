@@ -205,6 +205,31 @@ func (s *source) startAt(offset int64, epoch protocol.ControllerEpoch) {
 }
 
 // A fetch at the log end waits for records, a leadership change, or its timeout.
+func TestFollowerGetsASnapshotInsteadOfDamagedRecords(t *testing.T) {
+	s := newSource(t)
+	file, err := s.fs.OpenWrite("/data/log/00000000000000000000.log")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	if _, err := file.WriteAt([]byte{0xff}, s.log.Size()-2); err != nil {
+		t.Fatal(err)
+	}
+	expect := func(replica int32, want string) {
+		t.Helper()
+		req := metadataFetch(2, 2, 5)
+		req.ReplicaState.ID = replica
+		if got := s.describe(s.handle(req)); !strings.HasPrefix(got, want) {
+			t.Errorf("replica %d got %q, want %q", replica, got, want)
+		}
+	}
+	s.checkpoint(snapshot.ID{Offset: 2, Epoch: 2})
+	expect(7, protocol.ErrUnknownServerError.Error())
+	s.checkpoint(snapshot.ID{Offset: 5, Epoch: 3})
+	expect(7, "snapshot 5-3")
+	expect(-1, "records at 2")
+}
+
 func TestFetchWaits(t *testing.T) {
 	for name, c := range map[string]struct {
 		event func(*source)
