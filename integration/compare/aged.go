@@ -15,12 +15,13 @@ import (
 	"github.com/klamm/klamm/integration/internal/aged"
 )
 
-const agedTopic = "aged"
+const agedTopic, agedConsumerGroup, offsetsTopic = "aged", "readers", "__consumer_offsets"
 
 var (
-	idleMemory = measure{metric: "idle RSS MiB", label: "idle RSS, MiB"}
-	startRead  = measure{metric: "read MiB", label: "read since the start, MiB"}
-	firstWrite = measure{metric: "first acked record ms", label: "first acknowledged record, ms"}
+	idleMemory    = measure{metric: "idle RSS MiB", label: "idle RSS, MiB"}
+	startRead     = measure{metric: "read MiB", label: "read since the start, MiB"}
+	loadedRecords = measure{metric: "loaded records", label: "records to load"}
+	firstWrite    = measure{metric: "first acked record ms", label: "first acknowledged record, ms"}
 )
 
 // agedGroup measures nodes that have much stored data.
@@ -32,7 +33,7 @@ func (s *suite) agedGroup() caseGroup {
 		s.agedCase("4,000 active segments of 500 MiB", one, agedIdle(4000, segmentBytes), idleMemory),
 		s.agedCase("Killed with 8 GB at rest", one, agedCrash(8e9, 3*time.Minute), startRead, firstWrite),
 		s.agedCase("Truncating one record from 500 MiB", three, agedTruncation(segmentBytes), startRead),
-		s.agedCase("100 offsets after 1.2 million commits", one, agedOffsets(1_200_000, time.Minute), startRead),
+		s.agedCase("100 offsets after 1.2 million commits", one, agedOffsets(1_200_000, time.Minute), loadedRecords),
 	}}
 }
 
@@ -113,7 +114,7 @@ func agedTruncation(segmentBytes int) agedRun {
 	wanted.ReplicaAssignment = []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: []int32{leader, follower}}}
 	wanted.Configs = []kmsg.CreateTopicsRequestTopicConfig{{Name: "min.insync.replicas", Value: new("2")}} // keeps the follower eligible
 	return func(c agedCluster) ([]metric, error) {
-		for _, step := range []func() error{
+		err := runSteps(
 			func() error { return c.create(wanted, 1, 2) },
 			func() error { return c.age(agedTopic, aged.Records(segmentBytes), (*aged.Log).Copy, follower, leader) },
 			func() error { return c.start(leader, 1, 1) },
@@ -123,43 +124,43 @@ func agedTruncation(segmentBytes int) agedRun {
 			func() error { return c.end(leader, nodeStopped) },
 			func() error { return c.start(follower, 1, 1) },
 			func() error { return c.start(leader, 1, 2) },
-		} {
-			if err := step(); err != nil {
-				return nil, err
-			}
+		)
+		if err != nil {
+			return nil, err
 		}
 		return c.withBytesRead(leader)
 	}
 }
 
-// agedOffsets restarts a group coordinator that has had some time to compact its log.
+// agedOffsets counts the records in the log of a group coordinator that has had some time to compact
+// it. Its successor loads them all.
 func agedOffsets(commits int, rest time.Duration) agedRun {
-	const group, partitions = "readers", 100
-	fetchOffsets := func(ctx context.Context, adm *kadm.Client) error {
-		_, err := adm.FetchOffsets(ctx, group)
-		return err
-	}
-	commit := func(ctx context.Context, adm *kadm.Client) error {
-		return adm.CommitAllOffsets(ctx, group, kadm.OffsetsList{{Topic: agedTopic, LeaderEpoch: -1}}.Offsets())
-	}
-	content := aged.OffsetCommits(group, agedTopic, partitions, commits/partitions)
+	const partitions = 100
+	content := aged.OffsetCommits(agedConsumerGroup, agedTopic, partitions, commits/partitions)
 	return func(c agedCluster) ([]metric, error) {
-		for _, step := range []func() error{
+		err := runSteps(
 			func() error { return c.create(newTopic(agedTopic, partitions, 1), partitions, 1) },
-			func() error { return c.administer(suiteTimeout, commit) }, // creates __consumer_offsets
-			func() error { return c.age("__consumer_offsets", content, (*aged.Log).Copy, 1) },
+			func() error { return c.createOffsetsTopic(agedTopic) },
+			func() error { return c.age(offsetsTopic, content, (*aged.Log).Copy, 1) },
 			func() error { return c.start(1, partitions, 1) },
 			lasting(rest),
-			func() error { return c.end(1, nodeStopped) },
-			func() error { return c.start(1, partitions, 1) },
-			func() error { return c.administer(suiteTimeout, fetchOffsets) },
-		} {
-			if err := step(); err != nil {
-				return nil, err
-			}
+		)
+		if err != nil {
+			return nil, err
 		}
-		return c.withBytesRead(1)
+		dots, err := output("kcat", "-b", c.boot[0], "-C", "-t", offsetsTopic, "-e", "-q", "-f", ".")
+		return []metric{{loadedRecords.metric, float64(len(dots))}}, err
 	}
+}
+
+// runSteps stops at the first error.
+func runSteps(steps ...func() error) error {
+	for _, step := range steps {
+		if err := step(); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // agedCluster has the steps of an agedRun. Its nodes are numbered from 1.
@@ -189,22 +190,34 @@ func (c agedCluster) create(wanted kmsg.CreateTopicsRequestTopic, partitions, is
 	if err != nil {
 		return err
 	}
-	return c.await(1, partitions, isr)
+	return c.await(1, wanted.Topic, partitions, isr)
+}
+
+// createOffsetsTopic commits an offset of a topic.
+func (c agedCluster) createOffsetsTopic(topic string) error {
+	return c.administer(suiteTimeout, func(ctx context.Context, adm *kadm.Client) error {
+		return adm.CommitAllOffsets(ctx, agedConsumerGroup, kadm.OffsetsList{{Topic: topic, LeaderEpoch: -1}}.Offsets())
+	})
 }
 
 // await waits until a node reports that the topic is served, with ISRs of at least this size.
-func (c agedCluster) await(node, partitions, isr int) error {
+func (c agedCluster) await(node int, topic string, partitions, isr int) error {
 	return c.connect(node, func(to *conn) error {
-		_, err := to.ready(agedTopic, partitions, isr)
+		_, err := to.ready(topic, partitions, isr)
 		return err
 	})
 }
 
+func (c agedCluster) startProcess(node int) error {
+	return c.command("start-node", fmt.Sprint(node)).run(nil)
+}
+
+// start starts a node, and waits for agedTopic.
 func (c agedCluster) start(node, partitions, isr int) error {
-	if err := c.command("start-node", fmt.Sprint(node)).run(nil); err != nil {
+	if err := c.startProcess(node); err != nil {
 		return err
 	}
-	return errors.Join(c.await(node, partitions, isr), c.refreshPIDs())
+	return errors.Join(c.await(node, agedTopic, partitions, isr), c.refreshPIDs())
 }
 
 func (c agedCluster) end(node int, how fault) error {
@@ -213,7 +226,7 @@ func (c agedCluster) end(node int, how fault) error {
 
 // age stops the nodes, and replaces their replicas of a topic.
 func (c agedCluster) age(topic string, content aged.Content, install func(*aged.Log, string, string) error, nodes ...int) error {
-	log, err := aged.Generate(filepath.Join(c.dir, "generated"), aged.DefaultSegmentBytes, content)
+	log, err := aged.Generate(filepath.Join(c.dir, "generated-"+topic), aged.DefaultSegmentBytes, content)
 	if err != nil {
 		return err
 	}

@@ -50,7 +50,7 @@ func (o clientOutage) run(tg *target, _ time.Duration) ([]metric, error) {
 		if err := fail.run(fields); err != nil {
 			return err
 		}
-		if err := awaitISRs(survivor, t.name, victim, false); err != nil {
+		if err := awaitISRs(survivor, t.name, clientPartitions, victim, false); err != nil {
 			return err
 		}
 		time.Sleep(time.Second)
@@ -66,7 +66,7 @@ func (o clientOutage) run(tg *target, _ time.Duration) ([]metric, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := awaitISRs(survivor, t.name, victim, true); err != nil {
+	if err := awaitISRs(survivor, t.name, clientPartitions, victim, true); err != nil {
 		return nil, err
 	}
 	// The victim now leads nothing, so the next run needs a new topic.
@@ -87,7 +87,7 @@ func (tg *target) activeController() (int32, error) {
 }
 
 // awaitISRs waits until the node is a member of every ISR of the topic, or of none.
-func awaitISRs(addr, topic string, node int32, member bool) error {
+func awaitISRs(addr, topic string, partitions int, node int32, member bool) error {
 	c, err := dial(addr, suiteTimeout)
 	if err != nil {
 		return err
@@ -99,7 +99,7 @@ func awaitISRs(addr, topic string, node int32, member bool) error {
 		if err != nil {
 			return err
 		}
-		if allLed(m, clientPartitions, 0) == nil && !slices.ContainsFunc(m.Topics[0].Partitions, differs) {
+		if allLed(m, partitions, 0) == nil && !slices.ContainsFunc(m.Topics[0].Partitions, differs) {
 			return nil
 		}
 	}

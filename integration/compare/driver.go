@@ -20,6 +20,7 @@ const driverSources = "integration/compare/testdata/"
 // error or at the end of its input.
 //
 //	open BOOTSTRAP TOPIC PARTITIONS PRODUCERS   create the clients, with the consumer at the end
+//	open-group BOOTSTRAP TOPIC GROUP   only Java: the same with one producer, and the consumer in a group
 //	open-production FILE TOPIC GROUPS   only Java: the same with the file's settings, lz4, records
 //	             of JSON and consumer groups; a record counts as consumed once every group has it
 //	start RATE   send so many numbered records a second in all; 0 is as many as possible

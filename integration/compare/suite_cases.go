@@ -94,6 +94,7 @@ func (s *suite) groups() []caseGroup {
 			firstWrite, idleMemory,
 		}}}},
 		s.agedGroup(),
+		s.agedOutageGroup(java),
 	}
 }
 

@@ -50,6 +50,14 @@ public class Clients {
         return clients;
     }
 
+    /** Returns clients at their defaults, whose consumer is in a group. */
+    static Clients openGroup(String bootstrap, String topic, String group) {
+        var clients = new Clients(topic);
+        clients.addProducer(Map.of("bootstrap.servers", bootstrap));
+        clients.startReceivers(List.of(clients.join(Map.of("bootstrap.servers", bootstrap, "group.id", group))));
+        return clients;
+    }
+
     static Clients openProduction(String file, String topic, int groups) throws IOException {
         var clients = new Clients(topic);
         clients.documents = documents();
@@ -65,10 +73,7 @@ public class Clients {
         var consumers = new ArrayList<KafkaConsumer<byte[], byte[]>>();
         for (int i = 0; i < groups; i++) {
             config.put("group.id", topic + "-" + i);
-            var consumer = new KafkaConsumer<>(config, new ByteArrayDeserializer(), new ByteArrayDeserializer());
-            consumer.subscribe(List.of(topic));
-            while (consumer.assignment().isEmpty()) consumer.poll(Duration.ofMillis(10));
-            consumers.add(consumer);
+            consumers.add(clients.join(config));
         }
         clients.startReceivers(consumers);
         return clients;
@@ -88,6 +93,13 @@ public class Clients {
             documents[i] = (text + " ".repeat(VALUE_BYTES - text.length())).getBytes(StandardCharsets.US_ASCII);
         }
         return documents;
+    }
+
+    KafkaConsumer<byte[], byte[]> join(Map<String, Object> config) {
+        var consumer = new KafkaConsumer<>(config, new ByteArrayDeserializer(), new ByteArrayDeserializer());
+        consumer.subscribe(List.of(topic));
+        while (consumer.assignment().isEmpty()) consumer.poll(Duration.ofMillis(10));
+        return consumer;
     }
 
     void addProducer(Map<String, Object> config) {
@@ -194,6 +206,7 @@ public class Clients {
             String command = in.next();
             switch (command) {
                 case "open" -> clients = open(in.next(), in.next(), in.nextInt(), in.nextInt());
+                case "open-group" -> clients = openGroup(in.next(), in.next(), in.next());
                 case "open-production" -> clients = openProduction(in.next(), in.next(), in.nextInt());
                 case "start" -> clients.start(in.nextInt());
                 case "drain" -> clients.drain();
