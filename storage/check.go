@@ -197,7 +197,7 @@ func (c *dirCheck) describe(path string) (fsck.Replica, LogOptions) {
 	case tp.Topic == protocol.MetadataTopic:
 		// The log may end before a snapshot that came from the leader.
 		r.TopicID, r.RecoveryPoint = protocol.MetadataTopicID, min(c.MetadataSnapshot, last)
-		opts = LogOptions{Config: opts.Config, TopicID: r.TopicID, RecoveryPoint: c.MetadataSnapshot}
+		opts = LogOptions{Config: opts.Config, TopicID: r.TopicID, RecoveryPoint: c.MetadataSnapshot, Resume: true}
 	case !c.formatted:
 		r.RecoveryPoint = last // a copy without checkpoints: judge the closed segments
 	default:

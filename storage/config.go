@@ -84,6 +84,9 @@ type LogOptions struct {
 	// RecoveryPoint is the offset below which everything was synced: an unclean
 	// log is checked from the segment that holds it.
 	RecoveryPoint int64
+	// Resume lets the recovery of a log outside a Store begin at the last resume point at or below
+	// RecoveryPoint (Log.TakeResumePoint). Whoever reads earlier records must verify them.
+	Resume bool
 	// LogStartOffset is the first offset that counts, from the checkpoint. The
 	// first segment's base counts where that is larger.
 	LogStartOffset int64

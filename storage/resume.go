@@ -44,7 +44,7 @@ func (l *Log) findResumePointLocked(entries []vfs.Entry) (r resumption) {
 		}
 	}
 	suspect := l.Incomplete() || len(l.damage.saved)+len(l.damage.orphans) > 0
-	if r.offset == 0 || suspect || l.opts.verifyReads == VerifyNone {
+	if r.offset == 0 || suspect || l.opts.verifyReads == VerifyNone && !l.opts.Resume {
 		return r
 	}
 	has := func(suffix string) bool {
@@ -104,7 +104,11 @@ func (l *Log) describeUpToLocked(point resumption) (*segment.Segment, error) {
 	found := point.segment
 	s := segment.New(found.Base, found.Created)
 	s.File, s.Size, s.Sealed, s.HasTxnIndex = found.File, found.Size, point.sealed, point.hasTxnIndex
-	if err := s.ResumeIndexes(l.fs, l.path, min(point.offset, l.opts.highWatermark), point.offset); err != nil {
+	skipBelow := min(point.offset, l.opts.highWatermark)
+	if l.opts.Resume {
+		skipBelow = point.offset
+	}
+	if err := s.ResumeIndexes(l.fs, l.path, skipBelow, point.offset); err != nil {
 		return nil, err
 	}
 	b, err := l.lastIndexedBatchLocked(s)

@@ -111,6 +111,45 @@ func TestIndexesBeyondTheirMemoryGetAResumePointAtOnce(t *testing.T) {
 	f.expectSmallIndexes("a round")
 }
 
+func TestDirectoryReportsWhatACrashWouldScan(t *testing.T) {
+	f := newFullLog(t)
+	expect := func(want int64) {
+		t.Helper()
+		f.owner.resumes.round(t.Context())
+		if got := f.owner.CrashScanBytes(); got != want {
+			t.Errorf("a crash would scan %d bytes, want %d", got, want)
+		}
+	}
+	f.abort(50, 4096)
+	expect(f.Size())
+	check(t, f.TakeResumePoint())
+	expect(0)
+}
+
+func TestLogOutsideAStoreResumesBelowItsRecoveryPoint(t *testing.T) {
+	f := &fullLog{t: t, mem: vfs.NewMem()}
+	opts := LogOptions{Config: DefaultLogConfig(), TopicID: protocol.MetadataTopicID, Resume: true, Now: now}
+	open := func() { f.Log = openTest(t, countingFS{f.mem, &f.read}, "/metadata", opts) }
+	open()
+	for _, shutDown := range []bool{false, true, true, false} {
+		f.abort(100, 4096)
+		check(t, f.TakeResumePoint())
+		opts.RecoveryPoint = f.LEO()
+		f.abort(1, 10)
+		check(t, f.TakeResumePoint()) // the recovery point does not reach this one
+		if shutDown {
+			check(t, f.Close())
+		}
+		end := f.LEO()
+		f.mem = f.mem.Crash(nil)
+		open()
+		f.expectSmall("a start")
+		if f.LEO() != end {
+			t.Fatalf("the log ends at %d, want %d", f.LEO(), end)
+		}
+	}
+}
+
 func TestResumePointsKeepFewSnapshots(t *testing.T) {
 	f := newFullLog(t)
 	for range 20 {

@@ -21,12 +21,15 @@ type resumePoint struct {
 	producers snapshot
 }
 
-// takeResumePoint takes a resume point at the log end offset, while appends continue.
-func (l *Log) takeResumePoint() error {
+// TakeResumePoint takes a resume point at the log end offset, while appends continue. A Store does
+// this for its own logs. For others, see LogOptions.Resume.
+func (l *Log) TakeResumePoint() error {
 	if err := l.flush(true, l.resumeWorkLocked); err != nil {
 		return err
 	}
-	l.owner.resumes.taken.Store(true)
+	if q := l.opts.resumes; q != nil {
+		q.taken.Store(true)
+	}
 	return l.pruneSnapshots()
 }
 
@@ -74,6 +77,19 @@ func (l *Log) pruneSnapshots() error {
 	if err != nil {
 		return l.writeFailed(err)
 	}
+	limits := l.resumeLimits(offsets)
+	l.mu.Lock()
+	spare := l.spareSnapshotsLocked(offsets, limits...)
+	l.mu.Unlock()
+	return l.writeFailed(l.removeSnapshots(spare))
+}
+
+// resumeLimits returns the offsets that need a snapshot at or below them, given those of all snapshots.
+func (l *Log) resumeLimits(offsets []int64) []int64 {
+	if l.opts.resumes == nil {
+		// The caller keeps the recovery point, which may not have reached the newest snapshot yet.
+		return offsets[max(len(offsets)-2, 0):]
+	}
 	var saved LogOptions
 	l.owner.applySaved(l.opts.partition, &saved)
 	highWatermark := l.owner.savedHighWatermark(l.opts.partition)
@@ -82,10 +98,7 @@ func (l *Log) pruneSnapshots() error {
 	if next, _ := slices.BinarySearch(offsets, highWatermark+1); next < len(offsets) {
 		limits = append(limits, offsets[next])
 	}
-	l.mu.Lock()
-	spare := l.spareSnapshotsLocked(offsets, limits...)
-	l.mu.Unlock()
-	return l.writeFailed(l.removeSnapshots(spare))
+	return limits
 }
 
 // unresumedLocked returns how many bytes a crash would leave to be scanned, and the memory of their

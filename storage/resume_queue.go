@@ -39,6 +39,8 @@ type resumeQueue struct {
 	taken atomic.Bool
 	// indexBytes is the memory of the waiting logs' index entries, as of the last round.
 	indexBytes atomic.Int64
+	// scanBytes is what those logs have written since their resume points.
+	scanBytes atomic.Int64
 
 	mu    sync.Mutex // a leaf lock
 	since map[*Log]time.Time
@@ -90,7 +92,7 @@ func (q *resumeQueue) addOpened(l *Log) error {
 	scanBytes, indexBytes := l.unresumedLocked()
 	l.mu.Unlock()
 	if scanBytes >= longScanBytes || scanBytes >= q.minBytes && q.indexBytes.Add(indexBytes) > q.maxIndexBytes {
-		return l.takeResumePoint()
+		return l.TakeResumePoint()
 	}
 	return nil
 }
@@ -124,7 +126,7 @@ func (q *resumeQueue) round(ctx context.Context) bool {
 			break
 		}
 		if w.due && left > 0 || indexBytes > q.maxIndexBytes {
-			_ = w.log.takeResumePoint() // the log is gone, or the error is logged
+			_ = w.log.TakeResumePoint() // the log is gone, or the error is logged
 			q.requeue(w.log)
 			left, indexBytes = left-1, indexBytes-w.indexBytes
 		}
@@ -138,6 +140,7 @@ func (q *resumeQueue) measure() (logs []waitingLog, indexBytes int64) {
 	q.mu.Lock()
 	waiting := maps.Clone(q.since)
 	q.mu.Unlock()
+	var scanBytes int64
 	for l, since := range waiting {
 		l.mu.Lock()
 		w := waitingLog{log: l, path: l.path}
@@ -151,7 +154,9 @@ func (q *resumeQueue) measure() (logs []waitingLog, indexBytes int64) {
 		w.due = w.scanBytes >= producers*bytesPerProducer && (w.scanBytes >= urgentResumeBytes || time.Since(since) >= q.delay)
 		logs = append(logs, w)
 		indexBytes += w.indexBytes
+		scanBytes += w.scanBytes
 	}
+	q.scanBytes.Store(scanBytes)
 	return logs, indexBytes
 }
 
@@ -161,4 +166,13 @@ func (s *Store) checkpointResumePoints(d *Dir) error {
 		return nil
 	}
 	return s.checkpointRecoveryPoints(d)
+}
+
+// CrashScanBytes estimates how much a start would have to read if the broker crashed now. It is
+// up to a second old, and leaves out the logs that have grown too little for a resume point.
+func (d *Dir) CrashScanBytes() int64 {
+	if d.resumes == nil {
+		return 0
+	}
+	return d.resumes.scanBytes.Load()
 }

@@ -32,7 +32,7 @@ func newResumingLog(t *testing.T) *compactedLog {
 
 // resume takes a resume point and writes the checkpoints, as a running store does.
 func resume(s *Store, l *Log, highWatermark int64) error {
-	if err := l.takeResumePoint(); err != nil {
+	if err := l.TakeResumePoint(); err != nil {
 		return err
 	}
 	if err := s.checkpointResumePoints(l.owner); err != nil {
@@ -180,7 +180,7 @@ func TestSnapshotOfAResumePointFollowsTheSyncOfItsRecords(t *testing.T) {
 		}
 		return nil
 	})
-	check(t, c.takeResumePoint())
+	check(t, c.TakeResumePoint())
 	before := synced[:slices.Index(synced, "snapshot.tmp")]
 	for _, suffix := range []string{"log", "index.open.deleted", "timeindex.open.deleted", "txnindex.open.deleted"} {
 		if !slices.Contains(before, suffix) {
@@ -217,7 +217,7 @@ func TestDamageOnEachSideOfAResumePointCostsNoOtherRecord(t *testing.T) {
 func TestOpenIndexesThatAreRemovedAreRebuilt(t *testing.T) {
 	for name, next := range map[string]func(*compactedLog){
 		"reads":        func(*compactedLog) {},
-		"resume point": func(c *compactedLog) { check(t, c.takeResumePoint()) },
+		"resume point": func(c *compactedLog) { check(t, c.TakeResumePoint()) },
 		"roll":         func(c *compactedLog) { check(t, errors.Join(c.Roll(), c.flushClosed())) },
 		"truncation":   func(c *compactedLog) { check(t, c.TruncateTo(10)) },
 		"shutdown":     func(c *compactedLog) { closeStore(t, c.store, 1); *c = *c.restartedOn(c.mem.Kill()) },
@@ -247,7 +247,7 @@ func TestResumePointThatAStartHasPassedOverIsNotUsedLater(t *testing.T) {
 	check(t, resume(c.store, c.Log, c.LEO()))
 	c.putInTxn(1, "b=aborted")
 	c.endTxn(1, true)
-	check(t, c.takeResumePoint()) // without its checkpoint
+	check(t, c.TakeResumePoint()) // without its checkpoint
 	c = c.restartedOn(c.mem.Kill())
 	check(t, errors.Join(c.Flush(c.LEO()), c.store.checkpointRecoveryPoints(c.owner)))
 	c.restartedOn(c.mem.Crash(nil)).expectStateOfItsBatches("after the second crash")
@@ -255,11 +255,11 @@ func TestResumePointThatAStartHasPassedOverIsNotUsedLater(t *testing.T) {
 
 func TestDamagedSegmentWithoutItsIndexHoldsUpNoOther(t *testing.T) {
 	c, rng := newResumingLog(t), rand.New(rand.NewPCG(1, 1))
-	check(t, errors.Join(c.copyAtRandom(rng, 30), c.takeResumePoint()))
+	check(t, errors.Join(c.copyAtRandom(rng, 30), c.TakeResumePoint()))
 	put(&c.damage.ranges, c.segments[0], []damage.Range{{From: 0, To: 1, End: 1}})
 	check(t, c.mem.Remove(c.file(0, segment.IndexSuffix+segment.OpenSuffix)))
 	for range 3 {
-		check(t, errors.Join(c.Roll(), c.copyAtRandom(rng, 5), c.takeResumePoint()))
+		check(t, errors.Join(c.Roll(), c.copyAtRandom(rng, 5), c.TakeResumePoint()))
 	}
 	if scanBytes, _ := c.unresumedLocked(); scanBytes > 0 || len(c.snapshots) > 0 {
 		t.Errorf("%d bytes and %d snapshots still wait", scanBytes, len(c.snapshots))

@@ -15,7 +15,7 @@ func (s *services) registerMetrics(m *telemetry.Metrics) {
 	m.Collect(s.emitReplication, failedPartitions, stalledReplica, throttledOut, throttledIn)
 	m.Collect(s.emitCleaner, cleanerRecopy, cleanerUtilization, cleanerTime, cleanerDelay, cleanerDirty, cleanerLastRun,
 		uncleanableBytes, uncleanableCount, uncleanableLog, cleanerPasses, cleanerWritten, removalHeld)
-	m.Collect(s.emitHealing, scrubBytes, scrubCompleted, scrubPass, damagedOffsets, repairedRanges, withdrawnReplicas)
+	m.Collect(s.emitHealing, scrubBytes, scrubCompleted, scrubPass, crashScanBytes, damagedOffsets, repairedRanges, withdrawnReplicas)
 	m.Collect(s.emitTier, remoteLagBytes, remoteLagSegments, remoteBytes, remoteSegments, remoteUploaded, remoteDownloaded,
 		remoteRequests, remoteErrors, remoteCached, remoteAuditPass)
 	m.Collect(s.emitBackup, backupAge, backupPoints, backupHold, backupLost)

@@ -9,6 +9,7 @@ var (
 	scrubBytes        = host.Counter("klamm_scrub_bytes_total", "Bytes that the scrub has read.")
 	scrubCompleted    = host.Gauge("klamm_scrub_completed_timestamp_seconds", "When the last pass of the scrub ended, or 0.")
 	scrubPass         = host.Gauge("klamm_scrub_pass_seconds", "Estimated duration of a pass of the scrub.")
+	crashScanBytes    = host.Gauge("klamm_log_crash_scan_bytes", "Estimate of what a start would read if the broker crashed now.")
 	damagedOffsets    = host.Gauge("klamm_log_damaged_offsets", "Offsets that cannot be read, for each damaged log.")
 	repairedRanges    = host.Counter("klamm_log_repairs_total", "Damaged ranges that were repaired.")
 	withdrawnReplicas = host.Gauge("klamm_replicas_withdrawn", "Replicas that cannot be elected because of damage or a full disk.")
@@ -18,6 +19,7 @@ func (s *services) emitHealing(emit telemetry.Emit) {
 	for _, dir := range s.store.Dirs() {
 		bytes, completed := dir.ScrubStats()
 		emit(scrubBytes, float64(bytes), "logDirectory", dir.Path())
+		emit(crashScanBytes, float64(dir.CrashScanBytes()), "logDirectory", dir.Path())
 		emit(scrubPass, float64(dir.ScrubPassSeconds()), "logDirectory", dir.Path())
 		emit(scrubCompleted, float64(completed.Unix()), "logDirectory", dir.Path())
 	}

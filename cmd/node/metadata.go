@@ -46,6 +46,7 @@ func (n *node) openMetadata() error {
 		Config:        logConfig,
 		TopicID:       protocol.MetadataTopicID,
 		RecoveryPoint: synced,
+		Resume:        true,
 		Dir:           n.Dirs[0],
 		Log:           n.Log,
 	})

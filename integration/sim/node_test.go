@@ -219,7 +219,7 @@ func (l *life) open() (err error) {
 	logConfig.SegmentBytes = 16 << 10
 	logConfig.RetentionMs, logConfig.RetentionBytes = -1, 32<<10
 	l.log, err = storage.OpenLog(n.fs, metadataDir, storage.LogOptions{
-		Config: logConfig, TopicID: protocol.MetadataTopicID, RecoveryPoint: synced, Dir: l.dirs[0], Log: n.w.log,
+		Config: logConfig, TopicID: protocol.MetadataTopicID, RecoveryPoint: synced, Resume: true, Dir: l.dirs[0], Log: n.w.log,
 	})
 	if err != nil {
 		return err

@@ -3,7 +3,9 @@
 package storage
 
 import (
+	"bytes"
 	"fmt"
+	"path/filepath"
 	"strconv"
 	"testing"
 	"time"
@@ -17,8 +19,11 @@ import (
 	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/integration/internal/txntest"
+	"github.com/klamm/klamm/internal/logfile/segment"
+	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage/vfs"
 )
 
 const agedTopic = "aged"
@@ -152,6 +157,27 @@ func TestAgedCrashCostsOnlyTheRecentWrites(t *testing.T) {
 	n.Restart()
 	mustEndAt(w, batches+1)
 	bytesAtMost(t, "read after the crash", ioOf(t, n).Read, gateOrSoak[int64](4<<20, 64<<20))
+}
+
+// A start that read the changed byte would cut the log there, and replace it with the snapshot.
+func TestAgedMetadataLogIsNotReadBelowItsSnapshot(t *testing.T) {
+	t.Parallel()
+	n := harness.New(t, "metadata.max.idle.interval.ms=1", "metadata.log.max.record.bytes.between.snapshots=10000")
+	n.Restart()
+	w, dir := n.World(), n.Data(protocol.MetadataTopic+"-0")
+	clustertest.CreateTopic(w, agedTopic, 1)
+	w.Await("several snapshots", func() bool {
+		ids, _ := snapshot.Checkpoints(vfs.OS(), dir)
+		return len(ids) > 0 && ids[0].Offset > 400
+	})
+	n.Kill()
+	path := filepath.Join(dir, segment.FileName(0, segment.LogSuffix))
+	changed := check.ReadFile(t, path)
+	changed[bytes.Index(changed, []byte(agedTopic))] ^= 1
+	check.WriteFile(t, path, changed)
+	n.Restart()
+	mustEndAt(w, 0)
+	check.Equal(t, "the start has kept the old records", bytes.HasPrefix(check.ReadFile(t, path), changed[:len(changed)/2]), true)
 }
 
 // memoryCap is that of the smallest supported node.

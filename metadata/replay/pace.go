@@ -80,6 +80,10 @@ func (r *Replayer) RunSnapshots(ctx context.Context, pace SnapshotPace) error {
 			age.Reset(pace.wait(newest.Modified))
 			continue
 		}
+		// This comes first, because a start uses only a resume point that a snapshot covers.
+		if err := r.cfg.Log.TakeResumePoint(); err != nil {
+			r.log.Error().Err(err).Msg("cannot take a resume point of the metadata log")
+		}
 		behind, covered := r.behind(), r.covered.Load()
 		if err := pace.Take(ctx); err != nil {
 			if ctx.Err() != nil {
