@@ -160,7 +160,7 @@ func (q *Quorum) readCheckpoint(path string) (snapshot.Quorum, error) {
 }
 
 func (q *Quorum) readSegment(path string, kraft *snapshot.Quorum) error {
-	err := readSegment(path, true, func(b batch.Batch) error {
+	err := readSegment(path, q.Snapshot.Offset, true, func(b batch.Batch) error {
 		if b.NextOffset() <= q.Snapshot.Offset {
 			return nil
 		}

@@ -2,14 +2,17 @@ package inspect
 
 import (
 	"bufio"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
 
+	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/protocol/batch"
@@ -108,7 +111,7 @@ func (f *files) ReadLog(from int64, each func(batch.Batch) error) error {
 		if !last && baseOf(f.segments[i+1]) <= from {
 			continue
 		}
-		if err := readSegment(file, last, each); err != nil {
+		if err := readSegment(file, from, last, each); err != nil {
 			return fmt.Errorf("%s: %w", file, err)
 		}
 	}
@@ -141,14 +144,16 @@ func readFile(path string, each func(batch.Batch) error) error {
 }
 
 // readSegment reads a segment of a node's directory. Like the node when it starts, it accepts any
-// incomplete batch at the end of the last segment.
-func readSegment(path string, last bool, each func(batch.Batch) error) error {
+// incomplete batch at the end of the last segment, and skips what lies well before the wanted offset.
+// So damage that a snapshot covers does not stand in the way of a recovery.
+func readSegment(path string, from int64, last bool, each func(batch.Batch) error) error {
 	f, err := os.Open(path)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	s := record.NewScanner(bufio.NewReaderSize(f, 64<<10))
+	start := indexedPosition(f, from)
+	s := record.NewScanner(bufio.NewReaderSize(io.NewSectionReader(f, start, math.MaxInt64), 64<<10))
 	for {
 		b, err := s.Next()
 		if err == io.EOF || errors.Is(err, batch.ErrIncomplete) && last {
@@ -158,9 +163,28 @@ func readSegment(path string, last bool, each func(batch.Batch) error) error {
 			err = each(b)
 		}
 		if err != nil {
-			return fmt.Errorf("position %d: %w", s.Position(), err)
+			return fmt.Errorf("position %d: %w", start+s.Position(), err)
 		}
 	}
+}
+
+// indexedPosition returns the position of an intact batch that begins at or before an offset, as near
+// to it as the segment's index allows. It returns 0 if the index is missing or wrong.
+func indexedPosition(f *os.File, offset int64) (position int64) {
+	base, path := baseOf(f.Name()), strings.TrimSuffix(f.Name(), segment.LogSuffix)+segment.IndexSuffix
+	index, err := os.ReadFile(path)
+	if err != nil {
+		index, _ = os.ReadFile(path + segment.OpenSuffix) // without either, the segment is read whole
+	}
+	// An entry has a relative offset and a position. Kafka's active index ends with zeros.
+	for ; len(index) >= 8 && base+int64(binary.BigEndian.Uint32(index)) < offset; index = index[8:] {
+		position = max(position, int64(binary.BigEndian.Uint32(index[4:])))
+	}
+	b, err := record.NewScanner(io.NewSectionReader(f, position, math.MaxInt64)).Next()
+	if err != nil || b.BaseOffset() > offset {
+		return 0
+	}
+	return position
 }
 
 // baseOf returns the offset in a segment's name, or 0 if the name has none.
