@@ -85,7 +85,8 @@ type LogOptions struct {
 	// log is checked from the segment that holds it.
 	RecoveryPoint int64
 	// Resume lets the recovery of a log outside a Store begin at the last resume point at or below
-	// RecoveryPoint (Log.TakeResumePoint). Whoever reads earlier records must verify them.
+	// RecoveryPoint (Log.TakeResumePoint). Whoever reads earlier records must call Slice.Verify. Once
+	// that has failed, the next recovery skips nothing.
 	Resume bool
 	// LogStartOffset is the first offset that counts, from the checkpoint. The
 	// first segment's base counts where that is larger.

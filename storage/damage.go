@@ -90,7 +90,11 @@ func (l *Log) isDamaged(offset int64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	i := l.segmentIndexLocked(offset)
-	return i >= 0 && len(l.damage.ranges[l.segments[i]]) > 0
+	if i < 0 {
+		return false
+	}
+	s := l.segments[i]
+	return len(l.damage.ranges[s]) > 0 || l.opts.Resume && l.damage.requested[s.Base] // see requestRescanLocked
 }
 
 func (l *Log) hasSegmentLocked(s *segment.Segment) bool {

@@ -199,6 +199,9 @@ func (l *Log) inspectSoon(err error) {
 }
 
 func (l *Log) inspectSoonLocked(base int64) {
+	if l.opts.Resume && !l.damage.requested[base] {
+		l.requestRescanLocked(base)
+	}
 	put(&l.damage.requested, base, true)
 	l.opts.health.add(l)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/klamm/klamm/internal/logfile/filecache"
 	"github.com/klamm/klamm/internal/logfile/producer"
 	"github.com/klamm/klamm/internal/logfile/segment"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
 	"github.com/klamm/klamm/storage/internal/damage"
@@ -134,6 +135,11 @@ func (l *Log) loadLocked() error {
 	}
 	if err := l.sealReplayedLocked(); err != nil {
 		return err
+	}
+	if sidefile.Rescan.IsAmong(entries) {
+		if err := sidefile.Rescan.Remove(l.fs, l.path); err != nil {
+			return err
+		}
 	}
 	// Files are opened when they are used: most logs of a large node are idle.
 	for _, s := range l.segments {

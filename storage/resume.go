@@ -11,6 +11,7 @@ import (
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/logfile/durable"
 	"github.com/klamm/klamm/internal/logfile/segment"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/storage/vfs"
@@ -43,7 +44,7 @@ func (l *Log) findResumePointLocked(entries []vfs.Entry) (r resumption) {
 			r.offset = max(r.offset, offset)
 		}
 	}
-	suspect := l.Incomplete() || len(l.damage.saved)+len(l.damage.orphans) > 0
+	suspect := l.Incomplete() || len(l.damage.saved)+len(l.damage.orphans) > 0 || sidefile.Rescan.IsAmong(entries)
 	if r.offset == 0 || suspect || l.opts.verifyReads == VerifyNone && !l.opts.Resume {
 		return r
 	}
@@ -57,6 +58,13 @@ func (l *Log) findResumePointLocked(entries []vfs.Entry) (r resumption) {
 		r.segment, r.hasTxnIndex = s, has(segment.TxnIndexSuffix) || hasOpen(segment.TxnIndexSuffix)
 	}
 	return r
+}
+
+// requestRescanLocked leaves damage to the next start, because nothing inspects or repairs a log
+// outside a Store. If a power loss takes the mark, a later read makes it again.
+func (l *Log) requestRescanLocked(base int64) {
+	err := sidefile.Rescan.CreateUnsynced(l.fs, l.path)
+	l.log.Error().Err(err).Str("path", l.file(base, segment.LogSuffix)).Msg("segment is damaged; the next start will not use the log's resume points")
 }
 
 // removeOpenIndexes removes the open index files that no resume point needs.

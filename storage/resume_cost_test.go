@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/storage/vfs"
@@ -116,7 +117,7 @@ func TestDirectoryReportsWhatACrashWouldScan(t *testing.T) {
 	expect := func(want int64) {
 		t.Helper()
 		f.owner.resumes.round(t.Context())
-		if got := f.owner.CrashScanBytes(); got != want {
+		if got, known := f.store.CrashScanBytes(f.owner); !known || got != want {
 			t.Errorf("a crash would scan %d bytes, want %d", got, want)
 		}
 	}
@@ -124,6 +125,11 @@ func TestDirectoryReportsWhatACrashWouldScan(t *testing.T) {
 	expect(f.Size())
 	check(t, f.TakeResumePoint())
 	expect(0)
+	f.cfg.VerifyReads = VerifyNone
+	f.restart()
+	if got, known := f.store.CrashScanBytes(f.owner); known {
+		t.Errorf("a store that skips nothing estimates %d bytes", got)
+	}
 }
 
 func TestLogOutsideAStoreResumesBelowItsRecoveryPoint(t *testing.T) {
@@ -147,6 +153,25 @@ func TestLogOutsideAStoreResumesBelowItsRecoveryPoint(t *testing.T) {
 		if f.LEO() != end {
 			t.Fatalf("the log ends at %d, want %d", f.LEO(), end)
 		}
+	}
+}
+
+func TestDamagedLogOutsideAStoreSealsItsLaterSegments(t *testing.T) {
+	f := &fullLog{t: t, mem: vfs.NewMem()}
+	opts := LogOptions{Config: DefaultLogConfig(), TopicID: protocol.MetadataTopicID, Resume: true, Now: now}
+	f.Log = openTest(t, f.mem, "/metadata", opts)
+	f.abort(20, 4096)
+	check(t, f.TakeResumePoint())
+	opts.RecoveryPoint, f.mem = f.LEO(), f.mem.Kill()
+	change(t, f.mem, f.file(0, segment.LogSuffix), func(p []byte) []byte { p[100] ^= 1; return p })
+	f.Log = openTest(t, f.mem, "/metadata", opts)
+	check(t, segment.RemoveIndexFiles(f.mem, f.path, 0))
+	for range 2 {
+		f.abort(2, 4096)
+		check(t, errors.Join(f.Roll(), f.TakeResumePoint()))
+	}
+	if !f.segments[1].Sealed {
+		t.Error("the intact segment has no index files")
 	}
 }
 

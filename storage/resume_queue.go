@@ -170,9 +170,10 @@ func (s *Store) checkpointResumePoints(d *Dir) error {
 
 // CrashScanBytes estimates how much a start would have to read if the broker crashed now. It is
 // up to a second old, and leaves out the logs that have grown too little for a resume point.
-func (d *Dir) CrashScanBytes() int64 {
-	if d.resumes == nil {
-		return 0
+// There is no estimate if the store verifies no reads, because a start then skips nothing.
+func (s *Store) CrashScanBytes(d *Dir) (bytes int64, known bool) {
+	if d.resumes == nil || s.cfg.VerifyReads == VerifyNone {
+		return 0, false
 	}
-	return d.resumes.scanBytes.Load()
+	return d.resumes.scanBytes.Load(), true
 }

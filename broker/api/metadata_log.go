@@ -170,6 +170,9 @@ func (m *MetadataLog) readLog(offset int64, each func(batch.Batch) error) error 
 		return err
 	}
 	defer slice.Release()
+	if err := slice.Verify(); err != nil {
+		return err
+	}
 	batches, err := slice.Bytes()
 	if err != nil {
 		return err

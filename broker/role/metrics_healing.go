@@ -19,9 +19,11 @@ func (s *services) emitHealing(emit telemetry.Emit) {
 	for _, dir := range s.store.Dirs() {
 		bytes, completed := dir.ScrubStats()
 		emit(scrubBytes, float64(bytes), "logDirectory", dir.Path())
-		emit(crashScanBytes, float64(dir.CrashScanBytes()), "logDirectory", dir.Path())
 		emit(scrubPass, float64(dir.ScrubPassSeconds()), "logDirectory", dir.Path())
 		emit(scrubCompleted, float64(completed.Unix()), "logDirectory", dir.Path())
+		if scanBytes, known := s.store.CrashScanBytes(dir); known {
+			emit(crashScanBytes, float64(scanBytes), "logDirectory", dir.Path())
+		}
 	}
 	withdrawn, repaired := s.replicas.HealingStats()
 	emit(withdrawnReplicas, float64(withdrawn))

@@ -139,10 +139,8 @@ func (f *logFetch) read(end int64) ([]byte, error) {
 		return nil, err
 	}
 	defer slice.Release()
-	if f.isFollower() {
-		if err := slice.Verify(); err != nil {
-			return nil, err
-		}
+	if err := slice.Verify(); err != nil && f.isFollower() {
+		return nil, err
 	}
 	return slice.Bytes()
 }

@@ -5,6 +5,7 @@ package storage
 import (
 	"bytes"
 	"fmt"
+	"os"
 	"path/filepath"
 	"strconv"
 	"testing"
@@ -20,6 +21,8 @@ import (
 	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/integration/internal/txntest"
 	"github.com/klamm/klamm/internal/logfile/segment"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
+	"github.com/klamm/klamm/metadata/inspect"
 	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
@@ -175,9 +178,23 @@ func TestAgedMetadataLogIsNotReadBelowItsSnapshot(t *testing.T) {
 	changed := check.ReadFile(t, path)
 	changed[bytes.Index(changed, []byte(agedTopic))] ^= 1
 	check.WriteFile(t, path, changed)
+	harness.MustRun(t, "metadata", "digest", dir)
+	_, err := inspect.LoadQuorum(dir) // as klamm metadata recover does
+	check.NoError(t, err)
 	n.Restart()
 	mustEndAt(w, 0)
 	check.Equal(t, "the start has kept the old records", bytes.HasPrefix(check.ReadFile(t, path), changed[:len(changed)/2]), true)
+
+	// Once a read has found the damage, the next start does replace the log.
+	history := []string{"metadata", "history", "-b", n.Address, "topics/" + agedTopic}
+	w.Await("the node to find the damage", func() bool {
+		harness.Run(t, append(history, "--timeout", "500ms")...)
+		_, err := os.Stat(sidefile.Rescan.Path(dir))
+		return err == nil
+	})
+	n.Kill()
+	n.Restart()
+	check.Contains(t, harness.MustRun(t, history...), agedTopic)
 }
 
 // memoryCap is that of the smallest supported node.

@@ -71,7 +71,7 @@ func (r *Replayer) loadCheckpoint() (int64, error) {
 		if err != nil {
 			r.log.Warn().Err(err).Str("file", filepath.Join(r.cfg.Dir, id.FileName())).
 				Msg("checkpoint cannot be used, trying an older one")
-			damage = errors.Join(damage, err)
+			damage, r.unchecked = errors.Join(damage, err), max(r.unchecked, id.Offset)
 			continue
 		}
 		r.adopt(delta, id, header)
@@ -130,6 +130,9 @@ func (r *Replayer) loadUpTo(end int64) error {
 			return nil // end is inside a batch
 		}
 		_, err = slice.ReadAt(buf, 0)
+		if err == nil && r.end < r.unchecked {
+			err = slice.Verify()
+		}
 		slice.Release()
 		if err != nil {
 			return fmt.Errorf("metadata log offset %d: %w", r.end, err)

@@ -75,6 +75,9 @@ type Replayer struct {
 	// The remaining fields are guarded by applyMu.
 
 	base position // the end of the last loaded checkpoint; its offset is exclusive
+	// unchecked is the end of the newest checkpoint, if that is unusable. The log's recovery may have
+	// skipped the records below it (storage.LogOptions.Resume).
+	unchecked int64
 
 	// next is the offset for Raft's next batch. It is below end while Raft repeats entries that the
 	// log already has.
