@@ -30,7 +30,8 @@ func bars(page string) (rows []bar) {
 			continue
 		}
 		load = cmp.Or(cells[0], load)
-		factor, err := strconv.ParseFloat(strings.Trim(cells[4], "*× |\n"), 64) // a heading has no ratio
+		digits := strings.ReplaceAll(strings.Trim(cells[4], "*× |\n"), ",", "")
+		factor, err := strconv.ParseFloat(digits, 64) // a heading has no ratio
 		if err == nil && (cells[0] != "" || factor < 1) {
 			rows = append(rows, bar{load + ": " + cells[1], factor})
 		}
@@ -41,7 +42,7 @@ func bars(page string) (rows []bar) {
 // chart draws klamm's advantage over Kafka as SVG bars on a logarithmic scale.
 func chart(page string) []byte {
 	const (
-		width, top, rowHeight = 900, 50, 18
+		width, top, rowHeight = 920, 50, 18
 		labelsEnd, axis       = 440, 540 // the axis is at a factor of 1
 		perDoubling           = 45
 	)

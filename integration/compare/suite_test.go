@@ -184,3 +184,10 @@ func TestLatenciesAreComparedOnlyAtFixedRates(t *testing.T) {
 		}
 	}
 }
+
+func TestChartHasFactorsAboveAThousand(t *testing.T) {
+	got := bars("<!-- make compare: begin aged -->\n| Killed | MiB | 6.0 | 7,800 | 1,300× |\n")
+	if want := (bar{"Killed: MiB", 1300}); len(got) != 1 || got[0] != want {
+		t.Errorf("the bars are %v, want %v", got, want)
+	}
+}
