@@ -139,6 +139,7 @@ func (f *logFetch) read(end int64) ([]byte, error) {
 		return nil, err
 	}
 	defer slice.Release()
+	// A tool's fetch is verified too, so that the log learns of its damage.
 	if err := slice.Verify(); err != nil && f.isFollower() {
 		return nil, err
 	}

@@ -153,7 +153,12 @@ func readSegment(path string, from int64, last bool, each func(batch.Batch) erro
 	}
 	defer f.Close()
 	start := indexedPosition(f, from)
-	s := record.NewScanner(bufio.NewReaderSize(io.NewSectionReader(f, start, math.MaxInt64), 64<<10))
+	if start > 0 { // a pipe has no index, and cannot seek
+		if _, err := f.Seek(start, io.SeekStart); err != nil {
+			return err
+		}
+	}
+	s := record.NewScanner(bufio.NewReaderSize(f, 64<<10))
 	for {
 		b, err := s.Next()
 		if err == io.EOF || errors.Is(err, batch.ErrIncomplete) && last {

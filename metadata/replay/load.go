@@ -71,7 +71,8 @@ func (r *Replayer) loadCheckpoint() (int64, error) {
 		if err != nil {
 			r.log.Warn().Err(err).Str("file", filepath.Join(r.cfg.Dir, id.FileName())).
 				Msg("checkpoint cannot be used, trying an older one")
-			damage, r.unchecked = errors.Join(damage, err), max(r.unchecked, id.Offset)
+			damage = errors.Join(damage, err)
+			r.unchecked = max(r.unchecked, id.Offset)
 			continue
 		}
 		r.adopt(delta, id, header)
