@@ -132,6 +132,7 @@ func New(cfg Config, log Log, images Images, logger zerolog.Logger) *Controller 
 	if cfg.Env.Rand == nil {
 		cfg.Env.Rand = rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))
 	}
+	cfg.Env.NowMs = func() int64 { return time.Now().UnixMilli() }
 	cfg.Env.Logs = new(decide.LogReports)
 	c := &Controller{
 		cfg: cfg, log: log, images: images,

@@ -90,6 +90,7 @@ func (d *Delta) putPartition(r *record.Partition) error {
 		PartitionEpoch:   r.PartitionEpoch,
 		UncleanEpoch:     r.UncleanEpoch,
 		FormerISR:        r.FormerISR,
+		UncleanElections: r.UncleanElections,
 	})
 	return nil
 }

@@ -65,6 +65,9 @@ type Partition struct {
 	// FormerISR are the replicas that have left the ISR, the latest first. It is derived like
 	// UncleanEpoch, and is reset by an unclean election or a change of min.insync.replicas.
 	FormerISR []protocol.NodeID
+	// UncleanElections are those that klamm's controllers have described. Like UncleanEpoch, they
+	// are missing from a snapshot of Kafka or an older release.
+	UncleanElections UncleanElections
 }
 
 // Resource identifies the owner of a config. The broker named "" is the cluster-wide default.

@@ -109,6 +109,7 @@ func (p *Partition) Record(topic protocol.UUID) *record.Partition {
 		PartitionEpoch:   p.PartitionEpoch,
 		UncleanEpoch:     p.UncleanEpoch,
 		FormerISR:        p.FormerISR,
+		UncleanElections: p.UncleanElections,
 		Directories:      p.Directories,
 		ELR:              nilIfEmpty(p.ELR),
 		LastKnownELR:     nilIfEmpty(p.LastKnownELR),

@@ -72,6 +72,9 @@ func (p *Partition) Changed(r *record.PartitionChange) *Partition {
 	if r.Leader >= 0 && next.LeaderRecovery != 0 && !slices.Contains(p.ISR, r.Leader) && !slices.Contains(p.ELR, r.Leader) {
 		next.UncleanEpoch = next.LeaderEpoch
 	}
+	for _, e := range r.UncleanElections {
+		next.UncleanElections = next.UncleanElections.with(e, e.LeaderEpoch > p.LeaderEpoch)
+	}
 	if r.Directories != nil {
 		next.Directories = r.Directories
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/wire/logreport"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -51,6 +52,10 @@ func alterISR(img *metadata.Image, broker protocol.NodeID, t *metadata.Topic, re
 	p, ok := t.Partition(req.Partition)
 	if !ok {
 		return nil, nil, protocol.ErrUnknownTopicOrPartition
+	}
+	if elections := logreport.ElectionsOf(&req.UnknownTags); elections != nil {
+		rec, err := completeElections(img, broker, t, p, elections)
+		return p, rec, err
 	}
 	isr := proposedISR(req, version)
 	if err := checkProposal(img, broker, p, req, isr); err != nil {

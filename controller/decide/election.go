@@ -34,6 +34,10 @@ type rules struct {
 	automatic func(partition int32) (balancerstate.Move, bool)
 	// isStep is set if the balancer's planner asks for the change.
 	isStep bool
+	// tiered is remote.storage.enable. The leader of such a topic may continue after the end of its log.
+	tiered bool
+	// timeMs and metadataOffset say when the decision is made.
+	timeMs, metadataOffset int64
 }
 
 func (r rules) automaticMove(partition int32) (balancerstate.Move, bool) {
@@ -123,6 +127,7 @@ func partitionChange(topic protocol.UUID, p *metadata.Partition, want target, r 
 		isr, elr, rec.Cause = []protocol.NodeID{leader}, nil, elected.cause
 		if want.recovery = 0; elected.lossy {
 			want.recovery = recovering
+			rec.UncleanElections = candidatesOf(topic, p, want, r).describeUnclean(p, leader, r)
 		}
 		if !r.mayLead(leader, want.directory(p, leader)) {
 			want.setDirectory(leader, elected.directory) // the replica had withdrawn, or its disk is new
@@ -243,8 +248,11 @@ func rulesFor(img *metadata.Image, env Env, t *metadata.Topic, mayLead func(prot
 		mayLead: func(id protocol.NodeID, dir protocol.UUID) bool {
 			return mayLead(id) && clusterstate.IsDirOnline(img, id, dir)
 		},
-		logsOf:    func(id protocol.NodeID) *brokerLogs { return env.Logs.of(img, id) },
-		automatic: movesOf(img, t),
+		logsOf:         func(id protocol.NodeID) *brokerLogs { return env.Logs.of(img, id) },
+		automatic:      movesOf(img, t),
+		tiered:         topicValue(img, env, t.Name, "remote.storage.enable").Bool,
+		timeMs:         env.nowMs(img),
+		metadataOffset: img.Offset(),
 	}
 }
 

@@ -50,6 +50,8 @@ type Env struct {
 	Logs *LogReports
 	// Voters returns the IDs of the quorum's voters. The controller sets it.
 	Voters func() []protocol.NodeID
+	// NowMs returns the time in milliseconds since the Unix epoch. The controller sets it.
+	NowMs func() int64
 	// NewID returns ids for topics, ACLs and the remote store.
 	NewID func() protocol.UUID
 	// Rand places replicas.
@@ -57,6 +59,14 @@ type Env struct {
 }
 
 func (e *Env) maxPartitions() int { return cmp.Or(e.MaxPartitions, 10_000) }
+
+// nowMs returns the time of the image's last record if NowMs is not set.
+func (e *Env) nowMs(img *metadata.Image) int64 {
+	if e.NowMs == nil {
+		return img.TimestampMs()
+	}
+	return e.NowMs()
+}
 
 // topicLayers returns the sources of a topic's configs.
 func topicLayers(img *metadata.Image, env Env, topic config.Lookup) config.Layers {

@@ -99,7 +99,7 @@ func disqualifyReported(img *metadata.Image, env Env, b *metadata.Broker) []reco
 	elr := elrEnabled(img)
 	return eachReported(img, env, b.ID, func(at hosted, l logreport.Log) *record.PartitionChange {
 		// Without ELR, the last member stays in the ISR even after an unclean shutdown.
-		doubtful := !elr && b.Fenced && len(at.partition.Replicas) > 1 && l.State&(logreport.Whole|logreport.Offline) == 0
+		doubtful := !elr && b.Fenced && l.State&(logreport.Whole|logreport.Offline) == 0
 		if !l.State.Has(logreport.Incomplete) && !doubtful {
 			return nil
 		}

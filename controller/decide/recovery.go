@@ -11,8 +11,8 @@ import (
 
 // When no running replica is known to be complete, the controller compares the logs that the
 // brokers report, and elects the one with the highest last leader epoch and log end offset
-// (KIP-966's unclean recovery). It waits for every replica, because after a power loss even one
-// that had left the ISR may hold the only copy of an acknowledged record.
+// (KIP-966's unclean recovery). Unless a report proves that a log has all committed records, it waits
+// for every replica, because after a power loss even one that had left the ISR may hold the only copy.
 
 // election is the result of an election.
 type election struct {
@@ -131,6 +131,21 @@ func (c candidates) contested(best candidate) bool {
 	})
 }
 
+// hasAllCommitted reports whether best has every committed record, whatever the replicas that are away
+// have, and those have had their time to return.
+func (c candidates) hasAllCommitted(best candidate) bool {
+	if c.contested(best) || best.State.Has(logreport.Damaged) {
+		return false
+	}
+	return slices.ContainsFunc(c.reported, func(witness candidate) bool {
+		// A higher offset elsewhere that was committed or synced shows that the witness may be a restored copy.
+		disproven := slices.ContainsFunc(c.reported, func(other candidate) bool {
+			return other.HighWatermark > witness.LEO || other.Reached > best.LEO
+		})
+		return witness.proven && witness.waited && witness.State.Has(logreport.Whole) && !disproven
+	})
+}
+
 // elect returns the election of a reported replica.
 func (c candidate) elect(rule string, lossy bool) election {
 	return election{c.id, lossy, fmt.Sprintf("%s: broker %d: %s", rule, c.id, describeLog(c.Log)), c.Directory}
@@ -182,7 +197,10 @@ func (c candidates) electComplete(lastLeader protocol.NodeID, elr []protocol.Nod
 	case lastIsWhole && last.waited && best.id == lastLeader && r.elr && r.minISR > 1 && c.lacksRepair(last):
 		return noElection // it could commit nothing, and a replica that is away may replace it without a loss
 	case lastIsWhole && last.waited:
-		return best.elect(recoveryElection, !lossless || c.contested(best))
+		// In flush mode, a follower can have synced records that the leader had not yet.
+		return best.elect(recoveryElection, !lossless && !c.hasAllCommitted(best) || c.contested(best))
+	case len(c.pending)+len(c.unable) == 0 && c.hasAllCommitted(best):
+		return best.elect(recoveryElection, false)
 	case len(c.unable) == 0 || len(c.pending) > 0 || len(elr) > 0:
 		return noElection
 	case lastReported && !last.State.Has(logreport.Incomplete), !r.elr && !best.State.Has(logreport.Incomplete):

@@ -20,6 +20,8 @@ const (
 	Liveness    Tag = 10_000 // ApiVersions and BrokerHeartbeat: package liveness
 	LogReport   Tag = 10_100 // BrokerHeartbeat and the admin APIs that describe logs: package logreport
 	LogDamage   Tag = 10_102 // BrokerHeartbeat: package logreport
+	LogReached  Tag = 10_103 // BrokerHeartbeat: package logreport
+	Election    Tag = 10_001 // a partition of AlterPartition and of ReadShareGroupState: package logreport
 	NodeTime    Tag = 10_001 // ApiVersions: package nodetime
 	Explain     Tag = 10_000 // DescribeGroups: package explain
 	Page        Tag = 10_000 // DescribeCluster: package metadatapage
@@ -29,6 +31,7 @@ const (
 	Loss        Tag = 10_000 // a partition of AlterPartition: protocol/loss.go
 	Transaction Tag = 10_000 // ListTransactions and DescribeTransactions: protocol/transaction_tag.go
 	Proof       Tag = 10_001 // ListGroups, ListTransactions and DescribeTransactions, empty: the coordinator must prove that it leads
+	Shards      Tag = 10_002 // a response to ListTransactions: broker/internal/txn/lookup.go
 	Marker      Tag = 10_000 // WriteTxnMarkers and its topics: broker/internal/txn/late_markers.go
 	Compaction  Tag = 10_000 // a partition of ListOffsets: broker/replica/compaction.go
 
@@ -52,13 +55,16 @@ const (
 // The fields of stored records. Package metadata/record has its own codec, hence no type.
 const (
 	LastEpoch Tag = 10_000 // a value in __transaction_state: package txnstate
+	Retired   Tag = 10_001 // a value in __transaction_state, empty: package txnstate
+	LossEpoch Tag = 10_001 // an offset's value in __consumer_offsets: broker/coordinator/group/lost_records.go
 	Copied    Tag = 10_300 // an offset's value in __consumer_offsets, empty: a mirror has copied it
 
-	Cause         = 10_000 // any metadata record; it is written last, and tags must ascend
-	UncleanEpoch  = 9_999  // a partition in a metadata snapshot
-	FormerISR     = 9_998  // a partition in a metadata snapshot
-	RemoteStoreID = 9_999  // the level of klamm.remote.version
-	RemoteMarked  = 9_998  // the level of klamm.remote.version
+	Cause            = 10_000 // any metadata record; it is written last, and tags must ascend
+	UncleanEpoch     = 9_999  // a partition in a metadata snapshot
+	FormerISR        = 9_998  // a partition in a metadata snapshot
+	UncleanElections = 9_997  // a change of a partition, and a partition in a metadata snapshot
+	RemoteStoreID    = 9_999  // the level of klamm.remote.version
+	RemoteMarked     = 9_998  // the level of klamm.remote.version
 )
 
 // Set stores the field in tags.

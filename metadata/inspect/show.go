@@ -163,7 +163,8 @@ func isSamePartition(a, b *metadata.Partition) bool {
 		slices.Equal(a.Replicas, b.Replicas) && slices.Equal(a.Directories, b.Directories) &&
 		slices.Equal(a.AddingReplicas, b.AddingReplicas) && slices.Equal(a.RemovingReplicas, b.RemovingReplicas) &&
 		slices.Equal(a.ISR, b.ISR) && slices.Equal(a.FormerISR, b.FormerISR) &&
-		slices.Equal(a.ELR, b.ELR) && slices.Equal(a.LastKnownELR, b.LastKnownELR)
+		slices.Equal(a.ELR, b.ELR) && slices.Equal(a.LastKnownELR, b.LastKnownELR) &&
+		slices.Equal(a.UncleanElections, b.UncleanElections)
 }
 
 // Settings returns all values of an image except those of partitions, as changes from nothing.

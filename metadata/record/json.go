@@ -163,7 +163,7 @@ func (p *printer) structure(name string, walk func()) {
 
 // tag prints only the fields that Kafka's tools know.
 func (p *printer) tag(number uint32, set bool, field func()) {
-	if set && number < wire.FormerISR {
+	if set && number < wire.UncleanElections {
 		field()
 	}
 }

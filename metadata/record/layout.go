@@ -125,6 +125,7 @@ func (r *Partition) walk(v visitor, version int16) {
 		v.tagValue(1, r.ELR != nil, "eligibleLeaderReplicas", &r.ELR)
 		v.tagValue(2, r.LastKnownELR != nil, "lastKnownElr", &r.LastKnownELR)
 	}
+	v.tagValue(wire.UncleanElections, r.UncleanElections != nil, "uncleanElections", &r.UncleanElections)
 	v.tagValue(wire.FormerISR, r.FormerISR != nil, "formerIsr", &r.FormerISR)
 	v.tagValue(wire.UncleanEpoch, r.UncleanEpoch != 0, "uncleanEpoch", (*int32)(&r.UncleanEpoch))
 	r.end(v)
@@ -164,7 +165,19 @@ func (r *PartitionChange) walk(v visitor, version int16) {
 		v.tagValue(6, r.ELR != nil, "eligibleLeaderReplicas", &r.ELR)
 		v.tagValue(7, r.LastKnownELR != nil, "lastKnownElr", &r.LastKnownELR)
 	}
+	v.tagValue(wire.UncleanElections, r.UncleanElections != nil, "uncleanElections", &r.UncleanElections)
 	r.end(v)
+}
+
+func (e *UncleanElection) walk(v visitor) {
+	v.int32("leaderEpoch", (*int32)(&e.LeaderEpoch))
+	v.int64("from", &e.From)
+	v.int64("to", &e.To)
+	v.int64("timeMs", &e.TimeMs)
+	v.int64("metadataOffset", &e.MetadataOffset)
+	v.bool("acknowledged", &e.Acknowledged)
+	v.string("reason", &e.Reason)
+	v.end()
 }
 
 // ID of FenceBrokerRecord.

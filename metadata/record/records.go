@@ -80,10 +80,32 @@ type Partition struct {
 	Directories      []protocol.UUID
 	ELR              []protocol.NodeID // nil = null
 	LastKnownELR     []protocol.NodeID // nil = null
-	// UncleanEpoch and FormerISR are those of metadata.Partition. Only klamm's snapshots have them.
-	UncleanEpoch protocol.LeaderEpoch
-	FormerISR    []protocol.NodeID
+	// The other fields are those of metadata.Partition. Only klamm's snapshots have them.
+	UncleanEpoch     protocol.LeaderEpoch
+	FormerISR        []protocol.NodeID
+	UncleanElections []UncleanElection
 }
+
+// UncleanElection describes an election that may have lost committed records.
+type UncleanElection struct {
+	// LeaderEpoch is the epoch that began with the election.
+	LeaderEpoch protocol.LeaderEpoch
+	// From is the first offset of that epoch. Other records may have had the offsets from there on.
+	// If the controller does not know it, it is UnknownOffset until a leader has reported it.
+	From int64
+	// To is the highest log end offset that any replica is known to have reached before the election.
+	To int64
+	// TimeMs is the time of the election by the controller's clock.
+	TimeMs int64
+	// MetadataOffset is the offset of the last image that lacks From.
+	MetadataOffset int64
+	// Acknowledged is set once an operator has accepted the loss. Reason is empty from then on.
+	Acknowledged bool
+	Reason       string
+}
+
+// UnknownOffset is the UncleanElection.From that no leader has reported yet.
+const UnknownOffset = -1
 
 // Config sets one config of a resource; a nil Value deletes it.
 type Config struct {
@@ -116,6 +138,8 @@ type PartitionChange struct {
 	ELR              []protocol.NodeID
 	LastKnownELR     []protocol.NodeID
 	Directories      []protocol.UUID
+	// UncleanElections describes the election of this change, or completes earlier ones.
+	UncleanElections []UncleanElection
 }
 
 // NewPartitionChange returns a change that leaves all fields unchanged.

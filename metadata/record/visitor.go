@@ -47,6 +47,8 @@ func value(v visitor, name string, p any) {
 		v.int32(name, p)
 	case *[]protocol.UUID:
 		v.uuids(name, p)
+	case *[]UncleanElection:
+		list(v, name, p, func(e *UncleanElection) { e.walk(v) })
 	default:
 		v.nodes(name, p.(*[]protocol.NodeID))
 	}

@@ -160,7 +160,7 @@ type reader struct {
 	tags       []taggedField // of the struct that is being read
 	causeField *string       // the destination for the cause of the record that is about to end
 	// space is the initial storage for tags. It has room for those of a PartitionChange.
-	space [9]taggedField
+	space [10]taggedField
 	// lastCause is shared by the consecutive records that repeat it.
 	lastCause string
 }

@@ -108,7 +108,7 @@ type EpochStart struct {
 	Offset int64                `json:"offset"`
 }
 
-// Loss describes records that a partition has lost or may have lost. It stays on its broker
+// Loss describes records that a partition has lost or may have lost. It stays listed
 // until an operator releases it.
 type Loss struct {
 	Topic     string    `json:"topic"`
@@ -121,6 +121,10 @@ type Loss struct {
 	// Bytes is the size of the records that are kept in Path, or 0.
 	Bytes int64  `json:"bytes"`
 	Path  string `json:"path"`
+	// LeaderEpoch is set for an unclean election in the metadata. Every broker lists such a loss, and its
+	// Path only identifies it. Leads is then set by the partition's leader.
+	LeaderEpoch protocol.LeaderEpoch `json:"leaderEpoch,omitempty"`
+	Leads       bool                 `json:"leads,omitempty"`
 }
 
 // String describes the loss in a line.

@@ -32,6 +32,10 @@ const (
 	Damaged
 	// Offline: the broker cannot open the log, so its End is unknown.
 	Offline
+	// Rebooted: the log is not Whole, and its machine was rebooted after a crash.
+	Rebooted
+	// OldCopy: the log is not Whole, and the broker has started from an old copy of its directories.
+	OldCopy
 )
 
 // Has reports whether all of the given facts hold.
@@ -69,6 +73,8 @@ type Log struct {
 	HighWatermark int64
 	// DamageEnd is the end of the last damaged range below LEO if that is above HighWatermark, or 0.
 	DamageEnd int64
+	// Reached is an offset above LEO that the log is known to have reached before, or 0.
+	Reached   int64
 	Directory protocol.UUID
 	State     State
 }
@@ -115,7 +121,8 @@ const MaxLogs = 5000
 //	         directory ID, uint8 state, int64 epoch start, int32 previous epoch,
 //	         int64 high watermark
 //
-// A field of its own, which cd980a53 skips, has an int32 index and an int64 DamageEnd for each log with one.
+// DamageEnd and Reached are in fields of their own, which earlier releases skip. Each has an int32
+// index and an int64 offset for every log in which it is set.
 type Report struct {
 	Logs []Log
 	// Partial is set if further logs follow in the next heartbeats.
@@ -127,8 +134,17 @@ type Report struct {
 
 const (
 	logBytes    = 16 + 4 + 4 + 4 + 8 + 16 + 1 + 8 + 4 + 8
-	damageBytes = 4 + 8
+	sparseBytes = 4 + 8
 )
+
+// sparseFields are the offsets that most logs lack.
+var sparseFields = []struct {
+	tag wire.Tag
+	of  func(*Log) *int64
+}{
+	{wire.LogDamage, func(l *Log) *int64 { return &l.DamageEnd }},
+	{wire.LogReached, func(l *Log) *int64 { return &l.Reached }},
+}
 
 // Tag adds the report to a BrokerHeartbeat request.
 func (r Report) Tag(tags *kmsg.Tags) {
@@ -139,11 +155,7 @@ func (r Report) Tag(tags *kmsg.Tags) {
 	if r.Unfinished {
 		b[0] |= 2
 	}
-	var damage []byte
-	for i, l := range r.Logs {
-		if l.DamageEnd > 0 {
-			damage = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32(damage, uint32(i)), uint64(l.DamageEnd))
-		}
+	for _, l := range r.Logs {
 		b = append(b, l.TopicID[:]...)
 		b = binary.BigEndian.AppendUint32(b, uint32(l.Partition))
 		b = binary.BigEndian.AppendUint32(b, uint32(l.LeaderEpoch))
@@ -155,8 +167,16 @@ func (r Report) Tag(tags *kmsg.Tags) {
 		b = binary.BigEndian.AppendUint64(b, uint64(l.HighWatermark))
 	}
 	wire.LogReport.Set(tags, b)
-	if damage != nil {
-		wire.LogDamage.Set(tags, damage)
+	for _, field := range sparseFields {
+		var entries []byte
+		for i := range r.Logs {
+			if offset := *field.of(&r.Logs[i]); offset > 0 {
+				entries = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32(entries, uint32(i)), uint64(offset))
+			}
+		}
+		if entries != nil {
+			field.tag.Set(tags, entries)
+		}
 	}
 }
 
@@ -180,9 +200,11 @@ func ReportOf(tags *kmsg.Tags) (Report, bool) {
 			HighWatermark: int64(binary.BigEndian.Uint64(b[65:])),
 		})
 	}
-	for b = wire.LogDamage.Value(tags); len(b) >= damageBytes; b = b[damageBytes:] {
-		if i := binary.BigEndian.Uint32(b); i < uint32(len(r.Logs)) {
-			r.Logs[i].DamageEnd = max(int64(binary.BigEndian.Uint64(b[4:])), 0)
+	for _, field := range sparseFields {
+		for b = field.tag.Value(tags); len(b) >= sparseBytes; b = b[sparseBytes:] {
+			if i := binary.BigEndian.Uint32(b); i < uint32(len(r.Logs)) {
+				*field.of(&r.Logs[i]) = max(int64(binary.BigEndian.Uint64(b[4:])), 0)
+			}
 		}
 	}
 	return r, true

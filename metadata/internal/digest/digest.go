@@ -42,7 +42,7 @@ func (h *Hash) canonical(rec record.Record) record.Record {
 	case *record.Partition:
 		p := &h.partition
 		*p = *r
-		p.UncleanEpoch, p.FormerISR = 0, nil
+		p.UncleanEpoch, p.FormerISR, p.UncleanElections = 0, nil, nil
 		if len(p.Directories) == 0 {
 			p.Directories = make([]protocol.UUID, len(p.Replicas)) // as replay does for a record from before KIP-858
 		}
