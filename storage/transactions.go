@@ -90,6 +90,17 @@ func (l *Log) OpenTransactions() []OpenTransaction {
 	return open
 }
 
+// OpenTransaction returns a producer's open transaction, if it has one.
+func (l *Log) OpenTransaction(producerID int64) (OpenTransaction, bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	p := l.producers.ByID[producerID]
+	if p == nil || p.TxnFirstOffset == producer.NoTxn {
+		return OpenTransaction{}, false
+	}
+	return openTransaction(p), true
+}
+
 // checkTransactionLocked applies the conditions of opts to a transactional batch.
 func (l *Log) checkTransactionLocked(b batch.Batch, opts AppendOptions) error {
 	p, epoch := l.producers.Current(b.ProducerID()), b.ProducerEpoch()

@@ -89,10 +89,13 @@ func (a *Admin) listTransactions(_ context.Context, req *server.Request) server.
 			(body.DurationFilterMillis < 0 || nowMs-d.StartMs > body.DurationFilterMillis)
 	}
 	return respondLater(func(ctx context.Context) kmsg.Response {
-		found, err := a.findTransactions(ctx, match, pattern, transactionProof(&body.UnknownTags))
+		listing, err := a.findTransactions(ctx, match, pattern, transactionProof(&body.UnknownTags))
 		resp.ErrorCode = int16(txn.CodeOf(err))
-		slices.SortFunc(found, func(a, b txnstate.Description) int { return cmp.Compare(a.TransactionalID, b.TransactionalID) })
-		for _, d := range found {
+		if protocol.HasTransactionTag(&body.UnknownTags) {
+			listing.TagShards(&resp.UnknownTags)
+		}
+		slices.SortFunc(listing.Found, func(a, b txnstate.Description) int { return cmp.Compare(a.TransactionalID, b.TransactionalID) })
+		for _, d := range listing.Found {
 			resp.TransactionStates = append(resp.TransactionStates, kmsg.ListTransactionsResponseTransactionState{
 				TransactionalID: d.TransactionalID, ProducerID: d.Producer.ID, TransactionState: d.State.String(),
 			})
@@ -109,19 +112,19 @@ func checkIDPattern(pattern string) error {
 }
 
 // findTransactions lists the IDs that match accepts. As in Kafka, a pattern must match a whole ID.
-func (a *Admin) findTransactions(ctx context.Context, match func(*txnstate.Description) bool, pattern string, level proof.Level) ([]txnstate.Description, error) {
+func (a *Admin) findTransactions(ctx context.Context, match func(*txnstate.Description) bool, pattern string, level proof.Level) (txn.Listing, error) {
 	if pattern == "" {
 		return a.Transactions.List(ctx, match, level)
 	}
-	var found []txnstate.Description
+	var listing txn.Listing
 	err := a.patterns.Do(func() error {
 		whole, err := regexp.Compile(`^(?:` + pattern + `)$`)
 		if err != nil {
 			return protocol.ErrInvalidRegularExpression
 		}
-		found, err = a.Transactions.List(ctx, match, level)
-		found = slices.DeleteFunc(found, func(d txnstate.Description) bool { return ctx.Err() != nil || !whole.MatchString(d.TransactionalID) })
+		listing, err = a.Transactions.List(ctx, match, level)
+		listing.Found = slices.DeleteFunc(listing.Found, func(d txnstate.Description) bool { return ctx.Err() != nil || !whole.MatchString(d.TransactionalID) })
 		return err
 	})
-	return found, retryIfBusy(err)
+	return listing, retryIfBusy(err)
 }

@@ -55,6 +55,9 @@ func (a *Admin) endTxn(_ context.Context, req *server.Request) server.Answer {
 	})
 	return respondLater(func(ctx context.Context) kmsg.Response {
 		next, err := wait(ctx)
+		if txn.CodeOf(err) == protocol.ErrTransactionAbortable && body.Version < 4 {
+			err = protocol.ErrUnknownProducerID // after which older producers abort too (KIP-360)
+		}
 		return &kmsg.EndTxnResponse{
 			Version: body.Version, ErrorCode: fencedCode(txn.CodeOf(err), body.Version >= 2), ProducerID: next.ID, ProducerEpoch: next.Epoch,
 		}

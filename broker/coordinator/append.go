@@ -67,7 +67,7 @@ func (s *shard) appendBatch(builder *batch.Builder, records []Record, o *Outcome
 		return nil
 	}
 	for i := range records {
-		records[i].Offset = appended.FirstOffset + int64(i)
+		records[i].Offset, records[i].LeaderEpoch = appended.FirstOffset+int64(i), s.epoch
 		s.machine.Replay(records[i])
 	}
 	return nil

@@ -175,7 +175,8 @@ func (s *shard) replay(b batch.Batch, records *int, from int64) error {
 		*records++
 		s.machine.Replay(Record{
 			Key: bytes.Clone(r.Key), Value: bytes.Clone(r.Value), Offset: offset, TimestampMs: r.Timestamp,
-			ProducerID: b.ProducerID(), ProducerEpoch: b.ProducerEpoch(), Transactional: b.IsTransactional(), Control: b.IsControl(),
+			LeaderEpoch: protocol.LeaderEpoch(b.LeaderEpoch()),
+			ProducerID:  b.ProducerID(), ProducerEpoch: b.ProducerEpoch(), Transactional: b.IsTransactional(), Control: b.IsControl(),
 		})
 		return nil
 	})

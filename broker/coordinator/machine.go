@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/internal/logfile/txnmarker"
+	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/storage"
 )
@@ -40,6 +41,7 @@ type Record struct {
 	// The rest is set when the record was read or appended.
 	Offset      int64
 	TimestampMs int64
+	LeaderEpoch protocol.LeaderEpoch
 	// ProducerID and ProducerEpoch are those of the batch, −1 without one.
 	// Transactional says that the record counts when its transaction commits.
 	ProducerID    int64

@@ -88,8 +88,8 @@ type Partition struct {
 	// appendFailed is set if the last append as a follower failed.
 	appendFailed bool
 
-	// uncleanEpoch is the metadata's UncleanEpoch.
-	uncleanEpoch protocol.LeaderEpoch
+	// uncleanEpoch is the metadata's UncleanEpoch, and lossEpoch is the last of its UncleanElections.
+	uncleanEpoch, lossEpoch protocol.LeaderEpoch
 	// matchedIn is the last leader epoch in which this log was found to be a prefix of the
 	// leader's, or -1.
 	matchedIn protocol.LeaderEpoch
@@ -282,6 +282,7 @@ func (p *Partition) setReplicasLocked(after *metadata.Partition) {
 	p.isr = isrState{committed: after.ISR}
 	p.eligible = after.ELR
 	p.recovery, p.uncleanEpoch = after.LeaderRecovery, after.UncleanEpoch
+	p.lossEpoch = after.UncleanElections.Last().LeaderEpoch
 	if isInSync(after, p.local) {
 		p.matchedIn = after.LeaderEpoch
 	}

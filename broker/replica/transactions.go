@@ -27,18 +27,49 @@ type OpenTransaction struct {
 	// Inherited is set if the transaction began before this broker became the leader. Only
 	// then can the log lack a marker that was acknowledged, as after an unclean election.
 	Inherited bool
+	// Interrupted is set if it began before an unclean election that the metadata describes.
+	Interrupted bool
+}
+
+func (p *Partition) describeTransactionLocked(t storage.OpenTransaction) OpenTransaction {
+	// Retention may have removed the first record, and with it its epoch.
+	first := max(t.FirstOffset, p.log.LogStartOffset())
+	return OpenTransaction{
+		OpenTransaction: t,
+		Inherited:       t.FirstOffset < p.leadingFrom,
+		Interrupted:     p.lossEpoch > 0 && first < p.log.LEO() && p.log.EpochFor(first) < p.lossEpoch,
+	}
+}
+
+// OpenTransaction returns a producer's open transaction, if it has one and this broker is the leader.
+func (p *Partition) OpenTransaction(producerID int64) (OpenTransaction, bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.endsTransactionsLocked() || p.log.local() == nil {
+		return OpenTransaction{}, false
+	}
+	t, isOpen := p.log.local().OpenTransaction(producerID)
+	if !isOpen {
+		return OpenTransaction{}, false
+	}
+	return p.describeTransactionLocked(t), true
+}
+
+// endsTransactionsLocked is false for restored and mirrored transactions, which no coordinator here knows.
+func (p *Partition) endsTransactionsLocked() bool {
+	return p.role == roleLeader && !p.config.Restoring && !p.config.mirrorState.IsReadOnly()
 }
 
 // OpenTransactions returns the open transactions, or nil if this broker is not the leader.
 func (p *Partition) OpenTransactions() []OpenTransaction {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.role != roleLeader || p.config.Restoring || p.config.mirrorState.IsReadOnly() { // no coordinator here knows those
+	if !p.endsTransactionsLocked() {
 		return nil
 	}
 	var open []OpenTransaction
 	for _, t := range p.log.OpenTransactions() {
-		open = append(open, OpenTransaction{t, t.FirstOffset < p.leadingFrom})
+		open = append(open, p.describeTransactionLocked(t))
 	}
 	return open
 }

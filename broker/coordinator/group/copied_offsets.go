@@ -42,6 +42,7 @@ func (t *turn) copyOffsets(to coordinator.Token, e CopyOffsets) {
 		// The source's leader epochs mean nothing here.
 		t.out.Records = append(t.out.Records, offsetRecord(commit.Group, o.Topic, o.Partition, offset{
 			topicID: o.ID, offset: o.Offset, leaderEpoch: -1, copied: true, metadata: o.Metadata, commitMs: nowMs(t.now), expireMs: -1,
+			lossEpoch: t.electionsOf(o.TopicIDPartition).Last().LeaderEpoch,
 		}))
 	}
 	t.reply(to, answers)

@@ -220,7 +220,7 @@ func (t *turn) addMember(to coordinator.Token, e Join, g *group, id string) {
 	m := &member{
 		id: id, instance: req.InstanceID, clientID: e.ClientID, clientHost: e.ClientHost,
 		rebalanceTimeoutMs: req.RebalanceTimeoutMillis, sessionTimeoutMs: req.SessionTimeoutMillis,
-		protocols: req.Protocols, assignment: []byte{}, isNew: true, join: to,
+		protocols: req.Protocols, assignment: []byte{}, isNew: true, join: to, joinedAt: t.cfg.Broker.Image().Offset(),
 	}
 	if g.state == preparing && g.previous == empty {
 		g.newcomers = true
@@ -244,7 +244,7 @@ func (t *turn) replaceStatic(to coordinator.Token, e Join, g *group, old *member
 	t.cancel(sessionKey(g.name, old.id))
 	m := old
 	g.rename(m, id)
-	m.isNew = false
+	m.isNew, m.joinedAt = false, t.cfg.Broker.Image().Offset()
 	t.update(g, m, req, to)
 	t.session(g, m)
 	t.log.Info().Str("group", g.name).Str("member", id).Str("replaced", before.id).Msg("static member rejoined with a new member ID")
@@ -346,7 +346,12 @@ func (t *turn) sessionExpired(e sessionExpired) {
 		return // who waits for us need not say that it lives
 	}
 	t.log.Info().Str("group", g.name).Str("member", m.id).Int32("session_timeout_ms", m.sessionTimeoutMs).Msg("removed a member whose session timed out")
-	t.recordClassic(g, m, explain.SessionTimeout, "no heartbeat for "+ms(m.sessionTimeoutMs).String())
+	t.removeClassic(g, m, explain.SessionTimeout, "no heartbeat for "+ms(m.sessionTimeoutMs).String())
+}
+
+// removeClassic removes a member that has not asked to leave, and rebalances its group.
+func (t *turn) removeClassic(g *group, m *member, cause explain.Cause, detail string) {
+	t.recordClassic(g, m, cause, detail)
 	t.answerJoin(g, m, joinError("", protocol.ErrUnknownMemberID))
 	t.answerSync(m, syncError(protocol.ErrUnknownMemberID))
 	g.remove(m.id)

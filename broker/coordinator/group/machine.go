@@ -231,6 +231,8 @@ func (m *Machine) Handle(now time.Time, to coordinator.Token, event any) coordin
 		t.syncExpired(e)
 	case memberExpired:
 		t.expireMember(e)
+	case positionLost:
+		t.positionLost(e)
 	case assignmentDue:
 		t.assignAfterDelay(e.group)
 	case assigned:

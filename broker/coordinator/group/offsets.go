@@ -52,6 +52,11 @@ func (t *turn) commit(to coordinator.Token, e Commit) {
 		t.refuse(to, err)
 		return
 	}
+	lossEpochs, err := t.checkPositions(&e)
+	if err != nil {
+		t.refuse(to, err)
+		return
+	}
 	if e.Transaction != nil {
 		t.inTransaction(*e.Transaction)
 	} else if g != nil && (g.state == stable || g.state == preparing) {
@@ -74,6 +79,7 @@ func (t *turn) commit(to coordinator.Token, e Commit) {
 		}
 		t.out.Records = append(t.out.Records, offsetRecord(e.Group, o.Topic, o.Partition, offset{
 			topicID: o.ID, offset: o.Offset, leaderEpoch: o.LeaderEpoch, metadata: o.Metadata, commitMs: now, expireMs: expire,
+			lossEpoch: lossEpochs[i],
 		}))
 	}
 	t.reply(to, answers)
@@ -138,7 +144,7 @@ func (t *turn) fetch(to coordinator.Token, e Fetch) {
 		if !ok {
 			o = noCommit
 		}
-		found[i] = o.found(p)
+		found[i] = t.lowered(p, o).found(p)
 	}
 	t.replyOffsets(to, e, found)
 }
@@ -148,7 +154,8 @@ var noCommit = offset{offset: -1, leaderEpoch: -1}
 func (m *Machine) allOffsets(group string) []FoundOffset {
 	found := []FoundOffset{}
 	for tp, o := range m.offsets.sorted(group) {
-		found = append(found, o.found(TopicIDPartition{Topic: tp.Topic, ID: o.topicID, Partition: tp.Partition}))
+		p := TopicIDPartition{Topic: tp.Topic, ID: o.topicID, Partition: tp.Partition}
+		found = append(found, m.lowered(p, o).found(p))
 	}
 	return found
 }

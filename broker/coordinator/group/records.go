@@ -36,10 +36,12 @@ type offset struct {
 	topicID     protocol.UUID // zero: not known
 	offset      int64
 	leaderEpoch int32 // −1: not known
-	copied      bool  // by a mirror, which may replace it
-	metadata    string
-	commitMs    int64
-	expireMs    int64 // −1: as the broker says
+	// lossEpoch is that of the last unclean election which the offset is known to follow, or 0.
+	lossEpoch protocol.LeaderEpoch
+	copied    bool // by a mirror, which may replace it
+	metadata  string
+	commitMs  int64
+	expireMs  int64 // −1: as the broker says
 }
 
 // The sizes of an offset record's key and value without their strings, to allocate each once.
@@ -63,6 +65,9 @@ func offsetRecord(group, topic string, partition int32, o offset) coordinator.Re
 	}
 	if o.copied {
 		wire.Copied.Set(&value.UnknownTags, nil)
+	}
+	if o.lossEpoch > 0 {
+		wire.LossEpoch.Set(&value.UnknownTags, binary.BigEndian.AppendUint32(nil, uint32(o.lossEpoch)))
 	}
 	encoded := value.AppendTo(make([]byte, 0, offsetValueOverhead+len(o.metadata)))
 	return coordinator.Record{Key: offsetRecordKey(group, topic, partition), Value: encoded}
@@ -168,6 +173,9 @@ func (m *Machine) replayOffset(rec coordinator.Record) error {
 	o := offset{
 		topicID: value.TopicID, offset: value.Offset, leaderEpoch: value.LeaderEpoch, metadata: value.Metadata,
 		commitMs: value.CommitTimestamp, expireMs: value.ExpireTimestamp, copied: wire.Copied.In(&value.UnknownTags),
+	}
+	if field := wire.LossEpoch.Value(&value.UnknownTags); len(field) == 4 {
+		o.lossEpoch = protocol.LeaderEpoch(binary.BigEndian.Uint32(field))
 	}
 	m.ensureGroup(key.Group)
 	if rec.Transactional {

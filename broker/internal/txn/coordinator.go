@@ -153,17 +153,36 @@ func (s *Service) Describe(ctx context.Context, id string, level proof.Level) (t
 	return d, err
 }
 
+// Listing is the result of List.
+type Listing struct {
+	Found []txnstate.Description
+	// Shards are the partitions of __transaction_state that have responded.
+	Shards []int32
+}
+
 // List returns the transactional IDs of this broker that match accepts. It runs on the
 // shards' loops, so it must be quick.
-func (s *Service) List(ctx context.Context, match func(*txnstate.Description) bool, level proof.Level) ([]txnstate.Description, error) {
-	var all []txnstate.Description
-	for _, call := range s.shards.SubmitAll(proof.Description(txnstate.List{Match: match}, level)) {
-		answer, err := call.Wait(ctx)
-		if err != nil && !errors.Is(err, protocol.ErrNotCoordinator) {
-			return nil, err
+func (s *Service) List(ctx context.Context, match func(*txnstate.Description) bool, level proof.Level) (Listing, error) {
+	calls := make([]*coordinator.Call, s.shardCount())
+	for i := range calls {
+		calls[i] = s.shards.Submit(int32(i), proof.Description(txnstate.List{Match: match}, level))
+	}
+	var all Listing
+	for i, call := range calls {
+		switch answer, err := call.Wait(ctx); {
+		case err == nil:
+			all.Found, all.Shards = append(all.Found, answer.([]txnstate.Description)...), append(all.Shards, int32(i))
+		case !errors.Is(err, protocol.ErrNotCoordinator):
+			return Listing{}, err
 		}
-		found, _ := answer.([]txnstate.Description)
-		all = append(all, found...)
 	}
 	return all, nil
+}
+
+// shardCount returns the number of partitions of __transaction_state.
+func (s *Service) shardCount() int {
+	if topic, ok := s.image.Load().Topic(protocol.TransactionStateTopic); ok {
+		return topic.NumPartitions()
+	}
+	return 0
 }

@@ -13,6 +13,7 @@
 //	verify.go         has the coordinator confirm or add a partition before its first batch
 //	write_markers.go  appends markers; those for __consumer_offsets go through its shard
 //	late_markers.go   refuses a request that its retry has overtaken
+//	lost_markers.go   keeps a transaction that has lost its marker out of the next one
 //	overdue.go        asks the coordinators about transactions that stay open
 //	judge.go          decides whether their outcome is certain
 //

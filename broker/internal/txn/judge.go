@@ -21,6 +21,9 @@ type suspect struct {
 	coverStartMs int64
 	// unknown is set if no coordinator knew the producer at the previous check.
 	unknown bool
+	// outcomeLost is set if an unclean election can have taken the transaction's marker or decision,
+	// and no coordinator with a state of the producer has gone unheard.
+	outcomeLost bool
 	// hanging says why it cannot be resolved, once that is established.
 	hanging string
 	// reportedAt is the time of the last warning, or zero if there is no reason for one.
@@ -28,12 +31,16 @@ type suspect struct {
 }
 
 // judge takes in the coordinator's state of the producer, or nil if no coordinator has one.
-// It returns the marker that ends the transaction if the outcome is certain.
+// It returns the marker that ends the transaction if the outcome is certain, or lost for good.
 //
 // A coordinator completes a transaction only after each of its partitions has committed a
 // marker. Records that outlast it were therefore written outside of it, and no decision can
 // commit them, unless the log has lost that marker. Only a change of leader can lose one.
 func (s *suspect) judge(state *txnstate.Description, now time.Time) (Marker, bool) {
+	marker := abortMarker(s.partition, s.OpenTransaction)
+	if state == nil && s.outcomeLost {
+		return marker, true
+	}
 	if state == nil {
 		// A coordinator that has just been elected omits its IDs without an error.
 		if s.unknown {
@@ -52,10 +59,6 @@ func (s *suspect) judge(state *txnstate.Description, now time.Time) (Marker, boo
 		}
 		return Marker{}, false
 	}
-	marker := Marker{
-		Producer: txnstate.Producer{ID: s.ProducerID, Epoch: s.ProducerEpoch}, CoordinatorEpoch: max(s.CoordinatorEpoch, 0),
-		Partitions: []protocol.TopicPartition{s.partition}, ends: new(s.OpenTransaction.OpenTransaction),
-	}
 	complete := state.State == txnstate.CompleteCommit || state.State == txnstate.CompleteAbort
 	switch {
 	case !s.Inherited:
@@ -63,6 +66,8 @@ func (s *suspect) judge(state *txnstate.Description, now time.Time) (Marker, boo
 		// The epoch has had no transaction, and so no marker.
 	case complete && state.OwnEpoch && int(state.Producer.Epoch) == int(s.ProducerEpoch)+1:
 		marker.Producer, marker.Commit = state.Producer, state.State == txnstate.CompleteCommit
+	case s.outcomeLost:
+		// Nobody can commit it any more, and its application cannot continue while it is open.
 	default:
 		s.hanging = "it began under another leader, and the coordinator's state does not show whether it was committed"
 		return Marker{}, false

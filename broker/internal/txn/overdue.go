@@ -10,6 +10,7 @@ import (
 
 	"github.com/klamm/klamm/broker/internal/txn/txnstate"
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -66,6 +67,9 @@ func (s *Service) scan(now time.Time) (due []*suspect) {
 			t := s.overdue.suspects[key]
 			if t == nil {
 				t = &suspect{partition: p.TopicPartition(), nextCheck: now.Add(suspectAge), deadline: now.Add(s.cfg.MaxTimeout)}
+				if open.Interrupted {
+					t.nextCheck = now // the coordinator forgets the outcome with the producer's next request
+				}
 			}
 			if t.OpenTransaction != open {
 				t.OpenTransaction, t.coverStartMs = open, 0
@@ -91,30 +95,41 @@ func (s *Service) check(ctx context.Context, suspects []*suspect) {
 		ids[i] = t.ProducerID
 	}
 	slices.Sort(ids)
-	states, err := s.lookUp(ctx, slices.Compact(ids))
+	states, complete, err := s.lookUp(ctx, slices.Compact(ids))
 	if err != nil && !errors.Is(err, context.Canceled) {
 		s.log.Debug().Err(err).Msg("could not ask all coordinators about open transactions")
 	}
 	var markers []Marker
+	var ended []*suspect
+	decisionsLost := s.mayHaveLostDecisions(time.Now())
 	for _, t := range suspects {
 		state := states[t.ProducerID]
 		if state == nil && err != nil {
 			continue
 		}
+		t.outcomeLost = (t.Interrupted || decisionsLost) && (state != nil || complete)
 		if marker, certain := t.judge(state, time.Now()); certain {
-			markers = append(markers, marker)
+			markers, ended = append(markers, marker), append(ended, t)
 		} else if t.hanging != "" {
 			t.nextCheck = time.Now().Add(hangingCheckInterval)
 		}
 	}
 	for i, codes := range s.WriteMarkers(markers)(ctx) {
-		if m := markers[i]; codes[0] == protocol.None {
-			s.counters.resolved.Add(1)
-			s.log.Warn().Str("topic", m.Partitions[0].Topic).Int32("partition", m.Partitions[0].Partition).
-				Int64("offset", m.ends.FirstOffset).Int64("producer_id", m.Producer.ID).Bool("committed", m.Commit).
-				Msg("ended a hanging transaction, whose outcome the coordinator's state shows")
+		if codes[0] == protocol.None {
+			s.logEnded(markers[i], ended[i].outcomeLost)
 		}
 	}
+}
+
+// logEnded reports a marker that this leader has written without a coordinator's request.
+func (s *Service) logEnded(m Marker, outcomeLost bool) {
+	message := "ended a hanging transaction, whose outcome the coordinator's state shows"
+	if outcomeLost && !m.Commit {
+		message = "aborted a transaction whose end was lost; it may have been committed"
+	}
+	s.counters.resolved.Add(1)
+	s.log.Warn().Str("topic", m.Partitions[0].Topic).Int32("partition", m.Partitions[0].Partition).
+		Int64("offset", m.ends.FirstOffset).Int64("producer_id", m.Producer.ID).Bool("committed", m.Commit).Msg(message)
 }
 
 // report logs and publishes the transactions that hang, or are long past their deadline.
@@ -138,4 +153,17 @@ func (s *Service) report(now time.Time) {
 		}
 	}
 	s.overdue.late.Store(new(txnstate.SortedSet(late)))
+}
+
+// Problems returns one for each partition with a transaction that is reported. It takes no lock.
+func (s *Service) Problems() (all []problem.Problem) {
+	late := s.overdue.late.Load()
+	if late == nil {
+		return nil
+	}
+	for _, tp := range *late {
+		all = append(all, problem.New(problem.HangingTransaction,
+			"a transaction hangs in %s and holds back its read_committed consumers; see klamm txn list, and end it with klamm txn abort", tp).OfTopic(tp.Topic))
+	}
+	return all
 }

@@ -232,7 +232,7 @@ func (s *script) fetchOffset(ctx context.Context) string {
 func (s *script) list(ctx context.Context, level proof.Level) string {
 	all, err := s.service.List(ctx, func(*txnstate.Description) bool { return true }, level)
 	var lines []string
-	for _, d := range all {
+	for _, d := range all.Found {
 		lines = append(lines, "\n  "+d.TransactionalID+": "+describe(d))
 	}
 	slices.Sort(lines)

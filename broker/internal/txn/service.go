@@ -77,6 +77,7 @@ func New(cfg Config, log zerolog.Logger) *Service {
 	machine := txnstate.Config{
 		Expiration: cfg.IDExpiration, ExpirationCheck: cfg.IDExpirationCheck, CompletionWait: cfg.ConcurrentWait,
 		Memory: statelimit.New(cfg.MemoryBytes),
+		Image:  s.image.Load,
 		Level: func() int16 {
 			level, _ := s.image.Load().Feature(feature.Transaction)
 			return level
@@ -88,7 +89,9 @@ func New(cfg Config, log zerolog.Logger) *Service {
 		Topic: protocol.TransactionStateTopic, Node: cfg.Node, LoadBytes: cfg.LoadBytes, Loaded: s.counters.loaded,
 		Memory: machine.Memory, MakeRoom: s.idleIDEvictor(machine.Memory),
 		NewMachine: func(partition int32) coordinator.Machine {
-			return txnstate.NewMachine(machine, s.log.With().Int32("partition", partition).Logger())
+			own := machine
+			own.Partition = partition
+			return txnstate.NewMachine(own, s.log.With().Int32("partition", partition).Logger())
 		},
 		Partition: func(topicID protocol.UUID, partition int32) (coordinator.Partition, bool) {
 			return cfg.Replicas().Partition(topicID, partition)

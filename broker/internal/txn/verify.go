@@ -45,13 +45,14 @@ func (s *Service) Admit(ctx context.Context, w Writer, writes []Write) {
 	var asked []*Write
 	for i := range writes {
 		write := &writes[i]
-		if !w.EpochBump && !s.verifies.Load() {
+		_, followsEarlier := earlierTransaction(w, write.Partition)
+		if !w.EpochBump && !s.verifies.Load() && !followsEarlier {
 			write.Options.Verified = true
 			continue
 		}
 		producer := batch.Producer{ID: w.Producer.ID, Epoch: w.Producer.Epoch, BaseSequence: write.BaseSequence}
 		write.Options.Guard, write.Err = write.Partition.GuardTransaction(producer, w.EpochBump)
-		if write.Options.Guard.NeedsVerification() {
+		if write.Options.Guard.NeedsVerification() || followsEarlier && write.Err == nil {
 			asked, add.Partitions = append(asked, write), append(add.Partitions, write.Partition.TopicPartition())
 		}
 	}
@@ -72,6 +73,7 @@ func (s *Service) Admit(ctx context.Context, w Writer, writes []Write) {
 		}
 	}
 	s.counters.verified(time.Since(begin))
+	s.abortEarlier(ctx, w, asked)
 }
 
 // Transient reports whether a verification that failed with code may succeed later.

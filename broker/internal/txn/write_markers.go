@@ -72,6 +72,7 @@ func (s *Service) appendMarker(m Marker, tp protocol.TopicPartition) markerAppen
 	case m.Producer.ID < 0 || m.Producer.Epoch < 0:
 		return markerAppend{err: protocol.ErrInvalidRequest}
 	}
+	m = s.guardCommit(m, p)
 	opts := storage.AppendOptions{Coordinator: true, EpochBump: m.EpochBump, Ends: m.ends}
 	if tp.Topic == protocol.OffsetsTopic {
 		return markerAppend{call: s.cfg.Groups.Submit(tp.Partition, group.Marker{

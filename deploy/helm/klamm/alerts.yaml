@@ -167,7 +167,7 @@ groups:
           description: klamm balancer status has the cause. See docs/operate/runbook.md#the-balancer-is-blocked.
       # The remaining errors that a broker reports. The kinds that are left out have their own rules.
       - alert: KlammBrokerProblem
-        expr: klamm_problems{severity="error", kind!~"records_lost|log_dir_offline|replica_damaged|remote_unavailable|backup_stale"} > 0
+        expr: klamm_problems{severity="error", kind!~"records_lost|hanging_transaction|log_dir_offline|replica_damaged|remote_unavailable|backup_stale"} > 0
         for: 1m
         labels: {severity: critical}
         annotations:

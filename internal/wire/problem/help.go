@@ -13,6 +13,8 @@ func (k Kind) Help() string {
 		return "docs/operate/runbook.md#an-offline-partition"
 	case RecordsLost:
 		return "docs/operate/runbook.md#lost-records"
+	case HangingTransaction:
+		return "docs/operate/runbook.md#a-stuck-consumer"
 	case DiskFull, DiskShort:
 		return "docs/operate/runbook.md#a-full-disk"
 	case StrayLogs:

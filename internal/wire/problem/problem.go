@@ -24,6 +24,8 @@ const (
 	MetadataStale  Kind = "metadata_stale"
 	LimitReached   Kind = "limit_reached"
 
+	HangingTransaction Kind = "hanging_transaction"
+
 	// The admin client finds this for a controller that is no broker.
 	ControllerWithoutVote Kind = "controller_without_vote"
 
@@ -68,7 +70,7 @@ const (
 func BrokerKinds() []Kind {
 	return []Kind{
 		RecordsLost, DiskFull, DiskHanging, DiskShort, StrayLogs, DirOffline, ReplicaOffline, ReplicaDamaged, MetadataStale, LimitReached, ControllerWithoutVote,
-		InternalTopicBlocked, InternalTopicMissing, RetentionPaused, ClockAhead,
+		InternalTopicBlocked, InternalTopicMissing, RetentionPaused, ClockAhead, HangingTransaction,
 		RemoteUnavailable, RemoteUnreadable, RemoteLeaderWaiting, RemoteSecondWriter, RemoteTaskFailing, RemoteUploadStalled, RemoteExpiryRule, RemoteTopicUnknown,
 		BackupStale, BackupNoBucket, BackupTaskFailing, BackupObjectsLost, BackupPointsLost, BackupHeld, RestoreFailing, RestoreUnfinished,
 		MirrorFailing, MirrorStopped, MirrorIncomplete, BalancerBlocked, ConfigIgnored, ConfigMismatch, MistakenGlob,

@@ -34,7 +34,7 @@ func (t *turn) add(e Add) error {
 		x.version = EpochBumpVersion
 	}
 	if begins {
-		x.startMs = t.now.UnixMilli()
+		x.startMs, x.beganAt = t.now.UnixMilli(), t.cfg.Image().Offset()
 		t.done.Timers = append(t.done.Timers, x.timeoutTimer(t.id, t.now))
 	}
 	t.out.Mandatory = false // max.message.bytes limits the partitions of a transaction
@@ -47,6 +47,9 @@ func (t *turn) add(e Add) error {
 func (x *transaction) timeoutTimer(id string, now time.Time) coordinator.Timer {
 	elapsed := max(0, now.Sub(time.UnixMilli(x.startMs)))
 	left := time.Duration(x.timeoutMs)*time.Millisecond - elapsed
+	if x.retired {
+		left = 0
+	}
 	return coordinator.Timer{Key: transactionKey(id), After: max(0, left), Event: timedOut{id}}
 }
 

@@ -17,7 +17,8 @@
 // Differences from Kafka: a request that finds its transaction completing waits for that,
 // where Kafka makes the client back off. A transaction is aborted at its timeout, not at the
 // next periodic check. A commit after that abort gets PRODUCER_FENCED. Near the memory
-// limit, the IDs that have been idle for longest expire early (evict.go).
+// limit, the IDs that have been idle for longest expire early (evict.go). After an unclean
+// election, producer IDs are replaced and commits are refused (outage.go).
 //
 // Start reading at Machine.Handle, then turn.end.
 package txnstate

@@ -13,6 +13,12 @@ func (e End) apply(t *turn, to coordinator.Token) {
 	if !t.ready(to, e) {
 		return
 	}
+	if e.Commit && t.x.state == Ongoing && e.Producer == t.x.producer {
+		if err := t.checkCommit(); err != nil {
+			t.refuse(to, err)
+			return
+		}
+	}
 	end := t.end
 	if e.EpochBump {
 		end = t.endWithEpochBump
@@ -135,8 +141,11 @@ func (e timedOut) apply(t *turn, _ coordinator.Token) {
 		t.out.Timers = append(t.out.Timers, coordinator.Timer{Key: transactionKey(t.id), After: retryInterval, Event: e})
 		return
 	}
-	t.log.Info().Str("transactional_id", t.id).Int64("producer_id", t.x.producer.ID).Int32("timeout_ms", t.x.timeoutMs).
-		Msg("aborting a transaction that has timed out")
+	message := "aborting a transaction that has timed out"
+	if t.x.retired {
+		message = "aborting a transaction from before an unclean election of its coordinator"
+	}
+	t.log.Info().Str("transactional_id", t.id).Int64("producer_id", t.x.producer.ID).Int32("timeout_ms", t.x.timeoutMs).Msg(message)
 }
 
 func (e MarkersWritten) id() string { return e.TransactionalID }

@@ -24,6 +24,9 @@ func (t *turn) init(e Init) error {
 	if !t.exists {
 		return t.create(e)
 	}
+	if t.x.retired {
+		return t.replaceProducer(e)
+	}
 	x, resumes := t.x, e.Expected != NoProducer
 	rotated := e.Expected.ID == x.previousID && e.Expected.Epoch >= lastClientEpoch
 	if resumes && e.Expected.ID != x.producer.ID && !rotated {

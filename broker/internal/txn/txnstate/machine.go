@@ -9,10 +9,11 @@ import (
 
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/internal/statelimit"
+	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
 
-// Config is what the machines of a broker share.
+// Config is what a machine is made from.
 type Config struct {
 	// Expiration is how long an unused ID is kept (transactional.id.expiration.ms), and
 	// ExpirationCheck how often expired ones are removed.
@@ -22,6 +23,10 @@ type Config struct {
 	CompletionWait time.Duration
 	Memory         *statelimit.Memory
 
+	// Partition is the machine's partition of __transaction_state.
+	Partition int32
+	// Image returns metadata that is at least as new as the shard. Default: none.
+	Image func() *metadata.Image
 	// Level returns the cluster's transaction.version.
 	Level func() int16
 	// NextProducerID returns an unused producer ID, if one is available without waiting.
@@ -58,6 +63,9 @@ type transition interface {
 
 // NewMachine returns a machine without transactional IDs.
 func NewMachine(cfg Config, log zerolog.Logger) *Machine {
+	if cfg.Image == nil {
+		cfg.Image = metadata.Empty
+	}
 	return &Machine{
 		cfg: cfg, log: log, transactions: make(map[string]*transaction), undecodable: make(map[string]bool),
 		stored:  make(map[string]*storedID),

@@ -48,6 +48,10 @@ func (x *transaction) record(id string, level int16) coordinator.Record {
 		// The record has this field only if the epoch cannot be derived from the others.
 		wire.LastEpoch.Set(&value.UnknownTags, binary.BigEndian.AppendUint16(nil, uint16(x.lastEpoch)))
 	}
+	if x.retired {
+		value.Version = newestValueVersion
+		wire.Retired.Set(&value.UnknownTags, nil)
+	}
 	if x.state != Empty {
 		value.Topics = []kmsg.TxnMetadataValueTopic{} // not null
 	}
@@ -71,7 +75,7 @@ func decodeValue(raw []byte) (transaction, error) {
 	x := transaction{
 		producer: Producer{value.ProducerID, value.ProducerEpoch}, previousID: value.PreviousProducerID, nextID: value.NextProducerID,
 		startMs: value.StartTimestamp, updateMs: value.LastUpdateTimestamp, timeoutMs: value.TimeoutMillis,
-		version: value.ClientTransactionVersion, state: State(value.State),
+		version: value.ClientTransactionVersion, state: State(value.State), retired: wire.Retired.In(&value.UnknownTags),
 	}
 	x.lastEpoch = x.impliedLastEpoch()
 	if field := wire.LastEpoch.Value(&value.UnknownTags); len(field) == 2 {
@@ -95,8 +99,9 @@ const stateAt = 16
 // storedID holds the last records of a transactional ID while its partition is loaded. Most
 // records are replaced by later ones, and decoding them all would slow down a failover.
 type storedID struct {
-	value  []byte
-	offset int64
+	value       []byte
+	offset      int64
+	leaderEpoch protocol.LeaderEpoch
 	// ongoing is the last Ongoing value of the same transaction, if the log still has one.
 	ongoing []byte
 }
@@ -132,12 +137,13 @@ func (m *Machine) Replay(rec coordinator.Record) {
 	} else if !stateOf(s.value).Open() {
 		s.ongoing = nil
 	}
-	s.value, s.offset = rec.Value, rec.Offset
+	s.value, s.offset, s.leaderEpoch = rec.Value, rec.Offset, rec.LeaderEpoch
 }
 
 // decodeStored ends the load. A value that cannot be decoded may hold a commit decision, so
 // its transactional ID is refused.
 func (m *Machine) decodeStored() {
+	lossEpoch := m.lossEpoch()
 	for id, s := range m.stored {
 		x, err := decodeValue(s.value)
 		if err != nil {
@@ -151,6 +157,9 @@ func (m *Machine) decodeStored() {
 			// An abort has the cluster's version if the coordinator decided it.
 			ongoing, err := decodeValue(s.ongoing)
 			x.ownEpoch = x.ownEpoch && err == nil && ongoing.version >= EpochBumpVersion
+		}
+		if max(s.leaderEpoch, 0) < lossEpoch {
+			x.retire()
 		}
 		m.put(id, x)
 	}

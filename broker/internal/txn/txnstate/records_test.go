@@ -54,6 +54,7 @@ func stored(m *Machine) map[string]transaction {
 	for id, x := range m.transactions {
 		c := *x
 		c.ownEpoch, c.lastEpoch, c.abortedByClient, c.attempt, c.unissued = false, 0, false, 0, false
+		c.beganAt = 0
 		all[id] = c
 	}
 	return all

@@ -54,6 +54,8 @@ type transaction struct {
 	state              State
 	// lastEpoch is the epoch whose retried Init gets the current one, or −1.
 	lastEpoch int16
+	// retired is set if later states of the producer ID may have been lost (outage.go).
+	retired bool
 
 	// The rest is not in the records.
 
@@ -64,6 +66,8 @@ type transaction struct {
 	// epoch is unissued and the next Init gets it, so that retries do not use up epochs.
 	attempt  uint64
 	unissued bool
+	// beganAt is the offset of the metadata with which this machine began the transaction, or 0.
+	beganAt int64
 }
 
 func (x *transaction) exhausted() bool { return x.producer.Epoch >= lastClientEpoch }

@@ -84,7 +84,7 @@ func (t *turn) ready(to coordinator.Token, event transition) bool {
 	switch {
 	case t.undecodable[t.id]:
 		t.refuse(to, errUndecodable)
-	case !t.exists && !creates:
+	case (!t.exists || t.x.retired) && !creates:
 		t.refuse(to, protocol.ErrInvalidProducerIDMapping)
 	case t.x.state.prepared():
 		if t.waiting[t.id] = append(t.waiting[t.id], request{to, event}); len(t.waiting[t.id]) == 1 {
