@@ -19,7 +19,8 @@ import (
 
 // Loss describes records that a partition has lost or may have lost.
 type Loss struct {
-	// Broker has recorded the loss, and has the copy if there is one.
+	// Broker has recorded the loss, and has the copy if there is one. For an unclean election in the
+	// metadata it is the partition's leader, or any broker if that has not responded.
 	Broker int32 `json:"broker"`
 	logreport.Loss
 }
@@ -70,7 +71,8 @@ func (c *Client) queryBrokers(ctx context.Context, brokers []Broker, query logre
 	return results, errs
 }
 
-// Losses lists the losses of all brokers, by broker and then by age.
+// Losses lists the unclean elections by partition, and then the losses that brokers have recorded, by
+// broker and age.
 func (c *Client) Losses(ctx context.Context) (Losses, error) {
 	return call(ctx, c, func(ctx context.Context) (Losses, error) {
 		brokers, err := c.brokers(ctx)
@@ -89,9 +91,27 @@ func (c *Client) Losses(ctx context.Context) (Losses, error) {
 				out.Losses = append(out.Losses, Loss{b.ID, loss})
 			}
 		}
-		out.Problems = missing.list()
+		out.Losses, out.Problems = listElectionsOnce(out.Losses), missing.list()
 		return out, nil
 	})
+}
+
+// listElectionsOnce keeps one row for each election, which every broker lists, and puts those first.
+func listElectionsOnce(losses []Loss) []Loss {
+	var recorded []Loss
+	elections, rows := []Loss{}, map[string]int{}
+	for _, loss := range losses {
+		switch row, isListed := rows[loss.Path]; {
+		case loss.LeaderEpoch == 0:
+			recorded = append(recorded, loss)
+		case !isListed:
+			rows[loss.Path] = len(elections)
+			elections = append(elections, loss)
+		case loss.Leads:
+			elections[row] = loss
+		}
+	}
+	return append(elections, recorded...)
 }
 
 // AcknowledgeLosses removes losses from their brokers, and permanently deletes the copies of

@@ -65,20 +65,35 @@ func (d *Dir) createRecoveryPoints() error {
 	return durable.WriteFile(d.fs, filepath.Join(d.path, checkpoint.RecoveryPointFile), checkpoint.AppendOffsets(nil, d.recoveryPoints))
 }
 
-// MissingLogs returns the partitions that had records according to a directory's checkpoints,
-// and now have no log. The first Create erases that evidence.
-func (s *Store) MissingLogs() map[protocol.TopicPartition]bool {
-	missing := map[protocol.TopicPartition]bool{}
+// ShortLogs returns the partitions whose logs are missing, lack their topic ID, or end below an offset in
+// a directory's checkpoints, each with the highest such offset. The first Create erases that evidence.
+func (s *Store) ShortLogs() map[protocol.TopicPartition]int64 {
+	reached := map[protocol.TopicPartition]int64{}
 	for _, d := range s.dirs {
 		d.checkpoint.Lock()
 		for _, offsets := range d.checkpointsLocked() {
 			for tp, offset := range *offsets {
-				if offset > 0 {
-					missing[tp] = true
+				if offset > reached[tp] {
+					reached[tp] = offset
 				}
 			}
 		}
 		d.checkpoint.Unlock()
+	}
+	short := map[protocol.TopicPartition]int64{} // a map keeps the memory of deleted entries
+	for tp, offset := range reached {
+		if l, ok := s.Get(tp); !ok || l.TopicID() == protocol.ZeroUUID || l.LEO() < offset {
+			short[tp] = offset
+		}
+	}
+	return short
+}
+
+// MissingLogs returns the ShortLogs that have no log at all.
+func (s *Store) MissingLogs() map[protocol.TopicPartition]bool {
+	missing := map[protocol.TopicPartition]bool{}
+	for tp := range s.ShortLogs() {
+		missing[tp] = true
 	}
 	for tp := range s.Logs() {
 		delete(missing, tp)

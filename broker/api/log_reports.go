@@ -17,37 +17,44 @@ type lossSource interface {
 	ReleaseLosses(paths []string) ([]logreport.Loss, error)
 }
 
-// damageSource lists and gives up damaged records. *replica.Manager implements it.
-type damageSource interface {
+// replicaSource lists and gives up damaged records, and the losses of unclean elections.
+// *replica.Manager implements it.
+type replicaSource interface {
 	Damage() []logreport.Damage
 	DiscardDamage(ctx context.Context, lost logreport.Damage) error
+	ElectionLosses() []logreport.Loss
+	AcknowledgeElections(ctx context.Context, paths []string) ([]logreport.Loss, error)
 }
 
-// LogReportHandlers serve the requests of the klamm partition commands. damage may be nil.
-func LogReportHandlers(losses lossSource, damage damageSource) []calls.Handler {
-	h := logReports{losses, damage}
+// LogReportHandlers serve the requests of the klamm partition commands. replicas may be nil.
+func LogReportHandlers(losses lossSource, replicas replicaSource) []calls.Handler {
+	h := logReports{losses, replicas}
 	return []calls.Handler{calls.Handle(logreport.QueryCall, h.query), calls.HandleLater(logreport.ReleaseCall, h.release)}
 }
 
 // WithLogReports adds LogReportHandlers to DescribeLogDirs and AlterReplicaLogDirs among apis.
-// They neither list nor discard damage.
+// They have the features of a *replica.Manager only if source has its methods.
 func WithLogReports(source lossSource, apis []server.API) []server.API {
-	return calls.ExtendAll(apis, LogReportHandlers(source, nil)...)
+	replicas, _ := source.(replicaSource)
+	return calls.ExtendAll(apis, LogReportHandlers(source, replicas)...)
 }
 
 type logReports struct {
-	losses lossSource
-	damage damageSource
+	losses   lossSource
+	replicas replicaSource
 }
 
 func (h logReports) query(_ context.Context, _ *server.Request, query logreport.Query) (logreport.Result, error) {
 	if query.Replica != nil {
 		return logreport.Result{Replica: h.losses.DescribeReplica(*query.Replica)}, nil
 	}
-	if query.Damage && h.damage != nil {
-		return logreport.Result{Damage: h.damage.Damage()}, nil
+	if query.Damage && h.replicas != nil {
+		return logreport.Result{Damage: h.replicas.Damage()}, nil
 	}
 	losses := h.losses.Losses()
+	if h.replicas != nil {
+		losses = append(h.replicas.ElectionLosses(), losses...)
+	}
 	listed := min(len(losses), logreport.MaxLosses)
 	return logreport.Result{Losses: losses[:listed], Omitted: len(losses) - listed}, nil
 }
@@ -55,11 +62,20 @@ func (h logReports) query(_ context.Context, _ *server.Request, query logreport.
 func (h logReports) release(ctx context.Context, _ *server.Request, release logreport.Release) (result logreport.Result, err error) {
 	switch {
 	case release.Discard == nil:
-		result.Losses, err = h.losses.ReleaseLosses(release.Paths[:min(len(release.Paths), logreport.MaxLosses)])
-	case h.damage == nil:
+		result.Losses, err = h.releaseLosses(ctx, release.Paths[:min(len(release.Paths), logreport.MaxLosses)])
+	case h.replicas == nil:
 		err = errors.New("this broker cannot discard damaged records")
 	default:
-		err = h.damage.DiscardDamage(ctx, *release.Discard)
+		err = h.replicas.DiscardDamage(ctx, *release.Discard)
 	}
 	return result, err
+}
+
+func (h logReports) releaseLosses(ctx context.Context, paths []string) ([]logreport.Loss, error) {
+	released, err := h.losses.ReleaseLosses(paths)
+	if err != nil || h.replicas == nil {
+		return released, err
+	}
+	elections, err := h.replicas.AcknowledgeElections(ctx, paths)
+	return append(elections, released...), err
 }

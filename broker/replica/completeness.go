@@ -15,7 +15,8 @@ import (
 // A replica that the broker finds at its start is unconfirmed until it is in the ISR again.
 // Meanwhile it counts as whole only if its directory shows that nothing can be missing. The
 // previous broker process must have found the directory whole. It must also have shut down cleanly,
-// synced every append, or left its writes in the page cache of the same boot.
+// or left its writes in the page cache of the same boot. flush_mode.go has the evidence for topics whose
+// appends it has synced.
 
 // origin describes how the broker found a replica at startup.
 type origin struct {
@@ -23,13 +24,16 @@ type origin struct {
 	newDirectory bool
 	// neverWritten is set if the log was missing, but nothing says that it ever had records.
 	neverWritten bool
+	// reached is an offset that the log had reached and has lost, or 0.
+	reached int64
 }
 
 // startup is what this broker knows of the previous broker process.
 type startup struct {
-	// boots and missing do not change after NewManager.
+	// These do not change after NewManager. reached is storage.Store.ShortLogs.
 	boots   map[*storage.Dir]storage.Boot
-	missing map[protocol.TopicPartition]bool
+	flushed map[*storage.Dir]storage.FlushedTopics
+	reached map[protocol.TopicPartition]int64
 
 	// unconfirmed holds the unconfirmed replicas.
 	unconfirmed partitionSet[origin]
@@ -47,14 +51,18 @@ type startup struct {
 }
 
 func (s *startup) read(logs *storage.Store) {
-	s.boots, s.saved, s.missing = map[*storage.Dir]storage.Boot{}, map[*storage.Dir]bool{}, logs.MissingLogs()
-	s.untrusted = map[*storage.Dir]bool{}
+	s.boots, s.flushed = map[*storage.Dir]storage.Boot{}, map[*storage.Dir]storage.FlushedTopics{}
+	s.saved, s.untrusted = map[*storage.Dir]bool{}, map[*storage.Dir]bool{}
+	s.reached = logs.ShortLogs()
 	for _, d := range logs.Dirs() {
 		if d.Err() != nil {
 			continue
 		}
 		if boot, ok := d.LastBoot(); ok {
 			s.boots[d] = boot
+		}
+		if topics, ok := d.FlushedTopics(); ok {
+			s.flushed[d] = topics
 		}
 	}
 }
@@ -68,9 +76,8 @@ func (s *startup) previousRegistration() (previous logreport.Ack, known bool) {
 	return *s.previous, true
 }
 
-// keptAllWrites reports whether a directory has all that earlier processes wrote to it. With
-// synced, only the writes that they synced count.
-func (r *storeRecovery) keptAllWrites(d *storage.Dir, synced bool) bool {
+// keptAllWrites reports whether a directory has all that earlier processes wrote to it.
+func (r *storeRecovery) keptAllWrites(d *storage.Dir) bool {
 	previous, _ := r.startup.previousRegistration()
 	cleanEpoch, clean := d.CleanShutdown()
 	boot, ok := r.startup.boots[d]
@@ -83,7 +90,7 @@ func (r *storeRecovery) keptAllWrites(d *storage.Dir, synced bool) bool {
 		return false
 	}
 	// The clean shutdown of a later process says nothing of a reboot before it.
-	return clean && cleanEpoch == boot.BrokerEpoch || synced || boot.ID != "" && boot.ID == r.cfg.BootID
+	return clean && cleanEpoch == boot.BrokerEpoch || boot.ID != "" && boot.ID == r.cfg.BootID
 }
 
 // restoredFromCopy reports whether the broker has served clients since all of its directories
@@ -106,7 +113,7 @@ func (r *storeRecovery) saveBoots() {
 			continue
 		}
 		var err error
-		if _, recorded := r.startup.boots[d]; r.startup.unconfirmed.isEmpty() || r.keptAllWrites(d, false) {
+		if _, recorded := r.startup.boots[d]; r.startup.unconfirmed.isEmpty() || r.keptAllWrites(d) {
 			err = d.SaveBoot(storage.Boot{ID: r.cfg.BootID, BrokerEpoch: r.cfg.ISR.Epoch()})
 			r.startup.saved[d] = err == nil
 		} else if !recorded && !r.startup.untrusted[d] {
@@ -123,10 +130,10 @@ func (r *storeRecovery) saveBoots() {
 func (r *storeRecovery) noteOrigins(plan plan, img *metadata.Image) {
 	for _, s := range plan.changed {
 		p := s.partition
-		var o origin
+		o := origin{reached: r.startup.reached[p.tp]}
 		if !r.hasLog(p) {
 			o.newDirectory = !repair.IsWithdrawn(s.after, p.local) && !directoryOnline(img, s.after, p.local)
-			o.neverWritten = !o.newDirectory && !r.startup.missing[p.tp]
+			o.neverWritten = !o.newDirectory && o.reached == 0
 		}
 		r.startup.unconfirmed.add(p, o)
 	}
@@ -167,10 +174,29 @@ func (r *storeRecovery) completeness(p *Partition, log *storage.Log, config *Top
 		return logreport.Incomplete | logreport.NewDirectory
 	case log.Incomplete():
 		return logreport.Incomplete
-	case r.keptAllWrites(log.Dir(), config.Log.FlushMessages == 1):
+	case r.keptAllWrites(log.Dir()), r.syncedAllWrites(log.Dir(), p.topicID):
 		return logreport.Whole
 	}
 	return 0
+}
+
+// addEvidence adds to the report of a log that is not whole what may have happened to it.
+func (r *storeRecovery) addEvidence(p *Partition, l *logreport.Log) {
+	o, unconfirmed := r.startup.unconfirmed.get(p)
+	log, isOpen := r.logs.Get(p.tp)
+	if !unconfirmed || !isOpen || l.State&(logreport.Whole|logreport.Offline) != 0 {
+		return
+	}
+	if o.reached > l.LEO {
+		l.Reached = o.reached
+	}
+	_, clean := log.Dir().CleanShutdown()
+	switch boot := r.startup.boots[log.Dir()]; {
+	case r.restoredFromCopy():
+		l.State |= logreport.OldCopy
+	case !clean && boot.ID != "" && boot.ID != r.cfg.BootID:
+		l.State |= logreport.Rebooted
+	}
 }
 
 // describeLog returns what elections need to know of a replica.

@@ -27,6 +27,7 @@ func (m *Manager) delete(steps []step, img *metadata.Image) {
 		}
 		p.stop(reason)
 		m.recovery.forget(p)
+		m.epochReports.follow(p, nil)
 		m.missedTombstones.remove(p)
 		neverOpened := m.unopened.remove(p) && !m.recovery.hasLog(p)
 		if !neverOpened && !strays[p.tp] && !departs {

@@ -14,11 +14,11 @@ import (
 	"github.com/klamm/klamm/storage"
 )
 
-// The broker that detects a loss records it on its disk, and lists it until an operator releases
-// it. A replica that must truncate records which may have been acknowledged keeps a copy of them
-// with the loss.
+// The metadata has the losses of unclean elections (unclean_elections.go). A broker that detects
+// another loss records it on its disk, and lists it until an operator releases it. A replica that must
+// truncate records which may have been acknowledged keeps a copy of them with the loss.
 
-// Losses returns the losses that no operator has released, oldest first. It reads no disk.
+// Losses returns the losses on this broker's disks, oldest first. It reads no disk.
 func (m *Manager) Losses() []logreport.Loss { return m.recovery.listLosses() }
 
 // ReleaseLosses permanently removes the losses at the given paths, and returns them.
@@ -135,8 +135,9 @@ func (r *storeRecovery) saveLosses() {
 	}
 }
 
-// noteElection records a loss if an election may have lost records of which no replica will
-// keep a copy. It is called before the replica takes its new role.
+// noteElection records a loss if an election may have lost records, and the controller has not
+// described that, as those of Kafka and earlier releases do not. It is called before the replica takes
+// its new role.
 func (r *storeRecovery) noteElection(p *Partition, disk *storage.Log, after *metadata.Partition, oldCopy bool) {
 	if after.Leader == protocol.NoNode {
 		return
@@ -145,6 +146,12 @@ func (r *storeRecovery) noteElection(p *Partition, disk *storage.Log, after *met
 	known, expires := p.leaderEpoch, p.config.UncleanElections
 	p.mu.Unlock()
 	leads, unclean := after.Leader == p.local, known >= 0 && after.UncleanEpoch > known
+	if e := after.UncleanElections.Last(); known >= 0 && e.LeaderEpoch > known && e.LeaderEpoch >= after.UncleanEpoch {
+		if leads {
+			r.logLoss(p, disk.LEO(), e.Reason)
+		}
+		return
+	}
 	o, unconfirmed := r.startup.unconfirmed.get(p)
 	lostOwn := unconfirmed && disk.Incomplete() && !o.neverWritten
 	var reason string
@@ -169,10 +176,14 @@ func (r *storeRecovery) noteElection(p *Partition, disk *storage.Log, after *met
 		return
 	}
 	from := disk.LEO()
-	r.log.Error().Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).Int64("offset", from).Str("reason", reason).
-		Msg("records may be lost; see klamm partition losses")
+	r.logLoss(p, from, reason)
 	r.losses.unsaved.add(p, storage.Loss{Reason: reason, Time: time.Now().UTC(), From: from, To: from, Expires: expires})
 	r.notify()
+}
+
+func (r *storeRecovery) logLoss(p *Partition, from int64, reason string) {
+	r.log.Error().Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).Int64("offset", from).Str("reason", reason).
+		Msg("records may be lost; see klamm partition losses")
 }
 
 func unavailableReplicas(img *metadata.Image, p *metadata.Partition) []protocol.NodeID {

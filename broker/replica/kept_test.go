@@ -252,11 +252,16 @@ func TestLogIsWholeOnlyAfterAnUnbrokenChainOfProcesses(t *testing.T) {
 			if err := dir.SaveBoot(c.boot); err != nil {
 				t.Fatal(err)
 			}
+			if c.synced {
+				if err := dir.SaveFlushedTopics(storage.FlushedTopics{BrokerEpoch: c.boot.BrokerEpoch, TopicIDs: []string{firstTopic.String()}}); err != nil {
+					t.Fatal(err)
+				}
+			}
 			cfg := n.manager.cfg
 			cfg.BootID = "this"
 			m := NewManager(cfg, n.manager.log)
 			m.LogReportAnswered(logreport.Ack{PreviousEpoch: 7}, true)
-			if got := recoveryOf(m).keptAllWrites(dir, c.synced); got != c.want {
+			if got := recoveryOf(m).keptAllWrites(dir) || recoveryOf(m).syncedAllWrites(dir, firstTopic); got != c.want {
 				t.Errorf("got %v, want %v", got, c.want)
 			}
 		})

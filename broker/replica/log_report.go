@@ -133,7 +133,9 @@ func (r *storeRecovery) logReport() logreport.Report {
 	}
 	report := logreport.Report{Partial: partial, Unfinished: moreUrgent}
 	for _, p := range batch {
-		report.Logs = append(report.Logs, p.describeLog(r))
+		described := p.describeLog(r)
+		r.addEvidence(p, &described)
+		report.Logs = append(report.Logs, described)
 	}
 	return report
 }

@@ -3,7 +3,6 @@ package replica
 import (
 	"iter"
 	"runtime"
-	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -12,7 +11,6 @@ import (
 	"github.com/klamm/klamm/broker/internal/peer"
 	"github.com/klamm/klamm/broker/internal/repair"
 	"github.com/klamm/klamm/broker/internal/tombstone"
-	"github.com/klamm/klamm/internal/cluster/balancerstate"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
@@ -90,14 +88,15 @@ type Manager struct {
 	image    atomic.Pointer[metadata.Image] // the newest that Apply was given
 	arrivals arrivals
 	// assignments are the directory assignments to report to the controller.
-	assignments assignments
-	mover       *mover
-	recovery    recovery
-	maintenance maintenance
-	departures  departures
-	repairs     *repair.Service
-	tombstones  tombstone.Service
-	poller      peer.Poller // for departures and tombstones
+	assignments  assignments
+	mover        *mover
+	recovery     recovery
+	maintenance  maintenance
+	departures   departures
+	epochReports epochReports
+	repairs      *repair.Service
+	tombstones   tombstone.Service
+	poller       peer.Poller // for departures and tombstones
 
 	partitions partitionTable             // only Apply changes it
 	topics     map[protocol.UUID]*Traffic // by topic ID; only Apply uses it
@@ -131,6 +130,7 @@ func NewManager(cfg Config, log zerolog.Logger) *Manager {
 	m.assignments = assignments{wake: make(chan struct{}, 1), pending: make(map[partitionKey]protocol.UUID)}
 	m.maintenance.wake = make(chan struct{}, 1)
 	m.departures = departures{wake: make(chan struct{}, 1), pending: make(map[protocol.TopicPartition]*departure)}
+	m.epochReports.wake = make(chan struct{}, 1)
 	m.recovery = m.newRecovery()
 	m.poller.Log = log
 	m.repairs = m.newRepairs()
@@ -176,6 +176,7 @@ func (m *Manager) Apply(delta *metadata.Delta, img *metadata.Image) {
 		m.setAside(img)
 	}
 	m.applyPlan(plan, img)
+	m.recovery.enterFlushMode(plan.flushed, !m.started.Load())
 	m.started.Store(true)
 	m.reassignRoles(refused)
 	m.wakeDeletions(delta, img)
@@ -208,6 +209,8 @@ type step struct {
 // an old one.
 type plan struct {
 	deleted, changed []step
+	// flushed are the new replicas in flush mode.
+	flushed []*Partition
 }
 
 func (p plan) count(act action) int {
@@ -255,6 +258,9 @@ func (m *Manager) plan(delta *metadata.Delta, img *metadata.Image) plan {
 				p.traffic, p.writes = m.joinTopic(topic.ID), &m.writes[(uint(topic.ID[15])+uint(id.ID))%writeShards]
 				p.tier = m.cfg.Tier
 				m.partitions.add(key, p)
+			}
+			if !hosted && config.isFlushed() {
+				out.flushed = append(out.flushed, p)
 			}
 			out.changed = append(out.changed, step{act: act, partition: p, after: after})
 		}
@@ -317,6 +323,7 @@ func (m *Manager) change(s step) {
 		p.tier.RoleChanged(p)
 	}
 	m.recovery.afterRole(s)
+	m.epochReports.follow(p, s.after)
 	m.maintenance.queueSyncs(p, log, s.after, wasAdding)
 	m.resumeMove(p)
 	if end, due := p.unflushed(); due && s.act == actionLead {
@@ -357,50 +364,6 @@ func (m *Manager) setAside(img *metadata.Image) {
 		t, named := img.Topic(tp.Topic)
 		return ok && named && t.ID == topicID
 	})
-}
-
-// reconfigure applies changed configurations to the partitions that existed before this delta. It
-// returns those whose topics are now refused.
-func (m *Manager) reconfigure(delta *metadata.Delta, img *metadata.Image) (refused []*Partition) {
-	all := false
-	topics := make(map[string]*TopicConfig)
-	for res := range delta.ChangedConfigs() {
-		switch res.Type {
-		case metadata.ResourceTopic, balancerstate.ResourceType:
-			topics[res.Name] = nil
-		case metadata.ResourceBroker:
-			all = true // the defaults of topic configs may have changed
-		}
-	}
-	if !m.started.Load() || len(topics) == 0 && !all {
-		return nil
-	}
-	var moved []Following
-	for p := range m.Partitions() {
-		config, ok := topics[p.tp.Topic]
-		if !ok && !all {
-			continue
-		}
-		if config == nil {
-			config = m.topicConfig(img, p.tp.Topic)
-			topics[p.tp.Topic] = config
-		}
-		p.setConfig(config)
-		m.cfg.Store.Configure(p.tp, config)
-		if leader, ok := p.hasReleasedRemote(); ok {
-			moved = append(moved, Following{p, leader})
-		}
-		if config.Refusal != nil {
-			refused = append(refused, p)
-		}
-	}
-	// The end of tiering has raised their log start offsets. They can be elected with those until their
-	// fetchers have compared them with the leaders', and an idle partition would not cause that.
-	if len(moved) > 0 {
-		slices.SortFunc(moved, func(a, b Following) int { return a.Partition.tp.Compare(b.Partition.tp) })
-		m.cfg.Puller.Update(moved, nil)
-	}
-	return refused
 }
 
 // events receives a partition's notifications. The partition holds Partition.mu during the calls.

@@ -104,6 +104,7 @@ func (m *Manager) Run(ctx context.Context) error {
 		return nil
 	}
 	background.Go(func() { m.proposer.clock.Run(ctx) })
+	background.Go(func() { m.runEpochReports(ctx) })
 	lagging := time.NewTicker(max(m.proposer.cfg.MaxLag/2, time.Millisecond))
 	defer lagging.Stop()
 	for {

@@ -33,6 +33,10 @@ type recovery interface {
 	afterRole(s step)
 	// track decides whether heartbeats describe a replica from now on. afterRole includes it.
 	track(p *Partition, after *metadata.Partition)
+	// enterFlushMode is called once replicas sync every append, and leaveFlushMode before they
+	// stop that. atStart is set for the first image.
+	enterFlushMode(entering []*Partition, atStart bool)
+	leaveFlushMode(leaving []*Partition)
 	// forget is called for a replica that is no longer on this broker.
 	forget(p *Partition)
 	// keep copies records before they are truncated. It is called without Partition.mu.
@@ -77,7 +81,7 @@ func (m *Manager) newRecovery() recovery {
 	return r
 }
 
-// storeRecovery is the recovery of a storage.Store. All of its locks are leaves.
+// storeRecovery is the recovery of a storage.Store. It takes no lock of a partition under its own.
 type storeRecovery struct {
 	cfg   *Config
 	logs  *storage.Store // the store behind cfg.Store
@@ -86,9 +90,10 @@ type storeRecovery struct {
 	// notify has maintain called soon.
 	notify func()
 
-	startup startup
-	reports reportSet
-	losses  lossList
+	startup   startup
+	flushMode flushMode
+	reports   reportSet
+	losses    lossList
 	// lastLeaders are the replicas that last led a partition which has no leader now.
 	lastLeaders partitionSet[struct{}]
 	// untruncated is the result of blocked.
@@ -127,6 +132,7 @@ func isInSync(p *metadata.Partition, id protocol.NodeID) bool {
 func (r *storeRecovery) forget(p *Partition) {
 	r.forgetOrigin(p)
 	r.reports.put(p, false, false)
+	r.flushMode.remove(p)
 	r.lastLeaders.remove(p)
 	r.untruncated.remove(p)
 }
@@ -139,6 +145,7 @@ func (r *storeRecovery) maintain(started bool) {
 	r.saveLosses()
 	if started {
 		r.saveBoots()
+		r.settleFlushMode()
 	}
 	if r.losses.outdated.Swap(false) || len(r.losses.saved()) > 0 && time.Since(r.scanned) >= lossInterval {
 		r.readLosses()
@@ -180,6 +187,8 @@ func (noRecovery) noteOrigins(plan, *metadata.Image)                 {}
 func (noRecovery) beforeRole(step, partitionLog) bool                { return false }
 func (noRecovery) afterRole(step)                                    {}
 func (noRecovery) track(*Partition, *metadata.Partition)             {}
+func (noRecovery) enterFlushMode([]*Partition, bool)                 {}
+func (noRecovery) leaveFlushMode([]*Partition)                       {}
 func (noRecovery) forget(*Partition)                                 {}
 func (noRecovery) keep(*Partition, partitionLog, storage.Loss) error { return nil }
 func (noRecovery) beforeStray(protocol.TopicPartition) error         { return nil }

@@ -3,6 +3,8 @@ package role
 import (
 	"slices"
 
+	"github.com/klamm/klamm/internal/wire/logreport"
+
 	"github.com/klamm/klamm/broker/internal/balancer"
 	"github.com/klamm/klamm/internal/cluster/balancerstate"
 	"github.com/klamm/klamm/internal/node/host"
@@ -21,7 +23,8 @@ func (s *services) newBalancer() *balancer.Service {
 
 // suspects lists the replicas on this broker that are damaged or have lost records.
 func (s *services) suspects() (found balancerstate.Suspects) {
-	for _, loss := range s.replicas.Losses() {
+	led := slices.DeleteFunc(s.replicas.ElectionLosses(), func(loss logreport.Loss) bool { return !loss.Leads })
+	for _, loss := range append(led, s.replicas.Losses()...) {
 		found.Lost = append(found.Lost, protocol.TopicPartition{Topic: loss.Topic, Partition: loss.Partition})
 	}
 	if len(s.store.DamagedLogs()) == 0 {

@@ -18,7 +18,7 @@ import (
 // problems lists what is wrong with this broker, for admin clients and the metrics.
 func (s *services) problems() []problem.Problem {
 	all := slices.Concat(s.lossProblems(), s.metadataProblems(), s.voteProblems(), s.retentionProblems(), s.diskProblems(), s.VolumeProblems(), s.limitProblems(),
-		s.stateTopics.problems(), s.backupState().problems(), s.configProblems())
+		s.stateTopics.problems(), s.backupState().problems(), s.configProblems(), s.transactions.Service().Problems())
 	if hang := s.broker.DiskHang(); hang > 0 {
 		// The other checks need locks that the hanging write may hold.
 		return append(all, problem.New(problem.DiskHanging, "a write to a log directory of broker %d has hung for %v; check its disks",
@@ -26,15 +26,6 @@ func (s *services) problems() []problem.Problem {
 	}
 	return slices.Concat(all, s.offlineReplicaProblems(), s.damageProblems(), s.tierState().problems(), s.lostStoreProblems(), s.restoreProblems(), s.mirrorProblems(),
 		s.balancer.Problems(), s.strays.problems())
-}
-
-func (s *services) lossProblems() (all []problem.Problem) {
-	for _, loss := range s.replicas.Losses() {
-		all = append(all, problem.New(problem.RecordsLost,
-			"on broker %d, %s; see klamm partition losses, and accept it with klamm partition acknowledge %s/%d",
-			s.Config.Node.ID, loss, loss.Topic, loss.Partition).OfTopic(loss.Topic))
-	}
-	return all
 }
 
 func (s *services) metadataProblems() []problem.Problem {

@@ -6,6 +6,7 @@ import (
 	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 	"github.com/klamm/klamm/internal/unsupported"
 	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/quota"
 	"github.com/klamm/klamm/storage"
@@ -17,6 +18,9 @@ func (c configs) topic(img *metadata.Image, topic string) replica.TopicConfig {
 	layers := img.Layers(c.node, c.static)
 	layers.Topic = img.ConfigsOf(metadata.Resource{Type: metadata.ResourceTopic, Name: topic})
 	v := config.ResolveTopic(layers)
+	if _, isSet := layers.Topic(flushMessages.Name); !isSet && protocol.IsInternalTopic(topic) && hasFlushedTopic(img) {
+		v.FlushMessages = 1 // the transactions and offsets of that topic must last as long as its records
+	}
 	codec, recompress := codecs[v.CompressionType]
 	cfg := replica.TopicConfig{
 		Log: storage.LogConfig{
@@ -73,6 +77,20 @@ func (c configs) topic(img *metadata.Image, topic string) replica.TopicConfig {
 		cfg.Level = int(v.ZstdLevel)
 	}
 	return cfg
+}
+
+var flushMessages, _ = config.TopicKey("flush.messages")
+
+// hasFlushedTopic reports whether an application's topic has flush.messages=1 among its own configs.
+func hasFlushedTopic(img *metadata.Image) bool {
+	for res := range img.ConfigResources() {
+		_, isSet := img.Config(res, flushMessages.Name)
+		if isSet && res.Type == metadata.ResourceTopic && !protocol.IsInternalTopic(res.Name) &&
+			flushMessages.ValueIn(config.Layers{Topic: img.ConfigsOf(res)}).Int == 1 {
+			return true
+		}
+	}
+	return false
 }
 
 // codecs are the values of compression.type that require a codec. "producer" keeps batches as they

@@ -121,7 +121,10 @@ func (p *partition) nextWork() work {
 // already loaded, it checks that the state has not been reset.
 func (p *partition) load(ctx context.Context) error {
 	begin := time.Now()
-	stored := p.s.do(ctx, sharestate.Request{Operation: sharestate.Read, Key: p.key, State: sharestate.State{LeaderEpoch: p.leaderEpoch}})[0]
+	stored := p.s.do(ctx, sharestate.Request{
+		Operation: sharestate.Read, Key: p.key, State: sharestate.State{LeaderEpoch: p.leaderEpoch},
+		Elections: p.s.cfg.Replicas().UncleanElections(p.log),
+	})[0]
 	if stored.err != nil {
 		return p.stateError(ctx, "failed to read the state of a share partition", stored.err)
 	}

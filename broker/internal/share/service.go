@@ -100,7 +100,7 @@ func New(cfg Config, log zerolog.Logger) *Service {
 		NewMachine: func(index int32) coordinator.Machine {
 			return sharestate.NewMachine(sharestate.Config{
 				UpdatesPerSnapshot: cfg.UpdatesPerSnapshot, PruneInterval: cfg.PruneInterval, ColdSnapshotInterval: cfg.ColdSnapshotInterval,
-				Memory: memory, Exists: s.exists, Prune: func(offset int64) { s.prune(index, offset) },
+				Memory: memory, Exists: s.exists, Outages: s.outages, Prune: func(offset int64) { s.prune(index, offset) },
 			}, s.log.With().Int32("partition", index).Logger())
 		},
 		Partition: func(topicID protocol.UUID, index int32) (coordinator.Partition, bool) {

@@ -9,16 +9,17 @@ import (
 	"github.com/klamm/klamm/broker/internal/peer"
 	"github.com/klamm/klamm/broker/internal/share/sharestate"
 	"github.com/klamm/klamm/internal/request/refusal"
+	"github.com/klamm/klamm/internal/wire/logreport"
 	"github.com/klamm/klamm/protocol"
 )
 
 // decodeStateRequest returns the operations of a request, in its order. As in Kafka, there are
 // none if the group ID is empty.
 func decodeStateRequest(req kmsg.Request) (requests []sharestate.Request) {
-	add := func(op sharestate.Operation, group string, topicID protocol.UUID, index int32, state sharestate.State) {
+	add := func(op sharestate.Operation, group string, topicID protocol.UUID, index int32, state sharestate.State, elections ...logreport.Election) {
 		if group != "" {
 			key := sharestate.Key{Group: group, Partition: sharestate.Partition{TopicID: topicID, Index: index}}
-			requests = append(requests, sharestate.Request{Operation: op, Key: key, State: state})
+			requests = append(requests, sharestate.Request{Operation: op, Key: key, State: state, Elections: elections})
 		}
 	}
 	switch req := req.(type) {
@@ -31,7 +32,8 @@ func decodeStateRequest(req kmsg.Request) (requests []sharestate.Request) {
 	case *kmsg.ReadShareGroupStateRequest:
 		for _, t := range req.Topics {
 			for _, p := range t.Partitions {
-				add(sharestate.Read, req.GroupID, t.TopicID, p.Partition, sharestate.State{LeaderEpoch: protocol.LeaderEpoch(p.LeaderEpoch)})
+				state := sharestate.State{LeaderEpoch: protocol.LeaderEpoch(p.LeaderEpoch)}
+				add(sharestate.Read, req.GroupID, t.TopicID, p.Partition, state, logreport.ElectionsOf(&p.UnknownTags)...)
 			}
 		}
 	case *kmsg.WriteShareGroupStateRequest:
@@ -133,7 +135,9 @@ func encodeStateRequest(requests []sharestate.Request) kmsg.Request {
 	case sharestate.Read:
 		type partition = kmsg.ReadShareGroupStateRequestTopicPartition
 		return &kmsg.ReadShareGroupStateRequest{GroupID: group, Topics: byTopic[kmsg.ReadShareGroupStateRequestTopic](requests, func(r sharestate.Request) partition {
-			return partition{Partition: r.Key.Index, LeaderEpoch: int32(r.LeaderEpoch)}
+			p := partition{Partition: r.Key.Index, LeaderEpoch: int32(r.LeaderEpoch)}
+			logreport.TagElections(&p.UnknownTags, r.Elections)
+			return p
 		})}
 	case sharestate.Write:
 		type partition = kmsg.WriteShareGroupStateRequestTopicPartition

@@ -27,6 +27,8 @@ var ConfirmedTime = File{"klamm.confirmed-time", MetadataDir}
 var (
 	// Boot names the last broker process that found all logs of the directory whole.
 	Boot = File{"klamm.boot", LogDir}
+	// Flushed lists the topics whose acknowledged records a broker process has all synced.
+	Flushed = File{"klamm.flushed", LogDir}
 	// Closed is created with Kafka's mark of a clean shutdown, and removed with it. If it remains
 	// alone, Kafka or an earlier release has used the directory since, and has crashed.
 	Closed = File{"klamm.closed", LogDir}

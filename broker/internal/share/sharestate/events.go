@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/klamm/klamm/internal/wire/logreport"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -69,6 +70,8 @@ type Request struct {
 	Operation Operation
 	Key       Key
 	State
+	// Elections are the unclean elections that the sender of a Read knows.
+	Elections []logreport.Election
 }
 
 // TopicsDeleted has the machine remove the state of the topics that no longer exist.

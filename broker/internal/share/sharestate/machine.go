@@ -23,6 +23,8 @@ type Config struct {
 
 	// Exists reports whether a partition is in metadata at least as new as the shard.
 	Exists func(Partition) bool
+	// Outages returns what that metadata says of a share partition. Default: there were none.
+	Outages func(Key) Outages
 	// Prune deletes the log below an offset. It is called once the snapshots that replace those
 	// records are committed.
 	Prune func(offset int64)
@@ -53,13 +55,16 @@ type entry struct {
 	undecodable    bool
 }
 
-// usedByLeader reports whether the state shows a change since its initialization.
-func (e *entry) usedByLeader() bool {
-	return e.updates > 0 || e.LeaderEpoch > 0 || e.Complete > 0 || len(e.Batches) > 0
+// usedByLeader reports whether the state shows a change since it was initialized with a leader epoch.
+func (e *entry) usedByLeader(initial protocol.LeaderEpoch) bool {
+	return e.updates > 0 || e.LeaderEpoch > initial || e.Complete > 0 || len(e.Batches) > 0
 }
 
 // NewMachine returns a machine without share partitions.
 func NewMachine(cfg Config, log zerolog.Logger) *Machine {
+	if cfg.Outages == nil {
+		cfg.Outages = func(Key) Outages { return Outages{StartsAtEnd: func() bool { return true }} }
+	}
 	return &Machine{cfg: cfg, log: log, entries: make(map[Key]*entry)}
 }
 
@@ -106,12 +111,7 @@ func (m *Machine) decide(nowMs int64, r Request) (State, []coordinator.Record, e
 		records, err := m.initialize(nowMs, r, old)
 		return State{}, records, err
 	case Read:
-		if r.LeaderEpoch == old.LeaderEpoch {
-			return old.State, nil, nil
-		}
-		next := *old
-		next.LeaderEpoch = r.LeaderEpoch
-		return next.State, m.change(nowMs, r.Key, next, nil), nil
+		return m.read(nowMs, r, old)
 	case Write:
 		records, err := m.write(nowMs, r, old)
 		return State{}, records, err
@@ -124,7 +124,7 @@ func (m *Machine) decide(nowMs int64, r Request) (State, []coordinator.Record, e
 	if old == nil {
 		return State{StartOffset: Unset, Complete: Unset}, nil, nil
 	}
-	summary := old.State
+	summary, _ := m.cfg.Outages(r.Key).rewind(old.State)
 	summary.Batches = nil
 	return summary, nil, nil
 }
@@ -144,14 +144,14 @@ func (m *Machine) check(r Request, old *entry) error {
 		return protocol.Errorf(protocol.ErrInvalidRequest, "The start offset %d is below -1.", r.StartOffset)
 	case slices.ContainsFunc(r.Batches, func(b Batch) bool { return !b.valid() }):
 		return protocol.Errorf(protocol.ErrInvalidRequest, "A state batch has invalid offsets, state or delivery count.")
-	case old == nil && byLeader:
+	case old == nil && byLeader && (r.Operation == Write || !m.cfg.Outages(r.Key).StateLost):
 		return protocol.Errorf(protocol.ErrInvalidRequest, "The share partition is not initialized; join the group and subscribe to the topic.")
 	case old == nil:
 	case old.undecodable && r.Operation != Initialize && r.Operation != Delete:
 		return protocol.Errorf(protocol.ErrUnknownServerError, "The share partition's record cannot be decoded; reset or delete the group's offsets.")
 	case byLeader && r.LeaderEpoch < old.LeaderEpoch:
 		return protocol.Errorf(protocol.ErrFencedLeaderEpoch, "The leader epoch %d is older than %d.", r.LeaderEpoch, old.LeaderEpoch)
-	case hasStateEpoch && r.StateEpoch < old.StateEpoch:
+	case hasStateEpoch && r.StateEpoch < old.StateEpoch && (byLeader || !m.cfg.Outages(r.Key).GroupLost):
 		return protocol.Errorf(protocol.ErrFencedStateEpoch, "The state epoch %d is older than %d.", r.StateEpoch, old.StateEpoch)
 	}
 	if !m.cfg.Exists(r.Key.Partition) {
@@ -162,14 +162,20 @@ func (m *Machine) check(r Request, old *entry) error {
 
 func (m *Machine) initialize(nowMs int64, r Request, old *entry) ([]coordinator.Record, error) {
 	next := entry{State: State{StateEpoch: r.StateEpoch, StartOffset: r.StartOffset}, createMs: nowMs, writeMs: nowMs}
+	outages := m.cfg.Outages(r.Key)
+	next.LeaderEpoch = outages.lastEpoch() // the new start offset follows these elections
 	if r.StartOffset == Unset {
 		next.Complete = Unset
 	}
 	if old != nil {
 		// A retry may arrive after acknowledgements. Added partitions start at 0, but so may a reset.
-		retry := r.StartOffset == Unset || r.StartOffset == 0 && old.usedByLeader()
-		if r.StateEpoch == old.StateEpoch && retry && !old.undecodable {
+		retry := r.StartOffset == Unset || r.StartOffset == 0 && old.usedByLeader(next.LeaderEpoch)
+		forgotten := outages.GroupLost && r.StartOffset == Unset
+		if (r.StateEpoch == old.StateEpoch && retry || forgotten) && !old.undecodable {
 			return nil, nil
+		}
+		if r.StateEpoch < old.StateEpoch {
+			next.StateEpoch = old.StateEpoch + 1 // the group's epoch went back, but leaders must still be fenced
 		}
 		next.snapshotEpoch = old.snapshotEpoch + 1
 	}
@@ -177,6 +183,31 @@ func (m *Machine) initialize(nowMs int64, r Request, old *entry) ([]coordinator.
 		return nil, err
 	}
 	return []coordinator.Record{snapshotRecord(r.Key, &next)}, nil
+}
+
+// read gives a leader the state, and fences the earlier leaders.
+func (m *Machine) read(nowMs int64, r Request, old *entry) (State, []coordinator.Record, error) {
+	if old != nil && r.LeaderEpoch == old.LeaderEpoch {
+		return old.State, nil, nil
+	}
+	outages := m.cfg.Outages(r.Key)
+	if r.Elections != nil {
+		outages.Elections = r.Elections
+	}
+	next := entry{State: outages.lostState()}
+	if old != nil {
+		next = *old
+	}
+	state, rewound := outages.rewind(next.State)
+	next.State = state
+	next.LeaderEpoch = r.LeaderEpoch
+	if old != nil && !rewound {
+		return next.State, m.change(nowMs, r.Key, next, nil), nil
+	}
+	if err := m.checkGrowth(r.Key, old, &next); err != nil {
+		return State{}, nil, err
+	}
+	return next.State, nextSnapshot(nowMs, r.Key, next), nil // an update could not remove batches
 }
 
 func (m *Machine) write(nowMs int64, r Request, old *entry) ([]coordinator.Record, error) {
@@ -201,6 +232,10 @@ func (m *Machine) change(nowMs int64, key Key, next entry, changed []Batch) []co
 	if next.updates < m.cfg.UpdatesPerSnapshot {
 		return []coordinator.Record{updateRecord(key, &next, changed)}
 	}
+	return nextSnapshot(nowMs, key, next)
+}
+
+func nextSnapshot(nowMs int64, key Key, next entry) []coordinator.Record {
 	next.snapshotEpoch, next.createMs, next.writeMs = next.snapshotEpoch+1, nowMs, nowMs
 	return []coordinator.Record{snapshotRecord(key, &next)}
 }

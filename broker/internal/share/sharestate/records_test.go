@@ -109,7 +109,7 @@ func FuzzReplay(f *testing.F) {
 		m := newTestMachine()
 		m.Replay(coordinator.Record{Key: key, Value: value})
 		for key, e := range m.entries {
-			reply := m.Handle(time.Now(), 1, Request{Read, key, State{LeaderEpoch: max(0, e.LeaderEpoch)}}).Replies[0]
+			reply := m.Handle(time.Now(), 1, Request{Operation: Read, Key: key, State: State{LeaderEpoch: max(0, e.LeaderEpoch)}}).Replies[0]
 			if e.undecodable && key.Index >= 0 && protocol.CodeOf(reply.Err) != protocol.ErrUnknownServerError {
 				t.Errorf("undecodable state was served: %+v", reply)
 			}

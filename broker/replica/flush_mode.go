@@ -1,0 +1,180 @@
+package replica
+
+import (
+	"maps"
+	"slices"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/klamm/klamm/internal/wire/logreport"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage"
+)
+
+// A topic's config says nothing of the records from before it took effect. So the broker syncs each
+// replica that enters flush mode, and then lists the topic in its log directories. It removes the topic
+// from that list before it stops syncing. After a power loss, only the listed topics count as whole.
+
+// isFlushed reports whether every record is synced before it is acknowledged.
+func (c *TopicConfig) isFlushed() bool { return c.Log.FlushMessages == 1 }
+
+// flushMode holds the replicas that are in flush mode.
+type flushMode struct {
+	// saving is held while the list is written, and guards saved. It is taken before mu.
+	saving sync.Mutex
+	// saved is the list in the directories, or nil if this process has not written it.
+	saved *storage.FlushedTopics
+
+	mu       sync.Mutex // taken before startup.mu
+	replicas map[*Partition]*flushedReplica
+	// settled is set while the saved list has the topics of all replicas, and those are synced.
+	settled bool
+}
+
+// flushedReplica is one period of a replica in flush mode.
+type flushedReplica struct {
+	// sinceStart is set if the period began with this process.
+	sinceStart bool
+	// synced is set once the log was synced while it was whole. listed is set once its topic was listed.
+	synced, listed bool
+}
+
+// syncedAllWrites reports whether the previous process had listed a topic in a directory.
+func (r *storeRecovery) syncedAllWrites(d *storage.Dir, topic protocol.UUID) bool {
+	previous, _ := r.startup.previousRegistration()
+	list := r.startup.flushed[d]
+	_, listed := slices.BinarySearch(list.TopicIDs, topic.String())
+	return listed && previous.PreviousEpoch >= 0 && list.BrokerEpoch >= previous.PreviousEpoch
+}
+
+func (r *storeRecovery) enterFlushMode(entering []*Partition, atStart bool) {
+	if len(entering) == 0 {
+		return
+	}
+	defer r.notify()
+	f := &r.flushMode
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.replicas == nil {
+		f.replicas = map[*Partition]*flushedReplica{}
+	}
+	for _, p := range entering {
+		f.replicas[p] = &flushedReplica{sinceStart: atStart}
+	}
+	f.settled = false
+}
+
+func (r *storeRecovery) leaveFlushMode(leaving []*Partition) {
+	for _, p := range leaving {
+		r.flushMode.remove(p)
+	}
+	if len(leaving) > 0 {
+		r.saveFlushedTopics()
+	}
+}
+
+func (f *flushMode) remove(p *Partition) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.replicas[p] != nil {
+		delete(f.replicas, p)
+		f.settled = false
+	}
+}
+
+func (f *flushMode) isSettled() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.settled
+}
+
+// settleFlushMode syncs the replicas that have entered flush mode, and lists their topics.
+func (r *storeRecovery) settleFlushMode() {
+	f := &r.flushMode
+	if f.isSettled() {
+		return
+	}
+	r.saveFlushedTopics() // the topics of the previous process need not wait for the syncs
+	f.mu.Lock()
+	unsynced := maps.Clone(f.replicas)
+	maps.DeleteFunc(unsynced, func(_ *Partition, state *flushedReplica) bool { return state.synced })
+	f.mu.Unlock()
+	var syncs errgroup.Group
+	syncs.SetLimit(r.cfg.Parallel)
+	for _, p := range sortedPartitions(unsynced) {
+		p.mu.Lock()
+		log := p.onlineLogLocked()
+		isWhole := r.completeness(p, log, p.config).Has(logreport.Whole)
+		p.mu.Unlock()
+		if !isWhole {
+			continue
+		}
+		syncs.Go(func() error {
+			err := log.FlushAll()
+			f.mu.Lock()
+			defer f.mu.Unlock()
+			unsynced[p].synced = err == nil
+			return err
+		})
+	}
+	if err := syncs.Wait(); err != nil {
+		r.log.Debug().Err(err).Msg("cannot sync a log that has entered flush mode; retrying")
+	}
+	r.saveFlushedTopics()
+}
+
+// saveFlushedTopics writes the list to all directories, because a replica can move between them.
+func (r *storeRecovery) saveFlushedTopics() {
+	if _, known := r.startup.previousRegistration(); !known {
+		return // the broker is still fenced, and the previous list is needed if it stays so
+	}
+	f := &r.flushMode
+	f.saving.Lock()
+	defer f.saving.Unlock()
+	list := storage.FlushedTopics{TopicIDs: r.flushedTopics()}
+	if len(list.TopicIDs) > 0 {
+		list.BrokerEpoch = r.cfg.ISR.Epoch()
+	}
+	if f.saved != nil && slices.Equal(f.saved.TopicIDs, list.TopicIDs) {
+		return
+	}
+	f.saved = &list
+	for _, d := range r.logs.Dirs() {
+		if d.Err() != nil {
+			continue
+		}
+		if err := d.SaveFlushedTopics(list); err != nil {
+			r.log.Debug().Err(err).Msg("cannot list the topics in flush mode; retrying")
+			f.mu.Lock()
+			f.saved, f.settled = nil, false
+			f.mu.Unlock()
+		}
+	}
+}
+
+// flushedTopics returns the sorted IDs of the topics to list. A topic stays listed when it gets another
+// replica here, because that is in flush mode from its first record.
+func (r *storeRecovery) flushedTopics() (ids []string) {
+	type evidence struct{ listed, sinceStart, unsynced bool }
+	f, topics := &r.flushMode, map[protocol.UUID]evidence{}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for p, state := range f.replicas {
+		e := topics[p.topicID]
+		topics[p.topicID] = evidence{e.listed || state.listed, e.sinceStart || state.sinceStart, e.unsynced || !state.synced}
+	}
+	f.settled = true
+	for id, e := range topics {
+		lacksTopic := func(d *storage.Dir) bool { return d.Err() == nil && !r.syncedAllWrites(d, id) }
+		if e.listed || !e.unsynced || e.sinceStart && !slices.ContainsFunc(r.logs.Dirs(), lacksTopic) {
+			topics[id], ids = evidence{listed: true}, append(ids, id.String())
+		}
+		f.settled = f.settled && !e.unsynced
+	}
+	for p, state := range f.replicas {
+		state.listed = topics[p.topicID].listed
+	}
+	slices.Sort(ids)
+	return ids
+}
