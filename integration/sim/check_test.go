@@ -468,7 +468,7 @@ func (c *checks) leads(topic *metadata.Topic, p *metadata.Partition) {
 			continue
 		}
 		hw, hosted := r.HighWatermark()
-		if hosted && safe(topic.Name) {
+		if hosted && safe(topic.Name) && !c.w.mix.losesRecords() {
 			c.agrees(l, topic, r, hw)
 		}
 		log := c.log(id, topic, p.ID)

@@ -21,6 +21,8 @@ type ledger struct {
 	producers []*txnProducer
 	writes    [ledgerPartitions][]*write // in the order of sending
 	byValue   map[string]*write
+	// lostBefore is the time of the last outage that may have lost records.
+	lostBefore time.Time
 }
 
 type transaction struct {
@@ -29,7 +31,9 @@ type transaction struct {
 	writes    []*write
 	hasOffset bool
 
+	began      time.Time
 	commitSent bool
+	endSentAt  time.Time
 	// committed and aborted are the first evidence of each outcome, or "".
 	committed, aborted string
 	// ackedIn is the leader epoch of __consumer_offsets when the commit was acknowledged.
@@ -57,6 +61,9 @@ func (l *ledger) add(t *transaction, partition int32) *write {
 // locate records where a write is, which is in one place and after the transaction's
 // earlier writes.
 func (l *ledger) locate(w *write, offset int64) {
+	if w.txn.began.Before(l.lostBefore) {
+		return
+	}
 	if w.offset >= 0 && w.offset != offset {
 		l.w.failf("invariant 5: %s is at offset %d, and at offset %d", w.value, w.offset, offset)
 	}

@@ -252,7 +252,7 @@ func (l *load) create(name string, partitions int32) {
 	if safe(name) {
 		config("min.insync.replicas", "2")
 		config("unclean.leader.election.enable", "false")
-		if l.w.mix.synced {
+		if l.w.mix.synced && !(l.w.mix.outages && protocol.IsInternalTopic(name)) {
 			config("flush.messages", "1")
 		}
 	} else {

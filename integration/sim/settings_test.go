@@ -150,6 +150,8 @@ const segmentBytesKey = "internal.segment.bytes"
 func (w *world) segmentBytes(topic string) *string {
 	size := int32(4 << 10)
 	switch {
+	case w.mix.outages && w.seed%2 == 0:
+		size = 64 << 10 // a roll syncs the log
 	case w.compacted(topic):
 		size = 1 << 10
 	case w.mix.tiered:

@@ -44,7 +44,9 @@ type queue struct {
 	w       *world
 	joins   int
 	records map[recordKey]*queuedRecord
-	done    bool
+	// values holds those of the records that members have acquired.
+	values map[string]bool
+	done   bool
 }
 
 type recordKey struct {
@@ -62,7 +64,7 @@ type queuedRecord struct {
 }
 
 func startQueue(w *world) *queue {
-	q := &queue{w: w, records: map[recordKey]*queuedRecord{}}
+	q := &queue{w: w, records: map[recordKey]*queuedRecord{}, values: map[string]bool{}}
 	for range shareMembers {
 		w.act(func(a *actor) {
 			for ; !a.ended && !q.done; a.sleep(100*time.Millisecond, time.Second) {
@@ -172,24 +174,28 @@ func (q *queue) acquire(a *actor, c *conn, member string, epoch int32, topic str
 	if !ok || resp.ErrorCode != 0 || len(resp.Topics) == 0 {
 		return nil
 	}
-	p, delivered := resp.Topics[0].Partitions[0], map[int64]bool{}
+	p, delivered := resp.Topics[0].Partitions[0], map[int64]string{}
 	w.check.mu.Lock()
 	defer w.check.mu.Unlock()
 	w.check.each(p.Records, func(offset int64, value string) {
-		w.check.is(k, topic, offset, value)
-		delivered[offset] = true
+		if !w.mix.losesRecords() {
+			w.check.is(k, topic, offset, value)
+		}
+		delivered[offset] = value
 	})
 	for _, span := range p.AcquiredRecords {
 		for offset := span.FirstOffset; offset <= span.LastOffset; offset++ {
 			r := q.records[recordKey{k, offset}]
+			value, isDelivered := delivered[offset]
+			q.values[value] = true
 			switch {
-			case !delivered[offset]:
+			case !isDelivered:
 				w.failf("a share consumer acquires offset %d of %s-%d without its record", offset, topic, k.partition)
 				return nil
 			case r == nil:
 				r = new(queuedRecord)
 				q.records[recordKey{k, offset}] = r
-			case !r.confirmedAt.IsZero() && r.confirmedAt.Before(sent) && r.confirmedIn <= known.LeaderEpoch:
+			case !r.confirmedAt.IsZero() && r.confirmedAt.Before(sent) && r.confirmedIn <= known.LeaderEpoch && !w.mix.losesRecords():
 				w.failf("node %d delivers offset %d of %s-%d to a share consumer, although it was accepted", c.to.id, offset, topic, k.partition)
 			default:
 				w.check.redelivered++

@@ -54,6 +54,9 @@ const firstMirrorSeed = 3_000_000_000
 // firstBalancerSeed selects the seeds with the balancer in the mode full. They have one cluster and no tiered storage.
 const firstBalancerSeed = 4_000_000_000
 
+// firstOutageSeed selects the seeds in which all nodes lose power.
+const firstOutageSeed = 5_000_000_000
+
 // One processor, and no collection of garbage but between two seeds, since it
 // interrupts who runs: which goroutine goes first is then the same in every run,
 // as long as the operating system does not take the processor away for the 10 ms
@@ -178,6 +181,22 @@ func TestBalancer(t *testing.T) {
 		if all.moves[what] == 0 && (*seeds >= 5000 || *seeds >= 100 && what == completedRepairs) {
 			t.Errorf("the seeds try too little: they have no %s", what)
 		}
+	}
+}
+
+// TestOutages runs the seeds in which all nodes lose power, a twentieth as many as TestSim.
+func TestOutages(t *testing.T) {
+	var all counts
+	for i := range uint64(*seeds / 20) {
+		seed := firstOutageSeed + *firstSeed + i
+		fmt.Fprintf(os.Stderr, "seed %d\n", seed)
+		if !runSeed(t, seed, false, &all) {
+			return
+		}
+	}
+	t.Logf("%+v", all)
+	if *seeds >= 100 && min(all.lostRecords, all.replacedProducers, all.removedMembers) == 0 {
+		t.Errorf("the seeds try too little: %+v", all)
 	}
 }
 

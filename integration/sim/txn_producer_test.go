@@ -52,6 +52,9 @@ func (l *load) startTransactions() {
 			p.run()
 		})
 	}
+	if l.w.mix.losesRecords() {
+		return // what readers have seen may be lost; outages has the checks
+	}
 	for partition := range int32(ledgerPartitions) {
 		l.w.act(func(a *actor) { l.ledger.follow(a, partition) })
 	}
@@ -89,7 +92,13 @@ func (p *txnProducer) init() bool {
 }
 
 func (p *txnProducer) newEpoch(producerID int64, epoch int16) {
-	if p.producerID >= 0 && (producerID != p.producerID || epoch <= p.epoch) {
+	switch {
+	case p.producerID < 0:
+	case producerID != p.producerID && p.w.mix.losesRecords():
+		p.w.check.replacedProducers++
+	case epoch <= p.epoch && p.w.mix.outages:
+		p.w.failf("invariant 27: %s had epoch %d, and gets epoch %d after an outage", p.id, p.epoch, epoch)
+	case producerID != p.producerID || epoch <= p.epoch:
 		p.w.failf("invariant 6: %s had producer ID %d in epoch %d, and gets %d in epoch %d", p.id, p.producerID, p.epoch, producerID, epoch)
 	}
 	p.producerID, p.epoch, p.sequences = producerID, epoch, [ledgerPartitions]int32{}
@@ -98,7 +107,7 @@ func (p *txnProducer) newEpoch(producerID int64, epoch int16) {
 // transact runs one transaction, and reports whether the producer can run another.
 func (p *txnProducer) transact() bool {
 	rng := p.w.rng
-	t := &transaction{producer: p.id, number: int64(len(p.txns) + 1)}
+	t := &transaction{producer: p.id, number: int64(len(p.txns) + 1), began: time.Now()}
 	p.txns = append(p.txns, t)
 	ok := true
 	for n := 1 + rng.IntN(3); ok && n > 0; n-- {
@@ -163,7 +172,7 @@ func (p *txnProducer) write(t *transaction, partition int32) bool {
 			w.load.ledger.locate(sent, resp.BaseOffset)
 		case protocol.ErrOutOfOrderSequenceNumber:
 			// A deposed leader may lack what its successor has acknowledged.
-			if _, now := w.leaderOf(ledgerTopic, partition); now == epoch {
+			if _, now := w.leaderOf(ledgerTopic, partition); now == epoch && !w.mix.losesRecords() {
 				w.failf("invariant 5: %s is answered %v, and all its earlier batches were acknowledged", sent.value, code)
 			}
 		}
@@ -203,7 +212,7 @@ func (p *txnProducer) commitOffset(t *transaction) bool {
 }
 
 func (p *txnProducer) end(t *transaction, commit bool) bool {
-	t.commitSent = commit
+	t.commitSent, t.endSentAt = commit, time.Now()
 	req := &kmsg.EndTxnRequest{TransactionalID: p.id, ProducerID: p.producerID, ProducerEpoch: p.epoch, Commit: commit}
 	return p.send(req, p.findCoordinator, func(r kmsg.Response) int16 {
 		resp := r.(*kmsg.EndTxnResponse)
@@ -238,7 +247,13 @@ func (p *txnProducer) send(req kmsg.Request, to func() *node, handle func(kmsg.R
 	mayBeLate := p.version == 2 || api != kmsg.EndTxn && api != kmsg.TxnOffsetCommit
 	for attempts := 1 + w.rng.IntN(40); attempts > 0 && p.running(); attempts-- {
 		n := to()
-		if n != nil && mayBeLate && api != kmsg.InitProducerID && w.rng.IntN(20) == 0 {
+		for w.mix.outages && (n == nil || n.listens(protocol.BrokerListener) == 0) && p.running() {
+			p.sleep(20*time.Millisecond, 200*time.Millisecond) // the transaction continues after the outage
+			p.coordinator = nil
+			n = to()
+		}
+		// No request is on its way for as long as an outage lasts.
+		if n != nil && mayBeLate && api != kmsg.InitProducerID && !w.mix.losesRecords() && w.rng.IntN(20) == 0 {
 			w.after(w.outage(), fmt.Sprintf("%s of %s is replayed", api.Name(), p.id), func() { w.load.ask(n, req, nil) })
 		}
 		code := protocol.ErrRequestTimedOut
@@ -256,6 +271,11 @@ func (p *txnProducer) send(req kmsg.Request, to func() *node, handle func(kmsg.R
 			return true
 		case protocol.ErrProducerFenced, protocol.ErrInvalidProducerEpoch, protocol.ErrInvalidTxnState,
 			protocol.ErrTransactionAbortable, protocol.ErrOutOfOrderSequenceNumber:
+			return false
+		case protocol.ErrInvalidProducerIDMapping:
+			if !w.mix.losesRecords() {
+				w.failf("%s of %s is answered %v", api.Name(), p.id, code)
+			}
 			return false
 		case protocol.ErrPolicyViolation:
 			if !w.mix.mirrors {

@@ -111,6 +111,9 @@ type mix struct {
 	balancer, handsOff bool
 	// smallDisks gives the brokers volumes, of which one needs the balancer's relief.
 	smallDisks bool
+	// outages cuts the power of all nodes, after each log was written back at another moment. It needs
+	// transactions and shares. With synced, only the topics of clients have flush.messages.
+	outages bool
 	// racks holds each broker's rack, or is nil.
 	racks map[protocol.NodeID]string
 }
@@ -148,6 +151,9 @@ func newMix(rng *rand.Rand) mix {
 	return m
 }
 
+// losesRecords reports whether even safe topics lose acknowledged records.
+func (m *mix) losesRecords() bool { return m.outages && !m.synced }
+
 // calm lowers the rates of faults. A transaction or a rebalance takes dozens of messages, so few would end at the usual ones.
 func (m *mix) calm() { m.gap, m.slow, m.stray = 2*m.gap, m.slow/3, (m.stray+1)/2 }
 
@@ -181,6 +187,8 @@ type counts struct {
 	// Records that a mirror has copied, group offsets likewise, partitions that it has stopped or whose log
 	// start it has raised, and transactions that a failover has aborted.
 	copied, copiedOffsets, stoppedCopies, trimmedCopies, abortedCopies int
+	// Acknowledged records that outages have taken, producer IDs that were replaced, and members that were removed.
+	lostRecords, replacedProducers, removedMembers int
 	// moves counts what has happened to the balancer.
 	moves map[moveCount]int
 }
@@ -192,6 +200,9 @@ func (c *counts) add(o counts) {
 	for what, n := range o.moves {
 		c.addMoves(what, n)
 	}
+	c.lostRecords += o.lostRecords
+	c.replacedProducers += o.replacedProducers
+	c.removedMembers += o.removedMembers
 	c.copied += o.copied
 	c.copiedOffsets += o.copiedOffsets
 	c.stoppedCopies += o.stoppedCopies
@@ -231,6 +242,11 @@ func simulate(t *testing.T, seed uint64, log bool) (out outcome) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		if seed >= firstMirrorSeed && seed < firstBalancerSeed {
 			w := newMirror(t, seed, rng, log).run()
+			out = outcome{failed: w.failed, hash: w.hash, trace: w.trace, counts: w.check.counts}
+			return
+		}
+		if seed >= firstOutageSeed {
+			w := newOutages(t, seed, rng, log).run()
 			out = outcome{failed: w.failed, hash: w.hash, trace: w.trace, counts: w.check.counts}
 			return
 		}
