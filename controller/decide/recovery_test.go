@@ -11,7 +11,7 @@ import (
 )
 
 // replicaRules describes the brokers 1, 2, ... by one text each: "away", "unheard", "unable",
-// or "EPOCH/LEO" followed by any of whole, incomplete, damaged, offline, waited, stale,
+// or "EPOCH/LEO" followed by any of whole, incomplete, damaged, offline, rebooted, waited, stale, reached=OFFSET,
 // from=EPOCHSTART, after=PREVIOUSEPOCH, hw=HIGHWATERMARK and upto=DAMAGEEND. By default, the last epoch has one
 // record, and the previous epoch is unknown.
 func replicaRules(t *testing.T, p *metadata.Partition, replicas []string) rules {
@@ -29,7 +29,7 @@ func replicaRules(t *testing.T, p *metadata.Partition, replicas []string) rules 
 				t.Fatalf("%q: %v", text, err)
 			}
 			l.EpochStart, l.PreviousEpoch = l.LEO-1, -1
-			for key, field := range map[string]any{"from=": &l.EpochStart, "after=": &l.PreviousEpoch, "hw=": &l.HighWatermark, "upto=": &l.DamageEnd} {
+			for key, field := range map[string]any{"from=": &l.EpochStart, "after=": &l.PreviousEpoch, "hw=": &l.HighWatermark, "upto=": &l.DamageEnd, "reached=": &l.Reached} {
 				if _, value, ok := strings.Cut(text, key); ok {
 					if _, err := fmt.Sscan(value, field); err != nil {
 						t.Fatalf("%q: %v", text, err)
@@ -38,6 +38,7 @@ func replicaRules(t *testing.T, p *metadata.Partition, replicas []string) rules 
 			}
 			for word, state := range map[string]logreport.State{
 				"whole": logreport.Whole, "incomplete": logreport.Incomplete, "damaged": logreport.Damaged, "offline": logreport.Offline,
+				"rebooted": logreport.Rebooted,
 			} {
 				if strings.Contains(text, word) {
 					l.State |= state
@@ -197,5 +198,31 @@ func TestRaisedMinISRDoesNotMakeAnElectionLosslessWithoutELR(t *testing.T) {
 	r.elr = false
 	if rec := partitionChange(protocol.UUID{}, p, targetOf(p), r); rec == nil || rec.Leader != 2 || p.Changed(rec).UncleanEpoch == 0 {
 		t.Errorf("got %+v, want an unclean election of broker 2", rec)
+	}
+}
+
+func TestUncleanElectionDescribesItsLoss(t *testing.T) {
+	for _, c := range []struct {
+		replicas []string
+		tiered   bool
+		want     string
+	}{
+		{[]string{"4/100 rebooted", "4/90 incomplete rebooted reached=200"}, false, "100 to 200: the machine of broker 1 has lost power"},
+		{[]string{"4/100 incomplete reached=200", "4/200 rebooted"}, false, "200 to 200: the machine of broker 2"},
+		{[]string{"away", "4/100 waited"}, false, "100 to 100: broker 2 was elected while the replicas on brokers [1]"},
+		{[]string{"-1/0 incomplete"}, true, "-1 to 0: the log of broker 1 was missing"},
+		{[]string{"4/100 whole", "4/90 incomplete rebooted reached=100"}, false, "none"},
+		{[]string{"unable"}, false, "none"},
+	} {
+		p := &metadata.Partition{Leader: protocol.NoNode, LeaderEpoch: 5, LastKnownELR: []protocol.NodeID{1}}
+		r := replicaRules(t, p, c.replicas)
+		r.unclean, r.tiered = true, c.tiered
+		got := "none"
+		if e := p.Changed(partitionChange(protocol.UUID{}, p, targetOf(p), r)).UncleanElections.Last(); e.LeaderEpoch == 6 {
+			got = fmt.Sprintf("%d to %d: %s", e.From, e.To, e.Reason)
+		}
+		if !strings.HasPrefix(got, c.want) {
+			t.Errorf("%q: the loss is %q, want %q", c.replicas, got, c.want)
+		}
 	}
 }

@@ -175,6 +175,11 @@ func (c *Cluster) run(cmd Command) {
 				change.ISR = append(change.ISR, protocol.NodeID(cmd.Number(id)))
 			}
 		}
+		if before, _ := c.Image().Partition(tp); cmd.HasArg("unclean") {
+			change.UncleanElections = []record.UncleanElection{{
+				LeaderEpoch: before.LeaderEpoch + 1, From: int64(cmd.Int("from", 0)), TimeMs: time.Now().UnixMilli(), MetadataOffset: c.Image().Offset(),
+			}}
+		}
 		c.Apply(change)
 	case "config":
 		for _, arg := range cmd.CmdArgs[2:] {

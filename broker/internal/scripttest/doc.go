@@ -11,6 +11,7 @@
 //	topic NAME LEADER...                      creates a topic with one partition per leader
 //	delete-topic NAME
 //	leader t-0 BROKER [isr=(1,2)]             starts a leader epoch; -1 is no leader
+//	leader t-0 BROKER unclean [from=N]        the same by an unclean election; the log stays as it is
 //	config topic|group|broker NAME KEY=VALUE  the broker named "default" is all brokers
 //	feature NAME LEVEL
 //	fence BROKER, restart BROKER

@@ -57,8 +57,9 @@ func (s *Service) abortEarlier(ctx context.Context, w Writer, confirmed []*Write
 }
 
 // guardCommit turns a coordinator's commit marker into an abort marker if it may end an earlier transaction.
-func (s *Service) guardCommit(m Marker, p *replica.Partition) Marker {
-	if !m.Commit || m.ends != nil {
+func (s *Service) guardCommit(m Marker, tp protocol.TopicPartition) Marker {
+	p, ok := s.replica(tp)
+	if !ok || !m.Commit || m.ends != nil {
 		return m
 	}
 	open, isOpen := p.OpenTransaction(m.Producer.ID)
@@ -68,8 +69,7 @@ func (s *Service) guardCommit(m Marker, p *replica.Partition) Marker {
 		epoch--
 	}
 	if isOpen && mayBeEarlier(open, epoch, m.EpochBump) {
-		m.Commit, m.Partitions, m.ends = false, []protocol.TopicPartition{p.TopicPartition()}, new(open.OpenTransaction)
-		s.logEnded(m, true)
+		m.Commit, m.Partitions, m.ends = false, []protocol.TopicPartition{tp}, new(open.OpenTransaction)
 	}
 	return m
 }

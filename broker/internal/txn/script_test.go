@@ -245,6 +245,7 @@ func (s *script) stats(ctx context.Context) string {
 	counts := maps.Clone(stats.IDs)
 	maps.Copy(counts, map[string]int{
 		"loads": stats.Loads, "delayed-markers": stats.DelayedMarkers, "resolved": int(stats.Resolved),
+		"problems":      len(s.service.Problems()),
 		"verifications": int(stats.Verifications), "verification-failures": int(stats.VerificationFailures),
 	})
 	var fields []string

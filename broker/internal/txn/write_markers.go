@@ -37,7 +37,12 @@ func (s *Service) WriteMarkers(markers []Marker) func(context.Context) [][]proto
 	var appends []markerAppend
 	for _, m := range markers {
 		for _, tp := range m.Partitions {
-			appends = append(appends, s.appendMarker(m, tp))
+			guarded := s.guardCommit(m, tp)
+			a := s.appendMarker(guarded, tp)
+			if guarded.Commit != m.Commit {
+				a.replacement = new(guarded)
+			}
+			appends = append(appends, a)
 		}
 	}
 	return func(ctx context.Context) [][]protocol.Error {
@@ -46,6 +51,9 @@ func (s *Service) WriteMarkers(markers []Marker) func(context.Context) [][]proto
 		flat := make([]protocol.Error, len(appends))
 		for i := range appends {
 			flat[i] = markerCode(appends[i].wait(ctx))
+			if abort := appends[i].replacement; abort != nil && flat[i] == protocol.None {
+				s.logEnded(*abort, true)
+			}
 		}
 		codes := make([][]protocol.Error, len(markers))
 		for i, m := range markers {
@@ -62,6 +70,8 @@ type markerAppend struct {
 	partition *replica.Partition
 	appended  replica.Appended
 	call      *coordinator.Call
+	// replacement is the abort marker that guardCommit has put in the place of a commit marker, if any.
+	replacement *Marker
 }
 
 func (s *Service) appendMarker(m Marker, tp protocol.TopicPartition) markerAppend {
@@ -72,7 +82,6 @@ func (s *Service) appendMarker(m Marker, tp protocol.TopicPartition) markerAppen
 	case m.Producer.ID < 0 || m.Producer.Epoch < 0:
 		return markerAppend{err: protocol.ErrInvalidRequest}
 	}
-	m = s.guardCommit(m, p)
 	opts := storage.AppendOptions{Coordinator: true, EpochBump: m.EpochBump, Ends: m.ends}
 	if tp.Topic == protocol.OffsetsTopic {
 		return markerAppend{call: s.cfg.Groups.Submit(tp.Partition, group.Marker{
