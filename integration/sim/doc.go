@@ -150,6 +150,13 @@
 // TestBalancerPairs plays the pairs of faults with the balancer, and times half of the second faults by its
 // moves. balancer_failures_test.go has scripted failures.
 //
+// # Outages
+//
+// The seeds from 5,000,000,000 on (TestOutages) cut the power of all nodes four times, while each log is written
+// back at moments of its own. Transactional producers, a share group and two groups that ignore leader epochs
+// continue across the cuts. The checks cover invariant 27, and that the brokers list each lost record. In every
+// fourth seed only the clients' topics are in flush mode: nothing may then be lost or reported, and a broker may stay away.
+//
 // Start reading at world.run, then faults_test.go, check_test.go, records_test.go,
 // groups_test.go, team_test.go, ledger_test.go and script_test.go.
 package sim
