@@ -15,6 +15,7 @@ import (
 
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/apptest"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/integration/internal/miniotest"
@@ -73,29 +74,28 @@ func TestStreamsCountsExactlyOnceAfterARestore(t *testing.T) {
 
 	s := startSite(t, "dGhlLXNlY29uZC1zaXRlLg", append(minio.Settings("new"), "klamm.remote.source.url="+minio.Config("lost").URL))
 	t.Log(harness.MustRun(t, s.command("restore", "-c", s.Nodes[0].Config(), "--yes")...))
-	w, input := pipelineOn(s.World), startReader(s.World, inputTopic)
-	count := int(w.Count(inputTopic))
-	w.await("the restored input", func() bool { return len(input.all()) == count })
+	w, input := pipelineOn(s.World), apptest.StartReader(s.World, apptest.InputTopic)
+	count := int(w.Count(apptest.InputTopic))
+	w.await("the restored input", func() bool { return len(input.All()) == count })
 	w.awaitResults(safe)
-	w.logf("%d inputs and at least %d results are restored", count, len(w.output.all()))
+	w.logf("%d inputs and at least %d results are restored", count, len(w.output.All()))
 
 	w.startStreams("restored", classPath, s.streamsSettings()...)
-	w.await("a result for each restored input", func() bool { return len(w.output.all()) >= count })
-	restored := sortedNumbers(input.all())
-	if got := sortedNumbers(w.output.all()); !slices.Equal(got, restored) {
+	w.await("a result for each restored input", func() bool { return len(w.output.All()) >= count })
+	restored := sortedNumbers(input.All())
+	if got := sortedNumbers(w.output.All()); !slices.Equal(got, restored) {
 		t.Fatalf("the results are those of\n%v\nbut the restored input is\n%v", got, restored)
 	}
 
 	// Further input for every key shows each count in the store. It also fills the gaps between the partitions' ends.
 	producer := w.NewClient(kgo.RecordPartitioner(kgo.ManualPartitioner()))
-	w.input = &feed{stop: func() {}}
-	for n := range slices.Max(restored) + 1 + keys*pipelinePartitions {
+	w.input = apptest.FinishedFeed(slices.Max(restored) + 1 + apptest.Keys*apptest.Partitions)
+	for n := range w.input.Count() {
 		if _, found := slices.BinarySearch(restored, n); !found {
-			check.NoError(t, producer.ProduceSync(w.Within(), inputRecord(n)).FirstErr())
+			check.NoError(t, producer.ProduceSync(w.Within(), apptest.InputRecord(n)).FirstErr())
 		}
-		w.input.written.Add(1)
 	}
-	w.verify(counted)
+	w.verify(apptest.Counted)
 	s.awaitPoint()
 }
 
@@ -104,14 +104,14 @@ func TestStreamsCountsExactlyOnceAfterARestore(t *testing.T) {
 func loseSite(t *testing.T, classPath string, bucket []string) int {
 	s := startSite(t, harness.ClusterID, bucket, "--add-scram", fmt.Sprintf("SCRAM-SHA-256=[name=%s,password=%s]", streamsUser, harness.Password(streamsUser)))
 	for _, rule := range [][]string{
-		{"read", "topic:" + inputTopic, "group:" + streamsGroup},
-		{"write", "topic:" + outputTopic},
-		{"all", "topic:" + streamsGroup, "transactional-id:" + streamsGroup, "--prefixed"},
+		{"read", "topic:" + apptest.InputTopic, "group:" + apptest.StreamsGroup},
+		{"write", "topic:" + apptest.OutputTopic},
+		{"all", "topic:" + apptest.StreamsGroup, "transactional-id:" + apptest.StreamsGroup, "--prefixed"},
 	} {
 		harness.MustRun(t, s.command(append([]string{"acl", "add", "User:" + streamsUser}, rule...)...)...)
 	}
 	w := pipelineOn(s.World)
-	w.input = feedTopic(w.World)
+	w.input = apptest.FeedTopic(w.World)
 	w.startStreams("streams", classPath, append(s.streamsSettings(), "session.timeout.ms=6000", "heartbeat.interval.ms=1000")...)
 	w.catchUp()
 	killBackupCoordinator := func(w *pipeline) { w.killBroker(w.World, 1, "which takes the recovery points") }
@@ -119,20 +119,20 @@ func loseSite(t *testing.T, classPath string, bucket []string) int {
 		inject(w)
 		w.catchUp()
 	}
-	safe := w.output.current().firstMissing
+	safe := w.output.Current().FirstMissing
 	s.awaitPoint()
 	w.awaitKillMoment()
 	clustertest.Kill(w.Nodes...)
 	for _, n := range w.Nodes {
 		check.NoError(t, os.RemoveAll(n.Data()))
 	}
-	w.logf("destroyed all disks at input %d", w.input.count())
+	w.logf("destroyed all disks at input %d", w.input.Count())
 	return safe
 }
 
-func sortedNumbers(results []result) (numbers []int) {
+func sortedNumbers(results []apptest.Result) (numbers []int) {
 	for _, r := range results {
-		numbers = append(numbers, r.number)
+		numbers = append(numbers, r.Number)
 	}
 	slices.Sort(numbers)
 	return numbers

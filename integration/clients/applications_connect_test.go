@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/apptest"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
 )
@@ -43,7 +44,7 @@ func TestConnectCopiesFilesExactlyOnce(t *testing.T) {
 		url = w.startWorker(name, classPath)
 	}
 	w.copyFiles(url)
-	w.run(copied, soakFaults...)
+	w.run(apptest.Copied, soakFaults...)
 }
 
 // startWorker starts a worker of Connect, and returns the address of its REST API.
@@ -51,7 +52,7 @@ func (w *pipeline) startWorker(name, classPath string) (url string) {
 	t := w.T
 	t.Helper()
 	url = "http://localhost:" + harness.FreePort(t)
-	config := properties(t, append([]string{
+	config := apptest.Properties(t, append([]string{
 		"bootstrap.servers=" + clustertest.Servers(w.World),
 		"listeners=" + url,
 		"group.id=connect",
@@ -61,7 +62,7 @@ func (w *pipeline) startWorker(name, classPath string) (url string) {
 		"key.converter=org.apache.kafka.connect.storage.StringConverter",
 		"value.converter=org.apache.kafka.connect.storage.StringConverter",
 	}, workerSettings...)...)
-	w.instances = append(w.instances, startJVM(t, name, classPath, func() []string {
+	w.instances = append(w.instances, apptest.StartJVM(t, name, classPath, func() []string {
 		return []string{"org.apache.kafka.connect.cli.ConnectDistributed", config}
 	}))
 	return url
@@ -72,16 +73,16 @@ func (w *pipeline) copyFiles(url string) {
 	t := w.T
 	t.Helper()
 	w.watchStatus("connect-status")
-	var files [pipelinePartitions]string
+	var files [apptest.Partitions]string
 	for i := range files {
 		files[i] = filepath.Join(t.TempDir(), "input")
 	}
-	w.input = feedFiles(t, files)
+	w.input = apptest.FeedFiles(t, files)
 	for i, file := range files {
 		w.putConnector(url, fmt.Sprint("file-", i), map[string]string{
 			"connector.class":                  "org.apache.kafka.connect.file.FileStreamSourceConnector",
 			"file":                             file,
-			"topic":                            outputTopic,
+			"topic":                            apptest.OutputTopic,
 			"exactly.once.support":             "required",
 			"transaction.boundary":             "interval",
 			"transaction.boundary.interval.ms": "1500",
@@ -94,7 +95,7 @@ func TestMirrorMakerCopiesExactlyOnce(t *testing.T) {
 	harness.Soak(t)
 	classPath := harness.JavaClassPath(t, connectPOM)
 	w, source := newPipeline(t), startCluster(t)
-	w.input = feedTopic(source)
+	w.input = apptest.FeedTopic(source)
 	for _, name := range []string{"mirror-1", "mirror-2"} {
 		settings := []string{
 			"clusters=source,target",
@@ -105,7 +106,7 @@ func TestMirrorMakerCopiesExactlyOnce(t *testing.T) {
 			"tasks.max=3",
 			"source.consumer.isolation.level=read_committed",
 			"source->target.enabled=true",
-			"source->target.topics=" + inputTopic,
+			"source->target.topics=" + apptest.InputTopic,
 			"source->target.transaction.boundary=interval",
 			"source->target.transaction.boundary.interval.ms=500",
 		}
@@ -113,14 +114,14 @@ func TestMirrorMakerCopiesExactlyOnce(t *testing.T) {
 			// MirrorMaker reads plugin.discovery without a prefix, and each herder reads its cluster's.
 			settings = append(settings, setting, "target."+setting)
 		}
-		config := properties(t, settings...)
-		w.instances = append(w.instances, startJVM(t, name, classPath, func() []string {
+		config := apptest.Properties(t, settings...)
+		w.instances = append(w.instances, apptest.StartJVM(t, name, classPath, func() []string {
 			return []string{"org.apache.kafka.connect.mirror.MirrorMaker", config, "--clusters", "target"}
 		}))
 	}
 	w.watchStatus("mm2-status.source.internal")
-	killInputLeader := func(w *pipeline) { w.killBroker(source, source.Leader(inputTopic), "a leader of the input") }
-	w.run(copied, append(slices.Clip(soakFaults), killInputLeader)...)
+	killInputLeader := func(w *pipeline) { w.killBroker(source, source.Leader(apptest.InputTopic), "a leader of the input") }
+	w.run(apptest.Copied, append(slices.Clip(soakFaults), killInputLeader)...)
 }
 
 // putConnector creates a connector through a worker's REST API, once the workers are ready.

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/apptest"
 	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
@@ -27,7 +28,7 @@ const maxExtraKills = 10
 
 // run injects the faults in random order, lets the application catch up after each, and
 // checks the output.
-func (w *pipeline) run(check outputCheck, faults ...fault) {
+func (w *pipeline) run(check apptest.Check, faults ...fault) {
 	w.T.Helper()
 	faults = slices.Clone(faults)
 	w.rand.Shuffle(len(faults), func(i, j int) { faults[i], faults[j] = faults[j], faults[i] })
@@ -84,12 +85,12 @@ func (w *pipeline) coordinator() (id int32) {
 }
 
 // killInstance kills a random instance of the application, and returns it.
-func (w *pipeline) killInstance() *jvm {
+func (w *pipeline) killInstance() *apptest.JVM {
 	w.T.Helper()
 	instance := w.instances[w.rand.IntN(len(w.instances))]
 	w.awaitKillMoment()
-	instance.kill()
-	w.logf("killed %s at input %d", instance.name, w.input.count())
+	instance.Kill()
+	w.logf("killed %s at input %d", instance.Name, w.input.Count())
 	return instance
 }
 
@@ -99,7 +100,7 @@ func (w *pipeline) killBroker(cluster *harness.World, id int32, role string) {
 	w.T.Helper()
 	w.awaitKillMoment()
 	cluster.Node(id).Kill()
-	w.logf("killed broker %d, %s, at input %d", id, role, w.input.count())
+	w.logf("killed broker %d, %s, at input %d", id, role, w.input.Count())
 	if w.rand.IntN(2) == 0 {
 		w.catchUp()
 	}
@@ -107,10 +108,10 @@ func (w *pipeline) killBroker(cluster *harness.World, id int32, role string) {
 }
 
 func killApplication(w *pipeline) {
-	before := w.output.current().aborted
-	w.killInstance().start()
+	before := w.output.Current().Aborted
+	w.killInstance().Start()
 	w.catchUp()
-	if aborted := w.output.current().aborted - before; aborted > 0 {
+	if aborted := w.output.Current().Aborted - before; aborted > 0 {
 		w.interrupted++
 		w.logf("%d records were aborted", aborted)
 	}
@@ -123,7 +124,7 @@ func killApplicationAndCoordinator(w *pipeline) {
 	instance := w.killInstance()
 	w.Node(id).Kill()
 	w.logf("killed broker %d, a transaction coordinator, too", id)
-	instance.start()
+	instance.Start()
 	w.sleepUpTo(5 * time.Second)
 	w.Node(id).Restart()
 }
@@ -133,7 +134,7 @@ func killCoordinator(w *pipeline) {
 }
 
 func killOutputLeader(w *pipeline) {
-	w.killBroker(w.World, w.Leader(outputTopic), "a leader of the output")
+	w.killBroker(w.World, w.Leader(apptest.OutputTopic), "a leader of the output")
 }
 
 func killController(w *pipeline) {
@@ -143,6 +144,6 @@ func killController(w *pipeline) {
 func killAllBrokers(w *pipeline) {
 	w.awaitKillMoment()
 	clustertest.Kill(w.Nodes...)
-	w.logf("killed all brokers at input %d", w.input.count())
+	w.logf("killed all brokers at input %d", w.input.Count())
 	w.Restart()
 }

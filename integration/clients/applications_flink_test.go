@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/apptest"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
 )
@@ -23,10 +24,13 @@ func TestFlinkCountsExactlyOnceFromCheckpoints(t *testing.T) {
 	for _, naming := range []string{"INCREMENTING", "POOLING"} {
 		t.Run(naming, func(t *testing.T) {
 			w := newPipeline(t)
-			w.input = feedTopic(w.World)
+			w.input = apptest.FeedTopic(w.World)
 			checkpoints, started := t.TempDir(), false
-			w.instances = append(w.instances, startJVM(t, "flink", classPath, func() []string {
-				args := []string{"FlinkCount", clustertest.Servers(w.World), inputTopic, outputTopic, strconv.Itoa(keys), naming, checkpoints}
+			w.instances = append(w.instances, apptest.StartJVM(t, "flink", classPath, func() []string {
+				args := []string{
+					"FlinkCount", clustertest.Servers(w.World), apptest.InputTopic, apptest.OutputTopic,
+					strconv.Itoa(apptest.Keys), naming, checkpoints,
+				}
 				if started {
 					number, path := w.latestCheckpoint(checkpoints)
 					if number == 0 {
@@ -38,7 +42,7 @@ func TestFlinkCountsExactlyOnceFromCheckpoints(t *testing.T) {
 				started = true
 				return args
 			}))
-			w.run(counted, append(slices.Clip(soakFaults), func(w *pipeline) { killBeforeCommit(w, checkpoints) })...)
+			w.run(apptest.Counted, append(slices.Clip(soakFaults), func(w *pipeline) { killBeforeCommit(w, checkpoints) })...)
 		})
 	}
 }
@@ -53,15 +57,15 @@ func killBeforeCommit(w *pipeline, checkpoints string) {
 			number, _ := w.latestCheckpoint(checkpoints)
 			return number > before
 		})
-		job.kill()
-		w.logf("killed %s after a checkpoint, at input %d", job.name, w.input.count())
+		job.Kill()
+		w.logf("killed %s after a checkpoint, at input %d", job.Name, w.input.Count())
 		// A commit that the job has already sent must not count as the restored job's.
 		time.Sleep(2 * time.Second)
 		lastStable, highWatermarks := w.ends(readCommitted), w.ends(readUncommitted)
-		job.start()
+		job.Start()
 		w.catchUp()
-		if slices.ContainsFunc(w.output.all(), func(r result) bool {
-			return lastStable[r.partition] <= r.offset && r.offset < highWatermarks[r.partition]
+		if slices.ContainsFunc(w.output.All(), func(r apptest.Result) bool {
+			return lastStable[r.Partition] <= r.Offset && r.Offset < highWatermarks[r.Partition]
 		}) {
 			w.logf("the restored job has committed a transaction of the killed one")
 			return

@@ -16,24 +16,22 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/apptest"
 	"github.com/klamm/klamm/integration/internal/requests"
 )
 
 var seedFlag = flag.Uint64("seed", 0, "the seed of the faults; 0 picks one")
-
-// The output has the name that MirrorMaker gives to a copy of the input.
-const inputTopic, outputTopic = "input", "source.input"
 
 // pipeline is an application and the cluster that it writes to.
 type pipeline struct {
 	*harness.World
 	rand   *rand.Rand
 	start  time.Time
-	output *reader
+	output *apptest.Reader
 
 	// The test sets these before it calls run.
-	input     *feed
-	instances []*jvm
+	input     *apptest.Feed
+	instances []*apptest.JVM
 	// healthy fails the test if the application reports a failure without exiting. It may be nil.
 	healthy func()
 
@@ -108,8 +106,8 @@ func pipelineOn(cluster *harness.World) *pipeline {
 	}
 	t.Logf("-seed %d", seed)
 	w := &pipeline{World: cluster, rand: rand.New(rand.NewPCG(seed, 0)), start: time.Now()}
-	w.Create(outputTopic, pipelinePartitions)
-	w.output = startReader(w.World, outputTopic)
+	w.Create(apptest.OutputTopic, apptest.Partitions)
+	w.output = apptest.StartReader(w.World, apptest.OutputTopic)
 	return w
 }
 
@@ -123,7 +121,7 @@ func (w *pipeline) await(what string, ok func() bool) {
 	w.T.Helper()
 	w.Await(what, func() bool {
 		for _, instance := range w.instances {
-			instance.mustRun()
+			instance.MustRun()
 		}
 		if w.healthy != nil {
 			w.healthy()
@@ -140,26 +138,26 @@ func (w *pipeline) awaitResults(count int) {
 	w.T.Helper()
 	defer func() {
 		if w.T.Failed() {
-			w.logf("the reader is at %+v", w.output.current())
+			w.logf("the reader is at %+v", w.output.Current())
 		}
 	}()
-	w.await(fmt.Sprintf("the results of %d inputs", count), func() bool { return w.output.current().firstMissing >= count })
+	w.await(fmt.Sprintf("the results of %d inputs", count), func() bool { return w.output.Current().FirstMissing >= count })
 }
 
 // catchUp waits for the results of all inputs so far, and of the next one in each partition.
 func (w *pipeline) catchUp() {
 	w.T.Helper()
-	w.awaitResults(w.input.count() + pipelinePartitions)
+	w.awaitResults(w.input.Count() + apptest.Partitions)
 }
 
 // The isolation levels of ListOffsets.
 const readUncommitted, readCommitted int8 = 0, 1
 
 // ends returns the output's high watermarks, or with readCommitted its last stable offsets.
-func (w *pipeline) ends(isolation int8) (ends offsets) {
+func (w *pipeline) ends(isolation int8) (ends apptest.Offsets) {
 	w.T.Helper()
 	w.await("the end offsets of the output", func() bool {
-		req := requests.ListOffsets(outputTopic, requests.Latest, requests.Partitions(pipelinePartitions)...)
+		req := requests.ListOffsets(apptest.OutputTopic, requests.Latest, requests.Partitions(apptest.Partitions)...)
 		req.IsolationLevel = isolation
 		resp, err := req.RequestWith(w.Within(), w.Client)
 		if err != nil {
@@ -174,25 +172,25 @@ func (w *pipeline) ends(isolation int8) (ends offsets) {
 				}
 			}
 		}
-		return answered == pipelinePartitions
+		return answered == apptest.Partitions
 	})
 	return ends
 }
 
 // verify stops the input and checks the complete output.
-func (w *pipeline) verify(check outputCheck) {
+func (w *pipeline) verify(check apptest.Check) {
 	w.T.Helper()
-	w.input.stop()
-	inputs := w.input.count()
+	w.input.Stop()
+	inputs := w.input.Count()
 	w.awaitResults(inputs)
 	// The late reader depends on what the last leaders have recovered about aborted transactions.
-	late := startReader(w.World, outputTopic)
-	for name, r := range map[string]*reader{"the reader that followed the output": w.output, "a new reader": late} {
+	late := apptest.StartReader(w.World, apptest.OutputTopic)
+	for name, r := range map[string]*apptest.Reader{"the reader that followed the output": w.output, "a new reader": late} {
 		// No transaction is open once a read_committed reader is at the high watermarks.
-		w.await(name+" to reach the high watermarks", func() bool { return r.current().position == w.ends(readUncommitted) })
-		if err := check(r.all(), inputs); err != nil {
+		w.await(name+" to reach the high watermarks", func() bool { return r.Current().Position == w.ends(readUncommitted) })
+		if err := check(r.All(), inputs); err != nil {
 			w.T.Fatalf("%s: %v", name, err)
 		}
 	}
-	w.logf("%d exact results, %d aborted records", inputs, late.current().aborted)
+	w.logf("%d exact results, %d aborted records", inputs, late.Current().Aborted)
 }

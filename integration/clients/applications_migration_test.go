@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/apptest"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
 )
@@ -38,11 +39,12 @@ func TestStreamsCountsExactlyOnceAcrossAMigration(t *testing.T) {
 	}
 	klamm := func(args ...string) { t.Helper(); w.logf("%s", harness.MustRun(t, as("admin", args...)...)) }
 
-	klamm("acl", "add", "User:alice", "read", "topic:"+inputTopic)
-	klamm("acl", "add", "User:alice", "write", "topic:"+outputTopic)
-	klamm("acl", "add", "User:alice", "all", "topic:"+streamsGroup, "group:"+streamsGroup, "transactional-id:"+streamsGroup, "--prefixed")
+	klamm("acl", "add", "User:alice", "read", "topic:"+apptest.InputTopic)
+	klamm("acl", "add", "User:alice", "write", "topic:"+apptest.OutputTopic)
+	klamm("acl", "add", "User:alice", "all", "topic:"+apptest.StreamsGroup, "group:"+apptest.StreamsGroup,
+		"transactional-id:"+apptest.StreamsGroup, "--prefixed")
 	login := check.ReadFile(t, s.CommandConfig("alice", harness.Password("alice")))
-	w.input = feedTopic(w.World)
+	w.input = apptest.FeedTopic(w.World)
 	w.startStreams("streams", classPath, string(login), "group.instance.id=streams",
 		"dsl.store.suppliers.class=org.apache.kafka.streams.state.BuiltInDslStoreSuppliers$InMemoryDslStoreSuppliers")
 	w.catchUp()
@@ -64,11 +66,11 @@ func TestStreamsCountsExactlyOnceAcrossAMigration(t *testing.T) {
 	w.catchUp()
 
 	// The in-memory counts are now restored from the changelog that Kafka has compacted.
-	w.instances[0].kill()
-	w.instances[0].start()
+	w.instances[0].Kill()
+	w.instances[0].Start()
 	w.catchUp()
-	w.verify(counted)
-	if _, errOut, ok := harness.Run(t, as("bob", "topic", "describe", outputTopic)...); ok || !strings.Contains(errOut, "TOPIC_AUTHORIZATION_FAILED") {
+	w.verify(apptest.Counted)
+	if _, errOut, ok := harness.Run(t, as("bob", "topic", "describe", apptest.OutputTopic)...); ok || !strings.Contains(errOut, "TOPIC_AUTHORIZATION_FAILED") {
 		t.Errorf("a user without ACLs: %s", errOut)
 	}
 	for _, n := range cluster.Nodes {

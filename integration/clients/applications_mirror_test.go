@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/apptest"
 	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/integration/internal/mirrortest"
 )
@@ -35,28 +36,30 @@ func mirrorKafka(t *testing.T, groups string) *mirrortest.Mirror {
 
 // pipelineOnSource feeds the source's input.
 func pipelineOnSource(m *mirrortest.Mirror) *pipeline {
-	clustertest.CreateTopic(m.Source.World, inputTopic, pipelinePartitions)
-	clustertest.CreateTopic(m.Source.World, outputTopic, pipelinePartitions)
+	clustertest.CreateTopic(m.Source.World, apptest.InputTopic, apptest.Partitions)
+	clustertest.CreateTopic(m.Source.World, apptest.OutputTopic, apptest.Partitions)
 	w := pipelineOn(m.Source.World)
-	w.input = feedTopic(w.World)
+	w.input = apptest.FeedTopic(w.World)
 	return w
 }
 
 func (w *pipeline) stopInput() {
 	w.T.Helper()
-	w.input.stop()
-	w.await("the last input", func() bool { return w.Count(inputTopic) == int64(w.input.count()) })
+	w.input.Stop()
+	w.await("the last input", func() bool { return w.Count(apptest.InputTopic) == int64(w.input.Count()) })
 }
 
 // moveTo promotes the topics once the source is idle, and continues the input on the target.
 func (w *pipeline) moveTo(m *mirrortest.Mirror) *pipeline {
 	w.T.Helper()
-	m.AwaitOutput("mirror promote old --all $S --yes --quiet 1s", "promoted topic "+outputTopic)
+	m.AwaitOutput("mirror promote old --all $S --yes --quiet 1s", "promoted topic "+apptest.OutputTopic)
 	m.Run(0, "mirror delete old --yes")
-	w.logf("promoted at input %d, with %d results", w.input.count(), len(w.output.all()))
+	w.logf("promoted at input %d, with %d results", w.input.Count(), len(w.output.All()))
 	moved := pipelineOn(m.Target)
 	producer := moved.NewClient(kgo.RecordPartitioner(kgo.ManualPartitioner()))
-	moved.input = startFeed(w.T, w.input.count(), func(n int) error { return producer.ProduceSync(moved.Within(), inputRecord(n)).FirstErr() })
+	moved.input = apptest.StartFeed(w.T, w.input.Count(), func(n int) error {
+		return producer.ProduceSync(moved.Within(), apptest.InputRecord(n)).FirstErr()
+	})
 	return moved
 }
 
@@ -75,14 +78,14 @@ func TestStreamsCountsExactlyOnceAcrossAMirror(t *testing.T) {
 	})
 	killApplication(w)
 	w.killInstance()
-	backlog := w.input.count() + 100
-	w.await("unprocessed input", func() bool { return w.input.count() >= backlog })
+	backlog := w.input.Count() + 100
+	w.await("unprocessed input", func() bool { return w.input.Count() >= backlog })
 	w.stopInput()
 
 	w = w.moveTo(m)
 	w.startStreams("on-klamm", classPath, settings...)
 	w.catchUp()
-	w.verify(counted)
+	w.verify(apptest.Counted)
 }
 
 // A checkpoint names the transactions that a restored job must commit, and only the source knows those.
@@ -92,28 +95,31 @@ func TestFlinkCountsExactlyOnceAcrossAMirror(t *testing.T) {
 	classPath := harness.JavaClassPath(t, "testdata/applications/flink/pom.xml", "FlinkCount.java")
 	m, checkpoints := mirrorKafka(t, ".*"), t.TempDir()
 	start := func(w *pipeline, name string, restore ...string) {
-		w.instances = append(w.instances, startJVM(t, name, classPath, func() []string {
-			return append([]string{"FlinkCount", clustertest.Servers(w.World), inputTopic, outputTopic, strconv.Itoa(keys), "INCREMENTING", checkpoints}, restore...)
+		w.instances = append(w.instances, apptest.StartJVM(t, name, classPath, func() []string {
+			return append([]string{
+				"FlinkCount", clustertest.Servers(w.World), apptest.InputTopic, apptest.OutputTopic,
+				strconv.Itoa(apptest.Keys), "INCREMENTING", checkpoints,
+			}, restore...)
 		}))
 	}
 	w := pipelineOnSource(m)
 	start(w, "on-kafka")
 	w.catchUp()
 	w.stopInput()
-	w.awaitResults(w.input.count())
+	w.awaitResults(w.input.Count())
 	var committed int
 	w.await("two more checkpoints", func() bool {
 		number, _ := w.latestCheckpoint(checkpoints)
 		committed = cmp.Or(committed, number)
 		return number >= committed+2
 	})
-	w.instances[0].kill()
+	w.instances[0].Kill()
 	_, checkpoint := w.latestCheckpoint(checkpoints)
 
 	w = w.moveTo(m)
 	start(w, "on-klamm", checkpoint)
 	w.catchUp()
-	w.verify(counted)
+	w.verify(apptest.Counted)
 }
 
 func TestSchemaRegistryKeepsItsIDsAcrossAMirror(t *testing.T) {
@@ -123,12 +129,12 @@ func TestSchemaRegistryKeepsItsIDsAcrossAMirror(t *testing.T) {
 	for range 3 {
 		registry.register()
 	}
-	registry.kill()
+	registry.Kill()
 	m.AwaitCopy("kafkasql-journal")
 	m.Promote()
 	m.Source.Nodes[0].Kill()
 	registry.w = m.Target
-	registry.start()
+	registry.Start()
 	registry.mustHaveAllSchemas()
 	registry.register()
 }

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
-	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/apptest"
 	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
@@ -29,23 +29,19 @@ func (w *pipeline) setPolicies(rules ...string) {
 func (w *pipeline) awaitRefusal(texts ...string) {
 	w.T.Helper()
 	j := w.instances[0]
-	w.Await(j.name+" to report the violation", func() bool {
+	w.Await(j.Name+" to report the violation", func() bool {
 		lacksText := func() bool {
-			log := string(check.ReadFile(w.T, j.log))
+			log := j.Log()
 			return slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(log, text) })
 		}
-		select {
-		case <-j.done:
-			if lacksText() {
-				j.mustRun()
-			}
-		default:
+		if j.Exited() && lacksText() {
+			j.MustRun()
 		}
 		return !lacksText()
 	})
-	j.kill()
+	j.Kill()
 	w.setPolicies(applicationRules...)
-	j.start()
+	j.Start()
 }
 
 // With the classic protocol, the application creates its topics, and fails. With the streams protocol,
@@ -58,7 +54,7 @@ func TestStreamsUnderPolicies(t *testing.T) {
 			w := newPipeline(t)
 			w.setPolicies(applicationRules...)
 			w.setPolicies("klamm.policy.config.limits=retention.ms=1h..30d")
-			w.input = feedTopic(w.World)
+			w.input = apptest.FeedTopic(w.World)
 			settings := []string{
 				"group.protocol=" + protocol,
 				"dsl.store.suppliers.class=org.apache.kafka.streams.state.BuiltInDslStoreSuppliers$InMemoryDslStoreSuppliers",
@@ -69,7 +65,7 @@ func TestStreamsUnderPolicies(t *testing.T) {
 			w.startStreams("streams", classPath, settings...)
 			w.awaitRefusal(failure, "-repartition' would have retention.ms=-1, but the limit is retention.ms=1h..30d (klamm.policy.config.limits).")
 			w.catchUp()
-			w.verify(counted)
+			w.verify(apptest.Counted)
 		})
 	}
 }
@@ -85,5 +81,5 @@ func TestConnectUnderPolicies(t *testing.T) {
 		"Topic 'connect-offsets' may have at most 12 partitions, but would have 25 (klamm.policy.max.partitions).")
 	w.copyFiles(url)
 	w.catchUp()
-	w.verify(copied)
+	w.verify(apptest.Copied)
 }

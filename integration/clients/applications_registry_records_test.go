@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/apptest"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
 )
@@ -26,11 +27,11 @@ func TestCommandsExchangeRecordsWithConfluentsSerializers(t *testing.T) {
 	w, port := startCluster(t), harness.FreePort(t)
 	w.Patience, w.Pause = 10*time.Minute, 500*time.Millisecond
 	servers, url := clustertest.Servers(w), "http://localhost:"+port+"/apis/ccompat/v7"
-	registry := startJVM(t, "registry", filepath.Join(harness.Unpacked(t, registryPin), "apicurio-registry-app-3.0.9-runner.jar"), func() []string {
+	registry := apptest.StartJVM(t, "registry", filepath.Join(harness.Unpacked(t, registryPin), "apicurio-registry-app-3.0.9-runner.jar"), func() []string {
 		return append(registrySettings(t, servers, port), "io.quarkus.runner.GeneratedMain")
 	})
 	w.Await("the registry", func() bool {
-		registry.mustRun()
+		registry.MustRun()
 		status, _ := clustertest.Get(url + "/subjects")
 		return status == http.StatusOK
 	})

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/apptest"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
 )
@@ -20,7 +21,7 @@ import (
 // schemaRegistry is Apicurio Registry, which keeps its schemas in a topic, and rebuilds its state from it at
 // each start. The tests use its Confluent-compatible API.
 type schemaRegistry struct {
-	*jvm
+	*apptest.JVM
 	// w is the cluster of its next start.
 	w     *harness.World
 	port  string
@@ -32,7 +33,7 @@ func startSchemaRegistry(w *harness.World) *schemaRegistry {
 	t.Helper()
 	home := harness.Unpacked(t, registryPin)
 	r := &schemaRegistry{w: w, port: harness.FreePort(t), names: map[int]string{}}
-	r.jvm = startJVM(t, "registry", filepath.Join(home, "apicurio-registry-app-3.0.9-runner.jar"), func() []string {
+	r.JVM = apptest.StartJVM(t, "registry", filepath.Join(home, "apicurio-registry-app-3.0.9-runner.jar"), func() []string {
 		r.w.Patience, r.w.Pause = 10*time.Minute, 500*time.Millisecond
 		return append(registrySettings(t, clustertest.Servers(r.w), r.port), "io.quarkus.runner.GeneratedMain")
 	})
@@ -41,11 +42,11 @@ func startSchemaRegistry(w *harness.World) *schemaRegistry {
 
 // call repeats a request until it succeeds. Registering a schema is idempotent.
 func (r *schemaRegistry) call(method, path, body string) (response string) {
-	r.t.Helper()
+	r.w.T.Helper()
 	r.w.Await(method+" "+path, func() bool {
-		r.mustRun()
+		r.MustRun()
 		req, err := http.NewRequestWithContext(r.w.Within(), method, "http://localhost:"+r.port+"/apis/ccompat/v7"+path, strings.NewReader(body))
-		check.NoError(r.t, err)
+		check.NoError(r.w.T, err)
 		req.Header.Set("Content-Type", "application/vnd.schemaregistry.v1+json")
 		resp, err := http.DefaultClient.Do(req)
 		if err != nil {
@@ -61,22 +62,22 @@ func (r *schemaRegistry) call(method, path, body string) (response string) {
 
 // register adds a schema, which must get a new ID.
 func (r *schemaRegistry) register() {
-	r.t.Helper()
+	r.w.T.Helper()
 	name := fmt.Sprint("Order", len(r.names))
 	schema := fmt.Sprintf(`{"type":"record","name":%q,"fields":[{"name":"id","type":"long"}]}`, name)
 	var registered struct{ ID int }
 	response := r.call("POST", "/subjects/"+name+"-value/versions", fmt.Sprintf(`{"schema":%q}`, schema))
 	if err := json.Unmarshal([]byte(response), &registered); err != nil || r.names[registered.ID] != "" {
-		r.t.Fatalf("%s got %s, and the IDs so far are %v: %v", name, response, r.names, err)
+		r.w.T.Fatalf("%s got %s, and the IDs so far are %v: %v", name, response, r.names, err)
 	}
 	r.names[registered.ID] = name
 }
 
 func (r *schemaRegistry) mustHaveAllSchemas() {
-	r.t.Helper()
+	r.w.T.Helper()
 	for id, name := range r.names {
 		if got := r.call("GET", fmt.Sprint("/schemas/ids/", id), ""); !strings.Contains(got, name) {
-			r.t.Errorf("schema %d is not %s after a restart: %s", id, name, got)
+			r.w.T.Errorf("schema %d is not %s after a restart: %s", id, name, got)
 		}
 	}
 }
@@ -92,8 +93,8 @@ func TestSchemaRegistryKeepsItsSchemas(t *testing.T) {
 		registry.register()
 		n.Restart()
 	}
-	registry.kill()
-	registry.start()
+	registry.Kill()
+	registry.Start()
 	registry.register()
 	registry.mustHaveAllSchemas()
 }

@@ -4,34 +4,19 @@ package clients
 
 import (
 	"slices"
-	"strconv"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
-	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/apptest"
 	"github.com/klamm/klamm/integration/internal/grouptest"
 )
 
-const streamsGroup = "count"
-
-// startStreams starts an instance of StreamsCount, which keeps its state directory when
-// it is restarted.
+// startStreams starts an instance of StreamsCount.
 func (w *pipeline) startStreams(name, classPath string, settings ...string) {
 	w.T.Helper()
-	config := properties(w.T, append([]string{
-		"bootstrap.servers=" + clustertest.Servers(w.World),
-		"application.id=" + streamsGroup,
-		"processing.guarantee=exactly_once_v2",
-		"state.dir=" + w.T.TempDir(),
-		"commit.interval.ms=300",
-		// Without a cache, each input has a result.
-		"statestore.cache.max.bytes=0",
-	}, settings...)...)
-	w.instances = append(w.instances, startJVM(w.T, name, classPath, func() []string {
-		return []string{"StreamsCount", config, inputTopic, outputTopic, strconv.Itoa(keys)}
-	}))
+	w.instances = append(w.instances, apptest.StartStreams(w.World, name, classPath, settings...))
 }
 
 // With in-memory state, each start restores the whole changelog and uses a new
@@ -46,8 +31,8 @@ func TestStreamsCountsExactlyOnce(t *testing.T) {
 		// A static member takes over from its predecessor without waiting for the session timeout.
 		"group.instance.id=streams",
 	)
-	w.input = feedTopic(w.World)
-	w.run(counted, killCoordinator, killApplication)
+	w.input = apptest.FeedTopic(w.World)
+	w.run(apptest.Counted, killCoordinator, killApplication)
 }
 
 // With RocksDB, a restarted instance has the same transactional ID and fences its
@@ -61,8 +46,8 @@ func TestStreamsCountsExactlyOnceAcrossRebalances(t *testing.T) {
 			for _, name := range []string{"streams-1", "streams-2"} {
 				w.startStreams(name, classPath, "num.standby.replicas=1", "session.timeout.ms=6000", "heartbeat.interval.ms=1000")
 			}
-			w.input = feedTopic(w.World)
-			w.run(counted, soakFaults...)
+			w.input = apptest.FeedTopic(w.World)
+			w.run(apptest.Counted, soakFaults...)
 		})
 	}
 }
@@ -73,13 +58,13 @@ func TestStreamsProtocolCountsExactlyOnce(t *testing.T) {
 	harness.Soak(t)
 	classPath := harness.JavaClassPath(t, "testdata/applications/streams/rocksdb-pom.xml", "StreamsCount.java")
 	w := newPipeline(t)
-	grouptest.Configure(w.World, streamsGroup, "streams.num.standby.replicas", "1")
-	w.input = feedTopic(w.World)
+	grouptest.Configure(w.World, apptest.StreamsGroup, "streams.num.standby.replicas", "1")
+	w.input = apptest.FeedTopic(w.World)
 	for _, name := range []string{"streams-1", "streams-2"} {
 		w.startStreams(name, classPath, "group.protocol=streams")
 	}
 	w.awaitStandbyTasks()
-	w.run(counted, append(slices.Clone(soakFaults), killGroupCoordinator, killGroupCoordinator)...)
+	w.run(apptest.Counted, append(slices.Clone(soakFaults), killGroupCoordinator, killGroupCoordinator)...)
 	w.awaitStandbyTasks()
 }
 
@@ -88,14 +73,15 @@ func TestStreamsProtocolCountsExactlyOnce(t *testing.T) {
 func (w *pipeline) awaitStandbyTasks() {
 	w.T.Helper()
 	w.await("a stable streams group with standby tasks", func() bool {
-		resp, err := grouptest.Ask(w.World, streamsGroup, &kmsg.StreamsGroupDescribeRequest{Groups: []string{streamsGroup}},
+		resp, err := grouptest.Ask(w.World, apptest.StreamsGroup, &kmsg.StreamsGroupDescribeRequest{Groups: []string{apptest.StreamsGroup}},
 			func(r *kmsg.StreamsGroupDescribeResponse) int16 { return r.Groups[0].ErrorCode })
 		group, active, standby := resp.Groups[0], 0, 0
 		for _, m := range group.Members {
 			active += countTasks(m.Assignment.ActiveTasks)
 			standby += countTasks(m.Assignment.StandbyTasks)
 		}
-		return err == nil && group.State == "Stable" && len(group.Members) == len(w.instances) && active == 2*pipelinePartitions && standby == pipelinePartitions
+		return err == nil && group.State == "Stable" && len(group.Members) == len(w.instances) &&
+			active == 2*apptest.Partitions && standby == apptest.Partitions
 	})
 }
 
@@ -107,5 +93,5 @@ func countTasks(ids []kmsg.TaskIDs) (count int) {
 }
 
 func killGroupCoordinator(w *pipeline) {
-	w.killBroker(w.World, grouptest.Coordinator(w.World, streamsGroup), "the group coordinator")
+	w.killBroker(w.World, grouptest.Coordinator(w.World, apptest.StreamsGroup), "the group coordinator")
 }

@@ -1,6 +1,6 @@
 //go:build integration
 
-package clients
+package apptest
 
 import (
 	"os"
@@ -13,10 +13,11 @@ import (
 	"github.com/klamm/klamm/integration/internal/check"
 )
 
-// jvm is one instance of an application. It can be killed and started again.
-type jvm struct {
+// JVM is one instance of an application. It can be killed and started again.
+type JVM struct {
+	Name string
+
 	t         *testing.T
-	name      string
 	classPath string
 	// args returns the main class and its arguments for the next start.
 	args func() []string
@@ -26,13 +27,13 @@ type jvm struct {
 	done     chan struct{} // closed when cmd has exited
 }
 
-// startJVM starts an instance, which is killed at the end of the test.
-func startJVM(t *testing.T, name, classPath string, args func() []string) *jvm {
+// StartJVM starts an instance, which is killed at the end of the test.
+func StartJVM(t *testing.T, name, classPath string, args func() []string) *JVM {
 	t.Helper()
-	j := &jvm{t: t, name: name, classPath: classPath, args: args, dir: t.TempDir(), log: filepath.Join(t.ArtifactDir(), name+".log")}
-	j.start()
+	j := &JVM{t: t, Name: name, classPath: classPath, args: args, dir: t.TempDir(), log: filepath.Join(t.ArtifactDir(), name+".log")}
+	j.Start()
 	t.Cleanup(func() {
-		j.kill()
+		j.Kill()
 		if t.Failed() {
 			text, _ := os.ReadFile(j.log) // The test has failed already.
 			t.Logf("the end of the log of %s:\n%s", name, text[max(0, len(text)-8000):])
@@ -41,7 +42,8 @@ func startJVM(t *testing.T, name, classPath string, args func() []string) *jvm {
 	return j
 }
 
-func (j *jvm) start() {
+// Start starts an instance that is not running.
+func (j *JVM) Start() {
 	j.t.Helper()
 	log, err := os.OpenFile(j.log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	check.NoError(j.t, err)
@@ -61,12 +63,12 @@ func (j *jvm) start() {
 	j.cmd, j.done = cmd, done
 	go func() {
 		defer close(done)
-		_ = cmd.Wait() // mustRun reports cmd.ProcessState.
+		_ = cmd.Wait() // MustRun reports cmd.ProcessState.
 	}()
 }
 
-// kill sends SIGKILL and waits for the exit.
-func (j *jvm) kill() {
+// Kill sends SIGKILL and waits for the exit.
+func (j *JVM) Kill() {
 	if j.cmd != nil {
 		_ = j.cmd.Process.Kill() // It fails only if the process has exited.
 		<-j.done
@@ -74,18 +76,32 @@ func (j *jvm) kill() {
 	}
 }
 
-// mustRun fails the test if the instance has exited without being killed.
-func (j *jvm) mustRun() {
+// MustRun fails the test if the instance has exited without being killed.
+func (j *JVM) MustRun() {
 	j.t.Helper()
-	select {
-	case <-j.done:
-		j.t.Fatalf("%s ended by itself: %v", j.name, j.cmd.ProcessState)
-	default:
+	if j.Exited() {
+		j.t.Fatalf("%s ended by itself: %v", j.Name, j.cmd.ProcessState)
 	}
 }
 
-// properties writes a Java properties file and returns its path.
-func properties(t *testing.T, lines ...string) string {
+// Exited reports whether the instance has exited without being killed.
+func (j *JVM) Exited() bool {
+	select {
+	case <-j.done:
+		return true
+	default:
+		return false
+	}
+}
+
+// Log returns what all incarnations have logged.
+func (j *JVM) Log() string {
+	j.t.Helper()
+	return string(check.ReadFile(j.t, j.log))
+}
+
+// Properties writes a Java properties file and returns its path.
+func Properties(t *testing.T, lines ...string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "application.properties")
 	check.WriteFile(t, path, strings.Join(lines, "\n")+"\n")
