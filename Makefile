@@ -107,7 +107,7 @@ compat: build ## the Go API and a rolling upgrade, against each release
 
 # Each part fails if it takes longer than 40 minutes. docs/internals/testing.md says what it guards.
 FEATURES := backup balancer clients containers failover groups install limits mirror operations power quorum regressions replication security storage tiering transactions upgrade
-SIM_PARTS := sim-1 sim-2 sim-pairs sim-tiered sim-backup sim-mirror sim-balancer mutations
+SIM_PARTS := sim-1 sim-2 sim-pairs sim-tiered sim-backup sim-mirror sim-balancer sim-outages mutations
 KUBERNETES_PARTS := kubernetes-1 kubernetes-2 kubernetes-3 argocd-1 argocd-2 argocd-3
 UPSTREAM_PARTS := $(sort $(basename $(notdir $(wildcard integration/upstream/parts/*.txt))))
 PARTS ?= packages $(SIM_PARTS) nemesis-1 nemesis-2 nemesis-3 nemesis-controls $(FEATURES) $(KUBERNETES_PARTS) $(UPSTREAM_PARTS) rates production tiered mixed franz stops stress
@@ -143,6 +143,9 @@ soak-sim-mirror:
 
 soak-sim-balancer:
 	$(TEST) -count 1 -timeout 40m ./integration/sim -run '^TestBalancer' -args -seeds $(SEEDS) -pair-rounds 2
+
+soak-sim-outages:
+	$(TEST) -count 1 -timeout 40m ./integration/sim -run '^TestOutages' -args -seeds $(SEEDS)
 
 soak-sim-tiered:
 	$(TEST) -count 1 -timeout 40m ./integration/sim -run '^TestTiered' -args -seeds $$(($(SEEDS) / 2))

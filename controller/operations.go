@@ -66,8 +66,9 @@ func (c *Controller) Heartbeat(req *kmsg.BrokerHeartbeatRequest, deadline time.T
 			a.noteLogs(b, logs, p.op.received)
 		}
 		d, err := c.heartbeat(a, req, report, marked, p.op.received, resp)
-		if err == nil && logs != nil {
-			a.sessions.ack(id).Tag(&(*resp).UnknownTags)
+		// A broker that still loads its logs gets it too, because the next controller would not know it.
+		if ack := a.sessions.ack(id); err == nil && (logs != nil || req.WantFence && ack.PreviousEpoch >= 0) {
+			ack.Tag(&(*resp).UnknownTags)
 		}
 		return d, err
 	})

@@ -190,10 +190,13 @@ func (r *storeRecovery) addEvidence(p *Partition, l *logreport.Log) {
 	if o.reached > l.LEO {
 		l.Reached = o.reached
 	}
+	mayHaveLostWrites := func(d *storage.Dir) bool { return !r.keptAllWrites(d) }
 	_, clean := log.Dir().CleanShutdown()
 	switch boot := r.startup.boots[log.Dir()]; {
 	case r.restoredFromCopy():
 		l.State |= logreport.OldCopy
+	case o.neverWritten && l.LEO == 0 && !slices.ContainsFunc(r.logs.Dirs(), mayHaveLostWrites):
+		l.State |= logreport.NeverCreated
 	case !clean && boot.ID != "" && boot.ID != r.cfg.BootID:
 		l.State |= logreport.Rebooted
 	}

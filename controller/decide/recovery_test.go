@@ -11,7 +11,7 @@ import (
 )
 
 // replicaRules describes the brokers 1, 2, ... by one text each: "away", "unheard", "unable",
-// or "EPOCH/LEO" followed by any of whole, incomplete, damaged, offline, rebooted, waited, stale, reached=OFFSET,
+// or "EPOCH/LEO" followed by any of whole, incomplete, damaged, offline, rebooted, uncreated, waited, stale, reached=OFFSET,
 // from=EPOCHSTART, after=PREVIOUSEPOCH, hw=HIGHWATERMARK and upto=DAMAGEEND. By default, the last epoch has one
 // record, and the previous epoch is unknown.
 func replicaRules(t *testing.T, p *metadata.Partition, replicas []string) rules {
@@ -38,7 +38,7 @@ func replicaRules(t *testing.T, p *metadata.Partition, replicas []string) rules 
 			}
 			for word, state := range map[string]logreport.State{
 				"whole": logreport.Whole, "incomplete": logreport.Incomplete, "damaged": logreport.Damaged, "offline": logreport.Offline,
-				"rebooted": logreport.Rebooted,
+				"rebooted": logreport.Rebooted, "uncreated": logreport.NeverCreated,
 			} {
 				if strings.Contains(text, word) {
 					l.State |= state
@@ -212,6 +212,8 @@ func TestUncleanElectionDescribesItsLoss(t *testing.T) {
 		{[]string{"away", "4/100 waited"}, false, "100 to 100: broker 2 was elected while the replicas on brokers [1]"},
 		{[]string{"-1/0 incomplete"}, true, "-1 to 0: the log of broker 1 was missing"},
 		{[]string{"4/100 whole", "4/90 incomplete rebooted reached=100"}, false, "none"},
+		{[]string{"-1/0 incomplete uncreated", "-1/0 rebooted"}, false, "none"},
+		{[]string{"-1/0 rebooted", "-1/0 incomplete uncreated"}, false, "0 to 0: the machine of broker 1"},
 		{[]string{"unable"}, false, "none"},
 	} {
 		p := &metadata.Partition{Leader: protocol.NoNode, LeaderEpoch: 5, LastKnownELR: []protocol.NodeID{1}}

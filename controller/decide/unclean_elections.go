@@ -14,7 +14,7 @@ import (
 // describeUnclean returns the account of an election that may lose records. It returns nil for a broker
 // that cannot report its logs, because every crash of such a broker would count as a loss.
 func (c candidates) describeUnclean(p *metadata.Partition, leader protocol.NodeID, r rules) []record.UncleanElection {
-	if slices.Contains(c.unable, leader) {
+	if slices.Contains(c.unable, leader) || c.committedNothing(r) {
 		return nil
 	}
 	e := record.UncleanElection{
@@ -29,6 +29,13 @@ func (c candidates) describeUnclean(p *metadata.Partition, leader protocol.NodeI
 		e.From = elected.LEO
 	}
 	return []record.UncleanElection{e}
+}
+
+// committedNothing reports whether all logs are empty, and a replica without which nothing could be
+// committed never had a log.
+func (c candidates) committedNothing(r rules) bool {
+	return len(c.pending)+len(c.unable)+len(c.away) == 0 && c.reached() == 0 &&
+		slices.ContainsFunc(c.reported, func(one candidate) bool { return one.State.Has(logreport.NeverCreated) && one.Rank < r.minISR })
 }
 
 // reached returns the highest offset that a reported log is known to have reached.

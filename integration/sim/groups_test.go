@@ -160,7 +160,12 @@ func (l *load) readOffsets(n *node, done func()) {
 	}
 	l.committers.mu.Unlock()
 	l.ask(n, req, func(resp kmsg.Response) {
+		// These offsets are not those of records, so even an unclean election that loses nothing can lower them.
+		elections := l.w.check.newestImage().UncleanElections(protocol.TopicPartition{Topic: committedTopic})
 		for _, g := range resp.(*kmsg.OffsetFetchResponse).Groups {
+			for _, e := range elections.After(0) {
+				want[g.Group] = min(want[g.Group], e.From)
+			}
 			if g.ErrorCode != 0 {
 				return
 			}

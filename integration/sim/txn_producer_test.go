@@ -118,6 +118,9 @@ func (p *txnProducer) transact() bool {
 		ok = p.commitOffset(t)
 		p.think()
 	}
+	if t.began.Before(p.w.load.ledger.lostBefore) {
+		p.sleep(0, txnTimeout/2) // some transactions end during the outage, and some after it
+	}
 	switch {
 	case !ok:
 		// Only in version 2 does an abort fence the requests that are still on their way.

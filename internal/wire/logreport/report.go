@@ -36,6 +36,9 @@ const (
 	Rebooted
 	// OldCopy: the log is not Whole, and the broker has started from an old copy of its directories.
 	OldCopy
+	// NeverCreated: the log is Incomplete because it was missing, but the directories have lost no write
+	// and no checkpoint names it. The broker has stopped before it learned of the partition.
+	NeverCreated
 )
 
 // Has reports whether all of the given facts hold.
