@@ -2,7 +2,6 @@ package inspect
 
 import (
 	"bufio"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -181,9 +180,15 @@ func indexedPosition(f *os.File, offset int64) (position int64) {
 	if err != nil {
 		index, _ = os.ReadFile(path + segment.OpenSuffix) // without either, the segment is read whole
 	}
-	// An entry has a relative offset and a position. Kafka's active index ends with zeros.
-	for ; len(index) >= 8 && base+int64(binary.BigEndian.Uint32(index)) < offset; index = index[8:] {
-		position = max(position, int64(binary.BigEndian.Uint32(index[4:])))
+	for ; len(index) >= segment.OffsetEntrySize; index = index[segment.OffsetEntrySize:] {
+		entry := segment.DecodeEntry(index[:segment.OffsetEntrySize])
+		if base+entry.Key >= offset {
+			break
+		}
+		position = max(position, entry.Value) // Kafka's active index ends with zeros
+	}
+	if position == 0 {
+		return 0
 	}
 	b, err := record.NewScanner(io.NewSectionReader(f, position, math.MaxInt64)).Next()
 	if err != nil || b.BaseOffset() > offset {
