@@ -86,7 +86,7 @@ type LogOptions struct {
 	RecoveryPoint int64
 	// Resume lets the recovery of a log outside a Store begin at the last resume point at or below
 	// RecoveryPoint (Log.TakeResumePoint). Whoever reads earlier records must call Slice.Verify. Once
-	// that has failed, the next recovery skips nothing.
+	// that has failed, the next recovery reads the whole segment that holds RecoveryPoint, and no earlier one.
 	Resume bool
 	// LogStartOffset is the first offset that counts, from the checkpoint. The
 	// first segment's base counts where that is larger.

@@ -79,7 +79,8 @@ var (
 	// Committed holds an offset below which an observer's log is committed. It changes too often
 	// for a sync, so replay.History overwrites it in place.
 	Committed = File{"klamm.committed", MetadataLog}
-	// Rescan marks a log in which a read has found damage, so that the next start skips nothing.
+	// Rescan marks a log in which a read has found damage. The next start then ignores the resume
+	// points, and reads from the beginning of the segment of the newest snapshot.
 	Rescan = File{"klamm.rescan", MetadataLog}
 	// Split holds the address of a bootstrap server that was found in another quorum.
 	Split = File{"klamm.split", MetadataLog}
