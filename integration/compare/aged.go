@@ -13,9 +13,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/internal/aged"
+	"github.com/klamm/klamm/protocol"
 )
 
-const agedTopic, agedConsumerGroup, offsetsTopic = "aged", "readers", "__consumer_offsets"
+const agedTopic, agedConsumerGroup = "aged", "readers"
 
 var (
 	idleMemory    = measure{metric: "idle RSS MiB", label: "idle RSS, MiB"}
@@ -141,14 +142,14 @@ func agedOffsets(commits int, rest time.Duration) agedRun {
 		err := runSteps(
 			func() error { return c.create(newTopic(agedTopic, partitions, 1), partitions, 1) },
 			func() error { return c.createOffsetsTopic(agedTopic) },
-			func() error { return c.age(offsetsTopic, content, (*aged.Log).Copy, 1) },
+			func() error { return c.age(protocol.OffsetsTopic, content, (*aged.Log).Copy, 1) },
 			func() error { return c.start(1, partitions, 1) },
 			lasting(rest),
 		)
 		if err != nil {
 			return nil, err
 		}
-		dots, err := output("kcat", "-b", c.boot[0], "-C", "-t", offsetsTopic, "-e", "-q", "-f", ".")
+		dots, err := output("kcat", "-b", c.boot[0], "-C", "-t", protocol.OffsetsTopic, "-e", "-q", "-f", ".")
 		return []metric{{loadedRecords.metric, float64(len(dots))}}, err
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/klamm/klamm/integration/internal/aged"
+	"github.com/klamm/klamm/protocol"
 )
 
 const (
@@ -43,10 +44,12 @@ type agedOutages struct {
 	driver *driver
 	full   bool
 
-	// The victim is not the active controller, whose election would vary more than anything that depends on age.
-	controller, victim int32
-	figures            []metric
+	controller int32 // the active one
+	figures    []metric
 }
+
+// victim is not the active controller, whose election would vary more than anything that depends on age.
+func (o *agedOutages) victim() int32 { return o.controller%3 + 1 }
 
 func (o *agedOutages) run() ([]metric, error) {
 	err := runSteps(
@@ -76,7 +79,7 @@ func (o *agedOutages) maybeFill() error {
 		func() error { return o.command("stop", "").run(nil) },
 		func() error { return o.age(idleTopic, aged.Records(500<<20), (*aged.Log).Link, 1, 2, 3) },
 		func() error { return o.age(agedTopic, aged.Records(100<<20), (*aged.Log).Copy, 1, 2, 3) },
-		func() error { return o.age(offsetsTopic, commits, (*aged.Log).Copy, 1, 2, 3) },
+		func() error { return o.age(protocol.OffsetsTopic, commits, (*aged.Log).Copy, 1, 2, 3) },
 		func() error {
 			settle()
 			return errors.Join(o.startProcess(1), o.startProcess(2), o.startProcess(3))
@@ -88,7 +91,7 @@ func (o *agedOutages) maybeFill() error {
 // awaitReplicas waits until every node reports that all replicas are in sync.
 func (o *agedOutages) awaitReplicas() error {
 	for node := 1; node <= 3; node++ {
-		for topic, partitions := range map[string]int{agedTopic: writtenPartitions, idleTopic: idlePartitions, offsetsTopic: 1} {
+		for topic, partitions := range map[string]int{agedTopic: writtenPartitions, idleTopic: idlePartitions, protocol.OffsetsTopic: 1} {
 			if err := o.await(node, topic, partitions, 3); err != nil {
 				return err
 			}
@@ -102,9 +105,9 @@ func (o *agedOutages) spreadLeaders() (err error) {
 	if o.controller, err = o.activeController(); err != nil {
 		return err
 	}
-	o.victim = o.controller%3 + 1
 	return o.administer(suiteTimeout, func(ctx context.Context, adm *kadm.Client) error {
-		moved, err := adm.AlterPartitionAssignments(ctx, kadm.AlterPartitionAssignmentsReq{offsetsTopic: {0: {o.victim, o.victim%3 + 1, o.controller}}})
+		replicas := []int32{o.victim(), o.victim()%3 + 1, o.controller}
+		moved, err := adm.AlterPartitionAssignments(ctx, kadm.AlterPartitionAssignmentsReq{protocol.OffsetsTopic: {0: replicas}})
 		if err := errors.Join(err, moved.Error()); err != nil {
 			return err
 		}
@@ -162,8 +165,8 @@ func (o *agedOutages) restartInTurn() error {
 }
 
 func (o *agedOutages) killVictim() error {
-	if err := o.end(int(o.victim), nodeKilled); err != nil {
+	if err := o.end(int(o.victim()), nodeKilled); err != nil {
 		return err
 	}
-	return awaitISRs(o.boot[o.controller-1], agedTopic, writtenPartitions, o.victim, false)
+	return awaitISRs(o.boot[o.controller-1], agedTopic, writtenPartitions, o.victim(), false)
 }
