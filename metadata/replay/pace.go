@@ -64,6 +64,7 @@ func (r *Replayer) RunSnapshots(ctx context.Context, pace SnapshotPace) error {
 	retry := time.NewTimer(0) // after a failure, the earliest time of the next attempt
 	defer retry.Stop()
 	ready := false
+	var resumedAt int64 // the log end offset at the last resume point
 	for {
 		select {
 		case <-ctx.Done():
@@ -81,9 +82,7 @@ func (r *Replayer) RunSnapshots(ctx context.Context, pace SnapshotPace) error {
 			continue
 		}
 		// This comes first, because a start uses only a resume point that a snapshot covers.
-		if err := r.cfg.Log.TakeResumePoint(); err != nil {
-			r.log.Error().Err(err).Msg("cannot take a resume point of the metadata log")
-		}
+		resumedAt = r.maybeTakeResumePoint(resumedAt)
 		behind, covered := r.behind(), r.covered.Load()
 		if err := pace.Take(ctx); err != nil {
 			if ctx.Err() != nil {
@@ -105,6 +104,20 @@ func (r *Replayer) RunSnapshots(ctx context.Context, pace SnapshotPace) error {
 		r.log.Info().Int64("bytes", behind).Int64("offset", r.Image().Offset()).Msg("snapshot taken")
 		r.trim()
 	}
+}
+
+// maybeTakeResumePoint takes a resume point unless the log still ends at the previous one, as it may
+// when a snapshot is retried. It returns the offset of the newest one.
+func (r *Replayer) maybeTakeResumePoint(previous int64) int64 {
+	end := r.cfg.Log.LEO()
+	if end == previous {
+		return previous
+	}
+	if err := r.cfg.Log.TakeResumePoint(); err != nil {
+		r.log.Error().Err(err).Msg("cannot take a resume point of the metadata log")
+		return previous
+	}
+	return end
 }
 
 // due reports whether a snapshot is due, given the uncovered bytes and the size and age of the newest one.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/rs/zerolog"
 
@@ -45,5 +46,23 @@ func TestDamageBelowAnUnusableCheckpointFailsOnlyOneStart(t *testing.T) {
 			t.Fatal("the first start has not resumed, or has replayed damaged records")
 		}
 		must(start())
+	})
+}
+
+func TestRetriedSnapshotTakesAResumePointOnlyForNewRecords(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := &paced{world: newWorld(t), fail: ErrBehind}
+		p.run(t, SnapshotPace{Bytes: 1})
+		p.record(t)
+		before := p.fs.Ops()
+		time.Sleep(3 * snapshotRetry)
+		if changes := p.fs.Ops() - before; changes > 0 {
+			t.Errorf("the retries made %d changes to the files", changes)
+		}
+		p.record(t)
+		time.Sleep(2 * snapshotRetry)
+		if p.log.FlushedTo() != p.log.LEO() {
+			t.Error("the new record got no resume point")
+		}
 	})
 }
