@@ -82,7 +82,7 @@ func (e *Export) open(l *Log, to int64) error {
 // Verify checks every batch. The log lists any damage soon, so that it is repaired.
 func (e *Export) Verify() error {
 	for _, s := range e.slices {
-		if err := s.verify(s.next, true); err != nil {
+		if err := s.verify(s.file, s.next, true); err != nil {
 			return err
 		}
 	}

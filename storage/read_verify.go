@@ -1,6 +1,8 @@
 package storage
 
 import (
+	"io"
+
 	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/storage/internal/damage"
 )
@@ -43,25 +45,57 @@ func (r *segmentRead) checkGap() error {
 	}
 	gap := r.slice
 	gap.next, gap.read = r.End, segment.Span{Position: r.Size}
-	return gap.verify(r.End, true)
+	return gap.verify(gap.file, r.End, true)
 }
 
 // Verify checks the batches of the slice. If they are damaged it returns an error, and the
 // log lists the damage soon.
-func (s *Slice) Verify() error {
+func (s *Slice) Verify() error { return s.verifyIn(s.file) }
+
+// VerifiedBytes is Verify and Bytes with one read of the file.
+func (s *Slice) VerifiedBytes() ([]byte, error) {
+	data, err := s.Bytes()
+	if err != nil {
+		return nil, err
+	}
+	var file io.ReaderAt = s.file
+	if s.spans == nil {
+		file = bufferedFile{s.file, s.position, data}
+	}
+	if err := s.verifyIn(file); err != nil {
+		return nil, err
+	}
+	return data, nil
+}
+
+// bufferedFile is a file of which one range is already in memory.
+type bufferedFile struct {
+	file     io.ReaderAt
+	position int64
+	data     []byte
+}
+
+func (f bufferedFile) ReadAt(p []byte, position int64) (int, error) {
+	if at := position - f.position; at >= 0 && at+int64(len(p)) <= int64(len(f.data)) {
+		return copy(p, f.data[at:]), nil
+	}
+	return f.file.ReadAt(p, position)
+}
+
+func (s *Slice) verifyIn(file io.ReaderAt) error {
 	if s.file == nil {
 		return nil
 	}
 	// Only a store that verifies reads is sure to have its suspicions settled.
-	return s.verify(s.offset, s.log.opts.verifyReads != VerifyNone)
+	return s.verify(file, s.offset, s.log.opts.verifyReads != VerifyNone)
 }
 
 // verify also expects the batches to reach an offset. With suspects, it fails for what may be
 // harmless too, until the segment has been inspected.
-func (s *Slice) verify(to int64, suspects bool) error {
+func (s *Slice) verify(file io.ReaderAt, to int64, suspects bool) error {
 	l := s.log
 	l.mu.Lock()
-	scan := l.scanLocked(s.file, s.segment, s.read.End(), s.next)
+	scan := l.scanLocked(file, s.segment, s.read.End(), s.next)
 	suspicious := suspects && !l.damage.onlyReplica && !l.damage.inspected[s.segment]
 	l.mu.Unlock()
 	var found *damage.Range

@@ -170,10 +170,7 @@ func (m *MetadataLog) readLog(offset int64, each func(batch.Batch) error) error 
 		return err
 	}
 	defer slice.Release()
-	if err := slice.Verify(); err != nil {
-		return err
-	}
-	batches, err := slice.Bytes()
+	batches, err := slice.VerifiedBytes()
 	if err != nil {
 		return err
 	}

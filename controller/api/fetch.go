@@ -140,10 +140,11 @@ func (f *logFetch) read(end int64) ([]byte, error) {
 	}
 	defer slice.Release()
 	// A tool's fetch is verified too, so that the log learns of its damage.
-	if err := slice.Verify(); err != nil && f.isFollower() {
-		return nil, err
+	batches, err := slice.VerifiedBytes()
+	if err != nil && !f.isFollower() {
+		return slice.Bytes()
 	}
-	return slice.Bytes()
+	return batches, err
 }
 
 // isFollower is false for the tools that inspect the log, which report damage themselves.
