@@ -273,8 +273,14 @@ func (l *Log) writeLocked(batches []byte, set appendSet) (AppendResult, error) {
 		s.Aborted = l.producers.Commit(s.Aborted, l.now())
 		l.countProducersLocked()
 	}
+	due := l.leo-l.flushedTo >= l.cfg.FlushMessages
+	if due {
+		l.shared.Queue(l.leo, len(batches))
+	} else {
+		l.shared.AddBacklog(len(batches))
+	}
 	return AppendResult{
 		FirstOffset: set.first, LastOffset: set.next - 1, MaxTimestampMs: set.maxTimestamp,
-		LogStartOffset: l.logStart, FlushDue: l.leo-l.flushedTo >= l.cfg.FlushMessages,
+		LogStartOffset: l.logStart, FlushDue: due,
 	}, nil
 }

@@ -236,6 +236,7 @@ func (c *cleaning) Write(p []byte) (int, error) {
 	}
 	n, err := c.file.WriteAt(p, c.size)
 	c.log.owner.appended(int64(n))
+	c.log.opts.sharedFlusher.AddBacklog(n)
 	if c.size += int64(n); c.size%writeOutStep < int64(n) {
 		_ = c.file.Advise(func(f vfs.Cached) error { return f.WriteOut(c.size) }) // the sync reports errors
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage/internal/sharedsync"
 )
 
 // LogConfig are the settings of one log. They can change while it is open.
@@ -128,6 +129,7 @@ type LogOptions struct {
 	producerLimit *producerLimit          // nil outside a Store
 	health        *health                 // likewise
 	resumes       *resumeQueue            // likewise
+	sharedFlusher *sharedsync.Flusher     // likewise, and if the volume cannot be synced
 	partition     protocol.TopicPartition // zero outside a Store
 	verifyReads   Verification
 	highWatermark int64 // from the checkpoint

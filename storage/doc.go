@@ -20,6 +20,7 @@
 // Only Flush, resume points, truncation, renames and checkpoints sync. An I/O error takes the log
 // directory offline; a full volume (space.go) or a lack of descriptors does not.
 // A shutdown with many changed logs syncs their volume instead of each file (store_close.go).
+// So do many logs that are due by flush.messages (flush_shared.go).
 // FlushedTo is the recovery point. After an unclean shutdown, recovery checks every
 // batch from the last resume point (resume_point.go), or else from the segment of the recovery
 // point, and truncates at the first invalid one. If that removes complete batches,

@@ -14,12 +14,14 @@ import (
 // Flush makes everything below upTo durable and returns when it is; upTo above
 // the log end means the log end. Callers that wait at the same time share
 // one sync: whoever comes first syncs all that has been appended by then, and
-// the others find that they have what they wanted.
+// the others find that they have what they wanted. The logs of a Store that are due
+// by flush.messages can also share one with each other (flush_shared.go).
 //
 // An error takes the log directory offline. It is never tried again: after a
 // failed fsync the kernel may have dropped what it could not write. A full volume is no
 // error: the indexes and other derived files wait for a later flush, or a start rebuilds them.
 func (l *Log) Flush(upTo int64) error {
+	l.maybeShareSync(upTo)
 	return l.flush(false, func() (*flushWork, error) { return l.flushWorkLocked(upTo, true) })
 }
 
@@ -249,6 +251,7 @@ func (l *Log) flushedLocked(w *flushWork) {
 		s.MarkSealed()
 	}
 	l.flushedTo = max(l.flushedTo, w.to)
+	l.shared.Flushed(w.to)
 	if w.postponed {
 		l.epochs.Saved = checkpoint.UnreadableEpochs
 		return
@@ -340,6 +343,7 @@ func (l *Log) abandon() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.closed = true
+	l.shared.Reset()
 	l.countProducersLocked()
 	for _, s := range l.segments {
 		s.Close()

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/storage/internal/sharedsync"
 )
 
 // timedFlushes is how many logs of a directory are synced at a time for flush.ms. Such syncs are
@@ -14,12 +15,16 @@ const timedFlushes = 16
 
 // flusher syncs the logs of one directory. Rolled segments are large, so they are synced one at a
 // time, and apart from the logs that are due by flush.ms.
-type flusher struct{ rolled, timed *flushQueue }
+type flusher struct {
+	rolled, timed *flushQueue
+	shared        *sharedsync.Flusher // for flush.messages; nil if the volume cannot be synced
+}
 
-func newFlushers(dirs []*Dir) map[*Dir]flusher {
-	flushers := map[*Dir]flusher{}
-	for _, d := range dirs {
+func (s *Store) newFlushers() map[*Dir]flusher {
+	flushers, shared := map[*Dir]flusher{}, s.newSharedFlushers()
+	for _, d := range s.dirs {
 		flushers[d] = flusher{
+			shared: shared[d],
 			rolled: newFlushQueue(1, (*Log).flushClosed),
 			timed:  newFlushQueue(timedFlushes, func(l *Log) error { return l.Flush(math.MaxInt64) }),
 		}
@@ -27,13 +32,16 @@ func newFlushers(dirs []*Dir) map[*Dir]flusher {
 	return flushers
 }
 
-// runFlushers syncs rolled segments and the logs that are due by flush.ms, until ctx ends.
+// runFlushers runs the flushers of all directories until ctx ends.
 func (s *Store) runFlushers(ctx context.Context) {
 	var group sync.WaitGroup
 	defer group.Wait()
 	for _, d := range s.dirs {
 		group.Go(func() { s.flushers[d].rolled.run(ctx) })
 		group.Go(func() { s.flushers[d].timed.run(ctx) })
+		if shared := s.flushers[d].shared; shared != nil {
+			group.Go(func() { shared.Run(ctx) })
+		}
 	}
 	s.clock.run(ctx, func(l *Log) { s.flushers[l.owner].timed.add(l) })
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
 	"github.com/klamm/klamm/storage/internal/damage"
+	"github.com/klamm/klamm/storage/internal/sharedsync"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -40,6 +41,7 @@ func OpenLog(fsys vfs.FS, path string, opts LogOptions) (*Log, error) {
 		fs: files, opts: opts, now: opts.Now, log: opts.Log, owner: opts.Dir,
 		path: path, cfg: opts.Config, producers: producer.NewState(),
 		parentSynced: opts.Clean,
+		shared:       sharedsync.Member{Flusher: opts.sharedFlusher},
 	}
 	if l.now == nil {
 		l.now = time.Now

@@ -18,6 +18,7 @@ import (
 	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
+	"github.com/klamm/klamm/storage/internal/sharedsync"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -55,6 +56,8 @@ type Log struct {
 	parentSynced bool
 	// incompleteSaved is set while sidefile.Incomplete is durable. Guarded by syncing.
 	incompleteSaved bool
+	// fileOnVolume is the last segment file that was found on the directory's volume. Guarded by syncing.
+	fileOnVolume *segment.Handle
 
 	// mu guards everything below, and is held over the write of an append.
 	mu       sync.Mutex
@@ -72,6 +75,7 @@ type Log struct {
 	oldest int64
 	// flushedTo is the recovery point: the records below are synced.
 	flushedTo int64
+	shared    sharedsync.Member // flush_shared.go
 	epochs    checkpoint.Epochs
 	producers *producer.State
 	// replays counts how often producers was derived anew.

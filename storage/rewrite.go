@@ -102,6 +102,7 @@ func (s *scratch) Write(p []byte) (int, error) {
 		return 0, s.log.writeFailed(err)
 	}
 	s.log.owner.appended(int64(len(p)))
+	s.log.opts.sharedFlusher.AddBacklog(len(p))
 	s.size += int64(len(p))
 	return len(p), nil
 }

@@ -63,6 +63,9 @@ type StoreConfig struct {
 	MaxIndexBytes int64
 	// ResumeBytes is the growth of a log that is worth a resume point. Zero means 64 KiB.
 	ResumeBytes int64
+	// SharedSyncLogs is how many logs of a directory must be due by flush.messages to share a sync
+	// of their volume, which needs Run. Fewer logs sync their own files. Zero means 8.
+	SharedSyncLogs int
 	// MaxProducerStates limits the pairs of producer ID and partition
 	// (producer_limit.go). Zero means no limit.
 	MaxProducerStates int
@@ -151,6 +154,7 @@ func (s *Store) options(d *Dir, tp protocol.TopicPartition) LogOptions {
 		KeepDamage: true, health: &s.health, verifyReads: s.cfg.VerifyReads,
 		producerLimit:  &s.producerLimit,
 		resumes:        d.resumes,
+		sharedFlusher:  s.flushers[d].shared,
 		partition:      tp,
 		internalTopic:  protocol.IsInternalTopic(tp.Topic),
 		EvictSoon:      s.evictSoon,

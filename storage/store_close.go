@@ -114,7 +114,7 @@ func (s *Store) closeLogs(d *Dir) error {
 	_ = inParallel(closeParallel, logs, func(l *Log) error {
 		var pending *stagedLog
 		err := l.close(func(w *flushWork) (err error) {
-			if w.parentLater = true; !together || !d.volumeContains(w) {
+			if w.parentLater = true; !together || !d.volumeContains(w.path, w.bases...) {
 				return l.complete(w)
 			}
 			pending, err = l.stage(w)
@@ -143,11 +143,11 @@ func (l *Log) changed() bool {
 	return l.usableLocked() == nil && (l.flushedTo < l.leo || !l.activeLocked().Sealed)
 }
 
-// volumeContains reports whether a sync of the volume covers the work. An operator may have
-// linked a replica or a segment to another disk.
-func (d *Dir) volumeContains(w *flushWork) bool {
-	return d.volume.Contains(w.path) && !slices.ContainsFunc(w.bases, func(base int64) bool {
-		return !d.volume.Contains(filepath.Join(w.path, segment.FileName(base, segment.LogSuffix)))
+// volumeContains reports whether a sync of the volume covers some segments of a log. An operator may
+// have linked a replica or a segment to another disk.
+func (d *Dir) volumeContains(path string, bases ...int64) bool {
+	return d.volume.Contains(path) && !slices.ContainsFunc(bases, func(base int64) bool {
+		return !d.volume.Contains(filepath.Join(path, segment.FileName(base, segment.LogSuffix)))
 	})
 }
 

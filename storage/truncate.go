@@ -172,6 +172,7 @@ func (l *Log) forgetFromLocked(offset int64) error {
 		return err
 	}
 	l.leo = offset
+	l.shared.Reset()
 	l.logStart = min(l.logStart, offset)
 	l.epochs.TruncateFromEnd(offset)
 	if reindex {
@@ -422,6 +423,7 @@ func (l *Log) startAtLocked(offset int64) error {
 	}
 	l.cutting, l.cutPending, l.offloadedTo, l.start.dropped = false, false, 0, nil
 	l.leo, l.logStart, l.oldest, l.flushedTo = offset, offset, offset, offset
+	l.shared.Reset()
 	l.setProducersLocked(segment.Restored{State: producer.NewState()})
 	return nil
 }

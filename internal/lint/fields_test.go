@@ -22,7 +22,8 @@ func TestDataPathTypesGainNoFields(t *testing.T) {
 			fs opts now log owner damageReported swaps incomplete offloaded confirming auditing audits syncing
 			parentSynced incompleteSaved mu path cfg topicID segments leo logStart start offloadedTo oldest flushedTo
 			epochs producers replays endedFrom auditBelow countedProducers snapshots snapshotAt dirDirty unread
-			compaction trim installing held damage recovered cutting cutPending awaitsResumePoint failed closed`,
+			compaction trim installing held damage recovered cutting cutPending awaitsResumePoint failed closed
+			shared fileOnVolume`,
 	} {
 		listed := strings.Fields(fields)
 		for field := range typ.Fields() {

@@ -355,7 +355,7 @@ func (f *fetcher) round(targets []target, next time.Duration) error {
 }
 
 // maxFlushes is how many partitions are synced at a time. A file system commits concurrent syncs
-// together.
+// together. If the logs share a sync of their volume, the first one covers the whole response.
 const maxFlushes = 16
 
 // flush syncs the records (flush.messages) and log start offsets that must be durable before the

@@ -1,0 +1,92 @@
+package storage
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/klamm/klamm/storage/internal/sharedsync"
+)
+
+// An append that is due by flush.messages is queued for a sync of the whole volume, which Flush
+// then starts or waits for. That sync holds no lock of any log, and can only raise the recovery point
+// within the active segment. Whatever it has not covered, Flush syncs file by file.
+
+// defaultSharedSyncLogs is the default of StoreConfig.SharedSyncLogs.
+const defaultSharedSyncLogs = 8
+
+// newSharedFlushers returns a flusher for each directory whose volume can be synced.
+func (s *Store) newSharedFlushers() map[*Dir]*sharedsync.Flusher {
+	flushers := map[*Dir]*sharedsync.Flusher{}
+	backlogs := make([]sharedsync.Backlog, len(s.dirs))
+	for _, d := range s.dirs {
+		if d.volume == nil {
+			continue
+		}
+		firstOnVolume := slices.IndexFunc(s.dirs, func(other *Dir) bool { return other == d || d.volume.Contains(other.path) })
+		flushers[d] = sharedsync.New(sharedsync.Config{
+			Sync:    func() error { return s.syncVolume(d) },
+			MinLogs: cmp.Or(s.cfg.SharedSyncLogs, defaultSharedSyncLogs),
+			Backlog: &backlogs[firstOnVolume],
+			Paused: func(took, pause time.Duration) {
+				s.log.Info().Str("path", d.path).Dur("took", took).Dur("pause", pause).
+					Msg("syncs of the file system are slow; syncing each log separately for a while")
+			},
+		})
+	}
+	return flushers
+}
+
+// syncVolume takes the directory offline at any error, because syncfs does not say which file has
+// lost a write.
+func (s *Store) syncVolume(d *Dir) error {
+	err := d.volume.Sync()
+	if err != nil {
+		d.Fail(err)
+		s.log.Error().Err(err).Str("path", d.path).Msg("log directory has failed and is offline")
+	}
+	return err
+}
+
+// maybeShareSync tries to raise the recovery point to an offset by a shared sync.
+func (l *Log) maybeShareSync(upTo int64) {
+	if l.opts.sharedFlusher == nil {
+		return
+	}
+	l.mu.Lock()
+	upTo = min(upTo, l.leo)
+	round := l.shared.RoundFor(upTo)
+	useful := l.flushedTo < upTo && l.onlyRecordsUnsyncedLocked()
+	l.mu.Unlock()
+	if !useful {
+		return
+	}
+	if round != nil {
+		round.Await()
+	}
+	l.adoptSharedSync()
+}
+
+// onlyRecordsUnsyncedLocked reports whether a sync of the active segment is all that the recovery
+// point depends on.
+func (l *Log) onlyRecordsUnsyncedLocked() bool {
+	return l.usableLocked() == nil && !l.dirDirty && l.flushedTo >= l.activeLocked().Base && !l.epochs.Unsaved(l.leo)
+}
+
+// adoptSharedSync raises the recovery point to what the shared syncs have covered.
+func (l *Log) adoptSharedSync() {
+	l.syncing.Lock()
+	defer l.syncing.Unlock()
+	l.mu.Lock()
+	syncedTo, active := l.shared.SyncedTo(), l.activeLocked()
+	file := active.File
+	covered := syncedTo > l.flushedTo && file != nil && l.parentSynced && l.onlyRecordsUnsyncedLocked()
+	l.mu.Unlock()
+	if !covered || file != l.fileOnVolume && !l.owner.volumeContains(l.path, active.Base) {
+		return
+	}
+	l.fileOnVolume = file
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.flushedTo = syncedTo
+}
