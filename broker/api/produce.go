@@ -389,8 +389,13 @@ func (run *produceRun) flush() {
 }
 
 func (run *produceRun) flushEntry(e *produceEntry) {
-	if err := e.partition.Flush(e.appended); err != nil {
-		e.err, e.pending = err, false
+	err := e.partition.Flush(e.appended)
+	if err == nil {
+		return
+	}
+	e.err, e.pending = err, false
+	// A reassignment or a deletion may have closed the log since the append, which needs no operator.
+	if !errors.Is(err, protocol.ErrNotLeaderForPartition) {
 		run.h.log.Error().Err(err).Str("topic", e.partition.TopicPartition().Topic).Int32("partition", e.index).Msg("flush failed")
 	}
 }

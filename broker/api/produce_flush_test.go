@@ -1,11 +1,13 @@
 package api
 
 import (
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
+	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/internal/datatest"
@@ -67,4 +69,16 @@ func TestConcurrentSyncsAreLimited(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestReplicaThatLeavesBeforeItsSyncLogsNoError(t *testing.T) {
+	w := newDataWorld(t)
+	var logged strings.Builder
+	w.produce.log = zerolog.New(&logged)
+	w.Wrap = func(l replica.Log) replica.Log { return slowSyncLog{l, func() { _ = l.(*storage.Log).Close() }} }
+	w.Topic("t", 1, 1)
+	p := w.producedPartition(produceRequest(9, acksAll, "t", datatest.PlainBatch(1)))
+	if code := protocol.Error(p.ErrorCode); code != protocol.ErrNotLeaderForPartition || logged.Len() > 0 {
+		t.Errorf("the response has %v, and the log has %q", code, &logged)
+	}
 }

@@ -56,11 +56,15 @@ func (p *Partition) flush(end int64) error {
 	p.mu.Lock()
 	log := p.log
 	p.mu.Unlock()
-	if err := log.Flush(end); err != nil {
-		return fmt.Errorf("flush %s up to %d: %w", p.tp, end, err)
-	}
+	err := log.Flush(end)
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.log.local() != log.local() {
+		return nil // a move has synced the records in the new directory, and may have closed this log
+	}
+	if err != nil {
+		return fmt.Errorf("flush %s up to %d: %w", p.tp, end, err)
+	}
 	if p.unflushedFrom == Never {
 		return nil // another request's flush covered it, or the leadership is over
 	}

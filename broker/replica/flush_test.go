@@ -137,3 +137,31 @@ type oneLog struct {
 func (s oneLog) Open(protocol.TopicPartition, protocol.UUID, protocol.UUID, *TopicConfig) (Log, int64, error) {
 	return s.Log, 0, nil
 }
+
+// lateFlushLog calls a function before each flush.
+type lateFlushLog struct {
+	partitionLog
+	before func()
+}
+
+func (l lateFlushLog) Flush(upTo int64) error {
+	l.before()
+	return l.partitionLog.Flush(upTo)
+}
+
+func TestFlushSucceedsIfAMoveClosesItsLog(t *testing.T) {
+	w := newMoving(t)
+	w.append(1)
+	source := w.p.log
+	w.p.log = lateFlushLog{source, func() {
+		w.check(w.moveTo("/data9"))
+		w.steps()
+		w.report()
+		w.steps()
+		w.check(source.local().Close())
+	}}
+	w.check(w.p.flush(1))
+	if w.dir() != "/data9" || w.p.log.FlushedTo() != 1 {
+		t.Errorf("the log in %s is synced up to %d", w.dir(), w.p.log.FlushedTo())
+	}
+}
