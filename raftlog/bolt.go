@@ -64,16 +64,19 @@ func (s *boltStore) SetUint64(key []byte, value uint64) error {
 func openBolt(dir string) (*raftboltdb.BoltStore, error) {
 	path := sidefile.RaftStore.Path(dir)
 	info, err := os.Stat(path)
-	made := errors.Is(err, fs.ErrNotExist)
-	if err != nil && !made {
+	if errors.Is(err, fs.ErrNotExist) || isInterruptedCreation(path) {
+		if err := createBolt(path); err != nil {
+			return nil, fmt.Errorf("create %s: %w", path, err)
+		}
+		info, err = os.Stat(path)
+	}
+	if err != nil {
 		return nil, err
 	}
-	if !made {
-		if err := checkBolt(path); err != nil {
-			return nil, damagedBolt(path, err)
-		}
+	if err := checkBolt(path); err != nil {
+		return nil, damagedBolt(path, err)
 	}
-	if !made && info.Size() >= compactAbove {
+	if info.Size() >= compactAbove {
 		// On a full disk, go on with the uncompacted file.
 		if err := compactBolt(path); err != nil && !errors.Is(err, syscall.ENOSPC) && !errors.Is(err, syscall.EDQUOT) {
 			return nil, fmt.Errorf("compact %s: %w", path, err)
@@ -85,13 +88,6 @@ func openBolt(dir string) (*raftboltdb.BoltStore, error) {
 	}
 	if err != nil {
 		return nil, storedError(path, err)
-	}
-	if made {
-		// Bolt syncs the file, but not its directory entry.
-		if err := syncDir(dir); err != nil {
-			_ = db.Close()
-			return nil, err
-		}
 	}
 	return db, nil
 }

@@ -68,6 +68,9 @@ func checkStored(path string) error {
 	if _, err := os.Stat(path); err != nil {
 		return err
 	}
+	if isInterruptedCreation(path) {
+		return fmt.Errorf("%s is empty: %w", path, fs.ErrNotExist)
+	}
 	db, err := bbolt.Open(path, 0o600, storedOptions())
 	if err != nil {
 		return storedError(path, err)
