@@ -29,14 +29,14 @@ type Stray struct {
 	Removed   bool      `json:"removed"`
 	// Kept is set for what a node has given up in favour of another node's data: the records of
 	// a partition's loss, or metadata. It may be the last copy. So may a whole stray log, while a loss
-	// of its partition in the same log directory is unacknowledged.
+	// of its partition in the same log directory is unacknowledged, and a .corrupt file.
 	Kept bool `json:"kept,omitempty"`
 }
 
 // Remove deletes the log permanently.
 func (s *Stray) Remove() error {
 	remove := func(path string) error { return storage.RemoveStray(vfs.OS(), path) }
-	if s.Kept && s.Topic == protocol.MetadataTopic {
+	if s.Kept && (s.Topic == protocol.MetadataTopic || isCorruptFile(s.Path)) {
 		remove = os.RemoveAll
 	}
 	err := remove(s.Path)
@@ -64,13 +64,21 @@ func keptMetadata(dir string) (out []Stray, isCopy bool, _ error) {
 	return out, isCopy && len(out) > 0, err
 }
 
-// FindStrays lists stray logs and kept copies. Each of dirs is a log directory or one of those.
+// FindStrays lists stray logs, kept copies and .corrupt files. Each of dirs is a log directory or one of those.
 func FindStrays(dirs []string) ([]Stray, error) {
 	var found []storage.Stray
 	own := origin{node: protocol.NoNode}
 	hasLoss := make(map[replicaDir]bool)
 	out := []Stray{}
 	for _, dir := range dirs {
+		if isCorruptFile(dir) {
+			file, err := namedCorruptFile(dir)
+			if err != nil {
+				return nil, err
+			}
+			out = append(out, file)
+			continue
+		}
 		copies, isCopy, err := keptMetadata(dir)
 		if err != nil {
 			return nil, err
@@ -81,6 +89,11 @@ func FindStrays(dirs []string) ([]Stray, error) {
 		parent, name := filepath.Split(filepath.Clean(dir))
 		parent = filepath.Clean(parent)
 		if !strings.HasSuffix(name, "-stray") {
+			files, err := corruptFiles(dir)
+			if err != nil {
+				return nil, err
+			}
+			out = append(out, files...)
 			parent, name = dir, ""
 		}
 		strays, err := storage.Strays(vfs.OS(), parent)

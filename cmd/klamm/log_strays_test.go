@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -120,5 +121,37 @@ func TestLogStrays(t *testing.T) {
 	}
 	if code, _, errs := klamm("log", "strays"); code != 2 || !strings.Contains(errs, "--config") {
 		t.Errorf("without a directory: %d %s", code, errs)
+	}
+}
+
+func TestCorruptFilesAreRemovedOnlyByName(t *testing.T) {
+	dir := t.TempDir()
+	if code, _, errs := klamm("storage", "format", "-t", "cluster-1", "-c", serverProperties(t, dir)); code != 0 {
+		t.Fatal(errs)
+	}
+	write := func(log, suffix string) string {
+		path := filepath.Join(dir, log, "00000000000000000000.log"+suffix)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, nil, 0o644)); err != nil {
+			t.Fatal(err)
+		}
+		return path
+	}
+	remove := func(arg, path string) (listed, removed bool) {
+		_, out, _ := klamm("log", "strays", "--remove", arg)
+		_, err := os.Stat(path)
+		return strings.Contains(out, path), err != nil
+	}
+	others := []string{write("orders-0", ""), write(metadataDir, ""), write("notes", ".corrupt")}
+	for _, path := range []string{write("orders-0", ".600.corrupt"), write("orders-0", ".corrupt"), write(metadataDir, ".9.corrupt")} {
+		for _, arg := range []string{dir, path} {
+			if listed, removed := remove(arg, path); !listed || removed != (arg == path) {
+				t.Errorf("--remove %s: %s is listed: %t, removed: %t", arg, path, listed, removed)
+			}
+		}
+	}
+	for _, path := range others {
+		if listed, removed := remove(path, path); listed || removed {
+			t.Errorf("%s is listed: %t, removed: %t", path, listed, removed)
+		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/klamm/klamm/admin/offline"
 	"github.com/klamm/klamm/cmd/klamm/internal/cli"
 	"github.com/klamm/klamm/internal/base/termsafe"
+	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
 )
@@ -27,6 +28,9 @@ func newLogStraysCommand() *cobra.Command {
 lost records and of its metadata log. A log becomes a stray if its topic was deleted or
 its replica was reassigned while the node was down. It is not served, and stays until you
 remove it or its partition is assigned to the node again.
+
+The kept copies include .corrupt files, which hold what a node removed from a log at or
+after damage, for example after a power loss.
 
 DIR is a log directory, or one stray log or copy. With --config, the command searches all
 of the node's log directories. If the metadata log is among them, it also shows what
@@ -134,6 +138,7 @@ func printStrayRecords(w io.Writer, strays []offline.Stray) error {
 	for _, s := range strays {
 		var err error
 		switch segments, _ := filepath.Glob(filepath.Join(s.Path, "*.log")); {
+		case filepath.Ext(s.Path) == segment.CorruptSuffix: // it need not begin with a batch
 		case s.Topic == protocol.MetadataTopic:
 			_, err = fmt.Fprintf(w, "\nklamm metadata dump %s prints the metadata\n", s.Path)
 		case len(segments) > 0:
