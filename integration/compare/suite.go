@@ -12,6 +12,8 @@ import (
 	"slices"
 	"syscall"
 	"time"
+
+	"github.com/klamm/klamm/integration/internal/loopdisk"
 )
 
 const suiteAbout = `Starts Apache Kafka, klamm, an earlier release and the floor, warms Kafka up until its cost is flat,
@@ -153,7 +155,10 @@ func (s *suite) run(groups []caseGroup) error {
 		return err
 	}
 	for _, g := range groups {
-		if err := s.runGroup(g); err != nil {
+		if err := s.runGroup(g); errors.Is(err, loopdisk.ErrUnavailable) {
+			fmt.Fprintf(os.Stderr, "compare suite: skipping %s: %v\n", g.name, err)
+			s.setup = nil
+		} else if err != nil {
 			return err
 		}
 	}

@@ -57,6 +57,8 @@ var (
 	byteCost   = measure{metric: cpuPerGiB, label: "CPU-s/GiB"}
 	ackLatency = measure{metric: "ack p99 ms", label: "ack p99, ms", latency: true}
 	endToEnd   = measure{metric: "end-to-end p99 ms", label: "end-to-end p99, ms", latency: true}
+
+	endToEndMedian = measure{metric: "end-to-end p50 ms", label: "end-to-end p50, ms", latency: true}
 )
 
 // groups returns the cases in the order in which they run. Outages have their own clusters,
@@ -74,6 +76,7 @@ func (s *suite) groups() []caseGroup {
 		manyProducers(three, &driver{name: "franz-go", build: buildFranz}),
 		flushing(three, java),
 		{name: "replicated", release: true, cases: replicated(three)},
+		flushingManyPartitions(&setup{nodes: 3, ownDisks: true, suspend: true, warmup: s.warmup}, java),
 		production(&setup{nodes: 3, secured: true, suspend: true, warmup: s.warmup}, java),
 		clientOutages(failing, java),
 		clientOutages(failing, librdkafka),

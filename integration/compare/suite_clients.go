@@ -10,7 +10,7 @@ var (
 	recordRate = measure{metric: "records/s", label: "records/s", higher: true}
 	recordCost = measure{metric: cpuPerRecord, label: "CPU per record, µs"}
 	// pacedMeasures are those of a load with a fixed rate.
-	pacedMeasures = []measure{recordCost, {metric: "end-to-end p50 ms", label: "end-to-end p50, ms", latency: true}, endToEnd}
+	pacedMeasures = []measure{recordCost, endToEndMedian, endToEnd}
 )
 
 func clientGroup(name string, d *driver) caseGroup {

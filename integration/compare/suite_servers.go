@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -35,6 +36,7 @@ type setup struct {
 	tls, floor bool
 	secured    bool // see production.go
 	suspend    bool // Kafka is suspended while another server runs
+	ownDisks   bool // each node has a file system on a loop device
 	// controllerOnly is one node without a broker. Each run starts it anew.
 	controllerOnly bool
 	settings       []string
@@ -141,6 +143,11 @@ func (s *servers) launchLocked(dir string, c contender, of *setup) (*target, err
 	if err := os.RemoveAll(tg.dir); err != nil {
 		return nil, err
 	}
+	if of.ownDisks {
+		if err := s.mountDisksLocked(tg, of.nodes); err != nil {
+			return nil, err
+		}
+	}
 	if of.controllerOnly {
 		tg.heap = controllerHeap
 	}
@@ -213,7 +220,7 @@ func (s *servers) startFloorLocked(dir string) error {
 }
 
 func (s *servers) stopLocked() (err error) {
-	for _, stop := range s.stops {
+	for _, stop := range slices.Backward(s.stops) { // the nodes end before their disks
 		err = errors.Join(err, stop())
 	}
 	s.stops = nil
