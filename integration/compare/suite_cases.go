@@ -115,11 +115,12 @@ func replicated(three *setup) []suiteCase {
 
 // transacting commits a number of transactions a second, or as many as it can for 0.
 func transacting(on *setup, rate int) suiteCase {
-	const rateMetric = "transactions/s"
+	const rateMetric, costMetric = "transactions/s", "server CPU ms each"
 	l := txnLoad{producers: 10, partitions: 6, replication: 3, touched: 3, records: 2, record: 100, rate: rate, timeout: suiteTimeout}
 	c := suiteCase{
 		name: "RF 3, ten transactional producers", setup: on, run: l.run, duration: 3 * time.Second, leadIn: leadIn,
-		warmup: time.Minute, cost: "server CPU ms each", measures: []measure{{metric: rateMetric, label: rateMetric, higher: true}},
+		warmup: time.Minute, cost: costMetric,
+		measures: []measure{{metric: rateMetric, label: rateMetric, higher: true}, {metric: costMetric, label: "CPU per transaction, ms"}},
 	}
 	if rate > 0 {
 		c.name = fmt.Sprintf("RF 3, %d transactions/s", rate)
