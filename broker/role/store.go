@@ -48,6 +48,7 @@ func (r *role) openStore(ctx context.Context, img *metadata.Image, dynamic confi
 	cfg.MaxOpenFiles = r.Budget.StorageFiles
 	cfg.MaxIndexBytes = r.Budget.IndexBytes
 	cfg.ResumeBytes = r.Simulation.ResumeBytes
+	cfg.SharedSyncLogs = r.Simulation.SharedSyncLogs
 	cfg.MaxProducerStates = r.Budget.ProducerStates
 	return storage.OpenStore(ctx, r.FS, dirs, cfg, r.Log)
 }

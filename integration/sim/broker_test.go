@@ -57,6 +57,10 @@ func (l *life) platform() host.Platform {
 			Loaded: l.loaded, Jitter: l.jitter(), Groups: l.slowGroups, BeforeTask: stagger, ResumeBytes: 256,
 		},
 	}
+	// A sync of the volume hides a missing sync of any file, so most seeds keep the default, which they rarely reach.
+	if n.w.mix.synced && n.w.seed%3 == 1 {
+		p.Simulation.SharedSyncLogs = 1
+	}
 	if n.w.mix.tiered {
 		p.Bucket, p.Source, p.Simulation.SweepInterval = n.bucket(), n.w.tiers.source, 500*time.Millisecond+37
 	}

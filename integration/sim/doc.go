@@ -40,7 +40,7 @@
 // min.insync.replicas=2, an idempotent producer and a consumer. Topics named wild… may
 // lose records. Power is cut at only one broker, and not in runs that kill others or
 // cancel reassignments, since two such faults exceed the guarantee. With
-// flush.messages=1 it is cut anywhere.
+// flush.messages=1 it is cut anywhere. In a third of those seeds, even one log syncs its whole volume.
 //
 // # Dynamic configs and directory moves
 //

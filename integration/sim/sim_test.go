@@ -263,7 +263,7 @@ func replayed() []uint64 {
 	if *oneSeed >= 0 {
 		return []uint64{uint64(*oneSeed)}
 	}
-	return []uint64{0, 1, 2}
+	return []uint64{0, 1, 2, 19} // the last has shared syncs
 }
 
 // differ says where two runs part.

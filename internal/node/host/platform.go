@@ -57,6 +57,8 @@ type Simulation struct {
 	ObjectBytes   int64
 	// ResumeBytes likewise replaces the growth that gives a log a resume point.
 	ResumeBytes int64
+	// SharedSyncLogs replaces the number of logs from which they share a sync of their volume.
+	SharedSyncLogs int
 }
 
 // Loaded is what a broker has once its logs are open.
