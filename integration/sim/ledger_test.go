@@ -23,6 +23,7 @@ type ledger struct {
 	byValue   map[string]*write
 	// lostBefore is the time of the last outage that may have lost records.
 	lostBefore time.Time
+	inOutage   bool
 }
 
 type transaction struct {

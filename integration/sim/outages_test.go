@@ -99,7 +99,7 @@ func (o *outages) writeBack(selects func(protocol.TopicPartition) bool) {
 // return a broker that stays away.
 func (o *outages) cut() (away *node) {
 	o.tracef("fault: all nodes lose power")
-	o.cutAt = time.Now()
+	o.cutAt, o.load.ledger.inOutage = time.Now(), true
 	if o.mix.losesRecords() {
 		o.load.ledger.lostBefore = o.cutAt
 	} else if o.rng.IntN(2) == 0 {
@@ -117,7 +117,7 @@ func (o *outages) cut() (away *node) {
 	}
 	o.drive(time.Second, nil)
 	o.load.ledger.settle(func(*actor) string { return o.lacksReplicas(2) })
-	o.endedAt = time.Now()
+	o.endedAt, o.load.ledger.inOutage = time.Now(), false
 	return away
 }
 

@@ -78,6 +78,9 @@ func (p *txnProducer) run() {
 func (p *txnProducer) init() bool {
 	req := kmsg.NewPtrInitProducerIDRequest()
 	req.TransactionalID, req.TransactionTimeoutMillis = &p.id, int32(txnTimeout.Milliseconds())
+	if p.w.mix.outages {
+		req.TransactionTimeoutMillis *= 2 // longer than an outage
+	}
 	if p.w.rng.IntN(2) == 0 {
 		req.ProducerID, req.ProducerEpoch = p.producerID, p.epoch
 	}
@@ -118,8 +121,8 @@ func (p *txnProducer) transact() bool {
 		ok = p.commitOffset(t)
 		p.think()
 	}
-	if t.began.Before(p.w.load.ledger.lostBefore) {
-		p.sleep(0, txnTimeout/2) // some transactions end during the outage, and some after it
+	for p.w.load.ledger.inOutage && t.number%4 > 0 && p.running() {
+		p.sleep(time.Millisecond, 100*time.Millisecond) // some transactions end during the outage, and most after it
 	}
 	switch {
 	case !ok:
