@@ -56,7 +56,7 @@ const (
 const (
 	LastEpoch Tag = 10_000 // a value in __transaction_state: package txnstate
 	Retired   Tag = 10_001 // a value in __transaction_state, empty: package txnstate
-	LossEpoch Tag = 10_001 // an offset's value in __consumer_offsets: broker/coordinator/group/lost_records.go
+	LossEpoch Tag = 10_001 // an offset's value in __consumer_offsets: package clusterstate
 	Copied    Tag = 10_300 // an offset's value in __consumer_offsets, empty: a mirror has copied it
 
 	Cause            = 10_000 // any metadata record; it is written last, and tags must ascend

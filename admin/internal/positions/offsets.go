@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/cluster/clusterstate"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
@@ -25,6 +26,7 @@ type key struct {
 type commit struct {
 	recordOffset, offset int64
 	metadata             string
+	age                  clusterstate.CommitAge
 }
 
 // offsets replays a partition of __consumer_offsets.
@@ -62,6 +64,11 @@ func (o *offsets) replay(b batch.Batch, rec batch.Record) error {
 		}
 		if v.TopicID == protocol.ZeroUUID || v.TopicID == id { // otherwise it is for an earlier topic of that name
 			c.offset, c.metadata = v.Offset, v.Metadata
+			c.age = clusterstate.CommitAge{
+				Epoch:    max(clusterstate.LossEpochOf(&v), protocol.LeaderEpoch(v.LeaderEpoch)),
+				TimeMs:   v.CommitTimestamp,
+				Untagged: v.Version < newestOffsetValue,
+			}
 		}
 	}
 	switch producer := b.ProducerID(); {
@@ -90,7 +97,7 @@ func (o *offsets) finish(commits func(int64) bool) (all []Position) {
 	}
 	for k, c := range o.committed {
 		if c.offset >= 0 {
-			all = append(all, Position{Group: k.group, Topic: k.topic, Partition: k.partition, Offset: c.offset, Metadata: c.metadata})
+			all = append(all, Position{Group: k.group, Topic: k.topic, Partition: k.partition, Offset: c.offset, Metadata: c.metadata, age: c.age})
 		}
 	}
 	return all

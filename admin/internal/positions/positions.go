@@ -11,7 +11,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/klamm/klamm/internal/cluster/clusterstate"
 	"github.com/klamm/klamm/internal/remote/point"
+	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
@@ -28,6 +30,14 @@ type Position struct {
 	Partition int32
 	Offset    int64
 	Metadata  string
+
+	age clusterstate.CommitAge
+}
+
+// OffsetIn returns the offset that a coordinator with the point's metadata would serve. That is lower if
+// an unclean election has given the offsets before it to other records.
+func (p Position) OffsetIn(img *metadata.Image) int64 {
+	return p.age.Lower(p.Offset, img.UncleanElections(protocol.TopicPartition{Topic: p.Topic, Partition: p.Partition}))
 }
 
 // replayer holds the state of one partition of an internal topic.

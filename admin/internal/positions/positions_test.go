@@ -1,6 +1,7 @@
 package positions
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -8,6 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/cluster/clusterstate"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
@@ -100,6 +104,31 @@ func TestShareStartOffsets(t *testing.T) {
 	} {
 		if err := feed(t, r, i, 0, false, step.rec); err != nil || result(r) != step.want {
 			t.Errorf("record %d: got start offset %d and error %v, want %d", i, result(r), err, step.want)
+		}
+	}
+}
+
+func TestPositionsFromBeforeAnUncleanElectionAreLowered(t *testing.T) {
+	delta := metadata.NewDelta(metadata.Empty())
+	partition := &record.Partition{TopicID: ordersID, UncleanElections: []record.UncleanElection{{LeaderEpoch: 3, From: 100}}}
+	if err := errors.Join(delta.Replay(&record.Topic{Name: "orders", TopicID: ordersID}), delta.Replay(partition)); err != nil {
+		t.Fatal(err)
+	}
+	for epoch, want := range map[protocol.LeaderEpoch]int64{0: 100, 3: 200} {
+		value := kmsg.OffsetCommitValue{Version: 4, Offset: 200, LeaderEpoch: -1}
+		clusterstate.SetLossEpoch(&value, epoch)
+		update := shareRecord(shareUpdate, 200, 300, 300, acknowledged)
+		update.Value[9] = byte(epoch) // the last byte of the leader epoch
+		for r, rec := range map[replayer]batch.Record{
+			newOffsets(map[string]protocol.UUID{"orders": ordersID}): {Key: offsetRecord(0, ordersID).Key, Value: value.AppendTo(nil)},
+			newShares(map[protocol.UUID]string{ordersID: "orders"}):  update,
+		} {
+			if err := feed(t, r, 0, 0, false, rec); err != nil {
+				t.Fatal(err)
+			}
+			if got := r.finish(nil)[0].OffsetIn(delta.Apply(1, 1, 0)); got != want {
+				t.Errorf("%T: a position from leader epoch %d is restored as %d, want %d", r, epoch, got, want)
+			}
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kbin"
 
+	"github.com/klamm/klamm/internal/cluster/clusterstate"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
@@ -18,8 +19,9 @@ const (
 
 // shareState is a start offset, or −1, and the offsets above it that will not be delivered again.
 type shareState struct {
-	start int64
-	done  []offsetRange
+	start       int64
+	done        []offsetRange
+	leaderEpoch protocol.LeaderEpoch
 }
 
 type offsetRange struct{ first, last int64 }
@@ -54,12 +56,12 @@ func (s *shares) replay(b batch.Batch, rec batch.Record) error {
 		return err
 	}
 	if old, ok := s.states[k]; ok && kind == shareUpdate {
-		next = shareState{max(old.start, next.start), append(old.done, next.done...)}
+		next = shareState{max(old.start, next.start), append(old.done, next.done...), max(old.leaderEpoch, next.leaderEpoch)}
 	}
 	// The stored start offset can lag behind the acknowledgements.
 	slices.SortFunc(next.done, func(a, b offsetRange) int { return cmp.Compare(a.first, b.first) })
 	for len(next.done) > 0 && next.done[0].first <= next.start {
-		next = shareState{max(next.start, next.done[0].last+1), next.done[1:]}
+		next.start, next.done = max(next.start, next.done[0].last+1), next.done[1:]
 	}
 	s.states[k] = next
 	return nil
@@ -75,7 +77,8 @@ func decodeShareState(value []byte, snapshot bool) (s shareState, _ error) {
 	if r.Int16() != 0 {
 		return s, errUndecodable
 	}
-	r.Span(4 * epochs)
+	r.Span(4 * (epochs - 1))
+	s.leaderEpoch = protocol.LeaderEpoch(r.Int32())
 	s.start = r.Int64()
 	r.Span(8 * timestamps)
 	for n := r.CompactArrayLen(); n > 0 && r.Ok(); n-- {
@@ -94,7 +97,8 @@ func decodeShareState(value []byte, snapshot bool) (s shareState, _ error) {
 func (s *shares) finish(func(int64) bool) (all []Position) {
 	for k, state := range s.states {
 		if state.start >= 0 {
-			all = append(all, Position{Group: k.group, Share: true, Topic: k.topic, Partition: k.partition, Offset: state.start})
+			age := clusterstate.CommitAge{Epoch: state.leaderEpoch}
+			all = append(all, Position{Group: k.group, Share: true, Topic: k.topic, Partition: k.partition, Offset: state.start, age: age})
 		}
 	}
 	return all

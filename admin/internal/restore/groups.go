@@ -58,6 +58,7 @@ func (p *Plan) planGroups(ctx context.Context) error {
 		} else if at.Partition < 0 || int(at.Partition) >= t.Partitions {
 			continue
 		}
+		at.Offset = at.OffsetIn(p.image)
 		if !p.Atomic { // the group must not pass over the records that get the missing offsets
 			at.Offset = min(at.Offset, t.backup.Partitions[at.Partition].End)
 		}

@@ -2,9 +2,9 @@ package group
 
 import (
 	"fmt"
-	"time"
 
 	"github.com/klamm/klamm/broker/coordinator"
+	"github.com/klamm/klamm/internal/cluster/clusterstate"
 	"github.com/klamm/klamm/internal/wire/explain"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
@@ -20,33 +20,19 @@ import (
 // A running member has its position in memory. If it commits one that may be from before the election, it is
 // removed, so that it joins again and fetches the lowered offset.
 
-// clockAllowance is how far a coordinator's clock may be ahead of the controller's. Kafka and earlier
-// releases do not record the election, so only the time shows that their commits are from after it.
-const clockAllowance = time.Hour
-
 // electionsOf returns a partition's unclean elections whose first offsets are known.
 func (m *Machine) electionsOf(p TopicIDPartition) metadata.UncleanElections {
 	return m.cfg.Broker.Image().UncleanElections(protocol.TopicPartition{Topic: p.Topic, Partition: p.Partition}).After(0)
 }
 
-// missed returns the elections that came after the offset.
-func (o offset) missed(elections metadata.UncleanElections) metadata.UncleanElections {
-	allowanceMs := clockAllowance.Milliseconds()
-	if o.expireMs >= 0 {
-		allowanceMs = 0 // such a record has no tagged fields
-	}
-	// An old leader epoch proves nothing, because some clients commit the same one for ever.
-	elections = elections.After(max(o.lossEpoch, protocol.LeaderEpoch(o.leaderEpoch)))
-	for len(elections) > 0 && o.commitMs > elections[0].TimeMs+allowanceMs {
-		elections = elections[1:]
-	}
-	return elections
+func (o offset) age() clusterstate.CommitAge {
+	return clusterstate.CommitAge{Epoch: max(o.lossEpoch, protocol.LeaderEpoch(o.leaderEpoch)), TimeMs: o.commitMs, Untagged: o.expireMs >= 0}
 }
 
 // lowered returns the offset from which a group misses no record of a partition.
 func (m *Machine) lowered(p TopicIDPartition, o offset) offset {
-	if missed := o.missed(m.electionsOf(p)); len(missed) > 0 && o.offset > missed[0].From {
-		o.offset, o.leaderEpoch = missed[0].From, -1
+	if lowered := o.age().Lower(o.offset, m.electionsOf(p)); lowered < o.offset {
+		o.offset, o.leaderEpoch = lowered, -1
 	}
 	return o
 }
@@ -83,7 +69,7 @@ func (m *Machine) missedByMember(e *Commit, o NewOffset, elections metadata.Uncl
 	if !isMember || !isStored {
 		return nil // without an offset to return to, a member could skip even more
 	}
-	missed := stored.missed(elections).After(protocol.LeaderEpoch(o.LeaderEpoch))
+	missed := stored.age().Missed(elections).After(protocol.LeaderEpoch(o.LeaderEpoch))
 	for len(missed) > 0 && joinedAt > missed[0].MetadataOffset {
 		missed = missed[1:]
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/internal/group/grouprecord"
+	"github.com/klamm/klamm/internal/cluster/clusterstate"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 )
@@ -66,9 +67,7 @@ func offsetRecord(group, topic string, partition int32, o offset) coordinator.Re
 	if o.copied {
 		wire.Copied.Set(&value.UnknownTags, nil)
 	}
-	if o.lossEpoch > 0 {
-		wire.LossEpoch.Set(&value.UnknownTags, binary.BigEndian.AppendUint32(nil, uint32(o.lossEpoch)))
-	}
+	clusterstate.SetLossEpoch(&value, o.lossEpoch)
 	encoded := value.AppendTo(make([]byte, 0, offsetValueOverhead+len(o.metadata)))
 	return coordinator.Record{Key: offsetRecordKey(group, topic, partition), Value: encoded}
 }
@@ -173,9 +172,7 @@ func (m *Machine) replayOffset(rec coordinator.Record) error {
 	o := offset{
 		topicID: value.TopicID, offset: value.Offset, leaderEpoch: value.LeaderEpoch, metadata: value.Metadata,
 		commitMs: value.CommitTimestamp, expireMs: value.ExpireTimestamp, copied: wire.Copied.In(&value.UnknownTags),
-	}
-	if field := wire.LossEpoch.Value(&value.UnknownTags); len(field) == 4 {
-		o.lossEpoch = protocol.LeaderEpoch(binary.BigEndian.Uint32(field))
+		lossEpoch: clusterstate.LossEpochOf(&value),
 	}
 	m.ensureGroup(key.Group)
 	if rec.Transactional {
