@@ -3,6 +3,7 @@ package txnstate
 import (
 	"slices"
 
+	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -42,7 +43,7 @@ func (t *turn) replaceProducer(e Init) error {
 }
 
 // checkCommit refuses the commit of the ongoing transaction if one of its partitions has had an unclean
-// election since it began.
+// election since it began. While one may be about to have one, the producer must retry.
 func (t *turn) checkCommit() error {
 	img := t.cfg.Image()
 	i := slices.IndexFunc(t.x.partitions, func(tp protocol.TopicPartition) bool {
@@ -55,10 +56,22 @@ func (t *turn) checkCommit() error {
 			return t.x.startMs <= e.TimeMs // only a transaction that was loaded depends on two clocks
 		}
 	})
+	if i < 0 && slices.ContainsFunc(t.x.partitions, func(tp protocol.TopicPartition) bool { return awaitsRecovery(img, tp) }) {
+		return protocol.ErrConcurrentTransactions
+	}
 	if i < 0 {
 		return nil
 	}
 	t.log.Warn().Str("transactional_id", t.id).Str("topic", t.x.partitions[i].Topic).Int32("partition", t.x.partitions[i].Partition).
 		Msg("refused a commit, because an unclean election may have lost records of the transaction; the producer must abort it")
 	return protocol.ErrTransactionAbortable
+}
+
+// awaitsRecovery reports whether a partition has no leader, and no eligible replica has shut down cleanly.
+func awaitsRecovery(img *metadata.Image, tp protocol.TopicPartition) bool {
+	p, ok := img.Partition(tp)
+	return ok && p.Leader == protocol.NoNode && !slices.ContainsFunc(slices.Concat(p.ISR, p.ELR), func(id protocol.NodeID) bool {
+		b, ok := img.Broker(id)
+		return ok && b.InControlledShutdown
+	})
 }
