@@ -72,8 +72,8 @@ type member struct {
 	assignment           []byte
 	isNew                bool // waits for its first assignment
 	join, sync           coordinator.Token
-	joinedAt             int64 // see Machine.joinedAt
-	bytes                int   // charged for it, without protocols and assignment
+	joined               joinTime
+	bytes                int // charged for it, without protocols and assignment
 }
 
 func newGroup(name string, memory *Memory) *group {

@@ -220,7 +220,7 @@ func (t *turn) addMember(to coordinator.Token, e Join, g *group, id string) {
 	m := &member{
 		id: id, instance: req.InstanceID, clientID: e.ClientID, clientHost: e.ClientHost,
 		rebalanceTimeoutMs: req.RebalanceTimeoutMillis, sessionTimeoutMs: req.SessionTimeoutMillis,
-		protocols: req.Protocols, assignment: []byte{}, isNew: true, join: to, joinedAt: t.cfg.Broker.Image().Offset(),
+		protocols: req.Protocols, assignment: []byte{}, isNew: true, join: to, joined: t.joinsNow(),
 	}
 	if g.state == preparing && g.previous == empty {
 		g.newcomers = true
@@ -244,7 +244,7 @@ func (t *turn) replaceStatic(to coordinator.Token, e Join, g *group, old *member
 	t.cancel(sessionKey(g.name, old.id))
 	m := old
 	g.rename(m, id)
-	m.isNew, m.joinedAt = false, t.cfg.Broker.Image().Offset()
+	m.isNew, m.joined = false, t.joinsNow()
 	t.update(g, m, req, to)
 	t.session(g, m)
 	t.log.Info().Str("group", g.name).Str("member", id).Str("replaced", before.id).Msg("static member rejoined with a new member ID")

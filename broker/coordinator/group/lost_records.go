@@ -4,9 +4,11 @@ import (
 	"fmt"
 
 	"github.com/klamm/klamm/broker/coordinator"
+	"github.com/klamm/klamm/broker/internal/group/grouprecord"
 	"github.com/klamm/klamm/internal/cluster/clusterstate"
 	"github.com/klamm/klamm/internal/wire/explain"
 	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -37,9 +39,10 @@ func (m *Machine) lowered(p TopicIDPartition, o offset) offset {
 	return o
 }
 
-// checkPositions returns the lossEpoch of a commit's offsets by their index, for those that have one. It
-// refuses the commit of a member that may be skipping records, and has the member removed.
-func (t *turn) checkPositions(e *Commit) (lossEpochs map[int]protocol.LeaderEpoch, err error) {
+// checkPositions returns the lossEpoch of a commit's offsets by their index, for those that have one. If the
+// member may be skipping records, it reports false, and positionLost replies.
+func (t *turn) checkPositions(to coordinator.Token, e *Commit) (lossEpochs map[int]protocol.LeaderEpoch, ok bool) {
+	var detail string
 	for i, o := range e.Offsets {
 		elections := t.electionsOf(o.TopicIDPartition)
 		if len(elections) == 0 {
@@ -54,44 +57,92 @@ func (t *turn) checkPositions(e *Commit) (lossEpochs map[int]protocol.LeaderEpoc
 		case o.Offset <= missed[0].From:
 			lossEpochs[i] = missed[0].LeaderEpoch - 1 // it may have fetched more than it has processed
 		default:
-			detail := fmt.Sprintf("it may have read records of %s-%d that an unclean election has lost", o.Topic, o.Partition)
-			t.timer("position "+sessionKey(e.Group, e.Member), 0, positionLost{e.Group, e.Member, detail})
-			return nil, protocol.ErrUnknownMemberID
+			detail = fmt.Sprintf("it may have read records of %s-%d that an unclean election has lost", o.Topic, o.Partition)
+			t.ensureOffset(e.Group, o.TopicIDPartition, missed[0])
 		}
 	}
-	return lossEpochs, nil
+	if detail != "" {
+		t.timer(fmt.Sprint("position ", to), 0, positionLost{to, e.Group, e.Member, detail})
+	}
+	return lossEpochs, detail == ""
+}
+
+// ensureOffset gives a group without an offset the first one after an election. By auto.offset.reset, it
+// could skip even more.
+func (t *turn) ensureOffset(group string, p TopicIDPartition, e record.UncleanElection) {
+	if _, isStored := t.offsets.find(group, p); isStored || t.pending.has(group, p.Topic, p.Partition) {
+		return
+	}
+	t.add(offsetRecord(group, p.Topic, p.Partition, offset{
+		topicID: p.ID, offset: e.From, leaderEpoch: -1, lossEpoch: e.LeaderEpoch - 1, commitMs: e.TimeMs, expireMs: -1,
+	}))
 }
 
 // missedByMember returns the elections from before which the member of a commit may have its position.
-func (m *Machine) missedByMember(e *Commit, o NewOffset, elections metadata.UncleanElections) metadata.UncleanElections {
-	joinedAt, isMember := m.joinedAt(e.Group, e.Member)
-	stored, isStored := m.offsets.find(e.Group, o.TopicIDPartition)
-	if !isMember || !isStored {
-		return nil // without an offset to return to, a member could skip even more
+func (t *turn) missedByMember(e *Commit, o NewOffset, elections metadata.UncleanElections) metadata.UncleanElections {
+	joined, isMember := t.joinTimeOf(e.Group, e.Member)
+	if !isMember {
+		return nil
 	}
-	missed := stored.age().Missed(elections).After(protocol.LeaderEpoch(o.LeaderEpoch))
-	for len(missed) > 0 && joinedAt > missed[0].MetadataOffset {
+	// Long after an election, a first offset more likely belongs to a new subscription.
+	age := clusterstate.CommitAge{TimeMs: nowMs(t.now)}
+	if stored, ok := t.offsets.find(e.Group, o.TopicIDPartition); ok {
+		age = stored.age()
+	}
+	missed := age.Missed(elections).After(protocol.LeaderEpoch(o.LeaderEpoch))
+	for len(missed) > 0 && joined.isAfter(missed[0]) {
 		missed = missed[1:]
 	}
 	return missed
 }
 
-// joinedAt returns the offset of the metadata with which a member joined, or 0 if it was loaded.
-func (m *Machine) joinedAt(group, id string) (metadataOffset int64, isMember bool) {
-	if g := m.modern[group]; g != nil && g.members[id] != nil {
-		return g.members[id].joinedAt, true
-	}
-	if g := m.groups[group]; g != nil && g.byID[id] != nil {
-		return g.byID[id].joinedAt, true
-	}
-	return 0, false
+// joinTime says when a member joined.
+type joinTime struct {
+	// metadataOffset is set if this machine has admitted the member.
+	metadataOffset int64
+	// recordMs is set if the member was loaded. Only such a member depends on two clocks.
+	recordMs int64
 }
 
-// positionLost removes a member. It is an event of its own, because commits share their batches.
-type positionLost struct{ group, member, detail string }
+func (j joinTime) isAfter(e record.UncleanElection) bool {
+	return j.metadataOffset > e.MetadataOffset || j.recordMs > e.TimeMs
+}
+
+func (m *Machine) joinsNow() joinTime { return joinTime{metadataOffset: m.cfg.Broker.Image().Offset()} }
+
+// noteModernMember sets the joinTime of a member at the first record that names it.
+func (m *Machine) noteModernMember(key grouprecord.Key, rec coordinator.Record) {
+	g := m.modern[key.Group]
+	switch {
+	case g == nil || g.members[key.Name] == nil || g.members[key.Name].joined != joinTime{}:
+	case m.loadedAt.IsZero():
+		g.members[key.Name].joined = joinTime{recordMs: rec.TimestampMs}
+	default:
+		g.members[key.Name].joined = m.joinsNow()
+	}
+}
+
+func (m *Machine) joinTimeOf(group, id string) (_ joinTime, isMember bool) {
+	if g := m.modern[group]; g != nil && g.members[id] != nil {
+		return g.members[id].joined, true
+	}
+	if g := m.groups[group]; g != nil && g.byID[id] != nil {
+		return g.byID[id].joined, true
+	}
+	return joinTime{}, false
+}
+
+// positionLost removes a member, and then refuses its commit. It is an event of its own, because commits
+// share their batches. A static member that learned of it earlier could be fenced by its own old member ID.
+type positionLost struct {
+	to                    coordinator.Token
+	group, member, detail string
+}
 
 func (t *turn) positionLost(e positionLost) {
-	if _, isMember := t.joinedAt(e.group, e.member); !isMember {
+	refuse := func(t *turn) { t.refuse(e.to, protocol.ErrUnknownMemberID) }
+	if _, isMember := t.joinTimeOf(e.group, e.member); !isMember {
+		refuse(t)
 		return
 	}
 	t.log.Info().Str("group", e.group).Str("member", e.member).Str("detail", e.detail).
@@ -99,10 +150,11 @@ func (t *turn) positionLost(e positionLost) {
 	if g := t.modern[e.group]; g != nil {
 		m := g.members[e.member]
 		cause := memberEvent(explain.Removed, m.id, &m.subscription, e.detail)
-		t.removeMembers(coordinator.NoToken, g, []*modernMember{m}, []explain.Event{cause}, func(*turn) {})
+		t.removeMembers(e.to, g, []*modernMember{m}, []explain.Event{cause}, refuse)
 		return
 	}
 	g := t.groups[e.group]
 	t.cancel(sessionKey(e.group, e.member))
 	t.removeClassic(g, g.byID[e.member], explain.Removed, e.detail)
+	refuse(t)
 }

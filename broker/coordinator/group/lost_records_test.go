@@ -37,6 +37,7 @@ func (s *lossScript) elect(from int64) {
 func (s *lossScript) ask(event any) (reply coordinator.Reply) {
 	s.onReply = func(r coordinator.Reply) { reply = r }
 	s.call(event)
+	s.advance(0)
 	return reply
 }
 
@@ -49,7 +50,6 @@ func (s *lossScript) commit(by Commit, offset int64, leaderEpoch int32, want err
 	if err := s.ask(by).Err; !errors.Is(err, want) {
 		s.t.Fatalf("the commit of offset %d returns %v, want %v", offset, err, want)
 	}
-	s.advance(0)
 }
 
 func (s *lossScript) wantOffset(want int64) {
@@ -105,6 +105,15 @@ func TestMemberThatMayHaveReadLostRecordsJoinsAgain(t *testing.T) {
 			return Commit{Member: "m", Generation: g.members["m"].epoch, RetentionMs: -1, FromNine: true}
 		},
 	} {
+		t.Run(name+" without an offset", func(t *testing.T) {
+			s := &lossScript{script: newScript(), t: t}
+			member := join(s)
+			s.elect(100)
+			s.commit(member, 210, -1, protocol.ErrUnknownMemberID)
+			s.wantOffset(100)
+			s.commit(join(s), 210, -1, nil)
+			s.wantOffset(210)
+		})
 		t.Run(name, func(t *testing.T) {
 			s := &lossScript{script: newScript(), t: t}
 			member := join(s)
@@ -113,12 +122,13 @@ func TestMemberThatMayHaveReadLostRecordsJoinsAgain(t *testing.T) {
 			s.load()
 			s.commit(member, 90, -1, nil)
 			s.commit(member, 210, -1, protocol.ErrUnknownMemberID)
-			if _, isMember := s.m.joinedAt("g", member.Member); isMember {
+			if _, isMember := s.m.joinTimeOf("g", member.Member); isMember {
 				t.Fatal("the member is still in the group")
 			}
 			s.wantOffset(90)
 
 			member = join(s)
+			s.load()
 			s.commit(member, 210, -1, nil)
 			s.load()
 			s.commit(member, 220, -1, nil)

@@ -279,9 +279,6 @@ func (t *turn) sessionTimeout(g *modernGroup, m *modernMember) time.Duration {
 }
 
 func (t *turn) restartSession(g *modernGroup, m *modernMember) {
-	if m.lastHeartbeat.IsZero() {
-		m.joinedAt = t.cfg.Broker.Image().Offset()
-	}
 	m.lastHeartbeat = t.now
 	t.timer(sessionKey(g.name, m.id), t.sessionTimeout(g, m), memberExpired{g.name, m.id, explain.SessionTimeout})
 }
@@ -324,9 +321,7 @@ func (t *turn) expireMember(e memberExpired) {
 // resumeModern starts the timers of a group that was loaded.
 func (t *turn) resumeModern(g *modernGroup) {
 	for _, m := range g.sortedMembers() {
-		t.restartSession(g, m)
-		m.joinedAt = 0
-		if m.phase == unrevoked && m.epoch != staticLeaveEpoch {
+		if t.restartSession(g, m); m.phase == unrevoked && m.epoch != staticLeaveEpoch {
 			t.setDeadline(g, m)
 		}
 	}

@@ -103,8 +103,8 @@ type modernMember struct {
 	progress
 
 	// Not persisted.
-	changes               int   // counts its requests and replayed records
-	joinedAt              int64 // see Machine.joinedAt
+	changes               int // counts its requests and replayed records
+	joined                joinTime
 	lastHeartbeat         time.Time
 	deadline              time.Time // for its part in a rebalance; zero if there is none
 	taskOffsets, taskEnds []kmsg.TaskOffset

@@ -52,9 +52,8 @@ func (t *turn) commit(to coordinator.Token, e Commit) {
 		t.refuse(to, err)
 		return
 	}
-	lossEpochs, err := t.checkPositions(&e)
-	if err != nil {
-		t.refuse(to, err)
+	lossEpochs, ok := t.checkPositions(to, &e)
+	if !ok {
 		return
 	}
 	if e.Transaction != nil {

@@ -139,6 +139,7 @@ func (m *Machine) replay(rec coordinator.Record) error {
 		if key.Type == grouprecord.ConsumerGroupKey && rec.Value == nil {
 			m.downgrade.group, m.downgrade.offset = key.Group, rec.Offset+1
 		}
+		defer m.noteModernMember(key, rec)
 		return m.replayModern(key, rec.Value)
 	case errors.Is(err, grouprecord.ErrUnknownType) && m.unknown != nil:
 		m.unknown[key.Type]++
@@ -242,6 +243,7 @@ func (g *group) addLoaded(value *kmsg.GroupMetadataValue, r kmsg.GroupMetadataVa
 		id: r.MemberID, instance: r.InstanceID, clientID: r.ClientID, clientHost: r.ClientHost,
 		rebalanceTimeoutMs: r.RebalanceTimeoutMillis, sessionTimeoutMs: r.SessionTimeoutMillis,
 		assignment: r.Assignment,
+		joined:     joinTime{recordMs: g.sinceMs}, // it has joined this generation
 		protocols:  []kmsg.JoinGroupRequestProtocol{{Name: g.protocolName(), Metadata: r.Subscription}},
 	}
 	if value.Version < 1 || m.rebalanceTimeoutMs == -1 {

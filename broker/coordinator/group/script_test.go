@@ -79,7 +79,7 @@ func (s *script) follow(o coordinator.Outcome) {
 		if len(o.Records) > 0 {
 			if err = s.fail; err == nil {
 				for _, r := range o.Records {
-					r.Offset = int64(len(s.log))
+					r.Offset, r.TimestampMs = int64(len(s.log)), s.now.UnixMilli()
 					s.log = append(s.log, r)
 					if !s.quiet {
 						fmt.Fprintf(&s.out, "%d: %s\n", r.Offset, text(r))
