@@ -56,6 +56,20 @@ func (c *Client) queryLogs(ctx context.Context, broker int32, query logreport.Qu
 	return result, err == nil, err
 }
 
+// queryAllPages repeats a query until the broker has listed all its losses.
+func (c *Client) queryAllPages(ctx context.Context, broker int32, query logreport.Query) (logreport.Result, error) {
+	var losses []logreport.Loss
+	for {
+		result, _, err := c.queryLogs(ctx, broker, query)
+		losses = append(losses, result.Losses...)
+		if err != nil || result.Next <= query.Skip {
+			result.Losses = losses
+			return result, err
+		}
+		query.Skip = result.Next
+	}
+}
+
 // queryBrokers asks brokers in parallel, and returns a result and an error for each.
 func (c *Client) queryBrokers(ctx context.Context, brokers []Broker, query logreport.Query) ([]logreport.Result, []error) {
 	results, errs := make([]logreport.Result, len(brokers)), make([]error, len(brokers))
@@ -65,7 +79,7 @@ func (c *Client) queryBrokers(ctx context.Context, brokers []Broker, query logre
 			errs[i] = errors.New("it is not running")
 			continue
 		}
-		queries.Go(func() { results[i], _, errs[i] = c.queryLogs(ctx, b.ID, query) })
+		queries.Go(func() { results[i], errs[i] = c.queryAllPages(ctx, b.ID, query) })
 	}
 	queries.Wait()
 	return results, errs
@@ -124,10 +138,11 @@ func (c *Client) AcknowledgeLosses(ctx context.Context, losses []Loss) ([]Loss, 
 			broker := pending[0].Broker
 			var release logreport.Release
 			pending = slices.DeleteFunc(pending, func(l Loss) bool {
-				if l.Broker == broker {
+				fits := l.Broker == broker && len(release.Paths) < logreport.MaxLosses
+				if fits {
 					release.Paths = append(release.Paths, l.Path)
 				}
-				return l.Broker == broker
+				return fits
 			})
 			released, err := c.releaseLosses(ctx, broker, release)
 			for _, loss := range released {

@@ -55,8 +55,13 @@ func (h logReports) query(_ context.Context, _ *server.Request, query logreport.
 	if h.replicas != nil {
 		losses = append(h.replicas.ElectionLosses(), losses...)
 	}
-	listed := min(len(losses), logreport.MaxLosses)
-	return logreport.Result{Losses: losses[:listed], Omitted: len(losses) - listed}, nil
+	first := min(max(query.Skip, 0), len(losses))
+	end := min(first+logreport.MaxLosses, len(losses))
+	result := logreport.Result{Losses: losses[first:end], Omitted: len(losses) - end}
+	if result.Omitted > 0 {
+		result.Next = end
+	}
+	return result, nil
 }
 
 func (h logReports) release(ctx context.Context, _ *server.Request, release logreport.Release) (result logreport.Result, err error) {

@@ -18,6 +18,8 @@ var (
 type Query struct {
 	Replica *protocol.TopicPartition `json:"replica,omitempty"`
 	Damage  bool                     `json:"damage,omitempty"`
+	// Skip is the number of losses that earlier results have listed.
+	Skip int `json:"skip,omitempty"`
 }
 
 // Release asks a broker to remove losses, with their copies. It names them by path, so that
@@ -35,9 +37,11 @@ const MaxLosses = 10_000
 type Result struct {
 	// Replica is nil if it was not asked for, or the broker does not have it.
 	Replica *Replica `json:"replica,omitempty"`
-	// Losses are the oldest ones, or those that were released. Omitted counts the others.
+	// Losses are the first ones, or those that were released. Omitted counts those after them.
 	Losses  []Loss `json:"losses,omitempty"`
 	Omitted int    `json:"omitted,omitempty"`
+	// Next is the Query.Skip that lists the omitted ones. It is 0 if there are none, or the broker ignores Skip.
+	Next int `json:"next,omitempty"`
 	// Damage is nil unless the broker has understood a Query for it.
 	Damage []Damage `json:"damage,omitzero"`
 	// Error says why a Release has stopped.
