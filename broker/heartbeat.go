@@ -12,7 +12,6 @@ import (
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/internal/wire/liveness"
-	"github.com/klamm/klamm/internal/wire/logreport"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -57,8 +56,6 @@ type heartbeater struct {
 	// These belong to the goroutine of run.
 	failures  int // consecutive heartbeats without a response
 	lastError protocol.Error
-	// previous is the last Ack that named the previous registration, or nil.
-	previous *logreport.Ack
 }
 
 func newHeartbeater(cfg *Config, log zerolog.Logger, epoch protocol.BrokerEpoch, offset func() int64, offline func() []protocol.UUID) *heartbeater {

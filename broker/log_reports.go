@@ -25,25 +25,13 @@ func (b *Broker) ReportLogs(r LogReporter) { b.heartbeater.Load().logs.Store(&r)
 func (h *heartbeater) addLogReport(req *kmsg.BrokerHeartbeatRequest) (onResponse func(*kmsg.BrokerHeartbeatResponse), pending bool) {
 	logs := h.logs.Load()
 	if logs == nil {
-		return func(resp *kmsg.BrokerHeartbeatResponse) { h.noteAck(resp) }, false
+		return func(*kmsg.BrokerHeartbeatResponse) {}, false
 	}
 	report := (*logs).LogReport()
 	report.Tag(&req.UnknownTags)
 	return func(resp *kmsg.BrokerHeartbeatResponse) {
-		(*logs).LogReportAnswered(h.noteAck(resp))
+		(*logs).LogReportAnswered(logreport.AckOf(&resp.UnknownTags))
 	}, len(report.Logs) > 0
-}
-
-// noteAck returns the Ack of a response. Only the controller that has registered the broker knows its
-// previous registration, and another one may be active when a long recovery ends.
-func (h *heartbeater) noteAck(resp *kmsg.BrokerHeartbeatResponse) (ack logreport.Ack, compares bool) {
-	ack, compares = logreport.AckOf(&resp.UnknownTags)
-	if ack.PreviousEpoch >= 0 {
-		h.previous = new(ack)
-	} else if h.previous != nil {
-		ack = *h.previous
-	}
-	return ack, compares
 }
 
 func (h *heartbeater) logReportDue() bool {

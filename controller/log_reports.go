@@ -5,6 +5,7 @@ import (
 
 	"github.com/klamm/klamm/internal/wire/logreport"
 	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -42,6 +43,15 @@ func (s *sessions) historyAfter(old *metadata.Broker, epoch protocol.BrokerEpoch
 		return b.previous, false
 	}
 	return &logreport.Ack{PreviousEpoch: old.Epoch, Served: b.served}, false
+}
+
+// setServedEpoch stores the previous registration in the record of a new one, for later controllers.
+func setServedEpoch(records []record.Record, previous *logreport.Ack) {
+	for _, rec := range records {
+		if r, ok := rec.(*record.RegisterBroker); ok && previous != nil {
+			r.ServedEpoch = max(previous.PreviousEpoch, 0)
+		}
+	}
 }
 
 // ack returns the response to a broker's log report.

@@ -31,6 +31,9 @@ func (c *Controller) RegisterBroker(req *kmsg.BrokerRegistrationRequest, deadlin
 		*epoch = e
 		old, _ := a.pending.Broker(id)
 		previous, served := a.sessions.historyAfter(old, e)
+		if !served {
+			setServedEpoch(records, previous)
+		}
 		return decision{records: records, then: func(first, last int64) {
 			a.sessions.registered(id, last, int64(e) == first, now)
 			a.sessions.of[id].previous, a.sessions.of[id].served = previous, served
@@ -66,9 +69,8 @@ func (c *Controller) Heartbeat(req *kmsg.BrokerHeartbeatRequest, deadline time.T
 			a.noteLogs(b, logs, p.op.received)
 		}
 		d, err := c.heartbeat(a, req, report, marked, p.op.received, resp)
-		// A broker that still loads its logs gets it too, because the next controller would not know it.
-		if ack := a.sessions.ack(id); err == nil && (logs != nil || req.WantFence && ack.PreviousEpoch >= 0) {
-			ack.Tag(&(*resp).UnknownTags)
+		if err == nil && logs != nil {
+			a.sessions.ack(id).Tag(&(*resp).UnknownTags)
 		}
 		return d, err
 	})

@@ -33,7 +33,7 @@ type session struct {
 	expiring bool          // an op to fence the broker is queued
 	progress decide.Progress
 
-	// previous describes the broker's earlier registrations, if this controller has registered it.
+	// previous describes the broker's earlier registrations, if this controller or the metadata knows them.
 	// served is set once the controller has seen the current one unfenced, and unfencedSince is the
 	// time of the unfenced broker's first heartbeat.
 	previous      *logreport.Ack
@@ -83,6 +83,9 @@ func newSessions(timeout time.Duration, own protocol.NodeID, img *metadata.Image
 			p.ShutDown = img.Offset()
 		}
 		s.of[b.ID] = &session{heard: now, granted: true, served: !b.Fenced, progress: p}
+		if b.ServedEpoch > 0 {
+			s.of[b.ID].previous = &logreport.Ack{PreviousEpoch: b.ServedEpoch}
+		}
 	}
 	return s
 }

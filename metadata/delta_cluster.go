@@ -8,6 +8,9 @@ import (
 )
 
 func (d *Delta) putBroker(b *Broker) {
+	if !b.Fenced {
+		b.ServedEpoch = 0
+	}
 	d.brokers.Set(brokerEntry{id: b.ID, broker: b})
 	d.changedBrokers.add(b.ID)
 }
@@ -24,6 +27,7 @@ func (d *Delta) registerBroker(r *record.RegisterBroker) {
 		InControlledShutdown: r.InControlledShutdown,
 		LogDirs:              r.LogDirs,
 		CordonedLogDirs:      r.CordonedLogDirs,
+		ServedEpoch:          r.ServedEpoch,
 	})
 }
 

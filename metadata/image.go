@@ -33,6 +33,9 @@ type Broker struct {
 	InControlledShutdown bool
 	LogDirs              []protocol.UUID
 	CordonedLogDirs      []protocol.UUID
+	// ServedEpoch is the epoch of the last earlier registration that may have been unfenced. It is 0 once
+	// this one has been, or if it is unknown. Kafka and older releases drop it, so it is not part of the Digest.
+	ServedEpoch protocol.BrokerEpoch
 }
 
 // Controller is one controller's registration.

@@ -76,6 +76,7 @@ func (b *Broker) Record() *record.RegisterBroker {
 		InControlledShutdown: b.InControlledShutdown,
 		LogDirs:              b.LogDirs,
 		CordonedLogDirs:      b.CordonedLogDirs,
+		ServedEpoch:          b.ServedEpoch,
 	}
 }
 

@@ -4,8 +4,10 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/klamm/klamm/broker/internal/repair"
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/wire/logreport"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
@@ -39,6 +41,8 @@ type startup struct {
 	unconfirmed partitionSet[origin]
 	// compares is set while the active controller uses the log reports for elections.
 	compares atomic.Bool
+	// recorded is closed once this process has tried to record itself in the directories.
+	recorded chan struct{}
 
 	mu sync.Mutex // a leaf
 	// previous describes the broker's previous registration, once a controller has responded.
@@ -53,7 +57,7 @@ type startup struct {
 func (s *startup) read(logs *storage.Store) {
 	s.boots, s.flushed = map[*storage.Dir]storage.Boot{}, map[*storage.Dir]storage.FlushedTopics{}
 	s.saved, s.untrusted = map[*storage.Dir]bool{}, map[*storage.Dir]bool{}
-	s.reached = logs.ShortLogs()
+	s.reached, s.recorded = logs.ShortLogs(), make(chan struct{})
 	for _, d := range logs.Dirs() {
 		if d.Err() != nil {
 			continue
@@ -103,11 +107,37 @@ func (r *storeRecovery) restoredFromCopy() bool {
 	})
 }
 
-// saveBoots records this process in each directory whose logs are known to be whole.
-func (r *storeRecovery) saveBoots() {
+// recordProcess leaves the evidence for the next process, once the previous one is known.
+func (r *storeRecovery) recordProcess() {
 	if _, known := r.startup.previousRegistration(); !known {
 		return
 	}
+	r.saveBoots()
+	if !wait.IsClosed(r.startup.recorded) {
+		r.saveFlushedTopics() // the topics of the previous process need not wait for the syncs
+		close(r.startup.recorded)
+	}
+	r.settleFlushMode()
+}
+
+// recordWait limits how long a heartbeat waits for recordProcess. It is far below a session timeout.
+const recordWait = 250 * time.Millisecond
+
+// awaitRecord delays the report that gets this broker elected. From then on, the evidence of the previous
+// process no longer counts, so a crash before recordProcess would be reported as a loss.
+func (r *storeRecovery) awaitRecord() {
+	if wait.IsClosed(r.startup.recorded) {
+		return
+	}
+	r.notify()
+	select {
+	case <-r.startup.recorded:
+	case <-time.After(recordWait):
+	}
+}
+
+// saveBoots records this process in each directory whose logs are known to be whole.
+func (r *storeRecovery) saveBoots() {
 	for _, d := range r.logs.Dirs() {
 		if r.startup.saved[d] || d.Err() != nil {
 			continue
@@ -191,13 +221,14 @@ func (r *storeRecovery) addEvidence(p *Partition, l *logreport.Log) {
 		l.Reached = o.reached
 	}
 	mayHaveLostWrites := func(d *storage.Dir) bool { return !r.keptAllWrites(d) }
-	_, clean := log.Dir().CleanShutdown()
+	cleanEpoch, clean := log.Dir().CleanShutdown()
 	switch boot := r.startup.boots[log.Dir()]; {
 	case r.restoredFromCopy():
 		l.State |= logreport.OldCopy
 	case o.neverWritten && l.LEO == 0 && !slices.ContainsFunc(r.logs.Dirs(), mayHaveLostWrites):
 		l.State |= logreport.NeverCreated
-	case !clean && boot.ID != "" && boot.ID != r.cfg.BootID:
+	case clean && cleanEpoch == boot.BrokerEpoch: // it has not crashed
+	case boot.ID != "" && boot.ID != r.cfg.BootID:
 		l.State |= logreport.Rebooted
 	}
 }

@@ -95,7 +95,6 @@ func (r *storeRecovery) settleFlushMode() {
 	if f.isSettled() {
 		return
 	}
-	r.saveFlushedTopics() // the topics of the previous process need not wait for the syncs
 	f.mu.Lock()
 	unsynced := maps.Clone(f.replicas)
 	maps.DeleteFunc(unsynced, func(_ *Partition, state *flushedReplica) bool { return state.synced })

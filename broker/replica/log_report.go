@@ -131,6 +131,9 @@ func (r *storeRecovery) logReport() logreport.Report {
 	if _, known := r.startup.previousRegistration(); !known {
 		return logreport.Report{Unfinished: len(batch) > 0}
 	}
+	if len(batch) > 0 {
+		r.awaitRecord()
+	}
 	report := logreport.Report{Partial: partial, Unfinished: moreUrgent}
 	for _, p := range batch {
 		described := p.describeLog(r)

@@ -144,8 +144,7 @@ const lossInterval = 10 * time.Second
 func (r *storeRecovery) maintain(started bool) {
 	r.saveLosses()
 	if started {
-		r.saveBoots()
-		r.settleFlushMode()
+		r.recordProcess()
 	}
 	if r.losses.outdated.Swap(false) || len(r.losses.saved()) > 0 && time.Since(r.scanned) >= lossInterval {
 		r.readLosses()

@@ -22,7 +22,10 @@ func (n *node) cutPower() {
 	n.must(n.stopBroker())
 	n.fs = synced
 	n.must(n.startBroker(func(p *host.BrokerParams) { p.BootID = protocol.NewUUID().String() }))
-	n.await("the broker leads", func() bool { return n.fetchOnce(0).ErrorCode == 0 })
+	n.await("the broker leads", func() bool {
+		p, _ := n.broker.Image().Partition(protocol.TopicPartition{Topic: "t"})
+		return p.Leader == nodeID
+	})
 }
 
 // withPowerLosses runs a test with a broker whose formatting is durable.
@@ -68,6 +71,7 @@ func TestPowerLossIsReportedUntilItIsAcknowledged(t *testing.T) {
 		time.Sleep(6 * time.Second) // only these records are in the checkpoint of the high watermarks
 		n.produce("u", "c=3")
 		n.cutPower()
+		time.Sleep(time.Second) // a log that is still marked as incomplete would be elected uncleanly again
 		n.must(n.stopBroker())
 		n.must(n.startBroker())
 		losses := n.expectLosses("t 0-2", "u 0-0")

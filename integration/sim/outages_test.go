@@ -22,9 +22,8 @@ const outagesPerSeed = 4
 // outages cuts the power of all nodes under load, and checks invariant 27 after each cut.
 type outages struct {
 	*world
-	feed *feed
-	// cutAt is the time of the last cut, and endedAt is when all brokers knew of a leader for each partition again.
-	cutAt, endedAt time.Time
+	feed  *feed
+	cutAt time.Time // of the last outage
 }
 
 func newOutages(t *testing.T, seed uint64, rng *rand.Rand, log bool) *outages {
@@ -115,10 +114,28 @@ func (o *outages) cut() (away *node) {
 			o.after(o.between(100*time.Millisecond, time.Second), "", n.start)
 		}
 	}
+	if o.rng.IntN(3) == 0 {
+		o.interruptRecovery(away)
+	}
 	o.drive(time.Second, nil)
 	o.load.ledger.settle(func(*actor) string { return o.lacksReplicas(2) })
-	o.endedAt, o.load.ledger.inOutage = time.Now(), false
+	o.load.ledger.inOutage = false
 	return away
+}
+
+// interruptRecovery cuts the power again once the brokers have registered, but before any has reported its logs.
+func (o *outages) interruptRecovery(away *node) {
+	o.net.gate = func(m *message) bool { return m.key == int16(kmsg.BrokerHeartbeat) }
+	isUnregistered := func(n *node) bool { return n != away && (n.dead() || n.running().broker.Epoch() < 0) }
+	o.drive(time.Minute, func() bool { return !slices.ContainsFunc(o.brokers(), isUnregistered) })
+	o.tracef("fault: all nodes lose power again")
+	for _, n := range o.nodes {
+		if n != away {
+			n.cutPower()
+			o.after(o.between(100*time.Millisecond, time.Second), "", n.start)
+		}
+	}
+	o.net.gate, o.net.gated = nil, nil
 }
 
 // lacksReplicas names a partition that has fewer running replicas in its ISR, as a running broker sees it.
@@ -191,7 +208,7 @@ func (o *outages) missingTransaction(until time.Time) (wrong string) {
 		committed := o.committedValues(ledgerTopic, int32(partition))
 		for _, w := range writes {
 			t := w.txn
-			mustLast := o.mix.synced || t.began.After(o.cutAt) || t.endSentAt.After(o.endedAt)
+			mustLast := o.mix.synced || t.endSentAt.After(o.cutAt)
 			switch {
 			case committed[w.value] && !t.commitSent:
 				o.failf("invariant 27: %s is committed, although its producer has not committed it", w.value)

@@ -63,6 +63,7 @@ const (
 	UncleanEpoch     = 9_999  // a partition in a metadata snapshot
 	FormerISR        = 9_998  // a partition in a metadata snapshot
 	UncleanElections = 9_997  // a change of a partition, and a partition in a metadata snapshot
+	ServedEpoch      = 9_999  // a broker's registration
 	RemoteStoreID    = 9_999  // the level of klamm.remote.version
 	RemoteMarked     = 9_998  // the level of klamm.remote.version
 )

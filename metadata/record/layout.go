@@ -65,6 +65,7 @@ func (r *RegisterBroker) walk(v visitor, version int16) {
 	if version >= 4 {
 		v.tag(1, r.CordonedLogDirs != nil, func() { v.uuids("cordonedLogDirs", &r.CordonedLogDirs) })
 	}
+	v.tag(wire.ServedEpoch, r.ServedEpoch != 0, func() { v.int64("servedEpoch", (*int64)(&r.ServedEpoch)) })
 	r.end(v)
 }
 

@@ -48,6 +48,8 @@ type RegisterBroker struct {
 	InControlledShutdown bool
 	LogDirs              []protocol.UUID
 	CordonedLogDirs      []protocol.UUID // nil = null
+	// ServedEpoch is that of metadata.Broker.
+	ServedEpoch protocol.BrokerEpoch
 }
 
 // UnregisterBroker removes a broker's registration.

@@ -49,6 +49,7 @@ func (h *Hash) canonical(rec record.Record) record.Record {
 		return p
 	case *record.RegisterBroker:
 		b := *r
+		b.ServedEpoch = 0
 		b.Endpoints, b.Features = sorted(b.Endpoints, compareEndpoints), sorted(b.Features, compareFeatures)
 		b.LogDirs, b.CordonedLogDirs = sorted(b.LogDirs, compareIDs), sorted(b.CordonedLogDirs, compareIDs)
 		return &b
