@@ -62,7 +62,8 @@ func loseLastBatch(t *testing.T, n *harness.Node, topic string) {
 func TestLostMarkerIsRepeatedOnlyIfItsOutcomeIsCertain(t *testing.T) {
 	t.Parallel()
 	skipOnKafka(t)
-	n := ownNode(t, smallStateTopic, harness.WithMetrics)
+	// A checkpoint would reveal the cut, and after that unclean election the leader would abort what stays open.
+	n := ownNode(t, smallStateTopic, harness.WithMetrics, "replica.high.watermark.checkpoint.interval.ms=3600000")
 	w := n.World()
 	var unsure *txntest.Producer
 	for topic, version := range map[string]txntest.Protocol{"committed": txntest.V2, "aborted": txntest.V2, "unsure": txntest.V1} {
@@ -92,8 +93,12 @@ func TestLostMarkerIsRepeatedOnlyIfItsOutcomeIsCertain(t *testing.T) {
 		!strings.Contains(n.Log(), "a hanging transaction holds back") || txntest.LastStableOffset(w, "unsure", 0) != 0 {
 		t.Error("want the transaction to stay open, in the metrics and in the log")
 	}
+	const problem = `klamm_problems{kind="hanging_transaction",severity="error"}`
+	if got := metric(n, problem); got != 1 {
+		t.Errorf("%s is %v, want 1", problem, got)
+	}
 	harness.AskAt[*kmsg.WriteTxnMarkersResponse](w, 1, &kmsg.WriteTxnMarkersRequest{Markers: []kmsg.WriteTxnMarkersRequestMarker{{
 		ProducerID: unsure.ID, ProducerEpoch: unsure.Epoch, Topics: []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: "unsure", Partitions: []int32{0}}},
 	}}})
-	w.Await("the end of the report", func() bool { return metric(n, lateMetric) == 0 })
+	w.Await("the end of the report", func() bool { return metric(n, lateMetric) == 0 && metric(n, problem) == 0 })
 }
