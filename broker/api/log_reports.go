@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/internal/request/calls"
 	"github.com/klamm/klamm/internal/wire/logreport"
 	"github.com/klamm/klamm/protocol"
@@ -18,13 +19,14 @@ type lossSource interface {
 }
 
 // replicaSource lists and gives up damaged records, and the losses of unclean elections.
-// *replica.Manager implements it.
 type replicaSource interface {
 	Damage() []logreport.Damage
 	DiscardDamage(ctx context.Context, lost logreport.Damage) error
 	ElectionLosses() []logreport.Loss
 	AcknowledgeElections(ctx context.Context, paths []string) ([]logreport.Loss, error)
 }
+
+var _ replicaSource = (*replica.Manager)(nil)
 
 // LogReportHandlers serve the requests of the klamm partition commands. replicas may be nil.
 func LogReportHandlers(losses lossSource, replicas replicaSource) []calls.Handler {
@@ -33,7 +35,7 @@ func LogReportHandlers(losses lossSource, replicas replicaSource) []calls.Handle
 }
 
 // WithLogReports adds LogReportHandlers to DescribeLogDirs and AlterReplicaLogDirs among apis.
-// They have the features of a *replica.Manager only if source has its methods.
+// They cover damage and unclean elections only if the source has those methods of *replica.Manager.
 func WithLogReports(source lossSource, apis []server.API) []server.API {
 	replicas, _ := source.(replicaSource)
 	return calls.ExtendAll(apis, LogReportHandlers(source, replicas)...)

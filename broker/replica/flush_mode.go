@@ -66,20 +66,19 @@ func (r *storeRecovery) enterFlushMode(entering []*Partition, atStart bool) {
 }
 
 func (r *storeRecovery) leaveFlushMode(leaving []*Partition) {
-	for _, p := range leaving {
-		r.flushMode.remove(p)
-	}
 	if len(leaving) > 0 {
+		r.flushMode.remove(leaving...)
 		r.saveFlushedTopics()
 	}
 }
 
-func (f *flushMode) remove(p *Partition) {
+// remove takes the replicas of a topic out at once, so that it is never listed for the synced ones alone.
+func (f *flushMode) remove(leaving ...*Partition) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.replicas[p] != nil {
+	for _, p := range leaving {
+		f.settled = f.settled && f.replicas[p] == nil
 		delete(f.replicas, p)
-		f.settled = false
 	}
 }
 

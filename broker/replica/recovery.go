@@ -14,7 +14,7 @@ import (
 )
 
 // recovery knows which replicas may have lost records, and which records are lost. It finds out
-// whether a log is whole after a restart (completeness.go), reports that for elections
+// whether a log is whole after a restart (completeness.go, flush_mode.go), reports that for elections
 // (log_report.go), and lists the losses and keeps copies of them (kept.go).
 //
 // That needs klamm's own store. With any other Store, the manager has noRecovery.

@@ -22,7 +22,7 @@ type suspect struct {
 	// unknown is set if no coordinator knew the producer at the previous check.
 	unknown bool
 	// outcomeLost is set if an unclean election can have taken the transaction's marker or decision,
-	// and no coordinator with a state of the producer has gone unheard.
+	// and the producer's coordinator has responded, or all have.
 	outcomeLost bool
 	// hanging says why it cannot be resolved, once that is established.
 	hanging string

@@ -86,7 +86,7 @@ func (s *Service) scan(now time.Time) (due []*suspect) {
 	return due
 }
 
-// check asks the coordinators about the suspects, and ends those whose outcome is certain. A
+// check asks the coordinators about the suspects, and ends those whose outcome is certain or lost. A
 // marker is refused if the producer has written since the scan, so the coordinators' state is
 // always newer than the records that it is applied to.
 func (s *Service) check(ctx context.Context, suspects []*suspect) {
