@@ -25,15 +25,16 @@ var differences = map[string]string{
 	"it is put back, and the broker started again": wholeLastLeader,
 	"it comes back": wholeLastLeader,
 	"the last known leader comes back from an unclean stop": wholeLastLeader,
-	"the replica in sync goes while the other is out":       onlyReplica,
-	"the one that was in sync comes back":                   onlyReplica,
-	"unregister brokers":                                    onlyReplica,
+	"the replica in sync goes while the other is out":       onlyReplica + ". " + wholeFollower,
+	"the one that was in sync comes back":                   onlyReplica + ". " + wholeFollower,
+	"unregister brokers":                                    onlyReplica + ". " + wholeFollower,
 	"it registers again":                                    onlyReplica,
 	"directories of replicas":                               onlyReplica,
 }
 
 const (
 	wholeLastLeader = "Kafka marks every election of the last known leader as unclean; klamm does not if the leader shows that its log is whole"
+	wholeFollower   = "Kafka keeps e offline until its eligible replica is back; klamm elects the killed replica, which shows that it has every committed record"
 	onlyReplica     = "a change of min.insync.replicas has cleared the ELR of only3, and Kafka leaves it offline; klamm elects its only replica"
 )
 

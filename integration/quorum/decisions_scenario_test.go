@@ -277,6 +277,10 @@ func (w *recorder) uncleanElections() {
 		w.Node(2).Restart()
 		w.until("not fenced", fenced(2, false))
 		w.inSync()
+		if !*recording {
+			// klamm holds this election after a delay, so its record could fall into the next part.
+			w.until("a leader of e", leads("e", 2))
+		}
 		w.ask(w.broker(1), "leaderless", describe("z", "y", "only3"))
 	})
 	w.part("unclean elections", func() {

@@ -38,7 +38,7 @@ var (
 	ownFeatureInTree = regexp.MustCompile(` klamm\.(cluster\.version: 0-1|static\S*: 0),`)
 )
 
-// withoutAdditions subtracts klamm's causes, which the tool skips, from the records' sizes. It also removes klamm's own features.
+// withoutAdditions subtracts klamm's tagged fields, which the tool skips, from the records' sizes. It also removes klamm's own features.
 func withoutAdditions(t *testing.T, path, dump string) string {
 	t.Helper()
 	added := map[string]int{}
@@ -55,6 +55,7 @@ func withoutAdditions(t *testing.T, path, dump string) string {
 		switch r := e.Record.(type) {
 		case *metarecord.RegisterBroker:
 			r.Features = slices.DeleteFunc(r.Features, isOwn)
+			r.ServedEpoch = 0
 		case *metarecord.RegisterController:
 			r.Features = slices.DeleteFunc(r.Features, isOwn)
 		}
