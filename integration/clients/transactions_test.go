@@ -94,12 +94,12 @@ func transact(w *harness.World, s script, fenced string, replicas ...[]int32) {
 
 	write("second", "out", "d")
 	c.must("offset second 1", "commit second")
-	if got := w.Committed("group"); got != 1 {
+	if got := w.CommittedFor("group", "in"); got != 1 {
 		t.Errorf("the group has offset %d after a commit of offset 1", got)
 	}
 	write("second", "out", "aborted")
 	c.must("offset second 5", "abort second")
-	if got := w.Committed("group"); got != 1 {
+	if got := w.CommittedFor("group", "in"); got != 1 {
 		t.Errorf("the group has offset %d after an abort of offset 5, want 1", got)
 	}
 	txntest.MustHaveCommitted(w, "in", "a0", "b0", "c0", "a1", "b1", "c1")

@@ -19,9 +19,31 @@ func (w *World) Commit(group, topic string, offset int64) {
 }
 
 // Committed returns the stable offset of a group that commits for one partition, or -1.
+// After a transaction, use CommittedFor.
 func (w *World) Committed(group string) int64 {
 	w.T.Helper()
-	req := &kmsg.OffsetFetchRequest{RequireStable: true, Groups: []kmsg.OffsetFetchRequestGroup{{Group: group, MemberEpoch: -1}}}
+	return w.stableOffset(group, nil)
+}
+
+// CommittedFor returns a group's stable offset for partition 0 of a topic, or -1. Unlike Committed,
+// it also waits for the marker of the group's first transaction: as in Kafka, a request for all
+// offsets omits a partition that has only a pending one.
+func (w *World) CommittedFor(group, topic string) int64 {
+	w.T.Helper()
+	var id [16]byte
+	w.Await("the ID of "+topic, func() bool {
+		id = Ask[*kmsg.MetadataResponse](w, MetadataRequest(topic)).Topics[0].TopicID
+		return id != [16]byte{}
+	})
+	return w.stableOffset(group, []kmsg.OffsetFetchRequestGroupTopic{{Topic: topic, TopicID: id, Partitions: []int32{0}}})
+}
+
+func (w *World) stableOffset(group string, topics []kmsg.OffsetFetchRequestGroupTopic) int64 {
+	w.T.Helper()
+	req := &kmsg.OffsetFetchRequest{
+		RequireStable: true,
+		Groups:        []kmsg.OffsetFetchRequestGroup{{Group: group, MemberEpoch: -1, Topics: topics}},
+	}
 	found := kmsg.OffsetFetchResponseGroupTopicPartition{}
 	w.Await("the offset of "+group, func() bool {
 		resp, err := req.RequestWith(w.Within(), w.Client)

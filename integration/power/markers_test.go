@@ -76,7 +76,7 @@ func TestOpenTransactionSurvivesInFlushMode(t *testing.T) {
 		other.Commit()
 		txntest.MustHaveCommitted(s.World, "a", numbers(1, 4)...)
 		txntest.MustHaveCommitted(s.World, "b", numbers(1, 4)...)
-		check.Equal(t, "the group's offset", s.Committed("readers"), 2)
+		check.Equal(t, "the group's offset", s.CommittedFor("readers", "a"), 2)
 		s.awaitHealthy()
 	})
 }
@@ -103,7 +103,7 @@ func TestForgottenTransactionEndsOrIsAProblemOfHealth(t *testing.T) {
 		s.endOpenTransactions()
 		txntest.MustHaveCommitted(s.World, "a", numbers(1, 4)...)
 		txntest.MustHaveCommitted(s.World, "b", numbers(1, 4)...)
-		check.Equal(t, "the group's offset", s.Committed("readers"), 2)
+		check.Equal(t, "the group's offset", s.CommittedFor("readers", "a"), 2)
 		s.acknowledgeLosses()
 		s.awaitHealthy()
 	})

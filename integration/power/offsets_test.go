@@ -130,7 +130,7 @@ func TestTransactionalOffsetMatchesTheOutputInFlushMode(t *testing.T) {
 		}
 		s.outage()
 
-		check.Equal(t, "the group's offset", s.Committed("readers"), 60)
+		check.Equal(t, "the group's offset", s.CommittedFor("readers", "in"), 60)
 		txntest.MustHaveCommitted(s.World, "out", numbers(1, 60)...)
 		s.awaitHealthy()
 	})

@@ -88,7 +88,7 @@ func TestAbortFencesTheProducer(t *testing.T) {
 		}
 	}
 	txntest.MustHaveCommitted(w.World, "orders", "committed-v1", "committed-v2")
-	if got := w.Committed("group"); got != -1 {
+	if got := w.CommittedFor("group", "orders"); got != -1 {
 		t.Errorf("the group has the aborted offset %d", got)
 	}
 }

@@ -73,7 +73,7 @@ func transactAcross(w *harness.World, name string, version txntest.Protocol, coo
 	check := func() {
 		w.T.Helper()
 		txntest.MustHaveCommitted(w, name, slices.Concat(committed, committed)...)
-		if got := w.Committed(name); got != committedOffset {
+		if got := w.CommittedFor(name, name); got != committedOffset {
 			w.T.Errorf("the group has offset %d, want %d", got, committedOffset)
 		}
 	}
@@ -176,7 +176,7 @@ func TestMixedOpenTransactionsSurviveMigration(t *testing.T) {
 			want = slices.Insert(want, 2, "klamm again")
 		}
 		txntest.MustHaveCommitted(w, p.TransactionalID, want...)
-		if got := w.Committed(p.TransactionalID); got != 5 {
+		if got := w.CommittedFor(p.TransactionalID, p.TransactionalID); got != 5 {
 			t.Errorf("group %s has offset %d, want 5", p.TransactionalID, got)
 		}
 	}
@@ -244,7 +244,7 @@ func TestMixedInheritedTransactionsTimeOut(t *testing.T) {
 		t.Errorf("the last stable offset moved after %v; the timeout is %v", time.Since(began), timeout)
 	}
 	txntest.MustHaveCommitted(w, "t", "before", "after")
-	if got := w.Committed("group"); got != 1 {
+	if got := w.CommittedFor("group", "t"); got != 1 {
 		t.Errorf("the group has offset %d, want 1", got)
 	}
 	for _, p := range producers {

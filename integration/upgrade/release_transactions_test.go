@@ -91,7 +91,7 @@ func TestReleaseTransactionsFinishAfterAnOldNodeReturns(t *testing.T) {
 	}
 	aborting.Abort()
 	txntest.MustHaveCommitted(w, "t", "committed", "committed", "committed")
-	if got := w.Committed("group"); got != 7 {
+	if got := w.CommittedFor("group", "t"); got != 7 {
 		t.Errorf("the group has offset %d, want 7", got)
 	}
 }
