@@ -4,12 +4,32 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"sync"
 
 	"github.com/klamm/klamm/internal/logfile/durable"
 	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
 	"github.com/klamm/klamm/storage/vfs"
 )
+
+// syncLock has two parts, so that an acknowledgement does not wait for the files of a resume point.
+// Everything else locks both, and so excludes the holders of either.
+type syncLock struct {
+	// derived is enough to write or remove the files of resume points.
+	derived sync.Mutex
+	// records is enough to sync the active segment and to raise the recovery point within it.
+	records sync.Mutex
+}
+
+func (s *syncLock) Lock() {
+	s.derived.Lock()
+	s.records.Lock()
+}
+
+func (s *syncLock) Unlock() {
+	s.records.Unlock()
+	s.derived.Unlock()
+}
 
 // Flush makes everything below upTo durable and returns when it is; upTo above
 // the log end means the log end. Callers that wait at the same time share
@@ -21,8 +41,46 @@ import (
 // failed fsync the kernel may have dropped what it could not write. A full volume is no
 // error: the indexes and other derived files wait for a later flush, or a start rebuilds them.
 func (l *Log) Flush(upTo int64) error {
-	l.maybeShareSync(upTo)
+	l.awaitSharedSync(upTo)
+	if done, err := l.flushRecords(upTo); done {
+		return err
+	}
 	return l.flush(false, func() (*flushWork, error) { return l.flushWorkLocked(upTo, true) })
+}
+
+// flushRecords does a Flush that concerns only the active segment's records. It reports false if
+// there is more to do.
+func (l *Log) flushRecords(upTo int64) (done bool, err error) {
+	l.syncing.records.Lock()
+	defer l.syncing.records.Unlock()
+	l.adoptSharedSync()
+	l.mu.Lock()
+	if !l.parentSynced || !l.onlyRecordsUnsyncedLocked() || l.rollUnfinishedLocked() {
+		l.mu.Unlock()
+		return false, nil
+	}
+	work, err := l.flushWorkLocked(upTo, true)
+	l.mu.Unlock()
+	if err != nil || work == nil {
+		return true, err
+	}
+	defer work.release()
+	if err := l.complete(work); err != nil {
+		return true, err
+	}
+	return true, l.Err()
+}
+
+// onlyRecordsUnsyncedLocked reports whether a sync of the active segment is all that the recovery
+// point depends on.
+func (l *Log) onlyRecordsUnsyncedLocked() bool {
+	return l.usableLocked() == nil && !l.dirDirty && l.flushedTo >= l.activeLocked().Base && !l.epochs.Unsaved(l.leo)
+}
+
+// rollUnfinishedLocked reports whether the indexes or the producer snapshot of a closed segment are unwritten.
+func (l *Log) rollUnfinishedLocked() bool {
+	n := len(l.segments)
+	return len(l.snapshots) > 0 || n > 1 && !l.segments[n-2].Sealed
 }
 
 // flushClosed makes the closed segments durable and leaves the active one to
@@ -151,6 +209,14 @@ func (l *Log) sync(w *flushWork) error {
 			return fmt.Errorf("sync %s: %w", w.path, err)
 		}
 	}
+	if w.point != nil && !w.dir && !w.hasEpochs && l.parentSynced {
+		// The recovery point depends on nothing that follows, so other flushes can continue.
+		l.mu.Lock()
+		l.raiseRecoveryPointLocked(w.to)
+		l.mu.Unlock()
+		l.syncing.records.Unlock()
+		defer l.syncing.records.Lock()
+	}
 	if err := l.writeDerived(l.fs, w); canWait(err) {
 		w.postponed = true
 	} else if err != nil {
@@ -245,13 +311,17 @@ func (l *Log) syncCreation(path string, parentLater bool) error {
 	return nil
 }
 
+func (l *Log) raiseRecoveryPointLocked(to int64) {
+	l.flushedTo = max(l.flushedTo, to)
+	l.shared.Flushed(to)
+}
+
 // flushedLocked makes the outcome true.
 func (l *Log) flushedLocked(w *flushWork) {
 	for _, s := range w.sealed {
 		s.MarkSealed()
 	}
-	l.flushedTo = max(l.flushedTo, w.to)
-	l.shared.Flushed(w.to)
+	l.raiseRecoveryPointLocked(w.to)
 	if w.postponed {
 		l.epochs.Saved = checkpoint.UnreadableEpochs
 		return

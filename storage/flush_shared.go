@@ -48,8 +48,8 @@ func (s *Store) syncVolume(d *Dir) error {
 	return err
 }
 
-// maybeShareSync tries to raise the recovery point to an offset by a shared sync.
-func (l *Log) maybeShareSync(upTo int64) {
+// awaitSharedSync waits for the shared sync that can raise the recovery point to an offset, if there is one.
+func (l *Log) awaitSharedSync(upTo int64) {
 	if l.opts.sharedFlusher == nil {
 		return
 	}
@@ -58,25 +58,14 @@ func (l *Log) maybeShareSync(upTo int64) {
 	round := l.shared.RoundFor(upTo)
 	useful := l.flushedTo < upTo && l.onlyRecordsUnsyncedLocked()
 	l.mu.Unlock()
-	if !useful {
-		return
-	}
-	if round != nil {
+	if useful && round != nil {
 		round.Await()
 	}
-	l.adoptSharedSync()
 }
 
-// onlyRecordsUnsyncedLocked reports whether a sync of the active segment is all that the recovery
-// point depends on.
-func (l *Log) onlyRecordsUnsyncedLocked() bool {
-	return l.usableLocked() == nil && !l.dirDirty && l.flushedTo >= l.activeLocked().Base && !l.epochs.Unsaved(l.leo)
-}
-
-// adoptSharedSync raises the recovery point to what the shared syncs have covered.
+// adoptSharedSync raises the recovery point to what the shared syncs have covered. The caller holds
+// syncing.records.
 func (l *Log) adoptSharedSync() {
-	l.syncing.Lock()
-	defer l.syncing.Unlock()
 	l.mu.Lock()
 	syncedTo, active := l.shared.SyncedTo(), l.activeLocked()
 	file := active.File
@@ -88,5 +77,5 @@ func (l *Log) adoptSharedSync() {
 	l.fileOnVolume = file
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.flushedTo = syncedTo
+	l.raiseRecoveryPointLocked(syncedTo)
 }

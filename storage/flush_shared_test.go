@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -25,12 +26,25 @@ type syncedStore struct {
 	logs []*Log
 
 	volumeSyncs, fileSyncs atomic.Int64
+	beforeCreate           func(path string)
+}
+
+// createObserver calls a function before it creates a file. Unlike a hook, that may use the file system.
+type createObserver struct {
+	*vfs.Mem
+	before func(path string)
+}
+
+func (o createObserver) Create(path string) (vfs.File, error) {
+	o.before(path)
+	return o.Mem.Create(path)
 }
 
 func withSyncedStore(t *testing.T, test func(*testing.T, *syncedStore)) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &syncedStore{t: t, mem: vfs.NewMem()}
-		s.Store = openStore(t, s.mem, formatDirs(t, s.mem, "/a", "/b"), StoreConfig{ResumeBytes: 1 << 30})
+		s := &syncedStore{t: t, mem: vfs.NewMem(), beforeCreate: func(string) {}}
+		fsys := createObserver{s.mem, func(path string) { s.beforeCreate(path) }}
+		s.Store = openStore(t, fsys, formatDirs(t, s.mem, "/a", "/b"), StoreConfig{ResumeBytes: 1 << 30})
 		cfg := DefaultLogConfig()
 		cfg.FlushMessages = 1
 		for i := range int32(defaultSharedSyncLogs) {
@@ -165,6 +179,28 @@ func TestSharedSyncCoversNoLaterChange(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestFlushDoesNotWaitForTheFilesOfAResumePoint(t *testing.T) {
+	withSyncedStore(t, func(t *testing.T, s *syncedStore) {
+		var flushed bool
+		s.beforeCreate = func(path string) {
+			if !strings.Contains(path, ".snapshot") {
+				return
+			}
+			for _, logs := range [][]*Log{s.logs[:1], s.logs} {
+				s.write(logs)
+				s.expectDurable(logs...)
+			}
+			flushed = true
+		}
+		s.append(s.logs[:1])
+		check(t, s.logs[0].TakeResumePoint())
+		if !flushed {
+			t.Error("the resume point has written no snapshot")
+		}
+		s.expectDurable(s.logs...)
+	})
 }
 
 func TestLogIsClosedDuringASharedSync(t *testing.T) {

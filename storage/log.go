@@ -51,12 +51,13 @@ type Log struct {
 	// syncing is held by whoever makes things durable or changes the set of
 	// files outside of an append: flush, truncation, deletion, close. It is
 	// taken before mu and held over fsync, which mu never is.
-	syncing sync.Mutex
+	syncing syncLock
 	// parentSynced: the directory's own name is durable. Guarded by syncing.
 	parentSynced bool
 	// incompleteSaved is set while sidefile.Incomplete is durable. Guarded by syncing.
 	incompleteSaved bool
-	// fileOnVolume is the last segment file that was found on the directory's volume. Guarded by syncing.
+	// fileOnVolume is the last segment file that was found on the directory's volume. Guarded by
+	// syncing.records.
 	fileOnVolume *segment.Handle
 
 	// mu guards everything below, and is held over the write of an append.

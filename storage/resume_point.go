@@ -68,8 +68,8 @@ func (w *flushWork) writeResumePoint(fsys vfs.FS) error {
 
 // pruneSnapshots removes the snapshots of the resume points that later ones have replaced.
 func (l *Log) pruneSnapshots() error {
-	l.syncing.Lock()
-	defer l.syncing.Unlock()
+	l.syncing.derived.Lock()
+	defer l.syncing.derived.Unlock()
 	if err := l.Err(); err != nil {
 		return err
 	}
