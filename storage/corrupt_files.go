@@ -3,6 +3,7 @@ package storage
 import (
 	"fmt"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"github.com/klamm/klamm/internal/logfile/segment"
@@ -47,6 +48,12 @@ func corruptFilesOf(fsys vfs.FS, dir string, tp protocol.TopicPartition) (files 
 	if err != nil {
 		return nil
 	}
+	topicID := sync.OnceValue(func() (id protocol.UUID) {
+		if data, err := vfs.ReadFile(fsys, filepath.Join(dir, checkpoint.PartitionMetadataFile)); err == nil {
+			id, _ = checkpoint.ParsePartitionMetadata(data)
+		}
+		return id
+	})
 	for _, e := range entries {
 		if e.IsDir || filepath.Ext(e.Name) != segment.CorruptSuffix {
 			continue
@@ -56,11 +63,7 @@ func corruptFilesOf(fsys vfs.FS, dir string, tp protocol.TopicPartition) (files 
 		if err != nil {
 			continue
 		}
-		file := CorruptFile{TopicPartition: tp, Path: path, Bytes: info.Size, Written: info.Modified}
-		if data, err := vfs.ReadFile(fsys, filepath.Join(dir, checkpoint.PartitionMetadataFile)); err == nil {
-			file.TopicID, _ = checkpoint.ParsePartitionMetadata(data)
-		}
-		files = append(files, file)
+		files = append(files, CorruptFile{TopicPartition: tp, Path: path, TopicID: topicID(), Bytes: info.Size, Written: info.Modified})
 	}
 	return files
 }
