@@ -3,11 +3,10 @@ package role
 import (
 	"slices"
 
-	"github.com/klamm/klamm/internal/wire/logreport"
-
 	"github.com/klamm/klamm/broker/internal/balancer"
 	"github.com/klamm/klamm/internal/cluster/balancerstate"
 	"github.com/klamm/klamm/internal/node/host"
+	"github.com/klamm/klamm/internal/wire/logreport"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"

@@ -31,7 +31,7 @@ type suspect struct {
 }
 
 // judge takes in the coordinator's state of the producer, or nil if no coordinator has one.
-// It returns the marker that ends the transaction if the outcome is certain, or lost for good.
+// It returns the marker that ends the transaction if the outcome is certain, or permanently lost.
 //
 // A coordinator completes a transaction only after each of its partitions has committed a
 // marker. Records that outlast it were therefore written outside of it, and no decision can
