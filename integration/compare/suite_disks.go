@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	nodeDiskBytes    = 4 << 30
+	nodeDiskBytes    = 6 << 30
 	syncedRate       = 10_000 // records a second
 	bulkMiBPerSecond = 30
 
@@ -50,6 +50,8 @@ func flushingManyPartitions(on *setup, d *driver) caseGroup {
 		// The last record's delay counts against the rate, so a short run would hide a slow server's latencies.
 		g.cases[i].leadIn, g.cases[i].duration = leadIn, 20*time.Second
 	}
+	// Linux writes dirty pages after 30 to 35 s. A shorter run would delete the bulk writes before they reach the disk.
+	g.cases[1].duration = 70 * time.Second
 	return g
 }
 
