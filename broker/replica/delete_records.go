@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -110,22 +109,4 @@ func (p *Partition) wakeDeletionsLocked() { p.waiters.wakeIf(p.meetsLowWatermark
 func (m *Manager) isAlive(id protocol.NodeID) bool {
 	b, ok := m.image.Load().Broker(id)
 	return ok && !b.Fenced
-}
-
-// wakeDeletions wakes the requests that waited only for a broker that is no longer alive. If its
-// replica was outside of the ISR, no change of the partition does that.
-func (m *Manager) wakeDeletions(delta *metadata.Delta, img *metadata.Image) {
-	for before := range delta.ChangedBrokers() {
-		if before == nil || before.Fenced || m.isAlive(before.ID) {
-			continue
-		}
-		for topic, assigned := range img.PartitionsOn(before.ID) {
-			p, hosted := m.Partition(topic.ID, assigned.ID)
-			if hosted && assigned.Leader == m.cfg.Node {
-				p.mu.Lock()
-				p.wakeDeletionsLocked()
-				p.mu.Unlock()
-			}
-		}
-	}
 }

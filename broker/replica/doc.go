@@ -16,6 +16,7 @@
 // A partition reaches its log only through partitionLog (log.go).
 //
 // Decisions such as transition and nextHighWatermark are functions over small structs.
+// A follower joins the ISR when it keeps up, and the high watermark waits for it meanwhile (join.go).
 // A follower's parked fetch ends when it is assigned another partition of this leader
 // (arrivals.go), and its fetches skip idle partitions (watch.go). A replica moves between
 // log directories through a future replica (KIP-113, move.go). A replica that cannot be opened
@@ -56,6 +57,7 @@
 //     log start offset that a leader has decided.
 //   - DeleteRecords also waits for eligible replicas that are down.
 //   - A replica that a reassignment adds raises the cap of min.insync.replicas only once it is in sync.
+//   - A follower must keep up with the LEO to join the ISR. The high watermark is not enough.
 //   - An added replica syncs its log before it joins the ISR, and before the replaced one is deleted.
 //
 // Start reading at Manager.Apply, then Partition.become and AppendAsLeader.

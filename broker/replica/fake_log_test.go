@@ -2,6 +2,7 @@ package replica
 
 import (
 	"errors"
+	"time"
 
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
@@ -198,6 +199,10 @@ type recordedEvents struct {
 }
 
 func (t *recordedEvents) isrMayChange(*Partition) { t.isrChecks++ }
+
+func (t *recordedEvents) mayJoinISR(protocol.NodeID, protocol.BrokerEpoch) (time.Duration, bool) {
+	return time.Minute, true
+}
 
 func (t *recordedEvents) isAlive(protocol.NodeID) bool { return true }
 

@@ -3,7 +3,6 @@ package replica
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/klamm/klamm/protocol"
@@ -230,26 +229,21 @@ func (p *Partition) updateFollower(req FetchRequest, epoch protocol.LeaderEpoch,
 			// takes the partition for idle, and must report its offset again.
 			p.waiters.wakeWatches()
 		}
-		f.recordFetch(req.Offset, leo, req.ReplicaEpoch, time.Now())
+		now := time.Now()
+		p.updateCandidacyLocked(f, req, leo, now)
+		f.recordFetch(req.Offset, leo, req.ReplicaEpoch, now)
 		if f.diverged != nil {
 			p.recordTruncationLocked(f, req.Offset)
 		}
 		p.advanceLocked()
-		p.maybeExpandISRLocked(f)
 		if f.start != req.LogStartOffset {
 			f.start = req.LogStartOffset
 			p.wakeDeletionsLocked()
 		}
+		p.maybeExpandISRLocked(f)
 		break
 	}
 	return p.highWatermark
-}
-
-// maybeExpandISRLocked schedules an ISR check if a follower outside of the ISR may have caught up.
-func (p *Partition) maybeExpandISRLocked(f *follower) {
-	if p.isr.proposed == nil && canJoinISR(f.leo, p.highWatermark, p.epochStart) && !slices.Contains(p.isr.committed, f.id) {
-		p.events.isrMayChange(p)
-	}
 }
 
 func (p *Partition) outOfRange(offset, start, end int64) error {

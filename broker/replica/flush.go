@@ -3,7 +3,6 @@ package replica
 import (
 	"fmt"
 	"slices"
-	"time"
 )
 
 // With flush.messages, only synced records count as replicated. unflushedFrom limits the leader's
@@ -17,20 +16,16 @@ func (p *Partition) flushDueLocked() bool {
 	return unsynced > 0 && unsynced >= p.config.Log.FlushMessages && p.config.Log.FlushMessages > 0
 }
 
-// joinGrace is how long a replica that has synced to join the ISR may follow the high watermark
-// without syncing again. Under constant appends it would otherwise fall behind in each sync.
-const joinGrace = time.Second
-
-// joinFlushDueLocked reports whether this follower must sync because its next fetch may get it
-// into the ISR and complete a reassignment. A power loss would otherwise take its copy of records
-// that the replaced replica had synced long ago.
+// joinFlushDueLocked reports whether this follower must sync because its next fetch may make it a
+// candidate for the ISR during a reassignment. A power loss would otherwise take its copy of records
+// that the replaced replica had synced long ago. That does not hold for the records that follow, and
+// producers would wait for further syncs.
 func (p *Partition) joinFlushDueLocked() bool {
-	if !p.reassigning || slices.Contains(p.isr.committed, p.local) {
+	if !p.reassigning || p.joinSynced || slices.Contains(p.isr.committed, p.local) {
 		return false
 	}
-	leo, flushed := p.log.LEO(), p.log.FlushedTo()
-	outrun := p.leaderHighWatermark > flushed && time.Since(p.joinSynced) < joinGrace
-	return leo > flushed && leo >= p.leaderHighWatermark && !outrun
+	leo := p.log.LEO()
+	return leo > p.log.FlushedTo() && leo >= p.leaderHighWatermark
 }
 
 // beginLeadingLocked keeps a new leader's unsynced records from counting as replicated.
@@ -111,8 +106,7 @@ func (p *Partition) FlushFollowed(at Position) error {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.leaderHighWatermark > 0 { // otherwise the leader has not yet said how far behind this log is
-		p.joinSynced = time.Now()
-	}
+	// Before the first response, and below the minimum ISR, the high watermark does not show what remains to be copied.
+	p.joinSynced = p.leaderHighWatermark > 0 && len(p.isr.committed) >= p.minInSyncLocked()
 	return nil
 }

@@ -148,6 +148,7 @@ func divergence(epoch protocol.LeaderEpoch, end int64, endOffsetFor func(protoco
 // truncation and mu; mu is released while the disk works.
 func (p *Partition) truncateLocked(truncate func(int64) error, offset int64) error {
 	p.truncations++
+	p.joinSynced = false
 	p.highWatermark = min(p.highWatermark, offset)
 	p.mu.Unlock()
 	err := truncate(offset)

@@ -28,8 +28,8 @@ type follower struct {
 	// awaited is set while a producer must retry until the follower fetches again. The
 	// follower then lags even if it has every record.
 	awaited bool
-	// withdrawn is set while it has withdrawn from elections.
-	withdrawn bool
+	// candidacy is nil unless it is about to join the ISR (join.go).
+	candidacy *candidacy
 	// diverged is set from a diverging fetch until the follower has truncated. loss describes the
 	// records that it truncated.
 	diverged *diverged
@@ -66,16 +66,16 @@ type watermarkInput struct {
 	minInSync int // as effectiveMinInSync returns it
 }
 
-// nextHighWatermark returns the leader's high watermark: the smallest LEO of the leader and the
-// maximal ISR. It never decreases. It does not advance while the committed ISR is below the minimum
-// (KIP-966), so every record below it is on as many replicas as acks=all promises.
+// nextHighWatermark returns the leader's high watermark: the smallest LEO of the leader, the maximal
+// ISR and the candidates for it. It never decreases. It does not advance while the committed ISR is below
+// the minimum (KIP-966), so every record below it is on as many replicas as acks=all promises.
 func nextHighWatermark(in watermarkInput) int64 {
 	if len(in.isr.committed) < in.minInSync {
 		return in.current
 	}
 	next := in.leaderLEO
 	for _, f := range in.followers {
-		if f.leo < next && in.isr.inMaximal(f.id) {
+		if f.leo < next && (f.candidacy != nil || in.isr.inMaximal(f.id)) {
 			next = f.leo
 		}
 	}

@@ -26,6 +26,10 @@ func TestNextHighWatermark(t *testing.T) {
 			current: 3, leaderLEO: 10, isr: isrState{committed: ids(1, 2)},
 			followers: []follower{{id: 2, leo: 7}, {id: 3, leo: 5}}, minInSync: 1,
 		}, 7},
+		{"a candidate holds it back", watermarkInput{
+			current: 3, leaderLEO: 10, isr: isrState{committed: ids(1, 2)},
+			followers: []follower{{id: 2, leo: 7}, {id: 3, leo: 5, candidacy: &candidacy{}}}, minInSync: 1,
+		}, 5},
 		{"a proposed member holds it back (KIP-497)", watermarkInput{
 			current: 3, leaderLEO: 10, isr: isrState{committed: ids(1, 2), proposed: ids(1, 2, 3)},
 			followers: []follower{{id: 2, leo: 7}, {id: 3, leo: 5}}, minInSync: 1,

@@ -72,21 +72,14 @@ type isrInput struct {
 	// without a committed record, or before it has truncated an earlier leader's records. leo is
 	// the leader's LEO.
 	highWatermark, epochStart, leo int64
-	// logStart is the leader's log start offset. A follower that still has earlier records
-	// would bring them back as the leader, so it does not join yet.
-	logStart int64
-	// adding are the replicas that a reassignment adds. stalled is set while the ISR is too small
-	// for the high watermark to advance.
-	adding  []protocol.NodeID
-	stalled bool
-	now     time.Time
-	maxLag  time.Duration
+	now                            time.Time
+	maxLag                         time.Duration
 	// brokerEpoch returns a broker's epoch. ok is false if the broker may not join.
 	brokerEpoch func(protocol.NodeID) (epoch protocol.BrokerEpoch, ok bool)
 }
 
 // nextISR returns the ISR that the leader should propose. It removes the members that have lagged
-// for too long, and adds the followers that have caught up. A changed ISR is sorted by broker ID,
+// for too long, and adds the followers that keep up (join.go). A changed ISR is sorted by broker ID,
 // as in Kafka.
 func nextISR(in isrInput) []protocol.NodeID {
 	isr := make([]protocol.NodeID, 0, len(in.committed)+1)
@@ -97,7 +90,7 @@ func nextISR(in isrInput) []protocol.NodeID {
 		}
 	}
 	for _, f := range in.followers {
-		if !slices.Contains(in.committed, f.id) && in.caughtUp(f) {
+		if !slices.Contains(in.committed, f.id) && in.admits(f) {
 			isr = append(isr, f.id)
 		}
 	}
@@ -111,22 +104,8 @@ func (in *isrInput) lags(f follower) bool {
 	return (f.leo != in.leo || f.awaited) && in.now.Sub(f.caughtUp) > in.maxLag
 }
 
-// canJoinISR reports whether a follower's LEO is high enough to join the ISR.
-func canJoinISR(leo, highWatermark, epochStart int64) bool {
-	return leo >= highWatermark && leo >= epochStart
-}
-
-func (in *isrInput) caughtUp(f follower) bool {
-	if !canJoinISR(f.leo, in.highWatermark, in.epochStart) || f.start >= 0 && f.start < in.logStart {
-		return false
-	}
-	// A stalled high watermark can be hours behind the acks=1 records. An added replica must have
-	// those too, because its joining can end the reassignment and remove this leader.
-	if in.stalled && slices.Contains(in.adding, f.id) && f.leo < in.leo && in.now.Sub(f.caughtUp) > followerSilence {
-		return false
-	}
-	// A replica that cannot append leaves the ISR by itself, and would rejoin and leave forever.
-	if f.withdrawn && f.repeats > 0 {
+func (in *isrInput) admits(f follower) bool {
+	if !f.canJoinISR(in.highWatermark, in.epochStart) {
 		return false
 	}
 	epoch, ok := in.brokerEpoch(f.id)

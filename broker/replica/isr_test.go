@@ -8,7 +8,6 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -24,7 +23,7 @@ func naiveISR(in isrInput, epochs map[protocol.NodeID]protocol.BrokerEpoch) map[
 		if slices.Contains(in.committed, f.id) {
 			want[f.id] = !behind
 		} else {
-			want[f.id] = alive && hasAll && sameIncarnation
+			want[f.id] = alive && hasAll && sameIncarnation && f.candidacy != nil && f.candidacy.proven
 		}
 	}
 	return want
@@ -46,8 +45,9 @@ func TestNextISRAgainstNaive(t *testing.T) {
 			}
 			in.followers = append(in.followers, follower{
 				id: id, leo: rapid.Int64Range(unknownLEO, in.leo).Draw(t, fmt.Sprintf("leo%d", id)),
-				epoch:    rapid.SampledFrom([]protocol.BrokerEpoch{-1, 5, protocol.BrokerEpoch(10 + id)}).Draw(t, fmt.Sprintf("epoch%d", id)),
-				caughtUp: in.now.Add(-time.Duration(rapid.IntRange(28, 32).Draw(t, fmt.Sprintf("ago%d", id))) * time.Second),
+				epoch:     rapid.SampledFrom([]protocol.BrokerEpoch{-1, 5, protocol.BrokerEpoch(10 + id)}).Draw(t, fmt.Sprintf("epoch%d", id)),
+				candidacy: rapid.SampledFrom([]*candidacy{nil, {}, {proven: true}}).Draw(t, fmt.Sprintf("candidacy%d", id)),
+				caughtUp:  in.now.Add(-time.Duration(rapid.IntRange(28, 32).Draw(t, fmt.Sprintf("ago%d", id))) * time.Second),
 			})
 			if rapid.Bool().Draw(t, fmt.Sprintf("isr%d", id)) {
 				in.committed = append(in.committed, id)
@@ -61,20 +61,4 @@ func TestNextISRAgainstNaive(t *testing.T) {
 			}
 		}
 	})
-}
-
-func TestFollowerThatCannotAppendStaysOutOfTheISR(t *testing.T) {
-	n, p := formerLeader(t)
-	n.change(func(c *record.PartitionChange) {
-		c.Replicas, c.Directories = []protocol.NodeID{1, 2}, []protocol.UUID{n.store.Dirs()[0].ID(), protocol.LostDir}
-	})
-	f, now := p.followers[0], time.Now()
-	in := isrInput{highWatermark: 4, leo: 6, now: now, brokerEpoch: func(protocol.NodeID) (protocol.BrokerEpoch, bool) { return 7, true }}
-	f.recordFetch(4, 6, 7, now)
-	if f.recordFetch(4, 6, 7, now); in.caughtUp(f) {
-		t.Error("a withdrawn follower that fetches the same records again counts as caught up")
-	}
-	if f.recordFetch(6, 6, 7, now); !in.caughtUp(f) {
-		t.Error("it stays out although it has appended them")
-	}
 }

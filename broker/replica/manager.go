@@ -13,7 +13,6 @@ import (
 	"github.com/klamm/klamm/broker/internal/tombstone"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
-	"github.com/klamm/klamm/storage"
 )
 
 // Store holds the logs in this broker's directories.
@@ -179,10 +178,32 @@ func (m *Manager) Apply(delta *metadata.Delta, img *metadata.Image) {
 	m.recovery.enterFlushMode(plan.flushed, !m.started.Load())
 	m.started.Store(true)
 	m.reassignRoles(refused)
-	m.wakeDeletions(delta, img)
+	m.stopAwaitingInactive(delta, img)
 	if leading, following := plan.count(actionLead), plan.count(actionFollow); leading+following+len(plan.deleted) > 0 {
 		m.log.Info().Int("leading", leading).Int("following", following).
 			Int("deleted", len(plan.deleted)).Int64("offset", img.Offset()).Msg("applied partition changes")
+	}
+}
+
+// stopAwaitingInactive ends the waits for brokers that are now fenced, shutting down or replaced. If
+// their replicas were outside of the ISR, no change of a partition does that.
+func (m *Manager) stopAwaitingInactive(delta *metadata.Delta, img *metadata.Image) {
+	for before := range delta.ChangedBrokers() {
+		if before == nil || before.Fenced {
+			continue
+		}
+		if epoch, isActive := activeEpoch(img, before.ID); isActive && epoch == before.Epoch {
+			continue
+		}
+		for topic, assigned := range img.PartitionsOn(before.ID) {
+			p, hosted := m.Partition(topic.ID, assigned.ID)
+			if hosted && assigned.Leader == m.cfg.Node {
+				p.expireCandidacies()
+				p.mu.Lock()
+				p.wakeDeletionsLocked()
+				p.mu.Unlock()
+			}
+		}
 	}
 }
 
@@ -364,61 +385,4 @@ func (m *Manager) setAside(img *metadata.Image) {
 		t, named := img.Topic(tp.Topic)
 		return ok && named && t.ID == topicID
 	})
-}
-
-// events receives a partition's notifications. The partition holds Partition.mu during the calls.
-type events interface {
-	// isrMayChange reports that the leader may need to propose a new ISR.
-	isrMayChange(p *Partition)
-	// isHealing reports whether damaged replicas are repaired. It takes no lock.
-	isHealing() bool
-	// isAlive reports whether a broker is registered and not fenced. It takes no lock.
-	isAlive(id protocol.NodeID) bool
-	// firstFetch reports a follower's first fetch in a leader epoch.
-	firstFetch(p *Partition, follower protocol.NodeID, epoch protocol.LeaderEpoch)
-	// truncated reports a truncation to offset. end is the previous LEO.
-	truncated(tp protocol.TopicPartition, offset, end int64)
-	// keep copies records before they are truncated. It is called without Partition.mu.
-	keep(p *Partition, log partitionLog, loss storage.Loss) error
-	// lostCommitted reports that a truncation has removed the committed records from offset to end.
-	lostCommitted(tp protocol.TopicPartition, offset, end int64)
-	// electedUncleanly reports that this broker leads from offset on without having been in sync.
-	electedUncleanly(tp protocol.TopicPartition, epoch protocol.LeaderEpoch, offset int64)
-	// followerLostRecords reports that a follower has truncated records that the leader should have
-	// had.
-	followerLostRecords(tp protocol.TopicPartition, follower protocol.NodeID, loss protocol.Loss)
-}
-
-func (m *Manager) isrMayChange(p *Partition) { m.proposer.add(p) }
-
-func (m *Manager) firstFetch(p *Partition, follower protocol.NodeID, epoch protocol.LeaderEpoch) {
-	m.arrivals.arrived(follower, p, epoch)
-}
-
-func (m *Manager) keep(p *Partition, log partitionLog, loss storage.Loss) error {
-	return m.recovery.keep(p, log, loss)
-}
-
-func (m *Manager) truncated(tp protocol.TopicPartition, offset, end int64) {
-	m.log.Info().Str("topic", tp.Topic).Int32("partition", tp.Partition).
-		Int64("offset", offset).Int64("end", end).Msg("truncated replica to match its leader")
-}
-
-func (m *Manager) lostCommitted(tp protocol.TopicPartition, offset, end int64) {
-	m.log.Error().Str("topic", tp.Topic).Int32("partition", tp.Partition).
-		Int64("from", offset).Int64("to", end).Msg("truncated committed records: the leader was elected without them")
-}
-
-func (m *Manager) electedUncleanly(tp protocol.TopicPartition, epoch protocol.LeaderEpoch, offset int64) {
-	m.log.Warn().Str("topic", tp.Topic).Int32("partition", tp.Partition).Int32("leader_epoch", int32(epoch)).
-		Int64("offset", offset).Msg("unclean leader election: records from this offset on may be lost")
-}
-
-func (m *Manager) followerLostRecords(tp protocol.TopicPartition, follower protocol.NodeID, loss protocol.Loss) {
-	level, message := zerolog.ErrorLevel, "records are lost: a follower truncated them after an unclean leader election"
-	if loss.Committed <= loss.From {
-		level, message = zerolog.WarnLevel, "records may be lost: a follower truncated records above its high watermark after an unclean leader election"
-	}
-	m.log.WithLevel(level).Str("topic", tp.Topic).Int32("partition", tp.Partition).Int32("replica", int32(follower)).
-		Int64("from", loss.From).Int64("to", loss.To).Int64("committed", loss.Committed).Msg(message)
 }

@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/klamm/klamm/broker/internal/repair"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
@@ -81,8 +80,8 @@ type Partition struct {
 	// adding are the replicas that a reassignment adds. reassigning is set during a reassignment.
 	adding      []protocol.NodeID
 	reassigning bool
-	// joinSynced is when this replica last synced its log in order to join the ISR.
-	joinSynced time.Time
+	// joinSynced is set once this replica has synced its copy in order to join the ISR.
+	joinSynced bool
 	// leaderHighWatermark is the high watermark in this follower's last fetch response.
 	leaderHighWatermark int64
 	// appendFailed is set if the last append as a follower failed.
@@ -233,6 +232,7 @@ func (p *Partition) become(after *metadata.Partition, act action, log partitionL
 		// Its appends may now be truncated, so a sync may never reach their end.
 		p.unflushedFrom, p.unflushedTo = Never, 0
 		p.leaderHighWatermark = 0 // the new leader's can be lower
+		p.joinSynced = false
 		p.waiters.wakeAll()
 	case actionUpdate:
 		p.waiters.wakeWatches() // the ISR may have changed
@@ -250,7 +250,7 @@ func (p *Partition) become(after *metadata.Partition, act action, log partitionL
 func (p *Partition) beginFollowersLocked(now time.Time) {
 	for i := range p.followers {
 		f := &p.followers[i]
-		*f = follower{id: f.id, leo: unknownLEO, epoch: -1, withdrawn: f.withdrawn}
+		*f = follower{id: f.id, leo: unknownLEO, epoch: -1}
 		if slices.Contains(p.isr.committed, f.id) {
 			f.caughtUp = now
 		}
@@ -274,8 +274,8 @@ func (p *Partition) setReplicasLocked(after *metadata.Partition) {
 		}
 		if slices.Contains(after.ISR, id) {
 			next.loss = protocol.Loss{} // the controller has recorded it
+			next.endCandidacy()
 		}
-		next.withdrawn = repair.IsWithdrawn(after, id)
 		p.followers = append(p.followers, next)
 	}
 	p.replicas = len(after.Replicas)
@@ -284,7 +284,7 @@ func (p *Partition) setReplicasLocked(after *metadata.Partition) {
 	p.recovery, p.uncleanEpoch = after.LeaderRecovery, after.UncleanEpoch
 	p.lossEpoch = after.UncleanElections.Last().LeaderEpoch
 	if isInSync(after, p.local) {
-		p.matchedIn = after.LeaderEpoch
+		p.matchedIn, p.joinSynced = after.LeaderEpoch, false
 	}
 	p.adding = after.AddingReplicas
 	p.reassigning = len(after.AddingReplicas)+len(after.RemovingReplicas) > 0

@@ -14,7 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/internal/base/wait"
-	"github.com/klamm/klamm/internal/cluster/clusterstate"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -179,13 +178,7 @@ type proposal struct {
 // propose sends the pending ISR changes to the controller, and returns the partitions to retry.
 func (m *Manager) propose(ctx context.Context) (retry []*Partition) {
 	img := m.image.Load()
-	brokerEpoch := func(id protocol.NodeID) (protocol.BrokerEpoch, bool) {
-		if !clusterstate.IsActive(img, id) {
-			return 0, false
-		}
-		b, _ := img.Broker(id)
-		return b.Epoch, true
-	}
+	brokerEpoch := func(id protocol.NodeID) (protocol.BrokerEpoch, bool) { return activeEpoch(img, id) }
 	now := time.Now()
 	m.discountPauses()
 	var proposals []proposal
@@ -326,8 +319,7 @@ func (p *Partition) nextProposal(now time.Time, maxLag time.Duration, brokerEpoc
 	if p.isr.proposed == nil {
 		isr := nextISR(isrInput{
 			local: p.local, committed: p.isr.committed, followers: p.followers,
-			highWatermark: p.highWatermark, epochStart: p.epochStart, leo: p.log.LEO(), logStart: p.log.LogStartOffset(),
-			adding: p.adding, stalled: len(p.isr.committed) < p.minInSyncLocked(),
+			highWatermark: p.highWatermark, epochStart: p.epochStart, leo: p.log.LEO(),
 			now: now, maxLag: maxLag, brokerEpoch: brokerEpoch,
 		})
 		if slices.Equal(isr, p.isr.committed) {
@@ -367,6 +359,9 @@ func (p *Partition) handleProposalResponse(want proposal, code protocol.Error, p
 		// Kafka, the controller could still accept a copy that timed out earlier and arrives after
 		// this one.
 		p.isr.proposed = nil
+		for i := range p.followers {
+			p.followers[i].endCandidacy()
+		}
 		p.wakeDeletionsLocked()
 		p.advanceLocked()
 		return false // the follower's next fetch triggers another check

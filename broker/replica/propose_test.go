@@ -25,7 +25,7 @@ func TestNextISR(t *testing.T) {
 		brokerEpoch: func(id protocol.NodeID) (protocol.BrokerEpoch, bool) { e, ok := epochs[id]; return e, ok },
 	}
 	two := func(leo int64, epoch protocol.BrokerEpoch, caughtUp time.Time) follower {
-		return follower{id: 2, leo: leo, epoch: epoch, caughtUp: caughtUp}
+		return follower{id: 2, leo: leo, epoch: epoch, caughtUp: caughtUp, candidacy: &candidacy{proven: true}}
 	}
 	for _, tc := range []struct {
 		name      string
@@ -43,7 +43,7 @@ func TestNextISR(t *testing.T) {
 		// Regression B051: the follower fetched before it lost its disk.
 		{"an earlier incarnation of its broker", []protocol.NodeID{1}, two(60, 9, ago(0)), nil, []protocol.NodeID{1}},
 		{"a broker that sends no epoch", []protocol.NodeID{1}, two(60, -1, ago(0)), nil, []protocol.NodeID{1, 2}},
-		{"fenced", []protocol.NodeID{1}, follower{id: 4, leo: 60, epoch: 14}, nil, []protocol.NodeID{1}},
+		{"fenced", []protocol.NodeID{1}, follower{id: 4, leo: 60, epoch: 14, candidacy: &candidacy{proven: true}}, nil, []protocol.NodeID{1}},
 		{"has never fetched", []protocol.NodeID{1}, two(unknownLEO, -1, time.Time{}), func(in *isrInput) { in.highWatermark, in.epochStart = 0, 0 }, []protocol.NodeID{1}},
 		{"a changed ISR is sorted", []protocol.NodeID{1, 3}, two(50, 12, ago(0)), func(in *isrInput) { in.local = 3 }, []protocol.NodeID{2, 3}},
 		{"an unchanged ISR keeps its order", []protocol.NodeID{2, 1}, two(60, 12, ago(0)), nil, []protocol.NodeID{2, 1}},

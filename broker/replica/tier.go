@@ -243,6 +243,7 @@ func (p *Partition) LeadAfter(epoch protocol.LeaderEpoch, c Continuation) error 
 	log.AssignEpoch(epoch, c.End)
 	for i := range p.followers {
 		p.followers[i].leo = unknownLEO
+		p.followers[i].endCandidacy()
 	}
 	p.advanceLocked()
 	p.waiters.wakeAll()

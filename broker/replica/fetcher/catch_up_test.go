@@ -25,7 +25,7 @@ func TestThrottledReplicasHaveTheirOwnFetcherUntilTheyHaveCaughtUp(t *testing.T)
 		w.pool.cfg.Throttle.Set(1)
 		shrink := func(id int32) record.Record {
 			c := record.NewPartitionChange(topicID, id)
-			c.ISR = []protocol.NodeID{2}
+			c.Leader, c.ISR = 2, []protocol.NodeID{2}
 			return c
 		}
 		w.replay(t, shrink(1), shrink(2))

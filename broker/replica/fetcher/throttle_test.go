@@ -24,19 +24,21 @@ func TestThrottle(t *testing.T) {
 		w.pool.cfg.Throttle = rate
 		w.fetch(t) // both partitions, which are in sync
 		w.replay(t, &record.PartitionChange{
-			TopicID: topicID, PartitionID: 1, Leader: record.LeaderUnchanged, LeaderRecovery: record.RecoveryUnchanged, ISR: []protocol.NodeID{2},
+			TopicID: topicID, PartitionID: 1, Leader: 2, LeaderRecovery: record.RecoveryUnchanged, ISR: []protocol.NodeID{2},
 		})
 		w.throttle(t, "1:1")
 		w.responses <- response(9)
 		if req := w.fetch(t); req.MaxWaitMillis != 500 {
 			t.Fatalf("fetch for %d ms", req.MaxWaitMillis)
 		}
-		w.responses <- response(9, func(p *kmsg.FetchResponseTopicPartition) { p.Partition, p.RecordBatches = 1, records(t, 0, 10) })
+		w.responses <- response(9, func(p *kmsg.FetchResponseTopicPartition) {
+			p.Partition, p.RecordBatches, p.HighWatermark = 1, records(t, 0, 10), 20
+		})
 		req := w.fetch(t)
 		if len(req.ForgottenTopics) != 1 || !slices.Equal(req.ForgottenTopics[0].Partitions, []int32{1}) || len(req.Topics) != 0 {
 			t.Fatalf("fetch %+v", req)
 		}
-		w.wantEnd(t, 1, 10, 0)
+		w.wantEnd(t, 1, 10, 10)
 		if wait := rate.Wait(); wait != 10*time.Second {
 			t.Fatalf("the rate is used up for %v", wait)
 		}
@@ -67,7 +69,7 @@ func (w *world) holdOnly(t *testing.T) *quota.Rate {
 	w.pool.cfg.Throttle = rate
 	w.fetch(t)
 	w.replay(t, &record.PartitionChange{
-		TopicID: topicID, PartitionID: 0, Leader: record.LeaderUnchanged, LeaderRecovery: record.RecoveryUnchanged, ISR: []protocol.NodeID{2},
+		TopicID: topicID, PartitionID: 0, Leader: 2, LeaderRecovery: record.RecoveryUnchanged, ISR: []protocol.NodeID{2},
 	})
 	w.throttle(t, "*")
 	rate.Set(1)

@@ -1,0 +1,137 @@
+package replica
+
+import (
+	"slices"
+	"time"
+
+	"github.com/klamm/klamm/internal/cluster/clusterstate"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+)
+
+// A follower joins the ISR when it keeps up: a fetch is at the leader's LEO, or two consecutive fetches
+// have each reached the LEO of the fetch before. One such fetch is not enough, because the first after a
+// pause looks the same. The high watermark cannot show it either: under steady writes it moves on during
+// each round trip, and below the minimum ISR it stands still.
+//
+// A member must also have every committed record. So from the first of those fetches the follower is a
+// candidate, for which the high watermark waits (KAFKA-4485) and which the leader does not throttle. That
+// ends when it falls behind or stops fetching, or its broker is fenced or shuts down (KAFKA-15021).
+
+// candidacy is the state of a follower that is about to join the ISR.
+type candidacy struct {
+	// proven is set once the follower has shown that it keeps up.
+	proven bool
+	// logStart is the leader's log start offset when the candidacy began. A follower that still has earlier
+	// records would bring them back as the leader. A later DeleteRecords request waits for the follower.
+	logStart int64
+	// The timer ends the candidacy at the deadline, unless a fetch has moved that.
+	deadline time.Time
+	timer    *time.Timer
+}
+
+// minCandidateWait is how long the high watermark waits for the next fetch of a candidate, unless its
+// last round took more than half of that. It covers a fetch that waits for replica.fetch.min.bytes.
+const minCandidateWait = time.Second
+
+// maxJoinRound returns the longest time between two fetches of a follower that keeps up. It also limits
+// how long a candidate delays the producers.
+func maxJoinRound(maxLag time.Duration) time.Duration {
+	return min(max(maxLag/10, minCandidateWait), maxLag)
+}
+
+func (m *Manager) mayJoinISR(id protocol.NodeID, epoch protocol.BrokerEpoch) (maxRound time.Duration, ok bool) {
+	current, isActive := activeEpoch(m.image.Load(), id)
+	return maxJoinRound(m.cfg.ISR.MaxLag), m.cfg.ISR.Controller != nil && isActive && (epoch == current || epoch < 0)
+}
+
+// activeEpoch returns a broker's epoch. ok is false if the broker may not be in an ISR.
+func activeEpoch(img *metadata.Image, id protocol.NodeID) (epoch protocol.BrokerEpoch, ok bool) {
+	if !clusterstate.IsActive(img, id) {
+		return 0, false
+	}
+	b, _ := img.Broker(id)
+	return b.Epoch, true
+}
+
+// keepsUp reports whether a fetch has all that the leader had at the follower's previous one, and
+// comes soon enough after it.
+func (f *follower) keepsUp(offset int64, now time.Time, maxRound time.Duration) bool {
+	return f.leo != unknownLEO && offset >= f.fetchedEnd && now.Sub(f.fetched) <= maxRound
+}
+
+// isCandidateLocked reports whether a follower outside of the ISR is a candidate after a fetch that
+// has not been recorded yet. leo is the leader's.
+func (p *Partition) isCandidateLocked(f *follower, req FetchRequest, leo int64, now time.Time) bool {
+	maxRound, mayJoin := p.events.mayJoinISR(f.id, req.ReplicaEpoch)
+	// A parked fetch is read again at the same offset, which says nothing new.
+	return mayJoin && (req.Offset >= leo || f.keepsUp(req.Offset, now, maxRound) || f.candidacy != nil && req.Offset == f.leo)
+}
+
+// updateCandidacyLocked begins, extends or ends a candidacy. It must precede recordFetch.
+func (p *Partition) updateCandidacyLocked(f *follower, req FetchRequest, leo int64, now time.Time) {
+	if slices.Contains(p.isr.committed, f.id) {
+		return
+	}
+	if !p.isCandidateLocked(f, req, leo, now) {
+		f.endCandidacy()
+		return
+	}
+	maxRound, _ := p.events.mayJoinISR(f.id, req.ReplicaEpoch)
+	wait := min(minCandidateWait, maxRound)
+	if f.keepsUp(req.Offset, now, maxRound) {
+		wait = min(max(2*now.Sub(f.fetched), wait), maxRound)
+	} else if req.Offset < leo {
+		return
+	}
+	if c := f.candidacy; c != nil {
+		c.proven, c.deadline = true, now.Add(wait)
+		c.timer.Reset(wait)
+		return
+	}
+	f.candidacy = &candidacy{
+		proven:   req.Offset >= leo,
+		logStart: p.log.LogStartOffset(),
+		deadline: now.Add(wait),
+		timer:    time.AfterFunc(wait, p.expireCandidacies),
+	}
+}
+
+func (f *follower) endCandidacy() {
+	if f.candidacy != nil {
+		f.candidacy.timer.Stop()
+		f.candidacy = nil
+	}
+}
+
+// expireCandidacies stops waiting for the candidates that are overdue or may no longer join.
+func (p *Partition) expireCandidacies() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.role != roleLeader {
+		return
+	}
+	for i := range p.followers {
+		f := &p.followers[i]
+		if f.candidacy == nil {
+			continue
+		}
+		if _, mayJoin := p.events.mayJoinISR(f.id, f.epoch); !mayJoin || !time.Now().Before(f.candidacy.deadline) {
+			f.endCandidacy()
+			p.advanceLocked()
+		}
+	}
+}
+
+// canJoinISR reports whether a follower keeps up and has the records that a member needs.
+func (f *follower) canJoinISR(highWatermark, epochStart int64) bool {
+	c := f.candidacy
+	return c != nil && c.proven && f.leo >= max(highWatermark, epochStart) && (f.start < 0 || f.start >= c.logStart)
+}
+
+// maybeExpandISRLocked schedules an ISR check if a follower can join.
+func (p *Partition) maybeExpandISRLocked(f *follower) {
+	if p.isr.proposed == nil && f.canJoinISR(p.highWatermark, p.epochStart) {
+		p.events.isrMayChange(p)
+	}
+}
