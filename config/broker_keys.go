@@ -261,7 +261,7 @@ var generalKeys = []Key{
 	{Name: "remote.log.storage.manager.impl.prefix", Type: String, Default: "rsm.config.", Valid: notEmpty{}, Support: remoteBuiltIn, Doc: "Prefix of the keys passed to the remote storage plugin."},
 	{Name: "remote.log.storage.system.enable", Type: Boolean, Default: "false", Support: honoured, Doc: "Whether tiered storage, the backup and restores are available. A broker also needs klamm.remote.url."},
 	{Name: "replica.fetch.backoff.ms", Type: Int, Default: "1000", Valid: atLeast(0), Support: honoured, Doc: "How long a follower waits after a fetch error."},
-	{Name: "replica.fetch.max.bytes", Type: Int, Default: "1048576", Valid: atLeast(0), Support: honoured, Doc: "Bytes that a follower requests per partition. A larger first batch is still returned."},
+	{Name: "replica.fetch.max.bytes", Type: Int, Default: "1048576", Valid: atLeast(0), Support: honoured, Doc: "Bytes that a follower requests per partition. A larger first batch is still returned. Unless it is set, partitions that are behind share the rest of replica.fetch.response.max.bytes."},
 	{Name: "replica.fetch.min.bytes", Type: Int, Default: "1", Support: honoured, Doc: "Bytes that a leader collects before it responds to a follower."},
 	{Name: "replica.fetch.response.max.bytes", Type: Int, Default: "10485760", Valid: atLeast(0), Support: honoured, Doc: "Bytes that a follower requests over all partitions of one fetch."},
 	{Name: "replica.fetch.wait.max.ms", Type: Int, Default: "500", Support: honoured, Doc: "How long a leader may hold a follower's fetch while it waits for records."},

@@ -212,6 +212,8 @@ type Replicas struct {
 	// replica.fetch.response.max.bytes) bound what a fetch brings of a partition,
 	// and in all; the first batch comes whole even so. Defaults 1 MiB and 10 MiB.
 	FetchBytes, ResponseBytes int32
+	// FetchBytesGrow lets a partition that is behind exceed FetchBytes. It is true unless that key is set.
+	FetchBytesGrow bool
 	// FetchBackoff (replica.fetch.backoff.ms) is the rest after a failure.
 	// Default 1 s.
 	FetchBackoff time.Duration

@@ -53,6 +53,16 @@ func (r *Rate) Set(bytesPerSecond int64) {
 	r.settleLocked(r.at)
 }
 
+// BytesIn returns how many bytes the rate allows in a time, up to math.MaxInt32.
+func (r *Rate) BytesIn(d time.Duration) int32 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.limited {
+		return math.MaxInt32
+	}
+	return int32(min(r.perSec*d.Seconds(), math.MaxInt32))
+}
+
 // Add counts bytes that have gone.
 func (r *Rate) Add(bytes int) {
 	if bytes <= 0 {

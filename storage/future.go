@@ -127,6 +127,9 @@ func (s *Store) dropFuture(tp protocol.TopicPartition) error {
 // that the copy has all of it, and calls replace. What reads the log then reads on: its
 // files go as those of a deleted log do.
 func (s *Store) Replace(tp protocol.TopicPartition, future *Log, exchange func(replace func() error) error) error {
+	if future != nil {
+		_ = future.Flush(math.MaxInt64) // most of it, before anybody waits; replace gets an error again
+	}
 	s.changing.Lock()
 	defer s.changing.Unlock()
 	s.mu.Lock()
@@ -134,10 +137,6 @@ func (s *Store) Replace(tp protocol.TopicPartition, future *Log, exchange func(r
 	s.mu.Unlock()
 	if l == nil || future == nil || now != future {
 		return fmt.Errorf("move %s: %w", tp, protocol.ErrReplicaNotAvailable)
-	}
-	// Most of it, before anybody waits for it.
-	if err := future.Flush(math.MaxInt64); err != nil {
-		return err
 	}
 	if err := future.owner.raiseHighWatermark(tp, l.owner.savedHighWatermark(tp)); err != nil {
 		return err

@@ -353,10 +353,30 @@ func (s *Store) emptiestLocked() *Dir {
 // have names that no start opens, and Run removes them after a delay. Topics of
 // the same names can be created at once.
 func (s *Store) Delete(tps ...protocol.TopicPartition) error {
+	s.awaitSyncs(tps...)
+	renamed, errs := s.retireLogs(tps)
+	for d := range renamed {
+		errs = append(errs, d.syncNames())
+	}
+	s.signal()
+	return errors.Join(errs...)
+}
+
+// awaitSyncs waits for the disk work on logs that are about to be removed. The caller does not hold
+// changing yet, so other logs can be created meanwhile.
+func (s *Store) awaitSyncs(tps ...protocol.TopicPartition) {
+	for _, tp := range tps {
+		if l, ok := s.Get(tp); ok {
+			l.syncing.await()
+		}
+	}
+}
+
+// retireLogs renames logs for their deletion, and returns the directories that must be synced.
+func (s *Store) retireLogs(tps []protocol.TopicPartition) (renamed map[*Dir]bool, errs []error) {
 	s.changing.Lock()
 	defer s.changing.Unlock()
-	var errs []error
-	renamed := map[*Dir]bool{}
+	renamed = map[*Dir]bool{}
 	for _, tp := range tps {
 		l, future := s.take(tp)
 		if found, err := s.retireUnopened(tp, deleteDirSuffix); found {
@@ -381,11 +401,7 @@ func (s *Store) Delete(tps ...protocol.TopicPartition) error {
 			s.deleteLater(l.owner, path, l.Config(), nil)
 		}
 	}
-	for d := range renamed {
-		errs = append(errs, d.syncNames())
-	}
-	s.signal()
-	return errors.Join(errs...)
+	return renamed, errs
 }
 
 // take removes a log from those that are found, and its copy in another directory.
@@ -402,6 +418,7 @@ func (s *Store) take(tp protocol.TopicPartition) (l, future *Log) {
 // SetAside renames a log that does not belong here, for the operator to look
 // at. Nothing removes it.
 func (s *Store) SetAside(tp protocol.TopicPartition) error {
+	s.awaitSyncs(tp)
 	s.changing.Lock()
 	defer s.changing.Unlock()
 	l, future := s.take(tp)

@@ -38,7 +38,7 @@ func (p *Partition) AppendAsLeader(batch []byte, inSync bool, opts storage.Appen
 }
 
 func (p *Partition) append(batch []byte, inSync bool, opts storage.AppendOptions) (Appended, error) {
-	p.mu.Lock()
+	p.lockForWrite()
 	defer p.mu.Unlock()
 	return p.appendLocked(batch, inSync, opts)
 }
@@ -67,7 +67,7 @@ func (p *Partition) continueSearch(search remoteSearch) error {
 // epoch, such as a coordinator. It returns protocol.ErrNotLeaderForPartition unless
 // this broker leads the partition in exactly that epoch.
 func (p *Partition) AppendInEpoch(epoch protocol.LeaderEpoch, batch []byte, inSync bool, opts storage.AppendOptions) (Appended, error) {
-	p.mu.Lock()
+	p.lockForWrite()
 	defer p.mu.Unlock()
 	if p.leaderEpoch != epoch || p.role != roleLeader {
 		return Appended{}, fmt.Errorf("this broker does not lead %s in leader epoch %d: %w",

@@ -126,6 +126,14 @@ func (p *Partition) undoesCompactionLocked(offset int64) bool {
 // log may be from an earlier assignment: tombstones did not wait for it in between. The broker
 // misses that removal if it was down, or if one delta merges it with the addition.
 func (m *Manager) maybeResetAddingReplica(p *Partition, log partitionLog, after *metadata.Partition) error {
+	if !m.beginReset(p, log, after) {
+		return nil
+	}
+	return m.jobs.run(p.tp, func() error { return m.resetAddingReplica(p, log, after) })
+}
+
+// beginReset reports whether the log must be emptied now, and if so takes the replica out of its role.
+func (m *Manager) beginReset(p *Partition, log partitionLog, after *metadata.Partition) bool {
 	adding := slices.Contains(after.AddingReplicas, p.local)
 	p.truncation.Lock()
 	defer p.truncation.Unlock()
@@ -136,19 +144,25 @@ func (m *Manager) maybeResetAddingReplica(p *Partition, log partitionLog, after 
 	missed := (m.missedTombstones.remove(p) || adding && mayHaveLeft) && p.config.Log.Compaction.Enabled && log.LEO() > log.LogStartOffset() &&
 		!slices.Contains(after.ISR, p.local) && !slices.Contains(after.ELR, p.local)
 	if !missed {
-		return nil
+		return false
 	}
 	m.missedTombstones.add(p, struct{}{})
 	if after.Leader == protocol.NoNode {
-		return nil // without a leader, this log may be the last copy
+		return false // without a leader, this log may be the last copy
 	}
 	p.role = roleNone // nothing may be appended under the old role
+	return true
+}
+
+func (m *Manager) resetAddingReplica(p *Partition, log partitionLog, after *metadata.Partition) error {
+	p.truncation.Lock()
+	defer p.truncation.Unlock()
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	if start, end := log.LogStartOffset(), log.LEO(); after.UncleanEpoch > max(log.EpochFor(end-1), 0) {
 		loss := storage.Loss{From: start, To: end, Expires: p.config.UncleanElections, Reason: fmt.Sprintf(
 			"the replica starts over, and leader %d may lack some of them after the unclean election of leader epoch %d", after.Leader, after.UncleanEpoch)}
-		p.mu.Unlock()
-		err := m.keep(p, log, loss)
-		p.mu.Lock()
+		err := p.rewriteLocked(func() error { return m.keep(p, log, loss) })
 		if err != nil {
 			return err
 		}

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"errors"
+	"maps"
 	"slices"
 
 	"github.com/klamm/klamm/broker/internal/repair"
@@ -30,6 +31,11 @@ func (m *Manager) delete(steps []step, img *metadata.Image) {
 		m.epochReports.follow(p, nil)
 		m.missedTombstones.remove(p)
 		neverOpened := m.unopened.remove(p) && !m.recovery.hasLog(p)
+		if m.postponed.remove(p) && !p.hasOpened() {
+			// The log of this name is an earlier replica's, and has its own job.
+			neverOpened = true
+			delete(strays, p.tp)
+		}
 		if !neverOpened && !strays[p.tp] && !departs {
 			tps = append(tps, p.tp)
 		}
@@ -37,25 +43,29 @@ func (m *Manager) delete(steps []step, img *metadata.Image) {
 	m.removeLogs(tps, strays)
 }
 
-// deletionChunk is how many logs one call to the store deletes.
-const deletionChunk = 500
-
-// removeLogs deletes some logs, and renames others to strays.
+// removeLogs deletes some logs, and renames others to strays. The caller holds applying.
 func (m *Manager) removeLogs(deleted []protocol.TopicPartition, strays map[protocol.TopicPartition]bool) {
-	if len(strays) > 0 {
-		m.makeStrays(func(tp protocol.TopicPartition, _ protocol.UUID) bool { return !strays[tp] })
+	names := slices.AppendSeq(slices.Clone(deleted), maps.Keys(strays))
+	if len(names) == 0 {
+		return
 	}
-	// Each chunk counts as one write, so that a large deletion is not taken for a hanging disk.
-	for chunk := range slices.Chunk(deleted, deletionChunk) {
-		pending := m.writes[0].begin()
-		err := m.cfg.Store.Delete(chunk...)
-		pending.Add(-1)
-		if err != nil {
-			// The next start sets them aside.
-			m.log.Error().Err(err).Msg("cannot delete logs")
+	m.jobs.start(func() error {
+		if len(strays) > 0 {
+			m.makeStrays(func(tp protocol.TopicPartition, _ protocol.UUID) bool { return !strays[tp] })
 		}
-	}
+		for chunk := range slices.Chunk(deleted, deletionChunk) {
+			if err := m.cfg.Store.Delete(chunk...); err != nil {
+				// The next start sets them aside.
+				m.log.Error().Err(err).Msg("cannot delete logs")
+			}
+		}
+		return nil
+	}, names...)
+	m.jobs.await()
 }
+
+// deletionChunk is how many logs one call to the store deletes. No log can be created meanwhile.
+const deletionChunk = 500
 
 // makeStrays renames all logs but those to keep.
 func (m *Manager) makeStrays(keep func(protocol.TopicPartition, protocol.UUID) bool) {

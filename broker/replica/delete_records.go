@@ -21,7 +21,7 @@ type Deletion struct {
 // nothing at or below the current log start offset. Followers learn the new one from their fetches;
 // see Deleted.
 func (p *Partition) DeleteRecords(offset int64) (Deletion, error) {
-	p.mu.Lock()
+	p.lockForWrite()
 	defer p.mu.Unlock()
 	if err := p.checkWritableLocked(); err != nil {
 		return Deletion{}, err

@@ -238,16 +238,3 @@ func (p *Partition) isAdding() bool {
 	defer p.mu.Unlock()
 	return slices.Contains(p.adding, p.local)
 }
-
-// syncAdded syncs what the added replicas have appended since they joined the ISR.
-func (m *Manager) syncAdded() {
-	for _, p := range sortedPartitions(m.maintenance.added.all()) {
-		m.maintenance.added.remove(p)
-		p.mu.Lock()
-		log := p.onlineLogLocked()
-		p.mu.Unlock()
-		if log != nil {
-			_ = p.flush(log.LEO()) // an error takes the log directory offline
-		}
-	}
-}

@@ -75,7 +75,7 @@ func TestAddedReplicaSyncsWhenItsReassignmentCompletes(t *testing.T) {
 	n.change(assign(brokerIDs{1, 2, 3}, brokerIDs{1, 3}, brokerIDs{1}))
 	n.appendTo(1, 4)
 	n.change(assign(brokerIDs{1, 3}, brokerIDs{}, brokerIDs{1, 3}))
-	n.manager.syncAdded()
+	n.runQueuedSyncs()
 	if log, _ := n.store.Get(protocol.TopicPartition{Topic: "t"}); log.FlushedTo() != 4 {
 		t.Fatalf("synced up to %d of 4", log.FlushedTo())
 	}

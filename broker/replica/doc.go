@@ -38,7 +38,7 @@
 // one for departures. RunAssignments reports the replicas' directories (KIP-858), RunMoves copies
 // future replicas, and RunHealing and RunRemovals run those two packages. The metadata goroutine
 // calls Apply, which uses workers while it runs. A waiting request is a Waiter on which its
-// connection's writer blocks.
+// connection's writer blocks. Run also waits for the jobs that outlast Apply (disk_work.go).
 //
 // PollWrites finds appends and syncs that hang (pending_writes.go).
 //

@@ -161,7 +161,9 @@ func (p *Partition) Fetch(req FetchRequest) (Fetched, error) {
 	switch {
 	case req.Replica >= 0:
 		limit = leo
-		out.Throttled = throttled
+		if out.Throttled = throttled; throttled {
+			req.MaxBytes = min(req.MaxBytes, maxThrottledBytes(req.Throttle))
+		}
 		if out.Held = throttled && req.Offset < leo && req.Throttle.Wait() > 0; out.Held {
 			limit = req.Offset
 		}

@@ -46,8 +46,13 @@ func (p *Partition) unflushed() (end int64, due bool) {
 // calls share a sync.
 func (p *Partition) Flush(a Appended) error { return p.flush(a.LastOffset + 1) }
 
+// flush is a sync that an acknowledgement waits for. Only such a sync can count as a hanging disk.
 func (p *Partition) flush(end int64) error {
 	defer p.writes.begin().Add(-1)
+	return p.sync(end)
+}
+
+func (p *Partition) sync(end int64) error {
 	p.mu.Lock()
 	log := p.log
 	p.mu.Unlock()
@@ -87,6 +92,10 @@ func (p *Partition) FollowedDue() bool {
 func (p *Partition) FlushFollowed(at Position) error {
 	p.mu.Lock()
 	records, joins, start := p.flushDueLocked(), p.joinFlushDueLocked(), p.unsavedStart
+	sync := p.sync
+	if slices.Contains(p.isr.committed, p.local) {
+		sync = p.flush
+	}
 	p.mu.Unlock()
 	if start > 0 {
 		if err := p.SaveDeletion(); err != nil {
@@ -101,7 +110,7 @@ func (p *Partition) FlushFollowed(at Position) error {
 	if !records && !joins {
 		return nil
 	}
-	if err := p.flush(at.Offset); err != nil || !joins {
+	if err := sync(at.Offset); err != nil || !joins {
 		return err
 	}
 	p.mu.Lock()

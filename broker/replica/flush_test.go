@@ -122,6 +122,7 @@ func TestApplyFlushes(t *testing.T) {
 	}, zerolog.Nop())
 	p := newPartition(protocol.TopicPartition{Topic: "t"}, protocol.UUID{1}, 1, &config, &recordedEvents{})
 	m.change(step{act: actionLead, partition: p, after: registration(1, 0, 1)})
+	m.jobs.await()
 	wantHighWatermark(t, p, log, 4)
 	if log.flushed != 4 {
 		t.Fatalf("synced up to %d", log.flushed)

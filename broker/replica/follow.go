@@ -19,6 +19,10 @@ type Position struct {
 	HighWatermark  int64
 	// Throttled is set if fetched records count toward the follower throttle.
 	Throttled bool
+	// Behind is set if the replica is outside of the ISR, and may lack committed records.
+	Behind bool
+	// Flushed is set if the replica syncs the records of every response (flush.messages=1).
+	Flushed bool
 }
 
 // Position returns the follower's position. ok is false if this replica is not a follower.
@@ -35,7 +39,7 @@ func (p *Partition) Position() (at Position, ok bool) {
 		Leader: p.leader, LeaderEpoch: p.leaderEpoch,
 		Offset: p.log.LEO(), LastEpoch: -1,
 		LogStartOffset: start, HighWatermark: p.highWatermark,
-		Throttled: p.followerThrottledLocked(),
+		Throttled: p.followerThrottledLocked(), Behind: p.isBehindLocked(), Flushed: p.config.isFlushed(),
 	}
 	if epoch, ok := p.log.LatestEpoch(); ok {
 		at.LastEpoch = epoch
@@ -78,11 +82,12 @@ func (p *Partition) AppendAsFollower(at Position, batches []byte, highWatermark,
 func (p *Partition) appendFetchedLocked(at Position, batches []byte, highWatermark, leaderLogStart int64) error {
 	p.matchedIn = at.LeaderEpoch
 	if len(batches) > 0 {
-		defer p.writes.begin().Add(-1)
 		if err := p.rewindLocked(at, batches); err != nil {
 			return err
 		}
+		pending := p.writes.begin()
 		_, err := p.log.AppendAsFollower(batches)
+		pending.Add(-1)
 		p.appendFailed = err != nil
 		if err != nil {
 			return fmt.Errorf("append to %s: %w", p.tp, err)
@@ -150,10 +155,7 @@ func (p *Partition) truncateLocked(truncate func(int64) error, offset int64) err
 	p.truncations++
 	p.joinSynced = false
 	p.highWatermark = min(p.highWatermark, offset)
-	p.mu.Unlock()
-	err := truncate(offset)
-	p.mu.Lock()
-	if err != nil {
+	if err := p.rewriteLocked(func() error { return truncate(offset) }); err != nil {
 		return fmt.Errorf("truncate %s to %d: %w", p.tp, offset, err)
 	}
 	return nil

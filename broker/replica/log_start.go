@@ -108,9 +108,7 @@ func (p *Partition) adoptStartLocked(leaderStart int64) error {
 	own, pending := decidedStart(p.log)
 	if pending == storage.CompareWithLeaderStart {
 		disk := p.log.local()
-		p.mu.Unlock()
-		err := disk.StartControl().Confirm(leaderStart)
-		p.mu.Lock()
+		err := p.rewriteLocked(func() error { return disk.StartControl().Confirm(leaderStart) })
 		if err != nil {
 			return fmt.Errorf("move the start of %s back to %d: %w", p.tp, leaderStart, err)
 		}

@@ -5,12 +5,16 @@ import (
 	"slices"
 	"time"
 
+	"github.com/klamm/klamm/broker/replica/internal/diskwork"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/metadata"
 )
 
 // maintenanceInterval is the time between retries of failed work, such as opening a replica.
 const maintenanceInterval = time.Second
+
+// postponedInterval is the time between attempts to apply postponed changes.
+const postponedInterval = 10 * time.Millisecond
 
 // maintenance is the work that waits for runMaintenance.
 type maintenance struct {
@@ -19,6 +23,9 @@ type maintenance struct {
 	complete partitionSet[struct{}]
 	// added are the replicas whose reassignment has completed, until their logs are synced.
 	added partitionSet[struct{}]
+	// syncing are the replicas of those two sets that have a job in syncs.
+	syncing partitionSet[struct{}]
+	syncs   diskwork.Pool
 }
 
 func (m *maintenance) notify() {
@@ -42,29 +49,53 @@ func (m *maintenance) queueSyncs(p *Partition, log partitionLog, after *metadata
 func (m *Manager) runMaintenance(ctx context.Context) {
 	ticker := time.NewTicker(maintenanceInterval)
 	defer ticker.Stop()
+	defer m.maintenance.syncs.Wait()
 	for {
+		var postponedDue <-chan time.Time
+		if !m.postponed.isEmpty() {
+			postponedDue = time.After(postponedInterval)
+		}
 		select {
 		case <-ctx.Done():
 			return
+		case <-postponedDue:
 		case <-m.maintenance.wake:
 		case <-ticker.C:
 			m.retryOffline()
 		}
+		m.applyPostponed()
 		m.recovery.maintain(m.started.Load())
-		m.markComplete()
-		m.syncAdded()
+		m.startSyncs(ctx)
 	}
 }
 
-// markComplete clears the marks of the replicas that are in the ISR again, which syncs their logs. A
-// loss is recorded first, because the mark is its evidence.
-func (m *Manager) markComplete() {
-	for _, p := range sortedPartitions(m.maintenance.complete.all()) {
-		p.mu.Lock()
-		log, undecided := p.onlineLogLocked(), p.logMayChangeLocked()
-		p.mu.Unlock()
-		if log == nil || !undecided && !m.recovery.hasUnsavedLoss(p) && log.MarkComplete() == nil {
-			m.maintenance.complete.remove(p)
+// startSyncs gives each replica with a queued sync a job, so that a slow one delays no other.
+func (m *Manager) startSyncs(ctx context.Context) {
+	for _, p := range slices.Concat(sortedPartitions(m.maintenance.added.all()), sortedPartitions(m.maintenance.complete.all())) {
+		if !m.maintenance.syncing.add(p, struct{}{}) {
+			continue
 		}
+		m.maintenance.syncs.Go(func() error {
+			defer m.maintenance.syncing.remove(p)
+			if ctx.Err() == nil {
+				m.runQueuedSyncs(p)
+			}
+			return nil
+		})
+	}
+}
+
+// runQueuedSyncs clears the mark of a replica that is in the ISR again, and syncs what an added replica
+// has appended since it joined the ISR. A loss is recorded first, because the mark is its evidence.
+func (m *Manager) runQueuedSyncs(p *Partition) {
+	isComplete := m.maintenance.complete.has(p)
+	p.mu.Lock()
+	log, undecided := p.onlineLogLocked(), p.logMayChangeLocked()
+	p.mu.Unlock()
+	if isComplete && (log == nil || !undecided && !m.recovery.hasUnsavedLoss(p) && log.MarkComplete() == nil) {
+		m.maintenance.complete.remove(p)
+	}
+	if m.maintenance.added.remove(p) && log != nil {
+		_ = p.sync(log.LEO()) // an error takes the log directory offline
 	}
 }

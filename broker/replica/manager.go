@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"errors"
 	"iter"
 	"runtime"
 	"sync"
@@ -91,6 +92,7 @@ type Manager struct {
 	mover        *mover
 	recovery     recovery
 	maintenance  maintenance
+	jobs         applyJobs
 	departures   departures
 	epochReports epochReports
 	repairs      *repair.Service
@@ -106,6 +108,8 @@ type Manager struct {
 
 	// unopened are the replicas whose logs cannot be opened or are refused.
 	unopened partitionSet[error]
+	// postponed are the replicas whose last change waits for their disk work (disk_work.go).
+	postponed partitionSet[struct{}]
 	// missedTombstones are the replicas whose logs may be from an earlier assignment; see
 	// maybeResetAddingReplica.
 	missedTombstones partitionSet[struct{}]
@@ -160,8 +164,8 @@ func (m *Manager) HighWatermarks() iter.Seq2[protocol.TopicPartition, int64] {
 
 // Apply applies a metadata change, which replaces Kafka's former LeaderAndIsr and StopReplica
 // requests. One goroutine must call it, in order. It returns when every affected partition has its
-// new role. The first call must carry the whole metadata, because it sets aside the logs that the
-// image does not contain.
+// new role, except those that wait for their own disk work. The first call must carry the whole metadata,
+// because it sets aside the logs that the image does not contain.
 func (m *Manager) Apply(delta *metadata.Delta, img *metadata.Image) {
 	m.applying.Lock()
 	defer m.applying.Unlock()
@@ -209,6 +213,8 @@ func (m *Manager) stopAwaitingInactive(delta *metadata.Delta, img *metadata.Imag
 
 // applyPlan gives the partitions of a plan their new roles.
 func (m *Manager) applyPlan(plan plan, img *metadata.Image) {
+	defer m.jobs.await()
+	plan.changed = m.postponeBusy(plan.changed)
 	led, left := plan.arriving()
 	m.arrivals.forget(left)
 	m.arrivals.expect(led)
@@ -314,7 +320,9 @@ func (m *Manager) updateFetchers(plan plan) {
 		leave = append(leave, s.partition)
 	}
 	for _, s := range plan.changed {
-		if at, ok := s.partition.Position(); ok && at.Leader != protocol.NoNode {
+		if m.postponed.has(s.partition) {
+			leave = append(leave, s.partition)
+		} else if at, ok := s.partition.Position(); ok && at.Leader != protocol.NoNode {
 			follow = append(follow, Following{s.partition, at.Leader})
 		} else {
 			leave = append(leave, s.partition)
@@ -328,6 +336,10 @@ func (m *Manager) change(s step) {
 	p := s.partition
 	defer p.writes.begin().Add(-1) // opening a log can hang like an append
 	log, checkpointed, err := m.prepareLog(p, s.after)
+	if errors.Is(err, errPostponed) {
+		m.postpone(p)
+		return
+	}
 	if err != nil {
 		m.takeOffline(p, s.after, err)
 		return
@@ -348,10 +360,12 @@ func (m *Manager) change(s step) {
 	m.maintenance.queueSyncs(p, log, s.after, wasAdding)
 	m.resumeMove(p)
 	if end, due := p.unflushed(); due && s.act == actionLead {
-		if err := p.flush(end); err != nil {
-			m.takeOffline(p, s.after, err)
-			return
-		}
+		m.jobs.start(func() error {
+			if p.flush(end) != nil {
+				p.FailWithDir()
+			}
+			return nil
+		})
 	}
 	if e := m.log.Debug(); e.Enabled() {
 		e.Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).Stringer("role", s.act).

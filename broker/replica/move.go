@@ -218,7 +218,7 @@ func appendCopy(log Log, future *storage.Log, records []byte) error {
 var errNotCaughtUp = errors.New("the future replica has not caught up")
 
 // finishMove copies the remaining batches and makes the future replica the partition's log. replace
-// swaps them on disk. Appends wait meanwhile.
+// swaps them on disk. Appends wait meanwhile, but fetches do not.
 func (p *Partition) finishMove(mv *move, buf []byte, replace func() error) (copied int, err error) {
 	p.truncation.Lock()
 	defer p.truncation.Unlock()
@@ -253,7 +253,11 @@ func (p *Partition) finishMove(mv *move, buf []byte, replace func() error) (copi
 	if epoch, ok := p.log.LatestEpoch(); ok {
 		mv.future.AssignEpoch(epoch, mv.future.LEO()) // the latest epoch may have no records
 	}
-	if err := replace(); err != nil {
+	p.exchanged = make(chan struct{})
+	err = p.rewriteLocked(replace)
+	close(p.exchanged)
+	p.exchanged = nil
+	if err != nil {
 		return copied, err
 	}
 	p.log, p.move = resolveLog(mv.future), nil

@@ -43,6 +43,8 @@ type Partition struct {
 	// disk. Role changes, follower appends and directory moves take it before mu, so they
 	// never see a half-truncated log. Requests and metrics take only mu.
 	truncation sync.Mutex
+	// rewriting is set while the holder of truncation waits for the disk.
+	rewriting atomic.Bool
 
 	// mu guards everything below. An append holds it, so the role cannot change during one. A read
 	// copies the state that it needs under mu, and then reads without it. Lock order: Partition.mu
@@ -55,6 +57,8 @@ type Partition struct {
 	waiters     waiterList
 	move        *move // nil unless the log is moving to another directory
 	truncations int   // how often the log was truncated
+	// exchanged is set while a move exchanges the logs, and is closed afterwards.
+	exchanged chan struct{}
 
 	leader         protocol.NodeID
 	leaderEpoch    protocol.LeaderEpoch

@@ -94,6 +94,8 @@ func (p *proposer) take() []*Partition {
 // Run detects lagging followers, sends ISR proposals to the controller and retries offline
 // replicas, until ctx ends.
 func (m *Manager) Run(ctx context.Context) error {
+	m.letJobsOutlastApply(true)
+	defer m.letJobsOutlastApply(false)
 	var background sync.WaitGroup
 	defer background.Wait()
 	background.Go(func() { m.runMaintenance(ctx) })

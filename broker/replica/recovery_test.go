@@ -49,13 +49,13 @@ func TestLogIsCompleteAgainOnceItIsInTheISR(t *testing.T) {
 		n.apply(topicRecords("t", 1, 2)...)
 		n.change(electCleanly)
 		log, _ := n.store.Get(protocol.TopicPartition{Topic: "t"})
-		n.manager.markComplete()
+		n.runQueuedSyncs()
 		if err := log.MarkIncomplete(); err != nil {
 			t.Fatal(err)
 		}
 		for _, isr := range []brokerIDs{{2}, {1, 2}} {
 			n.change(func(c *record.PartitionChange) { c.ISR = isr })
-			n.manager.markComplete()
+			n.runQueuedSyncs()
 			if log.Incomplete() != (len(isr) == 1) {
 				t.Errorf("foreign store %v, ISR %v: incomplete is %v", foreign, isr, log.Incomplete())
 			}

@@ -41,7 +41,7 @@ func (p *Partition) takesCopiesLocked() bool {
 // AppendRestored appends the batches of a backup or a mirror with the offsets that they have, unless the leader epoch or the
 // LEO has changed. The caller has set that epoch in them.
 func (p *Partition) AppendRestored(epoch protocol.LeaderEpoch, leo int64, batches []byte) (Appended, error) {
-	p.mu.Lock()
+	p.lockForWrite()
 	defer p.mu.Unlock()
 	if err := p.checkRoleLocked(epoch); err != nil {
 		return Appended{}, err

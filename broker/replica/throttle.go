@@ -7,6 +7,7 @@ import (
 	"github.com/klamm/klamm/internal/cluster/balancerstate"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/quota"
 )
 
 // A replication throttle (KIP-73) limits replicas that are catching up, mainly those of
@@ -47,6 +48,10 @@ func (p *Partition) leaderThrottledLocked(req FetchRequest) bool {
 	f := p.followerLocked(req.Replica)
 	return f == nil || !p.isCandidateLocked(f, req, p.log.LEO(), time.Now())
 }
+
+// maxThrottledBytes limits a throttled partition in one response. A rate forgets what it owes after its
+// window, so large responses would exceed a low one.
+func maxThrottledBytes(rate *quota.Rate) int { return max(int(rate.BytesIn(time.Second)), 1<<20) }
 
 // followerThrottledLocked reports whether this replica's fetches count toward the follower throttle.
 func (p *Partition) followerThrottledLocked() bool {

@@ -229,9 +229,7 @@ func (p *Partition) LeadAfter(epoch protocol.LeaderEpoch, c Continuation) error 
 		Reason: "remote storage has the records of a later leader at these offsets",
 	}
 	if loss.From < loss.To {
-		p.mu.Unlock()
-		err := p.events.keep(p, log, loss)
-		p.mu.Lock()
+		err := p.rewriteLocked(func() error { return p.events.keep(p, log, loss) })
 		if err != nil {
 			return err
 		}
@@ -253,7 +251,7 @@ func (p *Partition) LeadAfter(epoch protocol.LeaderEpoch, c Continuation) error 
 // RestoreMarker appends the lost marker of a transaction, even while the leader awaits its
 // manifest. It needs no sync, because the next leader would restore it again.
 func (p *Partition) RestoreMarker(epoch protocol.LeaderEpoch, txn storage.OpenTransaction, marker []byte) error {
-	p.mu.Lock()
+	p.lockForWrite()
 	defer p.mu.Unlock()
 	if p.role != roleLeader || p.leaderEpoch != epoch {
 		return errStalePosition
@@ -267,7 +265,7 @@ func (p *Partition) RestoreMarker(epoch protocol.LeaderEpoch, txn storage.OpenTr
 
 // Expire raises a leader's log start offset towards an offset, but not above the high watermark.
 func (p *Partition) Expire(epoch protocol.LeaderEpoch, offset int64) error {
-	p.mu.Lock()
+	p.lockForWrite()
 	defer p.mu.Unlock()
 	if p.role != roleLeader || p.leaderEpoch != epoch {
 		return errStalePosition

@@ -36,13 +36,14 @@ func (s *services) newFetchers() *fetcher.Pool {
 		DialBroker: func(ctx context.Context, id protocol.NodeID, addr string) (fetcher.Conn, error) {
 			return connect(ctx, id, addr)
 		},
-		PerSource:      cfg.Replicas.Fetchers,
-		MaxWait:        max(cfg.Replicas.FetchWait, 1),
-		MinBytes:       cmp.Or(cfg.Replicas.FetchMinBytes, -1), // zero would select the default
-		MaxBytes:       max(cfg.Replicas.ResponseBytes, 1),
-		PartitionBytes: max(cfg.Replicas.FetchBytes, 1),
-		Backoff:        max(cfg.Replicas.FetchBackoff, 1),
-		Throttle:       s.throttles.follower,
+		PerSource:          cfg.Replicas.Fetchers,
+		MaxWait:            max(cfg.Replicas.FetchWait, 1),
+		MinBytes:           cmp.Or(cfg.Replicas.FetchMinBytes, -1), // zero would select the default
+		MaxBytes:           max(cfg.Replicas.ResponseBytes, 1),
+		PartitionBytes:     max(cfg.Replicas.FetchBytes, 1),
+		PartitionBytesGrow: cfg.Replicas.FetchBytesGrow,
+		Backoff:            max(cfg.Replicas.FetchBackoff, 1),
+		Throttle:           s.throttles.follower,
 	}, s.Log)
 }
 

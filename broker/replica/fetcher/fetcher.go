@@ -10,10 +10,10 @@ import (
 
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/klamm/klamm/broker/internal/peer"
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/broker/replica/internal/diskwork"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 )
@@ -54,6 +54,12 @@ type fetcher struct {
 	misrouted bool
 	refreshed time.Time // when all positions were last read
 	spare     []target  // the memory of the last round
+	// roundTrip is the shortest time that a fetch has taken, or 0 before the first.
+	roundTrip time.Duration
+	// newJobs are the jobs in disk that awaitJobs has yet to wait for. busy holds those that it gave up on.
+	disk    diskwork.Pool
+	newJobs []*job
+	busy    map[key]*job
 }
 
 // maxSpareTargets limits the unused memory that a fetcher keeps.
@@ -80,8 +86,10 @@ type entry struct {
 	syncedAt int64
 	// checkedStart is the last log start offset for which confirmStarts had nothing left to do.
 	checkedStart int64
-	// catchUpTo is the high watermark in the last response, and replica.Never before the first.
-	catchUpTo int64
+	// wantsMore is set if the partition's limit may have cut its last response short.
+	wantsMore bool
+	// hasCaughtUp is set if the partition has come from a lane for backlogs.
+	hasCaughtUp bool
 }
 
 // target is a partition and the position to fetch it from.
@@ -93,18 +101,23 @@ type target struct {
 func newFetcher(p *Pool, s share) *fetcher {
 	f := &fetcher{
 		pool: p, share: s, log: p.log.With().Int32("leader", int32(s.source)).Int("fetcher", s.number).Logger(),
-		changed: make(chan struct{}, 1), entries: make(map[key]*entry),
+		changed: make(chan struct{}, 1), entries: make(map[key]*entry), busy: make(map[key]*job),
 	}
 	f.ctx, f.cancel = context.WithCancel(p.ctx)
 	return f
 }
 
 // add adds partitions, and resets their backoff.
-func (f *fetcher) add(partitions []*replica.Partition) {
+func (f *fetcher) add(places []placement) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for _, p := range partitions {
-		e := &entry{key: keyOf(p), partition: p, catchUpTo: replica.Never, backoff: wait.NewBackoff(firstBackoff, f.pool.cfg.Backoff)}
+	for _, place := range places {
+		e := &entry{
+			key:         keyOf(place.partition),
+			partition:   place.partition,
+			backoff:     wait.NewBackoff(firstBackoff, f.pool.cfg.Backoff),
+			hasCaughtUp: place.hasCaughtUp,
+		}
 		f.entries[e.key] = e
 		f.enqueueLocked(e)
 	}
@@ -153,12 +166,14 @@ func (f *fetcher) backOff(e *entry) {
 
 // run fetches until the fetcher is cancelled.
 func (f *fetcher) run() {
+	defer f.disk.Wait()
 	defer f.cancel()
 	defer f.disconnect()
 	for f.ctx.Err() == nil {
+		f.collectJobs()
 		targets, next := f.targets(time.Now())
 		if len(targets) == 0 && len(f.session.known) == 0 {
-			f.pause(next)
+			f.pause(f.untilBusyPoll(next))
 			continue
 		}
 		err := f.round(targets, next)
@@ -197,6 +212,15 @@ func (f *fetcher) targets(now time.Time) ([]target, time.Duration) {
 	targets := slices.Grow(f.spare[:0], len(queue))
 	f.spare = targets
 	for _, e := range queue {
+		if f.busy[e.key] != nil {
+			continue
+		}
+		if e.partition.IsRewriting() {
+			next = sooner(next, firstBackoff)
+			f.session.forget(e.key)
+			f.enqueue(e)
+			continue
+		}
 		at, ok := e.partition.Position()
 		if !ok || at.Leader != f.source {
 			f.session.forget(e.key)
@@ -204,16 +228,12 @@ func (f *fetcher) targets(now time.Time) ([]target, time.Duration) {
 		}
 		if e.partition.AwaitsRepair() {
 			f.backOff(e)
-			if pause := e.backoff.Last(); next < 0 || pause < next {
-				next = pause
-			}
+			next = sooner(next, e.backoff.Last())
 			continue
 		}
-		if at.Throttled && !f.isCatchUp {
+		if at.Throttled && !f.lane.copiesBacklog() {
 			if held := f.pool.cfg.Throttle.Wait(); held > 0 {
-				if next < 0 || held < next {
-					next = held
-				}
+				next = sooner(next, held)
 				f.session.forget(e.key)
 				f.enqueue(e)
 				continue
@@ -222,6 +242,14 @@ func (f *fetcher) targets(now time.Time) ([]target, time.Duration) {
 		targets = append(targets, target{e, at})
 	}
 	return targets, next
+}
+
+// sooner returns the shorter of two waits. The first is negative if there is none.
+func sooner(next, other time.Duration) time.Duration {
+	if next < 0 {
+		return other
+	}
+	return min(next, other)
 }
 
 // due empties the queue, after adding the partitions whose backoff has ended.
@@ -233,9 +261,7 @@ func (f *fetcher) due(now time.Time) (queue []*entry, next time.Duration) {
 		f.delayed = slices.DeleteFunc(f.delayed, func(e *entry) bool {
 			left := e.until.Sub(now)
 			if left > 0 {
-				if next < 0 || left < next {
-					next = left
-				}
+				next = sooner(next, left)
 				return false
 			}
 			e.until = time.Time{}
@@ -302,17 +328,15 @@ func (f *fetcher) round(targets []target, next time.Duration) error {
 	if err != nil {
 		return err
 	}
-	targets = f.flush(targets)
-	if f.isCatchUp {
-		targets = f.handOver(targets)
-		if f.awaitRate(targets, next) {
-			return nil
-		}
+	targets = f.changeLanes(f.flush(targets))
+	next = f.untilBusyPoll(next)
+	if f.lane == laneThrottled && f.awaitRate(targets, next) {
+		return nil
 	}
 	if len(targets) == 0 && len(f.session.known) == 0 {
 		return nil
 	}
-	req := f.session.request(targets)
+	req := f.session.request(targets, f.limits(targets))
 	cfg := &f.pool.cfg
 	req.ReplicaID = int32(cfg.Node)
 	req.ReplicaState.ID, req.ReplicaState.Epoch = int32(cfg.Node), int64(cfg.Epoch())
@@ -320,19 +344,13 @@ func (f *fetcher) round(targets []target, next time.Duration) error {
 	if next >= 0 {
 		wait = min(wait, next+time.Millisecond)
 	}
-	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = int32(wait.Milliseconds()), cfg.MinBytes, cfg.MaxBytes
-	if f.isCatchUp {
-		req.MaxBytes = min(cfg.MaxBytes, cfg.PartitionBytes)
-	}
-	for i := range req.Topics {
-		for j := range req.Topics[i].Partitions {
-			req.Topics[i].Partitions[j].PartitionMaxBytes = cfg.PartitionBytes
-		}
-	}
+	req.MaxWaitMillis, req.MinBytes = int32(wait.Milliseconds()), cfg.MinBytes
+	sent := time.Now()
 	result, err := f.request(req, cfg.MaxWait+cfg.Timeout)
 	if err != nil {
 		return err
 	}
+	f.noteRoundTrip(time.Since(sent))
 	resp, ok := result.(*kmsg.FetchResponse)
 	if !ok {
 		return fmt.Errorf("unexpected response %T to a Fetch request", result)
@@ -352,46 +370,6 @@ func (f *fetcher) round(targets []target, next time.Duration) error {
 		f.endSession()
 	}
 	return f.handleResponse(resp, requested)
-}
-
-// maxFlushes is how many partitions are synced at a time. A file system commits concurrent syncs
-// together. If the logs share a sync of their volume, the first one covers the whole response.
-const maxFlushes = 16
-
-// flush syncs the records (flush.messages) and log start offsets that must be durable before the
-// leader learns of them. It omits the partitions that fail. Syncing here instead of after each
-// append lets the partitions of one response sync together.
-func (f *fetcher) flush(targets []target) []target {
-	var due []target
-	for _, w := range targets {
-		if w.synced && w.syncedAt == w.at.Offset {
-			continue
-		}
-		w.synced, w.syncedAt = true, w.at.Offset
-		if w.partition.FollowedDue() {
-			due = append(due, w)
-		}
-	}
-	if len(due) == 0 {
-		return targets
-	}
-	errs := make([]error, len(due))
-	var workers errgroup.Group
-	workers.SetLimit(maxFlushes)
-	for i, w := range due {
-		workers.Go(func() error { errs[i] = w.partition.FlushFollowed(w.at); return nil })
-	}
-	_ = workers.Wait() // the errors are in errs
-	failed := make(map[*entry]bool)
-	for i, err := range errs {
-		if err != nil {
-			due[i].synced = false
-			failed[due[i].entry] = true
-			f.handleResult(due[i], err)
-			f.enqueue(due[i].entry)
-		}
-	}
-	return slices.DeleteFunc(targets, func(w target) bool { return failed[w.entry] })
 }
 
 var errUnknownAddress = errors.New("the leader has no endpoint for the inter-broker listener; check inter.broker.listener.name")

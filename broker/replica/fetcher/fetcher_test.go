@@ -58,6 +58,8 @@ type world struct {
 	img     *metadata.Image
 	// config applies to the logs from the next change of a config record on.
 	config storage.LogConfig
+	// slowSyncs delays the syncs of the directory of partition 0 by slowSync.
+	slowSyncs atomic.Bool
 }
 
 // throttled is the topic's follower.replication.throttled.replicas.
@@ -88,7 +90,7 @@ func runWith(t *testing.T, partitions int, config storage.LogConfig, do func(w *
 		if err != nil {
 			t.Fatal(err)
 		}
-		store, err := storage.OpenStore(t.Context(), fs, []*storage.Dir{dir}, storage.DefaultStoreConfig(), zerolog.Nop())
+		store, err := storage.OpenStore(t.Context(), slowFS{fs, w}, []*storage.Dir{dir}, storage.DefaultStoreConfig(), zerolog.Nop())
 		if err != nil {
 			t.Fatal(err)
 		}

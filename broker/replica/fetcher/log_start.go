@@ -49,6 +49,7 @@ func (f *fetcher) confirmStarts(targets []target) ([]target, error) {
 			}
 		}
 	}
+	f.awaitJobs()
 	// Their positions may have changed, or a repair may be due.
 	return slices.DeleteFunc(targets, func(w target) bool {
 		_, held := asked[w.partition.TopicPartition()]
@@ -67,7 +68,7 @@ func (f *fetcher) confirmStart(w target, result kmsg.ListOffsetsResponseTopicPar
 	case code != protocol.None:
 		f.failed(w, code)
 	default:
-		f.handleResult(w, log.Confirm(result.Offset))
+		f.startJob(w, func() error { return log.Confirm(result.Offset) })
 	}
 }
 

@@ -43,6 +43,8 @@ type Config struct {
 	// MaxBytes and PartitionBytes limit a response (replica.fetch.response.max.bytes,
 	// replica.fetch.max.bytes). Defaults 10 MiB and 1 MiB.
 	MaxBytes, PartitionBytes int32
+	// PartitionBytesGrow lets the partitions that are behind share the rest of MaxBytes.
+	PartitionBytesGrow bool
 	// Backoff is the pause after a connection has failed, and the longest one after a partition has
 	// failed (replica.fetch.backoff.ms). Default 1 s.
 	Backoff time.Duration
@@ -97,14 +99,15 @@ type Pool struct {
 type share struct {
 	source protocol.NodeID
 	number int
-	// isCatchUp is set for a fetcher of throttled replicas (catch_up.go).
-	isCatchUp bool
+	lane   lane
 }
 
 // placement is a partition and the fetcher that it needs.
 type placement struct {
 	partition *replica.Partition
 	share
+	// hasCaughtUp becomes that of its entry.
+	hasCaughtUp bool
 }
 
 // New returns a pool without fetchers.
@@ -132,7 +135,7 @@ func (p *Pool) Update(follow []replica.Following, leave []*replica.Partition) {
 	places := make([]placement, len(follow))
 	for i, following := range follow {
 		at, _ := following.Position() // may wait for a disk, so mu is not yet held
-		places[i] = placement{following.Partition, share{source: following.Leader, isCatchUp: at.Throttled}}
+		places[i] = placement{partition: following.Partition, share: share{source: following.Leader, lane: firstLane(at)}}
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -155,7 +158,7 @@ func (p *Pool) placeLocked(places []placement) {
 			p.leaveLocked(place.partition)
 		}
 	}
-	added := make(map[*fetcher][]*replica.Partition)
+	added := make(map[*fetcher][]placement)
 	for _, place := range places {
 		f := p.fetchers[place.share]
 		if f == nil {
@@ -163,7 +166,7 @@ func (p *Pool) placeLocked(places []placement) {
 			p.fetchers[place.share] = f
 		}
 		p.at[place.partition] = f
-		added[f] = append(added[f], place.partition)
+		added[f] = append(added[f], place)
 	}
 	for f, partitions := range added {
 		f.add(partitions)
@@ -185,7 +188,7 @@ func (p *Pool) Resize(perSource int) {
 	var moving []placement
 	for partition, f := range p.at {
 		if f.number != p.number(partition) {
-			moving = append(moving, placement{partition, f.share})
+			moving = append(moving, placement{partition: partition, share: f.share})
 		}
 	}
 	p.placeLocked(moving)
@@ -198,7 +201,7 @@ func (p *Pool) Recheck() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, f := range p.fetchers {
-		if f.isCatchUp {
+		if f.lane == laneThrottled {
 			f.mu.Lock()
 			f.enqueueAllLocked()
 			f.mu.Unlock()

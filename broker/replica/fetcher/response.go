@@ -15,6 +15,7 @@ import (
 // handleResponse applies a response to each partition in it. It returns only errors of the
 // connection, and handles those of a partition itself.
 func (f *fetcher) handleResponse(resp *kmsg.FetchResponse, requested map[key]*entry) error {
+	defer f.awaitJobs()
 	// These need another request, so they come last: the next request reuses the memory of the
 	// records.
 	var later []func() error
@@ -46,23 +47,35 @@ func (f *fetcher) handleResponse(resp *kmsg.FetchResponse, requested map[key]*en
 }
 
 func (f *fetcher) handlePartition(w target, p *kmsg.FetchResponseTopicPartition) {
-	if w.at.Throttled {
-		f.pool.cfg.Throttle.Add(len(p.RecordBatches))
-	}
+	f.noteRecords(w, len(p.RecordBatches))
 	switch code := protocol.Error(p.ErrorCode); {
 	case code != protocol.None:
 		f.failed(w, code)
 	case p.DivergingEpoch.EndOffset >= 0:
-		f.handleResult(w, w.partition.Truncate(w.at, protocol.LeaderEpoch(p.DivergingEpoch.Epoch), p.DivergingEpoch.EndOffset))
+		f.startTruncation(w, protocol.LeaderEpoch(p.DivergingEpoch.Epoch), p.DivergingEpoch.EndOffset)
 	default:
-		records, err := batch.WholeStored(p.RecordBatches)
-		if err == nil {
-			w.catchUpTo = p.HighWatermark
-			w.synced = w.synced && len(records) == 0 && p.LogStartOffset <= w.at.LogStartOffset
-			err = w.partition.AppendAsFollower(w.at, records, p.HighWatermark, p.LogStartOffset)
-		}
-		f.handleResult(w, err)
+		f.append(w, p)
 	}
+}
+
+func (f *fetcher) startTruncation(w target, epoch protocol.LeaderEpoch, end int64) {
+	f.startJob(w, func() error { return w.partition.Truncate(w.at, epoch, end) })
+}
+
+func (f *fetcher) append(w target, p *kmsg.FetchResponseTopicPartition) {
+	records, err := batch.WholeStored(p.RecordBatches)
+	if err != nil {
+		f.handleResult(w, err)
+		return
+	}
+	w.synced = w.synced && len(records) == 0 && p.LogStartOffset <= w.at.LogStartOffset
+	// A batch that begins below the log end offset needs a truncation first.
+	if w.partition.IsRewriting() || len(records) > 0 && batch.Batch(records).BaseOffset() < w.at.Offset {
+		partition, at, kept, highWatermark, logStart := w.partition, w.at, slices.Clone(records), p.HighWatermark, p.LogStartOffset
+		f.startJob(w, func() error { return partition.AppendAsFollower(at, kept, highWatermark, logStart) })
+		return
+	}
+	f.handleResult(w, w.partition.AppendAsFollower(w.at, records, p.HighWatermark, p.LogStartOffset))
 }
 
 // handleResult handles the result of applying a response to a replica. If the position was stale,
@@ -100,7 +113,7 @@ func (f *fetcher) outOfRange(w target) error {
 		tp := w.partition.TopicPartition()
 		f.log.Warn().Str("topic", tp.Topic).Int32("partition", tp.Partition).Int64("end", w.at.Offset).
 			Int64("start", start).Msg("fetch offset is out of range, resetting the replica to the leader's log start offset")
-		f.handleResult(w, w.partition.StartOver(w.at, start))
+		f.startJob(w, func() error { return w.partition.StartOver(w.at, start) })
 	default:
 		f.failed(w, protocol.ErrOffsetOutOfRange)
 	}

@@ -22,9 +22,9 @@ type session struct {
 }
 
 // request builds the next fetch from the positions that have changed.
-func (s *session) request(targets []target) *kmsg.FetchRequest {
+func (s *session) request(targets []target, limits responseLimits) *kmsg.FetchRequest {
 	req := kmsg.NewPtrFetchRequest()
-	req.SessionID, req.SessionEpoch = s.id, s.epoch
+	req.SessionID, req.SessionEpoch, req.MaxBytes = s.id, s.epoch, limits.total
 	if s.known == nil {
 		s.known = make(map[key]*entry, len(targets))
 	}
@@ -45,7 +45,7 @@ func (s *session) request(targets []target) *kmsg.FetchRequest {
 		}
 		t := &req.Topics[len(req.Topics)-1]
 		p := kmsg.NewFetchRequestTopicPartition()
-		p.Partition = w.key.partition
+		p.Partition, p.PartitionMaxBytes = w.key.partition, limits.of(w.entry)
 		p.CurrentLeaderEpoch, p.FetchOffset, p.LastFetchedEpoch = int32(w.at.LeaderEpoch), w.at.Offset, int32(w.at.LastEpoch)
 		p.LogStartOffset, p.HighWatermark = w.at.LogStartOffset, w.at.HighWatermark
 		partitions = append(partitions, p)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/quota"
@@ -63,6 +64,12 @@ func TestThrottledReplicasHaveTheirOwnFetcherUntilTheyHaveCaughtUp(t *testing.T)
 		wantOrdinary(2)
 		w.throttle(t, "0:1")
 		w.pool.Recheck()
+		if req := second.fetch(t); !slices.Equal(partitions(req), []int32{1}) || req.MaxBytes != 10<<20 {
+			t.Errorf("without its throttle, the fetch is %+v", req)
+		}
+		second.responses <- response(6, func(p *kmsg.FetchResponseTopicPartition) {
+			p.Partition, p.RecordBatches, p.HighWatermark = 1, records(t, 10, 10), 20
+		})
 		wantOrdinary(3)
 		if took := time.Since(start); took != 10*time.Second || len(w.pool.fetchers) != 1 {
 			t.Errorf("%d fetchers are left after %v, want one after one pause", len(w.pool.fetchers), took)
@@ -72,4 +79,44 @@ func TestThrottledReplicasHaveTheirOwnFetcherUntilTheyHaveCaughtUp(t *testing.T)
 			t.Errorf("the ordinary fetcher adds %v", got)
 		}
 	})
+}
+
+func TestBacklogIsCopiedInItsOwnLaneOnce(t *testing.T) {
+	run(t, 1, func(w *world) {
+		w.fetch(t)
+		w.pool.cfg.PartitionBytes = 100
+		shrink := record.NewPartitionChange(topicID, 0)
+		shrink.ISR = []protocol.NodeID{2}
+		w.replay(t, shrink)
+		w.responses <- response(9)
+		for i, step := range []struct {
+			highWatermark int64
+			want          lane
+		}{{25, laneBacklog}, {25, laneBacklog}, {25, laneOrdinary}, {90, laneOrdinary}} {
+			w.fetch(t)
+			w.responses <- response(9, func(p *kmsg.FetchResponseTopicPartition) {
+				p.RecordBatches, p.HighWatermark = records(t, int64(10*i), 10), step.highWatermark
+			})
+			w.expectLane(t, step.want)
+		}
+	})
+}
+
+func TestReplicaChangesItsLaneWithItsFlushMode(t *testing.T) {
+	run(t, 1, func(w *world) {
+		w.fetch(t)
+		w.config.FlushMessages = 1
+		w.replay(t, &record.Config{ResourceType: metadata.ResourceTopic, ResourceName: "t", Name: "flush.messages", Value: new("1")})
+		w.responses <- response(9, func(p *kmsg.FetchResponseTopicPartition) { p.RecordBatches = records(t, 0, 1) })
+		w.expectLane(t, laneFlushed)
+	})
+}
+
+func (w *world) expectLane(t *testing.T, want lane) {
+	t.Helper()
+	synctest.Wait()
+	p, _ := w.manager.Partition(topicID, 0)
+	if got := w.pool.at[p].lane; got != want {
+		t.Fatalf("the replica is in lane %d, want %d", got, want)
+	}
 }

@@ -1,0 +1,60 @@
+package fetcher
+
+import "time"
+
+// A fetcher has one response in flight, so a partition replicates at most its limit in each round trip.
+
+// responseLimits are the limits of one fetch.
+type responseLimits struct {
+	total int32
+	// usual applies to a partition, and grown to one whose last response was large.
+	usual, grown int32
+}
+
+func (l responseLimits) of(e *entry) int32 {
+	if e.wantsMore {
+		return l.grown
+	}
+	return l.usual
+}
+
+// limits returns the limits for a fetch in which these positions have changed.
+func (f *fetcher) limits(targets []target) responseLimits {
+	cfg := &f.pool.cfg
+	l := responseLimits{total: cfg.MaxBytes, usual: cfg.PartitionBytes, grown: cfg.PartitionBytes}
+	if f.lane == laneThrottled {
+		// The responses are only as large as the rate needs, so that the copy runs evenly instead of in bursts.
+		if cfg.PartitionBytesGrow {
+			l.grown = max(l.usual, cfg.Throttle.BytesIn(2*f.roundTrip))
+		}
+		l.total = min(l.total, l.grown)
+		return l
+	}
+	var behind int32
+	for _, w := range targets {
+		if w.wantsMore {
+			behind++
+		}
+	}
+	if cfg.PartitionBytesGrow && behind > 0 {
+		l.grown = max(l.usual, (l.total-l.usual)/behind) // which leaves room for the other partitions
+	}
+	return l
+}
+
+// noteRecords records the size of a partition's response. A response has whole batches, so one that
+// the limit has cut short can be as small as half of it.
+func (f *fetcher) noteRecords(w target, size int) {
+	w.wantsMore = size > int(f.pool.cfg.PartitionBytes/2)
+	if w.at.Throttled {
+		f.pool.cfg.Throttle.Add(size)
+		w.wantsMore = w.wantsMore && !(w.hasCaughtUp && f.lane != laneThrottled) // only that lane's limits follow the rate
+	}
+}
+
+// noteRoundTrip keeps the shortest time of a fetch, since the leader holds some.
+func (f *fetcher) noteRoundTrip(took time.Duration) {
+	if f.roundTrip == 0 || took < f.roundTrip {
+		f.roundTrip = took
+	}
+}

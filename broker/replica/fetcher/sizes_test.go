@@ -1,0 +1,43 @@
+package fetcher
+
+import (
+	"testing"
+	"time"
+
+	"github.com/rs/zerolog"
+)
+
+func TestPartitionsThatAreBehindShareTheResponse(t *testing.T) {
+	const mib = 1 << 20
+	for name, tt := range map[string]struct {
+		fixed        bool
+		lane         lane
+		roundTrip    time.Duration
+		behind       int
+		total, grown int32
+	}{
+		"one":                            {behind: 1, total: 10 * mib, grown: 9 * mib},
+		"three":                          {behind: 3, total: 10 * mib, grown: 3 * mib},
+		"more than fit":                  {behind: 30, total: 10 * mib, grown: mib},
+		"replica.fetch.max.bytes is set": {fixed: true, behind: 1, total: 10 * mib, grown: mib},
+		"throttled, nearby":              {lane: laneThrottled, roundTrip: time.Millisecond, behind: 1, total: mib, grown: mib},
+		"throttled, far away":            {lane: laneThrottled, roundTrip: 125 * time.Millisecond, behind: 1, total: 5 * mib, grown: 5 * mib},
+	} {
+		pool := New(Config{PartitionBytesGrow: !tt.fixed}, zerolog.Nop())
+		pool.cfg.Throttle.Set(20 * mib)
+		f := newFetcher(pool, share{lane: tt.lane})
+		f.noteRoundTrip(tt.roundTrip)
+		f.noteRoundTrip(time.Second)
+		targets := []target{{entry: new(entry)}}
+		f.noteRecords(targets[0], 1000)
+		for i := range tt.behind {
+			targets = append(targets, target{entry: new(entry)})
+			f.noteRecords(targets[i+1], mib-1000)
+		}
+		got := f.limits(targets)
+		if got.total != tt.total || got.of(targets[0].entry) != mib || got.of(targets[1].entry) != tt.grown {
+			t.Errorf("%s: the limits are %+v, want %d in all and %d for each", name, got, tt.total, tt.grown)
+		}
+		pool.Close()
+	}
+}
