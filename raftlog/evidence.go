@@ -2,8 +2,10 @@ package raftlog
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -27,6 +29,11 @@ const (
 	// rankPause is how long a voter waits for each voter ranked before it: enough for an election
 	// with its fsyncs.
 	rankPause = 150 * time.Millisecond
+	// At a distance it waits longer, by requestTrips round trips: the other voter must probe the leader,
+	// connect, and log in before its request arrives. Its election then takes electionTrips.
+	requestTrips, electionTrips = 8, 3
+	// maxRoundTrip is the longest round trip that those waits allow for.
+	maxRoundTrip = 250 * time.Millisecond
 	// reachAttempts bounds the dials to a new leader, which may be elected before it listens.
 	reachAttempts = 8
 )
@@ -58,14 +65,10 @@ func (s suspicion) holds(now leaderView) bool {
 
 // rank returns the number of voters that may start an election before this one when a leader has
 // crashed.
-func rank(voters []Voter, own, dead protocol.NodeID) int {
-	n := 0
-	for _, v := range voters {
-		if v.ID < own && v.ID != dead {
-			n++
-		}
-	}
-	return n
+func rank(voters []Voter, own, dead protocol.NodeID) int { return len(rankedBefore(voters, own, dead)) }
+
+func rankedBefore(voters []Voter, own, dead protocol.NodeID) []Voter {
+	return slices.DeleteFunc(slices.Clone(voters), func(v Voter) bool { return v.ID >= own || v.ID == dead })
 }
 
 // detector checks evidence of a leader's crash, on the goroutine that calls run.
@@ -188,18 +191,8 @@ func (d *detector) investigate(ctx context.Context, s suspicion) {
 	holds := s.holds(d.view())
 	d.log.Debug().Int32("leader", int32(s.leader)).Int32("epoch", int32(s.term)).Bool("gone", gone).Bool("unheard", holds).
 		Msg("probed the active controller's listener")
-	if !gone || !holds {
+	if !gone || !holds || !d.awaitTurn(ctx, s) {
 		return
-	}
-	if delay := time.Duration(rank(d.voters.list(), d.own, s.leader)) * d.rankPause; delay > 0 {
-		if !wait.Sleep(ctx, delay) || !s.holds(d.view()) {
-			return
-		}
-		// A voter of lower rank has started an election, and may be slow. A second one would split
-		// the vote.
-		if d.view().term > s.term && (!wait.Sleep(ctx, d.rankPause) || !s.holds(d.view())) {
-			return
-		}
 	}
 	d.mu.Lock()
 	d.acted = s
@@ -207,6 +200,43 @@ func (d *detector) investigate(ctx context.Context, s suspicion) {
 	d.log.Info().Int32("leader", int32(s.leader)).Int32("epoch", int32(s.term)).Dur("after", time.Since(s.since)).
 		Msg("the controller's process is gone: electing another at once")
 	d.elect()
+}
+
+// awaitTurn gives the voters of lower rank time for their elections, and reports whether one is still needed.
+func (d *detector) awaitTurn(ctx context.Context, s suspicion) bool {
+	earlier := rankedBefore(d.voters.list(), d.own, s.leader)
+	if len(earlier) == 0 {
+		return true
+	}
+	began := time.Now()
+	roundTrip := d.longestRoundTrip(ctx, append(earlier, Voter{ID: s.leader}))
+	delay := time.Duration(len(earlier)) * (d.rankPause + requestTrips*roundTrip)
+	if !wait.Sleep(ctx, delay-time.Since(began)) || !s.holds(d.view()) {
+		return false
+	}
+	if d.view().term == s.term {
+		return true
+	}
+	// A voter of lower rank has started an election, and may be slow. A second one would split the vote.
+	return wait.Sleep(ctx, d.rankPause+electionTrips*roundTrip) && s.holds(d.view())
+}
+
+// longestRoundTrip measures how long the voters take to accept or refuse a connection, up to maxRoundTrip.
+// A host that does not respond in time counts as down.
+func (d *detector) longestRoundTrip(ctx context.Context, voters []Voter) time.Duration {
+	ctx, cancel := context.WithTimeout(ctx, maxRoundTrip)
+	defer cancel()
+	began, took := time.Now(), make([]time.Duration, len(voters))
+	var probes sync.WaitGroup
+	for i, v := range voters {
+		probes.Go(func() {
+			if err := d.dial(ctx, d.endpoint(v.ID)); err == nil || errors.Is(err, syscall.ECONNREFUSED) {
+				took[i] = time.Since(began)
+			}
+		})
+	}
+	probes.Wait()
+	return slices.Max(took)
 }
 
 // replaced returns the crashed leader that this node replaced in term, or NoNode.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -21,6 +22,8 @@ type suspect struct {
 	now       leaderView
 	refuses   bool
 	elections []time.Duration
+	// roundTrips are by endpoint.
+	roundTrips map[string]time.Duration
 }
 
 func (w *suspect) set(change func()) {
@@ -44,10 +47,14 @@ func detecting(t *testing.T, own protocol.NodeID, do func(w *suspect)) {
 			defer w.mu.Unlock()
 			return w.now
 		}
-		w.dial = func(_ context.Context, addr string) error {
+		w.dial = func(ctx context.Context, addr string) error {
 			w.mu.Lock()
-			defer w.mu.Unlock()
-			if w.refuses {
+			refuses, roundTrip := w.refuses, w.roundTrips[addr]
+			w.mu.Unlock()
+			if !wait.Sleep(ctx, roundTrip) {
+				return ctx.Err()
+			}
+			if refuses {
 				return syscall.ECONNREFUSED
 			}
 			return nil
@@ -90,6 +97,25 @@ func TestDeadLeader(t *testing.T) {
 			if gone, other := w.replaced(8), w.replaced(9); gone != 2 || other != protocol.NoNode {
 				t.Errorf("replaced %d in the next term and %d in the one after it", gone, other)
 			}
+		})
+	}
+}
+
+func TestSecondVoterWaitsUntilTheFirstOnesRequestCanHaveArrived(t *testing.T) {
+	const far = 100 * time.Millisecond
+	for name, tt := range map[string]struct{ toFirst, toLeader, want time.Duration }{
+		"all are far":              {far, far, 1200 * time.Millisecond},
+		"the first voter is far":   {far, 0, time.Second},
+		"the first's host is down": {time.Hour, 0, refusalPause + maxRoundTrip},
+	} {
+		t.Run(name, func(t *testing.T) {
+			detecting(t, 3, func(w *suspect) {
+				w.set(func() {
+					w.refuses, w.roundTrips = true, map[string]time.Duration{"c1:9093": tt.toFirst, "c2:9093": tt.toLeader}
+				})
+				w.lost(2)
+				w.elected(t, tt.want)
+			})
 		})
 	}
 }
