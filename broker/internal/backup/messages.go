@@ -42,6 +42,9 @@ type request struct {
 	Lost       []point.Object  `json:"lost,omitempty"`
 	// Thinned is set if older points are thinned out, so that the first of each hour and day should be compact.
 	Thinned bool `json:"thinned,omitempty"`
+
+	// RoundTripMs is the longest round trip of stepPrepare, for stepHold. Earlier releases send none.
+	RoundTripMs uint32 `json:"roundTripMs,omitempty"`
 }
 
 type response struct {
@@ -49,6 +52,8 @@ type response struct {
 
 	// NowMs is the broker's clock at stepPrepare. Earlier releases send none.
 	NowMs int64 `json:"nowMs,omitempty"`
+	// TookMs is how long the broker has worked on stepPrepare, which is not part of the round trip.
+	TookMs int64 `json:"tookMs,omitempty"`
 
 	// These are for stepRelease. HoldError is why transactions may have been decided during the round.
 	Led        []led   `json:"led,omitempty"`

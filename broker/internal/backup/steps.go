@@ -18,8 +18,10 @@ import (
 )
 
 const (
-	// maxHold is how long transaction coordinators are paused at most.
-	maxHold = 250 * time.Millisecond
+	// Transaction coordinators are paused for at most baseHold and holdTrips round trips to the farthest
+	// broker, and never beyond maxHold. Three steps follow the pause, which itself waits for a commit.
+	baseHold, maxHold = 250 * time.Millisecond, 2 * time.Second
+	holdTrips         = 6
 	// stepWait is how long a step waits before it responds.
 	stepWait = 2 * time.Second
 	// roundTimeout is how long after stepPrepare a broker accepts stepWrite.
@@ -45,6 +47,7 @@ type round struct {
 	hold      txn.Hold
 	holdErr   error
 	heldSince time.Time
+	holdLimit time.Duration
 	resume    func()
 }
 
@@ -77,8 +80,9 @@ func (c *cut) checkUnchanged() error {
 func (s *Service) handle(ctx context.Context, req request) (response, error) {
 	switch req.Step {
 	case stepPrepare:
+		began := time.Now()
 		err := s.prepare(ctx, req)
-		return response{NowMs: s.cfg.Now().UnixMilli()}, err
+		return response{NowMs: s.cfg.Now().UnixMilli(), TookMs: time.Since(began).Milliseconds()}, err
 	case stepCommit:
 		_, _, err := s.load(ctx, req.Point)
 		return response{}, err
@@ -91,7 +95,7 @@ func (s *Service) handle(ctx context.Context, req request) (response, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, stepWait)
 	defer cancel()
-	out, err := s.advance(ctx, r, req.Step)
+	out, err := s.advance(ctx, r, req)
 	switch {
 	case err != nil || req.Step != stepWrite:
 		return out, err
@@ -102,14 +106,15 @@ func (s *Service) handle(ctx context.Context, req request) (response, error) {
 }
 
 // advance runs a round's next step.
-func (s *Service) advance(ctx context.Context, r *round, next step) (out response, err error) {
+func (s *Service) advance(ctx context.Context, r *round, req request) (out response, err error) {
+	next := req.Step
 	if !r.mu.TryLock() {
 		return out, fmt.Errorf("the step %.20q has overtaken another", next)
 	}
 	defer r.mu.Unlock()
 	switch [2]step{r.last, next} {
 	case [2]step{stepPrepare, stepHold}:
-		s.holdTransactions(ctx, r)
+		s.holdTransactions(ctx, r, req.RoundTripMs)
 	case [2]step{stepHold, stepOffsets}:
 		r.readHighWatermarks(true)
 	case [2]step{stepOffsets, stepRecords}:
@@ -174,10 +179,11 @@ func (k key) compare(o key) int {
 	return cmp.Or(cmp.Compare(k.TopicID, o.TopicID), cmp.Compare(k.Index, o.Index))
 }
 
-func (s *Service) holdTransactions(ctx context.Context, r *round) {
+func (s *Service) holdTransactions(ctx context.Context, r *round, roundTripMs uint32) {
+	r.holdLimit = min(baseHold+holdTrips*time.Duration(roundTripMs)*time.Millisecond, maxHold)
 	until := make(chan struct{})
 	r.heldSince, r.resume = time.Now(), sync.OnceFunc(func() { close(until) })
-	time.AfterFunc(maxHold, r.resume)
+	time.AfterFunc(r.holdLimit, r.resume)
 	if s.cfg.Transactions != nil {
 		r.hold, r.holdErr = s.cfg.Transactions.Hold(ctx, until)
 	}
@@ -198,12 +204,12 @@ func (r *round) readHighWatermarks(ofGroups bool) {
 func (s *Service) release(r *round) (out response) {
 	for _, c := range r.cuts {
 		if tp := c.partition.TopicPartition(); r.holdErr == nil && tp.Topic == protocol.TransactionStateTopic && !r.hold.Covers(c.Index, c.LeaderEpoch) {
-			r.holdErr = fmt.Errorf("the transactions of %s have changed, because its leader has, or the round took longer than %s", tp, maxHold)
+			r.holdErr = fmt.Errorf("the transactions of %s have changed, because its leader has, or the round took longer than %s", tp, r.holdLimit)
 		}
 	}
 	r.resume()
 	s.mu.Lock()
-	s.status.LastHold = min(time.Since(r.heldSince), maxHold)
+	s.status.LastHold = min(time.Since(r.heldSince), r.holdLimit)
 	s.mu.Unlock()
 	for _, c := range r.cuts {
 		out.Led = append(out.Led, led{c.key, c.LeaderEpoch, errorText(c.err)})

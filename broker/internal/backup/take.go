@@ -95,6 +95,8 @@ type member struct {
 	released, written response
 	// behind is by how much the broker's clock is behind the coordinator's at least, if it has told its time.
 	behind *time.Duration
+	// roundTripMs is that of stepPrepare.
+	roundTripMs int64
 }
 
 // take writes the next point.
@@ -186,7 +188,12 @@ func (a *attempt) cut(ctx context.Context, settings Settings) error {
 	if a.correctClock() {
 		return errClockCorrected
 	}
-	for _, next := range []step{stepHold, stepOffsets, stepRecords, stepRelease} {
+	var roundTripMs int64
+	for _, m := range a.members {
+		roundTripMs = max(roundTripMs, m.roundTripMs)
+	}
+	a.send(ctx, request{Step: stepHold, RoundTripMs: uint32(roundTripMs)})
+	for _, next := range []step{stepOffsets, stepRecords, stepRelease} {
 		a.send(ctx, request{Step: next})
 	}
 	ctx, cancel := context.WithTimeout(ctx, controllerTimeout)
@@ -214,8 +221,12 @@ func (a *attempt) send(ctx context.Context, req request) {
 			}
 			switch {
 			case m.err != nil:
-			case req.Step == stepPrepare && out.NowMs != 0:
-				m.behind = new(lead(sent, a.s.cfg.Now(), time.UnixMilli(out.NowMs)))
+			case req.Step == stepPrepare:
+				received := a.s.cfg.Now()
+				m.roundTripMs = received.Sub(sent).Milliseconds() - out.TookMs
+				if out.NowMs != 0 {
+					m.behind = new(lead(sent, received, time.UnixMilli(out.NowMs)))
+				}
 			case req.Step == stepRelease:
 				m.released = out
 			case req.Step == stepWrite:

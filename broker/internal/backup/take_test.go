@@ -111,6 +111,26 @@ func TestAPointListsTheTransactionsWhoseMarkersAreOnTheirWay(t *testing.T) {
 	})
 }
 
+func TestThePauseOfTransactionsFollowsTheRoundTripUpToItsLimit(t *testing.T) {
+	for roundTrip, atomic := range map[time.Duration]bool{100 * time.Millisecond: true, 900 * time.Millisecond: false} {
+		buckettest.Run(t, func(t *testing.T, c *buckettest.Cluster) {
+			c.RoundTrip = roundTrip
+			c.Start(1)
+			far := c.Start(2)
+			topic := c.CreateTopic("t", "", far)
+			far.Begin("app", topic).End(true)
+			c.Configure(buckettest.BackupOn)
+			for len(c.Points()) == 0 {
+				far.Begin("app", topic).End(true)
+				c.Pass(30 * time.Millisecond)
+			}
+			if got := c.Points()[0].ID.Atomic; got != atomic {
+				t.Errorf("at a round trip of %v, the point is atomic: %t", roundTrip, got)
+			}
+		})
+	}
+}
+
 func TestAnUnreachableLeaderMakesAPointPartial(t *testing.T) {
 	buckettest.Run(t, func(t *testing.T, c *buckettest.Cluster) {
 		first, second := c.Start(1), c.Start(2)

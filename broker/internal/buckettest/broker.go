@@ -229,6 +229,7 @@ func (c conn) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, err
 	if b == nil || b.Unreachable.Load() || req.Key() != kmsg.ListOffsets.Int16() {
 		return nil, errors.New("connection refused")
 	}
+	time.Sleep(c.c.RoundTrip)
 	req.SetVersion(req.MaxVersion())
 	api := calls.Extend(server.API{}, b.Tier.Handler(), b.Backup.Handler())
 	answer := api.Handle(ctx, &server.Request{Key: req.Key(), Version: req.GetVersion(), Body: req})

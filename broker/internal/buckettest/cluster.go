@@ -44,6 +44,8 @@ type Cluster struct {
 	// AuditInterval is the pause between two passes that read objects back, at ten requests a second.
 	// By default nothing is read back.
 	AuditInterval time.Duration
+	// RoundTrip delays each request between two brokers.
+	RoundTrip time.Duration
 
 	image       atomic.Pointer[metadata.Image]
 	epochStart  int64 // the first offset of the controller epoch
