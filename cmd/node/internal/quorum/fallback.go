@@ -7,7 +7,6 @@ import (
 
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/metadata/follower"
-	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/raftlog"
 )
 
@@ -23,13 +22,7 @@ const startPollInterval = 20 * time.Millisecond
 // controller that is not a voter, and on a voter without a leader.
 func (c *controllerRole) newFollower() *follower.Follower {
 	cfg := followerConfig(c.Node, c.connect)
-	cfg.Known = func() map[protocol.NodeID]string {
-		known := make(map[protocol.NodeID]string)
-		for _, v := range c.voters.all() {
-			known[v.ID] = v.Endpoint
-		}
-		return known
-	}
+	cfg.Known = c.voters.addresses
 	if len(c.voters.initial) == 0 {
 		// The node joins a quorum that its configuration may still describe as static.
 		for _, v := range c.Config.Quorum.Voters {

@@ -40,6 +40,7 @@ func openObserver(n *host.Node) (Member, error) {
 	o := &observer{node: n}
 	cfg := followerConfig(n, o.Connector(clientConfig(n)))
 	cfg.Voters, cfg.Epoch = voters, epoch
+	cfg.Known = loggedVoters(n).addresses // the controllers in its file may have been replaced
 	cfg.Learned = func(leader protocol.NodeID, epoch protocol.ControllerEpoch) error {
 		return raftlog.WriteObserverState(dir, leader, epoch, ids)
 	}

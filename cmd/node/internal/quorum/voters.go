@@ -36,6 +36,11 @@ type knownVoters struct {
 	voters  []raftlog.Voter
 }
 
+// loggedVoters returns the voterSet of a broker-only node, which has only the voters that its log names.
+func loggedVoters(n *host.Node) *voterSet {
+	return &voterSet{log: n.Metadata.Replayer.Quorum, names: []string{n.ControllerListener()}}
+}
+
 func newVoterSet(n *host.Node, formatted snapshot.Quorum) (*voterSet, error) {
 	s := &voterSet{log: n.Metadata.Replayer.Quorum, formatted: formatted}
 	for _, l := range n.Config.Listeners.Controller {
@@ -118,6 +123,14 @@ func (s *voterSet) all() []raftlog.Voter {
 		return voters
 	}
 	return s.initial
+}
+
+func (s *voterSet) addresses() map[protocol.NodeID]string {
+	addresses := make(map[protocol.NodeID]string)
+	for _, v := range s.all() {
+		addresses[v.ID] = v.Endpoint
+	}
+	return addresses
 }
 
 func (s *voterSet) ids() []protocol.NodeID {
