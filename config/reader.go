@@ -222,5 +222,9 @@ func (r *reader) bufferSize(name string) int {
 	if !r.set(name) {
 		return -1
 	}
-	return int(r.long(name))
+	size := int(r.long(name))
+	if size > 0 {
+		r.warn(name, "a fixed buffer limits a connection to about this much in each round trip; remove the key to let the system size the buffer")
+	}
+	return size
 }
