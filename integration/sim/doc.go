@@ -26,6 +26,10 @@
 // to 45 s all faults are healed. Within five simulated minutes all brokers must be
 // unfenced, all reassignments complete, and all replicas in sync and equal.
 //
+// Each seed also draws a distance for its nodes, for round trips of up to 2, 30 or 100 ms. In the healed
+// cluster, the farthest follower of a partition is restarted or moved under steady writes, and must
+// be in the ISR again before those stop (invariant 28).
+//
 // # What is checked
 //
 // The checks cover invariants 1 to 12 of docs/internals/architecture.md. Also, applied

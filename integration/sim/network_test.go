@@ -42,6 +42,8 @@ type network struct {
 	cut    map[[2]protocol.NodeID]bool // from, to
 	paused map[protocol.NodeID]bool    // nothing leaves it or reaches it
 	held   []*message
+	// distance is the least delay of the messages between a node and the others.
+	distance map[protocol.NodeID]time.Duration
 	// gate, where there is one, keeps what it says yes to when it arrives.
 	gate  func(m *message) bool
 	gated []*message
@@ -282,7 +284,7 @@ func (n *network) dispatch(m *message) {
 	if m.kind == "answer" || m.kind == "reset" {
 		last = &m.conn.back
 	}
-	at := time.Now().Add(n.delay(m) + n.maybeOvertake(m))
+	at := time.Now().Add(n.linkDelay(m.from, m.to) + n.delay(m) + n.maybeOvertake(m))
 	if !at.After(*last) {
 		at = last.Add(time.Nanosecond)
 	}

@@ -29,7 +29,7 @@ type outages struct {
 func newOutages(t *testing.T, seed uint64, rng *rand.Rand, log bool) *outages {
 	m := mix{
 		outages: true, transactions: true, shares: true, synced: seed%4 == 3,
-		brokers: 3, controllers: 3, combined: rng.IntN(2) == 0, evidence: true,
+		brokers: 3, controllers: 3, combined: rng.IntN(2) == 0, evidence: true, roundTrip: drawRoundTrip(rng),
 	}
 	return &outages{world: newWorld(t, seed, rng, m, log)}
 }

@@ -107,7 +107,8 @@ func (w *world) elect(n *node) {
 func (w *world) replicate(n *node, l *life) {
 	for _, other := range w.controllers() {
 		if other != n {
-			w.after(w.between(200*time.Microsecond, 3*time.Millisecond), "", func() { w.replicateTo(n, l, other) })
+			delay := w.net.linkDelay(n.id, other.id) + w.between(200*time.Microsecond, 3*time.Millisecond)
+			w.after(delay, "", func() { w.replicateTo(n, l, other) })
 		}
 	}
 }

@@ -82,6 +82,8 @@ type mix struct {
 	slow        int            // of 100 messages, how many are slow
 	stray       int            // of 1000, how many come when nobody waits for them any more
 	victim      protocol.NodeID
+	// roundTrip is the most that distance adds between two nodes. Scripts leave it at 0.
+	roundTrip time.Duration
 	// synced: every record of safe topics is synced before it counts
 	// (flush.messages), so power may be cut at any broker, and at all.
 	synced   bool
@@ -148,6 +150,7 @@ func newMix(rng *rand.Rand) mix {
 	if !m.synced {
 		delete(m.faults, "blackout")
 	}
+	m.roundTrip = drawRoundTrip(rng)
 	return m
 }
 
@@ -299,6 +302,7 @@ func (d *driver) addWorld(t *testing.T, seed uint64, rng *rand.Rand, m mix, log 
 	w.load = load{w: w, producers: map[key]*idempotent{}, consumers: map[key]*consumer{}, ids: map[int64]bool{}}
 	w.load.ledger = ledger{w: w, byValue: map[string]*write{}}
 	w.makeNodes()
+	w.placeNodes()
 	if m.tiered {
 		w.tiers = newTiers(w)
 	}
@@ -409,6 +413,10 @@ func (w *world) checkHealed() {
 		w.awaitRest()
 	}
 	w.awaitWhole()
+	if !w.mix.mirrors { // a target's checks compare its records with the source's
+		w.catchUpUnderLoad()
+		w.awaitWhole()
+	}
 	if w.mix.transactions {
 		w.load.ledger.awaitClosed()
 	}
