@@ -69,6 +69,9 @@ func TestRunbookRecoversFromAPowerLoss(t *testing.T) {
 		entry.next("orders", "100 to 199")
 		entry.next(entry.point)
 		entry.next("restored 1 topic")
+		entry.next() // saves the lost records
+		entry.next() // and the newer ones
+		entry.next("orders-before")
 		entry.next()
 		entry.next("billing")
 		check.Equal(t, "the group's offset", s.Committed("billing"), 100)

@@ -62,7 +62,7 @@ func (t *turn) checkCommit() error {
 	if i < 0 {
 		return nil
 	}
-	t.log.Warn().Str("transactional_id", t.id).Str("topic", t.x.partitions[i].Topic).Int32("partition", t.x.partitions[i].Partition).
+	t.log.Warn().Str("transactional_id", t.id).Str("detail", "the election was of "+t.x.partitions[i].String()).
 		Msg("refused a commit, because an unclean election may have lost records of the transaction; the producer must abort it")
 	return protocol.ErrTransactionAbortable
 }
