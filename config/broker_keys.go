@@ -266,7 +266,7 @@ var generalKeys = []Key{
 	{Name: "replica.fetch.response.max.bytes", Type: Int, Default: "10485760", Valid: atLeast(0), Support: honoured, Doc: "Bytes that a follower requests over all partitions of one fetch."},
 	{Name: "replica.fetch.wait.max.ms", Type: Int, Default: "500", Support: honoured, Doc: "How long a leader may hold a follower's fetch while it waits for records."},
 	{Name: "replica.high.watermark.checkpoint.interval.ms", Type: Long, Default: "5000", Support: honoured, Doc: "How often high watermarks are written to disk."},
-	{Name: "replica.lag.time.max.ms", Type: Long, Default: "30000", Support: honoured, Doc: "How long a follower may lag before it is removed from the ISR."},
+	{Name: "replica.lag.time.max.ms", Type: Long, Default: "30000", Support: honoured, Doc: "How long a follower may lag before it is removed from the ISR. To join under steady writes, its fetches must be at most a tenth of this apart, or a second."},
 	{Name: "replica.selector.class", Type: String, Null: true, Support: honoured, Doc: "Chooses the replica that a consumer reads: Kafka's LeaderSelector or RackAwareReplicaSelector."},
 	{Name: "replica.socket.receive.buffer.bytes", Type: Int, Default: "65536", Support: honoured, Doc: "Receive buffer of a follower's socket. Unless it is set, the system sizes the buffer, and Kafka's default is only reported. A fixed size limits the rate at a distance."},
 	{Name: "replica.socket.timeout.ms", Type: Int, Default: "30000", Support: honoured, Doc: "How long a follower waits for data, on top of replica.fetch.wait.max.ms, before it reconnects."},
