@@ -166,9 +166,10 @@ func (q *queue) acquire(a *actor, c *conn, member string, epoch int32, topic str
 	if !ok {
 		return nil
 	}
-	sent := time.Now()
+	// An empty response ends the session, so the wait must cover the leader's read of the share state.
+	sent, maxWaitMs := time.Now(), int32(150+3*w.mix.roundTrip.Milliseconds())
 	resp, ok := a.callOn(c, &kmsg.ShareFetchRequest{
-		GroupID: new(shareGroup), MemberID: &member, ShareSessionEpoch: epoch, MaxWaitMillis: 150, MinBytes: 1, MaxBytes: 1 << 20, MaxRecords: 40, BatchSize: 40,
+		GroupID: new(shareGroup), MemberID: &member, ShareSessionEpoch: epoch, MaxWaitMillis: maxWaitMs, MinBytes: 1, MaxBytes: 1 << 20, MaxRecords: 40, BatchSize: 40,
 		Topics: []kmsg.ShareFetchRequestTopic{{TopicID: k.topic, Partitions: []kmsg.ShareFetchRequestTopicPartition{{Partition: k.partition}}}},
 	}).(*kmsg.ShareFetchResponse)
 	if !ok || resp.ErrorCode != 0 || len(resp.Topics) == 0 {
