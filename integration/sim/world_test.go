@@ -413,6 +413,10 @@ func (w *world) checkHealed() {
 		w.awaitRest()
 	}
 	w.awaitWhole()
+	if !w.mix.mirrors { // a target's checks compare its records with the source's
+		w.catchUpUnderLoad()
+		w.awaitWhole()
+	}
 	if w.mix.transactions {
 		w.load.ledger.awaitClosed()
 	}
@@ -421,10 +425,6 @@ func (w *world) checkHealed() {
 	}
 	if w.mix.shares {
 		w.load.queue.awaitDrained()
-	}
-	if !w.mix.mirrors { // a target's checks compare its records with the source's
-		w.catchUpUnderLoad()
-		w.awaitWhole()
 	}
 	if w.mix.tiered {
 		w.tiers.awaitSettled()
