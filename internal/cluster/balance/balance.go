@@ -2,7 +2,6 @@ package balance
 
 import (
 	"fmt"
-	"math"
 	"slices"
 )
 
@@ -111,13 +110,14 @@ func (c *cluster) sharing(p placement, moving *host, rack string) (n int) {
 
 // bestTarget returns the broker for a new replica, among those that are allowed, or nil if all
 // have one. It prefers the emptiest rack, then a broker with room, and then the emptiest broker:
-// by bytes for a large replica, and otherwise by replicas. from and allowed may be nil.
+// by bytes for a large replica, and otherwise by the replicas of the topic and then of all topics.
+// from and allowed may be nil.
 func (c *cluster) bestTarget(p placement, from *host, allowed func(*host) bool) (best *host) {
 	rank := func(h *host) []int64 {
 		short, full := h.exceeds(p)
 		return []int64{
 			int64(c.sharing(p, from, h.Rack)), oneIf(full), oneIf(short), h.bytes * oneIf(p.Bytes >= negligibleBytes),
-			int64(h.replicas), int64(h.byTopic[p.Topic]),
+			int64(h.byTopic[p.Topic]), int64(h.replicas),
 		}
 	}
 	for _, h := range c.targets {
@@ -143,7 +143,7 @@ func Drain(brokers []Broker, partitions []Partition) ([]Partition, error) {
 			}
 		}
 	}
-	return partitionsOf(c.partitions), nil
+	return c.evenNewLeaders(), nil
 }
 
 // Rebalance returns the partitions spread evenly over racks and brokers. It leaves those with
@@ -158,7 +158,7 @@ func Rebalance(brokers []Broker, partitions []Partition) []Partition {
 		for changed := true; changed; changed = c.evenBytes() {
 			c.evenReplicas()
 		}
-		c.evenLeaders()
+		c.evenLeaders(all)
 	}
 	return partitionsOf(all)
 }
@@ -206,7 +206,7 @@ func (c *cluster) evenReplicas() {
 		func(from, to int) bool { return from > high && to < high || from > low && to < low },
 		func(from, to int) bool { return from > to+1 },
 	} {
-		for _, topicSkew := range []int{2, 1, math.MinInt} {
+		for _, topicSkew := range []int{2, 1, anySkew} {
 			c.sweep(func(p placement) bool { return c.moveOne(p, wanted, topicSkew) })
 		}
 	}
@@ -243,23 +243,4 @@ func (c *cluster) moveOne(p placement, wanted func(from, to int) bool, topicSkew
 		c.move(p, from, to)
 	}
 	return from != nil
-}
-
-// evenLeaders reorders replicas while that brings two brokers' leader counts closer.
-func (c *cluster) evenLeaders() {
-	c.sweep(func(p placement) bool {
-		best := 0
-		for i, id := range p.Replicas {
-			if c.hosts[id].leaders < c.hosts[p.Replicas[best]].leaders {
-				best = i
-			}
-		}
-		if c.hosts[p.Replicas[0]].leaders-c.hosts[p.Replicas[best]].leaders < 2 {
-			return false
-		}
-		c.count(p, -1)
-		p.Replicas[0], p.Replicas[best] = p.Replicas[best], p.Replicas[0]
-		c.count(p, 1)
-		return true
-	})
 }

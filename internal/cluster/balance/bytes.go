@@ -2,6 +2,7 @@ package balance
 
 import (
 	"cmp"
+	"math"
 	"slices"
 )
 
@@ -16,6 +17,9 @@ type Space struct {
 
 // negligibleBytes is a difference between two brokers that justifies no move.
 const negligibleBytes = 4 << 20
+
+// anySkew allows a move however it changes the spread of its topic.
+const anySkew = math.MinInt
 
 // exceeds reports whether a replica of p would leave the broker short of space, and whether
 // it would fill its disks.
@@ -88,8 +92,11 @@ func (c *cluster) evenBytes() (changed bool) {
 	hosts := slices.SortedStableFunc(slices.Values(c.targets), func(a, b *host) int { return cmp.Compare(a.bytes, b.bytes) })
 	for _, heavy := range slices.Backward(hosts) {
 		for _, light := range hosts {
-			if heavy.bytes-light.bytes > tolerance {
-				changed = c.swap(heavy, light, held[heavy.ID], held[light.ID], tolerance) || changed
+			// The swaps that do the least harm to the spread of their topics come first.
+			for _, topicSkew := range []int{1, -1, -4, anySkew} {
+				if heavy.bytes-light.bytes > tolerance {
+					changed = c.swap(heavy, light, held[heavy.ID], held[light.ID], tolerance, topicSkew) || changed
+				}
 			}
 		}
 	}
@@ -98,29 +105,39 @@ func (c *cluster) evenBytes() (changed bool) {
 
 // swap exchanges large replicas of heavy for small ones of light, until the two differ by no
 // more than the tolerance. It keeps large and small, the lists of their replicas, up to date.
-func (c *cluster) swap(heavy, light *host, large, small []placement, tolerance int64) (changed bool) {
+// The source of each move has at least topicSkew more replicas of the topic than its target.
+func (c *cluster) swap(heavy, light *host, large, small []placement, tolerance int64, topicSkew int) (changed bool) {
+	mayMove := func(p placement, from, to *host) bool {
+		return from.byTopic[p.Topic]-to.byTopic[p.Topic] >= topicSkew && c.mayMove(p, from, to)
+	}
 	slices.SortStableFunc(large, bySize)
 	slices.SortStableFunc(small, bySize)
 	type pair struct{ large, small int }
 	var swapped []pair
 	var offers []int // indexes of the small replicas that can move
 	for i, p := range small {
-		if c.mayMove(p, light, heavy) {
+		if mayMove(p, light, heavy) {
 			offers = append(offers, i)
 		}
 	}
 	for i, p := range slices.Backward(large) {
 		gap := heavy.bytes - light.bytes
-		if gap <= tolerance {
+		// Replicas that are too small to close the gap are swapped only as a last resort.
+		if gap <= tolerance || topicSkew != anySkew && 2*p.Bytes < gap/int64(len(large)) {
 			break
 		}
 		// A swap must at least halve the gap if it overshoots, and shift a fair part of what it copies.
 		at, _ := slices.BinarySearchFunc(offers, p.Bytes-gap/4*3, func(j int, least int64) int { return cmp.Compare(small[j].Bytes, least) })
+		usable := at
+		for usable < len(offers) && !mayMove(small[offers[usable]], light, heavy) {
+			usable++
+		}
+		offers = slices.Delete(offers, at, usable)
 		if at == len(offers) {
 			continue
 		}
 		other := small[offers[at]]
-		if p.Bytes-other.Bytes <= p.Bytes/4 || !c.mayMove(p, heavy, light) || !c.mayMove(other, light, heavy) {
+		if p.Bytes-other.Bytes <= p.Bytes/4 || !mayMove(p, heavy, light) {
 			continue
 		}
 		c.move(p, heavy, light)

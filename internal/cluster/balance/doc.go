@@ -2,6 +2,7 @@
 // brokers and partitions give the same result.
 //
 // Drain moves only the replicas of leaving brokers, and Resize only adds or removes replicas.
+// They choose a preferred leader only for a partition that loses its own.
 // Both may return a result that a disk cannot hold, so the caller checks the free space.
 // The balancer uses Replace, Relieve and SpreadRacks, which do what they can, and fill no disk.
 //
@@ -13,7 +14,7 @@
 //     spread a topic come first.
 //  4. It evens out the bytes per broker by swapping large replicas for small ones, which
 //     keeps the numbers even.
-//  5. It evens out the preferred leaders, which copies no data.
+//  5. It evens out each topic's preferred leaders, and then their totals, which copies no data.
 //
 // No move makes a partition's spread over racks worse, so a rack with fewer brokers may keep
 // more replicas per broker. Brokers without a rack count as one rack. Traffic is not weighed.

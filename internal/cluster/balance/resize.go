@@ -9,7 +9,6 @@ import (
 // replicas that remain do not move.
 func Resize(brokers []Broker, partitions []Partition, topic string, factor int) ([]Partition, error) {
 	c := newCluster(brokers, partitions)
-	resized := slices.Clone(partitions)
 	for i, p := range c.partitions {
 		for p.Topic == topic && len(p.Replicas) != factor {
 			c.count(p, -1)
@@ -23,9 +22,9 @@ func Resize(brokers []Broker, partitions []Partition, topic string, factor int) 
 			}
 			c.count(p, 1)
 		}
-		resized[i] = p.Partition
+		c.partitions[i] = p
 	}
-	return resized, nil
+	return c.evenNewLeaders(), nil
 }
 
 // mostDispensable returns the index of the replica to remove. It prefers one that is out of
