@@ -28,6 +28,7 @@ type Plan struct {
 	Dirs      []ReplicaDir `json:"logDirs,omitempty"`
 	Unchanged int          `json:"unchanged,omitempty"`
 
+	chosenDirs    []ReplicaDir          // for the new replicas of brokers with several log directories
 	layout        *layout               // from which the plan was made
 	scope         func(topicIndex) bool // nil for all partitions
 	dynamicQuorum bool                  // set only for a decommission
@@ -195,7 +196,7 @@ func (s *survey) newPlan(after []balance.Partition, leaving []int32, scope func(
 	if plan.Copies > 0 {
 		plan.Risks = append(plan.Risks, s.risksOfOtherMoves(plan)...)
 	}
-	if err := s.disks.checkSpace(s.layout, plan); err != nil {
+	if err := s.disks.placeCopies(s.layout, plan); err != nil {
 		return nil, err
 	}
 	return plan, nil

@@ -82,8 +82,9 @@ func dirPlans(replicas []ReplicaDir) (plans []*DirPlan) {
 // once. A broker remembers that, but responds with an error as long as it has no such replica (KIP-113).
 func (c *Client) announceDirs(ctx context.Context, plan *Plan) {
 	added := slices.DeleteFunc(slices.Clone(plan.Dirs), func(d ReplicaDir) bool { return d.From != "" })
-	for _, p := range dirPlans(added) {
-		// settleDirs moves a replica that was created elsewhere, and reports a real error.
+	// The last announcement counts, so a directory that a file names replaces the chosen one.
+	for _, p := range slices.Concat(dirPlans(plan.chosenDirs), dirPlans(added)) {
+		// settleDirs moves a replica that is not in the directory that a file names, and reports a real error.
 		_ = c.run(ctx, func(ctx context.Context) error { return c.startDirMoves(ctx, p) })
 	}
 }

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -57,56 +58,76 @@ func (d disks) accepts(id int32) bool { return len(d.open[id]) > 0 }
 func (dir LogDir) usableBytes() int64 { return dir.volume().UsableBytes() }
 
 func (dir LogDir) volume() balance.Disk {
-	return balance.Disk{TotalBytes: dir.TotalBytes, FreeBytes: dir.FreeBytes}
+	return balance.Disk{Path: dir.Path, TotalBytes: dir.TotalBytes, FreeBytes: dir.FreeBytes, Logs: len(dir.Replicas)}
 }
 
-// volumes returns those of a broker's directories that can get new replicas.
-func (d disks) volumes(id int32) (volumes []balance.Disk) {
+// volumes returns those of a broker's directories that can get new replicas, as they will be after
+// the reassignments in progress.
+func (d disks) volumes(l *layout, id int32) (volumes []balance.Disk) {
 	for _, dir := range d.open[id] {
 		volumes = append(volumes, dir.volume())
+	}
+	located := locate(d.all[id])
+	for key, m := range l.moving {
+		if slices.Contains(m.To, id) {
+			balance.Place(volumes, located[key].current, d.sizes[key]-d.held[id][key], balance.ShortShare)
+		}
 	}
 	return volumes
 }
 
 // space returns a broker's room after the reassignments in progress, or nil if it is unknown.
 func (d disks) space(l *layout, id int32) *balance.Space {
-	var pending int64
-	for key, m := range l.moving {
-		if slices.Contains(m.To, id) {
-			pending += d.sizes[key] - d.held[id][key]
-		}
-	}
-	return balance.SpaceOf(d.volumes(id), balance.ShortShare, pending)
+	return balance.SpaceOf(d.volumes(l, id), balance.ShortShare)
 }
 
-// checkSpace refuses a plan that would fill a broker's disks, and warns if it leaves them short
-// of space. The reassignments that are in progress already are no reason to refuse.
-func (d disks) checkSpace(l *layout, plan *Plan) error {
-	incoming, largest := make(map[int32]int64), make(map[int32]Move)
+// placeCopies chooses the log directory of each new replica. It refuses a plan that would fill a disk, and warns
+// if it leaves one short of space. The reassignments that are in progress already are no reason to refuse.
+func (d disks) placeCopies(l *layout, plan *Plan) error {
+	incoming := make(map[int32][]Move)
 	for _, m := range plan.Moves {
 		for _, id := range idsWithout(m.Added(), m.base) {
-			if incoming[id] += m.Bytes; m.Bytes > largest[id].Bytes {
-				largest[id] = m
-			}
+			incoming[id] = append(incoming[id], m)
 		}
 	}
 	for _, b := range plan.Brokers {
-		space := d.space(l, b.ID)
-		if space == nil || incoming[b.ID] == 0 {
-			continue
+		if err := plan.placeCopiesOn(b.ID, d.volumes(l, b.ID), incoming[b.ID]); err != nil {
+			return fmt.Errorf("%w; free some space, add a broker, or choose other brokers with klamm partition move", err)
 		}
-		const advice = "free some space, add a broker, or choose other brokers with klamm partition move"
-		m, roomiest := largest[b.ID], balance.LargestReplica(d.volumes(b.ID))
-		switch need := grammar.FormatSize(incoming[b.ID]); {
-		case incoming[b.ID] > space.Usable:
-			return fmt.Errorf("broker %d has room for %s, but the plan would copy %s to it, such as %s with %s; %s",
-				b.ID, grammar.FormatSize(space.Usable), need, m.key(), grammar.FormatSize(m.Bytes), advice)
-		case m.Bytes > roomiest:
-			return fmt.Errorf("%s has %s, but no log directory of broker %d has room for more than %s; %s",
-				m.key(), grammar.FormatSize(m.Bytes), b.ID, grammar.FormatSize(roomiest), advice)
-		case incoming[b.ID] > space.Comfortable:
-			plan.Risks = append(plan.Risks, fmt.Sprintf("broker %d gets %s, and will have less than an eighth of its disk space free", b.ID, need))
+	}
+	return nil
+}
+
+// placeCopiesOn is placeCopies for one broker. The largest replica chooses first.
+func (p *Plan) placeCopiesOn(id int32, volumes []balance.Disk, moves []Move) error {
+	slices.SortStableFunc(moves, func(a, b Move) int { return cmp.Compare(b.Bytes, a.Bytes) })
+	var total int64
+	for _, m := range moves {
+		total += m.Bytes
+	}
+	space, need := balance.SpaceOf(volumes, balance.ShortShare), grammar.FormatSize(total)
+	if space == nil || total == 0 {
+		return nil
+	}
+	if total > space.Usable {
+		return fmt.Errorf("broker %d has room for %s, but the plan would copy %s to it, such as %s with %s",
+			id, grammar.FormatSize(space.Usable), need, moves[0].key(), grammar.FormatSize(moves[0].Bytes))
+	}
+	leavesShort := false
+	for _, m := range moves {
+		short, full := balance.SpaceOf(volumes, balance.ShortShare).Exceeds(m.Bytes, 0)
+		if full && m.Bytes > 0 {
+			return fmt.Errorf("%s has %s, but no log directory of broker %d has room for it; the plan copies %s to that broker",
+				m.key(), grammar.FormatSize(m.Bytes), id, need)
 		}
+		leavesShort = leavesShort || short
+		path := balance.Place(volumes, "", m.Bytes, balance.ShortShare)
+		if len(volumes) > 1 {
+			p.chosenDirs = append(p.chosenDirs, ReplicaDir{Topic: m.Topic, Partition: m.Partition, Broker: id, To: path})
+		}
+	}
+	if leavesShort {
+		p.Risks = append(p.Risks, fmt.Sprintf("broker %d gets %s, and will have less than an eighth of its disk space free", id, need))
 	}
 	return nil
 }

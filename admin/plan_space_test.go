@@ -28,3 +28,33 @@ func TestPlansDoNotFillADisk(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestPlansFindADirectoryForEachCopy(t *testing.T) {
+	const gib = 1 << 30
+	drain := func(sizes ...int64) (*Plan, error) {
+		source, l := LogDir{Broker: 1}, &layout{brokers: []Broker{{ID: 1}, {ID: 2}}}
+		for i, size := range sizes {
+			source.Replicas = append(source.Replicas, ReplicaSize{Topic: "t", Partition: int32(i), Bytes: size * gib})
+			l.partitions = append(l.partitions, balance.Partition{Topic: "t", Index: int32(i), Replicas: []int32{1}})
+		}
+		return (&survey{l, disksOf([]LogDir{
+			source,
+			{Broker: 2, Path: "/a", TotalBytes: 100 * gib, FreeBytes: 50 * gib},
+			{Broker: 2, Path: "/b", TotalBytes: 100 * gib, FreeBytes: 70 * gib},
+		})}).drain([]int32{1})
+	}
+	plan, err := drain(20, 60, 20)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got [3]string
+	for _, d := range plan.chosenDirs {
+		got[d.Partition] = d.To
+	}
+	if got != [3]string{"/a", "/b", "/a"} {
+		t.Errorf("the copies go to %q", got)
+	}
+	if _, err := drain(55, 55); err == nil || !strings.Contains(err.Error(), "no log directory of broker 2 has room") {
+		t.Errorf("got %v", err)
+	}
+}

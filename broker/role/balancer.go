@@ -17,6 +17,7 @@ import (
 func (s *services) newBalancer() *balancer.Service {
 	return balancer.New(balancer.Config{
 		Node: s.Config.Node.ID, Controller: s.requests, Dial: s.peerDialer("balancer", client.Config{}), Suspects: s.suspects, Now: s.Now,
+		Store: s.store,
 	}, s.RequestLog)
 }
 

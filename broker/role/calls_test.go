@@ -23,6 +23,7 @@ var sampleRequests = map[*wire.Route]string{
 	wire.DescribeMirrors:    "",
 	wire.DescribeBalancer:   `{"report":true}`,
 	wire.ListSuspects:       `{}`,
+	wire.AnnounceCopies:     `{}`,
 	wire.ReleaseLosses:      `{"paths":["/a/lost"]}`,
 	wire.BrokerProblems:     `{}`,
 	wire.ControllerProblems: `{}`,

@@ -77,6 +77,10 @@ var (
 		Name: "listing suspect replicas", Carrier: kmsg.DescribeLogDirs, Tag: Balancer,
 		Needs: needsClusterAction, MaxBytes: maxQuestionBytes,
 	})
+	AnnounceCopies = declare(Route{
+		Name: "choosing the log directories of new replicas", Carrier: kmsg.DescribeLogDirs, Tag: Copies,
+		Needs: needsClusterAction, Alone: true,
+	})
 	ReleaseLosses = declare(Route{
 		Name: "giving up records", Carrier: kmsg.AlterReplicaLogDirs, Tag: LogReport,
 		Needs: onCluster(kmsg.ACLOperationAlter), Audited: true,

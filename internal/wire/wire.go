@@ -42,6 +42,7 @@ const (
 	RemoteMarker Tag = 10_101 // BrokerHeartbeat: the 16 bytes of the store ID whose marker the broker has found
 	Mirror       Tag = 10_300 // DescribeLogDirs, OffsetCommit and the requests that change topics: package mirrorstate
 	Balancer     Tag = 10_400 // DescribeLogDirs, and both APIs of reassignments: package balancerstate
+	Copies       Tag = 10_401 // DescribeLogDirs: package balancerstate
 	Policy       Tag = 10_500 // ListPartitionReassignments: package policy
 	Synced       Tag = 10_200 // a partition of ListOffsets: broker/replica/departure.go
 	Restored     Tag = 10_100 // an entry of AlterClientQuotas, empty: it is from a backup, so its host need not resolve

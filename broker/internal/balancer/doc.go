@@ -10,7 +10,8 @@
 //     or spreads partitions over racks and evens out the brokers (evenness.go). Package balance chooses the moves.
 //
 // A plan is kept until it ends, because planning anew from sizes that moves are changing would oscillate.
-// Repairs need no plan, since they never reverse. Moves start in waves (pass.go).
+// Repairs need no plan, since they never reverse. Moves start in waves (pass.go), each into
+// a log directory that has room (directories.go).
 //
 // The controller decides every step again, and completes the moves. Nothing here deletes a log: a replaced
 // replica's broker does, once the new replica has synced its records (broker/replica/departure.go).

@@ -116,6 +116,8 @@ type pass struct {
 	// pending is what each broker has yet to copy for all reassignments, and incoming counts those.
 	pending  map[protocol.NodeID]int64
 	incoming map[protocol.NodeID]int
+	// room holds each broker's open log directories, as they will be after those copies.
+	room map[protocol.NodeID][]balance.Disk
 	// moves counts the automatic moves in progress and the steps that change a partition.
 	moves int
 	// ended are the records of the moves that are no longer the balancer's.
@@ -123,6 +125,8 @@ type pass struct {
 	// copying holds each partition that is moving, and whether its move makes progress.
 	copying map[protocol.TopicPartition]bool
 
+	// copies holds the log directories of the moves that start, for the brokers that have several.
+	copies map[protocol.NodeID]balancerstate.Copies
 	steps  []step
 	report balancerstate.Report
 	// isBusy is set if more steps will soon be possible.
@@ -137,6 +141,7 @@ func (pl *planner) decide(v view) *pass {
 		p.report.PausedUntilMs = v.settings.PausedUntilMs
 	}
 	p.moves = p.rules.Moves
+	p.copies = make(map[protocol.NodeID]balancerstate.Copies)
 	p.offline.begin()
 	p.troubled.begin()
 	p.waiting.begin()
@@ -167,14 +172,17 @@ func (p *pass) ask(withSizes bool) {
 		return
 	}
 	p.disks, p.pending, p.incoming = p.survey(withSizes), make(map[protocol.NodeID]int64), make(map[protocol.NodeID]int)
+	p.room = make(map[protocol.NodeID][]balance.Disk)
+	for id, d := range p.disks.brokers {
+		p.room[id] = slices.Clone(d.open)
+	}
 	if !withSizes {
 		return
 	}
 	for part := range p.partitions {
 		for _, id := range part.AddingReplicas {
 			if !slices.Contains(part.ISR, id) {
-				p.pending[id] += p.lacking(part, id)
-				p.incoming[id]++
+				p.reserve(part, id)
 			}
 		}
 	}
@@ -206,22 +214,13 @@ func (p *pass) accepts(id protocol.NodeID) bool {
 
 // space returns a broker's room after the moves so far, or nil if it is unknown.
 func (p *pass) space(id protocol.NodeID) *balance.Space {
-	if d := p.disks.brokers[id]; d != nil {
-		return balance.SpaceOf(d.open, roomyShare, p.pending[id])
-	}
-	return nil
+	return balance.SpaceOf(p.room[id], roomyShare)
 }
 
 // hasRoom reports whether a move may copy bytes to a broker. Only a repair may leave it short of space.
 func (p *pass) hasRoom(id protocol.NodeID, bytes int64, reason balancerstate.Reason) bool {
-	space := p.space(id)
-	switch {
-	case space == nil:
-		return true
-	case space.Usable == 0 || bytes > space.Usable || bytes > balance.LargestReplica(p.disks.brokers[id].open):
-		return false
-	}
-	return reason == balancerstate.Repair || bytes <= space.Comfortable
+	short, full := p.space(id).Exceeds(bytes, 0)
+	return !full && (!short || reason == balancerstate.Repair)
 }
 
 // fitsWave reports whether a move can start now, or must wait for others to end.
@@ -261,17 +260,17 @@ func (p *pass) send(part partition, action balancerstate.Action, m balancerstate
 }
 
 // start begins a move if the mode and the wave allow it, reports it, and returns whether it has begun.
+// If earlier moves of this pass have taken the room, the next pass chooses another target.
 func (p *pass) start(part partition, m balancerstate.Move, cause string) bool {
 	bytes := p.size(part)
-	if !p.mayStart(m.Reason) || !p.fitsWave(m.To, bytes) {
+	if !p.mayStart(m.Reason) || !p.fitsWave(m.To, bytes) || !p.hasRoom(m.To, bytes, m.Reason) {
 		p.addWork(balancerstate.Work{Reason: m.Reason, State: balancerstate.Planned, Partitions: 1, Bytes: bytes})
 		p.isBusy = p.isBusy || p.mayStart(m.Reason)
 		return false
 	}
 	sent := p.send(part, balancerstate.Replace, m, cause)
 	sent.isStart, sent.bytes = true, bytes
-	p.pending[m.To] += bytes
-	p.incoming[m.To]++
+	p.addCopy(part, m.To)
 	p.moves++
 	p.isBusy, p.plan.lastMove = true, p.now
 	p.addWork(balancerstate.Work{Reason: m.Reason, State: balancerstate.Copying, Partitions: 1, Bytes: bytes})

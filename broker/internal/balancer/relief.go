@@ -53,7 +53,7 @@ func (p *pass) shortBrokers() []protocol.NodeID {
 
 // excess returns the bytes that a broker must lose to have a fifth of its space free.
 func (p *pass) excess(id protocol.NodeID) int64 {
-	return -balance.SpaceOf(p.disks.brokers[id].online, roomyShare, 0).Comfortable
+	return -balance.SpaceOf(p.disks.brokers[id].online, roomyShare).Comfortable
 }
 
 func (p *pass) relieve(short []protocol.NodeID) []item {

@@ -131,14 +131,5 @@ func (p *pass) chooseTargets(losses []loss) []int32 {
 	for i, l := range losses {
 		wanted[i] = balance.Loss{Partition: index[l.partition], Broker: int32(l.broker)}
 	}
-	largest := make(map[int32]int64)
-	for _, b := range brokers {
-		if b.Space != nil {
-			largest[b.ID] = balance.LargestReplica(p.disks.brokers[protocol.NodeID(b.ID)].open)
-		}
-	}
-	return balance.Replace(brokers, placed, wanted, func(id int32, part balance.Partition) bool {
-		room, known := largest[id]
-		return !known || room > 0 && part.Bytes <= room
-	})
+	return balance.Replace(brokers, placed, wanted)
 }

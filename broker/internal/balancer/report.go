@@ -18,11 +18,12 @@ import (
 // quorum, such a pass takes requestTimeout, and the client would give up first.
 const reportPatience = 3 * time.Second
 
-// Handlers serve the report to clients, and this broker's suspect replicas to the planner.
+// Handlers serve the report to clients, and the planner's requests.
 func (s *Service) Handlers() []calls.Handler {
 	return []calls.Handler{
 		calls.HandleLater(balancerstate.ReportCall, s.serveReport),
 		calls.Handle(balancerstate.SuspectsCall, s.serveSuspects),
+		calls.Handle(balancerstate.CopiesCall, s.serveCopies),
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage"
 )
 
 const (
@@ -34,6 +35,8 @@ type Config struct {
 	Dial       peer.Dial
 	// Suspects returns this broker's.
 	Suspects func() balancerstate.Suspects
+	// Store gets the log directories that the planner has chosen.
+	Store *storage.Store
 	// Now is the wall clock, for the end of a pause.
 	Now func() time.Time
 }
@@ -153,6 +156,7 @@ func (s *Service) sendAll(ctx context.Context, p *pass) {
 	if len(p.steps) > 0 {
 		s.noteSending(p.report)
 	}
+	s.announce(ctx, p.copies)
 	var err error
 	for steps := range slices.Chunk(p.steps, balancerstate.MaxMoves) {
 		err = cmp.Or(s.send(ctx, steps), err)

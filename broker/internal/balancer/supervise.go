@@ -1,6 +1,7 @@
 package balancer
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"math"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/cluster/balance"
 	"github.com/klamm/klamm/internal/cluster/balancerstate"
 	"github.com/klamm/klamm/protocol"
 )
@@ -182,15 +184,10 @@ func (p *pass) maybeRepairInstead(part partition, m balancerstate.Move, lost pro
 // causeToCancel says why a move should end without its new replica, or returns "".
 func (p *pass) causeToCancel(part partition, m balancerstate.Move, idle time.Duration) string {
 	isRepair := m.Reason == balancerstate.Repair
-	trouble := ""
-	switch space := p.space(m.To); {
-	case isRepair && slices.Contains(part.ISR, m.From):
+	if isRepair && slices.Contains(part.ISR, m.From) {
 		return fmt.Sprintf("broker %d is in sync again", m.From)
-	case balancerstate.IsDown(p.img, part.Partition, m.To):
-		trouble = "is down"
-	case !isRepair && p.disks.isShort(m.To), space != nil && p.freeOfReserve(m.To) == 0:
-		trouble = "is short of space"
 	}
+	trouble := p.troubleOfTarget(part, m)
 	if trouble != "" && p.troubled.held(part.replica(m.To), p.now) >= p.intervals(troubleIntervals) {
 		return fmt.Sprintf("broker %d %s", m.To, trouble)
 	}
@@ -203,10 +200,24 @@ func (p *pass) causeToCancel(part partition, m balancerstate.Move, idle time.Dur
 	return ""
 }
 
-// freeOfReserve returns what a broker that has responded can take now.
-func (p *pass) freeOfReserve(id protocol.NodeID) (bytes int64) {
-	for _, d := range p.disks.brokers[id].online {
-		bytes += d.UsableBytes()
+// troubleOfTarget says what is wrong with the broker of a move's new replica, or returns "". The metadata
+// marks a replica in the same way whether its directory is full, it is damaged, or it is offline.
+func (p *pass) troubleOfTarget(part partition, m balancerstate.Move) string {
+	b, _ := p.img.Broker(m.To)
+	dir, hasLog := p.disks.dirOf(m.To, part.name())
+	if d := p.disks.brokers[m.To]; !hasLog && d != nil && len(d.online) > 0 {
+		// A broker without space may be unable to create the log.
+		dir = slices.MaxFunc(d.online, func(a, b balance.Disk) int { return cmp.Compare(a.FreeBytes, b.FreeBytes) })
 	}
-	return bytes
+	switch {
+	case !isUp(b):
+		return "is down"
+	case isFull(dir), isShort(dir) && m.Reason != balancerstate.Repair:
+		return "is short of space"
+	case !balancerstate.IsDown(p.img, part.Partition, m.To):
+		return ""
+	case p.disks.damaged[part.name()]:
+		return "has a damaged replica"
+	}
+	return "has taken the new replica offline"
 }

@@ -33,7 +33,13 @@ type survey struct {
 type disks struct {
 	online []balance.Disk
 	open   []balance.Disk // online and not cordoned
-	sizes  map[protocol.TopicPartition]int64
+	logs   map[protocol.TopicPartition]storedLog
+}
+
+// storedLog is the log of one replica.
+type storedLog struct {
+	bytes int64
+	dir   int // an index into disks.online
 }
 
 func newSurvey(hasSizes bool) *survey {
@@ -97,21 +103,23 @@ func (s *survey) add(id protocol.NodeID, resp *kmsg.DescribeLogDirsResponse) err
 	if response.SinceOperatorMs != nil {
 		s.sinceOperator = append(s.sinceOperator, time.Duration(*response.SinceOperatorMs)*time.Millisecond)
 	}
-	d := &disks{sizes: make(map[protocol.TopicPartition]int64)}
+	d := &disks{logs: make(map[protocol.TopicPartition]storedLog)}
 	for _, dir := range resp.Dirs {
 		if dir.ErrorCode != 0 {
 			continue
 		}
-		disk := balance.Disk{TotalBytes: dir.TotalBytes, FreeBytes: dir.UsableBytes}
+		disk := balance.Disk{Path: dir.Dir, TotalBytes: dir.TotalBytes, FreeBytes: dir.UsableBytes}
+		for _, t := range dir.Topics {
+			disk.Logs += len(t.Partitions)
+			for _, p := range t.Partitions {
+				if !p.IsFuture {
+					d.logs[protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = storedLog{p.Size, len(d.online)}
+				}
+			}
+		}
 		d.online = append(d.online, disk)
 		if !dir.IsCordoned {
 			d.open = append(d.open, disk)
-		}
-		for _, t := range dir.Topics {
-			for _, p := range t.Partitions {
-				tp := protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}
-				d.sizes[tp] = max(d.sizes[tp], p.Size)
-			}
 		}
 	}
 	s.brokers[id] = d
@@ -121,10 +129,28 @@ func (s *survey) add(id protocol.NodeID, resp *kmsg.DescribeLogDirsResponse) err
 // sizeOn returns the bytes of one replica, or 0 if they are unknown.
 func (s *survey) sizeOn(id protocol.NodeID, tp protocol.TopicPartition) int64 {
 	if d := s.brokers[id]; d != nil {
-		return d.sizes[tp]
+		return d.logs[tp].bytes
 	}
 	return 0
 }
+
+// dirOf returns the log directory of a replica, if its broker has reported the log.
+func (s *survey) dirOf(id protocol.NodeID, tp protocol.TopicPartition) (balance.Disk, bool) {
+	if d := s.brokers[id]; d != nil {
+		if log, ok := d.logs[tp]; ok {
+			return d.online[log.dir], true
+		}
+	}
+	return balance.Disk{}, false
+}
+
+// isShort reports whether a log directory has less than an eighth of its space free.
+func isShort(d balance.Disk) bool {
+	return d.TotalBytes > 0 && d.ComfortableBytes(balance.ShortShare) < 0
+}
+
+// isFull reports whether a log directory can take no more replicas.
+func isFull(d balance.Disk) bool { return d.TotalBytes > 0 && d.UsableBytes() == 0 }
 
 // size returns the bytes of a partition's largest replica.
 func (s *survey) size(tp protocol.TopicPartition, p *metadata.Partition) (largest int64) {
@@ -139,6 +165,6 @@ func (s *survey) isShort(id protocol.NodeID) bool {
 	if s.brokers[id] == nil {
 		return false
 	}
-	space := balance.SpaceOf(s.brokers[id].online, balance.ShortShare, 0)
+	space := balance.SpaceOf(s.brokers[id].online, balance.ShortShare)
 	return space != nil && space.Comfortable < 0
 }

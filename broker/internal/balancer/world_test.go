@@ -46,6 +46,10 @@ type world struct {
 	capacity      map[protocol.NodeID]int64
 	silent        map[protocol.NodeID]bool
 	damaged, lost map[protocol.TopicPartition]bool
+	// dirs replaces the one log directory of a broker. Their free space is that without the replicas.
+	dirs map[protocol.NodeID][]balance.Disk
+	// located holds the index of each replica's log directory.
+	located map[replicaName]int
 	// noise is added to a reported size, if it is set.
 	noise func(size int64) int64
 	// othersSawOperator is when the brokers that do not plan have last seen an operator reassign, or zero.
@@ -64,6 +68,7 @@ func newWorld(t fataler, mode balancerstate.Mode, racks ...string) *world {
 		sizes: map[protocol.TopicPartition]int64{}, capacity: map[protocol.NodeID]int64{}, silent: map[protocol.NodeID]bool{},
 		damaged: map[protocol.TopicPartition]bool{}, lost: map[protocol.TopicPartition]bool{},
 	}
+	w.dirs, w.located = map[protocol.NodeID][]balance.Disk{}, map[replicaName]int{}
 	w.service = New(Config{Controller: w}, zerolog.Nop())
 	w.apply(decide.DefaultFeatures()...)
 	for i, rack := range racks {
@@ -212,18 +217,49 @@ func (w *world) survey(withSizes bool) *survey {
 			s.failures[b.ID] = context.DeadlineExceeded
 			continue
 		}
-		disk := []balance.Disk{{TotalBytes: w.total(b.ID), FreeBytes: max(0, w.total(b.ID)-w.used(b.ID))}}
-		s.brokers[b.ID] = &disks{online: disk, open: disk, sizes: map[protocol.TopicPartition]int64{}}
-		for t, p := range w.img.PartitionsOn(b.ID) {
-			if tp := (partition{t, p}).name(); withSizes && (!slices.Contains(p.AddingReplicas, b.ID) || slices.Contains(p.ISR, b.ID)) {
-				s.brokers[b.ID].sizes[tp] = w.sizes[tp]
-				if w.noise != nil {
-					s.brokers[b.ID].sizes[tp] += w.noise(w.sizes[tp])
-				}
-			}
-		}
+		s.brokers[b.ID] = w.disksOf(b.ID, withSizes)
 	}
 	return s
+}
+
+func (w *world) disksOf(id protocol.NodeID, withSizes bool) *disks {
+	dirs := slices.Clone(w.dirs[id])
+	if dirs == nil {
+		dirs = []balance.Disk{{Path: "/data", TotalBytes: w.total(id), FreeBytes: w.total(id)}}
+	}
+	d := &disks{online: dirs, open: dirs, logs: map[protocol.TopicPartition]storedLog{}}
+	for t, p := range w.img.PartitionsOn(id) {
+		part := partition{t, p}
+		log := storedLog{dir: w.located[part.replica(id)]}
+		if !slices.Contains(p.AddingReplicas, id) || slices.Contains(p.ISR, id) {
+			log.bytes = w.sizes[part.name()]
+		}
+		dirs[log.dir].FreeBytes = max(0, dirs[log.dir].FreeBytes-log.bytes)
+		dirs[log.dir].Logs++
+		if w.noise != nil {
+			log.bytes += w.noise(log.bytes)
+		}
+		if withSizes {
+			d.logs[part.name()] = log
+		}
+	}
+	return d
+}
+
+// mount gives a broker log directories of 100 GiB with so many GiB free.
+func (w *world) mount(id protocol.NodeID, free ...int64) {
+	w.dirs[id] = nil
+	for i, n := range free {
+		w.dirs[id] = append(w.dirs[id], balance.Disk{Path: fmt.Sprint("/data", i), TotalBytes: 100 * gib, FreeBytes: n * gib})
+	}
+}
+
+// withdraw marks a follower as withdrawn from elections, and sets the ISR.
+func (w *world) withdraw(p partition, id protocol.NodeID, isr ...protocol.NodeID) {
+	change := record.NewPartitionChange(p.topic.ID, p.ID)
+	change.ISR, change.Directories = isr, slices.Clone(p.Directories)
+	change.Directories[slices.Index(p.Replicas, id)] = protocol.LostDir
+	w.apply(change)
 }
 
 // catchUp adds those of the given replicas that run to the ISR.
@@ -252,6 +288,13 @@ func (w *world) pass(isAsked bool) *pass {
 	p := w.service.planner.decide(view{
 		img: w.img, settings: balancerstate.SettingsOf(w.img), history: w.service.history.clone(), now: w.now, nowMs: w.now.UnixMilli(), isAsked: isAsked, survey: w.survey,
 	})
+	for id, copies := range p.copies {
+		for i, dir := range w.dirs[id] {
+			for _, tp := range copies[dir.Path] {
+				w.located[w.partition(tp.Topic, tp.Partition).replica(id)] = i
+			}
+		}
+	}
 	for steps := range slices.Chunk(p.steps, balancerstate.MaxMoves) {
 		if err := w.service.send(context.Background(), steps); err != nil {
 			w.t.Fatalf("send: %v", err)

@@ -13,6 +13,10 @@ type Space struct {
 	Comfortable int64
 	// Usable is the room until the disks are full.
 	Usable int64
+
+	// These are the arguments of SpaceOf. A replica must fit one of the disks.
+	disks []Disk
+	share int64
 }
 
 // negligibleBytes is a difference between two brokers that justifies no move.
@@ -24,14 +28,10 @@ const anySkew = math.MinInt
 // exceeds reports whether a replica of p would leave the broker short of space, and whether
 // it would fill its disks.
 func (h *host) exceeds(p placement) (comfortable, usable bool) {
-	if h.Space == nil {
-		return false, false
+	if slices.Contains(p.was, h.ID) {
+		return h.Space.Exceeds(0, h.incoming)
 	}
-	incoming := h.incoming
-	if !slices.Contains(p.was, h.ID) {
-		incoming += p.Bytes
-	}
-	return incoming > h.Space.Comfortable, incoming > h.Space.Usable
+	return h.Space.Exceeds(p.Bytes, h.incoming)
 }
 
 // hasRoom reports whether a rebalance may give h a replica of p.

@@ -13,13 +13,13 @@ const NoTarget = -1
 
 // Replace returns the broker that takes each lost replica, or NoTarget. Earlier losses choose first.
 // Unlike Drain, it fills no disk, and so uses another rack if the broker's own has no room.
-func Replace(brokers []Broker, partitions []Partition, losses []Loss, fits func(broker int32, p Partition) bool) (targets []int32) {
+func Replace(brokers []Broker, partitions []Partition, losses []Loss) (targets []int32) {
 	c := newCluster(brokers, partitions)
 	for _, loss := range losses {
 		p, from := c.partitions[loss.Partition], c.hosts[loss.Broker]
 		to := c.bestTarget(p, from, func(h *host) bool {
 			_, full := h.exceeds(p)
-			return !full && fits(h.ID, p.Partition)
+			return !full
 		})
 		if to == nil {
 			targets = append(targets, NoTarget)

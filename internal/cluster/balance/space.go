@@ -1,9 +1,17 @@
 package balance
 
-import "github.com/klamm/klamm/storage"
+import (
+	"slices"
 
-// Disk is the volume of a log directory that can get new replicas.
-type Disk struct{ TotalBytes, FreeBytes int64 }
+	"github.com/klamm/klamm/storage"
+)
+
+// Disk is a log directory and its volume.
+type Disk struct {
+	Path                  string
+	TotalBytes, FreeBytes int64 // not positive if they are unknown
+	Logs                  int
+}
 
 // ShortShare is the share of a volume, as its denominator, below which its free space is short.
 const ShortShare = 8
@@ -11,27 +19,74 @@ const ShortShare = 8
 // UsableBytes returns how much the directory can take before its broker counts it as full.
 func (d Disk) UsableBytes() int64 { return storage.UsableBytes(d.TotalBytes, d.FreeBytes) }
 
-// SpaceOf returns a broker's room after it has received pending bytes, or nil if that is unknown.
-// It is comfortable while one share-th of each volume is free.
-func SpaceOf(disks []Disk, share, pending int64) *Space {
-	var space Space
+// ComfortableBytes returns how much the directory can take while one share-th of its volume stays free.
+// It is negative if less is free already.
+func (d Disk) ComfortableBytes(share int64) int64 { return d.FreeBytes - d.TotalBytes/share }
+
+// exceeds reports whether a replica would leave less than one share-th of the volume free, and whether it would fill it.
+func (d Disk) exceeds(bytes, share int64) (comfortable, usable bool) {
+	if d.TotalBytes <= 0 {
+		return false, false
+	}
+	usable = max(bytes, 1) > d.UsableBytes()
+	return usable || bytes > d.ComfortableBytes(share), usable
+}
+
+// SpaceOf returns a broker's room, or nil if that is unknown. It is comfortable while one share-th
+// of each volume is free.
+func SpaceOf(disks []Disk, share int64) *Space {
+	if len(disks) == 0 {
+		return nil
+	}
+	space := Space{disks: slices.Clone(disks), share: share}
 	for _, d := range disks {
 		if d.TotalBytes <= 0 {
 			return nil
 		}
-		space.Comfortable += d.FreeBytes - d.TotalBytes/share
+		space.Comfortable += d.ComfortableBytes(share)
 		space.Usable += d.UsableBytes()
 	}
-	if len(disks) == 0 {
-		return nil
-	}
-	return &Space{Comfortable: space.Comfortable - pending, Usable: max(0, space.Usable-pending)}
+	return &space
 }
 
-// LargestReplica returns the size of the largest replica that one of the directories can take.
-func LargestReplica(disks []Disk) (largest int64) {
-	for _, d := range disks {
-		largest = max(largest, d.UsableBytes())
+// Exceeds reports whether a replica would leave the broker, or the directory that Place chooses,
+// short of space, and whether it would fill either. The broker gets otherBytes too. A nil Space takes anything.
+func (s *Space) Exceeds(bytes, otherBytes int64) (comfortable, usable bool) {
+	if s == nil {
+		return false, false
 	}
-	return largest
+	if len(s.disks) > 0 {
+		comfortable, usable = bestDisk(s.disks, bytes, s.share).exceeds(bytes, s.share)
+	}
+	return comfortable || bytes+otherBytes > s.Comfortable, usable || bytes+otherBytes > s.Usable
+}
+
+// bestDisk prefers a directory with room, and then the emptiest: by bytes for a large replica, and otherwise by logs.
+func bestDisk(disks []Disk, bytes, share int64) *Disk {
+	rank := func(d *Disk) [4]int64 {
+		short, full := d.exceeds(bytes, share)
+		isByLogs := bytes < negligibleBytes || d.TotalBytes <= 0
+		return [...]int64{oneIf(full), oneIf(short), int64(d.Logs) * oneIf(isByLogs), -d.UsableBytes()}
+	}
+	best := &disks[0]
+	for i := 1; i < len(disks); i++ {
+		if a, b := rank(&disks[i]), rank(best); slices.Compare(a[:], b[:]) < 0 {
+			best = &disks[i]
+		}
+	}
+	return best
+}
+
+// Place takes the bytes that a replica has yet to copy from the free space of its directory, and returns
+// the path of that directory. It chooses one if the path is empty, because the replica has no log yet.
+func Place(disks []Disk, path string, bytes, share int64) string {
+	if path == "" && len(disks) > 0 {
+		best := bestDisk(disks, bytes, share)
+		best.Logs++
+		path = best.Path
+	}
+	if at := slices.IndexFunc(disks, func(d Disk) bool { return d.Path == path }); at >= 0 {
+		disks[at].FreeBytes -= bytes
+	}
+	return path
 }

@@ -29,6 +29,13 @@ type Response struct {
 	Suspects
 }
 
+// CopiesCall tells a broker where to create the replicas of the moves that are about to start.
+// AlterReplicaLogDirs does the same (KIP-113), but needs a permission that brokers lack.
+var CopiesCall = wire.Call[Copies, struct{}]{Route: wire.AnnounceCopies}
+
+// Copies lists new replicas by the path of their log directory.
+type Copies map[string][]protocol.TopicPartition
+
 // Listing is in wire.Balancer of each automatic move in a ListPartitionReassignments response, if the request has that field.
 type Listing struct {
 	Reason         Reason `json:"reason"`
