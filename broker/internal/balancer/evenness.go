@@ -109,7 +109,7 @@ func (p *pass) sinceOperator() (_ time.Duration, isKnown bool) {
 
 // evenOut returns the moves that spread partitions over racks, and that even out the brokers if they differ too much.
 func (p *pass) evenOut() []item {
-	brokers, placed, parts := p.movableLayout()
+	brokers, placed, parts := p.movableLayout(balancerstate.Evenness)
 	p.noteUnfilledBrokers(brokers, placed)
 	if off := imbalances(brokers, placed); len(off) > 0 {
 		// Racks of unequal size, or a few large partitions, keep brokers from the average permanently.

@@ -42,7 +42,10 @@ const (
 	isDamaged    balancerstate.Obstacle = "has a damaged replica; see klamm cluster health"
 	hasLoss      balancerstate.Obstacle = "has lost records; see klamm partition losses"
 	isUnreported balancerstate.Obstacle = "has a replica on a running broker that does not respond"
-	noTarget     balancerstate.Obstacle = "has no other broker that can take a replica; add or uncordon a broker, replace a failed disk, or free some space"
+	noTarget     balancerstate.Obstacle = "has no other broker that can take a replica; start, add or uncordon a broker, or replace a failed disk"
+	noRoom       balancerstate.Obstacle = "has no other broker that has room for it; add a broker or a disk, or free some space"
+	silentTarget balancerstate.Obstacle = "can move only to a broker that does not report its disks; see klamm cluster health"
+	losesRack    balancerstate.Obstacle = "would be spread over the racks less evenly; add a broker with room to the same rack"
 )
 
 // planner holds what outlasts a pass. It belongs to one goroutine.
@@ -246,8 +249,31 @@ func (p *pass) checkReports(part partition, reason balancerstate.Reason) balance
 		return isDamaged
 	case p.disks.lost[part.name()] && reason != balancerstate.Repair:
 		return hasLoss
+	case reason == balancerstate.Relief && slices.ContainsFunc(part.Replicas, func(id protocol.NodeID) bool { return p.hasFailed(part, id) }):
+		return balancerstate.HasWithdrawn
 	}
 	return balancerstate.None
+}
+
+// hasFailed reports whether a replica is down for another cause than a lack of space.
+func (p *pass) hasFailed(part partition, id protocol.NodeID) bool {
+	dir, _ := p.disks.dirOf(id, part.name())
+	return balancerstate.IsDown(p.img, part.Partition, id) && !isShort(dir)
+}
+
+// whyNoTarget says why package balance has found no broker for a replica.
+func (p *pass) whyNoTarget(part partition) balancerstate.Obstacle {
+	obstacle := noTarget
+	for b := range p.img.Brokers() {
+		switch {
+		case slices.Contains(part.Replicas, b.ID):
+		case p.disks.failures[b.ID] != nil && balancerstate.Accepts(p.img, b.ID):
+			return silentTarget
+		case p.accepts(b.ID):
+			obstacle = noRoom
+		}
+	}
+	return obstacle
 }
 
 // send adds a step for a partition.

@@ -104,8 +104,8 @@ func (p *pass) isSettled() bool {
 }
 
 // movableLayout is layout for a plan. A broker with between an eighth and a fifth free needs no relief, and gets no bytes.
-func (p *pass) movableLayout() ([]balance.Broker, []balance.Partition, []partition) {
-	brokers, placed, parts := p.layout(func(part partition) bool { return p.check(part, balancerstate.Evenness) != balancerstate.None })
+func (p *pass) movableLayout(reason balancerstate.Reason) ([]balance.Broker, []balance.Partition, []partition) {
+	brokers, placed, parts := p.layout(func(part partition) bool { return p.check(part, reason) != balancerstate.None })
 	for i, b := range brokers {
 		if b.Space != nil && b.Space.Comfortable < 0 {
 			brokers[i].Space = &balance.Space{}

@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/cluster/balance"
 	"github.com/klamm/klamm/internal/cluster/balancerstate"
 	"github.com/klamm/klamm/internal/cluster/clusterstate"
 	"github.com/klamm/klamm/metadata/record"
@@ -275,7 +276,7 @@ func TestReliefFreesAFifth(t *testing.T) {
 	w.wantNoMove()
 	w.capacity[1], w.capacity[3] = 100*gib, 6*gib
 	w.run(time.Hour)
-	w.wantStatus("relief blocked 0: broker 1 is short of space")
+	w.wantStatus("relief blocked 18: orders-0 cannot leave broker 1, which is short of space")
 	w.wantNoMove()
 	w.capacity[3] = 100 * gib
 	w.run(time.Hour)
@@ -309,6 +310,13 @@ func TestBalancerComesToRest(t *testing.T) {
 		for id := range protocol.NodeID(len(racks)) {
 			before[id+1] = w.used(id + 1)
 			w.capacity[id+1] = 2*gib + before[id+1] + random.Int64N(20)*random.Int64N(gib)
+		}
+		if rapid.Bool().Draw(t, "two directories") {
+			for id := range protocol.NodeID(len(racks)) {
+				first, second := w.total(id+1), gib+random.Int64N(8*gib)
+				w.dirs[id+1] = []balance.Disk{{Path: "/a", TotalBytes: first, FreeBytes: first}, {Path: "/b", TotalBytes: second, FreeBytes: second}}
+				w.capacity[id+1] += second
+			}
 		}
 		w.run(time.Hour)
 		for id, used := range before {

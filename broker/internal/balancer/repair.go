@@ -36,9 +36,12 @@ func (p *pass) causeToReplace(part partition, id protocol.NodeID) string {
 	if !p.needsRepair(part, id) {
 		return ""
 	}
+	dir, _ := p.disks.dirOf(id, part.name())
 	switch down, isDirectory := p.downFor(part, id); {
 	case down < p.settings.ReplaceAfter || p.graceLeft() > 0:
 		return ""
+	case isDirectory && isFull(dir):
+		return fmt.Sprintf("log directory of broker %d full for %s", id, roughly(down))
 	case isDirectory:
 		return fmt.Sprintf("replica on broker %d offline for %s", id, roughly(down))
 	default:
@@ -112,7 +115,7 @@ func (p *pass) repair() (isRepairing bool) {
 	slices.SortStableFunc(losses, func(a, b loss) int { return cmp.Compare(len(a.ISR), len(b.ISR)) })
 	for i, to := range p.chooseTargets(losses) {
 		if l := losses[i]; to == balance.NoTarget {
-			p.hold(l.partition, balancerstate.Repair, noTarget)
+			p.hold(l.partition, balancerstate.Repair, p.whyNoTarget(l.partition))
 		} else {
 			isRepairing = true
 			p.start(l.partition, balancerstate.Move{Reason: balancerstate.Repair, From: l.broker, To: protocol.NodeID(to)}, l.cause)

@@ -107,14 +107,15 @@ func TestRepairOfAnOfflinePartitionNamesTheRecovery(t *testing.T) {
 func TestBlockedRepairSaysWhy(t *testing.T) {
 	tp := protocol.TopicPartition{Topic: "orders"}
 	for want, prepare := range map[string]func(w *world){
-		"blocked 1: orders-0 has its only replica":     func(w *world) { w.create("orders", gib, on(4)) },
-		"blocked 1: orders-0 has no other broker":      func(w *world) { w.create("orders", gib, on(1, 2, 3, 4, 5)) },
-		"blocked 1: orders-0 has no other broker that": func(w *world) { w.create("orders", 1000*gib, on(1, 2, 4)) },
-		"blocked 1: orders-0 has a damaged replica":    func(w *world) { w.create("orders", gib, on(1, 4)); w.damaged[tp] = true },
-		"blocked 1: orders-0 has a replica on a runn":  func(w *world) { w.create("orders", gib, on(1, 4)); w.silent[1] = true },
-		"blocked 1: orders-0 is being reassigned":      func(w *world) { w.create("orders", gib, on(1, 4)); w.reassign("orders", 0, 2, 4); w.frozen = true },
-		"blocked 1: orders-0 is not repaired while":    func(w *world) { w.create("orders", gib, on(1, 4, 5)); w.fence(5) },
-		"waiting 1: orders-0 matches":                  func(w *world) { w.create("orders", gib, on(1, 4)); w.set(config.BalancerExcludeKey, "ord.*") },
+		"blocked 1: orders-0 has its only replica":      func(w *world) { w.create("orders", gib, on(4)) },
+		"blocked 1: orders-0 has no other broker":       func(w *world) { w.create("orders", gib, on(1, 2, 3, 4, 5)) },
+		"blocked 1: orders-0 has no other broker that":  func(w *world) { w.create("orders", 1000*gib, on(1, 2, 4)) },
+		"blocked 1: orders-0 has a damaged replica":     func(w *world) { w.create("orders", gib, on(1, 4)); w.damaged[tp] = true },
+		"blocked 1: orders-0 has a replica on a runn":   func(w *world) { w.create("orders", gib, on(1, 4)); w.silent[1] = true },
+		"blocked 1: orders-0 is being reassigned":       func(w *world) { w.create("orders", gib, on(1, 4)); w.reassign("orders", 0, 2, 4); w.frozen = true },
+		"blocked 1: orders-0 is not repaired while":     func(w *world) { w.create("orders", gib, on(1, 4, 5)); w.fence(5) },
+		"blocked 1: orders-0 can move only to a broker": func(w *world) { w.create("orders", gib, on(1, 2, 3, 4)); w.silent[5] = true },
+		"waiting 1: orders-0 matches":                   func(w *world) { w.create("orders", gib, on(1, 4)); w.set(config.BalancerExcludeKey, "ord.*") },
 	} {
 		w := fiveBrokers(t, balancerstate.RepairOnly)
 		prepare(w)

@@ -159,12 +159,3 @@ func (s *survey) size(tp protocol.TopicPartition, p *metadata.Partition) (larges
 	}
 	return largest
 }
-
-// isShort reports whether a broker has less than an eighth of its space free.
-func (s *survey) isShort(id protocol.NodeID) bool {
-	if s.brokers[id] == nil {
-		return false
-	}
-	space := balance.SpaceOf(s.brokers[id].online, balance.ShortShare)
-	return space != nil && space.Comfortable < 0
-}

@@ -22,7 +22,7 @@ type Partition struct {
 	Replicas  []int32
 	Bytes     int64 // of one replica
 	OutOfSync []int32
-	// Pinned keeps Rebalance, SpreadRacks and Relieve from changing the replicas. They still count.
+	// Pinned keeps Rebalance and SpreadRacks from changing the replicas. They still count.
 	Pinned bool
 }
 
@@ -153,7 +153,7 @@ func Rebalance(brokers []Broker, partitions []Partition) []Partition {
 	all := c.keepMovable()
 	if len(c.targets) > 0 {
 		c.spreadRacks()
-		c.relieve(c.targets)
+		c.relieve()
 		// A swap can allow a move that the racks did not allow before.
 		for changed := true; changed; changed = c.evenBytes() {
 			c.evenReplicas()

@@ -51,26 +51,32 @@ func largestFirst(partitions []placement) []placement {
 	return slices.SortedStableFunc(slices.Values(partitions), func(a, b placement) int { return bySize(b, a) })
 }
 
-// relieve moves the largest replicas off each of the sources that is short of space, until it no longer is.
-func (c *cluster) relieve(sources []*host) {
-	if c.allShort {
+// relieve moves the largest replicas off each target that is short of space, until it no longer is.
+func (c *cluster) relieve() {
+	for _, from := range c.targets {
+		if from.Space != nil {
+			c.free(from, from.bytes-from.bytesBefore-from.Space.Comfortable, c.partitions)
+		}
+	}
+}
+
+// free moves a broker's largest replicas of the given partitions away, until it has lost so many bytes.
+func (c *cluster) free(from *host, bytes int64, partitions []placement) {
+	if c.allShort || bytes <= 0 {
 		return
 	}
-	partitions := largestFirst(c.partitions)
-	for _, from := range sources {
-		if from.Space == nil {
+	for _, p := range largestFirst(partitions) {
+		if p.Bytes == 0 || bytes <= 0 {
+			break
+		}
+		if !slices.Contains(p.Replicas, from.ID) {
 			continue
 		}
-		for _, p := range partitions {
-			if p.Bytes == 0 || from.bytes <= from.bytesBefore+from.Space.Comfortable {
-				break
-			}
-			if !slices.Contains(p.Replicas, from.ID) {
-				continue
-			}
-			if to := c.bestTarget(p, from, func(to *host) bool { return c.mayMove(p, from, to) }); to != nil {
-				c.move(p, from, to)
-			}
+		// A return to a broker that the partition has just left would undo the relief of that broker.
+		allowed := func(to *host) bool { return !slices.Contains(p.was, to.ID) && c.mayMove(p, from, to) }
+		if to := c.bestTarget(p, from, allowed); to != nil {
+			c.move(p, from, to)
+			bytes -= p.Bytes
 		}
 	}
 }

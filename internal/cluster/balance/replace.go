@@ -1,7 +1,5 @@
 package balance
 
-import "slices"
-
 // Loss is a replica that must be replaced.
 type Loss struct {
 	Partition int // an index into the partitions
@@ -31,18 +29,26 @@ func Replace(brokers []Broker, partitions []Partition, losses []Loss) (targets [
 	return targets
 }
 
-// Relieve returns the partitions with the largest replicas moved off the brokers that are short of
-// space, as far as others have comfortable room. Those brokers need not accept replicas.
-func Relieve(brokers []Broker, partitions []Partition) []Partition {
+// Shortage is a log directory that must lose some bytes.
+type Shortage struct {
+	Broker int32
+	Bytes  int64
+	// Movable are the indexes of the partitions whose replicas may leave the directory.
+	Movable []int
+}
+
+// Relieve returns the partitions with the largest replicas moved out of each Shortage, as far as other
+// brokers have comfortable room. Earlier shortages choose first. Their brokers need not accept replicas.
+func Relieve(brokers []Broker, partitions []Partition, shortages []Shortage) []Partition {
 	c := newCluster(brokers, partitions)
-	all := c.partitions
-	c.partitions = slices.DeleteFunc(slices.Clone(all), func(p placement) bool { return p.Pinned })
-	var sources []*host
-	for _, b := range brokers {
-		sources = append(sources, c.hosts[b.ID])
+	for _, s := range shortages {
+		var movable []placement
+		for _, i := range s.Movable {
+			movable = append(movable, c.partitions[i])
+		}
+		c.free(c.hosts[s.Broker], s.Bytes, movable)
 	}
-	c.relieve(sources)
-	return partitionsOf(all)
+	return partitionsOf(c.partitions)
 }
 
 // SpreadRacks returns the partitions after only the first step of Rebalance.

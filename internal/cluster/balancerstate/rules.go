@@ -21,7 +21,8 @@ const (
 	NoLeader        Obstacle = "has no leader; see klamm partition recover"
 	OnlyReplicaDown Obstacle = "has its only replica on a broker or log directory that is down; bring that back, or delete the topic"
 	OneReplica      Obstacle = "has only one replica; raise its replication factor, or use klamm partition move"
-	UnderReplicated Obstacle = "is under-replicated"
+	UnderReplicated Obstacle = "is under-replicated; see klamm cluster health"
+	HasWithdrawn    Obstacle = "has a replica that has withdrawn from elections; see klamm cluster health"
 	OperatorIsBusy  Obstacle = "must wait for the reassignments that an operator has started"
 	WideOutage      Obstacle = "is not repaired while a third of the brokers or a whole rack is down; start them, or use klamm broker decommission"
 	NotAReplacement Obstacle = "would not have exactly one replica replaced"
@@ -141,17 +142,44 @@ func (r *Rules) CheckPartition(t *metadata.Topic, p *metadata.Partition, reason 
 		return WideOutage
 	case reason == Repair:
 		return None
-	case len(p.ISR) < len(p.Replicas), slices.Contains(p.Directories, protocol.LostDir): // a withdrawn replica may still be in the ISR
-		return UnderReplicated
 	case r.OperatorIsBusy:
 		return OperatorIsBusy
+	case reason == Relief && slices.ContainsFunc(p.Replicas, func(id protocol.NodeID) bool { return r.mayRelieveWithdrawn(p, id) }):
+		return None
+	}
+	return checkReplicas(p)
+}
+
+// checkReplicas requires that all replicas are in sync and can be elected.
+func checkReplicas(p *metadata.Partition) Obstacle {
+	switch {
+	case len(p.ISR) < len(p.Replicas):
+		return UnderReplicated
+	case slices.Contains(p.Directories, protocol.LostDir):
+		return HasWithdrawn
 	}
 	return None
 }
 
+// mayRelieveWithdrawn reports whether a replica on a running broker has withdrawn, as all on a full disk
+// do, while the others are in sync. The image does not show why it has withdrawn, so the planner checks that.
+func (r *Rules) mayRelieveWithdrawn(p *metadata.Partition, id protocol.NodeID) bool {
+	return IsDown(r.img, p, id) && clusterstate.IsActive(r.img, id) &&
+		!slices.ContainsFunc(p.Replicas, func(other protocol.NodeID) bool { return other != id && !slices.Contains(p.ISR, other) })
+}
+
+// CheckSource says why one replica of a partition may not move for a reason. A relief must take a withdrawn replica first.
+func (r *Rules) CheckSource(t *metadata.Topic, p *metadata.Partition, reason Reason, from protocol.NodeID) Obstacle {
+	obstacle := r.CheckPartition(t, p, reason)
+	if obstacle == None && reason == Relief && !r.mayRelieveWithdrawn(p, from) {
+		return checkReplicas(p)
+	}
+	return obstacle
+}
+
 // Check says why a move must not start. A partition that is moving already keeps its new replica.
 func (r *Rules) Check(t *metadata.Topic, p *metadata.Partition, m Move) Obstacle {
-	if obstacle := r.CheckPartition(t, p, m.Reason); obstacle != None {
+	if obstacle := r.CheckSource(t, p, m.Reason, m.From); obstacle != None {
 		return obstacle
 	}
 	isNew := !slices.Contains(p.Replicas, m.To)

@@ -28,7 +28,7 @@ type Reason string
 // The reasons.
 const (
 	Repair   Reason = "repair"   // its broker or log directory stays down
-	Relief   Reason = "relief"   // its broker is short of space
+	Relief   Reason = "relief"   // its log directory is short of space
 	Racks    Reason = "racks"    // the partition can span more racks
 	Evenness Reason = "evenness" // the brokers' replicas or bytes differ
 )
