@@ -6,9 +6,11 @@ import (
 	"math"
 	"time"
 
+	"github.com/klamm/klamm/broker/internal/balancer"
 	"github.com/klamm/klamm/broker/internal/peer"
 	"github.com/klamm/klamm/broker/replica/fetcher"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
 	"github.com/klamm/klamm/quota"
@@ -49,7 +51,12 @@ func (s *services) newFetchers() *fetcher.Pool {
 
 // throttles limit replication (KIP-73): what leaders send, what followers fetch, and what moves
 // between log directories.
-type throttles struct{ leader, follower, moves *quota.Rate }
+type throttles struct {
+	leader, follower, moves *quota.Rate
+	// These are the configured rates. Only the goroutine that applies the metadata uses them.
+	operator  balancer.Rates
+	automatic int64
+}
 
 func newThrottles(cfg config.Replicas) throttles {
 	return throttles{
@@ -59,11 +66,20 @@ func newThrottles(cfg config.Replicas) throttles {
 	}
 }
 
-// set applies the rates. Automatic moves and an operator's share a throttle, so that neither limit is exceeded.
-func (t throttles) set(d config.Dynamic, automatic int64) {
-	t.leader.Set(min(d.LeaderRate, automatic))
-	t.follower.Set(min(d.FollowerRate, automatic))
+// configure notes the configured rates. automatic is quota.Unlimited unless the balancer is moving replicas.
+func (t *throttles) configure(d config.Dynamic, automatic int64) {
+	t.operator, t.automatic = balancer.Rates{Leader: d.LeaderRate, Follower: d.FollowerRate}, automatic
 	t.moves.Set(d.MoveRate)
+}
+
+// apply sets the rates for an image. Automatic moves and an operator's share a throttle, so that neither limit is exceeded.
+func (t *throttles) apply(img *metadata.Image, node protocol.NodeID) {
+	rates := t.operator
+	if t.automatic != quota.Unlimited {
+		rates = rates.SharedWith(t.automatic, img, node)
+	}
+	t.leader.Set(rates.Leader)
+	t.follower.Set(rates.Follower)
 }
 
 // peerAddress returns a broker's inter-broker address. It uses the newest image, because fetchers

@@ -171,8 +171,9 @@ func (s *services) apply(delta *metadata.Delta, img *metadata.Image) {
 		s.applyConfigs(s.configs.dynamic(img))
 	}
 	if first || s.configs.changedIn(delta) || changesMoves(delta) {
-		s.throttles.set(s.configs.dynamic(img), balancerRate(img))
+		s.throttles.configure(s.configs.dynamic(img), balancerRate(img))
 	}
+	s.throttles.apply(img, s.configs.node)
 	if first {
 		for _, w := range s.Config.Overridden(img.Layers(s.configs.node, nil)) {
 			s.Log.Warn().Str("config", s.Config.File).Strs("keys", []string{w.Key}).Str("detail", w.Text).Msg("configuration warning")

@@ -182,3 +182,14 @@ func TestBusyPartitionIsRepairedWhileOthersUseTheWholeRate(t *testing.T) {
 	w.Await("the repair of the busy partition", func() bool { return !slices.Contains(w.Partitions("busy")[0].Replicas, 4) })
 	w.run("reassign status", "bulk", "(balancer: repair)")
 }
+
+// At the operator's rate, the copy would take over ten minutes.
+func TestThrottleWithoutReplicasDoesNotLimitARepair(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, harness.StartLed(t, 4, small...))
+	w.CreateOn("orders", []int32{1, 2, 4})
+	w.fill("orders", 1, 64<<20)
+	w.enable(balancerstate.RepairOnly, "leader.replication.throttled.rate=1000", "follower.replication.throttled.rate=1000")
+	w.Node(4).Kill()
+	w.awaitRepair(4)
+}

@@ -371,15 +371,44 @@ func (p *pass) finishReport() {
 		return cmp.Or(cmp.Compare(slices.Index(balancerstate.Reasons(), a.Reason), slices.Index(balancerstate.Reasons(), b.Reason)),
 			cmp.Compare(slices.Index(states, a.State), slices.Index(states, b.State)))
 	})
+	rate := p.noteRate()
 	for i := range p.report.Work {
 		if w := &p.report.Work[i]; w.State == balancerstate.Copying {
 			bytes := w.Bytes
 			if next := p.report.Work[i+1:]; len(next) > 0 && next[0].Reason == w.Reason && next[0].State == balancerstate.Planned {
 				bytes += next[0].Bytes
 			}
-			w.LeftMs = int64(1000 * float64(bytes) / float64(p.settings.BytesPerSecond) / float64(max(1, len(p.incoming))))
+			w.LeftMs = int64(1000 * float64(bytes) / float64(rate) / float64(max(1, len(p.incoming))))
 		}
 	}
+}
+
+// noteRate returns the lowest rate of a move in progress, and adds a note if an operator's throttle sets it.
+func (p *pass) noteRate() int64 {
+	lowest, slowest := p.settings.BytesPerSecond, protocol.NoNode
+	known := make(map[protocol.NodeID]Rates)
+	ratesOf := func(id protocol.NodeID) Rates {
+		if _, ok := known[id]; !ok {
+			known[id] = operatorRates(p.img, id).SharedWith(p.settings.BytesPerSecond, p.img, id)
+		}
+		return known[id]
+	}
+	for _, e := range balancerstate.Entries(p.img) {
+		if e.State == nil || e.State.Leader == protocol.NoNode {
+			continue
+		}
+		if rate := ratesOf(e.State.Leader).Leader; rate < lowest {
+			lowest, slowest = rate, e.State.Leader
+		}
+		if rate := ratesOf(e.To).Follower; rate < lowest {
+			lowest, slowest = rate, e.To
+		}
+	}
+	if slowest != protocol.NoNode {
+		p.report.Notes = append(p.report.Notes, fmt.Sprintf(
+			"A replication throttle limits broker %d to %s/s; see klamm reassign status.", slowest, grammar.FormatSize(lowest)))
+	}
+	return max(1, lowest)
 }
 
 // roughly formats a duration in whole seconds, or in whole minutes from the first minute on.

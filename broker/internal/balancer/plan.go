@@ -65,7 +65,8 @@ func (p *pass) followPlan() {
 	if p.plan.stalled != "" {
 		p.addWork(balancerstate.Work{
 			Reason: p.plan.stalled, State: balancerstate.Blocked,
-			Why: "a move was cancelled, because it was copied no faster than its partition grew; raise " + config.BalancerRateKey,
+			Why: "a move was cancelled, because it was copied no faster than its partition grew; raise " + config.BalancerRateKey +
+				", or check the replication throttles",
 		})
 	}
 	p.ask(len(p.plan.items) > 0)

@@ -78,7 +78,7 @@ type Work struct {
 	Partitions int    `json:"partitions"`
 	// Bytes are still to be copied, or for a broker without partitions to be freed.
 	Bytes int64 `json:"bytes"`
-	// LeftMs estimates the time until a copy ends at the full rate. It is 0 in the other states.
+	// LeftMs estimates the time until a copy ends at the rate that applies. It is 0 in the other states.
 	LeftMs int64 `json:"leftMs,omitempty"`
 	// Why explains the states Waiting and Blocked. If Topic is set, it is an Obstacle of that partition.
 	Why string `json:"why,omitempty"`
