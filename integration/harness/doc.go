@@ -7,7 +7,7 @@
 // selects the profile production or tiered.
 //
 // A Node belongs to one test, and a Shared to all tests of a package. A Network puts
-// each node in a namespace whose links can be cut. Containers adds wildcard binds and
+// each node in a namespace whose links can be cut or delayed. Containers adds wildcard binds and
 // port mappings. A World is a cluster with a client and common queries. A Process is an
 // external client program, written in a Language.
 //

@@ -14,8 +14,10 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/delaylink"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -26,6 +28,7 @@ type Network struct {
 	t      *testing.T
 	number int32           // of this network in the process
 	hosts  map[int32]*host // by node ID
+	delays delaylink.Relay
 }
 
 // networks counts the networks that this process has created.
@@ -33,8 +36,9 @@ var networks atomic.Int32
 
 // host is a network namespace, the process that keeps it alive, and its firewall rules.
 type host struct {
-	keeper *exec.Cmd
-	rules  []string
+	keeper   *exec.Cmd
+	rules    []string
+	attached bool // the host has a device of Network.delays
 }
 
 // The ports of every host.
@@ -85,11 +89,12 @@ func StartHosts(t *testing.T, count int, settings ...string) (*Cluster, *Network
 // Hosts describes a cluster whose nodes have their own hosts.
 type Hosts struct {
 	Brokers     int
-	Controllers int    // dedicated controllers; if 0, the brokers are combined nodes
-	Dynamic     bool   // a dynamic quorum, as with StartDynamic
-	Waiting     int    // additional controllers that are not voters yet
-	Binary      string // of all nodes; "" is the one under test
-	Production  bool   // use the production profile, whatever KLAMM_PROFILE says
+	Controllers int           // dedicated controllers; if 0, the brokers are combined nodes
+	Dynamic     bool          // a dynamic quorum, as with StartDynamic
+	Waiting     int           // additional controllers that are not voters yet
+	Binary      string        // of all nodes; "" is the one under test
+	Production  bool          // use the production profile, whatever KLAMM_PROFILE says
+	RoundTrip   time.Duration // between every two nodes; see Network.SetRoundTrip
 	Settings    []string
 }
 
@@ -126,6 +131,9 @@ func (h Hosts) Start(t *testing.T) (*Cluster, *Network) {
 	}
 	for i := range h.Brokers {
 		c.Nodes = append(c.Nodes, node(int32(i+1), true, h.Controllers == 0))
+	}
+	if h.RoundTrip > 0 {
+		n.setAllRoundTrips(h.RoundTrip)
 	}
 	known := "controller.quorum.voters=" + strings.Join(voters, ",")
 	if h.Dynamic {
@@ -253,7 +261,7 @@ func (n *Network) Reject(port int, to int32) {
 func (n *Network) Lose(percent int) {
 	n.t.Helper()
 	for id := range n.hosts {
-		n.rule(id, fmt.Sprintf("iifname eth0 numgen random mod 100 < %d drop", percent))
+		n.rule(id, fmt.Sprintf("iifname != lo numgen random mod 100 < %d drop", percent))
 	}
 }
 
@@ -301,6 +309,7 @@ func newNetwork(t *testing.T) *Network {
 	Need(t, "ip", "apt-get install iproute2")
 	Need(t, "nft", "apt-get install nftables")
 	n := &Network{t: t, number: networks.Add(1), hosts: make(map[int32]*host)}
+	t.Cleanup(func() { check.NoError(t, n.delays.Close()) })
 	bridge := n.device("bridge")
 	n.run("ip", "link", "add", bridge, "type", "bridge")
 	t.Cleanup(func() { n.run("ip", "link", "delete", bridge) })
