@@ -106,7 +106,7 @@ compat: build ## the Go API and a rolling upgrade, against each release
 	$(INTEGRATION) -parallel 4 ./integration/upgrade -run '^TestRelease'
 
 # Each part fails if it takes longer than 40 minutes. docs/internals/testing.md says what it guards.
-FEATURES := backup balancer clients containers failover groups install limits mirror operations power quorum regressions replication security storage tiering transactions upgrade
+FEATURES := backup balancer clients containers distance failover groups install limits mirror operations power quorum regressions replication security storage tiering transactions upgrade
 SIM_PARTS := sim-1 sim-2 sim-pairs sim-tiered sim-backup sim-mirror sim-balancer sim-outages mutations
 KUBERNETES_PARTS := kubernetes-1 kubernetes-2 kubernetes-3 argocd-1 argocd-2 argocd-3
 UPSTREAM_PARTS := $(sort $(basename $(notdir $(wildcard integration/upstream/parts/*.txt))))
@@ -161,15 +161,15 @@ soak-nemesis-1 soak-nemesis-2 soak-nemesis-3 soak-nemesis-controls: build
 	$(SOAK) -v ./integration/nemesis -scenario $(SCENARIO)
 
 ON_STORES := backup tiering
-$(addprefix soak-,$(filter-out containers power $(ON_STORES),$(FEATURES))): soak-%: build
+$(addprefix soak-,$(filter-out containers distance power $(ON_STORES),$(FEATURES))): soak-%: build
 	$(SOAK) -parallel 3 -skip '$(QUIET)' ./integration/$*
 
 soak-containers: build
 	@programs=$$(scripts/programs docker-compose) && PATH="$$PATH:$$programs" $(SOAK) -v -parallel 3 ./integration/containers
 
-# The tests mostly wait for elections. -v prints the reason if they are skipped.
-soak-power: build
-	$(SOAK) -v -parallel 4 ./integration/power
+# The tests mostly wait for elections or round trips. -v prints the reason if they are skipped.
+soak-distance soak-power: soak-%: build
+	$(SOAK) -v -parallel 4 ./integration/$*
 
 # The first run has directories as buckets, and includes the tests that start a server of their own.
 $(addprefix soak-,$(ON_STORES)): soak-%: build
