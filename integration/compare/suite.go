@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/klamm/klamm/integration/internal/delaylink"
 	"github.com/klamm/klamm/integration/internal/loopdisk"
 )
 
@@ -155,7 +156,7 @@ func (s *suite) run(groups []caseGroup) error {
 		return err
 	}
 	for _, g := range groups {
-		if err := s.runGroup(g); errors.Is(err, loopdisk.ErrUnavailable) {
+		if err := s.runGroup(g); errors.Is(err, loopdisk.ErrUnavailable) || errors.Is(err, delaylink.ErrUnavailable) {
 			fmt.Fprintf(os.Stderr, "compare suite: skipping %s: %v\n", g.name, err)
 			s.setup = nil
 		} else if err != nil {

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/klamm/klamm/integration/internal/delaylink"
 )
 
 // The launchers take the same arguments.
@@ -37,6 +39,7 @@ type setup struct {
 	secured    bool // see production.go
 	suspend    bool // Kafka is suspended while another server runs
 	ownDisks   bool // each node has a file system on a loop device
+	distant    bool // the nodes reach each other through servers.relay
 	// controllerOnly is one node without a broker. Each run starts it anew.
 	controllerOnly bool
 	settings       []string
@@ -51,6 +54,7 @@ type servers struct {
 
 	mu     sync.Mutex // an interrupt closes them from another goroutine
 	stops  []func() error
+	relay  delaylink.Relay
 	closed bool
 }
 
@@ -84,6 +88,12 @@ func (s *servers) start(dir string, of *setup, contenders []contender) error {
 	}
 	if of.tls || of.secured {
 		if err := makeCertificate(dir); err != nil {
+			return err
+		}
+	}
+	if of.distant {
+		s.stops = append(s.stops, s.relay.Close)
+		if err := s.relay.AddLoopback(distantLocalhost); err != nil {
 			return err
 		}
 	}
@@ -165,6 +175,9 @@ func (s *servers) launchLocked(dir string, c contender, of *setup) (*target, err
 	}
 	if of.secured {
 		args = append(args, securedSettings(dir, port)...)
+	}
+	if of.distant {
+		args = append(args, distantSettings(port)...)
 	}
 	s.stops = append(s.stops, func() (err error) {
 		for node := range of.nodes { // their data is of no further use, and a node may be frozen
