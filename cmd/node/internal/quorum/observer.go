@@ -40,12 +40,33 @@ func openObserver(n *host.Node) (Member, error) {
 	o := &observer{node: n}
 	cfg := followerConfig(n, o.Connector(clientConfig(n)))
 	cfg.Voters, cfg.Epoch = voters, epoch
-	cfg.Known = loggedVoters(n).addresses // the controllers in its file may have been replaced
+	cfg.Known = loggedVoters(n) // the controllers in its file may have been replaced
 	cfg.Learned = func(leader protocol.NodeID, epoch protocol.ControllerEpoch) error {
 		return raftlog.WriteObserverState(dir, leader, epoch, ids)
 	}
 	o.Follower = follower.New(cfg, n.Log)
 	return o, nil
+}
+
+// loggedVoters returns a function that lists the addresses of the voters in a broker's log. A start replays
+// only the newest snapshot, so the last record after that counts too until the replay has reached it.
+func loggedVoters(n *host.Node) func() map[protocol.NodeID]string {
+	replayer := n.Metadata.Replayer
+	voters := &voterSet{log: replayer.Quorum, names: []string{n.ControllerListener()}}
+	end, _ := replayer.End()
+	unreplayed, err := replayer.UnreplayedVoters()
+	if err != nil {
+		n.Log.Warn().Err(err).Msg("cannot read the voters in the metadata log")
+	}
+	return func() map[protocol.NodeID]string {
+		addresses := voters.addresses()
+		if unreplayed != nil && replayer.Image().Offset() < end-1 {
+			for _, v := range voters.list(unreplayed) {
+				addresses[v.ID] = v.Endpoint
+			}
+		}
+		return addresses
+	}
 }
 
 func (o *observer) Start(_ context.Context, stage *host.Stage) error {

@@ -36,11 +36,6 @@ type knownVoters struct {
 	voters  []raftlog.Voter
 }
 
-// loggedVoters returns the voterSet of a broker-only node, which has only the voters that its log names.
-func loggedVoters(n *host.Node) *voterSet {
-	return &voterSet{log: n.Metadata.Replayer.Quorum, names: []string{n.ControllerListener()}}
-}
-
 func newVoterSet(n *host.Node, formatted snapshot.Quorum) (*voterSet, error) {
 	s := &voterSet{log: n.Metadata.Replayer.Quorum, formatted: formatted}
 	for _, l := range n.Config.Listeners.Controller {
