@@ -131,6 +131,9 @@ func (p *Partition) Fetch(req FetchRequest) (Fetched, error) {
 	out.LogStartOffset = log.LogStartOffset()
 	out.LastStableOffset = log.LastStableOffset(out.HighWatermark)
 	leo := log.LEO()
+	if req.Offset < out.LogStartOffset && p.isOutrunByLogStart(req) && out.LogStartOffset < leo {
+		req.Offset, req.Unproven = out.LogStartOffset, true // this is not the follower's LEO
+	}
 	if req.Offset < out.LogStartOffset {
 		// This applies even if the epochs diverge, because a truncation point below the log start
 		// offset is useless to the fetcher. Kafka once returned success here.

@@ -82,7 +82,7 @@ func (p *Partition) AppendAsFollower(at Position, batches []byte, highWatermark,
 func (p *Partition) appendFetchedLocked(at Position, batches []byte, highWatermark, leaderLogStart int64) error {
 	p.matchedIn = at.LeaderEpoch
 	if len(batches) > 0 {
-		if err := p.rewindLocked(at, batches); err != nil {
+		if err := p.alignLocked(at, batches, leaderLogStart); err != nil {
 			return err
 		}
 		pending := p.writes.begin()
@@ -161,11 +161,15 @@ func (p *Partition) truncateLocked(truncate func(int64) error, offset int64) err
 	return nil
 }
 
-// rewindLocked prepares for a batch that begins below the log end offset and ends at or
-// above it. The leader sends one when DeleteRecords has put its log start offset inside
-// a batch. This log has none of that batch, so no record is lost.
-func (p *Partition) rewindLocked(at Position, batches []byte) error {
+// alignLocked prepares for a response that does not begin at the log end offset. No record is lost:
+//   - An empty log starts over if the leader's log start offset has passed it (isOutrunByLogStart).
+//   - A batch begins below the log end offset if DeleteRecords has put the leader's log start offset
+//     inside it. This log has none of that batch.
+func (p *Partition) alignLocked(at Position, batches []byte, leaderLogStart int64) error {
 	b, _, err := batch.Next(batches)
+	if err == nil && leaderLogStart > at.Offset && p.log.LogStartOffset() == at.Offset {
+		return p.truncateLocked(p.log.TruncateFullyAndStartAt, min(leaderLogStart, b.BaseOffset()))
+	}
 	if err != nil || b.BaseOffset() >= at.Offset || b.LastOffset() < at.Offset {
 		return nil // the append reports invalid batches
 	}

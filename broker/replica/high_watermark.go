@@ -28,6 +28,8 @@ type follower struct {
 	// awaited is set while a producer must retry until the follower fetches again. The
 	// follower then lags even if it has every record.
 	awaited bool
+	// refusedAt is the offset of its last fetch below the log start offset, or 0 (log_start.go).
+	refusedAt int64
 	// candidacy is nil unless it is about to join the ISR (join.go).
 	candidacy *candidacy
 	// diverged is set from a diverging fetch until the follower has truncated. loss describes the

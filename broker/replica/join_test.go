@@ -158,3 +158,18 @@ func TestFollowerJoinsWhileTheLogStartKeepsRising(t *testing.T) {
 		j.expect(30, 1)
 	})
 }
+
+func TestFollowerThatTheLogStartOutrunsGetsTheRecordsFromThere(t *testing.T) {
+	log := &fakeLog{leo: 100}
+	p := leading(log, TopicConfig{}, 1, 2)
+	for _, step := range []struct {
+		start, offset, followerStart int64
+		served                       bool
+	}{{10, 5, 0, false}, {20, 10, 10, true}, {20, 10, 10, false}, {40, 30, 20, false}} {
+		log.start, log.reads = step.start, 0
+		_, err := p.Fetch(FetchRequest{Offset: step.offset, LogStartOffset: step.followerStart, Replica: 2, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1})
+		if (err == nil) != step.served || (log.reads > 0) != step.served || p.followers[0].leo != unknownLEO {
+			t.Errorf("%+v: %d reads, error %v, follower's LEO %d", step, log.reads, err, p.followers[0].leo)
+		}
+	}
+}

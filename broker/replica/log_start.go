@@ -90,6 +90,22 @@ func (w startWatcher) LogStartRaised() {
 	w.partition.waiters.wakeWatches()
 }
 
+// isOutrunByLogStart records a fetch below the log start offset. It reports whether that is from a follower
+// which has just emptied its log after such a fetch. The start then rises in each round trip, so the follower
+// could never ask for it, and the leader responds with the records from there instead.
+func (p *Partition) isOutrunByLogStart(req FetchRequest) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	f := p.followerLocked(req.Replica)
+	if f == nil {
+		return false
+	}
+	isEmpty := req.Offset == req.LogStartOffset && req.LastFetchedEpoch < 0
+	hasStartedOver := isEmpty && f.refusedAt > 0 && req.Offset > f.refusedAt
+	f.refusedAt = req.Offset
+	return hasStartedOver
+}
+
 // hasReleasedRemote reports whether the end of tiering has raised a follower's log start offset,
 // which the fetcher has yet to compare with that of the returned leader.
 func (p *Partition) hasReleasedRemote() (leader protocol.NodeID, ok bool) {

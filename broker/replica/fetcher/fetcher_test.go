@@ -335,6 +335,16 @@ func TestStartOver(t *testing.T) {
 			t.Fatalf("fetch %+v", req)
 		}
 		w.wantEnd(t, 0, 40, 40)
+		// The leader's log start offset has risen again meanwhile.
+		w.responses <- response(9, func(p *kmsg.FetchResponseTopicPartition) {
+			p.RecordBatches, p.LogStartOffset, p.HighWatermark = records(t, 44, 3), 45, 50
+		})
+		if p := w.fetch(t).Topics[0].Partitions[0]; p.FetchOffset != 47 || p.LogStartOffset != 45 {
+			t.Fatalf("fetch %+v", p)
+		}
+		if _, err := w.fs.Stat("/data/t-0/00000000000000000044.log"); err != nil {
+			t.Errorf("the log does not begin with its first batch: %v", err)
+		}
 	})
 }
 

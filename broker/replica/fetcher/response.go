@@ -69,8 +69,8 @@ func (f *fetcher) append(w target, p *kmsg.FetchResponseTopicPartition) {
 		return
 	}
 	w.synced = w.synced && len(records) == 0 && p.LogStartOffset <= w.at.LogStartOffset
-	// A batch that begins below the log end offset needs a truncation first.
-	if w.partition.IsRewriting() || len(records) > 0 && batch.Batch(records).BaseOffset() < w.at.Offset {
+	needsTruncation := len(records) > 0 && (batch.Batch(records).BaseOffset() < w.at.Offset || p.LogStartOffset > w.at.Offset)
+	if needsTruncation || w.partition.IsRewriting() {
 		partition, at, kept, highWatermark, logStart := w.partition, w.at, slices.Clone(records), p.HighWatermark, p.LogStartOffset
 		f.startJob(w, func() error { return partition.AppendAsFollower(at, kept, highWatermark, logStart) })
 		return
