@@ -15,7 +15,10 @@ const (
 	// bulkAppend is the size from which a follower's append counts. Smaller ones are of
 	// producers that wait for each, and would feel the disk's work.
 	bulkAppend = 256 << 10
-	// evictStep is how many bytes are written out at a time.
+	// writeStep is how many bytes are written out at a time. The logs of a move grow evenly, so larger steps
+	// would fill the disk's queue at once. An append to any log whose last page is then being written would wait.
+	writeStep = 1 << 20
+	// evictStep is how many bytes must have come since the last read before any are evicted.
 	evictStep = 8 << 20
 	// keptTail is how much of a log's end stays at least: for the consumers that come
 	// when it leads, and since only what has reached the disk can be evicted.
@@ -25,14 +28,15 @@ const (
 	evictQueue = 64
 )
 
-// noteCopiedLocked counts a follower's append, and asks for an eviction when a step has
+// noteCopiedLocked counts a follower's append, and asks for an eviction at each writeStep that has
 // come in bulk since the log was last read.
 func (l *Log) noteCopiedLocked(bytes int) {
 	if bytes < bulkAppend || l.opts.EvictSoon == nil {
 		return
 	}
-	if l.unread += bytes; l.unread >= evictStep {
-		l.unread = 0
+	before := l.unread
+	l.unread += int64(bytes)
+	if before > 0 && l.unread/writeStep > before/writeStep {
 		l.opts.EvictSoon(l)
 	}
 }
@@ -48,7 +52,11 @@ func (l *Log) evict() error {
 		return nil // closed or rolled since it was asked for
 	}
 	s := l.activeLocked()
-	file, end := s.File, s.Size-s.Size%evictStep // no page that is still appended to
+	file, end := s.File, s.Size-s.Size%writeStep // no page that is still appended to
+	var evicted int64
+	if l.unread >= evictStep {
+		evicted = max(0, end-keptTail)
+	}
 	file.Retain()
 	l.mu.Unlock()
 	defer file.Release()
@@ -56,7 +64,7 @@ func (l *Log) evict() error {
 		if err := cached.WriteOut(end); err != nil {
 			return err
 		}
-		return cached.Evict(max(0, end-keptTail))
+		return cached.Evict(evicted)
 	})
 }
 

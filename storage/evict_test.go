@@ -40,19 +40,26 @@ func (f advisedFile) Evict(n int64) error    { return f.note("evict", n) }
 
 func (f advisedFile) note(what string, n int64) error {
 	if n != 0 {
-		f.fs.advice = append(f.fs.advice, fmt.Sprint(what, " ", float64(n)/evictStep))
+		f.fs.advice = append(f.fs.advice, fmt.Sprint(what, " ", float64(n)/writeStep))
 	}
 	return nil
 }
 
 func TestEviction(t *testing.T) {
+	var inSteps []string
+	for mib := 2; mib <= 24; mib++ {
+		inSteps = append(inSteps, fmt.Sprint("write ", mib))
+		if mib > 16 {
+			inSteps = append(inSteps, fmt.Sprint("evict ", mib-16))
+		}
+	}
 	for _, tt := range []struct {
 		name             string
 		size             int
 		off, leads, read bool
 		want             []string
 	}{
-		{name: "copies in bulk", size: 1 << 20, want: []string{"write 1", "write 2", "write 3", "evict 1"}},
+		{name: "copies in bulk", size: 1 << 20, want: inSteps},
 		{name: "small copies", size: bulkAppend / 2},
 		{name: "copies that are read", size: 1 << 20, read: true},
 		{name: "a leader", size: 1 << 20, leads: true},
@@ -98,6 +105,7 @@ func TestEvictionKeepsTheBytes(t *testing.T) {
 	l := openTest(t, vfs.OS(), t.TempDir()+"/t-0", LogOptions{Config: DefaultLogConfig()})
 	const batches = 4 * evictStep >> 20
 	data := records(t, 1, 1<<20)
+	l.unread = evictStep // as if a follower had copied them
 	for range batches {
 		appendTest(t, l, data, 0)
 		check(t, l.evict())

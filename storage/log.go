@@ -95,8 +95,8 @@ type Log struct {
 	awaitsResumePoint bool
 	// dirDirty: names in the directory have changed since it was last synced.
 	dirDirty bool
-	// unread counts the bytes copied in bulk since the last read or eviction (evict.go).
-	unread     int
+	// unread counts the bytes copied in bulk since the last read (evict.go).
+	unread     int64
 	compaction compaction
 	trim       trimState
 	// installing is a cleaned segment whose files do not have their names yet.
