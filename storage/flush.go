@@ -31,12 +31,6 @@ func (s *syncLock) Unlock() {
 	s.derived.Unlock()
 }
 
-// await returns when the current holders are done.
-func (s *syncLock) await() {
-	s.Lock()
-	defer s.Unlock()
-}
-
 // Flush makes everything below upTo durable and returns when it is; upTo above
 // the log end means the log end. Callers that wait at the same time share
 // one sync: whoever comes first syncs all that has been appended by then, and

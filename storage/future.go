@@ -49,8 +49,8 @@ func (s *Store) Futures() map[protocol.TopicPartition]*Log {
 // one that is there; one elsewhere is dropped. It fails while a directory is out of
 // service, as in Kafka: there may be a copy in that one.
 func (s *Store) CreateFuture(tp protocol.TopicPartition, dir *Dir) (*Log, error) {
-	s.changing.Lock()
-	defer s.changing.Unlock()
+	s.changing.lock(tp)
+	defer s.changing.unlock(tp)
 	s.mu.Lock()
 	l, future, closed := s.logs[tp], s.futures[tp], s.closed
 	s.mu.Unlock()
@@ -70,6 +70,8 @@ func (s *Store) CreateFuture(tp protocol.TopicPartition, dir *Dir) (*Log, error)
 	if err := s.dropFuture(tp); err != nil {
 		return nil, err
 	}
+	s.creating.Lock()
+	defer s.creating.Unlock()
 	future, err := s.newLog(dir, tp, retiredDirName(tp, protocol.NewUUID(), futureDirSuffix), l.TopicID())
 	if err != nil {
 		return nil, err
@@ -95,8 +97,8 @@ func (s *Store) offline() error {
 // DropFuture gives up the copy of a log, if there is one. One in a directory that is
 // out of service stays on its disk, and a start that finds it goes on with it.
 func (s *Store) DropFuture(tp protocol.TopicPartition) error {
-	s.changing.Lock()
-	defer s.changing.Unlock()
+	s.changing.lock(tp)
+	defer s.changing.unlock(tp)
 	return s.dropFuture(tp)
 }
 
@@ -123,20 +125,21 @@ func (s *Store) dropFuture(tp protocol.TopicPartition) error {
 }
 
 // Replace puts the copy of a log in its place, if it still is that. Exchange is called when nobody else can
-// change which logs there are; it sees to it that nobody appends to the log nor cuts it,
+// change that partition's logs; it sees to it that nobody appends to the log nor cuts it,
 // that the copy has all of it, and calls replace. What reads the log then reads on: its
 // files go as those of a deleted log do.
 func (s *Store) Replace(tp protocol.TopicPartition, future *Log, exchange func(replace func() error) error) error {
-	if future != nil {
-		_ = future.Flush(math.MaxInt64) // most of it, before anybody waits; replace gets an error again
-	}
-	s.changing.Lock()
-	defer s.changing.Unlock()
+	s.changing.lock(tp)
+	defer s.changing.unlock(tp)
 	s.mu.Lock()
 	l, now := s.logs[tp], s.futures[tp]
 	s.mu.Unlock()
 	if l == nil || future == nil || now != future {
 		return fmt.Errorf("move %s: %w", tp, protocol.ErrReplicaNotAvailable)
+	}
+	// Most of it, before anybody waits for it.
+	if err := future.Flush(math.MaxInt64); err != nil {
+		return err
 	}
 	if err := future.owner.raiseHighWatermark(tp, l.owner.savedHighWatermark(tp)); err != nil {
 		return err

@@ -459,7 +459,7 @@ func (l *Log) loadEndsLocked(entries []vfs.Entry) error {
 		if l.leo < start {
 			l.log.Warn().Str("path", l.path).Int64("offset", l.leo).Int64("log_start_offset", start).
 				Msg("log end offset is below the log start offset, resetting the log")
-			if err := l.removeAllLocked(); err != nil {
+			if err := l.removeAllLocked(segment.RemoveFiles); err != nil {
 				return err
 			}
 		}

@@ -173,7 +173,7 @@ func (l *Log) cutDamageLocked(i int, bad *segment.Damage) error {
 			return err
 		}
 	}
-	if err := l.removeFromLocked(i + 1); err != nil {
+	if err := l.removeFromLocked(i+1, segment.RemoveFiles); err != nil {
 		return err
 	}
 	if err := s.Unseal(l.fs, l.path); err != nil {

@@ -90,7 +90,7 @@ func DefaultStoreConfig() StoreConfig {
 }
 
 // Store is the logs of a node's log directories. All methods may be called
-// from several goroutines. Lock order: changing, Log.syncing, Dir.checkpoint,
+// from several goroutines. Lock order: changing, creating, Log.syncing, Dir.checkpoint,
 // Store.mu, Log.mu, and those of the flush clock and queues under all of them.
 type Store struct {
 	fs   *filecache.Cache
@@ -107,7 +107,10 @@ type Store struct {
 
 	// changing is held by whoever creates or takes away a log, over the disk's
 	// work, so that one name has one log at a time.
-	changing sync.Mutex
+	changing nameLocks
+	// creating is held while a log is added, because the choice of its directory and the checkpoints'
+	// entries depend on which other logs there are.
+	creating sync.Mutex
 
 	mu   sync.Mutex
 	logs map[protocol.TopicPartition]*Log
@@ -243,8 +246,10 @@ func (s *Store) HighWatermark(tp protocol.TopicPartition) int64 {
 // If the partition has a directory that could not be opened, Create tries again and returns the
 // cause. It never puts an empty log in its place. On a full volume only this call fails.
 func (s *Store) Create(tp protocol.TopicPartition, topicID protocol.UUID, dir *Dir) (*Log, error) {
-	s.changing.Lock()
-	defer s.changing.Unlock()
+	s.changing.lock(tp)
+	defer s.changing.unlock(tp)
+	s.creating.Lock()
+	defer s.creating.Unlock()
 	s.mu.Lock()
 	l, closed := s.logs[tp], s.closed
 	if preferred := s.preferred[tp]; preferred != nil && !preferred.Cordoned() && l == nil {
@@ -321,8 +326,11 @@ func (s *Store) newLog(d *Dir, tp protocol.TopicPartition, name string, topicID 
 // have names that no start opens, and Run removes them after a delay. Topics of
 // the same names can be created at once.
 func (s *Store) Delete(tps ...protocol.TopicPartition) error {
-	s.awaitSyncs(tps...)
-	renamed, errs := s.retireLogs(tps)
+	var errs []error
+	renamed := map[*Dir]bool{}
+	for _, tp := range tps {
+		errs = append(errs, s.delete(tp, renamed))
+	}
 	for d := range renamed {
 		errs = append(errs, d.syncNames())
 	}
@@ -330,46 +338,34 @@ func (s *Store) Delete(tps ...protocol.TopicPartition) error {
 	return errors.Join(errs...)
 }
 
-// awaitSyncs waits for the disk work on logs that are about to be removed. The caller does not hold
-// changing yet, so other logs can be created meanwhile.
-func (s *Store) awaitSyncs(tps ...protocol.TopicPartition) {
-	for _, tp := range tps {
-		if l, ok := s.Get(tp); ok {
-			l.syncing.await()
-		}
+// delete renames a partition's logs for their deletion, and adds the directories that must be synced to renamed.
+func (s *Store) delete(tp protocol.TopicPartition, renamed map[*Dir]bool) error {
+	s.changing.lock(tp)
+	defer s.changing.unlock(tp)
+	var errs []error
+	l, future := s.take(tp)
+	if found, err := s.retireUnopened(tp, deleteDirSuffix); found {
+		errs = append(errs, err)
+	} else if l == nil {
+		errs = append(errs, fmt.Errorf("delete log of %s: %w", tp, protocol.ErrUnknownTopicOrPartition))
 	}
-}
-
-// retireLogs renames logs for their deletion, and returns the directories that must be synced.
-func (s *Store) retireLogs(tps []protocol.TopicPartition) (renamed map[*Dir]bool, errs []error) {
-	s.changing.Lock()
-	defer s.changing.Unlock()
-	renamed = map[*Dir]bool{}
-	for _, tp := range tps {
-		l, future := s.take(tp)
-		if found, err := s.retireUnopened(tp, deleteDirSuffix); found {
+	for _, l := range []*Log{l, future} {
+		if l == nil || l.owner.Err() != nil {
+			continue // it is out of reach, and set aside once it is not
+		}
+		path, err := l.retire(tp, deleteDirSuffix)
+		if isFull(err) { // there is no room for the longer name
+			renamed[l.owner], errs = true, append(errs, s.fs.RemoveAll(l.Path()))
+			continue
+		}
+		if err != nil {
 			errs = append(errs, err)
-		} else if l == nil {
-			errs = append(errs, fmt.Errorf("delete log of %s: %w", tp, protocol.ErrUnknownTopicOrPartition))
+			continue
 		}
-		for _, l := range []*Log{l, future} {
-			if l == nil || l.owner.Err() != nil {
-				continue // it is out of reach, and set aside once it is not
-			}
-			path, err := l.retire(tp, deleteDirSuffix)
-			if isFull(err) { // there is no room for the longer name
-				renamed[l.owner], errs = true, append(errs, s.fs.RemoveAll(l.Path()))
-				continue
-			}
-			if err != nil {
-				errs = append(errs, err)
-				continue
-			}
-			renamed[l.owner] = true
-			s.deleteLater(l.owner, path, l.Config(), nil)
-		}
+		renamed[l.owner] = true
+		s.deleteLater(l.owner, path, l.Config(), nil)
 	}
-	return renamed, errs
+	return errors.Join(errs...)
 }
 
 // take removes a log from those that are found, and its copy in another directory.
@@ -386,9 +382,8 @@ func (s *Store) take(tp protocol.TopicPartition) (l, future *Log) {
 // SetAside renames a log that does not belong here, for the operator to look
 // at. Nothing removes it.
 func (s *Store) SetAside(tp protocol.TopicPartition) error {
-	s.awaitSyncs(tp)
-	s.changing.Lock()
-	defer s.changing.Unlock()
+	s.changing.lock(tp)
+	defer s.changing.unlock(tp)
 	l, future := s.take(tp)
 	found, err := s.retireUnopened(tp, strayDirSuffix)
 	if l == nil && future == nil && !found {

@@ -29,8 +29,8 @@ const closeParallel = 16
 // at the next start.
 func (s *Store) Close(epoch protocol.BrokerEpoch, highWatermarks iter.Seq2[protocol.TopicPartition, int64]) error {
 	offsets := collect(highWatermarks)
-	s.changing.Lock()
-	defer s.changing.Unlock()
+	s.changing.all.Lock()
+	defer s.changing.all.Unlock()
 	s.mu.Lock()
 	s.closed = true
 	deleted := slices.Clone(s.deleted)

@@ -81,8 +81,10 @@ func (s *Store) Strays() (all []Stray, err error) {
 // RestoreStray makes a stray log the log of a partition that has none. It does nothing if
 // a directory has the partition's name, or the stray has been removed.
 func (s *Store) RestoreStray(tp protocol.TopicPartition, stray Stray) error {
-	s.changing.Lock()
-	defer s.changing.Unlock()
+	s.changing.lock(tp)
+	defer s.changing.unlock(tp)
+	s.creating.Lock()
+	defer s.creating.Unlock()
 	var home *Dir
 	for _, d := range s.dirs {
 		if d.Err() != nil {

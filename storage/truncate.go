@@ -85,7 +85,7 @@ func (l *Log) truncate(offset int64) error {
 	// A start would take a snapshot that outlives its records for a sign that the log has lost them.
 	err := l.dropSnapshotsLocked(offset)
 	if err == nil {
-		err = l.removeFromLocked(l.segmentIndexLocked(offset) + 1)
+		err = l.removeFromLocked(l.segmentIndexLocked(offset)+1, segment.RetireFiles)
 	}
 	path := l.path
 	l.mu.Unlock()
@@ -97,8 +97,8 @@ func (l *Log) truncate(offset int64) error {
 	if err != nil {
 		return err
 	}
-	if err := l.fs.SyncDir(path); err != nil {
-		return l.fail(fmt.Errorf("sync directory %s: %w", path, err))
+	if err := l.finishRemoval(path); err != nil {
+		return err
 	}
 	l.mu.Lock()
 	err = l.forgetFromLocked(offset)
@@ -224,17 +224,32 @@ func (l *Log) lowerRecoveryPoint(offset int64) error {
 	return nil
 }
 
+// segmentRemover is segment.RemoveFiles, or segment.RetireFiles if finishRemoval follows.
+type segmentRemover func(fsys vfs.FS, dir string, base int64) error
+
 // removeFromLocked removes the segments from index i on, the last one first.
-func (l *Log) removeFromLocked(i int) error {
+func (l *Log) removeFromLocked(i int, remove segmentRemover) error {
 	for n := len(l.segments); n > i; n-- {
 		s := l.segments[n-1]
 		s.Close()
-		if err := segment.RemoveFiles(l.fs, l.path, s.Base); err != nil {
+		if err := remove(l.fs, l.path, s.Base); err != nil {
 			return l.failLocked(fmt.Errorf("remove segment %d of %s: %w", s.Base, l.path, err))
 		}
 		l.segments = l.segments[:n-1]
 	}
 	l.dirDirty = true
+	return nil
+}
+
+// finishRemoval frees the space of the segments that a truncation has retired, and makes their removal
+// durable. That can take seconds, so mu is not held.
+func (l *Log) finishRemoval(path string) error {
+	if err := segment.RemoveRetired(l.fs, path); err != nil {
+		return l.fail(fmt.Errorf("remove the truncated segments of %s: %w", path, err))
+	}
+	if err := l.fs.SyncDir(path); err != nil {
+		return l.fail(fmt.Errorf("sync directory %s: %w", path, err))
+	}
 	return nil
 }
 
@@ -373,8 +388,8 @@ func (l *Log) truncateFully(offset int64) error {
 	if err != nil {
 		return err
 	}
-	if err := l.fs.SyncDir(path); err != nil {
-		return l.fail(fmt.Errorf("sync directory %s: %w", path, err))
+	if err := l.finishRemoval(path); err != nil {
+		return err
 	}
 	// The recovery point is the offset now: all below it counts as synced.
 	if err := l.syncCreation(path, false); err != nil {
@@ -386,13 +401,13 @@ func (l *Log) truncateFully(offset int64) error {
 
 // removeAllLocked removes all segments and what is known of them. The epochs go
 // first: without their file a start takes them from what batches there are.
-func (l *Log) removeAllLocked() error {
+func (l *Log) removeAllLocked(remove segmentRemover) error {
 	path := filepath.Join(l.path, checkpoint.EpochsFile)
 	if err := durable.Remove(l.fs, path); err != nil {
 		return l.failLocked(fmt.Errorf("remove %s: %w", path, err))
 	}
 	l.epochs = checkpoint.Epochs{}
-	if err := l.removeFromLocked(0); err != nil {
+	if err := l.removeFromLocked(0, remove); err != nil {
 		return err
 	}
 	return l.dropSnapshotsLocked(-1)
@@ -410,7 +425,7 @@ func (l *Log) startAtLocked(offset int64) error {
 		err = f.Close()
 	}
 	if err == nil {
-		err = l.removeAllLocked()
+		err = l.removeAllLocked(segment.RetireFiles)
 	}
 	if err == nil {
 		err = l.fs.Rename(tmp, l.file(offset, segment.LogSuffix))
