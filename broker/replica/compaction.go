@@ -129,14 +129,16 @@ func (m *Manager) maybeResetAddingReplica(p *Partition, log partitionLog, after 
 	if !m.beginReset(p, log, after) {
 		return nil
 	}
-	return m.jobs.run(p.tp, func() error { return m.resetAddingReplica(p, log, after) })
+	err := m.jobs.run(p.tp, func() error { return m.resetAddingReplica(p, log, after) })
+	if err == nil { // otherwise the next attempt sees whether the log is empty
+		m.missedTombstones.remove(p)
+	}
+	return err
 }
 
 // beginReset reports whether the log must be emptied now, and if so takes the replica out of its role.
 func (m *Manager) beginReset(p *Partition, log partitionLog, after *metadata.Partition) bool {
 	adding := slices.Contains(after.AddingReplicas, p.local)
-	p.truncation.Lock()
-	defer p.truncation.Unlock()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	// A removal bumps the leader epoch. A removal and an addition bump the partition epoch twice.
@@ -155,9 +157,7 @@ func (m *Manager) beginReset(p *Partition, log partitionLog, after *metadata.Par
 }
 
 func (m *Manager) resetAddingReplica(p *Partition, log partitionLog, after *metadata.Partition) error {
-	p.truncation.Lock()
-	defer p.truncation.Unlock()
-	p.mu.Lock()
+	p.lockAfterRewrite()
 	defer p.mu.Unlock()
 	if start, end := log.LogStartOffset(), log.LEO(); after.UncleanEpoch > max(log.EpochFor(end-1), 0) {
 		loss := storage.Loss{From: start, To: end, Expires: p.config.UncleanElections, Reason: fmt.Sprintf(
@@ -167,7 +167,6 @@ func (m *Manager) resetAddingReplica(p *Partition, log partitionLog, after *meta
 			return err
 		}
 	}
-	m.missedTombstones.remove(p)
 	m.log.Info().Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).
 		Msg("restarting the copy of a compacted replica that a reassignment adds")
 	return p.truncateLocked(log.TruncateFullyAndStartAt, log.LogStartOffset())

@@ -29,9 +29,9 @@ func (m *Manager) delete(steps []step, img *metadata.Image) {
 		p.stop(reason)
 		m.recovery.forget(p)
 		m.epochReports.follow(p, nil)
-		m.missedTombstones.remove(p)
+		awaitsReset := m.missedTombstones.remove(p)
 		neverOpened := m.unopened.remove(p) && !m.recovery.hasLog(p)
-		if m.postponed.remove(p) && !p.hasOpened() {
+		if m.postponed.remove(p) && !p.hasOpened() && !awaitsReset {
 			// The log of this name is an earlier replica's, and has its own job.
 			neverOpened = true
 			delete(strays, p.tp)
@@ -53,19 +53,14 @@ func (m *Manager) removeLogs(deleted []protocol.TopicPartition, strays map[proto
 		if len(strays) > 0 {
 			m.makeStrays(func(tp protocol.TopicPartition, _ protocol.UUID) bool { return !strays[tp] })
 		}
-		for chunk := range slices.Chunk(deleted, deletionChunk) {
-			if err := m.cfg.Store.Delete(chunk...); err != nil {
-				// The next start sets them aside.
-				m.log.Error().Err(err).Msg("cannot delete logs")
-			}
+		if err := m.cfg.Store.Delete(deleted...); err != nil {
+			// The next start sets them aside.
+			m.log.Error().Err(err).Msg("cannot delete logs")
 		}
 		return nil
 	}, names...)
 	m.jobs.await()
 }
-
-// deletionChunk is how many logs one call to the store deletes. No log can be created meanwhile.
-const deletionChunk = 500
 
 // makeStrays renames all logs but those to keep.
 func (m *Manager) makeStrays(keep func(protocol.TopicPartition, protocol.UUID) bool) {

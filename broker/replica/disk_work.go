@@ -95,7 +95,7 @@ func (m *Manager) letJobsOutlastApply(allowed bool) {
 // postponeBusy returns the steps that need not wait for a disk, and leaves the others to applyPostponed.
 func (m *Manager) postponeBusy(steps []step) []step {
 	return slices.DeleteFunc(slices.Clone(steps), func(s step) bool {
-		if !s.partition.IsRewriting() && !m.jobs.isReserved(s.partition.tp) {
+		if !s.partition.isRewriting() && !m.jobs.isReserved(s.partition.tp) {
 			m.postponed.remove(s.partition)
 			return false
 		}
@@ -128,30 +128,4 @@ func (m *Manager) applyPostponed() {
 		retry.changed = append(retry.changed, step{act: act, partition: p, after: after})
 	}
 	m.applyPlan(retry, img)
-}
-
-// IsRewriting reports whether the log is being truncated, or exchanged for its copy in another directory.
-// Position and the methods that take one wait for the disk meanwhile.
-func (p *Partition) IsRewriting() bool { return p.rewriting.Load() }
-
-// rewriteLocked releases mu while the disk works. The caller also holds truncation.
-func (p *Partition) rewriteLocked(work func() error) error {
-	p.rewriting.Store(true)
-	p.mu.Unlock()
-	err := work()
-	p.mu.Lock()
-	p.rewriting.Store(false)
-	return err
-}
-
-// lockForWrite locks mu for a leader's change of the log. It first waits for the end of a move between
-// directories, which would not copy that change.
-func (p *Partition) lockForWrite() {
-	p.mu.Lock()
-	for p.exchanged != nil {
-		exchanged := p.exchanged
-		p.mu.Unlock()
-		<-exchanged
-		p.mu.Lock()
-	}
 }

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -82,6 +83,9 @@ func TestRoleChangeWaitsForATruncationWithoutDelayingApply(t *testing.T) {
 			}
 		}()
 		synctest.Wait()
+		if _, _, err := p.TryPosition(); !errors.Is(err, ErrRewriting) || !errors.Is(p.TryAppendAsFollower(at, nil, 0, 0), ErrRewriting) {
+			t.Error("a fetcher is not told of the truncation")
+		}
 		n.change(assign(brokerIDs{1, 2}, brokerIDs{}, brokerIDs{1}))
 		n.wantRoles("t-0/1 follower epoch 2 hw 0")
 		n.expectHang(false)

@@ -42,10 +42,10 @@
 //
 // PollWrites finds appends and syncs that hang (pending_writes.go).
 //
-// Requests find their partition without a lock. Lock order: Manager.applying, Partition.truncation,
+// Requests find their partition without a lock. Lock order: Manager.applying,
 // Partition.mu, storage.Log.mu. Starting or finishing a move takes mover.ordering first, and
-// finishing also the store's lock on its set of logs. The other locks are leaves. An append holds
-// Partition.mu, so the role cannot change during it. Reads and truncations do their I/O without it.
+// finishing also the store's lock on that partition's name. The other locks are leaves. An append holds
+// Partition.mu, so the role cannot change during it. Reads and truncations do their I/O without it (rewrite.go).
 //
 // Differences from Kafka:
 //   - There is no purgatory.

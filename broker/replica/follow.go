@@ -19,7 +19,7 @@ type Position struct {
 	HighWatermark  int64
 	// Throttled is set if fetched records count toward the follower throttle.
 	Throttled bool
-	// Behind is set if the replica is outside of the ISR, and may lack committed records.
+	// Behind is set if the replica is outside of the ISR, and may have a backlog.
 	Behind bool
 	// Flushed is set if the replica syncs the records of every response (flush.messages=1).
 	Flushed bool
@@ -27,10 +27,23 @@ type Position struct {
 
 // Position returns the follower's position. ok is false if this replica is not a follower.
 func (p *Partition) Position() (at Position, ok bool) {
-	p.truncation.Lock()
-	defer p.truncation.Unlock()
+	p.lockAfterRewrite()
+	defer p.mu.Unlock()
+	return p.positionLocked()
+}
+
+// TryPosition is Position for a caller that must not wait. With ErrRewriting, only the leader and its epoch are set.
+func (p *Partition) TryPosition() (at Position, ok bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.rewritten != nil && p.role == roleFollower {
+		return Position{Leader: p.leader, LeaderEpoch: p.leaderEpoch}, true, ErrRewriting
+	}
+	at, ok = p.positionLocked()
+	return at, ok, nil
+}
+
+func (p *Partition) positionLocked() (at Position, ok bool) {
 	if p.role != roleFollower {
 		return Position{}, false
 	}
@@ -60,11 +73,9 @@ func (p *Partition) checkPositionLocked(at Position) error {
 	return nil
 }
 
-// atPosition calls change with truncation and mu held, unless the position is stale.
+// atPosition calls change with mu held and no rewrite in progress, unless the position is stale.
 func (p *Partition) atPosition(at Position, change func() error) error {
-	p.truncation.Lock()
-	defer p.truncation.Unlock()
-	p.mu.Lock()
+	p.lockAfterRewrite()
 	defer p.mu.Unlock()
 	if err := p.checkPositionLocked(at); err != nil {
 		return err
@@ -78,6 +89,24 @@ func (p *Partition) atPosition(at Position, change func() error) error {
 func (p *Partition) AppendAsFollower(at Position, batches []byte, highWatermark, leaderLogStart int64) error {
 	return p.atPosition(at, func() error { return p.appendFetchedLocked(at, batches, highWatermark, leaderLogStart) })
 }
+
+// TryAppendAsFollower is AppendAsFollower for a caller that must not wait for a rewrite. It returns
+// ErrRewriting if one is in progress, or if the response needs one.
+func (p *Partition) TryAppendAsFollower(at Position, batches []byte, highWatermark, leaderLogStart int64) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.rewritten != nil || len(batches) > 0 && (batch.Batch(batches).BaseOffset() < at.Offset || leaderLogStart > at.Offset) {
+		return ErrRewriting
+	}
+	if err := p.checkPositionLocked(at); err != nil {
+		return err
+	}
+	return p.appendFetchedLocked(at, batches, highWatermark, leaderLogStart)
+}
+
+// backlogBytes is the size of a response that shows a backlog while the high watermark stands still. It is
+// half of the default of replica.fetch.max.bytes.
+const backlogBytes = 512 << 10
 
 func (p *Partition) appendFetchedLocked(at Position, batches []byte, highWatermark, leaderLogStart int64) error {
 	p.matchedIn = at.LeaderEpoch
@@ -100,6 +129,7 @@ func (p *Partition) appendFetchedLocked(at Position, batches []byte, highWaterma
 	// A follower's high watermark cannot exceed its LEO.
 	leo := p.log.LEO()
 	p.leaderHighWatermark = highWatermark
+	p.hasBacklog = leo < highWatermark || len(batches) > backlogBytes && len(p.isr.committed) < p.minInSyncLocked()
 	if committed := min(highWatermark, leo); committed > p.highWatermark {
 		p.highWatermark = committed
 		if !p.waiters.empty() {
@@ -149,8 +179,8 @@ func divergence(epoch protocol.LeaderEpoch, end int64, endOffsetFor func(protoco
 	return min(end, knownEnd)
 }
 
-// truncateLocked shortens the log with one of its truncation methods. The caller holds
-// truncation and mu; mu is released while the disk works.
+// truncateLocked shortens the log with one of its truncation methods. It is a rewrite, and so
+// releases mu while the disk works.
 func (p *Partition) truncateLocked(truncate func(int64) error, offset int64) error {
 	p.truncations++
 	p.joinSynced = false

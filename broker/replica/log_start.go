@@ -119,7 +119,7 @@ func (p *Partition) hasReleasedRemote() (leader protocol.NodeID, ok bool) {
 }
 
 // adoptStartLocked applies the log start offset of a fetch response, which is −1 if that has none.
-// The caller holds truncation and mu; mu is released while the start moves back.
+// Moving the start back is a rewrite, which releases mu.
 func (p *Partition) adoptStartLocked(leaderStart int64) error {
 	own, pending := decidedStart(p.log)
 	if pending == storage.CompareWithLeaderStart {

@@ -320,9 +320,7 @@ func (m *Manager) updateFetchers(plan plan) {
 		leave = append(leave, s.partition)
 	}
 	for _, s := range plan.changed {
-		if m.postponed.has(s.partition) {
-			leave = append(leave, s.partition)
-		} else if at, ok := s.partition.Position(); ok && at.Leader != protocol.NoNode {
+		if at, ok, _ := s.partition.TryPosition(); ok && at.Leader != protocol.NoNode {
 			follow = append(follow, Following{s.partition, at.Leader})
 		} else {
 			leave = append(leave, s.partition)
@@ -346,12 +344,17 @@ func (m *Manager) change(s step) {
 	}
 	oldCopy := m.recovery.beforeRole(s, log)
 	p.noteTierElection(log, s.after, oldCopy)
-	if m.unopened.remove(p) {
+	if m.unopened.has(p) {
 		s.act = transition(p.local, localState{}, s.after) // it has no role to update
-		m.log.Info().Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).Msg("partition is online again")
 	}
 	wasAdding := p.isAdding()
-	p.become(s.after, s.act, log, checkpointed)
+	if !p.become(s.after, s.act, log, checkpointed) {
+		m.postpone(p) // a rewrite has begun since postponeBusy
+		return
+	}
+	if m.unopened.remove(p) {
+		m.log.Info().Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).Msg("partition is online again")
+	}
 	if p.tier != nil && s.act != actionUpdate {
 		p.tier.RoleChanged(p)
 	}

@@ -43,9 +43,7 @@ type copyResult struct {
 
 // moving returns the state that a step needs. mv is nil if the replica is not moving.
 func (p *Partition) moving() (mv *move, log partitionLog, truncations int) {
-	p.truncation.Lock()
-	defer p.truncation.Unlock()
-	p.mu.Lock()
+	p.lockAfterRewrite()
 	defer p.mu.Unlock()
 	if p.move == nil || p.role == roleNone || p.role == roleDeleted {
 		return nil, nil, 0
@@ -220,9 +218,7 @@ var errNotCaughtUp = errors.New("the future replica has not caught up")
 // finishMove copies the remaining batches and makes the future replica the partition's log. replace
 // swaps them on disk. Appends wait meanwhile, but fetches do not.
 func (p *Partition) finishMove(mv *move, buf []byte, replace func() error) (copied int, err error) {
-	p.truncation.Lock()
-	defer p.truncation.Unlock()
-	p.mu.Lock()
+	p.lockAfterRewrite()
 	defer p.mu.Unlock()
 	if p.move != mv || p.role == roleNone || p.role == roleDeleted {
 		return 0, nil // the move was cancelled, or the replica is offline or deleted
@@ -253,11 +249,7 @@ func (p *Partition) finishMove(mv *move, buf []byte, replace func() error) (copi
 	if epoch, ok := p.log.LatestEpoch(); ok {
 		mv.future.AssignEpoch(epoch, mv.future.LEO()) // the latest epoch may have no records
 	}
-	p.exchanged = make(chan struct{})
-	err = p.rewriteLocked(replace)
-	close(p.exchanged)
-	p.exchanged = nil
-	if err != nil {
+	if err := p.rewriteLocked(replace); err != nil {
 		return copied, err
 	}
 	p.log, p.move = resolveLog(mv.future), nil

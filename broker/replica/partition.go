@@ -39,13 +39,6 @@ type Partition struct {
 	// remoteWakeups counts the calls of WakeRemoteReaders. It changes under mu.
 	remoteWakeups atomic.Int64
 
-	// truncation is held for a whole truncation, which releases mu while it waits for the
-	// disk. Role changes, follower appends and directory moves take it before mu, so they
-	// never see a half-truncated log. Requests and metrics take only mu.
-	truncation sync.Mutex
-	// rewriting is set while the holder of truncation waits for the disk.
-	rewriting atomic.Bool
-
 	// mu guards everything below. An append holds it, so the role cannot change during one. A read
 	// copies the state that it needs under mu, and then reads without it. Lock order: Partition.mu
 	// → storage.Log.mu.
@@ -57,8 +50,8 @@ type Partition struct {
 	waiters     waiterList
 	move        *move // nil unless the log is moving to another directory
 	truncations int   // how often the log was truncated
-	// exchanged is set while a move exchanges the logs, and is closed afterwards.
-	exchanged chan struct{}
+	// rewritten is set while rewriteLocked has released mu, and is closed afterwards.
+	rewritten chan struct{}
 
 	leader         protocol.NodeID
 	leaderEpoch    protocol.LeaderEpoch
@@ -88,6 +81,8 @@ type Partition struct {
 	joinSynced bool
 	// leaderHighWatermark is the high watermark in this follower's last fetch response.
 	leaderHighWatermark int64
+	// hasBacklog is set if that response has left this follower behind.
+	hasBacklog bool
 	// appendFailed is set if the last append as a follower failed.
 	appendFailed bool
 
@@ -195,12 +190,14 @@ func (p *Partition) openLog(store Store, after *metadata.Partition) (partitionLo
 }
 
 // become applies the partition's state in an image, and assumes the role that act names.
-// checkpointed is the high watermark that was known when log was opened.
-func (p *Partition) become(after *metadata.Partition, act action, log partitionLog, checkpointed int64) {
-	p.truncation.Lock()
-	defer p.truncation.Unlock()
+// checkpointed is the high watermark that was known when log was opened. It does nothing and returns
+// false while the log is being rewritten.
+func (p *Partition) become(after *metadata.Partition, act action, log partitionLog, checkpointed int64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.rewritten != nil {
+		return false
+	}
 	if p.log == nil {
 		p.log, p.err = log, nil
 		// A checkpoint may be older than the log start, or newer than what a
@@ -213,7 +210,7 @@ func (p *Partition) become(after *metadata.Partition, act action, log partitionL
 	p.setReplicasLocked(after)
 	if err := dirErr(p.log); err != nil {
 		p.failLocked(err) // it stays offline until the metadata assigns it elsewhere
-		return
+		return true
 	}
 	switch act {
 	case actionLead:
@@ -247,6 +244,7 @@ func (p *Partition) become(after *metadata.Partition, act action, log partitionL
 	if p.role == roleLeader {
 		p.advanceLocked()
 	}
+	return true
 }
 
 // beginFollowersLocked resets the followers' states for a new leader epoch. ISR members count as

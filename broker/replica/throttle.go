@@ -58,7 +58,7 @@ func (p *Partition) followerThrottledLocked() bool {
 	return (p.config.FollowerThrottled.Has(p.tp.Partition) || p.isAutomaticLocked(p.local)) && p.isBehindLocked()
 }
 
-// isBehindLocked reports whether this follower is outside of the ISR and may lack committed records.
+// isBehindLocked reports whether this follower is outside of the ISR and may have a backlog.
 func (p *Partition) isBehindLocked() bool {
-	return !slices.Contains(p.isr.committed, p.local) && (p.matchedIn != p.leaderEpoch || p.log.LEO() < p.leaderHighWatermark)
+	return !slices.Contains(p.isr.committed, p.local) && (p.matchedIn != p.leaderEpoch || p.hasBacklog)
 }

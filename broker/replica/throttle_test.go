@@ -134,3 +134,19 @@ func TestFollowerOfAnAutomaticMoveIsThrottledOnlyBelowTheHighWatermark(t *testin
 		}
 	}
 }
+
+func TestBacklogAboveAStalledHighWatermarkIsThrottled(t *testing.T) {
+	config := TopicConfig{MinInSyncReplicas: 2, FollowerThrottled: quota.ReplicasOf([]string{"*"}, 1)}
+	p := newPartition(protocol.TopicPartition{Topic: "t"}, protocol.UUID{1}, 1, &config, &recordedEvents{})
+	after := registration(2, 3, 1, 2)
+	after.ISR = []protocol.NodeID{2}
+	p.become(after, actionFollow, &fakeLog{}, 0)
+	for _, batches := range [][]byte{records(100_000), nil} {
+		if err := p.AppendAsFollower(position(t, p), batches, 0, 0); err != nil {
+			t.Fatal(err)
+		}
+		if got := position(t, p).Throttled; got != (batches != nil) {
+			t.Errorf("after a response of %d bytes: throttled %v", len(batches), got)
+		}
+	}
+}

@@ -194,9 +194,7 @@ func (p *Partition) noteTierElection(log partitionLog, after *metadata.Partition
 
 // StartServing ends a leader's wait for the manifest.
 func (p *Partition) StartServing(epoch protocol.LeaderEpoch) {
-	p.truncation.Lock() // LeadAfter may be replacing the log
-	defer p.truncation.Unlock()
-	p.mu.Lock()
+	p.lockAfterRewrite() // LeadAfter may be replacing the log
 	defer p.mu.Unlock()
 	if p.role == roleLeader && p.leaderEpoch == epoch {
 		p.awaitsManifest = false
@@ -213,9 +211,7 @@ type Continuation struct {
 // LeadAfter applies a continuation, unless the leader epoch or the log has changed. It keeps a copy
 // of the records that it replaces. The leader of a tiered topic then waits for StartServing.
 func (p *Partition) LeadAfter(epoch protocol.LeaderEpoch, c Continuation) error {
-	p.truncation.Lock()
-	defer p.truncation.Unlock()
-	p.mu.Lock()
+	p.lockAfterRewrite()
 	defer p.mu.Unlock()
 	if p.role != roleLeader || p.leaderEpoch != epoch || p.log.LEO() != c.LEO {
 		return errStalePosition

@@ -14,11 +14,11 @@ import (
 func TestDataPathTypesGainNoFields(t *testing.T) {
 	for typ, fields := range map[reflect.Type]string{
 		reflect.TypeFor[replica.Partition](): `
-			tp topicID local events traffic writes tier remoteWakeups truncation mu role err log config waiters move
+			tp topicID local events traffic writes tier remoteWakeups mu role err log config waiters move
 			truncations leader leaderEpoch partitionEpoch leadingSince leadingFrom epochStart highWatermark
 			unflushedFrom unflushedTo unsavedStart replicas isr eligible recovery followers adding reassigning
 			joinSynced leaderHighWatermark appendFailed uncleanEpoch lossEpoch matchedIn kept awaitsManifest replacingLog
-			rewriting exchanged`,
+			rewritten hasBacklog`,
 		reflect.TypeFor[storage.Log](): `
 			fs opts now log owner damageReported swaps incomplete offloaded confirming auditing audits syncing
 			parentSynced incompleteSaved mu path cfg topicID segments leo logStart start offloadedTo oldest flushedTo

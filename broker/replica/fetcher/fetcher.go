@@ -215,13 +215,13 @@ func (f *fetcher) targets(now time.Time) ([]target, time.Duration) {
 		if f.busy[e.key] != nil {
 			continue
 		}
-		if e.partition.IsRewriting() {
+		at, ok, err := e.partition.TryPosition()
+		if err != nil {
 			next = sooner(next, firstBackoff)
 			f.session.forget(e.key)
 			f.enqueue(e)
 			continue
 		}
-		at, ok := e.partition.Position()
 		if !ok || at.Leader != f.source {
 			f.session.forget(e.key)
 			continue

@@ -134,7 +134,7 @@ func (p *Pool) Close() {
 func (p *Pool) Update(follow []replica.Following, leave []*replica.Partition) {
 	places := make([]placement, len(follow))
 	for i, following := range follow {
-		at, _ := following.Position() // may wait for a disk, so mu is not yet held
+		at, _, _ := following.TryPosition() // after a rewrite, its fetcher corrects the lane
 		places[i] = placement{partition: following.Partition, share: share{source: following.Leader, lane: firstLane(at)}}
 	}
 	p.mu.Lock()

@@ -69,13 +69,13 @@ func (f *fetcher) append(w target, p *kmsg.FetchResponseTopicPartition) {
 		return
 	}
 	w.synced = w.synced && len(records) == 0 && p.LogStartOffset <= w.at.LogStartOffset
-	needsTruncation := len(records) > 0 && (batch.Batch(records).BaseOffset() < w.at.Offset || p.LogStartOffset > w.at.Offset)
-	if needsTruncation || w.partition.IsRewriting() {
+	err = w.partition.TryAppendAsFollower(w.at, records, p.HighWatermark, p.LogStartOffset)
+	if errors.Is(err, replica.ErrRewriting) {
 		partition, at, kept, highWatermark, logStart := w.partition, w.at, slices.Clone(records), p.HighWatermark, p.LogStartOffset
 		f.startJob(w, func() error { return partition.AppendAsFollower(at, kept, highWatermark, logStart) })
 		return
 	}
-	f.handleResult(w, w.partition.AppendAsFollower(w.at, records, p.HighWatermark, p.LogStartOffset))
+	f.handleResult(w, err)
 }
 
 // handleResult handles the result of applying a response to a replica. If the position was stale,

@@ -45,7 +45,7 @@ func (s *session) request(targets []target, limits responseLimits) *kmsg.FetchRe
 		}
 		t := &req.Topics[len(req.Topics)-1]
 		p := kmsg.NewFetchRequestTopicPartition()
-		p.Partition, p.PartitionMaxBytes = w.key.partition, limits.of(w.entry)
+		p.Partition, p.PartitionMaxBytes = w.key.partition, limits.of(w)
 		p.CurrentLeaderEpoch, p.FetchOffset, p.LastFetchedEpoch = int32(w.at.LeaderEpoch), w.at.Offset, int32(w.at.LastEpoch)
 		p.LogStartOffset, p.HighWatermark = w.at.LogStartOffset, w.at.HighWatermark
 		partitions = append(partitions, p)

@@ -9,27 +9,24 @@ type responseLimits struct {
 	total int32
 	// usual applies to a partition, and grown to one whose last response was large.
 	usual, grown int32
+	// throttled is only as large as the rate needs, so that a copy runs evenly instead of in bursts.
+	throttled int32
 }
 
-func (l responseLimits) of(e *entry) int32 {
-	if e.wantsMore {
-		return l.grown
+func (l responseLimits) of(w target) int32 {
+	switch {
+	case !w.wantsMore:
+		return l.usual
+	case w.at.Throttled:
+		return min(l.grown, l.throttled)
 	}
-	return l.usual
+	return l.grown
 }
 
 // limits returns the limits for a fetch in which these positions have changed.
 func (f *fetcher) limits(targets []target) responseLimits {
 	cfg := &f.pool.cfg
-	l := responseLimits{total: cfg.MaxBytes, usual: cfg.PartitionBytes, grown: cfg.PartitionBytes}
-	if f.lane == laneThrottled {
-		// The responses are only as large as the rate needs, so that the copy runs evenly instead of in bursts.
-		if cfg.PartitionBytesGrow {
-			l.grown = max(l.usual, cfg.Throttle.BytesIn(2*f.roundTrip))
-		}
-		l.total = min(l.total, l.grown)
-		return l
-	}
+	l := responseLimits{total: cfg.MaxBytes, usual: cfg.PartitionBytes, grown: cfg.PartitionBytes, throttled: cfg.PartitionBytes}
 	var behind int32
 	for _, w := range targets {
 		if w.wantsMore {
@@ -38,6 +35,10 @@ func (f *fetcher) limits(targets []target) responseLimits {
 	}
 	if cfg.PartitionBytesGrow && behind > 0 {
 		l.grown = max(l.usual, (l.total-l.usual)/behind) // which leaves room for the other partitions
+		l.throttled = max(l.usual, cfg.Throttle.BytesIn(2*f.roundTrip))
+	}
+	if f.lane == laneThrottled {
+		l.total = min(l.total, l.throttled)
 	}
 	return l
 }
@@ -48,7 +49,6 @@ func (f *fetcher) noteRecords(w target, size int) {
 	w.wantsMore = size > int(f.pool.cfg.PartitionBytes/2)
 	if w.at.Throttled {
 		f.pool.cfg.Throttle.Add(size)
-		w.wantsMore = w.wantsMore && !(w.hasCaughtUp && f.lane != laneThrottled) // only that lane's limits follow the rate
 	}
 }
 

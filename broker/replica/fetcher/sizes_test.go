@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
+
+	"github.com/klamm/klamm/broker/replica"
 )
 
 func TestPartitionsThatAreBehindShareTheResponse(t *testing.T) {
@@ -12,7 +14,7 @@ func TestPartitionsThatAreBehindShareTheResponse(t *testing.T) {
 	for name, tt := range map[string]struct {
 		fixed        bool
 		lane         lane
-		roundTrip    time.Duration
+		roundTrip    time.Duration // set for throttled replicas
 		behind       int
 		total, grown int32
 	}{
@@ -22,6 +24,7 @@ func TestPartitionsThatAreBehindShareTheResponse(t *testing.T) {
 		"replica.fetch.max.bytes is set": {fixed: true, behind: 1, total: 10 * mib, grown: mib},
 		"throttled, nearby":              {lane: laneThrottled, roundTrip: time.Millisecond, behind: 1, total: mib, grown: mib},
 		"throttled, far away":            {lane: laneThrottled, roundTrip: 125 * time.Millisecond, behind: 1, total: 5 * mib, grown: 5 * mib},
+		"throttled again after its sync": {roundTrip: 125 * time.Millisecond, behind: 1, total: 10 * mib, grown: 5 * mib},
 	} {
 		pool := New(Config{PartitionBytesGrow: !tt.fixed}, zerolog.Nop())
 		pool.cfg.Throttle.Set(20 * mib)
@@ -31,11 +34,11 @@ func TestPartitionsThatAreBehindShareTheResponse(t *testing.T) {
 		targets := []target{{entry: new(entry)}}
 		f.noteRecords(targets[0], 1000)
 		for i := range tt.behind {
-			targets = append(targets, target{entry: new(entry)})
+			targets = append(targets, target{new(entry), replica.Position{Throttled: tt.roundTrip > 0}})
 			f.noteRecords(targets[i+1], mib-1000)
 		}
 		got := f.limits(targets)
-		if got.total != tt.total || got.of(targets[0].entry) != mib || got.of(targets[1].entry) != tt.grown {
+		if got.total != tt.total || got.of(targets[0]) != mib || got.of(targets[1]) != tt.grown {
 			t.Errorf("%s: the limits are %+v, want %d in all and %d for each", name, got, tt.total, tt.grown)
 		}
 		pool.Close()
