@@ -33,6 +33,7 @@ type Dir struct {
 	// volume is opened before any log is written, so that its sync reports every failed write.
 	// If it is nil, files are synced one by one.
 	volume vfs.Volume
+	device uint64
 	// scans has a token for each large segment that is being recovered. Beyond
 	// StoreConfig.RecoveryThreads, recovery waits. It is nil without a Store.
 	scans chan struct{}
@@ -131,8 +132,12 @@ func OpenDir(fsys vfs.FS, path string, now time.Time) (*Dir, error) {
 	if volume, err := vfs.OpenVolume(fsys, path); err == nil {
 		d.volume = volume
 	}
+	d.device = vfs.Device(fsys, path)
 	return d, nil
 }
+
+// Device returns the number of the device that the directory is on, or 0 if it is unknown. It does no I/O.
+func (d *Dir) Device() uint64 { return d.device }
 
 // Held tells whether a process holds a log directory of the operating system's.
 func Held(path string) (bool, error) { return vfs.Locked(filepath.Join(path, lockFile)) }

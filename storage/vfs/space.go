@@ -15,6 +15,15 @@ func Space(fsys FS, path string) (total, usable int64, err error) {
 	return -1, -1, nil
 }
 
+// Device returns the number of the device that a path is on, or 0 if it is unknown.
+func Device(fsys FS, path string) uint64 {
+	var stat unix.Stat_t
+	if _, isOS := fsys.(osFS); !isOS || unix.Stat(path, &stat) != nil {
+		return 0
+	}
+	return uint64(stat.Dev)
+}
+
 var _ SpaceReporter = osFS{}
 
 func (osFS) Space(path string) (total, usable int64, err error) {

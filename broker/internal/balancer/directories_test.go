@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/klamm/klamm/internal/cluster/balancerstate"
 	"github.com/klamm/klamm/protocol"
 )
@@ -48,5 +50,26 @@ func TestCancellationNamesTheTroubleOfTheTarget(t *testing.T) {
 		if !slices.Contains(w.causes, "balancer: move cancelled, because broker 4 "+want) {
 			t.Errorf("the causes are %q, want %q", w.causes, want)
 		}
+	}
+}
+
+func TestDirectoriesOnOneVolumeCountOnce(t *testing.T) {
+	dirs := []kmsg.DescribeLogDirsResponseDir{
+		{Dir: "/cordoned", TotalBytes: 1000, UsableBytes: 500, IsCordoned: true},
+		{Dir: "/first", TotalBytes: 1000, UsableBytes: 500},
+		{Dir: "/second", TotalBytes: 1000, UsableBytes: 499},
+		{Dir: "/quota", TotalBytes: 1000, UsableBytes: 900},
+		{Dir: "/other", TotalBytes: 1000, UsableBytes: 500},
+	}
+	d := newDisks(dirs, map[string]uint64{"/cordoned": 1, "/first": 1, "/second": 1, "/quota": 1, "/other": 2})
+	var paths []string
+	for _, disk := range d.open {
+		paths = append(paths, disk.Path)
+	}
+	if !slices.Equal(paths, []string{"/first", "/quota", "/other"}) || !slices.Equal(d.online, d.open) {
+		t.Errorf("the open disks are %v of %v", d.open, d.online)
+	}
+	if got := newDisks(dirs, nil).online; len(got) != len(dirs) {
+		t.Errorf("without device numbers, the disks are %v", got)
 	}
 }

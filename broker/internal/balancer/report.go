@@ -36,7 +36,12 @@ func (s *Service) serveReport(ctx context.Context, req *server.Request, _ balanc
 }
 
 func (s *Service) serveSuspects(context.Context, *server.Request, balancerstate.Question) (balancerstate.Response, error) {
-	return balancerstate.Response{Planner: s.plannerID(), Suspects: s.cfg.Suspects(), SinceOperatorMs: s.sinceOperatorMs()}, nil
+	return balancerstate.Response{
+		Planner:         s.plannerID(),
+		Suspects:        s.cfg.Suspects(),
+		SinceOperatorMs: s.sinceOperatorMs(),
+		Devices:         s.devices(),
+	}, nil
 }
 
 func (s *Service) plannerID() protocol.NodeID {

@@ -3,6 +3,7 @@ package balancer
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -29,7 +30,8 @@ type survey struct {
 	sinceOperator []time.Duration
 }
 
-// disks are one broker's log directories.
+// disks are one broker's log directories. Those that share a volume are one Disk, which has the path
+// of the first that is not cordoned.
 type disks struct {
 	online []balance.Disk
 	open   []balance.Disk // online and not cordoned
@@ -103,27 +105,49 @@ func (s *survey) add(id protocol.NodeID, resp *kmsg.DescribeLogDirsResponse) err
 	if response.SinceOperatorMs != nil {
 		s.sinceOperator = append(s.sinceOperator, time.Duration(*response.SinceOperatorMs)*time.Millisecond)
 	}
+	s.brokers[id] = newDisks(resp.Dirs, response.Devices)
+	return nil
+}
+
+func newDisks(dirs []kmsg.DescribeLogDirsResponseDir, devices map[string]uint64) *disks {
 	d := &disks{logs: make(map[protocol.TopicPartition]storedLog)}
-	for _, dir := range resp.Dirs {
+	isOpen := make(map[int]bool) // by the index into d.online
+	for _, dir := range dirs {
 		if dir.ErrorCode != 0 {
 			continue
 		}
 		disk := balance.Disk{Path: dir.Dir, TotalBytes: dir.TotalBytes, FreeBytes: dir.UsableBytes}
+		at := slices.IndexFunc(d.online, func(other balance.Disk) bool { return shareVolume(disk, other, devices) })
+		if at < 0 {
+			at, d.online = len(d.online), append(d.online, disk)
+		}
+		if !dir.IsCordoned && !isOpen[at] {
+			d.online[at].Path, isOpen[at] = dir.Dir, true
+		}
 		for _, t := range dir.Topics {
-			disk.Logs += len(t.Partitions)
+			d.online[at].Logs += len(t.Partitions)
 			for _, p := range t.Partitions {
 				if !p.IsFuture {
-					d.logs[protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = storedLog{p.Size, len(d.online)}
+					d.logs[protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = storedLog{p.Size, at}
 				}
 			}
 		}
-		d.online = append(d.online, disk)
-		if !dir.IsCordoned {
+	}
+	for at, disk := range d.online {
+		if isOpen[at] {
 			d.open = append(d.open, disk)
 		}
 	}
-	s.brokers[id] = d
-	return nil
+	return d
+}
+
+// shareVolume reports whether two log directories use the same free space. Project quotas can divide a
+// device, so their sizes must agree too. The tolerance allows for writes between the two measurements.
+func shareVolume(a, b balance.Disk, devices map[string]uint64) bool {
+	if devices[a.Path] == 0 || devices[a.Path] != devices[b.Path] || a.TotalBytes != b.TotalBytes {
+		return false
+	}
+	return max(a.FreeBytes-b.FreeBytes, b.FreeBytes-a.FreeBytes) <= a.TotalBytes/100
 }
 
 // sizeOn returns the bytes of one replica, or 0 if they are unknown.
