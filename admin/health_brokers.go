@@ -199,7 +199,7 @@ func (l *layout) adviceForDown(id int32, hasController, isVoter bool, d *disks) 
 		return replaceAdvice + ", because the other brokers are too few to take its replicas"
 	}
 	if d != nil {
-		if _, err := (&survey{l, *d}).drain([]int32{id}); err != nil {
+		if _, err := (&survey{layout: l, disks: *d}).drain([]int32{id}); err != nil {
 			return fmt.Sprint("start it; it cannot be decommissioned yet, because ", err)
 		}
 	}

@@ -110,6 +110,8 @@ func (c *Client) addLeavingVoters(ctx context.Context, s *survey, plan *Plan) {
 type survey struct {
 	*layout
 	disks disks
+	// namedDirs are the log directories that a plan file has chosen.
+	namedDirs []ReplicaDir
 }
 
 func (c *Client) plan(ctx context.Context, decide func(context.Context, *survey) (*Plan, error)) (*Plan, error) {
@@ -125,7 +127,7 @@ func (c *Client) plan(ctx context.Context, decide func(context.Context, *survey)
 		if err != nil {
 			return nil, err
 		}
-		return decide(ctx, &survey{l, d})
+		return decide(ctx, &survey{layout: l, disks: d})
 	})
 }
 
@@ -196,6 +198,7 @@ func (s *survey) newPlan(after []balance.Partition, leaving []int32, scope func(
 	if plan.Copies > 0 {
 		plan.Risks = append(plan.Risks, s.risksOfOtherMoves(plan)...)
 	}
+	plan.Dirs = s.namedDirs
 	if err := s.disks.placeCopies(s.layout, plan); err != nil {
 		return nil, err
 	}

@@ -45,14 +45,15 @@ func (s *survey) apply(file *PlanFile, allowStale bool) (*Plan, error) {
 		return nil, fmt.Errorf("the plan does not fit the cluster as it is now:\n  %s\nMake a new plan, or pass --allow-stale to move the partitions that exist all the same",
 			strings.Join(reasons, "\n  "))
 	}
+	dirRisks, err := s.nameDirs(entries)
+	if err != nil {
+		return nil, err
+	}
 	plan, err := s.assign(targets, leaving)
 	if err != nil {
 		return nil, err
 	}
-	plan.Risks = append(plan.Risks, stale.list()...)
-	if err := s.addDirs(plan, entries); err != nil {
-		return nil, err
-	}
+	plan.Risks = append(plan.Risks, slices.Concat(stale.list(), dirRisks)...)
 	plan.Unchanged = len(entries) - len(plan.File().Partitions)
 	return plan, nil
 }

@@ -24,9 +24,9 @@ type brokerDir struct {
 	path   string
 }
 
-// addDirs adds the replicas that are not in the log directories that the entries name. It refuses
-// a directory that cannot take them.
-func (s *survey) addDirs(plan *Plan, entries []PlannedPartition) error {
+// nameDirs adds to namedDirs the replicas that are not in the log directories that the entries name.
+// It refuses a directory that cannot take them.
+func (s *survey) nameDirs(entries []PlannedPartition) (risks []string, _ error) {
 	located, incoming := make(map[int32]map[topicIndex]replicaDirs), make(map[brokerDir]int64)
 	for id, dirs := range s.disks.all {
 		located[id] = locate(dirs)
@@ -45,7 +45,7 @@ func (s *survey) addDirs(plan *Plan, entries []PlannedPartition) error {
 			}
 			dir, err := openDir(id, s.disks.all[id], name)
 			if err != nil {
-				return fmt.Errorf("%s: %w", p.key(), err)
+				return nil, fmt.Errorf("%s: %w", p.key(), err)
 			}
 			d := ReplicaDir{Topic: p.Topic, Partition: p.Partition, Broker: id, From: at.current, To: dir.Path, Bytes: s.disks.sizes[p.key()]}
 			switch dir.Path {
@@ -56,14 +56,13 @@ func (s *survey) addDirs(plan *Plan, entries []PlannedPartition) error {
 			}
 			incoming[brokerDir{id, dir.Path}] += d.Bytes
 			if need, room := incoming[brokerDir{id, dir.Path}], dir.usableBytes(); dir.TotalBytes > 0 && need > room {
-				return fmt.Errorf(`log directory %s of broker %d has room for %s, but would get at least %s; free some space, or name another directory or "any"`,
+				return nil, fmt.Errorf(`log directory %s of broker %d has room for %s, but would get at least %s; free some space, or name another directory or "any"`,
 					dir.Path, id, grammar.FormatSize(room), grammar.FormatSize(need))
 			}
-			plan.Dirs = append(plan.Dirs, d)
+			s.namedDirs = append(s.namedDirs, d)
 		}
 	}
-	plan.Risks = append(plan.Risks, unchecked.list()...)
-	return nil
+	return unchecked.list(), nil
 }
 
 // dirPlans groups replicas by their target directories.
@@ -82,8 +81,7 @@ func dirPlans(replicas []ReplicaDir) (plans []*DirPlan) {
 // once. A broker remembers that, but responds with an error as long as it has no such replica (KIP-113).
 func (c *Client) announceDirs(ctx context.Context, plan *Plan) {
 	added := slices.DeleteFunc(slices.Clone(plan.Dirs), func(d ReplicaDir) bool { return d.From != "" })
-	// The last announcement counts, so a directory that a file names replaces the chosen one.
-	for _, p := range slices.Concat(dirPlans(plan.chosenDirs), dirPlans(added)) {
+	for _, p := range dirPlans(slices.Concat(plan.chosenDirs, added)) {
 		// settleDirs moves a replica that is not in the directory that a file names, and reports a real error.
 		_ = c.run(ctx, func(ctx context.Context) error { return c.startDirMoves(ctx, p) })
 	}

@@ -51,12 +51,12 @@ func savedSurvey() *survey {
 	dir := func(broker int32, path string, free int64, replicas ...ReplicaSize) LogDir {
 		return LogDir{Broker: broker, Path: path, TotalBytes: 100 * gib, FreeBytes: free * gib, Cordoned: broker == 3, Replicas: replicas}
 	}
-	return &survey{&layout{
+	return &survey{layout: &layout{
 		clusterID: "c", topicIDs: map[string]string{"t": "id"},
 		brokers:    []Broker{{ID: 1}, {ID: 2}, {ID: 3}, {ID: 4, Fenced: true}, {ID: 5}},
 		partitions: []balance.Partition{{Topic: "t", Replicas: []int32{1}}, {Topic: "t", Index: 1, Replicas: []int32{2}}},
 		moving:     map[topicIndex]Reassignment{{"t", 1}: {From: []int32{1}, To: []int32{2}}},
-	}, disksOf([]LogDir{
+	}, disks: disksOf([]LogDir{
 		dir(1, "/a", 80, ReplicaSize{Topic: "t", Bytes: 10 * gib}), dir(1, "/b", 80), dir(2, "/a", 80), dir(2, "/small", 5), dir(3, "/a", 80), dir(5, "/a", 5),
 	})}
 }

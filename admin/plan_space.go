@@ -113,23 +113,43 @@ func (p *Plan) placeCopiesOn(id int32, volumes []balance.Disk, moves []Move) err
 		return fmt.Errorf("broker %d has room for %s, but the plan would copy %s to it, such as %s with %s",
 			id, grammar.FormatSize(space.Usable), need, moves[0].key(), grammar.FormatSize(moves[0].Bytes))
 	}
-	leavesShort := false
-	for _, m := range moves {
-		short, full := balance.SpaceOf(volumes, balance.ShortShare).Exceeds(m.Bytes, 0)
-		if full && m.Bytes > 0 {
+	before := slices.Clone(volumes)
+	moves = p.reserveNamedDirs(id, volumes, moves)
+	sizes := make([]int64, len(moves))
+	for i, m := range moves {
+		sizes[i] = m.Bytes
+	}
+	paths := balance.PlaceAll(volumes, sizes, balance.ShortShare)
+	for i, m := range moves {
+		if i == len(paths) {
 			return fmt.Errorf("%s has %s, but no log directory of broker %d has room for it; the plan copies %s to that broker",
 				m.key(), grammar.FormatSize(m.Bytes), id, need)
 		}
-		leavesShort = leavesShort || short
-		path := balance.Place(volumes, "", m.Bytes, balance.ShortShare)
 		if len(volumes) > 1 {
-			p.chosenDirs = append(p.chosenDirs, ReplicaDir{Topic: m.Topic, Partition: m.Partition, Broker: id, To: path})
+			p.chosenDirs = append(p.chosenDirs, ReplicaDir{Topic: m.Topic, Partition: m.Partition, Broker: id, To: paths[i]})
 		}
+	}
+	leavesShort := total > space.Comfortable
+	for i, v := range volumes {
+		leavesShort = leavesShort || v.FreeBytes < before[i].FreeBytes && v.ComfortableBytes(balance.ShortShare) < 0
 	}
 	if leavesShort {
 		p.Risks = append(p.Risks, fmt.Sprintf("broker %d gets %s, and will have less than an eighth of its disk space free", id, need))
 	}
 	return nil
+}
+
+// reserveNamedDirs takes the replicas whose directories a plan file names from the free space of a
+// broker's volumes. It returns the moves that still need a directory.
+func (p *Plan) reserveNamedDirs(id int32, volumes []balance.Disk, moves []Move) []Move {
+	isNamed := make(map[topicIndex]bool)
+	for _, d := range p.Dirs {
+		if d.Broker == id {
+			balance.Place(volumes, d.To, d.Bytes, balance.ShortShare)
+			isNamed[topicIndex{d.Topic, d.Partition}] = true
+		}
+	}
+	return slices.DeleteFunc(moves, func(m Move) bool { return isNamed[m.key()] })
 }
 
 // checkSeesAll refuses to plan if the brokers hold a topic that the metadata hides.

@@ -12,7 +12,7 @@ func TestPlansDoNotFillADisk(t *testing.T) {
 	source := LogDir{Broker: 1, Path: "/a", TotalBytes: 100 * gib, FreeBytes: 50 * gib, Replicas: []ReplicaSize{{Topic: "t", Bytes: 10 * gib}}}
 	l := &layout{brokers: []Broker{{ID: 1}, {ID: 2}}, partitions: []balance.Partition{{Topic: "t", Replicas: []int32{1}}}}
 	for free, want := range map[int64]string{10 * gib: "broker 2 has room for 9.5 GiB", 15 * gib: "less than an eighth", 50 * gib: ""} {
-		plan, err := (&survey{l, disksOf([]LogDir{source, {Broker: 2, TotalBytes: 100 * gib, FreeBytes: free}})}).drain([]int32{1})
+		plan, err := (&survey{layout: l, disks: disksOf([]LogDir{source, {Broker: 2, TotalBytes: 100 * gib, FreeBytes: free}})}).drain([]int32{1})
 		var got string
 		if err != nil {
 			got = err.Error()
@@ -37,7 +37,7 @@ func TestPlansFindADirectoryForEachCopy(t *testing.T) {
 			source.Replicas = append(source.Replicas, ReplicaSize{Topic: "t", Partition: int32(i), Bytes: size * gib})
 			l.partitions = append(l.partitions, balance.Partition{Topic: "t", Index: int32(i), Replicas: []int32{1}})
 		}
-		return (&survey{l, disksOf([]LogDir{
+		return (&survey{layout: l, disks: disksOf([]LogDir{
 			source,
 			{Broker: 2, Path: "/a", TotalBytes: 100 * gib, FreeBytes: 50 * gib},
 			{Broker: 2, Path: "/b", TotalBytes: 100 * gib, FreeBytes: 70 * gib},
@@ -54,7 +54,32 @@ func TestPlansFindADirectoryForEachCopy(t *testing.T) {
 	if got != [3]string{"/a", "/b", "/a"} {
 		t.Errorf("the copies go to %q", got)
 	}
+	if _, err := drain(45, 35, 30); err != nil {
+		t.Errorf("copies that fit only if the largest takes the smaller directory: %v", err)
+	}
 	if _, err := drain(55, 55); err == nil || !strings.Contains(err.Error(), "no log directory of broker 2 has room") {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestCopiesLeaveRoomForTheDirectoriesThatAFileNames(t *testing.T) {
+	const gib = 1 << 30
+	source, l, file := LogDir{Broker: 1}, &layout{brokers: []Broker{{ID: 1}, {ID: 2}}}, &PlanFile{}
+	for i, dir := range []string{anyDir, "/b"} {
+		source.Replicas = append(source.Replicas, ReplicaSize{Topic: "t", Partition: int32(i), Bytes: 40 * gib})
+		l.partitions = append(l.partitions, balance.Partition{Topic: "t", Index: int32(i), Replicas: []int32{1}})
+		file.Partitions = append(file.Partitions,
+			PlannedPartition{Topic: "t", Partition: int32(i), Replicas: []int32{2}, LogDirs: []string{dir}})
+	}
+	plan, err := (&survey{layout: l, disks: disksOf([]LogDir{
+		source,
+		{Broker: 2, Path: "/a", TotalBytes: 100 * gib, FreeBytes: 50 * gib},
+		{Broker: 2, Path: "/b", TotalBytes: 100 * gib, FreeBytes: 70 * gib},
+	})}).apply(file, false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(plan.chosenDirs) != 1 || plan.chosenDirs[0].To != "/a" {
+		t.Errorf("the chosen directories are %+v", plan.chosenDirs)
 	}
 }

@@ -90,3 +90,40 @@ func Place(disks []Disk, path string, bytes, share int64) string {
 	}
 	return path
 }
+
+// PlaceAll is Place for new replicas of descending sizes. If spreading them leaves no room for one, it packs
+// them tightly instead. If that fails too, it returns only the paths before the replica that does not fit.
+func PlaceAll(disks []Disk, sizes []int64, share int64) (paths []string) {
+	before := slices.Clone(disks)
+	paths = placeEach(sizes, func(bytes int64) *Disk { return bestDisk(disks, bytes, share) })
+	if len(paths) == len(sizes) {
+		return paths
+	}
+	copy(disks, before)
+	return placeEach(sizes, func(bytes int64) *Disk { return tightestDisk(disks, bytes, share) })
+}
+
+// placeEach puts each replica into the chosen directory, until one does not fit.
+func placeEach(sizes []int64, choose func(bytes int64) *Disk) (paths []string) {
+	for _, bytes := range sizes {
+		d := choose(bytes)
+		if bytes > d.UsableBytes() {
+			break
+		}
+		d.Logs++
+		d.FreeBytes -= bytes
+		paths = append(paths, d.Path)
+	}
+	return paths
+}
+
+// tightestDisk returns the fullest directory that has room for a large replica, and otherwise the bestDisk.
+func tightestDisk(disks []Disk, bytes, share int64) *Disk {
+	best := bestDisk(disks, bytes, share)
+	for i, d := range disks {
+		if bytes >= negligibleBytes && bytes <= d.UsableBytes() && d.UsableBytes() < best.UsableBytes() {
+			best = &disks[i]
+		}
+	}
+	return best
+}
