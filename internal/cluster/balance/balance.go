@@ -39,6 +39,8 @@ type host struct {
 	byTopic            map[string]int
 	bytes, bytesBefore int64
 	incoming           int64 // the bytes of the replicas that it did not have at the start
+	// copies holds the log directory of each of those replicas. It is nil unless the broker has several directories.
+	copies map[partitionName]string
 }
 
 type cluster struct {
@@ -53,6 +55,7 @@ func newCluster(brokers []Broker, partitions []Partition) *cluster {
 	c := &cluster{hosts: make(map[int32]*host), partitions: make([]placement, len(partitions))}
 	for _, b := range brokers {
 		c.hosts[b.ID] = &host{Broker: b, byTopic: make(map[string]int)}
+		c.hosts[b.ID].trackCopies()
 		if b.Accepts && !b.Leaving {
 			c.targets = append(c.targets, c.hosts[b.ID])
 		}
@@ -86,6 +89,7 @@ func (c *cluster) count(p placement, n int) {
 		h.bytes += int64(n) * p.Bytes
 		if !slices.Contains(p.was, id) {
 			h.incoming += int64(n) * p.Bytes
+			h.countCopy(p, n)
 		}
 	}
 }

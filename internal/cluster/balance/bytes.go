@@ -34,6 +34,33 @@ func (h *host) exceeds(p placement) (comfortable, usable bool) {
 	return h.Space.Exceeds(p.Bytes, h.incoming)
 }
 
+type partitionName struct {
+	topic string
+	index int32
+}
+
+// trackCopies gives a broker with several log directories a Space of its own, which countCopy changes.
+func (h *host) trackCopies() {
+	if h.Space == nil || len(h.Space.disks) < 2 {
+		return
+	}
+	space := *h.Space
+	space.disks = slices.Clone(space.disks)
+	h.Space, h.copies = &space, make(map[partitionName]string)
+}
+
+// countCopy takes a new replica from the free space of one log directory, or with -1 returns that space.
+func (h *host) countCopy(p placement, n int) {
+	if h.copies == nil {
+		return
+	}
+	name := partitionName{p.Topic, p.Index}
+	h.copies[name] = Place(h.Space.disks, h.copies[name], int64(n)*p.Bytes, h.Space.share)
+	if n < 0 {
+		delete(h.copies, name)
+	}
+}
+
 // hasRoom reports whether a rebalance may give h a replica of p.
 func (c *cluster) hasRoom(h *host, p placement) bool {
 	short, full := h.exceeds(p)

@@ -69,3 +69,27 @@ func TestResizeKeepsInSyncReplicasAndRacks(t *testing.T) {
 		}
 	}
 }
+
+func TestPlansCountTheirOwnCopiesForEachDirectory(t *testing.T) {
+	const gib = 1 << 30
+	brokers := brokersIn("aaa")
+	brokers[2].Space = SpaceOf([]Disk{
+		{Path: "/a", TotalBytes: 100 * gib, FreeBytes: 100 * gib},
+		{Path: "/b", TotalBytes: 100 * gib, FreeBytes: 100 * gib},
+	}, ShortShare)
+	before := roundRobin("t", 12, 1, 2)
+	for i := range before {
+		before[i].Bytes = 55 * gib
+	}
+	rebalanced := Rebalance(brokers, before)
+	brokers[0].Leaving = true
+	drained, err := Drain(brokers, before)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, after := range map[string][]Partition{"Rebalance": rebalanced, "Drain": drained} {
+		if got := newCluster(brokers, after).hosts[3].replicas; got != 2 {
+			t.Errorf("%s gives broker 3 %d replicas, want one for each directory", name, got)
+		}
+	}
+}
