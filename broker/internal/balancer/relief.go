@@ -11,6 +11,9 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
+// needsDiskMove is the obstacle of a replica that fits only its own broker, within which the balancer moves nothing.
+const needsDiskMove balancerstate.Obstacle = "fits only another log directory of that broker; use klamm disk move"
+
 // shortDir is a log directory that has less than an eighth of its space free.
 type shortDir struct {
 	broker protocol.NodeID
@@ -108,7 +111,7 @@ func (p *pass) relieve(short []shortDir) []item {
 
 // reportUnrelieved says why each replica stays in a directory. othersMove is set if other directories are being relieved.
 func (p *pass) reportUnrelieved(dir shortDir, othersMove bool) {
-	prefix := fmt.Sprintf("cannot leave broker %d, which is short of space, because it ", dir.broker)
+	prefix := fmt.Sprintf("cannot leave broker %d, which is short of space in %s, because it ", dir.broker, dir.Path)
 	isEmpty := true
 	for part := range p.partitions {
 		if !p.occupies(part, dir) {
@@ -118,6 +121,8 @@ func (p *pass) reportUnrelieved(dir shortDir, othersMove bool) {
 		obstacle := p.checkRelief(part, dir.broker)
 		switch {
 		case obstacle != balancerstate.None:
+		case !p.hasRoomElsewhere(part) && p.hasRoomInOtherDir(part, dir.broker):
+			obstacle = needsDiskMove
 		case !p.hasRoomElsewhere(part):
 			obstacle = p.whyNoTarget(part)
 		case othersMove:
@@ -145,4 +150,9 @@ func (p *pass) hasRoomElsewhere(part partition) bool {
 		}
 	}
 	return false
+}
+
+// hasRoomInOtherDir reports whether a replica in a short directory would fit another one of its broker.
+func (p *pass) hasRoomInOtherDir(part partition, id protocol.NodeID) bool {
+	return slices.ContainsFunc(p.room[id], func(d balance.Disk) bool { return d.ComfortableBytes(roomyShare) >= p.size(part) })
 }

@@ -59,13 +59,14 @@ func TestBlockedReliefSaysWhy(t *testing.T) {
 		hasLoss:                       func(w *world) { w.lost[tp] = true },
 		noTarget:                      func(w *world) { w.fence(3) },
 		noRoom:                        func(w *world) { w.mount(3, 40) },
+		needsDiskMove:                 func(w *world) { w.fence(3); w.mount(4, 30, 100) },
 		losesRack:                     func(w *world) { w.join(3, "a") },
 		"no records to move":          func(w *world) { w.sizes[tp] = 0; w.mount(4, 0) },
 	} {
 		w := withFullDisk(t, 1, 2, 4)
 		prepare(w)
 		w.run(delay / 2)
-		w.wantStatus("relief blocked", "broker 4", string(want))
+		w.wantStatus("relief blocked", "broker 4", "/data0", string(want))
 		w.wantNoMove()
 	}
 }
