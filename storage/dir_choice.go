@@ -37,10 +37,12 @@ func (s *Store) emptiestLocked() *Dir {
 	return best
 }
 
+func (d *Dir) takesNewLogs() bool { return d.Err() == nil && !d.Cordoned() && !d.Full() }
+
 // mostFreeBytes returns the largest free space of a directory that takes new logs.
 func (s *Store) mostFreeBytes() (most int64) {
 	for _, d := range s.dirs {
-		if d.Err() == nil && !d.Cordoned() && !d.Full() {
+		if d.takesNewLogs() {
 			most = max(most, d.space.free.Load())
 		}
 	}

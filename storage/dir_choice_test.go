@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/klamm/klamm/protocol"
@@ -31,6 +32,22 @@ func TestNewLogsAvoidACrowdedDirectory(t *testing.T) {
 		}
 		if got := [2]int{logs[dirs[0]], logs[dirs[1]]}; got != c.want {
 			t.Errorf("%s: the directories have %v logs, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestNewLogAvoidsAPreferredDirectoryThatHasBecomeUnusable(t *testing.T) {
+	for name, spoil := range map[string]func(*Dir){
+		"full":    func(d *Dir) { d.space.full.Store(true) },
+		"offline": func(d *Dir) { d.Fail(errors.New("broken disk")) },
+	} {
+		mem := vfs.NewMem()
+		dirs := formatDirs(t, mem, "/a", "/b")
+		store := openStore(t, mem, dirs, DefaultStoreConfig())
+		store.Prefer(tp("t", 0), dirs[0])
+		spoil(dirs[0])
+		if l, err := store.Create(tp("t", 0), protocol.UUID{1}, nil); err != nil || l.Dir() != dirs[1] {
+			t.Errorf("%s: the log is not in the other directory, and the error is %v", name, err)
 		}
 	}
 }

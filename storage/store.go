@@ -241,7 +241,8 @@ func (s *Store) HighWatermark(tp protocol.TopicPartition) int64 {
 // Create makes a log, or returns the one that is there if it has the topic id;
 // protocol.ErrInconsistentTopicID otherwise. A nil dir leaves the choice to the
 // store: the directory with space and the fewest logs. Where Prefer was told another one, it
-// counts. The files become durable with the log's first flush.
+// counts, unless it is offline, cordoned or full by now. The files become durable with the log's
+// first flush.
 //
 // If the partition has a directory that could not be opened, Create tries again and returns the
 // cause. It never puts an empty log in its place. On a full volume only this call fails.
@@ -252,7 +253,7 @@ func (s *Store) Create(tp protocol.TopicPartition, topicID protocol.UUID, dir *D
 	defer s.creating.Unlock()
 	s.mu.Lock()
 	l, closed := s.logs[tp], s.closed
-	if preferred := s.preferred[tp]; preferred != nil && !preferred.Cordoned() && l == nil {
+	if preferred := s.preferred[tp]; preferred != nil && preferred.takesNewLogs() && l == nil {
 		dir = preferred
 	}
 	delete(s.preferred, tp)
