@@ -53,8 +53,12 @@ func AssignReplicasToDirs(img *metadata.Image, req *kmsg.AssignReplicasToDirsReq
 		resp.Directories = append(resp.Directories, result)
 	}
 	because(records, ofBroker(broker, "assigned the replica to a log directory"))
-	return append(records, because(leaveISRsOf(img, env, broker, offline), ofBroker(broker, diskFailed))...), resp, nil
+	return append(records, because(leaveISRsOf(img, env, broker, offline), ofBroker(broker, replicaWithdrawn))...), resp, nil
 }
+
+// replicaWithdrawn is the cause when a broker assigns single replicas to an offline directory. The request
+// does not say why it does so.
+const replicaWithdrawn = "withdrew the replica (full disk, damage or failure)"
 
 // diskFailed is the cause when replicas in an offline directory leave their ISRs.
 const diskFailed = "disk failed"
