@@ -139,7 +139,7 @@ func (c *scrubber) scrubSegment(ctx context.Context, in *inspection) error {
 		defer in.file.Unhold()
 		direct, release := vfs.ReadDirect(file)
 		defer release()
-		scan.File = damage.SkipBadSectors{File: direct}
+		scan.File = &sparingReader{direct: damage.SkipBadSectors{File: direct}, cached: scan.File, in: in, size: scan.End}
 	}
 	scan.File = pacedFile{scan.File, func(n int) error {
 		c.dir.scrub.bytes.Add(int64(n))
@@ -188,6 +188,26 @@ func (c *scrubber) save() {
 	if err = errors.Join(err, sidefile.Scrub.ReplaceUnsynced(c.store.fs, c.dir.path, data)); err != nil && !isFull(err) {
 		c.store.log.Warn().Err(err).Str("path", c.dir.path).Msg("cannot save the position of the scrub")
 	}
+}
+
+// sparingReader reads from the disk itself, unless the segment has grown since the last read. A direct
+// read locks the file, so appends would wait for the disk, and with them the other partitions of their
+// request or fetch. A later pass reads those bytes directly.
+type sparingReader struct {
+	direct, cached io.ReaderAt
+	in             *inspection
+	size           int64 // of the segment at the last read
+}
+
+func (r *sparingReader) ReadAt(p []byte, off int64) (int, error) {
+	before := r.size
+	r.in.log.mu.Lock()
+	r.size = r.in.segment.Size
+	r.in.log.mu.Unlock()
+	if r.size > before {
+		return r.cached.ReadAt(p, off)
+	}
+	return r.direct.ReadAt(p, off)
 }
 
 // pacedFile calls pace before each read.

@@ -3,6 +3,7 @@ package storage
 import (
 	"bytes"
 	"context"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/internal/logfile/segment"
+	"github.com/klamm/klamm/storage/vfs"
 )
 
 func TestScrubIsPacedAndResumesAfterRestart(t *testing.T) {
@@ -75,6 +77,24 @@ func TestDirectoryStaysFullUntilTwiceTheReserveIsFree(t *testing.T) {
 		check(t, writeFile(r.mem, "/filler", make([]byte, step.used)))
 		if check(t, r.owner.look()); r.owner.Full() != step.full {
 			t.Errorf("with %d bytes used, full is %t", step.used, r.owner.Full())
+		}
+	}
+}
+
+func TestScrubReadsAGrowingSegmentThroughThePageCache(t *testing.T) {
+	l := openTest(t, vfs.NewMem(), "/t-0", LogOptions{Config: DefaultLogConfig()})
+	appendTest(t, l, record(t, "value"), 0)
+	in, err := l.openInspection(0)
+	check(t, err)
+	defer in.file.Release()
+	r := &sparingReader{direct: strings.NewReader("direct"), cached: strings.NewReader("cached"), in: in, size: in.scan.End}
+	for _, want := range []string{"direct", "cached", "direct"} {
+		if want == "cached" {
+			appendTest(t, l, record(t, "value"), 0)
+		}
+		got := make([]byte, len(want))
+		if _, err := r.ReadAt(got, 0); err != nil || string(got) != want {
+			t.Errorf("read %q, %v, want %q", got, err, want)
 		}
 	}
 }
