@@ -4,6 +4,10 @@ import "time"
 
 // A fetcher has one response in flight, so a partition replicates at most its limit in each round trip.
 
+// linkBytesPerSecond is the rate for which responses grow. At a short round trip, larger ones would only cost
+// memory and CPU time.
+const linkBytesPerSecond = 512 << 20
+
 // responseLimits are the limits of one fetch.
 type responseLimits struct {
 	total int32
@@ -34,7 +38,8 @@ func (f *fetcher) limits(targets []target) responseLimits {
 		}
 	}
 	if cfg.PartitionBytesGrow && behind > 0 {
-		l.grown = max(l.usual, (l.total-l.usual)/behind) // which leaves room for the other partitions
+		share := (l.total - l.usual) / behind // which leaves room for the other partitions
+		l.grown = max(l.usual, int32(min(float64(share), linkBytesPerSecond*f.roundTrip.Seconds())))
 		l.throttled = max(l.usual, cfg.Throttle.BytesIn(2*f.roundTrip))
 	}
 	if f.lane == laneThrottled {

@@ -14,17 +14,19 @@ func TestPartitionsThatAreBehindShareTheResponse(t *testing.T) {
 	for name, tt := range map[string]struct {
 		fixed        bool
 		lane         lane
-		roundTrip    time.Duration // set for throttled replicas
+		roundTrip    time.Duration // a second by default
+		throttled    bool
 		behind       int
 		total, grown int32
 	}{
 		"one":                            {behind: 1, total: 10 * mib, grown: 9 * mib},
+		"one, nearby":                    {roundTrip: time.Millisecond, behind: 1, total: 10 * mib, grown: mib},
 		"three":                          {behind: 3, total: 10 * mib, grown: 3 * mib},
 		"more than fit":                  {behind: 30, total: 10 * mib, grown: mib},
 		"replica.fetch.max.bytes is set": {fixed: true, behind: 1, total: 10 * mib, grown: mib},
 		"throttled, nearby":              {lane: laneThrottled, roundTrip: time.Millisecond, behind: 1, total: mib, grown: mib},
 		"throttled, far away":            {lane: laneThrottled, roundTrip: 125 * time.Millisecond, behind: 1, total: 5 * mib, grown: 5 * mib},
-		"throttled again after its sync": {roundTrip: 125 * time.Millisecond, behind: 1, total: 10 * mib, grown: 5 * mib},
+		"throttled again after its sync": {throttled: true, roundTrip: 125 * time.Millisecond, behind: 1, total: 10 * mib, grown: 5 * mib},
 	} {
 		pool := New(Config{PartitionBytesGrow: !tt.fixed}, zerolog.Nop())
 		pool.cfg.Throttle.Set(20 * mib)
@@ -34,7 +36,7 @@ func TestPartitionsThatAreBehindShareTheResponse(t *testing.T) {
 		targets := []target{{entry: new(entry)}}
 		f.noteRecords(targets[0], 1000)
 		for i := range tt.behind {
-			targets = append(targets, target{new(entry), replica.Position{Throttled: tt.roundTrip > 0}})
+			targets = append(targets, target{new(entry), replica.Position{Throttled: tt.throttled || tt.lane == laneThrottled}})
 			f.noteRecords(targets[i+1], mib-1000)
 		}
 		got := f.limits(targets)
