@@ -37,6 +37,8 @@ type LogDir struct {
 	// Bytes is the sum of the Replicas, which are sorted.
 	Bytes    int64         `json:"bytes"`
 	Replicas []ReplicaSize `json:"replicas"`
+
+	device uint64 // 0 if the broker does not report it
 }
 
 // ReplicaSize is the size of a replica's log. Future marks the copy that is moving into a directory.
@@ -122,6 +124,7 @@ func (c *Client) logDirs(ctx context.Context, b Broker, topics []kmsg.DescribeLo
 	defer cancel()
 	req := &kmsg.DescribeLogDirsRequest{Topics: topics}
 	remotereport.Call.Ask(req, wire.Empty{})
+	wire.Device.Set(&req.UnknownTags, nil)
 	resp, err := req.RequestWith(ctx, c.kgo.Broker(int(b.ID)))
 	if err != nil {
 		return nil, nil, err
@@ -132,6 +135,7 @@ func (c *Client) logDirs(ctx context.Context, b Broker, topics []kmsg.DescribeLo
 	}
 	for _, d := range resp.Dirs {
 		dir := LogDir{Broker: b.ID, Path: d.Dir, Cordoned: d.IsCordoned, TotalBytes: d.TotalBytes, FreeBytes: d.UsableBytes, Replicas: []ReplicaSize{}}
+		dir.device = wire.DeviceOf(&d)
 		if d.ErrorCode != 0 {
 			dir.Error = protocol.Error(d.ErrorCode).Error()
 		}

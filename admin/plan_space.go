@@ -58,7 +58,7 @@ func (d disks) accepts(id int32) bool { return len(d.open[id]) > 0 }
 func (dir LogDir) usableBytes() int64 { return dir.volume().UsableBytes() }
 
 func (dir LogDir) volume() balance.Disk {
-	return balance.Disk{Path: dir.Path, TotalBytes: dir.TotalBytes, FreeBytes: dir.FreeBytes, Logs: len(dir.Replicas)}
+	return balance.Disk{Path: dir.Path, TotalBytes: dir.TotalBytes, FreeBytes: dir.FreeBytes, Logs: len(dir.Replicas), Device: dir.device}
 }
 
 // volumes returns those of a broker's directories that can get new replicas, as they will be after

@@ -29,6 +29,25 @@ func TestPlansDoNotFillADisk(t *testing.T) {
 	}
 }
 
+func TestPlansCountASharedVolumeOnce(t *testing.T) {
+	const gib = 1 << 30
+	source := LogDir{Broker: 1, Replicas: []ReplicaSize{{Topic: "a", Bytes: 30 * gib}, {Topic: "b", Bytes: 30 * gib}}}
+	l := &layout{
+		brokers:    []Broker{{ID: 1}, {ID: 2}},
+		partitions: []balance.Partition{{Topic: "a", Replicas: []int32{1}}, {Topic: "b", Replicas: []int32{1}}},
+	}
+	for secondDevice, fits := range map[uint64]bool{1: false, 2: true} {
+		_, err := (&survey{layout: l, disks: disksOf([]LogDir{
+			source,
+			{Broker: 2, Path: "/a", TotalBytes: 100 * gib, FreeBytes: 50 * gib, device: 1},
+			{Broker: 2, Path: "/b", TotalBytes: 100 * gib, FreeBytes: 50 * gib, device: secondDevice},
+		})}).drain([]int32{1})
+		if (err == nil) != fits {
+			t.Errorf("with the devices 1 and %d: %v", secondDevice, err)
+		}
+	}
+}
+
 func TestPlansFindADirectoryForEachCopy(t *testing.T) {
 	const gib = 1 << 30
 	drain := func(sizes ...int64) (*Plan, error) {

@@ -76,6 +76,9 @@ func (h *LogDirs) Describe(_ context.Context, req *server.Request) server.Answer
 	for _, dir := range h.logs.Dirs() {
 		out := kmsg.NewDescribeLogDirsResponseDir()
 		out.Dir = dir.Path()
+		if wire.Device.In(&body.UnknownTags) {
+			wire.SetDevice(&out, dir.Device())
+		}
 		err := dir.Err()
 		if err == nil {
 			out.Topics, out.IsCordoned = byDir[dir], dir.Cordoned() && h.images.Image().Level().HasCordonedDirs()

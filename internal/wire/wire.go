@@ -43,6 +43,7 @@ const (
 	Mirror       Tag = 10_300 // DescribeLogDirs, OffsetCommit and the requests that change topics: package mirrorstate
 	Balancer     Tag = 10_400 // DescribeLogDirs, and both APIs of reassignments: package balancerstate
 	Copies       Tag = 10_401 // DescribeLogDirs: package balancerstate
+	Device       Tag = 10_402 // DescribeLogDirs, empty, and each directory of its response: device.go
 	Policy       Tag = 10_500 // ListPartitionReassignments: package policy
 	Synced       Tag = 10_200 // a partition of ListOffsets: broker/replica/departure.go
 	Restored     Tag = 10_100 // an entry of AlterClientQuotas, empty: it is from a backup, so its host need not resolve

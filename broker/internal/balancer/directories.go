@@ -68,18 +68,3 @@ func (s *Service) serveCopies(_ context.Context, _ *server.Request, copies balan
 	}
 	return struct{}{}, nil
 }
-
-// devices returns the known device numbers of the log directories, or nil if there is only one directory.
-func (s *Service) devices() map[string]uint64 {
-	dirs := s.cfg.Store.Dirs()
-	if len(dirs) < 2 {
-		return nil
-	}
-	devices := make(map[string]uint64)
-	for _, dir := range dirs {
-		if device := dir.Device(); device != 0 {
-			devices[dir.Path()] = device
-		}
-	}
-	return devices
-}

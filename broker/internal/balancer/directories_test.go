@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/internal/cluster/balancerstate"
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -61,15 +62,18 @@ func TestDirectoriesOnOneVolumeCountOnce(t *testing.T) {
 		{Dir: "/quota", TotalBytes: 1000, UsableBytes: 900},
 		{Dir: "/other", TotalBytes: 1000, UsableBytes: 500},
 	}
-	d := newDisks(dirs, map[string]uint64{"/cordoned": 1, "/first": 1, "/second": 1, "/quota": 1, "/other": 2})
+	if got := newDisks(dirs).online; len(got) != len(dirs) {
+		t.Errorf("without device numbers, the disks are %v", got)
+	}
+	for i, device := range []uint64{1, 1, 1, 1, 2} {
+		wire.SetDevice(&dirs[i], device)
+	}
+	d := newDisks(dirs)
 	var paths []string
 	for _, disk := range d.open {
 		paths = append(paths, disk.Path)
 	}
 	if !slices.Equal(paths, []string{"/first", "/quota", "/other"}) || !slices.Equal(d.online, d.open) {
 		t.Errorf("the open disks are %v of %v", d.open, d.online)
-	}
-	if got := newDisks(dirs, nil).online; len(got) != len(dirs) {
-		t.Errorf("without device numbers, the disks are %v", got)
 	}
 }

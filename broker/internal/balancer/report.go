@@ -40,7 +40,6 @@ func (s *Service) serveSuspects(context.Context, *server.Request, balancerstate.
 		Planner:         s.plannerID(),
 		Suspects:        s.cfg.Suspects(),
 		SinceOperatorMs: s.sinceOperatorMs(),
-		Devices:         s.devices(),
 	}, nil
 }
 

@@ -68,6 +68,7 @@ func takeSurvey(ctx context.Context, dial peer.Dial, img *metadata.Image, withSi
 				req.Topics = []kmsg.DescribeLogDirsRequestTopic{}
 			}
 			balancerstate.SuspectsCall.Ask(req, balancerstate.Question{})
+			wire.Device.Set(&req.UnknownTags, nil)
 			link := peer.Link{Broker: b.ID, Dial: dial}
 			defer link.Close()
 			resp, err := peer.Request[*kmsg.DescribeLogDirsResponse](ctx, &link, req)
@@ -105,19 +106,19 @@ func (s *survey) add(id protocol.NodeID, resp *kmsg.DescribeLogDirsResponse) err
 	if response.SinceOperatorMs != nil {
 		s.sinceOperator = append(s.sinceOperator, time.Duration(*response.SinceOperatorMs)*time.Millisecond)
 	}
-	s.brokers[id] = newDisks(resp.Dirs, response.Devices)
+	s.brokers[id] = newDisks(resp.Dirs)
 	return nil
 }
 
-func newDisks(dirs []kmsg.DescribeLogDirsResponseDir, devices map[string]uint64) *disks {
+func newDisks(dirs []kmsg.DescribeLogDirsResponseDir) *disks {
 	d := &disks{logs: make(map[protocol.TopicPartition]storedLog)}
 	isOpen := make(map[int]bool) // by the index into d.online
 	for _, dir := range dirs {
 		if dir.ErrorCode != 0 {
 			continue
 		}
-		disk := balance.Disk{Path: dir.Dir, TotalBytes: dir.TotalBytes, FreeBytes: dir.UsableBytes}
-		at := slices.IndexFunc(d.online, func(other balance.Disk) bool { return shareVolume(disk, other, devices) })
+		disk := balance.Disk{Path: dir.Dir, TotalBytes: dir.TotalBytes, FreeBytes: dir.UsableBytes, Device: wire.DeviceOf(&dir)}
+		at := slices.IndexFunc(d.online, disk.SharesVolume)
 		if at < 0 {
 			at, d.online = len(d.online), append(d.online, disk)
 		}
@@ -139,15 +140,6 @@ func newDisks(dirs []kmsg.DescribeLogDirsResponseDir, devices map[string]uint64)
 		}
 	}
 	return d
-}
-
-// shareVolume reports whether two log directories use the same free space. Project quotas can divide a
-// device, so their sizes must agree too. The tolerance allows for writes between the two measurements.
-func shareVolume(a, b balance.Disk, devices map[string]uint64) bool {
-	if devices[a.Path] == 0 || devices[a.Path] != devices[b.Path] || a.TotalBytes != b.TotalBytes {
-		return false
-	}
-	return max(a.FreeBytes-b.FreeBytes, b.FreeBytes-a.FreeBytes) <= a.TotalBytes/100
 }
 
 // sizeOn returns the bytes of one replica, or 0 if they are unknown.

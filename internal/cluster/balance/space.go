@@ -11,6 +11,25 @@ type Disk struct {
 	Path                  string
 	TotalBytes, FreeBytes int64 // not positive if they are unknown
 	Logs                  int
+	Device                uint64 // 0 if it is unknown
+}
+
+// SharesVolume reports whether two log directories use the same free space. Project quotas can divide a
+// device, so their sizes must agree too. The tolerance allows for writes between the two measurements.
+func (d Disk) SharesVolume(other Disk) bool {
+	if d.Device == 0 || d.Device != other.Device || d.TotalBytes != other.TotalBytes {
+		return false
+	}
+	return max(d.FreeBytes-other.FreeBytes, other.FreeBytes-d.FreeBytes) <= d.TotalBytes/100
+}
+
+// take subtracts bytes from the free space of a directory, and of the others on its volume.
+func take(disks []Disk, from Disk, bytes int64) {
+	for i, d := range disks {
+		if d.Path == from.Path || d.SharesVolume(from) {
+			disks[i].FreeBytes -= bytes
+		}
+	}
 }
 
 // ShortShare is the share of a volume, as its denominator, below which its free space is short.
@@ -39,9 +58,12 @@ func SpaceOf(disks []Disk, share int64) *Space {
 		return nil
 	}
 	space := Space{disks: slices.Clone(disks), share: share}
-	for _, d := range disks {
+	for i, d := range disks {
 		if d.TotalBytes <= 0 {
 			return nil
+		}
+		if slices.ContainsFunc(disks[:i], d.SharesVolume) {
+			continue
 		}
 		space.Comfortable += d.ComfortableBytes(share)
 		space.Usable += d.UsableBytes()
@@ -86,7 +108,7 @@ func Place(disks []Disk, path string, bytes, share int64) string {
 		path = best.Path
 	}
 	if at := slices.IndexFunc(disks, func(d Disk) bool { return d.Path == path }); at >= 0 {
-		disks[at].FreeBytes -= bytes
+		take(disks, disks[at], bytes)
 	}
 	return path
 }
@@ -95,23 +117,23 @@ func Place(disks []Disk, path string, bytes, share int64) string {
 // them tightly instead. If that fails too, it returns only the paths before the replica that does not fit.
 func PlaceAll(disks []Disk, sizes []int64, share int64) (paths []string) {
 	before := slices.Clone(disks)
-	paths = placeEach(sizes, func(bytes int64) *Disk { return bestDisk(disks, bytes, share) })
+	paths = placeEach(disks, sizes, func(bytes int64) *Disk { return bestDisk(disks, bytes, share) })
 	if len(paths) == len(sizes) {
 		return paths
 	}
 	copy(disks, before)
-	return placeEach(sizes, func(bytes int64) *Disk { return tightestDisk(disks, bytes, share) })
+	return placeEach(disks, sizes, func(bytes int64) *Disk { return tightestDisk(disks, bytes, share) })
 }
 
 // placeEach puts each replica into the chosen directory, until one does not fit.
-func placeEach(sizes []int64, choose func(bytes int64) *Disk) (paths []string) {
+func placeEach(disks []Disk, sizes []int64, choose func(bytes int64) *Disk) (paths []string) {
 	for _, bytes := range sizes {
 		d := choose(bytes)
 		if bytes > d.UsableBytes() {
 			break
 		}
 		d.Logs++
-		d.FreeBytes -= bytes
+		take(disks, *d, bytes)
 		paths = append(paths, d.Path)
 	}
 	return paths

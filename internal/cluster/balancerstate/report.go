@@ -26,8 +26,6 @@ type Response struct {
 	Report  *Report         `json:"report,omitempty"`
 	// SinceOperatorMs is how long ago this broker has last seen an operator start a reassignment, if it has.
 	SinceOperatorMs *int64 `json:"sinceOperatorMs,omitempty"`
-	// Devices holds the device number of each log directory by its path, if the broker has several.
-	Devices map[string]uint64 `json:"devices,omitempty"`
 	Suspects
 }
 
