@@ -92,6 +92,18 @@ func (m *Manager) letJobsOutlastApply(allowed bool) {
 	m.jobs.await()
 }
 
+// startLeaderSync syncs the records that a new leader has found unsynced. Its high watermark waits for that.
+func (m *Manager) startLeaderSync(p *Partition, end int64) {
+	m.jobs.start(func() error {
+		err := p.flush(end)
+		if err != nil && !p.FailWithDir() && !errors.Is(err, protocol.ErrNotLeaderForPartition) {
+			m.log.Error().Err(err).Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).
+				Msg("cannot sync the log of a new leader; its next write tries again")
+		}
+		return nil
+	})
+}
+
 // postponeBusy returns the steps that need not wait for a disk, and leaves the others to applyPostponed.
 func (m *Manager) postponeBusy(steps []step) []step {
 	return slices.DeleteFunc(slices.Clone(steps), func(s step) bool {

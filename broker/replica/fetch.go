@@ -164,7 +164,8 @@ func (p *Partition) Fetch(req FetchRequest) (Fetched, error) {
 	switch {
 	case req.Replica >= 0:
 		limit = leo
-		if out.Throttled = throttled; throttled {
+		out.Throttled = throttled
+		if throttled {
 			req.MaxBytes = min(req.MaxBytes, maxThrottledBytes(req.Throttle))
 		}
 		if out.Held = throttled && req.Offset < leo && req.Throttle.Wait() > 0; out.Held {

@@ -363,12 +363,7 @@ func (m *Manager) change(s step) {
 	m.maintenance.queueSyncs(p, log, s.after, wasAdding)
 	m.resumeMove(p)
 	if end, due := p.unflushed(); due && s.act == actionLead {
-		m.jobs.start(func() error {
-			if p.flush(end) != nil {
-				p.FailWithDir()
-			}
-			return nil
-		})
+		m.startLeaderSync(p, end)
 	}
 	if e := m.log.Debug(); e.Enabled() {
 		e.Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).Stringer("role", s.act).
