@@ -49,9 +49,11 @@ func (p *Partition) leaderThrottledLocked(req FetchRequest) bool {
 	return f == nil || !p.isCandidateLocked(f, req, p.log.LEO(), time.Now())
 }
 
-// maxThrottledBytes limits a throttled partition in one response. A rate forgets what it owes after its
-// window, so large responses would exceed a low one.
-func maxThrottledBytes(rate *quota.Rate) int { return max(int(rate.BytesIn(time.Second)), 1<<20) }
+// MaxThrottledBurst limits a throttled response to what the rate allows in this time, or to 1 MiB. Its bytes
+// are counted only afterwards, so a larger response would exceed the rate by more.
+const MaxThrottledBurst = 250 * time.Millisecond
+
+func maxThrottledBytes(rate *quota.Rate) int { return max(int(rate.BytesIn(MaxThrottledBurst)), 1<<20) }
 
 // followerThrottledLocked reports whether this replica's fetches count toward the follower throttle.
 func (p *Partition) followerThrottledLocked() bool {

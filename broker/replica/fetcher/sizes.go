@@ -1,6 +1,10 @@
 package fetcher
 
-import "time"
+import (
+	"time"
+
+	"github.com/klamm/klamm/broker/replica"
+)
 
 // A fetcher has one response in flight, so a partition replicates at most its limit in each round trip.
 
@@ -40,7 +44,7 @@ func (f *fetcher) limits(targets []target) responseLimits {
 	if cfg.PartitionBytesGrow && behind > 0 {
 		share := (l.total - l.usual) / behind // which leaves room for the other partitions
 		l.grown = max(l.usual, int32(min(float64(share), linkBytesPerSecond*f.roundTrip.Seconds())))
-		l.throttled = max(l.usual, cfg.Throttle.BytesIn(2*f.roundTrip))
+		l.throttled = max(l.usual, cfg.Throttle.BytesIn(min(2*f.roundTrip, replica.MaxThrottledBurst)))
 	}
 	if f.lane == laneThrottled {
 		l.total = min(l.total, l.throttled)

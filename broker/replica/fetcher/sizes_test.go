@@ -26,6 +26,7 @@ func TestPartitionsThatAreBehindShareTheResponse(t *testing.T) {
 		"replica.fetch.max.bytes is set": {fixed: true, behind: 1, total: 10 * mib, grown: mib},
 		"throttled, nearby":              {lane: laneThrottled, roundTrip: time.Millisecond, behind: 1, total: mib, grown: mib},
 		"throttled, far away":            {lane: laneThrottled, roundTrip: 125 * time.Millisecond, behind: 1, total: 5 * mib, grown: 5 * mib},
+		"throttled, with slow fetches":   {lane: laneThrottled, behind: 1, total: 5 * mib, grown: 5 * mib},
 		"throttled again after its sync": {throttled: true, roundTrip: 125 * time.Millisecond, behind: 1, total: 10 * mib, grown: 5 * mib},
 	} {
 		pool := New(Config{PartitionBytesGrow: !tt.fixed}, zerolog.Nop())
