@@ -93,7 +93,7 @@ func (h *Groups) acceptsCopies(id protocol.UUID) (startMs int64, ok bool) {
 		return 0, false
 	}
 	t := mirrorstate.TopicOf(img, topic.Name)
-	return t.StartMs, t.State == mirrorstate.Mirroring || t.State == mirrorstate.Paused
+	return t.StartMs, t.TakesRounds()
 }
 
 // groupFetch is one group of an OffsetFetch request.

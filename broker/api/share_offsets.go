@@ -165,8 +165,7 @@ func (h *Shares) reset(ctx context.Context, reset group.ResetShares, resp *kmsg.
 	if err != nil {
 		return err
 	}
-	req := reply.(*kmsg.InitializeShareGroupStateRequest)
-	initialized := h.Service.Do(ctx, req).(*kmsg.InitializeShareGroupStateResponse)
+	initialized, err := h.initializeAndConfirm(ctx, reply.(*kmsg.InitializeShareGroupStateRequest))
 	failed := make(map[sharestate.Partition]kmsg.InitializeShareGroupStateResponseTopicPartition)
 	for _, t := range initialized.Topics {
 		for _, p := range t.Partitions {
@@ -182,9 +181,15 @@ func (h *Shares) reset(ctx context.Context, reset group.ResetShares, resp *kmsg.
 			}
 		}
 	}
-	// Without this, the next member would have the partitions initialized again.
-	_, err = h.call(ctx, reset.Group, group.SharesInitialized{Request: req, Response: initialized})
 	return err
+}
+
+// initializeAndConfirm sends a request to the share coordinators, and their response to the group. Without the
+// second step, the next member would have the partitions initialized again.
+func (h *Shares) initializeAndConfirm(ctx context.Context, req *kmsg.InitializeShareGroupStateRequest) (*kmsg.InitializeShareGroupStateResponse, error) {
+	resp := h.Service.Do(ctx, req).(*kmsg.InitializeShareGroupStateResponse)
+	_, err := h.call(ctx, req.GroupID, group.SharesInitialized{Request: req, Response: resp})
+	return resp, err
 }
 
 func (h *Shares) deleteOffsets(_ context.Context, req *server.Request) server.Answer {

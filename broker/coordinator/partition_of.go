@@ -1,21 +1,8 @@
 package coordinator
 
-import "unicode/utf16"
+import "github.com/klamm/klamm/internal/cluster/clusterstate"
 
-// PartitionOf is the partition that a key's state is in: the positive part of
-// Java's hash of the text, so that every broker of a mixed cluster says the same.
+// PartitionOf returns the partition that has a key's state, as Kafka chooses it.
 func PartitionOf(key string, partitions int) int32 {
-	var hash int32
-	for _, r := range key {
-		if r >= 0x10000 {
-			high, low := utf16.EncodeRune(r)
-			hash = 31*hash + high
-			r = low
-		}
-		hash = 31*hash + r
-	}
-	if hash == -1<<31 {
-		hash = 0 // Utils.abs: it has no positive
-	}
-	return max(hash, -hash) % int32(partitions)
+	return clusterstate.CoordinatorPartition(key, partitions)
 }

@@ -2,6 +2,7 @@ package role
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/klamm/klamm/broker"
 	brokerapi "github.com/klamm/klamm/broker/api"
@@ -57,7 +58,7 @@ func (s *services) apis() []server.API {
 		ControllerProblems: s.controllerProblems,
 		Backup:             s.backupSummary,
 	}
-	all.Data = calls.ExtendAll(all.Data, s.callHandlers()...)
+	all.Data = calls.ExtendAll(all.Data, s.callHandlers(shares)...)
 	if cfg.Topics.AutoCreate {
 		all.AutoCreate = s.autoCreate
 	}
@@ -65,13 +66,13 @@ func (s *services) apis() []server.API {
 }
 
 // callHandlers returns the handlers of klamm's own requests. Broker.APIs adds those that DescribeCluster carries.
-func (s *services) callHandlers() []calls.Handler {
+func (s *services) callHandlers(shares *brokerapi.Shares) []calls.Handler {
 	handlers := append(brokerapi.LogReportHandlers(s.replicas, s.replicas), s.balancer.Handlers()...)
 	if s.tier != nil {
 		handlers = append(handlers, s.tier.Handler(), s.backup.Handler(), calls.Handle(remotereport.Call, s.serveRemoteReport))
 	}
 	if s.mirrors != nil {
-		handlers = append(handlers, s.mirrors.Handler())
+		handlers = slices.Concat(handlers, s.mirrors.Handlers(), shares.MirrorHandlers())
 	}
 	return handlers
 }

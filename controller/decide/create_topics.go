@@ -124,11 +124,11 @@ func createTopic(img *metadata.Image, topic *kmsg.CreateTopicsRequestTopic, inhe
 		return nil, none, protocol.Errorf(protocol.ErrInvalidTopicException,
 			"Topic '%s' collides with existing topic: %s", topic.Topic, other)
 	}
-	configs, err := topicConfigs(topic.Topic, topic.Configs, policies.tiers)
+	topic, mirrored, err := beginMirroring(img, topic, env)
 	if err != nil {
 		return nil, none, err
 	}
-	mirrored, err := beginMirroring(img, topic)
+	configs, err := topicConfigs(topic.Topic, topic.Configs, policies.tiers)
 	if err != nil {
 		return nil, none, err
 	}

@@ -3,6 +3,7 @@ package decide
 import (
 	"bytes"
 	"slices"
+	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -15,35 +16,52 @@ import (
 
 // This file decides how a mirror creates and grows topics, and what others may not do to them.
 
-// maxMirroredTopicBytes limits a mirrorstate.Topic as JSON.
+// maxMirroredTopicBytes limits a mirrorstate.NewTopic as JSON.
 const maxMirroredTopicBytes = 1024
 
-// beginMirroring returns the record of a new topic's state, if a mirror creates it.
-func beginMirroring(img *metadata.Image, topic *kmsg.CreateTopicsRequestTopic) ([]record.Record, error) {
+// beginMirroring returns the record of a new topic's state, if a mirror creates it. It also returns
+// the request with the replication that the copy needs.
+func beginMirroring(img *metadata.Image, topic *kmsg.CreateTopicsRequestTopic, env Env) (*kmsg.CreateTopicsRequestTopic, []record.Record, error) {
 	text, ok := wire.Mirror.Lookup(&topic.UnknownTags)
 	if !ok {
-		return nil, nil
+		return topic, nil, nil
 	}
-	state, err := mirrorstate.Decode[mirrorstate.Topic](text[:min(len(text), maxMirroredTopicBytes)])
+	state, err := mirrorstate.Decode[mirrorstate.NewTopic](text[:min(len(text), maxMirroredTopicBytes)])
 	switch {
 	case err != nil || len(text) > maxMirroredTopicBytes:
-		return nil, invalidf("The state of the mirrored topic is invalid.")
+		return nil, nil, invalidf("The state of the mirrored topic is invalid.")
 	case state.State != mirrorstate.Mirroring || wire.Origin.In(&topic.UnknownTags):
-		return nil, invalidf("A mirrored topic must begin empty, in the state %s.", mirrorstate.Mirroring)
+		return nil, nil, invalidf("A mirrored topic must begin empty, in the state %s.", mirrorstate.Mirroring)
 	case mirrorstate.IsInternal(topic.Topic):
-		return nil, invalidf("The internal topic %s cannot be mirrored.", topic.Topic)
+		return nil, nil, invalidf("The internal topic %s cannot be mirrored.", topic.Topic)
 	}
 	d, err := runningMirror(img, state.Mirror)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	// The sender may not have seen the last change of the pattern.
-	if matches, err := mirrorstate.Matcher(d.Topics); err != nil || !matches(topic.Topic) {
-		return nil, violationf("The topic '%s' does not match the pattern of mirror %s.", topic.Topic, d.Name)
+	if creates := mirrorstate.Creator(img, d); !creates(topic.Topic) {
+		return nil, nil, violationf("The topic '%s' does not match the pattern of mirror %s.", topic.Topic, d.Name)
 	}
-	return because([]record.Record{&record.Config{
-		ResourceType: metadata.ResourceTopic, ResourceName: topic.Topic, Name: mirrorstate.TopicKey, Value: new(string(mirrorstate.Encode(state))),
-	}}, ofMirror(d.Name, "topic found on the source")), nil
+	records := []record.Record{&record.Config{
+		ResourceType: metadata.ResourceTopic, ResourceName: topic.Topic, Name: mirrorstate.TopicKey, Value: new(string(mirrorstate.Encode(state.Topic))),
+	}}
+	return withReplication(img, *topic, state.Source, env), because(records, ofMirror(d.Name, "topic found on the source")), nil
+}
+
+// withReplication raises the cluster's defaults to what the source's topic has. The controller decides
+// that, because a broker's file may have other defaults.
+func withReplication(img *metadata.Image, topic kmsg.CreateTopicsRequestTopic, source mirrorstate.Replication, env Env) *kmsg.CreateTopicsRequestTopic {
+	defaults := mirrorstate.Replication{Replicas: int(env.ReplicationFactor), MinISR: int(topicValue(img, env, topic.Topic, minISRKey).Int)}
+	wanted := source.ForCopy(defaults, len(placeable(img)))
+	if wanted.Replicas > defaults.Replicas {
+		topic.ReplicationFactor = int16(wanted.Replicas)
+	}
+	if wanted.MinISR > defaults.MinISR {
+		minISR := kmsg.CreateTopicsRequestTopicConfig{Name: minISRKey, Value: new(strconv.Itoa(wanted.MinISR))}
+		topic.Configs = append(slices.Clip(topic.Configs), minISR)
+	}
+	return &topic
 }
 
 func runningMirror(img *metadata.Image, name string) (mirrorstate.Definition, error) {
@@ -64,7 +82,8 @@ func checkGrowth(img *metadata.Image, t *metadata.Topic, req *kmsg.CreatePartiti
 	id, byMirror := wire.Mirror.Lookup(&req.UnknownTags)
 	switch {
 	case !byMirror && state.State.IsReadOnly():
-		return readOnly(t.Name, state, "the number of partitions")
+		return violationf("Mirror %s copies the number of partitions of the topic '%s' from its source. Change it there, or first run klamm mirror promote.",
+			state.Mirror, t.Name)
 	case !byMirror:
 		return nil
 	case !bytes.Equal(id, t.ID[:]):
@@ -76,23 +95,22 @@ func checkGrowth(img *metadata.Image, t *metadata.Topic, req *kmsg.CreatePartiti
 	return err
 }
 
-// checkCopiedConfigs refuses records that change what a mirror copies.
+// checkCopiedConfigs refuses records that change what a mirror is copying. During a pause, the operator
+// can correct a value that would delete records after a failover.
 func checkCopiedConfigs(img *metadata.Image, res metadata.Resource, records []record.Record) error {
 	if res.Type != metadata.ResourceTopic {
 		return nil
 	}
 	state := mirrorstate.TopicOf(img, res.Name)
-	if !state.State.IsReadOnly() {
+	d, _ := mirrorstate.Find(img, state.Mirror)
+	if state.State != mirrorstate.Mirroring || d.Paused {
 		return nil
 	}
 	for _, rec := range records {
 		if name := rec.(*record.Config).Name; slices.Contains(mirrorstate.CopiedConfigs(), name) {
-			return readOnly(res.Name, state, name)
+			return violationf("Mirror %s copies %s of the topic '%s' from its source. Change it there, override it with klamm mirror alter --topic-config, "+
+				"or first run klamm mirror promote or pause.", state.Mirror, name, res.Name)
 		}
 	}
 	return nil
-}
-
-func readOnly(topic string, state mirrorstate.Topic, what string) error {
-	return violationf("Mirror %s copies %s of the topic '%s' from its source. Change it there, or first run klamm mirror promote.", state.Mirror, what, topic)
 }

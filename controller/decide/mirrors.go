@@ -61,9 +61,10 @@ func changeMirror(img *metadata.Image, req *kmsg.IncrementalAlterConfigsRequest,
 	e := &mirrorEdit{img: img, mirror: c.Mirror, pending: make(map[metadata.Resource]map[string]string)}
 	if c.Delete {
 		err = e.delete(c)
-	} else {
-		err = e.define(c, env)
+		return e.records, err
 	}
+	err = cmp.Or(e.define(c, env), e.recordProblems(c.Problems), e.beginRecopy(c.BeginRecopy), e.copyGroupConfigs(c.GroupConfigs, policies, env))
+	e.endRecopy(c.EndRecopy)
 	for i := 0; err == nil && i < len(c.TopicChanges); i++ {
 		err = e.changeTopic(c.TopicChanges[i], policies)
 	}
@@ -98,9 +99,7 @@ func (e *mirrorEdit) set(res metadata.Resource, key string, value *string, why s
 	}
 }
 
-func (e *mirrorEdit) resource() metadata.Resource {
-	return metadata.Resource{Type: mirrorstate.ResourceType, Name: e.mirror}
-}
+func (e *mirrorEdit) resource() metadata.Resource { return mirrorstate.Resource(e.mirror) }
 
 // define creates or alters the mirror.
 func (e *mirrorEdit) define(c mirrorstate.Change, env Env) error {
@@ -111,15 +110,22 @@ func (e *mirrorEdit) define(c mirrorstate.Change, env Env) error {
 	case c.Action() == "":
 		return nil
 	case c.Create == nil:
-	case c.Create.Name != e.mirror || c.Topics != nil || c.Groups != nil || c.Paused != nil:
+	case c.Create.Name != e.mirror || altersDefinition(c):
 		return invalidf("The change that creates a mirror must have its name, and cannot also alter it.")
-	case exists && d != *c.Create:
+	case exists && !haveSameSettings(d, *c.Create):
 		return violationf("Mirror %s already exists with other settings. Run klamm mirror alter, or choose another name.", e.mirror)
-	default:
+	case !exists:
 		d = *c.Create
 	}
 	if c.Topics != nil {
-		d.Topics = *c.Topics
+		former := ""
+		if c.KeepsWatching {
+			former = d.WatchedTopics()
+		}
+		d.Topics, d.FormerTopics, d.AllNames = *c.Topics, former, d.AllNames || c.AllNames
+	}
+	if c.Overrides != nil {
+		d.Overrides = *c.Overrides
 	}
 	if c.Groups != nil {
 		d.Groups = *c.Groups
@@ -143,6 +149,15 @@ func (e *mirrorEdit) define(c mirrorstate.Change, env Env) error {
 	return nil
 }
 
+func altersDefinition(c mirrorstate.Change) bool {
+	return c.Topics != nil || c.Groups != nil || c.Paused != nil || c.Overrides != nil
+}
+
+// haveSameSettings compares what the operator has chosen, so that a command of any release can repeat a creation.
+func haveSameSettings(a, b mirrorstate.Definition) bool {
+	return a.ClusterID == b.ClusterID && a.Topics == b.Topics && a.Groups == b.Groups && a.Paused == b.Paused && maps.Equal(a.Overrides, b.Overrides)
+}
+
 // admit checks that the cluster can have a new mirror, and finalizes the feature for the first.
 func (e *mirrorEdit) admit(d mirrorstate.Definition, env Env) error {
 	switch {
@@ -163,7 +178,7 @@ func (e *mirrorEdit) admit(d mirrorstate.Definition, env Env) error {
 
 // delete removes all records of the mirror, because Kafka and earlier releases would take them for invalid configs.
 func (e *mirrorEdit) delete(c mirrorstate.Change) error {
-	if c.Create != nil || c.Topics != nil || c.Groups != nil || c.Paused != nil || len(c.TopicChanges) > 0 {
+	if c.Create != nil || altersDefinition(c) || len(c.TopicChanges) > 0 {
 		return invalidf("The change that deletes a mirror cannot also alter it.")
 	}
 	var readOnly []string
@@ -184,7 +199,9 @@ func (e *mirrorEdit) delete(c mirrorstate.Change) error {
 	if len(readOnly) > 0 {
 		return violationf("These topics of mirror %s are not promoted: %s. Run klamm mirror promote or failover, or pause the mirror and delete them.", e.mirror, someNames(readOnly))
 	}
-	e.set(e.resource(), mirrorstate.DefinitionKey, nil, c.Action())
+	for key := range e.img.Configs(e.resource()) {
+		e.set(e.resource(), key, nil, c.Action())
+	}
 	return nil
 }
 
@@ -215,10 +232,14 @@ func (e *mirrorEdit) changeTopic(c mirrorstate.TopicChange, policies *configPoli
 		return err
 	}
 	why := "first copy ended"
-	if next != state.State || c.FailingOver {
+	if next != state.State || c.FailingOver || c.Promoting {
 		why = "topic " + string(next)
 	}
 	state.FailingOver = next == mirrorstate.Paused && (state.FailingOver || c.FailingOver)
+	state.Promoting = next != mirrorstate.Mirroring && !state.FailingOver && (state.Promoting || c.Promoting && next == mirrorstate.Paused)
+	if state.Promoting && next == mirrorstate.Promoted && next != state.State {
+		e.set(e.resource(), mirrorstate.PromotedKey(t.Name), new(strconv.Quote(c.ID)), why)
+	}
 	state.State, state.CaughtUp = next, state.CaughtUp || c.CaughtUp
 	e.set(res, mirrorstate.TopicKey, new(string(mirrorstate.Encode(state))), why)
 	return nil
@@ -235,6 +256,7 @@ func (e *mirrorEdit) step(t *metadata.Topic, from, to mirrorstate.State) (mirror
 		// The logs grow again, so the next promotion must not find these offsets.
 		for p := range int32(t.NumPartitions()) {
 			e.set(res, mirrorstate.End.Key(p), nil, "topic "+string(to))
+			e.set(res, mirrorstate.StableEnd.Key(p), nil, "topic "+string(to))
 		}
 	case from == mirrorstate.Paused && to == mirrorstate.Closing:
 		for p := range int32(t.NumPartitions()) {
@@ -263,7 +285,7 @@ func (e *mirrorEdit) note(t *metadata.Topic, state mirrorstate.State, n mirrorst
 	case n.Text == current:
 		return nil
 	case n.Note == mirrorstate.Stopped && n.Text == "":
-		return violationf("%s-%d can never continue. Fail over to keep its records, or delete the topic to copy it again.", t.Name, n.Partition)
+		return violationf("%s-%d can never continue. Fail over to keep its records, or run klamm mirror recopy.", t.Name, n.Partition)
 	case n.Note == mirrorstate.End && state != mirrorstate.Paused:
 		return violationf("The topic '%s' is %s, but its end offsets can change only while it is %s.", t.Name, state, mirrorstate.Paused)
 	case n.Text == "":
@@ -273,19 +295,23 @@ func (e *mirrorEdit) note(t *metadata.Topic, state mirrorstate.State, n mirrorst
 		return invalidf("%.30q is not an offset.", n.Text)
 	}
 	e.set(res, key, &n.Text, "note added")
+	if n.Note == mirrorstate.End && n.StableEnd != nil {
+		e.set(res, mirrorstate.StableEnd.Key(n.Partition), new(strconv.FormatInt(*n.StableEnd, 10)), "note added")
+	}
 	return nil
 }
 
-// copyConfigs sets the source's configs. It ignores those that arrive after the copy has ended.
+// copyConfigs sets the source's configs. It ignores those that arrive after a pause, because they could undo a correction.
 func (e *mirrorEdit) copyConfigs(res metadata.Resource, state mirrorstate.State, configs map[string]string, policies *configPolicy) error {
 	before := len(e.records)
+	d, _ := mirrorstate.Find(e.img, e.mirror)
 	for _, key := range slices.Sorted(maps.Keys(configs)) {
 		switch value := configs[key]; {
 		case !slices.Contains(mirrorstate.CopiedConfigs(), key):
 			return protocol.Errorf(protocol.ErrInvalidConfig, "A mirror does not copy %s.", quotable(key))
 		case len(value) > record.MaxStringBytes:
 			return errValueTooLong
-		case state == mirrorstate.Mirroring || state == mirrorstate.Paused:
+		case state == mirrorstate.Mirroring && !d.Paused:
 			e.set(res, key, &value, "config changed on the source")
 		}
 	}

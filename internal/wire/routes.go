@@ -33,6 +33,9 @@ type Route struct {
 // maxQuestionBytes limits the requests that have only a few numbers and names.
 const maxQuestionBytes = 4096
 
+// maxListBytes limits the requests that list topics or positions.
+const maxListBytes = 16 << 20
+
 var (
 	needsClusterAction  = onCluster(kmsg.ACLOperationClusterAction)
 	needsDescribe       = onCluster(kmsg.ACLOperationDescribe)
@@ -68,6 +71,19 @@ var (
 	DescribeMirrors = declare(Route{
 		Name: "describing mirrors", Carrier: kmsg.DescribeLogDirs, Tag: Mirror,
 		Needs: needsDescribeOrNode,
+	})
+	DescribePositions = declare(Route{
+		Name: "describing the groups of mirrored topics", Carrier: kmsg.DescribeLogDirs, Tag: GroupPositions,
+		Needs: needsDescribeOrNode, Alone: true, MaxBytes: maxListBytes,
+	})
+	ChangePositions = declare(Route{
+		Name: "changing the groups of mirrored topics", Carrier: kmsg.DescribeLogDirs, Tag: PositionChanges,
+		Needs: Permission{Operations: []kmsg.ACLOperation{kmsg.ACLOperationAlter, kmsg.ACLOperationAlterConfigs}, OrClusterAction: true},
+		Alone: true, Audited: true, MaxBytes: maxListBytes,
+	})
+	ReleaseLogStarts = declare(Route{
+		Name: "letting mirrored log starts rise", Carrier: kmsg.DescribeLogDirs, Tag: LogStarts,
+		Needs: needsClusterAction, Alone: true,
 	})
 	DescribeBalancer = declare(Route{
 		Name: "describing the balancer", Carrier: kmsg.DescribeLogDirs, Tag: Balancer,

@@ -35,19 +35,22 @@ const (
 	Marker      Tag = 10_000 // WriteTxnMarkers and its topics: broker/internal/txn/late_markers.go
 	Compaction  Tag = 10_000 // a partition of ListOffsets: broker/replica/compaction.go
 
-	Backup       Tag = 10_100 // ListOffsets: broker/internal/backup/messages.go
-	Origin       Tag = 10_100 // a topic of CreateTopics, a resource of IncrementalAlterConfigs: metadata.Origin as text
-	Delegation   Tag = 10_101 // ListOffsets: broker/internal/tier/delegate.go
-	RemoteReport Tag = 10_101 // DescribeLogDirs: package remotereport
-	RemoteMarker Tag = 10_101 // BrokerHeartbeat: the 16 bytes of the store ID whose marker the broker has found
-	Mirror       Tag = 10_300 // DescribeLogDirs, OffsetCommit and the requests that change topics: package mirrorstate
-	Balancer     Tag = 10_400 // DescribeLogDirs, and both APIs of reassignments: package balancerstate
-	Copies       Tag = 10_401 // DescribeLogDirs: package balancerstate
-	Device       Tag = 10_402 // DescribeLogDirs, empty, and each directory of its response: device.go
-	Policy       Tag = 10_500 // ListPartitionReassignments: package policy
-	Synced       Tag = 10_200 // a partition of ListOffsets: broker/replica/departure.go
-	Restored     Tag = 10_100 // an entry of AlterClientQuotas, empty: it is from a backup, so its host need not resolve
-	ScramKeys    Tag = 10_100 // an upsertion of AlterUserScramCredentials without a salted password: the stored key, then the server key
+	Backup          Tag = 10_100 // ListOffsets: broker/internal/backup/messages.go
+	Origin          Tag = 10_100 // a topic of CreateTopics, a resource of IncrementalAlterConfigs: metadata.Origin as text
+	Delegation      Tag = 10_101 // ListOffsets: broker/internal/tier/delegate.go
+	RemoteReport    Tag = 10_101 // DescribeLogDirs: package remotereport
+	RemoteMarker    Tag = 10_101 // BrokerHeartbeat: the 16 bytes of the store ID whose marker the broker has found
+	Mirror          Tag = 10_300 // DescribeLogDirs, OffsetCommit and the requests that change topics: package mirrorstate
+	GroupPositions  Tag = 10_301 // DescribeLogDirs: package mirrorgroups
+	PositionChanges Tag = 10_302 // DescribeLogDirs: package mirrorgroups
+	LogStarts       Tag = 10_303 // DescribeLogDirs: broker/internal/mirror/log_starts.go
+	Balancer        Tag = 10_400 // DescribeLogDirs, and both APIs of reassignments: package balancerstate
+	Copies          Tag = 10_401 // DescribeLogDirs: package balancerstate
+	Device          Tag = 10_402 // DescribeLogDirs, empty, and each directory of its response: device.go
+	Policy          Tag = 10_500 // ListPartitionReassignments: package policy
+	Synced          Tag = 10_200 // a partition of ListOffsets: broker/replica/departure.go
+	Restored        Tag = 10_100 // an entry of AlterClientQuotas, empty: it is from a backup, so its host need not resolve
+	ScramKeys       Tag = 10_100 // an upsertion of AlterUserScramCredentials without a salted password: the stored key, then the server key
 
 	// OldestSnapshot is an empty field of a partition in a Fetch of the metadata log. The request asks
 	// for the oldest snapshot that the log continues instead of the newest, and the response confirms that.
@@ -60,6 +63,7 @@ const (
 	Retired   Tag = 10_001 // a value in __transaction_state, empty: package txnstate
 	LossEpoch Tag = 10_001 // an offset's value in __consumer_offsets: package clusterstate
 	Copied    Tag = 10_300 // an offset's value in __consumer_offsets, empty: a mirror has copied it
+	Moved     Tag = 10_301 // an offset's value, and a share group's state: broker/coordinator/group/mirrored.go
 
 	Cause            = 10_000 // any metadata record; it is written last, and tags must ascend
 	UncleanEpoch     = 9_999  // a partition in a metadata snapshot

@@ -1,11 +1,15 @@
 package group
 
 import (
+	"time"
+
 	"github.com/klamm/klamm/broker/coordinator"
+	"github.com/klamm/klamm/internal/cluster/mirrorgroups"
+	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 	"github.com/klamm/klamm/protocol"
 )
 
-// CopyOffsets is the event with which a mirror copies offsets into a group. Its reply is that of a Commit.
+// CopyOffsets is the event with which a mirror of release bfd54c24 copies offsets into a group. Its reply is that of a Commit.
 type CopyOffsets struct {
 	// Only the group and the offsets of Commit count.
 	Commit Commit
@@ -39,11 +43,7 @@ func (t *turn) copyOffsets(to coordinator.Token, e CopyOffsets) {
 		return
 	}
 	for _, o := range commit.Offsets {
-		// The source's leader epochs mean nothing here.
-		t.out.Records = append(t.out.Records, offsetRecord(commit.Group, o.Topic, o.Partition, offset{
-			topicID: o.ID, offset: o.Offset, leaderEpoch: -1, copied: true, metadata: o.Metadata, commitMs: nowMs(t.now), expireMs: -1,
-			lossEpoch: t.electionsOf(o.TopicIDPartition).Last().LeaderEpoch,
-		}))
+		t.add(offsetRecord(commit.Group, o.Topic, o.Partition, t.copyOf(o)))
 	}
 	t.reply(to, answers)
 }
@@ -55,5 +55,96 @@ func (m *Machine) hasOwnOffset(group string, p TopicIDPartition, startMs int64) 
 		return true
 	}
 	o, ok := m.offsets.find(group, p)
-	return ok && !o.copied && (o.topicID != protocol.ZeroUUID || o.commitMs >= startMs)
+	return ok && o.origin.standing != mirrorgroups.Copied && (o.topicID != protocol.ZeroUUID || o.commitMs >= startMs)
+}
+
+// copyOf returns the offset that a mirror stores. The source's leader epochs mean nothing here.
+func (t *turn) copyOf(o NewOffset) offset {
+	return offset{
+		topicID: o.ID, offset: o.Offset, leaderEpoch: -1, metadata: o.Metadata, commitMs: nowMs(t.now), expireMs: -1,
+		origin: origin{mirrorgroups.Copied, o.Offset}, lossEpoch: t.electionsOf(o.TopicIDPartition).Last().LeaderEpoch,
+	}
+}
+
+// withOrigin drops a client's expiry if it must, because the only version of the record with one has no tagged fields.
+func (o offset) withOrigin(from origin) offset {
+	if from != (origin{}) {
+		o.origin, o.expireMs = from, -1
+	}
+	return o
+}
+
+// originAfterCommit passes the origin of a stored offset on to a client's next one, until the mirror is deleted.
+func (t *turn) originAfterCommit(group string, p TopicIDPartition) origin {
+	stored, _ := t.offsets.find(group, p)
+	if stored.origin == (origin{}) || !mirrorstate.IsMirrored(t.cfg.Broker.Image(), p.Topic) {
+		return origin{}
+	}
+	return stored.origin.afterUse()
+}
+
+// keepsCopy reports whether a copied offset outlasts the group's rule for expiry. Before the promotion only the
+// mirror deletes it, because the source may be down. Afterwards its retention counts from the last copy.
+func (t *turn) keepsCopy(topic string, o offset, nowMs int64) bool {
+	if o.origin.standing != mirrorgroups.Copied {
+		return false
+	}
+	return nowMs-o.commitMs < t.cfg.Retention.Milliseconds() || mirrorstate.TopicOf(t.cfg.Broker.Image(), topic).State.IsReadOnly()
+}
+
+// refreshInterval is how often a mirror writes an unchanged offset again, so that its age shows when the source last had it.
+const refreshInterval = time.Hour
+
+// appendOffsets adds a group's offsets in some mirrored topics.
+func (t *turn) appendOffsets(all []mirrorgroups.Position, name string, g anyGroup, topics map[string]MirroredTopic) []mirrorgroups.Position {
+	expiryMs, hasMembers := t.expiryMs(), g.summary().members > 0
+	for tp, o := range t.offsets.sorted(name) {
+		topic, isWanted := topics[tp.Topic]
+		isCurrent := o.topicID == topic.ID || o.topicID == protocol.ZeroUUID && o.commitMs >= topic.StartMs
+		if !isWanted || !isCurrent {
+			continue
+		}
+		p := o.origin.position(mirrorgroups.Key{Group: mirrorgroups.Text(name), Topic: tp.Topic, Partition: tp.Partition})
+		p.Offset, p.Metadata = t.lowered(TopicIDPartition{tp.Topic, topic.ID, tp.Partition}, o).offset, mirrorgroups.Text(o.metadata)
+		p.InUse = hasMembers && g.isSubscribed(tp.Topic)
+		if !p.IsOwn() {
+			ageMs := expiryMs - o.commitMs
+			p.Stale, p.Expired = ageMs >= min(refreshInterval, t.cfg.Retention/8).Milliseconds(), ageMs >= t.cfg.Retention.Milliseconds()
+		}
+		all = append(all, p)
+	}
+	return all
+}
+
+// changeOffsets makes all changes of one group, or none.
+func (t *turn) changeOffsets(name string, changes []mirrorgroups.Change, topics map[string]MirroredTopic) error {
+	g, written := t.find(name), Commit{Group: name}
+	var records []coordinator.Record
+	for _, c := range changes {
+		p := TopicIDPartition{c.Topic, topics[c.Topic].ID, c.Partition}
+		isPending := t.pending.has(name, c.Topic, c.Partition)
+		isInUse := isPending || g != nil && g.summary().members > 0 && g.isSubscribed(c.Topic)
+		applies, err := checkChange(c, t.hasOwnOffset(name, p, topics[c.Topic].StartMs), isInUse)
+		switch {
+		case err != nil:
+			return err
+		case !applies || isPending: // a later record would supersede the transaction's offset
+		case javaLength(string(c.Metadata)) > t.cfg.MaxMetadataBytes:
+			return protocol.ErrOffsetMetadataTooLarge
+		case c.Action == mirrorgroups.Delete:
+			records = append(records, offsetTombstone(name, c.Topic, c.Partition))
+		case c.Action == mirrorgroups.Mark:
+			stored, _ := t.offsets.find(name, p)
+			records = append(records, offsetRecord(name, c.Topic, c.Partition, stored.withOrigin(originAfter(c))))
+		default:
+			o := NewOffset{TopicIDPartition: p, Offset: c.Offset, Metadata: string(c.Metadata)}
+			written.Offsets = append(written.Offsets, o)
+			records = append(records, offsetRecord(name, c.Topic, c.Partition, t.copyOf(o).withOrigin(originAfter(c))))
+		}
+	}
+	if err := t.checkCommitSize(&written); err != nil {
+		return err
+	}
+	t.add(records...)
+	return nil
 }

@@ -41,8 +41,8 @@
 //
 // The records are Kafka's: OffsetCommitKey v1, GroupMetadataKey v2, OffsetCommitValue
 // v4 (v1 with a client's expiry), GroupMetadataValue v3, and those of package grouprecord.
-// All older versions are read. A tagged field marks an offset that a mirror has copied, which
-// is the only kind that a later copy replaces (copied_offsets.go).
+// All older versions are read. In a mirrored topic, tagged fields say whether a position is a copy
+// or the group's own (mirrored.go).
 //
 // # Differences from Kafka
 //

@@ -193,6 +193,10 @@ func (m *Machine) Handle(now time.Time, to coordinator.Token, event any) coordin
 		t.commit(to, e)
 	case CopyOffsets:
 		t.copyOffsets(to, e)
+	case ListMirrored:
+		t.listMirrored(to, e)
+	case ChangeMirrored:
+		t.changeMirrored(to, e)
 	case Marker:
 		t.writeMarker(to, e)
 	case Fetch:

@@ -7,6 +7,7 @@ import (
 	"unicode/utf16"
 
 	"github.com/klamm/klamm/broker/coordinator"
+	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -69,17 +70,21 @@ func (t *turn) commit(to coordinator.Token, e Commit) {
 		expire = now + e.RetentionMs
 	}
 	t.out.Records = slices.Grow(t.out.Records, len(e.Offsets))
-	answers := make([]Committed, len(e.Offsets))
+	answers, hasMirrors := make([]Committed, len(e.Offsets)), mirrorstate.IsActive(t.cfg.Broker.Image())
 	for i, o := range e.Offsets {
 		answers[i] = Committed{Topic: o.Topic, Partition: o.Partition}
 		if javaLength(o.Metadata) > t.cfg.MaxMetadataBytes {
 			answers[i].Err = protocol.ErrOffsetMetadataTooLarge
 			continue
 		}
-		t.out.Records = append(t.out.Records, offsetRecord(e.Group, o.Topic, o.Partition, offset{
+		next := offset{
 			topicID: o.ID, offset: o.Offset, leaderEpoch: o.LeaderEpoch, metadata: o.Metadata, commitMs: now, expireMs: expire,
 			lossEpoch: lossEpochs[i],
-		}))
+		}
+		if hasMirrors {
+			next = next.withOrigin(t.originAfterCommit(e.Group, o.TopicIDPartition))
+		}
+		t.out.Records = append(t.out.Records, offsetRecord(e.Group, o.Topic, o.Partition, next))
 	}
 	t.reply(to, answers)
 }
@@ -257,7 +262,8 @@ func (t *turn) expireOffsets(names []string, removable func(anyGroup) bool) {
 		name, g, first := names[0], t.find(names[0]), len(t.out.Records)
 		all := len(t.pending.byGroup[name]) == 0
 		for tp, o := range t.offsets.sorted(name) {
-			if t.pending.has(name, tp.Topic, tp.Partition) || !g.isExpired(tp.Topic, o, expiryMs, t.cfg.Retention.Milliseconds()) {
+			isExpired := g.isExpired(tp.Topic, o, expiryMs, t.cfg.Retention.Milliseconds())
+			if !isExpired || t.pending.has(name, tp.Topic, tp.Partition) || t.keepsCopy(tp.Topic, o, expiryMs) {
 				all = false
 				continue
 			}

@@ -10,7 +10,6 @@ import (
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/internal/group/grouprecord"
 	"github.com/klamm/klamm/internal/cluster/clusterstate"
-	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -39,7 +38,7 @@ type offset struct {
 	leaderEpoch int32 // −1: not known
 	// lossEpoch is that of the last unclean election which the offset is known to follow, or 0.
 	lossEpoch protocol.LeaderEpoch
-	copied    bool // by a mirror, which may replace it
+	origin    origin
 	metadata  string
 	commitMs  int64
 	expireMs  int64 // −1: as the broker says
@@ -64,9 +63,7 @@ func offsetRecord(group, topic string, partition int32, o offset) coordinator.Re
 	if o.expireMs >= 0 {
 		value.Version = expiringOffsetValue
 	}
-	if o.copied {
-		wire.Copied.Set(&value.UnknownTags, nil)
-	}
+	o.origin.setTags(&value)
 	clusterstate.SetLossEpoch(&value, o.lossEpoch)
 	encoded := value.AppendTo(make([]byte, 0, offsetValueOverhead+len(o.metadata)))
 	return coordinator.Record{Key: offsetRecordKey(group, topic, partition), Value: encoded}
@@ -172,7 +169,7 @@ func (m *Machine) replayOffset(rec coordinator.Record) error {
 	}
 	o := offset{
 		topicID: value.TopicID, offset: value.Offset, leaderEpoch: value.LeaderEpoch, metadata: value.Metadata,
-		commitMs: value.CommitTimestamp, expireMs: value.ExpireTimestamp, copied: wire.Copied.In(&value.UnknownTags),
+		commitMs: value.CommitTimestamp, expireMs: value.ExpireTimestamp, origin: originOf(&value),
 		lossEpoch: clusterstate.LossEpochOf(&value),
 	}
 	m.ensureGroup(key.Group)

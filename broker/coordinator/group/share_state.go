@@ -10,6 +10,7 @@ import (
 
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/internal/group/grouprecord"
+	"github.com/klamm/klamm/internal/cluster/mirrorgroups"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
@@ -50,6 +51,7 @@ type (
 type shareSets struct {
 	initializing, initialized topicSets
 	deleting                  topicSets // without partitions
+	origins                   shareOrigins
 }
 
 type shareState struct {
@@ -57,8 +59,9 @@ type shareState struct {
 	bytes int
 
 	// Not persisted.
-	checkedEpoch int32     // an assignment epoch that has all initialized partitions
-	retryAt      time.Time // of the partitions that are initializing
+	copiedTopics map[protocol.UUID]bool // those with a start offset that a mirror may replace
+	checkedEpoch int32                  // an assignment epoch that has all initialized partitions
+	retryAt      time.Time              // of the partitions that are initializing
 	// firstCounts has the number of partitions that each initializing topic had when it was new
 	// to the group.
 	firstCounts map[protocol.UUID]int32
@@ -84,10 +87,11 @@ func (s topicSets) sorted() []grouprecord.SharePartitions {
 
 // draft returns a copy to change and write.
 func (s shareSets) draft() shareSets {
-	next := shareSets{topicSets{}, topicSets{}, topicSets{}}
+	next := shareSets{topicSets{}, topicSets{}, topicSets{}, shareOrigins{}}
 	maps.Copy(next.initializing, s.initializing)
 	maps.Copy(next.initialized, s.initialized)
 	maps.Copy(next.deleting, s.deleting)
+	maps.Copy(next.origins, s.origins)
 	return next
 }
 
@@ -98,11 +102,14 @@ func (s shareSets) drop(id protocol.UUID) (found bool) {
 		found = found || ok
 		delete(set, id)
 	}
+	maps.DeleteFunc(s.origins, func(p sharePartition, _ origin) bool { return p.topicID == id })
 	return found
 }
 
 func (g *modernGroup) shareRecord(s shareSets) coordinator.Record {
-	value := grouprecord.ShareState{InitializingTopics: s.initializing.sorted(), InitializedTopics: s.initialized.sorted()}
+	value := grouprecord.ShareState{
+		InitializingTopics: s.initializing.sorted(), InitializedTopics: s.initialized.sorted(), MirroredPartitions: s.origins.sorted(),
+	}
 	for _, topic := range s.deleting.sorted() {
 		value.DeletingTopics = append(value.DeletingTopics, grouprecord.ShareTopic{TopicID: topic.TopicID, TopicName: topic.TopicName})
 	}
@@ -123,6 +130,15 @@ func (g *modernGroup) setShareState(v *grouprecord.ShareState) {
 	}
 	for _, topic := range v.DeletingTopics {
 		add(next.deleting, topic.TopicID, topic.TopicName, nil)
+	}
+	g.share.copiedTopics = make(map[protocol.UUID]bool)
+	for _, p := range v.MirroredPartitions {
+		o := origin{mirrorgroups.Standing(p.Standing), p.SourceOffset}
+		next.origins[sharePartition{p.TopicID, p.Partition}] = o
+		size += shareOriginOverhead
+		if o.standing == mirrorgroups.Copied {
+			g.share.copiedTopics[p.TopicID] = true
+		}
 	}
 	g.charge(size - g.share.bytes)
 	maps.DeleteFunc(g.share.firstCounts, func(id protocol.UUID, _ int32) bool { return len(next.initializing[id].Partitions) == 0 })
@@ -154,7 +170,14 @@ func (t *turn) initializeNewShares(g *modernGroup) *kmsg.InitializeShareGroupSta
 			wanted.add(topic.ID, name, missing)
 		}
 	}
+	copies := t.subscribedCopies(g)
+	if len(wanted)+len(copies) == 0 {
+		return nil
+	}
+	next := g.share.draft()
+	next.origins.markUsed(copies)
 	if len(wanted) == 0 {
+		t.add(g.shareRecord(next))
 		return nil
 	}
 	if g.share.firstCounts == nil {
@@ -165,7 +188,7 @@ func (t *turn) initializeNewShares(g *modernGroup) *kmsg.InitializeShareGroupSta
 			g.share.firstCounts[id] = int32(len(topic.Partitions))
 		}
 	}
-	return t.initializeShares(g, g.epoch, wanted, func(id protocol.UUID, partition int32) int64 {
+	return t.initializeShares(g, next, g.epoch, wanted, func(id protocol.UUID, partition int32) int64 {
 		if partition < g.share.firstCounts[id] {
 			return -1
 		}
@@ -173,9 +196,9 @@ func (t *turn) initializeNewShares(g *modernGroup) *kmsg.InitializeShareGroupSta
 	})
 }
 
-// initializeShares records that partitions are initializing, and returns the request for that.
-func (t *turn) initializeShares(g *modernGroup, epoch int32, wanted topicSets, start func(protocol.UUID, int32) int64) *kmsg.InitializeShareGroupStateRequest {
-	next, req := g.share.draft(), &kmsg.InitializeShareGroupStateRequest{GroupID: g.name}
+// initializeShares writes a draft in which some partitions are initializing, and returns the request for that.
+func (t *turn) initializeShares(g *modernGroup, next shareSets, epoch int32, wanted topicSets, start func(protocol.UUID, int32) int64) *kmsg.InitializeShareGroupStateRequest {
+	req := &kmsg.InitializeShareGroupStateRequest{GroupID: g.name}
 	for _, topic := range wanted.sorted() {
 		next.initializing.add(topic.TopicID, topic.TopicName, topic.Partitions)
 		delete(next.deleting, topic.TopicID)
@@ -253,12 +276,9 @@ func requireEmpty(g *modernGroup, err error) (*modernGroup, error) {
 
 func (t *turn) resetShares(to coordinator.Token, e ResetShares) {
 	g, err := requireEmpty(t.groupToJoin(e.Group, Share))
-	wanted, growth := topicSets{}, 0
-	for id, offsets := range e.Offsets {
-		if topic, ok := t.cfg.Broker.Image().TopicByID(id); ok && len(offsets) > 0 {
-			wanted.add(id, topic.Name, slices.Collect(maps.Keys(offsets)))
-			growth += shareTopicSize(topic.Name, len(offsets))
-		}
+	wanted, growth := t.partitionsOf(e.Offsets), 0
+	for _, topic := range wanted {
+		growth += shareTopicSize(topic.TopicName, len(topic.Partitions))
 	}
 	switch {
 	case err != nil:
@@ -266,14 +286,31 @@ func (t *turn) resetShares(to coordinator.Token, e ResetShares) {
 	case !t.mayGrow(e.Group, growth):
 		t.refuse(to, errMemoryLimit)
 	default:
-		// A new state epoch fences the writes of leaders that still have the old state.
-		epoch := g.epoch
-		if len(g.shareTopics()) > 0 {
-			epoch++
-			t.add(g.epochRecord(epoch, g.metadataHash))
-		}
-		t.reply(to, t.initializeShares(g, epoch, wanted, func(id protocol.UUID, p int32) int64 { return e.Offsets[id][p] }))
+		next := g.share.draft()
+		next.origins.markUsed(wanted)
+		t.reply(to, t.setStartOffsets(g, next, e.Offsets))
 	}
+}
+
+// partitionsOf leaves out the topics that do not exist.
+func (t *turn) partitionsOf(starts map[protocol.UUID]map[int32]int64) topicSets {
+	partitions := topicSets{}
+	for id, offsets := range starts {
+		if topic, ok := t.cfg.Broker.Image().TopicByID(id); ok && len(offsets) > 0 {
+			partitions.add(id, topic.Name, slices.Collect(maps.Keys(offsets)))
+		}
+	}
+	return partitions
+}
+
+// setStartOffsets is initializeShares with a new state epoch, which fences the writes of leaders that still have the old state.
+func (t *turn) setStartOffsets(g *modernGroup, next shareSets, starts map[protocol.UUID]map[int32]int64) *kmsg.InitializeShareGroupStateRequest {
+	epoch := g.epoch
+	if len(g.shareTopics()) > 0 {
+		epoch++
+		t.add(g.epochRecord(epoch, g.metadataHash))
+	}
+	return t.initializeShares(g, next, epoch, t.partitionsOf(starts), func(id protocol.UUID, p int32) int64 { return starts[id][p] })
 }
 
 func (t *turn) deleteShares(to coordinator.Token, e DeleteShares) {

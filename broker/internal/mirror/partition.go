@@ -51,6 +51,8 @@ type partition struct {
 	admitted bool
 	// sourceStart is the source's log start offset, once the check has passed.
 	sourceStart int64
+	// markedStart is what sourceStart was at the last mark. The log start here rises to releasedStart (log_starts.go).
+	markedStart, releasedStart int64
 	// shortSince is when the source's log was first found to be shorter than the copy.
 	shortSince time.Time
 	// aheadBytes were appended since the high watermark has reached aheadOf.
@@ -219,10 +221,11 @@ func (p *partition) nextFetch(f *fetcher) position {
 		next.polls = next.held
 		return next
 	}
-	if st.Log.LogStartOffset() < min(p.sourceStart, st.HighWatermark) {
-		_ = p.replica.Expire(p.epoch, p.sourceStart) // the next poll repeats it, or finds that the leadership has ended
+	start := min(p.sourceStart, p.releasedStart)
+	if st.Log.LogStartOffset() < min(start, st.HighWatermark) {
+		_ = p.replica.Expire(p.epoch, start) // the next poll repeats it, or finds that the leadership has ended
 	}
-	next.polls = next.held || st.Log.LogStartOffset() < min(p.sourceStart, next.offset)
+	next.polls = next.held || st.Log.LogStartOffset() < min(start, next.offset)
 	return next
 }
 

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/klamm/klamm/internal/base/failure"
@@ -99,7 +100,7 @@ func (m *mirror) noteProblems(img *metadata.Image) (all []problem.Problem) {
 			kind, advice := problem.MirrorIncomplete, ""
 			switch n.Note {
 			case mirrorstate.Stopped:
-				kind, advice = problem.MirrorStopped, "the copy has stopped and keeps its records; save what you need, and delete the topic to copy it anew"
+				kind, advice = problem.MirrorStopped, "the copy has stopped and keeps its records; save what you need, and run klamm mirror recopy "+m.name
 			case mirrorstate.Unverified:
 				advice = "run klamm mirror verify " + m.name
 			case mirrorstate.Skipped:
@@ -113,26 +114,51 @@ func (m *mirror) noteProblems(img *metadata.Image) (all []problem.Problem) {
 	return all
 }
 
-// syncProblems leaves out the failures that a failing copy explains.
+func (f findings) offsetsError() error {
+	if f.offsetsFailure.Err == nil {
+		return nil
+	}
+	return fmt.Errorf("group offsets are not being copied: %w", f.offsetsFailure.Err)
+}
+
+func (f findings) waitsTooLong() bool {
+	return f.waiting.Text != "" && time.Since(f.waitingSince) >= waitingGrace
+}
+
+func (f findings) waitingText(reason string) string {
+	return fmt.Sprintf("no group offsets were copied for %v, because %s", time.Since(f.waitingSince).Round(time.Second), reason)
+}
+
+// syncProblems reports the first finding of each kind. A failing copy explains a failed pass over the topics. It does not
+// explain missing group offsets, because one partition then affects the groups of all others.
 func (m *mirror) syncProblems(d mirrorstate.Definition, copyFails bool) (all []problem.Problem) {
-	report, streak, waitingSince := m.syncer.status()
-	switch {
-	case d.Paused:
-		all = append(all, problem.New(problem.MirrorIncomplete, "mirror %s is paused, so its copy gets older; continue it with klamm mirror resume %[1]s", m.name))
-	case copyFails:
-	case streak.Err != nil && time.Since(streak.Since) >= m.cfg.SyncInterval+failureGrace: // the next attempt has failed too
-		all = append(all, problem.New(problem.MirrorFailing, "mirror %s cannot copy all topics, configs and group offsets: %v", m.name, streak.Err))
-	case report.Waiting != "" && time.Since(waitingSince) >= waitingGrace:
-		all = append(all, problem.New(problem.MirrorFailing, "mirror %s has copied no group offsets for %v, because %s",
-			m.name, time.Since(waitingSince).Round(time.Second), report.Waiting))
+	if d.Paused {
+		return []problem.Problem{problem.New(problem.MirrorIncomplete, "mirror %s is paused, so its copy gets older; continue it with klamm mirror resume %[1]s", m.name)}
 	}
-	if len(report.Conflicts) > 0 {
-		all = append(all, problem.New(problem.MirrorIncomplete,
-			"mirror %s leaves out topics whose names exist here, such as %s; delete them here, or exclude them with klamm mirror alter", m.name, report.Conflicts[0]).OfTopic(report.Conflicts[0]))
+	add := func(kind problem.Kind, format string, found ...mirrorstate.Problem) {
+		if len(found) > 0 {
+			all = append(all, problem.New(kind, format, m.name, found[0].Text).OfTopic(found[0].Topic))
+		}
 	}
-	if len(report.LateWrites) > 0 {
-		all = append(all, problem.New(problem.MirrorIncomplete,
-			"the source of mirror %s has records that its promoted topics lack: %s; stop the producers there, save those records, and run klamm mirror delete %[1]s", m.name, report.LateWrites[0]))
+	hasFailedAgain := func(streak failure.Streak) bool {
+		return streak.Err != nil && time.Since(streak.Since) >= m.cfg.SyncInterval+failureGrace
 	}
+	f := m.syncer.status()
+	if hasFailedAgain(f.topicsFailure) && !copyFails {
+		add(problem.MirrorFailing, "mirror %s cannot copy all topics and configs: %s", problemOf(f.topicsFailure.Err))
+	}
+	if hasFailedAgain(f.offsetsFailure) {
+		add(problem.MirrorFailing, "mirror %s: %s", problemOf(f.offsetsError()))
+	} else if f.waitsTooLong() {
+		add(problem.MirrorFailing, "mirror %s: %s", mirrorstate.Problem{Topic: f.waiting.Topic, Text: f.waitingText(f.waiting.Text)})
+	}
+	add(problem.MirrorFailing, "mirror %s: %s", f.stalledCopies...)
+	add(problem.MirrorIncomplete, "mirror %s: %s", f.groupProblems...)
+	if len(f.conflicts) > 0 {
+		add(problem.MirrorIncomplete, "mirror %s leaves out topics whose names exist here, such as %s; delete them here, or exclude them with klamm mirror alter",
+			aboutTopic(f.conflicts[0], "%s"))
+	}
+	add(problem.MirrorIncomplete, "the source of mirror %s has records that its promoted topics lack: %s; "+
+		"stop the producers there, save those records with klamm mirror compare --save, and run klamm mirror delete %[1]s", f.lateWrites...)
 	return all
 }

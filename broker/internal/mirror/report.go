@@ -3,6 +3,7 @@ package mirror
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -15,12 +16,15 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// Handler serves the report. Another broker sees all topics, because it copies their groups' offsets.
-func (s *Service) Handler() calls.Handler {
-	return calls.Handle(mirrorstate.ReportCall, func(_ context.Context, req *server.Request, _ wire.Empty) (mirrorstate.Report, error) {
-		isBroker, mayDescribe := calls.IsFromNode(req), calls.TopicFilter(req)
-		return s.Report(func(topic string) bool { return isBroker || mayDescribe(topic) }), nil
-	})
+// Handlers serve the report, and the steps in which log starts rise.
+func (s *Service) Handlers() []calls.Handler {
+	return []calls.Handler{calls.Handle(mirrorstate.ReportCall, s.serveReport), calls.HandleLater(logStartsCall, s.serveLogStarts)}
+}
+
+// serveReport shows another broker all topics, because it copies their groups' offsets.
+func (s *Service) serveReport(_ context.Context, req *server.Request, _ wire.Empty) (mirrorstate.Report, error) {
+	isBroker, mayDescribe := calls.IsFromNode(req), calls.TopicFilter(req)
+	return s.Report(func(topic string) bool { return isBroker || mayDescribe(topic) }), nil
 }
 
 // Report describes the mirrors, without the topics that may not be described.
@@ -44,7 +48,7 @@ func (s *Service) running(name string) *mirror {
 	return s.mirrors[name]
 }
 
-func (s *Service) describe(img *metadata.Image, d mirrorstate.Definition, mayDescribe func(string) bool) mirrorstate.MirrorReport {
+func (s *Service) describe(img *metadata.Image, d mirrorstate.Definition, mayDescribe topicFilter) mirrorstate.MirrorReport {
 	report, m := mirrorstate.MirrorReport{Definition: d}, s.running(d.Name)
 	for t, state := range mirrorstate.Topics(img) {
 		if state.Mirror != d.Name {
@@ -62,19 +66,57 @@ func (s *Service) describe(img *metadata.Image, d mirrorstate.Definition, mayDes
 		}
 		report.Members = append(report.Members, topic)
 	}
+	promoted, recopied := mirrorstate.RecordedTopics(img, d.Name)
+	report.Deleted = mayDescribe.names(slices.DeleteFunc(promoted, func(name string) bool { return mirrorstate.IsMirrored(img, name) }))
+	report.Recopies, report.KnownProblems = mayDescribe.names(recopied), mayDescribe.texts(mirrorstate.KnownProblems(img, d.Name))
 	if m == nil {
 		return report
 	}
 	report.BytesPerSecond, report.Error = int64(m.rate.BytesPerSecond()), textOf(m.sourceFailure().Err)
 	if s.syncs(img) {
-		sync, streak, _ := m.syncer.status()
-		sync.Error = textOf(streak.Err)
-		if report.HiddenTopics > 0 { // its texts name topics and groups
-			sync = mirrorstate.SyncReport{TopicsMs: sync.TopicsMs, OffsetsMs: sync.OffsetsMs}
+		f := m.syncer.status()
+		report.Sync = &mirrorstate.SyncReport{
+			TopicsMs:   f.topicsMs,
+			OffsetsMs:  f.offsetsMs,
+			Conflicts:  mayDescribe.names(f.conflicts),
+			LateWrites: mayDescribe.texts(f.lateWrites),
+			Waiting:    mayDescribe.text(f.waiting),
+			Error:      mayDescribe.text(problemOf(cmp.Or(f.topicsFailure.Err, f.offsetsError()))),
+			Problems:   mayDescribe.texts(slices.Concat(f.groupProblems, f.stalledCopies)),
 		}
-		report.Sync = &sync
+		if f.waitsTooLong() {
+			report.Sync.Problems = append(report.Sync.Problems, f.waitingText(report.Sync.Waiting))
+		}
+		if f.topicsFailure.Err != nil && f.offsetsError() != nil {
+			report.Sync.Problems = append(report.Sync.Problems, mayDescribe.text(problemOf(f.offsetsError())))
+		}
 	}
 	return report
+}
+
+// topicFilter reports whether the client may describe a topic.
+type topicFilter func(topic string) bool
+
+func (mayDescribe topicFilter) names(topics []string) []string {
+	return slices.DeleteFunc(slices.Clone(topics), func(topic string) bool { return !mayDescribe(topic) })
+}
+
+// texts leaves out the problems of hidden topics.
+func (mayDescribe topicFilter) texts(problems []mirrorstate.Problem) (texts []string) {
+	for _, p := range problems {
+		if p.Topic == "" || mayDescribe(p.Topic) {
+			texts = append(texts, p.Text)
+		}
+	}
+	return texts
+}
+
+// text is for a problem that also affects the other topics, so it hides only the details.
+func (mayDescribe topicFilter) text(p mirrorstate.Problem) string {
+	if p.Topic != "" && !mayDescribe(p.Topic) {
+		return "a topic that the principal may not describe delays the mirror"
+	}
+	return p.Text
 }
 
 func textOf(err error) string {
@@ -97,16 +139,6 @@ func (m *mirror) sourceFailure() failure.Streak {
 		}
 	}
 	return failure.Streak{}
-}
-
-func (s *syncer) status() (_ mirrorstate.SyncReport, streak failure.Streak, waitingSince time.Time) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	streak = s.topicsFailure
-	if streak.Err == nil {
-		streak = s.offsetsFailure
-	}
-	return s.report, streak, s.waitingSince
 }
 
 func notesOf(img *metadata.Image, topic string) (notes []mirrorstate.NoteChange) {
@@ -191,8 +223,8 @@ func (s *Service) Stats() (all []Stats) {
 			continue
 		}
 		stats := Stats{Mirror: d.Name, CopiedBytes: m.copiedBytes.Load(), OffsetsAge: -1}
-		if sync, _, _ := m.syncer.status(); s.syncs(img) && sync.OffsetsMs > 0 {
-			stats.OffsetsAge = now.Sub(time.UnixMilli(sync.OffsetsMs))
+		if f := m.syncer.status(); s.syncs(img) && f.offsetsMs > 0 {
+			stats.OffsetsAge = now.Sub(time.UnixMilli(f.offsetsMs))
 		}
 		for t, state := range mirrorstate.Topics(img) {
 			if led := s.led(t); state.Mirror == d.Name && state.State.IsReadOnly() && len(led) > 0 {

@@ -63,6 +63,8 @@ type mirror struct {
 	syncer          *syncer
 	rate            *quota.Rate // only measures
 	copiedBytes     atomic.Int64
+	// lastMark is guarded by router.mu.
+	lastMark startsMark
 }
 
 // New returns a service that does nothing until it runs.
@@ -196,9 +198,14 @@ func (s *Service) abortOpen(l leadership) error {
 	return nil
 }
 
-// change sends a change of one topic to the controller.
+// change sends changes of topics to the controller.
 func (m *mirror) change(ctx context.Context, topics ...mirrorstate.TopicChange) error {
+	return m.send(ctx, mirrorstate.Change{TopicChanges: topics})
+}
+
+func (m *mirror) send(ctx context.Context, change mirrorstate.Change) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	return mirrorstate.Change{Mirror: m.name, TopicChanges: topics}.Send(ctx, m.cfg.Controller.Do)
+	change.Mirror = m.name
+	return change.Send(ctx, m.cfg.Controller.Do)
 }

@@ -1,34 +1,80 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/klamm/klamm/broker/internal/peer"
 	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/cluster/clusterstate"
+	"github.com/klamm/klamm/internal/cluster/mirrorgroups"
 	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
 )
 
 // syncer does a mirror's periodic work, while this is the unfenced broker with the lowest ID.
 type syncer struct {
 	*mirror
 
-	mu     sync.Mutex
-	report mirrorstate.SyncReport
-	// topicsFailure and offsetsFailure are those of the two kinds of work.
-	topicsFailure, offsetsFailure failure.Streak
-	waitingSince                  time.Time
+	mu    sync.Mutex
+	found findings
 
 	// Only run's goroutine uses these.
 	source *source
-	copier offsetCopier
+	links  map[protocol.NodeID]*peer.Link
+	work
 }
 
-func newSyncer(m *mirror) *syncer { return &syncer{mirror: m, source: newSource(m)} }
+// work is what a syncer carries from one pass to the next.
+type work struct {
+	groups *groups
+	round  *round // nil between two rounds
+	laps   map[protocol.UUID]*lap
+	// groupConfigs are the source's, which are not read again before nextConfigs.
+	groupConfigs mirrorgroups.Configs
+	nextConfigs  time.Time
+}
+
+// findings are what the status and health report of a syncer's work. The slices are replaced, and never modified.
+type findings struct {
+	// topicsMs and offsetsMs are when the two kinds of work last began without failing.
+	topicsMs, offsetsMs           int64
+	topicsFailure, offsetsFailure failure.Streak
+	// waiting is what has delayed the rounds since waitingSince.
+	waiting      mirrorstate.Problem
+	waitingSince time.Time
+	// conflicts are the source's topics whose names other topics have here.
+	conflicts []string
+
+	lateWrites, groupProblems, stalledCopies []mirrorstate.Problem
+}
+
+func newSyncer(m *mirror) *syncer {
+	return &syncer{mirror: m, source: newSource(m), links: make(map[protocol.NodeID]*peer.Link)}
+}
+
+// copiedTopic is a topic whose copy has not ended.
+type copiedTopic struct {
+	*metadata.Topic
+	state mirrorstate.Topic
+}
+
+func (s *syncer) copiedTopics(img *metadata.Image) (topics []copiedTopic) {
+	for t, state := range mirrorstate.Topics(img) {
+		if state.Mirror == s.name && state.IsCopying() {
+			topics = append(topics, copiedTopic{t, state})
+		}
+	}
+	return topics
+}
 
 // syncs reports whether this broker does the periodic work.
 func (s *Service) syncs(img *metadata.Image) bool {
@@ -55,11 +101,11 @@ func (s *syncer) run(ctx context.Context) {
 				poll.Reset()
 			}
 		}
-		if s.copier.round != nil {
+		if s.round != nil {
 			s.continueRound(ctx)
 		}
 		pause := time.Until(nextPass)
-		if s.copier.round != nil {
+		if s.round != nil {
 			pause = min(pause, poll.Next())
 		}
 		if !wait.Sleep(ctx, pause) {
@@ -68,33 +114,43 @@ func (s *syncer) run(ctx context.Context) {
 	}
 }
 
-// pass does the work of one interval, and reports whether a new round was due.
+// pass does the work of one interval, and reports whether a new round has begun.
 func (s *syncer) pass(ctx context.Context, d mirrorstate.Definition) bool {
-	s.passOverTopics(ctx, d)
-	s.dropHopelessRound(ctx)
-	if s.copier.round != nil {
+	beganMs, before := s.cfg.Now().UnixMilli(), s.round
+	c, err := s.source.describe(ctx, nil)
+	if err != nil {
+		s.note(ctx, &s.found.topicsFailure, err)
 		return false
 	}
-	s.beginRound(ctx, d)
-	return true
+	err = cmp.Or(s.passOverTopics(ctx, d, c), s.finishRecopies(ctx))
+	s.note(ctx, &s.found.topicsFailure, err)
+	if err == nil {
+		s.update(func(f *findings) { f.topicsMs = beganMs })
+	}
+	s.passOverGroups(ctx, d, c)
+	return s.round != before
 }
 
-// rest forgets everything, because another broker may write other offsets meanwhile.
+// rest forgets everything, because another broker may do the work meanwhile.
 func (s *syncer) rest() {
 	s.source.close()
-	s.copier.close()
-	s.copier = offsetCopier{}
-	s.update(func(r *mirrorstate.SyncReport) {
-		*r = mirrorstate.SyncReport{TopicsMs: r.TopicsMs, OffsetsMs: r.OffsetsMs}
-		s.topicsFailure, s.offsetsFailure = failure.Streak{}, failure.Streak{}
-	})
+	for _, id := range slices.Sorted(maps.Keys(s.links)) {
+		s.links[id].Close()
+	}
+	s.work = work{}
+	s.update(func(f *findings) { *f = findings{topicsMs: f.topicsMs, offsetsMs: f.offsetsMs} })
 }
 
-// update changes the report and the failures.
-func (s *syncer) update(change func(*mirrorstate.SyncReport)) {
+func (s *syncer) update(change func(*findings)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	change(&s.report)
+	change(&s.found)
+}
+
+func (s *syncer) status() findings {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.found
 }
 
 // note records the result of some work.
@@ -115,10 +171,28 @@ func (f *firstError) add(err error) {
 	}
 }
 
+// topicError names a topic, so only a principal that may describe that topic gets its text.
+type topicError struct {
+	topic string
+	error
+}
+
+func (e topicError) Unwrap() error { return e.error }
+
+func topicErrorf(topic, format string, args ...any) error {
+	return topicError{topic, fmt.Errorf(format, args...)}
+}
+
+// problemOf returns the zero value for nil.
+func problemOf(err error) mirrorstate.Problem {
+	about, _ := errors.AsType[topicError](err)
+	return mirrorstate.Problem{Topic: about.topic, Text: textOf(err)}
+}
+
 // maxListed limits the lists of a report.
 const maxListed = 100
 
-func appendListed(list []string, item string) []string {
+func appendListed[T string | mirrorstate.Problem](list []T, item T) []T {
 	if len(list) >= maxListed {
 		return list
 	}

@@ -1,16 +1,18 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/internal/peer"
+	"github.com/klamm/klamm/internal/cluster/mirrorgroups"
 	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
@@ -24,63 +26,38 @@ const (
 )
 
 // passOverTopics creates the topics that match, and follows the partitions and configs of the others.
-func (s *syncer) passOverTopics(ctx context.Context, d mirrorstate.Definition) {
-	beganMs := s.cfg.Now().UnixMilli()
-	c, err := s.source.describe(ctx, nil)
-	if err != nil {
-		s.note(ctx, &s.topicsFailure, err)
-		return
-	}
-	matches, _ := mirrorstate.Matcher(d.Topics) // the controller has checked it
+func (s *syncer) passOverTopics(ctx context.Context, d mirrorstate.Definition, c cluster) error {
 	img := s.image.Load()
+	creates := mirrorstate.Creator(img, d)
 	var wanted []*kmsg.MetadataResponseTopic
-	var conflicts []string
 	for _, name := range slices.Sorted(maps.Keys(c.topics)) {
 		state := mirrorstate.TopicOf(img, name)
 		t, err := c.topic(name, state.SourceID)
 		_, exists := img.Topic(name)
 		switch {
-		case state.Mirror == s.name:
-			if err == nil && state.State == mirrorstate.Mirroring { // the partitions report any error
-				wanted = append(wanted, t)
-			}
-		case c.topics[name].IsInternal || mirrorstate.IsInternal(name) || !matches(name):
-		case exists:
-			conflicts = appendListed(conflicts, name)
-		case err == nil && len(t.Partitions) > 0:
+		case err != nil: // the partitions of a mirrored topic report it
+		case state.Mirror == s.name && state.State == mirrorstate.Mirroring, !exists && !t.IsInternal && len(t.Partitions) > 0 && creates(name):
 			wanted = append(wanted, t)
 		}
 	}
-	var failed firstError
+	var failures []error
 	for topics := range slices.Chunk(wanted, topicsPerRequest) {
-		failed.add(s.follow(ctx, img, topics))
+		failures = append(failures, s.follow(ctx, img, d, topics)...)
 	}
-	late, err := s.findLateWrites(ctx, img, c)
-	failed.add(err)
-	s.note(ctx, &s.topicsFailure, failed.err)
-	s.update(func(r *mirrorstate.SyncReport) {
-		r.Conflicts = conflicts
-		if err == nil {
-			r.LateWrites = late
-		}
-		if failed.err == nil {
-			r.TopicsMs = beganMs
-		}
-	})
+	failures = slices.DeleteFunc(failures, func(err error) bool { return err == nil })
+	return cmp.Or(cmp.Or(failures...), s.reportLeftBehind(ctx, img, d, c, failures))
 }
 
-// follow brings some topics up to date. One that fails does not delay the others.
-func (s *syncer) follow(ctx context.Context, img *metadata.Image, topics []*kmsg.MetadataResponseTopic) error {
-	configs, err := s.describeConfigs(ctx, topics)
-	failed := firstError{err}
+// follow brings some topics up to date, and returns the results. One that fails does not delay the others.
+func (s *syncer) follow(ctx context.Context, img *metadata.Image, d mirrorstate.Definition, topics []*kmsg.MetadataResponseTopic) []error {
+	configs, results := s.describeConfigs(ctx, d, topics)
 	var missing []kmsg.CreateTopicsRequestTopic
 	partitions := 0
 	for _, t := range topics {
 		local, exists := img.Topic(*t.Topic)
 		values, known := configs[*t.Topic]
 		if exists {
-			failed.add(s.addPartitions(ctx, local, len(t.Partitions)))
-			failed.add(s.copyConfigs(ctx, img, local, values))
+			results = append(results, s.addPartitions(ctx, local, len(t.Partitions)), s.copyConfigs(ctx, img, local, values.Copied))
 			continue
 		}
 		if !known {
@@ -88,52 +65,49 @@ func (s *syncer) follow(ctx context.Context, img *metadata.Image, topics []*kmsg
 		}
 		partitions += len(t.Partitions)
 		if partitions > partitionsPerRequest {
-			failed.add(s.create(ctx, missing))
+			results = append(results, s.create(ctx, missing)...)
 			missing, partitions = nil, len(t.Partitions)
 		}
 		missing = append(missing, s.newTopic(t, values))
 	}
-	failed.add(s.create(ctx, missing))
-	return failed.err
+	return append(results, s.create(ctx, missing)...)
 }
 
-// describeConfigs returns the effective values of the copied configs, for the topics that the source describes.
-func (s *syncer) describeConfigs(ctx context.Context, topics []*kmsg.MetadataResponseTopic) (map[string]map[string]string, error) {
-	req, copied := kmsg.NewPtrDescribeConfigsRequest(), mirrorstate.CopiedConfigs()
+// describeConfigs returns the configs of the topics that the source describes, and the errors of the others.
+func (s *syncer) describeConfigs(ctx context.Context, d mirrorstate.Definition, topics []*kmsg.MetadataResponseTopic) (map[string]mirrorstate.TopicConfigs, []error) {
+	req, keys := kmsg.NewPtrDescribeConfigsRequest(), mirrorstate.ConfigsToRead()
 	for _, t := range topics {
-		req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: *t.Topic, ConfigNames: copied})
+		req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: *t.Topic, ConfigNames: keys})
 	}
-	configs := make(map[string]map[string]string)
-	var failed firstError
-	failed.add(s.source.with(ctx, s.source.seed, func(conn peer.Conn) error {
-		resp, err := request[*kmsg.DescribeConfigsResponse](ctx, conn, req)
-		if err != nil {
-			return err
+	var resp *kmsg.DescribeConfigsResponse
+	err := s.source.with(ctx, s.source.seed, func(conn peer.Conn) (err error) {
+		resp, err = request[*kmsg.DescribeConfigsResponse](ctx, conn, req)
+		return err
+	})
+	if err != nil {
+		return nil, []error{err}
+	}
+	configs := make(map[string]mirrorstate.TopicConfigs)
+	var failures []error
+	for _, r := range resp.Resources {
+		if code := protocol.Error(r.ErrorCode); code != protocol.None {
+			failures = append(failures, topicErrorf(r.ResourceName, "read the configs of %.250s: %w", r.ResourceName, refusedBySource(code)))
+		} else {
+			configs[r.ResourceName] = d.Translate(r.Configs)
 		}
-		for _, r := range resp.Resources {
-			if code := protocol.Error(r.ErrorCode); code != protocol.None {
-				failed.add(fmt.Errorf("read the configs of %.250s: %w", r.ResourceName, refusedBySource(code)))
-				continue
-			}
-			configs[r.ResourceName] = make(map[string]string)
-			for _, c := range r.Configs {
-				if c.Value != nil && slices.Contains(copied, c.Name) {
-					configs[r.ResourceName][c.Name] = *c.Value
-				}
-			}
-		}
-		return nil
-	}))
-	return configs, failed.err
+	}
+	return configs, failures
 }
 
-func (s *syncer) newTopic(t *kmsg.MetadataResponseTopic, configs map[string]string) kmsg.CreateTopicsRequestTopic {
-	topic := kmsg.CreateTopicsRequestTopic{Topic: *t.Topic, NumPartitions: int32(len(t.Partitions)), ReplicationFactor: -1}
-	for _, name := range slices.Sorted(maps.Keys(configs)) {
-		topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: new(configs[name])})
+func (s *syncer) newTopic(t *kmsg.MetadataResponseTopic, configs mirrorstate.TopicConfigs) kmsg.CreateTopicsRequestTopic {
+	topic, values := kmsg.CreateTopicsRequestTopic{Topic: *t.Topic, NumPartitions: int32(len(t.Partitions)), ReplicationFactor: -1}, configs.Initial()
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: new(values[name])})
 	}
-	state := mirrorstate.Topic{Mirror: s.name, SourceID: idOf(t), StartMs: s.cfg.Now().UnixMilli(), State: mirrorstate.Mirroring}
-	wire.Mirror.Set(&topic.UnknownTags, mirrorstate.Encode(state))
+	wire.Mirror.Set(&topic.UnknownTags, mirrorstate.Encode(mirrorstate.NewTopic{
+		Topic:  mirrorstate.Topic{Mirror: s.name, SourceID: idOf(t), StartMs: s.cfg.Now().UnixMilli(), State: mirrorstate.Mirroring},
+		Source: mirrorstate.ReplicationOf(t, configs.MinISR),
+	}))
 	return topic
 }
 
@@ -148,7 +122,7 @@ func toController[R kmsg.Response](ctx context.Context, m *mirror, req kmsg.Requ
 	return resp.(R), nil
 }
 
-func (s *syncer) create(ctx context.Context, topics []kmsg.CreateTopicsRequestTopic) error {
+func (s *syncer) create(ctx context.Context, topics []kmsg.CreateTopicsRequestTopic) (failures []error) {
 	if len(topics) == 0 {
 		return nil
 	}
@@ -156,18 +130,17 @@ func (s *syncer) create(ctx context.Context, topics []kmsg.CreateTopicsRequestTo
 	req.Topics, req.TimeoutMillis = topics, int32(requestTimeout.Milliseconds())
 	resp, err := toController[*kmsg.CreateTopicsResponse](ctx, s.mirror, req)
 	if err != nil {
-		return err
+		return []error{err}
 	}
-	var failed firstError
 	for _, t := range resp.Topics {
 		switch err := peer.ErrorOf(t.ErrorCode, t.ErrorMessage); {
 		case err == nil:
 			s.log.Info().Str("topic", t.Topic).Msg("created a mirrored topic")
 		case !errors.Is(err, protocol.ErrTopicAlreadyExists): // the next pass finds out whose it is
-			failed.add(fmt.Errorf("create the topic %s: %w", t.Topic, err))
+			failures = append(failures, topicErrorf(t.Topic, "create the topic %s: %w", t.Topic, err))
 		}
 	}
-	return failed.err
+	return failures
 }
 
 func (s *syncer) addPartitions(ctx context.Context, local *metadata.Topic, count int) error {
@@ -184,7 +157,7 @@ func (s *syncer) addPartitions(ctx context.Context, local *metadata.Topic, count
 		err = peer.ErrorOf(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
 	}
 	if err != nil {
-		return fmt.Errorf("add partitions to %s: %w", local.Name, err)
+		return topicErrorf(local.Name, "add partitions to %s: %w", local.Name, err)
 	}
 	return nil
 }
@@ -198,56 +171,48 @@ func (s *syncer) copyConfigs(ctx context.Context, img *metadata.Image, local *me
 		return nil
 	}
 	if err := s.change(ctx, mirrorstate.TopicChange{ID: local.ID.String(), Configs: values}); err != nil {
-		return fmt.Errorf("copy the configs of %s: %w", local.Name, err)
+		return topicErrorf(local.Name, "copy the configs of %s: %w", local.Name, err)
 	}
 	return nil
 }
 
-// findLateWrites names the partitions of promoted topics that have more on the source than was copied. klamm
-// cannot keep producers from writing there.
-func (s *syncer) findLateWrites(ctx context.Context, img *metadata.Image, c cluster) (late []string, _ error) {
-	var topics []*kmsg.MetadataResponseTopic
-	for t, state := range mirrorstate.Topics(img) {
-		if state.Mirror != s.name || state.State != mirrorstate.Promoted {
+// finishRecopies gives each new copy the positions of the groups that had moved to the one before.
+func (s *syncer) finishRecopies(ctx context.Context) error {
+	img := s.image.Load()
+	_, names := mirrorstate.RecordedTopics(img, s.name)
+	var failed firstError
+	for _, name := range names {
+		recopy, _ := mirrorstate.FindRecopy(img, s.name, name)
+		t, exists := img.Topic(name)
+		state := mirrorstate.TopicOf(img, name)
+		if !exists || t.ID.String() == recopy.ReplacedID || state.Mirror != s.name {
 			continue
 		}
-		if theirs, err := c.topic(t.Name, state.SourceID); err == nil {
-			topics = append(topics, theirs)
+		var err error
+		if len(recopy.Positions) > 0 && state.SourceID == recopy.SourceID && state.IsCopying() {
+			err = s.restorePositions(ctx, img, t, recopy.Positions)
+		}
+		if err == nil {
+			err = s.send(ctx, mirrorstate.Change{EndRecopy: &mirrorstate.Recopy{Topic: name, ReplacedID: recopy.ReplacedID}})
+		}
+		if err != nil {
+			failed.add(topicErrorf(name, "give the new copy of %s the positions of its groups: %w", name, err))
 		}
 	}
-	ends, err := s.readEnds(ctx, c, topics)
-	for _, tp := range slices.SortedFunc(maps.Keys(ends), protocol.TopicPartition.Compare) {
-		copied, _ := strconv.ParseInt(mirrorstate.End.Of(img, tp.Topic, tp.Partition), 10, 64) // a partition that was added later has none
-		if ends[tp] > copied {
-			late = appendListed(late, fmt.Sprintf("%s has the offsets %d to %d only on the source", tp, copied, ends[tp]-1))
-		}
-	}
-	return late, err
+	return failed.err
 }
 
-// readEnds returns the source's high watermarks of all partitions of some topics.
-func (s *syncer) readEnds(ctx context.Context, c cluster, topics []*kmsg.MetadataResponseTopic) (map[protocol.TopicPartition]int64, error) {
-	queries := make(map[string][]offsetQuery)
-	for _, t := range topics {
-		for index := range int32(len(t.Partitions)) {
-			tp := protocol.TopicPartition{Topic: *t.Topic, Partition: index}
-			to, err := s.source.routeOf(c, t, index)
-			if err != nil {
-				return nil, fmt.Errorf("%s: %w", tp, err)
-			}
-			queries[to.address] = append(queries[to.address], offsetQuery{tp, to.epoch})
+func (s *syncer) restorePositions(ctx context.Context, img *metadata.Image, t *metadata.Topic, encoded json.RawMessage) error {
+	var positions []mirrorgroups.Position
+	if err := json.Unmarshal(encoded, &positions); err != nil {
+		return err
+	}
+	var changes []mirrorgroups.Change
+	for _, p := range positions {
+		if _, exists := t.Partition(p.Partition); exists {
+			changes = append(changes, mirrorgroups.Change{Action: mirrorgroups.Restore, Position: p})
 		}
 	}
-	ends := make(map[protocol.TopicPartition]int64)
-	for _, address := range slices.Sorted(maps.Keys(queries)) {
-		err := s.source.with(ctx, address, func(conn peer.Conn) error {
-			part, err := listOffsets(ctx, conn, latest, queries[address])
-			maps.Copy(ends, part)
-			return err
-		})
-		if err != nil {
-			return nil, err
-		}
-	}
-	return ends, nil
+	local := s.localCluster(img)
+	return mirrorgroups.ReadLocal(ctx, local, mirrorgroups.TopicIDs{t.Name: t.ID.String()}).Write(ctx, local, changes)
 }

@@ -15,30 +15,39 @@ import (
 // A mirror changes the metadata with Kafka's requests, to which it adds wire.Mirror. Each needs
 // ClusterAction, or Alter and AlterConfigs, on the cluster, and no other permission.
 //
-//	CreateTopics             on a topic: its Topic as JSON, in the state Mirroring
+//	CreateTopics             on a topic: its NewTopic as JSON, in the state Mirroring
 //	CreatePartitions         on a topic: the 16 bytes of the local topic ID
 //	IncrementalAlterConfigs  on the only resource, a topic with the mirror's name and no configs: a Change as JSON
 //
 // The response to a Change has the empty field on that resource, which shows that the controller has understood it.
 //
-// OffsetCommit with the empty field at its top level copies offsets, with the same permissions. The
-// coordinator marks what it writes, and replaces only marked offsets, so a consumer that has moved here
-// is never rewound. It reports success for an offset that it has left alone, and accepts the request
-// whatever members the group has.
+// Release bfd54c24 copies offsets with an OffsetCommit that has the empty field at its top level, with the
+// same permissions. Later releases use that only during an upgrade, and otherwise package mirrorgroups.
 
 // Change alters one mirror, entirely or not at all. Repeating it changes nothing.
 type Change struct {
 	Mirror string `json:"mirror"`
 	// Create adds the mirror, unless an equal one exists. The first finalizes Feature.
 	Create *Definition `json:"create,omitempty"`
-	// Topics, Groups and Paused replace those fields of the Definition.
-	Topics *string `json:"topics,omitempty"`
-	Groups *string `json:"groups,omitempty"`
-	Paused *bool   `json:"paused,omitempty"`
+	// Topics, Groups, Paused and Overrides replace those fields of the Definition.
+	Topics    *string            `json:"topics,omitempty"`
+	Groups    *string            `json:"groups,omitempty"`
+	Paused    *bool              `json:"paused,omitempty"`
+	Overrides *map[string]string `json:"overrides,omitempty"`
+	// AllNames and KeepsWatching qualify Topics. The first sets Definition.AllNames, and the second Definition.FormerTopics.
+	AllNames      bool `json:"allNames,omitempty"`
+	KeepsWatching bool `json:"keepsWatching,omitempty"`
 	// Delete removes the mirror, and the records of its topics. It is refused while one is not promoted.
 	Delete bool `json:"delete,omitempty"`
 
 	TopicChanges []TopicChange `json:"topicChanges,omitempty"`
+	// GroupConfigs sets configs of groups, by group and key.
+	GroupConfigs map[string]map[string]string `json:"groupConfigs,omitempty"`
+	// Problems replaces the KnownProblems.
+	Problems *[]Problem `json:"problems,omitempty"`
+	// BeginRecopy records a Recopy. EndRecopy removes the one with that topic and ReplacedID.
+	BeginRecopy *Recopy `json:"beginRecopy,omitempty"`
+	EndRecopy   *Recopy `json:"endRecopy,omitempty"`
 }
 
 // TopicChange alters a topic of the mirror. It has no effect if the topic was deleted.
@@ -51,7 +60,9 @@ type TopicChange struct {
 	CaughtUp bool `json:"caughtUp,omitempty"`
 	// FailingOver sets Topic.FailingOver, until the topic leaves the state Paused.
 	FailingOver bool `json:"failingOver,omitempty"`
-	// Configs sets keys of CopiedConfigs. From the state Closing on, it has no effect.
+	// Promoting sets Topic.Promoting in the state Paused.
+	Promoting bool `json:"promoting,omitempty"`
+	// Configs sets keys of CopiedConfigs. It has an effect only while the topic is being copied.
 	Configs map[string]string `json:"configs,omitempty"`
 	Notes   []NoteChange      `json:"notes,omitempty"`
 }
@@ -61,6 +72,8 @@ type NoteChange struct {
 	Note      Note   `json:"note"`
 	Partition int32  `json:"partition"`
 	Text      string `json:"text"`
+	// StableEnd is set with End, if transactions are open. It is no NoteChange of its own, which release bfd54c24 would refuse.
+	StableEnd *int64 `json:"stableEnd,omitempty"`
 }
 
 // MaxChangeItems is how many topics and notes a sender puts into one Change.
@@ -94,7 +107,7 @@ func (c Change) Send(ctx context.Context, do func(context.Context, kmsg.Request)
 }
 
 // Decode reads what Encode returns.
-func Decode[T Topic | Change](text []byte) (value T, _ error) {
+func Decode[T Topic | NewTopic | Change](text []byte) (value T, _ error) {
 	if err := json.Unmarshal(text, &value); err != nil {
 		return value, fmt.Errorf("decode the %T of a mirror: %w", value, err)
 	}

@@ -33,6 +33,11 @@ type MirrorReport struct {
 	// Members are all topics of the mirror that the principal may describe. HiddenTopics counts the others.
 	Members      []TopicReport `json:"members"`
 	HiddenTopics int           `json:"hiddenTopics,omitempty"`
+	// KnownProblems are those that the mirror found when it last saw its source.
+	KnownProblems []string `json:"knownProblems,omitempty"`
+	// Deleted are the topics that were promoted and then deleted here. Recopies are those that have a Recopy.
+	Deleted  []string `json:"deleted,omitempty"`
+	Recopies []string `json:"recopies,omitempty"`
 	// Sync is set by the one broker that creates the topics and copies the configs and the group offsets.
 	Sync *SyncReport `json:"sync,omitempty"`
 }
@@ -50,8 +55,10 @@ type SyncReport struct {
 	Waiting string `json:"waiting,omitempty"`
 	// Error says why the last pass or round has failed, in part or entirely.
 	Error string `json:"error,omitempty"`
-	// LateWrites names partitions of promoted topics that have more records on the source than were copied. At most 100 are listed.
+	// LateWrites names the records and topics that only the source has after a promotion. At most 100 are listed.
 	LateWrites []string `json:"lateWrites,omitempty"`
+	// Problems are the other findings that need an operator, such as groups in conflict.
+	Problems []string `json:"problems,omitempty"`
 }
 
 // TopicReport describes a mirrored topic.
@@ -94,19 +101,24 @@ type Partition struct {
 // ErrNoReport means that a broker is Kafka's, is of an earlier release, or lacks klamm.mirror.sources.dir.
 var ErrNoReport = errors.New("the broker does not support mirrors; it needs this release of klamm and klamm.mirror.sources.dir")
 
-// AskReport asks one broker for its report.
-func AskReport(ctx context.Context, broker kmsg.Requestor) (Report, error) {
+// Ask sends one of the calls of mirrors, which DescribeLogDirs carries.
+func Ask[In, Out any](ctx context.Context, broker kmsg.Requestor, call wire.Call[In, Out], in In) (none Out, _ error) {
 	req := kmsg.NewPtrDescribeLogDirsRequest()
 	req.Topics = []kmsg.DescribeLogDirsRequestTopic{} // nil would list all replicas
-	ReportCall.Ask(req, wire.Empty{})
+	call.Ask(req, in)
 	resp, err := req.RequestWith(ctx, broker)
 	if err != nil {
-		return Report{}, err
+		return none, err
 	}
 	if code := protocol.Error(resp.ErrorCode); code != protocol.None {
-		return Report{}, code
+		return none, code
 	}
-	report, err := ReportCall.Read(resp)
+	return call.Read(resp)
+}
+
+// AskReport asks one broker for its report.
+func AskReport(ctx context.Context, broker kmsg.Requestor) (Report, error) {
+	report, err := Ask(ctx, broker, ReportCall, wire.Empty{})
 	if errors.Is(err, wire.ErrNoResponse) {
 		err = ErrNoReport
 	}

@@ -21,8 +21,9 @@ func DecodeChange(text []byte) (Change, error) {
 	for _, t := range c.TopicChanges {
 		notes += len(t.Notes)
 	}
-	if err == nil && max(len(c.TopicChanges), notes) > MaxChangeItems {
-		err = fmt.Errorf("it has %d topics and %d notes, but at most %d of each are allowed", len(c.TopicChanges), notes, MaxChangeItems)
+	items := len(c.TopicChanges) + len(c.GroupConfigs)
+	if err == nil && max(items, notes) > MaxChangeItems {
+		err = fmt.Errorf("it has %d topics and %d notes, but at most %d of each are allowed", items, notes, MaxChangeItems)
 	}
 	return c, err
 }
@@ -33,7 +34,7 @@ func (c Change) Action() string {
 	if c.Create != nil {
 		verbs = append(verbs, "created")
 	}
-	if c.Topics != nil || c.Groups != nil {
+	if c.Topics != nil || c.Groups != nil || c.Overrides != nil {
 		verbs = append(verbs, "altered")
 	}
 	switch {
@@ -55,9 +56,9 @@ func Reservations(img *metadata.Image) func(topic string) (mirror string) {
 	mirrors := All(img)
 	reserves := make([]func(string) bool, len(mirrors))
 	for i, d := range mirrors {
-		matches, err := Matcher(d.Topics)
+		creates := Creator(img, d)
 		promoted := sync.OnceValue(func() bool { return isPromoted(img, d.Name) }) // it reads all topics
-		reserves[i] = func(topic string) bool { return err == nil && !IsInternal(topic) && matches(topic) && !promoted() }
+		reserves[i] = func(topic string) bool { return creates(topic) && !promoted() }
 	}
 	return func(topic string) string {
 		for i, d := range mirrors {

@@ -1,13 +1,13 @@
 package mirrorstate
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"iter"
 	"strconv"
 	"strings"
 
-	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
@@ -24,8 +24,8 @@ const (
 	MaxPatternBytes = 4096
 )
 
-// The config records. A mirror is a resource of a type that Kafka does not have, with the key
-// DefinitionKey. The other keys belong to the mirrored topic, so they end with it.
+// The config records. A mirror is a resource of a type that Kafka does not have, with DefinitionKey
+// and the keys of records.go. TopicKey and the notes belong to the mirrored topic, so they end with it.
 const (
 	ResourceType int8 = 100
 
@@ -48,6 +48,12 @@ type Definition struct {
 	Groups string `json:"groups"`
 	// Paused stops everything: records, new topics, configs and group offsets.
 	Paused bool `json:"paused,omitempty"`
+	// AllNames lets Topics select every application's topic. A mirror of release bfd54c24 lacks it, and keeps its selection.
+	AllNames bool `json:"allNames,omitempty"`
+	// FormerTopics is the pattern that a promotion of all topics has cleared. The mirror still reports what it selects.
+	FormerTopics string `json:"formerTopics,omitempty"`
+	// Overrides replace the source's values of some CopiedConfigs in all topics.
+	Overrides map[string]string `json:"overrides,omitempty"`
 }
 
 // Validate checks what does not depend on the cluster.
@@ -63,35 +69,7 @@ func (d Definition) Validate() error {
 			return err
 		}
 	}
-	return nil
-}
-
-// Matcher compiles a pattern of a Definition.
-func Matcher(pattern string) (func(name string) bool, error) {
-	if len(pattern) > MaxPatternBytes {
-		return nil, fmt.Errorf("a pattern has %d bytes, but at most %d are allowed", len(pattern), MaxPatternBytes)
-	}
-	whole, err := grammar.WholeName(pattern)
-	if err != nil {
-		return nil, fmt.Errorf("%.100q is not a regular expression, such as 'orders|shop\\..*' or '.*': %w", pattern, err)
-	}
-	return func(name string) bool { return pattern != "" && whole.MatchString(name) }, nil
-}
-
-// IsInternal reports whether a topic belongs to a cluster itself, so that no pattern selects it.
-// Brokers of other vendors do not mark all of theirs as internal.
-func IsInternal(topic string) bool {
-	return strings.HasPrefix(topic, "__") || strings.HasPrefix(topic, "_confluent") || strings.HasPrefix(topic, "_redpanda")
-}
-
-// CopiedConfigs are the topic configs whose effective values on the source become the topic's own.
-// They cannot be changed here until the topic is promoted.
-func CopiedConfigs() []string {
-	return []string{
-		"cleanup.policy", "compression.type", "delete.retention.ms", "max.compaction.lag.ms", "max.message.bytes",
-		"message.timestamp.after.max.ms", "message.timestamp.before.max.ms", "message.timestamp.type",
-		"min.cleanable.dirty.ratio", "min.compaction.lag.ms", "retention.bytes", "retention.ms",
-	}
+	return validateOverrides(d.Overrides)
 }
 
 // State is the stage of a mirrored topic. It is empty for any other topic.
@@ -125,6 +103,22 @@ type Topic struct {
 	// FailingOver is set while a failover keeps the topic paused. No group offsets are copied then, because
 	// the failover may already have closed a topic that lacks the output behind them.
 	FailingOver bool `json:"failingOver,omitempty"`
+	// Promoting is set from the pause of a promotion on, unless the copy resumes or a failover takes over.
+	Promoting bool `json:"promoting,omitempty"`
+}
+
+// IsCopying reports whether the copy has not ended yet.
+func (t Topic) IsCopying() bool { return t.State == Mirroring || t.State == Paused }
+
+// TakesRounds reports whether the periodic rounds may write the positions of groups. While a command
+// ends the copy, it writes the final positions, which a late round must not replace.
+func (t Topic) TakesRounds() bool { return t.IsCopying() && !t.FailingOver && !t.Promoting }
+
+// NewTopic is a mirror's request to create a topic.
+type NewTopic struct {
+	Topic
+	// Source is what the copy must have at least, as far as the brokers allow.
+	Source Replication `json:"source,omitzero"`
 }
 
 // Note is a kind of fact about one partition of a mirrored topic, which must outlast its leader.
@@ -140,6 +134,8 @@ const (
 	Skipped Note = "skipped"
 	// End is the log end offset at which the copy has ended, in decimal. It exists from the state Closing on.
 	End Note = "end"
+	// StableEnd is the last stable offset at that time, if it was lower. A failover has aborted the transactions from there on.
+	StableEnd Note = "stable"
 )
 
 // MaxNoteBytes limits the text of a note.
@@ -157,12 +153,12 @@ func (n Note) Of(img *metadata.Image, topic string, partition int32) string {
 }
 
 // Encode returns the JSON of a value of this package.
-func Encode[T Definition | Topic | Change](value T) []byte {
+func Encode[T Definition | Topic | NewTopic | Change | Recopy | []Problem](value T) []byte {
 	text, _ := json.Marshal(value) // numbers and strings always marshal
 	return text
 }
 
-func lookup[T Definition | Topic](img *metadata.Image, res metadata.Resource, key string) (value T, found bool) {
+func lookup[T Definition | Topic | []Problem](img *metadata.Image, res metadata.Resource, key string) (value T, found bool) {
 	text, found := img.Config(res, key)
 	if found {
 		_ = json.Unmarshal([]byte(text), &value) // the controller has written it
@@ -172,7 +168,7 @@ func lookup[T Definition | Topic](img *metadata.Image, res metadata.Resource, ke
 
 // Find returns a mirror.
 func Find(img *metadata.Image, name string) (Definition, bool) {
-	return lookup[Definition](img, metadata.Resource{Type: ResourceType, Name: name}, DefinitionKey)
+	return lookup[Definition](img, Resource(name), DefinitionKey)
 }
 
 // IsActive reports whether Feature is finalized. Otherwise there are no mirrors.
@@ -203,6 +199,12 @@ func TopicOf(img *metadata.Image, topic string) Topic {
 	return t
 }
 
+// IsMirrored reports whether a mirror has a topic, in any state. It is much cheaper than TopicOf.
+func IsMirrored(img *metadata.Image, topic string) bool {
+	_, found := img.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: topic}, TopicKey)
+	return found
+}
+
 // Topics yields the topics of all mirrors, including the promoted ones.
 func Topics(img *metadata.Image) iter.Seq2[*metadata.Topic, Topic] {
 	return func(yield func(*metadata.Topic, Topic) bool) {
@@ -215,4 +217,14 @@ func Topics(img *metadata.Image) iter.Seq2[*metadata.Topic, Topic] {
 			}
 		}
 	}
+}
+
+// SharedUntil returns the offset from which a promoted partition may lack committed records of its source,
+// given its notes. A stopped partition may differ anywhere, and one that was added later has no notes.
+func SharedUntil(noted func(Note) string) int64 {
+	if noted(Stopped) != "" {
+		return 0
+	}
+	offset, _ := strconv.ParseInt(cmp.Or(noted(StableEnd), noted(End)), 10, 64)
+	return offset
 }

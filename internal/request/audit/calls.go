@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/cluster/mirrorgroups"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/internal/wire/logreport"
 )
@@ -14,11 +15,27 @@ func (c *change) describeCall(route *wire.Route, req kmsg.Request) {
 	if !route.IsIn(req) {
 		return
 	}
+	if route == wire.ChangePositions {
+		c.describeResolution(req)
+		return
+	}
 	if route == wire.ReleaseLosses {
 		c.describeRelease(req)
 	}
 	if c.resources.count == 0 {
 		c.resources.add("%s", route.Name)
+	}
+}
+
+// describeResolution describes only the choice of a side in a conflict, because a mirror copies positions all the time.
+func (c *change) describeResolution(req kmsg.Request) {
+	write, _ := mirrorgroups.WriteCall.Decode(req) // the response has the error
+	for _, change := range write.Changes {
+		if change.Action == mirrorgroups.Replace {
+			c.resources.add("GROUP:%s %s set to the source's offset %d", change.Group, change.TopicPartition(), change.Offset)
+		} else if change.Standing == mirrorgroups.Chosen {
+			c.resources.add("GROUP:%s %s keeps its own offset", change.Group, change.TopicPartition())
+		}
 	}
 }
 

@@ -2,6 +2,8 @@ package audit
 
 import (
 	"cmp"
+	"maps"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -73,7 +75,17 @@ func (c *change) describeRefusedConfigs(resp kmsg.Response) {
 
 func (c *change) describeMirror(name string, text []byte) {
 	mirror, _ := mirrorstate.DecodeChange(text) // the response has the error
-	if action := mirror.Action(); action != "" || len(mirror.TopicChanges) == 0 {
+	before := c.resources.count
+	if r := cmp.Or(mirror.BeginRecopy, mirror.EndRecopy); r != nil {
+		c.resources.add("MIRROR:%s new copy of topic %s", name, r.Topic)
+	}
+	for _, group := range slices.Sorted(maps.Keys(mirror.GroupConfigs)) {
+		c.resources.add("MIRROR:%s configs of group %s", name, group)
+	}
+	if mirror.Problems != nil {
+		c.resources.add("MIRROR:%s problems recorded", name)
+	}
+	if action := mirror.Action(); action != "" || len(mirror.TopicChanges) == 0 && c.resources.count == before {
 		c.resources.add("MIRROR:%s %s", name, cmp.Or(action, "unchanged"))
 	}
 	for _, t := range mirror.TopicChanges {

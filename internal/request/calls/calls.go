@@ -142,12 +142,22 @@ func Require(route *wire.Route, carrier server.Handler) server.Handler {
 
 // authorize logs a denial unless the route is optional.
 func authorize(req *server.Request, route *wire.Route) error {
-	needs, allows := route.Needs, req.Authorize
+	allows := req.Authorize
 	if route.Optional {
 		allows = req.Allows
 	}
+	if !has(req, route.Needs, allows) {
+		return protocol.Errorf(protocol.ErrClusterAuthorizationFailed, "%s", route.Denial())
+	}
+	return nil
+}
+
+// Permits reports whether the client could use a route. It logs no denial.
+func Permits(req *server.Request, route *wire.Route) bool { return has(req, route.Needs, req.Allows) }
+
+func has(req *server.Request, needs wire.Permission, allows func(kmsg.ACLOperation, kmsg.ACLResourceType, string) bool) bool {
 	if needs.OrClusterAction && IsFromNode(req) {
-		return nil
+		return true
 	}
 	allowsAll := func(kind kmsg.ACLResourceType, name string) bool {
 		return !slices.ContainsFunc(needs.Operations, func(op kmsg.ACLOperation) bool { return !allows(op, kind, name) })
@@ -156,10 +166,7 @@ func authorize(req *server.Request, route *wire.Route) error {
 	if allowed && needs.AllTopicsAndGroups {
 		allowed = allowsAll(kmsg.ACLResourceTypeTopic, "*") && allowsAll(kmsg.ACLResourceTypeGroup, "*")
 	}
-	if !allowed {
-		return protocol.Errorf(protocol.ErrClusterAuthorizationFailed, "%s", route.Denial())
-	}
-	return nil
+	return allowed
 }
 
 // IsFromNode reports whether the client has ClusterAction on the cluster.

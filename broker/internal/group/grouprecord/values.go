@@ -101,6 +101,16 @@ type ShareCurrent struct {
 type ShareState struct {
 	InitializingTopics, InitializedTopics []SharePartitions
 	DeletingTopics                        []ShareTopic
+	// MirroredPartitions is klamm's own field, wire.Moved.
+	MirroredPartitions []MirroredShare `kafka:"tag=10301"`
+}
+
+// MirroredShare says where the start offset of a mirrored partition comes from. Package mirrorgroups defines the values.
+type MirroredShare struct {
+	TopicID      protocol.UUID
+	Partition    int32
+	Standing     int8
+	SourceOffset int64
 }
 
 // SharePartitions are partitions of one topic in ShareState.

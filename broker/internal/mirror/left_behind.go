@@ -1,0 +1,109 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/internal/cluster/mirrorstate"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+)
+
+// reportLeftBehind finds what the source has and the mirror does not copy. It records in the metadata what a failover
+// must say, because the source is then down, and this broker may have restarted.
+func (s *syncer) reportLeftBehind(ctx context.Context, img *metadata.Image, d mirrorstate.Definition, c cluster, failures []error) error {
+	var known, late []mirrorstate.Problem
+	var promoted []*kmsg.MetadataResponseTopic
+	for t, state := range mirrorstate.Topics(img) {
+		theirs, err := c.topic(t.Name, state.SourceID)
+		isGone, isListed := errors.Is(err, errTopicGone), c.topics[t.Name] != nil
+		switch {
+		case state.Mirror != s.name:
+		case state.State == mirrorstate.Promoted && err == nil:
+			promoted = append(promoted, theirs)
+		case state.State == mirrorstate.Promoted && isGone && isListed:
+			late = append(late, aboutTopic(t.Name, "the source has deleted the topic %s and created it again, so all of its records are only there"))
+		case state.IsCopying() && isGone && isListed:
+			known = append(known, aboutTopic(t.Name, "the source has deleted the topic %s and created it again, so the copy is that of the earlier topic"))
+		case state.IsCopying() && isGone:
+			known = append(known, aboutTopic(t.Name, "the source no longer lists the topic %s"))
+		}
+	}
+	conflicts, later := s.findUncopiedTopics(img, d, c)
+	for _, name := range later {
+		late = append(late, aboutTopic(name, "the topic %s is only on the source"))
+	}
+	for _, err := range failures {
+		// The other errors pass, or concern the whole source.
+		if _, isRefusal := errors.AsType[protocol.Error](err); isRefusal && problemOf(err).Topic != "" {
+			known = append(known, problemOf(err))
+		}
+	}
+	for _, name := range conflicts {
+		known = append(known, aboutTopic(name, "the topic %s is not copied, because another topic here has its name"))
+	}
+	ends := s.readEnds(ctx, c, promoted)
+	late = append(findLateWrites(img, ends), late...)
+	s.update(func(f *findings) {
+		f.conflicts, f.lateWrites = conflicts[:min(len(conflicts), maxListed)], late[:min(len(late), maxListed)]
+	})
+	failed := firstError{s.recordProblems(ctx, img, known)}
+	for _, t := range promoted {
+		failed.add(ends.failed[*t.Topic])
+	}
+	return failed.err
+}
+
+func aboutTopic(topic, format string) mirrorstate.Problem {
+	return mirrorstate.Problem{Topic: topic, Text: fmt.Sprintf(format, topic)}
+}
+
+// findUncopiedTopics returns the source's topics whose names are taken here, and those that it has got too late
+// for a promotion of all topics.
+func (s *syncer) findUncopiedTopics(img *metadata.Image, d mirrorstate.Definition, c cluster) (conflicts, later []string) {
+	watches := d.Watcher()
+	for _, name := range slices.Sorted(maps.Keys(c.topics)) {
+		_, exists := img.Topic(name)
+		switch {
+		case c.topics[name].IsInternal || !watches(name) || mirrorstate.WasPromoted(img, s.name, name):
+		case exists && mirrorstate.TopicOf(img, name).Mirror != s.name:
+			conflicts = append(conflicts, name)
+		case !exists && d.Topics == "":
+			later = append(later, name)
+		}
+	}
+	return conflicts, later
+}
+
+// findLateWrites names the offsets of promoted topics that consumers may get only from the source. klamm cannot
+// keep producers from writing there, or from committing a transaction that a failover has aborted here.
+func findLateWrites(img *metadata.Image, ends sourceEnds) (late []mirrorstate.Problem) {
+	for _, topic := range slices.Sorted(maps.Keys(ends.byTopic)) {
+		for index, end := range ends.byTopic[topic] {
+			from := mirrorstate.SharedUntil(func(n mirrorstate.Note) string { return n.Of(img, topic, int32(index)) })
+			if end > from {
+				late = append(late, mirrorstate.Problem{Topic: topic, Text: fmt.Sprintf("%s-%d has the offsets %d to %d only on the source", topic, index, from, end-1)})
+			}
+		}
+	}
+	return late
+}
+
+func (s *syncer) recordProblems(ctx context.Context, img *metadata.Image, problems []mirrorstate.Problem) error {
+	recorded := []mirrorstate.Problem{} // null would leave the list as it is
+	for _, p := range problems[:min(len(problems), mirrorstate.MaxProblems)] {
+		recorded = append(recorded, mirrorstate.Problem{Topic: p.Topic, Text: fmt.Sprintf("%.*s", mirrorstate.MaxNoteBytes, p.Text)})
+	}
+	if more := len(problems) - len(recorded); more > 0 {
+		recorded = append(recorded, mirrorstate.Problem{Text: fmt.Sprintf("%d more topic(s) have problems", more)})
+	}
+	if slices.Equal(recorded, mirrorstate.KnownProblems(img, s.name)) {
+		return nil
+	}
+	return s.send(ctx, mirrorstate.Change{Problems: &recorded})
+}
