@@ -61,22 +61,12 @@ func (c *Client) patternWarnings(ctx context.Context, r ConfigResource, changes 
 	return warnings
 }
 
-// addGlobWarnings checks the two patterns of a mirror. The plan reports the errors of the listings elsewhere.
-func (p *MirrorPlan) addGlobWarnings(ctx context.Context, source *Client) {
+// addGlobWarnings checks the two patterns of a mirror.
+func (p *MirrorPlan) addGlobWarnings(compared *comparison) {
 	ofTopics := globWarnings("--topics", p.TopicPattern, func() []string {
-		resp, err := source.matchingTopics(ctx, ".*")
-		if err != nil {
-			return nil
-		}
-		return sortedTopicNames(resp.Topics)
+		return slices.DeleteFunc(sortedTopicNames(compared.there.Topics), compared.definition.Excludes)
 	})
-	ofGroups := globWarnings("--groups", p.GroupPattern, func() (ids []string) {
-		groups, _ := source.Groups(ctx)
-		for _, g := range groups {
-			ids = append(ids, g.ID)
-		}
-		return ids
-	})
+	ofGroups := globWarnings("--groups", p.GroupPattern, func() []string { return compared.sourceGroups.Unselected })
 	p.Warnings = append(append(p.Warnings, ofTopics...), ofGroups...)
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -21,6 +22,21 @@ import (
 type MirrorSettings struct {
 	Name           string
 	Topics, Groups *string
+	// TopicConfigs changes the values that override the source's in all topics. A nil value follows the source again.
+	TopicConfigs *ConfigChanges
+}
+
+// overrides returns a mirror's overrides after the changes.
+func (s MirrorSettings) overrides(before map[string]string) map[string]string {
+	after := make(map[string]string)
+	maps.Copy(after, before)
+	for key, value := range *cmp.Or(s.TopicConfigs, &ConfigChanges{}) {
+		delete(after, key)
+		if value != nil {
+			after[key] = *value
+		}
+	}
+	return after
 }
 
 // MirrorPlan is what a new or altered mirror will copy.
@@ -36,35 +52,40 @@ type MirrorPlan struct {
 	// MissingPermissions are those of the source's client, which may differ from the brokers'.
 	MissingPermissions []string `json:"missingPermissions"`
 	// Users are the source's SCRAM users that this cluster lacks. Their passwords cannot be copied.
-	Users    []string `json:"users"`
+	Users []string `json:"users"`
+	// Warnings include the differences that CompareMirror finds.
 	Warnings []string `json:"warnings"`
 
-	change mirrorstate.Change
+	change    mirrorstate.Change
+	overrides map[string]string
 }
 
 // TopicToMirror is a topic of the source.
 type TopicToMirror struct {
 	Name       string `json:"name"`
 	Partitions int    `json:"partitions"`
-	// Bytes is the size of one replica of each partition, or -1 if it is unknown.
+	// Bytes is the size of one replica of each partition, or -1 if it is unknown. It lacks what the source keeps in remote storage.
 	Bytes int64 `json:"bytes"`
 	// New is set unless the mirror has the topic already.
 	New bool `json:"new"`
+	// Replicas are those that the copy has or will get.
+	SourceReplicas int `json:"sourceReplicas"`
+	Replicas       int `json:"replicas"`
 }
 
 // PlanMirror describes a new mirror of the source. It changes nothing.
 func (c *Client) PlanMirror(ctx context.Context, source *Client, s MirrorSettings) (*MirrorPlan, error) {
-	d := mirrorstate.Definition{Name: s.Name, Topics: text(s.Topics), Groups: text(s.Groups)}
+	d := mirrorstate.Definition{Name: s.Name, Topics: text(s.Topics), Groups: text(s.Groups), AllNames: true, Overrides: s.overrides(nil)}
 	m, err := c.Mirror(ctx, s.Name)
 	switch {
 	case errors.Is(err, errNoMirror):
 		m = &Mirror{}
 	case err != nil:
 		return nil, err
-	case m.TopicPattern != d.Topics || m.GroupPattern != d.Groups:
-		return nil, fmt.Errorf("mirror %s exists with other patterns; change them with klamm mirror alter", s.Name)
+	case m.TopicPattern != d.Topics || m.GroupPattern != d.Groups || !maps.Equal(m.TopicConfigs, d.Overrides):
+		return nil, fmt.Errorf("mirror %s exists with other patterns or configs; change them with klamm mirror alter", s.Name)
 	default:
-		d.Paused = m.Paused
+		d = m.definition
 	}
 	if d.ClusterID, err = source.checkIsSourceOf(ctx, m); err != nil {
 		return nil, err
@@ -79,14 +100,24 @@ func (c *Client) PlanMirror(ctx context.Context, source *Client, s MirrorSetting
 	return c.planMirror(ctx, source, m, d, mirrorstate.Change{Mirror: s.Name, Create: &d})
 }
 
-// PlanMirrorChange describes a mirror with other patterns. It changes nothing.
+// PlanMirrorChange describes a mirror with other settings. It changes nothing.
 func (c *Client) PlanMirrorChange(ctx context.Context, source *Client, s MirrorSettings) (*MirrorPlan, error) {
 	m, err := c.mirrorOf(ctx, source, s.Name)
 	if err != nil {
 		return nil, err
 	}
-	d := mirrorstate.Definition{Name: m.Name, ClusterID: m.SourceClusterID, Topics: *cmp.Or(s.Topics, &m.TopicPattern), Groups: *cmp.Or(s.Groups, &m.GroupPattern)}
-	return c.planMirror(ctx, source, m, d, mirrorstate.Change{Mirror: s.Name, Topics: s.Topics, Groups: s.Groups})
+	d, change := m.definition, mirrorstate.Change{Mirror: s.Name, Topics: s.Topics, Groups: s.Groups}
+	if s.Topics != nil {
+		d.Topics, d.FormerTopics, d.AllNames, change.AllNames = *s.Topics, "", true, true
+	}
+	if s.Groups != nil {
+		d.Groups = *s.Groups
+	}
+	if s.TopicConfigs != nil {
+		d.Overrides = s.overrides(d.Overrides)
+		change.Overrides = &d.Overrides
+	}
+	return c.planMirror(ctx, source, m, d, change)
 }
 
 // mirrorOf returns a mirror, unless its source is another cluster.
@@ -126,66 +157,29 @@ func onSource(err error) error {
 	return fmt.Errorf("the source: %w", err)
 }
 
-// matchingTopics returns the brokers, and the topics that a mirror's pattern selects, with the principal's permissions.
-func (c *Client) matchingTopics(ctx context.Context, pattern string) (*kmsg.MetadataResponse, error) {
-	matches, err := mirrorstate.Matcher(pattern)
-	if err != nil {
-		return nil, err
-	}
-	return call(ctx, c, func(ctx context.Context) (*kmsg.MetadataResponse, error) {
-		resp, err := (&kmsg.MetadataRequest{IncludeTopicAuthorizedOperations: true}).RequestWith(ctx, c.respondingBroker(ctx))
-		if err != nil {
-			return nil, err
-		}
-		resp.Topics = slices.DeleteFunc(resp.Topics, func(t topicMetadata) bool {
-			return t.IsInternal || mirrorstate.IsInternal(text(t.Topic)) || !matches(text(t.Topic))
-		})
-		slices.SortFunc(resp.Topics, func(a, b topicMetadata) int { return cmp.Compare(text(a.Topic), text(b.Topic)) })
-		return resp, nil
-	})
-}
-
-// matchingGroups returns the groups that a mirror's pattern selects.
-func (c *Client) matchingGroups(ctx context.Context, pattern string) ([]GroupSummary, error) {
-	matches, err := mirrorstate.Matcher(pattern)
-	if err != nil || pattern == "" {
-		return nil, err
-	}
-	groups, err := call(ctx, c, c.provenGroups)
-	return slices.DeleteFunc(groups, func(g GroupSummary) bool { return !matches(g.ID) }), err
-}
-
 func (c *Client) planMirror(ctx context.Context, source *Client, m *Mirror, d mirrorstate.Definition, change mirrorstate.Change) (*MirrorPlan, error) {
 	if err := d.Validate(); err != nil {
 		return nil, err
 	}
 	p := &MirrorPlan{
-		Name: d.Name, SourceClusterID: d.ClusterID, TopicPattern: d.Topics, GroupPattern: d.Groups, change: change,
+		Name: d.Name, SourceClusterID: d.ClusterID, TopicPattern: d.Topics, GroupPattern: d.Groups, change: change, overrides: d.Overrides,
 		Topics: []TopicToMirror{}, Groups: []string{}, Conflicts: []string{}, MissingPermissions: []string{}, Users: []string{}, Warnings: []string{},
 	}
-	there, err := source.matchingTopics(ctx, d.Topics)
-	if err != nil {
-		return nil, onSource(err)
-	}
-	here, err := c.matchingTopics(ctx, d.Topics)
+	compared, err := c.compareWithSource(ctx, source, m, d, nil)
 	if err != nil {
 		return nil, err
 	}
-	p.addTopics(m, there.Topics, here.Topics, source.logSizes(ctx, there.Brokers))
-	p.addGlobWarnings(ctx, source)
-	p.addViolations(ctx, c, source)
-	groups, err := source.matchingGroups(ctx, d.Groups)
-	for _, g := range groups {
-		p.Groups = append(p.Groups, g.ID)
+	p.addTopics(compared, source.logSizes(ctx, compared.there.Brokers))
+	p.addGlobWarnings(compared)
+	p.addViolations(ctx, c, compared.topics)
+	for _, g := range compared.sourceGroups.Groups {
+		p.Groups = append(p.Groups, g.Name)
 	}
-	switch {
-	case d.Groups == "":
-		p.warnf("no group offsets are copied; --groups '.*' copies all")
-	case err != nil:
-		p.warnf("the list of the source's groups is incomplete: %v", err)
-	case len(groups) == 0:
+	if d.Groups != "" && len(p.Groups) == 0 {
 		p.warnf("no group matches yet; the source hides those for which the principal lacks Describe")
 	}
+	// The plan has fields of its own for these kinds.
+	p.Warnings = append(p.Warnings, compared.texts(differenceNameConflict, differenceNotCreated)...)
 	p.addUsers(ctx, c, source)
 	return p, nil
 }
@@ -194,13 +188,17 @@ func (p *MirrorPlan) warnf(format string, args ...any) {
 	p.Warnings = append(p.Warnings, fmt.Sprintf(format, args...))
 }
 
-// logSizes returns the size of each topic, or nothing if the brokers do not tell.
-func (c *Client) logSizes(ctx context.Context, running []kmsg.MetadataResponseBroker) map[string]int64 {
+func (c *Client) usageOf(ctx context.Context, running []kmsg.MetadataResponseBroker) (*DiskUsage, error) {
 	var brokers []Broker
 	for _, b := range running {
 		brokers = append(brokers, Broker{ID: b.NodeID})
 	}
-	usage, err := c.diskUsage(ctx, brokers, nil, brokerTimeout)
+	return c.diskUsage(ctx, brokers, nil, brokerTimeout)
+}
+
+// logSizes returns the size of each topic, or nothing if the brokers do not tell.
+func (c *Client) logSizes(ctx context.Context, running []kmsg.MetadataResponseBroker) map[string]int64 {
+	usage, err := c.usageOf(ctx, running)
 	if err != nil {
 		return nil
 	}
@@ -211,24 +209,29 @@ func (c *Client) logSizes(ctx context.Context, running []kmsg.MetadataResponseBr
 	return sizes
 }
 
-func (p *MirrorPlan) addTopics(m *Mirror, there, here []topicMetadata, sizes map[string]int64) {
-	taken, matching, denied := make(map[string]bool), make(map[string]bool), make(map[kmsg.ACLOperation][]string)
-	for _, t := range here {
-		taken[text(t.Topic)] = true
-	}
+func (p *MirrorPlan) addTopics(compared *comparison, sizes map[string]int64) {
 	needed := []kmsg.ACLOperation{kmsg.ACLOperationRead, kmsg.ACLOperationDescribeConfigs}
-	for _, t := range there {
-		name := text(t.Topic)
-		matching[name] = true
-		if taken[name] && m.topic(name) == nil {
-			p.Conflicts = append(p.Conflicts, name)
+	selects, denied := compared.definition.Selector(), make(map[kmsg.ACLOperation][]string)
+	var kept []string
+	for _, t := range compared.topics {
+		switch {
+		case t.there == nil || !selects(t.name):
+			if t.mirrored != nil && !t.mirrored.in(mirrorstate.Promoted) {
+				kept = append(kept, t.name)
+			}
+			continue
+		case t.fate == nameIsTaken:
+			p.Conflicts = append(p.Conflicts, t.name)
 			continue
 		}
-		p.Topics = append(p.Topics, TopicToMirror{name, len(t.Partitions), sizeOf(sizes, name), m.topic(name) == nil})
+		p.Topics = append(p.Topics, TopicToMirror{
+			Name: t.name, Partitions: len(t.there.Partitions), Bytes: sizeOf(sizes, t.name), New: t.mirrored == nil,
+			SourceReplicas: t.sourceReplication.Replicas, Replicas: t.replication.Replicas,
+		})
 		for _, operation := range needed {
 			// Kafka before 2.3 does not report permissions.
-			if t.AuthorizedOperations != math.MinInt32 && t.AuthorizedOperations&(1<<operation) == 0 {
-				denied[operation] = append(denied[operation], name)
+			if allowed := t.there.AuthorizedOperations; allowed != math.MinInt32 && allowed&(1<<operation) == 0 {
+				denied[operation] = append(denied[operation], t.name)
 			}
 		}
 	}
@@ -237,14 +240,8 @@ func (p *MirrorPlan) addTopics(m *Mirror, there, here []topicMetadata, sizes map
 			p.MissingPermissions = append(p.MissingPermissions, fmt.Sprintf("%v on %s", operation, some(denied[operation])))
 		}
 	}
-	if len(there) == 0 && p.TopicPattern != "" {
+	if len(p.Topics)+len(p.Conflicts) == 0 && p.TopicPattern != "" {
 		p.warnf("no topic matches yet; the pattern must match a whole name, and the source hides the topics for which the principal lacks Describe")
-	}
-	var kept []string
-	for _, t := range m.Topics {
-		if !matching[t.Name] && !t.in(mirrorstate.Promoted) {
-			kept = append(kept, t.Name)
-		}
 	}
 	if len(kept) > 0 {
 		p.warnf("these topics do not match, but stay in the mirror until you promote or delete them: %s", some(kept))
@@ -277,6 +274,9 @@ func (c *Client) ApplyMirror(ctx context.Context, p *MirrorPlan) error {
 	if err := c.changeMirror(ctx, p.change); err != nil {
 		return err
 	}
+	if err := c.awaitOverrides(ctx, p); err != nil {
+		return err
+	}
 	brokers, _ := c.Brokers(ctx) // without them, one report is enough
 	brokers = slices.DeleteFunc(brokers, func(b Broker) bool { return b.Fenced })
 	return c.awaitChange(ctx, p.Name, firstReportsTimeout, func(m *Mirror) (bool, error) {
@@ -294,6 +294,19 @@ func (c *Client) ApplyMirror(ctx context.Context, p *MirrorPlan) error {
 			return false, fmt.Errorf("mirror %s exists, but does not work yet: %s; the brokers keep trying, and reread %[1]s.properties in klamm.mirror.sources.dir when it changes", m.Name, errs[0])
 		}
 		return m.Paused || m.sync != nil && m.sync.TopicsMs > 0, nil
+	})
+}
+
+// awaitOverrides fails if the brokers do not show the plan's overrides, which release bfd54c24 ignores.
+func (c *Client) awaitOverrides(ctx context.Context, p *MirrorPlan) error {
+	if len(p.overrides) == 0 && p.change.Overrides == nil {
+		return nil
+	}
+	return c.awaitMirror(ctx, p.Name, firstReportsTimeout, func(m *Mirror) (string, error) {
+		if maps.Equal(m.TopicConfigs, p.overrides) {
+			return "", nil
+		}
+		return "the mirror does not have the topic configs, which need this release on all nodes", nil
 	})
 }
 
@@ -356,7 +369,7 @@ func (c *Client) PauseMirror(ctx context.Context, name string) error {
 }
 
 // ResumeMirror continues the copy, also of the topics that an unfinished promotion has paused. It
-// removes the notes of skipped offsets that the status has.
+// removes the notes of skipped offsets that the status has, and gives up a Recopy that has not deleted its topic.
 func (c *Client) ResumeMirror(ctx context.Context, m *Mirror) error {
 	change := mirrorstate.Change{Mirror: m.Name, Paused: new(false)}
 	for _, t := range m.Topics {
@@ -375,6 +388,13 @@ func (c *Client) ResumeMirror(ctx context.Context, m *Mirror) error {
 	}
 	if err := c.changeMirror(ctx, change); err != nil {
 		return err
+	}
+	for _, name := range m.recopies {
+		if t := m.topic(name); t != nil {
+			if err := c.cancelRecopy(ctx, m.Name, name, t.id); err != nil {
+				return err
+			}
+		}
 	}
 	return c.awaitChange(ctx, m.Name, brokerTimeout, func(now *Mirror) (bool, error) {
 		return !now.Paused && (len(change.TopicChanges) == 0 || now.offset > m.offset), nil

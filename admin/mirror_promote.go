@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"time"
 
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/cluster/mirrorgroups"
 	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 )
 
@@ -109,24 +111,21 @@ func (c *Client) PlanPromotion(ctx context.Context, source *Client, o PromotionO
 	if err := p.checkCopy(); err != nil {
 		return nil, err
 	}
-	if p.quiet, err = p.readSource(ctx); err != nil {
+	compared, err := p.compare(ctx, differenceRetention)
+	if err != nil {
 		return nil, err
 	}
-	if len(p.copying()) == 0 {
-		return p, nil
+	p.quiet = &sourceState{compared.highWatermarks(), compared.sourceGroups.Positions}
+	if len(p.copying()) > 0 {
+		if !wait.Sleep(ctx, o.Quiet) {
+			return nil, ctx.Err()
+		}
+		compared, err = p.compare(ctx)
+		if err != nil {
+			return nil, err
+		}
 	}
-	if !wait.Sleep(ctx, o.Quiet) {
-		return nil, ctx.Err()
-	}
-	if err := cmp.Or(p.checkSourceUnchanged(ctx), p.await(ctx, func() (string, error) { return "", nil })); err != nil {
-		return nil, err
-	}
-	if m.GroupPattern == "" {
-		p.warnf("the mirror copies no group offsets; add them with klamm mirror alter %s --groups", m.Name)
-	}
-	if o.All && len(m.Conflicts) > 0 {
-		p.warnf("these topics of the source were never copied, because other topics here have their names: %s", some(m.Conflicts))
-	}
+	p.Warnings = append(p.Warnings, compared.texts(differenceGroupConfig)...) // Run copies those
 	return p, nil
 }
 
@@ -136,52 +135,28 @@ func (p *Promotion) checkCopy() error {
 		if p.status.Paused {
 			return fmt.Errorf("mirror %s is paused; run klamm mirror resume %[1]s first", p.Mirror)
 		}
-		for _, part := range t.Partitions {
-			switch name := (topicIndex{t.Name, part.Partition}); {
-			case part.Stopped != "":
-				return fmt.Errorf("%s has stopped: %s; delete the topic here to copy it again, or keep it as it is with klamm mirror failover", name, part.Stopped)
-			case part.Unverified != "":
-				return fmt.Errorf("%s is unverified: %s; run klamm mirror verify %s %s first", name, part.Unverified, p.Mirror, t.Name)
-			case part.Leader < 0:
-				return fmt.Errorf("%s: %w", name, errNoLeader)
-			}
+		if slices.Contains(p.status.recopies, t.Name) {
+			return fmt.Errorf("the new copy of %s has not begun; run klamm mirror recopy again, or give it up with klamm mirror resume %s", t.Name, p.Mirror)
+		}
+		if err := t.checkPartitions(p.Mirror); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-// PlanFailover describes what topics may lack if they become writable without the source. It changes nothing.
-func (c *Client) PlanFailover(ctx context.Context, o PromotionOptions) (*Promotion, error) {
-	m, err := c.Mirror(ctx, o.Mirror)
-	if err != nil {
-		return nil, err
-	}
-	p, err := c.newPromotion(m, o)
-	if err != nil {
-		return nil, err
-	}
-	p.Failover = true
-	var first, open []string
-	for _, t := range p.copying() {
-		if !t.CaughtUp {
-			first = append(first, t.Name)
-		}
-		for _, part := range t.Partitions {
-			if part.OpenTransactions > 0 {
-				open = append(open, topicIndex{t.Name, part.Partition}.String())
-			}
+func (t *MirrorTopic) checkPartitions(mirror string) error {
+	for _, part := range t.Partitions {
+		switch name := (topicIndex{t.Name, part.Partition}); {
+		case part.Stopped != "":
+			return fmt.Errorf("%s has stopped: %s; copy the topic again with klamm mirror recopy, or keep it as it is with klamm mirror failover", name, part.Stopped)
+		case part.Unverified != "":
+			return fmt.Errorf("%s is unverified: %s; run klamm mirror verify %s %s first", name, part.Unverified, mirror, t.Name)
+		case part.Leader < 0:
+			return fmt.Errorf("%s: %w", name, errNoLeader)
 		}
 	}
-	if len(first) > 0 {
-		p.warnf("the first copy of these topics has not ended, so they have no group offsets, and consumers of other topics may skip input whose output they lack: %s", some(first))
-	}
-	if len(open) > 0 {
-		p.warnf("the open transactions of these partitions will be aborted: %s", some(open))
-	}
-	if len(p.copying()) > 0 {
-		p.warnf("a failover can commit a transaction in one partition and abort it in another; use klamm restore if atomicity matters more than recency")
-	}
-	return p, nil
+	return nil
 }
 
 // waitNotice is the time between two calls of OnWait.
@@ -204,6 +179,10 @@ func (p *Promotion) await(ctx context.Context, pending func() (reason string, _ 
 		}
 		return reason, err
 	})
+}
+
+func (p *Promotion) refresh(ctx context.Context) error {
+	return p.await(ctx, func() (string, error) { return "", nil })
 }
 
 // update takes the topics from a newer status. A promotion must not report success for a topic that
@@ -240,6 +219,7 @@ func (p *Promotion) send(ctx context.Context, change mirrorstate.Change) error {
 	}
 	for i, t := range change.TopicChanges {
 		change.TopicChanges[i].FailingOver = p.Failover && t.State == mirrorstate.Paused
+		change.TopicChanges[i].Promoting = !p.Failover && t.State == mirrorstate.Paused
 	}
 	change.Mirror, p.floor = p.Mirror, p.status.offset
 	return p.c.changeMirror(ctx, change)
@@ -251,12 +231,20 @@ func moveTo(state mirrorstate.State, topics ...*MirrorTopic) (changes []mirrorst
 		change := mirrorstate.TopicChange{ID: t.id, State: state}
 		for _, part := range t.Partitions {
 			if state == mirrorstate.Closing {
-				change.Notes = append(change.Notes, mirrorstate.NoteChange{Note: mirrorstate.End, Partition: part.Partition, Text: strconv.FormatInt(part.LogEndOffset, 10)})
+				change.Notes = append(change.Notes, part.endNote())
 			}
 		}
 		changes = append(changes, change)
 	}
 	return changes
+}
+
+func (p MirrorPartition) endNote() mirrorstate.NoteChange {
+	note := mirrorstate.NoteChange{Note: mirrorstate.End, Partition: p.Partition, Text: strconv.FormatInt(p.LogEndOffset, 10)}
+	if p.OpenTransactions > 0 {
+		note.StableEnd = &p.lastStableOffset
+	}
+	return note
 }
 
 // unsettled says why a topic's leaders have not all done what the state asks for, or returns "".
@@ -277,12 +265,12 @@ func (p *Promotion) unsettled(t *MirrorTopic, state mirrorstate.State) string {
 // Run makes the topics writable. A promotion that is refused leaves them mirroring. A failover
 // opens the topics that it can, and names the others in its error.
 func (p *Promotion) Run(ctx context.Context) error {
-	if err := p.await(ctx, func() (string, error) { return "", nil }); err != nil {
+	if err := p.refresh(ctx); err != nil {
 		return err
 	}
 	var change mirrorstate.Change
 	if p.options.All {
-		change.Topics = new("")
+		change.Topics, change.KeepsWatching = new(""), true
 	}
 	switch copying := p.copying(); {
 	case p.Failover:
@@ -315,6 +303,7 @@ func (p *Promotion) open(ctx context.Context) error {
 		}
 		var change mirrorstate.Change
 		var waiting, offline []string
+		var closing []*MirrorTopic
 		for _, t := range p.Topics {
 			state := cmp.Or(sent[t.Name], mirrorstate.State(t.State))
 			if t.in(mirrorstate.Promoted) {
@@ -334,7 +323,7 @@ func (p *Promotion) open(ctx context.Context) error {
 				continue
 			case reason != "":
 			case state == mirrorstate.Paused:
-				next = mirrorstate.Closing
+				next, closing = mirrorstate.Closing, append(closing, t)
 			case state == mirrorstate.Closing:
 				next = mirrorstate.Promoted
 			default:
@@ -348,6 +337,7 @@ func (p *Promotion) open(ctx context.Context) error {
 		if len(waiting) == 0 && len(offline) > 0 {
 			return "", errors.New(some(offline))
 		}
+		p.secureGroups(ctx, closing)
 		return some(append(waiting, offline...)), p.send(ctx, change)
 	})
 }
@@ -361,15 +351,12 @@ func (p *Promotion) finishCopy(ctx context.Context) error {
 	if err := p.send(ctx, mirrorstate.Change{TopicChanges: moveTo(mirrorstate.Mirroring, p.topicsIn(mirrorstate.Paused)...)}); err != nil {
 		return err
 	}
-	if err := p.checkSourceUnchanged(ctx); err != nil {
-		return err
-	}
 	if err := p.await(ctx, p.lagging); err != nil {
 		return err
 	}
 	pause := moveTo(mirrorstate.Paused, p.copying()...)
 	for i := range pause {
-		pause[i].CaughtUp = true // a round of group offsets would leave the topic out otherwise
+		pause[i].CaughtUp = true // the topic has all records, whether or not a pass has seen that
 	}
 	err := p.send(ctx, mirrorstate.Change{TopicChanges: pause})
 	if err == nil {
@@ -413,10 +400,10 @@ func (p *Promotion) lagging() (string, error) {
 	return fmt.Sprintf("%d offset(s) are not copied yet; %s", lag, first), nil
 }
 
-// checkPaused waits for the final group offsets, and compares the clusters a last time.
+// checkPaused compares the clusters a last time, and gives the groups their final positions and configs. It does not wait
+// for the records of other topics, as a round does, because the source still has those.
 func (p *Promotion) checkPaused(ctx context.Context) error {
-	var paused *mirrorSync // the first report since the pause of the broker that copies the offsets
-	settled := func() (string, error) {
+	err := p.await(ctx, func() (string, error) {
 		if err := p.checkCopy(); err != nil {
 			return "", err
 		}
@@ -429,32 +416,30 @@ func (p *Promotion) checkPaused(ctx context.Context) error {
 			}
 		}
 		return "", nil
-	}
-	pausedOffset := int64(-1)
-	err := p.await(ctx, func() (string, error) {
-		if reason, err := settled(); reason != "" || err != nil || p.status.GroupPattern == "" {
-			return reason, err
-		}
-		if pausedOffset < 0 {
-			pausedOffset = p.status.offset
-		}
-		now := p.status.sync
-		if now == nil || now.offset < pausedOffset {
-			return "no broker copies the group offsets", nil
-		}
-		if paused == nil || paused.broker != now.broker {
-			paused = now
-		}
-		if now.OffsetsMs <= paused.nowMs {
-			return "the last group offsets are not copied yet: " + cmp.Or(now.Error, now.Waiting, "the next round has not ended"), nil
-		}
-		return "", nil
 	})
-	if err == nil {
-		err = p.copyShareOffsets(ctx)
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		err = p.checkSourceUnchanged(ctx)
+	compared, err := p.compare(ctx)
+	if err != nil {
+		return err
 	}
-	return err
+	for _, group := range slices.Sorted(maps.Keys(compared.missingConfigs)) {
+		configs := map[string]map[string]string{group: compared.missingConfigs[group]}
+		if err := p.c.changeMirror(ctx, mirrorstate.Change{Mirror: p.Mirror, GroupConfigs: configs}); err != nil {
+			return err
+		}
+	}
+	var conflicts []mirrorgroups.Position
+	err = p.c.withCoordinators(ctx, p.c.cfg.Timeout, func(cluster mirrorgroups.Cluster) (err error) {
+		conflicts, err = mirrorgroups.Finish(ctx, cluster, topicIDs(p.copying()), compared.sourceGroups)
+		return err
+	})
+	switch {
+	case err != nil:
+		return fmt.Errorf("write the final group offsets: %w", err)
+	case len(conflicts) > 0:
+		return errors.New(conflicts[0].ConflictText(p.Mirror))
+	}
+	return nil
 }

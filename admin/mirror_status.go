@@ -26,6 +26,8 @@ type Mirror struct {
 	TopicPattern    string `json:"topicPattern"`
 	GroupPattern    string `json:"groupPattern"`
 	Paused          bool   `json:"paused"`
+	// TopicConfigs override the source's values in all topics.
+	TopicConfigs map[string]string `json:"topicConfigs,omitempty"`
 	// Topics are sorted by name. HiddenTopics counts those that the principal may not describe.
 	Topics         []*MirrorTopic `json:"topics"`
 	HiddenTopics   int            `json:"hiddenTopics"`
@@ -37,10 +39,16 @@ type Mirror struct {
 	Waiting      string `json:"waiting,omitempty"`
 	// Conflicts are topics that match the pattern, but whose names other topics have here.
 	Conflicts []string `json:"conflicts"`
-	// LateWrites are promoted partitions that have more records on the source than were copied.
+	// LateWrites name the records and topics that only the source has after a promotion.
 	LateWrites []string `json:"lateWrites"`
 	// Problems are those of the whole mirror. Each topic has its own.
 	Problems []string `json:"problems"`
+	// LastKnownProblems are those that the mirror found when it last saw its source. They outlast an outage of either cluster.
+	LastKnownProblems []string `json:"lastKnownProblems"`
+
+	definition mirrorstate.Definition
+	// deleted are the topics that were promoted and then deleted here, and recopies those whose new copy has not begun.
+	deleted, recopies []string
 
 	offset int64 // of the newest metadata that a broker has reported
 	// reporters counts the brokers that know the mirror, and brokerErrors are theirs.
@@ -81,6 +89,8 @@ type MirrorTopic struct {
 
 	id, sourceID string
 	ageMs        int64
+	// staysDeleted is set if the topic has the record of mirrorstate.PromotedKey.
+	staysDeleted bool
 }
 
 // MirrorPartition is a partition of a mirror.
@@ -107,10 +117,14 @@ type MirrorPartition struct {
 	CopyEnd int64 `json:"copyEnd"`
 
 	// These are from the leader's report. The state is empty without one.
-	epoch   int32
-	state   mirrorstate.State
-	offset  int64
-	settled bool
+	epoch            int32
+	state            mirrorstate.State
+	offset           int64
+	settled          bool
+	lastStableOffset int64
+
+	// sharedUntil is mirrorstate.SharedUntil.
+	sharedUntil int64
 }
 
 // IsHealthy reports whether nothing needs an operator.
@@ -140,6 +154,9 @@ func (m *Mirror) topic(name string) *MirrorTopic {
 func (t *MirrorTopic) in(states ...mirrorstate.State) bool {
 	return slices.Contains(states, mirrorstate.State(t.State))
 }
+
+// isCopying reports whether the topic's copy has not ended yet.
+func (t *MirrorTopic) isCopying() bool { return t.in(mirrorstate.Mirroring, mirrorstate.Paused) }
 
 // Mirrors returns the status of all mirrors, by name. It needs Describe on the cluster.
 func (c *Client) Mirrors(ctx context.Context) ([]*Mirror, error) {
@@ -247,6 +264,8 @@ func mergeMirrors(reports []mirrorstate.Report, missing []string, topics map[str
 		m := &Mirror{
 			Name: defined.Name, SourceClusterID: defined.ClusterID, TopicPattern: defined.Topics, GroupPattern: defined.Groups, Paused: defined.Paused,
 			Topics: []*MirrorTopic{}, HiddenTopics: defined.HiddenTopics, OffsetsAgeMs: -1, Conflicts: []string{}, LateWrites: []string{}, offset: newest.Offset,
+			TopicConfigs: defined.Overrides, LastKnownProblems: nonNil(defined.KnownProblems),
+			definition: defined.Definition, deleted: defined.Deleted, recopies: defined.Recopies,
 		}
 		for _, t := range defined.Members {
 			m.Topics = append(m.Topics, newMirrorTopic(t, topics[t.Name], newest.NowMs))
@@ -268,31 +287,30 @@ func mergeMirrors(reports []mirrorstate.Report, missing []string, topics map[str
 
 func newMirrorTopic(r mirrorstate.TopicReport, current topicMetadata, nowMs int64) *MirrorTopic {
 	t := &MirrorTopic{Name: r.Name, State: string(r.State), CaughtUp: r.CaughtUp, id: r.ID, sourceID: r.SourceID, ageMs: nowMs - r.StartMs}
+	t.staysDeleted = r.Promoting && r.State == mirrorstate.Promoted
+	type noteKey struct {
+		note      mirrorstate.Note
+		partition int32
+	}
+	notes := make(map[noteKey]string)
+	for _, n := range r.Notes {
+		notes[noteKey{n.Note, n.Partition}] = n.Text
+	}
 	for i := range r.NumPartitions {
-		p := MirrorPartition{Partition: int32(i), Leader: -1, LogStartOffset: -1, LogEndOffset: -1, Lag: -1, LastKnownLag: -1, BehindMs: -1, CopyEnd: -1}
+		noted := func(n mirrorstate.Note) string { return notes[noteKey{n, int32(i)}] }
+		p := MirrorPartition{
+			Partition: int32(i), Leader: -1, LogStartOffset: -1, LogEndOffset: -1, Lag: -1, LastKnownLag: -1, BehindMs: -1, CopyEnd: -1,
+			Stopped: noted(mirrorstate.Stopped), Unverified: noted(mirrorstate.Unverified), Skipped: noted(mirrorstate.Skipped),
+		}
+		// An interrupted promotion leaves this note on a topic that continues.
+		if end, err := strconv.ParseInt(noted(mirrorstate.End), 10, 64); err == nil && !r.IsCopying() {
+			p.CopyEnd, p.sharedUntil = end, mirrorstate.SharedUntil(noted)
+		}
 		if i < len(current.Partitions) && topicID(current) == r.ID {
 			// The report of a deposed leader does not count, even if its successor has sent none.
 			p.Leader, p.epoch = current.Partitions[i].Leader, current.Partitions[i].LeaderEpoch
 		}
 		t.Partitions = append(t.Partitions, p)
-	}
-	for _, n := range r.Notes {
-		if n.Partition < 0 || int(n.Partition) >= len(t.Partitions) {
-			continue
-		}
-		switch p := &t.Partitions[n.Partition]; n.Note {
-		case mirrorstate.Stopped:
-			p.Stopped = n.Text
-		case mirrorstate.Unverified:
-			p.Unverified = n.Text
-		case mirrorstate.Skipped:
-			p.Skipped = n.Text
-		case mirrorstate.End:
-			// An interrupted promotion leaves this note on a topic that continues.
-			if end, err := strconv.ParseInt(n.Text, 10, 64); err == nil && t.in(mirrorstate.Closing, mirrorstate.Promoted) {
-				p.CopyEnd = end
-			}
-		}
 	}
 	return t
 }
@@ -319,7 +337,7 @@ func (m *Mirror) add(from mirrorstate.Report, r mirrorstate.MirrorReport) {
 			p := &t.Partitions[led.Partition]
 			p.Leader, p.epoch, p.state, p.offset, p.settled = from.Broker, led.LeaderEpoch, member.State, from.Offset, led.Settled
 			p.LogStartOffset, p.LogEndOffset, p.BehindMs, p.OpenTransactions, p.Error = led.LogStartOffset, led.LogEndOffset, led.BehindMs, led.OpenTransactions, led.Error
-			p.Lag, p.LastKnownLag = -1, -1
+			p.lastStableOffset, p.Lag, p.LastKnownLag = led.LastStableOffset, -1, -1
 			if led.SourceEnd >= 0 {
 				p.LastKnownLag = max(0, led.SourceEnd-led.LogEndOffset)
 			}
@@ -341,6 +359,10 @@ func (m *Mirror) summarize(missing []string) {
 		if s.Error != "" && !slices.Contains(m.brokerErrors, fmt.Sprintf("broker %d: %s", s.broker, s.Error)) {
 			m.Problems = append(m.Problems, s.Error)
 		}
+		m.Problems = append(m.Problems, s.Problems...)
+	}
+	if len(m.recopies) > 0 {
+		m.Problems = append(m.Problems, "the new copy of these topics has not begun; if klamm mirror recopy was interrupted, run it again: "+some(m.recopies))
 	}
 	if len(m.Conflicts) > 0 {
 		m.Problems = append(m.Problems, "these topics are not copied, because other topics here have their names: "+some(m.Conflicts))

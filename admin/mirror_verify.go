@@ -9,8 +9,6 @@ import (
 	"math"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
 	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 	"github.com/klamm/klamm/internal/remote/point"
 	"github.com/klamm/klamm/protocol"
@@ -31,6 +29,8 @@ type VerifiedCopy struct {
 	Problems   []string `json:"problems"`
 
 	caughtUp, differs, survivorsDiffer, transactional bool
+	// equalUntil is the offset below which the comparison has found no difference.
+	equalUntil int64
 }
 
 // VerifyMirror compares the given topics of a mirror, or all, with the source, and calls each with every
@@ -192,6 +192,7 @@ func (out *VerifiedCopy) compare(ctx context.Context, here, there *replicaCopy, 
 		}
 		if offset, differs := firstDifference(here.held, there.held, at, min(next, out.To), compact); differs {
 			out.Problems = append(out.Problems, fmt.Sprintf("the copy differs from the source at offset %d", offset))
+			out.equalUntil = offset
 			return nil
 		}
 		for _, c := range copies {
@@ -204,6 +205,7 @@ func (out *VerifiedCopy) compare(ctx context.Context, here, there *replicaCopy, 
 			return err
 		}
 	}
+	out.equalUntil = out.To
 	if !compact || out.From == out.To {
 		return nil
 	}
@@ -256,20 +258,12 @@ func (v *copyVerification) compareCommitted(ctx context.Context, partition int32
 	var sums [2]uint64
 	for i, side := range sides {
 		r := side.c.newReader(Selection{ReadCommitted: true})
-		for s := (span{topic: key.topic, partition: partition, at: out.From, end: end}); s.at < s.end; {
-			response, err := r.next(ctx, s)
-			if err == nil {
-				err = r.each(ctx, response, &s, func(piece []*kgo.Record) error {
-					for _, record := range piece {
-						const fnvPrime = 1099511628211
-						counts[i], sums[i] = counts[i]+1, (sums[i]^uint64(record.Offset))*fnvPrime
-					}
-					return nil
-				})
-			}
+		for record, err := range r.records(ctx, span{topic: key.topic, partition: partition, at: out.From, end: end}) {
 			if err != nil {
 				return err
 			}
+			const fnvPrime = 1099511628211
+			counts[i], sums[i] = counts[i]+1, (sums[i]^uint64(record.Offset))*fnvPrime
 		}
 	}
 	if counts[0] != counts[1] || sums[0] != sums[1] {

@@ -33,11 +33,16 @@ type listed struct {
 // listOffsets asks the leaders of the topics' partitions, and returns a result for each.
 // Unlike kadm, it does not wait for partitions that are offline.
 func (c *Client) listOffsets(ctx context.Context, timestamp int64, readCommitted bool, topics ...topicMetadata) map[topicIndex]listed {
+	return c.listOffsetsAs(ctx, int32(protocol.NoNode), timestamp, readCommitted, topics)
+}
+
+// listOffsetsAs is listOffsets with a replica ID. With protocol.DebuggingReplica, the latest offset is the log end offset.
+func (c *Client) listOffsetsAs(ctx context.Context, replicaID int32, timestamp int64, readCommitted bool, topics []topicMetadata) map[topicIndex]listed {
 	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
 	defer cancel()
 	results := make(map[topicIndex]listed)
 	req := kmsg.NewPtrListOffsetsRequest()
-	req.TimeoutMillis, req.IsolationLevel = timeoutMs(brokerTimeout), int8(boolInt(readCommitted))
+	req.ReplicaID, req.TimeoutMillis, req.IsolationLevel = replicaID, timeoutMs(brokerTimeout), int8(boolInt(readCommitted))
 	for _, t := range topics {
 		asked := kmsg.ListOffsetsRequestTopic{Topic: text(t.Topic)}
 		for _, p := range t.Partitions {

@@ -98,25 +98,25 @@ const (
 )
 
 // addViolations warns of the topics that the policies would keep a mirror from creating, or cannot protect.
-func (p *MirrorPlan) addViolations(ctx context.Context, c, source *Client) {
+func (p *MirrorPlan) addViolations(ctx context.Context, c *Client, topics []*topicPair) {
 	settings, err := call(ctx, c, c.policySettings)
 	if err != nil {
 		return
 	}
 	rules := policy.New(settings)
-	pending := slices.DeleteFunc(slices.Clone(p.Topics), func(t TopicToMirror) bool { return !t.New })
+	pending := slices.DeleteFunc(slices.Clone(topics), func(t *topicPair) bool { return t.fate != toBeCreated })
 	var names []string
 	for _, t := range pending {
-		names = append(names, t.Name)
+		names = append(names, t.name)
 	}
 	p.Warnings = append(p.Warnings, mirroredWarnings(rules.Protection, names)...)
 	var found problems
 	for rules.HasRules() && len(pending) > 0 {
-		n, partitions := 1, pending[0].Partitions
-		for ; n < min(len(pending), validatedTopics) && partitions+pending[n].Partitions <= validatedPartitions; n++ {
-			partitions += pending[n].Partitions
+		n, partitions := 1, len(pending[0].there.Partitions)
+		for ; n < min(len(pending), validatedTopics) && partitions+len(pending[n].there.Partitions) <= validatedPartitions; n++ {
+			partitions += len(pending[n].there.Partitions)
 		}
-		refused, err := c.validateMirrored(ctx, source, pending[:n])
+		refused, err := c.validateMirrored(ctx, pending[:n])
 		if err != nil {
 			p.warnf("the topics were not compared with the topic policies: %v", err)
 			break
@@ -130,24 +130,15 @@ func (p *MirrorPlan) addViolations(ctx context.Context, c, source *Client) {
 }
 
 // validateMirrored returns the violations of some topics, if they were created as a mirror creates them.
-func (c *Client) validateMirrored(ctx context.Context, source *Client, topics []TopicToMirror) (map[string]error, error) {
-	var resources []ConfigResource
-	for _, t := range topics {
-		resources = append(resources, TopicResource(t.Name))
-	}
-	configs, err := call(ctx, source, func(ctx context.Context) (map[ConfigResource][]ConfigEntry, error) {
-		return describeConfigs(ctx, source.kgo, resources, mirrorstate.CopiedConfigs()...)
-	})
-	if err != nil {
-		return nil, onSource(err)
-	}
+func (c *Client) validateMirrored(ctx context.Context, topics []*topicPair) (map[string]error, error) {
 	req := &kmsg.CreateTopicsRequest{TimeoutMillis: timeoutMs(c.cfg.Timeout), ValidateOnly: true}
 	for _, t := range topics {
-		topic := kmsg.CreateTopicsRequestTopic{Topic: t.Name, NumPartitions: int32(t.Partitions), ReplicationFactor: -1}
-		for _, e := range configs[TopicResource(t.Name)] {
-			if e.Value != nil {
-				topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: e.Name, Value: e.Value})
-			}
+		if t.configsErr != nil {
+			return nil, t.configsErr
+		}
+		topic := kmsg.CreateTopicsRequestTopic{Topic: t.name, NumPartitions: int32(len(t.there.Partitions)), ReplicationFactor: int16(t.replication.Replicas)}
+		for _, key := range slices.Sorted(maps.Keys(t.configs)) {
+			topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: new(t.configs[key])})
 		}
 		req.Topics = append(req.Topics, topic)
 	}

@@ -67,14 +67,22 @@ func (r *reader) readAll(ctx context.Context, spans []span, batches chan<- []*kg
 		}
 	}
 	for _, s := range spans {
-		for s.at < s.end {
-			response, err := r.next(ctx, s)
-			if err == nil {
-				err = r.each(ctx, response, &s, send)
-			}
-			if err != nil {
-				return err
-			}
+		if err := r.readSpan(ctx, s, send); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readSpan passes a span's records to handle in pieces, from its position on.
+func (r *reader) readSpan(ctx context.Context, s span, handle func([]*kgo.Record) error) error {
+	for s.at < s.end {
+		response, err := r.next(ctx, s)
+		if err == nil {
+			err = r.each(ctx, response, &s, handle)
+		}
+		if err != nil {
+			return err
 		}
 	}
 	return nil

@@ -1,7 +1,7 @@
 package cli
 
 import (
-	"bytes"
+	"bufio"
 	"errors"
 	"fmt"
 	"io"
@@ -63,16 +63,15 @@ func WithUndoAdvice(err error, path string) error {
 
 // WriteNewFile creates a file and syncs it. After an error it leaves none.
 func WriteNewFile(path string, write func(io.Writer) error) error {
-	var content bytes.Buffer
-	if err := write(&content); err != nil {
-		return err
-	}
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
 	if err != nil {
 		return err
 	}
-	_, err = file.Write(content.Bytes())
-	if err = errors.Join(err, file.Sync(), file.Close()); err != nil {
+	buffered := bufio.NewWriter(file)
+	if err := write(buffered); err != nil {
+		return errors.Join(err, file.Close(), os.Remove(path))
+	}
+	if err := errors.Join(buffered.Flush(), file.Sync(), file.Close()); err != nil {
 		return errors.Join(fmt.Errorf("write %s: %w", path, err), os.Remove(path))
 	}
 	return nil

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -24,7 +25,8 @@ import (
 func New() *cobra.Command {
 	cmd := cli.Group("mirror", "Copy topics from another cluster, with their offsets",
 		newMirrorCreateCommand(), newMirrorAlterCommand(), newMirrorStatusCommand(), newMirrorPauseCommand(), newMirrorResumeCommand(),
-		newMirrorVerifyCommand(), newMirrorCopyAccessCommand(), newMirrorPromoteCommand(), newMirrorFailoverCommand(), newMirrorDeleteCommand())
+		newMirrorCompareCommand(), newMirrorVerifyCommand(), newMirrorResolveCommand(), newMirrorRecopyCommand(),
+		newMirrorCopyAccessCommand(), newMirrorPromoteCommand(), newMirrorFailoverCommand(), newMirrorDeleteCommand())
 	cmd.Long = `A mirror copies topics and group offsets from another cluster, its source, and preserves every
 offset. The source may be klamm, or Kafka 2.1 or later, and is only read. Mirrored topics can be
 read here, and refuse writes until they are promoted.
@@ -101,8 +103,8 @@ func newMirrorCreateCommand() *cobra.Command {
 		Use:   "create NAME --topics REGEX --source-config FILE",
 		Short: "Start to copy topics and group offsets",
 		Long: `Create a mirror. The brokers reach its source with NAME.properties in their klamm.mirror.sources.dir.
-The command prints the matching topics, name conflicts, missing permissions on the source and the
-SCRAM users to create here, and asks. Topics that match later are copied too.
+The command prints the matching topics, what the mirror leaves out, missing permissions on the source
+and the SCRAM users to create here, and asks. Topics that match later are copied too.
 
 While a mirror exists, only brokers of klamm with klamm.mirror.sources.dir can join the cluster.
 If a broker cannot use the source, the command exits with 1. The mirror stays, and starts once the file is right.`,
@@ -115,8 +117,8 @@ func newMirrorAlterCommand() *cobra.Command {
 	return withMirrorPatterns(false, &cobra.Command{
 		Use:   "alter NAME --source-config FILE",
 		Short: "Change which topics and groups a mirror copies",
-		Long: `Replace the patterns of a mirror. A topic that no longer matches is still copied, until you promote
-or delete it. An empty pattern matches nothing.`,
+		Long: `Replace the patterns of a mirror, or override a config. A topic that no longer matches is still copied,
+until you promote or delete it. An empty pattern matches nothing.`,
 		Example: `  klamm mirror alter old --topics 'orders|refunds' --source-config old.properties`,
 	})
 }
@@ -128,9 +130,16 @@ func withMirrorPatterns(create bool, cmd *cobra.Command) *cobra.Command {
 	flags.RegisterDryRun(cmd)
 	topics := cmd.Flags().String("topics", "", "regular expression for the whole names of the topics to copy")
 	groups := cmd.Flags().String("groups", "", "regular expression for the whole names of the groups whose offsets to copy")
+	overrides := cmd.Flags().StringArray("topic-config", nil, "KEY=VALUE that replaces the source's value in all topics; KEY= follows the source again")
 	cmd.Args = cli.OneArg("name")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		settings := admin.MirrorSettings{Name: args[0]}
+		values, err := cli.ParseAssignments(*overrides)
+		if err != nil {
+			return err
+		}
+		settings.TopicConfigs = overrideChanges(values)
+		maps.DeleteFunc(values, func(key, value string) bool { return value == "" && slices.Contains(mirrorstate.CopiedConfigs(), key) })
 		if cmd.Flags().Changed("topics") {
 			settings.Topics = topics
 		}
@@ -143,10 +152,10 @@ func withMirrorPatterns(create bool, cmd *cobra.Command) *cobra.Command {
 			return cli.Usagef("%s needs --topics, such as --topics '.*' for all", cmd.CommandPath())
 		case create:
 			plan, verb, question = (*admin.Client).PlanMirror, "created", "Create mirror %s? Brokers of Kafka and of earlier releases cannot join afterwards."
-		case settings.Topics == nil && settings.Groups == nil:
-			return cli.Usagef("%s needs --topics or --groups", cmd.CommandPath())
+		case settings.Topics == nil && settings.Groups == nil && settings.TopicConfigs == nil:
+			return cli.Usagef("%s needs --topics or --groups, or --topic-config", cmd.CommandPath())
 		}
-		if err := (mirrorstate.Definition{Name: args[0], ClusterID: "unknown", Topics: *topics, Groups: *groups}).Validate(); err != nil {
+		if err := (mirrorstate.Definition{Name: args[0], ClusterID: "unknown", Topics: *topics, Groups: *groups, Overrides: values}).Validate(); err != nil {
 			return cli.Usage(err)
 		}
 		return flags.withSource(cmd, func(ctx context.Context, c, source *admin.Client) error {
@@ -166,8 +175,31 @@ func withMirrorPatterns(create bool, cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
+// overrideChanges returns nil for no values. An empty value removes an override.
+func overrideChanges(values map[string]string) *admin.ConfigChanges {
+	if len(values) == 0 {
+		return nil
+	}
+	changes := make(admin.ConfigChanges)
+	for key, value := range values {
+		changes[key] = nil
+		if value != "" {
+			changes[key] = &value
+		}
+	}
+	return &changes
+}
+
+// thereAndHere prints a number of the source, and the copy's if it differs.
+func thereAndHere(there, here int) string {
+	if there == here {
+		return fmt.Sprint(here)
+	}
+	return fmt.Sprintf("%d -> %d", there, here)
+}
+
 func printMirrorPlan(w io.Writer, p *admin.MirrorPlan) error {
-	table := cli.NewTable(w, "TOPIC", "PARTITIONS", "SIZE", "COPY")
+	table := cli.NewTable(w, "TOPIC", "PARTITIONS", "SIZE", "COPY", "REPLICAS")
 	for _, t := range p.Topics {
 		size, action := "?", "continues"
 		if t.Bytes >= 0 {
@@ -176,7 +208,7 @@ func printMirrorPlan(w io.Writer, p *admin.MirrorPlan) error {
 		if t.New {
 			action = "starts"
 		}
-		table.Row(t.Name, t.Partitions, size, action)
+		table.Row(t.Name, t.Partitions, size, action, thereAndHere(t.SourceReplicas, t.Replicas))
 	}
 	fmt.Fprintf(table, "\nThe source is the cluster %s. %d group(s) match.\n", termsafe.Line(p.SourceClusterID), len(p.Groups))
 	var conflicts []string
@@ -230,9 +262,10 @@ func newMirrorPauseCommand() *cobra.Command {
 		verb: "paused", question: "Pause mirror %s? Records that the source deletes meanwhile are never copied.",
 		run: func(ctx context.Context, c *admin.Client, m *admin.Mirror) error { return c.PauseMirror(ctx, m.Name) },
 	}.complete(&cobra.Command{
-		Use:     "pause NAME",
-		Short:   "Stop the copy for now",
-		Long:    `Stop copying records, new topics, configs and group offsets. The topics can still be read.`,
+		Use:   "pause NAME",
+		Short: "Stop the copy for now",
+		Long: `Stop copying records, new topics, configs and group offsets. The topics can still be read,
+and their copied configs can be changed, as before a failover.`,
 		Example: `  klamm mirror pause old`,
 	})
 }
@@ -243,7 +276,8 @@ func newMirrorResumeCommand() *cobra.Command {
 		Short: "Continue the copy",
 		Long: `Continue a paused mirror, and the topics that an unfinished promote or failover has paused.
 The command also shows the gaps, which are offsets that the source had deleted before they were
-copied. It removes those notes, so that they no longer count as problems.`,
+copied. It removes those notes, so that they no longer count as problems. A config that was changed
+here during the pause gets the source's value again.`,
 		Example: `  klamm mirror resume old`,
 	}
 	return mirrorChange{
@@ -337,63 +371,4 @@ func printAccessPlan(w io.Writer, p *admin.AccessPlan) error {
 	table.Notes("new ACL", p.ACLs)
 	table.Notes("warning", p.Warnings)
 	return table.Flush()
-}
-
-func newMirrorVerifyCommand() *cobra.Command {
-	var flags sourceFlags
-	cmd := &cobra.Command{
-		Use:   "verify NAME [TOPIC...] --source-config FILE",
-		Short: "Compare the copy with the source",
-		Long: `Read mirrored topics from both clusters, and compare the records that have been copied. Leader
-epochs and producer IDs may differ. Consumers must get the same records at both isolation levels.
-For a compacted topic, the command compares the records that both clusters have, and the last
-committed value of each key. That takes about 160 bytes of memory per key.
-
-A partition that differs is marked as unverified, and cannot be promoted. One that passes and has
-caught up loses that mark. The exit code is 0 if all partitions are equal.`,
-		Example: `  klamm mirror verify old --source-config old.properties
-  klamm mirror verify old prices --source-config old.properties`,
-		Args: cli.AtLeastOne("name"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return flags.withSource(cmd, func(ctx context.Context, c, source *admin.Client) error {
-				all := []admin.VerifiedCopy{}
-				err := c.VerifyMirror(ctx, source, args[0], cli.WholeTopics(args[1:]), flags.DryRun, func(v admin.VerifiedCopy) {
-					if all = append(all, v); !flags.JSON {
-						printVerifiedCopy(cmd.OutOrStdout(), v)
-					}
-				})
-				if err == nil && flags.JSON {
-					err = cli.WriteJSON(cmd.OutOrStdout(), all)
-				}
-				total := len(all)
-				if bad := len(slices.DeleteFunc(all, func(v admin.VerifiedCopy) bool { return v.Equal })); err == nil && bad > 0 {
-					return fmt.Errorf("%d of %d partitions differ from the source or could not be compared; to copy a topic again, delete it here", bad, total)
-				}
-				return err
-			})
-		},
-	}
-	flags.register(cmd)
-	flags.RegisterOnlyDryRun(cmd)
-	cmd.Flags().Lookup("dry-run").Usage = "only compare, and neither set nor remove the mark as unverified"
-	return cmd
-}
-
-func printVerifiedCopy(w io.Writer, v admin.VerifiedCopy) {
-	name, mark := termsafe.Line(fmt.Sprintf("%s-%d", v.Topic, v.Partition)), ""
-	for _, problem := range v.Problems {
-		fmt.Fprintf(w, "%s: %s\n", name, termsafe.Line(problem))
-	}
-	if v.Cleared {
-		mark = "; it is no longer unverified"
-	} else if v.Unverified {
-		mark = "; it stays unverified until it passes with no lag, and without --dry-run"
-	}
-	switch {
-	case !v.Equal:
-	case v.From == v.To:
-		fmt.Fprintf(w, "%s: there are no records to compare, at offset %d%s\n", name, v.From, mark)
-	default:
-		fmt.Fprintf(w, "%s: offsets %d to %d are equal%s\n", name, v.From, v.To-1, mark)
-	}
 }

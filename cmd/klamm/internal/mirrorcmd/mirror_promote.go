@@ -21,10 +21,11 @@ func newMirrorPromoteCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "promote NAME {TOPIC... | --all} --source-config FILE",
 		Short: "Make mirrored topics writable without loss",
-		Long: `End the copy of topics, and make them writable. The command waits for the last records and group
-offsets, so that none is lost or repeated. It refuses while the source has writes, open transactions
-or active members of the copied groups, and if a partition has stopped or is unverified. The copy
-then continues. If the command is interrupted, run it again.
+		Long: `End the copy of topics, and make them writable. The command waits for the last records, writes the
+final positions of the groups, and reads them back. It refuses while the source has writes, open
+transactions, active members of the copied groups or too few in-sync replicas. It also refuses if a
+group is in conflict, or a partition has stopped or is unverified. The copy then continues. If the
+command is interrupted, run it again.
 
 A promotion cannot be undone. Restart the clients for this cluster, because their producer IDs and
 leader epochs belong to the source.`,
@@ -57,7 +58,8 @@ func newMirrorFailoverCommand() *cobra.Command {
 		Short: "Make mirrored topics writable without the source",
 		Long: `End the copy of topics at once, abort their open transactions, and make them writable. Records that
 were not copied yet are missing, and consumers repeat some input. The command first lists the last
-known lag. A failover can commit a transaction in one partition and abort it in another.
+known lag and problems, and what retention is about to delete. A failover can commit a transaction in
+one partition and abort it in another.
 
 A topic with a partition that has no leader, or whose replicas do not respond, stays paused. The
 others open, and the exit code is 1. Run the command again to continue. A failover cannot be undone.`,

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"time"
 
@@ -87,6 +88,9 @@ func printMirror(w io.Writer, m *admin.Mirror) error {
 	}
 	if err := table.Flush(); err != nil {
 		return err
+	}
+	for _, key := range slices.Sorted(maps.Keys(m.TopicConfigs)) {
+		fmt.Fprintln(w, termsafe.Line(fmt.Sprintf("All topics get %s=%s instead of the source's value.", key, m.TopicConfigs[key])))
 	}
 	if m.HiddenTopics > 0 {
 		fmt.Fprintf(w, "The principal may not describe %d more topic(s).\n", m.HiddenTopics)

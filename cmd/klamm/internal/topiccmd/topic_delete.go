@@ -37,6 +37,7 @@ exits with code 1.
 				if cli.IsOneName(args) && flags.Yes && !flags.DryRun {
 					// Nothing is shown, so the controller decides alone: a broker may not know a new topic yet.
 					topic := cli.WholeTopic(args[0])
+					cli.WarnOfAll(cmd, c.MirrorDeletionWarnings(ctx, topic))
 					if err := c.DeleteTopic(ctx, topic); err != nil {
 						return errors.Join(flags.Excuse(cmd, protocol.ErrUnknownTopicOrPartition, err)...)
 					}
@@ -46,6 +47,11 @@ exits with code 1.
 				if err != nil {
 					return err
 				}
+				var names []string
+				for _, t := range plan.Topics {
+					names = append(names, t.Name)
+				}
+				cli.WarnOfAll(cmd, c.MirrorDeletionWarnings(ctx, names...))
 				return cli.Deletion[admin.TopicToDelete]{
 					Kind: "topic", OneName: cli.IsOneName(args), Targets: plan.Topics,
 					Skipped: flags.Excuse(cmd, protocol.ErrUnknownTopicOrPartition, plan.Skipped...),
