@@ -153,7 +153,7 @@ func TestLagCoversAllCommittedPartitions(t *testing.T) {
 	harness.Ask[*kmsg.OffsetCommitResponse](w.World, &kmsg.OffsetCommitRequest{
 		Group: "app", MemberID: member.ID, Generation: member.Epoch,
 		Topics: []kmsg.OffsetCommitRequestTopic{{
-			Topic: "orders", TopicID: grouptest.TopicID(w.World, "orders"), Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Partition: 1, Offset: 1}},
+			Topic: "orders", TopicID: w.TopicID("orders"), Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Partition: 1, Offset: 1}},
 		}},
 	})
 	w.awaitLag("app", "orders", 3, 2*hour)

@@ -65,7 +65,7 @@ func queueIn(w *harness.World, configs ...string) *queue {
 	q := &queue{World: w, name: "q" + protocol.NewUUID().String()}
 	w.CreateOn(q.name, w.Others(0))
 	tiertest.KeepLocal(w.T, w.Client, q.name)
-	q.topicID = grouptest.TopicID(w, q.name)
+	q.topicID = w.TopicID(q.name)
 	q.configure(append([]string{"share.auto.offset.reset=earliest"}, configs...)...)
 	return q
 }

@@ -11,7 +11,7 @@ import (
 // Commit commits an offset of a topic's first partition, without joining the group.
 func (w *World) Commit(group, topic string, offset int64) {
 	w.T.Helper()
-	req := requests.OffsetCommit(group, topic, Ask[*kmsg.MetadataResponse](w, MetadataRequest(topic)).Topics[0].TopicID, 0, offset)
+	req := requests.OffsetCommit(group, topic, w.TopicID(topic), 0, offset)
 	w.Await("an offset commit of "+group, func() bool {
 		resp, err := req.RequestWith(w.Within(), w.Client)
 		return err == nil && resp.Topics[0].Partitions[0].ErrorCode == 0
@@ -30,11 +30,7 @@ func (w *World) Committed(group string) int64 {
 // offsets omits a partition that has only a pending one.
 func (w *World) CommittedFor(group, topic string) int64 {
 	w.T.Helper()
-	var id [16]byte
-	w.Await("the ID of "+topic, func() bool {
-		id = Ask[*kmsg.MetadataResponse](w, MetadataRequest(topic)).Topics[0].TopicID
-		return id != [16]byte{}
-	})
+	id := w.TopicID(topic)
 	return w.stableOffset(group, []kmsg.OffsetFetchRequestGroupTopic{{Topic: topic, TopicID: id, Partitions: []int32{0}}})
 }
 

@@ -126,6 +126,16 @@ func created(w *World, topic string, resp *kmsg.CreateTopicsResponse) {
 	tiertest.AfterCreate(w.T, w.Client, topic)
 }
 
+// TopicID returns the ID of a topic. It waits until a broker knows the topic.
+func (w *World) TopicID(topic string) (id [16]byte) {
+	w.T.Helper()
+	w.Await("the ID of "+topic, func() bool {
+		id = Ask[*kmsg.MetadataResponse](w, MetadataRequest(topic)).Topics[0].TopicID
+		return id != [16]byte{}
+	})
+	return id
+}
+
 // Partitions returns a topic's partitions from any running broker, or nil if that broker does not
 // know the topic yet.
 func (w *World) Partitions(topic string) []kmsg.MetadataResponseTopicPartition {

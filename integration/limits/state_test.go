@@ -136,7 +136,7 @@ func (c connection) heartbeat(group, pattern string, epoch int32) protocol.Error
 func (s *smallNode) joinShare(group, topic string, partitions int32) *kmsg.ShareFetchRequest {
 	grouptest.Configure(s.World, group, "share.auto.offset.reset", "earliest")
 	grouptest.Settle(int(partitions), grouptest.Join(s.World, grouptest.Share, group, "m", topic))
-	wanted := kmsg.ShareFetchRequestTopic{TopicID: grouptest.TopicID(s.World, topic)}
+	wanted := kmsg.ShareFetchRequestTopic{TopicID: s.TopicID(topic)}
 	for p := range partitions {
 		wanted.Partitions = append(wanted.Partitions, kmsg.ShareFetchRequestTopicPartition{Partition: p})
 	}

@@ -11,7 +11,6 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
-	"github.com/klamm/klamm/integration/internal/grouptest"
 	"github.com/klamm/klamm/integration/internal/miniotest"
 	"github.com/klamm/klamm/integration/internal/tiertest"
 	"github.com/klamm/klamm/internal/remote"
@@ -47,7 +46,7 @@ func (w *world) tier(topics ...string) {
 	w.T.Helper()
 	for _, name := range topics {
 		w.SetTopicConfigs(name, slices.Concat(tiertest.Eager, []string{"segment.ms=2000"})...)
-		w.bucket.topics[name] = grouptest.TopicID(w.World, name)
+		w.bucket.topics[name] = w.TopicID(name)
 	}
 }
 

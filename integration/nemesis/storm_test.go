@@ -16,7 +16,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
-	"github.com/klamm/klamm/integration/internal/grouptest"
 	"github.com/klamm/klamm/internal/base/wait"
 )
 
@@ -108,7 +107,7 @@ func (w *world) startStorm() *storm {
 	s := newStorm(w)
 	w.CreateOn(stormTopic, rotations(w.replicas, stormPartitions)...)
 	w.AwaitISR(stormTopic, w.replicas...)
-	s.topicID = grouptest.TopicID(w.World, stormTopic)
+	s.topicID = w.TopicID(stormTopic)
 	w.T.Cleanup(s.killAll)
 	for seat := range s.seats {
 		s.fill(seat, w.rand)

@@ -50,7 +50,7 @@ func TestMembersLeaderEpochSurvivesARestart(t *testing.T) {
 	n, w := groupWorld(t)
 	m := consumer(w, "g")
 	_, err := grouptest.Ask(w, "g", &kmsg.OffsetCommitRequest{Group: "g", MemberID: m.ID, Generation: m.Epoch, Topics: []kmsg.OffsetCommitRequestTopic{{
-		Topic: "t", TopicID: grouptest.TopicID(w, "t"), Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: 5, LeaderEpoch: 3}},
+		Topic: "t", TopicID: w.TopicID("t"), Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: 5, LeaderEpoch: 3}},
 	}}}, func(r *kmsg.OffsetCommitResponse) int16 { return r.Topics[0].Partitions[0].ErrorCode })
 	wantError(t, "the commit", err, protocol.None)
 	for _, when := range []string{"before", "after"} {
@@ -260,7 +260,7 @@ func TestCommitsDuringReconciliation(t *testing.T) {
 		_, err := grouptest.Ask(w, "g", &kmsg.TxnOffsetCommitRequest{
 			TransactionalID: p.TransactionalID, ProducerID: p.ID, ProducerEpoch: p.Epoch, Group: "g", MemberID: m.ID, Generation: m.Epoch,
 			Topics: []kmsg.TxnOffsetCommitRequestTopic{{
-				Topic: "t", TopicID: grouptest.TopicID(w, "t"), Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{{Offset: 2}},
+				Topic: "t", TopicID: w.TopicID("t"), Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{{Offset: 2}},
 			}},
 		}, func(r *kmsg.TxnOffsetCommitResponse) int16 { return r.Topics[0].Partitions[0].ErrorCode })
 		return err

@@ -9,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
-	"github.com/klamm/klamm/integration/internal/grouptest"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -53,7 +52,7 @@ func mustLoadAroundBarriers(w *harness.World, shares bool) {
 	if !shares {
 		return
 	}
-	id := grouptest.TopicID(w, "t")
+	id := w.TopicID("t")
 	w.Await("a share coordinator", func() bool {
 		find := &kmsg.FindCoordinatorRequest{CoordinatorType: 2, CoordinatorKeys: []string{"g:" + protocol.UUID(id).String() + ":0"}}
 		return harness.AskAt[*kmsg.FindCoordinatorResponse](w, 1, find).Coordinators[0].ErrorCode == 0

@@ -165,16 +165,6 @@ func Configure(w *harness.World, group, key, value string) {
 	}
 }
 
-// TopicID returns the ID of a topic, once it exists.
-func TopicID(w *harness.World, topic string) (id [16]byte) {
-	w.T.Helper()
-	w.Await("the ID of "+topic, func() bool {
-		id = harness.Ask[*kmsg.MetadataResponse](w, harness.MetadataRequest(topic)).Topics[0].TopicID
-		return id != [16]byte{}
-	})
-	return id
-}
-
 func topicName(w *harness.World, id [16]byte) (name string) {
 	w.T.Helper()
 	w.Await("the name of an assigned topic", func() bool {

@@ -115,7 +115,7 @@ func (m *Member) TryCommit(topic string, offset int64) error {
 	_, err := Ask(m.w, m.Group, &kmsg.OffsetCommitRequest{
 		Group: m.Group, MemberID: m.ID, Generation: m.Epoch, InstanceID: nullable(m.InstanceID),
 		Topics: []kmsg.OffsetCommitRequestTopic{{
-			Topic: topic, TopicID: TopicID(m.w, topic),
+			Topic: topic, TopicID: m.w.TopicID(topic),
 			Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: offset, LeaderEpoch: -1}},
 		}},
 	}, func(r *kmsg.OffsetCommitResponse) int16 { return r.Topics[0].Partitions[0].ErrorCode })

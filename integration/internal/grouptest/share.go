@@ -49,7 +49,7 @@ func (m *Member) Acquire(topic string) map[int64]int16 {
 	tiertest.BeforeRead(m.w.T, m.w.Client, topic)
 	req := &kmsg.ShareFetchRequest{
 		GroupID: &m.Group, MemberID: &m.ID, MaxWaitMillis: 200, MinBytes: 1, MaxBytes: 1 << 20, MaxRecords: 500, BatchSize: 500,
-		Topics: []kmsg.ShareFetchRequestTopic{{TopicID: TopicID(m.w, topic), Partitions: []kmsg.ShareFetchRequestTopicPartition{{}}}},
+		Topics: []kmsg.ShareFetchRequestTopic{{TopicID: m.w.TopicID(topic), Partitions: []kmsg.ShareFetchRequestTopicPartition{{}}}},
 	}
 	counts := make(map[int64]int16)
 	m.w.Await(fmt.Sprintf("%s to acquire records of %s", m.ID, topic), func() bool {
@@ -90,7 +90,7 @@ func (m *Member) TryAcknowledge(topic string, first int64, types ...AcknowledgeT
 	}
 	resp := harness.AskAt[*kmsg.ShareAcknowledgeResponse](m.w, m.w.Leader(topic), &kmsg.ShareAcknowledgeRequest{
 		GroupID: &m.Group, MemberID: &m.ID, ShareSessionEpoch: m.sessionEpoch,
-		Topics: []kmsg.ShareAcknowledgeRequestTopic{{TopicID: TopicID(m.w, topic), Partitions: []kmsg.ShareAcknowledgeRequestTopicPartition{{
+		Topics: []kmsg.ShareAcknowledgeRequestTopic{{TopicID: m.w.TopicID(topic), Partitions: []kmsg.ShareAcknowledgeRequestTopicPartition{{
 			AcknowledgementBatches: []kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch{batch},
 		}}}},
 	})
