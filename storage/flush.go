@@ -61,14 +61,10 @@ func (l *Log) flushRecords(upTo int64) (done bool, err error) {
 	}
 	work, err := l.flushWorkLocked(upTo, true)
 	l.mu.Unlock()
-	if err != nil || work == nil {
+	if err != nil {
 		return true, err
 	}
-	defer work.release()
-	if err := l.complete(work); err != nil {
-		return true, err
-	}
-	return true, l.Err()
+	return true, l.finishFlush(work)
 }
 
 // onlyRecordsUnsyncedLocked reports whether a sync of the active segment is all that the recovery
@@ -109,14 +105,23 @@ func (l *Log) flushOnce(confirmActive bool, workLocked func() (*flushWork, error
 	defer l.syncing.Unlock()
 	work, err := workLocked()
 	l.mu.Unlock()
-	if err != nil || work == nil {
+	if err != nil {
 		return nil, err
+	}
+	return work, l.finishFlush(work)
+}
+
+// finishFlush completes the work, if there is any, and releases its files. It also fails if the log
+// has failed meanwhile.
+func (l *Log) finishFlush(work *flushWork) error {
+	if work == nil {
+		return nil
 	}
 	defer work.release()
 	if err := l.complete(work); err != nil {
-		return nil, err
+		return err
 	}
-	return work, l.Err()
+	return l.Err()
 }
 
 // canWait reports whether an error leaves derived files to a later flush or start, and the log in service.
