@@ -78,9 +78,6 @@ func (f *fetcher) awaitRate(targets []target, next time.Duration) bool {
 	for _, w := range targets {
 		f.enqueue(w.entry)
 	}
-	if next >= 0 {
-		held = min(held, next)
-	}
-	f.pause(held)
+	f.pause(sooner(next, held))
 	return true
 }
