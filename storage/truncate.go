@@ -79,13 +79,14 @@ func (l *Log) truncate(offset int64) error {
 	if err := l.lowerRecoveryPoint(offset); err != nil {
 		return err
 	}
+	var retired segment.Retired
 	l.mu.Lock()
 	l.cutting = true
 	l.truncateCompactionLocked(offset) // again, for a pass that has just started
 	// A start would take a snapshot that outlives its records for a sign that the log has lost them.
 	err := l.dropSnapshotsLocked(offset)
 	if err == nil {
-		err = l.removeFromLocked(l.segmentIndexLocked(offset)+1, segment.RetireFiles)
+		err = l.removeFromLocked(l.segmentIndexLocked(offset)+1, retired.Add)
 	}
 	path := l.path
 	l.mu.Unlock()
@@ -97,7 +98,7 @@ func (l *Log) truncate(offset int64) error {
 	if err != nil {
 		return err
 	}
-	if err := l.finishRemoval(path); err != nil {
+	if err := l.finishRemoval(path, retired); err != nil {
 		return err
 	}
 	l.mu.Lock()
@@ -224,7 +225,7 @@ func (l *Log) lowerRecoveryPoint(offset int64) error {
 	return nil
 }
 
-// segmentRemover is segment.RemoveFiles, or segment.RetireFiles if finishRemoval follows.
+// segmentRemover is segment.RemoveFiles, or segment.Retired.Add if finishRemoval follows.
 type segmentRemover func(fsys vfs.FS, dir string, base int64) error
 
 // removeFromLocked removes the segments from index i on, the last one first.
@@ -243,9 +244,11 @@ func (l *Log) removeFromLocked(i int, remove segmentRemover) error {
 
 // finishRemoval frees the space of the segments that a truncation has retired, and makes their removal
 // durable. That can take seconds, so mu is not held.
-func (l *Log) finishRemoval(path string) error {
-	if err := segment.RemoveRetired(l.fs, path); err != nil {
-		return l.fail(fmt.Errorf("remove the truncated segments of %s: %w", path, err))
+func (l *Log) finishRemoval(path string, retired segment.Retired) error {
+	for _, file := range retired {
+		if err := durable.Remove(l.fs, file); err != nil {
+			return l.fail(fmt.Errorf("remove the truncated segments of %s: %w", path, err))
+		}
 	}
 	if err := l.fs.SyncDir(path); err != nil {
 		return l.fail(fmt.Errorf("sync directory %s: %w", path, err))
@@ -382,13 +385,13 @@ func (l *Log) truncateFully(offset int64) error {
 	}
 	l.mu.Lock()
 	l.truncateCompactionLocked(0)
-	err := l.startAtLocked(offset)
+	retired, err := l.startAtLocked(offset)
 	path := l.path
 	l.mu.Unlock()
 	if err != nil {
 		return err
 	}
-	if err := l.finishRemoval(path); err != nil {
+	if err := l.finishRemoval(path, retired); err != nil {
 		return err
 	}
 	// The recovery point is the offset now: all below it counts as synced.
@@ -415,17 +418,17 @@ func (l *Log) removeAllLocked(remove segmentRemover) error {
 
 // startAtLocked replaces all segments with an empty one. It creates the file first, so that
 // nothing has changed if the volume has no room for it.
-func (l *Log) startAtLocked(offset int64) error {
+func (l *Log) startAtLocked(offset int64) (retired segment.Retired, _ error) {
 	tmp := l.file(offset, segment.LogSuffix+segment.DeletedSuffix)
 	f, err := l.createFileLocked(tmp)
 	if isFull(err) {
-		return l.owner.refused(err)
+		return nil, l.owner.refused(err)
 	}
 	if err == nil {
 		err = f.Close()
 	}
 	if err == nil {
-		err = l.removeAllLocked(segment.RetireFiles)
+		err = l.removeAllLocked(retired.Add)
 	}
 	if err == nil {
 		err = l.fs.Rename(tmp, l.file(offset, segment.LogSuffix))
@@ -434,11 +437,11 @@ func (l *Log) startAtLocked(offset int64) error {
 		l.segments = append(l.segments, segment.New(offset, l.now()))
 	}
 	if err != nil {
-		return l.failLocked(err)
+		return nil, l.failLocked(err)
 	}
 	l.cutting, l.cutPending, l.offloadedTo, l.start.dropped = false, false, 0, nil
 	l.leo, l.logStart, l.oldest, l.flushedTo = offset, offset, offset, offset
 	l.shared.Reset()
 	l.setProducersLocked(segment.Restored{State: producer.NewState()})
-	return nil
+	return retired, nil
 }
