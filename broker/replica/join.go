@@ -60,12 +60,21 @@ func (f *follower) keepsUp(offset int64, now time.Time, maxRound time.Duration) 
 	return f.leo != unknownLEO && offset >= f.fetchedEnd && now.Sub(f.fetched) <= maxRound
 }
 
-// isCandidateLocked reports whether a follower outside of the ISR is a candidate after a fetch that
-// has not been recorded yet. leo is the leader's.
-func (p *Partition) isCandidateLocked(f *follower, req FetchRequest, leo int64, now time.Time) bool {
+// judgeCandidateLocked reports whether a follower outside of the ISR is a candidate after a fetch that
+// has not been recorded yet. It also returns how long to wait for the next fetch, which is negative if
+// the deadline stays as it is. leo is the leader's.
+func (p *Partition) judgeCandidateLocked(f *follower, req FetchRequest, leo int64, now time.Time) (wait time.Duration, ok bool) {
 	maxRound, mayJoin := p.events.mayJoinISR(f.id, req.ReplicaEpoch)
+	switch {
+	case !mayJoin:
+		return 0, false
+	case f.keepsUp(req.Offset, now, maxRound):
+		return min(max(2*now.Sub(f.fetched), minCandidateWait), maxRound), true
+	case req.Offset >= leo:
+		return min(minCandidateWait, maxRound), true
+	}
 	// A parked fetch is read again at the same offset, which says nothing new.
-	return mayJoin && (req.Offset >= leo || f.keepsUp(req.Offset, now, maxRound) || f.candidacy != nil && req.Offset == f.leo)
+	return -1, f.candidacy != nil && req.Offset == f.leo
 }
 
 // updateCandidacyLocked begins, extends or ends a candidacy. It must precede recordFetch.
@@ -73,15 +82,12 @@ func (p *Partition) updateCandidacyLocked(f *follower, req FetchRequest, leo int
 	if slices.Contains(p.isr.committed, f.id) {
 		return
 	}
-	if !p.isCandidateLocked(f, req, leo, now) {
+	wait, isCandidate := p.judgeCandidateLocked(f, req, leo, now)
+	if !isCandidate {
 		f.endCandidacy()
 		return
 	}
-	maxRound, _ := p.events.mayJoinISR(f.id, req.ReplicaEpoch)
-	wait := min(minCandidateWait, maxRound)
-	if f.keepsUp(req.Offset, now, maxRound) {
-		wait = min(max(2*now.Sub(f.fetched), wait), maxRound)
-	} else if req.Offset < leo {
+	if wait < 0 {
 		return
 	}
 	if c := f.candidacy; c != nil {

@@ -46,7 +46,11 @@ func (p *Partition) leaderThrottledLocked(req FetchRequest) bool {
 		return false
 	}
 	f := p.followerLocked(req.Replica)
-	return f == nil || !p.isCandidateLocked(f, req, p.log.LEO(), time.Now())
+	if f == nil {
+		return true
+	}
+	_, isCandidate := p.judgeCandidateLocked(f, req, p.log.LEO(), time.Now())
+	return !isCandidate
 }
 
 // MaxThrottledBurst limits a throttled response to what the rate allows in this time, or to 1 MiB. Its bytes
