@@ -59,6 +59,8 @@ func (m *Manager) runMaintenance(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-postponedDue:
+			m.applyPostponed()
+			continue
 		case <-m.maintenance.wake:
 		case <-ticker.C:
 			m.retryOffline()
