@@ -64,6 +64,9 @@ type Config struct {
 	// Known returns the addresses of the controllers that the log lists. They are tried in addition
 	// to Voters and Bootstrap. It may be nil.
 	Known func() map[protocol.NodeID]string
+	// Retrying, if set, is called by Run after each failed attempt to fetch. It may do slow work to
+	// find more addresses for Known.
+	Retrying func()
 	// Due blocks until this node should fetch, or ctx is done. A controller fetches only while it
 	// does not receive the log through Raft. Due calls idle before it blocks. If Due is nil, the
 	// node always fetches.
@@ -254,6 +257,9 @@ func (f *Follower) Run(ctx context.Context) error {
 		if !f.failing && time.Since(failingSince) >= warnAfter {
 			f.failing = true
 			f.log.Warn().Err(err).Msg("failed to fetch metadata; retrying")
+		}
+		if f.cfg.Retrying != nil {
+			f.cfg.Retrying()
 		}
 		if !backoff.Sleep(ctx) {
 			return nil

@@ -4,9 +4,12 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"sync"
+	"sync/atomic"
 
 	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/metadata/follower"
+	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
@@ -40,7 +43,8 @@ func openObserver(n *host.Node) (Member, error) {
 	o := &observer{node: n}
 	cfg := followerConfig(n, o.Connector(clientConfig(n)))
 	cfg.Voters, cfg.Epoch = voters, epoch
-	cfg.Known = loggedVoters(n) // the controllers in its file may have been replaced
+	logged := newLoggedVoters(n) // the controllers in its file may have been replaced
+	cfg.Known, cfg.Retrying = logged.addresses, sync.OnceFunc(logged.readUnreplayed)
 	cfg.Learned = func(leader protocol.NodeID, epoch protocol.ControllerEpoch) error {
 		return raftlog.WriteObserverState(dir, leader, epoch, ids)
 	}
@@ -48,25 +52,38 @@ func openObserver(n *host.Node) (Member, error) {
 	return o, nil
 }
 
-// loggedVoters returns a function that lists the addresses of the voters in a broker's log. A start replays
-// only the newest snapshot, so the last record after that counts too until the replay has reached it.
-func loggedVoters(n *host.Node) func() map[protocol.NodeID]string {
+// loggedVoters are the voters in a broker's log. A start replays only the newest snapshot, so the last
+// record after that counts too until the replay has reached it.
+type loggedVoters struct {
+	node       *host.Node
+	replayed   *voterSet
+	end        int64 // of the log at the start
+	unreplayed atomic.Pointer[record.Voters]
+}
+
+func newLoggedVoters(n *host.Node) *loggedVoters {
 	replayer := n.Metadata.Replayer
-	voters := &voterSet{log: replayer.Quorum, names: []string{n.ControllerListener()}}
 	end, _ := replayer.End()
-	unreplayed, err := replayer.UnreplayedVoters()
+	return &loggedVoters{node: n, replayed: &voterSet{log: replayer.Quorum, names: []string{n.ControllerListener()}}, end: end}
+}
+
+// readUnreplayed reads the log after the snapshot. A broker that reaches the leader at once does not need that.
+func (l *loggedVoters) readUnreplayed() {
+	voters, err := l.node.Metadata.Replayer.UnreplayedVoters()
 	if err != nil {
-		n.Log.Warn().Err(err).Msg("cannot read the voters in the metadata log")
+		l.node.Log.Warn().Err(err).Msg("cannot read the voters in the metadata log")
 	}
-	return func() map[protocol.NodeID]string {
-		addresses := voters.addresses()
-		if unreplayed != nil && replayer.Image().Offset() < end-1 {
-			for _, v := range voters.list(unreplayed) {
-				addresses[v.ID] = v.Endpoint
-			}
+	l.unreplayed.Store(voters)
+}
+
+func (l *loggedVoters) addresses() map[protocol.NodeID]string {
+	addresses := l.replayed.addresses()
+	if voters := l.unreplayed.Load(); voters != nil && l.node.Metadata.Replayer.Image().Offset() < l.end-1 {
+		for _, v := range l.replayed.list(voters) {
+			addresses[v.ID] = v.Endpoint
 		}
-		return addresses
 	}
+	return addresses
 }
 
 func (o *observer) Start(_ context.Context, stage *host.Stage) error {
