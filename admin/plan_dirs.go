@@ -24,6 +24,16 @@ type brokerDir struct {
 	path   string
 }
 
+// firstOnVolume returns the first of the log directories that share their free space with the given one.
+func (d disks) firstOnVolume(dir LogDir) brokerDir {
+	for _, other := range d.all[dir.Broker] {
+		if other.volume().SharesVolume(dir.volume()) {
+			return brokerDir{dir.Broker, other.Path}
+		}
+	}
+	return brokerDir{dir.Broker, dir.Path}
+}
+
 // nameDirs adds to namedDirs the replicas that are not in the log directories that the entries name.
 // It refuses a directory that cannot take them.
 func (s *survey) nameDirs(entries []PlannedPartition) (risks []string, _ error) {
@@ -54,8 +64,9 @@ func (s *survey) nameDirs(entries []PlannedPartition) (risks []string, _ error) 
 			case at.future:
 				d.Bytes = max(0, d.Bytes-at.futureBytes)
 			}
-			incoming[brokerDir{id, dir.Path}] += d.Bytes
-			if need, room := incoming[brokerDir{id, dir.Path}], dir.usableBytes(); dir.TotalBytes > 0 && need > room {
+			volume := s.disks.firstOnVolume(dir)
+			incoming[volume] += d.Bytes
+			if need, room := incoming[volume], dir.usableBytes(); dir.TotalBytes > 0 && need > room {
 				return nil, fmt.Errorf(`log directory %s of broker %d has room for %s, but would get at least %s; free some space, or name another directory or "any"`,
 					dir.Path, id, grammar.FormatSize(room), grammar.FormatSize(need))
 			}

@@ -102,3 +102,25 @@ func TestCopiesLeaveRoomForTheDirectoriesThatAFileNames(t *testing.T) {
 		t.Errorf("the chosen directories are %+v", plan.chosenDirs)
 	}
 }
+
+func TestNamedDirectoriesShareTheRoomOfTheirVolume(t *testing.T) {
+	const gib = 1 << 30
+	source, l, file := LogDir{Broker: 1}, &layout{brokers: []Broker{{ID: 1}, {ID: 2}}}, &PlanFile{}
+	for i, dir := range []string{"/a", "/b"} {
+		source.Replicas = append(source.Replicas, ReplicaSize{Topic: "t", Partition: int32(i), Bytes: 40 * gib})
+		l.partitions = append(l.partitions, balance.Partition{Topic: "t", Index: int32(i), Replicas: []int32{1}})
+		file.Partitions = append(file.Partitions,
+			PlannedPartition{Topic: "t", Partition: int32(i), Replicas: []int32{2}, LogDirs: []string{dir}})
+	}
+	for secondDevice, fits := range map[uint64]bool{1: false, 2: true} {
+		_, err := (&survey{layout: l, disks: disksOf([]LogDir{
+			source,
+			{Broker: 2, Path: "/a", TotalBytes: 100 * gib, FreeBytes: 50 * gib, device: 1},
+			{Broker: 2, Path: "/b", TotalBytes: 100 * gib, FreeBytes: 50 * gib, device: secondDevice},
+			{Broker: 2, Path: "/unused", TotalBytes: 100 * gib, FreeBytes: 100 * gib, device: 3},
+		})}).apply(file, false)
+		if (err == nil) != fits {
+			t.Errorf("with the devices 1 and %d: %v", secondDevice, err)
+		}
+	}
+}
