@@ -31,7 +31,7 @@ var (
 	newLeaders         = measure{metric: "new leaders ms", label: "until new leaders, ms"}
 )
 
-// distantSettings route the traffic between three nodes through the relay. The clients' listener stays near.
+// distantSettings route the traffic between three nodes through the relay. Clients have no delay.
 func distantSettings(port int) []string {
 	listeners := func(host netip.Addr) string {
 		return fmt.Sprintf("REPLICATION://%[1]s:%[2]d@INDEX@,PLAINTEXT://localhost:%[3]d@INDEX@,CONTROLLER://%[1]s:%[4]d@INDEX@",
@@ -50,7 +50,7 @@ func distantSettings(port int) []string {
 	}
 }
 
-// distanceGroup runs its rate first, because the other cases leave a Kafka node cold.
+// distanceGroup measures the throughput first, because the other cases restart a node, and a new JVM is slow.
 func (s *suite) distanceGroup() caseGroup {
 	on := &setup{nodes: 3, distant: true, warmup: s.warmup / 4}
 	standIn := producing("", on, 16<<10, false) // it runs before any round trip is set
@@ -113,28 +113,35 @@ func restartFollower(tg *target, _ time.Duration) ([]metric, error) {
 	if err := tg.command("kill-node", fmt.Sprint(follower, " TERM")).run(nil); err != nil {
 		return nil, err
 	}
-	isUnfenced := func(m *kmsg.MetadataResponse) bool { return brokerAddrs(m)[follower] != "" }
-	if err := c.awaitMetadata(t, suiteTimeout, func(m *kmsg.MetadataResponse) bool { return !isUnfenced(m) }); err != nil {
+	isFenced := func(m *kmsg.MetadataResponse) bool { return brokerAddrs(m)[follower] == "" }
+	if err := c.awaitMetadata(t, suiteTimeout, isFenced); err != nil {
 		return nil, fmt.Errorf("wait until broker %d is fenced: %w", follower, err)
 	}
 
 	stopWrites := writeSteadily(t)
 	time.Sleep(500 * time.Millisecond)
+	figures, err := measureJoin(tg, c, t, follower)
+	return figures, errors.Join(err, stopWrites(), c.deleteTopics(t.name))
+}
+
+// measureJoin starts a stopped follower, and measures the time until it is in the ISR.
+func measureJoin(tg *target, c *conn, t *topic, follower int32) ([]metric, error) {
+	isUnfenced := func(m *kmsg.MetadataResponse) bool { return brokerAddrs(m)[follower] != "" }
 	started := time.Now()
 	if err := tg.command("start-node", fmt.Sprint(follower)).run(nil); err != nil {
-		return nil, errors.Join(err, stopWrites())
+		return nil, err
 	}
 	if err := c.awaitMetadata(t, suiteTimeout, isUnfenced); err != nil {
-		return nil, errors.Join(fmt.Errorf("wait until broker %d is unfenced: %w", follower, err), stopWrites())
+		return nil, fmt.Errorf("wait until broker %d is unfenced: %w", follower, err)
 	}
 	unfenced := time.Now()
-	err = c.awaitMetadata(t, joinLimit, func(m *kmsg.MetadataResponse) bool { return allLed(m, 1, 2) == nil })
+	err := c.awaitMetadata(t, joinLimit, func(m *kmsg.MetadataResponse) bool { return allLed(m, 1, 2) == nil })
 	figures := []metric{{joinAfterUnfencing.metric, ms(time.Since(unfenced))}, {joinAfterStart.metric, ms(time.Since(started))}}
 	if errors.Is(err, errMetadataTimeout) {
 		fmt.Fprintf(os.Stderr, "compare suite: the follower of %s is not in sync after %v, so its figures are lower bounds\n", tg.name, joinLimit)
 		err = nil
 	}
-	return figures, errors.Join(err, stopWrites(), c.deleteTopics(t.name))
+	return figures, err
 }
 
 // writeSteadily sends a batch with one small record every 2 ms, until stop is called.
