@@ -28,7 +28,7 @@ const (
 const (
 	// waveBytes limits what one broker has yet to copy, unless that is a single replica.
 	waveBytes = 5 << 30
-	// roomyShare is the share of its space, as its denominator, that relief frees and a target keeps.
+	// roomyShare says that a relief frees 1/roomyShare of a volume, and that a target keeps as much free.
 	// The distance from balance.ShortShare keeps replicas from moving back and forth.
 	roomyShare = 5
 )

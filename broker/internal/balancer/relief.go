@@ -88,7 +88,7 @@ func (p *pass) checkRelief(part partition, from protocol.NodeID) balancerstate.O
 	return cmp.Or(p.rules.CheckSource(part.topic, part.Partition, balancerstate.Relief, from), p.checkReports(part, balancerstate.Relief))
 }
 
-// relieve returns the moves out of the directories, in the order of their brokers in short.
+// relieve returns the moves out of the directories, ordered like the brokers of those directories.
 func (p *pass) relieve(short []shortDir) []item {
 	brokers, placed, parts := p.movableLayout(balancerstate.Relief)
 	var shortages []balance.Shortage

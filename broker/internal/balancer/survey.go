@@ -31,7 +31,8 @@ type survey struct {
 }
 
 // disks are one broker's log directories. Those that share a volume are one Disk, which has the path
-// of the first that is not cordoned.
+// of the first that is not cordoned. A relief depends on that: it frees the space of a volume once,
+// and may take replicas from any of its directories.
 type disks struct {
 	online []balance.Disk
 	open   []balance.Disk // online and not cordoned

@@ -32,17 +32,17 @@ func take(disks []Disk, from Disk, bytes int64) {
 	}
 }
 
-// ShortShare is the share of a volume, as its denominator, below which its free space is short.
+// ShortShare says that a volume is short of space if less than 1/ShortShare of it is free.
 const ShortShare = 8
 
 // UsableBytes returns how much the directory can take before its broker counts it as full.
 func (d Disk) UsableBytes() int64 { return storage.UsableBytes(d.TotalBytes, d.FreeBytes) }
 
-// ComfortableBytes returns how much the directory can take while one share-th of its volume stays free.
+// ComfortableBytes returns how much the directory can take while 1/share of its volume stays free.
 // It is negative if less is free already.
 func (d Disk) ComfortableBytes(share int64) int64 { return d.FreeBytes - d.TotalBytes/share }
 
-// exceeds reports whether a replica would leave less than one share-th of the volume free, and whether it would fill it.
+// exceeds reports whether a replica would leave less than 1/share of the volume free, and whether it would fill it.
 func (d Disk) exceeds(bytes, share int64) (comfortable, usable bool) {
 	if d.TotalBytes <= 0 {
 		return false, false
@@ -51,7 +51,7 @@ func (d Disk) exceeds(bytes, share int64) (comfortable, usable bool) {
 	return usable || bytes > d.ComfortableBytes(share), usable
 }
 
-// SpaceOf returns a broker's room, or nil if that is unknown. It is comfortable while one share-th
+// SpaceOf returns a broker's room, or nil if that is unknown. It is comfortable while 1/share
 // of each volume is free.
 func SpaceOf(disks []Disk, share int64) *Space {
 	if len(disks) == 0 {
@@ -72,7 +72,8 @@ func SpaceOf(disks []Disk, share int64) *Space {
 }
 
 // Exceeds reports whether a replica would leave the broker, or the directory that Place chooses,
-// short of space, and whether it would fill either. The broker gets otherBytes too. A nil Space takes anything.
+// short of space, and whether it would fill either. otherBytes is the size of the broker's other
+// new replicas. A nil Space takes anything.
 func (s *Space) Exceeds(bytes, otherBytes int64) (comfortable, usable bool) {
 	if s == nil {
 		return false, false
