@@ -23,6 +23,8 @@ type Position struct {
 	Behind bool
 	// Flushed is set if the replica syncs the records of every response (flush.messages=1).
 	Flushed bool
+	// FetchBytes is replica.fetch.max.bytes, or 0 for its default. The fetcher sets it for an append.
+	FetchBytes int32
 }
 
 // Position returns the follower's position. ok is false if this replica is not a follower.
@@ -104,9 +106,15 @@ func (p *Partition) TryAppendAsFollower(at Position, batches []byte, highWaterma
 	return p.appendFetchedLocked(at, batches, highWatermark, leaderLogStart)
 }
 
-// backlogBytes is the size of a response that shows a backlog while the high watermark stands still. It is
-// half of the default of replica.fetch.max.bytes.
-const backlogBytes = 512 << 10
+// showsBacklog reports whether a limit may have cut a response of that size short. That is the only sign of a
+// backlog while the high watermark stands still. A leader's throttle can lower a larger limit.
+func (at Position) showsBacklog(size int) bool {
+	limit := minThrottledBytes
+	if at.FetchBytes > 0 {
+		limit = min(limit, int(at.FetchBytes))
+	}
+	return size > limit/2
+}
 
 func (p *Partition) appendFetchedLocked(at Position, batches []byte, highWatermark, leaderLogStart int64) error {
 	p.matchedIn = at.LeaderEpoch
@@ -129,7 +137,7 @@ func (p *Partition) appendFetchedLocked(at Position, batches []byte, highWaterma
 	// A follower's high watermark cannot exceed its LEO.
 	leo := p.log.LEO()
 	p.leaderHighWatermark = highWatermark
-	p.hasBacklog = leo < highWatermark || len(batches) > backlogBytes && len(p.isr.committed) < p.minInSyncLocked()
+	p.hasBacklog = leo < highWatermark || at.showsBacklog(len(batches)) && len(p.isr.committed) < p.minInSyncLocked()
 	if committed := min(highWatermark, leo); committed > p.highWatermark {
 		p.highWatermark = committed
 		if !p.waiters.empty() {

@@ -57,7 +57,12 @@ func (p *Partition) leaderThrottledLocked(req FetchRequest) bool {
 // are counted only afterwards, so a larger response would exceed the rate by more.
 const MaxThrottledBurst = 250 * time.Millisecond
 
-func maxThrottledBytes(rate *quota.Rate) int { return max(int(rate.BytesIn(MaxThrottledBurst)), 1<<20) }
+// minThrottledBytes is the lowest limit that a leader's throttle sets for a response.
+const minThrottledBytes = 1 << 20
+
+func maxThrottledBytes(rate *quota.Rate) int {
+	return max(int(rate.BytesIn(MaxThrottledBurst)), minThrottledBytes)
+}
 
 // followerThrottledLocked reports whether this replica's fetches count toward the follower throttle.
 func (p *Partition) followerThrottledLocked() bool {

@@ -135,6 +135,14 @@ func TestFollowerOfAnAutomaticMoveIsThrottledOnlyBelowTheHighWatermark(t *testin
 	}
 }
 
+func TestBacklogIsJudgedByTheLimitOfTheFetch(t *testing.T) {
+	for limit, largestWithout := range map[int32]int{0: 512 << 10, 64 << 10: 32 << 10, 10 << 20: 512 << 10} {
+		if at := (Position{FetchBytes: limit}); at.showsBacklog(largestWithout) || !at.showsBacklog(largestWithout+1) {
+			t.Errorf("with a limit of %d, a backlog does not begin above %d bytes", limit, largestWithout)
+		}
+	}
+}
+
 func TestBacklogAboveAStalledHighWatermarkIsThrottled(t *testing.T) {
 	config := TopicConfig{MinInSyncReplicas: 2, FollowerThrottled: quota.ReplicasOf([]string{"*"}, 1)}
 	p := newPartition(protocol.TopicPartition{Topic: "t"}, protocol.UUID{1}, 1, &config, &recordedEvents{})

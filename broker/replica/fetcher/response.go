@@ -69,6 +69,7 @@ func (f *fetcher) append(w target, p *kmsg.FetchResponseTopicPartition) {
 		return
 	}
 	w.synced = w.synced && len(records) == 0 && p.LogStartOffset <= w.at.LogStartOffset
+	w.at.FetchBytes = f.pool.cfg.PartitionBytes
 	err = w.partition.TryAppendAsFollower(w.at, records, p.HighWatermark, p.LogStartOffset)
 	if errors.Is(err, replica.ErrRewriting) {
 		partition, at, kept, highWatermark, logStart := w.partition, w.at, slices.Clone(records), p.HighWatermark, p.LogStartOffset
