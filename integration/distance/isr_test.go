@@ -64,7 +64,7 @@ func TestFollowerBelowTheMinimumISRJoinsOnlyWhenCaughtUp(t *testing.T) {
 	w.MustHave("orders", values)
 }
 
-// The leader's log start has risen again whenever the follower learns of it.
+// The leader's log start offset rises during each fetch, so the follower never knows the current one.
 func TestFollowerJoinsWhileTheLogStartRises(t *testing.T) {
 	atEachDistance(t, func(t *testing.T, hosts harness.Hosts) {
 		const retained = 1000 // records, which are many round trips of writes

@@ -4,7 +4,6 @@ package distance
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -110,7 +109,7 @@ func TestSlowSyncOfANewReplicaDelaysOnlyItsMove(t *testing.T) {
 		Effect: "delay_enter=1000s",
 		Paths:  []string{w.Node(3).Data("moved-0", "00000000000000000000.log")},
 	})
-	w.Await("strace to attach", func() bool { return isTraced(t, w.Node(3).PID()) })
+	w.Await("strace to attach", func() bool { return strace.IsAttached(t, w.Node(3).PID()) })
 
 	w.Move("moved", []int32{1, 3})
 	w.Await("the sync of the new replica", func() bool { return strings.Contains(trace(), "sync(") })
@@ -125,12 +124,4 @@ func TestSlowSyncOfANewReplicaDelaysOnlyItsMove(t *testing.T) {
 	release()
 	w.awaitReplaced("moved", 2, 2)
 	w.MustHave("moved", []string{"a", "b", "e"})
-}
-
-// isTraced reports whether all threads of a process have a tracer.
-func isTraced(t *testing.T, pid int) bool {
-	return !slices.ContainsFunc(check.Glob(t, fmt.Sprintf("/proc/%d/task/*/status", pid)), func(path string) bool {
-		status, _ := os.ReadFile(path) // the thread may have ended
-		return strings.Contains(string(status), "TracerPid:\t0\n")
-	})
 }

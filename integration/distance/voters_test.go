@@ -28,7 +28,7 @@ func (w *world) awaitObserver(id int32) {
 	})
 }
 
-// writeMetadata changes a topic's config every 20 ms until stop is called. Each change has its own
+// writeMetadata changes a topic's config every 20 ms until stop is called. Each writer has its own
 // connection, so that several are in flight and the metadata log grows during every round trip.
 func (w *world) writeMetadata(topic string) (stop func()) {
 	const writers, period = 10, 200 * time.Millisecond
@@ -78,8 +78,9 @@ func TestVoterReplacementCompletes(t *testing.T) {
 		w.Node(replaced).Stop()
 		stop()
 
-		// Without a second original voter, a majority needs the new one.
-		w.Node(101 + replaced%100%3).Kill()
+		// Once another original voter is down, a majority needs the new one.
+		others := slices.DeleteFunc([]int32{101, 102, 103}, func(id int32) bool { return id == replaced })
+		w.Node(others[0]).Kill()
 		w.CreateOn("later", []int32{1, 2})
 		w.AwaitISR("later", 1, 2)
 		w.mustHaveAllRecords()

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 
@@ -84,13 +83,7 @@ func (w *World) BreakSyncs(n *Node, fault string, paths ...string) (trace func()
 func (w *World) HangWrites(n *Node, paths ...string) (release func()) {
 	w.T.Helper()
 	_, release = w.inject(n, "pwrite64", "delay_enter=600s", paths)
-	w.Await("strace to attach", func() bool {
-		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", n.cmd.Process.Pid))
-		return !slices.ContainsFunc(threads, func(path string) bool {
-			status, _ := os.ReadFile(path) // the thread may have ended
-			return strings.Contains(string(status), "TracerPid:\t0\n")
-		})
-	})
+	w.Await("strace to attach", func() bool { return strace.IsAttached(w.T, n.PID()) })
 	return release
 }
 

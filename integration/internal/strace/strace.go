@@ -8,6 +8,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/klamm/klamm/integration/internal/check"
@@ -43,4 +45,13 @@ func Inject(t testing.TB, program string, pid int, f Fault) (trace func() string
 		text, _ := os.ReadFile(out) // missing until strace has started
 		return string(text)
 	}, stop
+}
+
+// IsAttached reports whether all threads of a process have a tracer.
+func IsAttached(t testing.TB, pid int) bool {
+	t.Helper()
+	return !slices.ContainsFunc(check.Glob(t, fmt.Sprintf("/proc/%d/task/*/status", pid)), func(path string) bool {
+		status, _ := os.ReadFile(path) // the thread may have ended
+		return strings.Contains(string(status), "TracerPid:\t0\n")
+	})
 }
