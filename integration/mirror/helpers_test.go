@@ -4,6 +4,7 @@ package mirror
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/integration/internal/mirrortest"
 	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
@@ -23,6 +25,7 @@ const (
 	status   = "mirror status old"
 	health   = "cluster health"
 	verify   = "mirror verify old $S"
+	compare  = "mirror compare old $S"
 	promote  = "mirror promote old --all $S --yes --quiet 200ms"
 	failover = "mirror failover old --all --yes"
 )
@@ -47,6 +50,50 @@ func create(w *harness.World, topic string, partitions int32, configs ...string)
 		return true
 	})
 	w.Ends(topic)
+}
+
+// createWithRecords creates a topic with one partition, and writes records to it.
+func createWithRecords(w *harness.World, topic string, count int, configs ...string) {
+	w.T.Helper()
+	create(w, topic, 1, configs...)
+	clustertest.Write(w, topic, clustertest.Sample(count))
+}
+
+// mirrorAll mirrors all topics and groups, and waits until the first copy of some topics has ended.
+func mirrorAll(m *mirrortest.Mirror, topics ...string) {
+	m.Target.T.Helper()
+	m.Create(".*", ".*")
+	m.AwaitCopy(topics...)
+	for _, topic := range topics {
+		m.Await("the end of the first copy of "+topic, func() bool { return m.Topic(topic).CaughtUp })
+	}
+}
+
+// restartNode restarts a cluster's only node, and replaces the client, whose connections are then closed.
+func restartNode(w *harness.World) {
+	w.T.Helper()
+	w.Nodes[0].Stop()
+	w.Nodes[0].Restart()
+	w.Client = w.NewClient()
+}
+
+func mustNotMention(t *testing.T, output, text string) {
+	t.Helper()
+	if strings.Contains(output, text) {
+		t.Errorf("the output mentions %q:\n%s", text, output)
+	}
+}
+
+func awaitConfig(m *mirrortest.Mirror, topic, key, want string) {
+	m.Target.T.Helper()
+	m.Await(key+"="+want, func() bool { return configOf(m.Target, topic, key) == want })
+}
+
+// awaitNewTopic creates a topic on a broker of the source, and waits for its copy. The mirror has then listed the source's topics.
+func awaitNewTopic(m *mirrortest.Mirror, topic string, broker int32) {
+	m.Target.T.Helper()
+	m.Source.CreateOn(topic, []int32{broker})
+	m.AwaitCopy(topic)
 }
 
 func deleteTopic(w *harness.World, topic string) {

@@ -71,6 +71,28 @@ func (m *Mirror) Run(code int, command string, parts ...string) string {
 	return stdout + stderr
 }
 
+// RunWith runs a command of another klamm binary against the target. The command must succeed.
+func (m *Mirror) RunWith(binary, command string) {
+	m.Target.T.Helper()
+	check.Output(m.Target.T, "", append([]string{binary}, m.args(command)...)...)
+}
+
+// AwaitExit repeats a command until it exits with a code and prints all parts. It returns the output.
+func (m *Mirror) AwaitExit(code int, command string, parts ...string) (output string) {
+	w := m.Target
+	w.T.Helper()
+	var got int
+	if !check.Poll(w.T, w.Patience, 100*time.Millisecond, func() bool {
+		cmd := check.Command(w.T, harness.Binary(w.T), m.args(command)...)
+		out, _ := cmd.CombinedOutput() // the exit code shows a failure
+		output, got = string(out), cmd.ProcessState.ExitCode()
+		return got == code && !slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(output, part) })
+	}) {
+		w.T.Fatalf("klamm %s exits with %d, want %d and %q:\n%s", command, got, code, parts, output)
+	}
+	return output
+}
+
 // AwaitOutput repeats a command until it prints all parts.
 func (m *Mirror) AwaitOutput(command string, parts ...string) {
 	w := m.Target

@@ -6,8 +6,11 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"errors"
 	"io"
 	"net"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -33,6 +36,7 @@ type Proxy struct {
 	t               *testing.T
 	address, broker string
 	versions        *kversion.Versions
+	topicConfigs    atomic.Pointer[[]string] // see RewriteTopicConfigs
 }
 
 func startProxy(t *testing.T, broker string) *Proxy {
@@ -104,10 +108,44 @@ func (p *Proxy) respond(broker net.Conn, request []byte) []byte {
 	if isAPIVersions {
 		return p.lower(response[4:], version).AppendTo(correlationID)
 	}
+	if changes := p.topicConfigs.Load(); changes != nil && key == kmsg.DescribeConfigs.Int16() {
+		return p.rewriteConfigs(request, response[4:], version, *changes).AppendTo(correlationID)
+	}
 	if p.Damages.Load() {
 		return bytes.ReplaceAll(response, []byte(Fragile), bytes.ToUpper([]byte(Fragile)))
 	}
 	return response
+}
+
+// RewriteTopicConfigs changes how the proxy describes every topic. KEY=VALUE reports a default, and KEY hides a config.
+func (p *Proxy) RewriteTopicConfigs(changes ...string) { p.topicConfigs.Store(&changes) }
+
+// rewriteConfigs applies changes to a response. Like a broker, it returns only the keys that the request asks for.
+func (p *Proxy) rewriteConfigs(request, body []byte, version int16, changes []string) *kmsg.DescribeConfigsResponse {
+	req, resp := &kmsg.DescribeConfigsRequest{Version: version}, &kmsg.DescribeConfigsResponse{Version: version}
+	clientIDBytes := max(int16(binary.BigEndian.Uint16(request[8:])), 0)
+	if err := errors.Join(req.ReadFrom(request[10+clientIDBytes:]), resp.ReadFrom(body)); err != nil {
+		p.t.Errorf("decode DescribeConfigs: %v", err)
+	}
+	requested := make(map[string][]string)
+	for _, r := range req.Resources {
+		requested[r.ResourceName] = r.ConfigNames
+	}
+	for i := range resp.Resources {
+		r := &resp.Resources[i]
+		if r.ResourceType != kmsg.ConfigResourceTypeTopic || r.ErrorCode != 0 {
+			continue
+		}
+		for _, change := range changes {
+			key, value, shown := strings.Cut(change, "=")
+			r.Configs = slices.DeleteFunc(r.Configs, func(c kmsg.DescribeConfigsResponseResourceConfig) bool { return c.Name == key })
+			if keys := requested[r.ResourceName]; shown && (len(keys) == 0 || slices.Contains(keys, key)) {
+				config := kmsg.DescribeConfigsResponseResourceConfig{Name: key, Value: &value, Source: kmsg.ConfigSourceDefaultConfig}
+				r.Configs = append(r.Configs, config)
+			}
+		}
+	}
+	return resp
 }
 
 func (p *Proxy) lower(body []byte, version int16) *kmsg.ApiVersionsResponse {
