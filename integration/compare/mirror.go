@@ -13,12 +13,15 @@ import (
 
 const mirrorAbout = `Measures a mirror from one node of klamm to three: the copy of a backlog and the added delay, both
 beside MirrorMaker 2, one partition over a slow link, idle partitions, and the time of a promotion and
-of a failover. It uses ports 21000 to 21599, and needs Java and Maven. Run it in the repository's root.`
+of a failover. The release cases compare the copy and idle partitions with an earlier release.
+It uses ports 21000 to 21799, and the case copy needs Java and Maven. Run it in the repository's root.`
 
 // mirroring is one run of those cases.
 type mirroring struct {
 	tiering
-	warmup time.Duration
+	warmup  time.Duration
+	release string // the commit of an earlier release
+	groups  int
 	// origin is the source, and standby the cluster that gets the copies.
 	origin, standby *target
 }
@@ -33,7 +36,17 @@ const (
 func runMirror(args []string) error {
 	fs, m := flagSet("mirror", mirrorAbout), new(mirroring)
 	fs.DurationVar(&m.warmup, "warmup", 40*time.Second, "least time for which MirrorMaker copies before it is measured")
-	return m.runCases(fs, args, []bucketCase{{"copy", m.besideMirrorMaker}, {"distance", m.distance}, {"idle", m.idle}, {"promotion", m.promotion}})
+	fs.StringVar(&m.release, "release", "bfd54c24", "the `commit` with which the release cases compare")
+	fs.IntVar(&m.groups, "groups", 10_000, "groups in the case groups")
+	return m.runCases(fs, args, []bucketCase{
+		{"copy", m.besideMirrorMaker},
+		{"distance", m.distance},
+		{"idle", m.idle},
+		{"promotion", m.promotion},
+		{"groups", m.promotionWithGroups},
+		{"release-load", m.loadBesideRelease},
+		{"release-quiet", m.idleBesideRelease},
+	})
 }
 
 // promptDeletion makes a backlog leave the disk soon after its records are deleted.
@@ -45,11 +58,15 @@ func (m *mirroring) startClusters(replication int, settings []string, originSett
 	if err != nil {
 		return err
 	}
-	settings = append(slices.Clip(settings), "klamm.mirror.sources.dir="+m.dir, fmt.Sprint("default.replication.factor=", replication))
-	if m.standby, err = m.servers.launch(m.dir, "klamm", klammPort, &setup{nodes: 3, settings: settings}); err != nil {
+	if m.standby, err = m.servers.launch(m.dir, "klamm", klammPort, m.standbySetup(replication, settings)); err != nil {
 		return err
 	}
 	return m.reachOriginAt(m.origin.boot[0])
+}
+
+func (m *mirroring) standbySetup(replication int, settings []string) *setup {
+	own := []string{"klamm.mirror.sources.dir=" + m.dir, fmt.Sprint("default.replication.factor=", replication)}
+	return &setup{nodes: 3, settings: slices.Concat(settings, own)}
 }
 
 func (m *mirroring) sourceFile() string { return filepath.Join(m.dir, mirrorName+".properties") }
@@ -58,37 +75,38 @@ func (m *mirroring) reachOriginAt(address string) error {
 	return os.WriteFile(m.sourceFile(), []byte("bootstrap.servers="+address+"\n"), 0o600)
 }
 
-// command runs klamm mirror on the standby.
-func (m *mirroring) command(verb string, args ...string) error {
-	_, err := output(cmp.Or(os.Getenv("KLAMM"), "bin/klamm"), append([]string{"mirror", verb, mirrorName, "-b", m.standby.boot[0]}, args...)...)
+// command runs klamm mirror on a standby, with that cluster's binary.
+func (m *mirroring) command(standby *target, verb string, args ...string) error {
+	_, err := output(cmp.Or(standby.binary, os.Getenv("KLAMM"), "bin/klamm"), append([]string{"mirror", verb, mirrorName, "-b", standby.boot[0]}, args...)...)
 	return err
 }
 
 // createMirror mirrors topics, and waits until the standby has them.
-func (m *mirroring) createMirror(topics ...*copiedTopic) error {
+func (m *mirroring) createMirror(standby *target, topics ...*copiedTopic) error {
 	var names []string
 	for _, t := range topics {
 		names = append(names, t.original.name)
 	}
-	err := m.command("create", "--topics", strings.Join(names, "|"), "--groups", ".*", "--source-config", m.sourceFile(), "--yes")
+	err := m.command(standby, "create", "--topics", strings.Join(names, "|"), "--groups", ".*", "--source-config", m.sourceFile(), "--yes")
 	for _, t := range topics {
 		if err == nil {
-			err = t.awaitCopy(m.standby)
+			err = t.awaitCopy(standby)
 		}
 	}
 	return err
 }
 
 // mirrorCopier returns the copier for a new mirror of a new topic.
-func (m *mirroring) mirrorCopier(partitions int) (*copier, error) {
+func (m *mirroring) mirrorCopier(standby *target, partitions int) (*copier, error) {
 	t, err := newCopiedTopic(m.origin, partitions)
 	if err != nil {
 		return nil, err
 	}
 	return &copier{
-		copiedTopic: t, from: m.origin, to: m.standby.as("klamm mirror"),
-		pause: func() error { return m.command("pause", "--yes") }, resume: func() error { return m.command("resume", "--yes") },
-	}, m.createMirror(t)
+		copiedTopic: t, from: m.origin, to: standby,
+		pause:  func() error { return m.command(standby, "pause", "--yes") },
+		resume: func() error { return m.command(standby, "resume", "--yes") },
+	}, m.createMirror(standby, t)
 }
 
 // besideMirrorMaker gives each copier a topic of its own on the same two clusters.
@@ -96,7 +114,7 @@ func (m *mirroring) besideMirrorMaker() error {
 	if err := m.startClusters(3, promptDeletion); err != nil {
 		return err
 	}
-	own, err := m.mirrorCopier(6)
+	own, err := m.mirrorCopier(m.standby.as("klamm mirror"), 6)
 	if err != nil {
 		return err
 	}
@@ -143,7 +161,7 @@ func (m *mirroring) distance() error {
 	if err != nil {
 		return err
 	}
-	c, err := m.mirrorCopier(1)
+	c, err := m.mirrorCopier(m.standby.as("klamm mirror"), 1)
 	if err != nil {
 		return err
 	}
@@ -158,13 +176,13 @@ func (m *mirroring) idle() error {
 		topics[i], err = newCopiedTopic(m.origin, 1000)
 	}
 	if err == nil {
-		err = m.createMirror(topics...)
+		err = m.createMirror(m.standby, topics...)
 	}
 	if err != nil {
 		return err
 	}
 	return m.alternate("10,000 idle partitions on three nodes", 15*time.Second, func(tg *target, duration time.Duration) ([]metric, error) {
-		if err := m.command(tg.name, "--yes"); err != nil {
+		if err := m.command(tg, tg.name, "--yes"); err != nil {
 			return nil, err
 		}
 		time.Sleep(duration / 3) // the partitions start or stop meanwhile
@@ -187,7 +205,7 @@ func (m *mirroring) promotion() error {
 			t.ends, err = preload(t.original, batch, records, 0, suiteTimeout)
 		}
 		if err == nil {
-			err = m.createMirror(t)
+			err = m.createMirror(m.standby, t)
 		}
 		if err == nil {
 			err = t.awaitEnds(m.standby)
@@ -200,11 +218,11 @@ func (m *mirroring) promotion() error {
 			args = append(args, "--source-config", m.sourceFile())
 		}
 		began := time.Now()
-		if err := m.command(tg.name, args...); err != nil {
+		if err := m.command(tg, tg.name, args...); err != nil {
 			return nil, err
 		}
 		figures := []metric{{"writable s", time.Since(began).Seconds()}}
 		_, err = preload(t.copy, batch, records, 0, suiteTimeout)
-		return figures, errors.Join(err, m.command("delete", "--yes"), t.remove(m.origin, m.standby))
+		return figures, errors.Join(err, m.command(tg, "delete", "--yes"), t.remove(m.origin, m.standby))
 	}, m.standby.as("promote"), m.standby.as("failover"))
 }
