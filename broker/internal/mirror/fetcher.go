@@ -111,8 +111,7 @@ func (f *fetcher) run(ctx context.Context) {
 	queue, _ := f.takeQueue(true)
 	var failed []*partition
 	for _, p := range append(queue, slices.Collect(maps.Values(f.members))...) {
-		if p.belongsTo(f) {
-			p.fail(err)
+		if p.failIn(f, err) {
 			failed = append(failed, p)
 		}
 	}
@@ -283,10 +282,11 @@ func (f *fetcher) apply(ctx context.Context, resp *kmsg.FetchResponse) error {
 }
 
 // finish has the next request look at a partition, and returns one that has failed to the router.
+// The router calls it too.
 func (f *fetcher) finish(p *partition, err error) {
+	failed := err != nil && p.failIn(f, err)
 	f.enqueue(p)
-	if err != nil && p.belongsTo(f) {
-		p.fail(err)
+	if failed {
 		f.router.takeBack(p)
 	}
 }

@@ -145,6 +145,21 @@ func (p *partition) begin(f *fetcher, to route) {
 func (p *partition) fail(err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.failLocked(err)
+}
+
+// failIn is like fail, but does nothing and returns false unless the fetcher has the partition.
+func (p *partition) failIn(f *fetcher, err error) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.owner != f {
+		return false
+	}
+	p.failLocked(err)
+	return true
+}
+
+func (p *partition) failLocked(err error) {
 	p.leaveLocked()
 	p.failure.Set(err)
 	p.retryAt = time.Now().Add(p.backoff.Next())
@@ -156,10 +171,10 @@ func (p *partition) isRunning() bool {
 	return p.running
 }
 
-func (p *partition) belongsTo(f *fetcher) bool {
+func (p *partition) currentOwner() *fetcher {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.owner == f
+	return p.owner
 }
 
 // isNewIn reports whether a fetcher has got the partition since it last asked, and lets it use the partition.

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -37,6 +38,10 @@ type router struct {
 	// Only run's goroutine uses these.
 	source *source
 	active map[string]*fetcher // by address
+	// checkAt is when checkRoutes is due, and checkTopicsAt when it reads the leaders even if nothing suggests a change.
+	checkAt, checkTopicsAt time.Time
+	// checkedVersion is the version of the source's view with which all routes were last compared.
+	checkedVersion int
 }
 
 func newRouter(m *mirror) *router {
@@ -87,7 +92,14 @@ func (r *router) run(ctx context.Context) {
 	defer fetchers.Wait()
 	defer r.source.close()
 	for ctx.Err() == nil {
+		if !time.Now().Before(r.checkAt) {
+			r.checkRoutes(ctx)
+			r.checkAt = time.Now().Add(probeInterval)
+		}
 		due, next := r.takeDue(time.Now())
+		if len(r.active) > 0 && (next.IsZero() || r.checkAt.Before(next)) {
+			next = r.checkAt
+		}
 		switch {
 		case len(due) > 0:
 			r.writeNotes(ctx, due)
@@ -142,18 +154,13 @@ func (r *router) writeNotes(ctx context.Context, due []*partition) {
 
 // assign asks the source for the leaders of partitions.
 func (r *router) assign(ctx context.Context, fetchers *sync.WaitGroup, due []*partition) {
-	var names []string
-	for _, p := range due {
-		names = append(names, p.tp.Topic)
-	}
-	c, err := r.source.describe(ctx, slices.Compact(names))
+	c, err := r.source.describe(ctx, topicsOfPartitions(due))
 	r.mu.Lock()
 	if r.failure.Set(err) && ctx.Err() == nil {
 		r.log.Warn().Err(err).Msg("cannot reach the source; retrying")
 	}
 	r.mu.Unlock()
 
-	maps.DeleteFunc(r.active, func(_ string, f *fetcher) bool { return f.hasEnded() })
 	for _, p := range due {
 		to, cause := route{}, err
 		if cause == nil {
@@ -184,4 +191,55 @@ func (r *router) find(c cluster, p *partition) (route, error) {
 		return route{}, err
 	}
 	return r.source.routeOf(c, t, p.tp.Partition)
+}
+
+var errLeaderReplaced = errors.New("the partition's leader on the source has changed")
+
+// checkRoutes takes back the partitions whose leader on the source has changed. A Kafka broker that is cut off
+// from its controller keeps answering fetches without an error, so the fetchers cannot notice that.
+// If the source does not respond, the fetchers report it.
+func (r *router) checkRoutes(ctx context.Context) {
+	maps.DeleteFunc(r.active, func(_ string, f *fetcher) bool { return f.hasEnded() })
+	if len(r.active) == 0 {
+		return
+	}
+	if time.Now().Before(r.checkTopicsAt) {
+		if _, err := r.source.describe(ctx, []string{}); err != nil || r.source.version == r.checkedVersion {
+			return
+		}
+	}
+	running := r.runningPartitions()
+	c, err := r.source.describe(ctx, topicsOfPartitions(running))
+	if err != nil {
+		return
+	}
+	r.checkedVersion, r.checkTopicsAt = r.source.version, time.Now().Add(c.rereadDelay())
+	for _, p := range running {
+		to, err := r.find(c, p)
+		if err == nil && to == p.routed() {
+			continue
+		}
+		if f := p.currentOwner(); f != nil {
+			f.finish(p, cmp.Or(err, errLeaderReplaced))
+		}
+	}
+}
+
+// runningPartitions returns the partitions that are being copied, sorted.
+func (r *router) runningPartitions() []*partition {
+	r.mu.Lock()
+	all := slices.Collect(maps.Values(r.partitions))
+	r.mu.Unlock()
+	all = slices.DeleteFunc(all, func(p *partition) bool { return !p.isRunning() })
+	slices.SortFunc(all, func(a, b *partition) int { return a.tp.Compare(b.tp) })
+	return all
+}
+
+// topicsOfPartitions returns the topics of sorted partitions. The result is never nil, which would mean all topics.
+func topicsOfPartitions(sorted []*partition) []string {
+	names := make([]string, len(sorted))
+	for i, p := range sorted {
+		names[i] = p.tp.Topic
+	}
+	return slices.Compact(names)
 }

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -54,7 +55,8 @@ const minMetadataVersion = 7
 func (m *mirror) describeTopics(ctx context.Context, conn peer.Conn, names []string) (*kmsg.MetadataResponse, error) {
 	req := kmsg.NewPtrMetadataRequest()
 	if version, err := conn.Version(req); err != nil || version < minMetadataVersion {
-		return nil, errors.New("the source is older than Kafka 2.1, or the address is not that of a broker")
+		return nil, errors.New("the source is older than Kafka 2.1, or the address is not that of a broker; " +
+			"a mirror needs Metadata version 7, so Azure Event Hubs is not supported")
 	}
 	if names != nil {
 		req.Topics = make([]kmsg.MetadataRequestTopic, len(names))
@@ -97,10 +99,11 @@ func (m *mirror) connect(ctx context.Context, address string, forRecords bool) (
 type source struct {
 	*mirror
 	conns map[string]peer.Conn
-	// brokers has the addresses from the last Metadata response, and seed is where that came from.
-	brokers map[int32]string
-	seed    string
-	turn    int // of the addresses that are tried
+	view
+	// seed is the address that describe asks first. After a successful call, it is the one that has responded.
+	seed   string
+	turn   int // of the addresses that are tried
+	prober prober
 }
 
 func newSource(m *mirror) *source { return &source{mirror: m, conns: make(map[string]peer.Conn)} }
@@ -127,9 +130,8 @@ func (s *source) disconnect(address string) {
 }
 
 func (s *source) close() {
-	for _, address := range slices.Sorted(maps.Keys(s.conns)) {
-		s.disconnect(address)
-	}
+	s.prober.close()
+	s.disconnectExcept(nil)
 	s.seed = ""
 }
 
@@ -140,38 +142,76 @@ type cluster struct {
 	hasEpochs bool
 }
 
-// describe asks any broker for topics, as describeTopics does. The bootstrap servers come first, so that
-// the source's file decides where the source is.
+// describe asks a broker for topics, as describeTopics does. It keeps to one broker until that fails or
+// another proves to have newer metadata, so that successive results do not go back and forth.
 func (s *source) describe(ctx context.Context, names []string) (cluster, error) {
 	access, err := s.cfg.Open(s.name)
 	if err != nil {
 		return cluster{}, err
 	}
-	s.turn++
-	addresses := append(rotated(access.Bootstrap, s.turn), rotated(slices.Sorted(maps.Values(s.brokers)), s.turn)...)
-	if slices.Contains(addresses, s.seed) {
-		addresses = slices.Insert(addresses, 0, s.seed)
-	}
-	var first error
-	for i, address := range addresses {
-		if i > 1 && slices.Contains(addresses[1:i], address) {
-			continue
+	s.applyProbe(ctx, access.Bootstrap)
+	c, err := s.describeAtAny(ctx, access.Bootstrap, names)
+	s.maybeProbe(ctx, access.Bootstrap)
+	return c, err
+}
+
+// describeAtAny returns the first response that is not stale. If all look stale, the source itself may have gone
+// back, as after a restore. The first is then accepted, unless it lists a broker that could not be asked.
+func (s *source) describeAtAny(ctx context.Context, bootstrap, names []string) (cluster, error) {
+	var stale []brokerMetadata
+	var unreachable []string
+	var firstErr error
+	for _, address := range s.candidates(bootstrap) {
+		wasConnected := s.conns[address] != nil
+		got, err := s.describeAt(ctx, address, names)
+		if err != nil && wasConnected && !errors.Is(err, context.DeadlineExceeded) {
+			got, err = s.describeAt(ctx, address, names) // the broker may have closed an idle connection
 		}
-		var resp *kmsg.MetadataResponse
-		err := s.with(ctx, address, func(conn peer.Conn) (err error) {
-			resp, err = s.describeTopics(ctx, conn, names)
-			return err
-		})
-		if err == nil {
-			s.seed = address
-			return s.learn(resp), nil
-		}
-		if first == nil || i == 1 && address == s.seed {
-			first = err
+		switch {
+		case err != nil:
+			unreachable, firstErr = append(unreachable, address), cmp.Or(firstErr, err)
+		case s.isStale(got):
+			stale = append(stale, got)
+		default:
+			return s.learn(got), nil
 		}
 	}
 	s.seed = ""
-	return cluster{}, first
+	if len(stale) == 0 {
+		return cluster{}, firstErr
+	}
+	for _, address := range unreachable {
+		if s.brokers.has(address) && stale[0].brokers.has(address) {
+			return cluster{}, fmt.Errorf("the source's broker at %s has outdated metadata, so it may be cut off from its cluster, "+
+				"and the broker at %s does not respond", stale[0].address, address)
+		}
+	}
+	return s.learn(stale[0]), nil
+}
+
+// candidates returns the addresses to ask, in order. The bootstrap servers follow the seed, so that
+// the source's file decides where the source is.
+func (s *source) candidates(bootstrap []string) (addresses []string) {
+	s.turn++
+	listed := slices.Sorted(maps.Values(s.brokers))
+	for _, address := range slices.Concat([]string{s.seed}, rotated(bootstrap, s.turn), []string{s.origin}, rotated(listed, s.turn)) {
+		isKnown := slices.Contains(bootstrap, address) || slices.Contains(listed, address)
+		if isKnown && !slices.Contains(addresses, address) {
+			addresses = append(addresses, address)
+		}
+	}
+	return addresses
+}
+
+func (s *source) describeAt(ctx context.Context, address string, names []string) (got brokerMetadata, _ error) {
+	err := s.with(ctx, address, func(conn peer.Conn) error {
+		resp, err := s.describeTopics(ctx, conn, names)
+		if err == nil {
+			got = newBrokerMetadata(address, names, resp)
+		}
+		return err
+	})
+	return got, err
 }
 
 func rotated[T any](all []T, by int) []T {
@@ -181,25 +221,20 @@ func rotated[T any](all []T, by int) []T {
 	return slices.Concat(all[by%len(all):], all[:by%len(all)])
 }
 
-func (s *source) learn(resp *kmsg.MetadataResponse) cluster {
-	s.brokers = make(map[int32]string, len(resp.Brokers))
-	for _, b := range resp.Brokers {
-		s.brokers[b.NodeID] = protocol.JoinAddress(b.Host, b.Port)
-	}
-	known := slices.Collect(maps.Values(s.brokers))
+// learn accepts a response, and makes its broker the seed.
+func (s *source) learn(got brokerMetadata) cluster {
+	s.seed = got.address
+	s.accept(got)
+	s.disconnectExcept(append(slices.Collect(maps.Values(s.brokers)), s.seed))
+	return got.cluster
+}
+
+func (s *source) disconnectExcept(keep []string) {
 	for _, address := range slices.Sorted(maps.Keys(s.conns)) {
-		if address != s.seed && !slices.Contains(known, address) {
+		if !slices.Contains(keep, address) {
 			s.disconnect(address)
 		}
 	}
-	c := cluster{topics: make(map[string]*kmsg.MetadataResponseTopic, len(resp.Topics)), hasEpochs: resp.Version >= 9}
-	for i := range resp.Topics {
-		if t := &resp.Topics[i]; t.Topic != nil {
-			slices.SortFunc(t.Partitions, func(a, b kmsg.MetadataResponseTopicPartition) int { return int(a.Partition) - int(b.Partition) })
-			c.topics[*t.Topic] = t
-		}
-	}
-	return c
 }
 
 // checkLeaders fails if a broker of the source no longer lists one that leads a partition of the topics. A broker that is
@@ -231,7 +266,7 @@ func (s *source) checkLeaders(ctx context.Context, topics []*kmsg.MetadataRespon
 }
 
 // errTopicGone is for a topic that the source has deleted, or has created again.
-var errTopicGone = errors.New("the topic stays as it is here; delete it to copy the source's anew, or fail it over")
+var errTopicGone = errors.New("the topic stays as it is here; copy it again with klamm mirror recopy, or fail it over")
 
 // topic returns a topic, if it is the one with an ID. Either side may lack the ID.
 func (c cluster) topic(name, id string) (*kmsg.MetadataResponseTopic, error) {
