@@ -128,6 +128,19 @@ type gap struct {
 // configDelay is how long the copy of a config may take, beyond the interval of the syncer.
 const configDelay = time.Minute
 
+// trackSourceReplica updates mixesReplicas before a response is applied. A broker in a later leader epoch counts
+// as another replica, because it may have replaced its log meanwhile.
+func (p *partition) trackSourceReplica(st replica.TierState) {
+	switch leo := st.Log.LEO(); {
+	case leo == st.Log.LogStartOffset(), p.route.epoch == 0: // in epoch 0, the source has had only one leader
+		p.mixesReplicas = false
+	case p.mixesReplicas, p.readFrom != p.route, p.last.nextOffset != leo:
+		// Once the first copy has ended, whatever the log lacks was written after that copy began.
+		p.mixesReplicas = p.caughtUpMs == 0 && !mirrorstate.TopicOf(p.image.Load(), p.tp.Topic).CaughtUp
+	}
+	p.readFrom = p.route
+}
+
 // rememberGap keeps the recent gap that was copied with the longest delay. The source keeps a tombstone or a marker
 // for delete.retention.ms after it has removed what came before, and that is after each of these times.
 func (p *partition) rememberGap(offset, newestMs int64) {
@@ -135,7 +148,13 @@ func (p *partition) rememberGap(offset, newestMs int64) {
 	if newestMs > nowMs {
 		newestMs = 0 // a producer has made it up
 	}
-	lateMs := nowMs - max(p.topic.StartMs, p.caughtUpMs, newestMs)
+	sinceMs := max(p.caughtUpMs, newestMs)
+	// Kafka's replicas compact independently. One can have removed a tombstone before the copy began,
+	// while another still had the value.
+	if !p.mixesReplicas {
+		sinceMs = max(sinceMs, p.topic.StartMs)
+	}
+	lateMs := nowMs - sinceMs
 	if lateMs > p.gap.lateMs || !p.hasRecentGap() {
 		p.gap = gap{offset, lateMs, time.Now().Add(p.cfg.SyncInterval + configDelay)}
 	}

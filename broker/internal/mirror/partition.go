@@ -74,6 +74,10 @@ type progress struct {
 	// last describes the last batch that this broker has appended or compared.
 	last lastBatch
 	gap  gap
+	// readFrom is the leader that has sent the last response.
+	readFrom route
+	// mixesReplicas is set during a first copy that may have read from more than one of the source's replicas.
+	mixesReplicas bool
 }
 
 // lastBatch is what the local log does not tell, or only by a read.
@@ -283,6 +287,7 @@ func (p *partition) receive(f *fetcher, offset int64, got *kmsg.FetchResponseTop
 	if !p.checked && offset == leo && leo > st.Log.LogStartOffset() {
 		return nil // the source is no longer short, and the next fetch is for the overlap check
 	}
+	p.trackSourceReplica(st)
 	batches, corrupt := split(got.RecordBatches, offset)
 	if !p.checked && offset < leo {
 		if len(batches) == 0 {
