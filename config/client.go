@@ -23,15 +23,30 @@ func LoadClient(path string, env []string) (map[string]string, error) {
 
 // ReadClient is LoadClient that also returns the keys that have no effect, sorted.
 func ReadClient(path string, env []string) (settings map[string]string, ignored []string, _ error) {
-	props, err := readProperties(path)
+	return ClientFile{Path: path, Env: env}.Read()
+}
+
+// ClientFile is a file of client properties, with what its config providers need.
+type ClientFile struct {
+	Path string
+	// Env has NAME=VALUE pairs for EnvVarConfigProvider.
+	Env []string
+	// Locate returns the file to read for a path in a reference. If it is nil, paths are used as written.
+	Locate func(path string) string
+}
+
+// Read reads the file as ReadClient does.
+func (f ClientFile) Read() (settings map[string]string, ignored []string, _ error) {
+	props, err := readProperties(f.Path)
 	if err != nil {
 		return nil, nil, err
 	}
-	r := &reader{file: path, values: make(map[string]properties.Property), references: make(map[string]string), wrong: make(map[string]bool)}
+	r := &reader{file: f.Path, values: make(map[string]properties.Property), references: make(map[string]string), wrong: make(map[string]bool)}
+	r.locate = f.Locate
 	r.merge(props)
 	ignored = slices.DeleteFunc(slices.Sorted(maps.Keys(r.values)), IsClientKey)
 	maps.DeleteFunc(r.values, func(name string, _ properties.Property) bool { return !IsClientKey(name) && !hasSecurityPrefix(name) })
-	r.resolveReferences(env)
+	r.resolveReferences(f.Env)
 	settings = make(map[string]string, len(r.values))
 	for name, p := range r.values {
 		settings[name] = p.Value

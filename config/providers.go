@@ -78,15 +78,22 @@ func (r *reader) provide(provider, path, key string, env []string) (string, erro
 		}
 		return provideVariable(env, key, pattern)
 	case providerPackage + "FileConfigProvider":
-		return provideProperty(path, key, allowedPaths)
+		return provideProperty(r.providedPath(path), key, allowedPaths)
 	case providerPackage + "DirectoryConfigProvider":
 		if path == "" || key != filepath.Base(key) {
 			return "", errors.New("expected a directory and the name of a file directly in it")
 		}
-		return readProvided(filepath.Join(path, key), allowedPaths)
+		return readProvided(r.providedPath(filepath.Join(path, key)), allowedPaths)
 	}
 	return "", fmt.Errorf("%sclass must be %sEnvVarConfigProvider, FileConfigProvider or DirectoryConfigProvider%s",
 		prefix, providerPackage, r.pluginAdvice(prefix+"class"))
+}
+
+func (r *reader) providedPath(path string) string {
+	if r.locate == nil {
+		return path
+	}
+	return r.locate(path)
 }
 
 func provideVariable(env []string, name, pattern string) (string, error) {

@@ -24,6 +24,8 @@ type reader struct {
 	warnings   []Warning
 	guards     []string // messages of the guards that stop the start
 	provided   []string // values from providers, in upper case
+	// locate is ClientFile.Locate, and may be nil.
+	locate func(path string) string
 }
 
 // fail reports an invalid value.

@@ -9,7 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/security/clientfile"
 	"github.com/klamm/klamm/protocol/client"
 )
@@ -72,7 +71,7 @@ func (s *mirrorSources) open(name string) (MirrorSource, error) {
 }
 
 func (s *mirrorSources) load(path string) (MirrorSource, error) {
-	settings, err := config.LoadClient(path, os.Environ())
+	settings, _, err := clientfile.ReadSource(path, os.Environ())
 	if err != nil {
 		return MirrorSource{}, err
 	}

@@ -1,6 +1,10 @@
 package host
 
 import (
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/pem"
 	"os"
 	"path/filepath"
 	"strings"
@@ -36,4 +40,27 @@ func TestMirrorSourceFollowsItsFile(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestMirrorSourceFindsItsCABesideItsFile(t *testing.T) {
+	public, private, err := ed25519.GenerateKey(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ca, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{}, &x509.Certificate{}, public, private)
+	if err != nil {
+		t.Fatal(err)
+	}
+	sources := mirrorSources{dir: t.TempDir()}
+	for name, content := range map[string][]byte{
+		"ca.pem":         pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ca}),
+		"old.properties": []byte("bootstrap.servers=a:1\nsecurity.protocol=SSL\nssl.ca.location=ca.pem\n"),
+	} {
+		if err := os.WriteFile(filepath.Join(sources.dir, name), content, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, err := sources.open("old"); err != nil {
+		t.Error(err)
+	}
 }
