@@ -4,8 +4,10 @@ package mirrortest
 
 import (
 	"cmp"
+	"errors"
 	"io"
 	"net"
+	"net/netip"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -19,6 +21,7 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/delaylink"
 	"github.com/klamm/klamm/integration/internal/grouptest"
 	"github.com/klamm/klamm/integration/internal/rawconn"
 	"github.com/klamm/klamm/integration/internal/requests"
@@ -44,8 +47,12 @@ type SourceConfig struct {
 	// Secured gives the mirror a listener with TLS and SCRAM, and only the rights that the manual lists.
 	Secured bool
 	// Proxied puts a Proxy before the mirror's listener.
-	Proxied  bool
-	Settings []string
+	Proxied bool
+	// RoundTrip is the distance of all brokers from the mirror and the commands. Without root, the test is skipped.
+	RoundTrip time.Duration
+	Settings  []string
+	// Prepare can configure single nodes before they are formatted.
+	Prepare func(*harness.Cluster)
 }
 
 // Source is a cluster to be mirrored. The test's own clients use plaintext, and have all rights.
@@ -89,6 +96,12 @@ func StartSource(t *testing.T, c SourceConfig) *Source {
 	var users []string
 	if c.Secured || c.Proxied {
 		users = s.addListener(t, cluster.Nodes[0], c.Secured)
+	}
+	if c.RoundTrip > 0 {
+		s.addDistantListeners(t, cluster, c.RoundTrip)
+	}
+	if c.Prepare != nil {
+		c.Prepare(cluster)
 	}
 	for _, n := range cluster.Nodes {
 		n.Configure(c.Settings...)
@@ -141,14 +154,42 @@ func (s *Source) addListener(t *testing.T, n *harness.Node, secured bool) (users
 		s.Proxy = startProxy(t, bound)
 		advertised = s.Proxy.address
 	}
+	s.configureListener(n, bound, advertised, protocol)
+	s.Properties = []string{"bootstrap.servers=" + advertised, login}
+	return users
+}
+
+// addDistantListeners gives each node a listener for the mirror alone, behind a delayed alias of localhost.
+func (s *Source) addDistantListeners(t *testing.T, cluster *harness.Cluster, roundTrip time.Duration) {
+	t.Helper()
+	// A reserved port makes the alias unique among the tests on this machine.
+	unique := netip.MustParseAddrPort("127.0.0.1:" + harness.FreePort(t)).Port()
+	alias := netip.AddrFrom4([4]byte{127, 75, byte(unique >> 8), byte(unique)})
+	var relay delaylink.Relay
+	t.Cleanup(func() { check.NoError(t, relay.Close()) })
+	err := relay.AddLoopback(alias)
+	if errors.Is(err, delaylink.ErrUnavailable) {
+		t.Skip(err)
+	}
+	check.NoError(t, err)
+	check.NoError(t, relay.SetRoundTrip(delaylink.Localhost, alias, roundTrip))
+	var servers []string
+	for _, n := range cluster.Nodes {
+		port := harness.FreePort(t)
+		advertised := alias.String() + ":" + port
+		s.configureListener(n, "127.0.0.1:"+port, advertised, "PLAINTEXT")
+		servers = append(servers, advertised)
+	}
+	s.Properties = []string{"bootstrap.servers=" + strings.Join(servers, ",")}
+}
+
+func (s *Source) configureListener(n *harness.Node, bound, advertised, protocol string) {
 	listeners := "listeners=PLAINTEXT://" + n.Address + ",MIRROR://" + bound
 	if s.zooKeeper == "" {
 		listeners += ",CONTROLLER://" + n.Controller
 	}
 	n.Configure(listeners, "advertised.listeners=PLAINTEXT://"+n.Address+",MIRROR://"+advertised, "inter.broker.listener.name=PLAINTEXT",
 		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,MIRROR:"+protocol)
-	s.Properties = []string{"bootstrap.servers=" + advertised, login}
-	return users
 }
 
 // useZooKeeper starts ZooKeeper, and replaces a single node's configuration.
