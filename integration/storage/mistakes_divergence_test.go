@@ -4,6 +4,8 @@ package storage
 
 import (
 	"os"
+	"regexp"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -160,6 +162,15 @@ func TestLogThatASnapshotReplacesIsKept(t *testing.T) {
 	check.Contains(t, harness.MustRun(t, "metadata", "dump", copies[0].Path), "late")
 }
 
+// lastEpoch returns the controller epoch of the last batch in a node's metadata log.
+func lastEpoch(t *testing.T, n *harness.Node) int {
+	t.Helper()
+	epochs := regexp.MustCompile(`partitionLeaderEpoch: (\d+)`).FindAllStringSubmatch(harness.MustRun(t, "metadata", "dump", n.Data()), -1)
+	epoch, err := strconv.Atoi(epochs[len(epochs)-1][1])
+	check.NoError(t, err)
+	return epoch
+}
+
 // The restored voters use Raft's terms again, so their entries can pass for the survivor's.
 func TestVoterRefusesAMajorityOfOldCopies(t *testing.T) {
 	t.Parallel()
@@ -199,6 +210,11 @@ func TestVoterRefusesAMajorityOfOldCopies(t *testing.T) {
 				check.NoError(t, os.CopyFS(n.Data(), os.DirFS(beside(n, "backup"))))
 			}
 			restart(restored...)
+			// After several elections the survivor would win the next one, and the other two would refuse it instead.
+			for lastEpoch(t, restored[0]) < lastEpoch(t, survivor) {
+				clustertest.Kill(restored...)
+				restart(restored...)
+			}
 			w.Await("the other log to be longer", func() bool {
 				dump, _, _ := harness.Run(t, "metadata", "dump", restored[0].Data())
 				return strings.Count(dump, "baseOffset") > strings.Count(history, "baseOffset")+2
