@@ -41,6 +41,10 @@ printf 'eur:1.08\nusd:1\n' | klamm topic produce prices -K : --profile old
 klamm topic consume orders --group billing -n 400 --profile old >first
 klamm quota set --user alice producer_byte_rate=1000000 --profile old`)
 	for _, s := range stepsOf(t, "operate/move-in.md", "") {
+		if strings.HasPrefix(s.script, "klamm mirror resolve") {
+			term.await("klamm mirror compare old --source-config old.properties", "0 of them are ahead")
+			term.run("klamm topic consume orders --group billing -n 500 >trial")
+		}
 		if s.script != "" { // mirrorTerminal has written the files
 			term.follow(s)
 		}
@@ -75,6 +79,9 @@ klamm topic consume orders --group billing -n 300 --profile primary`)
 seq 333 452 | klamm topic produce orders/0 --profile primary
 seq 1001 1010 | klamm topic produce orders/0 --profile standby`)
 	follow("The way back")
-	check.Equal(t, "saved records", strings.TrimSpace(term.run("wc -l <orders-0.json")), "120")
+	// Each record is now on the primary, or in the saved file.
+	term.run(`{ klamm topic consume orders --from start --exit-at-end --profile primary; sed 's/.*"value":"\([0-9]*\)".*/\1/' missing.json; } |
+	sort -n | cmp - <(seq 452; seq 1001 1010)`)
+	check.Equal(t, "records that the way back has left", strings.TrimSpace(term.run("wc -l <late.json")), "0")
 	term.run("klamm topic consume orders --group billing -n 42 --profile primary | cmp - <(seq 301 332; seq 1001 1010)")
 }

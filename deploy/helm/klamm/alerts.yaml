@@ -151,6 +151,13 @@ groups:
         annotations:
           summary: Mirror {{ $labels.mirror }} is more than five minutes behind its source.
           description: klamm mirror status shows the lag of each topic. See docs/operate/runbook.md#a-mirror-has-a-problem.
+      - alert: KlammMirrorOffsetsOld
+        expr: min by (job, mirror) (klamm_mirror_group_offsets_age_seconds) > 300
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The group offsets of mirror {{ $labels.mirror }} are more than five minutes old.
+          description: klamm mirror status says what they wait for. See docs/operate/runbook.md#a-mirror-has-a-problem.
       - alert: KlammMirrorNeedsAttention
         expr: klamm_problems{kind=~"mirror_failing|mirror_incomplete"} > 0
         for: 5m

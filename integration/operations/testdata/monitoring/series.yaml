@@ -179,7 +179,15 @@ tests:
       - {series: 'klamm_mirror_lag_seconds{job="klamm", instance="a", mirror="old", topic="t"}', values: 400x20}
       - {series: 'klamm_mirror_lag_seconds{job="klamm", instance="b", mirror="old", topic="t"}', values: 1x20}
       - {series: 'klamm_problems{instance="a", kind="mirror_failing", severity="warning"}', values: 1x20}
+      - {series: 'klamm_mirror_group_offsets_age_seconds{job="klamm", instance="a", mirror="old"}', values: 400x20}
     alert_rule_test:
+      - eval_time: 6m
+        alertname: KlammMirrorOffsetsOld
+        exp_alerts:
+          - exp_labels: {severity: warning, job: klamm, mirror: old}
+            exp_annotations:
+              summary: The group offsets of mirror old are more than five minutes old.
+              description: klamm mirror status says what they wait for. See docs/operate/runbook.md#a-mirror-has-a-problem.
       - eval_time: 6m
         alertname: KlammMirrorLagging
         exp_alerts:
