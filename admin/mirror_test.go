@@ -113,34 +113,81 @@ func TestLargeChangeSetsAStateAfterAllItsNotes(t *testing.T) {
 }
 
 func TestGroupBlocksAPromotionOnlyIfItReadsTheTopics(t *testing.T) {
-	member := []string{"m"}
+	reading := func(topic string) []GroupMember { return []GroupMember{{Assignment: map[string][]int32{topic: {0}}}} }
 	for name, test := range map[string]struct {
-		members        int
-		orders, others []string
-		reads          bool
+		members []GroupMember
+		reads   bool
 	}{
-		"empty":               {0, nil, nil, false},
-		"assigned":            {1, member, nil, true},
-		"rebalancing":         {1, nil, nil, true},
-		"reads another topic": {1, nil, member, false},
+		"empty":               {nil, false},
+		"assigned":            {reading("orders"), true},
+		"rebalancing":         {[]GroupMember{{}}, true},
+		"reads another topic": {reading("others"), false},
 	} {
-		g := &Group{Members: make([]GroupMember, test.members), Partitions: []GroupPartition{
-			{Topic: "orders", Offset: 7, Members: test.orders}, {Topic: "others", Offset: 1, Members: test.others},
-		}}
-		if offsets, reads := groupUse(g, []string{"orders"}); reads != test.reads || len(offsets) != 1 {
-			t.Errorf("%s: reads %t, offsets %v", name, reads, offsets)
+		if reads := (&Group{Members: test.members}).readsAnyOf(map[string]bool{"orders": true}, true); reads != test.reads {
+			t.Errorf("%s: reads %t", name, reads)
 		}
 	}
 }
 
-func TestPlanNamesConflictsAndMissingPermissions(t *testing.T) {
+func TestPlanNamesConflictsMissingPermissionsAndWhatItLeavesOut(t *testing.T) {
 	topic := func(name string, operations int32) topicMetadata {
 		return topicMetadata{Topic: &name, AuthorizedOperations: operations}
 	}
+	x := &comparison{
+		mirror: &Mirror{deleted: []string{"retired"}}, definition: mirrorstate.Definition{Topics: "[^o].*"},
+		here: &kmsg.MetadataResponse{Topics: []topicMetadata{topic("taken", 0)}},
+		there: &kmsg.MetadataResponse{Topics: []topicMetadata{
+			topic("secret", 1<<kmsg.ACLOperationDescribeConfigs), topic("taken", 0), topic("untold", -1<<31),
+			topic("other", 0), topic("__remote_log_metadata", 0), topic("__connect-offsets", 0), topic("retired", 0),
+		}},
+	}
+	x.pairTopics()
 	var p MirrorPlan
-	p.addTopics(&Mirror{}, []topicMetadata{topic("secret", 1<<kmsg.ACLOperationDescribeConfigs), topic("taken", 0), topic("untold", -1<<31)}, []topicMetadata{topic("taken", 0)}, nil)
+	p.addTopics(x, nil)
 	if !slices.Equal(p.Conflicts, []string{"taken"}) || !slices.Equal(p.MissingPermissions, []string{"READ on secret"}) || len(p.Topics) != 2 {
 		t.Errorf("%+v", p)
+	}
+	var leftOut []string
+	for _, d := range x.differences {
+		leftOut = append(leftOut, d.names...)
+	}
+	if !slices.Equal(leftOut, []string{"other", "__remote_log_metadata", "__connect-offsets", "retired"}) {
+		t.Errorf("left out: %q", leftOut)
+	}
+}
+
+func TestPromotionNeedsASourceThatShowsItsEnd(t *testing.T) {
+	for log, want := range map[sourceLog]string{
+		{0, 9, 9, 9}:  "",
+		{0, 9, 9, -1}: "",
+		{0, 5, 9, 9}:  "open transactions",
+		{0, 9, 9, 12}: "in-sync replicas",
+	} {
+		err := (&comparison{topics: []*topicPair{{name: "t", fate: beingCopied, logs: []sourceLog{log}}}}).checkEnds()
+		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("%+v: got %v, want %q", log, err, want)
+		}
+	}
+}
+
+func TestNewCopyCountsTheOffsetsThatOnlyTheOldOneHas(t *testing.T) {
+	for name, tt := range map[string]struct {
+		fate       topicFate
+		source     sourceLog
+		divergence map[int32]int64
+		want       int64
+	}{
+		"equal":     {beingCopied, sourceLog{start: 10, highWatermark: 200}, nil, 0},
+		"trimmed":   {beingCopied, sourceLog{start: 30, highWatermark: 200}, nil, 20},
+		"diverged":  {beingCopied, sourceLog{start: 10, highWatermark: 200}, map[int32]int64{0: 95}, 5},
+		"promoted":  {copyHasEnded, sourceLog{start: 10, highWatermark: 200}, nil, 40},
+		"recreated": {sourceIsGone, sourceLog{highWatermark: 200}, nil, 90},
+	} {
+		copied := &MirrorTopic{Partitions: []MirrorPartition{{LogStartOffset: 10, LogEndOffset: 100, sharedUntil: 60}}}
+		pair := &topicPair{fate: tt.fate, mirrored: copied, logs: []sourceLog{tt.source}}
+		if got := pair.onlyHere(tt.divergence); got != tt.want {
+			t.Errorf("%s: got %d, want %d", name, got, tt.want)
+		}
 	}
 }
 

@@ -32,19 +32,19 @@ func (b *Broker) withProblems(describeCluster server.API, cfg APIConfig) server.
 		if len(question.Controllers) > 0 && cfg.ControllerProblems != nil {
 			return problem.Report{Broker: int32(b.cfg.NodeID), Problems: cfg.ControllerProblems(ctx, question.Controllers)}, nil
 		}
-		return b.problemReport(cfg, calls.TopicFilter(req)), nil
+		return b.problemReport(cfg, calls.SubjectFilter(req)), nil
 	}
 	return calls.Extend(describeCluster, calls.HandleLater(problem.Call, serve))
 }
 
-func (b *Broker) problemReport(cfg APIConfig, mayDescribe func(topic string) bool) problem.Report {
+func (b *Broker) problemReport(cfg APIConfig, mayDescribe func(topic, group string) bool) problem.Report {
 	id := int32(b.cfg.NodeID)
 	report := problem.Report{Broker: id, Problems: problem.Summarize(id, cfg.Problems(), mayDescribe)}
 	if cfg.Backup != nil {
 		report.Backup = cfg.Backup()
 	}
 	for topic := range b.Image().Topics() {
-		if !mayDescribe(topic.Name) {
+		if !mayDescribe(topic.Name, "") {
 			report.HiddenTopics++
 			report.HiddenImpaired += countImpaired(topic)
 		}

@@ -80,11 +80,15 @@ const noPartition int32 = -1
 
 // submit passes an event to a group's coordinator.
 func (h *Groups) submit(img *metadata.Image, name string, event any) *coordinator.Call {
-	partition := noPartition
+	return h.shards.Submit(shardOf(img, name), event)
+}
+
+// shardOf returns a group's partition of __consumer_offsets.
+func shardOf(img *metadata.Image, name string) int32 {
 	if topic, ok := img.Topic(protocol.OffsetsTopic); ok {
-		partition = coordinator.PartitionOf(name, topic.NumPartitions())
+		return coordinator.PartitionOf(name, topic.NumPartitions())
 	}
-	return h.shards.Submit(partition, event)
+	return noPartition
 }
 
 // respondAfter waits for a call on the connection's writer, and builds the response from its

@@ -11,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/coordinator/group"
 	"github.com/klamm/klamm/broker/internal/peer"
 	"github.com/klamm/klamm/broker/internal/share/sharestate"
@@ -138,12 +137,8 @@ func (h *Shares) addStartOffsets(ctx context.Context, positions []mirrorgroups.P
 
 func (h *Shares) writeMirrored(ctx context.Context, _ *server.Request, in mirrorgroups.WriteRequest) (result mirrorgroups.WriteResult, _ error) {
 	img := h.Image()
-	offsetsTopic, exists := img.Topic(protocol.OffsetsTopic)
-	switch {
-	case len(in.Changes) > mirrorgroups.MaxChanges:
+	if len(in.Changes) > mirrorgroups.MaxChanges {
 		return result, protocol.Errorf(protocol.ErrInvalidRequest, "At most %d changes are allowed.", mirrorgroups.MaxChanges)
-	case !exists:
-		return result, protocol.ErrCoordinatorNotAvailable
 	}
 	topics, events := mirroredTopics(img, in.Topics), make(map[int32]group.ChangeMirrored)
 	for _, changes := range mirrorgroups.ByGroup(mirrorgroups.Sort(in.Changes)) {
@@ -151,7 +146,7 @@ func (h *Shares) writeMirrored(ctx context.Context, _ *server.Request, in mirror
 			result.Failed = append(result.Failed, mirrorgroups.NewGroupError(changes[0].Group, err))
 			continue
 		}
-		shard := coordinator.PartitionOf(string(changes[0].Group), offsetsTopic.NumPartitions())
+		shard := shardOf(img, string(changes[0].Group))
 		events[shard] = group.ChangeMirrored{Topics: topics, Changes: append(events[shard].Changes, changes...), Final: in.Final}
 	}
 	var shares []*kmsg.InitializeShareGroupStateRequest

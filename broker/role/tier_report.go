@@ -15,11 +15,11 @@ import (
 )
 
 func (s *services) serveRemoteReport(_ context.Context, req *server.Request, _ wire.Empty) (remotereport.Report, error) {
-	return *s.remoteReport(req.Body.(*kmsg.DescribeLogDirsRequest).Topics, calls.TopicFilter(req)), nil
+	return *s.remoteReport(req.Body.(*kmsg.DescribeLogDirsRequest).Topics, calls.SubjectFilter(req)), nil
 }
 
 // remoteReport describes the requested topics, or all for nil.
-func (s *services) remoteReport(requested []kmsg.DescribeLogDirsRequestTopic, mayDescribe func(topic string) bool) *remotereport.Report {
+func (s *services) remoteReport(requested []kmsg.DescribeLogDirsRequestTopic, mayDescribe func(topic, group string) bool) *remotereport.Report {
 	img, state, id := s.broker.Image(), s.tierState(), int32(s.Config.Node.ID)
 	backup := s.backupState()
 	problems := slices.Concat(state.problems(), backup.problems(), s.restoreProblems())
@@ -33,11 +33,11 @@ func (s *services) remoteReport(requested []kmsg.DescribeLogDirsRequestTopic, ma
 	for _, t := range requested {
 		named[t.Topic] = true
 	}
-	report.Restores = s.describeRestores(img, func(topic string) bool { return (requested == nil || named[topic]) && mayDescribe(topic) })
+	report.Restores = s.describeRestores(img, func(topic string) bool { return (requested == nil || named[topic]) && mayDescribe(topic, "") })
 	for topic := range img.Topics() {
 		switch {
 		case requested != nil && !named[topic.Name], !s.configs.topic(img, topic.Name).Log.Tiered:
-		case !mayDescribe(topic.Name):
+		case !mayDescribe(topic.Name, ""):
 			report.HiddenTopics++
 		default:
 			t := remotereport.Topic{Name: topic.Name, ID: topic.ID.String()}

@@ -47,11 +47,11 @@ func TestEveryCommandNamesWhatTheMoveLeavesBehind(t *testing.T) {
 	s := mirrortest.StartSource(t, mirrortest.SourceConfig{Settings: []string{harness.Authorizer[0], "super.users=User:ANONYMOUS"}})
 	m := mirrortest.Start(s, 1)
 	clustertest.Allow(s.World, requests.Allow(kmsg.ACLResourceTypeTopic, "orders", "User:carol", kmsg.ACLOperationRead))
-	createWithRecords(s.World, "orders", 3, "flush.messages=1")
+	createWithRecords(s.World, "orders", 3, "segment.jitter.ms=1")
 	createWithRecords(s.World, "ledger", 3)
 	create(m.Target, "ledger", 1)
 
-	findings := []string{"flush.messages", "authorizer", "ledger"}
+	findings := []string{"segment.jitter.ms", "authorizer", "ledger"}
 	m.Run(0, "mirror create old --topics .* --groups .* $S --yes", findings...)
 	m.AwaitCopy("orders")
 	m.Run(0, "mirror alter old --topics .+ $S --yes", findings...)

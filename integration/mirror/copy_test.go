@@ -82,7 +82,7 @@ func TestTransactionsAreCopiedAsTheyEnd(t *testing.T) {
 	// The offset may follow output that the open transaction holds back.
 	source.Commit("billing", "orders", 5)
 	m.AwaitOutput(status, "transaction")
-	check.Equal(t, "the offset during the transaction", target.Committed("billing"), -1)
+	check.Equal(t, "the offset during the transaction", target.Committed("billing"), 0)
 	open.Commit()
 	txntest.Committed(source, "orders")
 	m.MustBeEqual("orders")
@@ -166,6 +166,7 @@ func TestConsumerThatHasMovedIsNotRewound(t *testing.T) {
 	source.Commit("moved", "orders", 2)
 	source.Commit("staying", "orders", 2)
 	m.AwaitOffset("staying", "orders", 2)
+	m.Run(0, "mirror resolve old moved --keep here --yes")
 	m.Promote()
 	check.Equal(t, "the offset of the moved group", target.Committed("moved"), 4)
 }

@@ -34,7 +34,7 @@ type Route struct {
 const maxQuestionBytes = 4096
 
 // maxListBytes limits the requests that list topics or positions.
-const maxListBytes = 16 << 20
+const maxListBytes = 4 << 20
 
 var (
 	needsClusterAction  = onCluster(kmsg.ACLOperationClusterAction)

@@ -70,7 +70,7 @@ func (s *syncer) askLeaders(ctx context.Context, img *metadata.Image) leaderRepo
 	for b := range img.Brokers() {
 		var report mirrorstate.Report
 		if b.ID == s.cfg.Node {
-			report = s.Report(func(string) bool { return true })
+			report = s.report(seesAll)
 		} else if !b.Fenced {
 			report, _ = mirrorstate.AskReport(ctx, s.link(b.ID)) // its partitions count as having no leader
 		}

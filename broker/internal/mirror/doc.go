@@ -8,8 +8,17 @@
 // leader, such as a difference or a gap, is a note in the metadata, and is written before the copy goes on.
 //
 // Each mirror has a router, which finds the source's leaders, and a fetcher for each of those. A partition
-// belongs to the router or to one fetcher, and returns to the router after any error. On the unfenced broker
-// with the lowest ID, a syncer also creates the topics (topics.go) and copies group offsets (offsets.go).
+// belongs to the router or to one fetcher. It returns to the router after any error, and when its leader on the
+// source changes. A probe keeps a deposed broker's metadata from being trusted (source_probe.go, source_view.go).
+//
+// On the unfenced broker with the lowest ID, a syncer makes a pass in each interval:
+//
+//	topics.go       creates the topics, and follows their partitions and configs
+//	left_behind.go  finds what the source has and the mirror does not copy
+//	groups.go       compares the groups of both clusters (package mirrorgroups)
+//	log_starts.go   lets the log starts follow the source's
+//	first_copy.go   ends the first copies
+//	offsets.go      begins a round, which copies positions once their records are here
 //
 // Invariants:
 //  1. Below the high watermark, each record equals the source's, unless the partition is reported as stopped.
@@ -17,6 +26,7 @@
 //  3. A group offset is copied only after the running partitions have all records from before its commit.
 //  4. Two producers never share an ID in a log, and no mirrored transaction stays open after the promotion.
 //  5. Only a rising log start offset on the source removes a log's beginning, and nothing truncates it.
+//  6. A log start does not pass a copied position that is behind the source's, except at a reported gap.
 //
 // Run owns all goroutines. Lock order: Service.mu, router.mu, fetcher.mu, partition.mu, the replica's locks.
 // An append holds partition.mu. Start reading at partition.receive.

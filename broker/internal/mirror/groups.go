@@ -170,10 +170,10 @@ func (s *syncer) copyGroupConfigs(ctx context.Context, img *metadata.Image, g *g
 // groupProblems has one problem for each group in conflict.
 func (s *syncer) groupProblems(g *groups) (problems []mirrorstate.Problem) {
 	for _, p := range mirrorgroups.FirstOfEachGroup(g.here.Conflicts(g.source)) {
-		problems = appendListed(problems, mirrorstate.Problem{Topic: p.Topic, Text: p.ConflictText(s.name)})
+		problems = appendListed(problems, mirrorstate.Problem{Topic: p.Topic, Group: string(p.Group), Text: p.ConflictText(s.name)})
 	}
 	for _, group := range g.source.DeniedShareGroups(s.groupConfigs) {
-		problems = appendListed(problems, mirrorstate.Problem{Text: fmt.Sprintf(
+		problems = appendListed(problems, mirrorstate.Problem{Group: string(group), Text: fmt.Sprintf(
 			"the configs of the share group %.250q are not copied; the mirror's user needs DescribeConfigs on it", group)})
 	}
 	return problems

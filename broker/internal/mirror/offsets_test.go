@@ -10,6 +10,7 @@ import (
 
 	"github.com/klamm/klamm/broker/internal/datatest"
 	"github.com/klamm/klamm/broker/internal/peer"
+	"github.com/klamm/klamm/internal/cluster/mirrorgroups"
 	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
@@ -17,7 +18,7 @@ import (
 )
 
 // roundTest has a syncer with the empty, paused topics "in" and "out". It plays a source on which a
-// group has committed offset 0 of "in", and the local coordinator.
+// group has committed offset 1 of "in", and the local coordinator, which has offset 0.
 type roundTest struct {
 	*datatest.World
 	syncer     *syncer
@@ -35,7 +36,7 @@ func testRound(t *testing.T, test func(*testing.T, *roundTest)) {
 			definition: mirrorstate.Definition{Name: "old", ClusterID: "source", Groups: ".*"},
 		}
 		service := New(Config{
-			Node: 1, Replicas: r.Manager, Now: time.Now,
+			Node: 1, Replicas: r.Manager, Now: time.Now, Controller: r,
 			Dial: func(context.Context, protocol.NodeID) (peer.Conn, error) { return r, nil },
 			Open: func(string) (Access, error) {
 				return Access{Bootstrap: []string{"source:1"}, Dial: func(context.Context, string, bool) (peer.Conn, error) { return r, nil }}, nil
@@ -53,8 +54,8 @@ func testRound(t *testing.T, test func(*testing.T, *roundTest)) {
 			r.setState(topic, mirrorstate.Paused)
 		}
 		r.pass(t.Context())
-		if report, failure, _ := m.syncer.status(); report.Waiting != "out-0 has been copied up to offset 0 of 1" || r.commits > 0 {
-			t.Fatalf("got %d commits, the report %+v and the error %v", r.commits, report, failure.Err)
+		if found := m.syncer.status(); found.waiting.Text != "out-0 has been copied up to offset 0 of 1" || r.commits > 0 {
+			t.Fatalf("got %d commits, and the findings %+v", r.commits, found)
 		}
 		test(t, r)
 	})
@@ -80,6 +81,10 @@ func (r *roundTest) pass(ctx context.Context) {
 func (r *roundTest) Version(req kmsg.Request) (int16, error) { return req.MaxVersion(), nil }
 func (r *roundTest) Close() error                            { return nil }
 
+func (r *roundTest) Do(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	return r.Request(ctx, req)
+}
+
 func (r *roundTest) Request(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
 	switch resp := req.ResponseKind().(type) {
 	case *kmsg.MetadataResponse:
@@ -97,10 +102,16 @@ func (r *roundTest) Request(_ context.Context, req kmsg.Request) (kmsg.Response,
 		resp.Groups = []kmsg.ListGroupsResponseGroup{{Group: "group"}}
 		return resp, nil
 	case *kmsg.OffsetFetchResponse:
-		resp.Topics = []kmsg.OffsetFetchResponseTopic{{Topic: "in", Partitions: make([]kmsg.OffsetFetchResponseTopicPartition, 1)}}
+		resp.Topics = []kmsg.OffsetFetchResponseTopic{{Topic: "in", Partitions: []kmsg.OffsetFetchResponseTopicPartition{{Offset: 1}}}}
 		return resp, nil
-	case *kmsg.OffsetCommitResponse:
-		r.commits++
+	case *kmsg.DescribeLogDirsResponse:
+		if mirrorgroups.WriteCall.IsIn(req) {
+			r.commits++
+			mirrorgroups.WriteCall.Respond(resp, mirrorgroups.WriteResult{})
+			return resp, nil
+		}
+		copied := mirrorgroups.Position{Key: mirrorgroups.Key{Group: "group", Topic: "in"}, Standing: mirrorgroups.Copied}
+		mirrorgroups.DescribeCall.Respond(resp, mirrorgroups.Description{NumShards: 1, Shards: []int32{0}, Positions: []mirrorgroups.Position{copied}})
 		return resp, nil
 	default:
 		return resp, nil
@@ -148,4 +159,29 @@ func TestUnfinishedFailoverTakesNoNewOffsets(t *testing.T) {
 			t.Error("the offset of the input is copied, although the output is lost")
 		}
 	})
+}
+
+func TestFirstCopyTakesNewEndsOnlyWhileItsLapsGetShorter(t *testing.T) {
+	for name, tt := range map[string]struct {
+		laps []time.Duration
+	}{
+		"small topic": {[]time.Duration{time.Second}},
+		"large topic": {[]time.Duration{10 * time.Hour, time.Hour, time.Minute, time.Second}},
+		"always lags": {[]time.Duration{time.Hour, time.Minute, time.Minute}},
+	} {
+		now := time.Now()
+		l := &lap{ends: []int64{0}, began: now}
+		for i, took := range tt.laps {
+			l.advance(now.Add(took/2), false, []int64{-1})
+			if l.isLast || l.ends[0] != int64(i) {
+				t.Fatalf("%s: lap %d is %+v", name, i, l)
+			}
+			now = now.Add(took)
+			l.advance(now, true, []int64{int64(i + 1)})
+		}
+		l.advance(now.Add(time.Minute), true, []int64{-1}) // a transaction is still open
+		if !l.isLast || l.ends[0] != int64(len(tt.laps)-1) {
+			t.Errorf("%s: the last lap is %+v", name, l)
+		}
+	}
 }

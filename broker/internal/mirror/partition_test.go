@@ -184,6 +184,7 @@ func TestSourceThatWasShortIsComparedAgain(t *testing.T) {
 
 func TestLogStartFollowsTheSourceOnlyAfterTheCheck(t *testing.T) {
 	testCopy(t, func(t *testing.T, c *copyTest) {
+		c.releasedStart = 100 // no group needs any record
 		mustNote(t, c.respond(0, 2, at(t, 0, "a"), at(t, 1, "b")), "")
 		c.reconnect()
 		mustNote(t, c.respond(1, 2, at(t, 1, "x")), mirrorstate.Stopped)

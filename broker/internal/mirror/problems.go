@@ -137,7 +137,7 @@ func (m *mirror) syncProblems(d mirrorstate.Definition, copyFails bool) (all []p
 	}
 	add := func(kind problem.Kind, format string, found ...mirrorstate.Problem) {
 		if len(found) > 0 {
-			all = append(all, problem.New(kind, format, m.name, found[0].Text).OfTopic(found[0].Topic))
+			all = append(all, problem.New(kind, format, m.name, found[0].Text).OfTopic(found[0].Topic).OfGroup(found[0].Group))
 		}
 	}
 	hasFailedAgain := func(streak failure.Streak) bool {

@@ -23,12 +23,14 @@ func (s *Service) Handlers() []calls.Handler {
 
 // serveReport shows another broker all topics, because it copies their groups' offsets.
 func (s *Service) serveReport(_ context.Context, req *server.Request, _ wire.Empty) (mirrorstate.Report, error) {
-	isBroker, mayDescribe := calls.IsFromNode(req), calls.TopicFilter(req)
-	return s.Report(func(topic string) bool { return isBroker || mayDescribe(topic) }), nil
+	if calls.IsFromNode(req) {
+		return s.report(seesAll), nil
+	}
+	return s.report(calls.SubjectFilter(req)), nil
 }
 
-// Report describes the mirrors, without the topics that may not be described.
-func (s *Service) Report(mayDescribe func(topic string) bool) mirrorstate.Report {
+// report describes the mirrors, without the topics and groups that may not be described.
+func (s *Service) report(mayDescribe subjectFilter) mirrorstate.Report {
 	img := s.image.Load()
 	report := mirrorstate.Report{Broker: int32(s.cfg.Node), Offset: -1, NowMs: s.cfg.Now().UnixMilli()}
 	if img == nil {
@@ -48,13 +50,13 @@ func (s *Service) running(name string) *mirror {
 	return s.mirrors[name]
 }
 
-func (s *Service) describe(img *metadata.Image, d mirrorstate.Definition, mayDescribe topicFilter) mirrorstate.MirrorReport {
+func (s *Service) describe(img *metadata.Image, d mirrorstate.Definition, mayDescribe subjectFilter) mirrorstate.MirrorReport {
 	report, m := mirrorstate.MirrorReport{Definition: d}, s.running(d.Name)
 	for t, state := range mirrorstate.Topics(img) {
 		if state.Mirror != d.Name {
 			continue
 		}
-		if !mayDescribe(t.Name) {
+		if !mayDescribe(t.Name, "") {
 			report.HiddenTopics++
 			continue
 		}
@@ -94,17 +96,19 @@ func (s *Service) describe(img *metadata.Image, d mirrorstate.Definition, mayDes
 	return report
 }
 
-// topicFilter reports whether the client may describe a topic.
-type topicFilter func(topic string) bool
+// subjectFilter is a calls.SubjectFilter.
+type subjectFilter func(topic, group string) bool
 
-func (mayDescribe topicFilter) names(topics []string) []string {
-	return slices.DeleteFunc(slices.Clone(topics), func(topic string) bool { return !mayDescribe(topic) })
+func seesAll(_, _ string) bool { return true }
+
+func (mayDescribe subjectFilter) names(topics []string) []string {
+	return slices.DeleteFunc(slices.Clone(topics), func(topic string) bool { return !mayDescribe(topic, "") })
 }
 
-// texts leaves out the problems of hidden topics.
-func (mayDescribe topicFilter) texts(problems []mirrorstate.Problem) (texts []string) {
+// texts leaves out the problems of hidden topics and groups.
+func (mayDescribe subjectFilter) texts(problems []mirrorstate.Problem) (texts []string) {
 	for _, p := range problems {
-		if p.Topic == "" || mayDescribe(p.Topic) {
+		if mayDescribe(p.Topic, p.Group) {
 			texts = append(texts, p.Text)
 		}
 	}
@@ -112,8 +116,8 @@ func (mayDescribe topicFilter) texts(problems []mirrorstate.Problem) (texts []st
 }
 
 // text is for a problem that also affects the other topics, so it hides only the details.
-func (mayDescribe topicFilter) text(p mirrorstate.Problem) string {
-	if p.Topic != "" && !mayDescribe(p.Topic) {
+func (mayDescribe subjectFilter) text(p mirrorstate.Problem) string {
+	if !mayDescribe(p.Topic, p.Group) {
 		return "a topic that the principal may not describe delays the mirror"
 	}
 	return p.Text

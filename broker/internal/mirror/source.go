@@ -349,7 +349,7 @@ func listOffsets(ctx context.Context, conn peer.Conn, which int64, queries []off
 		for _, p := range t.Partitions {
 			tp := protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}
 			if code := protocol.Error(p.ErrorCode); code != protocol.None {
-				return nil, fmt.Errorf("list the offsets of %s: %w", tp, refusedBySource(code))
+				return nil, topicErrorf(tp.Topic, "list the offsets of %s: %w", tp, refusedBySource(code))
 			}
 			if p.Offset >= 0 {
 				offsets[tp] = p.Offset

@@ -37,9 +37,9 @@ func TestRoundDistrustsALeaderThatIsCutOff(t *testing.T) {
 		}
 		r.ends["out"] = 0 // its successor has the output
 		r.syncer.pass(t.Context(), r.definition)
-		_, failure, _ := r.syncer.status()
-		if r.syncer.copier.round != nil || !strings.Contains(textOf(failure.Err), "cut off") {
-			t.Errorf("got the round %+v and the error %v", r.syncer.copier.round, failure.Err)
+		failure := r.syncer.status().offsetsFailure
+		if r.syncer.round != nil || !strings.Contains(textOf(failure.Err), "cut off") {
+			t.Errorf("got the round %+v and the error %v", r.syncer.round, failure.Err)
 		}
 	})
 }

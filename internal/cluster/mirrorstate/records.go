@@ -28,9 +28,10 @@ func Resource(mirror string) metadata.Resource {
 	return metadata.Resource{Type: ResourceType, Name: mirror}
 }
 
-// Problem is a finding about a topic. Only a principal that may describe the topic gets the text.
+// Problem is a finding about a topic or a group. Only a principal that may describe both gets the text.
 type Problem struct {
 	Topic string `json:"topic,omitempty"`
+	Group string `json:"group,omitempty"`
 	Text  string `json:"text"`
 }
 

@@ -20,13 +20,13 @@ func TestMirrorsNeedOnlyPermissionsOnTheCluster(t *testing.T) {
 	var tags kmsg.Tags
 	wire.Mirror.Set(&tags, nil)
 	for _, tt := range []struct {
-		ops              []kmsg.ACLOperation
-		changes, locates bool
+		ops     []kmsg.ACLOperation
+		changes bool
 	}{
-		{[]kmsg.ACLOperation{clusterAction}, true, true},
-		{[]kmsg.ACLOperation{alter, alterConfigs}, true, false},
-		{[]kmsg.ACLOperation{alter, create}, false, false},
-		{[]kmsg.ACLOperation{alterConfigs, create}, false, false},
+		{[]kmsg.ACLOperation{clusterAction}, true},
+		{[]kmsg.ACLOperation{alter, alterConfigs}, true},
+		{[]kmsg.ACLOperation{alter, create}, false},
+		{[]kmsg.ACLOperation{alterConfigs, create}, false},
 	} {
 		records := []record.Record{&record.FeatureLevel{Name: mirrorstate.Feature, Level: 1}}
 		for i, op := range tt.ops {
@@ -65,6 +65,6 @@ func TestMirrorsNeedOnlyPermissionsOnTheCluster(t *testing.T) {
 		expect(tt.changes, !tt.changes, protocol.BrokerListener, &kmsg.OffsetCommitRequest{
 			Version: 8, Group: "g", UnknownTags: tags, Topics: []kmsg.OffsetCommitRequestTopic{{Topic: "t", Partitions: make([]kmsg.OffsetCommitRequestTopicPartition, 1)}},
 		})
-		expect(tt.locates, false, protocol.BrokerListener, &kmsg.FindCoordinatorRequest{Version: 4, CoordinatorKeys: []string{"g"}})
+		expect(tt.changes, false, protocol.BrokerListener, &kmsg.FindCoordinatorRequest{Version: 4, CoordinatorKeys: []string{"g"}})
 	}
 }

@@ -6,13 +6,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/internal/cluster/mirrorgroups"
+	"github.com/klamm/klamm/internal/request/calls"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/internal/wire/logreport"
 )
 
 // describeCall describes one of klamm's own requests. Its name stands in if nothing else is known.
 func (c *change) describeCall(route *wire.Route, req kmsg.Request) {
-	if !route.IsIn(req) {
+	if !route.IsIn(req) || !calls.Permits(c.request, route) { // a denial has its own event
 		return
 	}
 	if route == wire.ChangePositions {

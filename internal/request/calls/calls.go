@@ -180,3 +180,11 @@ func TopicFilter(req *server.Request) func(topic string) bool {
 		return req.Allows(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTopic, topic)
 	}
 }
+
+// SubjectFilter is TopicFilter for a finding that may name a topic, a group, or both. An empty name needs no permission.
+func SubjectFilter(req *server.Request) func(topic, group string) bool {
+	mayDescribe := TopicFilter(req)
+	return func(topic, group string) bool {
+		return (topic == "" || mayDescribe(topic)) && (group == "" || req.Allows(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeGroup, group))
+	}
+}

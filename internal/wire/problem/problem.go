@@ -121,8 +121,9 @@ type Problem struct {
 	Severity Severity `json:"severity"`
 	// Node is the broker or voter that the problem is about, if any.
 	Node *int32 `json:"node,omitempty"`
-	// Topic is set if the message names one. Only who may describe it gets the message.
+	// Topic and Group are set if the message names one. Only a principal that may describe them gets the message.
 	Topic string `json:"topic,omitempty"`
+	Group string `json:"group,omitempty"`
 	// Message says what is wrong, and then what to do. It may contain users' text.
 	Message string `json:"message"`
 	// Help is the section of the manual for the kind. The admin client sets it.
@@ -143,6 +144,12 @@ func (p Problem) OnNode(id int32) Problem {
 // OfTopic returns the problem with its topic set.
 func (p Problem) OfTopic(name string) Problem {
 	p.Topic = name
+	return p
+}
+
+// OfGroup returns the problem with its group.
+func (p Problem) OfGroup(name string) Problem {
+	p.Group = name
 	return p
 }
 

@@ -29,13 +29,13 @@ type Backup struct {
 }
 
 // Summarize returns a broker's problems as a principal may see them. Those about hidden
-// topics, and those beyond MaxPerKind, are only counted.
-func Summarize(broker int32, all []Problem, mayDescribe func(topic string) bool) []Problem {
+// topics or groups, and those beyond MaxPerKind, are only counted.
+func Summarize(broker int32, all []Problem, mayDescribe func(topic, group string) bool) []Problem {
 	var listed []Problem
 	shown, hidden, more := map[Kind]int{}, map[Kind]int{}, map[Kind]int{}
 	for _, p := range all {
 		switch {
-		case p.Topic != "" && !mayDescribe(p.Topic):
+		case !mayDescribe(p.Topic, p.Group):
 			hidden[p.Kind]++
 		case shown[p.Kind] == MaxPerKind:
 			more[p.Kind]++
@@ -49,7 +49,7 @@ func Summarize(broker int32, all []Problem, mayDescribe func(topic string) bool)
 			listed = append(listed, New(kind, "broker %d has %d more of the kind %s", broker, n, kind).OnNode(broker))
 		}
 		if n := hidden[kind]; n > 0 {
-			listed = append(listed, New(kind, "broker %d has %d of the kind %s in topics that this principal may not describe", broker, n, kind).OnNode(broker))
+			listed = append(listed, New(kind, "broker %d has %d of the kind %s in groups or topics that this principal may not describe", broker, n, kind).OnNode(broker))
 		}
 	}
 	return listed

@@ -14,7 +14,6 @@ import (
 
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/cmd/klamm/internal/cli"
-	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/base/termsafe"
 	"github.com/klamm/klamm/internal/cluster/mirrorstate"
@@ -59,7 +58,7 @@ func (f *sourceFlags) sourceConfig(cmd *cobra.Command) (admin.Config, error) {
 		Timeout: f.Timeout, Wait: cmd.Flags().Changed("timeout"), KafkaOpts: os.Getenv("KAFKA_OPTS"), ReadLimit: cli.DefaultReadLimit,
 		OnDelay: func(reason error) { fmt.Fprintln(cmd.ErrOrStderr(), "klamm: still trying the source:", reason) },
 	}
-	settings, ignored, err := config.ReadClient(f.sourceFile, os.Environ())
+	settings, ignored, err := clientfile.ReadSource(f.sourceFile, os.Environ())
 	if err != nil {
 		return cfg, err
 	}
