@@ -1,10 +1,10 @@
 package admin
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -12,19 +12,41 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// describeMembers fills in a group's state, assignor and members with the API of its type.
-func (c *Client) describeMembers(ctx context.Context, g *Group) error {
-	switch g.Type {
-	case ClassicGroup:
-		return c.describeClassicGroup(ctx, g)
-	case ConsumerGroup:
-		return c.describeConsumerGroup(ctx, g)
-	case ShareGroup:
-		return c.describeShareGroup(ctx, g)
-	case StreamsGroup:
-		return c.describeStreamsGroup(ctx, g)
+// describeMembers fills in the state, assignor and members of some groups, with one request. They must have
+// the same type and coordinator. It returns the error of each group.
+func (c *Client) describeMembers(ctx context.Context, groups ...*Group) []error {
+	ids := make([]string, len(groups))
+	for i, g := range groups {
+		ids[i] = g.ID
 	}
-	return fmt.Errorf("groups of type %q are not supported", g.Type)
+	fill, err := c.requestMembers(ctx, groups[0].GroupSummary, ids)
+	errs := make([]error, len(groups))
+	for i, g := range groups {
+		errs[i] = err
+		if err == nil {
+			errs[i] = fill(g)
+		}
+	}
+	return errs
+}
+
+// requestMembers uses the API of the first group's type, and returns the function that applies the response to a group.
+func (c *Client) requestMembers(ctx context.Context, first GroupSummary, ids []string) (fill func(*Group) error, _ error) {
+	switch first.Type {
+	case ClassicGroup:
+		all, err := c.adm.DescribeGroups(ctx, ids...)
+		return func(g *Group) error { return g.fillClassic(all[g.ID]) }, err
+	case ConsumerGroup:
+		all, err := c.adm.DescribeConsumerGroups(ctx, ids...)
+		return func(g *Group) error { return g.fillConsumer(all[g.ID]) }, err
+	case ShareGroup:
+		all, err := c.adm.DescribeShareGroups(ctx, ids...)
+		return func(g *Group) error { return g.fillShare(all[g.ID]) }, err
+	case StreamsGroup: // franz-go does not route this API to the coordinator
+		resp, err := (&kmsg.StreamsGroupDescribeRequest{Groups: ids}).RequestWith(ctx, c.kgo.Broker(int(first.Coordinator)))
+		return func(g *Group) error { return g.fillStreams(resp.Groups) }, err
+	}
+	return nil, fmt.Errorf("groups of type %q are not supported", first.Type)
 }
 
 func (g *Group) addMember(id string, instanceID *string, clientID, host string, assigned kadm.TopicsSet) {
@@ -35,11 +57,9 @@ func (g *Group) addMember(id string, instanceID *string, clientID, host string, 
 	g.Members = append(g.Members, m)
 }
 
-func (c *Client) describeClassicGroup(ctx context.Context, g *Group) error {
-	all, err := c.adm.DescribeGroups(ctx, g.ID)
-	d := all[g.ID]
-	if err := cmp.Or(err, d.Err); err != nil {
-		return err
+func (g *Group) fillClassic(d kadm.DescribedGroup) error {
+	if d.Err != nil {
+		return d.Err
 	}
 	g.State, g.Assignor = d.State, d.Protocol
 	for _, m := range d.Members {
@@ -54,11 +74,9 @@ func (c *Client) describeClassicGroup(ctx context.Context, g *Group) error {
 	return nil
 }
 
-func (c *Client) describeConsumerGroup(ctx context.Context, g *Group) error {
-	all, err := c.adm.DescribeConsumerGroups(ctx, g.ID)
-	d := all[g.ID]
-	if err := cmp.Or(err, d.Err); err != nil {
-		return err
+func (g *Group) fillConsumer(d kadm.DescribedConsumerGroup) error {
+	if d.Err != nil {
+		return d.Err
 	}
 	g.State, g.Assignor = d.State, d.AssignorName
 	for _, m := range d.Members {
@@ -67,11 +85,9 @@ func (c *Client) describeConsumerGroup(ctx context.Context, g *Group) error {
 	return nil
 }
 
-func (c *Client) describeShareGroup(ctx context.Context, g *Group) error {
-	all, err := c.adm.DescribeShareGroups(ctx, g.ID)
-	d := all[g.ID]
-	if err := cmp.Or(err, d.Err); err != nil {
-		return err
+func (g *Group) fillShare(d kadm.DescribedShareGroup) error {
+	if d.Err != nil {
+		return d.Err
 	}
 	g.State, g.Assignor = d.GroupState, d.Assignor
 	for _, m := range d.Members {
@@ -80,18 +96,13 @@ func (c *Client) describeShareGroup(ctx context.Context, g *Group) error {
 	return nil
 }
 
-// describeStreamsGroup lists the input partitions of each member's active tasks. franz-go
-// does not route this API to the coordinator.
-func (c *Client) describeStreamsGroup(ctx context.Context, g *Group) error {
-	req := &kmsg.StreamsGroupDescribeRequest{Groups: []string{g.ID}}
-	resp, err := req.RequestWith(ctx, c.kgo.Broker(int(g.Coordinator)))
-	if err != nil {
-		return err
+// fillStreams lists the input partitions of each member's active tasks.
+func (g *Group) fillStreams(all []kmsg.StreamsGroupDescribeResponseGroup) error {
+	i := slices.IndexFunc(all, func(d kmsg.StreamsGroupDescribeResponseGroup) bool { return d.Group == g.ID })
+	if i < 0 {
+		return errors.New("the StreamsGroupDescribe response lacks the group")
 	}
-	if len(resp.Groups) != 1 {
-		return errors.New("the StreamsGroupDescribe response does not have exactly one group")
-	}
-	d := resp.Groups[0]
+	d := all[i]
 	if err := refusal(protocol.Error(d.ErrorCode), d.ErrorMessage); err != nil {
 		return err
 	}

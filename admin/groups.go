@@ -260,7 +260,7 @@ func (c *Client) describeGroups(ctx context.Context, summaries []GroupSummary) [
 		g := &states[i]
 		g.Group, g.partitions = &Group{GroupSummary: summary, Members: []GroupMember{}}, make(map[topicIndex]*GroupPartition)
 		running.Go(func() error {
-			g.incomplete = cmp.Or(c.describeMembers(ctx, g.Group), c.fetchOffsets(ctx, g))
+			g.incomplete = cmp.Or(c.describeMembers(ctx, g.Group)[0], c.fetchOffsets(ctx, g))
 			g.missing.add("members or offsets", g.incomplete)
 			slices.SortFunc(g.Members, func(a, b GroupMember) int { return strings.Compare(a.ID, b.ID) })
 			for _, m := range g.Members {

@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strconv"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/klamm/klamm/internal/cluster/mirrorgroups"
 	"github.com/klamm/klamm/protocol"
 )
@@ -84,27 +82,12 @@ func (x *comparison) checkMembers(ctx context.Context) error {
 	for key := range x.sourceGroups.Positions {
 		hasPosition[string(key.Group)] = true
 	}
-	var groups []*Group
-	for _, g := range x.sourceGroups.Groups {
-		// A group whose positions are all in other topics belongs to an application that stays.
-		staysThere := x.sourceGroups.Elsewhere[mirrorgroups.Text(g.Name)] && !hasPosition[g.Name]
-		if g.State != "Empty" && !staysThere && len(topics) > 0 {
-			groups = append(groups, &Group{GroupSummary: GroupSummary{ID: g.Name, Type: g.Type, Coordinator: g.Coordinator}})
-		}
+	if len(topics) == 0 {
+		return nil
 	}
-	describing, ctx := errgroup.WithContext(ctx)
-	describing.SetLimit(groupConcurrency)
-	for _, g := range groups {
-		describing.Go(func() error {
-			err := x.source.run(ctx, func(ctx context.Context) error { return x.source.describeMembers(ctx, g) })
-			if errors.Is(err, protocol.ErrGroupIDNotFound) {
-				return nil
-			}
-			return onSource(about("group", g.ID, err))
-		})
-	}
-	if err := describing.Wait(); err != nil {
-		return err
+	groups, err := x.source.activeGroups(ctx, x.sourceGroups.Groups)
+	if err != nil {
+		return onSource(err)
 	}
 	var active []string
 	for _, g := range groups {
@@ -116,6 +99,38 @@ func (x *comparison) checkMembers(ctx context.Context) error {
 		return fmt.Errorf("these groups still have members on the source: %s; stop them, or move them to this cluster", some(active))
 	}
 	return nil
+}
+
+// describedPerRequest limits the groups whose members one response has.
+const describedPerRequest = 500
+
+// activeGroups describes the members of the groups that may have some.
+func (c *Client) activeGroups(ctx context.Context, listed []mirrorgroups.SourceGroup) (groups []*Group, _ error) {
+	alike := make(map[GroupSummary][]*Group)
+	for _, l := range listed {
+		if l.State != "Empty" {
+			kind := GroupSummary{Type: l.Type, Coordinator: l.Coordinator}
+			g := &Group{GroupSummary: kind}
+			g.ID = l.Name
+			groups, alike[kind] = append(groups, g), append(alike[kind], g)
+		}
+	}
+	for _, ofKind := range alike {
+		for batch := range slices.Chunk(ofKind, describedPerRequest) {
+			err := c.run(ctx, func(ctx context.Context) error {
+				for i, err := range c.describeMembers(ctx, batch...) {
+					if err != nil && !errors.Is(convert(err, ""), protocol.ErrGroupIDNotFound) {
+						return about("group", batch[i].ID, err)
+					}
+				}
+				return nil
+			})
+			if err != nil {
+				return nil, err
+			}
+		}
+	}
+	return groups, nil
 }
 
 // readsAnyOf reports whether a member reads one of the topics. During a rebalance no member has partitions, so
