@@ -150,6 +150,13 @@ func TestVotersStartFromSnapshotsWithDifferentMetadata(t *testing.T) {
 	check.Contains(t, v.newest(), v.Node(3).Data())
 	start(v.Node(3), v.Node(1))
 	start(v.Node(2))
+	// Every replica has stopped uncleanly, so the election may be listed as a possible loss.
+	v.AwaitISR("t", 1, 2, 3)
+	v.Await("a healthy cluster", func() bool {
+		harness.Run(t, "partition", "acknowledge", "t/0", "--yes", "-b", clustertest.Servers(v.World))
+		_, _, healthy := harness.Run(t, "cluster", "health", "-b", clustertest.Servers(v.World))
+		return healthy
+	})
 	v.mustHave("before", "between")
 	v.MustHave("late", []string{"late"})
 	v.SameLogs("t")
