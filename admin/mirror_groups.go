@@ -140,7 +140,11 @@ func (x *comparison) comparePositions() {
 		inConflict[p.Group] = true
 		x.add(differenceGroupConflict, []string{string(p.Group)}, "%s", p.ConflictText(x.definition.Name))
 	}
-	moved := there.Positions.Groups(func(p mirrorgroups.Position) bool { return here.Positions[p.Key].IsOwn() && !inConflict[p.Group] })
+	hasOwn := make(map[mirrorgroups.Text]bool)
+	for _, group := range here.Positions.Groups(mirrorgroups.Position.IsOwn) {
+		hasOwn[group] = true
+	}
+	moved := there.Positions.Groups(func(p mirrorgroups.Position) bool { return hasOwn[p.Group] && !inConflict[p.Group] })
 	x.addList(differenceMoved, groupNames(moved), movedText)
 	x.addList(differenceLeftOut, there.Unselected, "these groups of the source are left out, because they do not match the pattern")
 }
@@ -204,7 +208,7 @@ type ResolvedPosition struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
 	Offset    int64  `json:"offset"`
-	// SourceOffset is the last one that the mirror could copy, or -1.
+	// SourceOffset is the last one that the mirror could copy, or -1. Without one, the group goes to the log's start.
 	SourceOffset int64 `json:"sourceOffset"`
 }
 
@@ -227,8 +231,7 @@ func (c *Client) PlanResolution(ctx context.Context, o ResolutionOptions) (*Reso
 			return nil, fmt.Errorf("mirror %s copies no position of the group %q; klamm mirror status names the groups in conflict", m.Name, name)
 		}
 		for _, p := range positions {
-			// A position that only this cluster has cannot follow the source.
-			if !p.IsOwn() || !o.KeepHere && p.Standing == mirrorgroups.Moved && p.SourceOffset == mirrorgroups.NoOffset {
+			if !p.IsOwn() {
 				continue
 			}
 			if p.InUse && !o.KeepHere {

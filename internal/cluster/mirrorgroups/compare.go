@@ -145,14 +145,18 @@ func (p Position) Resolve(keepHere bool, logStart LogStarts) Change {
 	return copyAt(p, Replace, max(p.SourceOffset, logStart(p.TopicPartition())))
 }
 
-// forFailover returns the changes after which no group skips a record that is here. A group in conflict gets
-// the lower of its two positions. A copy below the log start, as after a gap, would be reset to the end
-// by its consumer. A stale one could expire before its consumer starts.
+// forFailover returns the changes after which no group skips a record that is here. A group in conflict gets the lower
+// of its two positions, also in the partitions that have been idle on the source. A copy below the log start, as after
+// a gap, would be reset to the end by its consumer. A stale one could expire before its consumer starts.
 func (l *Local) forFailover(logStart LogStarts) (changes []Change) {
+	inConflict := make(map[Text]bool)
+	for _, p := range l.Conflicts(nil) {
+		inConflict[p.Group] = true
+	}
 	for key, p := range l.Positions {
 		start := logStart(key.TopicPartition())
 		switch {
-		case p.Standing == Conflict && !p.InUse && (p.SourceOffset < p.Offset || p.Offset < start):
+		case p.IsOwn() && inConflict[p.Group] && !p.InUse && (p.SourceOffset < p.Offset || p.Offset < start):
 			changes = append(changes, copyAt(p, Replace, max(min(p.SourceOffset, p.Offset), start)))
 		case !p.IsOwn() && (p.Stale || p.Offset < start):
 			changes = append(changes, copyAt(p, Copy, max(p.Offset, start)))

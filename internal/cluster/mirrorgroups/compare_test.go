@@ -110,6 +110,15 @@ func TestFailoverLetsNoGroupSkip(t *testing.T) {
 	}
 }
 
+func TestFailoverTakesBackTheWholeTrialOfAGroupInConflict(t *testing.T) {
+	idle := Position{Key: Key{Group: "g", Topic: "t", Partition: 1}, Offset: 900, Standing: Moved, SourceOffset: 100}
+	here := &Local{Positions: positionsWith(Position{Offset: 110, Standing: Conflict, SourceOffset: 500})}
+	here.Positions[idle.Key] = idle
+	if got := textOf(here.forFailover(startsAt50)); got != "replace 100" {
+		t.Errorf("got %q", got)
+	}
+}
+
 func TestOnlyAGroupThatFollowsTheSourceLosesItsOwnConfigs(t *testing.T) {
 	theirs := Configs{Values: map[string]map[string]string{"g": {"set": "theirs", "unset": "theirs"}}}
 	valueHere := func(_, key string) (string, bool) { return "own", key == "set" }

@@ -35,7 +35,9 @@ the format of klamm topic consume --json. The exit code is then 0 if the file is
 			return flags.withSource(cmd, func(ctx context.Context, c, source *admin.Client) error {
 				compared, err := c.CompareMirror(ctx, source, admin.ComparisonOptions{Mirror: args[0], Topics: cli.WholeTopics(args[1:])})
 				if err == nil {
-					err = cli.Show(cmd, &flags.ClusterFlags, compared, printComparison)
+					err = cli.Show(cmd, &flags.ClusterFlags, compared, func(w io.Writer, r *admin.MirrorComparison) error {
+						return printComparison(w, r, savePath != "")
+					})
 				}
 				switch {
 				case err != nil:
@@ -54,7 +56,8 @@ the format of klamm topic consume --json. The exit code is then 0 if the file is
 	return cmd
 }
 
-func printComparison(w io.Writer, r *admin.MirrorComparison) error {
+// printComparison shows problems as warnings if the records are being saved, because the command then succeeds.
+func printComparison(w io.Writer, r *admin.MirrorComparison, isSaving bool) error {
 	table := cli.NewTable(w, "TOPIC", "STATE", "PARTITIONS", "REPLICAS", "OFFSETS ONLY ON THE SOURCE")
 	for _, t := range r.Topics {
 		table.Row(t.Name, t.State, thereAndHere(t.SourcePartitions, t.Partitions), thereAndHere(t.SourceReplicas, t.Replicas), cli.OrUnknown(t.OnlyOnSource))
@@ -71,7 +74,11 @@ func printComparison(w io.Writer, r *admin.MirrorComparison) error {
 		}
 	}
 	table.Notes("note", notes)
-	table.Notes("problem", problems)
+	if isSaving {
+		table.Notes("warning", problems)
+	} else {
+		table.Notes("problem", problems)
+	}
 	return table.Flush()
 }
 
