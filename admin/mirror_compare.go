@@ -64,6 +64,7 @@ var (
 	differenceReplicas = differenceKind{name: "replicas"}
 	differenceTiered   = differenceKind{name: "tiered"}
 	differenceMoved    = differenceKind{name: "moved"}
+	differenceDeleted  = differenceKind{name: "deleted"}
 	differenceAccess   = differenceKind{name: "access"}
 
 	differenceNameConflict = differenceKind{name: "name_conflict", isProblem: true}

@@ -306,7 +306,9 @@ func (x *comparison) compareEndedCopy(t *topicPair) {
 	var expired int64
 	for i, log := range t.logs {
 		from := t.firstUnshared(i)
-		if from < log.highWatermark {
+		if i < len(t.mirrored.Partitions) && t.mirrored.Partitions[i].Stopped != "" {
+			x.add(differenceOnlyOnSource, name, "%s-%d had stopped, so any of its offsets may have another record on the source", t.name, i)
+		} else if from < log.highWatermark {
 			x.add(differenceOnlyOnSource, name, "%s-%d has the offsets %d to %d only on the source", t.name, i, from, log.highWatermark-1)
 		}
 		if i < len(t.mirrored.Partitions) {

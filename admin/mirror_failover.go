@@ -55,7 +55,7 @@ func (p *Promotion) warnOfUnfinishedCopies() {
 		}
 	}
 	if len(first) > 0 {
-		p.warnf("the first copy of these topics has not ended, so their groups start at the beginning, "+
+		p.warnf("the first copy of these topics has not ended, so their copied groups start at the beginning, "+
 			"and consumers of other topics may skip input whose output they lack: %s", some(first))
 	}
 	if len(open) > 0 {
@@ -79,10 +79,7 @@ func (p *Promotion) warnOfGroups(ctx context.Context) {
 		}
 		p.warnf("%s; %s", conflict.ConflictText(p.Mirror), outcome)
 	}
-	moved := here.Positions.Groups(func(own mirrorgroups.Position) bool {
-		return own.Standing == mirrorgroups.Moved && own.SourceOffset != mirrorgroups.NoOffset && own.SourceOffset < own.Offset
-	})
-	if len(moved) > 0 {
+	if moved := here.Moved(nil); len(moved) > 0 {
 		p.warnf("%s: %s", movedText, some(groupNames(moved)))
 	}
 }
@@ -92,11 +89,17 @@ func (p *Promotion) secureGroups(ctx context.Context, topics []*MirrorTopic) {
 	if len(topics) == 0 {
 		return
 	}
+	logs := make(mirrorgroups.Logs)
+	for _, t := range topics {
+		for _, part := range t.Partitions {
+			logs[t.Name] = append(logs[t.Name], mirrorgroups.Log{Start: part.LogStartOffset, End: part.LogEndOffset})
+		}
+	}
 	err := p.c.withCoordinators(ctx, brokerTimeout, func(cluster mirrorgroups.Cluster) error {
-		return mirrorgroups.FailOver(ctx, cluster, topicIDs(topics), p.status.logStart)
+		return mirrorgroups.FailOver(ctx, cluster, topicIDs(topics), logs)
 	})
 	if err != nil {
-		p.warnf("some groups of %s may be in conflict or before the log start, so check them with klamm group describe: %v",
+		p.warnf("some groups of %s may be in conflict or outside the log, so check them with klamm group describe: %v",
 			some(slices.Sorted(maps.Keys(topicIDs(topics)))), err)
 	}
 }

@@ -135,17 +135,15 @@ func (x *comparison) comparePositions() {
 	if unknown := there.Positions.Groups(func(p mirrorgroups.Position) bool { return !here.Knows(p.Group) }); len(unknown) > 0 {
 		x.add(differenceUnknown, groupNames(unknown), "the positions that %d group(s) have here are unknown: %v", len(unknown), here.Err)
 	}
-	inConflict := make(map[mirrorgroups.Text]bool)
 	for _, p := range mirrorgroups.FirstOfEachGroup(here.Conflicts(there)) {
-		inConflict[p.Group] = true
 		x.add(differenceGroupConflict, []string{string(p.Group)}, "%s", p.ConflictText(x.definition.Name))
 	}
-	hasOwn := make(map[mirrorgroups.Text]bool)
-	for _, group := range here.Positions.Groups(mirrorgroups.Position.IsOwn) {
-		hasOwn[group] = true
-	}
-	moved := there.Positions.Groups(func(p mirrorgroups.Position) bool { return hasOwn[p.Group] && !inConflict[p.Group] })
-	x.addList(differenceMoved, groupNames(moved), movedText)
+	x.addList(differenceGroupConflict, groupNames(here.OfAnotherType(there)),
+		"these groups are share groups on only one cluster, so delete them here with klamm group delete")
+	x.addList(differenceMoved, groupNames(here.Moved(there)), movedText)
+	x.addList(differenceDeleted, groupNames(here.Positions.Groups(there.HasDeleted)),
+		"the source has deleted positions of these groups; a promotion deletes their copies, and a failover keeps them")
+	x.addList(differenceLeftOut, groupNames(slices.Sorted(maps.Keys(there.Hidden))), "these groups are left out, because the source hides them from the principal")
 	x.addList(differenceLeftOut, there.Unselected, "these groups of the source are left out, because they do not match the pattern")
 }
 
@@ -219,7 +217,7 @@ func (c *Client) PlanResolution(ctx context.Context, o ResolutionOptions) (*Reso
 		return nil, err
 	}
 	r := &Resolution{Mirror: m.Name, KeepHere: o.KeepHere, Positions: []ResolvedPosition{}, c: c}
-	r.topics = slices.DeleteFunc(slices.Clone(m.Topics), func(t *MirrorTopic) bool { return !t.in(mirrorstate.Mirroring) })
+	r.topics = slices.DeleteFunc(slices.Clone(m.Topics), func(t *MirrorTopic) bool { return !t.isCopying() })
 	here := c.localPositions(ctx, brokerTimeout, r.topics)
 	matches, _ := mirrorstate.Matcher(m.GroupPattern) // the controller has checked it
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(o.Groups))) {
@@ -233,6 +231,9 @@ func (c *Client) PlanResolution(ctx context.Context, o ResolutionOptions) (*Reso
 		for _, p := range positions {
 			if !p.IsOwn() {
 				continue
+			}
+			if m.topic(p.Topic).in(mirrorstate.Paused) {
+				return nil, fmt.Errorf("an unfinished promotion or failover has paused %s; run klamm mirror resume %s first", p.Topic, m.Name)
 			}
 			if p.InUse && !o.KeepHere {
 				return nil, fmt.Errorf("the group %q has members that read %s on this cluster; stop them first", name, p.Topic)

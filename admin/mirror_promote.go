@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -125,7 +124,7 @@ func (c *Client) PlanPromotion(ctx context.Context, source *Client, o PromotionO
 			return nil, err
 		}
 	}
-	p.Warnings = append(p.Warnings, compared.texts(differenceGroupConfig)...) // Run copies those
+	p.Warnings = append(p.Warnings, compared.texts()...)
 	return p, nil
 }
 
@@ -424,11 +423,15 @@ func (p *Promotion) checkPaused(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, group := range slices.Sorted(maps.Keys(compared.missingConfigs)) {
-		configs := map[string]map[string]string{group: compared.missingConfigs[group]}
-		if err := p.c.changeMirror(ctx, mirrorstate.Change{Mirror: p.Mirror, GroupConfigs: configs}); err != nil {
-			return err
-		}
+	invalid, err := mirrorgroups.WriteConfigs(compared.missingConfigs, func(change mirrorstate.Change) error {
+		change.Mirror = p.Mirror
+		return p.c.changeMirror(ctx, change)
+	})
+	if err != nil {
+		return err
+	}
+	for _, problem := range invalid {
+		p.warnf("%s", problem.Text)
 	}
 	var conflicts []mirrorgroups.Position
 	err = p.c.withCoordinators(ctx, p.c.cfg.Timeout, func(cluster mirrorgroups.Cluster) (err error) {

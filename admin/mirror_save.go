@@ -2,23 +2,20 @@ package admin
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"iter"
 	"slices"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// ReadMissing passes handle each committed record that only the source has, and that the mirror will never copy. It
+// ReadMissing passes handle each committed record that only the source has in the compared topics. It
 // refuses a source that may still commit more. The record is valid only during the call.
 func (r *MirrorComparison) ReadMissing(ctx context.Context, handle func(*Record) error) error {
 	x := r.compared
-	topics := x.withFate(copyHasEnded, sourceIsGone, nameIsTaken, foundTooLate)
-	for _, t := range topics {
+	for _, t := range x.topics {
 		if err := t.checkFinal(); err != nil {
 			return err
 		}
@@ -33,13 +30,16 @@ func (r *MirrorComparison) ReadMissing(ctx context.Context, handle func(*Record)
 	}
 	committed := Selection{ReadCommitted: true}
 	source, local := x.source.newReader(committed), x.c.newReader(committed)
-	for _, t := range topics {
+	for _, t := range x.topics {
 		for i, log := range t.logs {
-			d := logDiff{source: source, local: local, compacted: strings.Contains(t.configs["cleanup.policy"], "compact")}
+			d := logDiff{source: source, local: local}
 			d.there = span{topic: t.name, partition: int32(i), start: log.start, at: t.firstUnshared(i), end: log.lastStable}
-			if t.fate == copyHasEnded && i < len(t.mirrored.Partitions) {
+			if t.hasCopy() && i < len(t.mirrored.Partitions) {
 				p := t.mirrored.Partitions[i]
 				d.here = span{topic: t.name, partition: p.Partition, start: p.LogStartOffset, end: p.CopyEnd}
+				if t.fate == beingCopied {
+					d.here.end = p.lastStableOffset
+				}
 			}
 			if err := d.run(ctx, emit); err != nil {
 				return err
@@ -49,18 +49,20 @@ func (r *MirrorComparison) ReadMissing(ctx context.Context, handle func(*Record)
 	return nil
 }
 
+func (t *topicPair) hasCopy() bool { return t.fate == beingCopied || t.fate == copyHasEnded }
+
 // checkFinal refuses a topic of which either cluster cannot show all committed records yet.
 func (t *topicPair) checkFinal() error {
-	if err := cmp.Or(t.logsErr, about("topic", t.name, t.configsErr)); err != nil {
-		return err
+	if t.logsErr != nil {
+		return t.logsErr
 	}
 	for i, log := range t.logs {
 		if log.lastStable < max(log.highWatermark, log.end) {
 			return fmt.Errorf("%s-%d has writes, an open transaction or unreplicated records on the source; "+
-				"stop its producers, start all of its brokers, and wait until the transaction ends or times out", t.name, i)
+				"stop its producers, start all of its brokers, and wait until the transaction ends or times out, or name other topics", t.name, i)
 		}
 	}
-	if t.fate != copyHasEnded {
+	if !t.hasCopy() {
 		return nil
 	}
 	for _, p := range t.mirrored.Partitions {
@@ -76,31 +78,18 @@ type logDiff struct {
 	source, local *reader
 	// there is positioned where the logs are known to part. here ends where the copy has ended, and may be empty.
 	there, here span
-	compacted   bool
 }
-
-// presence says what the copy has at the offset of a record of the source.
-type presence int
-
-const (
-	sameRecord presence = iota
-	otherRecord
-	noRecord
-)
 
 func (d *logDiff) run(ctx context.Context, emit func(*kgo.Record) error) error {
 	if err := d.includeAborted(ctx); err != nil {
 		return err
 	}
-	from, err := d.findSharedOffset(ctx)
+	from, err := d.findLastShared(ctx)
 	if err != nil {
 		return err
 	}
-	hasDiverged := false
-	return d.scan(ctx, from, d.there.end, func(record *kgo.Record, found presence) error {
-		hasDiverged = hasDiverged || found == otherRecord || record.Offset >= d.there.at
-		// Before that, compaction has removed a missing record, and producing it again would bring an old value back.
-		if found == sameRecord || d.compacted && !hasDiverged {
+	return d.scan(ctx, from, d.there.end, func(record *kgo.Record, isShared bool) error {
+		if isShared {
 			return nil
 		}
 		return emit(record)
@@ -125,37 +114,31 @@ func (d *logDiff) includeAborted(ctx context.Context) error {
 	return nil
 }
 
-var errScanEnded = errors.New("the scan has ended early")
-
-// findSharedOffset searches backwards for a record that both logs have, because the source may have lost its last records
-// in the outage, and written others. Logs that agree on a record agree before it.
-func (d *logDiff) findSharedOffset(ctx context.Context) (int64, error) {
-	const firstStep, growth = 64, 16
-	first := max(d.there.start, d.here.start)
-	if d.here.end <= first {
-		return d.there.at, nil
-	}
-	for step := int64(firstStep); step > 0 && step < d.there.at-first; step *= growth {
-		isShared := false
-		err := d.scan(ctx, d.there.at-step, d.there.at, func(_ *kgo.Record, found presence) error {
-			if found == noRecord && d.compacted {
-				return nil
+// findLastShared returns the offset after the last record that both logs have before the position. The source may have
+// lost its last records in the outage, and written others. Logs that agree on a record agree before it. Without such
+// a record, as after compaction or a deletion here, nothing shows that the copy has ever had the source's records.
+func (d *logDiff) findLastShared(ctx context.Context) (int64, error) {
+	const firstStep, lastStep = 64, 1 << 20
+	first, after := max(d.there.start, d.here.start), int64(-1)
+	until, step := min(d.there.at, d.here.end), int64(firstStep)
+	for until > first && after < 0 {
+		from := max(until-step, first)
+		err := d.scan(ctx, from, until, func(record *kgo.Record, isShared bool) error {
+			if isShared {
+				after = record.Offset + 1
 			}
-			isShared = found == sameRecord
-			return errScanEnded
+			return nil
 		})
-		if err != nil && !errors.Is(err, errScanEnded) {
+		if err != nil {
 			return 0, err
 		}
-		if isShared {
-			return d.there.at - step, nil
-		}
+		until, step = from, min(16*step, lastStep)
 	}
-	return min(first, d.there.at), nil
+	return max(after, d.there.start), nil
 }
 
 // scan visits the source's committed records in a range of offsets.
-func (d *logDiff) scan(ctx context.Context, from, until int64, visit func(*kgo.Record, presence) error) error {
+func (d *logDiff) scan(ctx context.Context, from, until int64, visit func(_ *kgo.Record, isShared bool) error) error {
 	there, here := d.there, d.here
 	there.at, there.end, here.at, here.end = from, until, max(from, here.start), min(until, here.end)
 	nextOwn, stop := iter.Pull2(d.local.records(ctx, here))
@@ -171,24 +154,20 @@ func (d *logDiff) scan(ctx context.Context, from, until int64, visit func(*kgo.R
 		if ownErr != nil {
 			return ownErr
 		}
-		if err := visit(record, presenceOf(record, own)); err != nil {
+		if err := visit(record, own != nil && isSameRecord(record, own)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func presenceOf(record, own *kgo.Record) presence {
-	sameHeader := func(a, b kgo.RecordHeader) bool { return a.Key == b.Key && bytes.Equal(a.Value, b.Value) }
-	switch {
-	case own == nil || own.Offset != record.Offset:
-		return noRecord
-	case own.Timestamp.Equal(record.Timestamp) && bytes.Equal(own.Key, record.Key) && bytes.Equal(own.Value, record.Value) &&
-		slices.EqualFunc(own.Headers, record.Headers, sameHeader):
-		return sameRecord
-	}
-	return otherRecord
+func isSameRecord(a, b *kgo.Record) bool {
+	isSameHeader := func(a, b kgo.RecordHeader) bool { return a.Key == b.Key && bytes.Equal(a.Value, b.Value) }
+	return a.Offset == b.Offset && a.Timestamp.Equal(b.Timestamp) && bytes.Equal(a.Key, b.Key) && bytes.Equal(a.Value, b.Value) &&
+		slices.EqualFunc(a.Headers, b.Headers, isSameHeader)
 }
+
+var errScanEnded = errors.New("the caller has ended the scan")
 
 // records yields those of a span. An error comes without a record, and ends the sequence.
 func (r *reader) records(ctx context.Context, s span) iter.Seq2[*kgo.Record, error] {

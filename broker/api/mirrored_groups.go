@@ -106,7 +106,10 @@ func (h *Shares) describeMirrored(ctx context.Context, req *server.Request, in m
 			unknown[p.Group] = protocol.ErrGroupAuthorizationFailed
 		}
 	}
-	d.Positions = slices.DeleteFunc(d.Positions, func(p mirrorgroups.Position) bool { return unknown[p.Group] != nil })
+	d.Positions = slices.DeleteFunc(d.Positions, func(p mirrorgroups.Position) bool {
+		isDeletedCopy := !p.IsOwn() && p.Offset == sharestate.Unset
+		return unknown[p.Group] != nil || isDeletedCopy
+	})
 	for _, name := range slices.Sorted(maps.Keys(unknown)) {
 		d.Unknown = append(d.Unknown, mirrorgroups.NewGroupError(name, unknown[name]))
 	}

@@ -102,3 +102,27 @@ func TestFailoverContinuesAConflictAtTheLowerPosition(t *testing.T) {
 		})
 	}
 }
+
+func TestTrialIsTakenBackWhereTheSourceHasNoPosition(t *testing.T) {
+	t.Parallel()
+	m, source, target := start(t)
+	createWithRecords(source, "refunds", 20)
+	consumerGroup.mirrorBilling(m, "refunds")
+	target.Commit("billing", "refunds", 20)
+	m.Run(0, compare, "billing")
+	m.Run(0, "mirror resolve old billing --keep source --yes")
+	m.AwaitOffset("billing", "refunds", 0)
+}
+
+func TestPromoteDeletesThePositionsThatTheSourceHasDeleted(t *testing.T) {
+	t.Parallel()
+	forEachGroupKind(t, func(t *testing.T, kind groupKind) {
+		m, source, target := start(t)
+		kind.mirrorBilling(m)
+		harness.MustRun(t, "group", "delete", "billing", "--yes", "-b", source.Nodes[0].Address)
+		awaitRound(m)
+		kind.mustBeAt(target, "billing", 100)
+		m.Run(0, promote, "billing")
+		kind.mustBeAt(target, "billing", -1)
+	})
+}

@@ -15,6 +15,7 @@ import (
 	"github.com/klamm/klamm/integration/internal/grouptest"
 	"github.com/klamm/klamm/integration/internal/mirrortest"
 	"github.com/klamm/klamm/integration/internal/txntest"
+	"github.com/klamm/klamm/protocol"
 )
 
 // committedLines returns what topic consume prints of a topic's first partition, from an offset on.
@@ -111,6 +112,21 @@ func TestTopicThatTheMirrorNeverSawIsNamedAndSaved(t *testing.T) {
 	m.Run(0, "mirror compare old orders $S")
 	mustSave(m, committedLines(source, "refunds", 0))
 	check.Equal(t, "the partitions of refunds here", len(target.Partitions("refunds")), 0)
+}
+
+func TestSavedFileCoversEveryTopicOfTheTable(t *testing.T) {
+	t.Parallel()
+	m, source, target := start(t)
+	createWithRecords(source, "trimmed", 30)
+	createWithRecords(source, "paused", 5)
+	mirrorAll(m, "trimmed", "paused")
+	m.Pause("paused")
+	createWithRecords(source, "unseen", 20)
+	mirrortest.Write(source, "paused", 0, "late")
+	m.Run(0, "mirror failover old trimmed --yes")
+	// Nothing here shows any more that the source's records are those which were copied.
+	check.Equal(t, "DeleteRecords", deleteRecords(target, "trimmed", 30), protocol.None)
+	mustSave(m, committedLines(source, "trimmed", 0), committedLines(source, "paused", 5), committedLines(source, "unseen", 0))
 }
 
 func TestFailoverFromKafkaLeavesNothingBehind(t *testing.T) {

@@ -124,7 +124,8 @@ func (t *turn) changeOffsets(name string, changes []mirrorgroups.Change, topics 
 		p := TopicIDPartition{c.Topic, topics[c.Topic].ID, c.Partition}
 		isPending := t.pending.has(name, c.Topic, c.Partition)
 		isInUse := isPending || g != nil && g.summary().members > 0 && g.isSubscribed(c.Topic)
-		applies, err := checkChange(c, t.hasOwnOffset(name, p, topics[c.Topic].StartMs), isInUse)
+		stored, _ := t.offsets.find(name, p)
+		applies, err := checkChange(c, stored.origin, t.hasOwnOffset(name, p, topics[c.Topic].StartMs), isInUse)
 		switch {
 		case err != nil:
 			return err
@@ -134,7 +135,6 @@ func (t *turn) changeOffsets(name string, changes []mirrorgroups.Change, topics 
 		case c.Action == mirrorgroups.Delete:
 			records = append(records, offsetTombstone(name, c.Topic, c.Partition))
 		case c.Action == mirrorgroups.Mark:
-			stored, _ := t.offsets.find(name, p)
 			records = append(records, offsetRecord(name, c.Topic, c.Partition, stored.withOrigin(originAfter(c))))
 		default:
 			o := NewOffset{TopicIDPartition: p, Offset: c.Offset, Metadata: string(c.Metadata)}

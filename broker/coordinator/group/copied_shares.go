@@ -84,12 +84,15 @@ func (t *turn) changeShares(name string, changes []mirrorgroups.Change, topics m
 	for _, c := range changes {
 		p, isInUse := sharePartition{topics[c.Topic].ID, c.Partition}, g.isSubscribed(c.Topic)
 		isOwn := isInUse || g.share.initialized.has(p.topicID, p.partition) && g.share.origins[p].standing != mirrorgroups.Copied
-		applies, err := checkChange(c, isOwn, isInUse)
+		applies, err := checkChange(c, g.share.origins[p], isOwn, isInUse)
 		if err != nil {
 			return err
 		}
-		if !applies || c.Action == mirrorgroups.Delete { // the state of a share group never expires
+		if !applies {
 			continue
+		}
+		if c.Action == mirrorgroups.Delete {
+			c.Offset = mirrorgroups.NoOffset // the group then follows share.auto.offset.reset
 		}
 		if _, exists := next.origins[p]; !exists {
 			growth += shareOriginOverhead

@@ -95,8 +95,9 @@ func (o origin) position(key mirrorgroups.Key) mirrorgroups.Position {
 	return mirrorgroups.Position{Key: key, Standing: o.standing, SourceOffset: o.sourceOffset}
 }
 
-// checkChange reports whether a change still applies. A client may have used the position since the mirror has read it.
-func checkChange(c mirrorgroups.Change, isOwn, isInUse bool) (applies bool, _ error) {
+// checkChange reports whether a change still applies. Since the mirror has read the position, a client may
+// have used it, or the operator may have chosen a side.
+func checkChange(c mirrorgroups.Change, stored origin, isOwn, isInUse bool) (applies bool, _ error) {
 	switch c.Action {
 	case mirrorgroups.Replace:
 		if isInUse {
@@ -104,7 +105,8 @@ func checkChange(c mirrorgroups.Change, isOwn, isInUse bool) (applies bool, _ er
 		}
 		return true, nil
 	case mirrorgroups.Mark:
-		return isOwn, nil
+		undoesChoice := c.Standing == mirrorgroups.Conflict && stored.standing == mirrorgroups.Chosen
+		return isOwn && !undoesChoice, nil
 	}
 	return !isOwn, nil
 }
@@ -142,7 +144,7 @@ func (t *turn) changeMirrored(to coordinator.Token, e ChangeMirrored) {
 		case slices.ContainsFunc(changes, func(c mirrorgroups.Change) bool { return !takesChanges[c.Topic] }):
 			err = protocol.Errorf(protocol.ErrPolicyViolation, "A promotion or a failover of one of its topics has begun or ended meanwhile.")
 		case slices.ContainsFunc(changes, func(c mirrorgroups.Change) bool { return c.Share != isShare }):
-			err = protocol.Errorf(protocol.ErrInconsistentGroupProtocol, "It is a share group on only one of the clusters. Delete it on one of them.")
+			err = protocol.Errorf(protocol.ErrInconsistentGroupProtocol, "It is a share group on only one cluster. Delete it here with klamm group delete.")
 		case isShare:
 			err = t.changeShares(name, changes, e.Topics, &result)
 		default:

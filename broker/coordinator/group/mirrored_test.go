@@ -97,6 +97,9 @@ func TestPositionRemembersWhereTheCopyStoodWhenItsGroupMoved(t *testing.T) {
 			s.mustChange(mirrorgroups.Mark, mirrorgroups.Position{Standing: mirrorgroups.Conflict, SourceOffset: 500})
 			s.use()
 			s.mustStand(mirrorgroups.Conflict, 500)
+			s.mustChange(mirrorgroups.Mark, mirrorgroups.Position{Standing: mirrorgroups.Chosen})
+			s.mustChange(mirrorgroups.Mark, mirrorgroups.Position{Standing: mirrorgroups.Conflict, SourceOffset: 600}) // of a late round
+			s.mustStand(mirrorgroups.Chosen, 0)
 			s.mustChange(mirrorgroups.Replace, mirrorgroups.Position{Offset: 500})
 			s.mustStand(mirrorgroups.Copied, 0)
 			s.mustChange(mirrorgroups.Restore, mirrorgroups.Position{Offset: 900, Standing: mirrorgroups.Moved, SourceOffset: 7})

@@ -38,16 +38,20 @@ func (s *syncer) compareGroups(ctx context.Context, img *metadata.Image, d mirro
 	}
 	mark := s.markLogStarts(ctx, img)
 	var err error
-	var problems []mirrorstate.Problem
+	var conflicts, uncopied []mirrorstate.Problem
 	if d.Groups != "" && len(g.topics) > 0 {
 		s.readGroups(ctx, img, d, g)
-		err = cmp.Or(g.source.Err, s.maintainPositions(ctx, img, g), s.copyGroupConfigs(ctx, img, g))
-		problems = s.groupProblems(g)
+		positionsErr := s.maintainPositions(ctx, img, g)
+		uncopied, err = s.copyGroupConfigs(ctx, img, g)
+		conflicts, uncopied = s.conflictProblems(g), append(uncopied, s.deniedGroups(g)...)
+		err = cmp.Or(g.source.Err, positionsErr, err, s.checkPausedTopics(img, g))
 	}
 	if g.source.Err == nil {
 		s.releaseLogStarts(ctx, img, mark, g)
 	}
-	s.update(func(f *findings) { f.groupProblems = problems })
+	s.update(func(f *findings) {
+		f.groupConflicts, f.uncopiedGroups = conflicts, uncopied[:min(len(uncopied), maxListed)]
+	})
 	return g, err
 }
 
@@ -145,36 +149,46 @@ func (s *syncer) commit(ctx context.Context, img *metadata.Image, offsets []mirr
 // The response has every key of a group, so 10,000 groups are read only once a minute.
 const configPause = 6 * time.Millisecond
 
-func (s *syncer) copyGroupConfigs(ctx context.Context, img *metadata.Image, g *groups) error {
+func (s *syncer) copyGroupConfigs(ctx context.Context, img *metadata.Image, g *groups) (invalid []mirrorstate.Problem, _ error) {
 	if !time.Now().Before(s.nextConfigs) {
 		configs, err := g.source.ReadConfigs(ctx, s.sourceCluster())
 		if err != nil {
-			return err
+			return nil, err
 		}
 		s.groupConfigs, s.nextConfigs = configs, time.Now().Add(time.Duration(len(configs.Values)+len(configs.Denied))*configPause)
 	}
 	missing := g.here.MissingConfigs(g.source, s.groupConfigs, func(group, key string) (string, bool) {
 		return img.Config(metadata.Resource{Type: metadata.ResourceGroup, Name: group}, key)
 	})
-	var failed firstError
-	for _, group := range slices.Sorted(maps.Keys(missing)) { // one by one, so that an invalid value costs only its group
-		err := s.send(ctx, mirrorstate.Change{GroupConfigs: map[string]map[string]string{group: missing[group]}})
-		if err != nil && !errors.Is(err, protocol.ErrInvalidConfig) {
-			return err
-		}
-		failed.add(err)
-	}
-	return failed.err
+	return mirrorgroups.WriteConfigs(missing, func(change mirrorstate.Change) error { return s.send(ctx, change) })
 }
 
-// groupProblems has one problem for each group in conflict.
-func (s *syncer) groupProblems(g *groups) (problems []mirrorstate.Problem) {
+// conflictProblems has one problem for each group in conflict.
+func (s *syncer) conflictProblems(g *groups) (problems []mirrorstate.Problem) {
 	for _, p := range mirrorgroups.FirstOfEachGroup(g.here.Conflicts(g.source)) {
 		problems = appendListed(problems, mirrorstate.Problem{Topic: p.Topic, Group: string(p.Group), Text: p.ConflictText(s.name)})
 	}
+	return problems
+}
+
+func (s *syncer) deniedGroups(g *groups) (problems []mirrorstate.Problem) {
 	for _, group := range g.source.DeniedShareGroups(s.groupConfigs) {
-		problems = appendListed(problems, mirrorstate.Problem{Group: string(group), Text: fmt.Sprintf(
+		problems = append(problems, mirrorstate.Problem{Group: string(group), Text: fmt.Sprintf(
 			"the configs of the share group %.250q are not copied; the mirror's user needs DescribeConfigs on it", group)})
 	}
+	for _, group := range g.here.Positions.Groups(func(p mirrorgroups.Position) bool { return g.source.Hidden[p.Group] && !p.IsOwn() }) {
+		problems = append(problems, mirrorstate.Problem{Group: string(group), Text: fmt.Sprintf(
+			"the group %.250q is no longer copied; give the mirror's user Describe on it, or delete it here", group)})
+	}
 	return problems
+}
+
+// checkPausedTopics fails the round for which a promotion by a command of release bfd54c24 waits, if a group is in conflict.
+func (s *syncer) checkPausedTopics(img *metadata.Image, g *groups) error {
+	for _, p := range g.here.Conflicts(g.source) {
+		if mirrorstate.TopicOf(img, p.Topic).State == mirrorstate.Paused {
+			return topicErrorf(p.Topic, "a group of %s is in conflict; run klamm mirror status of this release", p.Topic)
+		}
+	}
+	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -47,6 +48,11 @@ func (s *syncer) reportLeftBehind(ctx context.Context, img *metadata.Image, d mi
 	for _, name := range conflicts {
 		known = append(known, aboutTopic(name, "the topic %s is not copied, because another topic here has its name"))
 	}
+	found := s.status() // the coordinators record the conflicts of groups
+	if s.hasFailedAgain(found.offsetsFailure) {
+		known = append(known, problemOf(found.offsetsError()))
+	}
+	known = append(known, found.uncopiedGroups...)
 	ends := s.readEnds(ctx, c, promoted)
 	late = append(findLateWrites(img, ends), late...)
 	s.update(func(f *findings) {
@@ -97,13 +103,19 @@ func findLateWrites(img *metadata.Image, ends sourceEnds) (late []mirrorstate.Pr
 func (s *syncer) recordProblems(ctx context.Context, img *metadata.Image, problems []mirrorstate.Problem) error {
 	recorded := []mirrorstate.Problem{} // null would leave the list as it is
 	for _, p := range problems[:min(len(problems), mirrorstate.MaxProblems)] {
-		recorded = append(recorded, mirrorstate.Problem{Topic: p.Topic, Text: fmt.Sprintf("%.*s", mirrorstate.MaxNoteBytes, p.Text)})
+		p.Group, p.Text = shortened(p.Group), shortened(p.Text)
+		recorded = append(recorded, p)
 	}
 	if more := len(problems) - len(recorded); more > 0 {
-		recorded = append(recorded, mirrorstate.Problem{Text: fmt.Sprintf("%d more topic(s) have problems", more)})
+		recorded = append(recorded, mirrorstate.Problem{Text: fmt.Sprintf("there were %d more problem(s)", more)})
 	}
 	if slices.Equal(recorded, mirrorstate.KnownProblems(img, s.name)) {
 		return nil
 	}
 	return s.send(ctx, mirrorstate.Change{Problems: &recorded})
+}
+
+// shortened returns a text that fits into a record, and that JSON keeps as it is.
+func shortened(text string) string {
+	return strings.ToValidUTF8(text[:min(len(text), mirrorstate.MaxNoteBytes)], "?")
 }

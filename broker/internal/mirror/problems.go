@@ -129,6 +129,11 @@ func (f findings) waitingText(reason string) string {
 	return fmt.Sprintf("no group offsets were copied for %v, because %s", time.Since(f.waitingSince).Round(time.Second), reason)
 }
 
+// hasFailedAgain reports whether a failure of the syncer has outlasted its next attempt.
+func (m *mirror) hasFailedAgain(streak failure.Streak) bool {
+	return streak.Err != nil && time.Since(streak.Since) >= m.cfg.SyncInterval+failureGrace
+}
+
 // syncProblems reports the first finding of each kind. A failing copy explains a failed pass over the topics. It does not
 // explain missing group offsets, because one partition then affects the groups of all others.
 func (m *mirror) syncProblems(d mirrorstate.Definition, copyFails bool) (all []problem.Problem) {
@@ -140,20 +145,18 @@ func (m *mirror) syncProblems(d mirrorstate.Definition, copyFails bool) (all []p
 			all = append(all, problem.New(kind, format, m.name, found[0].Text).OfTopic(found[0].Topic).OfGroup(found[0].Group))
 		}
 	}
-	hasFailedAgain := func(streak failure.Streak) bool {
-		return streak.Err != nil && time.Since(streak.Since) >= m.cfg.SyncInterval+failureGrace
-	}
 	f := m.syncer.status()
-	if hasFailedAgain(f.topicsFailure) && !copyFails {
+	if m.hasFailedAgain(f.topicsFailure) && !copyFails {
 		add(problem.MirrorFailing, "mirror %s cannot copy all topics and configs: %s", problemOf(f.topicsFailure.Err))
 	}
-	if hasFailedAgain(f.offsetsFailure) {
+	if m.hasFailedAgain(f.offsetsFailure) {
 		add(problem.MirrorFailing, "mirror %s: %s", problemOf(f.offsetsError()))
 	} else if f.waitsTooLong() {
 		add(problem.MirrorFailing, "mirror %s: %s", mirrorstate.Problem{Topic: f.waiting.Topic, Text: f.waitingText(f.waiting.Text)})
 	}
 	add(problem.MirrorFailing, "mirror %s: %s", f.stalledCopies...)
-	add(problem.MirrorIncomplete, "mirror %s: %s", f.groupProblems...)
+	add(problem.MirrorIncomplete, "mirror %s: %s", f.groupConflicts...)
+	add(problem.MirrorIncomplete, "mirror %s: %s", f.uncopiedGroups...)
 	if len(f.conflicts) > 0 {
 		add(problem.MirrorIncomplete, "mirror %s leaves out topics whose names exist here, such as %s; delete them here, or exclude them with klamm mirror alter",
 			aboutTopic(f.conflicts[0], "%s"))

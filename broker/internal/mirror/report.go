@@ -76,24 +76,33 @@ func (s *Service) describe(img *metadata.Image, d mirrorstate.Definition, mayDes
 	}
 	report.BytesPerSecond, report.Error = int64(m.rate.BytesPerSecond()), textOf(m.sourceFailure().Err)
 	if s.syncs(img) {
-		f := m.syncer.status()
-		report.Sync = &mirrorstate.SyncReport{
-			TopicsMs:   f.topicsMs,
-			OffsetsMs:  f.offsetsMs,
-			Conflicts:  mayDescribe.names(f.conflicts),
-			LateWrites: mayDescribe.texts(f.lateWrites),
-			Waiting:    mayDescribe.text(f.waiting),
-			Error:      mayDescribe.text(problemOf(cmp.Or(f.topicsFailure.Err, f.offsetsError()))),
-			Problems:   mayDescribe.texts(slices.Concat(f.groupProblems, f.stalledCopies)),
-		}
-		if f.waitsTooLong() {
-			report.Sync.Problems = append(report.Sync.Problems, f.waitingText(report.Sync.Waiting))
-		}
-		if f.topicsFailure.Err != nil && f.offsetsError() != nil {
-			report.Sync.Problems = append(report.Sync.Problems, mayDescribe.text(problemOf(f.offsetsError())))
-		}
+		report.Sync = m.syncer.status().report(mayDescribe)
 	}
 	return report
+}
+
+func (f findings) report(mayDescribe subjectFilter) *mirrorstate.SyncReport {
+	r := &mirrorstate.SyncReport{
+		TopicsMs:   f.topicsMs,
+		OffsetsMs:  f.offsetsMs,
+		Conflicts:  mayDescribe.names(f.conflicts),
+		LateWrites: mayDescribe.texts(f.lateWrites),
+		Waiting:    mayDescribe.text(f.waiting),
+	}
+	var problems []string
+	for _, err := range []error{f.topicsFailure.Err, f.offsetsError()} {
+		if err != nil {
+			problems = append(problems, mayDescribe.text(problemOf(err)))
+		}
+	}
+	if f.waitsTooLong() {
+		problems = append(problems, f.waitingText(r.Waiting))
+	}
+	problems = append(problems, mayDescribe.texts(slices.Concat(f.groupConflicts, f.uncopiedGroups, f.stalledCopies))...)
+	if len(problems) > 0 {
+		r.Error, r.Problems = problems[0], problems[1:]
+	}
+	return r
 }
 
 // subjectFilter is a calls.SubjectFilter.

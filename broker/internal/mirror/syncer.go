@@ -54,7 +54,7 @@ type findings struct {
 	// conflicts are the source's topics whose names other topics have here.
 	conflicts []string
 
-	lateWrites, groupProblems, stalledCopies []mirrorstate.Problem
+	lateWrites, groupConflicts, uncopiedGroups, stalledCopies []mirrorstate.Problem
 }
 
 func newSyncer(m *mirror) *syncer {

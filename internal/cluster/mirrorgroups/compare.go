@@ -44,6 +44,39 @@ func (p Position) ConflictText(mirror string) string {
 		"choose a side with klamm mirror resolve %s", p.Group, p.TopicPartition(), p.Offset, there, mirror)
 }
 
+// OfAnotherType returns the groups that are share groups on only one of the clusters. They take no copies.
+func (l *Local) OfAnotherType(source *Source) []Text {
+	isShare := make(map[Text]bool)
+	for key := range l.Positions {
+		isShare[key.Group] = key.Share
+	}
+	return source.Positions.Groups(func(there Position) bool {
+		share, exists := isShare[there.Group]
+		return exists && share != there.Share
+	})
+}
+
+// HasDeleted reports whether a position is the copy of one that the source no longer has. Rounds keep it until
+// it expires, because the source may have lost it by accident.
+func (s *Source) HasDeleted(here Position) bool {
+	_, exists := s.Positions[here.Key]
+	wasRead := s.Err == nil && s.selection.Group != nil && s.selection.Group(string(here.Group)) && !s.Hidden[here.Group]
+	return wasRead && !exists && !here.IsOwn()
+}
+
+// Moved returns the groups that have come from the source, have their own position somewhere, and are not in conflict.
+// The source may be nil.
+func (l *Local) Moved(source *Source) []Text {
+	isFromSource := make(map[Text]bool)
+	for key, p := range l.Positions {
+		isFromSource[key.Group] = isFromSource[key.Group] || p.SourceOffset != NoOffset || p.Standing == Chosen
+	}
+	for _, p := range l.Conflicts(source) {
+		delete(isFromSource, p.Group)
+	}
+	return l.Positions.Groups(func(p Position) bool { return p.IsOwn() && isFromSource[p.Group] })
+}
+
 func copyAt(p Position, action Action, offset int64) Change {
 	c := Change{action, Position{Key: p.Key, Offset: offset}}
 	if offset == p.Offset { // the metadata belongs to its offset
@@ -143,35 +176,4 @@ func (p Position) Resolve(keepHere bool, logStart LogStarts) Change {
 		return mark(p, Chosen, NoOffset)
 	}
 	return copyAt(p, Replace, max(p.SourceOffset, logStart(p.TopicPartition())))
-}
-
-// forFailover returns the changes after which no group skips a record that is here. A group in conflict gets the lower
-// of its two positions, also in the partitions that have been idle on the source. A copy below the log start, as after
-// a gap, would be reset to the end by its consumer. A stale one could expire before its consumer starts.
-func (l *Local) forFailover(logStart LogStarts) (changes []Change) {
-	inConflict := make(map[Text]bool)
-	for _, p := range l.Conflicts(nil) {
-		inConflict[p.Group] = true
-	}
-	for key, p := range l.Positions {
-		start := logStart(key.TopicPartition())
-		switch {
-		case p.IsOwn() && inConflict[p.Group] && !p.InUse && (p.SourceOffset < p.Offset || p.Offset < start):
-			changes = append(changes, copyAt(p, Replace, max(min(p.SourceOffset, p.Offset), start)))
-		case !p.IsOwn() && (p.Stale || p.Offset < start):
-			changes = append(changes, copyAt(p, Copy, max(p.Offset, start)))
-		}
-	}
-	return changes
-}
-
-// forPromotion returns the changes that are still missing for the final positions of a quiet source.
-func (l *Local) forPromotion(source *Source) []Change {
-	changes := l.Advance(source, source.Positions)
-	for key, there := range source.Positions {
-		if here := l.Positions[key]; here.Stale && here.Offset == there.Offset && here.Metadata == there.Metadata {
-			changes = append(changes, copyAt(there, Copy, there.Offset))
-		}
-	}
-	return changes
 }

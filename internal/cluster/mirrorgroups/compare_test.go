@@ -7,6 +7,7 @@ import (
 	"maps"
 	"testing"
 
+	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -95,6 +96,7 @@ func TestRoundSkipsAPositionThatTheSourceHasTakenBack(t *testing.T) {
 func TestFailoverLetsNoGroupSkip(t *testing.T) {
 	for p, want := range map[Position]string{
 		{Offset: 100, Standing: Copied}:                                   "",
+		{Offset: 2000, Standing: Moved}:                                   "replace 1000",
 		{Offset: 10, Standing: Copied}:                                    "copy 50",
 		{Offset: 100, Standing: Copied, Stale: true}:                      "copy 100",
 		{Offset: 900, Standing: Moved, SourceOffset: 100}:                 "",
@@ -104,7 +106,7 @@ func TestFailoverLetsNoGroupSkip(t *testing.T) {
 		{Offset: 10, Standing: Conflict, SourceOffset: 500}:               "replace 50",
 		{Offset: 900, Standing: Conflict, SourceOffset: 500, InUse: true}: "",
 	} {
-		if got := textOf((&Local{Positions: positionsWith(p)}).forFailover(startsAt50)); got != want {
+		if got := textOf((&Local{Positions: positionsWith(p)}).forFailover(Logs{"t": {{50, 1000}}})); got != want {
 			t.Errorf("%+v: got %q, want %q", p, got, want)
 		}
 	}
@@ -114,8 +116,43 @@ func TestFailoverTakesBackTheWholeTrialOfAGroupInConflict(t *testing.T) {
 	idle := Position{Key: Key{Group: "g", Topic: "t", Partition: 1}, Offset: 900, Standing: Moved, SourceOffset: 100}
 	here := &Local{Positions: positionsWith(Position{Offset: 110, Standing: Conflict, SourceOffset: 500})}
 	here.Positions[idle.Key] = idle
-	if got := textOf(here.forFailover(startsAt50)); got != "replace 100" {
+	if got := textOf(here.forFailover(Logs{"t": {{50, 1000}, {50, 1000}}})); got != "replace 100" {
 		t.Errorf("got %q", got)
+	}
+}
+
+func TestFailoverGivesAGroupTheStartOfItsOtherPartitions(t *testing.T) {
+	here := &Local{Positions: positionsWith(Position{Offset: 100, Standing: Copied})}
+	if got := textOf(here.forFailover(Logs{"t": {{50, 1000}, {7, 1000}}, "unread": {{0, 1000}}})); got != "copy 7" {
+		t.Errorf("got %q", got)
+	}
+}
+
+func TestPromotionDeletesOnlyCopiesThatTheSourceIsKnownToLack(t *testing.T) {
+	all, none := Selection{Group: func(string) bool { return true }}, Selection{Group: func(string) bool { return false }}
+	for source, want := range map[*Source]string{
+		{selection: all}:  "delete 0",
+		{selection: none}: "",
+		{selection: all, Hidden: map[Text]bool{"g": true}}: "",
+		{selection: all, Err: errors.New("offline")}:       "",
+	} {
+		if got := textOf((&Local{Positions: positionsWith(Position{Standing: Copied})}).forPromotion(source)); got != want {
+			t.Errorf("%+v: got %q, want %q", source, got, want)
+		}
+	}
+}
+
+func TestInvalidGroupConfigCostsOnlyItself(t *testing.T) {
+	written := make(map[string]string)
+	invalid, err := WriteConfigs(map[string]map[string]string{"g": {"bad": "1", "good": "2"}}, func(c mirrorstate.Change) error {
+		if c.GroupConfigs["g"]["bad"] != "" {
+			return protocol.ErrInvalidConfig
+		}
+		maps.Copy(written, c.GroupConfigs["g"])
+		return nil
+	})
+	if err != nil || len(invalid) != 1 || !maps.Equal(written, map[string]string{"good": "2"}) {
+		t.Errorf("wrote %v, with the problems %v and the error %v", written, invalid, err)
 	}
 }
 

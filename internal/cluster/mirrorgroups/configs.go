@@ -3,12 +3,14 @@ package mirrorgroups
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -113,6 +115,30 @@ func (l *Local) MissingConfigs(source *Source, theirs Configs, valueHere func(gr
 		}
 	}
 	return missing
+}
+
+// WriteConfigs sends the result of MissingConfigs to the controller. It returns a problem for each value that
+// is invalid here, as under other limits of the brokers, and still writes the group's other keys.
+func WriteConfigs(missing map[string]map[string]string, send func(mirrorstate.Change) error) (invalid []mirrorstate.Problem, _ error) {
+	for _, group := range slices.Sorted(maps.Keys(missing)) {
+		write := func(values map[string]string) error {
+			return send(mirrorstate.Change{GroupConfigs: map[string]map[string]string{group: values}})
+		}
+		// Some values are valid only together.
+		if len(missing[group]) > 1 && write(missing[group]) == nil {
+			continue
+		}
+		for _, key := range slices.Sorted(maps.Keys(missing[group])) {
+			err := write(map[string]string{key: missing[group][key]})
+			if errors.Is(err, protocol.ErrInvalidConfig) {
+				invalid = append(invalid, mirrorstate.Problem{Group: group, Text: fmt.Sprintf(
+					"%.100s is not copied; change it on the source, or give this cluster's nodes the source's group.* limits: %v", key, err)})
+			} else if err != nil {
+				return invalid, err
+			}
+		}
+	}
+	return invalid, nil
 }
 
 // DeniedShareGroups returns the share groups with positions whose configs are unknown. Their configs decide which

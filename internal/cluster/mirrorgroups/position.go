@@ -125,7 +125,7 @@ const (
 	Mark Action = "mark"
 	// Restore writes a position as the group's own, unless the group has one.
 	Restore Action = "restore"
-	// Delete removes a copied offset.
+	// Delete removes a copy.
 	Delete Action = "delete"
 )
 

@@ -41,11 +41,13 @@ type Source struct {
 	Positions  Positions
 	// Elsewhere has the groups with a position in a topic that is not selected.
 	Elsewhere map[Text]bool
+	// Hidden has the groups of Selection.Known that the principal may not describe.
+	Hidden map[Text]bool
 	// Err says why some groups or positions are missing.
 	Err error
 
 	selection Selection
-	mu        sync.Mutex // guards Positions and Elsewhere during ReadSource
+	mu        sync.Mutex // guards the maps during ReadSource
 }
 
 // SourceGroup is a group as the source lists it. The state is empty before Kafka 2.6.
@@ -59,7 +61,7 @@ const classicType, shareType = "classic", "share"
 
 // ReadSource reads the positions of the selected groups. A part that fails does not stop the others.
 func ReadSource(ctx context.Context, c Cluster, selection Selection) *Source {
-	s := &Source{Positions: make(Positions), Elsewhere: make(map[Text]bool), selection: selection}
+	s := &Source{Positions: make(Positions), Elsewhere: make(map[Text]bool), Hidden: make(map[Text]bool), selection: selection}
 	groups := s.list(ctx, c)
 	for key, here := range selection.Known {
 		name := string(key.Group)
@@ -169,6 +171,7 @@ func (s *Source) findCoordinators(ctx context.Context, conn kmsg.Requestor, grou
 			switch code := protocol.Error(found.ErrorCode); {
 			case code == protocol.ErrGroupAuthorizationFailed:
 				delete(groups, found.Key)
+				s.Hidden[Text(found.Key)] = true
 			case code == protocol.None && groups[found.Key] != nil:
 				groups[found.Key].Coordinator = found.NodeID
 			}

@@ -99,7 +99,7 @@ func translateValue(key, value string) string {
 			return "uncompressed"
 		}
 	case "retention.bytes", "retention.ms":
-		if isOff {
+		if isOff && (key == "retention.ms" || number > 0) { // any negative size is valid
 			return "-1"
 		}
 	case "delete.retention.ms", "max.compaction.lag.ms", "message.timestamp.after.max.ms", "message.timestamp.before.max.ms", differenceKey:

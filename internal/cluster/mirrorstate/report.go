@@ -53,11 +53,11 @@ type SyncReport struct {
 	OffsetsMs int64 `json:"offsetsMs"`
 	// Waiting says what delays the current round, such as an open transaction.
 	Waiting string `json:"waiting,omitempty"`
-	// Error says why the last pass or round has failed, in part or entirely.
+	// Error is the first problem, such as why the last pass has failed. Commands of release bfd54c24 show only this one.
 	Error string `json:"error,omitempty"`
 	// LateWrites names the records and topics that only the source has after a promotion. At most 100 are listed.
 	LateWrites []string `json:"lateWrites,omitempty"`
-	// Problems are the other findings that need an operator, such as groups in conflict.
+	// Problems are those after Error.
 	Problems []string `json:"problems,omitempty"`
 }
 
