@@ -73,6 +73,9 @@ func safe(topic string) bool {
 	return strings.HasPrefix(topic, "safe") || transactional(topic) || trimmed(topic) || topic == tableTopic || topic == protocol.ShareGroupStateTopic
 }
 
+// protected reports whether the load keeps a topic from losing records. Clients may still delete them.
+func protected(topic string) bool { return safe(topic) || topic == inputTopic }
+
 // transactional reports whether transactions write to a topic.
 func transactional(topic string) bool {
 	return topic == ledgerTopic || topic == protocol.OffsetsTopic || topic == protocol.TransactionStateTopic

@@ -8,6 +8,7 @@ import (
 
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
 )
 
 // dynamicConfig is a broker config that the load changes, with values that keep every guarantee.
@@ -80,6 +81,9 @@ func (c *checks) finalConfigs(n *node) {
 	for topic, p := range c.newest.PartitionsOn(n.id) {
 		layers.Topic = c.newest.ConfigsOf(metadata.Resource{Type: metadata.ResourceTopic, Name: topic.Name})
 		values := config.ResolveTopic(layers)
+		if c.w.mix.mirrors && c.w.mirror.source.mix.synced && protocol.IsInternalTopic(topic.Name) {
+			values.FlushMessages = 1 // the copies have the source's flush.messages, which internal topics follow
+		}
 		replica, _ := l.repl.Partition(topic.ID, p.ID)
 		log := c.log(n.id, topic, p.ID).Config()
 		got := []int64{int64(log.IndexIntervalBytes), log.FlushMessages, int64(replica.Config().MaxMessageBytes)}

@@ -138,8 +138,15 @@
 // links between them. The source has the usual load with transactions, and also DeleteRecords and unclean
 // elections that lose copied records. The target mirrors it, while its own clients keep trying to write, with
 // the same producer IDs. Even seeds fail over amid the faults. In odd ones, each partition must catch up or
-// stop once the faults have ended, and is then promoted under new faults. The checks cover invariants 16 to 20.
-// Package admin cannot use the simulated network, so mirror.close takes its steps.
+// stop once the faults have ended, and is then promoted under new faults. The checks cover invariants 16 to 20 and 29.
+// Package admin cannot use the simulated network, so mirror_close_test.go takes its steps with package mirrorgroups.
+//
+// Consumer groups and a share group advance on the source, and delete the input that they have processed. One group
+// makes a trial commit on the target, and then continues on the source. Some seeds add share consumers, or long
+// transactions that overlap, amid which the first copy must end. After a promotion, every group must have the
+// source's position. After a failover, a position must be within the log, and the target must have the output from
+// before it. The same holds for an input's log start at all times. The exceptions are a reported gap, and a group
+// or a conflict that is newer than the group offsets in the mirror's last status.
 //
 // # The balancer
 //

@@ -48,7 +48,10 @@ func (l *load) begin() {
 	if l.w.mix.transactions && !has(img, ledgerTopic) && !l.w.mix.mirrors {
 		l.create(ledgerTopic, ledgerPartitions)
 	}
-	if l.w.mix.shares && !has(img, protocol.ShareGroupStateTopic) {
+	if l.w.inMirrorRun() && !has(img, inputTopic) && !l.w.mix.mirrors {
+		l.create(inputTopic, inputPartitions)
+	}
+	if (l.w.mix.shares || l.w.inMirrorRun()) && !has(img, protocol.ShareGroupStateTopic) {
 		l.create(protocol.ShareGroupStateTopic, 1)
 	}
 	if l.w.mix.backup && !has(img, tableTopic) {
@@ -144,7 +147,7 @@ type target struct {
 func (l *load) anyPartition(wildOnly bool) (t target, ok bool) {
 	var all []target
 	for topic := range l.w.check.newestImage().Topics() {
-		if wildOnly && safe(topic.Name) {
+		if wildOnly && protected(topic.Name) {
 			continue
 		}
 		for p := range topic.Partitions() {
@@ -243,13 +246,16 @@ func (l *load) create(name string, partitions int32) {
 		t.Configs = append(t.Configs, c)
 	}
 	config(segmentBytesKey, *l.w.segmentBytes(name))
+	if l.w.mix.mirrors && name == protocol.OffsetsTopic {
+		config("max.message.bytes", *l.w.segmentBytes(name)) // the coordinator splits a mirror's large writes at this size
+	}
 	if l.w.tiered(name) {
 		l.w.tiers.configure(name, config)
 	}
 	if l.w.compacted(name) {
 		config("cleanup.policy", "compact")
 	}
-	if safe(name) {
+	if protected(name) {
 		config("min.insync.replicas", "2")
 		config("unclean.leader.election.enable", "false")
 		if l.w.mix.synced && !(l.w.mix.outages && protocol.IsInternalTopic(name)) {
@@ -337,7 +343,7 @@ func (l *load) reassign() {
 	brokers := w.brokers()
 	w.rng.Shuffle(len(brokers), func(i, j int) { brokers[i], brokers[j] = brokers[j], brokers[i] })
 	size := 3
-	if !safe(t.topic.Name) {
+	if !protected(t.topic.Name) {
 		size = 1 + w.rng.IntN(3)
 	}
 	var replicas []int32
@@ -355,7 +361,7 @@ func (l *load) cancelReassignments() {
 		return
 	}
 	for t := range l.w.check.newestImage().Topics() {
-		if safe(t.Name) && l.w.mix.faults["power cut"] > 0 {
+		if protected(t.Name) && l.w.mix.faults["power cut"] > 0 {
 			continue
 		}
 		for p := range t.Partitions() {

@@ -6,9 +6,6 @@ import (
 	"math"
 	"slices"
 	"strconv"
-	"time"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 	"github.com/klamm/klamm/metadata"
@@ -84,6 +81,7 @@ func (m *mirror) step() {
 			}
 		}
 	}
+	m.checkInputs()
 }
 
 // scan looks at who has written the batches that were committed since the last look.
@@ -117,79 +115,13 @@ func (m *mirror) scan(img *metadata.Image, tp protocol.TopicPartition, log *stor
 	}
 }
 
-// progressGroup stands for an application whose output is all that the source's safe topics have when it commits.
-// It commits for a partition that the load rarely writes to.
-const progressGroup, progressTopic = "progress", "safe1"
-
-func (m *mirror) commitProgress(a *actor) {
-	w := m.source
-	for ; !a.ended && !w.load.stopped; a.sleep(100*time.Millisecond, 600*time.Millisecond) {
-		ends, there := map[protocol.TopicPartition]int64{}, w.check.newestImage()
-		for t, state := range mirrorstate.Topics(m.target.check.newestImage()) {
-			if original, _ := there.Topic(t.Name); safe(t.Name) && (state.CaughtUp || t.Name == progressTopic) {
-				for _, tp := range partitionsOf(original) {
-					ends[tp] = w.check.committedEnd(key{original.ID, tp.Partition})
-				}
-			}
-		}
-		offset := int64(len(m.commits))
-		m.commits = append(m.commits, ends)
-		req := &kmsg.OffsetCommitRequest{Group: progressGroup, Generation: -1, Topics: []kmsg.OffsetCommitRequestTopic{{
-			Topic: progressTopic, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: offset, LeaderEpoch: -1}},
-		}}}
-		coordinator, _ := w.leaderOf(protocol.OffsetsTopic, 0)
-		a.call(coordinator, upTo{req, lastOffsetsByName})
-	}
-}
-
-// lastOffsetsByName is the last version of OffsetCommit and OffsetFetch without topic IDs.
-const lastOffsetsByName = 9
-
-// progress returns the offset of progressGroup in a cluster, or -1.
-func (w *world) progress(a *actor) int64 {
-	req := &kmsg.OffsetFetchRequest{Groups: []kmsg.OffsetFetchRequestGroup{{
-		Group: progressGroup, MemberEpoch: -1, Topics: []kmsg.OffsetFetchRequestGroupTopic{{Topic: progressTopic, Partitions: []int32{0}}},
-	}}}
-	coordinator, _ := w.leaderOf(protocol.OffsetsTopic, 0)
-	resp, ok := a.call(coordinator, upTo{req, lastOffsetsByName}).(*kmsg.OffsetFetchResponse)
-	if !ok || resp.Groups[0].ErrorCode != 0 || resp.Groups[0].Topics[0].Partitions[0].ErrorCode != 0 {
-		return -1
-	}
-	return resp.Groups[0].Topics[0].Partitions[0].Offset
-}
-
-// followProgress is invariant 18.
-func (m *mirror) followProgress(a *actor) {
-	w := m.target
-	for ; !a.ended && !w.load.stopped; a.sleep(20*time.Millisecond, 200*time.Millisecond) {
-		offset := w.progress(a)
-		if offset < 0 || offset == m.copiedOffset {
-			continue
-		}
-		m.copiedOffset = offset
-		w.check.copiedOffsets++
-		img, ends := w.check.newestImage(), m.commits[offset]
-		for _, tp := range slices.SortedFunc(maps.Keys(ends), protocol.TopicPartition.Compare) {
-			t, _ := img.Topic(tp.Topic)
-			end := copyEnd(img, tp)
-			has := min(end, w.check.committedEnd(key{t.ID, tp.Partition}))
-			if log, highWatermark := w.leaderLog(tp); log != nil {
-				has = max(has, min(end, highWatermark))
-			}
-			if has < ends[tp] {
-				w.failf("invariant 18: offset %d of the group is copied, but %s reaches only to %d, and the source had %d before that commit", offset, tp, has, ends[tp])
-			}
-		}
-	}
-}
-
 // compare says what the target still lacks of a source that is whole and quiet.
 func (m *mirror) compare(a *actor) string {
 	img := m.target.check.newestImage()
 	verified := true
 	for t := range m.source.check.newestImage().Topics() {
 		for _, tp := range partitionsOf(t) {
-			if mirrorstate.IsInternal(t.Name) || !safe(t.Name) && !m.copiesWild || mirrorstate.Stopped.Of(img, t.Name, tp.Partition) != "" {
+			if mirrorstate.IsInternal(t.Name) || !protected(t.Name) && !m.copiesWild || mirrorstate.Stopped.Of(img, t.Name, tp.Partition) != "" {
 				continue
 			}
 			unverified := mirrorstate.Unverified.Of(img, t.Name, tp.Partition) != ""
@@ -200,7 +132,8 @@ func (m *mirror) compare(a *actor) string {
 		}
 	}
 	// A copy that has missed a marker keeps its transaction open, for which the group offsets wait.
-	if want, got := m.source.progress(a), m.target.progress(a); verified && got != want {
+	want, got := m.source.committedOffset(a, m.progress.Key), m.target.committedOffset(a, m.progress.Key)
+	if verified && got != want {
 		return fmt.Sprintf("the group has offset %d on the target, and %d on the source; %s", got, want, m.syncReport(a))
 	}
 	return ""
@@ -218,16 +151,18 @@ func (m *mirror) syncReport(a *actor) string {
 func (m *mirror) comparePartition(tp protocol.TopicPartition, unverified bool) string {
 	theirs, _ := m.source.leaderLog(tp)
 	ours, highWatermark := m.target.leaderLog(tp)
+	mayKeepMore := tp.Topic == inputTopic && m.mayLackMarker()
 	switch {
 	case theirs == nil || ours == nil:
 		return "it has no leader"
-	case highWatermark != theirs.LEO() || ours.LogStartOffset() < theirs.LogStartOffset():
+	case highWatermark != theirs.LEO() || ours.LogStartOffset() < theirs.LogStartOffset() && !mayKeepMore:
 		return fmt.Sprintf("it has the offsets from %d up to %d, and the source from %d up to %d", ours.LogStartOffset(), highWatermark, theirs.LogStartOffset(), theirs.LEO())
 	case unverified:
 		return ""
 	}
 	// An unclean election can lower the source's log start offset again.
-	want, got := m.source.committedFrom(theirs, ours.LogStartOffset()), m.target.committedFrom(ours, ours.LogStartOffset())
+	start := max(ours.LogStartOffset(), theirs.LogStartOffset())
+	want, got := m.source.committedFrom(theirs, start), m.target.committedFrom(ours, start)
 	if m.source.compacted(tp.Topic) && maps.Equal(lastValues(got), lastValues(want)) || slices.Equal(got, want) {
 		return ""
 	}

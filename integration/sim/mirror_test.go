@@ -35,16 +35,23 @@ type mirror struct {
 	source, target *world
 	// copiesWild is unset in some seeds, because wild topics often lack a leader, for which the group offsets wait.
 	copiesWild bool
-	// closing is set once the promotion or the failover has begun.
-	closing bool
+	// closing is set once the promotion or the failover has begun, and failsOver if it is a failover.
+	closing, failsOver bool
+	// makesGaps lets applications delete input that the target lacks. Few seeds do, because a gap excuses a skipped record.
+	makesGaps bool
+	// overlaps is set while long transactions overlap on the source.
+	overlaps bool
 
 	// deletable is how far clients have asked the source to delete records.
 	deletable map[protocol.TopicPartition]int64
 	// scanned is how far the target's committed records were looked at.
 	scanned map[protocol.TopicPartition]int64
-	// commits has what the source had before progressGroup committed each offset. copiedOffset is the last that the target has shown.
-	commits      []map[protocol.TopicPartition]int64
-	copiedOffset int64
+
+	applications []*application
+	// progress is the application whose copied offsets are checked continuously, and tried the one with a trial.
+	progress, tried *application
+	// offsetsMs is the time of the copied group offsets, as the brokers reported it before the topics were paused.
+	offsetsMs int64
 }
 
 func newMirror(t *testing.T, seed uint64, rng *rand.Rand, log bool) *mirror {
@@ -56,12 +63,18 @@ func newMirror(t *testing.T, seed uint64, rng *rand.Rand, log bool) *mirror {
 	}
 	from.transactions, to.transactions, to.mirrors = true, true, true
 	to.earlyFencing = seed%earlyFencingEvery == 0
+	from.shares = seed%7 < 2
 	m := &mirror{
-		source: newWorld(t, seed, rng, from, log), copiedOffset: -1, copiesWild: seed%4 != 0,
-		deletable: map[protocol.TopicPartition]int64{}, scanned: map[protocol.TopicPartition]int64{},
+		source:     newWorld(t, seed, rng, from, log),
+		copiesWild: seed%4 != 0,
+		makesGaps:  seed%5 == 4,
+		overlaps:   seed%5 < 2,
+		deletable:  map[protocol.TopicPartition]int64{},
+		scanned:    map[protocol.TopicPartition]int64{},
 	}
 	m.target = m.source.addWorld(t, ^seed, rng, to, log) // with the same seed, the topics would get the same IDs
 	m.target.mirror, m.target.afterStep = m, m.step
+	m.target.check.mirrored = map[mirrorEvent]int{}
 	return m
 }
 
@@ -84,9 +97,11 @@ func (m *mirror) run() *world {
 	weights := target.mix.faults
 	target.mix.faults = nil
 	target.heal()
+	m.endOverlaps()
 	source.checkHealed()
 	if !m.closing {
 		source.load.ledger.settle(m.compare)
+		source.load.ledger.settle(m.commitLast)
 		target.mix.faults, m.closing = weights, true
 		target.act(m.close)
 		target.drive(3*time.Second, nil)
@@ -97,6 +112,7 @@ func (m *mirror) run() *world {
 	target.drive(2*time.Second, nil) // the clients write
 	target.load.stop()
 	target.checkHealed()
+	target.load.ledger.settle(m.checkPositions)
 	m.final()
 	return target
 }
@@ -104,12 +120,12 @@ func (m *mirror) run() *world {
 // failOver does nothing unless the topics exist that the target's clients need. The run then ends with a promotion.
 func (m *mirror) failOver() {
 	w := m.target
-	for _, name := range []string{"safe0", "safe1", ledgerTopic} {
+	for _, name := range []string{"safe0", "safe1", ledgerTopic, inputTopic} {
 		if !has(w.check.newestImage(), name) {
 			return
 		}
 	}
-	m.closing = true
+	m.closing, m.failsOver = true, true
 	sourceLost := w.rng.IntN(3) > 0
 	w.tracef("fail over, the source is lost: %t", sourceLost)
 	if sourceLost {
@@ -140,19 +156,37 @@ func (l *life) mirrorSource(string) (host.MirrorSource, error) {
 
 func (m *mirror) startLoad() {
 	source, target := &m.source.load, &m.target.load
-	for _, w := range m.source.worlds {
-		w.after(0, "", w.fault)
-	}
+	m.startFaults()
 	source.start()
-	source.repeat(time.Second, 10*time.Second, m.cutBetween)
 	source.repeat(200*time.Millisecond, 3*time.Second, m.deleteRecords)
 	source.repeat(time.Second, 6*time.Second, m.diverge)
-	m.source.act(m.commitProgress)
+	m.startApplications()
+	if m.overlaps {
+		m.startOverlaps()
+	}
 
 	target.startTransactions()
 	target.repeat(100*time.Millisecond, time.Second, m.administer)
 	m.target.act(m.write)
 	m.target.act(m.followProgress)
+}
+
+// startFaults gives every third seed a quiet start. Few rounds end amid faults, so most failovers
+// would otherwise find the groups at the log start.
+func (m *mirror) startFaults() {
+	var quiet time.Duration
+	if m.source.seed%3 == 2 {
+		quiet = 15 * time.Second
+	}
+	for _, w := range m.source.worlds {
+		slow, stray := w.mix.slow, w.mix.stray
+		w.mix.slow, w.mix.stray = 0, 0
+		w.after(quiet, "", func() {
+			w.mix.slow, w.mix.stray = slow, stray
+			w.fault()
+		})
+	}
+	m.source.after(quiet, "", func() { m.source.load.repeat(time.Second, 10*time.Second, m.cutBetween) })
 }
 
 // links returns those between the clusters, on the source's network.
@@ -181,10 +215,14 @@ func (m *mirror) deleteRecords() {
 		return
 	}
 	tp := protocol.TopicPartition{Topic: t.topic.Name, Partition: t.partition.ID}
-	offset := w.rng.Int64N(w.check.end(key{t.topic.ID, tp.Partition}) + 1)
+	m.deleteBelow(w.node(t.partition.Leader), tp, w.rng.Int64N(w.check.end(key{t.topic.ID, tp.Partition})+1))
+}
+
+func (m *mirror) deleteBelow(leader *node, tp protocol.TopicPartition, offset int64) {
+	w := m.source
 	m.deletable[tp] = max(m.deletable[tp], offset)
 	w.tracef("delete the records of %s below %d", tp, offset)
-	w.load.ask(w.node(t.partition.Leader), &kmsg.DeleteRecordsRequest{TimeoutMillis: 5000, Topics: []kmsg.DeleteRecordsRequestTopic{{
+	w.load.ask(leader, &kmsg.DeleteRecordsRequest{TimeoutMillis: 5000, Topics: []kmsg.DeleteRecordsRequestTopic{{
 		Topic: tp.Topic, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Partition: tp.Partition, Offset: offset}},
 	}}}, nil)
 }
@@ -259,7 +297,10 @@ func (m *mirror) create(a *actor) {
 			a.sleep(100*time.Millisecond, 300*time.Millisecond)
 		}
 	}
-	definition := mirrorstate.Definition{Name: mirrorName, ClusterID: m.source.clusterID, Topics: "safe.*|" + ledgerTopic, Groups: ".*"}
+	if m.overlaps { // the first copy must meet open transactions
+		a.sleep(longTransaction/2, longTransaction)
+	}
+	definition := mirrorstate.Definition{Name: mirrorName, ClusterID: m.source.clusterID, Topics: "safe.*|" + ledgerTopic + "|" + inputTopic, Groups: ".*"}
 	if m.copiesWild {
 		definition.Topics = ".*"
 	}
@@ -313,62 +354,4 @@ func (m *mirror) write(a *actor) {
 			}
 		})
 	}
-}
-
-// close takes the steps of admin.Promotion, whose client cannot use the simulated network. Each topic goes
-// on as soon as its leaders allow.
-func (m *mirror) close(a *actor) {
-	for ; !a.ended && m.unpromoted(a) != ""; a.sleep(50*time.Millisecond, 200*time.Millisecond) {
-		reports := map[protocol.NodeID]mirrorstate.Report{}
-		for _, n := range a.w.brokers() {
-			reports[n.id], _ = mirrorstate.AskReport(a.w.done, requestor{a, n}) // without it, its partitions are not settled
-		}
-		change := mirrorstate.Change{Topics: new("")}
-		for t, state := range mirrorstate.Topics(a.w.check.newestImage()) {
-			ends, settled := settledEnds(t, state.State, reports)
-			next := mirrorstate.TopicChange{ID: t.ID.String()}
-			switch {
-			case state.State == mirrorstate.Mirroring:
-				next.State, next.FailingOver = mirrorstate.Paused, true
-			case state.State == mirrorstate.Paused && settled:
-				next.State, next.Notes = mirrorstate.Closing, ends
-			case state.State == mirrorstate.Closing && settled:
-				next.State = mirrorstate.Promoted
-			default:
-				continue
-			}
-			change.TopicChanges = append(change.TopicChanges, next)
-		}
-		m.send(a, change)
-	}
-}
-
-// settledEnds returns the End notes of a topic, if all of its leaders have done what a state asks for.
-func settledEnds(t *metadata.Topic, state mirrorstate.State, reports map[protocol.NodeID]mirrorstate.Report) (ends []mirrorstate.NoteChange, settled bool) {
-	for p := range t.Partitions() {
-		for _, reported := range reports[p.Leader].Mirrors {
-			for _, member := range reported.Members {
-				for _, led := range member.Partitions {
-					if member.Name == t.Name && member.State == state && led.Partition == p.ID && led.LeaderEpoch == int32(p.LeaderEpoch) && led.Settled {
-						ends = append(ends, mirrorstate.NoteChange{Note: mirrorstate.End, Partition: p.ID, Text: fmt.Sprint(led.LogEndOffset)})
-					}
-				}
-			}
-		}
-	}
-	return ends, len(ends) == t.NumPartitions()
-}
-
-// unpromoted says what the promotion still has to do.
-func (m *mirror) unpromoted(*actor) string {
-	img := m.target.check.newestImage()
-	if d, _ := mirrorstate.Find(img, mirrorName); d.Topics != "" {
-		return "the mirror still looks for new topics"
-	}
-	for t, state := range mirrorstate.Topics(img) {
-		if state.State != mirrorstate.Promoted {
-			return fmt.Sprintf("%s is still %s", t.Name, state.State)
-		}
-	}
-	return ""
 }

@@ -255,7 +255,7 @@ func (c *checks) finalPartition(topic *metadata.Topic, p *metadata.Partition) {
 // alike compares the batches of two replicas. In a run with a mirror, the records of wild topics are deleted,
 // and a deposed leader may have deleted more than its successor.
 func (c *checks) alike(topic string, a, b []byte) bool {
-	if len(c.w.worlds) > 1 && !safe(topic) {
+	if c.w.inMirrorRun() && !safe(topic) {
 		return bytes.HasSuffix(a, b) || bytes.HasSuffix(b, a)
 	}
 	return bytes.Equal(a, b) || c.w.compacted(topic)

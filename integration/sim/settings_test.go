@@ -111,7 +111,7 @@ func (n *node) brokerConfig() (*config.Config, error) {
 	if w.mix.transactions {
 		s["log.cleaner.backoff.ms"] = "701"
 	}
-	if w.mix.shares {
+	if w.mix.shares || w.inMirrorRun() {
 		maps.Copy(s, shareSettings)
 	}
 	if w.mix.diskFaults {

@@ -164,6 +164,13 @@ func TestMirror(t *testing.T) {
 		*seeds >= 2000 && min(all.stoppedCopies, all.trimmedCopies, all.abortedCopies) == 0 {
 		t.Errorf("the seeds try too little: %+v", all)
 	}
+	for _, event := range mirrorEvents {
+		// Every promotion has these two. The others depend on the faults.
+		certain := event == promotedOffsets || event == promotedShares
+		if all.mirrored[event] == 0 && (*seeds >= 5000 || *seeds >= 100 && certain) {
+			t.Errorf("the seeds try too little: they have no %s", event)
+		}
+	}
 }
 
 // TestBalancer runs the seeds with the balancer, a fiftieth as many as TestSim.

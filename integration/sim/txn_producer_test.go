@@ -30,7 +30,10 @@ type txnProducer struct {
 	*actor
 	id      string
 	version int // of the protocol: 1 or 2
+	timeout time.Duration
 	txns    []*transaction
+	// continues, if set, can keep the producer running after the load has stopped.
+	continues func() bool
 
 	initialized bool // InitProducerId has succeeded once
 	producerID  int64
@@ -42,14 +45,14 @@ type txnProducer struct {
 // startTransactions starts producers of both protocols, and the readers that check them.
 func (l *load) startTransactions() {
 	for i, version := range []int{1, 2, 1, 2} {
-		p := &txnProducer{id: fmt.Sprintf("txn%d", i), version: version, producerID: -1, epoch: -1}
+		p := &txnProducer{id: fmt.Sprintf("txn%d", i), version: version, timeout: txnTimeout, producerID: -1, epoch: -1}
 		if l.w.mix.mirrors {
 			p.id = ownPrefix + p.id
 		}
 		l.ledger.producers = append(l.ledger.producers, p)
 		l.w.act(func(a *actor) {
 			p.actor = a
-			p.run()
+			p.run(p.transact)
 		})
 	}
 	if l.w.mix.losesRecords() {
@@ -61,14 +64,16 @@ func (l *load) startTransactions() {
 	l.w.act(l.ledger.followOffsets)
 }
 
-func (p *txnProducer) running() bool { return !p.ended && !p.w.load.stopped }
+func (p *txnProducer) running() bool {
+	return !p.ended && (!p.w.load.stopped || p.continues != nil && p.continues())
+}
 
 // run starts a new producer after every failure. When the load stops, it leaves its
 // transaction open.
-func (p *txnProducer) run() {
+func (p *txnProducer) run(transact func() bool) {
 	for ; p.running(); p.sleep(10*time.Millisecond, 200*time.Millisecond) {
 		if p.init() {
-			for p.running() && p.transact() {
+			for p.running() && transact() {
 			}
 		}
 	}
@@ -77,7 +82,7 @@ func (p *txnProducer) run() {
 // init fences the previous producer, as its successor or by bumping its epoch (KIP-360).
 func (p *txnProducer) init() bool {
 	req := kmsg.NewPtrInitProducerIDRequest()
-	req.TransactionalID, req.TransactionTimeoutMillis = &p.id, int32(txnTimeout.Milliseconds())
+	req.TransactionalID, req.TransactionTimeoutMillis = &p.id, int32(p.timeout.Milliseconds())
 	if p.w.mix.outages {
 		req.TransactionTimeoutMillis *= 2 // longer than an outage
 	}
@@ -107,11 +112,15 @@ func (p *txnProducer) newEpoch(producerID int64, epoch int16) {
 	p.producerID, p.epoch, p.sequences = producerID, epoch, [ledgerPartitions]int32{}
 }
 
-// transact runs one transaction, and reports whether the producer can run another.
-func (p *txnProducer) transact() bool {
-	rng := p.w.rng
+func (p *txnProducer) begin() *transaction {
 	t := &transaction{producer: p.id, number: int64(len(p.txns) + 1), began: time.Now()}
 	p.txns = append(p.txns, t)
+	return t
+}
+
+// transact runs one transaction, and reports whether the producer can run another.
+func (p *txnProducer) transact() bool {
+	rng, t := p.w.rng, p.begin()
 	ok := true
 	for n := 1 + rng.IntN(3); ok && n > 0; n-- {
 		ok = p.write(t, rng.Int32N(ledgerPartitions))

@@ -190,6 +190,8 @@ type counts struct {
 	// Records that a mirror has copied, group offsets likewise, partitions that it has stopped or whose log
 	// start it has raised, and transactions that a failover has aborted.
 	copied, copiedOffsets, stoppedCopies, trimmedCopies, abortedCopies int
+	// mirrored counts the mirrorEvents.
+	mirrored map[mirrorEvent]int
 	// Acknowledged records that outages have taken, producer IDs that were replaced, and members that were removed.
 	lostRecords, replacedProducers, removedMembers int
 	// moves counts what has happened to the balancer.
@@ -202,6 +204,12 @@ func (c *counts) add(o counts) {
 	}
 	for what, n := range o.moves {
 		c.addMoves(what, n)
+	}
+	for event, n := range o.mirrored {
+		if c.mirrored == nil {
+			c.mirrored = map[mirrorEvent]int{}
+		}
+		c.mirrored[event] += n
 	}
 	c.lostRecords += o.lostRecords
 	c.replacedProducers += o.replacedProducers
@@ -321,6 +329,9 @@ func (l logWriter) Write(p []byte) (int, error) {
 	l.w.trace = append(l.w.trace, fmt.Sprintf("%12v   %s%s", time.Since(l.w.began), l.w.label(), strings.TrimSpace(string(p))))
 	return len(p), nil
 }
+
+// inMirrorRun reports whether the cluster is the source or the target of a mirror.
+func (w *world) inMirrorRun() bool { return len(w.worlds) > 1 }
 
 // label tells the lines of a mirror's target from those of its source.
 func (w *world) label() string {
