@@ -116,7 +116,13 @@ func (p *promotion) abandonCopy(ctx context.Context, mirroring, paused []*metada
 	if len(ready) == 0 {
 		return changes
 	}
-	err := mirrorgroups.FailOver(ctx, p.target.cluster(p.actor), topicIDs(ready), p.logStart)
+	logs := make(mirrorgroups.Logs)
+	for _, t := range ready {
+		for _, tp := range partitionsOf(t) {
+			logs[t.Name] = append(logs[t.Name], mirrorgroups.Log{Start: p.logStart(tp), End: p.leaders[tp].LogEndOffset})
+		}
+	}
+	err := mirrorgroups.FailOver(ctx, p.target.cluster(p.actor), topicIDs(ready), logs)
 	if !p.succeeded("secure the groups", err) {
 		return changes
 	}
