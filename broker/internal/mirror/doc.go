@@ -23,7 +23,7 @@
 // Invariants:
 //  1. Below the high watermark, each record equals the source's, unless the partition is reported as stopped.
 //  2. Nothing but the mirror appends before the promotion, and the mirror appends nothing afterwards.
-//  3. A group offset is copied only after the running partitions have all records from before its commit.
+//  3. A copied position advances only after the running partitions have all records from before its commit.
 //  4. Two producers never share an ID in a log, and no mirrored transaction stays open after the promotion.
 //  5. Only a rising log start offset on the source removes a log's beginning, and nothing truncates it.
 //  6. A log start does not pass a copied position that is behind the source's, except at a reported gap.
