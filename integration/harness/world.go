@@ -126,12 +126,13 @@ func created(w *World, topic string, resp *kmsg.CreateTopicsResponse) {
 	tiertest.AfterCreate(w.T, w.Client, topic)
 }
 
-// TopicID returns the ID of a topic. It waits until a broker knows the topic.
+// TopicID returns the ID of a topic, which is zero before Kafka 2.8. It waits until a broker knows the topic.
 func (w *World) TopicID(topic string) (id [16]byte) {
 	w.T.Helper()
 	w.Await("the ID of "+topic, func() bool {
-		id = Ask[*kmsg.MetadataResponse](w, MetadataRequest(topic)).Topics[0].TopicID
-		return id != [16]byte{}
+		described := Ask[*kmsg.MetadataResponse](w, MetadataRequest(topic)).Topics[0]
+		id = described.TopicID
+		return described.ErrorCode == 0
 	})
 	return id
 }

@@ -42,10 +42,10 @@ func mirrorThree(m *mirrortest.Mirror, topic string, configs ...string) (source,
 const three = "0:a 1:b 2:c"
 
 // mustStop checks that a partition stops with the records that it has, and cannot be promoted. Health
-// advises to delete the topic, which starts a new copy.
+// advises a new copy.
 func mustStop(m *mirrortest.Mirror, topic, values string) {
 	m.Target.T.Helper()
-	m.AwaitOutput(health, topic, "delete")
+	m.AwaitOutput(health, topic, "recopy")
 	m.Run(1, promote, topic)
 	mustRefuseWrites(m.Target, topic)
 	mustHave(m.Target, topic, values)
@@ -71,7 +71,7 @@ func recreatedTopicStops(m *mirrortest.Mirror, topic string) {
 	m.Resume()
 	mustStop(m, topic, three)
 
-	deleteTopic(target, topic)
+	m.Run(0, "mirror recopy old "+topic+" $S --yes", "the source lacks")
 	m.Target = mirrortest.NewWorld(target.T, target.Cluster) // a client remembers the old topic's ID
 	m.MustBeEqual(topic)
 }
