@@ -193,10 +193,10 @@ func (l *layout) adviceForDown(id int32, hasController, isVoter bool, d *disks) 
 		replaceable = replaceable && slices.ContainsFunc(l.brokers, func(b Broker) bool { return !b.Fenced && !slices.Contains(p.Replicas, b.ID) })
 	}
 	if isVoter {
-		return replaceAdvice + ", because it is also a voter"
+		return replaceAdvice
 	}
 	if !replaceable {
-		return replaceAdvice + ", because the other brokers are too few to take its replicas"
+		return replaceAdvice + "; the other brokers are too few to take its replicas"
 	}
 	if d != nil {
 		if _, err := (&survey{layout: l, disks: *d}).drain([]int32{id}); err != nil {

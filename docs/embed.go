@@ -1,4 +1,4 @@
-// Package docs embeds the manual, which the web console serves.
+// Package docs embeds the manual, which the web console and klamm manual show.
 package docs
 
 import "embed"

@@ -12,6 +12,7 @@ import (
 	g "maragu.dev/gomponents"
 
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/internal/manual"
 	"github.com/klamm/klamm/internal/wire/problem"
 )
 
@@ -94,11 +95,11 @@ func TestEveryPathInAdviceLeadsToSteps(t *testing.T) {
 			if !strings.Contains(string(source), "docs/") {
 				return err
 			}
-			for _, m := range manualPath().FindAllStringSubmatch(string(source), -1) {
+			for _, m := range manual.Mentions().FindAllStringSubmatch(string(source), -1) {
 				found++
 				file, anchor, _ := strings.Cut(m[1], "#")
-				p, _ := readManual(file)
-				if _, steps := p.section(anchor); len(steps) == 0 || !strings.Contains(markupOf(t, advice("see ("+m[0]+").")), `href="/manual?`) {
+				p, _ := manual.Read(file)
+				if _, steps := p.Section(anchor); len(steps) == 0 || !strings.Contains(markupOf(t, advice("see ("+m[0]+").")), `href="/manual?`) {
 					t.Errorf("%s/%s names %s, which the console cannot show", dir, name, m[0])
 				}
 			}

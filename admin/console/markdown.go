@@ -4,9 +4,10 @@ import (
 	"regexp"
 	"strings"
 	"sync"
-	"unicode"
 
 	g "maragu.dev/gomponents"
+
+	"github.com/klamm/klamm/internal/manual"
 )
 
 // markdown renders the part of Markdown that the manual uses. Everything else stays text.
@@ -24,28 +25,6 @@ var (
 		return regexp.MustCompile("`([^`]+)`" + `|\*\*(.+?)\*\*|\*(\pL[^*]*)\*|!?\[([^\[\]]+)\]\(([^)]+)\)|\\([[:punct:]])`)
 	})
 )
-
-// headingOf returns the level of a heading and its text, or 0 for another line.
-func headingOf(line string) (level int, text string) {
-	marks, text, _ := strings.Cut(line, " ")
-	if marks == "" || len(marks) > 6 || strings.Trim(marks, "#") != "" {
-		return 0, ""
-	}
-	return len(marks), text
-}
-
-// anchorOf returns the fragment by which links name a heading.
-func anchorOf(heading string) string {
-	return strings.Map(func(r rune) rune {
-		switch {
-		case r == ' ':
-			return '-'
-		case r == '-' || r == '_' || unicode.IsLetter(r) || unicode.IsDigit(r):
-			return unicode.ToLower(r)
-		}
-		return -1
-	}, heading)
-}
 
 // span returns the number of lines up to the first after the start that does not continue the block.
 func span(lines []string, continues func(line string) bool) int {
@@ -67,12 +46,12 @@ func (m markdown) blocks(lines []string) (nodes g.Group) {
 // block renders the first block, and says how many lines it has.
 func (m markdown) block(lines []string) (g.Node, int) {
 	first := lines[0]
-	level, heading := headingOf(first)
+	level, heading := manual.HeadingOf(first)
 	switch {
 	case strings.TrimSpace(first) == "" || strings.HasPrefix(first, "<!--"):
 		return group(), 1
 	case level > 0:
-		return el("h"+string(rune('0'+level)), attrs("id", anchorOf(heading)), m.inline(heading)), 1
+		return el("h"+string(rune('0'+level)), attrs("id", manual.AnchorOf(heading)), m.inline(heading)), 1
 	case strings.HasPrefix(first, fence):
 		n := span(lines, func(line string) bool { return line != fence })
 		return el("pre", strings.Join(lines[1:n], "\n")), n + 1

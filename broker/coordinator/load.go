@@ -155,7 +155,7 @@ func (s *shard) loadFrom(offset int64) (next int64, records int, err error) {
 		if err := s.replay(b, &records, offset); err != nil {
 			// Skipping the batch would silently undo what it committed.
 			return offset, records, fmt.Errorf("the batch at offset %d is corrupt: %w; move the leadership to another replica, "+
-				"or see docs/operate/runbook.md#damaged-records", b.BaseOffset(), err)
+				"or see klamm manual docs/operate/runbook.md#damaged-records", b.BaseOffset(), err)
 		}
 		offset, buf = b.NextOffset(), rest
 	}

@@ -34,6 +34,7 @@ import (
 	"github.com/klamm/klamm/cmd/klamm/internal/securitycmd"
 	"github.com/klamm/klamm/cmd/klamm/internal/topiccmd"
 	"github.com/klamm/klamm/internal/base/termsafe"
+	"github.com/klamm/klamm/internal/manual"
 )
 
 // version is stamped by the Makefile with -ldflags, or else by version.go.
@@ -70,11 +71,10 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	case errors.As(err, &code):
 		return int(code)
 	}
-	if strings.HasPrefix(err.Error(), root.Name()+" ") { // the message begins with the command
-		fmt.Fprintln(stderr, err)
-	} else {
-		fmt.Fprintln(stderr, "klamm:", err)
+	if !strings.HasPrefix(err.Error(), root.Name()+" ") { // unless the message begins with the command
+		err = fmt.Errorf("klamm: %w", err)
 	}
+	fmt.Fprintln(stderr, manual.WithCommand(err.Error()))
 	if cli.IsUsage(err) {
 		return 2
 	}
@@ -106,7 +106,7 @@ func newRootCommand() *cobra.Command {
 	section("Run a node and inspect its files",
 		nodecmd.NewServer(version), nodecmd.NewProbe(), nodecmd.NewMigrate(), nodecmd.NewStorage(), nodecmd.NewLog(),
 		nodecmd.NewFsck())
-	root.AddCommand(newVersionCommand(), nodecmd.NewContainer(version), nodecmd.NewKubernetes())
+	root.AddCommand(newManualCommand(), newVersionCommand(), nodecmd.NewContainer(version), nodecmd.NewKubernetes())
 	refuseUnknownCommands(root)
 	addVersionFlag(root)
 	noteRepeatedFlags(root)

@@ -188,7 +188,7 @@ func TestManualSecuresBacksUpAndRepairsThreeMachines(t *testing.T) {
 	s.expectFirstRecord("orders")
 
 	s.install("node3")
-	s.await("klamm cluster health", "see: docs/operate/runbook.md#a-dead-node")
+	s.await("klamm cluster health", "see: klamm manual docs/operate/runbook.md#a-dead-node")
 	s.giveCertificate("node3")
 	s.followSection(runbook, "A dead node")
 	s.run("ssh node1 systemctl stop klamm; klamm topic create needs-node3 -r 2; ssh node1 systemctl start klamm; klamm cluster health --wait 2m")
@@ -226,7 +226,7 @@ func TestManualGrowsShrinksAndRecoversThreeMachines(t *testing.T) {
 	s.run("klamm cluster health --wait 2m", "running brokers 1,2,3,4 active", "voters 1,2,3 topics")
 	s.install("node5")
 	s.followSection(nodes, "Add a voter", "node5")
-	s.await("klamm cluster health", "see: docs/operate/nodes.md#add-a-voter")
+	s.await("klamm cluster health", "see: klamm manual docs/operate/nodes.md#add-a-voter")
 	s.followSection(nodes, "Remove a node")
 	s.examples = strings.NewReplacer("decommission 5", "decommission 4", "node5", "node4")
 	s.followSection(nodes, "Remove a node")
@@ -236,7 +236,7 @@ func TestManualGrowsShrinksAndRecoversThreeMachines(t *testing.T) {
 
 	s.install("node2")
 	s.install("node3")
-	s.await("klamm cluster health --timeout 10s", "see: docs/operate/runbook.md#a-lost-quorum")
+	s.await("klamm cluster health --timeout 10s", "see: klamm manual docs/operate/runbook.md#a-lost-quorum")
 	check.Contains(t, s.followSection(runbook, "A lost quorum"), "Nothing was changed", "is the only voter of a new quorum now")
 	replace := stepsOf(t, runbook, "A dead node")[1]
 	s.follow(replace)

@@ -138,7 +138,7 @@ func TestHealthWithoutAQuorumSaysThatTheMetadataIsStale(t *testing.T) {
 	s.await(1, "cluster health --timeout 10s", "problem: the metadata is stale")
 	s.await(0, "topic list", "warning: this may be out of date")
 	s.await(0, "metadata explain t/0", "warning: this may be out of date")
-	check.Equal(t, "sections with advice", strings.Count(s.expect(1, "cluster health"), "see: docs/operate/runbook.md#"), 1)
+	check.Equal(t, "sections with advice", strings.Count(s.expect(1, "cluster health"), "see: klamm manual docs/operate/runbook.md#"), 1)
 }
 
 func TestHealthListsLostRecordsUntilTheyAreAcknowledged(t *testing.T) {

@@ -60,7 +60,7 @@ type runbook struct {
 func (b *runbook) awaitSymptom(s shell, more ...string) {
 	s.T.Helper()
 	anchor := strings.ReplaceAll(strings.ToLower(b.title), " ", "-")
-	s.await(1, "cluster health", append(more, strings.Split(b.text, `"`)[1], "see: docs/operate/runbook.md#"+anchor+"\n")...)
+	s.await(1, "cluster health", append(more, strings.Split(b.text, `"`)[1], "see: klamm manual docs/operate/runbook.md#"+anchor+"\n")...)
 }
 
 // next runs the next block in a node's directory, and answers its questions with yes. Every command

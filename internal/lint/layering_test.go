@@ -14,7 +14,7 @@ import (
 var layers = [][]string{
 	{"internal/base", "internal/wire"},
 	{"protocol", "config/properties", "storage/vfs", "docs"},
-	{"internal/logfile", "internal/node/starttopics", "internal/cluster/policy/limits"},
+	{"internal/manual", "internal/logfile", "internal/node/starttopics", "internal/cluster/policy/limits"},
 	{"config", "raftlog", "storage", "internal/wire/liveness", "internal/wire/logreport", "internal/wire/incarnationid"},
 	{"metadata/feature", "internal/remote"},
 	{"metadata/record"},

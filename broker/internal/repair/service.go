@@ -188,7 +188,7 @@ func (s *Service) maybeRepair(ctx context.Context, img *metadata.Image, r assess
 				Msg("another replica has the damaged records only in remote storage; the segment is given up once the bucket has confirmed its copy")
 		default:
 			s.log.Error().Err(err).Str("topic", r.Topic).Int32("partition", r.Partition).
-				Msg("cannot repair a damaged replica, retrying; see docs/operate/runbook.md#damaged-records")
+				Msg("cannot repair a damaged replica, retrying; see klamm manual docs/operate/runbook.md#damaged-records")
 		}
 	})
 }

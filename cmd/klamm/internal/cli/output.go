@@ -17,6 +17,7 @@ import (
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/base/termsafe"
+	"github.com/klamm/klamm/internal/manual"
 )
 
 // Show prints a result as JSON if --json was given, and otherwise with print.
@@ -38,7 +39,7 @@ func ShowSeveral[T any](cmd *cobra.Command, flags *ClusterFlags, results []T, na
 
 // Warnf prints a warning of one line on standard error.
 func Warnf(cmd *cobra.Command, format string, args ...any) {
-	fmt.Fprintln(cmd.ErrOrStderr(), "klamm: warning:", termsafe.Line(fmt.Sprintf(format, args...)))
+	fmt.Fprintln(cmd.ErrOrStderr(), "klamm: warning:", termsafe.Line(manual.WithCommand(fmt.Sprintf(format, args...))))
 }
 
 // Report prints that a change was made, such as: deleted topic orders. The JSON has the

@@ -12,6 +12,7 @@ import (
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/cmd/klamm/internal/cli"
 	"github.com/klamm/klamm/internal/base/grammar"
+	"github.com/klamm/klamm/internal/manual"
 )
 
 // New returns the command klamm cluster.
@@ -92,8 +93,8 @@ func printHealth(w io.Writer, h *admin.Health) error {
 	table.Notes("not checked", h.Skipped)
 	var sections []string
 	for _, p := range h.Details {
-		if !slices.Contains(sections, p.Help) {
-			sections = append(sections, p.Help)
+		if section := manual.WithCommand(p.Help); !slices.Contains(sections, section) {
+			sections = append(sections, section)
 		}
 	}
 	table.Notes("see", sections)
