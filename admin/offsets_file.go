@@ -57,20 +57,23 @@ func (s *SavedOffsets) WriteJSON(w io.Writer) error {
 
 // WriteCSV writes the offsets as kafka-consumer-groups --export does: TOPIC,PARTITION,OFFSET for
 // one group, and with the group in front for several.
-func (s *SavedOffsets) WriteCSV(w io.Writer) error { return s.writeCSV(w, len(s.Groups) != 1) }
+func (s *SavedOffsets) WriteCSV(w io.Writer) error {
+	return csv.NewWriter(w).WriteAll(s.rows(len(s.Groups) != 1))
+}
 
 // WriteCSVWithGroups is WriteCSV with the group in front even if there is only one.
-func (s *SavedOffsets) WriteCSVWithGroups(w io.Writer) error { return s.writeCSV(w, true) }
+func (s *SavedOffsets) WriteCSVWithGroups(w io.Writer) error {
+	return csv.NewWriter(w).WriteAll(s.rows(true))
+}
 
-func (s *SavedOffsets) writeCSV(w io.Writer, withGroups bool) error {
-	var rows [][]string
+func (s *SavedOffsets) rows(withGroups bool) (rows [][]string) {
 	for _, g := range s.Groups {
 		for _, o := range g.Partitions {
 			row := []string{g.ID, o.Topic, strconv.Itoa(int(o.Partition)), strconv.FormatInt(o.Offset, 10)}
 			rows = append(rows, row[boolInt(!withGroups):])
 		}
 	}
-	return csv.NewWriter(w).WriteAll(rows)
+	return rows
 }
 
 // Group returns the offsets of a group. Those of a file that names no group fit any.
@@ -82,7 +85,7 @@ func (s *SavedOffsets) Group(id string) (SavedGroup, bool) {
 	return s.Groups[i], true
 }
 
-// ReadOffsets reads what WriteJSON or WriteCSV writes, or the JSON of described groups.
+// ReadOffsets reads what WriteJSON, WriteCSV or WriteSpreadsheet writes, or the JSON of described groups.
 func ReadOffsets(r io.Reader) (*SavedOffsets, error) {
 	text, err := textfile.Read(r, maxFileBytes)
 	if err != nil {
@@ -95,6 +98,11 @@ func ReadOffsets(r io.Reader) (*SavedOffsets, error) {
 	found := offsetCollector{saved: SavedOffsets{Version: 1}, groups: make(map[string]int), offsets: make(map[groupPartition]int64)}
 	if err := read(text, &found); err != nil {
 		return nil, err
+	}
+	if found.isEscaped {
+		if err := found.unescapeGroups(); err != nil {
+			return nil, err
+		}
 	}
 	if len(found.offsets) == 0 {
 		return nil, errors.New("the file has no offsets")
@@ -122,6 +130,8 @@ type offsetCollector struct {
 	saved   SavedOffsets
 	groups  map[string]int // indexes into saved.Groups
 	offsets map[groupPartition]int64
+	// isEscaped is set if a CSV has the header of WriteSpreadsheet, in any row.
+	isEscaped bool
 }
 
 func (c *offsetCollector) add(group, groupType string, o SavedOffset) error {
@@ -246,6 +256,7 @@ func (c *offsetCollector) addRow(row []string) error {
 	}
 	topic, partition, offset := strings.TrimSpace(row[0]), strings.TrimSpace(row[1]), strings.TrimSpace(row[2])
 	if strings.EqualFold(topic, "topic") && strings.EqualFold(partition, "partition") && strings.HasSuffix(strings.ToLower(offset), "offset") {
+		c.isEscaped = c.isEscaped || group == escapedGroupHeader
 		return nil // a header
 	}
 	index, notIndex := strconv.ParseInt(partition, 10, 32)
@@ -258,5 +269,5 @@ func (c *offsetCollector) addRow(row []string) error {
 	case named && group == "":
 		return errors.New("the group is empty; " + csvForms)
 	}
-	return c.add(group, "", SavedOffset{Topic: topic, Partition: int32(index), Offset: number})
+	return c.add(group, "", SavedOffset{Topic: unescapeTopic(topic), Partition: int32(index), Offset: number})
 }

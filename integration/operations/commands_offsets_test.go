@@ -34,6 +34,17 @@ func startWithOffsets(t *testing.T) shell {
 	return s
 }
 
+func TestSavedGroupNameIsNoFormula(t *testing.T) {
+	s := startWithOffsets(t)
+	s.expect(0, "group reset-offsets =1+1 --from-group g -t u --yes")
+	all := s.newFile("all.csv")
+	s.expect(0, "group save-offsets =* -o "+all, "apostrophe", "--exact-csv")
+	check.Contains(t, string(check.ReadFile(t, all)), "'=1+1")
+	s.expect(0, "group delete =1+1 --yes")
+	s.expect(0, "group reset-offsets --all --yes --from-file "+all)
+	s.prints("group save-offsets =* --exact-csv", "=1+1,u,0,7\n")
+}
+
 func TestOffsetsAreSavedCopiedAndRestored(t *testing.T) {
 	s := startWithOffsets(t)
 	var noted kadm.Offsets

@@ -283,7 +283,7 @@ func (f *resetFlags) saveUndo(ctx context.Context, cmd *cobra.Command, c *admin.
 			cli.Warnf(cmd, "group %q gets offsets where it had none, which %s cannot undo; klamm group delete-offsets can", plan.Group, f.undoFile)
 		}
 	}
-	return cli.WriteNewFile(f.undoFile, offsetsWriter(before, f.undoFile, false, oneName))
+	return cli.WriteNewFile(f.undoFile, offsetsForm{oneName: oneName}.writer(cmd, before, f.undoFile))
 }
 
 func printCommitted(w io.Writer, plans []*admin.OffsetPlan) error {

@@ -18,7 +18,7 @@ import (
 func newSaveOffsetsCommand() *cobra.Command {
 	var flags cli.ClusterFlags
 	var output string
-	var asCSV bool
+	var form offsetsForm
 	cmd := &cobra.Command{
 		Use:   "save-offsets {GROUP | PATTERN}...",
 		Short: "Save the offsets of groups to a file",
@@ -28,6 +28,7 @@ group reset-offsets --from-file restores the offsets, also into another group.
 The file is JSON, which also has the topics' IDs, the type of each group and the metadata of its
 commits. With --csv, or if the file's name ends in .csv, it is the CSV of kafka-consumer-groups
 --export, which has only the offsets. For a pattern or several groups, each row begins with its group.
+A name that a spreadsheet would take for a formula gets an apostrophe, unless --exact-csv is given.
 
 In a pattern, * stands for any text and ? for one character. If a group has exactly that ID,
 the argument means only that group.`,
@@ -35,7 +36,7 @@ the argument means only that group.`,
   klamm group save-offsets '*' --csv >offsets.csv`,
 		Args: cli.AtLeastOne("group ID"), ValidArgsFunction: flags.CompleteGroups,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if asCSV && flags.JSON && output == "" {
+			if (form.csv || form.exact) && flags.JSON && output == "" {
 				return cli.Usagef("%s prints either --csv or --json", cmd.CommandPath())
 			}
 			if err := cli.CheckNewFiles(cmd, "output"); err != nil {
@@ -63,7 +64,8 @@ the argument means only that group.`,
 						cli.Warnf(cmd, "group %q has no offsets", g.ID)
 					}
 				}
-				write := offsetsWriter(saved, output, asCSV, len(args) == 1 && len(matches.Patterns) == 0)
+				form.oneName = len(args) == 1 && len(matches.Patterns) == 0
+				write := form.writer(cmd, saved, output)
 				if output == "" {
 					return write(cmd.OutOrStdout())
 				}
@@ -79,7 +81,8 @@ the argument means only that group.`,
 	}
 	flags.Register(cmd)
 	cmd.Flags().StringVarP(&output, "output", "o", "", "file to create (default: standard output)")
-	cmd.Flags().BoolVar(&asCSV, "csv", false, "write Kafka's CSV instead of JSON")
+	cmd.Flags().BoolVar(&form.csv, "csv", false, "write Kafka's CSV instead of JSON")
+	cmd.Flags().BoolVar(&form.exact, "exact-csv", false, "like --csv, but never escape a name, as kafka-consumer-groups needs it")
 	return cmd
 }
 
@@ -90,13 +93,24 @@ type savedFile struct {
 	Offsets int    `json:"offsets"`
 }
 
-// offsetsWriter chooses the form of the CSV by the command line, so that it does not depend on how many groups match.
-func offsetsWriter(saved *admin.SavedOffsets, path string, asCSV, oneName bool) func(io.Writer) error {
+// offsetsForm is what the command line says of a file. Its columns do not depend on how many groups match.
+type offsetsForm struct{ csv, exact, oneName bool }
+
+func (f offsetsForm) writer(cmd *cobra.Command, saved *admin.SavedOffsets, path string) func(io.Writer) error {
 	switch {
-	case !asCSV && !strings.EqualFold(filepath.Ext(path), ".csv"):
-		return saved.WriteJSON
-	case oneName:
+	case f.exact && f.oneName:
 		return saved.WriteCSV
+	case f.exact:
+		return saved.WriteCSVWithGroups
+	case !f.csv && !strings.EqualFold(filepath.Ext(path), ".csv"):
+		return saved.WriteJSON
 	}
-	return saved.WriteCSVWithGroups
+	return func(w io.Writer) error {
+		escaped, err := saved.WriteSpreadsheet(w, admin.SpreadsheetOptions{WithGroups: !f.oneName})
+		if len(escaped) > 0 {
+			cli.Warnf(cmd, "%d name(s), such as %q, have got an apostrophe, because a spreadsheet would run them as formulas; "+
+				"klamm reads them back, but Kafka's tool needs klamm group save-offsets --exact-csv", len(escaped), escaped[0])
+		}
+		return err
+	}
 }

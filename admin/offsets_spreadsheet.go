@@ -1,0 +1,89 @@
+package admin
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"unicode"
+)
+
+// Any consumer chooses its group's name, and a spreadsheet runs a cell such as =1+1 as a formula. An apostrophe before
+// the name keeps it text. A name may begin with an apostrophe itself, so a header tells such a file from an exact one.
+const (
+	textMark           = "'"
+	escapedGroupHeader = "escaped group"
+)
+
+// SpreadsheetOptions say what WriteSpreadsheet writes.
+type SpreadsheetOptions struct {
+	// WithGroups puts the group before each row.
+	WithGroups bool
+}
+
+// WriteSpreadsheet writes a CSV in which no name is a formula, and returns the names that it has escaped for that.
+// If there are none, Kafka's tool reads the file too.
+func (s *SavedOffsets) WriteSpreadsheet(w io.Writer, o SpreadsheetOptions) (escaped []string, _ error) {
+	rows := s.rows(o.WithGroups)
+	for _, row := range rows {
+		for _, cell := range row {
+			if isFormula(cell) {
+				escaped = append(escaped, cell)
+			}
+		}
+	}
+	out := bufio.NewWriter(w)
+	if len(escaped) > 0 && o.WithGroups {
+		fmt.Fprintln(out, escapedGroupHeader+",topic,partition,offset")
+	}
+	for _, row := range rows {
+		for i, cell := range row {
+			if isFormula(cell) || len(escaped) > 0 && strings.HasPrefix(cell, textMark) {
+				cell = textMark + cell
+			}
+			row[i] = quoteCell(cell)
+		}
+		fmt.Fprintln(out, strings.Join(row, ","))
+	}
+	slices.Sort(escaped)
+	return slices.Compact(escaped), out.Flush()
+}
+
+// isFormula skips what a spreadsheet may trim, and includes the full-width signs, which some locales convert.
+func isFormula(cell string) bool {
+	rest := strings.TrimLeftFunc(cell, func(r rune) bool { return unicode.IsSpace(r) || !unicode.IsGraphic(r) })
+	return strings.IndexAny(rest, "=+-@＝＋－＠") == 0
+}
+
+// quoteCell also quotes the separators of other locales, which package csv leaves bare. A formula could follow them.
+func quoteCell(cell string) string {
+	if strings.ContainsAny(cell, ",;\t\"\r\n") || strings.IndexFunc(cell, unicode.IsSpace) == 0 {
+		return `"` + strings.ReplaceAll(cell, `"`, `""`) + `"`
+	}
+	return cell
+}
+
+// unescapeTopic needs no header, because a topic's name has no apostrophe.
+func unescapeTopic(cell string) string {
+	if name, isMarked := strings.CutPrefix(cell, textMark); isMarked && isFormula(name) {
+		return name
+	}
+	return cell
+}
+
+// unescapeGroups runs after all rows are read, because sorting in a spreadsheet may have moved the header.
+func (c *offsetCollector) unescapeGroups() error {
+	seen := make(map[string]bool)
+	for i := range c.saved.Groups {
+		g := &c.saved.Groups[i]
+		if name, isMarked := strings.CutPrefix(g.ID, textMark); isMarked && (isFormula(name) || strings.HasPrefix(name, textMark)) {
+			g.ID = name
+		}
+		if seen[g.ID] {
+			return fmt.Errorf("the group %q has rows with and without the apostrophe that keeps it text", g.ID)
+		}
+		seen[g.ID] = true
+	}
+	return nil
+}
