@@ -16,6 +16,8 @@ import (
 type DiscardOptions struct {
 	// Topics maps each topic to its partitions, or to nil for all. An empty map selects all topics.
 	Topics map[string][]int32
+	// WithoutBrokers are those that will never supply records. They count as lacking them if they cannot be asked.
+	WithoutBrokers []int32
 }
 
 func (o DiscardOptions) selects(d logreport.Damage) bool {
@@ -43,7 +45,7 @@ type damageSurvey struct {
 }
 
 // PlanDiscard finds the damaged offsets that all replicas of their partition lack. It leaves out a
-// partition unless each of its replicas is online and reports what it has.
+// partition unless each of its replicas is online and reports what it has, or is given up by the options.
 func (c *Client) PlanDiscard(ctx context.Context, options DiscardOptions) (DiscardPlan, error) {
 	return call(ctx, c, func(ctx context.Context) (DiscardPlan, error) {
 		survey, err := c.surveyDamage(ctx, options)
@@ -53,14 +55,16 @@ func (c *Client) PlanDiscard(ctx context.Context, options DiscardOptions) (Disca
 		plan := DiscardPlan{Replicas: []DamagedReplica{}}
 		var left problems
 		for _, key := range slices.SortedFunc(maps.Keys(survey.damaged), topicIndex.compare) {
-			replicas, err := c.planPartitionDiscard(ctx, key, survey)
+			replicas, err := c.planPartitionDiscard(ctx, key, survey, options.WithoutBrokers)
 			left.add(key.String(), err)
 			plan.Replicas = append(plan.Replicas, replicas...)
 		}
 		// An absent broker must not fail a plan that has found the named damage on others.
 		if len(options.Topics) == 0 || len(survey.damaged) == 0 {
 			for _, id := range slices.Sorted(maps.Keys(survey.unknown)) {
-				left.add(fmt.Sprint("broker ", id), survey.unknown[id])
+				if !slices.Contains(options.WithoutBrokers, id) {
+					left.add(fmt.Sprint("broker ", id), survey.unknown[id])
+				}
 			}
 		}
 		plan.Problems = left.list()
@@ -97,23 +101,28 @@ func (c *Client) surveyDamage(ctx context.Context, options DiscardOptions) (dama
 }
 
 // planPartitionDiscard returns what the damaged replicas of a partition give up, or why they give up nothing.
-func (c *Client) planPartitionDiscard(ctx context.Context, key topicIndex, survey damageSurvey) (replicas []DamagedReplica, _ error) {
+func (c *Client) planPartitionDiscard(ctx context.Context, key topicIndex, survey damageSurvey, givenUp []int32) (replicas []DamagedReplica, _ error) {
 	brokers, err := c.assignedBrokers(ctx, key)
 	if err != nil {
 		return nil, err
 	}
 	lost := []logreport.Range{{To: math.MaxInt64}}
+	var unasked []int32
 	for _, id := range brokers {
 		lacked, err := c.lackedOffsets(ctx, key, id, survey)
+		if err != nil && slices.Contains(givenUp, id) {
+			unasked = append(unasked, id)
+			continue
+		}
 		if err != nil {
-			return nil, fmt.Errorf("broker %d may have the records: %w; see docs/reference/disks.md#when-no-replica-has-the-records", id, err)
+			return nil, fmt.Errorf("broker %d may have the records: %w; if it will never supply them, add --without-broker %[1]d", id, err)
 		}
 		lost = logreport.Intersect(lost, lacked)
 	}
 	for _, id := range brokers {
 		d := survey.damaged[key][id]
-		d.Ranges = logreport.Intersect(d.Ranges, lost)
-		if len(d.Ranges) > 0 {
+		d.Ranges, d.WithoutBrokers = logreport.Intersect(d.Ranges, lost), unasked
+		if len(d.Ranges) > 0 && !slices.Contains(unasked, id) {
 			replicas = append(replicas, DamagedReplica{id, d})
 		}
 	}

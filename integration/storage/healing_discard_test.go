@@ -47,6 +47,16 @@ func TestHealingCommandDiscardsOnlyWhatEveryReplicaLacks(t *testing.T) {
 	w.SameLogs(topic)
 }
 
+func TestHealingCommandDiscardsWithoutABrokerThatIsGivenUp(t *testing.T) {
+	w := startWithValues(t, 2, eagerScrub)
+	w.Node(2).Stop()
+	damage(w, 1, values[2])
+	awaitMetric(w, 1, damaged, 1)
+	expectCommand(w, "partition discard-damage t --yes --without-broker 3", false, "add --without-broker 2")
+	expectCommand(w, "partition discard-damage --all --yes --without-broker 2", true, "1 replica(s)")
+	w.MustHave(topic, slices.Concat(values[:2], values[3:]))
+}
+
 func TestHealingOneCommandLetsAllGroupsLoadAfterRemovedSegments(t *testing.T) {
 	t.Parallel()
 	auditLog := filepath.Join(t.TempDir(), "audit.log")

@@ -39,7 +39,8 @@ func unreadable(log *storage.Log) (ranges []logreport.Range) {
 }
 
 // Discard repairs a replica, and gives up those of the named offsets that no other replica supplies.
-// It stops if another replica's broker does not respond. It succeeds once readers can pass all named offsets.
+// It stops if another replica's broker does not respond, unless that one is given up too.
+// It succeeds once readers can pass all named offsets.
 func (s *Service) Discard(ctx context.Context, lost logreport.Damage) error {
 	_, replicas := s.cfg.Replicas()
 	i := slices.IndexFunc(replicas, func(r Replica) bool {
@@ -68,7 +69,7 @@ func (s *Service) Discard(ctx context.Context, lost logreport.Damage) error {
 	}
 	var sources []storage.Source
 	for _, id := range r.Assignment.Replicas {
-		if id != s.cfg.Node {
+		if id != s.cfg.Node && !slices.Contains(lost.WithoutBrokers, int32(id)) {
 			sources = append(sources, peerSource{r, id, request})
 		}
 	}

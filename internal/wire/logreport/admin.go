@@ -55,6 +55,8 @@ type Damage struct {
 	Partition int32  `json:"partition"`
 	// Ranges are in ascending order.
 	Ranges []Range `json:"ranges"`
+	// WithoutBrokers, in a Release, have replicas that could not be asked, and that the operator has given up.
+	WithoutBrokers []int32 `json:"withoutBrokers,omitempty"`
 }
 
 // Range is a range of offsets. To is exclusive.

@@ -15,6 +15,7 @@ import (
 func newPartitionDiscardCommand() *cobra.Command {
 	var flags cli.ClusterFlags
 	var all bool
+	var without []int32
 	cmd := &cobra.Command{
 		Use:   "discard-damage {TOPIC[/PARTITION]... | --all}",
 		Short: "Give up damaged records that no replica has",
@@ -34,12 +35,15 @@ Describe on the topics.`,
 			if err := cli.CheckTopicSyntax(args); err != nil {
 				return err
 			}
-			return flags.WithClient(cmd, func(ctx context.Context, c *admin.Client) error { return discardDamage(ctx, cmd, &flags, c, args) })
+			return flags.WithClient(cmd, func(ctx context.Context, c *admin.Client) error {
+				return discardDamage(ctx, cmd, &flags, c, args, without)
+			})
 		},
 	}
 	flags.Register(cmd)
 	flags.RegisterDryRun(cmd)
 	cmd.Flags().BoolVar(&all, "all", false, "give up the damaged records of all partitions")
+	cmd.Flags().Int32SliceVar(&without, "without-broker", nil, "IDs of brokers that cannot be asked, and will never supply the records")
 	return cmd
 }
 
@@ -48,12 +52,12 @@ Tombstones among them lose their effect. A transaction that loses its marker can
 also outside these offsets: aborted records can appear, and committed ones can vanish.
 Permanently give up these records?`
 
-func discardDamage(ctx context.Context, cmd *cobra.Command, flags *cli.ClusterFlags, c *admin.Client, names []string) error {
+func discardDamage(ctx context.Context, cmd *cobra.Command, flags *cli.ClusterFlags, c *admin.Client, names []string, without []int32) error {
 	topics, err := c.ResolveTopics(ctx, names...)
 	if err != nil {
 		return err
 	}
-	plan, err := c.PlanDiscard(ctx, admin.DiscardOptions{Topics: topics})
+	plan, err := c.PlanDiscard(ctx, admin.DiscardOptions{Topics: topics, WithoutBrokers: without})
 	if err != nil {
 		return err
 	}
