@@ -5,6 +5,7 @@ package backup
 import (
 	"path"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -46,6 +47,20 @@ func TestDeletedTopicReturns(t *testing.T) {
 	s.awaitPoint()
 	s.run(0, "restore $C --topic orders --as copy --yes", `an earlier topic "orders"`)
 	check.Equal(t, "position in the copy", s.position("billing", "copy"), 4)
+}
+
+func TestRefusalNamesTheTimeOfATopicThatWasCreatedAgain(t *testing.T) {
+	t.Parallel()
+	s := start(t, withBackup)
+	s.run(0, "topic create orders -p 1")
+	s.Produce("orders", "a")
+	s.awaitPoint()
+	s.run(0, "topic delete orders --yes")
+	s.run(0, "topic create orders -p 1")
+	s.awaitPoint()
+	refusal := s.run(1, "restore $C --topic orders --yes", "never overwrites a topic", `an earlier topic "orders"`)
+	s.run(0, "restore $C --topic orders --as old --yes "+regexp.MustCompile(`--at [\w:.-]+Z`).FindString(refusal))
+	check.Equal(t, "records", s.records("old"), "0:a")
 }
 
 func TestCompactedTopicReturnsAsItWas(t *testing.T) {

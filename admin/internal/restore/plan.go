@@ -122,9 +122,11 @@ type Plan struct {
 
 	cluster Cluster
 	options Options
-	store   backups.Store
-	point   *point.Point
-	image   *metadata.Image
+	// namesakes describe the earlier topics that had the requested names.
+	namesakes []string
+	store     backups.Store
+	point     *point.Point
+	image     *metadata.Image
 }
 
 func (p *Plan) warnf(format string, args ...any) {
@@ -251,8 +253,9 @@ func (p *Plan) choosePoint(ctx context.Context, v *view) error {
 	}
 	p.point, p.Skipped, p.Warnings = choice.Point, append(p.Skipped, choice.Skipped...), append(p.Warnings, choice.Warnings...)
 	for _, name := range o.Topics {
-		p.Warnings = append(p.Warnings, p.store.Namesakes(ctx, p.point.ID, backups.Named(p.point, name))...)
+		p.namesakes = append(p.namesakes, p.store.Namesakes(ctx, p.point.ID, backups.Named(p.point, name))...)
 	}
+	p.Warnings = append(p.Warnings, p.namesakes...)
 	return nil
 }
 

@@ -38,6 +38,17 @@ const (
 	serving State = "serving"
 )
 
+// Step says what the restore of a topic in this state does next.
+func (s State) Step() string {
+	switch s {
+	case absent:
+		return "starts"
+	case loading:
+		return "continues"
+	}
+	return "is done"
+}
+
 // Topic is a topic of a plan.
 type Topic struct {
 	Name string `json:"name"`
@@ -128,7 +139,9 @@ func (p *Plan) planTopics(v *view) error {
 		p.Topics = append(p.Topics, t)
 	}
 	if len(taken) > 0 {
-		return fmt.Errorf("a restore never overwrites a topic, and these exist: %s; delete them, or restore under another name with --topic and --as", some(taken))
+		refusal := fmt.Sprintf("a restore never overwrites a topic, and these exist: %s; delete them, or restore under another name with --topic and --as", some(taken))
+		// If a client has created a deleted topic again, the point has the new one, and the operator wants the one before.
+		return errors.New(strings.Join(append([]string{refusal}, p.namesakes...), "\n"))
 	}
 	var skipped []string
 	for _, name := range p.options.SkipTopics {

@@ -1,6 +1,7 @@
 package backupcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -141,7 +142,10 @@ func printRemoteStatus(w io.Writer, s *admin.RemoteStatus) error {
 	for _, url := range slices.Sorted(maps.Keys(brokers)) {
 		table.Row("URL", url+" on brokers "+cli.FormatIDs(brokers[url]))
 	}
-	table.Row("store ID", s.StoreID)
+	if len(s.Problems) == 0 {
+		table.Row("state", "no broker reports a problem")
+	}
+	table.Row("store ID", cmp.Or(s.StoreID, "none yet; the backup or the first tiered topic creates it"))
 	if s.HiddenTopics > 0 {
 		table.Row("not shown", fmt.Sprint(s.HiddenTopics, " topic(s) that this principal may not describe"))
 	}

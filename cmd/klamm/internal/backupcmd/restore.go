@@ -128,12 +128,12 @@ func printRestorePlan(w io.Writer, p *admin.RestorePlan) error {
 	if p.SafeUntilMs > 0 {
 		table.Row("safe until", "about "+grammar.FormatTime(p.SafeUntilMs)+", if its cluster still runs")
 	}
-	table.Section("TOPIC", "FROM", "PARTITIONS", "REPLICAS", "OFFSETS", "SIZE", "OF WHICH TIERED", "STATE")
+	table.Section("TOPIC", "FROM", "PARTITIONS", "REPLICAS", "MAX RECORDS", "SIZE", "OF WHICH TIERED", "RESTORE")
 	for _, t := range p.Topics {
-		table.Row(t.Name, t.Source, t.Partitions, t.Replicas, t.Offsets, grammar.FormatSize(t.Bytes), grammar.FormatSize(t.TieredBytes), t.State)
+		table.Row(t.Name, t.Source, t.Partitions, t.Replicas, t.Offsets, grammar.FormatSize(t.Bytes), grammar.FormatSize(t.TieredBytes), t.State.Step())
 	}
 	if len(p.Groups) > 0 {
-		table.Section("GROUP", "POSITIONS")
+		table.Section("GROUP", "OFFSETS TO RESTORE")
 	}
 	for _, g := range p.Groups {
 		table.Row(g.ID, g.Partitions)
