@@ -98,13 +98,7 @@ func SetMetaVersion(fsys vfs.FS, path string, version MetaVersion, now time.Time
 	if err != nil {
 		return err
 	}
-	current := MetaPlain // in any spelling, because only klamm writes the others
-	for _, guarded := range []MetaVersion{MetaTiered, MetaMirrored, MetaManaged} {
-		if bytes.Contains(data, []byte("version="+guarded)) {
-			current = guarded
-		}
-	}
-	if current == version {
+	if metaVersionOf(data) == version {
 		return nil
 	}
 	meta, err := parseMetaProperties(data)
@@ -112,4 +106,27 @@ func SetMetaVersion(fsys vfs.FS, path string, version MetaVersion, now time.Time
 		return err
 	}
 	return writeMeta(fsys, path, meta, version, now)
+}
+
+func metaVersionOf(data []byte) MetaVersion {
+	for _, guarded := range []MetaVersion{MetaTiered, MetaMirrored, MetaManaged} {
+		if bytes.Contains(data, []byte("version="+guarded)) {
+			return guarded
+		}
+	}
+	return MetaPlain // in any spelling, because only klamm writes the others
+}
+
+// SetDirectoryID changes the ID of a directory, whose lock the caller holds. Its replicas stay valid.
+func SetDirectoryID(fsys vfs.FS, path string, id protocol.UUID, now time.Time) error {
+	data, err := vfs.ReadFile(fsys, filepath.Join(path, metaPropertiesFile))
+	if err != nil {
+		return err
+	}
+	meta, err := parseMetaProperties(data)
+	if err != nil {
+		return err
+	}
+	meta.DirectoryID = id
+	return writeMeta(fsys, path, meta, metaVersionOf(data), now)
 }

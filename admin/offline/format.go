@@ -143,6 +143,10 @@ func (p *formatPlan) write(cfg *config.Config) ([]string, error) {
 		}
 		// meta.properties goes last: a directory that has it is complete.
 		if cfg.Node.IsController && dir == cfg.Dirs.Metadata {
+			// What a killed format has left is replaced.
+			if err := os.RemoveAll(filepath.Join(dir, MetadataLogDir)); err != nil {
+				return nil, err
+			}
 			if err := writeBootstrap(fsys, dir, *p); err != nil {
 				return nil, err
 			}
@@ -155,12 +159,9 @@ func (p *formatPlan) write(cfg *config.Config) ([]string, error) {
 }
 
 // writeBootstrap makes the metadata directory with the records that the first
-// leader begins with. What a killed format left there is replaced.
+// leader begins with.
 func writeBootstrap(fsys vfs.FS, dir string, p formatPlan) error {
 	metadata := filepath.Join(dir, MetadataLogDir)
-	if err := os.RemoveAll(metadata); err != nil {
-		return err
-	}
 	if err := os.MkdirAll(metadata, 0o755); err != nil {
 		return err
 	}

@@ -51,8 +51,8 @@ func checkDir(cfg *config.Config, dir string, state DirState, in Invocation) err
 	case state.Meta.NodeID != cfg.Node.ID:
 		return fmt.Errorf("%s belongs to node %d (node.id in its meta.properties), and %s says node.id=%d", dir, state.Meta.NodeID, cfg.File, cfg.Node.ID)
 	case !in.Migrating && cfg.Node.IsController && dir == cfg.Dirs.Metadata && state.NoRaftStore && len(cfg.Quorum.Voters) > 1:
-		return fmt.Errorf("%s has a metadata log without raft.db: if it comes from an Apache Kafka quorum of several controllers, run klamm migrate node (docs/operate/migration.md#migrate-the-controllers); if raft.db is lost, restore %s from a copy. "+
-			"If this node was a broker only, controller.quorum.voters cannot make it a voter: see docs/reference/quorum.md#change-a-nodes-roles", dir, MetadataLogDir)
+		return fmt.Errorf("%s has a metadata log without raft.db: if it comes from an Apache Kafka quorum of several controllers, run klamm migrate node (docs/operate/migration.md#migrate-the-controllers); if raft.db is lost, see docs/operate/runbook.md#a-lost-metadata-log. "+
+			"If this node was a broker only, controller.quorum.voters cannot make it a voter: see docs/reference/quorum.md#change-a-nodes-roles", dir)
 	}
 	return nil
 }

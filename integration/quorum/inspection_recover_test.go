@@ -76,7 +76,8 @@ func TestRecover(t *testing.T) {
 		t.Error("without --yes something has changed")
 	}
 	done := harness.MustRun(w.T, "metadata", "recover", "--yes", survivor.Data())
-	check.Contains(t, done, "is the only voter of a new quorum now", "controller.quorum.voters=")
+	check.Contains(t, done, "is the only voter of a new quorum now", "controller.quorum.voters=", "klamm manual docs/operate/runbook.md#a-lost-quorum")
+	check.Equal(t, "prints steps of its own", strings.Contains(done, "\n1. "), false)
 	keptAside(t, had, survivor.Data())
 
 	voters := quorumVoters(t, done)

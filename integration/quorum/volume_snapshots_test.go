@@ -124,11 +124,11 @@ func (v *volumes) changeMetadata() {
 
 // newest returns the report with which docs/reference/snapshots.md finds the latest metadata.
 func (v *volumes) newest() string {
-	args := []string{"metadata", "recover"}
+	args := []string{"metadata", "recover", "--compare"}
 	for _, n := range v.All() {
 		args = append(args, n.Data())
 	}
-	out, _, _ := harness.Run(v.T, args...) // it declines to recover a quorum that has its majority
+	out := harness.MustRun(v.T, args...)
 	_, longest, _ := strings.Cut(out, "The longest is")
 	longest, _, _ = strings.Cut(longest, "\n")
 	return longest
@@ -175,7 +175,7 @@ func TestBrokersStartFromSnapshotsWithLaterMetadata(t *testing.T) {
 	start(v.Controllers[0])
 	for _, n := range v.Nodes[1:] {
 		check.Contains(t, n.Refuses("a broker with later metadata"), "the metadata logs have diverged", "snapshots.md#restore-all-nodes")
-		check.NoError(t, os.Rename(n.Data("__cluster_metadata-0"), t.TempDir()+"/old-metadata"))
+		harness.MustRun(t, "storage", "reset-metadata", "-c", n.Config(), "--yes")
 	}
 	start(v.Nodes...)
 	v.mustHave("before", "between")

@@ -99,7 +99,7 @@ func topics(img *metadata.Image) []Use {
 	if level, _ := img.Feature(feature.Remote); level > 0 {
 		return []Use{{
 			Feature: "feature without its store ID", Objects: []string{feature.Remote}, Guard: true,
-			Effect: "Kafka or an older release has written a metadata snapshot without the ID. On a broker, move __cluster_metadata-0 away, so that it fetches the metadata again. Replace a controller's directory as docs/operate/runbook.md#a-lost-metadata-log describes",
+			Effect: "Kafka or an older release has written a metadata snapshot without the ID. Let the node fetch the metadata again, as docs/operate/runbook.md#a-lost-metadata-log describes",
 		}}
 	}
 	tiered := Use{Feature: "tiered storage", LosesData: true, Effect: "records that exist only in remote storage cannot be read, so a klamm broker keeps its replicas of these topics offline"}

@@ -150,14 +150,10 @@ func (h *History) LastCommitted() (header batch.Batch, previous protocol.LeaderE
 
 // Diverged returns the error that stops a node whose leader lacks committed records.
 func (h *History) Diverged(evidence string) error {
-	follow := fmt.Sprintf("move %s out of the log directory (docs/operate/runbook.md#a-lost-metadata-log)", h.cfg.Dir)
-	if !h.cfg.Observer {
-		follow = "see docs/operate/runbook.md#a-lost-metadata-log"
-	}
 	return fmt.Errorf("%s: the metadata logs have diverged. The controllers were founded anew, restored from an old copy or recovered, "+
 		"and this node may hold the last copy of the cluster's metadata; it has deleted nothing. Check the controllers' volumes and addresses. "+
 		"If their disks are lost, stop them and run klamm metadata recover on this node's directory. "+
-		"After a restore of all nodes, see docs/reference/snapshots.md#restore-all-nodes. To follow them anyway, %s", evidence, follow)
+		"After a restore of all nodes, see docs/reference/snapshots.md#restore-all-nodes. To follow them anyway, see docs/operate/runbook.md#a-lost-metadata-log", evidence)
 }
 
 // Truncate is Replayer.Truncate, and keeps a copy unless the records are known to be uncommitted.

@@ -12,7 +12,7 @@ import (
 )
 
 func newRecoverCommand() *cobra.Command {
-	var yes, asJSON, skipEpochs bool
+	var yes, asJSON, skipEpochs, onlyCompare bool
 	var listener string
 	cmd := &cobra.Command{
 		Use:   "recover DIR...",
@@ -45,12 +45,21 @@ Stop every other copy of the cluster first.`,
 			if skipEpochs && listener != "" {
 				return cli.Usagef("--skip-epochs changes no voter, so it takes no --listener")
 			}
+			if onlyCompare && (yes || skipEpochs || listener != "") {
+				return cli.Usagef("--compare changes nothing, so it takes no --yes, --skip-epochs or --listener")
+			}
 			r, err := offline.OpenRecovery(args, listener)
 			if err != nil {
 				return cli.AsUsage(err)
 			}
 			defer r.Close()
-			if skipEpochs {
+			switch {
+			case onlyCompare && asJSON:
+				return cli.WriteJSON(cmd.OutOrStdout(), r.Plan())
+			case onlyCompare:
+				printSurvivors(cmd.OutOrStdout(), r.Plan())
+				return nil
+			case skipEpochs:
 				return runSkipEpochs(cmd.OutOrStdout(), r, yes, asJSON)
 			}
 			return runRecovery(cmd.OutOrStdout(), r, yes, asJSON)
@@ -59,6 +68,7 @@ Stop every other copy of the cluster first.`,
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "perform the recovery instead of a dry run")
 	cmd.Flags().StringVar(&listener, "listener", "", "NAME://HOST:PORT of the controller listener, required if the chosen node was not a voter of its dynamic quorum")
 	cmd.Flags().BoolVar(&skipEpochs, "skip-epochs", false, "keep the quorum, and only skip the leader epochs and producer IDs that the bucket may know")
+	cmd.Flags().BoolVar(&onlyCompare, "compare", false, "only name the directory with the latest metadata, even if no recovery is needed")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print the result as JSON")
 	return cmd
 }
@@ -158,26 +168,12 @@ func printLosses(w io.Writer, p *offline.RecoveryPlan) {
 	}
 }
 
-// printRecovered prints the backups, and the steps that are left to the operator.
+// printRecovered says what was done. The runbook alone has the next steps, because they depend on the platform.
 func printRecovered(w io.Writer, p *offline.RecoveryPlan) {
 	fmt.Fprintf(w, "\n%s is the only voter of a new quorum now, starting at epoch %d.\nBackups of the changed files:\n", p.Chosen, p.Epoch)
 	for _, path := range p.Backups {
 		fmt.Fprintln(w, " ", path)
 	}
-	fmt.Fprintf(w, "\nNow, in this order:\n"+
-		"1. in the server.properties of every node, controllers and brokers: %s, its controller listener;\n"+
-		"   in node %d's own, process.roles must name controller. With klamm.quorum.controllers, skip this step;\n"+
-		"2. start node %d;\n", p.Setting, p.Chosen.Node, p.Chosen.Node)
-	fmt.Fprintf(w, "3. start the other brokers, or leave them running. One that logs \"the metadata logs have diverged\" had metadata that is\n"+
-		"   lost now: move its %s away, and it fetches the recovered log. Its partitions are kept;\n",
-		offline.MetadataLogDir)
-	fmt.Fprintf(w, "4. the other controllers must not come back as they were. One that is a broker too keeps its records if it comes back\n"+
-		"   as a broker alone, process.roles=broker, with its %s moved away. Format new directories for the others;\n", offline.MetadataLogDir)
-	if p.Dynamic {
-		fmt.Fprintln(w, "   klamm quorum add lets them vote again. With klamm.quorum.controllers, those with empty directories add themselves;")
-	} else {
-		fmt.Fprintln(w, "   klamm feature upgrade kraft.version=1 makes the quorum dynamic, and klamm quorum add then lets them vote again;")
-	}
-	fmt.Fprintln(w, "5. a partition without a leader had its last in-sync replicas on brokers that are lost too. To elect surviving\n"+
-		"   replicas, run klamm partition recover --all.")
+	fmt.Fprintf(w, "\nA node whose file lacks klamm.quorum.controllers now needs %s.\n", p.Setting)
+	fmt.Fprintln(w, "For the next steps, see klamm manual docs/operate/runbook.md#a-lost-quorum")
 }

@@ -13,7 +13,8 @@ import (
 // NewStorage returns the command klamm storage.
 func NewStorage() *cobra.Command {
 	return cli.Group("storage", "Format and inspect log directories",
-		newFormatCommand(), newInfoCommand(), newRandomUUIDCommand(), newVersionMappingCommand(), newFeatureDependenciesCommand())
+		newFormatCommand(), newInfoCommand(), newResetMetadataCommand(),
+		newRandomUUIDCommand(), newVersionMappingCommand(), newFeatureDependenciesCommand())
 }
 
 // invocation returns how the user named the configuration, for suggested commands.

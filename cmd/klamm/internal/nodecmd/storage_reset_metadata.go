@@ -1,0 +1,70 @@
+package nodecmd
+
+import (
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/klamm/klamm/admin/offline"
+	"github.com/klamm/klamm/cmd/klamm/internal/cli"
+)
+
+func newResetMetadataCommand() *cobra.Command {
+	var node cli.NodeFlags
+	var yes, asJSON bool
+	cmd := &cobra.Command{
+		Use:   "reset-metadata --config FILE",
+		Short: "Let a node fetch its lost or diverged metadata log again",
+		Long: `Prepare a stopped node whose metadata log is lost, corrupt or has diverged to fetch it from the quorum,
+which must work without this node. The node keeps its replicas and its file. A controller gets a new
+directory ID, because it forgets its votes.
+
+Without --yes the command changes nothing. It never deletes the old log, but keeps it as a copy that
+klamm log strays lists. docs/operate/runbook.md#a-lost-metadata-log has the steps.`,
+		Example: `  klamm storage reset-metadata -c /etc/klamm/server.properties --yes`,
+		Args:    node.TakeFile,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			cfg, err := node.LoadOffline(cmd)
+			if err != nil {
+				return err
+			}
+			r, err := offline.OpenMetadataReset(cfg)
+			if err != nil {
+				return cli.AsUsage(err)
+			}
+			defer r.Close()
+			if yes {
+				if err := r.Apply(); err != nil {
+					return fmt.Errorf("%w; run the command again before you start the node", err)
+				}
+			}
+			if asJSON {
+				return cli.WriteJSON(cmd.OutOrStdout(), r)
+			}
+			printMetadataReset(cmd.OutOrStdout(), r)
+			return nil
+		},
+	}
+	node.Register(cmd)
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "perform the reset instead of a dry run")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print the result as JSON")
+	return cmd
+}
+
+func printMetadataReset(w io.Writer, r *offline.MetadataReset) {
+	if r.Formats {
+		fmt.Fprintf(w, "%s is empty, so it counts as a new disk.\n", r.Directory)
+	}
+	if !r.Applied {
+		fmt.Fprintf(w, "Nothing was changed. With --yes, node %d of cluster %s gets an empty metadata log in %s.\n", r.Node, r.ClusterID, r.Directory)
+		return
+	}
+	if r.KeptCopy != "" {
+		fmt.Fprintf(w, "The old metadata log is kept in %s.\n", r.KeptCopy)
+	}
+	fmt.Fprintf(w, "Node %d fetches the metadata from the quorum when you start it.\n", r.Node)
+	if r.NeedsVote {
+		fmt.Fprintf(w, "Then run klamm quorum replace %d, or klamm quorum add %[1]d if it is no longer a voter.\n", r.Node)
+	}
+}
