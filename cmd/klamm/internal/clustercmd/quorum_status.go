@@ -28,7 +28,7 @@ Given the directory or the --config of a running or stopped node, show that node
 vote, voters, log end and newest snapshot. Both forms also work with Apache Kafka.`,
 		Example: `  klamm quorum status --bootstrap-server localhost:9092
   klamm quorum status --bootstrap-controller localhost:9093 --json
-  klamm quorum status /var/lib/klamm`,
+  klamm quorum status /var/lib/klamm/data`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 1 || flags.Given() && len(args) == 1 {
 				return cli.Usagef("%s takes either --bootstrap-server, --bootstrap-controller or one directory; see %s --help", cmd.CommandPath(), cmd.CommandPath())

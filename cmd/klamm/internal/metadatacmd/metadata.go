@@ -23,7 +23,7 @@ func newShowCommand() *cobra.Command {
 may lead to a single value. The command can also read a snapshot file without its log.` + namesHelp + sourceHelp + backupHelp,
 		Example: `  klamm metadata show orders
   klamm metadata show -b localhost:9092 --at 5m topics/orders/partitions/0/leader
-  klamm metadata show --at 2026-01-31T12:00:00Z --json /var/lib/klamm`,
+  klamm metadata show --at 2026-01-31T12:00:00Z --json /var/lib/klamm/data`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			files, rest, err := flags.cutSource(cmd, args, isName(cmd, args))
 			if err != nil {

@@ -43,8 +43,8 @@ from the running cluster, and TO then defaults to @now. No causes are shown if t
 states come from different places.` + namesHelp + sourceHelp + backupHelp,
 		Example: `  klamm metadata diff --from 10m
   klamm metadata diff -b localhost:9092 @1200 @1300 topics/orders
-  klamm metadata diff --fields /var/lib/klamm@1200 /var/lib/klamm
-  klamm metadata diff /backup/00000000000000001200-0000000003.checkpoint /var/lib/klamm`,
+  klamm metadata diff --fields /var/lib/klamm/data@1200 /var/lib/klamm/data
+  klamm metadata diff /backup/00000000000000001200-0000000003.checkpoint /var/lib/klamm/data`,
 		RunE: flags.run,
 	}
 	flags.register(cmd, "print one JSON object")

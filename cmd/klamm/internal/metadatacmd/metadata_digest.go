@@ -21,7 +21,7 @@ compare nodes: at the same offset, every node has the same hash.
 The hash covers passwords and SCRAM keys, which brokers never send. To ask a broker of a
 cluster that has such secrets, pass --without-secrets. The command then prints a different
 hash, which is the same whether it is read from a broker, a controller or files.` + sourceHelp,
-		Example: `  klamm metadata digest --at 1200 /var/lib/klamm
+		Example: `  klamm metadata digest --at 1200 /var/lib/klamm/data
   klamm metadata digest --at 1200 --without-secrets -b localhost:9092`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			files, err := onlySource(cmd, args)

@@ -29,8 +29,8 @@ record must pass all given filters. --from and --to leave out snapshots.
 A damaged or incomplete file makes the command exit with 1, after it has printed what
 it can read.` + namesHelp + sourceHelp,
 		Example: `  klamm metadata dump -b localhost:9092 --compact --skip-no-ops --from 15m
-  klamm metadata dump --summary /var/lib/klamm
-  klamm metadata dump --type partition-change --from 1200 /var/lib/klamm orders
+  klamm metadata dump --summary /var/lib/klamm/data
+  klamm metadata dump --type partition-change --from 1200 /var/lib/klamm/data orders
   klamm metadata dump --json 00000000000000000000.log | jq .`,
 		RunE: flags.run,
 	}

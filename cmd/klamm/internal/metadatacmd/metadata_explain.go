@@ -28,7 +28,7 @@ partitions, explain one partition in each state, and list the others. For a brok
 object, show its state and its latest changes.` + namesHelp + sourceHelp,
 		Example: `  klamm metadata explain -b localhost:9092 orders
   klamm metadata explain brokers/3
-  klamm metadata explain --at 5m /var/lib/klamm orders/0`,
+  klamm metadata explain --at 5m /var/lib/klamm/data orders/0`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			// One argument that is also a relative path is still a name.
 			var files inspect.Source

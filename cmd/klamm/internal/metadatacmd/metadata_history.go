@@ -48,7 +48,7 @@ the client's principal and address.` + namesHelp + sourceHelp,
 		Example: `  klamm metadata history orders-3 --from yesterday
   klamm metadata history --follow
   klamm metadata history -b localhost:9092 brokers/3 --from 2h --to 1h
-  klamm metadata history --json /var/lib/klamm topics/orders`,
+  klamm metadata history --json /var/lib/klamm/data topics/orders`,
 		RunE: flags.run,
 	}
 	flags.register(cmd, "print one JSON object per record")

@@ -45,7 +45,7 @@ From a controller or from files, the snapshot includes passwords and SCRAM keys.
 broker, or with --without-secrets, it has placeholders instead.` + sourceHelp + backupHelp,
 		Example: `  klamm metadata save -b localhost:9092
   klamm metadata save --bootstrap-controller localhost:9093 --output-dir /backup
-  klamm metadata save --at 1h --without-secrets /var/lib/klamm`,
+  klamm metadata save --at 1h --without-secrets /var/lib/klamm/data`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			files, err := onlySource(cmd, args)
 			if flags.namesBackup() {

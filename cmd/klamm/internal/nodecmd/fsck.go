@@ -46,9 +46,9 @@ Exit codes:
   2  the command line is wrong
   3  derived files are wrong, and --repair can rebuild them
   4  there is damage that --repair cannot correct`,
-		Example: `  klamm fsck /var/lib/klamm
+		Example: `  klamm fsck /var/lib/klamm/data
   klamm fsck --config server.properties
-  klamm fsck --json /var/lib/klamm/orders-0
+  klamm fsck --json /var/lib/klamm/data/orders-0
   klamm fsck --repair --metadata-dir /disk1/klamm /disk2/klamm`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 && !node.Given() {
