@@ -116,7 +116,7 @@ func (r *Reader) resume(t *inspect.Timeline, part *window) (next int64, gap stri
 
 func choose(t *inspect.Timeline, meanings []inspect.Object) *inspect.Object {
 	for _, o := range meanings {
-		if slices.ContainsFunc(t.Steps, func(s inspect.Step) bool { return s.Concerns(o) }) || inspect.Exists(t.Base, o.String()) {
+		if slices.ContainsFunc(t.Steps, func(s inspect.Step) bool { return s.Names(o) }) || inspect.Exists(t.Base, o.String()) {
 			return &o
 		}
 	}

@@ -43,10 +43,12 @@ type matcher struct {
 	types   map[string]bool // the record types seen so far, and whether Types selects them
 	objects []Object        // of Topic
 	seen    bool            // a record has created the topic, or has concerned one of the other objects
+	// present holds the objects that an earlier record has concerned, unless their topic was deleted since.
+	present map[Object]bool
 }
 
 func newMatcher(f Filter, names *dumpNames) *matcher {
-	m := &matcher{Filter: f, names: names, types: map[string]bool{}}
+	m := &matcher{Filter: f, names: names, types: map[string]bool{}, present: map[Object]bool{}}
 	m.Types = nil
 	for _, name := range f.Types {
 		m.Types = append(m.Types, shortType(name))
@@ -79,7 +81,13 @@ func typeName(e record.Entry) string {
 }
 
 func (m *matcher) matches(e record.Entry, inCheckpoint bool) bool {
-	concerned := slices.ContainsFunc(m.objects, func(o Object) bool { return m.concerns(e, o) })
+	_, deletes := e.Record.(*record.RemoveTopic)
+	concerned := false
+	for _, o := range m.objects {
+		if m.concerns(e, o) {
+			concerned, m.present[o] = true, !deletes
+		}
+	}
 	if _, creates := e.Record.(*record.Topic); concerned && (creates || len(m.objects) > 1) {
 		m.seen = true
 	}
@@ -105,7 +113,19 @@ func (m *matcher) concerns(e record.Entry, o Object) bool {
 		acl := m.names.acls[r.ACLID]
 		return acl != nil && o.isPrincipal(acl.Principal)
 	}
-	return o.touchedBy(e.Record, m.names.topics.of)
+	return o.touchedBy(e.Record, m.names.topics.of) && (!coversWithoutNaming(e.Record, o) || m.present[o])
+}
+
+// coversWithoutNaming reports whether a record applies to all topics, or to all partitions of the
+// object's topic. Such a record is no evidence that the object exists.
+func coversWithoutNaming(rec record.Record, o Object) bool {
+	switch r := rec.(type) {
+	case *record.ClearELR:
+		return r.TopicName == "" || o.kind == KindPartition
+	case *record.RemoveTopic:
+		return o.kind == KindPartition
+	}
+	return false
 }
 
 func (m *matcher) selectsType(name string) bool {

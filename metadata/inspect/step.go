@@ -84,6 +84,12 @@ func (s *Step) Concerns(o Object) bool {
 	return slices.ContainsFunc(s.records, func(k *kept) bool { return k.concerns(o) })
 }
 
+// Names is Concerns without the records that apply to a partition only through its topic. So it is
+// false for a partition that has never existed.
+func (s *Step) Names(o Object) bool {
+	return slices.ContainsFunc(s.records, func(k *kept) bool { return k.concerns(o) && !coversWithoutNaming(k.Record, o) })
+}
+
 func (k *kept) concerns(o Object) bool {
 	if _, voters := k.Control.(*record.Voters); voters {
 		return o.kind == KindVoters
