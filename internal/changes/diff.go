@@ -33,7 +33,12 @@ func Compare(from, to *metadata.Image, name string) (*Diff, error) {
 	if !exists(name) {
 		return nil, fmt.Errorf("there is no %s at offset %d or at offset %d", name, from.Offset(), to.Offset())
 	}
-	below := "/" + strings.Trim(name, "/") + "/"
+	names := strings.Split(strings.Trim(name, "/"), "/")
+	if len(names) > 2 && names[0] == "topics" && names[2] == "configs" {
+		// Show lists these configs below their topic, but the fields have them in their own section.
+		names = append([]string{"configs", "topics", names[1]}, names[3:]...)
+	}
+	below := "/" + strings.Join(names, "/") + "/"
 	d.fields = slices.DeleteFunc(d.fields, func(f inspect.Change) bool { return !strings.HasPrefix(f.Path+"/", below) })
 	return d, nil
 }

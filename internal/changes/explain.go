@@ -51,7 +51,7 @@ func Explain(log inspect.Source, img *metadata.Image, meanings []inspect.Object)
 func stateOf(img *metadata.Image, object inspect.Object) (summary, details string) {
 	if object.Kind() != inspect.KindBroker {
 		var values strings.Builder
-		_ = inspect.Show(&values, img, object.String(), inspect.Options{NoDigest: true}) // a removed object and the voters have only changes
+		_ = inspect.Show(&values, img, object.String(), inspect.Options{NoDigest: true, Units: true}) // a removed object and the voters have only changes
 		return "", values.String()
 	}
 	switch b, registered := img.Broker(object.BrokerID()); {

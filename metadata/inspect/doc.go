@@ -1,6 +1,6 @@
 // Package inspect reads the metadata log of a klamm or Kafka node, which may be running.
 //
-// A Source is such a log with its checkpoints: Files reads a directory, and package admin
+// A Source is such a log with its checkpoints: Files and FileSet read files, and package admin
 // reads a node over the network. ReadImage builds the image at the log end, or at an earlier
 // offset or time. Show prints it as a tree, and ShowDiff compares two. ReadHistory lists an
 // object's changes with their causes, and ReadExplanation describes the state of partitions.

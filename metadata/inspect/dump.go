@@ -24,6 +24,8 @@ type Options struct {
 	NoDigest bool
 	// Format selects what Dump prints.
 	Format Format
+	// Units makes Show add the unit to durations and sizes in a list of configs, as in 3600000 (1h).
+	Units bool
 }
 
 // Format is a format of Dump.
@@ -58,11 +60,33 @@ func Dump(w io.Writer, path string, opts Options) error {
 // DumpMatching is Dump of the records that a filter selects. It fails if a type or the
 // topic of the filter occurs in no record.
 func DumpMatching(w io.Writer, path string, opts Options, filter Filter) error {
-	parts, err := partsOf(path)
-	if err != nil {
-		return err
+	return DumpFiles(w, []string{path}, nil, opts, filter)
+}
+
+// DumpFiles is DumpMatching for several paths. If stdin is not nil, the path "-" stands for it. Nothing
+// is printed if a path does not exist.
+//
+// Like kafka-dump-log, DumpFiles keeps the order of the paths. With an object or in another format, the
+// checkpoints come first as in a directory, because they have the names of the topics.
+func DumpFiles(w io.Writer, paths []string, stdin io.Reader, opts Options, filter Filter) error {
+	checkpointsFirst := filter.Topic != "" || opts.Format != KafkaFormat
+	var first, rest []*part
+	for _, path := range paths {
+		if path == "-" && stdin != nil {
+			open := func() (io.ReadCloser, error) { return io.NopCloser(stdin), nil }
+			rest = append(rest, &part{path: "standard input", open: open, startsPath: true})
+			continue
+		}
+		switch parts, err := partsOf(path); {
+		case err != nil:
+			return err
+		case checkpointsFirst && len(parts) == 1 && parts[0].isCheckpoint:
+			first = append(first, parts...)
+		default:
+			rest = append(rest, parts...)
+		}
 	}
-	return dump(w, parts, opts, filter)
+	return dump(w, append(first, rest...), opts, filter)
 }
 
 // printer prints the parts of a dump. It leaves write errors to the dumper.
@@ -110,6 +134,9 @@ func newDumper(w io.Writer, opts Options, filter Filter) *dumper {
 func dump(w io.Writer, parts []*part, opts Options, filter Filter) error {
 	d := newDumper(w, opts, filter)
 	for _, p := range parts {
+		if p.startsPath {
+			d.order = order{}
+		}
 		src, err := p.open()
 		if err != nil {
 			// A running node may have removed the file since it was listed.

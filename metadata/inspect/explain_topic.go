@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,6 +19,8 @@ type Explanation struct {
 	Offset      int64                  `json:"offset"`
 	TimestampMs int64                  `json:"timestamp"`
 	Partitions  []PartitionExplanation `json:"partitions"`
+	// Configs are those that are set on the topic. They are nil for a single partition.
+	Configs map[string]string `json:"configs,omitempty"`
 }
 
 // PartitionExplanation is the state of one partition, and the sentences that explain it.
@@ -104,6 +107,9 @@ func explainAll(h *History, o Object, partitions []*metadata.Partition) *Explana
 	for _, p := range partitions {
 		e := explanation{h: h, img: h.Image, t: t, p: p, events: events[p.ID], brokers: brokers}
 		all.Partitions = append(all.Partitions, e.explain())
+	}
+	if o.kind == KindTopic {
+		all.Configs = maps.Collect(h.Image.Configs(o.topicConfig()))
 	}
 	return all
 }

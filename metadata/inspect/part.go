@@ -9,8 +9,10 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"sync"
 
+	"github.com/klamm/klamm/internal/base/termsafe"
 	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
@@ -22,6 +24,8 @@ type part struct {
 	open func() (io.ReadCloser, error)
 	// listed is set if the file was found in a directory, and not named by the user.
 	listed bool
+	// startsPath is set for the first part at a path. The user may name segments that are not adjacent.
+	startsPath bool
 	// mayGrow is set for the last segment of a directory, to which a node may be appending.
 	mayGrow bool
 	// isCheckpoint follows from the name, or else from the first record once that has been read.
@@ -54,6 +58,7 @@ func partsOf(path string) ([]*part, error) {
 		p.listed = file != path
 		parts = append(parts, p)
 	}
+	parts[0].startsPath = true
 	last := parts[len(parts)-1]
 	last.mayGrow = isSegment(last.path) && (last.listed || !hasLaterSegment(path))
 	return parts, nil
@@ -74,8 +79,7 @@ func filesOf(path string) ([]string, error) {
 	if !info.IsDir() {
 		return []string{path}, nil
 	}
-	inner := filepath.Join(path, protocol.TopicPartition{Topic: protocol.MetadataTopic}.String())
-	if info, err := os.Stat(inner); err == nil && info.IsDir() {
+	if inner, ok := metadataLogIn(path); ok {
 		path = inner
 	}
 	entries, err := os.ReadDir(path)
@@ -92,9 +96,32 @@ func filesOf(path string) ([]string, error) {
 		}
 	}
 	if len(checkpoints)+len(segments) == 0 {
-		return nil, fmt.Errorf("%s holds no segment and no checkpoint of a metadata log", path)
+		return nil, noLogError(path, entries)
 	}
 	return append(checkpoints, segments...), nil
+}
+
+// metadataLogIn returns the directory of the metadata log in a log directory, and whether it exists.
+func metadataLogIn(logDir string) (string, bool) {
+	dir := filepath.Join(logDir, protocol.TopicPartition{Topic: protocol.MetadataTopic}.String())
+	info, err := os.Stat(dir)
+	return dir, err == nil && info.IsDir()
+}
+
+// noLogError is the error for a directory without a metadata log. It names the subdirectories that have one.
+func noLogError(dir string, entries []os.DirEntry) error {
+	var logDirs []string
+	for _, e := range entries {
+		below := filepath.Join(dir, e.Name())
+		if _, ok := metadataLogIn(below); ok {
+			logDirs = append(logDirs, termsafe.Line(below))
+		}
+	}
+	advice := ""
+	if len(logDirs) > 0 {
+		advice = "; use the log directory " + strings.Join(logDirs, " or ")
+	}
+	return fmt.Errorf("%s holds no segment and no checkpoint of a metadata log%s", dir, advice)
 }
 
 // RawSource is a Source that also offers its checkpoints undecoded.

@@ -9,11 +9,13 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/metadata"
 )
 
 // Show prints an image, or the part of it at a path, as an indented tree or as
 // one JSON object. The path can also be users/NAME, or any text that ParseObjects takes.
+// A topic that the path names includes its configs.
 func Show(w io.Writer, img *metadata.Image, path string, opts Options) error {
 	node, found, ok := locate(img, path, opts)
 	if !ok {
@@ -24,15 +26,26 @@ func Show(w io.Writer, img *metadata.Image, path string, opts Options) error {
 		writeJSON(out, node, "")
 		fmt.Fprintln(out)
 	} else {
-		writeTree(out, node, "/"+strings.Trim(found, "/"), "")
+		writeTree(out, node, "/"+strings.Trim(found, "/"), "", opts)
 	}
 	return out.Flush()
 }
 
 // Exists reports whether an image has an object or a value at a path, as Show takes it. The digest does not count.
 func Exists(img *metadata.Image, path string) bool {
-	_, _, ok := locate(img, path, Options{NoDigest: true})
+	_, ok := Resolve(img, path)
 	return ok
+}
+
+// Resolve returns the elements of the path that Show prints for a name, such as topics, orders,
+// partitions and 0 for orders-0. Like Exists, it reports whether the image has that path.
+func Resolve(img *metadata.Image, name string) (path []string, ok bool) {
+	_, found, ok := locate(img, name, Options{NoDigest: true})
+	return pathElements(found), ok
+}
+
+func pathElements(path string) []string {
+	return strings.FieldsFunc(path, func(c rune) bool { return c == '/' })
 }
 
 // locate returns the node that a text names, and its path.
@@ -48,8 +61,11 @@ func locate(img *metadata.Image, text string, opts Options) (_ *Node, path strin
 	}
 	for _, path := range paths {
 		from := root
-		if section, _, _ := strings.Cut(strings.Trim(path, "/"), "/"); section == "users" {
+		switch names := pathElements(path); {
+		case len(names) > 0 && names[0] == "users":
 			from = usersTree(img, opts)
+		case len(names) > 1 && names[0] == "topics":
+			from = topicWithConfigs(root, names[1])
 		}
 		if node, ok := from.Find(path); ok {
 			return node, path, true
@@ -58,7 +74,7 @@ func locate(img *metadata.Image, text string, opts Options) (_ *Node, path strin
 	return nil, "", false
 }
 
-func writeTree(out *bufio.Writer, n *Node, path, indent string) {
+func writeTree(out *bufio.Writer, n *Node, path, indent string, opts Options) {
 	if text, ok := n.line(path); ok {
 		fmt.Fprintf(out, "%s%s\n", indent, text)
 		return
@@ -67,11 +83,14 @@ func writeTree(out *bufio.Writer, n *Node, path, indent string) {
 		c = c.built()
 		below := path + "/" + c.Name
 		if text, ok := c.line(below); ok {
+			if opts.Units && strings.HasPrefix(below, "/configs/") {
+				text = grammar.WithUnit(c.Name, text)
+			}
 			fmt.Fprintf(out, "%s%s: %s\n", indent, c.Name, text)
 			continue
 		}
 		fmt.Fprintf(out, "%s%s\n", indent, c.Name)
-		writeTree(out, c, below, indent+"  ")
+		writeTree(out, c, below, indent+"  ", opts)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -50,26 +51,53 @@ type Extent struct {
 
 // Files returns the source at a path: a directory as Dump takes it, a checkpoint, or the
 // first segment.
-func Files(path string) Source { return &files{path: path} }
+func Files(path string) Source { return FileSet(path) }
+
+// FileSet returns the source that consists of checkpoints and segments of one log, in any order. They
+// must have their original names. For a single path, it is the same as Files.
+func FileSet(paths ...string) Source { return &files{paths: paths} }
 
 type files struct {
-	path     string
-	dir      string
-	segments []string
+	paths          []string
+	checkpointDirs map[snapshot.ID]string
+	segments       []string
 }
 
-func (f *files) String() string { return f.path }
+func (f *files) String() string { return strings.Join(f.paths, ",") }
+
+// list returns the paths of the checkpoints and the segments, each sorted by offset.
+func (f *files) list() ([]string, error) {
+	if len(f.paths) == 1 {
+		return filesOf(f.paths[0])
+	}
+	all := slices.Clone(f.paths)
+	slices.SortStableFunc(all, func(a, b string) int { return strings.Compare(filepath.Base(a), filepath.Base(b)) })
+	all = slices.Compact(all)
+	for i, path := range all {
+		if _, err := os.Stat(path); err != nil {
+			return nil, err
+		}
+		if _, isCheckpoint := snapshot.ParseFileName(filepath.Base(path)); !isCheckpoint && !isSegment(path) {
+			return nil, fmt.Errorf("%s is not named like a segment or a checkpoint; give one directory, or files of one log with their original names", path)
+		}
+		if i > 0 && filepath.Base(all[i-1]) == filepath.Base(path) {
+			return nil, fmt.Errorf("%s and %s have the same offset; give the files of one log", all[i-1], path)
+		}
+	}
+	return all, nil
+}
 
 func (f *files) Extent() (Extent, error) {
-	all, err := filesOf(f.path)
+	all, err := f.list()
 	if err != nil {
 		return Extent{}, err
 	}
 	extent := Extent{Start: -1}
-	f.dir, f.segments = filepath.Dir(all[0]), nil
+	f.checkpointDirs, f.segments = map[snapshot.ID]string{}, nil
 	for _, file := range all {
 		if id, ok := snapshot.ParseFileName(filepath.Base(file)); ok {
 			extent.Checkpoints = append(extent.Checkpoints, id)
+			f.checkpointDirs[id] = filepath.Dir(file)
 		} else {
 			f.segments = append(f.segments, file)
 		}
@@ -81,8 +109,8 @@ func (f *files) Extent() (Extent, error) {
 }
 
 func (f *files) ReadCheckpoint(id snapshot.ID, each func(record.Record) error) (snapshot.Header, error) {
-	header, err := snapshot.Read(vfs.OS(), f.dir, id, each)
-	if path := filepath.Join(f.dir, id.FileName()); err != nil {
+	header, err := snapshot.Read(vfs.OS(), f.checkpointDirs[id], id, each)
+	if path := filepath.Join(f.checkpointDirs[id], id.FileName()); err != nil {
 		if foreign := foreignFormat(firstBytes(path)); foreign != nil {
 			err = fmt.Errorf("checkpoint %s: position 0: %w", path, foreign)
 		}
@@ -102,8 +130,8 @@ func firstBytes(path string) []byte {
 }
 
 func (f *files) ReadLog(from int64, each func(batch.Batch) error) error {
-	if len(f.segments) == 1 && f.segments[0] == f.path {
-		return readFile(f.path, each)
+	if len(f.segments) == 1 && slices.Equal(f.segments, f.paths) {
+		return readFile(f.paths[0], each)
 	}
 	for i, file := range f.segments {
 		last := i+1 == len(f.segments)

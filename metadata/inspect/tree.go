@@ -144,6 +144,21 @@ func usersTree(img *metadata.Image, opts Options) *Node {
 	return root
 }
 
+// topicWithConfigs returns topics/NAME/{topicId,partitions,configs} of a tree. Tree has the configs only
+// in their own section, so that no value is repeated.
+func topicWithConfigs(whole *Node, name string) *Node {
+	root := &Node{}
+	topic, ok := whole.Find("topics/" + name)
+	if !ok {
+		return root
+	}
+	if configs, ok := whole.Find("configs/topics/" + name); ok {
+		*topic.child("configs") = Node{Name: "configs", Nodes: configs.Nodes, index: configs.index}
+	}
+	*root.child("topics").child(name) = *topic
+	return root
+}
+
 // placeAll adds an image's state, with the partitions that are wanted. If wanted is nil, it adds no topics.
 func (n *Node) placeAll(img *metadata.Image, opts Options, wanted func(*metadata.Topic, *metadata.Partition) bool) {
 	for rec := range img.Records() {
