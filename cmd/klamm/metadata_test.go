@@ -1,21 +1,53 @@
 package main
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/klamm/klamm/cmd/klamm/internal/cli"
 )
 
-// The variable names a closed port, so that an attempt to reach a cluster shows in the error.
-func TestMetadataArguments(t *testing.T) {
+const (
+	kafkaLog      = "../../metadata/record/testdata/kafka"
+	kafkaSegment  = "00000000000000000000.log"
+	kafkaSnapshot = "00000000000000000163-0000000001.checkpoint"
+)
+
+// metadataCase is a command line of klamm metadata. DIR, SEGMENT and SNAPSHOT stand for files that Kafka wrote.
+type metadataCase struct {
+	args      string
+	code      int
+	want, not string // substrings, separated by |
+}
+
+func checkMetadata(t *testing.T, tests []metadataCase) {
+	t.Helper()
+	// The variable names a closed port, so that an attempt to reach a cluster shows in the error.
 	t.Setenv(cli.ServerVariable, "localhost:1")
+	paths := strings.NewReplacer("DIR", kafkaLog, "SEGMENT", kafkaLog+"/"+kafkaSegment, "SNAPSHOT", kafkaLog+"/"+kafkaSnapshot)
+	for _, test := range tests {
+		code, out, errs := klamm(strings.Fields("metadata " + paths.Replace(test.args))...)
+		if code != test.code {
+			t.Errorf("%s: exit code %d, want %d: %s", test.args, code, test.code, errs)
+		}
+		for want := range strings.SplitSeq(test.want, "|") {
+			if !strings.Contains(out+errs, want) {
+				t.Errorf("%s: %q is missing in\n%.2000s%s", test.args, want, out, errs)
+			}
+		}
+		for not := range strings.SplitSeq(test.not, "|") {
+			if not != "" && strings.Contains(out+errs, not) {
+				t.Errorf("%s: %q appears in\n%.2000s%s", test.args, not, out, errs)
+			}
+		}
+	}
+}
+
+func TestMetadataArguments(t *testing.T) {
 	const cluster = "localhost:1: dial tcp"
-	for _, test := range []struct {
-		args      string
-		code      int
-		want, not string // substrings, separated by |
-	}{
+	checkMetadata(t, []metadataCase{
 		{"history DIR topics/orders", 0, "topic orders, up to offset |  topic orders created; ", "TOPIC_RECORD|partitionEpoch"},
 		{"history --fields DIR topics/orders", 0, "topic orders, offsets 0|TOPIC_RECORD|partitionEpoch", ""},
 		{"history --fields --from 35 DIR orders", 0, "CONFIG_RECORD", "TOPIC_RECORD"},
@@ -44,7 +76,7 @@ func TestMetadataArguments(t *testing.T) {
 		{"dump --compact DIR orders-1", 0, "partition orders-1 ", "orders-0|brokers/"},
 		{"dump --compact DIR brokers/1", 0, "register-broker brokers/1", "orders"},
 		{"dump DIR odrers-1", 1, "no record concerns partition odrers-1 or topic odrers-1", ""},
-		{"show DIR topic orders", 0, "topicId", ""},
+		{"show --fields DIR topic orders", 0, "topicId", ""},
 		{"show --to 34 DIR image/offset", 0, "34", ""},
 		{"digest --to @163 DIR", 0, "offset 163", ""},
 		{"history DIR topics/orders/partitions/0", 0, "partition orders-0,", ""},
@@ -80,10 +112,10 @@ func TestMetadataArguments(t *testing.T) {
 		{"dump -b localhost:1 DIR", 2, "not both", ""},
 		{"dump -b localhost:1 --show-secrets", 2, "brokers never send secrets", ""},
 
-		{"show DIR orders-0", 0, "leader: ", "topicId"},
-		{"show DIR topics/orders/0", 0, "leader: ", "topicId"},
-		{"show DIR topic:orders", 0, "topicId", ""},
-		{"show DIR broker/1", 0, "securityProtocol: PLAINTEXT", ""},
+		{"show --fields DIR orders-0", 0, "leader: ", "topicId"},
+		{"show --fields DIR topics/orders/0", 0, "leader: ", "topicId"},
+		{"show --fields DIR topic:orders", 0, "topicId", ""},
+		{"show --fields DIR broker/1", 0, "securityProtocol: PLAINTEXT", ""},
 		{"show DIR users/alice", 0, "SCRAM-SHA-|ALLOW User:alice from ", "storedKey"},
 		{"show DIR User:alice", 0, "SCRAM-SHA-", ""},
 		{"show --json DIR acls", 0, `"permissionType": 3`, "ALLOW"},
@@ -94,7 +126,6 @@ func TestMetadataArguments(t *testing.T) {
 		{"history DIR user User:alice", 0, "user alice,|got a SCRAM-SHA-", ""},
 		{"history DIR acl", 0, "ALLOW User:", "permissionType"},
 		{"history DIR brokres", 1, "no record concerns topic brokres up to offset 163", ""},
-		{"history DIR brokers/9", 0, "broker 9, up to|no changes found", ""},
 		{"history DIR brokers", 2, "write topics/brokers", ""},
 		{"history DIR topic", 2, "which topic?", ""},
 		{"explain DIR orders:1", 0, "orders-1 is offline", "orders-0"},
@@ -127,20 +158,147 @@ func TestMetadataArguments(t *testing.T) {
 		{"history -b localhost:1 DIR acl", 2, "not both", ""},
 		{"diff -b localhost:1 10 20", 2, "write @10", ""},
 		{"show -b localhost:1 --show-secrets", 2, "brokers never send secrets", ""},
+	})
+}
+
+func TestMetadataOfATopicIncludesItsConfigs(t *testing.T) {
+	checkMetadata(t, []metadataCase{
+		{"show --at 40 DIR orders", 0, "retention.ms: 3600000 (1h)\n", "segment.bytes"},
+		{"show DIR orders", 0, "cleanup.policy: compact", "retention.ms"},
+		{"show --at 30 DIR gone", 0, "no configs are set", ""},
+		{"show --at 40 --fields DIR orders", 0, "topicId|configs\n|  retention.ms: 3600000\n", ""},
+		{"show --at 40 --json DIR orders", 0, `"topicId"|"partitions": {|"configs": {|"retention.ms": "3600000"`, ""},
+		{"show --at 40 DIR configs/topics/orders", 0, "3600000 (1h)", ""},
+		{"show --at 40 DIR topics/orders/configs/retention.ms", 0, "3600000\n", "1h"},
+		{"explain --at 40 DIR orders", 0, "configs of orders: |retention.ms=3600000 (1h)", ""},
+		{"explain --at 40 --json DIR orders", 0, `"retention.ms": "3600000"`, ""},
+		{"explain DIR orders-0", 0, "", "cleanup.policy"},
+		{"history DIR orders", 0, "retention.ms", ""},
+		{"dump DIR orders", 0, "retention.ms", ""},
+		{"diff DIR@34 DIR orders", 0, "retention.ms", ""},
+		{"diff DIR@34 DIR topics/orders/configs", 0, "retention.ms", "leader"},
+	})
+}
+
+func TestMetadataShowPrintsTheTreeOnlyOnRequest(t *testing.T) {
+	checkMetadata(t, []metadataCase{
+		{"show DIR", 0, "the cluster at offset 163|1 fenced|2 topic(s), 53 partition(s): 53 offline|\norders ", "directories"},
+		{"show DIR topics", 0, "TOPIC |\n__consumer_offsets  50 ", "directories"},
+		{"show DIR orders", 0, "\n0 |\n1 |\n2 ", "directories"},
+		{"show DIR orders-1", 0, "\n1 |offline; ELR 1", "\n0 |\n2 "},
+		{"show DIR brokers/1", 0, "fenced|PLAINTEXT://localhost:21990", "incarnationId"},
+		{"show DIR controllers", 0, "CONTROLLER://localhost:21999", "incarnationId"},
+		{"show DIR topics/orders/partitions/0/leader", 0, "-1\n", "LEADER"},
+		{"show DIR image/digest", 0, "", "cluster"},
+		{"show --fields DIR", 0, "digest: |directories: ", "TOPIC "},
+		{"show --show-secrets DIR", 0, "storedKey: ", ""},
+	})
+}
+
+func TestMetadataReadsSeveralFiles(t *testing.T) {
+	const both = "Snapshot end offset: 163|Log starting offset: 0"
+	all, err := filepath.Glob(kafkaLog + "/*")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, files := range []string{
+		"SNAPSHOT SEGMENT", "SEGMENT,SNAPSHOT", "--files SNAPSHOT,SEGMENT", "--files SEGMENT --files SNAPSHOT", "--files SEGMENT SNAPSHOT",
+		strings.Join(all, " "),
 	} {
-		code, out, errs := klamm(strings.Fields("metadata " + strings.ReplaceAll(test.args, "DIR", "../../metadata/record/testdata/kafka"))...)
-		if code != test.code {
-			t.Errorf("%s: exit code %d, want %d: %s", test.args, code, test.code, errs)
-		}
-		for want := range strings.SplitSeq(test.want, "|") {
-			if !strings.Contains(out+errs, want) {
-				t.Errorf("%s: %q is missing in\n%.2000s%s", test.args, want, out, errs)
-			}
-		}
-		for not := range strings.SplitSeq(test.not, "|") {
-			if not != "" && strings.Contains(out+errs, not) {
-				t.Errorf("%s: %q appears in\n%.2000s%s", test.args, not, out, errs)
-			}
+		checkMetadata(t, []metadataCase{
+			{"dump --cluster-metadata-decoder " + files, 0, both, "error"},
+			{"dump --compact " + files + " orders-1", 0, "partition-change orders-1 ", "orders-0"},
+			{"show " + files + " topic orders", 0, "topic orders at offset 163", ""},
+			{"history " + files + " orders", 0, "topic orders created", ""},
+			{"explain " + files + " orders-0", 0, "orders-0 is offline", ""},
+			{"diff --from 34 " + files + " orders", 0, "cleanup.policy", ""},
+			{"digest " + files, 0, "offset 163", ""},
+			{"save -o " + t.TempDir() + " " + files, 0, "offset 163", ""},
+		})
+	}
+	checkMetadata(t, []metadataCase{
+		{"diff SEGMENT,SNAPSHOT@34 SNAPSHOT", 0, "--- offset 34|+++ offset 162", ""},
+		{"diff --files SEGMENT @34", 0, "--- offset 34|+++ offset 163", ""},
+		{"dump SEGMENT SEGMENT", 0, "", "error"},
+		{"dump --files SEGMENT -b localhost:1", 2, "not both", ""},
+		{"show DIR DIR/.", 1, "give one directory", ""},
+		{"show SEGMENT ./SEGMENT", 1, "have the same offset", ""},
+	})
+
+	// Without a directory, the names of the files are valid topic names.
+	t.Chdir(kafkaLog)
+	checkMetadata(t, []metadataCase{
+		{"dump " + kafkaSegment + "," + kafkaSnapshot, 0, both, ""},
+		{"dump " + kafkaSegment + " " + kafkaSnapshot + " quorum-state", 0, both + "|skipped 1 file(s)", ""},
+		{"show . quorum-state", 1, "there is no quorum-state", ""},
+	})
+}
+
+func TestMetadataNamesAMissingFile(t *testing.T) {
+	for _, command := range []string{"show", "dump", "history", "diff --from 1", "digest", "save"} {
+		for _, files := range []string{"dta/0001.log", "0001.log", "SEGMENT DIR/0001.log", "SEGMENT,0001.log", "--files 0001.log"} {
+			checkMetadata(t, []metadataCase{{command + " " + files, 1, "0001.log: no such file", "localhost|Dumping"}})
 		}
 	}
+	checkMetadata(t, []metadataCase{
+		{"explain SEGMENT 0001.log orders", 1, "0001.log: no such file", ""},
+		{"dump dta/__cluster_metadata-0", 2, "dta/__cluster_metadata-0: no such file", "localhost"},
+		{"dump copy.log", 1, "there is no file copy.log", ""},
+		{"dump SEGMENT copy.log", 1, "there is no file copy.log", ""},
+	})
+}
+
+func TestMetadataFailsForANameThatNeverExisted(t *testing.T) {
+	for _, command := range []string{"show", "dump", "history", "history --json", "diff --from 1", "explain"} {
+		for _, name := range []string{"ordres", "topics/ordres", "orders/9", "gone/9", "brokers/9", "users/alcie", "configs/topics/ordres"} {
+			checkMetadata(t, []metadataCase{{command + " DIR " + name, 1, "no ", "_RECORD"}})
+		}
+	}
+	checkMetadata(t, []metadataCase{
+		{"history DIR topics/gone", 0, "topic gone deleted", ""},
+		{"history --from now DIR topics/gone", 0, "no changes found", ""},
+		{"history DIR tokens", 0, "no changes found", ""},
+		{"history DIR configs/brokers/1", 0, "no changes found", ""},
+		{"dump DIR gone/0", 0, "REMOVE_TOPIC_RECORD", ""},
+	})
+}
+
+func TestMetadataFindsTheLogOfANode(t *testing.T) {
+	home := t.TempDir()
+	data := filepath.Join(home, "data")
+	if err := os.CopyFS(filepath.Join(data, metadataDir), os.DirFS(kafkaLog)); err != nil {
+		t.Fatal(err)
+	}
+	node := " -c " + serverProperties(t, data)
+	for _, command := range []string{"show", "dump --summary", "history", "diff @34", "explain orders", "digest", "save -o " + t.TempDir()} {
+		checkMetadata(t, []metadataCase{
+			{command + node, 0, "reading the node's files in " + data, ""},
+			{command + node + " -b localhost:1", 2, "not both", ""},
+			{command + " --files " + home, 1, "use the log directory " + data, ""},
+		})
+	}
+	bucket := node + " --override klamm.remote.url=file://" + t.TempDir()
+	checkMetadata(t, []metadataCase{
+		{"dump DIR" + node, 2, "not both", ""},
+		{"history" + bucket, 0, "the node's files", ""},
+		{"show" + bucket, 1, "", "the node's files"},
+	})
+}
+
+func TestMetadataDumpReadsStandardInput(t *testing.T) {
+	snapshot, err := os.Open(filepath.Join(kafkaLog, kafkaSnapshot))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer snapshot.Close()
+	stdin := os.Stdin
+	os.Stdin = snapshot
+	defer func() { os.Stdin = stdin }()
+	checkMetadata(t, []metadataCase{
+		{"dump --summary -", 0, "snapshot standard input|partition ", ""},
+		{"dump -", 1, "standard input: position 0: the file is empty", ""},
+		{"show -", 2, "cannot read standard input", ""},
+		{"history - orders", 2, "cannot read standard input", ""},
+		{"diff - DIR", 2, "cannot read standard input", ""},
+	})
 }

@@ -84,7 +84,6 @@ var foreignFlags = []foreign{
 	{"feature upgrade, feature downgrade", "--release-version --metadata", "write metadata.version=RELEASE"},
 
 	{"metadata show, metadata explain, metadata digest, metadata save", "--from --since", "the command reads one state, --at a moment; for a range, use klamm metadata history"},
-	{"metadata dump", "--cluster-metadata-decoder", "leave it out"},
 	{"server", "-c --config", "give the file as an argument: klamm server server.properties"},
 }
 

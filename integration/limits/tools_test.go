@@ -61,7 +61,7 @@ func (q *quorum) useMetadataCommands(broker *harness.Node) {
 			return out
 		}
 		about := func(object string) []string { return append(slices.Clip(source.args), object) }
-		run("show", fmt.Sprint("leader: ", realBroker, "\n"), about("topics/"+smallTopic)...)
+		run("show --fields", fmt.Sprint("leader: ", realBroker, "\n"), about("topics/"+smallTopic)...)
 		run("explain", fmt.Sprintf("%s has %d partitions: %[2]d online", smallTopic, perTopic), about(smallTopic)...)
 		// The history of the newest topic gives the moments before and after its creation.
 		history := run("history --json", `"path":"partitions/0/leader"`, about("topics/behind")...)

@@ -28,7 +28,7 @@ func sameAsDirectory(w *harness.World, dir string, from int, flags ...string) {
 	end := offsetOf(w, flags...)
 	w.Await("the directory to have the same records", func() bool { return offsetOf(w, dir) >= end })
 	at := strconv.Itoa(end)
-	for _, command := range []string{"show topics", "show --json brokers", "history topics/orders", "history --fields topics/orders", "history --json brokers/1", "explain orders", "explain --json orders/0"} {
+	for _, command := range []string{"show --fields topics", "show --json brokers", "history topics/orders", "history --fields topics/orders", "history --json brokers/1", "explain orders", "explain --json orders/0"} {
 		words := strings.Fields("metadata " + command)
 		verb, object := append(words[:len(words)-1:len(words)-1], "--at", at), words[len(words)-1:]
 		got, want := harness.MustRun(w.T, slices.Concat(verb, flags, object)...), harness.MustRun(w.T, slices.Concat(verb, []string{dir}, object)...)

@@ -86,7 +86,7 @@ func TestRecover(t *testing.T) {
 	}
 	survivor.Configure("controller.quorum.voters=" + voters)
 	survivor.Restart()
-	check.Contains(t, harness.MustRun(w.T, "metadata", "show", survivor.Data(), "topics/half/partitions/0"), "replicas")
+	check.Contains(t, harness.MustRun(w.T, "metadata", "show", "--fields", survivor.Data(), "topics/half/partitions/0"), "replicas")
 	check.Contains(t, harness.MustRun(w.T, "metadata", "show", survivor.Data(), "configs/topics/orders"), "retention.ms: 7200000")
 	if now := topicMetadata(w, "orders").TopicID; now != before {
 		t.Errorf("orders has the id %v, and had %v", now, before)

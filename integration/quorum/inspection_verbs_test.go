@@ -55,7 +55,7 @@ func TestVerbs(t *testing.T) {
 		check.Contains(t, harness.MustRun(w.T, "metadata", "history", "--fields", path, "topic", "orders"), "the whole log", "TOPIC_RECORD  CreateTopics by User:ANONYMOUS")
 		check.Contains(t, harness.MustRun(w.T, "metadata", "explain", path, "orders/0"), "in sync: ", ", since offset ")
 	}
-	then := harness.MustRun(w.T, "metadata", "show", "--at", moment, whole.Data(), "topics")
+	then := harness.MustRun(w.T, "metadata", "show", "--fields", "--at", moment, whole.Data(), "topics")
 	if check.Contains(t, then, "orders\n"); strings.Contains(then, "a\n") {
 		t.Errorf("before its creation there is the topic a:\n%s", then)
 	}
@@ -117,7 +117,7 @@ func checkVerbs(w *harness.World, path string) {
 			w.T.Errorf("%s: dump --json prints %q", path, line)
 		}
 	}
-	check.Contains(w.T, harness.MustRun(w.T, "metadata", "show", path), "topics\n", "  a\n", "brokers\n")
+	check.Contains(w.T, harness.MustRun(w.T, "metadata", "show", "--fields", path), "topics\n", "  a\n", "brokers\n")
 	var tree struct {
 		Image  struct{ Offset int64 }
 		Topics map[string]any
@@ -126,7 +126,7 @@ func checkVerbs(w *harness.World, path string) {
 		w.T.Errorf("%s: %v, %v", path, err, tree)
 	}
 	at := strconv.FormatInt(tree.Image.Offset, 10)
-	check.Contains(w.T, harness.MustRun(w.T, "metadata", "show", "--at", at, path, "topics/a/partitions/0"), "replicas: [")
+	check.Contains(w.T, harness.MustRun(w.T, "metadata", "show", "--fields", "--at", at, path, "topics/a/partitions/0"), "replicas: [")
 	check.Contains(w.T, harness.MustRun(w.T, "metadata", "show", "--at", time.Now().Add(time.Hour).UTC().Format(time.RFC3339), "--json", path, "topics/a/topicId"), `"`)
 	check.Contains(w.T, harness.MustRun(w.T, "metadata", "digest", "--at", at, path), "offset "+at+" epoch ", " digest ")
 	if diff := harness.MustRun(w.T, "metadata", "diff", path+"@"+at, path+"@"+at); strings.Count(diff, "\n") != 2 {

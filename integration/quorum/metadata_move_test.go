@@ -160,7 +160,7 @@ func inspectDirectory(t *testing.T, n *node) {
 	t.Helper()
 	show := func(args ...string) string {
 		t.Helper()
-		return harness.MustRun(t, append([]string{"metadata", "show"}, args...)...)
+		return harness.MustRun(t, append([]string{"metadata", "show", "--fields"}, args...)...)
 	}
 	want := func(out string, all ...string) {
 		t.Helper()

@@ -71,7 +71,7 @@ func loads(t *testing.T, n *harness.Node) (lines []struct{ Checkpoint, Offset, R
 // shown returns all metadata in a stopped node's directory.
 func shown(t *testing.T, n *harness.Node) string {
 	t.Helper()
-	return harness.MustRun(t, "metadata", "show", n.Data())
+	return harness.MustRun(t, "metadata", "show", "--fields", n.Data())
 }
 
 // TestB071EpochOfEveryLeadership: a restarted controller acted as the leader before it had caught

@@ -165,7 +165,7 @@ func TestB179Secrets(t *testing.T) {
 	if onKafka {
 		return // its dump shows all
 	}
-	for _, args := range [][]string{{"metadata", "dump", n.Data()}, {"metadata", "dump", "--json", n.Data()}, {"metadata", "show", n.Data()}} {
+	for _, args := range [][]string{{"metadata", "dump", n.Data()}, {"metadata", "dump", "--json", n.Data()}, {"metadata", "show", "--fields", n.Data()}} {
 		out, err := check.Command(t, harness.Binary(t), args...).CombinedOutput()
 		if err != nil {
 			t.Errorf("%v: %v\n%s", args, err, out)

@@ -112,7 +112,9 @@ func checkCommands(t *testing.T, n *harness.Node) {
 	}{
 		{"metadata dump DIR", `"salt":"REDACTED"`, true},
 		{"metadata dump --json DIR", "(redacted)", true},
-		{"metadata show DIR", "alice", true},
+		{"metadata show DIR", "orders", true},
+		{"metadata show DIR configs", passwordKey, false},
+		{"metadata show --fields DIR", "alice", true},
 		{"metadata show --json DIR", passwordKey, true},
 		{"metadata history DIR config brokers/1", passwordKey, false},
 		{"metadata history --json DIR user alice", "iterations", false},

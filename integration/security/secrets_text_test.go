@@ -75,7 +75,7 @@ func TestClientsCannotForgeOutput(t *testing.T) {
 				return
 			}
 			for _, command := range []string{
-				"metadata dump DIR", "metadata dump --json DIR", "metadata show DIR", "metadata show --show-secrets DIR", "metadata diff DIR@1 DIR",
+				"metadata dump DIR", "metadata dump --json DIR", "metadata show --fields DIR", "metadata show --show-secrets DIR", "metadata diff DIR@1 DIR",
 				"metadata history DIR --last 0", "metadata history DIR --fields", "metadata diff --fields DIR@1 DIR", "metadata explain DIR acls",
 				"metadata history DIR acl", "metadata history DIR config brokers/1", "metadata history --json DIR config brokers/1", "log dump --records DIR",
 			} {

@@ -26,6 +26,9 @@ func (f *BucketFlags) Register(cmd *cobra.Command) {
 // Named reports whether a flag gives a bucket.
 func (f *BucketFlags) Named() bool { return f.dir != "" || f.node.Named() }
 
+// Node returns --config and --override, for a command that also reads the node's own files.
+func (f *BucketFlags) Node() *NodeFlags { return &f.node }
+
 // Open returns the bucket that the flags name.
 func (f *BucketFlags) Open(cmd *cobra.Command) (admin.Bucket, error) {
 	cfg, err := f.LoadNode(cmd)

@@ -4,50 +4,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/klamm/klamm/cmd/klamm/internal/cli"
-	"github.com/klamm/klamm/metadata/inspect"
 )
 
 // New returns the command klamm metadata.
 func New() *cobra.Command {
 	return cli.Group("metadata", "Inspect and recover cluster metadata", newDumpCommand(), newShowCommand(), newDiffCommand(),
 		newHistoryCommand(), newExplainCommand(), newDigestCommand(), newSaveCommand(), newRecoverCommand())
-}
-
-func newShowCommand() *cobra.Command {
-	var flags metadataFlags
-	var secrets bool
-	cmd := &cobra.Command{
-		Use:   "show [DIR|FILE] [NAME]",
-		Short: "Print the cluster's state",
-		Long: `Print the cluster metadata, or a part of it, now or at an earlier offset or time. A path
-may lead to a single value. The command can also read a snapshot file without its log.` + namesHelp + sourceHelp + backupHelp,
-		Example: `  klamm metadata show orders
-  klamm metadata show -b localhost:9092 --at 5m topics/orders/partitions/0/leader
-  klamm metadata show --at 2026-01-31T12:00:00Z --json /var/lib/klamm/data`,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			files, rest, err := flags.cutSource(cmd, args, isName(cmd, args))
-			if err != nil {
-				return err
-			}
-			name, err := parsePath(cmd, rest)
-			if err != nil {
-				return err
-			}
-			fromBroker := flags.readsBroker(cmd, files)
-			if secrets && fromBroker {
-				return errSecretsOfBroker
-			}
-			img, err := readMetadata(cmd, &flags, files, name.readImage)
-			if err != nil {
-				return err
-			}
-			options := inspect.Options{JSON: flags.JSON, Secrets: secrets, NoDigest: fromBroker || flags.namesBackup() || inspect.CountSecrets(img).Missing > 0}
-			return inspect.Show(cmd.OutOrStdout(), img, name.String(), options)
-		},
-	}
-	flags.register(cmd, "print one JSON object")
-	flags.registerMoment(cmd)
-	cli.AddSecretsFlag(cmd, &secrets)
-	flags.backup.Register(cmd)
-	return cmd
 }

@@ -19,28 +19,24 @@ type diffFlags struct {
 	fields bool
 }
 
-// state is an argument of diff. The path is empty for the cluster or the backup.
-type state struct{ path, moment string }
-
-func (s state) files() inspect.Source {
-	if s.path == "" {
-		return nil
-	}
-	return inspect.Files(s.path)
+// state is one side of a diff. It has no files for the cluster or the backup.
+type state struct {
+	files  fileList
+	moment string
 }
 
 func newDiffCommand() *cobra.Command {
-	var flags diffFlags
+	flags := diffFlags{metadataFlags: metadataFlags{canReadBackup: true}}
 	cmd := &cobra.Command{
-		Use:   "diff FROM [TO] [NAME] | [DIR|FILE] [NAME] --from MOMENT",
+		Use:   "diff FROM [TO] [NAME] | [DIR|FILE...] [NAME] --from MOMENT",
 		Short: "Compare two states of the cluster metadata",
 		Long: `Print a line for each object that differs between two states, with the cause of its last
 change. Objects with one cause share a line. --fields and --json print every value instead.
 
-Give the states with --from and --to, or as arguments. Such an argument is a directory or
-file, optionally followed by @OFFSET, @TIME or @DURATION. One that starts with @ is read
-from the running cluster, and TO then defaults to @now. No causes are shown if the two
-states come from different places.` + namesHelp + sourceHelp + backupHelp,
+Give the states with --from and --to, or as arguments. Such an argument is a directory, or
+files separated by commas, optionally followed by @OFFSET, @TIME or @DURATION. One that
+starts with @ is read from the running cluster, --files or --config, and TO then defaults
+to @now. No causes are shown if the two states come from different places.` + namesHelp + sourceHelp + backupHelp,
 		Example: `  klamm metadata diff --from 10m
   klamm metadata diff -b localhost:9092 @1200 @1300 topics/orders
   klamm metadata diff --fields /var/lib/klamm/data@1200 /var/lib/klamm/data
@@ -50,7 +46,6 @@ states come from different places.` + namesHelp + sourceHelp + backupHelp,
 	flags.register(cmd, "print one JSON object")
 	flags.registerRange(cmd)
 	cmd.Flags().BoolVar(&flags.fields, "fields", false, "print every value that differs")
-	flags.backup.Register(cmd)
 	return cmd
 }
 
@@ -66,7 +61,7 @@ func (f *diffFlags) run(cmd *cobra.Command, args []string) error {
 	var images [2]*metadata.Image
 	for i, s := range states {
 		f.moment = s.moment
-		if images[i], err = readMetadata(cmd, &f.metadataFlags, s.files(), name.readImage); err != nil {
+		if images[i], err = readMetadata(cmd, &f.metadataFlags, s.files, name.readImage); err != nil {
 			return err
 		}
 	}
@@ -83,10 +78,10 @@ func (f *diffFlags) run(cmd *cobra.Command, args []string) error {
 		return inspect.ShowChanges(out, from, to, diff.Fields())
 	}
 	var all []changes.Change
-	if isBackup := states[0].path == "" && f.namesBackup(); isBackup || states[0].path != states[1].path {
+	if isBackup := states[0].files == nil && f.namesBackup(); isBackup || !slices.Equal(states[0].files, states[1].files) {
 		all, err = diff.Changes(nil)
 	} else {
-		err = f.withLog(cmd, states[0].files(), func(read logReader) (err error) {
+		err = f.withLog(cmd, states[0].files, func(read logReader) (err error) {
 			all, err = readLog(read, diff.Changes)
 			return err
 		})
@@ -110,8 +105,21 @@ func (f *diffFlags) parseStates(cmd *cobra.Command, args []string) (states [2]st
 	if len(args) < 2 {
 		return states, nil, cli.Usagef("%s takes two states, or --from, as in %[1]s --from 10m; see %[1]s --help", cmd.CommandPath())
 	}
-	states = [2]state{cutMoment(args[0]), cutMoment(args[1])}
-	switch onlyFiles := states[0].path != "" && states[1].path != ""; {
+	flagged, err := f.filesOfFlags(cmd)
+	if err != nil {
+		return states, nil, err
+	}
+	onlyFiles := true
+	for i := range states {
+		if path, moment := cutMoment(args[i]); path != "" {
+			states[i] = state{splitFiles(path).withoutAuxiliary(cmd), moment}
+		} else {
+			states[i], onlyFiles = state{flagged, moment}, false
+		}
+	}
+	switch {
+	case onlyFiles && flagged != nil:
+		return states, nil, cli.Usagef("%s was given --files or --config, but neither state starts with @", cmd.CommandPath())
 	case onlyFiles && cli.NamesCluster(cmd):
 		return states, nil, cli.Usagef("%s was given a cluster, but neither state is the cluster's; write @%s for an offset or a time", cmd.CommandPath(), args[0])
 	case onlyFiles && f.namesBackup():
@@ -127,24 +135,20 @@ func (f *diffFlags) statesOfFlags(cmd *cobra.Command, args []string) (states [2]
 	if _, err := f.parseRange(cmd); err != nil {
 		return states, nil, err
 	}
-	files, rest, err := f.cutSource(cmd, args, isName(cmd, args))
-	path := ""
-	if files != nil {
-		path = files.String()
-	}
-	return [2]state{{path, f.from}, {path, cmp.Or(f.moment, "now")}}, rest, err
+	files, rest, err := f.cutFiles(cmd, args, isName(cmd, args))
+	return [2]state{{files, f.from}, {files, cmp.Or(f.moment, "now")}}, rest, err
 }
 
 func isState(arg string) bool {
-	path := cutMoment(arg).path
-	return path == "" || path != arg && !inspect.IsPath(arg) || cli.PathExists(path)
+	path, _ := cutMoment(arg)
+	return path == "" || path != arg && !inspect.IsPath(arg) || cli.PathExists(path) || hasLogFileName(path)
 }
 
 // cutMoment splits PATH@MOMENT.
-func cutMoment(arg string) state {
+func cutMoment(arg string) (path, moment string) {
 	at := strings.LastIndexByte(arg, '@')
-	if at < 0 || cli.PathExists(arg) {
-		return state{path: cmp.Or(arg, `""`)} // an empty shell variable must not select the cluster
+	if at < 0 || len(splitFiles(arg)) == 1 && cli.PathExists(arg) {
+		return cmp.Or(arg, `""`), "" // an empty shell variable must not select the cluster
 	}
-	return state{arg[:at], arg[at+1:]}
+	return arg[:at], arg[at+1:]
 }

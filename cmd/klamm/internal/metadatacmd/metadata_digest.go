@@ -13,7 +13,7 @@ func newDigestCommand() *cobra.Command {
 	var flags metadataFlags
 	var withoutSecrets bool
 	cmd := &cobra.Command{
-		Use:   "digest [DIR|FILE]",
+		Use:   "digest [DIR|FILE...]",
 		Short: "Print a hash of the cluster's state",
 		Long: `Print a hash of the cluster's metadata, now or at an earlier offset or time. Use it to
 compare nodes: at the same offset, every node has the same hash.
@@ -24,7 +24,7 @@ hash, which is the same whether it is read from a broker, a controller or files.
 		Example: `  klamm metadata digest --at 1200 /var/lib/klamm/data
   klamm metadata digest --at 1200 --without-secrets -b localhost:9092`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			files, err := onlySource(cmd, args)
+			files, err := flags.onlyFiles(cmd, args)
 			if err != nil {
 				return err
 			}

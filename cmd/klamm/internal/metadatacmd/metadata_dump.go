@@ -20,17 +20,19 @@ type dumpFlags struct {
 func newDumpCommand() *cobra.Command {
 	var flags dumpFlags
 	cmd := &cobra.Command{
-		Use:   "dump [DIR|FILE] [NAME]",
+		Use:   "dump [DIR|FILE...] [NAME]",
 		Short: "Print or summarize the records of a metadata log or a snapshot",
-		Long: `Print every record of a metadata segment (.log), a snapshot (.checkpoint), or all
-of them in a directory or on a node. The default format is that of kafka-dump-log. A
-record must pass all given filters. --from and --to leave out snapshots.
+		Long: `Print every record of metadata segments (.log) and snapshots (.checkpoint), or of all
+of them in a directory or on a node. The file - is standard input. The default format is
+that of kafka-dump-log. A record must pass all given filters. --from and --to leave out
+snapshots.
 
 A damaged or incomplete file makes the command exit with 1, after it has printed what
 it can read.` + namesHelp + sourceHelp,
 		Example: `  klamm metadata dump -b localhost:9092 --compact --skip-no-ops --from 15m
   klamm metadata dump --summary /var/lib/klamm/data
   klamm metadata dump --type partition-change --from 1200 /var/lib/klamm/data orders
+  klamm metadata dump --files 00000000000000000000.log,00000000000000001200.log
   klamm metadata dump --json 00000000000000000000.log | jq .`,
 		RunE: flags.run,
 	}
@@ -40,13 +42,14 @@ it can read.` + namesHelp + sourceHelp,
 	cmd.Flags().StringSliceVar(&flags.filter.Types, "type", nil, "print only records of these types, such as TOPIC_RECORD or partition-change")
 	cmd.Flags().BoolVar(&flags.filter.SkipNoOps, "skip-no-ops", false, "leave out the records of type NO_OP_RECORD")
 	cmd.Flags().StringVar(&flags.filter.Topic, "topic", "", "print only the records of this topic, its partitions and its configs")
+	cmd.Flags().Bool("cluster-metadata-decoder", false, "has no effect; accepted as in kafka-dump-log")
 	flags.registerRange(cmd)
 	cli.AddSecretsFlag(cmd, &flags.secrets)
 	return cmd
 }
 
 func (f *dumpFlags) run(cmd *cobra.Command, args []string) error {
-	files, name, err := cutObject(cmd, args)
+	files, name, err := f.cutObject(cmd, args)
 	if err != nil {
 		return err
 	}
@@ -65,7 +68,7 @@ func (f *dumpFlags) run(cmd *cobra.Command, args []string) error {
 		return err
 	}
 	if files != nil {
-		return inspect.DumpMatching(cmd.OutOrStdout(), args[0], options, f.filter)
+		return inspect.DumpFiles(cmd.OutOrStdout(), files, cmd.InOrStdin(), options, f.filter)
 	}
 	var log *inspect.Copy
 	err = f.withLog(cmd, nil, func(read logReader) (err error) {

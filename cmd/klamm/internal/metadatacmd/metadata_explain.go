@@ -3,12 +3,15 @@ package metadatacmd
 import (
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/klamm/klamm/cmd/klamm/internal/cli"
+	"github.com/klamm/klamm/internal/base/grammar"
+	"github.com/klamm/klamm/internal/base/termsafe"
 	"github.com/klamm/klamm/internal/changes"
 	"github.com/klamm/klamm/metadata/inspect"
 )
@@ -20,7 +23,7 @@ func newExplainCommand() *cobra.Command {
 	var flags metadataFlags
 	var all bool
 	cmd := &cobra.Command{
-		Use:   "explain [DIR|FILE] NAME",
+		Use:   "explain [DIR|FILE...] NAME",
 		Short: "Explain the state of a topic, a partition or another object",
 		Long: `Show a partition's leader and ISR, when and why they last changed, and which
 brokers must be started if the partition is offline. For a topic with more than four
@@ -30,10 +33,9 @@ object, show its state and its latest changes.` + namesHelp + sourceHelp,
   klamm metadata explain brokers/3
   klamm metadata explain --at 5m /var/lib/klamm/data orders/0`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			// One argument that is also a relative path is still a name.
-			var files inspect.Source
-			if len(args) > 1 && !cli.NamesCluster(cmd) && (cli.PathExists(args[0]) || !isName(cmd, args)) {
-				files, args = inspect.Files(args[0]), args[1:]
+			files, args, err := flags.cutFilesBeforeName(cmd, args)
+			if err != nil {
+				return err
 			}
 			if len(args) == 0 || len(args) > 1 && !isName(cmd, args) {
 				return cli.Usagef("%s takes a topic, a partition or another object, and either a directory or a cluster; see %[1]s --help", cmd.CommandPath())
@@ -61,6 +63,9 @@ object, show its state and its latest changes.` + namesHelp + sourceHelp,
 				})
 			}
 			return cli.Show(cmd, &flags.ClusterFlags, result.partitions, func(w io.Writer, e *inspect.Explanation) error {
+				if err := printConfigLine(w, e); err != nil {
+					return err
+				}
 				if all || len(e.Partitions) <= maxParagraphs {
 					return e.Print(w)
 				}
@@ -94,6 +99,19 @@ func readExplanation(src namedTopics, at inspect.At, topics, others []inspect.Ob
 	}
 	e.partitions, err = inspect.ReadExplanation(src, at, topics...)
 	return e, err
+}
+
+// printConfigLine prints the configs of a topic, if it has any.
+func printConfigLine(w io.Writer, e *inspect.Explanation) error {
+	if len(e.Configs) == 0 {
+		return nil
+	}
+	var configs []string
+	for _, key := range slices.Sorted(maps.Keys(e.Configs)) {
+		configs = append(configs, key+"="+grammar.WithUnit(key, e.Configs[key]))
+	}
+	_, err := fmt.Fprintf(w, "%s\n\n", termsafe.Line("configs of "+e.Topic+": "+strings.Join(configs, ", ")))
+	return err
 }
 
 // printByState explains the first partition of each state, and lists those that have the same.

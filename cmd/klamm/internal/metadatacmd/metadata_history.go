@@ -36,7 +36,7 @@ type historyFlags struct {
 func newHistoryCommand() *cobra.Command {
 	var flags historyFlags
 	cmd := &cobra.Command{
-		Use:   "history [DIR|FILE] [NAME]",
+		Use:   "history [DIR|FILE...] [NAME]",
 		Short: "Print what has changed, and why",
 		Long: `Print a line for each change of the cluster or of one object, with its time, offset and
 cause. Changes with one cause share a line. A long history leaves out the lines in which
@@ -60,7 +60,7 @@ the client's principal and address.` + namesHelp + sourceHelp,
 }
 
 func (f *historyFlags) run(cmd *cobra.Command, args []string) error {
-	files, name, err := cutObject(cmd, args)
+	files, name, err := f.cutObject(cmd, args)
 	if err != nil {
 		return err
 	}
@@ -190,16 +190,27 @@ func (f *historyFlags) printNew(cmd *cobra.Command, read logReader, reader *chan
 	return nil
 }
 
-// unknown returns the error for a name of which the log knows nothing. It is nil unless the name was
-// only assumed to be a topic's, because it may then be a misspelt kind or directory.
+// unknown returns the error for a name of which the log knows nothing. It is nil for a name whose
+// history can be empty.
 func (n objectName) unknown(end *metadata.Image, gap string) error {
-	if len(n.words) != 1 || inspect.IsPath(strings.TrimPrefix(n.words[0], "/")) || inspect.IsPath(n.words[0]+"s") {
+	if !n.given() || mayHaveNoRecords(end, n.meanings[0]) {
 		return nil
 	}
 	var names []string
 	for _, o := range n.meanings {
 		names = append(names, o.String())
 	}
-	reason := cmp.Or(gap, "expected a topic that existed by then, a partition, a path such as brokers/1, acls or users/alice, or a directory")
+	reason := cmp.Or(gap, "expected an object that existed by then, such as orders, orders-0, brokers/1 or users/alice, or a directory")
 	return fmt.Errorf("no record concerns %s up to offset %d (%s); %s", termsafe.Line(strings.Join(names, " or ")), end.Offset(), changes.Time(end.TimestampMs()), reason)
+}
+
+// mayHaveNoRecords reports whether an object is a whole kind such as acls, or the configs of a resource
+// that may exist. The log does not say which groups exist.
+func mayHaveNoRecords(img *metadata.Image, o inspect.Object) bool {
+	if o.Kind() != inspect.KindConfig {
+		return o.Name() == ""
+	}
+	resource := o.Name()
+	isInLog := strings.HasPrefix(resource, "topics/") || strings.HasPrefix(resource, "brokers/")
+	return !isInLog || inspect.Exists(img, resource)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/klamm/klamm/cmd/klamm/internal/cli"
 	"github.com/klamm/klamm/internal/base/grammar"
+	"github.com/klamm/klamm/internal/base/termsafe"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/inspect"
 )
@@ -94,25 +95,25 @@ func parsePath(cmd *cobra.Command, args []string) (objectName, error) {
 // isName reports whether the arguments can be a name or a path, and need not start with a directory.
 func isName(cmd *cobra.Command, args []string) bool {
 	_, err := parseName(cmd, args)
-	return err == nil || len(args) == 1 && (inspect.IsPath(args[0]) || args[0] == "/" && cli.NamesCluster(cmd))
+	return err == nil || len(args) == 1 && isTreePath(args[0])
 }
 
-// cutObject reads an optional directory or file, and an optional object.
-func cutObject(cmd *cobra.Command, args []string) (inspect.Source, objectName, error) {
+// isTreePath reports whether an argument starts like a path in the tree that show prints.
+func isTreePath(arg string) bool { return arg == "/" || inspect.IsPath(strings.TrimPrefix(arg, "/")) }
+
+// cutObject reads optional files, and an optional object.
+func (f *metadataFlags) cutObject(cmd *cobra.Command, args []string) (fileList, objectName, error) {
 	_, notName := parseName(cmd, args)
 	if len(args) == 1 && notName != nil && !looksLikeFile(args[0]) {
+		if strings.ContainsAny(args[0], "/,") && !isTreePath(args[0]) {
+			notName = fmt.Errorf("%s: no such file or directory, and %w", termsafe.Line(args[0]), notName)
+		}
 		return nil, objectName{}, notName
 	}
-	files, rest, err := cutDirectory(cmd, args, notName == nil)
+	files, rest, err := f.cutFiles(cmd, args, notName == nil)
 	if err != nil {
 		return nil, objectName{}, err
 	}
 	name, err := parseName(cmd, rest)
 	return files, name, err
-}
-
-// looksLikeFile reports whether an argument that is no object was meant as a file or a directory.
-func looksLikeFile(arg string) bool {
-	hasPathPrefix := strings.HasPrefix(arg, "/") || strings.HasPrefix(arg, ".")
-	return cli.PathExists(arg) || hasPathPrefix && !inspect.IsPath(strings.TrimPrefix(arg, "/"))
 }

@@ -31,11 +31,11 @@ type savedSnapshot struct {
 type backupSource interface{ OmittedSecrets() []string }
 
 func newSaveCommand() *cobra.Command {
-	var flags metadataFlags
+	flags := metadataFlags{canReadBackup: true}
 	var dir string
 	var withoutSecrets bool
 	cmd := &cobra.Command{
-		Use:   "save [DIR|FILE]",
+		Use:   "save [DIR|FILE...]",
 		Short: "Save the cluster's state as a snapshot file",
 		Long: `Write the cluster metadata, now or at an earlier offset or time, to a snapshot file
 that klamm metadata and Kafka's tools read. The file is named OFFSET-EPOCH.checkpoint,
@@ -47,10 +47,7 @@ broker, or with --without-secrets, it has placeholders instead.` + sourceHelp + 
   klamm metadata save --bootstrap-controller localhost:9093 --output-dir /backup
   klamm metadata save --at 1h --without-secrets /var/lib/klamm/data`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			files, err := onlySource(cmd, args)
-			if flags.namesBackup() {
-				err = cli.NoArgs(cmd, args)
-			}
+			files, err := flags.onlyFiles(cmd, args)
 			if err != nil {
 				return err
 			}
@@ -80,7 +77,6 @@ broker, or with --without-secrets, it has placeholders instead.` + sourceHelp + 
 		},
 	}
 	flags.register(cmd, "print the result as JSON")
-	flags.backup.Register(cmd)
 	flags.registerMoment(cmd)
 	cmd.Flags().StringVarP(&dir, "output-dir", "o", ".", "existing directory in which to write the file")
 	cmd.Flags().BoolVar(&withoutSecrets, "without-secrets", false, "save placeholders instead of passwords and SCRAM keys")

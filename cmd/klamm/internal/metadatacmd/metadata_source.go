@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -21,30 +22,43 @@ import (
 // sourceHelp ends the help of the commands that read files or a cluster.
 const sourceHelp = `
 
-With a directory or file, the command reads the files of a klamm or Kafka node, which
-may be running. Otherwise it asks a klamm broker (-b). For that, you need
+With a directory, files or a node's --config, the command reads the files of a klamm or
+Kafka node, which may be running. Separate several files by spaces or commas.
+Otherwise it asks a klamm broker (-b). For that, you need
 ` + metadatapage.Permissions + `.
 For Kafka, use --bootstrap-controller.`
 
 // backupHelp follows sourceHelp for the commands that also read a backup.
 const backupHelp = `
-With --config, it reads the backup instead. It takes the newest recovery point, or the last one
-up to the time that you give.`
+If --config names a bucket (klamm.remote.url), the command reads the backup instead. It takes
+the newest recovery point, or the last one up to the time that you give.`
 
 // metadataFlags are the flags of a command that reads files or a cluster's metadata log.
 type metadataFlags struct {
 	cli.ClusterFlags
 	// moment is that of the state, or the end of the range that starts at from.
-	from, moment string
-	backup       cli.BackupFlags // only for the commands that read states
-	stale        bool            // the broker had no controller at the last read
-	noted        bool            // the default cluster has been named
+	from, moment  string
+	fileLists     []string        // of --files
+	backup        cli.BackupFlags // a command that cannot read a backup has only the node's flags
+	canReadBackup bool
+	readsNode     bool // --config stands for the node's directory, and not for its bucket
+	stale         bool // the broker had no controller at the last read
+	noted         bool // the default cluster has been named
 }
 
 func (f *metadataFlags) register(cmd *cobra.Command, jsonUsage string) {
 	f.ClusterFlags.Register(cmd)
 	f.RegisterControllers(cmd)
 	cmd.Flags().Lookup("json").Usage = jsonUsage
+	cmd.Flags().StringArrayVar(&f.fileLists, "files", nil, "segments and snapshots to read, separated by commas (repeatable)")
+	configUsage := "a node's server.properties, to read its metadata log"
+	if f.canReadBackup {
+		f.backup.Register(cmd)
+		configUsage = "a node's server.properties, to read its backup, or its metadata log if it has no bucket"
+	} else {
+		f.backup.Node().Register(cmd)
+	}
+	cmd.Flags().Lookup("config").Usage = configUsage
 }
 
 const momentForms = "OFFSET, TIME (2006-01-02T15:04:05Z, yesterday) or DURATION ago (5m, 7d)"
@@ -114,7 +128,9 @@ func parseMoment(text string) (inspect.At, error) {
 	return at, cli.Usage(err)
 }
 
-func (f *metadataFlags) namesBackup() bool { return f.backup.Named() || f.backup.Store != "" }
+func (f *metadataFlags) namesBackup() bool {
+	return !f.readsNode && (f.backup.Named() || f.backup.Store != "")
+}
 
 // openPoint returns the metadata of a recovery point.
 func (f *metadataFlags) openPoint(cmd *cobra.Command, at inspect.At) (inspect.Source, error) {
@@ -128,47 +144,11 @@ func (f *metadataFlags) openPoint(cmd *cobra.Command, at inspect.At) (inspect.So
 	return store.Metadata(cmd.Context(), at.Time)
 }
 
-// cutDirectory separates the directory or file from the other arguments. It returns nil for
-// a cluster. Without a cluster flag, the first argument is a directory unless nothing has that
-// name and the arguments name an object, so that a mistyped directory is an error.
-func cutDirectory(cmd *cobra.Command, args []string, namesObject bool) (_ inspect.Source, rest []string, _ error) {
-	switch {
-	case len(args) == 0:
-	case cli.NamesCluster(cmd) && !namesObject && cli.PathExists(args[0]):
-		return nil, nil, cli.Usagef("%s takes either a directory (%s) or a cluster, not both", cmd.CommandPath(), args[0])
-	case !cli.NamesCluster(cmd) && (!namesObject || cli.PathExists(args[0])):
-		return inspect.Files(args[0]), args[1:], nil
-	}
-	return nil, args, nil
-}
-
-// cutSource is cutDirectory for a command that can also read a backup.
-func (f *metadataFlags) cutSource(cmd *cobra.Command, args []string, namesObject bool) (_ inspect.Source, rest []string, _ error) {
-	if f.namesBackup() {
-		return nil, args, nil
-	}
-	return cutDirectory(cmd, args, namesObject)
-}
-
-// onlySource reads the arguments of a command that takes nothing but a directory or file. It
-// returns nil for a cluster.
-func onlySource(cmd *cobra.Command, args []string) (inspect.Source, error) {
-	switch {
-	case len(args) == 1 && cli.NamesCluster(cmd):
-		return nil, cli.Usagef("%s takes either a directory (%s) or a cluster, not both", cmd.CommandPath(), args[0])
-	case len(args) == 1:
-		return inspect.Files(args[0]), nil
-	case len(args) == 0:
-		return nil, nil
-	}
-	return nil, cli.Usagef("%s covers the whole state, and takes no argument but a directory or file; see %[1]s --help", cmd.CommandPath())
-}
-
 var errSecretsOfBroker = cli.Usagef("--show-secrets needs a directory or --bootstrap-controller, because brokers never send secrets")
 
 // readsBroker reports whether the log comes from a broker, and so has no secrets. A profile can
 // name controllers too.
-func (f *metadataFlags) readsBroker(cmd *cobra.Command, files inspect.Source) bool {
+func (f *metadataFlags) readsBroker(cmd *cobra.Command, files fileList) bool {
 	if files != nil || f.namesBackup() {
 		return false
 	}
@@ -177,7 +157,7 @@ func (f *metadataFlags) readsBroker(cmd *cobra.Command, files inspect.Source) bo
 }
 
 // readMetadata calls read with files, or with the backup or the cluster's log if files is nil.
-func readMetadata[T any](cmd *cobra.Command, f *metadataFlags, files inspect.Source, read func(inspect.Source, inspect.At) (T, error)) (result T, _ error) {
+func readMetadata[T any](cmd *cobra.Command, f *metadataFlags, files fileList, read func(inspect.Source, inspect.At) (T, error)) (result T, _ error) {
 	at, err := parseMoment(f.moment)
 	if err != nil {
 		return result, err
@@ -209,9 +189,14 @@ func readLog[T any](log logReader, read func(inspect.Source) (T, error)) (result
 }
 
 // withLog calls use with a reader of the files, or of the cluster's log if files is nil.
-func (f *metadataFlags) withLog(cmd *cobra.Command, files inspect.Source, use func(logReader) error) error {
+func (f *metadataFlags) withLog(cmd *cobra.Command, files fileList, use func(logReader) error) error {
+	if slices.Contains(files, standardInput) {
+		return cli.Usagef("%s cannot read standard input, because it takes offsets from the names of the files; "+
+			"give a file or a directory, or use klamm metadata dump -", cmd.CommandPath())
+	}
 	if files != nil {
-		return use(func(read func(inspect.Source) error) error { return read(files) })
+		src := inspect.FileSet(files...)
+		return use(func(read func(inspect.Source) error) error { return read(src) })
 	}
 	// Whoever has named neither may have meant a directory.
 	if cfg, err := f.Config(cmd); err == nil && f.File == "" && !cli.NamesCluster(cmd) && !cli.VariableNamesCluster() && !f.noted {
