@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"strings"
 	"time"
 )
@@ -11,6 +12,12 @@ const (
 	// standardAuthorizer is the only authorizer that klamm has.
 	standardAuthorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 )
+
+// isZooKeeperAuthorizer reports whether a class is one of Kafka's authorizers that kept their ACLs in
+// ZooKeeper. StandardAuthorizer replaces them, with the same rules and settings (KIP-801).
+func isZooKeeperAuthorizer(class string) bool {
+	return class == "kafka.security.authorizer.AclAuthorizer" || class == "kafka.security.auth.SimpleAclAuthorizer"
+}
 
 // authorizerKeys are read by Kafka's StandardAuthorizer. They are not broker
 // keys, so DescribeConfigs does not list them.
@@ -64,6 +71,12 @@ func (r *reader) authorization() Authorization {
 		}
 		return a
 	default:
+		if isZooKeeperAuthorizer(class) && !allowed(r.lookup, authorizerKey) {
+			// The usual advice of a guard would give up a protection that klamm has.
+			r.guards = append(r.guards, fmt.Sprintf("%s: %s needs ZooKeeper. Name the built-in %s instead, and add any ACLs that are only in ZooKeeper with klamm acl add",
+				r.source(authorizerKey), class, standardAuthorizer))
+			return a
+		}
 		r.guard(authorizerKey, "klamm cannot load Java classes, and has only "+standardAuthorizer+r.pluginAdvice(authorizerKey))
 		return a
 	}

@@ -51,3 +51,36 @@ func TestControllerListenerOfASecuredNodeNeedsItsProtocol(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestZooKeepersAuthorizerIsNeverDropped(t *testing.T) {
+	const (
+		path       = "../deploy/image/standalone.properties"
+		zooKeeper  = "KAFKA_ZOOKEEPER_CONNECT=zk:2181 "
+		authorizer = "KAFKA_AUTHORIZER_CLASS_NAME=kafka.security.authorizer.AclAuthorizer "
+	)
+	file, err := readProperties(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	load := func(variables string) (*Config, error) {
+		env := strings.Fields(variables)
+		return loadImage(t.TempDir(), path, file, env, environmentFor(nil, env, nil))
+	}
+	if c, err := load(zooKeeper + authorizer); err != nil || !c.Authorization.Enabled || c.Authorization.AllowIfNoACL {
+		t.Errorf("a node that replaces one for ZooKeeper does not enforce ACLs: %v", err)
+	}
+	restarted := describeContainer(t, zooKeeper+authorizer, map[string]string{earlierData: "node.id=1\n"})
+	if !strings.Contains(restarted, "using the built-in") || !strings.Contains(restarted, "User:ANONYMOUS") {
+		t.Errorf("after a restart: %s", restarted)
+	}
+	if c, err := load(zooKeeper + authorizer + "KAFKA_KLAMM_ALLOW_UNSUPPORTED=authorizer.class.name"); err != nil || c.Authorization.Enabled {
+		t.Errorf("a node that may run without an authorizer no longer does: %v", err)
+	}
+	if _, err := load(zooKeeper + "KAFKA_AUTHORIZER_CLASS_NAME=com.example.AclAuthorizer"); err == nil {
+		t.Error("a custom authorizer was accepted")
+	}
+	_, err = load(authorizer)
+	if err == nil || !strings.Contains(err.Error(), "Name the built-in "+standardAuthorizer) || strings.Contains(err.Error(), allowKey) {
+		t.Errorf("without ZooKeeper: %v", err)
+	}
+}

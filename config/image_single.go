@@ -30,6 +30,7 @@ func (s *imageSettings) completeSingleNode() error {
 			return err
 		}
 		s.useAdvertisedHost()
+		s.useBuiltInAuthorizer()
 		s.ignore(zooKeeperKey, "klamm needs no ZooKeeper. This node is a cluster by itself, and does not join other brokers")
 	}
 	s.chooseListeners()
@@ -117,6 +118,25 @@ func (s *imageSettings) useAdvertisedHost() {
 	for _, key := range []string{"advertised.host.name", "advertised.port", "port"} {
 		delete(s.given, key)
 	}
+}
+
+// useBuiltInAuthorizer replaces an authorizer that needs ZooKeeper. It does so at every start, because
+// the variables stay the same once the node has data. A node that klamm.allow.unsupported lets run
+// without an authorizer stays that way, since its clients have no ACLs.
+func (s *imageSettings) useBuiltInAuthorizer() {
+	class := s.text(authorizerKey)
+	if !isZooKeeperAuthorizer(class) || slices.Contains(splitList(s.text(allowKey)), authorizerKey) {
+		return
+	}
+	s.change(authorizerKey, standardAuthorizer)
+	text := fmt.Sprintf("%s: using the built-in %s in place of %s. ACLs in ZooKeeper do not apply; add them with klamm acl add",
+		s.source(authorizerKey), standardAuthorizer, class)
+	if !strings.EqualFold(s.text(allowEveryoneKey), "true") {
+		// The broker's own error advises super.users, without this consequence.
+		text += ". The broker reaches its controller as User:ANONYMOUS, unless the controller listener authenticates it. " +
+			"Adding that principal to super.users gives full access to every client that does not authenticate"
+	}
+	s.warnings = append(s.warnings, Warning{authorizerKey, text})
 }
 
 // chooseListeners decides where the image's single listener on port 9092 gives way to the variables.
