@@ -76,7 +76,16 @@ func unknownCommand(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
+	if isPlaceholder(cmd, args[0]) {
+		return refusePlaceholder(cmd, args[0])
+	}
 	hint := lookUp(foreignCommands, cmd, strings.TrimSuffix(args[0], ".sh"))
+	if !cmd.HasParent() && isImageProgram(args[0]) {
+		if hint != "" {
+			hint += "; "
+		}
+		hint += noShellAdvice
+	}
 	if similar := cmd.SuggestionsFor(args[0]); hint == "" && len(similar) > 0 {
 		hint = "did you mean " + strings.Join(similar, " or ") + "?"
 	}

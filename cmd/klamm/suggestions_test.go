@@ -91,3 +91,17 @@ func TestSecondValueOfAFlagIsNeverSilent(t *testing.T) {
 		}
 	}
 }
+
+func TestProgramsOfOtherImagesNameTheImageForTests(t *testing.T) {
+	for line, code := range map[string]int{
+		"bash -c true":                          2,
+		"/bin/sh -ec true":                      2,
+		"/opt/kafka/bin/kafka-topics.sh --list": 2,
+		"/etc/confluent/docker/run":             2,
+		"-- /bin/sh -c true":                    126,
+		"-- /usr/bin/kafka-topics --version":    126,
+		"-- /usr/bin/nc version":                126,
+	} {
+		expectOutput(t, strings.Fields(line), code, "has no shell", "localhost/klamm-testcontainers")
+	}
+}
