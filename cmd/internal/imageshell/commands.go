@@ -19,13 +19,14 @@ import (
 	"mvdan.cc/sh/v3/interp"
 )
 
-// commands must have each name that mkimage links to this program.
+// commands must have each name that mkimage links to this program, except those of kafkascripts.
 var commands = map[string]func(args []string, s streams) error{
-	"sh": shell, "bash": shell, "awk": awk, "cat": cat, "cut": cut, "env": env, "grep": grep, "hostname": hostname, "sed": sed, "sleep": sleep,
+	"sh": shell, "bash": shell, "awk": awk, "cat": cat, "cut": cut, "env": env, "grep": grep,
+	"hostname": hostname, "nc": nc, "sed": sed, "sleep": sleep,
 }
 
 func unsupported(usage string) error {
-	return fmt.Errorf("klamm's image for Testcontainers supports only: %s", usage)
+	return fmt.Errorf("klamm's image for tests supports only: %s", usage)
 }
 
 // newFlags returns flags whose errors the command replaces with its usage.

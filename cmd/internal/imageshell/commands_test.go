@@ -42,7 +42,8 @@ func TestCommandsDoWhatTheModulesNeed(t *testing.T) {
 
 func TestCommandsRefuseWhatTheyCannotDo(t *testing.T) {
 	for _, words := range []string{
-		"awk", "awk {print}", "cat -n", "cut -f1,2", "cut -c1", "env -i sh", "grep -v a", "hostname -f", "sed s/a/b/", "sleep 1m", "sleep NaN",
+		"awk", "awk {print}", "cat -n", "cut -f1,2", "cut -c1", "env -i sh", "grep -v a", "hostname -f",
+		"nc -l 9092", "nc localhost 9092", "sed s/a/b/", "sleep 1m", "sleep NaN",
 	} {
 		if got, status := runCommand("", strings.Fields(words)...); status != 2 || !strings.Contains(got, "supports only") {
 			t.Errorf("%s printed %q and exited with %d", words, got, status)

@@ -1,7 +1,7 @@
-// Command imageshell is the shell of the image for Testcontainers, and the few commands that the
-// scripts of its Kafka modules call. It acts as the program whose name it is linked to.
+// Command imageshell is the shell of the image for tests, and the few commands that Compose files and
+// the Kafka modules of Testcontainers call. It acts as the program whose name it is linked to.
 //
-// The shell is mvdan.cc/sh. The commands take only the options that the modules use, and refuse
+// The shell is mvdan.cc/sh. The commands take only the options that those callers use, and refuse
 // others. Unlike bash, the shell passes a stop signal on to the command that it is waiting for, so
 // that docker stop shuts the node down cleanly.
 package main
@@ -20,6 +20,8 @@ import (
 
 	"mvdan.cc/sh/v3/interp"
 	"mvdan.cc/sh/v3/syntax"
+
+	"github.com/klamm/klamm/cmd/internal/kafkascripts"
 )
 
 const (
@@ -40,6 +42,13 @@ func main() {
 }
 
 func run(name string, args []string, s streams) int {
+	if script := kafkascripts.Find(strings.TrimSuffix(name, ".sh")); script != nil {
+		if err := script(context.Background(), args, kafkascripts.Streams{In: s.in, Out: s.out, Err: s.err}); err != nil {
+			fmt.Fprintf(s.err, "%s: %v\n", name, err)
+			return 1 // as Kafka's scripts do for every failure
+		}
+		return 0
+	}
 	command, ok := commands[name]
 	if !ok {
 		fmt.Fprintf(s.err, "%s: this image has no such command\n", name)
@@ -99,7 +108,8 @@ func shell(args []string, s streams) error {
 		return err
 	}
 	execute := func(interp.ExecHandlerFunc) interp.ExecHandlerFunc { return interp.DefaultExecHandler(stopTimeout) }
-	runner, err := interp.New(interp.StdIO(s.in, s.out, s.err), interp.ExecHandlers(execute), interp.Params(append(append(options, "--"), args...)...))
+	runner, err := interp.New(interp.StdIO(s.in, s.out, s.err), interp.ExecHandlers(execute), interp.OpenHandler(openFileOrSocket),
+		interp.Params(append(append(options, "--"), args...)...))
 	if err != nil {
 		return err
 	}
