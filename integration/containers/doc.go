@@ -6,6 +6,7 @@
 //   - compose_test.go operates the files in deploy/compose with Docker's Compose.
 //   - vendors_test.go starts files with the variables and mounts that the examples of Apache Kafka,
 //     Confluent and Bitnami have.
+//   - scripts_test.go starts files that run a shell or Kafka's scripts, on both images.
 //   - testcontainers_test.go runs a program with the real Kafka module of each language.
 //   - laptop_page_test.go runs the recipes of docs/develop/laptop-and-ci.md. Those without a container
 //     use the engine's host too, where the page's ports are free.

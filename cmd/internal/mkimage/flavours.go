@@ -18,12 +18,15 @@ const (
 	defaultClusterID = "5L6g3nShT-eMCtK--X86sw"
 	// writable lets group 0 write too, because OpenShift runs an image with that group and any user.
 	writable = 0o775
+	// scripts is the directory with the shell scripts of the image for tests.
+	scripts = "deploy/image/testcontainers/"
 )
 
-// production returns the image that has no shell.
-func production(binary, version string) *flavour {
+// common returns the files that both images have, with the name and settings of the production image.
+func common(binary, version string) *flavour {
 	l := newLayer()
-	l.dirs(0o755, 0, "etc", "etc/klamm", "etc/ssl", "etc/ssl/certs", "usr", "usr/bin", "var", "var/lib")
+	l.dirs(0o755, 0, "etc", "etc/klamm", "etc/ssl", "etc/ssl/certs", "usr", "usr/bin", "usr/libexec", "var", "var/lib")
+	l.link("bin", "usr/bin")
 	l.dirs(0o1777, 0, "tmp")
 	// A new volume takes the owner of its mount point. klamm's Compose files mount one at shared, and
 	// the other places are those of other images (config/image_volumes.go).
@@ -71,12 +74,11 @@ func (f *flavour) adaptToTestcontainers(shell string) {
 	// be published. A test's data needs no volume.
 	f.config.Healthcheck, f.config.ExposedPorts, f.config.Volumes = nil, nil, nil
 
-	const scripts = "deploy/image/testcontainers/"
 	l := f.files
-	l.dirs(0o755, 0, "usr/sbin", "usr/libexec", "etc/confluent", "etc/kafka", "etc/kafka/docker", "etc/kafka/secrets")
-	l.link("bin", "usr/bin")
+	l.dirs(0o755, 0, "usr/sbin", "etc/confluent", "etc/kafka", "etc/kafka/docker", "etc/kafka/secrets")
 	l.copy("usr/libexec/imageshell", 0o755, 0, shell)
-	for _, name := range []string{"sh", "bash", "awk", "cat", "cut", "env", "grep", "hostname", "sed", "sleep"} {
+	f.linkComposePrograms("imageshell")
+	for _, name := range []string{"awk", "cat", "cut", "env", "grep", "hostname", "sed", "sleep"} {
 		l.link("usr/bin/"+name, "../libexec/imageshell")
 	}
 	l.copy("usr/bin/kafka-storage", 0o755, 0, scripts+"kafka-storage")

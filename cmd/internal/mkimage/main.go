@@ -5,7 +5,7 @@
 //
 // The image has no base: it holds the binary, its default configurations, Mozilla's CAs and the
 // directories of other Kafka images. With SHELL, a build of imageshell, it is the flavour for
-// Testcontainers. The output is an OCI image layout that also has Docker's manifest.json, so
+// tests. The output is an OCI image layout that also has Docker's manifest.json, so
 // docker load, podman load and skopeo all read it.
 package main
 
@@ -40,10 +40,13 @@ func main() {
 		os.Exit(2)
 	}
 	binary, arch, version, output := os.Args[1], os.Args[2], os.Args[3], os.Args[4]
-	f, binaries := production(binary, version), []string{binary}
+	f, binaries := common(binary, version), []string{binary}
 	if len(os.Args) == 6 {
 		f.adaptToTestcontainers(os.Args[5])
+		f.addComposeLaunchers()
 		binaries = append(binaries, os.Args[5])
+	} else {
+		f.addPlaceholders()
 	}
 	f.addNotices(binaries)
 	image, err := f.image(arch)
