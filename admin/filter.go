@@ -9,14 +9,74 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/klamm/klamm/internal/base/fieldfilter"
 	"github.com/klamm/klamm/internal/base/grammar"
 )
 
 // Filter is a condition on a record. It sees a key or value as it is decoded, if it is.
-type Filter struct{ matches func(*Record) bool }
+type Filter struct {
+	evaluate func(*Record) fieldfilter.Result
+}
 
 // Matches reports whether a record passes the filter. All pass the zero Filter.
-func (f Filter) Matches(r *Record) bool { return f.matches == nil || f.matches(r) }
+func (f Filter) Matches(r *Record) bool {
+	return f.evaluate == nil || f.evaluate(r) == fieldfilter.True
+}
+
+// evaluateAll returns Unknown if no filter rejects the record, but one cannot read it.
+func evaluateAll(filters []Filter, r *Record) fieldfilter.Result {
+	result := fieldfilter.True
+	for _, f := range filters {
+		if f.evaluate != nil && result != fieldfilter.False {
+			result = min(result, f.evaluate(r))
+		}
+	}
+	return result
+}
+
+// ParseWhere reads a condition on the fields of keys and values that are JSON or are decoded, such as
+//
+//	value.total > 100 and (value.status == "PAID" or value.lines[*].sku ~ "^A")
+//
+// docs/reference/cli.md has the syntax. A record does not pass if the condition depends on a field
+// of other data; see Selection.OnUnreadable.
+func ParseWhere(text string) (Filter, error) {
+	condition, err := fieldfilter.Parse(text)
+	if err != nil {
+		return Filter{}, fmt.Errorf("the condition %.100q is invalid: %w", text, err)
+	}
+	return Filter{func(r *Record) fieldfilter.Result {
+		return condition.Evaluate(
+			fieldfilter.Part{Data: r.ReadableKey(), Encoded: r.keyIsEncoded()},
+			fieldfilter.Part{Data: r.ReadableValue(), Encoded: r.valueIsEncoded()})
+	}}, nil
+}
+
+func (r *Record) keyIsEncoded() bool {
+	return r.DecodedKey == nil && r.mayHaveSchema(r.Key, "__key_schema_id")
+}
+
+func (r *Record) valueIsEncoded() bool {
+	return r.DecodedValue == nil && r.mayHaveSchema(r.Value, "__value_schema_id")
+}
+
+// mayHaveSchema tells binary data from text, because DecodeError does not say which part it is about.
+// A registry's frame and the records of internal topics begin with a zero byte.
+func (r *Record) mayHaveSchema(data []byte, header string) bool {
+	namesSchema := func(h Header) bool { return h.Key == header }
+	return len(data) > 0 && (data[0] == 0 || slices.ContainsFunc(r.Headers, namesSchema) && !json.Valid(data))
+}
+
+// textFilter returns a filter whose result is Unknown if it finds nothing in a part that failed to decode.
+func textFilter(matches, isEncoded func(*Record) bool) Filter {
+	return Filter{func(r *Record) fieldfilter.Result {
+		found := matches(r)
+		if !found && r.DecodeError != "" && isEncoded(r) {
+			return fieldfilter.Unknown
+		}
+		return fieldfilter.ResultOf(found)
+	}}
+}
 
 var filterField = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^(?:(key|value)([=~])|header:([^=~]*)([=~]?))`) })
 
@@ -37,12 +97,15 @@ func ParseFilter(text string) (Filter, error) {
 	}
 	switch field[1] {
 	case "key":
-		return Filter{func(r *Record) bool { return test(r.ReadableKey()) || testString(test, r.DecodedKey) }}, nil
+		matches := func(r *Record) bool { return test(r.ReadableKey()) || testString(test, r.DecodedKey) }
+		return textFilter(matches, (*Record).keyIsEncoded), nil
 	case "value":
-		return Filter{func(r *Record) bool { return test(r.ReadableValue()) || testString(test, r.DecodedValue) }}, nil
+		matches := func(r *Record) bool { return test(r.ReadableValue()) || testString(test, r.DecodedValue) }
+		return textFilter(matches, (*Record).valueIsEncoded), nil
 	}
-	return Filter{func(r *Record) bool {
-		return slices.ContainsFunc(r.Headers, func(h Header) bool { return h.Key == field[3] && test(h.Value) })
+	matches := func(h Header) bool { return h.Key == field[3] && test(h.Value) }
+	return Filter{func(r *Record) fieldfilter.Result {
+		return fieldfilter.ResultOf(slices.ContainsFunc(r.Headers, matches))
 	}}, nil
 }
 
@@ -77,7 +140,8 @@ func parseTest(operator, operand string) (func([]byte) bool, error) {
 func containing(wanted []byte) Filter {
 	text := string(wanted)
 	inHeader := func(h Header) bool { return strings.Contains(h.Key, text) || bytes.Contains(h.Value, wanted) }
-	return Filter{func(r *Record) bool {
+	matches := func(r *Record) bool {
 		return bytes.Contains(r.ReadableValue(), wanted) || bytes.Contains(r.ReadableKey(), wanted) || slices.ContainsFunc(r.Headers, inHeader)
-	}}
+	}
+	return textFilter(matches, func(r *Record) bool { return r.keyIsEncoded() || r.valueIsEncoded() })
 }

@@ -1,6 +1,10 @@
 package admin
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/klamm/klamm/internal/base/fieldfilter"
+)
 
 var filtered = Record{
 	Key: []byte("4711\t"), Value: []byte("\x00binary"), DecodedValue: []byte(`{"state":"paid"}`),
@@ -36,6 +40,26 @@ func TestFilterMatchesDecodedStringWithoutQuotes(t *testing.T) {
 	for text, want := range map[string]bool{"key=4711": true, `key="4711"`: true, "value~^paid$": true, "key=471": false} {
 		if f, err := ParseFilter(text); err != nil || f.Matches(r) != want {
 			t.Errorf("%s: got %t, %v", text, f.Matches(r), err)
+		}
+	}
+}
+
+func TestRecordIsUnreadableOnlyIfAFilterNeedsTheUndecodedPart(t *testing.T) {
+	r := &Record{Key: []byte("k"), Value: []byte("\x00\x00\x00\x00\x01raw"), DecodeError: "it is too large"}
+	for want, searches := range map[fieldfilter.Result][][]string{
+		fieldfilter.True:    {{"key=k"}, {"raw"}},
+		fieldfilter.False:   {{"key=other"}, {"header:h"}, {"PAID", "key=other"}},
+		fieldfilter.Unknown: {{"PAID"}, {"value~PAID", "key=k"}},
+	} {
+		for _, texts := range searches {
+			var filters []Filter
+			for _, text := range texts {
+				filter, _ := ParseFilter(text)
+				filters = append(filters, filter)
+			}
+			if got := evaluateAll(filters, r); got != want {
+				t.Errorf("%q: got %d, want %d", texts, got, want)
+			}
 		}
 	}
 }

@@ -14,6 +14,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
+
+	"github.com/klamm/klamm/internal/base/fieldfilter"
 )
 
 // Search reads one topic backwards, within limits.
@@ -43,6 +45,8 @@ type SearchResult struct {
 	Scanned, Bytes, Remaining int64
 	// Undecoded counts the examined records with a DecodeError, whose raw bytes the filters saw.
 	Undecoded int64
+	// Unreadable counts the examined records that were left out although they may match; see Selection.OnUnreadable.
+	Unreadable int64
 	// Stopped is set if MaxBytes, MaxTime or the size of the records that were found ended the search.
 	// The remaining offsets may then hold records that are newer than some of Records.
 	Stopped bool
@@ -67,6 +71,7 @@ type searching struct {
 	Search
 	deadline                  time.Time
 	scanned, bytes, undecoded atomic.Int64
+	unreadable                atomic.Int64
 	advanced                  atomic.Bool // set by the first step that completes
 	// held counts the bytes of the records that were found. Beyond maxHeld, the search stops.
 	held    atomic.Int64
@@ -132,7 +137,14 @@ func (s *searching) examine(ctx context.Context, fetched []*kgo.Record) (picked 
 		}
 	}
 	selection := s.Selection
-	selection.Filters = append([]Filter{{func(r *Record) bool { count(r); return true }}}, s.Filters...)
+	counter := Filter{func(r *Record) fieldfilter.Result { count(r); return fieldfilter.True }}
+	selection.Filters = append([]Filter{counter}, s.Filters...)
+	selection.OnUnreadable = func(r *Record) {
+		s.unreadable.Add(1)
+		if s.OnUnreadable != nil {
+			s.OnUnreadable(r)
+		}
+	}
 	picked, examined, err = selection.pick(ctx, fetched, math.MaxInt)
 	for i := range picked {
 		if picked[i].Truncated { // no filter has seen it
@@ -174,6 +186,7 @@ func (s *searching) merge(ctx context.Context, partitions []*backwards, ends map
 		result.Remaining += p.end - p.at
 	}
 	result.Scanned, result.Bytes, result.Undecoded = s.scanned.Load(), s.bytes.Load(), s.undecoded.Load()
+	result.Unreadable = s.unreadable.Load()
 	return result, nil
 }
 

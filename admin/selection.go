@@ -8,6 +8,8 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/klamm/klamm/internal/base/fieldfilter"
 )
 
 // Selection says which records to read.
@@ -25,6 +27,9 @@ type Selection struct {
 
 	Decoder Decoder  // may be nil
 	Filters []Filter // a record must pass all
+	// OnUnreadable, if set, is called for each record that is left out although it may match: a filter
+	// needs a part that failed to decode, or a field of data that is not JSON. It must not keep the record.
+	OnUnreadable func(*Record) `json:"-"`
 }
 
 // remaining returns how many more records may be read after count of them.
@@ -65,8 +70,14 @@ func (s Selection) pick(ctx context.Context, fetched []*kgo.Record, limit int) (
 		}
 		size += recordBytes(r)
 		// A filter cannot tell whether the missing part of a record would match.
-		if r.Truncated || !slices.ContainsFunc(s.Filters, func(f Filter) bool { return !f.Matches(r) }) {
+		result := fieldfilter.True
+		if !r.Truncated {
+			result = evaluateAll(s.Filters, r)
+		}
+		if result == fieldfilter.True {
 			picked, r.Headers = append(picked, *r), nil
+		} else if result == fieldfilter.Unknown && s.OnUnreadable != nil {
+			s.OnUnreadable(r)
 		}
 	}
 	return picked, examined, nil

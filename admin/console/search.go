@@ -14,6 +14,7 @@ import (
 	g "maragu.dev/gomponents"
 
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/internal/base/fieldfilter"
 )
 
 // The limits of one page of a search.
@@ -84,6 +85,13 @@ func (c *Console) parseSearch(q query, now time.Time) (s admin.Search, err error
 			return s, fmt.Errorf("a search takes at most %d filters", maxFilters)
 		}
 	}
+	if text := strings.TrimSpace(q.Get("where")); text != "" {
+		filter, err := admin.ParseWhere(text)
+		if err != nil {
+			return s, err
+		}
+		s.Filters = append(s.Filters, filter)
+	}
 	if !q.Has("raw") {
 		s.Decoder = choose[admin.Decoder](len(s.Filters) > 0, c.cfg.Decoder, &tolerantDecoder{decoder: c.cfg.Decoder})
 	}
@@ -147,14 +155,15 @@ func (c *Console) searchResults(ctx context.Context, q query, t *admin.Topic) (g
 	for _, p := range unavailable { // a later page searches those that have returned
 		result.Before[p] = choose(s.Before == nil, math.MaxInt64, s.Before[p])
 	}
-	list := empty(choose(result.Stopped, "No records have been found so far.", "No records were found."))
+	list := empty(noMatchesText(result))
 	if len(result.Records) > 0 {
 		list = el("div.records", table(result.Records, append([]string{"Partition.num.tight"}, recordColumns()...), func(r admin.Record) []any {
 			return append([]any{r.Partition}, recordCells(q, r)...)
 		}))
 	}
 	progress := searchProgress(q, result)
-	content := group(skipped, notice(warn, searchWarnings(s, result)), card(progress, list, g.If(len(result.Records) == pageRows, progress)))
+	content := group(skipped, notice(warn, searchWarnings(s, result)), notice(warn, conditionHints(q)),
+		card(progress, list, g.If(len(result.Records) == pageRows, progress)))
 	if q.Has("live") {
 		return liveTail(q, result, content)
 	}
@@ -189,21 +198,55 @@ func searchWarnings(s admin.Search, result *admin.SearchResult) (warnings []stri
 		warnings = append(warnings, fmt.Sprintf("The search stopped at its limit of %s or %v. The offsets that are left may hold more matches, including newer ones.",
 			size(s.MaxBytes), s.MaxTime))
 	}
-	if result.Undecoded > 0 && len(s.Filters) > 0 {
-		warnings = append(warnings, number(result.Undecoded)+" of the records could not be decoded, so the filters saw raw bytes. A search without filters shows the reason.")
+	if result.Unreadable > 0 {
+		warnings = append(warnings, "The search is incomplete: "+number(result.Unreadable)+
+			" of the records could not be decoded or are not JSON, and may match. A search without filters shows them.")
+	}
+	if len(s.Filters) > 0 && slices.ContainsFunc(result.Records, func(r admin.Record) bool { return r.Truncated }) {
+		warnings = append(warnings, "Some records are too large to be searched. They are listed whether or not they match.")
 	}
 	return warnings
+}
+
+func noMatchesText(result *admin.SearchResult) string {
+	switch {
+	case result.Stopped:
+		return "No records have been found so far."
+	case result.Unreadable > 0:
+		return "None of the readable records match."
+	}
+	return "No records were found."
+}
+
+// conditionHints offers to turn each text filter that looks like a comparison into a condition on fields.
+func conditionHints(q query) (hints []g.Node) {
+	for i, text := range q.recordFilters() {
+		condition := fieldfilter.Suggest(text)
+		if condition == "" {
+			continue
+		}
+		if present := strings.TrimSpace(q.Get("where")); present != "" {
+			condition = "(" + present + ") and (" + condition + ")"
+		}
+		others := query{maps.Clone(q.Values)}
+		others.Values["q"] = slices.Delete(q.recordFilters(), i, i+1)
+		hints = append(hints, group("The filter ", el("code", clip(text)), " searches for that exact text. ",
+			link(others.with("where", condition, "before", ""), "Compare the field instead")))
+	}
+	return hints
 }
 
 func searchForm(q query) g.Node {
 	filters := q.recordFilters()
 	filters = append(filters, "")[:min(len(filters)+1, maxFilters)]
 	tail := q.with("live", choose(q.Has("live"), "", "1"), "before", "", "until", "")
+	where := el("input", attrs("type", "search", "name", "where", "value", q.Get("where"),
+		"aria-label", "Condition on fields", "placeholder", "Fields, such as value.total > 100"))
 	return q.form([]string{"name"},
 		el("div.line.filters", g.Map(filters, func(text string) g.Node {
 			return el("input", attrs("type", "search", "name", "q", "value", text, "aria-label", "Filter",
 				"placeholder", choose(len(filters) > 1, "A further filter", "Text, key=TEXT, value~REGEXP or header:NAME=TEXT")))
-		}), submit("Search"), button(tail, choose(q.Has("live"), "Stop the live tail", "Live tail"))),
+		}), where, submit("Search"), button(tail, choose(q.Has("live"), "Stop the live tail", "Live tail"))),
 		q.options([]string{"partition", "from", "until", "key", "value", "committed", "raw"},
 			q.field("Partitions", "partition", "such as 0,3"), q.field("From", "from", "offset, time or 2h"), q.field("Until", "until", "offset, time or 15m"),
 			q.notationFields(), q.checkbox("Committed only", "committed"), q.checkbox("Do not decode", "raw")))

@@ -5,6 +5,8 @@ package operations
 import (
 	"context"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"slices"
 	"strings"
@@ -207,6 +209,28 @@ func TestRecordsAreFilteredAndFormatted(t *testing.T) {
 	}
 	s.expect(2, "topic consume a --format %x", "%x is not supported")
 	s.expect(2, "topic consume a --decode", "needs --schema-registry")
+}
+
+func TestSearchComparesFieldsAndFailsIfItMayHaveMissedARecord(t *testing.T) {
+	const small, large = `{"total":99}` + "\n", `{"total": 101}` + "\n"
+	s := startNode(t)
+	s.expect(0, "topic create t -p 1")
+	s.typing(small+large).expect(0, "topic produce t")
+	s.prints("topic consume t -e --where value.total>100", large)
+	s.prints("topic consume t -n 1 --where value.total>1 --where value.total!=99", large)
+	s.expect(0, "topic consume t -e --filter total>100", "--where 'value.total>100'")
+	s.expect(2, "topic consume t -e --where total>100", "expected a field")
+
+	registry := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Write([]byte(`{"schema":"\"string\""}`))
+	}))
+	defer registry.Close()
+	s.typing("\x00\x00\x00\x00\x01\x80").expect(0, "topic produce t --file -")
+	s.expect(1, "topic consume t -e --where value.total>100", large, "pass --decode", "incomplete: 1 record(s)")
+	decoding := "topic consume t -e --schema-registry " + registry.URL
+	s.expect(1, decoding+" --filter 101", large, "the first is offset 2 of t-0")
+	s.expect(0, decoding+" --filter key=k")
+	s.expect(0, decoding, "undecoded")
 }
 
 func TestConsumerLeavesItsGroupWhenItsPipeCloses(t *testing.T) {

@@ -27,6 +27,10 @@ func TestConsoleDecodesWithItsRegistry(t *testing.T) {
 	s.CreateOn("payments", []int32{1})
 	s.Produce("payments", "\x00\x00\x00\x00\x01\x54", strings.Repeat("long", 2000)+"-end", "\x00\x00\x00\x00\x01\x80")
 	s.Shows("/search?name=payments&q=amount", http.StatusOK, `decoded {"amount":42}`, "1 of the records could not be decoded")
+	s.Shows("/search?name=payments&where=value.amount>41", http.StatusOK, `decoded {"amount":42}`, "incomplete: 2 of the records")
+	s.Shows("/search?name=payments&where=value.amount>42", http.StatusOK, "None of the readable records match")
+	s.Shows("/search?name=payments&where=amount", http.StatusBadRequest, "expected a field")
+	s.Shows("/search?name=payments&q=amount>41", http.StatusOK, "Compare the field instead")
 	s.Shows("/records?name=payments&value=hex", http.StatusOK, "000000000154", `!{"amount":42}`)
 	s.Shows("/record?name=payments&partition=0&offset=1", http.StatusOK, "long-end", "!shortened")
 

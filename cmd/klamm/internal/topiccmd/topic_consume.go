@@ -4,14 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"io"
 	"math"
 	"os"
 	"os/signal"
 	"runtime/debug"
 	"strings"
-	"sync"
 	"syscall"
 	"time"
 
@@ -20,21 +17,21 @@ import (
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/cmd/internal/decode"
 	"github.com/klamm/klamm/cmd/klamm/internal/cli"
+	"github.com/klamm/klamm/internal/base/fieldfilter"
 	"github.com/klamm/klamm/internal/base/grammar"
-	"github.com/klamm/klamm/internal/base/termsafe"
 )
 
 // consumeFlags are the flags of klamm topic consume.
 type consumeFlags struct {
 	cli.ClusterFlags
 	recordFormat
-	selection         admin.Selection
-	partitions        []int32
-	from, until       string
-	group, shareGroup string
-	filters           []string
-	registry, maxSize string
-	exitAtEnd, decode bool
+	selection           admin.Selection
+	partitions          []int32
+	from, until         string
+	group, shareGroup   string
+	filters, conditions []string
+	registry, maxSize   string
+	exitAtEnd, decode   bool
 }
 
 func newConsumeCommand() *cobra.Command {
@@ -59,6 +56,15 @@ A record is printed if it passes every --filter:
   key~REGEXP          the key has a match; likewise value~REGEXP and header:NAME~REGEXP
   header:NAME         the record has that header
 
+--where compares the fields of keys and values that are JSON, or that --decode turns into JSON:
+
+  value.total > 100              also ==, !=, <, <= and >=
+  key.region == "eu"             a field that is missing equals null
+  value.lines[*].sku ~ "^A"      any element has a match of the regular expression
+
+Join comparisons with "and", "or", "not" and parentheses. If --filter or --where cannot read a
+record that may match, the command continues, and exits with 1 at the end.
+
 --format takes %t for the topic, %p partition, %o offset, %d timestamp, %k key, %v value,
 %K and %V their lengths, and %h{...} for each header. %k{hex}, %v{base64} and
 %d{strftime[%F %T]} change the notation. TEXT and the format take \t, \n and \xNN.
@@ -68,6 +74,7 @@ Filters then apply to the decoded JSON. A record that does not fit its schema, o
 much memory to decode, is printed as it is, with a warning.`,
 		Example: `  klamm topic consume orders --exit-at-end
   klamm topic consume orders/0,3 refunds --from 2h --until 1h --filter key=4711 --json
+  klamm topic consume orders -e --where 'value.total > 100 and value.status == "PAID"'
   klamm topic consume orders --schema-registry http://localhost:8081 --format '%p/%o %k %v\n'
   klamm topic consume orders --group billing -n 100`,
 		ValidArgsFunction: f.CompleteTopics,
@@ -85,7 +92,9 @@ much memory to decode, is printed as it is, with a warning.`,
 				}
 				defer limitHeap(f.ReadLimit)()
 				check := truncationCheck{out: cmd.ErrOrStderr(), print: print}
-				return cmp.Or(f.consume(ctx, c, check.handle), check.result())
+				unreadable := unreadableCheck{out: cmd.ErrOrStderr(), decoding: f.selection.Decoder != nil}
+				f.selection.OnUnreadable = unreadable.report
+				return cmp.Or(f.consume(ctx, c, check.handle), errors.Join(check.result(), unreadable.result()))
 			})
 		},
 	}
@@ -99,6 +108,7 @@ much memory to decode, is printed as it is, with a warning.`,
 	cmd.Flags().StringVar(&f.shareGroup, "share-group", "", "consume as a member of this share group, and accept what is printed")
 	cmd.Flags().BoolVar(&f.selection.ReadCommitted, "read-committed", false, "leave out aborted and open transactions")
 	cmd.Flags().StringArrayVar(&f.filters, "filter", nil, "condition that a record must pass (repeatable)")
+	cmd.Flags().StringArrayVar(&f.conditions, "where", nil, "condition on JSON or decoded fields, such as 'value.total > 100' (repeatable)")
 	cmd.Flags().StringVarP(&f.separator, "key-separator", "K", "", "print the key and this text before the value")
 	cmd.Flags().StringVar(&f.layout, "format", "", `text to print for each record, such as '%k %v\n'`)
 	cmd.Flags().BoolVarP(&f.decode, "decode", "d", false, "decode keys and values; "+decode.URLKey+" in the profile names the registry")
@@ -127,11 +137,8 @@ func (f *consumeFlags) parse(cmd *cobra.Command, args []string) (err error) {
 		return cli.Usagef("--max-record-size %s: expected a size of at least 1MiB", f.maxSize)
 	}
 	f.ReadLimit = int(min(size, math.MaxInt32/2))
-	for _, text := range f.filters {
-		filter, err := admin.ParseFilter(text)
-		if f.selection.Filters = append(f.selection.Filters, filter); err != nil {
-			return cli.Usage(err)
-		}
+	if err := f.parseFilters(cmd); err != nil {
+		return err
 	}
 	if err := cli.CheckTopicSyntax(args); err != nil {
 		return err
@@ -143,11 +150,33 @@ func (f *consumeFlags) parse(cmd *cobra.Command, args []string) (err error) {
 		return cli.Usagef("--num must be at least 1, got %d", f.selection.Limit)
 	case member != "" && (f.exitAtEnd || len(f.partitions) > 0):
 		return cli.Usagef("a group assigns the partitions and their offsets, so it excludes --partitions and --exit-at-end, and --until too; --num ends it")
-	case given("share-group") && (f.shareGroup == "" || given("group") || given("from") || given("filter") || given("read-committed")):
-		return cli.Usagef("--share-group takes a name, and excludes --group, --filter, --from and --read-committed; the group's configs " +
+	case given("share-group") && (f.shareGroup == "" || given("group") || given("from") || len(f.selection.Filters) > 0 || given("read-committed")):
+		return cli.Usagef("--share-group takes a name, and excludes --group, --filter, --where, --from and --read-committed; the group's configs " +
 			"share.auto.offset.reset and share.isolation.level replace the last two")
 	case f.decode || given("schema-registry"):
 		return f.loadDecoder(cmd, args)
+	}
+	return nil
+}
+
+func (f *consumeFlags) parseFilters(cmd *cobra.Command) error {
+	for _, text := range f.filters {
+		filter, err := admin.ParseFilter(text)
+		if err != nil {
+			return cli.Usage(err)
+		}
+		f.selection.Filters = append(f.selection.Filters, filter)
+		if condition := fieldfilter.Suggest(text); condition != "" {
+			cli.Warnf(cmd, "--filter searches for the exact text %q; to compare a field, pass --where '%s'",
+				text, strings.ReplaceAll(condition, "'", `'\''`))
+		}
+	}
+	for _, text := range f.conditions {
+		filter, err := admin.ParseWhere(text)
+		if err != nil {
+			return cli.Usagef("--where: %w", err)
+		}
+		f.selection.Filters = append(f.selection.Filters, filter)
 	}
 	return nil
 }
@@ -162,7 +191,7 @@ func (f *consumeFlags) loadDecoder(cmd *cobra.Command, topics []string) error {
 			return cli.Usagef("decoding %s needs --schema-registry, or %s in the profile", topic, decode.URLKey)
 		}
 	}
-	f.selection.Decoder = &warningDecoder{Decoder: decoder, out: cmd.ErrOrStderr(), filtered: len(f.filters) > 0}
+	f.selection.Decoder = &warningDecoder{Decoder: decoder, out: cmd.ErrOrStderr(), filtered: len(f.selection.Filters) > 0}
 	return nil
 }
 
@@ -215,50 +244,4 @@ func limitHeap(readLimit int) (restore func()) {
 		debug.SetMemoryLimit(64<<20 + 3*int64(max(readLimit, 32<<20)))
 	}
 	return func() { debug.SetMemoryLimit(previous) }
-}
-
-// truncationCheck reports the records that are printed in part.
-type truncationCheck struct {
-	out   io.Writer
-	print func([]admin.Record) error
-	count int
-}
-
-func (c *truncationCheck) handle(records []admin.Record) error {
-	for _, r := range records {
-		if r.Truncated {
-			c.count++
-			fmt.Fprintf(c.out, "klamm: warning: offset %d of %s-%d: %s\n", r.Offset, r.Topic, r.Partition, r.DecodeError)
-		}
-	}
-	return c.print(records)
-}
-
-func (c *truncationCheck) result() error {
-	if c.count == 0 {
-		return nil
-	}
-	return fmt.Errorf("%d record(s) were truncated; raise --max-record-size to print them whole", c.count)
-}
-
-// warningDecoder reports the first record that does not fit its schema, even if a filter drops it.
-type warningDecoder struct {
-	admin.Decoder
-	out      io.Writer
-	filtered bool
-	once     sync.Once
-}
-
-func (d *warningDecoder) Decode(ctx context.Context, r *admin.Record) error {
-	err := d.Decoder.Decode(ctx, r)
-	if r.DecodeError != "" {
-		d.once.Do(func() {
-			how := "printed"
-			if d.filtered {
-				how = "filtered and printed"
-			}
-			fmt.Fprintf(d.out, "klamm: warning: offset %d of %s-%d is %s undecoded, as others may be: %s\n", r.Offset, r.Topic, r.Partition, how, termsafe.Line(r.DecodeError))
-		})
-	}
-	return err
 }

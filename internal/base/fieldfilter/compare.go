@@ -1,0 +1,148 @@
+package fieldfilter
+
+import (
+	"bytes"
+	"cmp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/klamm/klamm/internal/base/jsonscan"
+)
+
+type operator string
+
+const (
+	equal    operator = "=="
+	notEqual operator = "!="
+	less     operator = "<"
+	atMost   operator = "<="
+	greater  operator = ">"
+	atLeast  operator = ">="
+	matches  operator = "~"
+)
+
+type operandKind uint8
+
+const (
+	stringKind operandKind = iota
+	numberKind
+	keywordKind   // null, true or false
+	containerKind // an array or an object
+)
+
+// operand is one side of a comparison. The text of a string is unquoted.
+type operand struct {
+	kind operandKind
+	text []byte
+}
+
+func (o operand) isNull() bool { return o.kind == keywordKind && string(o.text) == "null" }
+
+// operandOf takes a missing field as null.
+func operandOf(value []byte) operand {
+	if len(value) == 0 {
+		return operand{keywordKind, []byte("null")}
+	}
+	switch value[0] {
+	case '"':
+		return operand{stringKind, jsonscan.Unquote(value)}
+	case '{', '[':
+		return operand{containerKind, value}
+	case 'n', 't', 'f':
+		return operand{keywordKind, value}
+	}
+	return operand{numberKind, value}
+}
+
+// literal is the right side of a comparison, with the number or time that its text spells, if any.
+type literal struct {
+	operand
+	number           decimal
+	time             time.Time
+	isNumber, isTime bool
+}
+
+func newLiteral(text string, quoted bool) literal {
+	l := literal{operand: operand{stringKind, []byte(text)}}
+	l.number, l.isNumber = parseDecimal(text)
+	l.isTime = l.time.UnmarshalText(l.text) == nil
+	switch {
+	case quoted:
+	case l.isNumber:
+		l.kind = numberKind
+	case text == "null", text == "true", text == "false":
+		l.kind = keywordKind
+	}
+	return l
+}
+
+func (c *comparison) holds(field operand) bool {
+	if c.operator == matches {
+		return !field.isNull() && c.pattern.Match(field.text)
+	}
+	switch order, ok := compare(field, &c.literal); {
+	case !ok:
+		return c.operator == notEqual
+	case order < 0:
+		return c.operator == less || c.operator == atMost || c.operator == notEqual
+	case order > 0:
+		return c.operator == greater || c.operator == atLeast || c.operator == notEqual
+	}
+	return c.operator == equal || c.operator == atMost || c.operator == atLeast
+}
+
+// compare orders a field against a literal. It reports false if their types differ.
+func compare(field operand, l *literal) (order int, ok bool) {
+	// Protobuf's JSON has 64-bit integers in quotes, so a number on either side decides.
+	if l.isNumber && (field.kind == numberKind || field.kind == stringKind && l.kind == numberKind) {
+		number, ok := parseDecimal(string(field.text))
+		return number.compare(l.number), ok
+	}
+	// As texts, times with different zones or precisions would be out of order.
+	var at time.Time
+	if l.isTime && field.kind == stringKind && at.UnmarshalText(field.text) == nil {
+		return at.Compare(l.time), true
+	}
+	return bytes.Compare(field.text, l.text), field.kind == l.kind
+}
+
+// decimal is sign × 0.digits × 10^exponent. A float64 would take neighbouring 64-bit IDs as equal.
+type decimal struct {
+	sign     int
+	digits   string // without zeros at either end
+	exponent int64
+}
+
+func parseDecimal(text string) (_ decimal, ok bool) {
+	d := decimal{sign: 1}
+	if rest, negative := strings.CutPrefix(text, "-"); negative {
+		d.sign, text = -1, rest
+	} else {
+		text = strings.TrimPrefix(text, "+")
+	}
+	if i := strings.IndexAny(text, "eE"); i >= 0 {
+		exponent, err := strconv.ParseInt(text[i+1:], 10, 32)
+		if err != nil {
+			return decimal{}, false
+		}
+		d.exponent, text = exponent, text[:i]
+	}
+	whole, fraction, _ := strings.Cut(text, ".")
+	digits := whole + fraction
+	if digits == "" || strings.Trim(digits, "0123456789") != "" {
+		return decimal{}, false
+	}
+	digits = strings.TrimLeft(digits, "0")
+	if digits == "" {
+		return decimal{}, true
+	}
+	d.exponent += int64(len(digits) - len(fraction))
+	d.digits = strings.TrimRight(digits, "0")
+	return d, true
+}
+
+func (d decimal) compare(other decimal) int {
+	magnitude := cmp.Or(cmp.Compare(d.exponent, other.exponent), strings.Compare(d.digits, other.digits))
+	return cmp.Or(cmp.Compare(d.sign, other.sign), d.sign*magnitude)
+}

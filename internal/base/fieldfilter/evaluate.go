@@ -1,0 +1,134 @@
+package fieldfilter
+
+import (
+	"bytes"
+	"encoding/json"
+	"regexp"
+
+	"github.com/klamm/klamm/internal/base/jsonscan"
+)
+
+// Result is the outcome of a condition. In its order, "and" is the minimum and "or" is the maximum.
+type Result int8
+
+// The results. Unknown means that the outcome depends on data that cannot be read.
+const (
+	False Result = iota - 1
+	Unknown
+	True
+)
+
+// ResultOf returns True or False.
+func ResultOf(holds bool) Result {
+	if holds {
+		return True
+	}
+	return False
+}
+
+// Part is the key or the value of a record.
+type Part struct {
+	// Data is JSON or other text. It is nil for a null key or a tombstone.
+	Data []byte
+	// Encoded is set if Data is in the binary form of a schema, and so cannot be compared.
+	Encoded bool
+
+	validated, valid bool
+}
+
+func (p *Part) isJSON() bool {
+	if !p.validated {
+		p.validated, p.valid = true, json.Valid(p.Data)
+	}
+	return p.valid
+}
+
+// Condition is a parsed condition. It is safe for concurrent use.
+type Condition struct{ root predicate }
+
+// Evaluate applies the condition to a record.
+func (c Condition) Evaluate(key, value Part) Result { return c.root(&record{key, value}) }
+
+type record struct{ key, value Part }
+
+type predicate func(*record) Result
+
+func not(inner predicate) predicate { return func(r *record) Result { return -inner(r) } }
+
+func and(left, right predicate) predicate { return not(or(not(left), not(right))) }
+
+func or(left, right predicate) predicate {
+	return func(r *record) Result {
+		first := left(r)
+		if first == True {
+			return True
+		}
+		return max(first, right(r))
+	}
+}
+
+type stepKind uint8
+
+const (
+	memberStep stepKind = iota
+	elementStep
+	anyElementStep
+)
+
+// step leads from an object or an array to a value in it.
+type step struct {
+	kind  stepKind
+	name  string
+	index int
+}
+
+// comparison tests the field at a path against a literal.
+type comparison struct {
+	onKey    bool
+	path     []step
+	operator operator
+	literal  literal
+	pattern  *regexp.Regexp // the compiled literal, for the operator ~
+}
+
+func (c *comparison) evaluate(r *record) Result {
+	part := &r.value
+	if c.onKey {
+		part = &r.key
+	}
+	switch {
+	case part.Data == nil:
+		return ResultOf(c.holdsAt(nil, c.path))
+	case len(c.path) == 0 && c.literal.isNull() && !part.isJSON(): // the content does not matter
+		return ResultOf(c.operator == notEqual)
+	case part.Encoded:
+		return Unknown
+	case part.isJSON(), len(part.Data) == 0 && len(c.path) > 0:
+		return ResultOf(c.holdsAt(bytes.TrimSpace(part.Data), c.path))
+	case len(c.path) == 0: // keys are often plain text
+		return ResultOf(c.holds(operand{stringKind, part.Data}))
+	}
+	return Unknown
+}
+
+// holdsAt follows a path into JSON. An empty value stands for a missing field.
+func (c *comparison) holdsAt(value []byte, path []step) bool {
+	if len(path) == 0 {
+		return c.holds(operandOf(value))
+	}
+	first, rest := path[0], path[1:]
+	if first.kind == memberStep {
+		return c.holdsAt(jsonscan.Member(value, first.name), rest)
+	}
+	index := 0
+	for element := range jsonscan.Elements(value) {
+		if first.kind == elementStep && index == first.index {
+			return c.holdsAt(element, rest)
+		}
+		if first.kind == anyElementStep && c.holdsAt(element, rest) {
+			return true
+		}
+		index++
+	}
+	return first.kind == elementStep && c.holdsAt(nil, rest)
+}

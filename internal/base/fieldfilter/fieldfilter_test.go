@@ -1,0 +1,131 @@
+package fieldfilter
+
+import (
+	"math/big"
+	"strings"
+	"testing"
+)
+
+const order = ` {"status": "PAID", "total": 100.50, "id": "9007199254740993", "gift": false, "note": null, "zip": "01067",
+	"at": "2026-01-31T12:00:00.5Z", "a.b": {"größe": "\u00e9"}, "lines": [{"sku": "a", "n": -2}, {"sku": "b"}]} `
+
+func evaluate(t *testing.T, text string, value Part) Result {
+	t.Helper()
+	c, err := Parse(text)
+	if err != nil {
+		t.Fatalf("%s: %v", text, err)
+	}
+	return c.Evaluate(Part{Data: []byte("eu-7")}, value)
+}
+
+func TestFieldsAreComparedByTheirTypes(t *testing.T) {
+	for want, conditions := range map[Result][]string{
+		True: {
+			`value.total > 100`, `value.total==1.005e2`, `value.total <= "100.5"`, `value.id > 9007199254740992`,
+			`value.status=PAID`, `value.status ~ '^P\w+'`, `value.status != 1`, `value["a.b"].größe == "é"`,
+			`value.gift == false`, `value.note == null`, `value.no.such[3] == null`, `value.lines != null`,
+			`value.at > 2026-01-31T13:00:00+01:00`, `value.at >= 2026-01-31`, `key == eu-7`,
+			`value.lines[0].n < -1`, `value.lines[*].sku == b`, `key=eu-7 OR key=a and key=b`, `key.id=1 || key=eu-7`,
+		},
+		False: {
+			`value.total > 100.5`, `value.total < 99`, `value.id == 9007199254740992`, `value.zip == "1067"`,
+			`value.status == paid`, `value.status > 1`, `value.gift == "false"`, `value.no < 1`, `value.no ~ "."`,
+			`value.lines[1].sku == a`, `value.no[*] == null`, `(key=eu-7 or key=a) && key=b`, `not key=eu-7`,
+			`key.id=1 and key=a`, `key == null`,
+		},
+		Unknown: {`key.id == 1`, `!(key.id == 1)`, `key.id != 1 and key=eu-7`},
+	} {
+		for _, text := range conditions {
+			if got := evaluate(t, text, Part{Data: []byte(order)}); got != want {
+				t.Errorf("%s is %d, want %d", text, got, want)
+			}
+		}
+	}
+}
+
+func TestTombstonesAreReadableAndEncodedValuesAreNot(t *testing.T) {
+	encoded := Part{Data: []byte{0, 0, 0, 0, 1}, Encoded: true}
+	for _, c := range []struct {
+		condition string
+		value     Part
+		want      Result
+	}{
+		{"value == null", Part{}, True},
+		{"value.a > 1", Part{}, False},
+		{"value.a > 1", Part{Data: []byte{}}, False},
+		{"value == a", encoded, Unknown},
+		{"value != null", encoded, True},
+	} {
+		if got := evaluate(t, c.condition, c.value); got != c.want {
+			t.Errorf("%s of %q is %d, want %d", c.condition, c.value.Data, got, c.want)
+		}
+	}
+}
+
+func TestMistakesSayWhatWasExpected(t *testing.T) {
+	for text, want := range map[string]string{
+		`total > 1`:                             `value.total or key.id at "total > 1"`,
+		`value.a`:                               "one of ==",
+		`value.a > 1,5`:                         `the end at ",5"`,
+		`value.a = "b`:                          "closing quote",
+		`value.a > value.b`:                     "two fields",
+		`value.a > null`:                        "no order",
+		`value[-1] = 1`:                         "an index",
+		`(key = 1`:                              `")"`,
+		`key ~ "("`:                             "regexp",
+		strings.Repeat("(", 2000):               "1024 bytes",
+		"key" + strings.Repeat(".a", 64) + "=1": "more than 64",
+	} {
+		if _, err := Parse(text); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%.40s: got %v, want %q", text, err, want)
+		}
+	}
+}
+
+func TestTextThatLooksLikeAComparisonGetsASuggestion(t *testing.T) {
+	for filter, want := range map[string]string{
+		`status=PAID`:       `value.status=PAID`,
+		`value.total>100`:   `value.total>100`,
+		`$.total > 100`:     `value.total > 100`,
+		`"status": "PAID",`: `value.status == "PAID"`,
+		`"status":"PAID"`:   "",
+		`key=4711`:          "",
+		`header:a=b`:        "",
+		`YWI=`:              "",
+	} {
+		if got := Suggest(filter); got != want {
+			t.Errorf("%s: got %q, want %q", filter, got, want)
+		}
+	}
+}
+
+func FuzzCondition(f *testing.F) {
+	f.Add(`value.lines[*].n <= -2e0 and !(key["a"][0] ~ 'b' || value.at = "\n")`, []byte(order))
+	f.Fuzz(func(t *testing.T, text string, data []byte) {
+		c, err := Parse(text)
+		if err != nil || len(text) > maxBytes-3 {
+			return
+		}
+		value := Part{Data: data}
+		if c.Evaluate(Part{Data: []byte("eu-7")}, value) != -evaluate(t, "!("+text+")", value) {
+			t.Error("the negated condition does not have the opposite result")
+		}
+	})
+}
+
+func FuzzNumbersCompareExactly(f *testing.F) {
+	f.Add("-0.0120", "-12e-3")
+	f.Add("0", "0.01")
+	f.Fuzz(func(t *testing.T, a, b string) {
+		x, xOK := parseDecimal(a)
+		y, yOK := parseDecimal(b)
+		if !xOK || !yOK || max(x.exponent, -x.exponent, y.exponent, -y.exponent) > 1000 {
+			return
+		}
+		exactX, xOK := new(big.Rat).SetString(a)
+		exactY, yOK := new(big.Rat).SetString(b)
+		if !xOK || !yOK || x.compare(y) != exactX.Cmp(exactY) {
+			t.Errorf("%s against %s is %d", a, b, x.compare(y))
+		}
+	})
+}

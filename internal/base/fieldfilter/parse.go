@@ -1,0 +1,216 @@
+package fieldfilter
+
+import (
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"unicode"
+)
+
+const (
+	// maxBytes limits the text of a condition, and thereby its nesting.
+	maxBytes = 1024
+	// maxSteps limits the names and indexes of all paths. Each costs up to one pass over a record.
+	maxSteps = 64
+)
+
+// Parse reads a condition.
+func Parse(text string) (Condition, error) {
+	if len(text) > maxBytes {
+		return Condition{}, fmt.Errorf("it is longer than %d bytes", maxBytes)
+	}
+	p := parser{rest: text}
+	root := p.disjunction()
+	if p.skipSpace(); p.rest != "" {
+		p.expected(`"and", "or" or the end`)
+	}
+	if p.steps > maxSteps {
+		p.fail(fmt.Errorf("its paths have more than %d names and indexes", maxSteps))
+	}
+	return Condition{root}, p.err
+}
+
+// parser keeps its first error, and then behaves as at the end of the text.
+type parser struct {
+	rest  string
+	steps int
+	err   error
+}
+
+func (p *parser) fail(err error) {
+	if p.err == nil {
+		p.rest, p.err = "", err
+	}
+}
+
+func (p *parser) expected(what string) {
+	place := "the end"
+	if p.rest != "" {
+		place = fmt.Sprintf("%.30q", p.rest)
+	}
+	p.fail(fmt.Errorf("expected %s at %s", what, place))
+}
+
+func (p *parser) skipSpace() { p.rest = strings.TrimLeftFunc(p.rest, unicode.IsSpace) }
+
+// take skips a symbol if it comes next.
+func (p *parser) take(symbol string) (found bool) {
+	p.skipSpace()
+	p.rest, found = strings.CutPrefix(p.rest, symbol)
+	return found
+}
+
+// takeWhile returns the next characters that pass the test.
+func (p *parser) takeWhile(test func(rune) bool) string {
+	p.skipSpace()
+	before := p.rest
+	p.rest = strings.TrimLeftFunc(p.rest, test)
+	return before[:len(before)-len(p.rest)]
+}
+
+// takeKeyword skips a whole word, in any case, if it comes next.
+func (p *parser) takeKeyword(keyword string) bool {
+	p.skipSpace()
+	before := p.rest
+	if strings.EqualFold(p.takeWhile(inName), keyword) {
+		return true
+	}
+	p.rest = before
+	return false
+}
+
+func inName(c rune) bool {
+	return unicode.IsLetter(c) || unicode.IsDigit(c) || strings.ContainsRune("_-@$", c)
+}
+
+func inWord(c rune) bool { return inName(c) || strings.ContainsRune(".:+/", c) }
+
+func (p *parser) disjunction() predicate {
+	left := p.conjunction()
+	if p.take("||") || p.takeKeyword("or") {
+		return or(left, p.disjunction())
+	}
+	return left
+}
+
+func (p *parser) conjunction() predicate {
+	left := p.term()
+	if p.take("&&") || p.takeKeyword("and") {
+		return and(left, p.conjunction())
+	}
+	return left
+}
+
+func (p *parser) term() predicate {
+	switch {
+	case p.take("!"), p.takeKeyword("not"):
+		return not(p.term())
+	case p.take("("):
+		inner := p.disjunction()
+		if !p.take(")") {
+			p.expected(`")"`)
+		}
+		return inner
+	}
+	c := &comparison{onKey: p.takeKeyword("key")}
+	if !c.onKey && !p.takeKeyword("value") {
+		p.expected("a field such as value.total or key.id")
+	}
+	c.path = p.path()
+	p.steps += 1 + len(c.path)
+	c.operator = p.operator()
+	c.literal = p.literal()
+	switch {
+	case c.operator == matches:
+		var err error
+		if c.pattern, err = regexp.Compile(string(c.literal.text)); err != nil {
+			p.fail(err)
+		}
+	case c.literal.kind == keywordKind && c.operator != equal && c.operator != notEqual:
+		p.fail(fmt.Errorf("%s has no order; compare it with == or !=", c.literal.text))
+	}
+	return c.evaluate
+}
+
+func (p *parser) path() (steps []step) {
+	for {
+		switch {
+		case p.take("."):
+			name := p.takeWhile(inName)
+			if name == "" {
+				p.expected("the name of a field")
+			}
+			steps = append(steps, step{kind: memberStep, name: name})
+		case p.take("["):
+			steps = append(steps, p.subscript())
+			if !p.take("]") {
+				p.expected(`"]"`)
+			}
+		default:
+			return steps
+		}
+	}
+}
+
+func (p *parser) subscript() step {
+	if p.take("*") {
+		return step{kind: anyElementStep}
+	}
+	if name, ok := p.quoted(); ok {
+		return step{kind: memberStep, name: name}
+	}
+	index, err := strconv.Atoi(p.takeWhile(unicode.IsDigit))
+	if err != nil {
+		p.expected("an index, * or a name in quotes")
+	}
+	return step{kind: elementStep, index: index}
+}
+
+func (p *parser) operator() operator {
+	for _, o := range []operator{equal, notEqual, atMost, atLeast, less, greater, matches} {
+		if p.take(string(o)) {
+			return o
+		}
+	}
+	if !p.take("=") {
+		p.expected("one of == != < <= > >= ~")
+	}
+	return equal
+}
+
+func (p *parser) literal() literal {
+	if text, ok := p.quoted(); ok {
+		return newLiteral(text, true)
+	}
+	word := p.takeWhile(inWord)
+	if word == "" {
+		p.expected("a number, a text in quotes, true, false or null")
+	}
+	if root, _, _ := strings.Cut(word, "."); root == "key" || root == "value" {
+		p.fail(fmt.Errorf("two fields cannot be compared; if %s is a text, put it in quotes", word))
+	}
+	return newLiteral(word, false)
+}
+
+// quoted reads a string if one comes next. Double quotes take JSON's escapes, and single quotes take none.
+func (p *parser) quoted() (text string, found bool) {
+	if p.take("'") {
+		text, p.rest, found = strings.Cut(p.rest, "'")
+		if !found {
+			p.expected("a closing quote")
+		}
+		return text, true
+	}
+	if !strings.HasPrefix(p.rest, `"`) {
+		return "", false
+	}
+	decoder := json.NewDecoder(strings.NewReader(p.rest))
+	if decoder.Decode(&text) != nil {
+		p.expected(`a string with a closing quote, and with \\ for a backslash,`)
+		return "", true
+	}
+	p.rest = p.rest[decoder.InputOffset():]
+	return text, true
+}
