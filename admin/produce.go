@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -170,6 +171,7 @@ func (p *producer) convert(r Record, o ProduceOptions) (*kgo.Record, error) {
 	case out.Timestamp.After(latestProducedTime) || !out.Timestamp.IsZero() && out.Timestamp.UnixMilli() < -1:
 		return nil, fmt.Errorf("its timestamp %s is not between 1970 and 2262", out.Timestamp.Format(time.RFC3339))
 	}
+	out.Headers = slices.Grow(out.Headers, len(r.Headers))
 	for _, h := range r.Headers {
 		out.Headers = append(out.Headers, kgo.RecordHeader{Key: h.Key, Value: h.Value})
 	}
@@ -187,7 +189,7 @@ func (c *Client) newProducer(ctx context.Context, o ProduceOptions, refused *ref
 	}
 	opts := []kgo.Opt{
 		kgo.ProducerBatchCompression(codec), kgo.RecordPartitioner(givenOr{kgo.UniformBytesPartitioner(64<<10, true, true, nil)}),
-		kgo.AllowIdempotentProduceCancellation(), kgo.StopProducerOnDataLossDetected(), kgo.MaxBufferedBytes(2 * MaxRecordBytes),
+		kgo.AllowIdempotentProduceCancellation(), kgo.StopProducerOnDataLossDetected(), kgo.MaxBufferedBytes(MaxRecordBytes),
 		kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
 			conn, err := c.dialBroker(ctx, network, address)
 			if err != nil {

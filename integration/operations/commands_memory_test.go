@@ -71,18 +71,18 @@ func costlyCases() []costlyRecords {
 	}
 	return []costlyRecords{
 		{topic: "large-batch", count: 900, zeros: 1 << 20},
-		{"default-values", "PROTOBUF", lines, 1, append([]byte{0}, bytes.Repeat([]byte("\x0a\x00"), 400_000)...), 0, "48 MiB of memory"},
-		{"nested-any", "PROTOBUF", proto3 + `import "google/protobuf/any.proto"; message E { google.protobuf.Any a = 1; }`, 1, nested, 0, "48 MiB of memory"},
-		{"arrays-of-nulls", "AVRO", arrays, 1, nulls(20_000), 0, "more than 8 MiB"},
-		{"doubling-records", "AVRO", doubled, 1, nil, 0, "more than 8 MiB"},
+		{"default-values", "PROTOBUF", lines, 1, append([]byte{0}, bytes.Repeat([]byte("\x0a\x00"), 400_000)...), 0, "more than 32 MiB"},
+		{"nested-any", "PROTOBUF", proto3 + `import "google/protobuf/any.proto"; message E { google.protobuf.Any a = 1; }`, 1, nested, 0, "100 levels deep"},
+		{"arrays-of-nulls", "AVRO", arrays, 1, nulls(20_000), 0, "more than 32 MiB"},
+		{"doubling-records", "AVRO", doubled, 1, nil, 0, "more than 32 MiB"},
 		{"nested-schema", "PROTOBUF", strings.Repeat("message M{", 200_000) + strings.Repeat("}", 200_000), 1, []byte{0}, 0, "more than 2 MiB"},
 		{"endless-response", "AVRO", "", 1, nil, 0, "more than 2 MiB"},
 		{topic: "large-record", count: 1, zeros: 800 << 20, reason: "only the beginning"},
 		// These are just within the limits.
 		{topic: "largest-records", count: 8, zeros: 32<<20 - 100},
 		{topic: "largest-in-console", count: 20, zeros: 8<<20 - 100},
-		{topic: "largest-avro", kind: "AVRO", schema: arrays, count: 10, value: nulls(400)},
-		{topic: "largest-protobuf", kind: "PROTOBUF", schema: lines, count: 4, value: append([]byte{0}, bytes.Repeat([]byte("\x0a\x00"), 18_000)...)},
+		{topic: "largest-avro", kind: "AVRO", schema: arrays, count: 10, value: nulls(1600)},
+		{topic: "largest-protobuf", kind: "PROTOBUF", schema: lines, count: 4, value: append([]byte{0}, bytes.Repeat([]byte("\x0a\x00"), 62_000)...)},
 		{topic: "largest-schema", kind: "PROTOBUF", schema: proto3 + repeated("message M%d{}", 26_000), count: 1, value: []byte{0}},
 	}
 }

@@ -20,7 +20,7 @@ var errAvroDepth = fmt.Errorf("it is nested more than %d levels deep", maxAvroDe
 // decode prints Avro's JSON encoding, but with the name of a union's branch only where the value does not
 // tell it, and with logical types as numbers and times.
 func (t *avroType) decode(f frame) (json.RawMessage, error) {
-	r := avroReader{in: f.payload, limit: maxGrowthBytes + len(f.payload)}
+	r := avroReader{in: f.payload, limit: jsonLimit(f.payload)}
 	r.steps = r.limit
 	r.value(t, 0)
 	if r.err == nil && len(r.in) > 0 {
@@ -75,8 +75,11 @@ func (r *avroReader) index(count int, of string) (int64, bool) {
 
 // hasRoom fails if n more bytes of JSON would exceed the limit.
 func (r *avroReader) hasRoom(n int) bool {
-	if len(r.out)+n > r.limit || r.steps < 0 {
-		r.fail(fmt.Errorf("its JSON would have more than %d MiB", r.limit>>20))
+	var err error
+	if r.steps < 0 {
+		r.fail(errJSONLimit(r.limit))
+	} else if r.out, err = reserveJSON(r.out, n, r.limit); err != nil {
+		r.fail(err)
 	}
 	return r.err == nil
 }

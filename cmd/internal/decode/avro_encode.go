@@ -16,12 +16,8 @@ import (
 	"github.com/klamm/klamm/cmd/internal/jsontree"
 )
 
-const (
-	// maxInputValues limits the JSON values of a key or value that is encoded.
-	maxInputValues = 2 << 20
-	// maxEncodingSteps also counts defaults, and the branches of unions that were tried in vain.
-	maxEncodingSteps = 4 * maxInputValues
-)
+// maxEncodingSteps counts values, defaults, and the branches of unions that were tried in vain.
+const maxEncodingSteps = 8 << 20
 
 // encoder returns a function that takes what decode prints, and also Avro's own JSON encoding.
 func (t *avroType) encoder(message string) (encodeFunc, error) {
@@ -29,11 +25,14 @@ func (t *avroType) encoder(message string) (encodeFunc, error) {
 		return nil, errOnlyProtobuf
 	}
 	takesText := slices.ContainsFunc(append([]*avroType{t}, t.branches...), func(t *avroType) bool { return t.kind == avroString })
-	return func(out, text []byte) ([]byte, error) {
+	return func(out, text []byte, memory int) ([]byte, error) {
 		var v *jsontree.Value
 		err := checkJSON(text)
 		if err == nil {
-			v, err = jsontree.Parse(string(text), maxInputValues)
+			v, err = jsontree.Parse(string(text), (memory-len(text))/jsontree.ValueBytes)
+		}
+		if errors.Is(err, jsontree.ErrTooManyValues) {
+			err = errEncodingMemory
 		}
 		if err == nil {
 			w := avroWriter{out: out}

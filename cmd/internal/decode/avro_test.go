@@ -65,7 +65,7 @@ func encodeAvro(t *testing.T, schema, text string) (string, error) {
 		t.Fatalf("%s: %v", schema, err)
 	}
 	encode, _ := s.encoder("")
-	data, err := encode(nil, []byte(text))
+	data, err := encode(nil, []byte(text), DefaultEncodingMemory)
 	return string(data), err
 }
 
@@ -156,7 +156,7 @@ func FuzzAvro(f *testing.F) {
 				t.Fatalf("%q is not JSON", text)
 			}
 		}
-		encoded, err := encode(nil, data)
+		encoded, err := encode(nil, data, DefaultEncodingMemory)
 		if err != nil {
 			return
 		}

@@ -45,17 +45,18 @@ func TestWhatWouldExhaustMemoryStaysUndecodedWithTheReason(t *testing.T) {
 	long := strings.Repeat("n", 100_000)
 	nulls := string(binary.AppendVarint(nil, 20_000)) + strings.Repeat("\x80\x40\x00", 20_000) + "\x00"
 	for name, c := range map[string]struct{ kind, schema, data, want string }{
-		"default values":           {"PROTOBUF", proto3 + lines, "\x00" + emptyLines, "48 MiB of memory"},
+		"default values":           {"PROTOBUF", proto3 + lines, "\x00" + emptyLines, "more than 32 MiB"},
 		"nested Any":               {"PROTOBUF", withAny, "\x00" + nested, "100 levels deep"},
-		"Any in two parts":         {"PROTOBUF", withAny + lines, "\x00" + wireField(1, wireField(2, emptyLines)) + wireField(1, wireField(1, "/Order")), "48 MiB of memory"},
-		"long enum symbols":        {"PROTOBUF", proto3 + "message M { repeated E e = 1; } enum E { Z = 0; " + long + " = 1; }", "\x00" + wireField(1, strings.Repeat("\x01", 10_000)), "48 MiB of memory"},
+		"Any in two parts":         {"PROTOBUF", withAny + lines, "\x00" + wireField(1, wireField(2, emptyLines)) + wireField(1, wireField(1, "/Order")), "more than 32 MiB"},
+		"long enum symbols":        {"PROTOBUF", proto3 + "message M { repeated E e = 1; } enum E { Z = 0; " + long + " = 1; }", "\x00" + wireField(1, strings.Repeat("\x01", 10_000)), "more than 32 MiB"},
+		"alternating fields":       {"PROTOBUF", proto3 + "message M { bool a = 1; bool b = 2; }", "\x00" + filled("\x08\x01\x10\x01"), "48 MiB of memory"},
 		"own well-known type":      {"PROTOBUF", proto3 + "package google.protobuf; message Timestamp {}", "\x00", "cannot use the schema"},
 		"nested types":             {"PROTOBUF", strings.Repeat("message M{", 100_000) + strings.Repeat("}", 100_000), "\x00", "100 levels deep"},
 		"many types":               {"PROTOBUF", numbered("message M%d{}", 100_000), "\x00", "48 MiB of memory"},
 		"long package":             {"PROTOBUF", numbered("message M%d{}", 10_000) + "package " + long + ";", "\x00", "48 MiB of memory"},
 		"long name in descriptor":  {"PROTOBUF", base64.StdEncoding.EncodeToString([]byte(wireField(2, long) + strings.Repeat(wireField(4, ""), 10_000))), "\x00", "48 MiB of memory"},
-		"arrays of nulls":          {"AVRO", `{"type":"array","items":{"type":"array","items":"null"}}`, nulls, "more than 8 MiB"},
-		"records that double":      {"AVRO", doubled, "", "more than 8 MiB"},
+		"arrays of nulls":          {"AVRO", `{"type":"array","items":{"type":"array","items":"null"}}`, nulls, "more than 32 MiB"},
+		"records that double":      {"AVRO", doubled, "", "more than 32 MiB"},
 		"a record within itself":   {"AVRO", recordOf("R", `{"name":"r","type":"R"}`), "", "levels deep"},
 		"a schema of many values":  {"AVRO", "[" + strings.Repeat(`[],`, 200_000) + "[]]", "", "150000 values"},
 		"a response without limit": {"AVRO", strings.Repeat(" ", 3<<20), "", "more than 2 MiB"},

@@ -76,9 +76,6 @@ func (d *Decoder) decode(s *schema, f frame) (json.RawMessage, error) {
 // The headers that name a schema.
 const keyHeader, valueHeader = "__key_schema_id", "__value_schema_id"
 
-// maxGrowthBytes limits by how much the JSON of Avro data may exceed its size.
-const maxGrowthBytes = 8 << 20
-
 // clip shortens a reason, which may quote any part of a schema or a record.
 func clip(err error) string {
 	const most = 500

@@ -42,6 +42,7 @@ type Encoder struct {
 type part struct {
 	Choice
 	name, header, topicSubject string
+	memory                     int
 
 	found  bool
 	id     int
@@ -51,8 +52,16 @@ type part struct {
 	byMessage map[string]encodeFunc
 }
 
-// encodeFunc appends the encoding of a text.
-type encodeFunc func(out, text []byte) ([]byte, error)
+// encodeFunc appends the encoding of a text. It fails if that would take more bytes of memory than it is given.
+type encodeFunc func(out, text []byte, memory int) ([]byte, error)
+
+// DefaultEncodingMemory is how many bytes the encoding of a key or value may take, apart from its input.
+const DefaultEncodingMemory = 96 << 20
+
+var errEncodingMemory = errors.New("encoding it would take too much memory; split it, or raise --max-memory")
+
+// SetMemory replaces DefaultEncodingMemory.
+func (e *Encoder) SetMemory(size int) { e.key.memory, e.value.memory = size, size }
 
 // Encoder returns an encoder for a topic, with the decoder's registry. It registers no schema.
 func (d *Decoder) Encoder(ctx context.Context, topic string, key, value Choice) (*Encoder, error) {
@@ -61,6 +70,7 @@ func (d *Decoder) Encoder(ctx context.Context, topic string, key, value Choice) 
 		key:      part{Choice: key, name: "key", header: keyHeader, topicSubject: topic + "-key"},
 		value:    part{Choice: value, name: "value", header: valueHeader, topicSubject: topic + "-value"},
 	}
+	e.SetMemory(DefaultEncodingMemory)
 	err := e.value.find(ctx, e.registry)
 	if err == nil && key != (Choice{}) {
 		err = e.key.find(ctx, e.registry)
@@ -103,7 +113,13 @@ func (p *part) apply(ctx context.Context, registry *registry, r *admin.Record, r
 			return nil, err
 		}
 	}
-	data, err := encode(binary.BigEndian.AppendUint32([]byte{0}, uint32(p.id)), text)
+	data, err := []byte(nil), errEncodingMemory
+	if len(text) <= p.memory/stringCopies {
+		data, err = encode(binary.BigEndian.AppendUint32([]byte{0}, uint32(p.id)), text, p.memory)
+	}
+	if errors.Is(err, errEncodingMemory) {
+		return nil, fmt.Errorf("the %s has %d bytes of JSON, and %w", p.name, len(text), err)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("the %s does not fit schema %d: %s", p.name, p.id, clip(err))
 	}
@@ -193,7 +209,7 @@ func jsonEncoder(message string) (encodeFunc, error) {
 	if message != "" {
 		return nil, errOnlyProtobuf
 	}
-	return func(out, text []byte) ([]byte, error) {
+	return func(out, text []byte, _ int) ([]byte, error) {
 		if err := checkJSON(text); err != nil {
 			return nil, err
 		}
@@ -207,8 +223,8 @@ func checkJSON(text []byte) error {
 	if !utf8.Valid(text) {
 		return errors.New("it is not UTF-8")
 	}
-	if err := json.Unmarshal(text, new(json.RawMessage)); err != nil {
-		return fmt.Errorf("it is not JSON: %w", err)
+	if !json.Valid(text) { // which, unlike Unmarshal, makes no copy
+		return fmt.Errorf("it is not JSON: %w", json.Unmarshal(text, new(json.RawMessage)))
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package decode
 
 import (
+	"bytes"
 	"context"
 	"encoding/base64"
 	"encoding/binary"
@@ -11,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/bufbuild/protocompile"
+	"github.com/bufbuild/protocompile/linker"
 	"github.com/twmb/franz-go/pkg/sr"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
@@ -22,28 +24,6 @@ import (
 
 // maxNesting limits the depth of messages and of their types, as Protobuf's Java library does.
 const maxNesting = 100
-
-// builtinImport returns a file that a registry provides, and that Kafka Connect's schemas
-// therefore import without a reference. protocompile has those of google/protobuf.
-func builtinImport(name string) string {
-	switch name {
-	case "confluent/meta.proto":
-		return `syntax = "proto3"; package confluent; import "google/protobuf/descriptor.proto";
-			message Meta { string doc = 1; map<string, string> params = 2; repeated string tags = 3; }
-			extend google.protobuf.FileOptions { Meta file_meta = 1088; }
-			extend google.protobuf.MessageOptions { Meta message_meta = 1088; }
-			extend google.protobuf.FieldOptions { Meta field_meta = 1088; }
-			extend google.protobuf.EnumOptions { Meta enum_meta = 1088; }
-			extend google.protobuf.EnumValueOptions { Meta enum_value_meta = 1088; }`
-	case "confluent/type/decimal.proto":
-		return `syntax = "proto3"; package confluent.type; message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }`
-	case "google/type/date.proto":
-		return `syntax = "proto3"; package google.type; message Date { int32 year = 1; int32 month = 2; int32 day = 3; }`
-	case "google/type/timeofday.proto":
-		return `syntax = "proto3"; package google.type; message TimeOfDay { int32 hours = 1; int32 minutes = 2; int32 seconds = 3; int32 nanos = 4; }`
-	}
-	return ""
-}
 
 // protobufSchema is a compiled file.
 type protobufSchema struct {
@@ -75,7 +55,7 @@ func compileProtobuf(ctx context.Context, text string, references []reference) (
 	if err != nil {
 		return nil, err
 	}
-	s := protobufSchema{files[0], files.AsResolver()}
+	s := protobufSchema{files[0], linker.ResolverFromFile(files[0])}
 	// The syntax tree, which is most of what was counted, is not kept.
 	return &schema{decode: s.decode, encoder: s.encoder, messageName: s.messageName, messageCount: len(messageTypes(s.file.Messages())), bytes: memory.spent / 2}, nil
 }
@@ -103,18 +83,12 @@ func (s protobufSchema) decode(f frame) (_ json.RawMessage, err error) {
 	if err != nil {
 		return nil, err
 	}
-	message, err := (&budget{types: s.types}).unmarshal(descriptor, payload, 0)
-	if err != nil {
-		return nil, err
+	p := protobufPrinter{types: s.types, limit: jsonLimit(payload)}
+	p.message(descriptor, payload)
+	if p.unknownBytes > 0 {
+		p.fail(fmt.Errorf("%d bytes are not fields of %s", p.unknownBytes, descriptor.FullName()))
 	}
-	if unknown := message.GetUnknown(); len(unknown) > 0 {
-		return nil, fmt.Errorf("%d bytes are not fields of %s", len(unknown), descriptor.FullName())
-	}
-	text, err := protojson.MarshalOptions{Resolver: s.types, EmitDefaultValues: true}.Marshal(message)
-	if err != nil {
-		return nil, err
-	}
-	return decodeJSON(frame{payload: text}) // protojson varies its spaces
+	return p.out, p.err
 }
 
 func (s protobufSchema) messageName(f frame) string {
@@ -158,9 +132,13 @@ func (s protobufSchema) encoder(name string) (encodeFunc, error) {
 			indexes = binary.AppendVarint(indexes, int64(index))
 		}
 	}
-	return func(out, text []byte) (_ []byte, err error) {
+	return func(out, text []byte, memory int) (_ []byte, err error) {
 		defer recoverAs(&err)
 		if err := checkJSON(text); err != nil {
+			return nil, err
+		}
+		estimate := inputBudget{types: s.types, left: memory}
+		if err := estimate.message(all[i], bytes.TrimSpace(text), 0); err != nil {
 			return nil, err
 		}
 		message := dynamicpb.NewMessage(all[i])

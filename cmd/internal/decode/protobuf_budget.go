@@ -10,7 +10,6 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/descriptorpb"
-	"google.golang.org/protobuf/types/dynamicpb"
 )
 
 // The libraries for Protobuf have no limits on memory, so a budget estimates what they would need
@@ -30,11 +29,10 @@ type resolver interface {
 	protoregistry.ExtensionTypeResolver
 }
 
-// budget counts the memory for one record, or for one schema with its references.
+// budget counts the memory for one schema with its references, or for one message that protojson prints.
 type budget struct {
-	spent  int
-	types  resolver
-	sawAny bool
+	spent int
+	types resolver
 }
 
 var (
@@ -51,29 +49,11 @@ func (b *budget) spend(bytes int) error {
 	return nil
 }
 
-// unmarshal parses a message if the budget covers that and its JSON.
-func (b *budget) unmarshal(of protoreflect.MessageDescriptor, data []byte, depth int) (*dynamicpb.Message, error) {
-	b.sawAny = false
-	if err := b.message(of, data, depth); err != nil {
-		return nil, err
-	}
-	message := dynamicpb.NewMessage(of)
-	err := proto.UnmarshalOptions{Resolver: b.types, AllowPartial: depth > 0}.Unmarshal(data, message)
-	if err == nil && b.sawAny {
-		err = b.packedMessages(message, depth)
-	}
-	return message, err
-}
-
-const anyName = "google.protobuf.Any"
-
-// message walks the wire format. It takes the content of an Any as bytes, because the type may
-// come from another occurrence of the field.
+// message walks the wire format. It takes the content of an Any as bytes.
 func (b *budget) message(of protoreflect.MessageDescriptor, data []byte, depth int) error {
 	if depth > maxNesting {
 		return errProtobufDepth
 	}
-	b.sawAny = b.sawAny || of.FullName() == anyName
 	fields, defaults := of.Fields(), 0
 	for i := range fields.Len() {
 		defaults += printedBytes(fields.Get(i), 0)
@@ -85,14 +65,7 @@ func (b *budget) message(of protoreflect.MessageDescriptor, data []byte, depth i
 		if tagSize < 0 || size < 0 {
 			return errProtobufWire
 		}
-		field := fields.ByNumber(number)
-		if field == nil && of.ExtensionRanges().Has(number) {
-			if extension, err := b.types.FindExtensionByNumber(of.FullName(), number); err == nil {
-				field = extension.TypeDescriptor()
-				b.spent += jsonCopies * len(field.FullName())
-			}
-		}
-		err = b.field(field, kind, data[tagSize:tagSize+size], depth)
+		err = b.field(fieldByNumber(of, number, b.types), kind, data[tagSize:tagSize+size], depth)
 		data = data[tagSize+size:]
 	}
 	return err
@@ -153,43 +126,6 @@ func (b *budget) field(field protoreflect.FieldDescriptor, kind protowire.Type, 
 		value = value[size:]
 	}
 	return b.spend(0)
-}
-
-// packedMessages counts the content of every Any, which protojson unmarshals in order to print it.
-func (b *budget) packedMessages(m protoreflect.Message, depth int) (err error) {
-	if of := m.Descriptor(); of.FullName() == anyName {
-		url, value := of.Fields().ByNumber(1), of.Fields().ByNumber(2)
-		if url == nil || value == nil || url.Kind() != protoreflect.StringKind || value.Kind() != protoreflect.BytesKind || url.IsList() || value.IsList() {
-			return errors.New("the schema has its own " + anyName)
-		}
-		content, err := b.types.FindMessageByURL(m.Get(url).String())
-		if err != nil {
-			return nil // protojson reports it, unless the Any is empty
-		}
-		_, err = b.unmarshal(content.Descriptor(), m.Get(value).Bytes(), depth+1)
-		return err
-	}
-	visit := func(v protoreflect.Value) bool {
-		if inner, ok := v.Interface().(protoreflect.Message); ok {
-			err = b.packedMessages(inner, depth+1)
-		}
-		return err == nil
-	}
-	m.Range(func(field protoreflect.FieldDescriptor, v protoreflect.Value) bool {
-		switch {
-		case field.Message() == nil:
-		case field.IsMap():
-			v.Map().Range(func(_ protoreflect.MapKey, v protoreflect.Value) bool { return visit(v) })
-		case field.IsList():
-			for i := 0; i < v.List().Len() && err == nil; i++ {
-				visit(v.List().Get(i))
-			}
-		default:
-			visit(v)
-		}
-		return err == nil
-	})
-	return err
 }
 
 // source counts the text of a schema. Every element gets a full name, so a token also costs the

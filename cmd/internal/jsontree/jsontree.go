@@ -12,6 +12,8 @@ import (
 	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"github.com/klamm/klamm/internal/base/jsonscan"
 )
 
 // Kind is the type of a value.
@@ -69,11 +71,26 @@ func (v *Value) Brief() string {
 // maxDepth is that of encoding/json.
 const maxDepth = 10_000
 
+// ValueBytes is the memory of one value in a tree, apart from its text.
+const ValueBytes = 88
+
+// ErrTooManyValues means that the JSON exceeds the caller's limit.
+var ErrTooManyValues = errors.New("the JSON is too large")
+
 // Parse reads one value that consists of at most maxValues.
 func Parse(text string, maxValues int) (*Value, error) {
-	p := parser{text: text, maxValues: maxValues}
+	return (&parser{text: text, maxValues: maxValues}).parse()
+}
+
+// ParseShallow reads only the outermost level of strict JSON, which the caller has validated. The arrays
+// and objects within it have their Source, but no Items.
+func ParseShallow(text string, maxValues int) (*Value, error) {
+	return (&parser{text: text, maxValues: maxValues, shallow: true}).parse()
+}
+
+func (p *parser) parse() (*Value, error) {
 	v, err := p.value(0)
-	if p.skipSpace(); err == nil && p.at < len(text) {
+	if p.skipSpace(); err == nil && p.at < len(p.text) {
 		return nil, p.expected("the end")
 	}
 	return v, err
@@ -83,6 +100,7 @@ type parser struct {
 	text              string
 	at                int
 	values, maxValues int
+	shallow           bool
 }
 
 func (p *parser) expected(what string) error {
@@ -119,7 +137,7 @@ func (p *parser) take(c byte) bool {
 func (p *parser) value(depth int) (_ *Value, err error) {
 	p.values++
 	if p.values > p.maxValues {
-		return nil, fmt.Errorf("the JSON has more than %d values", p.maxValues)
+		return nil, fmt.Errorf("%w: it has more than %d values", ErrTooManyValues, p.maxValues)
 	}
 	if depth > maxDepth {
 		return nil, fmt.Errorf("the JSON is nested more than %d levels deep", maxDepth)
@@ -160,6 +178,11 @@ func (p *parser) word() (Kind, error) {
 }
 
 func (p *parser) items(v *Value, end byte, depth int) (err error) {
+	if p.shallow && depth > 0 {
+		bracket := p.at - 1
+		p.at = bracket + jsonscan.Length(p.text[bracket:])
+		return nil
+	}
 	for !p.take(end) {
 		if len(v.Items) > 0 && !p.take(',') {
 			return p.expected("a comma or " + string(end))
@@ -202,6 +225,9 @@ func (p *parser) restOfString() (string, error) {
 		if rest[i] == '"' && text.Len() == 0 {
 			return rest[:i], nil
 		}
+		if text.Len() == 0 {
+			text.Grow(contentLength(rest))
+		}
 		text.WriteString(rest[:i])
 		if rest[i] == '"' {
 			return text.String(), nil
@@ -212,6 +238,16 @@ func (p *parser) restOfString() (string, error) {
 		}
 		text.WriteRune(r)
 	}
+}
+
+// contentLength finds the closing quote, so that a long string is allocated only once.
+func contentLength(text string) (length int) {
+	for ; length < len(text) && text[length] != '"'; length++ {
+		if text[length] == '\\' {
+			length++
+		}
+	}
+	return length
 }
 
 // escape reads what follows a backslash.

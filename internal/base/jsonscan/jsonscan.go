@@ -93,3 +93,18 @@ func Unquote(value []byte) []byte {
 	_ = json.Unmarshal(value, &text) // the caller has validated it
 	return []byte(text)
 }
+
+// Compact returns a copy without white space. json.Compact would need a second copy of a string as its input.
+func Compact(text string) []byte {
+	out := make([]byte, 0, len(text))
+	for size := 0; len(text) > 0; text = text[size:] {
+		size = 1
+		if text[0] == '"' {
+			size = Length(text)
+		}
+		if text[0] > ' ' {
+			out = append(out, text[:size]...)
+		}
+	}
+	return out
+}

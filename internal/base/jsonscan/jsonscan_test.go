@@ -13,6 +13,10 @@ func FuzzScanAgreesWithTheStandardLibrary(f *testing.F) {
 	f.Add([]byte(`[ 1e3,"a,b" ,[[]],true]`))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		text = bytes.TrimSpace(text)
+		var compact bytes.Buffer
+		if got := Compact(string(text)); json.Compact(&compact, text) == nil && !bytes.Equal(got, compact.Bytes()) {
+			t.Errorf("got %s, want %s", got, &compact)
+		}
 		var array []json.RawMessage
 		same := func(a []byte, b json.RawMessage) bool { return bytes.Equal(a, b) }
 		got := slices.Collect(Elements(text))

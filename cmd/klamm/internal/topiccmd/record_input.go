@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -25,6 +26,7 @@ type inputFormat struct {
 	separator  []byte
 	headers    []admin.Header
 	tombstones bool
+	memory     produceMemory
 	// encode, if set, applies schemas to a record. Its input is then always text.
 	encode func(context.Context, *admin.Record) error
 	// warn, if set, is called at most once if the lines do not look like records.
@@ -52,7 +54,7 @@ func (f inputFormat) read(ctx context.Context, in io.Reader, records chan<- admi
 	}
 	switch {
 	case f.json:
-		return eachJSONValue(in, func(value []byte, line int) error {
+		return eachJSONValue(in, f.memory.jsonBytes(), func(value []byte, line int) error {
 			r, err := parseEnvelope(value, f.encode != nil)
 			if err == nil {
 				err = send(r)
@@ -148,12 +150,15 @@ func (f inputFormat) readText(in io.Reader, send func(admin.Record) error) error
 	return lines.Err()
 }
 
+// maxInspectedBytes limits a line that is parsed only for a warning.
+const maxInspectedBytes = 16 << 20
+
 // suspicion returns a warning if a line is unlikely to be meant as a value.
 func suspicion(line []byte, number int) string {
 	if text := bytes.TrimSpace(line); string(text) == "{" || string(text) == "[" {
 		return fmt.Sprintf("line %d is only %s, and each line becomes a record; to send formatted JSON as one record, pass --file - or --file PATH", number, text)
 	}
-	if number == 1 && bytes.HasPrefix(line, []byte(`{"topic":`)) {
+	if number == 1 && bytes.HasPrefix(line, []byte(`{"topic":`)) && len(line) <= maxInspectedBytes && json.Valid(line) {
 		if _, err := parseEnvelope(line, false); err == nil {
 			return "the input looks like the output of klamm topic consume --json or kcat -J, and each whole line becomes a value; " +
 				"pass --input json to copy the records, or --input text"

@@ -2,7 +2,7 @@ package topiccmd
 
 import (
 	"bufio"
-	"bytes"
+	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -19,17 +19,19 @@ import (
 	"github.com/klamm/klamm/cmd/internal/jsontree"
 	"github.com/klamm/klamm/cmd/klamm/internal/cli"
 	"github.com/klamm/klamm/internal/base/grammar"
+	"github.com/klamm/klamm/internal/base/jsonscan"
 )
 
 const (
-	// maxJSONBytes limits one record. A JSON string takes up to six bytes for each of its own.
-	maxJSONBytes  = 6 * admin.MaxRecordBytes
-	maxJSONValues = 8 << 20
+	// maxEnvelopeFields limits the members of a record's or a header's object, of which few are valid.
+	maxEnvelopeFields = 1000
+	// maxHeaderValues limits the elements or members of "headers".
+	maxHeaderValues = 1 << 19
 )
 
 // eachJSONValue calls use with each value of the input, or of the arrays in it, and with the line on
-// which it begins.
-func eachJSONValue(in io.Reader, use func(value []byte, line int) error) error {
+// which it begins. The value is valid only during the call.
+func eachJSONValue(in io.Reader, maxBytes int64, use func(value []byte, line int) error) error {
 	buffered := bufio.NewReader(in)
 	start, _ := buffered.Peek(len(cli.ByteOrderMark)) // the decoder meets the error again
 	if cli.IsUTF16(start) || slices.Contains(start, 0) {
@@ -38,12 +40,12 @@ func eachJSONValue(in io.Reader, use func(value []byte, line int) error) error {
 	if string(start) == cli.ByteOrderMark {
 		_, _ = buffered.Discard(len(start)) // they are buffered
 	}
-	lines := &lineCounter{in: buffered}
+	lines := &lineCounter{in: buffered, maxBytes: maxBytes}
 	decoder := json.NewDecoder(lines)
 	for inArray := false; ; {
+		lines.beginValue(decoder.InputOffset())
 		more := decoder.More()
-		line := lines.advance(decoder.InputOffset())
-		var value json.RawMessage
+		var value borrowedJSON
 		var err error
 		if !more || !inArray && nextByte(decoder) == '[' {
 			_, err = decoder.Token()
@@ -54,10 +56,9 @@ func eachJSONValue(in io.Reader, use func(value []byte, line int) error) error {
 		} else {
 			err = decoder.Decode(&value)
 		}
-		if value != nil { // in an array, the decoder had stopped at the comma
-			line = lines.advance(decoder.InputOffset() - int64(len(value)))
-		}
-		switch {
+		switch line := lines.valueLine(); {
+		case errors.Is(err, errLongJSON):
+			return fmt.Errorf("line %d: the record that begins here is longer than %d MiB; split it, or raise --max-memory", line, maxBytes>>20)
 		case err == io.EOF, err == io.ErrUnexpectedEOF:
 			return fmt.Errorf("line %d: the input ends within the JSON that begins here", line)
 		case err != nil:
@@ -68,6 +69,14 @@ func eachJSONValue(in io.Reader, use func(value []byte, line int) error) error {
 			}
 		}
 	}
+}
+
+// borrowedJSON points into the buffer of a json.Decoder until its next read. A json.RawMessage is a copy.
+type borrowedJSON []byte
+
+func (b *borrowedJSON) UnmarshalJSON(text []byte) error {
+	*b = text
+	return nil
 }
 
 // nextByte returns the next buffered byte that is not white space, or zero.
@@ -83,34 +92,57 @@ func nextByte(decoder *json.Decoder) byte {
 	}
 }
 
-// lineCounter finds the lines of offsets in what has been read through it.
+// lineCounter is the input of a json.Decoder. It finds the line on which each value begins, and limits its size.
 type lineCounter struct {
-	in io.Reader
-	// ahead is what has been read from offset on.
+	in       io.Reader
+	maxBytes int64
+	// ahead is the part of the last read from offset on.
 	ahead  []byte
 	offset int64
 	ends   int // of lines before offset
 	last   byte
+
+	start int64 // the offset after the previous value
+	line  int   // of the current value, or 0 until its first byte has been read
 }
 
+var errLongJSON = errors.New("the JSON value is too long")
+
 func (c *lineCounter) Read(p []byte) (int, error) {
-	if len(c.ahead) > maxJSONBytes {
-		return 0, fmt.Errorf("it is longer than %d MiB", maxJSONBytes>>20)
+	const maxReadBytes = 1 << 20
+	// The decoder reads only when the current value goes beyond what it has.
+	c.valueLine()
+	for len(c.ahead) > 0 {
+		c.skipByte()
 	}
-	n, err := c.in.Read(p)
+	if c.offset-c.start > c.maxBytes {
+		return 0, errLongJSON
+	}
+	n, err := c.in.Read(p[:min(len(p), maxReadBytes)])
 	c.ahead = append(c.ahead, p[:n]...)
 	return n, err
 }
 
-// advance returns the line of the first byte at or after an offset that is not white space or a comma.
-func (c *lineCounter) advance(offset int64) int {
-	for ; len(c.ahead) > 0 && (c.offset < offset || c.ahead[0] <= ' ' || c.ahead[0] == ','); c.offset++ {
-		if b := c.ahead[0]; b == '\r' || b == '\n' && c.last != '\r' {
-			c.ends++
+func (c *lineCounter) beginValue(offset int64) { c.start, c.line = offset, 0 }
+
+// valueLine returns the line of the current value's first byte, or the last line if there is none yet.
+func (c *lineCounter) valueLine() int {
+	for c.line == 0 && len(c.ahead) > 0 {
+		if c.offset < c.start || c.ahead[0] <= ' ' || c.ahead[0] == ',' {
+			c.skipByte()
+		} else {
+			c.line = c.ends + 1
 		}
-		c.last, c.ahead = c.ahead[0], c.ahead[1:]
 	}
-	return c.ends + 1
+	return cmp.Or(c.line, c.ends+1)
+}
+
+func (c *lineCounter) skipByte() {
+	if b := c.ahead[0]; b == '\r' || b == '\n' && c.last != '\r' {
+		c.ends++
+	}
+	c.last, c.ahead = c.ahead[0], c.ahead[1:]
+	c.offset++
 }
 
 // parseEnvelope reads a record as klamm topic consume --json, kcat -J or rpk prints it. Only the value
@@ -118,10 +150,8 @@ func (c *lineCounter) advance(offset int64) int {
 // With encoded, a decoded value can take its place.
 func parseEnvelope(text []byte, encoded bool) (admin.Record, error) {
 	r := admin.Record{Partition: -1}
-	v, err := jsontree.Parse(string(text), maxJSONValues)
+	v, err := parseLevel(string(text), maxEnvelopeFields)
 	switch {
-	case errors.Is(err, jsontree.ErrSurrogate):
-		return r, fmt.Errorf(`%w; write bytes that are not UTF-8 as {"base64": "..."}`, err)
 	case err != nil:
 		return r, err
 	case v.Kind != jsontree.Object:
@@ -146,6 +176,18 @@ func parseEnvelope(text []byte, encoded bool) (admin.Record, error) {
 		return r, errors.New(`it has both "value" and "payload"`)
 	}
 	return r, nil
+}
+
+// parseLevel leaves nested arrays and objects unparsed, because a value that is sent as its text needs no tree.
+func parseLevel(text string, maxItems int) (*jsontree.Value, error) {
+	v, err := jsontree.ParseShallow(text, maxItems+1)
+	switch {
+	case errors.Is(err, jsontree.ErrSurrogate):
+		return nil, fmt.Errorf(`%w; write bytes that are not UTF-8 as {"base64": "..."}`, err)
+	case errors.Is(err, jsontree.ErrTooManyValues):
+		return nil, fmt.Errorf("it has more than %d entries", maxItems)
+	}
+	return v, err
 }
 
 func setField(r *admin.Record, name string, field *jsontree.Value) (err error) {
@@ -185,21 +227,25 @@ func setField(r *admin.Record, name string, field *jsontree.Value) (err error) {
 
 // parseBytes reads a key or a value. JSON other than null, a string and {"base64": "..."} stands for its own text.
 func parseBytes(v *jsontree.Value) (admin.Bytes, error) {
-	switch encoded := v.Member("base64"); {
+	var encoded *jsontree.Value
+	if v.Kind == jsontree.Object {
+		if object, err := parseLevel(v.Source, 1); err == nil {
+			encoded = object.Member("base64")
+		}
+	}
+	switch {
 	case v.Kind == jsontree.Null:
 		return nil, nil
 	case v.Kind == jsontree.String:
 		return append(admin.Bytes{}, v.Text...), nil
-	case encoded != nil && len(v.Items) == 1:
+	case encoded != nil:
 		data, err := base64.StdEncoding.DecodeString(encoded.Text)
 		if err != nil || encoded.Kind != jsontree.String {
 			return nil, errors.New(`expected standard base64 with padding, such as {"base64": "AP8="}`)
 		}
 		return data, nil
 	}
-	var compact bytes.Buffer
-	err := json.Compact(&compact, []byte(v.Source))
-	return compact.Bytes(), err
+	return jsonscan.Compact(v.Source), nil
 }
 
 var errHeaders = errors.New(`expected {"NAME": "VALUE"}, [{"key": "NAME", "value": "VALUE"}] or ["NAME", "VALUE"]`)
@@ -208,6 +254,10 @@ func parseHeaders(v *jsontree.Value) (headers []admin.Header, err error) {
 	if v.Kind != jsontree.Null && v.Kind != jsontree.Array && v.Kind != jsontree.Object {
 		return nil, errHeaders
 	}
+	if v, err = parseLevel(v.Source, maxHeaderValues); err != nil {
+		return nil, err
+	}
+	headers = slices.Grow(headers, len(v.Items))
 	for items := v.Items; len(items) > 0 && err == nil; items = items[1:] {
 		var h admin.Header
 		switch item := items[0]; {
@@ -228,6 +278,9 @@ func parseHeaders(v *jsontree.Value) (headers []admin.Header, err error) {
 }
 
 func parseHeader(v *jsontree.Value) (h admin.Header, err error) {
+	if v, err = parseLevel(v.Source, maxEnvelopeFields); err != nil {
+		return h, err
+	}
 	var binaryKey []byte
 	for _, field := range v.Items {
 		switch name := strings.ToLower(field.Name); {

@@ -7,7 +7,6 @@ import (
 	"math"
 	"os"
 	"os/signal"
-	"runtime/debug"
 	"strings"
 	"syscall"
 	"time"
@@ -90,7 +89,7 @@ much memory to decode, is printed as it is, with a warning.`,
 				if err := f.resolveTopics(ctx, c, args); err != nil {
 					return err
 				}
-				defer limitHeap(f.ReadLimit)()
+				defer limitHeap(consumeHeapBytes(f.ReadLimit))()
 				check := truncationCheck{out: cmd.ErrOrStderr(), print: print}
 				unreadable := unreadableCheck{out: cmd.ErrOrStderr(), decoding: f.selection.Decoder != nil}
 				f.selection.OnUnreadable = unreadable.report
@@ -235,13 +234,4 @@ func (f *consumeFlags) consume(ctx context.Context, c *admin.Client, print func(
 		return cli.ExitCode(128 + int(syscall.SIGPIPE)) // what a shell reports for the signal
 	}
 	return err
-}
-
-// limitHeap makes the collector run before large records double the heap, unless GOMEMLIMIT is set.
-func limitHeap(readLimit int) (restore func()) {
-	previous := debug.SetMemoryLimit(-1)
-	if previous == math.MaxInt64 {
-		debug.SetMemoryLimit(64<<20 + 3*int64(max(readLimit, 32<<20)))
-	}
-	return func() { debug.SetMemoryLimit(previous) }
 }

@@ -28,6 +28,7 @@ type produceFlags struct {
 	delimiter, registry    string
 	keySchema, valueSchema decode.Choice
 	encode                 bool
+	maxMemory              string
 }
 
 func newProduceCommand() *cobra.Command {
@@ -86,6 +87,7 @@ the first record that fails, and says how many were acknowledged.`,
 	cmd.Flags().Int32VarP(&f.partition, "partition", "p", 0, "partition of all records (by default, each record's key chooses its partition)")
 	cmd.Flags().BoolVar(&f.repartition, "repartition", false, "with --input json, choose the partitions by key instead of keeping them")
 	cmd.Flags().StringVarP(&f.options.Compression, "compression", "z", "none", "compression of the batches: none, gzip, snappy, lz4 or zstd")
+	cmd.Flags().StringVar(&f.maxMemory, "max-memory", "256MiB", "refuse JSON input that would take more memory than this to parse or encode")
 	return cmd
 }
 
@@ -106,6 +108,11 @@ func (f *produceFlags) parse(cmd *cobra.Command) error {
 		f.format.key = []byte(f.key)
 	case f.separator != "":
 		f.format.separator = []byte(grammar.Escapes(f.separator))
+	}
+	memory, err := grammar.Size(f.maxMemory)
+	f.format.memory = produceMemory(memory)
+	if err != nil || f.format.memory < defaultProduceMemory {
+		return cli.Usagef("--max-memory %s: expected a size of at least 256MiB", f.maxMemory)
 	}
 	if given("partition") {
 		f.options.Partition = &f.partition
@@ -155,6 +162,7 @@ func (f *produceFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cli
 		configs, _ := c.Configs(ctx, admin.TopicResource(f.options.Topic)) // the principal may be allowed only to write
 		warnOfAppendTime(cmd.ErrOrStderr(), configs)
 	}
+	defer limitHeap(f.format.memory.heapBytes())()
 	count, err := f.format.produce(ctx, c, f.options, cmd.InOrStdin())
 	if err != nil && count > 0 {
 		return fmt.Errorf("%w; %d record(s) were produced", err, count)
@@ -177,6 +185,7 @@ func (f *produceFlags) loadEncoder(ctx context.Context, cmd *cobra.Command) erro
 		return cli.Usagef("encoding needs --schema-registry, or %s in the profile", decode.URLKey)
 	}
 	encoder, err := decoder.Encoder(ctx, f.options.Topic, f.keySchema, f.valueSchema)
+	encoder.SetMemory(f.format.memory.encodingBytes())
 	f.format.encode = encoder.Encode
 	return err
 }
@@ -192,8 +201,8 @@ func warnOfAppendTime(w io.Writer, configs []admin.ConfigEntry) {
 func (f inputFormat) produce(ctx context.Context, c *admin.Client, options admin.ProduceOptions, in io.Reader) (int64, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	// The buffer lets the reader run ahead; it waits when the buffer is full.
-	records, read := make(chan admin.Record, 16), make(chan error, 1)
+	// The records have no buffer, because each may be as large as admin.MaxRecordBytes.
+	records, read := make(chan admin.Record), make(chan error, 1)
 	// A read of standard input cannot be interrupted. After an error it ends with the process.
 	go func() {
 		defer close(records)
