@@ -240,8 +240,7 @@ func searchForm(q query) g.Node {
 	filters := q.recordFilters()
 	filters = append(filters, "")[:min(len(filters)+1, maxFilters)]
 	tail := q.with("live", choose(q.Has("live"), "", "1"), "before", "", "until", "")
-	where := el("input", attrs("type", "search", "name", "where", "value", q.Get("where"),
-		"aria-label", "Condition on fields", "placeholder", "Fields, such as value.total > 100"))
+	where := q.field("Where", "where", "fields match, as in value.total > 100")
 	return q.form([]string{"name"},
 		el("div.line.filters", g.Map(filters, func(text string) g.Node {
 			return el("input", attrs("type", "search", "name", "q", "value", text, "aria-label", "Filter",

@@ -31,8 +31,8 @@ func (t *avroType) encoder(message string) (encodeFunc, error) {
 		if err == nil {
 			v, err = jsontree.Parse(string(text), (memory-len(text))/jsontree.ValueBytes)
 		}
-		if errors.Is(err, jsontree.ErrTooManyValues) {
-			err = errEncodingMemory
+		if errors.Is(err, jsontree.ErrTooManyValues) && t.kind != avroString {
+			return nil, errEncodingMemory
 		}
 		if err == nil {
 			w := avroWriter{out: out}

@@ -53,7 +53,8 @@ func (f recordFormat) writer(w *bufio.Writer, asJSON, terminal bool) (func(*admi
 		encoder := json.NewEncoder(w)
 		encoder.SetEscapeHTML(false)
 		return func(r *admin.Record) error {
-			if size := len(r.Key) + len(r.Value) + headersSize(r.Headers); size > pieceBytes {
+			size := len(r.Key) + len(r.Value) + len(r.DecodedKey) + len(r.DecodedValue) + headersSize(r.Headers)
+			if size > pieceBytes {
 				return writeLargeJSON(w, r)
 			}
 			return encoder.Encode(r)
