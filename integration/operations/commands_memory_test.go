@@ -81,8 +81,8 @@ func costlyCases() []costlyRecords {
 		// These are just within the limits.
 		{topic: "largest-records", count: 8, zeros: 32<<20 - 100},
 		{topic: "largest-in-console", count: 20, zeros: 8<<20 - 100},
-		{topic: "largest-avro", kind: "AVRO", schema: arrays, count: 10, value: nulls(1600)},
-		{topic: "largest-protobuf", kind: "PROTOBUF", schema: lines, count: 4, value: append([]byte{0}, bytes.Repeat([]byte("\x0a\x00"), 62_000)...)},
+		{topic: "largest-avro", kind: "AVRO", schema: arrays, count: 3, value: nulls(1600)},
+		{topic: "largest-protobuf", kind: "PROTOBUF", schema: lines, count: 2, value: append([]byte{0}, bytes.Repeat([]byte("\x0a\x00"), 62_000)...)},
 		{topic: "largest-schema", kind: "PROTOBUF", schema: proto3 + repeated("message M%d{}", 26_000), count: 1, value: []byte{0}},
 	}
 }

@@ -173,12 +173,33 @@ type lineSplitter struct {
 	delimiter []byte // replaces the ends of lines
 	begun     bool
 	end       byte // zero until it is known
+	searched  int  // how many bytes of the current line are known not to end it
 }
 
 // crLookahead is how far a first line that ends in CR is checked for an LF.
 const crLookahead = 1 << 20
 
+// split is a bufio.SplitFunc. A pipe delivers a long line in small pieces, and searching all of
+// the line after each piece would take quadratic time.
 func (s *lineSplitter) split(data []byte, atEOF bool) (advance int, line []byte, err error) {
+	if atEOF || s.searched < crLookahead || s.mayEndLine(data[s.searched-1:]) {
+		advance, line, err = s.findLine(data, atEOF)
+	}
+	s.searched = len(data)
+	if advance > 0 {
+		s.searched = 0
+	}
+	return advance, line, err
+}
+
+func (s *lineSplitter) mayEndLine(piece []byte) bool {
+	if s.delimiter != nil {
+		return bytes.IndexByte(piece, s.delimiter[len(s.delimiter)-1]) >= 0
+	}
+	return bytes.ContainsAny(piece, "\r\n")
+}
+
+func (s *lineSplitter) findLine(data []byte, atEOF bool) (advance int, line []byte, err error) {
 	if !s.begun {
 		if len(data) < 1<<10 && !atEOF && !slices.Contains(data, '\n') {
 			return 0, nil, nil
@@ -187,7 +208,7 @@ func (s *lineSplitter) split(data []byte, atEOF bool) (advance int, line []byte,
 			return 0, nil, cli.ErrUTF16
 		}
 		if rest, ok := bytes.CutPrefix(data, []byte(cli.ByteOrderMark)); ok {
-			advance, line, err = s.split(rest, atEOF)
+			advance, line, err = s.findLine(rest, atEOF)
 			return advance + len(data) - len(rest), line, err
 		}
 	}

@@ -190,3 +190,30 @@ func FuzzRecordInput(f *testing.F) {
 		}
 	})
 }
+
+func TestLengthOfAJSONRecordFollowsTheMemoryLimit(t *testing.T) {
+	input := strings.Repeat(`{"value":1}`+"\n", 1000) + `{"value":[` + strings.Repeat("1,\n", 10_000) + "1]}\nnull"
+	for memory, want := range map[produceMemory]string{
+		16 << 10: "line 1001: the record that begins here is longer",
+		1 << 20:  "line 11002: null is not a record",
+	} {
+		_, err := readRecords(t, inputFormat{json: true, memory: memory}, strings.NewReader(input))
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("with %d bytes: got %v, want %q", memory, err, want)
+		}
+	}
+}
+
+func TestLongLinesAreSplitBeforeTheInputEnds(t *testing.T) {
+	long := strings.Repeat("x", crLookahead+10)
+	for end, delimiter := range map[string][]byte{"\n": nil, "\r": nil, "\r\n": nil, "--": []byte("--")} {
+		s, data := lineSplitter{delimiter: delimiter}, []byte(long+end+"y")
+		var line []byte
+		for size := crLookahead; size <= len(data) && line == nil; size++ {
+			_, line, _ = s.split(data[:size], false)
+		}
+		if string(line) != long {
+			t.Errorf("with %q, the line has %d bytes, want %d", end, len(line), len(long))
+		}
+	}
+}

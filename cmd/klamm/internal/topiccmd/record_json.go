@@ -42,10 +42,11 @@ func eachJSONValue(in io.Reader, maxBytes int64, use func(value []byte, line int
 	}
 	lines := &lineCounter{in: buffered, maxBytes: maxBytes}
 	decoder := json.NewDecoder(lines)
+	var useErr error
+	visit := jsonVisitor(func(value []byte) { useErr = use(value, lines.valueLine()) })
 	for inArray := false; ; {
 		lines.beginValue(decoder.InputOffset())
 		more := decoder.More()
-		var value borrowedJSON
 		var err error
 		if !more || !inArray && nextByte(decoder) == '[' {
 			_, err = decoder.Token()
@@ -54,7 +55,7 @@ func eachJSONValue(in io.Reader, maxBytes int64, use func(value []byte, line int
 			}
 			inArray = more
 		} else {
-			err = decoder.Decode(&value)
+			err = decoder.Decode(&visit)
 		}
 		switch line := lines.valueLine(); {
 		case errors.Is(err, errLongJSON):
@@ -63,19 +64,17 @@ func eachJSONValue(in io.Reader, maxBytes int64, use func(value []byte, line int
 			return fmt.Errorf("line %d: the input ends within the JSON that begins here", line)
 		case err != nil:
 			return fmt.Errorf("line %d: the record that begins here is not JSON: %w", line, err)
-		case value != nil:
-			if err := use(value, line); err != nil {
-				return err
-			}
+		case useErr != nil:
+			return useErr
 		}
 	}
 }
 
-// borrowedJSON points into the buffer of a json.Decoder until its next read. A json.RawMessage is a copy.
-type borrowedJSON []byte
+// jsonVisitor sees a value within the buffer of a json.Decoder. A json.RawMessage would be a copy.
+type jsonVisitor func(value []byte)
 
-func (b *borrowedJSON) UnmarshalJSON(text []byte) error {
-	*b = text
+func (visit *jsonVisitor) UnmarshalJSON(value []byte) error {
+	(*visit)(value)
 	return nil
 }
 
