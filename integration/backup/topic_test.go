@@ -58,7 +58,7 @@ func TestRefusalNamesTheTimeOfATopicThatWasCreatedAgain(t *testing.T) {
 	s.run(0, "topic delete orders --yes")
 	s.run(0, "topic create orders -p 1")
 	s.awaitPoint()
-	refusal := s.run(1, "restore $C --topic orders --yes", "never overwrites a topic", `an earlier topic "orders"`)
+	_, refusal := clustertest.Expect(t, "", s.args("restore $C --topic orders --yes"), 1, "never overwrites a topic", `an earlier topic "orders"`)
 	s.run(0, "restore $C --topic orders --as old --yes "+regexp.MustCompile(`--at [\w:.-]+Z`).FindString(refusal))
 	check.Equal(t, "records", s.records("old"), "0:a")
 }

@@ -182,7 +182,7 @@ func upgradeKRaft(w *harness.World) {
 func quorumVoters(t *testing.T, advice string) string {
 	t.Helper()
 	_, after, ok := strings.Cut(advice, "controller.quorum.voters=")
-	value, _, _ := strings.Cut(after, ",")
+	value, _, _ := strings.Cut(after, "\n")
 	if !ok {
 		t.Fatalf("no voters in:\n%s", advice)
 	}

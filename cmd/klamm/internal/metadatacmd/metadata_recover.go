@@ -174,6 +174,6 @@ func printRecovered(w io.Writer, p *offline.RecoveryPlan) {
 	for _, path := range p.Backups {
 		fmt.Fprintln(w, " ", path)
 	}
-	fmt.Fprintf(w, "\nA node whose file lacks klamm.quorum.controllers now needs %s.\n", p.Setting)
+	fmt.Fprintf(w, "\nA node whose file lacks klamm.quorum.controllers now needs this line:\n  %s\n", p.Setting)
 	fmt.Fprintln(w, "For the next steps, see klamm manual docs/operate/runbook.md#a-lost-quorum")
 }
