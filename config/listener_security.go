@@ -98,3 +98,19 @@ func (c *Config) configuredListeners() []string {
 	}
 	return names
 }
+
+// ClientProperties returns the properties with which a client logs in to a listener as the node does.
+// mechanismKey is the node's key for the SASL mechanism, such as sasl.mechanism.controller.protocol.
+func (c *Config) ClientProperties(listener Listener, mechanismKey string) map[string]string {
+	properties := SecuritySettings(listener, c.Static, nil)
+	properties["security.protocol"] = listener.Protocol
+	if mechanism := strings.TrimSpace(properties[mechanismKey]); mechanism != "" {
+		properties["sasl.mechanism"] = mechanism
+		for key, value := range maps.Clone(properties) {
+			if base, ok := strings.CutPrefix(key, strings.ToLower(mechanism)+"."); ok {
+				properties[base] = value
+			}
+		}
+	}
+	return properties
+}

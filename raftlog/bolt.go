@@ -94,8 +94,8 @@ func openBolt(dir string) (*raftboltdb.BoltStore, error) {
 
 // damagedBolt returns the error for an unusable store, with advice for the operator.
 func damagedBolt(path string, err error) error {
-	return fmt.Errorf("%s is damaged: %w: restore its directory from a copy, or, if other controllers "+
-		"hold the metadata, format it again", path, err)
+	return fmt.Errorf("%s is damaged: %w: if other controllers hold the metadata, see "+
+		"docs/operate/runbook.md#a-lost-metadata-log; on the only voter, run klamm metadata recover", path, err)
 }
 
 // compactBolt copies the live pages into a new file if at least half of the pages are free, because

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"path/filepath"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/klamm/klamm/internal/logfile/sidefile"
+	"github.com/klamm/klamm/internal/node/kept"
 	"github.com/klamm/klamm/metadata/inspect"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -27,6 +29,8 @@ type Recovery struct {
 	best     *survivor
 	unlocks  []func()
 	listener *record.VoterEndpoint // of the chosen node; nil unless the caller gave one
+	// laterCopies are the kept copies of metadata logs that end after best.
+	laterCopies []string
 }
 
 // survivor is the directory of a surviving node.
@@ -83,7 +87,27 @@ func OpenRecovery(paths []string, listener string) (_ *Recovery, err error) {
 		r.nodes = append(r.nodes, &survivor{path, q})
 	}
 	r.best = slices.MaxFunc(r.nodes, compareSurvivors)
+	if err := r.findLaterCopies(); err != nil {
+		return nil, err
+	}
 	return r, nil
+}
+
+func (r *Recovery) findLaterCopies() error {
+	for _, n := range r.nodes {
+		copies, err := kept.List(filepath.Dir(n.q.Dir))
+		if err != nil {
+			return err
+		}
+		for _, c := range copies {
+			// A copy may have been set aside because it is corrupt.
+			q, err := inspect.LoadHeldQuorum(c.Path)
+			if err == nil && cmp.Or(cmp.Compare(q.LastEpoch, r.best.q.LastEpoch), cmp.Compare(q.EndOffset, r.best.q.EndOffset)) > 0 {
+				r.laterCopies = append(r.laterCopies, c.Path)
+			}
+		}
+	}
+	return nil
 }
 
 // Close unlocks the directories.
@@ -158,22 +182,37 @@ func (l *survivor) voters() []protocol.NodeID {
 	return l.q.Voters
 }
 
+// isReplacement reports whether a directory has only the node ID of a voter, as after a new disk or a reset.
+func (r *Recovery) isReplacement(n *survivor) bool {
+	return slices.ContainsFunc(r.best.q.Members, func(m record.Voter) bool {
+		return m.ID == n.q.Meta.NodeID && m.DirectoryID != protocol.ZeroUUID && m.DirectoryID != n.q.Meta.DirectoryID
+	})
+}
+
+// hasLostStore reports whether the node cannot start, because its Raft store is damaged or gone.
+func (l *survivor) hasLostStore() bool {
+	hadStore, _ := sidefile.RaftMark.Exists(vfs.OS(), l.q.Dir) // the directory has just been read
+	return l.q.Store == nil && (hadStore || !errors.Is(l.q.StoreErr, fs.ErrNotExist))
+}
+
 // Check returns an error if a recovery is not needed or not possible.
 func (r *Recovery) Check() error {
 	best := r.best
 	voters := best.voters()
 	whole := 0
 	for _, n := range r.nodes {
-		if n.q.Store != nil && slices.Contains(voters, n.q.Meta.NodeID) {
+		if n.q.Store != nil && slices.Contains(voters, n.q.Meta.NodeID) && !r.isReplacement(n) {
 			whole++
 		}
 	}
 	switch {
-	case slices.Equal(voters, []protocol.NodeID{best.q.Meta.NodeID}):
+	case slices.Equal(voters, []protocol.NodeID{best.q.Meta.NodeID}) && !best.hasLostStore():
 		return fmt.Errorf("%s is the only voter already: start its node", best)
 	case len(voters) > 1 && whole > len(voters)/2:
 		return fmt.Errorf("%d of the voters %s are here, a majority: nothing is lost, start their nodes. "+
 			"If some cannot be started, leave out their directories", whole, JoinIDs(voters, ", "))
+	case best.q.EndOffset == 0 && len(r.laterCopies) > 0:
+		return errors.New("only kept copies have metadata; see docs/reference/quorum.md#undo-a-metadata-reset")
 	case best.q.EndOffset == 0:
 		return errors.New("there is no metadata to recover: format the nodes again")
 	case best.q.Dynamic && best.self(r.listener) == nil:

@@ -16,6 +16,8 @@ type RecoveryPlan struct {
 	Directories []Survivor `json:"directories"`
 	// Chosen has the longest log.
 	Chosen Survivor `json:"chosen"`
+	// LaterCopies are kept copies of metadata logs that end after it. A recovery does not use them.
+	LaterCopies []string `json:"laterCopies,omitempty"`
 	// Voters are those of the old quorum, and Missing those of them without a directory here.
 	Voters  []protocol.NodeID `json:"voters"`
 	Missing []protocol.NodeID `json:"missingVoters"`
@@ -58,13 +60,13 @@ func (r *Recovery) Plan() *RecoveryPlan {
 	best := r.best
 	p := &RecoveryPlan{
 		ClusterID: best.q.Meta.ClusterID, Chosen: best.describe(), Uncommitted: best.q.Unapplied, Epoch: int32(r.epoch()), Dynamic: best.q.Dynamic,
-		Voters: append([]protocol.NodeID{}, best.voters()...), Missing: []protocol.NodeID{}, Backups: []string{},
+		Voters: append([]protocol.NodeID{}, best.voters()...), Missing: []protocol.NodeID{}, Backups: []string{}, LaterCopies: r.laterCopies,
 	}
 	for _, n := range r.nodes {
 		p.Directories = append(p.Directories, n.describe())
 	}
 	for _, id := range p.Voters {
-		if !slices.ContainsFunc(r.nodes, func(n *survivor) bool { return n.q.Meta.NodeID == id }) {
+		if !slices.ContainsFunc(r.nodes, func(n *survivor) bool { return n.q.Meta.NodeID == id && !r.isReplacement(n) }) {
 			p.Missing = append(p.Missing, id)
 		}
 	}

@@ -10,9 +10,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/config"
-	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/internal/node/kept"
-	"github.com/klamm/klamm/metadata/inspect"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
 	"github.com/klamm/klamm/storage/vfs"
@@ -37,10 +35,19 @@ type MetadataReset struct {
 	unlocks []func()
 }
 
+// MetadataResetOptions configure OpenMetadataReset.
+type MetadataResetOptions struct {
+	// NewDisk confirms that an empty log directory is a new disk, and not the mount point of one with replicas.
+	NewDisk bool
+}
+
 // OpenMetadataReset locks a node's directories until Close, and checks that it can rejoin its quorum. It changes nothing.
-func OpenMetadataReset(cfg *config.Config) (*MetadataReset, error) {
+func OpenMetadataReset(cfg *config.Config, o MetadataResetOptions) (*MetadataReset, error) {
 	r := &MetadataReset{Node: cfg.Node.ID, Directory: cfg.Dirs.Metadata, NeedsVote: cfg.Node.IsController && len(cfg.Quorum.Controllers) == 0, cfg: cfg}
 	err := r.lockDirs()
+	if err == nil && r.Formats && !o.NewDisk && cfg.Node.IsBroker && slices.Contains(cfg.Dirs.Log, r.Directory) {
+		err = fmt.Errorf("%s is empty, but is a directory for replicas too; mount its disk, or if that is lost with its replicas, add --new-disk", r.Directory)
+	}
 	if err == nil && cfg.Node.IsController {
 		err = r.checkQuorum()
 	}
@@ -107,9 +114,9 @@ func checkOwner(dir string) error {
 
 func (r *MetadataReset) checkQuorum() error {
 	switch {
-	case isWholeQuorum(r.cfg) || r.isOnlyVoter():
+	case isWholeQuorum(r.cfg):
 		return fmt.Errorf("node %d is the only voter, so no other controller can give it the metadata; "+
-			"start it, or if its log is lost, see docs/reference/snapshots.md#recover-from-a-broker", r.Node)
+			"if only its raft.db is damaged, run klamm metadata recover; if its log is lost, see docs/reference/snapshots.md#recover-from-a-broker", r.Node)
 	case len(r.cfg.Quorum.Voters) > 0:
 		return invalidf("%s has controller.quorum.voters, and a static quorum cannot replace a voter. Run klamm feature upgrade kraft.version=1, "+
 			"replace that key by controller.quorum.bootstrap.servers with the voters' addresses, and run this command again", r.cfg.File)
@@ -117,14 +124,7 @@ func (r *MetadataReset) checkQuorum() error {
 	return nil
 }
 
-// isOnlyVoter recognizes the node from which a quorum was just recovered. One that has found a second quorum may join that.
-func (r *MetadataReset) isOnlyVoter() bool {
-	q, err := inspect.LoadHeldQuorum(r.Directory)
-	isSplit, _ := sidefile.Split.Exists(vfs.OS(), filepath.Join(r.Directory, MetadataLogDir))
-	return err == nil && !isSplit && slices.Equal((&survivor{q: q}).voters(), []protocol.NodeID{r.Node})
-}
-
-// Apply does the reset. After an interruption, it can be done again.
+// Apply does the reset. The caller must have seen that the quorum works. After an interruption, it can be done again.
 func (r *MetadataReset) Apply() error {
 	fsys, now, isController := vfs.OS(), time.Now(), r.cfg.Node.IsController
 	plan, err := newFormatPlan(r.cfg, FormatOptions{ClusterID: r.ClusterID, NoInitialControllers: true})

@@ -3,6 +3,7 @@ package offline
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/klamm/klamm/protocol"
@@ -12,7 +13,7 @@ const dynamicThree = "controller.quorum.bootstrap.servers=one:9093,two:9093,thre
 
 func (n node) resetMetadata() *MetadataReset {
 	n.t.Helper()
-	r, err := OpenMetadataReset(n.Config)
+	r, err := OpenMetadataReset(n.Config, MetadataResetOptions{})
 	must(n.t, err)
 	defer r.Close()
 	must(n.t, r.Apply())
@@ -63,7 +64,31 @@ func TestMetadataResetRefusesANodeThatCouldNotRejoin(t *testing.T) {
 		"no directory of the node is formatted":  newNode(t, dynamicThree),
 		"belongs to node 1":                      newNode(t, threeVoters).format(FormatOptions{}).with(brokerOnly),
 	} {
-		_, err := OpenMetadataReset(n.Config)
+		_, err := OpenMetadataReset(n.Config, MetadataResetOptions{})
 		wantError(t, err, want)
+	}
+}
+
+func TestMetadataResetDoesNotFormatAnUnmountedDiskWithReplicas(t *testing.T) {
+	n := newNode(t, dynamicThree+" log.dirs=ROOT/a,ROOT/b").format(FormatOptions{NoInitialControllers: true})
+	must(t, os.RemoveAll(n.Dirs.Metadata))
+	_, err := OpenMetadataReset(n.Config, MetadataResetOptions{})
+	wantError(t, err, "--new-disk")
+	r, err := OpenMetadataReset(n.Config, MetadataResetOptions{NewDisk: true})
+	must(t, err)
+	defer r.Close()
+	must(t, r.Apply())
+	must(t, CheckStart(n.Config, Invocation{}))
+}
+
+func TestRecoveryCountsAResetVoterAsMissingAndNamesItsCopy(t *testing.T) {
+	stale, reset := newSurvivor(t, true, 3, 5, 1), newSurvivor(t, true, 1, 5, 4).withRaftStore().with(dynamicThree)
+	keptCopy := reset.resetMetadata().KeptCopy
+	_, err := recoverFrom("", reset)
+	wantError(t, err, "only kept copies have metadata")
+	p, err := recoverFrom("", stale, reset)
+	must(t, err)
+	if !slices.Equal(p.Missing, []protocol.NodeID{1, 2}) || !slices.Equal(p.LaterCopies, []string{keptCopy}) {
+		t.Errorf("got the missing voters %v and the later copies %v", p.Missing, p.LaterCopies)
 	}
 }

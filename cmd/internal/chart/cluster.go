@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"net"
 	"os"
 	"slices"
@@ -96,28 +95,13 @@ func (h *Hook) addresses(pods []pod, serves func(member) bool, port int) (all []
 }
 
 func (h *Hook) with(cfg admin.Config, listener config.Listener, mechanismKey string, do func(*admin.Client) error) error {
-	cfg.Properties, cfg.KafkaOpts = clientProperties(h.Node, listener, mechanismKey), h.KafkaOpts
+	cfg.Properties, cfg.KafkaOpts = h.Node.ClientProperties(listener, mechanismKey), h.KafkaOpts
 	c, err := admin.New(cfg)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
 	return do(c)
-}
-
-// clientProperties returns the properties with which a client logs in to a listener as a node does.
-func clientProperties(node *config.Config, listener config.Listener, mechanismKey string) map[string]string {
-	properties := config.SecuritySettings(listener, node.Static, nil)
-	properties["security.protocol"] = listener.Protocol
-	if mechanism := strings.TrimSpace(properties[mechanismKey]); mechanism != "" {
-		properties["sasl.mechanism"] = mechanism
-		for key, value := range maps.Clone(properties) {
-			if base, ok := strings.CutPrefix(key, strings.ToLower(mechanism)+"."); ok {
-				properties[base] = value
-			}
-		}
-	}
-	return properties
 }
 
 // passwords reads the users' passwords. A final line break is not part of one.

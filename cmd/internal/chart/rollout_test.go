@@ -129,7 +129,7 @@ func TestHooksLogInAsANodeDoes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := clientProperties(node, node.Listeners.Broker[0], "sasl.mechanism.inter.broker.protocol")
+	got := node.ClientProperties(node.Listeners.Broker[0], "sasl.mechanism.inter.broker.protocol")
 	if got["security.protocol"] != "SASL_PLAINTEXT" || got["sasl.mechanism"] != "PLAIN" || got["sasl.jaas.config"] != login {
 		t.Errorf("got %v", got)
 	}

@@ -143,6 +143,9 @@ func printSurvivors(w io.Writer, p *offline.RecoveryPlan) {
 		}
 	}
 	fmt.Fprintf(w, "\nThe longest is %s.\n", p.Chosen)
+	for _, path := range p.LaterCopies {
+		fmt.Fprintf(w, "The kept copy %s has later metadata. To use it, see klamm manual docs/reference/quorum.md#undo-a-metadata-reset\n", path)
+	}
 }
 
 func lastWritten(s offline.Survivor) string {

@@ -70,7 +70,8 @@ func (g *splitGuard) check(ctx context.Context) error {
 			recorded := sidefile.Split.Replace(vfs.OS(), g.Metadata.Dir, []byte(addr+"\n"))
 			return errors.Join(recorded, fmt.Errorf("node %d is the only voter of its quorum, but bootstrap server %s belongs to another quorum of cluster %s, led by node %d. "+
 				"Serving would split the cluster. Only one node may be formatted with --standalone: to join the other quorum, "+
-				"format empty directories for this node with --no-initial-controllers (docs/reference/quorum.md#when-a-node-refuses-to-start)",
+				"format empty directories for this node with --no-initial-controllers (docs/reference/quorum.md#when-a-node-refuses-to-start). "+
+				"If both were recovered from one cluster, klamm storage reset-metadata keeps this node's replicas",
 				g.Config.Node.ID, addr, g.ClusterID, other.LeaderID))
 		})
 	}
