@@ -98,11 +98,21 @@ func (c *Client) Health(ctx context.Context) (*Health, error) {
 	})
 }
 
+// voteGrace is how long AwaitHealth waits for a controller without a vote. That is only a warning, but a
+// replaced voter is about to add itself, and a script that went on could stop one of the remaining two.
+const voteGrace = 10 * time.Second
+
 // AwaitHealth repeats Health until the cluster is healthy or the limit has passed, and returns
 // the last result. It outlasts an outage, but not a refused login.
 func (c *Client) AwaitHealth(ctx context.Context, limit time.Duration) (*Health, error) {
-	return repeat(ctx, limit, func() (*Health, error) { return c.Health(ctx) },
-		func(h *Health, err error) bool { return isFinal(err) || err == nil && h.Healthy })
+	lastUnhealthy := time.Now()
+	return repeat(ctx, limit, func() (*Health, error) { return c.Health(ctx) }, func(h *Health, err error) bool {
+		if err != nil || !h.Healthy {
+			lastUnhealthy = time.Now()
+			return isFinal(err)
+		}
+		return !h.hasControllerWithoutVote() || time.Since(lastUnhealthy) >= voteGrace
+	})
 }
 
 func (h *Health) add(p Problem) {

@@ -37,10 +37,13 @@ func (h *Health) checkVoters() {
 		}
 	}
 	// The vote for such a controller is the remedy for both.
-	explained := slices.ContainsFunc(h.Details, func(p Problem) bool { return p.Kind == problem.ControllerWithoutVote })
-	if len(h.Quorum.Voters)%2 == 0 && !explained {
+	if len(h.Quorum.Voters)%2 == 0 && !h.hasControllerWithoutVote() {
 		h.add(problem.EvenQuorum(len(h.Quorum.Voters)))
 	}
+}
+
+func (h *Health) hasControllerWithoutVote() bool {
+	return slices.ContainsFunc(h.Details, func(p Problem) bool { return p.Kind == problem.ControllerWithoutVote })
 }
 
 // addLaggingVoter gives a voter whose broker is down the message of that, so that the node has one entry.
