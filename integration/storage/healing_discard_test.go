@@ -53,6 +53,7 @@ func TestHealingCommandDiscardsWithoutABrokerThatIsGivenUp(t *testing.T) {
 	damage(w, 1, values[2])
 	awaitMetric(w, 1, damaged, 1)
 	expectCommand(w, "partition discard-damage t --yes --without-broker 3", false, "add --without-broker 2")
+	expectCommand(w, "partition discard-damage t --dry-run --without-broker 2", true, "broker(s) 2 may still have")
 	expectCommand(w, "partition discard-damage --all --yes --without-broker 2", true, "1 replica(s)")
 	w.MustHave(topic, slices.Concat(values[:2], values[3:]))
 }

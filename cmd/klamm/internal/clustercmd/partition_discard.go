@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -85,10 +86,17 @@ func printDiscardPlan(w io.Writer, plan admin.DiscardPlan) error {
 		return err
 	}
 	t := cli.NewTable(w, "PARTITION", "BROKER", "LOST OFFSETS")
+	var unasked []int32
 	for _, r := range plan.Replicas {
+		unasked = append(unasked, r.WithoutBrokers...)
 		for _, offsets := range r.Ranges {
 			t.Row(fmt.Sprintf("%s-%d", r.Topic, r.Partition), r.Broker, offsets.String())
 		}
+	}
+	if len(unasked) > 0 {
+		slices.Sort(unasked)
+		t.Notes("warning", []string{"broker(s) " + cli.FormatIDs(slices.Compact(unasked)) +
+			" may still have these records, so the replicas will differ if they return with their disks"})
 	}
 	return t.Flush()
 }
