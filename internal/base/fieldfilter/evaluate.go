@@ -43,6 +43,8 @@ func (p *Part) isJSON() bool {
 	return p.valid
 }
 
+func (p *Part) isJSONString() bool { return p.isJSON() && bytes.TrimSpace(p.Data)[0] == '"' }
+
 // Condition is a parsed condition. It is safe for concurrent use.
 type Condition struct{ root predicate }
 
@@ -103,6 +105,8 @@ func (c *comparison) evaluate(r *record) Result {
 		return ResultOf(c.operator == notEqual)
 	case part.Encoded:
 		return Unknown
+	case len(c.path) == 0 && c.wantsText() && !part.isJSONString(): // text such as 1.10 or true is also JSON
+		return ResultOf(c.holds(operand{stringKind, part.Data}))
 	case part.isJSON(), len(part.Data) == 0 && len(c.path) > 0:
 		return ResultOf(c.holdsAt(bytes.TrimSpace(part.Data), c.path))
 	case len(c.path) == 0: // keys are often plain text
@@ -110,6 +114,8 @@ func (c *comparison) evaluate(r *record) Result {
 	}
 	return Unknown
 }
+
+func (c *comparison) wantsText() bool { return c.literal.kind == stringKind }
 
 // holdsAt follows a path into JSON. An empty value stands for a missing field.
 func (c *comparison) holdsAt(value []byte, path []step) bool {

@@ -62,6 +62,31 @@ func TestTombstonesAreReadableAndEncodedValuesAreNot(t *testing.T) {
 	}
 }
 
+type valueCase struct {
+	condition, value string
+	want             Result
+}
+
+func checkValues(t *testing.T, cases []valueCase) {
+	t.Helper()
+	for _, c := range cases {
+		if got := evaluate(t, c.condition, Part{Data: []byte(c.value)}); got != c.want {
+			t.Errorf("%s of %s is %d, want %d", c.condition, c.value, got, c.want)
+		}
+	}
+}
+
+func TestPlainTextThatIsAlsoJSONComparesAsText(t *testing.T) {
+	checkValues(t, []valueCase{
+		{`value == "007"`, `7`, False},
+		{`value == "1.10"`, `1.1`, False},
+		{`value == "true"`, `true`, True},
+		{`value >= 2a`, `300`, True},
+		{`value == a`, `"a"`, True},
+		{`value > 95`, `100`, True},
+	})
+}
+
 func TestMistakesSayWhatWasExpected(t *testing.T) {
 	for text, want := range map[string]string{
 		`total > 1`:                             `value.total or key.id at "total > 1"`,
