@@ -66,7 +66,7 @@ type literal struct {
 func newLiteral(text string, quoted bool) literal {
 	l := literal{operand: operand{stringKind, []byte(text)}}
 	l.number, l.isNumber = parseDecimal(text)
-	l.isTime = l.time.UnmarshalText(l.text) == nil
+	l.time, l.isTime = parseTime(l.text)
 	switch {
 	case quoted:
 	case l.isNumber:
@@ -100,11 +100,30 @@ func compare(field operand, l *literal) (order int, ok bool) {
 		return number.compare(l.number), ok
 	}
 	// As texts, times with different zones or precisions would be out of order.
-	var at time.Time
-	if l.isTime && field.kind == stringKind && at.UnmarshalText(field.text) == nil {
-		return at.Compare(l.time), true
+	if l.isTime && field.kind == stringKind {
+		if at, ok := parseTime(field.text); ok {
+			return at.Compare(l.time), true
+		}
 	}
 	return bytes.Compare(field.text, l.text), field.kind == l.kind
+}
+
+// parseTime reads a date with a time of day, which is in UTC unless it has a zone. Unlike grammar.Time,
+// it accepts times before 1970, and does not take a text such as "5m" for a time.
+func parseTime(text []byte) (_ time.Time, ok bool) {
+	const maxTimeBytes = 64
+	if len(text) > maxTimeBytes {
+		return time.Time{}, false
+	}
+	normalized := strings.Replace(strings.TrimSuffix(string(text), " UTC"), " ", "T", 1)
+	for _, layout := range []string{
+		time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04:05Z0700", "2006-01-02T15:04Z07:00", "2006-01-02T15:04",
+	} {
+		if at, err := time.Parse(layout, normalized); err == nil {
+			return at, true
+		}
+	}
+	return time.Time{}, false
 }
 
 // decimal is sign × 0.digits × 10^exponent. A float64 would take neighbouring 64-bit IDs as equal.

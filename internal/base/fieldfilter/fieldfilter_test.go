@@ -87,6 +87,16 @@ func TestPlainTextThatIsAlsoJSONComparesAsText(t *testing.T) {
 	})
 }
 
+func TestTimesCompareAcrossNotations(t *testing.T) {
+	checkValues(t, []valueCase{
+		{`value < "2026-01-31 13:00:00"`, `"2026-01-31T12:00:00Z"`, True},
+		{`value > 2026-01-31T12:30+01:00`, `"2026-01-31T12:00:00Z"`, True},
+		{`value >= 2026-01-31T12:00:00Z`, `"2026-01-31T12:00:00"`, True},
+		{`value < 2026-01-31T12:00`, `"2026-01-31 13:00:00.5 UTC"`, False},
+		{`value == 2026-01-31T12:00:00Z`, `"2026-01-31T13:00:00.000+0100"`, True},
+	})
+}
+
 func TestMistakesSayWhatWasExpected(t *testing.T) {
 	for text, want := range map[string]string{
 		`total > 1`:                             `value.total or key.id at "total > 1"`,
