@@ -96,6 +96,12 @@ func (c *comparison) holds(field operand) bool {
 func compare(field operand, l *literal) (order int, ok bool) {
 	// Protobuf's JSON has 64-bit integers in quotes, so a number on either side decides.
 	if l.isNumber && (field.kind == numberKind || field.kind == stringKind && l.kind == numberKind) {
+		switch string(field.text) { // as Avro and Protobuf are printed
+		case "Infinity":
+			return 1, true
+		case "-Infinity":
+			return -1, true
+		}
 		number, ok := parseDecimal(string(field.text))
 		return number.compare(l.number), ok
 	}

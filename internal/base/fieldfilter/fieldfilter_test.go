@@ -97,6 +97,14 @@ func TestTimesCompareAcrossNotations(t *testing.T) {
 	})
 }
 
+func TestInfinitiesAreOrdered(t *testing.T) {
+	checkValues(t, []valueCase{
+		{`value > 100`, `"Infinity"`, True},
+		{`value < -100`, `"-Infinity"`, True},
+		{`value > 0 or value <= 0`, `"NaN"`, False},
+	})
+}
+
 func TestMistakesSayWhatWasExpected(t *testing.T) {
 	for text, want := range map[string]string{
 		`total > 1`:                             `value.total or key.id at "total > 1"`,
