@@ -114,6 +114,7 @@ func TestMistakesSayWhatWasExpected(t *testing.T) {
 		`value.a > value.b`:                     "two fields",
 		`value.a > null`:                        "no order",
 		`value[-1] = 1`:                         "an index",
+		`key ~ ".{600}" or key ~ "a{600}"`:      "1024 instructions",
 		`(key = 1`:                              `")"`,
 		`key ~ "("`:                             "regexp",
 		strings.Repeat("(", 2000):               "1024 bytes",

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"regexp"
+	"regexp/syntax"
 	"strconv"
 	"strings"
 	"unicode"
@@ -14,6 +15,9 @@ const (
 	maxBytes = 1024
 	// maxSteps limits the names and indexes of all paths. Each costs up to one pass over a record.
 	maxSteps = 64
+	// maxInstructions limits all compiled regular expressions. Each instruction may run for every byte
+	// of a field, and the seven bytes of .{1000} compile to a thousand.
+	maxInstructions = 1024
 )
 
 // Parse reads a condition.
@@ -34,9 +38,10 @@ func Parse(text string) (Condition, error) {
 
 // parser keeps its first error, and then behaves as at the end of the text.
 type parser struct {
-	rest  string
-	steps int
-	err   error
+	rest         string
+	steps        int
+	instructions int
+	err          error
 }
 
 func (p *parser) fail(err error) {
@@ -125,13 +130,31 @@ func (p *parser) term() predicate {
 	switch {
 	case c.operator == matches:
 		var err error
-		if c.pattern, err = regexp.Compile(string(c.literal.text)); err != nil {
+		if c.pattern, err = p.compile(string(c.literal.text)); err != nil {
 			p.fail(err)
 		}
 	case c.literal.kind == keywordKind && c.operator != equal && c.operator != notEqual:
 		p.fail(fmt.Errorf("%s has no order; compare it with == or !=", c.literal.text))
 	}
 	return c.evaluate
+}
+
+// compile compiles a regular expression, and counts it against maxInstructions.
+func (p *parser) compile(pattern string) (*regexp.Regexp, error) {
+	tree, err := syntax.Parse(pattern, syntax.Perl)
+	if err != nil {
+		return nil, err
+	}
+	program, err := syntax.Compile(tree.Simplify())
+	if err != nil {
+		return nil, err
+	}
+	p.instructions += len(program.Inst)
+	if p.instructions > maxInstructions {
+		return nil, fmt.Errorf("its regular expressions compile to more than %d instructions; "+
+			"shorten them, or replace large counts in braces with + or *", maxInstructions)
+	}
+	return regexp.Compile(pattern)
 }
 
 func (p *parser) path() (steps []step) {
