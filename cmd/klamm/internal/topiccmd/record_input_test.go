@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"runtime"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -214,6 +215,19 @@ func TestLongLinesAreSplitBeforeTheInputEnds(t *testing.T) {
 		}
 		if string(line) != long {
 			t.Errorf("with %q, the line has %d bytes, want %d", end, len(line), len(long))
+		}
+	}
+}
+
+func TestLongNamesAndTimestampsAreRefusedWithoutManyCopies(t *testing.T) {
+	long := strings.Repeat("\x7f", 1<<20)
+	for _, text := range []string{`{"` + long + `":1}`, `{"value":1,"timestamp":"` + long + `"}`} {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		_, err := parseEnvelope([]byte(text), false)
+		runtime.ReadMemStats(&after)
+		if size := after.TotalAlloc - before.TotalAlloc; err == nil || size > 8<<20 {
+			t.Errorf("%.30q: allocated %d bytes, and got %.100v", text, size, err)
 		}
 	}
 }

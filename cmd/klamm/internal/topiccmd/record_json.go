@@ -216,7 +216,7 @@ func setField(r *admin.Record, name string, field *jsontree.Value) (err error) {
 		}
 	case "topic", "offset", "decodeerror", "tstype", "broker", "key_schema_id", "value_schema_id":
 	default:
-		return fmt.Errorf(`a record has no field %q, but "key", "value", "headers", "timestamp" and "partition"; to send the JSON as a value, omit --input json`, field.Name)
+		return fmt.Errorf(`a record has no field %.100q, but "key", "value", "headers", "timestamp" and "partition"; to send the JSON as a value, omit --input json`, field.Name)
 	}
 	if err != nil {
 		return fmt.Errorf("%q is %s; %w", field.Name, field.Brief(), err)
@@ -302,8 +302,14 @@ func parseHeader(v *jsontree.Value) (h admin.Header, err error) {
 	return h, nil
 }
 
+var errTimestamp = errors.New(`expected milliseconds since 1970, or a time such as "2026-01-31T12:00:00Z" or "2026-01-31 12:00:00"`)
+
 // parseTimestamp refuses a number that looks like seconds, unless kcat has printed it.
 func parseTimestamp(v *jsontree.Value, fromKcat bool) (time.Time, error) {
+	const maxTimestampBytes = 1 << 10 // each parser below copies the text into its error
+	if len(v.Source) > maxTimestampBytes {
+		return time.Time{}, errTimestamp
+	}
 	if ms, err := strconv.ParseInt(strings.Trim(v.Source, `"`), 10, 64); err == nil {
 		if ms >= 1e9 && ms < math.MaxUint32 && !fromKcat {
 			return time.Time{}, fmt.Errorf("as milliseconds, that is in 1970; write %d000 or %q", ms, grammar.FormatTime(ms*1000))
@@ -315,7 +321,7 @@ func parseTimestamp(v *jsontree.Value, fromKcat bool) (time.Time, error) {
 		at, err = grammar.Time(v.Text, time.Now())
 	}
 	if err != nil && v.Kind != jsontree.Null {
-		return at, errors.New(`expected milliseconds since 1970, or a time such as "2026-01-31T12:00:00Z" or "2026-01-31 12:00:00"`)
+		return at, errTimestamp
 	}
 	return at, nil
 }
