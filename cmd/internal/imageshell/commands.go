@@ -2,12 +2,15 @@ package main
 
 import (
 	"bufio"
+	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"os"
 	"os/exec"
+	"os/signal"
 	"regexp"
 	"slices"
 	"strconv"
@@ -22,7 +25,7 @@ import (
 // commands must have each name that mkimage links to this program, except those of kafkascripts.
 var commands = map[string]func(args []string, s streams) error{
 	"sh": shell, "bash": shell, "awk": awk, "cat": cat, "cut": cut, "env": env, "grep": grep,
-	"hostname": hostname, "nc": nc, "sed": sed, "sleep": sleep,
+	"hostname": hostname, "nc": nc, "sed": sed, "seq": seq, "sleep": sleep, "timeout": timeout, "wc": wc,
 }
 
 func unsupported(usage string) error {
@@ -148,14 +151,20 @@ func grep(args []string, s streams) error {
 	flags := newFlags()
 	anyCase, quiet := flags.BoolP("ignore-case", "i", false, ""), flags.BoolP("quiet", "q", false, "")
 	fixed, extended := flags.BoolP("fixed-strings", "F", false, ""), flags.BoolP("extended-regexp", "E", false, "")
+	wholeWord, wholeLine := flags.BoolP("word-regexp", "w", false, ""), flags.BoolP("line-regexp", "x", false, "")
 	if flags.Parse(args) != nil || flags.NArg() == 0 {
-		return unsupported("grep [-EFiq] PATTERN [FILE...]")
+		return unsupported("grep [-EFiqwx] PATTERN [FILE...]")
 	}
 	text, files := flags.Arg(0), flags.Args()[1:]
 	if *fixed {
 		text = regexp.QuoteMeta(text)
 	} else if !*extended {
 		text = fromBasic(text)
+	}
+	if *wholeLine {
+		text = "^(" + text + ")$"
+	} else if *wholeWord {
+		text = `(^|\W)(` + text + `)(\W|$)`
 	}
 	if *anyCase {
 		text = "(?i)" + text
@@ -226,12 +235,113 @@ func sed(args []string, s streams) error {
 	return os.WriteFile(args[2], []byte(kept.String()), 0) // the file exists, and keeps its mode
 }
 
-func sleep(args []string, _ streams) error {
-	seconds, err := strconv.ParseFloat(field(args, 1), 64) // it also reads "infinity"
-	if len(args) != 1 || err != nil || !(seconds >= 0) {
-		return unsupported("sleep SECONDS")
+func seq(args []string, s streams) error {
+	usage := unsupported("seq [FIRST [STEP]] LAST, with integers and a STEP other than 0")
+	var numbers []int64
+	for _, arg := range args {
+		n, err := strconv.ParseInt(arg, 10, 63) // with one bit to spare, the loop below cannot overflow
+		if err != nil {
+			return usage
+		}
+		numbers = append(numbers, n)
+	}
+	var first, step, last int64
+	switch len(numbers) {
+	case 1:
+		first, step, last = 1, 1, numbers[0]
+	case 2:
+		first, step, last = numbers[0], 1, numbers[1]
+	case 3:
+		first, step, last = numbers[0], numbers[1], numbers[2]
+	}
+	if step == 0 {
+		return usage
+	}
+	for n := first; step > 0 && n <= last || step < 0 && n >= last; n += step {
+		if _, err := fmt.Fprintln(s.out, n); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+var secondsPerUnit = map[string]float64{"": 1, "s": 1, "m": 60, "h": 3600, "d": 24 * 3600}
+
+// parseDuration reads a duration as sleep and timeout take it.
+func parseDuration(text string) (_ time.Duration, ok bool) {
+	number := strings.TrimRight(text, "smhd")
+	unit, isUnit := secondsPerUnit[text[len(number):]]
+	count, err := strconv.ParseFloat(number, 64) // it also reads "infinity"
+	if err != nil || !isUnit || !(count >= 0) {
+		return 0, false
 	}
 	const century = 100 * 365 * 24 * 3600
-	time.Sleep(time.Duration(min(seconds, century) * float64(time.Second)))
+	return time.Duration(min(count*unit, century) * float64(time.Second)), true
+}
+
+func sleep(args []string, _ streams) error {
+	duration, ok := parseDuration(field(args, 1))
+	if len(args) != 1 || !ok {
+		return unsupported("sleep NUMBER[s|m|h|d]")
+	}
+	time.Sleep(duration)
 	return nil
+}
+
+// timeout has the exit codes of GNU's. It signals only the command, because the shell passes signals on.
+func timeout(args []string, s streams) error {
+	limit, ok := parseDuration(field(args, 1))
+	if len(args) < 2 || !ok {
+		return unsupported("timeout NUMBER[s|m|h|d] COMMAND [ARGUMENT...]")
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
+	defer stop()
+	if limit > 0 { // 0 means no limit
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, limit)
+		defer cancel()
+	}
+	cmd := exec.CommandContext(ctx, args[1], args[2:]...)
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = s.in, s.out, s.err
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
+	switch err := cmd.Run(); {
+	case err == nil:
+		return nil
+	case errors.Is(ctx.Err(), context.DeadlineExceeded):
+		return interp.ExitStatus(124)
+	case cmd.ProcessState == nil:
+		fmt.Fprintln(s.err, "timeout:", err)
+		if errors.Is(err, exec.ErrNotFound) || errors.Is(err, os.ErrNotExist) {
+			return interp.ExitStatus(127)
+		}
+		return interp.ExitStatus(126)
+	}
+	if status, ok := cmd.ProcessState.Sys().(syscall.WaitStatus); ok && status.Signaled() {
+		return interp.ExitStatus(128 + status.Signal())
+	}
+	return interp.ExitStatus(cmd.ProcessState.ExitCode())
+}
+
+// lineCounter counts the line breaks that are written to it.
+type lineCounter int64
+
+func (c *lineCounter) Write(p []byte) (int, error) {
+	*c += lineCounter(bytes.Count(p, []byte("\n")))
+	return len(p), nil
+}
+
+func wc(args []string, s streams) error {
+	flags := newFlags()
+	lines := flags.BoolP("lines", "l", false, "")
+	if flags.Parse(args) != nil || !*lines || flags.NArg() > 1 {
+		return unsupported("wc -l [FILE]")
+	}
+	return eachInput(flags.Args(), s, func(r io.Reader) error {
+		var count lineCounter
+		if _, err := io.Copy(&count, r); err != nil {
+			return err
+		}
+		_, err := fmt.Fprintln(s.out, strings.TrimSpace(fmt.Sprint(count, " ", flags.Arg(0))))
+		return err
+	})
 }

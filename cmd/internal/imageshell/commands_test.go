@@ -33,6 +33,17 @@ func TestCommandsDoWhatTheModulesNeed(t *testing.T) {
 		{words: []string{"grep", "-E", "^(a|b)+$"}, input: "ab\nabc\n", want: "ab\n"},
 		{words: []string{"bash", "-leuo", "pipefail", "-c", "false | true; echo on"}, status: 1},
 		{words: []string{"sleep", "0.001"}},
+		{words: []string{"sleep", "0.001s"}},
+		{words: []string{"grep", "-Ew", "a|b"}, input: "ab\na_1\nab a\nb-1\n", want: "ab a\nb-1\n"},
+		{words: []string{"grep", "-Ex", "a|b"}, input: "ab\nb\na b\n", want: "b\n"},
+		{words: []string{"seq", "2"}, want: "1\n2\n"},
+		{words: []string{"seq", "0", "1"}, want: "0\n1\n"},
+		{words: []string{"seq", "1", "0"}},
+		{words: []string{"seq", "3", "-2", "-1"}, want: "3\n1\n-1\n"},
+		{words: []string{"timeout", "0.01s", "sleep", "60"}, status: 124},
+		{words: []string{"timeout", "1m", "sh", "-c", "exit 7"}, status: 7},
+		{words: []string{"timeout", "0", "cat"}, input: "text", want: "text"},
+		{words: []string{"wc", "-l"}, input: "a\n\nno newline", want: "2\n"},
 	} {
 		if got, status := runCommand(c.input, c.words...); got != c.want || status != c.status {
 			t.Errorf("%q printed %q and exited with %d, want %q and %d", c.words, got, status, c.want, c.status)
@@ -43,7 +54,8 @@ func TestCommandsDoWhatTheModulesNeed(t *testing.T) {
 func TestCommandsRefuseWhatTheyCannotDo(t *testing.T) {
 	for _, words := range []string{
 		"awk", "awk {print}", "cat -n", "cut -f1,2", "cut -c1", "env -i sh", "grep -v a", "hostname -f",
-		"nc -l 9092", "nc localhost 9092", "sed s/a/b/", "sleep 1m", "sleep NaN",
+		"nc -l 9092", "nc localhost 9092", "sed s/a/b/", "sleep 1ms", "sleep NaN",
+		"seq", "seq 1 0 2", "seq -w 3", "seq 1 2 3 4", "timeout 1", "timeout -k 1 1 true", "wc", "wc -c",
 	} {
 		if got, status := runCommand("", strings.Fields(words)...); status != 2 || !strings.Contains(got, "supports only") {
 			t.Errorf("%s printed %q and exited with %d", words, got, status)

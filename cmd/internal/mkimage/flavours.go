@@ -78,7 +78,7 @@ func (f *flavour) adaptToTestcontainers(shell string) {
 	l.dirs(0o755, 0, "usr/sbin", "etc/confluent", "etc/kafka", "etc/kafka/docker", "etc/kafka/secrets")
 	l.copy("usr/libexec/imageshell", 0o755, 0, shell)
 	f.linkComposePrograms("imageshell")
-	for _, name := range []string{"awk", "cat", "cut", "env", "grep", "hostname", "sed", "sleep"} {
+	for _, name := range []string{"awk", "cat", "cut", "env", "grep", "hostname", "sed", "seq", "sleep", "timeout", "wc"} {
 		l.link("usr/bin/"+name, "../libexec/imageshell")
 	}
 	l.copy("usr/bin/kafka-storage", 0o755, 0, scripts+"kafka-storage")
