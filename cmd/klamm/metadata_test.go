@@ -72,6 +72,7 @@ func TestMetadataArguments(t *testing.T) {
 		{"explain DIR brokers/1", 0, "broker 1 is fenced|latest changes:|broker 1 registered", ""},
 		{"explain --json DIR user alice", 0, `"object": "user alice"|got a SCRAM-SHA-`, ""},
 		{"explain DIR partition orders/1", 0, "orders-1 is offline", "orders-0"},
+		{"explain DIR brokers", 1, "which broker? Name one", "no topic"},
 		{"explain DIR brokers/9", 1, "there is no broker 9", ""},
 		{"dump --compact DIR orders-1", 0, "partition orders-1 ", "orders-0|brokers/"},
 		{"dump --compact DIR brokers/1", 0, "register-broker brokers/1", "orders"},
@@ -176,6 +177,9 @@ func TestMetadataOfATopicIncludesItsConfigs(t *testing.T) {
 		{"history DIR orders", 0, "retention.ms", ""},
 		{"dump DIR orders", 0, "retention.ms", ""},
 		{"diff DIR@34 DIR orders", 0, "retention.ms", ""},
+		{"history DIR topics/orders/configs", 0, "retention.ms", "leader"},
+		{"dump DIR topics/orders/configs", 0, "retention.ms", "PARTITION_RECORD"},
+		{"explain DIR topics/orders/configs", 0, "cleanup.policy: compact", "leader"},
 		{"diff DIR@34 DIR topics/orders/configs", 0, "retention.ms", "leader"},
 	})
 }
@@ -234,6 +238,28 @@ func TestMetadataReadsSeveralFiles(t *testing.T) {
 	})
 }
 
+func TestMetadataWarnsAboutAListOfFiles(t *testing.T) {
+	other := t.TempDir()
+	if err := os.CopyFS(other, os.DirFS(kafkaLog)); err != nil {
+		t.Fatal(err)
+	}
+	segment := filepath.Join(other, kafkaSegment)
+	withIndexes := segment
+	for _, name := range []string{"a", "b", "c", "d", "e"} {
+		path := filepath.Join(other, name+".index")
+		if err := os.WriteFile(path, nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		withIndexes += " " + path
+	}
+	checkMetadata(t, []metadataCase{
+		{"digest SNAPSHOT " + segment, 0, "the files come from 2 directories|offset 163", ""},
+		{"digest SNAPSHOT ./SEGMENT", 0, "offset 163", "come from"},
+		{"diff SNAPSHOT " + segment, 0, "", "come from"},
+		{"digest " + withIndexes, 0, "skipped 5 file(s)|c.index and 2 more", "d.index"},
+	})
+}
+
 func TestMetadataNamesAMissingFile(t *testing.T) {
 	for _, command := range []string{"show", "dump", "history", "diff --from 1", "digest", "save"} {
 		for _, files := range []string{"dta/0001.log", "0001.log", "SEGMENT DIR/0001.log", "SEGMENT,0001.log", "--files 0001.log"} {
@@ -243,6 +269,8 @@ func TestMetadataNamesAMissingFile(t *testing.T) {
 	checkMetadata(t, []metadataCase{
 		{"explain SEGMENT 0001.log orders", 1, "0001.log: no such file", ""},
 		{"dump dta/__cluster_metadata-0", 2, "dta/__cluster_metadata-0: no such file", "localhost"},
+		{"save DIR -o x.checkpoint", 1, "x.checkpoint|takes an existing directory", ""},
+		{"save DIR -o SNAPSHOT", 1, "takes an existing directory", ""},
 		{"dump copy.log", 1, "there is no file copy.log", ""},
 		{"dump SEGMENT copy.log", 1, "there is no file copy.log", ""},
 	})
@@ -259,6 +287,10 @@ func TestMetadataFailsForANameThatNeverExisted(t *testing.T) {
 		{"history --from now DIR topics/gone", 0, "no changes found", ""},
 		{"history DIR tokens", 0, "no changes found", ""},
 		{"history DIR configs/brokers/1", 0, "no changes found", ""},
+		{"dump DIR tokens", 0, "", "_RECORD"},
+		{"dump DIR configs/brokers/1", 0, "", "_RECORD"},
+		{"dump DIR configs/groups/unknown", 0, "", "_RECORD"},
+		{"dump DIR configs/brokers/9", 1, "no record concerns", ""},
 		{"dump DIR gone/0", 0, "REMOVE_TOPIC_RECORD", ""},
 	})
 }

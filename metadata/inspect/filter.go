@@ -42,7 +42,8 @@ type matcher struct {
 	names   *dumpNames
 	types   map[string]bool // the record types seen so far, and whether Types selects them
 	objects []Object        // of Topic
-	seen    bool            // a record has created the topic, or has concerned one of the other objects
+	seen    bool            // a record has shown that one of the objects exists, or none needs to
+	owners  []Object        // the topics and brokers whose configs are among the objects
 	// present holds the objects that an earlier record has concerned, unless their topic was deleted since.
 	present map[Object]bool
 }
@@ -60,10 +61,23 @@ func newMatcher(f Filter, names *dumpNames) *matcher {
 		line, complete := strings.CutSuffix(line, "\n")
 		kind, name, _ := strings.Cut(line, " ")
 		if o, err := ParseObject(kind, name); err == nil && complete {
-			m.objects = append(m.objects, o)
+			m.addObject(o)
 		}
 	}
 	return m
+}
+
+// addObject selects the records of an object. Some names are valid without any record: a whole kind
+// such as acls, and the configs of a resource that may exist. The log does not say which groups exist.
+func (m *matcher) addObject(o Object) {
+	m.objects = append(m.objects, o)
+	if o.kind != KindConfig {
+		m.seen = m.seen || o.name == ""
+	} else if !strings.HasPrefix(o.name, "topics/") && !strings.HasPrefix(o.name, "brokers/") {
+		m.seen = true
+	} else if owner, err := ParsePath(o.name); err == nil {
+		m.owners = append(m.owners, owner)
+	}
 }
 
 var typeSeparators = strings.NewReplacer("_", "", "-", "")
@@ -90,6 +104,9 @@ func (m *matcher) matches(e record.Entry, inCheckpoint bool) bool {
 	}
 	if _, creates := e.Record.(*record.Topic); concerned && (creates || len(m.objects) > 1) {
 		m.seen = true
+	}
+	for _, owner := range m.owners {
+		m.seen = m.seen || m.concerns(e, owner)
 	}
 	_, noOp := e.Record.(*record.NoOp)
 	switch {

@@ -77,15 +77,18 @@ func ParseObjects(text string) (meanings []Object, err error) {
 
 // ParsePath reads the name of an object as Show takes it: topics/orders,
 // topics/orders/partitions/0, brokers/1, configs/topics/orders, acls and so on. It also takes
-// topics/orders/0, users/NAME and voters.
+// topics/orders/0, topics/orders/configs, users/NAME and voters.
 func ParsePath(path string) (Object, error) {
 	section, name, _ := strings.Cut(strings.Trim(path, "/"), "/")
 	kind := sections[section]
 	switch section {
 	case "topics":
-		if topic, index, ok := strings.Cut(name, "/"); ok {
+		if topic, index, ok := strings.Cut(name, "/"); index == "configs" {
+			kind, name = KindConfig, "topics/"+topic
+		} else if ok {
 			if index = strings.TrimPrefix(index, "partitions/"); !isNumber(index) {
-				return Object{}, fmt.Errorf("%q is neither a topic nor a partition; expected topics/orders or topics/orders/partitions/0", path)
+				return Object{}, fmt.Errorf("%q is neither a topic nor a partition; "+
+					"expected topics/orders, topics/orders/partitions/0 or topics/orders/configs", path)
 			}
 			kind, name = KindPartition, topic+"/"+index
 		}

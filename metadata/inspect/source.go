@@ -54,11 +54,13 @@ type Extent struct {
 func Files(path string) Source { return FileSet(path) }
 
 // FileSet returns the source that consists of checkpoints and segments of one log, in any order. They
-// must have their original names. For a single path, it is the same as Files.
+// must have their original names. For a single path, it is the same as Files. Reading several
+// files fails if the epoch falls from one offset to a later one, which cannot happen within one log.
 func FileSet(paths ...string) Source { return &files{paths: paths} }
 
 type files struct {
 	paths          []string
+	checkpoints    []snapshot.ID // oldest first
 	checkpointDirs map[snapshot.ID]string
 	segments       []string
 }
@@ -105,12 +107,16 @@ func (f *files) Extent() (Extent, error) {
 	if len(f.segments) > 0 {
 		extent.Start = baseOf(f.segments[0])
 	}
-	return extent, nil
+	f.checkpoints = extent.Checkpoints
+	if len(f.paths) > 1 {
+		err = f.checkCheckpointEpochs()
+	}
+	return extent, err
 }
 
 func (f *files) ReadCheckpoint(id snapshot.ID, each func(record.Record) error) (snapshot.Header, error) {
 	header, err := snapshot.Read(vfs.OS(), f.checkpointDirs[id], id, each)
-	if path := filepath.Join(f.checkpointDirs[id], id.FileName()); err != nil {
+	if path := f.checkpointPath(id); err != nil {
 		if foreign := foreignFormat(firstBytes(path)); foreign != nil {
 			err = fmt.Errorf("checkpoint %s: position 0: %w", path, foreign)
 		}
@@ -132,6 +138,9 @@ func firstBytes(path string) []byte {
 func (f *files) ReadLog(from int64, each func(batch.Batch) error) error {
 	if len(f.segments) == 1 && slices.Equal(f.segments, f.paths) {
 		return readFile(f.paths[0], each)
+	}
+	if len(f.paths) > 1 {
+		each = f.withEpochCheck(each)
 	}
 	for i, file := range f.segments {
 		last := i+1 == len(f.segments)

@@ -1,6 +1,7 @@
 package metadatacmd
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -46,11 +47,17 @@ object, show its state and its latest changes.` + namesHelp + sourceHelp,
 			if notTopic != nil && err != nil {
 				return cli.Usagef("%w, nor another object such as brokers/1", notTopic)
 			}
+			unnamed, _ := errors.AsType[*inspect.MissingNameError](err)
 			others := slices.DeleteFunc(slices.Clone(name.meanings), func(o inspect.Object) bool { return slices.Contains(topics, o) })
 			if len(others) > 0 && others[0].Topic() != "" {
 				topics, others = append(topics, others...), nil
 			}
 			result, err := readMetadata(cmd, &flags, files, func(src inspect.Source, at inspect.At) (explanation, error) {
+				if unnamed != nil {
+					if err := requireTopic(src, at, name, unnamed); err != nil {
+						return explanation{}, err
+					}
+				}
 				return readExplanation(namedTopics{src, name}, at, topics, others)
 			})
 			switch {
@@ -77,6 +84,15 @@ object, show its state and its latest changes.` + namesHelp + sourceHelp,
 	flags.registerMoment(cmd)
 	cmd.Flags().BoolVar(&all, "all", false, "explain every partition of the topic")
 	return cmd
+}
+
+// requireTopic asks for the missing name after a kind such as brokers, unless a topic is named like the kind.
+func requireTopic(src inspect.Source, at inspect.At, kind objectName, unnamed *inspect.MissingNameError) error {
+	img, err := inspect.ReadImage(namedTopics{src, kind}, at)
+	if err != nil || inspect.Exists(img, "topics/"+kind.String()) {
+		return err
+	}
+	return fmt.Errorf("%w Name one, as in topics/orders or brokers/1. For an overview, use klamm metadata show", unnamed)
 }
 
 // explanation has one of its fields set.

@@ -154,9 +154,37 @@ func (l fileList) withoutAuxiliary(cmd *cobra.Command) (kept fileList) {
 		}
 	}
 	if len(skipped) > 0 {
-		cli.Warnf(cmd, "skipped %d file(s) whose names do not end in .log or .checkpoint: %s", len(skipped), strings.Join(skipped, ", "))
+		cli.Warnf(cmd, "skipped %d file(s) whose names do not end in .log or .checkpoint: %s", len(skipped), firstNames(skipped))
 	}
 	return kept
+}
+
+// maxListedNames keeps a warning about many files short.
+const maxListedNames = 3
+
+// firstNames lists the first few names, and counts the others.
+func firstNames(names []string) string {
+	if len(names) <= maxListedNames {
+		return strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:maxListedNames], ", "), len(names)-maxListedNames)
+}
+
+// warnOnceIfSeveralDirs warns about files that may belong to different clusters. The epochs reveal only
+// some such mixtures.
+func (f *metadataFlags) warnOnceIfSeveralDirs(cmd *cobra.Command, files fileList) {
+	var dirs []string
+	for _, path := range files {
+		dir, err := filepath.Abs(filepath.Dir(path))
+		if err == nil && hasLogFileName(path) && cli.PathExists(path) && !slices.Contains(dirs, dir) {
+			dirs = append(dirs, dir)
+		}
+	}
+	if len(dirs) > 1 && !slices.Equal(dirs, f.warnedDirs) {
+		f.warnedDirs = dirs
+		cli.Warnf(cmd, "the files come from %d directories (%s); the result is wrong unless they belong to one cluster",
+			len(dirs), firstNames(dirs))
+	}
 }
 
 // looksLikeFile reports whether an argument that is no object was meant as files or a directory.

@@ -6,6 +6,7 @@ import (
 	"io"
 	"io/fs"
 	"strings"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -67,6 +68,10 @@ broker, or with --without-secrets, it has placeholders instead.` + sourceHelp + 
 			path, size, err := state.Save(dir)
 			if errors.Is(err, fs.ErrExist) {
 				return fmt.Errorf("%s exists already, and was left unchanged; remove it, or choose another --output-dir", path)
+			}
+			if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
+				return fmt.Errorf("%w; --output-dir (-o) takes an existing directory, "+
+					"in which the command creates OFFSET-EPOCH.checkpoint", err)
 			}
 			if err != nil {
 				return err

@@ -41,9 +41,10 @@ type metadataFlags struct {
 	fileLists     []string        // of --files
 	backup        cli.BackupFlags // a command that cannot read a backup has only the node's flags
 	canReadBackup bool
-	readsNode     bool // --config stands for the node's directory, and not for its bucket
-	stale         bool // the broker had no controller at the last read
-	noted         bool // the default cluster has been named
+	readsNode     bool     // --config stands for the node's directory, and not for its bucket
+	stale         bool     // the broker had no controller at the last read
+	noted         bool     // the default cluster has been named
+	warnedDirs    []string // of the last warning about files from several directories
 }
 
 func (f *metadataFlags) register(cmd *cobra.Command, jsonUsage string) {
@@ -195,6 +196,7 @@ func (f *metadataFlags) withLog(cmd *cobra.Command, files fileList, use func(log
 			"give a file or a directory, or use klamm metadata dump -", cmd.CommandPath())
 	}
 	if files != nil {
+		f.warnOnceIfSeveralDirs(cmd, files)
 		src := inspect.FileSet(files...)
 		return use(func(read func(inspect.Source) error) error { return read(src) })
 	}
