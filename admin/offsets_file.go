@@ -58,12 +58,12 @@ func (s *SavedOffsets) WriteJSON(w io.Writer) error {
 // WriteCSV writes the offsets as kafka-consumer-groups --export does: TOPIC,PARTITION,OFFSET for
 // one group, and with the group in front for several.
 func (s *SavedOffsets) WriteCSV(w io.Writer) error {
-	return csv.NewWriter(w).WriteAll(s.rows(len(s.Groups) != 1))
+	return writeRows(w, s.rows(len(s.Groups) != 1))
 }
 
 // WriteCSVWithGroups is WriteCSV with the group in front even if there is only one.
 func (s *SavedOffsets) WriteCSVWithGroups(w io.Writer) error {
-	return csv.NewWriter(w).WriteAll(s.rows(true))
+	return writeRows(w, s.rows(true))
 }
 
 func (s *SavedOffsets) rows(withGroups bool) (rows [][]string) {

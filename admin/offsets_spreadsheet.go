@@ -33,21 +33,29 @@ func (s *SavedOffsets) WriteSpreadsheet(w io.Writer, o SpreadsheetOptions) (esca
 			}
 		}
 	}
-	out := bufio.NewWriter(w)
-	if len(escaped) > 0 && o.WithGroups {
-		fmt.Fprintln(out, escapedGroupHeader+",topic,partition,offset")
-	}
 	for _, row := range rows {
 		for i, cell := range row {
 			if isFormula(cell) || len(escaped) > 0 && strings.HasPrefix(cell, textMark) {
-				cell = textMark + cell
+				row[i] = textMark + cell
 			}
+		}
+	}
+	if len(escaped) > 0 && o.WithGroups {
+		rows = slices.Insert(rows, 0, []string{escapedGroupHeader, "topic", "partition", "offset"})
+	}
+	slices.Sort(escaped)
+	return slices.Compact(escaped), writeRows(w, rows)
+}
+
+func writeRows(w io.Writer, rows [][]string) error {
+	out := bufio.NewWriter(w)
+	for _, row := range rows {
+		for i, cell := range row {
 			row[i] = quoteCell(cell)
 		}
 		fmt.Fprintln(out, strings.Join(row, ","))
 	}
-	slices.Sort(escaped)
-	return slices.Compact(escaped), out.Flush()
+	return out.Flush()
 }
 
 // isFormula skips what a spreadsheet may trim, and includes the full-width signs, which some locales convert.
@@ -57,8 +65,9 @@ func isFormula(cell string) bool {
 }
 
 // quoteCell also quotes the separators of other locales, which package csv leaves bare. A formula could follow them.
+// A bare byte order mark would be taken for the file's.
 func quoteCell(cell string) string {
-	if strings.ContainsAny(cell, ",;\t\"\r\n") || strings.IndexFunc(cell, unicode.IsSpace) == 0 {
+	if strings.ContainsAny(cell, ",;\t\"\r\n\ufeff") || strings.IndexFunc(cell, unicode.IsSpace) == 0 {
 		return `"` + strings.ReplaceAll(cell, `"`, `""`) + `"`
 	}
 	return cell

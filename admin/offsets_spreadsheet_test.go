@@ -17,7 +17,7 @@ func savedFor(topic string, groups ...string) *SavedOffsets {
 }
 
 func TestNamesStayTextInASpreadsheetAndBothFormsReadBackExactly(t *testing.T) {
-	saved := savedFor("-t", "=1+1", "'=1+1", "''x", "'", "+1", "-1", "@A1", "\t=1", " =1", "a;=1", `a,"b"`, "escaped group", "plain")
+	saved := savedFor("-t", "\ufeffx", "a\nb", "=1+1", "'=1+1", "''x", "'", "+1", "-1", "@A1", "\t=1", " =1", "a;=1", `a,"b"`, "escaped group", "plain")
 	var escaped, exact strings.Builder
 	names, err := saved.WriteSpreadsheet(&escaped, SpreadsheetOptions{WithGroups: true})
 	if err != nil || saved.WriteCSV(&exact) != nil || !slices.Equal(names, []string{"\t=1", " =1", "+1", "-1", "-t", "=1+1", "@A1"}) {
