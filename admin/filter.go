@@ -15,8 +15,12 @@ import (
 
 // Filter is a condition on a record. It sees a key or value as it is decoded, if it is.
 type Filter struct {
-	evaluate func(*Record) fieldfilter.Result
+	evaluate  func(*Record) fieldfilter.Result
+	condition fieldfilter.Condition
 }
+
+// Hints says which comparisons of ParseWhere have not met a field of a fitting type in any record so far.
+func (f Filter) Hints() []string { return f.condition.Hints() }
 
 // Matches reports whether a record passes the filter. All pass the zero Filter.
 func (f Filter) Matches(r *Record) bool {
@@ -45,7 +49,7 @@ func ParseWhere(text string) (Filter, error) {
 	if err != nil {
 		return Filter{}, fmt.Errorf("the condition %.100q is invalid: %w", text, err)
 	}
-	return Filter{func(r *Record) fieldfilter.Result {
+	return Filter{condition: condition, evaluate: func(r *Record) fieldfilter.Result {
 		return condition.Evaluate(
 			fieldfilter.Part{Data: r.ReadableKey(), Encoded: r.keyIsEncoded()},
 			fieldfilter.Part{Data: r.ReadableValue(), Encoded: r.valueIsEncoded()})
@@ -69,7 +73,7 @@ func (r *Record) mayHaveSchema(data []byte, header string) bool {
 
 // textFilter returns a filter whose result is Unknown if it finds nothing in a part that failed to decode.
 func textFilter(matches, isEncoded func(*Record) bool) Filter {
-	return Filter{func(r *Record) fieldfilter.Result {
+	return Filter{evaluate: func(r *Record) fieldfilter.Result {
 		found := matches(r)
 		if !found && r.DecodeError != "" && isEncoded(r) {
 			return fieldfilter.Unknown
@@ -104,7 +108,7 @@ func ParseFilter(text string) (Filter, error) {
 		return textFilter(matches, (*Record).valueIsEncoded), nil
 	}
 	matches := func(h Header) bool { return h.Key == field[3] && test(h.Value) }
-	return Filter{func(r *Record) fieldfilter.Result {
+	return Filter{evaluate: func(r *Record) fieldfilter.Result {
 		return fieldfilter.ResultOf(slices.ContainsFunc(r.Headers, matches))
 	}}, nil
 }

@@ -137,7 +137,7 @@ func (s *searching) examine(ctx context.Context, fetched []*kgo.Record) (picked 
 		}
 	}
 	selection := s.Selection
-	counter := Filter{func(r *Record) fieldfilter.Result { count(r); return fieldfilter.True }}
+	counter := Filter{evaluate: func(r *Record) fieldfilter.Result { count(r); return fieldfilter.True }}
 	selection.Filters = append([]Filter{counter}, s.Filters...)
 	selection.OnUnreadable = func(r *Record) {
 		s.unreadable.Add(1)

@@ -205,6 +205,11 @@ func searchWarnings(s admin.Search, result *admin.SearchResult) (warnings []stri
 	if len(s.Filters) > 0 && slices.ContainsFunc(result.Records, func(r admin.Record) bool { return r.Truncated }) {
 		warnings = append(warnings, "Some records are too large to be searched. They are listed whether or not they match.")
 	}
+	for _, filter := range s.Filters {
+		for _, hint := range filter.Hints() {
+			warnings = append(warnings, "Check the condition: "+hint+".")
+		}
+	}
 	return warnings
 }
 

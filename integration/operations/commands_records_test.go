@@ -219,6 +219,7 @@ func TestSearchComparesFieldsAndFailsIfItMayHaveMissedARecord(t *testing.T) {
 	s.prints("topic consume t -e --where value.total>100", large)
 	s.prints("topic consume t -n 1 --where value.total>1 --where value.total!=99", large)
 	s.expect(0, "topic consume t -e --filter total>100", "--where 'value.total>100'")
+	s.expect(0, "topic consume t -e --where value.totl>100", "missing or null in every record")
 	s.expect(2, "topic consume t -e --where total>100", "expected a field")
 
 	registry := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

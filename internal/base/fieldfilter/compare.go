@@ -79,9 +79,12 @@ func newLiteral(text string, quoted bool) literal {
 
 func (c *comparison) holds(field operand) bool {
 	if c.operator == matches {
+		c.noteField(field, !field.isNull())
 		return !field.isNull() && c.pattern.Match(field.text)
 	}
-	switch order, ok := compare(field, &c.literal); {
+	order, ok := compare(field, &c.literal)
+	c.noteField(field, ok && !field.isNull())
+	switch {
 	case !ok:
 		return c.operator == notEqual
 	case order < 0:

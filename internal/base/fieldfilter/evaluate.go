@@ -3,7 +3,9 @@ package fieldfilter
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"regexp"
+	"sync/atomic"
 
 	"github.com/klamm/klamm/internal/base/jsonscan"
 )
@@ -46,10 +48,28 @@ func (p *Part) isJSON() bool {
 func (p *Part) isJSONString() bool { return p.isJSON() && bytes.TrimSpace(p.Data)[0] == '"' }
 
 // Condition is a parsed condition. It is safe for concurrent use.
-type Condition struct{ root predicate }
+type Condition struct {
+	root        predicate
+	comparisons []*comparison
+}
 
 // Evaluate applies the condition to a record.
 func (c Condition) Evaluate(key, value Part) Result { return c.root(&record{key, value}) }
+
+// Hints describes each comparison that has never met a field of a fitting type in the records so far.
+// A misspelt name would otherwise look like a search without matches.
+func (c Condition) Hints() (hints []string) {
+	for _, each := range c.comparisons {
+		switch {
+		case each.metFitting.Load():
+		case each.metOther.Load():
+			hints = append(hints, fmt.Sprintf("the field in %q had another type in every record that was compared; see how a record is printed", each.text))
+		case each.metNull.Load():
+			hints = append(hints, fmt.Sprintf("the field in %q was missing or null in every record that was compared; write its name as it is printed", each.text))
+		}
+	}
+	return hints
+}
 
 type record struct{ key, value Part }
 
@@ -91,6 +111,22 @@ type comparison struct {
 	operator operator
 	literal  literal
 	pattern  *regexp.Regexp // the compiled literal, for the operator ~
+
+	// These are for Hints.
+	text                          string
+	metFitting, metOther, metNull atomic.Bool
+}
+
+func (c *comparison) noteField(field operand, fits bool) {
+	switch {
+	case c.metFitting.Load():
+	case fits || c.literal.isNull():
+		c.metFitting.Store(true)
+	case field.isNull():
+		c.metNull.Store(true)
+	default:
+		c.metOther.Store(true)
+	}
 }
 
 func (c *comparison) evaluate(r *record) Result {

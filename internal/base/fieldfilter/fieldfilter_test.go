@@ -173,3 +173,23 @@ func FuzzNumbersCompareExactly(f *testing.F) {
 		}
 	})
 }
+
+func TestComparisonThatCouldNeverHoldGetsAHint(t *testing.T) {
+	for text, want := range map[string]string{
+		"value.order_id > 1":                   "missing or null",
+		"value.gift == true":                   "missing or null",
+		"value.total > 100":                    "another type",
+		"value.orderId > 7 and value.note > 1": "",
+		"value.note == null":                   "",
+	} {
+		c, err := Parse(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Evaluate(Part{}, Part{})
+		c.Evaluate(Part{}, Part{Data: []byte(`{"orderId": 7, "total": {"units": "500"}}`)})
+		if got := strings.Join(c.Hints(), ""); (got == "") != (want == "") || !strings.Contains(got, want) {
+			t.Errorf("%s: got the hint %q, want %q", text, got, want)
+		}
+	}
+}

@@ -33,7 +33,7 @@ func Parse(text string) (Condition, error) {
 	if p.steps > maxSteps {
 		p.fail(fmt.Errorf("its paths have more than %d names and indexes", maxSteps))
 	}
-	return Condition{root}, p.err
+	return Condition{root, p.comparisons}, p.err
 }
 
 // parser keeps its first error, and then behaves as at the end of the text.
@@ -41,6 +41,7 @@ type parser struct {
 	rest         string
 	steps        int
 	instructions int
+	comparisons  []*comparison
 	err          error
 }
 
@@ -119,6 +120,7 @@ func (p *parser) term() predicate {
 		}
 		return inner
 	}
+	before := p.rest
 	c := &comparison{onKey: p.takeKeyword("key")}
 	if !c.onKey && !p.takeKeyword("value") {
 		p.expected("a field such as value.total or key.id")
@@ -136,6 +138,8 @@ func (p *parser) term() predicate {
 	case c.literal.kind == keywordKind && c.operator != equal && c.operator != notEqual:
 		p.fail(fmt.Errorf("%s has no order; compare it with == or !=", c.literal.text))
 	}
+	c.text = strings.TrimSpace(strings.TrimSuffix(before, p.rest))
+	p.comparisons = append(p.comparisons, c)
 	return c.evaluate
 }
 

@@ -6,7 +6,10 @@ import (
 	"io"
 	"sync"
 
+	"github.com/spf13/cobra"
+
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/cmd/klamm/internal/cli"
 	"github.com/klamm/klamm/internal/base/termsafe"
 )
 
@@ -86,4 +89,12 @@ func (c *unreadableCheck) result() error {
 		return nil
 	}
 	return fmt.Errorf("the search is incomplete: %d record(s) could not be read and may match; the first is %s", c.count, c.first)
+}
+
+func warnOfHints(cmd *cobra.Command, filters []admin.Filter) {
+	for _, filter := range filters {
+		for _, hint := range filter.Hints() {
+			cli.Warnf(cmd, "%s", hint)
+		}
+	}
 }

@@ -93,7 +93,9 @@ much memory to decode, is printed as it is, with a warning.`,
 				check := truncationCheck{out: cmd.ErrOrStderr(), print: print}
 				unreadable := unreadableCheck{out: cmd.ErrOrStderr(), decoding: f.selection.Decoder != nil}
 				f.selection.OnUnreadable = unreadable.report
-				return cmp.Or(f.consume(ctx, c, check.handle), errors.Join(check.result(), unreadable.result()))
+				err := f.consume(ctx, c, check.handle)
+				warnOfHints(cmd, f.selection.Filters)
+				return cmp.Or(err, errors.Join(check.result(), unreadable.result()))
 			})
 		},
 	}
