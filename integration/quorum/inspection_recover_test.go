@@ -211,7 +211,7 @@ func TestRecoverDynamic(t *testing.T) {
 	killEqualControllers(w)
 	survivor, again := w.Controllers[1], w.Controllers[0]
 	done := harness.MustRun(w.T, "metadata", "recover", "--yes", survivor.Data())
-	check.Contains(t, done, "controller.quorum.bootstrap.servers="+survivor.Controller, "klamm quorum add", "as a broker alone")
+	check.Contains(t, done, "controller.quorum.bootstrap.servers="+survivor.Controller, "runbook.md#a-lost-quorum")
 	check.Contains(t, harness.MustRun(w.T, "quorum", "status", survivor.Data()), "voters of a dynamic quorum: ")
 	survivor.Restart()
 	createTopic(w, "under-the-survivor", 1, 1)
