@@ -105,22 +105,29 @@ func (g *consumerGroup) settle() {
 func (g *consumerGroup) finish() {
 	g.T.Helper()
 	g.settle()
+	if g.mayRepeat {
+		// The first member to leave starts a rebalance, which can overtake the last commit of the other.
+		g.Await("the periodic commits", func() bool { return g.committed() == int64(g.produced) })
+	}
 	g.leave(slices.Clone(g.members)...)
 	for value, readers := range g.deliveries {
 		if len(readers) > 1 && !g.mayRepeat {
 			g.T.Fatalf("record %s was read by %v", value, readers)
 		}
 	}
-	var committed int64
+	if committed := g.committed(); committed != int64(g.produced) {
+		g.T.Errorf("the committed offsets add up to %d, want %d", committed, g.produced)
+	}
+}
+
+func (g *consumerGroup) committed() (sum int64) {
 	req := &kmsg.OffsetFetchRequest{Groups: []kmsg.OffsetFetchRequestGroup{{Group: g.name, MemberEpoch: -1}}}
 	for _, topic := range harness.Ask[*kmsg.OffsetFetchResponse](g.World, req).Groups[0].Topics {
 		for _, p := range topic.Partitions {
-			committed += p.Offset
+			sum += p.Offset
 		}
 	}
-	if committed != int64(g.produced) {
-		g.T.Errorf("the committed offsets add up to %d, want %d", committed, g.produced)
-	}
+	return sum
 }
 
 func (g *consumerGroup) comeAndGo(assignor string) {
