@@ -61,7 +61,7 @@ func TestClusterOfThreeReturnsAsOne(t *testing.T) {
 	s.run(1, "restore $C --yes", "several clusters", store, "(this cluster)")
 	s.run(1, "restore $C --yes --store "+store, "could lock out", "User:alice")
 	s.run(0, "restore $C --yes --force-acls --store "+store, "fewer replicas", "log.cleaner.threads", "restored 3 topic(s)")
-	again := s.run(0, "restore $C --dry-run --store "+store, "serving")
+	again := s.run(0, "restore $C --dry-run --store "+store, "is done")
 	check.Equal(t, "a warning about existing topics", strings.Contains(again, "fewer replicas"), false)
 
 	s.Produce("orders", "d")
