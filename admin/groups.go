@@ -13,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
 )
@@ -39,21 +38,9 @@ type GroupSummary struct {
 func (c *Client) Groups(ctx context.Context) ([]GroupSummary, error) { return call(ctx, c, c.groups) }
 
 func (c *Client) groups(ctx context.Context) ([]GroupSummary, error) {
-	return c.listGroups(ctx, kmsg.NewPtrListGroupsRequest())
-}
-
-// provenGroups is groups for a decision that must not miss a group. It fails at a coordinator that
-// cannot prove that it still leads.
-func (c *Client) provenGroups(ctx context.Context) ([]GroupSummary, error) {
-	req := kmsg.NewPtrListGroupsRequest()
-	wire.Proof.Set(&req.UnknownTags, nil)
-	return c.listGroups(ctx, req)
-}
-
-func (c *Client) listGroups(ctx context.Context, req *kmsg.ListGroupsRequest) ([]GroupSummary, error) {
 	groups := []GroupSummary{}
 	var failed error
-	for _, shard := range c.kgo.RequestSharded(ctx, req) {
+	for _, shard := range c.kgo.RequestSharded(ctx, kmsg.NewPtrListGroupsRequest()) {
 		resp, _ := shard.Resp.(*kmsg.ListGroupsResponse)
 		err := shard.Err
 		if err == nil {
