@@ -28,3 +28,19 @@ func TestOnlyVoterRecoversFromADamagedRaftStore(t *testing.T) {
 	n.Restart()
 	harness.MustRun(t, "topic", "describe", "orders", "-b", n.Address)
 }
+
+func TestHealthWaitsUntilAResetVoterHasItsVote(t *testing.T) {
+	harness.Soak(t)
+	t.Parallel()
+	c := newSelfManaged(t, 3, "klamm.quorum.founded.file="+t.TempDir()+"/founded")
+	c.start(3, c.nodes...)
+	c.awaitVoters(1, 2, 3)
+	third := c.nodes[2]
+	c.awaitFile(third.Data("__cluster_metadata-0", "klamm.voted"))
+	third.Kill()
+	harness.MustRun(t, "storage", "reset-metadata", "-c", third.Config(), "--yes")
+	third.Restart()
+	health := harness.MustRun(t, "cluster", "health", "--wait", "2m", "-b", third.Address)
+	check.Contains(t, strings.Join(strings.Fields(health), " "), "voters 1,2,3")
+	c.awaitVoters(1, 2, 3)
+}
