@@ -98,7 +98,7 @@ func TestCheckBolt(t *testing.T) {
 			continue // an overflow page holds only values
 		}
 		found++
-		if text := err.Error(); !strings.Contains(text, sidefile.RaftStore.Name+" is damaged") || !strings.Contains(text, "restore") {
+		if text := err.Error(); !strings.Contains(text, sidefile.RaftStore.Name+" is damaged") || !strings.Contains(text, "#a-lost-metadata-log") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
