@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -30,6 +31,8 @@ func (b splitBroker) Request(ctx context.Context, req kmsg.Request) (kmsg.Respon
 func TestRoundDistrustsALeaderThatIsCutOff(t *testing.T) {
 	testRound(t, func(t *testing.T, r *roundTest) {
 		r.syncer.rest()
+		// A probe could find the successor first. The round must not depend on that.
+		r.syncer.source.prober.nextAt = time.Now().Add(time.Hour)
 		r.syncer.cfg.Open = func(string) (Access, error) {
 			return Access{Bootstrap: []string{"source:1"}, Dial: func(_ context.Context, address string, _ bool) (peer.Conn, error) {
 				return splitBroker{r, address == "source:1"}, nil
