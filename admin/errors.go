@@ -13,7 +13,7 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-const explainDenial = "check the ACLs of the principal in --command-config; klamm acl explain shows which rule decides"
+const explainDenial = "check the ACLs of the principal that has logged in; klamm acl explain shows which rule decides"
 
 // nextSteps say what to do about an error code.
 var nextSteps = map[protocol.Error]string{
