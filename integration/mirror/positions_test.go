@@ -76,7 +76,7 @@ func TestFirstCopyEndsUnderOverlappingTransactions(t *testing.T) {
 	m.Create(".*", ".*")
 	m.AwaitCopy("orders")
 	m.Await("the end of the first copy, and the offset", func() bool {
-		time.Sleep(time.Second) // each transaction spans several rounds
+		m.AwaitPasses(3) // each transaction spans several rounds
 		older.Commit()
 		older.Send("orders", 0, "result")
 		older, newer = newer, older

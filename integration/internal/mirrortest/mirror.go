@@ -140,6 +140,16 @@ func (m *Mirror) Reports() (reports []mirrorstate.MirrorReport) {
 	return reports
 }
 
+// AwaitPasses waits until the mirror has looked at its source that many more times.
+func (m *Mirror) AwaitPasses(count int) {
+	for range count {
+		sinceMs := time.Now().UnixMilli()
+		m.Await("another pass", func() bool {
+			return slices.ContainsFunc(m.Reports(), func(r mirrorstate.MirrorReport) bool { return r.Sync != nil && r.Sync.TopicsMs > sinceMs })
+		})
+	}
+}
+
 // Topic returns the state of a topic, with the partitions of all leaders.
 func (m *Mirror) Topic(name string) (topic mirrorstate.TopicReport) {
 	for _, report := range m.Reports() {
