@@ -117,6 +117,15 @@ func (h *Groups) await(ctx context.Context, call *coordinator.Call) (any, error)
 	return reply, err
 }
 
+// awaitInTime is await for a context whose deadline is the broker's own, so that the client still gets a response.
+func (h *Groups) awaitInTime(ctx context.Context, call *coordinator.Call) (any, error) {
+	reply, err := h.await(ctx, call)
+	if err != nil && ctx.Err() != nil {
+		err = protocol.ErrCoordinatorNotAvailable
+	}
+	return reply, err
+}
+
 func (h *Groups) join(_ context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.JoinGroupRequest)
 	for i, p := range body.Protocols { // the group stores them, and must not keep the whole request in memory

@@ -67,10 +67,7 @@ func askShards[T, E any](ctx context.Context, h *Groups, events map[int32]E) []s
 	for i, shard := range slices.Sorted(maps.Keys(events)) {
 		call := h.shards.Submit(shard, events[shard])
 		waiting.Go(func() {
-			reply, err := h.await(ctx, call)
-			if err != nil && ctx.Err() != nil {
-				err = protocol.ErrCoordinatorNotAvailable
-			}
+			reply, err := h.awaitInTime(ctx, call)
 			value, _ := reply.(T)
 			replies[i] = shardReply[T]{shard, value, err}
 		})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/coordinator/group"
 	"github.com/klamm/klamm/broker/internal/share/sharestate"
 	"github.com/klamm/klamm/metadata"
@@ -16,8 +17,13 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// describeSharesTimeout bounds the wait for other brokers, for all groups of a request.
-const describeSharesTimeout = 20 * time.Second
+const (
+	// describeSharesTimeout bounds the wait for other brokers, for all groups of a request.
+	describeSharesTimeout = 20 * time.Second
+	// These bound what one request has queued at the coordinators at a time.
+	describedGroupsPerStep     = 100
+	describedPartitionsPerStep = 4096
+)
 
 type (
 	describedShareGroup     = kmsg.DescribeShareGroupOffsetsResponseGroup
@@ -34,50 +40,78 @@ func (h *Shares) describeOffsets(_ context.Context, req *server.Request) server.
 		ctx, cancel := context.WithTimeout(ctx, describeSharesTimeout)
 		defer cancel()
 		resp := &kmsg.DescribeShareGroupOffsetsResponse{Version: body.Version}
-		complete := make(map[string]describedShareGroup) // repeated groups share one list
-		for _, g := range body.Groups {
-			described, known := complete[g.GroupID]
-			if g.Topics != nil {
-				described = describedShareGroup{GroupID: g.GroupID, Topics: h.describeTopics(ctx, req, g.GroupID, g.Topics)}
-			} else if !known {
-				described = h.describeAllTopics(ctx, req, g.GroupID)
-				complete[g.GroupID] = described
-			}
-			resp.Groups = append(resp.Groups, described)
+		d := sharesDescription{Shares: h, req: req, complete: make(map[string]describedShareGroup)}
+		for groups := range slices.Chunk(body.Groups, describedGroupsPerStep) {
+			resp.Groups = append(resp.Groups, d.describeGroups(ctx, groups)...)
 		}
+		d.readProgress(ctx)
 		return server.Answer{Response: resp}
 	}}
 }
 
+// sharesDescription builds the response to one DescribeShareGroupOffsets. It asks about many groups together,
+// because each read of a coordinator costs a commit, which concurrent reads share.
+type sharesDescription struct {
+	*Shares
+	req *server.Request
+	// complete has the groups that are described with all their topics. A repeated group shares that list.
+	complete map[string]describedShareGroup
+	// pending are the partitions of the response that still lack their progress, and keys identify them.
+	pending []*describedSharePartition
+	keys    []sharestate.Key
+}
+
+func (d *sharesDescription) describeGroups(ctx context.Context, groups []kmsg.DescribeShareGroupOffsetsRequestGroup) []describedShareGroup {
+	listings := make(map[string]*coordinator.Call)
+	for _, g := range groups {
+		if _, known := d.complete[g.GroupID]; g.Topics == nil && !known && listings[g.GroupID] == nil {
+			listings[g.GroupID] = d.Groups.submit(d.Image(), g.GroupID, group.ListShares{Group: g.GroupID})
+		}
+	}
+	result := make([]describedShareGroup, len(groups))
+	for i, g := range groups {
+		described, known := d.complete[g.GroupID]
+		if g.Topics != nil {
+			described = describedShareGroup{GroupID: g.GroupID, Topics: d.describeTopics(g.GroupID, g.Topics)}
+		} else if !known {
+			described = d.describeAllTopics(ctx, g.GroupID, listings[g.GroupID])
+			d.complete[g.GroupID] = described
+		}
+		result[i] = described
+		if len(d.keys) >= describedPartitionsPerStep {
+			d.readProgress(ctx)
+		}
+	}
+	return result
+}
+
 // describeAllTopics describes the group's topics that the client may see. As in Kafka, an
 // unknown group has none.
-func (h *Shares) describeAllTopics(ctx context.Context, req *server.Request, groupID string) describedShareGroup {
-	reply, err := h.call(ctx, groupID, group.ListShares{Group: groupID})
+func (d *sharesDescription) describeAllTopics(ctx context.Context, groupID string, listing *coordinator.Call) describedShareGroup {
+	reply, err := d.Groups.awaitInTime(ctx, listing)
 	if err != nil && !errors.Is(err, protocol.ErrGroupIDNotFound) {
 		return describedShareGroup{GroupID: groupID, ErrorCode: int16(protocol.CodeOf(err)), ErrorMessage: protocol.MessageOf(err)}
 	}
 	var topics []kmsg.DescribeShareGroupOffsetsRequestGroupTopic
 	initialized, _ := reply.(map[protocol.UUID][]int32)
 	for id, partitions := range initialized {
-		if topic, ok := h.Image().TopicByID(id); ok && req.Allows(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTopic, topic.Name) {
+		if topic, ok := d.Image().TopicByID(id); ok && d.req.Allows(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTopic, topic.Name) {
 			topics = append(topics, kmsg.DescribeShareGroupOffsetsRequestGroupTopic{Topic: topic.Name, Partitions: partitions})
 		}
 	}
 	slices.SortFunc(topics, func(a, b kmsg.DescribeShareGroupOffsetsRequestGroupTopic) int { return cmp.Compare(a.Topic, b.Topic) })
-	return describedShareGroup{GroupID: groupID, Topics: h.describeTopics(ctx, req, groupID, topics)}
+	return describedShareGroup{GroupID: groupID, Topics: d.describeTopics(groupID, topics)}
 }
 
-// describeTopics returns the progress of a group. As in Kafka, an unknown topic has no
-// offsets and no error.
-func (h *Shares) describeTopics(ctx context.Context, req *server.Request, groupID string, topics []kmsg.DescribeShareGroupOffsetsRequestGroupTopic) []describedShareTopic {
-	described, img := make([]describedShareTopic, len(topics)), h.Image()
-	var ids []sharestate.Partition
-	var requested []*describedSharePartition
+// describeTopics returns a group's part of the response, which readProgress completes. As in Kafka, an
+// unknown topic has no offsets and no error.
+func (d *sharesDescription) describeTopics(groupID string, topics []kmsg.DescribeShareGroupOffsetsRequestGroupTopic) []describedShareTopic {
+	described, img := make([]describedShareTopic, len(topics)), d.Image()
 	for i, t := range topics {
 		out := &described[i]
 		out.Topic, out.Partitions = t.Topic, make([]describedSharePartition, len(t.Partitions))
 		code := protocol.None
-		if !req.Authorize(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTopic, t.Topic) {
+		if !d.req.Authorize(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTopic, t.Topic) {
 			code = protocol.ErrTopicAuthorizationFailed
 		} else if topic, ok := img.Topic(t.Topic); ok {
 			out.TopicID = topic.ID
@@ -85,16 +119,21 @@ func (h *Shares) describeTopics(ctx context.Context, req *server.Request, groupI
 		for j, index := range t.Partitions {
 			out.Partitions[j] = describedSharePartition{Partition: index, StartOffset: sharestate.Unset, Lag: sharestate.Unset, ErrorCode: int16(code)}
 			if out.TopicID != (protocol.UUID{}) {
-				ids, requested = append(ids, sharestate.Partition{TopicID: out.TopicID, Index: index}), append(requested, &out.Partitions[j])
+				d.keys = append(d.keys, sharestate.Key{Group: groupID, Partition: sharestate.Partition{TopicID: out.TopicID, Index: index}})
+				d.pending = append(d.pending, &out.Partitions[j])
 			}
 		}
 	}
-	for i, progress := range h.Service.Progress(ctx, groupID, ids) {
-		p := requested[i]
+	return described
+}
+
+func (d *sharesDescription) readProgress(ctx context.Context) {
+	for i, progress := range d.Service.Progress(ctx, d.keys) {
+		p := d.pending[i]
 		p.StartOffset, p.LeaderEpoch, p.Lag = progress.StartOffset, int32(progress.LeaderEpoch), progress.Lag
 		p.ErrorCode, p.ErrorMessage = int16(protocol.CodeOf(progress.Err)), protocol.MessageOf(progress.Err)
 	}
-	return described
+	d.pending, d.keys = nil, nil
 }
 
 // checkGroup returns the error for a request that changes a group's offsets.

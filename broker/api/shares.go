@@ -8,7 +8,6 @@ import (
 	"github.com/klamm/klamm/broker/coordinator/group"
 	"github.com/klamm/klamm/broker/internal/share"
 	"github.com/klamm/klamm/metadata"
-	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 )
 
@@ -31,15 +30,22 @@ func (h *Shares) APIs() []server.API {
 		server.Serve(kmsg.DescribeShareGroupOffsets, h.describeOffsets),
 		server.Serve(kmsg.AlterShareGroupOffsets, h.alterOffsets),
 		server.Serve(kmsg.DeleteShareGroupOffsets, h.deleteOffsets),
-		server.Serve(kmsg.InitializeShareGroupState, h.state),
-		server.Serve(kmsg.ReadShareGroupState, h.state),
-		server.Serve(kmsg.WriteShareGroupState, h.state),
-		server.Serve(kmsg.DeleteShareGroupState, h.state),
-		server.Serve(kmsg.ReadShareGroupStateSummary, h.state),
+		h.stateAPI(kmsg.InitializeShareGroupState),
+		h.stateAPI(kmsg.ReadShareGroupState),
+		h.stateAPI(kmsg.WriteShareGroupState),
+		h.stateAPI(kmsg.DeleteShareGroupState),
+		h.stateAPI(kmsg.ReadShareGroupStateSummary),
 	}
 }
 
-// state serves the share coordinator's APIs.
+// stateAPI is one of the share coordinator's APIs. A request names only one group, so brokers pipeline those of
+// many groups, which then share their commits. The shards keep the order of the requests.
+func (h *Shares) stateAPI(key kmsg.Key) server.API {
+	api := server.Serve(key, h.state)
+	api.RunsAhead = true
+	return api
+}
+
 func (h *Shares) state(_ context.Context, req *server.Request) server.Answer {
 	respond := h.Service.Serve(req.Body)
 	return server.Answer{Wait: func(ctx context.Context) server.Answer { return server.Answer{Response: respond(ctx)} }}
@@ -47,11 +53,7 @@ func (h *Shares) state(_ context.Context, req *server.Request) server.Answer {
 
 // call passes an event to a group's coordinator on this broker, and waits for the result.
 func (h *Shares) call(ctx context.Context, groupID string, event any) (any, error) {
-	reply, err := h.Groups.await(ctx, h.Groups.submit(h.Image(), groupID, event))
-	if err != nil && ctx.Err() != nil {
-		err = protocol.ErrCoordinatorNotAvailable
-	}
-	return reply, err
+	return h.Groups.awaitInTime(ctx, h.Groups.submit(h.Image(), groupID, event))
 }
 
 // Initialize implements ShareState.

@@ -125,7 +125,7 @@ type API struct {
 	// RunsAhead lets a request be handled while earlier requests of APIs that
 	// run ahead are unanswered. Everything else waits until all earlier
 	// answers have been written, as Kafka's connections do one request at a
-	// time. Only Produce sets it.
+	// time. Only Produce and the share coordinator's APIs set it.
 	RunsAhead bool
 	// IsListing, if set, reports whether a request that names its resources gets a large
 	// response. The server builds only a few of those at a time, like lists of all resources.

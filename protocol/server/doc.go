@@ -13,7 +13,8 @@
 // that waits (a long fetch, acks=all) starts a
 // writer goroutine, which completes and writes queued responses in order. Produce is
 // handled while earlier Produce responses wait (API.RunsAhead), and Produce requests that
-// arrive together share one write for their responses. Every other request starts after
+// arrive together share one write for their responses. The share coordinator's APIs
+// run ahead in the same way. Every other request starts after
 // all earlier responses are written, as in Kafka. So reader and writer never write at
 // the same time, and they need no lock.
 //

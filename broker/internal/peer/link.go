@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/klamm/klamm/protocol"
 )
@@ -14,7 +15,7 @@ import (
 // requestTimeout bounds a request, including the connection that it may have to open.
 const requestTimeout = 5 * time.Second
 
-// Conn is a connection to a broker; *client.Conn is one.
+// Conn is a connection to a broker that takes concurrent requests; *client.Conn is one.
 type Conn interface {
 	Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error)
 	Version(req kmsg.Request) (int16, error)
@@ -51,9 +52,40 @@ func Request[R kmsg.Response](ctx context.Context, l *Link, req kmsg.Request) (R
 	resp, err := l.request(ctx, req)
 	if err != nil {
 		var none R
-		return none, fmt.Errorf("%s to broker %d: %w", kmsg.NameForKey(req.Key()), l.Broker, err)
+		return none, l.failure(req, err)
 	}
 	return resp.(R), nil
+}
+
+// Pipeline sends requests in any order, without waiting for the responses in between. If one fails, its
+// response and possibly others are nil.
+func (l *Link) Pipeline(ctx context.Context, requests []kmsg.Request) ([]kmsg.Response, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	responses := make([]kmsg.Response, len(requests))
+	if err := l.open(ctx); err != nil {
+		return responses, l.failure(requests[0], err)
+	}
+	var sending errgroup.Group
+	for i, req := range requests {
+		sending.Go(func() error {
+			resp, err := l.conn.Request(ctx, req)
+			if err != nil {
+				return l.failure(req, err)
+			}
+			responses[i] = resp
+			return nil
+		})
+	}
+	err := sending.Wait()
+	if err != nil {
+		l.Close()
+	}
+	return responses, err
+}
+
+func (l *Link) failure(req kmsg.Request, cause error) error {
+	return fmt.Errorf("%s to broker %d: %w", kmsg.NameForKey(req.Key()), l.Broker, cause)
 }
 
 func (l *Link) request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {

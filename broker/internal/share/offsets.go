@@ -26,29 +26,25 @@ type Progress struct {
 	Err error
 }
 
-// Progress asks the share coordinators and the leaders about a group's partitions.
-func (s *Service) Progress(ctx context.Context, group string, partitions []sharestate.Partition) []Progress {
-	requests := make([]sharestate.Request, len(partitions))
-	for i, id := range partitions {
-		requests[i] = sharestate.Request{Operation: sharestate.ReadSummary, Key: sharestate.Key{Group: group, Partition: id}}
-	}
-	progress, img := make([]Progress, len(partitions)), s.image.Load()
+// Progress asks the share coordinators and the leaders about share partitions, which may be of several groups.
+func (s *Service) Progress(ctx context.Context, keys []sharestate.Key) []Progress {
+	progress, img := make([]Progress, len(keys)), s.image.Load()
 	byLeader := make(map[protocol.NodeID][]endQuery)
 	asking, cancel := context.WithTimeout(ctx, summaryTimeout)
 	defer cancel()
-	for i, summary := range s.do(asking, requests...) {
+	for i, summary := range s.Summaries(asking, keys) {
 		p := &progress[i]
-		known, unknown := lookUp(img, partitions[i])
+		known, unknown := lookUp(img, keys[i].Partition)
 		switch *p = (Progress{StartOffset: sharestate.Unset, Lag: sharestate.Unset}); {
 		case unknown != nil: // which Kafka does not report as an error
-		case summary.err != nil:
-			p.Err = summary.err
+		case summary.Err != nil:
+			p.Err = summary.Err
 		case summary.StartOffset == sharestate.Unset || summary.Complete == sharestate.Unset:
 			p.StartOffset, p.LeaderEpoch = summary.StartOffset, summary.LeaderEpoch
 		default:
 			p.StartOffset, p.LeaderEpoch = summary.StartOffset, summary.LeaderEpoch
-			topic, _ := img.TopicByID(partitions[i].TopicID)
-			byLeader[known.Leader] = append(byLeader[known.Leader], endQuery{partitions[i], topic.Name, func(end int64, err error) {
+			topic, _ := img.TopicByID(keys[i].TopicID)
+			byLeader[known.Leader] = append(byLeader[known.Leader], endQuery{keys[i].Partition, topic.Name, func(end int64, err error) {
 				if p.Err = err; err == nil {
 					p.Lag = max(0, end-summary.StartOffset-int64(summary.Complete))
 				}

@@ -85,6 +85,10 @@ func (s *script) run(cmd scripttest.Command) {
 	for _, tp := range cmd.Partitions() {
 		ids = append(ids, sharestate.Partition{TopicID: scripttest.TopicID(tp.Topic), Index: tp.Partition})
 	}
+	var keys []sharestate.Key
+	for _, id := range ids {
+		keys = append(keys, sharestate.Key{Group: "g", Partition: id})
+	}
 	switch cmd.Cmd {
 	case "init":
 		s.initialize(cmd, ids)
@@ -92,15 +96,11 @@ func (s *script) run(cmd scripttest.Command) {
 		s.delete(ids)
 	case "progress":
 		s.Do("progress", func(ctx context.Context) string {
-			return each(ids, s.service.Progress(ctx, "g", ids), func(p share.Progress) string {
+			return each(ids, s.service.Progress(ctx, keys), func(p share.Progress) string {
 				return unless(p.Err, "start=%d lag=%d", p.StartOffset, p.Lag)
 			})
 		})
 	case "summary":
-		var keys []sharestate.Key
-		for _, id := range ids {
-			keys = append(keys, sharestate.Key{Group: "g", Partition: id})
-		}
 		s.Do("summary", func(ctx context.Context) string {
 			return each(ids, s.service.Summaries(ctx, keys), func(p share.Summary) string {
 				return unless(p.Err, "start=%d complete=%d", p.StartOffset, p.Complete)

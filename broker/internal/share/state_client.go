@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -188,37 +189,69 @@ func (c *stateCall) Key() sharestate.Key { return c.request.Key }
 // Weight counts state batches too, since they make up the size of a write.
 func (c *stateCall) Weight() int { return 1 + len(c.request.Batches)/16 }
 
+// pipelinedStateRequests is how many requests share a round trip, and the commits of their coordinators.
+const pipelinedStateRequests = 32
+
 // sendStateCalls sends one request for each operation and group among the calls.
 func sendStateCalls(ctx context.Context, link *peer.Link, calls []*stateCall) {
 	var err error
-	for len(calls) > 0 {
-		first := calls[0].request
-		var same, rest []*stateCall
-		var requests []sharestate.Request
-		for _, c := range calls {
-			switch {
-			case wait.IsClosed(c.abandoned):
-			case c.request.Operation == first.Operation && c.request.Key.Group == first.Key.Group:
-				same, requests = append(same, c), append(requests, c.request)
-			default:
-				rest = append(rest, c)
+	for step := range slices.Chunk(groupByRequest(calls), pipelinedStateRequests) {
+		for i := range step {
+			step[i] = slices.DeleteFunc(step[i], func(c *stateCall) bool { return wait.IsClosed(c.abandoned) })
+		}
+		step = slices.DeleteFunc(step, func(same stateCalls) bool { return len(same) == 0 })
+		responses := make([]kmsg.Response, len(step))
+		if err == nil && len(step) > 0 {
+			requests := make([]kmsg.Request, len(step))
+			for i, same := range step {
+				requests[i] = same.encode()
 			}
+			responses, err = link.Pipeline(ctx, requests)
 		}
-		var results map[sharestate.Partition]stateResult
-		if calls = rest; err == nil && len(same) > 0 {
-			var resp kmsg.Response
-			resp, err = peer.Request[kmsg.Response](ctx, link, encodeStateRequest(requests))
-			results = decodeStateResponse(resp)
+		for i, same := range step {
+			same.complete(link.Broker, responses[i], err)
 		}
-		for _, c := range same {
-			result, ok := results[c.request.Key.Partition]
-			switch {
-			case err != nil:
-				result = unreachable(err)
-			case !ok:
-				result.err = protocol.Errorf(protocol.ErrUnknownServerError, "The response of broker %d lacks the partition.", link.Broker)
-			}
-			c.result <- result
+	}
+}
+
+// stateCalls have the same operation and group, and so fit into one request.
+type stateCalls []*stateCall
+
+func groupByRequest(calls []*stateCall) (grouped []stateCalls) {
+	type kind struct {
+		operation sharestate.Operation
+		group     string
+	}
+	index := make(map[kind]int)
+	for _, c := range calls {
+		k := kind{c.request.Operation, c.request.Key.Group}
+		if _, exists := index[k]; !exists {
+			index[k], grouped = len(grouped), append(grouped, nil)
 		}
+		grouped[index[k]] = append(grouped[index[k]], c)
+	}
+	return grouped
+}
+
+func (calls stateCalls) encode() kmsg.Request {
+	requests := make([]sharestate.Request, len(calls))
+	for i, c := range calls {
+		requests[i] = c.request
+	}
+	return encodeStateRequest(requests)
+}
+
+// complete gives each call its part of the response, or the error if there is no response.
+func (calls stateCalls) complete(broker protocol.NodeID, resp kmsg.Response, err error) {
+	results := decodeStateResponse(resp)
+	for _, c := range calls {
+		result, ok := results[c.request.Key.Partition]
+		switch {
+		case resp == nil:
+			result = unreachable(err)
+		case !ok:
+			result.err = protocol.Errorf(protocol.ErrUnknownServerError, "The response of broker %d lacks the partition.", broker)
+		}
+		c.result <- result
 	}
 }

@@ -8,10 +8,11 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// Summary is what a share coordinator has stored of a share partition's progress. Either
-// number may be sharestate.Unset.
+// Summary is what a share coordinator has stored of a share partition's progress. StartOffset
+// and Complete may be sharestate.Unset.
 type Summary struct {
 	StartOffset int64
+	LeaderEpoch protocol.LeaderEpoch
 	// Complete counts the offsets from StartOffset on that are in a terminal state.
 	Complete int32
 	Err      error
@@ -33,7 +34,7 @@ func (s *Service) Summaries(ctx context.Context, keys []sharestate.Key) []Summar
 				requests[n] = sharestate.Request{Operation: sharestate.ReadSummary, Key: keys[i]}
 			}
 			for n, r := range s.do(ctx, requests...) {
-				summaries[indexes[n]] = Summary{StartOffset: r.StartOffset, Complete: r.Complete, Err: r.err}
+				summaries[indexes[n]] = Summary{StartOffset: r.StartOffset, LeaderEpoch: r.LeaderEpoch, Complete: r.Complete, Err: r.err}
 			}
 		})
 	}

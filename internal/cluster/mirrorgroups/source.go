@@ -20,7 +20,7 @@ import (
 const (
 	// groupsPerRequest limits a request for several groups. A broker may serve share groups one after the other.
 	groupsPerRequest      = 500
-	shareGroupsPerRequest = 20
+	shareGroupsPerRequest = 32
 	// parallelRequests share a connection to a source that takes one group in a request, which hides the round trip.
 	parallelRequests = 16
 )
