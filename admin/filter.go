@@ -15,7 +15,7 @@ import (
 
 // Filter is a condition on a record. It sees a key or value as it is decoded, if it is.
 type Filter struct {
-	evaluate  func(*Record) fieldfilter.Result
+	evaluate  func(*fieldfilter.Matcher, *Record) fieldfilter.Result
 	condition fieldfilter.Condition
 }
 
@@ -24,16 +24,19 @@ func (f Filter) Hints() []string { return f.condition.Hints() }
 
 // Matches reports whether a record passes the filter. All pass the zero Filter.
 func (f Filter) Matches(r *Record) bool {
-	return f.evaluate == nil || f.evaluate(r) == fieldfilter.True
+	return f.evaluate == nil || f.evaluate(new(fieldfilter.Matcher), r) == fieldfilter.True
 }
 
-// evaluateAll returns Unknown if no filter rejects the record, but one cannot read it.
-func evaluateAll(filters []Filter, r *Record) fieldfilter.Result {
+// evaluateAll returns Unknown if no filter rejects the record, but one cannot read it, and if the matcher has stopped.
+func evaluateAll(m *fieldfilter.Matcher, filters []Filter, r *Record) fieldfilter.Result {
 	result := fieldfilter.True
 	for _, f := range filters {
 		if f.evaluate != nil && result != fieldfilter.False {
-			result = min(result, f.evaluate(r))
+			result = min(result, f.evaluate(m, r))
 		}
+	}
+	if m.Stopped() {
+		return fieldfilter.Unknown
 	}
 	return result
 }
@@ -49,8 +52,8 @@ func ParseWhere(text string) (Filter, error) {
 	if err != nil {
 		return Filter{}, fmt.Errorf("the condition %.100q is invalid: %w", text, err)
 	}
-	return Filter{condition: condition, evaluate: func(r *Record) fieldfilter.Result {
-		return condition.Evaluate(
+	return Filter{condition: condition, evaluate: func(m *fieldfilter.Matcher, r *Record) fieldfilter.Result {
+		return condition.Evaluate(m,
 			fieldfilter.Part{Data: r.ReadableKey(), Encoded: r.keyIsEncoded()},
 			fieldfilter.Part{Data: r.ReadableValue(), Encoded: r.valueIsEncoded()})
 	}}, nil
@@ -72,9 +75,9 @@ func (r *Record) mayHaveSchema(data []byte, header string) bool {
 }
 
 // textFilter returns a filter whose result is Unknown if it finds nothing in a part that failed to decode.
-func textFilter(matches, isEncoded func(*Record) bool) Filter {
-	return Filter{evaluate: func(r *Record) fieldfilter.Result {
-		found := matches(r)
+func textFilter(matches func(*fieldfilter.Matcher, *Record) bool, isEncoded func(*Record) bool) Filter {
+	return Filter{evaluate: func(m *fieldfilter.Matcher, r *Record) fieldfilter.Result {
+		found := matches(m, r)
 		if !found && r.DecodeError != "" && isEncoded(r) {
 			return fieldfilter.Unknown
 		}
@@ -101,50 +104,57 @@ func ParseFilter(text string) (Filter, error) {
 	}
 	switch field[1] {
 	case "key":
-		matches := func(r *Record) bool { return test(r.ReadableKey()) || testString(test, r.DecodedKey) }
+		matches := func(m *fieldfilter.Matcher, r *Record) bool {
+			return test(m, r.ReadableKey()) || testString(m, test, r.DecodedKey)
+		}
 		return textFilter(matches, (*Record).keyIsEncoded), nil
 	case "value":
-		matches := func(r *Record) bool { return test(r.ReadableValue()) || testString(test, r.DecodedValue) }
+		matches := func(m *fieldfilter.Matcher, r *Record) bool {
+			return test(m, r.ReadableValue()) || testString(m, test, r.DecodedValue)
+		}
 		return textFilter(matches, (*Record).valueIsEncoded), nil
 	}
-	matches := func(h Header) bool { return h.Key == field[3] && test(h.Value) }
-	return Filter{evaluate: func(r *Record) fieldfilter.Result {
+	return Filter{evaluate: func(m *fieldfilter.Matcher, r *Record) fieldfilter.Result {
+		matches := func(h Header) bool { return h.Key == field[3] && test(m, h.Value) }
 		return fieldfilter.ResultOf(slices.ContainsFunc(r.Headers, matches))
 	}}, nil
 }
 
+// A partTest tests a key, a value or the value of a header.
+type partTest func(*fieldfilter.Matcher, []byte) bool
+
 // testString tests the text of a decoded string, so that key=4711 finds the Avro key "4711".
-func testString(test func([]byte) bool, decoded json.RawMessage) bool {
+func testString(m *fieldfilter.Matcher, test partTest, decoded json.RawMessage) bool {
 	if len(decoded) == 0 || decoded[0] != '"' {
 		return false
 	}
 	var text string
-	return json.Unmarshal(decoded, &text) == nil && test([]byte(text))
+	return json.Unmarshal(decoded, &text) == nil && test(m, []byte(text))
 }
 
-func parseTest(operator, operand string) (func([]byte) bool, error) {
+func parseTest(operator, operand string) (partTest, error) {
 	switch operator {
 	case "":
-		return func([]byte) bool { return true }, nil
+		return func(*fieldfilter.Matcher, []byte) bool { return true }, nil
 	case "=":
 		wanted := []byte(grammar.Escapes(operand))
-		return func(b []byte) bool { return bytes.Equal(b, wanted) }, nil
+		return func(_ *fieldfilter.Matcher, b []byte) bool { return bytes.Equal(b, wanted) }, nil
 	}
-	pattern, err := regexp.Compile(operand)
+	pattern, err := fieldfilter.CompilePattern(operand)
 	if err != nil {
 		return nil, err
 	}
 	if regexp.QuoteMeta(operand) == operand {
 		wanted := []byte(operand)
-		return func(b []byte) bool { return bytes.Contains(b, wanted) }, nil
+		return func(_ *fieldfilter.Matcher, b []byte) bool { return bytes.Contains(b, wanted) }, nil
 	}
-	return pattern.Match, nil
+	return func(m *fieldfilter.Matcher, b []byte) bool { return m.Match(pattern, b) }, nil
 }
 
 func containing(wanted []byte) Filter {
 	text := string(wanted)
 	inHeader := func(h Header) bool { return strings.Contains(h.Key, text) || bytes.Contains(h.Value, wanted) }
-	matches := func(r *Record) bool {
+	matches := func(_ *fieldfilter.Matcher, r *Record) bool {
 		return bytes.Contains(r.ReadableValue(), wanted) || bytes.Contains(r.ReadableKey(), wanted) || slices.ContainsFunc(r.Headers, inHeader)
 	}
 	return textFilter(matches, func(r *Record) bool { return r.keyIsEncoded() || r.valueIsEncoded() })

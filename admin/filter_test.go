@@ -1,7 +1,13 @@
 package admin
 
 import (
+	"bytes"
+	"context"
+	"errors"
 	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/klamm/klamm/internal/base/fieldfilter"
 )
@@ -57,9 +63,26 @@ func TestRecordIsUnreadableOnlyIfAFilterNeedsTheUndecodedPart(t *testing.T) {
 				filter, _ := ParseFilter(text)
 				filters = append(filters, filter)
 			}
-			if got := evaluateAll(filters, r); got != want {
+			if got := evaluateAll(new(fieldfilter.Matcher), filters, r); got != want {
 				t.Errorf("%q: got %d, want %d", texts, got, want)
 			}
+		}
+	}
+}
+
+func TestCancellationEndsARegexpWithinARecord(t *testing.T) {
+	long := bytes.Repeat([]byte("x"), 900_000)
+	fetched := []*kgo.Record{{Key: long, Value: long, Headers: []kgo.RecordHeader{{Key: "h", Value: long}}}}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	for _, part := range []string{"key", "value", "header:h"} {
+		filter, err := ParseFilter(part + "~.{700}y")
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, examined, err := Selection{Filters: []Filter{filter}}.pick(ctx, fetched, 1, time.Time{})
+		if examined != 0 || !errors.Is(err, context.Canceled) {
+			t.Errorf("%s: examined %d: %v", part, examined, err)
 		}
 	}
 }

@@ -65,7 +65,7 @@ func FuzzConfigResource(f *testing.F) {
 }
 
 func TestAnyTimestampFitsJSON(t *testing.T) {
-	records, _, _ := Selection{}.pick(t.Context(), []*kgo.Record{{Timestamp: time.UnixMilli(math.MaxInt64)}, {Timestamp: time.UnixMilli(math.MinInt64)}}, 2)
+	records, _, _ := Selection{}.pick(t.Context(), []*kgo.Record{{Timestamp: time.UnixMilli(math.MaxInt64)}, {Timestamp: time.UnixMilli(math.MinInt64)}}, 2, time.Time{})
 	if _, err := json.Marshal(records); err != nil || len(records) != 2 {
 		t.Error(err)
 	}

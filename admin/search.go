@@ -26,7 +26,8 @@ type Search struct {
 	// that it omits are not read.
 	Before map[int32]int64
 	// MaxBytes and MaxTime end the search soon after one is exceeded. Every search
-	// advances by at least one offset.
+	// advances by at least one offset. A record on which a regular expression outlasts MaxTime
+	// counts as Unreadable.
 	MaxBytes int64
 	MaxTime  time.Duration
 }
@@ -137,7 +138,10 @@ func (s *searching) examine(ctx context.Context, fetched []*kgo.Record) (picked 
 		}
 	}
 	selection := s.Selection
-	counter := Filter{evaluate: func(r *Record) fieldfilter.Result { count(r); return fieldfilter.True }}
+	counter := Filter{evaluate: func(_ *fieldfilter.Matcher, r *Record) fieldfilter.Result {
+		count(r)
+		return fieldfilter.True
+	}}
 	selection.Filters = append([]Filter{counter}, s.Filters...)
 	selection.OnUnreadable = func(r *Record) {
 		s.unreadable.Add(1)
@@ -145,7 +149,7 @@ func (s *searching) examine(ctx context.Context, fetched []*kgo.Record) (picked 
 			s.OnUnreadable(r)
 		}
 	}
-	picked, examined, err = selection.pick(ctx, fetched, math.MaxInt)
+	picked, examined, err = selection.pick(ctx, fetched, math.MaxInt, s.deadline)
 	for i := range picked {
 		if picked[i].Truncated { // no filter has seen it
 			count(&picked[i])

@@ -52,3 +52,17 @@ func TestSearchCountsDecodedBytes(t *testing.T) {
 		t.Errorf("a search of 3 MiB: stopped %t, found %d records, left %d; want true, 3, 37", result.Stopped, len(result.Records), result.Remaining)
 	}
 }
+
+func TestSearchPassesARecordOnWhichARegexpOutlastsItsTime(t *testing.T) {
+	n := startNode(t, nil)
+	n.createTopic("long", 1)
+	n.produce("long", "short", strings.Repeat("x", 900_000))
+	filter, err := admin.ParseWhere(`value ~ ".{1000}y"`)
+	n.must(err)
+	selection := admin.Selection{Topic: "long", Limit: 1, Filters: []admin.Filter{filter}}
+	result, err := n.admin.Search(t.Context(), admin.Search{Selection: selection, MaxBytes: 1 << 30, MaxTime: time.Millisecond})
+	n.must(err)
+	if !result.Stopped || result.Unreadable != 1 || result.Remaining != 1 {
+		t.Errorf("got %+v, want one unreadable record and one that remains", result)
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -28,7 +29,8 @@ type Selection struct {
 	Decoder Decoder  // may be nil
 	Filters []Filter // a record must pass all
 	// OnUnreadable, if set, is called for each record that is left out although it may match: a filter
-	// needs a part that failed to decode, or a field of data that is not JSON. It must not keep the record.
+	// needs a part that failed to decode, or a field of data that is not JSON, or a regular expression
+	// outlasts Search.MaxTime. It must not keep the record.
 	OnUnreadable func(*Record) `json:"-"`
 }
 
@@ -55,11 +57,30 @@ func (s Selection) topics() map[string][]int32 {
 // pickBytes is about how much of the records and their decoded JSON is held at a time.
 const pickBytes = 1 << 20
 
+// minMatchTime is how long the filters may run on one record even beyond a deadline, so that an ordinary
+// record is not left out just because it came last.
+const minMatchTime = 500 * time.Millisecond
+
 // pick decodes the first of the fetched records, and returns those that pass the filters. It stops at
 // limit of those, or when it has examined pickBytes. It examines at least one.
-func (s Selection) pick(ctx context.Context, fetched []*kgo.Record, limit int) (picked []Record, examined int, _ error) {
-	r := new(Record)
+//
+// It also stops at the deadline, unless that is zero. A record whose match it interrupts counts as unreadable.
+func (s Selection) pick(ctx context.Context, fetched []*kgo.Record, limit int, deadline time.Time) (
+	picked []Record, examined int, _ error,
+) {
+	isLate := func() bool { return !deadline.IsZero() && time.Now().After(deadline) }
+	var firstCheck time.Time // within the current record
+	shouldStop := func() bool {
+		if firstCheck.IsZero() {
+			firstCheck = time.Now()
+		}
+		return ctx.Err() != nil || isLate() && time.Since(firstCheck) > minMatchTime
+	}
+	r, matcher := new(Record), &fieldfilter.Matcher{ShouldStop: shouldStop}
 	for size := int64(0); examined < len(fetched) && len(picked) < limit && size < pickBytes; examined++ {
+		if examined > 0 && isLate() {
+			break
+		}
 		if fetched[examined].Attrs.IsControl() {
 			continue
 		}
@@ -72,7 +93,11 @@ func (s Selection) pick(ctx context.Context, fetched []*kgo.Record, limit int) (
 		// A filter cannot tell whether the missing part of a record would match.
 		result := fieldfilter.True
 		if !r.Truncated {
-			result = evaluateAll(s.Filters, r)
+			firstCheck = time.Time{}
+			result = evaluateAll(matcher, s.Filters, r)
+		}
+		if matcher.Stopped() && ctx.Err() != nil {
+			return nil, 0, ctx.Err()
 		}
 		if result == fieldfilter.True {
 			picked, r.Headers = append(picked, *r), nil
@@ -96,7 +121,7 @@ func (d *delivery) done() bool { return d.remaining(d.count) == 0 }
 
 func (d *delivery) deliver(ctx context.Context, fetched []*kgo.Record) error {
 	for len(fetched) > 0 && !d.done() {
-		picked, examined, err := d.pick(ctx, fetched, d.remaining(d.count))
+		picked, examined, err := d.pick(ctx, fetched, d.remaining(d.count), time.Time{})
 		if err == nil && len(picked) > 0 {
 			err = d.handle(picked)
 		}

@@ -200,7 +200,8 @@ func searchWarnings(s admin.Search, result *admin.SearchResult) (warnings []stri
 	}
 	if result.Unreadable > 0 {
 		warnings = append(warnings, "The search is incomplete: "+number(result.Unreadable)+
-			" of the records could not be decoded or are not JSON, and may match. A search without filters shows them.")
+			" of the records could not be decoded, are not JSON or took too long for a regular expression, and may match. "+
+			"A search without filters shows them.")
 	}
 	if len(s.Filters) > 0 && slices.ContainsFunc(result.Records, func(r admin.Record) bool { return r.Truncated }) {
 		warnings = append(warnings, "Some records are too large to be searched. They are listed whether or not they match.")

@@ -77,10 +77,10 @@ func newLiteral(text string, quoted bool) literal {
 	return l
 }
 
-func (c *comparison) holds(field operand) bool {
+func (c *comparison) holds(m *Matcher, field operand) bool {
 	if c.operator == matches {
 		c.noteField(field, !field.isNull())
-		return !field.isNull() && c.pattern.Match(field.text)
+		return !field.isNull() && m.Match(c.pattern, field.text)
 	}
 	order, ok := compare(field, &c.literal)
 	c.noteField(field, ok && !field.isNull())

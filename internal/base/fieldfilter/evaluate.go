@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"regexp"
 	"sync/atomic"
 
 	"github.com/klamm/klamm/internal/base/jsonscan"
@@ -53,8 +52,14 @@ type Condition struct {
 	comparisons []*comparison
 }
 
-// Evaluate applies the condition to a record.
-func (c Condition) Evaluate(key, value Part) Result { return c.root(&record{key, value}) }
+// Evaluate applies the condition to a record. The result is Unknown if the matcher has stopped.
+func (c Condition) Evaluate(m *Matcher, key, value Part) Result {
+	result := c.root(&record{key, value, m})
+	if m.Stopped() {
+		return Unknown
+	}
+	return result
+}
 
 // Hints describes each comparison that has never met a field of a fitting type in the records so far.
 // A misspelt name would otherwise look like a search without matches.
@@ -71,7 +76,10 @@ func (c Condition) Hints() (hints []string) {
 	return hints
 }
 
-type record struct{ key, value Part }
+type record struct {
+	key, value Part
+	matcher    *Matcher
+}
 
 type predicate func(*record) Result
 
@@ -110,7 +118,7 @@ type comparison struct {
 	path     []step
 	operator operator
 	literal  literal
-	pattern  *regexp.Regexp // the compiled literal, for the operator ~
+	pattern  *Pattern // the compiled literal, for the operator ~
 
 	// These are for Hints.
 	text                          string
@@ -130,23 +138,23 @@ func (c *comparison) noteField(field operand, fits bool) {
 }
 
 func (c *comparison) evaluate(r *record) Result {
-	part := &r.value
+	m, part := r.matcher, &r.value
 	if c.onKey {
 		part = &r.key
 	}
 	switch {
 	case part.Data == nil:
-		return ResultOf(c.holdsAt(nil, c.path))
+		return ResultOf(c.holdsAt(m, nil, c.path))
 	case len(c.path) == 0 && c.literal.isNull() && !part.isJSON(): // the content does not matter
 		return ResultOf(c.operator == notEqual)
 	case part.Encoded:
 		return Unknown
 	case len(c.path) == 0 && c.wantsText() && !part.isJSONString(): // text such as 1.10 or true is also JSON
-		return ResultOf(c.holds(operand{stringKind, part.Data}))
+		return ResultOf(c.holds(m, operand{stringKind, part.Data}))
 	case part.isJSON(), len(part.Data) == 0 && len(c.path) > 0:
-		return ResultOf(c.holdsAt(bytes.TrimSpace(part.Data), c.path))
+		return ResultOf(c.holdsAt(m, bytes.TrimSpace(part.Data), c.path))
 	case len(c.path) == 0: // keys are often plain text
-		return ResultOf(c.holds(operand{stringKind, part.Data}))
+		return ResultOf(c.holds(m, operand{stringKind, part.Data}))
 	}
 	return Unknown
 }
@@ -154,23 +162,23 @@ func (c *comparison) evaluate(r *record) Result {
 func (c *comparison) wantsText() bool { return c.literal.kind == stringKind }
 
 // holdsAt follows a path into JSON. An empty value stands for a missing field.
-func (c *comparison) holdsAt(value []byte, path []step) bool {
+func (c *comparison) holdsAt(m *Matcher, value []byte, path []step) bool {
 	if len(path) == 0 {
-		return c.holds(operandOf(value))
+		return c.holds(m, operandOf(value))
 	}
 	first, rest := path[0], path[1:]
 	if first.kind == memberStep {
-		return c.holdsAt(jsonscan.Member(value, first.name), rest)
+		return c.holdsAt(m, jsonscan.Member(value, first.name), rest)
 	}
 	index := 0
 	for element := range jsonscan.Elements(value) {
 		if first.kind == elementStep && index == first.index {
-			return c.holdsAt(element, rest)
+			return c.holdsAt(m, element, rest)
 		}
-		if first.kind == anyElementStep && c.holdsAt(element, rest) {
+		if first.kind == anyElementStep && c.holdsAt(m, element, rest) {
 			return true
 		}
 		index++
 	}
-	return first.kind == elementStep && c.holdsAt(nil, rest)
+	return first.kind == elementStep && c.holdsAt(m, nil, rest)
 }

@@ -15,7 +15,7 @@ func evaluate(t *testing.T, text string, value Part) Result {
 	if err != nil {
 		t.Fatalf("%s: %v", text, err)
 	}
-	return c.Evaluate(Part{Data: []byte("eu-7")}, value)
+	return c.Evaluate(new(Matcher), Part{Data: []byte("eu-7")}, value)
 }
 
 func TestFieldsAreComparedByTheirTypes(t *testing.T) {
@@ -151,7 +151,7 @@ func FuzzCondition(f *testing.F) {
 			return
 		}
 		value := Part{Data: data}
-		if c.Evaluate(Part{Data: []byte("eu-7")}, value) != -evaluate(t, "!("+text+")", value) {
+		if c.Evaluate(new(Matcher), Part{Data: []byte("eu-7")}, value) != -evaluate(t, "!("+text+")", value) {
 			t.Error("the negated condition does not have the opposite result")
 		}
 	})
@@ -186,8 +186,8 @@ func TestComparisonThatCouldNeverHoldGetsAHint(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.Evaluate(Part{}, Part{})
-		c.Evaluate(Part{}, Part{Data: []byte(`{"orderId": 7, "total": {"units": "500"}}`)})
+		c.Evaluate(new(Matcher), Part{}, Part{})
+		c.Evaluate(new(Matcher), Part{}, Part{Data: []byte(`{"orderId": 7, "total": {"units": "500"}}`)})
 		if got := strings.Join(c.Hints(), ""); (got == "") != (want == "") || !strings.Contains(got, want) {
 			t.Errorf("%s: got the hint %q, want %q", text, got, want)
 		}

@@ -3,8 +3,6 @@ package fieldfilter
 import (
 	"encoding/json"
 	"fmt"
-	"regexp"
-	"regexp/syntax"
 	"strconv"
 	"strings"
 	"unicode"
@@ -144,21 +142,17 @@ func (p *parser) term() predicate {
 }
 
 // compile compiles a regular expression, and counts it against maxInstructions.
-func (p *parser) compile(pattern string) (*regexp.Regexp, error) {
-	tree, err := syntax.Parse(pattern, syntax.Perl)
+func (p *parser) compile(text string) (*Pattern, error) {
+	pattern, err := CompilePattern(text)
 	if err != nil {
 		return nil, err
 	}
-	program, err := syntax.Compile(tree.Simplify())
-	if err != nil {
-		return nil, err
-	}
-	p.instructions += len(program.Inst)
+	p.instructions += pattern.instructions
 	if p.instructions > maxInstructions {
 		return nil, fmt.Errorf("its regular expressions compile to more than %d instructions; "+
 			"shorten them, or replace large counts in braces with + or *", maxInstructions)
 	}
-	return regexp.Compile(pattern)
+	return pattern, nil
 }
 
 func (p *parser) path() (steps []step) {
