@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/base/textfile"
@@ -48,8 +49,13 @@ type SavedOffset struct {
 
 func (o SavedOffset) key() topicIndex { return topicIndex{o.Topic, o.Partition} }
 
-// WriteJSON writes the offsets with all that is known about them.
+// WriteJSON writes the offsets with all that is known about them. It refuses a group whose name is not UTF-8.
 func (s *SavedOffsets) WriteJSON(w io.Writer) error {
+	for _, g := range s.Groups {
+		if len(g.Partitions) > 0 && !utf8.ValidString(g.ID) {
+			return fmt.Errorf("the name of group %q is not UTF-8, which JSON requires; save its offsets as CSV", g.ID)
+		}
+	}
 	encoder := json.NewEncoder(w)
 	encoder.SetIndent("", "  ")
 	return encoder.Encode(s)
@@ -87,16 +93,8 @@ func (s *SavedOffsets) Group(id string) (SavedGroup, bool) {
 
 // ReadOffsets reads what WriteJSON, WriteCSV or WriteSpreadsheet writes, or the JSON of described groups.
 func ReadOffsets(r io.Reader) (*SavedOffsets, error) {
-	text, err := textfile.Read(r, maxFileBytes)
+	found, err := collectOffsets(r)
 	if err != nil {
-		return nil, err
-	}
-	read := readOffsetsCSV
-	if isJSON(text) {
-		read = readOffsetsJSON
-	}
-	found := offsetCollector{saved: SavedOffsets{Version: 1}, groups: make(map[string]int), offsets: make(map[groupPartition]int64)}
-	if err := read(text, &found); err != nil {
 		return nil, err
 	}
 	if found.isEscaped {
@@ -108,6 +106,25 @@ func ReadOffsets(r io.Reader) (*SavedOffsets, error) {
 		return nil, errors.New("the file has no offsets")
 	}
 	return &found.saved, nil
+}
+
+func collectOffsets(r io.Reader) (*offsetCollector, error) {
+	var raw strings.Builder
+	if _, err := io.Copy(&raw, io.LimitReader(r, maxFileBytes+1)); err != nil {
+		return nil, err
+	}
+	if found := newOffsetCollector(); raw.Len() <= maxFileBytes && readUnconvertedCSV(raw.String(), found) {
+		return found, nil
+	}
+	text, err := textfile.Read(strings.NewReader(raw.String()), maxFileBytes)
+	if err != nil {
+		return nil, err
+	}
+	found := newOffsetCollector()
+	if isJSON(text) {
+		return found, readOffsetsJSON(text, found)
+	}
+	return found, readOffsetsCSV(text, found)
 }
 
 // isJSON looks past the first bracket, because a row of CSV may begin with a group such as [app].
@@ -132,6 +149,14 @@ type offsetCollector struct {
 	offsets map[groupPartition]int64
 	// isEscaped is set if a CSV has the header of WriteSpreadsheet, in any row.
 	isEscaped bool
+}
+
+func newOffsetCollector() *offsetCollector {
+	return &offsetCollector{
+		saved:   SavedOffsets{Version: 1},
+		groups:  make(map[string]int),
+		offsets: make(map[groupPartition]int64),
+	}
 }
 
 func (c *offsetCollector) add(group, groupType string, o SavedOffset) error {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 )
 
 // Any consumer chooses its group's name, and a spreadsheet runs a cell such as =1+1 as a formula. An apostrophe before
@@ -58,6 +59,38 @@ func writeRows(w io.Writer, rows [][]string) error {
 	return out.Flush()
 }
 
+// readUnconvertedCSV reads rows with groups in just the form that writeRows gives them, and reports whether the
+// whole text has that form. No program has converted such a file, so every byte of a name counts. The packages
+// textfile and csv would change or refuse carriage returns, zero bytes and byte order marks.
+func readUnconvertedCSV(text string, into *offsetCollector) bool {
+	for text != "" {
+		group := firstCell(text)
+		rest, isExact := strings.CutPrefix(text, quoteCell(group)+",")
+		line, rest, _ := strings.Cut(rest, "\n")
+		if !isExact || strings.Count(line, ",") != 2 || strings.Contains(line, "\r") {
+			return false
+		}
+		if into.addRow(append([]string{group}, strings.Split(line, ",")...)) != nil {
+			return false
+		}
+		text = rest
+	}
+	return true
+}
+
+// firstCell returns the unquoted text before the first comma that is outside quotes, or "" if there is none.
+func firstCell(text string) string {
+	inQuotes := false
+	for i, c := range text {
+		if c == '"' {
+			inQuotes = !inQuotes
+		} else if c == ',' && !inQuotes {
+			return strings.ReplaceAll(strings.TrimSuffix(strings.TrimPrefix(text[:i], `"`), `"`), `""`, `"`)
+		}
+	}
+	return ""
+}
+
 // isFormula skips what a spreadsheet may trim, and includes the full-width signs, which some locales convert.
 func isFormula(cell string) bool {
 	rest := strings.TrimLeftFunc(cell, func(r rune) bool { return unicode.IsSpace(r) || !unicode.IsGraphic(r) })
@@ -65,9 +98,9 @@ func isFormula(cell string) bool {
 }
 
 // quoteCell also quotes the separators of other locales, which package csv leaves bare. A formula could follow them.
-// A bare byte order mark would be taken for the file's.
+// A bare byte order mark would be taken for the file's, and bare bytes that are not UTF-8 for a wrong encoding.
 func quoteCell(cell string) string {
-	if strings.ContainsAny(cell, ",;\t\"\r\n\ufeff") || strings.IndexFunc(cell, unicode.IsSpace) == 0 {
+	if strings.ContainsAny(cell, ",;\t\"\r\n\ufeff") || strings.IndexFunc(cell, unicode.IsSpace) == 0 || !utf8.ValidString(cell) {
 		return `"` + strings.ReplaceAll(cell, `"`, `""`) + `"`
 	}
 	return cell

@@ -2,10 +2,12 @@ package admin
 
 import (
 	"encoding/csv"
+	"errors"
 	"reflect"
 	"slices"
 	"strings"
 	"testing"
+	"unicode/utf8"
 )
 
 func savedFor(topic string, groups ...string) *SavedOffsets {
@@ -41,4 +43,32 @@ func TestFileWithoutFormulasIsKafkas(t *testing.T) {
 	if err != nil || len(names) > 0 || text.String() != "billing,t,0,7\n'=x,t,0,7\n" {
 		t.Errorf("escaped %q in %q: %v", names, &text, err)
 	}
+}
+
+func FuzzGroupNameReadsBackExactly(f *testing.F) {
+	for _, name := range []string{"a\rb", "a\r\nb", "\r", "a\x00b", "\x00=1", "a\n\ufeffb", "a;b\nc", "{}", `"`, "\xff\xfe"} {
+		f.Add(name)
+	}
+	f.Fuzz(func(t *testing.T, name string) {
+		if name == "" {
+			return
+		}
+		saved := savedFor("t", name, name+"2")
+		var escaped, exact, asJSON strings.Builder
+		_, err := saved.WriteSpreadsheet(&escaped, SpreadsheetOptions{WithGroups: true})
+		if err := errors.Join(err, saved.WriteCSV(&exact)); err != nil {
+			t.Fatal(err)
+		}
+		texts := []string{escaped.String(), exact.String()}
+		if err := saved.WriteJSON(&asJSON); err == nil {
+			texts = append(texts, asJSON.String())
+		} else if utf8.ValidString(name) {
+			t.Error(err)
+		}
+		for _, text := range texts {
+			if got, err := ReadOffsets(strings.NewReader(text)); err != nil || !reflect.DeepEqual(got, saved) {
+				t.Errorf("%q reads as %+v: %v", text, got, err)
+			}
+		}
+	})
 }

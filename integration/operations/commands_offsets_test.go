@@ -43,8 +43,6 @@ func TestSavedGroupNameIsNoFormula(t *testing.T) {
 	s.expect(0, "group delete =1+1 --yes")
 	s.expect(0, "group reset-offsets --all --yes --from-file "+all)
 	s.prints("group save-offsets =* --exact-csv", "=1+1,u,0,7\n")
-	s.Commit("a\rb", "u", 1)
-	s.expect(0, "group save-offsets a* --csv", "cannot be read back")
 }
 
 func TestOffsetsAreSavedCopiedAndRestored(t *testing.T) {

@@ -100,12 +100,6 @@ func (f offsetsForm) writer(cmd *cobra.Command, saved *admin.SavedOffsets, path 
 	if !f.csv && !f.exact && !strings.EqualFold(filepath.Ext(path), ".csv") {
 		return saved.WriteJSON
 	}
-	for _, g := range saved.Groups {
-		// Reading a file converts its line ends, and takes a zero byte for a sign of binary data.
-		if !f.oneName && strings.ContainsAny(g.ID, "\r\x00") {
-			cli.Warnf(cmd, "the name of group %q cannot be read back from a CSV; save the offsets as JSON instead", g.ID)
-		}
-	}
 	switch {
 	case f.exact && f.oneName:
 		return saved.WriteCSV
