@@ -94,6 +94,7 @@ func TestMistakesInJSONInputAreRefused(t *testing.T) {
 		"[\n{\"value\":\n1},\n\n{\"value\":1,\"timestamp\":\"soon\"}]": `line 5: "timestamp" is "soon"; expected milliseconds`,
 		`{"value":"a","headers":[{"name":"h"}]}`:                       `"headers" is [{"name":"h"}]; expected {"NAME"`, `{"value":"a","headers":["h"]}`: `"headers" is`,
 		`{"value":"a","timestamp":1798540000}`: "write 1798540000000", `{"value":"a","truncated":true}`: "--max-record-size",
+		`{"value":{"base64":"\ud800"}}`: "standard base64", `{"key":{"base64":"\ud800","a":1}}`: `no "value"`, `{"key":{"a":"\ud800"}}`: `no "value"`,
 		`{"value":"\udcff"}`: "surrogate", `{"value":"\uD83Dx"}`: "surrogate", `{"key":"\ud83d\ude00\\ud800"}`: `no "value"`,
 	} {
 		for _, in := range asSaved(input) {

@@ -224,12 +224,17 @@ func setField(r *admin.Record, name string, field *jsontree.Value) (err error) {
 	return nil
 }
 
+var errBase64 = errors.New(`expected standard base64 with padding, such as {"base64": "AP8="}`)
+
 // parseBytes reads a key or a value. JSON other than null, a string and {"base64": "..."} stands for its own text.
 func parseBytes(v *jsontree.Value) (admin.Bytes, error) {
 	var encoded *jsontree.Value
 	if v.Kind == jsontree.Object {
-		if object, err := parseLevel(v.Source, 1); err == nil {
+		switch object, err := parseLevel(v.Source, 1); {
+		case err == nil:
 			encoded = object.Member("base64")
+		case errors.Is(err, jsontree.ErrSurrogate) && hasOnlyMember(v.Source, "base64"):
+			return nil, errBase64
 		}
 	}
 	switch {
@@ -240,11 +245,22 @@ func parseBytes(v *jsontree.Value) (admin.Bytes, error) {
 	case encoded != nil:
 		data, err := base64.StdEncoding.DecodeString(encoded.Text)
 		if err != nil || encoded.Kind != jsontree.String {
-			return nil, errors.New(`expected standard base64 with padding, such as {"base64": "AP8="}`)
+			return nil, errBase64
 		}
 		return data, nil
 	}
 	return jsonscan.Compact(v.Source), nil
+}
+
+// hasOnlyMember reports whether an object has exactly one member, with that name. It does not decode the value.
+func hasOnlyMember(object, name string) (found bool) {
+	for member := range jsonscan.Members([]byte(object)) {
+		if found || string(member) != name {
+			return false
+		}
+		found = true
+	}
+	return found
 }
 
 var errHeaders = errors.New(`expected {"NAME": "VALUE"}, [{"key": "NAME", "value": "VALUE"}] or ["NAME", "VALUE"]`)
