@@ -7,6 +7,9 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/cmd/klamm/internal/cli"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/feature"
+	"github.com/klamm/klamm/metadata/record"
 )
 
 const (
@@ -333,4 +336,29 @@ func TestMetadataDumpReadsStandardInput(t *testing.T) {
 		{"history - orders", 2, "cannot read standard input", ""},
 		{"diff - DIR", 2, "cannot read standard input", ""},
 	})
+}
+
+func TestMetadataOfABrokerIncludesItsConfigs(t *testing.T) {
+	set := func(broker, key, value string) record.Record {
+		return &record.Config{ResourceType: metadata.ResourceBroker, ResourceName: broker, Name: key, Value: &value}
+	}
+	var log []byte
+	for i, r := range []record.Record{
+		&record.RegisterBroker{BrokerID: 1},
+		set("1", "log.cleaner.threads", "3"),
+		set("1", "ssl.key.password", "hunter2"),
+		set("2", "num.io.threads", "4"),
+		set("", "num.io.threads", "5"),
+	} {
+		log = append(log, record.EncodeBatch([]record.Record{r}, feature.Latest, int64(i), 1, 1000)...)
+	}
+	t.Chdir(t.TempDir())
+	if err := os.WriteFile(kafkaSegment, log, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, command := range []string{"show", "show --json", "dump", "history", "history --json", "diff --from 0", "explain"} {
+		for _, name := range []string{"brokers/1", "brokers/1/configs"} {
+			checkMetadata(t, []metadataCase{{command + " . " + name, 0, "log.cleaner.threads", "num.io.threads|hunter2"}})
+		}
+	}
 }

@@ -34,9 +34,9 @@ func Compare(from, to *metadata.Image, name string) (*Diff, error) {
 		return nil, fmt.Errorf("there is no %s at offset %d or at offset %d", name, from.Offset(), to.Offset())
 	}
 	names := strings.Split(strings.Trim(name, "/"), "/")
-	if len(names) > 2 && names[0] == "topics" && names[2] == "configs" {
-		// Show lists these configs below their topic, but the fields have them in their own section.
-		names = append([]string{"configs", "topics", names[1]}, names[3:]...)
+	if len(names) > 2 && (names[0] == "topics" || names[0] == "brokers") && names[2] == "configs" {
+		// Show lists these configs below their owner, but the fields have them in their own section.
+		names = append([]string{"configs", names[0], names[1]}, names[3:]...)
 	}
 	below := "/" + strings.Join(names, "/") + "/"
 	d.fields = slices.DeleteFunc(d.fields, func(f inspect.Change) bool { return !strings.HasPrefix(f.Path+"/", below) })
@@ -92,6 +92,10 @@ func (d *Diff) owners(field string) []string {
 		return append(owners, subjectAt("topics", topic))
 	}
 	switch names[0] {
+	case "configs":
+		if names[1] == "brokers" {
+			owners = append(owners, subjectAt(names[1:]...))
+		}
 	case "quotas":
 		for part := range strings.SplitSeq(names[1], ",") {
 			if user, ok := strings.CutPrefix(part, "user="); ok {

@@ -47,20 +47,25 @@ func Explain(log inspect.Source, img *metadata.Image, meanings []inspect.Object)
 	return e, nil
 }
 
-// stateOf returns a predicate for a broker, and the values of any other object.
+// stateOf returns a predicate and the configs for a broker, and the values of any other object.
 func stateOf(img *metadata.Image, object inspect.Object) (summary, details string) {
-	if object.Kind() != inspect.KindBroker {
-		var values strings.Builder
-		_ = inspect.Show(&values, img, object.String(), inspect.Options{NoDigest: true, Units: true}) // a removed object and the voters have only changes
-		return "", values.String()
+	path := object.String()
+	if object.Kind() == inspect.KindBroker {
+		summary, path = brokerPredicate(img, object), "configs/brokers/"+object.Name()
 	}
-	switch b, registered := img.Broker(object.BrokerID()); {
+	var values strings.Builder
+	_ = inspect.Show(&values, img, path, inspect.Options{NoDigest: true, Units: true}) // it fails only if there are no values
+	return summary, values.String()
+}
+
+func brokerPredicate(img *metadata.Image, broker inspect.Object) string {
+	switch b, registered := img.Broker(broker.BrokerID()); {
 	case !registered:
-		return " is not registered", ""
+		return " is not registered"
 	case b.Fenced:
-		return " is fenced, and leads no partition", ""
+		return " is fenced, and leads no partition"
 	case b.InControlledShutdown:
-		return " is shutting down", ""
+		return " is shutting down"
 	}
-	return " is running", ""
+	return " is running"
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -95,7 +96,7 @@ func explainAll(h *History, o Object, partitions []*metadata.Partition) *Explana
 	t, _ := h.Image.Topic(o.tp.Topic)
 	brokers := map[protocol.NodeID][]Event{}
 	for _, e := range h.Events {
-		if e.object.kind == KindBroker {
+		if e.object.kind == KindBroker && e.Record != record.Name(&record.Config{}) {
 			brokers[e.object.broker] = append(brokers[e.object.broker], e)
 		}
 	}

@@ -137,7 +137,8 @@ func (o Object) touchedBy(rec record.Record, topicName func(protocol.UUID) strin
 		return o.tp.Topic != "" && (r.TopicName == "" || r.TopicName == o.tp.Topic)
 	case *record.Config:
 		of := metadata.Resource{Type: r.ResourceType, Name: r.ResourceName}
-		return o.kind == KindConfig && o.resource == of || o.kind == KindTopic && of == o.topicConfig()
+		return o.kind == KindConfig && o.resource == of || o.kind == KindTopic && of == o.topicConfig() ||
+			o.kind == KindBroker && of == o.brokerConfig()
 	case *record.RegisterBroker:
 		return o.kind == KindBroker && r.BrokerID == o.broker
 	case *record.UnregisterBroker:
@@ -171,6 +172,10 @@ func (o Object) topicConfig() metadata.Resource {
 	return metadata.Resource{Type: metadata.ResourceTopic, Name: o.tp.Topic}
 }
 
+func (o Object) brokerConfig() metadata.Resource {
+	return metadata.Resource{Type: metadata.ResourceBroker, Name: o.name}
+}
+
 func (o Object) isPrincipal(principal string) bool {
 	return o.kind == KindUser && principal == "User:"+strings.TrimPrefix(o.name, "User:")
 }
@@ -197,6 +202,7 @@ func (o Object) tree(img *metadata.Image, rec record.Record) *Node {
 		if b, ok := img.Broker(o.broker); ok {
 			root.place(b.Record(), nil)
 		}
+		placeConfigs(root, img, o.brokerConfig())
 	case KindConfig:
 		placeConfigs(root, img, o.resource)
 	case KindFeature, KindQuota, KindToken, KindController, KindVoters:

@@ -77,7 +77,7 @@ func ParseObjects(text string) (meanings []Object, err error) {
 
 // ParsePath reads the name of an object as Show takes it: topics/orders,
 // topics/orders/partitions/0, brokers/1, configs/topics/orders, acls and so on. It also takes
-// topics/orders/0, topics/orders/configs, users/NAME and voters.
+// topics/orders/0, topics/orders/configs, brokers/1/configs, users/NAME and voters.
 func ParsePath(path string) (Object, error) {
 	section, name, _ := strings.Cut(strings.Trim(path, "/"), "/")
 	kind := sections[section]
@@ -91,6 +91,10 @@ func ParsePath(path string) (Object, error) {
 					"expected topics/orders, topics/orders/partitions/0 or topics/orders/configs", path)
 			}
 			kind, name = KindPartition, topic+"/"+index
+		}
+	case "brokers":
+		if id, ok := strings.CutSuffix(name, "/configs"); ok {
+			kind, name = KindConfig, "brokers/"+id
 		}
 	case "scram":
 		_, name, _ = strings.Cut(name, "/")

@@ -15,7 +15,7 @@ import (
 
 // Show prints an image, or the part of it at a path, as an indented tree or as
 // one JSON object. The path can also be users/NAME, or any text that ParseObjects takes.
-// A topic that the path names includes its configs.
+// A topic or a broker that the path names includes its configs.
 func Show(w io.Writer, img *metadata.Image, path string, opts Options) error {
 	node, found, ok := locate(img, path, opts)
 	if !ok {
@@ -64,8 +64,8 @@ func locate(img *metadata.Image, text string, opts Options) (_ *Node, path strin
 		switch names := pathElements(path); {
 		case len(names) > 0 && names[0] == "users":
 			from = usersTree(img, opts)
-		case len(names) > 1 && names[0] == "topics":
-			from = topicWithConfigs(root, names[1])
+		case len(names) > 1 && (names[0] == "topics" || names[0] == "brokers"):
+			from = ownerWithConfigs(root, names[0], names[1])
 		}
 		if node, ok := from.Find(path); ok {
 			return node, path, true

@@ -144,18 +144,18 @@ func usersTree(img *metadata.Image, opts Options) *Node {
 	return root
 }
 
-// topicWithConfigs returns topics/NAME/{topicId,partitions,configs} of a tree. Tree has the configs only
-// in their own section, so that no value is repeated.
-func topicWithConfigs(whole *Node, name string) *Node {
+// ownerWithConfigs returns topics/NAME or brokers/ID of a tree, with its configs as a further child. Tree has
+// the configs only in their own section, so that no value is repeated.
+func ownerWithConfigs(whole *Node, section, name string) *Node {
 	root := &Node{}
-	topic, ok := whole.Find("topics/" + name)
+	owner, ok := whole.Find(section + "/" + name)
 	if !ok {
 		return root
 	}
-	if configs, ok := whole.Find("configs/topics/" + name); ok {
-		*topic.child("configs") = Node{Name: "configs", Nodes: configs.Nodes, index: configs.index}
+	if configs, ok := whole.Find("configs/" + section + "/" + name); ok {
+		*owner.child("configs") = Node{Name: "configs", Nodes: configs.Nodes, index: configs.index}
 	}
-	*root.child("topics").child(name) = *topic
+	*root.child(section).child(name) = *owner
 	return root
 }
 

@@ -41,6 +41,9 @@ func printSummary(w io.Writer, img *metadata.Image, name string, options inspect
 		addCluster(table, img)
 	case path[0] == "brokers" && len(path) <= 2:
 		addBrokers(table, selectByID(img.Brokers(), path[1:], func(b *metadata.Broker) int { return int(b.ID) }))
+		if len(path) == 2 {
+			addBrokerConfigs(table, img, path[1], options)
+		}
 	case path[0] == "controllers" && len(path) <= 2:
 		addControllers(table, selectByID(img.Controllers(), path[1:], func(c *metadata.Controller) int { return int(c.ID) }))
 	case path[0] == "topics" && len(path) == 1:
@@ -134,6 +137,13 @@ func addBrokers(table cli.Table, brokers []*metadata.Broker) {
 			rack = *b.Rack
 		}
 		table.Row(b.ID, state, rack, formatEndpoints(b.Endpoints))
+	}
+}
+
+func addBrokerConfigs(table cli.Table, img *metadata.Image, id string, options inspect.Options) {
+	var configs strings.Builder
+	if inspect.Show(&configs, img, "configs/brokers/"+id, options) == nil { // it fails only if there are none
+		fmt.Fprint(table, "\n", configs.String())
 	}
 }
 
