@@ -362,3 +362,18 @@ func TestMetadataOfABrokerIncludesItsConfigs(t *testing.T) {
 		}
 	}
 }
+
+func TestMetadataSucceedsForAValidNameWithoutValues(t *testing.T) {
+	for _, command := range []string{"show", "dump", "history", "history --json", "diff --from 1", "explain"} {
+		for _, name := range []string{"acls", "tokens", "configs/brokers/1", "configs/groups/unknown"} {
+			checkMetadata(t, []metadataCase{{command + " --to 27 DIR " + name, 0, "", "ACCESS_CONTROL|alice"}})
+		}
+	}
+	checkMetadata(t, []metadataCase{
+		{"show --at 27 DIR acls", 0, "acls: none at offset", ""},
+		{"show --at 27 --json DIR acls", 0, "{}", "none"},
+		{"show DIR voters", 1, "there is no voters", ""},
+		{"show DIR configs/brokers/1/num.io.threads", 1, "there is no", ""},
+		{"show DIR configs/groups/unknown/share.isolation.level", 1, "there is no", ""},
+	})
+}

@@ -30,7 +30,7 @@ func Compare(from, to *metadata.Image, name string) (*Diff, error) {
 		d.fields = slices.DeleteFunc(d.fields, func(f inspect.Change) bool { return !slices.Contains(d.owners(f.Path), meanings[i].String()) })
 		return d, nil
 	}
-	if !exists(name) {
+	if !exists(name) && !IsEmpty(from, name) && !IsEmpty(to, name) {
 		return nil, fmt.Errorf("there is no %s at offset %d or at offset %d", name, from.Offset(), to.Offset())
 	}
 	names := strings.Split(strings.Trim(name, "/"), "/")
@@ -41,6 +41,18 @@ func Compare(from, to *metadata.Image, name string) (*Diff, error) {
 	below := "/" + strings.Join(names, "/") + "/"
 	d.fields = slices.DeleteFunc(d.fields, func(f inspect.Change) bool { return !strings.HasPrefix(f.Path+"/", below) })
 	return d, nil
+}
+
+// IsEmpty reports whether a name is valid but has no values in a state, as acls in a cluster without ACLs.
+// It is false for the path of a single config, and for the voters, which no state holds.
+func IsEmpty(img *metadata.Image, name string) bool {
+	meanings, _ := inspect.ParseObjects(name) // a path can lead to something other than an object
+	if len(meanings) == 0 {
+		return false
+	}
+	o := meanings[0]
+	hasKey := strings.Count(o.Name(), "/") > 1 // groups/billing/KEY also parses as a group with a slash
+	return !hasKey && o.Kind() != inspect.KindVoters && o.MayBeEmpty(img) && !inspect.Exists(img, name)
 }
 
 // Fields returns the values that differ, for the printers of package inspect.

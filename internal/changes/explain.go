@@ -26,6 +26,9 @@ func Explain(log inspect.Source, img *metadata.Image, meanings []inspect.Object)
 	if err != nil {
 		return nil, err
 	}
+	if page.Object == nil && meanings[0].MayBeEmpty(img) {
+		page.Object = &meanings[0]
+	}
 	if page.Object == nil {
 		return nil, fmt.Errorf("there is no %s at offset %d", meanings[0], img.Offset())
 	}
@@ -37,7 +40,7 @@ func Explain(log inspect.Source, img *metadata.Image, meanings []inspect.Object)
 	}
 	lines := Fold(page.Changes)
 	if len(lines) == 0 {
-		e.Lines = append(e.Lines, "no changes found; "+page.Gap)
+		e.Lines = append(e.Lines, strings.TrimSuffix("no changes found; "+page.Gap, "; "))
 		return e, nil
 	}
 	e.Lines = append(e.Lines, "latest changes:")

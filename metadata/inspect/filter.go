@@ -67,16 +67,13 @@ func newMatcher(f Filter, names *dumpNames) *matcher {
 	return m
 }
 
-// addObject selects the records of an object. Some names are valid without any record: a whole kind
-// such as acls, and the configs of a resource that may exist. The log does not say which groups exist.
+// addObject selects the records of an object, and notes what shows that its name is valid.
 func (m *matcher) addObject(o Object) {
 	m.objects = append(m.objects, o)
-	if o.kind != KindConfig {
-		m.seen = m.seen || o.name == ""
-	} else if !strings.HasPrefix(o.name, "topics/") && !strings.HasPrefix(o.name, "brokers/") {
+	if required, ok := o.prerequisite(); !ok {
 		m.seen = true
-	} else if owner, err := ParsePath(o.name); err == nil {
-		m.owners = append(m.owners, owner)
+	} else if required != o {
+		m.owners = append(m.owners, required)
 	}
 }
 

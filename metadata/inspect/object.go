@@ -111,6 +111,25 @@ func (o Object) Topic() string { return o.tp.Topic }
 // BrokerID returns the ID of an object of KindBroker.
 func (o Object) BrokerID() protocol.NodeID { return o.broker }
 
+// MayBeEmpty reports whether the object's name is valid in an image even without any value or record. That
+// holds for a whole kind such as acls, and for the configs of a resource that may exist.
+func (o Object) MayBeEmpty(img *metadata.Image) bool {
+	required, ok := o.prerequisite()
+	return !ok || required != o && Exists(img, required.path())
+}
+
+// prerequisite returns the object that must exist for the name to be valid, if there is one. For configs, that
+// is their topic or broker. The log does not say which groups exist.
+func (o Object) prerequisite() (_ Object, ok bool) {
+	if o.kind != KindConfig {
+		return o, o.name != ""
+	}
+	if owner, err := ParsePath(o.name); err == nil {
+		return owner, true
+	}
+	return o, strings.HasPrefix(o.name, "topics/") || strings.HasPrefix(o.name, "brokers/")
+}
+
 // path returns where Show finds the object.
 func (o Object) path() string {
 	return cmp.Or(o.directory, "/"+strings.TrimSuffix(o.kind, "s")+"s/"+nodeName(o.name))

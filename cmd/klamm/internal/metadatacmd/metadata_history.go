@@ -193,7 +193,7 @@ func (f *historyFlags) printNew(cmd *cobra.Command, read logReader, reader *chan
 // unknown returns the error for a name of which the log knows nothing. It is nil for a name whose
 // history can be empty.
 func (n objectName) unknown(end *metadata.Image, gap string) error {
-	if !n.given() || mayHaveNoRecords(end, n.meanings[0]) {
+	if !n.given() || n.meanings[0].MayBeEmpty(end) {
 		return nil
 	}
 	var names []string
@@ -202,15 +202,4 @@ func (n objectName) unknown(end *metadata.Image, gap string) error {
 	}
 	reason := cmp.Or(gap, "expected an object that existed by then, such as orders, orders-0, brokers/1 or users/alice, or a directory")
 	return fmt.Errorf("no record concerns %s up to offset %d (%s); %s", termsafe.Line(strings.Join(names, " or ")), end.Offset(), changes.Time(end.TimestampMs()), reason)
-}
-
-// mayHaveNoRecords reports whether an object is a whole kind such as acls, or the configs of a resource
-// that may exist. The log does not say which groups exist.
-func mayHaveNoRecords(img *metadata.Image, o inspect.Object) bool {
-	if o.Kind() != inspect.KindConfig {
-		return o.Name() == ""
-	}
-	resource := o.Name()
-	isInLog := strings.HasPrefix(resource, "topics/") || strings.HasPrefix(resource, "brokers/")
-	return !isInLog || inspect.Exists(img, resource)
 }

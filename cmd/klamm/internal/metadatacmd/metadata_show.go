@@ -1,9 +1,14 @@
 package metadatacmd
 
 import (
+	"fmt"
+	"io"
+
 	"github.com/spf13/cobra"
 
 	"github.com/klamm/klamm/cmd/klamm/internal/cli"
+	"github.com/klamm/klamm/internal/base/termsafe"
+	"github.com/klamm/klamm/internal/changes"
 	"github.com/klamm/klamm/metadata/inspect"
 )
 
@@ -37,6 +42,12 @@ snapshot file without its log.` + namesHelp + sourceHelp + backupHelp,
 			img, err := readMetadata(cmd, &flags, files, name.readImage)
 			if err != nil {
 				return err
+			}
+			if changes.IsEmpty(img, name.String()) {
+				return cli.Show(cmd, &flags.ClusterFlags, struct{}{}, func(w io.Writer, _ struct{}) error {
+					_, err := fmt.Fprintf(w, "%s: none at offset %d\n", termsafe.Line(name.String()), img.Offset())
+					return err
+				})
 			}
 			options := inspect.Options{JSON: flags.JSON, Secrets: secrets, NoDigest: fromBroker || flags.namesBackup() || inspect.CountSecrets(img).Missing > 0}
 			if fields || secrets || flags.JSON {
