@@ -2,6 +2,7 @@ package inspect
 
 import (
 	"bufio"
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -58,7 +59,7 @@ func Dump(w io.Writer, path string, opts Options) error {
 }
 
 // DumpMatching is Dump of the records that a filter selects. It fails if a type or the
-// topic of the filter occurs in no record.
+// topic of the filter occurs in no record. For an unknown topic in intact files, it prints nothing.
 func DumpMatching(w io.Writer, path string, opts Options, filter Filter) error {
 	return DumpFiles(w, []string{path}, nil, opts, filter)
 }
@@ -102,7 +103,30 @@ type printer interface {
 // dumpBufferSize is the capacity of a pipe on Linux.
 const dumpBufferSize = 64 << 10
 
+// heldWriter keeps the headers of files back while the name in a filter may yet turn out to be unknown.
+type heldWriter struct {
+	w       io.Writer
+	held    bytes.Buffer
+	holding bool
+}
+
+func (h *heldWriter) Write(p []byte) (int, error) {
+	if h.holding {
+		return h.held.Write(p)
+	}
+	if err := h.flush(); err != nil {
+		return 0, err
+	}
+	return h.w.Write(p)
+}
+
+func (h *heldWriter) flush() error {
+	_, err := h.held.WriteTo(h.w)
+	return err
+}
+
 type dumper struct {
+	sink    *heldWriter // below out
 	out     *bufio.Writer
 	opts    Options
 	matcher *matcher
@@ -113,7 +137,8 @@ type dumper struct {
 }
 
 func newDumper(w io.Writer, opts Options, filter Filter) *dumper {
-	d := &dumper{out: bufio.NewWriterSize(w, dumpBufferSize), opts: opts}
+	sink := &heldWriter{w: w, holding: filter.Topic != ""}
+	d := &dumper{sink: sink, out: bufio.NewWriterSize(sink, dumpBufferSize), opts: opts}
 	if filter.Topic != "" || opts.Format == CompactFormat {
 		d.names = newDumpNames()
 	}
@@ -148,8 +173,11 @@ func dump(w io.Writer, parts []*part, opts Options, filter Filter) error {
 		d.scan(p, src)
 		_ = src.Close() // it was only read
 	}
+	if d.sink.holding && !d.matcher.seen {
+		return cmp.Or(d.first, d.matcher.unused())
+	}
 	d.printer.end()
-	if err := d.out.Flush(); err != nil {
+	if err := cmp.Or(d.out.Flush(), d.sink.flush()); err != nil {
 		return errors.Join(d.first, err)
 	}
 	return cmp.Or(d.first, d.matcher.unused())
@@ -160,6 +188,7 @@ func (d *dumper) scan(p *part, src io.Reader) {
 	r := p.newReader(src, &d.order)
 	fail := func(err error) {
 		err = fmt.Errorf("position %d: %w", r.position(), err)
+		d.sink.holding = false
 		d.printer.trouble(r.position(), err)
 		if !errors.Is(err, errUnfinished) {
 			d.first = cmp.Or(d.first, fmt.Errorf("%s: %w", p.path, err))
@@ -199,6 +228,7 @@ func (d *dumper) batch(b batch.Batch, position int64, inCheckpoint bool) error {
 		if !d.matcher.matches(e, inCheckpoint) {
 			return nil
 		}
+		d.sink.holding = false
 		if !begun {
 			d.printer.batch(b, position)
 			begun = true

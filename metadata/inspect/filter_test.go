@@ -16,6 +16,9 @@ func TestARecordForAllTopicsConcernsOnlyThoseThatExist(t *testing.T) {
 	for object, want := range map[string]int{"orders": 1, "topic orders\n": 1, "ordres": 0, "topic ordres\n": 0, "partition orders-9\n": 0, "broker 9\n": 0} {
 		var out strings.Builder
 		err := DumpMatching(&out, dir, Options{}, Filter{Topic: object})
+		if err != nil && out.Len() > 0 {
+			t.Errorf("%q is refused after the output %q", object, &out)
+		}
 		if got := strings.Count(out.String(), "CLEAR_ELR_RECORD"); got != want || (err == nil) != (want > 0) {
 			t.Errorf("%q: %d records for all topics, want %d; error: %v", object, got, want, err)
 		}
