@@ -2,13 +2,19 @@ package cli
 
 import (
 	"bufio"
+	"cmp"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
+	"syscall"
 
 	"github.com/spf13/cobra"
+
+	"github.com/klamm/klamm/storage/vfs"
 )
 
 // This file reads and writes the files of offsets and reassignments.
@@ -61,20 +67,65 @@ func WithUndoAdvice(err error, path string) error {
 	return fmt.Errorf("%w\nTo try again, %s", err, keepUndoFile(path))
 }
 
-// WriteNewFile creates a file and syncs it. After an error it leaves none.
+// WriteNewFile creates a file and syncs it. It never replaces a file, and after an error it leaves none.
+// The file gets its name only when it is complete. A killed process may leave klamm-*.partial beside it.
 func WriteNewFile(path string, write func(io.Writer) error) error {
-	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
+	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
+		return cmp.Or(err, fmt.Errorf("create %s: %w", path, fs.ErrExist))
+	}
+	dir, _ := filepath.Split(path) // filepath.Dir would resolve .. without regard to symbolic links
+	partial := dir + "klamm-" + rand.Text() + ".partial"
+	file, err := createNew(partial)
 	if err != nil {
-		return err
+		return fmt.Errorf("create %s: %w", path, errors.Unwrap(err)) // without the temporary name
 	}
 	buffered := bufio.NewWriter(file)
 	if err := write(buffered); err != nil {
-		return errors.Join(err, file.Close(), os.Remove(path))
+		return errors.Join(err, file.Close(), os.Remove(partial))
 	}
-	if err := errors.Join(buffered.Flush(), file.Sync(), file.Close()); err != nil {
+	err = errors.Join(buffered.Flush(), file.Sync(), file.Close())
+	if err == nil {
+		err = renameToNew(partial, path, os.Link)
+	}
+	if err != nil {
+		return errors.Join(fmt.Errorf("write %s: %w", path, err), os.Remove(partial))
+	}
+	if err := syncDirIfPossible(cmp.Or(dir, ".")); err != nil {
 		return errors.Join(fmt.Errorf("write %s: %w", path, err), os.Remove(path))
 	}
 	return nil
+}
+
+// createNew leaves the permissions to the umask, unlike os.CreateTemp.
+func createNew(path string) (*os.File, error) {
+	return os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
+}
+
+// renameToNew renames a file, and fails if the new name exists. On a file system without hard links, it
+// reserves the name with an empty file, and then replaces that.
+func renameToNew(from, to string, link func(from, to string) error) error {
+	if link(from, to) == nil {
+		_ = os.Remove(from) // a second name does no harm
+		return nil
+	}
+	reserved, err := createNew(to)
+	if err != nil {
+		return err
+	}
+	_ = reserved.Close() // nothing was written
+	if err := os.Rename(from, to); err != nil {
+		return errors.Join(err, os.Remove(to))
+	}
+	return nil
+}
+
+// syncDirIfPossible accepts a directory that may not be read, and a file system that cannot sync one.
+func syncDirIfPossible(dir string) error {
+	err := vfs.OS().SyncDir(dir)
+	if errors.Is(err, fs.ErrPermission) || errors.Is(err, errors.ErrUnsupported) || errors.Is(err, syscall.EINVAL) {
+		return nil
+	}
+	return err
 }
 
 // PathExists reports whether a path may exist. It is true if that cannot be checked.
