@@ -99,6 +99,12 @@ func (c *Config) configuredListeners() []string {
 	return names
 }
 
+// ControllerClientProperties returns the ClientProperties with which the node logs in to the controllers.
+func (c *Config) ControllerClientProperties() map[string]string {
+	listener := Listener{Name: c.Listeners.ControllerNames[0], Protocol: c.Listeners.ControllerProtocol}
+	return c.ClientProperties(listener, "sasl.mechanism.controller.protocol")
+}
+
 // ClientProperties returns the properties with which a client logs in to a listener as the node does.
 // mechanismKey is the node's key for the SASL mechanism, such as sasl.mechanism.controller.protocol.
 func (c *Config) ClientProperties(listener Listener, mechanismKey string) map[string]string {

@@ -31,7 +31,8 @@ func (h *Hook) withBrokers(pods []pod, do func(*admin.Client) error) error {
 		return fmt.Errorf("the brokers have no listener %s", listeners.InterBroker)
 	}
 	servers := h.addresses(pods, h.isBroker, listeners.Broker[i].Port)
-	return h.with(admin.Config{Servers: servers}, listeners.Broker[i], "sasl.mechanism.inter.broker.protocol", do)
+	properties := h.Node.ClientProperties(listeners.Broker[i], "sasl.mechanism.inter.broker.protocol")
+	return h.with(admin.Config{Servers: servers, Properties: properties}, do)
 }
 
 // withControllers calls do with a client of the ready controllers.
@@ -40,8 +41,7 @@ func (h *Hook) withControllers(pods []pod, do func(*admin.Client) error) error {
 	if len(controllers) == 0 {
 		return errors.New("no controller is ready")
 	}
-	listener := config.Listener{Name: h.Node.Listeners.ControllerNames[0], Protocol: h.Node.Listeners.ControllerProtocol}
-	return h.with(admin.Config{Controllers: controllers}, listener, "sasl.mechanism.controller.protocol", do)
+	return h.with(admin.Config{Controllers: controllers, Properties: h.Node.ControllerClientProperties()}, do)
 }
 
 // connect logs in to the ready controllers and brokers with the settings of the new revision.
@@ -94,8 +94,8 @@ func (h *Hook) addresses(pods []pod, serves func(member) bool, port int) (all []
 	return all
 }
 
-func (h *Hook) with(cfg admin.Config, listener config.Listener, mechanismKey string, do func(*admin.Client) error) error {
-	cfg.Properties, cfg.KafkaOpts = h.Node.ClientProperties(listener, mechanismKey), h.KafkaOpts
+func (h *Hook) with(cfg admin.Config, do func(*admin.Client) error) error {
+	cfg.KafkaOpts = h.KafkaOpts
 	c, err := admin.New(cfg)
 	if err != nil {
 		return err

@@ -76,10 +76,9 @@ func checkActiveController(ctx context.Context, node *config.Config, clusterID s
 	for _, voter := range node.Quorum.Voters {
 		addresses = append(addresses, voter.Address())
 	}
-	listener := config.Listener{Name: node.Listeners.ControllerNames[0], Protocol: node.Listeners.ControllerProtocol}
 	c, err := admin.New(admin.Config{
 		Controllers: addresses,
-		Properties:  node.ClientProperties(listener, "sasl.mechanism.controller.protocol"),
+		Properties:  node.ControllerClientProperties(),
 		KafkaOpts:   os.Getenv("KAFKA_OPTS"),
 		Timeout:     electionWait,
 	})
