@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/cluster/balancerstate"
 	"github.com/klamm/klamm/internal/cluster/ownfeature"
 	"github.com/klamm/klamm/metadata"
@@ -66,7 +67,7 @@ func updateClusterFeature(img *metadata.Image, current, level int16, env Env) (_
 	case level > 0:
 		refusal = lackingNodes(img, ownfeature.Cluster, env)
 	case len(keys) > 0:
-		refusal = "These configs need it: " + someNames(keys) + ". Remove them with klamm config unset brokers."
+		refusal = "These configs need it: " + grammar.Some(keys) + ". Remove them with klamm config unset brokers."
 	case slices.ContainsFunc(balancerstate.Entries(img), func(e balancerstate.Entry) bool { return e.State != nil }):
 		refusal = "The balancer is still moving replicas. Wait for them, or cancel them with klamm reassign cancel."
 	}

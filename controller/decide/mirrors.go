@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 	"github.com/klamm/klamm/internal/cluster/ownfeature"
 	"github.com/klamm/klamm/internal/wire"
@@ -44,7 +45,7 @@ func updateMirrorFeature(img *metadata.Image, current, level int16, env Env) (_ 
 	case level > 0:
 		refusal = lackingNodes(img, ownfeature.Mirror, env)
 	case len(names) > 0:
-		refusal = "These mirrors exist: " + someNames(names) + ". Promote or delete their topics, and run klamm mirror delete."
+		refusal = "These mirrors exist: " + grammar.Some(names) + ". Promote or delete their topics, and run klamm mirror delete."
 	}
 	return &record.FeatureLevel{Name: mirrorstate.Feature, Level: level}, refusal
 }
@@ -197,7 +198,7 @@ func (e *mirrorEdit) delete(c mirrorstate.Change) error {
 		}
 	}
 	if len(readOnly) > 0 {
-		return violationf("These topics of mirror %s are not promoted: %s. Run klamm mirror promote or failover, or pause the mirror and delete them.", e.mirror, someNames(readOnly))
+		return violationf("These topics of mirror %s are not promoted: %s. Run klamm mirror promote or failover, or pause the mirror and delete them.", e.mirror, grammar.Some(readOnly))
 	}
 	for key := range e.img.Configs(e.resource()) {
 		e.set(e.resource(), key, nil, c.Action())

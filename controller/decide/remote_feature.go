@@ -3,8 +3,8 @@ package decide
 import (
 	"fmt"
 	"slices"
-	"strings"
 
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/cluster/ownfeature"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
@@ -27,7 +27,7 @@ func remoteObstacle(img *metadata.Image, env Env) string {
 	}
 	if topics := slices.Collect(img.TieredTopics()); len(topics) > 0 {
 		return fmt.Sprintf("klamm cannot read the remote segments of the topics that Kafka has tiered (%s). "+
-			"Delete these topics, or give up their remote records as docs/reference/migration.md#tiered-topics describes.", someNames(topics))
+			"Delete these topics, or give up their remote records as docs/reference/migration.md#tiered-topics describes.", grammar.Some(topics))
 	}
 	return lackingNodes(img, ownfeature.Remote, env)
 }
@@ -59,19 +59,10 @@ func updateRemote(img *metadata.Image, current, level int16, env Env) (_ record.
 		return activateRemote(env), ""
 	}
 	if topics := slices.Collect(img.TieredTopics()); len(topics) > 0 {
-		return nil, fmt.Sprintf("These topics are tiered: %s. Delete them, or set remote.storage.enable=false and remote.log.delete.on.disable=true.", someNames(topics))
+		return nil, fmt.Sprintf("These topics are tiered: %s. Delete them, or set remote.storage.enable=false and remote.log.delete.on.disable=true.", grammar.Some(topics))
 	}
 	if why := backupObstacle(img); why != "" {
 		return nil, why
 	}
 	return &record.FeatureLevel{Name: feature.Remote}, ""
-}
-
-// someNames lists the first few names.
-func someNames(names []string) string {
-	const shown = 10
-	if len(names) <= shown {
-		return strings.Join(names, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:shown], ", "), len(names)-shown)
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
@@ -96,7 +97,7 @@ func backupObstacle(img *metadata.Image) string {
 		}
 	}
 	if len(topics) > 0 {
-		return "These topics are being restored: " + someNames(topics) + ". Finish the restore, or delete them."
+		return "These topics are being restored: " + grammar.Some(topics) + ". Finish the restore, or delete them."
 	}
 	return ""
 }

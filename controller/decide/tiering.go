@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/cluster/policy"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
@@ -123,7 +124,7 @@ func (t *tiering) accept(res metadata.Resource, configs map[string]string) error
 		return nil
 	}
 	delete(t.accepted, res)
-	return protocol.Errorf(protocol.ErrInvalidConfig, "%s First set cleanup.policy on the tiered topics that inherit %s: %s.", err, policyKey, someNames(inheriting))
+	return protocol.Errorf(protocol.ErrInvalidConfig, "%s First set cleanup.policy on the tiered topics that inherit %s: %s.", err, policyKey, grammar.Some(inheriting))
 }
 
 // activate puts the feature's record before records that tier or restore the cluster's first topic.

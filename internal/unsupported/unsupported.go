@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
 )
@@ -28,12 +28,7 @@ type Use struct {
 
 // String describes the use in one line, with the first few objects.
 func (u Use) String() string {
-	const shown = 10
-	objects := strings.Join(u.Objects[:min(len(u.Objects), shown)], ", ")
-	if len(u.Objects) > shown {
-		objects += fmt.Sprintf(" and %d more", len(u.Objects)-shown)
-	}
-	return fmt.Sprintf("%s (%s): %s", u.Feature, objects, u.Effect)
+	return fmt.Sprintf("%s (%s): %s", u.Feature, grammar.Some(u.Objects), u.Effect)
 }
 
 // found drops the uses without objects, and sorts the objects of the others.

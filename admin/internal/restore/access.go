@@ -11,6 +11,7 @@ import (
 
 	"github.com/klamm/klamm/auth"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -67,7 +68,7 @@ func NewAccessPlan(ctx context.Context, target, source Cluster, o AccessOptions)
 			return nil, fmt.Errorf("%s: %w", s.Kind, err)
 		}
 		if a.Settings = append(a.Settings, s); len(s.refused) > 0 {
-			a.Warnings = append(a.Warnings, fmt.Sprintf("%s are left out: %s", s.Kind, some(s.refused)))
+			a.Warnings = append(a.Warnings, fmt.Sprintf("%s are left out: %s", s.Kind, grammar.Some(s.refused)))
 		}
 		for _, r := range s.rules {
 			a.ACLs = append(a.ACLs, auth.DescribeACL(r))

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/cluster/policy"
 	"github.com/klamm/klamm/internal/wire/remotereport"
@@ -129,7 +130,7 @@ func (v *view) checkBrokers() error {
 		const needs = "a restore needs remote.log.storage.system.enable=true and klamm.remote.url on all brokers, " +
 			"and works neither with Kafka nor with releases of klamm that have no backup"
 		if len(v.missing) > 0 {
-			return fmt.Errorf("broker %d has sent no report (%s); if it has just failed, run the command again once it is fenced; otherwise, %s", b.NodeID, some(v.missing), needs)
+			return fmt.Errorf("broker %d has sent no report (%s); if it has just failed, run the command again once it is fenced; otherwise, %s", b.NodeID, grammar.Some(v.missing), needs)
 		}
 		return fmt.Errorf("broker %d reports no bucket; %s", b.NodeID, needs)
 	}

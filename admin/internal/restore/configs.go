@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/metadata"
 )
 
@@ -53,7 +54,7 @@ func (p *Plan) keepDefaults(ctx context.Context) error {
 		}
 	}
 	for _, note := range slices.Sorted(maps.Keys(notes)) {
-		p.warnf("%s: %s", some(notes[note]), note)
+		p.warnf("%s: %s", grammar.Some(notes[note]), note)
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/remote/point"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
@@ -35,13 +36,13 @@ func (p *Plan) planGaps(ctx context.Context) error {
 		damaged = append(damaged, t.Name)
 	}
 	if len(stuck) > 0 {
-		return fmt.Errorf("an earlier run has created these topics without accepting a gap in them, and they cannot be loaded whole: %s; delete them, and run the command again", some(stuck))
+		return fmt.Errorf("an earlier run has created these topics without accepting a gap in them, and they cannot be loaded whole: %s; delete them, and run the command again", grammar.Some(stuck))
 	}
 	if len(damaged) > 0 {
-		p.warnf("consumers skip the missing offsets without an error, and transactions with records there come back in part: %s", some(damaged))
+		p.warnf("consumers skip the missing offsets without an error, and transactions with records there come back in part: %s", grammar.Some(damaged))
 	}
 	if len(tiered) > 0 {
-		p.warnf("topics with missing offsets cannot serve from the backup's segments, so the brokers need disk space for all their records: %s", some(tiered))
+		p.warnf("topics with missing offsets cannot serve from the backup's segments, so the brokers need disk space for all their records: %s", grammar.Some(tiered))
 	}
 	return nil
 }
@@ -62,7 +63,7 @@ func (p *Plan) warnOfEarlierGaps() {
 		}
 	}
 	if len(damaged) > 0 {
-		p.warnf("an earlier run has restored these topics with missing offsets, which only that run has listed: %s; more are missing if the bucket lost objects during the load", some(damaged))
+		p.warnf("an earlier run has restored these topics with missing offsets, which only that run has listed: %s; more are missing if the bucket lost objects during the load", grammar.Some(damaged))
 	}
 }
 
@@ -100,7 +101,7 @@ func (p *Plan) findGaps(ctx context.Context, topics []*Topic) error {
 		p.Missing, t.MissingOffsets = append(p.Missing, gaps...), countOffsets(gaps)
 	}
 	if len(mended) > 0 {
-		return fmt.Errorf("the backup has records again that were missing when these topics began to load: %s; delete them, and run the command again", some(mended))
+		return fmt.Errorf("the backup has records again that were missing when these topics began to load: %s; delete them, and run the command again", grammar.Some(mended))
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/klamm/klamm/admin/internal/positions"
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/remote/point"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
@@ -69,7 +70,7 @@ func (p *Plan) planGroups(ctx context.Context) error {
 		g.Partitions, g.positions[t] = g.Partitions+1, append(g.positions[t], at)
 	}
 	if len(skipped) > 0 {
-		p.omitf("the positions of %s (--skip-group)", some(slices.Compact(skipped)))
+		p.omitf("the positions of %s (--skip-group)", grammar.Some(slices.Compact(skipped)))
 	}
 	if slices.ContainsFunc(p.Groups, func(g *Group) bool { return g.Share }) {
 		p.omitf("share groups' delivery counts, and acknowledgements above their start offsets")
@@ -113,9 +114,9 @@ func (p *Plan) checkGroups(ctx context.Context) error {
 	}
 	switch {
 	case len(active) > 0:
-		return fmt.Errorf("these groups have active members: %s; stop them, or %s", some(active), skipAdvice)
+		return fmt.Errorf("these groups have active members: %s; stop them, or %s", grammar.Some(active), skipAdvice)
 	case len(different) > 0:
-		return fmt.Errorf("these groups have another type than in the backup: %s; delete them, or %s", some(different), skipAdvice)
+		return fmt.Errorf("these groups have another type than in the backup: %s; delete them, or %s", grammar.Some(different), skipAdvice)
 	}
 	return p.cluster.refused(resp.ErrorCode, nil, "list the groups")
 }

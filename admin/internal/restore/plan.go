@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/klamm/klamm/admin/internal/backups"
@@ -137,15 +136,6 @@ func (p *Plan) omitf(format string, args ...any) {
 	p.NotRestored = append(p.NotRestored, fmt.Sprintf(format, args...))
 }
 
-// some joins the first few names.
-func some(names []string) string {
-	const limit = 10
-	if len(names) > limit {
-		return fmt.Sprintf("%s and %d more", some(names[:limit]), len(names)-limit)
-	}
-	return strings.Join(names, ", ")
-}
-
 // NewPlan chooses the point, and checks that the cluster can take it. It changes nothing.
 func NewPlan(ctx context.Context, c Cluster, o Options) (*Plan, error) {
 	if err := o.normalize(); err != nil {
@@ -176,7 +166,7 @@ func NewPlan(ctx context.Context, c Cluster, o Options) (*Plan, error) {
 		}
 	}
 	if len(held) > 0 {
-		p.warnf("earlier points have records that these topics had lost by this one: %s", some(held))
+		p.warnf("earlier points have records that these topics had lost by this one: %s", grammar.Some(held))
 	}
 	if p.image, err = p.store.Backup.Image(ctx, p.point); err != nil {
 		return nil, err

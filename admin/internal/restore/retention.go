@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/internal/remote/point"
 	"github.com/klamm/klamm/protocol/batch"
@@ -52,10 +53,10 @@ func (p *Plan) warnOfRetention(ctx context.Context) error {
 		}
 	}
 	for _, risk := range slices.Sorted(maps.Keys(affected)) {
-		p.warnf("%s: %s", some(affected[risk]), risk)
+		p.warnf("%s: %s", grammar.Some(affected[risk]), risk)
 	}
 	if len(unsampled) > 0 {
-		p.warnf("%s: retention.ms was not checked, because the first records could not be read: %v", some(unsampled), cmp.Or(failures...))
+		p.warnf("%s: retention.ms was not checked, because the first records could not be read: %v", grammar.Some(unsampled), cmp.Or(failures...))
 	}
 	return nil
 }

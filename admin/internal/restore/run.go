@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/base/termsafe"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/remote/point"
@@ -69,9 +70,9 @@ func (p *Plan) awaitLoads(ctx context.Context, report func(Progress)) error {
 			last, advanced = now, time.Now()
 		case time.Since(advanced) > p.cluster.Timeout && len(now.Errors) > 0 && !p.options.AcceptMissing:
 			return fmt.Errorf("no partition has advanced for %v: %s\nif objects of the backup are missing or damaged, delete their topics, and add --accept-missing or --skip-topic",
-				p.cluster.Timeout, termsafe.Line(some(problems)))
+				p.cluster.Timeout, termsafe.Line(grammar.Some(problems)))
 		case time.Since(advanced) > p.cluster.Timeout:
-			return fmt.Errorf("no partition has advanced for %v: %s", p.cluster.Timeout, termsafe.Line(some(problems)))
+			return fmt.Errorf("no partition has advanced for %v: %s", p.cluster.Timeout, termsafe.Line(grammar.Some(problems)))
 		}
 		if !wait.Sleep(ctx, pause) {
 			return ctx.Err()

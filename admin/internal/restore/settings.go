@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
@@ -49,12 +50,12 @@ func (p *Plan) planSettings(ctx context.Context) error {
 	p.omitf("transactional IDs, producer IDs and group members; restart the clients")
 	p.omitf("server.properties, feature levels, replica assignments, the internal topics' configs, and throttles that name brokers")
 	if omitted := p.point.Metadata.Omitted; len(omitted) > 0 {
-		p.omitf("secrets, which a backup does not hold: %s", some(omitted))
+		p.omitf("secrets, which a backup does not hold: %s", grammar.Some(omitted))
 	}
 	for res := range p.image.ConfigResources() {
 		switch res.Type {
 		case metadata.ResourceBroker:
-			p.omitf("dynamic configs of broker %s: %s", cmp.Or(res.Name, "<default>"), some(slices.Sorted(maps.Keys(maps.Collect(p.image.Configs(res))))))
+			p.omitf("dynamic configs of broker %s: %s", cmp.Or(res.Name, "<default>"), grammar.Some(slices.Sorted(maps.Keys(maps.Collect(p.image.Configs(res))))))
 		case metadata.ResourceClientMetrics:
 			p.omitf("the client metrics subscription %q", res.Name)
 		}
@@ -62,7 +63,7 @@ func (p *Plan) planSettings(ctx context.Context) error {
 	err := p.compareSettings(ctx)
 	for _, s := range p.Settings {
 		if len(s.refused) > 0 {
-			p.warnf("%s are left out: %s", s.Kind, some(s.refused))
+			p.warnf("%s are left out: %s", s.Kind, grammar.Some(s.refused))
 		}
 	}
 	return err

@@ -139,7 +139,7 @@ func (p *Plan) planTopics(v *view) error {
 		p.Topics = append(p.Topics, t)
 	}
 	if len(taken) > 0 {
-		refusal := fmt.Sprintf("a restore never overwrites a topic, and these exist: %s; delete them, or restore under another name with --topic and --as", some(taken))
+		refusal := fmt.Sprintf("a restore never overwrites a topic, and these exist: %s; delete them, or restore under another name with --topic and --as", grammar.Some(taken))
 		// If a client has created a deleted topic again, the point has the new one, and the operator wants the one before.
 		return errors.New(strings.Join(append([]string{refusal}, p.namesakes...), "\n"))
 	}
@@ -152,7 +152,7 @@ func (p *Plan) planTopics(v *view) error {
 		}
 	}
 	if len(skipped) > 0 {
-		p.omitf("the topics %s, and the groups' positions in them (--skip-topic)", some(skipped))
+		p.omitf("the topics %s, and the groups' positions in them (--skip-topic)", grammar.Some(skipped))
 	}
 	switch {
 	case len(p.Topics) > 0:
@@ -164,13 +164,13 @@ func (p *Plan) planTopics(v *view) error {
 		return fmt.Errorf("store %s is this cluster's own, and has no topic at %s; use --topic or --at for deleted topics, or klamm.remote.source.url for a backup in another bucket", p.Store, grammar.FormatTime(p.PointMs))
 	}
 	if len(capped) > 0 {
-		p.warnf("the cluster has %d running broker(s), so these topics get fewer replicas than they had: %s", len(v.brokers), some(capped))
+		p.warnf("the cluster has %d running broker(s), so these topics get fewer replicas than they had: %s", len(v.brokers), grammar.Some(capped))
 	}
 	if len(excluded) > 0 {
-		p.warnf("these topics come back without records, because klamm.backup.exclude.topics matched them: %s", some(excluded))
+		p.warnf("these topics come back without records, because klamm.backup.exclude.topics matched them: %s", grammar.Some(excluded))
 	}
 	if len(unfinished) > 0 {
-		p.omitf("topics that another restore was still loading: %s", some(unfinished))
+		p.omitf("topics that another restore was still loading: %s", grammar.Some(unfinished))
 	}
 	if p.Continues && len(p.options.Configs) > 0 {
 		p.warnf("--topic-config does not change the topics that an earlier run has created; use klamm config set")

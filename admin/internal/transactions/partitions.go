@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -73,13 +73,10 @@ func (s partitionStates) problems() []error {
 func names(partitions []protocol.TopicPartition) string {
 	const shown = 5
 	var all []string
-	for _, tp := range partitions[:min(shown, len(partitions))] {
+	for _, tp := range partitions {
 		all = append(all, tp.String())
 	}
-	if len(partitions) > shown {
-		return fmt.Sprintf("%s and %d more", strings.Join(all, ", "), len(partitions)-shown)
-	}
-	return strings.Join(all, ", ")
+	return grammar.FirstNames(all, shown)
 }
 
 // leaderQuery asks a leader about sorted partitions, and records the results in states.

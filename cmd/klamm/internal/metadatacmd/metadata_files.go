@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/klamm/klamm/cmd/klamm/internal/cli"
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/base/termsafe"
 	"github.com/klamm/klamm/protocol"
 )
@@ -154,21 +155,14 @@ func (l fileList) withoutAuxiliary(cmd *cobra.Command) (kept fileList) {
 		}
 	}
 	if len(skipped) > 0 {
-		cli.Warnf(cmd, "skipped %d file(s) whose names do not end in .log or .checkpoint: %s", len(skipped), firstNames(skipped))
+		cli.Warnf(cmd, "skipped %d file(s) whose names do not end in .log or .checkpoint: %s", len(skipped),
+			grammar.FirstNames(skipped, maxListedNames))
 	}
 	return kept
 }
 
 // maxListedNames keeps a warning about many files short.
 const maxListedNames = 3
-
-// firstNames lists the first few names, and counts the others.
-func firstNames(names []string) string {
-	if len(names) <= maxListedNames {
-		return strings.Join(names, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:maxListedNames], ", "), len(names)-maxListedNames)
-}
 
 // warnOnceIfSeveralDirs warns about files that may belong to different clusters. The epochs reveal only
 // some such mixtures.
@@ -183,7 +177,7 @@ func (f *metadataFlags) warnOnceIfSeveralDirs(cmd *cobra.Command, files fileList
 	if len(dirs) > 1 && !slices.Equal(dirs, f.warnedDirs) {
 		f.warnedDirs = dirs
 		cli.Warnf(cmd, "the files come from %d directories (%s); the result is wrong unless they belong to one cluster",
-			len(dirs), firstNames(dirs))
+			len(dirs), grammar.FirstNames(dirs, maxListedNames))
 	}
 }
 
