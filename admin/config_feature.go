@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/cluster/ownfeature"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/inspect"
@@ -33,7 +34,7 @@ func (c *Client) checkClusterFeature(ctx context.Context, r ConfigResource, chan
 	}
 	which := "all nodes"
 	if ids := c.nodesWithoutClusterFeature(ctx); len(ids) > 0 {
-		which = fmt.Sprintf("the nodes that lack %s (%s)", ownfeature.Cluster.Name, some(ids))
+		which = fmt.Sprintf("the nodes that lack %s (%s)", ownfeature.Cluster.Name, grammar.Some(ids))
 	}
 	return fmt.Errorf("%s cannot be set, because the active controller runs Kafka or an earlier release, and would ignore it; first upgrade %s", names[i], which)
 }

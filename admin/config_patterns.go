@@ -43,7 +43,7 @@ func (c *Client) PatternMatches(ctx context.Context, r ConfigResource, changes C
 		matched := slices.DeleteFunc(sortedTopicNames(topics), func(name string) bool { return !whole.MatchString(name) })
 		line := fmt.Sprintf("%s matches %d of %d topic(s)", key, len(matched), len(topics))
 		if len(matched) > 0 {
-			line += ": " + some(matched)
+			line += ": " + grammar.Some(matched)
 		}
 		lines = append(lines, line)
 	}
@@ -77,7 +77,7 @@ func globWarnings(setting, pattern string, listNames func() []string) []string {
 		return nil
 	}
 	if missed := grammar.MissedByRegexp(pattern, slices.Values(listNames())); len(missed) > 0 {
-		warning += ", which would add " + some(missed)
+		warning += ", which would add " + grammar.Some(missed)
 	}
 	return []string{setting + ": " + warning}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/protocol"
 )
@@ -250,7 +251,7 @@ func (h *Health) checkSingleReplicas(topics []topicMetadata) {
 	if len(names) > 0 && len(h.Brokers) >= replicatedBrokers {
 		slices.Sort(names)
 		h.add(problem.New(problem.SingleReplica, "topics with one replica, which the loss of one disk destroys: %s; "+
-			"add replicas with klamm topic alter TOPIC --replication-factor 3", some(names)))
+			"add replicas with klamm topic alter TOPIC --replication-factor 3", grammar.Some(names)))
 	}
 }
 

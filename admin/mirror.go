@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/admin/internal/restore"
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 	"github.com/klamm/klamm/protocol"
 )
@@ -237,14 +238,14 @@ func (p *MirrorPlan) addTopics(compared *comparison, sizes map[string]int64) {
 	}
 	for _, operation := range needed {
 		if len(denied[operation]) > 0 {
-			p.MissingPermissions = append(p.MissingPermissions, fmt.Sprintf("%v on %s", operation, some(denied[operation])))
+			p.MissingPermissions = append(p.MissingPermissions, fmt.Sprintf("%v on %s", operation, grammar.Some(denied[operation])))
 		}
 	}
 	if len(p.Topics)+len(p.Conflicts) == 0 && p.TopicPattern != "" {
 		p.warnf("no topic matches yet; the pattern must match a whole name, and the source hides the topics for which the principal lacks Describe")
 	}
 	if len(kept) > 0 {
-		p.warnf("these topics do not match, but stay in the mirror until you promote or delete them: %s", some(kept))
+		p.warnf("these topics do not match, but stay in the mirror until you promote or delete them: %s", grammar.Some(kept))
 	}
 }
 
@@ -412,7 +413,7 @@ func (m *Mirror) CheckDeletion() error {
 	if len(open) == 0 {
 		return nil
 	}
-	return fmt.Errorf("mirror %s has topics that are not promoted: %s; keep them with klamm mirror promote or failover, or pause the mirror and delete them", m.Name, some(open))
+	return fmt.Errorf("mirror %s has topics that are not promoted: %s; keep them with klamm mirror promote or failover, or pause the mirror and delete them", m.Name, grammar.Some(open))
 }
 
 // DeleteMirror removes a mirror whose topics are all promoted or deleted. The promoted ones stay.

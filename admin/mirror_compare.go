@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/cluster/mirrorgroups"
 	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 	"github.com/klamm/klamm/protocol"
@@ -160,7 +161,7 @@ func (x *comparison) add(kind differenceKind, names []string, format string, arg
 // addList adds one difference for all names, unless there are none.
 func (x *comparison) addList(kind differenceKind, names []string, text string) {
 	if len(names) > 0 {
-		x.add(kind, names, "%s: %s", text, some(names))
+		x.add(kind, names, "%s: %s", text, grammar.Some(names))
 	}
 }
 

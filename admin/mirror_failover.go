@@ -56,10 +56,10 @@ func (p *Promotion) warnOfUnfinishedCopies() {
 	}
 	if len(first) > 0 {
 		p.warnf("the first copy of these topics has not ended, so their copied groups start at the beginning, "+
-			"and consumers of other topics may skip input whose output they lack: %s", some(first))
+			"and consumers of other topics may skip input whose output they lack: %s", grammar.Some(first))
 	}
 	if len(open) > 0 {
-		p.warnf("the open transactions of these partitions will be aborted: %s", some(open))
+		p.warnf("the open transactions of these partitions will be aborted: %s", grammar.Some(open))
 	}
 }
 
@@ -80,7 +80,7 @@ func (p *Promotion) warnOfGroups(ctx context.Context) {
 		p.warnf("%s; %s", conflict.ConflictText(p.Mirror), outcome)
 	}
 	if moved := here.Moved(nil); len(moved) > 0 {
-		p.warnf("%s: %s", movedText, some(groupNames(moved)))
+		p.warnf("%s: %s", movedText, grammar.Some(groupNames(moved)))
 	}
 }
 
@@ -100,7 +100,7 @@ func (p *Promotion) secureGroups(ctx context.Context, topics []*MirrorTopic) {
 	})
 	if err != nil {
 		p.warnf("some groups of %s may be in conflict or outside the log, so check them with klamm group describe: %v",
-			some(slices.Sorted(maps.Keys(topicIDs(topics)))), err)
+			grammar.Some(slices.Sorted(maps.Keys(topicIDs(topics)))), err)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/cluster/mirrorgroups"
 	"github.com/klamm/klamm/internal/cluster/mirrorstate"
@@ -203,12 +204,12 @@ func (p *Promotion) update(m *Mirror) error {
 		p.Topics[i] = now
 	}
 	if len(resumed) > 0 {
-		return fmt.Errorf("another command has resumed the copy of %s meanwhile", some(resumed))
+		return fmt.Errorf("another command has resumed the copy of %s meanwhile", grammar.Some(resumed))
 	}
 	if len(closed) == 0 || p.Failover || p.closing {
 		return nil
 	}
-	return fmt.Errorf("another command has ended the copy of %s meanwhile, so records or group offsets may be missing; check klamm mirror status %s", some(closed), p.Mirror)
+	return fmt.Errorf("another command has ended the copy of %s meanwhile, so records or group offsets may be missing; check klamm mirror status %s", grammar.Some(closed), p.Mirror)
 }
 
 // send makes a change, after which older reports do not count.
@@ -334,10 +335,10 @@ func (p *Promotion) open(ctx context.Context) error {
 			waiting = append(waiting, reason)
 		}
 		if len(waiting) == 0 && len(offline) > 0 {
-			return "", errors.New(some(offline))
+			return "", errors.New(grammar.Some(offline))
 		}
 		p.secureGroups(ctx, closing)
-		return some(append(waiting, offline...)), p.send(ctx, change)
+		return grammar.Some(append(waiting, offline...)), p.send(ctx, change)
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/cluster/mirrorgroups"
 	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 )
@@ -110,10 +111,10 @@ func (r *Recopy) inspect(ctx context.Context, source *Client, m *Mirror, t *Topi
 	switch {
 	case len(groups) == 0:
 	case t.limits == nil:
-		r.warnf("the source has other records at the offsets of %s, so these groups follow the source again: %s", t.Name, some(groups))
+		r.warnf("the source has other records at the offsets of %s, so these groups follow the source again: %s", t.Name, grammar.Some(groups))
 	default:
 		t.Groups = groups
-		r.warnf("start these groups only after the first copy of %s has ended, because a consumer resets an offset beyond the log's end: %s", t.Name, some(groups))
+		r.warnf("start these groups only after the first copy of %s has ended, because a consumer resets an offset beyond the log's end: %s", t.Name, grammar.Some(groups))
 	}
 	return err
 }
@@ -159,7 +160,7 @@ func (r *Recopy) ownPositions(ctx context.Context, t *TopicToRecopy) ([]mirrorgr
 		return nil, fmt.Errorf("the groups of topic %s are unknown: %w", t.Name, here.Err)
 	}
 	if active := here.Positions.Groups(func(p mirrorgroups.Position) bool { return p.InUse }); len(active) > 0 {
-		return nil, fmt.Errorf("these groups have members that read %s on this cluster: %s; stop them first", t.Name, some(groupNames(active)))
+		return nil, fmt.Errorf("these groups have members that read %s on this cluster: %s; stop them first", t.Name, grammar.Some(groupNames(active)))
 	}
 	return here.Positions.Select(mirrorgroups.Position.IsOwn), nil
 }
@@ -246,9 +247,9 @@ func (c *Client) MirrorDeletionWarnings(ctx context.Context, topics ...string) (
 			continue
 		}
 		warnings = append(warnings, fmt.Sprintf("mirror %s copies these topics again while its pattern selects them: %s; "+
-			"if you want that, use klamm mirror recopy, which keeps the groups that have moved", m.Name, some(names)))
+			"if you want that, use klamm mirror recopy, which keeps the groups that have moved", m.Name, grammar.Some(names)))
 		if moved := c.localPositions(ctx, 0, returning).Positions.Groups(mirrorgroups.Position.IsOwn); len(moved) > 0 {
-			warnings = append(warnings, "these groups lose the positions that they have here, and get the source's: "+some(groupNames(moved)))
+			warnings = append(warnings, "these groups lose the positions that they have here, and get the source's: "+grammar.Some(groupNames(moved)))
 		}
 	}
 	return warnings

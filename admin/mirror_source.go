@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/cluster/mirrorgroups"
 	"github.com/klamm/klamm/protocol"
 )
@@ -15,7 +16,7 @@ import (
 // This file has what a promotion demands of its source, beyond an equal copy: that nothing uses the topics any more.
 
 func errWrites(partitions []string) error {
-	return fmt.Errorf("the source still gets writes to %s; stop its producers, and run the command again", some(partitions))
+	return fmt.Errorf("the source still gets writes to %s; stop its producers, and run the command again", grammar.Some(partitions))
 }
 
 // compare compares the promotion's topics with the source. It fails for a difference that forbids a promotion, apart
@@ -66,9 +67,9 @@ func (x *comparison) checkEnds() error {
 	}
 	switch {
 	case len(open) > 0:
-		return fmt.Errorf("the source has writes or open transactions in %s; stop its producers, and wait until their transactions end or time out", some(open))
+		return fmt.Errorf("the source has writes or open transactions in %s; stop its producers, and wait until their transactions end or time out", grammar.Some(open))
 	case len(unreplicated) > 0:
-		return fmt.Errorf("the source has writes in %s that its in-sync replicas do not all have yet; stop its producers, and check its brokers", some(unreplicated))
+		return fmt.Errorf("the source has writes in %s that its in-sync replicas do not all have yet; stop its producers, and check its brokers", grammar.Some(unreplicated))
 	}
 	return nil
 }
@@ -96,7 +97,7 @@ func (x *comparison) checkMembers(ctx context.Context) error {
 		}
 	}
 	if len(active) > 0 {
-		return fmt.Errorf("these groups still have members on the source: %s; stop them, or move them to this cluster", some(active))
+		return fmt.Errorf("these groups still have members on the source: %s; stop them, or move them to this cluster", grammar.Some(active))
 	}
 	return nil
 }
@@ -186,7 +187,7 @@ func (x *comparison) checkUnchanged(before *sourceState) error {
 		committed = append(committed, strconv.Quote(string(group)))
 	}
 	if len(committed) > 0 {
-		return fmt.Errorf("these groups still commit offsets on the source: %s; stop them, or move them to this cluster", some(committed))
+		return fmt.Errorf("these groups still commit offsets on the source: %s; stop them, or move them to this cluster", grammar.Some(committed))
 	}
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 	"github.com/klamm/klamm/protocol"
@@ -243,7 +244,7 @@ func (c *Client) mirrorReports(ctx context.Context) (reports []mirrorstate.Repor
 		}
 	}
 	if slices.Sort(missing); !responded {
-		return nil, nil, fmt.Errorf("no broker has responded; see klamm cluster health: %s", some(missing))
+		return nil, nil, fmt.Errorf("no broker has responded; see klamm cluster health: %s", grammar.Some(missing))
 	}
 	return reports, missing, nil
 }
@@ -362,13 +363,13 @@ func (m *Mirror) summarize(missing []string) {
 		m.Problems = append(m.Problems, s.Problems...)
 	}
 	if len(m.recopies) > 0 {
-		m.Problems = append(m.Problems, "the new copy of these topics has not begun; if klamm mirror recopy was interrupted, run it again: "+some(m.recopies))
+		m.Problems = append(m.Problems, "the new copy of these topics has not begun; if klamm mirror recopy was interrupted, run it again: "+grammar.Some(m.recopies))
 	}
 	if len(m.Conflicts) > 0 {
-		m.Problems = append(m.Problems, "these topics are not copied, because other topics here have their names: "+some(m.Conflicts))
+		m.Problems = append(m.Problems, "these topics are not copied, because other topics here have their names: "+grammar.Some(m.Conflicts))
 	}
 	if len(m.LateWrites) > 0 {
-		m.Problems = append(m.Problems, "the source has records that were not copied before the promotion: "+some(m.LateWrites))
+		m.Problems = append(m.Problems, "the source has records that were not copied before the promotion: "+grammar.Some(m.LateWrites))
 	}
 	for _, t := range m.Topics {
 		t.summarize()
@@ -435,14 +436,6 @@ func firstCopy(topics []*MirrorTopic) *MirrorProgress {
 		progress.LeftMs = int64(min(float64(ageMs)*float64(lag)/float64(progress.Copied), neverMs))
 	}
 	return &progress
-}
-
-// some joins the first names of a list.
-func some(names []string) string {
-	if more := len(names) - maxProblems; more > 0 {
-		return fmt.Sprintf("%s and %d more", some(names[:maxProblems]), more)
-	}
-	return strings.Join(names, ", ")
 }
 
 // mirrorPoll is the pause between two looks at the brokers' reports.

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/cluster/policy"
 )
 
@@ -62,7 +63,7 @@ func defaultWarnings(p *policy.Policy, controller *policy.Report, brokers map[in
 		}
 	}
 	for _, rule := range slices.Sorted(maps.Keys(ofBrokers)) {
-		warnings = append(warnings, fmt.Sprintf("%s breaks %s on these brokers, so their auto-creations are refused: %s; change it in their files", countKeys[rule], rule, some(ofBrokers[rule])))
+		warnings = append(warnings, fmt.Sprintf("%s breaks %s on these brokers, so their auto-creations are refused: %s; change it in their files", countKeys[rule], rule, grammar.Some(ofBrokers[rule])))
 	}
 	return warnings
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 	"github.com/klamm/klamm/internal/cluster/policy"
 	"github.com/klamm/klamm/protocol"
@@ -64,7 +65,7 @@ func protectionWarnings(p policy.Protection, topics []TopicSummary) []string {
 	}
 	repartition := slices.DeleteFunc(protected, func(name string) bool { return !strings.HasSuffix(name, "-repartition") })
 	if len(repartition) > 0 {
-		return []string{"Kafka Streams deletes the records that it has processed from its repartition topics, so these will grow while they are protected: " + some(repartition)}
+		return []string{"Kafka Streams deletes the records that it has processed from its repartition topics, so these will grow while they are protected: " + grammar.Some(repartition)}
 	}
 	return nil
 }
@@ -88,7 +89,7 @@ func mirroredWarnings(p policy.Protection, mirrored []string) []string {
 	if len(protected) == 0 {
 		return nil
 	}
-	return []string{"a mirror deletes the records that its source has deleted, even of a protected topic, so protect these on the source too: " + some(protected)}
+	return []string{"a mirror deletes the records that its source has deleted, even of a protected topic, so protect these on the source too: " + grammar.Some(protected)}
 }
 
 // A request that validates a mirror's topics has at most so many topics and partitions.
