@@ -30,6 +30,8 @@ type Loss struct {
 	To   int64 `json:"to"`
 	// Expires lets ExpireLosses remove the copy of the records.
 	Expires bool `json:"expires,omitempty"`
+	// WithoutBroker is set if an operator has discarded damaged records that this broker may still have.
+	WithoutBroker *protocol.NodeID `json:"withoutBroker,omitempty"`
 }
 
 // ErrCopyDoesNotFit says that a volume has no space for records that must be kept.

@@ -80,9 +80,9 @@ func (h logReports) release(ctx context.Context, _ *server.Request, release logr
 
 func (h logReports) releaseLosses(ctx context.Context, paths []string) ([]logreport.Loss, error) {
 	released, err := h.losses.ReleaseLosses(paths)
-	if err != nil || h.replicas == nil {
+	if h.replicas == nil {
 		return released, err
 	}
-	elections, err := h.replicas.AcknowledgeElections(ctx, paths)
-	return append(elections, released...), err
+	elections, electionsErr := h.replicas.AcknowledgeElections(ctx, paths)
+	return append(elections, released...), errors.Join(err, electionsErr)
 }

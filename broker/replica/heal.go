@@ -48,6 +48,9 @@ func (m *Manager) DiscardDamage(ctx context.Context, lost logreport.Damage) erro
 	if !m.isHealing() {
 		return errors.New("this broker does not repair replicas")
 	}
+	if len(lost.WithoutBrokers) > 0 {
+		defer m.recovery.readLosses()
+	}
 	return m.repairs.Discard(ctx, lost)
 }
 

@@ -21,7 +21,8 @@ import (
 // Losses returns the losses on this broker's disks, oldest first. It reads no disk.
 func (m *Manager) Losses() []logreport.Loss { return m.recovery.listLosses() }
 
-// ReleaseLosses permanently removes the losses at the given paths, and returns them.
+// ReleaseLosses permanently removes the losses at the given paths. It returns those that it has
+// removed, also with an error.
 func (m *Manager) ReleaseLosses(paths []string) (released []logreport.Loss, err error) {
 	return m.recovery.releaseLosses(paths)
 }
@@ -79,13 +80,36 @@ func (r *storeRecovery) releaseLosses(paths []string) (released []logreport.Loss
 		if !wanted[s.Path] {
 			continue
 		}
+		if refusal := checkUnaskedBroker(r.image(), s); refusal != nil {
+			err = refusal
+			continue
+		}
 		if err := r.logs.ReleaseLoss(s); err != nil {
 			return released, err
 		}
 		r.log.Info().Str("topic", s.Topic).Int32("partition", s.Partition).Str("path", s.Path).Msg("an operator has acknowledged lost records")
 		released = append(released, describeLoss(s))
 	}
-	return released, nil
+	return released, err
+}
+
+// checkUnaskedBroker refuses to release the loss of a discard while the broker that was not asked can
+// still return with the records. Only this loss would report that the replicas differ then.
+func checkUnaskedBroker(img *metadata.Image, s storage.Stray) error {
+	t, exists := img.TopicByID(s.TopicID)
+	if !exists || s.Loss.WithoutBroker == nil {
+		return nil
+	}
+	id := *s.Loss.WithoutBroker
+	p, exists := t.Partition(s.Partition)
+	if !exists || !slices.Contains(p.Replicas, id) {
+		return nil
+	}
+	if slices.Contains(p.ISR, id) && !slices.Contains(unavailableReplicas(img, p), id) {
+		return nil
+	}
+	return fmt.Errorf("the loss of %s-%d stays, because broker %d can still return with the discarded records; "+
+		"reassign the partition without that broker, or wait until it is in the ISR", t.Name, s.Partition, id)
 }
 
 // readLosses lists the losses on the disks, and removes the copies that have expired.

@@ -308,3 +308,38 @@ func TestLossWaitsForTheLogOfItsReplica(t *testing.T) {
 	n.restart(n.image)
 	n.wantLosses("6-6 in 0 batches")
 }
+
+func TestLossOfADiscardStaysWhileTheUnaskedBrokerCanReturn(t *testing.T) {
+	for name, c := range map[string]struct {
+		replicas, isr []protocol.NodeID
+		fenced, stays bool
+	}{
+		"it is out of the ISR":     {replicas: []protocol.NodeID{1, 2}, isr: []protocol.NodeID{1}, stays: true},
+		"it is fenced in the ISR":  {replicas: []protocol.NodeID{1, 2}, isr: []protocol.NodeID{1, 2}, fenced: true, stays: true},
+		"it is back":               {replicas: []protocol.NodeID{1, 2}, isr: []protocol.NodeID{1, 2}},
+		"it is no longer assigned": {replicas: []protocol.NodeID{1, 3}, isr: []protocol.NodeID{1}, fenced: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n, p := formerLeader(t)
+			for _, loss := range []storage.Loss{{WithoutBroker: new(protocol.NodeID(2))}, {From: 1, To: 2}} {
+				if err := n.store.NoteLoss(p.tp, p.log.local(), loss); err != nil {
+					t.Fatal(err)
+				}
+			}
+			n.apply(&record.RegisterBroker{BrokerID: 2, Fenced: c.fenced})
+			n.change(func(change *record.PartitionChange) {
+				change.Replicas, change.ISR, change.Directories = c.replicas, c.isr, make([]protocol.UUID, 2)
+			})
+			n.restart(n.image)
+			losses := n.manager.Losses()
+			if _, err := n.manager.ReleaseLosses([]string{losses[0].Path, losses[1].Path}); (err != nil) != c.stays {
+				t.Errorf("ReleaseLosses returns %v", err)
+			}
+			if c.stays {
+				n.wantLosses("0-0 in 0 batches")
+			} else {
+				n.wantLosses("")
+			}
+		})
+	}
+}

@@ -43,7 +43,7 @@ type recovery interface {
 	keep(p *Partition, log partitionLog, loss storage.Loss) error
 	// beforeStray is called before a log becomes a stray. After an error, the log must keep its name.
 	beforeStray(tp protocol.TopicPartition) error
-	// readLosses updates the list of losses, to which beforeStray may have added.
+	// readLosses updates the list of losses, to which beforeStray or a discard may have added.
 	readLosses()
 	// maintain does the disk work that the other methods have queued, on the maintenance goroutine.
 	// started is set once the first image has been applied.

@@ -58,6 +58,39 @@ func TestHealingCommandDiscardsWithoutABrokerThatIsGivenUp(t *testing.T) {
 	w.MustHave(topic, slices.Concat(values[:2], values[3:]))
 }
 
+func TestHealingReportsAGivenUpBrokerThatReturnsWithTheRecords(t *testing.T) {
+	w := startWithValues(t, 3, eagerScrub)
+	w.SetTopicConfigs(topic, "min.insync.replicas=2")
+	w.Node(3).Stop()
+	w.Node(2).Stop()
+	damage(w, 1, values[2])
+	damage(w, 2, values[2])
+	w.Node(2).Restart()
+	awaitMetric(w, 1, damaged, 1)
+	awaitMetric(w, 2, damaged, 1)
+	w.AwaitISR(topic, 1, 2)
+	expectCommand(w, "partition discard-damage t --yes --without-broker 3", true)
+	expectCommand(w, "partition acknowledge t --yes", false, "broker 3 can still return")
+
+	w.Node(3).Restart()
+	w.AwaitISR(topic, 1, 2, 3)
+	const section = "manual docs/reference/disks.md#discarding-without-a-broker"
+	expectCommand(w, "cluster health", false, "t-0", "without broker 3", section)
+	expectCommand(w, "replicas verify t", false)
+
+	plan := filepath.Join(t.TempDir(), "plan.json")
+	for _, replicas := range []string{"3", "1,2,3"} {
+		content := fmt.Appendf(nil, `{"version":1,"partitions":[{"topic":"t","partition":0,"replicas":[%s]}]}`, replicas)
+		check.NoError(t, os.WriteFile(plan, content, 0o600))
+		expectCommand(w, "reassign apply --yes "+plan, true)
+	}
+	expectCommand(w, "replicas verify t", true)
+	expectCommand(w, "partition acknowledge t --yes", true)
+	expectCommand(w, "cluster health", true)
+	w.MustHave(topic, values)
+	w.SameLogs(topic)
+}
+
 func TestHealingOneCommandLetsAllGroupsLoadAfterRemovedSegments(t *testing.T) {
 	t.Parallel()
 	auditLog := filepath.Join(t.TempDir(), "audit.log")

@@ -77,6 +77,10 @@ func (s *Service) Discard(ctx context.Context, lost logreport.Damage) error {
 	for _, offsets := range logreport.Intersect(unreadable(r.Log), lost.Ranges) {
 		givenUp = append(givenUp, storage.DamagedRange{From: offsets.From, To: offsets.To})
 	}
+	// The losses come first, so that a crash cannot leave a difference that nothing reports.
+	if err := s.recordUnaskedBrokers(r, lost.WithoutBrokers, givenUp); err != nil {
+		return fmt.Errorf("record the loss: %w", err)
+	}
 	repaired, err := s.cfg.Logs.RepairOrDiscard(ctx, r.Log, sources, givenUp)
 	s.repaired.Add(int64(repaired))
 	if left := logreport.Intersect(unreadable(r.Log), lost.Ranges); len(left) > 0 {
@@ -84,4 +88,34 @@ func (s *Service) Discard(ctx context.Context, lost logreport.Damage) error {
 		return fmt.Errorf("offsets %v are still damaged: %w", left[0], cause)
 	}
 	return r.Log.Err() // any other error of the repair is about other offsets
+}
+
+// recordUnaskedBrokers durably records a loss for each replica that a discard does not ask for the
+// records. Such a replica can return with them. Replication does not notice that, because a discard
+// changes neither offsets nor leader epochs.
+func (s *Service) recordUnaskedBrokers(r Replica, unasked []int32, givenUp []storage.DamagedRange) error {
+	if len(unasked) == 0 || len(givenUp) == 0 {
+		return nil
+	}
+	recorded, _ := s.cfg.Logs.Losses() // after an error, a loss is at worst recorded twice
+	from, last := givenUp[0].From, givenUp[len(givenUp)-1].To-1
+	for _, id := range r.Assignment.Replicas {
+		if !slices.Contains(unasked, int32(id)) {
+			continue
+		}
+		reason := fmt.Sprintf("damaged records up to offset %d were given up without broker %d, so the replicas differ if it still has them; "+
+			"first follow klamm manual docs/reference/disks.md#discarding-without-a-broker", last, id)
+		isRetry := slices.ContainsFunc(recorded, func(old storage.Stray) bool {
+			return old.TopicID == r.TopicID && old.Partition == r.Partition && old.Loss.From == from && old.Loss.Reason == reason
+		})
+		if isRetry {
+			continue
+		}
+		// The loss has no end, because the records between two ranges are intact.
+		loss := storage.Loss{Reason: reason, From: from, To: from, WithoutBroker: &id}
+		if err := s.cfg.Logs.NoteLoss(r.TopicPartition, r.Log, loss); err != nil {
+			return err
+		}
+	}
+	return nil
 }

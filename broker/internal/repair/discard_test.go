@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"context"
 	"testing"
 
 	"github.com/klamm/klamm/internal/wire/logreport"
@@ -29,6 +30,28 @@ func TestDiscardGivesUpOnlyWhatNoReplicaSupplies(t *testing.T) {
 					b.t.Errorf("Discard returns %v, repairs %d ranges, and leaves %v", err, repaired, b.Damage())
 				}
 			})
+		})
+	}
+}
+
+func TestDiscardRecordsOneLossForABrokerThatItDoesNotAsk(t *testing.T) {
+	for _, unasked := range [][]int32{nil, {2}} {
+		runBroker(t, func(b *broker) {
+			b.damage()
+			b.batches = b.batches[:1]
+			lost := b.Damage()[0]
+			lost.WithoutBrokers = unasked
+			cancelled, cancel := context.WithCancel(b.t.Context())
+			cancel()
+			if b.Discard(cancelled, lost) == nil {
+				b.t.Fatal("a cancelled discard succeeds")
+			}
+			b.check(b.Discard(b.t.Context(), lost))
+			losses, err := b.store.Losses()
+			b.check(err)
+			if len(losses) != len(unasked) || len(losses) > 0 && *losses[0].Loss.WithoutBroker != 2 {
+				b.t.Errorf("without the brokers %v, the losses are %+v", unasked, losses)
+			}
 		})
 	}
 }

@@ -12,10 +12,10 @@
 //
 // A replica withdraws by reporting its directory as lost (KIP-858). Any controller, Kafka's too, then
 // moves the leadership and does not elect it, and the metadata remembers that across restarts. The
-// replica keeps following and can rejoin the ISR. This package stores nothing.
+// replica keeps following and can rejoin the ISR. A withdrawal stores nothing locally.
 //
 // An operator can give up the offsets that no replica has (discard.go). That repair runs on the
-// goroutine of the request.
+// goroutine of the request. It records a loss for each replica that it does not ask.
 //
 // Goroutines: Run, one for each of up to four repairs, and one for each broker that is asked for its
 // free space. They hold no lock during a call into another package.

@@ -96,7 +96,7 @@ func printDiscardPlan(w io.Writer, plan admin.DiscardPlan) error {
 	if len(unasked) > 0 {
 		slices.Sort(unasked)
 		t.Notes("warning", []string{"broker(s) " + cli.FormatIDs(slices.Compact(unasked)) +
-			" may still have these records, so the replicas will differ if they return with their disks"})
+			" may still have these records, so the replicas will differ if they return with their disks; klamm cluster health will list a loss"})
 	}
 	return t.Flush()
 }
