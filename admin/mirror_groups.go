@@ -16,21 +16,10 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// timedBroker limits each request by itself, so that an operation may take longer for more groups.
-type timedBroker struct {
-	kmsg.Requestor
-	timeout time.Duration
-}
-
-func (b timedBroker) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	ctx, cancel := context.WithTimeout(ctx, b.timeout)
-	defer cancel()
-	return b.Requestor.Request(ctx, req)
-}
-
+// groupCluster limits each request by itself, so that an operation may take longer for more groups.
 func (c *Client) groupCluster(running []kmsg.MetadataResponseBroker, timeout time.Duration) mirrorgroups.Cluster {
 	cluster := mirrorgroups.Cluster{With: func(_ context.Context, broker int32, use func(kmsg.Requestor) error) error {
-		return use(timedBroker{c.kgo.Broker(int(broker)), timeout})
+		return use(timedRequests{c.kgo.Broker(int(broker)), timeout})
 	}}
 	for _, b := range running {
 		cluster.Brokers = append(cluster.Brokers, b.NodeID)
