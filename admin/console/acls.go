@@ -12,13 +12,13 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-func (c *Console) acls(ctx context.Context, q query) (g.Node, error) {
-	list, err := c.aclsCard(ctx, q, admin.ACLFilter{})
+func (v *viewer) acls(ctx context.Context, q query) (g.Node, error) {
+	list, err := v.aclsCard(ctx, q, admin.ACLFilter{})
 	return group(title("ACLs", nil, "A rule that denies overrides all that allow. Super users are exempt from both."), list), err
 }
 
-func (c *Console) aclsCard(ctx context.Context, q query, filter admin.ACLFilter) (g.Node, error) {
-	acls, err := c.cfg.Cluster.ACLs(ctx, filter)
+func (v *viewer) aclsCard(ctx context.Context, q query, filter admin.ACLFilter) (g.Node, error) {
+	acls, err := v.cluster.ACLs(ctx, filter)
 	if protocol.CodeOf(err) == protocol.ErrSecurityDisabled {
 		return card(empty("The cluster has no authorizer, so every client may do everything.")), nil
 	} else if err != nil {

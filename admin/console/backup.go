@@ -32,9 +32,9 @@ func backupTile(b *admin.BackupHealth) g.Node {
 	return tile("Backup age", link("/backup", elapsed(time.UnixMilli(b.AtomicMs), time.UnixMilli(b.AtomicMs+b.AgeMs))))
 }
 
-func (c *Console) backup(ctx context.Context, q query) (g.Node, error) {
+func (v *viewer) backup(ctx context.Context, q query) (g.Node, error) {
 	top := title("Backup", nil, "An atomic recovery point holds each transaction wholly or not at all.")
-	status, err := c.cfg.Cluster.RemoteStatus(ctx)
+	status, err := v.cluster.RemoteStatus(ctx)
 	if err != nil && !errors.Is(err, admin.ErrNoRemoteStorage) {
 		return top, needs("Describe on the cluster", err)
 	}
@@ -56,17 +56,17 @@ func (c *Console) backup(ctx context.Context, q query) (g.Node, error) {
 		el("dl.tiles", tile("Newest atomic point", age(b.AtomicMs)), tile("Newest point", age(b.NewestMs)), tile("Interval", exactDuration(b.IntervalMs)),
 			tile("Coordinator", brokerLink(b.Coordinator)), tile("Excluded topics", number(b.ExcludedTopics))),
 		el("dl.tiles", chipsTile("Bucket", g.Map(urls, func(url string) g.Node { return el("code", breakable(url)) })), chipsTile("Store ID", group(el("code", status.StoreID)))),
-		c.pointsCard(ctx, q, status), restoresCard(status.Restores)), nil
+		v.pointsCard(ctx, q, status), restoresCard(status.Restores)), nil
 }
 
 // listPoints returns the cluster's points in the bucket, or the reason why they are unknown.
-func (c *Console) listPoints(ctx context.Context, store string) (_ []point.ID, unknown string) {
-	if c.cfg.Bucket == nil {
+func (v *viewer) listPoints(ctx context.Context, store string) (_ []point.ID, unknown string) {
+	if v.cfg.Bucket == nil {
 		return nil, "Brokers report only these points. To list all from the bucket, start the console with --config and a broker's server.properties."
 	}
 	ctx, cancel := context.WithTimeout(ctx, bucketTimeout)
 	defer cancel()
-	stores, err := c.cfg.Bucket.BackupStores(ctx, store)
+	stores, err := v.cfg.Bucket.BackupStores(ctx, store)
 	switch i := slices.IndexFunc(stores, func(s admin.BackupStore) bool { return s.Own }); {
 	case i >= 0:
 		return stores[i].Points, ""
@@ -76,9 +76,9 @@ func (c *Console) listPoints(ctx context.Context, store string) (_ []point.ID, u
 	return nil, "The console's bucket has no point of this cluster."
 }
 
-func (c *Console) pointsCard(ctx context.Context, q query, status *admin.RemoteStatus) g.Node {
+func (v *viewer) pointsCard(ctx context.Context, q query, status *admin.RemoteStatus) g.Node {
 	b := status.Backup
-	listed, unknown := c.listPoints(ctx, status.StoreID)
+	listed, unknown := v.listPoints(ctx, status.StoreID)
 	atomic := map[int64]bool{}
 	for _, ms := range slices.Concat(b.HeldMs, b.LostMs, []int64{b.NewestMs, b.AtomicMs}) {
 		atomic[ms] = ms == b.AtomicMs

@@ -18,8 +18,8 @@ func brokerLink(id int32) g.Node {
 }
 
 // diskUsage turns an error into a problem, since a page is useful without its sizes.
-func (c *Console) diskUsage(ctx context.Context, topics ...string) *admin.DiskUsage {
-	return orUnknownSizes(c.cfg.Cluster.DiskUsage(ctx, topics...))
+func (v *viewer) diskUsage(ctx context.Context, topics ...string) *admin.DiskUsage {
+	return orUnknownSizes(v.cluster.DiskUsage(ctx, topics...))
 }
 
 func orUnknownSizes(usage *admin.DiskUsage, err error) *admin.DiskUsage {
@@ -43,8 +43,8 @@ func volume(free, total int64) g.Node {
 	return group(used, " ", size(free), " free of ", size(total))
 }
 
-func (c *Console) brokers(ctx context.Context, q query) (g.Node, error) {
-	brokers, err := c.cfg.Cluster.BrokerUsage(ctx)
+func (v *viewer) brokers(ctx context.Context, q query) (g.Node, error) {
+	brokers, err := v.cluster.BrokerUsage(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -52,7 +52,7 @@ func (c *Console) brokers(ctx context.Context, q query) (g.Node, error) {
 	for _, b := range brokers {
 		plain = append(plain, b.Broker)
 	}
-	badge := c.brokerBadges(ctx, plain, !slices.ContainsFunc(brokers, func(b admin.BrokerUsage) bool { return b.Bytes < 0 }))
+	badge := v.brokerBadges(ctx, plain, !slices.ContainsFunc(brokers, func(b admin.BrokerUsage) bool { return b.Bytes < 0 }))
 	columns := []string{"Broker.name", "Address.mono.text", "Rack", "State", "Replicas.num", "Size.num", "Volumes"}
 	return group(title("Brokers", pill(neutral, number(len(brokers))), nil), card(pagedTable(q, brokers, columns, func(b admin.BrokerUsage) []any {
 		return []any{
@@ -63,12 +63,12 @@ func (c *Console) brokers(ctx context.Context, q query) (g.Node, error) {
 	}))), nil
 }
 
-func (c *Console) broker(ctx context.Context, q query) (g.Node, error) {
+func (v *viewer) broker(ctx context.Context, q query) (g.Node, error) {
 	id, err := grammar.NodeID(q.Get("id"))
 	if err != nil {
 		return nil, badRequestf("%v", err)
 	}
-	brokers, err := c.cfg.Cluster.Brokers(ctx)
+	brokers, err := v.cluster.Brokers(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -76,22 +76,22 @@ func (c *Console) broker(ctx context.Context, q query) (g.Node, error) {
 	if i < 0 {
 		return nil, notFoundf("Broker %d is not registered.", id)
 	}
-	partitions, err := c.cfg.Cluster.PartitionEnds(ctx)
+	partitions, err := v.cluster.PartitionEnds(ctx)
 	if err != nil {
 		return nil, err
 	}
 	partitions = slices.DeleteFunc(partitions, func(p admin.PartitionEnd) bool { return !slices.Contains(p.Replicas, id) })
-	b, usage := brokers[i], orUnknownSizes(c.cfg.Cluster.BrokerDisks(ctx, id))
-	state := c.brokerBadges(ctx, brokers[i:i+1], len(usage.Dirs) > 0)(id)
+	b, usage := brokers[i], orUnknownSizes(v.cluster.BrokerDisks(ctx, id))
+	state := v.brokerBadges(ctx, brokers[i:i+1], len(usage.Dirs) > 0)(id)
 	top := group(
 		title(group(link("/brokers", "Brokers"), " / ", id), state, group(mono(b.Address), g.If(b.Rack != "", group(" · Rack ", b.Rack)))),
-		notice(warn, usage.Problems), brokerTiles(id, partitions, usage.Dirs, c.rates.Load()), g.If(len(usage.Dirs) > 0, disksCard(usage.Dirs)),
+		notice(warn, usage.Problems), brokerTiles(id, partitions, usage.Dirs, v.rates.Load()), g.If(len(usage.Dirs) > 0, disksCard(usage.Dirs)),
 		el("nav.tabs", q.viewTab("", "Replicas"), q.viewTab("configs", "Configs"), tab(to("/timeline", "q", fmt.Sprint("brokers/", id)), false, "History")))
 	if q.Get("view") == "configs" {
-		configs, err := c.configsCard(ctx, q, admin.BrokerResource(id))
+		configs, err := v.configsCard(ctx, q, admin.BrokerResource(id))
 		return group(top, configs), err
 	}
-	return group(top, replicasCard(q, id, partitions, usage.Dirs, c.rates.Load())), nil
+	return group(top, replicasCard(q, id, partitions, usage.Dirs, v.rates.Load())), nil
 }
 
 func brokerTiles(id int32, partitions []admin.PartitionEnd, dirs []admin.LogDir, rates *rates) g.Node {

@@ -18,8 +18,8 @@ func suggestions(id string, values []string) g.Node {
 	return el("datalist", attrs("id", id), g.Map(values, func(value string) g.Node { return el("option", attrs("value", value)) }))
 }
 
-func (c *Console) resetForm(ctx context.Context, q query) (heading, fields g.Node, _ error) {
-	d, err := c.cfg.Cluster.Group(ctx, q.Get("id"))
+func (v *viewer) resetForm(ctx context.Context, q query) (heading, fields g.Node, _ error) {
+	d, err := v.cluster.Group(ctx, q.Get("id"))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -35,7 +35,7 @@ func (c *Console) resetForm(ctx context.Context, q query) (heading, fields g.Nod
 		suggestions("positions", []string{"start", "end"}), suggestions("topics", slices.Compact(topics))), nil
 }
 
-func (c *Console) parseReset(ctx context.Context, q query) (admin.OffsetReset, error) {
+func (v *viewer) parseReset(ctx context.Context, q query) (admin.OffsetReset, error) {
 	position, err := admin.ParsePosition(q.trimmed("to"), time.Now())
 	reset := admin.OffsetReset{Group: q.Get("id"), To: &position}
 	switch {
@@ -46,7 +46,7 @@ func (c *Console) parseReset(ctx context.Context, q query) (admin.OffsetReset, e
 	case q.trimmed("topic") == "":
 		return reset, nil
 	}
-	t, err := c.cfg.Cluster.Topic(ctx, q.trimmed("topic"))
+	t, err := v.cluster.Topic(ctx, q.trimmed("topic"))
 	if err != nil {
 		return reset, err
 	}
@@ -63,12 +63,12 @@ func (c *Console) parseReset(ctx context.Context, q query) (admin.OffsetReset, e
 	return reset, nil
 }
 
-func (c *Console) proposeReset(ctx context.Context, q query) (*proposal, error) {
-	reset, err := c.parseReset(ctx, q)
+func (v *viewer) proposeReset(ctx context.Context, q query) (*proposal, error) {
+	reset, err := v.parseReset(ctx, q)
 	if err != nil {
 		return nil, err
 	}
-	plan, err := c.cfg.Cluster.PlanOffsetReset(ctx, reset)
+	plan, err := v.cluster.PlanOffsetReset(ctx, reset)
 	if err != nil {
 		return nil, err
 	} else if plan.NewGroup {
@@ -79,14 +79,14 @@ func (c *Console) proposeReset(ctx context.Context, q query) (*proposal, error) 
 		question: "Reset the offsets of " + clip(plan.Group) + "?", verb: "Reset the offsets", cancel: page,
 		details: func(q query) g.Node { return planDetails(q, plan) },
 		apply: func(ctx context.Context) (string, g.Node, error) {
-			return "Reset the offsets of " + clip(plan.Group), button(page, "Open the group"), c.applyReset(ctx, plan)
+			return "Reset the offsets of " + clip(plan.Group), button(page, "Open the group"), v.applyReset(ctx, plan)
 		},
 	}, nil
 }
 
 // applyReset refuses a plan whose old offsets are out of date, because its effect is then not the confirmed one.
-func (c *Console) applyReset(ctx context.Context, plan *admin.OffsetPlan) error {
-	d, err := c.cfg.Cluster.Group(ctx, plan.Group)
+func (v *viewer) applyReset(ctx context.Context, plan *admin.OffsetPlan) error {
+	d, err := v.cluster.Group(ctx, plan.Group)
 	if err != nil {
 		return err
 	}
@@ -101,7 +101,7 @@ func (c *Console) applyReset(ctx context.Context, plan *admin.OffsetPlan) error 
 				tp, number(change.From), number(now))}
 		}
 	}
-	return c.cfg.Cluster.ResetOffsets(ctx, plan)
+	return v.cluster.ResetOffsets(ctx, plan)
 }
 
 func planDetails(q query, plan *admin.OffsetPlan) g.Node {

@@ -12,16 +12,16 @@ import (
 )
 
 // writableTopic refuses internal topics, in which a stray record can stop a coordinator from loading.
-func (c *Console) writableTopic(ctx context.Context, name string) (*admin.Topic, error) {
-	t, err := c.cfg.Cluster.Topic(ctx, name)
+func (v *viewer) writableTopic(ctx context.Context, name string) (*admin.Topic, error) {
+	t, err := v.cluster.Topic(ctx, name)
 	if err == nil && t.Internal {
 		return nil, badRequestf("%s is an internal topic, to which only the brokers write.", name)
 	}
 	return t, err
 }
 
-func (c *Console) recordForm(ctx context.Context, q query) (heading, fields g.Node, _ error) {
-	t, err := c.writableTopic(ctx, q.Get("name"))
+func (v *viewer) recordForm(ctx context.Context, q query) (heading, fields g.Node, _ error) {
+	t, err := v.writableTopic(ctx, q.Get("name"))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -49,8 +49,8 @@ func parseRecord(q query) (r admin.Record, headers []assignment, err error) {
 	return r, headers, err
 }
 
-func (c *Console) proposeRecord(ctx context.Context, q query) (*proposal, error) {
-	t, err := c.writableTopic(ctx, q.Get("name"))
+func (v *viewer) proposeRecord(ctx context.Context, q query) (*proposal, error) {
+	t, err := v.writableTopic(ctx, q.Get("name"))
 	if err != nil {
 		return nil, err
 	}
@@ -58,7 +58,7 @@ func (c *Console) proposeRecord(ctx context.Context, q query) (*proposal, error)
 	if err != nil {
 		return nil, err
 	}
-	configs, _ := c.cfg.Cluster.Configs(ctx, admin.TopicResource(t.Name)) // without them, the broker decides
+	configs, _ := v.cluster.Configs(ctx, admin.TopicResource(t.Name)) // without them, the broker decides
 	if r.Key == nil && slices.ContainsFunc(configs, func(e admin.ConfigEntry) bool {
 		return e.Name == "cleanup.policy" && e.Value != nil && strings.Contains(*e.Value, "compact")
 	}) {
@@ -89,7 +89,7 @@ func (c *Console) proposeRecord(ctx context.Context, q query) (*proposal, error)
 			one := make(chan admin.Record, 1)
 			one <- r
 			close(one)
-			_, err := c.cfg.Cluster.Produce(ctx, options, one)
+			_, err := v.cluster.Produce(ctx, options, one)
 			return "Sent the record to " + options.Topic, group(button(records, "Show the records"), button(to("/send", "name", options.Topic), "Send another")), err
 		},
 	}, nil

@@ -37,15 +37,15 @@ func parseNewTopic(q query) (admin.NewTopic, []assignment, error) {
 	return t, configs, cmp.Or(partitionsErr, replicasErr, configsErr)
 }
 
-func (c *Console) proposeTopic(ctx context.Context, q query) (*proposal, error) {
+func (v *viewer) proposeTopic(ctx context.Context, q query) (*proposal, error) {
 	t, configs, err := parseNewTopic(q)
 	if err != nil {
 		return nil, err
 	}
-	if t, err = c.cfg.Cluster.ValidateNewTopic(ctx, t); err != nil {
+	if t, err = v.cluster.ValidateNewTopic(ctx, t); err != nil {
 		return nil, err
 	}
-	warnings := c.cfg.Cluster.NewTopicWarnings(ctx, t)
+	warnings := v.cluster.NewTopicWarnings(ctx, t)
 	orDefault := func(n int32) string { return choose(n > 0, number(n), "The cluster's default") }
 	return &proposal{
 		question: "Create the topic " + t.Name + "?", verb: "Create the topic", cancel: "/topics",
@@ -54,7 +54,7 @@ func (c *Console) proposeTopic(ctx context.Context, q query) (*proposal, error) 
 				fact("Replication factor", orDefault(int32(t.ReplicationFactor))), fact("Configs", assignmentChips(configs))))
 		},
 		apply: func(ctx context.Context) (string, g.Node, error) {
-			_, err := c.cfg.Cluster.CreateTopic(ctx, t)
+			_, err := v.cluster.CreateTopic(ctx, t)
 			return "Created the topic " + t.Name, group(button(to("/topic", "name", t.Name), "Open the topic"), button(to("/send", "name", t.Name), "Send a record")), err
 		},
 	}, nil

@@ -103,8 +103,8 @@ func (c *Console) mayChange(r *http.Request) error {
 
 // readForm accepts only a form that one of the console's own pages has sent. Each of the three
 // checks would be enough in a current browser. Another port of localhost is another origin.
-func (c *Console) readForm(w http.ResponseWriter, r *http.Request) (query, error) {
-	if err := c.mayChange(r); err != nil {
+func (v *viewer) readForm(w http.ResponseWriter, r *http.Request) (query, error) {
+	if err := v.mayChange(r); err != nil {
 		return query{}, err
 	}
 	site, origin := r.Header.Get("Sec-Fetch-Site"), r.Header.Get("Origin")
@@ -120,15 +120,15 @@ func (c *Console) readForm(w http.ResponseWriter, r *http.Request) (query, error
 		return query{}, badRequestf("The form could not be read: %v", err)
 	}
 	_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
-	if subtle.ConstantTimeCompare([]byte(r.PostForm.Get("token")), []byte(c.token)) != 1 {
+	if subtle.ConstantTimeCompare([]byte(r.PostForm.Get("token")), []byte(v.token)) != 1 {
 		return query{}, refused("The form is not from this console, or the console has restarted since. Load the form again.")
 	}
 	return query{r.PostForm}, nil
 }
 
 // postForm is a form that readForm accepts.
-func (c *Console) postForm(path string, children ...any) g.Node {
-	return el("form.fields", attrs("method", "post", "action", path), hidden("token", c.token), group(children...))
+func (v *viewer) postForm(path string, children ...any) g.Node {
+	return el("form.fields", attrs("method", "post", "action", path), hidden("token", v.token), group(children...))
 }
 
 // redirect is content that sends the browser to another page, so that reloading repeats no form.
@@ -138,17 +138,17 @@ type redirect struct {
 }
 
 // serveForm shows a page to a GET, and passes the form of a POST to submit.
-func (c *Console) serveForm(section string, show, submit func(context.Context, query) (g.Node, error)) http.HandlerFunc {
+func (v *viewer) serveForm(section string, show, submit func(context.Context, query) (g.Node, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		c.render(w, r, page{section, func(ctx context.Context, q query) (g.Node, error) {
+		v.render(w, r, page{section, func(ctx context.Context, q query) (g.Node, error) {
 			if r.Method != http.MethodPost {
-				if err := c.mayChange(r); err != nil {
+				if err := v.mayChange(r); err != nil {
 					return nil, err
 				}
 				content, err := show(ctx, q)
 				return still{group(content)}, err
 			}
-			form, err := c.readForm(w, r)
+			form, err := v.readForm(w, r)
 			if err != nil {
 				return still{}, err
 			}
@@ -157,36 +157,36 @@ func (c *Console) serveForm(section string, show, submit func(context.Context, q
 	}
 }
 
-func (c *Console) serveAction(path string, a action) http.HandlerFunc {
+func (v *viewer) serveAction(path string, a action) http.HandlerFunc {
 	show := func(ctx context.Context, q query, problems ...string) (g.Node, error) {
 		heading, fields, err := a.form(ctx, q)
 		if err != nil {
 			return nil, err
 		}
-		return group(title(heading, nil, nil), notice(bad, problems), el("section.card.narrow", c.postForm(path, fields,
+		return group(title(heading, nil, nil), notice(bad, problems), el("section.card.narrow", v.postForm(path, fields,
 			el("div.line", el("button.primary", "Review"), muted("Nothing changes until you confirm it on the next page."))))), nil
 	}
-	return c.serveForm(a.section, func(ctx context.Context, q query) (g.Node, error) { return show(ctx, q) },
+	return v.serveForm(a.section, func(ctx context.Context, q query) (g.Node, error) { return show(ctx, q) },
 		func(ctx context.Context, form query) (g.Node, error) {
 			p, err := a.propose(ctx, form)
 			if err != nil {
 				content, formErr := show(ctx, form, err.Error())
 				return rejected{still{group(content)}}, formErr
 			}
-			c.proposals.add(p)
+			v.proposals.add(p)
 			return redirect{url: to("/confirm", "change", p.id)}, nil
 		})
 }
 
 // showProposal asks for the confirmation, and afterwards has the outcome.
-func (c *Console) showProposal(_ context.Context, q query) (g.Node, error) {
-	p, err := c.proposals.find(q.Get("change"))
+func (v *viewer) showProposal(_ context.Context, q query) (g.Node, error) {
+	p, err := v.proposals.find(q.Get("change"))
 	if err != nil {
 		return nil, err
 	}
 	switch o := p.outcome.Load(); {
 	case o == nil:
-		return group(title(breakable(p.question), nil, nil), p.details(q), c.postForm("/confirm", hidden("change", p.id),
+		return group(title(breakable(p.question), nil, nil), p.details(q), v.postForm("/confirm", hidden("change", p.id),
 			el("div.line", el("button.primary", p.verb), button(p.cancel, "Cancel")))), nil
 	case o.err != nil:
 		return nil, failure{failureOf(o.err).status, "The change failed", o.err.Error()}
@@ -196,8 +196,8 @@ func (c *Console) showProposal(_ context.Context, q query) (g.Node, error) {
 }
 
 // confirm makes a second submission wait for the first, and leads both to the same outcome.
-func (c *Console) confirm(ctx context.Context, form query) (g.Node, error) {
-	p, err := c.proposals.find(form.Get("change"))
+func (v *viewer) confirm(ctx context.Context, form query) (g.Node, error) {
+	p, err := v.proposals.find(form.Get("change"))
 	if err != nil {
 		return still{}, err
 	}
@@ -210,6 +210,6 @@ func (c *Console) confirm(ctx context.Context, form query) (g.Node, error) {
 }
 
 // changeButton leads to the form of an action, and is nothing in a read-only console.
-func (c *Console) changeButton(href, label string) g.Node {
-	return g.If(c.cfg.AllowChanges, el("a.button.primary", attrs("href", href), label))
+func (v *viewer) changeButton(href, label string) g.Node {
+	return g.If(v.cfg.AllowChanges, el("a.button.primary", attrs("href", href), label))
 }

@@ -20,9 +20,9 @@ func confirmation(c *Console, apply func(context.Context) error) (newRequest fun
 	p := &proposal{question: "Really?", details: func(query) g.Node { return group() }, apply: func(ctx context.Context) (string, g.Node, error) {
 		return "Applied", group(), apply(ctx)
 	}}
-	c.proposals.add(p)
+	c.anyone.proposals.add(p)
 	return func() *http.Request {
-		r := httptest.NewRequest(http.MethodPost, "http://localhost:8080/confirm", strings.NewReader(url.Values{"token": {c.token}, "change": {p.id}}.Encode()))
+		r := httptest.NewRequest(http.MethodPost, "http://localhost:8080/confirm", strings.NewReader(url.Values{"token": {c.anyone.token}, "change": {p.id}}.Encode()))
 		r.RemoteAddr = "127.0.0.1:50000"
 		r.Header = http.Header{"Content-Type": {"application/x-www-form-urlencoded"}, "Origin": {"http://localhost:8080"}, "Sec-Fetch-Site": {"same-origin"}}
 		return r
@@ -65,12 +65,12 @@ func TestOnlyTheConsolesOwnFormsChangeAnything(t *testing.T) {
 		"a proxy's name":     {host("console.example"), http.StatusForbidden},
 		"a rebound name":     {host("rebound.example:8080"), http.StatusMisdirectedRequest},
 		"another machine":    {func(_ *Console, r *http.Request) { r.RemoteAddr = "192.0.2.7:50000" }, http.StatusForbidden},
-		"another token":      {func(c *Console, _ *http.Request) { c.token = New(Config{}).token }, http.StatusForbidden},
+		"another token":      {func(c *Console, _ *http.Request) { c.anyone.token = New(Config{}).anyone.token }, http.StatusForbidden},
 		"not a form":         {header("Content-Type", "text/plain"), http.StatusForbidden},
 		"read-only":          {func(c *Console, _ *http.Request) { c.cfg.AllowChanges = false }, http.StatusMethodNotAllowed},
 		"another method":     {func(_ *Console, r *http.Request) { r.Method = http.MethodPut }, http.StatusMethodNotAllowed},
 		"a link": {func(c *Console, r *http.Request) {
-			r.Method, r.URL.RawQuery = http.MethodGet, "token="+c.token+"&change="+c.proposals.recent[0].id
+			r.Method, r.URL.RawQuery = http.MethodGet, "token="+c.anyone.token+"&change="+c.anyone.proposals.recent[0].id
 		}, http.StatusOK},
 		"a large form": {func(_ *Console, r *http.Request) {
 			r.Body = httptest.NewRequest(http.MethodPost, "/", strings.NewReader(strings.Repeat("a", maxFormBytes+1))).Body
@@ -84,7 +84,7 @@ func TestOnlyTheConsolesOwnFormsChangeAnything(t *testing.T) {
 		if w.Code != test.status || applied != (test.status == http.StatusSeeOther) {
 			t.Errorf("%s: status %d, applied %t; want status %d", name, w.Code, applied, test.status)
 		}
-		if w.Code >= 400 && strings.Contains(w.Body.String(), c.token) {
+		if w.Code >= 400 && strings.Contains(w.Body.String(), c.anyone.token) {
 			t.Errorf("%s: the refusal has the token", name)
 		}
 	}
@@ -143,8 +143,8 @@ func TestProposalsAreForgotten(t *testing.T) {
 		for range maxProposals {
 			newest, _ = confirmation(c, apply)
 		}
-		if w := respond(c, oldest()); w.Code != http.StatusGone || len(c.proposals.recent) != maxProposals {
-			t.Errorf("status %d, with %d proposals", w.Code, len(c.proposals.recent))
+		if w := respond(c, oldest()); w.Code != http.StatusGone || len(c.anyone.proposals.recent) != maxProposals {
+			t.Errorf("status %d, with %d proposals", w.Code, len(c.anyone.proposals.recent))
 		}
 		time.Sleep(proposalLife + time.Second)
 		if w := respond(c, newest()); w.Code != http.StatusGone {

@@ -14,8 +14,8 @@ import (
 )
 
 // configsCard lists the effective configs of a topic or a broker.
-func (c *Console) configsCard(ctx context.Context, q query, resource admin.ConfigResource) (g.Node, error) {
-	entries, err := c.cfg.Cluster.Configs(ctx, resource)
+func (v *viewer) configsCard(ctx context.Context, q query, resource admin.ConfigResource) (g.Node, error) {
+	entries, err := v.cluster.Configs(ctx, resource)
 	if err != nil {
 		return nil, err
 	}

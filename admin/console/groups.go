@@ -18,8 +18,8 @@ func groupState(state string) g.Node {
 }
 
 // describeGroups fails only if no group could be listed.
-func (c *Console) describeGroups(ctx context.Context) (_ []*admin.Group, problems []string, _ error) {
-	groups, err := c.cfg.Cluster.DescribeGroups(ctx)
+func (v *viewer) describeGroups(ctx context.Context) (_ []*admin.Group, problems []string, _ error) {
+	groups, err := v.cluster.DescribeGroups(ctx)
 	if err != nil && len(groups) > 0 {
 		return groups, []string{"Some groups are missing: " + err.Error()}, nil
 	}
@@ -45,8 +45,8 @@ func groupCells(d *admin.Group) []any {
 	}
 }
 
-func (c *Console) groups(ctx context.Context, q query) (g.Node, error) {
-	groups, problems, err := c.describeGroups(ctx)
+func (v *viewer) groups(ctx context.Context, q query) (g.Node, error) {
+	groups, problems, err := v.describeGroups(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -56,25 +56,25 @@ func (c *Console) groups(ctx context.Context, q query) (g.Node, error) {
 	return group(
 		title("Groups", pill(neutral, number(len(groups))), "The groups with the most lag come first."), notice(warn, problems),
 		card(q.form(nil, q.search("Filter by ID, type or state"), submit("Apply")), pagedTable(q, groups, columns, func(d *admin.Group) []any {
-			return append(groupCells(d), c.lagTrend(d.ID))
+			return append(groupCells(d), v.lagTrend(d.ID))
 		})),
 	), nil
 }
 
-func (c *Console) lagTrend(id string) g.Node {
-	trend := plot(c.lags.of(id))
+func (v *viewer) lagTrend(id string) g.Node {
+	trend := plot(v.lags.of(id))
 	return g.Iff(trend != nil, func() g.Node { return trend.svg("Lag over time") })
 }
 
-func (c *Console) groupDetails(ctx context.Context, q query) (g.Node, error) {
+func (v *viewer) groupDetails(ctx context.Context, q query) (g.Node, error) {
 	// Group comes first, because looking up the coordinator of a group that does not exist
 	// could create __consumer_offsets.
-	d, err := c.cfg.Cluster.Group(ctx, q.Get("id"))
+	d, err := v.cluster.Group(ctx, q.Get("id"))
 	if err != nil {
 		return nil, err
 	}
 	lag := empty("The chart appears after two samples. The console samples up to " + number(maxSampledGroups) + " groups.")
-	if chart := plot(c.lags.of(d.ID)); chart != nil {
+	if chart := plot(v.lags.of(d.ID)); chart != nil {
 		lag = chart.withAxes("Lag over time")
 	}
 	filter := q.form([]string{"id", "view"}, q.search("Filter"), submit("Apply"))
@@ -83,17 +83,17 @@ func (c *Console) groupDetails(ctx context.Context, q query) (g.Node, error) {
 	case "members":
 		view = card(filter, membersTable(q, d.Members))
 	case "rebalances":
-		view = c.rebalances(ctx, d.ID)
+		view = v.rebalances(ctx, d.ID)
 	default:
 		view = card(filter, lagTable(q, d.Partitions))
 	}
 	return group(
 		title(group(link("/groups", "Groups"), " / ", named(d.ID)), groupState(d.State),
 			group("Type ", d.Type, " · Coordinator ", d.Coordinator, g.If(d.Assignor != "", g.Text(" · Assignor "+clip(d.Assignor)))),
-			c.changeButton(to("/reset", "id", d.ID), "Reset offsets")),
+			v.changeButton(to("/reset", "id", d.ID), "Reset offsets")),
 		notice(warn, d.Problems),
 		card(el("div.bar", el("h2", "Lag"), el("strong.figure", totalLag(d)), withoutOffset(d),
-			el("span.muted.end", "Sampled every ", c.cfg.SampleInterval, " while the console runs")), lag),
+			el("span.muted.end", "Sampled every ", v.cfg.SampleInterval, " while the console runs")), lag),
 		el("nav.tabs", q.viewTab("", "Partitions ", pill(neutral, number(len(d.Partitions)))), q.viewTab("members", "Members ", pill(neutral, number(len(d.Members)))),
 			q.viewTab("rebalances", "Rebalances")),
 		view,
@@ -125,8 +125,8 @@ func lagTable(q query, partitions []admin.GroupPartition) g.Node {
 	})
 }
 
-func (c *Console) rebalances(ctx context.Context, id string) g.Node {
-	history, err := c.cfg.Cluster.ExplainGroup(ctx, id)
+func (v *viewer) rebalances(ctx context.Context, id string) g.Node {
+	history, err := v.cluster.ExplainGroup(ctx, id)
 	if err != nil {
 		return notice(warn, []string{err.Error()})
 	}

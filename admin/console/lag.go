@@ -56,12 +56,12 @@ type lagHistory struct {
 	latest lagSummary
 }
 
-func (c *Console) sampleLag(ctx context.Context) {
+func (v *viewer) sampleLag(ctx context.Context) {
 	for {
 		// An error leaves a gap in the charts, and the pages report their own.
-		groups, err := c.cfg.Cluster.DescribeGroups(ctx)
-		c.lags.add(time.Now(), groups, err == nil)
-		if !wait.Sleep(ctx, c.cfg.SampleInterval) {
+		groups, err := v.cluster.DescribeGroups(ctx)
+		v.lags.add(time.Now(), groups, err == nil)
+		if !wait.Sleep(ctx, v.cfg.SampleInterval) {
 			return
 		}
 	}

@@ -12,19 +12,19 @@ import (
 )
 
 // sampleMirrors finds out whether the menu needs the page. After an error, it stays as it is.
-func (c *Console) sampleMirrors(ctx context.Context) {
-	if all, err := c.cfg.Cluster.MirrorsIfEnabled(ctx); err == nil {
-		c.hasMirrors.Store(len(all) > 0)
+func (v *viewer) sampleMirrors(ctx context.Context) {
+	if all, err := v.cluster.MirrorsIfEnabled(ctx); err == nil {
+		v.hasMirrors.Store(len(all) > 0)
 	}
 }
 
-func (c *Console) mirrors(ctx context.Context, q query) (g.Node, error) {
+func (v *viewer) mirrors(ctx context.Context, q query) (g.Node, error) {
 	top := title("Mirrors", nil, "A mirror copies topics and group offsets from another cluster. A dash means unknown.")
-	all, err := c.cfg.Cluster.Mirrors(ctx)
+	all, err := v.cluster.Mirrors(ctx)
 	if err != nil {
 		return top, needs("Describe on the cluster", err)
 	}
-	if c.hasMirrors.Store(len(all) > 0); len(all) == 0 {
+	if v.hasMirrors.Store(len(all) > 0); len(all) == 0 {
 		return group(top, card(el("p.empty", advice("The cluster has no mirror. See docs/operate/move-in.md and docs/operate/standby.md.")))), nil
 	}
 	// The parameter page can page only one table.

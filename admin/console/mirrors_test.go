@@ -12,7 +12,7 @@ import (
 func TestMenuHasMirrorsOnlyIfThereIsOne(t *testing.T) {
 	c := New(Config{})
 	for _, has := range []bool{false, true} {
-		c.hasMirrors.Store(has)
+		c.anyone.hasMirrors.Store(has)
 		r, w := httptest.NewRequest("GET", "http://localhost/manual", nil), httptest.NewRecorder()
 		c.handler().ServeHTTP(w, r)
 		if got := strings.Contains(w.Body.String(), `href="/mirrors"`); got != has {

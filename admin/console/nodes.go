@@ -46,10 +46,10 @@ func (s nodeStates) badge(node int32, otherwise g.Node) g.Node {
 
 // brokerBadges is for pages that have no health check. That is costly, so it runs only if a broker is
 // in doubt. If it fails too, a broker that is not fenced is called no more than that.
-func (c *Console) brokerBadges(ctx context.Context, brokers []admin.Broker, allResponded bool) func(id int32) g.Node {
+func (v *viewer) brokerBadges(ctx context.Context, brokers []admin.Broker, allResponded bool) func(id int32) g.Node {
 	h, otherwise := &admin.Health{Brokers: brokers}, pill(good, "up")
 	if !allResponded || slices.ContainsFunc(brokers, func(b admin.Broker) bool { return b.Fenced }) {
-		if checked, err := c.cfg.Cluster.Health(ctx); err == nil {
+		if checked, err := v.cluster.Health(ctx); err == nil {
 			h = checked
 		} else {
 			otherwise = pill(neutral, "unfenced")

@@ -12,12 +12,12 @@ import (
 	"github.com/klamm/klamm/admin"
 )
 
-func (c *Console) overview(ctx context.Context, q query) (g.Node, error) {
-	h, err := c.cfg.Cluster.Health(ctx)
+func (v *viewer) overview(ctx context.Context, q query) (g.Node, error) {
+	h, err := v.cluster.Health(ctx)
 	if err != nil {
 		return nil, err
 	}
-	states, rates, lags := statesOf(h, time.Now()), c.rates.Load(), c.lags.summary()
+	states, rates, lags := statesOf(h, time.Now()), v.rates.Load(), v.lags.summary()
 	up := slices.DeleteFunc(slices.Clone(h.Brokers), func(b admin.Broker) bool { return b.Fenced || slices.Contains(h.Unreachable, b.ID) })
 	return group(
 		title("Overview", choose(h.Healthy, pill(good, "Healthy"), pill(bad, "Not healthy")), group("Cluster ", mono(h.ClusterID))),
@@ -31,9 +31,9 @@ func (c *Console) overview(ctx context.Context, q query) (g.Node, error) {
 		el("dl.tiles", tile("Records/s", rates.traffic().recordsText()), tile("Growth", rates.traffic().growthText()),
 			tile("Total lag", lags.text()), diskTiles(rates.disks), backupTile(h.Backup)),
 		impairedCard(q, h),
-		g.Iff(h.Reassigning > 0, func() g.Node { return c.reassignmentsCard(ctx) }),
-		el("div.columns", brokersCard(h, states, rates.disks), quorumCard(h.Quorum, states), rates.trafficCard(), c.lagCard(lags)),
-		c.changesCard(ctx, h.Partitions),
+		g.Iff(h.Reassigning > 0, func() g.Node { return v.reassignmentsCard(ctx) }),
+		el("div.columns", brokersCard(h, states, rates.disks), quorumCard(h.Quorum, states), rates.trafficCard(), v.lagCard(lags)),
+		v.changesCard(ctx, h.Partitions),
 	), nil
 }
 
@@ -93,8 +93,8 @@ func quorumCard(quorum *admin.Quorum, states nodeStates) g.Node {
 		}))
 }
 
-func (c *Console) reassignmentsCard(ctx context.Context) g.Node {
-	moves, err := c.cfg.Cluster.Reassignments(ctx)
+func (v *viewer) reassignmentsCard(ctx context.Context) g.Node {
+	moves, err := v.cluster.Reassignments(ctx)
 	if err != nil {
 		return notice(warn, []string{"The reassignments are unknown: " + err.Error()})
 	}

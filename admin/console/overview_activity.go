@@ -33,13 +33,13 @@ func (r *rates) trafficCard() g.Node {
 	}))
 }
 
-func (c *Console) lagCard(latest lagSummary) g.Node {
+func (v *viewer) lagCard(latest lagSummary) g.Node {
 	top := cardTop("Lag", "The groups that are furthest behind", "/groups", "All groups")
 	if len(latest.worst) == 0 {
 		return card(top, empty(choose(latest.complete, "There are no groups.", "The lag is unknown so far.")))
 	}
 	return card(top, table(latest.worst, []string{"Group.name", "State", "Lag.num", "Over time.trend"}, func(d groupLag) []any {
-		return []any{groupLink(d.id), groupState(d.state), d.text, c.lagTrend(d.id)}
+		return []any{groupLink(d.id), groupState(d.state), d.text, v.lagTrend(d.id)}
 	}))
 }
 
@@ -52,14 +52,14 @@ const (
 	recentRecords = 1000
 )
 
-func (c *Console) changesCard(ctx context.Context, partitions int) g.Node {
+func (v *viewer) changesCard(ctx context.Context, partitions int) g.Node {
 	top := cardTop("Latest changes", nil, "/timeline", "Timeline")
 	if partitions > maxChangesPartitions {
 		return card(top, empty("In a cluster of this size, only the timeline shows the changes."))
 	}
 	ctx, cancel := context.WithTimeout(ctx, changesTimeout)
 	defer cancel()
-	t, err := c.currentTimeline(ctx)
+	t, err := v.currentTimeline(ctx)
 	if err != nil {
 		return card(top, el("p.empty", advice("The changes are unknown: "+err.Error())))
 	}

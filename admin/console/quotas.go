@@ -12,9 +12,9 @@ import (
 	"github.com/klamm/klamm/admin"
 )
 
-func (c *Console) quotas(ctx context.Context, q query) (g.Node, error) {
+func (v *viewer) quotas(ctx context.Context, q query) (g.Node, error) {
 	top := title("Quotas", nil, "Each broker applies a limit separately. The most specific entity decides.")
-	quotas, err := c.cfg.Cluster.Quotas(ctx)
+	quotas, err := v.cluster.Quotas(ctx)
 	if err != nil {
 		return top, needs("DescribeConfigs on the cluster", err)
 	}

@@ -60,18 +60,18 @@ type rates struct {
 // deniedPause is how long sizes are not sampled after a denial, since brokers log each one.
 const deniedPause = time.Hour
 
-func (c *Console) sampleRates(ctx context.Context) {
+func (v *viewer) sampleRates(ctx context.Context) {
 	var denied time.Time
 	for {
 		// An error makes the rates unknown, and the pages report their own.
 		now := time.Now()
-		ends, total, _ := c.cfg.Cluster.FirstPartitionEnds(ctx, maxSampledPartitions)
+		ends, total, _ := v.cluster.FirstPartitionEnds(ctx, maxSampledPartitions)
 		var sizes map[protocol.TopicPartition]int64
 		var disks []admin.LogDir
 		if now.Sub(denied) > deniedPause {
-			if usage, err := c.cfg.Cluster.DiskUsage(ctx); err == nil {
+			if usage, err := v.cluster.DiskUsage(ctx); err == nil {
 				sizes, disks = usage.PartitionBytes(), usage.Dirs
-				c.sampleMirrors(ctx)
+				v.sampleMirrors(ctx)
 			} else if protocol.CodeOf(err) == protocol.ErrClusterAuthorizationFailed {
 				denied = now
 			}
@@ -79,10 +79,10 @@ func (c *Console) sampleRates(ctx context.Context) {
 		for i := range disks {
 			disks[i].Replicas = nil
 		}
-		next := c.rates.Load().next(now, ends, sizes)
+		next := v.rates.Load().next(now, ends, sizes)
 		next.disks = disks
-		c.rates.Store(next)
-		if !wait.Sleep(ctx, samplePause(c.cfg.SampleInterval, total)) {
+		v.rates.Store(next)
+		if !wait.Sleep(ctx, samplePause(v.cfg.SampleInterval, total)) {
 			return
 		}
 	}

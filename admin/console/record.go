@@ -40,12 +40,12 @@ func recordURL(q query, r admin.Record) string {
 }
 
 // readRecord returns exactly the record that the query names.
-func (c *Console) readRecord(ctx context.Context, q query, decoder admin.Decoder) (found admin.Record, _ error) {
+func (v *viewer) readRecord(ctx context.Context, q query, decoder admin.Decoder) (found admin.Record, _ error) {
 	offset, err := grammar.Integer(strings.TrimSpace(q.Get("offset")))
 	if err != nil || offset < 0 || q.Get("partition") == "" {
 		return found, badRequestf("A record needs a partition and an offset, got %q and %q.", q.Get("partition"), q.Get("offset"))
 	}
-	t, err := c.cfg.Cluster.Topic(ctx, q.Get("name"))
+	t, err := v.cluster.Topic(ctx, q.Get("name"))
 	if err != nil {
 		return found, err
 	}
@@ -59,7 +59,7 @@ func (c *Console) readRecord(ctx context.Context, q query, decoder admin.Decoder
 	from, _ := admin.ParsePosition(fmt.Sprint(offset), time.Time{}) // every offset is a position
 	until, _ := admin.ParsePosition(fmt.Sprint(offset+1), time.Time{})
 	selection := admin.Selection{Topic: t.Name, Partitions: []int32{p.Partition}, From: from, Until: &until, Decoder: decoder}
-	err = c.cfg.Cluster.Read(ctx, selection, func(records []admin.Record) error {
+	err = v.cluster.Read(ctx, selection, func(records []admin.Record) error {
 		found = records[0]
 		return nil
 	})
@@ -69,11 +69,11 @@ func (c *Console) readRecord(ctx context.Context, q query, decoder admin.Decoder
 	return found, err
 }
 
-func (c *Console) record(ctx context.Context, q query) (g.Node, error) {
+func (v *viewer) record(ctx context.Context, q query) (g.Node, error) {
 	if err := q.checkNotations(); err != nil {
 		return nil, err
 	}
-	r, err := c.readRecord(ctx, q, &tolerantDecoder{decoder: c.cfg.Decoder})
+	r, err := v.readRecord(ctx, q, &tolerantDecoder{decoder: v.cfg.Decoder})
 	if err != nil {
 		return nil, err
 	}
@@ -124,8 +124,8 @@ func sameKeyURL(r admin.Record) string {
 func headerPart(index int) string { return fmt.Sprint("header-", index) }
 
 // download returns the bytes of a record's key, value or header.
-func (c *Console) download(ctx context.Context, q query) (g.Node, error) {
-	r, err := c.readRecord(ctx, q, nil)
+func (v *viewer) download(ctx context.Context, q query) (g.Node, error) {
+	r, err := v.readRecord(ctx, q, nil)
 	if err != nil {
 		return nil, err
 	}

@@ -24,12 +24,12 @@ type recordRow struct {
 	cells  []any
 }
 
-func (c *Console) records(ctx context.Context, q query) (g.Node, error) {
+func (v *viewer) records(ctx context.Context, q query) (g.Node, error) {
 	from, err := admin.ParsePosition(cmp.Or(strings.TrimSpace(q.Get("from")), strconv.Itoa(-pageRows)), time.Now())
 	if err = cmp.Or(err, q.checkNotations()); err != nil {
 		return nil, badRequestf("%v", err)
 	}
-	t, err := c.cfg.Cluster.Topic(ctx, q.Get("name"))
+	t, err := v.cluster.Topic(ctx, q.Get("name"))
 	if err != nil {
 		return nil, err
 	}
@@ -42,13 +42,13 @@ func (c *Console) records(ctx context.Context, q query) (g.Node, error) {
 	list := el("p.empty", "This partition is offline. ", link(to("/explain", "name", fmt.Sprintf("%s/%d", t.Name, p.Partition)), "Explain why"))
 	if p.Leader >= 0 {
 		selection := admin.Selection{Topic: t.Name, Partitions: []int32{p.Partition}, From: from, Limit: pageRows, ReadCommitted: q.Has("committed")}
-		selection.Decoder = &tolerantDecoder{decoder: c.cfg.Decoder}
-		if rows, err = c.readRows(ctx, q, selection); err != nil {
+		selection.Decoder = &tolerantDecoder{decoder: v.cfg.Decoder}
+		if rows, err = v.readRows(ctx, q, selection); err != nil {
 			return nil, err
 		}
 		list = recordsTable(rows)
 	}
-	return group(c.topicTop(ctx, t, "records"), card(
+	return group(v.topicTop(ctx, t, "records"), card(
 		q.form([]string{"name"},
 			el("label", "Partition", el("input", attrs("type", "number", "name", "partition", "min", "0", "value", q.Get("partition")))),
 			q.field("From", "from", "start, an offset, -50, 15m or a time"), submit("Read"),
@@ -58,8 +58,8 @@ func (c *Console) records(ctx context.Context, q query) (g.Node, error) {
 	)), nil
 }
 
-func (c *Console) readRows(ctx context.Context, q query, selection admin.Selection) (rows []recordRow, err error) {
-	err = c.cfg.Cluster.Read(ctx, selection, func(records []admin.Record) error {
+func (v *viewer) readRows(ctx context.Context, q query, selection admin.Selection) (rows []recordRow, err error) {
+	err = v.cluster.Read(ctx, selection, func(records []admin.Record) error {
 		for _, r := range records {
 			rows = append(rows, recordRow{r.Offset, recordCells(q, r)})
 		}

@@ -96,10 +96,10 @@ const refreshSeconds = "5"
 // writeTimeout keeps a stalled browser from holding a request slot.
 const writeTimeout = 30 * time.Second
 
-func (c *Console) render(w http.ResponseWriter, r *http.Request, p page) {
+func (v *viewer) render(w http.ResponseWriter, r *http.Request, p page) {
 	select {
-	case c.slots <- struct{}{}:
-		defer func() { <-c.slots }()
+	case v.slots <- struct{}{}:
+		defer func() { <-v.slots }()
 	case <-r.Context().Done():
 		return
 	}
@@ -128,7 +128,7 @@ func (c *Console) render(w http.ResponseWriter, r *http.Request, p page) {
 	}
 	var body bytes.Buffer
 	// The writer shows control characters and bidirectional overrides as escapes.
-	_ = c.layout(r, p.section, q, reloads, content).Render(termsafe.NewWriter(&body)) // a buffer does not fail
+	_ = v.layout(r, p.section, q, reloads, content).Render(termsafe.NewWriter(&body)) // a buffer does not fail
 	if next, ok := content.(reloading); ok {
 		w.Header().Set("Refresh", refreshSeconds+"; url="+next.url)
 	} else if reloads && q.Has("live") {
@@ -139,7 +139,7 @@ func (c *Console) render(w http.ResponseWriter, r *http.Request, p page) {
 	_, _ = body.WriteTo(w) // nobody is left to tell
 }
 
-func (c *Console) layout(r *http.Request, section string, q query, reloads bool, content g.Node) g.Node {
+func (v *viewer) layout(r *http.Request, section string, q query, reloads bool, content g.Node) g.Node {
 	name := clip(cmp.Or(q.Get("name"), q.Get("id"), section, "Console"))
 	menu := func(href, label string) g.Node { return tab(href, section == label, label) }
 	live := q.Has("live")
@@ -155,10 +155,10 @@ func (c *Console) layout(r *http.Request, section string, q query, reloads bool,
 				el("a.brand", attrs("href", "/"), el("img", attrs("src", "/static/logo.svg", "alt", "", "width", "24", "height", "24")), "klamm"),
 				el("nav", menu("/", "Overview"), menu("/brokers", "Brokers"), menu("/topics", "Topics"), menu("/groups", "Groups"),
 					menu("/transactions", "Transactions"), menu("/users", "Users"), menu("/acls", "ACLs"), menu("/quotas", "Quotas"),
-					menu("/backup", "Backup"), g.If(c.hasMirrors.Load(), menu("/mirrors", "Mirrors")), menu("/timeline", "Timeline")),
-				el("span.cluster.mono", c.cfg.Name),
+					menu("/backup", "Backup"), g.If(v.hasMirrors.Load(), menu("/mirrors", "Mirrors")), menu("/timeline", "Timeline")),
+				el("span.cluster.mono", v.cfg.Name),
 				g.If(reloads, el(choose(live, "a.button.live", "a.button"), attrs("href", q.with("live", choose(live, "", "1"), "page", q.Get("page"))),
 					choose(live, "Auto-refresh on", "Auto-refresh off")))),
 			el("main", content),
-			el("footer", choose(c.mayChange(r) == nil, "Changes are allowed", "Read-only"), " · Times are UTC · Loaded at ", el("span.whole", utc(time.Now())), " · ", link("/manual", "Manual")))))
+			el("footer", choose(v.mayChange(r) == nil, "Changes are allowed", "Read-only"), " · Times are UTC · Loaded at ", el("span.whole", utc(time.Now())), " · ", link("/manual", "Manual")))))
 }

@@ -61,7 +61,7 @@ func (q query) recordFilters() []string {
 	return slices.DeleteFunc(slices.Clone(q.Values["q"]), func(text string) bool { return text == "" })
 }
 
-func (c *Console) parseSearch(q query, now time.Time) (s admin.Search, err error) {
+func (v *viewer) parseSearch(q query, now time.Time) (s admin.Search, err error) {
 	s.Topic, s.Limit, s.ReadCommitted = q.Get("name"), pageRows, q.Has("committed")
 	s.MaxBytes, s.MaxTime = choose[int64](q.Has("live"), maxTailBytes, maxSearchBytes), maxSearchTime
 	if s.From, err = admin.ParsePosition(cmp.Or(strings.TrimSpace(q.Get("from")), "start"), now); err != nil {
@@ -93,7 +93,7 @@ func (c *Console) parseSearch(q query, now time.Time) (s admin.Search, err error
 		s.Filters = append(s.Filters, filter)
 	}
 	if !q.Has("raw") {
-		s.Decoder = choose[admin.Decoder](len(s.Filters) > 0, c.cfg.Decoder, &tolerantDecoder{decoder: c.cfg.Decoder})
+		s.Decoder = choose[admin.Decoder](len(s.Filters) > 0, v.cfg.Decoder, &tolerantDecoder{decoder: v.cfg.Decoder})
 	}
 	s.Before, err = parseCursor(q.Get("before"))
 	return s, cmp.Or(err, q.checkNotations())
@@ -121,21 +121,21 @@ func searchedPartitions(t *admin.Topic, list string) (available, unavailable []i
 	return available, unavailable, nil
 }
 
-func (c *Console) search(ctx context.Context, q query) (g.Node, error) {
-	t, err := c.cfg.Cluster.Topic(ctx, q.Get("name"))
+func (v *viewer) search(ctx context.Context, q query) (g.Node, error) {
+	t, err := v.cluster.Topic(ctx, q.Get("name"))
 	if err != nil {
 		return nil, err
 	}
-	results, err := c.searchResults(ctx, q, t)
-	content := group(c.topicTop(ctx, t, "search"), el("div.toolbar", searchForm(q)), results)
+	results, err := v.searchResults(ctx, q, t)
+	content := group(v.topicTop(ctx, t, "search"), el("div.toolbar", searchForm(q)), results)
 	if next, ok := results.(reloading); ok {
 		return reloading{content, next.url}, err
 	}
 	return content, err
 }
 
-func (c *Console) searchResults(ctx context.Context, q query, t *admin.Topic) (g.Node, error) {
-	s, err := c.parseSearch(q, time.Now())
+func (v *viewer) searchResults(ctx context.Context, q query, t *admin.Topic) (g.Node, error) {
+	s, err := v.parseSearch(q, time.Now())
 	if err != nil {
 		return nil, badRequestf("%v", err)
 	}
@@ -148,7 +148,7 @@ func (c *Console) searchResults(ctx context.Context, q query, t *admin.Topic) (g
 	if s.Partitions = available; len(available) == 0 {
 		return skipped, nil
 	}
-	result, err := c.cfg.Cluster.Search(ctx, s)
+	result, err := v.cluster.Search(ctx, s)
 	if err != nil {
 		return nil, err
 	}

@@ -33,7 +33,7 @@ func position(offset, timeMs int64) string {
 }
 
 // imageAt returns the state at a moment. It is empty before the cluster's first record.
-func (c *Console) imageAt(ctx context.Context, t *inspect.Timeline, moment string) (*metadata.Image, error) {
+func (v *viewer) imageAt(ctx context.Context, t *inspect.Timeline, moment string) (*metadata.Image, error) {
 	if moment == emptyMoment {
 		return metadata.Empty(), nil
 	}
@@ -43,7 +43,7 @@ func (c *Console) imageAt(ctx context.Context, t *inspect.Timeline, moment strin
 	}
 	img, err := t.Image(at)
 	if errors.Is(err, inspect.ErrBeforeTimeline) {
-		err = c.cfg.MetadataLog.ReadMetadataLog(ctx, func(src inspect.Source) (err error) {
+		err = v.metadataLog.ReadMetadataLog(ctx, func(src inspect.Source) (err error) {
 			img, err = inspect.ReadImage(src, at)
 			return err
 		})
@@ -59,12 +59,12 @@ type statePartition struct {
 
 func (p statePartition) String() string { return fmt.Sprintf("%s-%d", p.topic, p.ID) }
 
-func (c *Console) state(ctx context.Context, q query) (g.Node, error) {
-	t, err := c.currentTimeline(ctx)
+func (v *viewer) state(ctx context.Context, q query) (g.Node, error) {
+	t, err := v.currentTimeline(ctx)
 	if err != nil {
 		return nil, err
 	}
-	img, err := c.imageAt(ctx, t, q.Get("at"))
+	img, err := v.imageAt(ctx, t, q.Get("at"))
 	if err != nil {
 		return nil, err
 	}
@@ -154,18 +154,18 @@ func matching(q query, changes []inspect.Change) []inspect.Change {
 	})
 }
 
-func (c *Console) diff(ctx context.Context, q query) (g.Node, error) {
+func (v *viewer) diff(ctx context.Context, q query) (g.Node, error) {
 	q.Set("from", cmp.Or(q.Get("from"), "5m"))
 	q.Set("to", cmp.Or(q.Get("to"), "now"))
-	t, err := c.currentTimeline(ctx)
+	t, err := v.currentTimeline(ctx)
 	if err != nil {
 		return nil, err
 	}
-	before, err := c.imageAt(ctx, t, q.Get("from"))
+	before, err := v.imageAt(ctx, t, q.Get("from"))
 	if err != nil {
 		return nil, err
 	}
-	after, err := c.imageAt(ctx, t, q.Get("to"))
+	after, err := v.imageAt(ctx, t, q.Get("to"))
 	if err != nil {
 		return nil, err
 	}
@@ -189,7 +189,7 @@ func (c *Console) diff(ctx context.Context, q query) (g.Node, error) {
 	), nil
 }
 
-func (c *Console) explain(ctx context.Context, q query) (g.Node, error) {
+func (v *viewer) explain(ctx context.Context, q query) (g.Node, error) {
 	candidates, err := inspect.ParseTopicOrPartition(q.Get("name"))
 	if err != nil {
 		return nil, badRequestf("%v", err)
@@ -198,13 +198,13 @@ func (c *Console) explain(ctx context.Context, q query) (g.Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	t, err := c.currentTimeline(ctx)
+	t, err := v.currentTimeline(ctx)
 	if err != nil {
 		return nil, err
 	}
 	e, err := t.Explain(at, candidates...)
 	if errors.Is(err, inspect.ErrBeforeTimeline) {
-		err = c.cfg.MetadataLog.ReadMetadataLog(ctx, func(src inspect.Source) (err error) {
+		err = v.metadataLog.ReadMetadataLog(ctx, func(src inspect.Source) (err error) {
 			e, err = inspect.ReadExplanation(src, at, candidates...)
 			return err
 		})

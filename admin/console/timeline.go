@@ -25,15 +25,15 @@ const (
 )
 
 // currentTimeline reads what the metadata log has gained since the last call.
-func (c *Console) currentTimeline(ctx context.Context) (t *inspect.Timeline, err error) {
+func (v *viewer) currentTimeline(ctx context.Context) (t *inspect.Timeline, err error) {
 	select {
-	case c.following <- struct{}{}:
-		defer func() { <-c.following }()
+	case v.following <- struct{}{}:
+		defer func() { <-v.following }()
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	err = c.cfg.MetadataLog.ReadMetadataLog(ctx, func(src inspect.Source) (err error) {
-		t, err = c.follower.Update(src)
+	err = v.metadataLog.ReadMetadataLog(ctx, func(src inspect.Source) (err error) {
+		t, err = v.follower.Update(src)
 		return err
 	})
 	return t, err
@@ -53,7 +53,7 @@ type step struct {
 	headline string
 }
 
-func (c *Console) timeline(ctx context.Context, q query) (g.Node, error) {
+func (v *viewer) timeline(ctx context.Context, q query) (g.Node, error) {
 	until, err := parseMoment(q.Get("until"))
 	if err != nil {
 		return nil, err
@@ -63,7 +63,7 @@ func (c *Console) timeline(ctx context.Context, q query) (g.Node, error) {
 	if o, err := inspect.ParsePath(strings.TrimSpace(q.Get("q"))); err == nil {
 		only = &o
 	}
-	t, err := c.currentTimeline(ctx)
+	t, err := v.currentTimeline(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -27,8 +27,8 @@ func groupInTopic(whole *admin.Group, t *admin.Topic) *admin.Group {
 	return part
 }
 
-func (c *Console) topicGroups(ctx context.Context, q query, t *admin.Topic) (g.Node, error) {
-	groups, problems, err := c.describeGroups(ctx)
+func (v *viewer) topicGroups(ctx context.Context, q query, t *admin.Topic) (g.Node, error) {
+	groups, problems, err := v.describeGroups(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -49,8 +49,8 @@ func (c *Console) topicGroups(ctx context.Context, q query, t *admin.Topic) (g.N
 		pagedTable(q, readers, []string{"Group.name", "Type", "State", "Members.num", "Partitions.num", "Lag in this topic.num"}, groupCells))), nil
 }
 
-func (c *Console) topicProducers(ctx context.Context, q query, topic string) (g.Node, error) {
-	described, err := c.cfg.Cluster.Producers(ctx, topic)
+func (v *viewer) topicProducers(ctx context.Context, q query, topic string) (g.Node, error) {
+	described, err := v.cluster.Producers(ctx, topic)
 	if err != nil {
 		return nil, err
 	}

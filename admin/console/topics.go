@@ -15,15 +15,15 @@ import (
 
 func topicHistory(name string) string { return to("/timeline", "q", "topics/"+name) }
 
-func (c *Console) topics(ctx context.Context, q query) (g.Node, error) {
-	topics, err := c.cfg.Cluster.Topics(ctx)
+func (v *viewer) topics(ctx context.Context, q query) (g.Node, error) {
+	topics, err := v.cluster.Topics(ctx)
 	if err != nil {
 		return nil, err
 	}
 	topics = slices.DeleteFunc(topics, func(t admin.TopicSummary) bool {
 		return !q.matches(t.Name) || q.Has("impaired") && t.Offline+t.UnderReplicated == 0
 	})
-	usage, rates := c.diskUsage(ctx), c.rates.Load()
+	usage, rates := v.diskUsage(ctx), v.rates.Load()
 	sized := usage.TopicSizes(topics)
 	slices.SortStableFunc(sized, func(a, b admin.TopicSize) int { return usersFirst(a.Name, b.Name) })
 	if q.Has("largest") {
@@ -33,7 +33,7 @@ func (c *Console) topics(ctx context.Context, q query) (g.Node, error) {
 	tiered := slices.ContainsFunc(sized, func(t admin.TopicSize) bool { return t.RemoteBytes != nil })
 	at := slices.Index(columns, "Records/s.num")
 	return group(
-		title("Topics", pill(neutral, number(len(topics))), nil, c.changeButton("/new-topic", "New topic")), notice(warn, usage.Problems),
+		title("Topics", pill(neutral, number(len(topics))), nil, v.changeButton("/new-topic", "New topic")), notice(warn, usage.Problems),
 		card(q.form(nil, q.search("Filter by name"), q.impairedOnly(), q.checkbox("Largest first", "largest"), submit("Apply")),
 			pagedTable(q, sized, insertIf(tiered, columns, at, "Remote.num"), func(t admin.TopicSize) []any {
 				return insertIf[any](tiered, topicCells(t, rates.ofTopic(t.Name, t.Partitions)), at, remoteSize(t))
@@ -71,7 +71,7 @@ func topicCells(t admin.TopicSize, r rate) []any {
 }
 
 // topicTop is the heading and the tabs that a topic's pages share.
-func (c *Console) topicTop(ctx context.Context, t *admin.Topic, current string) g.Node {
+func (v *viewer) topicTop(ctx context.Context, t *admin.Topic, current string) g.Node {
 	page := func(name, label string) g.Node { return tab(to("/"+name, "name", t.Name), name == current, label) }
 	view := func(name, label string) g.Node {
 		return tab(to("/topic", "name", t.Name, "view", name), name == current, label)
@@ -80,18 +80,18 @@ func (c *Console) topicTop(ctx context.Context, t *admin.Topic, current string) 
 	if t.Internal {
 		marks = append(marks, pill(neutral, "internal"))
 	}
-	if c.cfg.Cluster.IsProtected(ctx, t.Name) {
+	if v.cluster.IsProtected(ctx, t.Name) {
 		marks = append(marks, pill(good, "protected"))
 	}
 	return group(
 		title(group(link("/topics", "Topics"), " / ", named(t.Name)), g.Group(marks), nil,
-			g.If(!t.Internal, c.changeButton(to("/send", "name", t.Name), "Send a record"))),
+			g.If(!t.Internal, v.changeButton(to("/send", "name", t.Name), "Send a record"))),
 		el("nav.tabs", page("topic", "Partitions"), page("search", "Records"), page("records", "Browse a partition"), view("groups", "Groups"),
 			view("producers", "Producers"), view("configs", "Configs"), view("acls", "ACLs"), tab(topicHistory(t.Name), false, "History")))
 }
 
-func (c *Console) topic(ctx context.Context, q query) (g.Node, error) {
-	t, err := c.cfg.Cluster.Topic(ctx, q.Get("name"))
+func (v *viewer) topic(ctx context.Context, q query) (g.Node, error) {
+	t, err := v.cluster.Topic(ctx, q.Get("name"))
 	if err != nil {
 		return nil, err
 	}
@@ -99,24 +99,24 @@ func (c *Console) topic(ctx context.Context, q query) (g.Node, error) {
 	view := q.Get("view")
 	switch view {
 	case "groups":
-		body, err = c.topicGroups(ctx, q, t)
+		body, err = v.topicGroups(ctx, q, t)
 	case "producers":
-		body, err = c.topicProducers(ctx, q, t.Name)
+		body, err = v.topicProducers(ctx, q, t.Name)
 	case "configs":
-		body, err = c.configsCard(ctx, q, admin.TopicResource(t.Name))
+		body, err = v.configsCard(ctx, q, admin.TopicResource(t.Name))
 	case "acls":
-		body, err = c.aclsCard(ctx, q, admin.ACLFilter{ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: t.Name})
+		body, err = v.aclsCard(ctx, q, admin.ACLFilter{ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: t.Name})
 	default:
-		view, body = "topic", c.topicPartitions(ctx, q, t)
+		view, body = "topic", v.topicPartitions(ctx, q, t)
 	}
-	return group(c.topicTop(ctx, t, view), body), err
+	return group(v.topicTop(ctx, t, view), body), err
 }
 
-func (c *Console) topicPartitions(ctx context.Context, q query, t *admin.Topic) g.Node {
-	usage, rates := c.diskUsage(ctx, t.Name), c.rates.Load()
+func (v *viewer) topicPartitions(ctx context.Context, q query, t *admin.Topic) g.Node {
+	usage, rates := v.diskUsage(ctx, t.Name), v.rates.Load()
 	sizes, total := usage.PartitionBytes(), usage.TopicSizes([]admin.TopicSummary{{Name: t.Name}})[0]
 	totalRate := rates.ofTopic(t.Name, len(t.Partitions))
-	effective, _ := c.cfg.Cluster.Configs(ctx, admin.TopicResource(t.Name)) // t.Problems says why configs are unknown
+	effective, _ := v.cluster.Configs(ctx, admin.TopicResource(t.Name)) // t.Problems says why configs are unknown
 	var rows []admin.Partition
 	retained, wanted := int64(0), q.filterText()
 	for _, p := range t.Partitions {

@@ -11,9 +11,9 @@ import (
 	"github.com/klamm/klamm/admin"
 )
 
-func (c *Console) transactions(ctx context.Context, q query) (g.Node, error) {
+func (v *viewer) transactions(ctx context.Context, q query) (g.Node, error) {
 	top := title("Open transactions", nil, "The oldest come first. Each holds back the read_committed consumers of its partitions.")
-	report, err := c.cfg.Cluster.Transactions(ctx)
+	report, err := v.cluster.Transactions(ctx)
 	if err != nil {
 		return top, needs("Describe on the transactional IDs, and Read on their topics", err)
 	}

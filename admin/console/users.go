@@ -35,14 +35,14 @@ func usersOf(credentials []admin.Credential, acls []admin.ACL) (all []user) {
 	return all
 }
 
-func (c *Console) users(ctx context.Context, q query) (g.Node, error) {
+func (v *viewer) users(ctx context.Context, q query) (g.Node, error) {
 	top := title("Users", nil, "Those with a SCRAM credential or an ACL. The cluster does not store the users of PLAIN, OAuth, Kerberos or certificates.")
-	credentials, err := c.cfg.Cluster.Credentials(ctx)
+	credentials, err := v.cluster.Credentials(ctx)
 	if err != nil {
 		return top, needs("Describe on the cluster", err)
 	}
 	var problems []string
-	acls, aclErr := c.cfg.Cluster.ACLs(ctx, admin.ACLFilter{})
+	acls, aclErr := v.cluster.ACLs(ctx, admin.ACLFilter{})
 	if aclErr != nil && protocol.CodeOf(aclErr) != protocol.ErrSecurityDisabled {
 		problems = append(problems, "The ACLs are unknown: "+aclErr.Error())
 	}
@@ -57,12 +57,12 @@ func (c *Console) users(ctx context.Context, q query) (g.Node, error) {
 	if len(users) == 0 && q.filterText() == "" {
 		list = empty("No user has a SCRAM credential or an ACL. klamm user --help says how to add one.")
 	}
-	return group(top, notice(warn, problems), card(q.form(nil, q.search("Filter by name"), submit("Apply")), list), c.tokensCard(ctx, q)), nil
+	return group(top, notice(warn, problems), card(q.form(nil, q.search("Filter by name"), submit("Apply")), list), v.tokensCard(ctx, q)), nil
 }
 
 // tokensCard never has a token's HMAC, which is its password.
-func (c *Console) tokensCard(ctx context.Context, q query) g.Node {
-	tokens, err := c.cfg.Cluster.Tokens(ctx)
+func (v *viewer) tokensCard(ctx context.Context, q query) g.Node {
+	tokens, err := v.cluster.Tokens(ctx)
 	tokens = slices.DeleteFunc(tokens, func(t admin.Token) bool { return !q.matches(t.Owner, t.ID) })
 	top := cardTop("Delegation tokens", g.If(len(tokens) > pageRows, group("The newest ", pageRows, " of ", number(len(tokens)))), "", "")
 	switch code := protocol.CodeOf(err); {
