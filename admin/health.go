@@ -54,7 +54,9 @@ type Health struct {
 	Offline         []string `json:"offline"`
 	UnderMinISR     []string `json:"underMinIsr"`
 	UnderReplicated []string `json:"underReplicated"`
-	Reassigning     int      `json:"reassigning"`
+	// MissingBrokers has, for each of those partitions, the brokers whose replicas are out of sync or offline.
+	MissingBrokers map[string][]int32 `json:"-"`
+	Reassigning    int                `json:"reassigning"`
 	// NotPreferred counts the partitions whose preferred leader is in sync, but does not lead.
 	NotPreferred int `json:"notPreferred"`
 }
@@ -200,6 +202,7 @@ func (h *Health) minISRs(ctx context.Context, from kmsg.Requestor, topics []topi
 func (h *Health) checkPartitions(topics []topicMetadata, moving map[topicIndex]Reassignment, minISR map[string]int) {
 	var offline, advice string // the example of an offline partition, and the advice for it
 	absent := map[int32]bool{} // the brokers with replicas that are out of sync
+	h.MissingBrokers = make(map[string][]int32)
 	for _, t := range topics {
 		h.Partitions += len(t.Partitions)
 		for _, p := range t.Partitions {
@@ -211,9 +214,13 @@ func (h *Health) checkPartitions(topics []topicMetadata, moving map[topicIndex]R
 			if p.Leader >= 0 && len(p.Replicas) > 0 && p.Leader != p.Replicas[0] && slices.Contains(p.ISR, p.Replicas[0]) {
 				h.NotPreferred++
 			}
+			if len(missing) > 0 {
+				h.MissingBrokers[key.String()] = missing
+			}
 			switch {
 			case p.Leader < 0:
 				h.Offline = append(h.Offline, key.String())
+				h.MissingBrokers[key.String()] = p.Replicas
 				if offline == "" || isOfInternalTopic(offline) && !protocol.IsInternalTopic(key.topic) {
 					offline, advice = key.String(), h.adviceForOffline(key, p)
 				}

@@ -60,7 +60,7 @@ func (v *viewer) backup(ctx context.Context, q query) (g.Node, error) {
 }
 
 // listPoints returns the cluster's points in the bucket, or the reason why they are unknown.
-func (v *viewer) listPoints(ctx context.Context, store string) (_ []point.ID, unknown string) {
+func (v *viewer) listPoints(ctx context.Context, store string) (_ []point.ID, whyUnlisted string) {
 	if v.cfg.Bucket == nil {
 		return nil, "Brokers report only these points. To list all from the bucket, start the console with --config and a broker's server.properties."
 	}
@@ -78,7 +78,7 @@ func (v *viewer) listPoints(ctx context.Context, store string) (_ []point.ID, un
 
 func (v *viewer) pointsCard(ctx context.Context, q query, status *admin.RemoteStatus) g.Node {
 	b := status.Backup
-	listed, unknown := v.listPoints(ctx, status.StoreID)
+	listed, whyUnlisted := v.listPoints(ctx, status.StoreID)
 	atomic := map[int64]bool{}
 	for _, ms := range slices.Concat(b.HeldMs, b.LostMs, []int64{b.NewestMs, b.AtomicMs}) {
 		atomic[ms] = ms == b.AtomicMs
@@ -89,7 +89,7 @@ func (v *viewer) pointsCard(ctx context.Context, q query, status *admin.RemoteSt
 	delete(atomic, 0) // it stands for no point
 	times := slices.Sorted(maps.Keys(atomic))
 	slices.Reverse(times)
-	return card(cardTop("Recovery points", choose(unknown == "", number(len(times)), unknown), manualURL(strings.TrimPrefix(backupManual, "docs/")), "How to restore"),
+	return card(cardTop("Recovery points", choose(whyUnlisted == "", number(len(times)), whyUnlisted), manualURL(strings.TrimPrefix(backupManual, "docs/")), "How to restore"),
 		pagedTable(q, times, []string{"Point.mono.quarter", "State.quarter", "Age"}, func(ms int64) []any {
 			// Brokers do not say whether a held or lost point is atomic.
 			known := len(listed) > 0 && !slices.Contains(b.LostMs, ms) || ms == b.NewestMs

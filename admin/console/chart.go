@@ -10,8 +10,11 @@ import (
 	g "maragu.dev/gomponents"
 )
 
-// sample is a figure at one time, which is -1 if it was unknown.
+// sample is a figure at one time.
 type sample struct{ timeMs, value int64 }
+
+// unknown is the value of a sample that could not be taken.
+const unknown = -1
 
 // chart is a plot of samples. Coordinates are percentages of its width and height, from the top left.
 type chart struct {

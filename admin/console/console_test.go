@@ -42,26 +42,8 @@ func TestOnlyReadsForKnownHostsAreServed(t *testing.T) {
 	}
 }
 
-func TestLagHistoryIsBounded(t *testing.T) {
-	var h lagHistory
-	var groups []*admin.Group
-	for i := range maxSampledGroups + 1 {
-		groups = append(groups, &admin.Group{GroupSummary: admin.GroupSummary{ID: fmt.Sprint(i)}, Lag: 7})
-	}
-	h.add(time.UnixMilli(0), groups, true)
-	if len(h.groups) != maxSampledGroups {
-		t.Errorf("%d groups are sampled", len(h.groups))
-	}
-	for i := range maxSamples + 5 {
-		h.add(time.UnixMilli(int64(i)), groups[:1], true)
-	}
-	if samples := h.of("0"); len(h.groups) != 1 || len(samples) != maxSamples || samples[0] != (sample{5, 7}) {
-		t.Errorf("%d groups, and %d samples from %v on", len(h.groups), len(samples), samples[0])
-	}
-}
-
 func TestUnknownLagIsAGapInTheChart(t *testing.T) {
-	var h lagHistory
+	h := lagSampler{trends: newTrends(3)}
 	for i, lag := range []int64{0, 10, -1, -2, 20} {
 		g := &admin.Group{Lag: max(lag, 0)}
 		switch lag {
@@ -73,7 +55,7 @@ func TestUnknownLagIsAGapInTheChart(t *testing.T) {
 		}
 		h.add(time.UnixMilli(int64(i)), []*admin.Group{g}, true)
 	}
-	if c, want := plot(h.of("")), "M0.00,100.00L25.00,50.00h0M100.00,0.00h0"; c.line != want || c.top != 20 {
+	if c, want := plot(h.trends.look(groupLag, "")), "M0.00,100.00L25.00,50.00h0M100.00,0.00h0"; c.line != want || c.top != 20 {
 		t.Errorf("the line is %s up to %d, want %s up to 20", c.line, c.top, want)
 	}
 	if top := roundUp(math.MaxInt64 - 1); top != math.MaxInt64 {

@@ -62,7 +62,7 @@ func (v *viewer) groups(ctx context.Context, q query) (g.Node, error) {
 }
 
 func (v *viewer) lagTrend(id string) g.Node {
-	trend := plot(v.lags.of(id))
+	trend := plot(v.trends.look(groupLag, id))
 	return g.Iff(trend != nil, func() g.Node { return trend.svg("Lag over time") })
 }
 
@@ -72,10 +72,6 @@ func (v *viewer) groupDetails(ctx context.Context, q query) (g.Node, error) {
 	d, err := v.cluster.Group(ctx, q.Get("id"))
 	if err != nil {
 		return nil, err
-	}
-	lag := empty("The chart appears after two samples. The console samples up to " + number(maxSampledGroups) + " groups.")
-	if chart := plot(v.lags.of(d.ID)); chart != nil {
-		lag = chart.withAxes("Lag over time")
 	}
 	filter := q.form([]string{"id", "view"}, q.search("Filter"), submit("Apply"))
 	var view g.Node
@@ -92,8 +88,9 @@ func (v *viewer) groupDetails(ctx context.Context, q query) (g.Node, error) {
 			group("Type ", d.Type, " · Coordinator ", d.Coordinator, g.If(d.Assignor != "", g.Text(" · Assignor "+clip(d.Assignor)))),
 			v.changeButton(to("/reset", "id", d.ID), "Reset offsets")),
 		notice(warn, d.Problems),
-		card(el("div.bar", el("h2", "Lag"), el("strong.figure", totalLag(d)), withoutOffset(d),
-			el("span.muted.end", "Sampled every ", v.cfg.SampleInterval, " while the console runs")), lag),
+		el("div.columns",
+			card(el("div.bar", el("h2", "Lag"), el("strong", totalLag(d)), withoutOffset(d)), v.trendChart(groupLag, d.ID, "Lag over time")),
+			v.trendCard(groupRate, d.ID, "Consumption", "Records/s, by the group's offsets")),
 		el("nav.tabs", q.viewTab("", "Partitions ", pill(neutral, number(len(d.Partitions)))), q.viewTab("members", "Members ", pill(neutral, number(len(d.Members)))),
 			q.viewTab("rebalances", "Rebalances")),
 		view,

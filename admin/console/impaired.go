@@ -1,6 +1,8 @@
 package console
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
@@ -9,48 +11,60 @@ import (
 	"github.com/klamm/klamm/admin"
 )
 
-// maxListedPartitions limits the partitions that a row names. The topic's page has all.
-const maxListedPartitions = 12
+// maxListedNames limits the topics or partitions that a row names. Another page has all.
+const maxListedNames = 12
 
-// impairedTopic is the partitions of a topic that are in one state.
-type impairedTopic struct {
-	name       string
+// impairment is the partitions that are in one state, and lack the same brokers.
+type impairment struct {
 	state      g.Node
-	partitions []string
+	brokers    []int32
+	partitions int
+	topics     map[string]int // the number of their partitions
+	example    string         // as TOPIC/N, of a user's topic if there is one
 }
 
-// impairedTopics puts the users' topics first, and among those the worst.
-func impairedTopics(h *admin.Health) (all []impairedTopic) {
+// impairments returns the worst first.
+func impairments(h *admin.Health) (all []*impairment) {
 	add := func(partitions []string, state g.Node) {
-		rows := map[string]int{}
+		byCause := map[string]*impairment{}
 		for _, partition := range partitions {
+			brokers := slices.Sorted(slices.Values(h.MissingBrokers[partition]))
+			row := byCause[ids(brokers...)]
+			if row == nil {
+				row = &impairment{state: state, brokers: brokers, topics: map[string]int{}}
+				byCause[ids(brokers...)], all = row, append(all, row)
+			}
 			dash := strings.LastIndexByte(partition, '-')
 			topic := partition[:dash]
-			if _, ok := rows[topic]; !ok {
-				rows[topic], all = len(all), append(all, impairedTopic{name: topic, state: state})
+			row.partitions++
+			row.topics[topic]++
+			if row.example == "" || usersFirst(topic, row.example) < 0 {
+				row.example = topic + "/" + partition[dash+1:]
 			}
-			all[rows[topic]].partitions = append(all[rows[topic]].partitions, partition[dash+1:])
 		}
 	}
 	add(h.Offline, pill(bad, "offline"))
 	add(h.UnderMinISR, pill(bad, "under min ISR"))
 	add(h.UnderReplicated, pill(warn, "under-replicated"))
-	slices.SortStableFunc(all, func(a, b impairedTopic) int { return usersFirst(a.name, b.name) })
 	return all
 }
 
-func impairedCard(q query, h *admin.Health) g.Node {
-	all := impairedTopics(h)
+func (row *impairment) topicLinks() g.Node {
+	names := slices.SortedFunc(maps.Keys(row.topics), func(a, b string) int { return cmp.Or(usersFirst(a, b), cmp.Compare(a, b)) })
+	listed := g.Map(names[:min(len(names), maxListedNames)], func(name string) g.Node {
+		return el("span", link(to("/topic", "name", name, "impaired", 1), named(name)), el("small", " (", number(row.topics[name]), ")"))
+	})
+	more := len(names) - len(listed)
+	return el("div.names", listed, g.If(more > 0, link(to("/topics", "impaired", 1), "and ", number(more), " more")))
+}
+
+func impairedCard(q query, h *admin.Health, states nodeStates) g.Node {
+	all := impairments(h)
 	return g.If(len(all) > 0, card(cardTop("Impaired partitions", nil, "", ""),
-		pagedTable(q, all, []string{"Topic.name", "State", "Count.num", "Partitions.text", ".links"}, func(t impairedTopic) []any {
-			listed := g.Map(t.partitions[:min(len(t.partitions), maxListedPartitions)], func(partition string) g.Node {
-				return group(el("a.partition-link", attrs("href", to("/explain", "name", t.name+"/"+partition)), partition), " ")
+		pagedTable(q, all, []string{"State.tight", "Cause.tight", "Count.num.tight", "Topics.name", ".links.tight"}, func(row *impairment) []any {
+			causes := g.Map(row.brokers, func(id int32) g.Node {
+				return el("div", link(to("/broker", "id", id), "Broker ", id), " is ", cmp.Or(states[id], "out of sync"))
 			})
-			more := len(t.partitions) - len(listed)
-			return []any{
-				group(link(to("/topic", "name", t.name, "impaired", 1), named(t.name)), " ", g.If(isInternal(t.name), pill(neutral, "internal"))),
-				t.state, number(len(t.partitions)), group(listed, g.If(more > 0, el("span.muted.whole", "and ", number(more), " more"))),
-				link(to("/explain", "name", t.name), "Explain"),
-			}
+			return []any{row.state, el("div.causes", causes), number(row.partitions), row.topicLinks(), link(to("/explain", "name", row.example), "Explain")}
 		})))
 }

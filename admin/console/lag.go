@@ -3,29 +3,21 @@ package console
 import (
 	"cmp"
 	"context"
-	"maps"
+	"math"
 	"slices"
-	"sync"
 	"time"
 
 	g "maragu.dev/gomponents"
 
 	"github.com/klamm/klamm/admin"
-	"github.com/klamm/klamm/internal/base/wait"
 )
 
-// The limits of the lag history: an hour at the default interval, in under 10 MB.
-const (
-	maxSamples       = 360
-	maxSampledGroups = 1000
-)
-
-// groupLag is a group in the newest sample.
-type groupLag struct{ id, state, text string }
+// laggingGroup is a group in the newest sample.
+type laggingGroup struct{ id, state, text string }
 
 // lagSummary is the newest sample of all groups.
 type lagSummary struct {
-	worst []groupLag // at most overviewRows, the most lag first
+	worst []laggingGroup // at most overviewRows, the most lag first
 	total int64
 	// complete is set if all groups were listed, and partial if the total leaves out partitions.
 	complete, partial bool
@@ -36,7 +28,7 @@ func summarize(groups []*admin.Group, complete bool) lagSummary {
 	for _, d := range slices.SortedStableFunc(slices.Values(groups), func(a, b *admin.Group) int { return cmp.Compare(b.Lag, a.Lag) }) {
 		s.total, s.partial = s.total+d.Lag, s.partial || lagIsPartial(d)
 		if len(s.worst) < overviewRows {
-			s.worst = append(s.worst, groupLag{d.ID, d.State, totalLag(d)})
+			s.worst = append(s.worst, laggingGroup{d.ID, d.State, totalLag(d)})
 		}
 	}
 	return s
@@ -49,68 +41,92 @@ func (s lagSummary) text() g.Node {
 	return group(g.If(s.partial, el("small", "at least ")), number(s.total))
 }
 
-// lagHistory holds the recent samples of each group.
-type lagHistory struct {
-	mu     sync.Mutex
-	groups map[string][]sample // oldest first. A lag is unknown if a part of it is.
-	latest lagSummary
+// progress is the sum of a group's offsets, and the number of partitions that have one.
+type progress struct {
+	offsets    int64
+	partitions int
+}
+
+func progressOf(d *admin.Group) (sum progress) {
+	for _, p := range d.Partitions {
+		if p.Offset >= 0 {
+			sum = progress{sum.offsets + p.Offset, sum.partitions + 1}
+		}
+	}
+	return sum
+}
+
+// lagSampler turns descriptions of all groups into trends. It belongs to one goroutine.
+type lagSampler struct {
+	trends *trends
+	// before has the progress that the groups with a followed rate had at the time of the last sample.
+	before map[string]progress
+	time   time.Time
 }
 
 func (v *viewer) sampleLag(ctx context.Context) {
-	for {
+	sampler := lagSampler{trends: v.trends}
+	v.keepSampling(ctx, func() time.Duration {
 		// An error leaves a gap in the charts, and the pages report their own.
 		groups, err := v.cluster.DescribeGroups(ctx)
-		v.lags.add(time.Now(), groups, err == nil)
-		if !wait.Sleep(ctx, v.cfg.SampleInterval) {
-			return
-		}
-	}
+		sampler.add(time.Now(), groups, err == nil)
+		v.lags.Store(new(summarize(groups, err == nil)))
+		return v.cfg.SampleInterval
+	})
 }
 
 // add records one round of samples. If the list is complete, it forgets all other groups.
-func (h *lagHistory) add(now time.Time, groups []*admin.Group, complete bool) {
-	lags := make(map[string]int64, len(groups))
+// A lag is unknown if a part of it is.
+func (s *lagSampler) add(now time.Time, groups []*admin.Group, complete bool) {
+	byID, total, isTotalKnown := make(map[string]*admin.Group, len(groups)), int64(0), complete
 	for _, d := range groups {
-		if lags[d.ID] = d.Lag; len(d.Problems) > 0 {
-			lags[d.ID] = -1
-		}
+		byID[d.ID], total = d, total+d.Lag
+		isTotalKnown = isTotalKnown && len(d.Problems) == 0
+		s.trends.offer(groupLag, d.ID)
 	}
-	latest := summarize(groups, complete)
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.latest = latest
-	if h.groups == nil {
-		h.groups = map[string][]sample{}
+	recordGroups := func(kind trendKind, measure func(*admin.Group) int64) {
+		s.trends.record(kind, now, func(id string) (int64, bool) {
+			d := byID[id]
+			if d == nil || len(d.Problems) > 0 {
+				return unknown, d == nil && complete
+			}
+			return measure(d), false
+		})
 	}
-	maps.DeleteFunc(h.groups, func(id string, _ []sample) bool {
-		_, listed := lags[id]
-		return complete && !listed
+	recordGroups(groupLag, func(d *admin.Group) int64 { return d.Lag })
+	reached := make(map[string]progress)
+	recordGroups(groupRate, func(d *admin.Group) int64 {
+		reached[d.ID] = progressOf(d)
+		return s.rateOf(d.ID, reached[d.ID], now)
 	})
+	s.before, s.time = reached, now
+
+	ofTopics := greatestLags(groups)
+	s.trends.record(topicLag, now, func(topic string) (int64, bool) { return choose(complete, ofTopics[topic], unknown), false })
+	s.trends.record(clusterLag, now, func(string) (int64, bool) { return choose(isTotalKnown, total, unknown), false })
+}
+
+// rateOf is unknown across a first commit in a partition and across a rewind, which are no consumption.
+func (s *lagSampler) rateOf(group string, reached progress, now time.Time) int64 {
+	before, ok := s.before[group]
+	if !ok || before.partitions != reached.partitions || before.offsets > reached.offsets {
+		return unknown
+	}
+	return int64(math.Ceil(float64(reached.offsets-before.offsets) / now.Sub(s.time).Seconds()))
+}
+
+// greatestLags returns, for each topic, the lag of the group that is furthest behind in it.
+func greatestLags(groups []*admin.Group) map[string]int64 {
+	greatest := make(map[string]int64)
 	for _, d := range groups {
-		if _, known := h.groups[d.ID]; !known && len(h.groups) < maxSampledGroups {
-			h.groups[d.ID] = nil
+		lags := make(map[string]int64)
+		for _, p := range d.Partitions {
+			lags[p.Topic] += max(0, p.Lag)
+		}
+		for topic, lag := range lags {
+			isKnown := len(d.Problems) == 0 && greatest[topic] != unknown
+			greatest[topic] = choose(isKnown, max(greatest[topic], lag), unknown)
 		}
 	}
-	for id, samples := range h.groups {
-		lag, listed := lags[id]
-		if !listed {
-			lag = -1
-		}
-		if len(samples) == maxSamples {
-			samples = slices.Delete(samples, 0, 1)
-		}
-		h.groups[id] = append(samples, sample{now.UnixMilli(), lag})
-	}
-}
-
-func (h *lagHistory) of(group string) []sample {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return slices.Clone(h.groups[group])
-}
-
-func (h *lagHistory) summary() lagSummary {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.latest
+	return greatest
 }

@@ -17,11 +17,12 @@ func (v *viewer) overview(ctx context.Context, q query) (g.Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	states, rates, lags := statesOf(h, time.Now()), v.rates.Load(), v.lags.summary()
+	states, rates, lags := statesOf(h, time.Now()), v.rates.Load(), v.lags.Load()
 	up := slices.DeleteFunc(slices.Clone(h.Brokers), func(b admin.Broker) bool { return b.Fenced || slices.Contains(h.Unreachable, b.ID) })
 	return group(
 		title("Overview", choose(h.Healthy, pill(good, "Healthy"), pill(bad, "Not healthy")), group("Cluster ", mono(h.ClusterID))),
 		notice(bad, h.Problems),
+		el("div.columns", brokersCard(h, states, rates.disks), quorumCard(h.Quorum, states)),
 		notice(warn, h.Warnings),
 		notice(warn, g.Map(h.Skipped, func(check string) g.Node { return advice("Not checked: " + check) })),
 		manualSections(h),
@@ -30,9 +31,9 @@ func (v *viewer) overview(ctx context.Context, q query) (g.Node, error) {
 			alarmTile(bad, "Offline", len(h.Offline)), alarmTile(bad, "Under min ISR", len(h.UnderMinISR)), alarmTile(warn, "Under-replicated", len(h.UnderReplicated))),
 		el("dl.tiles", tile("Records/s", rates.traffic().recordsText()), tile("Growth", rates.traffic().growthText()),
 			tile("Total lag", lags.text()), diskTiles(rates.disks), backupTile(h.Backup)),
-		impairedCard(q, h),
+		impairedCard(q, h, states),
 		g.Iff(h.Reassigning > 0, func() g.Node { return v.reassignmentsCard(ctx) }),
-		el("div.columns", brokersCard(h, states, rates.disks), quorumCard(h.Quorum, states), rates.trafficCard(), v.lagCard(lags)),
+		el("div.columns", v.trafficCard(rates), v.lagCard(lags)),
 		v.changesCard(ctx, h.Partitions),
 	), nil
 }

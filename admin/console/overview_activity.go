@@ -3,7 +3,6 @@ package console
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"time"
 
@@ -16,29 +15,24 @@ import (
 // overviewRows is the length of the overview's lists of topics, groups and changes.
 const overviewRows = 5
 
-func (r *rates) trafficCard() g.Node {
-	top := cardTop("Traffic", "Records/s, without internal topics", "/topics", "All topics")
-	if len(r.topics) == 0 {
+func (v *viewer) trafficCard(latest *rates) g.Node {
+	top := cardTop("Traffic", "Records/s, without internal topics", to("/topics", "sort", byRate), "All topics")
+	if len(latest.busiest) == 0 {
 		return card(top, empty("The traffic appears once a topic has been sampled twice."))
 	}
-	busiest := slices.SortedFunc(maps.Keys(r.topics), func(a, b string) int {
-		return cmp.Or(cmp.Compare(r.topics[b].records, r.topics[a].records), cmp.Compare(a, b))
-	})
-	var history g.Node
-	if chart := plot(r.history); chart != nil {
-		history = el("div.low", chart.withAxes("Records per second over time"))
-	}
-	return card(top, history, table(busiest[:min(len(busiest), overviewRows)], []string{"Topic.name", "Records/s.num", "Growth.num"}, func(topic string) []any {
-		return []any{topicLink(topic), r.topics[topic].recordsText(), r.topics[topic].growthText()}
+	history := v.trendChart(clusterRate, "", "Records per second over time")
+	return card(top, history, table(latest.busiest, []string{"Topic.name", "Records/s.num", "Growth.num"}, func(t topicTraffic) []any {
+		return []any{topicLink(t.name), t.recordsText(), t.growthText()}
 	}))
 }
 
-func (v *viewer) lagCard(latest lagSummary) g.Node {
-	top := cardTop("Lag", "The groups that are furthest behind", "/groups", "All groups")
+func (v *viewer) lagCard(latest *lagSummary) g.Node {
+	top := cardTop("Lag", "The total, and the groups that are furthest behind", "/groups", "All groups")
 	if len(latest.worst) == 0 {
 		return card(top, empty(choose(latest.complete, "There are no groups.", "The lag is unknown so far.")))
 	}
-	return card(top, table(latest.worst, []string{"Group.name", "State", "Lag.num", "Over time.trend"}, func(d groupLag) []any {
+	history := v.trendChart(clusterLag, "", "Total lag over time")
+	return card(top, history, table(latest.worst, []string{"Group.name", "State", "Lag.num", "Over time.trend"}, func(d laggingGroup) []any {
 		return []any{groupLink(d.id), groupState(d.state), d.text, v.lagTrend(d.id)}
 	}))
 }

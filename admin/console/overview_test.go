@@ -1,6 +1,7 @@
 package console
 
 import (
+	"fmt"
 	"maps"
 	"net/url"
 	"testing"
@@ -27,26 +28,41 @@ func TestNodeHasOneState(t *testing.T) {
 	expectWords(t, quorumCard(h.Quorum, states), "1 leader", "2 down", "!follower")
 }
 
-func TestImpairedPartitionsAreGroupedWithUsersTopicsFirst(t *testing.T) {
-	h := &admin.Health{Offline: []string{"__consumer_offsets-0", "b-1-7"}, UnderReplicated: []string{"__consumer_offsets-1", "a-0", "a-2"}}
-	expectWords(t, impairedCard(query{url.Values{}}, h), "Partitions b-1 offline 1 7 Explain a under-replicated 2 0 2 Explain __consumer_offsets internal offline")
+func TestTopicsWithOneCauseShareARow(t *testing.T) {
+	h := &admin.Health{
+		Offline: []string{"__consumer_offsets-0", "b-1-7"}, UnderReplicated: []string{"a-0", "a-1", "a-2"},
+		MissingBrokers: map[string][]int32{"__consumer_offsets-0": {3}, "b-1-7": {3}, "a-0": {3, 2}, "a-1": {3}, "a-2": {2, 3}},
+	}
+	for i := range 14 {
+		name := fmt.Sprintf("t%02d-0", i)
+		h.UnderReplicated, h.MissingBrokers[name] = append(h.UnderReplicated, name), []int32{3}
+	}
+	expectWords(t, impairedCard(query{url.Values{}}, h, nodeStates{3: "down"}),
+		"offline Broker 3 is down 2 b-1 (1) __consumer_offsets (1) Explain under-replicated Broker 2 is out of sync Broker 3 is down 2 a (2)",
+		"Broker 3 is down 15 a (1) t00 (1)", "t10 (1) and 3 more")
+	if rows := impairments(h); len(rows) != 3 || rows[0].example != "b-1/7" {
+		t.Errorf("%d rows, and the first explains %s", len(rows), rows[0].example)
+	}
 }
 
 func TestTrafficLeavesOutInternalAndUnknownPartitions(t *testing.T) {
-	r := &rates{}
+	r, v := &rates{}, New(Config{}).anyone
+	var history []sample
 	for i := range int64(maxSamples + 5) {
 		end := func(topic string, partition int32, offset int64) admin.PartitionEnd {
 			return admin.PartitionEnd{TopicPartition: protocol.TopicPartition{Topic: topic, Partition: partition}, HighWatermark: offset}
 		}
 		r = r.next(time.Unix(i, 0), []admin.PartitionEnd{end("__consumer_offsets", 0, 900*i), end("a", 0, 20*i), end("a", 1, -1), end("b", 0, 30*i)}, nil)
-		if i == 0 && (r.traffic().recordsText() != "–" || len(r.history) > 0) {
-			t.Errorf("one sample gives the traffic %v and the history %v", r.traffic(), r.history)
+		r.addTo(v.trends)
+		history = v.trends.look(clusterRate, "")
+		if i == 0 && (r.traffic().recordsText() != "–" || len(history) > 0) {
+			t.Errorf("one sample gives the traffic %v and the history %v", r.traffic(), history)
 		}
 	}
-	if r.traffic().records != 50 || len(r.history) != maxSamples || r.history[0].value != 50 {
-		t.Errorf("the traffic is %v, with %d samples from %v on", r.traffic(), len(r.history), r.history[0])
+	if r.traffic().records != 50 || len(history) != maxSamples || history[0].value != 50 {
+		t.Errorf("the traffic is %v, with %d samples from %v on", r.traffic(), len(history), history[0])
 	}
-	expectWords(t, r.trafficCard(), "b 30 – a 20", "!__consumer_offsets")
+	expectWords(t, v.trafficCard(r), "b 30 – a 20", "!__consumer_offsets")
 }
 
 func TestTotalLagSaysWhatIsUnknown(t *testing.T) {

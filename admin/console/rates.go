@@ -1,14 +1,15 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/klamm/klamm/admin"
-	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -40,20 +41,48 @@ func (r rate) growthText() string {
 	return choose(r.bytes < 0, "−", "") + size(int64(math.Ceil(math.Abs(r.bytes)))) + "/s"
 }
 
+// sampleValue is the rate of records in a chart.
+func (r rate) sampleValue() int64 {
+	return choose(math.IsNaN(r.records), unknown, int64(math.Ceil(r.records)))
+}
+
 // partitionSample is a partition at one time, and its rate since the sample before.
 type partitionSample struct {
-	topicID              protocol.UUID
 	highWatermark, bytes int64 // -1 if unknown
 	rate                 rate
 }
 
-// rates is one round of samples. It is not modified after it is published.
+func (s partitionSample) rateSince(last partitionSample, seconds float64) rate {
+	r := unknownRate()
+	if last.highWatermark >= 0 && s.highWatermark >= last.highWatermark {
+		r.records = float64(s.highWatermark-last.highWatermark) / seconds
+	}
+	if last.bytes >= 0 && s.bytes >= 0 {
+		r.bytes = float64(s.bytes-last.bytes) / seconds
+	}
+	return r
+}
+
+type topicSample struct {
+	name       string
+	id         protocol.UUID
+	partitions []partitionSample // by their numbers
+}
+
+// topicTraffic sums those of a topic's partitions whose rate of records is known.
+type topicTraffic struct {
+	name string
+	rate
+}
+
+// rates is one round of samples. It is not modified after it is published. Each viewer has its own, so it
+// consists of slices, which need a quarter of the memory of a map.
 type rates struct {
-	time       time.Time
-	partitions map[protocol.TopicPartition]partitionSample
-	// topics sums the partitions whose rate of records is known, except in internal topics.
-	topics  map[string]rate
-	history []sample       // of the records per second in topics, oldest first
+	time   time.Time
+	topics []topicSample // by name
+	// total and busiest leave out the internal topics. busiest has at most overviewRows.
+	total   rate
+	busiest []topicTraffic
 	disks   []admin.LogDir // without their replicas
 }
 
@@ -62,7 +91,7 @@ const deniedPause = time.Hour
 
 func (v *viewer) sampleRates(ctx context.Context) {
 	var denied time.Time
-	for {
+	v.keepSampling(ctx, func() time.Duration {
 		// An error makes the rates unknown, and the pages report their own.
 		now := time.Now()
 		ends, total, _ := v.cluster.FirstPartitionEnds(ctx, maxSampledPartitions)
@@ -81,11 +110,10 @@ func (v *viewer) sampleRates(ctx context.Context) {
 		}
 		next := v.rates.Load().next(now, ends, sizes)
 		next.disks = disks
+		next.addTo(v.trends)
 		v.rates.Store(next)
-		if !wait.Sleep(ctx, samplePause(v.cfg.SampleInterval, total)) {
-			return
-		}
-	}
+		return samplePause(v.cfg.SampleInterval, total)
+	})
 }
 
 // samplePause stretches the interval in a large cluster, because each sample lists all partitions.
@@ -93,50 +121,78 @@ func samplePause(interval time.Duration, partitions int) time.Duration {
 	return interval * time.Duration(max(1, partitions/maxSampledPartitions))
 }
 
+// next takes the ends sorted by topic and partition.
 func (r *rates) next(now time.Time, ends []admin.PartitionEnd, sizes map[protocol.TopicPartition]int64) *rates {
-	next := &rates{time: now, partitions: map[protocol.TopicPartition]partitionSample{}, topics: map[string]rate{}}
-	seconds := now.Sub(r.time).Seconds()
-	for _, p := range ends {
-		s := partitionSample{p.TopicID, p.HighWatermark, sizeIn(sizes, p.TopicPartition), unknownRate()}
-		if last, ok := r.partitions[p.TopicPartition]; ok && last.topicID == s.topicID {
-			if last.highWatermark >= 0 && s.highWatermark >= last.highWatermark {
-				s.rate.records = float64(s.highWatermark-last.highWatermark) / seconds
-			}
-			if last.bytes >= 0 && s.bytes >= 0 {
-				s.rate.bytes = float64(s.bytes-last.bytes) / seconds
-			}
+	next, seconds := &rates{time: now}, now.Sub(r.time).Seconds()
+	for len(ends) > 0 {
+		count := slices.IndexFunc(ends, func(p admin.PartitionEnd) bool { return p.Topic != ends[0].Topic })
+		if count < 0 {
+			count = len(ends)
 		}
-		next.partitions[p.TopicPartition] = s
-		if !isInternal(p.Topic) && !math.IsNaN(s.rate.records) {
-			next.topics[p.Topic] = next.topics[p.Topic].plus(s.rate)
+		t, last := topicSample{ends[0].Topic, ends[0].TopicID, make([]partitionSample, count)}, r.topic(ends[0].Topic)
+		for i, p := range ends[:count] {
+			s := partitionSample{p.HighWatermark, sizeIn(sizes, p.TopicPartition), unknownRate()}
+			if last.id == t.id && i < len(last.partitions) {
+				s.rate = s.rateSince(last.partitions[i], seconds)
+			}
+			t.partitions[i] = s
 		}
+		next.topics, ends = append(next.topics, t), ends[count:]
 	}
-	total := next.traffic().records
-	latest := sample{now.UnixMilli(), choose(math.IsNaN(total), -1, int64(math.Ceil(total)))}
-	if len(r.history) > 0 || latest.value >= 0 {
-		next.history = slices.Concat(r.history[max(0, len(r.history)+1-maxSamples):], []sample{latest})
-	}
+	next.sumTraffic()
 	return next
 }
 
-// traffic is the sum of topics, and unknown without any.
-func (r *rates) traffic() (sum rate) {
-	for _, topic := range r.topics {
-		sum = sum.plus(topic)
+func (r *rates) sumTraffic() {
+	var known []topicTraffic
+	for _, t := range r.topics {
+		sum, isKnown := rate{}, false
+		for _, p := range t.partitions {
+			if !math.IsNaN(p.rate.records) {
+				sum, isKnown = sum.plus(p.rate), true
+			}
+		}
+		if isKnown && !isInternal(t.name) {
+			known, r.total = append(known, topicTraffic{t.name, sum}), r.total.plus(sum)
+		}
 	}
-	return choose(len(r.topics) > 0, sum, unknownRate())
+	slices.SortStableFunc(known, func(a, b topicTraffic) int { return cmp.Compare(b.records, a.records) })
+	r.busiest = slices.Clone(known[:min(len(known), overviewRows)])
+}
+
+func (r *rates) addTo(all *trends) {
+	all.record(clusterRate, r.time, func(string) (int64, bool) { return r.traffic().sampleValue(), false })
+	all.record(topicRate, r.time, func(name string) (int64, bool) {
+		return r.ofTopic(name, max(1, len(r.topic(name).partitions))).sampleValue(), false
+	})
+}
+
+// traffic is the total, and unknown without any topic.
+func (r *rates) traffic() rate { return choose(len(r.busiest) > 0, r.total, unknownRate()) }
+
+// topic returns the zero value for one that was not sampled.
+func (r *rates) topic(name string) topicSample {
+	i, found := slices.BinarySearchFunc(r.topics, name, func(t topicSample, name string) int { return strings.Compare(t.name, name) })
+	if !found {
+		return topicSample{}
+	}
+	return r.topics[i]
 }
 
 func (r *rates) of(topic string, partition int32) rate {
-	if s, ok := r.partitions[protocol.TopicPartition{Topic: topic, Partition: partition}]; ok {
-		return s.rate
+	if sampled := r.topic(topic).partitions; int(partition) < len(sampled) {
+		return sampled[partition].rate
 	}
 	return unknownRate()
 }
 
 func (r *rates) ofTopic(topic string, partitions int) (sum rate) {
-	for p := range int32(partitions) {
-		sum = sum.plus(r.of(topic, p))
+	sampled := r.topic(topic).partitions
+	if len(sampled) < partitions {
+		return unknownRate()
+	}
+	for _, p := range sampled[:partitions] {
+		sum = sum.plus(p.rate)
 	}
 	return sum
 }

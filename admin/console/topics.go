@@ -25,20 +25,54 @@ func (v *viewer) topics(ctx context.Context, q query) (g.Node, error) {
 	})
 	usage, rates := v.diskUsage(ctx), v.rates.Load()
 	sized := usage.TopicSizes(topics)
-	slices.SortStableFunc(sized, func(a, b admin.TopicSize) int { return usersFirst(a.Name, b.Name) })
-	if q.Has("largest") {
-		slices.SortStableFunc(sized, func(a, b admin.TopicSize) int { return cmp.Compare(b.LogBytes, a.LogBytes) })
+	order := topicOrder(cmp.Or(q.Get("sort"), string(choose(q.Has("largest"), bySize, byName))))
+	if err := order.sort(sized, rates); err != nil {
+		return nil, err
 	}
 	columns := []string{"Name.name", "State", "Partitions.num", "Replicas.num", "Size.num", "All replicas.num", "Records/s.num", "Growth.num", ".links"}
 	tiered := slices.ContainsFunc(sized, func(t admin.TopicSize) bool { return t.RemoteBytes != nil })
 	at := slices.Index(columns, "Records/s.num")
 	return group(
 		title("Topics", pill(neutral, number(len(topics))), nil, v.changeButton("/new-topic", "New topic")), notice(warn, usage.Problems),
-		card(q.form(nil, q.search("Filter by name"), q.impairedOnly(), q.checkbox("Largest first", "largest"), submit("Apply")),
+		card(q.form(nil, q.search("Filter by name"), q.impairedOnly(), order.field(), submit("Apply")),
 			pagedTable(q, sized, insertIf(tiered, columns, at, "Remote.num"), func(t admin.TopicSize) []any {
 				return insertIf[any](tiered, topicCells(t, rates.ofTopic(t.Name, t.Partitions)), at, remoteSize(t))
 			})),
 	), nil
+}
+
+// topicOrder is a value of the parameter sort. The older parameter largest stands for bySize.
+type topicOrder string
+
+const (
+	byName topicOrder = "name"
+	bySize topicOrder = "size"
+	byRate topicOrder = "rate"
+)
+
+// sort takes the topics in the order of their names. Unknown figures come last.
+func (order topicOrder) sort(topics []admin.TopicSize, latest *rates) error {
+	slices.SortStableFunc(topics, func(a, b admin.TopicSize) int { return usersFirst(a.Name, b.Name) })
+	switch order {
+	case byName:
+	case bySize:
+		slices.SortStableFunc(topics, func(a, b admin.TopicSize) int { return cmp.Compare(b.LogBytes, a.LogBytes) })
+	case byRate:
+		records := make(map[string]float64, len(topics))
+		for _, t := range topics {
+			records[t.Name] = latest.ofTopic(t.Name, t.Partitions).records
+		}
+		slices.SortStableFunc(topics, func(a, b admin.TopicSize) int { return cmp.Compare(records[b.Name], records[a.Name]) })
+	default:
+		return badRequestf("Topics can be sorted by name, size or rate, but not by %q.", clip(string(order)))
+	}
+	return nil
+}
+
+func (order topicOrder) field() g.Node {
+	return el("label", "Sort by", el("select", attrs("name", "sort"), g.Map([]topicOrder{byName, bySize, byRate}, func(option topicOrder) g.Node {
+		return el("option", g.If(option == order, g.Attr("selected")), option)
+	})))
 }
 
 // insertIf adds an optional column to a row.
@@ -139,6 +173,8 @@ func (v *viewer) topicPartitions(ctx context.Context, q query, t *admin.Topic) g
 		el("dl.tiles", tile("Partitions", number(len(t.Partitions))), tile("Retained offsets", number(retained)), tile("Size", size(total.LogBytes)),
 			tile("All replicas", size(total.Bytes)), g.If(tiered, tile("Remote", remoteSize(total))),
 			tile("Records/s", totalRate.recordsText()), tile("Growth", totalRate.growthText())),
+		el("div.columns", v.trendCard(topicRate, t.Name, "Traffic", "Records/s"),
+			v.trendCard(topicLag, t.Name, "Lag", "Of the group that is furthest behind")),
 		el("dl.tiles", chipsTile("Retention", group(retention(effective))), chipsTile("Configs set on the topic", configs), chipsTile("Topic ID", group(mono(t.ID)))),
 		card(q.form([]string{"name"}, q.search("Partition"), q.impairedOnly(), submit("Apply")), pagedTable(q, rows, columns, func(p admin.Partition) []any {
 			tp := protocol.TopicPartition{Topic: t.Name, Partition: p.Partition}

@@ -37,7 +37,7 @@ func transactionsCard(q query, report *admin.TransactionReport) g.Node {
 }
 
 func transactionCells(t admin.Transaction) []any {
-	partitions := g.Map(t.Partitions[:min(len(t.Partitions), maxListedPartitions)], func(p admin.TransactionPartition) g.Node {
+	partitions := g.Map(t.Partitions[:min(len(t.Partitions), maxListedNames)], func(p admin.TransactionPartition) g.Node {
 		name := named(fmt.Sprint(p.Topic, "-", p.Partition))
 		if p.StartOffset < 0 {
 			return el("div", name)

@@ -7,10 +7,14 @@ import (
 	"net/http"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/metadata/inspect"
 )
+
+const maxTrends = 1100
 
 // viewer builds the pages of one principal, and holds all that was read for it.
 type viewer struct {
@@ -18,8 +22,9 @@ type viewer struct {
 	cluster, metadataLog *admin.Client
 	routes               http.Handler
 
-	lags  lagHistory
-	rates atomic.Pointer[rates]
+	trends *trends
+	lags   atomic.Pointer[lagSummary]
+	rates  atomic.Pointer[rates]
 	// hasMirrors puts their page into the menu.
 	hasMirrors atomic.Bool
 
@@ -32,9 +37,10 @@ type viewer struct {
 
 func (c *Console) newViewer(cluster, metadataLog *admin.Client) *viewer {
 	v := &viewer{
-		Console: c, cluster: cluster, metadataLog: cmp.Or(metadataLog, cluster), token: rand.Text(),
+		Console: c, cluster: cluster, metadataLog: cmp.Or(metadataLog, cluster), token: rand.Text(), trends: newTrends(maxTrends),
 		following: make(chan struct{}, 1), follower: inspect.NewFollower(maxTimelineBytes),
 	}
+	v.lags.Store(&lagSummary{})
 	v.rates.Store(&rates{})
 	v.routes = v.newRoutes()
 	return v
@@ -46,4 +52,10 @@ func (v *viewer) sample(ctx context.Context) {
 	sampling.Go(func() { v.sampleLag(ctx) })
 	sampling.Go(func() { v.sampleRates(ctx) })
 	sampling.Wait()
+}
+
+// keepSampling takes samples until ctx ends. Each returns the pause before the next.
+func (v *viewer) keepSampling(ctx context.Context, take func() time.Duration) {
+	for wait.Sleep(ctx, take()) {
+	}
 }

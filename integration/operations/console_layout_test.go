@@ -108,10 +108,10 @@ func TestLongNamesAndADeadNodeInChromium(t *testing.T) {
 	startConsole(s.World).Shows("/backup", http.StatusOK, "Brokers report only these points", "Interval 250 ms")
 
 	c.Node(3).Kill()
-	s.AwaitText("/", "prices offline")
+	s.AwaitText("/", "offline Broker 3 is down 1 prices")
 	s.AwaitText("/groups", "billing classic Stable")
 	s.AwaitText("/brokers", "– down")
-	overview := s.Shows("/", http.StatusOK, "What to do: A dead node", "klamm quorum replace", "Impaired partitions Topic State Count Partitions prices offline")
+	overview := s.Shows("/", http.StatusOK, "What to do: A dead node", "klamm quorum replace", "Impaired partitions State Cause Count Topics offline")
 	if text := pagetest.Text(overview); strings.Count(text, " 3 down ") != 2 {
 		t.Errorf("the broker and the voter are not both down: %s", text)
 	}

@@ -35,8 +35,8 @@ func TestTimelineExplainsAFailure(t *testing.T) {
 
 	c.Nodes[1].Kill()
 	page := s.AwaitText("/timeline?q=brokers/2&kind=broker", "broker 2 fenced Cause")
-	s.AwaitText("/", "single offline 1 0")
-	s.Shows("/", http.StatusOK, "Not healthy", "2 down", "single offline 1 0 Explain orders under-replicated 1 0")
+	s.AwaitText("/", "offline Broker 2 is down 1 single")
+	s.Shows("/", http.StatusOK, "Not healthy", "2 down", "single (1) Explain under-replicated Broker 2 is down 1 orders (1)")
 	s.Shows(s.Link(page, "Diff"), http.StatusOK, "brokers/2/fenced false true", "topics/single/partitions/0/leader 2 -1")
 	state := s.Shows(s.Link(page, "State"), http.StatusOK, "2 down", "single-0 offline")
 	s.Shows(s.Link(state, "Explain"), http.StatusOK, "orders-0 is online, under-replicated", "broker 2 is fenced")
