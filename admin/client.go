@@ -70,6 +70,8 @@ type Client struct {
 	advertised atomic.Pointer[[]string]
 	// source is the broker that has listed brokers or partitions last.
 	source atomic.Pointer[kmsg.Requestor]
+	// loginChecks counts the calls of CheckLogin.
+	loginChecks atomic.Uint32
 }
 
 // New returns a client. It reads the files that the properties name, but does not connect.

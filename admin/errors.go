@@ -74,6 +74,14 @@ func convert(err error, message string) error {
 	return err
 }
 
+// withRights replaces the general advice of a denial with the permission that is missing.
+func withRights(err error, rights string) error {
+	if !isDenial(err) {
+		return convert(err, "")
+	}
+	return fmt.Errorf("%w (the principal needs %s)", protocol.CodeOf(convert(err, "")), rights)
+}
+
 // about names the object that an error belongs to. It returns nil for nil.
 func about(kind, name string, err error) error {
 	if err == nil {

@@ -148,7 +148,11 @@ func (h *Health) failed(check string, err error) {
 	if isDenial(err) {
 		kind = problem.NotChecked
 	}
-	h.add(problem.New(kind, "%s: %v", check, convert(err, "")))
+	rights := "Describe on the cluster"
+	if errors.Is(convert(err, ""), protocol.ErrTopicAuthorizationFailed) {
+		rights = "DescribeConfigs on the topics"
+	}
+	h.add(problem.New(kind, "%s: %v", check, withRights(err, rights)))
 }
 
 func isDenial(err error) bool {

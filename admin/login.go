@@ -9,6 +9,7 @@ import (
 	"io"
 	"maps"
 	"net"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -37,6 +38,23 @@ func ChooseLogin(ctx context.Context, cfg Config) (map[string]string, error) {
 		return err
 	})
 	return chosen, err
+}
+
+// CheckLogin logs in on a new connection, because open connections outlast a changed or deleted credential.
+// Each call asks another broker, so that one with stale metadata cannot keep confirming the old one.
+func (c *Client) CheckLogin(ctx context.Context) error {
+	brokers, _ := c.Brokers(ctx) // the last attempt reports the error
+	brokers = slices.DeleteFunc(brokers, func(b Broker) bool { return b.Fenced })
+	if len(brokers) > 0 {
+		conn, err := c.dial(ctx, brokers[c.loginChecks.Add(1)%uint32(len(brokers))].Address)
+		if err == nil {
+			conn.Close()
+		}
+		if err == nil || errors.Is(err, protocol.ErrSASLAuthenticationFailed) {
+			return err
+		}
+	}
+	return c.with(ctx, func(context.Context, *client.Conn) error { return nil })
 }
 
 var errNoTLS = errors.New("the listener does not use TLS")

@@ -36,7 +36,7 @@ func (v *viewer) backup(ctx context.Context, q query) (g.Node, error) {
 	top := title("Backup", nil, "An atomic recovery point holds each transaction wholly or not at all.")
 	status, err := v.cluster.RemoteStatus(ctx)
 	if err != nil && !errors.Is(err, admin.ErrNoRemoteStorage) {
-		return top, needs("Describe on the cluster", err)
+		return top, err
 	}
 	if err != nil || status.Backup == nil {
 		none := "No broker reports a backup. klamm's brokers take one if they have a bucket and klamm.backup.interval.ms (" + backupManual + "). Kafka's have none."

@@ -19,12 +19,12 @@ func brokerLink(id int32) g.Node {
 
 // diskUsage turns an error into a problem, since a page is useful without its sizes.
 func (v *viewer) diskUsage(ctx context.Context, topics ...string) *admin.DiskUsage {
-	return orUnknownSizes(v.cluster.DiskUsage(ctx, topics...))
+	return v.orUnknownSizes(v.cluster.DiskUsage(ctx, topics...))
 }
 
-func orUnknownSizes(usage *admin.DiskUsage, err error) *admin.DiskUsage {
+func (v *viewer) orUnknownSizes(usage *admin.DiskUsage, err error) *admin.DiskUsage {
 	if err != nil {
-		return &admin.DiskUsage{Problems: []string{"The sizes are unknown: " + err.Error()}}
+		return &admin.DiskUsage{Problems: []string{"The sizes are unknown: " + v.reason(describeCluster, err)}}
 	}
 	return usage
 }
@@ -54,7 +54,11 @@ func (v *viewer) brokers(ctx context.Context, q query) (g.Node, error) {
 	}
 	badge := v.brokerBadges(ctx, plain, !slices.ContainsFunc(brokers, func(b admin.BrokerUsage) bool { return b.Bytes < 0 }))
 	columns := []string{"Broker.name", "Address.mono.text", "Rack", "State", "Replicas.num", "Size.num", "Volumes"}
-	return group(title("Brokers", pill(neutral, number(len(brokers))), nil), card(pagedTable(q, brokers, columns, func(b admin.BrokerUsage) []any {
+	var problems []string
+	if !slices.ContainsFunc(brokers, func(b admin.BrokerUsage) bool { return b.Bytes >= 0 }) {
+		problems = append(problems, "No broker has reported its sizes. For those, "+v.principal()+" needs "+describeCluster+".")
+	}
+	return group(title("Brokers", pill(neutral, number(len(brokers))), nil), notice(warn, problems), card(pagedTable(q, brokers, columns, func(b admin.BrokerUsage) []any {
 		return []any{
 			link(to("/broker", "id", b.ID), "Broker ", b.ID), named(b.Address), cmp.Or(b.Rack, "–"),
 			group(badge(b.ID), " ", g.If(b.Cordoned, pill(warn, "cordoned"))),
@@ -81,10 +85,10 @@ func (v *viewer) broker(ctx context.Context, q query) (g.Node, error) {
 		return nil, err
 	}
 	partitions = slices.DeleteFunc(partitions, func(p admin.PartitionEnd) bool { return !slices.Contains(p.Replicas, id) })
-	b, usage := brokers[i], orUnknownSizes(v.cluster.BrokerDisks(ctx, id))
+	b, usage := brokers[i], v.orUnknownSizes(v.cluster.BrokerDisks(ctx, id))
 	state := v.brokerBadges(ctx, brokers[i:i+1], len(usage.Dirs) > 0)(id)
 	top := group(
-		title(group(link("/brokers", "Brokers"), " / ", id), state, group(mono(b.Address), g.If(b.Rack != "", group(" · Rack ", b.Rack)))),
+		title(group(link("/brokers", "Brokers"), " / ", id), state, group(mono(b.Address), g.If(b.Rack != "", group(" · Rack ", b.Rack)), " ", v.onlyPermitted("topics"))),
 		notice(warn, usage.Problems), brokerTiles(id, partitions, usage.Dirs, v.rates.Load()), g.If(len(usage.Dirs) > 0, disksCard(usage.Dirs)),
 		el("nav.tabs", q.viewTab("", "Replicas"), q.viewTab("configs", "Configs"), tab(to("/timeline", "q", fmt.Sprint("brokers/", id)), false, "History")))
 	if q.Get("view") == "configs" {

@@ -5,10 +5,9 @@ import (
 	"crypto/rand"
 	"crypto/subtle"
 	"errors"
+	"io"
 	"net/http"
-	"net/netip"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,7 +18,6 @@ import (
 // The limits of changes.
 const (
 	maxFormBytes = 1 << 20
-	maxProposals = 32 // beyond them, the oldest is forgotten
 	proposalLife = 10 * time.Minute
 	formTimeout  = 30 * time.Second // for reading a form
 )
@@ -27,6 +25,7 @@ const (
 // action is a kind of change.
 type action struct {
 	section string
+	rights  string // that a denial names
 	// form has the fields, filled in from the query.
 	form func(context.Context, query) (heading, fields g.Node, _ error)
 	// propose checks the fields and works out the change, without making it.
@@ -42,6 +41,7 @@ type proposal struct {
 	// apply returns a sentence and buttons that lead to the result.
 	apply func(context.Context) (done string, next g.Node, _ error)
 
+	rights  string
 	id      string
 	created time.Time
 	once    sync.Once
@@ -56,6 +56,8 @@ type outcome struct {
 
 // proposals holds the recent proposals, including the applied ones.
 type proposals struct {
+	limit int
+
 	mu     sync.Mutex
 	recent []*proposal // oldest first
 }
@@ -64,7 +66,7 @@ func (all *proposals) add(p *proposal) {
 	p.id, p.created = rand.Text(), time.Now()
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	if len(all.recent) == maxProposals {
+	if len(all.recent) == all.limit {
 		all.recent = slices.Delete(all.recent, 0, 1)
 	}
 	all.recent = append(all.recent, p)
@@ -86,42 +88,54 @@ func refused(message string) error {
 
 // mayChange says why the console is read-only for a request, or returns nil.
 func (c *Console) mayChange(r *http.Request) error {
-	isLoopback := func(host string) bool {
-		address, err := netip.ParseAddr(host)
-		return err == nil && address.IsLoopback()
-	}
-	host := hostOf(r.Host)
-	forwarded := slices.ContainsFunc([]string{"Forwarded", "Via", "X-Forwarded-For", "X-Forwarded-Host", "X-Real-Ip"}, func(name string) bool { return r.Header.Get(name) != "" })
 	switch {
+	case !c.cfg.AllowChanges && c.cfg.Login != nil:
+		return failure{http.StatusForbidden, "The console is read-only", "To make changes, start it with --allow-changes (docs/reference/console.md#changes)."}
 	case !c.cfg.AllowChanges:
 		return failure{http.StatusForbidden, "The console is read-only", "To make changes, start it with --allow-changes and without --allow-remote (docs/reference/console.md#changes)."}
-	case forwarded || !isLoopback(hostOf(r.RemoteAddr)) || !isLoopback(host) && !strings.EqualFold(host, "localhost"):
+	case c.cfg.Login == nil && !isLocal(r):
 		return failure{http.StatusForbidden, "The console is read-only from here", "To make changes, open it at localhost or a loopback address, without a proxy (docs/reference/console.md#changes)."}
 	}
 	return nil
 }
 
-// readForm accepts only a form that one of the console's own pages has sent. Each of the three
-// checks would be enough in a current browser. Another port of localhost is another origin.
+// isFromLocalPage reports whether a form has the console's own origin. Another port of localhost is another origin.
+func isFromLocalPage(r *http.Request) bool {
+	site, origin := r.Header.Get("Sec-Fetch-Site"), r.Header.Get("Origin")
+	return (site == "" || site == "same-origin") && (origin == "" || origin == choose(r.TLS != nil, "https://", "http://")+r.Host)
+}
+
+func parseForm(w http.ResponseWriter, r *http.Request, maxBytes int64) error {
+	deadlines := http.NewResponseController(w)
+	_ = deadlines.SetReadDeadline(time.Now().Add(formTimeout))
+	r.Body = http.MaxBytesReader(w, r.Body, maxBytes)
+	if err := r.ParseForm(); err != nil {
+		return err
+	}
+	if _, err := io.Copy(io.Discard, r.Body); err != nil { // a body that is not a form
+		return err
+	}
+	_ = deadlines.SetReadDeadline(time.Time{})
+	return nil
+}
+
+// readForm accepts only a form that one of the viewer's own pages has sent. Either the origin or the token
+// would be enough in a current browser. With a login, serveUsers has checked the origin.
 func (v *viewer) readForm(w http.ResponseWriter, r *http.Request) (query, error) {
 	if err := v.mayChange(r); err != nil {
 		return query{}, err
 	}
-	site, origin := r.Header.Get("Sec-Fetch-Site"), r.Header.Get("Origin")
-	if site != "" && site != "same-origin" || origin != "" && origin != "http://"+r.Host {
+	if v.cfg.Login == nil && !isFromLocalPage(r) {
 		return query{}, refused("The form was sent from another site.")
 	}
-	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(formTimeout))
-	r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
-	err := r.ParseForm()
+	err := parseForm(w, r, maxFormBytes)
 	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		return query{}, failure{http.StatusRequestEntityTooLarge, "Nothing was changed", "A form may have " + size(maxFormBytes) + ". Send larger records with klamm topic produce."}
 	} else if err != nil {
 		return query{}, badRequestf("The form could not be read: %v", err)
 	}
-	_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
 	if subtle.ConstantTimeCompare([]byte(r.PostForm.Get("token")), []byte(v.token)) != 1 {
-		return query{}, refused("The form is not from this console, or the console has restarted since. Load the form again.")
+		return query{}, refused("The form is not from this console, or is from before a restart or a new login. Load the form again.")
 	}
 	return query{r.PostForm}, nil
 }
@@ -140,7 +154,7 @@ type redirect struct {
 // serveForm shows a page to a GET, and passes the form of a POST to submit.
 func (v *viewer) serveForm(section string, show, submit func(context.Context, query) (g.Node, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		v.render(w, r, page{section, func(ctx context.Context, q query) (g.Node, error) {
+		v.render(w, r, page{section: section, build: func(ctx context.Context, q query) (g.Node, error) {
 			if r.Method != http.MethodPost {
 				if err := v.mayChange(r); err != nil {
 					return nil, err
@@ -161,7 +175,7 @@ func (v *viewer) serveAction(path string, a action) http.HandlerFunc {
 	show := func(ctx context.Context, q query, problems ...string) (g.Node, error) {
 		heading, fields, err := a.form(ctx, q)
 		if err != nil {
-			return nil, err
+			return nil, v.needs(a.rights, err)
 		}
 		return group(title(heading, nil, nil), notice(bad, problems), el("section.card.narrow", v.postForm(path, fields,
 			el("div.line", el("button.primary", "Review"), muted("Nothing changes until you confirm it on the next page."))))), nil
@@ -170,11 +184,12 @@ func (v *viewer) serveAction(path string, a action) http.HandlerFunc {
 		func(ctx context.Context, form query) (g.Node, error) {
 			p, err := a.propose(ctx, form)
 			if err != nil {
-				content, formErr := show(ctx, form, err.Error())
+				content, formErr := show(ctx, form, v.needs(a.rights, err).Error())
 				return rejected{still{group(content)}}, formErr
 			}
+			p.rights = a.rights
 			v.proposals.add(p)
-			return redirect{url: to("/confirm", "change", p.id)}, nil
+			return redirect{url: to(confirmPath, "change", p.id)}, nil
 		})
 }
 
@@ -186,7 +201,7 @@ func (v *viewer) showProposal(_ context.Context, q query) (g.Node, error) {
 	}
 	switch o := p.outcome.Load(); {
 	case o == nil:
-		return group(title(breakable(p.question), nil, nil), p.details(q), v.postForm("/confirm", hidden("change", p.id),
+		return group(title(breakable(p.question), nil, nil), p.details(q), v.postForm(confirmPath, hidden("change", p.id),
 			el("div.line", el("button.primary", p.verb), button(p.cancel, "Cancel")))), nil
 	case o.err != nil:
 		return nil, failure{failureOf(o.err).status, "The change failed", o.err.Error()}
@@ -204,9 +219,9 @@ func (v *viewer) confirm(ctx context.Context, form query) (g.Node, error) {
 	p.once.Do(func() {
 		// On a double click, the browser abandons the first request. The client's timeout still applies.
 		done, next, err := p.apply(context.WithoutCancel(ctx))
-		p.outcome.Store(&outcome{done, next, err})
+		p.outcome.Store(&outcome{done, next, v.needs(p.rights, err)})
 	})
-	return redirect{url: to("/confirm", "change", p.id)}, nil
+	return redirect{url: to(confirmPath, "change", p.id)}, nil
 }
 
 // changeButton leads to the form of an action, and is nothing in a read-only console.

@@ -140,10 +140,10 @@ func TestProposalsAreForgotten(t *testing.T) {
 		apply := func(context.Context) error { t.Error("a forgotten proposal was applied"); return nil }
 		oldest, _ := confirmation(c, apply)
 		var newest func() *http.Request
-		for range maxProposals {
+		for range c.anyone.proposals.limit {
 			newest, _ = confirmation(c, apply)
 		}
-		if w := respond(c, oldest()); w.Code != http.StatusGone || len(c.anyone.proposals.recent) != maxProposals {
+		if w := respond(c, oldest()); w.Code != http.StatusGone || len(c.anyone.proposals.recent) != c.anyone.proposals.limit {
 			t.Errorf("status %d, with %d proposals", w.Code, len(c.anyone.proposals.recent))
 		}
 		time.Sleep(proposalLife + time.Second)

@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"embed"
 	"errors"
 	"fmt"
@@ -10,9 +11,11 @@ import (
 	"net/http"
 	"time"
 
+	"golang.org/x/net/netutil"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/admin/console/internal/session"
 )
 
 // DefaultSampleInterval is the default of Config.SampleInterval.
@@ -21,15 +24,9 @@ const DefaultSampleInterval = 10 * time.Second
 //go:embed static
 var assets embed.FS
 
-// maxRequests limits the pages that are being built at once. Further requests wait.
-const maxRequests = 8
-
-// maxReaders limits those of them that read records, since each can hold about 50 MiB.
-const maxReaders = 2
-
 // Config is what a console is made from.
 type Config struct {
-	// Cluster is a client of the brokers.
+	// Cluster is a client of the brokers. With Login, neither it nor MetadataLog is used.
 	Cluster *admin.Client
 	// MetadataLog, if set, reads the metadata log in place of Cluster. Kafka needs a client
 	// of the controllers here.
@@ -45,45 +42,92 @@ type Config struct {
 	Decoder admin.Decoder
 	// Bucket, if set, is listed for the recovery points. Brokers report only the newest.
 	Bucket *admin.Bucket
-	// AllowChanges lets browsers on this machine create topics, send records and reset offsets.
-	// For all others, including those behind a proxy, the console stays read-only.
+	// AllowChanges lets users create topics, send records and reset offsets. Without Login, only browsers on
+	// this machine may. For all others, including those behind a proxy, the console then stays read-only.
 	AllowChanges bool
+	// Login, if set, runs each request as the user who has logged in.
+	Login *Login
+	// TLS, if set, makes the console serve HTTPS.
+	TLS *tls.Config
+	// PathPrefix is the path under which a proxy serves the console, as ParsePathPrefix returns it.
+	PathPrefix string
 }
 
 // Console serves the pages.
 type Console struct {
-	cfg     Config
-	slots   chan struct{} // one for each request in progress, up to maxRequests
-	readers chan struct{} // one for each of them that reads records, up to maxReaders
-	anyone  *viewer
+	cfg       Config
+	allTurns  turns
+	samplers  chan struct{} // one for each sample in progress, up to maxSamplers
+	followers *followers
+
+	// A console with a login has sessions, and one without has a single viewer.
+	sessions *session.Store[account]
+	anyone   *viewer
 }
 
 // New returns a console. It does not connect.
 func New(cfg Config) *Console {
 	cfg.SampleInterval = cmp.Or(cfg.SampleInterval, DefaultSampleInterval)
-	c := &Console{cfg: cfg, slots: make(chan struct{}, maxRequests), readers: make(chan struct{}, maxReaders)}
-	c.anyone = c.newViewer(cfg.Cluster, cfg.MetadataLog)
+	b := budgetOf(cfg)
+	c := &Console{
+		cfg:       cfg,
+		allTurns:  newTurns(maxRequests, maxReaders),
+		samplers:  make(chan struct{}, maxSamplers),
+		followers: newFollowers(b.timelines, b.timelineBytes),
+	}
+	if cfg.Login != nil {
+		c.sessions = c.newSessions()
+	} else {
+		c.anyone = c.newViewer("", cfg.Cluster, cfg.MetadataLog)
+	}
 	return c
 }
 
-// Serve serves pages and samples lag and rates until ctx ends. It closes the listener.
+// Serve serves pages and samples lag and rates until ctx ends. It closes the listener, and ends all sessions.
 func (c *Console) Serve(ctx context.Context, ln net.Listener) error {
 	running, ctx := errgroup.WithContext(ctx)
-	server := &http.Server{
-		Handler: c.handler(), BaseContext: func(net.Listener) context.Context { return ctx },
-		ReadHeaderTimeout: 10 * time.Second, IdleTimeout: time.Minute, MaxHeaderBytes: 256 << 10,
+	if c.sessions != nil {
+		defer c.sessions.Close()
+		ln = netutil.LimitListener(ln, maxConnections)
+	} else {
+		running.Go(func() error {
+			c.anyone.sample(ctx)
+			return nil
+		})
 	}
-	running.Go(func() error {
-		if err := server.Serve(ln); !errors.Is(err, http.ErrServerClosed) {
-			return fmt.Errorf("serve the console on %s: %w", ln.Addr(), err)
-		}
-		return nil
-	})
-	running.Go(func() error {
-		c.anyone.sample(ctx)
-		return server.Close() // browsers keep connections open that Shutdown would wait for
-	})
+	if c.cfg.TLS != nil {
+		ln = tls.NewListener(ln, c.cfg.TLS)
+	}
+	running.Go(func() error { return serve(ctx, ln, c.handler()) })
 	return running.Wait()
 }
 
-func (c *Console) handler() http.Handler { return c.guard(c.anyone.routes) }
+// ServeHealth serves only a console's /livez and /readyz until ctx ends. It closes the listener.
+func ServeHealth(ctx context.Context, ln net.Listener) error {
+	return serve(ctx, netutil.LimitListener(ln, maxHealthConnections), withHealthChecks(http.NotFoundHandler()))
+}
+
+func serve(ctx context.Context, ln net.Listener, handler http.Handler) error {
+	server := &http.Server{
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			// A timeout for the whole request would also cancel a slow page. parseForm and beginResponse move these deadlines.
+			deadlines := http.NewResponseController(w)
+			_ = deadlines.SetWriteDeadline(time.Now().Add(formTimeout + writeTimeout))
+			if r.ContentLength != 0 {
+				_ = deadlines.SetReadDeadline(time.Now().Add(formTimeout))
+			}
+			handler.ServeHTTP(w, r)
+		}),
+		BaseContext:       func(net.Listener) context.Context { return ctx },
+		ReadHeaderTimeout: 10 * time.Second,
+		IdleTimeout:       time.Minute,
+		MaxHeaderBytes:    256 << 10,
+	}
+	// Browsers keep connections open that Shutdown would wait for.
+	defer context.AfterFunc(ctx, func() { _ = server.Close() })()
+	defer server.Close()
+	if err := server.Serve(ln); !errors.Is(err, http.ErrServerClosed) {
+		return fmt.Errorf("serve the console on %s: %w", ln.Addr(), err)
+	}
+	return nil
+}

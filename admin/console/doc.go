@@ -3,8 +3,9 @@
 //	c := console.New(console.Config{Cluster: client, Name: "localhost:9092"})
 //	err := c.Serve(ctx, listener)
 //
-// It calls package admin with one client's credentials, and has no login of its own: whoever
-// can connect sees what that principal may see. It never joins a group.
+// A viewer builds the pages of one principal with a client of package admin, and holds all that it has read
+// (viewer.go). Without Config.Login there is one, and whoever can connect sees what that principal may see. With
+// it, each user gets a viewer with their own credentials (accounts.go, login.go). No viewer joins a group.
 //
 // It is read-only unless Config.AllowChanges is set. A change then takes two forms: the first makes
 // a proposal, which stays in memory, and the second confirms that proposal by its ID (changes.go).
@@ -18,10 +19,10 @@
 //
 // Advice links to the manual, which package docs embeds and markdown.go renders.
 //
-// Besides proposals, the console keeps three things in memory, all bounded: samples of each group's
-// lag (lag.go) and of each partition's end and size (rates.go), which Serve collects, and the recent
-// metadata log (timeline.go), which a page brings up to date when it needs it. A search for records
-// keeps its position in the URL (search.go).
+// Besides proposals, a viewer keeps three things in memory, all bounded (limits.go): the last samples of the groups
+// (lag.go) and the partitions (rates.go), the trends that come from them (trends.go), and the recent metadata log
+// (followers.go), which a page brings up to date when it needs it. A search for records keeps its position in the
+// URL (search.go).
 //
-// Start reading at console.go, then html.go and topics.go.
+// Start reading at console.go, then routes.go, html.go and topics.go.
 package console

@@ -22,7 +22,7 @@ func (v *viewer) mirrors(ctx context.Context, q query) (g.Node, error) {
 	top := title("Mirrors", nil, "A mirror copies topics and group offsets from another cluster. A dash means unknown.")
 	all, err := v.cluster.Mirrors(ctx)
 	if err != nil {
-		return top, needs("Describe on the cluster", err)
+		return top, err
 	}
 	if v.hasMirrors.Store(len(all) > 0); len(all) == 0 {
 		return group(top, card(el("p.empty", advice("The cluster has no mirror. See docs/operate/move-in.md and docs/operate/standby.md.")))), nil
@@ -40,7 +40,7 @@ func mirrorStatus(q query, m *admin.Mirror) g.Node {
 		remarks = append(remarks, "Newer group offsets wait: "+m.Waiting)
 	}
 	if m.HiddenTopics > 0 {
-		remarks = append(remarks, "The console's principal may not describe "+counted(m.HiddenTopics, "more topic")+".")
+		remarks = append(remarks, "Describe is missing for "+counted(m.HiddenTopics, "more topic")+".")
 	}
 	topics := slices.DeleteFunc(slices.Clone(m.Topics), func(t *admin.MirrorTopic) bool { return !q.matches(t.Name) })
 	slices.SortStableFunc(topics, func(a, b *admin.MirrorTopic) int { return min(len(b.Problems), 1) - min(len(a.Problems), 1) })

@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -53,7 +54,10 @@ func (v *viewer) changesCard(ctx context.Context, partitions int) g.Node {
 	}
 	ctx, cancel := context.WithTimeout(ctx, changesTimeout)
 	defer cancel()
-	t, err := v.currentTimeline(ctx)
+	t, err := v.updateTimeline(ctx, followerLease)
+	if errors.Is(err, errNoFollower) {
+		return card(top, empty("Open the timeline to see the changes."))
+	}
 	if err != nil {
 		return card(top, el("p.empty", advice("The changes are unknown: "+err.Error())))
 	}

@@ -16,7 +16,7 @@ func (v *viewer) quotas(ctx context.Context, q query) (g.Node, error) {
 	top := title("Quotas", nil, "Each broker applies a limit separately. The most specific entity decides.")
 	quotas, err := v.cluster.Quotas(ctx)
 	if err != nil {
-		return top, needs("DescribeConfigs on the cluster", err)
+		return top, err
 	}
 	if len(quotas) == 0 {
 		return group(top, card(empty("No quota is set, so no client is throttled. klamm quota --help says how to set one."))), nil

@@ -44,7 +44,7 @@ func (v *viewer) records(ctx context.Context, q query) (g.Node, error) {
 		selection := admin.Selection{Topic: t.Name, Partitions: []int32{p.Partition}, From: from, Limit: pageRows, ReadCommitted: q.Has("committed")}
 		selection.Decoder = &tolerantDecoder{decoder: v.cfg.Decoder}
 		if rows, err = v.readRows(ctx, q, selection); err != nil {
-			return nil, err
+			return v.topicTop(ctx, t, "records"), err
 		}
 		list = recordsTable(rows)
 	}

@@ -22,6 +22,9 @@ import (
 type page struct {
 	section string
 	build   func(context.Context, query) (g.Node, error)
+	// rights is the permission that a denial names, unless the cluster's error does so itself.
+	rights       string
+	readsRecords bool
 }
 
 // attachment is content that the browser saves as a file, and never displays.
@@ -64,15 +67,6 @@ func notFoundf(format string, args ...any) error {
 	return failure{http.StatusNotFound, "Not found", fmt.Sprintf(format, args...)}
 }
 
-// needs adds to a denial what a page needs, since Kafka's errors do not say.
-func needs(rights string, err error) error {
-	f := failureOf(err)
-	if f.status == http.StatusForbidden {
-		f.message = "For this page, the console's principal needs " + rights + ".\n" + f.message
-	}
-	return f
-}
-
 func notFound(context.Context, query) (g.Node, error) {
 	return nil, notFoundf("The console has no such page.")
 }
@@ -96,19 +90,26 @@ const refreshSeconds = "5"
 // writeTimeout keeps a stalled browser from holding a request slot.
 const writeTimeout = 30 * time.Second
 
+// beginResponse starts the time for writing, after work that may have taken long.
+func beginResponse(w http.ResponseWriter) {
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout))
+}
+
 func (v *viewer) render(w http.ResponseWriter, r *http.Request, p page) {
-	select {
-	case v.slots <- struct{}{}:
-		defer func() { <-v.slots }()
-	case <-r.Context().Done():
+	v.lastPage.Store(new(time.Now()))
+	release, err := v.awaitTurn(r.Context(), p)
+	if err != nil {
+		v.redirect(w, "/") // if the browser is still there, its session has ended
 		return
 	}
+	defer release()
 	q, status := query{r.URL.Query()}, http.StatusOK
 	content, err := p.build(r.Context(), q)
+	beginResponse(w)
 	reloads := true
 	switch content := content.(type) {
 	case redirect:
-		http.Redirect(w, r, content.url, http.StatusSeeOther)
+		v.redirect(w, content.url)
 		return
 	case rejected:
 		reloads, status = false, http.StatusUnprocessableEntity
@@ -116,33 +117,50 @@ func (v *viewer) render(w http.ResponseWriter, r *http.Request, p page) {
 		reloads = false
 	}
 	if err != nil {
-		f := failureOf(err)
+		f := failureOf(v.needs(p.rights, err))
 		content, status = group(content, el("section.card.failure", el("h1", f.title), el("p", advice(f.message)), button("/", "Back to the overview"))), f.status
 	}
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout))
 	if file, ok := content.(attachment); ok {
 		w.Header().Set("Content-Type", "application/octet-stream")
 		w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": file.name}))
 		_ = file.Render(w) // nobody is left to tell
 		return
 	}
-	var body bytes.Buffer
-	// The writer shows control characters and bidirectional overrides as escapes.
-	_ = v.layout(r, p.section, q, reloads, content).Render(termsafe.NewWriter(&body)) // a buffer does not fail
 	if next, ok := content.(reloading); ok {
 		w.Header().Set("Refresh", refreshSeconds+"; url="+next.url)
 	} else if reloads && q.Has("live") {
 		w.Header().Set("Refresh", refreshSeconds)
 	}
+	v.send(w, status, v.layout(r, p.section, q, reloads, content))
+}
+
+func (c *Console) send(w http.ResponseWriter, status int, document g.Node) {
+	var body bytes.Buffer
+	// The writer shows control characters and bidirectional overrides as escapes.
+	_ = document.Render(termsafe.NewWriter(&body)) // a buffer does not fail
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(status)
-	_, _ = body.WriteTo(w) // nobody is left to tell
+	_, _ = w.Write(c.withPrefix(body.Bytes())) // nobody is left to tell
 }
 
 func (v *viewer) layout(r *http.Request, section string, q query, reloads bool, content g.Node) g.Node {
-	name := clip(cmp.Or(q.Get("name"), q.Get("id"), section, "Console"))
 	menu := func(href, label string) g.Node { return tab(href, section == label, label) }
 	live := q.Has("live")
+	header := group(
+		el("nav", menu("/", "Overview"), menu("/brokers", "Brokers"), menu("/topics", "Topics"), menu("/groups", "Groups"),
+			menu("/transactions", "Transactions"), menu("/users", "Users"), menu("/acls", "ACLs"), menu("/quotas", "Quotas"),
+			menu("/backup", "Backup"), g.If(v.hasMirrors.Load(), menu("/mirrors", "Mirrors")), menu("/timeline", "Timeline")),
+		el("span.cluster.mono", attrs("title", v.cfg.Name), v.cfg.Name),
+		g.If(reloads, el(choose(live, "a.button.live", "a.button"), attrs("href", q.with("live", choose(live, "", "1"), "page", q.Get("page"))),
+			choose(live, "Auto-refresh on", "Auto-refresh off"))),
+		v.logoutForm())
+	footer := el("footer", choose(v.mayChange(r) == nil, "Changes are allowed", "Read-only"),
+		" · Times are UTC · Loaded at ", el("span.whole", utc(time.Now())), " · ", link("/manual", "Manual"))
+	return frame(clip(cmp.Or(q.Get("name"), q.Get("id"), section, "Console")), header, content, footer)
+}
+
+// frame is a whole document. The header and the footer may be nil.
+func frame(name string, header, content, footer g.Node) g.Node {
 	return group(g.Raw("<!doctype html>"), el("html", attrs("lang", "en"),
 		el("head",
 			el("meta", attrs("charset", "utf-8")),
@@ -153,12 +171,7 @@ func (v *viewer) layout(r *http.Request, section string, q query, reloads bool, 
 		el("body",
 			el("header",
 				el("a.brand", attrs("href", "/"), el("img", attrs("src", "/static/logo.svg", "alt", "", "width", "24", "height", "24")), "klamm"),
-				el("nav", menu("/", "Overview"), menu("/brokers", "Brokers"), menu("/topics", "Topics"), menu("/groups", "Groups"),
-					menu("/transactions", "Transactions"), menu("/users", "Users"), menu("/acls", "ACLs"), menu("/quotas", "Quotas"),
-					menu("/backup", "Backup"), g.If(v.hasMirrors.Load(), menu("/mirrors", "Mirrors")), menu("/timeline", "Timeline")),
-				el("span.cluster.mono", v.cfg.Name),
-				g.If(reloads, el(choose(live, "a.button.live", "a.button"), attrs("href", q.with("live", choose(live, "", "1"), "page", q.Get("page"))),
-					choose(live, "Auto-refresh on", "Auto-refresh off")))),
+				header),
 			el("main", content),
-			el("footer", choose(v.mayChange(r) == nil, "Changes are allowed", "Read-only"), " · Times are UTC · Loaded at ", el("span.whole", utc(time.Now())), " · ", link("/manual", "Manual")))))
+			footer)))
 }

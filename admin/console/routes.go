@@ -1,72 +1,106 @@
 package console
 
 import (
-	"context"
+	"fmt"
 	"net/http"
-
-	g "maragu.dev/gomponents"
 )
+
+const confirmPath = "/confirm"
+
+func (v *viewer) pages() map[string]page {
+	return map[string]page{
+		"/":             {section: "Overview", build: v.overview},
+		"/topics":       {section: "Topics", build: v.topics},
+		"/topic":        {section: "Topics", build: v.topic, rights: "Describe on the topic"},
+		"/records":      {section: "Topics", build: v.records, rights: readTopic, readsRecords: true},
+		"/search":       {section: "Topics", build: v.search, rights: readTopic, readsRecords: true},
+		"/record":       {section: "Topics", build: v.record, rights: readTopic, readsRecords: true},
+		"/download":     {section: "Topics", build: v.download, rights: readTopic, readsRecords: true},
+		"/brokers":      {section: "Brokers", build: v.brokers},
+		"/broker":       {section: "Brokers", build: v.broker, rights: "DescribeConfigs on the cluster"},
+		"/acls":         {section: "ACLs", build: v.acls, rights: describeCluster},
+		"/users":        {section: "Users", build: v.users, rights: describeCluster},
+		"/quotas":       {section: "Quotas", build: v.quotas, rights: "DescribeConfigs on the cluster"},
+		"/transactions": {section: "Transactions", build: v.transactions, rights: "Describe on the transactional IDs, and Read on their topics"},
+		"/backup":       {section: "Backup", build: v.backup, rights: describeCluster},
+		"/mirrors":      {section: "Mirrors", build: v.mirrors, rights: describeCluster},
+		"/groups":       {section: "Groups", build: v.groups},
+		"/group":        {section: "Groups", build: v.groupDetails, rights: "Describe on the group"},
+		"/timeline":     {section: "Timeline", build: v.timeline},
+		"/state":        {section: "Timeline", build: v.state},
+		"/diff":         {section: "Timeline", build: v.diff},
+		"/explain":      {section: "Timeline", build: v.explain},
+		"/manual":       {section: "Manual", build: showManual},
+	}
+}
+
+func (v *viewer) actions() map[string]action {
+	return map[string]action{
+		"/new-topic": {"Topics", "Create on the topic or on the cluster", newTopicForm, v.proposeTopic},
+		"/send":      {"Topics", "Write on the topic", v.recordForm, v.proposeRecord},
+		"/reset":     {"Groups", "Read on the group and on its topics", v.resetForm, v.proposeReset},
+	}
+}
 
 func (v *viewer) newRoutes() http.Handler {
 	mux := http.NewServeMux()
-	for pattern, p := range map[string]page{
-		"/{$}":          {"Overview", v.overview},
-		"/topics":       {"Topics", v.topics},
-		"/topic":        {"Topics", v.topic},
-		"/records":      {"Topics", v.inTurn(v.records)},
-		"/search":       {"Topics", v.inTurn(v.search)},
-		"/record":       {"Topics", v.inTurn(v.record)},
-		"/download":     {"Topics", v.inTurn(v.download)},
-		"/brokers":      {"Brokers", v.brokers},
-		"/broker":       {"Brokers", v.broker},
-		"/acls":         {"ACLs", v.acls},
-		"/users":        {"Users", v.users},
-		"/quotas":       {"Quotas", v.quotas},
-		"/transactions": {"Transactions", v.transactions},
-		"/backup":       {"Backup", v.backup},
-		"/mirrors":      {"Mirrors", v.mirrors},
-		"/groups":       {"Groups", v.groups},
-		"/group":        {"Groups", v.groupDetails},
-		"/timeline":     {"Timeline", v.timeline},
-		"/state":        {"Timeline", v.state},
-		"/diff":         {"Timeline", v.diff},
-		"/explain":      {"Timeline", v.explain},
-		"/manual":       {"Manual", showManual},
-		"/":             {build: notFound},
-	} {
+	serve := func(pattern string, p page) {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { v.render(w, r, p) })
 	}
-	mux.Handle("/static/{file}", http.FileServerFS(assets))
-	mux.Handle("/confirm", v.serveForm("", v.showProposal, v.confirm))
+	for path, p := range v.pages() {
+		serve(choose(path == "/", "/{$}", path), p)
+	}
+	serve("/", page{build: notFound})
+	mux.Handle(confirmPath, v.serveForm("", v.showProposal, v.confirm))
 	for path, a := range v.actions() {
 		mux.Handle(path, v.serveAction(path, a))
 	}
 	return mux
 }
 
-func (v *viewer) actions() map[string]action {
-	return map[string]action{
-		"/new-topic": {"Topics", newTopicForm, v.proposeTopic},
-		"/send":      {"Topics", v.recordForm, v.proposeRecord},
-		"/reset":     {"Groups", v.resetForm, v.proposeReset},
+// routePaths returns the paths of a viewer, and whether each takes a form.
+func routePaths() map[string]bool {
+	var none *viewer // the paths are the same for all
+	paths := map[string]bool{confirmPath: true}
+	for path := range none.pages() {
+		paths[path] = false
 	}
+	for path := range none.actions() {
+		paths[path] = true
+	}
+	return paths
+}
+
+func isRoute(path string) bool {
+	_, exists := routePaths()[path]
+	return exists
 }
 
 // takesForm reports whether a path accepts a POST.
 func (c *Console) takesForm(path string) bool {
-	_, isAction := c.anyone.actions()[path]
-	return c.cfg.AllowChanges && (isAction || path == "/confirm")
+	return c.cfg.AllowChanges && routePaths()[path] || c.sessions != nil && (path == loginPath || path == logoutPath)
 }
 
-// inTurn makes a page wait until it may read records. Its content holds only what it shows of them.
-func (v *viewer) inTurn(build func(context.Context, query) (g.Node, error)) func(context.Context, query) (g.Node, error) {
-	return func(ctx context.Context, q query) (g.Node, error) {
-		select {
-		case v.readers <- struct{}{}:
-			defer func() { <-v.readers }()
-			return build(ctx, q)
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
+func (c *Console) handler() http.Handler {
+	site := http.NewServeMux()
+	site.Handle("/static/{file}", http.FileServerFS(assets))
+	if c.sessions != nil {
+		site.HandleFunc("/", c.serveUsers)
+	} else {
+		site.Handle("/", c.anyone.routes)
 	}
+	return c.withoutPrefix(withHealthChecks(c.guard(site)))
+}
+
+// withHealthChecks serves /livez and /readyz, and passes other requests on. Both succeed whatever the state of
+// the cluster is, because the console is needed most when the cluster has a problem.
+func withHealthChecks(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/livez" && r.URL.Path != "/readyz" {
+			next.ServeHTTP(w, r)
+			return
+		}
+		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+		fmt.Fprintln(w, "ok")
+	})
 }

@@ -14,30 +14,11 @@ import (
 	"github.com/klamm/klamm/metadata/inspect"
 )
 
-// maxTimelineBytes limits the memory for the recent metadata log. States before it are read
-// from the cluster on demand.
-const maxTimelineBytes = 64 << 20
-
 // What the timeline shows of one step. Its diff has the rest.
 const (
 	maxStepEffects   = 3
 	maxEffectChanges = 4
 )
-
-// currentTimeline reads what the metadata log has gained since the last call.
-func (v *viewer) currentTimeline(ctx context.Context) (t *inspect.Timeline, err error) {
-	select {
-	case v.following <- struct{}{}:
-		defer func() { <-v.following }()
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
-	err = v.metadataLog.ReadMetadataLog(ctx, func(src inspect.Source) (err error) {
-		t, err = v.follower.Update(src)
-		return err
-	})
-	return t, err
-}
 
 // timelineTop is the heading and the tabs that the pages about the metadata log share.
 func timelineTop(current string, subtitle ...any) g.Node {

@@ -33,7 +33,7 @@ func (v *viewer) topics(ctx context.Context, q query) (g.Node, error) {
 	tiered := slices.ContainsFunc(sized, func(t admin.TopicSize) bool { return t.RemoteBytes != nil })
 	at := slices.Index(columns, "Records/s.num")
 	return group(
-		title("Topics", pill(neutral, number(len(topics))), nil, v.changeButton("/new-topic", "New topic")), notice(warn, usage.Problems),
+		title("Topics", pill(neutral, number(len(topics))), v.onlyPermitted("topics"), v.changeButton("/new-topic", "New topic")), notice(warn, usage.Problems),
 		card(q.form(nil, q.search("Filter by name"), q.impairedOnly(), order.field(), submit("Apply")),
 			pagedTable(q, sized, insertIf(tiered, columns, at, "Remote.num"), func(t admin.TopicSize) []any {
 				return insertIf[any](tiered, topicCells(t, rates.ofTopic(t.Name, t.Partitions)), at, remoteSize(t))
@@ -136,10 +136,13 @@ func (v *viewer) topic(ctx context.Context, q query) (g.Node, error) {
 		body, err = v.topicGroups(ctx, q, t)
 	case "producers":
 		body, err = v.topicProducers(ctx, q, t.Name)
+		err = v.needs(readTopic, err)
 	case "configs":
 		body, err = v.configsCard(ctx, q, admin.TopicResource(t.Name))
+		err = v.needs("DescribeConfigs on the topic", err)
 	case "acls":
 		body, err = v.aclsCard(ctx, q, admin.ACLFilter{ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: t.Name})
+		err = v.needs(describeCluster, err)
 	default:
 		view, body = "topic", v.topicPartitions(ctx, q, t)
 	}

@@ -15,7 +15,7 @@ func (v *viewer) transactions(ctx context.Context, q query) (g.Node, error) {
 	top := title("Open transactions", nil, "The oldest come first. Each holds back the read_committed consumers of its partitions.")
 	report, err := v.cluster.Transactions(ctx)
 	if err != nil {
-		return top, needs("Describe on the transactional IDs, and Read on their topics", err)
+		return top, err
 	}
 	return group(top, transactionsCard(q, report)), nil
 }
@@ -24,7 +24,7 @@ func transactionsCard(q query, report *admin.TransactionReport) g.Node {
 	problems := notice(warn, report.Problems)
 	if len(report.Transactions) == 0 {
 		return group(problems, card(empty(choose(len(report.Problems) > 0,
-			"No open transaction was found, but the list is incomplete.", "No transaction that the console's principal may describe is open."))))
+			"No open transaction was found, but the list is incomplete.", "No transaction is open, except perhaps under IDs for which Describe is missing."))))
 	}
 	hanging := slices.ContainsFunc(report.Transactions, func(t admin.Transaction) bool { return t.State == admin.TransactionHanging })
 	listed := slices.DeleteFunc(report.Transactions, func(t admin.Transaction) bool {

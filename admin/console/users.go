@@ -39,7 +39,7 @@ func (v *viewer) users(ctx context.Context, q query) (g.Node, error) {
 	top := title("Users", nil, "Those with a SCRAM credential or an ACL. The cluster does not store the users of PLAIN, OAuth, Kerberos or certificates.")
 	credentials, err := v.cluster.Credentials(ctx)
 	if err != nil {
-		return top, needs("Describe on the cluster", err)
+		return group(top, g.Iff(isDenial(err), func() g.Node { return v.tokensCard(ctx, q) })), err
 	}
 	var problems []string
 	acls, aclErr := v.cluster.ACLs(ctx, admin.ACLFilter{})

@@ -11,16 +11,17 @@ import (
 
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/internal/base/wait"
-	"github.com/klamm/klamm/metadata/inspect"
 )
 
-const maxTrends = 1100
-
-// viewer builds the pages of one principal, and holds all that was read for it.
+// viewer builds the pages of one principal, and holds all that was read for it. Nothing that comes from
+// the cluster may be kept in the Console, which all users share.
 type viewer struct {
 	*Console
+	user                 string // empty without a login
 	cluster, metadataLog *admin.Client
 	routes               http.Handler
+	ownTurns             turns
+	lastPage             atomic.Pointer[time.Time]
 
 	trends *trends
 	lags   atomic.Pointer[lagSummary]
@@ -30,16 +31,21 @@ type viewer struct {
 
 	token     string // in every form, and unknown to other sites
 	proposals proposals
-
-	following chan struct{} // size 1: held while follower is in use
-	follower  *inspect.Follower
 }
 
-func (c *Console) newViewer(cluster, metadataLog *admin.Client) *viewer {
+func (c *Console) newViewer(user string, cluster, metadataLog *admin.Client) *viewer {
+	b := budgetOf(c.cfg)
 	v := &viewer{
-		Console: c, cluster: cluster, metadataLog: cmp.Or(metadataLog, cluster), token: rand.Text(), trends: newTrends(maxTrends),
-		following: make(chan struct{}, 1), follower: inspect.NewFollower(maxTimelineBytes),
+		Console:     c,
+		user:        user,
+		cluster:     cluster,
+		metadataLog: cmp.Or(metadataLog, cluster),
+		ownTurns:    newTurns(b.requests, b.readers),
+		trends:      newTrends(b.trends),
+		token:       rand.Text(),
+		proposals:   proposals{limit: b.proposals},
 	}
+	v.lastPage.Store(new(time.Now()))
 	v.lags.Store(&lagSummary{})
 	v.rates.Store(&rates{})
 	v.routes = v.newRoutes()
@@ -54,8 +60,27 @@ func (v *viewer) sample(ctx context.Context) {
 	sampling.Wait()
 }
 
+// A user who has loaded no page for awayAfter is sampled less often, since most sessions are forgotten tabs.
+const (
+	awayAfter  = 5 * time.Minute
+	awayPauses = 6
+)
+
+func (v *viewer) isAway() bool { return v.user != "" && time.Since(*v.lastPage.Load()) > awayAfter }
+
 // keepSampling takes samples until ctx ends. Each returns the pause before the next.
 func (v *viewer) keepSampling(ctx context.Context, take func() time.Duration) {
-	for wait.Sleep(ctx, take()) {
+	for {
+		release, err := acquire(ctx, v.samplers)
+		if err != nil {
+			return
+		}
+		pause := take()
+		release()
+		for i := 0; i == 0 || i < awayPauses && v.isAway(); i++ {
+			if !wait.Sleep(ctx, pause) {
+				return
+			}
+		}
 	}
 }

@@ -133,6 +133,24 @@ func (p Properties) UsesSASL() bool {
 	return strings.HasPrefix(protocol, "SASL_") || protocol == "" && p[UserKey] != "" && p[JAASKey] == ""
 }
 
+// WithPassword returns a copy whose only login is the given user's. It refuses the settings under which the
+// cluster would not check that password.
+func (p Properties) WithPassword(user, password string) (Properties, error) {
+	own := Properties{UserKey: user, PasswordKey: password, MechanismKey: strings.ToUpper(p.Text(MechanismKey))}
+	for key, value := range p {
+		if !strings.HasPrefix(key, "sasl.") {
+			own[key] = value
+		}
+	}
+	if !own.UsesSASL() {
+		return nil, fmt.Errorf("a login needs SASL_SSL or SASL_PLAINTEXT, but %s is %s", ProtocolKey, p.Text(ProtocolKey))
+	}
+	if mechanism := own[MechanismKey]; mechanism != "" && mechanism != "PLAIN" && !strings.HasPrefix(mechanism, "SCRAM-") {
+		return nil, fmt.Errorf("a login with a password needs SCRAM-SHA-512, SCRAM-SHA-256 or PLAIN, but %s is %s", MechanismKey, mechanism)
+	}
+	return own, own.Translate("")
+}
+
 // MayUseTLS reports whether the protocol has TLS, or is left to be chosen for a login.
 func (p Properties) MayUseTLS() bool {
 	protocol := strings.ToUpper(p.Text(ProtocolKey))

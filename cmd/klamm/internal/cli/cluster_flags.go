@@ -39,8 +39,12 @@ type ClusterFlags struct {
 	JSON, Yes, DryRun bool
 
 	// A command may set these before it connects.
-	Wait      bool // for an unreachable cluster, even without --timeout
-	ReadLimit int  // of one record; the default is DefaultReadLimit
+	Wait bool // for an unreachable cluster, even without --timeout
+	// NoLogin leaves the login out of the properties, for a command that logs in as other users.
+	NoLogin bool
+	// LoginTimeout, if set, is how long Config waits for the cluster when it has to choose the login.
+	LoginTimeout time.Duration
+	ReadLimit    int // of one record; the default is DefaultReadLimit
 
 	servers, controllers []string
 	profile              string
@@ -48,6 +52,7 @@ type ClusterFlags struct {
 
 	// Config sets these.
 	File     string // with the client properties
+	Profile  string // that the file belongs to, if any
 	name     string // of the cluster, for questions
 	resolved *admin.Config
 	failure  error
@@ -143,6 +148,10 @@ func (f *ClusterFlags) resolve(cmd *cobra.Command) (cfg admin.Config, err error)
 	}
 	if f.name = strings.Join(slices.Concat(cfg.Servers, cfg.Controllers), ","); profile != "" {
 		f.name += " (profile " + profile + ")"
+	}
+	f.Profile = profile
+	if f.NoLogin {
+		return cfg, f.removeLogin(cmd, cfg.Properties)
 	}
 	err = f.logIn(cmd, &cfg, profile != "")
 	return cfg, err

@@ -194,9 +194,7 @@ func (f *ClusterFlags) logIn(cmd *cobra.Command, cfg *admin.Config, isProfile bo
 	if err := cmp.Or(p.CheckInUse(), p.Translate(cfg.KafkaOpts)); err != nil {
 		return f.settingsError(err)
 	}
-	if strings.EqualFold(p.Text(clientfile.VerifyKey), "false") && p.MayUseTLS() {
-		Warnf(cmd, "%s=false: anyone on the network can pose as the cluster", clientfile.VerifyKey)
-	}
+	warnIfUnverified(cmd, p)
 	if !hasUser(p) {
 		return nil
 	}
@@ -210,11 +208,50 @@ func (f *ClusterFlags) logIn(cmd *cobra.Command, cfg *admin.Config, isProfile bo
 	if p[clientfile.ProtocolKey] != "" && p[clientfile.MechanismKey] != "" {
 		return nil
 	}
-	return chooseLogin(cmd, cfg)
+	return f.chooseLogin(cmd, cfg)
 }
 
-func chooseLogin(cmd *cobra.Command, cfg *admin.Config) error {
-	chosen, err := admin.ChooseLogin(cmd.Context(), *cfg)
+// removeLogin leaves the properties for clientfile.Properties.WithPassword, and checks that this will accept them.
+func (f *ClusterFlags) removeLogin(cmd *cobra.Command, p clientfile.Properties) error {
+	if f.login.user+f.login.password+f.login.passwordFile != "" {
+		return Usagef("with --login, each user enters their own name and password; remove --username and its password")
+	}
+	if p[clientfile.UserKey]+p[clientfile.JAASKey] != "" {
+		Warnf(cmd, "the credentials in %s are not used, because each user logs in with their own", f.File)
+	}
+	// The flags and the checks need a user, to know that the connections will have a login.
+	const anyone = "anyone"
+	maps.DeleteFunc(p, func(key, _ string) bool { return strings.HasPrefix(key, "sasl.") && key != clientfile.MechanismKey })
+	p[clientfile.UserKey] = anyone
+	defer delete(p, clientfile.UserKey)
+	if err := f.login.apply(cmd, p); err != nil {
+		return err
+	}
+	trial, err := p.WithPassword(anyone, anyone)
+	if err := cmp.Or(p.CheckInUse(), err); err != nil {
+		return f.settingsError(err)
+	}
+	warnIfUnverified(cmd, p)
+	trial[clientfile.ProtocolKey] = cmp.Or(trial.Text(clientfile.ProtocolKey), "SASL_SSL")
+	trial[clientfile.MechanismKey] = "PLAIN"
+	if _, err := trial.Connection(""); err != nil { // it reads the key store and the trust store
+		return f.settingsError(err)
+	}
+	return nil
+}
+
+func warnIfUnverified(cmd *cobra.Command, p clientfile.Properties) {
+	if strings.EqualFold(p.Text(clientfile.VerifyKey), "false") && p.MayUseTLS() {
+		Warnf(cmd, "%s=false: anyone on the network can pose as the cluster", clientfile.VerifyKey)
+	}
+}
+
+func (f *ClusterFlags) chooseLogin(cmd *cobra.Command, cfg *admin.Config) error {
+	choosing := *cfg
+	if f.LoginTimeout > 0 {
+		choosing.Timeout, choosing.Wait = f.LoginTimeout, true
+	}
+	chosen, err := admin.ChooseLogin(cmd.Context(), choosing)
 	if err != nil {
 		return err
 	}

@@ -1,21 +1,22 @@
 package nodecmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"net"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/admin/console"
 	"github.com/klamm/klamm/cmd/internal/decode"
 	"github.com/klamm/klamm/cmd/klamm/internal/cli"
-	"github.com/klamm/klamm/config"
 )
 
 // consoleTimeout is the default of --timeout. Someone is waiting for the page.
@@ -23,14 +24,18 @@ const consoleTimeout = 10 * time.Second
 
 type consoleFlags struct {
 	cli.ClusterFlags
-	listen         string
-	registry       string
-	allowRemote    bool
-	allowChanges   bool
-	bucket         cli.BucketFlags
-	hosts          []string
-	logControllers []string
-	sampleInterval time.Duration
+	listen           string
+	registry         string
+	allowRemote      bool
+	allowChanges     bool
+	bucket           cli.BucketFlags
+	hosts            []string
+	logControllers   []string
+	sampleInterval   time.Duration
+	name, pathPrefix string
+	healthListen     string
+	waits            bool
+	sharing          sharingFlags
 }
 
 // NewConsole returns the command klamm console.
@@ -44,12 +49,17 @@ disks, topics with their sizes and rates, groups with their lag over time, open 
 users, ACLs, quotas, the backup, and a timeline of the metadata log. It filters and decodes
 records as klamm topic consume does.
 
-The console has no login. Whoever can connect to it sees all that the principal of
---command-config may see, including records. It therefore listens only on a loopback
-address, unless --allow-remote is given.
+With --login, each user logs in with their own Kafka user name and password, and the
+cluster's ACLs decide what they see. Unless it listens on a loopback address, this needs
+--https-cert and --https-key, or --trusted-proxy. See klamm manual docs/operate/console.md.
 
-It is read-only, unless --allow-changes lets browsers on this machine create topics, send
-records and reset a group's offsets. With --allow-remote, it is always read-only.
+Without --login, whoever can connect sees all that the principal of --command-config may
+see, including records. The console then listens only on a loopback address, unless
+--allow-remote is given.
+
+It is read-only, unless --allow-changes lets users create topics, send records and reset a
+group's offsets. Without --login, only browsers on this machine may, and none with
+--allow-remote.
 
 Brokers report only the newest recovery points. To list all, name the bucket with --config
 or --remote-dir.
@@ -57,15 +67,21 @@ or --remote-dir.
 Kafka's brokers do not serve the metadata log. For the timeline of a Kafka cluster, add
 --bootstrap-controller.`,
 		Example: `  klamm console --allow-changes
-  klamm console -b broker1:9092 --command-config viewer.properties --listen localhost:8081`,
+  klamm console -b broker1:9092 --command-config viewer.properties --listen localhost:8081
+  klamm console -b broker1:9092 --login --listen :8443 --https-cert tls.crt --https-key tls.key --allow-host console.example.com`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return flags.run(cmd) },
 	}
 	flags.RegisterConnection(cmd)
 	flags.Timeout, cmd.Flags().Lookup("timeout").DefValue = consoleTimeout, consoleTimeout.String()
 	cmd.Flags().StringVar(&flags.listen, "listen", "localhost:8080", "HOST:PORT for browsers; port 0 takes a free one")
-	cmd.Flags().BoolVar(&flags.allowRemote, "allow-remote", false, "allow a --listen address that other machines can reach")
-	cmd.Flags().BoolVar(&flags.allowChanges, "allow-changes", false, "let browsers on this machine create topics, send records and reset offsets")
+	cmd.Flags().BoolVar(&flags.allowRemote, "allow-remote", false, "without --login: allow a --listen address that other machines can reach")
+	cmd.Flags().BoolVar(&flags.allowChanges, "allow-changes", false, "let users create topics, send records and reset offsets; without --login, only from this machine")
+	flags.sharing.register(cmd)
+	cmd.Flags().StringVar(&flags.name, "cluster-name", "", "name of the cluster on every page (default: the profile's name, or the brokers' addresses)")
+	cmd.Flags().StringVar(&flags.pathPrefix, "path-prefix", "", "path under which a proxy serves the console, such as /kafka")
+	cmd.Flags().StringVar(&flags.healthListen, "health-listen", "", "a further HOST:PORT that serves only /livez and /readyz, without TLS; klamm probe asks port 9404")
+	cmd.Flags().BoolVar(&flags.waits, "wait", false, "keep running if the cluster is not up yet, as the console always does with --login")
 	flags.bucket.Register(cmd)
 	cmd.Flags().StringSliceVar(&flags.hosts, "allow-host", nil, "further host names in the console's URL, such as that of a proxy")
 	cmd.Flags().StringSliceVar(&flags.logControllers, "bootstrap-controller", nil, "comma-separated HOST:PORT list of controllers to read the metadata log from")
@@ -77,64 +93,160 @@ Kafka's brokers do not serve the metadata log. For the timeline of a Kafka clust
 // minSampleInterval protects the cluster, since every sample describes all groups and partitions.
 const minSampleInterval = 100 * time.Millisecond
 
+// longestWait is the longest timeout that Kafka's requests can carry, 24 days.
+const longestWait = math.MaxInt32 * time.Millisecond
+
 func (f *consoleFlags) run(cmd *cobra.Command) error {
+	if err := f.check(cmd); err != nil {
+		return err
+	}
+	f.NoLogin = f.sharing.login
+	if f.waits {
+		f.LoginTimeout = longestWait
+	}
+	running, ctx := errgroup.WithContext(cmd.Context())
+	if f.healthListen != "" {
+		health, err := listenConsole(ctx, "--health-listen", f.healthListen, nil)
+		if err != nil {
+			return err
+		}
+		running.Go(func() error { return console.ServeHealth(ctx, health) })
+	}
+	running.Go(func() error { return f.serve(ctx, cmd) })
+	err := running.Wait()
+	if f.waits && cmd.Context().Err() != nil {
+		return nil // a signal has ended the wait
+	}
+	return err
+}
+
+func (f *consoleFlags) check(cmd *cobra.Command) (err error) {
 	if f.sampleInterval < minSampleInterval {
 		return cli.Usagef("--sample-interval must be at least %v, got %v", minSampleInterval, f.sampleInterval)
 	}
+	if f.sharing.login && f.bucket.Named() {
+		return cli.Usagef("with --login, the console has no credentials of its own, and so does not read the bucket; klamm backup list shows all recovery points")
+	}
+	if f.pathPrefix, err = console.ParsePathPrefix(f.pathPrefix); err != nil {
+		return cli.Usagef("--path-prefix: %w", err)
+	}
+	if len(f.logControllers) > 0 {
+		if f.logControllers, err = cli.ParseAddresses("--bootstrap-controller", f.logControllers); err != nil {
+			return err
+		}
+	}
+	return f.sharing.check(cmd)
+}
+
+func (f *consoleFlags) serve(ctx context.Context, cmd *cobra.Command) error {
 	cfg, err := f.Config(cmd)
 	if err != nil {
 		return err
 	}
-	decoder, err := f.Decoder(cmd, f.registry)
+	settings, err := f.settings(cmd, cfg)
 	if err != nil {
-		if f.registry != "" {
-			return err
-		}
-		// The properties may be shared with other clients, and the console works without a registry.
-		fmt.Fprintf(cmd.ErrOrStderr(), "klamm: warning: the schema registry is not used: %v\n", err)
-		decoder = new(decode.Decoder)
+		return err
 	}
-	var bucket *admin.Bucket
-	if f.bucket.Named() {
-		opened, err := f.bucket.Open(cmd)
-		if err != nil {
-			return err
-		}
-		bucket = &opened
-	}
-	if f.allowChanges && f.allowRemote {
-		fmt.Fprintln(cmd.ErrOrStderr(), "klamm: warning: the console stays read-only, because --allow-changes has no effect with --allow-remote")
-	}
-	ln, err := listenConsole(cmd.Context(), "--listen", f.listen, f.allowRemote)
+	ln, err := listenConsole(ctx, "--listen", f.listen, f.whyOnlyLoopback())
 	if err != nil {
 		return err
 	}
 	defer ln.Close()
-	return f.WithClient(cmd, func(ctx context.Context, c *admin.Client) error {
-		settings := console.Config{
-			Cluster: c, Name: strings.Join(cfg.Servers, ","), Hosts: append(f.hosts, ln.host), SampleInterval: f.sampleInterval, Decoder: decoder,
-			Bucket: bucket, AllowChanges: f.allowChanges && !f.allowRemote,
-		}
+	settings.Hosts = append(f.hosts, ln.host)
+	if settings.Login != nil {
+		return announceAndServe(ctx, cmd, settings, ln)
+	}
+	if !ln.loopback {
+		cli.Warnf(cmd, "anyone who can reach %s can read the cluster with your credentials; with --login, each user needs their own", ln.Addr())
+	}
+	return f.WithClient(cmd, func(_ context.Context, c *admin.Client) error {
+		settings.Cluster = c
 		if len(f.logControllers) > 0 {
-			if cfg.Controllers, err = cli.ParseAddresses("--bootstrap-controller", f.logControllers); err != nil {
-				return err
-			}
-			cfg.Servers = nil
-			if settings.MetadataLog, err = admin.New(cfg); err != nil {
+			ofControllers := cfg
+			ofControllers.Servers, ofControllers.Controllers = nil, f.logControllers
+			if settings.MetadataLog, err = admin.New(ofControllers); err != nil {
 				return err
 			}
 			defer settings.MetadataLog.Close()
 		}
 		// A wrong address or password is reported here, and not on the first page.
-		if _, err := c.Brokers(ctx); err != nil {
+		running, ctx := errgroup.WithContext(ctx)
+		if f.waits {
+			running.Go(func() error { return awaitLogin(ctx, cfg) })
+		} else if _, err := c.Brokers(ctx); err != nil {
 			return err
 		}
-		if !ln.loopback {
-			fmt.Fprintf(cmd.ErrOrStderr(), "klamm: warning: anyone who can reach %s can read the cluster with your credentials, without a login or TLS\n", ln.Addr())
-		}
-		fmt.Fprintf(cmd.OutOrStdout(), "The console of %s is at %s\n", settings.Name, ln.url)
-		return console.New(settings).Serve(ctx, ln)
+		running.Go(func() error { return announceAndServe(ctx, cmd, settings, ln) })
+		return running.Wait()
 	})
+}
+
+func (f *consoleFlags) settings(cmd *cobra.Command, cfg admin.Config) (console.Config, error) {
+	settings := console.Config{
+		Name:           cmp.Or(f.name, f.Profile, strings.Join(cfg.Servers, ",")),
+		SampleInterval: f.sampleInterval,
+		AllowChanges:   f.allowChanges && (f.sharing.login || !f.allowRemote),
+		PathPrefix:     f.pathPrefix,
+	}
+	if len(cfg.Servers) == 0 {
+		return settings, errors.New("the console needs a broker; use --bootstrap-server")
+	}
+	if f.allowChanges && !settings.AllowChanges {
+		cli.Warnf(cmd, "the console stays read-only, because --allow-changes has no effect with --allow-remote, unless --login is given")
+	}
+	decoder, err := f.Decoder(cmd, f.registry)
+	if err != nil {
+		if f.registry != "" {
+			return settings, err
+		}
+		// The properties may be shared with other clients, and the console works without a registry.
+		cli.Warnf(cmd, "the schema registry is not used: %v", err)
+		decoder = new(decode.Decoder)
+	}
+	settings.Decoder = decoder
+	if f.bucket.Named() {
+		bucket, err := f.bucket.Open(cmd)
+		if err != nil {
+			return settings, err
+		}
+		settings.Bucket = &bucket
+	}
+	err = f.sharing.apply(cmd, &settings, cfg, f.logControllers)
+	return settings, err
+}
+
+var errNoConsoleLogin = errors.New("the console has no login; use localhost with an SSH tunnel, " +
+	"or run klamm console --allow-remote, or with --login")
+
+// whyOnlyLoopback returns nil if other machines may reach the console.
+func (f *consoleFlags) whyOnlyLoopback() error {
+	switch {
+	case f.sharing.login && f.sharing.certFile == "" && len(f.sharing.proxies) == 0:
+		return errors.New("a login needs TLS; pass --https-cert and --https-key, or name the proxy that serves HTTPS with --trusted-proxy")
+	case !f.sharing.login && !f.allowRemote:
+		return errNoConsoleLogin
+	}
+	return nil
+}
+
+// awaitLogin returns when the cluster has accepted or refused the login.
+func awaitLogin(ctx context.Context, cfg admin.Config) error {
+	cfg.Wait, cfg.Timeout = true, longestWait
+	c, err := admin.New(cfg)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	return c.CheckLogin(ctx)
+}
+
+func announceAndServe(ctx context.Context, cmd *cobra.Command, settings console.Config, ln *consoleListener) error {
+	url := ln.url + settings.PathPrefix
+	if settings.TLS != nil {
+		url = "https" + strings.TrimPrefix(url, "http")
+	}
+	fmt.Fprintf(cmd.OutOrStdout(), "The console of %s is at %s\n", settings.Name, url)
+	return console.New(settings).Serve(ctx, ln)
 }
 
 type consoleListener struct {
@@ -144,15 +256,14 @@ type consoleListener struct {
 }
 
 // listenConsole resolves the address first, so that it never opens one that it refuses.
-func listenConsole(ctx context.Context, flag, address string, allowRemote bool) (*consoleListener, error) {
+func listenConsole(ctx context.Context, flag, address string, whyOnlyLoopback error) (*consoleListener, error) {
 	resolved, err := net.ResolveTCPAddr("tcp", address)
 	if err != nil || address == "" {
 		return nil, cli.Usagef("%s %q is not an address of this machine; expected HOST:PORT, such as localhost:8080", flag, address)
 	}
 	l := &consoleListener{loopback: resolved.IP.IsLoopback()}
-	if !l.loopback && !allowRemote {
-		return nil, cli.Usagef("%s %s can be reached from other machines, and the console has no login; "+
-			"use localhost:%d with an SSH tunnel, or run klamm console --allow-remote", flag, address, resolved.Port)
+	if !l.loopback && whyOnlyLoopback != nil {
+		return nil, cli.Usagef("%s %s can be reached from other machines, and %w", flag, address, whyOnlyLoopback)
 	}
 	if l.Listener, err = new(net.ListenConfig).Listen(ctx, "tcp", resolved.String()); err != nil {
 		return nil, fmt.Errorf("start the console: %w; choose another address with %s", err, flag)
@@ -162,56 +273,4 @@ func listenConsole(ctx context.Context, flag, address string, allowRemote bool) 
 	}
 	l.url = "http://" + net.JoinHostPort(l.host, fmt.Sprint(l.Addr().(*net.TCPAddr).Port))
 	return l, nil
-}
-
-// checkConsolePort refuses an address that the development node uses itself.
-func checkConsolePort(listen string, node *config.Config) error {
-	wanted, err := net.ResolveTCPAddr("tcp", listen)
-	if err != nil {
-		return nil // listenConsole explains it
-	}
-	takes := func(l config.Listener) bool {
-		own, err := net.ResolveTCPAddr("tcp", l.Address())
-		return err == nil && own.Port == wanted.Port && (own.IP == nil || own.IP.IsUnspecified() || own.IP.Equal(wanted.IP))
-	}
-	switch {
-	case slices.ContainsFunc(node.Listeners.Broker, takes):
-		return fmt.Errorf("--console %s: the node serves clients on that port; give --console another one, or port 0 for any", listen)
-	case slices.ContainsFunc(node.Listeners.Controller, takes):
-		return fmt.Errorf("--console %s: the node's own controller uses that port, the one after that of --listen; give --console another one, or port 0 for any", listen)
-	}
-	return nil
-}
-
-// startDevConsole serves the console of a development node until stop is called. The node
-// need not be running yet.
-func startDevConsole(ctx context.Context, listen, registry string, node *config.Config) (url string, stop func() error, _ error) {
-	broker := node.Listeners.Advertised[0].Address()
-	decoder, err := decode.New(map[string]string{decode.URLKey: registry})
-	if err != nil {
-		return "", nil, cli.Usagef("--schema-registry: %w", err)
-	}
-	if err := checkConsolePort(listen, node); err != nil {
-		return "", nil, err
-	}
-	ln, err := listenConsole(ctx, "--console", listen, false)
-	if err != nil {
-		return "", nil, err
-	}
-	c, err := admin.New(admin.Config{Servers: []string{broker}, Timeout: consoleTimeout, ReadLimit: cli.DefaultReadLimit})
-	if err != nil {
-		return "", nil, errors.Join(err, ln.Close())
-	}
-	settings := console.Config{Cluster: c, Name: broker, Hosts: []string{ln.host}, Decoder: decoder, AllowChanges: true}
-	if node.Remote.URL != "" {
-		settings.Bucket = new(admin.BucketOf(node))
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	done := make(chan error, 1)
-	go func() { done <- console.New(settings).Serve(ctx, ln) }()
-	return ln.url, func() error {
-		defer c.Close()
-		cancel()
-		return <-done
-	}, nil
 }
