@@ -6,11 +6,16 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// conflictsWith reports whether a group has used a partition on both clusters, so that continuing here could skip
-// or repeat records. Equal offsets are no conflict, whatever has led to them.
+// isContested reports whether a group has used a partition on both clusters.
+func (p Position) isContested(source Position) bool {
+	return p.Standing == Conflict || p.Standing == Moved && p.SourceOffset != source.Offset
+}
+
+// conflictsWith reports whether continuing here could skip or repeat records, even with all records of the source.
+// Equal offsets need no operator, but only a round may settle them: a source that passes the offset of a trial
+// has written output before it, which a failover could still lose.
 func (p Position) conflictsWith(source Position) bool {
-	sourceHasChanged := p.Standing == Moved && p.SourceOffset != source.Offset
-	return (p.Standing == Conflict || sourceHasChanged) && p.Offset != source.Offset
+	return p.isContested(source) && p.Offset != source.Offset
 }
 
 // Conflicts returns the positions in conflict, each with the source's offset as its SourceOffset. Without
@@ -121,7 +126,7 @@ func (p Position) maintain(there Position, existsThere bool) (_ Change, needed b
 	case !existsThere:
 		// A copy expires only here, so never while the source is down.
 		return Change{Delete, Position{Key: p.Key}}, p.Expired
-	case p.conflictsWith(there):
+	case p.isContested(there):
 		return mark(p, Conflict, min(p.SourceOffset, there.Offset)), p.Standing != Conflict || there.Offset < p.SourceOffset
 	case p.IsOwn():
 		return mark(p, Moved, there.Offset), p.Standing != Moved || p.SourceOffset != there.Offset
@@ -139,8 +144,10 @@ func (l *Local) Advance(source *Source, reached Positions) (changes []Change) {
 		here, existsHere := l.Positions[key]
 		switch {
 		case !l.Knows(key.Group), existsThere && there.Offset < target.Offset:
+		case existsThere && here.isContested(there) && here.Offset == there.Offset && here.Offset == target.Offset:
+			changes = append(changes, mark(here, Moved, target.Offset))
 		case here.IsOwn():
-			if existsThere && here.conflictsWith(there) && here.SourceOffset != target.Offset {
+			if existsThere && here.isContested(there) && here.SourceOffset != target.Offset {
 				changes = append(changes, mark(here, Conflict, target.Offset))
 			}
 		case !existsHere || here.Offset != target.Offset || here.Metadata != target.Metadata:
@@ -157,7 +164,7 @@ func (l *Local) Floors(source *Source) map[protocol.TopicPartition]int64 {
 	for key, there := range source.Positions {
 		here := l.Positions[key] // without a position, the group needs the whole log
 		needed := here.Offset
-		if here.conflictsWith(there) {
+		if here.isContested(there) {
 			needed = here.SourceOffset
 		} else if here.IsOwn() {
 			continue

@@ -60,7 +60,8 @@ func TestPassDecidesByBothPositions(t *testing.T) {
 		"trial":                      {own(Moved, 100), 500, "conflict 100", "conflict 500", 100, 1},
 		"moved before any copy":      {own(Moved, NoOffset), 500, "conflict -1", "conflict 500", 0, 1},
 		"recorded conflict":          {own(Conflict, 500), 500, "", "", absent, 1},
-		"both sides meet":            {own(Conflict, 500), 900, "moved 900", "", absent, 0},
+		"both sides meet":            {own(Conflict, 500), 900, "", "moved 900", 500, 0},
+		"source reaches the trial":   {own(Moved, 100), 900, "conflict 100", "moved 900", 100, 0},
 		"conflict without the other": {own(Conflict, 500), absent, "moved -1", "", absent, 0},
 		"chosen":                     {own(Chosen, NoOffset), 500, "moved 500", "", absent, 0},
 	} {
@@ -90,6 +91,14 @@ func TestRoundSkipsAPositionThatTheSourceHasTakenBack(t *testing.T) {
 	here, source := &Local{Positions: positionsWith(Position{Offset: 70, Standing: Copied})}, &Source{Positions: positionsWith(Position{Offset: 70})}
 	if changes := here.Advance(source, positionsWith(Position{Offset: 500})); len(changes) > 0 {
 		t.Errorf("got %q", textOf(changes))
+	}
+}
+
+func TestEarlierRoundDoesNotSettleEqualOffsets(t *testing.T) {
+	here := &Local{Positions: positionsWith(Position{Offset: 900, Standing: Conflict, SourceOffset: 100})}
+	source := &Source{Positions: positionsWith(Position{Offset: 900})}
+	if got := textOf(here.Advance(source, positionsWith(Position{Offset: 500}))); got != "conflict 500" {
+		t.Errorf("got %q", got)
 	}
 }
 
