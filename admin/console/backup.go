@@ -21,9 +21,12 @@ const backupManual = "docs/operate/backup.md"
 // bucketTimeout limits the listing of the points, whose requests are otherwise retried for long.
 const bucketTimeout = 10 * time.Second
 
-// backupTile shows the age of the newest atomic recovery point. b is nil without a backup.
-func backupTile(b *admin.BackupHealth) g.Node {
+// backupTile shows the age of the newest atomic recovery point.
+func backupTile(h *admin.Health) g.Node {
+	b := h.Backup
 	switch {
+	case b == nil && h.Quorum == nil && len(h.Skipped) > 0: // both need Describe on the cluster
+		return tile("Backup", link("/backup", "–"))
 	case b == nil:
 		return tile("Backup", link("/backup", "None"))
 	case b.AtomicMs == 0:

@@ -88,7 +88,7 @@ func (v *viewer) broker(ctx context.Context, q query) (g.Node, error) {
 	b, usage := brokers[i], v.orUnknownSizes(v.cluster.BrokerDisks(ctx, id))
 	state := v.brokerBadges(ctx, brokers[i:i+1], len(usage.Dirs) > 0)(id)
 	top := group(
-		title(group(link("/brokers", "Brokers"), " / ", id), state, group(mono(b.Address), g.If(b.Rack != "", group(" · Rack ", b.Rack)), " ", v.onlyPermitted("topics"))),
+		title(group(link("/brokers", "Brokers"), " / ", id), state, group(mono(b.Address), g.If(b.Rack != "", group(" · Rack ", b.Rack)))),
 		notice(warn, usage.Problems), brokerTiles(id, partitions, usage.Dirs, v.rates.Load()), g.If(len(usage.Dirs) > 0, disksCard(usage.Dirs)),
 		el("nav.tabs", q.viewTab("", "Replicas"), q.viewTab("configs", "Configs"), tab(to("/timeline", "q", fmt.Sprint("brokers/", id)), false, "History")))
 	if q.Get("view") == "configs" {

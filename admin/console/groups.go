@@ -54,8 +54,7 @@ func (v *viewer) groups(ctx context.Context, q query) (g.Node, error) {
 	slices.SortStableFunc(groups, func(a, b *admin.Group) int { return cmp.Compare(b.Lag, a.Lag) })
 	columns := []string{"Group.name", "Type", "State", "Members.num", "Partitions.num", "Lag.num", "Lag over time.trend"}
 	return group(
-		title("Groups", pill(neutral, number(len(groups))), group("The groups with the most lag come first. ", v.onlyPermitted("groups and topics"))),
-		notice(warn, problems),
+		title("Groups", pill(neutral, number(len(groups))), "The groups with the most lag come first."), notice(warn, problems),
 		card(q.form(nil, q.search("Filter by ID, type or state"), submit("Apply")), pagedTable(q, groups, columns, func(d *admin.Group) []any {
 			return append(groupCells(d), v.lagTrend(d.ID))
 		})),
@@ -86,8 +85,7 @@ func (v *viewer) groupDetails(ctx context.Context, q query) (g.Node, error) {
 	}
 	return group(
 		title(group(link("/groups", "Groups"), " / ", named(d.ID)), groupState(d.State),
-			group("Type ", d.Type, " · Coordinator ", d.Coordinator, g.If(d.Assignor != "", g.Text(" · Assignor "+clip(d.Assignor))),
-				" ", v.onlyPermitted("offsets in topics")),
+			group("Type ", d.Type, " · Coordinator ", d.Coordinator, g.If(d.Assignor != "", g.Text(" · Assignor "+clip(d.Assignor)))),
 			v.changeButton(to("/reset", "id", d.ID), "Reset offsets")),
 		notice(warn, d.Problems),
 		el("div.columns",

@@ -30,7 +30,7 @@ func (v *viewer) overview(ctx context.Context, q query) (g.Node, error) {
 			tile("Brokers up", len(up), el("small", " of ", len(h.Brokers))), tile("Topics", number(h.Topics)), tile("Partitions", number(h.Partitions)),
 			alarmTile(bad, "Offline", len(h.Offline)), alarmTile(bad, "Under min ISR", len(h.UnderMinISR)), alarmTile(warn, "Under-replicated", len(h.UnderReplicated))),
 		el("dl.tiles", tile("Records/s", rates.traffic().recordsText()), tile("Growth", rates.traffic().growthText()),
-			tile("Total lag", lags.text()), diskTiles(rates.disks), backupTile(h.Backup)),
+			tile("Total lag", lags.text()), diskTiles(rates.disks), backupTile(h)),
 		impairedCard(q, h, states),
 		g.Iff(h.Reassigning > 0, func() g.Node { return v.reassignmentsCard(ctx) }),
 		el("div.columns", v.trafficCard(rates), v.lagCard(lags)),

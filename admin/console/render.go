@@ -25,6 +25,8 @@ type page struct {
 	// rights is the permission that a denial names, unless the cluster's error does so itself.
 	rights       string
 	readsRecords bool
+	// isFiltered is set if the page lists or sums topics or groups.
+	isFiltered bool
 }
 
 // attachment is content that the browser saves as a file, and never displays.
@@ -131,7 +133,7 @@ func (v *viewer) render(w http.ResponseWriter, r *http.Request, p page) {
 	} else if reloads && q.Has("live") {
 		w.Header().Set("Refresh", refreshSeconds)
 	}
-	v.send(w, status, v.layout(r, p.section, q, reloads, content))
+	v.send(w, status, v.layout(r, p.section, q, reloads, group(content, g.If(err == nil, v.onlyPermitted(p)))))
 }
 
 func (c *Console) send(w http.ResponseWriter, status int, document g.Node) {

@@ -38,7 +38,7 @@ func (v *viewer) reason(rights string, err error) string {
 	return choose(isDenial(err), v.principal()+" needs "+rights+".", err.Error())
 }
 
-// onlyPermitted is the remark of a list from which the cluster leaves things out without saying so.
-func (v *viewer) onlyPermitted(things string) g.Node {
-	return g.If(v.user != "", group("This page has only the ", things, " on which you have Describe."))
+// onlyPermitted ends a page from which the cluster may have left things out without saying so.
+func (v *viewer) onlyPermitted(p page) g.Node {
+	return g.If(v.user != "" && p.isFiltered, el("small", "Lists and totals have only the topics and groups on which you have Describe."))
 }

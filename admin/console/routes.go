@@ -9,23 +9,23 @@ const confirmPath = "/confirm"
 
 func (v *viewer) pages() map[string]page {
 	return map[string]page{
-		"/":             {section: "Overview", build: v.overview},
-		"/topics":       {section: "Topics", build: v.topics},
-		"/topic":        {section: "Topics", build: v.topic, rights: "Describe on the topic"},
+		"/":             {section: "Overview", build: v.overview, isFiltered: true},
+		"/topics":       {section: "Topics", build: v.topics, isFiltered: true},
+		"/topic":        {section: "Topics", build: v.topic, rights: "Describe on the topic", isFiltered: true},
 		"/records":      {section: "Topics", build: v.records, rights: readTopic, readsRecords: true},
 		"/search":       {section: "Topics", build: v.search, rights: readTopic, readsRecords: true},
 		"/record":       {section: "Topics", build: v.record, rights: readTopic, readsRecords: true},
 		"/download":     {section: "Topics", build: v.download, rights: readTopic, readsRecords: true},
 		"/brokers":      {section: "Brokers", build: v.brokers},
-		"/broker":       {section: "Brokers", build: v.broker, rights: "DescribeConfigs on the cluster"},
+		"/broker":       {section: "Brokers", build: v.broker, rights: "DescribeConfigs on the cluster", isFiltered: true},
 		"/acls":         {section: "ACLs", build: v.acls, rights: describeCluster},
 		"/users":        {section: "Users", build: v.users, rights: describeCluster},
 		"/quotas":       {section: "Quotas", build: v.quotas, rights: "DescribeConfigs on the cluster"},
 		"/transactions": {section: "Transactions", build: v.transactions, rights: "Describe on the transactional IDs, and Read on their topics"},
 		"/backup":       {section: "Backup", build: v.backup, rights: describeCluster},
 		"/mirrors":      {section: "Mirrors", build: v.mirrors, rights: describeCluster},
-		"/groups":       {section: "Groups", build: v.groups},
-		"/group":        {section: "Groups", build: v.groupDetails, rights: "Describe on the group"},
+		"/groups":       {section: "Groups", build: v.groups, isFiltered: true},
+		"/group":        {section: "Groups", build: v.groupDetails, rights: "Describe on the group", isFiltered: true},
 		"/timeline":     {section: "Timeline", build: v.timeline},
 		"/state":        {section: "Timeline", build: v.state},
 		"/diff":         {section: "Timeline", build: v.diff},
@@ -96,11 +96,12 @@ func (c *Console) handler() http.Handler {
 // the cluster is, because the console is needed most when the cluster has a problem.
 func withHealthChecks(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path != "/livez" && r.URL.Path != "/readyz" {
+		status := map[string]string{"/livez": "live", "/readyz": "ready"}[r.URL.Path] // as klamm probe expects
+		if status == "" {
 			next.ServeHTTP(w, r)
 			return
 		}
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-		fmt.Fprintln(w, "ok")
+		fmt.Fprintln(w, status)
 	})
 }

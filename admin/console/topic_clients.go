@@ -45,7 +45,7 @@ func (v *viewer) topicGroups(ctx context.Context, q query, t *admin.Topic) (g.No
 		problems = append(problems, "Groups that could not be described completely, and may also read this topic: "+number(incomplete))
 	}
 	slices.SortStableFunc(readers, func(a, b *admin.Group) int { return cmp.Compare(b.Lag, a.Lag) })
-	return group(notice(warn, problems), card(el("div.bar", muted("These groups have an offset or an assignment in the topic. ", v.onlyPermitted("groups"))),
+	return group(notice(warn, problems), card(el("div.bar", muted("These groups have an offset or an assignment in the topic.")),
 		pagedTable(q, readers, []string{"Group.name", "Type", "State", "Members.num", "Partitions.num", "Lag in this topic.num"}, groupCells))), nil
 }
 

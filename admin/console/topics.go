@@ -33,7 +33,7 @@ func (v *viewer) topics(ctx context.Context, q query) (g.Node, error) {
 	tiered := slices.ContainsFunc(sized, func(t admin.TopicSize) bool { return t.RemoteBytes != nil })
 	at := slices.Index(columns, "Records/s.num")
 	return group(
-		title("Topics", pill(neutral, number(len(topics))), v.onlyPermitted("topics"), v.changeButton("/new-topic", "New topic")), notice(warn, usage.Problems),
+		title("Topics", pill(neutral, number(len(topics))), nil, v.changeButton("/new-topic", "New topic")), notice(warn, usage.Problems),
 		card(q.form(nil, q.search("Filter by name"), q.impairedOnly(), order.field(), submit("Apply")),
 			pagedTable(q, sized, insertIf(tiered, columns, at, "Remote.num"), func(t admin.TopicSize) []any {
 				return insertIf[any](tiered, topicCells(t, rates.ofTopic(t.Name, t.Partitions)), at, remoteSize(t))
@@ -168,6 +168,9 @@ func (v *viewer) topicPartitions(ctx context.Context, q query, t *admin.Topic) g
 	configs := g.Map(t.Configs, func(e admin.ConfigEntry) g.Node {
 		return el("code", breakable(e.Name), g.Iff(e.Value != nil, func() g.Node { return breakable("=" + clip(*e.Value)) }))
 	})
+	if len(configs)+len(effective) == 0 {
+		configs = group("Unknown")
+	}
 	columns := []string{"Partition", "State", "Leader", "Replicas", "ISR", "Start offset.num", "High watermark.num", "Size.num", "Records/s.num", ".links"}
 	tiered, remote, at := total.RemoteBytes != nil, usage.RemoteBytes(), slices.Index(columns, "Records/s.num")
 	columns = insertIf(tiered, columns, at, "Remote.num")

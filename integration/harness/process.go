@@ -21,6 +21,9 @@ import (
 type Process struct {
 	// In is its standard input.
 	In io.WriteCloser
+	// Stderr is the path of a file with its standard error.
+	Stderr string
+	PID    int
 
 	t    *testing.T
 	name string
@@ -44,7 +47,7 @@ func StartProcess(t *testing.T, name string, words []string, heard func(line str
 	out, err := cmd.StdoutPipe()
 	check.NoError(t, err)
 	check.NoError(t, cmd.Start())
-	p := &Process{In: in, t: t, name: name, cmd: cmd, done: make(chan struct{})}
+	p := &Process{In: in, Stderr: log.Name(), PID: cmd.Process.Pid, t: t, name: name, cmd: cmd, done: make(chan struct{})}
 	go func() {
 		defer close(p.done)
 		for lines := bufio.NewReader(out); ; {

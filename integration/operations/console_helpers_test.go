@@ -15,6 +15,7 @@ import (
 type site struct {
 	*harness.World
 	*pagetest.Site
+	process *harness.Process
 }
 
 // startSite runs a command that prints a console's address.
@@ -22,13 +23,13 @@ func startSite(w *harness.World, args ...string) *site {
 	w.T.Helper()
 	var url atomic.Pointer[string]
 	p := harness.StartProcess(w.T, "console", append([]string{harness.Binary(w.T)}, args...), func(line string) {
-		if _, address, ok := strings.Cut(line, " is at http://"); ok {
-			url.Store(new("http://" + strings.TrimSpace(address)))
+		if _, address, ok := strings.Cut(line, " is at "); ok {
+			url.Store(new(strings.TrimSpace(address)))
 		}
 	})
 	w.T.Cleanup(func() { p.Terminate(time.Minute) })
 	w.Await("the console's address", func() bool { return url.Load() != nil })
-	return &site{w, pagetest.New(w.T, *url.Load())}
+	return &site{w, pagetest.New(w.T, *url.Load()), p}
 }
 
 func startConsole(w *harness.World, flags ...string) *site {

@@ -5,6 +5,7 @@ import (
 	"html"
 	"io"
 	"net/http"
+	"net/http/cookiejar"
 	"net/url"
 	"regexp"
 	"strings"
@@ -19,8 +20,7 @@ const (
 )
 
 var (
-	client = &http.Client{Timeout: patience}
-	tags   = regexp.MustCompile(`<[^>]*>`)
+	tags = regexp.MustCompile(`<[^>]*>`)
 	// withinWords matches the tags that let names break and that colour JSON.
 	withinWords = regexp.MustCompile(`<wbr>|</?i\b[^>]*>`)
 	hiddenField = regexp.MustCompile(`type="hidden" name="(\w+)" value="([^"]*)"`)
@@ -41,19 +41,29 @@ func HiddenFields(page string) url.Values {
 	return form
 }
 
-// Site is a running console.
+// Site is a running console, as one browser sees it.
 type Site struct {
-	URL string
-	t   *testing.T
+	URL    string
+	Client *http.Client
+	t      *testing.T
 }
 
-// New returns the console at a URL without a path.
-func New(t *testing.T, url string) *Site { return &Site{URL: url, t: t} }
+// New returns the console at a URL without a final slash.
+func New(t *testing.T, url string) *Site {
+	cookies, _ := cookiejar.New(nil) // it cannot fail
+	return &Site{URL: url, Client: &http.Client{Timeout: patience, Jar: cookies}, t: t}
+}
+
+// LogIn sends the login form, and checks the next page as Shows does.
+func (s *Site) LogIn(user, password string, status int, texts ...string) string {
+	s.t.Helper()
+	return s.Post("/login", "", url.Values{"user": {user}, "password": {password}}.Encode(), status, texts...)
+}
 
 // Get returns a page without checking it.
 func (s *Site) Get(path string) (status int, page string) {
 	s.t.Helper()
-	return s.read(client.Get(s.URL + path))
+	return s.read(s.Client.Get(s.URL + path))
 }
 
 // Shows checks a page's status and text, and returns the page. A text that starts with ! must be absent.
@@ -68,7 +78,7 @@ func (s *Site) Shows(path string, status int, texts ...string) string {
 func (s *Site) Post(path, page, fields string, status int, texts ...string) string {
 	s.t.Helper()
 	form := strings.NewReader(HiddenFields(page).Encode() + "&" + fields)
-	got, next := s.read(client.Post(s.URL+path, "application/x-www-form-urlencoded", form))
+	got, next := s.read(s.Client.Post(s.URL+path, "application/x-www-form-urlencoded", form))
 	s.check(path+" with "+fields, next, got, status, texts)
 	return next
 }

@@ -1,10 +1,14 @@
 package nodecmd
 
 import (
+	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/security/certs/certstest"
 )
 
 func TestTheConsoleIsToldWhichPortsTheNodeUses(t *testing.T) {
@@ -24,4 +28,46 @@ func TestTheConsoleIsToldWhichPortsTheNodeUses(t *testing.T) {
 			t.Errorf("%s: %v", address, err)
 		}
 	}
+}
+
+func TestConsoleRefusesWhatALoginCannotHonour(t *testing.T) {
+	for args, want := range map[string]string{
+		"--login --listen :0":                          "a login needs TLS",
+		"--login --listen :0 --allow-remote":           "a login needs TLS",
+		"--login --username admin":                     "remove --username",
+		"--login --security-protocol SSL":              "a login needs SASL_SSL",
+		"--login --sasl-mechanism GSSAPI":              "sasl.mechanism is GSSAPI",
+		"--login --remote-dir .":                       "does not read the bucket",
+		"--login --trusted-proxy nginx":                "neither an IP address",
+		"--login --tls-ca absent.pem":                  "absent.pem",
+		"--login --https-cert absent.crt":              "both --https-cert and --https-key",
+		"--https-cert absent.crt --https-key none.key": "absent.crt",
+		"--trusted-proxy 127.0.0.1":                    "needs --login",
+	} {
+		cmd := NewConsole()
+		cmd.SilenceErrors, cmd.SilenceUsage = true, true
+		cmd.SetArgs(strings.Fields("-b localhost:1 " + args))
+		if err := cmd.ExecuteContext(t.Context()); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", args, err, want)
+		}
+	}
+}
+
+func TestConsoleFollowsARenewedCertificate(t *testing.T) {
+	dir, ca := t.TempDir(), certstest.NewCA(t, "ca")
+	old, renewed := ca.Issue(t, "old"), ca.Issue(t, "renewed")
+	k := &renewedKeyPair{certFile: filepath.Join(dir, "tls.crt"), keyFile: filepath.Join(dir, "tls.key")}
+	synctest.Test(t, func(t *testing.T) {
+		for _, step := range []struct {
+			cert, key *certstest.Identity
+			want      string
+		}{{old, old, "old"}, {renewed, old, "old"}, {renewed, renewed, "renewed"}} {
+			certstest.WriteFile(t, k.certFile, step.cert.ChainPEM())
+			certstest.WriteFile(t, k.keyFile, step.key.KeyPEM(t))
+			time.Sleep(keyPairInterval)
+			if pair, err := k.current(nil); err != nil || pair.Leaf.Subject.CommonName != step.want {
+				t.Errorf("the certificate is not the %s one: %v", step.want, err)
+			}
+		}
+	})
 }

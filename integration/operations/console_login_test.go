@@ -1,0 +1,255 @@
+//go:build integration
+
+package operations
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"net/url"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/checkout"
+	"github.com/klamm/klamm/internal/base/pagetest"
+)
+
+// startTwoUsers gives alice everything, and bob only what begins with shop. All that bob must not see has
+// payroll in it, except her name.
+func startTwoUsers(t *testing.T, settings ...string) (*team, *site) {
+	tm := startTeam(t, 1, settings...)
+	tm.run("acl add User:alice all cluster topic:* group:* transactional-id:*")
+	tm.run("acl add User:bob read,create topic:shop group:shop --prefixed")
+	for _, name := range []string{"payroll", "shop"} {
+		tm.CreateOn(name, []int32{1})
+		tm.Produce(name, name+"-record", name+"-record")
+		tm.Commit(name+"-readers", name, 1)
+	}
+	tm.Commit("payroll-readers", "shop", 0)
+	tm.Commit("shop-readers", "payroll", 0)
+	producer := tm.NewClient(kgo.TransactionalID("payroll-writer"), kgo.TransactionTimeout(10*time.Minute))
+	check.NoError(t, producer.BeginTransaction())
+	check.NoError(t, producer.ProduceSync(tm.Within(), &kgo.Record{Topic: "payroll"}, &kgo.Record{Topic: "shop"}).FirstErr())
+	return tm, tm.startBehindNginx(testPace + " --allow-changes --cluster-name production")
+}
+
+// everyPage returns each route of the console, in each of its views, for a topic and its group.
+func everyPage(t *testing.T, topic, change string) (pages []string) {
+	source := string(check.ReadFile(t, checkout.Path(t, "admin", "console", "routes.go")))
+	routes := regexp.MustCompile(`(?m)(?:^\t\t|Path = )"(/[a-z-]*)"`).FindAllStringSubmatch(source, -1)
+	if len(routes) < 26 {
+		t.Fatalf("only these routes were found: %v", routes)
+	}
+	views := map[string]string{"/topic": "groups producers configs acls", "/group": "members rebalances", "/broker": "configs", "/state": "settings"}
+	for _, route := range routes {
+		query := url.Values{"name": {topic}, "id": {topic + "-readers"}, "partition": {"0"}, "offset": {"0"}, "part": {"value"}, "change": {change}}
+		if route[1] == "/broker" {
+			query.Set("id", "1")
+		}
+		for _, view := range append(strings.Fields(views[route[1]]), "") {
+			query.Set("view", view)
+			pages = append(pages, route[1]+"?"+query.Encode())
+		}
+	}
+	return pages
+}
+
+func TestNoRouteShowsAnotherUsersData(t *testing.T) {
+	t.Parallel()
+	auditLog := filepath.Join(t.TempDir(), "audit.log")
+	tm, s := startTwoUsers(t, "klamm.audit.log="+auditLog)
+	alice, bob, stranger := tm.logIn(s, "alice"), tm.logIn(s, "bob"), tm.visit(s)
+	alice.AwaitText("/", "payroll-readers Empty")
+	bob.AwaitText("/", "shop-readers Empty 2")
+	proposed := alice.Post("/send", alice.Shows("/send?name=shop", http.StatusOK), "value=payroll-record", http.StatusOK, "payroll-record")
+	change := pagetest.HiddenFields(proposed).Get("change")
+
+	// A page may repeat the names in its own URL.
+	for topic, secrets := range map[string][]string{
+		"shop":    {"payroll", "alice"},
+		"payroll": {"payroll-record", "payroll-writer", "payroll-0", "alice", "Retained offsets", "Coordinator"},
+	} {
+		var ofAlice strings.Builder
+		for _, path := range everyPage(t, topic, change) {
+			ofAlice.WriteString(alice.Shows(path, http.StatusOK)) // it fills whatever is cached
+			stranger.Shows(path, http.StatusOK, "Use your Kafka user name", "!production", "!shop", "!payroll")
+			status, page := bob.Get(path)
+			text := pagetest.Text(page)
+			if slices.ContainsFunc(secrets, func(secret string) bool { return strings.Contains(page+text, secret) }) {
+				t.Errorf("%s shows bob one of %q: %s", path, secrets, text)
+			}
+			if status >= http.StatusInternalServerError || status == http.StatusForbidden && !strings.Contains(text, " needs ") {
+				t.Errorf("%s names no missing permission: status %d: %s", path, status, text)
+			}
+			if strings.Count(page, `="/`) != strings.Count(page, `="/kafka/`) {
+				t.Errorf("%s has a link outside the prefix: %s", path, page)
+			}
+		}
+		check.Contains(t, ofAlice.String(), secrets...)
+	}
+	bob.Shows("/topic?name=shop", http.StatusOK, "Retained offsets 3", "needs DescribeConfigs on the topic", "the user bob needs Describe on the cluster",
+		"Configs set on the topic Unknown")
+	bob.Shows("/", http.StatusOK, "Backup –", "on which you have Describe")
+
+	form := bob.Shows("/new-topic", http.StatusOK)
+	bob.Post("/confirm", proposed, "", http.StatusForbidden, "Nothing was changed")
+	bob.Post("/confirm", form, "change="+change, http.StatusGone)
+	stranger.Post("/confirm", proposed, "", http.StatusForbidden, "Nothing was changed")
+	bob.Post("/new-topic", form, "name=other", http.StatusUnprocessableEntity, "the user bob needs Create")
+	bob.Post("/confirm", bob.Post("/send", form, "name=shop&value=a", http.StatusOK), "", http.StatusForbidden, "the user bob needs Write")
+	bob.Post("/confirm", bob.Post("/new-topic", form, "name=shop-returns", http.StatusOK), "", http.StatusOK, "Done")
+	bob.Post("/confirm", bob.Post("/reset", form, "id=shop-readers&to=start", http.StatusOK), "", http.StatusOK, "Done")
+	tm.Await("bob's change in the audit log", func() bool {
+		return regexp.MustCompile(`"change".*"User:bob".*shop-returns`).Match(check.ReadFile(t, auditLog))
+	})
+	alice.Post("/confirm", proposed, "", http.StatusOK, "Done")
+}
+
+func TestTwoUsersWorkAtOnceInChromium(t *testing.T) {
+	harness.Soak(t)
+	t.Parallel()
+	tm, s := startTwoUsers(t)
+	logIn := func(user string) *browser {
+		b := s.browse()
+		b.call("Security.setIgnoreCertificateErrors", params{"ignore": true}, new(struct{}))
+		b.open(s.URL + "/search?name=shop")
+		b.fill("user", user, "password", "wrong")
+		check.Contains(t, b.click("Log in"), "the password is wrong")
+		b.checkLayout("login")
+		b.fill("user", user, "password", harness.Password(user))
+		check.Contains(t, b.click("Log in"), "shop-record")
+		b.open(s.URL + "/topic?name=shop")
+		b.open(s.URL + "/group?id=shop-readers")
+		return b
+	}
+	alice, bob := logIn("alice"), logIn("bob")
+	alice.open(s.URL + "/send?name=shop")
+	alice.fill("value", "from the other desk")
+	alice.click("Review")
+	if text := bob.click("Topics"); strings.Contains(text, "payroll") || bob.evaluate("document.cookie") != "" {
+		t.Errorf("bob sees another's topic, or a script his cookie: %s", text)
+	}
+	check.Contains(t, alice.click("Send the record"), "Done")
+	check.Contains(t, bob.click("Records"), "from the other desk")
+	tm.Commit("shop-readers", "shop", 3)
+	for user, b := range map[string]*browser{"alice": alice, "bob": bob} {
+		for name, path := range map[string]string{"overview": "/", "topic": "/topic?name=shop", "group": "/group?id=shop-readers"} {
+			tm.Await("the two charts of "+path, func() bool {
+				b.open(s.URL + path)
+				return b.evaluate(`document.querySelectorAll(".chart").length`) == "2"
+			})
+			b.checkLayout(user + "-" + name)
+		}
+		for _, page := range []string{"Topics", "Groups", "Brokers", "Users"} {
+			b.click(page)
+			b.checkLayout(user + "-" + strings.ToLower(page))
+		}
+	}
+	bob.click("Log out")
+	check.Contains(t, bob.open(s.URL+"/topics"), "Use your Kafka user name")
+	check.Contains(t, alice.click("Topics"), "payroll")
+}
+
+func TestSessionsEndWithTheirCredential(t *testing.T) {
+	t.Parallel()
+	const ended = "Your session has ended"
+	tm := startTeam(t, 1)
+	// The console must not fall back on the credentials in its file.
+	s := tm.startWithCertificate(testPace + " --max-sessions 2 --command-config " + tm.security.CommandConfig("admin", harness.Password("admin")))
+	alice, bob := tm.logIn(s, "alice"), tm.logIn(s, "bob")
+	bob.Shows("/acls", http.StatusForbidden)
+	bob.Shows("/new-topic", http.StatusForbidden, "read-only")
+	tm.visit(s).LogIn("admin", harness.Password("admin"), http.StatusServiceUnavailable, "All sessions are in use")
+
+	const odd = ` S3cret" username="admin; ${env:HOME} \n {{ é }} `
+	tm.setPassword("alice", odd)
+	alice.AwaitText("/topics", ended)
+	bob.Shows("/topics", http.StatusOK, "bob Log out")
+	alice.LogIn("alice", odd, http.StatusOK, "alice Log out")
+	tm.run("user delete bob --yes")
+	bob.AwaitText("/topics", ended)
+
+	address, err := url.Parse(s.URL)
+	check.NoError(t, err)
+	cookies := alice.Client.Jar.Cookies(address)
+	bob.Client.Jar.SetCookies(address, cookies)
+	bob.Shows("/topics", http.StatusOK, "alice Log out")
+	alice.Post("/logout", "", "", http.StatusOK, "Use your Kafka user name", "!"+ended)
+	bob.Shows("/topics", http.StatusOK, ended)
+
+	for range 5 {
+		alice.LogIn("alice", harness.Password("alice"), http.StatusForbidden, "the password is wrong")
+	}
+	alice.LogIn("alice", odd, http.StatusTooManyRequests, "Try again in")
+	log := string(check.ReadFile(t, s.process.Stderr))
+	check.Contains(t, log, "are not used", "the credential was changed or deleted", "has refused a login")
+	if strings.Contains(fmt.Sprint(log, cookies), "S3cret") || strings.Contains(log, cookies[0].Value) {
+		t.Errorf("a secret is in the log or the cookie: %s%v", log, cookies)
+	}
+}
+
+func TestConsoleStartsBeforeItsCluster(t *testing.T) {
+	t.Parallel()
+	n := harness.Start(t)
+	w, health := n.World(), "localhost:"+harness.FreePort(t)
+	n.Kill()
+	waiting, shared := startConsole(w, "--wait", "--health-listen", health), startConsole(w, "--login")
+	harness.MustRun(t, "probe", health)
+	pagetest.New(t, "http://"+health).Shows("/topics", http.StatusNotFound)
+	shared.LogIn("alice", "any", http.StatusServiceUnavailable, "The cluster is not up")
+	n.Restart()
+	waiting.AwaitText("/", "Healthy")
+	shared.LogIn("alice", "any", http.StatusServiceUnavailable)
+	check.Contains(t, string(check.ReadFile(t, shared.process.Stderr)), "would accept every password")
+}
+
+func TestFiftyUsersOfALargeClusterFitInMemory(t *testing.T) {
+	harness.Soak(t)
+	const users, topics, partitions, groups, limit = 50, 1000, 10, 100, 256 << 20
+	tm := startTeam(t, 3)
+	tm.run("acl add User:* all cluster topic:* group:*")
+	adm := kadm.NewClient(tm.Client)
+	for group := range groups {
+		var offsets kadm.Offsets
+		for i := range topics / groups * partitions {
+			offsets.AddOffset(fmt.Sprintf("%s.%d.%d", longTopic, group, i/partitions), int32(i%partitions), 0, -1)
+		}
+		created, err := adm.CreateTopics(tm.Within(), partitions, 3, nil, offsets.TopicsSet().Topics()...)
+		check.NoError(t, cmp.Or(err, created.Error()))
+		tm.Await("a commit", func() bool { return adm.CommitAllOffsets(tm.Within(), fmt.Sprint(longGroup, group), offsets) == nil })
+	}
+	for i := range users {
+		tm.setPassword(fmt.Sprint("user-", i), harness.Password(fmt.Sprint("user-", i)))
+	}
+	tm.Produce(longTopic+".0.0", "record")
+	s := tm.startWithCertificate("--timeout 1m")
+	var visitors []*pagetest.Site
+	for i := range users {
+		visitors = append(visitors, tm.logIn(s, fmt.Sprint("user-", i)))
+	}
+	var browsing sync.WaitGroup
+	for i, visitor := range visitors {
+		browsing.Go(func() {
+			topic, group := fmt.Sprintf("name=%s.%d.0", longTopic, i), fmt.Sprint("id=", longGroup, i)
+			for _, path := range []string{"/topics?sort=rate", "/topic?" + topic, "/search?" + topic, "/groups", "/group?" + group, "/broker?id=1", "/timeline", "/"} {
+				visitor.Shows(path, http.StatusOK, "Log out")
+			}
+		})
+	}
+	browsing.Wait()
+	usage := check.UsageOf(t, s.process.PID)
+	t.Logf("the console's peak was %d MiB, and it has used %v of CPU time", usage.Peak>>20, usage.CPU)
+	if usage.Peak > limit {
+		t.Errorf("that is more than %d MiB", limit>>20)
+	}
+}
