@@ -85,7 +85,7 @@ func (h *Shares) fetch(ctx context.Context, req *server.Request) server.Answer {
 	} else if !body.IsRenewAck {
 		acquire = session.Fetch(h.fetchRequest(req, deadline))
 	}
-	listener := req.Conn.Listener
+	listener, counter := req.Conn.Listener, req.ErrorCounter()
 	return server.Answer{Wait: func(ctx context.Context) server.Answer {
 		var resp shareFetchResponse
 		for _, a := range pending {
@@ -95,6 +95,7 @@ func (h *Shares) fetch(ctx context.Context, req *server.Request) server.Answer {
 		for _, fetched := range acquire(ctx) {
 			resp.partition(fetched.Partition).Fetched = fetched
 		}
+		resp.countErrors(counter)
 		return server.Answer{Parts: resp.encode(session.LockDuration(), h.Image(), listener)}
 	}}
 }

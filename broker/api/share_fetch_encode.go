@@ -37,6 +37,15 @@ func (r *shareFetchResponse) partition(id sharestate.Partition) *shareFetchParti
 	return p
 }
 
+// countErrors counts the top-level code and those of the partitions. As in Kafka, the codes of
+// acknowledgements do not count.
+func (r *shareFetchResponse) countErrors(counter server.ErrorCounter) {
+	counter.Add(protocol.None, 1)
+	for _, p := range r.partitions {
+		counter.Add(protocol.CodeOf(p.Err), 1)
+	}
+}
+
 // encode writes the body in pieces, so that the records go from file to socket. Versions 1 and
 // 2 have the same flexible layout:
 //

@@ -4,7 +4,6 @@ import (
 	"github.com/prometheus/procfs"
 
 	"github.com/klamm/klamm/internal/node/host"
-	"github.com/klamm/klamm/protocol/server"
 	"github.com/klamm/klamm/telemetry"
 )
 
@@ -14,16 +13,8 @@ var (
 	diskWritten     = host.Gauge("kafka_server_kafkaserver_linux_disk_write_bytes", "Bytes that the process has sent to disks.")
 )
 
-// registerIO registers the metrics of requests, connections and disks.
+// registerIO registers the metrics of connections and disks.
 func (n *node) registerIO(m *telemetry.Metrics) {
-	m.Histograms("klamm_request_duration_seconds", "Time from a complete request until its response can be written.",
-		server.LatencyBounds(), func(emit telemetry.EmitHistogram) {
-			for kind, latencies := range n.latencies {
-				for l := range latencies.All() {
-					emit(l.Counts, l.Seconds, "role", kind.String(), "request", l.Request)
-				}
-			}
-		})
 	m.Collect(func(emit telemetry.Emit) {
 		for _, connections := range n.connections {
 			for listener, open := range connections.ByListener() {

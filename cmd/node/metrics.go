@@ -74,6 +74,7 @@ func (n *node) registerMetrics(ready *readiness) {
 	m.Gauge("klamm_ready", "1 if /readyz reports the node as ready, and otherwise 0.", func() float64 { return host.OneIf(ready.check() == nil) })
 	m.Collect(n.EmitVolume, host.ProblemCount, host.DirSize, host.DirFree)
 	n.authorization.register(m)
+	n.registerRequests(m)
 	n.registerIO(m)
 	registerSecurity(m, n.Security)
 }

@@ -98,6 +98,10 @@ func TestMetricsAreKafkas(t *testing.T) {
 	for _, name := range []string{"copylagbytes", "copylagsegments", "logsizebytes", "logmetadatacount", "copybytes_total", "fetchbytes_total"} {
 		elsewhere = append(elsewhere, "kafka_server_brokertopicmetrics_remote"+name)
 	}
+	// Beans of kafka.network:type=RequestMetrics.
+	for _, name := range []string{"requests_total", "errors_total", "requestqueuetimems", "localtimems", "remotetimems", "totaltimems"} {
+		elsewhere = append(elsewhere, "kafka_network_requestmetrics_"+name)
+	}
 	// Gauges that a broker has only on Linux.
 	elsewhere = append(elsewhere, "kafka_server_kafkaserver_linux_disk_read_bytes", "kafka_server_kafkaserver_linux_disk_write_bytes")
 	// Attributes of kafka.server:type=raft-metrics and raft-channel-metrics, as Strimzi names them.

@@ -31,6 +31,7 @@ func (h *handlers) envelope(ctx context.Context, outer *server.Request) server.A
 		if a.Response == nil {
 			return server.Answer{Response: envelopeResponse(nil, protocol.ErrNotController)}
 		}
+		outer.CountForwarded(req, a.Response)
 		a.Response.SetVersion(req.Version)
 		data := protocol.AppendResponseHeader(nil, req.Key, req.Version, req.CorrelationID)
 		return server.Answer{Response: envelopeResponse(a.Response.AppendTo(data), nil)}

@@ -34,6 +34,8 @@ type Request struct {
 	Forwarded bool
 	// Permissions are what the client may do. An API's Rule sets them; nil permits everything.
 	Permissions Permissions
+
+	stats *apiStats // nil if the request is not counted
 }
 
 // Handler does the ordered part of a request and says how it is answered. It

@@ -50,7 +50,7 @@ type Config struct {
 	// on its structure, its array entries and its response follow from it; a request
 	// beyond them closes its connection. Default 1 GiB.
 	MaxRequestMemory int64
-	// Latencies, if set, records how long requests take.
+	// Latencies, if set, counts requests and their error codes, and records how long they take.
 	Latencies *Latencies
 
 	// Security is the listener's TLS and SASL.

@@ -53,6 +53,7 @@ func (c *Conn) dispatch(ctx context.Context, cancel context.CancelFunc, f *frame
 		}
 		f.waiting()
 		p.version = 0
+		p.measured.stats = c.server.cfg.Latencies.countRequest(c, p.key, p.version)
 		p.answer = tooNewAPIVersions(api)
 		return c.answer(ctx, cancel, &p)
 	}
@@ -63,6 +64,7 @@ func (c *Conn) dispatch(ctx context.Context, cancel context.CancelFunc, f *frame
 	if p.memory, err = c.decode(ctx, req, body); err != nil {
 		return err
 	}
+	req.stats = c.server.cfg.Latencies.countRequest(c, slotOf(req), req.Version)
 	if c.server.cfg.Authorize != nil {
 		if err := c.server.cfg.Authorize(ctx, req); err != nil {
 			p.release()
@@ -73,8 +75,10 @@ func (c *Conn) dispatch(ctx context.Context, cancel context.CancelFunc, f *frame
 		p.release()
 		return err
 	}
-	p.received, p.latency = now, c.server.cfg.Latencies.histogramOf(req)
+	p.measured = measurement{stats: req.stats, received: now}
+	p.measured.started = p.measured.elapsed()
 	p.answer = c.handle(ctx, api, req)
+	p.measured.handled, p.measured.waits = p.measured.elapsed(), p.answer.Wait != nil
 	// From here on the request waits for its client or for an event.
 	f.waiting()
 	p.memory.waiting()

@@ -3,12 +3,14 @@ package server
 import (
 	"iter"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/server/internal/quantile"
 )
 
 // latencyBounds are the inclusive upper bounds of the histogram's buckets.
@@ -26,15 +28,31 @@ func LatencyBounds() []time.Duration { return slices.Clone(latencyBounds[:]) }
 const (
 	// latencyShards spreads connections over counters, so that cores rarely share a cache line.
 	latencyShards = 8
-	// followerFetch is the slot of a replica's Fetch. The other slots are API keys.
-	followerFetch = kmsg.MaxKey + 1
 )
 
-// Latencies holds a histogram per API of the time from a complete request until its
-// response can be written. Recording takes no lock and allocates nothing. Servers may
-// share one. The zero value is ready to use.
+// A slot identifies a kind of request. It is the API's key, except for fetches.
+const (
+	consumerFetch = int16(kmsg.Fetch)
+	followerFetch = kmsg.MaxKey + 1
+	anyFetch      = kmsg.MaxKey + 2 // only read, as the sum of the other two
+)
+
+// Latencies holds the statistics of each API: its requests, their error codes, and the time from
+// a complete request until its response can be written. Recording takes no lock, and allocates
+// only for an API's first request in a shard. Servers may share one. The zero value is ready to use.
 type Latencies struct {
-	shards [latencyShards][followerFetch + 1]histogram
+	shards [latencyShards][followerFetch + 1]atomic.Pointer[apiStats]
+
+	mu      sync.Mutex // a leaf, which only readers take
+	windows [len(timedSlots)][phases]quantile.Window
+}
+
+// apiStats holds the counters of one slot in one shard.
+type apiStats struct {
+	phases   *[phases]quantile.Histogram // nil unless the slot is in timedSlots
+	latency  histogram
+	versions [countedVersions]atomic.Uint64
+	codes    [countedCodes]atomic.Uint64 // indexed by the error code plus 1
 }
 
 type histogram struct {
@@ -43,16 +61,46 @@ type histogram struct {
 	micros atomic.Uint64
 }
 
-// histogramOf returns the histogram for a request, or nil if l is nil.
-func (l *Latencies) histogramOf(req *Request) *histogram {
+// countRequest counts a request, and returns the counters for its response. It returns nil if l is nil.
+func (l *Latencies) countRequest(c *Conn, slot, version int16) *apiStats {
 	if l == nil {
 		return nil
 	}
-	slot := req.Key
-	if fetch, ok := req.Body.(*kmsg.FetchRequest); ok && replicaID(fetch) >= 0 {
-		slot = followerFetch
+	entry := &l.shards[c.ID%latencyShards][slot]
+	if entry.Load() == nil {
+		s := new(apiStats)
+		if slices.Contains(timedSlots[:], slot) {
+			s.phases = new([phases]quantile.Histogram)
+		}
+		entry.CompareAndSwap(nil, s)
 	}
-	return &l.shards[req.Conn.ID%latencyShards][slot]
+	s := entry.Load()
+	s.versions[min(version, countedVersions-1)].Add(1)
+	return s
+}
+
+// statsOf yields the counters of a slot in the shards that have any.
+func (l *Latencies) statsOf(slot int16) iter.Seq[*apiStats] {
+	return func(yield func(*apiStats) bool) {
+		slots := []int16{slot}
+		if slot == anyFetch {
+			slots = []int16{consumerFetch, followerFetch}
+		}
+		for i := range l.shards {
+			for _, slot := range slots {
+				if s := l.shards[i][slot].Load(); s != nil && !yield(s) {
+					return
+				}
+			}
+		}
+	}
+}
+
+func slotOf(req *Request) int16 {
+	if fetch, ok := req.Body.(*kmsg.FetchRequest); ok && replicaID(fetch) >= 0 {
+		return followerFetch
+	}
+	return req.Key
 }
 
 func replicaID(fetch *kmsg.FetchRequest) int32 {
@@ -83,12 +131,9 @@ func (l *Latencies) All() iter.Seq[Latency] {
 	return func(yield func(Latency) bool) {
 		for slot := range int16(followerFetch + 1) {
 			sum := Latency{Counts: make([]uint64, len(latencyBounds)+1)}
-			for i := range l.shards {
-				h := &l.shards[i][slot]
-				for bucket := range h.counts {
-					sum.Counts[bucket] += h.counts[bucket].Load()
-				}
-				sum.Seconds += float64(h.micros.Load()) / 1e6
+			for s := range l.statsOf(slot) {
+				addCounts(sum.Counts, s.latency.counts[:])
+				sum.Seconds += float64(s.latency.micros.Load()) / 1e6
 			}
 			if sum.Request = requestName(slot); slices.Max(sum.Counts) > 0 && !yield(sum) {
 				return
@@ -101,7 +146,9 @@ func requestName(slot int16) string {
 	switch slot {
 	case followerFetch:
 		return "FetchFollower"
-	case kmsg.Fetch.Int16():
+	case anyFetch:
+		return "Fetch"
+	case consumerFetch:
 		return "FetchConsumer"
 	}
 	info, _ := protocol.API(slot)

@@ -31,8 +31,7 @@ type pending struct {
 	answer        Answer
 	memory        *lease        // of Memory.handle
 	turn          chan struct{} // the semaphore that a listing holds
-	received      time.Time
-	latency       *histogram // nil if latencies are not recorded
+	measured      measurement
 }
 
 func (p *pending) release() {
@@ -107,10 +106,8 @@ func (c *Conn) write(ctx context.Context, p *pending) error {
 // them are written unless they are small.
 func (c *Conn) add(ctx context.Context, p *pending) error {
 	defer p.release()
-	if p.latency != nil {
-		p.latency.observe(time.Since(p.received))
-	}
 	a := &p.answer
+	p.measured.finish(a, p.version)
 	switch {
 	case a.Close != nil:
 		return a.Close

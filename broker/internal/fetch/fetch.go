@@ -91,6 +91,7 @@ type fetchRun struct {
 	connection
 	// permissions are nil if the client may read every topic.
 	permissions server.Permissions
+	errors      server.ErrorCounter
 	received    time.Time
 	deadline    time.Time
 	minBytes    int
@@ -198,6 +199,7 @@ func (h *Handler) newRun(body *kmsg.FetchRequest, req *server.Request) *fetchRun
 		version:       body.Version,
 		connection:    connection{req.Conn.Listener, req.Conn.ID},
 		permissions:   req.Permissions,
+		errors:        req.ErrorCounter(),
 		received:      req.Received,
 		maxBytes:      int(min(body.MaxBytes, h.cfg.MaxBytes)),
 		byID:          body.Version >= 13,

@@ -40,6 +40,7 @@ func (run *fetchRun) encode(session int32) []server.Part {
 	w := newEncoder(run.version, size, regions)
 	w.header(protocol.None, session, topics)
 	var leaders Leaders
+	succeeded := 1 // the top-level code
 	for i := range run.items {
 		it := &run.items[i]
 		if it.unchanged {
@@ -50,7 +51,13 @@ func (run *fetchRun) encode(session int32) []server.Part {
 		}
 		run.count(it)
 		run.encodeItem(w, it, &leaders)
+		if it.err != nil {
+			run.errors.Add(run.code(it.err), 1)
+		} else {
+			succeeded++
+		}
 	}
+	run.errors.Add(protocol.None, succeeded)
 	w.trailer(leaders.Endpoints)
 	return w.Finish()
 }
