@@ -52,6 +52,7 @@ func runSuite(args []string) error {
 	fs.StringVar(&s.release, "release", "bfd54c24", "also run klamm at this `commit`; empty for none")
 	fs.StringVar(&s.page, "page", "", "replace the table of each group that runs in full in this Markdown `file`, and the chart beside it")
 	fs.StringVar(&s.json, "json", "", "write every figure to this file")
+	fs.BoolVar(&s.servers.metrics, "metrics", false, "give klamm a metrics listener, without which it does not measure requests")
 	pattern := fs.String("only", "", "run only the cases whose name or group matches this `regexp`")
 	if err := parse(fs, args); err != nil {
 		return err

@@ -51,6 +51,7 @@ type setup struct {
 // servers are those of the current setup.
 type servers struct {
 	running targetList // in the order in which they take turns
+	metrics bool       // every klamm node gets a metrics listener
 
 	mu     sync.Mutex // an interrupt closes them from another goroutine
 	stops  []func() error
@@ -162,6 +163,9 @@ func (s *servers) launchLocked(dir string, c contender, of *setup) (*target, err
 		tg.heap = controllerHeap
 	}
 	args := []string{tg.environment(), "LOCAL_CLUSTER_ID=" + of.clusterID, tg.launcher(), "start", tg.dir, strconv.Itoa(of.nodes), strconv.Itoa(port), "log.segment.delete.delay.ms=100"}
+	if s.metrics && c.name != "kafka" {
+		args = append(args, "klamm.metrics.listener=127.0.0.1:0")
+	}
 	args = append(args, of.settings...)
 	if tg.suspendable = of.suspend && c.name == "kafka"; tg.suspendable {
 		args = append(args, patientKafka...)
