@@ -35,6 +35,7 @@ func TestDashboardHasDataAndHealthyClusterNoAlerts(t *testing.T) {
 	w := withGroup(t, backupTo(t.TempDir())...)
 	p := w.startPrometheus()
 	w.Consume("orders", 1)
+	w.createInvalidTopics()
 	for _, query := range w.dashboardQueries() {
 		w.Await("data for "+query, func() bool {
 			if strings.Contains(query, "Produce") {
@@ -59,8 +60,8 @@ const seriesFile = "testdata/monitoring/series.yaml"
 // Series that vanish or begin late take hours to cause, so promtool simulates them.
 func TestAlertsFireOnSimulatedSeries(t *testing.T) {
 	t.Parallel()
-	promtool := harness.Need(t, "promtool", "apt-get install --no-install-recommends prometheus")
-	if out, err := check.Command(t, promtool, "test", "rules", seriesFile).CombinedOutput(); err != nil {
+	promtool := harness.Need(t, "promtool", installPrometheus)
+	if out, err := check.Command(t, promtool, "test", "rules", seriesFile, "testdata/monitoring/names.yaml").CombinedOutput(); err != nil {
 		t.Errorf("promtool: %v\n%s", err, out)
 	}
 }

@@ -21,6 +21,8 @@ import (
 const (
 	rulesFile     = "../../deploy/monitoring/alerts.yaml"
 	dashboardFile = "../../deploy/monitoring/dashboard.json"
+
+	installPrometheus = "apt-get install --no-install-recommends prometheus"
 )
 
 // prometheus is a server that scrapes a world and evaluates the alert rules.
@@ -33,25 +35,29 @@ type prometheus struct {
 // startPrometheus loads the rules without their "for" clauses, so that they fire at once.
 func (w *monitored) startPrometheus() *prometheus {
 	w.T.Helper()
-	const install = "apt-get install --no-install-recommends prometheus"
-	if out, err := check.Command(w.T, harness.Need(w.T, "promtool", install), "check", "rules", rulesFile).CombinedOutput(); err != nil {
+	if out, err := check.Command(w.T, harness.Need(w.T, "promtool", installPrometheus), "check", "rules", rulesFile).CombinedOutput(); err != nil {
 		w.T.Fatalf("promtool: %v\n%s", err, out)
 	}
 	rules := check.ReadFile(w.T, rulesFile)
-	p := &prometheus{w: w, address: "localhost:" + harness.FreePort(w.T), unfired: make(map[string]bool)}
+	dir := w.T.TempDir()
+	check.WriteFile(w.T, filepath.Join(dir, "alerts.yaml"), regexp.MustCompile(`(?m)^ +for: .*\n`).ReplaceAll(rules, nil))
+	p := w.runPrometheus(dir, fmt.Sprintf(`
+rule_files: [alerts.yaml]
+scrape_configs: [{job_name: klamm, static_configs: [{targets: ["%s"]}]}]
+`, strings.Join(slices.Collect(maps.Values(w.listeners)), `", "`)))
 	for _, match := range regexp.MustCompile(`alert: (\w+)`).FindAllSubmatch(rules, -1) {
 		p.unfired[string(match[1])] = true
 	}
-	dir := w.T.TempDir()
-	config := fmt.Sprintf(`
-global: {scrape_interval: 250ms, evaluation_interval: 250ms}
-rule_files: [alerts.yaml]
-scrape_configs: [{job_name: klamm, static_configs: [{targets: ["%s"]}]}]
-`, strings.Join(slices.Collect(maps.Values(w.listeners)), `", "`))
-	check.WriteFile(w.T, filepath.Join(dir, "alerts.yaml"), regexp.MustCompile(`(?m)^ +for: .*\n`).ReplaceAll(rules, nil))
-	check.WriteFile(w.T, filepath.Join(dir, "prometheus.yaml"), config)
+	return p
+}
+
+// runPrometheus starts a server with short intervals, and waits until it is ready.
+func (w *monitored) runPrometheus(dir, config string) *prometheus {
+	w.T.Helper()
+	p := &prometheus{w: w, address: "localhost:" + harness.FreePort(w.T), unfired: make(map[string]bool)}
+	check.WriteFile(w.T, filepath.Join(dir, "prometheus.yaml"), "global: {scrape_interval: 250ms, evaluation_interval: 250ms}\n"+config)
 	harness.StartProcess(w.T, "Prometheus", []string{
-		harness.Need(w.T, "prometheus", install), "--config.file", filepath.Join(dir, "prometheus.yaml"), "--storage.tsdb.path", filepath.Join(dir, "data"),
+		harness.Need(w.T, "prometheus", installPrometheus), "--config.file", filepath.Join(dir, "prometheus.yaml"), "--storage.tsdb.path", filepath.Join(dir, "data"),
 		"--web.listen-address", p.address, "--scrape.discovery-reload-interval", "100ms",
 	}, func(string) {})
 	w.Await("Prometheus", func() bool {
