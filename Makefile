@@ -164,6 +164,12 @@ ON_STORES := backup tiering
 $(addprefix soak-,$(filter-out containers distance power $(ON_STORES),$(FEATURES))): soak-%: build
 	$(SOAK) -parallel 3 -skip '$(QUIET)' ./integration/$*
 
+# Without -v, go test would not report these skipped tests.
+soak-install: report-missing-topicctl
+.PHONY: report-missing-topicctl
+report-missing-topicctl:
+	@command -v topicctl >/dev/null || echo '== topicctl is not on the PATH, so the TestTopicctl tests are skipped'
+
 soak-containers: build
 	@programs=$$(scripts/programs docker-compose) && PATH="$$PATH:$$programs" $(SOAK) -v -parallel 3 ./integration/containers
 
