@@ -170,6 +170,37 @@ balancer:
   # A regular expression. Topics whose whole names match are never moved.
   excludeTopics: ""
 
+# The web console (docs/reference/helm.md#the-console). These values restart no node.
+console:
+  # With sasl.enabled, each user logs in with their own password. The console listens on localhost,
+  # for kubectl port-forward, unless one of the next three values gives it a Service.
+  enabled: false
+  # A Secret with the console's own tls.crt and tls.key.
+  tlsSecretName: ""
+  # IP addresses or networks of the proxies that serve HTTPS, such as an ingress controller's pods.
+  trustedProxies: []
+  # Without sasl, anyone who reaches the Service can read the cluster, so that needs this value.
+  allowAnonymous: false
+  # Host names in the console's URL, besides those of its Service.
+  hosts: []
+  # The path under which a proxy serves the console, such as /kafka.
+  pathPrefix: ""
+  # Let users create topics, send records and reset offsets.
+  allowChanges: false
+  # Peers as in a NetworkPolicy's "from". If there are any, a policy admits only them.
+  allowFrom: []
+  # Further flags of klamm console, such as --schema-registry=URL.
+  extraArgs: []
+  # 50 users of a cluster with 10,000 partitions fit in 256 MiB. The console admits 100 sessions.
+  resources:
+    requests: {cpu: 50m, memory: 256Mi}
+    limits: {memory: 512Mi}
+  nodeSelector: {}
+  tolerations: []
+  podLabels: {}
+  podAnnotations: {}
+  serviceAnnotations: {}
+
 # Objects for the Prometheus Operator.
 monitoring:
   podMonitor: false

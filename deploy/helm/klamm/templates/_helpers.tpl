@@ -12,7 +12,7 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- define "klamm.podLabels" -}}
 {{- range $key, $value := . }}
 {{- if has $key (list "app.kubernetes.io/name" "app.kubernetes.io/instance" "app.kubernetes.io/component" "klamm/broker") }}
-{{- fail (printf "the chart selects pods by the label %s; remove it from podLabels and rollout.podLabels" $key) }}
+{{- fail (printf "the chart selects pods by the label %s; remove it from podLabels, rollout.podLabels and console.podLabels" $key) }}
 {{- end }}
 {{ quote $key }}: {{ quote $value }}
 {{- end }}
@@ -50,9 +50,10 @@ quorum={{ .Values.quorum }} clusterId={{ include "klamm.clusterId" . }}
 {{/*
 A checksum of the chart's version and the values, which the StatefulSets carry. The rollout waits for it.
 It also makes Argo CD, which compares no hooks, notice a value that only a hook reads.
+Neither the nodes nor the hooks read the values of the console.
 */}}
 {{- define "klamm.revision" -}}
-{{- list .Chart.Version (omit .Values "global") | toJson | sha256sum | trunc 16 -}}
+{{- list .Chart.Version (omit .Values "global" "console") | toJson | sha256sum | trunc 16 -}}
 {{- end -}}
 
 {{/* The names of the pods that are brokers, separated by spaces. */}}
@@ -88,6 +89,7 @@ chart, so the values that earlier versions lack get their defaults here too.
   "tieredStorage" (dict "accessKeyIdKey" "AWS_ACCESS_KEY_ID" "secretAccessKeyKey" "AWS_SECRET_ACCESS_KEY")
   "backup" dict
   "monitoring" dict
+  "console" (dict "resources" (dict "requests" (dict "cpu" "50m" "memory" "256Mi") "limits" (dict "memory" "512Mi")))
 -}}
 {{- range $section, $keys := $defaults -}}
 {{- if not (hasKey $.Values $section) }}{{ $_ := set $.Values $section dict }}{{ end -}}

@@ -134,19 +134,23 @@ securityContext:
 {{- end }}
 {{- end -}}
 
-{{- define "klamm.sharedVolumes" -}}
-{{- if .Values.tls.secretName }}
-- name: klamm-tls
-  secret: {secretName: {{ .Values.tls.secretName | quote }}}
-{{- if include "klamm.trustBundle" . }}
+{{- define "klamm.trustBundleVolume" -}}
 {{- $bundle := .Values.tls.trustBundle }}
-{{- $items := list (dict "key" (default "ca.crt" $bundle.key) "path" "ca.crt") | toJson }}
+{{- $items := list (dict "key" (default "ca.crt" $bundle.key) "path" "ca.crt") | toJson -}}
 - name: klamm-trust
   {{- if $bundle.configMapName }}
   configMap: {name: {{ $bundle.configMapName | quote }}, items: {{ $items }}}
   {{- else }}
   secret: {secretName: {{ $bundle.secretName | quote }}, items: {{ $items }}}
   {{- end }}
+{{- end -}}
+
+{{- define "klamm.sharedVolumes" -}}
+{{- if .Values.tls.secretName }}
+- name: klamm-tls
+  secret: {secretName: {{ .Values.tls.secretName | quote }}}
+{{- if include "klamm.trustBundle" . }}
+{{ include "klamm.trustBundleVolume" . }}
 {{- end }}
 {{- if and .Values.external.enabled .Values.external.tlsSecretName }}
 - name: klamm-external-tls
