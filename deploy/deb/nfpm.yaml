@@ -23,6 +23,10 @@ contents:
   - {src: deploy/deb/server.properties, dst: /usr/share/klamm/server.properties, file_info: {mode: 0644}}
   - {dst: /etc/klamm, type: dir, file_info: {mode: 0755}}
   - {dst: /var/lib/klamm, type: dir, file_info: {mode: 0750, owner: klamm, group: klamm}}
+  - {src: deploy/deb/klamm-console.service, dst: /usr/lib/systemd/system/klamm-console.service, file_info: {mode: 0644}}
+  - {src: deploy/deb/klamm-console.preset, dst: /usr/lib/systemd/system-preset/80-klamm-console.preset, file_info: {mode: 0644}}
+  - {dst: /etc/klamm-console, type: dir, file_info: {mode: 0750, group: klamm-console}}
+  - {src: deploy/deb/console.options, dst: /etc/klamm-console/options, type: config, file_info: {mode: 0640, group: klamm-console}}
   - {src: "${WORK}/doc", dst: /usr/share/doc/klamm, type: tree, expand: true}
   # Minimal systems install no documentation but files of this name.
   - {src: "${STAGE}/THIRD-PARTY-NOTICES.txt", dst: /usr/share/doc/klamm/copyright, expand: true, file_info: {mode: 0644}}
