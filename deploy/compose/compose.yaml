@@ -49,6 +49,17 @@ services:
       <<: *environment
       KAFKA_NODE_ID: 3
       KAFKA_ADVERTISED_LISTENERS: PLAINTEXT://klamm-3:9092,CONTROLLER://klamm-3:9093,HOST://localhost:39092
+  # COMPOSE_PROFILES=console adds the web console at http://localhost:8080. Like these brokers, it has
+  # no login, so publish its port only on 127.0.0.1. For a login, replace command (docs/operate/console.md).
+  console:
+    <<: *node
+    profiles: [console]
+    ports: ["127.0.0.1:8080:8080"]
+    # The image's health check asks port 9404.
+    entrypoint: [klamm, console, "--listen=:8080", "--health-listen=:9404", --wait, --cluster-name=klamm]
+    command: [--allow-remote]
+    environment:
+      KLAMM_BOOTSTRAP_SERVER: klamm-1:9092,klamm-2:9092,klamm-3:9092
 
 volumes:
   klamm-1:

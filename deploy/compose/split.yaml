@@ -83,6 +83,17 @@ services:
       <<: *broker-environment
       KAFKA_NODE_ID: 3
       KAFKA_ADVERTISED_LISTENERS: PLAINTEXT://broker-3:9092,HOST://localhost:39092
+  # COMPOSE_PROFILES=console adds the web console at http://localhost:8080. Like these brokers, it has
+  # no login, so publish its port only on 127.0.0.1. For a login, replace command (docs/operate/console.md).
+  console:
+    <<: *node
+    profiles: [console]
+    ports: ["127.0.0.1:8080:8080"]
+    # The image's health check asks port 9404.
+    entrypoint: [klamm, console, "--listen=:8080", "--health-listen=:9404", --wait, --cluster-name=klamm-split]
+    command: [--allow-remote]
+    environment:
+      KLAMM_BOOTSTRAP_SERVER: broker-1:9092,broker-2:9092,broker-3:9092
 
 volumes:
   controller-1:
