@@ -4,6 +4,7 @@
 //
 //   - image_test.go starts the image as docs/start/install.md does.
 //   - compose_test.go operates the files in deploy/compose with Docker's Compose.
+//   - console_test.go starts their console, without and with a login.
 //   - vendors_test.go starts files with the variables and mounts that the examples of Apache Kafka,
 //     Confluent and Bitnami have.
 //   - scripts_test.go starts files that run a shell or Kafka's scripts, on both images.

@@ -176,9 +176,13 @@ func (c *container) prepare(ctx context.Context) (enter, command []string, err e
 		groups = fmt.Sprint(*group)
 	}
 	return slices.Concat(
-		[]string{"nsenter", fmt.Sprintf("--net=/proc/%d/ns/net", p.sandbox.Process.Pid), "unshare", "--mount", "sh", "-ec", mount + `; exec "$@"`, "sh", "env", "-i"},
+		p.enterNetwork(), []string{"unshare", "--mount", "sh", "-ec", mount + `; exec "$@"`, "sh", "env", "-i"},
 		image.Config.Env, env, []string{chroot, "--userspec=" + user, "--groups=" + groups, root},
 	), command, shell("%s", create)
+}
+
+func (p *pod) enterNetwork() []string {
+	return []string{"nsenter", fmt.Sprintf("--net=/proc/%d/ns/net", p.sandbox.Process.Pid)}
 }
 
 // environment returns the container's variables, and what replaces references to them.

@@ -126,7 +126,7 @@ status:
 	c.Create(manifests)
 	common := []string{"--kubeconfig=" + c.path("kubeconfig"), "--leader-elect=false", "--secure-port=0"}
 	c.daemon("kube-controller-manager", append(common, "--root-ca-file="+c.path("ca.crt"), "--controllers=statefulset,job,disruption,endpointslice,"+
-		"garbagecollector,pvc-protection,persistentvolume-binder,serviceaccount,root-ca-cert-publisher")...)
+		"deployment,replicaset,garbagecollector,pvc-protection,persistentvolume-binder,serviceaccount,root-ca-cert-publisher")...)
 	c.daemon("kube-scheduler", common...)
 	// With the zeros, kube-proxy changes no setting of the machine.
 	c.daemon("kube-proxy", common[0], "--proxy-mode=nftables", "--masquerade-all", "--hostname-override=node-0", "--oom-score-adj=0",

@@ -86,6 +86,13 @@ func (c *Cluster) Exec(pod string, command ...string) []string {
 	return slices.Concat(c.firstContainer(pod).process.Load().enter, command)
 }
 
+// EnterNetwork returns the words that run a program of this machine in a pod's network, in place of
+// kubectl port-forward.
+func (c *Cluster) EnterNetwork(pod string) []string {
+	c.t.Helper()
+	return c.firstContainer(pod).pod.enterNetwork()
+}
+
 // Kill ends the process of a pod's first container, which the kubelet then restarts.
 func (c *Cluster) Kill(pod string) {
 	c.t.Helper()
