@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
 )
@@ -290,9 +291,8 @@ func (c *Client) fetchOffsets(ctx context.Context, g *groupState) error {
 
 // fetchCommittedOffsets does not use kadm, which merges the topics that have no name.
 func (c *Client) fetchCommittedOffsets(ctx context.Context, g *groupState) error {
-	req := kmsg.NewPtrOffsetFetchRequest()
-	req.Group, g.metadata = g.ID, make(map[topicIndex]string)
-	resp, err := req.RequestWith(ctx, c.kgo)
+	g.metadata = make(map[topicIndex]string)
+	resp, err := c.offsetFetch(ctx, g.GroupSummary)
 	if err != nil {
 		return err
 	}
@@ -308,6 +308,17 @@ func (c *Client) fetchCommittedOffsets(ctx context.Context, g *groupState) error
 		}
 	}
 	return cmp.Or(kerr.ErrorForCode(resp.ErrorCode), err)
+}
+
+// offsetFetch asks the broker that has listed the group. It leaves only the retries and the versions before 8 to
+// franz-go, which would read the metadata of all the group's topics and keep it in its cache.
+func (c *Client) offsetFetch(ctx context.Context, g GroupSummary) (*kmsg.OffsetFetchResponse, error) {
+	req := &kmsg.OffsetFetchRequest{Group: g.ID, Groups: []kmsg.OffsetFetchRequestGroup{{Group: g.ID, MemberEpoch: -1}}}
+	response, err := c.kgo.Broker(int(g.Coordinator)).Request(ctx, wire.OffsetFetchByName{OffsetFetchRequest: req})
+	if resp, _ := response.(*kmsg.OffsetFetchResponse); err == nil && len(resp.Groups) == 1 && resp.Groups[0].ErrorCode == 0 {
+		return resp, nil
+	}
+	return (&kmsg.OffsetFetchRequest{Group: g.ID}).RequestWith(ctx, c.kgo)
 }
 
 // nameTopics looks up the names that an OffsetFetch v10 response lacks. franz-go takes them from

@@ -65,13 +65,14 @@ func (t topicIndex) String() string { return fmt.Sprintf("%s-%d", t.topic, t.par
 // topicMetadata is a topic of a Metadata response.
 type topicMetadata = kmsg.MetadataResponseTopic
 
-// metadata returns the named topics, or all, sorted and with sorted partitions. It bypasses
-// franz-go's cache.
+// metadata returns the named topics, or all, sorted and with sorted partitions. It never reads
+// franz-go's cache, and spends a round trip on keeping many topics out of it.
 func (c *Client) metadata(ctx context.Context, names ...string) (*kmsg.MetadataResponse, error) {
-	if len(names) > 0 {
+	const fewTopics = 8
+	if len(names) > 0 && len(names) <= fewTopics {
 		return metadataFrom(ctx, anyBroker{c}, names...)
 	}
-	return metadataFrom(ctx, c.respondingBroker(ctx))
+	return metadataFrom(ctx, c.respondingBroker(ctx), names...)
 }
 
 func metadataFrom(ctx context.Context, broker kmsg.Requestor, names ...string) (*kmsg.MetadataResponse, error) {

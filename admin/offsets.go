@@ -5,10 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
+	"slices"
 	"strings"
+	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/internal/base/grammar"
@@ -40,25 +44,33 @@ func (c *Client) listOffsets(ctx context.Context, timestamp int64, readCommitted
 func (c *Client) listOffsetsAs(ctx context.Context, replicaID int32, timestamp int64, readCommitted bool, topics []topicMetadata) map[topicIndex]listed {
 	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
 	defer cancel()
-	results := make(map[topicIndex]listed)
-	req := kmsg.NewPtrListOffsetsRequest()
-	req.ReplicaID, req.TimeoutMillis, req.IsolationLevel = replicaID, timeoutMs(brokerTimeout), int8(boolInt(readCommitted))
+	results := make(map[topicIndex]listed, countPartitions(topics))
+	byLeader := make(map[int32][]kmsg.ListOffsetsRequestTopic)
 	for _, t := range topics {
-		asked := kmsg.ListOffsetsRequestTopic{Topic: text(t.Topic)}
 		for _, p := range t.Partitions {
-			results[topicIndex{asked.Topic, p.Partition}] = listed{-1, errNoLeader}
-			if p.Leader >= 0 {
-				asked.Partitions = append(asked.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: p.Partition, CurrentLeaderEpoch: -1, Timestamp: timestamp})
+			results[topicIndex{text(t.Topic), p.Partition}] = listed{-1, errNoLeader}
+			if p.Leader < 0 {
+				continue
 			}
-		}
-		if len(asked.Partitions) > 0 {
-			req.Topics = append(req.Topics, asked)
+			asked := byLeader[p.Leader]
+			if len(asked) == 0 || asked[len(asked)-1].Topic != text(t.Topic) {
+				asked = append(asked, kmsg.ListOffsetsRequestTopic{Topic: text(t.Topic)})
+				byLeader[p.Leader] = asked
+			}
+			last := &asked[len(asked)-1]
+			last.Partitions = append(last.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: p.Partition, CurrentLeaderEpoch: -1, Timestamp: timestamp})
 		}
 	}
-	if len(req.Topics) == 0 {
-		return results
+	shards := make([][]kgo.ResponseShard, len(byLeader))
+	var asking sync.WaitGroup
+	for i, leader := range slices.Collect(maps.Keys(byLeader)) {
+		req := &kmsg.ListOffsetsRequest{
+			ReplicaID: replicaID, TimeoutMillis: timeoutMs(brokerTimeout), IsolationLevel: int8(boolInt(readCommitted)), Topics: byLeader[leader],
+		}
+		asking.Go(func() { shards[i] = c.listOffsetsAt(ctx, leader, req) })
 	}
-	for _, shard := range c.kgo.RequestSharded(ctx, req) {
+	asking.Wait()
+	for _, shard := range slices.Concat(shards...) {
 		if shard.Err != nil {
 			for _, t := range shard.Req.(*kmsg.ListOffsetsRequest).Topics {
 				for _, p := range t.Partitions {
@@ -74,6 +86,19 @@ func (c *Client) listOffsetsAs(ctx context.Context, replicaID int32, timestamp i
 		}
 	}
 	return results
+}
+
+// listOffsetsAt leaves only the retries to franz-go. That would otherwise read the topics' metadata again, and
+// keep 500 bytes of each partition in its cache.
+func (c *Client) listOffsetsAt(ctx context.Context, leader int32, req *kmsg.ListOffsetsRequest) []kgo.ResponseShard {
+	resp, err := req.RequestWith(ctx, c.kgo.Broker(int(leader)))
+	hasError := func(t kmsg.ListOffsetsResponseTopic) bool {
+		return slices.ContainsFunc(t.Partitions, func(p kmsg.ListOffsetsResponseTopicPartition) bool { return p.ErrorCode != 0 })
+	}
+	if ctx.Err() == nil && (err != nil || slices.ContainsFunc(resp.Topics, hasError)) {
+		return c.kgo.RequestSharded(ctx, req)
+	}
+	return []kgo.ResponseShard{{Req: req, Resp: resp, Err: err}}
 }
 
 var errNoLeader = errors.New("it has no leader; klamm metadata explain shows why")

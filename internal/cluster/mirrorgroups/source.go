@@ -225,18 +225,13 @@ func inBatches(groups []string, send func(groups []string) (served int, _ error)
 	return cmp.Or(failed, requests.Wait())
 }
 
-// offsetFetchByName is an OffsetFetch in the versions without topic IDs.
-type offsetFetchByName struct{ *kmsg.OffsetFetchRequest }
-
-func (offsetFetchByName) MaxVersion() int16 { return 9 }
-
 func (s *Source) fetchOffsets(ctx context.Context, conn kmsg.Requestor, groups []string) error {
 	return inBatches(groups, func(groups []string) (served int, failed error) {
 		req := &kmsg.OffsetFetchRequest{Group: groups[0]}
 		for _, group := range groups {
 			req.Groups = append(req.Groups, kmsg.OffsetFetchRequestGroup{Group: group, MemberEpoch: -1})
 		}
-		response, err := conn.Request(ctx, offsetFetchByName{req})
+		response, err := conn.Request(ctx, wire.OffsetFetchByName{OffsetFetchRequest: req})
 		if err != nil {
 			return 0, err
 		}

@@ -154,6 +154,7 @@ func (f *consoleFlags) serve(ctx context.Context, cmd *cobra.Command) error {
 	defer ln.Close()
 	settings.Hosts = append(f.hosts, ln.host)
 	if settings.Login != nil {
+		limitGarbage()
 		return announceAndServe(ctx, cmd, settings, ln)
 	}
 	if !ln.loopback {

@@ -3,6 +3,8 @@ package nodecmd
 import (
 	"crypto/tls"
 	"net/netip"
+	"os"
+	"runtime/debug"
 	"strings"
 	"sync"
 	"time"
@@ -13,6 +15,7 @@ import (
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/admin/console"
 	"github.com/klamm/klamm/cmd/klamm/internal/cli"
+	"github.com/klamm/klamm/internal/base/resources"
 )
 
 // sharingFlags are those of the console's login and its HTTPS.
@@ -112,4 +115,13 @@ func (k *renewedKeyPair) current(*tls.ClientHelloInfo) (*tls.Certificate, error)
 	}
 	k.readAt = time.Now()
 	return k.pair, nil
+}
+
+// limitGarbage keeps the heap from doubling between two collections, and within a container's limit. Much of
+// what the users keep is samples without pointers, which the collector need not scan.
+func limitGarbage() {
+	resources.Detect().Budget().LimitHeap()
+	if os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(40)
+	}
 }
