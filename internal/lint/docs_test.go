@@ -150,3 +150,13 @@ func TestIndexSaysWhereReleasedPagesHaveGone(t *testing.T) {
 		}
 	}
 }
+
+// The list has the paths in the messages, alerts and packages of release bfd54c24.
+func TestPathsThatAReleasePrintsResolve(t *testing.T) {
+	enterModuleRoot(t)
+	const list = "internal/lint/testdata/released-paths.txt"
+	for target := range strings.FieldsSeq(readText(t, list)) {
+		file, _, _ := strings.Cut(target, "#")
+		expectTarget(t, list, file, strings.TrimPrefix(target, file))
+	}
+}

@@ -16,7 +16,7 @@ import (
 var rewriteExported = flag.Bool("rewrite", false, "rewrite "+exportedList)
 
 // exportedList has a line for each package and for each type with members, followed by their names.
-const exportedList = "docs/internals/exported-names.txt"
+const exportedList = "internal/lint/testdata/exported-names.txt"
 
 // TestExportedNamesAreListed keeps the public API from growing unnoticed, because a released name
 // can never be removed. scripts/apidiff checks that the released names remain.
