@@ -41,109 +41,50 @@ func TestReference(t *testing.T) {
 }
 
 // reference builds the page.
-type reference struct {
-	strings.Builder
-	// shared are the flags that name a cluster and log in.
-	shared *pflag.FlagSet
-}
+type reference struct{ strings.Builder }
 
 func commandReference(root *cobra.Command) string {
 	var flags cli.ClusterFlags
 	connecting := new(cobra.Command)
-	flags.RegisterConnection(connecting)
+	flags.Register(connecting)
 	flags.RegisterControllers(connecting)
-	r := &reference{shared: connecting.Flags()}
+	r := new(reference)
 
 	r.paragraph("# Commands")
 	r.paragraph("<!-- Generated from the commands' help by: " + rewriteCommand + " -->")
-	r.paragraph("This page has the help of every command, as `klamm COMMAND --help` prints it. [Conventions of the commands](cli.md) describes what all commands\n" +
-		"share, such as names, confirmations, JSON and exit codes. To set up completion in your shell, see `klamm completion --help`.")
-	sections := append(slices.Clone(root.Groups()), &cobra.Group{Title: "Other commands"})
-	for _, section := range sections {
-		fmt.Fprintf(r, "| %s | |\n|---|---|\n", strings.TrimSuffix(section.Title, ":"))
-		for _, cmd := range visible(root, section.ID) {
-			r.commandRow(cmd)
-		}
+	r.paragraph("`klamm COMMAND --help` has each command's arguments, flags and examples. [Conventions of the commands](cli.md) describes\n" +
+		"names, confirmations, JSON and exit codes. To set up completion in your shell, see `klamm completion --help`.")
+	for _, section := range append(slices.Clone(root.Groups()), &cobra.Group{Title: "Other commands"}) {
+		r.paragraph("## " + strings.TrimSuffix(section.Title, ":"))
+		r.commands(root, section.ID)
 		r.WriteString("\n")
 	}
 	r.paragraph("## Cluster flags")
-	r.paragraph("These flags name a cluster and log in to it. Only some commands take `--bootstrap-controller`; their sections say so.")
-	r.flagTable(r.shared, func(*pflag.Flag) bool { return true })
-	for _, section := range sections {
-		r.paragraph("## " + strings.TrimSuffix(section.Title, ":"))
-		for _, cmd := range visible(root, section.ID) {
-			r.command(cmd)
-		}
-	}
+	r.paragraph("The commands that connect to a cluster share these flags. Only some take `--bootstrap-controller`.")
+	r.flagTable(connecting.Flags())
 	r.clientProperties()
 	return strings.TrimSuffix(r.String(), "\n")
 }
 
-// visible returns the subcommands in one group of the help.
-func visible(parent *cobra.Command, groupID string) []*cobra.Command {
-	return slices.DeleteFunc(slices.Clone(parent.Commands()), func(cmd *cobra.Command) bool { return cmd.Hidden || cmd.GroupID != groupID })
-}
-
 func (r *reference) paragraph(text string) { r.WriteString(text + "\n\n") }
 
-func (r *reference) commandRow(cmd *cobra.Command) {
-	fmt.Fprintf(r, "| [`%s`](#%s) | %s |\n", cmd.CommandPath(), strings.ReplaceAll(cmd.CommandPath(), " ", "-"), markdown(cmd.Short))
-}
-
-func (r *reference) command(cmd *cobra.Command) {
-	r.paragraph("### " + cmd.CommandPath())
-	if cmd.Long == "" {
-		r.paragraph(markdown(cmd.Short) + ".")
-	}
-	r.description(cmd.Long)
-	if cmd.HasSubCommands() {
-		r.WriteString("| Command | Purpose |\n|---|---|\n")
-		for _, sub := range visible(cmd, "") {
-			r.commandRow(sub)
+// commands writes a line for each command in one group of the help.
+func (r *reference) commands(parent *cobra.Command, groupID string) {
+	for _, cmd := range parent.Commands() {
+		switch {
+		case cmd.Hidden || cmd.GroupID != groupID:
+		case cmd.HasSubCommands():
+			r.commands(cmd, "")
+		default:
+			fmt.Fprintf(r, "- `%s`: %s\n", cmd.CommandPath(), markdown(cmd.Short))
 		}
-		r.WriteString("\n")
-		for _, sub := range visible(cmd, "") {
-			r.command(sub)
-		}
-		return
-	}
-	r.paragraph("```text\n" + cmd.UseLine() + "\n```")
-	r.paragraph("Examples:")
-	r.paragraph("```sh\n" + strings.ReplaceAll(strings.TrimPrefix(cmd.Example, "  "), "\n  ", "\n") + "\n```")
-
-	connects := cmd.Flags().Lookup("bootstrap-server") != nil
-	r.flagTable(cmd.Flags(), func(f *pflag.Flag) bool {
-		shared := r.shared.Lookup(f.Name)
-		return !connects || shared == nil || shared.Usage != f.Usage || shared.DefValue != f.DefValue
-	})
-	if cmd.Flags().Lookup("bootstrap-controller") != nil {
-		r.paragraph("The command takes the [cluster flags](#cluster-flags), including `--bootstrap-controller`.")
-	} else if connects {
-		r.paragraph("The command takes the [cluster flags](#cluster-flags).")
 	}
 }
 
-// description writes a help text. Its indented lines are aligned in columns, so they become code.
-func (r *reference) description(text string) {
-	isIndented := func(line string) bool { return strings.HasPrefix(line, " ") }
-	for lines := strings.Split(text, "\n"); len(lines) > 0; {
-		n := 1
-		for lines[0] != "" && n < len(lines) && lines[n] != "" && isIndented(lines[n]) == isIndented(lines[0]) {
-			n++
-		}
-		if block := strings.Join(lines[:n], "\n"); isIndented(block) {
-			r.paragraph("```text\n" + block + "\n```")
-		} else if block != "" {
-			r.paragraph(markdown(block))
-		}
-		lines = lines[n:]
-	}
-}
-
-func (r *reference) flagTable(flags *pflag.FlagSet, wanted func(*pflag.Flag) bool) {
+func (r *reference) flagTable(flags *pflag.FlagSet) {
 	rows := ""
 	flags.VisitAll(func(f *pflag.Flag) {
-		if f.Hidden || !wanted(f) {
+		if f.Hidden {
 			return
 		}
 		name := "--" + f.Name
@@ -156,9 +97,7 @@ func (r *reference) flagTable(flags *pflag.FlagSet, wanted func(*pflag.Flag) boo
 		}
 		rows += fmt.Sprintf("| `%s` | %s |\n", strings.TrimSpace(name+" "+kind), markdown(usage))
 	})
-	if rows != "" {
-		r.WriteString("| Flag | Meaning |\n|---|---|\n" + rows + "\n")
-	}
+	r.WriteString("| Flag | Meaning |\n|---|---|\n" + rows + "\n")
 }
 
 // helpMarkup matches flags, variables, paths into the manual, and characters that mean something in Markdown.
