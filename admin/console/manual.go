@@ -22,7 +22,7 @@ func manualURL(target string) string {
 		return to("/manual", "page", name) + choose(hasAnchor, "#"+anchor, "")
 	}
 	if manual.HasMoved(name) {
-		return manualURL(manual.Index + "#" + manual.MovedPages)
+		return manualURL(manual.MovedPages)
 	}
 	return ""
 }

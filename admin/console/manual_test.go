@@ -126,16 +126,16 @@ func TestOverviewHasTheStepsOfEachSectionOnce(t *testing.T) {
 	}
 }
 
-func TestPathOfAnEarlierReleaseLeadsToTheIndex(t *testing.T) {
+func TestPathOfAnEarlierReleaseLeadsToItsNewPlace(t *testing.T) {
 	page := markupOf(t, advice("see docs/troubleshooting.md#a-full-disk and docs/unknown.md"))
-	if strings.Count(page, "href") != 1 || !strings.Contains(page, `href="/manual?page=README.md#pages-that-have-moved"`) {
+	if strings.Count(page, "href") != 1 || !strings.Contains(page, `href="/manual?page=reference%2Fupgrade-steps.md#pages-that-have-moved"`) {
 		t.Errorf("got %s", page)
 	}
-	index, err := showManual(t.Context(), query{})
+	moved, err := showManual(t.Context(), query{url.Values{"page": {"reference/upgrade-steps.md"}}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	expectWords(t, index, "Pages that have moved", "troubleshooting.md Runbook")
+	expectWords(t, moved, "Pages that have moved", "troubleshooting.md Runbook")
 }
 
 func TestMarkdown(t *testing.T) {

@@ -129,24 +129,25 @@ func TestPathsInMessagesResolve(t *testing.T) {
 
 func TestIndexListsEveryPage(t *testing.T) {
 	enterModuleRoot(t)
-	current, _, _ := strings.Cut(readText(t, manualIndex), "\n## Pages that have moved\n")
+	index := readText(t, manualIndex)
 	for _, page := range pagesIn(t, "*") {
-		if !strings.Contains(current, "]("+strings.TrimPrefix(page, "docs/")+")") {
+		if !strings.Contains(index, "]("+strings.TrimPrefix(page, "docs/")+")") {
 			t.Errorf("%s does not list %s", manualIndex, page)
 		}
 	}
 }
 
 // The messages, alerts and packages of the releases name these pages.
-func TestIndexSaysWhereReleasedPagesHaveGone(t *testing.T) {
+func TestManualSaysWhereReleasedPagesHaveGone(t *testing.T) {
 	enterModuleRoot(t)
 	const released = `architecture authorization backup bug-reports cli client-faults compaction compatibility configs console disks
 		durability embedding failover fsck groups health install kubernetes limits metadata metrics migration performance quorum quotas
 		recovery rotation sasl secrets security share-groups testing tiered-storage tls transactions troubleshooting upgrading`
-	_, moved, _ := strings.Cut(readText(t, manualIndex), "\n## Pages that have moved\n")
+	const page = "docs/reference/upgrade-steps.md"
+	_, moved, _ := strings.Cut(readText(t, page), "\n## Pages that have moved\n")
 	for name := range strings.FieldsSeq(released) {
 		if !strings.Contains(moved, "\n| "+name+".md | [") {
-			t.Errorf("%s does not say where %s.md has gone", manualIndex, name)
+			t.Errorf("%s does not say where %s.md has gone", page, name)
 		}
 	}
 }

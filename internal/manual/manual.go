@@ -15,10 +15,11 @@ import (
 	"github.com/klamm/klamm/docs"
 )
 
-// The index lists the pages. Its last section has those that brokers of earlier releases name.
 const (
-	Index      = "README.md"
-	MovedPages = "pages-that-have-moved"
+	// Index lists the pages.
+	Index = "README.md"
+	// MovedPages is the section that says where the pages of earlier releases are now.
+	MovedPages = "reference/upgrade-steps.md#pages-that-have-moved"
 )
 
 // Page is a page of the manual.
@@ -33,10 +34,11 @@ func Read(name string) (_ Page, found bool) {
 	return Page{name, strings.Split(strings.ReplaceAll(string(text), "\r\n", "\n"), "\n")}, err == nil
 }
 
-// HasMoved reports whether the section MovedPages of the index lists a page.
+// HasMoved reports whether the section MovedPages lists a page.
 func HasMoved(name string) bool {
-	index, _ := Read(Index)
-	_, rows := index.Section(MovedPages)
+	path, anchor, _ := strings.Cut(MovedPages, "#")
+	page, _ := Read(path)
+	_, rows := page.Section(anchor)
 	return slices.ContainsFunc(rows, func(row string) bool { return strings.HasPrefix(row, "| "+name+" |") })
 }
 

@@ -39,7 +39,7 @@ func Text(target string) (string, error) {
 	switch {
 	case len(found) > 0:
 	case HasMoved(name+".md") && (len(pages) == 0 || strings.Contains(target, ".md")):
-		return Text(Index + "#" + MovedPages)
+		return Text(MovedPages)
 	case len(pages) > 0:
 		return "", fmt.Errorf("%s has no section %q; it has %s", pages[0].Name, anchor, strings.Join(pages[0].anchors(), ", "))
 	case !hasAnchor:
