@@ -55,7 +55,7 @@ func bootSystemd(t *testing.T, files string) systemdMachine {
 const consoleSteps = `
 trap '[ $? = 0 ] || journalctl --no-pager -n 30 >&2' EXIT
 options=/etc/klamm-console/options
-sudo() { "$@"; }
+sudo() { if [ "$1" = -u ]; then setpriv --reuid "$2" --regid "$2" --clear-groups "${@:3}"; else "$@"; fi; }
 sudoedit() { sed -i 's/^#CONSOLE_OPTIONS/CONSOLE_OPTIONS/' "$1"; }
 property() { systemctl show --value -p "$1" "${2:-klamm-console}"; }
 is_off() { test "$(property ActiveState) $(property UnitFileState)" = 'inactive disabled'; }

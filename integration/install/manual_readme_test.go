@@ -3,64 +3,34 @@
 package install
 
 import (
-	"os"
+	"fmt"
 	"path/filepath"
-	"strings"
+	"regexp"
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 )
 
-// The test is not parallel, because the README uses a fixed port.
-func TestReadmeRunsInOrder(t *testing.T) {
-	// The binary is already built.
-	script := commandsOf(t, "README.md", "make build")
-	runCommands(t, script, map[string]int{"hello": 1})
-}
-
-// commandsOf joins the sh blocks of a page, without the lines to skip.
-func commandsOf(t *testing.T, page string, skip ...string) string {
-	t.Helper()
-	text := check.ReadFile(t, filepath.Join("..", "..", page))
-	script := "\n" + strings.Join(check.Blocks(string(text), "sh"), "")
-	for _, line := range skip {
-		before, after, found := strings.Cut(script, "\n"+line+"\n")
-		if !found {
-			t.Fatalf("%s has no command %q", page, line)
-		}
-		script = before + "\n" + after
-	}
-	return script
-}
-
-// defineKafkaTools defines each of Kafka's tools as kafka-NAME and as kafka-NAME.sh.
-const defineKafkaTools = `for tool in $("$TOOLS" tools); do
-  for name in kafka-$tool kafka-$tool.sh; do eval "$name() { \"\$TOOLS\" $tool \"\$@\"; }"; done
-done
-`
-
-// runCommands runs a script in a directory that holds only bin/klamm. Every command
-// must succeed, and each line in reads must be printed that many times.
-func runCommands(t *testing.T, script string, reads map[string]int) {
-	t.Helper()
+// The gate runs the README's other command.
+func TestReadmeStartsANodeWithItsConsole(t *testing.T) {
 	harness.PrivateLoopback(t)
-	harness.Need(t, "kcat", "apt-get install kcat")
-	dir := t.TempDir()
-	check.NoError(t, os.Mkdir(filepath.Join(dir, "bin"), 0o755))
-	check.NoError(t, os.Symlink(harness.Binary(t), filepath.Join(dir, "bin", "klamm")))
-	env := []string{"XDG_DATA_HOME=" + t.TempDir(), "TOOLS=" + harness.KafkaTools(t)}
-	stdout, stderr, err := check.Script(t, dir, env, defineKafkaTools+"set -x\n"+script)
-	if err != nil {
-		t.Error(err)
+	harness.Need(t, "curl", "apt-get install curl")
+	t.Parallel()
+	commands := stepsOf(t, "../README.md", "")[0].script
+	named := regexp.MustCompile(`^make run .* on (\S+), .* at (\S+)\nmake test .*$`).FindStringSubmatch(commands)
+	if named == nil {
+		t.Fatalf("the README has other commands:\n%s", commands)
 	}
-	for record, want := range reads {
-		if got := strings.Count(stdout, "\n"+record+"\n"); got != want {
-			t.Errorf("line %q was printed %d times, want %d", record, got, want)
-		}
-	}
-	if t.Failed() {
-		tail := func(s string) string { return s[max(0, len(s)-6000):] }
-		t.Logf("stdout:\n%s\nstderr:\n%s", tail(stdout), tail(stderr))
-	}
+	makefile, err := filepath.Abs(checkout + "/Makefile")
+	check.NoError(t, err)
+	term := openTerminal(t, isolated...)
+	// The binary is already built.
+	term.run(fmt.Sprintf(`ip link set lo up; ln -s "$WORK/bin" bin; MAKEFLAGS= make -f %q --assume-old=build run >"$WORK/log" 2>&1 &`, makefile))
+	term.run("export KLAMM_BOOTSTRAP_SERVER="+named[1]+`
+		bin/klamm cluster health --wait 2m
+		bin/klamm topic create greetings
+		echo hello | bin/klamm topic produce greetings
+		bin/klamm topic consume greetings --exit-at-end`, "hello")
+	term.run("curl --silent --fail --noproxy '*' "+named[2]+"/topics", "greetings")
 }

@@ -3,6 +3,7 @@
 package install
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 
@@ -29,6 +30,9 @@ func TestTutorialPrintsWhatItShows(t *testing.T) {
 	output := followOnOneMachine(t, "start/tutorial.md", "")
 	// The comparison with the page ignores numbers.
 	check.ContainsWords(t, output, "running brokers 1,2,3", "replication factor 3", "under-replicated partitions: 53", "1 new leader, 3 ISRs shrank", "broker 3: process gone")
+	withRecords := regexp.MustCompile(`(?m)^(\d) .* - +0 +3 +\d+ B$`)
+	page := string(check.ReadFile(t, checkout+"/docs/start/tutorial.md"))
+	check.Equal(t, "the partition of the key", withRecords.FindStringSubmatch(page)[1], withRecords.FindStringSubmatch(output)[1])
 }
 
 func TestEverydayTasksPrintWhatTheyShow(t *testing.T) {

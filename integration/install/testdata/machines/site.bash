@@ -5,7 +5,7 @@ mkdir /run/site
 {
   echo 127.0.0.1 localhost
   echo 10.74.0.254 workstation
-  for i in 1 2 3 4 5; do echo 10.74.0.$i node$i; done
+  for i in 1 2 3 4 5 6; do echo 10.74.0.$i node$i; done
 } >/run/site/hosts
 mount --bind /run/site/hosts /etc/hosts
 ip link set lo up
