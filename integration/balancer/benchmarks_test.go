@@ -19,7 +19,7 @@ import (
 	"github.com/klamm/klamm/integration/internal/check"
 )
 
-// These tests log figures that docs/internals/performance.md reports. They need a quiet machine, so none is parallel.
+// These tests log measurements. They need a quiet machine, so none is parallel.
 
 var (
 	rounds      = flag.Int("rounds", 6, "of TestMeasureProduceDuringMoves, each without and with moves")

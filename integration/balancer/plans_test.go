@@ -23,7 +23,7 @@ func (w world) awaitRest() {
 	w.Await("the balancer to rest", func() bool { return len(w.status().Work) == 0 })
 }
 
-// It logs the rate and the bytes, which docs/internals/performance.md reports.
+// It logs the rate and the bytes.
 func TestNewBrokerIsFilledAtTheRate(t *testing.T) {
 	harness.Soak(t)
 	const partitions, size, rate = 24, 16 << 20, 10_000_000

@@ -33,5 +33,20 @@
 //     first run compiles it, which takes minutes.
 //   - embedding_page: the test of docs/develop/embedding.md, in a module of its own.
 //
+// Before you blame the broker for a failure, consider these faults of the libraries:
+//
+//   - librdkafka hangs in send_offsets_to_transaction if it drops a broker that Metadata no longer
+//     lists, but keeps that broker in its cache of coordinators.
+//   - librdkafka can store a record twice, because it sends failed batches again in a new producer
+//     epoch after OUT_OF_ORDER_SEQUENCE_NUMBER. Copies with the same epoch are a broker's fault.
+//   - A librdkafka consumer can deadlock if one thread drops a broker while another handles a failed
+//     OffsetForLeaderEpoch request.
+//   - librdkafka stops with "sequence desynchronization" if it forgets a leader epoch together with
+//     the broker, and then believes a former leader.
+//   - Java takes a recreated topic for a truncated one, and skips records.
+//   - franz-go repeats admin requests behind a proxy, because it chooses another broker only after
+//     a failed dial or new metadata.
+//   - sarama's TestFuncClientMetadata expects an auto-created topic to be still unknown after 10 ms.
+//
 // Start reading at client_test.go, then life_test.go.
 package clients

@@ -11,4 +11,7 @@
 //   - testcontainers_test.go runs a program with the real Kafka module of each language.
 //   - laptop_page_test.go runs the recipes of docs/develop/laptop-and-ci.md. Those without a container
 //     use the engine's host too, where the page's ports are free.
+//
+// The engine is Podman, which needs root, runc, netavark, aardvark-dns and iptables. No image is
+// pulled, so Testcontainers runs without Ryuk, and the files for ZooKeeper run without ZooKeeper.
 package containers

@@ -11,4 +11,9 @@
 // The manual files follow the README, the tutorial and the operator's pages as they are printed, and
 // compare the output with the page's. The operator's pages run on machines that are namespaces, each
 // with the deb installed.
+//
+// In a console block, the output must match apart from IDs, times and numbers, and "..." stands for
+// any lines. A block whose first line is "# On node3" or "# On each machine" runs there. Small scripts
+// stand in for ssh, scp, sudo, systemctl and journalctl. The tests of topicctl are skipped unless a
+// static binary of topicctl v2.0.2 is on the PATH.
 package install

@@ -7,4 +7,11 @@
 //
 // With KLAMM_DEPLOYER=argocd, the same tests render the chart without a cluster, pass it through
 // Kustomize, and apply it in Argo CD's sequence (deploy_test.go).
+//
+// The control plane needs conda-forge's etcd, kubernetes-server and kubernetes-client. go test
+// -artifacts keeps the pods' logs.
+//
+// The tests simulate or omit the kubelet, the container engine, DNS, volumes, load balancers,
+// cert-manager, external-dns, the Prometheus Operator, service meshes and OpenShift. They do not
+// cover a backup, a restore, workload identities or Helm 3.
 package kubernetes

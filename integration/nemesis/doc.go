@@ -1,5 +1,6 @@
 // Package nemesis injects faults into clusters under load, and checks the clients'
-// histories with package history. docs/internals/testing.md lists the scenarios.
+// histories with package history. Each call of register describes one scenario. Those
+// from 101 on are controls, which pass only if the checker detects their damage.
 //
 // The default cluster has three controllers and three brokers in separate network
 // namespaces, and a topic with eight partitions, three replicas and
