@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -37,12 +38,20 @@ func TestReferenceMatchesKeyTables(t *testing.T) {
 		t.Fatal(err)
 	}
 	manual, _, _ := strings.Cut(string(data), referenceMarker)
-	want := manual + referenceMarker +
-		referenceSection("klamm's own keys", slices.Concat(klammKeys, policyKeys, clusterKeys), true) +
-		referenceSection("Broker keys", slices.Concat(brokerKeys, authorizerKeys, throttleKeys), true) +
-		referenceSection("Topic keys", topicKeys, false) +
-		referenceSection("Group keys", groupKeys, false) +
-		referenceSection("Client metrics keys", clientMetricsKeys, false)
+	own := slices.Concat(klammKeys, policyKeys, clusterKeys)
+	broker := slices.Concat(brokerKeys, authorizerKeys, throttleKeys)
+	all := slices.Concat(own, broker, topicKeys, groupKeys, clientMetricsKeys)
+	tables := "\n## klamm's own keys\n" + describedTable(honouredKeys(own)) +
+		brokerSection(honouredKeys(broker)) +
+		"\n## Topic keys\n" + inheritingTable(honouredKeys(topicKeys)) +
+		"\n## Group keys\n" + inheritingTable(honouredKeys(groupKeys)) +
+		"\n## Keys without effect\n" + noEffectTable(all)
+	for _, key := range all {
+		if !strings.Contains(tables, "`"+key.Name+"`") {
+			t.Errorf("the reference leaves out %s", key.Name)
+		}
+	}
+	want := manual + referenceMarker + tables
 	if flag.Lookup("rewrite").Value.String() == "true" {
 		if err := os.WriteFile(path, []byte(want), 0o644); err != nil {
 			t.Fatal(err)
@@ -52,36 +61,120 @@ func TestReferenceMatchesKeyTables(t *testing.T) {
 	}
 }
 
-// referenceSection renders one table for each status and reason.
-func referenceSection(title string, keys []Key, broker bool) string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "\n## %s\n", title)
-	var current Support
-	for _, key := range slices.SortedFunc(slices.Values(keys), func(a, b Key) int {
-		return cmp.Or(cmp.Compare(a.Support.Status, b.Support.Status), cmp.Compare(a.Support.Reason, b.Support.Reason), cmp.Compare(a.Name, b.Name))
-	}) {
-		if key.Support != current {
-			current = key.Support
-			heading := strings.TrimSuffix(current.Status.String()+": "+current.Reason, ": ")
-			fmt.Fprintf(&b, "\n### %s%s\n\n| Key | Type | Default | Description |\n|---|---|---|---|\n", strings.ToUpper(heading[:1]), heading[1:])
+// describedBrokerKeys are the keys of Kafka whose descriptions the reference prints.
+var describedBrokerKeys = []string{
+	// Most nodes need these.
+	"advertised.listeners", "controller.listener.names", "controller.quorum.bootstrap.servers",
+	"controller.quorum.voters", "listeners", "log.dirs", "node.id", "process.roles",
+
+	// The descriptions of these state a difference from Kafka.
+	"authorizer.class.name", "broker.heartbeat.interval.ms", "broker.session.timeout.ms", "config.providers",
+	"controller.quorum.election.timeout.ms", "controller.quorum.fetch.max.bytes",
+	"controller.quorum.fetch.snapshot.max.bytes", "log.flush.scheduler.interval.ms", "log.initial.task.delay.ms",
+	"metadata.log.max.record.bytes.between.snapshots", "num.recovery.threads.per.data.dir", "quota.window.num",
+	"quota.window.size.seconds", "remote.log.storage.system.enable", "replica.fetch.max.bytes",
+	"replica.lag.time.max.ms", "replica.selector.class", "replica.socket.receive.buffer.bytes",
+	"replica.socket.timeout.ms", "socket.listen.backlog.size", "socket.receive.buffer.bytes",
+	"socket.request.max.bytes", "socket.send.buffer.bytes", "ssl.keymanager.algorithm", "ssl.keystore.type",
+	"ssl.protocol", "ssl.trustmanager.algorithm", "ssl.truststore.type",
+}
+
+var markdownEscaper = strings.NewReplacer("*", `\*`, "__", `\_\_`)
+
+// honouredKeys returns the keys that take effect, sorted by name.
+func honouredKeys(keys []Key) []Key {
+	keys = slices.DeleteFunc(slices.Clone(keys), func(k Key) bool { return k.Support != honoured })
+	slices.SortFunc(keys, func(a, b Key) int { return cmp.Compare(a.Name, b.Name) })
+	return keys
+}
+
+// brokerSection renders describedBrokerKeys in full, and the other keys by role with only their defaults.
+func brokerSection(keys []Key) string {
+	var described []Key
+	rows := map[string]string{}
+	for _, key := range keys {
+		if slices.Contains(describedBrokerKeys, key.Name) {
+			described = append(described, key)
+		} else {
+			rows[roleName(key)] += fmt.Sprintf("| `%s`%s | %s |\n", key.Name, dynamicMark(key), defaultCell(key))
 		}
-		value, doc := "", strings.NewReplacer("*", `\*`, "__", `\_\_`).Replace(key.Doc)
-		if key.Required {
-			value = "required"
-		} else if key.Default != "" {
-			value = "`" + key.Default + "`"
-		}
-		if broker && current == honoured && DynamicSupport(key.Name, key.Default, Layers{}) == honoured {
-			if slices.ContainsFunc(slices.Concat(throttleKeys, clusterKeys), func(k Key) bool { return k.Name == key.Name }) {
-				doc += " *Dynamic only.*"
-			} else {
-				doc += " *Dynamic.*"
-			}
-		}
-		if broker {
-			doc += map[Role]string{Brokers: " *Brokers.*", Controllers: " *Controllers.*", AllNodes: " *All nodes.*"}[RoleOf(key.Name)]
-		}
-		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", key.Name, strings.ToLower(key.Type.String()), value, doc)
 	}
-	return b.String()
+	text := "\n## Broker keys\n\nThe first table describes the basic keys, and those that klamm treats differently. " +
+		"For the others, see Kafka's documentation and the [differences from Kafka](compatibility.md).\n" +
+		describedTable(described)
+	for _, role := range slices.Sorted(maps.Keys(rows)) {
+		text += fmt.Sprintf("\n### Other keys of %s\n\n| Key | Default |\n|---|---|\n%s",
+			cmp.Or(strings.ToLower(role), "an individual node"), rows[role])
+	}
+	return text
+}
+
+// describedTable renders keys of a node with their descriptions.
+func describedTable(keys []Key) string {
+	text := "\n| Key | Type | Default | Description |\n|---|---|---|---|\n"
+	for _, key := range keys {
+		doc := markdownEscaper.Replace(key.Doc) + dynamicMark(key)
+		if role := roleName(key); role != "" {
+			doc += " *" + role + ".*"
+		}
+		text += fmt.Sprintf("| `%s` | %s | %s | %s |\n", key.Name, strings.ToLower(key.Type.String()), defaultCell(key), doc)
+	}
+	return text
+}
+
+// inheritingTable renders topic or group keys, with the broker keys that change their defaults.
+func inheritingTable(keys []Key) string {
+	text := "\n| Key | Default | Broker key | Description |\n|---|---|---|---|\n"
+	for _, key := range keys {
+		var synonyms []string
+		for _, synonym := range key.Synonyms {
+			synonyms = append(synonyms, "`"+synonym.Name+"`")
+		}
+		text += fmt.Sprintf("| `%s` | %s | %s | %s |\n",
+			key.Name, defaultCell(key), strings.Join(synonyms, ", "), markdownEscaper.Replace(key.Doc))
+	}
+	return text
+}
+
+// noEffectTable renders the keys that are not honoured, with one row for each reason.
+func noEffectTable(keys []Key) string {
+	names := map[Support][]string{}
+	for _, key := range keys {
+		if key.Support != honoured {
+			names[key.Support] = append(names[key.Support], "`"+key.Name+"`")
+		}
+	}
+	supports := slices.SortedFunc(maps.Keys(names), func(a, b Support) int {
+		return cmp.Or(cmp.Compare(a.Status, b.Status), cmp.Compare(a.Reason, b.Reason))
+	})
+	text := "\n| Status | Reason | Keys |\n|---|---|---|\n"
+	for _, support := range supports {
+		slices.Sort(names[support])
+		text += fmt.Sprintf("| %s | %s | %s |\n", support.Status, support.Reason, strings.Join(names[support], ", "))
+	}
+	return text
+}
+
+func defaultCell(key Key) string {
+	switch {
+	case key.Required:
+		return "required"
+	case key.Default == "":
+		return ""
+	}
+	return "`" + key.Default + "`"
+}
+
+func dynamicMark(key Key) string {
+	switch {
+	case DynamicSupport(key.Name, key.Default, Layers{}) != honoured:
+		return ""
+	case slices.ContainsFunc(slices.Concat(throttleKeys, clusterKeys), func(k Key) bool { return k.Name == key.Name }):
+		return " *Dynamic only.*"
+	}
+	return " *Dynamic.*"
+}
+
+func roleName(key Key) string {
+	return map[Role]string{Brokers: "Brokers", Controllers: "Controllers", AllNodes: "All nodes"}[RoleOf(key.Name)]
 }
