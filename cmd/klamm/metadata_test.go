@@ -130,6 +130,7 @@ func TestMetadataArguments(t *testing.T) {
 		{"history DIR user User:alice", 0, "user alice,|got a SCRAM-SHA-", ""},
 		{"history DIR acl", 0, "ALLOW User:", "permissionType"},
 		{"history DIR brokres", 1, "no record concerns topic brokres up to offset 163", ""},
+		{"history DIR orders --to 2001-01-01", 1, "no record that early", "1969"},
 		{"history DIR brokers", 2, "write topics/brokers", ""},
 		{"history DIR topic", 2, "which topic?", ""},
 		{"explain DIR orders:1", 0, "orders-1 is offline", "orders-0"},

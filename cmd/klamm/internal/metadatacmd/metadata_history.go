@@ -2,6 +2,7 @@ package metadatacmd
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -195,6 +196,9 @@ func (f *historyFlags) printNew(cmd *cobra.Command, read logReader, reader *chan
 func (n objectName) unknown(end *metadata.Image, gap string) error {
 	if !n.given() || n.meanings[0].MayBeEmpty(end) {
 		return nil
+	}
+	if end.Offset() < 0 {
+		return errors.New("the log has no record that early; choose a later moment")
 	}
 	var names []string
 	for _, o := range n.meanings {
