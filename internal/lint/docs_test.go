@@ -38,7 +38,7 @@ func pagesIn(t *testing.T, folder string) []string {
 
 func allPages(t *testing.T) []string {
 	return append(pagesIn(t, "*"), manualIndex, "README.md", "CONTRIBUTING.md",
-		"integration/compare/README.md", "integration/oracle/README.md", "integration/upstream/README.md")
+		"integration/compare/README.md", "integration/oracle/README.md", "integration/oracle/differences.md", "integration/upstream/README.md")
 }
 
 var (
