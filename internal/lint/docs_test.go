@@ -161,3 +161,20 @@ func TestPathsThatAReleasePrintsResolve(t *testing.T) {
 		expectTarget(t, list, file, strings.TrimPrefix(target, file))
 	}
 }
+
+// A longer manual is read less. Make room for a new page by cutting what an error message or the help explains.
+func TestManualStaysShort(t *testing.T) {
+	enterModuleRoot(t)
+	for limit, pages := range map[int][]string{
+		25_000: slices.Concat(pagesIn(t, "start"), pagesIn(t, "develop"), pagesIn(t, "operate")),
+		90_000: append(pagesIn(t, "*"), manualIndex, "README.md"),
+	} {
+		words := 0
+		for _, page := range pages {
+			words += len(strings.Fields(readText(t, page)))
+		}
+		if words > limit {
+			t.Errorf("%d pages from %s on have %d words; the limit is %d", len(pages), pages[0], words, limit)
+		}
+	}
+}
