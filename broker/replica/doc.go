@@ -32,7 +32,8 @@
 //
 // Other features attach from outside, and work on snapshots of the replicas. broker/internal/repair
 // withdraws and repairs damaged replicas (heal.go). broker/internal/tombstone permits the removal
-// of tombstones (compaction.go).
+// of tombstones (compaction.go). Partition and storage.Log get a new field only if an append or a
+// read needs it.
 //
 // Goroutines: Run proposes ISR changes (KIP-497) and has one for disk work (maintenance.go) and
 // one for departures. RunAssignments reports the replicas' directories (KIP-858), RunMoves copies

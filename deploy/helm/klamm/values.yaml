@@ -189,7 +189,7 @@ console:
   allowChanges: false
   # Peers as in a NetworkPolicy's "from". If there are any, a policy admits only them.
   allowFrom: []
-  # Further flags of klamm console, such as --schema-registry=URL.
+  # Further flags of klamm console, such as --schema-registry=URL. They are visible in the pod's spec.
   extraArgs: []
   # 50 users of a cluster with 10,000 partitions fit in 256 MiB. The console admits 100 sessions.
   resources:
