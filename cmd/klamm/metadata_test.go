@@ -256,7 +256,13 @@ func TestMetadataWarnsAboutAListOfFiles(t *testing.T) {
 		}
 		withIndexes += " " + path
 	}
+	renamed := filepath.Join(other, "copy.checkpoint")
+	if err := os.Rename(filepath.Join(other, kafkaSnapshot), renamed); err != nil {
+		t.Fatal(err)
+	}
 	checkMetadata(t, []metadataCase{
+		{"show " + renamed, 0, "the printed offsets are wrong", ""},
+		{"show SNAPSHOT", 0, "", "wrong"},
 		{"digest SNAPSHOT " + segment, 0, "the files come from 2 directories|offset 163", ""},
 		{"digest SNAPSHOT ./SEGMENT", 0, "offset 163", "come from"},
 		{"diff SNAPSHOT " + segment, 0, "", "come from"},

@@ -181,6 +181,18 @@ func (f *metadataFlags) warnOnceIfSeveralDirs(cmd *cobra.Command, files fileList
 	}
 }
 
+// warnOnceIfRenamed warns about a file that may be a snapshot. Only its name had its offset, so its records are counted instead.
+func (f *metadataFlags) warnOnceIfRenamed(cmd *cobra.Command, files fileList) {
+	for _, path := range files {
+		info, err := os.Stat(path)
+		isRenamed := err == nil && info.Mode().IsRegular() && !hasLogFileName(path) && filepath.Ext(path) != ".log"
+		if isRenamed && !slices.Contains(f.warnedNames, path) {
+			f.warnedNames = append(f.warnedNames, path)
+			cli.Warnf(cmd, "if %s is a snapshot, the printed offsets are wrong; only its original name, OFFSET-EPOCH.checkpoint, has its offset", path)
+		}
+	}
+}
+
 // looksLikeFile reports whether an argument that is no object was meant as files or a directory.
 func looksLikeFile(arg string) bool {
 	return slices.ContainsFunc(splitFiles(arg), func(path string) bool {

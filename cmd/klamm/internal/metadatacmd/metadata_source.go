@@ -45,6 +45,7 @@ type metadataFlags struct {
 	stale         bool     // the broker had no controller at the last read
 	noted         bool     // the default cluster has been named
 	warnedDirs    []string // of the last warning about files from several directories
+	warnedNames   []string // of renamed files
 }
 
 func (f *metadataFlags) register(cmd *cobra.Command, jsonUsage string) {
@@ -197,6 +198,7 @@ func (f *metadataFlags) withLog(cmd *cobra.Command, files fileList, use func(log
 	}
 	if files != nil {
 		f.warnOnceIfSeveralDirs(cmd, files)
+		f.warnOnceIfRenamed(cmd, files)
 		src := inspect.FileSet(files...)
 		return use(func(read func(inspect.Source) error) error { return read(src) })
 	}
