@@ -101,9 +101,10 @@ func (c *Client) Health(ctx context.Context) (*Health, error) {
 	})
 }
 
-// voteGrace is how long AwaitHealth waits for a controller without a vote. That is only a warning, but a
-// replaced voter is about to add itself, and a script that went on could stop one of the remaining two.
-const voteGrace = 10 * time.Second
+// voteGrace is how long AwaitHealth waits for a controller that has no vote or does not respond. Neither makes
+// the cluster unhealthy at once, but a script that went on could stop one of the remaining voters. After this
+// time, a voter that is down has become a problem.
+const voteGrace = maxVoterLag + time.Second
 
 // AwaitHealth repeats Health until the cluster is healthy or the limit has passed, and returns
 // the last result. It outlasts an outage, but not a refused login.
@@ -114,7 +115,7 @@ func (c *Client) AwaitHealth(ctx context.Context, limit time.Duration) (*Health,
 			lastUnhealthy = time.Now()
 			return isFinal(err)
 		}
-		return !h.hasControllerWithoutVote() || time.Since(lastUnhealthy) >= voteGrace
+		return !h.hasControllerWithoutVote() && !h.hasSilentVoter() || time.Since(lastUnhealthy) >= voteGrace
 	})
 }
 

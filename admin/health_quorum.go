@@ -46,6 +46,13 @@ func (h *Health) hasControllerWithoutVote() bool {
 	return slices.ContainsFunc(h.Details, func(p Problem) bool { return p.Kind == problem.ControllerWithoutVote })
 }
 
+// hasSilentVoter reports whether a dedicated controller could not be asked about its disk.
+func (h *Health) hasSilentVoter() bool {
+	return h.Quorum != nil && slices.ContainsFunc(h.Details, func(p Problem) bool {
+		return p.Kind == problem.NotChecked && p.Node != nil && h.Quorum.IsVoter(*p.Node)
+	})
+}
+
 // addLaggingVoter gives a voter whose broker is down the message of that, so that the node has one entry.
 func (h *Health) addLaggingVoter(id int32) {
 	i := slices.IndexFunc(h.Details, func(p Problem) bool {

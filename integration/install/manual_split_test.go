@@ -37,4 +37,9 @@ func TestManualDeploysASplitQuorum(t *testing.T) {
 	restarts := s.run(strings.Replace(stepsOf(t, "operate/nodes.md", "Rolling restart")[0].script, "1 2 3", "1 2 3 4 5 6", 1))
 	check.Equal(t, "healthy restarts", len(regexp.MustCompile(`healthy +true`).FindAllString(restarts, -1)), 6)
 	s.expectFirstRecord("orders")
+
+	s.run(on("node3", "systemctl stop klamm"))
+	if output, ok := s.try("klamm cluster health --wait 15s"); ok || !strings.Contains(output, "voter 3 is down") {
+		t.Errorf("a rolling restart would not notice a controller that does not start:\n%s", output)
+	}
 }
