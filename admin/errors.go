@@ -79,7 +79,11 @@ func withRights(err error, rights string) error {
 	if !isDenial(err) {
 		return convert(err, "")
 	}
-	return fmt.Errorf("%w (the principal needs %s)", protocol.CodeOf(convert(err, "")), rights)
+	return needsRights(protocol.CodeOf(convert(err, "")), rights)
+}
+
+func needsRights(denial protocol.Error, rights string) error {
+	return fmt.Errorf("%w (the principal needs %s)", denial, rights)
 }
 
 // about names the object that an error belongs to. It returns nil for nil.

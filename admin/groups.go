@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 
@@ -39,6 +40,14 @@ type GroupSummary struct {
 func (c *Client) Groups(ctx context.Context) ([]GroupSummary, error) { return call(ctx, c, c.groups) }
 
 func (c *Client) groups(ctx context.Context) ([]GroupSummary, error) {
+	groups, err := c.listGroups(ctx)
+	if err == nil {
+		_, err = c.checkCoordinators(ctx)
+	}
+	return groups, err
+}
+
+func (c *Client) listGroups(ctx context.Context) ([]GroupSummary, error) {
 	groups := []GroupSummary{}
 	var failed error
 	for _, shard := range c.kgo.RequestSharded(ctx, kmsg.NewPtrListGroupsRequest()) {
@@ -59,18 +68,15 @@ func (c *Client) groups(ctx context.Context) ([]GroupSummary, error) {
 	slices.SortFunc(groups, func(a, b GroupSummary) int { return strings.Compare(a.ID, b.ID) })
 	// A replaced coordinator may still list the groups of its successor.
 	groups = slices.CompactFunc(groups, func(a, b GroupSummary) bool { return a.ID == b.ID })
-	if failed != nil {
-		return groups, failed
-	}
-	return groups, c.checkCoordinators(ctx)
+	return groups, failed
 }
 
 // checkCoordinators fails if a partition of __consumer_offsets is offline: no broker lists its
 // groups then. A principal that may not describe that topic cannot know.
-func (c *Client) checkCoordinators(ctx context.Context) error {
+func (c *Client) checkCoordinators(ctx context.Context) (isDenied bool, _ error) {
 	topic, err := c.offsetsTopic(ctx)
 	if err != nil {
-		return err
+		return false, err
 	}
 	var offline []int32
 	for _, p := range topic.Partitions {
@@ -79,10 +85,10 @@ func (c *Client) checkCoordinators(ctx context.Context) error {
 		}
 	}
 	if slices.Sort(offline); len(offline) > 0 {
-		return refusal(protocol.ErrCoordinatorNotAvailable, new(fmt.Sprintf(
+		return false, refusal(protocol.ErrCoordinatorNotAvailable, new(fmt.Sprintf(
 			"the groups in partitions %v of %s are unavailable, because these have no leader; see klamm cluster health", offline, protocol.OffsetsTopic)))
 	}
-	return nil
+	return protocol.Error(topic.ErrorCode) == protocol.ErrTopicAuthorizationFailed, nil
 }
 
 func (c *Client) offsetsTopic(ctx context.Context) (kmsg.MetadataResponseTopic, error) {
@@ -96,6 +102,9 @@ func (c *Client) offsetsTopic(ctx context.Context) (kmsg.MetadataResponseTopic, 
 // whyUnlisted explains the absence of a group from a list that had no error.
 func (c *Client) whyUnlisted(ctx context.Context, id string) error {
 	notFound := refusal(protocol.ErrGroupIDNotFound, new("it does not exist, or the principal may not describe it"))
+	if len(id) > math.MaxInt16 { // a broker would close the connection
+		return notFound
+	}
 	// FindCoordinator would create the topic, so it is the last resort.
 	if topic, err := c.offsetsTopic(ctx); err != nil || protocol.Error(topic.ErrorCode) != protocol.ErrTopicAuthorizationFailed {
 		return cmp.Or(err, notFound)
@@ -128,6 +137,8 @@ type Group struct {
 	PartitionsWithoutOffset int `json:"partitionsWithoutOffset"`
 	// Problems say why parts of the description are missing.
 	Problems []string `json:"problems"`
+	// Access says whether a denial is among the reasons.
+	Access GroupAccess `json:"-"`
 
 	incomplete error                 // why members or offsets are missing
 	metadata   map[topicIndex]string // of the commits
@@ -241,6 +252,11 @@ func (g *groupState) partition(topic string, index int32) *GroupPartition {
 }
 
 func (c *Client) describeGroups(ctx context.Context, summaries []GroupSummary) []*Group {
+	return c.describeGroupsWithin(ctx, summaries, nil)
+}
+
+// describeGroupsWithin does not ask for the members of a group to which the access is known to be limited.
+func (c *Client) describeGroupsWithin(ctx context.Context, summaries []GroupSummary, access map[string]GroupAccess) []*Group {
 	states := make([]groupState, len(summaries))
 	var running errgroup.Group
 	running.SetLimit(groupConcurrency)
@@ -248,8 +264,8 @@ func (c *Client) describeGroups(ctx context.Context, summaries []GroupSummary) [
 		g := &states[i]
 		g.Group, g.partitions = &Group{GroupSummary: summary, Members: []GroupMember{}}, make(map[topicIndex]*GroupPartition)
 		running.Go(func() error {
-			g.incomplete = cmp.Or(c.describeMembers(ctx, g.Group)[0], c.fetchOffsets(ctx, g))
-			g.missing.add("members or offsets", g.incomplete)
+			g.Access = access[g.ID]
+			c.fetchMembersAndOffsets(ctx, g)
 			slices.SortFunc(g.Members, func(a, b GroupMember) int { return strings.Compare(a.ID, b.ID) })
 			for _, m := range g.Members {
 				for topic, indexes := range m.Assignment {
@@ -271,6 +287,24 @@ func (c *Client) describeGroups(ctx context.Context, summaries []GroupSummary) [
 		groups[i] = states[i].finish(ends)
 	}
 	return groups
+}
+
+func (c *Client) fetchMembersAndOffsets(ctx context.Context, g *groupState) {
+	if g.Access == WholeGroup {
+		g.incomplete = c.describeMembers(ctx, g.Group)[0]
+	}
+	switch code := protocol.CodeOf(convert(g.incomplete, "")); code {
+	case protocol.ErrGroupAuthorizationFailed:
+		g.Access = OnlyListed
+		g.missing.add("members or offsets", needsRights(code, "Describe on the group"))
+	case protocol.ErrTopicAuthorizationFailed:
+		g.Access = SomeTopics
+		g.missing.add("members", needsRights(code, "Describe on all topics of the group"))
+		g.missing.add("offsets", c.fetchOffsets(ctx, g))
+	default:
+		g.incomplete = cmp.Or(g.incomplete, c.fetchOffsets(ctx, g))
+		g.missing.add("members or offsets", g.incomplete)
+	}
 }
 
 func (c *Client) fetchOffsets(ctx context.Context, g *groupState) error {
@@ -353,7 +387,7 @@ func (c *Client) nameTopics(ctx context.Context, topics []kmsg.OffsetFetchRespon
 	return nil
 }
 
-// groupEnds returns the high watermarks of the topics that the groups use.
+// groupEnds returns the high watermarks of the topics that the groups use. It marks the groups with a denied topic.
 func (c *Client) groupEnds(ctx context.Context, groups []groupState) (map[topicIndex]listed, error) {
 	topics := make(map[string]bool)
 	for _, g := range groups {
@@ -368,7 +402,18 @@ func (c *Client) groupEnds(ctx context.Context, groups []groupState) (map[topicI
 	if err != nil {
 		return nil, err
 	}
-	return c.listOffsets(ctx, latestTimestamp, false, resp.Topics...), nil
+	denied := make(map[string]bool)
+	for _, t := range resp.Topics {
+		denied[text(t.Topic)] = protocol.Error(t.ErrorCode) == protocol.ErrTopicAuthorizationFailed
+	}
+	for _, g := range groups {
+		for key := range g.partitions {
+			if denied[key.topic] {
+				g.Access = SomeTopics
+			}
+		}
+	}
+	return c.highWatermarks(ctx, resp.Topics), nil
 }
 
 func (g *groupState) finish(ends map[topicIndex]listed) *Group {

@@ -72,8 +72,8 @@ func chooseLoginAt(ctx context.Context, cfg Config, address string) (map[string]
 	if !expectsTLS {
 		return chooseMechanism(ctx, cfg, address, "SASL_PLAINTEXT")
 	}
-	// A proxy without a running broker closes a connection just as a listener without TLS does.
-	return nil, fmt.Errorf("%w, so the password was not sent; to log in without TLS, pass --security-protocol SASL_PLAINTEXT", err)
+	return nil, fmt.Errorf("%w or is a proxy whose broker is down, so the password was not sent; "+
+		"to log in without TLS, pass --security-protocol SASL_PLAINTEXT", err)
 }
 
 func chooseMechanism(ctx context.Context, cfg Config, address, securityProtocol string) (map[string]string, error) {
@@ -89,7 +89,7 @@ func chooseMechanism(ctx context.Context, cfg Config, address, securityProtocol 
 	var refusal error
 	for _, mechanism := range mechanisms {
 		properties[protocolKey], properties[mechanismKey] = securityProtocol, mechanism
-		switch err := tryLogin(ctx, properties, cfg.KafkaOpts, address); {
+		switch err := tryLogin(ctx, cfg, properties, address); {
 		case err == nil:
 			return properties, nil
 		case errors.Is(err, protocol.ErrIllegalSASLState) && cfg.Properties[protocolKey] == "":
@@ -116,8 +116,8 @@ func certificateAdvice(err error) string {
 	return "--tls-ca names the certificates to trust"
 }
 
-func tryLogin(ctx context.Context, properties map[string]string, kafkaOpts, address string) error {
-	connection, err := clientfile.Properties(properties).Connection(kafkaOpts)
+func tryLogin(ctx context.Context, cfg Config, properties map[string]string, address string) error {
+	connection, err := clientfile.Properties(properties).Connection(cfg.KafkaOpts)
 	if err != nil {
 		return finalError{err}
 	}
@@ -131,7 +131,7 @@ func tryLogin(ctx context.Context, properties map[string]string, kafkaOpts, addr
 			return secured, err
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, (&Client{cfg: cfg}).dialTimeout())
 	defer cancel()
 	conn, err := client.Dial(ctx, address, connection)
 	if withoutTLS {

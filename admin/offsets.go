@@ -44,33 +44,75 @@ func (c *Client) listOffsets(ctx context.Context, timestamp int64, readCommitted
 func (c *Client) listOffsetsAs(ctx context.Context, replicaID int32, timestamp int64, readCommitted bool, topics []topicMetadata) map[topicIndex]listed {
 	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
 	defer cancel()
+	req := listOffsetsRequest(topics, timestamp, func(leader int32) bool { return leader >= 0 })
+	req.ReplicaID, req.IsolationLevel = replicaID, int8(boolInt(readCommitted))
+	if len(req.Topics) == 0 {
+		return listedOffsets(topics, nil)
+	}
+	return listedOffsets(topics, c.kgo.RequestSharded(ctx, req))
+}
+
+// highWatermarks is listOffsets for many topics whose metadata has just been read. It asks the leaders in that.
+func (c *Client) highWatermarks(ctx context.Context, topics []topicMetadata) map[topicIndex]listed {
+	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
+	defer cancel()
+	leaders := make(map[int32]bool)
+	for _, t := range topics {
+		for _, p := range t.Partitions {
+			leaders[p.Leader] = true
+		}
+	}
+	delete(leaders, int32(protocol.NoNode))
+	shards := make([][]kgo.ResponseShard, len(leaders))
+	var asking sync.WaitGroup
+	for i, broker := range slices.Collect(maps.Keys(leaders)) {
+		asking.Go(func() {
+			shards[i] = c.listOffsetsAt(ctx, broker, listOffsetsRequest(topics, latestTimestamp, func(leader int32) bool { return leader == broker }))
+		})
+	}
+	asking.Wait()
+	return listedOffsets(topics, slices.Concat(shards...))
+}
+
+// listOffsetsAt leaves only the retries to franz-go. That would otherwise read the topics' metadata again, and
+// keep 500 bytes of each partition in its cache.
+func (c *Client) listOffsetsAt(ctx context.Context, leader int32, req *kmsg.ListOffsetsRequest) []kgo.ResponseShard {
+	resp, err := req.RequestWith(ctx, c.kgo.Broker(int(leader)))
+	hasError := func(t kmsg.ListOffsetsResponseTopic) bool {
+		return slices.ContainsFunc(t.Partitions, func(p kmsg.ListOffsetsResponseTopicPartition) bool { return p.ErrorCode != 0 })
+	}
+	if ctx.Err() == nil && (err != nil || slices.ContainsFunc(resp.Topics, hasError)) {
+		return c.kgo.RequestSharded(ctx, req)
+	}
+	return []kgo.ResponseShard{{Req: req, Resp: resp, Err: err}}
+}
+
+func listOffsetsRequest(topics []topicMetadata, timestamp int64, includes func(leader int32) bool) *kmsg.ListOffsetsRequest {
+	req := kmsg.NewPtrListOffsetsRequest()
+	req.TimeoutMillis = timeoutMs(brokerTimeout)
+	for _, t := range topics {
+		asked := kmsg.ListOffsetsRequestTopic{Topic: text(t.Topic)}
+		for _, p := range t.Partitions {
+			if includes(p.Leader) {
+				asked.Partitions = append(asked.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: p.Partition, CurrentLeaderEpoch: -1, Timestamp: timestamp})
+			}
+		}
+		if len(asked.Partitions) > 0 {
+			req.Topics = append(req.Topics, asked)
+		}
+	}
+	return req
+}
+
+// listedOffsets has a result for every partition of the topics.
+func listedOffsets(topics []topicMetadata, shards []kgo.ResponseShard) map[topicIndex]listed {
 	results := make(map[topicIndex]listed, countPartitions(topics))
-	byLeader := make(map[int32][]kmsg.ListOffsetsRequestTopic)
 	for _, t := range topics {
 		for _, p := range t.Partitions {
 			results[topicIndex{text(t.Topic), p.Partition}] = listed{-1, errNoLeader}
-			if p.Leader < 0 {
-				continue
-			}
-			asked := byLeader[p.Leader]
-			if len(asked) == 0 || asked[len(asked)-1].Topic != text(t.Topic) {
-				asked = append(asked, kmsg.ListOffsetsRequestTopic{Topic: text(t.Topic)})
-				byLeader[p.Leader] = asked
-			}
-			last := &asked[len(asked)-1]
-			last.Partitions = append(last.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: p.Partition, CurrentLeaderEpoch: -1, Timestamp: timestamp})
 		}
 	}
-	shards := make([][]kgo.ResponseShard, len(byLeader))
-	var asking sync.WaitGroup
-	for i, leader := range slices.Collect(maps.Keys(byLeader)) {
-		req := &kmsg.ListOffsetsRequest{
-			ReplicaID: replicaID, TimeoutMillis: timeoutMs(brokerTimeout), IsolationLevel: int8(boolInt(readCommitted)), Topics: byLeader[leader],
-		}
-		asking.Go(func() { shards[i] = c.listOffsetsAt(ctx, leader, req) })
-	}
-	asking.Wait()
-	for _, shard := range slices.Concat(shards...) {
+	for _, shard := range shards {
 		if shard.Err != nil {
 			for _, t := range shard.Req.(*kmsg.ListOffsetsRequest).Topics {
 				for _, p := range t.Partitions {
@@ -86,19 +128,6 @@ func (c *Client) listOffsetsAs(ctx context.Context, replicaID int32, timestamp i
 		}
 	}
 	return results
-}
-
-// listOffsetsAt leaves only the retries to franz-go. That would otherwise read the topics' metadata again, and
-// keep 500 bytes of each partition in its cache.
-func (c *Client) listOffsetsAt(ctx context.Context, leader int32, req *kmsg.ListOffsetsRequest) []kgo.ResponseShard {
-	resp, err := req.RequestWith(ctx, c.kgo.Broker(int(leader)))
-	hasError := func(t kmsg.ListOffsetsResponseTopic) bool {
-		return slices.ContainsFunc(t.Partitions, func(p kmsg.ListOffsetsResponseTopicPartition) bool { return p.ErrorCode != 0 })
-	}
-	if ctx.Err() == nil && (err != nil || slices.ContainsFunc(resp.Topics, hasError)) {
-		return c.kgo.RequestSharded(ctx, req)
-	}
-	return []kgo.ResponseShard{{Req: req, Resp: resp, Err: err}}
 }
 
 var errNoLeader = errors.New("it has no leader; klamm metadata explain shows why")

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -46,6 +47,7 @@ const (
 
 func (c *Console) newSessions() *session.Store[account] {
 	login := c.cfg.Login
+	c.loginServers.Store(&login.Cluster.Servers)
 	return session.NewStore(session.Config[account]{
 		Open:          c.openAccount,
 		MaxSessions:   cmp.Or(login.MaxSessions, DefaultMaxSessions),
@@ -61,7 +63,7 @@ type account struct{ *viewer }
 var errNoSASL = errors.New("the brokers' listener takes no login, and so would accept every password; give the console a listener with SASL")
 
 func (c *Console) openAccount(ctx context.Context, user, password string) (account, error) {
-	cfg, err := c.cfg.Login.configOf(ctx, user, password)
+	cfg, err := c.configOf(ctx, user, password)
 	if err != nil {
 		return account{}, asRefusal(err)
 	}
@@ -82,8 +84,9 @@ func (c *Console) openAccount(ctx context.Context, user, password string) (accou
 }
 
 // configOf logs in, and returns the settings with which that has succeeded.
-func (l *Login) configOf(ctx context.Context, user, password string) (cfg admin.Config, err error) {
-	cfg = admin.Config{Servers: l.Cluster.Servers, Timeout: l.Cluster.Timeout, ReadLimit: l.Cluster.ReadLimit}
+func (c *Console) configOf(ctx context.Context, user, password string) (cfg admin.Config, err error) {
+	l := c.cfg.Login
+	cfg = admin.Config{Servers: *c.loginServers.Load(), Timeout: l.Cluster.Timeout, ReadLimit: l.Cluster.ReadLimit}
 	cfg.Properties, err = clientfile.Properties(l.Cluster.Properties).WithPassword(user, password)
 	if err != nil {
 		return cfg, err
@@ -100,7 +103,25 @@ func asRefusal(err error) error {
 }
 
 // Run implements session.Account.
-func (a account) Run(ctx context.Context) { a.sample(ctx) }
+func (a account) Run(ctx context.Context) {
+	a.updateLoginServers(ctx)
+	a.sample(ctx)
+}
+
+// updateLoginServers lets users log in while the bootstrap brokers are down.
+func (a account) updateLoginServers(ctx context.Context) {
+	brokers, err := a.cluster.Brokers(ctx)
+	if err != nil {
+		return
+	}
+	servers := slices.Clone(a.cfg.Login.Cluster.Servers)
+	for _, b := range brokers {
+		if !b.Fenced && !slices.Contains(servers, b.Address) {
+			servers = append(servers, b.Address)
+		}
+	}
+	a.loginServers.Store(&servers)
+}
 
 // CheckCredential implements session.Account.
 func (a account) CheckCredential(ctx context.Context) error {

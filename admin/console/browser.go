@@ -35,25 +35,31 @@ func (l *Login) trusts(proxy netip.Addr) bool {
 // browserOf refuses a request on whose way a password or a session could be read.
 func (l *Login) browserOf(r *http.Request) (browser, error) {
 	b := browser{address: addressOf(r.RemoteAddr), usesTLS: r.TLS != nil}
-	schemes := headerList(r, "X-Forwarded-Proto")
-	advice := "Start the console with --https-cert and --https-key. If " + b.address.String() + " is a proxy that serves HTTPS, name it with --trusted-proxy"
-	if l.trusts(b.address) {
-		advice = "Open the console with https://. Its proxy must send X-Forwarded-Proto: https"
-		if len(schemes) > 0 {
-			b.usesTLS = strings.EqualFold(schemes[0], "https")
+	schemes, hops := headerList(r, "X-Forwarded-Proto"), headerList(r, "X-Forwarded-For")
+	if !l.trusts(b.address) {
+		if b.usesTLS || len(schemes) == 0 && isLocal(r) {
+			return b, nil
 		}
+		return b, needsHTTPS("Start the console with --https-cert and --https-key. If " + b.address.String() +
+			" is a proxy that serves HTTPS, name it with --trusted-proxy.")
 	}
+	// Without the browsers' addresses, the failed logins of one would block all.
+	if len(schemes) == 0 || !strings.EqualFold(schemes[0], "https") || len(hops) == 0 {
+		return b, needsHTTPS("Open the console with https:// through its proxy, which must send X-Forwarded-Proto and X-Forwarded-For.")
+	}
+	b.usesTLS = true
 	// Each proxy appends the address of its peer. What stands before that of the first untrusted peer may be forged.
-	for _, hop := range slices.Backward(headerList(r, "X-Forwarded-For")) {
+	for _, hop := range slices.Backward(hops) {
 		if !l.trusts(b.address) || !addressOf(hop).IsValid() {
 			break
 		}
 		b.address = addressOf(hop)
 	}
-	if !b.usesTLS && (len(schemes) > 0 || !isLocal(r)) {
-		return b, failure{http.StatusForbidden, "A login needs HTTPS", advice + ". See klamm manual docs/operate/console.md."}
-	}
 	return b, nil
+}
+
+func needsHTTPS(advice string) error {
+	return failure{http.StatusForbidden, "A login needs HTTPS", advice + " See klamm manual docs/operate/console.md."}
 }
 
 func headerList(r *http.Request, name string) []string {

@@ -11,7 +11,10 @@ import (
 )
 
 // sample is a figure at one time.
-type sample struct{ timeMs, value int64 }
+type sample struct {
+	timeMs int64
+	value  float64
+}
 
 // unknown is the value of a sample that could not be taken.
 const unknown = -1
@@ -39,7 +42,7 @@ func (c *chart) withAxes(label string) g.Node {
 	return el("div.chart",
 		el("div.y", el("span", number(c.top)), el("span", number(c.top/2)), el("span", 0)),
 		c.svg(label, el("path.grid", attrs("d", "M0,0H100M0,50H100")), g.Map(c.strips, func(s strip) g.Node {
-			return el("rect", attrs("x", percent(s.x), "width", percent(s.width), "height", "100"), el("title", utc(time.UnixMilli(s.timeMs)), ": ", number(s.value)))
+			return el("rect", attrs("x", percent(s.x), "width", percent(s.width), "height", "100"), el("title", utc(time.UnixMilli(s.timeMs)), ": ", rate{records: s.value}.recordsText()))
 		})),
 		timeAxis(c.from, c.to))
 }
@@ -56,7 +59,7 @@ func plot(samples []sample) *chart {
 	first, last := samples[0].timeMs, samples[len(samples)-1].timeMs
 	c := &chart{from: time.UnixMilli(first), to: time.UnixMilli(last)}
 	for _, s := range samples {
-		c.top = max(c.top, s.value)
+		c.top = max(c.top, int64(math.Ceil(min(s.value, math.MaxInt64/2))))
 	}
 	c.top = roundUp(c.top)
 	x := func(s sample) float64 { return 100 * float64(s.timeMs-first) / float64(max(last-first, 1)) }
@@ -68,7 +71,7 @@ func plot(samples []sample) *chart {
 		}
 		var points []string
 		for _, s := range samples[:known] {
-			points = append(points, fmt.Sprintf("%.2f,%.2f", x(s), 100-100*float64(s.value)/float64(c.top)))
+			points = append(points, fmt.Sprintf("%.2f,%.2f", x(s), 100-100*s.value/float64(c.top)))
 			c.strips = append(c.strips, strip{x(s) - width/2, width, s})
 		}
 		if known > 0 {

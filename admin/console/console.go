@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/net/netutil"
@@ -55,14 +56,17 @@ type Config struct {
 
 // Console serves the pages.
 type Console struct {
-	cfg       Config
-	allTurns  turns
-	samplers  chan struct{} // one for each sample in progress, up to maxSamplers
-	followers *followers
+	cfg        Config
+	allTurns   turns
+	samplers   chan struct{} // one for each sample in progress, up to maxSamplers
+	slowReader chan struct{} // size 1: held while a user whose last read was slow reads records
+	followers  *followers
 
 	// A console with a login has sessions, and one without has a single viewer.
 	sessions *session.Store[account]
 	anyone   *viewer
+	// loginServers are the bootstrap brokers, and then those that were running at the last login.
+	loginServers atomic.Pointer[[]string]
 }
 
 // New returns a console. It does not connect.
@@ -70,10 +74,11 @@ func New(cfg Config) *Console {
 	cfg.SampleInterval = cmp.Or(cfg.SampleInterval, DefaultSampleInterval)
 	b := budgetOf(cfg)
 	c := &Console{
-		cfg:       cfg,
-		allTurns:  newTurns(maxRequests, maxReaders),
-		samplers:  make(chan struct{}, maxSamplers),
-		followers: newFollowers(b.timelines, b.timelineBytes),
+		cfg:        cfg,
+		allTurns:   newTurns(maxRequests, maxReaders),
+		samplers:   make(chan struct{}, maxSamplers),
+		slowReader: make(chan struct{}, 1),
+		followers:  newFollowers(b.timelines, b.timelineBytes),
 	}
 	if cfg.Login != nil {
 		c.sessions = c.newSessions()

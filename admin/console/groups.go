@@ -28,10 +28,20 @@ func (v *viewer) describeGroups(ctx context.Context) (_ []*admin.Group, problems
 
 // totalLag marks a lag that leaves out partitions.
 func totalLag(d *admin.Group) string {
+	if d.Access == admin.OnlyListed {
+		return "–"
+	}
 	return choose(lagIsPartial(d), "at least ", "") + number(d.Lag)
 }
 
-func lagIsPartial(d *admin.Group) bool { return d.PartitionsWithoutOffset > 0 || len(d.Problems) > 0 }
+func lagIsPartial(d *admin.Group) bool {
+	return d.PartitionsWithoutOffset > 0 || len(d.Problems) > 0 || d.Access != admin.WholeGroup
+}
+
+// countOf does not show 0 for a list that may have been denied or unavailable.
+func countOf[T any](d *admin.Group, list []T) string {
+	return choose(len(list) == 0 && len(d.Problems) > 0, "–", number(len(list)))
+}
 
 func withoutOffset(d *admin.Group) g.Node {
 	count := d.PartitionsWithoutOffset
@@ -40,8 +50,8 @@ func withoutOffset(d *admin.Group) g.Node {
 
 func groupCells(d *admin.Group) []any {
 	return []any{
-		groupLink(d.ID), d.Type, groupState(d.State), number(len(d.Members)), number(len(d.Partitions)),
-		group(g.If(len(d.Problems) > 0, pill(warn, "incomplete")), " ", totalLag(d), withoutOffset(d)),
+		groupLink(d.ID), d.Type, groupState(d.State), countOf(d, d.Members), countOf(d, d.Partitions),
+		group(g.If(len(d.Problems) > 0, pill(warn, choose(d.Access == admin.OnlyListed, "needs Describe", "incomplete"))), " ", totalLag(d), withoutOffset(d)),
 	}
 }
 
@@ -91,7 +101,7 @@ func (v *viewer) groupDetails(ctx context.Context, q query) (g.Node, error) {
 		el("div.columns",
 			card(el("div.bar", el("h2", "Lag"), el("strong", totalLag(d)), withoutOffset(d)), v.trendChart(groupLag, d.ID, "Lag over time")),
 			v.trendCard(groupRate, d.ID, "Consumption", "Records/s, by the group's offsets")),
-		el("nav.tabs", q.viewTab("", "Partitions ", pill(neutral, number(len(d.Partitions)))), q.viewTab("members", "Members ", pill(neutral, number(len(d.Members)))),
+		el("nav.tabs", q.viewTab("", "Partitions ", pill(neutral, countOf(d, d.Partitions))), q.viewTab("members", "Members ", pill(neutral, countOf(d, d.Members))),
 			q.viewTab("rebalances", "Rebalances")),
 		view,
 	), nil

@@ -3,7 +3,6 @@ package console
 import (
 	"cmp"
 	"context"
-	"math"
 	"slices"
 	"time"
 
@@ -66,9 +65,14 @@ type lagSampler struct {
 
 func (v *viewer) sampleLag(ctx context.Context) {
 	sampler := lagSampler{trends: v.trends}
+	var watch *admin.GroupWatch
+	var watchedSince time.Time
 	v.keepSampling(ctx, func() time.Duration {
+		if time.Since(watchedSince) > deniedPause {
+			watch, watchedSince = v.cluster.WatchGroups(), time.Now()
+		}
 		// An error leaves a gap in the charts, and the pages report their own.
-		groups, err := v.cluster.DescribeGroups(ctx)
+		groups, err := watch.Describe(ctx)
 		sampler.add(time.Now(), groups, err == nil)
 		v.lags.Store(new(summarize(groups, err == nil)))
 		return v.cfg.SampleInterval
@@ -84,8 +88,8 @@ func (s *lagSampler) add(now time.Time, groups []*admin.Group, complete bool) {
 		isTotalKnown = isTotalKnown && len(d.Problems) == 0
 		s.trends.offer(groupLag, d.ID)
 	}
-	recordGroups := func(kind trendKind, measure func(*admin.Group) int64) {
-		s.trends.record(kind, now, func(id string) (int64, bool) {
+	recordGroups := func(kind trendKind, measure func(*admin.Group) float64) {
+		s.trends.record(kind, now, func(id string) (float64, bool) {
 			d := byID[id]
 			if d == nil || len(d.Problems) > 0 {
 				return unknown, d == nil && complete
@@ -93,26 +97,29 @@ func (s *lagSampler) add(now time.Time, groups []*admin.Group, complete bool) {
 			return measure(d), false
 		})
 	}
-	recordGroups(groupLag, func(d *admin.Group) int64 { return d.Lag })
+	recordGroups(groupLag, func(d *admin.Group) float64 { return float64(d.Lag) })
 	reached := make(map[string]progress)
-	recordGroups(groupRate, func(d *admin.Group) int64 {
+	recordGroups(groupRate, func(d *admin.Group) float64 {
 		reached[d.ID] = progressOf(d)
 		return s.rateOf(d.ID, reached[d.ID], now)
 	})
 	s.before, s.time = reached, now
 
 	ofTopics := greatestLags(groups)
-	s.trends.record(topicLag, now, func(topic string) (int64, bool) { return choose(complete, ofTopics[topic], unknown), false })
-	s.trends.record(clusterLag, now, func(string) (int64, bool) { return choose(isTotalKnown, total, unknown), false })
+	s.trends.record(topicLag, now, func(topic string) (float64, bool) {
+		lag, hasGroup := ofTopics[topic]
+		return choose(complete && hasGroup, float64(lag), unknown), false
+	})
+	s.trends.record(clusterLag, now, func(string) (float64, bool) { return choose(isTotalKnown, float64(total), unknown), false })
 }
 
 // rateOf is unknown across a first commit in a partition and across a rewind, which are no consumption.
-func (s *lagSampler) rateOf(group string, reached progress, now time.Time) int64 {
+func (s *lagSampler) rateOf(group string, reached progress, now time.Time) float64 {
 	before, ok := s.before[group]
 	if !ok || before.partitions != reached.partitions || before.offsets > reached.offsets {
 		return unknown
 	}
-	return int64(math.Ceil(float64(reached.offsets-before.offsets) / now.Sub(s.time).Seconds()))
+	return float64(reached.offsets-before.offsets) / now.Sub(s.time).Seconds()
 }
 
 // greatestLags returns, for each topic, the lag of the group that is furthest behind in it.

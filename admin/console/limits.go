@@ -1,6 +1,9 @@
 package console
 
-import "context"
+import (
+	"context"
+	"time"
+)
 
 // The limits of a whole console. Further work waits.
 const (
@@ -60,11 +63,27 @@ func acquire(ctx context.Context, queues ...chan struct{}) (release func(), _ er
 	return release, nil
 }
 
+// A user whose page of records took longer than slowRead, as under a quota, takes turns with all other such users
+// for their next one. That leaves a reader's place to the rest.
+const slowRead = 2 * time.Second
+
 // awaitTurn waits for the viewer's places first, and for a reader's before a request's. So a page that waits
 // does not delay other users, or pages without records.
 func (v *viewer) awaitTurn(ctx context.Context, p page) (release func(), _ error) {
-	if p.readsRecords {
-		return acquire(ctx, v.ownTurns.readers, v.ownTurns.requests, v.allTurns.readers, v.allTurns.requests)
+	if !p.readsRecords {
+		return acquire(ctx, v.ownTurns.requests, v.allTurns.requests)
 	}
-	return acquire(ctx, v.ownTurns.requests, v.allTurns.requests)
+	queues := []chan struct{}{v.ownTurns.readers, v.ownTurns.requests}
+	if v.readsSlowly.Load() {
+		queues = append(queues, v.slowReader)
+	}
+	releaseAll, err := acquire(ctx, append(queues, v.allTurns.readers, v.allTurns.requests)...)
+	if err != nil {
+		return nil, err
+	}
+	began := time.Now()
+	return func() {
+		v.readsSlowly.Store(v.user != "" && time.Since(began) > slowRead)
+		releaseAll()
+	}, nil
 }

@@ -26,6 +26,9 @@ func TestNoRouteIsServedWithoutASession(t *testing.T) {
 			t.Errorf("POST %s: status %d: %s", path, w.Code, w.Body)
 		}
 	}
+	if got := localGet(c, "/kafka//topics?q=a").Header().Get("Location"); got != "/kafka/topics?q=a" {
+		t.Errorf("a double slash leads to %s", got)
+	}
 	for _, path := range []string{"/livez", "/kafka/readyz"} {
 		if w := respond(c, httptest.NewRequest(http.MethodGet, "http://any-name"+path, nil)); w.Code != http.StatusOK {
 			t.Errorf("%s: status %d", path, w.Code)
@@ -34,12 +37,14 @@ func TestNoRouteIsServedWithoutASession(t *testing.T) {
 }
 
 func TestLoginNeedsTLSLoopbackOrADeclaredProxy(t *testing.T) {
-	login := &Login{TrustedProxies: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/24")}}
+	login := &Login{TrustedProxies: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/24"), netip.MustParsePrefix("::1/128")}}
 	for _, test := range []struct{ url, peer, proto, forwardedFor, want string }{
 		{"http://localhost", "127.0.0.1", "", "", "127.0.0.1"},
 		{"https://console", "192.0.2.1", "", "198.51.100.1", "192.0.2.1"},
 		{"http://console", "10.0.0.1", "https", "198.51.100.1, 192.0.2.1:4711, 10.0.0.2", "192.0.2.1"},
 		{"http://console", "[::ffff:10.0.0.1]", "https", "unknown", "10.0.0.1"},
+		{"http://localhost", "[::1]", "", "", "refused"},
+		{"http://console", "10.0.0.1", "https", "", "refused"},
 		{"http://localhost", "192.0.2.1", "", "", "refused"},
 		{"http://console", "127.0.0.1", "", "", "refused"},
 		{"http://localhost", "127.0.0.1", "https", "192.0.2.1", "refused"},
@@ -123,6 +128,25 @@ func TestOneUsersPagesLeaveTurnsForOthers(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, err := c.newViewer("bob", nil, nil).awaitTurn(ctx, page{readsRecords: true}); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestThrottledUsersLeaveAReaderForOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, records := New(Config{Login: &Login{}}), page{readsRecords: true}
+		for _, user := range []string{"alice", "bob"} {
+			throttled := c.newViewer(user, nil, nil)
+			release, _ := throttled.awaitTurn(t.Context(), records)
+			time.Sleep(2 * slowRead)
+			release()
+			go throttled.awaitTurn(t.Context(), records)
+			synctest.Wait()
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if _, err := c.newViewer("carol", nil, nil).awaitTurn(ctx, records); err != nil {
 			t.Error(err)
 		}
 	})

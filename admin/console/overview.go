@@ -20,7 +20,7 @@ func (v *viewer) overview(ctx context.Context, q query) (g.Node, error) {
 	states, rates, lags := statesOf(h, time.Now()), v.rates.Load(), v.lags.Load()
 	up := slices.DeleteFunc(slices.Clone(h.Brokers), func(b admin.Broker) bool { return b.Fenced || slices.Contains(h.Unreachable, b.ID) })
 	return group(
-		title("Overview", choose(h.Healthy, pill(good, "Healthy"), pill(bad, "Not healthy")), group("Cluster ", mono(h.ClusterID))),
+		title("Overview", healthBadge(h), group("Cluster ", mono(h.ClusterID))),
 		notice(bad, h.Problems),
 		el("div.columns", brokersCard(h, states, rates.disks), quorumCard(h.Quorum, states)),
 		notice(warn, h.Warnings),
@@ -36,6 +36,16 @@ func (v *viewer) overview(ctx context.Context, q query) (g.Node, error) {
 		el("div.columns", v.trafficCard(rates), v.lagCard(lags)),
 		v.changesCard(ctx, h.Partitions),
 	), nil
+}
+
+func healthBadge(h *admin.Health) g.Node {
+	switch {
+	case !h.Healthy:
+		return pill(bad, "Not healthy")
+	case h.Quorum == nil: // without a quorum, all that the principal may see looks as it did before
+		return pill(neutral, "Not fully checked")
+	}
+	return pill(good, "Healthy")
 }
 
 // diskTiles show the size of all replicas, and the volume that is closest to being full.

@@ -30,7 +30,7 @@ func (v *viewer) trafficCard(latest *rates) g.Node {
 func (v *viewer) lagCard(latest *lagSummary) g.Node {
 	top := cardTop("Lag", "The total, and the groups that are furthest behind", "/groups", "All groups")
 	if len(latest.worst) == 0 {
-		return card(top, empty(choose(latest.complete, "There are no groups.", "The lag is unknown so far.")))
+		return card(top, empty(choose(latest.complete, "There are no groups that "+v.principal()+" may describe.", "The lag is unknown so far.")))
 	}
 	history := v.trendChart(clusterLag, "", "Total lag over time")
 	return card(top, history, table(latest.worst, []string{"Group.name", "State", "Lag.num", "Over time.trend"}, func(d laggingGroup) []any {

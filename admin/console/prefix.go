@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"net/http"
+	"path"
 	"regexp"
 	"strings"
 )
@@ -27,6 +28,9 @@ func (c *Console) withoutPrefix(next http.Handler) http.Handler {
 		switch {
 		case r.URL.Path == prefix:
 			c.redirect(w, "/")
+		case prefix != "" && r.URL.Path != "/" && path.Clean(r.URL.Path) != strings.TrimSuffix(r.URL.Path, "/"):
+			// The redirect of http.ServeMux would leave the prefix.
+			c.redirect(w, returnURL(strings.TrimPrefix(path.Clean(r.URL.Path), prefix)+"?"+r.URL.RawQuery))
 		case strings.HasPrefix(r.URL.Path, prefix+"/"):
 			stripping.ServeHTTP(w, r)
 		default:

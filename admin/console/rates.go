@@ -42,8 +42,8 @@ func (r rate) growthText() string {
 }
 
 // sampleValue is the rate of records in a chart.
-func (r rate) sampleValue() int64 {
-	return choose(math.IsNaN(r.records), unknown, int64(math.Ceil(r.records)))
+func (r rate) sampleValue() float64 {
+	return choose(math.IsNaN(r.records), unknown, r.records)
 }
 
 // partitionSample is a partition at one time, and its rate since the sample before.
@@ -86,7 +86,7 @@ type rates struct {
 	disks   []admin.LogDir // without their replicas
 }
 
-// deniedPause is how long sizes are not sampled after a denial, since brokers log each one.
+// deniedPause is how long something is not sampled after a denial, since brokers log each one.
 const deniedPause = time.Hour
 
 func (v *viewer) sampleRates(ctx context.Context) {
@@ -161,8 +161,8 @@ func (r *rates) sumTraffic() {
 }
 
 func (r *rates) addTo(all *trends) {
-	all.record(clusterRate, r.time, func(string) (int64, bool) { return r.traffic().sampleValue(), false })
-	all.record(topicRate, r.time, func(name string) (int64, bool) {
+	all.record(clusterRate, r.time, func(string) (float64, bool) { return r.traffic().sampleValue(), false })
+	all.record(topicRate, r.time, func(name string) (float64, bool) {
 		return r.ofTopic(name, max(1, len(r.topic(name).partitions))).sampleValue(), false
 	})
 }

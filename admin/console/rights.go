@@ -40,5 +40,5 @@ func (v *viewer) reason(rights string, err error) string {
 
 // onlyPermitted ends a page from which the cluster may have left things out without saying so.
 func (v *viewer) onlyPermitted(p page) g.Node {
-	return g.If(v.user != "" && p.isFiltered, el("small", "Lists and totals have only the topics and groups on which you have Describe."))
+	return g.If(v.user != "" && p.isFiltered, el("small", "Figures cover only the topics and groups on which you have Describe. Others may not be listed."))
 }

@@ -88,7 +88,7 @@ func (all *trends) offer(kind trendKind, name string) {
 }
 
 // record adds a sample to each followed figure of a kind. It forgets those whose topic or group is gone.
-func (all *trends) record(kind trendKind, now time.Time, measure func(name string) (value int64, isGone bool)) {
+func (all *trends) record(kind trendKind, now time.Time, measure func(name string) (value float64, isGone bool)) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	for key, t := range all.followed {
@@ -118,7 +118,8 @@ func (v *viewer) trendChart(kind trendKind, name, label string) g.Node {
 	if chart := plot(v.trends.look(kind, name)); chart != nil {
 		return chart.withAxes(label)
 	}
-	return empty("The chart appears after two samples. One is taken every " + v.cfg.SampleInterval.String() + ".")
+	condition := choose(kind == topicLag, "a group that "+v.principal()+" may describe reads the topic", "the figure is known")
+	return empty("The chart appears after two samples in which " + condition + ". One is taken every " + v.cfg.SampleInterval.String() + ".")
 }
 
 func (v *viewer) trendCard(kind trendKind, name, heading, remark string) g.Node {

@@ -9,9 +9,9 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-func expectTrend(t *testing.T, all *trends, kind trendKind, name string, want ...int64) {
+func expectTrend(t *testing.T, all *trends, kind trendKind, name string, want ...float64) {
 	t.Helper()
-	var got []int64
+	var got []float64
 	for _, s := range all.look(kind, name) {
 		got = append(got, s.value)
 	}
@@ -55,16 +55,17 @@ func TestTrendsAreBounded(t *testing.T) {
 func TestConsumptionLeavesOutRewindsAndFirstCommits(t *testing.T) {
 	s := lagSampler{trends: newTrends(10)}
 	s.trends.look(groupRate, "a")
-	for i, offsets := range [][]int64{{100}, {200}, {200, 700}, {250, 850}, {0, 0}, {0, 0}} {
+	for i, offsets := range [][]int64{{100}, {200}, {200, 700}, {250, 850}, {0, 0}, {0, 1}} {
 		s.add(time.Unix(int64(10*i), 0), []*admin.Group{readerOf("t", "a", offsets...)}, true)
 	}
-	expectTrend(t, s.trends, groupRate, "a", 10, unknown, 20, unknown, 0)
+	expectTrend(t, s.trends, groupRate, "a", 10, unknown, 20, unknown, 0.1)
 }
 
 func TestTopicLagIsThatOfItsSlowestGroup(t *testing.T) {
 	s := lagSampler{trends: newTrends(10)}
 	s.trends.look(topicLag, "t")
 	s.trends.look(topicLag, "other")
+	s.trends.look(topicLag, "unread")
 	groups := []*admin.Group{readerOf("t", "a", 990, 980), readerOf("t", "b", 975), readerOf("other", "c", 0)}
 	s.add(time.Unix(0, 0), groups, true)
 	groups[0].Problems = []string{"a partition is offline"}
@@ -72,6 +73,7 @@ func TestTopicLagIsThatOfItsSlowestGroup(t *testing.T) {
 	s.add(time.Unix(2, 0), groups[1:], false)
 	expectTrend(t, s.trends, topicLag, "t", 30, unknown, unknown)
 	expectTrend(t, s.trends, topicLag, "other", 1000, 1000, unknown)
+	expectTrend(t, s.trends, topicLag, "unread")
 	expectTrend(t, s.trends, clusterLag, "", 1055, unknown, unknown)
 }
 

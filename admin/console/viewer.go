@@ -13,14 +13,15 @@ import (
 	"github.com/klamm/klamm/internal/base/wait"
 )
 
-// viewer builds the pages of one principal, and holds all that was read for it. Nothing that comes from
-// the cluster may be kept in the Console, which all users share.
+// viewer builds the pages of one principal, and holds all that was read for it. Nothing that a page
+// shows of the cluster may be kept in the Console, which all users share.
 type viewer struct {
 	*Console
 	user                 string // empty without a login
 	cluster, metadataLog *admin.Client
 	routes               http.Handler
 	ownTurns             turns
+	readsSlowly          atomic.Bool
 	lastPage             atomic.Pointer[time.Time]
 
 	trends *trends

@@ -74,7 +74,7 @@ func TestConsoleValuesServeALoginAndRestartNoNode(t *testing.T) {
 	r.apply("console.tlsSecretName=,console.pathPrefix=/kafka,console.allowChanges=true",
 		fmt.Sprintf("console.trustedProxies={%s},console.allowFrom[0].ipBlock.cidr=%[1]s/32", kubetest.HostIP))
 	r.consoleService("http://console.example.com/kafka").Await(t, "/topics", "A login needs HTTPS")
-	proxied := r.consoleService("http://localhost/kafka", "--header", "X-Forwarded-Proto: https")
+	proxied := r.consoleService("http://localhost/kafka", "--header", "X-Forwarded-Proto: https", "--header", "X-Forwarded-For: 192.0.2.1")
 	check.Contains(t, proxied.LogIn(t, "alice", "secret"), "invoices", "New topic", `href="/kafka/`)
 
 	r.flags = slices.DeleteFunc(r.flags, func(flag string) bool { return strings.HasPrefix(flag, "--set=console.") })

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -21,6 +22,7 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/checkout"
+	"github.com/klamm/klamm/integration/internal/grouptest"
 	"github.com/klamm/klamm/internal/base/pagetest"
 )
 
@@ -99,7 +101,8 @@ func TestNoRouteShowsAnotherUsersData(t *testing.T) {
 	}
 	bob.Shows("/topic?name=shop", http.StatusOK, "Retained offsets 3", "needs DescribeConfigs on the topic", "the user bob needs Describe on the cluster",
 		"Configs set on the topic Unknown")
-	bob.Shows("/", http.StatusOK, "Backup –", "on which you have Describe")
+	bob.Shows("/", http.StatusOK, "Not fully checked", "Backup –", "on which you have Describe")
+	bob.Shows("/group?id="+strings.Repeat("g", 40_000), http.StatusNotFound)
 
 	form := bob.Shows("/new-topic", http.StatusOK)
 	bob.Post("/confirm", proposed, "", http.StatusForbidden, "Nothing was changed")
@@ -113,6 +116,52 @@ func TestNoRouteShowsAnotherUsersData(t *testing.T) {
 		return regexp.MustCompile(`"change".*"User:bob".*shop-returns`).Match(check.ReadFile(t, auditLog))
 	})
 	alice.Post("/confirm", proposed, "", http.StatusOK, "Done")
+}
+
+func TestSamplesOfPartlyVisibleGroupsRepeatNoDenial(t *testing.T) {
+	t.Parallel()
+	tm, s := startTwoUsers(t, "group.initial.rebalance.delay.ms=0", harness.WithMetrics,
+		"group.consumer.max.session.timeout.ms=600000", "group.consumer.session.timeout.ms=600000")
+	tm.run("acl add User:bob describe cluster")
+	tm.Commit("shop-classic", "shop", 1)
+	tm.Commit("shop-modern", "shop", 1)
+	tm.NewClient(kgo.ConsumerGroup("shop-classic"), kgo.ConsumeTopics("shop", "payroll")).PollFetches(tm.Within())
+	grouptest.Settle(2, grouptest.Join(tm.World, grouptest.Consumer, "shop-modern", "member", "shop", "payroll"))
+	tm.visit(s).LogIn("bob", "wrong", http.StatusForbidden)
+	bob := tm.logIn(s, "bob")
+	for _, path := range []string{"/", "/topic?name=shop", "/group?id=shop-classic", "/group?id=shop-modern"} {
+		tm.Await("the two charts of "+path, func() bool { return strings.Count(bob.Shows(path, http.StatusOK), `class="chart"`) == 2 })
+	}
+	bob.Shows("/groups", http.StatusOK, "payroll-readers classic Empty – – needs Describe –")
+	bob.Shows("/group?id=payroll-readers", http.StatusOK, "needs Describe on the group")
+	bob.Shows("/group?id=shop-modern", http.StatusOK, "needs Describe on all topics of the group", "Members –")
+
+	count := func(label string) (sum float64) {
+		series, _ := tm.Nodes[0].Metrics()
+		for name, value := range series {
+			if strings.HasPrefix(name, "kafka_network_requestmetrics_errors_total") && strings.Contains(name, label) {
+				sum += value
+			}
+		}
+		return sum
+	}
+	denials, samples := count("AUTHORIZATION_FAILED"), count("ListGroups")
+	tm.Await("three more samples", func() bool { return count("ListGroups") > samples+3 })
+	check.Equal(t, "the denials", count("AUTHORIZATION_FAILED"), denials)
+	check.Equal(t, "the failed logins", count("SASL_AUTHENTICATION_FAILED"), 1)
+}
+
+func TestUsersLogInWhileTheBootstrapBrokerIsFrozen(t *testing.T) {
+	harness.Soak(t)
+	t.Parallel()
+	tm := startTeam(t, 3)
+	s := tm.startWithCertificate("")
+	admin := tm.logIn(s, "admin")
+	admin.AwaitText("/", "There are no groups")
+	tm.Nodes[0].Signal(syscall.SIGSTOP)
+	defer tm.Nodes[0].Kill()
+	admin.AwaitText("/brokers", "down")
+	tm.logIn(s, "alice").Shows("/brokers", http.StatusOK, "down")
 }
 
 func TestTwoUsersWorkAtOnceInChromium(t *testing.T) {

@@ -139,6 +139,7 @@ func (c *Conn) loginRequest(ctx context.Context, h protocol.RequestHeader, body 
 		resp, err = refusal, c.unexpectedRequest(ctx, errors.New("unexpected ApiVersions request after SaslHandshake"))
 	}
 	p := pending{key: h.Key, version: h.Version, correlationID: h.CorrelationID, answer: Answer{Response: resp}}
+	p.measured.stats = c.server.cfg.Latencies.countRequest(c, h.Key, h.Version)
 	if writeErr := c.write(ctx, &p); err == nil {
 		return writeErr
 	}

@@ -194,6 +194,7 @@ console:
   # 50 users of a cluster with 10,000 partitions fit in 256 MiB. The console admits 100 sessions.
   resources:
     requests: {cpu: 50m, memory: 256Mi}
+    # Kubernetes refuses a request above the limit, so raise both together.
     limits: {memory: 512Mi}
   nodeSelector: {}
   tolerations: []

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"net"
+	"net/url"
 	"strings"
 	"time"
 
@@ -152,7 +153,7 @@ func (f *consoleFlags) serve(ctx context.Context, cmd *cobra.Command) error {
 		return err
 	}
 	defer ln.Close()
-	settings.Hosts = append(f.hosts, ln.host)
+	settings.Hosts = append(hostNames(f.hosts), ln.host)
 	if settings.Login != nil {
 		limitGarbage()
 		return announceAndServe(ctx, cmd, settings, ln)
@@ -216,6 +217,19 @@ func (f *consoleFlags) settings(cmd *cobra.Command, cfg admin.Config) (console.C
 	return settings, err
 }
 
+// hostNames removes the scheme, port and path from values that were copied from a browser.
+func hostNames(values []string) (names []string) {
+	for _, value := range values {
+		if !strings.Contains(value, "://") {
+			value = "//" + value
+		}
+		if u, err := url.Parse(value); err == nil {
+			names = append(names, u.Hostname())
+		}
+	}
+	return names
+}
+
 var errNoConsoleLogin = errors.New("the console has no login; use localhost with an SSH tunnel, " +
 	"or run klamm console --allow-remote, or with --login")
 
@@ -242,11 +256,11 @@ func awaitLogin(ctx context.Context, cfg admin.Config) error {
 }
 
 func announceAndServe(ctx context.Context, cmd *cobra.Command, settings console.Config, ln *consoleListener) error {
-	url := ln.url + settings.PathPrefix
+	address := ln.url + settings.PathPrefix
 	if settings.TLS != nil {
-		url = "https" + strings.TrimPrefix(url, "http")
+		address = "https" + strings.TrimPrefix(address, "http")
 	}
-	fmt.Fprintf(cmd.OutOrStdout(), "The console of %s is at %s\n", settings.Name, url)
+	fmt.Fprintf(cmd.OutOrStdout(), "The console of %s is at %s\n", settings.Name, address)
 	return console.New(settings).Serve(ctx, ln)
 }
 

@@ -2,6 +2,7 @@ package nodecmd
 
 import (
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -70,4 +71,11 @@ func TestConsoleFollowsARenewedCertificate(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestAllowedHostMayBeCopiedFromABrowser(t *testing.T) {
+	got := hostNames([]string{"a.example", "b.example:8443", "https://c.example/kafka"})
+	if want := []string{"a.example", "b.example", "c.example"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
 }
