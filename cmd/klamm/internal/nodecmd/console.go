@@ -126,7 +126,7 @@ func (f *consoleFlags) check(cmd *cobra.Command) (err error) {
 		return cli.Usagef("--sample-interval must be at least %v, got %v", minSampleInterval, f.sampleInterval)
 	}
 	if f.sharing.login && f.bucket.Named() {
-		return cli.Usagef("with --login, the console has no credentials of its own, and so does not read the bucket; klamm backup list shows all recovery points")
+		return cli.Usagef("with --login, the console has no credentials of its own, and so does not read the bucket; klamm backup status --points lists all recovery points")
 	}
 	if f.pathPrefix, err = console.ParsePathPrefix(f.pathPrefix); err != nil {
 		return cli.Usagef("--path-prefix: %w", err)
