@@ -64,7 +64,11 @@ func TestExamplesOfTheHelpRun(t *testing.T) {
 	s.start()
 	s.run(on("node1", exampleFiles))
 	expectValid := func(example string) {
-		if output, code := s.tryExample(example, 2); code == "2" {
+		seconds := 2 // servers, consumers and waits do not end by themselves
+		if strings.Contains(example, "klamm profile ") {
+			seconds = 60 // later examples need these profiles, also on a slow machine
+		}
+		if output, code := s.tryExample(example, seconds); code == "2" {
 			t.Errorf("%s is a usage error: %s", example, output)
 		}
 	}
