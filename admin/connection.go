@@ -153,17 +153,18 @@ func isController(ctx context.Context, conn *client.Conn) bool {
 // handshakeTimeout keeps one unresponsive address from using up the whole --timeout.
 const handshakeTimeout = 10 * time.Second
 
-// dialTimeout is shorter if a short --timeout must leave time for other addresses.
-func (c *Client) dialTimeout() time.Duration {
-	if c.reached.Load() || len(c.cfg.Servers)+len(c.cfg.Controllers) > 1 {
-		return min(handshakeTimeout, max(c.cfg.Timeout/3, noticeDelay))
+// dialTimeout is shorter if a short --timeout must leave time for other addresses. A cluster that was
+// reached may have named more of them.
+func dialTimeout(cfg Config, wasReached bool) time.Duration {
+	if wasReached || len(cfg.Servers)+len(cfg.Controllers) > 1 {
+		return min(handshakeTimeout, max(cfg.Timeout/3, noticeDelay))
 	}
 	return handshakeTimeout
 }
 
 // dial connects to a node. A refused certificate or login is a final error.
 func (c *Client) dial(ctx context.Context, address string) (*client.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.dialTimeout())
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout(c.cfg, c.reached.Load()))
 	defer cancel()
 	defer c.reportDelay(fmt.Errorf("%s does not respond; check the address, which must not be a metrics port, and security.protocol in --command-config", address))()
 	conn, err := client.Dial(ctx, address, c.connection)

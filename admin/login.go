@@ -131,7 +131,7 @@ func tryLogin(ctx context.Context, cfg Config, properties map[string]string, add
 			return secured, err
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, (&Client{cfg: cfg}).dialTimeout())
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout(cfg, false))
 	defer cancel()
 	conn, err := client.Dial(ctx, address, connection)
 	if withoutTLS {
