@@ -114,11 +114,14 @@ func (w *workspace) offer() (err error) {
 		return err
 	}
 	slices.Sort(election.Voters)
-	switch s := w.state.Status; {
-	case !w.isVoter() && s.Log.EndOffset == 0:
-		w.state = nil // an observer that has no log, or was converted and has not run yet
+	s := w.state.Status
+	// An observer can learn an epoch before it has fetched the record that names the voters.
+	isEmptyObserver := !w.isVoter() && s.Log.EndOffset == 0
+	switch {
+	case isEmptyObserver && s.Epoch == 0:
+		w.state = nil // it has never reached the quorum, or was converted and has not run yet
 		return nil
-	case len(s.Voters) == 0:
+	case len(s.Voters) == 0 && (!isEmptyObserver || len(election.Voters) > 0):
 		return fmt.Errorf("the quorum is static, and %s has no controller.quorum.voters; list all voters there", w.cfg.File)
 	case s.isStatic() && election.Voters != nil && !slices.Equal(election.Voters, s.voterIDs()):
 		// A node that named only itself would become a second quorum.

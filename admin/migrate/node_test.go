@@ -183,6 +183,31 @@ func TestRevertKeepsTheTermOfAnEntryThatIsNoRecord(t *testing.T) {
 	}
 }
 
+// klamm does not start with an epoch in quorum-state that no Raft store accounts for.
+func TestObserverWithoutRecordsForgetsItsEpoch(t *testing.T) {
+	cfg := kafkaController(t, "controller.quorum.voters=", "controller.quorum.bootstrap.servers=localhost:1")
+	dir := filepath.Join(cfg.Dirs.Metadata, offline.MetadataLogDir)
+	err := errors.Join(
+		os.RemoveAll(dir),
+		os.Mkdir(dir, 0o755),
+		os.WriteFile(filepath.Join(dir, "00000000000000000000.log"), nil, 0o644),
+		snapshot.WriteBootstrap(vfs.OS(), dir, 0, snapshot.Quorum{Version: 1}, nil),
+		raftlog.WriteObserverState(dir, 1, 3, nil),
+	)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, wantChange := range []bool{true, false} {
+		result, err := migrateNode(cfg, nil)
+		if err != nil || result.Changed != wantChange {
+			t.Fatalf("got %+v and %v, want changed = %t", result, err, wantChange)
+		}
+		if epoch, err := raftlog.ReadObserverEpoch(dir); err != nil || epoch != 0 {
+			t.Fatalf("quorum-state has epoch %d: %v", epoch, err)
+		}
+	}
+}
+
 func TestNodeRefusesWithoutChangingAnything(t *testing.T) {
 	damaged, locked, oneOfThree := kafkaController(t), kafkaController(t), kafkaController(t)
 	setVoters(t, oneOfThree.Dirs.Metadata, 1, 2, 3)

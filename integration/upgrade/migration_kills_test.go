@@ -103,6 +103,22 @@ func expectLogOnlyForNodes(w *migrated, s *harness.Security, n *harness.Node) {
 	check.Contains(w.T, n.Refuses("a frozen log"), "partly migrated")
 }
 
+func TestObserverMovesBeforeItHasFetchedARecord(t *testing.T) {
+	t.Parallel()
+	w := newMigrated(t, harness.StartDynamic(t, 1, 1, 3, migrationSettings...))
+	voter, observer := w.Controllers[0], w.Controllers[1]
+	clustertest.Kill(voter, observer)
+	check.NoError(t, os.RemoveAll(observer.Data()))
+	observer.Format("--no-initial-controllers")
+	observer.Restart()
+	observer.Kill()
+
+	revertWithKills(t, voter, observer)
+	harness.MigrateWith(t, withKills, voter, observer)
+	w.write("after")
+	w.SameMetadata(w.All()...)
+}
+
 func TestDynamicQuorumMovesDespiteKillsAndTakesNewVoters(t *testing.T) {
 	t.Parallel()
 	w := newMigrated(t, harness.StartDynamic(t, 3, 1, 3, migrationSettings...))
