@@ -8,13 +8,15 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/klamm/klamm/internal/wire/logreport"
+	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
 )
 
 // A topic's config says nothing of the records from before it took effect. So the broker syncs each
-// replica that enters flush mode, and then lists the topic in its log directories. It removes the topic
-// from that list before it stops syncing. After a power loss, only the listed topics count as whole.
+// replica that enters flush mode, and then lists the topic in its log directories. A new topic has no
+// such records, so it is listed before its replicas take their roles. The broker removes a topic from the list
+// before it stops syncing. After a power loss, only the listed topics count as whole.
 
 // isFlushed reports whether every record is synced before it is acknowledged.
 func (c *TopicConfig) isFlushed() bool { return c.Log.FlushMessages == 1 }
@@ -32,10 +34,20 @@ type flushMode struct {
 	settled bool
 }
 
+// flushStart says when a replica entered flush mode.
+type flushStart int
+
+const (
+	// sinceChange is a change of the config, or a reassignment, which can bring a stray log back.
+	sinceChange flushStart = iota
+	sinceProcessStart
+	// sinceCreation is the creation of the partition.
+	sinceCreation
+)
+
 // flushedReplica is one period of a replica in flush mode.
 type flushedReplica struct {
-	// sinceStart is set if the period began with this process.
-	sinceStart bool
+	start flushStart
 	// synced is set once the log was synced while it was whole. listed is set once its topic was listed.
 	synced, listed bool
 }
@@ -48,21 +60,26 @@ func (r *storeRecovery) syncedAllWrites(d *storage.Dir, topic protocol.UUID) boo
 	return listed && previous.PreviousEpoch >= 0 && list.BrokerEpoch >= previous.PreviousEpoch
 }
 
-func (r *storeRecovery) enterFlushMode(entering []*Partition, atStart bool) {
+// flushStartOf returns since when a replica that is new to this process has been in flush mode.
+func (m *Manager) flushStartOf(before *metadata.Partition) flushStart {
+	switch {
+	case !m.started.Load():
+		return sinceProcessStart
+	case before == nil:
+		return sinceCreation
+	}
+	return sinceChange
+}
+
+func (r *storeRecovery) enterFlushMode(entering map[*Partition]flushStart) {
 	if len(entering) == 0 {
 		return
 	}
-	defer r.notify()
-	f := &r.flushMode
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.replicas == nil {
-		f.replicas = map[*Partition]*flushedReplica{}
+	r.flushMode.add(entering)
+	if slices.Contains(slices.Collect(maps.Values(entering)), sinceCreation) {
+		r.saveFlushedTopics()
 	}
-	for _, p := range entering {
-		f.replicas[p] = &flushedReplica{sinceStart: atStart}
-	}
-	f.settled = false
+	r.notify()
 }
 
 func (r *storeRecovery) leaveFlushMode(leaving []*Partition) {
@@ -70,6 +87,18 @@ func (r *storeRecovery) leaveFlushMode(leaving []*Partition) {
 		r.flushMode.remove(leaving...)
 		r.saveFlushedTopics()
 	}
+}
+
+func (f *flushMode) add(entering map[*Partition]flushStart) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.replicas == nil {
+		f.replicas = map[*Partition]*flushedReplica{}
+	}
+	for p, start := range entering {
+		f.replicas[p] = &flushedReplica{start: start}
+	}
+	f.settled = false
 }
 
 // remove takes the replicas of a topic out at once, so that it is never listed for the synced ones alone.
@@ -151,24 +180,26 @@ func (r *storeRecovery) saveFlushedTopics() {
 	}
 }
 
-// flushedTopics returns the sorted IDs of the topics to list. A topic stays listed when it gets another
-// replica here, because that is in flush mode from its first record.
+// flushedTopics returns the sorted IDs of the topics to list.
 func (r *storeRecovery) flushedTopics() (ids []string) {
-	type evidence struct{ listed, sinceStart, unsynced bool }
+	type evidence struct{ listed, sinceStart, hasUnsyncedRecords bool }
 	f, topics := &r.flushMode, map[protocol.UUID]evidence{}
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	f.settled = true
 	for p, state := range f.replicas {
 		e := topics[p.topicID]
-		topics[p.topicID] = evidence{e.listed || state.listed, e.sinceStart || state.sinceStart, e.unsynced || !state.synced}
+		e.listed = e.listed || state.listed
+		e.sinceStart = e.sinceStart || state.start == sinceProcessStart
+		e.hasUnsyncedRecords = e.hasUnsyncedRecords || !state.synced && state.start != sinceCreation
+		topics[p.topicID] = e
+		f.settled = f.settled && state.synced
 	}
-	f.settled = true
 	for id, e := range topics {
 		lacksTopic := func(d *storage.Dir) bool { return d.Err() == nil && !r.syncedAllWrites(d, id) }
-		if e.listed || !e.unsynced || e.sinceStart && !slices.ContainsFunc(r.logs.Dirs(), lacksTopic) {
+		if e.listed || !e.hasUnsyncedRecords || e.sinceStart && !slices.ContainsFunc(r.logs.Dirs(), lacksTopic) {
 			topics[id], ids = evidence{listed: true}, append(ids, id.String())
 		}
-		f.settled = f.settled && !e.unsynced
 	}
 	for p, state := range f.replicas {
 		state.listed = topics[p.topicID].listed

@@ -178,9 +178,12 @@ func (m *Manager) Apply(delta *metadata.Delta, img *metadata.Image) {
 		m.recovery.noteOrigins(plan, img)
 		m.setAside(img)
 	}
+	m.recovery.enterFlushMode(plan.flushed)
 	m.applyPlan(plan, img)
-	m.recovery.enterFlushMode(plan.flushed, !m.started.Load())
 	m.started.Store(true)
+	if len(plan.flushed) > 0 {
+		m.maintenance.notify() // their logs are open now, and can be synced
+	}
 	m.reassignRoles(refused)
 	m.stopAwaitingInactive(delta, img)
 	if leading, following := plan.count(actionLead), plan.count(actionFollow); leading+following+len(plan.deleted) > 0 {
@@ -237,7 +240,7 @@ type step struct {
 type plan struct {
 	deleted, changed []step
 	// flushed are the new replicas in flush mode.
-	flushed []*Partition
+	flushed map[*Partition]flushStart
 }
 
 func (p plan) count(act action) int {
@@ -253,7 +256,7 @@ func (p plan) count(act action) int {
 // plan chooses the action for each changed partition, and adds new partitions to the table. Until
 // those have a role, requests for them get a retriable error.
 func (m *Manager) plan(delta *metadata.Delta, img *metadata.Image) plan {
-	var out plan
+	out := plan{flushed: map[*Partition]flushStart{}}
 	for topic := range delta.ChangedTopics() {
 		var config *TopicConfig // resolved on first use
 		for before, after := range topic.Partitions() {
@@ -287,7 +290,7 @@ func (m *Manager) plan(delta *metadata.Delta, img *metadata.Image) plan {
 				m.partitions.add(key, p)
 			}
 			if !hosted && config.isFlushed() {
-				out.flushed = append(out.flushed, p)
+				out.flushed[p] = m.flushStartOf(before)
 			}
 			out.changed = append(out.changed, step{act: act, partition: p, after: after})
 		}

@@ -15,11 +15,12 @@ func (m *Manager) reconfigure(delta *metadata.Delta, img *metadata.Image) (refus
 		return nil
 	}
 	changed, configs := m.changedConfigs(delta, img)
-	var entering, leaving []*Partition
+	entering := map[*Partition]flushStart{}
+	var leaving []*Partition
 	for _, p := range changed {
 		switch was, is := p.Config().isFlushed(), configs[p.tp.Topic].isFlushed(); {
 		case is && !was:
-			entering = append(entering, p)
+			entering[p] = sinceChange
 		case was && !is:
 			leaving = append(leaving, p)
 		}
@@ -37,7 +38,7 @@ func (m *Manager) reconfigure(delta *metadata.Delta, img *metadata.Image) (refus
 			refused = append(refused, p)
 		}
 	}
-	m.recovery.enterFlushMode(entering, false)
+	m.recovery.enterFlushMode(entering)
 	// The end of tiering has raised their log start offsets. They can be elected with those until their
 	// fetchers have compared them with the leaders', and an idle partition would not cause that.
 	if len(moved) > 0 {

@@ -34,8 +34,8 @@ type recovery interface {
 	// track decides whether heartbeats describe a replica from now on. afterRole includes it.
 	track(p *Partition, after *metadata.Partition)
 	// enterFlushMode is called once replicas sync every append, and leaveFlushMode before they
-	// stop that. atStart is set for the first image.
-	enterFlushMode(entering []*Partition, atStart bool)
+	// stop that. New replicas must enter it before they take their roles.
+	enterFlushMode(entering map[*Partition]flushStart)
 	leaveFlushMode(leaving []*Partition)
 	// forget is called for a replica that is no longer on this broker.
 	forget(p *Partition)
@@ -186,7 +186,7 @@ func (noRecovery) noteOrigins(plan, *metadata.Image)                 {}
 func (noRecovery) beforeRole(step, partitionLog) bool                { return false }
 func (noRecovery) afterRole(step)                                    {}
 func (noRecovery) track(*Partition, *metadata.Partition)             {}
-func (noRecovery) enterFlushMode([]*Partition, bool)                 {}
+func (noRecovery) enterFlushMode(map[*Partition]flushStart)          {}
 func (noRecovery) leaveFlushMode([]*Partition)                       {}
 func (noRecovery) forget(*Partition)                                 {}
 func (noRecovery) keep(*Partition, partitionLog, storage.Loss) error { return nil }

@@ -2,6 +2,7 @@ package role
 
 import (
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -9,10 +10,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/internal/wire/logreport"
 	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage/vfs"
 )
 
 // cutPower starts the broker in a new boot, with only what it has synced.
@@ -103,6 +106,27 @@ func TestFlushModeCoversEarlierRecordsAndTheInternalTopicsWhileItLasts(t *testin
 		n.produce("t", "c=3")
 		n.cutPower()
 		n.expectLosses("t 2-2", protocol.OffsetsTopic+" 0-0")
+	})
+}
+
+func TestNewTopicInFlushModeIsListedBeforeItHasALog(t *testing.T) {
+	withPowerLosses(t, "", func(t *testing.T, n *node) {
+		// The log can acknowledge a record as soon as it exists, however late the background work runs.
+		isListed := false
+		n.fs.SetHook(func(op vfs.Op) error {
+			switch name := filepath.Base(op.Path); {
+			case op.Kind == "rename" && name == sidefile.Flushed.Name:
+				isListed = true
+			case op.Kind == "mkdir" && name == "t-0" && !isListed:
+				t.Errorf("the log was created before %s listed its topic", sidefile.Flushed.Name)
+			}
+			return nil
+		})
+		n.create(topicRequest("t", "flush.messages=1"))
+		n.produce("t", "a=1")
+		n.cutPower()
+		n.expect("t", "a=1")
+		n.expectLosses()
 	})
 }
 
