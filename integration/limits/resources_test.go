@@ -36,8 +36,10 @@ type smallNode struct {
 
 // A small node holds 5,000 partitions, and serves a second client during and after each
 // overload. The kernel enforces both limits.
+//
+// It runs alone, because building its requests takes over a GiB, which can pause the clients of
+// the other tests in this process for seconds.
 func TestSmallNodeSurvivesOverload(t *testing.T) {
-	t.Parallel()
 	n := harness.New(t, "offsets.topic.num.partitions=2", "auto.create.topics.enable=false")
 	n.Wrap(harness.Need(t, "prlimit", "apt-get install util-linux"), "--nofile=1024", fmt.Sprint("--data=", smallNodeMemory))
 	n.Restart()
