@@ -64,7 +64,10 @@ func (v *viewer) backup(ctx context.Context, q query) (g.Node, error) {
 
 // listPoints returns the cluster's points in the bucket, or the reason why they are unknown.
 func (v *viewer) listPoints(ctx context.Context, store string) (_ []point.ID, whyUnlisted string) {
-	if v.cfg.Bucket == nil {
+	switch {
+	case v.cfg.Bucket == nil && v.cfg.Login != nil:
+		return nil, "Brokers report only these points. To list all from the bucket, run klamm backup status --points -c server.properties on a broker."
+	case v.cfg.Bucket == nil:
 		return nil, "Brokers report only these points. To list all from the bucket, start the console with --config and a broker's server.properties."
 	}
 	ctx, cancel := context.WithTimeout(ctx, bucketTimeout)

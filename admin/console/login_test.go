@@ -87,6 +87,14 @@ func FuzzLoginReturnsOnlyToTheConsole(f *testing.F) {
 	})
 }
 
+func TestBackupPageAdvisesNoFlagThatALoginRefuses(t *testing.T) {
+	v := &viewer{Console: &Console{cfg: Config{Login: &Login{}}}}
+	_, advice := v.listPoints(t.Context(), "")
+	if !strings.Contains(advice, "klamm backup status --points") || strings.Contains(advice, "start the console") {
+		t.Errorf("the advice is %q", advice)
+	}
+}
+
 func TestPrefixChangesLinksButNoText(t *testing.T) {
 	const text = `<a href="/x">`
 	w := httptest.NewRecorder()
