@@ -100,6 +100,7 @@ func (c *Console) mayChange(r *http.Request) error {
 }
 
 // isFromLocalPage reports whether a form has the console's own origin. Another port of localhost is another origin.
+// Unlike http.CrossOriginProtection, it checks both headers and the scheme, which it can because there is no proxy.
 func isFromLocalPage(r *http.Request) bool {
 	site, origin := r.Header.Get("Sec-Fetch-Site"), r.Header.Get("Origin")
 	return (site == "" || site == "same-origin") && (origin == "" || origin == choose(r.TLS != nil, "https://", "http://")+r.Host)

@@ -3,6 +3,7 @@ package console
 import (
 	"fmt"
 	"net/http"
+	"sync"
 )
 
 const confirmPath = "/confirm"
@@ -59,7 +60,7 @@ func (v *viewer) newRoutes() http.Handler {
 }
 
 // routePaths returns the paths of a viewer, and whether each takes a form.
-func routePaths() map[string]bool {
+var routePaths = sync.OnceValue(func() map[string]bool {
 	var none *viewer // the paths are the same for all
 	paths := map[string]bool{confirmPath: true}
 	for path := range none.pages() {
@@ -69,7 +70,7 @@ func routePaths() map[string]bool {
 		paths[path] = true
 	}
 	return paths
-}
+})
 
 func isRoute(path string) bool {
 	_, exists := routePaths()[path]
