@@ -164,6 +164,14 @@ func (l fileList) withoutAuxiliary(cmd *cobra.Command) (kept fileList) {
 // maxListedNames keeps a warning about many files short.
 const maxListedNames = 3
 
+// warnOnce prints a warning unless it was printed before. A command may open the same files several times.
+func (f *metadataFlags) warnOnce(cmd *cobra.Command, warning string) {
+	if !slices.Contains(f.warnings, warning) {
+		f.warnings = append(f.warnings, warning)
+		cli.Warnf(cmd, "%s", warning)
+	}
+}
+
 // warnOnceIfSeveralDirs warns about files that may belong to different clusters. The epochs reveal only
 // some such mixtures.
 func (f *metadataFlags) warnOnceIfSeveralDirs(cmd *cobra.Command, files fileList) {
@@ -174,10 +182,9 @@ func (f *metadataFlags) warnOnceIfSeveralDirs(cmd *cobra.Command, files fileList
 			dirs = append(dirs, dir)
 		}
 	}
-	if len(dirs) > 1 && !slices.Equal(dirs, f.warnedDirs) {
-		f.warnedDirs = dirs
-		cli.Warnf(cmd, "the files come from %d directories (%s); the result is wrong unless they belong to one cluster",
-			len(dirs), grammar.FirstNames(dirs, maxListedNames))
+	if len(dirs) > 1 {
+		f.warnOnce(cmd, fmt.Sprintf("the files come from %d directories (%s); the result is wrong unless they belong to one cluster",
+			len(dirs), grammar.FirstNames(dirs, maxListedNames)))
 	}
 }
 
@@ -186,9 +193,8 @@ func (f *metadataFlags) warnOnceIfRenamed(cmd *cobra.Command, files fileList) {
 	for _, path := range files {
 		info, err := os.Stat(path)
 		isRenamed := err == nil && info.Mode().IsRegular() && !hasLogFileName(path) && filepath.Ext(path) != ".log"
-		if isRenamed && !slices.Contains(f.warnedNames, path) {
-			f.warnedNames = append(f.warnedNames, path)
-			cli.Warnf(cmd, "if %s is a snapshot, the printed offsets are wrong; only its original name, OFFSET-EPOCH.checkpoint, has its offset", path)
+		if isRenamed {
+			f.warnOnce(cmd, fmt.Sprintf("if %s is a snapshot, the printed offsets are wrong; only its original name, OFFSET-EPOCH.checkpoint, has its offset", path))
 		}
 	}
 }

@@ -44,8 +44,7 @@ type metadataFlags struct {
 	readsNode     bool     // --config stands for the node's directory, and not for its bucket
 	stale         bool     // the broker had no controller at the last read
 	noted         bool     // the default cluster has been named
-	warnedDirs    []string // of the last warning about files from several directories
-	warnedNames   []string // of renamed files
+	warnings      []string // those that warnOnce has printed
 }
 
 func (f *metadataFlags) register(cmd *cobra.Command, jsonUsage string) {
