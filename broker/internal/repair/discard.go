@@ -103,14 +103,15 @@ func (s *Service) recordUnaskedBrokers(r Replica, unasked []int32, givenUp []sto
 		if !slices.Contains(unasked, int32(id)) {
 			continue
 		}
-		reason := fmt.Sprintf("damaged records up to offset %d were given up without broker %d, so the replicas differ if it still has them; "+
-			"first follow klamm manual docs/reference/disks.md#discarding-without-a-broker", last, id)
 		isRetry := slices.ContainsFunc(recorded, func(old storage.Stray) bool {
-			return old.TopicID == r.TopicID && old.Partition == r.Partition && old.Loss.From == from && old.Loss.Reason == reason
+			isSameBroker := old.Loss.WithoutBroker != nil && *old.Loss.WithoutBroker == id
+			return isSameBroker && old.TopicID == r.TopicID && old.Partition == r.Partition && old.Loss.From == from
 		})
 		if isRetry {
 			continue
 		}
+		reason := fmt.Sprintf("damaged records up to offset %d were given up without broker %d, so the replicas differ if it still has them; "+
+			"first follow klamm manual docs/reference/disks.md#discarding-without-a-broker", last, id)
 		// The loss has no end, because the records between two ranges are intact.
 		loss := storage.Loss{Reason: reason, From: from, To: from, WithoutBroker: &id}
 		if err := s.cfg.Logs.NoteLoss(r.TopicPartition, r.Log, loss); err != nil {
