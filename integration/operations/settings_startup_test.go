@@ -46,7 +46,7 @@ func TestUnsupportedFeaturesAreNamed(t *testing.T) {
 	check.Contains(t, n.Refuses("an authorizer"), "add authorizer.class.name to klamm.allow.unsupported")
 }
 
-// This is the procedure of docs/operate/upgrading.md.
+// This is the procedure of docs/reference/upgrade-steps.md.
 func TestStoredGuardCanBeDeleted(t *testing.T) {
 	t.Parallel()
 	const key, broker = "listener.security.protocol.map", kmsg.ConfigResourceTypeBroker

@@ -13,7 +13,7 @@ import (
 )
 
 // The last release ignored its authorizer, and its nodes are anonymous. The step of
-// docs/operate/upgrading.md keeps their quorum.
+// docs/reference/upgrade-steps.md keeps their quorum.
 func TestReleaseAnonymousPeersNeedSuperUsers(t *testing.T) {
 	t.Parallel()
 	w := startRelease(t, harness.FirstRelease, false, harness.Authorizer...)

@@ -13,7 +13,7 @@ import (
 )
 
 // The last release skipped a corrupt batch of __consumer_offsets. This build refuses to
-// load the partition until the operator discards the batch, as docs/operate/upgrading.md says.
+// load the partition until the operator discards the batch, as docs/reference/upgrade-steps.md says.
 func TestReleaseCorruptOffsetsBatchCanBeRemoved(t *testing.T) {
 	t.Parallel()
 	n := harness.Configured(t, harness.Klamm, "offsets.topic.num.partitions=1")
