@@ -213,10 +213,16 @@ func TestMixedBumpedEpochSurvivesMigration(t *testing.T) {
 	}
 }
 
-// Kafka is killed with transactions open, and their producers never return.
-func TestMixedInheritedTransactionsTimeOut(t *testing.T) {
+// inheritedTransactions are those that Kafka has left open when klamm took over its directory.
+type inheritedTransactions struct {
+	*harness.World
+	producers      []*txntest.Producer
+	began, written time.Time
+}
+
+// inheritTransactions returns once klamm has ended the first transaction. The producers do nothing meanwhile.
+func inheritTransactions(t *testing.T, timeout time.Duration, stopKafka func(*harness.Node)) inheritedTransactions {
 	harness.Soak(t)
-	const timeout, slack = 20 * time.Second, 10 * time.Second
 	n := harness.Configured(t, harness.Kafka, transactionSettings(1)...)
 	n.Format()
 	n.Restart()
@@ -235,21 +241,38 @@ func TestMixedInheritedTransactionsTimeOut(t *testing.T) {
 	}
 	written := time.Now()
 	w.Produce("t", "after")
-	n.Kill()
+	stopKafka(n)
 
 	n.Become(harness.Klamm)
 	n.Restart()
 	w.Await("the last stable offset to move", func() bool { return txntest.LastStableOffset(w, "t", 0) > 1 })
-	if time.Since(began) < timeout || time.Since(written) > timeout+slack {
-		t.Errorf("the last stable offset moved after %v; the timeout is %v", time.Since(began), timeout)
+	return inheritedTransactions{w, producers, began, written}
+}
+
+func TestMixedInheritedTransactionsTimeOut(t *testing.T) {
+	const timeout, slack = 20 * time.Second, 10 * time.Second
+	w := inheritTransactions(t, timeout, (*harness.Node).Stop)
+	if time.Since(w.began) < timeout || time.Since(w.written) > timeout+slack {
+		t.Errorf("the last stable offset moved after %v; the timeout is %v", time.Since(w.began), timeout)
 	}
-	txntest.MustHaveCommitted(w, "t", "before", "after")
+	w.expectAborted(protocol.ErrProducerFenced)
+}
+
+// Kafka records no boot ID, so its only replica may have lost power, and with it a part of a transaction.
+func TestMixedTransactionsOfAKilledKafkaAbortBeforeTheirTimeout(t *testing.T) {
+	w := inheritTransactions(t, 15*time.Minute, (*harness.Node).Kill)
+	w.expectAborted(protocol.ErrInvalidProducerIDMapping)
+}
+
+func (w inheritedTransactions) expectAborted(commitError protocol.Error) {
+	w.T.Helper()
+	txntest.MustHaveCommitted(w.World, "t", "before", "after")
 	if got := w.CommittedFor("group", "t"); got != 1 {
-		t.Errorf("the group has offset %d, want 1", got)
+		w.T.Errorf("the group has offset %d, want 1", got)
 	}
-	for _, p := range producers {
-		if err := p.TryEnd(true); !errors.Is(err, protocol.ErrProducerFenced) {
-			t.Errorf("a commit of %s after the timeout returned %v", p.TransactionalID, err)
+	for _, p := range w.producers {
+		if err := p.TryEnd(true); !errors.Is(err, commitError) {
+			w.T.Errorf("a commit of %s after the abort returned %v", p.TransactionalID, err)
 		}
 	}
 }
