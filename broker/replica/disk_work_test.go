@@ -3,12 +3,18 @@ package replica
 import (
 	"context"
 	"errors"
+	"path/filepath"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/klamm/klamm/internal/logfile/sidefile"
+	"github.com/klamm/klamm/internal/wire/logreport"
+	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage/vfs"
 )
 
 // slowDisk is how long the slow operations of these tests take.
@@ -114,6 +120,29 @@ func TestNewLeaderSyncsWithoutDelayingApply(t *testing.T) {
 		n.expectHang(true)
 		n.wantRoles("t-0/1 leader epoch 3 hw 4")
 	})
+}
+
+func TestApplyCountsAsAHangingDiskWhileItListsTheTopicsInFlushMode(t *testing.T) {
+	n := newNode(t)
+	config := flushing()
+	n.manager.cfg.TopicConfig = func(*metadata.Image, string) TopicConfig { return config }
+	n.manager.cfg.ISR.Epoch = func() protocol.BrokerEpoch { return 2 }
+	n.apply()
+	n.manager.LogReportAnswered(logreport.Ack{PreviousEpoch: 1}, true)
+	var watched []string
+	n.fs.(*vfs.Mem).SetHook(func(op vfs.Op) error {
+		n.manager.PollWrites()
+		if filepath.Base(op.Path) == sidefile.Flushed.Name && n.manager.PollWrites() > 0 {
+			watched = append(watched, op.Kind)
+		}
+		return nil
+	})
+	n.apply(topicRecords("t", 1, 1)...)
+	config.Log.FlushMessages = 2
+	n.apply(&record.Config{ResourceType: int8(metadata.ResourceTopic), ResourceName: "t", Name: "flush.messages", Value: new("2")})
+	if want := []string{"rename", "remove"}; !slices.Equal(watched, want) {
+		t.Errorf("the pending writes of the list were %q, want %q", watched, want)
+	}
 }
 
 func TestSyncsOfAnAddedReplicaAreNotAHangingDisk(t *testing.T) {

@@ -77,7 +77,7 @@ func (r *storeRecovery) enterFlushMode(entering map[*Partition]flushStart) {
 	}
 	r.flushMode.add(entering)
 	if slices.Contains(slices.Collect(maps.Values(entering)), sinceCreation) {
-		r.saveFlushedTopics()
+		r.saveFlushedTopicsInApply()
 	}
 	r.notify()
 }
@@ -85,8 +85,15 @@ func (r *storeRecovery) enterFlushMode(entering map[*Partition]flushStart) {
 func (r *storeRecovery) leaveFlushMode(leaving []*Partition) {
 	if len(leaving) > 0 {
 		r.flushMode.remove(leaving...)
-		r.saveFlushedTopics()
+		r.saveFlushedTopicsInApply()
 	}
+}
+
+// saveFlushedTopicsInApply counts as a pending write. The broker applies no metadata until it returns, so
+// it must be fenced if any directory hangs.
+func (r *storeRecovery) saveFlushedTopicsInApply() {
+	defer r.writes.begin().Add(-1)
+	r.saveFlushedTopics()
 }
 
 func (f *flushMode) add(entering map[*Partition]flushStart) {

@@ -75,7 +75,15 @@ func (m *Manager) newRecovery() recovery {
 	if !ok {
 		return noRecovery{&m.cfg}
 	}
-	r := &storeRecovery{cfg: &m.cfg, logs: disk.logs, log: m.log, image: m.image.Load, notify: m.maintenance.notify, scanned: time.Now()}
+	r := &storeRecovery{
+		cfg:     &m.cfg,
+		logs:    disk.logs,
+		log:     m.log,
+		image:   m.image.Load,
+		notify:  m.maintenance.notify,
+		writes:  &m.writes[0],
+		scanned: time.Now(),
+	}
 	r.startup.read(r.logs)
 	r.readLosses()
 	return r
@@ -89,6 +97,8 @@ type storeRecovery struct {
 	image func() *metadata.Image
 	// notify has maintain called soon.
 	notify func()
+	// writes counts the disk work for which Apply waits.
+	writes *pendingWrites
 
 	startup   startup
 	flushMode flushMode
