@@ -80,7 +80,7 @@ func (b backupState) problems() (all []problem.Problem) {
 		}
 		for _, l := range b.losses() {
 			all = append(all, problem.New(problem.BackupPointsLost,
-				"the bucket has lost %s, which had not expired; find out who or what has deleted them, check the rest with klamm remote verify, then run klamm remote release --point %s",
+				"the bucket has lost %s, which had not expired; find out who or what has deleted them, check the rest with klamm remote verify, then run klamm remote release --point %s -c server.properties",
 				l, pointTime(l.ToMs)))
 		}
 	}
@@ -140,7 +140,8 @@ func (b backupState) losses() []point.Loss {
 
 func holdProblem(h point.Hold) problem.Problem {
 	return problem.New(problem.BackupHeld,
-		"topic %s %s, so the recovery point of %s and all later ones do not expire; restore the records that are needed, then run klamm remote release --point %[3]s",
+		"topic %s %s, so the recovery point of %s and all later ones do not expire; restore what you need of every topic that it holds, "+
+			"then run klamm remote release --point %[3]s -c server.properties; the next recovery point after that ends this warning",
 		h.Topic, h.Cause(), pointTime(h.PointMs)).OfTopic(h.Topic)
 }
 

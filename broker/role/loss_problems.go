@@ -9,14 +9,17 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
+// lossAdvice puts the acknowledgement last, because that deletes the list of lost offsets and their copies.
+const lossAdvice = "see klamm partition losses, recover the records that you need, and only then run klamm partition acknowledge"
+
 func (s *services) lossProblems() (all []problem.Problem) {
 	if elections := s.replicas.ElectionLosses(); len(elections) > 0 {
 		all = append(all, outageProblem(elections))
 	}
 	for _, loss := range s.replicas.Losses() {
 		all = append(all, problem.New(problem.RecordsLost,
-			"on broker %d, %s; see klamm partition losses, and accept it with klamm partition acknowledge %s/%d",
-			s.Config.Node.ID, loss, loss.Topic, loss.Partition).OfTopic(loss.Topic))
+			"on broker %d, %s; %s %s/%d",
+			s.Config.Node.ID, loss, lossAdvice, loss.Topic, loss.Partition).OfTopic(loss.Topic))
 	}
 	return all
 }
@@ -33,10 +36,10 @@ func outageProblem(elections []logreport.Loss) problem.Problem {
 		}
 	}
 	if len(partitions) == 1 {
-		return problem.New(problem.RecordsLost, "%s; see klamm partition losses, and accept it with klamm partition acknowledge %s/%d",
-			example, example.Topic, example.Partition).OfTopic(example.Topic)
+		return problem.New(problem.RecordsLost, "%s; %s %s/%d",
+			example, lossAdvice, example.Topic, example.Partition).OfTopic(example.Topic)
 	}
 	return problem.New(problem.RecordsLost,
-		"%d partitions may have lost records in unclean elections since %s. For example, %s; see klamm partition losses, and accept them with klamm partition acknowledge --all",
-		len(partitions), since.Format(time.RFC3339), example).OfTopic(example.Topic)
+		"%d partitions may have lost records in unclean elections since %s. For example, %s; %s --all",
+		len(partitions), since.Format(time.RFC3339), example, lossAdvice).OfTopic(example.Topic)
 }

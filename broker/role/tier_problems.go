@@ -67,7 +67,7 @@ func (t tierState) problems() (all []problem.Problem) {
 	if t.IsSweeper { // the other brokers would repeat these
 		for _, id := range t.unknown {
 			all = append(all, problem.New(problem.RemoteTopicUnknown,
-				"remote storage has objects of topic ID %s, which the cluster neither has nor has deleted; if its records are not needed, run klamm remote release %[1]s", id))
+				"remote storage has objects of topic ID %s, which the cluster neither has nor has deleted; if its records are not needed, run klamm remote release %[1]s -c server.properties", id))
 		}
 	}
 	for _, id := range t.FormerStores {
