@@ -19,6 +19,9 @@ import (
 // pointTime matches the time of a recovery point.
 var pointTime = regexp.MustCompile(`\d{4}-\d\d-\d\dT[\d:.]+Z`)
 
+// heldPoint matches the row of klamm backup status that names a held point.
+var heldPoint = regexp.MustCompile(`held point +(` + pointTime.String() + `)`)
+
 // runbookEntry holds the blocks of commands that have yet to run.
 type runbookEntry struct {
 	site   *site
@@ -28,7 +31,7 @@ type runbookEntry struct {
 
 // next runs the next block beside a broker's server.properties, and answers its questions with yes.
 // Every command must succeed, and together they must print the parts.
-func (e *runbookEntry) next(parts ...string) {
+func (e *runbookEntry) next(parts ...string) (stdout string) {
 	t := e.site.T
 	t.Helper()
 	if len(e.blocks) == 0 {
@@ -42,11 +45,13 @@ func (e *runbookEntry) next(parts ...string) {
 	t.Logf("\n%s%s%s", block, stdout, stderr)
 	check.NoError(t, err)
 	check.ContainsWords(t, stdout, parts...)
+	return stdout
 }
 
 func TestRunbookRecoversFromAPowerLoss(t *testing.T) {
 	onEachFileSystem(t, func(t *testing.T, fs loopdisk.FileSystem) {
-		s := startSite(t, fs, 3, append(tiertest.Settings(t, t.TempDir()), "klamm.backup.interval.ms=500")...)
+		// With a shorter interval, the hold would appear in time even if the runbook did not wait for it.
+		s := startSite(t, fs, 3, append(tiertest.Settings(t, t.TempDir()), "klamm.backup.interval.ms=5000")...)
 		s.create("orders", 1)
 		s.writeAroundRest("orders")
 		s.Commit("billing", "orders", 200)
@@ -56,18 +61,19 @@ func TestRunbookRecoversFromAPowerLoss(t *testing.T) {
 		s.outage()
 		s.mustEndAt("orders", 100)
 
-		var holds []string
-		s.Await("health to report the loss and a held recovery point", func() bool {
-			health := s.health()
-			holds = messages(health, backupHeld)
-			return len(holds) > 0 && len(messages(health, recordsLost)) > 0
-		})
+		s.Await("health to report the loss", func() bool { return len(messages(s.health(), recordsLost)) > 0 })
 		text := check.Section(t, checkout.Path(t, "docs/operate/runbook.md"), "After a power loss")
-		entry := &runbookEntry{site: s, blocks: check.Blocks(text, "sh"), point: pointTime.FindString(holds[0])}
+		entry := &runbookEntry{site: s, blocks: check.Blocks(text, "sh")}
 
 		entry.next(s.Bootstrap()...)
 		entry.next("orders", "100 to 199")
-		entry.next(entry.point)
+		status := entry.next()
+		held := heldPoint.FindStringSubmatch(status)
+		if held == nil {
+			t.Fatal("the status names no held recovery point")
+		}
+		entry.point = held[1]
+		s.Await("health to report the held point", func() bool { return len(messages(s.health(), backupHeld)) > 0 })
 		entry.next("restored 1 topic")
 		entry.next() // saves the lost records
 		entry.next() // and the newer ones
