@@ -94,7 +94,8 @@ func (w *world) unlisted(name string, partition int32) (m *remote.Manifest, othe
 	needed := head.Manifest.Names()
 	for _, o := range objects {
 		key := strings.TrimPrefix(o.Key, folder.Prefix)
-		if !needed[key] && key != head.Manifest.ID.ManifestName() {
+		isCurrentClaim := strings.HasPrefix(key, fmt.Sprintf("writers/%d.", head.Manifest.ID.Epoch))
+		if !needed[key] && !isCurrentClaim && key != head.Manifest.ID.ManifestName() {
 			others = append(others, key)
 		}
 		delete(needed, key)
