@@ -83,6 +83,7 @@ func TestTimelineGivesTheCauseOfAutomaticMoves(t *testing.T) {
 
 	set("klamm.balancer.mode=full", "klamm.balancer.max.bytes.per.second=50000000")
 	w.AwaitISR("orders", 1, 2)
+	c.Node(3).MountVolume(1 << 30) // it gets replicas only if a fifth of its disk is free
 	c.Node(3).Restart()
 	s.AwaitText("/timeline", "Cause "+evenness)
 	s.Shows("/timeline?q=orders-0", http.StatusOK, "partition orders-0 changed its replicas", "Cause "+repair)
