@@ -69,12 +69,11 @@ func (m imbalance) String() string {
 
 // imbalances returns those of replicas before those of bytes, each with the largest first.
 func imbalances(brokers []balance.Broker, placed []balance.Partition) (all []imbalance) {
-	// A broker without room can never reach the average.
-	brokers = slices.DeleteFunc(slices.Clone(brokers), func(b balance.Broker) bool { return !b.Accepts || lacksRoom(b) })
 	now := loadsOf(placed)
 	for _, by := range []measure{byReplicas, byBytes} {
-		average, first := averageOf(brokers, now[by]), len(all)
-		for _, b := range brokers {
+		compared := ableToReachAverage(brokers, now[by])
+		average, first := averageOf(compared, now[by]), len(all)
+		for _, b := range compared {
 			m := imbalance{broker: b.ID, measure: by, load: now[by][b.ID], average: average}
 			if average > 0 && m.distance(m.load) > unevenShare {
 				all = append(all, m)
@@ -83,4 +82,18 @@ func imbalances(brokers []balance.Broker, placed []balance.Partition) (all []imb
 		slices.SortStableFunc(all[first:], func(a, b imbalance) int { return cmp.Compare(b.distance(b.load), a.distance(a.load)) })
 	}
 	return all
+}
+
+// ableToReachAverage returns the brokers whose loads a plan can make equal. A broker without room can
+// give replicas away but take none, so it counts only if it has at least the average.
+func ableToReachAverage(brokers []balance.Broker, load map[int32]int64) []balance.Broker {
+	able := slices.DeleteFunc(slices.Clone(brokers), func(b balance.Broker) bool { return !b.Accepts })
+	// Each removal raises the average, which can leave another broker below it.
+	for {
+		count, average := len(able), averageOf(able, load)
+		able = slices.DeleteFunc(able, func(b balance.Broker) bool { return lacksRoom(b) && float64(load[b.ID]) < average })
+		if len(able) == count {
+			return able
+		}
+	}
 }

@@ -156,6 +156,18 @@ func TestBrokerWithoutRoomIsNoCauseOfMoves(t *testing.T) {
 	}
 }
 
+// The old brokers have a seventh of their space free, which is too much for a relief and too little for a target.
+func TestNewBrokerIsFilledFromBrokersWithoutRoom(t *testing.T) {
+	w := grown(t, balancerstate.Full)
+	for id := range protocol.NodeID(3) {
+		w.capacity[id+1] = 14 * gib
+	}
+	w.run(3 * time.Hour)
+	if w.count(4) != 9 || w.copied != 9*gib {
+		t.Errorf("broker 4 has %d replicas after %d GiB, want 9 of each; the causes are %q", w.count(4), w.copied/gib, w.causes)
+	}
+}
+
 func TestBrokerThatDoesNotRespondBlocksAllButRepairs(t *testing.T) {
 	w := grown(t, balancerstate.Full)
 	w.silent[2] = true
