@@ -155,6 +155,7 @@ func TestCompactionEachBrokerFinishesTheOthersCleaning(t *testing.T) {
 		w.Await("a pass", func() bool { return n.FirstDirtyOffset("swapping") == end })
 		swapped := describe(w, "swapping", true)
 		w.SetTopicConfigs("writing", "cleanup.policy=compact", "internal.segment.bytes=1000000")
+		w.Pause = 100 * time.Microsecond // Kafka throttles only every 300 ms, and can write the whole file in between
 		w.Await("a cleaned file", func() bool { return len(check.Glob(t, n.Data("writing"+"-0", "*.log.cleaned"))) > 0 })
 		n.Kill()
 
