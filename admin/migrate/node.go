@@ -123,7 +123,7 @@ func (w *workspace) offer() (err error) {
 		return nil
 	case len(s.Voters) == 0 && (!isEmptyObserver || len(election.Voters) > 0):
 		return fmt.Errorf("the quorum is static, and %s has no controller.quorum.voters; list all voters there. "+
-			"If this controller is only an observer, move its directory aside, and run klamm storage format --no-initial-controllers", w.cfg.File)
+			"If this node is neither a voter nor a broker, move its directory aside instead, and run klamm storage format --no-initial-controllers", w.cfg.File)
 	case s.isStatic() && election.Voters != nil && !slices.Equal(election.Voters, s.voterIDs()):
 		// A node that named only itself would become a second quorum.
 		return fmt.Errorf("%s names the voters %s, but the node last ran with %s; correct controller.quorum.voters",
