@@ -187,7 +187,8 @@ func (r *storeRecovery) saveFlushedTopics() {
 	}
 }
 
-// flushedTopics returns the sorted IDs of the topics to list.
+// flushedTopics returns the sorted IDs of the topics to list. A topic stays listed when it gets another
+// replica here, because that is in flush mode from its first record.
 func (r *storeRecovery) flushedTopics() (ids []string) {
 	type evidence struct{ listed, sinceStart, hasUnsyncedRecords bool }
 	f, topics := &r.flushMode, map[protocol.UUID]evidence{}
