@@ -162,7 +162,7 @@ var _ = register(scenario{
 })
 
 var _ = register(scenario{
-	number: 106, name: "control-slow-link", atLeast: 75 * time.Second, padding: slowLoad, mutation: "isr-admits-lagging",
+	number: 106, name: "control-slow-link", atLeast: 75 * time.Second, padding: slowLoad, mutation: "isr-admits-any-follower",
 	does: "the same with a klamm that takes a follower for in sync before it has caught up: it comes and goes",
 	run: func(w *world) {
 		changes, minutes := slowLink(w)
