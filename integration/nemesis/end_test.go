@@ -38,6 +38,7 @@ func (w *world) end() {
 	w.load.consumers.end()
 	w.report = history.Check(w.history.Events())
 	w.T.Log(w.report)
+	w.logCopiesOfIdempotentRecords()
 	for what, count := range w.load.gaveUp {
 		w.T.Logf("given up: %d of %s", count, what)
 		if strings.Contains(what, "idempotent") && !w.loses {
@@ -126,7 +127,13 @@ func (w *world) readAll(ends [partitions]int64) {
 		}
 		fetches.EachRecord(func(r *kgo.Record) {
 			if r.Offset < ends[r.Partition] {
-				w.history.Add(history.Event{Kind: history.Final, Partition: r.Partition, Offset: r.Offset, Value: string(r.Value)})
+				w.history.Add(history.Event{
+					Kind:      history.Final,
+					Partition: r.Partition,
+					Offset:    r.Offset,
+					Value:     string(r.Value),
+					Note:      fmt.Sprintf("from producer %d in epoch %d", r.ProducerID, r.ProducerEpoch),
+				})
 				at[r.Partition] = r.Offset + 1
 			}
 		})
@@ -293,5 +300,21 @@ func (w *world) sameLogs() {
 				w.T.Errorf("%s: broker %d has %d bytes, broker %d %d others", dir, id, len(other[dir]), w.replicas[0], len(data))
 			}
 		}
+	}
+}
+
+// logCopiesOfIdempotentRecords shows who is at fault for a duplicate. A broker can recognise a retry only
+// within a producer epoch, and librdkafka sometimes repeats a batch in a new one.
+func (w *world) logCopiesOfIdempotentRecords() {
+	w.T.Helper()
+	stored := map[string]history.Event{}
+	for _, e := range w.history.Events() {
+		if e.Kind != history.Final || !strings.Contains(e.Value, "idempotent") {
+			continue
+		}
+		if earlier, isCopy := stored[e.Value]; isCopy {
+			w.T.Logf("%s is at offset %d %s, and at offset %d %s", e.Value, earlier.Offset, earlier.Note, e.Offset, e.Note)
+		}
+		stored[e.Value] = e
 	}
 }
