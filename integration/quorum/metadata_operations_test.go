@@ -294,7 +294,9 @@ func produce(n *node, topic string, partition int32, values ...string) {
 
 func produceWith(n *node, codec kgo.CompressionCodec, topic string, partition int32, values ...string) {
 	n.t.Helper()
-	c := clustertest.NewClient(n.t, n.Address, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(codec))
+	// Kafka responds to CreateTopics before its broker knows the topic.
+	c := clustertest.NewClient(n.t, n.Address, kgo.UnknownTopicRetries(-1),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(codec))
 	defer c.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
