@@ -24,6 +24,9 @@ type AppendOptions struct {
 	EpochBump bool
 	// Ends, if set, admits a marker only while exactly this transaction is open.
 	Ends *OpenTransaction
+	// AfterRefusal says that the client may be about to retry an earlier batch. A batch that does not
+	// continue its producer's sequence is then refused until the client's retry arrives.
+	AfterRefusal bool
 }
 
 // AppendResult says what an append has done.
@@ -50,7 +53,7 @@ type AppendResult struct {
 // It fails with what an idempotent producer is answered:
 // protocol.ErrInvalidProducerEpoch, ErrOutOfOrderSequenceNumber,
 // ErrInvalidTxnState, ErrTransactionCoordinatorFenced, or ErrNotEnoughReplicas
-// if its first batch in a new log must be sent again; with
+// if the batch may have overtaken another and must be sent again; with
 // ErrRecordListTooLarge where the batches are larger than a segment, and with
 // ErrKafkaStorageError when the disk has failed, now or before, or is full.
 func (l *Log) AppendAsLeader(batches []byte, epoch protocol.LeaderEpoch, opts AppendOptions) (AppendResult, error) {
@@ -90,7 +93,7 @@ func (l *Log) AppendAsLeader(batches []byte, epoch protocol.LeaderEpoch, opts Ap
 					MaxTimestampMs: known.Timestamp, LogStartOffset: l.logStart, Duplicate: true,
 				}, nil
 			}
-			if err := l.admitProducerLocked(b); err != nil {
+			if err := l.admitProducerLocked(b, opts); err != nil {
 				return AppendResult{}, err
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/internal/fetch"
@@ -128,17 +129,33 @@ func (h *Produce) Handle(ctx context.Context, req *server.Request) server.Answer
 	if run.writer != nil {
 		run.admitTransaction(ctx)
 	}
+	afterRefusal := req.Received.Before(req.Conn.BatchRefusedAt.Add(retryWindow))
 	for i := range run.entries {
-		if e := &run.entries[i]; e.err == nil {
+		e := &run.entries[i]
+		if e.err == nil {
+			e.options.AfterRefusal = afterRefusal
 			run.append(e, req)
 		}
-		run.entries[i].count()
-		run.entries[i].records, run.entries[i].batch = nil, nil // the server reuses the frame
+		if e.err != nil && isRetriable(e.err) {
+			req.Conn.BatchRefusedAt = req.Received
+		}
+		e.count()
+		e.records, e.batch = nil, nil // the server reuses the frame
 	}
 	if !run.ready() {
 		return server.Answer{Wait: run.wait, Ready: run.ready}
 	}
 	return run.respond()
+}
+
+// retryWindow is how long a client may still retry a refused batch. It is the longest default delivery
+// timeout of the common clients, that of librdkafka.
+const retryWindow = 5 * time.Minute
+
+// isRetriable reports whether producers send a batch again after an error.
+func isRetriable(err error) bool {
+	code := protocol.CodeOf(err)
+	return code == protocol.ErrConcurrentTransactions || kerr.IsRetriable(kerr.ErrorForCode(int16(code)))
 }
 
 // produceLists finds the repeated topics and partitions of a large request, which may fill its

@@ -19,6 +19,7 @@
 //     named CHANGE/LIBRARY-KIND. The expectations also hold for Kafka, and clientFaults lists the
 //     combinations that fail there too. Two soak tests measure the faults that
 //     docs/develop/client-faults.md describes.
+//   - overtaking: a batch that follows a refused one. This test fails with KLAMM_NODE=kafka.
 //   - applications: Kafka Streams, Connect, MirrorMaker 2 and Flink with exactly-once processing,
 //     and Apicurio Registry, while brokers and applications are killed. The output must hold each
 //     input exactly once, and at least one kill must have left aborted records. -seed repeats the
@@ -38,7 +39,8 @@
 //   - librdkafka hangs in send_offsets_to_transaction if it drops a broker that Metadata no longer
 //     lists, but keeps that broker in its cache of coordinators.
 //   - librdkafka can store a record twice, because it sends failed batches again in a new producer
-//     epoch after OUT_OF_ORDER_SEQUENCE_NUMBER. Copies with the same epoch are a broker's fault.
+//     epoch after a delivery timeout or OUT_OF_ORDER_SEQUENCE_NUMBER. Copies with the same epoch are a
+//     broker's fault, and so is that error for a batch that only followed a refused one.
 //   - A librdkafka consumer can deadlock if one thread drops a broker while another handles a failed
 //     OffsetForLeaderEpoch request.
 //   - librdkafka stops with "sequence desynchronization" if it forgets a leader epoch together with

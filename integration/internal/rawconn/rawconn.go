@@ -56,7 +56,7 @@ func (c *Conn) ReceiveBody() ([]byte, error) {
 	req := c.waiting[0]
 	c.waiting = c.waiting[1:]
 	_ = c.SetDeadline(time.Now().Add(c.Timeout)) // A closed connection fails the read too.
-	frame, err := readFrame(c)
+	frame, err := ReadFrame(c)
 	if err != nil {
 		return nil, fmt.Errorf("read the response to %s: %w", describe(req), err)
 	}
@@ -96,10 +96,11 @@ func RoundTrip(conn net.Conn, request []byte, timeout time.Duration) ([]byte, er
 	if _, err := conn.Write(request); err != nil {
 		return nil, err
 	}
-	return readFrame(conn)
+	return ReadFrame(conn)
 }
 
-func readFrame(from io.Reader) ([]byte, error) {
+// ReadFrame returns the next request or response without its size.
+func ReadFrame(from io.Reader) ([]byte, error) {
 	var size [4]byte
 	if _, err := io.ReadFull(from, size[:]); err != nil {
 		return nil, err

@@ -174,7 +174,7 @@ type State struct {
 	ending  []endedTxn
 	// Verifications are the pending ones, by producer ID. The map may be nil.
 	Verifications map[int64]*Verification
-	// Deferrals are the unknown producers whose retry is awaited, by ID. The map may be nil.
+	// Deferrals are the producers whose retry is awaited, by ID. The map may be nil.
 	Deferrals map[int64]Deferral
 }
 

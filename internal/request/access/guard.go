@@ -102,7 +102,8 @@ func (g *Guard) newCheck(ctx context.Context, conn *server.Conn, api string) (*c
 			Msg("refused a request because the ACLs are not loaded yet; controllers must list each other's principals in super.users")
 		return nil, errNotLoaded
 	}
-	return &check{guard: g, img: g.cfg.Image(), client: auth.Client{Principal: conn.Principal, Address: conn.Address()}, api: api}, nil
+	client := auth.Client{Principal: conn.Principal, Address: conn.Address()}
+	return &check{guard: g, img: g.cfg.Image(), conn: conn, client: client, api: api}, nil
 }
 
 func (g *Guard) awaitLoaded(ctx context.Context) bool {
@@ -113,6 +114,7 @@ func (g *Guard) awaitLoaded(ctx context.Context) bool {
 type check struct {
 	guard    *Guard
 	img      *metadata.Image
+	conn     *server.Conn
 	client   auth.Client
 	api      string
 	clientID string

@@ -123,3 +123,16 @@ func FuzzRules(f *testing.F) {
 		}
 	})
 }
+
+func TestProduceToAnUnknownTopicIDCountsAsARefusedBatch(t *testing.T) {
+	loaded := make(chan struct{})
+	close(loaded)
+	api := newGuard(loaded, true).Protect(protocol.BrokerListener, []server.API{server.Serve(kmsg.Produce, succeed)})[0]
+	conn := &server.Conn{Principal: "User:alice"}
+	body := &kmsg.ProduceRequest{Version: 13, Acks: -1, Topics: []kmsg.ProduceRequestTopic{{TopicID: [16]byte{1}}}}
+
+	api.Serve(t.Context(), &server.Request{Key: api.Key, Body: body, Conn: conn})
+	if conn.BatchRefusedAt.IsZero() {
+		t.Error("the connection does not record the refusal")
+	}
+}

@@ -2,6 +2,7 @@ package access
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -20,7 +21,11 @@ func produce(c *check, req *kmsg.ProduceRequest) verdict {
 	}
 	v := perItem(req, &req.Topics, func(r *kmsg.ProduceResponse) *[]kmsg.ProduceResponseTopic { return &r.Topics },
 		func(t kmsg.ProduceRequestTopic) protocol.Error {
-			return c.denyTopicRef(write, req.Version >= 13, t.Topic, t.TopicID)
+			code := c.denyTopicRef(write, req.Version >= 13, t.Topic, t.TopicID)
+			if code == protocol.ErrUnknownTopicID {
+				c.conn.BatchRefusedAt = time.Now() // the client retries, and the handler does not see this refusal
+			}
+			return code
 		})
 	if req.Acks == 0 && v.amend != nil {
 		v.amend = func(server.Answer) server.Answer { return closeProducer() }
