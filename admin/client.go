@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -14,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/klamm/klamm/internal/base/dial"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/security/clientfile"
 	"github.com/klamm/klamm/internal/wire"
@@ -114,7 +112,7 @@ func (c *Client) newKgo(more ...kgo.Opt) (*kgo.Client, error) {
 	}
 	opts := []kgo.Opt{
 		kgo.SeedBrokers(seeds...), kgo.ClientID(c.connection.ClientID), kgo.DisableClientMetrics(),
-		kgo.RetryTimeout(c.cfg.Timeout), kgo.Dialer(c.dialBroker), kgo.WithHooks(&seedRotation{c: c}),
+		kgo.RetryTimeout(c.cfg.Timeout), kgo.Dialer(c.dialBroker), kgo.WithHooks(&seedRotation{c: c}, &fencedBrokerRemoval{}),
 		kgo.BrokerMaxReadBytes(maxResponseBytes),
 		// connect has checked TLS and SASL, so an early EOF comes from a proxy whose broker is down.
 		kgo.AlwaysRetryEOF(),
@@ -123,16 +121,6 @@ func (c *Client) newKgo(more ...kgo.Opt) (*kgo.Client, error) {
 		opts = append(opts, kgo.SASL(c.connection.SASL))
 	}
 	return kgo.NewClient(append(opts, more...)...)
-}
-
-func (c *Client) dialBroker(ctx context.Context, _, address string) (net.Conn, error) {
-	const advice = "check that the broker is running, and that its advertised.listeners can be reached from here"
-	defer c.reportDelay(fmt.Errorf("%s does not respond; %s", address, advice))()
-	conn, err := c.connection.Dialer.Dial(ctx, address, dial.Options{})
-	if err != nil && !slices.Contains(c.cfg.Servers, address) {
-		err = fmt.Errorf("%w; %s", err, advice)
-	}
-	return conn, err
 }
 
 // connect checks that a bootstrap address is a broker that accepts the login.
@@ -172,16 +160,19 @@ func (c *Client) run(ctx context.Context, do func(context.Context) error) error 
 	if err := c.connect(ctx); err != nil {
 		return err
 	}
+	began := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
 	defer cancel()
 	err := do(ctx)
 	if _, unreachable := errors.AsType[*net.OpError](err); unreachable || errors.Is(err, context.DeadlineExceeded) {
 		c.seed.Store(nil)
 	}
-	if errors.Is(err, context.DeadlineExceeded) {
-		return fmt.Errorf("no response within %v; check the cluster with klamm cluster health: %w", c.cfg.Timeout, err)
+	if !errors.Is(err, context.DeadlineExceeded) {
+		return convert(err, "")
 	}
-	return convert(err, "")
+	// The wait for one broker may end before the operation's timeout.
+	waited := min(time.Since(began).Round(time.Millisecond), c.cfg.Timeout)
+	return fmt.Errorf("no response within %v; check the cluster with klamm cluster health: %w", waited, err)
 }
 
 // repeat makes a check until it is done or the limit has passed, and returns its last result.

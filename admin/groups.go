@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
@@ -48,9 +49,14 @@ func (c *Client) groups(ctx context.Context) ([]GroupSummary, error) {
 }
 
 func (c *Client) listGroups(ctx context.Context) ([]GroupSummary, error) {
+	shards := c.kgo.RequestSharded(ctx, kmsg.NewPtrListGroupsRequest())
+	if ctx.Err() == nil && slices.ContainsFunc(shards, func(s kgo.ResponseShard) bool { return s.Err != nil }) {
+		// If that broker has just been fenced, the others have taken over its groups.
+		shards = c.kgo.RequestSharded(ctx, kmsg.NewPtrListGroupsRequest())
+	}
 	groups := []GroupSummary{}
 	var failed error
-	for _, shard := range c.kgo.RequestSharded(ctx, kmsg.NewPtrListGroupsRequest()) {
+	for _, shard := range shards {
 		resp, _ := shard.Resp.(*kmsg.ListGroupsResponse)
 		err := shard.Err
 		if err == nil {

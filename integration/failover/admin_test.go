@@ -9,11 +9,13 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/requests"
+	"github.com/klamm/klamm/protocol"
 )
 
 func adminOf(t *testing.T, n *harness.Node) *admin.Client {
@@ -40,6 +42,44 @@ func TestAdminClientOutlastsAFrozenBootstrapBroker(t *testing.T) {
 		_, err := client.Quorum(t.Context())
 		return err == nil
 	})
+}
+
+// The cluster still lists the broker when the operations begin. They must turn to the other brokers once
+// it is fenced.
+func TestOperationsThatBeginAsABrokerFreezesSucceed(t *testing.T) {
+	t.Parallel()
+	w := harness.NewWorld(t, harness.StartLed(t, 3, "offsets.topic.num.partitions=3"))
+	w.CreateOn("t", []int32{3, 1, 2})
+	w.AwaitISR("t", 1, 2, 3)
+	groups := []string{"a", "b", "c"} // one in each partition of the offsets topic
+	for _, group := range groups {
+		w.Commit(group, "t", 0)
+	}
+	w.AwaitISR(protocol.OffsetsTopic, 1, 2, 3)
+
+	w.Node(3).Signal(syscall.SIGSTOP)
+	defer w.Node(3).Kill()
+	var operations errgroup.Group
+	start := func(operation func(*admin.Client) error) {
+		client, err := admin.New(admin.Config{Servers: []string{w.Node(1).Address}})
+		check.NoError(t, err)
+		t.Cleanup(client.Close)
+		operations.Go(func() error { return operation(client) })
+	}
+	var listed []admin.GroupSummary
+	start(func(client *admin.Client) (err error) {
+		listed, err = client.Groups(t.Context())
+		return err
+	})
+	start(func(client *admin.Client) error {
+		records := make(chan admin.Record, 1)
+		records <- admin.Record{Value: []byte("v")}
+		close(records)
+		_, err := client.Produce(t.Context(), admin.ProduceOptions{Topic: "t"}, records)
+		return err
+	})
+	check.NoError(t, operations.Wait())
+	check.Equal(t, "the number of groups", len(listed), len(groups))
 }
 
 func TestStaleListingComesWithItsWarning(t *testing.T) {

@@ -1,0 +1,126 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/klamm/klamm/internal/base/dial"
+	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/protocol/client"
+)
+
+// fencingCheckInterval is how often a new connection without a response checks whether its broker is fenced.
+const fencingCheckInterval = time.Second
+
+// dialBroker opens a connection for franz-go. A broker that is frozen or cut off would keep franz-go
+// waiting for 10 s in each attempt, so the connection fails as soon as the cluster fences the broker.
+// That ends with the first response, because a later request may not be safe to repeat.
+func (c *Client) dialBroker(ctx context.Context, _, address string) (net.Conn, error) {
+	const advice = "check that the broker is running, and that its advertised.listeners can be reached from here"
+	defer c.reportDelay(fmt.Errorf("%s does not respond; %s", address, advice))()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stop := c.watchFencing(address, cancel)
+	conn, err := c.connection.Dialer.Dial(ctx, address, dial.Options{})
+	fenced := stop()
+	switch {
+	case err == nil:
+		return &brokerConn{Conn: conn, c: c, address: address}, nil
+	case fenced:
+		return nil, fencedBrokerError{address}
+	case slices.Contains(c.cfg.Servers, address):
+		return nil, err
+	}
+	return nil, fmt.Errorf("%w; %s", err, advice)
+}
+
+// brokerConn is a connection whose first Read ends if its broker is fenced.
+type brokerConn struct {
+	net.Conn
+	c         *Client
+	address   string
+	responded bool // only Read uses it
+}
+
+func (b *brokerConn) Read(p []byte) (int, error) {
+	if b.responded {
+		return b.Conn.Read(p)
+	}
+	stop := b.c.watchFencing(b.address, func() { _ = b.Close() })
+	n, err := b.Conn.Read(p)
+	if fenced := stop(); fenced {
+		return 0, fencedBrokerError{b.address}
+	}
+	b.responded = n > 0
+	return n, err
+}
+
+// fencedBrokerError is the error of a connection whose broker was fenced before it responded.
+type fencedBrokerError struct{ address string }
+
+func (e fencedBrokerError) Error() string {
+	return fmt.Sprintf("the broker at %s does not respond, and is fenced; check it with klamm cluster health", e.address)
+}
+
+// Temporary makes franz-go retry the request.
+func (fencedBrokerError) Temporary() bool { return true }
+
+// fencedBrokerRemoval is a hook that makes a franz-go client forget a fenced broker. Its retries would
+// otherwise go to the same leader, coordinator or controller.
+type fencedBrokerRemoval struct{ kgo *kgo.Client }
+
+// OnNewClient implements kgo.HookNewClient.
+func (r *fencedBrokerRemoval) OnNewClient(client *kgo.Client) { r.kgo = client }
+
+// OnBrokerConnect implements kgo.HookBrokerConnect.
+func (r *fencedBrokerRemoval) OnBrokerConnect(_ kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
+	if _, fenced := errors.AsType[fencedBrokerError](err); fenced {
+		r.kgo.ForceMetadataRefresh()
+	}
+}
+
+// watchFencing calls interrupt once the broker at an address is fenced. The returned function ends the
+// watch, and reports whether that has happened.
+func (c *Client) watchFencing(address string, interrupt func()) (stop func() (fenced bool)) {
+	ctx, cancel := context.WithCancel(context.Background())
+	result := make(chan bool, 1)
+	go func() {
+		defer close(result)
+		for wait.Sleep(ctx, fencingCheckInterval) {
+			if c.isFenced(ctx, address) {
+				interrupt()
+				result <- true
+				return
+			}
+		}
+	}()
+	return func() bool {
+		cancel()
+		return <-result
+	}
+}
+
+// isFenced asks the seed whether only fenced brokers have an address. Kafka lists such brokers from 4.0 on.
+func (c *Client) isFenced(ctx context.Context, address string) bool {
+	seed := c.seed.Load()
+	if seed == nil || *seed == address {
+		return false
+	}
+	conn, err := client.Dial(ctx, *seed, c.connection)
+	if err != nil {
+		return false
+	}
+	defer conn.Close()
+	brokers, err := brokersFrom(ctx, conn)
+	if err != nil {
+		return false
+	}
+	brokers = slices.DeleteFunc(brokers, func(b Broker) bool { return b.Address != address })
+	return len(brokers) > 0 && !slices.ContainsFunc(brokers, func(b Broker) bool { return !b.Fenced })
+}
