@@ -79,7 +79,6 @@ func (r *storeRecovery) enterFlushMode(entering map[*Partition]flushStart) {
 	if slices.Contains(slices.Collect(maps.Values(entering)), sinceCreation) {
 		r.saveFlushedTopicsInApply()
 	}
-	r.notify()
 }
 
 func (r *storeRecovery) leaveFlushMode(leaving []*Partition) {

@@ -39,6 +39,9 @@ func (m *Manager) reconfigure(delta *metadata.Delta, img *metadata.Image) (refus
 		}
 	}
 	m.recovery.enterFlushMode(entering)
+	if len(entering) > 0 {
+		m.maintenance.notify() // their earlier records must be synced
+	}
 	// The end of tiering has raised their log start offsets. They can be elected with those until their
 	// fetchers have compared them with the leaders', and an idle partition would not cause that.
 	if len(moved) > 0 {
