@@ -38,7 +38,6 @@ func (w *world) end() {
 	w.load.consumers.end()
 	w.report = history.Check(w.history.Events())
 	w.T.Log(w.report)
-	w.logCopiesOfIdempotentRecords()
 	for what, count := range w.load.gaveUp {
 		w.T.Logf("given up: %d of %s", count, what)
 		if strings.Contains(what, "idempotent") && !w.loses {
@@ -300,21 +299,5 @@ func (w *world) sameLogs() {
 				w.T.Errorf("%s: broker %d has %d bytes, broker %d %d others", dir, id, len(other[dir]), w.replicas[0], len(data))
 			}
 		}
-	}
-}
-
-// logCopiesOfIdempotentRecords shows who is at fault for a duplicate. A broker can recognise a retry only
-// within a producer epoch, and librdkafka sometimes repeats a batch in a new one.
-func (w *world) logCopiesOfIdempotentRecords() {
-	w.T.Helper()
-	stored := map[string]history.Event{}
-	for _, e := range w.history.Events() {
-		if e.Kind != history.Final || !strings.Contains(e.Value, "idempotent") {
-			continue
-		}
-		if earlier, isCopy := stored[e.Value]; isCopy {
-			w.T.Logf("%s is at offset %d %s, and at offset %d %s", e.Value, earlier.Offset, earlier.Note, e.Offset, e.Note)
-		}
-		stored[e.Value] = e
 	}
 }

@@ -110,23 +110,29 @@ type check struct {
 	held   map[place]string            // the first value that was told of
 	acks   map[string]place            // by the value
 	final  map[int32][]Event
+	// origins are the notes of the last reading, which name the producer epoch of each record.
+	origins map[place]string
 }
 
 // Check finds what may not be in a history that has a last reading.
 func Check(events []Event) *Report {
 	c := &check{
-		Report: &Report{},
-		values: make(map[string]*sent),
-		seen:   make(map[string]map[place]string),
-		held:   make(map[place]string),
-		acks:   make(map[string]place),
-		final:  make(map[int32][]Event),
+		Report:  &Report{},
+		values:  make(map[string]*sent),
+		seen:    make(map[string]map[place]string),
+		held:    make(map[place]string),
+		acks:    make(map[string]place),
+		final:   make(map[int32][]Event),
+		origins: make(map[place]string),
 	}
 	// A consumer may be faster to tell than the producer.
 	for _, e := range events {
 		if e.Kind == Send {
 			c.Sent++
 			c.values[e.Value] = &sent{e.Client, e.Partition, e.Repeats, Unknown}
+		}
+		if e.Kind == Final && e.Note != "" {
+			c.origins[place{e.Partition, e.Offset}] = " (" + e.Note + ")"
 		}
 	}
 	for _, e := range events {
@@ -193,7 +199,9 @@ func (c *check) saw(e Event) {
 	}
 	if s := c.values[e.Value]; s == nil || !s.repeats {
 		for other, by := range c.seen[e.Value] {
-			c.found(Duplicate, at.partition, at.offset, "%s says %s, which is at %d of partition %d for %s", who, e.Value, other.offset, other.partition, by)
+			// The origins show who is at fault: a broker can recognise a retry only within a producer epoch.
+			c.found(Duplicate, at.partition, at.offset, "%s says %s%s, which is at %d of partition %d%s for %s",
+				who, e.Value, c.origins[at], other.offset, other.partition, c.origins[other], by)
 			break
 		}
 	}

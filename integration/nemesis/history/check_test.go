@@ -11,7 +11,7 @@ import (
 
 // The commands of testdata: check, with a history of one event a line,
 //
-//	SECONDS CLIENT|GROUP/MEMBER KIND VALUE PARTITION OFFSET
+//	SECONDS CLIENT|GROUP/MEMBER KIND VALUE PARTITION OFFSET [NOTE...]
 //
 // (resend is a send of a producer that repeats by itself),
 // which prints the report and what it found; and transactions, with the lines of
@@ -44,7 +44,7 @@ func TestCheck(t *testing.T) {
 }
 
 func parse(words []string) (e Event, err error) {
-	if len(words) != 6 {
+	if len(words) < 6 {
 		return e, fmt.Errorf("%d words", len(words))
 	}
 	var seconds float64
@@ -58,7 +58,7 @@ func parse(words []string) (e Event, err error) {
 	if group, _, ok := strings.Cut(e.Client, "/"); ok {
 		e.Group = group
 	}
-	e.Kind, e.Value = Kind(words[2]), words[3]
+	e.Kind, e.Value, e.Note = Kind(words[2]), words[3], strings.Join(words[6:], " ")
 	if e.Kind == "resend" {
 		e.Kind, e.Repeats = Send, true
 	}

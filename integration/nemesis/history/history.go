@@ -39,7 +39,7 @@ type Event struct {
 	Offset    int64         `json:"offset"`
 	Value     string        `json:"value,omitempty"`
 	Repeats   bool          `json:"repeats,omitempty"` // the producer may send it again by itself, and is not idempotent
-	Note      string        `json:"note,omitempty"`    // the error, the fault
+	Note      string        `json:"note,omitempty"`    // the error, the fault, or the producer of a Final record
 
 	// Only transactional histories have these.
 	Topic  string `json:"topic,omitempty"`
