@@ -73,7 +73,12 @@ func TestRunbookRecoversFromAPowerLoss(t *testing.T) {
 			t.Fatal("the status names no held recovery point")
 		}
 		entry.point = held[1]
-		s.Await("health to report the held point", func() bool { return len(messages(s.health(), backupHeld)) > 0 })
+		var holds []string
+		s.Await("health to report a held point", func() bool {
+			holds = messages(s.health(), backupHeld)
+			return len(holds) > 0
+		})
+		check.Equal(t, "the held point that health names", pointTime.FindString(holds[0]), entry.point)
 		entry.next("restored 1 topic")
 		entry.next() // saves the lost records
 		entry.next() // and the newer ones
