@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -83,7 +84,12 @@ func TestTimelineGivesTheCauseOfAutomaticMoves(t *testing.T) {
 
 	set("klamm.balancer.mode=full", "klamm.balancer.max.bytes.per.second=50000000")
 	w.AwaitISR("orders", 1, 2)
-	c.Node(3).MountVolume(1 << 30) // it gets replicas only if a fifth of its disk is free
+	// The broker gets replicas only if a fifth of its disk is free. Other tests may still fill some of it.
+	var disk syscall.Statfs_t
+	check.NoError(t, syscall.Statfs(c.Node(3).Data(), &disk))
+	if disk.Bavail < disk.Blocks/4 {
+		c.Node(3).MountVolume(1 << 30)
+	}
 	c.Node(3).Restart()
 	s.AwaitText("/timeline", "Cause "+evenness)
 	s.Shows("/timeline?q=orders-0", http.StatusOK, "partition orders-0 changed its replicas", "Cause "+repair)
