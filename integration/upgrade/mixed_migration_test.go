@@ -110,7 +110,7 @@ func takeOver(w *harness.World) {
 	}
 	out := harness.MustRun(w.T, append([]string{"metadata", "recover", "--yes"}, dirs...)...)
 	first := slices.IndexFunc(w.Controllers, func(n *harness.Node) bool {
-		return strings.Contains(out, "controller.quorum.bootstrap.servers="+n.Controller+",")
+		return strings.Contains(out, "controller.quorum.bootstrap.servers="+n.Controller+"\n")
 	})
 	if first < 0 {
 		w.T.Fatalf("no voter in:\n%s", out)
