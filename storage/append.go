@@ -24,8 +24,9 @@ type AppendOptions struct {
 	EpochBump bool
 	// Ends, if set, admits a marker only while exactly this transaction is open.
 	Ends *OpenTransaction
-	// AfterRefusal says that the client may be about to retry an earlier batch. A batch that does not
-	// continue its producer's sequence is then refused until the client's retry arrives.
+	// AfterRefusal says that the producer's previous batch was refused, and will be retried. Unless the
+	// log has that batch, it refuses this one with a retriable error. Storing it would make librdkafka
+	// report both as delivered. Reporting a sequence gap would make it resend stored batches in a new epoch.
 	AfterRefusal bool
 }
 
@@ -93,8 +94,13 @@ func (l *Log) AppendAsLeader(batches []byte, epoch protocol.LeaderEpoch, opts Ap
 					MaxTimestampMs: known.Timestamp, LogStartOffset: l.logStart, Duplicate: true,
 				}, nil
 			}
-			if err := l.admitProducerLocked(b, opts); err != nil {
+			if err := l.admitProducerLocked(b); err != nil {
 				return AppendResult{}, err
+			}
+			if opts.AfterRefusal && l.producers.ExpectsEarlierBatch(b) {
+				return AppendResult{}, protocol.Errorf(protocol.ErrNotEnoughReplicas,
+					"the batch before sequence %d of producer %d was refused; retry from the oldest unacknowledged batch",
+					b.BaseSequence(), b.ProducerID())
 			}
 		}
 		if b.IsTransactional() {

@@ -37,28 +37,27 @@ func (p *producerLimit) reached() bool { return p != nil && p.count.Load() >= p.
 // ProducerStates returns the number of pairs of producer ID and partition in memory.
 func (s *Store) ProducerStates() int { return int(s.producerLimit.count.Load()) }
 
-// admitProducerLocked refuses a client's batch if the log has no room for its producer, or if the
-// batch may have overtaken an earlier one.
-func (l *Log) admitProducerLocked(b batch.Batch, opts AppendOptions) error {
+// admitProducerLocked checks a client's batch whose producer may be unknown to the log.
+func (l *Log) admitProducerLocked(b batch.Batch) error {
 	id := b.ProducerID()
-	known := l.producers.ByID[id] != nil
+	if l.producers.ByID[id] != nil {
+		return nil
+	}
 	_, deferred := l.producers.Deferrals[id]
-	if counted := known || deferred || l.producers.Verifications[id] != nil; !counted {
+	if counted := deferred || l.producers.Verifications[id] != nil; !counted {
 		if err := l.checkProducerLimitLocked(); err != nil {
 			return err
 		}
 	}
-	// In a log that has had records, an unknown producer's state has usually just expired.
-	mayOvertake := opts.AfterRefusal || deferred || !known && b.BaseOffset() == 0
-	if !mayOvertake {
+	// In a log that has had records, the producer's state may simply have expired.
+	if b.BaseOffset() > 0 && !deferred {
 		return nil
 	}
 	defer l.countProducersLocked()
-	if l.producers.Defer(b, l.now()) {
+	if l.producers.DeferFirstBatch(b, l.now()) {
 		// Every client retries after this code, and none takes it for lost records.
 		return protocol.Errorf(protocol.ErrNotEnoughReplicas,
-			"the batch of producer %d with sequence %d may have overtaken an earlier one; retry from the oldest unacknowledged batch",
-			id, b.BaseSequence())
+			"the first batch of producer %d in a new partition has sequence %d; retry from the oldest unacknowledged batch", id, b.BaseSequence())
 	}
 	return nil
 }

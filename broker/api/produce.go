@@ -129,16 +129,9 @@ func (h *Produce) Handle(ctx context.Context, req *server.Request) server.Answer
 	if run.writer != nil {
 		run.admitTransaction(ctx)
 	}
-	afterRefusal := req.Received.Before(req.Conn.BatchRefusedAt.Add(retryWindow))
 	for i := range run.entries {
 		e := &run.entries[i]
-		if e.err == nil {
-			e.options.AfterRefusal = afterRefusal
-			run.append(e, req)
-		}
-		if e.err != nil && isRetriable(e.err) {
-			req.Conn.BatchRefusedAt = req.Received
-		}
+		run.appendInOrder(e, req)
 		e.count()
 		e.records, e.batch = nil, nil // the server reuses the frame
 	}
@@ -146,16 +139,6 @@ func (h *Produce) Handle(ctx context.Context, req *server.Request) server.Answer
 		return server.Answer{Wait: run.wait, Ready: run.ready}
 	}
 	return run.respond()
-}
-
-// retryWindow is how long a client may still retry a refused batch. It is the longest default delivery
-// timeout of the common clients, that of librdkafka.
-const retryWindow = 5 * time.Minute
-
-// isRetriable reports whether producers send a batch again after an error.
-func isRetriable(err error) bool {
-	code := protocol.CodeOf(err)
-	return code == protocol.ErrConcurrentTransactions || kerr.IsRetriable(kerr.ErrorForCode(int16(code)))
 }
 
 // produceLists finds the repeated topics and partitions of a large request, which may fill its
@@ -276,6 +259,26 @@ func resolveProduceTopic(img *metadata.Image, topic *produceTopic, byID bool) (*
 		return nil, protocol.ErrInvalidTopicException // clients may not write to it, even before it exists
 	}
 	return nil, code
+}
+
+// appendInOrder appends an entry that has no error yet, and keeps it from overtaking a refused batch.
+func (run *produceRun) appendInOrder(e *produceEntry, req *server.Request) {
+	topic := &run.topics[e.topic]
+	produced := server.ProducedBatch{Topic: topic.name, TopicID: topic.id, Partition: e.index, Records: e.records}
+	if e.err == nil {
+		e.options.AfterRefusal = req.Conn.FollowsRefusedBatch(produced)
+		run.append(e, req)
+	}
+	if e.err != nil && isRetried(protocol.CodeOf(e.err)) {
+		req.Conn.NoteRefusedBatch(produced)
+	}
+}
+
+// isRetried reports whether a producer may send a batch's records again after an error. Java's does so
+// after two more errors than franz-go lists, and splits a batch that is too large.
+func isRetried(code protocol.Error) bool {
+	return code == protocol.ErrConcurrentTransactions || code == protocol.ErrMessageTooLarge ||
+		kerr.IsRetriable(kerr.ErrorForCode(int16(code)))
 }
 
 // append validates one batch and appends it.

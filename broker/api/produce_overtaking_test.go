@@ -4,7 +4,6 @@ import (
 	"context"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -26,37 +25,36 @@ func TestBatchAfterARefusalWaitsForTheRetry(t *testing.T) {
 		sequence int32
 		want     protocol.Error
 	}
-	tests := map[string]struct {
-		pause time.Duration // between the steps
-		steps []step
-	}{
-		"new producer": {steps: []step{
+	tests := map[string][]step{
+		"new producer": {
 			{0, 0, notLeader}, {0, 1, deferred}, {0, 2, deferred}, {0, 0, stored}, {0, 1, stored}, {0, 2, stored},
-		}},
-		"expired producer": {steps: []step{{0, 7, notLeader}, {0, 8, deferred}, {0, 7, stored}, {0, 8, stored}}},
-		"known producer":   {steps: []step{{0, 0, stored}, {0, 1, notLeader}, {0, 2, deferred}, {0, 1, stored}, {0, 2, stored}}},
-		"new epoch":        {steps: []step{{0, 0, stored}, {1, 0, notLeader}, {1, 1, deferred}, {1, 0, stored}, {1, 1, stored}}},
-		"fenced epoch":     {steps: []step{{1, 0, stored}, {1, 1, notLeader}, {0, 5, protocol.ErrInvalidProducerEpoch}}},
-		"abandoned batch":  {steps: []step{{0, 0, stored}, {0, 1, notLeader}, {0, 2, deferred}, {0, 2, outOfOrder}}},
-		"client that never retries": {steps: []step{
-			{0, 0, notLeader}, {0, 1, deferred}, {0, 2, deferred}, {0, 3, deferred}, {0, 4, deferred}, {0, 5, deferred}, {0, 6, stored},
-		}},
-		"no refusal":  {steps: []step{{0, 7, stored}, {0, 9, outOfOrder}, {0, 10, outOfOrder}}},
-		"old refusal": {pause: retryWindow, steps: []step{{0, 0, stored}, {0, 1, notLeader}, {0, 2, outOfOrder}}},
+		},
+		"expired producer": {{0, 7, notLeader}, {0, 8, deferred}, {0, 7, stored}, {0, 8, stored}},
+		"known producer":   {{0, 0, stored}, {0, 1, notLeader}, {0, 2, deferred}, {0, 1, stored}, {0, 2, stored}},
+		"new epoch":        {{0, 0, stored}, {1, 0, notLeader}, {1, 1, deferred}, {1, 0, stored}, {1, 1, stored}},
+		"fenced epoch":     {{1, 0, stored}, {0, 4, notLeader}, {0, 5, protocol.ErrInvalidProducerEpoch}},
+		"abandoned batch":  {{0, 0, stored}, {0, 1, notLeader}, {0, 2, deferred}, {0, 2, outOfOrder}},
+		"client that never retries": {
+			{0, 0, notLeader}, {0, 1, deferred}, {0, 2, deferred}, {0, 3, deferred}, {0, 4, deferred}, {0, 5, stored},
+		},
+		"two refusals": {
+			{0, 0, notLeader}, {0, 1, deferred}, {0, 0, notLeader}, {0, 1, deferred}, {0, 0, stored}, {0, 1, stored},
+		},
+		"refused retry of a stored batch": {{0, 0, stored}, {0, 0, notLeader}, {0, 1, stored}},
+		"no refusal":                      {{0, 7, stored}, {0, 9, outOfOrder}, {0, 10, outOfOrder}},
 	}
-	for name, test := range tests {
+	for name, steps := range tests {
 		// The clock stands still, so the follower never counts as silent.
 		synctest.Test(t, func(t *testing.T) {
 			w := newDataWorld(t)
 			id := w.Topic("t", 1, 1, 1, 2)
 			w.Append("t", 1)
-			conn, now := &server.Conn{Listener: "PLAINTEXT"}, time.Now()
+			conn := &server.Conn{Listener: "PLAINTEXT"}
 			onOneConnection := func(ctx context.Context, req *server.Request) server.Answer {
-				now = now.Add(test.pause)
-				req.Conn, req.Received = conn, now
+				req.Conn = conn
 				return w.produce.Handle(ctx, req)
 			}
-			for i, s := range test.steps {
+			for i, s := range steps {
 				if s.want == notLeader {
 					w.Lead(id, 2)
 				}

@@ -50,8 +50,7 @@ func TestB003FirstSequence(t *testing.T) {
 	wantCode(t, "another producer", produce(c, topic, numbered(initProducer(c), 0, 1)).ErrorCode, protocol.None)
 	wantCode(t, "first batch, sequence 7", produce(c, topic, numbered(producer, 7, 2)).ErrorCode, protocol.None)
 	wantCode(t, "sequence 9", produce(c, topic, numbered(producer, 9, 2)).ErrorCode, protocol.None)
-	wantCode(t, "sequence 20 after a refusal", produce(c, topic, numbered(producer, 20, 2)).ErrorCode, protocol.ErrNotEnoughReplicas)
-	wantCode(t, "the retry of sequence 20", produce(c, topic, numbered(producer, 20, 2)).ErrorCode, protocol.ErrOutOfOrderSequenceNumber)
+	wantCode(t, "sequence 20", produce(c, topic, numbered(producer, 20, 2)).ErrorCode, protocol.ErrOutOfOrderSequenceNumber)
 	wantOffsets(c, topic, 0, 5)
 }
 

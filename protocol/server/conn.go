@@ -21,8 +21,8 @@ import (
 // Anonymous is the principal of a connection that did not authenticate.
 const Anonymous = "User:ANONYMOUS"
 
-// Conn is a client's connection. The fields that describe the client are set before the first
-// request. The handler of ApiVersions calls SetClientSoftware.
+// Conn is a client's connection. Its fields are set before the first request;
+// SetClientSoftware is called by the handler of ApiVersions.
 type Conn struct {
 	// ID is unique within the process.
 	ID uint64
@@ -35,9 +35,6 @@ type Conn struct {
 	Principal string
 	// TokenAuthenticated is true if the client logged in with a delegation token.
 	TokenAuthenticated bool
-	// BatchRefusedAt is when a batch of a Produce request was last refused with an error that clients
-	// retry. Only a Handler or a Rule may use it.
-	BatchRefusedAt time.Time
 
 	softwareName, softwareVersion string
 
@@ -62,6 +59,8 @@ type Conn struct {
 	answered atomic.Bool
 	// clientID is the last client id: the next one is most often the same.
 	clientID string
+	// refusals belongs to the reader.
+	refusals batchRefusals
 
 	// mutedUntil is when the next request may be read, as a wait.Stamp.
 	mutedUntil atomic.Int64

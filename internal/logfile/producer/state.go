@@ -174,7 +174,7 @@ type State struct {
 	ending  []endedTxn
 	// Verifications are the pending ones, by producer ID. The map may be nil.
 	Verifications map[int64]*Verification
-	// Deferrals are the producers whose retry is awaited, by ID. The map may be nil.
+	// Deferrals are the unknown producers whose retry is awaited, by ID. The map may be nil.
 	Deferrals map[int64]Deferral
 }
 
@@ -208,6 +208,13 @@ func (s *State) Find(b batch.Batch) (Batch, bool) {
 		return p.duplicateOf(b)
 	}
 	return Batch{}, false
+}
+
+// ExpectsEarlierBatch reports whether b is neither the producer's next batch nor fenced. The next batch of
+// an unknown producer has sequence 0.
+func (s *State) ExpectsEarlierBatch(b batch.Batch) bool {
+	p := s.Current(b.ProducerID())
+	return b.ProducerEpoch() >= p.Epoch && !p.follows(b.ProducerEpoch(), b.BaseSequence())
 }
 
 // Forgotten returns the producer of a batch that seems out of order but may repeat one that

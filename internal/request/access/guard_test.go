@@ -15,6 +15,7 @@ import (
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/protocol/server"
 )
 
@@ -129,10 +130,20 @@ func TestProduceToAnUnknownTopicIDCountsAsARefusedBatch(t *testing.T) {
 	close(loaded)
 	api := newGuard(loaded, true).Protect(protocol.BrokerListener, []server.API{server.Serve(kmsg.Produce, succeed)})[0]
 	conn := &server.Conn{Principal: "User:alice"}
-	body := &kmsg.ProduceRequest{Version: 13, Acks: -1, Topics: []kmsg.ProduceRequestTopic{{TopicID: [16]byte{1}}}}
+	batchAt := func(sequence int32) []byte {
+		builder := batch.NewBuilder(batch.Options{Producer: &batch.Producer{ID: 7, BaseSequence: sequence}})
+		builder.Append(batch.Record{Value: []byte("value")})
+		records, err := builder.Build()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return records
+	}
+	topic := kmsg.ProduceRequestTopic{TopicID: [16]byte{1}, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batchAt(0)}}}
+	body := &kmsg.ProduceRequest{Version: 13, Acks: -1, Topics: []kmsg.ProduceRequestTopic{topic}}
 
 	api.Serve(t.Context(), &server.Request{Key: api.Key, Body: body, Conn: conn})
-	if conn.BatchRefusedAt.IsZero() {
+	if !conn.FollowsRefusedBatch(server.ProducedBatch{TopicID: topic.TopicID, Records: batchAt(1)}) {
 		t.Error("the connection does not record the refusal")
 	}
 }

@@ -2,7 +2,6 @@ package access
 
 import (
 	"fmt"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -23,7 +22,10 @@ func produce(c *check, req *kmsg.ProduceRequest) verdict {
 		func(t kmsg.ProduceRequestTopic) protocol.Error {
 			code := c.denyTopicRef(write, req.Version >= 13, t.Topic, t.TopicID)
 			if code == protocol.ErrUnknownTopicID {
-				c.conn.BatchRefusedAt = time.Now() // the client retries, and the handler does not see this refusal
+				// The client retries, and the handler does not see this refusal.
+				for _, p := range t.Partitions {
+					c.conn.NoteRefusedBatch(server.ProducedBatch{TopicID: t.TopicID, Partition: p.Partition, Records: p.Records})
+				}
 			}
 			return code
 		})
