@@ -23,12 +23,50 @@ const retryPause = 200 * time.Millisecond
 // with calls do with a connection to a broker, or to the active controller if the client
 // was given controllers. It retries as atAnyAddress does.
 func (c *Client) with(ctx context.Context, do func(context.Context, *client.Conn) error) error {
-	return c.atAnyAddress(ctx, func(ctx context.Context, address string) error { return c.withOne(ctx, address, do) })
+	return c.atAnyAddress(ctx, func(ctx context.Context, target dialTarget) error { return c.withOne(ctx, target, do) })
+}
+
+// dialTarget is an address, and the time that it gets for a handshake.
+type dialTarget struct {
+	address string
+	timeout time.Duration
+}
+
+// briefHandshakeTimeout keeps a frozen bootstrap address from delaying the others for long.
+const briefHandshakeTimeout = 3 * time.Second
+
+// tryEach calls try with each address, until it succeeds or its error is final. If there is a choice and
+// no seed, an address gets its full time only after the others have failed too.
+func (c *Client) tryEach(ctx context.Context, addresses []string, try func(context.Context, dialTarget) error) error {
+	full := dialTimeout(c.cfg, c.reached.Load())
+	first := full
+	if len(addresses) > 1 && c.seed.Load() == nil && full == handshakeTimeout {
+		first = briefHandshakeTimeout
+	}
+	var targets []dialTarget
+	for _, address := range addresses {
+		targets = append(targets, dialTarget{address, first})
+	}
+	var errs []error
+	for ; len(targets) > 0; targets = targets[1:] {
+		target := targets[0]
+		err := try(ctx, target)
+		netErr, isNetErr := errors.AsType[net.Error](err)
+		switch {
+		case err == nil || isFinal(err):
+			return err
+		case isNetErr && netErr.Timeout() && target.timeout < full && ctx.Err() == nil:
+			targets = append(targets, dialTarget{target.address, full})
+		default:
+			errs = append(errs, fmt.Errorf("%s: %w", target.address, connectionAdvice(err)))
+		}
+	}
+	return errors.Join(errs...)
 }
 
 // atAnyAddress calls try with the bootstrap addresses in turn, until it succeeds or its error is
 // final. It starts over until the timeout if the cluster has responded before, or Config.Wait is set.
-func (c *Client) atAnyAddress(ctx context.Context, try func(ctx context.Context, address string) error) error {
+func (c *Client) atAnyAddress(ctx context.Context, try func(context.Context, dialTarget) error) error {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
 	defer cancel()
 	bootstrap := slices.Concat(c.cfg.Servers, c.cfg.Controllers)
@@ -36,15 +74,10 @@ func (c *Client) atAnyAddress(ctx context.Context, try func(ctx context.Context,
 		bootstrap = slices.Insert(slices.DeleteFunc(bootstrap, func(a string) bool { return a == *seed }), 0, *seed)
 	}
 	for began, addresses := time.Now(), bootstrap; ; addresses = c.addRunningBrokers(ctx, bootstrap) {
-		var errs []error
-		for _, address := range addresses {
-			err := try(ctx, address)
-			if err == nil || isFinal(err) {
-				return err
-			}
-			errs = append(errs, fmt.Errorf("%s: %w", address, connectionAdvice(err)))
+		err := c.tryEach(ctx, addresses, try)
+		if err == nil || isFinal(err) {
+			return err
 		}
-		err := errors.Join(errs...)
 		if !c.cfg.Wait && !c.reached.Load() {
 			return err
 		}
@@ -99,8 +132,11 @@ func isFinal(err error) bool {
 	return final
 }
 
-func (c *Client) withOne(ctx context.Context, address string, do func(context.Context, *client.Conn) error) error {
-	conn, err := c.dial(ctx, address)
+func (c *Client) withOne(ctx context.Context, target dialTarget, do func(context.Context, *client.Conn) error) error {
+	address := target.address
+	dialing, cancel := context.WithTimeout(ctx, target.timeout)
+	defer cancel()
+	conn, err := c.dial(dialing, address)
 	if err != nil {
 		return err
 	}

@@ -33,8 +33,8 @@ const (
 func ChooseLogin(ctx context.Context, cfg Config) (map[string]string, error) {
 	cfg.Timeout = cmp.Or(cfg.Timeout, DefaultTimeout)
 	var chosen map[string]string
-	err := (&Client{cfg: cfg}).atAnyAddress(ctx, func(ctx context.Context, address string) (err error) {
-		chosen, err = chooseLoginAt(ctx, cfg, address)
+	err := (&Client{cfg: cfg}).atAnyAddress(ctx, func(ctx context.Context, target dialTarget) (err error) {
+		chosen, err = chooseLoginAt(ctx, cfg, target)
 		return err
 	})
 	return chosen, err
@@ -59,9 +59,9 @@ func (c *Client) CheckLogin(ctx context.Context) error {
 
 var errNoTLS = errors.New("the listener does not use TLS")
 
-func chooseLoginAt(ctx context.Context, cfg Config, address string) (map[string]string, error) {
+func chooseLoginAt(ctx context.Context, cfg Config, target dialTarget) (map[string]string, error) {
 	given := strings.ToUpper(strings.TrimSpace(cfg.Properties[protocolKey]))
-	chosen, err := chooseMechanism(ctx, cfg, address, cmp.Or(given, "SASL_SSL"))
+	chosen, err := chooseMechanism(ctx, cfg, target, cmp.Or(given, "SASL_SSL"))
 	if !errors.Is(err, errNoTLS) {
 		return chosen, err
 	}
@@ -70,13 +70,13 @@ func chooseLoginAt(ctx context.Context, cfg Config, address string) (map[string]
 		expectsTLS = expectsTLS || strings.HasPrefix(key, "ssl.") && value != ""
 	}
 	if !expectsTLS {
-		return chooseMechanism(ctx, cfg, address, "SASL_PLAINTEXT")
+		return chooseMechanism(ctx, cfg, target, "SASL_PLAINTEXT")
 	}
 	return nil, fmt.Errorf("%w or is a proxy whose broker is down, so the password was not sent; "+
 		"to log in without TLS, pass --security-protocol SASL_PLAINTEXT", err)
 }
 
-func chooseMechanism(ctx context.Context, cfg Config, address, securityProtocol string) (map[string]string, error) {
+func chooseMechanism(ctx context.Context, cfg Config, target dialTarget, securityProtocol string) (map[string]string, error) {
 	mechanisms, advice := []string{"SCRAM-SHA-512", "SCRAM-SHA-256", "PLAIN"}, ""
 	if given := cfg.Properties[mechanismKey]; given != "" {
 		mechanisms = []string{given}
@@ -89,7 +89,7 @@ func chooseMechanism(ctx context.Context, cfg Config, address, securityProtocol 
 	var refusal error
 	for _, mechanism := range mechanisms {
 		properties[protocolKey], properties[mechanismKey] = securityProtocol, mechanism
-		switch err := tryLogin(ctx, cfg, properties, address); {
+		switch err := tryLogin(ctx, cfg, properties, target); {
 		case err == nil:
 			return properties, nil
 		case errors.Is(err, protocol.ErrIllegalSASLState) && cfg.Properties[protocolKey] == "":
@@ -100,12 +100,12 @@ func chooseMechanism(ctx context.Context, cfg Config, address, securityProtocol 
 		case errors.Is(err, protocol.ErrSASLAuthenticationFailed): // a user has a credential for each mechanism
 			refusal = fmt.Errorf("%w; check the user name and the password", err)
 		case client.IsAuthenticationFailure(err) && !errors.Is(err, errNoTLS):
-			return nil, finalError{fmt.Errorf("%s: %w; %s", address, err, certificateAdvice(err))}
+			return nil, finalError{fmt.Errorf("%s: %w; %s", target.address, err, certificateAdvice(err))}
 		default:
 			return nil, err
 		}
 	}
-	return nil, finalError{fmt.Errorf("%s: %w%s", address, refusal, advice)}
+	return nil, finalError{fmt.Errorf("%s: %w%s", target.address, refusal, advice)}
 }
 
 // certificateAdvice tells an alert of the listener from a certificate that the client does not trust.
@@ -116,7 +116,7 @@ func certificateAdvice(err error) string {
 	return "--tls-ca names the certificates to trust"
 }
 
-func tryLogin(ctx context.Context, cfg Config, properties map[string]string, address string) error {
+func tryLogin(ctx context.Context, cfg Config, properties map[string]string, target dialTarget) error {
 	connection, err := clientfile.Properties(properties).Connection(cfg.KafkaOpts)
 	if err != nil {
 		return finalError{err}
@@ -131,9 +131,9 @@ func tryLogin(ctx context.Context, cfg Config, properties map[string]string, add
 			return secured, err
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout(cfg, false))
+	ctx, cancel := context.WithTimeout(ctx, target.timeout)
 	defer cancel()
-	conn, err := client.Dial(ctx, address, connection)
+	conn, err := client.Dial(ctx, target.address, connection)
 	if withoutTLS {
 		return errNoTLS
 	}
