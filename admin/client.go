@@ -68,6 +68,8 @@ type Client struct {
 	advertised atomic.Pointer[[]string]
 	// source is the broker that has listed brokers or partitions last.
 	source atomic.Pointer[kmsg.Requestor]
+	// lastFencing is the latest fencing that has interrupted a new connection.
+	lastFencing atomic.Pointer[fencedBrokerError]
 	// loginChecks counts the calls of CheckLogin.
 	loginChecks atomic.Uint32
 }
@@ -160,7 +162,7 @@ func (c *Client) run(ctx context.Context, do func(context.Context) error) error 
 	if err := c.connect(ctx); err != nil {
 		return err
 	}
-	began := time.Now()
+	began, earlierFencing := time.Now(), c.lastFencing.Load()
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
 	defer cancel()
 	err := do(ctx)
@@ -168,7 +170,7 @@ func (c *Client) run(ctx context.Context, do func(context.Context) error) error 
 		c.seed.Store(nil)
 	}
 	if !errors.Is(err, context.DeadlineExceeded) {
-		return convert(err, "")
+		return c.explainByFencing(convert(err, ""), earlierFencing)
 	}
 	// The wait for one broker may end before the operation's timeout.
 	waited := min(time.Since(began).Round(time.Millisecond), c.cfg.Timeout)

@@ -94,6 +94,7 @@ func (c *Client) watchFencing(address string, interrupt func()) (stop func() (fe
 		defer close(result)
 		for wait.Sleep(ctx, fencingCheckInterval) {
 			if c.isFenced(ctx, address) {
+				c.lastFencing.Store(&fencedBrokerError{address})
 				interrupt()
 				result <- true
 				return
@@ -123,4 +124,25 @@ func (c *Client) isFenced(ctx context.Context, address string) bool {
 	}
 	brokers = slices.DeleteFunc(brokers, func(b Broker) bool { return b.Address != address })
 	return len(brokers) > 0 && !slices.ContainsFunc(brokers, func(b Broker) bool { return !b.Fenced })
+}
+
+// repeatAfterFencing calls read, and again if it has failed while a broker was found to be fenced.
+// franz-go does not retry the search for a coordinator.
+func (c *Client) repeatAfterFencing(read func() error) error {
+	before := c.lastFencing.Load()
+	err := read()
+	if err != nil && c.lastFencing.Load() != before {
+		return read()
+	}
+	return err
+}
+
+// explainByFencing adds the latest fencing to an error, unless that fencing is the earlier one. franz-go
+// reports only "unknown broker" once it has forgotten the broker.
+func (c *Client) explainByFencing(err error, earlier *fencedBrokerError) error {
+	latest := c.lastFencing.Load()
+	if err == nil || latest == earlier || errors.Is(err, *latest) || isRefusal(err) {
+		return err
+	}
+	return fmt.Errorf("%w; %w", err, *latest)
 }

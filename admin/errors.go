@@ -74,6 +74,12 @@ func convert(err error, message string) error {
 	return err
 }
 
+// isRefusal reports whether a converted error has a broker's error code.
+func isRefusal(err error) bool {
+	_, hasCode := errors.AsType[protocol.Error](err)
+	return hasCode
+}
+
 // withRights replaces the general advice of a denial with the permission that is missing.
 func withRights(err error, rights string) error {
 	if !isDenial(err) {

@@ -21,22 +21,19 @@ const (
 // log and audit each denial. So only a new one notices a permission that is granted later. It is not safe
 // for concurrent use.
 type GroupWatch struct {
-	c                    *Client
-	limited              map[string]GroupAccess // by ID
-	isOffsetsTopicDenied bool
+	c       *Client
+	limited map[string]GroupAccess // by ID
+	lister  groupLister
 }
 
 // WatchGroups returns a watch that knows of no denial.
-func (c *Client) WatchGroups() *GroupWatch { return &GroupWatch{c: c} }
+func (c *Client) WatchGroups() *GroupWatch { return &GroupWatch{c: c, lister: groupLister{c: c}} }
 
 // Describe is DescribeGroups for all groups, except those that are OnlyListed. Once a group is known to have
 // the access SomeTopics, it has only its offsets, and no problem for that.
 func (w *GroupWatch) Describe(ctx context.Context) ([]*Group, error) {
 	return call(ctx, w.c, func(ctx context.Context) ([]*Group, error) {
-		listed, err := w.c.listGroups(ctx)
-		if err == nil && !w.isOffsetsTopicDenied {
-			w.isOffsetsTopicDenied, err = w.c.checkCoordinators(ctx)
-		}
+		listed, err := w.lister.list(ctx)
 		limited := make(map[string]GroupAccess) // without the groups that are gone
 		var permitted []GroupSummary
 		for _, g := range listed {

@@ -4,20 +4,16 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
-	"github.com/klamm/klamm/protocol/client"
 )
 
 // The types of groups.
@@ -27,107 +23,6 @@ const (
 	ShareGroup    = "share"
 	StreamsGroup  = "streams"
 )
-
-// GroupSummary is a group in a list.
-type GroupSummary struct {
-	ID          string `json:"group"`
-	Type        string `json:"type"`
-	State       string `json:"state"`
-	Coordinator int32  `json:"coordinator"`
-}
-
-// Groups lists the groups that the principal may describe, by ID. If some coordinators are
-// unavailable, it returns the groups of the others together with the error.
-func (c *Client) Groups(ctx context.Context) ([]GroupSummary, error) { return call(ctx, c, c.groups) }
-
-func (c *Client) groups(ctx context.Context) ([]GroupSummary, error) {
-	groups, err := c.listGroups(ctx)
-	if err == nil {
-		_, err = c.checkCoordinators(ctx)
-	}
-	return groups, err
-}
-
-func (c *Client) listGroups(ctx context.Context) ([]GroupSummary, error) {
-	shards := c.kgo.RequestSharded(ctx, kmsg.NewPtrListGroupsRequest())
-	if ctx.Err() == nil && slices.ContainsFunc(shards, func(s kgo.ResponseShard) bool { return s.Err != nil }) {
-		// If that broker has just been fenced, the others have taken over its groups.
-		shards = c.kgo.RequestSharded(ctx, kmsg.NewPtrListGroupsRequest())
-	}
-	groups := []GroupSummary{}
-	var failed error
-	for _, shard := range shards {
-		resp, _ := shard.Resp.(*kmsg.ListGroupsResponse)
-		err := shard.Err
-		if err == nil {
-			err = kerr.ErrorForCode(resp.ErrorCode)
-		}
-		if err != nil {
-			failed = cmp.Or(failed, fmt.Errorf("ListGroups to broker %d: %w", shard.Meta.NodeID, convert(err, "")))
-			continue
-		}
-		for _, g := range resp.Groups {
-			kind := cmp.Or(strings.ToLower(g.GroupType), ClassicGroup)
-			groups = append(groups, GroupSummary{ID: g.Group, Type: kind, State: g.GroupState, Coordinator: shard.Meta.NodeID})
-		}
-	}
-	slices.SortFunc(groups, func(a, b GroupSummary) int { return strings.Compare(a.ID, b.ID) })
-	// A replaced coordinator may still list the groups of its successor.
-	groups = slices.CompactFunc(groups, func(a, b GroupSummary) bool { return a.ID == b.ID })
-	return groups, failed
-}
-
-// checkCoordinators fails if a partition of __consumer_offsets is offline: no broker lists its
-// groups then. A principal that may not describe that topic cannot know.
-func (c *Client) checkCoordinators(ctx context.Context) (isDenied bool, _ error) {
-	topic, err := c.offsetsTopic(ctx)
-	if err != nil {
-		return false, err
-	}
-	var offline []int32
-	for _, p := range topic.Partitions {
-		if p.Leader < 0 {
-			offline = append(offline, p.Partition)
-		}
-	}
-	if slices.Sort(offline); len(offline) > 0 {
-		return false, refusal(protocol.ErrCoordinatorNotAvailable, new(fmt.Sprintf(
-			"the groups in partitions %v of %s are unavailable, because these have no leader; see klamm cluster health", offline, protocol.OffsetsTopic)))
-	}
-	return protocol.Error(topic.ErrorCode) == protocol.ErrTopicAuthorizationFailed, nil
-}
-
-func (c *Client) offsetsTopic(ctx context.Context) (kmsg.MetadataResponseTopic, error) {
-	resp, err := c.metadata(ctx, protocol.OffsetsTopic)
-	if err != nil || len(resp.Topics) != 1 {
-		return kmsg.MetadataResponseTopic{}, err
-	}
-	return resp.Topics[0], nil
-}
-
-// whyUnlisted explains the absence of a group from a list that had no error.
-func (c *Client) whyUnlisted(ctx context.Context, id string) error {
-	notFound := refusal(protocol.ErrGroupIDNotFound, new("it does not exist, or the principal may not describe it"))
-	if len(id) > math.MaxInt16 { // a broker would close the connection
-		return notFound
-	}
-	// FindCoordinator would create the topic, so it is the last resort.
-	if topic, err := c.offsetsTopic(ctx); err != nil || protocol.Error(topic.ErrorCode) != protocol.ErrTopicAuthorizationFailed {
-		return cmp.Or(err, notFound)
-	}
-	var code protocol.Error
-	err := c.with(ctx, func(ctx context.Context, conn *client.Conn) error {
-		resp, err := (&kmsg.FindCoordinatorRequest{CoordinatorKey: id, CoordinatorKeys: []string{id}}).RequestWith(ctx, conn)
-		if err == nil && len(resp.Coordinators) == 1 {
-			code = protocol.Error(resp.Coordinators[0].ErrorCode)
-		}
-		return err
-	})
-	if err == nil && code == protocol.ErrCoordinatorNotAvailable {
-		return refusal(code, new("its coordinator is not available; see klamm cluster health"))
-	}
-	return cmp.Or(err, notFound)
-}
 
 // Group is the state of a group of any type.
 type Group struct {
@@ -297,7 +192,7 @@ func (c *Client) describeGroupsWithin(ctx context.Context, summaries []GroupSumm
 
 func (c *Client) fetchMembersAndOffsets(ctx context.Context, g *groupState) {
 	if g.Access == WholeGroup {
-		g.incomplete = c.describeMembers(ctx, g.Group)[0]
+		g.incomplete = c.repeatAfterFencing(func() error { return c.describeMembers(ctx, g.Group)[0] })
 	}
 	switch code := protocol.CodeOf(convert(g.incomplete, "")); code {
 	case protocol.ErrGroupAuthorizationFailed:

@@ -205,7 +205,10 @@ func (c *Client) newProducer(ctx context.Context, o ProduceOptions, refused *ref
 	}
 	// A principal that may only write keeps franz-go's default, which is just below Kafka's.
 	p := &producer{partitions: int32(len(t.Partitions)), maxBytes: 1_000_012}
-	configs, _ := describeConfigs(ctx, c.kgo, []ConfigResource{TopicResource(o.Topic)}, "max.message.bytes", "cleanup.policy")
+	configs, err := describeConfigs(ctx, c.respondingBroker(ctx), []ConfigResource{TopicResource(o.Topic)}, "max.message.bytes", "cleanup.policy")
+	if err != nil && !isRefusal(err) {
+		return nil, fmt.Errorf("read the configs of topic %q: %w", o.Topic, err)
+	}
 	for _, entry := range configs[TopicResource(o.Topic)] {
 		if limit, err := strconv.Atoi(text(entry.Value)); err == nil {
 			p.maxBytes = int32(max(512, min(limit, MaxRecordBytes)))
