@@ -40,8 +40,8 @@ const briefHandshakeTimeout = 3 * time.Second
 func (c *Client) tryEach(ctx context.Context, addresses []string, try func(context.Context, dialTarget) error) error {
 	full := dialTimeout(c.cfg, c.reached.Load())
 	first := full
-	if len(addresses) > 1 && c.seed.Load() == nil && full == handshakeTimeout {
-		first = briefHandshakeTimeout
+	if len(addresses) > 1 && c.seed.Load() == nil {
+		first = min(full, briefHandshakeTimeout)
 	}
 	var targets []dialTarget
 	for _, address := range addresses {

@@ -37,8 +37,22 @@ func (c *Client) groups(ctx context.Context) ([]GroupSummary, error) {
 // meanwhile. Otherwise no broker lists that partition's groups, and none reports an error.
 type groupLister struct {
 	c *Client
-	// isDenied is set once the principal may not describe __consumer_offsets, which leaves nothing to check.
+	// isDenied is set once the principal may not describe __consumer_offsets.
 	isDenied bool
+	// wanted, if set, are the IDs of the only groups that the caller needs.
+	wanted []string
+}
+
+// hasWanted reports whether a sorted list is enough for the caller, although it may be incomplete.
+func (l *groupLister) hasWanted(groups []GroupSummary) bool {
+	return len(l.wanted) > 0 && !slices.ContainsFunc(l.wanted, func(id string) bool {
+		_, found := searchGroup(groups, id)
+		return !found
+	})
+}
+
+func searchGroup(sorted []GroupSummary, id string) (index int, found bool) {
+	return slices.BinarySearchFunc(sorted, id, func(g GroupSummary, id string) int { return strings.Compare(g.ID, id) })
 }
 
 // groupListing is the result of one attempt.
@@ -52,7 +66,7 @@ type groupListing struct {
 // because the other brokers may have taken over from the one that failed.
 func (l *groupLister) list(ctx context.Context) ([]GroupSummary, error) {
 	listing := l.attempt(ctx)
-	for failures := 0; listing.err != nil; {
+	for failures := 0; listing.err != nil && !l.hasWanted(listing.groups); {
 		if !kerr.IsRetriable(kerr.ErrorForCode(int16(protocol.CodeOf(listing.err)))) {
 			failures++
 		}
@@ -90,7 +104,13 @@ func (l *groupLister) attempt(ctx context.Context) groupListing {
 	var asking errgroup.Group
 	for i, b := range cluster.Brokers {
 		asking.Go(func() (err error) {
-			byBroker[i], err = listGroupsAt(ctx, l.c.kgo.Broker(int(b.NodeID)), b.NodeID, listing.partitions.ledBy(b.NodeID))
+			broker := l.c.kgo.Broker(int(b.NodeID))
+			byBroker[i], err = listGroupsAt(ctx, broker, b.NodeID, func() error {
+				if l.isDenied {
+					return checkKnowsFencings(ctx, broker, cluster.Brokers)
+				}
+				return checkLeads(ctx, broker, b.NodeID, listing.partitions.ledBy(b.NodeID))
+			})
 			if err != nil {
 				return fmt.Errorf("ListGroups to broker %d: %w", b.NodeID, convert(err, ""))
 			}
@@ -105,10 +125,10 @@ func (l *groupLister) attempt(ctx context.Context) groupListing {
 	return listing
 }
 
-// listGroupsAt lists one broker's groups. It also returns an error unless the broker led the given
-// partitions of __consumer_offsets before and after that.
-func listGroupsAt(ctx context.Context, broker kmsg.Requestor, id int32, partitions []int32) ([]GroupSummary, error) {
-	before := checkLeads(ctx, broker, id, partitions)
+// listGroupsAt lists one broker's groups. It checks the broker's metadata before and after that, and
+// returns the groups together with a failure of that check.
+func listGroupsAt(ctx context.Context, broker kmsg.Requestor, id int32, checkMetadata func() error) ([]GroupSummary, error) {
+	before := checkMetadata()
 	if before != nil && !isRefusal(before) {
 		return nil, before
 	}
@@ -124,7 +144,7 @@ func listGroupsAt(ctx context.Context, broker kmsg.Requestor, id int32, partitio
 		kind := cmp.Or(strings.ToLower(g.GroupType), ClassicGroup)
 		groups = append(groups, GroupSummary{ID: g.Group, Type: kind, State: g.GroupState, Coordinator: id})
 	}
-	return groups, cmp.Or(before, checkLeads(ctx, broker, id, partitions))
+	return groups, cmp.Or(before, checkMetadata())
 }
 
 // checkLeads fails unless a broker leads partitions of __consumer_offsets according to its own metadata.
@@ -141,6 +161,22 @@ func checkLeads(ctx context.Context, broker kmsg.Requestor, id int32, partitions
 		if !slices.Contains(led, p) {
 			return refusal(protocol.ErrNotCoordinator, new(fmt.Sprintf(
 				"the brokers disagree about the leader of %s-%d; see klamm cluster health", protocol.OffsetsTopic, p)))
+		}
+	}
+	return nil
+}
+
+// checkKnowsFencings fails if a broker lists one that is not running, whose groups it may have to take
+// over. Unlike checkLeads it needs no permission, but it does not notice a move between running brokers.
+func checkKnowsFencings(ctx context.Context, broker kmsg.Requestor, running []kmsg.MetadataResponseBroker) error {
+	own, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, broker)
+	if err != nil {
+		return err
+	}
+	for _, listed := range own.Brokers {
+		if !slices.ContainsFunc(running, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == listed.NodeID }) {
+			return refusal(protocol.ErrNotCoordinator, new(fmt.Sprintf(
+				"the brokers disagree about whether broker %d is running; see klamm cluster health", listed.NodeID)))
 		}
 	}
 	return nil

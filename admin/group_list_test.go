@@ -32,9 +32,28 @@ func TestGroupListIsIncompleteUnlessTheCoordinatorLeadsThroughout(t *testing.T) 
 		"it is replaced":      {[]int32{1, 2}, protocol.ErrNotCoordinator},
 	}
 	for name, test := range tests {
-		groups, err := listGroupsAt(t.Context(), &changingCoordinator{test.leaders}, 1, []int32{0})
+		broker := &changingCoordinator{test.leaders}
+		groups, err := listGroupsAt(t.Context(), broker, 1, func() error { return checkLeads(t.Context(), broker, 1, []int32{0}) })
 		if len(groups) != 1 || !errors.Is(err, test.want) {
 			t.Errorf("%s: got %v and %v, want one group and %v", name, groups, err, test.want)
 		}
+	}
+}
+
+// brokerList is a broker that lists these brokers.
+type brokerList []kmsg.MetadataResponseBroker
+
+func (l brokerList) Request(context.Context, kmsg.Request) (kmsg.Response, error) {
+	return &kmsg.MetadataResponse{Brokers: l}, nil
+}
+
+func TestCoordinatorThatStillListsAFencedBrokerIsBehind(t *testing.T) {
+	running := brokerList{{NodeID: 1}, {NodeID: 2}}
+	if err := checkKnowsFencings(t.Context(), brokerList{{NodeID: 2}, {NodeID: 1}}, running); err != nil {
+		t.Errorf("with the same brokers: %v", err)
+	}
+	err := checkKnowsFencings(t.Context(), brokerList{{NodeID: 1}, {NodeID: 2}, {NodeID: 3}}, running)
+	if !errors.Is(err, protocol.ErrNotCoordinator) {
+		t.Errorf("with a fenced broker: got %v, want NOT_COORDINATOR", err)
 	}
 }

@@ -114,9 +114,9 @@ func (c *Client) findGroups(ctx context.Context, ids []string) (found []GroupSum
 }
 
 func (c *Client) findGroupsOnce(ctx context.Context, ids []string) (found []GroupSummary, missing []error) {
-	all, listErr := c.groups(ctx)
+	all, listErr := (&groupLister{c: c, wanted: ids}).list(ctx)
 	for _, id := range ids {
-		i, ok := slices.BinarySearchFunc(all, id, func(g GroupSummary, id string) int { return strings.Compare(g.ID, id) })
+		i, ok := searchGroup(all, id)
 		switch {
 		case ok:
 			found = append(found, all[i])

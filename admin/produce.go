@@ -216,5 +216,12 @@ func (c *Client) newProducer(ctx context.Context, o ProduceOptions, refused *ref
 		p.compacted = p.compacted || strings.Contains(text(entry.Value), "compact")
 	}
 	p.Client, err = c.newKgo(append(opts, kgo.ProducerBatchMaxBytes(p.maxBytes))...)
-	return p, err
+	if err != nil {
+		return nil, err
+	}
+	// The new client knows only the seed so far. Later it would ask any broker, even an unreachable one.
+	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
+	defer cancel()
+	_, _, _ = p.ProducerID(ctx) // the first record retries, or reports the error
+	return p, nil
 }
