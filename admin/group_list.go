@@ -62,12 +62,14 @@ type groupListing struct {
 	err        error // of the first broker that failed
 }
 
-// list repeats its attempt while coordinators move or load. After another error it makes one more,
-// because the other brokers may have taken over from the one that failed.
+// list repeats its attempt while coordinators move or load, and once a broker was found to be fenced. After
+// another error it makes one more, because the other brokers may have taken over from the one that failed.
 func (l *groupLister) list(ctx context.Context) ([]GroupSummary, error) {
+	earlierFencing := l.c.lastFencing.Load()
 	listing := l.attempt(ctx)
 	for failures := 0; listing.err != nil && !l.hasWanted(listing.groups); {
-		if !kerr.IsRetriable(kerr.ErrorForCode(int16(protocol.CodeOf(listing.err)))) {
+		retriable := kerr.IsRetriable(kerr.ErrorForCode(int16(protocol.CodeOf(listing.err))))
+		if !retriable && l.c.lastFencing.Load() == earlierFencing {
 			failures++
 		}
 		if failures > 1 || !wait.Sleep(ctx, retryPause) {
