@@ -274,8 +274,8 @@ func (run *produceRun) appendInOrder(e *produceEntry, req *server.Request) {
 	}
 }
 
-// isRetried reports whether a producer may send a batch's records again after an error. Java's does so
-// after two more errors than franz-go lists, and splits a batch that is too large.
+// isRetried reports whether a producer may send a batch's records again after an error. Besides the
+// errors that franz-go lists, Java retries CONCURRENT_TRANSACTIONS and splits a batch that is too large.
 func isRetried(code protocol.Error) bool {
 	return code == protocol.ErrConcurrentTransactions || code == protocol.ErrMessageTooLarge ||
 		kerr.IsRetriable(kerr.ErrorForCode(int16(code)))
