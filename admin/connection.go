@@ -32,20 +32,25 @@ type dialTarget struct {
 	timeout time.Duration
 }
 
-// briefHandshakeTimeout keeps a frozen bootstrap address from delaying the others for long.
-const briefHandshakeTimeout = 3 * time.Second
+const (
+	// briefHandshakeTimeout keeps a frozen bootstrap address from delaying the others for long.
+	briefHandshakeTimeout = 3 * time.Second
+	// maxBriefHandshakes limits the time that is wasted if every handshake is slower than that.
+	maxBriefHandshakes = 2
+)
 
 // tryEach calls try with each address, until it succeeds or its error is final. If there is a choice and
-// no seed, an address gets its full time only after the others have failed too.
+// no seed, the first addresses get their full time only after the others have failed too.
 func (c *Client) tryEach(ctx context.Context, addresses []string, try func(context.Context, dialTarget) error) error {
 	full := dialTimeout(c.cfg, c.reached.Load())
-	first := full
-	if len(addresses) > 1 && c.seed.Load() == nil {
-		first = min(full, briefHandshakeTimeout)
-	}
+	hasChoice := len(addresses) > 1 && c.seed.Load() == nil
 	var targets []dialTarget
-	for _, address := range addresses {
-		targets = append(targets, dialTarget{address, first})
+	for i, address := range addresses {
+		target := dialTarget{address, full}
+		if hasChoice && i < maxBriefHandshakes {
+			target.timeout = min(full, briefHandshakeTimeout)
+		}
+		targets = append(targets, target)
 	}
 	var errs []error
 	for ; len(targets) > 0; targets = targets[1:] {
@@ -204,10 +209,14 @@ func (c *Client) dial(ctx context.Context, address string) (*client.Conn, error)
 	defer cancel()
 	defer c.reportDelay(fmt.Errorf("%s does not respond; check the address, which must not be a metrics port, and security.protocol in --command-config", address))()
 	conn, err := client.Dial(ctx, address, c.connection)
-	if client.IsAuthenticationFailure(err) {
-		return nil, finalError{fmt.Errorf("%w; check the credentials and certificates of the flags, the profile or --command-config", err)}
+	switch {
+	case !client.IsAuthenticationFailure(err):
+		return conn, err
+	case ctx.Err() != nil:
+		// The token endpoint or the KDC was too slow, which is no refusal.
+		return nil, fmt.Errorf("%w: %w", ctx.Err(), err)
 	}
-	return conn, err
+	return nil, finalError{fmt.Errorf("%w; check the credentials and certificates of the flags, the profile or --command-config", err)}
 }
 
 // activeController asks a controller where the active one is (KIP-919).

@@ -2,9 +2,12 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"syscall"
 	"testing"
+
+	"github.com/twmb/franz-go/pkg/sasl/oauth"
 )
 
 func TestSlowBootstrapAddressGetsItsFullTimeLast(t *testing.T) {
@@ -23,5 +26,20 @@ func TestSlowBootstrapAddressGetsItsFullTimeLast(t *testing.T) {
 	want := []dialTarget{{"slow", briefHandshakeTimeout}, {"down", briefHandshakeTimeout}, {"slow", handshakeTimeout}}
 	if err != nil || !slices.Equal(tried, want) {
 		t.Errorf("tried %v with the result %v, want %v and no error", tried, err, want)
+	}
+}
+
+func TestLoginThatRunsOutOfTimeIsNoRefusal(t *testing.T) {
+	c := clientOfCluster(t)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	c.connection.SASL = oauth.Oauth(func(context.Context) (oauth.Auth, error) {
+		cancel()
+		return oauth.Auth{}, errors.New("no token yet")
+	})
+
+	_, err := c.dial(ctx, c.cfg.Servers[0])
+	if isFinal(err) || !errors.Is(err, context.Canceled) {
+		t.Errorf("got %v, want the context's error, and not as a final one", err)
 	}
 }

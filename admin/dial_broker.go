@@ -20,7 +20,7 @@ const fencingCheckInterval = time.Second
 
 // dialBroker opens a connection for franz-go. A broker that is frozen or cut off would keep franz-go
 // waiting for 10 s in each attempt, so the connection fails as soon as the cluster fences the broker.
-// That ends with the first response, because a later request may not be safe to repeat.
+// After the first response the connection is left alone, because a later request may not be safe to repeat.
 func (c *Client) dialBroker(ctx context.Context, _, address string) (net.Conn, error) {
 	const advice = "check that the broker is running, and that its advertised.listeners can be reached from here"
 	defer c.reportDelay(fmt.Errorf("%s does not respond; %s", address, advice))()
@@ -137,8 +137,8 @@ func (c *Client) repeatAfterFencing(read func() error) error {
 	return err
 }
 
-// explainByFencing adds the latest fencing to an error, unless that fencing is the earlier one. franz-go
-// reports only "unknown broker" once it has forgotten the broker.
+// explainByFencing adds to an operation's error that a broker was found to be fenced meanwhile. The second
+// argument is lastFencing at its start. franz-go reports only "unknown broker" once it has forgotten the broker.
 func (c *Client) explainByFencing(err error, earlier *fencedBrokerError) error {
 	latest := c.lastFencing.Load()
 	if err == nil || latest == earlier || errors.Is(err, *latest) || isRefusal(err) {

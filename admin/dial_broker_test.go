@@ -32,7 +32,10 @@ func clientOfCluster(t *testing.T, brokers ...kmsg.DescribeClusterResponseBroker
 	describe := server.Serve(kmsg.DescribeCluster, func(_ context.Context, req *server.Request) server.Answer {
 		return server.Answer{Response: &kmsg.DescribeClusterResponse{Version: req.Version, Brokers: brokers}}
 	})
-	seed, err := server.New(server.Config{Listener: "PLAINTEXT"}, []server.API{versions, describe}, zerolog.Nop())
+	saslHandshake := server.Serve(kmsg.SASLHandshake, func(_ context.Context, req *server.Request) server.Answer {
+		return server.Answer{Response: req.Body.ResponseKind()}
+	})
+	seed, err := server.New(server.Config{Listener: "PLAINTEXT"}, []server.API{versions, describe, saslHandshake}, zerolog.Nop())
 	if err != nil {
 		t.Fatal(err)
 	}
