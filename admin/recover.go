@@ -198,8 +198,7 @@ func describeReplicasOf(ctx context.Context, broker int32, plans []Recovery, des
 
 // isNoResponse reports whether a request has failed without an error code from the broker.
 func isNoResponse(err error) bool {
-	_, hasCode := errors.AsType[protocol.Error](err)
-	return err != nil && !hasCode
+	return err != nil && !isRefusal(err)
 }
 
 // describeReplica fills r in.

@@ -93,7 +93,7 @@ func (c *Client) PlanTopicDeletion(ctx context.Context, texts ...string) (*Topic
 	var found []topicMetadata
 	for _, given := range texts {
 		topics, err := c.topicsNamed(ctx, given, all)
-		if _, refused := errors.AsType[protocol.Error](err); refused {
+		if isRefusal(err) {
 			plan.Skipped = append(plan.Skipped, err)
 		} else if err != nil {
 			return nil, err
