@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
 )
@@ -68,7 +69,7 @@ func (l *groupLister) list(ctx context.Context) ([]GroupSummary, error) {
 	earlierFencing := l.c.lastFencing.Load()
 	listing := l.attempt(ctx)
 	for failures := 0; listing.err != nil && !l.hasWanted(listing.groups); {
-		retriable := kerr.IsRetriable(kerr.ErrorForCode(int16(protocol.CodeOf(listing.err))))
+		retriable := wire.IsRetriable(protocol.CodeOf(listing.err))
 		if !retriable && l.c.lastFencing.Load() == earlierFencing {
 			failures++
 		}

@@ -8,12 +8,12 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/internal/fetch"
 	"github.com/klamm/klamm/broker/internal/txn"
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
@@ -277,8 +277,7 @@ func (run *produceRun) appendInOrder(e *produceEntry, req *server.Request) {
 // isRetried reports whether a producer may send a batch's records again after an error. Besides the
 // errors that franz-go lists, Java retries CONCURRENT_TRANSACTIONS and splits a batch that is too large.
 func isRetried(code protocol.Error) bool {
-	return code == protocol.ErrConcurrentTransactions || code == protocol.ErrMessageTooLarge ||
-		kerr.IsRetriable(kerr.ErrorForCode(int16(code)))
+	return code == protocol.ErrConcurrentTransactions || code == protocol.ErrMessageTooLarge || wire.IsRetriable(code)
 }
 
 // append validates one batch and appends it.

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/internal/requests"
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -86,7 +86,7 @@ var _ = register(scenario{
 					if err == nil {
 						w.T.Errorf("broker %d created a topic without a majority", id)
 					}
-					if code, ok := err.(protocol.Error); ok && !kerr.IsRetriable(kerr.ErrorForCode(int16(code))) {
+					if code, ok := err.(protocol.Error); ok && !wire.IsRetriable(code) {
 						w.T.Errorf("broker %d says %v, which clients do not try again after", id, code)
 					}
 				}

@@ -6,6 +6,9 @@
 //
 // Most fields qualify the message that has them. Some are whole requests: routes.go declares
 // those with their permissions, and call.go encodes them.
+//
+// The package also holds a few facts of the protocol that several layers need, and that the public
+// package protocol should not export.
 package wire
 
 import (

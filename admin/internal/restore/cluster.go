@@ -8,12 +8,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/cluster/policy"
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/internal/wire/remotereport"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
@@ -55,7 +55,7 @@ func (c Cluster) retry(ctx context.Context, step func() error) error {
 	for backoff := wait.NewBackoff(minPause, maxPause); ; {
 		err := step()
 		code, ok := errors.AsType[protocol.Error](err)
-		if !ok || !kerr.IsRetriable(kerr.ErrorForCode(int16(code))) || time.Since(began) > c.Timeout || !backoff.Sleep(ctx) {
+		if !ok || !wire.IsRetriable(code) || time.Since(began) > c.Timeout || !backoff.Sleep(ctx) {
 			return err
 		}
 	}

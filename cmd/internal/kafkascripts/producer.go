@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/internal/wire"
 )
 
 var producerSyntax = syntax{
@@ -69,8 +70,8 @@ func consoleProducer(ctx context.Context, args []string, s Streams) error {
 // hasSettledTopics fails while a retry may help. Produce reports the permanent errors.
 func hasSettledTopics(resp *kmsg.MetadataResponse) error {
 	for _, t := range resp.Topics {
-		if err := kerr.ErrorForCode(t.ErrorCode); kerr.IsRetriable(err) {
-			return err
+		if wire.IsRetriable(t.ErrorCode) {
+			return kerr.ErrorForCode(t.ErrorCode)
 		}
 	}
 	return nil

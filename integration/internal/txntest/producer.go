@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/protocol/client"
@@ -211,7 +211,7 @@ func (p *Producer) must(what string, err error) {
 
 // Retriable reports whether a transactional producer repeats a request after an error code.
 func Retriable(code int16) bool {
-	return protocol.Error(code) == protocol.ErrConcurrentTransactions || kerr.IsRetriable(kerr.ErrorForCode(code))
+	return protocol.Error(code) == protocol.ErrConcurrentTransactions || wire.IsRetriable(code)
 }
 
 // send repeats a request until a broker responds with a code that is not retriable.
