@@ -18,7 +18,7 @@ const searchTimeout = 2 * time.Second
 func (c *Client) respondingBroker(ctx context.Context) kmsg.Requestor {
 	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
-	broker, _, err := c.askAnyBroker(ctx, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}})
+	broker, _, err := c.askAnyBroker(ctx, metadataRequestWithoutTopics())
 	if err != nil {
 		return c.noteSource(bootstrapBroker{c})
 	}

@@ -135,7 +135,7 @@ func (c *Client) connect(ctx context.Context) error {
 		return nil
 	}
 	return c.with(ctx, func(ctx context.Context, conn *client.Conn) error {
-		resp, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, conn)
+		resp, err := metadataRequestWithoutTopics().RequestWith(ctx, conn)
 		if err != nil {
 			return err
 		}

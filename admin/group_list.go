@@ -89,7 +89,7 @@ func (l *groupLister) list(ctx context.Context) ([]GroupSummary, error) {
 // get no groups at all if that one hangs.
 func (l *groupLister) attempt(ctx context.Context) groupListing {
 	listing := groupListing{groups: []GroupSummary{}}
-	req := &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}
+	req := metadataRequestWithoutTopics()
 	if !l.isDenied {
 		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: new(protocol.OffsetsTopic)})
 	}
@@ -172,7 +172,7 @@ func checkLeads(ctx context.Context, broker kmsg.Requestor, id int32, partitions
 // checkKnowsFencings fails if a broker lists one that is not running, whose groups it may have to take
 // over. Unlike checkLeads it needs no permission, but it does not notice a move between running brokers.
 func checkKnowsFencings(ctx context.Context, broker kmsg.Requestor, running []kmsg.MetadataResponseBroker) error {
-	own, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, broker)
+	own, err := metadataRequestWithoutTopics().RequestWith(ctx, broker)
 	if err != nil {
 		return err
 	}

@@ -75,6 +75,12 @@ func (c *Client) metadata(ctx context.Context, names ...string) (*kmsg.MetadataR
 	return metadataFrom(ctx, c.respondingBroker(ctx), names...)
 }
 
+// metadataRequestWithoutTopics returns a request for the brokers and the cluster's ID. Its list of topics
+// is empty but not nil, because nil asks for all topics.
+func metadataRequestWithoutTopics() *kmsg.MetadataRequest {
+	return &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}
+}
+
 func metadataFrom(ctx context.Context, broker kmsg.Requestor, names ...string) (*kmsg.MetadataResponse, error) {
 	req := kmsg.NewPtrMetadataRequest()
 	for _, name := range names {

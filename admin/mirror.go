@@ -142,7 +142,7 @@ func (c *Client) checkIsSourceOf(ctx context.Context, m *Mirror) (string, error)
 // idOfCluster uses Metadata, because Kafka before 2.8 lacks DescribeCluster.
 func (c *Client) idOfCluster(ctx context.Context) (string, error) {
 	return call(ctx, c, func(ctx context.Context) (string, error) {
-		resp, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, anyBroker{c})
+		resp, err := metadataRequestWithoutTopics().RequestWith(ctx, anyBroker{c})
 		if err != nil {
 			return "", err
 		}

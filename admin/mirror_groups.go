@@ -30,7 +30,7 @@ func (c *Client) groupCluster(running []kmsg.MetadataResponseBroker, timeout tim
 // withCoordinators repeats an operation on this cluster's groups while it fails, because coordinators move and load.
 func (c *Client) withCoordinators(ctx context.Context, limit time.Duration, do func(mirrorgroups.Cluster) error) error {
 	_, err := repeat(ctx, limit, func() (struct{}, error) {
-		resp, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, timedRequestor{c})
+		resp, err := metadataRequestWithoutTopics().RequestWith(ctx, timedRequestor{c})
 		if err == nil {
 			err = do(c.groupCluster(resp.Brokers, brokerTimeout))
 		}

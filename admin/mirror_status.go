@@ -11,8 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/cluster/mirrorstate"
@@ -219,7 +217,7 @@ const mirrorReportTimeout = 2 * time.Second
 
 // mirrorReports asks the running brokers, and says why some have not reported. It fails if none has responded.
 func (c *Client) mirrorReports(ctx context.Context) (reports []mirrorstate.Report, missing []string, _ error) {
-	resp, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, anyBroker{c})
+	resp, err := metadataRequestWithoutTopics().RequestWith(ctx, anyBroker{c})
 	if err != nil {
 		return nil, nil, err
 	}
