@@ -6,6 +6,7 @@ import (
 
 	"github.com/klamm/klamm/internal/logfile/producer"
 	"github.com/klamm/klamm/internal/logfile/segment"
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
@@ -23,7 +24,7 @@ const rememberWindow = 16 << 20
 func (l *Log) rememberLocked(p *producer.Entry) error {
 	p.Partial = false
 	var found []producer.Batch // in front of those that are known, oldest first
-	missing := producer.MaxBatches - p.Count
+	missing := wire.MaxBatchesInFlight - p.Count
 	first, budget := p.Batches[0].FirstOffset(), int64(rememberWindow)
 	for i := l.segmentIndexLocked(first - 1); i >= 0 && budget > 0 && len(found) < missing; i-- {
 		s := l.segments[i]
@@ -35,7 +36,7 @@ func (l *Log) rememberLocked(p *producer.Entry) error {
 		budget -= s.Size - position
 	}
 	p.Prepend(found)
-	if p.Count < producer.MaxBatches && budget > 0 && l.offloadedTo > l.logStart {
+	if p.Count < wire.MaxBatchesInFlight && budget > 0 && l.offloadedTo > l.logStart {
 		p.Partial, p.SearchBytes, p.SearchEnd = true, int32(budget), min(first, l.segments[0].Base)
 	}
 	return nil
@@ -45,7 +46,8 @@ func (l *Log) rememberLocked(p *producer.Entry) error {
 // start of a segment. Resume points would otherwise forget what a replay of that segment knows.
 func (l *Log) rememberFurtherLocked(p *producer.Entry, b batch.Batch) error {
 	i := l.segmentIndexLocked(p.Batches[p.Count-1].LastOffset)
-	for window := int64(2 * rememberWindow); i >= 0 && p.Count < producer.MaxBatches && p.BeginsAfter(b); window *= 2 {
+	window := int64(2 * rememberWindow)
+	for ; i >= 0 && p.Count < wire.MaxBatchesInFlight && p.BeginsAfter(b); window *= 2 {
 		found, position, err := l.earlierBatchesLocked(l.segments[i], p, window)
 		if err != nil {
 			return l.rememberFailedLocked(err)
@@ -71,7 +73,7 @@ func (l *Log) earlierBatchesLocked(s *segment.Segment, p *producer.Entry, window
 			return io.EOF
 		}
 		if isDataOf(b, p) {
-			found = append(found[max(len(found)-producer.MaxBatches, 0):], producer.Summarize(b))
+			found = append(found[max(len(found)-wire.MaxBatchesInFlight, 0):], producer.Summarize(b))
 		}
 		return nil
 	})
@@ -138,7 +140,7 @@ func (s *remoteSearch) Continue(blocks *Blocks) error {
 	}
 	p.Prepend(found)
 	p.SearchEnd, p.SearchBytes = from, int32(max(int64(p.SearchBytes)-size, 0))
-	p.Partial = p.Count < producer.MaxBatches && p.SearchBytes > 0
+	p.Partial = p.Count < wire.MaxBatchesInFlight && p.SearchBytes > 0
 	return nil
 }
 

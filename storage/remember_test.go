@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/klamm/klamm/internal/logfile/producer"
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/storage/vfs"
@@ -68,7 +68,7 @@ func TestRetriesAfterStart(t *testing.T) {
 		end := l.LEO()
 		for sequence := next - 2; sequence >= 0; sequence -= 2 {
 			r, err := l.AppendAsLeader(sequenced(t, 7, 1, sequence), 1, AppendOptions{})
-			switch known := sequence >= next-2*producer.MaxBatches; {
+			switch known := sequence >= next-2*wire.MaxBatchesInFlight; {
 			case known && (err != nil || !r.Duplicate || r.FirstOffset != offsets[sequence] || r.LastOffset != offsets[sequence]+1):
 				t.Errorf("%s: sequence %d, again: %+v, %v; it is at offset %d", c.name, sequence, r, err, offsets[sequence])
 			case !known && !errors.Is(err, protocol.ErrOutOfOrderSequenceNumber):

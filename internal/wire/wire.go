@@ -106,5 +106,9 @@ func (t Tag) In(tags *kmsg.Tags) bool {
 // the sender still leads (broker/internal/proof). No partition has it, so nothing changes.
 const ConfirmLeaderEpoch = -1
 
+// MaxBatchesInFlight is how many unacknowledged batches an idempotent producer may have for one partition
+// (KIP-98). A log remembers as many batches of each producer, so that it recognizes every retry.
+const MaxBatchesInFlight = 5
+
 // CommandClientID is the default client ID of package admin, by which the audit log knows an operator's command.
 const CommandClientID = "klamm-admin"

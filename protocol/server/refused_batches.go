@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
@@ -17,9 +18,6 @@ import (
 const (
 	// maxRefusals limits the partitions for which a connection remembers a refusal, to about 64 KiB.
 	maxRefusals = 1024
-	// maxBatchesInFlight is the protocol's limit for an idempotent producer and a partition. A producer
-	// that sends more batches without going back has abandoned the first.
-	maxBatchesInFlight = 5
 	// retryWindow is the longest default delivery timeout of the common clients, that of librdkafka.
 	retryWindow = 5 * time.Minute
 )
@@ -66,9 +64,10 @@ func (p ProducedBatch) parse() (b batch.Batch, key uint64, idempotent bool) {
 }
 
 // precedes reports whether b may have been sent before the producer learned of the refusal. A retry
-// does not qualify, because it goes back to the oldest batch that the producer still has.
+// does not qualify, because it goes back to the oldest batch that the producer still has. A producer
+// that sends more than wire.MaxBatchesInFlight batches without going back has abandoned the first.
 func (r batchRefusal) precedes(b batch.Batch, now int64) bool {
-	return now < r.expires && b.BaseSequence() == r.nextSequence && r.batches < maxBatchesInFlight
+	return now < r.expires && b.BaseSequence() == r.nextSequence && r.batches < wire.MaxBatchesInFlight
 }
 
 // NoteRefusedBatch records that a batch was not stored, and that its producer may send it again. Only

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"time"
 
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol/batch"
 )
 
@@ -33,7 +34,7 @@ func (s *State) DeferFirstBatch(b batch.Batch, now time.Time) bool {
 	}
 	const half = 1 << 30 // of the sequences, which wrap
 	retried := d.refused > 0 && (d.sequence-sequence)&(2*half-1) < half
-	if sequence == 0 || retried || d.refused == MaxBatches {
+	if sequence == 0 || retried || d.refused == wire.MaxBatchesInFlight {
 		delete(s.Deferrals, id)
 		return false
 	}

@@ -6,13 +6,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
-
-// MaxBatches is how many batches of a producer are remembered, which bounds
-// how many it may have in flight (KIP-98).
-const MaxBatches = 5
 
 // NoTxn is the first offset of a transaction that is not open.
 const NoTxn = -1
@@ -40,7 +37,7 @@ type Entry struct {
 	SeenMs           int64 // time of the last append or of loading, by the broker's clock
 	TxnFirstOffset   int64 // of the open transaction, or NoTxn
 	Count            int   // of batches that are in use, oldest first
-	Batches          [MaxBatches]Batch
+	Batches          [wire.MaxBatchesInFlight]Batch
 	// Partial is set if the entry is from a snapshot, which omits all batches but the last.
 	Partial bool
 	// Once a partial entry has all its local batches, up to SearchBytes of the remote records below the
@@ -82,19 +79,19 @@ func (p *Entry) setEpoch(epoch int16) {
 }
 
 func (p *Entry) addBatch(c Batch) {
-	if p.Count == MaxBatches {
+	if p.Count == wire.MaxBatchesInFlight {
 		copy(p.Batches[:], p.Batches[1:])
 		p.Count--
 	}
 	p.Batches[p.Count] = c
 	p.Count++
-	p.Partial = p.Partial && p.Count < MaxBatches
+	p.Partial = p.Partial && p.Count < wire.MaxBatchesInFlight
 	p.LastTimestamp = c.Timestamp
 }
 
 // Prepend caches the latest of some earlier batches, as far as there is room.
 func (p *Entry) Prepend(earlier []Batch) {
-	earlier = earlier[max(len(earlier)+p.Count-MaxBatches, 0):]
+	earlier = earlier[max(len(earlier)+p.Count-wire.MaxBatchesInFlight, 0):]
 	n := copy(p.Batches[len(earlier):], p.Batches[:p.Count])
 	copy(p.Batches[:], earlier)
 	p.Count = len(earlier) + n
