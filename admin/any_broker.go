@@ -16,13 +16,31 @@ const searchTimeout = 2 * time.Second
 // keep trying the listed brokers, although most of them may be dead or unreachable from here. Its
 // cache would also hold two more copies of each partition in a Metadata response.
 func (c *Client) respondingBroker(ctx context.Context) kmsg.Requestor {
+	broker, _ := c.searchBroker(ctx, metadataRequestWithoutTopics())
+	return broker
+}
+
+// metadataFromRespondingBroker sends a request to the broker that respondingBroker would return, and
+// saves a round trip by searching with that request. The request must name few topics, because the
+// response has to arrive within searchTimeout, and franz-go caches it.
+func (c *Client) metadataFromRespondingBroker(ctx context.Context, req *kmsg.MetadataRequest) (*kmsg.MetadataResponse, error) {
+	broker, resp := c.searchBroker(ctx, req)
+	if resp != nil {
+		return resp, nil
+	}
+	return req.RequestWith(ctx, broker)
+}
+
+// searchBroker returns a listed broker that has responded to a request, and the response. If no listed
+// broker responds within searchTimeout, it returns a bootstrap broker and no response.
+func (c *Client) searchBroker(ctx context.Context, req *kmsg.MetadataRequest) (kmsg.Requestor, *kmsg.MetadataResponse) {
 	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
-	broker, _, err := c.askAnyBroker(ctx, metadataRequestWithoutTopics())
+	broker, resp, err := c.askAnyBroker(ctx, req)
 	if err != nil {
-		return c.noteSource(bootstrapBroker{c})
+		return c.noteSource(bootstrapBroker{c}), nil
 	}
-	return broker
+	return broker, resp.(*kmsg.MetadataResponse)
 }
 
 // askAnyBroker lets franz-go choose the broker for a request, and notes it as the source.

@@ -93,7 +93,7 @@ func (l *groupLister) attempt(ctx context.Context) groupListing {
 	if !l.isDenied {
 		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: new(protocol.OffsetsTopic)})
 	}
-	cluster, err := req.RequestWith(ctx, l.c.respondingBroker(ctx))
+	cluster, err := l.c.metadataFromRespondingBroker(ctx, req)
 	if err != nil {
 		listing.err = err
 		return listing
