@@ -22,7 +22,7 @@ func (f osFile) Sync() error { return f.File.Sync() }
 func blockSize(stat *unix.Statfs_t) int64 { return int64(stat.Bsize) }
 
 // ReadDirect returns a reader that adds nothing to the page cache. Unlike on Linux, it
-// still reads pages that are already cached. Until release, the file has no other user.
+// still reads pages that are already cached. Until release, reads of the file itself add nothing either.
 func ReadDirect(file *os.File) (_ io.ReaderAt, release func()) {
 	// After an error, reads go through the page cache.
 	_, _ = unix.FcntlInt(file.Fd(), unix.F_NOCACHE, 1)
