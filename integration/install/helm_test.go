@@ -24,7 +24,7 @@ const (
 )
 
 func helm(t *testing.T, args ...string) (string, error) {
-	return check.TryOutput(t, "", append([]string{harness.Need(t, "helm", "micromamba install -c conda-forge kubernetes-helm")}, args...)...)
+	return check.TryOutput(t, "", append([]string{harness.Need(t, "helm", "PATH=$PATH:$(scripts/programs helm)")}, args...)...)
 }
 
 func render(t *testing.T, chart string, flags ...string) string {

@@ -23,7 +23,7 @@ import (
 )
 
 // Install is the command that installs the programs.
-const Install = "micromamba install -c conda-forge etcd kubernetes-server kubernetes-client kubernetes-helm"
+const Install = "PATH=$PATH:$(scripts/programs etcd kube-apiserver kubectl helm)"
 
 const (
 	// HostIP is the address of the control plane, of DNS and of all nodes.
