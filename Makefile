@@ -15,7 +15,6 @@ LISTEN ?= localhost:9092
 CONSOLE ?= localhost:8080
 DATA ?=
 FUZZTIME ?= 20s
-SEEDS ?= 10000
 SCENARIO ?= stated
 TARGETS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 FORMATS ?= archive deb image testcontainers
@@ -34,7 +33,7 @@ INTEGRATION := KLAMM=$(CURDIR)/$(BIN) $(TEST) -tags integration -count 1
 packages = ./raftlog ./storage $$($(GO) list ./... | grep -Ev '$(1)')
 
 .PHONY: all build dist run test race sim integration production compat soak nemesis mixed franz stops stress bench compare lint vuln fuzz clean help
-.PHONY: race-packages race-sim integration-nodes integration-sim integration-quiet releases
+.PHONY: race-packages race-sim integration-nodes integration-sim integration-quiet releases soak-status soak-parts
 
 all: build
 
@@ -86,16 +85,10 @@ integration-sim:
 integration-quiet:
 	$(INTEGRATION) ./integration/sim -run '$(QUIET)'
 
-# The gate runs a few tests that cross brokers. KLAMM_SOAK=1 selects all tests of these features.
-PRODUCTION := KLAMM_PROFILE=production $(INTEGRATION) -p 3
+# The gate runs a few tests that cross brokers. The soak part production runs all tests of these features.
 PRODUCTION_SHORT := ^Test(HealingDamagedReplicaLeadsOnlyAsTheLastOne|HealingFullLeaderHandsOver|LagOfShareGroup|HangingTransactions|RejectedAndExhausted|LocksSurviveAKilled)
 production: build ## tests in the production profile: split roles, TLS, SCRAM, ACLs, two log directories, quotas and port mappings
-ifdef KLAMM_SOAK
-	$(PRODUCTION) -timeout 20m ./integration/transactions ./integration/groups
-	$(PRODUCTION) -timeout 20m ./integration/storage ./integration/failover -run '^Test(Compaction|Healing|Detection)'
-else
-	$(PRODUCTION) ./integration/transactions ./integration/groups ./integration/storage -run '$(PRODUCTION_SHORT)'
-endif
+	KLAMM_PROFILE=production $(INTEGRATION) -p 3 ./integration/transactions ./integration/groups ./integration/storage -run '$(PRODUCTION_SHORT)'
 
 # Tests build a release on first use. This builds them all in advance.
 releases:
@@ -105,131 +98,38 @@ compat: build ## the Go API and a rolling upgrade, against each release
 	scripts/apidiff
 	$(INTEGRATION) -parallel 4 ./integration/upgrade -run '^TestRelease'
 
-# Each part fails if it takes longer than 40 minutes. docs/internals/testing.md says what it guards.
-FEATURES := backup balancer clients containers distance failover groups install limits mirror operations power quorum regressions replication security storage tiering transactions upgrade
-SIM_PARTS := sim-1 sim-2 sim-pairs sim-tiered sim-backup sim-mirror sim-balancer sim-outages mutations
-KUBERNETES_PARTS := kubernetes-1 kubernetes-2 kubernetes-3 argocd-1 argocd-2 argocd-3
-UPSTREAM_PARTS := $(sort $(basename $(notdir $(wildcard integration/upstream/parts/*.txt))))
-PARTS ?= packages $(SIM_PARTS) nemesis-1 nemesis-2 nemesis-3 nemesis-controls $(FEATURES) $(KUBERNETES_PARTS) $(UPSTREAM_PARTS) rates production tiered mixed franz stops stress
-SOAK := KLAMM_SOAK=1 $(INTEGRATION) -timeout 40m
+# integration/soak/parts.go has the table of parts. The variables that are empty keep the defaults of that program.
+SOAK := GO='$(GO)' $(GO) run ./integration/soak
+option = $(if $(2),-$(1) '$(2)')
 
-soak: ## the long tests; PARTS selects some, and a part that fails does not stop the others
-	@failed=; for part in $(PARTS); do \
-	  start=$$(date +%s); result=passed; \
-	  $(MAKE) --no-print-directory soak-$$part || { result=FAILED; failed="$$failed $$part"; }; \
-	  echo "== soak part $$part $$result in $$(($$(date +%s) - start)) s"; \
-	done; test -z "$$failed" || { echo "failed parts:$$failed"; exit 1; }
+soak: build ## the long tests, failed and oldest parts first; BUDGET limits the minutes, and PARTS selects parts
+	@$(SOAK) run $(call option,budget,$(BUDGET)) $(call option,seeds,$(SEEDS)) $(call option,seed,$(SEED)) \
+	  $(call option,faults,$(FAULTS)) $(call option,stress,$(STRESS)) $(PARTS)
 
-soak-packages:
-	$(TEST) -count 1 -timeout 30m ./storage -args -all-faults -compaction-seeds 2000 -resume-seeds 2000
-	$(TEST) -count 1 -timeout 10m ./broker/coordinator/group -args -modern-seeds 5000
-	KLAMM_SOAK=1 $(TEST) -count 1 -timeout 10m ./raftlog -run TestEveryStepOfAVoterChange
-	KLAMM_SOAK=1 $(TEST) -count 1 -timeout 20m -v ./broker/internal/backup -run TestCostOfAThinnedMonth
-	RAPID_SEED=0 RAPID_CHECKS=5000 $(TEST) -count 1 -timeout 10m $$(grep -rlF --include='*_test.go' 'rapid.Check(' . | xargs -n 1 dirname | sort -u)
+soak-status: ## the last result of each part of make soak
+	@$(SOAK) status
 
-# A simulation uses one core, so each half of the seeds runs in two processes.
-soak-sim-1 soak-sim-2: soak-sim-%:
-	each=$$((($(SEEDS) + 3) / 4)); first=$$((($* - 1) * 2 * each + 1)); printf '%s\n' $$first $$((first + each)) | \
-	  xargs -P 2 -I FIRST $(TEST) -count 1 -timeout 40m ./integration/sim -run '^TestSim$$' -args -first FIRST -seeds $$each
+soak-parts: ## what each part of make soak runs and covers
+	@$(SOAK) parts
 
-soak-sim-pairs:
-	$(TEST) -count 1 -timeout 40m ./integration/sim -run '^Test(Replay|Pairs)$$' -args -replays 100 -pair-rounds 6
-
-soak-sim-backup:
-	$(TEST) -count 1 -timeout 40m ./integration/sim -run '^TestBackup' -args -seeds $(SEEDS)
-
-soak-sim-mirror:
-	$(TEST) -count 1 -timeout 40m ./integration/sim -run '^TestMirror' -args -seeds $(SEEDS)
-
-soak-sim-balancer:
-	$(TEST) -count 1 -timeout 40m ./integration/sim -run '^TestBalancer' -args -seeds $(SEEDS) -pair-rounds 2
-
-soak-sim-outages:
-	$(TEST) -count 1 -timeout 40m ./integration/sim -run '^TestOutages' -args -seeds $(SEEDS)
-
-soak-sim-tiered:
-	$(TEST) -count 1 -timeout 40m ./integration/sim -run '^TestTiered' -args -seeds $$(($(SEEDS) / 2))
-
-soak-mutations:
-	$(TEST) -count 1 -timeout 40m ./integration/mutation -args -catch
-
-soak-nemesis-1: SCENARIO = 1-30
-soak-nemesis-2: SCENARIO = 31-56
-soak-nemesis-3: SCENARIO = 57-100
-soak-nemesis-controls: SCENARIO = 101-200
-soak-nemesis-1 soak-nemesis-2 soak-nemesis-3 soak-nemesis-controls: build
-	$(SOAK) -v ./integration/nemesis -scenario $(SCENARIO)
-
-ON_STORES := backup tiering
-$(addprefix soak-,$(filter-out containers distance power $(ON_STORES),$(FEATURES))): soak-%: build
-	$(SOAK) -parallel 3 -skip '$(QUIET)' ./integration/$*
-
-# Without -v, go test would not report these skipped tests.
-soak-install: report-missing-topicctl
-.PHONY: report-missing-topicctl
-report-missing-topicctl:
-	@command -v topicctl >/dev/null || echo '== topicctl is not on the PATH, so the TestTopicctl tests are skipped'
-
-soak-containers: build
-	@programs=$$(scripts/programs docker-compose) && PATH="$$PATH:$$programs" $(SOAK) -v -parallel 3 ./integration/containers
-
-# The tests mostly wait for elections or round trips. -v prints the reason if they are skipped.
-soak-distance soak-power: soak-%: build
-	$(SOAK) -v -parallel 4 ./integration/$*
-
-# The first run has directories as buckets, and includes the tests that start a server of their own.
-$(addprefix soak-,$(ON_STORES)): soak-%: build
-	@programs=$$(scripts/programs minio weed rclone) || exit; failed=; for store in '' minio seaweedfs; do \
-	  echo "== $* on $${store:-directories}"; \
-	  PATH="$$PATH:$$programs" KLAMM_STORE=$$store $(SOAK) -parallel 3 ./integration/$* || failed=1; \
-	done; test -z "$$failed"
-
-KUBERNETES_UPGRADES := Upgrade|Policy|Secured
-KUBERNETES_VALUES := Restart|NodePorts|Rollback|Values|Secrets|Placement|Trust
-KUBERNETES_1 := -run '$(KUBERNETES_UPGRADES)'
-KUBERNETES_2 := -skip '$(KUBERNETES_UPGRADES)|$(KUBERNETES_VALUES)'
-KUBERNETES_3 := -run '$(KUBERNETES_VALUES)'
-soak-kubernetes-1 soak-kubernetes-2 soak-kubernetes-3: soak-kubernetes-%: build
-	KLAMM_DEPLOYER=helm $(SOAK) -v ./integration/kubernetes $(KUBERNETES_$*)
-
-soak-argocd-1 soak-argocd-2 soak-argocd-3: soak-argocd-%: build
-	KLAMM_DEPLOYER=argocd $(SOAK) -v ./integration/kubernetes $(KUBERNETES_$*)
-
-$(addprefix soak-,$(UPSTREAM_PARTS)): soak-%: build
-	$(GO) run ./integration/upstream -klamm $(BIN) -part $*
-
-soak-rates: build
-	$(SOAK) ./integration/security -run '$(QUIET)'
-
-soak-production:
-	KLAMM_SOAK=1 $(MAKE) production
-
-# Left out are the lag tests, because remote records have no age there, and sarama's, which create untiered topics.
-TIERED_READS := RoundTrip$$|^Test(EachReadsWhatAllWrote|TransactionsOn|ReadsFromRack|BetweenHighWatermarkAndEnd|NeverOutOfRange)
-soak-tiered: build
-	KLAMM_PROFILE=tiered $(SOAK) -v -parallel 3 ./integration/transactions ./integration/groups -skip '^Test(Lag|SaramasOwn)'
-	KLAMM_PROFILE=tiered $(SOAK) -v -parallel 3 ./integration/clients ./integration/replication -run '$(TIERED_READS)'
-
-soak-mixed soak-franz soak-stops soak-stress: soak-%: %
-	@:
+soak-%:
+	@$(MAKE) --no-print-directory soak PARTS=$*
 
 sim: ## 10,000 seeds of the simulated cluster, all pairs of faults, and the mutations that they must catch
-	@$(MAKE) --no-print-directory soak PARTS='$(SIM_PARTS)'
+	@$(MAKE) --no-print-directory soak SEEDS=$(or $(SEEDS),10000) \
+	  PARTS='sim-1 sim-pairs sim-tiered sim-backup sim-mirror sim-balancer sim-outages mutations'
 
 nemesis: build ## fault injection under load; SCENARIO=all, or names, numbers and ranges
 	KLAMM_SOAK=1 $(INTEGRATION) -v -timeout 2h ./integration/nemesis -scenario $(SCENARIO)
 
-mixed: build ## clusters of klamm and Apache Kafka nodes, with three Kafka controllers
-	KLAMM_SOAK=1 $(INTEGRATION) -v -timeout 30m ./integration/upgrade -run '^TestMixed' -controllers 3
+mixed: soak-mixed ## clusters of klamm and Apache Kafka nodes, with three Kafka controllers
 
-franz: build ## franz-go's own tests on one node, on three, and during restarts
-	KLAMM_SOAK=1 $(INTEGRATION) -v -timeout 30m ./integration/replication -run TestFranz -suite
+franz: soak-franz ## franz-go's own tests on one node, on three, and during restarts
 
-stops: build ## controlled shutdowns with 1,000 partitions under load
-	KLAMM_SOAK=1 $(INTEGRATION) -v -timeout 30m ./integration/replication -run TestStopsOfManyPartitions -partitions 1000
+stops: soak-stops ## controlled shutdowns with 1,000 partitions under load
 
-stress: build ## 30 minutes of saturation, pauses and packet loss without a false alarm
-	$(INTEGRATION) -v -timeout 40m ./integration/failover -run TestStress -stress 30m
+stress: ## 30 minutes of saturation, pauses and packet loss without a false alarm
+	@$(MAKE) --no-print-directory soak PARTS=stress STRESS=$(or $(STRESS),30m)
 
 bench: ## benchmarks of the hot paths
 	$(GO) test -run '^$$' -bench . -benchmem ./...
@@ -263,4 +163,4 @@ clean: ## remove the binary, the release files and cached test results
 	$(GO) clean -testcache
 
 help: ## list the targets
-	@sed -n 's/^\([a-z]*\):.*## /\1: /p' $(MAKEFILE_LIST)
+	@sed -n 's/^\([a-z-]*\):.*## /\1: /p' $(MAKEFILE_LIST)

@@ -41,7 +41,7 @@ func TestHandshakeWithTheLoopbackAliasTakesARoundTrip(t *testing.T) {
 	alias := netip.MustParseAddr("127.74.0.1")
 	err := relay.AddLoopback(alias)
 	if errors.Is(err, delaylink.ErrUnavailable) {
-		t.Skip(err)
+		check.SkipUnavailable(t, "%v", err)
 	}
 	check.NoError(t, err)
 	check.NoError(t, relay.SetRoundTrip(delaylink.Localhost, alias, betweenContinents))

@@ -43,7 +43,7 @@ func (n *Node) MountVolume(bytes int64) {
 		old := filepath.Join(n.dir, "unmounted-"+filepath.Base(dir))
 		check.NoError(n.t, errors.Join(os.MkdirAll(dir, 0o755), os.Rename(dir, old), os.Mkdir(dir, 0o755)))
 		if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprint("size=", bytes)); err != nil {
-			n.t.Skipf("only root may mount a volume: %v", err)
+			check.SkipUnavailable(n.t, "only root may mount a volume: %v", err)
 		}
 		n.t.Cleanup(func() {
 			n.Kill()

@@ -38,7 +38,7 @@ func (n *Network) attach(id int32) netip.Addr {
 	if !h.attached {
 		err := n.delays.AddHost(address, h.keeper.Process.Pid)
 		if errors.Is(err, delaylink.ErrUnavailable) {
-			n.t.Skip(err)
+			check.SkipUnavailable(n.t, "%v", err)
 		}
 		check.NoError(n.t, err)
 		h.attached = true

@@ -304,7 +304,7 @@ func (n *Network) load(h *host, table, chains string) {
 func newNetwork(t *testing.T) *Network {
 	t.Helper()
 	if noNetwork != "" {
-		t.Skip(noNetwork)
+		check.SkipUnavailable(t, "%s", noNetwork)
 	}
 	Need(t, "ip", "apt-get install iproute2")
 	Need(t, "nft", "apt-get install nftables")
@@ -323,7 +323,7 @@ func newNetwork(t *testing.T) *Network {
 func PrivateLoopback(t *testing.T) {
 	t.Helper()
 	if noNetwork != "" {
-		t.Skip(noNetwork)
+		check.SkipUnavailable(t, "%s", noNetwork)
 	}
 	Need(t, "ip", "apt-get install iproute2")
 	(&Network{t: t}).run("ip", "link", "set", "lo", "up")

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/checkout"
 )
 
@@ -17,7 +18,7 @@ func Need(t *testing.T, name, install string) string {
 	t.Helper()
 	path, err := exec.LookPath(name)
 	if err != nil {
-		t.Fatalf("%s is not installed, and this test shows what it does with klamm: %s", name, install)
+		check.FailUnavailable(t, "%s is not installed, and this test shows what it does with klamm: %s", name, install)
 	}
 	return path
 }

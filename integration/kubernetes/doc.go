@@ -6,10 +6,10 @@
 // benchmark. integration/install has the tests of the rendered chart, which the gate runs.
 //
 // With KLAMM_DEPLOYER=argocd, the same tests render the chart without a cluster, pass it through
-// Kustomize, and apply it in Argo CD's sequence (deploy_test.go).
+// Kustomize, and apply it in Argo CD's sequence (deploy_test.go). make soak does that for the tests
+// whose subject is the upgrade of a release.
 //
-// The control plane needs conda-forge's etcd, kubernetes-server and kubernetes-client. go test
-// -artifacts keeps the pods' logs.
+// make soak installs the control plane with scripts/programs. go test -artifacts keeps the pods' logs.
 //
 // The tests simulate or omit the kubelet, the container engine, DNS, volumes, load balancers,
 // cert-manager, external-dns, the Prometheus Operator, service meshes and OpenShift. They do not

@@ -29,7 +29,7 @@ func allowFiles(t *testing.T, n uint64) {
 	}
 	limit.Cur, limit.Max = n, max(n, limit.Max)
 	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
-		t.Skipf("this needs %d open files: %v", n, err)
+		check.SkipUnavailable(t, "this needs %d open files: %v", n, err)
 	}
 }
 

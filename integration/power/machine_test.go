@@ -35,7 +35,7 @@ func newMachine(t *testing.T, fs loopdisk.FileSystem, n *harness.Node) *machine 
 	// In memory, the image is quick to copy, and does not outlive a test that is killed.
 	dir := t.TempDir()
 	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, ""); err != nil {
-		t.Skipf("cannot mount a tmpfs for the disk's image: %v", err)
+		check.SkipUnavailable(t, "cannot mount a tmpfs for the disk's image: %v", err)
 	}
 	t.Cleanup(func() { check.NoError(t, syscall.Unmount(dir, syscall.MNT_DETACH)) })
 	disk, err := loopdisk.New(loopdisk.Config{
@@ -45,7 +45,7 @@ func newMachine(t *testing.T, fs loopdisk.FileSystem, n *harness.Node) *machine 
 		SizeBytes:  diskBytes,
 	})
 	if errors.Is(err, loopdisk.ErrUnavailable) {
-		t.Skip(err)
+		check.SkipUnavailable(t, "%v", err)
 	}
 	check.NoError(t, err)
 	t.Cleanup(func() {

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/loopdisk"
 )
 
@@ -60,7 +61,7 @@ func onEachFileSystem(t *testing.T, test func(*testing.T, loopdisk.FileSystem)) 
 	harness.Soak(t)
 	harness.NotInProduction(t, "combined nodes with one disk")
 	if errNoNamespaces != nil {
-		t.Skip(errNoNamespaces)
+		check.SkipUnavailable(t, "%v", errNoNamespaces)
 	}
 	t.Parallel()
 	for _, fs := range []loopdisk.FileSystem{loopdisk.Ext4, loopdisk.XFS} {

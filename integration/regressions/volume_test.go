@@ -25,7 +25,7 @@ func smallVolume(t *testing.T) *harness.Node {
 	data := n.Data()
 	check.NoError(t, os.Mkdir(data, 0o755))
 	if err := syscall.Mount("tmpfs", data, "tmpfs", 0, "size=50m"); err != nil {
-		t.Skipf("only root may mount a volume: %v", err)
+		check.SkipUnavailable(t, "only root may mount a volume: %v", err)
 	}
 	t.Cleanup(func() {
 		n.Kill()

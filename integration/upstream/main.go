@@ -26,6 +26,7 @@ type options struct {
 	lanes     int
 	out       string
 	reportOn  string
+	events    bool
 	timeout   time.Duration
 	jvm       jvm
 }
@@ -36,6 +37,7 @@ func main() {
 	flag.IntVar(&o.lanes, "lanes", 0, "the number of tests that run at once (default: that of the part)")
 	flag.StringVar(&o.out, "out", "bin/upstream", "the `directory` in which each run creates its own")
 	flag.StringVar(&o.reportOn, "report", "", "run nothing, and judge the run in this `directory` again")
+	flag.BoolVar(&o.events, "json", false, "after the report, print the results as events of go test -json, for make soak")
 	flag.DurationVar(&o.timeout, "timeout", 40*time.Minute, "the limit for the whole run")
 	flag.StringVar(&o.jvm.klamm, "klamm", "bin/klamm", "the `binary` to test")
 	flag.StringVar(&o.jvm.overrides, "set", "", "KEY=VALUE `pairs` for every klamm node, separated by spaces")
@@ -72,7 +74,11 @@ func execute(o options) error {
 		runErr = r.attemptAll(ctx)
 	}
 	// The results of an incomplete run are still worth reading.
-	return errors.Join(runErr, printReport(os.Stdout, dir, explanations))
+	err = errors.Join(runErr, printReport(os.Stdout, dir, explanations))
+	if o.events {
+		err = errors.Join(err, printEvents(os.Stdout, dir, explanations, err == nil))
+	}
+	return err
 }
 
 func prepare(o options, explanations []explanation) (*run, error) {

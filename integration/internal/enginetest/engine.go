@@ -67,12 +67,12 @@ func Start(t *testing.T) *Engine {
 	t.Helper()
 	for _, program := range []string{"podman", "runc", "iptables", "ip", "unshare", "nsenter"} {
 		if _, err := exec.LookPath(program); err != nil {
-			t.Skipf("no container engine can run without %s: apt-get install podman runc netavark aardvark-dns iptables iproute2", program)
+			check.SkipUnavailable(t, "no container engine can run without %s: apt-get install podman runc netavark aardvark-dns iptables iproute2", program)
 		}
 	}
 	unshare := []string{"unshare", "--net", "--mount", "--pid", "--fork", "--mount-proc"}
 	if _, err := check.TryOutput(t, "", append(unshare, "true")...); err != nil {
-		t.Skipf("no container engine can run without root and its namespaces: %v", err)
+		check.SkipUnavailable(t, "no container engine can run without root and its namespaces: %v", err)
 	}
 	// The path of a socket must be shorter than that of t.TempDir may be.
 	dir, err := os.MkdirTemp("", "engine")
@@ -108,7 +108,7 @@ func (e *Engine) launch(words []string) {
 	})
 	serves := check.Poll(t, startTimeout, 50*time.Millisecond, func() bool { return e.get("/_ping", nil) == nil })
 	if !serves {
-		t.Skipf("no container engine can run here: Podman does not serve its API:\n%s", check.ReadFile(t, log.Name()))
+		check.SkipUnavailable(t, "no container engine can run here: Podman does not serve its API:\n%s", check.ReadFile(t, log.Name()))
 	}
 }
 
@@ -126,7 +126,7 @@ func (e *Engine) skipUnlessContainersRun() {
 		_, trial.err = e.TryPodman("", "run", "--rm", "--volume", harness.Binary(e.t)+":/klamm:ro", "--rootfs", root, "/klamm", "version")
 	})
 	if trial.err != nil {
-		e.t.Skipf("no container engine can run here: %v", trial.err)
+		check.SkipUnavailable(e.t, "no container engine can run here: %v", trial.err)
 	}
 }
 

@@ -79,7 +79,11 @@ func run(t *testing.T, dir, hint string, words ...string) {
 	t.Helper()
 	cmd := exec.Command(words[0], words[1:]...)
 	cmd.Dir = dir
-	if out, err := cmd.CombinedOutput(); err != nil {
+	out, err := cmd.CombinedOutput()
+	if errors.Is(err, exec.ErrNotFound) {
+		check.FailUnavailable(t, "%s is not installed: %s", words[0], hint)
+	}
+	if err != nil {
 		t.Fatalf("%s: %v (%s)\n%s", strings.Join(words, " "), err, hint, out)
 	}
 }

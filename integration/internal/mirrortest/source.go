@@ -169,7 +169,7 @@ func (s *Source) addDistantListeners(t *testing.T, cluster *harness.Cluster, rou
 	t.Cleanup(func() { check.NoError(t, relay.Close()) })
 	err := relay.AddLoopback(alias)
 	if errors.Is(err, delaylink.ErrUnavailable) {
-		t.Skip(err)
+		check.SkipUnavailable(t, "%v", err)
 	}
 	check.NoError(t, err)
 	check.NoError(t, relay.SetRoundTrip(delaylink.Localhost, alias, roundTrip))

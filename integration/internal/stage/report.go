@@ -1,6 +1,4 @@
-//go:build linux
-
-package main
+package stage
 
 import (
 	"bufio"
@@ -25,20 +23,23 @@ const (
 var (
 	logStart = regexp.MustCompile(`^ {4}\S+\.go:\d+: `)
 	// progress matches the lines that only go test -v prints.
-	progress = regexp.MustCompile(`^ *(=== (RUN|PAUSE|CONT|NAME) |--- (PASS|SKIP): )`)
+	progress = regexp.MustCompile(`^ *(=== (RUN|PAUSE|CONT|NAME|ATTR) |--- (PASS|SKIP): )`)
 )
 
 // event is a line of go test -json.
 type event struct {
 	Action, Package, Test, Output string
+	Key, Value                    string  // of an attribute
 	Elapsed                       float64 // seconds
 }
 
 // report holds back each package's events until its result is known.
 type report struct {
-	out     io.Writer
-	running map[string][]event // by package
-	timed   []event            // the results of the tests that have run
+	out        io.Writer
+	transcript io.Writer // may be nil
+	ended      []Package
+	running    map[string][]event // by package
+	timed      []event            // the results of the tests that have run
 }
 
 // read handles the events in a command's output, and copies all other lines.
@@ -62,6 +63,9 @@ func (r *report) read(output io.Reader) error {
 }
 
 func (r *report) add(e event) {
+	if r.transcript != nil {
+		fmt.Fprint(r.transcript, e.Output)
+	}
 	if e.Package == "" { // from make or the compiler
 		fmt.Fprint(r.out, e.Output)
 		return
@@ -72,6 +76,7 @@ func (r *report) add(e event) {
 		return
 	}
 	delete(r.running, e.Package)
+	r.ended = append(r.ended, outcomeOf(events, e))
 	summary := lastOutput(events)
 	if e.succeeded() {
 		fmt.Fprint(r.out, summary)

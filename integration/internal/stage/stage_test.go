@@ -1,6 +1,6 @@
 //go:build linux
 
-package main
+package stage
 
 import (
 	"bufio"
@@ -59,7 +59,8 @@ func TestStagePassesOnlyIfItsCommandDoes(t *testing.T) {
 		"kill -9 $$": "FAILED (signal: killed)",
 	} {
 		var out strings.Builder
-		check.Equal(t, script, runStage(t.Context(), &out, "s", []string{"sh", "-c", script}), result == "passed")
+		s := Stage{Name: "s", Command: []string{"sh", "-c", script}}
+		check.Equal(t, script, s.Run(t.Context(), &out).Passed, result == "passed")
 		check.Contains(t, out.String(), "== s "+result+": ")
 	}
 }

@@ -27,7 +27,7 @@ func Program(t *testing.T) string {
 	harness.Soak(t)
 	path, err := exec.LookPath("topicctl")
 	if err != nil {
-		t.Skipf("topicctl %s is not on the PATH", Version)
+		check.SkipUnavailable(t, "topicctl %s is not on the PATH", Version)
 	}
 	check.Contains(t, check.Output(t, "", path, "--version"), Version)
 	check.Contains(t, Page(t), "topicctl "+Version)

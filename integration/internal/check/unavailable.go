@@ -1,0 +1,33 @@
+package check
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/klamm/klamm/integration/internal/stage"
+)
+
+// SkipUnavailable skips a test because this machine lacks something that the test needs, such as root.
+// make soak then reports the test's part as incomplete. A test that does not apply calls t.Skip instead.
+func SkipUnavailable(t testing.TB, format string, args ...any) {
+	t.Helper()
+	t.Skip(markUnavailable(t, fmt.Sprintf(format, args...)))
+}
+
+// FailUnavailable is like SkipUnavailable, but fails the test. It is for a program that the gate installs,
+// because a skipped test would go unnoticed there.
+func FailUnavailable(t testing.TB, format string, args ...any) {
+	t.Helper()
+	t.Fatal(markUnavailable(t, fmt.Sprintf(format, args...)))
+}
+
+// markUnavailable returns the reason. It leaves a test that has already failed unmarked, so that the
+// failure counts.
+func markUnavailable(t testing.TB, reason string) string {
+	if !t.Failed() {
+		firstLine, _, _ := strings.Cut(strings.ReplaceAll(reason, "\r", ""), "\n")
+		t.Attr(stage.UnavailableAttribute, firstLine)
+	}
+	return reason
+}

@@ -1,0 +1,359 @@
+package main
+
+// part is a set of long tests that has one result. Small parts rotate better than large parts.
+type part struct {
+	name    string
+	purpose string
+	// covers is a hint for whoever chooses parts for a change. Most parts run the whole binary.
+	covers string
+	// programs are installed with scripts/programs before the first step.
+	programs []string
+	steps    func(sizes) []step
+}
+
+// Patterns of tests that more than one part refers to.
+const (
+	// rateTests measure rates, and so must not run beside other tests.
+	rateTests     = "^TestRatesHold"
+	topicctlTests = "^TestTopicctl"
+	chartUpgrades = "Upgrade|Policy|Secured"
+	chartValues   = "Restart|NodePorts|Rollback|Values|Secrets|Placement|Trust"
+)
+
+var (
+	stores       = []string{"minio", "weed", "rclone"}
+	controlPlane = []string{"etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler", "kube-proxy", "kubectl", "helm", "minio"}
+
+	// withPropertyTests are the packages that call rapid.Check.
+	withPropertyTests = []string{
+		"./broker/coordinator/group", "./broker/internal/balancer", "./broker/internal/fetch", "./broker/replica",
+		"./controller/placement", "./metadata", "./raftlog/memlog",
+	}
+)
+
+var parts = []part{
+	{
+		name:    "packages",
+		purpose: "Every disk fault at every write, and thousands of seeds for the property tests",
+		covers:  "raftlog, controller, storage, internal/logfile, broker/coordinator/group, broker/replica, broker/internal/fetch, metadata",
+		steps:   exhaustivePackageTests,
+	},
+	{
+		name:    "sim-1",
+		purpose: "Simulated clusters under random faults",
+		covers:  "controller, metadata, broker/role, broker with its replicas, coordinators and transactions, storage",
+		steps:   simulation("^TestSim$", 1),
+	},
+	{
+		name:    "sim-pairs",
+		purpose: "Every pair of simulated faults, and exact replays",
+		covers:  "elections and recovery in controller/decide and broker/replica",
+		steps:   simulation("^Test(Replay|Pairs)$", 1, "-replays=100", "-pair-rounds=6"),
+	},
+	{
+		name:    "sim-tiered",
+		purpose: "Tiered seeds, unclean histories, lost, changed or archived objects, and swapped stores",
+		covers:  "internal/remote, broker/internal/tier, tiering in storage and broker/replica",
+		steps:   simulation("^TestTiered", 2),
+	},
+	{
+		name:    "sim-backup",
+		purpose: "Seeds that take, check and restore recovery points",
+		covers:  "internal/remote/point, broker/internal/backup, broker/internal/restore, the cleaner",
+		steps:   simulation("^TestBackup", 1),
+	},
+	{
+		name:    "sim-mirror",
+		purpose: "Seeds in which one cluster mirrors another, and is promoted or fails over",
+		covers:  "broker/internal/mirror, internal/cluster/mirrorstate, mirrors in controller/decide and broker/replica",
+		steps:   simulation("^TestMirror", 1),
+	},
+	{
+		name:    "sim-balancer",
+		purpose: "Seeds, every pair of faults and scripted failures, with the balancer in the mode full",
+		covers:  "broker/internal/balancer, internal/cluster/balancerstate, internal/cluster/balance, reassignments",
+		steps:   simulation("^TestBalancer", 1, "-pair-rounds=2"),
+	},
+	{
+		name:    "sim-outages",
+		purpose: "Seeds in which all nodes lose power, and each log goes back to another moment",
+		covers:  "unclean elections and flush mode in controller/decide, broker/replica and the coordinators",
+		steps:   simulation("^TestOutages", 1),
+	},
+	{
+		name:    "mutations",
+		purpose: "Deliberate bugs that tests must catch",
+		covers:  "the checks in integration/sim",
+		// Each mutation is a build of its own, which is slow while the build cache is empty.
+		steps: fixed(step{packages: []string{"./integration/mutation"}, args: []string{"-catch"}, timeout: 2 * stepTimeout}),
+	},
+	{
+		name:    "nemesis-1",
+		purpose: "Scenarios 1 to 30: single faults in real nodes under load",
+		covers:  "raftlog, cmd/node, broker, storage",
+		steps:   nemesis("1-30"),
+	},
+	{
+		name:     "nemesis-2",
+		purpose:  "Scenarios 31 to 56: pairs of faults, the production profile, and tiered storage",
+		covers:   "raftlog, cmd/node with its startup checks, broker, broker/internal/tier, storage",
+		programs: []string{"minio"},
+		steps:    nemesis("31-56"),
+	},
+	{
+		name:    "nemesis-3",
+		purpose: "Scenarios from 57: the balancer in the mode full",
+		covers:  "broker/internal/balancer, reassignments in controller/decide and broker/replica",
+		steps:   nemesis("57-100"),
+	},
+	{
+		name:     "nemesis-controls",
+		purpose:  "Faults whose damage the checker must detect",
+		covers:   "the checks in integration/nemesis",
+		programs: []string{"minio"},
+		steps:    nemesis("101-200"),
+	},
+	{
+		name:     "backup",
+		purpose:  "Backups and restores on directories, on MinIO and on SeaweedFS",
+		covers:   "admin/internal/restore, broker/internal/backup, broker/internal/restore",
+		programs: stores,
+		steps:    onEachStore("backup"),
+	},
+	{
+		name:    "balancer",
+		purpose: "The balancer on real nodes",
+		covers:  "broker/internal/balancer, internal/cluster/balance, internal/cluster/balancerstate, reassignments in controller/decide",
+		steps:   fixed(feature("balancer")),
+	},
+	{
+		name:     "clients",
+		purpose:  "Client libraries and applications",
+		covers:   "protocol, broker/api, broker/internal/fetch, the coordinators",
+		programs: []string{"minio"},
+		steps:    fixed(feature("clients")),
+	},
+	{
+		name:     "containers",
+		purpose:  "The images under Podman, with Compose and Testcontainers",
+		covers:   "deploy/image, deploy/compose, cmd/internal/mkimage, cmd/internal/imageshell, cmd/internal/kafkascripts, the image's defaults in config",
+		programs: []string{"docker-compose"},
+		steps:    fixed(feature("containers")),
+	},
+	{
+		name:    "distance",
+		purpose: "Clusters with round trips of 2, 30 and 100 ms",
+		covers:  "the ISR, fetchers and throttles in broker/replica; waits in raftlog, broker/internal/backup and broker/internal/balancer",
+		steps:   fixed(withNodes("distance").withFlags("-parallel=4")),
+	},
+	{
+		name:    "failover",
+		purpose: "Dead, frozen and unreachable nodes",
+		covers:  "failure detection and elections in broker, controller and raftlog",
+		steps:   fixed(feature("failover")),
+	},
+	{
+		name:    "groups",
+		purpose: "Groups of every protocol",
+		covers:  "broker/coordinator, broker/internal",
+		steps:   fixed(feature("groups")),
+	},
+	{
+		name:     "install",
+		purpose:  "The release files, and the commands of the manual",
+		covers:   "deploy, scripts, docs",
+		programs: []string{"helm", "minio"},
+		steps:    fixed(feature("install").except(topicctlTests)),
+	},
+	{
+		name:    "limits",
+		purpose: "Bad clients, and nodes at their limits",
+		covers:  "protocol/server, protocol/batch, broker/api",
+		steps:   fixed(feature("limits")),
+	},
+	{
+		name:    "mirror",
+		purpose: "Mirrors with klamm and with Kafka 4.4, 3.9 and 2.1 as sources",
+		covers:  "broker/internal/mirror, internal/cluster/mirrorstate, klamm mirror",
+		steps:   fixed(feature("mirror")),
+	},
+	{
+		name:    "operations",
+		purpose: "Commands, settings, metrics and the console",
+		covers:  "admin, cmd/klamm, config, telemetry, broker/role",
+		steps:   fixed(feature("operations")),
+	},
+	{
+		name:    "power",
+		purpose: "Power cuts on real ext4 and XFS",
+		covers:  "syncs in storage, elections and losses in controller/decide and broker/replica, internal/logfile/producer, the coordinators",
+		steps:   fixed(withNodes("power").withFlags("-parallel=4")),
+	},
+	{
+		name:    "quorum",
+		purpose: "The metadata quorum and the changes of its voters",
+		covers:  "raftlog, metadata, controller, cmd/node/internal/quorum",
+		steps:   fixed(feature("quorum")),
+	},
+	{
+		name:    "regressions",
+		purpose: "Faults that Kafka or klamm has had",
+		covers:  "protocol/server, protocol/batch, broker/api",
+		steps:   fixed(feature("regressions")),
+	},
+	{
+		name:    "replication",
+		purpose: "Replication, reassignments and rolling restarts",
+		covers:  "broker, broker/replica, controller",
+		steps:   fixed(feature("replication")),
+	},
+	{
+		name:    "security",
+		purpose: "TLS, logins, ACLs and quotas",
+		covers:  "auth, internal/security, internal/request, protocol/server",
+		steps:   fixed(feature("security").except(rateTests)),
+	},
+	{
+		name:    "storage",
+		purpose: "Crashes, damage, full disks, compaction and aged logs",
+		covers:  "storage, internal/logfile, admin/offline, the startup checks of cmd/node",
+		steps:   fixed(feature("storage")),
+	},
+	{
+		name:     "tiering",
+		purpose:  "Tiered storage on directories, on MinIO and on SeaweedFS",
+		covers:   "internal/remote, broker/internal/tier, reads in storage and broker/replica",
+		programs: stores,
+		steps:    onEachStore("tiering"),
+	},
+	{
+		name:    "transactions",
+		purpose: "Transactions and idempotent producers",
+		covers:  "broker/coordinator, broker/internal",
+		steps:   fixed(feature("transactions")),
+	},
+	{
+		name:    "upgrade",
+		purpose: "Upgrades from each release, and migrations from Kafka",
+		covers:  "stored formats, internal/wire, admin/migrate",
+		steps:   fixed(feature("upgrade")),
+	},
+	{
+		name:     "kubernetes-1",
+		purpose:  "The chart under Helm, against the real control plane: upgrades",
+		covers:   "deploy/helm, cmd/internal/chart, cmd/node/internal/quorum",
+		programs: controlPlane,
+		steps:    fixed(chart("helm").only(chartUpgrades)),
+	},
+	{
+		name:     "kubernetes-2",
+		purpose:  "The chart under Helm: scaling, volumes and tiered storage",
+		covers:   "deploy/helm, cmd/internal/chart, cmd/node/internal/quorum",
+		programs: controlPlane,
+		steps:    fixed(chart("helm").except(chartUpgrades + "|" + chartValues + "|" + topicctlTests)),
+	},
+	{
+		name:     "kubernetes-3",
+		purpose:  "The chart under Helm: changed values and rollbacks",
+		covers:   "deploy/helm, cmd/internal/chart, cmd/node/internal/quorum",
+		programs: controlPlane,
+		steps:    fixed(chart("helm").only(chartValues)),
+	},
+	// Argo CD differs from Helm in how it upgrades a release. What the pods then do is the same.
+	{
+		name:     "argocd-1",
+		purpose:  "The chart in Argo CD's sequence: upgrades to a new image or chart",
+		covers:   "deploy/helm, cmd/internal/chart",
+		programs: controlPlane,
+		steps:    fixed(chart("argocd").only("Upgrade|Policy")),
+	},
+	{
+		name:     "argocd-2",
+		purpose:  "The chart in Argo CD's sequence: upgrades that change the pods or meet existing claims",
+		covers:   "deploy/helm, cmd/internal/chart",
+		programs: controlPlane,
+		steps:    fixed(chart("argocd").only("Scaling|Claims|FirstInstallation")),
+	},
+	{
+		name:     "argocd-3",
+		purpose:  "The chart in Argo CD's sequence: upgrades that are refused, fail or are undone",
+		covers:   "deploy/helm, cmd/internal/chart",
+		programs: controlPlane,
+		steps:    fixed(chart("argocd").only("FixedValues|OldValues|Secrets|Rollback|Restart")),
+	},
+	{
+		name:     "topicctl",
+		purpose:  "The manual's recipe for topicctl, which conda-forge lacks: put topicctl on the PATH yourself",
+		covers:   "docs/operate/topics-in-git.md, deploy/topicctl",
+		programs: controlPlane,
+		steps:    fixed(withNodes("install", "kubernetes").only(topicctlTests).withFlags("-p=1")),
+	},
+	kafkasTests("upstream", "requests, administration and tools"),
+	kafkasTests("upstream-clients", "producers and consumers"),
+	kafkasTests("upstream-combined", "combined roles"),
+	kafkasTests("upstream-security", "TLS and SASL"),
+	kafkasTests("upstream-kerberos", "SASL with a KDC"),
+	kafkasTests("upstream-streams", "Streams and its tools"),
+	kafkasTests("upstream-connect", "Connect"),
+	kafkasTests("upstream-mirrormaker", "MirrorMaker 2"),
+	{
+		name:    "rates",
+		purpose: "The rates that quotas allow",
+		covers:  "quota, internal/request",
+		steps:   fixed(withNodes("security").only(rateTests)),
+	},
+	{
+		name:    "production",
+		purpose: "Other tests with split roles, TLS, SCRAM, ACLs, two log directories, quotas and port mappings",
+		covers:  "auth, internal/security, internal/request, protocol/server",
+		steps: fixed(
+			withNodes("transactions", "groups").withEnv("KLAMM_PROFILE=production"),
+			withNodes("storage", "failover").withEnv("KLAMM_PROFILE=production").only("^Test(Compaction|Healing|Detection)"),
+		),
+	},
+	{
+		name:    "tiered",
+		purpose: "Other tests with tiered topics",
+		covers:  "internal/remote, broker/internal/tier, reads in storage and broker/replica",
+		steps: fixed(
+			// Remote records have no age for the lag tests, and sarama's tests create untiered topics.
+			feature("transactions", "groups").withEnv("KLAMM_PROFILE=tiered").except("^Test(Lag|SaramasOwn)"),
+			feature("clients", "replication").withEnv("KLAMM_PROFILE=tiered").
+				only("RoundTrip$|^Test(EachReadsWhatAllWrote|TransactionsOn|ReadsFromRack|BetweenHighWatermarkAndEnd|NeverOutOfRange)"),
+		),
+	},
+	{
+		name:    "mixed",
+		purpose: "Clusters of klamm and Apache Kafka nodes, with three Kafka controllers",
+		covers:  "stored formats, internal/wire, admin/migrate",
+		steps:   fixed(withNodes("upgrade").only("^TestMixed").withArgs("-controllers=3")),
+	},
+	{
+		name:    "franz",
+		purpose: "franz-go's own tests on one node, on three, and during restarts",
+		covers:  "protocol, broker/api, broker/internal/fetch, the coordinators",
+		steps:   fixed(withNodes("replication").only("TestFranz").withArgs("-suite")),
+	},
+	{
+		name:    "stops",
+		purpose: "Controlled shutdowns with 1,000 partitions under load",
+		covers:  "broker, broker/replica, controller",
+		steps:   fixed(withNodes("replication").only("TestStopsOfManyPartitions").withArgs("-partitions=1000")),
+	},
+	{
+		name:    "stress",
+		purpose: "Saturation, pauses and packet loss without a false alarm",
+		covers:  "failure detection and elections in broker, controller and raftlog",
+		steps:   stress,
+	},
+}
+
+// kafkasTests returns the part for a file in integration/upstream/parts.
+func kafkasTests(name, subject string) part {
+	return part{
+		name:    name,
+		purpose: "Apache Kafka's own tests: " + subject,
+		covers:  "api, broker/api, controller/decide, the coordinators, config, internal/security",
+		steps:   fixed(step{command: []string{goCommand(), "run", "./integration/upstream", "-json", "-part", name}}),
+	}
+}
