@@ -136,6 +136,9 @@ func (r round) measure(ctx context.Context, s standing, commit string) row {
 // below a billion, because the simulation selects another kind of cluster for each billion.
 func seedOf(commit string) uint64 { return 1 + uint64(crc32.ChecksumIEEE([]byte(commit)))%900_000_000 }
 
+// foreignVariables make the tests run against other nodes or files than those that their part stands for.
+var foreignVariables = []string{"KLAMM_NODE", "KLAMM_PROFILE", "KLAMM_STORE", "KLAMM_DIST"}
+
 // checkRecordable says why a run would not show that the commit passes the part, if there is a reason.
 func (r round) checkRecordable(commit string) error {
 	if commit == "" {
@@ -144,7 +147,7 @@ func (r round) checkRecordable(commit string) error {
 	if r.sizes.seeds < defaultSizes.seeds || r.sizes.faults < defaultSizes.faults || r.sizes.stress < defaultSizes.stress {
 		return errors.New("SEEDS, FAULTS or STRESS is below its default")
 	}
-	for _, name := range []string{"KLAMM_NODE", "KLAMM_PROFILE", "KLAMM_STORE", "KLAMM_DIST"} {
+	for _, name := range foreignVariables {
 		if os.Getenv(name) != "" {
 			return fmt.Errorf("%s is set", name)
 		}
@@ -158,6 +161,8 @@ func (r round) record(last, current row, unrecordable error) error {
 		fmt.Fprintf(r.out, "== this result is not recorded, because %v\n", unrecordable)
 	case current.result == incomplete && last.result.needsFix():
 		fmt.Fprintf(r.out, "== the row stays %s, because an incomplete run does not show that the fault is fixed\n", last.result)
+	case current.result == passed && last.result.needsFix() && current.seed != last.seed:
+		fmt.Fprintf(r.out, "== the row stays %s until the part passes with the seed %d; run it without SEED\n", last.result, last.seed)
 	default:
 		return replaceRow(r.repo.resultsFile(), current)
 	}

@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-
-	"github.com/klamm/klamm/integration/internal/stage"
 )
+
+// UnavailableAttribute is the attribute (testing.T.Attr) with which a test says that this machine lacks
+// something that the test needs, such as root or a program. Its value names what is missing.
+const UnavailableAttribute = "unavailable"
 
 // SkipUnavailable skips a test because this machine lacks something that the test needs, such as root.
 // make soak then reports the test's part as incomplete. A test that does not apply calls t.Skip instead.
@@ -27,7 +29,7 @@ func FailUnavailable(t testing.TB, format string, args ...any) {
 func markUnavailable(t testing.TB, reason string) string {
 	if !t.Failed() {
 		firstLine, _, _ := strings.Cut(strings.ReplaceAll(reason, "\r", ""), "\n")
-		t.Attr(stage.UnavailableAttribute, firstLine)
+		t.Attr(UnavailableAttribute, firstLine)
 	}
 	return reason
 }

@@ -3,11 +3,9 @@ package stage
 import (
 	"slices"
 	"strings"
-)
 
-// UnavailableAttribute is the attribute (testing.T.Attr) with which a test says that this machine lacks
-// something that the test needs, such as root or a program. Its value names what is missing.
-const UnavailableAttribute = "unavailable"
+	"github.com/klamm/klamm/integration/internal/check"
+)
 
 // Package is the outcome of the tests of one package.
 //
@@ -33,7 +31,7 @@ func outcomeOf(events []event, last event) Package {
 	reasons := map[string]string{}
 	hasSubtest, hasFailedSubtest := map[string]bool{}, map[string]bool{}
 	for _, e := range events { // A subtest ends before its parent.
-		if e.Action == "attr" && e.Key == UnavailableAttribute {
+		if e.Action == "attr" && e.Key == check.UnavailableAttribute {
 			reasons[e.Test] = e.Value
 		}
 		if !e.succeeded() && e.Action != "fail" {
