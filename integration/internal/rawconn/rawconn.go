@@ -1,5 +1,6 @@
 // Package rawconn is a connection to a node without a client library. It sends any version of a
-// request, or any bytes, and never retries.
+// request, or any bytes, and never retries. Its Relay stands between a client and a node, where a
+// test can observe, change, hold or drop their requests and responses.
 package rawconn
 
 import (
