@@ -4,13 +4,9 @@ package backup
 
 import (
 	"bytes"
-	"context"
-	"encoding/binary"
 	"fmt"
-	"io"
 	"net"
 	"os"
-	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -20,57 +16,21 @@ import (
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/integration/internal/grouptest"
+	"github.com/klamm/klamm/integration/internal/rawconn"
 	"github.com/klamm/klamm/integration/internal/remotetest"
 )
 
 // relay forwards connections to a broker. It shows the key of each of klamm's commands' requests
 // to served, after the broker has responded and before the command learns of that.
 func relay(t *testing.T, broker string, served func(kmsg.Key)) (address string) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	check.NoError(t, err)
-	var running sync.WaitGroup
-	t.Cleanup(func() {
-		listener.Close()
-		running.Wait()
-	})
-	running.Go(func() {
-		for near, err := listener.Accept(); err == nil; near, err = listener.Accept() {
-			running.Go(func() {
-				defer near.Close()
-				if far, err := net.Dial("tcp", broker); err == nil {
-					defer far.Close()
-					defer context.AfterFunc(t.Context(), func() { _, _ = near.Close(), far.Close() })()
-					for exchange(near, far, served) == nil {
-					}
-				}
-			})
+	address = "127.0.0.1:" + harness.FreePort(t)
+	rawconn.Relay{OnResponse: func(_ net.Conn, request, response []byte) []byte {
+		if bytes.Contains(request, []byte("klamm-admin")) {
+			served(rawconn.KeyOf(request))
 		}
-	})
-	return listener.Addr().String()
-}
-
-func exchange(near, far net.Conn, served func(kmsg.Key)) error {
-	var request, response bytes.Buffer
-	if err := copyFrame(io.MultiWriter(far, &request), near); err != nil {
-		return err
-	}
-	if err := copyFrame(&response, far); err != nil {
-		return err
-	}
-	if bytes.Contains(request.Bytes(), []byte("klamm-admin")) {
-		served(kmsg.Key(binary.BigEndian.Uint16(request.Bytes()[4:])))
-	}
-	_, err := response.WriteTo(near)
-	return err
-}
-
-func copyFrame(to io.Writer, from io.Reader) error {
-	var size int32
-	err := binary.Read(io.TeeReader(from, to), binary.BigEndian, &size)
-	if err == nil {
-		_, err = io.CopyN(to, from, int64(size))
-	}
-	return err
+		return response
+	}}.Start(t, address, broker)
+	return address
 }
 
 // TestKilledRestoreFinishes kills the command after a request has taken effect, and runs it again.

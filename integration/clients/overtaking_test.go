@@ -3,12 +3,9 @@
 package clients
 
 import (
-	"context"
-	"encoding/binary"
 	"fmt"
 	"net"
 	"slices"
-	"sync"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -113,51 +110,23 @@ func (r heldResponse) deliver(t *testing.T) {
 }
 
 func startHoldingLink(t *testing.T, broker string) *holdingLink {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	check.NoError(t, err)
-	link := &holdingLink{address: listener.Addr().String(), held: make(chan heldResponse), stopped: make(chan struct{})}
-	var running sync.WaitGroup
-	running.Go(func() {
-		for client, err := listener.Accept(); err == nil; client, err = listener.Accept() {
-			running.Go(func() { link.forward(t.Context(), client, broker) })
-		}
-	})
-	t.Cleanup(func() {
-		listener.Close()
-		running.Wait()
-	})
-	return link
-}
-
-func (l *holdingLink) forward(ctx context.Context, client net.Conn, address string) {
-	defer client.Close()
-	broker, err := net.Dial("tcp", address)
-	if err != nil {
-		return
+	link := &holdingLink{
+		address: "127.0.0.1:" + harness.FreePort(t),
+		held:    make(chan heldResponse),
+		stopped: make(chan struct{}),
 	}
-	defer broker.Close()
-	defer context.AfterFunc(ctx, func() { _, _ = client.Close(), broker.Close() })()
-	for {
-		request, err := rawconn.ReadFrame(client)
-		if err != nil {
-			return
-		}
-		response, err := rawconn.RoundTrip(broker, rawconn.Frame(request), patience)
-		if err != nil {
-			return
-		}
-		if kmsg.Key(binary.BigEndian.Uint16(request)) == kmsg.Produce {
+	rawconn.Relay{OnResponse: func(client net.Conn, request, response []byte) []byte {
+		if rawconn.KeyOf(request) == kmsg.Produce {
 			select {
-			case l.held <- heldResponse{client, response}:
-				continue
-			case <-l.stopped:
-			case <-ctx.Done():
+			case link.held <- heldResponse{client, response}:
+				return nil
+			case <-link.stopped:
+			case <-t.Context().Done():
 			}
 		}
-		if _, err := client.Write(rawconn.Frame(response)); err != nil {
-			return
-		}
-	}
+		return response
+	}}.Start(t, link.address, broker)
+	return link
 }
 
 // next waits for the broker's next Produce response.

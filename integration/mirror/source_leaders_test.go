@@ -5,8 +5,6 @@ package mirror
 import (
 	"context"
 	"fmt"
-	"io"
-	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -20,6 +18,7 @@ import (
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/integration/internal/mirrortest"
+	"github.com/klamm/klamm/integration/internal/rawconn"
 	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 )
@@ -103,8 +102,8 @@ func electLeaders(w *harness.World, topic string, replicas ...[]int32) {
 // Node 1 is a broker and the only controller. Broker 2 never compacts, and the last subtest cuts it off from the controller.
 func TestKafkaBrokersThatDisagree(t *testing.T) {
 	harness.Soak(t)
-	bound := "localhost:" + harness.FreePort(t)
-	forwarded, cut := forwardUntilCut(t, bound)
+	bound, forwarded := "localhost:"+harness.FreePort(t), "localhost:"+harness.FreePort(t)
+	cut := rawconn.Relay{}.Start(t, forwarded, bound)
 	s := mirrortest.StartSource(t, mirrortest.SourceConfig{
 		Kind: harness.Kafka, Brokers: 2,
 		Settings: []string{
@@ -188,35 +187,4 @@ func copyLeavesADeposedLeader(s *mirrortest.Source, cut func()) {
 		m.Await("the new config", func() bool { return configOf(m.Target, topic, "max.message.bytes") == "765432" })
 	}
 	check.Equal(t, "the leader according to broker 2", leaderAt(seeds[1]), 2)
-}
-
-// forwardUntilCut returns an address that leads to another. cut closes it, and all its connections.
-func forwardUntilCut(t *testing.T, to string) (address string, cut func()) {
-	listener, err := net.Listen("tcp", "localhost:"+harness.FreePort(t))
-	check.NoError(t, err)
-	ctx, cut := context.WithCancel(t.Context())
-	context.AfterFunc(ctx, func() { listener.Close() })
-	var running sync.WaitGroup
-	t.Cleanup(running.Wait)
-	relay := func(dst, src net.Conn) {
-		defer dst.Close()
-		context.AfterFunc(ctx, func() { src.Close() })
-		_, _ = io.Copy(dst, src) // either side may close
-	}
-	running.Go(func() {
-		for {
-			client, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			server, err := net.Dial("tcp", to)
-			if err != nil {
-				client.Close()
-				continue
-			}
-			running.Go(func() { relay(client, server) })
-			running.Go(func() { relay(server, client) })
-		}
-	})
-	return listener.Addr().String(), cut
 }

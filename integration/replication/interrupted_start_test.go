@@ -3,74 +3,38 @@
 package replication
 
 import (
-	"context"
-	"encoding/binary"
 	"net"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
-	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/rawconn"
 )
-
-// relayChunks copies from one connection to another what pass accepts, and then closes both.
-func relayChunks(to, from net.Conn, pass func([]byte) bool) {
-	defer to.Close()
-	defer from.Close()
-	for buf := make([]byte, 64<<10); ; {
-		n, err := from.Read(buf)
-		if err != nil {
-			return
-		}
-		if pass(buf[:n]) {
-			_, _ = to.Write(buf[:n]) // after an error, the other direction ends this one
-		}
-	}
-}
 
 // withholdMetadata returns the address of a proxy before a controller. From a broker's registration
 // on, it drops the responses of all other connections, so that the broker cannot catch up, until release.
 func withholdMetadata(t *testing.T, controller string) (address string, release func()) {
-	listener, err := net.Listen("tcp", "localhost:0")
-	check.NoError(t, err)
-	var carriers sync.WaitGroup
-	t.Cleanup(func() { _ = listener.Close(); carriers.Wait() })
 	var registering atomic.Pointer[net.Conn]
 	var released atomic.Bool
-	carry := func(client net.Conn) {
-		upstream, err := net.Dial("tcp", controller)
-		if err != nil {
-			_ = client.Close()
-			return
-		}
-		context.AfterFunc(t.Context(), func() { _ = upstream.Close() })
-		carriers.Go(func() {
-			relayChunks(upstream, client, func(request []byte) bool {
-				if len(request) >= 6 && kmsg.Key(binary.BigEndian.Uint16(request[4:])) == kmsg.BrokerRegistration {
-					registering.Store(&client)
-				}
-				return true
-			})
-		})
-		relayChunks(client, upstream, func([]byte) bool {
-			only := registering.Load()
-			return only == nil || only == &client || released.Load()
-		})
-	}
-	carriers.Go(func() {
-		for {
-			client, err := listener.Accept()
-			if err != nil {
-				return
+	address = "localhost:" + harness.FreePort(t)
+	rawconn.Relay{
+		OnRequest: func(client net.Conn, request []byte) []byte {
+			if rawconn.KeyOf(request) == kmsg.BrokerRegistration {
+				registering.Store(&client)
 			}
-			carriers.Go(func() { carry(client) })
-		}
-	})
-	return listener.Addr().String(), func() { released.Store(true) }
+			return request
+		},
+		OnResponse: func(client net.Conn, _, response []byte) []byte {
+			if only := registering.Load(); only == nil || *only == client || released.Load() {
+				return response
+			}
+			return nil
+		},
+	}.Start(t, address, controller)
+	return address, func() { released.Store(true) }
 }
 
 // A broker that is stopped just after its registration has not touched its logs, so it stays eligible.

@@ -3,18 +3,15 @@
 package transactions
 
 import (
-	"encoding/binary"
-	"io"
 	"net"
 	"os/exec"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
-	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/rawconn"
 	"github.com/klamm/klamm/integration/internal/txntest"
 )
 
@@ -22,18 +19,9 @@ import (
 // then forgets the outcome, and the command must not claim an abort.
 func TestAbortReportsACommitThatCameFirst(t *testing.T) {
 	t.Parallel()
-	listener, err := net.Listen("tcp", "localhost:0")
-	check.NoError(t, err)
-	fences := make(chan chan struct{})
-	var proxy sync.WaitGroup
-	t.Cleanup(proxy.Wait) // after the node has ended
-	n := harness.New(t, append([]string{"advertised.listeners=PLAINTEXT://" + listener.Addr().String()}, settings...)...)
-	t.Cleanup(func() { listener.Close() })
-	proxy.Go(func() {
-		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
-			proxy.Go(func() { forward(t, conn, n.Address, fences) })
-		}
-	})
+	proxy := "localhost:" + harness.FreePort(t)
+	n := harness.New(t, append([]string{"advertised.listeners=PLAINTEXT://" + proxy}, settings...)...)
+	fences := holdFences(t, proxy, n.Address)
 	n.Restart()
 	w := newTxnShell(t, &harness.Cluster{Nodes: []*harness.Node{n}})
 	w.CreateOn("orders", []int32{1})
@@ -62,31 +50,12 @@ func TestAbortReportsACommitThatCameFirst(t *testing.T) {
 	txntest.MustHaveCommitted(w.World, "orders", "v1", "other", "v2", "other")
 }
 
-// forward connects a client to a broker. It holds each InitProducerId for the ID "app"
-// until the channel that it sends to fences is closed.
-func forward(t *testing.T, client net.Conn, address string, fences chan<- chan struct{}) {
-	defer client.Close()
-	broker, err := net.Dial("tcp", address)
-	if err != nil {
-		return
-	}
-	var responses sync.WaitGroup
-	defer responses.Wait()
-	defer broker.Close()
-	responses.Go(func() {
-		_, _ = io.Copy(client, broker) // until either side closes
-		client.Close()
-	})
-	for {
-		frame := make([]byte, 4)
-		if _, err := io.ReadFull(client, frame); err != nil {
-			return
-		}
-		frame = append(frame, make([]byte, binary.BigEndian.Uint32(frame))...)
-		if _, err := io.ReadFull(client, frame[4:]); err != nil {
-			return
-		}
-		if kmsg.Key(binary.BigEndian.Uint16(frame[4:])) == kmsg.InitProducerID && strings.Contains(string(frame), "\x04app") {
+// holdFences relays an address to a broker. It holds each InitProducerId for the ID "app" until the
+// test has received a channel for that request, and closed it.
+func holdFences(t *testing.T, address, broker string) <-chan chan struct{} {
+	fences := make(chan chan struct{})
+	rawconn.Relay{OnRequest: func(_ net.Conn, request []byte) []byte {
+		if rawconn.KeyOf(request) == kmsg.InitProducerID && strings.Contains(string(request), "\x04app") {
 			release := make(chan struct{})
 			select {
 			case fences <- release:
@@ -97,8 +66,7 @@ func forward(t *testing.T, client net.Conn, address string, fences chan<- chan s
 			case <-t.Context().Done():
 			}
 		}
-		if _, err := broker.Write(frame); err != nil {
-			return
-		}
-	}
+		return request
+	}}.Start(t, address, broker)
+	return fences
 }

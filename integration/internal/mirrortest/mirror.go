@@ -18,8 +18,6 @@ import (
 // Name is the name of every test's mirror.
 const Name = "old"
 
-const requestTimeout = time.Minute
-
 // Mirror is a source, and a klamm cluster that can mirror it.
 type Mirror struct {
 	Source *Source

@@ -4,14 +4,11 @@ package mirrortest
 
 import (
 	"bytes"
-	"context"
 	"encoding/binary"
 	"errors"
-	"io"
 	"net"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -19,7 +16,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/klamm/klamm/integration/harness"
-	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/rawconn"
 	"github.com/klamm/klamm/protocol"
 )
@@ -33,82 +29,45 @@ type Proxy struct {
 	// Damages makes the proxy change the value Fragile in every response.
 	Damages atomic.Bool
 
-	t               *testing.T
-	address, broker string
-	versions        *kversion.Versions
-	topicConfigs    atomic.Pointer[[]string] // see RewriteTopicConfigs
+	t            *testing.T
+	address      string
+	versions     *kversion.Versions
+	topicConfigs atomic.Pointer[[]string] // see RewriteTopicConfigs
 }
 
 func startProxy(t *testing.T, broker string) *Proxy {
 	t.Helper()
-	p := &Proxy{t: t, address: "localhost:" + harness.FreePort(t), broker: broker, versions: kversion.V2_1_0()}
-	listener, err := net.Listen("tcp", p.address)
-	check.NoError(t, err)
-	var running sync.WaitGroup
-	running.Go(func() {
-		for {
-			client, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			running.Go(func() { p.serve(t.Context(), client) })
-		}
-	})
-	t.Cleanup(func() {
-		listener.Close()
-		running.Wait()
-	})
+	p := &Proxy{t: t, address: "localhost:" + harness.FreePort(t), versions: kversion.V2_1_0()}
+	rawconn.Relay{OnRequest: p.refuseNewerVersion, OnResponse: p.rewriteResponse}.Start(t, p.address, broker)
 	return p
 }
 
-// serve relays one request at a time, as a broker handles them.
-func (p *Proxy) serve(ctx context.Context, client net.Conn) {
-	defer client.Close()
-	broker, err := net.Dial("tcp", p.broker)
-	if err != nil {
-		return
+// refuseNewerVersion forwards only the requests that Kafka 2.1 has.
+func (p *Proxy) refuseNewerVersion(client net.Conn, request []byte) []byte {
+	key, version := rawconn.KeyOf(request), int16(binary.BigEndian.Uint16(request[2:]))
+	if highest, known := p.versions.LookupMaxKeyVersion(key.Int16()); known && version <= highest {
+		return request
 	}
-	defer broker.Close()
-	defer context.AfterFunc(ctx, func() { client.Close(); broker.Close() })()
-	for {
-		var size [4]byte
-		if _, err := io.ReadFull(client, size[:]); err != nil {
-			return
-		}
-		request := make([]byte, binary.BigEndian.Uint32(size[:]))
-		if _, err := io.ReadFull(client, request); err != nil {
-			return
-		}
-		response := p.respond(broker, request)
-		if response == nil {
-			return
-		}
-		if _, err := client.Write(rawconn.Frame(response)); err != nil {
-			return
-		}
+	if key != kmsg.ApiVersions {
+		p.t.Errorf("Kafka 2.1 does not have %s v%d", key.Name(), version)
+		client.Close()
+		return nil
 	}
+	// Before 2.4, this response does not say which versions the broker has. It overtakes no other
+	// response, because a client negotiates versions first.
+	refusal := &kmsg.ApiVersionsResponse{ErrorCode: int16(protocol.ErrUnsupportedVersion)}
+	correlationID := bytes.Clone(request[4:8])
+	_, _ = client.Write(rawconn.Frame(refusal.AppendTo(correlationID))) // The relay notices a closed connection.
+	return nil
 }
 
-// respond returns nil if the connection must be closed.
-func (p *Proxy) respond(broker net.Conn, request []byte) []byte {
-	key, version := int16(binary.BigEndian.Uint16(request)), int16(binary.BigEndian.Uint16(request[2:]))
-	correlationID, isAPIVersions := bytes.Clone(request[4:8]), key == kmsg.ApiVersions.Int16()
-	if highest, known := p.versions.LookupMaxKeyVersion(key); !known || version > highest {
-		if isAPIVersions {
-			// Before 2.4, this response does not say which versions the broker has.
-			return (&kmsg.ApiVersionsResponse{ErrorCode: int16(protocol.ErrUnsupportedVersion)}).AppendTo(correlationID)
-		}
-		p.t.Errorf("Kafka 2.1 does not have %s v%d", kmsg.NameForKey(key), version)
-		return nil
-	}
-	response, err := rawconn.RoundTrip(broker, rawconn.Frame(request), requestTimeout)
-	if err != nil {
-		return nil
-	}
-	if isAPIVersions {
+func (p *Proxy) rewriteResponse(_ net.Conn, request, response []byte) []byte {
+	key, version := rawconn.KeyOf(request), int16(binary.BigEndian.Uint16(request[2:]))
+	correlationID := bytes.Clone(request[4:8])
+	if key == kmsg.ApiVersions {
 		return p.lower(response[4:], version).AppendTo(correlationID)
 	}
-	if changes := p.topicConfigs.Load(); changes != nil && key == kmsg.DescribeConfigs.Int16() {
+	if changes := p.topicConfigs.Load(); changes != nil && key == kmsg.DescribeConfigs {
 		return p.rewriteConfigs(request, response[4:], version, *changes).AppendTo(correlationID)
 	}
 	if p.Damages.Load() {
