@@ -97,9 +97,10 @@ type Clock struct {
 	lead        atomic.Pointer[Lead]
 
 	// Only Run's goroutine uses these.
-	links   map[Peer]*link
-	anchor  anchor
-	savedAt time.Time // of the last attempt to save the anchor
+	links       map[Peer]*link
+	anchor      anchor
+	savedAt     time.Time // of the last attempt to save the anchor
+	pauseLogged bool
 }
 
 // pause is a series of failed checks.
@@ -166,12 +167,16 @@ func (c *Clock) notePause(cause error) {
 			next.since = earlier.since
 		}
 	}
-	switch was := c.paused.Swap(next) != nil; {
-	case cause != nil && !was:
-		c.log.Warn().Str("reason", cause.Error()).Msg("pausing compaction and the deletion of records by age")
-	case cause == nil && was:
+	c.paused.Store(next)
+	// The nodes of a healthy cluster do not all start at once, so a brief pause is not logged.
+	lasting := c.LastingPause()
+	switch {
+	case lasting != nil && !c.pauseLogged:
+		c.log.Warn().Str("reason", lasting.Error()).Msg("pausing compaction and the deletion of records by age")
+	case lasting == nil && c.pauseLogged:
 		c.log.Info().Msg("resuming compaction and the deletion of records by age")
 	}
+	c.pauseLogged = lasting != nil
 }
 
 // check reads the wall clock first, so that all evidence is newer than the reading.

@@ -3,6 +3,7 @@ package ageclock
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -272,6 +273,28 @@ func TestChangedDigitInTheSavedTimeConfirmsNoClock(t *testing.T) {
 		runFor(t, second, time.Minute)
 		if second.Now().After(time.Now()) {
 			t.Errorf("the confirmed time is %v at %v", second.Now(), time.Now())
+		}
+	})
+}
+
+func TestOnlyALastingPauseIsLogged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		clock := New(Config{}, zerolog.New(&log))
+		pauseFor := func(d time.Duration) {
+			for range d / retryInterval {
+				clock.notePause(errNoClocks)
+				time.Sleep(retryInterval)
+			}
+			clock.notePause(nil)
+		}
+		pauseFor(briefPause)
+		if log.Len() > 0 {
+			t.Fatalf("a brief pause has logged %s", &log)
+		}
+		pauseFor(10 * briefPause)
+		if strings.Count(log.String(), "pausing") != 1 || strings.Count(log.String(), "resuming") != 1 {
+			t.Fatalf("a lasting pause has logged %s", &log)
 		}
 	})
 }
