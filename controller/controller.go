@@ -199,10 +199,16 @@ func (c *Controller) Run(ctx context.Context) error {
 		if ctx.Err() != nil {
 			break
 		}
-		c.logger.Warn().Err(err).Int32("controller_epoch", int32(leadership.Epoch)).Msg("no longer the active controller")
-		if now, _ := c.log.Leadership(); now.Leading && now.Epoch == leadership.Epoch {
-			// This node still leads, so the log failed a batch. Back off, to avoid a busy loop on a
-			// log that fails every batch.
+		// An election is an ordinary event, and the log reports any fault that has caused it.
+		level := zerolog.InfoLevel
+		now, _ := c.log.Leadership()
+		logFailed := now.Leading && now.Epoch == leadership.Epoch
+		if logFailed {
+			level = zerolog.WarnLevel
+		}
+		c.logger.WithLevel(level).Err(err).Int32("controller_epoch", int32(leadership.Epoch)).Msg("no longer the active controller")
+		if logFailed {
+			// Back off, to avoid a busy loop on a log that fails every batch.
 			wait.Sleep(ctx, 100*time.Millisecond)
 		}
 	}

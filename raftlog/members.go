@@ -11,7 +11,6 @@ import (
 
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
-	"github.com/rs/zerolog"
 )
 
 // The metadata log defines the voters of a dynamic quorum, and the leader makes Raft's membership
@@ -77,10 +76,11 @@ func (s *session) recordEndpoints() {
 }
 
 // resignOnRequest serves Engine.Resign. It has its own goroutine, because a membership change waits
-// for the state machine, which may be the very thing that hangs.
+// for the state machine, which may be the very thing that hangs. If the reason is a fault, the caller
+// of Resign logs it.
 func (s *session) resignOnRequest(ctx context.Context) {
 	for wait.Receive(ctx, s.resigning) {
-		s.transferLeadership(ctx, zerolog.WarnLevel, "resigning as the active controller")
+		s.transferLeadership(ctx, "resigning as the active controller")
 	}
 }
 
@@ -216,13 +216,13 @@ func (s *session) transferAfterRemoval(ctx context.Context) {
 	case <-ctx.Done():
 		return
 	}
-	s.transferLeadership(ctx, zerolog.InfoLevel, "this node is no longer a voter; transferring leadership")
+	s.transferLeadership(ctx, "this node is no longer a voter; transferring leadership")
 }
 
 // transferLeadership logs msg and transfers the leadership, if this node leads and has a successor.
-func (s *session) transferLeadership(ctx context.Context, level zerolog.Level, msg string) {
+func (s *session) transferLeadership(ctx context.Context, msg string) {
 	if to, ok := s.successor(); ok && s.raft.State() == raft.Leader {
-		s.e.log.WithLevel(level).Str("to", string(to.ID)).Msg(msg)
+		s.e.log.Info().Str("to", string(to.ID)).Msg(msg)
 		s.transferTo(ctx, to)
 	}
 }
