@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/api"
@@ -32,6 +33,7 @@ func (b *Broker) register(ctx context.Context) (protocol.BrokerEpoch, error) {
 		fmt.Errorf("timed out after %v", b.cfg.RegistrationTimeout))
 	defer cancel()
 	var last error
+	started, warned := time.Now(), false
 	for backoff := wait.NewBackoff(firstRegistrationBackoff, maxRegistrationBackoff); ; {
 		epoch, err := b.registerDespiteStop(ctx)
 		if err == nil {
@@ -40,9 +42,14 @@ func (b *Broker) register(ctx context.Context) (protocol.BrokerEpoch, error) {
 		if isFatalRefusal(err) {
 			return -1, fmt.Errorf("register broker %d of cluster %s: %w", b.cfg.NodeID, b.cfg.ClusterID, err)
 		}
-		if last == nil || ctx.Err() == nil && last.Error() != err.Error() {
-			last = err
-			b.log.Warn().Err(err).Msg("not registered yet; retrying")
+		overdue := time.Since(started) >= ordinaryRegistrationDelay
+		if last == nil || ctx.Err() == nil && (last.Error() != err.Error() || overdue && !warned) {
+			last, warned = err, overdue
+			level := zerolog.InfoLevel
+			if overdue {
+				level = zerolog.WarnLevel
+			}
+			b.log.WithLevel(level).Err(err).Msg("not registered yet; retrying")
 		}
 		backoff.Sleep(ctx)
 		if ctx.Err() != nil {
@@ -50,6 +57,10 @@ func (b *Broker) register(ctx context.Context) (protocol.BrokerEpoch, error) {
 		}
 	}
 }
+
+// ordinaryRegistrationDelay is how long a registration may fail without a warning. After a quick restart,
+// the controller refuses it until it has noticed that the earlier process is gone.
+const ordinaryRegistrationDelay = 3 * time.Second
 
 // registrationGrace is how long a broker that is told to stop waits for a registration in flight.
 const registrationGrace = 2 * time.Second

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/replica"
@@ -112,7 +113,11 @@ func (f *fetcher) outOfRange(w target) error {
 		f.failed(w, protocol.ErrOffsetOutOfRange)
 	case start > w.at.Offset || w.at.LastEpoch < 0 && end < w.at.Offset:
 		tp := w.partition.TopicPartition()
-		f.log.Warn().Str("topic", tp.Topic).Int32("partition", tp.Partition).Int64("end", w.at.Offset).
+		level := zerolog.WarnLevel
+		if w.at.LastEpoch < 0 && w.at.Offset == 0 {
+			level = zerolog.InfoLevel // Every new replica of a log with deleted records begins like this.
+		}
+		f.log.WithLevel(level).Str("topic", tp.Topic).Int32("partition", tp.Partition).Int64("end", w.at.Offset).
 			Int64("start", start).Msg("fetch offset is out of range, resetting the replica to the leader's log start offset")
 		f.startJob(w, func() error { return w.partition.StartOver(w.at, start) })
 	default:

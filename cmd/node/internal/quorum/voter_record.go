@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/api"
@@ -17,6 +18,10 @@ import (
 
 // voterRecordInterval is how often a controller checks its entry in the Voters record.
 const voterRecordInterval = 3 * time.Second
+
+// ordinaryVoterRecordFailures is how many requests in a row may fail without a warning. The leader changes
+// one voter at a time, so it refuses some requests whenever several controllers join at once.
+const ordinaryVoterRecordFailures = 3
 
 // leaderPollInterval replaces it while the quorum has no leader, and while the node is joining.
 const leaderPollInterval = 200 * time.Millisecond
@@ -47,6 +52,7 @@ func (v *voterRecord) run(ctx context.Context) error {
 	defer client.Close()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
+	failures := 0 // in a row
 	for {
 		select {
 		case <-timer.C:
@@ -59,8 +65,16 @@ func (v *voterRecord) run(ctx context.Context) error {
 		var err error
 		if req := v.request(ctx, client); req != nil {
 			if err = v.send(ctx, client, req); err != nil && ctx.Err() == nil {
-				v.RequestLog.Warn().Err(err).Str("request", kmsg.NameForKey(req.Key())).Msg("failed to update this controller's voter record; retrying")
+				failures++
+				level := zerolog.WarnLevel
+				if failures <= ordinaryVoterRecordFailures {
+					level = zerolog.InfoLevel
+				}
+				v.RequestLog.WithLevel(level).Err(err).Str("request", kmsg.NameForKey(req.Key())).Msg("failed to update this controller's voter record; retrying")
 			}
+		}
+		if err == nil {
+			failures = 0
 		}
 		if leader, _ := v.Leader(); err == nil && (leader == protocol.NoNode || v.managed != nil && v.managed.unsettled()) {
 			timer.Reset(leaderPollInterval)
