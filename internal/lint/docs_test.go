@@ -37,7 +37,7 @@ func pagesIn(t *testing.T, folder string) []string {
 }
 
 func allPages(t *testing.T) []string {
-	return append(pagesIn(t, "*"), manualIndex, "README.md", "CONTRIBUTING.md",
+	return append(pagesIn(t, "*"), manualIndex, "README.md", "CONTRIBUTING.md", "SECURITY.md",
 		"integration/compare/README.md", "integration/oracle/README.md", "integration/oracle/differences.md", "integration/upstream/README.md")
 }
 
@@ -152,7 +152,7 @@ func TestManualSaysWhereReleasedPagesHaveGone(t *testing.T) {
 	}
 }
 
-// The list has the paths in the messages, alerts and packages of release bfd54c24.
+// The list has the paths in the messages, alerts and packages of the releases bfd54c24 and 6dcfe76d.
 func TestPathsThatAReleasePrintsResolve(t *testing.T) {
 	enterModuleRoot(t)
 	const list = "internal/lint/testdata/released-paths.txt"
