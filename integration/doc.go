@@ -14,12 +14,13 @@
 //	KLAMM_PROFILE=tiered      makes the tests read from remote storage (internal/tiertest)
 //	KLAMM_STORE=minio         puts buckets on MinIO, or with seaweedfs on SeaweedFS, instead of directories
 //
-// scripts/programs installs Helm, MinIO, SeaweedFS, rclone and docker-compose. Tests in network
-// namespaces need root, iproute2 and nftables.
+// scripts/programs installs Helm, Kubernetes, MinIO, SeaweedFS, rclone and docker-compose. Tests in
+// network namespaces need root, iproute2 and nftables. Package soak runs the long tests.
 //
 // A test starts its own nodes with package harness, in its own directories and on its own ports. If
 // it fails, the end of each node's log is printed. A missing program, such as kcat or Java, fails
-// the test with a hint on how to install it.
+// the test with a hint on how to install it. A warning in the log of a healthy node also fails the
+// test (internal/nodelog).
 //
 // Shared helpers are in internal: check has assertions and polling, requests builds Kafka requests,
 // clustertest has administration and a producer load, rawconn is a connection without a client

@@ -27,7 +27,7 @@ var stress = flag.Duration("stress", 0, "duration of TestStressRaisesNoFalseAlar
 // seconds a node is paused for one. No broker may be fenced and no leader may change.
 func TestStressRaisesNoFalseAlarm(t *testing.T) {
 	if *stress == 0 {
-		t.Skip("it would starve other tests: run make stress")
+		t.Skip("it would starve other tests: run make soak PARTS=stress")
 	}
 	c, network := harness.StartHosts(t, 3, minISR)
 	w := harness.NewWorld(t, c, kgo.ProducerBatchCompression(kgo.NoCompression()))

@@ -43,7 +43,7 @@ func (n *Node) Configure(settings ...string) {
 		key, _, _ := strings.Cut(line, "=")
 		return slices.ContainsFunc(settings, func(s string) bool { return strings.HasPrefix(s, key+"=") })
 	})
-	check.WriteFile(n.t, n.Config(), strings.Join(append(lines, settings...), "\n")+"\n")
+	check.WriteFile(n.t, n.Config(), strings.Join(withoutOverridden(append(lines, settings...)), "\n")+"\n")
 }
 
 // Wipe replaces a stopped node's disk by an empty one, formatted for its cluster.

@@ -11,6 +11,7 @@ import (
 	"syscall"
 
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/strace"
 )
 
@@ -25,6 +26,7 @@ func (n *Node) Segments(topic string, partition int32) []string {
 // counts from the end.
 func (n *Node) FlipBit(path string, position int64) {
 	n.t.Helper()
+	nodelog.Fault(n.t)
 	data := check.ReadFile(n.t, path)
 	if position < 0 {
 		position += int64(len(data))
@@ -56,6 +58,7 @@ func (n *Node) MountVolume(bytes int64) {
 // Fill takes all but some bytes of each volume from MountVolume, until free is called.
 func (n *Node) Fill(leave int64) (free func()) {
 	n.t.Helper()
+	nodelog.Fault(n.t)
 	for _, dir := range n.LogDirs() {
 		var stat syscall.Statfs_t
 		check.NoError(n.t, syscall.Statfs(dir, &stat))

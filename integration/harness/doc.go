@@ -11,5 +11,8 @@
 // port mappings. A World is a cluster with a client and common queries. A Process is an
 // external client program, written in a Language.
 //
+// A test fails if one of its nodes logs a warning or an error before any fault. Package nodelog says how
+// a test declares a fault or an expected line.
+//
 // Start reading at node.go, then cluster.go.
 package harness

@@ -12,6 +12,7 @@ import (
 
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/freeport"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -59,6 +60,7 @@ func (n *Node) WipeAlike() { n.wipe(n.options...) }
 
 func (n *Node) wipe(options ...string) {
 	n.t.Helper()
+	nodelog.Fault(n.t)
 	cluster := n.Meta("cluster.id")
 	for _, dir := range n.LogDirs() {
 		check.NoError(n.t, os.RemoveAll(dir))

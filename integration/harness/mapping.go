@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 )
 
 // Mapping is a published port: a TCP proxy in front of a listener. Like Docker's, it
@@ -19,6 +20,7 @@ import (
 type Mapping struct {
 	Address string // where it listens
 	home    string // the listener behind it
+	t       *testing.T
 	dial    dialFunc
 	line    line
 	running sync.WaitGroup
@@ -50,7 +52,7 @@ func mapAt(t *testing.T, address, target string, dial dialFunc) *Mapping {
 			return new(net.Dialer).DialContext(ctx, "tcp", address)
 		}
 	}
-	m := &Mapping{Address: address, dial: dial, home: target, target: target, links: make(map[*link]bool)}
+	m := &Mapping{Address: address, t: t, dial: dial, home: target, target: target, links: make(map[*link]bool)}
 	m.running.Go(func() {
 		for {
 			near, err := listener.Accept()
@@ -61,6 +63,7 @@ func mapAt(t *testing.T, address, target string, dial dialFunc) *Mapping {
 		}
 	})
 	t.Cleanup(func() {
+		nodelog.Fault(t) // The nodes may outlive the mapping.
 		listener.Close()
 		m.mu.Lock()
 		m.resetLocked()
@@ -73,6 +76,7 @@ func mapAt(t *testing.T, address, target string, dial dialFunc) *Mapping {
 
 // RouteTo sends new connections to the listener behind other. RouteTo(m) undoes it.
 func (m *Mapping) RouteTo(other *Mapping) {
+	nodelog.Fault(m.t)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.target = other.home
@@ -80,6 +84,7 @@ func (m *Mapping) RouteTo(other *Mapping) {
 
 // Reset closes the open connections.
 func (m *Mapping) Reset() {
+	nodelog.Fault(m.t)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.resetLocked()
@@ -96,6 +101,7 @@ func (m *Mapping) resetLocked() {
 // Stall makes the open connections drop all data without closing, as a NAT does that has
 // lost its state. New connections work.
 func (m *Mapping) Stall() {
+	nodelog.Fault(m.t)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for l := range m.links {
@@ -104,7 +110,10 @@ func (m *Mapping) Stall() {
 }
 
 // Limit bounds the bytes per second of all connections together; 0 is no limit.
-func (m *Mapping) Limit(bytes int) { m.line.set(0, bytes) }
+func (m *Mapping) Limit(bytes int) {
+	nodelog.Fault(m.t)
+	m.line.set(0, bytes)
+}
 
 // Connections counts the connections that were forwarded since the last Reset.
 func (m *Mapping) Connections() int {

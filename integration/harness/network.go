@@ -18,6 +18,7 @@ import (
 
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/delaylink"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -278,6 +279,7 @@ func (n *Network) Heal() {
 
 func (n *Network) rule(at int32, rule string) {
 	n.t.Helper()
+	nodelog.Fault(n.t)
 	h := n.hosts[at]
 	h.rules = append(h.rules, rule)
 	n.filter(h)

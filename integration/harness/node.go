@@ -21,6 +21,7 @@ import (
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/checkout"
 	"github.com/klamm/klamm/integration/internal/freeport"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/rawconn"
 	"github.com/klamm/klamm/integration/internal/watchdog"
 )
@@ -55,6 +56,9 @@ type Node struct {
 	done    chan struct{} // closed when the process has ended
 	err     error         // of the process, once done
 	shared  bool          // the process outlives t
+
+	watched     *nodelog.Log // nil until the first process starts
+	filesAtStop uint64       // their digest, from a shutdown until the next start; otherwise 0
 
 	production *production // nil outside the production profile
 	bound      string      // in that profile, the address of the listener behind Address or Controller
@@ -175,8 +179,19 @@ func (n *Node) configure(id int, settings []string) {
 	for i := range lines {
 		lines[i] = strings.ReplaceAll(lines[i], "$NODE", n.dir)
 	}
-	check.WriteFile(t, n.Config(), strings.Join(lines, "\n")+"\n")
+	check.WriteFile(t, n.Config(), strings.Join(withoutOverridden(lines), "\n")+"\n")
 	n.Become(n.Kind)
+}
+
+// withoutOverridden drops each setting whose key a later line sets again, because a node warns of such a key.
+func withoutOverridden(lines []string) (kept []string) {
+	for i, line := range lines {
+		key, _, isSetting := strings.Cut(line, "=")
+		if !isSetting || !slices.ContainsFunc(lines[i+1:], func(later string) bool { return strings.HasPrefix(later, key+"=") }) {
+			kept = append(kept, line)
+		}
+	}
+	return kept
 }
 
 // Become selects the implementation of a stopped node's next process.
@@ -294,6 +309,7 @@ func (n *Node) Launch() {
 	log, err := os.OpenFile(n.logPath(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	check.NoError(n.t, err)
 	defer log.Close()
+	n.watchLog()
 	cmd := exec.Command(n.command[0], n.command[1:]...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = n.dir, log, log
 	check.NoError(n.t, cmd.Start())
@@ -338,6 +354,7 @@ func (n *Node) runs() bool {
 // logged.
 func (n *Node) Refuses(why string) string {
 	n.t.Helper()
+	nodelog.Fault(n.t)
 	before, err := os.ReadFile(n.logPath())
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		n.t.Fatal(err)
@@ -368,6 +385,7 @@ func (n *Node) Kill() {
 // test's next request.
 func (n *Node) Signal(s syscall.Signal) {
 	n.t.Helper()
+	n.declareSignal(s)
 	check.NoError(n.t, n.cmd.Process.Signal(s))
 	if s != syscall.SIGSTOP {
 		return
@@ -400,6 +418,7 @@ func (n *Node) Stop() {
 // End sends a signal and waits for the end of the process.
 func (n *Node) End(s syscall.Signal) {
 	n.t.Helper()
+	n.declareSignal(s)
 	_ = n.cmd.Process.Signal(s) // fails only if it has exited
 	select {
 	case <-n.done:
@@ -407,6 +426,9 @@ func (n *Node) End(s syscall.Signal) {
 		n.t.Errorf("%v has not ended the node after %s", s, stopTimeout)
 		_ = n.cmd.Process.Kill()
 		<-n.done
+	}
+	if s != syscall.SIGKILL {
+		n.filesAtStop = n.digestFiles()
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 )
 
 // Relay forwards one host's connections to the brokers on other hosts through the test's process,
@@ -46,6 +47,7 @@ func (n *Network) Relay(from int32, to ...int32) *Relay {
 // Slow delays the data that is sent from now on, and limits all connections together to a number of
 // bytes per second in each direction. 0 means no limit.
 func (r *Relay) Slow(delay time.Duration, bytes int) {
+	nodelog.Fault(r.net.t)
 	r.there.set(delay, bytes)
 	r.back.set(delay, bytes)
 }

@@ -36,6 +36,8 @@ func (s *Shared) Node(t *testing.T, settings ...string) *Node {
 		s.node.shared = true
 		s.node.Format()
 		s.node.Restart()
+	} else {
+		s.node.watched.Watch(t)
 	}
 	return &Node{t: t, dir: s.node.dir, Address: s.node.Address, Controller: s.node.Controller}
 }

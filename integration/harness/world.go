@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/integration/internal/tiertest"
 	"github.com/klamm/klamm/integration/internal/watchdog"
@@ -408,9 +409,10 @@ func (w *World) logFiles(node int, topic string) []string {
 	})
 }
 
-// Logged waits for a line in a node's log.
+// Logged waits for a line in a node's log. The line may be a warning or an error.
 func (w *World) Logged(n *Node, text string) {
 	w.T.Helper()
+	nodelog.Expect(w.T, text)
 	w.Await(fmt.Sprintf("the line %q in a log", text), func() bool { return strings.Contains(n.Log(), text) })
 }
 

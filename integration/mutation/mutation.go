@@ -10,8 +10,8 @@
 //	caught by  arguments of go test on one line, and on the next a regular
 //	           expression that the failing output must match; may be repeated
 //
-// `make test` checks that every mutation still applies. `make sim` runs the tests
-// that must catch them.
+// `make test` checks that every mutation still applies. The soak part mutations
+// runs the tests that must catch them.
 package mutation
 
 import (

@@ -13,6 +13,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/internal/remote/objectstore/backend"
 )
@@ -110,6 +111,7 @@ func (s *Server) Store(prefix string) objectstore.Store {
 // Stop kills the server if it is running.
 func (s *Server) Stop() {
 	if s.cmd != nil {
+		nodelog.Fault(s.t)
 		_ = s.cmd.Process.Kill() // fails only if it has exited
 		_ = s.cmd.Wait()
 		s.cmd = nil
@@ -128,6 +130,7 @@ func (s *Server) Restart() {
 // Freeze suspends the running server, so that requests hang.
 func (s *Server) Freeze() {
 	s.t.Helper()
+	nodelog.Fault(s.t)
 	check.NoError(s.t, s.cmd.Process.Signal(syscall.SIGSTOP))
 	check.NoError(s.t, unix.Waitid(unix.P_PID, s.cmd.Process.Pid, new(unix.Siginfo), unix.WSTOPPED|unix.WEXITED|unix.WNOWAIT, nil))
 }

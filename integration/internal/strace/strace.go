@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 )
 
 // Fault is a fault in strace's syntax, for some calls on some files.
@@ -25,6 +26,7 @@ type Fault struct {
 // returns the affected calls so far.
 func Inject(t testing.TB, program string, pid int, f Fault) (trace func() string, stop func()) {
 	t.Helper()
+	nodelog.Fault(t)
 	out := filepath.Join(t.TempDir(), "trace")
 	args := []string{
 		"-f", "-y", "-qq", "-o", out, "-p", fmt.Sprint(pid),

@@ -1,0 +1,194 @@
+// Package nodelog fails a test whose nodes log a warning or an error although nothing is wrong.
+//
+// An operator learns to ignore a log in which a healthy node warns, and a failing background task
+// shows nowhere else. The harness therefore watches the log of every node that runs the binary under
+// test, and reports each such line at the end of the test. There are two exceptions:
+//
+//   - Lines that follow a fault do not count. The harness calls Fault when it kills or pauses a node, or
+//     breaks a disk or a link. A test that breaks something in another way calls Fault itself.
+//   - Expect declares the lines that a test provokes on purpose, for example with a wrong password.
+//
+// Both apply to the nodes of the calling test, of its parents and of its subtests.
+package nodelog
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+)
+
+// maxReported is the most lines of one node that a failure shows.
+const maxReported = 10
+
+// Log is the log file of one node. Its processes append lines of JSON to it.
+type Log struct {
+	path string
+
+	tests     []string // the names of the running tests that use the node
+	read      int64    // the bytes that collectLocked has seen
+	processes int      // how many have started
+	checked   bool     // whether the current process runs the binary under test
+	faulted   bool
+	expected  []string
+	warnings  []warning
+}
+
+// warning is a line at the level warn or above.
+type warning struct {
+	process       int // counts from 1
+	message, line string
+}
+
+// declaration is what a running test has declared. It also applies to the nodes that start later.
+type declaration struct {
+	test  string
+	apply func(*Log)
+}
+
+var (
+	mu           sync.Mutex // guards these variables, and all fields of every Log but path
+	watched      []*Log
+	declarations []*declaration
+)
+
+// New returns the log at a path, which need not exist yet.
+func New(path string) *Log { return &Log{path: path} }
+
+// Watch fails a test at its end if the node has logged an unexpected warning by then. Several tests may
+// watch a node that they share. The first that ends after the warning reports it.
+func (l *Log) Watch(t testing.TB) {
+	mu.Lock()
+	defer mu.Unlock()
+	if len(l.tests) == 0 {
+		watched = append(watched, l)
+	}
+	l.tests = append(l.tests, t.Name())
+	for _, d := range declarations {
+		if related(d.test, t.Name()) {
+			d.apply(l)
+		}
+	}
+	t.Cleanup(func() {
+		if report := l.unwatch(t.Name()); report != "" {
+			t.Logf("a node has logged warnings or errors before any fault. Fix their cause, or else declare them "+
+				"with nodelog.Expect or nodelog.Fault:\n%s", report)
+		}
+	})
+}
+
+// unwatch returns the unexpected warnings, with one line for each message.
+func (l *Log) unwatch(test string) string {
+	mu.Lock()
+	defer mu.Unlock()
+	i := slices.Index(l.tests, test)
+	l.tests = slices.Delete(l.tests, i, i+1)
+	if len(l.tests) == 0 {
+		watched = slices.DeleteFunc(watched, func(other *Log) bool { return other == l })
+	}
+	l.collectLocked()
+	var report strings.Builder
+	reported := map[string]bool{}
+	for _, w := range l.warnings {
+		expected := slices.ContainsFunc(l.expected, func(text string) bool { return strings.Contains(w.line, text) })
+		if !expected && !reported[w.message] && len(reported) < maxReported {
+			reported[w.message] = true
+			fmt.Fprintf(&report, "process %d: %s", w.process, w.line)
+		}
+	}
+	l.warnings = nil
+	return report.String()
+}
+
+// BeginProcess must be called before each start of the node. The lines of the new process count only if
+// checked is set, because Kafka and earlier releases cannot be fixed here.
+func (l *Log) BeginProcess(checked bool) {
+	mu.Lock()
+	defer mu.Unlock()
+	l.collectLocked()
+	l.processes++
+	l.checked = checked
+}
+
+// collectLocked adds the warnings among the complete lines that are new.
+func (l *Log) collectLocked() {
+	if l.faulted {
+		return
+	}
+	data, err := readFrom(l.path, l.read)
+	if err != nil && l.checked {
+		l.warnings = append(l.warnings, warning{process: l.processes, line: fmt.Sprintf("cannot read the log: %v\n", err)})
+	}
+	data = data[:bytes.LastIndexByte(data, '\n')+1]
+	l.read += int64(len(data))
+	if !l.checked {
+		return
+	}
+	for line := range bytes.Lines(data) {
+		var fields struct{ Level, Message string }
+		if json.Unmarshal(line, &fields) == nil && slices.Contains([]string{"warn", "error", "fatal", "panic"}, fields.Level) {
+			l.warnings = append(l.warnings, warning{process: l.processes, message: fields.Message, line: string(line)})
+		}
+	}
+}
+
+func readFrom(path string, offset int64) ([]byte, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	if _, err := file.Seek(offset, io.SeekStart); err != nil {
+		return nil, err
+	}
+	return io.ReadAll(file)
+}
+
+// Expect declares that the test's nodes may log warnings or errors whose lines contain one of the texts.
+func Expect(t testing.TB, texts ...string) {
+	declare(t, func(l *Log) { l.expected = append(l.expected, texts...) })
+}
+
+// Fault declares that the test is about to inject a fault. What its nodes have logged so far still counts.
+func Fault(t testing.TB) { FaultExcept(t, nil) }
+
+// FaultExcept is like Fault, but one node stays checked. A node that shuts down cleanly has no reason to
+// warn, although its peers may.
+func FaultExcept(t testing.TB, healthy *Log) {
+	declare(t, func(l *Log) {
+		if l != healthy {
+			l.collectLocked()
+			l.faulted = true
+		}
+	})
+}
+
+func declare(t testing.TB, apply func(*Log)) {
+	mu.Lock()
+	defer mu.Unlock()
+	d := &declaration{test: t.Name(), apply: apply}
+	for _, l := range watched {
+		if slices.ContainsFunc(l.tests, func(test string) bool { return related(d.test, test) }) {
+			apply(l)
+		}
+	}
+	if t.Context().Err() != nil {
+		return // The test function has returned, and starts no more nodes.
+	}
+	declarations = append(declarations, d)
+	t.Cleanup(func() {
+		mu.Lock()
+		defer mu.Unlock()
+		declarations = slices.DeleteFunc(declarations, func(other *declaration) bool { return other == d })
+	})
+}
+
+// related reports whether two names are those of the same test, or of a test and one of its subtests.
+func related(a, b string) bool {
+	return a == b || strings.HasPrefix(a, b+"/") || strings.HasPrefix(b, a+"/")
+}
