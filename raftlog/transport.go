@@ -59,7 +59,7 @@ var errRemovedPeer = errors.New("the peer is no longer a member")
 const maxPool = 3
 
 func newTransport(s *streams, timeout time.Duration, log zerolog.Logger, acks *acks) *transport {
-	return &transport{
+	t := &transport{
 		NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 			Stream:  s,
 			MaxPool: maxPool,
@@ -73,8 +73,9 @@ func newTransport(s *streams, timeout time.Duration, log zerolog.Logger, acks *a
 		rpcs:    make(chan raft.RPC),
 		closed:  make(chan struct{}),
 		acks:    acks,
-		peers:   peerLog{log: log, lost: make(map[raft.ServerID]time.Time)},
 	}
+	t.peers = peerLog{log: log, isVoter: t.isVoter, lost: make(map[raft.ServerID]time.Time)}
+	return t
 }
 
 // forward carries RPCs from the network to Raft's main loop until Close.
@@ -277,6 +278,16 @@ func (t *transport) awaitResponse(id raft.ServerID, term uint64, leads func(raft
 func (t *transport) leads(id raft.ServerID, term uint64) bool {
 	r := t.raft.Load()
 	return r != nil && r.State() == raft.Leader && r.CurrentTerm() == term && !t.isRemoved(id)
+}
+
+// isVoter reports whether a peer has a vote in this node's latest membership. Until that is known, every peer has.
+func (t *transport) isVoter(id raft.ServerID) bool {
+	r := t.raft.Load()
+	if r == nil {
+		return true
+	}
+	member, found := findMember(r.GetConfiguration().Configuration().Servers, id)
+	return found && member.Suffrage == raft.Voter
 }
 
 // isRemoved reports whether this node's latest membership lacks the peer.
