@@ -35,11 +35,12 @@ type event struct {
 
 // report holds back each package's events until its result is known.
 type report struct {
-	out        io.Writer
-	transcript io.Writer // may be nil
-	ended      []Package
-	running    map[string][]event // by package
-	timed      []event            // the results of the tests that have run
+	out         io.Writer
+	transcript  io.Writer // may be nil
+	transcribed string    // the test whose output the transcript has last received
+	ended       []Package
+	running     map[string][]event // by package
+	timed       []event            // the results of the tests that have run
 }
 
 // read handles the events in a command's output, and copies all other lines.
@@ -63,9 +64,7 @@ func (r *report) read(output io.Reader) error {
 }
 
 func (r *report) add(e event) {
-	if r.transcript != nil {
-		fmt.Fprint(r.transcript, e.Output)
-	}
+	r.transcribe(e)
 	if e.Package == "" { // from make or the compiler
 		fmt.Fprint(r.out, e.Output)
 		return
@@ -86,6 +85,18 @@ func (r *report) add(e event) {
 	if !strings.Contains(summary, "\t(cached)") {
 		r.timed = append(r.timed, slices.DeleteFunc(events, func(e event) bool { return e.Elapsed == 0 })...)
 	}
+}
+
+// transcribe names the test before its output, because the output of parallel tests is interleaved.
+func (r *report) transcribe(e event) {
+	if r.transcript == nil || e.Output == "" {
+		return
+	}
+	if e.Test != r.transcribed && e.Test != "" && logStart.MatchString(e.Output) {
+		fmt.Fprintln(r.transcript, "=== NAME ", e.Test)
+	}
+	r.transcribed = e.Test
+	fmt.Fprint(r.transcript, e.Output)
 }
 
 func (e event) succeeded() bool { return e.Action == "pass" || e.Action == "skip" }
