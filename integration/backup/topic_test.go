@@ -18,6 +18,7 @@ import (
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/integration/internal/grouptest"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/integration/internal/tiertest"
 )
@@ -162,6 +163,7 @@ func TestPlanWarnsAndRefuses(t *testing.T) {
 
 func TestLeadersErrorsAreShown(t *testing.T) {
 	t.Parallel()
+	nodelog.Expect(t, "cannot restore the partition")
 	old, s := start(t, withBackup), start(t)
 	clustertest.CreateTopic(old.World, "orders", 1)
 	old.Produce("orders", "a")

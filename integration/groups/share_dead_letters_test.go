@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 )
 
 // deadLetters returns the records of a topic as "KEY=VALUE HEADER...".
@@ -65,6 +66,7 @@ func TestDeadLettersFitTheTopicsBatchLimit(t *testing.T) {
 }
 
 func TestTopicsThatDoNotTakeDeadLettersGetNone(t *testing.T) {
+	nodelog.Expect(t, "failed to write to the dead-letter topic")
 	for prefix, enabled := range map[string]string{"dlq.": "false", "other.": "true"} {
 		t.Run(prefix, func(t *testing.T) {
 			q := newQueue(t)

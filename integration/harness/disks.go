@@ -41,6 +41,7 @@ func (n *Node) FlipBit(path string, position int64) {
 // test without root.
 func (n *Node) MountVolume(bytes int64) {
 	n.t.Helper()
+	nodelog.Expect(n.t, "log directory is short of space") // The volume may be smaller than the reserve.
 	for _, dir := range n.LogDirs() {
 		old := filepath.Join(n.dir, "unmounted-"+filepath.Base(dir))
 		check.NoError(n.t, errors.Join(os.MkdirAll(dir, 0o755), os.Rename(dir, old), os.Mkdir(dir, 0o755)))

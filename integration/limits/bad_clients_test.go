@@ -16,6 +16,7 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/rawconn"
 )
 
@@ -215,6 +216,7 @@ func fetchAll(topic string, bytes uint32) []byte {
 // Thousands of invalid requests do not flood the log.
 func TestLogIsNotFlooded(t *testing.T) {
 	t.Parallel()
+	nodelog.Expect(t, "after an invalid request")
 	n := harness.Start(t)
 	for i := range 3000 {
 		conn := dial(t, n.Address)
@@ -253,6 +255,7 @@ func TestLogNamesTheClientOfAnUnsupportedVersion(t *testing.T) {
 // one has closed.
 func TestConnectionLimits(t *testing.T) {
 	t.Parallel()
+	nodelog.Expect(t, "refused a connection")
 	const most = 8
 	for _, setting := range []string{"max.connections=8", "max.connections.per.ip=8", "listener.name.plaintext.max.connections=8"} {
 		t.Run(setting, func(t *testing.T) {

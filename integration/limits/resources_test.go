@@ -17,6 +17,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/rawconn"
 )
 
@@ -40,6 +41,7 @@ type smallNode struct {
 // It runs alone, because building its requests takes over a GiB, which can pause the clients of
 // the other tests in this process for seconds.
 func TestSmallNodeSurvivesOverload(t *testing.T) {
+	nodelog.Fault(t) // The node warns of each limit that the clients reach.
 	n := harness.New(t, "offsets.topic.num.partitions=2", "auto.create.topics.enable=false")
 	n.Wrap(harness.Need(t, "prlimit", "apt-get install util-linux"), "--nofile=1024", fmt.Sprint("--data=", smallNodeMemory))
 	n.Restart()

@@ -12,6 +12,7 @@ import (
 	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/integration/internal/grouptest"
 	"github.com/klamm/klamm/integration/internal/mirrortest"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/txntest"
 	"github.com/klamm/klamm/protocol"
 )
@@ -75,6 +76,7 @@ func TestTopicIsPromotedBesideAnOfflinePartition(t *testing.T) {
 
 func TestTopicIsPromotedBesidePartitionsThatAPolicyRefuses(t *testing.T) {
 	t.Parallel()
+	nodelog.Expect(t, "POLICY_VIOLATION")
 	m := mirrortest.Start(mirrortest.StartSource(t, mirrortest.SourceConfig{}), 1, "klamm.policy.max.partitions=2")
 	source := m.Source.World
 	create(source, "scratch", 1)

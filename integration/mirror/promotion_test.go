@@ -15,6 +15,7 @@ import (
 	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/integration/internal/grouptest"
 	"github.com/klamm/klamm/integration/internal/mirrortest"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/txntest"
 	"github.com/klamm/klamm/protocol"
 )
@@ -62,6 +63,7 @@ func TestPromoteRefusesUntilTheSourceIsIdle(t *testing.T) {
 // New clusters give out the same producer IDs.
 func TestPromoteRefusesARetentionThatTheSourceLacks(t *testing.T) {
 	t.Parallel()
+	nodelog.Expect(t, "cannot have the configs of its source")
 	m := mirrortest.Start(mirrortest.StartSource(t, mirrortest.SourceConfig{}), 1, "remote.log.storage.system.enable=true", "klamm.remote.url=file://"+t.TempDir())
 	create(m.Source.World, "orders", 1)
 	m.Create(".*", ".*")

@@ -14,6 +14,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 )
 
 func TestHealthReportsADiskThatFillsUp(t *testing.T) {
@@ -169,6 +170,7 @@ func TestHealthNamesTheCauseOfAnOfflineReplica(t *testing.T) {
 	t.Parallel()
 	n := harness.Start(t)
 	s := newShell(n.World())
+	nodelog.Fault(t)
 	check.WriteFile(t, n.Data("t-0"), "")
 	s.expect(0, "topic create t")
 	s.await(1, "cluster health", "problem: the replica of t-0 on broker 1 is offline", n.Data("t-0"))
@@ -178,6 +180,7 @@ func TestHealthNamesTheCauseOfAnOfflineReplica(t *testing.T) {
 
 func TestChecksSayWhatThePrincipalCannotSee(t *testing.T) {
 	t.Parallel()
+	nodelog.Expect(t, "denied a request")
 	security := harness.NewSecurity(t, "SASL_PLAINTEXT", "PLAIN")
 	n := security.Start(harness.Authorizer...)
 	s := newShell(n.World(security.Options("admin")...))
@@ -200,6 +203,7 @@ func TestRecoverAllSaysThatOfflinePartitionsAreHidden(t *testing.T) {
 	admin.expect(0, "acl add User:alice alter cluster")
 	admin.expect(0, "topic create healthy")
 	alice.await(0, "partition recover --all", "no partition is offline")
+	nodelog.Fault(t)
 	check.WriteFile(t, n.Data("secret-0"), "")
 	admin.expect(0, "topic create secret")
 	admin.await(1, "partition recover --all --dry-run", "secret")

@@ -11,6 +11,7 @@ import (
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 )
 
 func TestConfigs(t *testing.T) {
@@ -139,6 +140,7 @@ func TestFeatures(t *testing.T) {
 
 func TestUsersAndACLs(t *testing.T) {
 	t.Parallel()
+	nodelog.Expect(t, "denied a request", "SASL authentication failed", "TLS handshake failed")
 	security := harness.NewSecurity(t, "SASL_SSL", "SCRAM-SHA-512")
 	n := security.Start(append([]string{"offsets.topic.replication.factor=1"}, harness.Authorizer...)...)
 	anonymous := newShell(n.World(security.Options("admin")...))

@@ -23,6 +23,7 @@ import (
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/checkout"
 	"github.com/klamm/klamm/integration/internal/grouptest"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/internal/base/pagetest"
 )
 
@@ -68,6 +69,7 @@ func everyPage(t *testing.T, topic, change string) (pages []string) {
 
 func TestNoRouteShowsAnotherUsersData(t *testing.T) {
 	t.Parallel()
+	nodelog.Expect(t, "denied a request", "SASL authentication failed")
 	auditLog := filepath.Join(t.TempDir(), "audit.log")
 	tm, s := startTwoUsers(t, "klamm.audit.log="+auditLog)
 	alice, bob, stranger := tm.logIn(s, "alice"), tm.logIn(s, "bob"), tm.visit(s)
@@ -120,6 +122,7 @@ func TestNoRouteShowsAnotherUsersData(t *testing.T) {
 
 func TestSamplesOfPartlyVisibleGroupsRepeatNoDenial(t *testing.T) {
 	t.Parallel()
+	nodelog.Expect(t, "denied a request", "SASL authentication failed")
 	tm, s := startTwoUsers(t, "group.initial.rebalance.delay.ms=0", harness.WithMetrics,
 		"group.consumer.max.session.timeout.ms=600000", "group.consumer.session.timeout.ms=600000")
 	tm.run("acl add User:bob describe cluster")
@@ -211,6 +214,7 @@ func TestTwoUsersWorkAtOnceInChromium(t *testing.T) {
 
 func TestSessionsEndWithTheirCredential(t *testing.T) {
 	t.Parallel()
+	nodelog.Expect(t, "denied a request", "SASL authentication failed")
 	const ended = "Your session has ended"
 	tm := startTeam(t, 1)
 	// The console must not fall back on the credentials in its file.

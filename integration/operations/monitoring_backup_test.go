@@ -12,6 +12,7 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/requests"
 )
 
@@ -44,6 +45,7 @@ func TestHealthShowsTheBackupAndItsLostObjects(t *testing.T) {
 	})
 
 	data := check.Glob(t, bucket+"/*/backup/data")[0]
+	nodelog.Fault(t)
 	w.Await("lost objects in the metrics", func() bool {
 		_ = os.RemoveAll(data) // an upload can interfere, so this is repeated
 		metrics, _ := n.Metrics()

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 )
 
 // combinedMonitored returns three formatted nodes that have not started.
@@ -22,6 +23,7 @@ func combinedMonitored(t *testing.T, settings ...string) *monitored {
 
 func TestCombinedNodeNeedsAQuorum(t *testing.T) {
 	t.Parallel()
+	nodelog.Fault(t) // Some voters do not start.
 	w := combinedMonitored(t)
 	first, second := w.Node(1), w.Node(2)
 	first.Launch()
@@ -61,6 +63,7 @@ func TestSeparateRolesNeedAQuorum(t *testing.T) {
 
 func TestControllerNeedsAQuorum(t *testing.T) {
 	t.Parallel()
+	nodelog.Fault(t) // Some voters do not start.
 	w := combinedMonitored(t)
 	for _, n := range w.Nodes {
 		n.Configure("process.roles=controller", "listeners=CONTROLLER://"+n.Controller)

@@ -21,6 +21,7 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
@@ -44,6 +45,7 @@ func TestKafkaAgreesOnNonDefaultValues(t *testing.T) {
 }
 
 func checkNonDefaultValues(t *testing.T, kind harness.Kind) {
+	nodelog.Expect(t, "socket.request.max.bytes")
 	n := harness.Configured(t, kind, nonDefault...)
 	n.Format()
 	n.Restart()

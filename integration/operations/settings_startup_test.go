@@ -13,6 +13,7 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -81,6 +82,7 @@ func TestContainerFormatsFromClusterID(t *testing.T) {
 }
 
 func TestLog4jVariableSetsTheLevel(t *testing.T) {
+	nodelog.Expect(t, "transaction.two.phase.commit.enable")
 	t.Setenv("KAFKA_LOG4J_ROOT_LOGLEVEL", "WARN")
 	n, w := startKlamm(t, "transaction.two.phase.commit.enable=true")
 	check.Contains(t, n.Log(), "transaction.two.phase.commit.enable")

@@ -18,6 +18,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/grouptest"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 )
 
 // reasons are why klamm does not print what Kafka prints, by the names that
@@ -120,6 +121,7 @@ func startJava(t *testing.T) {
 // runFile runs a file. A cluster's brokers, and then its controllers, are of these
 // kinds, where there are any.
 func runFile(t *testing.T, path string, kinds []harness.Kind) {
+	nodelog.Expect(t, "client metrics subscriptions")
 	s := &session{t: t, tmp: t.TempDir(), background: make(map[string]call), kinds: kinds}
 	datadriven.RunTest(t, path, s.directive)
 	for _, difference := range s.differences {

@@ -7,9 +7,11 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 )
 
 func TestKlammRespondsLikeKafka(t *testing.T) {
+	nodelog.Expect(t, "after an invalid request", "a feature that klamm does not support", "collides with existing topic", "The share partition is not initialized")
 	files, err := filepath.Glob("scenarios/*.txt")
 	if err != nil {
 		t.Fatal(err)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
@@ -48,6 +49,7 @@ func TestDirectories(t *testing.T) {
 		}
 	}
 	w.part("a directory fails", func() {
+		nodelog.Fault(t)
 		check.NoError(t, os.Rename(dir, dir+".away"))
 		w.until("without it", func(img *metadata.Image) bool {
 			b, _ := img.Broker(2)

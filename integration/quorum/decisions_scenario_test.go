@@ -26,7 +26,6 @@ var settings = []string{
 	"log.segment.delete.delay.ms=100",
 	"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
 	"super.users=User:ANONYMOUS",
-	"klamm.allow.unsupported=authorizer.class.name,super.users",
 	"offsets.topic.replication.factor=1",
 	"unclean.leader.election.interval.ms=200",
 }

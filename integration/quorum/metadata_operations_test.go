@@ -28,7 +28,6 @@ type operation struct {
 var operationSettings = []string{
 	"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
 	"super.users=User:ANONYMOUS",
-	"klamm.allow.unsupported=authorizer.class.name,super.users",
 	"num.partitions=2",
 }
 

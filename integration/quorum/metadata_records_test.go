@@ -14,6 +14,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/requests"
 	metarecord "github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/metadata/snapshot"
@@ -129,6 +130,7 @@ func copyFile(t *testing.T, from, to string) {
 // and the same tree in its metadata shell.
 func TestRecords(t *testing.T) {
 	t.Parallel()
+	nodelog.Expect(t, "client metrics subscriptions")
 	k := harness.Klamm
 	if *recording {
 		k = harness.Kafka

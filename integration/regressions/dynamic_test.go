@@ -15,6 +15,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
@@ -146,6 +147,7 @@ func TestSegmentsFollowTheBroker(t *testing.T) {
 // per-address overrides.
 func TestConnectionLimitsChange(t *testing.T) {
 	t.Parallel()
+	nodelog.Expect(t, "refused a connection")
 	// On a combined node, a limit of 1 could lock the broker out of its own controller.
 	// Fast failure detection connects to the broker, and could displace c. Without it, the
 	// restart below waits for the session to expire.

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/txntest"
 	"github.com/klamm/klamm/protocol/batch"
 )
@@ -22,6 +23,7 @@ const (
 // On three nodes, two leaders must ask the coordinator over the network.
 func TestLeaderAbortsRecordsThatNoTransactionIncludes(t *testing.T) {
 	t.Parallel()
+	nodelog.Expect(t, "ended a hanging transaction")
 	skipOnKafka(t)
 	w := harness.NewWorld(t, harness.StartCluster(t, 3, noVerification, smallStateTopic))
 	w.CreateOn("late", []int32{1}, []int32{2}, []int32{3})

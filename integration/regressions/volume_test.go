@@ -13,6 +13,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
@@ -33,6 +34,7 @@ func smallVolume(t *testing.T) *harness.Node {
 			t.Error(err)
 		}
 	})
+	nodelog.Fault(t) // The tests fill the volume.
 	n.Format()
 	n.Restart()
 	return n

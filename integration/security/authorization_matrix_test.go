@@ -13,6 +13,7 @@ import (
 
 	"github.com/klamm/klamm/auth"
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
@@ -74,6 +75,7 @@ func (c cell) acls() (acls []string) {
 
 func TestMatrix(t *testing.T) {
 	t.Parallel()
+	nodelog.Expect(t, "The share partition is not initialized")
 	var cells []cell
 	var users []string
 	for i, c := range cases() {

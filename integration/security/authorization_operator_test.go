@@ -13,6 +13,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
@@ -55,6 +56,7 @@ type auditEvent struct {
 
 func TestChangesAreAttributed(t *testing.T) {
 	t.Parallel()
+	nodelog.Expect(t, "SASL authentication failed")
 	path := filepath.Join(t.TempDir(), "audit.log")
 	w := startACLNode(t, nil, "klamm.audit.log="+path, "delegation.token.secret.key=secret")
 	w.grant("allow alice all topic orders", "allow alice alterconfigs cluster kafka-cluster")

@@ -17,6 +17,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/internal/security/certs/certstest"
 	"github.com/klamm/klamm/protocol/client"
 )
@@ -82,6 +83,7 @@ func TestBadClientsCostOnlyTheirConnection(t *testing.T) {
 
 func TestCommandsUseCommandConfig(t *testing.T) {
 	t.Parallel()
+	nodelog.Expect(t, "SASL authentication failed", "TLS handshake failed")
 	s := harness.NewSecurity(t, "SASL_SSL", "SCRAM-SHA-512")
 	n := s.Start()
 	w := n.World(s.Options("admin")...)
@@ -114,6 +116,7 @@ func TestCommandsUseCommandConfig(t *testing.T) {
 
 func TestHostNamesAreVerified(t *testing.T) {
 	t.Parallel()
+	nodelog.Expect(t, "TLS handshake failed")
 	s := harness.NewSecurity(t, "SSL", "")
 	certstest.WriteFile(t, s.KeyStore, s.CA.Issue(t, harness.NodeUser, certstest.Hosts("localhost")).KeyStore(t, certstest.PEM))
 	n := harness.New(t, s.Settings()...)
@@ -153,6 +156,7 @@ func TestBadSecuritySettingsStopTheStart(t *testing.T) {
 
 func TestMetricsRequireAClientCertificateAndProbesDoNot(t *testing.T) {
 	t.Parallel()
+	nodelog.Expect(t, "a connection to the metrics listener failed")
 	s := harness.NewSecurity(t, "SSL", "")
 	address := "localhost:" + harness.FreePort(t)
 	n := s.Start("klamm.metrics.listener="+address, "klamm.metrics.security.protocol=SSL",

@@ -12,6 +12,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/internal/security/certs/certstest"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
@@ -61,6 +62,7 @@ func TestConfigChangeReplacesCertificate(t *testing.T) {
 
 func TestListenersAreAddedAndRemovedAtRunTime(t *testing.T) {
 	t.Parallel()
+	nodelog.Expect(t, "SASL authentication failed", "listeners has no effect")
 	s := harness.NewSecurity(t, "SASL_PLAINTEXT", "PLAIN")
 	n := harness.New(t)
 	n.Configure("advertised.listeners=PLAINTEXT://" + n.Address)

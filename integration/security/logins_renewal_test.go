@@ -16,6 +16,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 )
 
 const shortSessions = "listener.name.sasl_ssl.connections.max.reauth.ms=1500"
@@ -69,6 +70,7 @@ func TestJavaReauthenticates(t *testing.T) {
 
 func TestOAuthKeyRotation(t *testing.T) {
 	t.Parallel()
+	nodelog.Expect(t, "cannot load the OAuth signing keys")
 	s := startSite(t, siteOptions{kind: harness.Klamm})
 	old := franzoauth.Auth{Token: s.provider.Token("alice", nil)}.AsMechanism()
 	check.NoError(t, s.ping(old))

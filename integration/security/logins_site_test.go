@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/rawconn"
 	"github.com/klamm/klamm/internal/security/certs/certstest"
 	"github.com/klamm/klamm/internal/security/sasl/oauth/oauthtest"
@@ -70,6 +71,8 @@ func (s *site) file(name string) string { return filepath.Join(s.dir, name) }
 
 func startSite(t *testing.T, o siteOptions) *site {
 	t.Helper()
+	// One listener accepts unsigned tokens on purpose, and the nodes get the variables of Kafka's launcher.
+	nodelog.Expect(t, "accepts unsigned tokens", "KAFKA_JVM")
 	s := &site{t: t, dir: t.TempDir(), kdc: startKDC(t), ca: certstest.NewCA(t, "ca")}
 	s.provider = oauthtest.New(t, cmp.Or(o.tokenLifetime, time.Hour))
 	s.provider.Start()

@@ -12,6 +12,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
@@ -22,6 +23,7 @@ import (
 // travel on the Raft stream, whose handler responds even to a preface that it refuses.
 func TestOnlyNodesActAsPeers(t *testing.T) {
 	t.Parallel()
+	nodelog.Expect(t, "refused a Raft connection", "TLS handshake failed", "SASL authentication failed", "denied a request")
 	s := harness.NewSecurity(t, "SASL_SSL", "SCRAM-SHA-256")
 	n := s.Start(harness.Authorizer...)
 	w := n.World(s.Options("admin")...)

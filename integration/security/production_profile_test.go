@@ -17,10 +17,12 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 )
 
 // The other tests would also pass if the profile lost a feature, so this one asks the cluster for each.
 func TestProfileHasItsFeatures(t *testing.T) {
+	nodelog.Expect(t, "denied a request", "another node denied this broker's request")
 	w := startProduction(t, 1)
 	adm := kadm.NewClient(w.Client)
 

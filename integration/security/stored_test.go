@@ -11,6 +11,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/internal/security/certs/certstest"
 )
 
@@ -49,6 +50,7 @@ func TestStartsWithoutReplacedStores(t *testing.T) {
 // The broker must reach the controller to learn that its dynamic login has been corrected.
 func TestStartsWithAMistakenDynamicLogin(t *testing.T) {
 	t.Parallel()
+	nodelog.Expect(t, "the prefix is not the lower-case name")
 	s, one := harness.NewSecurity(t, "SASL_PLAINTEXT", "PLAIN"), []harness.Kind{harness.Klamm}
 	c := harness.StartSplit(t, one, one, s.Settings()...)
 	w, broker := harness.NewWorld(t, c, s.Options("admin")...), c.Nodes[0]

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 )
 
 const quickCleaner = "log.cleaner.backoff.ms=20"
@@ -47,6 +48,7 @@ func (c cluster) verify() {
 }
 
 func TestCompactionTombstonesWaitForAReplicaThatIsDown(t *testing.T) {
+	nodelog.Expect(t, "the cleaner is off")
 	c := startCluster(t)
 	c.Node(3).Stop()
 	c.Put("t", "a")

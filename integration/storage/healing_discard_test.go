@@ -12,6 +12,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -93,6 +94,7 @@ func TestHealingReportsAGivenUpBrokerThatReturnsWithTheRecords(t *testing.T) {
 
 func TestHealingOneCommandLetsAllGroupsLoadAfterRemovedSegments(t *testing.T) {
 	t.Parallel()
+	nodelog.Expect(t, "the cleaner is off")
 	auditLog := filepath.Join(t.TempDir(), "audit.log")
 	n := harness.Configured(t, harness.Klamm, "offsets.topic.num.partitions=2", "log.cleaner.enable=false", "klamm.audit.log="+auditLog)
 	n.Format()

@@ -17,6 +17,7 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol/batch"
 )
@@ -299,6 +300,7 @@ func TestEndOfTieringKeepsTheLeadersLocalRecords(t *testing.T) {
 	n.Restart()
 	clustertest.Configure(w, kmsg.ConfigResourceTypeTopic, topic, "remote.storage.enable=true")
 	w.Await("local retention on broker 3", func() bool { return beginsAt(w, startRecords-10, 3) })
+	nodelog.Fault(t) // Broker 3 loses the records that it has only in the bucket.
 	clustertest.Configure(w, kmsg.ConfigResourceTypeTopic, topic, "remote.storage.enable=false", "remote.log.delete.on.disable=true")
 	w.Await("broker 3 to fetch the records again", func() bool { return beginsAt(w, 10, 3) })
 	expectAllRecordsUnder3(w)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/metadata/snapshot"
@@ -18,6 +19,7 @@ import (
 // Only Kafka tiers a topic without klamm.remote.version, so the bootstrap checkpoint brings Kafka's records.
 func TestTieredTopicIsNotServed(t *testing.T) {
 	t.Parallel()
+	nodelog.Expect(t, "topic tiered uses tiered storage")
 	n := harness.New(t)
 	dir, enabled := n.Data("__cluster_metadata-0"), "true"
 	header, records, _, err := snapshot.ReadBootstrap(vfs.OS(), dir)

@@ -14,11 +14,13 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/miniotest"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/remotetest"
 )
 
 func TestHealthNamesAWrongSetting(t *testing.T) {
 	t.Parallel()
+	nodelog.Expect(t, "remote storage is unavailable")
 	server, nodes := miniotest.Start(t), make(map[string]*harness.Node)
 	const secret = "mistyped-secret"
 	for key, value := range map[string]string{

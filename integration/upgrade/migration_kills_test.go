@@ -18,6 +18,7 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/protocol/client"
 )
 
@@ -50,6 +51,7 @@ func revertWithKills(t *testing.T, nodes ...*harness.Node) {
 
 func TestSecuredCombinedNodesMoveDespiteKills(t *testing.T) {
 	t.Parallel()
+	nodelog.Expect(t, "denied a request")
 	s := harness.NewSecurity(t, "SASL_SSL", "SCRAM-SHA-256")
 	w := newMigrated(t, s.StartCluster(3, slices.Concat(migrationSettings, harness.Authorizer)...), s.Options("admin")...)
 	w.write("before")

@@ -76,7 +76,7 @@ func (l *Log) Watch(t testing.TB) {
 	}
 	t.Cleanup(func() {
 		if report := l.unwatch(t.Name()); report != "" {
-			t.Logf("a node has logged warnings or errors before any fault. Fix their cause, or else declare them "+
+			t.Errorf("a node has logged warnings or errors before any fault. Fix their cause, or else declare them "+
 				"with nodelog.Expect or nodelog.Fault:\n%s", report)
 		}
 	})

@@ -17,6 +17,7 @@ import (
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/miniotest"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/tiertest"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/internal/remote/objectstore/backend"
@@ -122,8 +123,14 @@ func (b *Bucket) read(key string) ([]byte, error) {
 	return io.ReadAll(body)
 }
 
-// Write creates or replaces an object.
+// Write creates or replaces an object. Like Remove, it counts as a fault.
 func (b *Bucket) Write(key string, data []byte) {
+	b.t.Helper()
+	nodelog.Fault(b.t)
+	b.put(key, data)
+}
+
+func (b *Bucket) put(key string, data []byte) {
 	b.t.Helper()
 	check.NoError(b.t, b.store.Put(b.t.Context(), key, objectstore.Bytes(data)))
 }
@@ -143,6 +150,7 @@ func (b *Bucket) FlipBit(key string, position int) {
 func (b *Bucket) Remove(key string) []byte {
 	b.t.Helper()
 	data := b.Read(key)
+	nodelog.Fault(b.t)
 	check.NoError(b.t, b.store.Delete(b.t.Context(), key))
 	return data
 }
@@ -150,6 +158,7 @@ func (b *Bucket) Remove(key string) []byte {
 // RemoveAll deletes the objects whose keys begin with a prefix.
 func (b *Bucket) RemoveAll(prefix string) {
 	b.t.Helper()
+	nodelog.Fault(b.t)
 	for _, o := range b.List(prefix) {
 		check.NoError(b.t, b.store.Delete(b.t.Context(), o.Key))
 	}
@@ -160,7 +169,7 @@ func (b *Bucket) Upload(dir string) {
 	b.t.Helper()
 	check.NoError(b.t, fs.WalkDir(os.DirFS(dir), ".", func(key string, entry fs.DirEntry, err error) error {
 		if err == nil && !entry.IsDir() {
-			b.Write(key, check.ReadFile(b.t, filepath.Join(dir, key)))
+			b.put(key, check.ReadFile(b.t, filepath.Join(dir, key)))
 		}
 		return err
 	}))
