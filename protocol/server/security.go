@@ -5,14 +5,10 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"time"
-
-	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/internal/base/login"
 	"github.com/klamm/klamm/internal/base/tlsconn"
@@ -155,14 +151,11 @@ func (c *Conn) loginFailed(ctx context.Context, mechanism, user string, cause er
 		security.Stats.Failed.Add(1)
 	}
 	mechanism, user = clip(mechanism, maxLoggedName), clip(user, maxLoggedName)
-	message, level := "SASL authentication failed", zerolog.WarnLevel
+	message := "SASL authentication failed"
 	if mechanism == tlsMechanism && c.tls == nil {
 		message = "TLS handshake failed"
-		if isHangUp(cause) {
-			level = zerolog.InfoLevel // A client that shuts down also closes the connections that it is still opening.
-		}
 	}
-	line := c.log.WithLevel(level).Str("mechanism", mechanism)
+	line := c.log.Warn().Str("mechanism", mechanism)
 	if user != "" {
 		line.Str("user", user)
 	}
@@ -172,12 +165,6 @@ func (c *Conn) loginFailed(ctx context.Context, mechanism, user string, cause er
 	}
 	wait.Sleep(ctx, security.FailureDelay) // the connection ends in any case
 	return errLoginFailed
-}
-
-// isHangUp reports whether an error only says that the client has closed the connection.
-func isHangUp(err error) bool {
-	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
-		errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 }
 
 // Limits in bytes on the text that an unauthenticated client can put into a log line.
