@@ -202,12 +202,13 @@ func (c *Controller) Run(ctx context.Context) error {
 		// An election is an ordinary event, and the log reports any fault that has caused it.
 		level := zerolog.InfoLevel
 		now, _ := c.log.Leadership()
-		logFailed := now.Leading && now.Epoch == leadership.Epoch
-		if logFailed {
+		stillLeads := now.Leading && now.Epoch == leadership.Epoch
+		// The log refuses batches as soon as it begins to hand over, while this node still leads.
+		if stillLeads && !errors.Is(err, protocol.ErrNotController) {
 			level = zerolog.WarnLevel
 		}
 		c.logger.WithLevel(level).Err(err).Int32("controller_epoch", int32(leadership.Epoch)).Msg("no longer the active controller")
-		if logFailed {
+		if stillLeads {
 			// Back off, to avoid a busy loop on a log that fails every batch.
 			wait.Sleep(ctx, 100*time.Millisecond)
 		}
