@@ -99,7 +99,8 @@ compat: build ## the Go API and a rolling upgrade, against each release
 	$(INTEGRATION) -parallel 4 ./integration/upgrade -run '^TestRelease'
 
 # integration/soak/parts.go has the table of parts. The variables that are empty keep the defaults of that program.
-SOAK := GO='$(GO)' $(GO) run ./integration/soak
+# Unlike go run, exec lets a signal to make reach the program.
+SOAK := $(GO) build -o bin/soak-runner ./integration/soak && GO='$(GO)' exec bin/soak-runner
 option = $(if $(2),-$(1) '$(2)')
 
 soak: build ## the long tests, failed and oldest parts first; BUDGET limits the minutes, and PARTS selects parts

@@ -66,6 +66,9 @@ func runCommand(repo repository, ordered []standing, args []string) error {
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
+	if r.sizes.seed > maxSeed {
+		return fmt.Errorf("the seed is %d, but must be at most %d", r.sizes.seed, maxSeed)
+	}
 	r.budget = time.Duration(*minutes) * time.Minute
 	selected, err := selectParts(ordered, flags.Args())
 	if err != nil {

@@ -20,6 +20,10 @@ const (
 	chartValues   = "Restart|NodePorts|Rollback|Values|Secrets|Placement|Trust"
 )
 
+// withRareEvents is a percentage of the seeds. TestMirror and TestBalancer require their rare events only from
+// 5,000 seeds on, of which they run a fiftieth.
+const withRareEvents = 250
+
 var (
 	stores       = []string{"minio", "weed", "rclone"}
 	controlPlane = []string{"etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler", "kube-proxy", "kubectl", "helm", "minio"}
@@ -42,43 +46,43 @@ var parts = []part{
 		name:    "sim-1",
 		purpose: "Simulated clusters under random faults",
 		covers:  "controller, metadata, broker/role, broker with its replicas, coordinators and transactions, storage",
-		steps:   simulation("^TestSim$", 1),
+		steps:   simulation("^TestSim$", 100),
 	},
 	{
 		name:    "sim-pairs",
 		purpose: "Every pair of simulated faults, and exact replays",
 		covers:  "elections and recovery in controller/decide and broker/replica",
-		steps:   simulation("^Test(Replay|Pairs)$", 1, "-replays=100", "-pair-rounds=6"),
+		steps:   simulation("^Test(Replay|Pairs)$", 100, "-replays=100", "-pair-rounds=6"),
 	},
 	{
 		name:    "sim-tiered",
 		purpose: "Tiered seeds, unclean histories, lost, changed or archived objects, and swapped stores",
 		covers:  "internal/remote, broker/internal/tier, tiering in storage and broker/replica",
-		steps:   simulation("^TestTiered", 2),
+		steps:   simulation("^TestTiered", 50),
 	},
 	{
 		name:    "sim-backup",
 		purpose: "Seeds that take, check and restore recovery points",
 		covers:  "internal/remote/point, broker/internal/backup, broker/internal/restore, the cleaner",
-		steps:   simulation("^TestBackup", 1),
+		steps:   simulation("^TestBackup", 100),
 	},
 	{
 		name:    "sim-mirror",
 		purpose: "Seeds in which one cluster mirrors another, and is promoted or fails over",
 		covers:  "broker/internal/mirror, internal/cluster/mirrorstate, mirrors in controller/decide and broker/replica",
-		steps:   simulation("^TestMirror", 1),
+		steps:   simulation("^TestMirror", withRareEvents),
 	},
 	{
 		name:    "sim-balancer",
 		purpose: "Seeds, every pair of faults and scripted failures, with the balancer in the mode full",
 		covers:  "broker/internal/balancer, internal/cluster/balancerstate, internal/cluster/balance, reassignments",
-		steps:   simulation("^TestBalancer", 1, "-pair-rounds=2"),
+		steps:   simulation("^TestBalancer", withRareEvents, "-pair-rounds=2"),
 	},
 	{
 		name:    "sim-outages",
 		purpose: "Seeds in which all nodes lose power, and each log goes back to another moment",
 		covers:  "unclean elections and flush mode in controller/decide, broker/replica and the coordinators",
-		steps:   simulation("^TestOutages", 1),
+		steps:   simulation("^TestOutages", 100),
 	},
 	{
 		name:    "mutations",

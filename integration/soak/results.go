@@ -1,18 +1,20 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"os"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // resultsPath is relative to the root of the repository.
 const resultsPath = "integration/soak/results.tsv"
 
-const resultsHeader = "part\tresult\tcommit\tseed\tminutes\trun\tskipped\tnote"
+const resultsHeader = "part\tresult\tcommit\tseed\tsizes\tminutes\trun\tskipped\tnote"
 
 // result is the verdict on one run of a part.
 type result string
@@ -37,8 +39,8 @@ type row struct {
 	part   string
 	result result
 	commit string
-	// seed is the first seed of the part's random choices. A run with a fix repeats it.
-	seed         uint64
+	// sizes are those of the run. After a failure, the next run repeats them.
+	sizes        sizes
 	minutes      int
 	run, skipped int // tests
 	// note names the tests that have failed, or what the machine lacked.
@@ -55,7 +57,24 @@ func (r row) String() string {
 		}
 		return text
 	}
-	return fmt.Sprintf("%s\t%s\t%s\t%d\t%d\t%d\t%d\t%s", r.part, r.result, field(r.commit), r.seed, r.minutes, r.run, r.skipped, field(r.note))
+	return fmt.Sprintf("%s\t%s\t%s\t%d\t%s\t%d\t%d\t%d\t%s",
+		r.part, r.result, field(r.commit), r.sizes.seed, formatSizes(r.sizes), r.minutes, r.run, r.skipped, field(r.note))
+}
+
+// formatSizes returns SEEDS, FAULTS and STRESS, with commas between them.
+func formatSizes(s sizes) string { return fmt.Sprintf("%d,%v,%v", s.seeds, s.faults, s.stress) }
+
+func parseSizes(seed, text string) (s sizes, _ error) {
+	fields := strings.Split(text, ",")
+	if len(fields) != 3 {
+		return sizes{}, fmt.Errorf("%q is not SEEDS,FAULTS,STRESS", text)
+	}
+	var errs [4]error
+	s.seed, errs[0] = strconv.ParseUint(seed, 10, 64)
+	s.seeds, errs[1] = strconv.Atoi(fields[0])
+	s.faults, errs[2] = time.ParseDuration(fields[1])
+	s.stress, errs[3] = time.ParseDuration(fields[2])
+	return s, errors.Join(errs[:]...)
 }
 
 func parseRow(line string) (row, error) {
@@ -69,21 +88,22 @@ func parseRow(line string) (row, error) {
 		}
 		return field
 	}
-	r := row{part: fields[0], result: result(fields[1]), commit: text(fields[2]), note: text(fields[7])}
+	r := row{part: fields[0], result: result(fields[1]), commit: text(fields[2]), note: text(fields[8])}
 	if !slices.Contains([]result{failed, flaky, incomplete, passed, noResult}, r.result) {
 		return row{}, fmt.Errorf("%q is not a result", r.result)
 	}
 	if strings.Trim(r.commit, "0123456789abcdef") != "" || (r.commit == "") != (r.result == noResult) {
 		return row{}, fmt.Errorf("%q is not the commit of the result %s", fields[2], r.result)
 	}
-	var numbers [4]uint64
-	for i, field := range fields[3:7] {
-		var err error
-		if numbers[i], err = strconv.ParseUint(field, 10, 63); err != nil {
-			return row{}, err
+	var err error
+	if r.sizes, err = parseSizes(fields[3], fields[4]); err != nil {
+		return row{}, err
+	}
+	for i, count := range []*int{&r.minutes, &r.run, &r.skipped} {
+		if *count, err = strconv.Atoi(fields[5+i]); err != nil || *count < 0 {
+			return row{}, fmt.Errorf("%q is not a count", fields[5+i])
 		}
 	}
-	r.seed, r.minutes, r.run, r.skipped = numbers[0], int(numbers[1]), int(numbers[2]), int(numbers[3])
 	return r, nil
 }
 

@@ -61,7 +61,7 @@ type partRunner struct {
 	out  io.Writer
 }
 
-// run runs all steps of a part, also after a failure.
+// run runs all steps of a part, also after a failure. If ctx ends, it returns the outcome of the finished steps.
 func (r partRunner) run(ctx context.Context, p part, size sizes) outcome {
 	env, err := r.environment(ctx, p.programs)
 	if err != nil {
@@ -80,9 +80,12 @@ func (r partRunner) run(ctx context.Context, p part, size sizes) outcome {
 	}
 	var o outcome
 	for _, s := range p.steps(size) {
-		if ctx.Err() == nil {
-			o.runStep(s, execute)
+		next := o
+		next.runStep(s, execute)
+		if ctx.Err() != nil {
+			break // The tests of an interrupted step have not failed by themselves.
 		}
+		o = next
 	}
 	return o
 }

@@ -84,7 +84,7 @@ func (r round) run(ctx context.Context, selected []standing) error {
 			continue
 		}
 		current := r.measure(ctx, s, commit)
-		if ctx.Err() != nil {
+		if ctx.Err() != nil && current.result != failed {
 			return fmt.Errorf("the part %s was interrupted, and keeps its last result", s.part.name)
 		}
 		fmt.Fprintf(r.out, "== soak part %s %s\n", s.part.name, current.describe())
@@ -94,6 +94,9 @@ func (r round) run(ctx context.Context, selected []standing) error {
 		unrecordable = cmp.Or(unrecordable, r.checkRecordable(commit))
 		if err := r.record(s.last, current, unrecordable); err != nil {
 			return err
+		}
+		if ctx.Err() != nil {
+			return fmt.Errorf("the part %s was interrupted after a step had failed", s.part.name)
 		}
 	}
 	if len(leftOut) == len(selected) {
@@ -112,8 +115,14 @@ func (r round) run(ctx context.Context, selected []standing) error {
 func (r round) measure(ctx context.Context, s standing, commit string) row {
 	size := r.sizes
 	if s.last.result.needsFix() {
-		// Other seeds could pass although the fault is still there.
-		size.seed = cmp.Or(size.seed, s.last.seed)
+		// Other seeds or a shorter run could pass although the fault is still there.
+		last := s.last.sizes
+		size = sizes{
+			seed:   cmp.Or(size.seed, last.seed),
+			seeds:  max(size.seeds, last.seeds),
+			faults: max(size.faults, last.faults),
+			stress: max(size.stress, last.stress),
+		}
 	}
 	size.seed = cmp.Or(size.seed, seedOf(commit))
 	fmt.Fprintf(r.out, "\n== soak part %s, seed %d: %s\n", s.part.name, size.seed, s.part.purpose)
@@ -124,7 +133,7 @@ func (r round) measure(ctx context.Context, s standing, commit string) row {
 		part:    s.part.name,
 		result:  result,
 		commit:  commit,
-		seed:    size.seed,
+		sizes:   size,
 		minutes: int(math.Ceil(r.now().Sub(started).Minutes())),
 		run:     o.run,
 		skipped: o.skipped,
@@ -132,9 +141,11 @@ func (r round) measure(ctx context.Context, s standing, commit string) row {
 	}
 }
 
-// seedOf derives a first seed from a commit, so that successive rounds try different seeds. It stays well
-// below a billion, because the simulation selects another kind of cluster for each billion.
-func seedOf(commit string) uint64 { return 1 + uint64(crc32.ChecksumIEEE([]byte(commit)))%900_000_000 }
+// maxSeed is well below a billion, because the simulation selects another kind of cluster for each billion.
+const maxSeed = 900_000_000
+
+// seedOf derives a first seed from a commit, so that successive rounds try different seeds.
+func seedOf(commit string) uint64 { return 1 + uint64(crc32.ChecksumIEEE([]byte(commit)))%maxSeed }
 
 // foreignVariables make the tests run against other nodes or files than those that their part stands for.
 var foreignVariables = []string{"KLAMM_NODE", "KLAMM_PROFILE", "KLAMM_STORE", "KLAMM_DIST"}
@@ -161,8 +172,8 @@ func (r round) record(last, current row, unrecordable error) error {
 		fmt.Fprintf(r.out, "== this result is not recorded, because %v\n", unrecordable)
 	case current.result == incomplete && last.result.needsFix():
 		fmt.Fprintf(r.out, "== the row stays %s, because an incomplete run does not show that the fault is fixed\n", last.result)
-	case current.result == passed && last.result.needsFix() && current.seed != last.seed:
-		fmt.Fprintf(r.out, "== the row stays %s until the part passes with the seed %d; run it without SEED\n", last.result, last.seed)
+	case last.result.needsFix() && current.sizes.seed != last.sizes.seed:
+		fmt.Fprintf(r.out, "== the row stays %s until the part passes with the seed %d; run it without SEED\n", last.result, last.sizes.seed)
 	default:
 		return replaceRow(r.repo.resultsFile(), current)
 	}

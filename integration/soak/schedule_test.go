@@ -22,7 +22,7 @@ type fixture struct {
 	outcomes map[string]outcome // a part passes by default
 	during   func()             // is called while a part runs
 	ran      []string
-	seeds    []uint64
+	used     []sizes
 }
 
 func newFixture(t *testing.T) *fixture {
@@ -32,7 +32,7 @@ func newFixture(t *testing.T) *fixture {
 	f := &fixture{t: t, during: func() {}}
 	f.round = round{repo: repository{dir: t.TempDir()}, sizes: defaultSizes, out: &f.out, now: func() time.Time { return f.clock }}
 	f.runPart = func(_ context.Context, p part, size sizes) outcome {
-		f.ran, f.seeds = append(f.ran, p.name), append(f.seeds, size.seed)
+		f.ran, f.used = append(f.ran, p.name), append(f.used, size)
 		f.clock = f.clock.Add(time.Duration(max(f.minutes[p.name], 1)) * time.Minute)
 		f.during()
 		return f.outcomes[p.name]
@@ -78,7 +78,7 @@ func (f *fixture) ordered() []standing {
 
 // soak runs a round, and returns the parts that have run.
 func (f *fixture) soak(names ...string) (ran string, _ error) {
-	f.ran, f.seeds = nil, nil
+	f.ran, f.used = nil, nil
 	selected, err := selectParts(f.ordered(), names)
 	if err == nil {
 		err = f.run(f.t.Context(), selected)
@@ -163,16 +163,16 @@ func TestRoundRecordsEachResultAndFailsUnlessAllPass(t *testing.T) {
 	_, err := f.soak("a", "b", "c", "d")
 	check.Contains(t, fmt.Sprint(err), "a (failed), b (flaky), c (incomplete)")
 	check.Equal(t, "the file", string(check.ReadFile(t, f.repo.resultsFile())), resultsHeader+fmt.Sprintf(`
-a	failed	%[1]s	%[2]d	1	0	0	TestA
-b	flaky	%[1]s	%[2]d	1	0	0	TestB
-c	incomplete	%[1]s	%[2]d	1	0	2	no root
-d	passed	%[1]s	%[2]d	1	7	1	-
+a	failed	%[1]s	%[2]d	2000,30s,10m0s	1	0	0	TestA
+b	flaky	%[1]s	%[2]d	2000,30s,10m0s	1	0	0	TestB
+c	incomplete	%[1]s	%[2]d	2000,30s,10m0s	1	0	2	no root
+d	passed	%[1]s	%[2]d	2000,30s,10m0s	1	7	1	-
 `, commit, seedOf(commit)))
 }
 
-func TestFailureStaysUntilItsSeedPasses(t *testing.T) {
+func TestFailureStaysUntilItsSeedAndSizePass(t *testing.T) {
 	f := newFixture(t)
-	f.setRows(row{part: "a", result: failed, commit: f.commit(), seed: 42})
+	f.setRows(row{part: "a", result: failed, commit: f.commit(), sizes: sizes{seed: 42, seeds: 10_000}})
 	fix := f.commit()
 
 	f.outcomes = map[string]outcome{"a": {missing: []string{"no root"}}}
@@ -180,19 +180,24 @@ func TestFailureStaysUntilItsSeedPasses(t *testing.T) {
 	check.Contains(t, fmt.Sprint(err), "a (incomplete)")
 	check.Equal(t, "the result after an incomplete run", f.rows()["a"].result, failed)
 
-	f.outcomes = nil
 	f.sizes.seed = 7
+	f.outcomes = map[string]outcome{"a": {failed: []string{"TestOther"}}}
+	_, err = f.soak("a")
+	check.Contains(t, fmt.Sprint(err), "a (failed)")
+	f.outcomes = nil
 	f.mustSoak("a")
 	check.Equal(t, "the result after a run with another seed", f.rows()["a"].result, failed)
 
 	f.sizes.seed = 0
 	f.mustSoak("a", "b")
-	check.Equal(t, "the seeds", fmt.Sprint(f.seeds), fmt.Sprint([]uint64{42, seedOf(fix)}))
+	check.Equal(t, "the sizes of the failed part", f.used[0], sizes{seed: 42, seeds: 10_000, faults: defaultSizes.faults, stress: defaultSizes.stress})
+	check.Equal(t, "the seed of another part", f.used[1].seed, seedOf(fix))
 	check.Equal(t, "the result after a complete run", f.rows()["a"].result, passed)
 
 	next := f.commit()
 	f.mustSoak("a")
-	check.Equal(t, "the seed of the next commit", f.seeds[0], seedOf(next))
+	check.Equal(t, "the seed of the next commit", f.used[0].seed, seedOf(next))
+	check.Equal(t, "the seeds of the next commit", f.used[0].seeds, defaultSizes.seeds)
 }
 
 func TestResultIsRecordedOnlyForTheCommitAsItIs(t *testing.T) {
@@ -225,7 +230,7 @@ func TestResultIsRecordedOnlyForTheCommitAsItIs(t *testing.T) {
 	}
 }
 
-func TestInterruptedPartKeepsItsRow(t *testing.T) {
+func TestInterruptedPartKeepsItsRowUnlessItHasFailed(t *testing.T) {
 	f := newFixture(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -233,6 +238,11 @@ func TestInterruptedPartKeepsItsRow(t *testing.T) {
 	check.Contains(t, fmt.Sprint(f.run(ctx, f.ordered())), "a was interrupted")
 	check.Equal(t, "parts that ran", len(f.ran), 1)
 	check.Equal(t, "rows", len(f.rows()), 0)
+
+	f.outcomes = map[string]outcome{"a": {failed: []string{"TestOfAnEarlierStep"}}}
+	check.Contains(t, fmt.Sprint(f.run(ctx, f.ordered())), "interrupted after a step had failed")
+	check.Equal(t, "the result", f.rows()["a"].result, failed)
+	check.Equal(t, "rows", len(f.rows()), 1)
 }
 
 func TestWrongNamesAreRefusedBeforeAnyPartRuns(t *testing.T) {

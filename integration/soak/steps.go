@@ -63,11 +63,11 @@ func (s step) extended(size, defaultSize float64) step {
 	return s
 }
 
-// simulation runs the tests of integration/sim that match a pattern, with the number of seeds divided by divisor.
-func simulation(pattern string, divisor int, args ...string) func(sizes) []step {
+// simulation runs the tests of integration/sim that match a pattern, with a percentage of the seeds.
+func simulation(pattern string, percent int, args ...string) func(sizes) []step {
 	return func(size sizes) []step {
 		s := step{packages: []string{"./integration/sim"}, run: pattern, args: args}
-		s = s.withArgs(fmt.Sprint("-first=", size.seed), fmt.Sprint("-seeds=", size.seeds/divisor))
+		s = s.withArgs(fmt.Sprint("-first=", size.seed), fmt.Sprint("-seeds=", size.seeds*percent/100))
 		return []step{s.extended(float64(size.seeds), float64(defaultSizes.seeds))}
 	}
 }

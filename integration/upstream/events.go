@@ -21,7 +21,7 @@ func printEvents(w io.Writer, dir string, explanations []explanation, runPassed 
 		switch r.verdict() {
 		case failed:
 			e.Action = "fail"
-		case skipped, notApplicable:
+		case skipped, notApplicable, idle:
 			e.Action = "skip"
 		}
 		if err := out.Encode(e); err != nil {
