@@ -43,7 +43,8 @@ jobs:
           fetch-depth: 0 # The tests build the releases from the history.
       - uses: actions/setup-go@v5
         with:
-          go-version-file: go.mod
+          go-version: 1.26.x
+          check-latest: true
       - uses: mamba-org/setup-micromamba@v2
       # Network namespaces and mounts need root.
       - run: sudo --preserve-env env "PATH=$PATH" .ci/run ${{ matrix.stage }}
@@ -63,7 +64,8 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-go@v5
         with:
-          go-version-file: go.mod
+          go-version: 1.26.x
+          check-latest: true
       - uses: mamba-org/setup-micromamba@v2
       - run: .ci/run --install
       - run: sudo --preserve-env env "PATH=$PATH" make soak PARTS=${{ matrix.part }}
@@ -82,5 +84,6 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5
         with:
-          go-version-file: go.mod
+          go-version: 1.26.x
+          check-latest: true
       - run: make vuln
