@@ -13,11 +13,16 @@ import (
 	"github.com/klamm/klamm/integration/internal/nodelog"
 )
 
+// hangUps are the warnings about a client that closes its connection during the TLS handshake. Any client may
+// do that when it shuts down. A node must warn of it, because some clients reject a certificate in the same way.
+var hangUps = []string{"TLS handshake: EOF", "TLS handshake: unexpected EOF", "TLS handshake: read tcp", "TLS handshake: write tcp"}
+
 // watchLog makes the warnings of the node's next process fail the test, if it runs the binary under test.
 func (n *Node) watchLog() {
 	if n.watched == nil {
 		n.watched = nodelog.New(n.logPath())
 		n.watched.Watch(n.t)
+		n.watched.Expect(hangUps...)
 	}
 	if n.filesAtStop != 0 && n.filesAtStop != n.digestFiles() {
 		nodelog.Fault(n.t) // The test has changed the files of the stopped node.

@@ -105,6 +105,13 @@ func (l *Log) unwatch(test string) string {
 	return report.String()
 }
 
+// Expect is like the function Expect, but applies only to this node, in every test that uses it.
+func (l *Log) Expect(texts ...string) {
+	mu.Lock()
+	defer mu.Unlock()
+	l.expected = append(l.expected, texts...)
+}
+
 // BeginProcess must be called before each start of the node. The lines of the new process count only if
 // checked is set, because Kafka and earlier releases cannot be fixed here.
 func (l *Log) BeginProcess(checked bool) {
