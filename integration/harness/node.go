@@ -77,6 +77,9 @@ const (
 	kafka21 Kind = "kafka-2.1"
 )
 
+// kafkaMainClass is the Java class that runs a Kafka node.
+const kafkaMainClass = "kafka.Kafka"
+
 // Start formats and starts a combined node. The settings are additional lines of server.properties.
 // The process ends with the test.
 func Start(t *testing.T, settings ...string) *Node {
@@ -210,7 +213,7 @@ func (n *Node) Become(kind Kind) {
 	case Kafka, Kafka39, kafka21:
 		java := []string{"env", "KAFKA_HEAP=" + cmp.Or(os.Getenv("KAFKA_HEAP"), "512M"), KafkaTools(t), "java" + strings.TrimPrefix(string(kind), string(Kafka))}
 		n.storage = append(slices.Clip(java), "kafka.tools.StorageTool")
-		n.command = append(slices.Clip(java), "kafka.Kafka", n.Config())
+		n.command = append(slices.Clip(java), kafkaMainClass, n.Config())
 	default:
 		t.Fatalf("KLAMM_NODE=%s is not klamm, kafka or kafka-3.9", kind)
 	}

@@ -24,6 +24,10 @@ func (n *Node) watchLog() {
 		n.watched.Watch(n.t)
 		n.watched.Expect(hangUps...)
 	}
+	if slices.Contains(n.command, kafkaMainClass) {
+		// Kafka starts seconds later than klamm, and keeps the session of a broker that has restarted for longer.
+		nodelog.Expect(n.t, "failed to fetch metadata; retrying", "not registered yet; retrying")
+	}
 	if n.filesAtStop != 0 && n.filesAtStop != n.digestFiles() {
 		nodelog.Fault(n.t) // The test has changed the files of the stopped node.
 	}
