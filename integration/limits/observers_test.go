@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/protocol/client"
@@ -76,6 +77,7 @@ func observe(addr string, id int32, stop <-chan struct{}, fetches, bytes *atomic
 // cost for each fetch must not grow.
 func TestObservers(t *testing.T) {
 	harness.Soak(t)
+	nodelog.Expect(t, "cannot reach the broker's listener")
 	q := startQuorum(t, 1)
 	q.register(1)
 	n := q.Controllers[0]

@@ -17,6 +17,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/grouptest"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/rawconn"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
@@ -36,6 +37,7 @@ func startCapped(t *testing.T, settings ...string) *smallNode {
 // pass the limit. A second client works all the time, and does not retry.
 func TestStateStaysWithinItsLimits(t *testing.T) {
 	harness.Soak(t)
+	nodelog.Expect(t, "at the memory limit for", "producer states are near their limit")
 	for _, in := range stateInputs {
 		t.Run(in.name, func(t *testing.T) {
 			s := startCapped(t, grouptest.Settings("offsets.topic.num.partitions=4", "transaction.state.log.num.partitions=4",
