@@ -4,9 +4,11 @@
 // shows nowhere else. The harness therefore watches the log of every node that runs the binary under
 // test, and reports each such line at the end of the test. There are two exceptions:
 //
-//   - Lines that follow a fault do not count. The harness calls Fault when it kills or pauses a node, or
-//     breaks a disk or a link. A test that breaks something in another way calls Fault itself.
+//   - Lines that follow a fault do not count. The harness calls Fault when it kills or pauses a node, breaks
+//     a disk, a link or a bucket, or starts a node whose files the test has changed. A clean shutdown is a
+//     fault only for the other nodes. A test that breaks something in another way calls Fault itself.
 //   - Expect declares the lines that a test provokes on purpose, for example with a wrong password.
+//     The harness itself expects clients to hang up during a TLS handshake, and Kafka to start slowly.
 //
 // Both apply to the nodes of the calling test, of its parents and of its subtests.
 package nodelog
