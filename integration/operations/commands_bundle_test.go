@@ -19,6 +19,7 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/grouptest"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/metadata/inspect"
 )
 
@@ -74,6 +75,7 @@ func expectNone(t *testing.T, files map[string]string, secrets ...string) {
 
 func TestBundleHasNoSecretsOrRecords(t *testing.T) {
 	t.Parallel()
+	nodelog.Expect(t, "ignored: unknown key")
 	const planted = "Planted0Text"
 	security, port := harness.NewSecurity(t, "SASL_SSL", "SCRAM-SHA-256"), harness.FreePort(t)
 	n := security.Start(grouptest.Settings(append([]string{

@@ -93,6 +93,7 @@ func TestRefusalsNameTheRealFault(t *testing.T) {
 }
 
 func TestOverriddenStaticKeyIsReported(t *testing.T) {
+	nodelog.Expect(t, "has no effect, because the dynamic config")
 	if onKafka() {
 		t.Skip("Kafka has no such warning")
 	}

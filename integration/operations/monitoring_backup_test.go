@@ -70,6 +70,7 @@ func TestHealthShowsWhyTheBackupIsStale(t *testing.T) {
 
 func TestHealthShowsABrokerWithoutTheBackupsBucket(t *testing.T) {
 	t.Parallel()
+	nodelog.Expect(t, "tiered storage is off")
 	w := harness.NewWorld(t, harness.StartLed(t, 2, append(backupTo(t.TempDir()), "klamm.backup.interval.ms=0")...))
 	w.Node(2).Stop()
 	w.Node(2).Configure("remote.log.storage.system.enable=false")

@@ -15,6 +15,7 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/requests"
 )
 
@@ -60,6 +61,7 @@ func sendHostileText(t *testing.T, n *harness.Node) {
 
 func TestClientsCannotForgeOutput(t *testing.T) {
 	t.Parallel()
+	nodelog.Expect(t, "stored, but without effect")
 	for _, format := range []string{"json", "text"} {
 		t.Run(format, func(t *testing.T) {
 			t.Parallel()
