@@ -57,9 +57,12 @@ func (s step) withArgs(args ...string) step {
 	return s
 }
 
-// extended scales the timeout of a step whose size is above the default.
-func (s step) extended(size, defaultSize float64) step {
-	s.timeout = time.Duration(float64(stepTimeout) * max(1, size/defaultSize)).Round(time.Minute)
+// seedsPerStepTimeout leaves room for a slow machine. A simulation uses one core, for about a second for each seed.
+const seedsPerStepTimeout = 1000
+
+// extended scales the timeout of a step whose size is above the size for which stepTimeout suffices.
+func (s step) extended(size, sufficient float64) step {
+	s.timeout = time.Duration(float64(stepTimeout) * max(1, size/sufficient)).Round(time.Minute)
 	return s
 }
 
@@ -68,7 +71,7 @@ func simulation(pattern string, percent int, args ...string) func(sizes) []step 
 	return func(size sizes) []step {
 		s := step{packages: []string{"./integration/sim"}, run: pattern, args: args}
 		s = s.withArgs(fmt.Sprint("-first=", size.seed), fmt.Sprint("-seeds=", size.seeds*percent/100))
-		return []step{s.extended(float64(size.seeds), float64(defaultSizes.seeds))}
+		return []step{s.extended(float64(size.seeds), seedsPerStepTimeout)}
 	}
 }
 
