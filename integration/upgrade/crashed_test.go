@@ -26,6 +26,8 @@ var crashedSettings = append([]string{
 	"transaction.state.log.min.isr=1",
 }, aged.Settings...)
 
+var releasesWithoutResumePoints = []string{harness.FirstRelease, "5fcbb13", "cd980a53", "bfd54c24"}
+
 func TestReleaseOpensACrashedDirectory(t *testing.T) {
 	t.Parallel()
 	for _, release := range harness.Releases(t) {
@@ -37,7 +39,11 @@ func TestReleaseOpensACrashedDirectory(t *testing.T) {
 			n.Format() // with the features that the release knows
 			n.Use(harness.Binary(t))
 			n.Restart()
-			crashBackAndForth(n.World(kgo.MetadataMinAge(10*time.Millisecond)), useRelease, release != harness.FirstRelease)
+			crashBackAndForth(n.World(kgo.MetadataMinAge(10*time.Millisecond)), otherSoftware{
+				use:             useRelease,
+				hasTransactions: release != harness.FirstRelease,
+				hasResumePoints: !slices.Contains(releasesWithoutResumePoints, release),
+			})
 		})
 	}
 }
@@ -45,12 +51,20 @@ func TestReleaseOpensACrashedDirectory(t *testing.T) {
 func TestMixedKafkaOpensACrashedDirectory(t *testing.T) {
 	harness.Soak(t)
 	w := newWorld(t, harness.StartSplit(t, kinds(1, harness.Klamm), kinds(1, harness.Klamm), crashedSettings...))
-	crashBackAndForth(w, func() { w.Node(1).Become(harness.Kafka) }, true)
+	crashBackAndForth(w, otherSoftware{use: func() { w.Node(1).Become(harness.Kafka) }, hasTransactions: true})
 }
 
-// crashBackAndForth kills the only broker after a resume point, and starts the software that
-// useOther selects. That writes more and is killed too, so an index that it had ignored would be stale.
-func crashBackAndForth(w *harness.World, useOther func(), otherHasTransactions bool) {
+// otherSoftware is Kafka or a release of klamm.
+type otherSoftware struct {
+	use             func() // selects it for the broker's next process
+	hasTransactions bool
+	// hasResumePoints is set if it keeps the indexes of a growing segment. Otherwise it must remove them.
+	hasResumePoints bool
+}
+
+// crashBackAndForth kills the only broker after a resume point, and starts the other
+// software. That writes more and is killed too, so an index that it had ignored would be stale.
+func crashBackAndForth(w *harness.World, other otherSoftware) {
 	t, n := w.T, w.Node(1)
 	clustertest.CreateTopic(w, crashedTopic, 1, "segment.bytes=1048576")
 	log := &crashedLog{w: w}
@@ -60,10 +74,14 @@ func crashBackAndForth(w *harness.World, useOther func(), otherHasTransactions b
 	log.crashAfterResumePoint()
 	check.Equal(t, "growing indexes after the crash", len(check.Glob(t, growingIndexes)), 3)
 
-	useOther()
+	other.use()
 	log.restartAndCheck()
-	check.Equal(t, "growing indexes under the other software", len(check.Glob(t, growingIndexes)), 0)
-	if otherHasTransactions {
+	keptIndexes := 0
+	if other.hasResumePoints {
+		keptIndexes = 3
+	}
+	check.Equal(t, "growing indexes under the other software", len(check.Glob(t, growingIndexes)), keptIndexes)
+	if other.hasTransactions {
 		log.checkCommitted()
 		log.write(2)
 	}

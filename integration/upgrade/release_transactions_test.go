@@ -15,6 +15,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/txntest"
 	"github.com/klamm/klamm/protocol"
 )
@@ -24,6 +25,7 @@ import (
 // A producer that starts before the upgrade gets only retriable errors, and commits after it.
 func TestReleaseTransactionsWaitForTheUpgrade(t *testing.T) {
 	t.Parallel()
+	nodelog.Expect(t, "transactions are refused until all brokers are upgraded")
 	w := startForTransactions(t)
 	producer := w.NewClient(kgo.TransactionalID("app"), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 50 * time.Millisecond }))
