@@ -8,12 +8,12 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 )
 
-// The controller still holds the session of the earlier process, and refuses the first registration. The
-// harness fails the test if the broker logs a warning.
+// Without a controlled shutdown, the controller usually still holds the session of the earlier process, and
+// refuses the first registration. The harness fails the test if the broker logs a warning.
 func TestQuickRestartOfTheOnlyBrokerCausesNoWarning(t *testing.T) {
 	t.Parallel()
 	klamm := []harness.Kind{harness.Klamm}
-	w := harness.NewWorld(t, harness.StartSplit(t, klamm, klamm))
+	w := harness.NewWorld(t, harness.StartSplit(t, klamm, klamm, "controlled.shutdown.enable=false"))
 	w.CreateOn("t", []int32{1})
 	w.Produce("t", "before")
 	w.Node(1).Stop()
