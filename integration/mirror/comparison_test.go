@@ -12,6 +12,7 @@ import (
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/integration/internal/mirrortest"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/integration/internal/tiertest"
 )
@@ -81,6 +82,7 @@ func TestCommandsWarnOfFewerReplicasThanTheSourceHas(t *testing.T) {
 
 func TestStatusHidesNamesThatThePrincipalMayNotDescribe(t *testing.T) {
 	t.Parallel()
+	nodelog.Expect(t, "denied a request") // until the change has reached every node
 	m := mirrortest.New(mirrortest.StartSource(t, mirrortest.SourceConfig{}))
 	security := harness.NewSecurity(t, "SASL_PLAINTEXT", "PLAIN")
 	m.Target = mirrortest.NewWorld(t, security.StartCluster(1, m.Settings(1, harness.Authorizer...)...), security.Options("admin")...)

@@ -94,7 +94,7 @@ func TestReplicaMovesToAnotherDisk(t *testing.T) {
 
 func TestTokenLifecycle(t *testing.T) {
 	t.Parallel()
-	nodelog.Expect(t, "denied a request")
+	nodelog.Expect(t, "denied a request", "SASL authentication failed")
 	security := harness.NewSecurity(t, "SASL_PLAINTEXT", "PLAIN")
 	n := security.Start(append([]string{"delegation.token.secret.key=secret"}, harness.Authorizer...)...)
 	s := newShell(n.World(security.Options("admin")...))

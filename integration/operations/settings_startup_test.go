@@ -26,6 +26,7 @@ func startKlamm(t *testing.T, settings ...string) (*harness.Node, *harness.World
 
 func TestUnsupportedFeaturesAreNamed(t *testing.T) {
 	t.Parallel()
+	nodelog.Expect(t, "a feature that klamm does not support")
 	n, w := startKlamm(t, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS")
 	harness.Ask[*kmsg.CreateACLsResponse](w, &kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{{
 		ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: "secret", ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
@@ -50,6 +51,7 @@ func TestUnsupportedFeaturesAreNamed(t *testing.T) {
 // This is the procedure of docs/reference/upgrade-steps.md.
 func TestStoredGuardCanBeDeleted(t *testing.T) {
 	t.Parallel()
+	nodelog.Expect(t, "a feature that klamm does not support")
 	const key, broker = "listener.security.protocol.map", kmsg.ConfigResourceTypeBroker
 	secured := new("PLAINTEXT:SSL,CONTROLLER:PLAINTEXT")
 	n, w := startKlamm(t, "klamm.allow.unsupported="+key)

@@ -18,6 +18,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/requests"
 )
 
@@ -151,6 +152,7 @@ const threeData, threeFacts = "testdata/metadata/three", "testdata/metadata/thre
 // otherwise.
 func TestThreeNodesOfKafka(t *testing.T) {
 	t.Parallel()
+	nodelog.Expect(t, "cannot compare its clock") // Some registered brokers do not run.
 	if !*recording {
 		want := check.ReadFile(t, threeFacts)
 		sameFacts(t, threeData, string(want), shownFacts(t, threeData))

@@ -12,6 +12,7 @@ import (
 	"github.com/klamm/klamm/auth/scram"
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/protocol/client"
 )
 
@@ -19,6 +20,7 @@ import (
 // formatted with do not come back while it waits for a quorum.
 func TestChangedCredentialsSurviveAFullStop(t *testing.T) {
 	t.Parallel()
+	nodelog.Expect(t, "SASL authentication failed") // until the change has reached every node
 	const password, iterations = "rotated", 4096
 	s := harness.NewSecurity(t, "SASL_PLAINTEXT", "SCRAM-SHA-256")
 	c := s.StartCluster(3)

@@ -31,7 +31,7 @@ func (s *site) klamm(variables []string, input, line string, code int, texts ...
 
 func TestCommandsReadTheFilesOfKcat(t *testing.T) {
 	t.Parallel()
-	nodelog.Expect(t, "denied a request", "TLS handshake failed")
+	nodelog.Expect(t, "denied a request", "TLS handshake failed", "SASL authentication failed")
 	s, kcat := startSite(t, siteOptions{}), harness.Need(t, "kcat", "apt-get install kcat")
 	s.kdc.kinit("alice")
 	write := func(properties map[string]string) string {
