@@ -280,23 +280,22 @@ func (t *transport) leads(id raft.ServerID, term uint64) bool {
 	return r != nil && r.State() == raft.Leader && r.CurrentTerm() == term && !t.isRemoved(id)
 }
 
-// isVoter reports whether a peer has a vote in this node's latest membership. Until that is known, every peer has.
-func (t *transport) isVoter(id raft.ServerID) bool {
+// member looks a peer up in this node's latest membership. Until that is known, every peer counts as a voter.
+func (t *transport) member(id raft.ServerID) (member raft.Server, found bool) {
 	r := t.raft.Load()
 	if r == nil {
-		return true
+		return raft.Server{ID: id, Suffrage: raft.Voter}, true
 	}
-	member, found := findMember(r.GetConfiguration().Configuration().Servers, id)
+	return findMember(r.GetConfiguration().Configuration().Servers, id)
+}
+
+func (t *transport) isVoter(id raft.ServerID) bool {
+	member, found := t.member(id)
 	return found && member.Suffrage == raft.Voter
 }
 
-// isRemoved reports whether this node's latest membership lacks the peer.
 func (t *transport) isRemoved(id raft.ServerID) bool {
-	r := t.raft.Load()
-	if r == nil {
-		return false
-	}
-	_, found := findMember(r.GetConfiguration().Configuration().Servers, id)
+	_, found := t.member(id)
 	return !found
 }
 
