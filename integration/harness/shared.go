@@ -37,7 +37,7 @@ func (s *Shared) Node(t *testing.T, settings ...string) *Node {
 		s.node.Format()
 		s.node.Restart()
 	} else {
-		s.node.watched.Watch(t)
+		s.node.watchLogDuring(t)
 	}
 	return &Node{t: t, dir: s.node.dir, Address: s.node.Address, Controller: s.node.Controller}
 }

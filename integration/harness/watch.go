@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"syscall"
+	"testing"
 
 	"github.com/klamm/klamm/integration/internal/nodelog"
 )
@@ -21,8 +22,7 @@ var hangUps = []string{"TLS handshake: EOF", "TLS handshake: unexpected EOF", "T
 func (n *Node) watchLog() {
 	if n.watched == nil {
 		n.watched = nodelog.New(n.logPath())
-		n.watched.Watch(n.t)
-		n.watched.Expect(hangUps...)
+		n.watchLogDuring(n.t)
 	}
 	if slices.Contains(n.command, kafkaMainClass) {
 		// Kafka starts seconds later than klamm, and keeps the session of a broker that has restarted for longer.
@@ -33,6 +33,12 @@ func (n *Node) watchLog() {
 	}
 	n.filesAtStop = 0
 	n.watched.BeginProcess(slices.Contains(n.command, Binary(n.t)))
+}
+
+// watchLogDuring makes a test that uses the node responsible for the node's warnings.
+func (n *Node) watchLogDuring(t testing.TB) {
+	n.watched.Watch(t)
+	nodelog.Expect(t, hangUps...)
 }
 
 // declareSignal tells package nodelog which nodes may warn after a signal.

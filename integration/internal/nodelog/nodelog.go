@@ -32,30 +32,41 @@ const maxReported = 10
 type Log struct {
 	path string
 
-	tests     []string // the names of the running tests that use the node
-	read      int64    // the bytes that collectLocked has seen
-	processes int      // how many have started
-	checked   bool     // whether the current process runs the binary under test
-	faulted   bool
-	expected  []string
+	watchers  []*watcher
+	read      int64 // the bytes that collectLocked has seen
+	processes int   // how many have started
+	checked   bool  // whether the current process runs the binary under test
 	warnings  []warning
+}
+
+// watcher is a running test that uses a node. It holds the declarations, so that they do not
+// apply to the later tests of a shared node.
+type watcher struct {
+	test     string
+	log      *Log
+	faulted  bool
+	expected []string
 }
 
 // warning is a line at the level warn or above.
 type warning struct {
-	process       int // counts from 1
-	message, line string
+	process int // counts from 1
+	subject subject
+	line    string
 }
+
+// subject is the part of a line that tells one warning from another.
+type subject struct{ Message, Detail, Error string }
 
 // declaration is what a running test has declared. It also applies to the nodes that start later.
 type declaration struct {
 	test  string
-	apply func(*Log)
+	apply func(*watcher)
 }
 
 var (
-	mu           sync.Mutex // guards these variables, and all fields of every Log but path
-	watched      []*Log
+	mu           sync.Mutex // guards these variables, every watcher, and all fields of every Log but path
+	watchers     []*watcher
 	declarations []*declaration
 )
 
@@ -67,51 +78,49 @@ func New(path string) *Log { return &Log{path: path} }
 func (l *Log) Watch(t testing.TB) {
 	mu.Lock()
 	defer mu.Unlock()
-	if len(l.tests) == 0 {
-		watched = append(watched, l)
-	}
-	l.tests = append(l.tests, t.Name())
+	w := &watcher{test: t.Name(), log: l}
+	watchers = append(watchers, w)
+	l.watchers = append(l.watchers, w)
 	for _, d := range declarations {
-		if related(d.test, t.Name()) {
-			d.apply(l)
+		if related(d.test, w.test) {
+			d.apply(w)
 		}
 	}
 	t.Cleanup(func() {
-		if report := l.unwatch(t.Name()); report != "" {
+		if report := l.unwatch(w); report != "" {
 			t.Errorf("a node has logged warnings or errors before any fault. Fix their cause, or else declare them "+
 				"with nodelog.Expect or nodelog.Fault:\n%s", report)
 		}
 	})
 }
 
-// unwatch returns the unexpected warnings, with one line for each message.
-func (l *Log) unwatch(test string) string {
+// unwatch returns the unexpected warnings, with one line for each subject.
+func (l *Log) unwatch(ended *watcher) string {
 	mu.Lock()
 	defer mu.Unlock()
-	i := slices.Index(l.tests, test)
-	l.tests = slices.Delete(l.tests, i, i+1)
-	if len(l.tests) == 0 {
-		watched = slices.DeleteFunc(watched, func(other *Log) bool { return other == l })
-	}
 	l.collectLocked()
 	var report strings.Builder
-	reported := map[string]bool{}
+	reported := map[subject]bool{}
 	for _, w := range l.warnings {
-		expected := slices.ContainsFunc(l.expected, func(text string) bool { return strings.Contains(w.line, text) })
-		if !expected && !reported[w.message] && len(reported) < maxReported {
-			reported[w.message] = true
+		if !l.expectsLocked(w.line) && !reported[w.subject] && len(reported) < maxReported {
+			reported[w.subject] = true
 			fmt.Fprintf(&report, "process %d: %s", w.process, w.line)
 		}
 	}
 	l.warnings = nil
+	hasEnded := func(w *watcher) bool { return w == ended }
+	l.watchers = slices.DeleteFunc(l.watchers, hasEnded)
+	watchers = slices.DeleteFunc(watchers, hasEnded)
 	return report.String()
 }
 
-// Expect is like the function Expect, but applies only to this node, in every test that uses it.
-func (l *Log) Expect(texts ...string) {
-	mu.Lock()
-	defer mu.Unlock()
-	l.expected = append(l.expected, texts...)
+func (l *Log) expectsLocked(line string) bool {
+	for _, w := range l.watchers {
+		if slices.ContainsFunc(w.expected, func(text string) bool { return strings.Contains(line, text) }) {
+			return true
+		}
+	}
+	return false
 }
 
 // BeginProcess must be called before each start of the node. The lines of the new process count only if
@@ -126,22 +135,24 @@ func (l *Log) BeginProcess(checked bool) {
 
 // collectLocked adds the warnings among the complete lines that are new.
 func (l *Log) collectLocked() {
-	if l.faulted {
-		return
-	}
+	counts := l.checked && !slices.ContainsFunc(l.watchers, func(w *watcher) bool { return w.faulted })
 	data, err := readFrom(l.path, l.read)
-	if err != nil && l.checked {
+	if err != nil && counts {
 		l.warnings = append(l.warnings, warning{process: l.processes, line: fmt.Sprintf("cannot read the log: %v\n", err)})
 	}
 	data = data[:bytes.LastIndexByte(data, '\n')+1]
 	l.read += int64(len(data))
-	if !l.checked {
+	if !counts {
 		return
 	}
 	for line := range bytes.Lines(data) {
-		var fields struct{ Level, Message string }
-		if json.Unmarshal(line, &fields) == nil && slices.Contains([]string{"warn", "error", "fatal", "panic"}, fields.Level) {
-			l.warnings = append(l.warnings, warning{process: l.processes, message: fields.Message, line: string(line)})
+		var fields struct {
+			Level string
+			subject
+		}
+		_ = json.Unmarshal(line, &fields) // Plain text has no level, and a field of another type only stays empty.
+		if slices.Contains([]string{"warn", "error", "fatal", "panic"}, fields.Level) {
+			l.warnings = append(l.warnings, warning{process: l.processes, subject: fields.subject, line: string(line)})
 		}
 	}
 }
@@ -160,7 +171,7 @@ func readFrom(path string, offset int64) ([]byte, error) {
 
 // Expect declares that the test's nodes may log warnings or errors whose lines contain one of the texts.
 func Expect(t testing.TB, texts ...string) {
-	declare(t, func(l *Log) { l.expected = append(l.expected, texts...) })
+	declare(t, func(w *watcher) { w.expected = append(w.expected, texts...) })
 }
 
 // Fault declares that the test is about to inject a fault. What its nodes have logged so far still counts.
@@ -169,21 +180,21 @@ func Fault(t testing.TB) { FaultExcept(t, nil) }
 // FaultExcept is like Fault, but one node stays checked. A node that shuts down cleanly has no reason to
 // warn, although its peers may.
 func FaultExcept(t testing.TB, healthy *Log) {
-	declare(t, func(l *Log) {
-		if l != healthy {
-			l.collectLocked()
-			l.faulted = true
+	declare(t, func(w *watcher) {
+		if w.log != healthy && !w.faulted {
+			w.log.collectLocked()
+			w.faulted = true
 		}
 	})
 }
 
-func declare(t testing.TB, apply func(*Log)) {
+func declare(t testing.TB, apply func(*watcher)) {
 	mu.Lock()
 	defer mu.Unlock()
 	d := &declaration{test: t.Name(), apply: apply}
-	for _, l := range watched {
-		if slices.ContainsFunc(l.tests, func(test string) bool { return related(d.test, test) }) {
-			apply(l)
+	for _, w := range watchers {
+		if related(d.test, w.test) {
+			apply(w)
 		}
 	}
 	if t.Context().Err() != nil {

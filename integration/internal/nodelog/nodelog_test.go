@@ -158,3 +158,27 @@ func TestSharedNodeReportsEachLineOnce(t *testing.T) {
 	fmt.Fprintln(n.file, `age":"b"}`)
 	second.mustReport("b")
 }
+
+func TestDeclarationsOnASharedNodeEndWithTheirTest(t *testing.T) {
+	first := newTest(t, "TestA")
+	n := first.startNode()
+	Expect(first, "provoked")
+	Fault(first)
+	n.log("warn", "after the fault")
+	first.mustReport("")
+
+	second := newTest(t, "TestB")
+	n.Watch(second)
+	n.log("warn", "provoked")
+	n.log("warn", "a")
+	second.mustReport("a, provoked")
+}
+
+func TestOneMessageIsReportedForEachCause(t *testing.T) {
+	test := newTest(t, "TestA")
+	n := test.startNode()
+	for _, cause := range []string{`"detail":"x"`, `"detail":"y"`, `"error":"x"`, `"error":"x"`, `"detail":1`} {
+		fmt.Fprintf(n.file, "{\"level\":\"warn\",%s,\"message\":\"a\"}\n", cause)
+	}
+	test.mustReport("a, a, a, a")
+}
