@@ -11,11 +11,9 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/integration/internal/loopdisk"
 )
-
-// diskBytes is so large that no node is short of space. The images are sparse.
-const diskBytes = 8 << 30
 
 // bootIDPath is where a node learns whether its machine has rebooted.
 const bootIDPath = "/proc/sys/kernel/random/boot_id"
@@ -38,21 +36,7 @@ func newMachine(t *testing.T, fs loopdisk.FileSystem, n *harness.Node) *machine 
 		check.SkipUnavailable(t, "cannot mount a tmpfs for the disk's image: %v", err)
 	}
 	t.Cleanup(func() { check.NoError(t, syscall.Unmount(dir, syscall.MNT_DETACH)) })
-	disk, err := loopdisk.New(loopdisk.Config{
-		FileSystem: fs,
-		Image:      filepath.Join(dir, "image"),
-		Dir:        n.Data(),
-		SizeBytes:  diskBytes,
-	})
-	if errors.Is(err, loopdisk.ErrUnavailable) {
-		check.SkipUnavailable(t, "%v", err)
-	}
-	check.NoError(t, err)
-	t.Cleanup(func() {
-		n.Kill()
-		check.NoError(t, disk.Close())
-	})
-	check.NoError(t, os.RemoveAll(n.Data("lost+found"))) // A log directory may hold only replicas.
+	disk := clustertest.MountDisk(t, n, fs, dir)
 	m := &machine{Node: n, t: t, disk: disk, bootIDFile: filepath.Join(dir, "boot_id")}
 	m.changeBootID()
 	n.Wrap(m.command()...)

@@ -3,15 +3,11 @@
 package storage
 
 import (
-	"errors"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/klamm/klamm/integration/harness"
-	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/integration/internal/loopdisk"
 )
@@ -23,16 +19,7 @@ func TestScrubFindsDamageInAGrowingSegmentOnExt4(t *testing.T) {
 	t.Parallel()
 	// At this rate, the scrubber pauses before each read for long enough that the segment grows.
 	n := harness.Configured(t, harness.Klamm, eagerScrub, "klamm.scrub.bytes.per.second=500000", harness.WithMetrics)
-	disk, err := loopdisk.New(loopdisk.Config{FileSystem: loopdisk.Ext4, Image: filepath.Join(t.TempDir(), "image"), Dir: n.Data(), SizeBytes: 8 << 30})
-	if errors.Is(err, loopdisk.ErrUnavailable) {
-		check.SkipUnavailable(t, "%v", err)
-	}
-	check.NoError(t, err)
-	t.Cleanup(func() {
-		n.Kill()
-		check.NoError(t, disk.Close())
-	})
-	check.NoError(t, os.RemoveAll(n.Data("lost+found"))) // A log directory may hold only replicas.
+	clustertest.MountDisk(t, n, loopdisk.Ext4, t.TempDir())
 	n.Format()
 	n.Restart()
 	w := withValues(t, &harness.Cluster{Nodes: []*harness.Node{n}})
