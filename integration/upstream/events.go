@@ -9,12 +9,8 @@ import (
 // An event is a line of go test -json. An event without a test is the result of the whole run.
 type event struct{ Action, Package, Test string }
 
-// printEvents prints the results of the run in a directory as go test -json would.
-func printEvents(w io.Writer, dir string, explanations []explanation, runPassed bool) error {
-	all, err := readResults(dir, explanations)
-	if err != nil {
-		return err
-	}
+// printEvents prints the results of a run as go test -json would.
+func printEvents(w io.Writer, all *results, runPassed bool) error {
 	out := json.NewEncoder(w)
 	for _, r := range all.sorted() {
 		e := event{Action: "pass", Package: sourceDir, Test: fmt.Sprintf("%s[%d]", r.method.short(), r.variant)}

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -73,10 +74,19 @@ func execute(o options) error {
 		defer cancel()
 		runErr = r.attemptAll(ctx)
 	}
-	// The results of an incomplete run are still worth reading.
-	err = errors.Join(runErr, printReport(os.Stdout, dir, explanations))
-	if o.events {
-		err = errors.Join(err, printEvents(os.Stdout, dir, explanations, err == nil))
+	return printRun(os.Stdout, dir, explanations, runErr, o.events)
+}
+
+// printRun prints the report on the run in a directory, and returns an error unless the run has passed.
+// The results of a run that has ended with runErr are still worth reading.
+func printRun(w io.Writer, dir string, explanations []explanation, runErr error, withEvents bool) error {
+	all, err := readResults(dir, explanations)
+	if err != nil {
+		return errors.Join(runErr, err)
+	}
+	err = errors.Join(runErr, printReport(w, dir, all, explanations))
+	if withEvents {
+		err = errors.Join(err, printEvents(w, all, err == nil))
 	}
 	return err
 }

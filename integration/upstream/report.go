@@ -52,12 +52,8 @@ type report struct {
 	problems []string // why the run fails
 }
 
-// printReport judges the run in a directory, and returns an error unless it has passed.
-func printReport(w io.Writer, dir string, explanations []explanation) error {
-	all, err := readResults(dir, explanations)
-	if err != nil {
-		return err
-	}
+// printReport judges the results of the run in a directory, and returns an error unless it has passed.
+func printReport(w io.Writer, dir string, all *results, explanations []explanation) error {
 	rep := judge(all, explanations)
 	for _, note := range rep.notes {
 		fmt.Fprintln(w, "note:", note)

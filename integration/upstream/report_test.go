@@ -66,7 +66,7 @@ func TestReport(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		err = errors.Join(r.attemptAll(t.Context()), printReport(&out, r.dir, explanations))
+		err = printRun(&out, r.dir, explanations, r.attemptAll(t.Context()), false)
 		if err != nil {
 			fmt.Fprintln(&out, "error:", err)
 		}
