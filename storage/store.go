@@ -91,7 +91,7 @@ func DefaultStoreConfig() StoreConfig {
 
 // Store is the logs of a node's log directories. All methods may be called
 // from several goroutines. Lock order: changing, creating, Log.syncing, Dir.checkpoint,
-// Store.mu, Log.mu, and those of the flush clock and queues under all of them.
+// Store.mu, Log.mu. The locks of the flush queues are leaves.
 type Store struct {
 	fs   *filecache.Cache
 	cfg  StoreConfig
@@ -136,8 +136,6 @@ type Store struct {
 	retainNow chan struct{}
 	// toEvict are the logs that wait for an eviction, evictQueue at most.
 	toEvict chan *Log
-
-	clock *flushClock // has its own lock, under all of the others
 }
 
 // deletion is a directory that is to be removed.
@@ -152,8 +150,15 @@ type deletion struct {
 
 func (s *Store) options(d *Dir, tp protocol.TopicPartition) LogOptions {
 	return LogOptions{
-		Config: s.cfg.LogConfig(tp.Topic), Dir: d, FlushSoon: s.flushSoon, FlushWithin: s.clock.within, Now: s.cfg.Now, Log: s.log,
-		KeepDamage: true, health: &s.health, verifyReads: s.cfg.VerifyReads,
+		Config:         s.cfg.LogConfig(tp.Topic),
+		Dir:            d,
+		FlushSoon:      s.flushSoon,
+		FlushWithin:    s.flushers[d].timed.AddAfter,
+		Now:            s.cfg.Now,
+		Log:            s.log,
+		KeepDamage:     true,
+		health:         &s.health,
+		verifyReads:    s.cfg.VerifyReads,
 		producerLimit:  &s.producerLimit,
 		resumes:        d.resumes,
 		sharedFlusher:  s.flushers[d].shared,
