@@ -53,6 +53,6 @@ func (s *Service) Manifest(p *replica.Partition, st replica.TierState) (*remote.
 	if current, m := t.isCurrent(st.LeaderEpoch), t.known(); current && (m == nil || m.Match(remote.ReplicaOf(st.Log)) == m.End) {
 		return m, nil
 	}
-	s.routine.add(t)
+	s.routine.Add(t)
 	return nil, errManifestUnknown
 }

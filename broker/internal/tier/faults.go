@@ -47,7 +47,7 @@ func (s *Service) noteFault(t *partition, f fault) {
 	t.mu.Unlock()
 	if isNew {
 		s.warn(t, f.err, "a remote segment is missing, damaged or archived")
-		s.routine.add(t)
+		s.routine.Add(t)
 	}
 }
 
@@ -58,7 +58,7 @@ func (s *Service) noteManifestFault(t *partition, m *remote.Manifest, err error)
 	t.mu.Unlock()
 	if isNew && t.manifestFault() != nil {
 		s.warn(t, err, "the newest manifest is missing, damaged or archived")
-		s.routine.add(t)
+		s.routine.Add(t)
 	}
 }
 

@@ -78,7 +78,7 @@ func storageError(cause error) error {
 func (s *Service) startLocked(d *download) {
 	if d.owner.track(d, maxDownloads) {
 		d.running = true
-		s.downloads.add(d)
+		s.downloads.Add(d)
 	}
 }
 

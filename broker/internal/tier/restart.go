@@ -24,7 +24,7 @@ func (s *Service) SkipRemote(p *replica.Partition, at replica.Position, leaderLo
 	if p.Config().Log.Tiered {
 		t := s.partition(p)
 		t.skip.Store(&skipRequest{at, leaderLogStart, leaderLocalStart})
-		s.urgent.add(t)
+		s.urgent.Add(t)
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/base/workqueue"
 	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/metadata"
@@ -89,8 +90,8 @@ type Service struct {
 
 	// urgent has the partitions for which clients or replicas wait. Uploads have their own queue,
 	// because they take long.
-	urgent, routine, uploads *queue[*partition]
-	downloads                *queue[*download]
+	urgent, routine, uploads *workqueue.Queue[*partition]
+	downloads                *workqueue.Queue[*download]
 	roundDue                 chan struct{} // size 1
 	bucket                   bucketState
 	sweep                    sweepState
@@ -116,7 +117,8 @@ func New(cfg Config, log zerolog.Logger) *Service {
 	cfg.WriterID = cmp.Or(cfg.WriterID, protocol.NewUUID())
 	s := &Service{
 		cfg: cfg, backup: noBackup{}, log: log.With().Str("component", "tier").Logger(),
-		urgent: newQueue[*partition](), routine: newQueue[*partition](), uploads: newQueue[*partition](), downloads: newQueue[*download](),
+		urgent: workqueue.New[*partition](), routine: workqueue.New[*partition](),
+		uploads: workqueue.New[*partition](), downloads: workqueue.New[*download](),
 		roundDue: make(chan struct{}, 1), bucket: bucketState{wake: make(chan struct{}, 1)},
 		sweep: sweepState{wake: make(chan struct{}, 1), pending: make(map[protocol.UUID]bool)},
 		cache: newCache(cfg.ReadBytes - cfg.ReadBytes/4), indexes: newIndexCache(cfg.ReadBytes / 8), lookups: semaphore.NewWeighted(maxLookups),
@@ -179,10 +181,10 @@ func (s *Service) cluster() (remote.Cluster, bool) {
 // Run works until ctx ends. No failure of the bucket ends it.
 func (s *Service) Run(ctx context.Context) error {
 	var tasks sync.WaitGroup
-	tasks.Go(func() { s.urgent.run(ctx, urgentWorkers, func(t *partition) { s.work(ctx, t, false) }) })
-	tasks.Go(func() { s.routine.run(ctx, routineWorkers, func(t *partition) { s.work(ctx, t, false) }) })
-	tasks.Go(func() { s.uploads.run(ctx, uploadWorkers, func(t *partition) { s.work(ctx, t, true) }) })
-	tasks.Go(func() { s.downloads.run(ctx, downloadWorkers, func(d *download) { s.download(ctx, d) }) })
+	tasks.Go(func() { s.urgent.Run(ctx, urgentWorkers, func(t *partition) { s.work(ctx, t, false) }) })
+	tasks.Go(func() { s.routine.Run(ctx, routineWorkers, func(t *partition) { s.work(ctx, t, false) }) })
+	tasks.Go(func() { s.uploads.Run(ctx, uploadWorkers, func(t *partition) { s.work(ctx, t, true) }) })
+	tasks.Go(func() { s.downloads.Run(ctx, downloadWorkers, func(d *download) { s.download(ctx, d) }) })
 	tasks.Go(func() { s.watchBucket(ctx) })
 	tasks.Go(func() { s.runSweeps(ctx) })
 	if pause := s.AuditInterval(); pause > 0 {
@@ -224,7 +226,7 @@ func (s *Service) queueShort() {
 	}
 	for p := range s.cfg.Replicas().Partitions() {
 		if st := p.TierState(); st.Log != nil && st.Config.Log.Tiered && isShort(st.Log.Dir()) {
-			s.routine.add(s.partition(p))
+			s.routine.Add(s.partition(p))
 		}
 	}
 }
@@ -244,7 +246,7 @@ func (s *Service) round() {
 	for _, t := range s.all() {
 		if p, _ := replicas.Partition(t.TopicID(), t.TopicPartition().Partition); p == t.Partition && t.storeID == cluster.ID {
 			if active {
-				s.routine.add(t)
+				s.routine.Add(t)
 			}
 			continue
 		}
@@ -288,9 +290,9 @@ func (s *Service) RoleChanged(p *replica.Partition) {
 	t.interrupt()
 	if st.AwaitsManifest {
 		s.await(t)
-		s.urgent.add(t)
+		s.urgent.Add(t)
 	} else if st.Leads {
-		s.routine.add(t)
+		s.routine.Add(t)
 	}
 }
 
@@ -321,7 +323,7 @@ func (s *Service) retryAwaiting() {
 			t.event(s.log.Warn()).Msg("serving the local records without remote storage, which may have more")
 			t.StartServing(st.LeaderEpoch)
 		default:
-			s.urgent.add(t)
+			s.urgent.Add(t)
 		}
 	}
 }
@@ -341,7 +343,7 @@ func (s *Service) work(ctx context.Context, t *partition, mayUpload bool) {
 		s.noteResult(t, err)
 	}
 	if s.end(t); uploadsDue {
-		s.uploads.add(t)
+		s.uploads.Add(t)
 	}
 }
 
@@ -349,9 +351,9 @@ func (s *Service) work(ctx context.Context, t *partition, mayUpload bool) {
 func (s *Service) end(t *partition) {
 	switch missed := t.end(); {
 	case missed && (t.TierState().AwaitsManifest || t.skip.Load() != nil):
-		s.urgent.add(t)
+		s.urgent.Add(t)
 	case missed:
-		s.routine.add(t)
+		s.routine.Add(t)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/base/workqueue"
 	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/internal/remote/objectstore/memstore"
@@ -70,11 +71,20 @@ func newLeader(t *testing.T, tiered bool) *Service {
 	return s
 }
 
+// drain returns the partitions that are due.
+func drain(q *workqueue.Queue[*partition]) (due []*partition) {
+	for p, ok := q.Begin(1); ok; p, ok = q.Begin(1) {
+		due = append(due, p)
+		q.End(p)
+	}
+	return due
+}
+
 func TestAShortVolumeQueuesOnlyItsPartitions(t *testing.T) {
 	s := newLeader(t, true)
-	s.routine = newQueue[*partition]()
+	s.routine = workqueue.New[*partition]()
 	s.queueShort()
-	if queued := s.routine.items; len(queued) != 1 || queued[0].TierState().Log.Dir().Path() != "/short" {
+	if queued := drain(s.routine); len(queued) != 1 || queued[0].TierState().Log.Dir().Path() != "/short" {
 		t.Errorf("%d partitions are queued, want only that in /short", len(queued))
 	}
 }
@@ -96,11 +106,11 @@ func TestLookupsMayWaitForTheRemoteRecordsOfAnUntieredTopic(t *testing.T) {
 func TestATaskThatFindsItsPartitionBusyRunsAfterwards(t *testing.T) {
 	s := newLeader(t, true)
 	busy := leaderTask(s).t
-	s.routine = newQueue[*partition]()
+	s.routine = workqueue.New[*partition]()
 	busy.begin(func() {})
 	s.work(t.Context(), busy, false)
 	s.end(busy)
-	if queued := s.routine.items; len(queued) != 1 || queued[0] != busy {
+	if queued := drain(s.routine); len(queued) != 1 || queued[0] != busy {
 		t.Errorf("%d partitions are queued, want the one whose task could not begin", len(queued))
 	}
 }
