@@ -75,13 +75,15 @@ func (w *moving) moveTo(path string) error { return w.manager.MoveTo(movingTP, w
 
 // step runs the next step of a move, and reports whether one was due.
 func (w *moving) step() bool {
-	v := w.manager.mover
-	if len(v.queue) == 0 {
+	steps := w.manager.mover.steps
+	p, due := steps.Begin(1)
+	if !due {
 		return false
 	}
-	p := v.next(w.t.Context())
-	again, _, _ := w.manager.stepMove(p, nil)
-	v.finishStep(p, again, 0)
+	defer steps.End(p)
+	if again, _ := w.manager.stepMove(p, new([]byte)); again {
+		steps.Add(p)
+	}
 	return true
 }
 
@@ -288,7 +290,7 @@ func TestMoveIsThrottled(t *testing.T) {
 		t.Error("what was copied does not count")
 	}
 	w.append(1)
-	w.manager.mover.add(w.p)
+	w.manager.mover.steps.Add(w.p)
 	for range 5 {
 		w.step()
 	}
@@ -340,7 +342,7 @@ func TestMoveUnderChanges(t *testing.T) {
 			}
 		}
 		want, start, end := w.records(w.p.log), w.p.log.LogStartOffset(), w.p.log.LEO()
-		w.manager.mover.add(w.p)
+		w.manager.mover.steps.Add(w.p)
 		w.steps()
 		w.report()
 		w.steps()
@@ -392,7 +394,7 @@ func TestMoveDetectsTruncation(t *testing.T) {
 			w.check(err)
 		}
 	}}
-	w.manager.mover.add(w.p)
+	w.manager.mover.steps.Add(w.p)
 	w.steps()
 	want := w.records(log)
 	w.report()
@@ -507,52 +509,8 @@ func TestShutdownDoesNotWaitForMoves(t *testing.T) {
 	case <-time.After(10 * time.Second):
 		t.Fatal("RunMoves does not return")
 	}
-	if len(w.manager.mover.queue) != 1 {
+	if _, due := w.manager.mover.steps.Begin(1); !due {
 		t.Error("a step was made")
-	}
-}
-
-// A partition in backoff does not delay the others.
-func TestMoverBackoff(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		v, stuck, healthy := newMover(MoveConfig{}), &Partition{}, &Partition{}
-		v.add(stuck)
-		v.add(healthy)
-		begin := time.Now()
-		for _, want := range []struct {
-			p     *Partition
-			delay time.Duration
-			after time.Duration
-		}{{stuck, time.Second, 0}, {healthy, 0, 0}, {healthy, 0, 0}, {healthy, 2 * time.Second, 0}, {stuck, 0, time.Second}} {
-			p := v.next(t.Context())
-			if p != want.p || time.Since(begin) != want.after {
-				t.Fatalf("after %v the stuck one is due: %v, want it after %v: %v", time.Since(begin), p == stuck, want.after, want.p == stuck)
-			}
-			v.finishStep(p, true, want.delay)
-		}
-	})
-}
-
-// A partition that is added during its step gets one more step.
-func TestMoverStepsAgain(t *testing.T) {
-	v, p := newMover(MoveConfig{}), &Partition{}
-	v.add(p)
-	for range 2 {
-		if len(v.queue) != 1 {
-			t.Fatal("no step is due")
-		}
-		v.next(t.Context())
-		v.add(p)
-		v.add(p)
-		v.finishStep(p, false, 0)
-	}
-	if len(v.queue) != 1 {
-		t.Fatal("no step is due")
-	}
-	v.next(t.Context())
-	v.finishStep(p, false, 0)
-	if len(v.queue)+len(v.busy) > 0 {
-		t.Error("an unrequested step is due")
 	}
 }
 

@@ -5,13 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/rs/zerolog"
 
-	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/base/workqueue"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/quota"
 	"github.com/klamm/klamm/storage"
@@ -55,21 +54,8 @@ type mover struct {
 	// ordering is held while a move starts, is cancelled or finishes, including the disk I/O. It is
 	// taken before all other locks.
 	ordering sync.Mutex
-
-	mu sync.Mutex // a leaf
-	// wake has size 1, and holds a token while queue is not empty.
-	wake  chan struct{}
-	queue []*Partition
-	// delayed holds the partitions in backoff, so that they do not hold up the queue.
-	delayed []delayedMove
-	// busy holds the partitions that are queued, delayed or in a step. The value is true if another
-	// step is due afterwards.
-	busy map[*Partition]bool
-}
-
-type delayedMove struct {
-	partition *Partition
-	until     time.Time
+	// steps holds the partitions whose move has a step to make.
+	steps *workqueue.Queue[*Partition]
 }
 
 func newMover(cfg MoveConfig) *mover {
@@ -79,140 +65,55 @@ func newMover(cfg MoveConfig) *mover {
 	if cfg.Rate == nil {
 		cfg.Rate = quota.NewRate(1, time.Second)
 	}
-	return &mover{cfg: cfg, wake: make(chan struct{}, 1), busy: make(map[*Partition]bool)}
-}
-
-// add schedules a step for a partition.
-func (v *mover) add(p *Partition) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if _, ok := v.busy[p]; ok {
-		v.busy[p] = true
-		return
-	}
-	v.pushLocked(p)
-}
-
-func (v *mover) pushLocked(p *Partition) {
-	v.busy[p] = false
-	v.queue = append(v.queue, p)
-	wait.Signal(v.wake)
-}
-
-// next waits for a partition that is due. It returns nil when ctx ends.
-func (v *mover) next(ctx context.Context) *Partition {
-	for ctx.Err() == nil {
-		p, delay := v.due(time.Now())
-		if p != nil {
-			return p
-		}
-		if delay < 0 {
-			wait.Receive(ctx, v.wake)
-		} else {
-			wait.ReceiveWithin(ctx, v.wake, delay)
-		}
-	}
-	return nil
-}
-
-// due returns the next partition. Without one, it returns the time until the first backoff ends, or
-// −1 if no partition is delayed.
-func (v *mover) due(now time.Time) (p *Partition, delay time.Duration) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	delay = -1
-	v.delayed = slices.DeleteFunc(v.delayed, func(r delayedMove) bool {
-		left := r.until.Sub(now)
-		switch {
-		case left <= 0:
-			v.queue = append(v.queue, r.partition)
-		case delay < 0 || left < delay:
-			delay = left
-		}
-		return left <= 0
-	})
-	if len(v.queue) == 0 {
-		return nil, delay
-	}
-	p, v.queue = v.queue[0], v.queue[1:]
-	if len(v.queue) > 0 {
-		wait.Signal(v.wake)
-	}
-	return p, 0
-}
-
-// finishStep ends a step. With again, it schedules another one after delay.
-func (v *mover) finishStep(p *Partition, again bool, delay time.Duration) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	switch {
-	case again && delay > 0:
-		v.busy[p] = false
-		v.delayed = append(v.delayed, delayedMove{p, time.Now().Add(delay)})
-	case again || v.busy[p]:
-		v.pushLocked(p)
-	default:
-		delete(v.busy, p)
-	}
+	return &mover{cfg: cfg, steps: workqueue.New[*Partition]()}
 }
 
 // RunMoves copies replicas to their destination directories until ctx ends.
 func (m *Manager) RunMoves(ctx context.Context) error {
-	var group sync.WaitGroup
-	defer group.Wait()
-	for range m.mover.cfg.Threads {
-		group.Go(func() { m.runMoves(ctx) })
-	}
+	buffers := sync.Pool{New: func() any { return new([]byte) }}
+	m.mover.steps.Run(ctx, m.mover.cfg.Threads, func(p *Partition) {
+		buf := buffers.Get().(*[]byte)
+		defer buffers.Put(buf)
+		if again, delay := m.stepMove(p, buf); again {
+			m.mover.steps.AddAfter(p, delay)
+		}
+	})
 	return nil
 }
 
-func (m *Manager) runMoves(ctx context.Context) {
-	var buf []byte
-	for {
-		p := m.mover.next(ctx)
-		if p == nil {
-			return
-		}
-		var again bool
-		var delay time.Duration
-		again, delay, buf = m.stepMove(p, buf)
-		m.mover.finishStep(p, again, delay)
-	}
-}
-
-// stepMove runs one step of a move. It reports whether another step is due, and after what delay.
-func (m *Manager) stepMove(p *Partition, buf []byte) (again bool, delay time.Duration, _ []byte) {
+// stepMove runs one step of a move, and grows the buffer if it must. It reports whether another step is
+// due, and after what delay.
+func (m *Manager) stepMove(p *Partition, buf *[]byte) (again bool, delay time.Duration) {
 	rate := m.mover.cfg.Rate
 	if wait := rate.Wait(); wait > 0 {
-		return true, min(wait, maxThrottleDelay), buf
+		return true, min(wait, maxThrottleDelay)
 	}
-	at, buf, err := p.copyMore(buf)
+	at, grown, err := p.copyMore(*buf)
+	*buf = grown
 	rate.Add(at.bytes)
 	mv := at.move
 	switch {
 	case mv == nil:
-		return false, 0, buf
+		return false, 0
 	case err != nil:
-		again, delay = m.moveFailed(p, mv, err)
-		return again, delay, buf
+		return m.moveFailed(p, mv, err)
 	case !at.caughtUp:
-		return true, 0, buf
+		return true, 0
 	case !m.reportDestination(p, mv):
-		return false, 0, buf // the controller's acknowledgement resumes the move
+		return false, 0 // the controller's acknowledgement resumes the move
 	}
-	ended, err := m.finish(p, mv, buf)
+	ended, err := m.finish(p, mv, *buf)
 	switch {
 	case ended:
 		m.log.Info().Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).
 			Str("path", mv.future.Dir().Path()).Int64("offset", mv.future.LEO()).Msg("replica has moved to another log directory")
-		return false, 0, buf
+		return false, 0
 	case errors.Is(err, errNotCaughtUp):
-		return true, 0, buf
+		return true, 0
 	case err != nil:
-		again, delay = m.moveFailed(p, mv, err)
-		return again, delay, buf
+		return m.moveFailed(p, mv, err)
 	}
-	return false, 0, buf
+	return false, 0
 }
 
 // finish replaces the log with its future replica, if that has caught up and the move is still
@@ -263,7 +164,7 @@ func (m *Manager) assignmentAcknowledged(key partitionKey, dir protocol.UUID) {
 	}
 	p.mu.Unlock()
 	if waits {
-		m.mover.add(p)
+		m.mover.steps.Add(p)
 	}
 }
 
@@ -327,7 +228,7 @@ func (m *Manager) resumeMove(p *Partition) {
 		ok = ok && p.beginMove(future)
 	}
 	if ok {
-		m.mover.add(p)
+		m.mover.steps.Add(p)
 	}
 }
 
@@ -398,7 +299,7 @@ func (m *Manager) MoveTo(tp protocol.TopicPartition, p *Partition, path string) 
 	}
 	if !inProgress {
 		m.log.Info().Str("topic", tp.Topic).Int32("partition", tp.Partition).Str("path", to.Path()).Msg("moving replica to another log directory")
-		m.mover.add(p)
+		m.mover.steps.Add(p)
 	}
 	return nil
 }
