@@ -69,7 +69,7 @@ func (p *Partition) continueSearch(search remoteSearch) error {
 func (p *Partition) AppendInEpoch(epoch protocol.LeaderEpoch, batch []byte, inSync bool, opts storage.AppendOptions) (Appended, error) {
 	p.lockForWrite()
 	defer p.mu.Unlock()
-	if p.leaderEpoch != epoch || p.role != roleLeader {
+	if p.state.LeaderEpoch != epoch || p.role != roleLeader {
 		return Appended{}, fmt.Errorf("this broker does not lead %s in leader epoch %d: %w",
 			p.tp, epoch, protocol.ErrNotLeaderForPartition)
 	}
@@ -90,7 +90,7 @@ func (p *Partition) appendLocked(batch []byte, inSync bool, opts storage.AppendO
 			p.tp, len(p.isr.committed), minimum, protocol.ErrNotEnoughReplicas)
 	}
 	defer p.writes.begin().Add(-1)
-	result, err := p.log.AppendAsLeader(batch, p.leaderEpoch, opts)
+	result, err := p.log.AppendAsLeader(batch, p.state.LeaderEpoch, opts)
 	if err != nil {
 		_, searches := errors.AsType[remoteSearch](err)
 		if !searches && errors.Is(err, protocol.ErrOutOfOrderSequenceNumber) && p.awaitSilentFollowersLocked(time.Now()) {
@@ -102,11 +102,11 @@ func (p *Partition) appendLocked(batch []byte, inSync bool, opts storage.AppendO
 		return Appended{}, fmt.Errorf("append to %s: %w", p.tp, err)
 	}
 	if result.FlushDue {
-		p.unflushedFrom = min(p.unflushedFrom, result.FirstOffset)
-		p.unflushedTo = max(p.unflushedTo, result.LastOffset+1)
+		p.leading.unflushedFrom = min(p.leading.unflushedFrom, result.FirstOffset)
+		p.leading.unflushedTo = max(p.leading.unflushedTo, result.LastOffset+1)
 	}
 	p.advanceLocked()
-	return Appended{AppendResult: result, LeaderEpoch: p.leaderEpoch}, nil
+	return Appended{AppendResult: result, LeaderEpoch: p.state.LeaderEpoch}, nil
 }
 
 // followerSilence is twice the default of replica.fetch.wait.max.ms.
@@ -116,8 +116,8 @@ const followerSilence = time.Second
 // whether there are any. One of them may have become the leader.
 func (p *Partition) awaitSilentFollowersLocked(now time.Time) (found bool) {
 	p.waiters.recordWatchedFetches()
-	for i := range p.followers {
-		f := &p.followers[i]
+	for i := range p.leading.followers {
+		f := &p.leading.followers[i]
 		if slices.Contains(p.isr.committed, f.id) && min(now.Sub(f.fetched), now.Sub(f.caughtUp)) > followerSilence {
 			f.awaited, found = true, true
 		}
@@ -134,7 +134,7 @@ func (p *Partition) awaitSilentFollowersLocked(now time.Time) (found bool) {
 func (p *Partition) Committed(a Appended) (bool, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.role != roleLeader || a.LeaderEpoch < p.leadingSince {
+	if p.role != roleLeader || a.LeaderEpoch < p.leading.since {
 		return false, protocol.ErrNotLeaderForPartition
 	}
 	if p.highWatermark <= a.LastOffset {
@@ -149,7 +149,7 @@ func (p *Partition) Committed(a Appended) (bool, error) {
 // ParkForCommit parks a waiter until the result of Committed may have changed.
 func (p *Partition) ParkForCommit(w *Waiter, a Appended) {
 	p.mu.Lock()
-	epoch := p.leaderEpoch
+	epoch := p.state.LeaderEpoch
 	p.mu.Unlock()
 	// Use the current epoch, so that the wait continues under a later epoch of the same leader. If
 	// the epoch changes before Park, the waiter wakes at once.

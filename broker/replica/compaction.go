@@ -88,7 +88,7 @@ func (p *Partition) ReportCompaction(request, response *kmsg.Tags) {
 func (p *Partition) reportCompaction(query tombstone.Report) tombstone.Report {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	report := tombstone.Report{TopicID: p.topicID, Epoch: p.partitionEpoch}
+	report := tombstone.Report{TopicID: p.topicID, Epoch: p.state.PartitionEpoch}
 	// A future replica is never compacted, and needs the tombstones of what it has copied.
 	if log := p.compactedLogLocked(); log != nil && p.move == nil && query.TopicID == p.topicID {
 		log.RequestCleaning(query.Offset)
@@ -142,7 +142,8 @@ func (m *Manager) beginReset(p *Partition, log partitionLog, after *metadata.Par
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	// A removal bumps the leader epoch. A removal and an addition bump the partition epoch twice.
-	mayHaveLeft := p.partitionEpoch < 0 || after.PartitionEpoch >= p.partitionEpoch+2 && after.LeaderEpoch > p.leaderEpoch
+	mayHaveLeft := p.state.PartitionEpoch < 0 ||
+		after.PartitionEpoch >= p.state.PartitionEpoch+2 && after.LeaderEpoch > p.state.LeaderEpoch
 	missed := (m.missedTombstones.remove(p) || adding && mayHaveLeft) && p.config.Log.Compaction.Enabled && log.LEO() > log.LogStartOffset() &&
 		!slices.Contains(after.ISR, p.local) && !slices.Contains(after.ELR, p.local)
 	if !missed {

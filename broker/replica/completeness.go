@@ -237,7 +237,13 @@ func (r *storeRecovery) addEvidence(p *Partition, l *logreport.Log) {
 func (p *Partition) describeLog(r recovery) logreport.Log {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	out := logreport.Log{TopicID: p.topicID, Partition: p.tp.Partition, LeaderEpoch: p.leaderEpoch, End: logreport.End{LastEpoch: -1}, PreviousEpoch: -1}
+	out := logreport.Log{
+		TopicID:       p.topicID,
+		Partition:     p.tp.Partition,
+		LeaderEpoch:   p.state.LeaderEpoch,
+		End:           logreport.End{LastEpoch: -1},
+		PreviousEpoch: -1,
+	}
 	log := p.onlineLogLocked()
 	out.State = r.completeness(p, log, p.config)
 	if log == nil {

@@ -94,12 +94,12 @@ func (p *Partition) isRedundant(after *metadata.Partition) bool {
 		return false
 	case p.log.LEO() == p.log.LogStartOffset():
 		return true
-	case len(after.ISR) == 0 || after.UncleanEpoch > p.leaderEpoch:
+	case len(after.ISR) == 0 || after.UncleanEpoch > p.state.LeaderEpoch:
 		return false
 	case counted && len(after.ISR) < effectiveMinInSync(p.config.MinInSyncReplicas, len(after.Replicas)-len(after.AddingReplicas)):
 		return false
 	}
-	return p.role == roleLeader || p.role == roleFollower && p.matchedIn >= p.uncleanEpoch
+	return p.role == roleLeader || p.role == roleFollower && p.following.matchedIn >= p.state.UncleanEpoch
 }
 
 // onlyWithdrawnRemain reports whether a reassignment leaves only withdrawn replicas in the ISR.

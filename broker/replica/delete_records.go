@@ -82,7 +82,7 @@ func (p *Partition) Deleted(d Deletion, alive func(protocol.NodeID) bool) (low i
 // ParkForDeletion parks a waiter until Deleted(d, nil) reports the deletion as done, or the role changes.
 func (p *Partition) ParkForDeletion(w *Waiter, d Deletion) {
 	p.mu.Lock()
-	epoch := p.leaderEpoch
+	epoch := p.state.LeaderEpoch
 	p.mu.Unlock()
 	w.Park(p, Condition{HighWatermark: Never, LEO: Never, LowWatermark: d.Before, LeaderEpoch: epoch})
 }
@@ -91,8 +91,8 @@ func (p *Partition) ParkForDeletion(w *Waiter, d Deletion) {
 // offset yet counts as 0. Whatever can raise the result must call wakeDeletionsLocked.
 func (p *Partition) lowWatermarkLocked(alive func(protocol.NodeID) bool) int64 {
 	low := p.log.LogStartOffset()
-	for _, f := range p.followers {
-		if alive(f.id) || p.isr.inMaximal(f.id) || slices.Contains(p.eligible, f.id) {
+	for _, f := range p.leading.followers {
+		if alive(f.id) || p.isr.inMaximal(f.id) || slices.Contains(p.state.ELR, f.id) {
 			low = min(low, f.start)
 		}
 	}

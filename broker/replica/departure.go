@@ -236,5 +236,5 @@ func (p *Partition) reportSynced(request, response *kmsg.Tags) {
 func (p *Partition) isAdding() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return slices.Contains(p.adding, p.local)
+	return slices.Contains(p.state.AddingReplicas, p.local)
 }

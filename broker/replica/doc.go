@@ -35,7 +35,57 @@
 // of tombstones (compaction.go). Partition and storage.Log get a new field only if an append or a
 // read needs it.
 //
-// Goroutines: Run proposes ISR changes (KIP-497) and has one for disk work (maintenance.go) and
+// # What holds a replica back
+//
+// A replica with a role normally serves producers and consumers as the leader, fetches as a follower, and
+// can be elected. Each of the following holds stops some of that. They are separate because they stop
+// different things, and because the Manager's sets must be readable while a hanging append holds Partition.mu.
+//
+//	Hold                Cause                           Stops                     Ends when
+//	------------------  ------------------------------  ------------------------  ------------------------------
+//	failed directory    The disk has returned an        producers, consumers,     the broker restarts, or the
+//	(directories.go)    error.                          fetching, elections       replica is assigned elsewhere.
+//
+//	Manager.unopened    The log cannot be opened, or    producers, consumers,     a retry opens the log.
+//	(offline.go)        its topic config is refused.    fetching, elections
+//
+//	Manager.postponed   A rewrite or a job of Apply     the change of role; the   the disk work has ended.
+//	(disk_work.go)      is using the log.               old role continues
+//
+//	rewritten           The log is being truncated, or  fetching, changes of      the disk work has ended.
+//	(rewrite.go)        exchanged for its moved copy.   role; producers wait
+//
+//	missedTombstones    An added replica has a          fetching, once the        the log has been emptied, or
+//	(compaction.go)     compacted log that may be from  partition has a leader    the replica is in the ISR or
+//	                    an earlier assignment.                                    the ELR.
+//
+//	untruncated         A follower cannot keep a copy   fetching                  a copy succeeds, or the leader
+//	(kept.go)           of the records to truncate.                               changes.
+//
+//	awaitsManifest      Remote storage may have         producers, consumers,     the tier has compared the log,
+//	(tier.go)           records that the leader lacks.  its followers' fetches    or gives up on the bucket.
+//
+//	replacingLog        The leader's log is being       producers, consumers,     LeadAfter returns.
+//	(tier.go)           restarted at a later offset.    its followers' fetches
+//
+//	restore             The leader loads the topic      producers, consumers      the restore finishes.
+//	(restore.go)        from a backup.
+//
+//	mirror              A mirror copies the topic from  producers                 the topic is promoted.
+//	(mirror.go)         another cluster.
+//
+//	withdrawal          The log is damaged or           elections                 the replica has recovered, or
+//	(heal.go)           unopened, or its disk is full.                            the partition needs it.
+//
+//	AwaitsRepair        A follower outside the ISR      fetching                  a repair has restored the
+//	(heal.go)           lacks segments.                                           segments.
+//
+//	RefusesProducers    Another copy of the cluster     producers of tiered       an operator runs
+//	(tier.go)           has written to the bucket.      topics                    klamm metadata recover.
+//
+// # Goroutines and locks
+//
+// Run proposes ISR changes (KIP-497) and has one for disk work (maintenance.go) and
 // one for departures. RunAssignments reports the replicas' directories (KIP-858), RunMoves copies
 // future replicas, and RunHealing and RunRemovals run those two packages. The metadata goroutine
 // calls Apply, which uses workers while it runs. A waiting request is a Waiter on which its

@@ -120,7 +120,7 @@ func (p *Partition) Fetch(req FetchRequest) (Fetched, error) {
 		err = p.checkFollowerLocked(req)
 	}
 	throttled, stuck := p.leaderThrottledLocked(req), p.stuckLocked(req)
-	out := Fetched{HighWatermark: p.highWatermark, LeaderEpoch: p.leaderEpoch}
+	out := Fetched{HighWatermark: p.highWatermark, LeaderEpoch: p.state.LeaderEpoch}
 	p.mu.Unlock()
 	if err != nil {
 		return Fetched{}, err
@@ -216,11 +216,11 @@ func (p *Partition) stuckLocked(req FetchRequest) bool {
 func (p *Partition) updateFollower(req FetchRequest, epoch protocol.LeaderEpoch, leo int64) int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.role != roleLeader || p.leaderEpoch != epoch {
+	if p.role != roleLeader || p.state.LeaderEpoch != epoch {
 		return -1 // the leadership has changed since the read
 	}
-	for i := range p.followers {
-		f := &p.followers[i]
+	for i := range p.leading.followers {
+		f := &p.leading.followers[i]
 		if f.id != req.Replica {
 			continue
 		}
@@ -270,7 +270,7 @@ func (p *Partition) readError(offset int64, err error) error {
 // checkFollowerLocked returns an error unless the broker may fetch as a follower. The leader is not
 // its own follower.
 func (p *Partition) checkFollowerLocked(req FetchRequest) error {
-	for _, f := range p.followers {
+	for _, f := range p.leading.followers {
 		if f.id != req.Replica {
 			continue
 		}

@@ -3,6 +3,8 @@ package replica
 import (
 	"fmt"
 	"slices"
+
+	"github.com/klamm/klamm/internal/cluster/clusterstate"
 )
 
 // With flush.messages, only synced records count as replicated. unflushedFrom limits the leader's
@@ -21,17 +23,17 @@ func (p *Partition) flushDueLocked() bool {
 // that the replaced replica had synced long ago. That does not hold for the records that follow, and
 // producers would wait for further syncs.
 func (p *Partition) joinFlushDueLocked() bool {
-	if !p.reassigning || p.joinSynced || slices.Contains(p.isr.committed, p.local) {
+	if !clusterstate.IsReassigning(p.state) || p.following.joinSynced || slices.Contains(p.isr.committed, p.local) {
 		return false
 	}
 	leo := p.log.LEO()
-	return leo > p.log.FlushedTo() && leo >= p.leaderHighWatermark
+	return leo > p.log.FlushedTo() && leo >= p.following.leaderHighWatermark
 }
 
 // beginLeadingLocked keeps a new leader's unsynced records from counting as replicated.
 func (p *Partition) beginLeadingLocked() {
 	if p.flushDueLocked() {
-		p.unflushedFrom, p.unflushedTo = p.log.FlushedTo(), p.log.LEO()
+		p.leading.unflushedFrom, p.leading.unflushedTo = p.log.FlushedTo(), p.log.LEO()
 	}
 }
 
@@ -39,7 +41,7 @@ func (p *Partition) beginLeadingLocked() {
 func (p *Partition) unflushed() (end int64, due bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.unflushedTo, p.role == roleLeader && p.unflushedFrom != Never
+	return p.leading.unflushedTo, p.role == roleLeader && p.leading.unflushedFrom != Never
 }
 
 // Flush syncs the log up to the end of an append, which then counts as replicated here. Concurrent
@@ -65,13 +67,13 @@ func (p *Partition) sync(end int64) error {
 	if err != nil {
 		return fmt.Errorf("flush %s up to %d: %w", p.tp, end, err)
 	}
-	if p.unflushedFrom == Never {
+	if p.leading.unflushedFrom == Never {
 		return nil // another request's flush covered it, or the leadership is over
 	}
-	if flushed := log.FlushedTo(); flushed >= p.unflushedTo {
-		p.unflushedFrom = Never
+	if flushed := log.FlushedTo(); flushed >= p.leading.unflushedTo {
+		p.leading.unflushedFrom = Never
 	} else {
-		p.unflushedFrom = max(p.unflushedFrom, flushed)
+		p.leading.unflushedFrom = max(p.leading.unflushedFrom, flushed)
 	}
 	if p.role == roleLeader {
 		p.advanceLocked()
@@ -84,14 +86,14 @@ func (p *Partition) sync(end int64) error {
 func (p *Partition) FollowedDue() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.role == roleFollower && (p.flushDueLocked() || p.joinFlushDueLocked() || p.unsavedStart > 0)
+	return p.role == roleFollower && (p.flushDueLocked() || p.joinFlushDueLocked() || p.following.unsavedStart > 0)
 }
 
 // FlushFollowed syncs the follower's records up to a position, if flush.messages or a reassignment
 // requires it. It also saves a new log start offset, for which a DeleteRecords request may be waiting.
 func (p *Partition) FlushFollowed(at Position) error {
 	p.mu.Lock()
-	records, joins, start := p.flushDueLocked(), p.joinFlushDueLocked(), p.unsavedStart
+	records, joins, start := p.flushDueLocked(), p.joinFlushDueLocked(), p.following.unsavedStart
 	sync := p.sync
 	if slices.Contains(p.isr.committed, p.local) {
 		sync = p.flush
@@ -102,8 +104,8 @@ func (p *Partition) FlushFollowed(at Position) error {
 			return err
 		}
 		p.mu.Lock()
-		if p.unsavedStart == start {
-			p.unsavedStart = 0
+		if p.following.unsavedStart == start {
+			p.following.unsavedStart = 0
 		}
 		p.mu.Unlock()
 	}
@@ -116,6 +118,6 @@ func (p *Partition) FlushFollowed(at Position) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	// Before the first response, and below the minimum ISR, the high watermark does not show what remains to be copied.
-	p.joinSynced = p.leaderHighWatermark > 0 && len(p.isr.committed) >= p.minInSyncLocked()
+	p.following.joinSynced = p.following.leaderHighWatermark > 0 && len(p.isr.committed) >= p.minInSyncLocked()
 	return nil
 }

@@ -39,7 +39,7 @@ func (p *Partition) TryPosition() (at Position, ok bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.rewritten != nil && p.role == roleFollower {
-		return Position{Leader: p.leader, LeaderEpoch: p.leaderEpoch}, true, ErrRewriting
+		return Position{Leader: p.state.Leader, LeaderEpoch: p.state.LeaderEpoch}, true, ErrRewriting
 	}
 	at, ok = p.positionLocked()
 	return at, ok, nil
@@ -51,7 +51,7 @@ func (p *Partition) positionLocked() (at Position, ok bool) {
 	}
 	start, _ := decidedStart(p.log)
 	at = Position{
-		Leader: p.leader, LeaderEpoch: p.leaderEpoch,
+		Leader: p.state.Leader, LeaderEpoch: p.state.LeaderEpoch,
 		Offset: p.log.LEO(), LastEpoch: -1,
 		LogStartOffset: start, HighWatermark: p.highWatermark,
 		Throttled: p.followerThrottledLocked(), Behind: p.isBehindLocked(), Flushed: p.config.isFlushed(),
@@ -68,7 +68,7 @@ var errStalePosition = fmt.Errorf("the replica changed after the fetch was sent:
 // checkPositionLocked returns an error if a response for that position is stale. A late response
 // from an earlier leader must not change the log.
 func (p *Partition) checkPositionLocked(at Position) error {
-	moved := p.role != roleFollower || p.leaderEpoch != at.LeaderEpoch
+	moved := p.role != roleFollower || p.state.LeaderEpoch != at.LeaderEpoch
 	if moved || p.log.LEO() != at.Offset {
 		return errStalePosition
 	}
@@ -117,7 +117,7 @@ func (at Position) showsBacklog(size int) bool {
 }
 
 func (p *Partition) appendFetchedLocked(at Position, batches []byte, highWatermark, leaderLogStart int64) error {
-	p.matchedIn = at.LeaderEpoch
+	p.following.matchedIn = at.LeaderEpoch
 	if len(batches) > 0 {
 		if err := p.alignLocked(at, batches, leaderLogStart); err != nil {
 			return err
@@ -125,19 +125,19 @@ func (p *Partition) appendFetchedLocked(at Position, batches []byte, highWaterma
 		pending := p.writes.begin()
 		_, err := p.log.AppendAsFollower(batches)
 		pending.Add(-1)
-		p.appendFailed = err != nil
+		p.following.appendFailed = err != nil
 		if err != nil {
 			return fmt.Errorf("append to %s: %w", p.tp, err)
 		}
 		p.traffic.Add(ReplicatedIn, int64(len(batches)))
-		if slices.Contains(p.adding, p.local) {
+		if slices.Contains(p.state.AddingReplicas, p.local) {
 			p.traffic.Add(ReassignedIn, int64(len(batches)))
 		}
 	}
 	// A follower's high watermark cannot exceed its LEO.
 	leo := p.log.LEO()
-	p.leaderHighWatermark = highWatermark
-	p.hasBacklog = leo < highWatermark || at.showsBacklog(len(batches)) && len(p.isr.committed) < p.minInSyncLocked()
+	p.following.leaderHighWatermark = highWatermark
+	p.following.hasBacklog = leo < highWatermark || at.showsBacklog(len(batches)) && len(p.isr.committed) < p.minInSyncLocked()
 	if committed := min(highWatermark, leo); committed > p.highWatermark {
 		p.highWatermark = committed
 		if !p.waiters.empty() {
@@ -191,7 +191,7 @@ func divergence(epoch protocol.LeaderEpoch, end int64, endOffsetFor func(protoco
 // releases mu while the disk works.
 func (p *Partition) truncateLocked(truncate func(int64) error, offset int64) error {
 	p.truncations++
-	p.joinSynced = false
+	p.following.joinSynced = false
 	p.highWatermark = min(p.highWatermark, offset)
 	if err := p.rewriteLocked(func() error { return truncate(offset) }); err != nil {
 		return fmt.Errorf("truncate %s to %d: %w", p.tp, offset, err)

@@ -80,7 +80,7 @@ func (p *Partition) repairSnapshot(img *metadata.Image) (_ repair.Replica, ok bo
 	}
 	return repair.Replica{
 		TopicPartition: p.tp, TopicID: p.topicID, Log: log, Assignment: assignment,
-		Stalls: p.appendFailed && slices.Contains(assignment.ISR, p.local) && len(assignment.ISR) > p.config.MinInSyncReplicas,
+		Stalls: p.following.appendFailed && slices.Contains(assignment.ISR, p.local) && len(assignment.ISR) > p.config.MinInSyncReplicas,
 		Moving: p.move != nil && p.move.reported,
 		HighWatermark: func() int64 {
 			offset, _ := p.HighWatermark()
@@ -110,7 +110,7 @@ func (p *Partition) AwaitsRepair() bool {
 // damageErrorLocked makes the error for damaged records retriable if another replica can
 // take over. Clients give up on CORRUPT_MESSAGE.
 func (p *Partition) damageErrorLocked(err error) error {
-	if p.replicas > 1 && errors.Is(err, protocol.ErrCorruptMessage) {
+	if len(p.state.Replicas) > 1 && errors.Is(err, protocol.ErrCorruptMessage) {
 		return fmt.Errorf("%v: %w", err, protocol.ErrKafkaStorageError)
 	}
 	return err
@@ -120,5 +120,5 @@ func (p *Partition) damageErrorLocked(err error) error {
 func (m *Manager) canRepair(p *Partition) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return m.isHealing() && p.replicas > 1
+	return m.isHealing() && len(p.state.Replicas) > 1
 }

@@ -49,13 +49,13 @@ func effectiveMinInSync(configured, replicas int) int {
 // not stop writes. It still counts in the ELR, because the controller then relies on nothing being
 // committed without it.
 func (p *Partition) countsLocked(id protocol.NodeID) bool {
-	return !slices.Contains(p.adding, id) || slices.Contains(p.isr.committed, id) || slices.Contains(p.eligible, id)
+	return !slices.Contains(p.state.AddingReplicas, id) || slices.Contains(p.isr.committed, id) || slices.Contains(p.state.ELR, id)
 }
 
 // minInSyncLocked returns effectiveMinInSync for the replicas that count.
 func (p *Partition) minInSyncLocked() int {
-	counted := p.replicas
-	for _, id := range p.adding {
+	counted := len(p.state.Replicas)
+	for _, id := range p.state.AddingReplicas {
 		if !p.countsLocked(id) {
 			counted--
 		}

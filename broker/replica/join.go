@@ -117,8 +117,8 @@ func (p *Partition) expireCandidacies() {
 	if p.role != roleLeader {
 		return
 	}
-	for i := range p.followers {
-		f := &p.followers[i]
+	for i := range p.leading.followers {
+		f := &p.leading.followers[i]
 		if f.candidacy == nil {
 			continue
 		}
@@ -137,7 +137,7 @@ func (f *follower) canJoinISR(highWatermark, epochStart int64) bool {
 
 // maybeExpandISRLocked schedules an ISR check if a follower can join.
 func (p *Partition) maybeExpandISRLocked(f *follower) {
-	if p.isr.proposed == nil && f.canJoinISR(p.highWatermark, p.epochStart) {
+	if p.isr.proposed == nil && f.canJoinISR(p.highWatermark, p.leading.epochStart) {
 		p.events.isrMayChange(p)
 	}
 }

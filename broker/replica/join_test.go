@@ -168,8 +168,8 @@ func TestFollowerThatTheLogStartOutrunsGetsTheRecordsFromThere(t *testing.T) {
 	}{{10, 5, 0, false}, {20, 10, 10, true}, {20, 10, 10, false}, {40, 30, 20, false}} {
 		log.start, log.reads = step.start, 0
 		_, err := p.Fetch(FetchRequest{Offset: step.offset, LogStartOffset: step.followerStart, Replica: 2, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1})
-		if (err == nil) != step.served || (log.reads > 0) != step.served || p.followers[0].leo != unknownLEO {
-			t.Errorf("%+v: %d reads, error %v, follower's LEO %d", step, log.reads, err, p.followers[0].leo)
+		if (err == nil) != step.served || (log.reads > 0) != step.served || p.leading.followers[0].leo != unknownLEO {
+			t.Errorf("%+v: %d reads, error %v, follower's LEO %d", step, log.reads, err, p.leading.followers[0].leo)
 		}
 	}
 }

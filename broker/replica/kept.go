@@ -167,7 +167,7 @@ func (r *storeRecovery) noteElection(p *Partition, disk *storage.Log, after *met
 		return
 	}
 	p.mu.Lock()
-	known, expires := p.leaderEpoch, p.config.UncleanElections
+	known, expires := p.state.LeaderEpoch, p.config.UncleanElections
 	p.mu.Unlock()
 	leads, unclean := after.Leader == p.local, known >= 0 && after.UncleanEpoch > known
 	if e := after.UncleanElections.Last(); known >= 0 && e.LeaderEpoch > known && e.LeaderEpoch >= after.UncleanEpoch {
@@ -225,10 +225,11 @@ func (p *Partition) lossByTruncationLocked(offset int64) (loss storage.Loss, ok 
 	case loss.From >= loss.To:
 		return loss, false
 	case loss.From < p.highWatermark:
-		loss.Reason = fmt.Sprintf("leader %d lacks them, although those below offset %d were committed", p.leader, p.highWatermark)
-	case p.uncleanEpoch > max(p.log.EpochFor(loss.From), 0):
+		loss.Reason = fmt.Sprintf("leader %d lacks them, although those below offset %d were committed", p.state.Leader, p.highWatermark)
+	case p.state.UncleanEpoch > max(p.log.EpochFor(loss.From), 0):
 		// A follower's high watermark lags behind the acknowledgements, most of all after a crash.
-		loss.Reason = fmt.Sprintf("leader %d lacks them after the unclean election of leader epoch %d", p.leader, p.uncleanEpoch)
+		loss.Reason = fmt.Sprintf("leader %d lacks them after the unclean election of leader epoch %d",
+			p.state.Leader, p.state.UncleanEpoch)
 	default:
 		return loss, false
 	}
@@ -245,7 +246,7 @@ func (p *Partition) keepBeforeTruncation(at Position, cut func() int64) error {
 	if err == nil {
 		loss, lossy = p.lossByTruncationLocked(cut())
 	}
-	log, kept := p.log, p.kept
+	log, kept := p.log, p.following.kept
 	p.mu.Unlock()
 	copied := keptRange{at.LeaderEpoch, loss.From, loss.To}
 	if !lossy || kept == copied { // only the truncation failed last time
@@ -256,7 +257,7 @@ func (p *Partition) keepBeforeTruncation(at Position, cut func() int64) error {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.kept = copied
+	p.following.kept = copied
 	return nil
 }
 

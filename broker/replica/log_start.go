@@ -111,11 +111,11 @@ func (p *Partition) isOutrunByLogStart(req FetchRequest) bool {
 func (p *Partition) hasReleasedRemote() (leader protocol.NodeID, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.role != roleFollower || p.leader == protocol.NoNode {
+	if p.role != roleFollower || p.state.Leader == protocol.NoNode {
 		return protocol.NoNode, false
 	}
 	_, pending := decidedStart(p.log)
-	return p.leader, pending == storage.CompareWithLeaderLocalStart
+	return p.state.Leader, pending == storage.CompareWithLeaderLocalStart
 }
 
 // adoptStartLocked applies the log start offset of a fetch response, which is −1 if that has none.
@@ -134,7 +134,7 @@ func (p *Partition) adoptStartLocked(leaderStart int64) error {
 		if err := p.log.AdvanceLogStart(start); err != nil {
 			return fmt.Errorf("advance the start of %s to %d: %w", p.tp, start, err)
 		}
-		p.unsavedStart = start
+		p.following.unsavedStart = start
 	}
 	return nil
 }

@@ -24,19 +24,19 @@ type diverged struct {
 // uncleanLocked reports whether an image makes this broker the leader although it was not in sync.
 // It ignores the first image after a start, because that election may be old.
 func (p *Partition) uncleanLocked(after *metadata.Partition) bool {
-	if len(after.Replicas) == 1 && p.replicas <= 1 {
+	if len(after.Replicas) == 1 && len(p.state.Replicas) <= 1 {
 		return false // no other replica can have had more
 	}
 	isr := p.isr.committed
-	return p.partitionEpoch >= 0 && after.LeaderRecovery == recovering &&
-		(p.recovery != recovering || len(isr) > 0 && !slices.Contains(isr, p.local))
+	return p.state.PartitionEpoch >= 0 && after.LeaderRecovery == recovering &&
+		(p.state.LeaderRecovery != recovering || len(isr) > 0 && !slices.Contains(isr, p.local))
 }
 
 // followerDiverges records a follower's diverging fetch.
 func (p *Partition) followerDiverges(req FetchRequest, epoch protocol.LeaderEpoch, leaderEnd int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if f := p.followerLocked(req.Replica); f != nil && p.role == roleLeader && p.leaderEpoch == epoch && f.diverged == nil {
+	if f := p.followerLocked(req.Replica); f != nil && p.role == roleLeader && p.state.LeaderEpoch == epoch && f.diverged == nil {
 		f.diverged = &diverged{end: req.Offset, highWatermark: req.HighWatermark, leaderEnd: leaderEnd, epoch: req.ReplicaEpoch}
 	}
 }
@@ -56,7 +56,7 @@ func (p *Partition) recordTruncationLocked(f *follower, offset int64) {
 	if d.highWatermark != Never {
 		loss.Committed = max(offset, min(d.highWatermark, d.end))
 	}
-	if loss.IsZero() || loss.Committed == offset && p.recovery != recovering {
+	if loss.IsZero() || loss.Committed == offset && p.state.LeaderRecovery != recovering {
 		return
 	}
 	f.loss = f.loss.With(loss)
@@ -65,8 +65,8 @@ func (p *Partition) recordTruncationLocked(f *follower, offset int64) {
 
 // lossLocked returns the combined losses of the followers that join the ISR.
 func (p *Partition) lossLocked(isr []protocol.NodeID) (loss protocol.Loss) {
-	for i := range p.followers {
-		f := &p.followers[i]
+	for i := range p.leading.followers {
+		f := &p.leading.followers[i]
 		if slices.Contains(isr, f.id) && !slices.Contains(p.isr.committed, f.id) {
 			loss = loss.With(f.loss)
 		}
@@ -75,9 +75,9 @@ func (p *Partition) lossLocked(isr []protocol.NodeID) (loss protocol.Loss) {
 }
 
 func (p *Partition) followerLocked(id protocol.NodeID) *follower {
-	for i := range p.followers {
-		if p.followers[i].id == id {
-			return &p.followers[i]
+	for i := range p.leading.followers {
+		if p.leading.followers[i].id == id {
+			return &p.leading.followers[i]
 		}
 	}
 	return nil

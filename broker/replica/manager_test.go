@@ -115,7 +115,7 @@ func (n *node) roles() string {
 	for p := range n.manager.Partitions() {
 		p.mu.Lock()
 		role := map[role]string{roleNone: "offline", roleLeader: "leader", roleFollower: "follower", roleDeleted: "gone"}[p.role]
-		out = append(out, fmt.Sprintf("%s/%d %s epoch %d hw %d", p.tp, p.topicID[0], role, p.leaderEpoch, p.highWatermark))
+		out = append(out, fmt.Sprintf("%s/%d %s epoch %d hw %d", p.tp, p.topicID[0], role, p.state.LeaderEpoch, p.highWatermark))
 		p.mu.Unlock()
 	}
 	slices.Sort(out)

@@ -253,7 +253,7 @@ func (p *Partition) finishMove(mv *move, buf []byte, replace func() error) (copi
 		return copied, err
 	}
 	p.log, p.move = resolveLog(mv.future), nil
-	p.unflushedFrom, p.unflushedTo = Never, 0 // replace has flushed everything
+	p.leading.unflushedFrom, p.leading.unflushedTo = Never, 0 // replace has flushed everything
 	if p.role == roleLeader {
 		p.advanceLocked()
 	}

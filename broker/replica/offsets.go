@@ -61,8 +61,8 @@ func (p *Partition) MayWaitFor(timestamp int64) bool {
 // FindOffset returns the offset for a timestamp.
 func (p *Partition) FindOffset(ctx context.Context, req ListOffsetRequest) (FoundOffset, error) {
 	p.mu.Lock()
-	log, highWatermark, epochStart := p.log, p.highWatermark, p.epochStart
-	leaderEpoch := p.leaderEpoch
+	log, highWatermark, epochStart := p.log, p.highWatermark, p.leading.epochStart
+	leaderEpoch := p.state.LeaderEpoch
 	err := p.checkReaderLocked(req.CurrentLeaderEpoch, req.FollowerToo)
 	if err == nil && req.Client && p.config.Restoring {
 		err = errRestoring

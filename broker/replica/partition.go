@@ -53,54 +53,74 @@ type Partition struct {
 	// rewritten is set while rewriteLocked has released mu, and is closed afterwards.
 	rewritten chan struct{}
 
-	leader         protocol.NodeID
-	leaderEpoch    protocol.LeaderEpoch
-	partitionEpoch protocol.PartitionEpoch
-	// leadingSince is the leader epoch since which this broker has led continuously. Records that
-	// were appended earlier may have been truncated.
-	leadingSince protocol.LeaderEpoch
-	// leadingFrom is the LEO at the start of leadingSince.
-	leadingFrom int64
-	// epochStart is the LEO at which the leader epoch began.
-	epochStart    int64
+	// state is the partition in the last image that become has applied. It is never modified.
+	state         *metadata.Partition
+	isr           isrState
 	highWatermark int64
+	leading       leaderState
+	following     followerState
+}
+
+// noState is the state of a replica before its first image.
+var noState = &metadata.Partition{Leader: protocol.NoNode, LeaderEpoch: -1, PartitionEpoch: -1}
+
+// leaderState is the part of a Partition that matters while the replica is the leader.
+type leaderState struct {
+	// since is the leader epoch since which this broker has led continuously. Records that were
+	// appended earlier may have been truncated.
+	since protocol.LeaderEpoch
+	// from is the LEO at the start of that leadership.
+	from int64
+	// epochStart is the LEO at which the current leader epoch began.
+	epochStart int64
+	followers  []follower // the other replicas
 	// unflushedFrom is the first offset that must be synced before it counts as replicated here, or
 	// Never. unflushedTo is the end of the last append that required a sync (flush.messages).
 	unflushedFrom, unflushedTo int64
-	// unsavedStart is the log start offset that the leader has sent, until it is durable; then 0.
-	unsavedStart int64
-	replicas     int // including the local one
-	isr          isrState
-	eligible     []protocol.NodeID // the ELR (KIP-966)
-	recovery     int8
-	followers    []follower // the other replicas, while leading
-	// adding are the replicas that a reassignment adds. reassigning is set during a reassignment.
-	adding      []protocol.NodeID
-	reassigning bool
-	// joinSynced is set once this replica has synced its copy in order to join the ISR.
-	joinSynced bool
-	// leaderHighWatermark is the high watermark in this follower's last fetch response.
-	leaderHighWatermark int64
-	// hasBacklog is set if that response has left this follower behind.
-	hasBacklog bool
-	// appendFailed is set if the last append as a follower failed.
-	appendFailed bool
-
-	// uncleanEpoch is the metadata's UncleanEpoch, and lossEpoch is the last of its UncleanElections.
-	uncleanEpoch, lossEpoch protocol.LeaderEpoch
-	// matchedIn is the last leader epoch in which this log was found to be a prefix of the
-	// leader's, or -1.
-	matchedIn protocol.LeaderEpoch
-	kept      keptRange
 	// awaitsManifest is set from the election of a tiered leader until its log has been compared
 	// with remote storage, and completed from there. replacingLog is set during LeadAfter.
 	awaitsManifest, replacingLog bool
 }
 
+// reset is called whenever the replica begins to follow a leader. It keeps awaitsManifest, because the
+// log may still lack uploaded records when the replica is elected again.
+func (s *leaderState) reset() {
+	s.followers = nil
+	// The replica's appends may now be truncated, so a sync may never reach their end.
+	s.unflushedFrom, s.unflushedTo = Never, 0
+}
+
+// followerState is the part of a Partition that matters while the replica is a follower.
+type followerState struct {
+	// leaderHighWatermark is the high watermark in the last fetch response.
+	leaderHighWatermark int64
+	// hasBacklog is set if that response has left this follower behind.
+	hasBacklog bool
+	// appendFailed is set if the last append as a follower failed.
+	appendFailed bool
+	// joinSynced is set once this replica has synced its copy in order to join the ISR.
+	joinSynced bool
+	// unsavedStart is the log start offset that the leader has sent, until it is durable; then 0.
+	unsavedStart int64
+	// matchedIn is the last leader epoch in which this log was found to be a prefix of the
+	// leader's, or -1.
+	matchedIn protocol.LeaderEpoch
+	kept      keptRange
+}
+
+// reset is called whenever the replica begins to follow a leader. The other fields describe the local
+// log, which is the same under the new leader.
+func (s *followerState) reset() {
+	s.leaderHighWatermark = 0 // the new leader's can be lower
+	s.joinSynced = false
+}
+
 func newPartition(tp protocol.TopicPartition, topicID protocol.UUID, local protocol.NodeID, config *TopicConfig, events events) *Partition {
 	p := &Partition{
 		tp: tp, topicID: topicID, local: local, config: config, events: events, traffic: new(Traffic), writes: new(pendingWrites),
-		leader: protocol.NoNode, leaderEpoch: -1, partitionEpoch: -1, leadingSince: -1, matchedIn: -1, unflushedFrom: Never,
+		state:     noState,
+		leading:   leaderState{since: -1, unflushedFrom: Never},
+		following: followerState{matchedIn: -1},
 	}
 	p.waiters.init()
 	return p
@@ -135,9 +155,9 @@ func (p *Partition) checkRoleLocked(currentEpoch protocol.LeaderEpoch) error {
 	switch {
 	case p.role == roleNone && p.err != nil:
 		return fmt.Errorf("%s is offline on this broker: %w", p.tp, protocol.ErrKafkaStorageError)
-	case currentEpoch >= 0 && currentEpoch < p.leaderEpoch:
+	case currentEpoch >= 0 && currentEpoch < p.state.LeaderEpoch:
 		return protocol.ErrFencedLeaderEpoch
-	case currentEpoch >= 0 && currentEpoch > p.leaderEpoch:
+	case currentEpoch >= 0 && currentEpoch > p.state.LeaderEpoch:
 		return protocol.ErrUnknownLeaderEpoch
 	case p.role != roleLeader, p.logMayChangeLocked():
 		return protocol.ErrNotLeaderForPartition
@@ -161,7 +181,7 @@ func (p *Partition) checkReaderLocked(currentEpoch protocol.LeaderEpoch, followe
 func (p *Partition) localState() localState {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return localState{hosted: true, leaderEpoch: p.leaderEpoch, partitionEpoch: p.partitionEpoch}
+	return localState{hosted: true, leaderEpoch: p.state.LeaderEpoch, partitionEpoch: p.state.PartitionEpoch}
 }
 
 // hasOpened reports whether the partition has a log.
@@ -206,21 +226,20 @@ func (p *Partition) become(after *metadata.Partition, act action, log partitionL
 	}
 	wasLeader := p.role == roleLeader
 	unclean := p.uncleanLocked(after)
-	p.leader, p.leaderEpoch, p.partitionEpoch = after.Leader, after.LeaderEpoch, after.PartitionEpoch
-	p.setReplicasLocked(after)
+	p.setStateLocked(after)
 	if err := dirErr(p.log); err != nil {
 		p.failLocked(err) // it stays offline until the metadata assigns it elsewhere
 		return true
 	}
 	switch act {
 	case actionLead:
-		p.epochStart = p.log.LEO()
-		p.log.AssignEpoch(p.leaderEpoch, p.epochStart)
+		p.leading.epochStart = p.log.LEO()
+		p.log.AssignEpoch(p.state.LeaderEpoch, p.leading.epochStart)
 		if unclean {
-			p.events.electedUncleanly(p.tp, p.leaderEpoch, p.epochStart)
+			p.events.electedUncleanly(p.tp, p.state.LeaderEpoch, p.leading.epochStart)
 		}
 		if !wasLeader {
-			p.leadingSince, p.leadingFrom = p.leaderEpoch, p.epochStart
+			p.leading.since, p.leading.from = p.state.LeaderEpoch, p.leading.epochStart
 		}
 		p.beginLeadingLocked()
 		p.beginFollowersLocked(time.Now())
@@ -229,11 +248,8 @@ func (p *Partition) become(after *metadata.Partition, act action, log partitionL
 		p.waiters.wakeAll()
 	case actionFollow:
 		p.role = roleFollower
-		p.followers = nil
-		// Its appends may now be truncated, so a sync may never reach their end.
-		p.unflushedFrom, p.unflushedTo = Never, 0
-		p.leaderHighWatermark = 0 // the new leader's can be lower
-		p.joinSynced = false
+		p.leading.reset()
+		p.following.reset()
 		p.waiters.wakeAll()
 	case actionUpdate:
 		p.waiters.wakeWatches() // the ISR may have changed
@@ -250,8 +266,8 @@ func (p *Partition) become(after *metadata.Partition, act action, log partitionL
 // beginFollowersLocked resets the followers' states for a new leader epoch. ISR members count as
 // caught up now, so they have the full lag time to fetch.
 func (p *Partition) beginFollowersLocked(now time.Time) {
-	for i := range p.followers {
-		f := &p.followers[i]
+	for i := range p.leading.followers {
+		f := &p.leading.followers[i]
 		*f = follower{id: f.id, leo: unknownLEO, epoch: -1}
 		if slices.Contains(p.isr.committed, f.id) {
 			f.caughtUp = now
@@ -259,11 +275,11 @@ func (p *Partition) beginFollowersLocked(now time.Time) {
 	}
 }
 
-// setReplicasLocked applies the assignment and the ISR. It keeps the state of the followers that
-// remain.
-func (p *Partition) setReplicasLocked(after *metadata.Partition) {
-	known := p.followers
-	p.followers = make([]follower, 0, max(0, len(after.Replicas)-1))
+// setStateLocked applies the partition's state in an image. It keeps what it knows of the followers that
+// remain assigned.
+func (p *Partition) setStateLocked(after *metadata.Partition) {
+	known := p.leading.followers
+	p.leading.followers = make([]follower, 0, max(0, len(after.Replicas)-1))
 	for _, id := range after.Replicas {
 		if id == p.local {
 			continue
@@ -278,18 +294,12 @@ func (p *Partition) setReplicasLocked(after *metadata.Partition) {
 			next.loss = protocol.Loss{} // the controller has recorded it
 			next.endCandidacy()
 		}
-		p.followers = append(p.followers, next)
+		p.leading.followers = append(p.leading.followers, next)
 	}
-	p.replicas = len(after.Replicas)
-	p.isr = isrState{committed: after.ISR}
-	p.eligible = after.ELR
-	p.recovery, p.uncleanEpoch = after.LeaderRecovery, after.UncleanEpoch
-	p.lossEpoch = after.UncleanElections.Last().LeaderEpoch
+	p.state, p.isr = after, isrState{committed: after.ISR}
 	if isInSync(after, p.local) {
-		p.matchedIn, p.joinSynced = after.LeaderEpoch, false
+		p.following.matchedIn, p.following.joinSynced = after.LeaderEpoch, false
 	}
-	p.adding = after.AddingReplicas
-	p.reassigning = len(after.AddingReplicas)+len(after.RemovingReplicas) > 0
 }
 
 // advanceLocked advances the high watermark if possible, and wakes the requests that wait for it or
@@ -298,9 +308,9 @@ func (p *Partition) advanceLocked() {
 	leo := p.log.LEO()
 	p.highWatermark = nextHighWatermark(watermarkInput{
 		current:   p.highWatermark,
-		leaderLEO: min(leo, p.unflushedFrom),
+		leaderLEO: min(leo, p.leading.unflushedFrom),
 		isr:       p.isr,
-		followers: p.followers,
+		followers: p.leading.followers,
 		minInSync: p.minInSyncLocked(),
 	})
 	if !p.waiters.empty() {
@@ -311,7 +321,7 @@ func (p *Partition) advanceLocked() {
 func (p *Partition) setConfig(config *TopicConfig) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.config, p.awaitsManifest = config, p.awaitsManifest && config.Log.Tiered
+	p.config, p.leading.awaitsManifest = config, p.leading.awaitsManifest && config.Log.Tiered
 	if p.role == roleLeader {
 		p.advanceLocked() // min.insync.replicas may be lower now
 	}
@@ -342,7 +352,7 @@ func (p *Partition) stop(reason protocol.Error) {
 func (p *Partition) park(at *waitEntry) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !(p.role == roleLeader || p.role == roleFollower && at.cond.FollowerToo) || p.leaderEpoch != at.cond.LeaderEpoch ||
+	if !(p.role == roleLeader || p.role == roleFollower && at.cond.FollowerToo) || p.state.LeaderEpoch != at.cond.LeaderEpoch ||
 		p.highWatermark >= at.cond.HighWatermark || p.log.LEO() >= at.cond.LEO ||
 		at.cond.Download.wakeups > 0 && p.remoteWakeups.Load() >= at.cond.Download.wakeups ||
 		p.meetsLowWatermarkLocked(at) {

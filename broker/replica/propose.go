@@ -150,8 +150,8 @@ func (m *Manager) discountPauses() {
 func (p *Partition) discountPause(pause time.Duration, now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for i := range p.followers {
-		if f := &p.followers[i]; !f.caughtUp.IsZero() {
+	for i := range p.leading.followers {
+		if f := &p.leading.followers[i]; !f.caughtUp.IsZero() {
 			f.caughtUp = f.caughtUp.Add(min(pause, now.Sub(f.caughtUp)))
 		}
 	}
@@ -305,7 +305,7 @@ func (p *Partition) lags(now time.Time, maxLag time.Duration) bool {
 		return false
 	}
 	in := isrInput{leo: p.log.LEO(), now: now, maxLag: maxLag}
-	return slices.ContainsFunc(p.followers, func(f follower) bool {
+	return slices.ContainsFunc(p.leading.followers, func(f follower) bool {
 		return slices.Contains(p.isr.committed, f.id) && in.lags(f)
 	})
 }
@@ -320,8 +320,8 @@ func (p *Partition) nextProposal(now time.Time, maxLag time.Duration, brokerEpoc
 	}
 	if p.isr.proposed == nil {
 		isr := nextISR(isrInput{
-			local: p.local, committed: p.isr.committed, followers: p.followers,
-			highWatermark: p.highWatermark, epochStart: p.epochStart, leo: p.log.LEO(),
+			local: p.local, committed: p.isr.committed, followers: p.leading.followers,
+			highWatermark: p.highWatermark, epochStart: p.leading.epochStart, leo: p.log.LEO(),
 			now: now, maxLag: maxLag, brokerEpoch: brokerEpoch,
 		})
 		if slices.Equal(isr, p.isr.committed) {
@@ -337,7 +337,7 @@ func (p *Partition) nextProposal(now time.Time, maxLag time.Duration, brokerEpoc
 	}
 	return proposal{
 		partition: p, isr: p.isr.proposed, before: p.isr.committed, epochs: p.isr.epochs,
-		leaderEpoch: p.leaderEpoch, partitionEpoch: p.partitionEpoch, loss: p.lossLocked(p.isr.proposed),
+		leaderEpoch: p.state.LeaderEpoch, partitionEpoch: p.state.PartitionEpoch, loss: p.lossLocked(p.isr.proposed),
 	}, true
 }
 
@@ -346,12 +346,12 @@ func (p *Partition) nextProposal(now time.Time, maxLag time.Duration, brokerEpoc
 func (p *Partition) handleProposalResponse(want proposal, code protocol.Error, partitionEpoch protocol.PartitionEpoch) (again bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.role != roleLeader || p.leaderEpoch != want.leaderEpoch || p.partitionEpoch != want.partitionEpoch {
+	if p.role != roleLeader || p.state.LeaderEpoch != want.leaderEpoch || p.state.PartitionEpoch != want.partitionEpoch {
 		return false // a newer image has been applied
 	}
 	switch code {
 	case protocol.None:
-		if partitionEpoch <= p.partitionEpoch { // nothing has changed, so no image will follow
+		if partitionEpoch <= p.state.PartitionEpoch { // nothing has changed, so no image will follow
 			p.isr.proposed = nil
 			p.wakeDeletionsLocked()
 		}
@@ -361,8 +361,8 @@ func (p *Partition) handleProposalResponse(want proposal, code protocol.Error, p
 		// Kafka, the controller could still accept a copy that timed out earlier and arrives after
 		// this one.
 		p.isr.proposed = nil
-		for i := range p.followers {
-			p.followers[i].endCandidacy()
+		for i := range p.leading.followers {
+			p.leading.followers[i].endCandidacy()
 		}
 		p.wakeDeletionsLocked()
 		p.advanceLocked()

@@ -25,7 +25,7 @@ func (p *Partition) ReadReplicas(offset int64) (leader protocol.NodeID, follower
 	if p.role != roleLeader {
 		return protocol.NoNode, nil
 	}
-	for _, f := range p.followers {
+	for _, f := range p.leading.followers {
 		if f.start <= offset && offset <= f.leo && slices.Contains(p.isr.committed, f.id) {
 			followers = append(followers, ReadReplica{ID: f.id, LEO: f.leo, CaughtUp: f.caughtUp})
 		}

@@ -67,7 +67,7 @@ func (p *Partition) FullyReplicated(epoch protocol.LeaderEpoch) bool {
 		return false
 	}
 	start, end := p.log.LogStartOffset(), p.log.LEO()
-	return p.highWatermark == end && !slices.ContainsFunc(p.followers, func(f follower) bool {
+	return p.highWatermark == end && !slices.ContainsFunc(p.leading.followers, func(f follower) bool {
 		return p.isr.inMaximal(f.id) && (f.leo < end || f.start < start)
 	})
 }

@@ -38,7 +38,7 @@ func (p *Partition) lockAfterRewrite() {
 // directories, which would not copy that change. During the other rewrites, the change is refused.
 func (p *Partition) lockForWrite() {
 	p.mu.Lock()
-	for p.rewritten != nil && p.role == roleLeader && !p.replacingLog {
+	for p.rewritten != nil && p.role == roleLeader && !p.leading.replacingLog {
 		p.awaitRewriteLocked()
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/klamm/klamm/internal/cluster/clusterstate"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -87,18 +88,18 @@ func (p *Partition) stats(s *Stats) (led bool) {
 			s.Offline++
 		}
 	case roleFollower:
-		if p.leader == protocol.NoNode {
+		if p.state.Leader == protocol.NoNode {
 			break
 		}
-		lag := Lag{TopicPartition: p.tp, Leader: p.leader, Records: max(0, p.leaderHighWatermark-p.log.LEO())}
+		lag := Lag{TopicPartition: p.tp, Leader: p.state.Leader, Records: max(0, p.following.leaderHighWatermark-p.log.LEO())}
 		s.MaxLag = max(s.MaxLag, lag.Records)
 		s.Lags = append(s.Lags, lag)
 	case roleLeader:
 		s.Leaders++
 		inSync, minimum := len(p.isr.committed), p.minInSyncLocked()
-		s.Led = append(s.Led, LedPartition{p.tp, p.replicas, inSync, minimum})
+		s.Led = append(s.Led, LedPartition{p.tp, len(p.state.Replicas), inSync, minimum})
 		// Replicas that a reassignment is adding do not count as missing.
-		if inSync < p.replicas-len(p.adding) {
+		if inSync < len(p.state.Replicas)-len(p.state.AddingReplicas) {
 			s.UnderReplicated = append(s.UnderReplicated, p.tp)
 		}
 		switch {
@@ -107,7 +108,7 @@ func (p *Partition) stats(s *Stats) (led bool) {
 		case inSync == minimum:
 			s.AtMinISR++
 		}
-		if p.reassigning {
+		if clusterstate.IsReassigning(p.state) {
 			s.Reassigning++
 		}
 		return true

@@ -30,7 +30,7 @@ func automaticMoves(img *metadata.Image, topic string) (added map[int32]protocol
 
 // isAutomaticLocked reports whether the balancer is adding a replica.
 func (p *Partition) isAutomaticLocked(replica protocol.NodeID) bool {
-	if !slices.Contains(p.adding, replica) {
+	if !slices.Contains(p.state.AddingReplicas, replica) {
 		return false
 	}
 	added, ok := p.config.automatic[p.tp.Partition]
@@ -71,5 +71,5 @@ func (p *Partition) followerThrottledLocked() bool {
 
 // isBehindLocked reports whether this follower is outside of the ISR and may have a backlog.
 func (p *Partition) isBehindLocked() bool {
-	return !slices.Contains(p.isr.committed, p.local) && (p.matchedIn != p.leaderEpoch || p.hasBacklog)
+	return !slices.Contains(p.isr.committed, p.local) && (p.following.matchedIn != p.state.LeaderEpoch || p.following.hasBacklog)
 }

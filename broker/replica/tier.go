@@ -39,7 +39,9 @@ type ProducerGuard interface {
 
 var errNoTier = fmt.Errorf("the records are in remote storage, which this broker is not configured for: %w", protocol.ErrKafkaStorageError)
 
-// TierState is what remote storage needs to know of a replica.
+// TierState is a snapshot of a replica for code outside this package. Despite its name, it serves far more
+// than tiered storage: backups, restores, mirrors, share groups and the fetch path read it too, whether
+// or not the topic is tiered.
 type TierState struct {
 	Log           *storage.Log // nil while the replica is offline
 	Config        *TopicConfig
@@ -58,19 +60,21 @@ func (s TierState) HasRemoteRecords() bool {
 	return s.Log != nil && s.Log.HasOffloaded() && s.Log.LocalLogStartOffset() > s.Log.LogStartOffset()
 }
 
-// TierState returns the replica's current state.
+// TierState returns a snapshot of the replica. It works for every topic, with or without remote storage.
 func (p *Partition) TierState() TierState {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return TierState{
-		Log: p.onlineLogLocked(), Config: p.config, Leads: p.role == roleLeader, LeaderEpoch: p.leaderEpoch,
+		Log: p.onlineLogLocked(), Config: p.config, Leads: p.role == roleLeader, LeaderEpoch: p.state.LeaderEpoch,
 		HighWatermark: p.highWatermark, Truncations: p.truncations, AwaitsManifest: p.logMayChangeLocked() && p.role == roleLeader,
 	}
 }
 
 // logMayChangeLocked reports whether remote storage or a backup may yet replace the log. A leader
 // serves nothing meanwhile.
-func (p *Partition) logMayChangeLocked() bool { return p.awaitsManifest || p.replacingLog }
+func (p *Partition) logMayChangeLocked() bool {
+	return p.leading.awaitsManifest || p.leading.replacingLog
+}
 
 func localStart(log partitionLog) int64 {
 	if disk := log.local(); disk != nil {
@@ -184,11 +188,12 @@ func (p *Partition) noteTierElection(log partitionLog, after *metadata.Partition
 	switch disk := log.local(); {
 	case p.tier == nil || disk == nil || !p.config.Log.Tiered || after.Leader == protocol.NoNode:
 	case after.Leader != p.local:
-		p.awaitsManifest = p.awaitsManifest && !slices.Contains(after.ISR, p.local)
+		p.leading.awaitsManifest = p.leading.awaitsManifest && !slices.Contains(after.ISR, p.local)
 	case p.role != roleLeader && after.LeaderEpoch > 0:
 		// After a recovery of the metadata, the log may be from the same snapshot as that.
 		last := max(log.EpochFor(log.LEO()-1), 0)
-		p.awaitsManifest = disk.Incomplete() || after.UncleanEpoch > last || oldCopy || after.LeaderEpoch >= last+remote.SkippedLeaderEpochs
+		p.leading.awaitsManifest = disk.Incomplete() || after.UncleanEpoch > last || oldCopy ||
+			after.LeaderEpoch >= last+remote.SkippedLeaderEpochs
 	}
 }
 
@@ -196,8 +201,8 @@ func (p *Partition) noteTierElection(log partitionLog, after *metadata.Partition
 func (p *Partition) StartServing(epoch protocol.LeaderEpoch) {
 	p.lockAfterRewrite() // LeadAfter may be replacing the log
 	defer p.mu.Unlock()
-	if p.role == roleLeader && p.leaderEpoch == epoch {
-		p.awaitsManifest = false
+	if p.role == roleLeader && p.state.LeaderEpoch == epoch {
+		p.leading.awaitsManifest = false
 	}
 }
 
@@ -213,12 +218,12 @@ type Continuation struct {
 func (p *Partition) LeadAfter(epoch protocol.LeaderEpoch, c Continuation) error {
 	p.lockAfterRewrite()
 	defer p.mu.Unlock()
-	if p.role != roleLeader || p.leaderEpoch != epoch || p.log.LEO() != c.LEO {
+	if p.role != roleLeader || p.state.LeaderEpoch != epoch || p.log.LEO() != c.LEO {
 		return errStalePosition
 	}
-	p.awaitsManifest = p.config.Log.Tiered
-	p.replacingLog = true // nothing may be appended while mu is released
-	defer func() { p.replacingLog = false }()
+	p.leading.awaitsManifest = p.config.Log.Tiered
+	p.leading.replacingLog = true // nothing may be appended while mu is released
+	defer func() { p.leading.replacingLog = false }()
 	log := p.log
 	loss := storage.Loss{
 		From: max(c.Match, localStart(log)), To: c.LEO, Expires: p.config.UncleanElections,
@@ -233,11 +238,11 @@ func (p *Partition) LeadAfter(epoch protocol.LeaderEpoch, c Continuation) error 
 	if err := p.restartLocked(c.RemotePrefix); err != nil {
 		return err
 	}
-	p.epochStart, p.leadingFrom, p.unflushedFrom, p.unflushedTo = c.End, c.End, Never, 0
+	p.leading.epochStart, p.leading.from, p.leading.unflushedFrom, p.leading.unflushedTo = c.End, c.End, Never, 0
 	log.AssignEpoch(epoch, c.End)
-	for i := range p.followers {
-		p.followers[i].leo = unknownLEO
-		p.followers[i].endCandidacy()
+	for i := range p.leading.followers {
+		p.leading.followers[i].leo = unknownLEO
+		p.leading.followers[i].endCandidacy()
 	}
 	p.advanceLocked()
 	p.waiters.wakeAll()
@@ -249,7 +254,7 @@ func (p *Partition) LeadAfter(epoch protocol.LeaderEpoch, c Continuation) error 
 func (p *Partition) RestoreMarker(epoch protocol.LeaderEpoch, txn storage.OpenTransaction, marker []byte) error {
 	p.lockForWrite()
 	defer p.mu.Unlock()
-	if p.role != roleLeader || p.leaderEpoch != epoch {
+	if p.role != roleLeader || p.state.LeaderEpoch != epoch {
 		return errStalePosition
 	}
 	if _, err := p.log.AppendAsLeader(marker, epoch, storage.AppendOptions{Coordinator: true, Ends: &txn}); err != nil {
@@ -263,7 +268,7 @@ func (p *Partition) RestoreMarker(epoch protocol.LeaderEpoch, txn storage.OpenTr
 func (p *Partition) Expire(epoch protocol.LeaderEpoch, offset int64) error {
 	p.lockForWrite()
 	defer p.mu.Unlock()
-	if p.role != roleLeader || p.leaderEpoch != epoch {
+	if p.role != roleLeader || p.state.LeaderEpoch != epoch {
 		return errStalePosition
 	}
 	defer p.waiters.wakeWatches() // followers must learn the new log start offset

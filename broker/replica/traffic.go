@@ -59,7 +59,7 @@ func (t *Traffic) Of(c Count) int64 { return t.n[c].Load() }
 func (p *Partition) CountReplicated(reader protocol.NodeID, bytes int) {
 	p.traffic.Add(ReplicatedOut, int64(bytes))
 	p.mu.Lock()
-	adding := slices.Contains(p.adding, reader)
+	adding := slices.Contains(p.state.AddingReplicas, reader)
 	p.mu.Unlock()
 	if adding {
 		p.traffic.Add(ReassignedOut, int64(bytes))

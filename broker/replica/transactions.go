@@ -34,10 +34,11 @@ type OpenTransaction struct {
 func (p *Partition) describeTransactionLocked(t storage.OpenTransaction) OpenTransaction {
 	// Retention may have removed the first record, and with it its epoch.
 	first := max(t.FirstOffset, p.log.LogStartOffset())
+	lossEpoch := p.state.UncleanElections.Last().LeaderEpoch
 	return OpenTransaction{
 		OpenTransaction: t,
-		Inherited:       t.FirstOffset < p.leadingFrom,
-		Interrupted:     p.lossEpoch > 0 && first < p.log.LEO() && p.log.EpochFor(first) < p.lossEpoch,
+		Inherited:       t.FirstOffset < p.leading.from,
+		Interrupted:     lossEpoch > 0 && first < p.log.LEO() && p.log.EpochFor(first) < lossEpoch,
 	}
 }
 

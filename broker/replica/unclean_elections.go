@@ -36,10 +36,10 @@ func (p *Partition) firstOffsetOf(epoch protocol.LeaderEpoch) int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
-	case p.checkRoleLocked(-1) != nil || epoch > p.leaderEpoch:
+	case p.checkRoleLocked(-1) != nil || epoch > p.state.LeaderEpoch:
 		return record.UnknownOffset
-	case epoch == p.leaderEpoch:
-		return p.epochStart
+	case epoch == p.state.LeaderEpoch:
+		return p.leading.epochStart
 	}
 	_, end := p.log.EndOffsetFor(epoch - 1)
 	return max(end, p.log.LogStartOffset())

@@ -15,7 +15,7 @@ func TestLeaderReportsTheFirstOffsetUntilTheMetadataHasIt(t *testing.T) {
 		n.change(func(c *record.PartitionChange) { c.Leader, c.UncleanElections = 1, elections })
 		n.appendTo(1, 2)
 		if got := n.manager.unreportedEpochs(); !slices.Equal(got, want) || n.manager.UncleanElections(p)[0] != want[0].Election {
-			t.Fatalf("in leader epoch %d, the leader reports %+v", p.leaderEpoch, got)
+			t.Fatalf("in leader epoch %d, the leader reports %+v", p.state.LeaderEpoch, got)
 		}
 	}
 	n.change(func(c *record.PartitionChange) {

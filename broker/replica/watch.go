@@ -106,7 +106,7 @@ func (w *Watch) End() {
 // idleLocked reports whether repeating a fetch would return nothing and change nothing, until the
 // partition wakes its watches.
 func (p *Partition) idleLocked(req FetchRequest, sent Fetched) bool {
-	if p.role != roleLeader || p.leaderEpoch != sent.LeaderEpoch || sent.Diverges || req.Unproven ||
+	if p.role != roleLeader || p.state.LeaderEpoch != sent.LeaderEpoch || sent.Diverges || req.Unproven ||
 		sent.HighWatermark != p.highWatermark || sent.LogStartOffset != p.log.LogStartOffset() {
 		return false
 	}
@@ -117,11 +117,11 @@ func (p *Partition) idleLocked(req FetchRequest, sent Fetched) bool {
 	if req.Offset != leo || p.isr.proposed != nil || !slices.Contains(p.isr.committed, req.Replica) {
 		return false
 	}
-	i := slices.IndexFunc(p.followers, func(f follower) bool { return f.id == req.Replica })
+	i := slices.IndexFunc(p.leading.followers, func(f follower) bool { return f.id == req.Replica })
 	if i < 0 {
 		return false
 	}
-	f := &p.followers[i]
+	f := &p.leading.followers[i]
 	return !f.awaited && f.leo == leo && f.start == req.LogStartOffset && f.epoch == req.ReplicaEpoch
 }
 
@@ -142,8 +142,8 @@ func (w *Watch) seenLocked() {
 	w.watcher.mu.Lock()
 	seen := w.watcher.seen
 	w.watcher.mu.Unlock()
-	for i := range w.partition.followers {
-		if f := &w.partition.followers[i]; f.id == w.watcher.replica && seen.After(f.caughtUp) && f.leo != unknownLEO {
+	for i := range w.partition.leading.followers {
+		if f := &w.partition.leading.followers[i]; f.id == w.watcher.replica && seen.After(f.caughtUp) && f.leo != unknownLEO {
 			f.caughtUp = seen
 		}
 	}
