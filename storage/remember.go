@@ -84,7 +84,7 @@ func isDataOf(b batch.Batch, p *producer.Entry) bool {
 	return b.ProducerID() == p.ID && b.ProducerEpoch() == p.Epoch && !b.IsControl()
 }
 
-// findDuplicateLocked returns the batch that b repeats. It fails with a *remoteSearch if only remote
+// findDuplicateLocked returns the batch that b repeats. It fails with a *RemoteSearch if only remote
 // records can tell.
 func (l *Log) findDuplicateLocked(b batch.Batch) (known producer.Batch, ok bool, _ error) {
 	known, ok = l.producers.Find(b)
@@ -103,30 +103,32 @@ func (l *Log) findDuplicateLocked(b batch.Batch) (known producer.Batch, ok bool,
 		known, ok = l.producers.Find(b)
 	}
 	if !ok && p.Partial && p.SearchEnd > l.logStart && p.BeginsAfter(b) {
-		return known, false, &remoteSearch{log: l, producer: *p}
+		return known, false, &RemoteSearch{log: l, producer: *p}
 	}
 	return known, ok, nil
 }
 
-// remoteSearch is the error for a batch that may repeat one that is only in remote storage. A caller
-// that can read those records passes them to Continue, and appends again. For any other, the batch is
-// out of order.
-type remoteSearch struct {
+// RemoteSearch is the error of an append whose batch may repeat a batch that is only in remote storage. A
+// caller that can read the remote records passes them to Continue, and appends again. For any other caller,
+// the batch is out of order.
+type RemoteSearch struct {
 	log      *Log
 	producer producer.Entry
 }
 
-func (s *remoteSearch) Error() string {
+// Error names the producer, and the offset below which its batches are.
+func (s *RemoteSearch) Error() string {
 	return fmt.Sprintf("the earlier batches of producer %d are in remote storage, below offset %d", s.producer.ID, s.producer.SearchEnd)
 }
 
-func (s *remoteSearch) Unwrap() error { return protocol.ErrOutOfOrderSequenceNumber }
+// Unwrap returns protocol.ErrOutOfOrderSequenceNumber.
+func (s *RemoteSearch) Unwrap() error { return protocol.ErrOutOfOrderSequenceNumber }
 
 // Offset returns the offset whose block is searched next.
-func (s *remoteSearch) Offset() int64 { return s.producer.SearchEnd - 1 }
+func (s *RemoteSearch) Offset() int64 { return s.producer.SearchEnd - 1 }
 
-// Continue searches the blocks that begin with that one, and releases them.
-func (s *remoteSearch) Continue(blocks *Blocks) error {
+// Continue searches remote blocks, of which the first must hold Offset. It releases the blocks.
+func (s *RemoteSearch) Continue(blocks *Blocks) error {
 	defer blocks.Revoke()
 	found, from, size, err := s.scan(blocks)
 	if err != nil {
@@ -145,7 +147,7 @@ func (s *remoteSearch) Continue(blocks *Blocks) error {
 }
 
 // scan returns the producer's batches in the first block, and the offset and size of what it has searched.
-func (s *remoteSearch) scan(blocks *Blocks) (found []producer.Batch, from, size int64, _ error) {
+func (s *RemoteSearch) scan(blocks *Blocks) (found []producer.Batch, from, size int64, _ error) {
 	blocks.mu.Lock()
 	defer blocks.mu.Unlock()
 	if blocks.released {

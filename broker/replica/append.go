@@ -27,7 +27,7 @@ type Appended struct {
 func (p *Partition) AppendAsLeader(batch []byte, inSync bool, opts storage.AppendOptions) (Appended, error) {
 	for {
 		appended, err := p.append(batch, inSync, opts)
-		search, ok := errors.AsType[remoteSearch](err)
+		search, ok := errors.AsType[*storage.RemoteSearch](err)
 		if !ok || p.tier == nil {
 			return appended, err
 		}
@@ -43,16 +43,9 @@ func (p *Partition) append(batch []byte, inSync bool, opts storage.AppendOptions
 	return p.appendLocked(batch, inSync, opts)
 }
 
-// remoteSearch is the log's error for a batch that may repeat one that is only in remote storage.
-type remoteSearch interface {
-	error
-	Offset() int64
-	Continue(*storage.Blocks) error
-}
-
 // continueSearch gives the log the next remote block. An append must not wait for the bucket, so the
 // producer retries until the block is in memory. Clients know that a batch that timed out may be stored.
-func (p *Partition) continueSearch(search remoteSearch) error {
+func (p *Partition) continueSearch(search *storage.RemoteSearch) error {
 	blocks, _, err := p.readRemote(search.Offset(), 1)
 	switch {
 	case err != nil:
@@ -92,7 +85,7 @@ func (p *Partition) appendLocked(batch []byte, inSync bool, opts storage.AppendO
 	defer p.writes.begin().Add(-1)
 	result, err := p.log.AppendAsLeader(batch, p.state.LeaderEpoch, opts)
 	if err != nil {
-		_, searches := errors.AsType[remoteSearch](err)
+		_, searches := errors.AsType[*storage.RemoteSearch](err)
 		if !searches && errors.Is(err, protocol.ErrOutOfOrderSequenceNumber) && p.awaitSilentFollowersLocked(time.Now()) {
 			// The missing batches may be on a new leader. librdkafka treats a sequence error as
 			// fatal.
