@@ -34,8 +34,8 @@
 // and Blocks serves downloaded batches as slices.
 //
 // A Log has no goroutines. Store.Run flushes closed segments, takes resume points, writes
-// checkpoints, applies retention, scrubs, and removes deleted logs. Lock order: Store.changing, Log.confirming
-// or Log.auditing, Log.syncing, Dir.checkpoint, Store.mu, Log.mu.
+// checkpoints, applies retention, scrubs, and removes deleted logs. Lock order: Store.changing, Store.creating,
+// Log.confirming or Log.auditing, Log.syncing, Dir.checkpoint, Store.mu, Log.mu.
 // Log.mu is held during an append's write, not a sync.
 //
 // Formats: batches of magic 2, and messages of magic 0 and 1, which are served and

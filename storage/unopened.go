@@ -174,9 +174,15 @@ func (s *Store) explainUnopened(copies []foundLog, topicID protocol.UUID, cause 
 		steps = fmt.Sprintf("If the records belong to the topic with ID %s, copy partition.metadata from another of its replicas, "+
 			"or stop the broker and run klamm fsck --repair. %s", topicID, giveUp)
 	}
-	// The cause's own code must not reach a client or the caller.
-	return fmt.Errorf("%w: %s", protocol.ErrKafkaStorageError, strings.ReplaceAll(cause.Error(), protocol.ErrKafkaStorageError.Error()+": ", "")+". "+steps)
+	return unopenedError(cause.Error() + ". " + steps)
 }
+
+// unopenedError explains why a replica stays unopened. It holds only the text of its cause, because the
+// cause's own error code must not reach a client or the caller.
+type unopenedError string
+
+func (e unopenedError) Error() string { return string(e) }
+func (unopenedError) Unwrap() error   { return protocol.ErrKafkaStorageError }
 
 // readTopicID returns the ID in a replica's partition.metadata, or zero.
 func (s *Store) readTopicID(f foundLog) protocol.UUID {
