@@ -120,9 +120,7 @@ func (c *Client) AwaitHealth(ctx context.Context, limit time.Duration) (*Health,
 }
 
 func (h *Health) add(p Problem) {
-	// Every broker finds these in the metadata.
-	isShared := p.Kind == problem.ConfigIgnored || p.Kind == problem.ConfigMismatch || p.Kind == problem.MistakenGlob || p.Kind == problem.RecordsLost
-	if isShared && (slices.Contains(h.Warnings, p.Message) || slices.Contains(h.Problems, p.Message)) {
+	if p.Kind.IsShared() && (slices.Contains(h.Warnings, p.Message) || slices.Contains(h.Problems, p.Message)) {
 		return
 	}
 	p.Help = p.Kind.Help()

@@ -8,92 +8,6 @@ package problem
 
 import "fmt"
 
-// Kind classifies a problem. The values appear in JSON and as metric labels, and never change.
-type Kind string
-
-// The kinds that a broker reports about itself.
-const (
-	RecordsLost    Kind = "records_lost"
-	DiskFull       Kind = "disk_full"
-	DiskHanging    Kind = "disk_hanging"
-	DiskShort      Kind = "disk_short"
-	StrayLogs      Kind = "stray_logs"
-	DirOffline     Kind = "log_dir_offline"
-	ReplicaOffline Kind = "replica_offline"
-	ReplicaDamaged Kind = "replica_damaged"
-	MetadataStale  Kind = "metadata_stale"
-	LimitReached   Kind = "limit_reached"
-
-	HangingTransaction Kind = "hanging_transaction"
-
-	// The admin client finds this for a controller that is no broker.
-	ControllerWithoutVote Kind = "controller_without_vote"
-
-	// InternalTopicBlocked becomes InternalTopicMissing once a client has needed the topic.
-	InternalTopicBlocked Kind = "internal_topic_blocked"
-	InternalTopicMissing Kind = "internal_topic_missing"
-
-	RetentionPaused Kind = "retention_paused"
-	ClockAhead      Kind = "clock_ahead"
-
-	RemoteUnavailable   Kind = "remote_unavailable"
-	RemoteUnreadable    Kind = "remote_unreadable"
-	RemoteLeaderWaiting Kind = "remote_leader_waiting"
-	RemoteSecondWriter  Kind = "remote_second_writer"
-	RemoteTaskFailing   Kind = "remote_task_failing"
-	RemoteUploadStalled Kind = "remote_upload_stalled"
-	RemoteExpiryRule    Kind = "remote_expiry_rule"
-	RemoteTopicUnknown  Kind = "remote_topic_unknown"
-
-	BackupStale       Kind = "backup_stale"
-	BackupNoBucket    Kind = "backup_no_bucket"
-	BackupTaskFailing Kind = "backup_task_failing"
-	BackupObjectsLost Kind = "backup_objects_lost"
-	BackupPointsLost  Kind = "backup_points_lost"
-	BackupHeld        Kind = "backup_held"
-	RestoreFailing    Kind = "restore_failing"
-	RestoreUnfinished Kind = "restore_unfinished"
-
-	MirrorFailing    Kind = "mirror_failing"
-	MirrorStopped    Kind = "mirror_stopped"
-	MirrorIncomplete Kind = "mirror_incomplete"
-
-	BalancerBlocked Kind = "balancer_blocked"
-
-	// Every broker finds these in the metadata, and the admin client lists each once.
-	ConfigIgnored  Kind = "config_ignored"
-	ConfigMismatch Kind = "config_mismatch"
-	MistakenGlob   Kind = "mistaken_glob"
-)
-
-// BrokerKinds lists the kinds that a broker reports about itself.
-func BrokerKinds() []Kind {
-	return []Kind{
-		RecordsLost, DiskFull, DiskHanging, DiskShort, StrayLogs, DirOffline, ReplicaOffline, ReplicaDamaged, MetadataStale, LimitReached, ControllerWithoutVote,
-		InternalTopicBlocked, InternalTopicMissing, RetentionPaused, ClockAhead, HangingTransaction,
-		RemoteUnavailable, RemoteUnreadable, RemoteLeaderWaiting, RemoteSecondWriter, RemoteTaskFailing, RemoteUploadStalled, RemoteExpiryRule, RemoteTopicUnknown,
-		BackupStale, BackupNoBucket, BackupTaskFailing, BackupObjectsLost, BackupPointsLost, BackupHeld, RestoreFailing, RestoreUnfinished,
-		MirrorFailing, MirrorStopped, MirrorIncomplete, BalancerBlocked, ConfigIgnored, ConfigMismatch, MistakenGlob,
-	}
-}
-
-// The kinds that the admin client finds.
-const (
-	NoQuorum          Kind = "no_quorum"
-	VoterLagging      Kind = "voter_lagging"
-	EvenVoters        Kind = "even_voters"
-	BrokerDown        Kind = "broker_down"
-	BrokerFenced      Kind = "broker_fenced"
-	BrokerUnreachable Kind = "broker_unreachable"
-	PartitionOffline  Kind = "partition_offline"
-	UnderMinISR       Kind = "under_min_isr"
-	UnderReplicated   Kind = "under_replicated"
-	SingleReplica     Kind = "single_replica"
-	HiddenImpaired    Kind = "hidden_partitions_impaired"
-	CheckFailed       Kind = "check_failed"
-	NotChecked        Kind = "not_checked"
-)
-
 // Severity says whether a problem makes the cluster unhealthy.
 type Severity string
 
@@ -102,17 +16,6 @@ const (
 	Error   Severity = "error"
 	Warning Severity = "warning"
 )
-
-// Severity returns that of all problems of the kind.
-func (k Kind) Severity() Severity {
-	switch k {
-	case DiskShort, LimitReached, InternalTopicBlocked, RetentionPaused, ClockAhead, NotChecked, RemoteTaskFailing, RemoteUploadStalled, RemoteExpiryRule, RemoteTopicUnknown,
-		BackupTaskFailing, BackupObjectsLost, BackupHeld, RestoreUnfinished, MirrorFailing, MirrorIncomplete, BalancerBlocked, ControllerWithoutVote, EvenVoters, StrayLogs,
-		ConfigIgnored, ConfigMismatch, MistakenGlob, SingleReplica:
-		return Warning
-	}
-	return Error
-}
 
 // Problem is one thing that is wrong.
 type Problem struct {

@@ -21,9 +21,9 @@ func TestRunbookIndexHasEveryKindWithItsHelp(t *testing.T) {
 	const runbook = "docs/operate/runbook.md"
 	index, _, _ := strings.Cut(readText(t, "../../../"+runbook), "\n## ")
 	reference := readText(t, "../../../docs/reference/health.md")
-	kinds := regexp.MustCompile(`Kind = "(\w+)"`).FindAllStringSubmatch(readText(t, "problem.go"), -1)
-	if len(kinds) < len(BrokerKinds()) {
-		t.Fatalf("only %d kinds were found", len(kinds))
+	kinds := regexp.MustCompile(`Kind = "(\w+)"`).FindAllStringSubmatch(readText(t, "kinds.go"), -1)
+	if len(kinds) != len(descriptions) {
+		t.Fatalf("there are %d kinds, but %d descriptions", len(kinds), len(descriptions))
 	}
 	for _, match := range kinds {
 		kind := Kind(match[1])
