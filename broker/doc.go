@@ -17,8 +17,9 @@
 // The caller then closes the listeners and logs, and marks the shutdown as clean.
 //
 // With Config.Detection, the broker pings a few peers and polls its pending writes (monitor.go).
-// Its heartbeats report silent peers and a hanging disk. A broker that has been replaced but
-// cannot apply the metadata that says so disconnects its clients (release.go). Kafka keeps them.
+// Its heartbeats report silent peers and a hanging disk. A broker that is cut off, or whose disk
+// hangs, cannot apply the metadata that moves its partitions to other brokers. It disconnects its
+// clients instead (release.go). A Kafka broker keeps its clients connected.
 //
 // Goroutines: Run owns the heartbeats, the applier of metadata, the monitor and its pingers,
 // producer ID allocation, queries of the controller's high watermark, and Config.Background. All

@@ -14,17 +14,18 @@
 // APIs that controllers also serve are in the top-level package api.
 //
 // Handlers run on their connection's goroutine and wait in Answer.Wait. Transactions have two
-// exceptions: a Produce that begins one in a partition first waits for its coordinator, and
-// a request that would start one first waits for txn.Service.Available.
-// AutoCreate.Run is the only background goroutine. A handler must not copy a large
-// result for each repetition of a name in the request: the server limits the entries of
-// a request and the encoded size of a response, but not what is built in between.
+// exceptions. A Produce request that begins a transaction in a partition first waits for the
+// transaction coordinator. A request that would start a transaction first waits for
+// txn.Service.Available, which checks that the brokers support transactions. AutoCreate.Run is the
+// only background goroutine. A request can repeat a name, and a handler must not copy a large
+// result for each repetition. The server limits the entries of a request and the encoded size of a
+// response, but not the memory in which a handler builds the response.
 //
 // Differences from Kafka:
 //   - CreateTopics and DeleteTopics respond once this broker has applied the change.
 //   - DeleteRecords responds once a crash cannot bring the records back.
 //   - The broker catches up with the controller before it reports an unknown topic.
-//   - A Metadata response without any broker closes the connection instead.
+//   - The broker closes the connection instead of sending a Metadata response that lists no broker.
 //
 // Start reading at Admin.APIs, NewProduce and Groups.respondAfter.
 package api

@@ -11,7 +11,8 @@
 //	c.Close()
 //
 // A combined node also goes through its controller listener, so that all clusters run the
-// same code. With Config.Leader, a request waits for an election rather than a timer.
+// same code. If Config.Leader is set, a request that is in backoff is retried as soon as a new
+// controller is elected.
 //
 // Heartbeats have their own Client: a large request must not delay them, and the controller
 // probes a broker when its heartbeat connection closes.

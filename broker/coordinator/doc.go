@@ -1,5 +1,6 @@
-// Package coordinator is the engine under every coordinator: state that is kept in
-// memory and in a compacted partition, and changed by one goroutine per partition.
+// Package coordinator is the engine that all coordinators run on. A coordinator keeps its state in
+// memory and in the partitions of an internal topic, which is compacted unless it is
+// __share_group_state. One goroutine per partition changes that state.
 //
 // The state itself is a Machine, a plain value without a clock, a lock or I/O.
 // Handle takes an event and returns records, replies and timers; Replay applies a
@@ -18,26 +19,27 @@
 // appends only in its own epoch. When the epoch changes it ends, and waiting callers
 // get NOT_COORDINATOR.
 //
-// A reply is based on all records appended so far, and is sent when the last of them
-// is committed. So no client sees state that a new leader might lack, and the loop
-// never waits for replicas. The caller waits instead, like a Produce with acks=all.
-// Effects outside the partition, such as transaction markers, wait in the same way
-// (Outcome.AfterCommit). Queued writes that are independent share a batch (Combiner).
+// A reply can depend on any record that was appended before it, so it is sent when the last of
+// those records is committed. So no client sees state that a new leader might lack, and the shard's
+// loop never waits for replicas. The caller waits instead, like a Produce with acks=all. Effects
+// outside the partition, such as transaction markers, wait in the same way (Outcome.AfterCommit).
+// Queued writes that are independent share a batch (Combiner).
 //
-// A shard may have been replaced without knowing it. In Kafka's three coordinator topics, a
-// reply therefore also waits for a record that was appended after its call arrived. If there is
-// none, the shard appends a barrier, which the machine replays like any tombstone (barrier.go).
-// If the barrier is refused or late, the controller's confirmation of the leader epoch serves too.
-// Package proof has the reasons, and the exceptions for heartbeats and descriptions.
+// Another broker may have become the leader without the shard knowing it. In Kafka's three
+// coordinator topics, a reply therefore also waits for the commit of a record that was appended
+// after its call arrived. That commit proves that the shard still leads. If there is no such
+// record, the shard appends a barrier: a record that changes no state, and that the machine replays
+// like any tombstone (barrier.go). If the barrier is refused or its commit is late, the
+// controller's confirmation of the leader epoch is also accepted as proof. Package proof explains
+// the reasons, and the exceptions for heartbeats and for requests that describe state.
 //
 // Goroutines: Run, one loop per shard, one more per shard that loads or uses AfterCommit, up to
 // two per shard that waits for a proof, and one per pending task (Outcome.Tasks).
-// Submit never blocks: a full queue returns COORDINATOR_LOAD_IN_PROGRESS. All locks are
-// leaves.
+// Submit never blocks: a full queue returns COORDINATOR_LOAD_IN_PROGRESS. All locks are leaf locks.
 //
-// Differences from Kafka: Kafka serves reads from a snapshot of the committed state,
-// also after it has been replaced, while klamm delays the reply. Kafka loads to the log end
-// at once, while klamm waits for the high watermark to reach it.
+// Differences from Kafka: Kafka serves reads from a snapshot of the committed state, even after the
+// coordinator has been replaced. klamm delays the reply instead. Kafka loads to the log end at
+// once, while klamm waits for the high watermark to reach it.
 //
 // Start reading at Machine, then shard.run.
 package coordinator

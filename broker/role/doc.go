@@ -4,8 +4,8 @@
 // The assembly has two steps. Run builds what a broker needs in order to register: its controller
 // clients, and the lifecycle in package broker. Once the broker has caught up with the metadata,
 // load opens the logs and builds everything that needs them: the replicas, fetchers, cleaner and
-// coordinators. The listeners open when the broker is unfenced, and it is ready once it has tried to
-// create the topics of its configuration (start_topics.go).
+// coordinators. The listeners open when the broker is unfenced, and the broker is ready once it has
+// tried to create the topics that its configuration lists (start_topics.go).
 //
 // The file system, the wall clock, connections to other nodes and the buckets come from a
 // host.Platform, so integration/sim and this package's tests run the broker that users run.

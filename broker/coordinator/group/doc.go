@@ -8,8 +8,9 @@
 //	m.Replay(record)
 //	outcome := m.Handle(now, token, group.Join{…})
 //
-// A name belongs to a classic or a modern group, and its offsets are stored apart from both.
-// Offsets that are committed in a transaction take effect at its commit marker.
+// A group ID belongs to either a classic or a modern group. Committed offsets are stored separately
+// from both kinds of group. Offsets that are committed in a transaction take effect at its commit
+// marker.
 //
 // # Classic groups
 //
@@ -27,43 +28,47 @@
 //
 // # Modern groups
 //
-// Consumer (KIP-848), share (KIP-932) and streams groups (KIP-1071) are one type, which
-// changes only by replay. A heartbeat takes up to three appends, and the state after each is valid:
+// Consumer (KIP-848), share (KIP-932) and streams groups (KIP-1071) are called modern groups. One Go
+// type represents them, and it changes only by replaying records. A heartbeat takes up to three
+// appends, and the state after each is valid:
 //
 //	membership.go  admit the member; write its subscription and a new group epoch
-//	target.go      compute the target assignment, off the loop, and write it
+//	target.go      compute the target assignment, outside the shard's loop, and write it
 //	reconcile.go   move the member one step towards its target
 //
-// consumer.go, share.go and streams.go add what differs. conversion.go and classic_member.go
-// let a group change its protocol while it runs. history.go and explain.go report on rebalances.
+// consumer.go, share.go and streams.go add what is specific to each group type. conversion.go and
+// classic_member.go let a group change its protocol while it runs. history.go and explain.go report
+// on rebalances.
 //
 // # Records
 //
 // The records are Kafka's: OffsetCommitKey v1, GroupMetadataKey v2, OffsetCommitValue
 // v4 (v1 with a client's expiry), GroupMetadataValue v3, and those of package grouprecord.
-// All older versions are read. In a mirrored topic, tagged fields say whether a position is a copy
-// or the group's own (mirrored.go).
+// All older versions are read. In a mirrored topic, tagged fields say whether a committed offset was
+// copied from the source cluster or set by the group's own clients (mirrored.go).
 //
 // # Differences from Kafka
 //
-// Memory limits the state of all groups. Offsets of a deleted topic never apply to a new topic
-// of the same name.
+// The state of all groups together has a memory limit. Offsets of a deleted topic never apply to a
+// new topic of the same name.
 //
-// Classic groups: a controlled shutdown waits for pending assignments (Retire). A JoinGroup or
-// SyncGroup that is repeated on another connection completes the first one. The oldest member
-// becomes the next leader. A group rebalances when a subscribed topic is created and nobody is
-// assigned it, and always after a downgrade, even if the coordinator moves. It is stable once its
-// assignment is appended, and only the responses wait for the commit. So a SyncGroup restarts
-// the member's session in a stable group too, as in Kafka 3. A static member that returns with other
-// topics or another rack starts a rebalance.
+// Classic groups: a controlled shutdown waits for pending assignments (Retire). If a member repeats
+// a pending JoinGroup or SyncGroup on another connection, the coordinator responds to the first
+// request. The oldest member becomes the next leader. A group rebalances when a subscribed topic is
+// created and is not assigned to any member. It always rebalances after a downgrade to the classic
+// protocol, even if the coordinator moves. A group is Stable once its assignment is appended, and
+// only the responses wait for the commit. So a SyncGroup restarts the member's session in a stable
+// group too, as in Kafka 3. A static member that returns with other topics or another rack starts a
+// rebalance.
 //
 // Modern groups: a static member may rejoin with its own member ID, and does not inherit the topics,
-// pattern, assignor or rack that its first heartbeat omits. A streams member that
-// reports other tasks than it is assigned is sent them again. An assignment that the interval
-// has delayed is computed without waiting for a heartbeat. A pattern is matched again after one
-// second, not ten. Resetting a share group's offsets raises its epoch. The offsets of a classic
+// pattern, assignor or rack that its first heartbeat omits. A streams member that reports other
+// tasks than it is assigned gets its assignment again. If the minimum interval between two
+// assignments has delayed an assignment, the coordinator computes it without waiting for a
+// heartbeat. A subscription pattern is matched against the topics again after one second, where
+// Kafka waits for ten. Resetting a share group's offsets raises its epoch. The offsets of a classic
 // group are written again when it changes its protocol. A group that replaces an empty group of
-// another type continues its epochs.
+// another type continues from that group's epochs.
 //
 // Start reading at Machine.Handle, then turn.join and turn.consumerHeartbeat.
 package group

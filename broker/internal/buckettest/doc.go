@@ -1,8 +1,9 @@
 // Package buckettest gives the tests of tiered storage, backup and restore a cluster with a bucket.
 //
-// Each broker has a real log store on vfs.Mem, real replicas and transaction coordinators, and the three
-// services. The bucket is a memstore. The test takes the controller's place and writes the metadata records,
-// so leaders and ISRs change only when it says so. A loop in each broker replaces the fetchers.
+// Each broker has a real log store on vfs.Mem, real replicas and transaction coordinators, and the
+// services for tiered storage, backup and restore. The bucket is a memstore. The test takes the
+// controller's place and writes the metadata records, so leaders and ISRs change only when the test
+// changes them. A loop in each broker replaces the fetchers.
 //
 //	cluster.go      the metadata, and the passing of time
 //	broker.go       a broker's services, and its calls to the others

@@ -2,10 +2,10 @@
 // the response encoder. broker/replica decides what a fetch may read, and wakes parked fetches.
 //
 // Handle lists the partitions from the request or its session, and reads them on the connection's
-// reader. With too few bytes, the fetch parks (wait.go) and reads again when it
-// is woken. Encoder puts headers around the file regions, so the records are never copied. An
-// incremental fetch skips the partitions on which its client is caught up (watch.go). The fetch of a
-// slow client waits for its downloads from remote storage (remote.go).
+// reader goroutine. With too few bytes, the fetch parks (wait.go) and reads again when it is woken.
+// Encoder puts headers around the file regions, so the records are never copied. An incremental
+// fetch skips the partitions on which its client is caught up (watch.go). If a client pauses for
+// long between fetches, its fetch waits for its downloads from remote storage (remote.go).
 //
 // The package has no goroutines. Lock order: fetchSession.mu, then replica.Partition.mu.
 // sessionCache.mu and remoteReaders.mu are leaves.
@@ -13,7 +13,8 @@
 // Differences from Kafka:
 //   - The broker catches up with the controller before it returns OFFSET_OUT_OF_RANGE to a
 //     consumer. If it cannot, the consumer gets OFFSET_NOT_AVAILABLE (out_of_range.go).
-//   - A follower's fetch counts only with its registered broker epoch (broker_epoch.go).
+//   - A follower's fetch updates the leader's state of that follower only if it carries the
+//     follower's registered broker epoch (broker_epoch.go).
 //
 // Start reading at Handler.Handle.
 package fetch

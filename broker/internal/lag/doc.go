@@ -1,7 +1,8 @@
 // Package lag measures how far the groups of a coordinator are behind their topics.
 //
 // A Monitor measures at an interval, and Report returns the latest result without waiting.
-// A measurement lists the groups' positions, and reads the partitions at their leaders:
+// A measurement lists the groups' positions: their committed offsets or, for share groups, their
+// start offsets. It then reads the partitions at their leaders:
 //
 //	monitor.go    the interval, and the sums per group and topic
 //	positions.go  lists the committed offsets, within the limits
@@ -15,9 +16,9 @@
 // transactions count. Lag in records is the distance from it to the high watermark, and lag
 // in seconds is its age. Both are 0 if there is no such record.
 //
-// Other brokers are read with Fetch requests of the debugging replica, so they may be
-// Kafka's. klamm serves those to a principal with ClusterAction; Kafka requires Read on the
-// topic. Groups that read one partition share its reads.
+// The monitor reads from other brokers with Fetch requests that have the debugging replica ID (-2),
+// so those brokers may run Apache Kafka. klamm serves such requests to a principal with
+// ClusterAction; Kafka requires Read on the topic. Groups that read one partition share its reads.
 //
 // Goroutines: Run, and during a measurement one per leader, which Run waits for.
 //

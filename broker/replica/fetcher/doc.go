@@ -13,16 +13,17 @@
 // (KIP-595), or with an error, which puts the partition into backoff. The replica
 // ignores a response from before a change of its epoch or role. Lasting errors are
 // logged and exported, and can cause a reconnect (stalls.go). A throttled partition is
-// left out of fetches until its rate allows more. Replicas in flush mode, and those that copy a backlog,
-// have separate fetchers (lanes.go). A partition that is behind gets larger responses (sizes.go).
+// left out of fetches until its rate allows more. Replicas in flush mode (flush.messages=1) and
+// replicas that copy a backlog have separate fetchers (lanes.go). A partition that is behind gets
+// larger responses (sizes.go).
 //
-// Before a fetch, the fetcher rereads the positions that may have changed: those of new
-// partitions, of partitions in the last response, and of those whose backoff has ended.
-// It rereads all positions twice a minute.
+// Before a fetch, the fetcher rereads the positions that may have changed: the positions of new
+// partitions, of partitions in the last response, and of partitions whose backoff has ended. It rereads
+// all positions twice a minute.
 //
-// Update starts one goroutine per fetcher. It ends with its last partition or on Close,
-// which waits for it. Syncs and truncations have goroutines for which the fetcher waits (disk_work.go).
-// Lock order: Pool.mu, then fetcher.mu. Neither is held during I/O.
+// Update starts one goroutine per fetcher. The goroutine ends when the fetcher has no partitions left
+// or on Close, which waits for it. Syncs and truncations run on separate goroutines, for which the
+// fetcher waits (disk_work.go). Lock order: Pool.mu, then fetcher.mu. Neither is held during I/O.
 //
 // Start reading at fetcher.run, then response.go.
 package fetcher

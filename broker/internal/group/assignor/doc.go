@@ -5,11 +5,11 @@
 // partition moves only if the balance requires it.
 //
 //	Uniform  consumer groups: equal numbers of partitions, as far as subscriptions permit
-//	Range    consumer groups: equal partition numbers of similar topics stay together
+//	Range    consumer groups: co-partitions the topics that have the same subscribers and partition count
 //	Shared   share groups: like Uniform, but no member is left without a partition
 //	Tasks    streams groups: active and standby tasks
 //
-// Differences from Kafka: the results keep the promises of Kafka's assignors but are not the
-// same. Kafka's range assignor is not sticky, and its ranges are always contiguous. Kafka's
-// task assignor balances members, while Tasks balances processes first.
+// Differences from Kafka: the results meet the guarantees of Kafka's assignors, but are not the
+// same assignments. Kafka's range assignor is not sticky, and its ranges are always contiguous.
+// Kafka's task assignor balances members, while Tasks balances processes first.
 package assignor

@@ -1,9 +1,9 @@
 // Package inflight tracks the in-flight records of one share partition (KIP-932). It has no
 // clock, lock or I/O.
 //
-// A Window covers the offsets from the share partition's start offset up to the highest one
-// that was delivered. It stores them as runs of equal state, so an operation costs the same
-// for 5 records as for 5,000.
+// A Window covers the offsets from the share partition's start offset up to the highest offset that
+// was delivered. It stores them as runs of equal state, so an operation costs the same for 5
+// records as for 5,000.
 //
 //	from, to, ok := w.Plan(demand, rules)      // which offsets to read from the log
 //	got := w.Acquire(now, demand, rules, from, batches)
@@ -16,8 +16,9 @@
 //
 // Differences from Kafka:
 //   - Transaction markers and the gaps between batches are archived without being delivered.
-//     Kafka has a consumer acquire them and acknowledge them as gaps.
-//   - The start offset advances before the write, so the next records need not wait for it.
+//     In Kafka, a consumer acquires them and acknowledges them as gaps.
+//   - The start offset advances before the change is written to the share coordinator, so the next
+//     records need not wait for that write.
 //
 // Start reading at Window, then Acquire.
 package inflight

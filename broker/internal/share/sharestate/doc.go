@@ -7,9 +7,10 @@
 // epoch fences writers from before a reset, and the leader epoch fences former leaders.
 //
 // The log has ShareSnapshot and ShareUpdate records in Kafka's format. It is not compacted.
-// The machine writes a snapshot after a number of updates and for idle share partitions, and
-// has the log deleted below the oldest snapshot that is still needed. Reads add barriers to the
-// log (see package proof), which count as changes for that.
+// The machine writes a snapshot after a number of updates and for idle share partitions, and has
+// the log deleted below the oldest snapshot that is still needed. Reads add barriers to the log
+// (see package proof). A barrier counts as a change when the machine decides whether to write
+// snapshots, because only a later snapshot lets the barrier be deleted.
 //
 // Differences from Kafka:
 //   - Where batches overlap, Kafka keeps the one with the higher delivery count, so a delayed

@@ -14,11 +14,13 @@
 // The records are Kafka's: TransactionLogKey v0, and TransactionLogValue v1, or v0 at
 // transaction.version 0.
 //
-// Differences from Kafka: a request that finds its transaction completing waits for that,
-// where Kafka makes the client back off. A transaction is aborted at its timeout, not at the
-// next periodic check. A commit after that abort gets PRODUCER_FENCED. Near the memory
-// limit, the IDs that have been idle for longest expire early (evict.go). After an unclean
-// election, producer IDs are replaced and commits are refused (outage.go).
+// Differences from Kafka: a request that arrives while its transaction is completing waits for the
+// completion, where Kafka makes the client back off. A transaction is aborted at its timeout, not
+// at the next periodic check. A commit after that abort gets PRODUCER_FENCED. Near the memory
+// limit, the IDs that have been idle for longest expire early (evict.go). After an unclean election
+// of its own partition, the coordinator replaces the producer IDs from before the election. It also
+// refuses to commit a transaction if one of the transaction's partitions has had an unclean
+// election since the transaction began (outage.go).
 //
 // Start reading at Machine.Handle, then turn.end.
 package txnstate

@@ -1,10 +1,11 @@
-// Package diskwork runs the disk work of single partitions beside a loop that partitions share, such
-// as a replica fetcher or the application of metadata.
+// Package diskwork runs the disk work of a single partition outside a loop that many partitions
+// share, such as a replica fetcher or the loop that applies metadata.
 //
 //	job := pool.Go(sync)
 //	diskwork.Await(patience, job)
 //	if !job.Done() { /* continue without that partition */ }
 //
-// Most jobs end within the patience, so the loop behaves as if it had done them itself. A Pool has
-// goroutines only while it has jobs, and its owner calls Wait. Its lock is a leaf.
+// Await waits for the jobs until a timeout. Most jobs end before that timeout, so the loop behaves
+// as if it had done them itself. A Pool has goroutines only while it has jobs, and its owner calls
+// Wait. Its lock is a leaf.
 package diskwork
