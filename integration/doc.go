@@ -27,8 +27,9 @@
 // library, grouptest and txntest act as group members and transactional producers, and watchdog
 // fails a test that hangs.
 //
-// The exported names of harness are released, so new helpers go in internal. A test calls t.Parallel
-// unless it uses fixed ports, changes the process's environment or limits, or needs a quiet machine.
+// The exported names of harness are part of the released API, so new helpers go in internal. A test
+// calls t.Parallel unless it uses fixed ports, changes the process's environment or limits, or needs
+// a quiet machine.
 //
 // Prefer a package test where one is enough. admin/node_test.go provides one healthy embedded node,
 // and broker/internal/buckettest provides brokers with a bucket in memory.

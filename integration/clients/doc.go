@@ -19,7 +19,8 @@
 //     named CHANGE/LIBRARY-KIND. The expectations also hold for Kafka, and clientFaults lists the
 //     combinations that fail there too. Two soak tests measure the faults that
 //     docs/develop/client-faults.md describes.
-//   - overtaking: a batch that follows a refused one. This test fails with KLAMM_NODE=kafka.
+//   - overtaking: a batch that follows a batch which the broker has refused. This test fails with
+//     KLAMM_NODE=kafka.
 //   - applications: Kafka Streams, Connect, MirrorMaker 2 and Flink with exactly-once processing,
 //     and Apicurio Registry, while brokers and applications are killed. The output must hold each
 //     input exactly once, and at least one kill must have left aborted records. -seed repeats the
@@ -27,8 +28,8 @@
 //     Streams, Flink and the registry also move from Kafka to klamm by a mirror.
 //   - codecs: damaged compressed batches, compared with the verdicts of the Java client. A batch
 //     that klamm accepts and a consumer cannot read would block its partition. The verdicts are
-//     recorded in testdata/codecs. With KLAMM_SOAK=1 the Java client gives them again, and -rewrite
-//     records them.
+//     recorded in testdata/codecs. With KLAMM_SOAK=1 the Java client judges the batches again, and
+//     -rewrite records its verdicts.
 //   - connect_page: the programs of docs/develop/connect.md, plain and with SCRAM over TLS and ACLs,
 //     and the page's table of versions. Where Confluent's addon for Node.js cannot be downloaded, the
 //     first run compiles it, which takes minutes.
@@ -40,12 +41,13 @@
 //     lists, but keeps that broker in its cache of coordinators.
 //   - librdkafka can store a record twice, because it sends failed batches again in a new producer
 //     epoch after a delivery timeout or OUT_OF_ORDER_SEQUENCE_NUMBER. Copies with the same epoch are a
-//     broker's fault, and so is that error for a batch that only followed a refused one.
+//     broker's fault, and so is OUT_OF_ORDER_SEQUENCE_NUMBER for a batch that only followed a refused
+//     batch.
 //   - A librdkafka consumer can deadlock if one thread drops a broker while another handles a failed
 //     OffsetForLeaderEpoch request.
 //   - librdkafka stops with "sequence desynchronization" if it forgets a leader epoch together with
 //     the broker, and then believes a former leader.
-//   - Java takes a recreated topic for a truncated one, and skips records.
+//   - The Java client mistakes a recreated topic for a truncated one, and skips records.
 //   - franz-go repeats admin requests behind a proxy, because it chooses another broker only after
 //     a failed dial or new metadata.
 //   - sarama's TestFuncClientMetadata expects an auto-created topic to be still unknown after 10 ms.

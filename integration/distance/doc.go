@@ -1,5 +1,5 @@
 // Package distance tests that replicas catch up and procedures complete while writes never pause,
-// on real nodes with a round trip between them.
+// on real nodes with network latency between them.
 //
 // The files test:
 //

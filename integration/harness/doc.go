@@ -6,10 +6,10 @@
 // test's expectations. Soak skips a long test unless KLAMM_SOAK is set. KLAMM_PROFILE
 // selects the profile production or tiered.
 //
-// A Node belongs to one test, and a Shared to all tests of a package. A Network puts
+// A Node belongs to one test, and a Shared node belongs to all tests of a package. A Network puts
 // each node in a namespace whose links can be cut or delayed. Containers adds wildcard binds and
-// port mappings. A World is a cluster with a client and common queries. A Process is an
-// external client program, written in a Language.
+// port mappings. A World is a cluster with a client and common queries. A Process is an external
+// client program, written in a Language.
 //
 // A test fails if one of its nodes logs a warning or an error before any fault. Package nodelog says how
 // a test declares a fault or an expected line.

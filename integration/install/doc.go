@@ -2,15 +2,15 @@
 // namespaces.
 //
 // Files without a prefix test what make dist and go install produce, and run only in make soak.
-// integration/containers runs the images. The Helm tests only render the chart, and run in the gate;
-// integration/kubernetes runs it.
+// integration/containers runs the images. The Helm tests only render the chart, and run in CI
+// (.ci/run); integration/kubernetes runs it.
 //
-// The containers files test clusters with wildcard binds, the same ports on every host, and port
-// mappings that can misroute, stall and slow down connections.
+// The files containers_*_test.go test clusters with wildcard binds, the same ports on every host,
+// and port mappings that can misroute, stall and slow down connections.
 //
-// The manual files follow the README, the tutorial and the operator's pages as they are printed, and
-// compare the output with the page's. The operator's pages run on machines that are namespaces, each
-// with the deb installed.
+// The files manual*_test.go follow the README, the tutorial and the operator's pages as they are
+// printed, and compare the output with the page's. The operator's pages run on machines that are
+// namespaces, each with the deb installed.
 //
 // In a console block, the output must match apart from IDs, times and numbers, and "..." stands for
 // any lines. A block whose first line is "# On node3" or "# On each machine" runs there. Small scripts

@@ -3,7 +3,7 @@
 //
 // Each test changes a release under a producer with acks=all and a consumer, and fails if an
 // acknowledged record is missing. The longest pause of the writes during each step is logged as a
-// benchmark. integration/install has the tests of the rendered chart, which the gate runs.
+// benchmark. integration/install has the tests of the rendered chart, which run in CI (.ci/run).
 //
 // With KLAMM_DEPLOYER=argocd, the same tests render the chart without a cluster, pass it through
 // Kustomize, and apply it in Argo CD's sequence (deploy_test.go). make soak does that for the tests

@@ -7,7 +7,7 @@
 //   - conflicts: groups that commit on both clusters.
 //   - positions: the offsets of consumer groups and share groups, none of which may skip a record after a failover.
 //   - partial_outage: what an open transaction or a lost broker on the source delays, and what it does not.
-//   - comparison: what a move leaves behind, and who may see it.
+//   - comparison: what the source has that a mirror does not copy, and which principals may see that.
 //   - configs: the replicas and configs of a copy.
 //   - recopy: copying a topic again, and deleting one.
 //   - way_back: the records that only the source has after a failover.

@@ -1,6 +1,6 @@
 // Package nemesis injects faults into clusters under load, and checks the clients'
-// histories with package history. Each call of register describes one scenario. Those
-// from 101 on are controls, which pass only if the checker detects their damage.
+// histories with package history. Each call of register describes one scenario. The scenarios from
+// 101 on are controls: they cause damage on purpose, and pass only if the checker detects it.
 //
 // The default cluster has three controllers and three brokers in separate network
 // namespaces, and a topic with eight partitions, three replicas and
@@ -10,8 +10,9 @@
 //
 // After each scenario, world.end heals all faults and waits for replicas and consumers
 // to catch up. The history must have no anomaly, and no idempotent producer may have
-// given up a record. The topics must be those acknowledged, metadata and replicas must
-// be identical, and leaders must have come from the ISR with rising epochs.
+// given up a record. The set of topics must match the acknowledged creations and deletions,
+// metadata and replicas must be identical, and leaders must have come from the ISR with rising
+// epochs.
 //
 // Scenario 23 adds transactional producers, a copier and read_committed consumers on
 // two more topics, with a history of their own (transactions_test.go). Scenario 24 adds
@@ -32,8 +33,8 @@
 // To add a scenario, call register as leader_test.go does. Its run function is called
 // under load. It must control nodes through the world (kill, stop, start, freeze, thaw,
 // wipe), so that world.heal can undo the faults, and take randomness only from w.rand.
-// Further checks go into run, or into then, which is called after healing and before
-// the nodes stop.
+// Further checks go into the scenario's run function, or into its function named "then", which is
+// called after healing and before the nodes stop.
 //
 // Start reading at nemesis_test.go, then world_test.go and leader_test.go.
 package nemesis

@@ -19,10 +19,10 @@
 // TestTools lists the directives. A command is written as in a shell, without "kafka-" and ".sh",
 // and gets --bootstrap-server unless it has one. $BROKER, $CONTROLLER, $DATA and $TMP stand for
 // this run's addresses and directories. Lines that start with "< " are standard input.
-// tools_normal_test.go replaces IDs, times and ports in the output. A known difference names one of
-// the reasons in tools_test.go, and one that has disappeared fails the test too. All tools run in
-// one JVM (testdata/Runner.java), because each start would cost a second of CPU. To record the
-// output again:
+// tools_normal_test.go replaces IDs, times and ports in the output. A known difference from Kafka
+// names one of the reasons in tools_test.go. The test also fails if a known difference has
+// disappeared. All tools run in one JVM (testdata/Runner.java), because each start would cost a
+// second of CPU. To record the output again:
 //
 //	KLAMM_NODE=kafka go test -tags integration ./integration/operations -run 'TestTools$' -rewrite
 package operations

@@ -44,7 +44,7 @@
 //	B179       TestSecretsStayInPrivateFiles
 //	B180       TestCertificatesRotateUnderLoad, TestConfigChangeReplacesCertificate
 //	B183 B186  TestProducerIsAnsweredAtOnceAndThenMuted, TestRatesHold
-//	B188       TestSecuredClusterSurvivesFailover, whose nodes log in as formatted
+//	B188       TestSecuredClusterSurvivesFailover, whose nodes log in with the credentials from storage format
 //
 // Transactions, in transactions_test.go:
 //
@@ -59,7 +59,8 @@
 //	B140       TestTransactionalOffsetsAreAcceptedDuringARebalance
 //	B141       TestTransactionWithOldTimestampsSurvivesProducerExpiry
 //
-// B198 needs reports of health, which are missing.
+// B198, a health report that lists partitions as leaderless during a brief election, has no test
+// here.
 //
 // Start reading at node_test.go, then produce_test.go.
 package regressions

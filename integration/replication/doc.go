@@ -13,7 +13,8 @@
 //   - rolling: rolling restarts, leader changes and reads from the nearest replica, with three
 //     client libraries at their default settings. Applications must see no error. -partitions sets
 //     the size of TestStopsOfManyPartitions, and -suite adds franz-go's own tests.
-//   - waits: requests and commands that wait do not wait for a broker that is down.
+//   - waits: a broker that is down does not delay the requests and commands that wait for the
+//     cluster.
 //
 // Start reading at killed_test.go.
 package replication

@@ -26,25 +26,25 @@
 // to 45 s all faults are healed. Within five simulated minutes all brokers must be
 // unfenced, all reassignments complete, and all replicas in sync and equal.
 //
-// Each seed also draws a distance for its nodes, for round trips of up to 2, 30 or 100 ms. In the healed
-// cluster, the farthest follower of a partition is restarted or moved under steady writes, and must
-// be in the ISR again before those stop (invariant 28).
+// Each seed also draws the network latency between its nodes, with round trips of up to 2, 30 or 100 ms. In the healed
+// cluster, the farthest follower of a partition is restarted or moved under steady writes, and must be in the ISR
+// again before the writes stop (invariant 28).
 //
 // # What is checked
 //
 // The checks cover invariants 1 to 12 of docs/internals/architecture.md. Also, applied
-// metadata must be on a majority, a broker must leave every ISR and ELR after an
-// unclean shutdown (KIP-966), and a leader must append only in its own epoch.
+// metadata must be on a majority of the voters, a broker must leave every ISR and ELR after an unclean shutdown
+// (KIP-966), and a leader must append only in its own epoch.
 //
-// In every third seed the brokers ping each other, and the controller evicts silent ones
-// before their sessions expire. That must leave each partition a leader and
-// min.insync.replicas.
+// In every third seed the brokers ping each other, and the controller evicts silent brokers before their sessions
+// expire. An eviction must leave each partition a leader and min.insync.replicas.
 //
 // Invariant 1 applies to the topics named safe…, which have three replicas,
 // min.insync.replicas=2, an idempotent producer and a consumer. Topics named wild… may
 // lose records. Power is cut at only one broker, and not in runs that kill others or
 // cancel reassignments, since two such faults exceed the guarantee. With
-// flush.messages=1 it is cut anywhere. In a third of those seeds, even one log syncs its whole volume.
+// flush.messages=1 it is cut anywhere. In a third of the seeds with flush.messages=1, a broker syncs the whole volume
+// even if only one log needs a sync.
 //
 // # Dynamic configs and directory moves
 //
@@ -60,11 +60,10 @@
 //
 // TestPairs plays every ordered pair of crash, power loss, wiped disk, missing partition
 // directory, changed byte, full disk, freeze, isolation, reassignment, a jump of the clock, a late
-// config and a changed digit in a checkpoint, on one broker and on two, with and without a crash of
-// all before. Afterwards it elects each of those brokers. It checks invariant 15, and invariant 1
-// for the log start offset. It reads the segment files itself to learn which records a fault has
-// destroyed. Without -pair-rounds it plays a sample. A jump affects a node's logs, its retention and
-// the time that it reports to others.
+// config and a changed digit in a checkpoint, on one broker and on two, with and without an earlier crash of all
+// brokers. Afterwards it elects each of those brokers. It checks invariant 15, and invariant 1 for the log start
+// offset. It reads the segment files itself to learn which records a fault has destroyed. Without -pair-rounds it
+// plays a sample. A jump of the clock affects a node's logs, its retention and the time that it reports to others.
 //
 // # Steps of a move
 //
@@ -79,7 +78,7 @@
 // __transaction_state meanwhile. Acknowledgements, read_committed consumers, stable
 // offsets and the logs of all replicas must agree on the outcome of each transaction, and
 // none may stay open in the healed cluster. The old protocol has no defence against a
-// late EndTxn or TxnOffsetCommit, so its producers start a new epoch after one times out.
+// late EndTxn or TxnOffsetCommit, so its producers start a new epoch after such a request times out.
 //
 // # Group members
 //
@@ -89,21 +88,20 @@
 // No partition may have two owners, and no committed offset may go back, although former
 // owners repeat their commits. In the healed cluster every partition must get an owner.
 //
-// A member owns a partition only until the coordinator may have removed it. It ignores a
-// deposed coordinator, which cannot know that its successor has expired a session, and a classic
-// heartbeat does not revive an expired session, because a loading coordinator accepts any. The
-// protocols have no defence against a late request that reports fewer partitions, so a
-// member whose request may still arrive gives up its partitions and its member ID.
+// A member owns a partition only until the coordinator may have removed it. It ignores a deposed coordinator, which
+// cannot know that its successor has expired a session. A classic heartbeat does not revive an expired session,
+// because a coordinator that is loading accepts any heartbeat. The protocols have no defence against a late request
+// that reports fewer partitions, so a member whose request may still arrive gives up its partitions and its member ID.
 //
 // A member that leaves does not return with its member ID. If it did so before the next
 // assignment, it would get its old epoch again, and its delayed commits would be valid, as in Kafka.
 //
 // # Share groups
 //
-// A third eighth of the seeds, or each with -shares, adds a share group whose members accept and
-// release records, disconnect, and pause beyond their locks. A record whose acceptance was confirmed
-// may not be delivered again, except by a leader that has yet to learn of its successor. In the healed
-// cluster every record must be accepted, unless it may have used up its deliveries.
+// Yet another eighth of the seeds, or each with -shares, adds a share group whose members accept and release records,
+// disconnect, and pause beyond their locks. A record whose acceptance was confirmed may not be delivered again, except
+// by a leader that has yet to learn of its successor. In the healed cluster every record must be accepted, unless it
+// may have used up its deliveries.
 //
 // # Tiered storage
 //
@@ -111,14 +109,14 @@
 // are slow, lost, repeated or late. They add frozen brokers, wiped disks, retention, DeleteRecords,
 // and turning tiering off and on. Every offset from the log start offset on must be in some tier,
 // and that offset may rise only by retention or deletion. The newest manifest's objects must exist,
-// no other may stay in the healed cluster, and no key may have two contents.
+// no other object may remain in the healed cluster, and no object key may be written with two different contents.
 //
-// Two limits are tolerated. A partition without records can keep a fence. A topic whose deletion no
-// broker has seen keeps its objects, if health reports it as unknown.
+// The checks tolerate two limitations. A partition without records can keep a fence, the empty manifest with which a
+// leader fences its predecessors (package remote). A topic whose deletion no broker has seen keeps its objects, if
+// health reports it as unknown.
 //
-// Tiered seeds vary between runs more often than others, so repeat one with -count.
-// TestTieredHistories has random unclean elections. Scripted failures are in tier_failures_test.go
-// and tier_lost_manifests_test.go.
+// Tiered seeds vary between runs more often than others, so repeat a failing seed with -count. TestTieredHistories has
+// random unclean elections. Scripted failures are in tier_failures_test.go and tier_lost_manifests_test.go.
 //
 // # Backup
 //
@@ -126,8 +124,8 @@
 // small objects. They add transactions, untiered topics, and a compacted topic with tombstones. Each
 // point is read, and must have the committed records at their offsets, or a compacted partition's
 // state at its end. An atomic point must have all that was committed before its time, each
-// transaction wholly or not at all, and no committed offset without its records. The oldest point
-// must stay whole. The healed cluster must get an atomic point, and keep no unused object.
+// transaction wholly or not at all, and no committed offset without its records. The oldest point must stay intact.
+// The healed cluster must get an atomic point, and keep no unused object.
 //
 // The brokers then restore one point into new topics while they are killed and frozen, and a
 // consumer must get exactly its records. backup_failures_test.go has scripted failures.
@@ -137,36 +135,39 @@
 // The seeds from 3,000,000,000 on (TestMirror) run two clusters, each with its own faults, and cut the
 // links between them. The source has the usual load with transactions, and also DeleteRecords and unclean
 // elections that lose copied records. The target mirrors it, while its own clients keep trying to write, with
-// the same producer IDs. Even seeds fail over amid the faults. In odd ones, each partition must catch up or
-// stop once the faults have ended, and is then promoted under new faults. The checks cover invariants 16 to 20 and 29.
-// Package admin cannot use the simulated network, so mirror_close_test.go takes its steps with package mirrorgroups.
+// the same producer IDs. Even seeds fail over amid the faults. In odd seeds, each partition must catch up or stop once
+// the faults have ended, and is then promoted under new faults. The checks cover invariants 16 to 20 and 29. Package
+// admin cannot use the simulated network, so mirror_close_test.go performs the steps of that package with package
+// mirrorgroups.
 //
 // Consumer groups and a share group advance on the source, and delete the input that they have processed. One group
 // makes a trial commit on the target, and then continues on the source. Some seeds add share consumers, or long
-// transactions that overlap, amid which the first copy must end. After a promotion, every group must have the
-// source's position. After a failover, a position must be within the log, and the target must have the output from
-// before it. The same holds for an input's log start at all times. The exceptions are a reported gap, and a group
-// or a conflict that is newer than the group offsets in the mirror's last status.
+// transactions that overlap, during which the mirror's initial copy must end. After a promotion, every group must have
+// the same offsets as on the source. After a failover, a group's offset must be within the log, and the target must
+// have the output that the group produced before that offset. At all times, the target must likewise have the output
+// for the records below an input's log start offset. The exceptions are a reported gap, and a group or a conflict that
+// is newer than the group offsets in the mirror's last status.
 //
 // # The balancer
 //
-// The seeds from 4,000,000,000 on (TestBalancer) have four to seven brokers, some with racks, and the mode full with
-// a delay of seconds. They add long outages, a broker that is lost, failures at the start of a move, and power losses
-// at its completion. In half of them, an operator also reassigns partitions. Every committed record is checked against
-// invariants 21 to 23. After the faults, the lost broker must be replaced in each partition that has a leader and
-// another replica, unless an operator is reassigning it. It returns if a partition needs it, and in half of the other
-// runs. The balancer must then come to rest (invariant 24). In two of seven seeds, the brokers have small disks,
-// and one of them is short of space.
+// The seeds from 4,000,000,000 on (TestBalancer) have four to seven brokers, some with racks, and
+// klamm.balancer.mode=full with a replacement delay of seconds. They add long outages, a broker that is lost, failures
+// at the start of a move, and power losses at its completion. In half of them, an operator also reassigns partitions.
+// Every committed record is checked against invariants 21 to 23. After the faults, the lost broker must be replaced in
+// each partition that has a leader and another replica, unless an operator is reassigning it. The lost broker returns
+// if a partition needs it, and in half of the other runs. The balancer must then stop moving replicas (invariant 24).
+// In two of seven seeds, the brokers have small disks, and one of them is short of space.
 //
-// TestBalancerPairs plays the pairs of faults with the balancer, and times half of the second faults by its
-// moves. balancer_failures_test.go has scripted failures.
+// TestBalancerPairs plays the pairs of faults with the balancer, and the balancer's moves decide the timing of half of
+// the second faults. balancer_failures_test.go has scripted failures.
 //
 // # Outages
 //
-// The seeds from 5,000,000,000 on (TestOutages) cut the power of all nodes four times, while each log is written
-// back at moments of its own. Transactional producers, a share group and two groups that ignore leader epochs
-// continue across the cuts. The checks cover invariant 27, and that the brokers list each lost record. In every
-// fourth seed only the clients' topics are in flush mode: nothing may then be lost or reported, and a broker may stay away.
+// The seeds from 5,000,000,000 on (TestOutages) cut the power of all nodes four times, and each log's unsynced data is
+// written back to disk at different moments. Transactional producers, a share group and two groups that ignore leader
+// epochs continue across the cuts. The checks cover invariant 27, and that the brokers list each lost record. In every
+// fourth seed only the clients' topics are in flush mode: nothing may then be lost or reported, and a broker may stay
+// down.
 //
 // Start reading at world.run, then faults_test.go, check_test.go, records_test.go,
 // groups_test.go, team_test.go, ledger_test.go and script_test.go.

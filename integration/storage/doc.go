@@ -10,12 +10,12 @@
 //   - healing: damaged replicas are repaired, and a replica that is damaged or on a full disk hands
 //     over its leadership. Only a leader decides where a log begins.
 //   - mistakes: an operator's wrong directories, roles and voters, unmounted and lost volumes, and
-//     restored copies. However often it is started, a node must not treat missing data as a new
+//     restored copies. However often a node is started, it must not treat missing data as a new
 //     cluster. Every record must be back once the mistake is undone. The tests also run the repair
 //     procedures of docs/reference/quorum.md and docs/operate/runbook.md.
 //
-// The tests of compaction and healing start with these words, so that make production can select
-// them. Two longer runs:
+// The part "production" of make soak selects the tests whose names start with TestCompaction or
+// TestHealing. Two longer runs:
 //
 //	go test -tags integration ./integration/storage -v -timeout 1h -run TestKillUnderLoad -kills 500
 //	go test -tags integration ./integration/storage -v -timeout 1h -run TestCleanerBenchmark -gib 2

@@ -11,7 +11,7 @@
 // extends them. They take 0.5 % of a segment's size.
 //
 // cluster.go has the steps for a harness.World, with the build tag integration. The other files
-// need no test, so that package compare can use them.
+// work outside of a test, so that package compare can use them.
 //
 // Start reading at log.go, then content.go.
 package aged

@@ -8,7 +8,8 @@
 //     and a container restarts after a second, without back-off;
 //   - DNS, which has no cache (dns.go);
 //   - a provider of volumes, which every node can attach, and of load balancers (provider.go);
-//   - Argo CD, whose phases, waves, health checks and pruning follow its source (argocd.go).
+//   - Argo CD, whose phases, waves, health checks and pruning follow Argo CD's source code
+//     (argocd.go).
 //
 // All of it lives in the network namespace of the test's process, on fixed addresses. The package's
 // TestMain must call harness.WithNetwork, and only one Cluster can run at a time.

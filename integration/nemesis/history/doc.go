@@ -1,12 +1,11 @@
-// Package history takes down what clients of a cluster do and see while it
-// suffers, and finds what may not be: records lost, there twice, out of order, seen
-// by one and not by another, not seen at all. It is Jepsen's Kafka workload, for
-// topics without transactions, compaction and retention.
+// Package history records what the clients of a cluster send and receive while faults are injected,
+// and finds anomalies: records that are lost, duplicated, out of order, seen by one client but not
+// by another, or never seen. It is Jepsen's Kafka workload, for topics without transactions,
+// compaction and retention.
 //
-// Values are unique: no two sends have the same. After the last fault a reader
-// reads each partition whole (Final); that reading is what counts as the log. What
-// is there twice is a fault, unless its producer says that it tries again by itself
-// without being idempotent.
+// Every send has a unique value. After the last fault, a reader reads each partition completely
+// (Final), and the checker treats the result as the log. A duplicate is an anomaly, unless its
+// producer declares that it retries without idempotence.
 //
 // CheckTransactions checks the history of transactional producers and read_committed
 // consumers instead.
