@@ -6,19 +6,20 @@
 //
 // # Node
 //
-// Kafka and klamm controllers cannot form one quorum, so all voters move together. Each one
+// Kafka and klamm controllers cannot form one quorum, so all voters move together. Each voter
 //
-//  1. replaces quorum-state with its own state, which neither Kafka nor klamm starts on. Its
-//     log is now frozen, and it offers the log's position on its controller listener;
+//  1. replaces the content of quorum-state with the state of the migration, which neither Kafka nor
+//     klamm starts on. Its log is now frozen, and it publishes the log's position on its controller
+//     listener. This is the voter's offer;
 //  2. collects the offers of all voters, which must name the same voters. The log that is most
 //     up to date by Raft's rule has every committed record;
 //  3. stages a copy of that log with a new Raft store, whose term is the highest epoch offered;
 //  4. waits until all voters have staged the same metadata;
-//  5. moves Kafka's files to a backup, and the staged ones into their place, quorum-state last.
+//  5. moves Kafka's files to a backup, and the staged files into their place, quorum-state last.
 //
-// A majority of the offers would include every committed record too. All are required because
-// the plan is then a function of immutable inputs and needs no consensus, and because a Kafka
-// voter that still ran could teach brokers an epoch above klamm's.
+// A majority of the offers would include every committed record too. All offers are required for
+// two reasons. The plan is then a function of immutable inputs, and needs no consensus. Also,
+// brokers could learn an epoch above klamm's from a Kafka voter that was still running.
 //
 // Each step ends with an atomic write of the state, and is repeated after a crash.
 //

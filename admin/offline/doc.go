@@ -2,7 +2,7 @@
 //
 //	Format      prepares the directories of a new node
 //	Describe    reports what they hold, and what would keep the node from starting
-//	FindStrays  lists the logs that a node has set aside
+//	FindStrays  lists the stray logs, which a node has set aside
 //	OpenRecovery  starts a new quorum after a majority of the voters is lost
 //
 // The directories may be klamm's or Apache Kafka's. Operations return structs whose JSON is what

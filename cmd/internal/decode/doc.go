@@ -12,8 +12,9 @@
 // Anyone who may write to a topic chooses what is decoded, so every limit is checked before the
 // memory is allocated. The Avro codec is our own: it writes JSON as it reads, and ignores what the
 // encoding does not depend on, such as the spelling of names. Protobuf is printed in the same way.
-// A budget walks a Protobuf schema, or JSON that is to be encoded, before the libraries see it. One
-// key or value is decoded at a time, and one schema is compiled at a time.
+// Before the libraries get a Protobuf schema, or JSON that is to be encoded, the package walks it
+// and checks the memory that it would need against a budget. One key or value is decoded at a time,
+// and one schema is compiled at a time.
 //
 // Nodes link this package, so it must do no work before its first use.
 //

@@ -1,5 +1,6 @@
 // Package plans shows, saves and carries out a plan that moves replicas. Package admin makes the
-// plans. Commands of two families use them: those that reassign partitions, and klamm topic alter.
+// plans. Two families of commands use this package: the commands that reassign partitions, and
+// klamm topic alter.
 //
 // Start reading at flags.go.
 package plans

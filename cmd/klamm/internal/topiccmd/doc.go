@@ -1,3 +1,4 @@
 // Package topiccmd has klamm topic: the commands that manage topics, and that produce and consume
-// records. The files named record have the formats of their input and output.
+// records. The files whose names start with "record" have the input and output formats of those
+// commands.
 package topiccmd
