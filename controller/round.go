@@ -8,9 +8,9 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// A batch is closed at this many records or bytes. Followers apply a batch at once, so it must not
-// delay the next one, and a change to a broker with 100,000 partitions must not become one huge
-// entry.
+// A batch is closed at this many records or bytes. Followers apply a batch as a unit, so a large
+// batch would delay the next one. Also, a change to a broker with 100,000 partitions must not
+// become one huge Raft entry.
 const (
 	maxBatchRecords = 10_000
 	maxBatchBytes   = 1 << 20
@@ -120,8 +120,9 @@ func (r *round) push(level feature.Level, rec record.Record, bytes int) {
 	_, r.sealed = rec.(*record.EndTransaction)
 }
 
-// addControl appends an op's control records. The op completes with them, instead of with its other
-// records.
+// addControl appends an op's control records as a batch of their own. The op completes when that
+// batch is committed. The caller sets besides if it has just added other records of the op, whose
+// commit then no longer completes the op.
 func (r *round) addControl(o *op, records []record.Control, besides bool) {
 	if besides {
 		r.detachLast()
@@ -138,7 +139,8 @@ func (r *round) detachLast() {
 	last.ops = last.ops[:len(last.ops)-1]
 }
 
-// follow makes an op without records complete with the records decided before it.
+// follow attaches an op without records to the last batch, so that the op completes when the
+// records that were decided before it are committed.
 func (r *round) follow(o *op) { r.last().ops = append(r.last().ops, o) }
 
 // encode returns the batch for the log. The state machine sets its base offset.

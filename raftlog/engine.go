@@ -34,14 +34,15 @@ type Engine struct {
 	offsets    offsetIndex
 	counts     counts
 
-	lacksPin atomic.Bool   // Directory has failed
+	lacksPin atomic.Bool   // set if Directory did not know a voter's directory ID
 	resigned atomic.Uint64 // the term of the first leadership transfer since this node was removed from the voters
 
 	applied uint64 // the state machine's last entry; carried from one session to the next
 
 	turn    chan struct{} // size 1: a semaphore for the one entry in flight
 	session atomic.Pointer[session]
-	// obstacle is why Raft has not started, while the node waits for admission.
+	// obstacle is the reason why Raft has not started, while awaitAdmission waits for the other
+	// voters.
 	obstacle      atomic.Pointer[error]
 	fastElections atomic.Int64 // elections started because the leader's process was gone
 
@@ -153,8 +154,8 @@ func (e *Engine) Run(ctx context.Context) error {
 	return err
 }
 
-// sessions runs Raft, and restarts it after a snapshot loop, a failed leadership transfer or a
-// change of this node's server ID.
+// sessions runs Raft. It restarts Raft if the Raft log conflicts with an installed snapshot, if a
+// leadership transfer fails, or if this node's server ID changes.
 func (e *Engine) sessions(ctx context.Context) error {
 	for {
 		err := e.runSession(ctx)
@@ -205,8 +206,8 @@ func (e *Engine) Accept(conn net.Conn) {
 // Leadership returns the latest state and a channel closed at the next change.
 func (e *Engine) Leadership() (Leadership, <-chan struct{}) { return e.leadership.current() }
 
-// Told reports the leader that a non-member has discovered by fetching as an observer, or NoNode if
-// it knows none. A report that this node itself leads counts as NoNode.
+// Told records the leader that this node, which is not a Raft member, has discovered by fetching as
+// an observer. The caller passes NoNode if it knows no leader. This node's own ID counts as NoNode.
 func (e *Engine) Told(leader protocol.NodeID, epoch protocol.ControllerEpoch) {
 	if leader == e.cfg.NodeID {
 		leader = protocol.NoNode

@@ -12,8 +12,8 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// enqueueStep bounds one attempt to enqueue an entry in the library, which takes no context. Its
-// main loop accepts no entries while it writes.
+// enqueueStep bounds one attempt to enqueue an entry in hashicorp/raft, whose Apply takes no
+// context. The library's main loop accepts no entries while it writes to disk.
 const enqueueStep = 50 * time.Millisecond
 
 // Propose appends one entry and waits until it is applied here; see Log.
@@ -39,9 +39,9 @@ func (e *Engine) Propose(ctx context.Context, epoch protocol.ControllerEpoch, da
 	return res.offset, nil
 }
 
-// append waits for its turn, passes one entry to the library, and waits for the outcome. The turn
-// ends when the outcome is known, even if the caller stops waiting earlier, so only one entry is
-// ever in flight.
+// append acquires the semaphore Engine.turn, passes one entry to hashicorp/raft, and waits for the
+// outcome. The semaphore is released only when the outcome is known, even if the caller stops
+// waiting earlier. So only one entry is ever in flight.
 func (s *session) append(ctx context.Context, data []byte) (result, error) {
 	select {
 	case s.e.turn <- struct{}{}:

@@ -30,7 +30,8 @@ type node struct {
 	bound   boundListeners
 	ballast *storage.Ballast
 
-	// missing are directories that the node had, and that are gone without a replacement.
+	// missing are the log directories that the node used earlier, and that have disappeared without
+	// a replacement.
 	missing nodedirs.List
 	// unlisted is set if a broker starts without a list of its directories.
 	unlisted bool
@@ -79,7 +80,8 @@ func newNode(cfg *config.Config, opts Options) *node {
 	return n
 }
 
-// run starts the node from the bottom up, and stops it in the reverse order.
+// run starts the node's components, each after its dependencies, and stops them in the reverse
+// order.
 func (n *node) run(ctx context.Context) (err error) {
 	defer n.bound.close()
 	begin := time.Now()
@@ -122,8 +124,9 @@ func (n *node) run(ctx context.Context) (err error) {
 	return n.runWithStartupLimit(ctx, begin)
 }
 
-// runRoles runs the quorum member below the broker, which needs the metadata until its controlled
-// shutdown ends. The broker stops early if the metadata log fails.
+// runRoles runs the quorum member and the broker. The member starts first and stops last, because
+// the broker needs the metadata until its controlled shutdown ends. The broker stops early if the
+// metadata log fails.
 func (n *node) runRoles(ctx context.Context) (err error) {
 	member, err := quorum.Open(ctx, &n.Node)
 	if err != nil {

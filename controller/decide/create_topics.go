@@ -161,11 +161,11 @@ func createTopic(img *metadata.Image, topic *kmsg.CreateTopicsRequestTopic, inhe
 	return records, createdTopic(topic.Topic, id, replicas, configs, inherited), nil
 }
 
-// setting is one config that a creation sets.
+// setting is one config of a topic that is being created.
 type setting struct{ name, value string }
 
-// topicConfigs checks the configs of a creation. A key that is given twice has
-// its last value.
+// topicConfigs validates the configs of a new topic. If a key is given twice, its last value
+// applies.
 func topicConfigs(topic string, given []kmsg.CreateTopicsRequestTopicConfig, tiers *tiering) ([]setting, error) {
 	var settings []setting
 	var nulls []string
@@ -230,8 +230,9 @@ func activeReplicas(img *metadata.Image, replicas []protocol.NodeID) []protocol.
 	return ids
 }
 
-// defaultDir returns the directory of a new replica. A broker with one directory uses that one. Any
-// other broker chooses one and reports it to the controller (KIP-858).
+// defaultDir returns the log directory of a new replica. If the broker has only one directory, the
+// replica is assigned to it. A broker with several directories chooses one itself, and reports its
+// choice to the controller (KIP-858).
 func defaultDir(img *metadata.Image, id protocol.NodeID) protocol.UUID {
 	b, ok := img.Broker(id)
 	switch {

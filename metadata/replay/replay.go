@@ -83,7 +83,7 @@ type Replayer struct {
 	// log already has.
 	next int64
 	end  int64 // offset after the last replayed record
-	held int64 // while it is above end, the log ends here with an idle tail (idle.go)
+	held int64 // if above end, the end of the log's trailing, unconfirmed NoOpRecords (idle.go)
 	// delta holds the replayed records that are not yet published, or is nil.
 	delta  *metadata.Delta
 	last   position // of the last record in delta
@@ -299,7 +299,7 @@ func (r *Replayer) replayRecord(e record.Entry) error {
 		case *record.KRaftVersion:
 			quorum.Version = c.Version
 		case *record.Voters:
-			quorum.Voters = &record.Voters{Voters: c.Voters} // the cause is not state
+			quorum.Voters = &record.Voters{Voters: c.Voters} // omit Caused, which is not quorum state
 		default:
 			return nil
 		}
@@ -370,5 +370,5 @@ func excerpt(data []byte) string {
 	return fmt.Sprintf("%x", data)
 }
 
-// Grown returns a channel that is closed when the log has grown since the call.
+// Grown returns a channel that is closed the next time that the log grows.
 func (r *Replayer) Grown() <-chan struct{} { return r.grown.Changed() }

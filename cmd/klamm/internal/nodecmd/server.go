@@ -141,8 +141,8 @@ func runFile(ctx context.Context, version, path string, flags serverFlags, log z
 	return serve(ctx, cfg, node.Options{Log: log, Version: version})
 }
 
-// announce says for each listener what its clients are told to connect to: most
-// troubles of a first start are an advertised address that they cannot reach.
+// announce logs the advertised address of each broker listener. Most problems at a first start come
+// from an advertised address that clients cannot reach.
 func announce(cfg *config.Config, log zerolog.Logger) {
 	for _, l := range cfg.Listeners.Broker {
 		for _, told := range cfg.Listeners.Advertised {
@@ -158,14 +158,14 @@ func announce(cfg *config.Config, log zerolog.Logger) {
 	}
 }
 
-// isLoopback tells whether a listener's host is reached from this machine only.
-// No host is every address of the machine.
+// isLoopback reports whether a listener's host can be reached only from this machine. An empty host
+// means all addresses of the machine, and so is not a loopback host.
 func isLoopback(host string) bool {
 	ip := net.ParseIP(host)
 	return strings.EqualFold(host, "localhost") || ip != nil && ip.IsLoopback()
 }
 
-// serve runs the node. A stop that was asked for is no failure.
+// serve runs the node. It returns nil after a requested shutdown.
 func serve(ctx context.Context, cfg *config.Config, opts node.Options) error {
 	log := opts.Log
 	started := time.Now()
