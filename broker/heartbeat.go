@@ -17,11 +17,11 @@ import (
 
 // These shorten the time until the next heartbeat.
 const (
-	// retryBackoff follows a heartbeat without a response. It is also the least time between
-	// heartbeats whose connection has ended.
+	// retryBackoff is the delay after a heartbeat without a response. It is also the minimum time
+	// between two heartbeats if the connection of the first has closed.
 	retryBackoff = 100 * time.Millisecond
-	// pendingBackoff follows a request to be unfenced or to shut down that the controller has not
-	// granted yet. New metadata ends it early.
+	// pendingBackoff is the delay after a request to be unfenced or to shut down that the
+	// controller has not granted yet. New metadata ends the delay early.
 	pendingBackoff = 50 * time.Millisecond
 )
 
@@ -44,13 +44,13 @@ type heartbeater struct {
 	fenced atomic.Bool
 
 	wake     chan struct{} // size 1: a heartbeat is due now
-	unfenced chan struct{} // closed at the first response that reports it
+	unfenced chan struct{} // closed at the first response that reports the broker as unfenced
 	released chan struct{} // closed when the controller permits the shutdown, or no longer knows the broker
 
 	mu           sync.Mutex
 	wantUnfence  bool
 	wantShutdown bool
-	awaiting     bool // the last response did not grant the request
+	awaiting     bool // the last response did not grant the requested unfencing or shutdown
 	lastResponse time.Time
 
 	// These belong to the goroutine of run.
@@ -243,9 +243,10 @@ func (h *heartbeater) cordoned(caughtUp bool) [][16]byte {
 	return ids
 }
 
-// refused handles an error, such as that the controller does not know this registration. The broker
-// keeps sending heartbeats. Its own image shows that it leads nothing, and the operator who
-// unregistered it or reused its ID decides what happens next.
+// refused handles the error code of a heartbeat response, for example when the controller does not
+// know this registration. It returns the time until the next heartbeat. The broker keeps running,
+// because its own metadata image shows that it leads no partition. The operator who unregistered
+// the broker or reused its ID decides what happens next.
 func (h *heartbeater) refused(code protocol.Error, shutdown bool) time.Duration {
 	if h.lastError != code {
 		h.lastError = code

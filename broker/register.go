@@ -19,8 +19,9 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// The backoff after a retriable refusal of the registration. It usually follows a kill, because the
-// previous session lasts until the controller detects the exit or the session times out.
+// These bound the backoff after a retriable refusal of the registration. Such a refusal usually
+// follows a kill of the broker, because the previous session lasts until the controller detects the
+// exit or the session times out.
 const (
 	firstRegistrationBackoff = 50 * time.Millisecond
 	maxRegistrationBackoff   = time.Second
@@ -65,9 +66,10 @@ const ordinaryRegistrationDelay = 3 * time.Second
 // registrationGrace is how long a broker that is told to stop waits for a registration in flight.
 const registrationGrace = 2 * time.Second
 
-// registerDespiteStop is tryToRegister for the first registration. After a clean shutdown it
-// outlasts ctx briefly: the controller may already have assigned a broker epoch, and the logs
-// count as clean only if their marks get it.
+// registerDespiteStop is tryToRegister for the first registration. If the previous shutdown was
+// clean, the attempt continues for up to registrationGrace after ctx ends. The controller may
+// already have assigned a new broker epoch, and the next start counts as clean only if the clean
+// shutdown files contain that epoch.
 func (b *Broker) registerDespiteStop(ctx context.Context) (protocol.BrokerEpoch, error) {
 	if b.cfg.PreviousEpoch < 0 || ctx.Err() != nil {
 		return b.tryToRegister(ctx)

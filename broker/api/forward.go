@@ -18,8 +18,9 @@ import (
 // still expects a result.
 const minForward = time.Second
 
-// forward sends a request to the controller, which has the client's timeout to respond. done,
-// which may be nil, sees the response before the client does; its context ends with the timeout.
+// forward sends a request to the controller, and waits for the response for up to the client's
+// timeout. If the done callback is not nil and the timeout is positive, the callback gets the
+// response before the client does. The callback's context ends with the timeout.
 func (a *Admin) forward(req *server.Request, timeout time.Duration, done func(ctx context.Context, resp kmsg.Response)) server.Answer {
 	wrapped := controllerclient.Wrap(req.Body, origin(req))
 	deadline := req.Received.Add(max(timeout, minForward))
@@ -47,8 +48,9 @@ func (a *Admin) forward(req *server.Request, timeout time.Duration, done func(ct
 	}}
 }
 
-// applyReceived lets a client of the active controller's node, such as a single node, see its
-// change in its next request. The change stands even if the broker is too slow for that.
+// applyReceived waits briefly until this broker has applied the metadata that has reached its node.
+// If the node is also the active controller, as in a single-node cluster, the client then sees its
+// change in its next request. The change stays committed even if the wait times out.
 func (a *Admin) applyReceived(ctx context.Context) {
 	if a.ApplyReceived == nil {
 		return

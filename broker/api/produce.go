@@ -41,8 +41,9 @@ const (
 // adminClient is the client ID that may write to internal topics (AdminUtils.java).
 const adminClient = "__admin_client"
 
-// Produce handles Produce requests. It validates and appends on the connection's reader, which
-// keeps a connection's batches in order. It waits for the high watermark on the writer.
+// Produce handles Produce requests. It validates and appends on the connection's reader goroutine,
+// which keeps a connection's batches in order. It waits for the high watermark on the connection's
+// writer goroutine.
 type Produce struct {
 	// Transactions is set by broker.Transactions.Produce. Without it transactional batches are refused.
 	Transactions *txn.Service
@@ -104,8 +105,8 @@ type produceEntry struct {
 	refused       []batch.RecordError
 }
 
-// Handle appends the valid batches. It responds at once, or on the writer if it must wait for
-// followers or a sync.
+// Handle appends the valid batches. It responds at once, unless it must wait for followers or for a
+// sync. The connection's writer goroutine then waits and responds.
 func (h *Produce) Handle(ctx context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.ProduceRequest)
 	run := &produceRun{
@@ -144,7 +145,7 @@ func (h *Produce) Handle(ctx context.Context, req *server.Request) server.Answer
 // produceLists finds the repeated topics and partitions of a large request, which may fill its
 // whole frame with them. A small request uses a linear search instead.
 type produceLists struct {
-	topics  map[produceTopic]int // the keys' entries are 0
+	topics  map[produceTopic]int // indexes into produceRun.topics; the entries field of each key is 0
 	entries map[produceIndex]int
 }
 
@@ -261,7 +262,8 @@ func resolveProduceTopic(img *metadata.Image, topic *produceTopic, byID bool) (*
 	return nil, code
 }
 
-// appendInOrder appends an entry that has no error yet, and keeps it from overtaking a refused batch.
+// appendInOrder appends an entry that has no error yet. The connection remembers batches that were
+// refused with a retriable error, so that a producer's next batch cannot overtake the retry.
 func (run *produceRun) appendInOrder(e *produceEntry, req *server.Request) {
 	topic := &run.topics[e.topic]
 	produced := server.ProducedBatch{Topic: topic.name, TopicID: topic.id, Partition: e.index, Records: e.records}

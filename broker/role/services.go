@@ -112,7 +112,9 @@ func (r *role) load(ctx context.Context, img *metadata.Image) error {
 	return nil
 }
 
-// newAutoCreate leaves each count that this broker's file does not set to the controller, as Kafka does.
+// newAutoCreate returns the service that creates topics automatically. If this broker's
+// configuration file does not set num.partitions or default.replication.factor, the controller's
+// value applies, as in Kafka.
 func (s *services) newAutoCreate() *brokerapi.AutoCreate {
 	partitions, replicas := int32(-1), int16(-1)
 	if _, isSet := s.Static("num.partitions"); isSet {
@@ -163,7 +165,8 @@ func (s *services) run(ctx context.Context) error {
 	}
 }
 
-// apply passes a metadata change to each service, after those that it depends on.
+// apply passes a metadata change to each service. A service gets the change after the services that
+// it depends on.
 func (s *services) apply(delta *metadata.Delta, img *metadata.Image) {
 	// The first delta holds the whole image, and so does not show a config that was deleted during the load.
 	first := s.broker.Image().Offset() < 0

@@ -30,7 +30,7 @@ import (
 //	  tags          v12+
 //	tags            v12+: 0 node endpoints, v16+
 //
-// From v12 on lengths are varints and arrays count from one (KIP-482).
+// From v12 on, each length is an unsigned varint that holds the length plus one (KIP-482).
 type Encoder struct {
 	flexible bool
 	version  int16

@@ -111,10 +111,11 @@ type fetchRun struct {
 	readCommitted bool
 
 	scratch
-	// parked is the fetch's share of Handler.parkedItems.
+	// parked is the number of partitions that this fetch has added to Handler.parkedItems.
 	parked int
 
-	// behind is set if the follower does not know some high watermark or new log start offset yet.
+	// behind is set if the follower has yet to learn the high watermark or the new log start offset
+	// of any partition.
 	behind bool
 	remote remoteState
 
@@ -123,7 +124,7 @@ type fetchRun struct {
 	wantsSession bool          // a full fetch that requests a session
 }
 
-// scratch is the memory that the fetches of a session pass on to each other.
+// scratch is the memory that consecutive fetches of a session reuse.
 type scratch struct {
 	items  []fetchItem
 	waiter *replica.Waiter // nil until a fetch parks
@@ -146,9 +147,9 @@ type fetchItem struct {
 	// list of aborted transactions instead of null.
 	unresolved bool
 	unchanged  bool // omitted from an incremental response
-	watched    bool // watched from now on
-	// group is set in the first of a topic's consecutive partitions in the response, to their
-	// number.
+	watched    bool // the session tracks the idle partition with a replica.Watch from now on
+	// group is the number of consecutive partitions of one topic in the response. It is set only in
+	// the first of those items.
 	group int
 }
 
@@ -332,9 +333,10 @@ func resolveTopic(img *metadata.Image, it *fetchItem, byID bool) (*metadata.Topi
 	return nil, protocol.ErrUnknownTopicOrPartition
 }
 
-// read reads all partitions, and reports whether to respond at once. That is the case with enough
-// bytes or any remote ones, without any partition, and after an error, a redirect or a diverging epoch.
-// A slow client's downloads come before enough bytes (remote.go).
+// read reads all partitions, and reports whether to respond at once. The response is due if the
+// fetch has its minimum bytes or any remote records, if it has no partitions, or if a partition has
+// an error, a preferred read replica or a diverging epoch. While a slow client's fetch waits for
+// downloads from remote storage, having enough bytes does not make the response due (remote.go).
 func (run *fetchRun) read() bool {
 	run.epochStatus = run.checkEpoch(run.h.images.Image())
 	available := 0
@@ -434,7 +436,7 @@ func (run *fetchRun) releaseAll() {
 	}
 }
 
-// charge counts the throttled records of the response.
+// charge adds the size of the response's throttled records to the replication throttle.
 func (run *fetchRun) charge() {
 	for i := range run.items {
 		if it := &run.items[i]; it.fetched.Throttled {
