@@ -8,41 +8,41 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// ValidateOptions say what a topic asks of the batches that clients produce.
+// ValidateOptions are a topic's requirements for the batches that clients produce.
 type ValidateOptions struct {
-	// Partition is named in messages.
+	// Partition is used in error messages.
 	Partition protocol.TopicPartition
 	// MaxMessageBytes is the largest batch (max.message.bytes).
 	MaxMessageBytes int
-	// MaxDecompressedBytes is how large a record in a compressed batch may be
-	// (max.decompressed.message.bytes); 0 leaves it unbounded. The name says
-	// message, and Kafka means one record, not the batch.
+	// MaxDecompressedBytes limits the decompressed size of each record in a compressed batch
+	// (max.decompressed.message.bytes). 0 means no limit. "Message" in Kafka's name for the config
+	// means one record, not the batch.
 	MaxDecompressedBytes int
 	// AppendTime replaces the producer's timestamps by NowMs (message.timestamp.type).
 	AppendTime bool
-	// TimestampBeforeMs and TimestampAfterMs are how far from NowMs a
-	// producer's timestamp may lie (message.timestamp.before.max.ms and
-	// message.timestamp.after.max.ms). Without AppendTime both count.
+	// TimestampBeforeMs and TimestampAfterMs are how far a producer's timestamp may be before and
+	// after NowMs (message.timestamp.before.max.ms and message.timestamp.after.max.ms). They apply
+	// only without AppendTime.
 	TimestampBeforeMs, TimestampAfterMs int64
 	NowMs                               int64
-	// Packed: the records will be compressed if they are not yet, and have to be
-	// fit for it.
+	// Packed is set if the broker will compress an uncompressed batch. Its records must then have
+	// consecutive offset deltas, like those of a compressed batch.
 	Packed bool
-	// Compacted topics want a key in every record.
+	// Compacted is set for a compacted topic, which requires a key in every record.
 	Compacted bool
 }
 
-// Result is what Validate found out.
+// Result describes a valid batch.
 type Result struct {
-	// Batch is what to append. It is the batch given, its header rewritten
-	// in place where timestamps demanded it.
+	// Batch is the batch to append. It is the caller's batch, whose header is rewritten in place if
+	// its timestamp type or maximum timestamp had to change.
 	Batch Batch
 	// MaxTimestampMs is the largest timestamp of a record, or the append time.
 	MaxTimestampMs int64
-	// AppendTimeMs is the append time where the topic wants it, else −1: the
-	// answer's LogAppendTime.
+	// AppendTimeMs is the LogAppendTime for the response: the append time if the topic uses it, and
+	// otherwise −1.
 	AppendTimeMs int64
-	// RecordBytes is what the records have decompressed.
+	// RecordBytes is the decompressed size of the records.
 	RecordBytes int64
 }
 
@@ -52,8 +52,8 @@ type RecordError struct {
 	Message string
 }
 
-// RecordErrors is the error of a batch some records of which are refused. All
-// are counted, the first maxRecordErrors are described.
+// RecordErrors is the error for a batch with refused records. All refused records are counted, but
+// Records describes only the first maxRecordErrors.
 type RecordErrors struct {
 	protocol.Described
 	Records []RecordError
@@ -62,17 +62,18 @@ type RecordErrors struct {
 // Unwrap returns the code with its message.
 func (e *RecordErrors) Unwrap() error { return &e.Described }
 
-// errShifted: Kafka would write a compressed batch anew for it, and fails at that.
-// A plain one that its topic wants compressed it puts right; nobody sends such.
+// errShifted is the error for compressed records whose offset deltas are not consecutive. Kafka
+// tries to rewrite such a batch, and fails. If the batch is uncompressed and the topic compresses
+// it, Kafka corrects the deltas, whereas klamm returns this error. No client sends such a batch.
 var errShifted = fmt.Errorf("offset deltas of compressed records are not consecutive: %w", protocol.ErrUnknownServerError)
 
-// maxRecordErrors bounds what a bad batch costs us and its answer. Kafka has no
-// bound here.
+// maxRecordErrors limits the work for an invalid batch and the size of its response. Kafka has no
+// such limit.
 const maxRecordErrors = 100
 
-// Single returns the one batch that a produce request may have for a
-// partition. Bytes behind it that are too few for another batch are ignored.
-// Where it returns an error, the answer's log start offset is −1.
+// Single returns the one batch that a produce request may have for a partition. It ignores trailing
+// bytes that are too few for another batch. After an error from Single, the log start offset in the
+// response is −1.
 func Single(records []byte) (Batch, error) {
 	b, rest, err := Next(records)
 	switch {
@@ -108,15 +109,17 @@ func describe(buf []byte, err error) error {
 	}
 }
 
-// Validate checks a batch that a client produced, as Kafka does (LogValidator),
-// and sets its maximum timestamp and timestamp type. Its records are walked,
-// decompressed for it but never held as a whole. Errors are protocol errors;
-// refused records are a *RecordErrors. In an answer to ErrMessageTooLarge and
-// ErrCorruptMessage the log start offset is −1, with any other error the log's.
+// Validate checks a batch that a client produced, as Kafka does (LogValidator), and sets its
+// maximum timestamp and timestamp type. It decompresses the records as a stream, and never holds
+// all of them in memory.
 //
-// Kafka leaves offsets of plain records unchecked, so we do; those of compressed
-// ones must count up from 0. Unlike Kafka, a compressed record whose length is
-// wrong is refused: consumers could not read it.
+// Errors are protocol errors. Refused records are reported as a *RecordErrors. With
+// ErrMessageTooLarge and ErrCorruptMessage, the log start offset in the response is −1. With any
+// other error, the response has the partition's log start offset.
+//
+// Like Kafka, Validate does not check the offset deltas of records that stay uncompressed. The
+// deltas of compressed records must count up from 0. Unlike Kafka, Validate refuses a compressed
+// record whose length is wrong, because consumers could not read it.
 func Validate(b Batch, o *ValidateOptions) (Result, error) {
 	if b.BaseOffset() != 0 {
 		return Result{}, fmt.Errorf("base offset is %d: %w", b.BaseOffset(), protocol.ErrInvalidRecord)
@@ -144,7 +147,7 @@ func Validate(b Batch, o *ValidateOptions) (Result, error) {
 	return r, nil
 }
 
-// checkHeader checks what the header says about records and producer.
+// checkHeader checks the header's record count, control flag and base sequence.
 func checkHeader(b Batch) error {
 	count, lastDelta := b.RecordCount(), b.LastOffsetDelta()
 	switch {
@@ -159,8 +162,8 @@ func checkHeader(b Batch) error {
 	}
 }
 
-// setTimestamps rewrites timestamp type and maximum timestamp. Attribute bits
-// without a meaning are cleared by it, as in Kafka.
+// setTimestamps rewrites the timestamp type and the maximum timestamp. It also clears the unused
+// attribute bits, as Kafka does.
 func (b Batch) setTimestamps(appendTime bool, maxTimestamp int64) {
 	a := b.Attributes() & (codecMask | transactionalBit | controlBit | deleteHorizonBit)
 	if appendTime {
@@ -233,8 +236,9 @@ func (v *validation) walkStream(s *stream) error {
 	}
 }
 
-// checkTimestamp refuses a producer's timestamp outside of the window. The
-// differences wrap like Kafka's.
+// checkTimestamp refuses a record whose timestamp is outside of the allowed range, or whose
+// producer has set the timestamp type to LogAppendTime. The subtractions overflow in the same way
+// as Kafka's.
 func (v *validation) checkTimestamp(i int32, timestamp int64, offsetDelta int) {
 	if !v.o.AppendTime && timestamp != -1 {
 		age := v.o.NowMs - timestamp
@@ -257,8 +261,8 @@ func (v *validation) refuse(i int32, format string, args ...any) {
 	}
 }
 
-// recordErrors returns the error of the refused records. One wrong timestamp
-// among them decides the code.
+// recordErrors returns the error for the refused records. Its code is INVALID_TIMESTAMP if any of
+// them has an invalid timestamp, and otherwise INVALID_RECORD.
 func (v *validation) recordErrors() error {
 	e := &RecordErrors{Records: v.refused}
 	if v.badTimestamp {

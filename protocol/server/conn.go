@@ -31,7 +31,7 @@ type Conn struct {
 	Kind     protocol.ListenerKind
 	// RemoteAddr is the client's address.
 	RemoteAddr net.Addr
-	// Principal is who the client is, such as User:alice.
+	// Principal is the client's identity, such as User:alice.
 	Principal string
 	// TokenAuthenticated is true if the client logged in with a delegation token.
 	TokenAuthenticated bool
@@ -41,61 +41,65 @@ type Conn struct {
 	server  *Server
 	log     zerolog.Logger
 	netConn net.Conn      // the socket, for deadlines and for closing from outside
-	stream  net.Conn      // what requests and responses pass through: netConn or tls
+	stream  net.Conn      // carries the requests and responses: netConn or tls
 	tls     *tlsconn.Conn // nil without TLS, and before the handshake
 	session *session      // nil without SASL
-	tcp     *net.TCPConn  // netConn if it is one and carries no TLS, for sendfile
+	tcp     *net.TCPConn  // netConn if it is a TCP connection without TLS, for sendfile
 	tcpRaw  syscall.RawConn
 	in      *input
 	// cancel ends the context of run.
 	cancel context.CancelFunc
-	// idleArmed tells that the read deadline is that of idleness.
+	// idleArmed is set while the read deadline is the idle timeout.
 	idleArmed bool
-	// inFrame tells that what is read next is in the middle of a frame.
+	// inFrame is set while a frame has been read only in part.
 	inFrame bool
 	// used is set by the first request, or with SASL by the login.
 	used atomic.Bool
-	// answered tells that an answer has been written.
+	// answered is set once a response has been written.
 	answered atomic.Bool
-	// clientID is the last client id: the next one is most often the same.
+	// clientID caches the client ID of the last request, because the next request usually has the
+	// same.
 	clientID string
-	// refusals belongs to the reader.
+	// refusals are the produced batches that were recently refused. Only the reader goroutine uses
+	// them.
 	refusals batchRefusals
 
 	// mutedUntil is when the next request may be read, as a wait.Stamp.
 	mutedUntil atomic.Int64
-	// deferredSince is when a quota began to withhold records, likewise, or 0.
+	// deferredSince is when a quota began to withhold records from the connection's fetches, as a
+	// wait.Stamp. It is 0 while no records are withheld.
 	deferredSince atomic.Int64
-	// lastActive is when a request was last read or an answer written, as a
-	// wait.Stamp.
+	// lastActive is when a request was last read or a response written, as a wait.Stamp.
 	lastActive atomic.Int64
-	// unanswered counts the answers that the writer has not written.
+	// unanswered counts the responses that the writer goroutine has not written yet.
 	unanswered atomic.Int32
-	// ahead tells that all unanswered requests are of APIs that run ahead.
+	// ahead is set if the APIs of all unanswered requests have API.RunsAhead, so that another such
+	// request need not wait for their responses.
 	ahead bool
-	// clientGone tells that reading ended because the client is gone: answers
-	// that still wait are not written any more.
+	// clientGone is set if reading ended because the client has disconnected. Pending responses are
+	// then discarded.
 	clientGone atomic.Bool
 	// graceEnd is the last write deadline during a shutdown, as a wait.Stamp.
 	// It is 0 until the shutdown begins.
 	graceEnd atomic.Int64
 
-	// queue holds what the writer shall answer, in order. Its capacity is
-	// MaxUnanswered; when it is full the connection is not read. nil until the
-	// first answer that waits: most connections never need a writer.
+	// queue holds the pending responses for the writer goroutine, in request order. Its capacity is
+	// MaxUnanswered. While it is full, the connection is not read. It is nil until a response first
+	// has to wait, because most connections never need a writer.
 	queue chan pending
 	// held are encoded responses that share a write with the next one. It belongs to
 	// the writer while responses are unanswered, and otherwise to the reader.
 	held *[]byte
-	// writing holds the leases of the response that is being written.
+	// writing holds the shares of the server's budgets that the response being written occupies.
 	writing [2]*lease
-	// written is signalled when the writer is done with all it was given.
+	// written is signalled when the writer has written all queued responses.
 	written chan struct{}
 	// writerDone is closed when the writer has ended.
 	writerDone chan struct{}
 }
 
-// ClientSoftware is what the client called itself in ApiVersions (KIP-511), empty before.
+// ClientSoftware returns the software name and version that the client has sent in ApiVersions
+// (KIP-511). Both are empty before that request.
 func (c *Conn) ClientSoftware() (name, version string) { return c.softwareName, c.softwareVersion }
 
 // SetClientSoftware is called by the handler of ApiVersions.
@@ -119,7 +123,7 @@ func newConn(s *Server, id uint64, nc net.Conn) *Conn {
 		if raw, err := tcp.SyscallConn(); err == nil && s.cfg.Security.TLS == nil {
 			c.tcp, c.tcpRaw = tcp, raw
 		}
-		// Where the system wants none of it, its own choice stays.
+		// If the operating system rejects a buffer size, its default stays in effect.
 		if n := s.cfg.SendBuffer; n > 0 {
 			_ = tcp.SetWriteBuffer(n)
 		}
@@ -135,12 +139,12 @@ func newConn(s *Server, id uint64, nc net.Conn) *Conn {
 	return c
 }
 
-// run serves the connection until it ends, and returns when its goroutines
-// have. Then it is closed, unless it was handed over. parent is the server's
-// context, and ctx the connection's, which c.cancel ends.
+// run serves the connection until it ends, and returns after its goroutines have exited. It closes
+// the connection, unless it has passed it to Config.Handover. parent is the server's context. ctx
+// is the connection's context, which c.cancel ends.
 func (c *Conn) run(parent, ctx context.Context) {
 	cancel := c.cancel
-	// The end of ctx ends reads at once and leaves writes a moment.
+	// When ctx ends, reads fail at once, and writes get shutdownGrace to finish.
 	stop := context.AfterFunc(ctx, func() {
 		end := time.Now().Add(shutdownGrace)
 		c.graceEnd.Store(wait.Stamp(end))
@@ -166,7 +170,7 @@ func (c *Conn) run(parent, ctx context.Context) {
 		c.clientGone.Store(true)
 		cancel()
 	}
-	// Whatever was answered before the end is still written.
+	// The writer still writes the responses that were queued before reading ended.
 	if c.queue != nil {
 		close(c.queue)
 		<-c.writerDone
@@ -180,15 +184,16 @@ func (c *Conn) run(parent, ctx context.Context) {
 	_ = c.stream.Close()
 }
 
-// abort ends an admitted connection from another goroutine, whatever it waits for.
+// abort closes an admitted connection from another goroutine, and interrupts any wait of the
+// connection.
 func (c *Conn) abort() {
 	c.clientGone.Store(true)
 	c.cancel()
 	_ = c.netConn.Close()
 }
 
-// logEnd says why the connection ended: aloud where the client sent what we can
-// not read, since nobody else would tell an operator of it.
+// logEnd logs why the connection ended. An invalid request is logged as a warning, because an
+// operator would not learn of it otherwise. Any other cause is logged at debug level.
 func (c *Conn) logEnd(err error) {
 	if errors.Is(err, errUnreadable) {
 		c.log.Warn().Err(err).Msg("closed the connection after an invalid request")
@@ -197,20 +202,20 @@ func (c *Conn) logEnd(err error) {
 	}
 }
 
-// errUnreadable is what a client sent that is no request we serve.
+// errUnreadable is the error for client data that is not a request that this server supports.
 var errUnreadable = errors.New("invalid request")
 
-// cutShort tells whether the stop of the server ended reading, with err, before
-// anything had been answered, and where a frame begins.
+// cutShort reports whether a read error is due to the server's shutdown, and came between two
+// frames, before any response on the connection.
 func (c *Conn) cutShort(parent context.Context, err error) bool {
 	stop := parent.Err()
 	return stop != nil && (errors.Is(err, stop) || errors.Is(err, os.ErrDeadlineExceeded)) &&
 		!c.inFrame && !c.answered.Load() && c.queue == nil && (c.tls != nil || c.server.cfg.Security.TLS == nil)
 }
 
-// greet gives a connection that the stop of the server ends before anything has been
-// answered on it a moment for its first request: clients take another end for a server
-// that wants TLS or SASL, and some of them give up.
+// greet waits briefly for the first request of a connection that the server's shutdown would close
+// before any response, and serves that request. Clients interpret a close without any response as a
+// sign that the server requires TLS or SASL, and some of them then stop retrying.
 func (c *Conn) greet(parent context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(parent), greeting)
 	defer cancel()
@@ -226,11 +231,11 @@ func (c *Conn) greet(parent context.Context) {
 	}
 }
 
-// greeting is how long a first request may take that is on its way at the stop.
+// greeting is how long greet waits for a first request that is in transit at the shutdown.
 const greeting = 100 * time.Millisecond
 
-// reset closes a connection that the stop of the server ends before anything has
-// been answered on it. Fewer clients give up than after an orderly end.
+// reset closes a connection with a TCP reset. The server does so at its shutdown if the connection
+// has had no response, because fewer clients stop retrying after a reset than after a normal close.
 func reset(nc net.Conn) {
 	if tcp, ok := nc.(*net.TCPConn); ok {
 		_ = tcp.SetLinger(0)
@@ -240,7 +245,8 @@ func reset(nc net.Conn) {
 
 var errHandover = errors.New("connection speaks another protocol")
 
-// isGone tells whether reading ended because there is nobody to read from.
+// isGone reports whether a read error is the end of the stream or a network error, so that the
+// client can no longer be reached.
 func isGone(err error) bool {
 	var netErr net.Error
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.As(err, &netErr)
@@ -281,8 +287,8 @@ func (c *Conn) readOne(ctx context.Context, cancel context.CancelFunc, f *frame)
 	return c.dispatch(ctx, cancel, f)
 }
 
-// startsWithPreface tells whether the connection begins with the preface, and
-// takes that in if so.
+// startsWithPreface reports whether the connection begins with Config.Preface, and consumes the
+// preface if so.
 func (c *Conn) startsWithPreface(ctx context.Context) (bool, error) {
 	preface := c.server.cfg.Preface
 	if len(preface) == 0 {
@@ -294,7 +300,8 @@ func (c *Conn) startsWithPreface(ctx context.Context) (bool, error) {
 	if err := c.setFrameDeadline(ctx, 0); err != nil {
 		return false, err
 	}
-	// As a size the first 4 bytes exceed any request: one look decides.
+	// Read as a frame size, the preface's first 4 bytes exceed the size of any request. So those
+	// bytes are enough to distinguish the preface from a request.
 	head, err := c.in.peek(4)
 	if err != nil || !bytes.Equal(head, preface[:4]) {
 		return false, err
