@@ -10,10 +10,10 @@ import (
 	"github.com/klamm/klamm/protocol/batch"
 )
 
-// AppendOptions say who appends.
+// AppendOptions describe the origin of an append and the checks that apply to it.
 type AppendOptions struct {
-	// Coordinator: the batches come from a coordinator on this broker, whose
-	// records have no sequences and which may write end markers.
+	// Coordinator is set if the batches come from a coordinator on this broker. A coordinator's
+	// records have no sequence numbers, and it may write transaction markers.
 	Coordinator bool
 	// Verified admits a client's first batch of a transaction without a Guard.
 	Verified bool
@@ -24,39 +24,37 @@ type AppendOptions struct {
 	EpochBump bool
 	// Ends, if set, admits a marker only while exactly this transaction is open.
 	Ends *OpenTransaction
-	// AfterRefusal says that the producer's previous batch was refused, and will be retried. Unless the
-	// log has that batch, it refuses this one with a retriable error. Storing it would make librdkafka
-	// report both as delivered. Reporting a sequence gap would make it resend stored batches in a new epoch.
+	// AfterRefusal says that the producer's previous batch was refused, and will be retried. Unless
+	// the log has that previous batch, the log refuses the new batch with a retriable error.
+	// Storing the new batch would make librdkafka report both as delivered. Reporting a sequence
+	// gap would make librdkafka resend stored batches in a new producer epoch.
 	AfterRefusal bool
 }
 
 // AppendResult says what an append has done.
 type AppendResult struct {
-	// FirstOffset and LastOffset are those of the records; of the earlier append
-	// where this one was a duplicate.
+	// FirstOffset and LastOffset are the offsets of the appended records. For a duplicate, they are
+	// the offsets of the original append.
 	FirstOffset, LastOffset int64
 	// MaxTimestampMs is the largest timestamp of the batches.
 	MaxTimestampMs int64
 	LogStartOffset int64
-	// Duplicate: an idempotent producer has sent this batch before. Nothing was
-	// appended.
+	// Duplicate is set if an idempotent producer has sent this batch before. Nothing was appended.
 	Duplicate bool
-	// FlushDue: so much is unsynced that the caller must Flush up to
-	// LastOffset+1 before it answers, or counts the records as replicated.
+	// FlushDue is set if the unsynced records have reached flush.messages. The caller must then
+	// Flush up to LastOffset+1 before it responds or counts the records as replicated.
 	FlushDue bool
 }
 
-// AppendAsLeader appends batches and gives them their offsets and the leader
-// epoch, in place: both lie outside of the CRC. The batches have been
-// validated, CRC and record framing included; batches is not kept. Everything
-// goes into one segment and is written at once.
+// AppendAsLeader appends batches to one segment, with one write. It sets their base offsets and
+// leader epoch in the caller's buffer; the CRC covers neither field. It does not retain the buffer.
+// The caller must have validated the batches, including their CRCs and record framing.
 //
-// It fails with what an idempotent producer is answered:
-// protocol.ErrInvalidProducerEpoch, ErrOutOfOrderSequenceNumber,
-// ErrInvalidTxnState, ErrTransactionCoordinatorFenced, or ErrNotEnoughReplicas
-// if the batch may have overtaken another and must be sent again; with
-// ErrRecordListTooLarge where the batches are larger than a segment, and with
-// ErrKafkaStorageError when the disk has failed, now or before, or is full.
+// The producer state checks return protocol.ErrInvalidProducerEpoch, ErrOutOfOrderSequenceNumber,
+// ErrInvalidTxnState or ErrTransactionCoordinatorFenced. ErrNotEnoughReplicas means that the batch
+// may have overtaken another and must be sent again. ErrRecordListTooLarge means that the batches
+// are larger than a segment. ErrKafkaStorageError means that the disk is full, or has failed now or
+// earlier.
 func (l *Log) AppendAsLeader(batches []byte, epoch protocol.LeaderEpoch, opts AppendOptions) (AppendResult, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -199,9 +197,9 @@ func (l *Log) nextRunLocked(batches []byte) (size int, set appendSet, err error)
 	return size, set, nil
 }
 
-// appendableLocked returns nil for a log that can be appended to. Only a
-// replica that is being made a follower truncates, so a late append of its
-// leader's time is answered as such.
+// appendableLocked returns an error if the log cannot accept appends. Only a replica that is
+// becoming a follower truncates. So an append during a truncation is a late one from its time as
+// leader, and gets NOT_LEADER_OR_FOLLOWER.
 func (l *Log) appendableLocked() error {
 	if l.cutting {
 		return fmt.Errorf("%s is being truncated: %w", l.path, protocol.ErrNotLeaderForPartition)
@@ -225,8 +223,9 @@ func (set *appendSet) add(b batch.Batch) error {
 	return nil
 }
 
-// writeLocked writes batches whose headers are final and whose producers are
-// pending, and makes all of it true.
+// writeLocked writes batches to the active segment, after a roll if one is due. It then updates the
+// indexes, the leader epochs and the log end offset, and commits the pending changes of the
+// producer state. The batch headers must be final.
 func (l *Log) writeLocked(batches []byte, set appendSet) (AppendResult, error) {
 	if err := l.readyLocked(l.activeLocked()); err != nil {
 		return AppendResult{}, err
@@ -251,9 +250,9 @@ func (l *Log) writeLocked(batches []byte, set appendSet) (AppendResult, error) {
 		}
 	}
 	if err := l.withBallastLocked(func() error { _, err := file.WriteAt(batches, s.Size); return err }); err != nil {
-		// What is there may be half a batch. A disk that is only full lets go of it
-		// and goes on; otherwise the log is offline, and its file at least ends
-		// where it should.
+		// The file may now end with a partial batch, so truncate it. If the disk is only full and
+		// the truncation succeeds, the log stays online. Otherwise the log goes offline, and the
+		// truncation is an attempt to leave the file with its correct end.
 		cut := file.Truncate(s.Size)
 		err = fmt.Errorf("append to segment %d of %s at byte %d: %w", s.Base, l.path, s.Size, err)
 		if isFull(err) && cut == nil {

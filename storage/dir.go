@@ -23,8 +23,9 @@ const (
 	cleanShutdownFile = cleanmark.File
 )
 
-// Dir is one log directory (log.dirs), held by this process. A write or sync
-// that fails anywhere in it takes all of it out of service, for good.
+// Dir is one log directory (log.dirs), locked by this process. If a write or sync fails anywhere in
+// it, the whole directory goes offline until the process restarts. A write that is refused for lack
+// of space is an exception (space.go).
 type Dir struct {
 	fs   vfs.FS
 	path string
@@ -40,7 +41,8 @@ type Dir struct {
 	// resumes is nil without a Store.
 	resumes *resumeQueue
 
-	// clean: it was closed in order by the broker of this epoch.
+	// clean is set if the previous process shut the directory down cleanly. cleanEpoch is the
+	// broker epoch of that process.
 	clean      bool
 	cleanEpoch protocol.BrokerEpoch
 
@@ -52,13 +54,15 @@ type Dir struct {
 	progress openProgress
 	cordoned atomic.Bool
 
-	// checkpoint guards the maps and the files, which say the same.
+	// checkpoint guards the checkpoint files and the following maps, which mirror the files'
+	// content.
 	checkpoint        sync.Mutex
 	recoveryPoints    map[protocol.TopicPartition]int64
 	logStarts         map[protocol.TopicPartition]int64
 	highWatermarks    map[protocol.TopicPartition]int64
 	firstDirtyOffsets map[protocol.TopicPartition]int64
-	// These are from klamm's copies with a checksum. Each is nil without a usable file.
+	// These maps come from klamm's own copies of the log start offset and cleaner checkpoints,
+	// which have a checksum. Each map is nil if its file is missing or unusable.
 	decidedStarts, checkedFirstDirty map[protocol.TopicPartition]int64
 	// horizons is nil until horizonsLocked has read the file.
 	horizons savedHorizons
@@ -66,11 +70,11 @@ type Dir struct {
 	found history
 }
 
-// ErrNotFormatted is a log directory without meta.properties.
+// ErrNotFormatted is the error for a log directory without meta.properties.
 var ErrNotFormatted = errors.New("not formatted")
 
-// Format writes meta.properties into a log directory, which it makes where it
-// is missing. It refuses one that has an identity already.
+// Format writes meta.properties into a log directory, and creates the directory if it is missing.
+// It refuses a directory that already has meta.properties.
 func Format(fsys vfs.FS, path string, meta MetaProperties, now time.Time) error {
 	file := filepath.Join(path, metaPropertiesFile)
 	if _, err := fsys.Stat(file); err == nil {
@@ -93,8 +97,8 @@ func writeMeta(fsys vfs.FS, path string, meta MetaProperties, version MetaVersio
 	return nil
 }
 
-// ReadMetaProperties reads the identity of a log directory. It is
-// ErrNotFormatted where there is none.
+// ReadMetaProperties reads the meta.properties of a log directory. It returns ErrNotFormatted if
+// the file is missing.
 func ReadMetaProperties(fsys vfs.FS, path string) (MetaProperties, error) {
 	file := filepath.Join(path, metaPropertiesFile)
 	data, err := vfs.ReadFile(fsys, file)
@@ -111,8 +115,8 @@ func ReadMetaProperties(fsys vfs.FS, path string) (MetaProperties, error) {
 	return meta, nil
 }
 
-// OpenDir takes a formatted log directory for this process: it holds its lock
-// and knows who it is. A directory without an id gets one.
+// OpenDir locks a formatted log directory for this process and reads its meta.properties. If the
+// directory has no directory ID, OpenDir assigns one.
 func OpenDir(fsys vfs.FS, path string, now time.Time) (*Dir, error) {
 	lock, err := fsys.Lock(filepath.Join(path, lockFile))
 	if errors.Is(err, vfs.ErrLocked) {
@@ -139,7 +143,8 @@ func OpenDir(fsys vfs.FS, path string, now time.Time) (*Dir, error) {
 // Device returns the number of the device that the directory is on, or 0 if it is unknown. It does no I/O.
 func (d *Dir) Device() uint64 { return d.device }
 
-// Held tells whether a process holds a log directory of the operating system's.
+// Held reports whether a process has locked the log directory at a path in the operating system's
+// file system.
 func Held(path string) (bool, error) { return vfs.Locked(filepath.Join(path, lockFile)) }
 
 func (d *Dir) read(now time.Time) (err error) {
@@ -165,8 +170,8 @@ func (d *Dir) ID() protocol.UUID { return d.meta.DirectoryID }
 // MetaProperties returns what meta.properties says.
 func (d *Dir) MetaProperties() MetaProperties { return d.meta }
 
-// CleanShutdown tells whether the last process that used the directory closed
-// it in order, and the epoch of its broker; −1 where that is unknown.
+// CleanShutdown reports whether the last process that used the directory shut down cleanly. It also
+// returns that process's broker epoch, or −1 if the epoch is unknown.
 func (d *Dir) CleanShutdown() (protocol.BrokerEpoch, bool) { return d.cleanEpoch, d.clean }
 
 // SetCordoned sets whether the directory is closed to new replicas (KIP-1066).
@@ -175,7 +180,7 @@ func (d *Dir) SetCordoned(cordoned bool) { d.cordoned.Store(cordoned) }
 // Cordoned reports whether the directory is closed to new replicas.
 func (d *Dir) Cordoned() bool { return d.cordoned.Load() }
 
-// Fail takes the directory out of service.
+// Fail takes the directory offline. Only the first call has an effect.
 func (d *Dir) Fail(err error) {
 	d.failing.Do(func() {
 		err = fmt.Errorf("%w: log directory %s is offline: %w", protocol.ErrKafkaStorageError, d.path, err)
@@ -184,7 +189,7 @@ func (d *Dir) Fail(err error) {
 	})
 }
 
-// Err returns why the directory is out of service, or nil.
+// Err returns the error that has taken the directory offline, or nil.
 func (d *Dir) Err() error {
 	if err := d.failure.Load(); err != nil {
 		return *err
@@ -192,17 +197,17 @@ func (d *Dir) Err() error {
 	return nil
 }
 
-// Failed is closed when the directory goes out of service.
+// Failed returns a channel that is closed when the directory goes offline.
 func (d *Dir) Failed() <-chan struct{} { return d.failed }
 
-// Close gives the directory back.
+// Close releases the directory's lock.
 func (d *Dir) Close() error {
 	var err error
-	if !d.Full() { // or the next start may find no room to create it
+	if !d.Full() { // on a full volume, the next start might be unable to create the lock file
 		err = d.fs.Remove(filepath.Join(d.path, lockFile))
 	}
 	if d.Err() != nil {
-		err = nil // it is out of reach
+		err = nil // the removal is expected to fail in an offline directory
 	}
 	if d.volume != nil {
 		_ = d.volume.Close() // nothing is written through it
@@ -213,9 +218,9 @@ func (d *Dir) Close() error {
 	return err
 }
 
-// beginUse removes the mark of a clean shutdown, durably, before any log is
-// touched, and reads the checkpoints. One that cannot be read costs time,
-// not records: everything is checked then.
+// beginUse durably removes the clean shutdown file, and reads the checkpoints. It must run before
+// any log is modified. An unreadable checkpoint makes the start slower but loses no records,
+// because recovery then checks everything.
 func (d *Dir) beginUse(warn func(err error)) error {
 	if err := d.dropStaleCopies(); err != nil {
 		return err
@@ -243,7 +248,9 @@ func (d *Dir) beginUse(warn func(err error)) error {
 		*offsets = read
 	}
 	_, booted := d.LastBoot()
-	// Kafka creates all checkpoints at its start, and klamm creates the recovery points' with the boot.
+	// Kafka creates all checkpoint files when it starts. klamm creates the recovery point
+	// checkpoint before it writes sidefile.Boot. So each of these files shows that the recovery
+	// point checkpoint has existed.
 	hadRecoveryPoints := booted || !d.lacks(checkpoint.HighWatermarkFile) || !d.lacks(checkpoint.LogStartOffsetFile)
 	d.found = history{recoveryPointsLost: hadRecoveryPoints && d.lacks(checkpoint.RecoveryPointFile), foreign: !booted}
 	return nil
@@ -254,7 +261,7 @@ func (d *Dir) lacks(name string) bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// historyOf returns what the directory knew of a log at the start.
+// historyOf returns what the directory's files said about a log when this process started.
 func (d *Dir) historyOf(tp protocol.TopicPartition) history {
 	d.checkpoint.Lock()
 	defer d.checkpoint.Unlock()
@@ -263,7 +270,7 @@ func (d *Dir) historyOf(tp protocol.TopicPartition) history {
 	return h
 }
 
-// syncNames makes the names of the logs in the directory durable.
+// syncNames syncs the directory, which makes the creations and renames of its logs durable.
 func (d *Dir) syncNames() error {
 	if err := d.fs.SyncDir(d.path); err != nil {
 		err = fmt.Errorf("sync directory %s: %w", d.path, err)
@@ -273,7 +280,7 @@ func (d *Dir) syncNames() error {
 	return nil
 }
 
-// markClean writes the mark of a clean shutdown: everything is closed and synced.
+// markClean writes the clean shutdown file. All logs must be closed and synced.
 func (d *Dir) markClean(epoch protocol.BrokerEpoch) error {
 	if err := sidefile.Closed.CreateUnsynced(d.fs, d.path); err != nil {
 		return err
@@ -281,8 +288,8 @@ func (d *Dir) markClean(epoch protocol.BrokerEpoch) error {
 	return cleanmark.Write(d.fs, d.path, epoch)
 }
 
-// CheckDirs tells whether log directories belong together: to one cluster and
-// one node, each under its own id.
+// CheckDirs returns an error unless the log directories have the same cluster ID, the same node ID,
+// and distinct directory IDs.
 func CheckDirs(dirs []*Dir) error {
 	for i, d := range dirs {
 		file := filepath.Join(d.path, metaPropertiesFile)
@@ -300,7 +307,7 @@ func CheckDirs(dirs []*Dir) error {
 	return nil
 }
 
-// CheckNode tells whether the directory belongs to a node.
+// CheckNode returns an error unless the directory belongs to the given node.
 func (d *Dir) CheckNode(node protocol.NodeID) error {
 	if d.meta.NodeID != node {
 		return fmt.Errorf("%s has node.id %d, but this node is %d",
@@ -309,8 +316,8 @@ func (d *Dir) CheckNode(node protocol.NodeID) error {
 	return nil
 }
 
-// Space returns the size of the volume that the directory is on and what of it
-// may still be written, in bytes; −1 where that is unknown.
+// Space returns the total and the usable bytes of the directory's volume. Both are −1 if they are
+// unknown.
 func (d *Dir) Space() (total, usable int64, err error) {
 	total, usable, err = vfs.Space(d.fs, d.path)
 	if err != nil {

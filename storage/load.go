@@ -26,12 +26,15 @@ import (
 // standaloneFiles limits the descriptors of a log outside a Store, such as the metadata log.
 const standaloneFiles = 16
 
-// OpenLog opens the log in a directory, which it makes where it is missing.
-// Unless opts say that the log was closed in order, everything from its last resume point,
-// or else from the segment of the recovery point, is read and checked, its indexes are made anew, and
-// it is cut at the first batch that is not whole (Log.Recovery tells). Indexes
-// that are missing elsewhere are made too, and what was in the making when the
-// last process ended is finished or removed.
+// OpenLog opens the log in a directory, and creates the directory if it is missing.
+//
+// Unless opts.Clean is set, OpenLog recovers the log. Recovery begins at the last resume point, or
+// without one at the segment that holds the recovery point. It checks every batch from there on,
+// rebuilds the indexes, and truncates the log at the first incomplete or corrupt batch (but see
+// LogOptions.KeepDamage). Log.Recovery reports what was truncated.
+//
+// OpenLog also rebuilds the missing indexes of other segments. It completes or removes the files
+// that the previous process left unfinished.
 func OpenLog(fsys vfs.FS, path string, opts LogOptions) (*Log, error) {
 	files, shared := fsys.(*filecache.Cache)
 	if !shared {
@@ -69,14 +72,14 @@ func OpenLog(fsys vfs.FS, path string, opts LogOptions) (*Log, error) {
 		s.Close()
 	}
 	if isOperational(err) {
-		// With the code, so that nobody takes it for a bug of ours.
+		// Add the error code, so that callers do not mistake a disk error for a bug in klamm.
 		err = fmt.Errorf("%w: %w", protocol.ErrKafkaStorageError, err)
 	}
 	return nil, fmt.Errorf("open log %s: %w", path, err)
 }
 
-// isOperational tells the disk's errors from those that have a code already,
-// and from files that say what they must not.
+// isOperational reports whether an error comes from the disk. That excludes errors that already
+// have a Kafka error code, and errors about a file's invalid content.
 func isOperational(err error) bool {
 	var code protocol.Error
 	var bad *FormatError
@@ -174,7 +177,8 @@ func (l *Log) loadTopicID(entries []vfs.Entry) error {
 			return nil
 		}
 	} else if l.opts.needsTopicID && (l.opts.RecoveryPoint > 0 || hasRecords(l.fs, l.path, entries)) {
-		// The broker would take the log for a stray, and serve an empty one in its place.
+		// Without a topic ID, the broker would treat the log as a stray, and serve an empty log in
+		// its place.
 		return lostTopicID(l.path, errors.New("the file is missing"))
 	}
 	if l.topicID = l.opts.TopicID; l.topicID == protocol.ZeroUUID {
@@ -191,7 +195,7 @@ func hasRecords(fsys vfs.FS, dir string, entries []vfs.Entry) bool {
 	})
 }
 
-// errNoTopicID is the cause for which a replica without a readable topic ID is not opened.
+// errNoTopicID is the reason why a replica without a readable topic ID is not opened.
 var errNoTopicID = errors.New("the replica's topic is unknown")
 
 func lostTopicID(dir string, cause error) error {
@@ -211,8 +215,8 @@ func writeFile(fsys vfs.FS, path string, data []byte) error {
 	return err
 }
 
-// loadSegmentsLocked finds the segments and checks those that must be. It
-// returns those whose indexes were made anew from checked batches.
+// loadSegmentsLocked finds the segments and recovers the ones that need it. It returns the segments
+// whose indexes were rebuilt from checked batches.
 func (l *Log) loadSegmentsLocked(entries []vfs.Entry, epochsKnown bool) (rebuiltFrom, error) {
 	if err := l.readDamageFile(entries); err != nil {
 		return nil, err
@@ -238,7 +242,7 @@ func (l *Log) loadSegmentsLocked(entries []vfs.Entry, epochsKnown bool) (rebuilt
 		switch i, ok := slices.BinarySearch(bases, base); {
 		case ok:
 		case i > 0 && i < len(bases) && l.opts.KeepDamage:
-			l.damage.orphans = append(l.damage.orphans, base) // they prove a loss until it is listed
+			l.damage.orphans = append(l.damage.orphans, base) // proof of a lost segment until it is listed as damage
 		default:
 			if err := segment.RemoveIndexFiles(l.fs, l.path, base); err != nil {
 				return nil, err
@@ -278,7 +282,7 @@ func (l *Log) loadSegmentsLocked(entries []vfs.Entry, epochsKnown bool) (rebuilt
 	return checked, err
 }
 
-// checkSegmentsLocked recovers what an unclean stop may have damaged and makes
+// checkSegmentsLocked recovers the segments that an unclean shutdown may have damaged, and rebuilds
 // missing indexes.
 func (l *Log) checkSegmentsLocked(point resumption) (rebuiltFrom, error) {
 	checked := rebuiltFrom{}
@@ -297,7 +301,8 @@ func (l *Log) checkSegmentsLocked(point resumption) (rebuiltFrom, error) {
 			if err != nil {
 				return nil, err
 			}
-			// No CRC covers the last offset, which a clean shutdown saved as the recovery point.
+			// No CRC covers a batch's base offset. So compare the end of the active segment with
+			// the recovery point, which a clean shutdown has set to the log end offset.
 			if whole && !(active && l.opts.KeepDamage && l.opts.RecoveryPoint > 0 && s.Next != l.opts.RecoveryPoint) {
 				continue
 			}
@@ -328,7 +333,8 @@ func (l *Log) checkSegmentsLocked(point resumption) (rebuiltFrom, error) {
 			}
 			delete(checked, s)
 		}
-		// Without their aborted transactions, these files must not pass for those of a resume point.
+		// Skip the segment of the resume point. Its index files would lack the aborted
+		// transactions, and a later recovery must not mistake them for the resume point's files.
 		if !active && !s.Sealed && !point.isIn(s.Base, l.segments[i+1].Base) {
 			if err := l.maybeStoreTailsLocked(s); err != nil {
 				return nil, err
@@ -338,8 +344,8 @@ func (l *Log) checkSegmentsLocked(point resumption) (rebuiltFrom, error) {
 	return checked, nil
 }
 
-// believeLocked takes a segment as its files say. It reports false where they
-// cannot be true, and the segment must be read.
+// believeLocked loads a segment from its index files, without recovering it. It returns false if
+// the files are inconsistent, in which case the segment must be recovered.
 func (l *Log) believeLocked(s *segment.Segment, active bool) (bool, error) {
 	if !active {
 		s.MarkSealed()
@@ -351,7 +357,7 @@ func (l *Log) believeLocked(s *segment.Segment, active bool) (bool, error) {
 	err := l.loadActiveLocked(s)
 	if segment.IsDamage(err) || errors.Is(err, segment.ErrWrongIndex) {
 		l.log.Warn().Err(err).Str("path", l.path).Msg("active segment changed after the clean shutdown, recovering it")
-		s.Size = size // whatever the attempt took for the end
+		s.Size = size // loadActiveLocked may have changed the size
 		return false, nil
 	}
 	return err == nil, err
@@ -381,12 +387,13 @@ func (l *Log) loadActiveLocked(s *segment.Segment) error {
 	return nil
 }
 
-// maxRecoveredTails is the size from which the index entries of a segment leave the heap during a
-// recovery, which may cover any number of segments.
+// maxRecoveredTails is the size at which recovery moves a segment's index entries from the heap to
+// disk. It bounds the memory per segment, since a recovery may cover any number of segments.
 const maxRecoveredTails = 32 << 10
 
-// maybeStoreTailsLocked moves the index entries of a closed segment to its open files. The flush that
-// seals it syncs them. On a full volume they stay on the heap.
+// maybeStoreTailsLocked moves the index entries of a rolled segment from the heap to its unsealed
+// index files (segment.OpenSuffix). The flush that seals the segment syncs those files. On a full
+// volume the entries stay on the heap.
 func (l *Log) maybeStoreTailsLocked(s *segment.Segment) error {
 	tails := s.Tails()
 	if tails.Size() < maxRecoveredTails || l.admitFiles(int64(tails.Size())) != nil {
@@ -415,7 +422,8 @@ func (l *Log) sealReplayedLocked() error {
 	return nil
 }
 
-// sealNowLocked writes the index files that were missing. On a full volume they stay on the heap.
+// sealNowLocked writes the missing index files of a segment. On a full volume the index entries
+// stay on the heap.
 func (l *Log) sealNowLocked(s *segment.Segment) error {
 	err := l.admitFiles(smallFilesBytes + int64(s.TailBytes()))
 	if err == nil {
@@ -434,9 +442,9 @@ func (l *Log) sealNowLocked(s *segment.Segment) error {
 	return nil
 }
 
-// reportMissing tells that the log lacks what had been synced although nothing in
-// it is damaged: files are missing, or were cut between two batches. After a
-// crash the recovery point may be that of an earlier log of the name.
+// reportMissing logs that the log ends below its recovery point although no batch is corrupt.
+// Either segment files are missing, or one was truncated at a batch boundary. After a crash this is
+// only a warning, because the recovery point may belong to an earlier log with the same name.
 func (l *Log) reportMissing() {
 	event := l.log.Warn()
 	if l.opts.Clean {
@@ -446,8 +454,8 @@ func (l *Log) reportMissing() {
 		Msg("log ends before its recovery point: records are missing")
 }
 
-// loadEndsLocked sets where the log begins and ends, and begins a segment
-// where there is none.
+// loadEndsLocked sets the log start offset and the log end offset. It creates a segment if the log
+// has none.
 func (l *Log) loadEndsLocked(entries []vfs.Entry) error {
 	start, remote := l.loadedStartLocked(entries)
 	start, err := l.loadSkippedLocked(entries, start)

@@ -22,37 +22,39 @@ import (
 	"github.com/klamm/klamm/storage/vfs"
 )
 
-// Log is one replica's log: segments of record batches in Kafka's files, with
-// their indexes, the history of leader epochs and the state of the producers.
-// All methods may be called from several goroutines.
+// Log is one replica's log. It consists of segments of record batches in Kafka's file format, their
+// indexes, the leader epoch history and the producer state. All methods are safe for concurrent
+// use.
 //
-// Offsets: LogStartOffset ≤ FlushedTo is not promised (records may be deleted
-// that were never synced), but both are ≤ LEO.
+// LogStartOffset and FlushedTo never exceed LEO. LogStartOffset may exceed FlushedTo, because
+// records can be deleted before they are synced.
 type Log struct {
 	fs    *filecache.Cache
 	opts  LogOptions
 	now   func() time.Time
 	log   zerolog.Logger
 	owner *Dir
-	// damageReported: a reader has met damage, and the operator has been told.
+	// damageReported is set once a read has found corrupt data and the error has been logged.
 	damageReported atomic.Bool
 	// swaps counts the replacements of segments by the cleaner. It changes under mu.
 	swaps atomic.Int64
-	// incomplete changes under syncing (incomplete.go).
+	// incomplete is set if the log may have lost records at its end (incomplete.go). It changes
+	// under syncing.
 	incomplete atomic.Bool
 	// offloaded is set while sidefile.Tiered exists. It changes under syncing (tiered.go).
 	offloaded atomic.Bool
 
-	// confirming and auditing are held while old time indexes and old transactions are
-	// checked, so that readers share the work. Either is taken before syncing.
+	// confirming is held while old time indexes are checked, and auditing while old transactions
+	// are checked, so that concurrent readers share the work. Each is taken before syncing.
 	confirming, auditing sync.Mutex
 	audits               []*audit // least recently used first; guarded by auditing
 
-	// syncing is held by whoever makes things durable or changes the set of
-	// files outside of an append: flush, truncation, deletion, close. It is
-	// taken before mu and held over fsync, which mu never is.
+	// syncing is held by every operation that makes data durable or changes the set of files
+	// outside of an append: flush, truncation, deletion and close. It is taken before mu. It is
+	// held during an fsync, which mu never is once the log is open.
 	syncing syncLock
-	// parentSynced: the directory's own name is durable. Guarded by syncing.
+	// parentSynced is set once the entry of the log's directory in its parent is durable. Guarded
+	// by syncing.
 	parentSynced bool
 	// incompleteSaved is set while sidefile.Incomplete is durable. Guarded by syncing.
 	incompleteSaved bool
@@ -60,7 +62,7 @@ type Log struct {
 	// syncing.records.
 	fileOnVolume *segment.Handle
 
-	// mu guards everything below, and is held over the write of an append.
+	// mu guards the remaining fields. An append holds it while it writes to the segment file.
 	mu       sync.Mutex
 	path     string
 	cfg      LogConfig
@@ -71,43 +73,48 @@ type Log struct {
 	start    startState
 	// offloadedTo is the offset below which the records of a tiered log are only in remote storage.
 	offloadedTo int64
-	// oldest is the base offset of the first segment that a power cut now would
-	// leave.
+	// oldest is the base offset of the first segment that would remain after a power loss. It lags
+	// behind segments[0] until the removal of earlier segments is durable.
 	oldest int64
 	// flushedTo is the recovery point: the records below are synced.
 	flushedTo int64
 	shared    sharedsync.Member // flush_shared.go
 	epochs    checkpoint.Epochs
 	producers *producer.State
-	// replays counts how often producers was derived anew.
+	// replays counts how often the producer state has been rebuilt.
 	replays int64
-	// endedFrom is the offset below which producers may lack ended transactions.
+	// endedFrom is the offset below which the producer state may lack completed transactions,
+	// because a producer snapshot lists only the open ones.
 	endedFrom int64
-	// auditBelow is the offset below which the transaction indexes need an audit.
+	// auditBelow is the offset below which the transaction indexes must be checked against the
+	// batches (aborted_audit.go).
 	auditBelow int64
 	// countedProducers is this log's part of producerLimit.count.
 	countedProducers int
 	// snapshots are producer states taken at a roll that are not on disk yet.
 	snapshots []snapshot
-	// snapshotAt is the offset of the newest snapshot, on disk or not; 0 for none.
+	// snapshotAt is the offset of the newest producer snapshot, whether or not it is on disk yet.
+	// It is 0 if there is no snapshot.
 	snapshotAt int64
 	// awaitsResumePoint is set while the log is in its directory's resumeQueue.
 	awaitsResumePoint bool
-	// dirDirty: names in the directory have changed since it was last synced.
+	// dirDirty is set if files were created, renamed or removed since the directory was last
+	// synced.
 	dirDirty bool
-	// unread counts the bytes copied in bulk since the last read (evict.go).
+	// unread counts the bytes that a follower has appended in bulk since the log was last read
+	// (evict.go).
 	unread     int64
 	compaction compaction
 	trim       trimState
-	// installing is a cleaned segment whose files do not have their names yet.
+	// installing is a cleaned segment whose files do not have their final names yet.
 	installing *segment.Segment
 	// held is the first segment that the cleaner is rewriting. Its files and those of the later
 	// segments outlive their retention until the cleaner moves on, unless the volume is full.
 	held   *segment.Segment
 	damage damageState
-	// recovered is what opening the log had to cut off.
+	// recovered describes what recovery truncated when the log was opened.
 	recovered Recovery
-	// cutting: a truncation is under way, which nobody may append into.
+	// cutting is set while a truncation is in progress. Appends are refused meanwhile.
 	cutting bool
 	// cutPending is set while the active segment's file still has truncated batches, because the
 	// volume is full. cutting stays set until finishCut succeeds.
@@ -116,44 +123,44 @@ type Log struct {
 	closed     bool
 }
 
-// snapshot is an encoded producer state before an offset.
+// snapshot is a producer snapshot: the encoded producer state of the records below offset.
 type snapshot struct {
 	offset int64
 	data   []byte
 }
 
-// errClosed is the answer of a log that was closed or deleted: whoever asks
-// has outlived the replica.
+// errClosed is the error of a log that was closed or deleted. The caller still refers to a replica
+// that no longer exists, so the code is NOT_LEADER_OR_FOLLOWER.
 var errClosed = fmt.Errorf("log is closed: %w", protocol.ErrNotLeaderForPartition)
 
-// Path returns the log's directory, which changes when it is deleted.
+// Path returns the log's directory. The path changes when the log is deleted.
 func (l *Log) Path() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.path
 }
 
-// Dir returns the log directory that the log is in; nil where it stands alone.
+// Dir returns the log directory that contains the log, or nil if the log was opened without one.
 func (l *Log) Dir() *Dir { return l.owner }
 
-// TopicID returns the id in partition.metadata; zero where there is none.
+// TopicID returns the topic ID in partition.metadata, or the zero UUID if the log has none.
 func (l *Log) TopicID() protocol.UUID {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.topicID
 }
 
-// unbegun tells whether this is what a creation leaves that was cut off: there is no
-// topic id, and has never been a record.
+// unbegun reports whether the log is left over from an interrupted creation: it has no topic ID and
+// has never had a record.
 func (l *Log) unbegun() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.topicID == protocol.ZeroUUID && l.leo == 0
 }
 
-// AssignTopicID gives the log a topic id where it has none, as a crash right
-// after its creation leaves it; protocol.ErrInconsistentTopicID where it has
-// another.
+// AssignTopicID sets the topic ID of a log that has none, which can happen after a crash right
+// after the log's creation. It returns protocol.ErrInconsistentTopicID if the log has a different
+// ID.
 func (l *Log) AssignTopicID(id protocol.UUID) error {
 	l.syncing.Lock()
 	defer l.syncing.Unlock()
@@ -183,7 +190,8 @@ func (l *Log) LEO() int64 {
 	return l.leo
 }
 
-// LogStartOffset returns the first offset of the partition. A tiered log may not hold it.
+// LogStartOffset returns the first offset of the partition. In a tiered log, that offset may be
+// only in remote storage.
 func (l *Log) LogStartOffset() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -197,8 +205,8 @@ func (l *Log) FlushedTo() int64 {
 	return l.flushedTo
 }
 
-// HasOpenTransaction tells whether a producer has written transactional
-// records that no marker has ended.
+// HasOpenTransaction reports whether a producer has written transactional records that no commit or
+// abort marker has ended.
 func (l *Log) HasOpenTransaction(producerID int64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -206,7 +214,7 @@ func (l *Log) HasOpenTransaction(producerID int64) bool {
 	return p != nil && p.TxnFirstOffset != producer.NoTxn
 }
 
-// Size returns the bytes of all segments, the indexes not counted.
+// Size returns the total size of the segments in bytes, without their indexes.
 func (l *Log) Size() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -235,8 +243,8 @@ func (l *Log) Config() LogConfig {
 	return l.cfg
 }
 
-// SetConfig changes the settings from the next append on; a time to sync within
-// counts for what was appended before too.
+// SetConfig changes the settings, starting with the next append. A new FlushMs also applies to the
+// records that were appended earlier.
 func (l *Log) SetConfig(cfg LogConfig) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -248,21 +256,23 @@ func (l *Log) SetConfig(cfg LogConfig) {
 	l.flushWithinLocked()
 }
 
-// flushWithinLocked asks for a sync in time, if anything is to be synced by time.
+// flushWithinLocked schedules a flush within flush.ms, if that is set and the log has unsynced
+// records.
 func (l *Log) flushWithinLocked() {
 	if l.cfg.FlushMs <= maxFlushMs && l.opts.FlushWithin != nil && l.leo > l.flushedTo {
 		l.opts.FlushWithin(l, time.Duration(l.cfg.FlushMs)*time.Millisecond)
 	}
 }
 
-// Err returns what has taken the log, or its log directory, out of service.
+// Err returns the error that has taken the log or its log directory offline, or nil if the log is
+// usable.
 func (l *Log) Err() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.usableLocked()
 }
 
-// Recovery returns what opening the log had to cut off.
+// Recovery returns what recovery truncated when the log was opened.
 func (l *Log) Recovery() Recovery {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -276,26 +286,26 @@ func (l *Log) LatestEpoch() (protocol.LeaderEpoch, bool) {
 	return l.epochs.Latest()
 }
 
-// EndOffsetFor returns the largest known epoch that is not above the one asked
-// for, and its end offset (exclusive); −1, −1 where it is unknown (KIP-101).
+// EndOffsetFor returns the largest known leader epoch that is not above the requested one, and that
+// epoch's end offset (exclusive). It returns −1, −1 if the requested epoch is undefined or newer
+// than every known epoch (KIP-101).
 func (l *Log) EndOffsetFor(epoch protocol.LeaderEpoch) (protocol.LeaderEpoch, int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.epochs.EndOffsetFor(epoch, l.leo)
 }
 
-// EpochFor returns the leader epoch in which the record at an offset was
-// appended; −1 where it is unknown.
+// EpochFor returns the leader epoch in which the record at an offset was appended, or −1 if that is
+// unknown.
 func (l *Log) EpochFor(offset int64) protocol.LeaderEpoch {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.epochs.EpochFor(offset)
 }
 
-// AssignEpoch notes that a leader epoch begins at an offset. A new leader
-// calls it with its log end before it appends. It becomes durable with the
-// flush of its first records: one without any ends where it began, and a start
-// forgets it.
+// AssignEpoch records the start offset of a leader epoch. A new leader calls it with its log end
+// offset before it appends. The entry becomes durable when the epoch's first records are flushed.
+// An epoch without records ends at its start offset, and is dropped when the log is next opened.
 func (l *Log) AssignEpoch(epoch protocol.LeaderEpoch, start int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -307,7 +317,8 @@ func (l *Log) ExpireProducers(now time.Time) {
 	l.dropProducers(func(p *producer.Entry) bool { return p.Expired(now.UnixMilli(), l.cfg.ProducerIDExpirationMs) })
 }
 
-// usableLocked returns nil for a log that can work.
+// usableLocked returns an error if the log has failed or is closed, or if its log directory is
+// offline.
 func (l *Log) usableLocked() error {
 	switch {
 	case l.failed != nil:
@@ -320,10 +331,11 @@ func (l *Log) usableLocked() error {
 	return nil
 }
 
-// fail takes the log out of service, and the log directory with it: after a
-// failed write or sync nobody knows what the disk holds, and asking again may
-// be answered with a lie. It returns what callers get from now on. It is called
-// with or without mu.
+// failLocked takes the log and its log directory offline, and returns the error that callers get
+// from now on. After a failed write or sync the content of the disk is unknown, and a retry may
+// falsely report success. While the log is being opened, failLocked leaves the directory online.
+//
+// The caller must hold mu. A caller that does not hold it uses fail.
 func (l *Log) failLocked(err error) error {
 	if l.failed != nil {
 		return l.failed
@@ -345,16 +357,17 @@ func (l *Log) fail(err error) error {
 	return l.failLocked(err)
 }
 
-// active returns the segment that is appended to. Under mu.
+// activeLocked returns the active segment, which receives the appends. The caller holds mu.
 func (l *Log) activeLocked() *segment.Segment { return l.segments[len(l.segments)-1] }
 
-// segmentIndexLocked returns the index of the segment that holds an offset, if
-// any does: the last that starts at it or below; −1 if all start above.
+// segmentIndexLocked returns the index of the only segment that can hold an offset: the last
+// segment whose base offset is not above it. It returns −1 if all segments start above the offset.
 func (l *Log) segmentIndexLocked(offset int64) int {
 	return sort.Search(len(l.segments), func(i int) bool { return l.segments[i].Base > offset }) - 1
 }
 
-// endLocked returns the offset behind the last one that segment i may hold.
+// endLocked returns the end offset (exclusive) of segment i: the next segment's base offset, or the
+// log end offset.
 func (l *Log) endLocked(i int) int64 {
 	if i+1 < len(l.segments) {
 		return l.segments[i+1].Base
@@ -400,8 +413,7 @@ func (l *Log) openLocked(s *segment.Segment) (*segment.Handle, error) {
 	return s.File, nil
 }
 
-// viewLocked returns an index for a lookup outside of the lock; the caller
-// releases it.
+// viewLocked returns a view of an index, for a lookup without mu. The caller must release the view.
 func (l *Log) viewLocked(s *segment.Segment, x *segment.Index, suffix string) (segment.View, error) {
 	v := segment.View{EntrySize: x.EntrySize, Entries: x.Entries, Heap: x.Heap}
 	if !x.NeedsFile() {
@@ -410,7 +422,7 @@ func (l *Log) viewLocked(s *segment.Segment, x *segment.Index, suffix string) (s
 	if x.File == nil {
 		f, err := s.OpenIndex(l.fs, l.path, suffix)
 		if errors.Is(err, fs.ErrNotExist) {
-			return v, nil // lookups scan until it is rebuilt
+			return v, nil // lookups scan the segment until the index is rebuilt
 		}
 		if err != nil {
 			return segment.View{}, l.failLocked(fmt.Errorf("open index of segment %d of %s: %w", s.Base, l.path, err))

@@ -7,15 +7,15 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// Read returns whole batches of one segment, starting with the batch that holds offset. That
-// batch may begin before offset, and the reader then skips its earlier records. No batch reaches
-// limit, which is the high watermark, the last stable offset, or math.MaxInt64. The batches do
-// not exceed maxBytes, except for the first one if minOneBatch is set. The slice is empty if
+// Read returns whole batches of one segment, starting with the batch that holds offset. That batch
+// may begin before offset, and the reader then skips its earlier records. All returned records are
+// below limit, which is the high watermark, the last stable offset, or math.MaxInt64. The batches
+// do not exceed maxBytes, except for the first one if minOneBatch is set. The slice is empty if
 // nothing fits.
 //
 // Read copies nothing: the caller sends the bytes from the file or reads them, and releases the
-// slice. It returns protocol.ErrOffsetOutOfRange below the log start offset and above the LEO.
-// For a damaged file it returns protocol.ErrCorruptMessage, with the file's name and the position.
+// slice. It returns protocol.ErrOffsetOutOfRange below the log start offset and above the LEO. For
+// a damaged file it returns protocol.ErrCorruptMessage, with the file's name and the position.
 func (l *Log) Read(offset int64, maxBytes int, limit int64, minOneBatch bool) (*Slice, error) {
 	return l.read(segment.Query{Offset: offset, Limit: limit, MaxBytes: maxBytes, MinOneBatch: minOneBatch})
 }

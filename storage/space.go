@@ -14,45 +14,52 @@ import (
 	"github.com/klamm/klamm/storage/vfs"
 )
 
-// A volume that fills up is met in two steps. While it is tight, logs that their
-// topics do not keep for good roll early, so that retention can let go of more,
-// retention runs after each such roll, and deleted logs are removed at once. What
-// clients append is refused when no more is left than the reserve, and what a
-// follower's leader sends at half of it, but for the coordinators' topics. The reserve is for the metadata, the
-// coordinators' records, indexes and checkpoints: topics can be deleted and settings
-// changed on a disk that is full to everybody else. The directory stays in service,
-// and appends go on when there is space again.
+// The store responds to a filling volume in two steps.
+//
+// First, the volume becomes tight: its free space falls below tightBelow. Logs with a retention
+// limit then roll early, so that retention can delete more. Retention runs after each such roll,
+// and deleted logs are removed without the usual delay.
+//
+// Second, the free space falls to the reserve, and appends from clients are refused. Appends by
+// followers are refused at half of the reserve, or at a third for the coordinators' topics. The
+// reserve is for the metadata log, the coordinators' records, indexes and checkpoints. So an
+// operator can still delete topics and change configs on a disk that is full for all other writers.
+//
+// The directory stays online, and appends resume when there is space again.
 
-// tightBelow is how many free bytes of a volume make it tight: an eighth, or of a
-// small one a half, where a few segments are a large part of it.
+// tightBelow returns the free bytes below which a volume is tight. That is an eighth of the volume,
+// but at least the smaller of 1 GiB and half of the volume, because a few segments are a large part
+// of a small volume.
 func tightBelow(total int64) int64 { return max(total/8, min(total/2, 1<<30)) }
 
-// reserve is what is kept of a volume.
+// reserve returns how many bytes of a volume producers may not use.
 func reserve(total int64) int64 { return min(total/20, 256<<20) }
 
-// Under pressure a segment is closed at half of what its topic keeps, but not
-// below these.
+// While the volume is tight, a segment rolls at half of its topic's retention.bytes or
+// retention.ms, but not below this size and age.
 const (
 	leastTightBytes = 1 << 20
 	leastTightMs    = 1000
 )
 
-// space is what is left on the volume of a log directory.
+// space tracks the free space on the volume of a log directory.
 type space struct {
-	total atomic.Int64 // bytes; 0 where nobody knows, and nothing is bounded
-	free  atomic.Int64 // at the last look, less what was appended since
-	// full is set from the first refused append until the volume HasSpace.
+	total atomic.Int64 // bytes; 0 if unknown, in which case no limit applies
+	free  atomic.Int64 // bytes at the last call of look, minus those appended since
+	// full is set when an append is refused or only the reserve is free. It is cleared when
+	// HasSpace is true again.
 	full atomic.Bool
-	// exhausted is when a write last failed for lack of space. A quota does not show in free.
+	// exhausted is the time at which a write last failed for lack of space. It is needed because
+	// free does not reflect a disk quota.
 	exhausted atomic.Pointer[time.Time]
-	refused   atomic.Int64 // writes
+	refused   atomic.Int64 // the number of writes refused for lack of space
 }
 
 // SpaceStatus is the state of a log directory's volume.
 type SpaceStatus struct {
 	// TotalBytes and FreeBytes are at most a second old. Both are 0 if they are unknown.
 	TotalBytes, FreeBytes int64
-	// Short is set while segments are rolled and deleted early, and Full as in Dir.Full.
+	// Short is set while segments are rolled and deleted early. Full is the result of Dir.Full.
 	Short, Full bool
 	// RefusedWrites counts the writes that have failed for lack of space since the start.
 	RefusedWrites int64
@@ -66,7 +73,7 @@ func (d *Dir) SpaceStatus() SpaceStatus {
 	}
 }
 
-// exhaustedFor is how long a directory counts as full after such a write.
+// exhaustedFor is how long a directory counts as full after a write has failed for lack of space.
 const exhaustedFor = 10 * time.Second
 
 // UsableBytes returns how much can be written to a volume while HasSpace stays true.
@@ -91,8 +98,8 @@ func (d *Dir) Full() bool {
 	return d.space.full.Load() || at != nil && time.Since(*at) < exhaustedFor
 }
 
-// look asks the volume. It fails where the volume cannot be asked, which changes
-// nothing.
+// look reads the volume's size and free space from the file system. If that fails, the previous
+// values stay.
 func (d *Dir) look() error {
 	total, free, err := vfs.Space(d.fs, d.path)
 	if err != nil {
@@ -106,7 +113,7 @@ func (d *Dir) look() error {
 	return nil
 }
 
-// tight tells whether the volume is short of space.
+// tight reports whether the volume's free space is below tightBelow.
 func (d *Dir) tight() bool {
 	if d == nil {
 		return false
@@ -115,19 +122,20 @@ func (d *Dir) tight() bool {
 	return total > 0 && d.space.free.Load() < tightBelow(total)
 }
 
-// writer says how far a write may reach into the reserve: it leaves the reserve divided by this.
+// writer is the origin of a write, and determines how much of the reserve the write may use. The
+// write must leave the reserve divided by this value free.
 type writer int64
 
 const (
 	byProducer writer = 1
 	// byBroker is for replication, transaction markers and the cleaner.
 	byBroker writer = 2
-	// byCoordinator is for the same in the coordinators' topics, so that consumer groups can read
-	// from a volume that replication has filled.
+	// byCoordinator replaces byBroker in the coordinators' topics, so that consumer groups can keep
+	// consuming from a volume that replication has filled.
 	byCoordinator writer = 3
 )
 
-// brokerWriter returns the writer of what the broker itself adds to the log.
+// brokerWriter returns the writer for data that the broker itself adds to the log.
 func (l *Log) brokerWriter() writer {
 	if l.opts.internalTopic {
 		return byCoordinator
@@ -135,7 +143,8 @@ func (l *Log) brokerWriter() writer {
 	return byBroker
 }
 
-// admit refuses an append that would take more of the reserve than its writer may.
+// admit refuses an append of n bytes if it would use more of the reserve than its writer is
+// allowed.
 func (d *Dir) admit(n int64, by writer) error {
 	if d == nil {
 		return nil
@@ -158,14 +167,15 @@ func (d *Dir) admit(n int64, by writer) error {
 	return nil
 }
 
-// repairFloor returns how many bytes a repair that begins now must leave free. Its copies are
-// temporary and may not fit in the end, so they must not cause producers to be refused. On a full
-// volume, where they are refused already, a repair gets what replication gets.
+// repairFloor returns how many bytes a repair that begins now must leave free. A repair's copies of
+// segments are temporary and may turn out not to fit, so they must not cause produce requests to be
+// refused. On a full volume those requests are refused anyway, and a repair may use as much space
+// as replication.
 func (d *Dir) repairFloor() int64 {
 	if d == nil {
 		return 0
 	}
-	_ = d.look() // the last look serves
+	_ = d.look() // after an error, use the previous values
 	keep := reserve(d.space.total.Load())
 	if d.Full() {
 		return keep / int64(byBroker)
@@ -185,8 +195,9 @@ func (d *Dir) admitAbove(floor, n int64) error {
 	return nil
 }
 
-// admitFiles refuses other files than segments if they would take the space that the metadata
-// log needs. It counts those that it admits. Its error is that of a full volume.
+// admitFiles refuses a write of n bytes to files other than segments if it would take the space
+// that the metadata log needs. The error wraps ENOSPC. The bytes of an admitted write are
+// subtracted from the free space.
 func (d *Dir) admitFiles(n int64) error {
 	if d == nil {
 		return nil
@@ -202,7 +213,7 @@ func (d *Dir) admitFiles(n int64) error {
 	return nil
 }
 
-// smallFilesBytes is the least that a log's few small files take in blocks.
+// smallFilesBytes is the minimum disk space that a log's few small files occupy, in whole blocks.
 const smallFilesBytes = 16 << 10
 
 // admitFiles is Dir.admitFiles, from which the metadata log is exempt.
@@ -213,7 +224,9 @@ func (l *Log) admitFiles(n int64) error {
 	return l.owner.admitFiles(n)
 }
 
-// withBallastLocked runs a write that can be repeated. The metadata log may use its ballast for it.
+// withBallastLocked runs a write that is safe to repeat. If a write of the metadata log finds the
+// volume full, it frees space from the ballast, a file that reserves space for that log, and
+// retries.
 func (l *Log) withBallastLocked(write func() error) error {
 	if l.opts.TopicID != protocol.MetadataTopicID {
 		return write()
@@ -221,7 +234,7 @@ func (l *Log) withBallastLocked(write func() error) error {
 	return sidefile.WithBallast(l.path, write)
 }
 
-// errNoSpace is what a client is told.
+// errNoSpace is the error that a client gets when the log directory is full.
 var errNoSpace = protocol.Errorf(protocol.ErrKafkaStorageError, "the log directory is full")
 
 // refused returns the error for a write that found no space. The directory stays online.
@@ -236,21 +249,21 @@ func (d *Dir) refused(err error) error {
 	return fmt.Errorf("%w: %w", errNoSpace, err)
 }
 
-// appended counts what went to the volume since the last look.
+// appended subtracts written bytes from the free space, which is only an estimate until the next
+// call of look.
 func (d *Dir) appended(n int64) {
 	if d != nil {
 		d.space.free.Add(-n)
 	}
 }
 
-// isFull tells whether an error is that of a volume without space.
+// isFull reports whether an error means that the volume is full or a disk quota is exceeded.
 func isFull(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
-// rollAtLocked gives size and age in ms at which the active segment is closed:
-// those of the settings, or less while space is tight and the topic does not keep
-// its records for good.
+// rollAtLocked returns the size and the age in ms at which the active segment rolls. These are the
+// configured limits. They are lower while the volume is tight, if the topic has a retention limit.
 func (l *Log) rollAtLocked() (bytes, ms int64) {
 	bytes, ms = int64(l.cfg.SegmentBytes), l.cfg.SegmentMs-l.cfg.SegmentJitterMs
 	if c := l.cfg.Compaction; c.hasMaxLag() {
@@ -268,11 +281,11 @@ func (l *Log) rollAtLocked() (bytes, ms int64) {
 	return bytes, ms
 }
 
-// spaceInterval is the time between two looks at the volumes. In between, what is
-// appended is counted.
+// spaceInterval is the time between two checks of the volumes' free space. Between checks, the
+// appended bytes are subtracted from the last result.
 const spaceInterval = time.Second
 
-// runSpace looks at the volumes until ctx ends, and says when they fill up.
+// runSpace checks the volumes' free space until ctx ends, and logs when they fill up.
 func (s *Store) runSpace(ctx context.Context) {
 	said := make([]string, len(s.dirs))
 	ticker := time.NewTicker(spaceInterval)
@@ -291,15 +304,16 @@ func (s *Store) runSpace(ctx context.Context) {
 	}
 }
 
-// What watch says of a volume.
+// These are the log messages for the states of a volume.
 const (
 	volumeTight = "log directory is short of space: rolling and deleting segments early"
 	volumeFull  = "log directory is full: produce requests are refused until space is freed"
 	volumeFine  = "log directory has space again"
 )
 
-// watch looks at a volume, has freed what can be freed, and says how things are
-// if that is news. A volume that cannot be asked is as it was.
+// watch checks a volume's free space. If space is short, it triggers retention and the removal of
+// deleted logs. It returns the message for the volume's state, and logs that message if the state
+// has changed since the previous call. If the check fails, the state stays the same.
 func (s *Store) watch(d *Dir, said string) string {
 	if err := d.look(); err != nil {
 		s.log.Warn().Err(err).Msg("cannot get the free space of a log directory")
@@ -323,7 +337,7 @@ func (s *Store) watch(d *Dir, said string) string {
 	return now
 }
 
-// retainSoon has retention make a pass.
+// retainSoon requests a retention pass.
 func (s *Store) retainSoon() {
 	wait.Signal(s.retainNow)
 }

@@ -21,8 +21,8 @@ type Reader struct {
 	Base, End int64 // offsets; End is the next segment's base, or the log end offset
 	Size      int64
 	Offsets   View
-	// Skip returns the end of the known damage at a position, or that position. Walks use it to
-	// step over damage. It may be nil.
+	// Skip returns the end of the known damage at a position, or the position itself if there is no
+	// damage. Scans of the segment use it to step over damage. It may be nil.
 	Skip func(position int64) int64
 }
 
@@ -44,12 +44,14 @@ func (s Span) End() int64 { return s.Position + s.Size }
 
 // Query selects consecutive whole batches.
 type Query struct {
-	// The first batch holds Offset, or is the first one after it. No batch reaches Limit.
+	// The first selected batch holds Offset, or is the first batch after it. All selected records
+	// are below Limit.
 	Offset, Limit int64
 	// MaxBytes limits the size of the batches. With MinOneBatch, the first one may exceed it.
 	MaxBytes    int
 	MinOneBatch bool
-	// Start is the position of a batch at or before the first one. Exact is set if it is the first.
+	// Start is the file position of the first batch to select, or of an earlier batch. Exact is set
+	// if it is the position of the first batch to select.
 	Start int64
 	Exact bool
 	// Visit, if set, gets the header of each selected batch. It returns false to select no more.
@@ -59,7 +61,8 @@ type Query struct {
 // Selection is the result of a Query.
 type Selection struct {
 	Span
-	// Next is above all selected offsets, and not beyond the next batch.
+	// Next is the offset at which to continue. It is above all selected offsets, and not above the
+	// base offset of the next batch.
 	Next int64
 	// Resume is an offset whose read can start at the end of the span, or −1 if none is known.
 	Resume int64
@@ -103,7 +106,8 @@ func (r *Reader) seek(s *Scanner, offset int64) error {
 	}
 }
 
-// nextInOrder returns the next batch, whose offsets must be between from and the segment's end.
+// nextInOrder returns the next batch. It returns a Damage error if the batch starts below the given
+// offset, or extends past the segment's end offset.
 func (r *Reader) nextInOrder(s *Scanner, from int64) (batch.Batch, error) {
 	at := s.Position
 	b, err := s.Next()
