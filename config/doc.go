@@ -16,8 +16,8 @@
 //     the container image's defaults to them (image.go);
 //  2. resolve references to config providers (providers.go);
 //  3. check every value and fill Config (reader.go, node_values.go);
-//  4. report each key that has no effect (classify.go), and refuse those
-//     that would have protected something (guards.go).
+//  4. report each key that has no effect (classify.go), and refuse such a key if it asks for a
+//     protection that klamm cannot provide (guards.go).
 //
 // Errors and warnings name the line or variable, and never show a value that a
 // provider supplied. Unlike Kafka, Load refuses a reference that its provider

@@ -10,12 +10,12 @@
 //	change, err := pending.Wait(ctx) // after the commit
 //
 // A request becomes an op in a bounded queue. One batch is in flight at a time, and the
-// ops that arrive meanwhile form the next round. Each is decided on the committed image
-// plus the earlier decisions of its round. A batch holds at most 10,000 records or 1 MiB.
-// Every response waits for the commit, even "already exists", because the state that it
-// saw may be uncommitted (invariant 9). A larger atomic change is wrapped in a metadata
-// transaction. A change to all partitions of a broker is split over several rounds
-// (decision.more), and the next active controller finishes it if necessary.
+// ops that arrive meanwhile form the next round. Each op is decided on the committed image plus the
+// earlier decisions of its round. A batch holds at most 10,000 records or 1 MiB. Every response
+// waits for the commit, even "already exists", because the state that it saw may be uncommitted
+// (invariant 9). A larger atomic change is wrapped in a metadata transaction. A change to all
+// partitions of a broker is split over several rounds (decision.more), and the next active
+// controller finishes it if necessary.
 //
 // The controller becomes active once the first entry of its epoch is replayed, and grants
 // every broker a new session. It resigns when leadership ends or the outcome of a batch
@@ -23,18 +23,20 @@
 // epoch (invariant 11).
 //
 // A broker is fenced when its session expires or, with Config.Probe, as soon as its process
-// is known to have exited (evidence.go). With Config.EarlyFencing, a broker that several nodes
-// find silent, or whose disk hangs, leaves the partitions that can do without it (silence.go).
-// After an outage of the quorum, a broker that proves its restart replaces its session (restart.go).
-// Voters change one at a time (voters.go, KIP-853): the caller waits for Raft outside the
-// loop, and the record goes through the queue.
+// is known to have exited (evidence.go). With Config.EarlyFencing, the controller evicts a broker
+// before its session expires if several nodes report that it does not respond, or if its disk
+// hangs. The eviction covers only the partitions that can do without the broker (silence.go). After
+// an outage of the quorum, a restarted broker need not wait for its previous session to expire if
+// its registration proves that the previous process has ended (restart.go). Voters change one at a
+// time (voters.go, KIP-853): the caller waits for Raft outside the loop, and the record goes
+// through the queue.
 //
 // Run's goroutine owns the active state, the pending image and the sessions. It starts
-// one goroutine for Propose, and the failure detector starts some to dial. Only the queue
-// and the detector have a mutex.
+// one goroutine for Propose, and the failure detector starts goroutines to dial. Only the queue and
+// the detector have a mutex.
 //
 // Kafka pipelines batches and keeps a timeline of uncommitted states. Rounds are simpler,
-// and reach the same rate by growing under load.
+// and reach the same throughput because they grow under load.
 //
 // Start reading at controller.go, then active.go.
 package controller

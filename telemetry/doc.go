@@ -8,11 +8,11 @@
 //	log = telemetry.LimitRepeats(log)
 //
 // Metrics have the names that the JMX exporter gives Kafka's beans, so existing
-// dashboards work. The one above is kafka.server:type=KafkaServer,name=BrokerState.
-// Metrics without a bean start with klamm_. A gauge is a function that runs only during
-// a scrape. cmd/node and the roles register all metrics, so other components do not depend
-// on Prometheus. Families that can have many series bypass the Prometheus client
-// (exposition.go).
+// dashboards work. The gauge in the example is the bean
+// kafka.server:type=KafkaServer,name=BrokerState. Metrics without a bean start with klamm_. A gauge
+// is a function that runs only during a scrape. cmd/node and the roles register all metrics, so
+// other components do not depend on Prometheus. Families that can have many series bypass the
+// Prometheus client (exposition.go).
 //
 // Log messages are constant strings, so LimitRepeats counts them in one logger hook.
 //

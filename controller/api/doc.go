@@ -16,8 +16,8 @@
 // the leader, and DescribeQuorum lists them. Other controllers respond with the
 // leader's ID and address.
 //
-// ApiVersions and DescribeCluster are in the top-level package api. Raft connections
-// are handed over before they reach a handler.
+// ApiVersions and DescribeCluster are in the top-level package api. The server passes Raft
+// connections to package raftlog before they reach a handler.
 //
 // Start reading at api.go, then create_topics.go.
 package api

@@ -18,14 +18,15 @@
 //   - topic policies and protected topics, whose rules are in internal/cluster/policy (policies.go);
 //   - producer IDs, voters and the first records of a new cluster;
 //   - leaders and ISRs, always through partitionChange in election.go, which holds
-//     the rules of KIP-966. recovery.go compares the logs that brokers report
-//     (log_reports.go) where Kafka elects the last known leader.
+//     the rules of KIP-966. Where Kafka elects the last known leader, recovery.go compares the logs
+//     that brokers report (log_reports.go).
 //
 // Record order, error codes and error messages follow Kafka 4.4. Records also carry
 // their cause (cause.go), and limits.go has limits that Kafka lacks.
 //
-// Unlike Kafka, it refuses to tier an internal topic, and refuses a log.cleanup.policy that would
-// make a tiered topic compacted, because a remote copy would bring deleted keys back (tiering.go).
+// Unlike Kafka, the controller refuses to tier an internal topic, and refuses a log.cleanup.policy
+// that would make a tiered topic compacted, because a remote copy would bring deleted keys back
+// (tiering.go).
 //
 // Start reading at CreateTopics, then partitionChange.
 package decide

@@ -1,5 +1,6 @@
 // Package remote defines how partitions are stored in a bucket: the keys, the formats, the
-// protocol that fences former leaders, and the decisions that delete. broker/internal/tier runs them.
+// protocol that fences former leaders, and the decisions about what to delete. broker/internal/tier
+// runs them.
 //
 // Below the store ID, a bucket holds:
 //
@@ -13,13 +14,14 @@
 //	backup/                                        recovery points (package point)
 //
 // N counts the uploads of a leader epoch. E and S are 9999999999 minus the leader epoch and a
-// sequence number, so the newest manifest is listed first. Sequence 0 is an empty fence. No key is
-// written with two contents.
+// sequence number, so the newest manifest is listed first. Sequence 0 is the fence: an empty object
+// with which a leader fences the leaders of earlier epochs. No key is ever written with two
+// different contents.
 //
-// A leader puts its fence, lists, and continues from the first manifest. It commits by putting the
-// next manifest and finding it listed first. A successor's fence therefore either precedes that
-// listing, and the commit fails, or follows it, and the successor sees the manifest. This needs no
-// conditional writes, which some stores ignore.
+// A new leader writes its fence, lists the manifests, and continues from the first one listed. To
+// commit, it writes the next manifest, lists again, and checks that this manifest is listed first.
+// A successor's fence therefore either precedes that listing, and the commit fails, or follows it,
+// and the successor sees the manifest. This needs no conditional writes, which some stores ignore.
 //
 // All formats have version 1, and readers refuse any other. The package has no goroutines that
 // outlive a call. Start reading at writer.go.

@@ -12,10 +12,11 @@
 // settings stay in use. The formats and mechanisms are in internal/security/certs and internal/security/sasl.
 //
 // Differences from Kafka: stores are also reloaded when their files change. Dynamic
-// changes of all ssl.* and sasl.* keys take effect at once, where Kafka applies those of
-// the stores and keeps the rest for the next start. A node starts with the dynamic configs
-// in its own metadata log, so it does not need the stores that they have replaced. If the
-// controllers refuse a starting broker with those configs, it also tries its file alone.
+// changes of all ssl.* and sasl.* keys take effect at once, where Kafka applies only the changes to
+// the stores, and defers the rest until the next start. A node starts with the dynamic configs in
+// its own metadata log, so it does not need the stores that those configs have replaced. If the
+// controllers refuse a starting broker that uses its dynamic configs, the broker also tries the
+// settings of its configuration file alone.
 //
 // Start reading at security.go, then endpoint.go.
 package security

@@ -16,8 +16,8 @@
 // restart.
 //
 // On each new connection and in each new epoch, the follower first fetches a committed
-// batch again and compares it with its own (verify.go). Kafka's observers do not, and so
-// follow a quorum that was founded anew under the same cluster ID.
+// batch again and compares it with its own (verify.go). Kafka's observers skip this check, and so
+// would follow a new quorum that was created with the same cluster ID.
 //
 // A snapshot is downloaded to a temporary file and verified before it replaces the log.
 // A corrupt one is fetched again.

@@ -15,12 +15,12 @@
 // state.
 //
 // A voter's log holds only committed batches, so New publishes the newest snapshot and
-// the log after it without waiting for Raft. Raft then repeats its entries. Those
-// already in the log must match in offset, epoch, size and CRC; the others are
-// appended. A Restore within the log changes nothing. One beyond its end replaces log
-// and image, and subscribers get the difference as one delta. The log is synced before
-// a snapshot completes, not per entry, because until then Raft can repeat what a power
-// loss removes.
+// the log after it without waiting for Raft. Raft then delivers its entries again. An entry that is
+// already in the log must match in offset, epoch, size and CRC; the other entries are appended. A
+// Restore of a snapshot that ends within the log changes nothing. A Restore of a snapshot beyond
+// the log end replaces log and image, and subscribers get the difference as one delta. The log is
+// synced before a snapshot completes, not per entry, because until then Raft can deliver again the
+// entries that a power loss removes.
 //
 // On an observer, metadata/follower calls Append, Truncate and Install, and the log may
 // hold uncommitted records. New then publishes only the snapshot, and Advance replays
@@ -28,8 +28,9 @@
 //
 // History wraps a Replayer for a follower. It remembers the committed offset across
 // restarts, and refuses a leader that would discard committed records (history.go). The
-// NoOpRecords at the end of the log are exempt, on voters too, so that a cluster starts
-// from copies of its volumes that differ only in those (idle.go).
+// NoOpRecords at the end of the log do not count as committed for this check, on voters too. A
+// cluster can therefore start from copies of its volumes that differ only in those records
+// (idle.go).
 //
 // Subscribers run on the goroutine of Raft, of the follower or of Subscribe. Lock
 // order: applyMu, which serializes the sources of records, then mu, which is held

@@ -12,12 +12,12 @@
 // checkpoint named 0-0 instead holds the bootstrap records for the first leader
 // (WriteBootstrap).
 //
-// Store implements raftlog.SnapshotStore. It keeps Raft's index, term and membership in
-// a sidecar named after the index. A checkpoint is written to a temporary file,
-// verified, made read-only, synced and renamed; the sidecar follows. So every sidecar
-// has its checkpoint, and Raft ignores a checkpoint without one. Two sidecars share a
-// checkpoint if Raft appended only its own entries between them. A valid checkpoint is
-// never rewritten. Some old checkpoints stay for the metadata history (retention.go).
+// Store implements raftlog.SnapshotStore. It keeps Raft's index, term and membership in a separate
+// file, the sidecar, which is named after the index. A checkpoint is written to a temporary file,
+// verified, made read-only, synced and renamed; the sidecar follows. So every sidecar has its
+// checkpoint, and Raft ignores a checkpoint without one. Two sidecars share a checkpoint if Raft
+// appended only its own entries between them. A valid checkpoint is never rewritten. Some old
+// checkpoints stay for the metadata history (retention.go).
 //
 // A snapshot sent to a Raft peer starts with a preamble, from which the peer derives
 // the file's name:

@@ -1,11 +1,10 @@
-// Package batch is the RecordBatch v2, Kafka's unit of everything that is
-// produced, stored, replicated and fetched (KIP-98). A Batch is a slice of bytes
-// seen in place: nothing is decoded into structs on the way from a producer to
-// the log and from the log to a consumer.
+// Package batch implements RecordBatch v2 (KIP-98), the unit in which Kafka produces, stores,
+// replicates and fetches records. A Batch is a byte slice that is read in place: nothing is decoded
+// into structs on the way from a producer to the log and from the log to a consumer.
 //
-// It owns the header, the CRC, the records' framing, compression, and what may
-// be said of a producer's batch without knowing the partition's log. Offsets,
-// epochs and sequences are given out and checked by storage.
+// The package owns the header, the CRC, the records' framing, compression, and the checks of a
+// producer's batch that do not need the partition's log. Package storage assigns offsets and leader
+// epochs, and checks producer epochs and sequences.
 //
 //	b, err := batch.Single(partition.Records)  // a produce request's one batch
 //	result, err := batch.Validate(b, &options) // walks it, corrects timestamps

@@ -9,10 +9,10 @@
 //	resp, err := conn.Request(ctx, kmsg.NewPtrBrokerHeartbeatRequest())
 //	err = conn.Close()
 //
-// Dial logs in if Config.SASL is set, and the first request late in a session renews the
-// login. Dial sends ApiVersions, naming the expected node if Config.Peer is set. Requests
-// then use the highest version that both sides know. Several goroutines may send requests at
-// once; responses are matched by correlation id.
+// Dial logs in if Config.SASL is set, and the first request that is sent near the end of the SASL
+// session re-authenticates. Dial sends ApiVersions, naming the expected node if Config.Peer is set.
+// Requests then use the highest version that both sides know. Several goroutines may send requests
+// at once; responses are matched by correlation id.
 //
 // Dial starts one goroutine, which reads responses, and Close waits for it. A request
 // whose context ends is abandoned and the connection stays usable. After a partial

@@ -8,25 +8,25 @@
 //	err = s.Serve(ctx, ln) // returns when ctx and all its goroutines have ended
 //
 // Each connection has a reader goroutine, which reads a frame, decodes it and runs the
-// handler. If the response is complete and no earlier one is outstanding, the reader
-// also writes it, as it does after a short wait (Answer.Brief). The first other response
-// that waits (a long fetch, acks=all) starts a
-// writer goroutine, which completes and writes queued responses in order. Produce is
-// handled while earlier Produce responses wait (API.RunsAhead), and Produce requests that
-// arrive together share one write for their responses. The share coordinator's APIs
-// run ahead in the same way. Every other request starts after
-// all earlier responses are written, as in Kafka. So reader and writer never write at
-// the same time, and they need no lock.
+// handler. If the response is complete and no earlier one is outstanding, the reader also writes
+// it. The reader may also wait for a response whose wait is short (Answer.Brief), and then write
+// it. Any other response that must wait (a long fetch, acks=all) needs a writer goroutine, which is
+// started for the first such response. The writer completes and writes the queued responses in
+// order. Produce is handled while earlier Produce responses wait (API.RunsAhead), and Produce
+// requests that arrive together share one write for their responses. The share coordinator's APIs
+// run ahead in the same way. Every other request starts after all earlier responses are written, as
+// in Kafka. So reader and writer never write at the same time, and they need no lock.
 //
 // On a secured listener the reader first runs the TLS handshake (security.go) and the SASL
-// login (sasl.go). Until the login succeeds, only ApiVersions reaches a handler, and the
-// preface of another protocol is not recognized. A failed login ends the connection.
+// login (sasl.go). Until the login succeeds, only ApiVersions reaches a handler, and the server
+// does not recognize the preface that starts a Raft connection (Config.Preface). A failed login
+// ends the connection.
 //
 // An invalid request closes the connection after the responses to earlier requests.
 // When a client disconnects, its parked responses are dropped. When the context of
-// Serve ends, they are written. A connection that has had no response by then gets a
-// moment for its first request, because librdkafka and others take an earlier close
-// for a listener that requires TLS or SASL.
+// Serve ends, they are written. A connection that has had no response by then gets a short time to
+// send its first request. If it were closed earlier, librdkafka and other clients would conclude
+// that the listener requires TLS or SASL.
 //
 // A panic in decoding is logged and closes the connection. A panic anywhere else may
 // leave state half changed, so it ends the process, and the next start recovers as
@@ -38,8 +38,9 @@
 // Differences from Kafka: connections beyond max.connections are closed, not left
 // waiting. A stalled request or response closes the connection after a minute, or
 // sooner if others need its memory. A null in a non-nullable array is read as empty,
-// because kmsg does not distinguish the two. A login has a deadline. ApiVersions may be
-// repeated before it, and any other request in its middle gets no error response.
+// because kmsg does not distinguish the two. A login has a deadline. ApiVersions may be repeated
+// before the login. Any other request that arrives in the middle of the login gets no error
+// response.
 //
 // Start reading at conn.go, then dispatch.go.
 package server

@@ -16,8 +16,8 @@
 // quorum, with terms, elections and partial replication. raftlog/contract_test.go runs
 // the same tests on this package and on the real engine.
 //
-// Lock order: step, which is held while the state machine runs, then either mu or the
-// disk's lock.
+// Lock order: the mutex named step, which is held while the state machine runs, then either mu or
+// the disk's lock.
 //
 // Start reading at Log.Propose, or at Member.
 package memlog

@@ -6,10 +6,9 @@
 // its parent. This is what POSIX guarantees, and less than most file systems provide.
 // Volume.Sync makes all data and names durable.
 //
-// CutPowerAt cuts the power at the n-th change. Crash returns the synced state or,
-// given a random source, also some unsynced changes, as kernel writeback would. Kill
-// keeps everything that was written, like a killed process. SetHook makes single calls
-// fail.
+// CutPowerAt cuts the power at the n-th change to the file system. Crash returns the synced state
+// or, given a random source, also some unsynced changes, as kernel writeback would. Kill keeps
+// everything that was written, like a killed process. SetHook makes single calls fail.
 //
 // Volatile uses real files but holds unsynced changes in the process's memory, so kill
 // -9 acts as a power loss. OS returns it under the build tag powercut.

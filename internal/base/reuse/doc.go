@@ -1,9 +1,9 @@
 // Package reuse makes the late use of a reused buffer fail in tests.
 //
-// Code that keeps bytes for longer than their owner allows usually still reads the right ones, until
-// load makes the owner reuse them sooner. So a build with the race detector overwrites a buffer as soon
-// as it is released. A late use then reads Filler, and from another goroutine it is also a data race.
-// In other builds Overwrite does nothing, and Pool is sync.Pool.
+// Code that keeps a buffer for longer than its owner allows usually still reads the right bytes,
+// until load makes the owner reuse the buffer sooner. So a build with the race detector overwrites a
+// buffer as soon as it is released. A late use then reads Filler, and from another goroutine it is
+// also a data race. In other builds Overwrite does nothing, and Pool is sync.Pool.
 //
 // Use this package for every reused buffer whose contents reach code outside its owner.
 package reuse

@@ -2,9 +2,10 @@
 // brokers and partitions give the same result.
 //
 // Drain moves only the replicas of leaving brokers, and Resize only adds or removes replicas.
-// They choose a preferred leader only for a partition that loses its own.
-// Both may return a result that a disk cannot hold, so the caller checks the free space.
-// The balancer uses Replace, Relieve and SpreadRacks, which do what they can, and fill no disk.
+// They choose a preferred leader only for a partition that loses its preferred leader. Both may
+// return a result that a disk cannot hold, so the caller checks the free space. The balancer uses
+// Replace, Relieve and SpreadRacks, which make only the moves that are possible without filling a
+// disk.
 //
 // Rebalance works in five steps, and puts no replica on a broker that lacks room for it:
 //

@@ -1,5 +1,6 @@
 // Package policy holds the rules of the klamm.policy keys: four rules for all topics, and the
-// protection of chosen ones. They take the place of Kafka's CreateTopicPolicy and AlterConfigPolicy.
+// protection of selected topics. They take the place of Kafka's CreateTopicPolicy and
+// AlterConfigPolicy.
 //
 //	p := policy.New(policy.SettingsOf(img, static))
 //	err := p.CheckDeletion("orders")
@@ -9,7 +10,8 @@
 //
 // A change is refused only if it creates a violation or makes one worse, so an existing topic can
 // still be moved, throttled or corrected. Each topic config is judged alone, by its effective value.
-// A protection is a fixed list of limits from which a topic must not move away.
+// For a protected topic, a fixed list gives the config values that keep the most records, and a
+// change must not move the topic's configs further from those values.
 //
 // Start reading at Policy.
 package policy

@@ -2,9 +2,9 @@
 // metadata log, secured connections, listeners and the metrics registry.
 //
 // cmd/node fills in a Node and owns everything in it. broker/role and cmd/node/internal/quorum
-// receive it, and read their settings from it. They never import each other: the broker sees
-// the quorum through the interface Quorum. integration/sim fills in a Node too, and gives the
-// broker another Platform.
+// receive it, and read their settings from it. Those two packages never import each other: the
+// broker sees the quorum through the interface Quorum. integration/sim fills in a Node too, and
+// gives the broker another Platform.
 //
 // Start reading at Node.
 package host

@@ -12,15 +12,16 @@
 // KIND is "atomic" or "partial". EPOCH is the writer's broker epoch, and N counts its uploads.
 //
 // A point lists, for each partition, the extents of data objects that hold its batches. The older
-// records of a tiered partition are those of a manifest (package remote). So a restore reads one
-// point, and no other. Small extents of many partitions share an object.
+// records of a tiered partition are in the segments that a manifest lists (package remote). So a
+// restore reads one point, and no other. Small extents of many partitions share an object.
 //
 // Each point is derived from the one that PREVIOUS names, and adds only newer objects. An old object
-// that a point lacks is therefore in none of its successors, which is what Collect relies on. Two
-// brokers that take points at once only cause a fork, so there is no fencing.
+// that a point lacks is therefore in none of its successors, which is what garbage collection
+// (Collect) relies on. Two brokers that take points at once only cause a fork in the chain of points,
+// so there is no fencing.
 //
-// Older points can be thinned out (thinning.go). Each point says which earlier ones must still exist,
-// so that a listing shows those that the bucket has lost (losses.go).
+// Older points can be thinned out (thinning.go). Each point says which earlier points must still
+// exist, so that a listing shows which points the bucket has lost (losses.go).
 //
 // Points and pages have version 1, and readers refuse any other. Start reading at Point.
 package point

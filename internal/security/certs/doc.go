@@ -10,9 +10,9 @@
 // them atomically and never affects an open connection. Sessions are not
 // resumed, so a CA that leaves the trust store is distrusted at once.
 //
-// Java decides which stores and chains work: verify.go adapts crypto/x509 to its rules, and
-// the tests compare the results with the recorded ones of Kafka's classes. An entry that
-// cannot be used is skipped, and Findings reports it.
+// Java's rules decide which stores and certificate chains are accepted. verify.go adapts
+// crypto/x509 to those rules, and the tests compare the results with results that were recorded
+// from Kafka's classes. An entry that cannot be used is skipped, and Findings reports it.
 //
 // docs/reference/compatibility.md lists the differences from Kafka. Start reading at server.go.
 package certs

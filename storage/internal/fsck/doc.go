@@ -1,6 +1,7 @@
-// Package fsck compares the files of one replica's directory with its batches, and rebuilds
-// the derived ones. It reads each batch once, through a view on which an interrupted
-// compaction is finished, and writes only in Repair.
+// Package fsck compares the files of one replica's directory with its batches, and rebuilds the
+// files that are derived from the batches. It reads each batch once, through a view of the
+// directory in which an interrupted compaction appears finished. It writes only in Repair.
 //
-// Package storage finds the replicas and predicts the start. Start reading at replica.go.
+// Package storage finds the replicas and predicts what the next startup would do with them. Start
+// reading at replica.go.
 package fsck
