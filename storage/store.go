@@ -19,40 +19,41 @@ import (
 
 // StoreConfig are the settings of a Store.
 type StoreConfig struct {
-	// LogConfig returns the settings of a topic's logs when they are opened or
-	// created. Nil: the defaults.
+	// LogConfig returns the settings of a topic's logs when they are opened or created. If it is
+	// nil, the defaults apply.
 	LogConfig func(topic string) LogConfig
-	// IsStray reports whether a log that was found does not belong on this node. Such a log is
-	// renamed to a -stray directory. If IsStray is nil, no log is.
+	// IsStray reports whether a log on disk does not belong on this node. Such a log is renamed to
+	// a -stray directory. If IsStray is nil, no log is a stray.
 	//
-	// Deprecated: A broker knows its replicas only after the store is open. Call Store.SetAside then.
+	// Deprecated: A broker knows its replicas only after the store is open. Call Store.SetAside
+	// then.
 	IsStray func(tp protocol.TopicPartition, topicID protocol.UUID) bool
 	// RecoveryThreads is how many logs of one directory are opened at a time.
 	// num.recovery.threads.per.data.dir.
 	RecoveryThreads int
-	// OpenThreads, if it is larger, replaces RecoveryThreads except for the recovery of large
-	// segments. Reads of small files gain from a deep disk queue, while long scans compete.
+	// OpenThreads replaces RecoveryThreads if it is larger, except for the recovery of large
+	// segments. Reads of small files gain from a deep disk queue, while long scans compete for the
+	// disk.
 	OpenThreads int
-	// RecoveryPointInterval, LogStartInterval and HighWatermarkInterval are the
-	// times between two checkpoints: less means more small writes, more a longer
-	// recovery, and records that come back after a crash though they were
-	// deleted. log.flush.offset.checkpoint.interval.ms,
-	// log.flush.start.offset.checkpoint.interval.ms,
+	// RecoveryPointInterval, LogStartInterval and HighWatermarkInterval are the times between two
+	// writes of each checkpoint. Shorter intervals cause more small writes. Longer intervals make
+	// recovery slower, and let more deleted records reappear after a crash.
+	// log.flush.offset.checkpoint.interval.ms, log.flush.start.offset.checkpoint.interval.ms,
 	// replica.high.watermark.checkpoint.interval.ms.
 	RecoveryPointInterval time.Duration
 	LogStartInterval      time.Duration
 	HighWatermarkInterval time.Duration
-	// RetentionInterval is the time between two passes of retention: less frees
-	// disk sooner, more spares a look at every log. log.retention.check.interval.ms.
+	// RetentionInterval is the time between two retention passes. A shorter interval frees disk
+	// space sooner, but each pass checks every log. log.retention.check.interval.ms.
 	RetentionInterval time.Duration
 	// InitialTaskDelay is the time until the first pass of retention. Zero means
 	// RetentionInterval. log.initial.task.delay.ms.
 	InitialTaskDelay time.Duration
-	// ExpireInterval is the time between two searches for silent producers.
+	// ExpireInterval is the time between two checks for expired producer IDs.
 	// producer.id.expiration.check.interval.ms.
 	ExpireInterval time.Duration
-	// EvictCopies keeps out of the page cache what followers copy in bulk and nobody
-	// reads (evict.go). klamm.follower.cache.eviction.
+	// EvictCopies evicts from the page cache the records that a follower replicates in bulk, if
+	// they are not being read (evict.go). klamm.follower.cache.eviction.
 	EvictCopies bool
 	// MaxOpenFiles limits the descriptors of all logs together. Beyond it, files are
 	// closed and reopened on demand. Zero means no limit.
@@ -60,20 +61,23 @@ type StoreConfig struct {
 	// MaxIndexBytes is the memory for the index entries that await a resume point. Beyond it, resume
 	// points are taken without delay. Zero means no limit.
 	MaxIndexBytes int64
-	// ResumeBytes is the growth of a log that is worth a resume point. Zero means 64 KiB.
+	// ResumeBytes is how much a log must grow before it gets a new resume point, from which
+	// recovery can start after a crash. Zero means 64 KiB.
 	ResumeBytes int64
-	// SharedSyncLogs is how many logs of a directory must be due by flush.messages to share a sync
-	// of their volume, which needs Run. Fewer logs sync their own files. Zero means 8.
+	// SharedSyncLogs is how many logs of a directory must need a sync for flush.messages before
+	// they share one sync of their volume. With fewer, each log syncs its own files. Sharing
+	// requires Run. Zero means 8.
 	SharedSyncLogs int
 	// MaxProducerStates limits the pairs of producer ID and partition
 	// (producer_limit.go). Zero means no limit.
 	MaxProducerStates int
-	// ScrubInterval is the pause between two passes of the scrub, and ScrubBytesPerSecond its
-	// rate in each directory. Zero turns it off. klamm.scrub.interval.ms,
-	// klamm.scrub.bytes.per.second.
+	// ScrubInterval is the pause between two passes of the scrub, which searches the logs for
+	// corrupt data in the background. ScrubBytesPerSecond is its read rate in each directory. Zero
+	// turns the scrub off. klamm.scrub.interval.ms, klamm.scrub.bytes.per.second.
 	ScrubInterval       time.Duration
 	ScrubBytesPerSecond int64
-	// VerifyReads needs Run, and a caller that repairs the DamagedLogs. klamm.fetch.verification.
+	// VerifyReads selects the batches that reads verify. Verification requires Run, and a caller
+	// that repairs the DamagedLogs. klamm.fetch.verification.
 	VerifyReads Verification
 	// Now is the clock; nil means time.Now.
 	Now func() time.Time
@@ -89,9 +93,10 @@ func DefaultStoreConfig() StoreConfig {
 	}
 }
 
-// Store is the logs of a node's log directories. All methods may be called
-// from several goroutines. Lock order: changing, creating, Log.syncing, Dir.checkpoint,
-// Store.mu, Log.mu. The locks of the flush queues are leaves.
+// Store holds the logs in a node's log directories. All methods are safe for concurrent use.
+//
+// The lock order is changing, creating, Log.syncing, Dir.checkpoint, Store.mu, Log.mu. The locks of
+// the flush queues are taken last.
 type Store struct {
 	fs   *filecache.Cache
 	cfg  StoreConfig
@@ -105,8 +110,8 @@ type Store struct {
 	// volumeSyncLogs is the constant of that name, except in tests.
 	volumeSyncLogs int
 
-	// changing is held by whoever creates or takes away a log, over the disk's
-	// work, so that one name has one log at a time.
+	// changing has a lock for each partition. It is held while the partition's log is created or
+	// removed, including the disk I/O, so that a partition name has only one log at a time.
 	changing nameLocks
 	// creating is held while a log is added, because the choice of its directory and the checkpoints'
 	// entries depend on which other logs there are.
@@ -114,25 +119,26 @@ type Store struct {
 
 	mu   sync.Mutex
 	logs map[protocol.TopicPartition]*Log
-	// futures are the copies that are being made in other directories (future.go).
+	// futures are the future replicas: copies of logs that are being moved to another log directory
+	// (future.go).
 	futures map[protocol.TopicPartition]*Log
 	// unopened are the replicas whose directories could not be opened (unopened.go).
 	unopened map[protocol.TopicPartition]*unopened
 	// logCounts caches the logs and futures per directory, so that creating n logs is not
 	// quadratic. Create updates it, and every other change after Open clears it.
 	logCounts map[*Dir]int
-	// preferred is where logs that are not here yet shall be created.
+	// preferred holds the log directories that Prefer has chosen for logs that do not exist yet.
 	preferred map[protocol.TopicPartition]*Dir
-	// deleted are directories under a -delete name, by when they go.
+	// deleted are the directories with a -delete name that await their removal.
 	deleted []deletion
 	closed  bool
 
-	// wake tells runDeletions that something may be due earlier. Size 1: it
-	// looks at everything each time, so one token stands for all.
+	// wake tells runDeletions that a removal may be due earlier. Size 1 is enough, because
+	// runDeletions checks all deleted logs each time.
 	wake chan struct{}
 	// flushers has an entry for each directory, and never changes.
 	flushers map[*Dir]flusher
-	// retainNow asks for a pass of retention. Size 1: one pass does for all.
+	// retainNow requests a retention pass. Size 1 is enough, because one pass serves all requests.
 	retainNow chan struct{}
 	// toEvict are the logs that wait for an eviction, evictQueue at most.
 	toEvict chan *Log
@@ -142,9 +148,10 @@ type Store struct {
 type deletion struct {
 	dir  *Dir
 	path string
-	// since is when it got that name, and at when it goes unless space is short.
+	// since is when the directory got its -delete name. at is when it is removed, unless a shortage
+	// of space makes that happen earlier.
 	since, at time.Time
-	// log is open for who reads it still; nil where it is closed.
+	// log is the log if it is still open for its remaining readers, and otherwise nil.
 	log *Log
 }
 
@@ -172,8 +179,9 @@ func (s *Store) options(d *Dir, tp protocol.TopicPartition) LogOptions {
 	}
 }
 
-// dirFailed takes a directory offline where its disk is at fault. Files that
-// say what they must not are an error of the start: somebody has to look.
+// dirFailed takes a directory offline and returns nil if the error is a disk error. It returns any
+// other error, such as that of a file with invalid content. That error fails the start, because an
+// operator must investigate it.
 func (s *Store) dirFailed(d *Dir, err error) error {
 	var path *fs.PathError
 	if !errors.As(err, &path) && !errors.Is(err, protocol.ErrKafkaStorageError) {
@@ -192,15 +200,15 @@ func (s *Store) Get(tp protocol.TopicPartition) (*Log, bool) {
 	return l, ok
 }
 
-// Logs yields all logs that are there at the call, by topic and partition.
+// Logs yields the logs that exist at the time of the call, sorted by topic and partition.
 func (s *Store) Logs() iter.Seq2[protocol.TopicPartition, *Log] {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return inOrder(maps.Clone(s.logs))
 }
 
-// inOrder yields logs by topic and partition, so that what is done to them one by
-// one reaches the disk alike each time.
+// inOrder yields logs sorted by topic and partition, so that operations on all logs reach the disk
+// in a deterministic order.
 func inOrder(logs map[protocol.TopicPartition]*Log) iter.Seq2[protocol.TopicPartition, *Log] {
 	return func(yield func(protocol.TopicPartition, *Log) bool) {
 		for _, tp := range slices.SortedFunc(maps.Keys(logs), protocol.TopicPartition.Compare) {
@@ -217,7 +225,7 @@ func (s *Store) OpenFiles() int { return s.fs.Descriptors() }
 // Dirs returns the log directories.
 func (s *Store) Dirs() []*Dir { return s.dirs }
 
-// everyLog yields the logs and the copies that are to take their places.
+// everyLog yields the current logs and the future replicas.
 func (s *Store) everyLog() iter.Seq2[protocol.TopicPartition, *Log] {
 	s.mu.Lock()
 	logs, futures := maps.Clone(s.logs), maps.Clone(s.futures)
@@ -233,8 +241,8 @@ func (s *Store) everyLog() iter.Seq2[protocol.TopicPartition, *Log] {
 	}
 }
 
-// HighWatermark returns the high watermark that was checkpointed last, 0 where
-// there is none.
+// HighWatermark returns a partition's last checkpointed high watermark, but at most its log end
+// offset. It returns 0 if there is none.
 func (s *Store) HighWatermark(tp protocol.TopicPartition) int64 {
 	l, ok := s.Get(tp)
 	if !ok {
@@ -243,11 +251,12 @@ func (s *Store) HighWatermark(tp protocol.TopicPartition) int64 {
 	return min(l.owner.savedHighWatermark(tp), l.LEO())
 }
 
-// Create makes a log, or returns the one that is there if it has the topic id;
-// protocol.ErrInconsistentTopicID otherwise. A nil dir leaves the choice to the
-// store: the directory with space and the fewest logs. Where Prefer was told another one, it
-// counts, unless it is offline, cordoned or full by now. The files become durable with the log's
-// first flush.
+// Create creates a partition's log. If the log exists, Create returns it, or
+// protocol.ErrInconsistentTopicID if it has a different topic ID. The files of a new log become
+// durable with its first flush.
+//
+// If dir is nil, the store chooses the directory that has space and the fewest logs. A directory
+// that was passed to Prefer overrides both, unless it is now offline, cordoned or full.
 //
 // If the partition has a directory that could not be opened, Create tries again and returns the
 // cause. It never puts an empty log in its place. On a full volume only this call fails.
@@ -317,7 +326,8 @@ func (s *Store) newLog(d *Dir, tp protocol.TopicPartition, name string, topicID 
 	if !errors.Is(err, protocol.ErrKafkaStorageError) {
 		return l, err
 	}
-	// The next attempt may choose another directory. What cannot be removed now, a start sets aside.
+	// Remove the partial log, because the next attempt may choose another log directory. If the
+	// removal fails, the next start sets the log aside.
 	if !s.hasRecords(path) {
 		_ = s.fs.RemoveAll(path)
 	}
@@ -328,9 +338,9 @@ func (s *Store) newLog(d *Dir, tp protocol.TopicPartition, name string, topicID 
 	return nil, err
 }
 
-// Delete takes logs away: from now on they are found no more, their directories
-// have names that no start opens, and Run removes them after a delay. Topics of
-// the same names can be created at once.
+// Delete removes logs from the store. It gives their directories -delete names, which are not
+// opened at a start, and Run removes the directories after a delay. Topics with the same names can
+// be created at once.
 func (s *Store) Delete(tps ...protocol.TopicPartition) error {
 	var errs []error
 	renamed := map[*Dir]bool{}
@@ -344,7 +354,8 @@ func (s *Store) Delete(tps ...protocol.TopicPartition) error {
 	return errors.Join(errs...)
 }
 
-// delete renames a partition's logs for their deletion, and adds the directories that must be synced to renamed.
+// delete renames a partition's logs for their deletion. It adds the log directories that must be
+// synced to the renamed set.
 func (s *Store) delete(tp protocol.TopicPartition, renamed map[*Dir]bool) error {
 	s.changing.lock(tp)
 	defer s.changing.unlock(tp)
@@ -357,7 +368,7 @@ func (s *Store) delete(tp protocol.TopicPartition, renamed map[*Dir]bool) error 
 	}
 	for _, l := range []*Log{l, future} {
 		if l == nil || l.owner.Err() != nil {
-			continue // it is out of reach, and set aside once it is not
+			continue // a log in an offline directory is set aside when the directory is back
 		}
 		path, err := l.retire(tp, deleteDirSuffix)
 		if isFull(err) { // there is no room for the longer name
@@ -374,7 +385,7 @@ func (s *Store) delete(tp protocol.TopicPartition, renamed map[*Dir]bool) error 
 	return errors.Join(errs...)
 }
 
-// take removes a log from those that are found, and its copy in another directory.
+// take removes a partition's log and its future replica from the store's maps, and returns them.
 func (s *Store) take(tp protocol.TopicPartition) (l, future *Log) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -385,8 +396,8 @@ func (s *Store) take(tp protocol.TopicPartition) (l, future *Log) {
 	return l, future
 }
 
-// SetAside renames a log that does not belong here, for the operator to look
-// at. Nothing removes it.
+// SetAside renames a log that does not belong on this broker to a -stray directory, so that an
+// operator can inspect it. The store never removes that directory.
 func (s *Store) SetAside(tp protocol.TopicPartition) error {
 	s.changing.lock(tp)
 	defer s.changing.unlock(tp)
@@ -423,8 +434,7 @@ func (s *Store) setAside(d *Dir, l *Log, tp protocol.TopicPartition) error {
 	return nil
 }
 
-// retire closes a log and renames its directory. The caller syncs the one that
-// it lies in.
+// retire closes a log and renames its directory. The caller must sync the parent directory.
 func (l *Log) retire(tp protocol.TopicPartition, suffix string) (string, error) {
 	l.syncing.Lock()
 	defer l.syncing.Unlock()
@@ -439,8 +449,8 @@ func (l *Log) retire(tp protocol.TopicPartition, suffix string) (string, error) 
 	return path, nil
 }
 
-// deleteLater notes a directory that has a -delete name, now or from an earlier
-// process. A log that is given is open until then.
+// deleteLater schedules the removal of a directory that this process or an earlier one has given a
+// -delete name. If a log is passed, it stays open until the removal.
 func (s *Store) deleteLater(d *Dir, path string, cfg LogConfig, open *Log) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -448,8 +458,8 @@ func (s *Store) deleteLater(d *Dir, path string, cfg LogConfig, open *Log) {
 	s.deleted = append(s.deleted, deletion{d, path, now, now.Add(time.Duration(cfg.DeleteDelayMs) * time.Millisecond), open})
 }
 
-// collect makes a map of what an iterator yields, nil of none. Whoever yields takes
-// locks of its own, so none is held here.
+// collect returns the offsets of an iterator as a map, or nil for a nil iterator. The iterator
+// takes its own locks, so the caller must hold none.
 func collect(offsets iter.Seq2[protocol.TopicPartition, int64]) map[protocol.TopicPartition]int64 {
 	if offsets == nil {
 		return nil
@@ -457,8 +467,9 @@ func collect(offsets iter.Seq2[protocol.TopicPartition, int64]) map[protocol.Top
 	return maps.Collect(offsets)
 }
 
-// byDir groups high watermarks by log directory. A future replica gets that of its current log.
-// A partition that offsets lacks, for example because it has no role yet, keeps its saved one.
+// byDir groups high watermarks by log directory. A future replica gets the high watermark of its
+// current log. A partition that is missing from the map, for example because it has no role yet,
+// keeps its checkpointed high watermark.
 func byDir(s *Store, offsets map[protocol.TopicPartition]int64) map[*Dir]map[protocol.TopicPartition]int64 {
 	sorted := map[*Dir]map[protocol.TopicPartition]int64{}
 	for tp, l := range s.everyLog() {

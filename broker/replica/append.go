@@ -19,8 +19,8 @@ type Appended struct {
 }
 
 // AppendAsLeader appends a batch that was validated with Config. It sets the base offset and leader
-// epoch in the caller's buffer. With inSync, which is for acks=all, it returns NOT_ENOUGH_REPLICAS
-// while the ISR is below the minimum.
+// epoch in the caller's buffer. The caller sets inSync for acks=all. AppendAsLeader then returns
+// NOT_ENOUGH_REPLICAS while the ISR is below the minimum.
 //
 // On return the batch is in the log. If this broker is the only in-sync replica, the high watermark
 // has passed it too, unless FlushDue is set. The caller must then call Flush before it responds.
@@ -43,8 +43,10 @@ func (p *Partition) append(batch []byte, inSync bool, opts storage.AppendOptions
 	return p.appendLocked(batch, inSync, opts)
 }
 
-// continueSearch gives the log the next remote block. An append must not wait for the bucket, so the
-// producer retries until the block is in memory. Clients know that a batch that timed out may be stored.
+// continueSearch passes the next block from remote storage to the log's search for a duplicate. An
+// append must not wait for a download, so the producer gets REQUEST_TIMED_OUT and retries until the
+// block is in memory. That code fits because clients know that a batch that timed out may have been
+// stored.
 func (p *Partition) continueSearch(search *storage.RemoteSearch) error {
 	blocks, _, err := p.readRemote(search.Offset(), 1)
 	switch {

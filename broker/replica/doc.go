@@ -16,24 +16,26 @@
 // A partition reaches its log only through partitionLog (log.go).
 //
 // Decisions such as transition and nextHighWatermark are functions over small structs.
-// A follower joins the ISR when it keeps up, and the high watermark waits for it meanwhile (join.go).
-// A follower's parked fetch ends when it is assigned another partition of this leader
-// (arrivals.go), and its fetches skip idle partitions (watch.go). A replica moves between
-// log directories through a future replica (KIP-113, move.go). A replica that cannot be opened
-// withdraws from elections (offline.go). A reassigned replica's log is deleted (delete.go) once
-// the added replicas have synced (departure.go).
-// Only a leader decides where a log begins (log_start.go).
-// Reads below the local log start offset go to a Tier (tier.go).
+// A follower joins the ISR once it keeps up with the LEO. While it proves that, the high watermark
+// waits for it (join.go). A follower's parked fetch ends when that follower is assigned another
+// partition of this leader (arrivals.go), and fetches skip idle partitions (watch.go). A replica
+// moves between log directories through a future replica (KIP-113, move.go). A replica that cannot be
+// opened withdraws from elections: it reports its directory as lost, so that the controller does not
+// elect it (offline.go). When a reassignment removes a replica, its log is deleted (delete.go) once the
+// added replicas have written their copies to disk. That wait is called a departure (departure.go).
+// Only a leader decides the log start offset (log_start.go). Reads below the local log start offset go
+// to a Tier (tier.go).
 //
-// The type recovery (recovery.go) knows about lost records. Heartbeats report the logs of
-// partitions without a leader (log_report.go), and whether they are whole (completeness.go).
-// A follower copies records that may have been acknowledged before it truncates them (kept.go).
-// The leader reports the records that an unclean election has lost (loss.go).
+// The interface named recovery (recovery.go) tracks which logs may have lost records. For each partition
+// without a leader, heartbeats report the local log (log_report.go), and whether that log still has
+// every record that was appended to it (completeness.go). Before a follower truncates records that may
+// have been acknowledged, it copies them to a separate directory (kept.go). The leader reports the records
+// that an unclean election has lost (loss.go).
 //
-// Other features attach from outside, and work on snapshots of the replicas. broker/internal/repair
-// withdraws and repairs damaged replicas (heal.go). broker/internal/tombstone permits the removal
-// of tombstones (compaction.go). Partition and storage.Log get a new field only if an append or a
-// read needs it.
+// Other features keep their state in their own packages, and read a copy of each replica's state, such as
+// TierState. broker/internal/repair withdraws and repairs damaged replicas (heal.go).
+// broker/internal/tombstone permits the removal of tombstones (compaction.go). Partition and storage.Log get
+// a new field only if an append or a read needs it.
 //
 // # What holds a replica back
 //
@@ -85,31 +87,34 @@
 //
 // # Goroutines and locks
 //
-// Run proposes ISR changes (KIP-497) and has one for disk work (maintenance.go) and
-// one for departures. RunAssignments reports the replicas' directories (KIP-858), RunMoves copies
-// future replicas, and RunHealing and RunRemovals run those two packages. The metadata goroutine
-// calls Apply, which uses workers while it runs. A waiting request is a Waiter on which its
-// connection's writer blocks. Run also waits for the jobs that outlast Apply (disk_work.go).
+// Run proposes ISR changes (KIP-497). It also starts a goroutine for disk work (maintenance.go) and a
+// goroutine for departures. RunAssignments reports the replicas' directories (KIP-858), and RunMoves copies
+// future replicas. RunHealing runs package repair, and RunRemovals runs package tombstone. The metadata
+// goroutine calls Apply, which uses workers while it runs. Apply starts slow disk work as jobs, and Run waits
+// for the jobs that are still running when Apply returns (disk_work.go). A waiting request has a Waiter, on
+// which the goroutine that writes the connection's responses blocks.
 //
 // PollWrites finds appends and syncs that hang (pending_writes.go).
 //
-// Requests find their partition without a lock. Lock order: Manager.applying,
-// Partition.mu, storage.Log.mu. Starting or finishing a move takes mover.ordering first, and
-// finishing also the store's lock on that partition's name. The other locks are leaves. An append holds
-// Partition.mu, so the role cannot change during it. Reads and truncations do their I/O without it (rewrite.go).
+// Requests find their partition without a lock. Lock order: Manager.applying, Partition.mu, storage.Log.mu.
+// Starting or finishing a move takes mover.ordering first. Finishing a move then also takes the store's lock
+// on that partition's name. The other locks are leaves. An append holds Partition.mu, so the role cannot
+// change during it. Reads and truncations do their I/O without that lock (rewrite.go).
 //
-// Differences from Kafka:
+// # Differences from Kafka
+//
 //   - There is no purgatory.
-//   - An append is reported as committed only under the leadership that made it.
+//   - An append is reported as committed only if this broker has led without interruption since the append.
 //   - Beyond its log end offset a follower returns OFFSET_NOT_AVAILABLE, so that a
 //     consumer does not reset its position.
 //   - Partitions are found by topic ID, so a recreated topic never gets an old replica.
-//   - A follower applies no retention of its own, and fetches again what it lacks after the
-//     log start offset that a leader has decided.
-//   - DeleteRecords also waits for eligible replicas that are down.
-//   - A replica that a reassignment adds raises the cap of min.insync.replicas only once it is in sync.
+//   - A follower applies no retention of its own, and fetches again any records that it lacks
+//     above the log start offset that a leader has decided.
+//   - DeleteRecords also waits for eligible leader replicas (ELR) that are down.
+//   - min.insync.replicas is capped at the number of replicas. A replica that a reassignment adds counts
+//     for that number only once it is in sync.
 //   - A follower must keep up with the LEO to join the ISR. The high watermark is not enough.
-//   - An added replica syncs its log before it joins the ISR, and before the replaced one is deleted.
+//   - An added replica syncs its log before it joins the ISR, and before the replaced replica is deleted.
 //
 // Start reading at Manager.Apply, then Partition.become and AppendAsLeader.
 package replica

@@ -71,7 +71,8 @@ func (f Fetched) AbortedTransactions() []storage.AbortedTransaction {
 	return *f.aborted
 }
 
-// read reads the records below limit, and for read_committed their aborted transactions.
+// read reads the records below limit. For a read_committed fetch, it also finds their aborted
+// transactions.
 func (f *Fetched) read(log partitionLog, req FetchRequest, limit int64) error {
 	read := partitionLog.Read
 	if req.Replica == protocol.NoNode {
@@ -231,8 +232,9 @@ func (p *Partition) updateFollower(req FetchRequest, epoch protocol.LeaderEpoch,
 			p.events.firstFetch(p, f.id, epoch)
 		}
 		if req.Offset < f.leo {
-			// This may be a late fetch from the follower's previous fetcher. The session of the current one
-			// takes the partition for idle, and must report its offset again.
+			// This may be a late fetch from the follower's previous fetcher. The fetch session of
+			// the current fetcher treats the partition as idle, so wake it to report the follower's
+			// offset again.
 			p.waiters.wakeWatches()
 		}
 		now := time.Now()
@@ -256,8 +258,8 @@ func (p *Partition) outOfRange(offset, start, end int64) error {
 	return fmt.Errorf("offset %d of %s is outside of %d to %d: %w", offset, p.tp, start, end, protocol.ErrOffsetOutOfRange)
 }
 
-// readError distinguishes a disk error from the deletion of the replica, which closes
-// its log under a reader.
+// readError returns the error for a failed read. It distinguishes a disk error from the deletion of
+// the replica, which closes the log while reads may be in progress.
 func (p *Partition) readError(offset int64, err error) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()

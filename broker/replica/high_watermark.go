@@ -23,10 +23,11 @@ type follower struct {
 	// the time of its last fetch, and fetchedEnd is the leader's LEO at that time.
 	caughtUp, fetched time.Time
 	fetchedEnd        int64
-	// repeats counts its consecutive fetches of one offset at which there were records.
+	// repeats counts how often in a row the follower has fetched the same offset again, although
+	// the leader had records at that offset.
 	repeats int
-	// awaited is set while a producer must retry until the follower fetches again. The
-	// follower then lags even if it has every record.
+	// awaited is set while a producer must retry until the follower fetches again. The follower
+	// then counts as lagging even if it has every record.
 	awaited bool
 	// refusedAt is the offset of its last fetch below the log start offset, or 0 (log_start.go).
 	refusedAt int64
@@ -68,9 +69,10 @@ type watermarkInput struct {
 	minInSync int // as effectiveMinInSync returns it
 }
 
-// nextHighWatermark returns the leader's high watermark: the smallest LEO of the leader, the maximal
-// ISR and the candidates for it. It never decreases. It does not advance while the committed ISR is below
-// the minimum (KIP-966), so every record below it is on as many replicas as acks=all promises.
+// nextHighWatermark returns the leader's high watermark: the smallest LEO of the leader, the
+// maximal ISR and the followers that are about to join the ISR. The high watermark never decreases.
+// It does not advance while the committed ISR is below the minimum (KIP-966), so every record below
+// it is on as many replicas as acks=all promises.
 func nextHighWatermark(in watermarkInput) int64 {
 	if len(in.isr.committed) < in.minInSync {
 		return in.current

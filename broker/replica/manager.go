@@ -26,15 +26,16 @@ type Store interface {
 	Configure(tp protocol.TopicPartition, config *TopicConfig)
 	// Delete takes logs out of the store at once and removes them from disk later.
 	Delete(tps ...protocol.TopicPartition) error
-	// SetAside renames the directories of the logs for which keep returns false. That frees their
-	// names and loses no data.
+	// SetAside renames the logs that the keep callback rejects to stray directories. That frees
+	// their names and loses no data.
 	SetAside(keep func(tp protocol.TopicPartition, topicID protocol.UUID) bool) error
 }
 
 // Puller runs the replica fetchers.
 type Puller interface {
-	// Update is called after roles have changed. follow lists the followers with a new leader or
-	// leader epoch. leave lists the partitions that now lead, have no leader, or were deleted.
+	// Update is called after roles have changed. The first list has the followers with a new leader
+	// or leader epoch. The second has the partitions that this broker now leads, that have no
+	// leader, or that were deleted.
 	Update(follow []Following, leave []*Partition)
 }
 
@@ -108,7 +109,8 @@ type Manager struct {
 
 	// unopened are the replicas whose logs cannot be opened or are refused.
 	unopened partitionSet[error]
-	// postponed are the replicas whose last change waits for their disk work (disk_work.go).
+	// postponed are the replicas whose latest role change waits until their running disk I/O ends
+	// (disk_work.go).
 	postponed partitionSet[struct{}]
 	// missedTombstones are the replicas whose logs may be from an earlier assignment; see
 	// maybeResetAddingReplica.
@@ -163,9 +165,10 @@ func (m *Manager) HighWatermarks() iter.Seq2[protocol.TopicPartition, int64] {
 }
 
 // Apply applies a metadata change, which replaces Kafka's former LeaderAndIsr and StopReplica
-// requests. One goroutine must call it, in order. It returns when every affected partition has its
-// new role, except those that wait for their own disk work. The first call must carry the whole metadata,
-// because it sets aside the logs that the image does not contain.
+// requests. One goroutine must call it, in log order. It returns when every affected partition has
+// its new role, except for the partitions whose change is postponed until their disk I/O ends. The
+// first call must carry the whole metadata, because it renames the logs that the image does not
+// contain to stray directories.
 func (m *Manager) Apply(delta *metadata.Delta, img *metadata.Image) {
 	m.applying.Lock()
 	defer m.applying.Unlock()
@@ -192,8 +195,10 @@ func (m *Manager) Apply(delta *metadata.Delta, img *metadata.Image) {
 	}
 }
 
-// stopAwaitingInactive ends the waits for brokers that are now fenced, shutting down or replaced. If
-// their replicas were outside of the ISR, no change of a partition does that.
+// stopAwaitingInactive stops this broker's leaders from waiting for brokers that are now fenced,
+// shutting down or replaced. The high watermark waits for a follower that is about to join the ISR,
+// and DeleteRecords waits for followers too. If such a replica is outside of the ISR, no partition
+// change would end those waits.
 func (m *Manager) stopAwaitingInactive(delta *metadata.Delta, img *metadata.Image) {
 	for before := range delta.ChangedBrokers() {
 		if before == nil || before.Fenced {
@@ -239,7 +244,8 @@ type step struct {
 // an old one.
 type plan struct {
 	deleted, changed []step
-	// flushed are the new replicas in flush mode.
+	// flushed are the new replicas in flush mode, in which every record is synced before it is
+	// acknowledged (flush.messages=1).
 	flushed map[*Partition]flushStart
 }
 
@@ -374,7 +380,8 @@ func (m *Manager) change(s step) {
 	}
 }
 
-// prepareLog opens a replica's log if necessary, and makes it fit for the role in after.
+// prepareLog opens a replica's log if necessary, and prepares it for the role that the new
+// partition state assigns.
 func (m *Manager) prepareLog(p *Partition, after *metadata.Partition) (log partitionLog, checkpointed int64, err error) {
 	log, checkpointed, err = m.recovery.openLog(p, after)
 	if err != nil {

@@ -41,7 +41,7 @@ type Waiter struct {
 	timer   *time.Timer // nil until the first wait
 }
 
-// waitEntry is the entry of a waiter or a watch in one partition's wait list.
+// waitEntry is the entry of a Waiter or a Watch in one partition's wait list.
 type waitEntry struct {
 	waiter    *Waiter
 	watch     *Watch
@@ -110,12 +110,12 @@ func (w *Waiter) leave() {
 	}
 }
 
-// Wake ends the current or the next Wait, for a reason that no partition knows. Any
+// Wake ends the current or the next Wait. It is for events that do not come from a partition. Any
 // goroutine may call it.
 func (w *Waiter) Wake() { w.signal() }
 
-// signal leaves a token. A Watcher or an arrival can send one after leave, which makes the next
-// Wait return spuriously.
+// signal puts a token in the wake channel. A Watcher or Manager.arrivals can signal the waiter
+// after it has left the wait lists, which makes the next Wait return spuriously.
 func (w *Waiter) signal() {
 	wait.Signal(w.wake)
 }
