@@ -7,11 +7,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/admin/internal/ask"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/internal/wire/remotereport"
 	"github.com/klamm/klamm/protocol"
@@ -69,29 +68,28 @@ func (c *Client) DiskUsage(ctx context.Context, topics ...string) (*DiskUsage, e
 			}
 			wanted = append(wanted, asked)
 		}
-		return c.diskUsage(ctx, brokers, wanted, brokerTimeout)
+		return c.diskUsage(ctx, brokers, wanted, c.broker)
 	})
 }
 
-// diskUsage asks the brokers at once, and gives each the timeout. Only a denial is an error.
-func (c *Client) diskUsage(ctx context.Context, brokers []Broker, wanted []kmsg.DescribeLogDirsRequestTopic, timeout time.Duration) (*DiskUsage, error) {
+// diskUsage asks all brokers at once. Only a denial is an error.
+func (c *Client) diskUsage(
+	ctx context.Context, brokers []Broker, wanted []kmsg.DescribeLogDirsRequestTopic, requestor func(id int32) kmsg.Requestor,
+) (*DiskUsage, error) {
 	type result struct {
 		dirs   []LogDir
 		remote *remotereport.Report
-		err    error
 	}
-	results := make([]result, len(brokers))
-	var asking sync.WaitGroup
-	for i, b := range brokers {
-		asking.Go(func() { results[i].dirs, results[i].remote, results[i].err = c.logDirs(ctx, b, wanted, timeout) })
-	}
-	asking.Wait()
+	results, errs := ask.Each(brokers, func(b Broker) (r result, err error) {
+		r.dirs, r.remote, err = logDirs(ctx, b, requestor(b.ID), wanted)
+		return r, err
+	})
 	usage, missing := &DiskUsage{Dirs: []LogDir{}}, problems{}
 	for i, r := range results {
-		if isDenial(r.err) {
-			return nil, r.err
+		if isDenial(errs[i]) {
+			return nil, errs[i]
 		}
-		missing.add(fmt.Sprint("no sizes from broker ", brokers[i].ID), r.err)
+		missing.add(fmt.Sprint("no sizes from broker ", brokers[i].ID), errs[i])
 		usage.Dirs = append(usage.Dirs, r.dirs...)
 		if r.remote != nil {
 			usage.remote = append(usage.remote, r.remote)
@@ -112,20 +110,18 @@ func (c *Client) BrokerDisks(ctx context.Context, ids ...int32) (*DiskUsage, err
 			return nil, err
 		}
 		brokers = slices.DeleteFunc(brokers, func(b Broker) bool { return len(ids) > 0 && !slices.Contains(ids, b.ID) })
-		return c.diskUsage(ctx, brokers, nil, brokerTimeout)
+		return c.diskUsage(ctx, brokers, nil, c.broker)
 	})
 }
 
-func (c *Client) logDirs(ctx context.Context, b Broker, topics []kmsg.DescribeLogDirsRequestTopic, timeout time.Duration) (dirs []LogDir, _ *remotereport.Report, _ error) {
+func logDirs(ctx context.Context, b Broker, from kmsg.Requestor, topics []kmsg.DescribeLogDirsRequestTopic) (dirs []LogDir, _ *remotereport.Report, _ error) {
 	if b.Fenced {
 		return nil, nil, errors.New("it is down")
 	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
 	req := &kmsg.DescribeLogDirsRequest{Topics: topics}
 	remotereport.Call.Ask(req, wire.Empty{})
 	wire.Device.Set(&req.UnknownTags, nil)
-	resp, err := req.RequestWith(ctx, c.kgo.Broker(int(b.ID)))
+	resp, err := req.RequestWith(ctx, from)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -69,7 +69,7 @@ func (c *Client) PlanDirMove(ctx context.Context, broker int32, topics map[strin
 		if i < 0 {
 			return nil, errNoBroker(broker)
 		}
-		dirs, _, err := c.logDirs(ctx, brokers[i], nil, c.cfg.Timeout)
+		dirs, _, err := logDirs(ctx, brokers[i], c.neededBroker(broker), nil)
 		if err != nil {
 			return nil, fmt.Errorf("broker %d: %w", broker, err)
 		}
@@ -169,7 +169,7 @@ func (c *Client) MoveToDir(ctx context.Context, plan *DirPlan, onProgress func(P
 	}
 	var progress Progress
 	for stalled := 0; ; {
-		dirs, _, err := c.logDirs(ctx, Broker{ID: plan.Broker}, nil, c.cfg.Timeout)
+		dirs, _, err := logDirs(ctx, Broker{ID: plan.Broker}, c.neededBroker(plan.Broker), nil)
 		if isDenial(err) {
 			return err
 		}

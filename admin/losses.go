@@ -6,11 +6,10 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"sync"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/admin/internal/ask"
 	"github.com/klamm/klamm/internal/base/termsafe"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/internal/wire/logreport"
@@ -32,17 +31,12 @@ type Losses struct {
 	Problems []string `json:"problems"`
 }
 
-// brokerQueryTimeout limits the wait for one broker, so that a frozen one does not hide the others.
-const brokerQueryTimeout = 5 * time.Second
-
 // queryLogs asks one broker. ok is false if it is Kafka's or of an older release.
 func (c *Client) queryLogs(ctx context.Context, broker int32, query logreport.Query) (_ logreport.Result, ok bool, _ error) {
-	ctx, cancel := context.WithTimeout(ctx, min(brokerQueryTimeout, c.cfg.Timeout/2))
-	defer cancel()
 	req := kmsg.NewPtrDescribeLogDirsRequest()
 	req.Topics = []kmsg.DescribeLogDirsRequestTopic{}
 	logreport.QueryCall.Ask(req, query)
-	resp, err := req.RequestWith(ctx, c.kgo.Broker(int(broker)))
+	resp, err := req.RequestWith(ctx, c.broker(broker))
 	if err == nil {
 		err = refusal(protocol.Error(resp.ErrorCode), nil)
 	}
@@ -72,17 +66,12 @@ func (c *Client) queryAllPages(ctx context.Context, broker int32, query logrepor
 
 // queryBrokers asks brokers in parallel, and returns a result and an error for each.
 func (c *Client) queryBrokers(ctx context.Context, brokers []Broker, query logreport.Query) ([]logreport.Result, []error) {
-	results, errs := make([]logreport.Result, len(brokers)), make([]error, len(brokers))
-	var queries sync.WaitGroup
-	for i, b := range brokers {
+	return ask.Each(brokers, func(b Broker) (logreport.Result, error) {
 		if b.Fenced {
-			errs[i] = errors.New("it is not running")
-			continue
+			return logreport.Result{}, errors.New("it is not running")
 		}
-		queries.Go(func() { results[i], errs[i] = c.queryAllPages(ctx, b.ID, query) })
-	}
-	queries.Wait()
-	return results, errs
+		return c.queryAllPages(ctx, b.ID, query)
+	})
 }
 
 // Losses lists the unclean elections by partition, and then the losses that brokers have recorded, by

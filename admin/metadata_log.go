@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/admin/internal/ask"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/internal/wire/metadatapage"
 	"github.com/klamm/klamm/metadata/inspect"
@@ -30,7 +30,7 @@ import (
 // the log. The controllers of both serve it whole, and need Alter and ClusterAction on the cluster.
 func (c *Client) ReadMetadataLog(ctx context.Context, read func(inspect.Source) error) error {
 	return c.with(ctx, func(_ context.Context, conn *client.Conn) error {
-		timed := timedRequests{conn, c.cfg.Timeout}
+		timed := ask.Within(c.cfg.Timeout, conn)
 		log := &remoteLog{node: &brokerPages{conn: timed}, ctx: ctx}
 		if len(c.cfg.Controllers) > 0 {
 			log.node = &controllerPages{conn: timed}
@@ -55,18 +55,6 @@ func LogIsStale(src inspect.Source) (bool, error) {
 		return false, nil
 	}
 	return saysStale(log.ctx, broker.conn)
-}
-
-// timedRequests gives each request a timeout of its own.
-type timedRequests struct {
-	conn    kmsg.Requestor
-	timeout time.Duration
-}
-
-func (t timedRequests) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	ctx, cancel := context.WithTimeout(ctx, t.timeout)
-	defer cancel()
-	return t.conn.Request(ctx, req)
 }
 
 // nodeError is a failure of one node or connection, as opposed to one of the log's contents.

@@ -194,7 +194,7 @@ func (c *Client) usageOf(ctx context.Context, running []kmsg.MetadataResponseBro
 	for _, b := range running {
 		brokers = append(brokers, Broker{ID: b.NodeID})
 	}
-	return c.diskUsage(ctx, brokers, nil, brokerTimeout)
+	return c.diskUsage(ctx, brokers, nil, c.broker)
 }
 
 // logSizes returns the size of each topic, or nothing if the brokers do not tell.

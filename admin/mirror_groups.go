@@ -19,7 +19,7 @@ import (
 // groupCluster limits each request by itself, so that an operation may take longer for more groups.
 func (c *Client) groupCluster(running []kmsg.MetadataResponseBroker, timeout time.Duration) mirrorgroups.Cluster {
 	cluster := mirrorgroups.Cluster{With: func(_ context.Context, broker int32, use func(kmsg.Requestor) error) error {
-		return use(timedRequests{c.kgo.Broker(int(broker)), timeout})
+		return use(c.brokerWithin(timeout, broker))
 	}}
 	for _, b := range running {
 		cluster.Brokers = append(cluster.Brokers, b.NodeID)

@@ -22,8 +22,7 @@ type disks struct {
 
 // readDisks fails unless all running brokers respond.
 func (c *Client) readDisks(ctx context.Context, brokers []Broker) (disks, error) {
-	running := slices.DeleteFunc(slices.Clone(brokers), func(b Broker) bool { return b.Fenced })
-	usage, err := c.diskUsage(ctx, running, nil, c.cfg.Timeout)
+	usage, err := c.diskUsage(ctx, unfenced(brokers), nil, c.neededBroker)
 	if err != nil {
 		return disks{}, err
 	}

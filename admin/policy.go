@@ -132,7 +132,7 @@ func (c *Client) valuesOnBrokers(ctx context.Context, topics []TopicSummary, key
 		if b.Fenced {
 			continue
 		}
-		configs, err := describeConfigs(ctx, timedRequests{c.kgo.Broker(int(b.ID)), c.cfg.Timeout}, resources, keys...)
+		configs, err := describeConfigs(ctx, c.neededBroker(b.ID), resources, keys...)
 		missing.add(fmt.Sprint("configs on broker ", b.ID), err)
 		for r, entries := range configs {
 			for _, e := range entries {

@@ -30,7 +30,7 @@ func (c *Client) configsOfRunningBrokers(ctx context.Context) map[int32][]Config
 			continue
 		}
 		r := BrokerResource(b.ID)
-		if described, err := describeConfigs(ctx, timedRequests{c.kgo.Broker(int(b.ID)), c.cfg.Timeout}, []ConfigResource{r}); err == nil {
+		if described, err := describeConfigs(ctx, c.neededBroker(b.ID), []ConfigResource{r}); err == nil {
 			all[b.ID] = described[r]
 		}
 	}

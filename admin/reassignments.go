@@ -164,10 +164,6 @@ func (s *Reassignments) findLeaders(ctx context.Context, conn *client.Conn) (map
 	return brokers, nil
 }
 
-// brokerTimeout bounds the wait for one broker, so that one that hangs does not use up
-// the whole timeout.
-const brokerTimeout = 5 * time.Second
-
 // askBrokers asks the brokers for the sizes of their replicas and for their rates.
 func (s *Reassignments) askBrokers(ctx context.Context, c *Client, brokers map[int32]string) {
 	sizes := make(map[int32]map[topicIndex]int64)

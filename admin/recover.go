@@ -235,7 +235,7 @@ func (c *Client) replicaEnd(ctx context.Context, broker int32, tp protocol.Topic
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.ReplicaID = debuggingReplica
 	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: tp.Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}}
-	resp, err := req.RequestWith(ctx, timedRequests{c.kgo.Broker(int(broker)), c.cfg.Timeout})
+	resp, err := req.RequestWith(ctx, c.neededBroker(broker))
 	if err != nil {
 		return -1, err
 	}

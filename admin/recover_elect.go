@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/admin/internal/ask"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/wire/logreport"
 	"github.com/klamm/klamm/protocol"
@@ -141,7 +142,7 @@ func (e recoveryElections) send(ctx context.Context, elections []*pendingElectio
 			req := electionRequest(some)
 			req.TimeoutMillis = timeoutMs(e.timeout)
 			setType(req)
-			resp, unreachable = req.RequestWith(ctx, timedRequests{e.to, e.timeout})
+			resp, unreachable = req.RequestWith(ctx, ask.Within(e.timeout, e.to))
 		}
 		if unreachable == nil {
 			storeResults(some, resp)

@@ -31,7 +31,7 @@ func (c *Client) BrokerUsage(ctx context.Context) ([]BrokerUsage, error) {
 		if err != nil {
 			return nil, err
 		}
-		usage, err := c.diskUsage(ctx, brokers, nil, brokerTimeout)
+		usage, err := c.diskUsage(ctx, brokers, nil, c.broker)
 		if err != nil { // a denial
 			usage = &DiskUsage{}
 		}

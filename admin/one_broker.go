@@ -1,0 +1,44 @@
+package admin
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/admin/internal/ask"
+	"github.com/klamm/klamm/protocol/client"
+)
+
+// brokerTimeout limits the wait for one broker, so that a frozen broker does not use up an operation's timeout.
+const brokerTimeout = 5 * time.Second
+
+// timeoutPerBroker is brokerTimeout, unless that would leave an operation too little time for its other requests.
+func (c *Client) timeoutPerBroker() time.Duration { return min(brokerTimeout, c.cfg.Timeout/2) }
+
+// broker returns a requestor for one broker, without which the operation can still give a partial result.
+// Requests use franz-go's connection and are not retried. Use ask.Each to ask several brokers.
+func (c *Client) broker(id int32) kmsg.Requestor { return c.brokerWithin(c.timeoutPerBroker(), id) }
+
+// neededBroker is like broker, for a response that the operation needs, and that may be large. Each request
+// may take the whole of Config.Timeout.
+func (c *Client) neededBroker(id int32) kmsg.Requestor { return c.brokerWithin(c.cfg.Timeout, id) }
+
+func (c *Client) brokerWithin(timeout time.Duration, id int32) kmsg.Requestor {
+	return ask.Within(timeout, c.kgo.Broker(int(id)))
+}
+
+// withBootstrapBroker is like with, for an operation that also asks particular brokers. It first gives
+// franz-go a seed that responds.
+func (c *Client) withBootstrapBroker(ctx context.Context, do func(context.Context, *client.Conn) error) error {
+	if err := c.connect(ctx); err != nil {
+		return err
+	}
+	return c.with(ctx, do)
+}
+
+// unfenced returns the brokers that the cluster takes to be running.
+func unfenced(brokers []Broker) []Broker {
+	return slices.DeleteFunc(slices.Clone(brokers), func(b Broker) bool { return b.Fenced })
+}
