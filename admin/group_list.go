@@ -10,8 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"golang.org/x/sync/errgroup"
 
+	"github.com/klamm/klamm/admin/internal/ask"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
@@ -103,24 +103,20 @@ func (l *groupLister) attempt(ctx context.Context) groupListing {
 		l.isDenied = protocol.Error(topic.ErrorCode) == protocol.ErrTopicAuthorizationFailed
 	}
 
-	byBroker := make([][]GroupSummary, len(cluster.Brokers))
-	var asking errgroup.Group
-	for i, b := range cluster.Brokers {
-		asking.Go(func() (err error) {
-			broker := l.c.kgo.Broker(int(b.NodeID))
-			byBroker[i], err = listGroupsAt(ctx, broker, b.NodeID, func() error {
-				if l.isDenied {
-					return checkKnowsFencings(ctx, broker, cluster.Brokers)
-				}
-				return checkLeads(ctx, broker, b.NodeID, listing.partitions.ledBy(b.NodeID))
-			})
-			if err != nil {
-				return fmt.Errorf("ListGroups to broker %d: %w", b.NodeID, convert(err, ""))
+	byBroker, errs := ask.Each(cluster.Brokers, func(b kmsg.MetadataResponseBroker) ([]GroupSummary, error) {
+		broker := l.c.neededBroker(b.NodeID)
+		groups, err := listGroupsAt(ctx, broker, b.NodeID, func() error {
+			if l.isDenied {
+				return checkKnowsFencings(ctx, broker, cluster.Brokers)
 			}
-			return nil
+			return checkLeads(ctx, broker, b.NodeID, listing.partitions.ledBy(b.NodeID))
 		})
-	}
-	listing.err = asking.Wait()
+		if err != nil {
+			err = fmt.Errorf("ListGroups to broker %d: %w", b.NodeID, convert(err, ""))
+		}
+		return groups, err
+	})
+	listing.err = cmp.Or(errs...)
 	listing.groups = append(listing.groups, slices.Concat(byBroker...)...)
 	slices.SortFunc(listing.groups, func(a, b GroupSummary) int { return strings.Compare(a.ID, b.ID) })
 	// A replaced coordinator may still list the groups of its successor.

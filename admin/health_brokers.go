@@ -10,19 +10,15 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/admin/internal/ask"
 	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
 	"github.com/klamm/klamm/storage"
 )
 
-const (
-	// probeTimeout bounds the questions of a health check to one broker. One that is fenced
-	// is probably down, and gets less.
-	probeTimeout, fencedProbeTimeout = 5 * time.Second, time.Second
-	// maxProbes bounds the brokers that are asked at a time.
-	maxProbes = 64
-)
+// fencedProbeTimeout is shorter than the wait for other brokers, because a fenced broker is probably down.
+const fencedProbeTimeout = time.Second
 
 // probe is what one broker says about itself.
 type probe struct {
@@ -35,17 +31,7 @@ type probe struct {
 
 // probeBrokers asks each broker at its own address, because stale metadata lists dead brokers as running.
 func (c *Client) probeBrokers(ctx context.Context, cluster string, brokers []Broker) map[int32]probe {
-	probes := make([]probe, len(brokers))
-	slots := make(chan struct{}, maxProbes)
-	var group sync.WaitGroup
-	for i, b := range brokers {
-		slots <- struct{}{}
-		group.Go(func() {
-			probes[i] = c.probeBroker(ctx, cluster, b)
-			<-slots
-		})
-	}
-	group.Wait()
+	probes, _ := ask.Each(brokers, func(b Broker) (probe, error) { return c.probeBroker(ctx, cluster, b), nil })
 	byID := make(map[int32]probe)
 	for i, b := range brokers {
 		byID[b.ID] = probes[i]
@@ -54,9 +40,9 @@ func (c *Client) probeBrokers(ctx context.Context, cluster string, brokers []Bro
 }
 
 func (c *Client) probeBroker(ctx context.Context, cluster string, b Broker) probe {
-	timeout := probeTimeout
+	timeout := c.timeoutPerBroker()
 	if b.Fenced {
-		timeout = fencedProbeTimeout
+		timeout = min(timeout, fencedProbeTimeout)
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -133,7 +119,7 @@ func (h *Health) disksForAdvice(ctx context.Context, c *Client, probes map[int32
 		slices.ContainsFunc(h.Brokers, func(b Broker) bool { return !b.Fenced && probes[b.ID].err != nil }) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.timeoutPerBroker())
 	defer cancel()
 	d, err := c.readDisks(ctx, h.Brokers)
 	if err != nil {
@@ -266,14 +252,7 @@ func (h *Health) checkControllers(ctx context.Context, c *Client, probes map[int
 	if len(q.Controllers) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
-	var report *problem.Report
-	conn, err := client.Dial(ctx, h.Brokers[relay].Address, c.connection)
-	if err == nil {
-		defer conn.Close()
-		report, _, err = askReport(ctx, conn, q)
-	}
+	report, _, err := askReport(ctx, c.brokerWithin(brokerTimeout, h.Brokers[relay].ID), q)
 	if err != nil {
 		h.failed("disks of the controllers", err)
 	} else if report != nil {

@@ -8,9 +8,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/admin/internal/ask"
 	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/cluster/mirrorstate"
@@ -221,14 +223,9 @@ func (c *Client) mirrorReports(ctx context.Context) (reports []mirrorstate.Repor
 	if err != nil {
 		return nil, nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, mirrorReportTimeout)
-	defer cancel()
-	all, errs := make([]mirrorstate.Report, len(resp.Brokers)), make([]error, len(resp.Brokers))
-	var asking sync.WaitGroup
-	for i, b := range resp.Brokers {
-		asking.Go(func() { all[i], errs[i] = mirrorstate.AskReport(ctx, c.kgo.Broker(int(b.NodeID))) })
-	}
-	asking.Wait()
+	all, errs := ask.Each(resp.Brokers, func(b kmsg.MetadataResponseBroker) (mirrorstate.Report, error) {
+		return mirrorstate.AskReport(ctx, c.brokerWithin(min(mirrorReportTimeout, c.timeoutPerBroker()), b.NodeID))
+	})
 	responded := false
 	for i, err := range errs {
 		responded = responded || err == nil || errors.Is(err, mirrorstate.ErrNoReport)

@@ -9,12 +9,12 @@ import (
 	"math"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/admin/internal/ask"
 	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/protocol"
 )
@@ -42,7 +42,7 @@ func (c *Client) listOffsets(ctx context.Context, timestamp int64, readCommitted
 
 // listOffsetsAs is listOffsets with a replica ID. With protocol.DebuggingReplica, the latest offset is the log end offset.
 func (c *Client) listOffsetsAs(ctx context.Context, replicaID int32, timestamp int64, readCommitted bool, topics []topicMetadata) map[topicIndex]listed {
-	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.timeoutPerBroker())
 	defer cancel()
 	req := listOffsetsRequest(topics, timestamp, func(leader int32) bool { return leader >= 0 })
 	req.ReplicaID, req.IsolationLevel = replicaID, int8(boolInt(readCommitted))
@@ -54,7 +54,7 @@ func (c *Client) listOffsetsAs(ctx context.Context, replicaID int32, timestamp i
 
 // highWatermarks is listOffsets for many topics whose metadata has just been read. It asks the leaders in that.
 func (c *Client) highWatermarks(ctx context.Context, topics []topicMetadata) map[topicIndex]listed {
-	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.timeoutPerBroker())
 	defer cancel()
 	leaders := make(map[int32]bool)
 	for _, t := range topics {
@@ -63,28 +63,24 @@ func (c *Client) highWatermarks(ctx context.Context, topics []topicMetadata) map
 		}
 	}
 	delete(leaders, int32(protocol.NoNode))
-	shards := make([][]kgo.ResponseShard, len(leaders))
-	var asking sync.WaitGroup
-	for i, broker := range slices.Collect(maps.Keys(leaders)) {
-		asking.Go(func() {
-			shards[i] = c.listOffsetsAt(ctx, broker, listOffsetsRequest(topics, latestTimestamp, func(leader int32) bool { return leader == broker }))
-		})
-	}
-	asking.Wait()
+	shards, _ := ask.Each(slices.Collect(maps.Keys(leaders)), func(broker int32) ([]kgo.ResponseShard, error) {
+		req := listOffsetsRequest(topics, latestTimestamp, func(leader int32) bool { return leader == broker })
+		return c.listOffsetsAt(ctx, broker, req), nil
+	})
 	return listedOffsets(topics, slices.Concat(shards...))
 }
 
 // listOffsetsAt leaves only the retries to franz-go. That would otherwise read the topics' metadata again, and
 // keep 500 bytes of each partition in its cache.
 func (c *Client) listOffsetsAt(ctx context.Context, leader int32, req *kmsg.ListOffsetsRequest) []kgo.ResponseShard {
-	resp, err := req.RequestWith(ctx, c.kgo.Broker(int(leader)))
+	resp, err := req.RequestWith(ctx, c.neededBroker(leader))
 	hasError := func(t kmsg.ListOffsetsResponseTopic) bool {
 		return slices.ContainsFunc(t.Partitions, func(p kmsg.ListOffsetsResponseTopicPartition) bool { return p.ErrorCode != 0 })
 	}
 	if ctx.Err() == nil && (err != nil || slices.ContainsFunc(resp.Topics, hasError)) {
 		return c.kgo.RequestSharded(ctx, req)
 	}
-	return []kgo.ResponseShard{{Req: req, Resp: resp, Err: err}}
+	return []kgo.ResponseShard{{Meta: kgo.BrokerMetadata{NodeID: leader}, Req: req, Resp: resp, Err: err}}
 }
 
 func listOffsetsRequest(topics []topicMetadata, timestamp int64, includes func(leader int32) bool) *kmsg.ListOffsetsRequest {
@@ -116,7 +112,7 @@ func listedOffsets(topics []topicMetadata, shards []kgo.ResponseShard) map[topic
 		if shard.Err != nil {
 			for _, t := range shard.Req.(*kmsg.ListOffsetsRequest).Topics {
 				for _, p := range t.Partitions {
-					results[topicIndex{t.Topic, p.Partition}] = listed{-1, shard.Err}
+					results[topicIndex{t.Topic, p.Partition}] = listed{-1, shardError(shard)}
 				}
 			}
 			continue
@@ -128,6 +124,14 @@ func listedOffsets(topics []topicMetadata, shards []kgo.ResponseShard) map[topic
 		}
 	}
 	return results
+}
+
+// shardError names the broker of a request that has failed, if franz-go had chosen one.
+func shardError(shard kgo.ResponseShard) error {
+	if shard.Meta.NodeID < 0 {
+		return shard.Err
+	}
+	return fmt.Errorf("ask broker %d: %w", shard.Meta.NodeID, shard.Err)
 }
 
 var errNoLeader = errors.New("it has no leader; klamm metadata explain shows why")

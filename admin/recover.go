@@ -7,12 +7,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/klamm/klamm/admin/internal/ask"
 	"github.com/klamm/klamm/internal/wire/logreport"
 	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/protocol"
@@ -143,14 +143,9 @@ func (c *Client) compareReplicas(ctx context.Context, plans []Recovery) error {
 	if err != nil {
 		return err
 	}
-	errs := make([]error, len(brokers))
-	var queries sync.WaitGroup
-	for i, b := range brokers {
-		if !b.Fenced {
-			queries.Go(func() { errs[i] = describeReplicasOf(ctx, b.ID, plans, c.describeReplica) })
-		}
-	}
-	queries.Wait()
+	_, errs := ask.Each(unfenced(brokers), func(b Broker) (struct{}, error) {
+		return struct{}{}, describeReplicasOf(ctx, b.ID, plans, c.describeReplica)
+	})
 	return errors.Join(errs...)
 }
 
@@ -163,7 +158,7 @@ func describeReplicasOf(ctx context.Context, broker int32, plans []Recovery, des
 	var failure atomic.Pointer[error]
 	var queries errgroup.Group
 	queries.SetLimit(queriesPerBroker)
-	ask := func(tp protocol.TopicPartition, r *ReplicaLog) error {
+	describeOnce := func(tp protocol.TopicPartition, r *ReplicaLog) error {
 		if err := failure.Load(); err != nil {
 			return *err
 		}
@@ -181,7 +176,7 @@ func describeReplicasOf(ctx context.Context, broker int32, plans []Recovery, des
 				continue
 			}
 			queries.Go(func() error {
-				err := ask(protocol.TopicPartition{Topic: plan.Topic, Partition: plan.Partition}, r)
+				err := describeOnce(protocol.TopicPartition{Topic: plan.Topic, Partition: plan.Partition}, r)
 				if err == nil || errors.Is(err, protocol.ErrClusterAuthorizationFailed) {
 					return err
 				}
