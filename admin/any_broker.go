@@ -74,7 +74,7 @@ type listedBroker struct {
 }
 
 func (b listedBroker) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	resp, err := b.c.kgo.Broker(int(b.id)).Request(ctx, req)
+	resp, err := b.c.neededBroker(b.id).Request(ctx, req)
 	if err != nil && ctx.Err() == nil {
 		return b.c.noteSource(bootstrapBroker{b.c}).Request(ctx, req)
 	}

@@ -63,7 +63,10 @@ func (c *Client) BalancerStatus(ctx context.Context) (*BalancerStatus, error) {
 	return call(ctx, c, func(ctx context.Context) (*BalancerStatus, error) {
 		response, err := askBalancer(ctx, anyBroker{c})
 		if err == nil && response.Report == nil && response.Planner != protocol.NoNode {
-			response, err = askBalancer(ctx, c.kgo.Broker(int(response.Planner)))
+			planner := int32(response.Planner)
+			if response, err = askBalancer(ctx, c.neededBroker(planner)); isNoResponse(convert(err, "")) {
+				err = fmt.Errorf("ask broker %d, which plans for the balancer: %w", planner, err)
+			}
 		}
 		if err != nil {
 			return nil, err

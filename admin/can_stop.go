@@ -126,7 +126,7 @@ func (c *Client) checkSeesAllOn(ctx context.Context, conn *client.Conn, nodes []
 func (c *Client) hiddenTopicsOn(ctx context.Context, brokers []kmsg.DescribeClusterResponseBroker, visible []topicMetadata) (int, error) {
 	var all []kmsg.DescribeLogDirsResponseDir
 	for _, b := range brokers {
-		dirs, err := describeLogDirs(ctx, c.kgo.Broker(int(b.NodeID)))
+		dirs, err := describeLogDirs(ctx, c.neededBroker(b.NodeID))
 		if err != nil {
 			return 0, fmt.Errorf("list the replicas of broker %d: %w", b.NodeID, err)
 		}

@@ -43,7 +43,7 @@ func (c *Client) requestMembers(ctx context.Context, first GroupSummary, ids []s
 		all, err := c.adm.DescribeShareGroups(ctx, ids...)
 		return func(g *Group) error { return g.fillShare(all[g.ID]) }, err
 	case StreamsGroup: // franz-go does not route this API to the coordinator
-		resp, err := (&kmsg.StreamsGroupDescribeRequest{Groups: ids}).RequestWith(ctx, c.kgo.Broker(int(first.Coordinator)))
+		resp, err := (&kmsg.StreamsGroupDescribeRequest{Groups: ids}).RequestWith(ctx, c.neededBroker(first.Coordinator))
 		return func(g *Group) error { return g.fillStreams(resp.Groups) }, err
 	}
 	return nil, fmt.Errorf("groups of type %q are not supported", first.Type)

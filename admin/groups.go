@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -204,7 +205,11 @@ func (c *Client) fetchMembersAndOffsets(ctx context.Context, g *groupState) {
 		g.missing.add("offsets", c.fetchOffsets(ctx, g))
 	default:
 		g.incomplete = cmp.Or(g.incomplete, c.fetchOffsets(ctx, g))
-		g.missing.add("members or offsets", g.incomplete)
+		what := "members or offsets"
+		if isNoResponse(convert(g.incomplete, "")) {
+			what = fmt.Sprint(what, " from broker ", g.Coordinator)
+		}
+		g.missing.add(what, g.incomplete)
 	}
 }
 
@@ -249,7 +254,7 @@ func (c *Client) fetchCommittedOffsets(ctx context.Context, g *groupState) error
 // franz-go, which would read the metadata of all the group's topics and keep it in its cache.
 func (c *Client) offsetFetch(ctx context.Context, g GroupSummary) (*kmsg.OffsetFetchResponse, error) {
 	req := &kmsg.OffsetFetchRequest{Group: g.ID, Groups: []kmsg.OffsetFetchRequestGroup{{Group: g.ID, MemberEpoch: -1}}}
-	response, err := c.kgo.Broker(int(g.Coordinator)).Request(ctx, wire.OffsetFetchByName{OffsetFetchRequest: req})
+	response, err := c.neededBroker(g.Coordinator).Request(ctx, wire.OffsetFetchByName{OffsetFetchRequest: req})
 	if resp, _ := response.(*kmsg.OffsetFetchResponse); err == nil && len(resp.Groups) == 1 && resp.Groups[0].ErrorCode == 0 {
 		return resp, nil
 	}

@@ -113,11 +113,8 @@ func (c *Client) agreedLayout(ctx context.Context) (*layout, error) {
 }
 
 func (c *Client) checkAgreement(ctx context.Context, l *layout) error {
-	for _, b := range l.brokers {
-		if b.Fenced {
-			continue
-		}
-		meta, err := metadataFrom(ctx, c.kgo.Broker(int(b.ID)))
+	for _, b := range unfenced(l.brokers) { // one at a time, because each response has all partitions
+		meta, err := metadataFrom(ctx, c.neededBroker(b.ID))
 		if err != nil {
 			return fmt.Errorf("read the metadata of broker %d: %w", b.ID, err)
 		}

@@ -149,7 +149,7 @@ func (c *Client) AcknowledgeLosses(ctx context.Context, losses []Loss) ([]Loss, 
 func (c *Client) releaseLosses(ctx context.Context, broker int32, release logreport.Release) ([]logreport.Loss, error) {
 	req := kmsg.NewPtrAlterReplicaLogDirsRequest()
 	logreport.ReleaseCall.Ask(req, release)
-	resp, err := req.RequestWith(ctx, c.kgo.Broker(int(broker)))
+	resp, err := req.RequestWith(ctx, c.neededBroker(broker))
 	if err != nil {
 		return nil, err
 	}

@@ -152,7 +152,7 @@ func (c *Client) awaitPartitions(ctx context.Context, topic string, count int32)
 	brokers, _ := c.adm.ListBrokers(ctx)
 	for _, b := range brokers {
 		for {
-			resp, err := req.RequestWith(ctx, c.kgo.Broker(int(b.NodeID)))
+			resp, err := req.RequestWith(ctx, c.neededBroker(b.NodeID))
 			if err != nil || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) >= int(count) ||
 				protocol.Error(resp.Topics[0].ErrorCode) == protocol.ErrTopicAuthorizationFailed || !wait.Sleep(ctx, 10*time.Millisecond) {
 				break

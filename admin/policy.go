@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/admin/internal/ask"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/cluster/policy"
 	"github.com/klamm/klamm/internal/wire"
@@ -128,12 +129,12 @@ func (c *Client) valuesOnBrokers(ctx context.Context, topics []TopicSummary, key
 	brokers, err := call(ctx, c, c.brokers)
 	missing.add("brokers", err)
 	values = make(map[topicConfig][]policy.Value)
-	for _, b := range brokers {
-		if b.Fenced {
-			continue
-		}
-		configs, err := describeConfigs(ctx, c.neededBroker(b.ID), resources, keys...)
-		missing.add(fmt.Sprint("configs on broker ", b.ID), err)
+	brokers = unfenced(brokers)
+	byBroker, errs := ask.Each(brokers, func(b Broker) (map[ConfigResource][]ConfigEntry, error) {
+		return describeConfigs(ctx, c.neededBroker(b.ID), resources, keys...)
+	})
+	for i, configs := range byBroker {
+		missing.add(fmt.Sprint("configs on broker ", brokers[i].ID), errs[i])
 		for r, entries := range configs {
 			for _, e := range entries {
 				key, value := topicConfig{r.Name, e.Name}, policy.Value{Text: text(e.Value)}

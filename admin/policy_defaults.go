@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/admin/internal/ask"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/cluster/policy"
@@ -24,14 +25,14 @@ var countKeys = map[string]string{config.PolicyMinReplicasKey: "default.replicat
 // configsOfRunningBrokers leaves out the brokers that do not describe themselves to the principal.
 func (c *Client) configsOfRunningBrokers(ctx context.Context) map[int32][]ConfigEntry {
 	brokers, _ := call(ctx, c, c.brokers)
+	brokers = unfenced(brokers)
+	described, errs := ask.Each(brokers, func(b Broker) (map[ConfigResource][]ConfigEntry, error) {
+		return describeConfigs(ctx, c.broker(b.ID), []ConfigResource{BrokerResource(b.ID)})
+	})
 	all := make(map[int32][]ConfigEntry)
-	for _, b := range brokers {
-		if b.Fenced {
-			continue
-		}
-		r := BrokerResource(b.ID)
-		if described, err := describeConfigs(ctx, c.neededBroker(b.ID), []ConfigResource{r}); err == nil {
-			all[b.ID] = described[r]
+	for i, b := range brokers {
+		if errs[i] == nil {
+			all[b.ID] = described[i][BrokerResource(b.ID)]
 		}
 	}
 	return all

@@ -151,7 +151,7 @@ func (r *reader) fetch(ctx context.Context, s span) (_ *kmsg.FetchResponseTopicP
 	req.MinBytes, req.MaxWaitMillis = 1, remoteFetchWaitMs
 	req.IsolationLevel = int8(boolInt(r.selection.ReadCommitted))
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: s.topic, TopicID: r.topic.TopicID, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
-	resp, err := req.RequestWith(ctx, r.c.kgo.Broker(int(r.topic.Partitions[s.partition].Leader)))
+	resp, err := req.RequestWith(ctx, r.c.neededBroker(r.topic.Partitions[s.partition].Leader))
 	if err != nil {
 		return nil, err
 	}

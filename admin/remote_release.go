@@ -1,12 +1,14 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/admin/internal/ask"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/internal/remote/objectstore"
@@ -81,19 +83,15 @@ func (c *Client) checkAbsent(ctx context.Context, id protocol.UUID) error {
 	}
 	return c.run(ctx, func(ctx context.Context) error {
 		brokers, err := c.brokers(ctx)
-		for _, b := range brokers {
-			if err == nil && !b.Fenced {
-				err = c.checkAbsentAt(ctx, b.ID, id)
-			}
-		}
-		return err
+		_, errs := ask.Each(unfenced(brokers), func(b Broker) (struct{}, error) { return struct{}{}, c.checkAbsentAt(ctx, b.ID, id) })
+		return cmp.Or(err, cmp.Or(errs...))
 	})
 }
 
 func (c *Client) checkAbsentAt(ctx context.Context, broker int32, id protocol.UUID) error {
 	req := kmsg.NewPtrMetadataRequest()
 	req.Topics = []kmsg.MetadataRequestTopic{{TopicID: id}}
-	resp, err := req.RequestWith(ctx, c.kgo.Broker(int(broker)))
+	resp, err := req.RequestWith(ctx, c.neededBroker(broker))
 	if err != nil {
 		return fmt.Errorf("ask broker %d for topic ID %s: %w", broker, id, err)
 	}
