@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/admin/internal/ask"
 	"github.com/klamm/klamm/internal/cluster/balancerstate"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
@@ -71,7 +71,7 @@ type Throttle struct {
 // Reassignments reports the progress of all reassignments.
 func (c *Client) Reassignments(ctx context.Context) (*Reassignments, error) {
 	var status *Reassignments
-	err := c.with(ctx, func(ctx context.Context, conn *client.Conn) error {
+	err := c.withBootstrapBroker(ctx, func(ctx context.Context, conn *client.Conn) error {
 		moves, err := listReassignments(ctx, conn)
 		if err != nil {
 			return err
@@ -130,8 +130,8 @@ func idsWithout(ids, out []int32) []int32 {
 	return rest
 }
 
-// findLeaders fills in the leaders and ISRs, and returns the brokers' addresses.
-func (s *Reassignments) findLeaders(ctx context.Context, conn *client.Conn) (map[int32]string, error) {
+// findLeaders fills in the leaders and ISRs, and returns the sorted IDs of the running brokers.
+func (s *Reassignments) findLeaders(ctx context.Context, conn *client.Conn) (brokers []int32, _ error) {
 	req := kmsg.NewPtrMetadataRequest()
 	req.Topics, req.AllowAutoTopicCreation = []kmsg.MetadataRequestTopic{}, false
 	for i, m := range s.Partitions {
@@ -146,10 +146,10 @@ func (s *Reassignments) findLeaders(ctx context.Context, conn *client.Conn) (map
 		return nil, err
 	}
 	resp := response.(*kmsg.MetadataResponse)
-	brokers := make(map[int32]string)
 	for _, b := range resp.Brokers {
-		brokers[b.NodeID] = protocol.JoinAddress(b.Host, b.Port)
+		brokers = append(brokers, b.NodeID)
 	}
+	slices.Sort(brokers)
 	byKey := make(map[topicIndex]*Reassignment)
 	for i := range s.Partitions {
 		byKey[s.Partitions[i].key] = &s.Partitions[i]
@@ -165,38 +165,31 @@ func (s *Reassignments) findLeaders(ctx context.Context, conn *client.Conn) (map
 }
 
 // askBrokers asks the brokers for the sizes of their replicas and for their rates.
-func (s *Reassignments) askBrokers(ctx context.Context, c *Client, brokers map[int32]string) {
-	sizes := make(map[int32]map[topicIndex]int64)
-	for id, address := range brokers {
-		one := func() error {
-			ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
-			defer cancel()
-			conn, err := c.dial(ctx, address)
-			if err != nil {
-				return err
-			}
-			defer conn.Close()
-			if sizes[id], err = s.replicaSizes(ctx, conn, id); err != nil {
-				return err
-			}
-			t, err := throttleOf(ctx, conn, id)
-			if err == nil && (t.Leader >= 0 || t.Follower >= 0) {
-				s.Throttles = append(s.Throttles, t)
-			}
-			return err
+func (s *Reassignments) askBrokers(ctx context.Context, c *Client, brokers []int32) {
+	type result struct {
+		sizes    map[topicIndex]int64
+		throttle Throttle
+	}
+	results, errs := ask.Each(brokers, func(id int32) (r result, err error) {
+		if r.sizes, err = s.replicaSizes(ctx, c.broker(id), id); err == nil {
+			r.throttle, err = throttleOf(ctx, c.broker(id), id)
 		}
-		if err := one(); err != nil {
-			s.Problems = append(s.Problems, fmt.Sprintf("broker %d does not respond: %v", id, err))
+		return r, err
+	})
+	sizes := make(map[int32]map[topicIndex]int64)
+	for i, r := range results {
+		sizes[brokers[i]] = r.sizes
+		if errs[i] != nil {
+			s.Problems = append(s.Problems, fmt.Sprintf("broker %d does not respond: %v", brokers[i], errs[i]))
+		} else if r.throttle.Leader >= 0 || r.throttle.Follower >= 0 {
+			s.Throttles = append(s.Throttles, r.throttle)
 		}
 	}
-	slices.SortFunc(s.Throttles, func(a, b Throttle) int { return cmp.Compare(a.Broker, b.Broker) })
-	slices.Sort(s.Problems)
 	for i := range s.Partitions {
 		m := &s.Partitions[i]
 		for j := range m.Copies {
 			c := &m.Copies[j]
-			_, there := brokers[c.Broker]
-			c.Down, c.InSync = !there, slices.Contains(m.isr, c.Broker)
+			c.Down, c.InSync = !slices.Contains(brokers, c.Broker), slices.Contains(m.isr, c.Broker)
 			if size, ok := sizes[m.Leader][m.key]; ok {
 				c.Of = size
 			}
@@ -208,7 +201,7 @@ func (s *Reassignments) askBrokers(ctx context.Context, c *Client, brokers map[i
 }
 
 // replicaSizes returns the sizes of a broker's replicas that take part in a reassignment.
-func (s *Reassignments) replicaSizes(ctx context.Context, conn *client.Conn, id int32) (map[topicIndex]int64, error) {
+func (s *Reassignments) replicaSizes(ctx context.Context, broker kmsg.Requestor, id int32) (map[topicIndex]int64, error) {
 	req := kmsg.NewPtrDescribeLogDirsRequest()
 	req.Topics = []kmsg.DescribeLogDirsRequestTopic{} // nil would be all
 	for _, m := range s.Partitions {
@@ -227,11 +220,11 @@ func (s *Reassignments) replicaSizes(ctx context.Context, conn *client.Conn, id 
 	if len(req.Topics) == 0 {
 		return sizes, nil
 	}
-	response, err := conn.Request(ctx, req)
+	resp, err := req.RequestWith(ctx, broker)
 	if err != nil {
 		return nil, err
 	}
-	for _, dir := range response.(*kmsg.DescribeLogDirsResponse).Dirs {
+	for _, dir := range resp.Dirs {
 		for _, t := range dir.Topics {
 			for _, p := range t.Partitions {
 				if !p.IsFuture {
@@ -243,17 +236,16 @@ func (s *Reassignments) replicaSizes(ctx context.Context, conn *client.Conn, id 
 	return sizes, nil
 }
 
-func throttleOf(ctx context.Context, conn *client.Conn, id int32) (Throttle, error) {
+func throttleOf(ctx context.Context, broker kmsg.Requestor, id int32) (Throttle, error) {
 	out := Throttle{Broker: id, Leader: -1, Follower: -1}
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	r := kmsg.NewDescribeConfigsRequestResource()
 	r.ResourceType, r.ResourceName, r.ConfigNames = kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(id)), []string{leaderRate, followerRate}
 	req.Resources = append(req.Resources, r)
-	response, err := conn.Request(ctx, req)
+	resp, err := req.RequestWith(ctx, broker)
 	if err != nil {
 		return out, err
 	}
-	resp := response.(*kmsg.DescribeConfigsResponse)
 	if len(resp.Resources) != 1 {
 		return out, errors.New("the DescribeConfigs response does not have exactly one broker")
 	}
