@@ -18,8 +18,8 @@ import (
 // if the coordinator is a Kafka broker, which keeps no history.
 func (c *Client) ExplainGroup(ctx context.Context, id string) (*GroupHistory, error) {
 	report := &GroupHistory{ID: id}
-	return report, c.with(ctx, func(ctx context.Context, bootstrap *client.Conn) error {
-		return report.fetch(ctx, bootstrap, c.dial)
+	return report, c.withBootstrapBroker(ctx, func(ctx context.Context, bootstrap *client.Conn) error {
+		return report.fetch(ctx, bootstrap, c.broker)
 	})
 }
 
@@ -31,20 +31,15 @@ type GroupHistory struct {
 }
 
 // fetch fills in the report from the group's coordinator.
-func (r *GroupHistory) fetch(ctx context.Context, bootstrap *client.Conn, dial func(context.Context, string) (*client.Conn, error)) error {
-	address, err := r.findCoordinator(ctx, bootstrap)
-	if err != nil {
+func (r *GroupHistory) fetch(ctx context.Context, bootstrap kmsg.Requestor, broker func(id int32) kmsg.Requestor) error {
+	if err := r.findCoordinator(ctx, bootstrap); err != nil {
 		return err
 	}
-	conn, err := dial(ctx, address)
-	if err != nil {
-		return fmt.Errorf("connect to the coordinator, broker %d at %s: %w", r.Coordinator, address, err)
-	}
-	defer conn.Close()
+	coordinator := broker(r.Coordinator)
 	req := kmsg.NewPtrDescribeGroupsRequest()
 	req.Groups = []string{r.ID}
 	explain.Request(&req.UnknownTags)
-	resp, err := req.RequestWith(ctx, conn)
+	resp, err := req.RequestWith(ctx, coordinator)
 	if err != nil {
 		return fmt.Errorf("DescribeGroups to broker %d: %w", r.Coordinator, err)
 	}
@@ -61,31 +56,31 @@ func (r *GroupHistory) fetch(ctx context.Context, bootstrap *client.Conn, dial f
 	case code != protocol.None && code != protocol.ErrGroupIDNotFound:
 		return r.refused(code, described.ErrorMessage)
 	}
-	return r.whyNoReport(ctx, conn)
+	return r.whyNoReport(ctx, coordinator)
 }
 
-func (r *GroupHistory) findCoordinator(ctx context.Context, bootstrap *client.Conn) (address string, _ error) {
+func (r *GroupHistory) findCoordinator(ctx context.Context, bootstrap kmsg.Requestor) error {
 	req := kmsg.NewPtrFindCoordinatorRequest()
 	req.CoordinatorKeys = []string{r.ID}
 	resp, err := req.RequestWith(ctx, bootstrap)
 	if err != nil {
-		return "", err
+		return err
 	}
 	if len(resp.Coordinators) != 1 {
-		return "", finalError{errors.New("the broker is too old: it does not serve version 4 of FindCoordinator")}
+		return finalError{errors.New("the broker is too old: it does not serve version 4 of FindCoordinator")}
 	}
 	found := resp.Coordinators[0]
 	if found.ErrorCode != 0 {
-		return "", r.refused(protocol.Error(found.ErrorCode), found.ErrorMessage)
+		return r.refused(protocol.Error(found.ErrorCode), found.ErrorMessage)
 	}
 	r.Coordinator = found.NodeID
-	return protocol.JoinAddress(found.Host, found.Port), nil
+	return nil
 }
 
 // whyNoReport asks ListGroups whether the group exists. Kafka's DescribeGroups also says
 // that it does not if the group is not a classic one.
-func (r *GroupHistory) whyNoReport(ctx context.Context, conn *client.Conn) error {
-	resp, err := kmsg.NewPtrListGroupsRequest().RequestWith(ctx, conn)
+func (r *GroupHistory) whyNoReport(ctx context.Context, coordinator kmsg.Requestor) error {
+	resp, err := kmsg.NewPtrListGroupsRequest().RequestWith(ctx, coordinator)
 	switch {
 	case err != nil:
 		return fmt.Errorf("ListGroups to broker %d: %w", r.Coordinator, err)
