@@ -68,10 +68,8 @@ func (c *Client) AbortTransaction(ctx context.Context, t Transaction) error {
 // withTransactions calls do, which retries by itself. Only the loss of the bootstrap broker
 // makes it start again.
 func withTransactions[T any](ctx context.Context, c *Client, do func(*transactions.Cluster, context.Context) (T, error)) (result T, err error) {
-	err = c.with(ctx, func(ctx context.Context, conn *client.Conn) (err error) {
-		cluster := transactions.NewCluster(conn, c.dial)
-		defer cluster.Close()
-		if result, err = do(cluster, ctx); err != nil && conn.Err() == nil {
+	err = c.withBootstrapBroker(ctx, func(ctx context.Context, conn *client.Conn) (err error) {
+		if result, err = do(transactions.NewCluster(conn, c.broker), ctx); err != nil && conn.Err() == nil {
 			return finalError{err}
 		}
 		return err

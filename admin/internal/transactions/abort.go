@@ -106,7 +106,7 @@ func (c *Cluster) fence(ctx context.Context, t Transaction) error {
 	b := c.brokers[t.Coordinator]
 	req := kmsg.NewPtrInitProducerIDRequest()
 	req.TransactionalID, req.TransactionTimeoutMillis = &t.TransactionalID, min(t.TimeoutMs, fenceTimeoutMs)
-	resp, err := ask[*kmsg.InitProducerIDResponse](ctx, b, req)
+	resp, err := send[*kmsg.InitProducerIDResponse](ctx, b, req)
 	if err != nil {
 		return err
 	}

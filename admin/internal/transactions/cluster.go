@@ -1,14 +1,15 @@
 package transactions
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/internal/base/wait"
@@ -17,67 +18,39 @@ import (
 )
 
 const (
-	// requestTimeout keeps one unresponsive broker from using up the caller's deadline.
-	requestTimeout = 5 * time.Second
 	// retryBackoff is the pause between two attempts.
 	retryBackoff = 100 * time.Millisecond
 	// maxPerRequest bounds the partitions or transactional IDs of one request.
 	maxPerRequest = 1000
 )
 
-// Dialer connects to a broker.
-type Dialer func(ctx context.Context, address string) (*client.Conn, error)
-
 // Cluster is a client of a running cluster. It is not safe for concurrent use.
 type Cluster struct {
 	bootstrap *client.Conn
-	dial      Dialer
+	requestor func(id int32) kmsg.Requestor
 	brokers   map[protocol.NodeID]*broker
 	leaders   map[protocol.TopicPartition]protocol.NodeID // as of the last refresh
 }
 
-// broker is a connection that is opened on demand. One goroutine uses it at a time.
+// broker is a broker that the cluster takes to be running.
 type broker struct {
 	id      protocol.NodeID
 	address string
-	dial    Dialer
-	conn    *client.Conn
+	kmsg.Requestor
 }
 
-// NewCluster returns a client that reads metadata from bootstrap, which stays the caller's.
-func NewCluster(bootstrap *client.Conn, dial Dialer) *Cluster {
-	return &Cluster{bootstrap: bootstrap, dial: dial}
+// NewCluster returns a client that reads metadata from bootstrap, which stays the caller's. The requestors of
+// the brokers must limit their waits, so that a frozen broker does not use up the caller's deadline.
+func NewCluster(bootstrap *client.Conn, requestor func(id int32) kmsg.Requestor) *Cluster {
+	return &Cluster{bootstrap: bootstrap, requestor: requestor}
 }
 
-// Close closes the connections that the Cluster has opened.
-func (c *Cluster) Close() {
-	for _, b := range c.brokers {
-		b.close()
-	}
-}
-
-func (b *broker) close() {
-	if b.conn != nil {
-		_ = b.conn.Close()
-		b.conn = nil
-	}
-}
-
-// ask sends one request to a broker.
-func ask[R kmsg.Response](ctx context.Context, b *broker, req kmsg.Request) (resp R, err error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	if b.conn == nil {
-		b.conn, err = b.dial(ctx, b.address)
-	}
-	var response kmsg.Response
-	if err == nil {
-		response, err = b.conn.Request(ctx, req)
-	}
+// send sends one request to a broker. Its error names the broker.
+func send[R kmsg.Response](ctx context.Context, b *broker, req kmsg.Request) (resp R, err error) {
+	response, err := b.Request(ctx, req)
 	if err == nil {
 		return response.(R), nil
 	}
-	b.close()
 	if ctx.Err() != nil {
 		err = errors.New("no response")
 	}
@@ -86,23 +59,15 @@ func ask[R kmsg.Response](ctx context.Context, b *broker, req kmsg.Request) (res
 
 // refresh reads the live brokers and the leaders of all partitions.
 func (c *Cluster) refresh(ctx context.Context) error {
-	response, err := c.bootstrap.Request(ctx, kmsg.NewPtrMetadataRequest())
+	resp, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, c.bootstrap)
 	if err != nil {
 		return err
 	}
-	resp := response.(*kmsg.MetadataResponse)
-	live := make(map[protocol.NodeID]*broker)
+	c.brokers, c.leaders = make(map[protocol.NodeID]*broker), make(map[protocol.TopicPartition]protocol.NodeID)
 	for _, b := range resp.Brokers {
-		id, address := protocol.NodeID(b.NodeID), protocol.JoinAddress(b.Host, b.Port)
-		if known := c.brokers[id]; known != nil && known.address == address {
-			live[id] = known
-			delete(c.brokers, id)
-		} else {
-			live[id] = &broker{id: id, address: address, dial: c.dial}
-		}
+		id := protocol.NodeID(b.NodeID)
+		c.brokers[id] = &broker{id, protocol.JoinAddress(b.Host, b.Port), c.requestor(b.NodeID)}
 	}
-	c.Close()
-	c.brokers, c.leaders = live, make(map[protocol.TopicPartition]protocol.NodeID)
 	for _, topic := range resp.Topics {
 		for _, p := range topic.Partitions {
 			c.leaders[protocol.TopicPartition{Topic: *topic.Topic, Partition: p.Partition}] = protocol.NodeID(p.Leader)
@@ -119,15 +84,9 @@ func (c *Cluster) leader(tp protocol.TopicPartition) (*broker, error) {
 	return nil, fmt.Errorf("%s: %w", tp, protocol.ErrLeaderNotAvailable)
 }
 
-// eachBroker calls do for all live brokers concurrently. The results are in order of node ID.
-func eachBroker[T any](c *Cluster, do func(*broker) T) []T {
-	results := make([]T, len(c.brokers))
-	var running sync.WaitGroup
-	for i, id := range slices.Sorted(maps.Keys(c.brokers)) {
-		running.Go(func() { results[i] = do(c.brokers[id]) })
-	}
-	running.Wait()
-	return results
+// liveBrokers returns the brokers of the last refresh, by node ID.
+func (c *Cluster) liveBrokers() []*broker {
+	return slices.SortedFunc(maps.Values(c.brokers), func(a, b *broker) int { return cmp.Compare(a.id, b.id) })
 }
 
 // refusal is an error that another attempt does not change.
@@ -143,7 +102,8 @@ var permanentCodes = []protocol.Error{
 }
 
 func retriable(err error) bool {
-	return !errors.As(err, new(refusal)) && !client.IsAuthenticationFailure(err) && !slices.Contains(permanentCodes, protocol.CodeOf(err))
+	refusesLogin := client.IsAuthenticationFailure(err) || errors.Is(err, kerr.SaslAuthenticationFailed)
+	return !errors.As(err, new(refusal)) && !refusesLogin && !slices.Contains(permanentCodes, protocol.CodeOf(err))
 }
 
 // retry calls attempt with fresh metadata until it succeeds or fails permanently. When

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/admin/internal/ask"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -24,15 +25,15 @@ func (c *Cluster) askCoordinators(ctx context.Context, filter kmsg.ListTransacti
 	type result struct {
 		transactions []Transaction
 		led          []int32
-		err          error
 	}
+	results, errs := ask.Each(c.liveBrokers(), func(b *broker) (r result, err error) {
+		r.transactions, r.led, err = askCoordinator(ctx, b, filter)
+		return r, err
+	})
 	led := make(map[int32]bool)
-	for _, r := range eachBroker(c, func(b *broker) (r result) {
-		r.transactions, r.led, r.err = askCoordinator(ctx, b, filter)
-		return r
-	}) {
-		if r.err != nil {
-			all.problems = append(all.problems, r.err)
+	for i, r := range results {
+		if errs[i] != nil {
+			all.problems = append(all.problems, errs[i])
 		}
 		for _, t := range r.transactions {
 			all.transactions[t.ProducerID] = t
@@ -61,7 +62,7 @@ func askCoordinator(ctx context.Context, b *broker, filter kmsg.ListTransactions
 	if err != nil {
 		return nil, nil, err
 	}
-	list, err := ask[*kmsg.ListTransactionsResponse](ctx, b, &filter)
+	list, err := send[*kmsg.ListTransactionsResponse](ctx, b, &filter)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -74,7 +75,7 @@ func askCoordinator(ctx context.Context, b *broker, filter kmsg.ListTransactions
 		for _, t := range chunk {
 			req.TransactionalIDs = append(req.TransactionalIDs, t.TransactionalID)
 		}
-		resp, err := ask[*kmsg.DescribeTransactionsResponse](ctx, b, req)
+		resp, err := send[*kmsg.DescribeTransactionsResponse](ctx, b, req)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -99,7 +100,7 @@ func askCoordinator(ctx context.Context, b *broker, filter kmsg.ListTransactions
 // statePartitions returns the partitions of __transaction_state that a broker leads
 // according to its own metadata, with their leader epochs.
 func statePartitions(ctx context.Context, b *broker) (map[int32]int32, error) {
-	resp, err := ask[*kmsg.MetadataResponse](ctx, b, topicMetadataRequest(protocol.TransactionStateTopic))
+	resp, err := send[*kmsg.MetadataResponse](ctx, b, topicMetadataRequest(protocol.TransactionStateTopic))
 	if err != nil {
 		return nil, err
 	}
@@ -184,7 +185,7 @@ func (c *Cluster) describe(ctx context.Context, id string) (Transaction, error) 
 	if err != nil {
 		return Transaction{}, fmt.Errorf("find the coordinator of transactional ID %q: %w", id, err)
 	}
-	resp, err := ask[*kmsg.DescribeTransactionsResponse](ctx, b, &kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{id}})
+	resp, err := send[*kmsg.DescribeTransactionsResponse](ctx, b, &kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{id}})
 	if err != nil {
 		return Transaction{}, err
 	}

@@ -118,7 +118,7 @@ func (c *Cluster) writeAbortMarker(ctx context.Context, tp protocol.TopicPartiti
 		ProducerID: o.producerID, ProducerEpoch: o.producerEpoch, CoordinatorEpoch: max(0, o.coordinatorEpoch),
 		Topics: []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: tp.Topic, Partitions: []int32{tp.Partition}}},
 	}}}
-	resp, err := ask[*kmsg.WriteTxnMarkersResponse](ctx, b, req)
+	resp, err := send[*kmsg.WriteTxnMarkersResponse](ctx, b, req)
 	if err != nil {
 		return err
 	}

@@ -8,14 +8,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
 
 const (
-	// fetchVersion is the last version of Fetch that names topics.
-	fetchVersion = 12
-	fetchBytes   = 1 << 20
+	fetchBytes = 1 << 20
 	// fetchWaitMs lets the broker download the records from remote storage.
 	fetchWaitMs = 500
 )
@@ -70,11 +69,6 @@ func isCommit(marker batch.Batch) (commit bool, err error) {
 	return commit, err
 }
 
-// namedFetch is a Fetch request that needs no topic ID.
-type namedFetch struct{ *kmsg.FetchRequest }
-
-func (namedFetch) MaxVersion() int16 { return fetchVersion }
-
 func (c *Cluster) fetch(ctx context.Context, tp protocol.TopicPartition, offset int64) ([]byte, error) {
 	b, err := c.leader(tp)
 	if err != nil {
@@ -85,7 +79,7 @@ func (c *Cluster) fetch(ctx context.Context, tp protocol.TopicPartition, offset 
 	req := kmsg.NewPtrFetchRequest()
 	req.MinBytes, req.MaxWaitMillis = 1, fetchWaitMs
 	req.MaxBytes, req.Topics = fetchBytes, []kmsg.FetchRequestTopic{{Topic: tp.Topic, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
-	resp, err := ask[*kmsg.FetchResponse](ctx, b, namedFetch{req})
+	resp, err := send[*kmsg.FetchResponse](ctx, b, wire.FetchByName{FetchRequest: req})
 	if err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/admin/internal/ask"
 	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/protocol"
 )
@@ -96,7 +97,8 @@ func (c *Cluster) askLeaders(ctx context.Context, partitions []protocol.TopicPar
 		}
 		led[leader] = append(led[leader], tp)
 	}
-	eachBroker(c, func(b *broker) (err error) {
+	// The states hold the errors.
+	_, _ = ask.Each(c.liveBrokers(), func(b *broker) (_ struct{}, err error) {
 		for chunk := range slices.Chunk(led[b.id], maxPerRequest) {
 			for i := 0; i < len(queries) && err == nil; i++ {
 				err = queries[i](ctx, b, chunk, states)
@@ -105,7 +107,7 @@ func (c *Cluster) askLeaders(ctx context.Context, partitions []protocol.TopicPar
 				states.fail(tp, err)
 			}
 		}
-		return err
+		return struct{}{}, err
 	})
 	return states
 }
@@ -128,7 +130,7 @@ func describeProducers(ctx context.Context, b *broker, partitions []protocol.Top
 	for topic, indexes := range protocol.ByTopic(partitions) {
 		req.Topics = append(req.Topics, kmsg.DescribeProducersRequestTopic{Topic: topic, Partitions: indexes})
 	}
-	resp, err := ask[*kmsg.DescribeProducersResponse](ctx, b, req)
+	resp, err := send[*kmsg.DescribeProducersResponse](ctx, b, req)
 	if err != nil {
 		return err
 	}
@@ -162,7 +164,7 @@ func listHighWatermarks(ctx context.Context, b *broker, partitions []protocol.To
 		}
 		req.Topics = append(req.Topics, t)
 	}
-	resp, err := ask[*kmsg.ListOffsetsResponse](ctx, b, req)
+	resp, err := send[*kmsg.ListOffsetsResponse](ctx, b, req)
 	if err != nil {
 		return err
 	}

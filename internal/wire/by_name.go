@@ -7,3 +7,9 @@ type OffsetFetchByName struct{ *kmsg.OffsetFetchRequest }
 
 // MaxVersion implements kmsg.Request.
 func (OffsetFetchByName) MaxVersion() int16 { return 9 }
+
+// FetchByName is a Fetch in the versions without topic IDs (KIP-516).
+type FetchByName struct{ *kmsg.FetchRequest }
+
+// MaxVersion implements kmsg.Request.
+func (FetchByName) MaxVersion() int16 { return 12 }
