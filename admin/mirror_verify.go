@@ -88,10 +88,8 @@ type copyVerification struct {
 }
 
 func (v *copyVerification) run(ctx context.Context, c, source *Client, each func(VerifiedCopy) error) error {
-	v.here = &verification{c: c, brokers: map[int32]*replicaHost{}, leadersOnly: true}
-	v.there = &verification{c: source, brokers: map[int32]*replicaHost{}, leadersOnly: true}
-	defer v.here.close()
-	defer v.there.close()
+	v.here = &verification{c: c, leadersOnly: true}
+	v.there = &verification{c: source, leadersOnly: true}
 	// A topic that cannot be compared fails in each partition, and the other topics are still compared.
 	failure := cmp.Or(v.here.find(ctx, v.topic.Name), onSource(v.there.find(ctx, v.topic.Name)))
 	var ends map[topicIndex]listed
@@ -125,13 +123,16 @@ func (v *copyVerification) run(ctx context.Context, c, source *Client, each func
 
 // openLeader returns the leader's replica, which gets a moment to reach the offset atLeast.
 func (v *verification) openLeader(ctx context.Context, holder, partition int32, atLeast int64) (*replicaCopy, error) {
-	if int(partition) >= len(v.topic.Partitions) || v.brokers[v.topic.Partitions[partition].Leader] == nil {
+	leader := int32(protocol.NoNode)
+	if int(partition) < len(v.topic.Partitions) {
+		leader = v.topic.Partitions[partition].Leader
+	}
+	if _, isRunning := v.running[leader]; !isRunning {
 		return nil, fmt.Errorf("%s has no leader for the partition", holderName(holder))
 	}
-	b := v.brokers[v.topic.Partitions[partition].Leader]
-	c := &replicaCopy{broker: holder, read: v.reader(b, partition)}
-	if err := v.open(ctx, b, partition, c, atLeast); err != nil {
-		return nil, fmt.Errorf("%s: %w", holderName(holder), err)
+	c := &replicaCopy{broker: holder, read: v.reader(leader, partition)}
+	if err := v.open(ctx, leader, partition, c, atLeast); err != nil {
+		return nil, fmt.Errorf("%s: broker %d: %w", holderName(holder), leader, err)
 	}
 	return c, nil
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
-	"github.com/klamm/klamm/protocol/client"
 )
 
 // rangeBytes is how much of a replica is read for one range, and at least a batch.
@@ -75,17 +75,12 @@ func (v *verification) tryPartition(ctx context.Context, p *kmsg.MetadataRespons
 		return cmp.Compare(boolInt(a != p.Leader), boolInt(b != p.Leader))
 	})
 	for _, id := range ids {
-		b := v.brokers[id]
-		if b == nil {
-			b = &replicaHost{id: id, gone: errors.New("its address is unknown")}
-			v.brokers[id] = b
-		}
-		c := &replicaCopy{broker: id, read: v.reader(b, p.Partition)}
+		c := &replicaCopy{broker: id, read: v.reader(id, p.Partition)}
 		atLeast := int64(0)
 		if slices.Contains(p.ISR, id) {
 			atLeast = committed
 		}
-		if err := v.open(ctx, b, p.Partition, c, atLeast); errors.Is(err, protocol.ErrOffsetOutOfRange) {
+		if err := v.open(ctx, id, p.Partition, c, atLeast); errors.Is(err, protocol.ErrOffsetOutOfRange) {
 			return out, fmt.Errorf("broker %d: %w", id, err)
 		} else if err != nil {
 			out.Equal = false
@@ -123,8 +118,8 @@ const follow = 5 * time.Second
 
 // open learns where a replica begins and how far it is committed as far as it
 // knows, which is asked again until that is atLeast.
-func (v *verification) open(ctx context.Context, b *replicaHost, partition int32, c *replicaCopy, atLeast int64) error {
-	err := v.ask(ctx, b, func(ctx context.Context, conn *client.Conn) error {
+func (v *verification) open(ctx context.Context, broker int32, partition int32, c *replicaCopy, atLeast int64) error {
+	err := v.ask(ctx, broker, func(ctx context.Context, from kmsg.Requestor) error {
 		req := kmsg.NewPtrListOffsetsRequest()
 		req.ReplicaID = -2 // whoever debugs may ask any replica
 		t := kmsg.NewListOffsetsRequestTopic()
@@ -136,11 +131,10 @@ func (v *verification) open(ctx context.Context, b *replicaHost, partition int32
 		}
 		t.Partitions = append(t.Partitions, p)
 		req.Topics = append(req.Topics, t)
-		response, err := conn.Request(ctx, req)
+		resp, err := req.RequestWith(ctx, from)
 		if err != nil {
 			return err
 		}
-		resp := response.(*kmsg.ListOffsetsResponse)
 		if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
 			return errors.New("the ListOffsets response does not have exactly one partition")
 		}
@@ -162,12 +156,12 @@ func (v *verification) open(ctx context.Context, b *replicaHost, partition int32
 }
 
 // reader reads a partition from a broker, be it the leader or a follower.
-func (v *verification) reader(b *replicaHost, partition int32) func(context.Context, int64) ([]batch.Batch, int64, error) {
+func (v *verification) reader(broker int32, partition int32) func(context.Context, int64) ([]batch.Batch, int64, error) {
 	return func(ctx context.Context, offset int64) (batches []batch.Batch, highWatermark int64, err error) {
-		err = v.ask(ctx, b, func(ctx context.Context, conn *client.Conn) error {
-			batches, highWatermark, err = v.fetch(ctx, conn, partition, offset, 0)
+		err = v.ask(ctx, broker, func(ctx context.Context, from kmsg.Requestor) error {
+			batches, highWatermark, err = v.fetch(ctx, from, partition, offset, 0)
 			if err == nil && len(batches) == 0 && offset < highWatermark { // local retention has passed the offset
-				batches, highWatermark, err = v.fetch(ctx, conn, partition, offset, remoteFetchWaitMs)
+				batches, highWatermark, err = v.fetch(ctx, from, partition, offset, remoteFetchWaitMs)
 			}
 			return err
 		})
@@ -178,10 +172,7 @@ func (v *verification) reader(b *replicaHost, partition int32) func(context.Cont
 // oldestFollowerFetch is the first version in which a follower answers (KIP-392).
 const oldestFollowerFetch = 11
 
-// newestFetchByName is the last version that needs no topic ID (KIP-516).
-const newestFetchByName = 12
-
-func (v *verification) fetch(ctx context.Context, conn *client.Conn, partition int32, offset int64, waitMs int32) ([]batch.Batch, int64, error) {
+func (v *verification) fetch(ctx context.Context, from kmsg.Requestor, partition int32, offset int64, waitMs int32) ([]batch.Batch, int64, error) {
 	req := kmsg.NewPtrFetchRequest()
 	req.MinBytes, req.MaxBytes, req.MaxWaitMillis = 1, rangeBytes, waitMs
 	t := kmsg.NewFetchRequestTopic()
@@ -190,21 +181,18 @@ func (v *verification) fetch(ctx context.Context, conn *client.Conn, partition i
 	p.Partition, p.FetchOffset, p.PartitionMaxBytes = partition, offset, rangeBytes
 	t.Partitions = append(t.Partitions, p)
 	req.Topics = append(req.Topics, t)
-	version, err := conn.Version(req)
-	if err != nil {
-		return nil, 0, err
-	} else if version < oldestFollowerFetch && !v.leadersOnly {
-		return nil, 0, fmt.Errorf("cannot fetch from followers: %w", protocol.ErrUnsupportedVersion)
-	}
+	var request kmsg.Request = req
 	if t.TopicID == [16]byte{} {
-		version = min(version, newestFetchByName)
+		request = wire.FetchByName{FetchRequest: req}
 	}
-	req.SetVersion(version)
-	response, err := conn.RequestVersion(ctx, req)
+	response, err := from.Request(ctx, request)
 	if err != nil {
 		return nil, 0, err
 	}
 	resp := response.(*kmsg.FetchResponse)
+	if resp.Version < oldestFollowerFetch && !v.leadersOnly {
+		return nil, 0, finalError{fmt.Errorf("cannot fetch from followers: %w", protocol.ErrUnsupportedVersion)}
+	}
 	if code := protocol.Error(resp.ErrorCode); code != protocol.None {
 		return nil, 0, code
 	}

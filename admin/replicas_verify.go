@@ -1,13 +1,13 @@
 package admin
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/internal/base/wait"
@@ -18,8 +18,7 @@ import (
 // VerifyReplicas compares the replicas of the given partitions of a topic, or of all, and
 // calls each with every result. It fetches as a consumer, from leaders and followers.
 func (c *Client) VerifyReplicas(ctx context.Context, topic string, partitions []int32, each func(VerifiedPartition)) error {
-	v := &verification{c: c, brokers: map[int32]*replicaHost{}}
-	defer v.close()
+	v := &verification{c: c}
 	if err := v.find(ctx, topic); err != nil {
 		return err
 	}
@@ -47,37 +46,20 @@ type verification struct {
 	tiered  bool
 	// leadersOnly allows brokers that cannot serve a fetch as followers.
 	leadersOnly bool
-	brokers     map[int32]*replicaHost
-}
-
-// replicaHost is a broker whose replicas are read.
-type replicaHost struct {
-	id      int32
-	address string // "" if it is down or unknown
-	conn    *client.Conn
-	gone    error // set once it has timed out
-}
-
-func (v *verification) close() {
-	for _, b := range v.brokers {
-		if b.conn != nil {
-			_ = b.conn.Close()
-		}
-	}
+	// running holds the brokers that the topic's metadata has listed. The value is nil, or the error with which
+	// the broker has timed out.
+	running map[int32]error
 }
 
 // find looks the topic up, and the brokers.
 func (v *verification) find(ctx context.Context, topic string) error {
-	return v.c.with(ctx, func(ctx context.Context, conn *client.Conn) error {
-		req := kmsg.NewPtrMetadataRequest()
-		asked := kmsg.NewMetadataRequestTopic()
-		asked.Topic = kmsg.StringPtr(topic)
-		req.Topics, req.AllowAutoTopicCreation = append(req.Topics, asked), false
-		response, err := conn.Request(ctx, req)
-		if err != nil {
+	return v.c.withBootstrapBroker(ctx, func(ctx context.Context, conn *client.Conn) error {
+		resp, err := metadataFrom(ctx, conn, topic)
+		if errors.Is(err, protocol.ErrInvalidTopicException) {
+			return finalError{err}
+		} else if err != nil {
 			return err
 		}
-		resp := response.(*kmsg.MetadataResponse)
 		if len(resp.Topics) != 1 {
 			return errors.New("the Metadata response does not have exactly one topic")
 		}
@@ -91,10 +73,9 @@ func (v *verification) find(ctx context.Context, topic string) error {
 		default:
 			return finalError{fmt.Errorf("topic %s: %w", topic, code)}
 		}
-		slices.SortFunc(v.topic.Partitions, func(a, b kmsg.MetadataResponseTopicPartition) int { return cmp.Compare(a.Partition, b.Partition) })
-		clear(v.brokers)
+		v.running = map[int32]error{}
 		for _, b := range resp.Brokers {
-			v.brokers[b.NodeID] = &replicaHost{id: b.NodeID, address: protocol.JoinAddress(b.Host, b.Port)}
+			v.running[b.NodeID] = nil
 		}
 		return v.readConfigs(ctx, conn, topic)
 	})
@@ -138,44 +119,25 @@ func (v *verification) readConfigs(ctx context.Context, conn *client.Conn, topic
 
 // ask sends a request to a broker until it responds. A broker that has timed out is not
 // asked again.
-func (v *verification) ask(ctx context.Context, b *replicaHost, try func(context.Context, *client.Conn) error) error {
-	if b.gone != nil {
-		return b.gone
+func (v *verification) ask(ctx context.Context, broker int32, try func(context.Context, kmsg.Requestor) error) error {
+	switch timedOut, isRunning := v.running[broker]; {
+	case !isRunning:
+		return errors.New("its address is unknown")
+	case timedOut != nil:
+		return timedOut
 	}
 	ctx, cancel := context.WithTimeout(ctx, v.c.cfg.Timeout)
 	defer cancel()
 	for {
-		err := v.once(ctx, b, try)
-		if err == nil || isFinal(err) {
+		err := try(ctx, v.c.neededBroker(broker))
+		if err == nil || isFinal(err) || errors.Is(err, kerr.SaslAuthenticationFailed) || client.IsAuthenticationFailure(err) {
 			return err
 		}
 		if !wait.Sleep(ctx, retryPause) {
-			b.gone = err
+			v.running[broker] = err
 			return err
 		}
 	}
-}
-
-func (v *verification) once(ctx context.Context, b *replicaHost, try func(context.Context, *client.Conn) error) error {
-	if b.address == "" {
-		return errors.New("its address is unknown")
-	}
-	if b.conn == nil {
-		conn, err := v.c.dial(ctx, b.address)
-		if err != nil {
-			return err
-		}
-		b.conn = conn
-	}
-	err := try(ctx, b.conn)
-	if b.conn.Err() != nil {
-		_ = b.conn.Close()
-		b.conn = nil
-	}
-	if errors.Is(err, protocol.ErrUnsupportedVersion) {
-		return finalError{err}
-	}
-	return err
 }
 
 // VerifiedPartition is the result of comparing the replicas of one partition.
