@@ -68,8 +68,9 @@ type Client struct {
 	advertised atomic.Pointer[[]string]
 	// source is the broker that has listed brokers or partitions last.
 	source atomic.Pointer[kmsg.Requestor]
-	// lastFencing is the latest fencing that has interrupted a new connection.
-	lastFencing atomic.Pointer[fencedBrokerError]
+	// fencings counts the new connections that have ended because their broker was fenced.
+	fencings atomic.Int64
+	silences silences
 	// loginChecks counts the calls of CheckLogin.
 	loginChecks atomic.Uint32
 }
@@ -162,19 +163,24 @@ func (c *Client) run(ctx context.Context, do func(context.Context) error) error 
 	if err := c.connect(ctx); err != nil {
 		return err
 	}
-	began, earlierFencing := time.Now(), c.lastFencing.Load()
+	began := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
 	defer cancel()
 	err := do(ctx)
 	if _, unreachable := errors.AsType[*net.OpError](err); unreachable || errors.Is(err, context.DeadlineExceeded) {
 		c.seed.Store(nil)
 	}
-	if !errors.Is(err, context.DeadlineExceeded) {
-		return c.explainByFencing(convert(err, ""), earlierFencing)
+	if errors.Is(err, context.DeadlineExceeded) {
+		// The wait for one broker may end before the operation's timeout.
+		waited := min(time.Since(began).Round(time.Millisecond), c.cfg.Timeout)
+		err = fmt.Errorf("no response within %v; check the cluster with klamm cluster health: %w", waited, err)
+	} else {
+		err = convert(err, "")
 	}
-	// The wait for one broker may end before the operation's timeout.
-	waited := min(time.Since(began).Round(time.Millisecond), c.cfg.Timeout)
-	return fmt.Errorf("no response within %v; check the cluster with klamm cluster health: %w", waited, err)
+	if _, isNamed := errors.AsType[fencedBrokerError](err); isNamed || !isNoResponse(err) {
+		return err
+	}
+	return c.silences.explain(err, began, min(fencingCheckInterval, c.timeoutPerBroker()))
 }
 
 // repeat makes a check until it is done or the limit has passed, and returns its last result.

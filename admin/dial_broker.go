@@ -26,6 +26,7 @@ func (c *Client) dialBroker(ctx context.Context, _, address string) (net.Conn, e
 	defer c.reportDelay(fmt.Errorf("%s does not respond; %s", address, advice))()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	c.silences.await(address)
 	stop := c.watchFencing(address, cancel)
 	conn, err := c.connection.Dialer.Dial(ctx, address, dial.Options{})
 	fenced := stop()
@@ -40,7 +41,8 @@ func (c *Client) dialBroker(ctx context.Context, _, address string) (net.Conn, e
 	return nil, fmt.Errorf("%w; %s", err, advice)
 }
 
-// brokerConn is a connection whose first Read ends if its broker is fenced.
+// brokerConn is a connection that records whether its broker responds, and whose first Read ends if that
+// broker is fenced. franz-go reads only while it awaits a response.
 type brokerConn struct {
 	net.Conn
 	c         *Client
@@ -48,16 +50,26 @@ type brokerConn struct {
 	responded bool // only Read uses it
 }
 
-func (b *brokerConn) Read(p []byte) (int, error) {
+func (b *brokerConn) Read(p []byte) (n int, err error) {
+	b.c.silences.await(b.address)
 	if b.responded {
-		return b.Conn.Read(p)
+		n, err = b.Conn.Read(p)
+	} else {
+		n, err = b.readUnlessFenced(p)
 	}
+	if n > 0 {
+		b.responded = true
+		b.c.silences.end(b.address)
+	}
+	return n, err
+}
+
+func (b *brokerConn) readUnlessFenced(p []byte) (int, error) {
 	stop := b.c.watchFencing(b.address, func() { _ = b.Close() })
 	n, err := b.Conn.Read(p)
 	if fenced := stop(); fenced {
 		return 0, fencedBrokerError{b.address}
 	}
-	b.responded = n > 0
 	return n, err
 }
 
@@ -94,7 +106,7 @@ func (c *Client) watchFencing(address string, interrupt func()) (stop func() (fe
 		defer close(result)
 		for wait.Sleep(ctx, fencingCheckInterval) {
 			if c.isFenced(ctx, address) {
-				c.lastFencing.Store(&fencedBrokerError{address})
+				c.fencings.Add(1)
 				interrupt()
 				result <- true
 				return
@@ -129,20 +141,10 @@ func (c *Client) isFenced(ctx context.Context, address string) bool {
 // repeatAfterFencing calls read, and again if it has failed while a broker was found to be fenced.
 // franz-go does not retry the search for a coordinator.
 func (c *Client) repeatAfterFencing(read func() error) error {
-	before := c.lastFencing.Load()
+	before := c.fencings.Load()
 	err := read()
-	if err != nil && c.lastFencing.Load() != before {
+	if err != nil && c.fencings.Load() != before {
 		return read()
 	}
 	return err
-}
-
-// explainByFencing adds to an operation's error that a broker was found to be fenced meanwhile. The second
-// argument is lastFencing at its start. franz-go reports only "unknown broker" once it has forgotten the broker.
-func (c *Client) explainByFencing(err error, earlier *fencedBrokerError) error {
-	latest := c.lastFencing.Load()
-	if err == nil || latest == earlier || errors.Is(err, *latest) || isRefusal(err) {
-		return err
-	}
-	return fmt.Errorf("%w; %w", err, *latest)
 }

@@ -66,11 +66,11 @@ type groupListing struct {
 // list repeats its attempt while coordinators move or load, and once a broker was found to be fenced. After
 // another error it makes one more, because the other brokers may have taken over from the one that failed.
 func (l *groupLister) list(ctx context.Context) ([]GroupSummary, error) {
-	earlierFencing := l.c.lastFencing.Load()
+	earlierFencings := l.c.fencings.Load()
 	listing := l.attempt(ctx)
 	for failures := 0; listing.err != nil && !l.hasWanted(listing.groups); {
 		retriable := wire.IsRetriable(protocol.CodeOf(listing.err))
-		if !retriable && l.c.lastFencing.Load() == earlierFencing {
+		if !retriable && l.c.fencings.Load() == earlierFencings {
 			failures++
 		}
 		if failures > 1 || !wait.Sleep(ctx, retryPause) {
