@@ -50,13 +50,19 @@ type AwaitedPoint struct {
 // The wait takes up to two intervals and the uploads. It gives up after the limit, or for 0 after
 // three intervals and five minutes.
 func (c *Client) AwaitPoint(ctx context.Context, limit time.Duration, topics ...string) (*AwaitedPoint, error) {
+	began, caller := time.Now(), ctx
+	if limit > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, limit)
+		defer cancel()
+	}
 	for _, name := range topics {
 		if _, err := call(ctx, c, func(ctx context.Context) (topicMetadata, error) { return c.topic(ctx, name) }); err != nil {
 			return nil, err
 		}
 	}
 	var watch pointWatch
-	for began := time.Now(); ; {
+	for {
 		status, err := c.RemoteStatus(ctx)
 		switch {
 		case err != nil && (!watch.begun || isFinal(err)):
@@ -78,11 +84,9 @@ func (c *Client) AwaitPoint(ctx context.Context, limit time.Duration, topics ...
 		case len(status.Missing) == 0 && time.Since(began) > noticeDelay: // brokers learn of a new interval after the controller
 			return nil, ErrNoBackup
 		}
-		if time.Since(began) > cmp.Or(limit, c.cfg.Timeout) {
-			return nil, errors.Join(fmt.Errorf("no new atomic recovery point within %v; klamm backup status shows the problems", cmp.Or(limit, c.cfg.Timeout)), err)
-		}
-		if !wait.Sleep(ctx, progressInterval) {
-			return nil, ctx.Err()
+		if patience := cmp.Or(limit, c.cfg.Timeout); time.Since(began) > patience || !wait.Sleep(ctx, progressInterval) {
+			timedOut := fmt.Errorf("no new atomic recovery point within %v; klamm backup status shows the problems", patience)
+			return nil, cmp.Or(caller.Err(), errors.Join(timedOut, err))
 		}
 	}
 }

@@ -196,6 +196,27 @@ func repeat[T any](ctx context.Context, limit time.Duration, check func() (T, er
 	}
 }
 
+// awaitWithin is like repeat, but the limit also ends a check that is in progress. Such a check counts only
+// if it is the first, because an earlier, complete result says more. A limit of 0 allows one whole check.
+func awaitWithin[T any](ctx context.Context, limit time.Duration, check func(context.Context) (T, error), done func(T, error) bool) (T, error) {
+	if limit <= 0 {
+		return check(ctx)
+	}
+	deadline := time.Now().Add(limit)
+	limited, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	result, err := check(limited)
+	for !done(result, err) {
+		if !wait.Sleep(limited, progressInterval) {
+			return result, cmp.Or(ctx.Err(), err)
+		}
+		if next, nextErr := check(limited); time.Now().Before(deadline) {
+			result, err = next, nextErr
+		}
+	}
+	return result, err
+}
+
 // noticeDelay is how long an operation waits before OnDelay is called.
 const noticeDelay = 2 * time.Second
 

@@ -107,10 +107,10 @@ func (c *Client) Health(ctx context.Context) (*Health, error) {
 const voteGrace = maxVoterLag + time.Second
 
 // AwaitHealth repeats Health until the cluster is healthy or the limit has passed, and returns
-// the last result. It outlasts an outage, but not a refused login.
+// the last result. The limit includes the checks. It outlasts an outage, but not a refused login.
 func (c *Client) AwaitHealth(ctx context.Context, limit time.Duration) (*Health, error) {
 	lastUnhealthy := time.Now()
-	return repeat(ctx, limit, func() (*Health, error) { return c.Health(ctx) }, func(h *Health, err error) bool {
+	return awaitWithin(ctx, limit, c.Health, func(h *Health, err error) bool {
 		if err != nil || !h.Healthy {
 			lastUnhealthy = time.Now()
 			return isFinal(err)

@@ -95,6 +95,8 @@ func TestExitCodes(t *testing.T) {
 		{"quorum status --bootstrap-server localhost", 2, "HOST:PORT"},
 		{"quorum status --bootstrap-server localhost:1 --bootstrap-controller localhost:1", 2, "one of"},
 		{"quorum status --bootstrap-server localhost:1 --timeout 1ms", 1, "no response within 1ms"},
+		{"cluster health --bootstrap-server localhost:1 --timeout 1h --wait 20ms", 1, "no response within"},
+		{"can-stop 1 --bootstrap-server localhost:1 --timeout 1h --wait 20ms", 3, "no response within"},
 		{"quorum add 4 --bootstrap-server localhost:1 --timeout 0", 2, "--timeout must be positive"},
 		{"quorum status ../../metadata/record/testdata/kafka", 0, "epoch 1: controller 1 leads|of a dynamic quorum: 1 (tDh8TkleRpSZkmARjBG3LA|log: offsets 0 to 163|offsets below 163, epoch 1"},
 		{"quorum status --json ../../metadata/record/testdata/kafka", 0, `"raft": null`},

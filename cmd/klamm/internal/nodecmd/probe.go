@@ -93,12 +93,12 @@ func runProbe(cmd *cobra.Command, args []string, flags probeFlags) error {
 	if err != nil {
 		return err
 	}
-	probe := func() probeResult {
-		result := probeOnce(cmd.Context(), client, target)
+	probe := func(ctx context.Context) probeResult {
+		result := probeOnce(ctx, client, target)
 		// HTTPS is tried first, because a node logs a warning for HTTP on a TLS listener.
 		if local && result.plainHTTP && !metricsUseTLS() {
 			target.Scheme = "http"
-			result = probeOnce(cmd.Context(), client, target)
+			result = probeOnce(ctx, client, target)
 		}
 		return result
 	}
@@ -114,13 +114,22 @@ func runProbe(cmd *cobra.Command, args []string, flags probeFlags) error {
 	return err
 }
 
-// repeat probes until the check passes or the waits have ended, and returns the last result.
-func (f probeFlags) repeat(ctx context.Context, probe func() probeResult) probeResult {
+// repeat probes until the check passes or the waits have ended, and returns the last result. --wait also ends
+// an attempt that is in progress, unless --recovery-wait makes the wait open-ended.
+func (f probeFlags) repeat(ctx context.Context, probe func(context.Context) probeResult) (result probeResult) {
 	deadline := time.Now().Add(f.wait)
+	if f.wait > 0 && f.recoveryWait == 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadline(ctx, deadline)
+		defer cancel()
+	}
 	var progress string
 	var advanced time.Time
 	for {
-		result := probe()
+		// An attempt that was cut short says less than the attempt before.
+		if next := probe(ctx); next.OK || ctx.Err() == nil || result.Status == "" {
+			result = next
+		}
 		if strings.Contains(result.Status, metricsport.LoadingLogs) && result.Status != progress {
 			progress, advanced = result.Status, time.Now()
 		}

@@ -1,9 +1,11 @@
 package nodecmd
 
 import (
+	"context"
 	"fmt"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/klamm/klamm/cmd/internal/metricsport"
 )
@@ -15,7 +17,7 @@ func TestProbeWaitsWhileRecoveryAdvances(t *testing.T) {
 	}{{metricsport.LoadingLogs, 100, 100}, {metricsport.LoadingLogs, 30, 40}, {"no quorum", 100, 1}} {
 		synctest.Test(t, func(t *testing.T) {
 			probes := 0
-			probeFlags{recoveryWait: 10 * probePause}.repeat(t.Context(), func() probeResult {
+			probeFlags{recoveryWait: 10 * probePause}.repeat(t.Context(), func(context.Context) probeResult {
 				probes++
 				return probeResult{OK: probes == 100, Status: fmt.Sprint("not ready: ", c.reason, min(probes, c.stallsAt))}
 			})
@@ -24,4 +26,20 @@ func TestProbeWaitsWhileRecoveryAdvances(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestWaitEndsAProbeInProgress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		began, status := time.Now(), "not ready: no quorum"
+		result := probeFlags{wait: time.Second}.repeat(t.Context(), func(ctx context.Context) probeResult {
+			if time.Since(began) > 0 {
+				<-ctx.Done()
+				return probeResult{Status: ctx.Err().Error()}
+			}
+			return probeResult{Status: status}
+		})
+		if result.Status != status || time.Since(began) != time.Second {
+			t.Errorf("got %q after %v, want %q after 1s", result.Status, time.Since(began), status)
+		}
+	})
 }
