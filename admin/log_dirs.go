@@ -23,6 +23,8 @@ type DiskUsage struct {
 	Problems []string `json:"problems"`
 
 	remote []*remotereport.Report // of the brokers that have a bucket
+	// silent has the problem of each running broker that has not responded.
+	silent map[int32]string
 }
 
 // LogDir is a log directory. The sizes of its volume are -1 if unknown.
@@ -84,12 +86,15 @@ func (c *Client) diskUsage(
 		r.dirs, r.remote, err = logDirs(ctx, b, requestor(b.ID), wanted)
 		return r, err
 	})
-	usage, missing := &DiskUsage{Dirs: []LogDir{}}, problems{}
+	usage, missing := &DiskUsage{Dirs: []LogDir{}, silent: map[int32]string{}}, problems{}
 	for i, r := range results {
 		if isDenial(errs[i]) {
 			return nil, errs[i]
 		}
 		missing.add(fmt.Sprint("no sizes from broker ", brokers[i].ID), errs[i])
+		if b := brokers[i]; !b.Fenced && isNoResponse(errs[i]) {
+			usage.silent[b.ID] = fmt.Sprintf("no sizes from broker %d: %v", b.ID, errs[i])
+		}
 		usage.Dirs = append(usage.Dirs, r.dirs...)
 		if r.remote != nil {
 			usage.remote = append(usage.remote, r.remote)

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"maps"
 	"slices"
 
 	"github.com/klamm/klamm/protocol"
@@ -21,6 +22,8 @@ type BrokerUsage struct {
 	// preferred leader. CountLeaders sets both, from the topics that the principal may describe.
 	Leaders   int `json:"leaders"`
 	Preferred int `json:"preferred"`
+	// SizeProblem is set if the sizes are unknown because the broker is running but has not responded.
+	SizeProblem string `json:"sizeProblem,omitempty"`
 }
 
 // BrokerUsage is Brokers with sizes. These are unknown for a broker that does not respond, and
@@ -67,7 +70,7 @@ func (c *Client) CountLeaders(ctx context.Context, brokers []BrokerUsage) error 
 func (u *DiskUsage) ofBroker(b Broker) BrokerUsage {
 	dirs := slices.DeleteFunc(slices.Clone(u.Dirs), func(dir LogDir) bool { return dir.Broker != b.ID || dir.Error != "" })
 	if len(dirs) == 0 {
-		return BrokerUsage{Broker: b, Replicas: -1, Bytes: -1, TotalBytes: -1, FreeBytes: -1}
+		return BrokerUsage{Broker: b, Replicas: -1, Bytes: -1, TotalBytes: -1, FreeBytes: -1, SizeProblem: u.silent[b.ID]}
 	}
 	sum := BrokerUsage{Broker: b, Cordoned: true}
 	for _, dir := range dirs {
@@ -89,6 +92,8 @@ type TopicUsage struct {
 	Partitions []PartitionUsage `json:"partitions"`
 	// Bytes is the sum of the replicas on the brokers that responded.
 	Bytes int64 `json:"bytes"`
+	// SizeProblems name the running brokers that hold a replica but have not responded.
+	SizeProblems []string `json:"sizeProblems,omitempty"`
 	// RemoteBytes is the size in remote storage, or nil if the topic is not tiered.
 	RemoteBytes *int64 `json:"remoteBytes,omitempty"`
 	// Mirror names the mirror that copies the topic, which is then read-only. Only DescribeTopics sets it.
@@ -127,6 +132,11 @@ func (c *Client) TopicUsage(ctx context.Context, name string, partitions []int32
 		if len(partitions) == 0 || slices.Contains(partitions, p.Partition) {
 			tp := protocol.TopicPartition{Topic: name, Partition: p.Partition}
 			sized.Partitions = append(sized.Partitions, PartitionUsage{p, sizeOf(sizes, tp), remoteSize(remote, tp)})
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(usage.silent)) {
+		if slices.ContainsFunc(t.Partitions, func(p Partition) bool { return slices.Contains(p.Replicas, id) }) {
+			sized.SizeProblems = append(sized.SizeProblems, usage.silent[id])
 		}
 	}
 	return sized, nil

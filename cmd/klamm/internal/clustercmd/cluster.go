@@ -123,6 +123,11 @@ after klamm partition elect --all.`,
 				if err == nil {
 					cli.WarnIfStale(ctx, cmd, c)
 				}
+				for _, b := range brokers {
+					if b.SizeProblem != "" {
+						cli.Warnf(cmd, "%s", b.SizeProblem)
+					}
+				}
 				return brokers, err
 			}, printBrokers)
 		},

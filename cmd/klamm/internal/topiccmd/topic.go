@@ -198,12 +198,22 @@ exits with code 1.
 					return missing
 				}
 				cli.WarnIfStale(ctx, cmd, c)
+				cli.WarnOfAll(cmd, sizeProblems(topics))
 				return errors.Join(cli.ShowChosen(cmd, &flags, topics, cli.IsOneName(args), cli.PrintEach(printTopic)), missing, cli.Incomplete(topicProblems(topics)))
 			})
 		},
 	}
 	flags.Register(cmd)
 	return cmd
+}
+
+// sizeProblems lists each broker once that has not sent the sizes of its replicas.
+func sizeProblems(topics []*admin.TopicUsage) (problems []string) {
+	for _, t := range topics {
+		problems = append(problems, t.SizeProblems...)
+	}
+	slices.Sort(problems)
+	return slices.Compact(problems)
 }
 
 // topicProblems names the topic of each problem if there are several topics.
