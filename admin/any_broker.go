@@ -20,36 +20,16 @@ func (c *Client) respondingBroker(ctx context.Context) kmsg.Requestor {
 	return broker
 }
 
-// metadataFromRespondingBroker sends a request to the broker that respondingBroker would return, and
-// saves a round trip by searching with that request. The request must name few topics, because the
-// response has to arrive within searchTimeout, and franz-go caches it.
-func (c *Client) metadataFromRespondingBroker(ctx context.Context, req *kmsg.MetadataRequest) (*kmsg.MetadataResponse, error) {
-	broker, resp := c.searchBroker(ctx, req)
-	if resp != nil {
-		return resp, nil
-	}
-	return req.RequestWith(ctx, broker)
-}
-
-// searchBroker returns a listed broker that has responded to a request, and the response. If no listed
-// broker responds within searchTimeout, it returns a bootstrap broker and no response.
-func (c *Client) searchBroker(ctx context.Context, req *kmsg.MetadataRequest) (kmsg.Requestor, *kmsg.MetadataResponse) {
-	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
+// searchBroker lets franz-go choose a listed broker for a request, and returns that broker and its response.
+// If no listed broker responds within searchTimeout, it returns a bootstrap broker and no response.
+func (c *Client) searchBroker(ctx context.Context, req kmsg.Request) (kmsg.Requestor, kmsg.Response) {
+	ctx, cancel := context.WithTimeout(ctx, min(searchTimeout, c.timeoutPerBroker()))
 	defer cancel()
-	broker, resp, err := c.askAnyBroker(ctx, req)
-	if err != nil {
-		return c.noteSource(bootstrapBroker{c}), nil
-	}
-	return broker, resp.(*kmsg.MetadataResponse)
-}
-
-// askAnyBroker lets franz-go choose the broker for a request, and notes it as the source.
-func (c *Client) askAnyBroker(ctx context.Context, req kmsg.Request) (kmsg.Requestor, kmsg.Response, error) {
 	result := c.kgo.RequestSharded(ctx, req)[0]
 	if result.Err != nil {
-		return nil, result.Resp, result.Err
+		return c.noteSource(bootstrapBroker{c}), nil
 	}
-	return c.noteSource(listedBroker{c, result.Meta.NodeID}), result.Resp, nil
+	return c.noteSource(listedBroker{c, result.Meta.NodeID}), result.Resp
 }
 
 // noteSource records the broker that lists brokers, leaders or ISRs, for MetadataIsStale.
@@ -58,12 +38,17 @@ func (c *Client) noteSource(broker kmsg.Requestor) kmsg.Requestor {
 	return broker
 }
 
-// anyBroker sends each request through askAnyBroker.
+// anyBroker sends each request to the broker that respondingBroker would return, and saves a round trip by
+// searching with the request itself. The request must be safe to repeat. Its response must be small and
+// quick, because it has to arrive within searchTimeout, and franz-go may cache it.
 type anyBroker struct{ c *Client }
 
 func (b anyBroker) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	_, resp, err := b.c.askAnyBroker(ctx, req)
-	return resp, err
+	broker, resp := b.c.searchBroker(ctx, req)
+	if resp != nil {
+		return resp, nil
+	}
+	return broker.Request(ctx, req)
 }
 
 // listedBroker sends requests on franz-go's connection to one broker. If that fails, a bootstrap

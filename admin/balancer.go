@@ -61,7 +61,7 @@ var errNoBalancer = errors.New("the broker has no balancer, because it runs Kafk
 // BalancerStatus asks the broker that plans for a new report. It needs Describe on the cluster.
 func (c *Client) BalancerStatus(ctx context.Context) (*BalancerStatus, error) {
 	return call(ctx, c, func(ctx context.Context) (*BalancerStatus, error) {
-		response, err := askBalancer(ctx, anyBroker{c})
+		response, err := askBalancer(ctx, c.respondingBroker(ctx))
 		if err == nil && response.Report == nil && response.Planner != protocol.NoNode {
 			planner := int32(response.Planner)
 			if response, err = askBalancer(ctx, c.neededBroker(planner)); isNoResponse(convert(err, "")) {

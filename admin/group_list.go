@@ -93,7 +93,7 @@ func (l *groupLister) attempt(ctx context.Context) groupListing {
 	if !l.isDenied {
 		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: new(protocol.OffsetsTopic)})
 	}
-	cluster, err := l.c.metadataFromRespondingBroker(ctx, req)
+	cluster, err := req.RequestWith(ctx, anyBroker{l.c})
 	if err != nil {
 		listing.err = err
 		return listing

@@ -329,7 +329,7 @@ func (c *Client) awaitChange(ctx context.Context, name string, limit time.Durati
 func (c *Client) changeMirror(ctx context.Context, whole mirrorstate.Change) error {
 	for _, change := range splitChange(whole) {
 		_, err := repeat(ctx, c.cfg.Timeout, func() (struct{}, error) {
-			return struct{}{}, c.run(ctx, func(ctx context.Context) error { return change.Send(ctx, anyBroker{c}.Request) })
+			return struct{}{}, c.run(ctx, func(ctx context.Context) error { return change.Send(ctx, c.respondingBroker(ctx).Request) })
 		}, func(_ struct{}, err error) bool {
 			return !errors.Is(err, protocol.ErrNotController) && !errors.Is(err, protocol.ErrRequestTimedOut)
 		})
