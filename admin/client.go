@@ -180,7 +180,7 @@ func (c *Client) run(ctx context.Context, do func(context.Context) error) error 
 	if _, isNamed := errors.AsType[fencedBrokerError](err); isNamed || !isNoResponse(err) {
 		return err
 	}
-	return c.silences.explain(err, began, min(fencingCheckInterval, c.timeoutPerBroker()))
+	return c.explainBySilence(err, began)
 }
 
 // repeat makes a check until it is done or the limit has passed, and returns its last result.

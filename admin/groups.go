@@ -209,7 +209,7 @@ func (c *Client) fetchMembersAndOffsets(ctx context.Context, g *groupState) {
 		if isNoResponse(convert(g.incomplete, "")) {
 			what = fmt.Sprint(what, " from broker ", g.Coordinator)
 		}
-		g.missing.add(what, g.incomplete)
+		g.missing.add(what, c.explainTimeout(g.incomplete))
 	}
 }
 
@@ -319,7 +319,7 @@ func (c *Client) groupEnds(ctx context.Context, groups []groupState) (map[topicI
 			}
 		}
 	}
-	return c.highWatermarks(ctx, resp.Topics), nil
+	return c.listOffsets(ctx, latestTimestamp, false, resp.Topics...), nil
 }
 
 func (g *groupState) finish(ends map[topicIndex]listed) *Group {

@@ -34,7 +34,7 @@ type listed struct {
 	err    error
 }
 
-// listOffsets asks the leaders of the topics' partitions, and returns a result for each.
+// listOffsets asks the leaders that the topics' metadata names, and returns a result for each partition.
 // Unlike kadm, it does not wait for partitions that are offline.
 func (c *Client) listOffsets(ctx context.Context, timestamp int64, readCommitted bool, topics ...topicMetadata) map[topicIndex]listed {
 	return c.listOffsetsAs(ctx, int32(protocol.NoNode), timestamp, readCommitted, topics)
@@ -42,18 +42,6 @@ func (c *Client) listOffsets(ctx context.Context, timestamp int64, readCommitted
 
 // listOffsetsAs is listOffsets with a replica ID. With protocol.DebuggingReplica, the latest offset is the log end offset.
 func (c *Client) listOffsetsAs(ctx context.Context, replicaID int32, timestamp int64, readCommitted bool, topics []topicMetadata) map[topicIndex]listed {
-	ctx, cancel := context.WithTimeout(ctx, c.timeoutPerBroker())
-	defer cancel()
-	req := listOffsetsRequest(topics, timestamp, func(leader int32) bool { return leader >= 0 })
-	req.ReplicaID, req.IsolationLevel = replicaID, int8(boolInt(readCommitted))
-	if len(req.Topics) == 0 {
-		return listedOffsets(topics, nil)
-	}
-	return listedOffsets(topics, c.kgo.RequestSharded(ctx, req))
-}
-
-// highWatermarks is listOffsets for many topics whose metadata has just been read. It asks the leaders in that.
-func (c *Client) highWatermarks(ctx context.Context, topics []topicMetadata) map[topicIndex]listed {
 	ctx, cancel := context.WithTimeout(ctx, c.timeoutPerBroker())
 	defer cancel()
 	leaders := make(map[int32]bool)
@@ -64,7 +52,8 @@ func (c *Client) highWatermarks(ctx context.Context, topics []topicMetadata) map
 	}
 	delete(leaders, int32(protocol.NoNode))
 	shards, _ := ask.Each(slices.Collect(maps.Keys(leaders)), func(broker int32) ([]kgo.ResponseShard, error) {
-		req := listOffsetsRequest(topics, latestTimestamp, func(leader int32) bool { return leader == broker })
+		req := listOffsetsRequest(topics, timestamp, broker)
+		req.ReplicaID, req.IsolationLevel = replicaID, int8(boolInt(readCommitted))
 		return c.listOffsetsAt(ctx, broker, req), nil
 	})
 	return listedOffsets(topics, slices.Concat(shards...))
@@ -77,19 +66,23 @@ func (c *Client) listOffsetsAt(ctx context.Context, leader int32, req *kmsg.List
 	hasError := func(t kmsg.ListOffsetsResponseTopic) bool {
 		return slices.ContainsFunc(t.Partitions, func(p kmsg.ListOffsetsResponseTopicPartition) bool { return p.ErrorCode != 0 })
 	}
+	shards := []kgo.ResponseShard{{Req: req, Resp: resp, Err: err}}
 	if ctx.Err() == nil && (err != nil || slices.ContainsFunc(resp.Topics, hasError)) {
-		return c.kgo.RequestSharded(ctx, req)
+		shards = c.kgo.RequestSharded(ctx, req)
 	}
-	return []kgo.ResponseShard{{Meta: kgo.BrokerMetadata{NodeID: leader}, Req: req, Resp: resp, Err: err}}
+	for i := range shards {
+		shards[i].Err = c.explainTimeout(shards[i].Err)
+	}
+	return shards
 }
 
-func listOffsetsRequest(topics []topicMetadata, timestamp int64, includes func(leader int32) bool) *kmsg.ListOffsetsRequest {
+func listOffsetsRequest(topics []topicMetadata, timestamp int64, leader int32) *kmsg.ListOffsetsRequest {
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.TimeoutMillis = timeoutMs(brokerTimeout)
 	for _, t := range topics {
 		asked := kmsg.ListOffsetsRequestTopic{Topic: text(t.Topic)}
 		for _, p := range t.Partitions {
-			if includes(p.Leader) {
+			if p.Leader == leader {
 				asked.Partitions = append(asked.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: p.Partition, CurrentLeaderEpoch: -1, Timestamp: timestamp})
 			}
 		}
@@ -112,7 +105,7 @@ func listedOffsets(topics []topicMetadata, shards []kgo.ResponseShard) map[topic
 		if shard.Err != nil {
 			for _, t := range shard.Req.(*kmsg.ListOffsetsRequest).Topics {
 				for _, p := range t.Partitions {
-					results[topicIndex{t.Topic, p.Partition}] = listed{-1, shardError(shard)}
+					results[topicIndex{t.Topic, p.Partition}] = listed{-1, shard.Err}
 				}
 			}
 			continue
@@ -124,14 +117,6 @@ func listedOffsets(topics []topicMetadata, shards []kgo.ResponseShard) map[topic
 		}
 	}
 	return results
-}
-
-// shardError names the broker of a request that has failed, if franz-go had chosen one.
-func shardError(shard kgo.ResponseShard) error {
-	if shard.Meta.NodeID < 0 {
-		return shard.Err
-	}
-	return fmt.Errorf("ask broker %d: %w", shard.Meta.NodeID, shard.Err)
 }
 
 var errNoLeader = errors.New("it has no leader; klamm metadata explain shows why")

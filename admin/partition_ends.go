@@ -32,7 +32,7 @@ func (c *Client) FirstPartitionEnds(ctx context.Context, limit int) (first []Par
 		}
 		total = countPartitions(resp.Topics)
 		topics := firstPartitions(resp.Topics, limit)
-		ends := c.highWatermarks(ctx, topics)
+		ends := c.listOffsets(ctx, latestTimestamp, false, topics...)
 		for _, t := range topics {
 			for _, p := range t.Partitions {
 				tp := protocol.TopicPartition{Topic: text(t.Topic), Partition: p.Partition}

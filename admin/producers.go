@@ -71,7 +71,7 @@ func (c *Client) describeProducers(ctx context.Context, asked kmsg.DescribeProdu
 	defer cancel()
 	for _, shard := range c.kgo.RequestSharded(ctx, &kmsg.DescribeProducersRequest{Topics: []kmsg.DescribeProducersRequestTopic{asked}}) {
 		if shard.Err != nil {
-			missing.add(fmt.Sprint("producers on broker ", shard.Meta.NodeID), shard.Err)
+			missing.add(fmt.Sprint("producers on broker ", shard.Meta.NodeID), c.explainTimeout(shard.Err))
 			continue
 		}
 		for _, t := range shard.Resp.(*kmsg.DescribeProducersResponse).Topics {

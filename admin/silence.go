@@ -1,6 +1,8 @@
 package admin
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -57,4 +59,18 @@ func (s *silences) explain(err error, began time.Time, atLeast time.Duration) er
 	}
 	slices.Sort(addresses)
 	return fmt.Errorf("%w; there was no response from the broker at %s", err, grammar.Some(addresses))
+}
+
+// explainBySilence adds to an error the brokers that have kept an operation waiting since it began.
+func (c *Client) explainBySilence(err error, began time.Time) error {
+	return c.silences.explain(err, began, min(fencingCheckInterval, c.timeoutPerBroker()/2))
+}
+
+// explainTimeout is explainBySilence for an error that becomes a problem of a partial result. It returns
+// errors other than a timeout as they are.
+func (c *Client) explainTimeout(err error) error {
+	if !errors.Is(err, context.DeadlineExceeded) {
+		return err
+	}
+	return c.explainBySilence(err, time.Now().Add(-c.cfg.Timeout))
 }

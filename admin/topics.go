@@ -107,7 +107,7 @@ func (c *Client) Topic(ctx context.Context, name string) (*Topic, error) {
 		t := &Topic{Name: name, ID: protocol.UUID(meta.TopicID).String(), Internal: meta.IsInternal, Configs: []ConfigEntry{}}
 		var missing problems
 		configs, err := c.configs(ctx, TopicResource(name))
-		missing.add("configs", withRights(err, "DescribeConfigs on the topic"))
+		missing.add("configs", withRights(c.explainTimeout(err), "DescribeConfigs on the topic"))
 		for _, entry := range configs {
 			if entry.Source == kmsg.ConfigSourceDynamicTopicConfig.String() {
 				t.Configs = append(t.Configs, entry)
