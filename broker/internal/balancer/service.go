@@ -118,7 +118,12 @@ func (s *Service) runPass(ctx context.Context) (pause, least time.Duration) {
 		return time.Second, 0
 	}
 	v.settings = balancerstate.SettingsOf(v.img)
-	v.survey = func(withSizes bool) *survey { return takeSurvey(ctx, s.cfg.Dial, v.img, withSizes) }
+	var failures map[protocol.NodeID]error
+	v.survey = func(withSizes bool) *survey {
+		taken := takeSurvey(ctx, s.cfg.Dial, v.img, withSizes, failures)
+		failures = taken.failures
+		return taken
+	}
 	isIdle := v.settings.Mode == balancerstate.Off && !v.isAsked && len(balancerstate.Entries(v.img)) == 0
 	if isIdle || clusterstate.FirstUnfenced(v.img) != s.cfg.Node {
 		s.planner, s.refusedSince = planner{}, time.Time{}

@@ -3,6 +3,7 @@ package balancer
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -54,13 +55,15 @@ func newSurvey(hasSizes bool) *survey {
 
 var errNoBalancer = errors.New("it runs Kafka or an earlier release")
 
-// takeSurvey asks all running brokers at once.
-func takeSurvey(ctx context.Context, dial peer.Dial, img *metadata.Image, withSizes bool) *survey {
+// takeSurvey asks all running brokers at once, except the brokers that have already failed in this pass. A
+// second timeout for a frozen broker would outlast the client that waits for the report.
+func takeSurvey(ctx context.Context, dial peer.Dial, img *metadata.Image, withSizes bool, failed map[protocol.NodeID]error) *survey {
 	s := newSurvey(withSizes)
+	maps.Copy(s.failures, failed)
 	var mu sync.Mutex // guards s
 	var requests sync.WaitGroup
 	for b := range img.Brokers() {
-		if b.Fenced {
+		if b.Fenced || failed[b.ID] != nil {
 			continue
 		}
 		requests.Go(func() {
