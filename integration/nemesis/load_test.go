@@ -55,6 +55,10 @@ func (w *world) startLoad() {
 		c.ctx, c.stop = context.WithCancel(context.Background())
 		w.T.Cleanup(c.end)
 	}
+	// The end waits for each of these, even if a fault has kept it from its first assignment until then.
+	for _, group := range []string{"franz-assign", "franz-group", "librdkafka-assign", "librdkafka-group"} {
+		l.ends[group] = new([partitions]int64)
+	}
 	l.assigned("franz-assign")
 	l.member("franz-group/1")
 	l.member("franz-group/2")
