@@ -1,0 +1,270 @@
+//go:build integration
+
+package failover
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/auth"
+	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/txntest"
+	"github.com/klamm/klamm/metadata/inspect"
+	"github.com/klamm/klamm/protocol"
+)
+
+// reading is a call of a method of admin.Client. The context comes before its arguments.
+type reading struct {
+	args []any
+	// complete matches the printed results and error if they lack nothing. It names what only the frozen
+	// broker knows, if the operation needs that broker at all.
+	complete string
+}
+
+func call(complete string, args ...any) reading { return reading{args, complete} }
+
+// In the fixture, broker 3 leads the topic t, and coordinates the group "frozen-group".
+const (
+	ofFrozenBroker = `"broker":3`
+	succeeds       = `<nil>$`
+	noMirror       = `it does not exist; klamm mirror status`
+)
+
+var (
+	topicT     = map[string][]int32{"t": nil}
+	partitionT = protocol.TopicPartition{Topic: "t"}
+	retention  = admin.ConfigChanges{"retention.ms": new("86400000")}
+)
+
+// readings returns the operations that change nothing. A callback passes what it gets to report.
+func readings(group string, source *admin.Client, report func(any)) map[string]reading {
+	committed := `"offset":1\b`
+	return map[string]reading{
+		"ACLs":                   call(`SECURITY_DISABLED`, admin.ACLFilter{}),
+		"AwaitCanStop":           call(`"safe":`, time.Duration(0), int32(2)),
+		"AwaitHealth":            call(`"healthy":true`, time.Duration(0)),
+		"AwaitPoint":             call(`tiered storage|bucket`, time.Duration(0)),
+		"BalancerStatus":         call(`"mode":|no broker plans`),
+		"BrokerConfigs":          call(`"name":"node.id"`, int32(3)),
+		"BrokerDisks":            call(ofFrozenBroker),
+		"BrokerUsage":            call(`"id":3,[^}]*"replicas":\d`),
+		"Brokers":                call(`"id":3`),
+		"CanStop":                call(`"safe":`, int32(2)),
+		"CheckBuckets":           call(`tiered storage|bucket`),
+		"CheckLogin":             call(succeeds),
+		"CheckTopics":            call(`"problems":\[\]`),
+		"CompareConfigs":         call(`86400000`, admin.TopicResource("t"), retention),
+		"CompareMirror":          call(noMirror, source, admin.ComparisonOptions{Mirror: "m"}),
+		"Configs":                call(`"name":"node.id"`, admin.BrokerResource(3)),
+		"CountLeaders":           call(succeeds, []admin.BrokerUsage{}),
+		"Credentials":            call(succeeds),
+		"DescribeExistingGroups": call(committed, []string{group}),
+		"DescribeGroups":         call(committed, group),
+		"DescribeListedGroups":   call(committed, []admin.GroupSummary{{ID: group, Type: admin.ClassicGroup, Coordinator: 3}}),
+		"DescribeTopics":         call(`"highWatermark":2`, "t"),
+		"DiskUsage":              call(ofFrozenBroker),
+		"ExplainACL":             call(succeeds, admin.ACLQuestion{Client: auth.Client{}, Operation: kmsg.ACLOperationRead, Type: kmsg.ACLResourceTypeTopic, Name: "t"}),
+		"ExplainGroup":           call(succeeds, group),
+		"Features":               call(`metadata.version`),
+		"FirstPartitionEnds":     call(`"Topic":"t"[^}]*"Leader":\d`, 100),
+		"Group":                  call(committed, group),
+		"Groups":                 call(`"group":"` + group + `"`),
+		"HangingTransaction":     call(`is not hanging`, partitionT, int64(1)),
+		"Health":                 call(`"healthy":true`),
+		"HiddenImpaired":         call(succeeds),
+		"Losses":                 call(`"problems":\[\]`),
+		"MatchGroups":            call(group, []string{"*"}, true),
+		"MetadataIsStale":        call(succeeds),
+		"Mirror":                 call(noMirror, "m"),
+		"Mirrors":                call(succeeds),
+		"MirrorsIfEnabled":       call(succeeds),
+		"OffsetsBefore":          call(committed, &admin.OffsetPlan{Group: group, Changes: []admin.OffsetChange{{Topic: "t"}}}),
+		"OngoingTransaction":     call(`"state":"Ongoing"`, "writer"),
+		"PartitionEnds":          call(`"Topic":"t"[^}]*"Leader":\d`),
+		"PlanAccessCopy":         call(noMirror, source, "m", admin.AccessOptions{}),
+		"PlanCancel":             call(succeeds, map[string][]int32(nil)),
+		"PlanDecommission":       call(`no other broker can take`, int32(2)),
+		"PlanDirMove":            call(`has no log directory`, int32(3), topicT, "/missing"),
+		"PlanDiscard":            call(succeeds, admin.DiscardOptions{}),
+		"PlanElections":          call(succeeds, topicT),
+		"PlanFailover":           call(noMirror, admin.PromotionOptions{Mirror: "m", All: true}),
+		"PlanFromFile":           call(succeeds, &admin.PlanFile{Version: 1, Partitions: []admin.PlannedPartition{{Topic: "t", Replicas: []int32{3, 1}}}}, true),
+		"PlanMirror":             call(`has the ID of this cluster`, source, admin.MirrorSettings{Name: "m"}),
+		"PlanMirrorChange":       call(noMirror, source, admin.MirrorSettings{Name: "m"}),
+		"PlanMove":               call(succeeds, "t", []int32{0}, []int32{1, 2, 3}),
+		"PlanOffsetDeletion":     call(succeeds, group, topicT),
+		"PlanOffsetReset":        call(succeeds, admin.OffsetReset{Group: group, To: &admin.Position{}}),
+		"PlanOffsetRestore":      call(succeeds, admin.OffsetRestore{Group: group, From: admin.SavedGroup{Partitions: []admin.SavedOffset{{Topic: "t"}}}}),
+		"PlanPromotion":          call(noMirror, source, admin.PromotionOptions{Mirror: "m", All: true}),
+		"PlanRebalance":          call(succeeds),
+		"PlanRecopy":             call(noMirror, source, admin.RecopyOptions{Mirror: "m", Topics: []string{"t"}}),
+		"PlanRecordDeletion":     call(succeeds, "t", []int32(nil), admin.Position{}),
+		"PlanRecoveries":         call(succeeds, map[string][]int32(nil)),
+		"PlanRecovery":           call(`needs no recovery|"replicas":\[`, partitionT, int32(1)),
+		"PlanReplicationFactor":  call(succeeds, "t", 2),
+		"PlanResolution":         call(noMirror, admin.ResolutionOptions{Mirror: "m", Groups: []string{group}}),
+		"PlanTopicDeletion":      call(`"name":"t"`, "t"),
+		"PlanVoterRemoval":       call(`static`, int32(1), ""),
+		"Producers":              call(`"producerId"`, "t"),
+		"Quorum":                 call(`"voters":`),
+		"QuotaOf":                call(succeeds, admin.QuotaEntity{"user": nil}),
+		"Quotas":                 call(succeeds),
+		"Read":                   call(`"value":"open"`, admin.Selection{Topic: "t", Limit: 2}, func(records []admin.Record) error { report(records); return nil }),
+		"ReadMetadataLog":        call(succeeds, func(source inspect.Source) error { _, err := admin.LogIsStale(source); return err }),
+		"Reassignments":          call(`"problems":\[\]`),
+		"RemoteStatus":           call(`tiered storage|bucket`),
+		"ResolveGroup":           call(group, group),
+		"ResolveGroups":          call(group, group),
+		"ResolveTopic":           call(succeeds, "t/0"),
+		"ResolveTopics":          call(succeeds, "t/0"),
+		"SaveOffsets":            call(committed, group),
+		"Search":                 call(`"value":"open"`, admin.Search{Selection: admin.Selection{Topic: "t", Limit: 2}}),
+		"Token":                  call(`DELEGATION_TOKEN`, "id"),
+		"Tokens":                 call(`DELEGATION_TOKEN`),
+		"TokensWithHMACs":        call(`DELEGATION_TOKEN`),
+		"Topic":                  call(`"highWatermark":2`, "t"),
+		"TopicUsage":             call(`"highWatermark":2`, "t", []int32(nil)),
+		"Topics":                 call(`"name":"t"`),
+		"Transaction":            call(`"startOffset":1\b`, "writer"),
+		"Transactions":           call(`"startOffset":1\b.*"problems":\[\]`),
+		"ValidateConfigs":        call(succeeds, admin.TopicResource("t"), retention),
+		"ValidateNewTopic":       call(succeeds, admin.NewTopic{Name: "new", ReplicationFactor: 1}),
+		"VerifyMirror":           call(noMirror, source, "m", []string(nil), true, func(admin.VerifiedCopy) {}),
+		"VerifyReplicas":         call(`"equal":true`, "t", []int32(nil), func(p admin.VerifiedPartition) { report(p) }),
+	}
+}
+
+// otherOperations are the methods of admin.Client that readings lacks.
+var otherOperations = strings.Fields(
+	// These methods change the cluster.
+	`AbortTransaction AcknowledgeLosses AddACLs AddVoter AlterConfigs AlterQuota ApplyMirror CancelReassignments
+	Consume ConsumeShared CreateToken CreateTopic DeleteACLs DeleteCredential DeleteGroup DeleteMirror DeleteOffsets
+	DeleteRecords DeleteTopic DeleteTopics DiscardDamage ElectPreferred Execute ExpireToken MoveToDir PauseBalancer
+	PauseMirror Produce Recover RecoverAll ReleaseRemote RemoveVoter RenewToken ReplaceVoter ResetOffsets ResumeMirror
+	SetPartitionCount SetPassword UnregisterController UpdateFeatures ` +
+		// These methods read a bucket. They ask the brokers through RemoteStatus.
+		`PlanPointRelease PlanPointReleaseIn PlanRemoteRelease PlanRemoteReleaseIn PlanRestore VerifyRemote VerifyRemoteWith ` +
+		// These methods only give advice, and have no way to fail.
+		`ConfigWarnings IsProtected MirrorDeletionWarnings NewTopicWarnings PatternMatches ResolveTransactionalID ` +
+		// These methods send no request.
+		`Close ConfigsBypassBrokers WatchGroups`)
+
+func TestEveryAdminOperationIsReadBesideAFrozenBrokerOrListed(t *testing.T) {
+	tested := readings("", nil, nil)
+	for method := range reflect.TypeFor[*admin.Client]().Methods() {
+		if _, isTested := tested[method.Name]; isTested == slices.Contains(otherOperations, method.Name) {
+			t.Errorf("%s must be either in readings or in otherOperations", method.Name)
+		}
+	}
+}
+
+// Each operation begins on a new client just after the broker has frozen, as a command would.
+func TestReadsBesideAFrozenBrokerAreCompleteOrNameIt(t *testing.T) {
+	t.Parallel()
+	for name, settings := range map[string][]string{
+		"fenced meanwhile": nil,
+		"never fenced":     {"broker.session.timeout.ms=600000"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w, group := startWithBusyThirdBroker(t, settings)
+			for operation, outcome := range readAll(t, w, group, time.Minute) {
+				if !outcome.isComplete {
+					t.Errorf("in the healthy cluster, %s returns %.1500s", operation, outcome.text)
+				}
+			}
+			w.Node(3).Signal(syscall.SIGSTOP)
+			defer w.Node(3).Kill()
+			namesIt := regexp.MustCompile(`broker 3\b|broker at [^"]*` + regexp.QuoteMeta(w.Node(3).Address))
+			for operation, outcome := range readAll(t, w, group, 8*time.Second) {
+				if !outcome.isComplete && !namesIt.MatchString(outcome.text) {
+					t.Errorf("beside the frozen broker, %s returns %.1500s", operation, outcome.text)
+				}
+			}
+		})
+	}
+}
+
+// startWithBusyThirdBroker returns a cluster whose broker 3 leads the topic t, and coordinates a group and the
+// transactional ID "writer". The topic has one record, and then one of an open transaction.
+func startWithBusyThirdBroker(t *testing.T, settings []string) (w *harness.World, group string) {
+	settings = append(settings, "auto.leader.rebalance.enable=false")
+	w = harness.NewWorld(t, harness.StartLed(t, 3, settings...))
+	for _, topic := range []string{"t", protocol.OffsetsTopic, protocol.TransactionStateTopic} {
+		w.CreateOn(topic, []int32{3, 1, 2})
+		w.AwaitISR(topic, 1, 2, 3)
+	}
+	w.Produce("t", "committed")
+	w.Commit("frozen-group", "t", 1)
+	txntest.New(w, "writer", txntest.V2).Init(10*time.Minute).Send("t", 0, "open")
+	return w, "frozen-group"
+}
+
+type outcome struct {
+	text       string
+	isComplete bool
+}
+
+// readAll runs all readings at once.
+func readAll(t *testing.T, w *harness.World, group string, timeout time.Duration) map[string]outcome {
+	newClient := func() *admin.Client {
+		client, err := admin.New(admin.Config{Servers: []string{w.Node(1).Address}, Timeout: timeout})
+		check.NoError(t, err)
+		t.Cleanup(client.Close)
+		return client
+	}
+	outcomes := map[string]outcome{}
+	var mu sync.Mutex
+	var running sync.WaitGroup
+	for name := range maps.Keys(readings(group, nil, nil)) {
+		var text strings.Builder
+		report := func(result any) { text.WriteString(printed(result) + " ") }
+		r, client := readings(group, newClient(), report)[name], newClient()
+		running.Go(func() {
+			for _, result := range r.run(t.Context(), client, name) {
+				report(result.Interface())
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			all := strings.TrimSpace(text.String())
+			outcomes[name] = outcome{all, regexp.MustCompile(r.complete).MatchString(all)}
+		})
+	}
+	running.Wait()
+	return outcomes
+}
+
+func (r reading) run(ctx context.Context, client *admin.Client, method string) []reflect.Value {
+	args := []reflect.Value{reflect.ValueOf(ctx)}
+	for _, arg := range r.args {
+		args = append(args, reflect.ValueOf(arg))
+	}
+	return reflect.ValueOf(client).MethodByName(method).Call(args)
+}
+
+// printed returns the text of an error, and the JSON of any other result.
+func printed(result any) string {
+	switch result.(type) {
+	case nil, error, []error:
+		return fmt.Sprint(result)
+	}
+	text, err := json.Marshal(result)
+	if err != nil {
+		return fmt.Sprintf("%+v", result)
+	}
+	return string(text)
+}
