@@ -12,13 +12,15 @@ import (
 
 // TestDataPathTypesGainNoFields keeps features out of the two types whose locks every request takes.
 func TestDataPathTypesGainNoFields(t *testing.T) {
+	partition := reflect.TypeFor[replica.Partition]()
+	leading, _ := partition.FieldByName("leading")
+	following, _ := partition.FieldByName("following")
 	for typ, fields := range map[reflect.Type]string{
-		reflect.TypeFor[replica.Partition](): `
+		partition: `
 			tp topicID local events traffic writes tier remoteWakeups mu role err log config waiters move
-			truncations leader leaderEpoch partitionEpoch leadingSince leadingFrom epochStart highWatermark
-			unflushedFrom unflushedTo unsavedStart replicas isr eligible recovery followers adding reassigning
-			joinSynced leaderHighWatermark appendFailed uncleanEpoch lossEpoch matchedIn kept awaitsManifest replacingLog
-			rewritten hasBacklog`,
+			truncations rewritten state isr highWatermark leading following`,
+		leading.Type:   `since from epochStart followers unflushedFrom unflushedTo awaitsManifest replacingLog`,
+		following.Type: `leaderHighWatermark hasBacklog appendFailed joinSynced unsavedStart matchedIn kept`,
 		reflect.TypeFor[storage.Log](): `
 			fs opts now log owner damageReported swaps incomplete offloaded confirming auditing audits syncing
 			parentSynced incompleteSaved mu path cfg topicID segments leo logStart start offloadedTo oldest flushedTo
