@@ -153,11 +153,13 @@ func (s *syncer) status() findings {
 	return s.found
 }
 
-// note records the result of some work.
+// note records the result of some work. It warns at the second failure in a row, because a single failure is
+// normal while the source elects a leader or loads a coordinator.
 func (s *syncer) note(ctx context.Context, streak *failure.Streak, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if streak.Set(err) && ctx.Err() == nil {
+	streak.Set(err)
+	if err != nil && streak.Count == 2 && ctx.Err() == nil {
 		s.log.Warn().Err(err).Msg("cannot copy all topics, configs and group offsets; retrying")
 	}
 }

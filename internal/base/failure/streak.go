@@ -10,13 +10,17 @@ import (
 type Streak struct {
 	Err   error
 	Since time.Time
+	Count int
 }
 
 // Set records a result, and reports whether a streak begins.
 func (s *Streak) Set(err error) (first bool) {
 	first = err != nil && s.Err == nil
 	if first {
-		s.Since = time.Now()
+		s.Since, s.Count = time.Now(), 0
+	}
+	if err != nil {
+		s.Count++
 	}
 	s.Err = err
 	return first
