@@ -4,9 +4,11 @@ package nemesis
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -37,6 +39,8 @@ type stormMember struct {
 	generation int32
 	// sent has the latest commit of each partition that the member has ever owned.
 	sent map[int32]*kmsg.OffsetCommitRequest
+	// changes lists the client's assignments and revocations, for explainAcceptance.
+	changes []string
 }
 
 func (m *stormMember) String() string { return m.name }
@@ -85,6 +89,7 @@ func (m *stormMember) assigned(partitions []int32) {
 	}
 	id, generation := m.client.GroupMetadata()
 	m.generation = generation
+	m.noteChangeLocked("assigned", partitions)
 	for _, p := range partitions {
 		m.owned[p] = true
 	}
@@ -97,7 +102,13 @@ func (m *stormMember) released(partitions []int32, lost bool) {
 	for _, p := range partitions {
 		delete(m.owned, p)
 	}
+	m.noteChangeLocked(fmt.Sprint("released, lost=", lost), partitions)
 	m.s.release(m, partitions, lost)
+}
+
+func (m *stormMember) noteChangeLocked(change string, partitions []int32) {
+	id, epoch := m.client.GroupMetadata()
+	m.changes = append(m.changes, fmt.Sprintf("%s %s %v as %s in epoch %d", time.Now().Format(time.StampMilli), change, partitions, id, epoch))
 }
 
 // commit reads the offsets of the member's partitions, and commits their successors.
@@ -150,6 +161,27 @@ func (m *stormMember) repeatStaleCommits() {
 			resp, err := req.RequestWith(m.committing.ctx, m.client)
 			if err == nil && resp.Topics[0].Partitions[0].ErrorCode == 0 {
 				m.s.w.T.Logf("%s of %s repeated its commit of partition %d in epoch %d, and it was accepted", m, m.group, p, req.Generation)
+				m.explainAcceptance(req.MemberID)
+			}
+		}
+	}
+}
+
+// explainAcceptance logs the client's and the coordinator's view of a member whose stale commit was accepted. If the
+// client was already in the commit's epoch when it released the partition, and is still in that epoch, then the
+// coordinator had advanced the member without waiting for the revocation.
+func (m *stormMember) explainAcceptance(id string) {
+	m.mu.Lock()
+	m.s.w.T.Logf("the client of %s:\n%s", m, strings.Join(m.changes, "\n"))
+	m.mu.Unlock()
+	resp, err := (&kmsg.ConsumerGroupDescribeRequest{Groups: []string{m.group}}).RequestWith(m.committing.ctx, m.client)
+	if err != nil {
+		return
+	}
+	for _, g := range resp.Groups {
+		for _, member := range g.Members {
+			if member.MemberID == id {
+				m.s.w.T.Logf("the coordinator has %s in epoch %d of %d, with %+v", m, member.MemberEpoch, g.Epoch, member.Assignment.TopicPartitions)
 			}
 		}
 	}
