@@ -24,6 +24,7 @@ type Queue[T comparable] struct {
 	mu sync.Mutex
 	// waiting holds the items whose next turn has not begun, and when it is due. The zero time means now.
 	waiting map[T]time.Time
+	// running holds the items whose turn is in progress, and whether Add has asked for another turn.
 	running map[T]bool
 	ready   []T // the items that are due and not running
 	// delayed is sorted by time, and then by arrival. An entry that differs from waiting is obsolete.
@@ -40,12 +41,14 @@ func New[T comparable]() *Queue[T] {
 	return &Queue[T]{wake: make(chan struct{}, 1), waiting: map[T]time.Time{}, running: map[T]bool{}}
 }
 
-// Add queues an item. If the item is already waiting, it keeps its place or its delay, so Add never
-// ends a backoff.
+// Add queues an item. It never ends a backoff: an item that is already waiting keeps its place or its delay,
+// and so does an item whose current turn calls AddAfter.
 func (q *Queue[T]) Add(item T) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if _, ok := q.waiting[item]; !ok {
+	if _, ok := q.running[item]; ok {
+		q.running[item] = true
+	} else if _, ok := q.waiting[item]; !ok {
 		q.makeDueLocked(item)
 		wait.Signal(q.wake)
 	}
@@ -69,7 +72,7 @@ func (q *Queue[T]) AddAfter(item T, delay time.Duration) {
 
 func (q *Queue[T]) makeDueLocked(item T) {
 	q.waiting[item] = time.Time{}
-	if !q.running[item] {
+	if _, ok := q.running[item]; !ok {
 		q.ready = append(q.ready, item)
 	}
 }
@@ -109,7 +112,7 @@ func (q *Queue[T]) Begin(workers int) (item T, ok bool) {
 	}
 	item = pop(&q.ready)
 	delete(q.waiting, item)
-	q.running[item] = true
+	q.running[item] = false
 	return item, true
 }
 
@@ -117,9 +120,10 @@ func (q *Queue[T]) Begin(workers int) (item T, ok bool) {
 func (q *Queue[T]) End(item T) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	wasAdded := q.running[item]
 	delete(q.running, item)
-	if due, ok := q.waiting[item]; ok && due.IsZero() {
-		q.ready = append(q.ready, item)
+	if due, isWaiting := q.waiting[item]; (isWaiting || wasAdded) && due.IsZero() {
+		q.makeDueLocked(item)
 	}
 	wait.Signal(q.wake)
 }

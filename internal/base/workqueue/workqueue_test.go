@@ -83,6 +83,7 @@ func TestBackoffDelaysNoOtherItemAndSurvivesAnAdd(t *testing.T) {
 			switch {
 			case turn > 1:
 			case item == "stuck":
+				q.Add(item)
 				q.AddAfter(item, time.Second)
 			default:
 				q.Add("stuck")
