@@ -23,7 +23,7 @@ func (c *Client) respondingBroker(ctx context.Context) kmsg.Requestor {
 // searchBroker lets franz-go choose a listed broker for a request, and returns that broker and its response.
 // If no listed broker responds within searchTimeout, it returns a bootstrap broker and no response.
 func (c *Client) searchBroker(ctx context.Context, req kmsg.Request) (kmsg.Requestor, kmsg.Response) {
-	ctx, cancel := context.WithTimeout(ctx, min(searchTimeout, c.timeoutPerBroker()))
+	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
 	result := c.kgo.RequestSharded(ctx, req)[0]
 	if result.Err != nil {

@@ -105,7 +105,7 @@ func (c *Client) DescribeExistingGroups(ctx context.Context, ids []string) (grou
 // findGroups looks up groups by their IDs. It waits long for a broker only if the others lack one of
 // them, so that a frozen broker does not use up the time for describing the others' groups.
 func (c *Client) findGroups(ctx context.Context, ids []string) (found []GroupSummary, missing []error) {
-	brief, cancel := context.WithTimeout(ctx, c.timeoutPerBroker())
+	brief, cancel := context.WithTimeout(ctx, c.briefTimeout())
 	defer cancel()
 	found, missing = c.findGroupsOnce(brief, ids)
 	if len(missing) > 0 && brief.Err() != nil {

@@ -40,9 +40,9 @@ func (c *Client) probeBrokers(ctx context.Context, cluster string, brokers []Bro
 }
 
 func (c *Client) probeBroker(ctx context.Context, cluster string, b Broker) probe {
-	timeout := c.timeoutPerBroker()
+	timeout := brokerTimeout
 	if b.Fenced {
-		timeout = min(timeout, fencedProbeTimeout)
+		timeout = fencedProbeTimeout
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -119,7 +119,7 @@ func (h *Health) disksForAdvice(ctx context.Context, c *Client, probes map[int32
 		slices.ContainsFunc(h.Brokers, func(b Broker) bool { return !b.Fenced && probes[b.ID].err != nil }) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, c.timeoutPerBroker())
+	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
 	defer cancel()
 	d, err := c.readDisks(ctx, h.Brokers)
 	if err != nil {
@@ -252,7 +252,7 @@ func (h *Health) checkControllers(ctx context.Context, c *Client, probes map[int
 	if len(q.Controllers) == 0 {
 		return
 	}
-	report, _, err := askReport(ctx, c.brokerWithin(brokerTimeout, h.Brokers[relay].ID), q)
+	report, _, err := askReport(ctx, c.broker(h.Brokers[relay].ID), q)
 	if err != nil {
 		h.failed("disks of the controllers", err)
 	} else if report != nil {

@@ -36,7 +36,7 @@ func (c *Client) queryLogs(ctx context.Context, broker int32, query logreport.Qu
 	req := kmsg.NewPtrDescribeLogDirsRequest()
 	req.Topics = []kmsg.DescribeLogDirsRequestTopic{}
 	logreport.QueryCall.Ask(req, query)
-	resp, err := req.RequestWith(ctx, c.broker(broker))
+	resp, err := req.RequestWith(ctx, c.brokerWithin(c.briefTimeout(), broker))
 	if err == nil {
 		err = refusal(protocol.Error(resp.ErrorCode), nil)
 	}

@@ -224,7 +224,7 @@ func (c *Client) mirrorReports(ctx context.Context) (reports []mirrorstate.Repor
 		return nil, nil, err
 	}
 	all, errs := ask.Each(resp.Brokers, func(b kmsg.MetadataResponseBroker) (mirrorstate.Report, error) {
-		return mirrorstate.AskReport(ctx, c.brokerWithin(min(mirrorReportTimeout, c.timeoutPerBroker()), b.NodeID))
+		return mirrorstate.AskReport(ctx, c.brokerWithin(mirrorReportTimeout, b.NodeID))
 	})
 	responded := false
 	for i, err := range errs {

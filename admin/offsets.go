@@ -42,7 +42,7 @@ func (c *Client) listOffsets(ctx context.Context, timestamp int64, readCommitted
 
 // listOffsetsAs is listOffsets with a replica ID. With protocol.DebuggingReplica, the latest offset is the log end offset.
 func (c *Client) listOffsetsAs(ctx context.Context, replicaID int32, timestamp int64, readCommitted bool, topics []topicMetadata) map[topicIndex]listed {
-	ctx, cancel := context.WithTimeout(ctx, c.timeoutPerBroker())
+	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
 	defer cancel()
 	leaders := make(map[int32]bool)
 	for _, t := range topics {

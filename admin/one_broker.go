@@ -14,12 +14,12 @@ import (
 // brokerTimeout limits the wait for one broker, so that a frozen broker does not use up an operation's timeout.
 const brokerTimeout = 5 * time.Second
 
-// timeoutPerBroker is brokerTimeout, unless that would leave an operation too little time for its other requests.
-func (c *Client) timeoutPerBroker() time.Duration { return min(brokerTimeout, c.cfg.Timeout/2) }
+// briefTimeout is brokerTimeout for a step that must leave at least half of Config.Timeout to later steps.
+func (c *Client) briefTimeout() time.Duration { return min(brokerTimeout, c.cfg.Timeout/2) }
 
 // broker returns a requestor for one broker, without which the operation can still give a partial result.
 // Requests use franz-go's connection and are not retried. Use ask.Each to ask several brokers.
-func (c *Client) broker(id int32) kmsg.Requestor { return c.brokerWithin(c.timeoutPerBroker(), id) }
+func (c *Client) broker(id int32) kmsg.Requestor { return c.brokerWithin(brokerTimeout, id) }
 
 // neededBroker is like broker, for a response that the operation needs, and that may be large. Each request
 // may take the whole of Config.Timeout.

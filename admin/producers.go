@@ -67,7 +67,7 @@ func (c *Client) describeProducers(ctx context.Context, asked kmsg.DescribeProdu
 	if len(asked.Partitions) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, c.timeoutPerBroker())
+	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
 	defer cancel()
 	for _, shard := range c.kgo.RequestSharded(ctx, &kmsg.DescribeProducersRequest{Topics: []kmsg.DescribeProducersRequestTopic{asked}}) {
 		if shard.Err != nil {

@@ -63,7 +63,7 @@ func (s *silences) explain(err error, began time.Time, atLeast time.Duration) er
 
 // explainBySilence adds to an error the brokers that have kept an operation waiting since it began.
 func (c *Client) explainBySilence(err error, began time.Time) error {
-	return c.silences.explain(err, began, min(fencingCheckInterval, c.timeoutPerBroker()/2))
+	return c.silences.explain(err, began, min(fencingCheckInterval, c.briefTimeout()/2))
 }
 
 // explainTimeout is explainBySilence for an error that becomes a problem of a partial result. It returns
