@@ -71,6 +71,8 @@ type Client struct {
 	// fencings counts the new connections that have ended because their broker was fenced.
 	fencings atomic.Int64
 	silences silences
+	// handshakeTime is how long the latest successful dial has taken, as a time.Duration.
+	handshakeTime atomic.Int64
 	// loginChecks counts the calls of CheckLogin.
 	loginChecks atomic.Uint32
 }
@@ -126,11 +128,13 @@ func (c *Client) newKgo(more ...kgo.Opt) (*kgo.Client, error) {
 	return kgo.NewClient(append(opts, more...)...)
 }
 
+var errNeedsBroker = errors.New("this operation needs a broker; use --bootstrap-server")
+
 // connect checks that a bootstrap address is a broker that accepts the login.
 // franz-go would retry such mistakes until the timeout, and then report only the last error.
 func (c *Client) connect(ctx context.Context) error {
 	if c.kgo == nil {
-		return errors.New("this operation needs a broker; use --bootstrap-server")
+		return errNeedsBroker
 	}
 	if c.seed.Load() != nil {
 		return nil

@@ -212,10 +212,14 @@ func (c *Client) dial(ctx context.Context, address string) (*client.Conn, error)
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout(c.cfg, c.reached.Load()))
 	defer cancel()
 	defer c.reportDelay(fmt.Errorf("%s does not respond; check the address, which must not be a metrics port, and security.protocol in --command-config", address))()
+	began := time.Now()
 	conn, err := client.Dial(ctx, address, c.connection)
 	switch {
+	case err == nil:
+		c.handshakeTime.Store(int64(time.Since(began)))
+		return conn, nil
 	case !client.IsAuthenticationFailure(err):
-		return conn, err
+		return nil, err
 	case ctx.Err() != nil:
 		// The token endpoint or the KDC was too slow, which is no refusal.
 		return nil, fmt.Errorf("%w: %w", ctx.Err(), err)

@@ -29,13 +29,21 @@ func (c *Client) brokerWithin(timeout time.Duration, id int32) kmsg.Requestor {
 	return ask.Within(timeout, c.kgo.Broker(int(id)))
 }
 
-// withBootstrapBroker is like with, for an operation that also asks particular brokers. It first gives
-// franz-go a seed that responds.
+// withBootstrapBroker is like with, for an operation that also asks particular brokers. It first lets
+// franz-go learn their addresses, which would otherwise count against the timeout of the first request.
 func (c *Client) withBootstrapBroker(ctx context.Context, do func(context.Context, *client.Conn) error) error {
-	if err := c.connect(ctx); err != nil {
-		return err
+	if c.kgo == nil {
+		return errNeedsBroker
 	}
-	return c.with(ctx, do)
+	return c.atAnyAddress(ctx, func(ctx context.Context, target dialTarget) error {
+		return c.withOne(ctx, target, func(ctx context.Context, conn *client.Conn) error {
+			if len(c.kgo.DiscoveredBrokers()) == 0 {
+				c.responded(target.address)
+				c.respondingBroker(ctx)
+			}
+			return do(ctx, conn)
+		})
+	})
 }
 
 // unfenced returns the brokers that the cluster takes to be running.
