@@ -170,7 +170,7 @@ func (c *Client) run(ctx context.Context, do func(context.Context) error) error 
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
 	defer cancel()
-	err := do(ctx)
+	err := convert(do(ctx), "")
 	if _, unreachable := errors.AsType[*net.OpError](err); unreachable || errors.Is(err, context.DeadlineExceeded) {
 		c.seed.Store(nil)
 	}
@@ -178,8 +178,6 @@ func (c *Client) run(ctx context.Context, do func(context.Context) error) error 
 		// The wait for one broker may end before the operation's timeout.
 		waited := min(time.Since(began).Round(time.Millisecond), c.cfg.Timeout)
 		err = fmt.Errorf("no response within %v; check the cluster with klamm cluster health: %w", waited, err)
-	} else {
-		err = convert(err, "")
 	}
 	if _, isNamed := errors.AsType[fencedBrokerError](err); isNamed || !isNoResponse(err) {
 		return err

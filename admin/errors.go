@@ -69,7 +69,11 @@ func convert(err error, message string) error {
 		return refusal(protocol.Error(known.Code), new(cmp.Or(message, known.Description)))
 	}
 	if shards, ok := errors.AsType[*kadm.ShardErrors](err); ok {
-		return fmt.Errorf("%s to broker %d: %w", shards.Name, shards.Errs[0].Broker.NodeID, shards.Errs[0].Err)
+		first := shards.Errs[0]
+		if first.Broker.NodeID < 0 { // The search for the broker has failed.
+			return fmt.Errorf("%s: %w", shards.Name, first.Err)
+		}
+		return fmt.Errorf("%s to broker %d: %w", shards.Name, first.Broker.NodeID, first.Err)
 	}
 	return err
 }

@@ -44,7 +44,10 @@ func (c *Client) requestMembers(ctx context.Context, first GroupSummary, ids []s
 		return func(g *Group) error { return g.fillShare(all[g.ID]) }, err
 	case StreamsGroup: // franz-go does not route this API to the coordinator
 		resp, err := (&kmsg.StreamsGroupDescribeRequest{Groups: ids}).RequestWith(ctx, c.neededBroker(first.Coordinator))
-		return func(g *Group) error { return g.fillStreams(resp.Groups) }, err
+		if err != nil {
+			return nil, fmt.Errorf("StreamsGroupDescribe to broker %d: %w", first.Coordinator, err)
+		}
+		return func(g *Group) error { return g.fillStreams(resp.Groups) }, nil
 	}
 	return nil, fmt.Errorf("groups of type %q are not supported", first.Type)
 }

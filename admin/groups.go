@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -205,11 +204,7 @@ func (c *Client) fetchMembersAndOffsets(ctx context.Context, g *groupState) {
 		g.missing.add("offsets", c.fetchOffsets(ctx, g))
 	default:
 		g.incomplete = cmp.Or(g.incomplete, c.fetchOffsets(ctx, g))
-		what := "members or offsets"
-		if isNoResponse(convert(g.incomplete, "")) {
-			what = fmt.Sprint(what, " from broker ", g.Coordinator)
-		}
-		g.missing.add(what, c.explainTimeout(g.incomplete))
+		g.missing.add("members or offsets", c.explainTimeout(g.incomplete))
 	}
 }
 

@@ -69,8 +69,10 @@ func (c *Client) explainBySilence(err error, began time.Time) error {
 // explainTimeout is explainBySilence for an error that becomes a problem of a partial result. It returns
 // errors other than a timeout as they are.
 func (c *Client) explainTimeout(err error) error {
-	if !errors.Is(err, context.DeadlineExceeded) {
+	// A later call of convert would drop whatever is added around an error of kadm.
+	converted := convert(err, "")
+	if !errors.Is(converted, context.DeadlineExceeded) {
 		return err
 	}
-	return c.explainBySilence(err, time.Now().Add(-c.cfg.Timeout))
+	return c.explainBySilence(converted, time.Now().Add(-c.cfg.Timeout))
 }
