@@ -138,7 +138,7 @@ func (c *Client) hiddenTopicsOn(ctx context.Context, brokers []kmsg.DescribeClus
 // AwaitCanStop repeats CanStop until it is safe or the limit has passed, and returns the
 // last result. The limit includes the checks.
 func (c *Client) AwaitCanStop(ctx context.Context, limit time.Duration, nodes ...int32) (*StopCheck, error) {
-	return awaitWithin(ctx, limit, func(ctx context.Context) (*StopCheck, error) { return c.CanStop(ctx, nodes...) },
+	return awaitWithin(ctx, c, limit, func(ctx context.Context) (*StopCheck, error) { return c.CanStop(ctx, nodes...) },
 		func(check *StopCheck, err error) bool { return err != nil || check.Safe })
 }
 

@@ -198,16 +198,23 @@ func repeat[T any](ctx context.Context, limit time.Duration, check func() (T, er
 	}
 }
 
-// awaitWithin is like repeat, but the limit also ends a check that is in progress. Such a check counts only
-// if it is the first, because an earlier, complete result says more. A limit of 0 allows one whole check.
-func awaitWithin[T any](ctx context.Context, limit time.Duration, check func(context.Context) (T, error), done func(T, error) bool) (T, error) {
+// awaitWithin is like repeat, but the limit also ends a check that is in progress. The result of such a check
+// is never returned, because it would report healthy brokers as silent. A limit of 0 allows one whole check.
+func awaitWithin[T any](
+	ctx context.Context, c *Client, limit time.Duration, check func(context.Context) (T, error), done func(T, error) bool,
+) (T, error) {
 	if limit <= 0 {
 		return check(ctx)
 	}
-	deadline := time.Now().Add(limit)
+	began := time.Now()
+	deadline := began.Add(limit)
 	limited, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	result, err := check(limited)
+	if err == nil && !time.Now().Before(deadline) {
+		var none T
+		return none, c.explainBySilence(fmt.Errorf("the first check has not finished within the wait of %v", limit), began)
+	}
 	for !done(result, err) {
 		if !wait.Sleep(limited, progressInterval) {
 			return result, cmp.Or(ctx.Err(), err)

@@ -52,7 +52,7 @@ func (c *Client) tryEach(ctx context.Context, addresses []string, try func(conte
 		}
 		targets = append(targets, target)
 	}
-	var errs []error
+	var errs, postponed []error
 	for ; len(targets) > 0; targets = targets[1:] {
 		target := targets[0]
 		err := try(ctx, target)
@@ -60,8 +60,11 @@ func (c *Client) tryEach(ctx context.Context, addresses []string, try func(conte
 		switch {
 		case err == nil || isFinal(err):
 			return err
-		case isNetErr && netErr.Timeout() && target.timeout < full && ctx.Err() == nil:
+		case ctx.Err() != nil: // The remaining addresses would be blamed without having had any time.
+			return errors.Join(slices.Concat(postponed, errs, []error{fmt.Errorf("%s: %w", target.address, connectionAdvice(err))})...)
+		case isNetErr && netErr.Timeout() && target.timeout < full:
 			targets = append(targets, dialTarget{target.address, full})
+			postponed = append(postponed, fmt.Errorf("%s: %w", target.address, err))
 		default:
 			errs = append(errs, fmt.Errorf("%s: %w", target.address, connectionAdvice(err)))
 		}

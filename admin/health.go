@@ -110,7 +110,7 @@ const voteGrace = maxVoterLag + time.Second
 // the last result. The limit includes the checks. It outlasts an outage, but not a refused login.
 func (c *Client) AwaitHealth(ctx context.Context, limit time.Duration) (*Health, error) {
 	lastUnhealthy := time.Now()
-	return awaitWithin(ctx, limit, c.Health, func(h *Health, err error) bool {
+	return awaitWithin(ctx, c, limit, c.Health, func(h *Health, err error) bool {
 		if err != nil || !h.Healthy {
 			lastUnhealthy = time.Now()
 			return isFinal(err)

@@ -46,10 +46,12 @@ func (c *Client) probeBroker(ctx context.Context, cluster string, b Broker) prob
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	c.silences.await(b.Address)
 	conn, err := client.Dial(ctx, b.Address, c.connection)
 	if err != nil {
 		return probe{err: err}
 	}
+	c.silences.end(b.Address)
 	defer conn.Close()
 	var p probe
 	var own string

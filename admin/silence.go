@@ -11,7 +11,7 @@ import (
 	"github.com/klamm/klamm/internal/base/grammar"
 )
 
-// silences records the brokers from which franz-go awaits a response. franz-go chooses the broker for many
+// silences records the brokers from which the client awaits a response. franz-go chooses the broker for many
 // requests itself, and its errors do not say which broker it has waited for.
 type silences struct {
 	mu        sync.Mutex
