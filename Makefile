@@ -94,9 +94,9 @@ production: build ## tests in the production profile: split roles, TLS, SCRAM, A
 releases:
 	for release in $$(scripts/released); do scripts/released $$release || exit; done
 
+# The upgrades mostly wait, so the comparison of the APIs runs beside them.
 compat: build ## the Go API and a rolling upgrade, against each release
-	scripts/apidiff
-	$(INTEGRATION) -parallel 4 ./integration/upgrade -run '^TestRelease'
+	nice -n 19 scripts/apidiff & $(INTEGRATION) -parallel 5 ./integration/upgrade -run '^TestRelease'; status=$$?; wait $$! && exit $$status
 
 # integration/soak/parts.go has the table of parts. The variables that are empty keep the defaults of that program.
 # Unlike go run, exec lets a signal to make reach the program.
