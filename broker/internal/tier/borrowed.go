@@ -17,7 +17,7 @@ func (s *Service) Seed(ctx context.Context, p *replica.Partition, first *remote.
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	t := s.partition(p)
-	for !t.begin(cancel) {
+	for !t.begin(cancel, false) {
 		if !wait.Sleep(ctx, 10*time.Millisecond) {
 			return ctx.Err()
 		}

@@ -38,6 +38,8 @@ type partition struct {
 	cancel context.CancelFunc // of the running task, or nil
 	// missed is set if the partition was due while a task ran.
 	missed bool
+	// missedUpload is set from an upload's turn that found another task running, until an upload has begun.
+	missedUpload bool
 	// manifest is the newest that this broker has seen, or nil. It may be uncommitted.
 	manifest *remote.Manifest
 	// currentIn is the last leader epoch in which this replica has read the manifest as the leader.
@@ -59,23 +61,34 @@ func (t *partition) event(e *zerolog.Event) *zerolog.Event {
 	return e.Str("topic", t.TopicPartition().Topic).Int32("partition", t.TopicPartition().Partition)
 }
 
-func (t *partition) begin(cancel context.CancelFunc) bool {
+// begin starts a task, unless another task of the partition is running.
+func (t *partition) begin(cancel context.CancelFunc, isUpload bool) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.cancel != nil {
-		t.missed = true
+	isBusy := t.cancel != nil
+	if isUpload {
+		t.missedUpload = isBusy
+	}
+	if isBusy {
+		t.missed = t.missed || !isUpload
 		return false
 	}
 	t.cancel, t.missed = cancel, false
 	return true
 }
 
-// end reports whether a task could not begin because this one ran.
+// end reports whether a task other than an upload could not begin because this task ran.
 func (t *partition) end() (missed bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.cancel = nil
 	return t.missed
+}
+
+func (t *partition) hasMissedUpload() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.missedUpload
 }
 
 // interrupt cancels the running task, which belongs to an earlier role.

@@ -182,7 +182,7 @@ func (s *Service) cluster() (remote.Cluster, bool) {
 func (s *Service) Run(ctx context.Context) error {
 	var tasks sync.WaitGroup
 	tasks.Go(func() { s.urgent.Run(ctx, urgentWorkers, func(t *partition) { s.work(ctx, t, false) }) })
-	tasks.Go(func() { s.routine.Run(ctx, routineWorkers, func(t *partition) { s.work(ctx, t, false) }) })
+	tasks.Go(func() { s.routine.Run(ctx, routineWorkers, func(t *partition) { s.workRoutinely(ctx, t) }) })
 	tasks.Go(func() { s.uploads.Run(ctx, uploadWorkers, func(t *partition) { s.work(ctx, t, true) }) })
 	tasks.Go(func() { s.downloads.Run(ctx, downloadWorkers, func(d *download) { s.download(ctx, d) }) })
 	tasks.Go(func() { s.watchBucket(ctx) })
@@ -330,11 +330,19 @@ func (s *Service) retryAwaiting() {
 
 func isEmpty(l *storage.Log) bool { return l.LEO() == l.LogStartOffset() }
 
+// workRoutinely yields to an upload that has missed its turn, which runs all routine tasks too. Otherwise routine
+// turns that follow each other without a pause could keep the partition from ever uploading.
+func (s *Service) workRoutinely(ctx context.Context, t *partition) {
+	if !t.hasMissedUpload() {
+		s.work(ctx, t, false)
+	}
+}
+
 // work runs a partition's tasks, unless they are running already.
 func (s *Service) work(ctx context.Context, t *partition, mayUpload bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	if !t.begin(cancel) {
+	if !t.begin(cancel, mayUpload) {
 		return
 	}
 	uploadsDue, err := s.maintain(ctx, t, mayUpload)
@@ -347,13 +355,16 @@ func (s *Service) work(ctx context.Context, t *partition, mayUpload bool) {
 	}
 }
 
-// end ends a partition's task, and queues the one that it has kept from running.
+// end ends a partition's task, and queues the tasks that it has kept from running.
 func (s *Service) end(t *partition) {
 	switch missed := t.end(); {
 	case missed && (t.TierState().AwaitsManifest || t.skip.Load() != nil):
 		s.urgent.Add(t)
 	case missed:
 		s.routine.Add(t)
+	}
+	if t.hasMissedUpload() {
+		s.uploads.Add(t)
 	}
 }
 

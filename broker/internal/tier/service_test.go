@@ -107,7 +107,7 @@ func TestATaskThatFindsItsPartitionBusyRunsAfterwards(t *testing.T) {
 	s := newLeader(t, true)
 	busy := leaderTask(s).t
 	s.routine = workqueue.New[*partition]()
-	busy.begin(func() {})
+	busy.begin(func() {}, false)
 	s.work(t.Context(), busy, false)
 	s.end(busy)
 	if queued := drain(s.routine); len(queued) != 1 || queued[0] != busy {
@@ -139,5 +139,25 @@ func TestOnlyAFenceThatTheControllerDoesNotKnowIsAConflict(t *testing.T) {
 		if err := s.Status().Conflict; (err != nil) != (learns == "never") {
 			t.Errorf("a leader that learns of its successor %s reports %v", learns, err)
 		}
+	}
+}
+
+func TestAnUploadThatFindsItsPartitionBusyGetsTheNextTurn(t *testing.T) {
+	s := newLeader(t, true)
+	busy := leaderTask(s).t
+	s.routine, s.uploads = workqueue.New[*partition](), workqueue.New[*partition]()
+	busy.begin(func() {}, false)
+	s.work(t.Context(), busy, true)
+	s.end(busy)
+	if routine, uploads := drain(s.routine), drain(s.uploads); len(routine) != 0 || len(uploads) != 1 {
+		t.Fatalf("%d routine turns and %d uploads are queued, want only the upload", len(routine), len(uploads))
+	}
+	s.workRoutinely(t.Context(), busy)
+	if !busy.rollChecked.IsZero() {
+		t.Error("a routine turn has overtaken the upload")
+	}
+	s.work(t.Context(), busy, true)
+	if busy.rollChecked.IsZero() || busy.hasMissedUpload() {
+		t.Error("the upload has not had its turn")
 	}
 }
