@@ -154,9 +154,14 @@ func (m *stormMember) commit() {
 
 // repeatStaleCommits sends commits again after another member has committed a higher
 // offset, as a network does that delays a request. The coordinator must refuse them.
+//
+// It can tell such a commit only by its epoch, as in Kafka. A member keeps its epoch while it goes from one
+// revocation to the next, although other members may already own what it has released first.
 func (m *stormMember) repeatStaleCommits() {
+	id, epoch := m.client.GroupMetadata()
 	for p, req := range m.sent {
-		if m.s.superseded(m, p, req.Topics[0].Partitions[0].Offset) {
+		hasLeftEpoch := id != req.MemberID || epoch > req.Generation
+		if hasLeftEpoch && m.s.superseded(m, p, req.Topics[0].Partitions[0].Offset) {
 			delete(m.sent, p)
 			resp, err := req.RequestWith(m.committing.ctx, m.client)
 			if err == nil && resp.Topics[0].Partitions[0].ErrorCode == 0 {
@@ -167,9 +172,7 @@ func (m *stormMember) repeatStaleCommits() {
 	}
 }
 
-// explainAcceptance logs the client's and the coordinator's view of a member whose stale commit was accepted. If the
-// client was already in the commit's epoch when it released the partition, and is still in that epoch, then the
-// coordinator had advanced the member without waiting for the revocation.
+// explainAcceptance logs the client's and the coordinator's view of a member whose stale commit was accepted.
 func (m *stormMember) explainAcceptance(id string) {
 	m.mu.Lock()
 	m.s.w.T.Logf("the client of %s:\n%s", m, strings.Join(m.changes, "\n"))

@@ -108,14 +108,6 @@ func (w *world) startStorm() *storm {
 	w.CreateOn(stormTopic, rotations(w.replicas, stormPartitions)...)
 	w.AwaitISR(stormTopic, w.replicas...)
 	s.topicID = w.TopicID(stormTopic)
-	// If a broker answers that the topic is unknown, franz-go reports its partitions under a zero topic ID. A
-	// coordinator then takes them for released, and advances the member's epoch before the revocation.
-	for i := range w.Nodes {
-		w.Await("every broker to know "+stormTopic, func() bool {
-			resp, err := harness.MetadataRequest(stormTopic).RequestWith(w.Within(), w.Client.Broker(i+1))
-			return err == nil && resp.Topics[0].TopicID == s.topicID
-		})
-	}
 	w.T.Cleanup(s.killAll)
 	for seat := range s.seats {
 		s.fill(seat, w.rand)
