@@ -18,6 +18,8 @@ const (
 	topicctlTests = "^TestTopicctl"
 	chartUpgrades = "Upgrade|Policy|Secured"
 	chartValues   = "Restart|NodePorts|Rollback|Values|Secrets|Placement|Trust"
+	// applicationTests run whole Java applications, one at a time.
+	applicationTests = "^Test(Streams|Flink|MirrorMaker|SchemaRegistry|ConnectCopies|ConnectUnder|CommandsExchange)"
 )
 
 // withRareEvents is a percentage of the seeds. TestMirror and TestBalancer require their rare events only from
@@ -135,7 +137,8 @@ var parts = []part{
 		purpose:  "Client libraries and applications",
 		covers:   "protocol, broker/api, broker/internal/fetch, the coordinators",
 		programs: []string{"minio"},
-		steps:    fixed(feature("clients")),
+		// Together, the two halves can outlast a step's timeout, because the first run also compiles client libraries.
+		steps: fixed(feature("clients").except(applicationTests), feature("clients").only(applicationTests)),
 	},
 	{
 		name:     "containers",
