@@ -53,7 +53,7 @@ func (c *Client) AwaitPoint(ctx context.Context, limit time.Duration, topics ...
 	began, caller := time.Now(), ctx
 	if limit > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, limit)
+		ctx, cancel = context.WithTimeoutCause(ctx, limit, waitLimit(limit))
 		defer cancel()
 	}
 	for _, name := range topics {

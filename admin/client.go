@@ -198,6 +198,12 @@ func repeat[T any](ctx context.Context, limit time.Duration, check func() (T, er
 	}
 }
 
+// waitLimit is the cause of a context that has ended with the limit of a wait, and not with Config.Timeout.
+type waitLimit time.Duration
+
+func (l waitLimit) Error() string { return fmt.Sprintf("the wait of %v has ended", time.Duration(l)) }
+func (waitLimit) Unwrap() error   { return context.DeadlineExceeded }
+
 // awaitWithin is like repeat, but the limit also ends a check that is in progress. The result of such a check
 // is never returned, because it would report healthy brokers as silent. A limit of 0 allows one whole check.
 func awaitWithin[T any](
@@ -208,7 +214,7 @@ func awaitWithin[T any](
 	}
 	began := time.Now()
 	deadline := began.Add(limit)
-	limited, cancel := context.WithDeadline(ctx, deadline)
+	limited, cancel := context.WithDeadlineCause(ctx, deadline, waitLimit(limit))
 	defer cancel()
 	result, err := check(limited)
 	if err == nil && !time.Now().Before(deadline) {

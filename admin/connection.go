@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -75,10 +76,6 @@ func (c *Client) tryEach(ctx context.Context, addresses []string, try func(conte
 // atAnyAddress calls try with the bootstrap addresses in turn, until it succeeds or its error is
 // final. It starts over until the timeout if the cluster has responded before, or Config.Wait is set.
 func (c *Client) atAnyAddress(ctx context.Context, try func(context.Context, dialTarget) error) error {
-	timeout := c.cfg.Timeout
-	if deadline, ok := ctx.Deadline(); ok {
-		timeout = max(0, min(timeout, time.Until(deadline).Round(time.Millisecond)))
-	}
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
 	defer cancel()
 	bootstrap := slices.Concat(c.cfg.Servers, c.cfg.Controllers)
@@ -97,7 +94,8 @@ func (c *Client) atAnyAddress(ctx context.Context, try func(context.Context, dia
 			c.notify(err)
 		}
 		if wait.Sleep(ctx, retryPause); ctx.Err() != nil {
-			return fmt.Errorf("no response within %v: %w", timeout, err)
+			limit, _ := errors.AsType[waitLimit](context.Cause(ctx))
+			return fmt.Errorf("no response within %v: %w", cmp.Or(time.Duration(limit), c.cfg.Timeout), err)
 		}
 	}
 }
