@@ -79,8 +79,9 @@ integration-nodes: build
 	  $(addprefix ./integration/,clients quorum operations replication storage security failover upgrade) \
 	  $$($(GO) list -e -tags integration ./integration/... | grep -v '/sim$$')
 
+# The timeout only ends a hang. In the gate, these three minutes of CPU time compete with all other tests.
 integration-sim:
-	$(INTEGRATION) -timeout 15m ./integration/sim -skip '$(QUIET)'
+	$(INTEGRATION) -timeout 30m ./integration/sim -skip '$(QUIET)'
 
 integration-quiet:
 	$(INTEGRATION) ./integration/sim -run '$(QUIET)'
