@@ -20,13 +20,13 @@ import (
 // formatted with do not come back while it waits for a quorum.
 func TestChangedCredentialsSurviveAFullStop(t *testing.T) {
 	t.Parallel()
-	nodelog.Expect(t, "SASL authentication failed") // until the change has reached every node
 	const password, iterations = "rotated", 4096
 	s := harness.NewSecurity(t, "SASL_PLAINTEXT", "SCRAM-SHA-256")
 	c := s.StartCluster(3)
 	w := harness.NewWorld(t, c, s.Options("admin")...)
 	salted, err := scram.SHA256.SaltedPassword(password, []byte("salt"), iterations)
 	check.NoError(t, err)
+	nodelog.Fault(t) // The running nodes keep their old password, so their new connections to each other fail.
 	harness.Ask[*kmsg.AlterUserSCRAMCredentialsResponse](w, &kmsg.AlterUserSCRAMCredentialsRequest{
 		Deletions:  []kmsg.AlterUserSCRAMCredentialsRequestDeletion{{Name: "bob", Mechanism: 1}},
 		Upsertions: []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{{Name: harness.NodeUser, Mechanism: 1, Iterations: iterations, Salt: []byte("salt"), SaltedPassword: salted}},
