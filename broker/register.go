@@ -120,7 +120,9 @@ func (b *Broker) registerDirs(ctx context.Context) {
 			b.log.Info().Msg("registered log directories")
 			return
 		}
-		b.log.Warn().Err(err).Msg("log directories are not registered yet")
+		if ctx.Err() == nil {
+			b.log.Warn().Err(err).Msg("log directories are not registered yet")
+		}
 		wait.Sleep(ctx, maxRegistrationBackoff)
 	}
 }

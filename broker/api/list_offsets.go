@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -179,7 +180,7 @@ func (h *ListOffsets) code(version int16, tp protocol.TopicPartition, err error)
 	if code == protocol.ErrOffsetNotAvailable && version < 5 {
 		return protocol.ErrLeaderNotAvailable
 	}
-	if protocol.IsBug(err) {
+	if protocol.IsBug(err) && !errors.Is(err, context.Canceled) {
 		h.log.Error().Err(err).Str("topic", tp.Topic).Int32("partition", tp.Partition).Msg("list offsets failed")
 	}
 	return code

@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"time"
@@ -80,7 +81,7 @@ func (s *shard) flush() {
 		return
 	}
 	s.flushDue = false
-	if err := s.replica.Flush(s.tail.Appended); err != nil {
+	if err := s.replica.Flush(s.tail.Appended); err != nil && !errors.Is(err, protocol.ErrNotLeaderForPartition) {
 		s.log.Warn().Err(err).Msg("failed to flush coordinator records")
 	}
 }

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -219,7 +220,8 @@ func (s *shard) follow(ctx context.Context, o Outcome) {
 		var err error
 		if len(o.Records) > 0 {
 			if err = s.append(&o); err != nil {
-				if o.Producer == nil { // otherwise the producer gets the error, and is often its cause
+				// A producer gets the error itself, and is often its cause. A leader change needs no operator.
+				if o.Producer == nil && !errors.Is(err, protocol.ErrNotLeaderForPartition) {
 					s.log.Warn().Err(err).Msg("failed to append coordinator records")
 				}
 				err = clientError(err)

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -120,7 +121,9 @@ func (m *Manager) assign(ctx context.Context, wanted map[partitionKey]protocol.U
 		err = protocol.Error(resp.ErrorCode)
 	}
 	if err != nil || !ok {
-		m.log.Warn().Err(err).Int("partitions", len(wanted)).Msg("cannot report replica directory assignments to the controller")
+		if !errors.Is(ctx.Err(), context.Canceled) { // otherwise the broker is shutting down
+			m.log.Warn().Err(err).Int("partitions", len(wanted)).Msg("cannot report replica directory assignments to the controller")
+		}
 		return wanted
 	}
 	retry = make(map[partitionKey]protocol.UUID)

@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"maps"
+	"strings"
 	"testing"
 
 	"github.com/rs/zerolog"
@@ -110,5 +111,22 @@ func TestAssignmentsAreBounded(t *testing.T) {
 	}
 	if len(seen) != len(all) {
 		t.Errorf("%d of %d were sent", len(seen), len(all))
+	}
+}
+
+func TestFailedAssignmentIsAWarningExceptDuringShutdown(t *testing.T) {
+	for _, shuttingDown := range []bool{false, true} {
+		ctx, cancel := context.WithCancel(t.Context())
+		if shuttingDown {
+			cancel()
+		}
+		var log strings.Builder
+		controller := &fakeAssigner{code: protocol.ErrNotController}
+		m := NewManager(Config{Node: 1, ISR: ISRConfig{Controller: controller, Epoch: func() protocol.BrokerEpoch { return 7 }}}, zerolog.New(&log))
+		m.assign(ctx, map[partitionKey]protocol.UUID{{protocol.NewUUID(), 0}: protocol.NewUUID()})
+		if strings.Contains(log.String(), `"level":"warn"`) == shuttingDown {
+			t.Errorf("shutting down: %v; the log has %q", shuttingDown, log.String())
+		}
+		cancel()
 	}
 }

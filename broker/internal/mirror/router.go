@@ -146,7 +146,9 @@ func (r *router) writeNotes(ctx context.Context, due []*partition) {
 	}
 	for _, change := range changes {
 		if err := r.change(ctx, change); err != nil {
-			r.log.Warn().Err(err).Msg("cannot record the state of a mirrored partition; retrying")
+			if ctx.Err() == nil {
+				r.log.Warn().Err(err).Msg("cannot record the state of a mirrored partition; retrying")
+			}
 			return
 		}
 	}

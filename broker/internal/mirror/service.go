@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -167,10 +168,11 @@ func (s *Service) abortTransactions(img *metadata.Image) (done bool) {
 			continue
 		}
 		for _, l := range s.led(t) {
-			if err := s.abortOpen(l); err != nil {
+			err := s.abortOpen(l)
+			if err != nil && !errors.Is(err, protocol.ErrNotLeaderForPartition) { // The next leader aborts it.
 				s.log.Warn().Err(err).Str("topic", t.Name).Int32("partition", l.replica.TopicPartition().Partition).Msg("cannot abort a mirrored transaction; retrying")
-				done = false
 			}
+			done = done && err == nil
 		}
 	}
 	return done

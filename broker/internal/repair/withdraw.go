@@ -2,6 +2,7 @@ package repair
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -177,7 +178,7 @@ func (s *Service) elect(ctx context.Context, replicas []assessment) {
 			err = code
 		}
 	}
-	if err != nil {
+	if err != nil && !errors.Is(ctx.Err(), context.Canceled) {
 		s.log.Warn().Err(err).Int("partitions", len(replicas)).Msg("cannot request leader elections")
 	}
 }

@@ -25,7 +25,7 @@ type recordSource struct {
 func (s *recordSource) at(ctx context.Context, offset int64) (key, value []byte) {
 	if offset < s.from || offset >= s.to {
 		s.from, s.to, s.records = offset, offset+1, make(map[int64]batch.Record)
-		if err := s.read(ctx); err != nil {
+		if err := s.read(ctx); err != nil && ctx.Err() == nil {
 			s.p.warn(err).Int64("offset", offset).Msg("failed to read a record for the dead-letter topic; writing only its headers")
 		}
 	}
