@@ -8,7 +8,6 @@ import (
 	"log"
 	"net"
 	"regexp"
-	"slices"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
@@ -58,26 +57,47 @@ func (l *raftLogger) Log(level hclog.Level, msg string, args ...any) {
 	ev.Msg(cmp.Or(sentences[msg], msg))
 }
 
-// routine reports whether a message only says that a peer is unreachable, which peerLog logs once,
-// or that a connection or a term has ended.
+// routine reports whether a message needs no operator: a peer is unreachable, which peerLog logs once,
+// a connection or a term has ended, a snapshot is not yet possible, or Raft is shutting down.
 func routine(msg string, args []any) bool {
+	err := errorAmong(args)
 	switch msg {
 	case "failed to appendEntries to", "failed to contact", "failed to heartbeat to", "failed to make requestVote RPC",
 		"peer has newer term, stopping replication":
 		return true
 	case "failed to decode incoming command", "failed to flush response", "failed to accept connection":
-		return slices.ContainsFunc(args, func(arg any) bool {
-			err, _ := arg.(error)
-			var network *net.OpError
-			return errors.As(err, &network) || errors.Is(err, net.ErrClosed) || errors.Is(err, io.ErrUnexpectedEOF) ||
-				errors.Is(err, raft.ErrTransportShutdown) || err != nil && connectionEnded.MatchString(err.Error())
-		})
+		if _, isNetwork := errors.AsType[*net.OpError](err); isNetwork || errors.Is(err, net.ErrClosed) ||
+			errors.Is(err, io.ErrUnexpectedEOF) || matches(connectionEnded, err) {
+			return true
+		}
+	case "failed to take snapshot":
+		if matches(snapshotPostponed, err) {
+			return true
+		}
 	}
-	return false
+	return errors.Is(err, raft.ErrTransportShutdown) || errors.Is(err, raft.ErrRaftShutdown)
 }
 
-// connectionEnded matches the errors that the library's decoder passes on only as text.
-var connectionEnded = regexp.MustCompile(`use of closed network connection|connection reset|broken pipe|EOF$`)
+// The library passes these errors on only as text.
+var (
+	connectionEnded = regexp.MustCompile(`use of closed network connection|connection reset|broken pipe|EOF$`)
+	// The state machine or a change of the voters postpones a snapshot before anything is written.
+	snapshotPostponed = regexp.MustCompile(`^(failed to start snapshot|cannot take snapshot now)`)
+)
+
+func matches(pattern *regexp.Regexp, err error) bool {
+	return err != nil && pattern.MatchString(err.Error())
+}
+
+// errorAmong returns the first error among the keys and values of a message, or nil.
+func errorAmong(args []any) error {
+	for _, arg := range args {
+		if err, ok := arg.(error); ok {
+			return err
+		}
+	}
+	return nil
+}
 
 // sentences replaces the library's messages that run on into their first field.
 var sentences = map[string]string{

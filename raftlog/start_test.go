@@ -2,6 +2,7 @@ package raftlog
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"os"
 	"path/filepath"
@@ -347,6 +348,21 @@ func TestLogLevels(t *testing.T) {
 `
 	if out.String() != want {
 		t.Errorf("got\n%swant\n%s", out.String(), want)
+	}
+}
+
+func TestOnlyASnapshotThatCannotBeWrittenIsAWarning(t *testing.T) {
+	for err, isWarning := range map[error]bool{
+		errors.New("failed to start snapshot: snapshot: a metadata transaction is open"):                 false,
+		errors.New("cannot take snapshot now, wait until the configuration entry at 7 has been applied"): false,
+		raft.ErrRaftShutdown: false,
+		errors.New("failed to persist snapshot: no space left on device"): true,
+	} {
+		var out bytes.Buffer
+		newRaftLogger(zerolog.New(&out).Level(zerolog.WarnLevel)).Error("failed to take snapshot", "error", err)
+		if (out.Len() > 0) != isWarning {
+			t.Errorf("%v: the warnings are %q", err, out.String())
+		}
 	}
 }
 
