@@ -39,6 +39,7 @@ func (n *Node) watchLog() {
 func (n *Node) watchLogDuring(t testing.TB) {
 	n.watched.Watch(t)
 	nodelog.Expect(t, hangUps...)
+	nodelog.Expect(t, "slow controller event") // A busy test machine can preempt any event for that long.
 }
 
 // declareSignal tells package nodelog which nodes may warn after a signal.

@@ -8,7 +8,8 @@
 //     a disk, a link or a bucket, or starts a node whose files the test has changed. A clean shutdown is a
 //     fault only for the other nodes. A test that breaks something in another way calls Fault itself.
 //   - Expect declares the lines that a test provokes on purpose, for example with a wrong password.
-//     The harness itself expects clients to hang up during a TLS handshake, and Kafka to start slowly.
+//     The harness itself expects clients to hang up during a TLS handshake, Kafka to start slowly, and a
+//     busy machine to slow down an event of the controller.
 //
 // Both apply to the nodes of the calling test, of its parents and of its subtests.
 package nodelog
