@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/admin/internal/ask"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
@@ -53,21 +54,19 @@ func (c *Client) tryEach(ctx context.Context, addresses []string, try func(conte
 		}
 		targets = append(targets, target)
 	}
-	var errs, postponed []error
+	errs := make([]error, len(addresses)) // the latest error of each address
 	for ; len(targets) > 0; targets = targets[1:] {
 		target := targets[0]
 		err := try(ctx, target)
-		netErr, isNetErr := errors.AsType[net.Error](err)
-		switch {
-		case err == nil || isFinal(err):
+		if err == nil || isFinal(err) {
 			return err
-		case ctx.Err() != nil: // The remaining addresses would be blamed without having had any time.
-			return errors.Join(slices.Concat(postponed, errs, []error{fmt.Errorf("%s: %w", target.address, connectionAdvice(err))})...)
-		case isNetErr && netErr.Timeout() && target.timeout < full:
+		}
+		errs[slices.Index(addresses, target.address)] = fmt.Errorf("%s: %w", target.address, connectionAdvice(err))
+		if ctx.Err() != nil {
+			break // The remaining addresses would be blamed without having had any time.
+		}
+		if netErr, ok := errors.AsType[net.Error](err); ok && netErr.Timeout() && target.timeout < full {
 			targets = append(targets, dialTarget{target.address, full})
-			postponed = append(postponed, fmt.Errorf("%s: %w", target.address, err))
-		default:
-			errs = append(errs, fmt.Errorf("%s: %w", target.address, connectionAdvice(err)))
 		}
 	}
 	return errors.Join(errs...)
@@ -167,7 +166,7 @@ func (c *Client) withOne(ctx context.Context, target dialTarget, do func(context
 	if conn.Err() == nil {
 		c.responded(address)
 	}
-	if errors.Is(err, context.DeadlineExceeded) {
+	if errors.Is(err, context.DeadlineExceeded) || errors.As(err, new(ask.Timeout)) {
 		return fmt.Errorf("the node is reachable, but the request timed out; check that a majority of the voters is running: %w", err)
 	}
 	if err != nil && len(c.cfg.Controllers) == 0 && isController(ctx, conn) {

@@ -43,3 +43,18 @@ func TestLoginThatRunsOutOfTimeIsNoRefusal(t *testing.T) {
 		t.Errorf("got %v, want the context's error, and not as a final one", err)
 	}
 }
+
+func TestPostponedBootstrapAddressIsReportedOnce(t *testing.T) {
+	c := &Client{cfg: Config{Timeout: DefaultTimeout}}
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	err := c.tryEach(ctx, []string{"first", "second"}, func(_ context.Context, target dialTarget) error {
+		if target.timeout == handshakeTimeout {
+			cancel()
+		}
+		return context.DeadlineExceeded
+	})
+	if want := "first: context deadline exceeded\nsecond: context deadline exceeded"; err == nil || err.Error() != want {
+		t.Errorf("got %q, want %q", err, want)
+	}
+}

@@ -91,9 +91,10 @@ func (c *Client) diskUsage(
 		if isDenial(errs[i]) {
 			return nil, errs[i]
 		}
-		missing.add(fmt.Sprint("no sizes from broker ", brokers[i].ID), errs[i])
+		what := fmt.Sprint("no sizes from broker ", brokers[i].ID)
+		missing.add(what, errs[i])
 		if b := brokers[i]; !b.Fenced && isNoResponse(errs[i]) {
-			usage.silent[b.ID] = fmt.Sprintf("no sizes from broker %d: %v", b.ID, errs[i])
+			usage.silent[b.ID] = fmt.Sprintf("%s: %v", what, errs[i])
 		}
 		usage.Dirs = append(usage.Dirs, r.dirs...)
 		if r.remote != nil {

@@ -9,7 +9,6 @@ import (
 	"io"
 	"maps"
 	"net"
-	"slices"
 	"strings"
 	"syscall"
 
@@ -44,8 +43,7 @@ func ChooseLogin(ctx context.Context, cfg Config) (map[string]string, error) {
 // Each call asks another broker, so that one with stale metadata cannot keep confirming the old one.
 func (c *Client) CheckLogin(ctx context.Context) error {
 	brokers, _ := c.Brokers(ctx) // the last attempt reports the error
-	brokers = slices.DeleteFunc(brokers, func(b Broker) bool { return b.Fenced })
-	if len(brokers) > 0 {
+	if brokers = unfenced(brokers); len(brokers) > 0 {
 		conn, err := c.dial(ctx, brokers[c.loginChecks.Add(1)%uint32(len(brokers))].Address)
 		if err == nil {
 			conn.Close()

@@ -2,12 +2,16 @@ package admin
 
 import (
 	"context"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/admin/internal/ask"
 	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/metadata/inspect"
+	"github.com/klamm/klamm/protocol/client"
 )
 
 // reportingBroker responds to every request with its problems.
@@ -33,5 +37,14 @@ func TestTheConnectionThatReadsTheLogTellsWhetherItIsStale(t *testing.T) {
 		if got, err := LogIsStale(c.src); got != c.want || err != nil {
 			t.Errorf("%s: got %v and the error %v, want %v", name, got, err, c.want)
 		}
+	}
+}
+
+func TestTimeoutOfOneRequestKeepsTheAdviceAboutVoters(t *testing.T) {
+	c := clientOfCluster(t)
+	target := dialTarget{*c.seed.Load(), handshakeTimeout}
+	err := c.withOne(t.Context(), target, func(context.Context, *client.Conn) error { return nodeError{ask.Timeout(time.Second)} })
+	if err == nil || !strings.Contains(err.Error(), "a majority of the voters") {
+		t.Errorf("got %v", err)
 	}
 }

@@ -7,7 +7,8 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// PartitionEnd is a partition's high watermark and its brokers. Unknown numbers are -1.
+// PartitionEnd is a partition's high watermark and its brokers. Unknown numbers are -1, so a partition
+// with a Leader and without a HighWatermark names a broker that has not responded.
 type PartitionEnd struct {
 	protocol.TopicPartition
 	TopicID       protocol.UUID

@@ -71,7 +71,11 @@ func (c *Client) describeProducers(ctx context.Context, asked kmsg.DescribeProdu
 	defer cancel()
 	for _, shard := range c.kgo.RequestSharded(ctx, &kmsg.DescribeProducersRequest{Topics: []kmsg.DescribeProducersRequestTopic{asked}}) {
 		if shard.Err != nil {
-			missing.add(fmt.Sprint("producers on broker ", shard.Meta.NodeID), c.explainTimeout(shard.Err))
+			what := "producers"
+			if shard.Meta.NodeID >= 0 { // otherwise franz-go has not found the leader
+				what = fmt.Sprint("producers on broker ", shard.Meta.NodeID)
+			}
+			missing.add(what, c.explainTimeout(shard.Err))
 			continue
 		}
 		for _, t := range shard.Resp.(*kmsg.DescribeProducersResponse).Topics {

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/admin/internal/ask"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
@@ -130,7 +130,7 @@ func (v *verification) ask(ctx context.Context, broker int32, try func(context.C
 	defer cancel()
 	for {
 		err := try(ctx, v.c.neededBroker(broker))
-		if err == nil || isFinal(err) || errors.Is(err, kerr.SaslAuthenticationFailed) || client.IsAuthenticationFailure(err) {
+		if err == nil || isFinal(err) || ask.IsLoginRefused(err) {
 			return err
 		}
 		if !wait.Sleep(ctx, retryPause) {

@@ -4,11 +4,15 @@ package ask
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
+
+	"github.com/klamm/klamm/protocol/client"
 )
 
 // maxConcurrent limits how many brokers Each asks at a time.
@@ -30,8 +34,7 @@ func Each[B, T any](brokers []B, ask func(B) (T, error)) (results []T, errs []er
 	return results, errs
 }
 
-// Within returns a requestor that gives each request a timeout of its own. The error of that timeout is not
-// context.DeadlineExceeded, because the operation still has time for other requests.
+// Within returns a requestor that gives each request a timeout of its own. The error is then a Timeout.
 func Within(timeout time.Duration, node kmsg.Requestor) kmsg.Requestor { return timed{timeout, node} }
 
 type timed struct {
@@ -44,7 +47,19 @@ func (t timed) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, er
 	defer cancel()
 	resp, err := t.node.Request(limited, req)
 	if err != nil && limited.Err() != nil && ctx.Err() == nil {
-		err = fmt.Errorf("no response within %v", t.timeout)
+		err = Timeout(t.timeout)
 	}
 	return resp, err
+}
+
+// Timeout is the error of a request that has used up its own timeout. It is not context.DeadlineExceeded,
+// because the operation still has time for other requests.
+type Timeout time.Duration
+
+func (t Timeout) Error() string { return fmt.Sprintf("no response within %v", time.Duration(t)) }
+
+// IsLoginRefused reports whether a broker has refused the login of franz-go or of klamm's own client.
+// A retry would not help.
+func IsLoginRefused(err error) bool {
+	return client.IsAuthenticationFailure(err) || errors.Is(err, kerr.SaslAuthenticationFailed)
 }

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/admin/internal/ask"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
@@ -102,8 +102,7 @@ var permanentCodes = []protocol.Error{
 }
 
 func retriable(err error) bool {
-	refusesLogin := client.IsAuthenticationFailure(err) || errors.Is(err, kerr.SaslAuthenticationFailed)
-	return !errors.As(err, new(refusal)) && !refusesLogin && !slices.Contains(permanentCodes, protocol.CodeOf(err))
+	return !errors.As(err, new(refusal)) && !ask.IsLoginRefused(err) && !slices.Contains(permanentCodes, protocol.CodeOf(err))
 }
 
 // retry calls attempt with fresh metadata until it succeeds or fails permanently. When
