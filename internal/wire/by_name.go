@@ -8,6 +8,12 @@ type OffsetFetchByName struct{ *kmsg.OffsetFetchRequest }
 // MaxVersion implements kmsg.Request.
 func (OffsetFetchByName) MaxVersion() int16 { return 9 }
 
+// OffsetCommitByName is an OffsetCommit in the versions without topic IDs.
+type OffsetCommitByName struct{ *kmsg.OffsetCommitRequest }
+
+// MaxVersion implements kmsg.Request.
+func (OffsetCommitByName) MaxVersion() int16 { return 9 }
+
 // FetchByName is a Fetch in the versions without topic IDs (KIP-516).
 type FetchByName struct{ *kmsg.FetchRequest }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/klamm/klamm/broker/internal/peer"
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -25,8 +26,6 @@ const (
 	// A response has between these sizes. One partition may fill it, which a distant source needs.
 	minResponseBytes = 1 << 20
 	maxResponseBytes = 16 << 20
-	// lastFetchByName is the last version of Fetch without topic IDs.
-	lastFetchByName = 12
 	// maxThrottle limits the pause that a source can ask for.
 	maxThrottle = time.Minute
 )
@@ -132,12 +131,12 @@ func (f *fetcher) round(ctx context.Context, queue []*partition) error {
 	if polls {
 		req.MaxWaitMillis = int32(pollWait.Milliseconds())
 	}
-	lastVersion := req.MaxVersion()
+	var request kmsg.Request = req
 	if f.byName {
-		lastVersion = lastFetchByName
+		request = wire.FetchByName{FetchRequest: req}
 	}
 	sentAt := f.router.cfg.Now()
-	response, err := f.conn.Request(ctx, upTo{req, lastVersion})
+	response, err := f.conn.Request(ctx, request)
 	if err != nil {
 		return err
 	}
@@ -256,7 +255,7 @@ func addToFetch(req *kmsg.FetchRequest, tp protocol.TopicPartition, next positio
 func (f *fetcher) apply(ctx context.Context, resp *kmsg.FetchResponse) error {
 	var outOfRange []*partition
 	for _, t := range resp.Topics {
-		if resp.Version > lastFetchByName {
+		if resp.Version > (wire.FetchByName{}).MaxVersion() {
 			t.Topic = f.names[t.TopicID]
 		}
 		for i := range t.Partitions {

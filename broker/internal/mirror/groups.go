@@ -109,9 +109,6 @@ func (s *syncer) writePositions(ctx context.Context, img *metadata.Image, reache
 	return failed.err
 }
 
-// lastCommitByName is the last version of OffsetCommit without topic IDs.
-const lastCommitByName = 9
-
 // commit copies one group's offsets to a coordinator of release bfd54c24, so that a standby stays current during its upgrade.
 func (s *syncer) commit(ctx context.Context, img *metadata.Image, offsets []mirrorgroups.Change) error {
 	req := kmsg.NewPtrOffsetCommitRequest()
@@ -131,7 +128,7 @@ func (s *syncer) commit(ctx context.Context, img *metadata.Image, offsets []mirr
 		return protocol.ErrCoordinatorNotAvailable
 	}
 	shard, _ := topic.Partition(coordinator.PartitionOf(req.Group, topic.NumPartitions()))
-	resp, err := s.link(shard.Leader).Request(ctx, upTo{req, lastCommitByName})
+	resp, err := s.link(shard.Leader).Request(ctx, wire.OffsetCommitByName{OffsetCommitRequest: req})
 	if err != nil {
 		return err
 	}

@@ -29,14 +29,6 @@ const (
 	requestTimeout = 15 * time.Second
 )
 
-// upTo keeps a request from the versions that have another layout.
-type upTo struct {
-	kmsg.Request
-	version int16
-}
-
-func (r upTo) MaxVersion() int16 { return r.version }
-
 // request sends a request to the source within requestTimeout.
 func request[R kmsg.Response](ctx context.Context, conn peer.Conn, req kmsg.Request) (none R, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)

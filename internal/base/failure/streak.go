@@ -10,7 +10,7 @@ import (
 type Streak struct {
 	Err   error
 	Since time.Time
-	Count int
+	Count int // of the errors since then
 }
 
 // Set records a result, and reports whether a streak begins.
