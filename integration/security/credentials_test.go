@@ -16,6 +16,12 @@ import (
 	"github.com/klamm/klamm/protocol/client"
 )
 
+// expectRefusedPeers declares the warnings after a change of the nodes' password. The running nodes keep
+// their old password, so their new connections to each other fail.
+func expectRefusedPeers(t *testing.T) {
+	nodelog.Expect(t, "SASL authentication failed", "SASL_AUTHENTICATION_FAILED")
+}
+
 // A controller reads its own log before it listens, so the credentials that it was
 // formatted with do not come back while it waits for a quorum.
 func TestChangedCredentialsSurviveAFullStop(t *testing.T) {
@@ -26,7 +32,7 @@ func TestChangedCredentialsSurviveAFullStop(t *testing.T) {
 	w := harness.NewWorld(t, c, s.Options("admin")...)
 	salted, err := scram.SHA256.SaltedPassword(password, []byte("salt"), iterations)
 	check.NoError(t, err)
-	nodelog.Fault(t) // The running nodes keep their old password, so their new connections to each other fail.
+	expectRefusedPeers(t)
 	harness.Ask[*kmsg.AlterUserSCRAMCredentialsResponse](w, &kmsg.AlterUserSCRAMCredentialsRequest{
 		Deletions:  []kmsg.AlterUserSCRAMCredentialsRequestDeletion{{Name: "bob", Mechanism: 1}},
 		Upsertions: []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{{Name: harness.NodeUser, Mechanism: 1, Iterations: iterations, Salt: []byte("salt"), SaltedPassword: salted}},

@@ -15,7 +15,6 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
-	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/internal/security/certs/certstest"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
@@ -88,7 +87,7 @@ func TestStaticVoterServesWithAChangedPassword(t *testing.T) {
 	o := newOperator(s, harness.NewWorld(t, s.StartCluster(3), s.Options("admin")...))
 	id := o.Others(o.Controller())[0]
 	n := o.Node(id)
-	nodelog.Fault(t) // The running nodes keep their old password, so their new connections to each other fail.
+	expectRefusedPeers(t)
 	o.setUser(harness.NodeUser, "changed")
 	o.Await("the new password", func() bool { return o.logsIn(n, harness.NodeUser, "changed") })
 	n.Kill()
