@@ -25,6 +25,7 @@ func (l *load) librdkafkaProducer(name string, repeats bool, settings ...string)
 func (l *load) librdkafkaConsumer(name, how string) {
 	l.w.T.Helper()
 	group, _, grouped := strings.Cut(name, "/")
+	l.awaitAtEnd(group)
 	like := history.Event{Client: name}
 	if grouped {
 		like.Group = group

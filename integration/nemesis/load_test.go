@@ -55,10 +55,6 @@ func (w *world) startLoad() {
 		c.ctx, c.stop = context.WithCancel(context.Background())
 		w.T.Cleanup(c.end)
 	}
-	// The end waits for each of these, even if a fault has kept it from its first assignment until then.
-	for _, group := range []string{"franz-assign", "franz-group", "librdkafka-assign", "librdkafka-group"} {
-		l.ends[group] = new([partitions]int64)
-	}
 	l.assigned("franz-assign")
 	l.member("franz-group/1")
 	l.member("franz-group/2")
@@ -116,12 +112,19 @@ func (l *load) add(e history.Event) {
 		if group == "" {
 			group = e.Client
 		}
-		if l.ends[group] == nil {
-			l.ends[group] = new([partitions]int64)
-		}
 		if end := &l.ends[group][e.Partition]; e.Kind == history.Read {
 			*end = max(*end, e.Offset+1)
 		}
+	}
+}
+
+// awaitAtEnd makes the end of the scenario wait for a group or a single consumer, even if a fault keeps it
+// from its first assignment until then.
+func (l *load) awaitAtEnd(group string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.ends[group] == nil {
+		l.ends[group] = new([partitions]int64)
 	}
 }
 
@@ -193,6 +196,7 @@ func (l *load) producer(name string, repeats bool, opts ...kgo.Opt) {
 func (l *load) assigned(name string) {
 	w := l.w
 	w.T.Helper()
+	l.awaitAtEnd(name)
 	all := make(map[int32]kgo.Offset)
 	for p := range int32(partitions) {
 		all[p] = kgo.NewOffset().At(0)
@@ -212,6 +216,7 @@ func (l *load) member(name string) {
 	w := l.w
 	w.T.Helper()
 	group := name[:len(name)-2]
+	l.awaitAtEnd(group)
 	client := w.NewClient(kgo.ConsumerGroup(group), kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 		kgo.AutoCommitInterval(time.Second), kgo.FetchMaxWait(100*time.Millisecond), kgo.BlockRebalanceOnPoll(),
 		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, assigned map[string][]int32) {
