@@ -33,8 +33,7 @@ const maxReported = 10
 type Log struct {
 	path string
 
-	watchers  []*watcher
-	read      int64 // the bytes that collectLocked has seen
+	read      int64 // the bytes that collectLocked has read or skipped
 	processes int   // how many have started
 	checked   bool  // whether the current process runs the binary under test
 	warnings  []warning
@@ -81,7 +80,6 @@ func (l *Log) Watch(t testing.TB) {
 	defer mu.Unlock()
 	w := &watcher{test: t.Name(), log: l}
 	watchers = append(watchers, w)
-	l.watchers = append(l.watchers, w)
 	for _, d := range declarations {
 		if related(d.test, w.test) {
 			d.apply(w)
@@ -109,15 +107,13 @@ func (l *Log) unwatch(ended *watcher) string {
 		}
 	}
 	l.warnings = nil
-	hasEnded := func(w *watcher) bool { return w == ended }
-	l.watchers = slices.DeleteFunc(l.watchers, hasEnded)
-	watchers = slices.DeleteFunc(watchers, hasEnded)
+	watchers = slices.DeleteFunc(watchers, func(w *watcher) bool { return w == ended })
 	return report.String()
 }
 
 func (l *Log) expectsLocked(line string) bool {
-	for _, w := range l.watchers {
-		if slices.ContainsFunc(w.expected, func(text string) bool { return strings.Contains(line, text) }) {
+	for _, w := range watchers {
+		if w.log == l && slices.ContainsFunc(w.expected, func(text string) bool { return strings.Contains(line, text) }) {
 			return true
 		}
 	}
@@ -136,16 +132,18 @@ func (l *Log) BeginProcess(checked bool) {
 
 // collectLocked adds the warnings among the complete lines that are new.
 func (l *Log) collectLocked() {
-	counts := l.checked && !slices.ContainsFunc(l.watchers, func(w *watcher) bool { return w.faulted })
+	if !l.checked || slices.ContainsFunc(watchers, func(w *watcher) bool { return w.log == l && w.faulted }) {
+		if info, err := os.Stat(l.path); err == nil {
+			l.read = info.Size()
+		}
+		return
+	}
 	data, err := readFrom(l.path, l.read)
-	if err != nil && counts {
+	if err != nil {
 		l.warnings = append(l.warnings, warning{process: l.processes, line: fmt.Sprintf("cannot read the log: %v\n", err)})
 	}
 	data = data[:bytes.LastIndexByte(data, '\n')+1]
 	l.read += int64(len(data))
-	if !counts {
-		return
-	}
 	for line := range bytes.Lines(data) {
 		var fields struct {
 			Level string
