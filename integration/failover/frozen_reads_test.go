@@ -6,7 +6,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"reflect"
 	"regexp"
 	"slices"
@@ -40,6 +39,7 @@ func call(complete string, args ...any) reading { return reading{args, complete}
 // In the fixture, broker 3 leads the topic t, and coordinates the group "frozen-group".
 const (
 	ofFrozenBroker = `"broker":3`
+	endOfT         = `"Topic":"t"[^}]*"HighWatermark":2`
 	succeeds       = `<nil>$`
 	noMirror       = `it does not exist; klamm mirror status`
 )
@@ -50,8 +50,9 @@ var (
 	retention  = admin.ConfigChanges{"retention.ms": new("86400000")}
 )
 
-// readings returns the operations that change nothing. A callback passes what it gets to report.
-func readings(group string, source *admin.Client, report func(any)) map[string]reading {
+// readings returns the operations that change nothing. A callback passes what it gets to report. The
+// cluster has no mirror; integration/mirror reads the status of a mirror beside a frozen broker.
+func readings(group string, source *admin.Client, report func(operation string, result any)) map[string]reading {
 	committed := `"offset":1\b`
 	return map[string]reading{
 		"ACLs":                   call(`SECURITY_DISABLED`, admin.ACLFilter{}),
@@ -80,7 +81,7 @@ func readings(group string, source *admin.Client, report func(any)) map[string]r
 		"ExplainACL":             call(succeeds, admin.ACLQuestion{Client: auth.Client{}, Operation: kmsg.ACLOperationRead, Type: kmsg.ACLResourceTypeTopic, Name: "t"}),
 		"ExplainGroup":           call(succeeds, group),
 		"Features":               call(`metadata.version`),
-		"FirstPartitionEnds":     call(`"Topic":"t"[^}]*"Leader":\d`, 100),
+		"FirstPartitionEnds":     call(endOfT, 100),
 		"Group":                  call(committed, group),
 		"Groups":                 call(`"group":"` + group + `"`),
 		"HangingTransaction":     call(`is not hanging`, partitionT, int64(1)),
@@ -94,7 +95,7 @@ func readings(group string, source *admin.Client, report func(any)) map[string]r
 		"MirrorsIfEnabled":       call(succeeds),
 		"OffsetsBefore":          call(committed, &admin.OffsetPlan{Group: group, Changes: []admin.OffsetChange{{Topic: "t"}}}),
 		"OngoingTransaction":     call(`"state":"Ongoing"`, "writer"),
-		"PartitionEnds":          call(`"Topic":"t"[^}]*"Leader":\d`),
+		"PartitionEnds":          call(endOfT),
 		"PlanAccessCopy":         call(noMirror, source, "m", admin.AccessOptions{}),
 		"PlanCancel":             call(succeeds, map[string][]int32(nil)),
 		"PlanDecommission":       call(`no other broker can take`, int32(2)),
@@ -123,7 +124,7 @@ func readings(group string, source *admin.Client, report func(any)) map[string]r
 		"Quorum":                 call(`"voters":`),
 		"QuotaOf":                call(succeeds, admin.QuotaEntity{"user": nil}),
 		"Quotas":                 call(succeeds),
-		"Read":                   call(`"value":"open"`, admin.Selection{Topic: "t", Limit: 2}, func(records []admin.Record) error { report(records); return nil }),
+		"Read":                   call(`"value":"open"`, admin.Selection{Topic: "t", Limit: 2}, func(records []admin.Record) error { report("Read", records); return nil }),
 		"ReadMetadataLog":        call(succeeds, func(source inspect.Source) error { _, err := admin.LogIsStale(source); return err }),
 		"Reassignments":          call(`"problems":\[\]`),
 		"RemoteStatus":           call(`tiered storage|bucket`),
@@ -144,7 +145,8 @@ func readings(group string, source *admin.Client, report func(any)) map[string]r
 		"ValidateConfigs":        call(succeeds, admin.TopicResource("t"), retention),
 		"ValidateNewTopic":       call(succeeds, admin.NewTopic{Name: "new", ReplicationFactor: 1}),
 		"VerifyMirror":           call(noMirror, source, "m", []string(nil), true, func(admin.VerifiedCopy) {}),
-		"VerifyReplicas":         call(`"equal":true`, "t", []int32(nil), func(p admin.VerifiedPartition) { report(p) }),
+		"VerifyReplicas":         call(`"equal":true`, "t", []int32(nil), func(p admin.VerifiedPartition) { report("VerifyReplicas", p) }),
+		"WatchGroups":            call(committed),
 	}
 }
 
@@ -156,12 +158,12 @@ var otherOperations = strings.Fields(
 	DeleteRecords DeleteTopic DeleteTopics DiscardDamage ElectPreferred Execute ExpireToken MoveToDir PauseBalancer
 	PauseMirror Produce Recover RecoverAll ReleaseRemote RemoveVoter RenewToken ReplaceVoter ResetOffsets ResumeMirror
 	SetPartitionCount SetPassword UnregisterController UpdateFeatures ` +
-		// These methods read a bucket. They ask the brokers through RemoteStatus.
+		// These methods read a bucket. They first call RemoteStatus, which fails without a bucket.
 		`PlanPointRelease PlanPointReleaseIn PlanRemoteRelease PlanRemoteReleaseIn PlanRestore VerifyRemote VerifyRemoteWith ` +
 		// These methods only give advice, and have no way to fail.
 		`ConfigWarnings IsProtected MirrorDeletionWarnings NewTopicWarnings PatternMatches ResolveTransactionalID ` +
 		// These methods send no request.
-		`Close ConfigsBypassBrokers WatchGroups`)
+		`Close ConfigsBypassBrokers`)
 
 func TestEveryAdminOperationIsReadBesideAFrozenBrokerOrListed(t *testing.T) {
 	tested := readings("", nil, nil)
@@ -189,7 +191,7 @@ func TestReadsBesideAFrozenBrokerAreCompleteOrNameIt(t *testing.T) {
 			}
 			w.Node(3).Signal(syscall.SIGSTOP)
 			defer w.Node(3).Kill()
-			namesIt := regexp.MustCompile(`broker 3\b|broker at [^"]*` + regexp.QuoteMeta(w.Node(3).Address))
+			namesIt := regexp.MustCompile(`broker 3\b|"Topic":"t"[^}]*"Leader":3,[^}]*"HighWatermark":-1|broker at [^"]*` + regexp.QuoteMeta(w.Node(3).Address))
 			for operation, outcome := range readAll(t, w, group, 8*time.Second) {
 				if !outcome.isComplete && !namesIt.MatchString(outcome.text) {
 					t.Errorf("beside the frozen broker, %s returns %.1500s", operation, outcome.text)
@@ -227,24 +229,29 @@ func readAll(t *testing.T, w *harness.World, group string, timeout time.Duration
 		t.Cleanup(client.Close)
 		return client
 	}
-	outcomes := map[string]outcome{}
 	var mu sync.Mutex
+	texts := map[string][]string{}
+	report := func(operation string, result any) {
+		mu.Lock()
+		defer mu.Unlock()
+		texts[operation] = append(texts[operation], printed(result))
+	}
+	all := readings(group, newClient(), report)
 	var running sync.WaitGroup
-	for name := range maps.Keys(readings(group, nil, nil)) {
-		var text strings.Builder
-		report := func(result any) { text.WriteString(printed(result) + " ") }
-		r, client := readings(group, newClient(), report)[name], newClient()
+	for name, r := range all {
+		client := newClient()
 		running.Go(func() {
 			for _, result := range r.run(t.Context(), client, name) {
-				report(result.Interface())
+				report(name, result.Interface())
 			}
-			mu.Lock()
-			defer mu.Unlock()
-			all := strings.TrimSpace(text.String())
-			outcomes[name] = outcome{all, regexp.MustCompile(r.complete).MatchString(all)}
 		})
 	}
 	running.Wait()
+	outcomes := map[string]outcome{}
+	for name, r := range all {
+		text := strings.Join(texts[name], " ")
+		outcomes[name] = outcome{text, regexp.MustCompile(r.complete).MatchString(text)}
+	}
 	return outcomes
 }
 
@@ -252,6 +259,9 @@ func (r reading) run(ctx context.Context, client *admin.Client, method string) [
 	args := []reflect.Value{reflect.ValueOf(ctx)}
 	for _, arg := range r.args {
 		args = append(args, reflect.ValueOf(arg))
+	}
+	if method == "WatchGroups" {
+		return reflect.ValueOf(client.WatchGroups().Describe).Call(args)
 	}
 	return reflect.ValueOf(client).MethodByName(method).Call(args)
 }

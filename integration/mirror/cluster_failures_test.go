@@ -3,8 +3,10 @@
 package mirror
 
 import (
+	"fmt"
 	"os"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -189,4 +191,15 @@ func TestLeaderThatHasLostRecordsCopiesThemAgain(t *testing.T) {
 	mirrortest.Write(source, "orders", 0, "d")
 	n.Restart()
 	m.MustBeEqual("orders")
+}
+
+func TestStatusNamesAFrozenBrokerOfTheTarget(t *testing.T) {
+	harness.Soak(t)
+	t.Parallel()
+	m := mirrortest.Start(mirrortest.StartSource(t, mirrortest.SourceConfig{}), 3, "broker.session.timeout.ms=600000")
+	_, target := mirrorThree(m, "orders")
+	frozen := target.Others(target.Controller())[0]
+	target.Node(frozen).Signal(syscall.SIGSTOP)
+	defer target.Node(frozen).Kill()
+	m.Run(1, status, fmt.Sprintf("broker %d has sent no report", frozen))
 }
