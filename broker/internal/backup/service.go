@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"regexp"
 	"sync"
 	"sync/atomic"
@@ -240,11 +241,11 @@ func (s *Service) Status() Status {
 	return out
 }
 
-// noteResult updates a failure in the status, and logs the first of a run.
+// noteResult updates a failure in the status, and logs the first of a run. A change of the coordinator is no failure.
 func (s *Service) noteResult(ctx context.Context, f *tier.Failure, err error, message string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if ctx.Err() == nil && f.Set(err) {
+	if ctx.Err() == nil && !errors.Is(err, errNotCoordinator) && f.Set(err) {
 		s.log.Warn().Err(err).Msg(message)
 	}
 }
