@@ -67,6 +67,8 @@ func (c *Client) AwaitPoint(ctx context.Context, limit time.Duration, topics ...
 		switch {
 		case err != nil && (!watch.begun || isFinal(err)):
 			return nil, err
+		case err != nil && limit > 0 && time.Since(began) >= limit:
+			err = nil // A check that the limit has cut short would blame a healthy broker.
 		case err != nil: // the wait outlasts a broker's restart
 		case status.Backup != nil && status.Backup.IntervalMs > 0:
 			if !watch.begun && len(topics) > 0 {
@@ -86,7 +88,7 @@ func (c *Client) AwaitPoint(ctx context.Context, limit time.Duration, topics ...
 		}
 		if patience := cmp.Or(limit, c.cfg.Timeout); time.Since(began) > patience || !wait.Sleep(ctx, progressInterval) {
 			timedOut := fmt.Errorf("no new atomic recovery point within %v; klamm backup status shows the problems", patience)
-			return nil, cmp.Or(caller.Err(), errors.Join(timedOut, err))
+			return nil, cmp.Or(caller.Err(), errors.Join(c.explainBySilence(timedOut, began), err))
 		}
 	}
 }

@@ -13,7 +13,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/klamm/klamm/admin/internal/ask"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
@@ -131,6 +130,11 @@ func connectionAdvice(err error) error {
 	return err
 }
 
+// withVoterAdvice explains the timeout of a request to a node that has accepted the connection.
+func withVoterAdvice(err error) error {
+	return fmt.Errorf("the node is reachable, but the request timed out; check that a majority of the voters is running: %w", err)
+}
+
 // finalError is an error that a retry would not fix.
 type finalError struct{ error }
 
@@ -166,8 +170,8 @@ func (c *Client) withOne(ctx context.Context, target dialTarget, do func(context
 	if conn.Err() == nil {
 		c.responded(address)
 	}
-	if errors.Is(err, context.DeadlineExceeded) || errors.As(err, new(ask.Timeout)) {
-		return fmt.Errorf("the node is reachable, but the request timed out; check that a majority of the voters is running: %w", err)
+	if errors.Is(err, context.DeadlineExceeded) {
+		return withVoterAdvice(err)
 	}
 	if err != nil && len(c.cfg.Controllers) == 0 && isController(ctx, conn) {
 		return finalError{fmt.Errorf("%s is a controller listener, but --bootstrap-server expects a broker", address)}

@@ -36,6 +36,9 @@ func (c *Client) ReadMetadataLog(ctx context.Context, read func(inspect.Source) 
 			log.node = &controllerPages{conn: timed}
 		}
 		err := read(log)
+		if errors.As(err, new(ask.Timeout)) {
+			err = withVoterAdvice(err)
+		}
 		if _, retry := errors.AsType[nodeError](err); err == nil || retry {
 			return err
 		}

@@ -2,6 +2,8 @@ package admin
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -40,11 +42,17 @@ func TestTheConnectionThatReadsTheLogTellsWhetherItIsStale(t *testing.T) {
 	}
 }
 
-func TestTimeoutOfOneRequestKeepsTheAdviceAboutVoters(t *testing.T) {
+func TestOnlyATimeoutOfTheConnectedNodeGetsTheAdviceAboutVoters(t *testing.T) {
+	const advice = "a majority of the voters"
 	c := clientOfCluster(t)
+	timeout := ask.Timeout(time.Second)
+	err := c.ReadMetadataLog(t.Context(), func(inspect.Source) error { return timeout })
+	if !errors.Is(err, timeout) || !strings.Contains(err.Error(), advice) {
+		t.Errorf("reading the log: %v", err)
+	}
 	target := dialTarget{*c.seed.Load(), handshakeTimeout}
-	err := c.withOne(t.Context(), target, func(context.Context, *client.Conn) error { return nodeError{ask.Timeout(time.Second)} })
-	if err == nil || !strings.Contains(err.Error(), "a majority of the voters") {
-		t.Errorf("got %v", err)
+	err = c.withOne(t.Context(), target, func(context.Context, *client.Conn) error { return fmt.Errorf("broker 3: %w", timeout) })
+	if !errors.Is(err, timeout) || strings.Contains(err.Error(), advice) {
+		t.Errorf("asking another broker: %v", err)
 	}
 }

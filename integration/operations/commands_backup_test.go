@@ -3,6 +3,7 @@
 package operations
 
 import (
+	"syscall"
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
@@ -43,4 +44,22 @@ func TestBackupCommandsLeadFromEnablingToARestore(t *testing.T) {
 func TestBackupIsNotEnabledWithoutABucket(t *testing.T) {
 	harness.NotInProduction(t, "cluster without a bucket")
 	startNode(t).expect(1, "backup enable --yes", "klamm.remote.url")
+}
+
+func TestBackupWaitBlamesOnlyAFrozenBroker(t *testing.T) {
+	harness.Soak(t)
+	t.Parallel()
+	s := newShell(harness.NewWorld(t, harness.StartLed(t, 3, backupTo(t.TempDir(), "broker.session.timeout.ms=600000")...)))
+	s.CreateOn("orders", []int32{3})
+	s.expect(0, "backup wait")
+	healthy, frozen := s.Node(1), s.Node(3)
+	frozen.Signal(syscall.SIGSTOP)
+	defer frozen.Kill()
+	// The limit ends the first check, and then the second.
+	for _, limit := range []string{"3s", "7s"} {
+		r := s.run("backup wait --wait " + limit + " -b " + healthy.Address)
+		if r.code != 1 || !r.has(frozen.Address) || r.has(healthy.Address) {
+			t.Errorf("with --wait %s, the exit code is %d: %s", limit, r.code, r.stderr)
+		}
+	}
 }
