@@ -13,6 +13,7 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/grouptest"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 )
 
 // week operates a secured cluster with no client but klamm. The shell's profile is that of the user
@@ -28,6 +29,7 @@ const weekOrders = 300
 func TestOperatorsWeek(t *testing.T) {
 	harness.Soak(t)
 	t.Parallel()
+	nodelog.Expect(t, "denied a request", "unknown delegation token") // The week includes a missing ACL and an expired token.
 	w := week{security: harness.NewSecurity(t, "SASL_SSL", "SCRAM-SHA-512")}
 	c := harness.ConfiguredCluster(t, harness.Klamm, 3, w.security.Settings(grouptest.Settings(append([]string{
 		"log.dirs=$NODE/data/a,$NODE/data/b", "auto.leader.rebalance.enable=false", "delegation.token.secret.key=" + harness.Password("tokens"),

@@ -30,6 +30,7 @@ import (
 // startTwoUsers gives alice everything, and bob only what begins with shop. All that bob must not see has
 // payroll in it, except her name.
 func startTwoUsers(t *testing.T, settings ...string) (*team, *site) {
+	nodelog.Expect(t, "denied a request", "SASL authentication failed") // Bob has few rights, and some tests mistype a password.
 	tm := startTeam(t, 1, settings...)
 	tm.run("acl add User:alice all cluster topic:* group:* transactional-id:*")
 	tm.run("acl add User:bob read,create topic:shop group:shop --prefixed")
@@ -69,7 +70,6 @@ func everyPage(t *testing.T, topic, change string) (pages []string) {
 
 func TestNoRouteShowsAnotherUsersData(t *testing.T) {
 	t.Parallel()
-	nodelog.Expect(t, "denied a request", "SASL authentication failed")
 	auditLog := filepath.Join(t.TempDir(), "audit.log")
 	tm, s := startTwoUsers(t, "klamm.audit.log="+auditLog)
 	alice, bob, stranger := tm.logIn(s, "alice"), tm.logIn(s, "bob"), tm.visit(s)
@@ -122,7 +122,6 @@ func TestNoRouteShowsAnotherUsersData(t *testing.T) {
 
 func TestSamplesOfPartlyVisibleGroupsRepeatNoDenial(t *testing.T) {
 	t.Parallel()
-	nodelog.Expect(t, "denied a request", "SASL authentication failed")
 	tm, s := startTwoUsers(t, "group.initial.rebalance.delay.ms=0", harness.WithMetrics,
 		"group.consumer.max.session.timeout.ms=600000", "group.consumer.session.timeout.ms=600000")
 	tm.run("acl add User:bob describe cluster")

@@ -16,6 +16,7 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/checkout"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/internal/base/pagetest"
 	"github.com/klamm/klamm/internal/security/certs/certstest"
 )
@@ -31,6 +32,7 @@ type team struct {
 const teamMechanism = "SCRAM-SHA-256"
 
 func startTeam(t *testing.T, nodes int, settings ...string) *team {
+	nodelog.Expect(t, "the mechanism is not enabled") // The console tries SCRAM-SHA-512 first.
 	security := harness.NewSecurity(t, "SASL_SSL", teamMechanism)
 	settings = append(settings, "offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1", "transaction.state.log.min.isr=1",
 		"offsets.topic.replication.factor=1", "transaction.state.log.replication.factor=1")

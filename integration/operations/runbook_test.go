@@ -15,6 +15,7 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/checkout"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/txntest"
 	"github.com/klamm/klamm/protocol"
 )
@@ -131,6 +132,7 @@ func deadDisk(t *testing.T, book *runbook) {
 	n := s.Node(3)
 	disk := n.Data() + "2"
 	s.expect(0, "disk move orders/0 --broker 3 --yes --to "+disk)
+	nodelog.Fault(t)
 	check.NoError(t, os.Rename(disk, filepath.Join(t.TempDir(), "dead")))
 	book.awaitSymptom(s)
 	book.next(s, n, disk+" offline")
