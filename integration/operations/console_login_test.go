@@ -268,6 +268,7 @@ func TestConsoleStartsBeforeItsCluster(t *testing.T) {
 func TestFiftyUsersOfALargeClusterFitInMemory(t *testing.T) {
 	harness.Soak(t)
 	const users, topics, partitions, groups, limit = 50, 1000, 10, 100, 256 << 20
+	nodelog.Expect(t, "no response to a heartbeat") // The creation of 30,000 replicas can saturate the machine.
 	tm := startTeam(t, 3)
 	tm.run("acl add User:* all cluster topic:* group:*")
 	adm := kadm.NewClient(tm.Client)
