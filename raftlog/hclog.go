@@ -8,6 +8,7 @@ import (
 	"log"
 	"net"
 	"regexp"
+	"slices"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
@@ -60,44 +61,30 @@ func (l *raftLogger) Log(level hclog.Level, msg string, args ...any) {
 // routine reports whether a message needs no operator: a peer is unreachable, which peerLog logs once,
 // a connection or a term has ended, a snapshot is not yet possible, or Raft is shutting down.
 func routine(msg string, args []any) bool {
-	err := errorAmong(args)
+	var err error
+	if i := slices.IndexFunc(args, func(arg any) bool { _, isError := arg.(error); return isError }); i >= 0 {
+		err = args[i].(error)
+	}
+	isShutdown := errors.Is(err, raft.ErrTransportShutdown) || errors.Is(err, raft.ErrRaftShutdown)
 	switch msg {
 	case "failed to appendEntries to", "failed to contact", "failed to heartbeat to", "failed to make requestVote RPC",
 		"peer has newer term, stopping replication":
 		return true
 	case "failed to decode incoming command", "failed to flush response", "failed to accept connection":
-		if _, isNetwork := errors.AsType[*net.OpError](err); isNetwork || errors.Is(err, net.ErrClosed) ||
-			errors.Is(err, io.ErrUnexpectedEOF) || matches(connectionEnded, err) {
-			return true
-		}
+		return isShutdown || errors.As(err, new(*net.OpError)) || errors.Is(err, net.ErrClosed) ||
+			errors.Is(err, io.ErrUnexpectedEOF) || connectionEnded.MatchString(fmt.Sprint(err))
 	case "failed to take snapshot":
-		if matches(snapshotPostponed, err) {
-			return true
-		}
+		return isShutdown || snapshotPostponed.MatchString(fmt.Sprint(err))
 	}
-	return errors.Is(err, raft.ErrTransportShutdown) || errors.Is(err, raft.ErrRaftShutdown)
+	return isShutdown
 }
 
-// The library passes these errors on only as text.
-var (
-	connectionEnded = regexp.MustCompile(`use of closed network connection|connection reset|broken pipe|EOF$`)
-	// The state machine or a change of the voters postpones a snapshot before anything is written.
-	snapshotPostponed = regexp.MustCompile(`^(failed to start snapshot|cannot take snapshot now)`)
-)
+// connectionEnded matches the errors that the library's decoder passes on only as text.
+var connectionEnded = regexp.MustCompile(`use of closed network connection|connection reset|broken pipe|EOF$`)
 
-func matches(pattern *regexp.Regexp, err error) bool {
-	return err != nil && pattern.MatchString(err.Error())
-}
-
-// errorAmong returns the first error among the keys and values of a message, or nil.
-func errorAmong(args []any) error {
-	for _, arg := range args {
-		if err, ok := arg.(error); ok {
-			return err
-		}
-	}
-	return nil
-}
+// snapshotPostponed matches the errors with which the state machine, or a change of the voters, stops a
+// snapshot before anything is written. They too are only text.
+var snapshotPostponed = regexp.MustCompile(`^(failed to start snapshot|cannot take snapshot now)`)
 
 // sentences replaces the library's messages that run on into their first field.
 var sentences = map[string]string{
