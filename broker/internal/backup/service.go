@@ -241,11 +241,12 @@ func (s *Service) Status() Status {
 	return out
 }
 
-// noteResult updates a failure in the status, and logs the first of a run. A change of the coordinator is no failure.
+// noteResult updates a failure in the status, and logs the first of a run. Neither a change of the
+// coordinator nor the bucket's start is a failure.
 func (s *Service) noteResult(ctx context.Context, f *tier.Failure, err error, message string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if ctx.Err() == nil && !errors.Is(err, errNotCoordinator) && f.Set(err) {
+	if ctx.Err() == nil && !errors.Is(err, errNotCoordinator) && !tier.IsBucketStarting(err) && f.Set(err) {
 		s.log.Warn().Err(err).Msg(message)
 	}
 }

@@ -10,8 +10,9 @@ import (
 	"github.com/klamm/klamm/broker/internal/tier"
 )
 
-func TestChangeOfTheCoordinatorIsNoFailure(t *testing.T) {
-	for err, isFailure := range map[error]bool{errNotCoordinator: false, io.EOF: true} {
+func TestChangeOfTheCoordinatorAndStartOfTheBucketAreNoFailures(t *testing.T) {
+	_, starting := tier.New(tier.Config{Node: 1}, zerolog.Nop()).Bucket()
+	for err, isFailure := range map[error]bool{errNotCoordinator: false, starting: false, io.EOF: true} {
 		var log strings.Builder
 		var failure tier.Failure
 		s := &Service{log: zerolog.New(&log)}

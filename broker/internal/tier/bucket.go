@@ -61,6 +61,11 @@ func (s *Service) bucketErr() error {
 	return nil
 }
 
+// IsBucketStarting reports whether an error of Bucket is an ordinary step of a broker's or a bucket's start.
+func IsBucketStarting(err error) bool {
+	return errors.Is(err, errNoStore) || errors.Is(err, errUnchecked) || errors.Is(err, errUnrecorded)
+}
+
 // CheckStore asks the bucket for the marker now. If that is missing, Bucket fails from then on, until
 // the marker is back.
 func (s *Service) CheckStore(ctx context.Context) error {

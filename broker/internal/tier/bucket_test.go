@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/internal/remote/objectstore/memstore"
@@ -118,4 +120,21 @@ func TestRequestsToTheSourceAreCountedAndSlowedDown(t *testing.T) {
 	if st := s.Status(); st.Requests[Get] != 1 || st.Errors[Get] != 1 || s.source.limit != maxRequests/2 || s.store.limit != maxRequests {
 		t.Errorf("counted %+v, and the limits are %v for the source and %v for the bucket", st, s.source.limit, s.store.limit)
 	}
+}
+
+func TestTaskThatRanBeforeTheBucketsStartIsNoWarning(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		s := New(Config{Node: 1, Store: memstore.New(), FoundMarker: func(protocol.UUID) {}}, zerolog.New(&log).Level(zerolog.WarnLevel))
+		apply(t, s, &record.RegisterBroker{BrokerID: 1})
+		apply(t, s, &record.FeatureLevel{Name: feature.Remote, Level: 1, StoreID: protocol.UUID{1}})
+		go s.watchBucket(t.Context())
+		synctest.Wait()
+		seenByTask := s.bucketErr()
+		apply(t, s, &record.FeatureLevel{Name: feature.Remote, Level: 1, StoreID: protocol.UUID{1}, StoreMarked: true})
+		s.noteResult(&partition{Partition: new(replica.Partition)}, seenByTask)
+		if seenByTask == nil || s.bucketErr() != nil || log.Len() > 0 {
+			t.Errorf("the task has seen %v, the bucket has the error %v, and the log %q", seenByTask, s.bucketErr(), log.String())
+		}
+	})
 }

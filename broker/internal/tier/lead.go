@@ -40,7 +40,7 @@ func (k task) lead(ctx context.Context, mayUpload bool) (uploadsDue bool, err er
 		return false, cmp.Or(t.writer.Stopped(), err)
 	}
 	if err := k.s.bucketErr(); err != nil {
-		if errors.Is(err, errNoStore) || errors.Is(err, errUnchecked) || errors.Is(err, errUnrecorded) {
+		if IsBucketStarting(err) {
 			return false, err // the manifest may be at hand in a moment
 		}
 		return false, cmp.Or(k.expireAfterFailure(), err)

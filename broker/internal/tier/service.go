@@ -397,7 +397,8 @@ func (k task) tiered() bool { return k.Config.Log.Tiered }
 
 // noteResult records the outcome of a partition's tasks, and logs the first of a run of failures.
 func (s *Service) noteResult(t *partition, err error) {
-	if t.setFailure(err) && s.bucketErr() == nil {
+	// watchBucket logs the bucket's own failures. Its start may have ended since the task asked.
+	if t.setFailure(err) && s.bucketErr() == nil && !IsBucketStarting(err) {
 		s.warn(t, err, "a task of tiered storage has failed; retrying")
 	}
 }
