@@ -70,7 +70,8 @@ func newRunner(launcher string) (*runner, error) {
 	r := &runner{cmd: exec.Command(launcher, "java", "--add-opens=java.base/java.lang=ALL-UNNAMED", "testdata/Runner.java"), done: make(chan struct{}), waiting: make(map[int32]chan toolResult)}
 	// The launcher's class data archive would change the order of the fields in the verifiable tools' JSON.
 	// With direct encoders, Log4j buffers a line and flushes it in two steps, so another tool's thread can write it.
-	r.cmd.Env = append(os.Environ(), "KAFKA_JVM=-XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Dlog4j2.enable.direct.encoders=false")
+	r.cmd.Env = append(os.Environ(), "KAFKA_JVM=-XX:+UseSerialGC -XX:TieredStopAtLevel=1 -XX:+UnlockDiagnosticVMOptions "+
+		"-XX:-BytecodeVerificationRemote -Dlog4j2.enable.direct.encoders=false")
 	r.cmd.Stderr = &r.log
 	var err error
 	if r.stdin, err = r.cmd.StdinPipe(); err != nil {

@@ -49,7 +49,8 @@ func (j *JVM) Start() {
 	check.NoError(j.t, err)
 	defer log.Close()
 	options := []string{
-		"-Xmx384M", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
+		// These JVMs live for seconds, so they skip the optimizing compiler and the verification of their classes.
+		"-Xmx384M", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote",
 		// A killed JVM does not remove its temporary files.
 		"-XX:-UsePerfData", "-Djava.io.tmpdir=" + j.dir,
 		"-Dorg.slf4j.simpleLogger.showDateTime=true", "-Dorg.slf4j.simpleLogger.dateTimeFormat=HH:mm:ss.SSS",
