@@ -140,7 +140,7 @@ klamm mirror compare finds follow as warnings.`,
 				}
 				total := len(all)
 				if bad := len(slices.DeleteFunc(all, func(v admin.VerifiedCopy) bool { return v.Equal })); err == nil && bad > 0 {
-					return fmt.Errorf("%d of %d partitions differ from the source or could not be compared; only for a difference, klamm mirror recopy copies a topic again", bad, total)
+					return fmt.Errorf("%d of %d partitions differ from the source or could not be compared; if a partition differs, klamm mirror recopy copies its topic again", bad, total)
 				}
 				return err
 			})
