@@ -9,8 +9,7 @@ import (
 	"github.com/klamm/klamm/protocol/client"
 )
 
-// searchTimeout limits the search for a listed broker that responds. On a slow link, the search also gets
-// the time of two handshakes: one for a new connection, and one as a bound for the round trip.
+// searchTimeout limits the search for a listed broker that responds.
 const searchTimeout = 2 * time.Second
 
 // respondingBroker returns a broker for requests that any broker can serve. franz-go alone would
@@ -24,7 +23,7 @@ func (c *Client) respondingBroker(ctx context.Context) kmsg.Requestor {
 // searchBroker lets franz-go choose a listed broker for a request, and returns that broker and its response.
 // If no listed broker responds within searchTimeout, it returns a bootstrap broker and no response.
 func (c *Client) searchBroker(ctx context.Context, req kmsg.Request) (kmsg.Requestor, kmsg.Response) {
-	ctx, cancel := context.WithTimeout(ctx, searchTimeout+2*time.Duration(c.handshakeTime.Load()))
+	ctx, cancel := context.WithTimeout(ctx, c.withLinkDelay(searchTimeout))
 	defer cancel()
 	result := c.kgo.RequestSharded(ctx, req)[0]
 	if result.Err != nil {

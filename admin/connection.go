@@ -56,14 +56,15 @@ func (c *Client) tryEach(ctx context.Context, addresses []string, try func(conte
 	errs := make([]error, len(addresses)) // the latest error of each address
 	for ; len(targets) > 0; targets = targets[1:] {
 		target := targets[0]
+		if deadline, ok := ctx.Deadline(); ctx.Err() != nil || ok && time.Until(deadline) < min(retryPause, c.cfg.Timeout/2) {
+			// The remaining addresses would be blamed without having had any time.
+			return cmp.Or(errors.Join(errs...), ctx.Err(), context.DeadlineExceeded)
+		}
 		err := try(ctx, target)
 		if err == nil || isFinal(err) {
 			return err
 		}
 		errs[slices.Index(addresses, target.address)] = fmt.Errorf("%s: %w", target.address, connectionAdvice(err))
-		if ctx.Err() != nil {
-			break // The remaining addresses would be blamed without having had any time.
-		}
 		if netErr, ok := errors.AsType[net.Error](err); ok && netErr.Timeout() && target.timeout < full {
 			targets = append(targets, dialTarget{target.address, full})
 		}

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
 )
@@ -56,5 +58,28 @@ func TestPostponedBootstrapAddressIsReportedOnce(t *testing.T) {
 	})
 	if want := "first: context deadline exceeded\nsecond: context deadline exceeded"; err == nil || err.Error() != want {
 		t.Errorf("got %q, want %q", err, want)
+	}
+}
+
+func TestAddressThatHadNoTimeIsNotBlamed(t *testing.T) {
+	c := &Client{cfg: Config{Servers: []string{"healthy"}, Timeout: DefaultTimeout}}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+	defer cancel()
+	err := c.atAnyAddress(ctx, func(ctx context.Context, _ dialTarget) error {
+		<-ctx.Done()
+		return ctx.Err()
+	})
+	if !errors.Is(err, context.DeadlineExceeded) || strings.Contains(err.Error(), "healthy") {
+		t.Errorf("got %v, want a timeout that names no address", err)
+	}
+}
+
+func TestShortTimeoutsGrowOnlyOnASlowLink(t *testing.T) {
+	for handshake, want := range map[time.Duration]time.Duration{time.Millisecond: 2 * time.Second, 1500 * time.Millisecond: 5 * time.Second} {
+		var c Client
+		c.handshakeTime.Store(int64(handshake))
+		if got := c.withLinkDelay(2 * time.Second); got != want {
+			t.Errorf("after a handshake of %v, the timeout is %v, want %v", handshake, got, want)
+		}
 	}
 }

@@ -14,6 +14,12 @@ import (
 // brokerTimeout limits the wait for one broker, so that a frozen broker does not use up an operation's timeout.
 const brokerTimeout = 5 * time.Second
 
+// withLinkDelay extends a short timeout for a slow link, by the time of two handshakes: one for a new
+// connection, and one as a bound for the round trip. The result is rounded, because messages show it.
+func (c *Client) withLinkDelay(timeout time.Duration) time.Duration {
+	return (timeout + 2*time.Duration(c.handshakeTime.Load())).Round(100 * time.Millisecond)
+}
+
 // briefTimeout is brokerTimeout for a step that must leave at least half of Config.Timeout to later steps.
 func (c *Client) briefTimeout() time.Duration { return min(brokerTimeout, c.cfg.Timeout/2) }
 
