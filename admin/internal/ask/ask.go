@@ -3,6 +3,7 @@
 package ask
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
 )
 
@@ -47,9 +49,19 @@ func (t timed) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, er
 	defer cancel()
 	resp, err := t.node.Request(limited, req)
 	if err != nil && limited.Err() != nil && ctx.Err() == nil {
-		err = Timeout(t.timeout)
+		return resp, Timeout(t.timeout)
+	}
+	if err != nil {
+		err = cmp.Or(clientErrors[err.Error()], err)
 	}
 	return resp, err
+}
+
+// clientErrors replaces errors that franz-go does not export, and whose texts would mislead an operator.
+var clientErrors = map[string]error{
+	"unknown broker": errors.New("the cluster no longer lists it as running"),
+	"the broker connection has died and the request will be retried on a new connection":             errors.New("the connection was lost"),
+	"broker is too old; the broker has already indicated it will not know how to handle the request": protocol.ErrUnsupportedVersion,
 }
 
 // Timeout is the error of a request that has used up its own timeout. It is not context.DeadlineExceeded,
