@@ -9,6 +9,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 )
@@ -107,8 +108,8 @@ func (p *ProducerIDs) run(ctx context.Context) {
 			continue // a block has arrived since the signal
 		}
 		got, err := p.allocate(ctx)
-		if err != nil && ctx.Err() == nil {
-			p.log.Warn().Err(err).Msg("failed to get producer IDs from the controller")
+		if err != nil {
+			failure.Warn(ctx, p.log).Err(err).Msg("failed to get producer IDs from the controller")
 		}
 		p.mu.Lock()
 		if err == nil {

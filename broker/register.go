@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/api"
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/cluster/ownfeature"
 	"github.com/klamm/klamm/internal/cluster/staticconfig"
@@ -120,9 +121,7 @@ func (b *Broker) registerDirs(ctx context.Context) {
 			b.log.Info().Msg("registered log directories")
 			return
 		}
-		if ctx.Err() == nil {
-			b.log.Warn().Err(err).Msg("log directories are not registered yet")
-		}
+		failure.Warn(ctx, b.log).Err(err).Msg("log directories are not registered yet")
 		wait.Sleep(ctx, maxRegistrationBackoff)
 	}
 }

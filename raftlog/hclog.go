@@ -65,18 +65,20 @@ func routine(msg string, args []any) bool {
 	if i := slices.IndexFunc(args, func(arg any) bool { _, isError := arg.(error); return isError }); i >= 0 {
 		err = args[i].(error)
 	}
-	isShutdown := errors.Is(err, raft.ErrTransportShutdown) || errors.Is(err, raft.ErrRaftShutdown)
+	if errors.Is(err, raft.ErrTransportShutdown) || errors.Is(err, raft.ErrRaftShutdown) {
+		return true
+	}
 	switch msg {
 	case "failed to appendEntries to", "failed to contact", "failed to heartbeat to", "failed to make requestVote RPC",
 		"peer has newer term, stopping replication":
 		return true
 	case "failed to decode incoming command", "failed to flush response", "failed to accept connection":
-		return isShutdown || errors.As(err, new(*net.OpError)) || errors.Is(err, net.ErrClosed) ||
+		return errors.As(err, new(*net.OpError)) || errors.Is(err, net.ErrClosed) ||
 			errors.Is(err, io.ErrUnexpectedEOF) || connectionEnded.MatchString(fmt.Sprint(err))
 	case "failed to take snapshot":
-		return isShutdown || snapshotPostponed.MatchString(fmt.Sprint(err))
+		return snapshotPostponed.MatchString(fmt.Sprint(err))
 	}
-	return isShutdown
+	return false
 }
 
 // connectionEnded matches the errors that the library's decoder passes on only as text.

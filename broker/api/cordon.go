@@ -2,11 +2,11 @@ package api
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/metadata"
 )
 
@@ -25,7 +25,7 @@ func (a *Admin) changesCordon(res metadata.Resource, props map[string]string) bo
 func (a *Admin) awaitCordon(ctx context.Context, _ kmsg.Response) {
 	ctx, cancel := context.WithTimeout(ctx, cordonTimeout)
 	defer cancel()
-	if err := a.AwaitCordon(ctx); err != nil && !errors.Is(ctx.Err(), context.Canceled) {
-		a.Log.Warn().Err(err).Msg("responding to a change of cordoned.log.dirs before the controller has recorded the directories")
+	if err := a.AwaitCordon(ctx); err != nil {
+		failure.Warn(ctx, a.Log).Err(err).Msg("responding to a change of cordoned.log.dirs before the controller has recorded the directories")
 	}
 }

@@ -2,11 +2,11 @@ package api
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 )
@@ -89,8 +89,8 @@ func (a *Admin) expect(appear, validateOnly bool, names []string) Expectation {
 // await waits for the expected topics. A timeout does not fail the request, because the controller
 // has committed the change.
 func (a *Admin) await(ctx context.Context, expected Expectation, names []string) {
-	if err := expected.Wait(ctx, names); err != nil && !errors.Is(ctx.Err(), context.Canceled) {
-		a.Log.Warn().Err(err).Strs("topics", names).Msg("the topic change is committed, but this broker did not apply it within the request timeout")
+	if err := expected.Wait(ctx, names); err != nil {
+		failure.Warn(ctx, a.Log).Err(err).Strs("topics", names).Msg("the topic change is committed, but this broker did not apply it within the request timeout")
 	}
 }
 

@@ -2,7 +2,6 @@ package replica
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
@@ -121,9 +121,7 @@ func (m *Manager) assign(ctx context.Context, wanted map[partitionKey]protocol.U
 		err = protocol.Error(resp.ErrorCode)
 	}
 	if err != nil || !ok {
-		if !errors.Is(ctx.Err(), context.Canceled) { // otherwise the broker is shutting down
-			m.log.Warn().Err(err).Int("partitions", len(wanted)).Msg("cannot report replica directory assignments to the controller")
-		}
+		failure.Warn(ctx, m.log).Err(err).Int("partitions", len(wanted)).Msg("cannot report replica directory assignments to the controller")
 		return wanted
 	}
 	retry = make(map[partitionKey]protocol.UUID)

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -13,6 +12,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 )
@@ -201,9 +201,7 @@ func (m *Manager) propose(ctx context.Context) (retry []*Partition) {
 		if err == nil && ok {
 			err = protocol.Error(resp.ErrorCode)
 		}
-		if !errors.Is(ctx.Err(), context.Canceled) { // otherwise the broker is shutting down
-			m.log.Warn().Err(err).Int("partitions", len(proposals)).Msg("AlterPartition request failed")
-		}
+		failure.Warn(ctx, m.log).Err(err).Int("partitions", len(proposals)).Msg("AlterPartition request failed")
 		for _, want := range proposals {
 			retry = append(retry, want.partition)
 			m.isrs.failed.Add(1)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/remote/point"
 	"github.com/klamm/klamm/protocol"
@@ -72,8 +73,8 @@ func (s *Service) runRecopies(ctx context.Context) {
 		for c := s.nextRecopy(); c != nil && ctx.Err() == nil; c = s.nextRecopy() {
 			until(ctx, c.dropped, func(ctx context.Context) {
 				result, err := s.recopy(ctx, c)
-				if tp := c.cut.partition.TopicPartition(); err != nil && ctx.Err() == nil {
-					s.log.Warn().Err(err).Str("topic", tp.Topic).Int32("partition", tp.Partition).Msg("cannot copy a compacted log to the backup; retrying")
+				if tp := c.cut.partition.TopicPartition(); err != nil {
+					failure.Warn(ctx, s.log).Err(err).Str("topic", tp.Topic).Int32("partition", tp.Partition).Msg("cannot copy a compacted log to the backup; retrying")
 				}
 				s.mu.Lock()
 				defer s.mu.Unlock()

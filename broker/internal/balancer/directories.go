@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/internal/peer"
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/internal/cluster/balance"
 	"github.com/klamm/klamm/internal/cluster/balancerstate"
 	"github.com/klamm/klamm/protocol"
@@ -52,8 +53,8 @@ func (s *Service) announce(ctx context.Context, byBroker map[protocol.NodeID]bal
 			if err == nil {
 				err = peer.ErrorOf(resp.ErrorCode, nil)
 			}
-			if err != nil && ctx.Err() == nil {
-				s.log.Warn().Err(err).Int32("replica", int32(id)).Msg("cannot tell a broker the log directories of its new replicas")
+			if err != nil {
+				failure.Warn(ctx, s.log).Err(err).Int32("replica", int32(id)).Msg("cannot tell a broker the log directories of its new replicas")
 			}
 		})
 	}

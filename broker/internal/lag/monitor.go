@@ -15,6 +15,7 @@ import (
 	"github.com/klamm/klamm/broker/internal/peer"
 	"github.com/klamm/klamm/broker/internal/share"
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
@@ -92,8 +93,8 @@ func (m *Monitor) Run(ctx context.Context) error {
 		report, err := m.measure(ctx)
 		m.latest.Store(&measurement{report, began})
 		// A single failure is normal while a leader changes.
-		if err != nil && failedBefore && ctx.Err() == nil {
-			m.log.Warn().Err(err).Msg("cannot measure the lag of some groups")
+		if err != nil && failedBefore {
+			failure.Warn(ctx, m.log).Err(err).Msg("cannot measure the lag of some groups")
 		}
 		failedBefore = err != nil
 	}

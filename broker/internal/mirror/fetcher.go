@@ -131,12 +131,12 @@ func (f *fetcher) round(ctx context.Context, queue []*partition) error {
 	if polls {
 		req.MaxWaitMillis = int32(pollWait.Milliseconds())
 	}
-	var request kmsg.Request = req
+	var sent kmsg.Request = req
 	if f.byName {
-		request = wire.FetchByName{FetchRequest: req}
+		sent = wire.FetchByName{FetchRequest: req}
 	}
 	sentAt := f.router.cfg.Now()
-	response, err := f.conn.Request(ctx, request)
+	response, err := f.conn.Request(ctx, sent)
 	if err != nil {
 		return err
 	}

@@ -146,9 +146,7 @@ func (r *router) writeNotes(ctx context.Context, due []*partition) {
 	}
 	for _, change := range changes {
 		if err := r.change(ctx, change); err != nil {
-			if ctx.Err() == nil {
-				r.log.Warn().Err(err).Msg("cannot record the state of a mirrored partition; retrying")
-			}
+			failure.Warn(ctx, r.log).Err(err).Msg("cannot record the state of a mirrored partition; retrying")
 			return
 		}
 	}
@@ -158,8 +156,8 @@ func (r *router) writeNotes(ctx context.Context, due []*partition) {
 func (r *router) assign(ctx context.Context, fetchers *sync.WaitGroup, due []*partition) {
 	c, err := r.source.describe(ctx, topicsOfPartitions(due))
 	r.mu.Lock()
-	if r.failure.Set(err) && ctx.Err() == nil {
-		r.log.Warn().Err(err).Msg("cannot reach the source; retrying")
+	if r.failure.Set(err) {
+		failure.Warn(ctx, r.log).Err(err).Msg("cannot reach the source; retrying")
 	}
 	r.mu.Unlock()
 

@@ -159,8 +159,8 @@ func (s *syncer) note(ctx context.Context, streak *failure.Streak, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	streak.Set(err)
-	if err != nil && streak.Count == 2 && ctx.Err() == nil {
-		s.log.Warn().Err(err).Msg("cannot copy all topics, configs and group offsets; retrying")
+	if err != nil && streak.Count == 2 {
+		failure.Warn(ctx, s.log).Err(err).Msg("cannot copy all topics, configs and group offsets; retrying")
 	}
 }
 

@@ -2,7 +2,6 @@ package repair
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/internal/cluster/clusterstate"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
@@ -178,8 +178,8 @@ func (s *Service) elect(ctx context.Context, replicas []assessment) {
 			err = code
 		}
 	}
-	if err != nil && !errors.Is(ctx.Err(), context.Canceled) {
-		s.log.Warn().Err(err).Int("partitions", len(replicas)).Msg("cannot request leader elections")
+	if err != nil {
+		failure.Warn(ctx, s.log).Err(err).Int("partitions", len(replicas)).Msg("cannot request leader elections")
 	}
 }
 

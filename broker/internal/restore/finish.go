@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/internal/remote/point"
@@ -42,8 +43,8 @@ func (s *Service) finish(ctx context.Context, checked map[protocol.UUID]int32) (
 			continue
 		}
 		timed, cancel := context.WithTimeout(ctx, maxFinishingPause)
-		if err := s.cfg.Finish(timed, t); err != nil && ctx.Err() == nil {
-			s.log.Warn().Err(err).Str("topic", t.Name).Msg("cannot record the end of a restore; retrying")
+		if err := s.cfg.Finish(timed, t); err != nil {
+			failure.Warn(ctx, s.log).Err(err).Str("topic", t.Name).Msg("cannot record the end of a restore; retrying")
 		}
 		cancel()
 	}

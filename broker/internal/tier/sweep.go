@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/internal/remote"
@@ -105,8 +106,8 @@ func (s *Service) runSweeps(ctx context.Context) {
 			s.sweep.mu.Lock()
 			first := s.sweep.failure.Set(err)
 			s.sweep.mu.Unlock()
-			if first && ctx.Err() == nil {
-				s.log.Warn().Err(err).Msg("cannot remove the objects of deleted topics; retrying")
+			if first {
+				failure.Warn(ctx, s.log).Err(err).Msg("cannot remove the objects of deleted topics; retrying")
 			}
 			s.savePending()
 			wait.Signal(s.bucket.wake) // an idle broker notices a lost marker too

@@ -13,6 +13,7 @@ import (
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/controller/decide"
 	"github.com/klamm/klamm/internal/base/dial"
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/cluster/ownfeature"
 	"github.com/klamm/klamm/internal/cluster/staticconfig"
@@ -136,9 +137,7 @@ func (r *registrar) register(ctx context.Context, client *controllerclient.Clien
 			return
 		}
 	}
-	if ctx.Err() == nil {
-		r.Log.Warn().Err(err).Msg("this controller is not registered yet; retrying")
-	}
+	failure.Warn(ctx, r.Log).Err(err).Msg("this controller is not registered yet; retrying")
 }
 
 // catchUpWatcher reports when a controller's image is up to date. It implements replay.Subscriber.
