@@ -32,13 +32,21 @@ func TestBackupCommandsLeadFromEnablingToARestore(t *testing.T) {
 	s.expect(1, "backup wait missing", `topic "missing"`)
 	s.expect(0, "backup wait topics/t", "except in 1 topic(s)", ": tmp-1")
 	s.expect(0, "backup wait --json", `"excludedTopics": 1`, `"tmp-1"`)
-	s.expect(0, "backup enable --interval 1h --yes")
-	s.await(1, "backup wait --wait 1s", "no new atomic recovery point within 1s")
-	s.expect(0, "backup disable --yes", "3600000 (1h) -> 0")
+	s.expect(0, "backup disable --yes", "300 (300ms) -> 0")
 	s.expect(0, "backup status"+file, "NEWEST ATOMIC")
 	s.expect(0, "backup verify --offline"+file, " 0 broken")
 	s.expect(0, "backup restore --topic t --as copy --yes"+file)
 	s.prints("topic consume copy -e", numbers(1, 5))
+}
+
+func TestBackupWaitEndsAtItsLimit(t *testing.T) {
+	if onKafka() {
+		t.Skip("Kafka has no backup")
+	}
+	harness.NotInProduction(t, "bucket in a directory")
+	s := startNode(t, "remote.log.storage.system.enable=true", "klamm.remote.url=file://"+t.TempDir())
+	s.expect(0, "backup enable --interval 1h --yes")
+	s.await(1, "backup wait --wait 1s", "no new atomic recovery point within 1s")
 }
 
 func TestBackupIsNotEnabledWithoutABucket(t *testing.T) {
