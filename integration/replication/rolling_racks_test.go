@@ -20,9 +20,7 @@ import (
 // the replica in theirs.
 func startRacks(t *testing.T) *harness.World {
 	t.Helper()
-	// The measurement of lag reads from the leaders, and the tests would take those bytes for a consumer's.
-	c := harness.ConfiguredCluster(t, "", 3, harness.WithMetrics, "klamm.metrics.lag.interval.ms=0",
-		"auto.create.topics.enable=false", "min.insync.replicas=2",
+	c := harness.ConfiguredCluster(t, "", 3, harness.WithMetrics, "auto.create.topics.enable=false", "min.insync.replicas=2",
 		"replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector")
 	for i, n := range c.Nodes {
 		n.Configure("broker.rack=" + string(rune('a'+i)))

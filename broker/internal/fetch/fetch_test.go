@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/internal/datatest"
+	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
@@ -74,6 +75,19 @@ func TestFetchVersions(t *testing.T) {
 		if p.AbortedTransactions != nil {
 			t.Errorf("version %d: aborted transactions %v", version, p.AbortedTransactions)
 		}
+	}
+}
+
+func TestOnlyConsumersReadsCountAsBytesOut(t *testing.T) {
+	w := newDataWorld(t)
+	traffic := w.Partition(w.Topic("t", 1, 1)).Traffic()
+	w.Append("t", 3)
+	req := datatest.FetchRequest(12, "t", 0)
+	consumed := len(w.fetchedPartition(req).RecordBatches)
+	req.ReplicaID = protocol.DebuggingReplica
+	w.fetchedPartition(req)
+	if got := traffic.Of(replica.BytesOut); consumed == 0 || got != int64(consumed) {
+		t.Errorf("%d bytes are counted, want the consumer's %d", got, consumed)
 	}
 }
 

@@ -73,6 +73,7 @@ func (run *fetchRun) count(it *fetchItem) {
 	case protocol.IsBug(it.err):
 		t.Add(replica.FetchesFailed, 1)
 	case it.fetched.Records == nil:
+	case run.replica == protocol.DebuggingReplica: // Repairs and the lag monitor are not consumers.
 	case run.follower:
 		it.partition.CountReplicated(run.replica, it.size)
 	default:
