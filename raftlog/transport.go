@@ -74,7 +74,7 @@ func newTransport(s *streams, timeout time.Duration, log zerolog.Logger, acks *a
 		closed:  make(chan struct{}),
 		acks:    acks,
 	}
-	t.peers = peerLog{log: log, isVoter: t.isVoter, lost: make(map[raft.ServerID]time.Time)}
+	t.peers = peerLog{log: log, isVoter: t.isVoter, lost: make(map[raft.ServerID]loss)}
 	return t
 }
 
