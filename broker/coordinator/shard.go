@@ -221,7 +221,8 @@ func (s *shard) follow(ctx context.Context, o Outcome) {
 		if len(o.Records) > 0 {
 			if err = s.append(&o); err != nil {
 				// A producer gets the error itself, and is often its cause. A leader change needs no operator.
-				if o.Producer == nil && !errors.Is(err, protocol.ErrNotLeaderForPartition) {
+				// An ISR is too small while a cluster starts, and health reports it if that lasts.
+				if o.Producer == nil && !errors.Is(err, protocol.ErrNotLeaderForPartition) && !errors.Is(err, protocol.ErrNotEnoughReplicas) {
 					s.log.Warn().Err(err).Msg("failed to append coordinator records")
 				}
 				err = clientError(err)
