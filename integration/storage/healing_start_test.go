@@ -300,7 +300,8 @@ func TestEndOfTieringKeepsTheLeadersLocalRecords(t *testing.T) {
 	n.Restart()
 	clustertest.Configure(w, kmsg.ConfigResourceTypeTopic, topic, "remote.storage.enable=true")
 	w.Await("local retention on broker 3", func() bool { return beginsAt(w, startRecords-10, 3) })
-	nodelog.Fault(t) // Broker 3 loses the records that it has only in the bucket.
+	// Broker 3 loses the records that it has only in the bucket, and cannot lead until it has fetched them again.
+	nodelog.Expect(t, "moving its start back", "withdrawing replicas from leader elections")
 	clustertest.Configure(w, kmsg.ConfigResourceTypeTopic, topic, "remote.storage.enable=false", "remote.log.delete.on.disable=true")
 	w.Await("broker 3 to fetch the records again", func() bool { return beginsAt(w, 10, 3) })
 	expectAllRecordsUnder3(w)
