@@ -110,3 +110,20 @@ func TestTheCleanerDoesNotApplyATransactionThatCommitsDuringARound(t *testing.T)
 		}
 	})
 }
+
+func TestRoundUsesTheSegmentsThatTieringOffloadsAfterItsStart(t *testing.T) {
+	buckettest.Run(t, func(t *testing.T, c *buckettest.Cluster) {
+		b := c.Start(1)
+		topic := c.CreateTopic("t", buckettest.Tiered, b)
+		c.Configure(buckettest.BackupOn)
+		previous := c.NextPoint().ID
+
+		runSteps(t, b, previous, "prepare")
+		topic.Write("a b c")
+		topic.AwaitOffloaded(2, b)
+		got := runSteps(t, b, previous, "hold", "offsets", "records", "release", "write")
+		if strings.Contains(got, "have left the broker") || !strings.Contains(got, `"manifest"`) {
+			t.Errorf("got %s, want a partition that begins with the new manifest", got)
+		}
+	})
+}

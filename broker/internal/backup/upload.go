@@ -16,6 +16,7 @@ import (
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/internal/remote/point"
+	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
 )
 
@@ -69,7 +70,11 @@ func (s *Service) write(ctx context.Context, r *round) (out response) {
 	var plans []*plan
 	for _, c := range r.cuts {
 		if c.err == nil {
-			plans = append(plans, r.plan(c, sizes(s.cfg.ObjectBytes)))
+			p := r.plan(c, sizes(s.cfg.ObjectBytes))
+			if errors.Is(p.err, protocol.ErrOffsetOutOfRange) && s.renewManifest(c) {
+				p = r.plan(c, sizes(s.cfg.ObjectBytes))
+			}
+			plans = append(plans, p)
 		}
 	}
 	s.mu.Lock()
@@ -86,6 +91,17 @@ func (s *Service) write(ctx context.Context, r *round) (out response) {
 		}
 	}
 	return out
+}
+
+// renewManifest gives a cut the segments that tiering has moved to the bucket since the round began. It
+// reports false if the newer manifest ends after the cut, or has lost records at the cut's start.
+func (s *Service) renewManifest(c *cut) bool {
+	m, _ := s.cfg.Tier.Manifest(c.partition, c.TierState) // Without a manifest, the plan's error stands.
+	if m == nil || m.End > c.end || m.LogStartOffset > c.start {
+		return false
+	}
+	c.manifest = m
+	return true
 }
 
 // upload stores the pieces of plans, and releases their files. It starts no object after the window
