@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/stage"
 )
 
@@ -105,6 +106,7 @@ func (r partRunner) environment(ctx context.Context, programs []string) ([]strin
 	return []string{
 		"PATH=" + os.Getenv("PATH") + string(os.PathListSeparator) + strings.TrimSpace(string(dir)),
 		"KLAMM=" + filepath.Join(root, "bin", "klamm"),
+		check.CountsUnavailableVariable + "=1",
 	}, nil
 }
 

@@ -42,6 +42,7 @@ func TestVerdictFollowsFromTheTests(t *testing.T) {
 		{"DoesNotApply|SubtestsDoNotApply", "incomplete, 0 run, 3 skipped: no test of " + scriptedDir + " has run"},
 		{"FailsOnce|NeedsRoot", "flaky, 2 run, 1 skipped: TestFailsOnce/a_(b)"},
 		{"FailsBeforeItNeedsRoot|FailsAndThenSkips", "failed, 2 run, 0 skipped: TestFailsAndThenSkips; TestFailsBeforeItNeedsRoot"},
+		{"FailsBesideAMissingProgram|FailsAfterAMissingProgram", "failed, 2 run, 2 skipped: TestFailsAfterAMissingProgram; TestFailsBesideAMissingProgram"},
 		// The tests after a panic have not run, so a second run of one test would prove too little.
 		{"PanicsOnce|Passes Exits", "failed, 1 run, 0 skipped: TestPanicsOnce; " + scriptedDir + " ended before its tests did"},
 	} {

@@ -172,6 +172,8 @@ func (r round) record(last, current row, unrecordable error) error {
 		fmt.Fprintf(r.out, "== this result is not recorded, because %v\n", unrecordable)
 	case current.result == incomplete && last.result.needsFix():
 		fmt.Fprintf(r.out, "== the row stays %s, because an incomplete run does not show that the fault is fixed\n", last.result)
+	case current.result == incomplete && last.result == passed:
+		fmt.Fprintf(r.out, "== the row keeps the complete run of %s\n", last.commit)
 	case last.result.needsFix() && current.sizes.seed != last.sizes.seed:
 		fmt.Fprintf(r.out, "== the row stays %s until the part passes with the seed %d; run it without SEED\n", last.result, last.sizes.seed)
 	default:

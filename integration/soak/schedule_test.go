@@ -253,3 +253,15 @@ func TestWrongNamesAreRefusedBeforeAnyPartRuns(t *testing.T) {
 		check.Equal(t, "the parts that ran", ran, "")
 	}
 }
+
+func TestIncompleteRunKeepsAPassedRow(t *testing.T) {
+	f := newFixture(t)
+	old := f.commit()
+	f.setRows(row{part: "a", result: passed, commit: old})
+	f.commit()
+	f.outcomes = map[string]outcome{"a": {missing: []string{"no root"}}}
+	_, err := f.soak("a")
+	check.Contains(t, fmt.Sprint(err), "a (incomplete)")
+	check.Equal(t, "the result", f.rows()["a"].result, passed)
+	check.Equal(t, "its commit", f.rows()["a"].commit, old)
+}

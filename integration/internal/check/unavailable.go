@@ -2,6 +2,7 @@ package check
 
 import (
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 )
@@ -9,6 +10,9 @@ import (
 // UnavailableAttribute is the attribute (testing.T.Attr) with which a test says that this machine lacks
 // something that the test needs, such as root or a program. Its value names what is missing.
 const UnavailableAttribute = "unavailable"
+
+// CountsUnavailableVariable is set in the environment by make soak, which reports the unavailable tests itself.
+const CountsUnavailableVariable = "KLAMM_COUNTS_UNAVAILABLE"
 
 // SkipUnavailable skips a test because this machine lacks something that the test needs, such as root.
 // make soak then reports the test's part as incomplete. A test that does not apply calls t.Skip instead.
@@ -21,6 +25,10 @@ func SkipUnavailable(t testing.TB, format string, args ...any) {
 // because a skipped test would go unnoticed there.
 func FailUnavailable(t testing.TB, format string, args ...any) {
 	t.Helper()
+	if os.Getenv(CountsUnavailableVariable) != "" {
+		// A failure would also fail the parent tests, and so hide whether they have failed by themselves.
+		SkipUnavailable(t, format, args...)
+	}
 	t.Fatal(markUnavailable(t, fmt.Sprintf(format, args...)))
 }
 

@@ -57,3 +57,13 @@ func TestFailsAndThenSkips(t *testing.T) {
 }
 
 func TestExits(*testing.T) { os.Exit(3) }
+
+func TestFailsBesideAMissingProgram(t *testing.T) {
+	t.Error("at every run")
+	TestNeedsProgram(t)
+}
+
+func TestFailsAfterAMissingProgram(t *testing.T) {
+	TestNeedsProgram(t)
+	t.Error("at every run")
+}
