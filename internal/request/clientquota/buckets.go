@@ -2,6 +2,7 @@ package clientquota
 
 import (
 	"cmp"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,6 +17,8 @@ const (
 	// maxDebt bounds a throttle time, and so how long a muted connection outlives
 	// its client.
 	maxDebt = 10 * time.Minute
+	// maxThrottled bounds the throttled requests that a bucket remembers.
+	maxThrottled = 1024
 	// idleAfter is how long an unused bucket stays after it has refilled.
 	idleAfter = time.Minute
 )
@@ -29,6 +32,8 @@ type bucket struct {
 
 	used                   *quota.Rate
 	throttledMs, throttles *quota.Rate // nil before the first throttle
+	// throttledUntil has the ends of the throttle times that fairWait has given.
+	throttledUntil []time.Time
 }
 
 // buckets are those of one kind of quota.
@@ -38,6 +43,9 @@ type buckets struct {
 	limit  time.Duration // the greatest debt
 	// maxThrottle is the longest throttle time, if that is less than limit.
 	maxThrottle time.Duration
+	// forgives is set if a debt ends with the burst that has caused it. A producer's records
+	// would otherwise expire while it waits for the debt of other producers.
+	forgives bool
 
 	throttled atomic.Int64
 
@@ -61,6 +69,9 @@ func (bs *buckets) charge(g grant, amount int, mode chargeMode) (wait time.Durat
 	defer bs.mu.Unlock()
 	now := time.Now()
 	b := bs.findLocked(g, now)
+	if bs.forgives {
+		b.forgiveEndedBurst(now, bs.window.length())
+	}
 	debt := b.full.Sub(now) - bs.burst
 	cost := time.Duration(min(float64(amount)/g.rate*float64(time.Second), float64(bs.burst+2*bs.limit)))
 	if ok = !(mode == unlessInDebt && debt > 0 || mode == withinLimit && debt+cost > bs.limit); ok {
@@ -71,6 +82,9 @@ func (bs *buckets) charge(g grant, amount int, mode chargeMode) (wait time.Durat
 	if debt <= 0 || ok && mode == unlessInDebt {
 		return 0, ok
 	}
+	if bs.forgives {
+		debt = b.fairWait(now, debt, cost, bs.window.length())
+	}
 	if b.throttles == nil {
 		b.throttles, b.throttledMs = bs.window.newRate(), bs.window.newRate()
 	}
@@ -78,6 +92,31 @@ func (bs *buckets) charge(g grant, amount int, mode chargeMode) (wait time.Durat
 	b.throttles.Add(1)
 	b.throttledMs.Add(int(millis(min(debt, cmp.Or(bs.maxThrottle, debt)))))
 	return debt, ok
+}
+
+// forgiveEndedBurst limits the debt to what the last window has used, if that was under half of the
+// quota. Clients that stay above their quota use all of it, so their debt remains.
+func (b *bucket) forgiveEndedBurst(now time.Time, window time.Duration) {
+	if b.full.Sub(now) <= window/2 {
+		return
+	}
+	if share := b.used.BytesPerSecond() / b.rate; share < 0.5 {
+		b.full = now.Add(time.Duration(share * float64(window)))
+	}
+}
+
+// fairWait returns the throttle time of a request in a debt. Each throttled connection gets an equal share of
+// the quota. So a small request waits at most for the window, and large requests gain nothing from a forgiven debt.
+func (b *bucket) fairWait(now time.Time, debt, cost, window time.Duration) time.Duration {
+	b.throttledUntil = slices.DeleteFunc(b.throttledUntil, func(end time.Time) bool { return !end.After(now) })
+	others := len(b.throttledUntil)
+	if others >= maxThrottled {
+		return debt
+	}
+	ownShare := min(cost*time.Duration(others)+min(cost, debt), maxDebt)
+	wait := max(min(debt, window), ownShare)
+	b.throttledUntil = append(b.throttledUntil, now.Add(wait))
+	return wait
 }
 
 // debt returns the time until a client's bucket is out of debt, which is not positive if it is.

@@ -65,7 +65,7 @@ func New(cfg Config, log zerolog.Logger) *Quotas {
 	}
 	clients := cfg.Clients
 	q := &Quotas{cfg: cfg, log: log, changed: make(chan struct{}, 1), buckets: [kinds]buckets{
-		Produce:    {window: clients, burst: clients.Size, limit: maxDebt},
+		Produce:    {window: clients, burst: clients.Size, limit: maxDebt, forgives: true},
 		Fetch:      {window: clients, burst: clients.Size, limit: maxDebt, maxThrottle: maxFetchThrottle},
 		Request:    {window: clients, burst: clients.length(), limit: min(clients.length(), maxDebt)},
 		Mutation:   {window: cfg.Mutations, burst: cfg.Mutations.length(), limit: maxDebt},

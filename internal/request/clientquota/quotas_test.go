@@ -170,6 +170,52 @@ func TestRatesHoldForConnectionsThatShareAQuota(t *testing.T) {
 	}
 }
 
+func TestDebtOfABurstEndsWithTheWindow(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.set("user=u", Produce, 50_000)
+		for range 20 {
+			w.produce("u", "", 900_000)
+		}
+		expect(w, "a small record during the burst", w.produce("u", "", 100), 11*time.Second)
+		time.Sleep(11 * time.Second)
+		for range 30 {
+			expect(w, "a producer within the quota after the window", w.produce("u", "", 45_000), 0)
+			time.Sleep(time.Second)
+		}
+	})
+}
+
+func TestProducersThatStayAboveTheQuotaAreHeldToIt(t *testing.T) {
+	const rate, period = 10_000, time.Hour
+	for _, load := range []struct{ connections, bytes int }{{1, 1_000_000}, {20, 180_000}, {10, 50_000}, {10, 100_000}, {3, 70_000}, {30, 30_000}, {100, 16_000}, {300, 3000}} {
+		inWorld(t, func(w *world) {
+			w.set("user=u", Produce, rate)
+			// The first request of each connection passes at once, so the count begins later.
+			begin := time.Now().Add(maxDebt)
+			totals := make(chan int)
+			for i := range load.connections {
+				go func() {
+					total := 0
+					for time.Sleep(time.Duration(i) * time.Millisecond); time.Since(begin) < period; {
+						if time.Now().After(begin) {
+							total += load.bytes
+						}
+						time.Sleep(w.produce("u", "", load.bytes) + time.Millisecond)
+					}
+					totals <- total
+				}()
+			}
+			total := 0
+			for range load.connections {
+				total += <-totals
+			}
+			if share := float64(total) / (rate * period.Seconds()); math.Abs(share-1) > 0.02 {
+				t.Errorf("%+v: the producers got %.2f of their quota", load, share)
+			}
+		})
+	}
+}
+
 // Each consumer has a backlog in whole batches, and waits as it is told.
 func TestManyConsumersGetShortThrottleTimesAndTakeTurns(t *testing.T) {
 	const rate = 100_000
