@@ -1,0 +1,248 @@
+package turns
+
+import (
+	"container/list"
+	"context"
+	"errors"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/klamm/klamm/internal/base/wait"
+)
+
+// Class decides in which order work is admitted.
+type Class int8
+
+const (
+	// Busy work continues what its connection has just done. The oldest comes first, so busy connections
+	// take turns.
+	Busy Class = iota
+	// Quiet work follows a pause of its connection. The newest comes first, so that under a lasting
+	// overload some clients get their responses in time. After overtakenFor, it waits as Busy work does.
+	Quiet
+	// Starting work follows the first work of a new connection, as the later steps of its login do. The
+	// oldest comes first. While any waits, no Login is admitted, so that the logins in progress finish.
+	Starting
+	// Login is the first work of a connection. The newest comes first, because the oldest clients have left.
+	Login
+	// Accept is the work of a listener that accepts connections.
+	Accept
+	classes
+)
+
+const (
+	// CostPerProcessor is what a round admits for each processor. A small request costs 1.
+	CostPerProcessor = 64
+	// ImpatientAfter is for how long work must have waited without a break until clients may have given up. A
+	// client that closes its connection in a shorter backlog has not waited for a response, so its work still counts.
+	ImpatientAfter = 100 * time.Millisecond
+	// overtakenFor is how long newer work may overtake Quiet work. A client that still waits then is patient.
+	overtakenFor = 3 * time.Second
+	// maxNodeHosts bounds the remembered hosts, since a node's address can change with each restart.
+	maxNodeHosts = 4096
+)
+
+// Work describes what waits for a turn.
+type Work struct {
+	Class Class
+	Cost  int
+	// From is the address of the client.
+	From netip.Addr
+	// IsUnwanted, if set, reports whether the client has left. It is called before work is admitted from a
+	// lasting backlog, and now and then while it waits, because newer work may keep overtaking it.
+	IsUnwanted func() bool
+}
+
+// ErrUnwanted is the error of work whose client has left.
+var ErrUnwanted = errors.New("the client has left while it waited for its turn")
+
+type waiter struct {
+	Work
+	// admitted receives the duration of the backlog.
+	admitted chan time.Duration
+	// queue and place are guarded by Scheduler.mu. queue is nil unless the work waits.
+	queue *list.List
+	place *list.Element
+}
+
+func (w *waiter) isUnwanted() bool { return w.IsUnwanted != nil && w.IsUnwanted() }
+
+// leaveLocked reports whether the work has been in a queue.
+func (w *waiter) leaveLocked() bool {
+	if w.queue == nil {
+		return false
+	}
+	w.queue.Remove(w.place)
+	w.queue = nil
+	return true
+}
+
+// Scheduler admits the client work of one node. It is safe for concurrent use.
+type Scheduler struct {
+	perRound  int
+	awaitIdle func()
+	// left is what the current round still admits. It is not positive while any work waits.
+	left atomic.Int64
+
+	mu        sync.Mutex
+	queues    [2 * classes]list.List // of *waiter; the second half is for the hosts of nodes
+	nodeHosts map[netip.Addr]bool
+	// backlogSince is when work began to wait without a break. It is zero unless runRounds is running.
+	backlogSince time.Time
+}
+
+// New returns a scheduler for a number of processors. It calls awaitIdle before each round.
+func New(processors int, awaitIdle func()) *Scheduler {
+	s := &Scheduler{perRound: processors * CostPerProcessor, awaitIdle: awaitIdle, nodeHosts: map[netip.Addr]bool{}}
+	s.left.Store(int64(s.perRound))
+	return s
+}
+
+// TryTake charges work to the current round, and reports whether the round admits it.
+func (s *Scheduler) TryTake(cost int) bool { return s.left.Add(-int64(cost)) > -int64(cost) }
+
+// Await waits until a round admits the work. It fails if ctx ends first, or with ErrUnwanted.
+func (s *Scheduler) Await(ctx context.Context, work Work) error {
+	s.mu.Lock()
+	if s.TryTake(work.Cost) {
+		s.mu.Unlock()
+		return nil
+	}
+	w := &waiter{Work: work, admitted: make(chan time.Duration, 1)}
+	s.enqueueLocked(w, work.Class)
+	if s.backlogSince.IsZero() {
+		s.backlogSince = time.Now()
+		go s.runRounds()
+	}
+	s.mu.Unlock()
+
+	err := s.awaitAdmission(ctx, w)
+	if err != nil {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		w.leaveLocked()
+	}
+	return err
+}
+
+func (s *Scheduler) enqueueLocked(w *waiter, class Class) {
+	w.queue = &s.queues[class]
+	if s.nodeHosts[w.From] {
+		w.queue = &s.queues[classes+class]
+	}
+	if class == Quiet || class == Login {
+		w.place = w.queue.PushFront(w)
+	} else {
+		w.place = w.queue.PushBack(w)
+	}
+}
+
+func (s *Scheduler) awaitAdmission(ctx context.Context, w *waiter) error {
+	var waited time.Duration
+	for checks := wait.NewBackoff(time.Second, 8*time.Second); ; {
+		select {
+		case backlog := <-w.admitted:
+			if backlog >= ImpatientAfter && w.isUnwanted() {
+				return ErrUnwanted
+			}
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(checks.Next()):
+		}
+		if w.isUnwanted() {
+			return ErrUnwanted
+		}
+		if waited += checks.Last(); w.Class == Quiet && waited >= overtakenFor {
+			s.mu.Lock()
+			if w.Class = Busy; w.leaveLocked() {
+				s.enqueueLocked(w, Busy)
+			}
+			s.mu.Unlock()
+		}
+	}
+}
+
+// runRounds returns when no work waits.
+func (s *Scheduler) runRounds() {
+	for hasBacklog := true; hasBacklog; hasBacklog = s.admitRound() {
+		s.awaitIdle()
+	}
+}
+
+// admitRound gives each queue with waiters an equal share of a round, and reports whether any work still waits.
+func (s *Scheduler) admitRound() (hasBacklog bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	sharers := make([]*list.List, 0, len(s.queues))
+	for i := range s.queues {
+		if yields := Class(i)%classes == Login && s.queues[i-int(Login-Starting)].Len() > 0; yields {
+			hasBacklog = hasBacklog || s.queues[i].Len() > 0
+		} else if s.queues[i].Len() > 0 {
+			sharers = append(sharers, &s.queues[i])
+		}
+	}
+	left, backlog := s.perRound, time.Since(s.backlogSince)
+	for _, queue := range sharers {
+		for spent := 0; queue.Len() > 0 && spent < s.perRound/len(sharers); {
+			w := queue.Front().Value.(*waiter)
+			w.leaveLocked()
+			w.admitted <- backlog
+			spent, left = spent+w.Cost, left-w.Cost
+		}
+		hasBacklog = hasBacklog || queue.Len() > 0
+	}
+	if !hasBacklog {
+		s.backlogSince = time.Time{}
+		s.left.Store(int64(left))
+	}
+	return hasBacklog
+}
+
+// AddNodeHost records an address at which this node has reached another node.
+func (s *Scheduler) AddNodeHost(address netip.Addr) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.nodeHosts) >= maxNodeHosts {
+		clear(s.nodeHosts) // The next connection to each node adds its host again.
+	}
+	s.nodeHosts[address] = true
+}
+
+// IsNodeHost reports whether AddNodeHost has recorded an address.
+func (s *Scheduler) IsNodeHost(address netip.Addr) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.nodeHosts[address]
+}
+
+// Backlog is the work that waits.
+type Backlog struct {
+	// Logins are new connections, and Requests the work of all other connections.
+	Logins, Requests int
+	// Duration is for how long work has waited without a break.
+	Duration time.Duration
+}
+
+// Backlog returns the work that waits now. A nil scheduler has none.
+func (s *Scheduler) Backlog() (b Backlog) {
+	if s == nil {
+		return b
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i := range s.queues {
+		switch Class(i) % classes {
+		case Login, Starting:
+			b.Logins += s.queues[i].Len()
+		case Busy, Quiet:
+			b.Requests += s.queues[i].Len()
+		}
+	}
+	if !s.backlogSince.IsZero() {
+		b.Duration = time.Since(s.backlogSince)
+	}
+	return b
+}
