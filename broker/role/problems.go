@@ -18,7 +18,7 @@ import (
 // problems lists what is wrong with this broker, for admin clients and the metrics.
 func (s *services) problems() []problem.Problem {
 	all := slices.Concat(s.lossProblems(), s.metadataProblems(), s.voteProblems(), s.retentionProblems(), s.diskProblems(), s.VolumeProblems(), s.limitProblems(),
-		s.stateTopics.problems(), s.backupState().problems(), s.configProblems(), s.transactions.Service().Problems())
+		s.overloadProblems(), s.stateTopics.problems(), s.backupState().problems(), s.configProblems(), s.transactions.Service().Problems())
 	if hang := s.broker.DiskHang(); hang > 0 {
 		// The other checks need locks that the hanging write may hold.
 		return append(all, problem.New(problem.DiskHanging, "a write to a log directory of broker %d has hung for %v; check its disks",
@@ -69,6 +69,19 @@ func (s *services) limitProblems() (all []problem.Problem) {
 		}
 	}
 	return all
+}
+
+// overloadedAfter is longer than an ordinary burst of requests or logins.
+const overloadedAfter = 10 * time.Second
+
+func (s *services) overloadProblems() []problem.Problem {
+	backlog := s.Turns.Backlog()
+	if backlog.Duration < overloadedAfter {
+		return nil
+	}
+	return []problem.Problem{problem.New(problem.Overloaded,
+		"broker %d has lacked CPU time for its clients for %v, and %d logins and %d requests wait; give it more CPU time, or limit the clients (docs/operate/runbook.md#a-broker-is-overloaded)",
+		s.Config.Node.ID, backlog.Duration.Round(time.Second), backlog.Logins, backlog.Requests)}
 }
 
 func (s *services) diskProblems() (all []problem.Problem) {

@@ -67,6 +67,8 @@ func (n *node) ServerConfig(listener config.Listener, kind protocol.ListenerKind
 		SendBuffer:       n.Config.Network.SendBuffer,
 		ReceiveBuffer:    n.Config.Network.ReceiveBuffer,
 		Memory:           memory,
+		Turns:            n.Turns,
+		IsFromNode:       n.isFromNode(listener, kind),
 	}
 	n.authorization.configure(&cfg)
 	return cfg

@@ -75,6 +75,7 @@ func (n *node) registerMetrics(ready *readiness) {
 	m.Collect(n.EmitVolume, host.ProblemCount, host.DirSize, host.DirFree)
 	n.authorization.register(m)
 	n.registerRequests(m)
+	n.registerTurns(m)
 	n.registerIO(m)
 	registerSecurity(m, n.Security)
 }

@@ -85,6 +85,8 @@ func TestMetricsAreKafkas(t *testing.T) {
 		"kafka_server_sharegroupmetrics_deadletterqueuerecordcount_count",
 		// An attribute of kafka.server:type=share-coordinator-metrics.
 		"kafka_server_share_coordinator_metrics_write_total",
+		// The bean kafka.network:type=RequestChannel,name=RequestQueueSize.
+		"kafka_network_requestchannel_requestqueuesize",
 		// A bean of older Kafka versions.
 		"kafka_controller_controllerstats_leaderelectionrateandtimems_count",
 		// Attributes of kafka.server:type=raft-metrics and type=broker-metadata-metrics.

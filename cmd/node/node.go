@@ -86,6 +86,11 @@ func (n *node) run(ctx context.Context) (err error) {
 	defer n.bound.close()
 	begin := time.Now()
 	n.applyLimits(ctx)
+	idle, err := n.openTurns()
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, idle.Close()) }()
 	if err := n.openDirs(); err != nil {
 		return err
 	}

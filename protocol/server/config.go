@@ -7,6 +7,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/klamm/klamm/internal/base/turns"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -50,6 +51,11 @@ type Config struct {
 	// on its structure, its array entries and its response follow from it; a request
 	// beyond them closes its connection. Default 1 GiB.
 	MaxRequestMemory int64
+	// Turns, if set, bounds the client work that is runnable at once. The servers of a node share one.
+	Turns *turns.Scheduler
+	// IsFromNode, if set, reports whether a request shows that its connection is from a node of the
+	// cluster. That connection takes no more turns.
+	IsFromNode func(*Request) bool
 	// Latencies, if set, counts requests and their error codes, and records how long they take.
 	Latencies *Latencies
 

@@ -64,6 +64,10 @@ type Conn struct {
 	// them.
 	refusals batchRefusals
 
+	// isNode is set once Config.IsFromNode has accepted a request.
+	isNode  atomic.Bool
+	history turnHistory
+
 	// mutedUntil is when the next request may be read, as a wait.Stamp.
 	mutedUntil atomic.Int64
 	// deferredSince is when a quota began to withhold records from the connection's fetches, as a

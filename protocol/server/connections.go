@@ -155,12 +155,16 @@ func (cs *Connections) serve(listener string) {
 	}
 }
 
-// awaitTurn waits until one more connection does not exceed the rates.
-func (cs *Connections) awaitTurn(ctx context.Context, listener string) error {
+// awaitRate waits until one more connection does not exceed the rates. It fails instead of waiting for a
+// client that has left, because abandoned connections would otherwise use up the rate.
+func (cs *Connections) awaitRate(ctx context.Context, listener string, hasLeft func() bool) error {
 	for {
 		d := cs.turn(listener, time.Now())
 		if d <= 0 {
 			return nil
+		}
+		if hasLeft() {
+			return errAbandoned
 		}
 		// Not longer at a time: the limits may change.
 		if !wait.Sleep(ctx, min(d, time.Second)) {

@@ -105,7 +105,7 @@ func TestConnectionRate(t *testing.T) {
 		took := func(listener string) time.Duration {
 			began := time.Now()
 			for range wanted {
-				if err := cs.awaitTurn(context.Background(), listener); err != nil {
+				if err := cs.awaitRate(context.Background(), listener, hasNotLeft); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -118,14 +118,23 @@ func TestConnectionRate(t *testing.T) {
 		if d := took("BROKERS"); d > 2*time.Second || d < time.Second/2 {
 			t.Errorf("%d brokers at 50/s took %v", wanted, d)
 		}
+		began := time.Now()
+		for range wanted {
+			_ = cs.awaitRate(context.Background(), "CLIENTS", func() bool { return true }) // Only the first are admitted.
+		}
+		if d := time.Since(began); d > 0 {
+			t.Errorf("%d clients that have left have delayed the next client by %v", wanted, d)
+		}
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second/2)
 		defer cancel()
 		limits.Rate = 1
 		cs.SetLimits(limits)
-		for cs.awaitTurn(ctx, "CLIENTS") == nil {
+		for cs.awaitRate(ctx, "CLIENTS", hasNotLeft) == nil {
 		}
 		if ctx.Err() == nil {
 			t.Error("the end of the context does not end the wait")
 		}
 	})
 }
+
+func hasNotLeft() bool { return false }

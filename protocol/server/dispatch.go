@@ -22,7 +22,10 @@ var (
 // ends the connection once earlier answers have been written.
 func (c *Conn) dispatch(ctx context.Context, cancel context.CancelFunc, f *frame) error {
 	now := time.Now()
-	c.lastActive.Store(wait.Stamp(now))
+	previous := wait.FromStamp(c.lastActive.Swap(wait.Stamp(now)))
+	if err := c.awaitRequestTurn(ctx, f, now.Sub(previous)); err != nil {
+		return err
+	}
 	if c.session == nil {
 		c.used.Store(true)
 	} else if pass, err := c.checkSession(ctx, f, now); !pass {
@@ -61,8 +64,12 @@ func (c *Conn) dispatch(ctx context.Context, cancel context.CancelFunc, f *frame
 		Key: h.Key, Version: h.Version, CorrelationID: h.CorrelationID, ClientID: c.internClientID(h.ClientID),
 		Conn: c, Received: now, FrameSize: len(f.bytes),
 	}
+	began := time.Since(now)
 	if p.memory, err = c.decode(ctx, req, body); err != nil {
 		return err
+	}
+	if isFromNode := c.server.cfg.IsFromNode; isFromNode != nil && !c.isNode.Load() && isFromNode(req) {
+		c.isNode.Store(true)
 	}
 	req.stats = c.server.cfg.Latencies.countRequest(c, slotOf(req), req.Version)
 	if c.server.cfg.Authorize != nil {
@@ -71,14 +78,15 @@ func (c *Conn) dispatch(ctx context.Context, cancel context.CancelFunc, f *frame
 			return err
 		}
 	}
-	if err := c.server.awaitTurn(ctx, &p, req.Body); err != nil {
+	if err := c.server.awaitListing(ctx, &p, req.Body); err != nil {
 		p.release()
 		return err
 	}
 	p.measured = measurement{stats: req.stats, received: now}
 	p.measured.started = p.measured.elapsed()
 	p.answer = c.handle(ctx, api, req)
-	p.measured.handled, p.measured.waits = p.measured.elapsed(), p.answer.Wait != nil
+	p.measured.handled, p.measured.waits = time.Since(now), p.answer.Wait != nil
+	c.history.lastTook = p.measured.handled - began
 	// From here on the request waits for its client or for an event.
 	f.waiting()
 	p.memory.waiting()
@@ -87,7 +95,11 @@ func (c *Conn) dispatch(ctx context.Context, cancel context.CancelFunc, f *frame
 		c.release(f)
 		c.await(ctx, &p)
 	}
-	p.followed = api.RunsAhead && c.nextRunsAhead(f)
+	if p.followed = api.RunsAhead && c.nextRunsAhead(f); p.followed {
+		c.history.followers++
+	} else {
+		c.history.followers = 0
+	}
 	if err := c.answer(ctx, cancel, &p); err != nil {
 		return err
 	}

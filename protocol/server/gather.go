@@ -5,67 +5,110 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"sync"
 )
 
 const (
-	// flushSize is how much is gathered before it is written, and so the most that a
-	// slow reader holds. Each write restarts the write timeout.
+	// flushSize is the most that is gathered before it is written.
 	flushSize = progressBytes
 	// copyBelow is the size below which bytes are copied next to their
 	// neighbours instead of taking a vector (or a TLS record) of their own.
 	copyBelow = 4 << 10
-	// copyChunk is the size of the buffers that small bytes are copied to.
-	copyChunk = 16 << 10
-	// readChunk is how much of a region is read at a time where it cannot be
-	// sent by sendfile.
-	readChunk = 256 << 10
+	// connectionCopyClass is the largest buffer that a connection may hold without a share of
+	// Memory.copying. It fills one TLS record.
+	connectionCopyClass = 1
 	// sendfileFrom is the size of a region from which sendfile is cheaper
 	// than reading it and writing it together with the surrounding bytes, which then need
 	// their own writes.
 	sendfileFrom = 64 << 10
 )
 
-// gather collects an answer and writes it in few calls: writev for bytes,
-// sendfile for large regions. Under TLS each piece of a vector takes
-// a record of its own, so small pieces are copied together.
+// gather collects a response and writes it in few calls: writev for bytes, and sendfile for large
+// regions. Under TLS each piece of a vector takes a record of its own, so small pieces are copied
+// together. All copies go to one buffer, which is all that a slow reader holds besides the response.
 type gather struct {
 	conn *Conn
 	vec  net.Buffers
-	size int       // bytes in vec
-	bufs []*[]byte // pooled buffers that vec refers to
-	free []byte    // the rest of the last one
-	open bool      // the last element of vec ends where free begins
+	size int // the bytes in vec
+
+	buf    *[]byte
+	leased int64  // of Memory.copying
+	free   []byte // the rest of buf
+	open   bool   // whether the last element of vec ends where free begins
+
+	// untilProgress is how many more bytes the client must read to get another write timeout.
+	untilProgress int
+	// sinceTurn is how many bytes have been written since the connection's last turn.
+	sinceTurn int
 }
 
 var gathers = sync.Pool{New: func() any { return new(gather) }}
 
-func newGather(c *Conn) *gather {
+// newGather returns a gather for a response. It has a large buffer if the response needs one and the
+// node has the memory.
+func newGather(c *Conn, head []byte, parts []Part) *gather {
 	g := gathers.Get().(*gather)
 	g.conn = c
+	wanted := class(min(g.copiedBytes(head, parts), flushSize))
+	if size := int64(classSize(wanted)); wanted > connectionCopyClass && c.server.cfg.Memory.copying.tryAcquire(size) {
+		g.leased = size
+	} else {
+		wanted = min(wanted, connectionCopyClass)
+	}
+	g.buf = getBuffer(classSize(wanted) - headroom)
+	g.free = *g.buf
 	return g
+}
+
+// copiedBytes returns how many bytes of a response will pass through the buffer.
+func (g *gather) copiedBytes(head []byte, parts []Part) int {
+	copied := min(len(head), copyBelow)
+	for _, p := range parts {
+		if len(p.Bytes) < copyBelow {
+			copied += len(p.Bytes)
+		}
+		if p.Region == nil {
+			continue
+		}
+		if _, _, isSent := g.sendsFile(p.Region); !isSent {
+			copied += p.Region.Size()
+		}
+	}
+	return copied
+}
+
+// sendsFile reports whether a region is sent with sendfile, and from where.
+func (g *gather) sendsFile(r Region) (f *os.File, pos int64, ok bool) {
+	if g.conn.tcp == nil || r.Size() < sendfileFrom {
+		return nil, 0, false
+	}
+	return r.File()
 }
 
 // done gives the gather back, written or not.
 func (g *gather) done() {
+	if g.sinceTurn >= bytesPerCost {
+		g.conn.hasTurn(costOf(g.sinceTurn)) // The work is done, and only shortens the round.
+	}
 	g.reset()
-	g.conn = nil
+	putBuffer(g.buf)
+	if g.leased > 0 {
+		g.conn.server.cfg.Memory.copying.release(g.leased)
+	}
+	*g = gather{vec: g.vec}
 	gathers.Put(g)
 }
 
 func (g *gather) reset() {
-	for _, b := range g.bufs {
-		putBuffer(b)
-	}
 	clear(g.vec)
-	clear(g.bufs)
-	g.vec, g.bufs, g.size, g.free, g.open = g.vec[:0], g.bufs[:0], 0, nil, false
+	g.vec, g.size, g.free, g.open = g.vec[:0], 0, *g.buf, false
 }
 
 // add adds bytes, which must stay as they are until flush.
 func (g *gather) add(p []byte) error {
 	if len(p) < copyBelow {
-		if g.size+len(p) > flushSize {
+		if len(p) > g.available() {
 			if err := g.flush(); err != nil {
 				return err
 			}
@@ -93,24 +136,23 @@ func (g *gather) add(p []byte) error {
 // addRegion adds the region's bytes: they are copied or sent on return.
 func (g *gather) addRegion(r Region) error {
 	n, off := r.Size(), 0
-	if g.conn.tcp != nil && n >= sendfileFrom {
-		if f, pos, ok := r.File(); ok {
-			if err := g.flush(); err != nil {
-				return err
-			}
-			var err error
-			if off, err = g.conn.sendfile(f, pos, n); err != nil {
-				return err
-			}
+	if f, pos, ok := g.sendsFile(r); ok {
+		if err := g.flush(); err != nil {
+			return err
+		}
+		g.beginWrite(n)
+		var err error
+		if off, err = g.conn.sendfile(f, pos, n); err != nil {
+			return err
 		}
 	}
 	for off < n {
-		p := min(n-off, readChunk)
-		if g.size+p > flushSize {
+		if g.available() == 0 {
 			if err := g.flush(); err != nil {
 				return err
 			}
 		}
+		p := min(n-off, g.available())
 		// The frame's size has been promised: less than that ends the connection.
 		if read, err := r.ReadAt(g.room(p), int64(off)); read < p {
 			if err == nil || errors.Is(err, io.EOF) {
@@ -123,14 +165,11 @@ func (g *gather) addRegion(r Region) error {
 	return nil
 }
 
-// room returns space for n bytes, at most readChunk, at the end of what was gathered.
+// available returns how many bytes can be copied before the next flush.
+func (g *gather) available() int { return min(len(g.free), flushSize-g.size) }
+
+// room returns space for n of the available bytes, at the end of what was gathered.
 func (g *gather) room(n int) []byte {
-	if len(g.free) < n {
-		b := getBuffer(max(n, copyChunk))
-		g.bufs = append(g.bufs, b)
-		g.free = *b
-		g.open = false
-	}
 	p := g.free[:n]
 	g.free = g.free[n:]
 	if g.open {
@@ -144,12 +183,25 @@ func (g *gather) room(n int) []byte {
 	return p
 }
 
+// beginWrite takes a turn and restarts the write timeout, if either is due before a write.
+func (g *gather) beginWrite(bytes int) {
+	hasWaited := false
+	if g.sinceTurn >= bytesPerWriteTurn {
+		hasWaited, g.sinceTurn = g.conn.awaitWriteTurn(g.sinceTurn), 0
+	}
+	if hasWaited || g.untilProgress < bytes {
+		g.conn.setWriteDeadline()
+		g.untilProgress = progressBytes
+	}
+	g.sinceTurn, g.untilProgress = g.sinceTurn+bytes, g.untilProgress-bytes
+}
+
 // flush writes what was gathered.
 func (g *gather) flush() error {
 	if g.size == 0 {
 		return nil
 	}
-	g.conn.setWriteDeadline()
+	g.beginWrite(g.size)
 	defer g.reset()
 	if g.conn.tls != nil {
 		return g.conn.tls.WriteBuffers(g.vec...)

@@ -27,9 +27,9 @@ func isListing(body kmsg.Request) bool {
 	return false
 }
 
-// awaitTurn waits until a listing may be built. Its turn lasts until its response is encoded, so
+// awaitListing waits until a listing may be built. Its turn lasts until its response is encoded, so
 // that further listings wait, and are not built, while the memory for responses is used up.
-func (s *Server) awaitTurn(ctx context.Context, p *pending, body kmsg.Request) error {
+func (s *Server) awaitListing(ctx context.Context, p *pending, body kmsg.Request) error {
 	if large := s.api(p.key).IsListing; !isListing(body) && (large == nil || !large(body)) {
 		return nil
 	}

@@ -18,14 +18,15 @@ const defaultMemory = 512 << 20
 //	handle    an estimate from the request's entries, until the response is written
 //	          (a listing now waits for its turn, which it keeps until it is encoded)
 //	response  a large encoded response, until it is written
+//	copying   a large buffer for the records of a response that sendfile does not send
 //
-// Nobody waits for eager, so clients that use it up and then stall only make the
-// buffers of others grow in steps.
+// Nobody waits for eager or copying. Clients that use them up and then stall only make the
+// buffers of other clients grow in steps, or stay small.
 //
 // Requests up to smallFrame are read in the connection's own buffer and take no
 // budget, so heartbeats pass when producers have used up everything.
 type Memory struct {
-	eager                           *allowance
+	eager, copying                  *allowance
 	steps                           [classes]*budget // by class; the first is not used
 	large, decode, handle, response *budget
 }
@@ -34,6 +35,7 @@ type Memory struct {
 func NewMemory(bytes int64) *Memory {
 	m := &Memory{
 		eager:    &allowance{size: bytes / 8},
+		copying:  &allowance{size: bytes / 32},
 		large:    newBudget(max(bytes/4, maxPooled)),
 		decode:   newBudget(max(bytes/8, maxPooled)),
 		handle:   newBudget(max(bytes/4, maxPooled)),

@@ -14,7 +14,7 @@ type Phase int
 
 const (
 	// QueueTime lasts from the complete frame until the handler starts. It includes decoding,
-	// and waits for memory, a quota and the connection's earlier responses.
+	// and waits for a turn, memory, a quota and the connection's earlier responses.
 	QueueTime Phase = iota
 	// LocalTime is the time in the handler.
 	LocalTime

@@ -89,7 +89,7 @@ func (c *Conn) authenticate(ctx context.Context, cancel context.CancelFunc) erro
 	if security.TLS != nil {
 		switch err := c.handshake(ctx); {
 		case err == nil:
-		case errors.Is(err, tlsconn.ErrSilent): // a liveness probe
+		case errors.Is(err, tlsconn.ErrSilent), errors.Is(err, errNoTurn): // Neither is a failed login.
 			return err
 		case late.Load():
 			return c.loginFailed(ctx, tlsMechanism, "", tooSlow())
@@ -104,6 +104,8 @@ func (c *Conn) authenticate(ctx context.Context, cancel context.CancelFunc) erro
 		err := c.readOne(ctx, cancel, &f)
 		switch {
 		case err == nil:
+		case errors.Is(err, errNoTurn):
+			return err
 		case late.Load() && !errors.Is(err, errLoginFailed) && (c.answered.Load() || c.inFrame || c.in.buffered() > 0):
 			return c.loginFailed(ctx, c.session.mechanism, "", tooSlow())
 		default:
@@ -118,7 +120,9 @@ func (c *Conn) handshake(ctx context.Context) error {
 	security := &c.server.cfg.Security
 	var principal string
 	conn, err := tlsconn.New(c.netConn, func(nc net.Conn) (conn *tls.Conn, err error) {
-		conn, principal, err = security.TLS(ctx, nc)
+		paced := &handshakeConn{Conn: nc, awaitTurn: func() error { return c.awaitHandshakeTurn(ctx) }}
+		conn, principal, err = security.TLS(ctx, paced)
+		paced.awaitTurn = nil
 		return conn, err
 	})
 	if err != nil {

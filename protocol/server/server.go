@@ -108,11 +108,12 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 		interrupt(ln)
 	})
 	defer stop()
-	for ctx.Err() == nil {
+	for accepted := 1; ctx.Err() == nil; accepted++ {
+		s.awaitAcceptTurn(ctx, accepted)
 		nc, err := ln.Accept()
 		switch {
 		case err == nil:
-			if s.cfg.Connections.awaitTurn(ctx, s.cfg.Listener) != nil {
+			if s.cfg.Connections.awaitRate(ctx, s.cfg.Listener, func() bool { return peerHasClosed(nc) }) != nil {
 				reset(nc)
 				break
 			}

@@ -22,6 +22,9 @@ const shutdownGrace = 5 * time.Second
 // holdBelow is how many bytes of answers are worth a write of their own.
 const holdBelow = 2 << 10
 
+// maxUnleasedResponse is the largest response that counts as a part of its connection's own memory.
+const maxUnleasedResponse = 64 << 10
+
 // pending is a handled request whose answer has not been written.
 type pending struct {
 	key, version  int16
@@ -177,7 +180,7 @@ func (c *Conn) reserveResponse(ctx context.Context, p *pending) (int, *lease, er
 
 // leaseResponse waits until a response may be written. The lease of a small one is nil.
 func (c *Conn) leaseResponse(ctx context.Context, key int16, size int64) (*lease, error) {
-	if size <= flushSize {
+	if size <= maxUnleasedResponse {
 		return nil, nil
 	}
 	l, err := c.server.cfg.Memory.response.acquire(ctx, c, size)
@@ -208,7 +211,7 @@ func (c *Conn) writeHeld(parts ...Part) error {
 // writeParts writes head and the parts behind it. It does not set TCP_CORK, which costs more
 // CPU time than the small packets between the regions do.
 func (c *Conn) writeParts(head []byte, parts []Part) error {
-	g := newGather(c)
+	g := newGather(c, head, parts)
 	defer g.done()
 	if err := g.add(head); err != nil {
 		return err

@@ -96,6 +96,13 @@ groups:
         annotations:
           summary: Broker {{ $labels.instance }} refuses clients at a memory limit.
           description: klamm cluster health names the limit. See docs/operate/runbook.md#a-limit-is-reached.
+      - alert: KlammBrokerOverloaded
+        expr: klamm_problems{kind="broker_overloaded"} > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: Broker {{ $labels.instance }} lacks CPU time for its clients.
+          description: klamm cluster health says how many logins and requests wait. See docs/operate/runbook.md#a-broker-is-overloaded.
       - alert: KlammRemoteStorageUnavailable
         expr: klamm_problems{kind="remote_unavailable"} > 0
         for: 2m

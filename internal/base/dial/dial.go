@@ -11,6 +11,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
+	"net/netip"
 	"sync"
 	"time"
 
@@ -36,6 +37,8 @@ type Dialer struct {
 	// TLS, if set, runs the client's side of the handshake and verifies that the peer's
 	// certificate is for host. The handshake has a setup timeout of its own.
 	TLS func(ctx context.Context, conn net.Conn, host string) (*tls.Conn, error)
+	// Connected, if set, receives the address of each host that accepts a connection.
+	Connected func(netip.Addr)
 
 	mu     sync.Mutex
 	raised map[string]time.Duration // the next timeout for addresses whose last attempt timed out
@@ -77,6 +80,10 @@ func (d *Dialer) dialTCP(ctx context.Context, addr string, opts Options) (net.Co
 	}
 	conn, err := tcp.DialContext(ctx, "tcp", addr)
 	d.record(addr, tcp.Timeout, err)
+	if err == nil && d.Connected != nil {
+		remote, _ := conn.RemoteAddr().(*net.TCPAddr)
+		d.Connected(remote.AddrPort().Addr().Unmap())
+	}
 	return conn, err
 }
 

@@ -20,12 +20,21 @@ func (n *Node) NewDialer() *dial.Dialer {
 	return &dial.Dialer{SetupTimeout: n.Config.Network.ConnectTimeout, SetupTimeoutMax: n.Config.Network.ConnectTimeoutMax}
 }
 
+// newPeerDialer is NewDialer for the nodes of this cluster, whose own connections come from the same hosts.
+func (n *Node) newPeerDialer() *dial.Dialer {
+	dialer := n.NewDialer()
+	if n.Turns != nil {
+		dialer.Connected = n.Turns.AddNodeHost
+	}
+	return dialer
+}
+
 // ControllerListener names the listener on which this node reaches controllers.
 func (n *Node) ControllerListener() string { return n.Config.Listeners.ControllerNames[0] }
 
 // secured returns base with the current TLS and login for the peers' listeners of that name.
 func (n *Node) secured(listener string, base client.Config) func() client.Config {
-	base.Dialer = n.NewDialer()
+	base.Dialer = n.newPeerDialer()
 	base.Dialer.TLS = n.Security.PeerTLS(listener)
 	return func() client.Config {
 		cfg := base
@@ -58,7 +67,7 @@ func (n *Node) Connector(listener string, base client.Config, certificateHost fu
 		}
 		if handshake := cfg.Dialer.TLS; handshake != nil && certificateHost != nil {
 			if host := certificateHost(id, addr); host != "" {
-				cfg.Dialer = n.NewDialer()
+				cfg.Dialer = n.newPeerDialer()
 				cfg.Dialer.TLS = func(ctx context.Context, conn net.Conn, _ string) (*tls.Conn, error) {
 					return handshake(ctx, conn, host)
 				}

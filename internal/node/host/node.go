@@ -13,6 +13,7 @@ import (
 	"github.com/klamm/klamm/broker"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/base/resources"
+	"github.com/klamm/klamm/internal/base/turns"
 	"github.com/klamm/klamm/internal/request/clientquota"
 	"github.com/klamm/klamm/internal/security"
 	"github.com/klamm/klamm/metadata"
@@ -42,6 +43,9 @@ type Node struct {
 	LogLevel api.LogLevel
 	// Metrics is nil without klamm.metrics.listener. A component registers its metrics once it exists.
 	Metrics *telemetry.Metrics
+
+	// Turns admits the work of clients. It is nil in a simulation.
+	Turns *turns.Scheduler
 
 	Security  *security.Security
 	Quotas    *clientquota.Quotas

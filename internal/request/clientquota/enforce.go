@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/auth"
+	"github.com/klamm/klamm/internal/request/access"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 )
@@ -120,26 +121,5 @@ func sizeOf(parts []server.Part) (size int) {
 // fromNode reports whether a request is one that nodes send to each other, and its
 // sender may send it. It must be called after the access rule.
 func fromNode(req *server.Request) bool {
-	var internal bool
-	switch body := req.Body.(type) {
-	case *kmsg.FetchRequest:
-		replica := body.ReplicaID
-		if body.Version >= 15 {
-			replica = body.ReplicaState.ID
-		}
-		internal = replica >= 0 || replica == protocol.DebuggingReplica || req.Conn.Kind == protocol.ControllerListener
-	case *kmsg.ListOffsetsRequest:
-		internal = body.ReplicaID >= 0 || body.ReplicaID == protocol.DebuggingReplica
-	case *kmsg.OffsetForLeaderEpochRequest:
-		internal = body.ReplicaID >= 0
-	case *kmsg.AddPartitionsToTxnRequest:
-		internal = body.Version >= 4
-	case *kmsg.WriteTxnMarkersRequest, *kmsg.EnvelopeRequest, *kmsg.FetchSnapshotRequest, *kmsg.BrokerRegistrationRequest, *kmsg.BrokerHeartbeatRequest,
-		*kmsg.ControllerRegistrationRequest, *kmsg.AllocateProducerIDsRequest, *kmsg.AlterPartitionRequest,
-		*kmsg.AssignReplicasToDirsRequest, *kmsg.UpdateRaftVoterRequest,
-		*kmsg.InitializeShareGroupStateRequest, *kmsg.ReadShareGroupStateRequest, *kmsg.WriteShareGroupStateRequest,
-		*kmsg.DeleteShareGroupStateRequest, *kmsg.ReadShareGroupStateSummaryRequest:
-		internal = true
-	}
-	return internal && req.Allows(kmsg.ACLOperationClusterAction, kmsg.ACLResourceTypeCluster, auth.ClusterName)
+	return access.IsBetweenNodes(req) && req.Allows(kmsg.ACLOperationClusterAction, kmsg.ACLResourceTypeCluster, auth.ClusterName)
 }

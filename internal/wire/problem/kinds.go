@@ -17,6 +17,7 @@ const (
 	ReplicaDamaged Kind = "replica_damaged"
 	MetadataStale  Kind = "metadata_stale"
 	LimitReached   Kind = "limit_reached"
+	Overloaded     Kind = "broker_overloaded"
 
 	HangingTransaction Kind = "hanging_transaction"
 
@@ -106,6 +107,7 @@ var descriptions = []description{
 	{ReplicaDamaged, Error, oneBroker, "runbook.md#damaged-records"},
 	{MetadataStale, Error, oneBroker, "runbook.md#a-lost-quorum"},
 	{LimitReached, Warning, oneBroker, "runbook.md#a-limit-is-reached"},
+	{Overloaded, Warning, oneBroker, "runbook.md#a-broker-is-overloaded"},
 	{ControllerWithoutVote, Warning, oneBroker, "nodes.md#add-a-voter"},
 	{InternalTopicBlocked, Warning, oneBroker, "runbook.md#an-internal-topic-is-missing"},
 	{InternalTopicMissing, Error, oneBroker, "runbook.md#an-internal-topic-is-missing"},

@@ -1,0 +1,60 @@
+package node
+
+import (
+	"net"
+	"net/netip"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/auth"
+	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/turns"
+	"github.com/klamm/klamm/internal/node/host"
+	"github.com/klamm/klamm/internal/request/access"
+	"github.com/klamm/klamm/internal/wire/liveness"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/server"
+)
+
+func TestClaimDoesNotMakeAClientANode(t *testing.T) {
+	const nodeHost, otherHost = "10.0.0.1", "10.0.0.2"
+	loaded := make(chan struct{})
+	close(loaded)
+	guard := func(allowEveryone bool) *access.Guard {
+		authorizer := auth.Authorizer{SuperUsers: []string{"User:node"}, AllowIfNoACL: allowEveryone}
+		return access.New(access.Config{Authorizer: authorizer, Image: metadata.Empty, Loaded: loaded})
+	}
+	ping := kmsg.NewPtrApiVersionsRequest()
+	liveness.MarkPing(&ping.UnknownTags)
+	for name, test := range map[string]struct {
+		guard              *access.Guard
+		principal, address string
+		want               bool
+	}{
+		"a super user":                           {guard(false), "User:node", otherHost, true},
+		"a user without ClusterAction":           {guard(false), "User:alice", nodeHost, false},
+		"a user whom only the default allows":    {guard(true), "User:alice", otherHost, false},
+		"a user without an authorizer":           {nil, "User:alice", otherHost, false},
+		"a user on a node's host, likewise":      {nil, "User:node", nodeHost, true},
+		"anyone on a listener without any login": {nil, server.Anonymous, otherHost, true},
+	} {
+		n := &node{Node: host.Node{Config: new(config.Config), Turns: turns.New(1, nil)}}
+		n.Config.Listeners.InterBroker, n.authorization.guard = "INTERNAL", test.guard
+		n.Turns.AddNodeHost(netip.MustParseAddr(nodeHost))
+		isFromNode := n.isFromNode(config.Listener{Name: "INTERNAL"}, protocol.BrokerListener)
+		conn := &server.Conn{Principal: test.principal, RemoteAddr: &net.TCPAddr{IP: net.ParseIP(test.address)}}
+		for _, claim := range []kmsg.Request{ping, &kmsg.FetchRequest{ReplicaID: 2}, new(kmsg.WriteTxnMarkersRequest)} {
+			if got := isFromNode(&server.Request{Conn: conn, Body: claim}); got != test.want {
+				t.Errorf("%s, with %s: got %v, want %v", name, kmsg.NameForKey(claim.Key()), got, test.want)
+			}
+		}
+		if isFromNode(&server.Request{Conn: conn, Body: &kmsg.FetchRequest{ReplicaID: -1}}) {
+			t.Errorf("%s: a consumer's fetch counts as a node's", name)
+		}
+		if n.isFromNode(config.Listener{Name: "EXTERNAL"}, protocol.BrokerListener) != nil {
+			t.Error("a listener for clients recognizes nodes")
+		}
+	}
+}

@@ -1,0 +1,50 @@
+package access
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/auth"
+	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/server"
+)
+
+// IsBetweenNodes reports whether a request is of a kind that nodes send to each other. Any client can send it.
+func IsBetweenNodes(req *server.Request) bool {
+	switch body := req.Body.(type) {
+	case *kmsg.FetchRequest:
+		replica := body.ReplicaID
+		if body.Version >= 15 {
+			replica = body.ReplicaState.ID
+		}
+		return replica >= 0 || replica == protocol.DebuggingReplica || req.Conn.Kind == protocol.ControllerListener
+	case *kmsg.ListOffsetsRequest:
+		return body.ReplicaID >= 0 || body.ReplicaID == protocol.DebuggingReplica
+	case *kmsg.OffsetForLeaderEpochRequest:
+		return body.ReplicaID >= 0
+	case *kmsg.AddPartitionsToTxnRequest:
+		return body.Version >= 4
+	case *kmsg.WriteTxnMarkersRequest, *kmsg.EnvelopeRequest, *kmsg.FetchSnapshotRequest, *kmsg.BrokerRegistrationRequest, *kmsg.BrokerHeartbeatRequest,
+		*kmsg.ControllerRegistrationRequest, *kmsg.AllocateProducerIDsRequest, *kmsg.AlterPartitionRequest,
+		*kmsg.AssignReplicasToDirsRequest, *kmsg.UpdateRaftVoterRequest,
+		*kmsg.InitializeShareGroupStateRequest, *kmsg.ReadShareGroupStateRequest, *kmsg.WriteShareGroupStateRequest,
+		*kmsg.DeleteShareGroupStateRequest, *kmsg.ReadShareGroupStateSummaryRequest:
+		return true
+	}
+	return false
+}
+
+// MayActAsNode reports whether a client has ClusterAction, and whether that is by name, as a super user or
+// through an ACL. A nil Guard allows everything. Unlike a request's check, this neither waits nor logs.
+func (g *Guard) MayActAsNode(conn *server.Conn) (isAllowed, isNamed bool) {
+	switch {
+	case g == nil:
+		return true, false
+	case !wait.IsClosed(g.cfg.Loaded):
+		isSuperUser := g.cfg.Authorizer.IsSuperUser(conn.Principal)
+		return isSuperUser, isSuperUser
+	}
+	client := auth.Client{Principal: conn.Principal, Address: conn.Address()}
+	decision := g.decide(g.cfg.Image(), client, question{kmsg.ACLOperationClusterAction, kmsg.ACLResourceTypeCluster, auth.ClusterName})
+	return decision.Allowed, decision.Allowed && decision.Reason != auth.NoACL
+}

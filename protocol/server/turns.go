@@ -1,0 +1,198 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kbin"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/internal/base/turns"
+	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/wire"
+	"github.com/klamm/klamm/protocol"
+)
+
+// The costs are estimates, in the unit of package turns. They only decide how much work a round admits.
+const (
+	// timePerCost is the CPU time of a small request, and bytesPerCost is how many bytes take as long.
+	timePerCost  = 50 * time.Microsecond
+	bytesPerCost = 64 << 10
+	// handshakeCost is for each read of a TLS handshake, since any read may be followed by a signature.
+	handshakeCost = turns.CostPerProcessor / 2
+	// startingCost is for the first requests of a connection, which may verify a password or list all topics.
+	startingCost = turns.CostPerProcessor / 8
+	// acceptsPerTurn is how many connections a listener accepts in one turn. Each costs 1.
+	acceptsPerTurn = turns.CostPerProcessor
+)
+
+const (
+	// startingTurns is the most turns that take a client through its login, and up to its first records.
+	startingTurns = 12
+	// busyWithin is the longest pause between two requests of a busy connection.
+	busyWithin = 100 * time.Millisecond
+	// maxRequestsPerTurn lets the Produce requests that a client has in flight share a turn, and so a write.
+	maxRequestsPerTurn = wire.MaxBatchesInFlight
+	// bytesPerWriteTurn is how much of a response is written before the next turn.
+	bytesPerWriteTurn = 1 << 20
+)
+
+// errNoTurn ends a connection whose work has not had its turn. That is no fault of the client, and no failed login.
+var errNoTurn = errors.New("the connection has ended before its turn")
+
+// errAbandoned is errNoTurn for a client that has left.
+var errAbandoned = fmt.Errorf("%w: %w", errNoTurn, io.EOF)
+
+// turnHistory is what a connection's reader goroutine knows of its earlier turns.
+type turnHistory struct {
+	// turns counts up to startingTurns.
+	turns int
+	// followers counts the latest requests that were handled right after their predecessors.
+	followers int
+	// lastTook is how long the decoding and the handler of the last request took.
+	lastTook time.Duration
+}
+
+// nextClass counts a turn, and returns its class. pause is the time since the connection's last activity.
+func (h *turnHistory) nextClass(pause time.Duration) turns.Class {
+	switch {
+	case h.turns == 0:
+		h.turns++
+		return turns.Login
+	case h.turns < startingTurns:
+		h.turns++
+		return turns.Starting
+	case pause < busyWithin:
+		return turns.Busy
+	}
+	return turns.Quiet
+}
+
+// requestCost expects a request to take as long as the last request did, because a small request can
+// cause much work. That time may include a wait for a disk or a lock, so it counts only up to a limit.
+func (h *turnHistory) requestCost(bytes int) int {
+	cost := max(costOf(bytes), min(int(h.lastTook/timePerCost), turns.CostPerProcessor))
+	if h.turns < startingTurns {
+		return max(cost, startingCost)
+	}
+	return cost
+}
+
+func costOf(bytes int) int { return 1 + bytes/bytesPerCost }
+
+// hasTurn charges work to Config.Turns, and reports whether it may begin at once.
+func (c *Conn) hasTurn(cost int) bool {
+	scheduler := c.server.cfg.Turns
+	return scheduler == nil || c.isNode.Load() || scheduler.TryTake(cost)
+}
+
+func (c *Conn) hasLeft() bool { return peerHasClosed(c.netConn) }
+
+// awaitTurn waits for the turn that hasTurn has refused.
+func (c *Conn) awaitTurn(ctx context.Context, work turns.Work) error {
+	work.From = c.Address()
+	err := c.server.cfg.Turns.Await(ctx, work)
+	c.lastActive.Store(wait.Stamp(time.Now())) // The wait was no pause of the client.
+	switch {
+	case errors.Is(err, turns.ErrUnwanted):
+		return errAbandoned
+	case err != nil:
+		return fmt.Errorf("%w: %w", errNoTurn, err)
+	}
+	return nil
+}
+
+// awaitRequestTurn waits until a frame may be handled. pause is the time since the connection's last activity.
+func (c *Conn) awaitRequestTurn(ctx context.Context, f *frame, pause time.Duration) error {
+	if c.history.turns < startingTurns && carriesRecords(f.bytes) {
+		c.history.turns, pause = startingTurns, busyWithin // The requests of its start do not make a client busy.
+	}
+	work := turns.Work{Class: c.history.nextClass(pause), Cost: c.history.requestCost(len(f.bytes))}
+	if c.hasTurn(work.Cost) || c.history.followers%maxRequestsPerTurn != 0 {
+		return nil
+	}
+	if c.unanswered.Load() == 0 {
+		if err := c.writeHeld(); err != nil {
+			return err
+		}
+	}
+	if expectsResponse(f.bytes) {
+		work.IsUnwanted = c.hasLeft
+	}
+	return c.awaitTurn(ctx, work)
+}
+
+// carriesRecords reports whether a request is Produce or Fetch, with which a client has finished its start.
+func carriesRecords(request []byte) bool {
+	r := kbin.Reader{Src: request}
+	key := r.Int16()
+	return key == protocol.KeyProduce || key == kmsg.Fetch.Int16()
+}
+
+// expectsResponse reports whether a client that has left has given up on a request. It is false only for
+// Produce with acks=0.
+func expectsResponse(request []byte) bool {
+	const firstFlexibleVersion = 9
+	h, body, err := protocol.ParseRequestHeader(request)
+	if err != nil || h.Key != protocol.KeyProduce {
+		return true
+	}
+	r := kbin.Reader{Src: body}
+	if h.Version >= firstFlexibleVersion { // The transactional ID precedes the acks.
+		r.UnsafeCompactNullableString()
+	} else {
+		r.UnsafeNullableString()
+	}
+	return r.Int16() != 0
+}
+
+// awaitWriteTurn charges the bytes that a large response has written, and reports whether it had to wait
+// before the response may continue.
+func (c *Conn) awaitWriteTurn(bytes int) (hasWaited bool) {
+	if c.hasTurn(costOf(bytes)) {
+		return false
+	}
+	for _, l := range c.writing {
+		l.working() // The client is not the cause of this wait.
+	}
+	// A shutdown still writes the responses that it owes. If the client has left, the write fails.
+	_ = c.awaitTurn(context.Background(), turns.Work{Class: turns.Busy, Cost: costOf(bytes)})
+	return true
+}
+
+// awaitAcceptTurn paces the accepting of connections, which a storm of reconnects would let take all CPU time.
+func (s *Server) awaitAcceptTurn(ctx context.Context, accepted int) {
+	if s.cfg.Turns != nil && accepted%acceptsPerTurn == 0 {
+		_ = s.cfg.Turns.Await(ctx, turns.Work{Class: turns.Accept, Cost: acceptsPerTurn}) // The caller checks ctx.
+	}
+}
+
+// handshakeConn takes a turn after each read of a TLS handshake. A peer that sends nothing takes none.
+type handshakeConn struct {
+	net.Conn
+	// awaitTurn is nil after the handshake, because TLS keeps reading through this connection.
+	awaitTurn func() error
+}
+
+func (h *handshakeConn) Read(p []byte) (int, error) {
+	n, err := h.Conn.Read(p)
+	if n > 0 && h.awaitTurn != nil {
+		if err := h.awaitTurn(); err != nil {
+			return 0, err
+		}
+	}
+	return n, err
+}
+
+// awaitHandshakeTurn waits until the next step of the TLS handshake may run.
+func (c *Conn) awaitHandshakeTurn(ctx context.Context) error {
+	class := c.history.nextClass(0)
+	if c.hasTurn(handshakeCost) {
+		return nil
+	}
+	return c.awaitTurn(ctx, turns.Work{Class: class, Cost: handshakeCost, IsUnwanted: c.hasLeft})
+}
