@@ -191,6 +191,12 @@ var parts = []part{
 		steps:   fixed(feature("operations")),
 	},
 	{
+		name:    "overload",
+		purpose: "Storms of logins, floods and slow consumers, on nodes with limits on CPU time and memory",
+		covers:  "internal/base/turns, protocol/server, failure detection in broker",
+		steps:   fixed(withNodes("overload")),
+	},
+	{
 		name:    "power",
 		purpose: "Power cuts on real ext4 and XFS",
 		covers:  "syncs in storage, elections and losses in controller/decide and broker/replica, internal/logfile/producer, the coordinators",
