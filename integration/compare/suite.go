@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/klamm/klamm/integration/internal/cgroup"
 	"github.com/klamm/klamm/integration/internal/delaylink"
 	"github.com/klamm/klamm/integration/internal/loopdisk"
 )
@@ -49,7 +50,7 @@ func runSuite(args []string) error {
 	fs.DurationVar(&s.duration, "duration", 0, "length of a run, instead of each case's own")
 	fs.IntVar(&s.partitions, "partitions", 1_000_000, "partitions of the group controller")
 	fs.BoolVar(&s.kafka, "kafka", true, "run Apache Kafka")
-	fs.StringVar(&s.release, "release", "bfd54c24", "also run klamm at this `commit`; empty for none")
+	fs.StringVar(&s.release, "release", "6dcfe76d", "also run klamm at this `commit`; empty for none")
 	fs.StringVar(&s.page, "page", "", "replace the table of each group that runs in full in this Markdown `file`, and the chart beside it")
 	fs.StringVar(&s.json, "json", "", "write every figure to this file")
 	fs.BoolVar(&s.servers.metrics, "metrics", false, "give klamm a metrics listener, without which it does not measure requests")
@@ -157,7 +158,7 @@ func (s *suite) run(groups []caseGroup) error {
 		return err
 	}
 	for _, g := range groups {
-		if err := s.runGroup(g); errors.Is(err, loopdisk.ErrUnavailable) || errors.Is(err, delaylink.ErrUnavailable) {
+		if err := s.runGroup(g); errors.Is(err, loopdisk.ErrUnavailable) || errors.Is(err, delaylink.ErrUnavailable) || errors.Is(err, cgroup.ErrUnavailable) {
 			fmt.Fprintf(os.Stderr, "compare suite: skipping %s: %v\n", g.name, err)
 			s.setup = nil
 		} else if err != nil {

@@ -85,6 +85,7 @@ func (s *suite) groups() []caseGroup {
 			outage("Active controller frozen", failing, "controller", nodeFrozen),
 			outage("Leader killed", failing, "leader", nodeKilled),
 		}},
+		s.overloadGroup(),
 		s.distanceGroup(),
 		{name: "floor", release: true, cases: []suiteCase{
 			producing("Produce, 16 KiB batches", one, 16<<10, false, throughput, byteCost).withFloor(),

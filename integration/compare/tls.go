@@ -13,18 +13,23 @@ import (
 // clientTLS secures all connections if it is set. Only the flag -tls-ca sets it.
 var clientTLS *tls.Config
 
-func trustCAs(path string) error {
+func trustCAs(path string) (err error) {
+	clientTLS, err = trusting(path)
+	return err
+}
+
+// trusting returns the settings of a client that trusts the CAs in a file.
+func trusting(path string) (*tls.Config, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(text) {
-		return fmt.Errorf("%s has no PEM certificate", path)
+		return nil, fmt.Errorf("%s has no PEM certificate", path)
 	}
 	// Records of full size from the start, as Java and OpenSSL send them.
-	clientTLS = &tls.Config{RootCAs: roots, DynamicRecordSizingDisabled: true}
-	return nil
+	return &tls.Config{RootCAs: roots, DynamicRecordSizingDisabled: true}, nil
 }
 
 // secure runs the TLS handshake, and closes nc if it fails.
