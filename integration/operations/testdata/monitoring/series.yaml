@@ -61,6 +61,7 @@ tests:
       - {series: 'klamm_problems{instance="a", kind="disk_full", severity="error"}', values: 1x10}
       - {series: 'klamm_problems{instance="a", kind="disk_short", severity="warning"}', values: 1x10}
       - {series: 'klamm_problems{instance="a", kind="limit_reached", severity="warning"}', values: 1x10}
+      - {series: 'klamm_problems{instance="a", kind="broker_overloaded", severity="warning"}', values: 1x10}
       - {series: 'klamm_problems{instance="a", kind="metadata_stale", severity="error"}', values: 0x10}
     alert_rule_test:
       - eval_time: 0m
@@ -84,6 +85,13 @@ tests:
             exp_annotations:
               summary: Broker a refuses clients at a memory limit.
               description: klamm cluster health names the limit. See docs/operate/runbook.md#a-limit-is-reached.
+      - eval_time: 6m
+        alertname: KlammBrokerOverloaded
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, kind: broker_overloaded}
+            exp_annotations:
+              summary: Broker a lacks CPU time for its clients.
+              description: klamm cluster health says how many logins and requests wait. See docs/operate/runbook.md#a-broker-is-overloaded.
       - eval_time: 6m
         alertname: KlammBrokerProblem
         exp_alerts:
