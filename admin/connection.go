@@ -40,6 +40,9 @@ const (
 	maxBriefHandshakes = 2
 )
 
+// errNoTimeLeft replaces the error of an attempt that began just before the deadline, because its address may be healthy.
+var errNoTimeLeft = fmt.Errorf("no time was left to ask a node: %w", context.DeadlineExceeded)
+
 // tryEach calls try with each address, until it succeeds or its error is final. If there is a choice and
 // no seed, the first addresses get their full time only after the others have failed too.
 func (c *Client) tryEach(ctx context.Context, addresses []string, try func(context.Context, dialTarget) error) error {
@@ -55,16 +58,19 @@ func (c *Client) tryEach(ctx context.Context, addresses []string, try func(conte
 	}
 	errs := make([]error, len(addresses)) // the latest error of each address
 	for ; len(targets) > 0; targets = targets[1:] {
-		target := targets[0]
-		if deadline, ok := ctx.Deadline(); ctx.Err() != nil || ok && time.Until(deadline) < min(retryPause, c.cfg.Timeout/2) {
-			// The remaining addresses would be blamed without having had any time.
-			return cmp.Or(errors.Join(errs...), ctx.Err(), context.DeadlineExceeded)
-		}
+		target, began := targets[0], time.Now()
 		err := try(ctx, target)
 		if err == nil || isFinal(err) {
 			return err
 		}
+		deadline, hasDeadline := ctx.Deadline()
+		if hasDeadline && !time.Now().Before(deadline) && deadline.Sub(began) < min(retryPause, c.cfg.Timeout/2) {
+			return cmp.Or(errors.Join(errs...), errNoTimeLeft)
+		}
 		errs[slices.Index(addresses, target.address)] = fmt.Errorf("%s: %w", target.address, connectionAdvice(err))
+		if ctx.Err() != nil {
+			break // The remaining addresses would be blamed without having had any time.
+		}
 		if netErr, ok := errors.AsType[net.Error](err); ok && netErr.Timeout() && target.timeout < full {
 			targets = append(targets, dialTarget{target.address, full})
 		}
@@ -81,8 +87,11 @@ func (c *Client) atAnyAddress(ctx context.Context, try func(context.Context, dia
 	if seed := c.seed.Load(); seed != nil {
 		bootstrap = slices.Insert(slices.DeleteFunc(bootstrap, func(a string) bool { return a == *seed }), 0, *seed)
 	}
+	var err error
 	for began, addresses := time.Now(), bootstrap; ; addresses = c.addRunningBrokers(ctx, bootstrap) {
-		err := c.tryEach(ctx, addresses, try)
+		if next := c.tryEach(ctx, addresses, try); err == nil || !errors.Is(next, errNoTimeLeft) {
+			err = next
+		}
 		if err == nil || isFinal(err) {
 			return err
 		}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
@@ -72,6 +73,23 @@ func TestAddressThatHadNoTimeIsNotBlamed(t *testing.T) {
 	if !errors.Is(err, context.DeadlineExceeded) || strings.Contains(err.Error(), "healthy") {
 		t.Errorf("got %v, want a timeout that names no address", err)
 	}
+}
+
+func TestLastAttemptWithoutTimeKeepsTheEarlierError(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &Client{cfg: Config{Servers: []string{"down"}, Timeout: retryPause + time.Millisecond, Wait: true}}
+		attempts := 0
+		err := c.atAnyAddress(t.Context(), func(ctx context.Context, _ dialTarget) error {
+			if attempts++; attempts == 1 {
+				return syscall.ECONNREFUSED
+			}
+			<-ctx.Done()
+			return ctx.Err()
+		})
+		if attempts != 2 || !errors.Is(err, syscall.ECONNREFUSED) {
+			t.Errorf("got %v after %d attempts, want the refused connection after 2", err, attempts)
+		}
+	})
 }
 
 func TestShortTimeoutsGrowOnlyOnASlowLink(t *testing.T) {
