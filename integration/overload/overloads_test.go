@@ -49,7 +49,7 @@ func TestLoginStormFencesNoBroker(t *testing.T) {
 	}
 }
 
-// The Java clients connect from the same host as the nodes, which so have no queue of their own.
+// The Java clients connect from the same host as the nodes, so the nodes have no queue of their own.
 func TestStormOfJavaClientsFencesNoBroker(t *testing.T) {
 	harness.Soak(t)
 	security := harness.NewSecurity(t, "SASL_SSL", "SCRAM-SHA-256")

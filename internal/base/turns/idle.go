@@ -35,7 +35,7 @@ func (s *IdleSignal) Await() {
 			isWritten = err == nil
 			return !isWritten
 		})
-		if isWritten && err == nil {
+		if isWritten {
 			_, err = s.reader.Read(token[:])
 		}
 	}
