@@ -29,7 +29,8 @@ func TestProducerIsAnsweredAtOnceAndThenMuted(t *testing.T) {
 	// A response that waited for its throttle time would exceed the test's patience.
 	throttle := w.dial("alice", "a").produce(9, "t", 500_000)
 	check.Equal(w.T, "the default user's throttle time is about 499 s", throttle > 400*time.Second && throttle < 500*time.Second, true)
-	check.Equal(w.T, "another connection of the user is throttled", w.dial("alice", "b").produce(3, "t", 1) > 400*time.Second, true)
+	check.Equal(w.T, "a small request of the user waits for the quota window", w.dial("alice", "b").produce(3, "t", 1), 11*time.Second)
+	check.Equal(w.T, "a large request of the user waits for the whole debt", w.dial("alice", "c").produce(3, "t", 250_000) > 400*time.Second, true)
 	check.Equal(w.T, "another user", w.dial("admin", "a").produce(9, "t", 1), 0)
 
 	for _, version := range []int16{3, 12} {

@@ -113,7 +113,12 @@ func (b *bucket) fairWait(now time.Time, debt, cost, window time.Duration) time.
 	if others >= maxThrottled {
 		return debt
 	}
-	ownShare := min(cost*time.Duration(others)+min(cost, debt), maxDebt)
+	// The other requests may be far smaller, so the share never takes longer than waiting for all of them.
+	afterOthers := debt
+	for _, end := range b.throttledUntil {
+		afterOthers = max(afterOthers, end.Sub(now)+cost)
+	}
+	ownShare := min(cost*time.Duration(others)+min(cost, debt), afterOthers, maxDebt)
 	wait := max(min(debt, window), ownShare)
 	b.throttledUntil = append(b.throttledUntil, now.Add(wait))
 	return wait

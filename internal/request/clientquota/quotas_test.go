@@ -185,6 +185,19 @@ func TestDebtOfABurstEndsWithTheWindow(t *testing.T) {
 	})
 }
 
+func TestLargeRequestAmongSmallRequestsWaitsOnlyForTheDebt(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.set("user=u", Produce, 50_000)
+		expect(w, "the first large request", w.produce("u", "", 400_000), 7*time.Second)
+		for range 30 {
+			w.produce("u", "", 50)
+		}
+		if wait := w.produce("u", "", 400_000); wait < 15*time.Second || wait > 16*time.Second {
+			t.Errorf("the second large request waits %v, want the debt of 15 s", wait)
+		}
+	})
+}
+
 func TestProducersThatStayAboveTheQuotaAreHeldToIt(t *testing.T) {
 	const rate, period = 10_000, time.Hour
 	for _, load := range []struct{ connections, bytes int }{{1, 1_000_000}, {20, 180_000}, {10, 50_000}, {10, 100_000}, {3, 70_000}, {30, 30_000}, {100, 16_000}, {300, 3000}} {
