@@ -288,7 +288,7 @@ func (run *produceRun) append(e *produceEntry, req *server.Request) {
 		run.fail(e, run.transactionError(protocol.ErrTransactionAbortable)) // no marker could end it
 		return
 	}
-	if err := run.validate(e, req.Received); err != nil {
+	if err := run.validate(e, req); err != nil {
 		run.fail(e, err)
 		return
 	}

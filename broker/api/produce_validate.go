@@ -3,11 +3,11 @@ package api
 import (
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/protocol/server"
 )
 
 // parseBatch returns the single batch that a partition's records must be. Empty and null records
@@ -25,7 +25,7 @@ func parseBatch(records []byte, version int16) (batch.Batch, error) {
 
 // validate checks an entry's batch against its topic's configuration, and prepares it for the
 // append. It works in place, unless the topic requires another codec.
-func (run *produceRun) validate(e *produceEntry, now time.Time) error {
+func (run *produceRun) validate(e *produceEntry, req *server.Request) error {
 	config := e.partition.Config()
 	opts := batch.ValidateOptions{
 		Partition:            e.partition.TopicPartition(),
@@ -34,9 +34,15 @@ func (run *produceRun) validate(e *produceEntry, now time.Time) error {
 		AppendTime:           config.AppendTime,
 		TimestampBeforeMs:    config.TimestampBeforeMs,
 		TimestampAfterMs:     config.TimestampAfterMs,
-		NowMs:                now.UnixMilli(),
+		NowMs:                req.Received.UnixMilli(),
 		Compacted:            config.Compacted,
 		Packed:               config.Recompress && config.Codec != batch.CodecNone,
+	}
+	if e.batch.Codec() != batch.CodecNone {
+		opts.BeginWait = func() func() bool {
+			end := req.Conn.BeginWait()
+			return func() bool { return end() && run.acks != 0 } // With acks=0, a producer need not stay.
+		}
 	}
 	result, err := batch.Validate(e.batch, &opts)
 	if err != nil {

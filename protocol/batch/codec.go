@@ -89,7 +89,7 @@ func Decompress(codec Codec, dst, src []byte, limit int64) ([]byte, error) {
 	if codec == CodecNone {
 		return append(dst, src...), nil
 	}
-	s, err := openStream(codec, src, limit, false)
+	s, err := openStream(codec, src, limit, nil)
 	if err != nil {
 		return nil, err
 	}

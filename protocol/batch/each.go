@@ -22,7 +22,7 @@ func (b Batch) Each(each func(Record) error) error {
 		s := plainStream(b.Records())
 		return b.each(&s, each)
 	}
-	s, err := openStream(b.Codec(), b.Records(), maxDecompressed, false)
+	s, err := openStream(b.Codec(), b.Records(), maxDecompressed, nil)
 	if err != nil {
 		return err
 	}
@@ -66,7 +66,7 @@ func (b Batch) EachTime(each func(offsetDelta int32, timestampMs int64) error) e
 		s := plainStream(b.Records())
 		return b.eachTime(&s, each)
 	}
-	s, err := openStream(b.Codec(), b.Records(), maxDecompressed, false)
+	s, err := openStream(b.Codec(), b.Records(), maxDecompressed, nil)
 	if err != nil {
 		return err
 	}

@@ -98,7 +98,7 @@ func (f *Filter) each(selected []bool, visit func(s *stream, timestamp int64) er
 	f.plain = plainStream(f.records)
 	s := &f.plain
 	if f.streamed {
-		if s, err = openStream(f.source.Codec(), f.source.Records(), maxDecompressed, false); err != nil {
+		if s, err = openStream(f.source.Codec(), f.source.Records(), maxDecompressed, nil); err != nil {
 			return err
 		}
 		defer s.close()

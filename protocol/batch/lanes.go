@@ -5,6 +5,8 @@ import (
 	"io"
 	"runtime"
 	"sync/atomic"
+
+	"github.com/klamm/klamm/protocol"
 )
 
 // Decoders run in two lanes, so that large batches and decompression bombs delay only
@@ -21,6 +23,8 @@ const (
 
 // errMemory is a decoder's error for a window or block that exceeds its lane's memory.
 var errMemory = fmt.Errorf("decompression needs more memory than the broker allows for one batch: %w", ErrDecompressedSize)
+
+var errProducerLeft = fmt.Errorf("the producer has left while its batch waited for a decoder: %w", protocol.ErrRequestTimedOut)
 
 type lane struct {
 	slots  chan struct{} // a token per open decoder; others wait
@@ -58,9 +62,23 @@ func (l *lane) isSmall() bool { return l.memory == smallBatch }
 // enter waits for a slot in a lane and opens the stream's decoder. leave must follow,
 // also after an error.
 func (s *stream) enter(l *lane) error {
-	l.slots <- struct{}{}
+	hasLeft := s.awaitSlot(l)
 	s.lane, s.dec = l, newDecoder(s.codec)
-	return s.dec.reset(s.src, decodeOptions{memory: l.memory, strict: s.strict})
+	if err := s.dec.reset(s.src, decodeOptions{memory: l.memory, strict: s.strict}); err != nil || !hasLeft {
+		return err
+	}
+	return errProducerLeft
+}
+
+// awaitSlot reports whether the batch's producer has left during the wait.
+func (s *stream) awaitSlot(l *lane) (hasLeft bool) {
+	if s.beginWait == nil || len(l.slots) < cap(l.slots) {
+		l.slots <- struct{}{}
+		return false
+	}
+	end := s.beginWait()
+	l.slots <- struct{}{}
+	return end()
 }
 
 func (s *stream) leave() {

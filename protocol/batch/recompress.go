@@ -66,7 +66,7 @@ func recompressStream(dst *limitedBuffer, b Batch, codec Codec, level int, recor
 	}
 	s := new(plainStream(b.Records()))
 	if b.Codec() != CodecNone {
-		if s, err = openStream(b.Codec(), b.Records(), recordBytes, false); err != nil {
+		if s, err = openStream(b.Codec(), b.Records(), recordBytes, nil); err != nil {
 			return err
 		}
 		defer s.close()

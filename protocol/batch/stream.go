@@ -62,6 +62,8 @@ type stream struct {
 	win     []byte // what buf is part of
 	grown   bool   // win is larger than window
 	ended   bool
+	// beginWait is ValidateOptions.BeginWait, or nil.
+	beginWait func() (end func() (hasLeft bool))
 }
 
 var streams = sync.Pool{New: func() any { return &stream{win: make([]byte, window)} }}
@@ -70,15 +72,20 @@ var streams = sync.Pool{New: func() any { return &stream{win: make([]byte, windo
 func plainStream(records []byte) stream { return stream{buf: records, ended: true} }
 
 // openStream returns a stream of compressed records, which ends with an error
-// behind limit bytes. close must follow.
-func openStream(codec Codec, records []byte, limit int64, strict bool) (*stream, error) {
+// behind limit bytes. close must follow. produced is nil for a stored batch.
+func openStream(codec Codec, records []byte, limit int64, produced *ValidateOptions) (*stream, error) {
 	if codec <= CodecNone || codec > CodecZstd {
 		return nil, fmt.Errorf("%w: %s is unknown", ErrCodec, codec)
 	}
 	s := streams.Get().(*stream)
-	*s = stream{codec: codec, src: records, left: limit, strict: strict, win: s.win}
+	*s = stream{codec: codec, src: records, left: limit, win: s.win}
+	if produced != nil {
+		s.strict, s.beginWait = true, produced.BeginWait
+	}
 	if err := s.enter(&lanes.Load().small); err != nil {
-		s.close()
+		if s.close(); err == errProducerLeft {
+			return nil, err
+		}
 		return nil, fmt.Errorf("%w: %s: %w", ErrCodec, codec, err)
 	}
 	return s, nil
@@ -86,7 +93,7 @@ func openStream(codec Codec, records []byte, limit int64, strict bool) (*stream,
 
 func (s *stream) close() {
 	s.leave()
-	s.src = nil
+	s.src, s.beginWait = nil, nil
 	reuse.Overwrite(s.win)
 	if !s.grown {
 		streams.Put(s)
@@ -114,7 +121,7 @@ func (s *stream) more() bool {
 		case errors.Is(err, io.EOF):
 			s.ended = true
 			return false
-		case err == errMemory, err == errEmptyBlock:
+		case err == errMemory, err == errEmptyBlock, err == errProducerLeft:
 			s.fail(err)
 			return false
 		case err != nil:

@@ -30,6 +30,9 @@ type ValidateOptions struct {
 	Packed bool
 	// Compacted is set for a compacted topic, which requires a key in every record.
 	Compacted bool
+	// BeginWait, if set, is called before a wait for a decoder, and its result after that wait. If the result
+	// reports that the producer has left, the validation fails with REQUEST_TIMED_OUT.
+	BeginWait func() (end func() (hasLeft bool))
 }
 
 // Result describes a valid batch.
@@ -191,7 +194,7 @@ func (v *validation) walk() error {
 		v.recordBytes = int64(len(v.b.Records()))
 		return v.walkStream(&s)
 	}
-	s, err := openStream(v.b.Codec(), v.b.Records(), maxDecompressed, true)
+	s, err := openStream(v.b.Codec(), v.b.Records(), maxDecompressed, v.o)
 	if err != nil {
 		return err
 	}

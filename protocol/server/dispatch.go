@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"time"
 
@@ -23,7 +24,10 @@ var (
 func (c *Conn) dispatch(ctx context.Context, cancel context.CancelFunc, f *frame) error {
 	now := time.Now()
 	previous := wait.FromStamp(c.lastActive.Swap(wait.Stamp(now)))
-	if err := c.awaitRequestTurn(ctx, f, now.Sub(previous)); err != nil {
+	if err := c.awaitRequestTurn(ctx, f, now.Sub(previous)); errors.Is(err, errAbandoned) && !c.session.loggingIn() {
+		c.history.hasLeft = true
+		return nil // Records with acks=0 may follow.
+	} else if err != nil {
 		return err
 	}
 	if c.session == nil {
@@ -86,7 +90,7 @@ func (c *Conn) dispatch(ctx context.Context, cancel context.CancelFunc, f *frame
 	p.measured.started = p.measured.elapsed()
 	p.answer = c.handle(ctx, api, req)
 	p.measured.handled, p.measured.waits = time.Since(now), p.answer.Wait != nil
-	c.history.lastTook = p.measured.handled - began
+	c.history.noteHandled(p.measured.handled - began)
 	// From here on the request waits for its client or for an event.
 	f.waiting()
 	p.memory.waiting()

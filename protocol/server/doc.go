@@ -22,8 +22,9 @@
 // does not recognize the preface that starts a Raft connection (Config.Preface). A failed login
 // ends the connection.
 //
-// With Config.Turns, each step of a handshake, each request and each MiB of a response takes a turn
-// (turns.go), unless the connection is from a node. Work whose client has left during a long wait is dropped.
+// With Config.Turns, each step of a handshake, each request, each response that has waited and each MiB of a
+// large response takes a turn (turns.go), unless the connection is from a node. In a lasting backlog, the
+// requests of a client that has left are skipped.
 //
 // An invalid request closes the connection after the responses to earlier requests.
 // When a client disconnects, its parked responses are dropped. When the context of

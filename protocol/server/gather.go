@@ -1,12 +1,15 @@
 package server
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"os"
 	"sync"
+
+	"github.com/klamm/klamm/internal/base/turns"
 )
 
 const (
@@ -28,6 +31,7 @@ const (
 // regions. Under TLS each piece of a vector takes a record of its own, so small pieces are copied
 // together. All copies go to one buffer, which is all that a slow reader holds besides the response.
 type gather struct {
+	ctx  context.Context // of the response
 	conn *Conn
 	vec  net.Buffers
 	size int // the bytes in vec
@@ -47,9 +51,9 @@ var gathers = sync.Pool{New: func() any { return new(gather) }}
 
 // newGather returns a gather for a response. It has a large buffer if the response needs one and the
 // node has the memory.
-func newGather(c *Conn, head []byte, parts []Part) *gather {
+func newGather(ctx context.Context, c *Conn, head []byte, parts []Part) *gather {
 	g := gathers.Get().(*gather)
-	g.conn = c
+	g.ctx, g.conn = ctx, c
 	wanted := class(min(g.copiedBytes(head, parts), flushSize))
 	if size := int64(classSize(wanted)); wanted > connectionCopyClass && c.server.cfg.Memory.copying.tryAcquire(size) {
 		g.leased = size
@@ -88,9 +92,6 @@ func (g *gather) sendsFile(r Region) (f *os.File, pos int64, ok bool) {
 
 // done gives the gather back, written or not.
 func (g *gather) done() {
-	if g.sinceTurn >= bytesPerCost {
-		g.conn.hasTurn(costOf(g.sinceTurn)) // The work is done, and only shortens the round.
-	}
 	g.reset()
 	putBuffer(g.buf)
 	if g.leased > 0 {
@@ -187,7 +188,7 @@ func (g *gather) room(n int) []byte {
 func (g *gather) beginWrite(bytes int) {
 	hasWaited := false
 	if g.sinceTurn >= bytesPerWriteTurn {
-		hasWaited, g.sinceTurn = g.conn.awaitWriteTurn(g.sinceTurn), 0
+		hasWaited, g.sinceTurn = g.conn.awaitResponseTurn(g.ctx, turns.Heavy, g.sinceTurn), 0
 	}
 	if hasWaited || g.untilProgress < bytes {
 		g.conn.setWriteDeadline()

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,6 +27,8 @@ const (
 	handshakeCost = turns.CostPerProcessor / 2
 	// startingCost is for the first requests of a connection, which may verify a password or list all topics.
 	startingCost = turns.CostPerProcessor / 8
+	// heavyCost is the least cost of a request that waits in the queue for heavy work.
+	heavyCost = turns.CostPerProcessor / 4
 	// acceptsPerTurn is how many connections a listener accepts in one turn. Each costs 1.
 	acceptsPerTurn = turns.CostPerProcessor
 )
@@ -53,8 +56,17 @@ type turnHistory struct {
 	turns int
 	// followers counts the latest requests that were handled right after their predecessors.
 	followers int
-	// lastTook is how long the decoding and the handler of the last request took.
-	lastTook time.Duration
+	// took is how long the decoding and the handlers of the last two requests took, the newer first. It is
+	// zero before the connection's first records.
+	took [2]time.Duration
+	// hasLeft is set once a request has been skipped because its client had left.
+	hasLeft bool
+}
+
+func (h *turnHistory) noteHandled(took time.Duration) {
+	if h.turns >= startingTurns {
+		h.took = [2]time.Duration{took, h.took[0]}
+	}
 }
 
 // nextClass counts a turn, and returns its class. pause is the time since the connection's last activity.
@@ -66,20 +78,22 @@ func (h *turnHistory) nextClass(pause time.Duration) turns.Class {
 	case h.turns < startingTurns:
 		h.turns++
 		return turns.Starting
-	case pause < busyWithin:
-		return turns.Busy
+	case pause >= busyWithin:
+		return turns.Quiet
+	// A single slow request proves little, because the whole process may have been paused during it.
+	case min(h.took[0], cmp.Or(h.took[1], h.took[0])) >= heavyCost*timePerCost:
+		return turns.Heavy
 	}
-	return turns.Quiet
+	return turns.Busy
 }
 
 // requestCost expects a request to take as long as the last request did, because a small request can
 // cause much work. That time may include a wait for a disk or a lock, so it counts only up to a limit.
 func (h *turnHistory) requestCost(bytes int) int {
-	cost := max(costOf(bytes), min(int(h.lastTook/timePerCost), turns.CostPerProcessor))
-	if h.turns < startingTurns {
-		return max(cost, startingCost)
+	if h.took[0] == 0 {
+		return max(costOf(bytes), startingCost)
 	}
-	return cost
+	return max(costOf(bytes), min(int(h.took[0]/timePerCost), turns.CostPerProcessor))
 }
 
 func costOf(bytes int) int { return 1 + bytes/bytesPerCost }
@@ -110,6 +124,9 @@ func (c *Conn) awaitTurn(ctx context.Context, work turns.Work) error {
 func (c *Conn) awaitRequestTurn(ctx context.Context, f *frame, pause time.Duration) error {
 	if c.history.turns < startingTurns && carriesRecords(f.bytes) {
 		c.history.turns, pause = startingTurns, busyWithin // The requests of its start do not make a client busy.
+	}
+	if c.history.hasLeft && expectsResponse(f.bytes) {
+		return errAbandoned
 	}
 	work := turns.Work{Class: c.history.nextClass(pause), Cost: c.history.requestCost(len(f.bytes))}
 	if c.hasTurn(work.Cost) || c.history.followers%maxRequestsPerTurn != 0 {
@@ -150,9 +167,8 @@ func expectsResponse(request []byte) bool {
 	return r.Int16() != 0
 }
 
-// awaitWriteTurn charges the bytes that a large response has written, and reports whether it had to wait
-// before the response may continue.
-func (c *Conn) awaitWriteTurn(bytes int) (hasWaited bool) {
+// awaitResponseTurn waits until a response may be written, and reports whether it had to wait.
+func (c *Conn) awaitResponseTurn(ctx context.Context, class turns.Class, bytes int) (hasWaited bool) {
 	if c.hasTurn(costOf(bytes)) {
 		return false
 	}
@@ -160,8 +176,18 @@ func (c *Conn) awaitWriteTurn(bytes int) (hasWaited bool) {
 		l.working() // The client is not the cause of this wait.
 	}
 	// A shutdown still writes the responses that it owes. If the client has left, the write fails.
-	_ = c.awaitTurn(context.Background(), turns.Work{Class: turns.Busy, Cost: costOf(bytes)})
+	_ = c.awaitTurn(ctx, turns.Work{Class: class, Cost: costOf(bytes)})
 	return true
+}
+
+// BeginWait tells the server that a handler waits for CPU time, such as for a decoder, so that the wait
+// counts as an overload. The result ends the wait, and reports whether the client has given up meanwhile.
+func (c *Conn) BeginWait() (end func() (hasLeft bool)) {
+	if c.server == nil || c.server.cfg.Turns == nil {
+		return func() bool { return false }
+	}
+	endWait := c.server.cfg.Turns.BeginWait()
+	return func() bool { return endWait() && c.hasLeft() }
 }
 
 // awaitAcceptTurn paces the accepting of connections, which a storm of reconnects would let take all CPU time.

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"crypto/tls"
+	"io"
 	"runtime"
 	"sync/atomic"
 	"testing"
@@ -115,9 +116,11 @@ func TestWorkOfAClientThatHasLeftIsDropped(t *testing.T) {
 		}
 		return counting(&handled)(ctx, req)
 	}))
-	for _, req := range []kmsg.Request{metadataRequest(), produceRequest(), withoutAcks} {
+	for _, requests := range [][]kmsg.Request{{metadataRequest(), withoutAcks, metadataRequest()}, {produceRequest()}, {withoutAcks}} {
 		client := connect(t, addr)
-		client.send(1, req)
+		for _, req := range requests {
+			client.send(1, req)
+		}
 		_ = client.Close()
 	}
 	patient := connect(t, addr)
@@ -131,8 +134,8 @@ func TestWorkOfAClientThatHasLeftIsDropped(t *testing.T) {
 	for s.Connections() > 1 {
 		time.Sleep(time.Millisecond)
 	}
-	if handled.Load() != 1 || handledWithoutAcks.Load() != 1 {
-		t.Errorf("handled %d requests that expect a response, and %d with acks=0; want 1 of each", handled.Load(), handledWithoutAcks.Load())
+	if handled.Load() != 1 || handledWithoutAcks.Load() != 2 {
+		t.Errorf("handled %d requests that expect a response, and %d with acks=0; want 1 and 2", handled.Load(), handledWithoutAcks.Load())
 	}
 }
 
@@ -155,11 +158,66 @@ func TestListenerAcceptsOnlyAFewConnectionsInEachRound(t *testing.T) {
 	})
 }
 
-func TestSlowRequestMakesTheNextRequestCostMore(t *testing.T) {
-	for took, want := range map[time.Duration]int{0: 1, 10 * timePerCost: 10, time.Minute: turns.CostPerProcessor} {
-		h := turnHistory{turns: startingTurns, lastTook: took}
-		if got := h.requestCost(100); got != want {
-			t.Errorf("after a request of %v, the next costs %d, want %d", took, got, want)
+func TestSlowRequestsMakeTheNextRequestCostMore(t *testing.T) {
+	h := turnHistory{turns: startingTurns}
+	for _, step := range []struct {
+		took  time.Duration
+		cost  int
+		class turns.Class
+	}{
+		{timePerCost, 1, turns.Busy},
+		{10 * timePerCost, 10, turns.Busy},
+		{time.Minute, turns.CostPerProcessor, turns.Busy},
+		{time.Minute, turns.CostPerProcessor, turns.Heavy},
+		{timePerCost, 1, turns.Busy},
+	} {
+		h.noteHandled(step.took)
+		if cost, class := h.requestCost(100), h.nextClass(0); cost != step.cost || class != step.class {
+			t.Errorf("%+v: got the cost %d and the class %d", step, cost, class)
 		}
+	}
+}
+
+func TestOneEventWakesOnlyAFewResponsesInEachRound(t *testing.T) {
+	for bytes, perRound := range map[int]int32{100: turns.CostPerProcessor, 15 * bytesPerCost: turns.CostPerProcessor / 16} {
+		synctest.Test(t, func(t *testing.T) {
+			const clients = acceptsPerTurn - 2 // The listener takes no turn for so few.
+			rounds, event := make(chan struct{}), make(chan struct{})
+			defer close(rounds)
+			scheduler := turns.New(1, func() { <-rounds })
+			ln, body := newPipeListener(), make([]byte, bytes)
+			_, stop := serveOn(t, Config{Turns: scheduler}, ln, produce(func(context.Context, *Request) Answer {
+				return Answer{Wait: func(context.Context) Answer {
+					<-event
+					return Answer{Parts: []Part{{Bytes: body}}}
+				}}
+			}))
+			defer stop()
+			var responses atomic.Int32
+			for range clients {
+				client := ln.connect(t)
+				client.send(1, produceRequest())
+				go func() {
+					if _, err := io.CopyN(io.Discard, client.Conn, int64(bytes)); err == nil {
+						responses.Add(1)
+					}
+					_, _ = io.Copy(io.Discard, client.Conn) // The server's stop ends it.
+				}()
+			}
+			for synctest.Wait(); scheduler.Backlog().Requests > 0; synctest.Wait() {
+				rounds <- struct{}{}
+			}
+			scheduler.TryTake(turns.CostPerProcessor)
+			close(event)
+			for round := range int32(2) {
+				synctest.Wait()
+				if got, want := responses.Load(), min(round*perRound, clients); got != want {
+					t.Errorf("%d rounds have sent %d responses of %d bytes, want %d", round, got, bytes, want)
+				}
+				if round == 0 {
+					rounds <- struct{}{}
+				}
+			}
+		})
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/turns"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 )
@@ -150,10 +151,16 @@ func (c *Conn) add(ctx context.Context, p *pending) error {
 	}
 	binary.BigEndian.PutUint32(head[start:], uint32(size))
 	*c.held = head
-	if len(a.Parts) == 0 && len(head) < holdBelow {
+	if p.measured.waits && size < bytesPerCost { // A larger response takes its turns while it is written.
+		c.awaitResponseTurn(ctx, turns.Woken, size)
+	}
+	switch {
+	case len(a.Parts) > 0 || size >= bytesPerCost:
+		return c.writeParts(ctx, a.Parts, size)
+	case len(head) < holdBelow:
 		return nil
 	}
-	return c.writeHeld(a.Parts...)
+	return c.writeHeld()
 }
 
 // reserveResponse leases the memory for a large response. It returns the estimated size
@@ -191,27 +198,36 @@ func (c *Conn) leaseResponse(ctx context.Context, key int16, size int64) (*lease
 	return l, err
 }
 
-// writeHeld writes the answers that are held, if any, and the parts of the last one.
-func (c *Conn) writeHeld(parts ...Part) error {
+// takeHeld returns the responses that are held. The caller writes them, and returns the buffer to its pool.
+func (c *Conn) takeHeld() *[]byte {
 	buf := c.held
-	if buf == nil {
+	c.held = nil
+	c.answered.Store(true)
+	return buf
+}
+
+// writeHeld writes the responses that are held, if any.
+func (c *Conn) writeHeld() error {
+	if c.held == nil {
 		return nil
 	}
-	c.held = nil
+	buf := c.takeHeld()
 	defer putBuffer(buf)
-	c.answered.Store(true)
-	if len(parts) > 0 || len(*buf) > flushSize {
-		return c.writeParts(*buf, parts)
-	}
 	c.setWriteDeadline()
 	_, err := c.stream.Write(*buf)
 	return err
 }
 
-// writeParts writes head and the parts behind it. It does not set TCP_CORK, which costs more
-// CPU time than the small packets between the regions do.
-func (c *Conn) writeParts(head []byte, parts []Part) error {
-	g := newGather(c, head, parts)
+// writeParts writes the responses that are held, and the parts of the last response, whose size is given. It
+// does not set TCP_CORK, which costs more CPU time than the small packets between the regions do.
+func (c *Conn) writeParts(ctx context.Context, parts []Part, size int) error {
+	buf := c.takeHeld()
+	defer putBuffer(buf)
+	head := *buf
+	if size >= bytesPerCost {
+		c.awaitResponseTurn(ctx, turns.Heavy, min(size, bytesPerWriteTurn))
+	}
+	g := newGather(ctx, c, head, parts)
 	defer g.done()
 	if err := g.add(head); err != nil {
 		return err

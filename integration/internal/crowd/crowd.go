@@ -154,13 +154,15 @@ type SlowConsumers struct {
 	Partitions     int
 	TLS            *tls.Config
 	Consumers      int
+	// MaxWait is how long a fetch waits for records.
+	MaxWait time.Duration
 }
 
 // Run lasts until ctx ends. The consumers start during the ramp, and the counter says how many are reading.
 func (s SlowConsumers) Run(ctx context.Context, ramp time.Duration, reading *atomic.Int64) {
 	const bytesPerSecond = 20_000
 	fetch := requests.Fetch(s.Topic, [16]byte{}, requests.From(0, 0))
-	fetch.Version, fetch.MaxBytes = 11, 50<<20
+	fetch.Version, fetch.MaxBytes, fetch.MinBytes, fetch.MaxWaitMillis = 11, 50<<20, 1, int32(s.MaxWait.Milliseconds())
 	for p := int32(1); p < int32(s.Partitions); p++ {
 		fetch.Topics[0].Partitions = append(fetch.Topics[0].Partitions, requests.From(p, 0))
 	}

@@ -19,14 +19,18 @@ const (
 	// Busy work continues what its connection has just done. The oldest comes first, so busy connections
 	// take turns.
 	Busy Class = iota
+	// Heavy work is Busy work that is expected to take long. Its own queue keeps light work from waiting for it.
+	Heavy
 	// Quiet work follows a pause of its connection. The newest comes first, so that under a lasting
-	// overload some clients get their responses in time. After overtakenFor, it waits as Busy work does.
+	// overload some clients get their responses in time. After overtakenFor, it waits as Heavy work does.
 	Quiet
 	// Starting work follows the first work of a new connection, as the later steps of its login do. The
 	// oldest comes first. While any waits, no Login is admitted, so that the logins in progress finish.
 	Starting
 	// Login is the first work of a connection. The newest comes first, because the oldest clients have left.
 	Login
+	// Woken work sends a small response that has waited for an event. One event can wake thousands.
+	Woken
 	// Accept is the work of a listener that accepts connections.
 	Accept
 	classes
@@ -91,6 +95,9 @@ type Scheduler struct {
 	nodeHosts map[netip.Addr]bool
 	// backlogSince is when work began to wait without a break. It is zero unless runRounds is running.
 	backlogSince time.Time
+	// elsewhere counts the waits of BeginWait, and elsewhereSince is when the first of them began.
+	elsewhere      int
+	elsewhereSince time.Time
 }
 
 // New returns a scheduler for a number of processors. It calls awaitIdle before each round.
@@ -111,7 +118,7 @@ func (s *Scheduler) Await(ctx context.Context, work Work) error {
 		return nil
 	}
 	w := &waiter{Work: work, admitted: make(chan time.Duration, 1)}
-	s.enqueueLocked(w, work.Class)
+	s.enqueueLocked(w)
 	if s.backlogSince.IsZero() {
 		s.backlogSince = time.Now()
 		go s.runRounds()
@@ -127,12 +134,12 @@ func (s *Scheduler) Await(ctx context.Context, work Work) error {
 	return err
 }
 
-func (s *Scheduler) enqueueLocked(w *waiter, class Class) {
-	w.queue = &s.queues[class]
+func (s *Scheduler) enqueueLocked(w *waiter) {
+	w.queue = &s.queues[w.Class]
 	if s.nodeHosts[w.From] {
-		w.queue = &s.queues[classes+class]
+		w.queue = &s.queues[classes+w.Class]
 	}
-	if class == Quiet || class == Login {
+	if w.Class == Quiet || w.Class == Login {
 		w.place = w.queue.PushFront(w)
 	} else {
 		w.place = w.queue.PushBack(w)
@@ -157,8 +164,8 @@ func (s *Scheduler) awaitAdmission(ctx context.Context, w *waiter) error {
 		}
 		if waited += checks.Last(); w.Class == Quiet && waited >= overtakenFor {
 			s.mu.Lock()
-			if w.Class = Busy; w.leaveLocked() {
-				s.enqueueLocked(w, Busy)
+			if w.Class = Heavy; w.leaveLocked() {
+				s.enqueueLocked(w)
 			}
 			s.mu.Unlock()
 		}
@@ -178,10 +185,12 @@ func (s *Scheduler) admitRound() (hasBacklog bool) {
 	defer s.mu.Unlock()
 	sharers := make([]*list.List, 0, len(s.queues))
 	for i := range s.queues {
-		if yields := Class(i)%classes == Login && s.queues[i-int(Login-Starting)].Len() > 0; yields {
-			hasBacklog = hasBacklog || s.queues[i].Len() > 0
-		} else if s.queues[i].Len() > 0 {
-			sharers = append(sharers, &s.queues[i])
+		switch queue := &s.queues[i]; {
+		case queue.Len() == 0:
+		case Class(i)%classes == Login && s.queues[i-int(Login-Starting)].Len() > 0:
+			hasBacklog = true
+		default:
+			sharers = append(sharers, queue)
 		}
 	}
 	left, backlog := s.perRound, time.Since(s.backlogSince)
@@ -199,6 +208,22 @@ func (s *Scheduler) admitRound() (hasBacklog bool) {
 		s.left.Store(int64(left))
 	}
 	return hasBacklog
+}
+
+// BeginWait adds admitted work to the Backlog, while it waits for CPU time in another queue. The result ends
+// the wait, and reports whether that queue has lasted for ImpatientAfter.
+func (s *Scheduler) BeginWait() (end func() (isLasting bool)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.elsewhere++; s.elsewhere == 1 {
+		s.elsewhereSince = time.Now()
+	}
+	return func() bool {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.elsewhere--
+		return time.Since(s.elsewhereSince) >= ImpatientAfter
+	}
 }
 
 // AddNodeHost records an address at which this node has reached another node.
@@ -237,12 +262,15 @@ func (s *Scheduler) Backlog() (b Backlog) {
 		switch Class(i) % classes {
 		case Login, Starting:
 			b.Logins += s.queues[i].Len()
-		case Busy, Quiet:
+		case Busy, Heavy, Quiet, Woken:
 			b.Requests += s.queues[i].Len()
 		}
 	}
 	if !s.backlogSince.IsZero() {
 		b.Duration = time.Since(s.backlogSince)
+	}
+	if s.elsewhere > 0 {
+		b.Requests, b.Duration = b.Requests+s.elsewhere, max(b.Duration, time.Since(s.elsewhereSince))
 	}
 	return b
 }

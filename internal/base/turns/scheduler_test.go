@@ -156,3 +156,18 @@ func TestWorkThatBlocksDoesNotDelayTheNextRound(t *testing.T) {
 		t.Errorf("the backlog is %+v", backlog)
 	}
 }
+
+func TestBacklogCountsWorkThatWaitsElsewhere(t *testing.T) {
+	inWorld(t, func(w *world) {
+		if w.BeginWait()() {
+			t.Error("a brief wait counts as lasting")
+		}
+		endFirst := w.BeginWait()
+		time.Sleep(time.Minute)
+		endSecond := w.BeginWait()
+		during := w.Backlog()
+		if got, want := fmt.Sprint(during, endFirst(), endSecond(), w.Backlog()), "{0 2 1m0s} true true {0 0 0s}"; got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	})
+}

@@ -1,0 +1,33 @@
+package batch
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/klamm/klamm/protocol"
+)
+
+func TestBatchOfAProducerThatHasLeftDuringItsWaitIsNotDecompressed(t *testing.T) {
+	builder := NewBuilder(Options{Codec: CodecGzip})
+	builder.Append(Record{Timestamp: 1, Value: make([]byte, 2*smallBatch)})
+	b, err := builder.Build()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, busy := range []*lane{&lanes.Load().small, &lanes.Load().large} {
+		for hasLeft, want := range map[bool]error{true: protocol.ErrRequestTimedOut, false: nil} {
+			for range cap(busy.slots) {
+				busy.slots <- struct{}{}
+			}
+			_, err := Validate(b, &ValidateOptions{MaxMessageBytes: len(b), NowMs: 1, BeginWait: func() func() bool {
+				for range cap(busy.slots) {
+					<-busy.slots
+				}
+				return func() bool { return hasLeft }
+			}})
+			if !errors.Is(err, want) || errors.Is(err, ErrCodec) || len(busy.slots) != 0 {
+				t.Errorf("hasLeft is %v: got %v with %d slots in use, want %v", hasLeft, err, len(busy.slots), want)
+			}
+		}
+	}
+}
