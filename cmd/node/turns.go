@@ -44,6 +44,6 @@ func (n *node) isFromNode(listener config.Listener, kind protocol.ListenerKind) 
 }
 
 func (n *node) registerTurns(m *telemetry.Metrics) {
-	m.Gauge("klamm_waiting_logins", "New connections that wait for a turn.", func() float64 { return float64(n.Turns.Backlog().Logins) })
+	m.Gauge("klamm_waiting_logins", "New connections that wait for their first turn.", func() float64 { return float64(n.Turns.Backlog().Logins) })
 	m.Gauge("kafka_network_requestchannel_requestqueuesize", "Requests that wait for their turn.", func() float64 { return float64(n.Turns.Backlog().Requests) })
 }

@@ -25,8 +25,6 @@ const (
 	bytesPerCost = 64 << 10
 	// handshakeCost is for each read of a TLS handshake, since any read may be followed by a signature.
 	handshakeCost = turns.CostPerProcessor / 2
-	// startingCost is for the first requests of a connection, which may verify a password or list all topics.
-	startingCost = turns.CostPerProcessor / 8
 	// heavyCost is the least cost of a request that waits in the queue for heavy work.
 	heavyCost = turns.CostPerProcessor / 4
 	// acceptsPerTurn is how many connections a listener accepts in one turn. Each costs 1.
@@ -57,7 +55,7 @@ type turnHistory struct {
 	// followers counts the latest requests that were handled right after their predecessors.
 	followers int
 	// took is how long the decoding and the handlers of the last two requests took, the newer first. It is
-	// zero before the connection's first records.
+	// zero until the connection has finished its start.
 	took [2]time.Duration
 	// hasLeft is set once a request has been skipped because its client had left.
 	hasLeft bool
@@ -78,11 +76,11 @@ func (h *turnHistory) nextClass(pause time.Duration) turns.Class {
 	case h.turns < startingTurns:
 		h.turns++
 		return turns.Starting
-	case pause >= busyWithin:
-		return turns.Quiet
 	// A single slow request proves little, because the whole process may have been paused during it.
 	case min(h.took[0], cmp.Or(h.took[1], h.took[0])) >= heavyCost*timePerCost:
 		return turns.Heavy
+	case pause >= busyWithin:
+		return turns.Quiet
 	}
 	return turns.Busy
 }
@@ -90,8 +88,8 @@ func (h *turnHistory) nextClass(pause time.Duration) turns.Class {
 // requestCost expects a request to take as long as the last request did, because a small request can
 // cause much work. That time may include a wait for a disk or a lock, so it counts only up to a limit.
 func (h *turnHistory) requestCost(bytes int) int {
-	if h.took[0] == 0 {
-		return max(costOf(bytes), startingCost)
+	if h.took[0] == 0 { // The first requests may verify a password, list all topics or decompress records.
+		return max(costOf(bytes), turns.UnknownCost)
 	}
 	return max(costOf(bytes), min(int(h.took[0]/timePerCost), turns.CostPerProcessor))
 }
@@ -180,14 +178,19 @@ func (c *Conn) awaitResponseTurn(ctx context.Context, class turns.Class, bytes i
 	return true
 }
 
-// BeginWait tells the server that a handler waits for CPU time, such as for a decoder, so that the wait
-// counts as an overload. The result ends the wait, and reports whether the client has given up meanwhile.
+// BeginWait tells the server that a Handler, before it returns, waits for CPU time, such as for a decoder. The wait
+// then counts as an overload. The result ends the wait, and reports whether the client has given up meanwhile.
 func (c *Conn) BeginWait() (end func() (hasLeft bool)) {
 	if c.server == nil || c.server.cfg.Turns == nil {
 		return func() bool { return false }
 	}
 	endWait := c.server.cfg.Turns.BeginWait()
-	return func() bool { return endWait() && c.hasLeft() }
+	return func() bool {
+		if endWait() && c.hasLeft() {
+			c.history.hasLeft = true // The client's later batches must not overtake this batch.
+		}
+		return c.history.hasLeft
+	}
 }
 
 // awaitAcceptTurn paces the accepting of connections, which a storm of reconnects would let take all CPU time.

@@ -46,7 +46,7 @@ func TestNodePassesTheClientsThatWait(t *testing.T) {
 		node.expect(1)
 
 		scheduler.TryTake(turns.CostPerProcessor)
-		const perRound = turns.CostPerProcessor / startingCost
+		const perRound = turns.CostPerProcessor / turns.UnknownCost
 		for range 3 * perRound {
 			ln.connect(t).send(1, metadataRequest())
 		}
@@ -174,6 +174,9 @@ func TestSlowRequestsMakeTheNextRequestCostMore(t *testing.T) {
 		h.noteHandled(step.took)
 		if cost, class := h.requestCost(100), h.nextClass(0); cost != step.cost || class != step.class {
 			t.Errorf("%+v: got the cost %d and the class %d", step, cost, class)
+		}
+		if afterPause := h.nextClass(time.Minute); (afterPause == turns.Heavy) != (step.class == turns.Heavy) {
+			t.Errorf("%+v: after a pause, the class is %d", step, afterPause)
 		}
 	}
 }

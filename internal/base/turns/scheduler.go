@@ -19,10 +19,10 @@ const (
 	// Busy work continues what its connection has just done. The oldest comes first, so busy connections
 	// take turns.
 	Busy Class = iota
-	// Heavy work is Busy work that is expected to take long. Its own queue keeps light work from waiting for it.
+	// Heavy work is expected to take long. The oldest comes first. Light work does not wait behind it.
 	Heavy
 	// Quiet work follows a pause of its connection. The newest comes first, so that under a lasting
-	// overload some clients get their responses in time. After overtakenFor, it waits as Heavy work does.
+	// overload some clients get their responses in time. After overtakenFor, it joins the Busy or the Heavy work.
 	Quiet
 	// Starting work follows the first work of a new connection, as the later steps of its login do. The
 	// oldest comes first. While any waits, no Login is admitted, so that the logins in progress finish.
@@ -39,6 +39,8 @@ const (
 const (
 	// CostPerProcessor is what a round admits for each processor. A small request costs 1.
 	CostPerProcessor = 64
+	// UnknownCost is for a request whose connection has not shown yet what its requests cost.
+	UnknownCost = CostPerProcessor / 8
 	// ImpatientAfter is for how long work must have waited without a break until clients may have given up. A
 	// client that closes its connection in a shorter backlog has not waited for a response, so its work still counts.
 	ImpatientAfter = 100 * time.Millisecond
@@ -163,12 +165,21 @@ func (s *Scheduler) awaitAdmission(ctx context.Context, w *waiter) error {
 			return ErrUnwanted
 		}
 		if waited += checks.Last(); w.Class == Quiet && waited >= overtakenFor {
-			s.mu.Lock()
-			if w.Class = Heavy; w.leaveLocked() {
-				s.enqueueLocked(w)
-			}
-			s.mu.Unlock()
+			s.endOvertaking(w)
 		}
+	}
+}
+
+// endOvertaking moves Quiet work to a queue that is served in order.
+func (s *Scheduler) endOvertaking(w *waiter) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	w.Class = Busy
+	if w.Cost >= UnknownCost {
+		w.Class = Heavy
+	}
+	if w.leaveLocked() {
+		s.enqueueLocked(w)
 	}
 }
 
@@ -245,7 +256,7 @@ func (s *Scheduler) IsNodeHost(address netip.Addr) bool {
 
 // Backlog is the work that waits.
 type Backlog struct {
-	// Logins are new connections, and Requests the work of all other connections.
+	// Logins are the connections that wait for their first turn, and Requests is all later work.
 	Logins, Requests int
 	// Duration is for how long work has waited without a break.
 	Duration time.Duration
@@ -260,9 +271,9 @@ func (s *Scheduler) Backlog() (b Backlog) {
 	defer s.mu.Unlock()
 	for i := range s.queues {
 		switch Class(i) % classes {
-		case Login, Starting:
+		case Login:
 			b.Logins += s.queues[i].Len()
-		case Busy, Heavy, Quiet, Woken:
+		case Busy, Heavy, Quiet, Starting, Woken:
 			b.Requests += s.queues[i].Len()
 		}
 	}
