@@ -25,6 +25,8 @@ const (
 	bytesPerCost = 64 << 10
 	// handshakeCost is for each read of a TLS handshake, since any read may be followed by a signature.
 	handshakeCost = turns.CostPerProcessor / 2
+	// unknownCost is for the first requests, which may verify a password, list all topics or decompress records.
+	unknownCost = turns.CostPerProcessor / 8
 	// heavyCost is the least cost of a request that waits in the queue for heavy work.
 	heavyCost = turns.CostPerProcessor / 4
 	// acceptsPerTurn is how many connections a listener accepts in one turn. Each costs 1.
@@ -88,8 +90,8 @@ func (h *turnHistory) nextClass(pause time.Duration) turns.Class {
 // requestCost expects a request to take as long as the last request did, because a small request can
 // cause much work. That time may include a wait for a disk or a lock, so it counts only up to a limit.
 func (h *turnHistory) requestCost(bytes int) int {
-	if h.took[0] == 0 { // The first requests may verify a password, list all topics or decompress records.
-		return max(costOf(bytes), turns.UnknownCost)
+	if h.took[0] == 0 {
+		return max(costOf(bytes), unknownCost)
 	}
 	return max(costOf(bytes), min(int(h.took[0]/timePerCost), turns.CostPerProcessor))
 }
@@ -134,6 +136,9 @@ func (c *Conn) awaitRequestTurn(ctx context.Context, f *frame, pause time.Durati
 		if err := c.writeHeld(); err != nil {
 			return err
 		}
+	}
+	if c.history.took[0] == 0 {
+		work.Overtaken = turns.Heavy // The connection has not shown that its requests are light.
 	}
 	if expectsResponse(f.bytes) {
 		work.IsUnwanted = c.hasLeft

@@ -46,7 +46,7 @@ func TestNodePassesTheClientsThatWait(t *testing.T) {
 		node.expect(1)
 
 		scheduler.TryTake(turns.CostPerProcessor)
-		const perRound = turns.CostPerProcessor / turns.UnknownCost
+		const perRound = turns.CostPerProcessor / unknownCost
 		for range 3 * perRound {
 			ln.connect(t).send(1, metadataRequest())
 		}

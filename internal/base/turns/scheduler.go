@@ -22,7 +22,7 @@ const (
 	// Heavy work is expected to take long. The oldest comes first. Light work does not wait behind it.
 	Heavy
 	// Quiet work follows a pause of its connection. The newest comes first, so that under a lasting
-	// overload some clients get their responses in time. After overtakenFor, it joins the Busy or the Heavy work.
+	// overload some clients get their responses in time. After overtakenFor, it gets the class Work.Overtaken.
 	Quiet
 	// Starting work follows the first work of a new connection, as the later steps of its login do. The
 	// oldest comes first. While any waits, no Login is admitted, so that the logins in progress finish.
@@ -39,8 +39,6 @@ const (
 const (
 	// CostPerProcessor is what a round admits for each processor. A small request costs 1.
 	CostPerProcessor = 64
-	// UnknownCost is for a request whose connection has not shown yet what its requests cost.
-	UnknownCost = CostPerProcessor / 8
 	// ImpatientAfter is for how long work must have waited without a break until clients may have given up. A
 	// client that closes its connection in a shorter backlog has not waited for a response, so its work still counts.
 	ImpatientAfter = 100 * time.Millisecond
@@ -53,7 +51,9 @@ const (
 // Work describes what waits for a turn.
 type Work struct {
 	Class Class
-	Cost  int
+	// Overtaken is Busy or Heavy, and replaces the class Quiet after overtakenFor.
+	Overtaken Class
+	Cost      int
 	// From is the address of the client.
 	From netip.Addr
 	// IsUnwanted, if set, reports whether the client has left. It is called before work is admitted from a
@@ -174,10 +174,7 @@ func (s *Scheduler) awaitAdmission(ctx context.Context, w *waiter) error {
 func (s *Scheduler) endOvertaking(w *waiter) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	w.Class = Busy
-	if w.Cost >= UnknownCost {
-		w.Class = Heavy
-	}
+	w.Class = w.Overtaken
 	if w.leaveLocked() {
 		s.enqueueLocked(w)
 	}

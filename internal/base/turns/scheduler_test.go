@@ -97,9 +97,9 @@ func TestNoQueueStarvesAnother(t *testing.T) {
 
 func TestQuietWorkIsOvertakenOnlyForAWhile(t *testing.T) {
 	inWorld(t, func(w *world) {
-		w.add(w.t.Context(), Work{Class: Quiet, Cost: half}, "heavy1")
+		w.add(w.t.Context(), Work{Class: Quiet, Overtaken: Heavy, Cost: half}, "heavy1")
 		time.Sleep(time.Millisecond)
-		w.add(w.t.Context(), Work{Class: Quiet, Cost: half}, "heavy2")
+		w.add(w.t.Context(), Work{Class: Quiet, Overtaken: Heavy, Cost: half}, "heavy2")
 		w.add(w.t.Context(), Work{Class: Quiet, Cost: 1}, "light")
 		time.Sleep(overtakenFor)
 		w.add(w.t.Context(), Work{Class: Quiet, Cost: half}, "a", "b", "c")
