@@ -100,7 +100,7 @@ func TestOneWriteToManyWaitingConsumersFencesNoBroker(t *testing.T) {
 }
 
 func TestSlowConsumersGetNoNodeKilled(t *testing.T) {
-	const connectionLimit = 3072 // of a node with 512 MiB
+	const connectionLimit, maxHeapMiB = 3072, 300 // of a node with 512 MiB
 	for _, consumers := range []int{1000, connectionLimit} {
 		t.Run(fmt.Sprint(consumers), func(t *testing.T) {
 			security := harness.NewSecurity(t, "SSL", "")
@@ -115,7 +115,11 @@ func TestSlowConsumersGetNoNodeKilled(t *testing.T) {
 			mustWithstand(w, func() {
 				lasting(t, func(ctx context.Context) { slow.Run(ctx, overloadTime/2, &reading) }, func() {
 					series, _ := w.Nodes[0].Metrics() // mustWithstand reports a node that has stopped.
-					t.Logf("%d consumers read, and the heap has %.0f MiB", reading.Load(), series["go_memstats_heap_inuse_bytes"]/(1<<20))
+					heapMiB := series["go_memstats_heap_inuse_bytes"] / (1 << 20)
+					t.Logf("%d consumers read, and the heap has %.0f MiB", reading.Load(), heapMiB)
+					if heapMiB > maxHeapMiB {
+						t.Errorf("the heap exceeds %d MiB", maxHeapMiB)
+					}
 				})
 			})
 		})
