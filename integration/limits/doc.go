@@ -11,6 +11,10 @@
 // TestManyRegistered has three controllers, brokers that only register, and one real broker. It also
 // times an operator's commands and the console. Two million partitions need about 12 GiB of memory.
 //
+// TestStateStaysWithinItsLimits fills the limits on state of docs/reference/limits.md, one at a time, on a
+// node with 1 GiB and two cores. The highest peak RSS is 289 MiB, when a client creates 20,000 empty groups
+// whose IDs have 4,000 bytes.
+//
 // With KLAMM_NODE=kafka, TestManyPartitions measures Apache Kafka. With
 // KLAMM=$(scripts/released COMMIT)/bin/klamm, the tests measure a release.
 //
