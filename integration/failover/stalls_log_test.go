@@ -9,7 +9,7 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 )
 
-func TestLostVoterIsLoggedOnce(t *testing.T) {
+func TestRestartOfAVoterIsLoggedOnceWithoutAWarning(t *testing.T) {
 	t.Parallel()
 	k := harness.Klamm
 	w := newWorld(t, harness.StartSplit(t, []harness.Kind{k, k, k}, []harness.Kind{k}))
@@ -24,8 +24,11 @@ func TestLostVoterIsLoggedOnce(t *testing.T) {
 	w.CreateOn("t", []int32{1})
 	voter.Restart()
 	w.Await("the voter to be back", func() bool { return strings.Contains(leader.Log()[leaderFrom:], "a Raft peer is back") })
-	if warnings := raftWarnings(leader.Log()[leaderFrom:]); len(warnings) != 1 {
-		t.Errorf("want one warning about the voter, got:\n%s", strings.Join(warnings, ""))
+	if warnings := raftWarnings(leader.Log()[leaderFrom:]); len(warnings) > 0 {
+		t.Errorf("the leader has warned of a restart:\n%s", strings.Join(warnings, ""))
+	}
+	if log := leader.Log()[leaderFrom:]; strings.Count(log, "lost contact with a Raft peer") != 1 {
+		t.Errorf("want one line about the lost voter, got:\n%s", log)
 	}
 }
 
