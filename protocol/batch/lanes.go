@@ -72,11 +72,11 @@ func (s *stream) enter(l *lane) error {
 
 // awaitSlot reports whether the batch's producer has left during the wait.
 func (s *stream) awaitSlot(l *lane) (hasLeft bool) {
-	if s.beginWait == nil || len(l.slots) < cap(l.slots) {
+	if s.waiter == nil || len(l.slots) < cap(l.slots) {
 		l.slots <- struct{}{}
 		return false
 	}
-	end := s.beginWait()
+	end := s.waiter.BeginWait()
 	l.slots <- struct{}{}
 	return end()
 }

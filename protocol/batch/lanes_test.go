@@ -7,6 +7,10 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
+type waiterFunc func() func() bool
+
+func (f waiterFunc) BeginWait() func() bool { return f() }
+
 func TestBatchOfAProducerThatHasLeftDuringItsWaitIsNotDecompressed(t *testing.T) {
 	builder := NewBuilder(Options{Codec: CodecGzip})
 	builder.Append(Record{Timestamp: 1, Value: make([]byte, 2*smallBatch)})
@@ -19,12 +23,12 @@ func TestBatchOfAProducerThatHasLeftDuringItsWaitIsNotDecompressed(t *testing.T)
 			for range cap(busy.slots) {
 				busy.slots <- struct{}{}
 			}
-			_, err := Validate(b, &ValidateOptions{MaxMessageBytes: len(b), NowMs: 1, BeginWait: func() func() bool {
+			_, err := Validate(b, &ValidateOptions{MaxMessageBytes: len(b), NowMs: 1, Waiter: waiterFunc(func() func() bool {
 				for range cap(busy.slots) {
 					<-busy.slots
 				}
 				return func() bool { return hasLeft }
-			}})
+			})})
 			if !errors.Is(err, want) || errors.Is(err, ErrCodec) || len(busy.slots) != 0 {
 				t.Errorf("hasLeft is %v: got %v with %d slots in use, want %v", hasLeft, err, len(busy.slots), want)
 			}

@@ -62,8 +62,7 @@ type stream struct {
 	win     []byte // what buf is part of
 	grown   bool   // win is larger than window
 	ended   bool
-	// beginWait is ValidateOptions.BeginWait, or nil.
-	beginWait func() (end func() (hasLeft bool))
+	waiter  DecoderWaiter // may be nil
 }
 
 var streams = sync.Pool{New: func() any { return &stream{win: make([]byte, window)} }}
@@ -80,7 +79,7 @@ func openStream(codec Codec, records []byte, limit int64, produced *ValidateOpti
 	s := streams.Get().(*stream)
 	*s = stream{codec: codec, src: records, left: limit, win: s.win}
 	if produced != nil {
-		s.strict, s.beginWait = true, produced.BeginWait
+		s.strict, s.waiter = true, produced.Waiter
 	}
 	if err := s.enter(&lanes.Load().small); err != nil {
 		if s.close(); err == errProducerLeft {
@@ -93,7 +92,7 @@ func openStream(codec Codec, records []byte, limit int64, produced *ValidateOpti
 
 func (s *stream) close() {
 	s.leave()
-	s.src, s.beginWait = nil, nil
+	s.src, s.waiter = nil, nil
 	reuse.Overwrite(s.win)
 	if !s.grown {
 		streams.Put(s)

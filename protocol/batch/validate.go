@@ -30,9 +30,15 @@ type ValidateOptions struct {
 	Packed bool
 	// Compacted is set for a compacted topic, which requires a key in every record.
 	Compacted bool
-	// BeginWait, if set, is called before a wait for a decoder, and its result after that wait. If the result
-	// reports that the producer has left, the validation fails with REQUEST_TIMED_OUT.
-	BeginWait func() (end func() (hasLeft bool))
+	// Waiter, if set, is told of each wait for a decoder.
+	Waiter DecoderWaiter
+}
+
+// DecoderWaiter is the producer of a batch that may have to wait for a decoder.
+type DecoderWaiter interface {
+	// BeginWait is called before the wait, and its result after it. If the result reports that the producer
+	// has left, the validation fails with REQUEST_TIMED_OUT.
+	BeginWait() (end func() (hasLeft bool))
 }
 
 // Result describes a valid batch.
