@@ -161,22 +161,20 @@ func (t *MirrorTopic) isCopying() bool { return t.in(mirrorstate.Mirroring, mirr
 
 // Mirrors returns the status of all mirrors, by name. It needs Describe on the cluster.
 func (c *Client) Mirrors(ctx context.Context) ([]*Mirror, error) {
-	var reports []mirrorstate.Report
-	var missing, names []string
-	err := c.run(ctx, func(ctx context.Context) (err error) {
-		reports, missing, err = c.mirrorReports(ctx)
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
-	for _, m := range newestReport(reports).Mirrors {
-		for _, t := range m.Members {
-			names = append(names, t.Name)
+	return call(ctx, c, func(ctx context.Context) ([]*Mirror, error) {
+		reports, missing, err := c.mirrorReports(ctx)
+		if err != nil {
+			return nil, err
 		}
-	}
-	topics, err := c.topicsByName(ctx, names)
-	return mergeMirrors(reports, missing, topics), err
+		var names []string
+		for _, m := range newestReport(reports).Mirrors {
+			for _, t := range m.Members {
+				names = append(names, t.Name)
+			}
+		}
+		topics, err := c.metadataByName(ctx, names)
+		return mergeMirrors(reports, missing, topics), err
+	})
 }
 
 // MirrorsIfEnabled is Mirrors, but asks only one broker, and needs no permission, if the cluster has never had a mirror.

@@ -48,22 +48,25 @@ func (c *Client) SaveOffsets(ctx context.Context, ids ...string) (*SavedOffsets,
 	return saved, nil
 }
 
-// topicsByName returns the metadata of topics, each of which may have an error. Names may repeat.
+// topicsByName is metadataByName as an operation with its own timeout.
 func (c *Client) topicsByName(ctx context.Context, names []string) (map[string]topicMetadata, error) {
-	topics := make(map[string]topicMetadata)
+	return call(ctx, c, func(ctx context.Context) (map[string]topicMetadata, error) { return c.metadataByName(ctx, names) })
+}
+
+// metadataByName returns the metadata of topics, each of which may have an error. Names may repeat.
+func (c *Client) metadataByName(ctx context.Context, names []string) (map[string]topicMetadata, error) {
 	if len(names) == 0 {
-		return topics, nil
+		return nil, nil
 	}
-	return topics, c.run(ctx, func(ctx context.Context) error {
-		resp, err := c.metadata(ctx, slices.Compact(slices.Sorted(slices.Values(names)))...)
-		if err != nil {
-			return err
-		}
-		for _, t := range resp.Topics {
-			topics[text(t.Topic)] = t
-		}
-		return nil
-	})
+	resp, err := c.metadata(ctx, slices.Compact(slices.Sorted(slices.Values(names)))...)
+	if err != nil {
+		return nil, err
+	}
+	topics := make(map[string]topicMetadata)
+	for _, t := range resp.Topics {
+		topics[text(t.Topic)] = t
+	}
+	return topics, nil
 }
 
 // topicID is empty for a topic that is missing or has no ID.
