@@ -121,7 +121,7 @@ func startJava(t *testing.T) {
 // runFile runs a file. A cluster's brokers, and then its controllers, are of these
 // kinds, where there are any.
 func runFile(t *testing.T, path string, kinds []harness.Kind) {
-	// The files store configs that have no effect, and delete a share group's offsets while a write may be pending.
+	// The files store configs that have no effect.
 	nodelog.Expect(t, "a feature that klamm does not support")
 	s := &session{t: t, tmp: t.TempDir(), background: make(map[string]call), kinds: kinds}
 	datadriven.RunTest(t, path, s.directive)

@@ -216,7 +216,7 @@ func (p *partition) stateError(ctx context.Context, message string, err error) e
 	case code == protocol.ErrCoordinatorNotAvailable:
 		p.warn(err).Msg(message)
 		return err
-	case code != protocol.ErrInvalidRequest: // This code means that the group's offsets were deleted or never initialized.
+	case !sharestate.IsNotInitialized(err):
 		p.warn(err).Msg(message)
 	}
 	return protocol.Errorf(protocol.ErrUnknownServerError, "The share coordinator refused the request: %v", err)

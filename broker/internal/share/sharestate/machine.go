@@ -3,6 +3,7 @@ package sharestate
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -129,6 +130,14 @@ func (m *Machine) decide(nowMs int64, r Request) (State, []coordinator.Record, e
 	return summary, nil, nil
 }
 
+var errNotInitialized = protocol.Errorf(protocol.ErrInvalidRequest, "The share partition is not initialized; join the group and subscribe to the topic.")
+
+// IsNotInitialized reports whether a request failed because the group's offsets were deleted or never initialized.
+// It compares the text, because the error may have come from another broker, and other errors have the same code.
+func IsNotInitialized(err error) bool {
+	return strings.HasSuffix(err.Error(), errNotInitialized.Error())
+}
+
 // check validates a request in Kafka's order.
 func (m *Machine) check(r Request, old *entry) error {
 	byLeader := r.Operation == Read || r.Operation == Write
@@ -145,7 +154,7 @@ func (m *Machine) check(r Request, old *entry) error {
 	case slices.ContainsFunc(r.Batches, func(b Batch) bool { return !b.valid() }):
 		return protocol.Errorf(protocol.ErrInvalidRequest, "A state batch has invalid offsets, state or delivery count.")
 	case old == nil && byLeader && (r.Operation == Write || !m.cfg.Outages(r.Key).StateLost):
-		return protocol.Errorf(protocol.ErrInvalidRequest, "The share partition is not initialized; join the group and subscribe to the topic.")
+		return errNotInitialized
 	case old == nil:
 	case old.undecodable && r.Operation != Initialize && r.Operation != Delete:
 		return protocol.Errorf(protocol.ErrUnknownServerError, "The share partition's record cannot be decoded; reset or delete the group's offsets.")
