@@ -37,9 +37,7 @@ func (run *produceRun) validate(e *produceEntry, req *server.Request) error {
 		NowMs:                req.Received.UnixMilli(),
 		Compacted:            config.Compacted,
 		Packed:               config.Recompress && config.Codec != batch.CodecNone,
-	}
-	if e.batch.Codec() != batch.CodecNone {
-		opts.Waiter = waitingProducer{req.Conn, run.acks}
+		Waiter:               req,
 	}
 	result, err := batch.Validate(e.batch, &opts)
 	if err != nil {
@@ -54,17 +52,6 @@ func (run *produceRun) validate(e *produceEntry, req *server.Request) error {
 		return e.recompress(config, result.RecordBytes)
 	}
 	return nil
-}
-
-// waitingProducer implements batch.DecoderWaiter.
-type waitingProducer struct {
-	conn *server.Conn
-	acks int16
-}
-
-func (p waitingProducer) BeginWait() (end func() (hasLeft bool)) {
-	endWait := p.conn.BeginWait()
-	return func() bool { return endWait() && p.acks != 0 } // With acks=0, a producer need not stay.
 }
 
 // maxRecompressBytes limits the uncompressed size of a batch that must be recompressed.

@@ -72,9 +72,14 @@ func (s *stream) enter(l *lane) error {
 
 // awaitSlot reports whether the batch's producer has left during the wait.
 func (s *stream) awaitSlot(l *lane) (hasLeft bool) {
-	if s.waiter == nil || len(l.slots) < cap(l.slots) {
+	if s.waiter == nil {
 		l.slots <- struct{}{}
 		return false
+	}
+	select {
+	case l.slots <- struct{}{}:
+		return false
+	default:
 	}
 	end := s.waiter.BeginWait()
 	l.slots <- struct{}{}

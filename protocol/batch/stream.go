@@ -82,7 +82,8 @@ func openStream(codec Codec, records []byte, limit int64, produced *ValidateOpti
 		s.strict, s.waiter = true, produced.Waiter
 	}
 	if err := s.enter(&lanes.Load().small); err != nil {
-		if s.close(); err == errProducerLeft {
+		s.close()
+		if err == errProducerLeft {
 			return nil, err
 		}
 		return nil, fmt.Errorf("%w: %s: %w", ErrCodec, codec, err)

@@ -27,7 +27,7 @@ func isListing(body kmsg.Request) bool {
 	return false
 }
 
-// awaitListing waits until a listing may be built. Its turn lasts until its response is encoded, so
+// awaitListing waits until a listing may be built. It holds its slot until its response is encoded, so
 // that further listings wait, and are not built, while the memory for responses is used up.
 func (s *Server) awaitListing(ctx context.Context, p *pending, body kmsg.Request) error {
 	if large := s.api(p.key).IsListing; !isListing(body) && (large == nil || !large(body)) {
@@ -35,16 +35,16 @@ func (s *Server) awaitListing(ctx context.Context, p *pending, body kmsg.Request
 	}
 	select {
 	case s.listings[p.key] <- struct{}{}:
-		p.turn = s.listings[p.key]
+		p.listing = s.listings[p.key]
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
-func (p *pending) endTurn() {
-	if p.turn != nil {
-		<-p.turn
-		p.turn = nil
+func (p *pending) endListing() {
+	if p.listing != nil {
+		<-p.listing
+		p.listing = nil
 	}
 }

@@ -183,9 +183,11 @@ func (c *Conn) awaitResponseTurn(ctx context.Context, class turns.Class, bytes i
 	return true
 }
 
-// BeginWait tells the server that a Handler, before it returns, waits for CPU time, such as for a decoder. The wait
-// then counts as an overload. The result ends the wait, and reports whether the client has given up meanwhile.
-func (c *Conn) BeginWait() (end func() (hasLeft bool)) {
+// BeginWait tells the server that the request's Handler, before it returns, waits for CPU time, such as for a
+// decoder. The wait then counts as an overload. The result ends the wait, and reports whether the client has given
+// up on the request meanwhile. A producer with acks=0 never gives up, because it need not stay.
+func (r *Request) BeginWait() (end func() (hasLeft bool)) {
+	c := r.Conn
 	if c.server == nil || c.server.cfg.Turns == nil {
 		return func() bool { return false }
 	}
@@ -194,7 +196,8 @@ func (c *Conn) BeginWait() (end func() (hasLeft bool)) {
 		if endWait() && c.hasLeft() {
 			c.history.hasLeft = true // The client's later batches must not overtake this batch.
 		}
-		return c.history.hasLeft
+		produce, isProduce := r.Body.(*kmsg.ProduceRequest)
+		return c.history.hasLeft && (!isProduce || produce.Acks != 0)
 	}
 }
 

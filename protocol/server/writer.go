@@ -23,8 +23,9 @@ const shutdownGrace = 5 * time.Second
 // holdBelow is how many bytes of answers are worth a write of their own.
 const holdBelow = 2 << 10
 
-// maxUnleasedResponse is the largest response that counts as a part of its connection's own memory.
-const maxUnleasedResponse = 64 << 10
+// maxSmallResponse is the largest response that counts as a part of its connection's own memory, and is
+// written at once. A larger response leases memory, and takes turns while it is written.
+const maxSmallResponse = 64 << 10
 
 // pending is a handled request whose answer has not been written.
 type pending struct {
@@ -34,13 +35,13 @@ type pending struct {
 	followed      bool // the next request is handled at once
 	answer        Answer
 	memory        *lease        // of Memory.handle
-	turn          chan struct{} // the semaphore that a listing holds
+	listing       chan struct{} // the semaphore of which a listing holds a slot
 	measured      measurement
 }
 
 func (p *pending) release() {
 	p.answer.release()
-	p.endTurn()
+	p.endListing()
 	p.memory.release()
 }
 
@@ -138,7 +139,7 @@ func (c *Conn) add(ctx context.Context, p *pending) error {
 		head = a.Response.AppendTo(head)
 		a.Response = nil // not kept during a slow write
 	}
-	p.endTurn()
+	p.endListing()
 	size := len(head) - start - 4
 	for i := range a.Parts {
 		size += len(a.Parts[i].Bytes)
@@ -151,12 +152,15 @@ func (c *Conn) add(ctx context.Context, p *pending) error {
 	}
 	binary.BigEndian.PutUint32(head[start:], uint32(size))
 	*c.held = head
-	if p.measured.waits && size < bytesPerCost { // A larger response takes its turns while it is written.
+	switch {
+	case size > maxSmallResponse:
+		c.awaitResponseTurn(ctx, turns.Heavy, min(size, bytesPerWriteTurn))
+	case p.measured.waits:
 		c.awaitResponseTurn(ctx, turns.Woken, size)
 	}
 	switch {
-	case len(a.Parts) > 0 || size >= bytesPerCost:
-		return c.writeParts(ctx, a.Parts, size)
+	case len(a.Parts) > 0 || size > maxSmallResponse:
+		return c.writeParts(ctx, a.Parts)
 	case len(head) < holdBelow:
 		return nil
 	}
@@ -187,7 +191,7 @@ func (c *Conn) reserveResponse(ctx context.Context, p *pending) (int, *lease, er
 
 // leaseResponse waits until a response may be written. The lease of a small one is nil.
 func (c *Conn) leaseResponse(ctx context.Context, key int16, size int64) (*lease, error) {
-	if size <= maxUnleasedResponse {
+	if size <= maxSmallResponse {
 		return nil, nil
 	}
 	l, err := c.server.cfg.Memory.response.acquire(ctx, c, size)
@@ -218,15 +222,12 @@ func (c *Conn) writeHeld() error {
 	return err
 }
 
-// writeParts writes the responses that are held, and the parts of the last response, whose size is given. It
-// does not set TCP_CORK, which costs more CPU time than the small packets between the regions do.
-func (c *Conn) writeParts(ctx context.Context, parts []Part, size int) error {
+// writeParts writes the responses that are held, and the parts of the last response. It does not set
+// TCP_CORK, which costs more CPU time than the small packets between the regions do.
+func (c *Conn) writeParts(ctx context.Context, parts []Part) error {
 	buf := c.takeHeld()
 	defer putBuffer(buf)
 	head := *buf
-	if size >= bytesPerCost {
-		c.awaitResponseTurn(ctx, turns.Heavy, min(size, bytesPerWriteTurn))
-	}
 	g := newGather(ctx, c, head, parts)
 	defer g.done()
 	if err := g.add(head); err != nil {
