@@ -87,7 +87,8 @@ func awaitWholeISRs(tg *target, t *topic) (err error) {
 			continue
 		}
 		_, err = c.ready(t.name, len(t.leaders), len(tg.boot))
-		if c.Close(); err == nil {
+		c.Close()
+		if err == nil {
 			break
 		}
 	}

@@ -40,7 +40,8 @@ func start(t *testing.T, security *harness.Security, limits ...cgroup.Limit) *ha
 	}
 	c := harness.ConfiguredCluster(t, "", 3, settings...)
 	for i, n := range c.Nodes {
-		if n.Format(formatOptions...); i < len(limits) {
+		n.Format(formatOptions...)
+		if i < len(limits) {
 			group, err := cgroup.New(limits[i])
 			if err != nil {
 				check.SkipUnavailable(t, "%v", err)
@@ -69,15 +70,22 @@ func withRSA(t *testing.T, s *harness.Security) *tls.Config {
 	return s.TLS("")
 }
 
-// lasting runs a load for overloadTime, and calls atEnd while it still runs.
-func lasting(t *testing.T, load func(context.Context), atEnd func()) {
+// during runs a load until the steps return.
+func during(t *testing.T, load func(context.Context), steps func()) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer cancel()
 	running.Go(func() { load(ctx) })
-	time.Sleep(overloadTime)
-	atEnd()
+	steps()
+}
+
+// lasting runs a load for overloadTime, and calls atEnd while it still runs.
+func lasting(t *testing.T, load func(context.Context), atEnd func()) {
+	during(t, load, func() {
+		time.Sleep(overloadTime)
+		atEnd()
+	})
 }
 
 // mustWithstand runs an overload beside a steady application. No node may exit, be fenced or leave an ISR,

@@ -86,15 +86,16 @@ func TestFloodOfProducersStarvesNoReplica(t *testing.T) {
 func TestOneWriteToManyWaitingConsumersFencesNoBroker(t *testing.T) {
 	security := harness.NewSecurity(t, "SSL", "")
 	w := start(t, security, cgroup.Cores(0.16))
-	waiting := crowd.SlowConsumers{Address: w.Nodes[0].Address, Topic: "news", Partitions: 1, TLS: security.TLS("alice"), Consumers: 500, MaxWait: time.Minute}
+	waiting := crowd.SlowConsumers{Address: w.Nodes[0].Address, Topic: "news", Partitions: 1, TLS: security.TLS("alice"), Consumers: 500, MaxWait: 5 * time.Minute}
 	w.CreateOn(waiting.Topic, []int32{1})
 	producer := w.NewClient(kgo.ProducerBatchCompression(kgo.NoCompression()))
 	mustWithstand(w, func() {
-		var connected atomic.Int64
-		lasting(t, func(ctx context.Context) { waiting.Run(ctx, time.Second, &connected) }, func() {
+		var connected, served atomic.Int64
+		waiting.OnRecords = func() { served.Add(1) }
+		during(t, func(ctx context.Context) { waiting.Run(ctx, time.Second, &connected) }, func() {
 			w.Await("all consumers to connect", func() bool { return connected.Load() == int64(waiting.Consumers) })
 			check.NoError(t, producer.ProduceSync(w.Within(), &kgo.Record{Topic: waiting.Topic, Value: make([]byte, 900_000)}).FirstErr())
-			time.Sleep(overloadTime / 2)
+			w.Await("all consumers to receive the record", func() bool { return served.Load() == int64(waiting.Consumers) })
 		})
 	})
 }

@@ -64,7 +64,8 @@ func (l Logins) Run(ctx context.Context) (logins int, last time.Duration) {
 		for backoff := reconnectBackoff(); ctx.Err() == nil; {
 			attempt, cancel := context.WithTimeout(ctx, l.Timeout)
 			conn, err := client.Dial(attempt, l.Addresses[index%len(l.Addresses)], config)
-			if cancel(); err != nil {
+			cancel()
+			if err != nil {
 				backoff.Sleep(ctx)
 				continue
 			}
@@ -156,6 +157,8 @@ type SlowConsumers struct {
 	Consumers      int
 	// MaxWait is how long a fetch waits for records.
 	MaxWait time.Duration
+	// OnRecords, if set, is called once for each consumer, when it has read the first bytes of its records.
+	OnRecords func()
 }
 
 // Run lasts until ctx ends. The consumers start during the ramp, and the counter says how many are reading.
@@ -175,8 +178,12 @@ func (s SlowConsumers) Run(ctx context.Context, ramp time.Duration, reading *ato
 		context.AfterFunc(ctx, func() { _ = conn.Close() })
 		reading.Add(1)
 		defer reading.Add(-1)
-		for _, err = conn.Write(request); err == nil && wait.Sleep(ctx, time.Second); {
+		_, err = conn.Write(request)
+		for isFirst := true; err == nil && wait.Sleep(ctx, time.Second); isFirst = false {
 			_, err = io.CopyN(io.Discard, conn, bytesPerSecond)
+			if err == nil && isFirst && s.OnRecords != nil {
+				s.OnRecords()
+			}
 		}
 	})
 }

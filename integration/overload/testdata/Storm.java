@@ -19,7 +19,7 @@ public class Storm {
             // A consumer connects only when it is first used.
             var consumer = new KafkaConsumer<>(config, new ByteArrayDeserializer(), new ByteArrayDeserializer());
             threads.add(new Thread(() -> {
-                consumer.listTopics(Duration.ofMinutes(2));
+                consumer.listTopics(Duration.ofMinutes(5));
                 served.incrementAndGet();
             }));
         }
