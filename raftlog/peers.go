@@ -49,7 +49,8 @@ func (p *peerLog) note(id raft.ServerID, err error) {
 	if !l.warned && !mayRestart && p.isVoter(id) {
 		level, l.warned = zerolog.WarnLevel, true
 	}
-	if p.lost[id] = l; !wasLost || level == zerolog.WarnLevel {
+	p.lost[id] = l
+	if !wasLost || level == zerolog.WarnLevel {
 		p.log.WithLevel(level).Err(err).Int32("controller", int32(nodeOf(id))).Msg("lost contact with a Raft peer")
 	}
 }
