@@ -126,6 +126,7 @@ func TestHealthWithoutAQuorumSaysThatTheMetadataIsStale(t *testing.T) {
 	c := harness.StartCluster(t, 3)
 	s := newShell(harness.NewWorld(t, c))
 	s.CreateOn("t", []int32{1, 2, 3})
+	s.awaitEverywhere(0, "metadata explain t/0") // Without a quorum, the survivor could no longer learn of the topic.
 	survivor := s.Controller()%3 + 1
 	for _, id := range c.Others(survivor) {
 		c.Node(id).Signal(syscall.SIGSTOP) // so that neither sees the other die
