@@ -177,7 +177,7 @@ func (c *Client) run(ctx context.Context, do func(context.Context) error) error 
 	if errors.Is(err, context.DeadlineExceeded) {
 		// The wait for one broker may end before the operation's timeout.
 		waited := min(time.Since(began).Round(time.Millisecond), c.cfg.Timeout)
-		err = fmt.Errorf("no response within %v; check the cluster with klamm cluster health: %w", waited, err)
+		err = withLimit(err, waited, "; check the cluster with klamm cluster health")
 	}
 	if _, isNamed := errors.AsType[fencedBrokerError](err); isNamed || !isNoResponse(err) {
 		return err

@@ -103,9 +103,22 @@ func (c *Client) atAnyAddress(ctx context.Context, try func(context.Context, dia
 		}
 		if wait.Sleep(ctx, retryPause); ctx.Err() != nil {
 			limit, _ := errors.AsType[waitLimit](context.Cause(ctx))
-			return fmt.Errorf("no response within %v: %w", cmp.Or(time.Duration(limit), c.cfg.Timeout), err)
+			return withLimit(err, cmp.Or(time.Duration(limit), c.cfg.Timeout), "")
 		}
 	}
+}
+
+// limitError is an error that says for how long there was no response.
+type limitError struct{ error }
+
+func (e limitError) Unwrap() error { return e.error }
+
+// withLimit adds the length of a wait to its error, unless a step of the same operation has done that.
+func withLimit(err error, waited time.Duration, advice string) error {
+	if _, hasLimit := errors.AsType[limitError](err); hasLimit {
+		return err
+	}
+	return limitError{fmt.Errorf("no response within %v%s: %w", waited, advice, err)}
 }
 
 // addRunningBrokers lets a long-lived client outlast its bootstrap brokers. Those have just failed,
@@ -176,11 +189,15 @@ func (c *Client) withOne(ctx context.Context, target dialTarget, do func(context
 			defer conn.Close()
 		}
 	}
+	began := time.Now()
 	err = do(ctx, conn)
 	if conn.Err() == nil {
 		c.responded(address)
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
+		if time.Since(began) < time.Duration(c.handshakeTime.Load()) { // The link alone explains that.
+			return fmt.Errorf("the node is reachable, but too little time was left for the request: %w", err)
+		}
 		return withVoterAdvice(err)
 	}
 	if err != nil && len(c.cfg.Controllers) == 0 && isController(ctx, conn) {

@@ -101,3 +101,20 @@ func TestShortTimeoutsGrowOnlyOnASlowLink(t *testing.T) {
 		}
 	}
 }
+
+func TestTimeoutOfANestedStepNamesItsLimitOnce(t *testing.T) {
+	c := clientOfCluster(t)
+	if err := c.connect(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	c.cfg.Timeout = time.Millisecond
+	err := c.run(t.Context(), func(ctx context.Context) error {
+		return c.atAnyAddress(ctx, func(ctx context.Context, _ dialTarget) error {
+			<-ctx.Done()
+			return ctx.Err()
+		})
+	})
+	if !errors.Is(err, context.DeadlineExceeded) || strings.Count(err.Error(), "no response within") != 1 {
+		t.Errorf("got %v", err)
+	}
+}

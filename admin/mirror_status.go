@@ -238,8 +238,9 @@ func (c *Client) mirrorReports(ctx context.Context) (reports []mirrorstate.Repor
 			reports = append(reports, all[i])
 		}
 	}
-	if slices.Sort(missing); !responded {
-		return nil, nil, fmt.Errorf("no broker has responded; see klamm cluster health: %s", grammar.Some(missing))
+	slices.Sort(missing)
+	if !responded {
+		return nil, nil, cmp.Or(ctx.Err(), fmt.Errorf("no broker has responded; see klamm cluster health: %s", grammar.Some(missing)))
 	}
 	return reports, missing, nil
 }
