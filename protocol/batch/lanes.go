@@ -12,7 +12,10 @@ import (
 // Decoders run in two lanes, so that large batches and decompression bombs delay only
 // each other. Every batch starts in the small lane. One that outgrows it gives up its
 // decoder, waits for the large lane, and is decompressed again from its start.
+// While the small lane is full, a batch that may be tiny starts in an express lane instead.
 const (
+	// tinyBatch limits the output in the express lane.
+	tinyBatch = 64 << 10
 	// smallBatch limits the output, and the window or block, in the small lane.
 	smallBatch = 4 << 20
 	// decoderOverhead is what a decoder needs besides its window or block.
@@ -29,10 +32,13 @@ var errProducerLeft = fmt.Errorf("the producer has left while its batch waited f
 type lane struct {
 	slots  chan struct{} // a token per open decoder; others wait
 	memory int           // for each decoder's window or block
+	// A batch moves to the next lane if its output exceeds this. The last lane has no next lane.
+	output int64
+	next   *lane
 }
 
 type laneSet struct {
-	small, large lane
+	express, small, large lane
 	// recompressing has a token per small batch that is held uncompressed.
 	recompressing chan struct{}
 }
@@ -42,7 +48,7 @@ var lanes atomic.Pointer[laneSet]
 func init() { SetMemoryLimit(defaultMemoryLimit) }
 
 // SetMemoryLimit limits the memory of all decoders of the process. The default is 1 GiB,
-// and about 20 MiB are used even with a lower limit.
+// and about 25 MiB are used even with a lower limit.
 func SetMemoryLimit(bytes int64) {
 	procs := runtime.GOMAXPROCS(0)
 	slots := func(memory int64, each, most int) chan struct{} {
@@ -50,14 +56,23 @@ func SetMemoryLimit(bytes int64) {
 	}
 	largeBytes := bytes / 8 * 5
 	large := slots(largeBytes, maxWindow, procs/2)
-	lanes.Store(&laneSet{
-		small:         lane{slots(bytes/4, smallBatch, 2*procs), smallBatch},
-		large:         lane{large, max(2*smallBatch, int(largeBytes)/cap(large)-decoderOverhead)},
+	set := &laneSet{
+		express:       lane{slots: make(chan struct{}, 1), memory: smallBatch, output: tinyBatch},
+		small:         lane{slots: slots(bytes/4, smallBatch, 2*procs), memory: smallBatch, output: smallBatch},
+		large:         lane{slots: large, memory: max(2*smallBatch, int(largeBytes)/cap(large)-decoderOverhead)},
 		recompressing: slots(bytes/8, smallRecompress, 2*procs),
-	})
+	}
+	set.express.next, set.small.next = &set.small, &set.large
+	lanes.Store(set)
 }
 
-func (l *lane) isSmall() bool { return l.memory == smallBatch }
+// first returns the lane in which a batch with this many compressed bytes starts.
+func (set *laneSet) first(compressed int) *lane {
+	if compressed <= tinyBatch && len(set.small.slots) == cap(set.small.slots) {
+		return &set.express
+	}
+	return &set.small
+}
 
 // enter waits for a slot in a lane and opens the stream's decoder. leave must follow,
 // also after an error.
@@ -93,12 +108,12 @@ func (s *stream) leave() {
 	<-s.lane.slots
 }
 
-// decode reads from the decoder, and moves to the large lane when it has to.
+// decode reads from the decoder, and moves to the next lane when it has to.
 func (s *stream) decode(p []byte) (int, error) {
 	n, err := s.dec.Read(p)
-	if s.lane.isSmall() && (err == errMemory || s.decoded+int64(n) > smallBatch) {
+	for next := s.lane.next; next != nil && (err == errMemory || s.decoded+int64(n) > s.lane.output); next = next.next {
 		s.leave()
-		if err := s.enter(&lanes.Load().large); err != nil {
+		if err := s.enter(next); err != nil {
 			return 0, err
 		}
 		if _, err := io.CopyN(io.Discard, s.dec, s.decoded); err != nil {

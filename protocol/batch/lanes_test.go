@@ -35,3 +35,32 @@ func TestBatchOfAProducerThatHasLeftDuringItsWaitIsNotDecompressed(t *testing.T)
 		}
 	}
 }
+
+func TestTinyBatchDoesNotWaitBehindLargerBatches(t *testing.T) {
+	small := lanes.Load().small.slots
+	for _, codec := range []Codec{CodecGzip, CodecSnappy, CodecLZ4, CodecZstd} {
+		for size, wantWaits := range map[int]int{1: 0, 2 * tinyBatch: 1} {
+			builder := NewBuilder(Options{Codec: codec})
+			builder.Append(Record{Timestamp: 1, Value: make([]byte, size)})
+			b, err := builder.Build()
+			if err != nil {
+				t.Fatal(err)
+			}
+			for range cap(small) {
+				small <- struct{}{}
+			}
+			waits := 0
+			_, err = Validate(b, &ValidateOptions{MaxMessageBytes: len(b), NowMs: 1, Waiter: waiterFunc(func() func() bool {
+				waits++
+				<-small
+				return func() bool { return false }
+			})})
+			for len(small) > 0 {
+				<-small
+			}
+			if err != nil || waits != wantWaits {
+				t.Errorf("%d bytes with %s: %d waits, want %d; error %v", size, codec, waits, wantWaits, err)
+			}
+		}
+	}
+}

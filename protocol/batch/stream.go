@@ -81,7 +81,7 @@ func openStream(codec Codec, records []byte, limit int64, produced *ValidateOpti
 	if produced != nil {
 		s.strict, s.waiter = true, produced.Waiter
 	}
-	if err := s.enter(&lanes.Load().small); err != nil {
+	if err := s.enter(lanes.Load().first(len(s.src))); err != nil {
 		s.close()
 		if err == errProducerLeft {
 			return nil, err
