@@ -78,7 +78,7 @@ func (d *Dialer) dialTCP(ctx context.Context, addr string, opts Options) (net.Co
 		interval := max(opts.Silence/(keepAliveProbes+1), time.Second) // the kernel counts in seconds
 		tcp.KeepAliveConfig = net.KeepAliveConfig{Enable: true, Idle: interval, Interval: interval, Count: keepAliveProbes}
 	}
-	conn, err := tcp.DialContext(ctx, "tcp", addr)
+	conn, err := connect(ctx, &tcp, addr)
 	d.record(addr, tcp.Timeout, err)
 	if err == nil && d.Connected != nil {
 		remote, _ := conn.RemoteAddr().(*net.TCPAddr)
