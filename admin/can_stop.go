@@ -86,7 +86,8 @@ func (c *Client) CanStop(ctx context.Context, nodes ...int32) (*StopCheck, error
 		if err != nil {
 			return err
 		}
-		check = &StopCheck{Nodes: nodes, Partitions: affectedPartitions(topics, minInSync, nodes), Voters: left}
+		affected := withoutRecoverable(ctx, conn, affectedPartitions(topics, minInSync, nodes), nodes)
+		check = &StopCheck{Nodes: nodes, Partitions: affected, Voters: left}
 		check.Safe = len(check.Partitions) == 0 && (!check.Voters.Concerned || check.Voters.Left >= check.Voters.Needed)
 		return nil
 	})
@@ -252,6 +253,41 @@ func affectedPartitions(topics []kmsg.MetadataResponseTopic, minInSync map[strin
 		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
 	return all
+}
+
+// withoutRecoverable omits the partitions that already refuse acks=all, and that an eligible leader replica would take
+// over with enough running followers. Stopping a leader that its followers cannot reach makes them writable again.
+// If the eligible replicas are unknown, as before Kafka 4.0, it omits nothing.
+func withoutRecoverable(ctx context.Context, from kmsg.Requestor, affected []AffectedPartition, nodes []int32) []AffectedPartition {
+	req, wanted := kmsg.NewPtrDescribeTopicPartitionsRequest(), make(map[topicIndex]int)
+	for _, p := range affected {
+		if p.Why != "offline" || len(p.ISR) >= p.MinInSync {
+			continue
+		}
+		wanted[topicIndex{p.Topic, p.Partition}] = p.MinInSync
+		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != p.Topic {
+			req.Topics = append(req.Topics, kmsg.DescribeTopicPartitionsRequestTopic{Topic: p.Topic})
+		}
+	}
+	recoverable := make(map[topicIndex]bool)
+	for hasMore := len(wanted) > 0; hasMore; {
+		resp, err := req.RequestWith(ctx, from)
+		if err != nil {
+			break
+		}
+		for _, t := range resp.Topics {
+			for _, p := range t.Partitions {
+				key, running := topicIndex{text(t.Topic), p.Partition}, idsWithout(p.Replicas, slices.Concat(nodes, p.OfflineReplicas))
+				minInSync, isWanted := wanted[key]
+				recoverable[key] = isWanted && len(running) >= minInSync &&
+					slices.ContainsFunc(p.EligibleLeaderReplicas, func(id int32) bool { return slices.Contains(running, id) })
+			}
+		}
+		if hasMore = resp.NextCursor != nil; hasMore {
+			req.Cursor = &kmsg.DescribeTopicPartitionsRequestCursor{Topic: resp.NextCursor.Topic, Partition: resp.NextCursor.Partition}
+		}
+	}
+	return slices.DeleteFunc(affected, func(p AffectedPartition) bool { return recoverable[topicIndex{p.Topic, p.Partition}] })
 }
 
 // latest returns the leader's current time, which it reports as the time it last caught up.
