@@ -42,7 +42,7 @@ var (
 	needsDescribeOrNode = Permission{Operations: needsDescribe.Operations, OrClusterAction: true}
 )
 
-// Routes lists all rows of the table below, as does docs/internals/formats.md.
+// Routes lists all rows of the table below, as does README.md.
 var Routes []*Route
 
 func declare(r Route) *Route {

@@ -8,7 +8,7 @@ import (
 )
 
 func TestManualListsTheRoutes(t *testing.T) {
-	page, err := os.ReadFile("../../docs/internals/formats.md")
+	page, err := os.ReadFile("README.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -25,6 +25,6 @@ func TestManualListsTheRoutes(t *testing.T) {
 		table += fmt.Sprintf("| %s | %s | %d | %s | %s | %s |\n", name, r.Carrier.Name(), r.Tag, node, r.Needs, audited)
 	}
 	if !strings.Contains(string(page), table+"\n") {
-		t.Errorf("docs/internals/formats.md should have this table:\n%s", table)
+		t.Errorf("README.md should have this table:\n%s", table)
 	}
 }
