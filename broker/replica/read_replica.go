@@ -32,3 +32,13 @@ func (p *Partition) ReadReplicas(offset int64) (leader protocol.NodeID, follower
 	}
 	return p.local, followers
 }
+
+// LeaderIfOutOfSync returns the leader if this broker is a follower outside of the ISR, and otherwise NoNode.
+func (p *Partition) LeaderIfOutOfSync() protocol.NodeID {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.role == roleLeader || slices.Contains(p.isr.committed, p.local) {
+		return protocol.NoNode
+	}
+	return p.state.Leader
+}

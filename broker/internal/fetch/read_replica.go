@@ -10,11 +10,15 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// preferredReadReplica returns the follower from which a consumer should read a partition. It
-// returns false if the leader should serve it, or if this broker is not the leader.
+// preferredReadReplica returns the other replica from which a consumer should read a partition. It returns
+// false if this broker should serve it. A follower outside of the ISR may never get the next record, so it
+// names the leader. An error would not do, because clients then fetch from the same follower again.
 func (run *fetchRun) preferredReadReplica(it *fetchItem) (protocol.NodeID, bool) {
 	if !run.mayRedirect() {
 		return protocol.NoNode, false
+	}
+	if leader := it.partition.LeaderIfOutOfSync(); leader != protocol.NoNode && run.replica == protocol.NoNode {
+		return leader, true
 	}
 	leader, followers := it.partition.ReadReplicas(it.params.offset)
 	return nearest(run.h.images.Image(), run.listener, run.rack, leader, followers)

@@ -168,3 +168,22 @@ func (w *dataWorld) replicaFetch(topic string, offset int64) *kmsg.FetchRequest 
 	req.Topics[0].Partitions[0].LogStartOffset = 0
 	return req
 }
+
+func TestFollowerOutsideOfTheISRSendsConsumersToTheLeader(t *testing.T) {
+	w := newDataWorld(t)
+	w.fetch.cfg.RackAware = true
+	w.racks()
+	topic := w.Topic("t", 1, 1, 1, 2)
+	w.Lead(topic, 2)
+	req := datatest.FetchRequest(13, "t", 0)
+	req.Rack = "a"
+	if p := w.fetchedPartition(req); p.ErrorCode != 0 || p.PreferredReadReplica != -1 {
+		t.Errorf("in the ISR: %s at %d", describeFetched(p), p.PreferredReadReplica)
+	}
+	shrink := record.NewPartitionChange(topic, 0)
+	shrink.ISR = []protocol.NodeID{2}
+	w.Apply(shrink)
+	if p := w.fetchedPartition(req); p.ErrorCode != 0 || p.PreferredReadReplica != 2 {
+		t.Errorf("outside of the ISR: %s at %d", describeFetched(p), p.PreferredReadReplica)
+	}
+}
