@@ -38,6 +38,9 @@ type endpoint struct {
 	sasl  atomic.Pointer[saslSide] // nil without SASL
 	stats server.LoginStats
 
+	// reloadErr holds why the files of the TLS stores are not in use, or nil.
+	reloadErr atomic.Pointer[error]
+
 	// See dynamicForLocked. Security.applying guards usesFile.
 	refused  atomic.Bool
 	usesFile bool

@@ -78,6 +78,7 @@ func (s *Security) refresh() {
 		}
 		if t := e.tls.Load(); t != nil {
 			reloaded, reloadErr := t.reload()
+			e.reloadErr.Store(&reloadErr)
 			if err = errors.Join(err, reloadErr); reloaded {
 				log.Info().Str("listener", e.listener.Name).Time("expires", t.expiry()).Msg("reloaded the TLS stores")
 			}

@@ -229,9 +229,11 @@ type Status struct {
 	Logins *server.LoginStats
 	// Expiry is when the certificate expires, or zero if there is none.
 	Expiry time.Time
+	// ReloadErr says why the files of the TLS stores are not in use, or is nil.
+	ReloadErr error
 }
 
-// Status returns the state of all secured listeners, for the metrics.
+// Status returns the state of all secured listeners, for the metrics and for health.
 func (s *Security) Status() []Status {
 	var all []Status
 	for _, e := range s.all() {
@@ -240,6 +242,9 @@ func (s *Security) Status() []Status {
 			status.Expiry = t.expiry()
 		} else if !e.listener.UsesSASL() {
 			continue
+		}
+		if err := e.reloadErr.Load(); err != nil {
+			status.ReloadErr = *err
 		}
 		if e.accepts && e != s.metrics {
 			status.Logins = &e.stats

@@ -59,7 +59,11 @@ func (c *Client) Handshake(ctx context.Context, conn net.Conn, host string) (*tl
 
 func (c *Client) config(host string, checkHost bool) *tls.Config {
 	m, config := c.current.Load(), c.settings.protocols.config()
-	config.ServerName, config.GetClientCertificate = host, m.keyStore.selectKey
+	config.ServerName = host
+	config.GetClientCertificate = func(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
+		c.wasAsked.Store(true)
+		return m.keyStore.selectKey(request)
+	}
 	// VerifyConnection replaces the built-in verification, which cannot omit the
 	// host name or fall back to the common name.
 	config.InsecureSkipVerify = true

@@ -28,6 +28,10 @@ type stores struct {
 	// usually share a trust store, so they would refuse a certificate that this one does not trust.
 	BetweenNodes bool
 
+	isServer bool
+	// wasAsked is set once a server has asked a Client for its certificate.
+	wasAsked atomic.Bool
+
 	settings settings
 	current  atomic.Pointer[material]
 
@@ -98,14 +102,45 @@ func (s *stores) nextLocked() (*material, error) {
 	if err := s.settings.checkKeys(old, next); err != nil {
 		return nil, err
 	}
-	if !s.BetweenNodes || old.verifyOwn() != nil {
-		return next, nil
-	}
-	if err := next.verifyOwn(); err != nil {
-		return nil, fmt.Errorf("%s no longer trusts the certificate of %s; add the new CA to the trust stores first, and remove the old one last: %w",
-			s.settings.trustStore, s.settings.keyStore, err)
+	if err := s.checkPeers(old, next); err != nil {
+		return nil, err
 	}
 	return next, nil
+}
+
+// checkPeers reports a check of the peers that the old certificate passes, and the next certificate fails.
+// The open connections would hide that until the next restart.
+func (s *stores) checkPeers(old, next *material) error {
+	var purposes []purpose
+	if s.isServer {
+		purposes = append(purposes, asServer)
+	}
+	if s.wasAsked.Load() || s.BetweenNodes && s.settings.asksForCertificates {
+		purposes = append(purposes, asClient)
+	}
+	for _, p := range purposes {
+		if err := next.checkPurpose(p); err != nil && old.checkPurpose(p) == nil {
+			return fmt.Errorf("%s: the peers would refuse the new certificate: %w", s.settings.keyStore, err)
+		}
+	}
+	if !s.BetweenNodes || old.verifyOwn() != nil {
+		return nil
+	}
+	if err := next.verifyOwn(); err != nil {
+		return fmt.Errorf("%s no longer trusts the certificate of %s; add the new CA to the trust stores first, and remove the old one last: %w",
+			s.settings.trustStore, s.settings.keyStore, err)
+	}
+	return nil
+}
+
+// checkPurpose checks the usages of the key store's certificates. Peers skip that for a certificate in their trust store.
+func (m *material) checkPurpose(p purpose) error {
+	for _, key := range m.keyStore.keys {
+		if err := p.check(key.Leaf); err != nil && !m.roots.contains(key.Leaf) {
+			return err
+		}
+	}
+	return nil
 }
 
 // Expiry returns when the first certificate of the key store's chains expires, or

@@ -150,3 +150,37 @@ func TestHTTPServerRequiresClientCertificates(t *testing.T) {
 		}
 	}
 }
+
+func TestRenewalMustKeepTheUsagesThatPeersCheck(t *testing.T) {
+	ca := certstest.NewCA(t, "root")
+	only := func(usage x509.ExtKeyUsage) certstest.Option {
+		return func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{usage} }
+	}
+	for name, tt := range map[string]struct {
+		isBetweenNodes       bool
+		clientAuth           string
+		usage                x509.ExtKeyUsage
+		serverErr, clientErr string
+	}{
+		"nodes that ask for certificates": {true, "required", x509.ExtKeyUsageServerAuth, "lacks clientAuth", "lacks clientAuth"},
+		"nodes that log in with SASL":     {true, "none", x509.ExtKeyUsageServerAuth, "", ""},
+		"a client that has been asked":    {false, "required", x509.ExtKeyUsageServerAuth, "", "lacks clientAuth"},
+		"a server without serverAuth":     {false, "none", x509.ExtKeyUsageClientAuth, "lacks serverAuth", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			settings := certstest.Settings(t, certstest.PEM, ca.Issue(t, "node"), ca)
+			settings["ssl.client.auth"] = tt.clientAuth
+			s, c := newServer(t, with(settings)), newClient(t, with(settings))
+			s.BetweenNodes, c.BetweenNodes = tt.isBetweenNodes, tt.isBetweenNodes
+			if _, _, err := connect(t, c, s, "localhost"); err != nil {
+				t.Fatal(err)
+			}
+			certstest.WriteFile(t, settings[keyStoreLocation], ca.Issue(t, "node", only(tt.usage)).KeyStore(t, certstest.PEM))
+			replacement := newServer(t, with(settings))
+			replacement.BetweenNodes = tt.isBetweenNodes
+			wantError(t, s.CheckReplacement(replacement), tt.serverErr)
+			expectReload(t, s, tt.serverErr == "", tt.serverErr)
+			expectReload(t, c, tt.clientErr == "", tt.clientErr)
+		})
+	}
+}

@@ -1,6 +1,7 @@
 package certs
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -32,7 +33,7 @@ type Server struct {
 // As in Kafka, an expired certificate is not an error here: it must not keep a
 // node from starting its other listeners.
 func NewServer(get config.Lookup) (*Server, error) {
-	s, v := &Server{}, values(get)
+	s, v := &Server{stores: stores{isServer: true}}, values(get)
 	mode, modeErr := v.choice("ssl.client.auth", "none", "requested", "required")
 	s.clientAuth = clientAuthModes[mode]
 	var rulesErr error
@@ -98,13 +99,13 @@ func (s *Server) Handshake(ctx context.Context, conn net.Conn) (*tls.Conn, strin
 }
 
 // CheckReplacement reports why next must not replace s after a config change. It
-// applies Kafka's rules, and also refuses a certificate that is not valid now.
+// applies Kafka's rules, and also refuses a certificate that is not valid now, or that the peers would refuse.
 func (s *Server) CheckReplacement(next *Server) error {
 	if !s.settings.trustStore.isSet() && next.settings.trustStore.isSet() {
 		return errors.New("cannot add a trust store to a listener that has none; add it to the configuration file and restart the node")
 	}
 	was, is := s.current.Load(), next.current.Load()
-	if err := next.settings.checkKeys(was, is); err != nil {
+	if err := cmp.Or(next.settings.checkKeys(was, is), next.checkPeers(was, is)); err != nil {
 		return err
 	}
 	return next.settings.checkCount(len(was.keyStore.keys)+len(was.keyStore.trusted), len(is.keyStore.keys)+len(is.keyStore.trusted), "entries")

@@ -2,8 +2,12 @@ package clientfile
 
 import (
 	"cmp"
+	"context"
+	"crypto/tls"
 	"fmt"
 	"maps"
+	"net"
+	"os"
 	"strings"
 
 	"github.com/rs/zerolog"
@@ -37,6 +41,9 @@ func (p Properties) Connection(kafkaOpts string) (client.Config, error) {
 			stores.TrustAnyServer()
 		}
 		cfg.Dialer.TLS = stores.Handshake
+		if isRegular(settings["ssl.keystore.location"]) && isRegular(settings["ssl.truststore.location"]) {
+			cfg.Dialer.TLS = reloading(stores)
+		}
 	}
 	if !target.UsesSASL() {
 		return cfg, nil
@@ -53,4 +60,22 @@ func (p Properties) Connection(kafkaOpts string) (client.Config, error) {
 		JAASFile: properties.JAASFile(), Properties: properties, Log: zerolog.Nop(),
 	})
 	return cfg, err
+}
+
+// isRegular is false for the path of a pipe, which can be read only once.
+func isRegular(path string) bool {
+	info, err := os.Stat(strings.TrimSpace(path))
+	return err != nil || info.Mode().IsRegular()
+}
+
+// reloading returns a handshake that first reloads the stores, because the console outlives its certificate.
+func reloading(stores *certs.Client) func(context.Context, net.Conn, string) (*tls.Conn, error) {
+	return func(ctx context.Context, conn net.Conn, host string) (*tls.Conn, error) {
+		_, reloadErr := stores.Reload()
+		secured, err := stores.Handshake(ctx, conn, host)
+		if err != nil && reloadErr != nil {
+			err = fmt.Errorf("%w; the changed TLS stores are not in use: %v", err, reloadErr)
+		}
+		return secured, err
+	}
 }
