@@ -40,8 +40,9 @@ type heartbeater struct {
 	logs atomic.Pointer[LogReporter]
 	// markedStore is the last remote store whose marker the broker has found, or nil.
 	markedStore atomic.Pointer[protocol.UUID]
-	// fenced is what the last response said.
-	fenced atomic.Bool
+	// fenced and verdict are what the last response said.
+	fenced  atomic.Bool
+	verdict atomic.Pointer[liveness.Verdict]
 
 	wake     chan struct{} // size 1: a heartbeat is due now
 	unfenced chan struct{} // closed at the first response that reports the broker as unfenced
@@ -64,6 +65,7 @@ func newHeartbeater(cfg *Config, log zerolog.Logger, epoch protocol.BrokerEpoch,
 		wake: make(chan struct{}, 1), unfenced: make(chan struct{}), released: make(chan struct{}),
 	}
 	h.fenced.Store(true)
+	h.verdict.Store(new(liveness.Verdict))
 	return h
 }
 
@@ -201,6 +203,7 @@ func (h *heartbeater) send(ctx context.Context) time.Duration {
 	}
 	h.lastError = protocol.None
 	onResponse(r)
+	h.verdict.Store(new(liveness.VerdictOf(&r.UnknownTags)))
 	h.noteFenced(r.IsFenced, shutdown)
 	if shutdown && granted {
 		closeOnce(h.released)

@@ -36,13 +36,18 @@ const (
 	pingInterval = 250 * time.Millisecond
 	// silentTicks lets a peer pause for a second and then lose a packet twice.
 	silentTicks = 7
+	// unreachedTicks applies to a peer that has never responded. A broker opens its listeners only after it
+	// is unfenced, and the first connection may wait for a name server.
+	unreachedTicks = 60
 	// pingTimeout replaces a connection that a proxy or NAT has dropped without a reset. It ends
 	// between two ticks, because a simulation cannot replay the order of simultaneous timers.
 	pingTimeout = 3*time.Second - time.Millisecond
 	// maxPingBackoff applies to a peer that has never responded.
-	maxPingBackoff = 10 * time.Second
+	maxPingBackoff = 4 * time.Second
 	// diskHangTimeout is well above what an append takes on a saturated disk.
 	diskHangTimeout = 5 * time.Second
+	// stillSlowTimeout is the pending time of a write that prolongs the eviction of its broker.
+	stillSlowTimeout = time.Second
 )
 
 // monitor pings some peers and polls the pending writes.
@@ -54,8 +59,14 @@ type monitor struct {
 	// polled, if set, is called at each tick.
 	polled func(standing)
 
+	// pendingWrite is for how long the oldest write had been pending at the last tick.
+	pendingWrite        atomic.Int64
+	diskDelay, cpuDelay delayWindow
+
+	mu    sync.Mutex // a leaf; the goroutine of run, which alone changes peers, reads them without it
+	peers []*pinger
+
 	// These belong to the goroutine of run.
-	peers   []*pinger
 	pingers sync.WaitGroup
 	cutOff  time.Duration
 }
@@ -74,7 +85,8 @@ func (m *monitor) run(ctx context.Context, heartbeat func()) {
 	var offset int64 = -1
 	for {
 		select {
-		case <-ticker.C:
+		case due := <-ticker.C:
+			m.cpuDelay.add(time.Since(due))
 		case <-ctx.Done():
 			return
 		}
@@ -82,8 +94,10 @@ func (m *monitor) run(ctx context.Context, heartbeat func()) {
 			offset = img.Offset()
 			m.follow(ctx, pingedPeers(img, m.cfg.NodeID))
 		}
-		report := &liveness.Report{DiskHang: m.pollDisk(), Silent: m.pollPeers()}
-		if m.latest.Store(report); report.DiskHang > 0 || len(report.Silent) > 0 {
+		report := &liveness.Report{DiskHang: m.pollDisk()}
+		report.Silent, report.Unreached = m.pollPeers()
+		m.latest.Store(report)
+		if report.DiskHang > 0 || len(report.Silent) > 0 {
 			heartbeat()
 		}
 		if m.polled != nil {
@@ -108,6 +122,8 @@ func pingedPeers(img *metadata.Image, own protocol.NodeID) []liveness.Peer {
 
 // follow pings exactly these peers from now on.
 func (m *monitor) follow(ctx context.Context, peers []liveness.Peer) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	m.peers = slices.DeleteFunc(m.peers, func(p *pinger) bool {
 		gone := !slices.Contains(peers, p.peer)
 		if gone {
@@ -126,17 +142,21 @@ func (m *monitor) follow(ctx context.Context, peers []liveness.Peer) {
 }
 
 // pollPeers starts a round of pings, and returns the peers that have missed too many.
-func (m *monitor) pollPeers() (silent []liveness.Peer) {
+func (m *monitor) pollPeers() (silent, unreached []liveness.Peer) {
 	for _, p := range m.peers {
-		missed := p.tick()
-		if missed >= silentTicks {
+		missed, limit := p.tick()
+		switch {
+		case missed < limit:
+		case limit == silentTicks:
 			silent = append(silent, p.peer)
+		default:
+			unreached = append(unreached, p.peer)
 		}
-		if missed == silentTicks {
+		if missed == limit {
 			m.log.Info().Int32("peer", int32(p.peer.ID)).Msg("a broker has stopped responding; reporting it to the controller")
 		}
 	}
-	return silent
+	return silent, unreached
 }
 
 // pollDisk returns for how long a write has been pending, if that counts as a hang.
@@ -146,6 +166,8 @@ func (m *monitor) pollDisk() time.Duration {
 		return 0
 	}
 	pending, limit := time.Duration(d.PollWrites())*pingInterval, m.cfg.SessionTimeout
+	m.pendingWrite.Store(int64(pending))
+	m.diskDelay.add(pending)
 	if d.Dial != nil {
 		limit = min(limit, diskHangTimeout)
 	}
@@ -168,5 +190,22 @@ func (b *Broker) report() (report *liveness.Report, wantFence bool) {
 	if !hasPeers(b.Image(), b.cfg.NodeID) || b.cfg.Detection.Dial == nil && report.DiskHang == 0 {
 		return nil, false
 	}
+	if pending := time.Duration(b.monitor.pendingWrite.Load()); report.DiskHang == 0 && pending >= stillSlowTimeout && b.IsEvicted(b.cfg.NodeID) {
+		report = &liveness.Report{DiskHang: pending, Silent: report.Silent, Unreached: report.Unreached}
+	}
 	return report, report.DiskHang >= b.cfg.SessionTimeout
+}
+
+// IsEvicted reports whether the active controller keeps a broker out of the partitions that can do without it.
+func (b *Broker) IsEvicted(id protocol.NodeID) bool {
+	h := b.heartbeater.Load()
+	return h != nil && slices.Contains(h.verdict.Load().Evicted, id)
+}
+
+// EvictionCause returns the evidence for which this broker is evicted, or "".
+func (b *Broker) EvictionCause() string {
+	if h := b.heartbeater.Load(); h != nil {
+		return h.verdict.Load().Cause
+	}
+	return ""
 }

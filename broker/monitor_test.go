@@ -93,6 +93,28 @@ func TestOnlyAPeerThatHasAgreedIsReportedSilent(t *testing.T) {
 	}
 }
 
+func TestDelaysAndReportsShowAPeerThatNeverResponds(t *testing.T) {
+	for name, tt := range map[string]struct {
+		peer          *fakePeer
+		wantUnreached bool
+	}{"unreachable": {&fakePeer{unreachable: true}, true}, "Kafka": {&fakePeer{kafka: true}, false}, "healthy": {new(fakePeer), false}} {
+		synctest.Test(t, func(t *testing.T) {
+			img := imageOfBrokers(t, 2)
+			cfg := &Config{SessionTimeout: time.Minute, Detection: Detection{Dial: tt.peer.dial, PollWrites: func() int { return 8 }}}
+			b := &Broker{monitor: newMonitor(cfg, func() *metadata.Image { return img }, zerolog.Nop())}
+			ctx, stop := context.WithCancel(t.Context())
+			defer stop()
+			go b.monitor.run(ctx, func() {})
+			time.Sleep(20 * time.Second)
+			synctest.Wait()
+			report, delays := b.monitor.latest.Load(), b.Delays()
+			if (len(report.Unreached) > 0) != tt.wantUnreached || (delays.Peers[1] > 0) != tt.wantUnreached || len(report.Silent) > 0 || delays.Disk != 2*time.Second {
+				t.Errorf("%s: the report is %+v, and the delays are %+v", name, report, delays)
+			}
+		})
+	}
+}
+
 func TestEveryBrokerOfALargeClusterIsPingedEqually(t *testing.T) {
 	const brokers = 100
 	img, pingers := imageOfBrokers(t, brokers), map[protocol.NodeID]int{}

@@ -6,6 +6,7 @@ import (
 	"net"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -25,23 +26,42 @@ type pinger struct {
 	stop context.CancelFunc
 	due  chan struct{} // size 1: a ping that is late stands for those after it
 
-	// reached is set by the first response. Silence means nothing before it, because the
-	// peer may advertise an address that only others can reach.
+	// reached is set by the first response. Before it, the peer may be no klamm broker, or not listen yet.
 	reached atomic.Bool
-	ticks   atomic.Int32 // since the last response
-	refused atomic.Bool  // the last attempt to connect failed, but not because of the network
+	// hasDeclined is set if the peer does not agree to early fencing.
+	hasDeclined atomic.Bool
+	roundTrips  delayWindow
+	ticks       atomic.Int32 // since the last response
+	refused     atomic.Bool  // the last attempt to connect failed, but not because of the network
 	// fencedAt is the offset of the peer's metadata if that has this broker as fenced, or 0.
 	fencedAt atomic.Int64
 }
 
-// tick requests a ping, and returns for how many ticks the oldest one has had no response.
-func (p *pinger) tick() int32 {
-	missed := int32(0)
-	if p.reached.Load() {
-		missed = p.ticks.Add(1) - 1
+// tick requests a ping, and returns missed.
+func (p *pinger) tick() (ticks, limit int32) {
+	if !p.hasDeclined.Load() {
+		p.ticks.Add(1)
 	}
+	ticks, limit = p.missed()
 	wait.Signal(p.due)
-	return missed
+	return ticks, limit
+}
+
+// missed returns for how many ticks the oldest ping has had no response, and from how many the peer is reported.
+func (p *pinger) missed() (ticks, limit int32) {
+	limit = unreachedTicks
+	if p.reached.Load() { // This is read first, because the first response resets ticks before it sets reached.
+		limit = silentTicks
+	}
+	return p.ticks.Load() - 1, limit
+}
+
+// delay returns the recent round-trip time, or for how long a reported peer has not responded.
+func (p *pinger) delay() time.Duration {
+	if ticks, limit := p.missed(); ticks >= limit {
+		return time.Duration(ticks) * pingInterval
+	}
+	return p.roundTrips.tail()
 }
 
 // run returns when ctx ends, or if the peer does not agree to early fencing.
@@ -53,7 +73,8 @@ func (p *pinger) run(ctx context.Context) {
 			wait.Receive(ctx, p.due)
 		}
 	}
-	p.reached.Store(false)
+	p.hasDeclined.Store(true)
+	p.ticks.Store(0)
 }
 
 // pingOnNewConnection pings until the connection fails, and reports whether to try again.
@@ -75,17 +96,19 @@ func (p *pinger) pingOnNewConnection(ctx context.Context) bool {
 			}
 			defer conn.Close()
 		}
+		began := time.Now()
 		agreed, err := p.ping(ctx, conn)
 		if err != nil {
 			return true
 		}
+		p.roundTrips.add(time.Since(began))
 		if !p.reached.Load() {
 			p.log.Info().Int32("peer", int32(p.peer.ID)).Bool("early_fencing", agreed).Msg("a broker responded to the first ping")
 		}
 		if !agreed {
 			return false
 		}
-		if p.ticks.Swap(0) > silentTicks {
+		if p.ticks.Swap(0) > silentTicks && p.reached.Load() {
 			p.log.Info().Int32("peer", int32(p.peer.ID)).Msg("a broker responds again")
 		}
 		p.reached.Store(true)

@@ -39,7 +39,7 @@ func (b *Broker) withProblems(describeCluster server.API, cfg APIConfig) server.
 
 func (b *Broker) problemReport(cfg APIConfig, mayDescribe func(topic, group string) bool) problem.Report {
 	id := int32(b.cfg.NodeID)
-	report := problem.Report{Broker: id, Problems: problem.Summarize(id, cfg.Problems(), mayDescribe)}
+	report := problem.Report{Broker: id, Problems: problem.Summarize(id, cfg.Problems(), mayDescribe), Delays: b.Delays()}
 	if cfg.Backup != nil {
 		report.Backup = cfg.Backup()
 	}

@@ -6,8 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/klamm/klamm/metadata"
-	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/internal/cluster/clusterstate"
 	"github.com/klamm/klamm/protocol/server"
 )
 
@@ -33,6 +32,9 @@ type standing struct {
 	diskHangs bool
 	// replaced is set if the disk hangs, and other brokers lead all partitions in the received metadata.
 	replaced bool
+	// leadsInVain is set if the controller says that this evicted broker leads no partition, and the broker has
+	// not applied that yet. A slow disk delays the metadata for much longer than any one write hangs.
+	leadsInVain bool
 	// fenced is from the last heartbeat response.
 	fenced            bool
 	controllerSilence time.Duration
@@ -47,6 +49,8 @@ func (s standing) releaseReason(session time.Duration) string {
 	switch {
 	case s.diskHangs && (s.fenced || s.replaced):
 		return "the broker leads no partition and its disk hangs"
+	case s.leadsInVain && s.controllerSilence < session:
+		return "the broker is evicted, and has not yet applied the metadata that replaces it"
 	case s.fencedAtPeer && s.controllerSilence >= cutOffSilence:
 		return "the broker is fenced and no controller responds"
 	case s.cutOff > 0 && s.cutOff <= cutOffSessions*session && s.controllerSilence >= cutOffSilence:
@@ -75,8 +79,9 @@ func (b *Broker) updateRelease(s standing) {
 	h := b.heartbeater.Load()
 	s.fenced, s.controllerSilence = h.fenced.Load(), h.silence()
 	if img := b.received.Image(); s.diskHangs {
-		s.replaced = hasPeers(img, b.cfg.NodeID) && !leadsAnyPartition(img, b.cfg.NodeID)
+		s.replaced = hasPeers(img, b.cfg.NodeID) && !clusterstate.LeadsAnyPartition(img, b.cfg.NodeID)
 	}
+	s.leadsInVain = h.verdict.Load().IsReplaced && clusterstate.LeadsAnyPartition(b.Image(), b.cfg.NodeID)
 	reason := s.releaseReason(b.cfg.SessionTimeout)
 	var next *string
 	if reason != "" {
@@ -97,15 +102,6 @@ func (b *Broker) Refusal() error {
 		return errors.New("clients are refused, because " + *reason)
 	}
 	return nil
-}
-
-func leadsAnyPartition(img *metadata.Image, id protocol.NodeID) bool {
-	for _, p := range img.PartitionsOn(id) {
-		if p.Leader == id {
-			return true
-		}
-	}
-	return false
 }
 
 // withRelease makes the APIs close the connection while the broker releases its clients.

@@ -29,6 +29,8 @@ func TestWhenABrokerReleasesItsClients(t *testing.T) {
 		"disk hangs":                  {standing{diskHangs: true}, false},
 		"fenced and disk hangs":       {standing{diskHangs: true, fenced: true}, true},
 		"evicted and disk hangs":      {standing{diskHangs: true, replaced: true}, true},
+		"evicted with late metadata":  {standing{leadsInVain: true}, true},
+		"its eviction is old news":    {standing{leadsInVain: true, controllerSilence: time.Minute}, false},
 		"a peer is briefly ahead":     {standing{fencedAtPeer: true}, false},
 		"fenced without a controller": {standing{fencedAtPeer: true, controllerSilence: time.Hour}, true},
 	} {

@@ -103,6 +103,7 @@ type Controller struct {
 	// Owned by Run: the last epoch in which this controller was active, and the previous leader.
 	lastEpoch   protocol.ControllerEpoch
 	predecessor protocol.NodeID
+	evictions   evictions // also owned by Run
 
 	mu     sync.Mutex // guards the fields below; no other lock is taken under it
 	queue  []*op      // in the order of arrival
@@ -140,6 +141,7 @@ func New(cfg Config, log Log, images Images, logger zerolog.Logger) *Controller 
 		wake:        make(chan struct{}, 1),
 		predecessor: protocol.NoNode,
 	}
+	c.cfg.Env.Evicted = func() []protocol.NodeID { return c.evictions.current }
 	if cfg.Recovered != nil {
 		c.recovery.nextProducerID = images.Image().NextProducerID()
 	}
@@ -224,6 +226,7 @@ func (c *Controller) lead(ctx context.Context, leadership raftlog.Leadership, ch
 	}
 	c.logger.Info().Int32("controller_epoch", int32(leadership.Epoch)).Int64("offset", a.base.Offset()).Msg("became the active controller")
 	c.cfg.Env.Logs.Reset()
+	c.evictions = evictions{}
 	c.open(a.activation())
 	if c.detector != nil {
 		c.detector.suspectAll(a.base, c.predecessor, leadership.Gone, a.began)

@@ -36,6 +36,7 @@ func (c *Controller) RegisterBroker(req *kmsg.BrokerRegistrationRequest, deadlin
 		}
 		return decision{records: records, then: func(first, last int64) {
 			a.sessions.registered(id, last, int64(e) == first, now)
+			c.evictions.forget(id) // A restart may have removed the cause.
 			a.sessions.of[id].previous, a.sessions.of[id].served = previous, served
 			c.logger.Info().Int32("broker", int32(id)).Int64("broker_epoch", int64(e)).Msg("registered broker")
 		}}, nil
@@ -103,6 +104,7 @@ func (c *Controller) heartbeat(a *activeState, req *kmsg.BrokerHeartbeatRequest,
 	session := a.sessions.touch(id, received)
 	if report != nil {
 		a.noteReport(incarnation{id, protocol.BrokerEpoch(req.BrokerEpoch)}, *report, received)
+		a.tagVerdict(id, r)
 	}
 	before, _ := a.pending.Broker(id)
 	return decision{records: records, then: func(_, last int64) {

@@ -42,7 +42,9 @@ type session struct {
 
 	report   liveness.Report // the latest, if any
 	reported time.Time
-	evicted  time.Time // see queueEviction
+	// reportingSince is when the broker's reports began to arrive without a gap.
+	reportingSince time.Time
+	evicted        time.Time // see queueEviction
 }
 
 // renew starts a new lease if at is later than the start of the current one.

@@ -6,21 +6,27 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/controller/decide"
+	"github.com/klamm/klamm/internal/cluster/clusterstate"
 	"github.com/klamm/klamm/internal/wire/liveness"
 	"github.com/klamm/klamm/protocol"
 )
 
 // A frozen or unreachable broker closes no connection. It is evicted from its partitions
 // before its session expires if it has missed heartbeats here and other brokers report that
-// it ignores their pings. A broker can also report that its own disk hangs.
+// it ignores their pings. A broker whose heartbeats arrive is evicted without being fenced, if its
+// peers cannot reach it, or if it reports that its own disk hangs.
 const (
 	// missedHeartbeats is the silence that the controller must have seen itself.
 	missedHeartbeats = 2 * liveness.HeartbeatInterval
 	// reportLifetime is how long a report counts. Longer without any heartbeat also means
 	// that the controller itself was paused or cut off.
 	reportLifetime = 3 * liveness.HeartbeatInterval / 2
+	// steadyHeartbeats is for how long a broker's heartbeats must have arrived before its silence at its peers
+	// counts on its own. After a pause or a network partition, the peers need that long to reach it again.
+	steadyHeartbeats = 4 * time.Second
 	// evictionInterval separates the evictions of a broker that stays unfenced. Its
 	// partitions' ISRs may have grown meanwhile.
 	evictionInterval = time.Second
@@ -34,14 +40,51 @@ func (a *activeState) noteReport(from incarnation, report liveness.Report, recei
 	}
 	s.lastReport = received
 	sender := s.of[from.broker]
+	if received.Sub(sender.reported) > reportLifetime {
+		sender.reportingSince = received
+	}
 	sender.report, sender.reported = report, received
+	if !a.c.cfg.EarlyFencing {
+		return
+	}
+	evictions, now := &a.c.evictions, time.Now()
+	evictions.heardFrom(from.broker, now)
 	if report.DiskHang > 0 {
-		a.queueEviction(from, false, func() (string, bool) { return diskHangs(sender.report), sender.report.DiskHang > 0 })
+		evictions.accuse(from.broker, hangingDisk, diskHangs(report), now)
 	}
-	for _, peer := range report.Silent {
+	for _, peer := range slices.Concat(report.Silent, report.Unreached) {
 		of := incarnation{peer.ID, peer.Epoch}
-		a.queueEviction(of, true, func() (string, bool) { return a.silence(of, time.Now()) })
+		if !a.isUnfenced(of) {
+			continue
+		}
+		if why, ok := a.silence(of, now); ok {
+			evictions.accuse(of.broker, silent, why, now)
+			a.queueEviction(of, true, func() (string, bool) { return a.silence(of, time.Now()) })
+		} else if why, ok := a.unreachability(of, now); ok {
+			evictions.accuse(of.broker, unreachable, why, now)
+		}
 	}
+	evictions.update(len(s.of), now)
+	// This is repeated, because an evicted broker gets into new partitions, and into partitions that need it for a while.
+	for _, id := range evictions.current {
+		if b, ok := a.pending.Broker(id); ok && !evictions.of[id].isAway {
+			a.queueEviction(incarnation{id, b.Epoch}, false, func() (string, bool) { return evictions.cause(id) })
+		}
+	}
+}
+
+// tagVerdict tells a broker which brokers are evicted, so that its partitions do not wait for them to catch up.
+func (a *activeState) tagVerdict(id protocol.NodeID, resp *kmsg.BrokerHeartbeatResponse) {
+	if evictions := &a.c.evictions; len(evictions.current) > 0 {
+		cause, isEvicted := evictions.cause(id)
+		verdict := liveness.Verdict{Evicted: evictions.current, Cause: cause, IsReplaced: isEvicted && !clusterstate.LeadsAnyPartition(a.pending, id)}
+		verdict.Tag(&resp.UnknownTags)
+	}
+}
+
+func (a *activeState) isUnfenced(of incarnation) bool {
+	b, ok := a.pending.Broker(of.broker)
+	return ok && b.Epoch == of.epoch && !b.Fenced && a.sessions.of[of.broker] != nil
 }
 
 func diskHangs(r liveness.Report) string {
@@ -55,46 +98,75 @@ func (a *activeState) silence(of incarnation, now time.Time) (string, bool) {
 	if now.Sub(heard) < missedHeartbeats || now.Sub(s.listeningSince) < missedHeartbeats || !a.c.queuedHeartbeat(of).IsZero() {
 		return "", false
 	}
-	var witnesses []protocol.NodeID
-	reporting := 0
-	for b := range a.pending.Brokers() {
-		other := s.of[b.ID]
-		if other == nil || b.Fenced || b.ID == of.broker || now.Sub(other.reported) > reportLifetime {
-			continue
-		}
-		if reporting++; slices.Contains(other.report.Silent, liveness.Peer{ID: of.broker, Epoch: of.epoch}) {
-			witnesses = append(witnesses, b.ID)
-		}
-	}
+	peer := liveness.Peer{ID: of.broker, Epoch: of.epoch}
+	witnesses, reporting := a.witnesses(of.broker, now, func(r liveness.Report) bool { return slices.Contains(r.Silent, peer) })
 	// Two brokers must agree. If there is only one, it must not be on the controller's node.
 	if len(witnesses) < 2 && (reporting != 1 || len(witnesses) != 1 || witnesses[0] == s.own) {
 		return "", false
 	}
-	slices.Sort(witnesses)
 	return fmt.Sprintf("silent: no heartbeat at controller %d for %v, and no response to the pings of brokers %v",
 		s.own, now.Sub(heard).Round(100*time.Millisecond), witnesses), true
+}
+
+// unreachability reports whether the peers of a running broker agree that they cannot reach it, and describes the
+// evidence. One witness is not enough, because either end of its link may be at fault.
+func (a *activeState) unreachability(of incarnation, now time.Time) (string, bool) {
+	s := a.sessions.of[of.broker]
+	// A broker that has not agreed to early fencing reports only while its disk hangs.
+	if now.Sub(s.reported) > reportLifetime || s.reported.Sub(s.reportingSince) < steadyHeartbeats || s.report.DiskHang > 0 {
+		return "", false
+	}
+	pinged := -1
+	for b := range a.pending.Brokers() {
+		if !b.Fenced {
+			pinged = min(pinged+1, liveness.MaxPeers)
+		}
+	}
+	witnesses, _ := a.witnesses(of.broker, now, func(r liveness.Report) bool {
+		accused := slices.Concat(r.Silent, r.Unreached)
+		// A witness that reaches few of its peers is itself the likely cause.
+		return 2*len(accused) <= pinged && slices.Contains(accused, liveness.Peer{ID: of.broker, Epoch: of.epoch})
+	})
+	return fmt.Sprintf("unreachable: no response to the pings of brokers %v, although its heartbeats arrive", witnesses), len(witnesses) >= 2
+}
+
+// witnesses returns the other unfenced brokers whose current reports accuse a broker, sorted. It also
+// counts all of them that have a current report.
+func (a *activeState) witnesses(accused protocol.NodeID, now time.Time, accuses func(liveness.Report) bool) (ids []protocol.NodeID, reporting int) {
+	for b := range a.pending.Brokers() {
+		other := a.sessions.of[b.ID]
+		if other == nil || b.Fenced || b.ID == accused || now.Sub(other.reported) > reportLifetime {
+			continue
+		}
+		reporting++
+		if accuses(other.report) {
+			ids = append(ids, b.ID)
+		}
+	}
+	slices.Sort(ids)
+	return ids, reporting
 }
 
 // queueEviction queues the eviction of a broker if there is evidence. The evidence must
 // still hold at each of its decisions.
 func (a *activeState) queueEviction(of incarnation, fence bool, evidence func() (why string, ok bool)) {
 	session := a.sessions.of[of.broker]
-	holds := func() (string, bool) {
-		if b, ok := a.pending.Broker(of.broker); !ok || b.Epoch != of.epoch || b.Fenced {
+	stillHolds := func() (string, bool) {
+		if !a.isUnfenced(of) {
 			return "", false
 		}
 		return evidence()
 	}
-	if session == nil || !a.c.cfg.EarlyFencing || time.Since(session.evicted) < evictionInterval {
+	if session == nil || time.Since(session.evicted) < evictionInterval {
 		return
 	}
-	if _, ok := holds(); !ok {
+	if _, ok := stillHolds(); !ok {
 		return
 	}
 	session.evicted = time.Now()
 	evict := a.ownOp("Evict", nil)
 	evict.decide = func(*activeState) (decision, error) {
-		why, ok := holds()
+		why, ok := stillHolds()
 		if !ok {
 			return decision{}, nil
 		}
@@ -105,7 +177,7 @@ func (a *activeState) queueEviction(of incarnation, fence bool, evidence func() 
 		}
 		if len(e.Records) > 0 {
 			level := zerolog.WarnLevel
-			if _, ok := a.pending.Controller(of.broker); ok {
+			if _, ok := a.pending.Controller(of.broker); ok && fence {
 				level = zerolog.InfoLevel // Raft logs the one warning about a combined node
 			}
 			a.c.logger.WithLevel(level).Int32("broker", int32(of.broker)).Str("evidence", why).Int("kept", e.Kept).Bool("fenced", e.Fenced).

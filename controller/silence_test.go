@@ -155,3 +155,149 @@ func TestBrokerWithAHangingDiskIsEvictedButNotFenced(t *testing.T) {
 		}
 	})
 }
+
+// steady are the reports of brokers that have no complaint.
+func steady(ids ...int32) map[int32]liveness.Report {
+	reports := make(map[int32]liveness.Report)
+	for _, id := range ids {
+		reports[id] = liveness.Report{}
+	}
+	return reports
+}
+
+// rejoin lets the leader of t0 propose to add a broker, and returns the result.
+func (w *reporters) rejoin(id int32) protocol.Error {
+	w.t.Helper()
+	topic, _ := w.machine.Image().Topic("t0")
+	p, _ := topic.Partition(0)
+	req := kmsg.NewPtrAlterPartitionRequest()
+	req.Version, req.BrokerID, req.BrokerEpoch = 2, int32(p.Leader), int64(w.epochs[int32(p.Leader)])
+	req.Topics = []kmsg.AlterPartitionRequestTopic{{TopicID: topic.ID, Partitions: []kmsg.AlterPartitionRequestTopicPartition{{
+		LeaderEpoch: int32(p.LeaderEpoch), PartitionEpoch: int32(p.PartitionEpoch), NewISR: append(protocol.Int32s(p.ISR), id),
+	}}}}
+	resp, err := w.c.AlterPartition(req, soon()).Wait(w.t.Context())
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	return protocol.Error(resp.Topics[0].Partitions[0].ErrorCode)
+}
+
+// timeUntilRejoin sends steady reports until a broker is admitted to the ISR of t0.
+func (w *reporters) timeUntilRejoin(id int32) (waited time.Duration) {
+	w.t.Helper()
+	for ; w.rejoin(id) == protocol.ErrIneligibleReplica && waited < time.Hour; waited += time.Second {
+		w.report(time.Second, steady(1, 2, 3))
+	}
+	return waited
+}
+
+func TestWhoLeavesWhenRunningBrokersCannotReachEachOther(t *testing.T) {
+	for name, tt := range map[string]struct {
+		accuses     map[int32][]int32
+		isUnreached bool
+		want        string
+	}{
+		"nobody reaches broker 3":        {accuses: map[int32][]int32{1: {3}, 2: {3}}, want: "1 [1 2]"},
+		"nobody has ever reached it":     {accuses: map[int32][]int32{1: {3}, 2: {3}}, isUnreached: true, want: "1 [1 2]"},
+		"it reaches nobody either":       {accuses: map[int32][]int32{1: {3}, 2: {3}, 3: {1, 2}}, want: "1 [1 2]"},
+		"the controller's own broker":    {accuses: map[int32][]int32{2: {1}, 3: {1}}, want: "3 [3 2]"},
+		"one link is bad":                {accuses: map[int32][]int32{2: {3}, 3: {2}}, want: "3 [3 1 2]"},
+		"a bad witness and one bad link": {accuses: map[int32][]int32{1: {2, 3}, 2: {3}}, want: "3 [3 1 2]"},
+		"all links are bad":              {accuses: map[int32][]int32{1: {2, 3}, 2: {1, 3}, 3: {1, 2}}, want: "3 [3 1 2]"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withReporters(t, true, []int32{1, 2, 3}, func(w *reporters) {
+				w.place([]int32{3, 1, 2})
+				reports := steady(1, 2, 3)
+				w.report(steadyHeartbeats+time.Second, reports)
+				for witness, accused := range tt.accuses {
+					var r liveness.Report
+					for _, id := range accused {
+						r.Silent = append(r.Silent, w.accusing(id).Silent...)
+					}
+					if tt.isUnreached {
+						r.Silent, r.Unreached = nil, r.Silent
+					}
+					reports[witness] = r
+				}
+				w.report(500*time.Millisecond, reports)
+				w.expect(tt.want)
+				if w.isFenced(1) || w.isFenced(3) {
+					w.t.Error("a broker whose heartbeats arrive was fenced")
+				}
+			})
+		})
+	}
+}
+
+func TestEvictedBrokerHandsOverPartitionsThatNeedItOnlyAsAFollower(t *testing.T) {
+	withReporters(t, true, []int32{1, 2, 3}, func(w *reporters) {
+		w.place([]int32{3, 1}, []int32{3})
+		hanging := map[int32]liveness.Report{1: {}, 2: {}, 3: {DiskHang: 5 * time.Second}}
+		w.report(500*time.Millisecond, hanging)
+		w.expect("1 [3 1]", "3 [3]")
+		if _, err := w.c.ElectLeaders(kmsg.NewPtrElectLeadersRequest(), "", soon()).Wait(w.t.Context()); err != nil {
+			w.t.Fatal(err)
+		}
+		w.expect("1 [3 1]", "3 [3]")
+	})
+}
+
+func TestEachRelapseProlongsAnEviction(t *testing.T) {
+	withReporters(t, true, []int32{1, 2, 3}, func(w *reporters) {
+		w.place([]int32{3, 1, 2})
+		for _, tt := range []struct{ after, want time.Duration }{
+			{0, 30 * time.Second}, {time.Second, time.Minute}, {time.Second, 2 * time.Minute}, {time.Second, 2 * time.Minute}, {forgiveAfter, 30 * time.Second},
+		} {
+			w.report(tt.after, steady(1, 2, 3))
+			w.report(500*time.Millisecond, map[int32]liveness.Report{1: {}, 2: {}, 3: {DiskHang: 5 * time.Second}})
+			if got := w.timeUntilRejoin(3); got != tt.want {
+				w.t.Errorf("readmitted after %v, want %v", got, tt.want)
+			}
+		}
+	})
+}
+
+func TestOnlyASecondPauseDelaysABrokersReturn(t *testing.T) {
+	withReporters(t, true, []int32{1, 2, 3}, func(w *reporters) {
+		w.place([]int32{3, 1, 2})
+		for _, want := range []time.Duration{0, 13 * time.Second} {
+			w.report(5*time.Second, steady(1, 2, 3))
+			w.report(time.Second, steady(1, 2))
+			w.report(20*time.Second, map[int32]liveness.Report{1: w.accusing(3), 2: w.accusing(3)})
+			// The witnesses need a moment to reach the broker again.
+			w.report(2250*time.Millisecond, map[int32]liveness.Report{1: w.accusing(3), 2: w.accusing(3), 3: {}})
+			if got := w.timeUntilRejoin(3); got != want {
+				w.t.Errorf("readmitted after %v, want %v", got, want)
+			}
+		}
+	})
+}
+
+func TestEvictedBrokerRejoinsAPartitionThatNeedsIt(t *testing.T) {
+	withReporters(t, true, []int32{1, 2, 3}, func(w *reporters) {
+		w.place([]int32{3, 1, 2})
+		w.report(10*time.Second, map[int32]liveness.Report{1: {}, 3: {DiskHang: 5 * time.Second}}) // The session of broker 2 expires.
+		w.expect("1 [1]")
+		if code := w.rejoin(3); code != protocol.None {
+			w.t.Errorf("the proposal has failed with %v", code)
+		}
+		w.report(2*time.Second, steady(1, 3))
+		w.expect("1 [1 3]")
+	})
+}
+
+func TestSlowDisksOfManyBrokersEvictNone(t *testing.T) {
+	withReporters(t, true, []int32{1, 2, 3}, func(w *reporters) {
+		w.place([]int32{3, 1, 2})
+		hang := liveness.Report{DiskHang: 5 * time.Second}
+		w.report(500*time.Millisecond, map[int32]liveness.Report{1: {}, 2: {}, 3: hang})
+		reports := map[int32]liveness.Report{1: hang, 2: hang, 3: hang}
+		w.report(500*time.Millisecond, reports)
+		if code := w.rejoin(3); code != protocol.None {
+			w.t.Errorf("the first slow broker stays out with %v", code)
+		}
+		w.report(5*time.Second, reports)
+		w.expect("1 [1 2 3]")
+	})
+}

@@ -16,7 +16,7 @@ import (
 //
 // A member must also have every committed record. So from the first of those fetches the follower is a
 // candidate, for which the high watermark waits (KAFKA-4485) and which the leader does not throttle. That
-// ends when it falls behind or stops fetching, or its broker is fenced or shuts down (KAFKA-15021).
+// ends when it falls behind or stops fetching, or its broker is fenced, evicted or shuts down (KAFKA-15021).
 
 // candidacy is the state of a follower that is about to join the ISR.
 type candidacy struct {
@@ -40,10 +40,15 @@ func maxJoinRound(maxLag time.Duration) time.Duration {
 	return min(max(maxLag/10, minCandidateWait), maxLag)
 }
 
-func (m *Manager) mayJoinISR(id protocol.NodeID, epoch protocol.BrokerEpoch) (maxRound time.Duration, ok bool) {
+func (m *Manager) mayJoinISR(id protocol.NodeID, epoch protocol.BrokerEpoch, isNeeded bool) (maxRound time.Duration, ok bool) {
+	if isEvicted := m.cfg.ISR.IsEvicted; !isNeeded && isEvicted != nil && isEvicted(id) {
+		return 0, false // The controller would refuse it, and its candidacy would delay the producers.
+	}
 	current, isActive := activeEpoch(m.image.Load(), id)
 	return maxJoinRound(m.cfg.ISR.MaxLag), m.cfg.ISR.Controller != nil && isActive && (epoch == current || epoch < 0)
 }
+
+func (p *Partition) isUnderMinISRLocked() bool { return len(p.isr.committed) < p.minInSyncLocked() }
 
 // activeEpoch returns a broker's epoch. ok is false if the broker may not be in an ISR.
 func activeEpoch(img *metadata.Image, id protocol.NodeID) (epoch protocol.BrokerEpoch, ok bool) {
@@ -64,7 +69,7 @@ func (f *follower) keepsUp(offset int64, now time.Time, maxRound time.Duration) 
 // has not been recorded yet. It also returns how long to wait for the next fetch, which is negative if
 // the deadline stays as it is. leo is the leader's.
 func (p *Partition) judgeCandidateLocked(f *follower, req FetchRequest, leo int64, now time.Time) (wait time.Duration, ok bool) {
-	maxRound, mayJoin := p.events.mayJoinISR(f.id, req.ReplicaEpoch)
+	maxRound, mayJoin := p.events.mayJoinISR(f.id, req.ReplicaEpoch, p.isUnderMinISRLocked())
 	switch {
 	case !mayJoin:
 		return 0, false
@@ -122,7 +127,7 @@ func (p *Partition) expireCandidacies() {
 		if f.candidacy == nil {
 			continue
 		}
-		if _, mayJoin := p.events.mayJoinISR(f.id, f.epoch); !mayJoin || !time.Now().Before(f.candidacy.deadline) {
+		if _, mayJoin := p.events.mayJoinISR(f.id, f.epoch, p.isUnderMinISRLocked()); !mayJoin || !time.Now().Before(f.candidacy.deadline) {
 			f.endCandidacy()
 			p.advanceLocked()
 		}

@@ -75,6 +75,20 @@ func TestFollowerThatKeepsUpJoinsUnderSteadyWrites(t *testing.T) {
 	})
 }
 
+func TestEvictedFollowerJoinsOnlyAnISRThatNeedsIt(t *testing.T) {
+	for minInSync, want := range map[int]struct {
+		highWatermark int64
+		proposals     int
+	}{1: {40, 0}, 2: {0, 1}} {
+		withFollowerOutsideISR(t, minInSync, func(j *joining) {
+			j.manager.cfg.ISR.IsEvicted = func(id protocol.NodeID) bool { return id == 2 }
+			j.fetch(0, 10, 20)
+			j.write()
+			j.expect(want.highWatermark, want.proposals)
+		})
+	}
+}
+
 func TestFollowerThatIsFarBehindAStalledHighWatermarkStaysOut(t *testing.T) {
 	withFollowerOutsideISR(t, 2, func(j *joining) {
 		j.fetch(0, 10, 11, 12, 13)

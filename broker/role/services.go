@@ -72,7 +72,7 @@ func (r *role) load(ctx context.Context, img *metadata.Image) error {
 	s.replicas = replica.NewManager(replica.Config{
 		Node: cfg.Node.ID, Store: replica.NewStore(store), TopicConfig: r.configs.topic, Puller: s.fetchers, BootID: r.BootID,
 		Tier:    s.newTier(),
-		ISR:     replica.ISRConfig{Controller: r.requests, Epoch: r.broker.Epoch, MaxLag: cfg.Replicas.LagTime},
+		ISR:     replica.ISRConfig{Controller: r.requests, Epoch: r.broker.Epoch, IsEvicted: r.broker.IsEvicted, MaxLag: cfg.Replicas.LagTime},
 		Healing: replica.HealingConfig{Logs: store, Request: r.peerDialer("repair", client.Config{MaxFrame: math.MaxInt32}).Request},
 		Moves:   replica.MoveConfig{Directories: store, Threads: cfg.Replicas.MoveThreads, Rate: s.throttles.moves},
 	}, r.Log)

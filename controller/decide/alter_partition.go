@@ -67,6 +67,9 @@ func alterISR(img *metadata.Image, broker protocol.NodeID, t *metadata.Topic, re
 	for i, member := range isr {
 		want.isr[i] = member.broker
 	}
+	if readmitsNeedlessly(p, want, rulesOf(t)) {
+		return nil, nil, protocol.ErrIneligibleReplica
+	}
 	rec := partitionChange(t.ID, p, want, rulesOf(t))
 	if rec == nil {
 		return p, nil, nil

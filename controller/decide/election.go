@@ -16,6 +16,8 @@ import (
 type rules struct {
 	// mayLead reports whether a replica is online. Only online replicas are elected.
 	mayLead func(id protocol.NodeID, dir protocol.UUID) bool
+	// evicted are the brokers that lead or join the ISR only if the partition needs them.
+	evicted []protocol.NodeID
 	// minISR is min.insync.replicas. It may exceed the number of replicas; when all of them are in
 	// the ISR, none is left for the ELR.
 	minISR int
@@ -207,11 +209,15 @@ func electClean(p *metadata.Partition, want target, elr []protocol.NodeID, r rul
 	clean := func(id protocol.NodeID) bool {
 		return (slices.Contains(want.isr, id) || len(want.isr) == 0 && slices.Contains(elr, id)) && online(id)
 	}
-	if want.preferred && clean(want.replicas[0]) {
+	healthy := func(id protocol.NodeID) bool { return clean(id) && !slices.Contains(r.evicted, id) }
+	if want.preferred && healthy(want.replicas[0]) {
 		return want.replicas[0]
 	}
 	if clean(p.Leader) {
 		return p.Leader
+	}
+	if i := slices.IndexFunc(want.replicas, healthy); i >= 0 {
+		return want.replicas[i]
 	}
 	if i := slices.IndexFunc(want.replicas, clean); i >= 0 {
 		return want.replicas[i]
@@ -248,6 +254,7 @@ func rulesFor(img *metadata.Image, env Env, t *metadata.Topic, mayLead func(prot
 		mayLead: func(id protocol.NodeID, dir protocol.UUID) bool {
 			return mayLead(id) && clusterstate.IsDirOnline(img, id, dir)
 		},
+		evicted:        env.evicted(),
 		logsOf:         func(id protocol.NodeID) *brokerLogs { return env.Logs.of(img, id) },
 		automatic:      movesOf(img, t),
 		tiered:         topicValue(img, env, t.Name, "remote.storage.enable").Bool,

@@ -50,6 +50,9 @@ type Env struct {
 	Logs *LogReports
 	// Voters returns the IDs of the quorum's voters. The controller sets it.
 	Voters func() []protocol.NodeID
+	// Evicted returns the brokers that stay out of every partition that can do without them. The
+	// controller sets it.
+	Evicted func() []protocol.NodeID
 	// NowMs returns the time in milliseconds since the Unix epoch. The controller sets it.
 	NowMs func() int64
 	// NewID returns ids for topics, ACLs and the remote store.
@@ -59,6 +62,13 @@ type Env struct {
 }
 
 func (e *Env) maxPartitions() int { return cmp.Or(e.MaxPartitions, 10_000) }
+
+func (e *Env) evicted() []protocol.NodeID {
+	if e.Evicted == nil {
+		return nil
+	}
+	return e.Evicted()
+}
 
 // nowMs returns the time of the image's last record if NowMs is not set.
 func (e *Env) nowMs(img *metadata.Image) int64 {

@@ -22,7 +22,8 @@ type Eviction struct {
 
 // Evict removes a broker from the partitions that can do without it, before its session has
 // expired. The evidence may be wrong, so each of them keeps min.insync.replicas and a leader
-// from its ISR. With fence, a broker that no partition needs is also fenced.
+// from its ISR. With fence, a broker that no partition needs is also fenced. Without it the broker
+// is running, so it follows another leader in the partitions that need it only for their ISR.
 func Evict(img *metadata.Image, id protocol.NodeID, why string, fence bool, env Env) Eviction {
 	b, ok := img.Broker(id)
 	if !ok || b.Fenced {
@@ -36,6 +37,9 @@ func Evict(img *metadata.Image, id protocol.NodeID, why string, fence bool, env 
 		case !hasToLeave(p, id, false):
 		case needs(p, id, cache.of(t)):
 			e.Kept++
+			if !fence && p.Leader == id && hasSuccessor(p, id, cache.of(t)) {
+				led = append(led, hosted{t, p})
+			}
 		case p.Leader == id:
 			led = append(led, hosted{t, p})
 		default:
@@ -46,7 +50,15 @@ func Evict(img *metadata.Image, id protocol.NodeID, why string, fence bool, env 
 	if e.More = len(leaving) > env.maxPartitions(); e.More {
 		leaving = leaving[:env.maxPartitions()]
 	}
-	e.Records = leaveISRsOf(img, env, id, leaving)
+	for _, h := range leaving {
+		want, r := targetOf(h.partition), cache.of(h.topic)
+		if !needs(h.partition, id, r) {
+			want.isr = clusterstate.Without(want.isr, id)
+		}
+		if rec := partitionChange(h.topic.ID, h.partition, want, r); rec != nil {
+			e.Records = append(e.Records, rec)
+		}
+	}
 	if e.Fenced = fence && !e.More && e.Kept == 0; e.Fenced {
 		e.Records = append(e.Records, fencing(b, 1))
 	}
@@ -56,8 +68,22 @@ func Evict(img *metadata.Image, id protocol.NodeID, why string, fence bool, env 
 
 // needs reports whether a partition would lack in-sync replicas or a leader without a broker.
 func needs(p *metadata.Partition, id protocol.NodeID, r rules) bool {
-	want, isr := targetOf(p), clusterstate.Without(p.ISR, id)
-	return !want.commits(isr, r) || !slices.ContainsFunc(isr, func(other protocol.NodeID) bool {
-		return r.mayLead(other, want.directory(p, other))
+	want := targetOf(p)
+	return !want.commits(clusterstate.Without(p.ISR, id), r) || !hasSuccessor(p, id, r)
+}
+
+// hasSuccessor reports whether another member of the ISR may lead, and is not evicted itself.
+func hasSuccessor(p *metadata.Partition, id protocol.NodeID, r rules) bool {
+	want := targetOf(p)
+	return slices.ContainsFunc(p.ISR, func(other protocol.NodeID) bool {
+		return other != id && !slices.Contains(r.evicted, other) && r.mayLead(other, want.directory(p, other))
+	})
+}
+
+// readmitsNeedlessly reports whether a proposal adds an evicted broker to an ISR that commits records without it.
+func readmitsNeedlessly(p *metadata.Partition, want target, r rules) bool {
+	return slices.ContainsFunc(r.evicted, func(id protocol.NodeID) bool {
+		return slices.Contains(want.isr, id) && !slices.Contains(p.ISR, id) && want.commits(p.ISR, r) &&
+			want.commits(clusterstate.Without(want.isr, id), r)
 	})
 }

@@ -20,7 +20,7 @@ type Tag uint32
 
 // The fields of requests and responses, with the code that defines each value.
 const (
-	Liveness    Tag = 10_000 // ApiVersions and BrokerHeartbeat: package liveness
+	Liveness    Tag = 10_000 // ApiVersions and BrokerHeartbeat, in both directions: package liveness
 	LogReport   Tag = 10_100 // BrokerHeartbeat and the admin APIs that describe logs: package logreport
 	LogDamage   Tag = 10_102 // BrokerHeartbeat: package logreport
 	LogReached  Tag = 10_103 // BrokerHeartbeat: package logreport

@@ -58,3 +58,13 @@ func Without[ID protocol.NodeID | protocol.UUID](ids []ID, out ...ID) (rest []ID
 	}
 	return rest
 }
+
+// LeadsAnyPartition reports whether a broker is the leader of a partition.
+func LeadsAnyPartition(img *metadata.Image, id protocol.NodeID) bool {
+	for _, p := range img.PartitionsOn(id) {
+		if p.Leader == id {
+			return true
+		}
+	}
+	return false
+}

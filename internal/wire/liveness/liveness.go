@@ -3,12 +3,15 @@
 //
 // Brokers ping each other with ApiVersions requests that have the tag. A broker that may be
 // fenced early returns the tag. Each broker's heartbeats carry a Report of the peers that
-// have stopped responding, and the active controller compares the reports.
+// have stopped responding, and the active controller compares the reports. Its responses
+// carry a Verdict while it keeps any broker out of its partitions.
 package liveness
 
 import (
 	"encoding/binary"
+	"encoding/json"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -68,12 +71,13 @@ type Peer struct {
 // Report is what a broker knows of failures. It is encoded big-endian:
 //
 //	uint32    DiskHang in milliseconds
-//	per peer  int32 ID, int64 epoch
+//	per peer  int32 ID, int64 epoch; for Unreached its complement, which older controllers ignore
 type Report struct {
 	// DiskHang is how long one of the sender's writes has hung, or 0.
 	DiskHang time.Duration
-	// Silent are at most MaxPeers brokers that no longer respond to the sender's pings.
-	Silent []Peer
+	// Silent are the brokers that no longer respond to the sender's pings, and Unreached are the brokers
+	// that have never responded. Together they are at most MaxPeers.
+	Silent, Unreached []Peer
 }
 
 const hangBytes, peerBytes = 4, 12
@@ -81,7 +85,10 @@ const hangBytes, peerBytes = 4, 12
 // Tag adds the report to a BrokerHeartbeat request.
 func (r Report) Tag(tags *kmsg.Tags) {
 	b := binary.BigEndian.AppendUint32(nil, uint32(min(r.DiskHang.Milliseconds(), math.MaxUint32)))
-	for _, p := range r.Silent {
+	for i, p := range slices.Concat(r.Silent, r.Unreached) {
+		if i >= len(r.Silent) {
+			p.Epoch = ^p.Epoch
+		}
 		b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32(b, uint32(p.ID)), uint64(p.Epoch))
 	}
 	wire.Liveness.Set(tags, b)
@@ -95,7 +102,36 @@ func ReportOf(tags *kmsg.Tags) (Report, bool) {
 	}
 	r := Report{DiskHang: time.Duration(binary.BigEndian.Uint32(b)) * time.Millisecond}
 	for b = b[hangBytes:]; len(b) > 0; b = b[peerBytes:] {
-		r.Silent = append(r.Silent, Peer{protocol.NodeID(binary.BigEndian.Uint32(b)), protocol.BrokerEpoch(binary.BigEndian.Uint64(b[4:]))})
+		id, epoch := protocol.NodeID(binary.BigEndian.Uint32(b)), protocol.BrokerEpoch(binary.BigEndian.Uint64(b[4:]))
+		if epoch < 0 {
+			r.Unreached = append(r.Unreached, Peer{id, ^epoch})
+		} else {
+			r.Silent = append(r.Silent, Peer{id, epoch})
+		}
 	}
 	return r, true
+}
+
+// Verdict is what the active controller has concluded from the reports. It is encoded as JSON.
+type Verdict struct {
+	// Evicted are the brokers that stay out of every partition that can do without them.
+	Evicted []protocol.NodeID `json:"evicted"`
+	// Cause is the evidence against the receiver, if it is evicted.
+	Cause string `json:"cause,omitempty"`
+	// IsReplaced is set if the receiver is evicted and leads no partition. Its own metadata may be older.
+	IsReplaced bool `json:"replaced,omitempty"`
+}
+
+// Tag adds the verdict to a BrokerHeartbeat response.
+func (v Verdict) Tag(tags *kmsg.Tags) {
+	encoded, _ := json.Marshal(v) // It has only numbers and text.
+	wire.Liveness.Set(tags, encoded)
+}
+
+// VerdictOf returns the verdict of a BrokerHeartbeat response. Without a valid verdict, no broker is evicted.
+func VerdictOf(tags *kmsg.Tags) (v Verdict) {
+	if encoded := wire.Liveness.Value(tags); len(encoded) == 0 || json.Unmarshal(encoded, &v) != nil {
+		return Verdict{}
+	}
+	return v
 }

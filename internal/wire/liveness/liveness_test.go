@@ -6,8 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/klamm/klamm/internal/wire"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/internal/wire"
+	"github.com/klamm/klamm/protocol"
 )
 
 const encoded = "\x00\x00\x13\x88" + "\x00\x00\x00\x02\x00\x00\x00\x00\x00\x00\x01\x00"
@@ -23,16 +25,32 @@ func TestReportEncodingIsStable(t *testing.T) {
 	}
 }
 
+func TestUnreachedPeerHasAnEpochThatNoBrokerHas(t *testing.T) {
+	var tags kmsg.Tags
+	Report{Unreached: []Peer{{ID: 2, Epoch: 256}}}.Tag(&tags)
+	if got := string(wire.Liveness.Value(&tags)); got != "\x00\x00\x00\x00"+"\x00\x00\x00\x02\xff\xff\xff\xff\xff\xff\xfe\xff" {
+		t.Errorf("got %x", got)
+	}
+}
+
+func TestVerdictEncodingIsStable(t *testing.T) {
+	var tags kmsg.Tags
+	wire.Liveness.Set(&tags, []byte(`{"evicted":[2],"cause":"c","replaced":true,"later":1}`))
+	if got := VerdictOf(&tags); !reflect.DeepEqual(got, Verdict{Evicted: []protocol.NodeID{2}, Cause: "c", IsReplaced: true}) {
+		t.Errorf("got %+v", got)
+	}
+}
+
 func FuzzReportOf(f *testing.F) {
 	f.Add([]byte(encoded))
 	f.Add([]byte(encoded[:9]))
 	f.Fuzz(func(t *testing.T, value []byte) {
 		var in, out kmsg.Tags
 		wire.Liveness.Set(&in, value)
-		report, ok := ReportOf(&in)
+		report, _ := ReportOf(&in)
 		report.Tag(&out)
-		if again := wire.Liveness.Value(&out); ok && !bytes.Equal(again, value) || len(report.Silent) > MaxPeers {
-			t.Errorf("%x was read as %+v and written as %x", value, report, again)
+		if again, ok := ReportOf(&out); !ok || !reflect.DeepEqual(again, report) {
+			t.Errorf("%x was read as %+v, and after a round trip as %+v", value, report, again)
 		}
 	})
 }

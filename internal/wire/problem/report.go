@@ -1,6 +1,8 @@
 package problem
 
 import (
+	"time"
+
 	"github.com/klamm/klamm/internal/wire"
 )
 
@@ -17,6 +19,17 @@ type Report struct {
 	HiddenImpaired int `json:"hiddenImpaired,omitempty"`
 	// Backup is nil unless the broker is configured for one.
 	Backup *Backup `json:"backup,omitempty"`
+	Delays Delays  `json:"delays,omitzero"`
+}
+
+// Delays are the 90th percentiles of what a broker has recently waited for.
+type Delays struct {
+	// Disk is the age of its oldest pending write.
+	Disk time.Duration `json:"diskNs"`
+	// CPU is by how much its timers were late.
+	CPU time.Duration `json:"cpuNs"`
+	// Peers has the round-trip times of its pings by broker ID. For a silent peer, it has the length of the silence.
+	Peers map[int32]time.Duration `json:"peersNs,omitempty"`
 }
 
 // Backup says how recent the backup is.

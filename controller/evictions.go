@@ -1,0 +1,112 @@
+package controller
+
+import (
+	"slices"
+	"time"
+
+	"github.com/klamm/klamm/protocol"
+)
+
+// An eviction lasts until its evidence has been absent for a while. Otherwise a broker that is half alive
+// would catch up at once, and stall its partitions again. Only the active controller's memory has this
+// state. Its successor gathers the evidence again.
+
+// holds are the times for which the evidence must be absent. Each relapse takes the next hold.
+var holds = [...]time.Duration{0, 15 * time.Second, 30 * time.Second, time.Minute, 2 * time.Minute}
+
+// fault is a kind of evidence. Its value is the index of its first hold.
+type fault int
+
+const (
+	// silent has no hold at first, because any host may pause once.
+	silent fault = iota
+	unreachable
+	// hangingDisk has a longer hold, because a slow disk hangs only whenever the page cache has filled again.
+	hangingDisk
+)
+
+const (
+	// forgiveAfter is the time without evidence after which an eviction is no relapse.
+	forgiveAfter = 10 * time.Minute
+	// freshFor is how long evidence counts as simultaneous with the evidence against other brokers.
+	freshFor = 10 * time.Second
+)
+
+// evictions holds the evidence against brokers. The zero value has none.
+type evictions struct {
+	of map[protocol.NodeID]*eviction
+	// current are the brokers whose evictions are in force, sorted. The slice is replaced, never modified.
+	current []protocol.NodeID
+}
+
+type eviction struct {
+	cause        string
+	hold         int // an index of holds
+	lastEvidence time.Time
+	// isAway is set from a broker's silence until its next heartbeat. Nobody pings a fenced broker.
+	isAway bool
+}
+
+func (e *eviction) lasts(now time.Time) bool { return now.Sub(e.lastEvidence) < holds[e.hold] }
+
+// accuse records evidence against a broker.
+func (all *evictions) accuse(id protocol.NodeID, f fault, cause string, now time.Time) {
+	e, isKnown := all.of[id]
+	if !isKnown {
+		if all.of == nil {
+			all.of = make(map[protocol.NodeID]*eviction)
+		}
+		e = new(eviction)
+		all.of[id] = e
+	} else if !e.isAway && !e.lasts(now) {
+		e.hold = min(e.hold+1, len(holds)-1)
+	}
+	e.cause, e.hold, e.lastEvidence, e.isAway = cause, max(e.hold, int(f)), now, f == silent
+}
+
+// heardFrom ends a broker's silence.
+func (all *evictions) heardFrom(id protocol.NodeID, now time.Time) {
+	if e := all.of[id]; e != nil && e.isAway {
+		e.lastEvidence, e.isAway = now, false
+	}
+}
+
+func (all *evictions) forget(id protocol.NodeID) {
+	delete(all.of, id)
+	all.current = slices.DeleteFunc(slices.Clone(all.current), func(other protocol.NodeID) bool { return other == id })
+}
+
+// update decides which evictions are in force. Evidence against more than a third of the brokers, which is more
+// than one of three zones, has a common cause, so it evicts none. Older evictions make way for new evidence.
+func (all *evictions) update(brokers int, now time.Time) {
+	var lasting, fresh []protocol.NodeID
+	for id, e := range all.of {
+		since := now.Sub(e.lastEvidence)
+		if since > forgiveAfter {
+			delete(all.of, id)
+		}
+		if e.lasts(now) {
+			lasting = append(lasting, id)
+			if since < freshFor {
+				fresh = append(fresh, id)
+			}
+		}
+	}
+	switch most := max(1, brokers/3); {
+	case len(lasting) <= most:
+		all.current = lasting
+	case len(fresh) <= most:
+		all.current = fresh
+	default:
+		all.current = nil
+	}
+	slices.Sort(all.current)
+}
+
+// cause returns the evidence against a broker whose eviction is in force.
+func (all *evictions) cause(id protocol.NodeID) (why string, isEvicted bool) {
+	if !slices.Contains(all.current, id) {
+		return "", false
+	}
+	return all.of[id].cause, true
+}
