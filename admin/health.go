@@ -94,6 +94,7 @@ func (c *Client) Health(ctx context.Context) (*Health, error) {
 		h.checkPartitions(meta.Topics, moving, h.minISRs(ctx, from, meta.Topics))
 		h.checkSingleReplicas(meta.Topics)
 		h.addReports(ctx, c, meta.Topics, probes)
+		h.checkDelays(probes)
 		h.checkControllers(ctx, c, probes)
 		h.checkVoters()
 		h.Healthy = len(h.Problems) == 0

@@ -2,8 +2,11 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
+	"net"
+	"os"
 	"slices"
 	"sync"
 	"time"
@@ -27,6 +30,12 @@ type probe struct {
 	// dirs stand in for a missing report.
 	dirs    []kmsg.DescribeLogDirsResponseDir
 	dirsErr error
+}
+
+// isStalled reports whether the broker's address has accepted the connection, but nothing has responded in time.
+func (p probe) isStalled() bool {
+	failed, isNetwork := errors.AsType[*net.OpError](p.err)
+	return (!isNetwork || failed.Op != "dial") && (errors.Is(p.err, context.DeadlineExceeded) || errors.Is(p.err, os.ErrDeadlineExceeded))
 }
 
 // probeBrokers asks each broker at its own address, because stale metadata lists dead brokers as running.
@@ -150,6 +159,9 @@ func (h *Health) checkBrokers(topics []topicMetadata, moving map[topicIndex]Reas
 		switch p := probes[b.ID]; {
 		case b.Fenced && p.report != nil:
 			h.add(problem.New(problem.BrokerFenced, "broker %d is running, but fenced; check its disks, and that it can reach the controllers", b.ID).OnNode(b.ID))
+		case b.Fenced && p.isStalled():
+			h.add(problem.New(problem.BrokerFenced,
+				"broker %d is fenced, and does not respond although %s accepts connections; check whether it is frozen, or lacks CPU time or memory", b.ID, b.Address).OnNode(b.ID))
 		case b.Fenced:
 			isVoter := h.Quorum != nil && h.Quorum.IsVoter(b.ID)
 			h.add(problem.New(problem.BrokerDown, "broker %d is down; %s", b.ID, target().adviceForDown(b.ID, !h.Stale, isVoter, d)).OnNode(b.ID))

@@ -52,7 +52,7 @@ func (v *viewer) brokers(ctx context.Context, q query) (g.Node, error) {
 	for _, b := range brokers {
 		plain = append(plain, b.Broker)
 	}
-	badge := v.brokerBadges(ctx, plain, !slices.ContainsFunc(brokers, func(b admin.BrokerUsage) bool { return b.Bytes < 0 }))
+	badge := v.brokerBadges(ctx, plain)
 	columns := []string{"Broker.name", "Address.mono.text", "Rack", "State", "Replicas.num", "Size.num", "Volumes"}
 	var problems []string
 	if !slices.ContainsFunc(brokers, func(b admin.BrokerUsage) bool { return b.Bytes >= 0 }) {
@@ -86,7 +86,7 @@ func (v *viewer) broker(ctx context.Context, q query) (g.Node, error) {
 	}
 	partitions = slices.DeleteFunc(partitions, func(p admin.PartitionEnd) bool { return !slices.Contains(p.Replicas, id) })
 	b, usage := brokers[i], v.orUnknownSizes(v.cluster.BrokerDisks(ctx, id))
-	state := v.brokerBadges(ctx, brokers[i:i+1], len(usage.Dirs) > 0)(id)
+	state := v.brokerBadges(ctx, brokers[i:i+1])(id)
 	top := group(
 		title(group(link("/brokers", "Brokers"), " / ", id), state, group(mono(b.Address), g.If(b.Rack != "", group(" · Rack ", b.Rack)))),
 		notice(warn, usage.Problems), brokerTiles(id, partitions, usage.Dirs, v.rates.Load()), g.If(len(usage.Dirs) > 0, disksCard(usage.Dirs)),

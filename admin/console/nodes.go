@@ -29,6 +29,10 @@ func statesOf(h *admin.Health, now time.Time) nodeStates {
 			states[b.ID] = choose(has(problem.BrokerFenced, b.ID), "fenced", "down")
 		} else if slices.Contains(h.Unreachable, b.ID) {
 			states[b.ID] = "unreachable"
+		} else if has(problem.Evicted, b.ID) {
+			states[b.ID] = "evicted"
+		} else if has(problem.BrokerSlow, b.ID) || has(problem.Overloaded, b.ID) || has(problem.DiskHanging, b.ID) {
+			states[b.ID] = "slow"
 		}
 	}
 	for _, v := range cmp.Or(h.Quorum, new(admin.Quorum)).Voters {
@@ -41,19 +45,16 @@ func statesOf(h *admin.Health, now time.Time) nodeStates {
 
 // badge returns the state of a node that has a problem, and otherwise the given badge.
 func (s nodeStates) badge(node int32, otherwise g.Node) g.Node {
-	return choose(s[node] == "", otherwise, pill(bad, s[node]))
+	return choose(s[node] == "", otherwise, pill(choose(s[node] == "slow", warn, bad), s[node]))
 }
 
-// brokerBadges is for pages that have no health check. That is costly, so it runs only if a broker is
-// in doubt. If it fails too, a broker that is not fenced is called no more than that.
-func (v *viewer) brokerBadges(ctx context.Context, brokers []admin.Broker, allResponded bool) func(id int32) g.Node {
-	h, otherwise := &admin.Health{Brokers: brokers}, pill(good, "up")
-	if !allResponded || slices.ContainsFunc(brokers, func(b admin.Broker) bool { return b.Fenced }) {
-		if checked, err := v.cluster.Health(ctx); err == nil {
-			h = checked
-		} else {
-			otherwise = pill(neutral, "unfenced")
-		}
+// brokerBadges is for pages that have no health check of their own. If the check fails, a broker that is not
+// fenced is called no more than that.
+func (v *viewer) brokerBadges(ctx context.Context, brokers []admin.Broker) func(id int32) g.Node {
+	h, err := v.cluster.Health(ctx)
+	otherwise := pill(good, "up")
+	if err != nil {
+		h, otherwise = &admin.Health{Brokers: brokers}, pill(neutral, "unfenced")
 	}
 	states := statesOf(h, time.Now())
 	return func(id int32) g.Node { return states.badge(id, otherwise) }

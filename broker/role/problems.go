@@ -3,6 +3,7 @@ package role
 import (
 	"context"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
@@ -17,8 +18,8 @@ import (
 
 // problems lists what is wrong with this broker, for admin clients and the metrics.
 func (s *services) problems() []problem.Problem {
-	all := slices.Concat(s.lossProblems(), s.metadataProblems(), s.voteProblems(), s.retentionProblems(), s.diskProblems(), s.VolumeProblems(), s.limitProblems(),
-		s.overloadProblems(), s.stateTopics.problems(), s.backupState().problems(), s.configProblems(), s.transactions.Service().Problems())
+	all := slices.Concat(s.lossProblems(), s.metadataProblems(), s.voteProblems(), s.retentionProblems(), s.diskProblems(), s.NodeProblems(), s.limitProblems(),
+		s.overloadProblems(), s.evictionProblems(), s.stateTopics.problems(), s.backupState().problems(), s.configProblems(), s.transactions.Service().Problems())
 	if hang := s.broker.DiskHang(); hang > 0 {
 		// The other checks need locks that the hanging write may hold.
 		return append(all, problem.New(problem.DiskHanging, "a write to a log directory of broker %d has hung for %v; check its disks",
@@ -80,8 +81,17 @@ func (s *services) overloadProblems() []problem.Problem {
 		return nil
 	}
 	return []problem.Problem{problem.New(problem.Overloaded,
-		"broker %d has lacked CPU time for its clients for %v, and %d logins and %d requests wait; give it more CPU time, or limit the clients (docs/operate/runbook.md#a-broker-is-overloaded)",
+		"broker %d has lacked CPU time for its clients for %v, and %d logins and %d requests wait; give it more CPU time, or limit the clients (docs/operate/runbook.md#the-cluster-is-slow)",
 		s.Config.Node.ID, backlog.Duration.Round(time.Second), backlog.Logins, backlog.Requests)}
+}
+
+func (s *services) evictionProblems() []problem.Problem {
+	cause := s.broker.EvictionCause()
+	if cause == "" {
+		return nil
+	}
+	return []problem.Problem{problem.New(problem.Evicted,
+		"broker %d is evicted from its partitions (%s); it returns by itself once the cause has ended", s.Config.Node.ID, cause)}
 }
 
 func (s *services) diskProblems() (all []problem.Problem) {
@@ -179,15 +189,25 @@ func (s *services) problemsOfController(ctx context.Context, id protocol.NodeID,
 var (
 	dirFull    = host.Gauge("klamm_log_directory_full", "1 for a log directory that refuses writes for lack of space.")
 	dirRefused = host.Counter("klamm_log_directory_refused_writes_total", "Writes that a log directory has refused for lack of space.")
+
+	diskDelay = host.Gauge("klamm_disk_delay_seconds", "Age of the oldest pending write; the 90th percentile of the last 20 s.")
+	cpuDelay  = host.Gauge("klamm_cpu_delay_seconds", "Lateness of the broker's timers; the 90th percentile of the last 20 s.")
+	peerDelay = host.Gauge("klamm_peer_delay_seconds", "Round-trip time of the pings to a peer, or its silence; the 90th percentile of the last 80 pings.")
 )
 
 func (s *services) emitProblems(emit telemetry.Emit) {
 	host.EmitProblems(emit, s.problems(), problem.DiskHanging)
 }
 
-// emitDisks takes no lock. emitProblems can block in a hang that the broker has not noticed yet.
+// emitDisks takes no lock that a write holds. emitProblems can block in a hang that the broker has not noticed yet.
 func (s *services) emitDisks(emit telemetry.Emit) {
 	host.EmitProblemCount(emit, problem.DiskHanging, host.OneIf(s.broker.DiskHang() > 0))
+	delays := s.broker.Delays()
+	emit(diskDelay, delays.Disk.Seconds())
+	emit(cpuDelay, delays.CPU.Seconds())
+	for peer, delay := range delays.Peers {
+		emit(peerDelay, delay.Seconds(), "peer", strconv.Itoa(int(peer)))
+	}
 	for _, dir := range s.LogDirs() {
 		space := dir.SpaceStatus()
 		if space.TotalBytes > 0 && dir.Err() == nil {

@@ -102,7 +102,16 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Broker {{ $labels.instance }} lacks CPU time for its clients.
-          description: klamm cluster health says how many logins and requests wait. See docs/operate/runbook.md#a-broker-is-overloaded.
+          description: klamm cluster health says how many logins and requests wait. See docs/operate/runbook.md#the-cluster-is-slow.
+      - alert: KlammBrokerSlow
+        expr: >-
+          count by (job, instance) (klamm_disk_delay_seconds >= 2 or klamm_problems{kind="broker_evicted"} > 0 or klamm_peer_delay_seconds >= 0.2)
+          or count by (job, instance) (klamm_cpu_delay_seconds >= 0.5)
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: Broker {{ $labels.instance }} is evicted, or waits for its disk, its CPU or a peer.
+          description: klamm cluster health names the slow broker and the cause. See docs/operate/runbook.md#the-cluster-is-slow.
       - alert: KlammRemoteStorageUnavailable
         expr: klamm_problems{kind="remote_unavailable"} > 0
         for: 2m

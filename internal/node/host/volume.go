@@ -41,8 +41,8 @@ func (n *Node) WatchVolume(ctx context.Context) error {
 	}
 }
 
-// VolumeProblems reports a metadata volume that is running out of space.
-func (n *Node) VolumeProblems() []problem.Problem {
+// volumeProblems reports a metadata volume that is running out of space.
+func (n *Node) volumeProblems() []problem.Problem {
 	v := n.Volume.latest.Load()
 	if v == nil {
 		return nil
@@ -65,6 +65,6 @@ func (n *Node) EmitVolume(emit telemetry.Emit) {
 		emit(DirFree, float64(v.free), "logDirectory", n.Config.Dirs.Metadata)
 	}
 	if !n.Config.Node.IsBroker {
-		EmitProblems(emit, n.VolumeProblems())
+		EmitProblems(emit, n.NodeProblems())
 	}
 }

@@ -18,6 +18,7 @@ const (
 	MetadataStale  Kind = "metadata_stale"
 	LimitReached   Kind = "limit_reached"
 	Overloaded     Kind = "broker_overloaded"
+	Evicted        Kind = "broker_evicted"
 
 	HangingTransaction Kind = "hanging_transaction"
 
@@ -69,6 +70,7 @@ const (
 	BrokerDown        Kind = "broker_down"
 	BrokerFenced      Kind = "broker_fenced"
 	BrokerUnreachable Kind = "broker_unreachable"
+	BrokerSlow        Kind = "broker_slow"
 	PartitionOffline  Kind = "partition_offline"
 	UnderMinISR       Kind = "under_min_isr"
 	UnderReplicated   Kind = "under_replicated"
@@ -107,7 +109,8 @@ var descriptions = []description{
 	{ReplicaDamaged, Error, oneBroker, "runbook.md#damaged-records"},
 	{MetadataStale, Error, oneBroker, "runbook.md#a-lost-quorum"},
 	{LimitReached, Warning, oneBroker, "runbook.md#a-limit-is-reached"},
-	{Overloaded, Warning, oneBroker, "runbook.md#a-broker-is-overloaded"},
+	{Overloaded, Warning, oneBroker, "runbook.md#the-cluster-is-slow"},
+	{Evicted, Warning, oneBroker, "runbook.md#the-cluster-is-slow"},
 	{ControllerWithoutVote, Warning, oneBroker, "nodes.md#add-a-voter"},
 	{InternalTopicBlocked, Warning, oneBroker, "runbook.md#an-internal-topic-is-missing"},
 	{InternalTopicMissing, Error, oneBroker, "runbook.md#an-internal-topic-is-missing"},
@@ -148,6 +151,7 @@ var descriptions = []description{
 	{BrokerDown, Error, adminClient, "runbook.md#a-dead-node"},
 	{BrokerFenced, Error, adminClient, "runbook.md#replicas-are-out-of-sync"},
 	{BrokerUnreachable, Error, adminClient, "runbook.md#a-dead-node"},
+	{BrokerSlow, Warning, adminClient, "runbook.md#the-cluster-is-slow"},
 	{PartitionOffline, Error, adminClient, "runbook.md#an-offline-partition"},
 	{UnderMinISR, Error, adminClient, "runbook.md#replicas-are-out-of-sync"},
 	{UnderReplicated, Error, adminClient, "runbook.md#replicas-are-out-of-sync"},

@@ -37,7 +37,7 @@ func (c *controllerRole) serve(ctx context.Context, stage *host.Stage, listener 
 	}
 	wrap := func(apis []server.API) []server.API { return c.Listeners.WrapAPIs(protocol.ControllerListener, apis) }
 	apis := append(controllerapi.APIs(controllerapi.Config{Controller: c.controller, Metadata: log, Listener: c.Config.Listeners.Controller[0].Name, Loggers: env.Loggers, Quotas: c.Quotas, Wrap: wrap, Log: c.RequestLog}),
-		wrap(append(server.SASLAPIs(), api.ApiVersions(env), c.withVolumeProblems(api.DescribeCluster(env)), api.DescribeACLs(env), api.DescribeConfigs(env)))...)
+		wrap(append(server.SASLAPIs(), api.ApiVersions(env), c.withNodeProblems(api.DescribeCluster(env)), api.DescribeACLs(env), api.DescribeConfigs(env)))...)
 	cfg := c.Listeners.ServerConfig(listener, protocol.ControllerListener)
 	cfg.Security = c.Security.ControllerListener(listener)
 	cfg.Preface = []byte(raftlog.Preface)
@@ -54,10 +54,10 @@ func (c *controllerRole) serve(ctx context.Context, stage *host.Stage, listener 
 	return nil
 }
 
-// withVolumeProblems makes a controller's DescribeCluster report its volume to a broker that asks.
-func (c *controllerRole) withVolumeProblems(describeCluster server.API) server.API {
+// withNodeProblems makes a controller's DescribeCluster report its problems to a broker that asks.
+func (c *controllerRole) withNodeProblems(describeCluster server.API) server.API {
 	serve := func(context.Context, *server.Request, problem.Question) (problem.Report, error) {
-		return problem.Report{Broker: int32(c.Config.Node.ID), Problems: c.VolumeProblems()}, nil
+		return problem.Report{Broker: int32(c.Config.Node.ID), Problems: c.NodeProblems()}, nil
 	}
 	return calls.Extend(describeCluster, calls.Handle(problem.ControllerCall, serve))
 }

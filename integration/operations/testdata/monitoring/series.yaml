@@ -63,6 +63,10 @@ tests:
       - {series: 'klamm_problems{instance="a", kind="limit_reached", severity="warning"}', values: 1x10}
       - {series: 'klamm_problems{instance="a", kind="broker_overloaded", severity="warning"}', values: 1x10}
       - {series: 'klamm_problems{instance="a", kind="metadata_stale", severity="error"}', values: 0x10}
+      - {series: 'klamm_disk_delay_seconds{instance="a"}', values: 0x10}
+      - {series: 'klamm_peer_delay_seconds{instance="a", peer="2"}', values: 0.001x10}
+      - {series: 'klamm_peer_delay_seconds{instance="b", peer="1"}', values: 0.4x10}
+      - {series: 'klamm_peer_delay_seconds{instance="b", peer="3"}', values: 0.4x10}
     alert_rule_test:
       - eval_time: 0m
         alertname: KlammRecordsLost
@@ -86,12 +90,19 @@ tests:
               summary: Broker a refuses clients at a memory limit.
               description: klamm cluster health names the limit. See docs/operate/runbook.md#a-limit-is-reached.
       - eval_time: 6m
+        alertname: KlammBrokerSlow
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: b}
+            exp_annotations:
+              summary: Broker b is evicted, or waits for its disk, its CPU or a peer.
+              description: klamm cluster health names the slow broker and the cause. See docs/operate/runbook.md#the-cluster-is-slow.
+      - eval_time: 6m
         alertname: KlammBrokerOverloaded
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, kind: broker_overloaded}
             exp_annotations:
               summary: Broker a lacks CPU time for its clients.
-              description: klamm cluster health says how many logins and requests wait. See docs/operate/runbook.md#a-broker-is-overloaded.
+              description: klamm cluster health says how many logins and requests wait. See docs/operate/runbook.md#the-cluster-is-slow.
       - eval_time: 6m
         alertname: KlammBrokerProblem
         exp_alerts:
