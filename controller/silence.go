@@ -99,7 +99,7 @@ func (a *activeState) silence(of incarnation, now time.Time) (string, bool) {
 		return "", false
 	}
 	peer := liveness.Peer{ID: of.broker, Epoch: of.epoch}
-	witnesses, reporting := a.witnesses(of.broker, now, func(r liveness.Report) bool { return slices.Contains(r.Silent, peer) })
+	witnesses, reporting := a.witnesses(of.broker, now, func(w *session) bool { return slices.Contains(w.report.Silent, peer) })
 	// Two brokers must agree. If there is only one, it must not be on the controller's node.
 	if len(witnesses) < 2 && (reporting != 1 || len(witnesses) != 1 || witnesses[0] == s.own) {
 		return "", false
@@ -113,7 +113,7 @@ func (a *activeState) silence(of incarnation, now time.Time) (string, bool) {
 func (a *activeState) unreachability(of incarnation, now time.Time) (string, bool) {
 	s := a.sessions.of[of.broker]
 	// A broker that has not agreed to early fencing reports only while its disk hangs.
-	if now.Sub(s.reported) > reportLifetime || s.reported.Sub(s.reportingSince) < steadyHeartbeats || s.report.DiskHang > 0 {
+	if now.Sub(s.reported) > reportLifetime || !s.reportsSteadily() || s.report.DiskHang > 0 {
 		return "", false
 	}
 	pinged := -1
@@ -122,24 +122,26 @@ func (a *activeState) unreachability(of incarnation, now time.Time) (string, boo
 			pinged = min(pinged+1, liveness.MaxPeers)
 		}
 	}
-	witnesses, _ := a.witnesses(of.broker, now, func(r liveness.Report) bool {
-		accused := slices.Concat(r.Silent, r.Unreached)
-		// A witness that reaches few of its peers is itself the likely cause.
-		return 2*len(accused) <= pinged && slices.Contains(accused, liveness.Peer{ID: of.broker, Epoch: of.epoch})
+	witnesses, _ := a.witnesses(of.broker, now, func(w *session) bool {
+		accused := slices.Concat(w.report.Silent, w.report.Unreached)
+		// A witness that reaches few of its peers, or has just been cut off, is itself the likely cause.
+		return w.reportsSteadily() && 2*len(accused) <= pinged && slices.Contains(accused, liveness.Peer{ID: of.broker, Epoch: of.epoch})
 	})
 	return fmt.Sprintf("unreachable: no response to the pings of brokers %v, although its heartbeats arrive", witnesses), len(witnesses) >= 2
 }
 
+func (s *session) reportsSteadily() bool { return s.reported.Sub(s.reportingSince) >= steadyHeartbeats }
+
 // witnesses returns the other unfenced brokers whose current reports accuse a broker, sorted. It also
 // counts all of them that have a current report.
-func (a *activeState) witnesses(accused protocol.NodeID, now time.Time, accuses func(liveness.Report) bool) (ids []protocol.NodeID, reporting int) {
+func (a *activeState) witnesses(accused protocol.NodeID, now time.Time, accuses func(*session) bool) (ids []protocol.NodeID, reporting int) {
 	for b := range a.pending.Brokers() {
 		other := a.sessions.of[b.ID]
 		if other == nil || b.Fenced || b.ID == accused || now.Sub(other.reported) > reportLifetime {
 			continue
 		}
 		reporting++
-		if accuses(other.report) {
+		if accuses(other) {
 			ids = append(ids, b.ID)
 		}
 	}

@@ -230,6 +230,15 @@ func TestWhoLeavesWhenRunningBrokersCannotReachEachOther(t *testing.T) {
 	}
 }
 
+func TestBrokersThatWereCutOffCannotEvictAnother(t *testing.T) {
+	withReporters(t, true, []int32{1, 2, 3}, func(w *reporters) {
+		w.place([]int32{3, 1, 2})
+		w.report(steadyHeartbeats+time.Second, steady(3))
+		w.report(3*time.Second, map[int32]liveness.Report{1: w.accusing(3), 2: w.accusing(3), 3: {}})
+		w.expect("3 [3 1 2]")
+	})
+}
+
 func TestEvictedBrokerHandsOverPartitionsThatNeedItOnlyAsAFollower(t *testing.T) {
 	withReporters(t, true, []int32{1, 2, 3}, func(w *reporters) {
 		w.place([]int32{3, 1}, []int32{3})

@@ -2,8 +2,11 @@ package decide
 
 import (
 	"slices"
+	"strconv"
 
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/cluster/clusterstate"
+	"github.com/klamm/klamm/internal/cluster/staticconfig"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -29,7 +32,7 @@ func Evict(img *metadata.Image, id protocol.NodeID, why string, fence bool, env 
 	if !ok || b.Fenced {
 		return Eviction{}
 	}
-	cache := activeRules(img, env, id)
+	cache := activeRules(img, withBrokersMinISR(img, env), id)
 	var e Eviction
 	var led, followed []hosted
 	for t, p := range img.PartitionsOn(id) {
@@ -66,6 +69,26 @@ func Evict(img *metadata.Image, id protocol.NodeID, why string, fence bool, env 
 	return e
 }
 
+// withBrokersMinISR returns env with the highest min.insync.replicas of any broker's file. Without eligible leader
+// replicas no default is stored, so each leader applies its own file, which the controller's file may not match.
+func withBrokersMinISR(img *metadata.Image, env Env) Env {
+	highest, own := config.Layers{Static: env.Static}.BrokerInt(minISRKey), env.Static
+	for b := range img.Brokers() {
+		settings, _ := staticconfig.Of(b.Features)
+		highest = max(highest, config.Layers{Static: config.FromMap(settings)}.BrokerInt(minISRKey))
+	}
+	env.Static = func(key string) (string, bool) {
+		if key == minISRKey {
+			return strconv.FormatInt(highest, 10), true
+		}
+		if own == nil {
+			return "", false
+		}
+		return own(key)
+	}
+	return env
+}
+
 // needs reports whether a partition would lack in-sync replicas or a leader without a broker.
 func needs(p *metadata.Partition, id protocol.NodeID, r rules) bool {
 	want := targetOf(p)
@@ -81,9 +104,12 @@ func hasSuccessor(p *metadata.Partition, id protocol.NodeID, r rules) bool {
 }
 
 // readmitsNeedlessly reports whether a proposal adds an evicted broker to an ISR that commits records without it.
-func readmitsNeedlessly(p *metadata.Partition, want target, r rules) bool {
-	return slices.ContainsFunc(r.evicted, func(id protocol.NodeID) bool {
-		return slices.Contains(want.isr, id) && !slices.Contains(p.ISR, id) && want.commits(p.ISR, r) &&
-			want.commits(clusterstate.Without(want.isr, id), r)
+func readmitsNeedlessly(img *metadata.Image, env Env, t *metadata.Topic, p *metadata.Partition, want target) bool {
+	return slices.ContainsFunc(env.evicted(), func(id protocol.NodeID) bool {
+		if !slices.Contains(want.isr, id) || slices.Contains(p.ISR, id) {
+			return false
+		}
+		r := rules{minISR: int(topicValue(img, withBrokersMinISR(img, env), t.Name, minISRKey).Int)}
+		return want.commits(p.ISR, r) && want.commits(clusterstate.Without(want.isr, id), r)
 	})
 }

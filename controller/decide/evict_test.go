@@ -1,0 +1,30 @@
+package decide
+
+import (
+	"testing"
+
+	"github.com/klamm/klamm/internal/cluster/staticconfig"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/record"
+	"github.com/klamm/klamm/protocol"
+)
+
+// No default is stored, as without eligible leader replicas, and the controller's file has none either.
+func TestEvictionRespectsTheMinISROfTheBrokersFiles(t *testing.T) {
+	for minISR, wantKept := range map[string]int{"1": 0, "2": 1} {
+		features := staticconfig.Features(map[string]string{minISRKey: minISR})
+		id, replicas := protocol.UUID{1}, []protocol.NodeID{1, 2}
+		delta := metadata.NewDelta(metadata.Empty())
+		for _, rec := range []record.Record{
+			&record.RegisterBroker{BrokerID: 1, Features: features}, &record.RegisterBroker{BrokerID: 2, Features: features},
+			&record.Topic{Name: "t", TopicID: id}, &record.Partition{TopicID: id, Replicas: replicas, ISR: replicas, Leader: 1},
+		} {
+			if err := delta.Replay(rec); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if e := Evict(delta.Apply(3, 1, 0), 2, "test", false, Env{}); e.Kept != wantKept || len(e.Records) != 1-wantKept {
+			t.Errorf("with a minimum of %s: %+v", minISR, e)
+		}
+	}
+}
