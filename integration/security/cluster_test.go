@@ -3,6 +3,7 @@
 package security
 
 import (
+	"crypto/x509"
 	"net"
 	"strings"
 	"sync/atomic"
@@ -93,6 +94,14 @@ func TestCertificatesRotateUnderLoad(t *testing.T) {
 	for _, n := range w.Nodes {
 		w.Logged(n, "cannot load new security settings")
 	}
+	// The nodes would refuse each other's next connections.
+	forServers := next.Issue(t, harness.NodeUser, func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth} })
+	certstest.WriteFile(t, s.KeyStore, forServers.KeyStore(t, certstest.PEM))
+	for _, n := range w.Nodes {
+		w.Logged(n, "the peers would refuse the new certificate")
+	}
+	check.Contains(t, harness.MustRun(t, "cluster", "health", "-b", w.Node(1).Address, "--command-config", s.CommandConfig("admin", "")),
+		"node 3 keeps the old TLS stores of listener CONTROLLER", "lacks clientAuth")
 	if !everywhere(renewed) {
 		t.Error("a bad key store has replaced the certificate")
 	}
