@@ -59,14 +59,17 @@ type turnHistory struct {
 	// took is how long the decoding and the handlers of the last two requests took, the newer first. It is
 	// zero until the connection has finished its start.
 	took [2]time.Duration
+	// waited is how long the current handler has spent in BeginWait, which is the work of other connections.
+	waited time.Duration
 	// hasLeft is set once a request has been skipped because its client had left.
 	hasLeft bool
 }
 
 func (h *turnHistory) noteHandled(took time.Duration) {
 	if h.turns >= startingTurns {
-		h.took = [2]time.Duration{took, h.took[0]}
+		h.took = [2]time.Duration{took - h.waited, h.took[0]}
 	}
+	h.waited = 0
 }
 
 // nextClass counts a turn, and returns its class. pause is the time since the connection's last activity.
@@ -191,8 +194,9 @@ func (r *Request) BeginWait() (end func() (hasLeft bool)) {
 	if c.server == nil || c.server.cfg.Turns == nil {
 		return func() bool { return false }
 	}
-	endWait := c.server.cfg.Turns.BeginWait()
+	endWait, began := c.server.cfg.Turns.BeginWait(), time.Now()
 	return func() bool {
+		c.history.waited += time.Since(began)
 		if endWait() && c.hasLeft() {
 			c.history.hasLeft = true // The client's later batches must not overtake this batch.
 		}

@@ -181,6 +181,17 @@ func TestSlowRequestsMakeTheNextRequestCostMore(t *testing.T) {
 	}
 }
 
+func TestWaitForADecoderDoesNotMakeAConnectionHeavy(t *testing.T) {
+	h := turnHistory{turns: startingTurns}
+	for range 2 {
+		h.waited += time.Minute
+		h.noteHandled(time.Minute + timePerCost)
+	}
+	if cost, class := h.requestCost(100), h.nextClass(0); cost != 1 || class != turns.Busy {
+		t.Errorf("got the cost %d and the class %d", cost, class)
+	}
+}
+
 func TestOneEventWakesOnlyAFewResponsesInEachRound(t *testing.T) {
 	for bytes, perRound := range map[int]int32{100: turns.CostPerProcessor, 15 * bytesPerCost: turns.CostPerProcessor / 16} {
 		synctest.Test(t, func(t *testing.T) {
