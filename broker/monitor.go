@@ -67,8 +67,8 @@ type monitor struct {
 	peers []*pinger
 
 	// These belong to the goroutine of run.
-	pingers sync.WaitGroup
-	cutOff  time.Duration
+	pingers             sync.WaitGroup
+	cutOff, staleLeader time.Duration // see standing
 }
 
 func newMonitor(cfg *Config, image func() *metadata.Image, log zerolog.Logger) *monitor {

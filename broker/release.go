@@ -20,6 +20,8 @@ const (
 	minCutOffPeers = 2
 	// cutOffSilence spans two heartbeats of a broker that pings its peers.
 	cutOffSilence = time.Second
+	// lateMetadata is longer than a heartbeat and the metadata take to agree on a healthy broker.
+	lateMetadata = time.Second
 	// cutOffSessions limits the refusal of a broker that is cut off, in session timeouts. The
 	// other brokers have taken its partitions by then, unless it is the only survivor.
 	cutOffSessions = 2
@@ -32,9 +34,9 @@ type standing struct {
 	diskHangs bool
 	// replaced is set if the disk hangs, and other brokers lead all partitions in the received metadata.
 	replaced bool
-	// leadsInVain is set if the controller says that this evicted broker leads no partition, and the broker has
-	// not applied that yet. A slow disk delays the metadata for much longer than any one write hangs.
-	leadsInVain bool
+	// staleLeader is for how long the controller has said that this evicted broker leads no partition, while the
+	// broker has not applied that. A slow disk delays the metadata for much longer than any one write hangs.
+	staleLeader time.Duration
 	// fenced is from the last heartbeat response.
 	fenced            bool
 	controllerSilence time.Duration
@@ -49,7 +51,7 @@ func (s standing) releaseReason(session time.Duration) string {
 	switch {
 	case s.diskHangs && (s.fenced || s.replaced):
 		return "the broker leads no partition and its disk hangs"
-	case s.leadsInVain && s.controllerSilence < session:
+	case s.staleLeader >= lateMetadata && s.controllerSilence < session:
 		return "the broker is evicted, and has not yet applied the metadata that replaces it"
 	case s.fencedAtPeer && s.controllerSilence >= cutOffSilence:
 		return "the broker is fenced and no controller responds"
@@ -81,7 +83,10 @@ func (b *Broker) updateRelease(s standing) {
 	if img := b.received.Image(); s.diskHangs {
 		s.replaced = hasPeers(img, b.cfg.NodeID) && !clusterstate.LeadsAnyPartition(img, b.cfg.NodeID)
 	}
-	s.leadsInVain = h.verdict.Load().IsReplaced && clusterstate.LeadsAnyPartition(b.Image(), b.cfg.NodeID)
+	if h.verdict.Load().IsReplaced && clusterstate.LeadsAnyPartition(b.Image(), b.cfg.NodeID) {
+		s.staleLeader = b.monitor.staleLeader + pingInterval
+	}
+	b.monitor.staleLeader = s.staleLeader
 	reason := s.releaseReason(b.cfg.SessionTimeout)
 	var next *string
 	if reason != "" {

@@ -29,8 +29,9 @@ func TestWhenABrokerReleasesItsClients(t *testing.T) {
 		"disk hangs":                  {standing{diskHangs: true}, false},
 		"fenced and disk hangs":       {standing{diskHangs: true, fenced: true}, true},
 		"evicted and disk hangs":      {standing{diskHangs: true, replaced: true}, true},
-		"evicted with late metadata":  {standing{leadsInVain: true}, true},
-		"its eviction is old news":    {standing{leadsInVain: true, controllerSilence: time.Minute}, false},
+		"evicted with late metadata":  {standing{staleLeader: time.Second}, true},
+		"evicted a moment ago":        {standing{staleLeader: pingInterval}, false},
+		"its eviction is old news":    {standing{staleLeader: time.Second, controllerSilence: time.Minute}, false},
 		"a peer is briefly ahead":     {standing{fencedAtPeer: true}, false},
 		"fenced without a controller": {standing{fencedAtPeer: true, controllerSilence: time.Hour}, true},
 	} {

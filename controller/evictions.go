@@ -43,8 +43,10 @@ type eviction struct {
 	cause        string
 	hold         int // an index of holds
 	lastEvidence time.Time
-	// isAway is set from a broker's silence until its next heartbeat. Nobody pings a fenced broker.
+	// isAway is set from a broker's silence or restart until it is unfenced. Nobody pings a fenced broker.
 	isAway bool
+	// isUnreachable is set if any evidence since the last relapse was of that kind.
+	isUnreachable bool
 }
 
 func (e *eviction) lasts(now time.Time) bool { return now.Sub(e.lastEvidence) < holds[e.hold] }
@@ -59,19 +61,32 @@ func (all *evictions) accuse(id protocol.NodeID, f fault, cause string, now time
 		e = new(eviction)
 		all.of[id] = e
 	} else if !e.isAway && !e.lasts(now) {
-		e.hold = min(e.hold+1, len(holds)-1)
+		e.hold, e.isUnreachable = min(e.hold+1, len(holds)-1), false
 	}
 	e.cause, e.hold, e.lastEvidence, e.isAway = cause, max(e.hold, int(f)), now, f == silent
+	e.isUnreachable = e.isUnreachable || f == unreachable
 }
 
-// heardFrom ends a broker's silence.
-func (all *evictions) heardFrom(id protocol.NodeID, now time.Time) {
+// heardFrom begins the hold of a broker that was away.
+func (all *evictions) heardFrom(id protocol.NodeID, isFenced bool, now time.Time) {
 	if e := all.of[id]; e != nil && e.isAway {
-		e.lastEvidence, e.isAway = now, false
+		e.lastEvidence, e.isAway = now, isFenced
 	}
 }
 
-func (all *evictions) forget(id protocol.NodeID) {
+// isUnreachable reports whether a broker's eviction for that fault lasted at the given time.
+func (all *evictions) isUnreachable(id protocol.NodeID, at time.Time) bool {
+	e := all.of[id]
+	return e != nil && e.isUnreachable && e.lasts(at)
+}
+
+// restarted forgets the evidence against a broker, because the restart may have removed its cause. An unreachable
+// broker stays evicted, and its peers get the time to report the new process.
+func (all *evictions) restarted(id protocol.NodeID, lastHeard time.Time) {
+	if e := all.of[id]; all.isUnreachable(id, lastHeard) {
+		e.hold, e.isAway = max(e.hold, int(unreachable)+1), true
+		return
+	}
 	delete(all.of, id)
 	all.current = slices.DeleteFunc(slices.Clone(all.current), func(other protocol.NodeID) bool { return other == id })
 }

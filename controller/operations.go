@@ -35,8 +35,10 @@ func (c *Controller) RegisterBroker(req *kmsg.BrokerRegistrationRequest, deadlin
 			setServedEpoch(records, previous)
 		}
 		return decision{records: records, then: func(first, last int64) {
+			if ended := a.sessions.of[id]; ended != nil {
+				c.evictions.restarted(id, ended.heard)
+			}
 			a.sessions.registered(id, last, int64(e) == first, now)
-			c.evictions.forget(id) // A restart may have removed the cause.
 			a.sessions.of[id].previous, a.sessions.of[id].served = previous, served
 			c.logger.Info().Int32("broker", int32(id)).Int64("broker_epoch", int64(e)).Msg("registered broker")
 		}}, nil

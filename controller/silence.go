@@ -48,7 +48,7 @@ func (a *activeState) noteReport(from incarnation, report liveness.Report, recei
 		return
 	}
 	evictions, now := &a.c.evictions, time.Now()
-	evictions.heardFrom(from.broker, now)
+	evictions.heardFrom(from.broker, !a.isUnfenced(from), now)
 	if report.DiskHang > 0 {
 		evictions.accuse(from.broker, hangingDisk, diskHangs(report), now)
 	}
@@ -109,7 +109,8 @@ func (a *activeState) silence(of incarnation, now time.Time) (string, bool) {
 }
 
 // unreachability reports whether the peers of a running broker agree that they cannot reach it, and describes the
-// evidence. One witness is not enough, because either end of its link may be at fault.
+// evidence. One witness cannot begin an eviction, because either end of its link may be at fault. It can
+// prolong an eviction, because the other witness may be down.
 func (a *activeState) unreachability(of incarnation, now time.Time) (string, bool) {
 	s := a.sessions.of[of.broker]
 	// A broker that has not agreed to early fencing reports only while its disk hangs.
@@ -125,9 +126,10 @@ func (a *activeState) unreachability(of incarnation, now time.Time) (string, boo
 	witnesses, _ := a.witnesses(of.broker, now, func(w *session) bool {
 		accused := slices.Concat(w.report.Silent, w.report.Unreached)
 		// A witness that reaches few of its peers, or has just been cut off, is itself the likely cause.
-		return w.reportsSteadily() && 2*len(accused) <= pinged && slices.Contains(accused, liveness.Peer{ID: of.broker, Epoch: of.epoch})
+		return w.reportsSteadily() && len(accused) <= max(pinged/2, 1) && slices.Contains(accused, liveness.Peer{ID: of.broker, Epoch: of.epoch})
 	})
-	return fmt.Sprintf("unreachable: no response to the pings of brokers %v, although its heartbeats arrive", witnesses), len(witnesses) >= 2
+	isProven := len(witnesses) >= 2 || len(witnesses) == 1 && a.c.evictions.isUnreachable(of.broker, now)
+	return fmt.Sprintf("unreachable: no response to the pings of brokers %v, although its heartbeats arrive", witnesses), isProven
 }
 
 func (s *session) reportsSteadily() bool { return s.reported.Sub(s.reportingSince) >= steadyHeartbeats }
@@ -172,7 +174,9 @@ func (a *activeState) queueEviction(of incarnation, fence bool, evidence func() 
 		if !ok {
 			return decision{}, nil
 		}
-		e := decide.Evict(a.pending, of.broker, why, fence, a.c.cfg.Env)
+		env, own := a.c.cfg.Env, session.report
+		env.CanFollow = !fence && a.c.evictions.isUnreachable(of.broker, time.Now()) && own.DiskHang == 0 && len(own.Silent)+len(own.Unreached) == 0
+		e := decide.Evict(a.pending, of.broker, why, fence, env)
 		session.evicted = time.Now()
 		if e.Fenced {
 			a.c.fencedBy.silence.Add(1)

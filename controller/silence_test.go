@@ -270,7 +270,7 @@ func TestEachRelapseProlongsAnEviction(t *testing.T) {
 func TestOnlyASecondPauseDelaysABrokersReturn(t *testing.T) {
 	withReporters(t, true, []int32{1, 2, 3}, func(w *reporters) {
 		w.place([]int32{3, 1, 2})
-		for _, want := range []time.Duration{0, 13 * time.Second} {
+		for _, want := range []time.Duration{0, 14 * time.Second} { // the rest of a hold of 15 s
 			w.report(5*time.Second, steady(1, 2, 3))
 			w.report(time.Second, steady(1, 2))
 			w.report(20*time.Second, map[int32]liveness.Report{1: w.accusing(3), 2: w.accusing(3)})
@@ -308,5 +308,36 @@ func TestSlowDisksOfManyBrokersEvictNone(t *testing.T) {
 		}
 		w.report(5*time.Second, reports)
 		w.expect("1 [1 2 3]")
+	})
+}
+
+// cutOff lets brokers 1 and 2 report broker 3, which reaches both.
+func (w *reporters) cutOff(d time.Duration) {
+	w.report(steadyHeartbeats+time.Second, steady(1, 2, 3))
+	w.report(d, map[int32]liveness.Report{1: w.accusing(3), 2: w.accusing(3), 3: {}})
+}
+
+func TestUnreachableBrokerGetsNoLeadershipWhileOneWitnessIsDown(t *testing.T) {
+	withReporters(t, true, []int32{1, 2, 3}, func(w *reporters) {
+		w.place([]int32{3, 1})
+		w.cutOff(time.Second)
+		w.report(time.Minute, map[int32]liveness.Report{1: w.accusing(3), 3: {}})
+		if _, err := w.c.ElectLeaders(kmsg.NewPtrElectLeadersRequest(), "", soon()).Wait(w.t.Context()); err != nil {
+			w.t.Fatal(err)
+		}
+		w.expect("1 [3 1]")
+	})
+}
+
+func TestUnreachableBrokerStaysEvictedAfterARestart(t *testing.T) {
+	withReporters(t, true, []int32{1, 2, 3}, func(w *reporters) {
+		w.place([]int32{3, 1, 2})
+		w.cutOff(time.Second)
+		w.report(time.Minute, steady(1, 2))
+		w.epochs[3] = w.join(3, 33)
+		w.report(250*time.Millisecond, steady(1, 2, 3))
+		if got := w.timeUntilRejoin(3); got != 30*time.Second {
+			w.t.Errorf("readmitted after %v", got)
+		}
 	})
 }

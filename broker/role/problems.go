@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/api"
+	"github.com/klamm/klamm/internal/cluster/clusterstate"
 	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/protocol"
@@ -90,8 +91,11 @@ func (s *services) evictionProblems() []problem.Problem {
 	if cause == "" {
 		return nil
 	}
-	return []problem.Problem{problem.New(problem.Evicted,
-		"broker %d is evicted from its partitions (%s); it returns by itself once the cause has ended", s.Config.Node.ID, cause)}
+	id, advice := s.Config.Node.ID, "it returns by itself once the cause has ended"
+	if clusterstate.LeadsAnyPartition(s.broker.Image(), id) {
+		advice = "it still leads those that have no other in-sync replica; if they refuse writes, restart it once klamm can-stop agrees"
+	}
+	return []problem.Problem{problem.New(problem.Evicted, "broker %d is evicted from its partitions (%s); %s", id, cause, advice)}
 }
 
 func (s *services) diskProblems() (all []problem.Problem) {

@@ -53,6 +53,9 @@ type Env struct {
 	// Evicted returns the brokers that stay out of every partition that can do without them. The
 	// controller sets it.
 	Evicted func() []protocol.NodeID
+	// CanFollow is set for the eviction of a broker that still fetches from its peers. It then stays in an ISR
+	// that would otherwise have a single member.
+	CanFollow bool
 	// NowMs returns the time in milliseconds since the Unix epoch. The controller sets it.
 	NowMs func() int64
 	// NewID returns ids for topics, ACLs and the remote store.

@@ -33,12 +33,15 @@ func Evict(img *metadata.Image, id protocol.NodeID, why string, fence bool, env 
 		return Eviction{}
 	}
 	cache := activeRules(img, withBrokersMinISR(img, env), id)
+	isKept := func(h hosted) bool {
+		return needs(h.partition, id, cache.of(h.topic)) || env.CanFollow && len(h.partition.ISR) <= 2
+	}
 	var e Eviction
 	var led, followed []hosted
 	for t, p := range img.PartitionsOn(id) {
 		switch {
 		case !hasToLeave(p, id, false):
-		case needs(p, id, cache.of(t)):
+		case isKept(hosted{t, p}):
 			e.Kept++
 			if !fence && p.Leader == id && hasSuccessor(p, id, cache.of(t)) {
 				led = append(led, hosted{t, p})
@@ -54,11 +57,11 @@ func Evict(img *metadata.Image, id protocol.NodeID, why string, fence bool, env 
 		leaving = leaving[:env.maxPartitions()]
 	}
 	for _, h := range leaving {
-		want, r := targetOf(h.partition), cache.of(h.topic)
-		if !needs(h.partition, id, r) {
+		want := targetOf(h.partition)
+		if !isKept(h) {
 			want.isr = clusterstate.Without(want.isr, id)
 		}
-		if rec := partitionChange(h.topic.ID, h.partition, want, r); rec != nil {
+		if rec := partitionChange(h.topic.ID, h.partition, want, cache.of(h.topic)); rec != nil {
 			e.Records = append(e.Records, rec)
 		}
 	}

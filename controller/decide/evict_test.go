@@ -10,9 +10,13 @@ import (
 )
 
 // No default is stored, as without eligible leader replicas, and the controller's file has none either.
-func TestEvictionRespectsTheMinISROfTheBrokersFiles(t *testing.T) {
-	for minISR, wantKept := range map[string]int{"1": 0, "2": 1} {
-		features := staticconfig.Features(map[string]string{minISRKey: minISR})
+func TestWhenAnEvictionLeavesASingleCopy(t *testing.T) {
+	for _, tt := range []struct {
+		minISROfBrokers string
+		canFollow       bool
+		wantKept        int
+	}{{"1", false, 0}, {"2", false, 1}, {"1", true, 1}} {
+		features := staticconfig.Features(map[string]string{minISRKey: tt.minISROfBrokers})
 		id, replicas := protocol.UUID{1}, []protocol.NodeID{1, 2}
 		delta := metadata.NewDelta(metadata.Empty())
 		for _, rec := range []record.Record{
@@ -23,8 +27,8 @@ func TestEvictionRespectsTheMinISROfTheBrokersFiles(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if e := Evict(delta.Apply(3, 1, 0), 2, "test", false, Env{}); e.Kept != wantKept || len(e.Records) != 1-wantKept {
-			t.Errorf("with a minimum of %s: %+v", minISR, e)
+		if e := Evict(delta.Apply(3, 1, 0), 2, "test", false, Env{CanFollow: tt.canFollow}); e.Kept != tt.wantKept || len(e.Records) != 1-tt.wantKept {
+			t.Errorf("%+v: got %+v", tt, e)
 		}
 	}
 }
