@@ -14,8 +14,10 @@ import (
 // decoder, waits for the large lane, and is decompressed again from its start.
 // While the small lane is full, a batch that may be tiny starts in an express lane instead.
 const (
-	// tinyBatch limits the output in the express lane.
+	// tinyBatch limits the output in the express lane. Its input is limited too, because batches that only
+	// pass through on their way to the small lane would make its queue as long.
 	tinyBatch = 64 << 10
+	tinyInput = tinyBatch / 16
 	// smallBatch limits the output, and the window or block, in the small lane.
 	smallBatch = 4 << 20
 	// decoderOverhead is what a decoder needs besides its window or block.
@@ -68,7 +70,7 @@ func SetMemoryLimit(bytes int64) {
 
 // first returns the lane in which a batch with this many compressed bytes starts.
 func (set *laneSet) first(compressed int) *lane {
-	if compressed <= tinyBatch && len(set.small.slots) == cap(set.small.slots) {
+	if compressed <= tinyInput && len(set.small.slots) == cap(set.small.slots) {
 		return &set.express
 	}
 	return &set.small
