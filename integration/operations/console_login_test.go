@@ -162,8 +162,8 @@ func TestUsersLogInWhileTheBootstrapBrokerIsFrozen(t *testing.T) {
 	admin.AwaitText("/", "There are no groups")
 	tm.Nodes[0].Signal(syscall.SIGSTOP)
 	defer tm.Nodes[0].Kill()
-	admin.AwaitText("/brokers", "down")
-	tm.logIn(s, "alice").Shows("/brokers", http.StatusOK, "down")
+	admin.AwaitText("/brokers", "– fenced")
+	tm.logIn(s, "alice").Shows("/brokers", http.StatusOK, "– fenced")
 }
 
 func TestTwoUsersWorkAtOnceInChromium(t *testing.T) {

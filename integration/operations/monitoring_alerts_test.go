@@ -22,6 +22,11 @@ import (
 // withGroup starts a cluster with a topic on both brokers, and a group that has committed in it.
 func withGroup(t *testing.T, settings ...string) *monitored {
 	t.Helper()
+	return withGroupAndDefaultSessions(t, append(settings, shortSessions...)...)
+}
+
+func withGroupAndDefaultSessions(t *testing.T, settings ...string) *monitored {
+	t.Helper()
 	w := splitMonitored(t, append(settings, "offsets.topic.replication.factor=1", "offsets.topic.num.partitions=1", "klamm.metrics.lag.interval.ms=200")...)
 	w.Restart()
 	w.CreateOn("orders", []int32{1, 2})
@@ -32,7 +37,7 @@ func withGroup(t *testing.T, settings ...string) *monitored {
 
 func TestDashboardHasDataAndHealthyClusterNoAlerts(t *testing.T) {
 	t.Parallel()
-	w := withGroup(t, backupTo(t.TempDir())...)
+	w := withGroupAndDefaultSessions(t, backupTo(t.TempDir())...)
 	p := w.startPrometheus()
 	w.Consume("orders", 1)
 	w.createInvalidTopics()

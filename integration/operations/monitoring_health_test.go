@@ -47,7 +47,7 @@ func TestCombinedNodeNeedsAQuorum(t *testing.T) {
 
 func TestSeparateRolesNeedAQuorum(t *testing.T) {
 	t.Parallel()
-	w := splitMonitored(t)
+	w := splitMonitored(t, shortSessions...)
 	controller, broker := w.Controllers[0], w.Node(1)
 	broker.Launch()
 	w.awaitUnready(broker, "no quorum")
@@ -79,7 +79,7 @@ func TestControllerNeedsAQuorum(t *testing.T) {
 // A rolling update must not stop the next broker while this one's replicas are missing.
 func TestRestartedBrokerIsReadyOnceItIsInSync(t *testing.T) {
 	t.Parallel()
-	w := splitMonitored(t)
+	w := splitMonitored(t, shortSessions...)
 	w.Restart()
 	leader, follower := w.Node(1), w.Node(2)
 	w.CreateOn("t", []int32{1, 2})

@@ -36,10 +36,12 @@ func (w *monitored) listen(n *harness.Node) {
 	n.Configure("klamm.metrics.listener=" + w.listeners[n])
 }
 
+// shortSessions also turn the brokers' pings off.
+var shortSessions = []string{"broker.session.timeout.ms=2500", "broker.heartbeat.interval.ms=200"}
+
 // splitMonitored returns a stopped cluster of one controller and two brokers.
 func splitMonitored(t *testing.T, settings ...string) *monitored {
 	t.Helper()
-	settings = append(settings, "broker.session.timeout.ms=2500", "broker.heartbeat.interval.ms=200")
 	c := harness.StartSplit(t, []harness.Kind{harness.Klamm}, []harness.Kind{harness.Klamm, harness.Klamm}, settings...)
 	clustertest.Kill(c.All()...)
 	return newMonitored(t, c)
