@@ -190,16 +190,21 @@ func (b *Broker) report() (report *liveness.Report, wantFence bool) {
 	if !hasPeers(b.Image(), b.cfg.NodeID) || b.cfg.Detection.Dial == nil && report.DiskHang == 0 {
 		return nil, false
 	}
-	if pending := time.Duration(b.monitor.pendingWrite.Load()); report.DiskHang == 0 && pending >= stillSlowTimeout && b.IsEvicted(b.cfg.NodeID) {
+	if pending := time.Duration(b.monitor.pendingWrite.Load()); report.DiskHang == 0 && pending >= stillSlowTimeout && b.EvictionCause() != "" {
 		report = &liveness.Report{DiskHang: pending, Silent: report.Silent, Unreached: report.Unreached}
 	}
 	return report, report.DiskHang >= b.cfg.SessionTimeout
 }
 
-// IsEvicted reports whether the active controller keeps a broker out of the partitions that can do without it.
-func (b *Broker) IsEvicted(id protocol.NodeID) bool {
+// IsEvicted reports whether the active controller keeps a broker out of an ISR with this many members, if that
+// ISR has its minimum.
+func (b *Broker) IsEvicted(id protocol.NodeID, inSync int) bool {
 	h := b.heartbeater.Load()
-	return h != nil && slices.Contains(h.verdict.Load().Evicted, id)
+	if h == nil {
+		return false
+	}
+	verdict := h.verdict.Load()
+	return slices.Contains(verdict.Evicted, id) && (inSync > 1 || !slices.Contains(verdict.Following, id))
 }
 
 // EvictionCause returns the evidence for which this broker is evicted, or "".

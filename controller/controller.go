@@ -141,6 +141,7 @@ func New(cfg Config, log Log, images Images, logger zerolog.Logger) *Controller 
 		wake:        make(chan struct{}, 1),
 		predecessor: protocol.NoNode,
 	}
+	c.cfg.Env.Following = func() []protocol.NodeID { return c.evictions.following }
 	c.cfg.Env.Evicted = func() []protocol.NodeID { return c.evictions.current }
 	if cfg.Recovered != nil {
 		c.recovery.nextProducerID = images.Image().NextProducerID()

@@ -37,6 +37,8 @@ type evictions struct {
 	of map[protocol.NodeID]*eviction
 	// current are the brokers whose evictions are in force, sorted. The slice is replaced, never modified.
 	current []protocol.NodeID
+	// following are the current brokers that cannot be reached, but reach all of their peers.
+	following []protocol.NodeID
 }
 
 type eviction struct {

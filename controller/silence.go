@@ -65,6 +65,10 @@ func (a *activeState) noteReport(from incarnation, report liveness.Report, recei
 		}
 	}
 	evictions.update(len(s.of), now)
+	evictions.following = slices.DeleteFunc(slices.Clone(evictions.current), func(id protocol.NodeID) bool {
+		own := s.of[id]
+		return own == nil || !evictions.isUnreachable(id, now) || own.report.DiskHang > 0 || len(own.report.Silent)+len(own.report.Unreached) > 0
+	})
 	// This is repeated, because an evicted broker gets into new partitions, and into partitions that need it for a while.
 	for _, id := range evictions.current {
 		if b, ok := a.pending.Broker(id); ok && !evictions.of[id].isAway {
@@ -77,7 +81,10 @@ func (a *activeState) noteReport(from incarnation, report liveness.Report, recei
 func (a *activeState) tagVerdict(id protocol.NodeID, resp *kmsg.BrokerHeartbeatResponse) {
 	if evictions := &a.c.evictions; len(evictions.current) > 0 {
 		cause, isEvicted := evictions.cause(id)
-		verdict := liveness.Verdict{Evicted: evictions.current, Cause: cause, IsReplaced: isEvicted && !clusterstate.LeadsAnyPartition(a.pending, id)}
+		verdict := liveness.Verdict{
+			Evicted: evictions.current, Following: evictions.following,
+			Cause: cause, IsReplaced: isEvicted && !clusterstate.LeadsAnyPartition(a.pending, id),
+		}
 		verdict.Tag(&resp.UnknownTags)
 	}
 }
@@ -174,9 +181,7 @@ func (a *activeState) queueEviction(of incarnation, fence bool, evidence func() 
 		if !ok {
 			return decision{}, nil
 		}
-		env, own := a.c.cfg.Env, session.report
-		env.CanFollow = !fence && a.c.evictions.isUnreachable(of.broker, time.Now()) && own.DiskHang == 0 && len(own.Silent)+len(own.Unreached) == 0
-		e := decide.Evict(a.pending, of.broker, why, fence, env)
+		e := decide.Evict(a.pending, of.broker, why, fence, a.c.cfg.Env)
 		session.evicted = time.Now()
 		if e.Fenced {
 			a.c.fencedBy.silence.Add(1)

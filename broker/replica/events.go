@@ -14,8 +14,8 @@ type events interface {
 	// isrMayChange reports that the leader may need to propose a new ISR.
 	isrMayChange(p *Partition)
 	// mayJoinISR reports whether an incarnation of a broker may join an ISR, and returns maxJoinRound.
-	// isNeeded is set if that ISR is below its minimum. It takes no lock.
-	mayJoinISR(id protocol.NodeID, epoch protocol.BrokerEpoch, isNeeded bool) (maxRound time.Duration, ok bool)
+	// inSync is the size of that ISR. It takes no lock.
+	mayJoinISR(id protocol.NodeID, epoch protocol.BrokerEpoch, inSync, minInSync int) (maxRound time.Duration, ok bool)
 	// isHealing reports whether damaged replicas are repaired. It takes no lock.
 	isHealing() bool
 	// isAlive reports whether a broker is registered and not fenced. It takes no lock.

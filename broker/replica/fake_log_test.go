@@ -200,7 +200,7 @@ type recordedEvents struct {
 
 func (t *recordedEvents) isrMayChange(*Partition) { t.isrChecks++ }
 
-func (t *recordedEvents) mayJoinISR(protocol.NodeID, protocol.BrokerEpoch, bool) (time.Duration, bool) {
+func (t *recordedEvents) mayJoinISR(protocol.NodeID, protocol.BrokerEpoch, int, int) (time.Duration, bool) {
 	return time.Minute, true
 }
 

@@ -40,15 +40,13 @@ func maxJoinRound(maxLag time.Duration) time.Duration {
 	return min(max(maxLag/10, minCandidateWait), maxLag)
 }
 
-func (m *Manager) mayJoinISR(id protocol.NodeID, epoch protocol.BrokerEpoch, isNeeded bool) (maxRound time.Duration, ok bool) {
-	if isEvicted := m.cfg.ISR.IsEvicted; !isNeeded && isEvicted != nil && isEvicted(id) {
+func (m *Manager) mayJoinISR(id protocol.NodeID, epoch protocol.BrokerEpoch, inSync, minInSync int) (maxRound time.Duration, ok bool) {
+	if isEvicted := m.cfg.ISR.IsEvicted; inSync >= minInSync && isEvicted != nil && isEvicted(id, inSync) {
 		return 0, false // The controller would refuse it, and its candidacy would delay the producers.
 	}
 	current, isActive := activeEpoch(m.image.Load(), id)
 	return maxJoinRound(m.cfg.ISR.MaxLag), m.cfg.ISR.Controller != nil && isActive && (epoch == current || epoch < 0)
 }
-
-func (p *Partition) isUnderMinISRLocked() bool { return len(p.isr.committed) < p.minInSyncLocked() }
 
 // activeEpoch returns a broker's epoch. ok is false if the broker may not be in an ISR.
 func activeEpoch(img *metadata.Image, id protocol.NodeID) (epoch protocol.BrokerEpoch, ok bool) {
@@ -69,7 +67,7 @@ func (f *follower) keepsUp(offset int64, now time.Time, maxRound time.Duration) 
 // has not been recorded yet. It also returns how long to wait for the next fetch, which is negative if
 // the deadline stays as it is. leo is the leader's.
 func (p *Partition) judgeCandidateLocked(f *follower, req FetchRequest, leo int64, now time.Time) (wait time.Duration, ok bool) {
-	maxRound, mayJoin := p.events.mayJoinISR(f.id, req.ReplicaEpoch, p.isUnderMinISRLocked())
+	maxRound, mayJoin := p.events.mayJoinISR(f.id, req.ReplicaEpoch, len(p.isr.committed), p.minInSyncLocked())
 	switch {
 	case !mayJoin:
 		return 0, false
@@ -127,7 +125,7 @@ func (p *Partition) expireCandidacies() {
 		if f.candidacy == nil {
 			continue
 		}
-		if _, mayJoin := p.events.mayJoinISR(f.id, f.epoch, p.isUnderMinISRLocked()); !mayJoin || !time.Now().Before(f.candidacy.deadline) {
+		if _, mayJoin := p.events.mayJoinISR(f.id, f.epoch, len(p.isr.committed), p.minInSyncLocked()); !mayJoin || !time.Now().Before(f.candidacy.deadline) {
 			f.endCandidacy()
 			p.advanceLocked()
 		}

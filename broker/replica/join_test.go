@@ -81,7 +81,7 @@ func TestEvictedFollowerJoinsOnlyAnISRThatNeedsIt(t *testing.T) {
 		proposals     int
 	}{1: {40, 0}, 2: {0, 1}} {
 		withFollowerOutsideISR(t, minInSync, func(j *joining) {
-			j.manager.cfg.ISR.IsEvicted = func(id protocol.NodeID) bool { return id == 2 }
+			j.manager.cfg.ISR.IsEvicted = func(id protocol.NodeID, _ int) bool { return id == 2 }
 			j.fetch(0, 10, 20)
 			j.write()
 			j.expect(want.highWatermark, want.proposals)

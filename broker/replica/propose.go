@@ -45,9 +45,9 @@ type ISRConfig struct {
 	Controller Controller
 	// Epoch returns this broker's epoch.
 	Epoch func() protocol.BrokerEpoch
-	// IsEvicted, if set, reports whether the controller admits a broker only to the ISRs that need it.
-	// It must take no lock.
-	IsEvicted func(protocol.NodeID) bool
+	// IsEvicted, if set, reports whether the controller keeps a broker out of an ISR with this many members,
+	// if that ISR has its minimum. It must take no lock.
+	IsEvicted func(id protocol.NodeID, inSync int) bool
 	// MaxLag is replica.lag.time.max.ms: a follower that has not been caught up
 	// for so long leaves the ISR.
 	MaxLag time.Duration

@@ -93,7 +93,7 @@ func (s *services) evictionProblems() []problem.Problem {
 	}
 	id, advice := s.Config.Node.ID, "it returns by itself once the cause has ended"
 	if clusterstate.LeadsAnyPartition(s.broker.Image(), id) {
-		advice = "it still leads those that have no other in-sync replica; if they refuse writes, restart it once klamm can-stop agrees"
+		advice = "it still leads those that have no other in-sync replica; if they refuse writes, restart it, which loses the acks=1 records that no follower has"
 	}
 	return []problem.Problem{problem.New(problem.Evicted, "broker %d is evicted from its partitions (%s); %s", id, cause, advice)}
 }

@@ -2,6 +2,7 @@ package decide
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/controller/placement"
@@ -53,9 +54,9 @@ type Env struct {
 	// Evicted returns the brokers that stay out of every partition that can do without them. The
 	// controller sets it.
 	Evicted func() []protocol.NodeID
-	// CanFollow is set for the eviction of a broker that still fetches from its peers. It then stays in an ISR
-	// that would otherwise have a single member.
-	CanFollow bool
+	// Following returns the evicted brokers that still fetch from their peers. Each belongs in an ISR that
+	// would otherwise have a single member. The controller sets it.
+	Following func() []protocol.NodeID
 	// NowMs returns the time in milliseconds since the Unix epoch. The controller sets it.
 	NowMs func() int64
 	// NewID returns ids for topics, ACLs and the remote store.
@@ -71,6 +72,11 @@ func (e *Env) evicted() []protocol.NodeID {
 		return nil
 	}
 	return e.Evicted()
+}
+
+// isSecondCopy reports whether an evicted broker belongs in an ISR that has this many other members.
+func (e *Env) isSecondCopy(id protocol.NodeID, others int) bool {
+	return others < 2 && e.Following != nil && slices.Contains(e.Following(), id)
 }
 
 // nowMs returns the time of the image's last record if NowMs is not set.

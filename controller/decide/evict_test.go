@@ -13,9 +13,9 @@ import (
 func TestWhenAnEvictionLeavesASingleCopy(t *testing.T) {
 	for _, tt := range []struct {
 		minISROfBrokers string
-		canFollow       bool
+		following       []protocol.NodeID
 		wantKept        int
-	}{{"1", false, 0}, {"2", false, 1}, {"1", true, 1}} {
+	}{{"1", nil, 0}, {"2", nil, 1}, {"1", []protocol.NodeID{2}, 1}} {
 		features := staticconfig.Features(map[string]string{minISRKey: tt.minISROfBrokers})
 		id, replicas := protocol.UUID{1}, []protocol.NodeID{1, 2}
 		delta := metadata.NewDelta(metadata.Empty())
@@ -27,7 +27,8 @@ func TestWhenAnEvictionLeavesASingleCopy(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if e := Evict(delta.Apply(3, 1, 0), 2, "test", false, Env{CanFollow: tt.canFollow}); e.Kept != tt.wantKept || len(e.Records) != 1-tt.wantKept {
+		env := Env{Following: func() []protocol.NodeID { return tt.following }}
+		if e := Evict(delta.Apply(3, 1, 0), 2, "test", false, env); e.Kept != tt.wantKept || len(e.Records) != 1-tt.wantKept {
 			t.Errorf("%+v: got %+v", tt, e)
 		}
 	}

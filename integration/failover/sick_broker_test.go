@@ -9,8 +9,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
 func (w *victimCluster) victimPort() int {
@@ -59,11 +62,18 @@ func TestBrokerThatRestartsBehindAFirewallIsEvicted(t *testing.T) {
 	harness.Soak(t)
 	c, network := harness.StartHosts(t, 3, minISR)
 	w := prepare(t, c, false)
+	w.CreateOn("pair", []int32{w.others[0], w.id})
+	clustertest.Configure(w.World, kmsg.ConfigResourceTypeTopic, "pair", "min.insync.replicas=1")
 	w.victim.Stop()
 	w.dropToVictim(network, w.others...)
 	w.victim.Restart()
 	w.AwaitISR("t", 1, 2, 3)
 	w.awaitReplaced("t", time.Now(), "unreachable: no response to the pings")
+
+	w.victim.Stop()
+	w.victim.Restart()
+	w.AwaitISR("pair", w.others[0], w.id) // It is the second copy.
+	w.AwaitISR("t", w.others...)
 	network.Heal()
 	w.mustRecover()
 }

@@ -116,6 +116,8 @@ func ReportOf(tags *kmsg.Tags) (Report, bool) {
 type Verdict struct {
 	// Evicted are the brokers that stay out of every partition that can do without them.
 	Evicted []protocol.NodeID `json:"evicted"`
+	// Following are the evicted brokers that may still be the second member of an ISR.
+	Following []protocol.NodeID `json:"following,omitempty"`
 	// Cause is the evidence against the receiver, if it is evicted.
 	Cause string `json:"cause,omitempty"`
 	// IsReplaced is set if the receiver is evicted and leads no partition. Its own metadata may be older.
