@@ -130,8 +130,8 @@ func TestHangingTransactionsAreListedAndAborted(t *testing.T) {
 	live.Send("orders", 0, "committed")
 	live.Commit()
 	live.AwaitState("CompleteCommit")
+	known.Hang("orders", 0, "hanging", "hanging")
 	unknown.Hang("orders", 1, "hanging")
-	known.Hang("orders", 0, "hanging", "hanging") // This comes last, because a leader that keeps running aborts it within seconds.
 	w.Node(1).Stop()
 	w.Node(1).Restart()
 	live.Send("orders", 1, "open")
