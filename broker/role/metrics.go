@@ -22,7 +22,7 @@ func (s *services) registerMetrics(m *telemetry.Metrics) {
 	m.Collect(s.emitMirrors, mirrorBytes, mirrorLagRecords, mirrorLagUnknown, mirrorLagSeconds, mirrorOffsetsAge)
 	m.Collect(s.emitBalancer, balancerMoves, balancerBytes, balancerBlocked)
 	m.Collect(s.emitProblems, host.ProblemCount)
-	m.Collect(s.emitDisks, host.ProblemCount, host.DirSize, host.DirFree, dirFull, dirRefused)
+	m.Collect(s.emitDisks, host.ProblemCount, host.DirSize, host.DirFree, dirFull, dirRefused, diskDelay, cpuDelay, peerDelay)
 	m.Collect(s.emitGroups, groupFamilies()...)
 	m.Collect(s.emitLag, lagRecords, lagSeconds, lagOmitted)
 	m.Collect(s.emitShares, shareSessions, shareSessionPartitions, shareSessionEvictions, shareAcknowledgements, shareLoads, shareLoadTime,
