@@ -140,7 +140,9 @@ func (l *Log) setDamageLocked(s *segment.Segment, f findings) {
 		_ = sidefile.DiscardDamage.RemoveUnsynced(l.fs, l.path)
 	}
 	for _, r := range f.ranges {
-		if !r.Suspected && !f.isReleased && !slices.ContainsFunc(before, func(old damage.Range) bool { return old.From == r.From }) {
+		// The end of tiering has released such records on purpose, and moveStartBack reports them.
+		released := r.Start == r.End && r.To <= l.start.releasedTo
+		if !r.Suspected && !released && !slices.ContainsFunc(before, func(old damage.Range) bool { return old.From == r.From }) {
 			l.log.Error().Str("path", l.file(s.Base, segment.LogSuffix)).Int64("position", r.Start).Int64("from", r.From).Int64("to", r.To).
 				Str("reason", r.Reason).Msg("log is damaged; these offsets cannot be read until they are fetched from another replica")
 		}

@@ -250,7 +250,7 @@ func (l *Log) prependEmptySegment(base, end int64, replace bool) error {
 	l.segments, l.oldest = append([]*segment.Segment{s}, kept...), base
 	l.damage.truncations++ // scans of the old extent are outdated
 	l.swaps.Add(1)
-	l.setDamageLocked(s, findings{ranges: []damage.Range{missing}, isReleased: end <= l.start.releasedTo})
+	l.setDamageLocked(s, findings{ranges: []damage.Range{missing}})
 	return nil
 }
 

@@ -30,8 +30,6 @@ const (
 type findings struct {
 	ranges        []damage.Range
 	transactional bool
-	// isReleased marks records that the end of tiering has given up on purpose. moveStartBack reports them.
-	isReleased bool
 }
 
 // findDamage runs a scan to its end.
