@@ -144,12 +144,11 @@ func (m *monitor) follow(ctx context.Context, peers []liveness.Peer) {
 // pollPeers starts a round of pings, and returns the peers that have missed too many.
 func (m *monitor) pollPeers() (silent, unreached []liveness.Peer) {
 	for _, p := range m.peers {
-		missed, limit := p.tick()
-		switch {
-		case missed < limit:
-		case limit == silentTicks:
+		missed, wasReached := p.tick()
+		limit := missedLimit(wasReached)
+		if missed >= limit && wasReached {
 			silent = append(silent, p.peer)
-		default:
+		} else if missed >= limit {
 			unreached = append(unreached, p.peer)
 		}
 		if missed == limit {
@@ -200,11 +199,7 @@ func (b *Broker) report() (report *liveness.Report, wantFence bool) {
 // ISR has its minimum.
 func (b *Broker) IsEvicted(id protocol.NodeID, inSync int) bool {
 	h := b.heartbeater.Load()
-	if h == nil {
-		return false
-	}
-	verdict := h.verdict.Load()
-	return slices.Contains(verdict.Evicted, id) && (inSync > 1 || !slices.Contains(verdict.Following, id))
+	return h != nil && h.verdict.Load().Excludes(id, inSync)
 }
 
 // EvictionCause returns the evidence for which this broker is evicted, or "".

@@ -38,27 +38,32 @@ type pinger struct {
 }
 
 // tick requests a ping, and returns missed.
-func (p *pinger) tick() (ticks, limit int32) {
+func (p *pinger) tick() (ticks int32, wasReached bool) {
 	if !p.hasDeclined.Load() {
 		p.ticks.Add(1)
 	}
-	ticks, limit = p.missed()
+	ticks, wasReached = p.missed()
 	wait.Signal(p.due)
-	return ticks, limit
+	return ticks, wasReached
 }
 
-// missed returns for how many ticks the oldest ping has had no response, and from how many the peer is reported.
-func (p *pinger) missed() (ticks, limit int32) {
-	limit = unreachedTicks
-	if p.reached.Load() { // This is read first, because the first response resets ticks before it sets reached.
-		limit = silentTicks
+// missed returns for how many ticks the oldest ping has had no response.
+func (p *pinger) missed() (ticks int32, wasReached bool) {
+	wasReached = p.reached.Load() // This is read first, because the first response resets ticks before it sets reached.
+	return p.ticks.Load() - 1, wasReached
+}
+
+// missedLimit returns after how many ticks without a response a peer is reported.
+func missedLimit(wasReached bool) int32 {
+	if wasReached {
+		return silentTicks
 	}
-	return p.ticks.Load() - 1, limit
+	return unreachedTicks
 }
 
 // delay returns the recent round-trip time, or for how long a reported peer has not responded.
 func (p *pinger) delay() time.Duration {
-	if ticks, limit := p.missed(); ticks >= limit {
+	if ticks, wasReached := p.missed(); ticks >= missedLimit(wasReached) {
 		return time.Duration(ticks) * pingInterval
 	}
 	return p.roundTrips.tail()

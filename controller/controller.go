@@ -14,6 +14,7 @@ import (
 
 	"github.com/klamm/klamm/controller/decide"
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/wire/liveness"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -141,8 +142,7 @@ func New(cfg Config, log Log, images Images, logger zerolog.Logger) *Controller 
 		wake:        make(chan struct{}, 1),
 		predecessor: protocol.NoNode,
 	}
-	c.cfg.Env.Following = func() []protocol.NodeID { return c.evictions.following }
-	c.cfg.Env.Evicted = func() []protocol.NodeID { return c.evictions.current }
+	c.cfg.Env.Evictions = func() liveness.Evictions { return c.evictions.current }
 	if cfg.Recovered != nil {
 		c.recovery.nextProducerID = images.Image().NextProducerID()
 	}

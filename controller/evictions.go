@@ -4,6 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/klamm/klamm/internal/cluster/clusterstate"
+	"github.com/klamm/klamm/internal/wire/liveness"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -35,10 +37,8 @@ const (
 // evictions holds the evidence against brokers. The zero value has none.
 type evictions struct {
 	of map[protocol.NodeID]*eviction
-	// current are the brokers whose evictions are in force, sorted. The slice is replaced, never modified.
-	current []protocol.NodeID
-	// following are the current brokers that cannot be reached, but reach all of their peers.
-	following []protocol.NodeID
+	// current are the evictions in force. Its slices are sorted, and are replaced but never modified.
+	current liveness.Evictions
 }
 
 type eviction struct {
@@ -90,12 +90,12 @@ func (all *evictions) restarted(id protocol.NodeID, lastHeard time.Time) {
 		return
 	}
 	delete(all.of, id)
-	all.current = slices.DeleteFunc(slices.Clone(all.current), func(other protocol.NodeID) bool { return other == id })
+	all.current.Evicted = clusterstate.Without(all.current.Evicted, id)
 }
 
 // update decides which evictions are in force. Evidence against more than a third of the brokers, which is more
 // than one of three zones, has a common cause, so it evicts none. Older evictions make way for new evidence.
-func (all *evictions) update(brokers int, now time.Time) {
+func (all *evictions) update(sessions map[protocol.NodeID]*session, now time.Time) {
 	var lasting, fresh []protocol.NodeID
 	for id, e := range all.of {
 		since := now.Sub(e.lastEvidence)
@@ -109,20 +109,24 @@ func (all *evictions) update(brokers int, now time.Time) {
 			}
 		}
 	}
-	switch most := max(1, brokers/3); {
-	case len(lasting) <= most:
-		all.current = lasting
-	case len(fresh) <= most:
-		all.current = fresh
-	default:
-		all.current = nil
+	var evicted []protocol.NodeID
+	if most := max(1, len(sessions)/3); len(lasting) <= most {
+		evicted = lasting
+	} else if len(fresh) <= most {
+		evicted = fresh
 	}
-	slices.Sort(all.current)
+	slices.Sort(evicted)
+	all.current = liveness.Evictions{Evicted: evicted}
+	for _, id := range evicted {
+		if own := sessions[id]; own != nil && all.of[id].isUnreachable && own.report.DiskHang == 0 && len(own.report.Accused()) == 0 {
+			all.current.Following = append(all.current.Following, id)
+		}
+	}
 }
 
 // cause returns the evidence against a broker whose eviction is in force.
 func (all *evictions) cause(id protocol.NodeID) (why string, isEvicted bool) {
-	if !slices.Contains(all.current, id) {
+	if !slices.Contains(all.current.Evicted, id) {
 		return "", false
 	}
 	return all.of[id].cause, true

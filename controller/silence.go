@@ -52,7 +52,7 @@ func (a *activeState) noteReport(from incarnation, report liveness.Report, recei
 	if report.DiskHang > 0 {
 		evictions.accuse(from.broker, hangingDisk, diskHangs(report), now)
 	}
-	for _, peer := range slices.Concat(report.Silent, report.Unreached) {
+	for _, peer := range report.Accused() {
 		of := incarnation{peer.ID, peer.Epoch}
 		if !a.isUnfenced(of) {
 			continue
@@ -64,13 +64,9 @@ func (a *activeState) noteReport(from incarnation, report liveness.Report, recei
 			evictions.accuse(of.broker, unreachable, why, now)
 		}
 	}
-	evictions.update(len(s.of), now)
-	evictions.following = slices.DeleteFunc(slices.Clone(evictions.current), func(id protocol.NodeID) bool {
-		own := s.of[id]
-		return own == nil || !evictions.isUnreachable(id, now) || own.report.DiskHang > 0 || len(own.report.Silent)+len(own.report.Unreached) > 0
-	})
+	evictions.update(s.of, now)
 	// This is repeated, because an evicted broker gets into new partitions, and into partitions that need it for a while.
-	for _, id := range evictions.current {
+	for _, id := range evictions.current.Evicted {
 		if b, ok := a.pending.Broker(id); ok && !evictions.of[id].isAway {
 			a.queueEviction(incarnation{id, b.Epoch}, false, func() (string, bool) { return evictions.cause(id) })
 		}
@@ -79,11 +75,10 @@ func (a *activeState) noteReport(from incarnation, report liveness.Report, recei
 
 // tagVerdict tells a broker which brokers are evicted, so that its partitions do not wait for them to catch up.
 func (a *activeState) tagVerdict(id protocol.NodeID, resp *kmsg.BrokerHeartbeatResponse) {
-	if evictions := &a.c.evictions; len(evictions.current) > 0 {
+	if evictions := &a.c.evictions; len(evictions.current.Evicted) > 0 {
 		cause, isEvicted := evictions.cause(id)
 		verdict := liveness.Verdict{
-			Evicted: evictions.current, Following: evictions.following,
-			Cause: cause, IsReplaced: isEvicted && !clusterstate.LeadsAnyPartition(a.pending, id),
+			Evictions: evictions.current, Cause: cause, IsReplaced: isEvicted && !clusterstate.LeadsAnyPartition(a.pending, id),
 		}
 		verdict.Tag(&resp.UnknownTags)
 	}
@@ -131,7 +126,7 @@ func (a *activeState) unreachability(of incarnation, now time.Time) (string, boo
 		}
 	}
 	witnesses, _ := a.witnesses(of.broker, now, func(w *session) bool {
-		accused := slices.Concat(w.report.Silent, w.report.Unreached)
+		accused := w.report.Accused()
 		// A witness that reaches few of its peers, or has just been cut off, is itself the likely cause.
 		return w.reportsSteadily() && len(accused) <= max(pinged/2, 1) && slices.Contains(accused, liveness.Peer{ID: of.broker, Epoch: of.epoch})
 	})

@@ -19,7 +19,7 @@ func AlterPartition(img *metadata.Image, req *kmsg.AlterPartitionRequest, env En
 	if _, err := checkBrokerEpoch(img, broker, protocol.BrokerEpoch(req.BrokerEpoch)); err != nil {
 		return nil, nil, err
 	}
-	cache := activeRules(img, env, protocol.NoNode)
+	cache, readmitsNeedlessly := activeRules(img, env, protocol.NoNode), checkReadmission(img, env)
 	resp := kmsg.NewPtrAlterPartitionResponse()
 	var records []record.Record
 	for i := range req.Topics {
@@ -31,7 +31,7 @@ func AlterPartition(img *metadata.Image, req *kmsg.AlterPartitionRequest, env En
 			p, err := (*metadata.Partition)(nil), error(protocol.ErrUnknownTopicID)
 			var rec *record.PartitionChange
 			if known {
-				p, rec, err = alterISR(img, env, broker, t, &requested.Partitions[j], req.Version, cache.of)
+				p, rec, err = alterISR(img, broker, t, &requested.Partitions[j], req.Version, cache.of, readmitsNeedlessly)
 			}
 			if rec != nil {
 				records = append(records, rec)
@@ -46,8 +46,8 @@ func AlterPartition(img *metadata.Image, req *kmsg.AlterPartitionRequest, env En
 // alterISR decides one partition, and returns its new state and the record. A proposal that
 // completes a reassignment may move the leadership. It then returns both a record and an error,
 // which makes the old leader wait for new metadata.
-func alterISR(img *metadata.Image, env Env, broker protocol.NodeID, t *metadata.Topic, req *kmsg.AlterPartitionRequestTopicPartition, version int16,
-	rulesOf func(*metadata.Topic) rules,
+func alterISR(img *metadata.Image, broker protocol.NodeID, t *metadata.Topic, req *kmsg.AlterPartitionRequestTopicPartition, version int16,
+	rulesOf func(*metadata.Topic) rules, readmitsNeedlessly readmission,
 ) (*metadata.Partition, *record.PartitionChange, error) {
 	p, ok := t.Partition(req.Partition)
 	if !ok {
@@ -67,7 +67,7 @@ func alterISR(img *metadata.Image, env Env, broker protocol.NodeID, t *metadata.
 	for i, member := range isr {
 		want.isr[i] = member.broker
 	}
-	if readmitsNeedlessly(img, env, t, p, want) {
+	if readmitsNeedlessly(t, p, want) {
 		return nil, nil, protocol.ErrIneligibleReplica
 	}
 	rec := partitionChange(t.ID, p, want, rulesOf(t))

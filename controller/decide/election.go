@@ -254,7 +254,7 @@ func rulesFor(img *metadata.Image, env Env, t *metadata.Topic, mayLead func(prot
 		mayLead: func(id protocol.NodeID, dir protocol.UUID) bool {
 			return mayLead(id) && clusterstate.IsDirOnline(img, id, dir)
 		},
-		evicted:        env.evicted(),
+		evicted:        env.evictions().Evicted,
 		logsOf:         func(id protocol.NodeID) *brokerLogs { return env.Logs.of(img, id) },
 		automatic:      movesOf(img, t),
 		tiered:         topicValue(img, env, t.Name, "remote.storage.enable").Bool,

@@ -2,10 +2,10 @@ package decide
 
 import (
 	"cmp"
-	"slices"
 
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/controller/placement"
+	"github.com/klamm/klamm/internal/wire/liveness"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/protocol"
@@ -51,12 +51,8 @@ type Env struct {
 	Logs *LogReports
 	// Voters returns the IDs of the quorum's voters. The controller sets it.
 	Voters func() []protocol.NodeID
-	// Evicted returns the brokers that stay out of every partition that can do without them. The
-	// controller sets it.
-	Evicted func() []protocol.NodeID
-	// Following returns the evicted brokers that still fetch from their peers. Each belongs in an ISR that
-	// would otherwise have a single member. The controller sets it.
-	Following func() []protocol.NodeID
+	// Evictions returns the brokers that are evicted. The controller sets it.
+	Evictions func() liveness.Evictions
 	// NowMs returns the time in milliseconds since the Unix epoch. The controller sets it.
 	NowMs func() int64
 	// NewID returns ids for topics, ACLs and the remote store.
@@ -67,16 +63,11 @@ type Env struct {
 
 func (e *Env) maxPartitions() int { return cmp.Or(e.MaxPartitions, 10_000) }
 
-func (e *Env) evicted() []protocol.NodeID {
-	if e.Evicted == nil {
-		return nil
+func (e *Env) evictions() liveness.Evictions {
+	if e.Evictions == nil {
+		return liveness.Evictions{}
 	}
-	return e.Evicted()
-}
-
-// isSecondCopy reports whether an evicted broker belongs in an ISR that has this many other members.
-func (e *Env) isSecondCopy(id protocol.NodeID, others int) bool {
-	return others < 2 && e.Following != nil && slices.Contains(e.Following(), id)
+	return e.Evictions()
 }
 
 // nowMs returns the time of the image's last record if NowMs is not set.

@@ -34,7 +34,7 @@ func Evict(img *metadata.Image, id protocol.NodeID, why string, fence bool, env 
 	}
 	cache := activeRules(img, withBrokersMinISR(img, env), id)
 	isKept := func(h hosted) bool {
-		return needs(h.partition, id, cache.of(h.topic)) || !fence && env.isSecondCopy(id, len(h.partition.ISR)-1)
+		return needs(h.partition, id, cache.of(h.topic)) || !fence && env.evictions().IsSecondCopy(id, len(h.partition.ISR)-1)
 	}
 	var e Eviction
 	var led, followed []hosted
@@ -106,13 +106,21 @@ func hasSuccessor(p *metadata.Partition, id protocol.NodeID, r rules) bool {
 	})
 }
 
-// readmitsNeedlessly reports whether a proposal adds an evicted broker to an ISR that commits records without it.
-func readmitsNeedlessly(img *metadata.Image, env Env, t *metadata.Topic, p *metadata.Partition, want target) bool {
-	return slices.ContainsFunc(env.evicted(), func(id protocol.NodeID) bool {
-		if !slices.Contains(want.isr, id) || slices.Contains(p.ISR, id) || env.isSecondCopy(id, len(want.isr)-1) {
-			return false
-		}
-		r := rules{minISR: int(topicValue(img, withBrokersMinISR(img, env), t.Name, minISRKey).Int)}
-		return want.commits(p.ISR, r) && want.commits(clusterstate.Without(want.isr, id), r)
-	})
+// readmission reports whether a proposal adds an evicted broker to an ISR that commits records without it.
+type readmission func(t *metadata.Topic, p *metadata.Partition, want target) (isNeedless bool)
+
+func checkReadmission(img *metadata.Image, env Env) readmission {
+	evictions := env.evictions()
+	if len(evictions.Evicted) > 0 {
+		env = withBrokersMinISR(img, env)
+	}
+	return func(t *metadata.Topic, p *metadata.Partition, want target) bool {
+		return slices.ContainsFunc(want.isr, func(id protocol.NodeID) bool {
+			if slices.Contains(p.ISR, id) || !evictions.Excludes(id, len(want.isr)-1) {
+				return false
+			}
+			r := rules{minISR: int(topicValue(img, env, t.Name, minISRKey).Int)}
+			return want.commits(p.ISR, r) && want.commits(clusterstate.Without(want.isr, id), r)
+		})
+	}
 }

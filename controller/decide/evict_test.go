@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/internal/cluster/staticconfig"
+	"github.com/klamm/klamm/internal/wire/liveness"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -27,7 +28,7 @@ func TestWhenAnEvictionLeavesASingleCopy(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		env := Env{Following: func() []protocol.NodeID { return tt.following }}
+		env := Env{Evictions: func() liveness.Evictions { return liveness.Evictions{Following: tt.following} }}
 		if e := Evict(delta.Apply(3, 1, 0), 2, "test", false, env); e.Kept != tt.wantKept || len(e.Records) != 1-tt.wantKept {
 			t.Errorf("%+v: got %+v", tt, e)
 		}

@@ -62,6 +62,12 @@ func FencedAt(tags *kmsg.Tags) int64 {
 	return 0
 }
 
+// MarkSlowDisk marks the response to a ping from a broker whose own writes are slow. The value is one byte.
+func MarkSlowDisk(tags *kmsg.Tags) { wire.Liveness.Set(tags, []byte{1}) }
+
+// HasSlowDisk reports whether a response has the mark of MarkSlowDisk.
+func HasSlowDisk(tags *kmsg.Tags) bool { return len(wire.Liveness.Value(tags)) == 1 }
+
 // Peer is one incarnation of a broker.
 type Peer struct {
 	ID    protocol.NodeID
@@ -80,12 +86,15 @@ type Report struct {
 	Silent, Unreached []Peer
 }
 
+// Accused returns the peers that do not respond to the sender.
+func (r Report) Accused() []Peer { return slices.Concat(r.Silent, r.Unreached) }
+
 const hangBytes, peerBytes = 4, 12
 
 // Tag adds the report to a BrokerHeartbeat request.
 func (r Report) Tag(tags *kmsg.Tags) {
 	b := binary.BigEndian.AppendUint32(nil, uint32(min(r.DiskHang.Milliseconds(), math.MaxUint32)))
-	for i, p := range slices.Concat(r.Silent, r.Unreached) {
+	for i, p := range r.Accused() {
 		if i >= len(r.Silent) {
 			p.Epoch = ^p.Epoch
 		}
@@ -112,12 +121,26 @@ func ReportOf(tags *kmsg.Tags) (Report, bool) {
 	return r, true
 }
 
+// Evictions names the brokers that stay out of every partition that can do without them.
+type Evictions struct {
+	Evicted []protocol.NodeID `json:"evicted"`
+	// Following are the evicted brokers that cannot be reached, but still fetch from their peers.
+	Following []protocol.NodeID `json:"following,omitempty"`
+}
+
+// IsSecondCopy reports whether an evicted broker belongs in an ISR that has this many other members.
+func (e Evictions) IsSecondCopy(id protocol.NodeID, others int) bool {
+	return others < 2 && slices.Contains(e.Following, id)
+}
+
+// Excludes reports whether a broker stays out of an ISR that has its minimum with this many other members.
+func (e Evictions) Excludes(id protocol.NodeID, others int) bool {
+	return slices.Contains(e.Evicted, id) && !e.IsSecondCopy(id, others)
+}
+
 // Verdict is what the active controller has concluded from the reports. It is encoded as JSON.
 type Verdict struct {
-	// Evicted are the brokers that stay out of every partition that can do without them.
-	Evicted []protocol.NodeID `json:"evicted"`
-	// Following are the evicted brokers that may still be the second member of an ISR.
-	Following []protocol.NodeID `json:"following,omitempty"`
+	Evictions
 	// Cause is the evidence against the receiver, if it is evicted.
 	Cause string `json:"cause,omitempty"`
 	// IsReplaced is set if the receiver is evicted and leads no partition. Its own metadata may be older.

@@ -36,7 +36,7 @@ func TestUnreachedPeerHasAnEpochThatNoBrokerHas(t *testing.T) {
 func TestVerdictEncodingIsStable(t *testing.T) {
 	var tags kmsg.Tags
 	wire.Liveness.Set(&tags, []byte(`{"evicted":[2],"cause":"c","replaced":true,"later":1}`))
-	if got := VerdictOf(&tags); !reflect.DeepEqual(got, Verdict{Evicted: []protocol.NodeID{2}, Cause: "c", IsReplaced: true}) {
+	if got := VerdictOf(&tags); !reflect.DeepEqual(got, Verdict{Evictions: Evictions{Evicted: []protocol.NodeID{2}}, Cause: "c", IsReplaced: true}) {
 		t.Errorf("got %+v", got)
 	}
 }
