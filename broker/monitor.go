@@ -46,8 +46,11 @@ const (
 	maxPingBackoff = 4 * time.Second
 	// diskHangTimeout is well above what an append takes on a saturated disk.
 	diskHangTimeout = 5 * time.Second
-	// stillSlowTimeout is the pending time of a write that prolongs the eviction of its broker.
-	stillSlowTimeout = time.Second
+	// slowWrite is the pending time of a write that prolongs the eviction of its broker, and that makes the
+	// broker no replacement for a peer.
+	slowWrite = time.Second
+	// sharedHangTimeout is for how long a write may hang without consequences while the disks of all peers are slow.
+	sharedHangTimeout = 2 * time.Minute
 )
 
 // monitor pings some peers and polls the pending writes.
@@ -60,7 +63,10 @@ type monitor struct {
 	polled func(standing)
 
 	// pendingWrite is for how long the oldest write had been pending at the last tick.
-	pendingWrite        atomic.Int64
+	pendingWrite atomic.Int64
+	hasSlowDisk  atomic.Bool
+	// sharesSlowness is set while no peer could do better than this broker. The cluster then runs at the speed of its disks.
+	sharesSlowness      atomic.Bool
 	diskDelay, cpuDelay delayWindow
 
 	mu    sync.Mutex // a leaf; the goroutine of run, which alone changes peers, reads them without it
@@ -167,13 +173,16 @@ func (m *monitor) pollDisk() time.Duration {
 	pending, limit := time.Duration(d.PollWrites())*pingInterval, m.cfg.SessionTimeout
 	m.pendingWrite.Store(int64(pending))
 	m.diskDelay.add(pending)
+	m.hasSlowDisk.Store(max(pending, m.diskDelay.tail()) >= slowWrite)
+	m.sharesSlowness.Store(pending < sharedHangTimeout && len(m.peers) > 0 &&
+		!slices.ContainsFunc(m.peers, func(p *pinger) bool { return !p.hasSlowDisk.Load() }))
 	if d.Dial != nil {
 		limit = min(limit, diskHangTimeout)
 	}
 	if pending < limit {
 		return 0
 	}
-	if (pending-limit)%diskHangTimeout < pingInterval {
+	if (pending-limit)%diskHangTimeout < pingInterval && !m.sharesSlowness.Load() {
 		m.log.Error().Dur("waited", pending).Msg("a write to a log directory hangs; handing over the partitions. Check the disks")
 		if d.DiskHangs != nil {
 			d.DiskHangs()
@@ -189,8 +198,11 @@ func (b *Broker) report() (report *liveness.Report, wantFence bool) {
 	if !hasPeers(b.Image(), b.cfg.NodeID) || b.cfg.Detection.Dial == nil && report.DiskHang == 0 {
 		return nil, false
 	}
-	if pending := time.Duration(b.monitor.pendingWrite.Load()); report.DiskHang == 0 && pending >= stillSlowTimeout && b.EvictionCause() != "" {
-		report = &liveness.Report{DiskHang: pending, Silent: report.Silent, Unreached: report.Unreached}
+	report = new(*report)
+	if b.monitor.sharesSlowness.Load() {
+		report.DiskHang = 0
+	} else if pending := time.Duration(b.monitor.pendingWrite.Load()); report.DiskHang == 0 && pending >= slowWrite && b.EvictionCause() != "" {
+		report.DiskHang = pending
 	}
 	return report, report.DiskHang >= b.cfg.SessionTimeout
 }

@@ -35,6 +35,8 @@ type pinger struct {
 	refused     atomic.Bool  // the last attempt to connect failed, but not because of the network
 	// fencedAt is the offset of the peer's metadata if that has this broker as fenced, or 0.
 	fencedAt atomic.Int64
+	// hasSlowDisk is from the last response.
+	hasSlowDisk atomic.Bool
 }
 
 // tick requests a ping, and returns missed.
@@ -146,6 +148,7 @@ func (p *pinger) ping(ctx context.Context, conn PeerConn) (agreed bool, err erro
 	versions, ok := resp.(*kmsg.ApiVersionsResponse)
 	if ok {
 		p.fencedAt.Store(liveness.FencedAt(&versions.UnknownTags))
+		p.hasSlowDisk.Store(liveness.HasSlowDisk(&versions.UnknownTags))
 	}
 	return ok && liveness.IsPing(&versions.UnknownTags), nil
 }
@@ -163,6 +166,8 @@ func (b *Broker) withPings(versions server.API) server.API {
 			img := b.received.Image()
 			if sender, ok := img.Broker(liveness.Sender(tags)); ok && sender.Fenced && !req.Conn.LoggingIn() {
 				liveness.SetFencedAt(&resp.UnknownTags, img.Offset())
+			} else if b.monitor.hasSlowDisk.Load() && !req.Conn.LoggingIn() {
+				liveness.MarkSlowDisk(&resp.UnknownTags)
 			}
 			return server.Answer{Response: resp}
 		}
