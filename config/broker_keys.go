@@ -15,7 +15,7 @@ var brokerKeys = slices.SortedFunc(slices.Values(slices.Concat(generalKeys, tlsK
 var generalKeys = []Key{
 	{Name: "add.partitions.to.txn.retry.backoff.max.ms", Type: Int, Default: "100", Valid: atLeast(0), Support: honoured, Doc: "How long a request waits for the producer's previous transaction to complete."},
 	{Name: "add.partitions.to.txn.retry.backoff.ms", Type: Int, Default: "20", Valid: atLeast(1), Support: honoured, Doc: "Delay before a leader asks a transaction coordinator again."},
-	{Name: "advertised.listeners", Type: List, Null: true, Valid: itemList{}, Support: honoured, Doc: "Addresses that clients and other nodes use to reach this node's listeners."},
+	{Name: "advertised.listeners", Type: List, Null: true, Valid: itemList{}, Support: honoured, Doc: "Addresses that clients and other nodes use to reach this node's listeners. Without a host, it is the machine's canonical name, or its short name if the node has advertised that before."},
 	{Name: "alter.config.policy.class.name", Type: Class, Null: true, Support: guardPolicy, Doc: "Java class that approves or rejects config changes."},
 	{Name: "alter.log.dirs.replication.quota.window.num", Type: Int, Default: "11", Valid: atLeast(1), Support: honoured, Doc: "Number of windows over which the rate of moves between log directories is averaged."},
 	{Name: "alter.log.dirs.replication.quota.window.size.seconds", Type: Int, Default: "1", Valid: atLeast(1), Support: honoured, Doc: "Length of one window of the throttle on moves between log directories."},

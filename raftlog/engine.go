@@ -90,7 +90,7 @@ func openOver(cfg Config, db database) (*Engine, error) {
 		turn:       make(chan struct{}, 1),
 	}
 	e.logs = newLogStore(db, cfg.StoreTimeout, e.fail)
-	e.logs.verify = cfg.Verify
+	e.logs.verify, e.logs.log = cfg.Verify, cfg.Logger
 	e.logs.replaceable = func() bool {
 		s := e.session.Load()
 		return s != nil && s.replaceable()
@@ -214,6 +214,10 @@ func (e *Engine) Told(leader protocol.NodeID, epoch protocol.ControllerEpoch) {
 	}
 	e.leadership.observe(leader, epoch)
 }
+
+// PollWrites returns for how many of its calls a write to Raft's store has been pending, once that write has taken
+// 20 s. Meanwhile the node gets no metadata. Only one goroutine may call it.
+func (e *Engine) PollWrites() (polls int) { return e.logs.poll() }
 
 // ElectionsByEvidence returns the number of elections that this node has started because the
 // leader's process was gone.

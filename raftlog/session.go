@@ -150,7 +150,7 @@ func (e *Engine) runSession(ctx context.Context) error {
 		s.drain()
 		s.resign(ctx)
 	}
-	stopped := s.shutdown()
+	stopped := s.shutdown(ctx.Done())
 	close(s.ended)
 	if !stopped {
 		e.logs.hung.Store(true)
@@ -211,7 +211,7 @@ func (s *session) start(notify chan<- bool) (err error) {
 	}))
 	if !e.voters.dynamic() && e.cfg.static() {
 		if err := sameVoters(&e.cfg, s.raft.GetConfiguration().Configuration()); err != nil {
-			s.shutdown()
+			s.shutdown(nil)
 			return err
 		}
 	}
@@ -424,8 +424,9 @@ func (s *session) replaceable() bool {
 	return responding > voters/2
 }
 
-// shutdown stops the library and closes its connections. It returns false if that times out.
-func (s *session) shutdown() bool {
+// shutdown stops the library and closes its connections. It returns false if that times out. Until the engine
+// stops, a slow disk gets as much time as a write has, so that a restart of Raft does not end the node.
+func (s *session) shutdown(engineStops <-chan struct{}) bool {
 	future := s.raft.Shutdown()
 	_ = s.trans.Close()
 	done := make(chan struct{})
@@ -434,12 +435,16 @@ func (s *session) shutdown() bool {
 		s.streams.wait()
 		close(done)
 	}()
-	timer := time.NewTimer(stopTimeout)
-	defer timer.Stop()
+	select {
+	case <-done:
+	case <-engineStops:
+	case <-s.e.fail.dead:
+	case <-time.After(s.e.cfg.StoreTimeout - stopTimeout):
+	}
 	select {
 	case <-done:
 		return true
-	case <-timer.C:
+	case <-time.After(stopTimeout):
 		return false
 	}
 }

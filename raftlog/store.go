@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/internal/base/wait"
 )
@@ -40,6 +41,9 @@ type logStore struct {
 	fail        *failure
 	hung        atomic.Bool  // a write never returned, so Close would block
 	guarded     atomic.Bool  // Raft's goroutines are running, and errors must not reach them
+	waited      atomic.Int64 // for how long the current write has been pending, in whole ticks
+	polls       int          // see poll
+	log         zerolog.Logger
 	cache       startupCache // entries read before guarded was set
 	verify      verifier
 	base        atomic.Pointer[raft.Log] // see baseEntry
@@ -52,13 +56,16 @@ func (s *logStore) start() {
 }
 
 func newLogStore(db database, deadline time.Duration, fail *failure) *logStore {
-	return &logStore{db: db, deadline: deadline, replaceable: func() bool { return false }, stalled: make(chan struct{}, 1), fail: fail}
+	return &logStore{db: db, deadline: deadline, replaceable: func() bool { return false }, stalled: make(chan struct{}, 1), fail: fail, log: zerolog.Nop()}
 }
 
 // leaderDeadline is how long a replaceable leader may wait for a write before it resigns. It exits
 // only at the general deadline, because a busy disk takes seconds too, and often on all voters at
 // once.
 const leaderDeadline = 4 * time.Second
+
+// hangingWrite is the time from which a write is reported. A busy disk takes a few seconds.
+const hangingWrite = 20 * time.Second
 
 // deadlineTick is the unit in which deadlines are counted. A pause of the process or the machine,
 // however long, counts as only one or two ticks, and the disk gets the rest.
@@ -85,12 +92,14 @@ func (s *logStore) write(op string, f func() error) error {
 
 // await waits until a mutation is done, or until the ticks add up to the deadline.
 func (s *logStore) await(done <-chan error, ticks <-chan time.Time) error {
+	defer s.waited.Store(0)
 	for waited := deadlineTick; ; waited += deadlineTick {
 		select {
 		case err := <-done:
 			return err
 		case <-ticks:
 		}
+		s.waited.Store(int64(waited))
 		if waited >= leaderDeadline && s.replaceable() {
 			wait.Signal(s.stalled)
 		}
@@ -98,7 +107,21 @@ func (s *logStore) await(done <-chan error, ticks <-chan time.Time) error {
 			s.hung.Store(true)
 			return fmt.Errorf("not done after %s: the disk hangs", waited)
 		}
+		if waited == hangingWrite {
+			s.log.Error().Dur("waited", waited).Msg("a write to the Raft store hangs. Check the disk of metadata.log.dir")
+		}
 	}
+}
+
+func (s *logStore) poll() int {
+	waited := time.Duration(s.waited.Load())
+	if s.polls++; waited == 0 {
+		s.polls = 0
+	}
+	if waited < hangingWrite {
+		return 0
+	}
+	return s.polls
 }
 
 // stop exits the calling goroutine if err is set and Raft is running.

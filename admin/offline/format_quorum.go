@@ -11,7 +11,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rs/zerolog"
+
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/node/ownname"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/protocol"
@@ -76,7 +79,7 @@ func (p *formatPlan) setQuorum(cfg *config.Config, opts FormatOptions) error {
 	for _, l := range cfg.Listeners.AdvertisedController {
 		if l.Host == "" {
 			var err error
-			if l.Host, err = os.Hostname(); err != nil {
+			if l.Host, err = ownname.Find(nil, zerolog.Nop()); err != nil {
 				return fmt.Errorf("find this machine's name: %w; add %s with a host to advertised.listeners", err, l.Name)
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"github.com/klamm/klamm/broker"
 	"github.com/klamm/klamm/broker/controllerclient"
 	"github.com/klamm/klamm/internal/node/host"
+	"github.com/klamm/klamm/internal/node/ownname"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol/client"
 )
@@ -109,7 +110,9 @@ func (r *role) lockID() string {
 
 func (r *role) brokerConfig() (broker.Config, error) {
 	cfg, dirs := r.Config, r.LogDirs()
-	endpoints, err := host.Advertised(cfg.Listeners.Advertised)
+	endpoints, err := r.Advertised(cfg.Listeners.Advertised, func() []string {
+		return ownname.OfBroker(cfg.Node.ID, r.Metadata.Replayer.Image(), r.Metadata.Dir)
+	})
 	if err != nil {
 		return broker.Config{}, err
 	}
@@ -163,7 +166,7 @@ func (r *role) detection() (d broker.Detection) {
 	if !r.DetectsEarly() {
 		return d
 	}
-	d.PollWrites = func() int { return r.services.replicas.PollWrites() }
+	d.PollWrites = func() int { return max(r.services.replicas.PollWrites(), r.Quorum.PollWrites()) }
 	// The metadata log is often on the same disk, and an active controller must append to it.
 	d.DiskHangs = r.Quorum.Resign
 	d.Disconnect = r.sockets.disconnect

@@ -9,6 +9,9 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"github.com/rs/zerolog"
+
+	"github.com/klamm/klamm/internal/node/ownname"
 	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/storage/vfs"
@@ -89,7 +92,7 @@ func TestStandaloneIsAdvisedOnlyToALoneController(t *testing.T) {
 }
 
 func TestStandaloneVoterHasTheAdvertisedAddress(t *testing.T) {
-	hostname, err := os.Hostname()
+	hostname, err := ownname.Find(nil, zerolog.Nop())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -4,6 +4,7 @@ package failover
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -44,23 +45,28 @@ func TestMetricsReportAHangingDisk(t *testing.T) {
 	})
 }
 
-// The broker asks the controller to resign while Raft's own write hangs. The node must exit whether
-// or not the volume ever returns.
-func TestNodeWithAStalledVolumeExits(t *testing.T) {
-	for name, controller := range map[string]bool{"active controller": true, "other voter": false} {
+// The broker asks the controller to resign while Raft's own write hangs.
+func TestNodeWithAStalledVolumeHandsOverAndKeepsRunning(t *testing.T) {
+	for name, tt := range map[string]struct{ controller, onlyRaft bool }{
+		"active controller": {true, false}, "other voter": {false, false}, "only the Raft store": {false, true},
+	} {
 		t.Run(name, func(t *testing.T) {
 			harness.Soak(t)
 			t.Parallel()
-			w := withVictim(t, harness.StartCluster(t, 3, minISR, harness.WithMetrics), controller)
-			release := w.stallVolume()
+			w := withVictim(t, harness.StartCluster(t, 3, minISR, harness.WithMetrics), tt.controller)
+			var release func()
+			if tt.onlyRaft {
+				release = w.HangWrites(w.victim, check.Glob(t, w.victim.Data("*", "raft.db"))...)
+				w.Client.Produce(w.Within(), &kgo.Record{Topic: "t", Value: []byte("during")}, nil)
+				w.CreateAt(w.others[0], "first", 1) // Raft writes only if the metadata changes.
+			} else {
+				release = w.stallVolume()
+			}
 			w.awaitHangInMetrics()
 			w.Await("another leader", func() bool { return slices.Contains(w.others, w.partition("t").Leader) })
-			w.Await("the node to exit", w.victim.Exited)
-			release()
-			w.victim.Kill()
-			check.Contains(t, w.victim.Log(), "the disk hangs")
+			w.Await("the report of Raft's write", func() bool { return strings.Contains(w.victim.Log(), "hangs. Check the disk of metadata.log.dir") })
 			w.CreateAt(w.others[0], "without", 1)
-			w.victim.Restart()
+			release()
 			w.mustRecover("during")
 		})
 	}

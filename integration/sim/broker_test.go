@@ -176,6 +176,8 @@ func (q quorumView) Connector(cfg client.Config) host.Connect { return q.connect
 // Resign is called only when a disk hangs, and no simulated disk does.
 func (q quorumView) Resign() { q.n.w.failf("node %d takes its disk for hanging", q.n.id) }
 
+func (quorumView) PollWrites() int { return 0 }
+
 // noListeners is a host.Listeners for a broker that opens none, and has no quotas or ACLs.
 type noListeners struct{ host.Listeners }
 

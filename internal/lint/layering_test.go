@@ -20,7 +20,7 @@ var layers = [][]string{
 	{"metadata/record"},
 	{"metadata"},
 	{"metadata/snapshot", "internal/cluster"},
-	{"metadata/replay", "metadata/follower", "metadata/inspect", "internal/node/kept", "internal/remote/point"},
+	{"metadata/replay", "metadata/follower", "metadata/inspect", "internal/node/ownname", "internal/node/kept", "internal/remote/point"},
 	{"auth", "quota", "telemetry", "internal/changes"},
 	{"internal/security", "internal/unsupported"},
 	{"internal/request"},

@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"os"
 	"slices"
+	"sync"
 
 	"github.com/rs/zerolog"
 
@@ -14,6 +14,7 @@ import (
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/base/resources"
 	"github.com/klamm/klamm/internal/base/turns"
+	"github.com/klamm/klamm/internal/node/ownname"
 	"github.com/klamm/klamm/internal/request/clientquota"
 	"github.com/klamm/klamm/internal/security"
 	"github.com/klamm/klamm/metadata"
@@ -92,6 +93,8 @@ type Quorum interface {
 	Connector(client.Config) Connect
 	// Resign gives up the leadership of the quorum, if this node has it.
 	Resign()
+	// PollWrites returns for how many of its calls a write to the Raft store has hung.
+	PollWrites() int
 }
 
 // BrokerParams are the parameters of the broker role.
@@ -134,13 +137,14 @@ func (n *Node) DetectsEarly(timeouts ...string) bool {
 // FencesEarly reports whether a silent broker may be fenced before its session expires.
 func (n *Node) FencesEarly() bool { return n.DetectsEarly("broker.session.timeout.ms") }
 
-// Advertised returns listeners as endpoints for a registration. One without a host gets this
-// machine's name.
-func Advertised(listeners []config.Listener) ([]record.Endpoint, error) {
+// Advertised returns listeners as endpoints for a registration. A listener without a host gets this
+// machine's name, which depends on the hosts that the node has advertised earlier.
+func (n *Node) Advertised(listeners []config.Listener, earlier func() []string) ([]record.Endpoint, error) {
+	machine := sync.OnceValues(func() (string, error) { return ownname.Find(earlier(), n.Log) })
 	var out []record.Endpoint
 	for _, l := range listeners {
 		if l.Host == "" {
-			name, err := os.Hostname()
+			name, err := machine()
 			if err != nil {
 				return nil, fmt.Errorf("listener %s: advertised.listeners names no host, and this machine's name is unknown: %w", l, err)
 			}

@@ -4,15 +4,19 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"syscall"
 
+	"github.com/rs/zerolog"
+
 	"github.com/klamm/klamm/admin/offline"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/config/properties"
+	"github.com/klamm/klamm/internal/node/ownname"
 	"github.com/klamm/klamm/internal/node/starttopics"
+	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -58,7 +62,8 @@ func Configure(spec Spec) (_ *Setup, err error) {
 	}
 	advertised := broker
 	if broker.Host == "" || net.ParseIP(broker.Host).IsUnspecified() {
-		if advertised.Host, err = os.Hostname(); err != nil {
+		earlier := ownname.OfBroker(nodeID, metadata.Empty(), filepath.Join(spec.Dir, offline.MetadataLogDir))
+		if advertised.Host, err = ownname.Find(earlier, zerolog.Nop()); err != nil {
 			return nil, fmt.Errorf("%s %s listens on every address, and this machine's name is not known: %w; give the name or address that clients use", spec.ListenName, spec.Listen, err)
 		}
 	}

@@ -164,6 +164,8 @@ func (c *controllerRole) Controllers() []protocol.NodeID { return nil }
 
 func (c *controllerRole) Resign() { c.engine.Resign() }
 
+func (c *controllerRole) PollWrites() int { return c.engine.PollWrites() }
+
 func (c *controllerRole) Obstacle() error {
 	if nodedirs.FormattedToJoin(c.voters.formatted) && c.Metadata.Replayer.Image().Offset() < 0 {
 		return errNothingToJoin
@@ -240,7 +242,17 @@ func (c *controllerRole) openRaft(snapshots raftlog.SnapshotStore) (*raftlog.Eng
 
 		FastFailureDetection: c.Config.Controller.FastFailureDetection,
 		SilenceTimeout:       c.silenceTimeout(),
+		StoreTimeout:         c.storeTimeout(),
 	})
+}
+
+// storeTimeout is the time after which a hanging Raft write ends the node, or 0 for the short default. With fast
+// failure detection the controller resigns and the broker hands over its partitions, so a slow disk need not end the node.
+func (c *controllerRole) storeTimeout() time.Duration {
+	if c.DetectsEarly() {
+		return 5 * time.Minute
+	}
+	return 0
 }
 
 // silenceTimeout is the time after which the voters replace a silent leader, or 0.

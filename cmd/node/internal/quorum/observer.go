@@ -105,6 +105,7 @@ func (o *observer) Epoch() protocol.ControllerEpoch {
 }
 
 func (*observer) Resign()            {}
+func (*observer) PollWrites() int    { return 0 }
 func (*observer) Obstacle() error    { return nil }
 func (*observer) MissingVote() error { return nil }
 func (*observer) Close() error       { return nil }

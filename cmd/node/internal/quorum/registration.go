@@ -17,7 +17,7 @@ import (
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/cluster/ownfeature"
 	"github.com/klamm/klamm/internal/cluster/staticconfig"
-	"github.com/klamm/klamm/internal/node/host"
+	"github.com/klamm/klamm/internal/node/ownname"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/raftlog"
@@ -29,7 +29,10 @@ func (c *controllerRole) newRegistration() (*kmsg.ControllerRegistrationRequest,
 	req := kmsg.NewPtrControllerRegistrationRequest()
 	req.ControllerID = int32(c.Config.Node.ID)
 	req.IncarnationID = protocol.NewUUID()
-	endpoints, err := host.Advertised(c.advertisedListeners())
+	endpoints, err := c.Advertised(c.advertisedListeners(), func() []string {
+		replayer := c.Metadata.Replayer
+		return ownname.OfController(c.Config.Node.ID, replayer.Image(), replayer.Quorum().Voters, c.voters.formatted.Voters)
+	})
 	if err != nil {
 		return nil, err
 	}
