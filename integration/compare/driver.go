@@ -100,11 +100,20 @@ func (d *driver) send(rate int, during func() error) error {
 
 // delays returns those of the last send. It fails unless every record has arrived.
 func (d *driver) delays() (*histogram, error) {
+	all, err := d.delaysInOrder()
+	h := new(histogram)
+	for _, delay := range all {
+		h.add(delay)
+	}
+	return h, err
+}
+
+func (d *driver) delaysInOrder() (all []time.Duration, _ error) {
 	response, err := d.call("report")
 	if err != nil {
 		return nil, err
 	}
-	h, missing := new(histogram), 0
+	missing := 0
 	for field := range strings.FieldsSeq(response) {
 		delay, err := strconv.ParseInt(field, 10, 64)
 		if err != nil {
@@ -113,10 +122,10 @@ func (d *driver) delays() (*histogram, error) {
 		if delay < 0 {
 			missing++
 		}
-		h.add(time.Duration(delay))
+		all = append(all, time.Duration(delay))
 	}
-	if missing > 0 || h.n == 0 {
-		return nil, fmt.Errorf("the consumer got %d of %d records", h.n-int64(missing), h.n)
+	if missing > 0 || len(all) == 0 {
+		return nil, fmt.Errorf("the consumer got %d of %d records", len(all)-missing, len(all))
 	}
-	return h, nil
+	return all, nil
 }

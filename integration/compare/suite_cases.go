@@ -86,6 +86,7 @@ func (s *suite) groups() []caseGroup {
 			outage("Leader killed", failing, "leader", nodeKilled),
 		}},
 		s.overloadGroup(),
+		s.sickGroup(java),
 		s.distanceGroup(),
 		{name: "floor", release: true, cases: []suiteCase{
 			producing("Produce, 16 KiB batches", one, 16<<10, false, throughput, byteCost).withFloor(),

@@ -56,7 +56,7 @@ func clientOutages(on *setup, d *driver) caseGroup {
 	failing := func(name string, how fault) suiteCase {
 		return suiteCase{
 			name: d.name + ", node " + name, setup: on, run: clientOutage{clientLoad{driver: d, topics: g.topics, producers: 1, rate: modestRate}, how}.run,
-			measures: []measure{{metric: "end-to-end max ms", label: "longest delay, ms"}},
+			measures: []measure{longestDelay},
 		}
 	}
 	g.outages, g.cases = true, []suiteCase{failing("stopped", nodeStopped), failing("killed", nodeKilled), failing("frozen", nodeFrozen)}

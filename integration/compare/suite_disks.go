@@ -32,7 +32,7 @@ func (s *servers) mountDisksLocked(tg *target, nodes int) error {
 		if err != nil {
 			return err
 		}
-		s.stops = append(s.stops, disk.Close)
+		s.stops, tg.disks = append(s.stops, disk.Close), append(tg.disks, disk)
 	}
 	return nil
 }

@@ -40,6 +40,7 @@ type setup struct {
 	suspend    bool // Kafka is suspended while another server runs
 	ownDisks   bool // each node has a file system on a loop device
 	distant    bool // the nodes reach each other through servers.relay
+	gated      bool // each broker gets the requests of its peers through a gate
 	// controllerOnly is one node without a broker. Each run starts it anew.
 	controllerOnly bool
 	settings       []string
@@ -182,6 +183,12 @@ func (s *servers) launchLocked(dir string, c contender, of *setup) (*target, err
 	}
 	if of.distant {
 		args = append(args, distantSettings(port)...)
+	}
+	if of.gated {
+		args = append(args, gatedSettings(port)...)
+		if err := s.openGatesLocked(tg, port, of.nodes); err != nil {
+			return nil, err
+		}
 	}
 	s.stops = append(s.stops, func() (err error) {
 		for node := range of.nodes { // their data is of no further use, and a node may be frozen

@@ -100,6 +100,19 @@ func TestOneBadLinkIsNamedAndEvictsNobody(t *testing.T) {
 	w.mustRecover("during")
 }
 
+func TestBrokerThatLosesPacketsIsNamed(t *testing.T) {
+	harness.Soak(t)
+	c, network := harness.StartHosts(t, 3, minISR)
+	w := prepare(t, c, false)
+	network.LoseAt(w.id, 20)
+	w.Await("health to name the broker", func() bool {
+		health := w.awaitInHealth("broker %d is ", w.id)
+		return strings.Contains(health, "check its network") || strings.Contains(health, "evicted")
+	})
+	network.Heal()
+	w.mustRecover()
+}
+
 // With Kafka's timeouts, the leader drops its healthy followers from the ISR instead.
 func TestCanStopAllowsTheStopOfALeaderThatItsFollowersCannotReach(t *testing.T) {
 	t.Parallel()

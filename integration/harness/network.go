@@ -262,8 +262,14 @@ func (n *Network) Reject(port int, to int32) {
 func (n *Network) Lose(percent int) {
 	n.t.Helper()
 	for id := range n.hosts {
-		n.rule(id, fmt.Sprintf("iifname != lo numgen random mod 100 < %d drop", percent))
+		n.LoseAt(id, percent)
 	}
+}
+
+// LoseAt is like Lose for one node.
+func (n *Network) LoseAt(id int32, percent int) {
+	n.t.Helper()
+	n.rule(id, fmt.Sprintf("iifname != lo numgen random mod 100 < %d drop", percent))
 }
 
 // Heal removes all firewall rules.

@@ -53,8 +53,9 @@ type Config struct {
 
 // Disk is a mounted file system. One goroutine at a time may call its methods.
 type Disk struct {
-	cfg    Config
-	device string // such as "loop3"; empty while the file system is not mounted
+	cfg         Config
+	device      string // such as "loop3"; empty while the file system is not mounted
+	isThrottled bool
 }
 
 // New creates, formats and mounts a disk. The error wraps ErrUnavailable if mkfs is missing, or if
@@ -148,7 +149,12 @@ func (d *Disk) copyImage(target string) error {
 }
 
 // Close unmounts the file system, which detaches its loop device, and removes the image.
-func (d *Disk) Close() error { return errors.Join(d.unmount(), os.Remove(d.cfg.Image)) }
+func (d *Disk) Close() (err error) {
+	if d.isThrottled { // The limits would apply to the next user of the device.
+		err = d.Throttle(0, 0)
+	}
+	return errors.Join(err, d.unmount(), os.Remove(d.cfg.Image))
+}
 
 func withFile(path string, use func(*os.File) error) error {
 	f, err := os.Open(path)

@@ -1,0 +1,126 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/klamm/klamm/integration/internal/crowd"
+)
+
+const (
+	// The slow disk takes two thirds of what is written.
+	slowDiskRate, slowDiskDirtyBytes, slowDiskLoad = 2 << 20, 64 << 20, 3 << 20
+	stallLimit                                     = 2 * time.Second
+)
+
+var (
+	longestDelay = measure{metric: "end-to-end max ms", label: "longest delay, ms"}
+	stallCount   = measure{metric: "stalls", label: "stalls over 2 s", withoutRatio: true}
+	stalledShare = measure{metric: "stalled %", label: "% of the records in a stall", withoutRatio: true}
+)
+
+// sickGroup has a broker that is half alive, and that does not run the active controller.
+func (s *suite) sickGroup(d *driver) caseGroup {
+	on := &setup{nodes: 3, ownDisks: true, gated: true, warmup: s.warmup / 4, settings: []string{"min.insync.replicas=2"}}
+	standIn := producing("", on, 16<<10, true)
+	on.standIn = &standIn
+	g := clientGroup("sick", d)
+	load := clientLoad{driver: d, topics: g.topics, producers: 1, rate: modestRate}
+	g.outages, g.cases = true, []suiteCase{
+		{name: "Followers cannot reach a leader for 25 s", setup: on, run: load.withUnreachableLeader, duration: 25 * time.Second, measures: []measure{longestDelay}},
+		{name: "One slow disk for five minutes", setup: on, run: load.withSlowDisk, duration: 5 * time.Minute, measures: []measure{stallCount, stalledShare, longestDelay}},
+	}
+	return g
+}
+
+func (l clientLoad) withUnreachableLeader(tg *target, duration time.Duration) ([]metric, error) {
+	controller, err := tg.activeController()
+	if err != nil {
+		return nil, err
+	}
+	victim := tg.gates[controller%3]
+	return l.during(tg, controller, func() error {
+		victim.Lock()
+		defer victim.Unlock()
+		time.Sleep(duration)
+		return nil
+	})
+}
+
+// withSlowDisk measures partitions that the slow broker only follows.
+func (l clientLoad) withSlowDisk(tg *target, duration time.Duration) ([]metric, error) {
+	const batchBytes = 32 << 10
+	controller, err := tg.activeController()
+	if err != nil {
+		return nil, err
+	}
+	victim, placed := controller%3+1, *tg
+	healthy := []int32{controller, victim%3 + 1}
+	placed.replicasOf = func(p int32) []int32 { return []int32{healthy[p%2], healthy[1-p%2], victim} }
+	t, remove, err := makeTopic(&placed, 1, 3, suiteTimeout)
+	if err != nil {
+		return nil, err
+	}
+	bulk := crowd.Producers{
+		Address: t.leaders[0], Topic: t.name, Partitions: []int32{0}, Connections: 1, InFlight: 1,
+		BatchBytes: batchBytes, Interval: time.Second * batchBytes / slowDiskLoad, Timeout: suiteTimeout,
+	}
+	figures, err := l.during(&placed, controller, func() error {
+		disk := tg.disks[victim-1]
+		if err := disk.Throttle(slowDiskRate, slowDiskDirtyBytes); err != nil {
+			return err
+		}
+		ctx, cancel := context.WithTimeout(context.Background(), duration)
+		defer cancel()
+		bulk.Run(ctx, new(atomic.Int64))
+		return disk.Throttle(0, 0)
+	})
+	return figures, errors.Join(err, remove())
+}
+
+// during sends records while a fault lasts, and then waits until no broker is evicted.
+func (l clientLoad) during(tg *target, survivor int32, fault func() error) ([]metric, error) {
+	t, err := l.open(tg)
+	if err != nil {
+		return nil, err
+	}
+	if err := l.driver.send(l.rate, fault); err != nil {
+		return nil, err
+	}
+	delays, err := l.driver.delaysInOrder()
+	if err != nil {
+		return nil, err
+	}
+	if _, err := l.driver.call("close"); err != nil {
+		return nil, err
+	}
+	for node := range int32(3) {
+		if err := awaitISRs(tg.boot[survivor-1], t.name, clientPartitions, node+1, true); err != nil {
+			return nil, err
+		}
+	}
+	return stallsOf(delays, l.rate), l.topics.remove(tg.name)
+}
+
+// stallsOf takes the delays of records at a fixed rate. A stall ends once no record has been late for stallLimit.
+func stallsOf(delays []time.Duration, rate int) []metric {
+	stalls, late, last := 0, 0, 0
+	for i, delay := range delays {
+		if delay <= stallLimit {
+			continue
+		}
+		if late == 0 || i-last > rate*int(stallLimit.Seconds()) {
+			stalls++
+		}
+		late, last = late+1, i
+	}
+	return []metric{
+		{stallCount.metric, float64(stalls)},
+		{stalledShare.metric, 100 * float64(late) / float64(len(delays))},
+		{"last stall at s", float64(last) / float64(rate)},
+		{longestDelay.metric, float64(slices.Max(delays).Milliseconds())},
+	}
+}

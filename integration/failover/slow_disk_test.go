@@ -1,0 +1,127 @@
+//go:build integration
+
+package failover
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/checkout"
+	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/crowd"
+	"github.com/klamm/klamm/integration/internal/loopdisk"
+	"github.com/klamm/klamm/integration/internal/nodelog"
+)
+
+// A slow disk takes two thirds of what is written.
+const (
+	slowDiskRate, slowDiskDirty = 2 << 20, 64 << 20
+	bulkBatch, bulkInterval     = 32 << 10, time.Second * bulkBatch / (3 << 20)
+)
+
+// diskCluster has three combined nodes, each on a disk of its own.
+type diskCluster struct {
+	*victimCluster
+	disks     map[int32]*loopdisk.Disk
+	responses atomic.Int64 // to the bulk writes
+}
+
+func startOnDisks(t *testing.T, victimIsController bool) *diskCluster {
+	harness.Soak(t)
+	harness.NotInProduction(t, "combined nodes with one disk")
+	t.Parallel()
+	c := harness.ConfiguredCluster(t, harness.Klamm, 3, minISR)
+	w := &diskCluster{disks: map[int32]*loopdisk.Disk{}}
+	for i, n := range c.Nodes {
+		w.disks[int32(i+1)] = clustertest.MountDisk(t, n, loopdisk.Ext4, t.TempDir())
+		n.Format()
+	}
+	c.Restart()
+	w.victimCluster = prepare(t, c, victimIsController)
+	return w
+}
+
+// slowDown throttles some disks, and writes to all of them through a healthy leader until repair is called.
+func (w *diskCluster) slowDown(ids ...int32) (repair func()) {
+	t := w.T
+	nodelog.Fault(t)
+	w.CreateOn("bulk", []int32{w.others[0], w.others[1], w.id})
+	w.AwaitISR("bulk", 1, 2, 3)
+	for _, id := range ids {
+		err := w.disks[id].Throttle(slowDiskRate, slowDiskDirty)
+		if errors.Is(err, loopdisk.ErrUnavailable) {
+			check.SkipUnavailable(t, "%v", err)
+		}
+		check.NoError(t, err)
+	}
+	bulk := crowd.Producers{
+		Address: w.Node(w.others[0]).Address, Topic: "bulk", Partitions: []int32{0},
+		Connections: 1, InFlight: 1, BatchBytes: bulkBatch, Interval: bulkInterval, Timeout: time.Minute,
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	var writer sync.WaitGroup
+	writer.Go(func() { bulk.Run(ctx, &w.responses) })
+	repair = sync.OnceFunc(func() {
+		stop()
+		writer.Wait()
+		for _, id := range ids {
+			check.NoError(t, w.disks[id].Throttle(0, 0))
+		}
+	})
+	t.Cleanup(repair) // A throttled node takes long to end.
+	return repair
+}
+
+func TestRunbookFindsTheBrokerWithASlowDisk(t *testing.T) {
+	w := startOnDisks(t, true)
+	w.Patience = 3 * time.Minute
+	blocks := check.Blocks(check.Section(t, checkout.Path(t, "docs/operate/runbook.md"), "The cluster is slow"), "sh")
+	check.Equal(t, "blocks of commands", len(blocks), 2)
+	run := func(block string) (string, error) {
+		env := []string{"KLAMM=" + harness.Binary(t), "KLAMM_BOOTSTRAP_SERVER=" + clustertest.Servers(w.World)}
+		stdout, stderr, err := check.Script(t, t.TempDir(), env, `klamm() { "$KLAMM" "$@"; }`+"\n"+block)
+		return stdout + stderr, err
+	}
+
+	repair := w.slowDown(w.id)
+	w.awaitInHealth("of broker %d has hung", w.id)
+	w.awaitReplaced("t", time.Now(), "a write to its disk has hung")
+	w.Produce("t", "during")
+	found, _ := run(blocks[0]) // A problem fails it.
+	t.Log(found)
+	check.Contains(t, found, "disk", "runbook.md#")
+
+	repair()
+	healthy, err := run(blocks[1])
+	if err != nil {
+		t.Fatalf("%v: %s", err, healthy)
+	}
+	w.mustRecover("during")
+}
+
+func TestClusterRunsAtTheSpeedOfItsSlowDisks(t *testing.T) {
+	w := startOnDisks(t, false)
+	w.Patience = 5 * time.Minute
+	began := time.Now()
+	repair := w.slowDown(1, 2, 3)
+	w.awaitInHealth("disk")
+	// This is four times what the page cache takes.
+	w.Await("the bulk writes", func() bool { return w.responses.Load()*bulkBatch >= 4*slowDiskDirty })
+	t.Logf("%.1f MiB/s", float64(w.responses.Load()*bulkBatch)/(1<<20)/time.Since(began).Seconds())
+	w.Produce("t", "during")
+	repair()
+	for i, n := range w.Nodes {
+		if n.Exited() {
+			t.Errorf("node %d has exited:\n%s", i+1, check.Clip(n.Log()))
+		}
+		t.Logf("node %d has evicted %d times", i+1, strings.Count(n.Log(), "evicted a broker"))
+	}
+	w.mustRecover("during")
+}

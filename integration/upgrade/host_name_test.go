@@ -1,0 +1,71 @@
+//go:build integration
+
+package upgrade
+
+import (
+	"net"
+	"path/filepath"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+)
+
+// onPod configures a node without an advertised host, on a machine whose names are those of a StatefulSet's pod.
+func onPod(t *testing.T, kind harness.Kind, binary string) *harness.Node {
+	harness.NotInProduction(t, "one plaintext listener")
+	if _, err := check.TryOutput(t, "", "unshare", "--mount", "--uts", "true"); err != nil {
+		check.SkipUnavailable(t, "namespaces need root: %v", err)
+	}
+	n := harness.Configured(t, kind)
+	_, port, err := net.SplitHostPort(n.Address)
+	check.NoError(t, err)
+	n.Configure("advertised.listeners=PLAINTEXT://:" + port)
+	n.Format()
+	startOnPod(t, n, binary)
+	return n
+}
+
+func startOnPod(t *testing.T, n *harness.Node, binary string) {
+	hosts := filepath.Join(t.TempDir(), "hosts")
+	check.WriteFile(t, hosts, "127.0.0.1 localhost\n127.0.0.2 node1.example.test node1\n")
+	if binary != "" {
+		n.Use(binary)
+	}
+	n.Wrap("unshare", "--mount", "--uts", "sh", "-ec", `mount --bind "$0" /etc/hosts; echo node1 >/proc/sys/kernel/hostname; exec "$@"`, hosts)
+	n.Restart()
+}
+
+func advertisedHost(t *testing.T, n *harness.Node) (host string) {
+	w := n.World()
+	w.Await("the broker in its metadata", func() bool {
+		resp, err := kmsg.NewPtrMetadataRequest().RequestWith(w.Within(), w.Client.SeedBrokers()[0])
+		if err == nil && len(resp.Brokers) > 0 {
+			host = resp.Brokers[0].Host
+		}
+		return host != ""
+	})
+	return host
+}
+
+func TestNewNodeAdvertisesItsCanonicalName(t *testing.T) {
+	t.Parallel()
+	check.Equal(t, "the host", advertisedHost(t, onPod(t, harness.Klamm, "")), "node1.example.test")
+	t.Run("as Kafka does", func(t *testing.T) {
+		harness.Soak(t)
+		check.Equal(t, "the host", advertisedHost(t, onPod(t, harness.Kafka, "")), "node1.example.test")
+	})
+}
+
+func TestUpgradedNodeKeepsItsShortName(t *testing.T) {
+	t.Parallel()
+	n := onPod(t, harness.Klamm, harness.Release(t, "6dcfe76d"))
+	for range 2 {
+		check.Equal(t, "the host", advertisedHost(t, n), "node1")
+		n.Stop()
+		startOnPod(t, n, harness.Binary(t))
+	}
+	check.Equal(t, "the host", advertisedHost(t, n), "node1")
+}
