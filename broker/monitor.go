@@ -23,6 +23,8 @@ type Detection struct {
 	Dial func(context.Context, protocol.NodeID) (PeerConn, error)
 	// PollWrites, if set, returns for how many of its calls the oldest write has been pending.
 	PollWrites func() int
+	// PollRaftWrites, if set, is like PollWrites for the Raft store of a controller on this node.
+	PollRaftWrites func() int
 	// DiskHangs, if set, is called every few seconds while a write hangs. It must not block.
 	DiskHangs func()
 	// Disconnect, if set, ends the connections of the broker's listeners. The broker then releases
@@ -46,6 +48,8 @@ const (
 	maxPingBackoff = 4 * time.Second
 	// diskHangTimeout is well above what an append takes on a saturated disk.
 	diskHangTimeout = 5 * time.Second
+	// raftHangTimeout is longer, because each Raft write is synced, and may wait for the partitions' dirty pages.
+	raftHangTimeout = 20 * time.Second
 	// slowWrite is the pending time of a write that prolongs the eviction of its broker, and that makes the
 	// broker no replacement for a peer.
 	slowWrite = time.Second
@@ -73,6 +77,7 @@ type monitor struct {
 	peers []*pinger
 
 	// These belong to the goroutine of run.
+	anyWriteDelay       delayWindow // includes Raft's writes
 	pingers             sync.WaitGroup
 	cutOff, staleLeader time.Duration // see standing
 }
@@ -107,7 +112,7 @@ func (m *monitor) run(ctx context.Context, heartbeat func()) {
 			heartbeat()
 		}
 		if m.polled != nil {
-			m.polled(standing{diskHangs: report.DiskHang > 0, cutOff: m.pollCutOff(len(report.Silent)), fencedAtPeer: m.fencedAtPeer()})
+			m.polled(standing{diskHangs: report.DiskHang > 0 && !m.sharesSlowness.Load(), cutOff: m.pollCutOff(len(report.Silent)), fencedAtPeer: m.fencedAtPeer()})
 		}
 	}
 }
@@ -171,9 +176,18 @@ func (m *monitor) pollDisk() time.Duration {
 		return 0
 	}
 	pending, limit := time.Duration(d.PollWrites())*pingInterval, m.cfg.SessionTimeout
-	m.pendingWrite.Store(int64(pending))
+	var raftPending time.Duration
+	if d.PollRaftWrites != nil {
+		raftPending = time.Duration(d.PollRaftWrites()) * pingInterval
+	}
 	m.diskDelay.add(pending)
-	m.hasSlowDisk.Store(max(pending, m.diskDelay.tail()) >= slowWrite)
+	longest := max(pending, raftPending)
+	m.pendingWrite.Store(int64(longest))
+	m.anyWriteDelay.add(longest)
+	m.hasSlowDisk.Store(max(longest, m.anyWriteDelay.tail()) >= slowWrite)
+	if raftPending >= raftHangTimeout {
+		pending = longest
+	}
 	m.sharesSlowness.Store(pending < sharedHangTimeout && len(m.peers) > 0 &&
 		!slices.ContainsFunc(m.peers, func(p *pinger) bool { return !p.hasSlowDisk.Load() }))
 	if d.Dial != nil {

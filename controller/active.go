@@ -258,6 +258,7 @@ func (a *activeState) settle(result outcome) error {
 	case result.offset != p.first:
 		panic(fmt.Sprintf("controller: a batch decided for offset %d is at %d", p.first, result.offset))
 	}
+	a.sessions.noteCommit(a.lastAppend)
 	a.round.batches = a.round.batches[1:]
 	done := a.round.empty()
 	if done {

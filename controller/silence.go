@@ -35,7 +35,7 @@ const (
 // noteReport records the report of a heartbeat, and queues the evictions that it justifies.
 func (a *activeState) noteReport(from incarnation, report liveness.Report, received time.Time) {
 	s := a.sessions
-	if received.Sub(s.lastReport) > reportLifetime {
+	if received.Sub(s.lastReport) > reportLifetime && received.After(s.listeningSince) {
 		s.listeningSince = received
 	}
 	s.lastReport = received
@@ -70,6 +70,13 @@ func (a *activeState) noteReport(from incarnation, report liveness.Report, recei
 		if b, ok := a.pending.Broker(id); ok && !evictions.of[id].isAway {
 			a.queueEviction(incarnation{id, b.Epoch}, false, func() (string, bool) { return evictions.cause(id) })
 		}
+	}
+}
+
+// noteCommit excuses the silence during a slow commit, because a broker sends no heartbeat while it awaits a response.
+func (s *sessions) noteCommit(began time.Time) {
+	if now := time.Now(); now.Sub(began) > missedHeartbeats-liveness.HeartbeatInterval {
+		s.listeningSince = now
 	}
 }
 

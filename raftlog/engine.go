@@ -215,8 +215,8 @@ func (e *Engine) Told(leader protocol.NodeID, epoch protocol.ControllerEpoch) {
 	e.leadership.observe(leader, epoch)
 }
 
-// PollWrites returns for how many of its calls a write to Raft's store has been pending, once that write has taken
-// 20 s. Meanwhile the node gets no metadata. Only one goroutine may call it.
+// PollWrites returns for how many of its calls a write to Raft's store has been pending, beyond its first half
+// second. Meanwhile the node gets no metadata. Only one goroutine may call it.
 func (e *Engine) PollWrites() (polls int) { return e.logs.poll() }
 
 // ElectionsByEvidence returns the number of elections that this node has started because the

@@ -39,10 +39,10 @@ type logStore struct {
 	replaceable func() bool   // this node leads, and the other voters could replace it
 	stalled     chan struct{} // size 1: a write of a replaceable leader has exceeded leaderDeadline
 	fail        *failure
-	hung        atomic.Bool  // a write never returned, so Close would block
-	guarded     atomic.Bool  // Raft's goroutines are running, and errors must not reach them
-	waited      atomic.Int64 // for how long the current write has been pending, in whole ticks
-	polls       int          // see poll
+	hung        atomic.Bool // a write never returned, so Close would block
+	guarded     atomic.Bool // Raft's goroutines are running, and errors must not reach them
+	isSlow      atomic.Bool // the current write has been pending for a tick
+	polls       int         // see poll
 	log         zerolog.Logger
 	cache       startupCache // entries read before guarded was set
 	verify      verifier
@@ -64,7 +64,7 @@ func newLogStore(db database, deadline time.Duration, fail *failure) *logStore {
 // once.
 const leaderDeadline = 4 * time.Second
 
-// hangingWrite is the time from which a write is reported. A busy disk takes a few seconds.
+// hangingWrite is the time from which a write is logged. A busy disk takes a few seconds.
 const hangingWrite = 20 * time.Second
 
 // deadlineTick is the unit in which deadlines are counted. A pause of the process or the machine,
@@ -92,14 +92,14 @@ func (s *logStore) write(op string, f func() error) error {
 
 // await waits until a mutation is done, or until the ticks add up to the deadline.
 func (s *logStore) await(done <-chan error, ticks <-chan time.Time) error {
-	defer s.waited.Store(0)
+	defer s.isSlow.Store(false)
 	for waited := deadlineTick; ; waited += deadlineTick {
 		select {
 		case err := <-done:
 			return err
 		case <-ticks:
 		}
-		s.waited.Store(int64(waited))
+		s.isSlow.Store(true)
 		if waited >= leaderDeadline && s.replaceable() {
 			wait.Signal(s.stalled)
 		}
@@ -114,12 +114,8 @@ func (s *logStore) await(done <-chan error, ticks <-chan time.Time) error {
 }
 
 func (s *logStore) poll() int {
-	waited := time.Duration(s.waited.Load())
-	if s.polls++; waited == 0 {
+	if s.polls++; !s.isSlow.Load() {
 		s.polls = 0
-	}
-	if waited < hangingWrite {
-		return 0
 	}
 	return s.polls
 }

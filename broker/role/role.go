@@ -166,7 +166,11 @@ func (r *role) detection() (d broker.Detection) {
 	if !r.DetectsEarly() {
 		return d
 	}
-	d.PollWrites = func() int { return max(r.services.replicas.PollWrites(), r.Quorum.PollWrites()) }
+	d.PollWrites = func() int { return r.services.replicas.PollWrites() }
+	if r.Simulation.PollWrites != nil {
+		d.PollWrites = r.Simulation.PollWrites
+	}
+	d.PollRaftWrites = r.Quorum.PollWrites
 	// The metadata log is often on the same disk, and an active controller must append to it.
 	d.DiskHangs = r.Quorum.Resign
 	d.Disconnect = r.sockets.disconnect

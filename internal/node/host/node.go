@@ -93,7 +93,7 @@ type Quorum interface {
 	Connector(client.Config) Connect
 	// Resign gives up the leadership of the quorum, if this node has it.
 	Resign()
-	// PollWrites returns for how many of its calls a write to the Raft store has hung.
+	// PollWrites returns for how many of its calls a write to the Raft store has been pending.
 	PollWrites() int
 }
 

@@ -59,6 +59,8 @@ type Simulation struct {
 	ResumeBytes int64
 	// SharedSyncLogs replaces the number of logs from which they share a sync of their volume.
 	SharedSyncLogs int
+	// PollWrites replaces the count of a write that hangs, because a simulated write cannot block.
+	PollWrites func() int
 }
 
 // Loaded is what a broker has once its logs are open.
