@@ -64,6 +64,9 @@ func (l *life) platform() host.Platform {
 	if n.w.mix.tiered {
 		p.Bucket, p.Source, p.Simulation.SweepInterval = n.bucket(), n.w.tiers.source, 500*time.Millisecond+37
 	}
+	if n.w.mix.sickness != "" {
+		p.Simulation.PollWrites = n.pollHangingWrite
+	}
 	if n.w.mix.mirrors {
 		p.MirrorSource = l.mirrorSource
 	}
@@ -173,8 +176,12 @@ func (q quorumView) Controllers() (ids []protocol.NodeID) {
 
 func (q quorumView) Connector(cfg client.Config) host.Connect { return q.connector(cfg) }
 
-// Resign is called only when a disk hangs, and no simulated disk does.
-func (q quorumView) Resign() { q.n.w.failf("node %d takes its disk for hanging", q.n.id) }
+// Resign is called only when a disk hangs. The simulated quorum has elections of its own.
+func (q quorumView) Resign() {
+	if q.n.w.mix.sickness == "" {
+		q.n.w.failf("node %d takes its disk for hanging", q.n.id)
+	}
+}
 
 func (quorumView) PollWrites() int { return 0 }
 

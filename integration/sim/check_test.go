@@ -189,6 +189,7 @@ func (c *checks) committed(b batch.Batch, to *metadata.Image) {
 			c.epochs[key{r.TopicID, r.PartitionID}]++
 			elr.change(r)
 			c.maybeEvicted(r, to)
+			c.w.checkSickness(r, to)
 		case *record.ClearELR:
 			for _, k := range elr.clear(r) {
 				c.epochs[k]++

@@ -169,6 +169,12 @@
 // fourth seed only the clients' topics are in flush mode: nothing may then be lost or reported, and a broker may stay
 // down.
 //
+// # Sick brokers
+//
+// In the seeds from 6,000,000,000 on (TestSickBrokers), one disk or all disks are slow for a minute, or a firewall
+// stands between one broker and some of its peers, in one direction. Half of them have no other fault. Only a broker
+// that is at fault may then be evicted, and it must stay out of the ISRs that can do without it.
+//
 // Start reading at world.run, then faults_test.go, check_test.go, records_test.go,
 // groups_test.go, team_test.go, ledger_test.go and script_test.go.
 package sim

@@ -3,8 +3,8 @@ package sim
 import (
 	"context"
 	"errors"
+	"regexp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/klamm/klamm/metadata"
@@ -21,11 +21,14 @@ func late(err error) error {
 	return err
 }
 
-// maybeEvicted checks a change that removes a silent broker before its session has expired.
+// evictionCause matches the cause of an eviction, and captures the broker. After 9 s, a broker asks to be fenced instead.
+var evictionCause = regexp.MustCompile(`broker (\d+): (?:silent: |unreachable: |a write to its disk has hung for [1-8]s)`)
+
+// maybeEvicted checks a change that removes a silent or sick broker before its session has expired.
 // The partition must keep a leader and min.insync.replicas.
 func (c *checks) maybeEvicted(r *record.PartitionChange, img *metadata.Image) {
 	topic, ok := img.TopicByID(r.TopicID)
-	if !ok || !strings.Contains(record.CauseOf(r), ": silent: ") {
+	if !ok || !evictionCause.MatchString(record.CauseOf(r)) {
 		return
 	}
 	p, ok := topic.Partition(r.PartitionID)

@@ -435,7 +435,7 @@ func (l *load) configure() {
 // unregister removes a broker, which is then restarted, as an administrator would.
 func (l *load) unregister() {
 	w := l.w
-	if w.rng.IntN(3) > 0 || w.mix.faults["power cut"] > 0 {
+	if w.rng.IntN(3) > 0 || w.mix.faults["power cut"] > 0 || w.mix.sickness != "" { // The broker might be alone in an ISR.
 		return
 	}
 	n := l.anyBroker()

@@ -41,7 +41,9 @@ type network struct {
 	// The driver's.
 	cut    map[[2]protocol.NodeID]bool // from, to
 	paused map[protocol.NodeID]bool    // nothing leaves it or reaches it
-	held   []*message
+	// firewalled links carry no connection to the broker listener at their end.
+	firewalled map[[2]protocol.NodeID]bool
+	held       []*message
 	// distance is the least delay of the messages between a node and the others.
 	distance map[protocol.NodeID]time.Duration
 	// gate, where there is one, keeps what it says yes to when it arrives.
@@ -139,7 +141,7 @@ func (n *network) dial(ctx context.Context, from *node, addr string) (*conn, err
 		return nil, err
 	}
 	c := &conn{net: n, from: from, to: to, kind: kind, broken: make(chan struct{})}
-	if from != to && (n.severed(c.fromID(), to.id) || n.severed(to.id, c.fromID())) {
+	if from != to && (n.severed(c.fromID(), to.id) || n.severed(to.id, c.fromID()) || n.isFirewalled(c)) {
 		<-ctx.Done()
 		return nil, fmt.Errorf("dial %s: %w", addr, ctx.Err())
 	}
@@ -179,6 +181,17 @@ func (n *network) severed(from, to protocol.NodeID) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.cut[[2]protocol.NodeID{from, to}] || n.paused[from] || n.paused[to]
+}
+
+func (n *network) isFirewalled(c *conn) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return c.kind == protocol.BrokerListener && n.firewalled[[2]protocol.NodeID{c.fromID(), c.to.id}]
+}
+
+// holds reports whether a message must wait until a fault has ended.
+func (n *network) holds(m *message) bool {
+	return m.from != m.to && (n.severed(m.from, m.to) || n.isFirewalled(m.conn) || n.w.waitsForDisk(m))
 }
 
 func (n *network) send(m *message) {
@@ -275,7 +288,7 @@ func compareFetches(a, b *message) int {
 }
 
 func (n *network) dispatch(m *message) {
-	if m.from != m.to && n.severed(m.from, m.to) {
+	if n.holds(m) {
 		n.held = append(n.held, m)
 		return
 	}
@@ -318,7 +331,7 @@ func (n *network) maybeOvertake(m *message) time.Duration {
 
 // deliver lets a message arrive.
 func (n *network) deliver(m *message) {
-	if m.from != m.to && n.severed(m.from, m.to) {
+	if n.holds(m) {
 		n.held = append(n.held, m)
 		return
 	}

@@ -48,7 +48,9 @@ type node struct {
 	volume int64        // the size of its disk; 0 for no limit
 	filled time.Time    // when a filler last took some of it
 	skew   atomic.Int64 // of its wall clock, in nanoseconds
-	gone   bool         // it is lost, and does not start
+	// hangsSince is when its pending write began, in nanoseconds since 1970, or 0.
+	hangsSince atomic.Int64
+	gone       bool // it is lost, and does not start
 
 	mu        sync.Mutex
 	life      *life // nil while it is down

@@ -57,6 +57,9 @@ const firstBalancerSeed = 4_000_000_000
 // firstOutageSeed selects the seeds in which all nodes lose power.
 const firstOutageSeed = 5_000_000_000
 
+// firstSickSeed selects the seeds in which a broker is half alive.
+const firstSickSeed = 6_000_000_000
+
 // One processor, and no collection of garbage but between two seeds, since it
 // interrupts who runs: which goroutine goes first is then the same in every run,
 // as long as the operating system does not take the processor away for the 10 ms
@@ -203,6 +206,20 @@ func TestOutages(t *testing.T) {
 	}
 	t.Logf("%+v", all)
 	if *seeds >= 100 && min(all.lostRecords, all.replacedProducers, all.removedMembers) == 0 {
+		t.Errorf("the seeds try too little: %+v", all)
+	}
+}
+
+// TestSickBrokers runs the seeds in which a broker is half alive, a twelfth as many as TestSim.
+func TestSickBrokers(t *testing.T) {
+	var all counts
+	for i := range uint64(*seeds / 12) {
+		seed := firstSickSeed + *firstSeed + i
+		fmt.Fprintf(os.Stderr, "seed %d\n", seed)
+		runSeed(t, seed, false, &all)
+	}
+	t.Logf("%+v", all)
+	if *seeds >= 100 && all.evictions == 0 {
 		t.Errorf("the seeds try too little: %+v", all)
 	}
 }

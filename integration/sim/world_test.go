@@ -38,6 +38,9 @@ type world struct {
 	backups *backups // nil unless mix.backup
 	mirror  *mirror  // nil unless the cluster copies another
 
+	// sickSince is when the cluster must have dealt with mix.sickness, or zero while the victim is healthy.
+	sickSince time.Time
+
 	afterStep func() // a script's own check; may be nil
 
 	done   context.Context
@@ -116,6 +119,8 @@ type mix struct {
 	// outages cuts the power of all nodes, after each log was written back at another moment. It needs
 	// transactions and shares. With synced, only the topics of clients have flush.messages.
 	outages bool
+	// sickness is a fault of the victim that lasts for the whole run. It needs earlyFencing.
+	sickness sickness
 	// racks holds each broker's rack, or is nil.
 	racks map[protocol.NodeID]string
 }
@@ -256,7 +261,7 @@ func simulate(t *testing.T, seed uint64, log bool) (out outcome) {
 			out = outcome{failed: w.failed, hash: w.hash, trace: w.trace, counts: w.check.counts}
 			return
 		}
-		if seed >= firstOutageSeed {
+		if seed >= firstOutageSeed && seed < firstSickSeed {
 			w := newOutages(t, seed, rng, log).run()
 			out = outcome{failed: w.failed, hash: w.hash, trace: w.trace, counts: w.check.counts}
 			return
@@ -269,6 +274,8 @@ func simulate(t *testing.T, seed uint64, log bool) (out outcome) {
 		m.twoDirs = seed%twoDirsOf < 2
 		m.earlyFencing = seed%earlyFencingEvery == 0
 		switch {
+		case seed >= firstSickSeed:
+			m.addSickness(seed)
 		case seed >= firstBalancerSeed:
 			m.addBalancer(rng)
 			m.smallDisks = seed%smallDisksOf < 2
@@ -400,7 +407,11 @@ func (w *world) run() {
 	w.drive(2*time.Second, nil)
 	w.after(0, "", w.fault)
 	w.load.start()
-	w.drive(w.mix.during, nil)
+	if w.mix.sickness != "" {
+		w.sufferSickness()
+	} else {
+		w.drive(w.mix.during, nil)
+	}
 	w.load.stop()
 	w.heal()
 	w.checkHealed()

@@ -52,9 +52,9 @@ var parts = []part{
 	},
 	{
 		name:    "sim-pairs",
-		purpose: "Every pair of simulated faults, and exact replays",
-		covers:  "elections and recovery in controller/decide and broker/replica",
-		steps:   simulation("^Test(Replay|Pairs)$", 100, "-replays=100", "-pair-rounds=6"),
+		purpose: "Every pair of simulated faults, sick brokers, and exact replays",
+		covers:  "elections, evictions and recovery in controller and broker/replica",
+		steps:   simulation("^Test(Replay|Pairs|SickBrokers)$", 100, "-replays=100", "-pair-rounds=6"),
 	},
 	{
 		name:    "sim-tiered",

@@ -1,0 +1,134 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/record"
+	"github.com/klamm/klamm/protocol"
+)
+
+// sickness is a way in which a broker is half alive.
+type sickness string
+
+const (
+	oneSlowDisk  sickness = "one slow disk"
+	allSlowDisks sickness = "all disks are slow"
+	unreachable  sickness = "its peers cannot reach it"
+	oneBadLink   sickness = "one peer cannot reach it"
+	badWitness   sickness = "it reaches no peer"
+)
+
+var sicknesses = []sickness{oneSlowDisk, unreachable, allSlowDisks, oneBadLink, badWitness}
+
+const (
+	// settlingTime covers the first evidence, and a peer that has never responded.
+	settlingTime = 20 * time.Second
+	// sickFor is longer than the first hold of any eviction.
+	sickFor = settlingTime + 40*time.Second
+)
+
+// addSickness leaves the usual faults to every other round of the sicknesses, because each of them may end an eviction.
+func (m *mix) addSickness(seed uint64) {
+	kinds := uint64(len(sicknesses))
+	m.sickness, m.earlyFencing, m.evidence = sicknesses[seed%kinds], true, true
+	if seed/kinds%2 == 0 {
+		m.faults, m.slow, m.stray, m.handsOff = nil, 0, 0, true
+	}
+}
+
+func (m *mix) hasOnlySickness() bool { return m.sickness != "" && m.faults == nil }
+
+// sufferSickness returns when the sickness has ended.
+func (w *world) sufferSickness() {
+	w.drive(8*time.Second, nil) // Only a broker whose heartbeats have been steady is evicted as unreachable.
+	victim, links := w.mix.victim, map[[2]protocol.NodeID]bool{}
+	w.tracef("node %d is sick: %s", victim, w.mix.sickness)
+	w.sickSince = time.Now().Add(settlingTime)
+	for _, n := range w.brokers() {
+		switch kind := w.mix.sickness; {
+		case kind == allSlowDisks, kind == oneSlowDisk && n.id == victim:
+			w.after(w.between(0, 3*time.Second), "", n.hangDisk)
+		case n.id == victim:
+		case kind == unreachable, kind == oneBadLink && len(links) == 0:
+			links[[2]protocol.NodeID{n.id, victim}] = true
+		case kind == badWitness:
+			links[[2]protocol.NodeID{victim, n.id}] = true
+		}
+	}
+	w.net.setFirewalled(links)
+	w.drive(sickFor, nil)
+	if w.mix.hasOnlySickness() && (w.mix.sickness == oneSlowDisk || w.mix.sickness == unreachable) {
+		w.checkVictimIsReplaced()
+	}
+	w.sickSince = time.Time{}
+	w.net.setFirewalled(nil)
+}
+
+func (n *network) setFirewalled(links map[[2]protocol.NodeID]bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.firewalled = links
+}
+
+// hangDisk lets a write hang, and after a short relief the next. A goroutine that slept with a partition's lock
+// would stop the clock of testing/synctest, so the broker only learns of the write, and the network holds its records.
+func (n *node) hangDisk() {
+	w := n.w
+	if w.sickSince.IsZero() {
+		return
+	}
+	n.hangsSince.Store(time.Now().UnixNano())
+	w.after(w.between(6*time.Second, 12*time.Second), fmt.Sprintf("the write of node %d ends", n.id), func() {
+		n.hangsSince.Store(0)
+		w.net.reopen()
+		w.after(w.between(500*time.Millisecond, 3*time.Second), "", n.hangDisk)
+	})
+}
+
+// pollHangingWrite is called four times a second.
+func (n *node) pollHangingWrite() int {
+	if since := n.hangsSince.Load(); since != 0 {
+		return int(time.Since(time.Unix(0, since)) / (time.Second / 4))
+	}
+	return 0
+}
+
+// waitsForDisk reports whether a message has records for a broker whose disk hangs.
+func (w *world) waitsForDisk(m *message) bool {
+	hasRecords := m.kind == "request" && m.key == int16(kmsg.Produce) || m.kind == "answer" && m.key == int16(kmsg.Fetch)
+	return hasRecords && w.mix.sickness != "" && m.to != outside && w.node(m.to).hangsSince.Load() != 0
+}
+
+// checkSickness checks that only the right broker is evicted, and that its eviction lasts.
+func (w *world) checkSickness(r *record.PartitionChange, img *metadata.Image) {
+	if !w.mix.hasOnlySickness() || w.sickSince.IsZero() {
+		return
+	}
+	victim, cause := w.mix.victim, record.CauseOf(r)
+	isGuilty := w.mix.sickness == oneSlowDisk || w.mix.sickness == unreachable
+	if evicted := evictionCause.FindStringSubmatch(cause); evicted != nil && (!isGuilty || evicted[1] != fmt.Sprint(victim)) {
+		w.failf("the wrong broker is evicted, because node %d has %q: %s", victim, w.mix.sickness, cause)
+	}
+	topic, ok := img.TopicByID(r.TopicID)
+	if !ok || !isGuilty || !safe(topic.Name) || time.Now().Before(w.sickSince) {
+		return
+	}
+	if p, ok := topic.Partition(r.PartitionID); ok && len(p.ISR) >= 2 && !slices.Contains(p.ISR, victim) && slices.Contains(r.ISR, victim) {
+		w.failf("the eviction does not last: node %d returns to %s-%d, which has %s", victim, topic.Name, p.ID, brief(p))
+	}
+}
+
+func (w *world) checkVictimIsReplaced() {
+	for topic := range w.check.newestImage().Topics() {
+		for p := range topic.Partitions() {
+			if safe(topic.Name) && (p.Leader == w.mix.victim || len(p.ISR) < 2) {
+				w.failf("a sick broker stalls %s-%d: %s", topic.Name, p.ID, brief(p))
+			}
+		}
+	}
+}
