@@ -30,6 +30,18 @@ func (w *delayWindow) tail() time.Duration {
 	return sorted[len(sorted)*9/10]
 }
 
+// delayedFor returns the time of the ticks that have found any delay.
+func (w *delayWindow) delayedFor() (total time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, d := range w.samples {
+		if d > 0 {
+			total += pingInterval
+		}
+	}
+	return total
+}
+
 // Delays returns the recent delays of the broker's disks, of its CPU and of its pings.
 func (b *Broker) Delays() problem.Delays {
 	m := b.monitor

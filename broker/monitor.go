@@ -45,14 +45,15 @@ const (
 	// between two ticks, because a simulation cannot replay the order of simultaneous timers.
 	pingTimeout = 3*time.Second - time.Millisecond
 	// maxPingBackoff applies to a peer that has never responded.
-	maxPingBackoff = 4 * time.Second
-	// diskHangTimeout is well above what an append takes on a saturated disk.
-	diskHangTimeout = 5 * time.Second
+	maxPingBackoff  = 4 * time.Second
+	diskHangTimeout = liveness.DiskHangTimeout
 	// raftHangTimeout is longer, because each Raft write is synced, and may wait for the partitions' dirty pages.
 	raftHangTimeout = 20 * time.Second
 	// slowWrite is the pending time of a write that prolongs the eviction of its broker, and that makes the
 	// broker no replacement for a peer.
 	slowWrite = time.Second
+	// starvedTick is the lateness of the ticks from which a lack of CPU time may explain pending writes.
+	starvedTick = 50 * time.Millisecond
 	// sharedHangTimeout is for how long a write may hang without consequences while the disks of all peers are slow.
 	sharedHangTimeout = 2 * time.Minute
 )
@@ -68,7 +69,8 @@ type monitor struct {
 
 	// pendingWrite is for how long the oldest write had been pending at the last tick.
 	pendingWrite atomic.Int64
-	hasSlowDisk  atomic.Bool
+	// hasSlowDisk is told to the peers. isThrottled is stronger evidence: the hangs of many writes add up to a hanging disk.
+	hasSlowDisk, isThrottled atomic.Bool
 	// sharesSlowness is set while no peer could do better than this broker. The cluster then runs at the speed of its disks.
 	sharesSlowness      atomic.Bool
 	diskDelay, cpuDelay delayWindow
@@ -184,7 +186,8 @@ func (m *monitor) pollDisk() time.Duration {
 	longest := max(pending, raftPending)
 	m.pendingWrite.Store(int64(longest))
 	m.anyWriteDelay.add(longest)
-	m.hasSlowDisk.Store(max(longest, m.anyWriteDelay.tail()) >= slowWrite)
+	m.hasSlowDisk.Store(longest >= slowWrite || m.anyWriteDelay.tail() > 0)
+	m.isThrottled.Store(pending > 0 && m.diskDelay.delayedFor() >= diskHangTimeout && m.cpuDelay.tail() < starvedTick)
 	if raftPending >= raftHangTimeout {
 		pending = longest
 	}
@@ -213,10 +216,12 @@ func (b *Broker) report() (report *liveness.Report, wantFence bool) {
 		return nil, false
 	}
 	report = new(*report)
-	if b.monitor.sharesSlowness.Load() {
+	switch m, pending := b.monitor, time.Duration(b.monitor.pendingWrite.Load()); {
+	case m.sharesSlowness.Load():
 		report.DiskHang = 0
-	} else if pending := time.Duration(b.monitor.pendingWrite.Load()); report.DiskHang == 0 && pending >= slowWrite && b.EvictionCause() != "" {
-		report.DiskHang = pending
+	case report.DiskHang > 0:
+	case m.isThrottled.Load(), pending >= slowWrite && b.EvictionCause() != "":
+		report.DiskHang = min(pending, diskHangTimeout-pingInterval) // A slow Raft write must not fence the broker yet.
 	}
 	return report, report.DiskHang >= b.cfg.SessionTimeout
 }

@@ -184,3 +184,23 @@ func TestHangIsNotReportedWhileAllDisksAreSlow(t *testing.T) {
 		}
 	}
 }
+
+// The kernel throttles a writer in short pauses, so no single write hangs on a disk that is merely too slow.
+func TestManySlowWritesAreReported(t *testing.T) {
+	for _, tt := range []struct {
+		every      int
+		cpuDelay   time.Duration
+		isReported bool
+	}{{3, 0, true}, {10, 0, false}, {3, starvedTick, false}} {
+		tick := 0
+		b := New(Config{Detection: Detection{Dial: new(fakePeer).dial, PollWrites: func() int { return 1 - min(tick%tt.every, 1) }}}, zerolog.Nop())
+		b.applied.image.Store(imageOfBrokers(t, 2))
+		for ; tick <= 90; tick++ {
+			b.monitor.cpuDelay.add(tt.cpuDelay)
+			b.monitor.latest.Store(&liveness.Report{DiskHang: b.monitor.pollDisk()})
+		}
+		if report, wantFence := b.report(); (report.DiskHang > 0) != tt.isReported || wantFence {
+			t.Errorf("%+v: got %+v and %t", tt, report, wantFence)
+		}
+	}
+}

@@ -97,6 +97,9 @@ func (a *activeState) isUnfenced(of incarnation) bool {
 }
 
 func diskHangs(r liveness.Report) string {
+	if r.DiskHang < liveness.DiskHangTimeout {
+		return "writes to its disk are slow"
+	}
 	return fmt.Sprintf("a write to its disk has hung for %v", r.DiskHang.Round(time.Second))
 }
 

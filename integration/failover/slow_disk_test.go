@@ -91,12 +91,12 @@ func TestRunbookFindsTheBrokerWithASlowDisk(t *testing.T) {
 	}
 
 	repair := w.slowDown(w.id)
-	w.awaitInHealth("of broker %d has hung", w.id)
-	w.awaitReplaced("t", time.Now(), "a write to its disk has hung")
+	w.awaitInHealth("broker %d is evicted", w.id)
+	w.awaitReplaced("t", time.Now(), "")
 	w.Produce("t", "during")
 	found, _ := run(blocks[0]) // A problem fails it.
 	t.Log(found)
-	check.Contains(t, found, "disk", "runbook.md#")
+	check.Contains(t, found, "to its disk", "runbook.md#the-cluster-is-slow")
 
 	repair()
 	healthy, err := run(blocks[1])

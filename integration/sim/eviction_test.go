@@ -22,7 +22,7 @@ func late(err error) error {
 }
 
 // evictionCause matches the cause of an eviction, and captures the broker. After 9 s, a broker asks to be fenced instead.
-var evictionCause = regexp.MustCompile(`broker (\d+): (?:silent: |unreachable: |a write to its disk has hung for [1-8]s)`)
+var evictionCause = regexp.MustCompile(`broker (\d+): (?:silent: |unreachable: |writes to its disk|a write to its disk has hung for [5-8]s)`)
 
 // maybeEvicted checks a change that removes a silent or sick broker before its session has expired.
 // The partition must keep a leader and min.insync.replicas.

@@ -23,6 +23,8 @@ import (
 const (
 	// HeartbeatInterval is the longest pause between two heartbeats with a Report.
 	HeartbeatInterval = 500 * time.Millisecond
+	// DiskHangTimeout is well above what an append takes on a saturated disk.
+	DiskHangTimeout = 5 * time.Second
 	// MaxPeers is the number of brokers that each broker pings.
 	MaxPeers = 5
 )
@@ -79,7 +81,7 @@ type Peer struct {
 //	uint32    DiskHang in milliseconds
 //	per peer  int32 ID, int64 epoch; for Unreached its complement, which older controllers ignore
 type Report struct {
-	// DiskHang is how long one of the sender's writes has hung, or 0.
+	// DiskHang is how long one of the sender's writes has hung, or 0. Below DiskHangTimeout, that write is one of many.
 	DiskHang time.Duration
 	// Silent are the brokers that no longer respond to the sender's pings, and Unreached are the brokers
 	// that have never responded. Together they are at most MaxPeers.
