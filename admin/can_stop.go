@@ -86,7 +86,10 @@ func (c *Client) CanStop(ctx context.Context, nodes ...int32) (*StopCheck, error
 		if err != nil {
 			return err
 		}
-		affected := withoutRecoverable(ctx, conn, affectedPartitions(topics, minInSync, nodes), nodes)
+		affected, err := withoutRecoverable(ctx, conn, affectedPartitions(topics, minInSync, nodes), nodes)
+		if err != nil {
+			return err
+		}
 		check = &StopCheck{Nodes: nodes, Partitions: affected, Voters: left}
 		check.Safe = len(check.Partitions) == 0 && (!check.Voters.Concerned || check.Voters.Left >= check.Voters.Needed)
 		return nil
@@ -258,7 +261,7 @@ func affectedPartitions(topics []kmsg.MetadataResponseTopic, minInSync map[strin
 // withoutRecoverable omits the partitions that already refuse acks=all, and that an eligible leader replica would take
 // over with enough running followers. Stopping a leader that its followers cannot reach makes them writable again.
 // If the eligible replicas are unknown, as before Kafka 4.0, it omits nothing.
-func withoutRecoverable(ctx context.Context, from kmsg.Requestor, affected []AffectedPartition, nodes []int32) []AffectedPartition {
+func withoutRecoverable(ctx context.Context, from kmsg.Requestor, affected []AffectedPartition, nodes []int32) ([]AffectedPartition, error) {
 	req, wanted := kmsg.NewPtrDescribeTopicPartitionsRequest(), make(map[topicIndex]int)
 	for _, p := range affected {
 		if p.Why != "offline" || len(p.ISR) >= p.MinInSync {
@@ -272,8 +275,10 @@ func withoutRecoverable(ctx context.Context, from kmsg.Requestor, affected []Aff
 	recoverable := make(map[topicIndex]bool)
 	for hasMore := len(wanted) > 0; hasMore; {
 		resp, err := req.RequestWith(ctx, from)
-		if err != nil {
+		if errors.Is(err, protocol.ErrUnsupportedVersion) {
 			break
+		} else if err != nil {
+			return nil, fmt.Errorf("describe the eligible leader replicas: %w", err)
 		}
 		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {
@@ -287,7 +292,7 @@ func withoutRecoverable(ctx context.Context, from kmsg.Requestor, affected []Aff
 			req.Cursor = &kmsg.DescribeTopicPartitionsRequestCursor{Topic: resp.NextCursor.Topic, Partition: resp.NextCursor.Partition}
 		}
 	}
-	return slices.DeleteFunc(affected, func(p AffectedPartition) bool { return recoverable[topicIndex{p.Topic, p.Partition}] })
+	return slices.DeleteFunc(affected, func(p AffectedPartition) bool { return recoverable[topicIndex{p.Topic, p.Partition}] }), nil
 }
 
 // latest returns the leader's current time, which it reports as the time it last caught up.

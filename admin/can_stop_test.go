@@ -2,7 +2,9 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"reflect"
 	"strings"
 	"testing"
@@ -10,6 +12,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/protocol"
 )
 
 // Partitions that would suffer without nodes. A partition is LEADER ISR REPLICAS.
@@ -125,5 +129,46 @@ func TestVotersWithout(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// pagedELRs describes one partition of the topic t in each response. Each element is a partition's ELR.
+type pagedELRs struct {
+	elrs [][]int32
+	err  error
+}
+
+func (p pagedELRs) Request(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
+	var index int32
+	if cursor := req.(*kmsg.DescribeTopicPartitionsRequest).Cursor; cursor != nil {
+		index = cursor.Partition
+	}
+	resp := &kmsg.DescribeTopicPartitionsResponse{Topics: []kmsg.DescribeTopicPartitionsResponseTopic{{
+		Topic:      new("t"),
+		Partitions: []kmsg.DescribeTopicPartitionsResponseTopicPartition{{Partition: index, Replicas: []int32{1, 2, 3}, EligibleLeaderReplicas: p.elrs[index]}},
+	}}}
+	if int(index)+1 < len(p.elrs) {
+		resp.NextCursor = &kmsg.DescribeTopicPartitionsResponseNextCursor{Topic: "t", Partition: index + 1}
+	}
+	return resp, p.err
+}
+
+func TestPartitionsWithARunningEligibleReplicaDoNotPreventAStop(t *testing.T) {
+	for _, tc := range []struct {
+		err, wantErr error
+		want         []int32
+	}{{nil, nil, []int32{1}}, {protocol.ErrUnsupportedVersion, nil, []int32{0, 1, 2}}, {io.EOF, io.EOF, nil}} {
+		var affected []AffectedPartition
+		for p := range int32(3) {
+			affected = append(affected, AffectedPartition{Topic: "t", Partition: p, Why: "offline", ISR: []int32{1}, MinInSync: 2})
+		}
+		left, err := withoutRecoverable(t.Context(), pagedELRs{[][]int32{{2}, nil, {3}}, tc.err}, affected, []int32{1})
+		var got []int32
+		for _, p := range left {
+			got = append(got, p.Partition)
+		}
+		if !errors.Is(err, tc.wantErr) || !reflect.DeepEqual(got, tc.want) {
+			t.Errorf("with the error %v: got %v and %v", tc.err, got, err)
+		}
 	}
 }
