@@ -101,7 +101,7 @@ type description struct {
 var descriptions = []description{
 	{RecordsLost, Error, allBrokers, "runbook.md#lost-records"},
 	{DiskFull, Error, oneBroker, "runbook.md#a-full-disk"},
-	{DiskHanging, Error, oneBroker, "runbook.md#a-dead-disk"},
+	{DiskHanging, Error, oneBroker, "runbook.md#the-cluster-is-slow"},
 	{DiskShort, Warning, oneBroker, "runbook.md#a-full-disk"},
 	{StrayLogs, Warning, oneBroker, "runbook.md#stray-logs"},
 	{DirOffline, Error, oneBroker, "runbook.md#a-dead-disk"},
