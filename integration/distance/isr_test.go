@@ -16,6 +16,7 @@ import (
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/integration/internal/mirrortest"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/requests"
 )
 
@@ -68,6 +69,7 @@ func TestFollowerBelowTheMinimumISRJoinsOnlyWhenCaughtUp(t *testing.T) {
 func TestFollowerJoinsWhileTheLogStartRises(t *testing.T) {
 	atEachDistance(t, func(t *testing.T, hosts harness.Hosts) {
 		const retained = 1000 // records, which are many round trips of writes
+		nodelog.Expect(t, "fetch offset is out of range")
 		w := startTwoBrokers(t, hosts.RoundTrip)
 		w.create("orders", 1, 1, 2)
 		w.Node(2).Stop()
