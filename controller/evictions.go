@@ -115,6 +115,10 @@ func (all *evictions) update(sessions map[protocol.NodeID]*session, now time.Tim
 	} else if len(fresh) <= most {
 		evicted = fresh
 	}
+	// Evidence that has evicted nobody when it arrived must not do so later, when its fault may be over.
+	evicted = slices.DeleteFunc(evicted, func(id protocol.NodeID) bool {
+		return now.Sub(all.of[id].lastEvidence) > reportLifetime && !slices.Contains(all.current.Evicted, id)
+	})
 	slices.Sort(evicted)
 	all.current = liveness.Evictions{Evicted: evicted}
 	for _, id := range evicted {

@@ -311,6 +311,19 @@ func TestSlowDisksOfManyBrokersEvictNone(t *testing.T) {
 	})
 }
 
+func TestEvidenceAgainstManyEvictsNobodyAfterTheFault(t *testing.T) {
+	withReporters(t, true, []int32{1, 2, 3}, func(w *reporters) {
+		w.place([]int32{3, 1, 2})
+		hang := liveness.Report{DiskHang: 5 * time.Second}
+		w.report(500*time.Millisecond, map[int32]liveness.Report{1: {}, 2: {}, 3: hang})
+		w.report(2*time.Second, map[int32]liveness.Report{1: {}, 2: hang, 3: hang})
+		w.rejoin(3)
+		w.report(2*time.Second, map[int32]liveness.Report{1: {}, 2: hang, 3: {}})
+		w.report(time.Minute, steady(1, 2, 3))
+		w.expect("1 [1 2 3]")
+	})
+}
+
 // cutOff lets brokers 1 and 2 report broker 3, which reaches both.
 func (w *reporters) cutOff(d time.Duration) {
 	w.report(steadyHeartbeats+time.Second, steady(1, 2, 3))
