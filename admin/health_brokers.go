@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"net"
 	"os"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -40,7 +42,14 @@ func (p probe) isStalled() bool {
 
 // probeBrokers asks each broker at its own address, because stale metadata lists dead brokers as running.
 func (c *Client) probeBrokers(ctx context.Context, cluster string, brokers []Broker) map[int32]probe {
-	probes, _ := ask.Each(brokers, func(b Broker) (probe, error) { return c.probeBroker(ctx, cluster, b), nil })
+	probes, _ := ask.Each(brokers, func(b Broker) (probe, error) {
+		p := c.probeBroker(ctx, cluster, b)
+		// A broker closes all connections when it notices a hang, which may have held up its report.
+		if errors.Is(p.err, io.EOF) || errors.Is(p.err, io.ErrUnexpectedEOF) || errors.Is(p.err, syscall.ECONNRESET) {
+			p = c.probeBroker(ctx, cluster, b)
+		}
+		return p, nil
+	})
 	byID := make(map[int32]probe)
 	for i, b := range brokers {
 		byID[b.ID] = probes[i]
