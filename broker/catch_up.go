@@ -75,6 +75,11 @@ func (c *catchUp) run(ctx context.Context) {
 	}
 }
 
+// CommittedOffset asks the active controller for the last committed offset of the metadata log.
+func CommittedOffset(ctx context.Context, controller Controller) (int64, error) {
+	return newCatchUp(controller, zerolog.Nop()).send(ctx)
+}
+
 func (c *catchUp) send(ctx context.Context) (int64, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()

@@ -52,6 +52,8 @@ const (
 	// slowWrite is the pending time of a write that prolongs the eviction of its broker, and that makes the
 	// broker no replacement for a peer.
 	slowWrite = time.Second
+	// slowDiskMemory bridges the time in which a slow disk's page cache fills again.
+	slowDiskMemory = time.Minute
 	// starvedTick is the lateness of the ticks from which a lack of CPU time may explain pending writes.
 	starvedTick = 50 * time.Millisecond
 	// sharedHangTimeout is for how long a write may hang without consequences while the disks of all peers are slow.
@@ -80,6 +82,7 @@ type monitor struct {
 
 	// These belong to the goroutine of run.
 	anyWriteDelay       delayWindow // includes Raft's writes
+	staysSlowFor        time.Duration
 	pingers             sync.WaitGroup
 	cutOff, staleLeader time.Duration // see standing
 }
@@ -186,7 +189,10 @@ func (m *monitor) pollDisk() time.Duration {
 	longest := max(pending, raftPending)
 	m.pendingWrite.Store(int64(longest))
 	m.anyWriteDelay.add(longest)
-	m.hasSlowDisk.Store(longest >= slowWrite || m.anyWriteDelay.tail() > 0)
+	if m.staysSlowFor -= pingInterval; m.anyWriteDelay.tail() > 0 {
+		m.staysSlowFor = slowDiskMemory
+	}
+	m.hasSlowDisk.Store(longest >= slowWrite || m.staysSlowFor > 0)
 	m.isThrottled.Store(pending > 0 && m.diskDelay.delayedFor() >= diskHangTimeout && m.cpuDelay.tail() < starvedTick)
 	if raftPending >= raftHangTimeout {
 		pending = longest
@@ -216,11 +222,12 @@ func (b *Broker) report() (report *liveness.Report, wantFence bool) {
 		return nil, false
 	}
 	report = new(*report)
+	cause, _ := b.Eviction()
 	switch m, pending := b.monitor, time.Duration(b.monitor.pendingWrite.Load()); {
 	case m.sharesSlowness.Load():
 		report.DiskHang = 0
 	case report.DiskHang > 0:
-	case m.isThrottled.Load(), pending >= slowWrite && b.EvictionCause() != "":
+	case m.isThrottled.Load(), pending >= slowWrite && cause != "":
 		report.DiskHang = min(pending, diskHangTimeout-pingInterval) // A slow Raft write must not fence the broker yet.
 	}
 	return report, report.DiskHang >= b.cfg.SessionTimeout
@@ -233,10 +240,12 @@ func (b *Broker) IsEvicted(id protocol.NodeID, inSync int) bool {
 	return h != nil && h.verdict.Load().Excludes(id, inSync)
 }
 
-// EvictionCause returns the evidence for which this broker is evicted, or "".
-func (b *Broker) EvictionCause() string {
+// Eviction returns the evidence for which this broker is evicted, or "". isReplaced is set if it leads no partition,
+// which its own metadata may not say yet.
+func (b *Broker) Eviction() (cause string, isReplaced bool) {
 	if h := b.heartbeater.Load(); h != nil {
-		return h.verdict.Load().Cause
+		verdict := h.verdict.Load()
+		return verdict.Cause, verdict.IsReplaced
 	}
-	return ""
+	return "", false
 }

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/api"
-	"github.com/klamm/klamm/internal/cluster/clusterstate"
 	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/protocol"
@@ -87,12 +86,12 @@ func (s *services) overloadProblems() []problem.Problem {
 }
 
 func (s *services) evictionProblems() []problem.Problem {
-	cause := s.broker.EvictionCause()
+	cause, isReplaced := s.broker.Eviction()
 	if cause == "" {
 		return nil
 	}
 	id, advice := s.Config.Node.ID, "it returns by itself once the cause has ended"
-	if clusterstate.LeadsAnyPartition(s.broker.Image(), id) {
+	if !isReplaced {
 		advice = "it still leads those that have no other in-sync replica; if they refuse writes, restart it, which loses the acks=1 records that no follower has"
 	}
 	return []problem.Problem{problem.New(problem.Evicted, "broker %d is evicted from its partitions (%s); %s", id, cause, advice)}

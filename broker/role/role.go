@@ -3,9 +3,11 @@ package role
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/klamm/klamm/broker"
 	"github.com/klamm/klamm/broker/controllerclient"
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/internal/node/ownname"
 	"github.com/klamm/klamm/metadata"
@@ -39,7 +41,7 @@ func Run(ctx context.Context, p host.BrokerParams) error {
 	}
 	defer r.heartbeats.Close()
 	defer r.requests.Close()
-	cfg, err := r.brokerConfig()
+	cfg, err := r.brokerConfig(ctx)
 	if err != nil {
 		return err
 	}
@@ -108,11 +110,9 @@ func (r *role) lockID() string {
 	return r.BootID + " " + file
 }
 
-func (r *role) brokerConfig() (broker.Config, error) {
+func (r *role) brokerConfig(ctx context.Context) (broker.Config, error) {
 	cfg, dirs := r.Config, r.LogDirs()
-	endpoints, err := r.Advertised(cfg.Listeners.Advertised, func() []string {
-		return ownname.OfBroker(cfg.Node.ID, r.Metadata.Replayer.Image(), r.Metadata.Dir)
-	})
+	endpoints, err := r.Advertised(cfg.Listeners.Advertised, func() []string { return r.registeredHosts(ctx) })
 	if err != nil {
 		return broker.Config{}, err
 	}
@@ -157,6 +157,23 @@ func (r *role) brokerConfig() (broker.Config, error) {
 		}
 	}
 	return b, nil
+}
+
+// registeredHosts returns the hosts of the broker's last registration. On a new disk, only the controllers know them.
+func (r *role) registeredHosts(ctx context.Context) []string {
+	id, replayer := r.Config.Node.ID, r.Metadata.Replayer
+	if hosts := ownname.OfBroker(id, replayer.Image(), r.Metadata.Dir); hosts != nil {
+		return hosts
+	}
+	committed, err := broker.CommittedOffset(ctx, r.requests)
+	if err != nil {
+		return nil // The controllers of a new cluster may not run yet.
+	}
+	ctx, cancel := context.WithTimeout(ctx, r.Config.Broker.RegistrationTimeout)
+	defer cancel()
+	for replayer.Image().Offset() < committed && wait.Sleep(ctx, 10*time.Millisecond) {
+	}
+	return ownname.OfBroker(id, replayer.Image(), r.Metadata.Dir)
 }
 
 // Apply implements broker.Replicas.

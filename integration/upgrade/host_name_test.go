@@ -13,19 +13,23 @@ import (
 	"github.com/klamm/klamm/integration/internal/check"
 )
 
-// onPod configures a node without an advertised host, on a machine whose names are those of a StatefulSet's pod.
+// onPod starts a new node without an advertised host, on a machine whose names are those of a StatefulSet's pod.
 func onPod(t *testing.T, kind harness.Kind, binary string) *harness.Node {
+	n := harness.Configured(t, kind)
+	omitHost(t, n)
+	n.Format()
+	startOnPod(t, n, binary)
+	return n
+}
+
+func omitHost(t *testing.T, n *harness.Node) {
 	harness.NotInProduction(t, "one plaintext listener")
 	if _, err := check.TryOutput(t, "", "unshare", "--mount", "--uts", "true"); err != nil {
 		check.SkipUnavailable(t, "namespaces need root: %v", err)
 	}
-	n := harness.Configured(t, kind)
 	_, port, err := net.SplitHostPort(n.Address)
 	check.NoError(t, err)
 	n.Configure("advertised.listeners=PLAINTEXT://:" + port)
-	n.Format()
-	startOnPod(t, n, binary)
-	return n
 }
 
 func startOnPod(t *testing.T, n *harness.Node, binary string) {
@@ -67,5 +71,17 @@ func TestUpgradedNodeKeepsItsShortName(t *testing.T) {
 		n.Stop()
 		startOnPod(t, n, harness.Binary(t))
 	}
+	check.Equal(t, "the host", advertisedHost(t, n), "node1")
+}
+
+func TestBrokerOnANewDiskKeepsItsShortName(t *testing.T) {
+	harness.Soak(t)
+	n := harness.StartSplit(t, []harness.Kind{harness.Klamm}, []harness.Kind{harness.Klamm}).Nodes[0]
+	n.Stop()
+	omitHost(t, n)
+	startOnPod(t, n, harness.Release(t, "6dcfe76d"))
+	n.Stop()
+	n.Wipe()
+	startOnPod(t, n, harness.Binary(t))
 	check.Equal(t, "the host", advertisedHost(t, n), "node1")
 }
