@@ -13,12 +13,15 @@ import (
 const (
 	// The slow disk takes two thirds of what is written.
 	slowDiskRate, slowDiskDirtyBytes, slowDiskLoad = 2 << 20, 64 << 20, 3 << 20
-	stallLimit                                     = 2 * time.Second
+	// exitTime lets a node end whose shutdown has waited for the disk.
+	exitTime   = 5 * time.Second
+	stallLimit = 2 * time.Second
 )
 
 var (
 	longestDelay = measure{metric: "end-to-end max ms", label: "longest delay, ms"}
 	stallCount   = measure{metric: "stalls", label: "stalls over 2 s", withoutRatio: true}
+	nodeExits    = measure{metric: "exits", label: "nodes that exit", withoutRatio: true}
 	stalledShare = measure{metric: "stalled %", label: "% of the records in a stall", withoutRatio: true}
 )
 
@@ -31,7 +34,7 @@ func (s *suite) sickGroup(d *driver) caseGroup {
 	load := clientLoad{driver: d, topics: g.topics, producers: 1, rate: modestRate}
 	g.outages, g.cases = true, []suiteCase{
 		{name: "Followers cannot reach a leader for 25 s", setup: on, run: load.withUnreachableLeader, duration: 25 * time.Second, measures: []measure{longestDelay}},
-		{name: "One slow disk for five minutes", setup: on, run: load.withSlowDisk, duration: 5 * time.Minute, measures: []measure{stallCount, stalledShare, longestDelay}},
+		{name: "One slow disk for five minutes", setup: on, run: load.withSlowDisk, duration: 5 * time.Minute, measures: []measure{stallCount, stalledShare, longestDelay, nodeExits}},
 	}
 	return g
 }
@@ -68,6 +71,7 @@ func (l clientLoad) withSlowDisk(tg *target, duration time.Duration) ([]metric, 
 		Address: t.leaders[0], Topic: t.name, Partitions: []int32{0}, Connections: 1, InFlight: 1,
 		BatchBytes: batchBytes, Interval: time.Second * batchBytes / slowDiskLoad, Timeout: suiteTimeout,
 	}
+	exits := 0
 	figures, err := l.during(&placed, controller, func() error {
 		disk := tg.disks[victim-1]
 		if err := disk.Throttle(slowDiskRate, slowDiskDirtyBytes); err != nil {
@@ -76,9 +80,17 @@ func (l clientLoad) withSlowDisk(tg *target, duration time.Duration) ([]metric, 
 		ctx, cancel := context.WithTimeout(context.Background(), duration)
 		defer cancel()
 		bulk.Run(ctx, new(atomic.Int64))
-		return disk.Throttle(0, 0)
+		if err := disk.Throttle(0, 0); err != nil {
+			return err
+		}
+		time.Sleep(exitTime)
+		if len(listeners(tg.boot[victim-1:victim])) > 0 {
+			return nil
+		}
+		exits++
+		return tg.command("start-node", "{{.Node}}").run(map[string]any{"Node": victim})
 	})
-	return figures, errors.Join(err, remove())
+	return append(figures, metric{nodeExits.metric, float64(exits)}), errors.Join(err, remove())
 }
 
 // during sends records while a fault lasts, and then waits until no broker is evicted.
