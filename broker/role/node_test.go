@@ -267,6 +267,8 @@ func (n *node) Address(protocol.NodeID) (string, bool) { return controllerAddres
 func (n *node) Controllers() []protocol.NodeID         { return nil }
 func (n *node) Resign()                                {}
 
+func (*node) PollWrites() int { return 0 }
+
 func (n *node) Listen(_ context.Context, l config.Listener) (net.Listener, error) {
 	return n.listen(l.Address())
 }
