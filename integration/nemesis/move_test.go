@@ -12,12 +12,14 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 )
 
 var _ = register(scenario{
 	number: 25, name: "all-moves", stated: true, brokers: 6, dynamic: true, waiting: 1,
 	does: "replicas move to three other brokers and back, all brokers are restarted one by one, controllers come and go",
 	run: func(w *world) {
+		nodelog.Expect(w.T, "renamed it to a stray directory") // A topic may be deleted while a broker is stopped.
 		for there := true; w.next(time.Second); there = !there {
 			to := []int32{1, 2, 3}
 			if there {

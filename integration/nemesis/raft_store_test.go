@@ -22,12 +22,9 @@ func (w *world) raftStore(id int32) string {
 
 var _ = register(scenario{
 	number: 18, name: "raft-sync-fails",
-	does: "fsync of the active controller's Raft store fails or hangs; another is elected within 8 s, and it exits, at the latest after the store timeout",
+	does: "fsync of the active controller's Raft store fails or hangs; another is elected within 8 s, and it exits after an error but outlasts a hang",
 	run: func(w *world) {
-		faults := []struct {
-			inject string
-			exit   time.Duration
-		}{{"error=EIO", 5 * time.Second}, {"delay_enter=23s", 25 * time.Second}}
+		faults := []string{"error=EIO", "delay_enter=23s"}
 		for round := 0; w.next(2*time.Second) || round < len(faults); round++ {
 			victim, fault := w.active(), faults[round%len(faults)]
 			elections := func() (n int) {
@@ -37,11 +34,15 @@ var _ = register(scenario{
 				return n
 			}
 			before := elections()
-			w.fault("syncs of controller %d: %s", victim, fault.inject)
-			w.BreakSyncs(w.Node(victim), fault.inject, w.raftStore(victim))
+			w.fault("syncs of controller %d: %s", victim, fault)
+			w.BreakSyncs(w.Node(victim), fault, w.raftStore(victim))
 			began := time.Now()
 			w.within(began, 8*time.Second, "another controller", func() bool { return elections() > before })
-			w.within(began, fault.exit, "the controller to exit", w.Node(victim).Exited)
+			if fault == faults[0] {
+				w.within(began, 5*time.Second, "the controller to exit", w.Node(victim).Exited)
+			} else if w.rest(25 * time.Second); w.Node(victim).Exited() {
+				w.T.Errorf("controller %d has exited after a slow write", victim)
+			}
 			w.awaitController(victim)
 			w.goesOn()
 			w.Node(victim).Kill()
