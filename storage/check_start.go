@@ -34,6 +34,7 @@ func (c *dirCheck) simulateStart(r fsck.Replica, opts LogOptions) simulatedStart
 	view, err := r.View()
 	var l *Log
 	if err == nil {
+		opts.isPreview = true
 		l, err = OpenLog(view, r.Dir, opts)
 	}
 	if s.err = err; err != nil {

@@ -138,6 +138,7 @@ type LogOptions struct {
 	verifyReads   Verification
 	highWatermark int64 // from the checkpoint
 	history       history
+	isPreview     bool // the log is opened on a view that discards all changes
 	needsTopicID  bool // a log with records must have partition.metadata
 	internalTopic bool // the log belongs to a coordinator
 }

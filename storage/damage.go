@@ -29,6 +29,8 @@ type damageState struct {
 	requested, inspected map[int64]bool
 	// transactional is set if a damaged segment has transactions.
 	transactional bool
+	// lostAborts has the base offsets of the segments whose transaction index was rebuilt without their damaged batches.
+	lostAborts map[int64]bool
 	// verifyBelow is the offset below which reads verify their batches.
 	verifyBelow int64
 	truncations int
@@ -49,6 +51,13 @@ func (d *damageState) noteReplay(from, to int64) {
 		d.replayedFrom, d.replayedTo = from, to
 	} else if from < to {
 		d.replayedFrom, d.replayedTo = min(d.replayedFrom, from), max(d.replayedTo, to)
+	}
+}
+
+// noteReindexed is called when a segment's transaction index is derived from its batches.
+func (d *damageState) noteReindexed(s *segment.Segment) {
+	if delete(d.lostAborts, s.Base); len(d.ranges[s]) > 0 {
+		put(&d.lostAborts, s.Base, true)
 	}
 }
 

@@ -173,7 +173,9 @@ func (l *Log) loadTopicID(entries []vfs.Entry) error {
 		case l.opts.TopicID != protocol.ZeroUUID && id != l.opts.TopicID:
 			return fmt.Errorf("%s has topic id %s, not %s: %w", path, id, l.opts.TopicID, protocol.ErrInconsistentTopicID)
 		default:
-			l.topicID = id
+			if l.topicID = id; l.mayBeOnlyCachedLocked(0) {
+				return l.rewriteFailed(writeWith(l.fs.OpenWrite, path, data))
+			}
 			return nil
 		}
 	} else if l.opts.needsTopicID && (l.opts.RecoveryPoint > 0 || hasRecords(l.fs, l.path, entries)) {
@@ -204,7 +206,11 @@ func lostTopicID(dir string, cause error) error {
 
 // writeFile writes a file that the first flush will sync.
 func writeFile(fsys vfs.FS, path string, data []byte) error {
-	f, err := fsys.Create(path)
+	return writeWith(fsys.Create, path, data)
+}
+
+func writeWith(open func(string) (vfs.File, error), path string, data []byte) error {
+	f, err := open(path)
 	if err != nil {
 		return err
 	}

@@ -28,6 +28,8 @@ type Recovery struct {
 	// Torn is set if only a partial batch was cut off, as after a crash in an append.
 	// Otherwise a complete batch was, valid or not.
 	Torn bool
+	// Unwritten is set if zeros were cut off. A crash of the process alone leaves none.
+	Unwritten bool
 	// Synced: what was cut off had been synced, so that not a crash but the disk
 	// has damaged it. Otherwise a power cut may have done it: a kernel writes
 	// back in its own order.
@@ -60,6 +62,7 @@ func (l *Log) recoverLocked(i int, point resumption) (from int64, cut *segment.D
 	*s = *found.segment
 	l.epochs.Replace(found.from, s.Next, found.epochs.Entries)
 	l.setDamageLocked(s, found.kept)
+	l.damage.noteReindexed(s)
 	if found.skips && i == len(l.segments)-1 && !l.opts.Clean && s.Next > max(l.syncedLocked(), l.opts.highWatermark) && !l.cfg.Compaction.Enabled {
 		// No CRC covers the offset, and a raised one would win an election.
 		err = l.foundIncompleteLocked("nothing confirms the offset of its last batch, which follows a gap")
@@ -78,7 +81,7 @@ type recoveryScan struct {
 }
 
 // scanRestLocked extends s, which describes the beginning of segment i, by the rest of the file.
-// It does not change the log.
+// It does not change the log, but writes the unsynced batches again.
 func (l *Log) scanRestLocked(i int, s *segment.Segment) (*recoveryScan, error) {
 	file, size := s.File, l.segments[i].Size
 	if d := l.owner; d != nil && d.scans != nil && size-s.Size > segment.ScanSize {
@@ -96,7 +99,11 @@ func (l *Log) scanRestLocked(i int, s *segment.Segment) (*recoveryScan, error) {
 	scan.File = l.owner.countScan(scan.File)
 	found := &recoveryScan{segment: s, from: s.Next}
 	epochs, kept := &found.epochs, &found.kept
+	rewriter := segment.Rewriter{File: file}
 	scan.Intact = func(b batch.Batch, position int64) bool {
+		if l.mayBeOnlyCachedLocked(b.LastOffset()) {
+			rewriter.Add(position, int64(b.Size()))
+		}
 		found.skips = b.BaseOffset() > s.Next && !b.IsLegacy()
 		indexBatch(s, b, position, l.cfg.IndexIntervalBytes)
 		epochs.Observe(protocol.LeaderEpoch(b.LeaderEpoch()), b.BaseOffset())
@@ -124,7 +131,24 @@ func (l *Log) scanRestLocked(i int, s *segment.Segment) (*recoveryScan, error) {
 		}
 		return found.cut == nil
 	}
-	return found, scan.Run()
+	if err := scan.Run(); err != nil {
+		return found, err
+	}
+	return found, l.rewriteFailed(rewriter.Finish())
+}
+
+// mayBeOnlyCachedLocked reports whether the previous process may have failed to write an offset to the disk.
+func (l *Log) mayBeOnlyCachedLocked(offset int64) bool {
+	return !l.opts.Clean && !l.opts.isPreview && !l.damage.loaded && offset >= l.opts.RecoveryPoint
+}
+
+// rewriteFailed lets a log open on a full volume. Only a file system that copies on write needs space for a rewrite.
+func (l *Log) rewriteFailed(err error) error {
+	if !isFull(err) {
+		return err
+	}
+	l.log.Warn().Err(err).Str("path", l.path).Msg("no space to write the unsynced records again; if this volume has had an error, free some space and restart the node")
+	return nil
 }
 
 // indexBatch extends a segment's description by the batch at a position.
@@ -158,6 +182,7 @@ func (l *Log) cutDamageLocked(i int, bad *segment.Damage) error {
 			return err
 		}
 		r.Torn = !whole && !completeBatchAt(s.File, bad.Position, info.Size)
+		r.Unwritten = hasZerosAt(s.File, bad.Position)
 	}
 	if !r.Torn {
 		if err := l.foundIncompleteLocked("recovery truncates complete batches: " + bad.Reason); err != nil {
@@ -196,6 +221,13 @@ func (l *Log) cutDamageLocked(i int, bad *segment.Damage) error {
 	event.Bool("synced", r.Synced).Str("path", r.Path).Int64("position", r.Position).Int64("offset", r.Offset).
 		Int64("bytes", info.Size-r.Position).Str("reason", r.Reason).Strs("kept", r.Kept).Msg(text)
 	return nil
+}
+
+// hasZerosAt reports whether a file has zeros in place of a batch's offset and length.
+func hasZerosAt(file io.ReaderAt, position int64) bool {
+	var frame, zeros [batch.FrameSize]byte
+	n, _ := file.ReadAt(frame[:], position) // A shorter rest is a torn write.
+	return n == len(frame) && frame == zeros
 }
 
 // keepAsideLocked copies the bytes of segment i from a position on, and

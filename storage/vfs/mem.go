@@ -54,6 +54,8 @@ type node struct {
 	data     []byte
 	synced   []byte
 	unsynced []write
+	// hasFailedSync is set if data may have bytes that are neither durable nor among the unsynced writes.
+	hasFailedSync bool
 }
 
 // dirOp is one change of a directory: remove, then add; either may be "".
@@ -96,7 +98,8 @@ func (m *Mem) CutPowerAt(n int) {
 }
 
 // SetHook installs a function that is asked before each change and may refuse
-// it with an error, as a failing disk does. It must not call the file system.
+// it with an error, as a failing disk does. It must not call the file system. After a refused
+// sync, the file's writes stay readable, but no later sync makes them durable, as on Linux.
 func (m *Mem) SetHook(hook func(Op) error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

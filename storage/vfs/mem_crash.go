@@ -18,7 +18,7 @@ func (m *Mem) Crash(rng *rand.Rand) *Mem {
 }
 
 // Kill returns the file system that the next process finds after kill -9:
-// everything written is there, and counts as durable from now on; locks are gone.
+// everything written is there, and counts as durable from now on unless its sync has failed; locks are gone.
 func (m *Mem) Kill() *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -71,6 +71,11 @@ func (n *node) kill() *node {
 		return out
 	}
 	out.data = append([]byte(nil), n.data...)
-	out.synced = append([]byte(nil), n.data...)
+	if !n.hasFailedSync {
+		out.synced = append([]byte(nil), n.data...)
+		return out
+	}
+	out.synced, out.unsynced, out.hasFailedSync = slices.Clone(n.synced), n.unsynced, true
+	out.syncBytes()
 	return out
 }

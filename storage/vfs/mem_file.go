@@ -2,7 +2,9 @@ package vfs
 
 import (
 	"bytes"
+	"errors"
 	"os"
+	"slices"
 )
 
 // memFile is an open file of a Mem. Like a descriptor it stays usable when
@@ -64,10 +66,18 @@ func (f *memFile) Sync() error {
 		return err
 	}
 	if err := f.fs.changeLocked("sync", f.path); err != nil {
+		if !errors.Is(err, ErrPowerCut) {
+			f.node.markClean()
+		}
 		return err
 	}
 	f.node.syncBytes()
 	return nil
+}
+
+// markClean forgets the unsynced bytes. The journal still has the truncations.
+func (n *node) markClean() {
+	n.unsynced, n.hasFailedSync = slices.DeleteFunc(n.unsynced, func(w write) bool { return w.data != nil }), true
 }
 
 func (n *node) syncBytes() {
