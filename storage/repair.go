@@ -25,7 +25,7 @@ func (s *Store) Repair(ctx context.Context, l *Log, sources []Source) (repaired 
 }
 
 // RepairOrDiscard is Repair for a log of which an operator has given up some offsets. Where no source
-// supplies one of those, empty batches replace the rest of its range, and the damaged bytes move to a
+// supplies one of those, empty batches and transaction markers replace the rest of its range, and the damaged bytes move to a
 // .corrupt file. The ranges must begin and end between batches.
 func (s *Store) RepairOrDiscard(ctx context.Context, l *Log, sources []Source, givenUp []DamagedRange) (repaired int, err error) {
 	dir := l.Path()
@@ -150,6 +150,10 @@ func (r *repair) run(ctx context.Context, l *Log, base int64, sources []Source) 
 			l.log.Error().Str("path", l.Path()).Int64("from", lost.From).Int64("to", lost.To).Str("reason", p.Reason).
 				Msg("discarded damaged records as requested")
 		}
+		for _, t := range p.markers {
+			l.log.Warn().Str("path", l.Path()).Int64("producer_id", t.ProducerID).Int64("offset", t.FirstOffset).Bool("committed", t.isCommitted).
+				Msg("ended a transaction whose marker may have been discarded")
+		}
 		if r.unfinished = p.partial; p.partial {
 			l.log.Info().Str("path", l.Path()).Int64("from", p.From).Int64("to", p.after).Msg("fetched missing records, continuing")
 			continue
@@ -175,7 +179,7 @@ func (r *repair) fetchPatches(ctx context.Context, sources []Source) (missing er
 			continue
 		case r.discardAll && !lacksRoom(err):
 			p = patch{Range: bad, at: r.staged.size, after: bad.From, discarded: []DamagedRange{{From: bad.From, To: bad.To}}}
-			err = r.pad(&p, p.To)
+			err = r.discard(&p, p.To)
 		}
 		if missing = cmp.Or(missing, err); err == nil {
 			r.patches = append(r.patches, p)
@@ -317,6 +321,7 @@ func (r *repair) replaceLocked(out *scratch, fresh *segment.Segment, left findin
 	l.segments[l.segmentIndexLocked(fresh.Base)] = fresh
 	l.swaps.Add(1)
 	l.setDamageLocked(fresh, left)
+	l.damage.noteReindexed(fresh)
 	if err := r.learnEpochsLocked(); err != nil {
 		return err
 	}

@@ -32,6 +32,7 @@ type patch struct {
 	damage.Range
 	at, size  int64 // in the scratch file
 	discarded []DamagedRange
+	markers   []*interruptedTxn // that stand in for discarded markers
 	// partial is set if the patch fills the segment, and ends before the range does.
 	partial bool
 
@@ -73,7 +74,7 @@ func (r *repair) fill(ctx context.Context, p *patch, sources []Source) error {
 			if !ok || ctx.Err() != nil {
 				return fmt.Errorf("fetch offset %d: %w", p.next, cmp.Or(errors.Join(failures...), errors.New("no other replica is available")))
 			}
-			if err := r.pad(p, to); err != nil {
+			if err := r.discard(p, to); err != nil {
 				return err
 			}
 			p.discarded = append(p.discarded, DamagedRange{From: p.next, To: to})

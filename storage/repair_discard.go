@@ -1,0 +1,192 @@
+package storage
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"io"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/klamm/klamm/internal/logfile/producer"
+	"github.com/klamm/klamm/internal/logfile/segment"
+	"github.com/klamm/klamm/internal/logfile/txnmarker"
+	"github.com/klamm/klamm/protocol/batch"
+)
+
+// A transaction whose marker is discarded would take the outcome of its producer's next transaction. So the
+// replacement has a marker for each transaction that has ended in it. The transaction index tells which those are, unless it
+// was rebuilt without the damaged batches. A transaction that may have ended there is then aborted.
+
+// markerBytes is the size of a marker's batch.
+const markerBytes = 78
+
+// interruptedTxn is a transaction that is open where a discarded range begins.
+type interruptedTxn struct {
+	OpenTransaction
+	lastTimestampMs int64
+	// next is its producer's first marker after the range, if there is one before any further damage.
+	next *txnmarker.Marker
+	// hasLaterEpoch is set if records of a later producer epoch precede that marker.
+	hasLaterEpoch bool
+
+	// These describe the marker that it needs. offset is −1 if any offset will do.
+	isCommitted bool
+	offset      int64
+}
+
+// discard extends a patch up to an offset without any record.
+func (r *repair) discard(p *patch, limit int64) error {
+	ended, err := r.endedTransactions(p, limit)
+	if err != nil {
+		return err
+	}
+	byOffset, free := map[int64]*interruptedTxn{}, limit-1
+	for _, t := range ended {
+		for ; t.offset < 0 && free >= p.after; free-- {
+			if byOffset[free] == nil {
+				t.offset = free
+			}
+		}
+		if t.offset < 0 {
+			r.log.log.Error().Str("path", r.log.Path()).Int64("producer_id", t.ProducerID).Int64("offset", t.FirstOffset).
+				Msg("the discarded offsets have no room to end a transaction; it takes the outcome of its producer's next marker")
+			continue
+		}
+		byOffset[t.offset] = t
+	}
+	for _, offset := range slices.Sorted(maps.Keys(byOffset)) {
+		if err := cmp.Or(r.pad(p, offset), r.stageMarker(p, byOffset[offset])); err != nil {
+			return err
+		}
+	}
+	return r.pad(p, limit)
+}
+
+func (r *repair) stageMarker(p *patch, t *interruptedTxn) error {
+	marker := txnmarker.Marker{ProducerID: t.ProducerID, ProducerEpoch: t.ProducerEpoch, CoordinatorEpoch: max(t.CoordinatorEpoch, 0), Commit: t.isCommitted}
+	b, err := marker.Batch(time.UnixMilli(t.lastTimestampMs), false)
+	if err != nil {
+		return err
+	}
+	batch.Batch(b).SetBaseOffset(p.after)
+	batch.Batch(b).SetLeaderEpoch(int32(r.log.EpochFor(p.after)))
+	if _, err := r.staged.Write(b); err != nil {
+		return err
+	}
+	p.markers = append(p.markers, t)
+	p.after, p.size = p.after+1, p.size+int64(len(b))
+	return nil
+}
+
+// endedTransactions returns the transactions that need a marker between the end of a patch and an offset.
+func (r *repair) endedTransactions(p *patch, limit int64) (ended []*interruptedTxn, _ error) {
+	if size := p.End - p.Start; size > 0 && p.To == p.From+1 && size != markerBytes {
+		return nil, nil // The range was one batch of records.
+	}
+	open, err := r.interruptedTransactions(p)
+	if err != nil || len(open) == 0 {
+		return nil, err
+	}
+	l := r.log
+	aborts, indexErr := l.searchAborted(open[0].FirstOffset, p.To)
+	l.mu.Lock()
+	hasAllAborts := indexErr == nil && !slices.ContainsFunc(slices.Collect(maps.Keys(l.damage.lostAborts)), func(base int64) bool { return base >= r.scan.Base })
+	l.mu.Unlock()
+	for _, t := range open {
+		i := slices.IndexFunc(aborts, func(a producer.AbortedTxn) bool {
+			return a.ProducerID == t.ProducerID && a.FirstOffset <= t.LastOffset && t.LastOffset < a.LastOffset
+		})
+		current, isOpen := l.OpenTransaction(t.ProducerID)
+		switch commits := t.next != nil && t.next.Commit; {
+		case i >= 0 && p.after <= aborts[i].LastOffset && aborts[i].LastOffset < limit:
+			t.offset = aborts[i].LastOffset
+		case i >= 0: // An intact marker aborts it.
+			continue
+		case commits && t.next.ProducerEpoch == t.ProducerEpoch+1 && !t.hasLaterEpoch:
+			continue // Each transaction of this producer has an epoch of its own, so that marker is its own.
+		case !hasAllAborts:
+		case commits, isOpen && current.FirstOffset <= t.LastOffset:
+			continue
+		default:
+			t.isCommitted = true
+		}
+		ended = append(ended, t)
+	}
+	return r.likeliestFirst(p, ended, int(limit-p.after)), nil
+}
+
+// likeliestFirst sorts transactions by the evidence that their markers were in a range. If those with proof need all of its
+// offsets, it omits the others.
+func (r *repair) likeliestFirst(p *patch, txns []*interruptedTxn, offsets int) []*interruptedTxn {
+	damaged := make([]byte, min(p.End-p.Start, segment.ScanSize))
+	n, _ := r.scan.File.ReadAt(damaged, p.Start) // What cannot be read gives no hint.
+	var placed, named, over, others []*interruptedTxn
+	for _, t := range txns {
+		switch {
+		case t.offset >= 0:
+			placed = append(placed, t)
+		case hasMarkerHeader(damaged[:n], t.ProducerID, t.ProducerEpoch), hasMarkerHeader(damaged[:n], t.ProducerID, t.ProducerEpoch+1):
+			named = append(named, t)
+		case t.isCommitted || t.hasLaterEpoch:
+			over = append(over, t)
+		default:
+			others = append(others, t)
+		}
+	}
+	if len(placed)+len(named) >= offsets {
+		over, others = nil, nil
+	}
+	return slices.Concat(placed, named, over, others)
+}
+
+// hasMarkerHeader reports whether some bytes have a producer ID and epoch, followed by the base sequence −1 of a marker.
+func hasMarkerHeader(data []byte, producerID int64, epoch int16) bool {
+	fields := binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint64(nil, uint64(producerID)), uint16(epoch))
+	return bytes.Contains(data, append(fields, 0xff, 0xff, 0xff, 0xff))
+}
+
+// interruptedTransactions returns the transactions that are open before a patch's range, by their first offsets.
+func (r *repair) interruptedTransactions(p *patch) (open []*interruptedTxn, _ error) {
+	l := r.log
+	before, err := l.restoreProducers(p.From, p.From)
+	if err != nil {
+		return nil, l.walkFailed(err)
+	}
+	pending := map[int64]*interruptedTxn{}
+	for entry := range before.Open() {
+		t := &interruptedTxn{OpenTransaction: openTransaction(entry), lastTimestampMs: entry.LastTimestamp, offset: -1}
+		endsIt := func(earlier *interruptedTxn) bool {
+			return earlier.ProducerID == t.ProducerID && earlier.offset > t.LastOffset
+		}
+		if !slices.ContainsFunc(append(slices.Clip(r.patches), *p), func(other patch) bool { return slices.ContainsFunc(other.markers, endsIt) }) {
+			open, pending[t.ProducerID] = append(open, t), t
+		}
+	}
+	if len(open) == 0 {
+		return nil, nil
+	}
+	end := l.LEO()
+	for _, later := range l.Damage() {
+		if later.From >= p.To {
+			end = min(end, later.From)
+		}
+	}
+	return open, l.walkFailed(segment.Source(l.openSegment).Walk(p.To, end, func(b batch.Batch) error {
+		t := pending[b.ProducerID()]
+		if t == nil || !b.IsTransactional() {
+			return nil
+		}
+		if !b.IsControl() {
+			t.hasLaterEpoch = t.hasLaterEpoch || b.ProducerEpoch() > t.ProducerEpoch
+		} else if marker, ok := producer.ParseMarker(b); ok {
+			t.next = &txnmarker.Marker{ProducerEpoch: b.ProducerEpoch(), Commit: !marker.Abort}
+			delete(pending, t.ProducerID)
+		}
+		if len(pending) == 0 {
+			return io.EOF
+		}
+		return nil
+	}))
+}

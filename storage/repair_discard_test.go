@@ -1,0 +1,97 @@
+package storage
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/klamm/klamm/internal/logfile/producer"
+	"github.com/klamm/klamm/protocol/batch"
+)
+
+// writeTransactions lets three producers commit and abort, with a batch at each offset. It returns where each batch ends in its segment.
+func (r *testReplica) writeTransactions(rng *rand.Rand, bumpsEpochs bool) (ends []int) {
+	var producers [3]struct {
+		batch.Producer
+		isOpen bool
+	}
+	size := 0
+	for offset := range int64(30) {
+		if offset%10 == 0 {
+			check(r.t, r.Roll())
+			size = 0
+		}
+		id := rng.IntN(len(producers))
+		p := &producers[id]
+		p.ID = int64(1000 + id)
+		b := batch.Batch(produced{value: fmt.Sprint(offset), producer: &p.Producer, txn: true}.build(r.t))
+		p.BaseSequence++
+		if p.isOpen = !p.isOpen || rng.IntN(3) == 0; !p.isOpen {
+			if p.BaseSequence--; bumpsEpochs {
+				p.Epoch, p.BaseSequence = p.Epoch+1, 0
+			}
+			b = marker(r.t, p.ID, p.Epoch, 0, rng.IntN(2) == 0)
+		}
+		b.SetBaseOffset(offset)
+		_, err := r.AppendAsFollower(b)
+		check(r.t, err)
+		size += len(b)
+		ends = append(ends, size)
+	}
+	return ends
+}
+
+// committed returns the offsets that a read_committed consumer would get once all open transactions are aborted.
+func (r *testReplica) committed() (offsets []int64) {
+	aborted, err := r.AbortedTransactions(0, r.LEO())
+	check(r.t, err)
+	pending := map[int64][]int64{}
+	for _, b := range all(r.t, r.Log, 0) {
+		id := b.ProducerID()
+		if marker, ok := producer.ParseMarker(b); ok && b.IsControl() {
+			isListed := len(pending[id]) > 0 && slices.Contains(aborted, AbortedTransaction{id, pending[id][0]})
+			isEarlier := slices.ContainsFunc(aborted, func(a AbortedTransaction) bool { return a.ProducerID == id && a.FirstOffset < b.BaseOffset() })
+			if len(pending[id]) > 0 && (isListed && !marker.Abort || marker.Abort && !isEarlier) {
+				r.t.Errorf("the index has %v, but the marker at %d is %+v", aborted, b.BaseOffset(), marker)
+			}
+			if !marker.Abort {
+				offsets = append(offsets, pending[id]...)
+			}
+			delete(pending, id)
+		} else if b.RecordCount() > 0 {
+			pending[id] = append(pending[id], b.BaseOffset())
+		}
+	}
+	slices.Sort(offsets)
+	return offsets
+}
+
+func TestDiscardKeepsTheOutcomesOfIntactRecords(t *testing.T) {
+	for seed := range uint64(400) {
+		rng, r := rand.New(rand.NewPCG(seed, 0)), emptyReplica(t)
+		// A start with known damage rebuilds the transaction index, after which no commit can be proven.
+		bumpsEpochs, losesIndex := seed%2 == 0, seed%3 == 0
+		ends := r.writeTransactions(rng, bumpsEpochs)
+		want := r.committed()
+		check(t, r.store.Close(1, nil))
+		damaged := []int64{rng.Int64N(14), 14 + rng.Int64N(14)}[seed%5/4:]
+		for _, offset := range damaged {
+			r.edit(offset/10*10, func(data []byte) []byte { data[ends[offset]-1] ^= 1; return data })
+		}
+		want = slices.DeleteFunc(want, func(offset int64) bool { return slices.Contains(damaged, offset) })
+		r.open(r.mem.Kill())
+		if r.scrub(); losesIndex {
+			r.open(r.mem.Kill())
+		}
+		_, err := r.store.RepairOrDiscard(t.Context(), r.Log, nil, r.Damage())
+		check(t, err)
+		for range 2 {
+			got := r.committed()
+			if slices.ContainsFunc(got, func(offset int64) bool { return !slices.Contains(want, offset) }) || !losesIndex && !slices.Equal(got, want) {
+				t.Fatalf("seed %d, without the offsets %v: the committed offsets are\n%v, want\n%v", seed, damaged, got, want)
+			}
+			r.open(r.mem.Kill())
+		}
+	}
+}
