@@ -1,15 +1,14 @@
 package storage
 
 import (
-	"encoding/json"
 	"fmt"
 	"path/filepath"
 
+	"github.com/klamm/klamm/internal/logfile/bootfile"
 	"github.com/klamm/klamm/internal/logfile/durable"
 	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
-	"github.com/klamm/klamm/storage/vfs"
 )
 
 // Boot names the last broker process that found all logs of a directory whole. The next
@@ -21,32 +20,29 @@ type Boot struct {
 	BrokerEpoch protocol.BrokerEpoch `json:"brokerEpoch"`
 }
 
-// storedBoot is the content of sidefile.Boot.
-type storedBoot struct {
-	Boot
-	// CheckedCopies is set by the releases that keep klamm's copies of the checkpoints up to date.
-	CheckedCopies bool `json:"checkedCopies"`
-}
-
 // LastBoot returns what SaveBoot has stored, if that can be read.
 func (d *Dir) LastBoot() (Boot, bool) {
-	b, ok := readBoot(d.fs, d.path)
-	return b.Boot, ok
-}
-
-func readBoot(fsys vfs.FS, dir string) (b storedBoot, ok bool) {
-	data, err := sidefile.Boot.Read(fsys, dir)
-	return b, err == nil && json.Unmarshal(data, &b) == nil
+	r, ok := d.BootRecord()
+	if len(r.Except) > 0 {
+		r.BrokerEpoch = -1
+	}
+	return Boot{r.BootID, r.BrokerEpoch}, ok
 }
 
 // SaveBoot durably stores b. A failure leaves the directory online.
 func (d *Dir) SaveBoot(b Boot) error {
-	data, err := json.Marshal(storedBoot{b, true})
+	return d.SaveBootRecord(bootfile.Record{BootID: b.ID, BrokerEpoch: b.BrokerEpoch})
+}
+
+// BootRecord is like LastBoot, with the mount and the logs that were not whole.
+func (d *Dir) BootRecord() (bootfile.Record, bool) { return bootfile.Read(d.fs, d.path) }
+
+// SaveBootRecord is like SaveBoot.
+func (d *Dir) SaveBootRecord(r bootfile.Record) error {
+	r.CheckedCopies = true
+	err := d.createRecoveryPoints()
 	if err == nil {
-		err = d.createRecoveryPoints()
-	}
-	if err == nil {
-		err = sidefile.Boot.Replace(d.fs, d.path, data)
+		err = r.Write(d.fs, d.path)
 	}
 	if err != nil {
 		return fmt.Errorf("write %s in %s: %w", sidefile.Boot.Name, d.path, err)

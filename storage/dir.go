@@ -33,8 +33,9 @@ type Dir struct {
 	lock io.Closer
 	// volume is opened before any log is written, so that its sync reports every failed write.
 	// If it is nil, files are synced one by one.
-	volume vfs.Volume
-	device uint64
+	volume    vfs.Volume
+	volumeErr atomic.Pointer[error] // see syncVolume
+	device    uint64
 	// scans has a token for each large segment that is being recovered. Beyond
 	// StoreConfig.RecoveryThreads, recovery waits. It is nil without a Store.
 	scans chan struct{}
@@ -247,12 +248,12 @@ func (d *Dir) beginUse(warn func(err error)) error {
 		}
 		*offsets = read
 	}
-	_, booted := d.LastBoot()
+	boot, booted := d.BootRecord()
 	// Kafka creates all checkpoint files when it starts. klamm creates the recovery point
 	// checkpoint before it writes sidefile.Boot. So each of these files shows that the recovery
 	// point checkpoint has existed.
 	hadRecoveryPoints := booted || !d.lacks(checkpoint.HighWatermarkFile) || !d.lacks(checkpoint.LogStartOffsetFile)
-	d.found = history{recoveryPointsLost: hadRecoveryPoints && d.lacks(checkpoint.RecoveryPointFile), foreign: !booted}
+	d.found = history{recoveryPointsLost: hadRecoveryPoints && d.lacks(checkpoint.RecoveryPointFile), foreign: !booted || boot.IsKafka}
 	return nil
 }
 

@@ -3,6 +3,7 @@ package storage
 import (
 	"slices"
 
+	"github.com/klamm/klamm/internal/logfile/bootfile"
 	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
 	"github.com/klamm/klamm/storage/vfs"
@@ -21,7 +22,7 @@ func crashedUnderOthers(fsys vfs.FS, dir string, clean bool) bool {
 		return false
 	}
 	closed, _ := sidefile.Closed.Exists(fsys, dir) // an unreadable directory fails later
-	boot, booted := readBoot(fsys, dir)
+	boot, booted := bootfile.Read(fsys, dir)
 	return closed || booted && !boot.CheckedCopies
 }
 

@@ -40,7 +40,7 @@ type history struct {
 	firstDirty int64
 	// recoveryPointsLost is set if their checkpoint was removed or unreadable. A power loss does neither.
 	recoveryPointsLost bool
-	// foreign is set if the directory records no boot, so that Kafka may have written it.
+	// foreign is set if the directory records no boot of klamm, so that Kafka may have written it.
 	foreign bool
 }
 

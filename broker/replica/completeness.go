@@ -8,6 +8,7 @@ import (
 
 	"github.com/klamm/klamm/broker/internal/repair"
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/logfile/bootfile"
 	"github.com/klamm/klamm/internal/wire/logreport"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
@@ -16,8 +17,8 @@ import (
 
 // A replica that the broker finds at its start is unconfirmed until it is in the ISR again.
 // Meanwhile it counts as whole only if its directory shows that nothing can be missing. The
-// previous broker process must have found the directory whole. It must also have shut down cleanly,
-// or left its writes in the page cache of the same boot. flush_mode.go has the evidence for topics whose
+// previous broker process must have found the replica whole. It must also have shut down cleanly,
+// or left its writes in the page cache of the same boot and mount. flush_mode.go has the evidence for topics whose
 // appends it has synced.
 
 // origin describes how the broker found a replica at startup.
@@ -33,7 +34,8 @@ type origin struct {
 // startup is what this broker knows of the previous broker process.
 type startup struct {
 	// These do not change after NewManager. reached is storage.Store.ShortLogs.
-	boots   map[*storage.Dir]storage.Boot
+	boots   map[*storage.Dir]bootfile.Record
+	mounts  map[*storage.Dir]string
 	flushed map[*storage.Dir]storage.FlushedTopics
 	reached map[protocol.TopicPartition]int64
 
@@ -48,21 +50,23 @@ type startup struct {
 	// previous describes the broker's previous registration, once a controller has responded.
 	previous *logreport.Ack
 
-	// Only the maintenance goroutine uses these. saved holds the directories in which this process
-	// has recorded its boot. untrusted holds those that record that no process has found them
-	// whole.
-	saved, untrusted map[*storage.Dir]bool
+	// exceptions has the directories in which this process has recorded its boot, each with the number of
+	// replicas that the record excepts. Only the maintenance goroutine uses it.
+	exceptions map[*storage.Dir]int
+	// hasExceptions is set if a confirmed replica may change a record.
+	hasExceptions atomic.Bool
 }
 
 func (s *startup) read(logs *storage.Store) {
-	s.boots, s.flushed = map[*storage.Dir]storage.Boot{}, map[*storage.Dir]storage.FlushedTopics{}
-	s.saved, s.untrusted = map[*storage.Dir]bool{}, map[*storage.Dir]bool{}
+	s.boots, s.flushed = map[*storage.Dir]bootfile.Record{}, map[*storage.Dir]storage.FlushedTopics{}
+	s.mounts, s.exceptions = map[*storage.Dir]string{}, map[*storage.Dir]int{}
 	s.reached, s.recorded = logs.ShortLogs(), make(chan struct{})
 	for _, d := range logs.Dirs() {
 		if d.Err() != nil {
 			continue
 		}
-		if boot, ok := d.LastBoot(); ok {
+		s.mounts[d] = bootfile.MountOf(d.Device())
+		if boot, ok := d.BootRecord(); ok {
 			s.boots[d] = boot
 		}
 		if topics, ok := d.FlushedTopics(); ok {
@@ -80,8 +84,8 @@ func (s *startup) previousRegistration() (previous logreport.Ack, known bool) {
 	return *s.previous, true
 }
 
-// keptAllWrites reports whether a directory has all that earlier processes wrote to it.
-func (r *storeRecovery) keptAllWrites(d *storage.Dir) bool {
+// keptAllWrites reports whether a directory has all that earlier processes wrote to it for a replica.
+func (r *storeRecovery) keptAllWrites(d *storage.Dir, p *Partition) bool {
 	previous, _ := r.startup.previousRegistration()
 	cleanEpoch, clean := d.CleanShutdown()
 	boot, ok := r.startup.boots[d]
@@ -90,11 +94,20 @@ func (r *storeRecovery) keptAllWrites(d *storage.Dir) bool {
 		return false
 	case !ok: // Kafka and older releases record no boot
 		return clean && cleanEpoch == previous.PreviousEpoch
-	case boot.BrokerEpoch < previous.PreviousEpoch:
+	case boot.BrokerEpoch < previous.PreviousEpoch, boot.Excepts(p.topicID, p.tp.Partition):
 		return false
 	}
 	// The clean shutdown of a later process says nothing of a reboot before it.
-	return clean && cleanEpoch == boot.BrokerEpoch || boot.ID != "" && boot.ID == r.cfg.BootID
+	return clean && cleanEpoch == boot.BrokerEpoch || r.hasSamePageCache(d, p)
+}
+
+// hasSamePageCache reports whether the page cache has kept the writes of the process that a directory names.
+func (r *storeRecovery) hasSamePageCache(d *storage.Dir, p *Partition) bool {
+	// After a failed write to the disk, the kernel may drop the pages at any time.
+	if log, ok := r.logs.Get(p.tp); ok && log.Recovery().Unwritten {
+		return false
+	}
+	return r.startup.boots[d].SharesPageCache(r.cfg.BootID, r.startup.mounts[d])
 }
 
 // restoredFromCopy reports whether the broker has served clients since all of its directories
@@ -136,23 +149,29 @@ func (r *storeRecovery) awaitRecord() {
 	}
 }
 
-// saveBoots records this process in each directory whose logs are known to be whole.
+// saveBoots records this process in each directory, with the replicas that are not known to be whole.
 func (r *storeRecovery) saveBoots() {
+	s := &r.startup
 	for _, d := range r.logs.Dirs() {
-		if r.startup.saved[d] || d.Err() != nil {
+		saved, isSaved := s.exceptions[d]
+		if isSaved && saved == 0 || d.Err() != nil {
 			continue
 		}
-		var err error
-		if _, recorded := r.startup.boots[d]; r.startup.unconfirmed.isEmpty() || r.keptAllWrites(d) {
-			err = d.SaveBoot(storage.Boot{ID: r.cfg.BootID, BrokerEpoch: r.cfg.ISR.Epoch()})
-			r.startup.saved[d] = err == nil
-		} else if !recorded && !r.startup.untrusted[d] {
-			// Without any boot, the next process would trust this one's clean shutdown.
-			err = d.SaveBoot(storage.Boot{BrokerEpoch: -1})
-			r.startup.untrusted[d] = err == nil
+		record := bootfile.Record{BootID: r.cfg.BootID, Mount: s.mounts[d], BrokerEpoch: r.cfg.ISR.Epoch()}
+		for p := range s.unconfirmed.all() {
+			if !r.keptAllWrites(d, p) {
+				s.hasExceptions.Store(true)
+				record.Except = append(record.Except, bootfile.ReplicaName(p.topicID, p.tp.Partition))
+			}
 		}
-		if err != nil {
+		if isSaved && saved == len(record.Except) { // The list only shrinks.
+			continue
+		}
+		slices.Sort(record.Except)
+		if err := d.SaveBootRecord(record); err != nil {
 			r.log.Debug().Err(err).Msg("cannot record the boot; retrying")
+		} else {
+			s.exceptions[d] = len(record.Except)
 		}
 	}
 }
@@ -184,9 +203,9 @@ func (r *storeRecovery) openLog(p *Partition, after *metadata.Partition) (partit
 	return log, checkpointed, err
 }
 
-// forgetOrigin ends the doubt about a replica. After the last one, the boot can be recorded.
+// forgetOrigin ends the doubt about a replica.
 func (r *storeRecovery) forgetOrigin(p *Partition) {
-	if r.startup.unconfirmed.remove(p) && r.startup.unconfirmed.isEmpty() {
+	if r.startup.unconfirmed.remove(p) && r.startup.hasExceptions.Load() {
 		r.notify()
 	}
 }
@@ -204,7 +223,7 @@ func (r *storeRecovery) completeness(p *Partition, log *storage.Log, config *Top
 		return logreport.Incomplete | logreport.NewDirectory
 	case log.Incomplete():
 		return logreport.Incomplete
-	case r.keptAllWrites(log.Dir()), r.syncedAllWrites(log.Dir(), p.topicID):
+	case r.keptAllWrites(log.Dir(), p), r.syncedAllWrites(log.Dir(), p.topicID):
 		return logreport.Whole
 	}
 	return 0
@@ -220,7 +239,7 @@ func (r *storeRecovery) addEvidence(p *Partition, l *logreport.Log) {
 	if o.reached > l.LEO {
 		l.Reached = o.reached
 	}
-	mayHaveLostWrites := func(d *storage.Dir) bool { return !r.keptAllWrites(d) }
+	mayHaveLostWrites := func(d *storage.Dir) bool { return !r.keptAllWrites(d, p) }
 	cleanEpoch, clean := log.Dir().CleanShutdown()
 	switch boot := r.startup.boots[log.Dir()]; {
 	case r.restoredFromCopy():
@@ -228,7 +247,7 @@ func (r *storeRecovery) addEvidence(p *Partition, l *logreport.Log) {
 	case o.neverWritten && l.LEO == 0 && !slices.ContainsFunc(r.logs.Dirs(), mayHaveLostWrites):
 		l.State |= logreport.NeverCreated
 	case clean && cleanEpoch == boot.BrokerEpoch: // it has not crashed
-	case boot.ID != "" && boot.ID != r.cfg.BootID:
+	case boot.BootID != "" && !r.hasSamePageCache(log.Dir(), p):
 		l.State |= logreport.Rebooted
 	}
 }

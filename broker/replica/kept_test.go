@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/klamm/klamm/internal/logfile/bootfile"
 	"github.com/klamm/klamm/internal/wire/logreport"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
@@ -235,21 +236,25 @@ func TestReplicaDescribesItsEpochsAndStanding(t *testing.T) {
 
 func TestLogIsWholeOnlyAfterAnUnbrokenChainOfProcesses(t *testing.T) {
 	for name, c := range map[string]struct {
-		boot   storage.Boot
+		boot   bootfile.Record
 		synced bool
 		want   bool
 	}{
-		"a crash":                       {storage.Boot{ID: "this", BrokerEpoch: 7}, false, true},
-		"a reboot":                      {storage.Boot{ID: "other", BrokerEpoch: 7}, false, false},
-		"a reboot in flush mode":        {storage.Boot{ID: "other", BrokerEpoch: 7}, true, true},
-		"an old copy of the log":        {storage.Boot{ID: "this", BrokerEpoch: 6}, true, false},
-		"a crash, and one at the start": {storage.Boot{ID: "this", BrokerEpoch: 8}, false, true},
-		"a boot that has no identity":   {storage.Boot{BrokerEpoch: 7}, false, false},
+		"a crash":                       {bootfile.Record{BootID: "this", Mount: "same", BrokerEpoch: 7}, false, true},
+		"a crash of an earlier release": {bootfile.Record{BootID: "this", BrokerEpoch: 7}, false, true},
+		"a reboot":                      {bootfile.Record{BootID: "other", BrokerEpoch: 7}, false, false},
+		"a reboot in flush mode":        {bootfile.Record{BootID: "other", BrokerEpoch: 7}, true, true},
+		"another mount":                 {bootfile.Record{BootID: "this", Mount: "other", BrokerEpoch: 7}, false, false},
+		"an old copy of the log":        {bootfile.Record{BootID: "this", BrokerEpoch: 6}, true, false},
+		"a crash, and one at the start": {bootfile.Record{BootID: "this", BrokerEpoch: 8}, false, true},
+		"a boot that has no identity":   {bootfile.Record{BrokerEpoch: 7}, false, false},
+		"an exception for this replica": {bootfile.Record{BootID: "this", BrokerEpoch: 7, Except: []string{bootfile.ReplicaName(firstTopic, 0)}}, false, false},
+		"an exception for another":      {bootfile.Record{BootID: "this", BrokerEpoch: 7, Except: []string{bootfile.ReplicaName(firstTopic, 1)}}, false, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newNode(t)
 			dir := n.store.Dirs()[0]
-			if err := dir.SaveBoot(c.boot); err != nil {
+			if err := dir.SaveBootRecord(c.boot); err != nil {
 				t.Fatal(err)
 			}
 			if c.synced {
@@ -261,7 +266,8 @@ func TestLogIsWholeOnlyAfterAnUnbrokenChainOfProcesses(t *testing.T) {
 			cfg.BootID = "this"
 			m := NewManager(cfg, n.manager.log)
 			m.LogReportAnswered(logreport.Ack{PreviousEpoch: 7}, true)
-			if got := recoveryOf(m).keptAllWrites(dir) || recoveryOf(m).syncedAllWrites(dir, firstTopic); got != c.want {
+			recoveryOf(m).startup.mounts[dir] = "same"
+			if got := recoveryOf(m).keptAllWrites(dir, &Partition{topicID: firstTopic}) || recoveryOf(m).syncedAllWrites(dir, firstTopic); got != c.want {
 				t.Errorf("got %v, want %v", got, c.want)
 			}
 		})
@@ -271,12 +277,19 @@ func TestLogIsWholeOnlyAfterAnUnbrokenChainOfProcesses(t *testing.T) {
 // The directory comes from a crash of Kafka or of an earlier release, which record no boot.
 func TestDirectoryWithoutABootStaysUntrusted(t *testing.T) {
 	n := newNode(t)
-	m := NewManager(n.manager.cfg, n.manager.log)
+	cfg, p := n.manager.cfg, new(Partition)
+	cfg.ISR.Epoch = func() protocol.BrokerEpoch { return 8 }
+	m := NewManager(cfg, n.manager.log)
 	m.LogReportAnswered(logreport.Ack{PreviousEpoch: 7}, true)
-	recoveryOf(m).startup.unconfirmed.add(new(Partition), origin{})
+	recoveryOf(m).startup.unconfirmed.add(p, origin{})
 	m.recovery.maintain(true)
 	if boot, ok := n.store.Dirs()[0].LastBoot(); !ok || boot.BrokerEpoch >= 7 {
 		t.Errorf("the directory records %+v, %v; want a boot that precedes every registration", boot, ok)
+	}
+	recoveryOf(m).forgetOrigin(p)
+	m.recovery.maintain(true)
+	if boot, _ := n.store.Dirs()[0].LastBoot(); boot.BrokerEpoch != 8 {
+		t.Errorf("after the replica has joined the ISR, the directory records %+v", boot)
 	}
 }
 

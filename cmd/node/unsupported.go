@@ -9,6 +9,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/logfile/bootfile"
 	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/internal/unsupported"
 	"github.com/klamm/klamm/metadata"
@@ -38,8 +39,9 @@ func (n *node) checkBeforeLoad(img *metadata.Image) error {
 // wasServed reports whether a log directory has a file that klamm writes only after it has loaded the logs.
 func wasServed(dir string) bool {
 	hasBoot, _ := sidefile.Boot.Exists(vfs.OS(), dir)
+	boot, _ := bootfile.Read(vfs.OS(), dir)
 	hasStarts, _ := sidefile.LogStarts.Exists(vfs.OS(), dir)
-	return hasBoot || hasStarts
+	return hasBoot && !boot.IsKafka || hasStarts
 }
 
 // useReporter logs the unsupported features that the metadata uses, at startup

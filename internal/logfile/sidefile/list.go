@@ -25,7 +25,7 @@ var ConfirmedTime = File{"klamm.confirmed-time", MetadataDir}
 
 // The files of a log directory.
 var (
-	// Boot names the last broker process that found all logs of the directory whole.
+	// Boot names the last broker process, and the logs of the directory that it has not found whole.
 	Boot = File{"klamm.boot", LogDir}
 	// Flushed lists the topics whose acknowledged records a broker process has all synced.
 	Flushed = File{"klamm.flushed", LogDir}

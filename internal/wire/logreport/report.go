@@ -32,7 +32,7 @@ const (
 	Damaged
 	// Offline: the broker cannot open the log, so its End is unknown.
 	Offline
-	// Rebooted: the log is not Whole, and its machine was rebooted after a crash.
+	// Rebooted: the log is not Whole, and its machine was rebooted or its volume has failed after a crash.
 	Rebooted
 	// OldCopy: the log is not Whole, and the broker has started from an old copy of its directories.
 	OldCopy

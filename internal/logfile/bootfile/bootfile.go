@@ -1,0 +1,84 @@
+// Package bootfile reads and writes klamm.boot. With that file, a broker that starts after a crash can tell whether
+// the page cache still has the unsynced writes of its predecessor, and whether the directory is an old copy.
+package bootfile
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/klamm/klamm/internal/logfile/sidefile"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage/vfs"
+)
+
+// Record names a broker process, and the logs of a directory that were whole while it ran.
+type Record struct {
+	// BootID is vfs.BootID. Mount is from MountOf, and is empty in the files of earlier releases.
+	BootID, Mount string
+	BrokerEpoch   protocol.BrokerEpoch
+	// Except holds the sorted results of ReplicaName for the logs that were not known to be whole.
+	Except []string
+	// IsKafka is set if the process was Kafka's, and klamm migrate node has written the record.
+	IsKafka bool
+	// CheckedCopies is set by the releases that keep klamm's copies of the checkpoints up to date.
+	CheckedCopies bool
+}
+
+// stored is the file's content.
+type stored struct {
+	BootID        string               `json:"bootId"`
+	BrokerEpoch   protocol.BrokerEpoch `json:"brokerEpoch"`
+	CheckedCopies bool                 `json:"checkedCopies"`
+	Mount         string               `json:"mount,omitempty"`
+	// With Limited, BrokerEpoch is −1, so that an earlier release trusts no log.
+	Limited *limited `json:"limited,omitempty"`
+}
+
+type limited struct {
+	BrokerEpoch protocol.BrokerEpoch `json:"brokerEpoch"`
+	Except      []string             `json:"except,omitempty"`
+	IsKafka     bool                 `json:"kafka,omitempty"`
+}
+
+// Read returns the record of a log directory, if that can be read.
+func Read(fsys vfs.FS, dir string) (_ Record, ok bool) {
+	var s stored
+	if data, err := sidefile.Boot.Read(fsys, dir); err != nil || json.Unmarshal(data, &s) != nil {
+		return Record{}, false
+	}
+	r := Record{BootID: s.BootID, Mount: s.Mount, BrokerEpoch: s.BrokerEpoch, CheckedCopies: s.CheckedCopies}
+	if l := s.Limited; l != nil {
+		r.BrokerEpoch, r.Except, r.IsKafka = l.BrokerEpoch, l.Except, l.IsKafka
+	}
+	return r, true
+}
+
+// Write durably replaces the record of a log directory.
+func (r Record) Write(fsys vfs.FS, dir string) error {
+	s := stored{BootID: r.BootID, Mount: r.Mount, BrokerEpoch: r.BrokerEpoch, CheckedCopies: r.CheckedCopies}
+	if len(r.Except) > 0 || r.IsKafka {
+		s.BrokerEpoch, s.Limited = -1, &limited{r.BrokerEpoch, r.Except, r.IsKafka}
+	}
+	data, _ := json.Marshal(s) // Numbers and strings always encode.
+	return sidefile.Boot.Replace(fsys, dir, data)
+}
+
+// ReplicaName returns a replica's entry in Record.Except.
+func ReplicaName(topic protocol.UUID, partition int32) string {
+	return fmt.Sprint(topic, ":", partition)
+}
+
+// Excepts reports whether the record says nothing of a replica.
+func (r Record) Excepts(topic protocol.UUID, partition int32) bool {
+	if len(r.Except) == 0 {
+		return false
+	}
+	_, found := slices.BinarySearch(r.Except, ReplicaName(topic, partition))
+	return found
+}
+
+// SharesPageCache reports whether a process with this boot ID and mount sees the recorded process's unsynced writes.
+func (r Record) SharesPageCache(bootID, mount string) bool {
+	return r.BootID != "" && r.BootID == bootID && (r.Mount == "" || r.Mount == mount)
+}
