@@ -37,13 +37,16 @@ func (s *Store) newSharedFlushers() map[*Dir]*sharedsync.Flusher {
 	return flushers
 }
 
-// syncVolume takes the directory offline at any error, because syncfs does not say which file has
-// lost a write.
+// syncVolume fails no log, because syncfs does not say which file has lost a write. That may even be another program's,
+// from before the start. Each log's own sync tells, but a later syncfs would not, so there is none.
 func (s *Store) syncVolume(d *Dir) error {
+	if err := d.volumeErr.Load(); err != nil {
+		return *err
+	}
 	err := d.volume.Sync()
 	if err != nil {
-		d.Fail(err)
-		s.log.Error().Err(err).Str("path", d.path).Msg("log directory has failed and is offline")
+		d.volumeErr.Store(&err)
+		s.log.Warn().Err(err).Str("path", d.path).Msg("a write to the file system has failed; syncing each log separately until a restart")
 	}
 	return err
 }

@@ -229,16 +229,14 @@ func TestSharedSyncLeavesNewEpochsAndLinkedSegmentsToTheirLogs(t *testing.T) {
 	})
 }
 
-func TestFailedSharedSyncTakesTheDirectoryOffline(t *testing.T) {
-	withSyncedStore(t, func(t *testing.T, s *syncedStore) {
+// The error may be another program's.
+func TestFailedSharedSyncLeavesTheLogsToTheirOwnSyncs(t *testing.T) {
+	withSyncedStore(t, func(_ *testing.T, s *syncedStore) {
 		s.duringVolumeSync(func() error { return syscall.EIO })
-		s.append(s.logs)
-		for _, l := range s.logs {
-			if err := l.Flush(2); !errors.Is(err, protocol.ErrKafkaStorageError) || l.FlushedTo() != 1 {
-				t.Errorf("the flush returned %v, and the recovery point is %d", err, l.FlushedTo())
-			}
-		}
-		s.expectSyncs(1, 0)
+		s.write(s.logs)
+		s.write(s.logs)
+		s.expectSyncs(1, 16)
+		s.expectDurable(s.logs...)
 	})
 }
 

@@ -105,7 +105,7 @@ func (s *Store) closeLogs(d *Dir) error {
 			changed++
 		}
 	}
-	together := d.volume != nil && changed >= s.volumeSyncLogs
+	together := d.volume != nil && d.volumeErr.Load() == nil && changed >= s.volumeSyncLogs
 	var (
 		mu     sync.Mutex
 		staged []*stagedLog
@@ -128,7 +128,7 @@ func (s *Store) closeLogs(d *Dir) error {
 		return nil
 	})
 	if len(staged) > 0 && d.Err() == nil {
-		if err := d.commit(staged); err != nil {
+		if err := s.commit(d, staged); err != nil {
 			d.Fail(err)
 			return d.Err()
 		}
@@ -155,22 +155,42 @@ func (d *Dir) volumeContains(path string, bases ...int64) bool {
 type stagedLog struct {
 	log   *Log
 	files durable.Staged
-	to    int64 // the new recovery point
+	bases []int64 // of the segments with unsynced bytes
+	to    int64   // the new recovery point
 }
 
 // stage writes the derived files, and syncs nothing. A start rebuilds those that find no space.
 func (l *Log) stage(w *flushWork) (*stagedLog, error) {
-	staged := &stagedLog{log: l, files: durable.Staged{FS: l.fs}, to: w.to}
+	staged := &stagedLog{log: l, files: durable.Staged{FS: l.fs}, bases: w.bases, to: w.to}
 	if err := l.writeDerived(&staged.files, w); err != nil && !canWait(err) {
 		return nil, l.fail(err)
 	}
 	return staged, nil
 }
 
+// syncFiles does for one log what a sync of the volume does before the files get their names.
+func (s *stagedLog) syncFiles() error {
+	l := s.log
+	for _, base := range s.bases {
+		if err := durable.SyncFile(l.fs, l.file(base, segment.LogSuffix)); err != nil {
+			return err
+		}
+	}
+	return errors.Join(l.syncCreation(l.path, true), s.files.SyncFiles())
+}
+
+func (s *stagedLog) syncNames() error { return s.log.fs.SyncDir(s.log.path) }
+
 // commit makes staged logs durable. Recovery trusts an index or a snapshot that it finds, so
 // these get their names only after their content and the records are durable.
-func (d *Dir) commit(staged []*stagedLog) error {
-	if err := d.volume.Sync(); err != nil {
+func (s *Store) commit(d *Dir, staged []*stagedLog) error {
+	syncAll := func(syncOne func(*stagedLog) error) error {
+		if s.syncVolume(d) == nil {
+			return nil
+		}
+		return inParallel(closeParallel, staged, syncOne)
+	}
+	if err := syncAll((*stagedLog).syncFiles); err != nil {
 		return err
 	}
 	if err := inParallel(closeParallel, staged, func(s *stagedLog) error {
@@ -182,7 +202,7 @@ func (d *Dir) commit(staged []*stagedLog) error {
 	}); err != nil {
 		return err
 	}
-	if err := d.volume.Sync(); err != nil {
+	if err := syncAll((*stagedLog).syncNames); err != nil {
 		return err
 	}
 	for _, s := range staged {

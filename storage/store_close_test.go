@@ -104,9 +104,10 @@ func TestFailuresDuringVolumeSync(t *testing.T) {
 		err   error
 		clean bool
 	}{
-		{"syncfs", 1, syscall.EIO, false},
-		{"syncfs", 2, syscall.EIO, false},
-		{"syncfs", 1, syscall.ENOSPC, false},
+		{"syncfs", 1, syscall.EIO, true},
+		{"syncfs", 2, syscall.EIO, true},
+		{"syncfs", 1, syscall.ENOSPC, true},
+		{"syncfs and sync", 1, syscall.EIO, false},
 		{"write", 1, syscall.EIO, false},
 		{"rename", 1, syscall.EIO, false},
 		{"write", 2, syscall.ENOSPC, true},
@@ -115,7 +116,7 @@ func TestFailuresDuringVolumeSync(t *testing.T) {
 		mem, s := unsyncedStore(t, 2)
 		calls := map[string]int{}
 		mem.SetHook(func(op vfs.Op) error {
-			if calls[op.Kind]++; op.Kind == c.kind && calls[op.Kind] == c.call {
+			if calls[op.Kind]++; slices.Contains(strings.Fields(c.kind), op.Kind) && calls[op.Kind] == c.call {
 				return c.err
 			}
 			return nil

@@ -10,7 +10,7 @@ type Volume interface {
 	// Contains reports whether a file or directory is known to be on the volume. It follows links.
 	Contains(path string) bool
 	// Sync makes all data and names on the volume durable, in no particular order. It fails if
-	// any write to the volume has failed since it was opened, and must not be retried then.
+	// any write to the volume has failed since it was opened, or earlier if no Sync has reported that. It must not be retried then.
 	Sync() error
 	io.Closer
 }

@@ -60,6 +60,19 @@ func (s *Staged) Remove(path string) error {
 	return nil
 }
 
+// SyncFiles syncs the files that Publish will rename, in place of a sync of the volume.
+func (s *Staged) SyncFiles() error {
+	for _, c := range s.pending {
+		if c.to == "" {
+			continue
+		}
+		if err := SyncFile(s.FS, c.from); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // Publish applies the renames and removals in their order, up to the first that fails.
 func (s *Staged) Publish() (err error) {
 	for _, c := range s.pending {
