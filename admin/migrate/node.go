@@ -44,11 +44,15 @@ func Node(ctx context.Context, cfg *config.Config, opts Options) (*Result, error
 	if opts.Progress == nil {
 		opts.Progress = func(string) {}
 	}
+	isLockedInThisBoot := lockedInThisBoot(cfg)
 	w, err := openWorkspace(cfg, opts.afterChange)
 	if err != nil {
 		return nil, err
 	}
 	defer w.close()
+	if err := w.recordBoots(isLockedInThisBoot); err != nil {
+		return nil, err
+	}
 	switch {
 	case w.state != nil && w.state.isRevert():
 		return nil, CheckIdle(cfg)

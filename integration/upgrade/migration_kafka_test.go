@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
@@ -72,6 +73,28 @@ func TestCombinedNodesMoveFromKafkaAndBack(t *testing.T) {
 		harness.StopVoters(w.Nodes...)
 		goBack(kafka, w.Nodes...)
 		w.write("back")
+	})
+}
+
+// The second round finds klamm's own record of a boot, which is outdated by then.
+func TestKilledKafkaNodeMovesWithoutALoss(t *testing.T) {
+	eachKafka(t, func(t *testing.T, kafka harness.Kind) {
+		c := harness.StartCluster(t, 1, "broker.session.timeout.ms=4000", "broker.heartbeat.interval.ms=500")
+		w, n := newMigrated(t, c), c.Nodes[0]
+		w.CreateOn("t", []int32{1})
+		var written []string
+		for _, value := range []string{"first", "second"} {
+			w.Produce("t", value)
+			written = append(written, value)
+			n.Kill()
+			harness.Migrate(t, n)
+			w.MustHave("t", written)
+			if losses := clustertest.Decode[admin.Losses](t, "partition", "losses", "--json", "-b", n.Address); len(losses.Losses) > 0 {
+				t.Fatalf("the %s migration lists losses: %v", value, losses.Losses)
+			}
+			n.Stop()
+			goBack(kafka, n)
+		}
 	})
 }
 
