@@ -213,7 +213,8 @@ func TestUncleanElectionDescribesItsLoss(t *testing.T) {
 		{[]string{"-1/0 incomplete"}, true, "-1 to 0: the log of broker 1 was missing"},
 		{[]string{"4/100 whole", "4/90 incomplete rebooted reached=100"}, false, "none"},
 		{[]string{"-1/0 incomplete uncreated", "-1/0 rebooted"}, false, "none"},
-		{[]string{"-1/0 rebooted", "-1/0 incomplete uncreated"}, false, "0 to 0: the machine of broker 1"},
+		{[]string{"-1/0 rebooted", "-1/0 incomplete uncreated", "-1/0 incomplete uncreated"}, false, "none"},
+		{[]string{"-1/0 rebooted", "-1/0 rebooted", "-1/0 incomplete uncreated"}, false, "0 to 0: the machine of broker 1"},
 		{[]string{"unable"}, false, "none"},
 	} {
 		p := &metadata.Partition{Leader: protocol.NoNode, LeaderEpoch: 5, LastKnownELR: []protocol.NodeID{1}}

@@ -14,7 +14,7 @@ import (
 // describeUnclean returns the account of an election that may lose records. It returns nil for a broker
 // that cannot report its logs, because every crash of such a broker would count as a loss.
 func (c candidates) describeUnclean(p *metadata.Partition, leader protocol.NodeID, r rules) []record.UncleanElection {
-	if slices.Contains(c.unable, leader) || c.committedNothing(r) {
+	if slices.Contains(c.unable, leader) || c.committedNothing(p, r) {
 		return nil
 	}
 	e := record.UncleanElection{
@@ -31,11 +31,15 @@ func (c candidates) describeUnclean(p *metadata.Partition, leader protocol.NodeI
 	return []record.UncleanElection{e}
 }
 
-// committedNothing reports whether all logs are empty, and a replica without which nothing could be
-// committed never had a log.
-func (c candidates) committedNothing(r rules) bool {
-	return len(c.pending)+len(c.unable)+len(c.away) == 0 && c.reached() == 0 &&
-		slices.ContainsFunc(c.reported, func(one candidate) bool { return one.State.Has(logreport.NeverCreated) && one.Rank < r.minISR })
+// committedNothing reports whether all logs are empty, and a replica without which nothing could be committed never
+// had a log. That is any replica if too few others had a log, or else one of the last members of the ISR.
+func (c candidates) committedNothing(p *metadata.Partition, r rules) bool {
+	if len(c.pending)+len(c.unable)+len(c.away) > 0 || c.reached() > 0 {
+		return false
+	}
+	uncreated := slices.DeleteFunc(slices.Clone(c.reported), func(one candidate) bool { return !one.State.Has(logreport.NeverCreated) })
+	minISR := min(r.minISR, len(p.Replicas)-len(p.AddingReplicas))
+	return len(c.reported)-len(uncreated) < minISR || slices.ContainsFunc(uncreated, func(one candidate) bool { return one.Rank < minISR })
 }
 
 // reached returns the highest offset that a reported log is known to have reached.
@@ -59,7 +63,7 @@ func (c candidates) reasonForLoss(leader protocol.NodeID) string {
 	case state.Has(logreport.OldCopy):
 		finding = fmt.Sprintf("broker %d has started from an old copy of its log directories", leader)
 	case state.Has(logreport.Rebooted):
-		finding = fmt.Sprintf("the machine of broker %d has lost power or was rebooted after a crash", leader)
+		finding = fmt.Sprintf("the machine of broker %d has lost power or was rebooted after a crash, or its volume has failed", leader)
 	case state.Has(logreport.Incomplete):
 		finding = fmt.Sprintf("the log of broker %d was missing or cut short", leader)
 	default:
