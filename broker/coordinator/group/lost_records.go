@@ -2,6 +2,7 @@ package group
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/internal/group/grouprecord"
@@ -20,7 +21,11 @@ import (
 // would replace pending offsets, and the partition is often not writable yet.
 //
 // A running member has its position in memory. If it commits one that may be from before the election, it is
-// removed, so that it joins again and fetches the lowered offset.
+// removed, so that it joins again and fetches the lowered offset. aiokafka first commits that position again, without
+// a member ID, which the group would accept if it is empty by then.
+
+// rejoinTime is the default session timeout, within which a removed member joins again.
+const rejoinTime = 45 * time.Second
 
 // electionsOf returns a partition's unclean elections whose first offsets are known.
 func (m *Machine) electionsOf(p TopicIDPartition) metadata.UncleanElections {
@@ -81,7 +86,7 @@ func (t *turn) ensureOffset(group string, p TopicIDPartition, e record.UncleanEl
 // missedByMember returns the elections from before which the member of a commit may have its position.
 func (t *turn) missedByMember(e *Commit, o NewOffset, elections metadata.UncleanElections) metadata.UncleanElections {
 	joined, isMember := t.joinTimeOf(e.Group, e.Member)
-	if !isMember {
+	if !isMember && !t.awaitsRejoin[e.Group] {
 		return nil
 	}
 	// Long after an election, a first offset more likely belongs to a new subscription.
@@ -139,6 +144,9 @@ type positionLost struct {
 	group, member, detail string
 }
 
+// rejoinEnded ends the suspicion against the commits from outside of a group.
+type rejoinEnded struct{ group string }
+
 func (t *turn) positionLost(e positionLost) {
 	refuse := func(t *turn) { t.refuse(e.to, protocol.ErrUnknownMemberID) }
 	if _, isMember := t.joinTimeOf(e.group, e.member); !isMember {
@@ -147,6 +155,8 @@ func (t *turn) positionLost(e positionLost) {
 	}
 	t.log.Info().Str("group", e.group).Str("member", e.member).Str("detail", e.detail).
 		Msg("removing a member, so that it continues from the group's offsets")
+	t.awaitsRejoin[e.group] = true
+	t.timer("rejoin "+e.group, rejoinTime, rejoinEnded{e.group})
 	if g := t.modern[e.group]; g != nil {
 		m := g.members[e.member]
 		cause := memberEvent(explain.Removed, m.id, &m.subscription, e.detail)

@@ -125,6 +125,7 @@ func TestMemberThatMayHaveReadLostRecordsJoinsAgain(t *testing.T) {
 			if _, isMember := s.m.joinTimeOf("g", member.Member); isMember {
 				t.Fatal("the member is still in the group")
 			}
+			s.commit(noMember, 210, -1, protocol.ErrUnknownMemberID) // as aiokafka does before it joins again
 			s.wantOffset(90)
 
 			member = join(s)
@@ -138,4 +139,16 @@ func TestMemberThatMayHaveReadLostRecordsJoinsAgain(t *testing.T) {
 			s.wantOffset(300)
 		})
 	}
+}
+
+func TestOperatorMayMoveAGroupWhoseRemovedMemberStaysAway(t *testing.T) {
+	s := &lossScript{script: newScript(), t: t}
+	g := s.joinConsumer(kmsg.ConsumerGroupHeartbeatRequest{MemberID: "m", SubscribedTopicNames: []string{"t"}})
+	member := Commit{Member: "m", Generation: g.members["m"].epoch, RetentionMs: -1, FromNine: true}
+	s.elect(100)
+	s.commit(member, 210, -1, protocol.ErrUnknownMemberID)
+	s.commit(noMember, 50, -1, nil)
+	s.advance(rejoinTime)
+	s.commit(noMember, 210, -1, nil)
+	s.wantOffset(210)
 }

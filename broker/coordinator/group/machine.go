@@ -70,6 +70,8 @@ type Machine struct {
 	modern  map[string]*modernGroup
 	offsets offsetStore
 	pending *pendingOffsets
+	// awaitsRejoin has the groups from which positionLost has just removed a member.
+	awaitsRejoin map[string]bool
 	// expiryClock may be nil; see package expiry.
 	expiryClock func() time.Time
 
@@ -109,7 +111,7 @@ func NewMachine(cfg Config, log zerolog.Logger) *Machine {
 		cfg: cfg, log: log, groups: make(map[string]*group), modern: make(map[string]*modernGroup),
 		histories: make(map[string]*history), hashes: make(map[string]hashedTopic),
 		offsets: offsetStore{byGroup: make(map[string]*groupOffsets), memory: cfg.Memory},
-		pending: newPendingOffsets(cfg.Memory),
+		pending: newPendingOffsets(cfg.Memory), awaitsRejoin: make(map[string]bool),
 		unknown: make(map[grouprecord.Type]int), superseded: make(map[string][]coordinator.Record),
 	}
 }
@@ -237,6 +239,8 @@ func (m *Machine) Handle(now time.Time, to coordinator.Token, event any) coordin
 		t.expireMember(e)
 	case positionLost:
 		t.positionLost(e)
+	case rejoinEnded:
+		delete(m.awaitsRejoin, e.group)
 	case assignmentDue:
 		t.assignAfterDelay(e.group)
 	case assigned:
