@@ -23,6 +23,7 @@ type replicaSource interface {
 	Damage() []logreport.Damage
 	DiscardDamage(ctx context.Context, lost logreport.Damage) error
 	ElectionLosses() []logreport.Loss
+	IncludeTransactions(*logreport.Loss)
 	AcknowledgeElections(ctx context.Context, paths []string) ([]logreport.Loss, error)
 }
 
@@ -60,6 +61,11 @@ func (h logReports) query(_ context.Context, _ *server.Request, query logreport.
 	first := min(max(query.Skip, 0), len(losses))
 	end := min(first+logreport.MaxLosses, len(losses))
 	result := logreport.Result{Losses: losses[first:end], Omitted: len(losses) - end}
+	for i := range result.Losses {
+		if loss := &result.Losses[i]; loss.LeaderEpoch > 0 && h.replicas != nil {
+			h.replicas.IncludeTransactions(loss)
+		}
+	}
 	if result.Omitted > 0 {
 		result.Next = end
 	}

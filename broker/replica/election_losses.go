@@ -30,6 +30,37 @@ func (m *Manager) ElectionLosses() []logreport.Loss {
 	return append(losses, internal...)
 }
 
+// IncludeTransactions lets a loss of a partition that this broker leads begin at the first transaction that was open at the
+// election, and is not committed. Its intact records may be aborted, although their producer has committed them.
+func (m *Manager) IncludeTransactions(loss *logreport.Loss) {
+	topic, isKnown := m.image.Load().Topic(loss.Topic)
+	if !isKnown || !loss.Leads {
+		return
+	}
+	p, ok := m.Partition(topic.ID, loss.Partition)
+	if !ok {
+		return
+	}
+	p.mu.Lock()
+	log := p.onlineLogLocked()
+	p.mu.Unlock()
+	if log == nil {
+		return
+	}
+	first := loss.From
+	if open := log.OpenTransactions(); len(open) > 0 {
+		first = min(first, open[0].FirstOffset)
+	}
+	aborted, _ := log.AbortedTransactions(loss.From, loss.From+1) // Retention may have removed that offset.
+	for _, t := range aborted {
+		first = min(first, t.FirstOffset)
+	}
+	if loss.To == loss.From { // The end is unknown.
+		loss.To = first
+	}
+	loss.From = first
+}
+
 // acknowledgementPoll is the time between two looks for an acknowledgement in the broker's metadata.
 const acknowledgementPoll = 10 * time.Millisecond
 
