@@ -14,7 +14,9 @@ import (
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/cmd/klamm/internal/cli"
 	"github.com/klamm/klamm/internal/base/grammar"
+	"github.com/klamm/klamm/internal/cluster/staticconfig"
 	"github.com/klamm/klamm/metadata/feature"
+	"github.com/klamm/klamm/metadata/inspect"
 )
 
 // NewFeature returns the command klamm feature.
@@ -99,6 +101,7 @@ func updateFeaturesCommand(cmd *cobra.Command, how func() admin.UpgradeType) *co
 			if err := c.UpdateFeatures(ctx, levels, how(), true); err != nil {
 				return explainFeatures(err, features, levels)
 			}
+			cli.WarnOfAll(cmd, safetyWarnings(ctx, c, features, levels))
 			changes := levelChanges(features, levels)
 			print := func(w io.Writer, _ map[string]int16) error { return printLevels(w, changes) }
 			if proceed, err := cli.Preview(cmd, &flags, levels, print, "Set these levels? It may not be possible to undo that."); !proceed {
@@ -114,6 +117,33 @@ func updateFeaturesCommand(cmd *cobra.Command, how func() admin.UpgradeType) *co
 	flags.RegisterControllers(cmd)
 	flags.RegisterDryRun(cmd)
 	return cmd
+}
+
+// safetyWarnings describes how new levels would make records less safe.
+func safetyWarnings(ctx context.Context, c *admin.Client, features []admin.Feature, levels map[string]int16) []string {
+	level, changes := levels[feature.ELR]
+	isEnabled := slices.ContainsFunc(features, func(f admin.Feature) bool { return f.Name == feature.ELR && f.Level > 0 })
+	if !changes || isEnabled == (level > 0) {
+		return nil
+	}
+	if isEnabled {
+		return []string{"without eligible leader replicas, a partition whose last in-sync replica fails must wait for that replica"}
+	}
+	var warning string
+	err := c.ReadMetadataLog(ctx, func(src inspect.Source) error {
+		img, err := inspect.ReadImage(src, inspect.At{})
+		if err == nil {
+			warning = staticconfig.LoweredByELR(img)
+		}
+		return err
+	})
+	if err != nil {
+		warning = fmt.Sprintf("all brokers will use one min.insync.replicas, which may be lower than theirs; set it with klamm config set brokers. It was not checked: %v", err)
+	}
+	if warning == "" {
+		return nil
+	}
+	return []string{warning}
 }
 
 func parseLevels(args []string) (map[string]int16, error) {
