@@ -20,11 +20,17 @@ const diskBytes = 8 << 30
 // in imageDir. MountDisk skips the test if it cannot mount, and kills the node before it unmounts.
 func MountDisk(t *testing.T, n *harness.Node, fs loopdisk.FileSystem, imageDir string) *loopdisk.Disk {
 	t.Helper()
+	return MountDiskOf(t, n, fs, imageDir, diskBytes)
+}
+
+// MountDiskOf is like MountDisk, with a capacity.
+func MountDiskOf(t *testing.T, n *harness.Node, fs loopdisk.FileSystem, imageDir string, sizeBytes int64) *loopdisk.Disk {
+	t.Helper()
 	disk, err := loopdisk.New(loopdisk.Config{
 		FileSystem: fs,
 		Image:      filepath.Join(imageDir, "image"),
 		Dir:        n.Data(),
-		SizeBytes:  diskBytes,
+		SizeBytes:  sizeBytes,
 	})
 	if errors.Is(err, loopdisk.ErrUnavailable) {
 		check.SkipUnavailable(t, "%v", err)

@@ -126,6 +126,20 @@ func (d *Disk) Cut() error {
 	return d.mount()
 }
 
+// Remount unmounts the file system, which empties its page cache, and mounts it again. No process may use it.
+func (d *Disk) Remount() error {
+	if err := d.unmount(); err != nil {
+		return err
+	}
+	return d.mount()
+}
+
+// Thin makes the image what a thinly provisioned volume is: it has room for the file system's own blocks and for the
+// present files, and needs new room for each further block.
+func (d *Disk) Thin() error {
+	return errors.Join(run("fallocate", "--length", fmt.Sprint(d.cfg.SizeBytes), d.cfg.Image), d.Rest(), run("fstrim", d.cfg.Dir))
+}
+
 // copyImage copies the image as of one moment. It starts again if the device was used meanwhile.
 func (d *Disk) copyImage(target string) error {
 	const attempts = 100
