@@ -3,9 +3,12 @@
 package bootfile
 
 import (
+	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
+	"syscall"
 
 	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
@@ -61,7 +64,31 @@ func (r Record) Write(fsys vfs.FS, dir string) error {
 		s.BrokerEpoch, s.Limited = -1, &limited{r.BrokerEpoch, r.Except, r.IsKafka}
 	}
 	data, _ := json.Marshal(s) // Numbers and strings always encode.
-	return sidefile.Boot.Replace(fsys, dir, data)
+	err := sidefile.Boot.Replace(fsys, dir, data)
+	if errors.Is(err, syscall.ENOSPC) && overwrite(fsys, sidefile.Boot.Path(dir), data) == nil {
+		return nil
+	}
+	return err
+}
+
+// sectorBytes is what a disk writes atomically.
+const sectorBytes = 512
+
+// overwrite needs no space. Without it, a second crash on a full volume would count as a loss.
+func overwrite(fsys vfs.FS, path string, data []byte) error {
+	f, err := fsys.OpenWrite(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	size, err := f.Size()
+	if err != nil || max(size, int64(len(data))) > sectorBytes {
+		return cmp.Or(err, errors.ErrUnsupported)
+	}
+	if _, err := f.WriteAt(fmt.Appendf(nil, "%-*s", int(size), data), 0); err != nil {
+		return err
+	}
+	return f.Sync()
 }
 
 // ReplicaName returns a replica's entry in Record.Except.

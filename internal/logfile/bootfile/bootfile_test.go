@@ -45,3 +45,15 @@ func TestMountIsFoundByItsDevice(t *testing.T) {
 		}
 	}
 }
+
+func TestRecordIsReplacedOnAFullVolume(t *testing.T) {
+	mem, next := vfs.NewMem(), Record{BootID: "b", BrokerEpoch: 8}
+	if err := (Record{BootID: "longer", BrokerEpoch: 7}).Write(mem, "/"); err != nil {
+		t.Fatal(err)
+	}
+	mem.SetVolume(1)
+	err := next.Write(mem, "/")
+	if read, _ := Read(mem.Crash(nil), "/"); err != nil || !reflect.DeepEqual(read, next) {
+		t.Errorf("got %+v and %v", read, err)
+	}
+}
