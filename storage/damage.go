@@ -29,8 +29,8 @@ type damageState struct {
 	requested, inspected map[int64]bool
 	// transactional is set if a damaged segment has transactions.
 	transactional bool
-	// lostAborts has the base offsets of the segments whose transaction index was rebuilt without their damaged batches.
-	lostAborts map[int64]bool
+	// hasLostAborts stands in for sidefile.LostAborts, which a full volume may refuse.
+	hasLostAborts bool
 	// verifyBelow is the offset below which reads verify their batches.
 	verifyBelow int64
 	truncations int
@@ -44,6 +44,8 @@ type damageState struct {
 	// replayedFrom and replayedTo enclose the offsets whose producer state was read back from
 	// the disk. Damage elsewhere has not affected it.
 	replayedFrom, replayedTo int64
+	// outdated are the base offsets of the repaired segments that the producer state has yet to be derived from.
+	outdated []int64
 }
 
 func (d *damageState) noteReplay(from, to int64) {
@@ -51,13 +53,6 @@ func (d *damageState) noteReplay(from, to int64) {
 		d.replayedFrom, d.replayedTo = from, to
 	} else if from < to {
 		d.replayedFrom, d.replayedTo = min(d.replayedFrom, from), max(d.replayedTo, to)
-	}
-}
-
-// noteReindexed is called when a segment's transaction index is derived from its batches.
-func (d *damageState) noteReindexed(s *segment.Segment) {
-	if delete(d.lostAborts, s.Base); len(d.ranges[s]) > 0 {
-		put(&d.lostAborts, s.Base, true)
 	}
 }
 

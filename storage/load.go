@@ -314,9 +314,16 @@ func (l *Log) checkSegmentsLocked(point resumption) (rebuiltFrom, error) {
 			}
 		}
 		suspect := unsynced && !s.Sealed && !s.Stale && !active
+		isComplete, hadAborts := !unsynced && s.Sealed, s.HasTxnIndex
 		from, bad, err := l.recoverLocked(i, point)
 		if err != nil {
 			return nil, err
+		}
+		keepsAborts := isComplete && bad == nil && (len(l.damage.ranges[s]) > 0 || l.listedLocked(i)) && l.keepAbortsLocked(s, hadAborts)
+		if keepsAborts {
+			from = s.Next
+		} else {
+			l.noteReindexedLocked(s)
 		}
 		checked[s] = from
 		if short := suspect && bad == nil && s.Next < l.segments[i+1].Base; short && (s.Next < l.opts.history.firstDirty || compacted()) {
@@ -331,7 +338,7 @@ func (l *Log) checkSegmentsLocked(point resumption) (rebuiltFrom, error) {
 		if !active {
 			s.IndexMaxTimestamp()
 		}
-		if !unsynced && !active && !s.HasMarkers {
+		if !unsynced && !active && (!s.HasMarkers || keepsAborts) {
 			// Only the indexes were missing. A transaction index needs the producer state,
 			// so a segment with markers is left to sealReplayedLocked.
 			if err := l.sealNowLocked(s); err != nil {

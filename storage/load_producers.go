@@ -140,7 +140,7 @@ func (l *Log) rederiveLocked(base int64) error {
 	for _, s := range l.segments {
 		if s.Base >= base && !s.Sealed {
 			s.ForgetAborted()
-			l.damage.noteReindexed(s)
+			l.noteReindexedLocked(s)
 			rebuilt[s] = s.Base
 		}
 	}

@@ -36,7 +36,7 @@ func (s *Store) RepairOrDiscard(ctx context.Context, l *Log, sources []Source, g
 		if err = cmp.Or(err, splitErr); !ok {
 			break
 		}
-		r := &repair{store: s, discardAll: discard, givenUp: givenUp}
+		r := &repair{store: s, discardAll: discard, givenUp: givenUp, hadAllAborts: l.hasAllAborts()}
 		failure := r.run(ctx, l, base, sources)
 		if from, repaired, err = base+1, repaired+r.repaired, cmp.Or(err, failure); r.unfinished {
 			from = base
@@ -46,6 +46,7 @@ func (s *Store) RepairOrDiscard(ctx context.Context, l *Log, sources []Source, g
 		return repaired, nil // whatever damage remains is still listed
 	}
 	l.setRepairFailed(err != nil && len(sources) > 0)
+	l.maybeTrustAbortsAgain()
 	if err == nil && discard {
 		err = sidefile.DiscardDamage.RemoveUnsynced(l.fs, dir)
 	}
@@ -108,12 +109,13 @@ func (l *Log) nextToRepair(from int64) (base int64, ok bool, _ error) {
 // repair is the repair of one segment.
 type repair struct {
 	*inspection
-	store      *Store
-	discardAll bool // sidefile.DiscardDamage exists
-	givenUp    []DamagedRange
-	staged     *scratch
-	patches    []patch
-	repaired   int
+	store        *Store
+	discardAll   bool // sidefile.DiscardDamage exists
+	givenUp      []DamagedRange
+	hadAllAborts bool // see Log.hasAllAborts
+	staged       *scratch
+	patches      []patch
+	repaired     int
 	// unfinished is set if the segment is full, and more batches are missing after it.
 	unfinished bool
 	// earlierBase is set if the segment is empty, and its first batch begins before it does.
@@ -321,17 +323,33 @@ func (r *repair) replaceLocked(out *scratch, fresh *segment.Segment, left findin
 	l.segments[l.segmentIndexLocked(fresh.Base)] = fresh
 	l.swaps.Add(1)
 	l.setDamageLocked(fresh, left)
-	l.damage.noteReindexed(fresh)
+	l.noteReindexedLocked(fresh)
 	if err := r.learnEpochsLocked(); err != nil {
 		return err
 	}
-	if fresh.Base < l.damage.replayedTo && l.damage.replayedFrom < fresh.Next {
-		return l.rederiveLocked(fresh.Base)
+	if base, isDue := r.rederivesFromLocked(fresh); isDue {
+		return l.rederiveLocked(base)
 	}
 	// A patch can have aborted records that the cleaner had dropped from the transaction indexes.
 	l.auditBelow = l.leo
 	l.replays++
 	return nil
+}
+
+// rederivesFromLocked returns the segment from which the producer state must be derived anew, if there is one. After a
+// discard, that waits for the remaining damage, because a replay would lose what is known of its markers.
+func (r *repair) rederivesFromLocked(fresh *segment.Segment) (base int64, isDue bool) {
+	d := &r.log.damage
+	hasDiscarded := slices.ContainsFunc(r.patches, func(p patch) bool { return len(p.discarded) > 0 })
+	if hasDiscarded || fresh.Base < d.replayedTo && d.replayedFrom < fresh.Next {
+		d.outdated = append(d.outdated, fresh.Base)
+	}
+	mayWait := r.hadAllAborts && !slices.ContainsFunc(r.patches, func(p patch) bool { return p.hasFetched })
+	if len(d.outdated) == 0 || mayWait && len(r.log.damageLocked()) > 0 {
+		return 0, false
+	}
+	base, d.outdated = slices.Min(d.outdated), nil
+	return base, true
 }
 
 // learnEpochsLocked adds the leader epochs of missing batches, which a log whose start has moved

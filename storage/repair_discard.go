@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"io"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -13,14 +14,19 @@ import (
 	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/internal/logfile/txnmarker"
 	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage/internal/damage"
 )
 
 // A transaction whose marker is discarded would take the outcome of its producer's next transaction. So the
 // replacement has a marker for each transaction that has ended in it. The transaction index tells which those are, unless it
-// was rebuilt without the damaged batches. A transaction that may have ended there is then aborted.
+// was rebuilt without the damaged batches (damage_aborts.go). A transaction that may have ended there is then aborted.
 
-// markerBytes is the size of a marker's batch.
-const markerBytes = 78
+const (
+	// markerBytes is the size of a marker's batch.
+	markerBytes = 78
+	// maxInspectedBytes bounds the damaged bytes that are searched for headers.
+	maxInspectedBytes = 8 << 20
+)
 
 // interruptedTxn is a transaction that is open where a discarded range begins.
 type interruptedTxn struct {
@@ -28,12 +34,12 @@ type interruptedTxn struct {
 	lastTimestampMs int64
 	// next is its producer's first marker after the range, if there is one before any further damage.
 	next *txnmarker.Marker
-	// hasLaterEpoch is set if records of a later producer epoch precede that marker.
-	hasLaterEpoch bool
+	// These are set if records of that producer, or of a later epoch of it, precede that marker.
+	hasLaterRecords, hasLaterEpoch bool
 
 	// These describe the marker that it needs. offset is −1 if any offset will do.
-	isCommitted bool
-	offset      int64
+	isCommitted, fences bool
+	offset              int64
 }
 
 // discard extends a patch up to an offset without any record.
@@ -66,6 +72,9 @@ func (r *repair) discard(p *patch, limit int64) error {
 
 func (r *repair) stageMarker(p *patch, t *interruptedTxn) error {
 	marker := txnmarker.Marker{ProducerID: t.ProducerID, ProducerEpoch: t.ProducerEpoch, CoordinatorEpoch: max(t.CoordinatorEpoch, 0), Commit: t.isCommitted}
+	if t.fences {
+		marker.ProducerEpoch++
+	}
 	b, err := marker.Batch(time.UnixMilli(t.lastTimestampMs), false)
 	if err != nil {
 		return err
@@ -82,8 +91,10 @@ func (r *repair) stageMarker(p *patch, t *interruptedTxn) error {
 
 // endedTransactions returns the transactions that need a marker between the end of a patch and an offset.
 func (r *repair) endedTransactions(p *patch, limit int64) (ended []*interruptedTxn, _ error) {
-	if size := p.End - p.Start; size > 0 && p.To == p.From+1 && size != markerBytes {
-		return nil, nil // The range was one batch of records.
+	damaged := make([]byte, min(p.End-p.Start, maxInspectedBytes))
+	n, _ := r.scan.File.ReadAt(damaged, p.Start) // What cannot be read gives no hint.
+	if damaged = damaged[:n]; hasOnlyRecords(p.Range, damaged) {
+		return nil, nil
 	}
 	open, err := r.interruptedTransactions(p)
 	if err != nil || len(open) == 0 {
@@ -91,9 +102,7 @@ func (r *repair) endedTransactions(p *patch, limit int64) (ended []*interruptedT
 	}
 	l := r.log
 	aborts, indexErr := l.searchAborted(open[0].FirstOffset, p.To)
-	l.mu.Lock()
-	hasAllAborts := indexErr == nil && !slices.ContainsFunc(slices.Collect(maps.Keys(l.damage.lostAborts)), func(base int64) bool { return base >= r.scan.Base })
-	l.mu.Unlock()
+	hasAllAborts := indexErr == nil && r.hadAllAborts
 	for _, t := range open {
 		i := slices.IndexFunc(aborts, func(a producer.AbortedTxn) bool {
 			return a.ProducerID == t.ProducerID && a.FirstOffset <= t.LastOffset && t.LastOffset < a.LastOffset
@@ -106,7 +115,15 @@ func (r *repair) endedTransactions(p *patch, limit int64) (ended []*interruptedT
 			continue
 		case commits && t.next.ProducerEpoch == t.ProducerEpoch+1 && !t.hasLaterEpoch:
 			continue // Each transaction of this producer has an epoch of its own, so that marker is its own.
+		case t.next != nil && !t.hasLaterRecords && p.To == p.From+1:
+			continue // That marker has nothing else to end.
 		case !hasAllAborts:
+			// A producer that is still in this transaction must not continue it.
+			if t.next == nil && !t.hasLaterRecords && isOpen && current.LastOffset == t.LastOffset && t.ProducerEpoch < math.MaxInt16 {
+				t.fences = true
+			}
+		case t.hasMarkerHeaderIn(damaged):
+			t.isCommitted = true
 		case commits, isOpen && current.FirstOffset <= t.LastOffset:
 			continue
 		default:
@@ -114,23 +131,39 @@ func (r *repair) endedTransactions(p *patch, limit int64) (ended []*interruptedT
 		}
 		ended = append(ended, t)
 	}
-	return r.likeliestFirst(p, ended, int(limit-p.after)), nil
+	return likeliestFirst(ended, damaged, int(limit-p.after)), nil
+}
+
+// hasOnlyRecords reports whether what is left of a range's headers rules out a marker.
+func hasOnlyRecords(r damage.Range, damaged []byte) bool {
+	if r.Start < r.End && r.To == r.From+1 && r.End-r.Start != markerBytes {
+		return true
+	}
+	next, position := r.From, r.Start
+	for b := batch.Batch(damaged); len(b) >= batch.HeaderSize && b.BaseOffset() == next && b.Size() >= batch.HeaderSize; {
+		// One damaged field must not hide a marker.
+		if b.Size() == markerBytes && (b.IsControl() || b.HasProducerID() && b.BaseSequence() < 0) {
+			return false
+		}
+		next, position, b = b.NextOffset(), position+int64(b.Size()), b[min(b.Size(), len(b)):]
+	}
+	return next == r.To && position == r.End
 }
 
 // likeliestFirst sorts transactions by the evidence that their markers were in a range. If those with proof need all of its
 // offsets, it omits the others.
-func (r *repair) likeliestFirst(p *patch, txns []*interruptedTxn, offsets int) []*interruptedTxn {
-	damaged := make([]byte, min(p.End-p.Start, segment.ScanSize))
-	n, _ := r.scan.File.ReadAt(damaged, p.Start) // What cannot be read gives no hint.
+func likeliestFirst(txns []*interruptedTxn, damaged []byte, offsets int) []*interruptedTxn {
 	var placed, named, over, others []*interruptedTxn
 	for _, t := range txns {
 		switch {
 		case t.offset >= 0:
 			placed = append(placed, t)
-		case hasMarkerHeader(damaged[:n], t.ProducerID, t.ProducerEpoch), hasMarkerHeader(damaged[:n], t.ProducerID, t.ProducerEpoch+1):
+		case t.hasMarkerHeaderIn(damaged):
 			named = append(named, t)
 		case t.isCommitted || t.hasLaterEpoch:
 			over = append(over, t)
+		case t.hasLaterRecords:
+			others = slices.Insert(others, 0, t)
 		default:
 			others = append(others, t)
 		}
@@ -141,10 +174,12 @@ func (r *repair) likeliestFirst(p *patch, txns []*interruptedTxn, offsets int) [
 	return slices.Concat(placed, named, over, others)
 }
 
-// hasMarkerHeader reports whether some bytes have a producer ID and epoch, followed by the base sequence −1 of a marker.
-func hasMarkerHeader(data []byte, producerID int64, epoch int16) bool {
-	fields := binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint64(nil, uint64(producerID)), uint16(epoch))
-	return bytes.Contains(data, append(fields, 0xff, 0xff, 0xff, 0xff))
+// hasMarkerHeaderIn reports whether some bytes have the producer's ID and epoch, followed by the base sequence −1 of a marker.
+func (t *interruptedTxn) hasMarkerHeaderIn(data []byte) bool {
+	return slices.ContainsFunc([]int16{t.ProducerEpoch, t.ProducerEpoch + 1}, func(epoch int16) bool {
+		fields := binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint64(nil, uint64(t.ProducerID)), uint16(epoch))
+		return bytes.Contains(data, append(fields, 0xff, 0xff, 0xff, 0xff))
+	})
 }
 
 // interruptedTransactions returns the transactions that are open before a patch's range, by their first offsets.
@@ -179,7 +214,7 @@ func (r *repair) interruptedTransactions(p *patch) (open []*interruptedTxn, _ er
 			return nil
 		}
 		if !b.IsControl() {
-			t.hasLaterEpoch = t.hasLaterEpoch || b.ProducerEpoch() > t.ProducerEpoch
+			t.hasLaterRecords, t.hasLaterEpoch = true, t.hasLaterEpoch || b.ProducerEpoch() > t.ProducerEpoch
 		} else if marker, ok := producer.ParseMarker(b); ok {
 			t.next = &txnmarker.Marker{ProducerEpoch: b.ProducerEpoch(), Commit: !marker.Abort}
 			delete(pending, t.ProducerID)

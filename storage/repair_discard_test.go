@@ -68,27 +68,40 @@ func (r *testReplica) committed() (offsets []int64) {
 }
 
 func TestDiscardKeepsTheOutcomesOfIntactRecords(t *testing.T) {
-	for seed := range uint64(400) {
+	for seed := range uint64(500) {
 		rng, r := rand.New(rand.NewPCG(seed, 0)), emptyReplica(t)
-		// A start with known damage rebuilds the transaction index, after which no commit can be proven.
-		bumpsEpochs, losesIndex := seed%2 == 0, seed%3 == 0
+		bumpsEpochs, isZeroed := seed%2 == 0, seed%7 < 3
 		ends := r.writeTransactions(rng, bumpsEpochs)
 		want := r.committed()
+		// Recovery after a crash rebuilds the transaction index, after which no commit can be proven.
+		losesIndex := seed%3 == 0 && !isZeroed
 		check(t, r.store.Close(1, nil))
-		damaged := []int64{rng.Int64N(14), 14 + rng.Int64N(14)}[seed%5/4:]
+		if losesIndex {
+			check(t, r.mem.Remove("/d/"+cleanShutdownFile))
+		}
+		damaged := []int64{rng.Int64N(14), 15 + rng.Int64N(13)}[seed%5/4:]
 		for _, offset := range damaged {
-			r.edit(offset/10*10, func(data []byte) []byte { data[ends[offset]-1] ^= 1; return data })
+			r.edit(offset/10*10, func(data []byte) []byte {
+				if data[ends[offset]-1] ^= 1; isZeroed && offset%10 > 0 {
+					clear(data[ends[offset-1]:ends[offset]])
+				}
+				return data
+			})
 		}
 		want = slices.DeleteFunc(want, func(offset int64) bool { return slices.Contains(damaged, offset) })
-		r.open(r.mem.Kill())
-		if r.scrub(); losesIndex {
+		for range 1 + rng.IntN(3) {
 			r.open(r.mem.Kill())
+			r.scrub()
+			check(t, r.store.Close(1, nil))
 		}
+		r.open(r.mem.Kill())
 		_, err := r.store.RepairOrDiscard(t.Context(), r.Log, nil, r.Damage())
 		check(t, err)
+		// Nothing tells which of two markers without a trace belongs to which committed transaction.
+		isProvable := !losesIndex && (!isZeroed || len(damaged) == 1)
 		for range 2 {
 			got := r.committed()
-			if slices.ContainsFunc(got, func(offset int64) bool { return !slices.Contains(want, offset) }) || !losesIndex && !slices.Equal(got, want) {
+			if slices.ContainsFunc(got, func(offset int64) bool { return !slices.Contains(want, offset) }) || isProvable && !slices.Equal(got, want) {
 				t.Fatalf("seed %d, without the offsets %v: the committed offsets are\n%v, want\n%v", seed, damaged, got, want)
 			}
 			r.open(r.mem.Kill())

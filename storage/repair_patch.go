@@ -39,6 +39,8 @@ type patch struct {
 	next  int64 // the offset to fetch
 	after int64 // the offset after the last staged batch
 	gaps  int   // in the offsets
+	// hasFetched is set once a batch of a source is staged.
+	hasFetched bool
 	// sparse is set if a batch has lost records to compaction.
 	sparse bool
 	// epochs are those of the staged batches.
@@ -173,6 +175,7 @@ func (r *repair) stage(p *patch, data []byte) error {
 			return err
 		}
 		p.noteGap(b)
+		p.hasFetched = true
 		p.epochs.Observe(protocol.LeaderEpoch(b.LeaderEpoch()), b.BaseOffset())
 		p.sparse = p.sparse || damage.Sparse(b) && b.RecordCount() > 0
 		p.next, p.after, p.size, data = b.NextOffset(), b.NextOffset(), p.size+int64(b.Size()), rest

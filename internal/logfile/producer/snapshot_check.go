@@ -60,6 +60,9 @@ func (c *SnapshotCheck) Add(b batch.Batch) error {
 	return nil
 }
 
+// SkipDamage is called for damaged batches, which may have ended any transaction.
+func (c *SnapshotCheck) SkipDamage() { clear(c.open) }
+
 // Finish checks the open transactions, after consecutive batches up to the snapshot's offset.
 func (c *SnapshotCheck) Finish(offset int64) error {
 	if c.Latest >= offset {

@@ -230,11 +230,20 @@ func (h History) confirm(entries []producer.Entry, offset int64) error {
 	}
 	defer r.Release()
 	check, tail := producer.NewSnapshotCheck(entries, h.Now.UnixMilli()-h.ExpirationMs), offset
-	err = r.Tail(offset, func(b batch.Batch) error {
+	gap, err := r.walk(offset-1, func(b batch.Batch, gap error) error {
+		if gap != nil {
+			check.SkipDamage()
+		}
+		if b.BaseOffset() >= offset {
+			return io.EOF
+		}
 		tail = min(tail, b.BaseOffset())
 		return check.Add(b)
 	})
-	if err == nil {
+	if gap != nil {
+		check.SkipDamage()
+	}
+	if err = ignoreEOF(err); err == nil {
 		err = check.Finish(offset)
 	}
 	if err != nil || check.Latest < h.First {

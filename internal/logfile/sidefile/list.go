@@ -49,6 +49,8 @@ var (
 	// DiscardDamage is created by an operator who gives up the records that no replica can supply.
 	// One repair obeys and removes it.
 	DiscardDamage = File{"klamm.discard-damage", PartitionDir}
+	// LostAborts marks a log whose transaction indexes were rebuilt without its damaged batches.
+	LostAborts = File{"klamm.lost-aborts", PartitionDir}
 	// Incomplete marks a log that may have lost records at its end.
 	Incomplete = File{"klamm.incomplete", PartitionDir}
 	// SkippedStart has the offsets that the log start offset has passed only because they were missing.

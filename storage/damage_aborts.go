@@ -1,0 +1,53 @@
+package storage
+
+import (
+	"github.com/klamm/klamm/internal/logfile/producer"
+	"github.com/klamm/klamm/internal/logfile/segment"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
+	"github.com/klamm/klamm/storage/vfs"
+)
+
+// A transaction index from before the damage is the only record of the markers among the damaged batches. A start keeps
+// it if it is complete. Otherwise the log is marked, so that a discard does not take a missing abort for a commit.
+
+// keepAbortsLocked gives a recovered segment the entries of its old transaction index, and reports whether it has.
+func (l *Log) keepAbortsLocked(s *segment.Segment, hasFile bool) bool {
+	if !hasFile {
+		return true
+	}
+	data, err := vfs.ReadFile(l.fs, l.file(s.Base, segment.TxnIndexSuffix))
+	if err != nil {
+		return false
+	}
+	aborts, err := producer.ParseAbortedIn(data, s.Base, s.Next)
+	if err == nil {
+		s.Aborted = aborts
+	}
+	return err == nil
+}
+
+// noteReindexedLocked is called when a segment's transaction index is derived from its batches.
+func (l *Log) noteReindexedLocked(s *segment.Segment) {
+	if len(l.damage.ranges[s]) > 0 {
+		l.damage.hasLostAborts = true
+		_ = sidefile.LostAborts.CreateUnsynced(l.fs, l.path) // The sync that makes the new index durable covers it.
+	}
+}
+
+// hasAllAborts reports whether the transaction indexes also have the aborts among the damaged batches.
+func (l *Log) hasAllAborts() bool {
+	isMarked, err := sidefile.LostAborts.Exists(l.fs, l.Path())
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return err == nil && !isMarked && !l.damage.hasLostAborts
+}
+
+// maybeTrustAbortsAgain removes the mark of a log without damage, whose indexes the audits correct.
+func (l *Log) maybeTrustAbortsAgain() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.usableLocked() == nil && len(l.damageLocked()) == 0 {
+		l.damage.hasLostAborts = false
+		_ = sidefile.LostAborts.RemoveUnsynced(l.fs, l.path) // A mark that stays only makes a later discard cautious.
+	}
+}
