@@ -19,7 +19,8 @@ var _ = register(scenario{
 	number: 25, name: "all-moves", stated: true, brokers: 6, dynamic: true, waiting: 1,
 	does: "replicas move to three other brokers and back, all brokers are restarted one by one, controllers come and go",
 	run: func(w *world) {
-		nodelog.Expect(w.T, "renamed it to a stray directory") // A topic may be deleted while a broker is stopped.
+		// A topic may be deleted while a broker is stopped, and the active controller may be the voter that is removed.
+		nodelog.Expect(w.T, "renamed it to a stray directory", "does not lead: NOT_LEADER_FOR_PARTITION")
 		for there := true; w.next(time.Second); there = !there {
 			to := []int32{1, 2, 3}
 			if there {
