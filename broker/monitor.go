@@ -185,20 +185,10 @@ func (m *monitor) pollDisk() time.Duration {
 	if d.PollRaftWrites != nil {
 		raftPending = time.Duration(d.PollRaftWrites()) * pingInterval
 	}
-	m.diskDelay.add(pending)
-	longest := max(pending, raftPending)
-	m.pendingWrite.Store(int64(longest))
-	m.anyWriteDelay.add(longest)
-	if m.staysSlowFor -= pingInterval; m.anyWriteDelay.tail() > 0 {
-		m.staysSlowFor = slowDiskMemory
-	}
-	m.hasSlowDisk.Store(longest >= slowWrite || m.staysSlowFor > 0)
-	m.isThrottled.Store(pending > 0 && m.diskDelay.delayedFor() >= diskHangTimeout && m.cpuDelay.tail() < starvedTick)
+	m.noteWrites(pending, max(pending, raftPending))
 	if raftPending >= raftHangTimeout {
-		pending = longest
+		pending = max(pending, raftPending)
 	}
-	m.sharesSlowness.Store(pending < sharedHangTimeout && len(m.peers) > 0 &&
-		!slices.ContainsFunc(m.peers, func(p *pinger) bool { return !p.hasSlowDisk.Load() }))
 	if d.Dial != nil {
 		limit = min(limit, diskHangTimeout)
 	}
@@ -212,6 +202,22 @@ func (m *monitor) pollDisk() time.Duration {
 		}
 	}
 	return pending
+}
+
+// noteWrites judges the disks by the pending times of the partitions' writes, and of all writes.
+func (m *monitor) noteWrites(pending, longest time.Duration) {
+	m.diskDelay.add(pending)
+	m.isThrottled.Store(pending > 0 && m.diskDelay.delayedFor() >= diskHangTimeout && m.cpuDelay.tail() < starvedTick)
+
+	m.pendingWrite.Store(int64(longest))
+	m.anyWriteDelay.add(longest)
+	if m.staysSlowFor -= pingInterval; m.anyWriteDelay.tail() > 0 {
+		m.staysSlowFor = slowDiskMemory
+	}
+	m.hasSlowDisk.Store(longest >= slowWrite || m.staysSlowFor > 0)
+
+	hasFasterPeer := slices.ContainsFunc(m.peers, func(p *pinger) bool { return !p.hasSlowDisk.Load() })
+	m.sharesSlowness.Store(longest < sharedHangTimeout && len(m.peers) > 0 && !hasFasterPeer)
 }
 
 // report returns what the next heartbeat says, or nil. A broker asks to be fenced once its
