@@ -1,9 +1,12 @@
 package storage
 
 import (
+	"slices"
+
 	"github.com/klamm/klamm/internal/logfile/producer"
 	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/internal/logfile/sidefile"
+	"github.com/klamm/klamm/storage/internal/damage"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -39,7 +42,9 @@ func (l *Log) hasAllAborts() bool {
 	isMarked, err := sidefile.LostAborts.Exists(l.fs, l.Path())
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return err == nil && !isMarked && !l.damage.hasLostAborts
+	// A segment that is missing may have lost its index too.
+	isMissing := func(r damage.Range) bool { return r.Start == r.End }
+	return err == nil && !isMarked && !l.damage.hasLostAborts && !slices.ContainsFunc(l.damageLocked(), isMissing)
 }
 
 // maybeTrustAbortsAgain removes the mark of a log without damage, whose indexes the audits correct.

@@ -1,12 +1,15 @@
 package storage
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"testing"
 
+	"github.com/klamm/klamm/internal/logfile/durable"
 	"github.com/klamm/klamm/internal/logfile/producer"
+	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/protocol/batch"
 )
 
@@ -105,6 +108,23 @@ func TestDiscardKeepsTheOutcomesOfIntactRecords(t *testing.T) {
 				t.Fatalf("seed %d, without the offsets %v: the committed offsets are\n%v, want\n%v", seed, damaged, got, want)
 			}
 			r.open(r.mem.Kill())
+		}
+	}
+}
+
+func TestDiscardOfAMissingSegmentCommitsNothing(t *testing.T) {
+	for seed := range uint64(50) {
+		r := emptyReplica(t)
+		r.writeTransactions(rand.New(rand.NewPCG(seed, 0)), seed%2 == 0)
+		before := r.committed()
+		check(t, r.store.Close(1, nil))
+		check(t, errors.Join(r.mem.Remove(r.file(10, segment.LogSuffix)), durable.Remove(r.mem, r.file(10, segment.TxnIndexSuffix))))
+		r.open(r.mem.Kill())
+		r.scrub()
+		_, err := r.store.RepairOrDiscard(t.Context(), r.Log, nil, r.Damage())
+		check(t, err)
+		if got := r.committed(); slices.ContainsFunc(got, func(offset int64) bool { return !slices.Contains(before, offset) }) {
+			t.Fatalf("seed %d: the committed offsets are %v, and were %v", seed, got, before)
 		}
 	}
 }
