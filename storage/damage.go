@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 
+	"github.com/klamm/klamm/internal/logfile/producer"
 	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
@@ -31,6 +32,8 @@ type damageState struct {
 	transactional bool
 	// hasLostAborts stands in for sidefile.LostAborts, which a full volume may refuse.
 	hasLostAborts bool
+	// resumedAborts is set during a recovery that does not use the resume point; see saveResumedAbortsLocked.
+	resumedAborts *[]producer.AbortedTxn
 	// verifyBelow is the offset below which reads verify their batches.
 	verifyBelow int64
 	truncations int

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"math"
 	"slices"
 
 	"github.com/klamm/klamm/internal/logfile/producer"
@@ -11,7 +12,7 @@ import (
 )
 
 // A transaction index from before the damage is the only record of the markers among the damaged batches. A start keeps
-// it if it is complete. Otherwise the log is marked, so that a discard does not take a missing abort for a commit.
+// it as far as it is complete: wholly after a clean shutdown, and up to the resume point after a crash. Otherwise the log is marked, so that a discard does not take a missing abort for a commit.
 
 // keepAbortsLocked gives a recovered segment the entries of its old transaction index, and reports whether it has.
 func (l *Log) keepAbortsLocked(s *segment.Segment, hasFile bool) bool {
@@ -27,6 +28,38 @@ func (l *Log) keepAbortsLocked(s *segment.Segment, hasFile bool) bool {
 		s.Aborted = aborts
 	}
 	return err == nil
+}
+
+// saveResumedAbortsLocked reads the aborts below a resume point, before recovery removes its index files.
+func (l *Log) saveResumedAbortsLocked(point resumption) {
+	if !point.isIndexed {
+		return
+	}
+	var aborts []producer.AbortedTxn
+	if point.hasTxnIndex {
+		path := l.file(point.base, segment.TxnIndexSuffix)
+		if !point.sealed {
+			path += segment.OpenSuffix
+		}
+		data, err := vfs.ReadFile(l.fs, path)
+		if err == nil {
+			aborts, err = producer.ParseAbortedIn(data, point.base, math.MaxInt64)
+		}
+		if err != nil {
+			return
+		}
+	}
+	l.damage.resumedAborts = new(slices.DeleteFunc(aborts, func(t producer.AbortedTxn) bool { return t.LastOffset >= point.offset }))
+}
+
+// takeResumedAbortsLocked gives those aborts to a recovered segment whose damage lies below the resume point, and reports whether it has.
+func (l *Log) takeResumedAbortsLocked(s *segment.Segment, point resumption) bool {
+	ranges := l.damage.ranges[s]
+	if l.damage.resumedAborts == nil || s.Base != point.base || len(ranges) == 0 || ranges[len(ranges)-1].To > point.offset || s.Next < point.offset {
+		return false
+	}
+	s.Aborted = *l.damage.resumedAborts
+	return true
 }
 
 // noteReindexedLocked is called when a segment's transaction index is derived from its batches.

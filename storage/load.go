@@ -322,6 +322,8 @@ func (l *Log) checkSegmentsLocked(point resumption) (rebuiltFrom, error) {
 		keepsAborts := isComplete && bad == nil && (len(l.damage.ranges[s]) > 0 || l.listedLocked(i)) && l.keepAbortsLocked(s, hadAborts)
 		if keepsAborts {
 			from = s.Next
+		} else if bad == nil && l.takeResumedAbortsLocked(s, point) {
+			from = point.offset
 		} else {
 			l.noteReindexedLocked(s)
 		}

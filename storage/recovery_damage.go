@@ -149,7 +149,7 @@ func (l *Log) keepMissingTailLocked() {
 
 // finishDamageLocked ends the opening of a log.
 func (l *Log) finishDamageLocked() error {
-	l.damage.loaded = true
+	l.damage.loaded, l.damage.resumedAborts = true, nil
 	switch l.opts.verifyReads {
 	case VerifyPreexisting:
 		l.damage.verifyBelow = l.leo

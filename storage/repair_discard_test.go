@@ -76,11 +76,15 @@ func TestDiscardKeepsTheOutcomesOfIntactRecords(t *testing.T) {
 		bumpsEpochs, isZeroed := seed%2 == 0, seed%7 < 3
 		ends := r.writeTransactions(rng, bumpsEpochs)
 		want := r.committed()
-		// Recovery after a crash rebuilds the transaction index, after which no commit can be proven.
-		losesIndex := seed%3 == 0 && !isZeroed
+		// Without a resume point, recovery after a crash rebuilds the transaction index, after which no commit can be proven.
+		crashes := seed%3 == 0
+		losesIndex := crashes && seed%4 == 0 && !isZeroed
 		check(t, r.store.Close(1, nil))
-		if losesIndex {
+		if crashes {
 			check(t, r.mem.Remove("/d/"+cleanShutdownFile))
+		}
+		if losesIndex {
+			check(t, r.mem.Remove(r.file(30, segment.SnapshotSuffix)))
 		}
 		damaged := []int64{rng.Int64N(14), 15 + rng.Int64N(13)}[seed%5/4:]
 		for _, offset := range damaged {

@@ -28,6 +28,9 @@ type resumption struct {
 	// segment is nil unless its files allow recovery to begin at the offset.
 	segment             *segment.Segment
 	sealed, hasTxnIndex bool
+	// isIndexed is set if the segment at base has index files, which are complete up to the offset.
+	base      int64
+	isIndexed bool
 }
 
 func (r resumption) isIn(base, end int64) bool { return base < r.offset && r.offset < end }
@@ -44,8 +47,7 @@ func (l *Log) findResumePointLocked(entries []vfs.Entry) (r resumption) {
 			r.offset = max(r.offset, offset)
 		}
 	}
-	suspect := l.Incomplete() || len(l.damage.saved)+len(l.damage.orphans) > 0 || sidefile.Rescan.IsAmong(entries)
-	if r.offset == 0 || suspect || l.opts.verifyReads == VerifyNone && !l.opts.Resume {
+	if r.offset == 0 {
 		return r
 	}
 	has := func(suffix string) bool {
@@ -54,8 +56,13 @@ func (l *Log) findResumePointLocked(entries []vfs.Entry) (r resumption) {
 	hasOpen := func(suffix string) bool { return has(suffix + segment.OpenSuffix) }
 	// A crash between two renames leaves files with both kinds of name.
 	r.sealed = slices.ContainsFunc(segment.IndexSuffixes[:], has)
-	if r.sealed != slices.ContainsFunc(segment.IndexSuffixes[:], hasOpen) {
-		r.segment, r.hasTxnIndex = s, has(segment.TxnIndexSuffix) || hasOpen(segment.TxnIndexSuffix)
+	r.base, r.isIndexed = s.Base, r.sealed != slices.ContainsFunc(segment.IndexSuffixes[:], hasOpen)
+	r.hasTxnIndex = has(segment.TxnIndexSuffix) || hasOpen(segment.TxnIndexSuffix)
+	suspect := l.Incomplete() || len(l.damage.saved)+len(l.damage.orphans) > 0 || sidefile.Rescan.IsAmong(entries)
+	if suspect || l.opts.verifyReads == VerifyNone && !l.opts.Resume {
+		l.saveResumedAbortsLocked(r)
+	} else if r.isIndexed {
+		r.segment = s
 	}
 	return r
 }
@@ -100,7 +107,7 @@ func (l *Log) maybeResumeLocked(i int, point resumption) (*recoveryScan, error) 
 		l.damage.resumedAt = point.offset
 		return found, l.unsealLocked(s)
 	}
-	if point.sealed {
+	if l.saveResumedAbortsLocked(point); point.sealed {
 		return nil, nil
 	}
 	l.dirDirty = true
