@@ -124,9 +124,10 @@ func (a *activeState) silence(of incarnation, now time.Time) (string, bool) {
 // evidence. One witness cannot begin an eviction, because either end of its link may be at fault. It can
 // prolong an eviction, because the other witness may be down.
 func (a *activeState) unreachability(of incarnation, now time.Time) (string, bool) {
-	s := a.sessions.of[of.broker]
-	// A broker that has not agreed to early fencing reports only while its disk hangs.
-	if now.Sub(s.reported) > reportLifetime || !s.reportsSteadily() || s.report.DiskHang > 0 {
+	s, isEvicted := a.sessions.of[of.broker], a.c.evictions.isUnreachable(of.broker, now)
+	// A broker that has not agreed to early fencing reports only while its disk hangs. Late heartbeats
+	// must not end an eviction, because a bad network delays them too.
+	if now.Sub(s.reported) > reportLifetime || !s.reportsSteadily() && !isEvicted || s.report.DiskHang > 0 {
 		return "", false
 	}
 	pinged := -1
@@ -140,7 +141,7 @@ func (a *activeState) unreachability(of incarnation, now time.Time) (string, boo
 		// A witness that reaches few of its peers, or has just been cut off, is itself the likely cause.
 		return w.reportsSteadily() && len(accused) <= max(pinged/2, 1) && slices.Contains(accused, liveness.Peer{ID: of.broker, Epoch: of.epoch})
 	})
-	isProven := len(witnesses) >= 2 || len(witnesses) == 1 && a.c.evictions.isUnreachable(of.broker, now)
+	isProven := len(witnesses) >= 2 || len(witnesses) == 1 && isEvicted
 	return fmt.Sprintf("unreachable: no response to the pings of brokers %v, although its heartbeats arrive", witnesses), isProven
 }
 

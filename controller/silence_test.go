@@ -354,3 +354,19 @@ func TestUnreachableBrokerStaysEvictedAfterARestart(t *testing.T) {
 		}
 	})
 }
+
+func TestLateHeartbeatsDoNotEndAnEviction(t *testing.T) {
+	withReporters(t, true, []int32{1, 2, 3}, func(w *reporters) {
+		w.place([]int32{3, 1, 2})
+		w.cutOff(time.Second)
+		for range 20 {
+			// This gap outlasts a report, but is too short to count as silence.
+			w.report(500*time.Millisecond, map[int32]liveness.Report{1: w.accusing(3), 2: w.accusing(3)})
+			time.Sleep(100 * time.Millisecond)
+			w.report(2*time.Second, map[int32]liveness.Report{1: w.accusing(3), 2: w.accusing(3), 3: {}})
+		}
+		if got := w.rejoin(3); got != protocol.ErrIneligibleReplica {
+			t.Errorf("a proposal to readmit the broker gets %v", got)
+		}
+	})
+}
