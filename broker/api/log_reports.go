@@ -23,11 +23,18 @@ type replicaSource interface {
 	Damage() []logreport.Damage
 	DiscardDamage(ctx context.Context, lost logreport.Damage) error
 	ElectionLosses() []logreport.Loss
-	IncludeTransactions(*logreport.Loss)
 	AcknowledgeElections(ctx context.Context, paths []string) ([]logreport.Loss, error)
 }
 
-var _ replicaSource = (*replica.Manager)(nil)
+// transactionSource is optional, because released programs may implement replicaSource.
+type transactionSource interface {
+	IncludeTransactions(*logreport.Loss)
+}
+
+var (
+	_ replicaSource     = (*replica.Manager)(nil)
+	_ transactionSource = (*replica.Manager)(nil)
+)
 
 // LogReportHandlers serve the requests of the klamm partition commands. replicas may be nil.
 func LogReportHandlers(losses lossSource, replicas replicaSource) []calls.Handler {
@@ -61,9 +68,10 @@ func (h logReports) query(_ context.Context, _ *server.Request, query logreport.
 	first := min(max(query.Skip, 0), len(losses))
 	end := min(first+logreport.MaxLosses, len(losses))
 	result := logreport.Result{Losses: losses[first:end], Omitted: len(losses) - end}
+	transactions, hasTransactions := h.replicas.(transactionSource)
 	for i := range result.Losses {
-		if loss := &result.Losses[i]; loss.LeaderEpoch > 0 && h.replicas != nil {
-			h.replicas.IncludeTransactions(loss)
+		if loss := &result.Losses[i]; loss.LeaderEpoch > 0 && hasTransactions {
+			transactions.IncludeTransactions(loss)
 		}
 	}
 	if result.Omitted > 0 {
