@@ -88,7 +88,7 @@ func (s *script) runModern(a args, group string) bool {
 				TopicID: partition(p).ID, Partitions: []kmsg.InitializeShareGroupStateResponseTopicPartition{{Partition: partition(p).Partition}},
 			})
 		}
-		s.call(SharesInitialized{s.initializing, resp})
+		s.call(SharesInitialized{s.initializing[len(s.initializing)-1-int(a.num("requests-ago", 0))], resp})
 	case "reset-share":
 		p := partition(a.text("of", ""))
 		s.call(ResetShares{group, map[protocol.UUID]map[int32]int64{p.ID: {p.Partition: a.num("offset", 0)}}})
@@ -215,7 +215,7 @@ func (s *script) modernAnswerText(answer any) (text string, known bool) {
 			b.WriteString("; " + text)
 		}
 	case *kmsg.InitializeShareGroupStateRequest:
-		s.initializing = a
+		s.initializing = append(s.initializing, a)
 		b.WriteString("initialize")
 		for _, topic := range a.Topics {
 			for _, p := range topic.Partitions {

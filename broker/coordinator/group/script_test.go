@@ -38,7 +38,7 @@ type script struct {
 	static       map[string]string
 	tasks        []func() any
 	holdsTasks   bool
-	initializing *kmsg.InitializeShareGroupStateRequest // the last one
+	initializing []*kmsg.InitializeShareGroupStateRequest
 }
 
 type pendingTimer struct {

@@ -65,6 +65,8 @@ type shareState struct {
 	// firstCounts has the number of partitions that each initializing topic had when it was new
 	// to the group.
 	firstCounts map[protocol.UUID]int32
+	// requestEpochs has the state epoch of the last request for each initializing partition.
+	requestEpochs map[sharePartition]int32
 }
 
 // topicSets has sorted partitions by topic. The slices are never modified.
@@ -142,6 +144,7 @@ func (g *modernGroup) setShareState(v *grouprecord.ShareState) {
 	}
 	g.charge(size - g.share.bytes)
 	maps.DeleteFunc(g.share.firstCounts, func(id protocol.UUID, _ int32) bool { return len(next.initializing[id].Partitions) == 0 })
+	maps.DeleteFunc(g.share.requestEpochs, func(p sharePartition, _ int32) bool { return !next.initializing.has(p.topicID, p.partition) })
 	g.share.shareSets, g.share.bytes, g.share.checkedEpoch = next, size, 0
 }
 
@@ -188,23 +191,38 @@ func (t *turn) initializeNewShares(g *modernGroup) *kmsg.InitializeShareGroupSta
 			g.share.firstCounts[id] = int32(len(topic.Partitions))
 		}
 	}
-	return t.initializeShares(g, next, g.epoch, wanted, func(id protocol.UUID, partition int32) int64 {
-		if partition < g.share.firstCounts[id] {
-			return -1
+	return t.initializeShares(g, next, wanted, func(p sharePartition) (epoch int32, start int64) {
+		if p.partition < g.share.firstCounts[p.topicID] {
+			start = -1
 		}
-		return 0
+		return g.requestEpoch(p), start
 	})
 }
 
+// requestEpoch returns the state epoch with which a partition is being initialized. A retry keeps the epoch, because
+// a share coordinator takes a higher epoch for a reset. No request of an earlier coordinator has a higher epoch.
+func (g *modernGroup) requestEpoch(p sharePartition) int32 {
+	if epoch, ok := g.share.requestEpochs[p]; ok {
+		return epoch
+	}
+	return g.epoch
+}
+
 // initializeShares writes a draft in which some partitions are initializing, and returns the request for that.
-func (t *turn) initializeShares(g *modernGroup, next shareSets, epoch int32, wanted topicSets, start func(protocol.UUID, int32) int64) *kmsg.InitializeShareGroupStateRequest {
+func (t *turn) initializeShares(g *modernGroup, next shareSets, wanted topicSets, stateOf func(sharePartition) (epoch int32, start int64)) *kmsg.InitializeShareGroupStateRequest {
+	if g.share.requestEpochs == nil {
+		g.share.requestEpochs = make(map[sharePartition]int32)
+	}
 	req := &kmsg.InitializeShareGroupStateRequest{GroupID: g.name}
 	for _, topic := range wanted.sorted() {
 		next.initializing.add(topic.TopicID, topic.TopicName, topic.Partitions)
 		delete(next.deleting, topic.TopicID)
 		r := kmsg.InitializeShareGroupStateRequestTopic{TopicID: topic.TopicID}
 		for _, p := range topic.Partitions {
-			r.Partitions = append(r.Partitions, kmsg.InitializeShareGroupStateRequestTopicPartition{Partition: p, StateEpoch: epoch, StartOffset: start(topic.TopicID, p)})
+			partition := sharePartition{topic.TopicID, p}
+			epoch, start := stateOf(partition)
+			g.share.requestEpochs[partition] = epoch
+			r.Partitions = append(r.Partitions, kmsg.InitializeShareGroupStateRequestTopicPartition{Partition: p, StateEpoch: epoch, StartOffset: start})
 		}
 		req.Topics = append(req.Topics, r)
 	}
@@ -213,10 +231,27 @@ func (t *turn) initializeShares(g *modernGroup, next shareSets, epoch int32, wan
 	return req
 }
 
+// isSuperseded reports whether a request with a higher state epoch may be under way for one of the partitions. It
+// would erase the acknowledgements of members, so the partitions must not be assigned before its response.
+func (g *modernGroup) isSuperseded(req *kmsg.InitializeShareGroupStateRequest) bool {
+	for _, topic := range req.Topics {
+		for _, p := range topic.Partitions {
+			if g.share.initializing.has(topic.TopicID, p.Partition) && p.StateEpoch < g.requestEpoch(sharePartition{topic.TopicID, p.Partition}) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 func (t *turn) sharesInitialized(to coordinator.Token, e SharesInitialized) {
 	g, err := t.modernOf(e.Request.GroupID, Share)
 	if err != nil {
 		t.refuse(to, err)
+		return
+	}
+	if g.isSuperseded(e.Request) {
+		t.refuse(to, protocol.Errorf(protocol.ErrFencedStateEpoch, "The group has changed during the request; try again."))
 		return
 	}
 	next, confirmed := g.share.draft(), 0
@@ -310,7 +345,9 @@ func (t *turn) setStartOffsets(g *modernGroup, next shareSets, starts map[protoc
 		epoch++
 		t.add(g.epochRecord(epoch, g.metadataHash))
 	}
-	return t.initializeShares(g, next, epoch, t.partitionsOf(starts), func(id protocol.UUID, p int32) int64 { return starts[id][p] })
+	return t.initializeShares(g, next, t.partitionsOf(starts), func(p sharePartition) (int32, int64) {
+		return epoch, starts[p.topicID][p.partition]
+	})
 }
 
 func (t *turn) deleteShares(to coordinator.Token, e DeleteShares) {
