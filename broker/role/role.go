@@ -3,14 +3,17 @@ package role
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/klamm/klamm/broker"
 	"github.com/klamm/klamm/broker/controllerclient"
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/internal/node/ownname"
 	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/protocol/client"
 )
 
@@ -112,7 +115,12 @@ func (r *role) lockID() string {
 
 func (r *role) brokerConfig(ctx context.Context) (broker.Config, error) {
 	cfg, dirs := r.Config, r.LogDirs()
-	endpoints, err := r.Advertised(cfg.Listeners.Advertised, func() []string { return r.registeredHosts(ctx) })
+	endpoints, err := r.Advertised(cfg.Listeners.Advertised, func() []string {
+		if hosts := r.registeredHosts(ctx); hosts != nil {
+			return hosts
+		}
+		return r.formattedHosts()
+	})
 	if err != nil {
 		return broker.Config{}, err
 	}
@@ -174,6 +182,18 @@ func (r *role) registeredHosts(ctx context.Context) []string {
 	for replayer.Image().Offset() < committed && wait.Sleep(ctx, 10*time.Millisecond) {
 	}
 	return ownname.OfBroker(id, replayer.Image(), r.Metadata.Dir)
+}
+
+// formattedHosts returns the name that "storage format --standalone" has found for this machine, if it had to find one.
+func (r *role) formattedHosts() []string {
+	if !slices.ContainsFunc(r.Config.Listeners.AdvertisedController, func(l config.Listener) bool { return l.Host == "" }) {
+		return nil
+	}
+	header, _, _, err := snapshot.ReadBootstrap(r.FS, r.Metadata.Dir)
+	if voters := header.KRaft.Voters; err != nil || voters == nil || len(voters.Voters) != 1 {
+		return nil // A checkpoint that cannot be read has stopped the controller's start.
+	}
+	return ownname.OfController(r.Config.Node.ID, metadata.Empty(), header.KRaft.Voters)
 }
 
 // Apply implements broker.Replicas.

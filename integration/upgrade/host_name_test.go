@@ -32,13 +32,18 @@ func omitHost(t *testing.T, n *harness.Node) {
 	n.Configure("advertised.listeners=PLAINTEXT://:" + port)
 }
 
-func startOnPod(t *testing.T, n *harness.Node, binary string) {
+// podCommand returns the words that run a command on such a machine.
+func podCommand(t *testing.T) []string {
 	hosts := filepath.Join(t.TempDir(), "hosts")
 	check.WriteFile(t, hosts, "127.0.0.1 localhost\n127.0.0.2 node1.example.test node1\n")
+	return []string{"unshare", "--mount", "--uts", "sh", "-ec", `mount --bind "$0" /etc/hosts; echo node1 >/proc/sys/kernel/hostname; exec "$@"`, hosts}
+}
+
+func startOnPod(t *testing.T, n *harness.Node, binary string) {
 	if binary != "" {
 		n.Use(binary)
 	}
-	n.Wrap("unshare", "--mount", "--uts", "sh", "-ec", `mount --bind "$0" /etc/hosts; echo node1 >/proc/sys/kernel/hostname; exec "$@"`, hosts)
+	n.Wrap(podCommand(t)...)
 	n.Restart()
 }
 
@@ -72,6 +77,22 @@ func TestUpgradedNodeKeepsItsShortName(t *testing.T) {
 		startOnPod(t, n, harness.Binary(t))
 	}
 	check.Equal(t, "the host", advertisedHost(t, n), "node1")
+}
+
+func TestNodeThatWasOnlyFormattedKeepsItsShortName(t *testing.T) {
+	t.Parallel()
+	for formatter, want := range map[string]string{harness.Release(t, "6dcfe76d"): "node1", harness.Binary(t): "node1.example.test"} {
+		n := harness.Configured(t, harness.Klamm)
+		omitHost(t, n)
+		_, port, err := net.SplitHostPort(n.Controller)
+		check.NoError(t, err)
+		n.Configure("listeners=PLAINTEXT://"+n.Address+",CONTROLLER://:"+port,
+			"controller.quorum.voters=", "controller.quorum.bootstrap.servers="+n.Controller)
+		format := append(podCommand(t), formatter, "storage", "format", "-t", harness.ClusterID, "-c", n.Config(), "--standalone")
+		check.NoError(t, check.Command(t, format[0], format[1:]...).Run())
+		startOnPod(t, n, "")
+		check.Equal(t, "the host", advertisedHost(t, n), want)
+	}
 }
 
 func TestBrokerOnANewDiskKeepsItsShortName(t *testing.T) {
