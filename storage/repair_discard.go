@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/binary"
+	"fmt"
 	"io"
 	"maps"
 	"math"
@@ -40,6 +41,8 @@ type interruptedTxn struct {
 	// These describe the marker that it needs. offset is −1 if any offset will do.
 	isCommitted, fences bool
 	offset              int64
+	// mayBeAborted is set if the index cannot rule out that the lost marker was an abort.
+	mayBeAborted bool
 }
 
 // discard extends a patch up to an offset without any record.
@@ -55,12 +58,14 @@ func (r *repair) discard(p *patch, limit int64) error {
 				t.offset = free
 			}
 		}
-		if t.offset < 0 {
-			r.log.log.Error().Str("path", r.log.Path()).Int64("producer_id", t.ProducerID).Int64("offset", t.FirstOffset).
-				Msg("the discarded offsets have no room to end a transaction; it takes the outcome of its producer's next marker")
-			continue
+		// A transaction that gets no offset takes the outcome of its producer's next marker.
+		if t.offset >= 0 {
+			byOffset[t.offset] = t
+		} else if t.mayBeAborted && (t.next == nil || t.next.Commit) {
+			return fmt.Errorf("%d transactions may have ended at the offsets %d to %d, which have no room for all their markers, so a discard "+
+				"could expose aborted records. Try again when the open transactions have ended. Otherwise restore the topic from a backup, "+
+				"or give up all records before offset %d with klamm topic delete-records", len(ended), p.From, limit-1, limit)
 		}
-		byOffset[t.offset] = t
 	}
 	for _, offset := range slices.Sorted(maps.Keys(byOffset)) {
 		if err := cmp.Or(r.pad(p, offset), r.stageMarker(p, byOffset[offset])); err != nil {
@@ -100,6 +105,14 @@ func (r *repair) endedTransactions(p *patch, limit int64) (ended []*interruptedT
 	if err != nil || len(open) == 0 {
 		return nil, err
 	}
+	if b := correctMarker(damaged); b != nil && p.To == p.From+1 {
+		marker, _ := producer.ParseMarker(b)
+		open = slices.DeleteFunc(open, func(t *interruptedTxn) bool { return t.ProducerID != b.ProducerID() })
+		for _, t := range open {
+			t.isCommitted, t.fences = !marker.Abort, b.ProducerEpoch() > t.ProducerEpoch
+		}
+		return open, nil
+	}
 	l := r.log
 	aborts, indexErr := l.searchAborted(open[0].FirstOffset, p.To)
 	hasAllAborts := indexErr == nil && r.hadAllAborts
@@ -118,6 +131,7 @@ func (r *repair) endedTransactions(p *patch, limit int64) (ended []*interruptedT
 		case t.next != nil && !t.hasLaterRecords && p.To == p.From+1:
 			continue // That marker has nothing else to end.
 		case !hasAllAborts:
+			t.mayBeAborted = true
 			// A producer that is still in this transaction must not continue it.
 			if t.next == nil && !t.hasLaterRecords && isOpen && current.LastOffset == t.LastOffset && t.ProducerEpoch < math.MaxInt16 {
 				t.fences = true
@@ -132,6 +146,25 @@ func (r *repair) endedTransactions(p *patch, limit int64) (ended []*interruptedT
 		ended = append(ended, t)
 	}
 	return likeliestFirst(ended, damaged, int(limit-p.after)), nil
+}
+
+// correctMarker returns the marker that differs from some bytes in at most one bit, or nil. Its CRC proves its producer
+// and its outcome. Producer IDs are consecutive, so a damaged ID often names another open transaction.
+func correctMarker(damaged []byte) batch.Batch {
+	if len(damaged) != markerBytes {
+		return nil
+	}
+	for bit := range markerBytes * 8 {
+		b := batch.Batch(bytes.Clone(damaged))
+		b[bit/8] ^= 1 << (bit % 8) // The CRC does not cover the first bits, so they try the bytes as they are.
+		if b.CRC() != b.ComputeCRC() || !b.IsControl() {
+			continue
+		}
+		if _, ok := producer.ParseMarker(b); ok {
+			return b
+		}
+	}
+	return nil
 }
 
 // hasOnlyRecords reports whether what is left of a range's headers rules out a marker.

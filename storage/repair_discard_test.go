@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/klamm/klamm/internal/logfile/durable"
@@ -71,14 +72,15 @@ func (r *testReplica) committed() (offsets []int64) {
 }
 
 func TestDiscardKeepsTheOutcomesOfIntactRecords(t *testing.T) {
-	for seed := range uint64(500) {
+	refusals := 0
+	for seed := range uint64(700) {
 		rng, r := rand.New(rand.NewPCG(seed, 0)), emptyReplica(t)
 		bumpsEpochs, isZeroed := seed%2 == 0, seed%7 < 3
 		ends := r.writeTransactions(rng, bumpsEpochs)
 		want := r.committed()
-		// Without a resume point, recovery after a crash rebuilds the transaction index, after which no commit can be proven.
+		// Without a resume point, recovery after a crash rebuilds the transaction index, after which only a marker itself proves a commit.
 		crashes := seed%3 == 0
-		losesIndex := crashes && seed%4 == 0 && !isZeroed
+		losesIndex := crashes && seed%4 < 2
 		check(t, r.store.Close(1, nil))
 		if crashes {
 			check(t, r.mem.Remove("/d/"+cleanShutdownFile))
@@ -89,8 +91,14 @@ func TestDiscardKeepsTheOutcomesOfIntactRecords(t *testing.T) {
 		damaged := []int64{rng.Int64N(14), 15 + rng.Int64N(13)}[seed%5/4:]
 		for _, offset := range damaged {
 			r.edit(offset/10*10, func(data []byte) []byte {
-				if data[ends[offset]-1] ^= 1; isZeroed && offset%10 > 0 {
+				const producerIDEnd = 51
+				switch {
+				case offset%10 > 0 && isZeroed:
 					clear(data[ends[offset-1]:ends[offset]])
+				case offset%10 > 0 && seed%7 < 5:
+					data[ends[offset-1]+producerIDEnd-1] ^= 1
+				default:
+					data[ends[offset]-1] ^= 1
 				}
 				return data
 			})
@@ -103,9 +111,13 @@ func TestDiscardKeepsTheOutcomesOfIntactRecords(t *testing.T) {
 		}
 		r.open(r.mem.Kill())
 		_, err := r.store.RepairOrDiscard(t.Context(), r.Log, nil, r.Damage())
+		if err != nil && losesIndex && isZeroed && strings.Contains(err.Error(), "could expose aborted records") {
+			refusals++
+			continue
+		}
 		check(t, err)
 		// Nothing tells which of two markers without a trace belongs to which committed transaction.
-		isProvable := !losesIndex && (!isZeroed || len(damaged) == 1)
+		isProvable := !isZeroed || !losesIndex && len(damaged) == 1
 		for range 2 {
 			got := r.committed()
 			if slices.ContainsFunc(got, func(offset int64) bool { return !slices.Contains(want, offset) }) || isProvable && !slices.Equal(got, want) {
@@ -113,6 +125,9 @@ func TestDiscardKeepsTheOutcomesOfIntactRecords(t *testing.T) {
 			}
 			r.open(r.mem.Kill())
 		}
+	}
+	if refusals == 0 {
+		t.Error("no seed has left too few offsets for the markers")
 	}
 }
 
