@@ -112,6 +112,15 @@ func TestIndexesBeyondTheirMemoryGetAResumePointAtOnce(t *testing.T) {
 	f.expectSmallIndexes("a round")
 }
 
+func TestStartDoesNotWaitForTheSyncOfALongRecovery(t *testing.T) {
+	f := newFullLog(t)
+	f.abort(longScanBytes>>19+1, 1<<19)
+	f.restart()
+	if f.flushedTo != 0 || !f.awaitsResumePoint {
+		t.Errorf("the log is synced up to offset %d; awaits a resume point: %v", f.flushedTo, f.awaitsResumePoint)
+	}
+}
+
 func TestDirectoryReportsWhatACrashWouldScan(t *testing.T) {
 	f := newFullLog(t)
 	expect := func(want int64) {

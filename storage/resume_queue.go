@@ -84,14 +84,16 @@ func (q *resumeQueue) requeue(l *Log) {
 	l.maybeQueueResumePointLocked()
 }
 
-// addOpened takes a resume point at once if a log's recovery was long, or if the index entries of
-// the recovered logs exceed their memory.
+// addOpened takes a resume point at once if a synced log's recovery was long, or if the index entries of the
+// recovered logs exceed their memory. Other logs wait for a round, so that the start does not wait for the
+// sync of the records that recovery has written again.
 func (q *resumeQueue) addOpened(l *Log) error {
 	defer q.requeue(l)
 	l.mu.Lock()
 	scanBytes, indexBytes := l.unresumedLocked()
+	isSynced := l.flushedTo >= l.leo
 	l.mu.Unlock()
-	if scanBytes >= longScanBytes || scanBytes >= q.minBytes && q.indexBytes.Add(indexBytes) > q.maxIndexBytes {
+	if isSynced && scanBytes >= longScanBytes || scanBytes >= q.minBytes && q.indexBytes.Add(indexBytes) > q.maxIndexBytes {
 		return l.TakeResumePoint()
 	}
 	return nil
