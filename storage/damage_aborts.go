@@ -12,18 +12,24 @@ import (
 )
 
 // A transaction index from before the damage is the only record of the markers among the damaged batches. A start keeps
-// it as far as it is complete: wholly after a clean shutdown, and up to the resume point after a crash. Otherwise the log is marked, so that a discard does not take a missing abort for a commit.
+// it as far as it is complete: wholly after a clean shutdown, and up to the resume point after a crash. Otherwise the
+// log is marked, so that a discard does not take a missing abort for a commit.
+
+// readAborts returns the entries of a segment's transaction index, which may have no file. The suffix names that file.
+func (l *Log) readAborts(base, end int64, suffix string, hasFile bool) ([]producer.AbortedTxn, error) {
+	if !hasFile {
+		return nil, nil
+	}
+	data, err := vfs.ReadFile(l.fs, l.file(base, suffix))
+	if err != nil {
+		return nil, err
+	}
+	return producer.ParseAbortedIn(data, base, end)
+}
 
 // keepAbortsLocked gives a recovered segment the entries of its old transaction index, and reports whether it has.
 func (l *Log) keepAbortsLocked(s *segment.Segment, hasFile bool) bool {
-	if !hasFile {
-		return true
-	}
-	data, err := vfs.ReadFile(l.fs, l.file(s.Base, segment.TxnIndexSuffix))
-	if err != nil {
-		return false
-	}
-	aborts, err := producer.ParseAbortedIn(data, s.Base, s.Next)
+	aborts, err := l.readAborts(s.Base, s.Next, segment.TxnIndexSuffix, hasFile)
 	if err == nil {
 		s.Aborted = aborts
 	}
@@ -35,21 +41,13 @@ func (l *Log) saveResumedAbortsLocked(point resumption) {
 	if !point.isIndexed {
 		return
 	}
-	var aborts []producer.AbortedTxn
-	if point.hasTxnIndex {
-		path := l.file(point.base, segment.TxnIndexSuffix)
-		if !point.sealed {
-			path += segment.OpenSuffix
-		}
-		data, err := vfs.ReadFile(l.fs, path)
-		if err == nil {
-			aborts, err = producer.ParseAbortedIn(data, point.base, math.MaxInt64)
-		}
-		if err != nil {
-			return
-		}
+	suffix := segment.TxnIndexSuffix
+	if !point.sealed {
+		suffix += segment.OpenSuffix
 	}
-	l.damage.resumedAborts = new(slices.DeleteFunc(aborts, func(t producer.AbortedTxn) bool { return t.LastOffset >= point.offset }))
+	if aborts, err := l.readAborts(point.base, math.MaxInt64, suffix, point.hasTxnIndex); err == nil {
+		l.damage.resumedAborts = new(slices.DeleteFunc(aborts, func(t producer.AbortedTxn) bool { return t.LastOffset >= point.offset }))
+	}
 }
 
 // takeResumedAbortsLocked gives those aborts to a recovered segment whose damage lies below the resume point, and reports whether it has.
