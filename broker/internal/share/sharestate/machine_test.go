@@ -41,6 +41,15 @@ func TestLateInitializationKeepsAcknowledgements(t *testing.T) {
 	}
 }
 
+func TestMissingStateIsRecognizedByItsMessage(t *testing.T) {
+	for leaderEpoch, want := range map[protocol.LeaderEpoch]bool{0: true, -1: false} {
+		out := newTestMachine().Handle(time.UnixMilli(1000), 1, Request{Operation: Read, State: State{LeaderEpoch: leaderEpoch}})
+		if err := out.Replies[0].Err; !errors.Is(err, protocol.ErrInvalidRequest) || IsNotInitialized(err) != want {
+			t.Errorf("a read with the leader epoch %d gets %v", leaderEpoch, err)
+		}
+	}
+}
+
 func TestFragmentedStateLeavesRoomForOthers(t *testing.T) {
 	m := newTestMachine()
 	apply(t, m, Initialize, State{})
