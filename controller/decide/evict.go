@@ -26,42 +26,51 @@ type Eviction struct {
 // Evict removes a broker from the partitions that can do without it, before its session has
 // expired. The evidence may be wrong, so each of them keeps min.insync.replicas and a leader
 // from its ISR. With fence, a broker that no partition needs is also fenced. Without it the broker
-// is running, so it follows another leader in the partitions that need it only for their ISR.
+// is running, so it follows another leader in the partitions that need it only for their ISR. If its peers
+// cannot reach it, it also hands over to an eligible leader replica where it is alone in the ISR.
 func Evict(img *metadata.Image, id protocol.NodeID, why string, fence bool, env Env) Eviction {
 	b, ok := img.Broker(id)
 	if !ok || b.Fenced {
 		return Eviction{}
 	}
 	cache := activeRules(img, withBrokersMinISR(img, env), id)
-	isKept := func(h hosted) bool {
-		return needs(h.partition, id, cache.of(h.topic)) || !fence && env.evictions().IsSecondCopy(id, len(h.partition.ISR)-1)
+	isUnreachable := !fence && slices.Contains(env.evictions().Following, id)
+	type step struct {
+		hosted
+		staysInISR bool
 	}
 	var e Eviction
-	var led, followed []hosted
+	var led, followed []step
 	for t, p := range img.PartitionsOn(id) {
+		if !hasToLeave(p, id, false) {
+			continue
+		}
+		h, r := hosted{t, p}, cache.of(t)
 		switch {
-		case !hasToLeave(p, id, false):
-		case isKept(hosted{t, p}):
+		case isUnreachable && len(p.ISR) == 1 && hasSuccessor(p, p.ELR, id, r):
+			// The partition commits nothing, and no follower can return to this leader's ISR.
+			led = append(led, step{hosted: h})
+		case needs(p, id, r) || !fence && env.evictions().IsSecondCopy(id, len(p.ISR)-1):
 			e.Kept++
-			if !fence && p.Leader == id && hasSuccessor(p, id, cache.of(t)) {
-				led = append(led, hosted{t, p})
+			if !fence && p.Leader == id && hasSuccessor(p, p.ISR, id, r) {
+				led = append(led, step{hosted: h, staysInISR: true})
 			}
 		case p.Leader == id:
-			led = append(led, hosted{t, p})
+			led = append(led, step{hosted: h})
 		default:
-			followed = append(followed, hosted{t, p})
+			followed = append(followed, step{hosted: h})
 		}
 	}
-	leaving := append(led, followed...)
-	if e.More = len(leaving) > env.maxPartitions(); e.More {
-		leaving = leaving[:env.maxPartitions()]
+	steps := append(led, followed...)
+	if e.More = len(steps) > env.maxPartitions(); e.More {
+		steps = steps[:env.maxPartitions()]
 	}
-	for _, h := range leaving {
-		want := targetOf(h.partition)
-		if !isKept(h) {
+	for _, s := range steps {
+		want := targetOf(s.partition)
+		if !s.staysInISR {
 			want.isr = clusterstate.Without(want.isr, id)
 		}
-		if rec := partitionChange(h.topic.ID, h.partition, want, cache.of(h.topic)); rec != nil {
+		if rec := partitionChange(s.topic.ID, s.partition, want, cache.of(s.topic)); rec != nil {
 			e.Records = append(e.Records, rec)
 		}
 	}
@@ -95,13 +104,13 @@ func withBrokersMinISR(img *metadata.Image, env Env) Env {
 // needs reports whether a partition would lack in-sync replicas or a leader without a broker.
 func needs(p *metadata.Partition, id protocol.NodeID, r rules) bool {
 	want := targetOf(p)
-	return !want.commits(clusterstate.Without(p.ISR, id), r) || !hasSuccessor(p, id, r)
+	return !want.commits(clusterstate.Without(p.ISR, id), r) || !hasSuccessor(p, p.ISR, id, r)
 }
 
-// hasSuccessor reports whether another member of the ISR may lead, and is not evicted itself.
-func hasSuccessor(p *metadata.Partition, id protocol.NodeID, r rules) bool {
+// hasSuccessor reports whether another of the candidates may lead, and is not evicted itself.
+func hasSuccessor(p *metadata.Partition, candidates []protocol.NodeID, id protocol.NodeID, r rules) bool {
 	want := targetOf(p)
-	return slices.ContainsFunc(p.ISR, func(other protocol.NodeID) bool {
+	return slices.ContainsFunc(candidates, func(other protocol.NodeID) bool {
 		return other != id && !slices.Contains(r.evicted, other) && r.mayLead(other, want.directory(p, other))
 	})
 }

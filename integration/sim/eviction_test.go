@@ -25,7 +25,7 @@ func late(err error) error {
 var evictionCause = regexp.MustCompile(`broker (\d+): (?:silent: |unreachable: |writes to its disk|a write to its disk has hung for [5-8]s)`)
 
 // maybeEvicted checks a change that removes a silent or sick broker before its session has expired.
-// The partition must keep a leader and min.insync.replicas.
+// The partition must keep a leader and min.insync.replicas. An ISR below that minimum must not shrink.
 func (c *checks) maybeEvicted(r *record.PartitionChange, img *metadata.Image) {
 	topic, ok := img.TopicByID(r.TopicID)
 	if !ok || !evictionCause.MatchString(record.CauseOf(r)) {
@@ -41,7 +41,7 @@ func (c *checks) maybeEvicted(r *record.PartitionChange, img *metadata.Image) {
 		return slices.Contains(p.AddingReplicas, id) && !slices.Contains(r.ISR, id)
 	})
 	minISR := min(int(topicValues(img, topic.Name).MinInsyncReplicas), len(counted))
-	if r.Leader == protocol.NoNode || r.ISR != nil && len(r.ISR) < minISR {
+	if r.Leader == protocol.NoNode || r.ISR != nil && len(r.ISR) < min(minISR, len(p.ISR)) {
 		c.w.failf("early fencing leaves %s-%d with ISR %v and min.insync.replicas=%d; it had %s", topic.Name, p.ID, r.ISR, minISR, brief(p))
 	}
 }
