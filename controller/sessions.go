@@ -23,8 +23,6 @@ type sessions struct {
 	paused  time.Duration // what clock had counted at the last excusePauses
 	// Heartbeats with reports have arrived without a gap from listeningSince to lastReport.
 	listeningSince, lastReport time.Time
-	// The last slow commit, during which the brokers awaited the responses to their heartbeats.
-	slowCommitBegan, slowCommitEnded time.Time
 }
 
 type session struct {

@@ -40,11 +40,7 @@ func (a *activeState) noteReport(from incarnation, report liveness.Report, recei
 	}
 	s.lastReport = received
 	sender := s.of[from.broker]
-	gap := received.Sub(sender.reported)
-	if sender.reported.Before(s.slowCommitEnded) {
-		gap -= s.slowCommitEnded.Sub(s.slowCommitBegan)
-	}
-	if gap > reportLifetime {
+	if received.Sub(sender.reported) > reportLifetime {
 		sender.reportingSince = received
 	}
 	sender.report, sender.reported = report, received
@@ -80,7 +76,7 @@ func (a *activeState) noteReport(from incarnation, report liveness.Report, recei
 // noteCommit excuses the silence during a slow commit, because a broker sends no heartbeat while it awaits a response.
 func (s *sessions) noteCommit(began time.Time) {
 	if now := time.Now(); now.Sub(began) > missedHeartbeats-liveness.HeartbeatInterval {
-		s.listeningSince, s.slowCommitBegan, s.slowCommitEnded = now, began, now
+		s.listeningSince = now
 	}
 }
 
@@ -129,12 +125,9 @@ func (a *activeState) silence(of incarnation, now time.Time) (string, bool) {
 // prolong an eviction, because the other witness may be down.
 func (a *activeState) unreachability(of incarnation, now time.Time) (string, bool) {
 	s, isEvicted := a.sessions.of[of.broker], a.c.evictions.isUnreachable(of.broker, now)
-	// If the broker is on this node, a pause of the process may have caused both the slow commit and the reports.
-	mayHavePaused := of.broker == a.sessions.own && now.Sub(a.sessions.slowCommitEnded) < steadyHeartbeats
-	isSteady := s.reportsSteadily() && !mayHavePaused
 	// A broker that has not agreed to early fencing reports only while its disk hangs. Late heartbeats
 	// must not end an eviction, because a bad network delays them too.
-	if now.Sub(s.reported) > reportLifetime || !isSteady && !isEvicted || s.report.DiskHang > 0 {
+	if now.Sub(s.reported) > reportLifetime || !s.reportsSteadily() && !isEvicted || s.report.DiskHang > 0 {
 		return "", false
 	}
 	pinged := -1

@@ -370,20 +370,3 @@ func TestLateHeartbeatsDoNotEndAnEviction(t *testing.T) {
 		}
 	})
 }
-
-func TestSlowCommitDelaysOnlyTheEvictionOfTheControllersOwnBroker(t *testing.T) {
-	for victim, want := range map[int32]string{3: "1 [1 2]", 1: "1 [1 3 2]"} {
-		withReporters(t, true, []int32{1, 2, 3}, func(w *reporters) {
-			w.place(slices.Concat([]int32{victim}, slices.DeleteFunc([]int32{1, 3, 2}, func(id int32) bool { return id == victim })))
-			w.report(steadyHeartbeats+time.Second, steady(1, 2, 3))
-			w.log.Hold()
-			w.c.AllocateProducerIDs(&kmsg.AllocateProducerIDsRequest{BrokerID: 2, BrokerEpoch: int64(w.epochs[2])}, soon())
-			time.Sleep(2 * time.Second)
-			w.log.Release()
-			reports := map[int32]liveness.Report{1: w.accusing(victim), 2: w.accusing(victim), 3: w.accusing(victim)}
-			reports[victim] = liveness.Report{}
-			w.report(time.Second, reports)
-			w.expect(want)
-		})
-	}
-}
