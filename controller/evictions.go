@@ -122,7 +122,12 @@ func (all *evictions) update(sessions map[protocol.NodeID]*session, now time.Tim
 	slices.Sort(evicted)
 	all.current = liveness.Evictions{Evicted: evicted}
 	for _, id := range evicted {
-		if own := sessions[id]; own != nil && all.of[id].isUnreachable && own.report.DiskHang == 0 && len(own.report.Accused()) == 0 {
+		own := sessions[id]
+		if own == nil || !all.of[id].isUnreachable || own.report.DiskHang > 0 {
+			continue
+		}
+		all.current.Unreachable = append(all.current.Unreachable, id)
+		if len(own.report.Accused()) == 0 {
 			all.current.Following = append(all.current.Following, id)
 		}
 	}

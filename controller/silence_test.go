@@ -370,3 +370,13 @@ func TestLateHeartbeatsDoNotEndAnEviction(t *testing.T) {
 		}
 	})
 }
+
+func TestBrokerThatReachesNoPeerIsUnreachableButNoSecondCopy(t *testing.T) {
+	var all evictions
+	all.accuse(3, unreachable, "test", time.Time{})
+	cutOff := &session{report: liveness.Report{Silent: []liveness.Peer{{ID: 1}, {ID: 2}}}}
+	all.update(map[protocol.NodeID]*session{1: {}, 2: {}, 3: cutOff}, time.Time{})
+	if got := fmt.Sprint(all.current.Evicted, all.current.Unreachable, all.current.Following); got != "[3] [3] []" {
+		t.Errorf("the evicted, unreachable and following brokers are %s", got)
+	}
+}

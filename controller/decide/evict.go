@@ -34,7 +34,7 @@ func Evict(img *metadata.Image, id protocol.NodeID, why string, fence bool, env 
 		return Eviction{}
 	}
 	cache := activeRules(img, withBrokersMinISR(img, env), id)
-	isUnreachable := !fence && slices.Contains(env.evictions().Following, id)
+	isUnreachable := !fence && slices.Contains(env.evictions().Unreachable, id)
 	type step struct {
 		hosted
 		staysInISR bool

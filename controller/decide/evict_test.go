@@ -54,7 +54,7 @@ func TestOnlyAnUnreachableLeaderHandsOverToTheELR(t *testing.T) {
 	if e := Evict(img, 1, "a slow disk", false, env); e.Kept != 1 || len(e.Records) != 0 {
 		t.Errorf("followers can still catch up with this leader, but got %+v", e)
 	}
-	evictions.Following = evictions.Evicted
+	evictions.Unreachable = evictions.Evicted
 	e := Evict(img, 1, "unreachable", false, env)
 	if len(e.Records) != 1 {
 		t.Fatalf("got %+v", e)

@@ -126,7 +126,9 @@ func ReportOf(tags *kmsg.Tags) (Report, bool) {
 // Evictions names the brokers that stay out of every partition that can do without them.
 type Evictions struct {
 	Evicted []protocol.NodeID `json:"evicted"`
-	// Following are the evicted brokers that cannot be reached, but still fetch from their peers.
+	// Unreachable are the evicted brokers that their peers cannot reach. Only the controller needs them.
+	Unreachable []protocol.NodeID `json:"-"`
+	// Following are the unreachable brokers that still fetch from their peers.
 	Following []protocol.NodeID `json:"following,omitempty"`
 }
 
