@@ -85,7 +85,7 @@ func (s *script) runModern(a args, group string) bool {
 		resp := &kmsg.InitializeShareGroupStateResponse{}
 		for _, p := range a.list("of") {
 			resp.Topics = append(resp.Topics, kmsg.InitializeShareGroupStateResponseTopic{
-				TopicID: partition(p).ID, Partitions: []kmsg.InitializeShareGroupStateResponseTopicPartition{{Partition: partition(p).Partition}},
+				TopicID: partition(p).ID, Partitions: []kmsg.InitializeShareGroupStateResponseTopicPartition{{Partition: partition(p).Partition, ErrorCode: int16(a.num("code", 0))}},
 			})
 		}
 		s.call(SharesInitialized{s.initializing[len(s.initializing)-1-int(a.num("requests-ago", 0))], resp})

@@ -266,6 +266,9 @@ func (t *turn) sharesInitialized(to coordinator.Token, e SharesInitialized) {
 			if p.ErrorCode == 0 && next.initializing.has(id, p.Partition) {
 				done = append(done, p.Partition)
 			}
+			if protocol.Error(p.ErrorCode) == protocol.ErrFencedStateEpoch {
+				delete(g.share.requestEpochs, sharePartition{id, p.Partition}) // Only a higher epoch can succeed.
+			}
 		}
 		if confirmed += len(done); len(done) == 0 {
 			continue
