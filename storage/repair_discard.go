@@ -63,8 +63,9 @@ func (r *repair) discard(p *patch, limit int64) error {
 			byOffset[t.offset] = t
 		} else if t.mayBeAborted && (t.next == nil || t.next.Commit) {
 			return fmt.Errorf("%d transactions may have ended at the offsets %d to %d, which have no room for all their markers, so a discard "+
-				"could expose aborted records. Try again when the open transactions have ended. Otherwise restore the topic from a backup, "+
-				"or give up all records before offset %d with klamm topic delete-records", len(ended), p.From, limit-1, limit)
+				"could expose aborted records. If their producers still run, try again later. Otherwise restore the topic from a backup, "+
+				"or give up all records before offset %d with klamm topic delete-records, and end the transactions that stay open with klamm txn abort",
+				len(ended), p.From, limit-1, limit)
 		}
 	}
 	for _, offset := range slices.Sorted(maps.Keys(byOffset)) {
