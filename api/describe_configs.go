@@ -20,7 +20,7 @@ const InvalidRequestText = "This most likely occurs because of a request being m
 func DescribeConfigs(env Env) server.API {
 	return server.Serve(kmsg.DescribeConfigs, func(_ context.Context, req *server.Request) server.Answer {
 		d := configAnswer{
-			self: env.NodeID, img: env.Image(), static: env.Static, logLevel: env.Loggers.name(),
+			self: env.NodeID, img: env.Image(), static: env.Static, staticNames: env.StaticNames, logLevel: env.Loggers.name(),
 			req: req.Body.(*kmsg.DescribeConfigsRequest),
 		}
 		return server.Answer{Response: d.answer()}
@@ -32,6 +32,7 @@ type configAnswer struct {
 	self                    protocol.NodeID
 	img                     *metadata.Image
 	static                  config.Lookup
+	staticNames             []string
 	logLevel                string
 	req                     *kmsg.DescribeConfigsRequest
 	described               map[metadata.Resource]bool
@@ -214,9 +215,9 @@ func (d *configAnswer) checkBroker(name, text string) error {
 }
 
 // brokerNames returns the keys that are listed for this broker, sorted. They include unknown keys
-// that are set at run time.
+// that are set in its file or at run time.
 func (d *configAnswer) brokerNames(layers config.Layers) []string {
-	var names []string
+	names := slices.Clone(d.staticNames)
 	for _, key := range config.BrokerKeys() {
 		// Resolving a key is costly, and only an internal one can be hidden.
 		if !key.Internal || isListed(&key, layers.DescribeBroker(key.Name)) {

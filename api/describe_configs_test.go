@@ -2,6 +2,8 @@ package api
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 
@@ -219,6 +221,24 @@ func TestDescribeConfigsResponseIsBounded(t *testing.T) {
 		}
 		if kind != 2 && len(resources[count].Configs) == 0 {
 			t.Errorf("type %d: the first mention of a topic was refused", kind)
+		}
+	}
+}
+
+func TestKeysOfTheFileAreListedWithoutTheirValues(t *testing.T) {
+	file := map[string]string{"super.users": "User:admin", "listener.name.x.plain.sasl.jaas.config": "secret"}
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	req.Version, req.IncludeSynonyms = 4, true
+	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: "1"}}
+	answer := configsAnswer(t, req)
+	answer.static, answer.staticNames = config.FromMap(file), slices.Collect(maps.Keys(file))
+	listed := slices.DeleteFunc(answer.answer().Resources[0].Configs, func(c kmsg.DescribeConfigsResponseResourceConfig) bool { return file[c.Name] == "" })
+	if len(listed) != len(file) {
+		t.Fatalf("got %+v", listed)
+	}
+	for _, c := range listed {
+		if c.Value != nil || c.ConfigSynonyms[0].Value != nil || c.Source != kmsg.ConfigSourceStaticBrokerConfig {
+			t.Errorf("got %+v", c)
 		}
 	}
 }

@@ -14,8 +14,10 @@ type Env struct {
 	// Authorizer tells whether anybody would look at ACLs (authorizer.class.name).
 	Authorizer bool
 	// Static are the keys of server.properties.
-	Static  config.Lookup
-	Loggers Loggers
+	Static config.Lookup
+	// StaticNames lists those keys.
+	StaticNames []string
+	Loggers     Loggers
 	// Image returns the image to answer from. On a broker that is the one its
 	// replicas follow, so that a client is never sent to a leader that does not
 	// lead yet.

@@ -17,6 +17,8 @@ import (
 type APIConfig struct {
 	// Static are the keys of server.properties.
 	Static config.Lookup
+	// StaticNames lists those keys.
+	StaticNames []string
 	// LogLevel is what the BROKER_LOGGER config reads and sets; nil is the level of the process.
 	LogLevel api.LogLevel
 	// ValidateSecurity is that of brokerapi.Admin.
@@ -57,7 +59,7 @@ func (b *Broker) APIs(cfg APIConfig) []server.API {
 	authorizer, _ := cfg.Static("authorizer.class.name")
 	env := api.Env{
 		Kind: protocol.BrokerListener, ClusterID: b.cfg.ClusterID, NodeID: b.cfg.NodeID, Image: b.Image, KRaftVersion: cfg.KRaftVersion, Authorizer: authorizer != "",
-		Static: cfg.Static, Loggers: api.Loggers{NodeID: b.cfg.NodeID, Level: cfg.LogLevel, Log: b.log},
+		Static: cfg.Static, StaticNames: cfg.StaticNames, Loggers: api.Loggers{NodeID: b.cfg.NodeID, Level: cfg.LogLevel, Log: b.log},
 	}
 	admin := &brokerapi.Admin{
 		NodeID: b.cfg.NodeID, ClusterID: b.cfg.ClusterID, Image: b.Image, Loggers: env.Loggers,

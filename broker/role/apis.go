@@ -2,6 +2,7 @@ package role
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/klamm/klamm/broker"
@@ -33,6 +34,7 @@ func (s *services) apis() []server.API {
 	}
 
 	all := broker.APIConfig{
+		StaticNames: slices.Collect(maps.Keys(s.Config.Static)),
 		Data: append(brokerapi.NewLogDirs(b, s.replicas, s.store, s.replicas, log).APIs(),
 			s.transactions.Produce(brokerapi.NewProduce(b, s.replicas, log)).API(),
 			brokerapi.NewFetch(fetch, b, s.replicas, log).API(),

@@ -3,6 +3,8 @@ package quorum
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/klamm/klamm/api"
 	"github.com/klamm/klamm/config"
@@ -29,6 +31,7 @@ func (c *controllerRole) serve(ctx context.Context, stage *host.Stage, listener 
 		},
 		KRaftVersion: c.Metadata.KRaftVersion,
 		Static:       c.Static,
+		StaticNames:  slices.Collect(maps.Keys(c.Config.Static)),
 		Loggers:      api.Loggers{NodeID: c.Config.Node.ID, Level: c.LogLevel, Log: c.RequestLog},
 	}
 	log := &controllerapi.MetadataLog{
