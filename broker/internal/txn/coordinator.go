@@ -127,9 +127,9 @@ func (s *Service) AddPartitions(ctx context.Context, e txnstate.Add, verifyOnly 
 
 func includesAll(answer any) bool { return !slices.Contains(answer.([]bool), false) }
 
-// CodeOf is protocol.CodeOf, except that the end of a context is a retriable error.
+// CodeOf is protocol.CodeOf, except that the end of a context is a retriable error if it has no code yet.
 func CodeOf(err error) protocol.Error {
-	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
+	if protocol.IsBug(err) && (errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)) {
 		return protocol.ErrCoordinatorNotAvailable
 	}
 	return protocol.CodeOf(err)
