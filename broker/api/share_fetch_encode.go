@@ -111,13 +111,10 @@ func (p *shareFetchPartition) encode(w *fetch.Encoder, leader, leaderEpoch int32
 }
 
 // redirect returns the leader and its epoch if err says that this broker is not the leader.
-// Otherwise it returns zeros, as Kafka does.
+// Otherwise it returns −1 for both. Kafka returns zeros, which some clients take for a leader.
 func redirect(l *fetch.Leaders, img *metadata.Image, id sharestate.Partition, listener string, err error) (leader, epoch int32) {
-	if protocol.CodeOf(err) != protocol.ErrNotLeaderForPartition {
-		return 0, 0
-	}
 	topic, ok := img.TopicByID(id.TopicID)
-	if !ok {
+	if !ok || protocol.CodeOf(err) != protocol.ErrNotLeaderForPartition {
 		return -1, -1
 	}
 	node, leaderEpoch := l.Add(img, topic.Name, id.Index, listener)
