@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -72,8 +73,8 @@ func (h *Groups) describe(_ context.Context, req *server.Request) server.Answer 
 			}
 			described.AuthorizedOperations = shared.OperationsNotAsked
 			if body.Version >= 6 && described.State == group.Dead {
-				text := fmt.Sprintf("Group %s not found.", name)
-				described.ErrorCode, described.ErrorMessage = int16(protocol.ErrGroupIDNotFound), &text
+				described.ErrorCode = int16(protocol.ErrGroupIDNotFound)
+				described.ErrorMessage = cmp.Or(described.ErrorMessage, new(fmt.Sprintf("Group %s not found.", name)))
 			}
 			if body.IncludeAuthorizedOperations && described.ErrorCode == 0 {
 				described.AuthorizedOperations = shared.AuthorizedOperations(req, shared.GroupOperations, kmsg.ACLResourceTypeGroup, name)

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -25,7 +26,9 @@ func (t *turn) describe(to coordinator.Token, name string, explains bool) {
 	}
 	g := t.groups[name]
 	if g == nil {
-		r.State = Dead
+		if r.State = Dead; t.modern[name] != nil {
+			r.ErrorMessage = new(fmt.Sprintf("Group %s is not a classic group.", name))
+		}
 		t.reply(to, &r)
 		return
 	}

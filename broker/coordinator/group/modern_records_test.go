@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/internal/group/grouprecord"
@@ -132,5 +133,14 @@ func TestPatternsAreLimited(t *testing.T) {
 	}
 	if matches := matcher(`a|ab|\Q.`); !matches("ab") || matches("abc") || matches("cab") {
 		t.Error("a pattern must match the whole name")
+	}
+}
+
+func TestClassicDescriptionOfAModernGroupSaysWhyItFails(t *testing.T) {
+	m := NewMachine(Config{}, zerolog.Nop())
+	m.modern["g"] = newModernGroup("g", Consumer, m.cfg.Memory)
+	described := m.Handle(time.Time{}, 1, Describe{Group: "g"}).Replies[0].Answer.(*kmsg.DescribeGroupsResponseGroup)
+	if described.ErrorMessage == nil || *described.ErrorMessage != "Group g is not a classic group." {
+		t.Errorf("got %+v", described)
 	}
 }
