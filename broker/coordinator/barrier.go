@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/klamm/klamm/broker/internal/proof"
@@ -16,6 +17,18 @@ import (
 // confirmAfter is how long an append may stay uncommitted before the controller is asked too.
 const confirmAfter = 500 * time.Millisecond
 
+// lateness remembers that a shard's append was late. The shards share their followers, so for a while they
+// all ask the controller at once. Otherwise a client that reads one group after the other would wait at each shard.
+type lateness struct{ last atomic.Pointer[time.Time] }
+
+// patience returns how long an append may stay uncommitted before the controller is asked.
+func (l *lateness) patience() time.Duration {
+	if last := l.last.Load(); last != nil && time.Since(*last) < proof.Lease {
+		return 0
+	}
+	return confirmAfter
+}
+
 // barriers holds the replies that wait for proof that the shard still leads (see package proof).
 // It belongs to the loop.
 type barriers struct {
@@ -24,6 +37,8 @@ type barriers struct {
 	round    *proofRound       // in progress, or nil
 	last     *replica.Appended // the newest barrier, if one was written
 	provenAt time.Time         // the shard led at this time
+	// needsBarrier is set if the followers have not confirmed the last round.
+	needsBarrier bool
 }
 
 // heldReply is a decision that lacks its proof.
@@ -53,6 +68,8 @@ type proofRound struct {
 	tail     tail
 	refused  error // why no barrier could be appended, or nil
 	provenAt time.Time
+	// asksFollowers is set if the round has no append to wait for.
+	asksFollowers bool
 }
 
 // isOnlyReplica reports whether no other broker could replace this one.
@@ -62,7 +79,7 @@ func (s *shard) isOnlyReplica() bool { return len(s.registration.Load().Replicas
 func (s *shard) settle(call *Call, r Reply) {
 	level := call.proof.Needed(r.Answer, r.Err)
 	var d decision
-	if !r.Immediate && (level == proof.Fresh || !call.proof.Uncommitted) {
+	if !r.Immediate && !r.Committed && (level == proof.Fresh || !call.proof.Uncommitted) {
 		d = s.decide()
 	}
 	d.answer, d.err = r.Answer, r.Err
@@ -87,7 +104,10 @@ func (s *shard) prove(ctx context.Context) {
 	}
 	round := &proofRound{held: b.held}
 	if slices.ContainsFunc(b.held, func(h heldReply) bool { return !s.tail.proves(h) }) {
-		round.refused = s.maybeAppendBarrier()
+		round.asksFollowers = s.cfg.AskFollowers != nil && !b.needsBarrier
+		if !round.asksFollowers {
+			round.refused = s.maybeAppendBarrier()
+		}
 	}
 	round.tail = s.tail
 	b.held, b.round = nil, round
@@ -121,7 +141,13 @@ func (s *shard) maybeAppendBarrier() error {
 // pause does not delay them.
 func (s *shard) runRound(ctx context.Context, round *proofRound) {
 	began := time.Now()
-	confirmed, err := s.awaitProof(ctx, round)
+	var confirmed bool
+	var err error
+	if !round.asksFollowers {
+		confirmed, err = s.awaitProof(ctx, round)
+	} else if confirmed = s.cfg.AskFollowers(ctx, s.registration.Load()); !confirmed {
+		return
+	}
 	switch {
 	case ctx.Err() != nil:
 		return // the shard ends, and refuses the calls
@@ -161,8 +187,10 @@ func (s *shard) awaitProof(ctx context.Context, round *proofRound) (confirmed bo
 	if !ok {
 		return false, awaitTail(ctx, deadline)
 	}
-	if err := awaitTail(ctx, round.tail.began.Add(confirmAfter)); err == nil {
+	if err := awaitTail(ctx, round.tail.began.Add(s.lateness.patience())); err == nil {
 		return false, nil
+	} else if errors.Is(err, protocol.ErrRequestTimedOut) && time.Since(round.tail.began) >= confirmAfter {
+		s.lateness.last.Store(new(time.Now()))
 	}
 
 	// Either proof ends the wait for the other.
@@ -196,6 +224,7 @@ func (s *shard) awaitProof(ctx context.Context, round *proofRound) (confirmed bo
 func (s *shard) endRound(round *proofRound) {
 	b := &s.barriers
 	b.round, b.held = nil, append(round.held, b.held...)
+	b.needsBarrier = round.asksFollowers && len(round.held) > 0
 	if round.provenAt.After(b.provenAt) {
 		b.provenAt = round.provenAt
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/klamm/klamm/broker/internal/proof"
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 )
@@ -271,5 +272,48 @@ func TestHeartbeatsOutlastAStalledLoadWhileTheControllerConfirms(t *testing.T) {
 		w.expect(heartbeat, "COORDINATOR_LOAD_IN_PROGRESS")
 		time.Sleep(proof.Lease)
 		w.expect(heartbeat, "COORDINATOR_NOT_AVAILABLE")
+	})
+}
+
+func TestBarrierIsWrittenOnlyIfTheFollowersDoNotConfirm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		followers := make(chan bool)
+		respond := func(confirms bool) {
+			followers <- confirms
+			synctest.Wait()
+		}
+		w := newWorld(t, Config{Topic: protocol.OffsetsTopic, AskFollowers: func(context.Context, *metadata.Partition) bool { return <-followers }})
+		defer w.end()
+		w.topic(1, 2)
+		synctest.Wait()
+		first, second := w.ask(get{"a"}), w.ask(get{"a"})
+		respond(true)
+		w.mustHave(first, "0")
+		w.mustHave(second, "no reply") // the question was older than the call
+		w.mustEndAt(0)
+		respond(false)
+		w.mustHave(second, "no reply")
+		w.replicate()
+		w.mustHave(second, "0")
+
+		third := w.ask(get{"a"})
+		respond(true)
+		w.mustHave(third, "0")
+		w.mustEndAt(1)
+	})
+}
+
+func TestControllerIsAskedAtOnceAfterALateAppend(t *testing.T) {
+	withController(t, func(w *world, controller chan<- error) {
+		for _, want := range []time.Duration{confirmAfter, 0} {
+			began := time.Now()
+			w.ask(get{"a"})
+			w.ask(add{"a"})
+			respond(controller, nil)
+			if waited := time.Since(began); waited != want {
+				w.t.Errorf("the controller was asked after %v, want %v", waited, want)
+			}
+			w.replicate()
+		}
 	})
 }

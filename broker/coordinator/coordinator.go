@@ -38,6 +38,9 @@ type Config struct {
 	NewMachine func(partition int32) Machine
 	// Partition finds the replica on this broker.
 	Partition func(topicID protocol.UUID, partition int32) (Partition, bool)
+	// AskFollowers, if set, reports whether a partition's followers confirm its leader epoch. That proof
+	// is tried before a barrier.
+	AskFollowers func(context.Context, *metadata.Partition) bool
 	// CommitTimeout is how long a decision may take to be committed before its
 	// caller is told to try again (offsets.commit.timeout.ms). Default 5 s.
 	CommitTimeout time.Duration
@@ -78,6 +81,7 @@ type Coordinator struct {
 	// taskSlots has an element for each running task, and room for one per processor.
 	taskSlots chan struct{}
 	clock     wait.Clock // of the shards' timers
+	lateness  lateness
 
 	// mu guards the rest. It is a leaf.
 	mu      sync.Mutex

@@ -23,14 +23,15 @@
 // those records is committed. So no client sees state that a new leader might lack, and the shard's
 // loop never waits for replicas. The caller waits instead, like a Produce with acks=all. Effects
 // outside the partition, such as transaction markers, wait in the same way (Outcome.AfterCommit).
-// Queued writes that are independent share a batch (Combiner).
+// Queued writes that are independent share a batch (Combiner). A machine that remembers what its
+// uncommitted records have replaced can reply without that wait (CommitTracker).
 //
 // Another broker may have become the leader without the shard knowing it. In Kafka's three
 // coordinator topics, a reply therefore also waits for the commit of a record that was appended
 // after its call arrived. That commit proves that the shard still leads. If there is no such
 // record, the shard appends a barrier: a record that changes no state, and that the machine replays
-// like any tombstone (barrier.go). If the barrier is refused or its commit is late, the
-// controller's confirmation of the leader epoch is also accepted as proof. Package proof explains
+// like any tombstone (barrier.go). The followers can confirm the leader epoch in place of a barrier,
+// and so can the controller, if the barrier is refused or its commit is late. Package proof explains
 // the reasons, and the exceptions for heartbeats and for requests that describe state.
 //
 // Goroutines: Run, one loop per shard, one more per shard that loads or uses AfterCommit, up to
@@ -38,8 +39,8 @@
 // Submit never blocks: a full queue returns COORDINATOR_LOAD_IN_PROGRESS. All locks are leaf locks.
 //
 // Differences from Kafka: Kafka serves reads from a snapshot of the committed state, even after the
-// coordinator has been replaced. klamm delays the reply instead. Kafka loads to the log end at
-// once, while klamm waits for the high watermark to reach it.
+// coordinator has been replaced. klamm delays the reply until it has a proof. Kafka takes all that it has
+// loaded as committed, while klamm waits for the high watermark before it shows those records.
 //
 // Start reading at Machine, then shard.run.
 package coordinator

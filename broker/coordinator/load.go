@@ -68,8 +68,8 @@ func (s *shard) releaseMachine() {
 	s.machine = nil
 }
 
-// load replays the partition into a new machine, up to the current log end offset
-// and as the records become committed. It returns the number of records.
+// load replays the partition into a new machine, up to the current log end offset. Unless the machine is a
+// CommitTracker, it replays the records as they become committed. It returns the number of records.
 func (s *shard) load(ctx context.Context) (int, error) {
 	found, ok := s.cfg.Partition(s.topicID, s.partition)
 	if !ok {
@@ -84,34 +84,54 @@ func (s *shard) load(ctx context.Context) (int, error) {
 	if err != nil {
 		return 0, fmt.Errorf("find the log start: %w", err)
 	}
-	records, allCommitted := 0, false
-	for offset := start.Offset; offset < end.Offset; {
-		if err := s.await(ctx, offset); err != nil {
-			return records, err
+	tracker, readsUncommitted := s.machine.(CommitTracker)
+	if readsUncommitted {
+		tracker.TrackCommits(s.isCommitted)
+		if end.Offset > start.Offset {
+			s.state, s.stateNumber = s.appendedAt(end.Offset-1), s.appends.Add(1)
 		}
-		next, n, err := s.loadFrom(offset)
+	}
+	records, canReadAll := 0, readsUncommitted
+	for offset := start.Offset; offset < end.Offset && ctx.Err() == nil; {
+		if !canReadAll {
+			if err := s.await(ctx, offset); err != nil {
+				return records, err
+			}
+		}
+		next, n, err := s.loadFrom(offset, readsUncommitted)
 		if err != nil {
 			return records, fmt.Errorf("read from offset %d: %w", offset, err)
 		}
 		if next == offset {
 			// Compaction has left a gap, which reaches the log end or an uncommitted batch.
-			if allCommitted {
+			if canReadAll {
 				break
 			}
 			if err := s.await(ctx, end.Offset-1); err != nil {
 				return records, err
 			}
-			allCommitted = true
+			canReadAll = true
 		}
 		offset, records = next, records+n
 	}
-	return records, nil
+	return records, ctx.Err()
+}
+
+// appendedAt describes the record at an offset as if this shard had appended it.
+func (s *shard) appendedAt(offset int64) (a replica.Appended) {
+	a.FirstOffset, a.LastOffset, a.LeaderEpoch = offset, offset, s.epoch
+	return a
+}
+
+// isCommitted is false once the shard's broker no longer leads.
+func (s *shard) isCommitted(offset int64) bool {
+	done, err := s.replica.Committed(s.appendedAt(offset))
+	return done || isCommittedBelowMinISR(err)
 }
 
 // await waits until the record at offset is committed.
 func (s *shard) await(ctx context.Context, offset int64) error {
-	var at replica.Appended
-	at.FirstOffset, at.LastOffset, at.LeaderEpoch = offset, offset, s.epoch
+	at := s.appendedAt(offset)
 	w := replica.NewWaiter(1)
 	for {
 		done, err := s.replica.Committed(at)
@@ -131,9 +151,9 @@ func (s *shard) await(ctx context.Context, offset int64) error {
 
 // loadFrom replays the batches that one read gives and returns the offset after
 // them.
-func (s *shard) loadFrom(offset int64) (next int64, records int, err error) {
+func (s *shard) loadFrom(offset int64, uncommitted bool) (next int64, records int, err error) {
 	fetched, err := s.replica.Fetch(replica.FetchRequest{
-		Offset: offset, MaxBytes: s.cfg.LoadBytes, MinOneBatch: true,
+		Offset: offset, MaxBytes: s.cfg.LoadBytes, MinOneBatch: true, Uncommitted: uncommitted,
 		Replica: protocol.NoNode, CurrentLeaderEpoch: s.epoch, LastFetchedEpoch: -1,
 	})
 	if err != nil || fetched.Records == nil {

@@ -35,6 +35,13 @@ type Releaser interface {
 	Release()
 }
 
+// CommitTracker is a Machine that can reply from its committed state (Reply.Committed). Its load does not wait
+// for the commit of the log's last records.
+type CommitTracker interface {
+	// TrackCommits is called before the first record. The machine may call isCommitted within any of its methods.
+	TrackCommits(isCommitted func(offset int64) bool)
+}
+
 // Record is a record of the partition. A nil Value is a tombstone.
 type Record struct {
 	Key, Value []byte
@@ -100,6 +107,8 @@ type Reply struct {
 	// Immediate sends the reply without waiting for the commit, and without proof of leadership.
 	// It is for monitoring, which must work while the partition is not writable.
 	Immediate bool
+	// Committed says that the reply depends on no uncommitted record. It waits only for the proof of leadership.
+	Committed bool
 }
 
 // Timer has an event handled after a time. There is one timer per key: setting

@@ -29,6 +29,7 @@ type shard struct {
 	taskSlots chan struct{}
 	clock     *wait.Clock  // of the timers, so that no session expires while this process is paused
 	appends   atomic.Int64 // counted before each append
+	lateness  *lateness    // of all shards
 	// registration is the partition in the newest image. Its replicas can change within an epoch.
 	registration atomic.Pointer[metadata.Partition]
 
@@ -76,7 +77,7 @@ func newShard(c *Coordinator, topicID protocol.UUID, partition int32, epoch prot
 	return &shard{
 		cfg: &c.cfg, log: c.log.With().Int32("partition", partition).Int32("leader_epoch", int32(epoch)).Logger(),
 		topicID: topicID, partition: partition, epoch: epoch, loadProvenAt: time.Now(),
-		wake: make(chan struct{}, 1), taskSlots: c.taskSlots, clock: &c.clock, pending: make(map[Token]*Call),
+		wake: make(chan struct{}, 1), taskSlots: c.taskSlots, clock: &c.clock, lateness: &c.lateness, pending: make(map[Token]*Call),
 		barriers: barriers{key: proof.BarrierKey(c.cfg.Topic)},
 	}
 }

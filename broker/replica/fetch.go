@@ -18,6 +18,8 @@ type FetchRequest struct {
 	MinOneBatch bool
 	// ReadCommitted stops at the last stable offset instead of the high watermark.
 	ReadCommitted bool
+	// Uncommitted stops at the log end offset instead. It is for a coordinator on this broker.
+	Uncommitted bool
 	// Replica is the fetching broker, or NoNode for a consumer. ReplicaEpoch is its broker epoch,
 	// or −1 if the request has none.
 	Replica      protocol.NodeID
@@ -172,6 +174,8 @@ func (p *Partition) Fetch(req FetchRequest) (Fetched, error) {
 		if out.Held = throttled && req.Offset < leo && req.Throttle.Wait() > 0; out.Held {
 			limit = req.Offset
 		}
+	case req.Uncommitted:
+		limit = leo
 	case req.ReadCommitted:
 		limit = out.LastStableOffset
 	}

@@ -72,6 +72,7 @@ func (s *services) newGroups() *coordinator.Coordinator {
 			p, ok := s.replicas.Partition(topicID, partition)
 			return confirmedPartition{p, s.confirmations, topicID, partition}, ok
 		},
+		AskFollowers:  s.groupFollowers.Confirm,
 		CommitTimeout: cfg.CommitTimeout,
 		LoadBytes:     cfg.LoadBytes,
 		Codec:         batch.Codec(cfg.OffsetsCodec),

@@ -21,6 +21,7 @@ import (
 	"github.com/klamm/klamm/broker/replica/fetcher"
 	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
 	"github.com/klamm/klamm/storage"
 )
@@ -42,15 +43,16 @@ type services struct {
 	strays    *strayWatch
 	ignored   ignoredConfigs
 
-	autoCreate    *brokerapi.AutoCreate
-	stateTopics   *internalTopics
-	groups        *coordinator.Coordinator
-	confirmations *proof.Controller
-	groupImage    atomic.Pointer[metadata.Image] // published before the broker's own image
-	rebalances    group.Rebalances
-	transactions  *broker.Transactions
-	shares        *broker.Shares
-	lag           *broker.LagMonitor
+	autoCreate     *brokerapi.AutoCreate
+	stateTopics    *internalTopics
+	groups         *coordinator.Coordinator
+	confirmations  *proof.Controller
+	groupFollowers *proof.Followers
+	groupImage     atomic.Pointer[metadata.Image] // published before the broker's own image
+	rebalances     group.Rebalances
+	transactions   *broker.Transactions
+	shares         *broker.Shares
+	lag            *broker.LagMonitor
 
 	tasks sync.WaitGroup
 }
@@ -83,6 +85,7 @@ func (r *role) load(ctx context.Context, img *metadata.Image) error {
 	s.stateTopics = s.newInternalTopics()
 	s.autoCreate = s.newAutoCreate()
 	s.confirmations = proof.NewController(cfg.Node.ID, r.broker.Epoch, r.requests.Do)
+	s.groupFollowers = proof.NewFollowers(protocol.OffsetsTopic, r.peerDialer("groups", client.Config{}))
 	s.groups = s.newGroups()
 	s.transactions = r.broker.NewTransactions(broker.TransactionsConfig{
 		Transactions: cfg.Transactions, OffsetsPartitions: cfg.Groups.OffsetsPartitions, MemoryBytes: r.Budget.TransactionBytes,
@@ -133,7 +136,7 @@ func (s *services) run(ctx context.Context) error {
 		func(ctx context.Context) error { return s.store.Run(ctx, s.replicas.HighWatermarks) },
 		s.watchDirs, s.ageClock.Run, s.cleaner.Run, s.runRemovals,
 		s.replicas.Run, s.replicas.RunAssignments, s.replicas.RunMoves, s.replicas.RunHealing,
-		s.autoCreate.Run, s.groups.Run, s.confirmations.Run, s.transactions.Run, s.shares.Run,
+		s.autoCreate.Run, s.groups.Run, s.confirmations.Run, s.groupFollowers.Run, s.transactions.Run, s.shares.Run,
 	}
 	if s.Config.Telemetry.LagInterval > 0 {
 		tasks = append(tasks, s.lag.Run)

@@ -3,6 +3,8 @@ package sim
 import (
 	"context"
 	"fmt"
+	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -55,8 +57,8 @@ type committers struct {
 type committer struct {
 	name        string
 	sent, acked int64
-	// ackedIn is at least the leader epoch of the coordinator that acknowledged.
-	ackedIn protocol.LeaderEpoch
+	// read is the highest offset that a read has returned. Only a committed offset can never go back.
+	read int64
 }
 
 func offsetsPartition(img *metadata.Image) (*metadata.Partition, bool) {
@@ -113,10 +115,9 @@ func (l *load) commit(n *node, join bool) {
 		if resp, err := req.RequestWith(ctx, c); err != nil || resp.Topics[0].Partitions[0].ErrorCode != 0 {
 			return
 		}
-		p, _ := offsetsPartition(w.check.newestImage())
 		all.mu.Lock()
 		defer all.mu.Unlock()
-		g.acked, g.ackedIn = g.sent, p.LeaderEpoch
+		g.acked = g.sent
 	})
 }
 
@@ -138,42 +139,49 @@ func joinAlone(ctx context.Context, c kmsg.Requestor, commit *kmsg.OffsetCommitR
 	return err == nil && synced.ErrorCode == 0
 }
 
-// readOffsets checks the acknowledged offsets at a broker, and calls done if it served
-// all of them. As in Kafka, a deposed coordinator may serve old offsets until it
-// learns of its successor, so those of a later epoch are left out.
+// readOffsets checks the offsets at a broker, which may be a replaced coordinator, and calls done if it served
+// all of them.
 func (l *load) readOffsets(n *node, done func()) {
-	running := n.running()
-	if running == nil {
+	if n.running() == nil {
 		return
 	}
-	p, ok := offsetsPartition(running.broker.Image())
-	if !ok {
-		return
-	}
-	req, want := kmsg.NewPtrOffsetFetchRequest(), make(map[string]int64)
+	req, before := kmsg.NewPtrOffsetFetchRequest(), make(map[string]committer)
 	l.committers.mu.Lock()
-	for _, g := range l.committers.groups {
-		if g.acked > 0 && g.ackedIn <= p.LeaderEpoch {
-			want[g.name] = g.acked
-			req.Groups = append(req.Groups, kmsg.OffsetFetchRequestGroup{Group: g.name, MemberEpoch: -1})
-		}
+	groups := slices.Clone(l.committers.groups)
+	for _, g := range groups {
+		before[g.name] = *g
+		req.Groups = append(req.Groups, kmsg.OffsetFetchRequestGroup{Group: g.name, MemberEpoch: -1})
 	}
 	l.committers.mu.Unlock()
 	l.ask(n, req, func(resp kmsg.Response) {
 		// These offsets are not those of records, so even an unclean election that loses nothing can lower them.
-		elections := l.w.check.newestImage().UncleanElections(protocol.TopicPartition{Topic: committedTopic})
-		for _, g := range resp.(*kmsg.OffsetFetchResponse).Groups {
-			for _, e := range elections.After(0) {
-				want[g.Group] = min(want[g.Group], e.From)
-			}
-			if g.ErrorCode != 0 {
-				return
-			}
-			if len(g.Topics) == 0 || g.Topics[0].Partitions[0].Offset < want[g.Group] {
-				l.w.failf("invariant 7: %s committed offset %d, and node %d returns %+v", g.Group, want[g.Group], n.id, g.Topics)
-			}
+		limit := int64(math.MaxInt64)
+		for _, e := range l.w.check.newestImage().UncleanElections(protocol.TopicPartition{Topic: committedTopic}).After(0) {
+			limit = min(limit, e.From)
 		}
-		done()
+		servedAll := true
+		for i, g := range resp.(*kmsg.OffsetFetchResponse).Groups {
+			if g.ErrorCode != 0 {
+				servedAll = false
+				continue
+			}
+			got, known := int64(0), before[g.Group]
+			if len(g.Topics) > 0 {
+				got = g.Topics[0].Partitions[0].Offset
+			}
+			if got < min(known.acked, limit) {
+				l.w.failf("invariant 7: %s committed offset %d, and node %d returns %+v", g.Group, known.acked, n.id, g.Topics)
+			}
+			if got < min(known.read, limit) {
+				l.w.failf("invariant 7: a read has returned the uncommitted offset %d of %s, and node %d returns %+v", known.read, g.Group, n.id, g.Topics)
+			}
+			l.committers.mu.Lock()
+			groups[i].read = max(groups[i].read, got)
+			l.committers.mu.Unlock()
+		}
+		if servedAll {
+			done()
+		}
 	})
 }
 

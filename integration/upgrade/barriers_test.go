@@ -12,7 +12,8 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// A coordinator of this build writes a tombstone before it replies to a read.
+// A coordinator of this build writes a tombstone before it replies to a read. The group coordinator
+// does so only while one of its followers is missing.
 
 func TestReleaseLoadsGroupsAroundBarriers(t *testing.T) {
 	t.Parallel()
@@ -89,9 +90,11 @@ func aroundBarriers(w *harness.World, topic string, write func(group string), re
 			return w.Count(topic) > before
 		})
 	}
+	w.Node(3).Stop()
 	barrier()
 	write("g")
 	barrier()
+	w.Node(3).Restart()
 	moveCoordinator(w, topic, 2)
 	write("filler") // Kafka can miss the last advance of the high watermark, and then waits for the next
 	if got := read(); got != 7 {

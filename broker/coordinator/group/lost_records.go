@@ -115,11 +115,15 @@ func (j joinTime) isAfter(e record.UncleanElection) bool {
 
 func (m *Machine) joinsNow() joinTime { return joinTime{metadataOffset: m.cfg.Broker.Image().Offset()} }
 
-// noteModernMember sets the joinTime of a member at the first record that names it.
-func (m *Machine) noteModernMember(key grouprecord.Key, rec coordinator.Record) {
+// noteModernRecord keeps the time of a group's last record, and sets the joinTime of a member at the first record that names it.
+func (m *Machine) noteModernRecord(key grouprecord.Key, rec coordinator.Record) {
 	g := m.modern[key.Group]
+	if g == nil {
+		return
+	}
+	g.emptySinceMs = rec.TimestampMs
 	switch {
-	case g == nil || g.members[key.Name] == nil || g.members[key.Name].joined != joinTime{}:
+	case g.members[key.Name] == nil || g.members[key.Name].joined != joinTime{}:
 	case m.loadedAt.IsZero():
 		g.members[key.Name].joined = joinTime{recordMs: rec.TimestampMs}
 	default:

@@ -70,6 +70,8 @@ type Machine struct {
 	modern  map[string]*modernGroup
 	offsets offsetStore
 	pending *pendingOffsets
+	// uncommitted lets a read see the offsets as of the high watermark.
+	uncommitted uncommittedOffsets
 	// awaitsRejoin has the groups from which positionLost has just removed a member.
 	awaitsRejoin map[string]bool
 	// expiryClock may be nil; see package expiry.
@@ -161,6 +163,7 @@ func (m *Machine) Combines(event any) bool {
 
 // Handle implements coordinator.Machine.
 func (m *Machine) Handle(now time.Time, to coordinator.Token, event any) coordinator.Outcome {
+	m.uncommitted.dropCommitted()
 	t := &turn{Machine: m, now: now}
 	switch e := event.(type) {
 	case Join:

@@ -67,6 +67,10 @@ type modernGroup struct {
 	share           shareState
 	streams         streamsState
 
+	// emptySinceMs is the time of the group's last record. The departure of the last member raises the
+	// epoch, and compaction keeps that record.
+	emptySinceMs int64
+
 	// Not persisted.
 	settings       *config.Group
 	settingsOffset int64     // of the image that settings come from

@@ -79,10 +79,24 @@ func (g *modernGroup) isSubscribed(topic string) bool {
 	return g.topics[topic] > 0
 }
 
-// isExpired counts from the commit, as Kafka does for these groups, and not from the time at which
-// the group became empty.
+// isExpired counts from the time at which the group became empty, as for classic groups (KIP-211). Kafka counts from
+// the commit, and so loses the offsets of quiet partitions while the members restart.
 func (g *modernGroup) isExpired(topic string, o offset, nowMs, retentionMs int64) bool {
-	return !g.isSubscribed(topic) && o.isExpired(o.commitMs, nowMs, retentionMs)
+	base := o.commitMs
+	if len(g.members) == 0 {
+		base = max(base, g.emptySinceMs)
+	}
+	return !g.isSubscribed(topic) && !g.awaitsMatches() && o.isExpired(base, nowMs, retentionMs)
+}
+
+// awaitsMatches reports whether a member subscribes to a pattern whose topics are not known yet.
+func (g *modernGroup) awaitsMatches() bool {
+	for pattern := range g.patterns {
+		if _, ok := g.matches[pattern]; !ok {
+			return true
+		}
+	}
+	return false
 }
 
 // mayExpire is false for share groups, whose state is with the share coordinators.

@@ -43,10 +43,15 @@ func (s *offsetStore) has(group string, tp protocol.TopicPartition) bool {
 // find returns a partition's offset, unless it belongs to an earlier topic of the same name.
 func (s *offsetStore) find(group string, p TopicIDPartition) (offset, bool) {
 	o, ok := s.of(group)[p.Topic][p.Partition]
-	if ok && o.topicID != protocol.ZeroUUID && p.ID != protocol.ZeroUUID && o.topicID != p.ID {
+	if !o.belongsTo(p.ID) {
 		return offset{}, false
 	}
 	return o, ok
+}
+
+// belongsTo reports whether an offset may be that of a topic. Either ID may be unknown.
+func (o offset) belongsTo(topicID protocol.UUID) bool {
+	return o.topicID == protocol.ZeroUUID || topicID == protocol.ZeroUUID || o.topicID == topicID
 }
 
 // sorted returns a group's offsets by topic and partition.

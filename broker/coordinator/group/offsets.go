@@ -31,7 +31,7 @@ func (t *turn) checkCommitSize(e *Commit) error {
 	switch {
 	case size > maxCommitBytes:
 		return protocol.ErrInvalidCommitOffsetSize
-	case !t.mayGrow(e.Group, growth):
+	case !t.mayGrow(e.Group, growth), t.uncommitted.isStuck(t.now):
 		return protocol.ErrCoordinatorNotAvailable
 	}
 	return nil
@@ -128,53 +128,6 @@ func (g *group) validateCommit(e *Commit) error {
 		return protocol.ErrRebalanceInProgress
 	}
 	return nil
-}
-
-// fetch handles OffsetFetch. A group that is not there has no offsets.
-func (t *turn) fetch(to coordinator.Token, e Fetch) {
-	if g := t.modern[e.Group]; g != nil {
-		if err := g.validateFetch(e.Sender); err != nil {
-			t.refuse(to, err)
-			return
-		}
-	}
-	if e.All {
-		t.replyOffsets(to, e, t.allOffsets(e.Group))
-		return
-	}
-	found := make([]FoundOffset, len(e.Partitions))
-	for i, p := range e.Partitions {
-		o, ok := t.offsets.find(e.Group, p)
-		if !ok {
-			o = noCommit
-		}
-		found[i] = t.lowered(p, o).found(p)
-	}
-	t.replyOffsets(to, e, found)
-}
-
-var noCommit = offset{offset: -1, leaderEpoch: -1}
-
-func (m *Machine) allOffsets(group string) []FoundOffset {
-	found := []FoundOffset{}
-	for tp, o := range m.offsets.sorted(group) {
-		p := TopicIDPartition{Topic: tp.Topic, ID: o.topicID, Partition: tp.Partition}
-		found = append(found, m.lowered(p, o).found(p))
-	}
-	return found
-}
-
-func (o offset) found(p TopicIDPartition) FoundOffset {
-	return FoundOffset{TopicIDPartition: p, Offset: o.offset, LeaderEpoch: o.leaderEpoch, Metadata: o.metadata}
-}
-
-func (t *turn) replyOffsets(to coordinator.Token, e Fetch, found []FoundOffset) {
-	for i, f := range found {
-		if e.RequireStable && t.pending.has(e.Group, f.Topic, f.Partition) {
-			found[i] = FoundOffset{TopicIDPartition: f.TopicIDPartition, Offset: -1, LeaderEpoch: -1, Unstable: true}
-		}
-	}
-	t.reply(to, found)
 }
 
 // deleteOffsets handles OffsetDelete (KIP-496): of a group that is empty, or of

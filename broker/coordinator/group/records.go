@@ -136,7 +136,7 @@ func (m *Machine) replay(rec coordinator.Record) error {
 		if key.Type == grouprecord.ConsumerGroupKey && rec.Value == nil {
 			m.downgrade.group, m.downgrade.offset = key.Group, rec.Offset+1
 		}
-		defer m.noteModernMember(key, rec)
+		defer m.noteModernRecord(key, rec)
 		return m.replayModern(key, rec.Value)
 	case errors.Is(err, grouprecord.ErrUnknownType) && m.unknown != nil:
 		m.unknown[key.Type]++
@@ -152,6 +152,7 @@ func (m *Machine) replayOffset(rec coordinator.Record) error {
 	}
 	name := offsetName{key.Group, protocol.TopicPartition{Topic: key.Topic, Partition: key.Partition}}
 	if rec.Value == nil {
+		m.noteChange(name, rec)
 		m.pending.supersede(name)
 		m.offsets.drop(name)
 		return nil
@@ -177,6 +178,7 @@ func (m *Machine) replayOffset(rec coordinator.Record) error {
 		m.pending.add(name, pendingOffset{rec.ProducerID, o})
 		return nil
 	}
+	m.noteChange(name, rec)
 	m.pending.supersede(name)
 	m.offsets.put(name, o)
 	return nil

@@ -152,6 +152,7 @@ func (m *Machine) replayMarker(rec coordinator.Record) error {
 			m.pending.remove(name, i, i+1)
 		case kmsg.ControlRecordKeyTypeCommit:
 			m.ensureGroup(name.group)
+			m.noteChange(name, rec)
 			m.offsets.put(name, m.pending.of(name)[i].offset)
 			m.pending.remove(name, 0, i+1) // it supersedes the earlier ones
 		}

@@ -13,12 +13,8 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-const (
-	// confirmTimeout limits one request to the controller.
-	confirmTimeout = 5 * time.Second
-	// confirmInterval is the pause between two requests, each of which adds a metadata record.
-	confirmInterval = 100 * time.Millisecond
-)
+// confirmTimeout limits one request to the controller.
+const confirmTimeout = 5 * time.Second
 
 // Leadership is a partition in one leader epoch.
 type Leadership struct {
@@ -83,7 +79,6 @@ func (c *Controller) Run(ctx context.Context) error {
 		if len(q.results) > 0 {
 			c.ask(ctx, q.results)
 			close(q.done)
-			wait.Sleep(ctx, confirmInterval)
 		}
 	}
 	return nil

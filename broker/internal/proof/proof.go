@@ -7,11 +7,13 @@
 //
 // Every reply needs that proof unless the event is wrapped in an Event with a lower Level.
 //
+// The group coordinator has two more proofs. Monitors read all groups all the time, so it first asks
+// its followers for their leader epoch, which writes nothing (Followers). A follower's fetch cannot
+// serve instead, because it may have waited in a socket while the coordinator was frozen.
+//
 // No record is committed below min.insync.replicas, on a full disk, or while a follower hangs.
-// Consumers should keep reading then, so the group coordinator has a second proof: the controller
-// confirms its leader epoch (Controller). That is not the only proof, because groups must also work
-// without a controller. A follower's fetch proves nothing by itself, because it may have waited in
-// a socket while the coordinator was frozen.
+// Consumers should keep reading then, so the controller can confirm the leader epoch (Controller).
+// That comes last, because it adds a metadata record, and groups must also work without a controller.
 package proof
 
 import (
