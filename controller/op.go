@@ -104,6 +104,8 @@ func (o *op) finish(err error) { o.done <- err }
 type Pending[T any] struct {
 	op    *op
 	value T
+	// confirm, if the decision sets it, must succeed before the value is returned.
+	confirm func(context.Context) error
 }
 
 // newPending returns an op whose decide sets the value. req counts toward maxQueuedBytes, unless it
@@ -141,6 +143,9 @@ func (p *Pending[T]) Wait(ctx context.Context) (T, error) {
 	for {
 		select {
 		case err := <-p.op.done:
+			if err == nil && p.confirm != nil {
+				err = p.confirm(ctx)
+			}
 			if err != nil {
 				return none, err
 			}

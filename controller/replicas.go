@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"context"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -9,24 +10,40 @@ import (
 	"github.com/klamm/klamm/internal/cluster/policy"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata/record"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/raftlog"
 )
 
 // This file has the operations on partitions' replicas, ISRs and leaders.
 
 // AlterPartition decides the ISRs that a broker proposes for the partitions that it leads.
 func (c *Controller) AlterPartition(req *kmsg.AlterPartitionRequest, deadline time.Time) *Pending[*kmsg.AlterPartitionResponse] {
-	p := newPending(req, "AlterPartition", "", deadline, func(a *activeState, resp **kmsg.AlterPartitionResponse) (decision, error) {
+	var p *Pending[*kmsg.AlterPartitionResponse]
+	p = newPending(req, "AlterPartition", "", deadline, func(a *activeState, resp **kmsg.AlterPartitionResponse) (decision, error) {
 		records, r, err := decide.AlterPartition(a.pending, req, c.cfg.Env)
 		*resp = r
-		if err == nil && len(records) == 0 && asksForConfirmation(req) {
-			// The response waits for this record, which a replaced controller cannot commit.
-			records = []record.Record{&record.NoOp{}}
+		if err != nil || len(records) > 0 || !asksForConfirmation(req) {
+			return decision{records: records}, err
 		}
-		return decision{records: records}, err
+		// A replaced controller must confirm nothing.
+		confirmer, ok := c.log.(leadershipConfirmer)
+		if !ok {
+			return decision{records: []record.Record{&record.NoOp{}}}, nil
+		}
+		epoch := a.epoch
+		p.confirm = func(ctx context.Context) error { return confirmer.ConfirmLeadership(ctx, epoch) }
+		return decision{}, nil
 	})
 	c.submit(p.op)
 	return p
 }
+
+// leadershipConfirmer is a Log that can prove its leadership without committing a record.
+type leadershipConfirmer interface {
+	ConfirmLeadership(ctx context.Context, epoch protocol.ControllerEpoch) error
+}
+
+var _ leadershipConfirmer = (*raftlog.Engine)(nil)
 
 // asksForConfirmation reports whether a broker asks if it still leads, instead of proposing ISRs.
 func asksForConfirmation(req *kmsg.AlterPartitionRequest) bool {

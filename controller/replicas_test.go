@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 
@@ -33,6 +34,38 @@ func TestConfirmationOfALeaderEpochCommitsARecord(t *testing.T) {
 				t.Errorf("leader epoch %d: got %v, want %v", leaderEpoch, got, want)
 			}
 			w.check("NO_OP")
+		}
+	})
+}
+
+// confirmingLog is a log that proves its leadership without a record.
+type confirmingLog struct {
+	Log
+	result error
+}
+
+func (l *confirmingLog) ConfirmLeadership(context.Context, protocol.ControllerEpoch) error {
+	return l.result
+}
+
+func TestConfirmationOfALeaderEpochNeedsTheLogsConfirmation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, testConfig())
+		defer w.stop()
+		req := &kmsg.AlterPartitionRequest{Version: 3, BrokerID: 1, BrokerEpoch: int64(w.join(1, 'a')), Topics: []kmsg.AlterPartitionRequestTopic{{
+			Partitions: []kmsg.AlterPartitionRequestTopicPartition{{PartitionEpoch: wire.ConfirmLeaderEpoch}},
+		}}}
+		synctest.Wait()
+		w.machine.take()
+		log := &confirmingLog{Log: w.c.log}
+		w.c.log = log
+		for _, log.result = range []error{nil, protocol.ErrNotController} {
+			if _, err := w.c.AlterPartition(req, soon()).Wait(t.Context()); err != log.result {
+				t.Errorf("got %v, want %v", err, log.result)
+			}
+		}
+		if written := w.machine.take(); len(written) > 0 {
+			t.Errorf("wrote %v", written)
 		}
 	})
 }

@@ -2,6 +2,7 @@ package raftlog
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -9,9 +10,16 @@ import (
 
 // acks records what the peers have acknowledged to this leader.
 type acks struct {
-	mu    sync.Mutex
-	peers map[raft.ServerID]ack
+	// questions counts the calls of ConfirmLeadership.
+	questions atomic.Uint64
+
+	mu      sync.Mutex
+	peers   map[raft.ServerID]ack
+	answers map[raft.ServerID]answer
 }
+
+// answer says that a peer was in a term after this many questions had been asked.
+type answer struct{ term, questions uint64 }
 
 // ack is one peer's progress in one term. An acknowledgement from an earlier term says nothing
 // about the current leader's log.
@@ -45,11 +53,30 @@ func (a *acks) note(id raft.ServerID, term, index uint64, sent time.Time, last u
 	a.peers[id] = p
 }
 
+// noteAnswer records that a peer has accepted the term of a request, which was sent after that many questions.
+func (a *acks) noteAnswer(id raft.ServerID, term, questions uint64) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.answers == nil {
+		a.answers = make(map[raft.ServerID]answer)
+	}
+	if last := a.answers[id]; term >= last.term && questions >= last.questions {
+		a.answers[id] = answer{term, questions}
+	}
+}
+
+func (a *acks) hasAnswered(id raft.ServerID, term, question uint64) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.answers[id].term == term && a.answers[id].questions >= question
+}
+
 // forget drops what a peer has acknowledged.
 func (a *acks) forget(id raft.ServerID) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	delete(a.peers, id)
+	delete(a.answers, id)
 }
 
 // in returns a peer's progress in a term.

@@ -215,7 +215,7 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, r
 	if err := t.holdRemoval(id, req); err != nil {
 		return err
 	}
-	sent, last := time.Now(), t.lastIndex()
+	sent, last, questions := time.Now(), t.lastIndex(), t.acks.questions.Load()
 	if err := t.noted(id, t.counted(t.NetworkTransport.AppendEntries(id, target, req, resp))); err != nil {
 		if !heartbeat(req) {
 			t.awaitResponse(id, req.Term, t.leads)
@@ -227,6 +227,7 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, r
 	}
 	var index uint64
 	if resp.Success {
+		t.acks.noteAnswer(id, req.Term, questions)
 		index = req.PrevLogEntry
 		if n := len(req.Entries); n > 0 {
 			index = req.Entries[n-1].Index

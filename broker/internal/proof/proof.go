@@ -13,7 +13,7 @@
 //
 // No record is committed below min.insync.replicas, on a full disk, or while a follower hangs.
 // Consumers should keep reading then, so the controller can confirm the leader epoch (Controller).
-// That comes last, because it adds a metadata record, and groups must also work without a controller.
+// That comes last, because groups must also work without a controller.
 package proof
 
 import (
