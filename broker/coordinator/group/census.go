@@ -57,6 +57,9 @@ type ListOffsets struct{}
 type GroupOffsets struct {
 	Group, Type string
 	Members     int
+	// LastActiveMs is the time of the group's last commit, or that at which its last member left,
+	// whichever is later. It has no meaning while the group has members.
+	LastActiveMs int64
 	// Offsets are the committed ones. For a share group they name its initialized partitions and
 	// are −1, because the share coordinators have the offsets.
 	Offsets []FoundOffset
@@ -67,6 +70,7 @@ func (t *turn) listOffsets(to coordinator.Token) {
 	for name, g := range t.all() {
 		s := g.summary()
 		r := GroupOffsets{Group: name, Type: s.kind, Members: s.members, Offsets: t.allOffsets(name)}
+		r.LastActiveMs = t.lastActiveMs(name)
 		if s.kind == Share {
 			for _, topic := range t.modern[name].share.initialized.sorted() {
 				for _, p := range topic.Partitions {
@@ -79,4 +83,18 @@ func (t *turn) listOffsets(to coordinator.Token) {
 		}
 	}
 	t.report(to, all)
+}
+
+func (m *Machine) lastActiveMs(name string) (lastMs int64) {
+	if g := m.modern[name]; g != nil {
+		lastMs = g.assignedMs
+	} else {
+		lastMs = m.groups[name].sinceMs
+	}
+	for _, offsets := range m.offsets.of(name) {
+		for _, o := range offsets {
+			lastMs = max(lastMs, o.commitMs)
+		}
+	}
+	return lastMs
 }

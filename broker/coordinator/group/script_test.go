@@ -246,6 +246,10 @@ func answerText(answer any) string {
 		for _, m := range a.Members {
 			fmt.Fprintf(&b, "\n   %s instance=%s client=%s %s metadata=%q assignment=%q", m.MemberID, orNull(m.InstanceID), m.ClientID, m.ClientHost, m.ProtocolMetadata, m.MemberAssignment)
 		}
+	case []GroupOffsets:
+		for i, g := range a {
+			fmt.Fprintf(&b, "%s%q members=%d active=%d", sep(i), g.Group, g.Members, g.LastActiveMs)
+		}
 	case []kmsg.ListGroupsResponseGroup:
 		for i, g := range a {
 			fmt.Fprintf(&b, "%s%q type=%q %s %s", sep(i), g.Group, g.ProtocolType, g.GroupState, g.GroupType)
@@ -423,6 +427,8 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 		s.call(e)
 	case "describe":
 		s.call(Describe{Group: group})
+	case "list-offsets":
+		s.call(ListOffsets{})
 	case "list":
 		s.call(List{States: a.list("states"), Types: a.list("types")})
 	case "delete":
