@@ -7,6 +7,7 @@ import (
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/internal/lag"
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -22,6 +23,9 @@ type LagConfig struct {
 	Shares *Shares
 	// Dial connects to another broker's inter-broker listener.
 	Dial func(ctx context.Context, broker protocol.NodeID) (PeerConn, error)
+	// TopicConfig returns a topic's settings. If it is nil, the monitor assumes that every topic is
+	// compacted, and reads more.
+	TopicConfig func(img *metadata.Image, topic string) replica.TopicConfig
 }
 
 // LagMonitor measures how far groups are behind their topics.
@@ -35,6 +39,7 @@ func (b *Broker) NewLagMonitor(cfg LagConfig) *LagMonitor {
 	return &LagMonitor{lag.New(lag.Config{
 		Node: b.cfg.NodeID, Interval: cfg.Interval, MaxSeries: cfg.MaxSeries,
 		Image: b.Image, Groups: cfg.Groups, Shares: cfg.Shares.service, Replica: cfg.Replicas.Partition, Dial: cfg.Dial,
+		TopicConfig: cfg.TopicConfig,
 	}, b.baseLog)}
 }
 

@@ -103,6 +103,7 @@ func (r *role) load(ctx context.Context, img *metadata.Image) error {
 	s.lag = r.broker.NewLagMonitor(broker.LagConfig{
 		Interval: cfg.Telemetry.LagInterval, MaxSeries: cfg.Telemetry.MaxLagSeries,
 		Replicas: s.replicas, Groups: s.groups, Shares: s.shares, Dial: r.peerDialer("lag", client.Config{}),
+		TopicConfig: r.configs.topic,
 	})
 
 	r.services = s

@@ -16,13 +16,13 @@ import (
 
 // leader is a broker that leads partitions.
 type leader interface {
-	// read returns one result for each partition, read at its cursor.
+	// read returns one result for each partition, from the read that its nextRead describes.
 	read(ctx context.Context, partitions []*partition, readCommitted bool) ([]readResult, error)
 }
 
 type readResult struct {
 	err error
-	// start is the log start offset. It is set if err is OFFSET_OUT_OF_RANGE.
+	// start is the log start offset. It is set if err is nil or OFFSET_OUT_OF_RANGE.
 	start int64
 	// stable is the last stable offset, and end the high watermark.
 	stable, end int64
@@ -41,8 +41,9 @@ func (find localLeader) read(_ context.Context, partitions []*partition, readCom
 			results[i].err = protocol.ErrNotLeaderForPartition
 			continue
 		}
+		offset, size := p.nextRead()
 		fetched, err := local.Fetch(replica.FetchRequest{
-			Offset: p.cursor, MaxBytes: max(min(p.readBytes, remaining), 0), MinOneBatch: i == 0, ReadCommitted: readCommitted,
+			Offset: offset, MaxBytes: max(min(size, remaining), 0), MinOneBatch: i == 0 && size > 0, ReadCommitted: readCommitted,
 			Replica: protocol.DebuggingReplica, ReplicaEpoch: -1, LogStartOffset: -1, CurrentLeaderEpoch: p.leaderEpoch, LastFetchedEpoch: -1,
 		})
 		r := readResult{
@@ -98,7 +99,8 @@ func fetchRequest(partitions []*partition, readCommitted bool) *kmsg.FetchReques
 		}
 		wanted := kmsg.NewFetchRequestTopicPartition()
 		wanted.Partition, wanted.CurrentLeaderEpoch = p.tp.Partition, int32(p.leaderEpoch)
-		wanted.FetchOffset, wanted.PartitionMaxBytes = p.cursor, int32(p.readBytes)
+		offset, size := p.nextRead()
+		wanted.FetchOffset, wanted.PartitionMaxBytes = offset, int32(size)
 		topic := &req.Topics[len(req.Topics)-1]
 		topic.Partitions = append(topic.Partitions, wanted)
 	}
@@ -115,7 +117,7 @@ func resultOf(resp *kmsg.FetchResponse, p *partition) readResult {
 			if got.ErrorCode != 0 {
 				return readResult{err: protocol.Error(got.ErrorCode), stable: got.LastStableOffset, end: got.HighWatermark}
 			}
-			r := readResult{stable: got.LastStableOffset, end: got.HighWatermark, records: got.RecordBatches}
+			r := readResult{start: got.LogStartOffset, stable: got.LastStableOffset, end: got.HighWatermark, records: got.RecordBatches}
 			for _, a := range got.AbortedTransactions {
 				r.aborted = append(r.aborted, storage.AbortedTransaction{ProducerID: a.ProducerID, FirstOffset: a.FirstOffset})
 			}

@@ -2,10 +2,8 @@ package lag
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -35,6 +33,14 @@ const (
 	maxGroupIDBytes = 1024
 )
 
+const (
+	// inactiveAfter is how long after its last member and its last commit a group becomes inactive.
+	// An inactive group has no age, so it costs no reads and causes no alert.
+	inactiveAfter = 24 * time.Hour
+	// recheckRounds is the number of measurements after which a record of a compacted topic is read again.
+	recheckRounds = 40
+)
+
 // Unknown is the value of Lag.Records or Lag.Age that could not be measured.
 const Unknown = -1
 
@@ -43,6 +49,8 @@ type Lag struct {
 	Group, Topic string
 	Records      int64
 	Age          time.Duration
+	// Inactive is set if the group has had no member and no commit for a day. Its age is then Unknown.
+	Inactive bool
 }
 
 // Report is the result of a measurement.
@@ -63,6 +71,8 @@ type Config struct {
 	Shares    *share.Service
 	Replica   func(topicID protocol.UUID, partition int32) (*replica.Partition, bool)
 	Dial      peer.Dial
+	// TopicConfig tells which topics are compacted. If it is nil, all may be.
+	TopicConfig func(img *metadata.Image, topic string) replica.TopicConfig
 }
 
 // Monitor measures the lag of the groups that a broker coordinates.
@@ -70,8 +80,12 @@ type Monitor struct {
 	cfg    Config
 	log    zerolog.Logger
 	latest atomic.Pointer[measurement]
-	// leaders belongs to Run. It keeps the connections between measurements.
-	leaders map[protocol.NodeID]*remoteLeader
+
+	// These belong to Run.
+	leaders map[protocol.NodeID]*remoteLeader // keeps the connections between measurements
+	// previous holds the searches of the last measurement, and round counts the measurements.
+	previous map[protocol.TopicPartition]*partition
+	round    int64
 }
 
 type measurement struct {
@@ -130,7 +144,7 @@ func (m *Monitor) measure(ctx context.Context) (Report, error) {
 	selected := withinLimits(all, m.cfg.MaxSeries)
 	report := Report{OverLimit: len(all) - len(selected)}
 	selected = m.addShareOffsets(ctx, selected)
-	partitions, byLeader := plan(img, selected)
+	partitions, byLeader := m.plan(img, selected)
 	err := m.readAll(ctx, byLeader)
 	for _, p := range selected {
 		report.Lags = append(report.Lags, sum(p, partitions))
@@ -138,41 +152,47 @@ func (m *Monitor) measure(ctx context.Context) (Report, error) {
 	return report, err
 }
 
-// plan returns a search for each partition that has a position and a leader.
-func plan(img *metadata.Image, selected []progress) (map[protocol.TopicPartition]*partition, map[protocol.NodeID][]*partition) {
-	offsets := make(map[protocol.TopicPartition][]int64)
-	for _, p := range selected {
+// plan returns the searches of each partition that has a position and a leader. They continue
+// those of the previous measurement.
+func (m *Monitor) plan(img *metadata.Image, selected []progress) (map[protocol.TopicPartition]*partition, map[protocol.NodeID][]*partition) {
+	searches, compacted := make(map[protocol.TopicPartition][]search), make(map[string]bool)
+	for i, p := range selected {
+		if _, ok := compacted[p.topic.Name]; !ok {
+			compacted[p.topic.Name] = m.cfg.TopicConfig == nil || m.cfg.TopicConfig(img, p.topic.Name).Compacted
+		}
 		for _, position := range p.positions {
 			tp := protocol.TopicPartition{Topic: p.topic.Name, Partition: position.Partition}
-			offsets[tp] = append(offsets[tp], position.Offset)
+			searches[tp] = append(searches[tp], search{position: position.Offset, wave: waveOf(p, i)})
 		}
 	}
 	partitions, byLeader := make(map[protocol.TopicPartition]*partition), make(map[protocol.NodeID][]*partition)
-	for tp, offsets := range offsets {
-		if state, ok := img.Partition(tp); ok && state.Leader != protocol.NoNode {
-			topic, _ := img.Topic(tp.Topic)
-			partitions[tp] = newPartition(tp, topic.ID, state.LeaderEpoch, offsets)
-			byLeader[state.Leader] = append(byLeader[state.Leader], partitions[tp])
+	for tp, searches := range searches {
+		state, ok := img.Partition(tp)
+		if !ok || state.Leader == protocol.NoNode {
+			continue
 		}
+		topic, _ := img.Topic(tp.Topic)
+		p := newPartition(tp, topic.ID, state.LeaderEpoch, searches)
+		p.inherit(m.previous[tp])
+		if compacted[tp.Topic] {
+			p.recheck(m.round)
+		}
+		partitions[tp], byLeader[state.Leader] = p, append(byLeader[state.Leader], p)
 	}
+	m.previous = partitions
+	m.round++
 	return partitions, byLeader
 }
 
-// readAll reads from all leaders at once, so a slow one costs only its own partitions.
 func (m *Monitor) readAll(ctx context.Context, byLeader map[protocol.NodeID][]*partition) error {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	m.closeLeadersExcept(byLeader)
-	var budget atomic.Int64
-	budget.Store(maxReadBytes)
-	errs := make([]error, len(byLeader))
-	var reading sync.WaitGroup
-	for i, id := range slices.Sorted(maps.Keys(byLeader)) {
-		from := m.leader(id)
-		reading.Go(func() { errs[i] = readPartitions(ctx, from, byLeader[id], &budget) })
+	var readers []*reader
+	for _, id := range slices.Sorted(maps.Keys(byLeader)) {
+		readers = append(readers, &reader{from: m.leader(id), partitions: byLeader[id]})
 	}
-	reading.Wait()
-	return errors.Join(errs...)
+	return runReaders(ctx, readers, maxReadBytes)
 }
 
 func (m *Monitor) leader(id protocol.NodeID) leader {
@@ -196,11 +216,11 @@ func (m *Monitor) closeLeadersExcept(used map[protocol.NodeID][]*partition) {
 
 // sum returns a group's lag in a topic. A value is unknown if it is for any partition.
 func sum(p progress, partitions map[protocol.TopicPartition]*partition) Lag {
-	unknown := Lag{Group: p.group, Topic: p.topic.Name, Records: Unknown, Age: Unknown}
+	unknown := Lag{Group: p.group, Topic: p.topic.Name, Records: Unknown, Age: Unknown, Inactive: p.inactive}
 	if p.unknown {
 		return unknown
 	}
-	total := Lag{Group: p.group, Topic: p.topic.Name}
+	total := Lag{Group: p.group, Topic: p.topic.Name, Inactive: p.inactive}
 	for _, position := range p.positions {
 		search := partitions[protocol.TopicPartition{Topic: p.topic.Name, Partition: position.Partition}]
 		if search == nil {
@@ -211,7 +231,7 @@ func sum(p progress, partitions map[protocol.TopicPartition]*partition) Lag {
 			return unknown
 		}
 		total.Records += records
-		if age == Unknown || total.Age == Unknown {
+		if p.inactive || age == Unknown || total.Age == Unknown {
 			total.Age = Unknown
 		} else {
 			total.Age = max(total.Age, age)

@@ -14,26 +14,35 @@ import (
 
 var topic = new(metadata.Topic)
 
-func TestLimitsPreferActiveGroups(t *testing.T) {
+func TestLimitsPreferRecentlyActiveGroups(t *testing.T) {
 	one := []Position{{}}
 	var got []string
 	for _, p := range withinLimits([]progress{
-		{group: "b", topic: topic, positions: one},
-		{group: "a", topic: topic, positions: one},
-		{group: "z", active: true, topic: topic, positions: one},
-		{group: "too many partitions", active: true, topic: topic, positions: make([]Position, maxPositions+1)},
-		{group: strings.Repeat("a", maxGroupIDBytes+1), active: true, topic: topic, positions: one},
-	}, 2) {
+		{group: "a", lastActiveMs: 1, topic: topic, positions: one},
+		{group: "b", lastActiveMs: 2, topic: topic, positions: one},
+		{group: "z", lastActiveMs: hasMembers, topic: topic, positions: one},
+		{group: "y", lastActiveMs: hasMembers, topic: topic, positions: one},
+		{group: "too many partitions", lastActiveMs: hasMembers, topic: topic, positions: make([]Position, maxPositions+1)},
+		{group: strings.Repeat("a", maxGroupIDBytes+1), lastActiveMs: hasMembers, topic: topic, positions: one},
+	}, 3) {
 		got = append(got, p.group)
 	}
-	if want := []string{"z", "a"}; !slices.Equal(got, want) {
+	if want := []string{"y", "z", "b"}; !slices.Equal(got, want) {
 		t.Errorf("selected %q, want %q", got, want)
+	}
+}
+
+func TestInactiveGroupHasRecordsButNoAge(t *testing.T) {
+	partitions := map[protocol.TopicPartition]*partition{{}: {searches: []search{{found: true}}, end: 10}}
+	got := sum(progress{topic: topic, positions: []Position{{}}, inactive: true}, partitions)
+	if want := (Lag{Records: 10, Age: Unknown, Inactive: true}); got != want {
+		t.Errorf("%+v, want %+v", got, want)
 	}
 }
 
 func TestTopicLagIsUnknownIfAnyPartitionIs(t *testing.T) {
 	at := func(timestampMs int64) *partition {
-		return &partition{offsets: []int64{0}, oldest: []record{{0, timestampMs}}, end: 10, seen: time.UnixMilli(9000)}
+		return &partition{searches: []search{{timestampMs: timestampMs, found: true}}, end: 10, seen: time.UnixMilli(9000)}
 	}
 	partitions := map[protocol.TopicPartition]*partition{
 		{Partition: 0}: at(1000), {Partition: 1}: at(5000), {Partition: 2}: at(-1), {Partition: 3}: {end: Unknown},

@@ -12,70 +12,163 @@ import (
 	"github.com/klamm/klamm/storage"
 )
 
-// partition is the search for the oldest unconsumed records of all positions in a partition.
-// It moves forward through the log, and jumps from one position to the next.
+// partition holds the searches of all positions in a partition during one measurement. Each read
+// is made for one search, and serves all searches whose offsets it covers.
 type partition struct {
 	tp          protocol.TopicPartition
 	topicID     protocol.UUID
 	leaderEpoch protocol.LeaderEpoch
 
-	offsets []int64  // of the positions, sorted and distinct
-	oldest  []record // for offsets[:len(oldest)]
-	// cursor is the next offset to read. No record lies between the first open position and it.
-	cursor    int64
-	readBytes int // of the next read
+	searches []search  // sorted by position, which is distinct
+	byOffset []*search // the same, sorted by offset
+	// target is the index in byOffset of the search that the next read is for. The searches before
+	// it have ended, or belong to a later wave than the current one.
+	target, wave int
+	readBytes    int // of the next read for a search
+	// probe is the offset of a read that only asks for the high watermark.
+	probe int64
+	// mustProbe is set if the first read was beyond the end of the log.
+	mustProbe bool
 
 	// The first successful read sets these. end is Unknown until then.
 	end  int64 // the high watermark
 	seen time.Time
 	// stable is the last stable offset of the latest read.
 	stable int64
+	failed bool // a read has failed, and the partition is not read again
 }
 
-type record struct{ offset, timestampMs int64 }
+// search is the search for the oldest unconsumed record of one position.
+type search struct {
+	position int64
+	// offset is that of the record if it was found, and else the next to read. No record lies
+	// between the position and it.
+	offset      int64
+	timestampMs int64 // of the record; negative if it is unknown
+	// wave is that of the most recently active group at the position.
+	wave  int
+	found bool
+	// undecided is set if the record's transaction may yet be aborted.
+	undecided bool
+}
 
-func newPartition(tp protocol.TopicPartition, topicID protocol.UUID, epoch protocol.LeaderEpoch, offsets []int64) *partition {
-	slices.Sort(offsets)
-	return &partition{
+// newPartition takes a search for each position of each group.
+func newPartition(tp protocol.TopicPartition, topicID protocol.UUID, epoch protocol.LeaderEpoch, searches []search) *partition {
+	slices.SortFunc(searches, func(a, b search) int { return cmp.Or(cmp.Compare(a.position, b.position), cmp.Compare(a.wave, b.wave)) })
+	p := &partition{
 		tp: tp, topicID: topicID, leaderEpoch: epoch,
-		offsets: slices.Compact(offsets), cursor: offsets[0], readBytes: firstReadBytes, end: Unknown,
+		searches:  slices.CompactFunc(searches, func(a, b search) bool { return a.position == b.position }),
+		readBytes: firstReadBytes, probe: searches[0].position, end: Unknown,
+	}
+	for i := range p.searches {
+		p.searches[i].offset = p.searches[i].position
+		p.byOffset = append(p.byOffset, &p.searches[i])
+	}
+	return p
+}
+
+// inherit takes over the previous measurement's results for the positions that have not moved.
+// It ignores those of another leader epoch, because an election may have truncated the log.
+func (p *partition) inherit(previous *partition) {
+	if previous == nil || previous.topicID != p.topicID || previous.leaderEpoch != p.leaderEpoch {
+		return
+	}
+	p.probe = max(previous.probe, previous.end)
+	for i := range p.searches {
+		s := &p.searches[i]
+		if old := previous.searchOf(s.position); old != nil {
+			s.offset, s.timestampMs, s.found, s.undecided = old.offset, old.timestampMs, old.found, old.undecided
+		}
+	}
+	slices.SortFunc(p.byOffset, func(a, b *search) int { return cmp.Compare(a.offset, b.offset) })
+}
+
+// recheck reopens a different part of the searches in each measurement. The cleaner may have
+// removed their records, and a leader reveals that only in a read.
+func (p *partition) recheck(round int64) {
+	for _, s := range p.byOffset {
+		s.found = s.found && (s.offset+round)%recheckRounds != 0
 	}
 }
 
-// done reports whether the search has nothing more to read.
-func (p *partition) done() bool {
-	return len(p.oldest) == len(p.offsets) || p.end != Unknown && p.cursor >= p.end
+func (p *partition) searchOf(position int64) *search {
+	i, ok := slices.BinarySearchFunc(p.searches, position, func(s search, position int64) int { return cmp.Compare(s.position, position) })
+	if !ok {
+		return nil
+	}
+	return &p.searches[i]
 }
 
-// unstable reports whether the cursor is beyond the reach of a read_committed read.
-func (p *partition) unstable() bool { return p.end != Unknown && p.cursor >= p.stable }
+// beginWave allows reads for the searches of a wave and of the earlier ones.
+func (p *partition) beginWave(wave int) {
+	p.wave, p.target = wave, 0
+	p.aim()
+}
+
+// aim moves the target forward to the next search that needs a read.
+func (p *partition) aim() {
+	for ; p.target < len(p.byOffset); p.target++ {
+		if s := p.byOffset[p.target]; !s.found && s.wave <= p.wave && (p.end == Unknown || s.offset < p.end) {
+			return
+		}
+	}
+}
+
+// searching reports whether the next read is for a search.
+func (p *partition) searching() bool {
+	return p.target < len(p.byOffset) && (p.end != Unknown || !p.mustProbe)
+}
+
+// done reports whether the current wave needs no further read.
+func (p *partition) done() bool { return p.failed || p.end != Unknown && !p.searching() }
+
+// nextRead returns the offset and the size of the next read. A probe has the size 0.
+func (p *partition) nextRead() (offset int64, bytes int) {
+	if !p.searching() {
+		return p.probe, 0
+	}
+	return p.byOffset[p.target].offset, p.readBytes
+}
+
+// unstable reports whether the next read is beyond the reach of a read_committed read.
+func (p *partition) unstable() bool {
+	offset, _ := p.nextRead()
+	return p.end != Unknown && offset >= p.stable
+}
 
 // lag returns that of one position. If the search has not found its record, the records are
-// counted from the position and the age is unknown.
+// counted from the offset that it has reached, and the age is unknown.
 func (p *partition) lag(position Position) (records int64, age time.Duration) {
 	if p.end == Unknown || position.Offset > p.end {
 		return Unknown, Unknown
 	}
-	first := record{offset: max(position.Offset, p.cursor), timestampMs: Unknown}
-	if i, _ := slices.BinarySearch(p.offsets, position.Offset); i < len(p.oldest) {
-		first = p.oldest[i]
-	}
+	s := p.searchOf(position.Offset)
 	// Both are upper bounds. Completed may include offsets before the first record.
-	records = min(p.end-first.offset, p.end-position.Offset-position.Completed)
+	records = min(p.end-s.offset, p.end-position.Offset-position.Completed)
 	switch {
 	case records <= 0:
 		return 0, 0
-	case first.timestampMs < 0:
+	case !s.found || s.timestampMs < 0:
 		return records, Unknown
 	}
-	return records, max(p.seen.Sub(time.UnixMilli(first.timestampMs)), 0)
+	return records, max(p.seen.Sub(time.UnixMilli(s.timestampMs)), 0)
 }
 
-// advance takes the result of a read at the cursor.
+// advance takes the result of the read that nextRead describes.
 func (p *partition) advance(ctx context.Context, r *readResult, now time.Time) error {
-	if errors.Is(r.err, protocol.ErrOffsetOutOfRange) && p.cursor < r.start {
-		p.cursor = r.start
-		return nil
+	offset, _ := p.nextRead()
+	unstable := p.unstable()
+	defer p.aim()
+	if errors.Is(r.err, protocol.ErrOffsetOutOfRange) {
+		switch {
+		case offset < r.start:
+			p.dropBefore(r.start)
+			return nil
+		case p.end == Unknown && !p.mustProbe:
+			// One group's offset beyond the end must not hide the lag of the others.
+			p.probe, p.mustProbe = r.start, true
+			return nil
+		}
 	}
 	remote := errors.Is(r.err, protocol.ErrOffsetMovedToTieredStorage)
 	if r.err != nil && !remote {
@@ -83,12 +176,60 @@ func (p *partition) advance(ctx context.Context, r *readResult, now time.Time) e
 	}
 	if p.stable = r.stable; p.end == Unknown {
 		p.end, p.seen = r.end, now
+		p.dropBefore(r.start)
+		p.reopenDecided()
 	}
 	if remote {
-		p.skipRemote()
+		p.skipRemote(offset)
 	}
+	return p.scan(ctx, r, offset, unstable)
+}
+
+// dropBefore moves the searches whose offsets have been deleted to the log start offset.
+func (p *partition) dropBefore(start int64) {
+	for _, s := range p.byOffset[:p.indexOf(start)] {
+		s.offset, s.found = start, false
+	}
+	p.probe, p.target = max(p.probe, start), 0
+}
+
+// reopenDecided reopens the searches whose records belong to transactions that have since ended.
+func (p *partition) reopenDecided() {
+	for _, s := range p.byOffset[:p.indexOf(p.stable)] {
+		s.found = s.found && !s.undecided
+	}
+	p.target = 0
+}
+
+// indexOf returns the index in byOffset of the first search at or after an offset.
+func (p *partition) indexOf(offset int64) int {
+	i, _ := slices.BinarySearchFunc(p.byOffset, offset, func(s *search, offset int64) int { return cmp.Compare(s.offset, offset) })
+	return i
+}
+
+// skipRemote ends the searches up to a remote offset with an unknown age. Metrics cause no downloads.
+func (p *partition) skipRemote(offset int64) {
+	for _, s := range p.byOffset[:p.indexOf(offset+1)] {
+		if !s.found {
+			s.timestampMs, s.found, s.undecided = Unknown, true, false
+		}
+	}
+}
+
+// scan advances all searches whose offsets are among the batches that were read from an offset.
+func (p *partition) scan(ctx context.Context, r *readResult, offset int64, unstable bool) error {
+	// The first batch may begin before the offset, and serves the searches there too.
+	if first, _, err := batch.Upconvert(r.records); err == nil {
+		offset = min(offset, max(first.BaseOffset(), r.start))
+	}
+	waiting, reached := p.byOffset[p.indexOf(offset):], offset
+	defer func() {
+		for ; len(waiting) > 0 && waiting[0].offset < reached; waiting = waiting[1:] {
+			waiting[0].offset, waiting[0].found = reached, false
+		}
+	}()
 	aborted := newAbortedFilter(r.aborted)
-	for rest := r.records; len(rest) > 0 && !p.done(); {
+	for rest := r.records; len(rest) > 0 && len(waiting) > 0; {
 		b, next, err := batch.Upconvert(rest)
 		if errors.Is(err, batch.ErrIncomplete) {
 			break // a response may end within a batch
@@ -96,54 +237,39 @@ func (p *partition) advance(ctx context.Context, r *readResult, now time.Time) e
 		if err = cmp.Or(err, ctx.Err()); err != nil {
 			return err
 		}
-		if rest = next; aborted.admits(b) && b.LastOffset() >= p.cursor {
-			if err := p.search(b); err != nil {
+		if rest = next; aborted.admits(b) && b.LastOffset() >= waiting[0].offset {
+			if waiting, err = assign(b, waiting, unstable && b.IsTransactional()); err != nil {
 				return err
 			}
 		}
-		p.cursor = max(p.cursor, b.NextOffset())
+		reached = max(reached, b.NextOffset())
 	}
 	return nil
 }
 
-// skipRemote leaves the age unknown for the positions at the cursor. Metrics cause no downloads.
-func (p *partition) skipRemote() {
-	for len(p.oldest) < len(p.offsets) && p.offsets[len(p.oldest)] <= p.cursor {
-		p.oldest = append(p.oldest, record{p.cursor, Unknown})
-	}
-	if len(p.oldest) < len(p.offsets) {
-		p.cursor = p.offsets[len(p.oldest)]
-	}
-}
+// errBatchDone ends the walk of a batch that has nothing more for any search.
+var errBatchDone = errors.New("no further search in this batch")
 
-// errBatchDone ends the walk of a batch that has nothing more for any position.
-var errBatchDone = errors.New("no further position in this batch")
-
-// search assigns the batch's records to the open positions at or before them.
-func (p *partition) search(b batch.Batch) error {
+// assign gives the batch's records to the waiting searches at or before them, and returns the others.
+func assign(b batch.Batch, waiting []*search, undecided bool) ([]*search, error) {
 	if err := b.CheckCRC(); err != nil {
-		return err
+		return waiting, err
 	}
 	err := b.EachTime(func(delta int32, timestampMs int64) error {
 		offset := b.BaseOffset() + int64(delta)
-		if offset < p.cursor {
-			return nil
+		for ; len(waiting) > 0 && waiting[0].offset <= offset; waiting = waiting[1:] {
+			s := waiting[0]
+			s.offset, s.timestampMs, s.found, s.undecided = offset, timestampMs, true, undecided
 		}
-		for len(p.oldest) < len(p.offsets) && p.offsets[len(p.oldest)] <= offset {
-			p.oldest = append(p.oldest, record{offset, timestampMs})
-		}
-		if len(p.oldest) == len(p.offsets) {
-			return errBatchDone
-		}
-		if p.cursor = p.offsets[len(p.oldest)]; p.cursor > b.LastOffset() {
+		if len(waiting) == 0 || waiting[0].offset > b.LastOffset() {
 			return errBatchDone
 		}
 		return nil
 	})
 	if errors.Is(err, errBatchDone) {
-		return nil
+		return waiting, nil
 	}
-	return err
+	return waiting, err
 }
 
 // abortedFilter hides what a read_committed consumer does not see. It must be shown all

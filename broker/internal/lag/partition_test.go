@@ -2,10 +2,8 @@ package lag
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
-	"slices"
-	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -22,6 +20,7 @@ type fakeLog struct {
 	// records are all but the markers. A record's timestamp is its offset.
 	records   []int64
 	isAborted map[int64]bool
+	served    int // bytes
 }
 
 type abortedRange struct {
@@ -95,25 +94,27 @@ func (l *fakeLog) oldest(position int64) int64 {
 }
 
 func (l *fakeLog) read(p *partition, first, readCommitted bool) readResult {
-	if p.cursor < l.start || p.cursor > l.end {
+	offset, size := p.nextRead()
+	if offset < l.start || offset > l.end {
 		return readResult{err: protocol.ErrOffsetOutOfRange, start: l.start}
 	}
-	r := readResult{stable: l.stable, end: l.end}
+	r := readResult{start: l.start, stable: l.stable, end: l.end}
 	for _, b := range l.batches {
-		if b.LastOffset() < p.cursor || readCommitted && b.BaseOffset() >= l.stable {
+		if b.LastOffset() < offset || readCommitted && b.BaseOffset() >= l.stable {
 			continue
 		}
-		if room := p.readBytes - len(r.records); len(b) > room && (!first || r.records != nil) {
+		if room := size - len(r.records); len(b) > room && (!first || size == 0 || r.records != nil) {
 			r.records = append(r.records, b[:max(room, 0)]...)
 			break
 		}
 		r.records = append(r.records, b...)
 	}
 	for _, a := range l.aborted {
-		if readCommitted && a.marker >= p.cursor {
+		if readCommitted && a.marker >= offset {
 			r.aborted = append(r.aborted, a.AbortedTransaction)
 		}
 	}
+	l.served += len(r.records)
 	return r
 }
 
@@ -127,6 +128,31 @@ func (logs fakeLeader) read(_ context.Context, partitions []*partition, readComm
 	return results, nil
 }
 
+// checkExact compares a position's lag with the definition.
+func (l *fakeLog) checkExact(t *testing.T, seed uint64, p *partition, position int64) {
+	t.Helper()
+	oldest := l.oldest(position)
+	wantRecords, wantAge := l.end-oldest, p.seen.Sub(time.UnixMilli(oldest))
+	switch {
+	case position > l.end:
+		wantRecords, wantAge = Unknown, Unknown
+	case oldest == l.end:
+		wantAge = 0
+	}
+	if records, age := p.lag(Position{Offset: position}); records != wantRecords || age != wantAge {
+		t.Fatalf("seed %d, %s at %d: %d records and age %v, want %d and %v", seed, p.tp, position, records, age, wantRecords, wantAge)
+	}
+}
+
+// randomSearches returns searches in random waves, for positions up to the last one.
+func randomSearches(rng *rand.Rand, last int64) []search {
+	searches := make([]search, 1+rng.IntN(6))
+	for i := range searches {
+		searches[i] = search{position: rng.Int64N(last + 1), wave: rng.IntN(3)}
+	}
+	return searches
+}
+
 // searchRandomLogs reads random positions in random logs, and calls check for each position.
 func searchRandomLogs(t *testing.T, seed uint64, bytes int64, check func(*fakeLog, *partition, int64)) error {
 	rng := rand.New(rand.NewPCG(seed, 0))
@@ -134,18 +160,13 @@ func searchRandomLogs(t *testing.T, seed uint64, bytes int64, check func(*fakeLo
 	var partitions []*partition
 	for i := range int32(5) {
 		l := randomLog(t, rng)
-		offsets := make([]int64, 1+rng.IntN(6))
-		for k := range offsets {
-			offsets[k] = rng.Int64N(l.end + 1)
-		}
-		logs, partitions = append(logs, l), append(partitions, newPartition(protocol.TopicPartition{Partition: i}, protocol.UUID{}, 0, offsets))
+		logs = append(logs, l)
+		partitions = append(partitions, newPartition(protocol.TopicPartition{Partition: i}, protocol.UUID{}, 0, randomSearches(rng, l.end)))
 	}
-	var budget atomic.Int64
-	budget.Store(bytes)
-	err := readPartitions(t.Context(), logs, slices.Clone(partitions), &budget)
+	err := runReaders(t.Context(), []*reader{{from: logs, partitions: partitions}}, bytes)
 	for i, p := range partitions {
-		for _, offset := range p.offsets {
-			check(logs[i], p, offset)
+		for _, s := range p.searches {
+			check(logs[i], p, s.position)
 		}
 	}
 	return err
@@ -153,16 +174,7 @@ func searchRandomLogs(t *testing.T, seed uint64, bytes int64, check func(*fakeLo
 
 func TestSearchFindsOldestUnconsumedRecord(t *testing.T) {
 	for seed := range uint64(100) {
-		err := searchRandomLogs(t, seed, maxReadBytes, func(l *fakeLog, p *partition, offset int64) {
-			oldest := l.oldest(offset)
-			wantAge := p.seen.Sub(time.UnixMilli(oldest))
-			if oldest == l.end {
-				wantAge = 0
-			}
-			if records, age := p.lag(Position{Offset: offset}); records != l.end-oldest || age != wantAge {
-				t.Fatalf("seed %d, %s at %d: %d records and age %v, want %d and %v", seed, p.tp, offset, records, age, l.end-oldest, wantAge)
-			}
-		})
+		err := searchRandomLogs(t, seed, maxReadBytes, func(l *fakeLog, p *partition, position int64) { l.checkExact(t, seed, p, position) })
 		if err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
@@ -184,7 +196,7 @@ func TestWithoutBudgetRecordsAreBoundedAndAgesNeverWrong(t *testing.T) {
 				t.Fatalf("seed %d, %s at %d: age %v is not that of offset %d", seed, p.tp, offset, age, oldest)
 			}
 		})
-		if err == nil || !strings.Contains(err.Error(), "limit") {
+		if !errors.Is(err, errReadLimit) {
 			t.Fatalf("seed %d: error %v, want one about the limit", seed, err)
 		}
 	}
@@ -195,6 +207,7 @@ func TestWithoutBudgetRecordsAreBoundedAndAgesNeverWrong(t *testing.T) {
 
 func TestLagOfPosition(t *testing.T) {
 	now := time.UnixMilli(10_000)
+	type record struct{ offset, timestampMs int64 }
 	for _, c := range []struct {
 		name     string
 		position Position
@@ -210,7 +223,8 @@ func TestLagOfPosition(t *testing.T) {
 		{"share partition", Position{Offset: 4, Completed: 2}, record{4, 7000}, 4, 3 * time.Second},
 		{"share partition that is complete", Position{Offset: 4, Completed: 6}, record{4, 7000}, 0, 0},
 	} {
-		p := &partition{offsets: []int64{c.position.Offset}, oldest: []record{c.oldest}, end: 10, seen: now}
+		found := search{position: c.position.Offset, offset: c.oldest.offset, timestampMs: c.oldest.timestampMs, found: true}
+		p := &partition{searches: []search{found}, end: 10, seen: now}
 		if records, age := p.lag(c.position); records != c.records || age != c.age {
 			t.Errorf("%s: %d records and age %v, want %d and %v", c.name, records, age, c.records, c.age)
 		}
@@ -226,7 +240,7 @@ func FuzzAdvance(f *testing.F) {
 	}
 	f.Add([]byte(built))
 	f.Fuzz(func(t *testing.T, records []byte) {
-		p := newPartition(protocol.TopicPartition{}, protocol.UUID{}, 0, []int64{0, 3})
+		p := newPartition(protocol.TopicPartition{}, protocol.UUID{}, 0, []search{{position: 0}, {position: 3}})
 		_ = p.advance(t.Context(), &readResult{stable: 5, end: 5, records: records}, time.Now())
 		if records, _ := p.lag(Position{Offset: 3}); records < 0 || records > 2 {
 			t.Errorf("%d records between offsets 3 and 5", records)

@@ -3,6 +3,7 @@ package lag
 import (
 	"cmp"
 	"context"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -25,13 +26,20 @@ type Position struct {
 	Completed int64
 }
 
+// hasMembers is the time of the last activity of a group that has members.
+const hasMembers = math.MaxInt64
+
 // progress holds a group's positions in one topic.
 type progress struct {
-	group         string
-	topic         *metadata.Topic
-	active, share bool
-	positions     []Position
-	unknown       bool // some position is
+	group string
+	topic *metadata.Topic
+	// lastActiveMs is when the group last had a member or committed, or hasMembers.
+	lastActiveMs int64
+	// inactive is set if that was at least inactiveAfter ago.
+	inactive  bool
+	share     bool
+	positions []Position
+	unknown   bool // some position is
 }
 
 // listPositions returns the progress of the groups in all shards that respond. The offsets
@@ -51,23 +59,28 @@ func (m *Monitor) listPositions(ctx context.Context, img *metadata.Image) (all [
 		})
 	}
 	waiting.Wait()
+	now := time.Now()
 	for _, g := range slices.Concat(byShard...) {
-		all = appendProgress(all, g, img)
+		all = appendProgress(all, g, img, now)
 	}
 	return all
 }
 
 // appendProgress splits a group's offsets, which are ordered by topic, and leaves out those
 // of deleted topics.
-func appendProgress(all []progress, g group.GroupOffsets, img *metadata.Image) []progress {
+func appendProgress(all []progress, g group.GroupOffsets, img *metadata.Image, now time.Time) []progress {
 	first, share := len(all), g.Type == group.Share
+	if g.Members > 0 {
+		g.LastActiveMs = hasMembers
+	}
+	inactive := g.LastActiveMs <= now.Add(-inactiveAfter).UnixMilli()
 	for _, o := range g.Offsets {
 		topic, ok := img.Topic(o.Topic)
 		if !ok || o.ID != (protocol.UUID{}) && o.ID != topic.ID || o.Offset < 0 && !share {
 			continue
 		}
 		if len(all) == first || all[len(all)-1].topic.ID != topic.ID {
-			all = append(all, progress{group: g.Group, topic: topic, active: g.Members > 0, share: share})
+			all = append(all, progress{group: g.Group, topic: topic, lastActiveMs: g.LastActiveMs, inactive: inactive, share: share})
 		}
 		p := &all[len(all)-1]
 		p.positions = append(p.positions, Position{Partition: o.Partition, Offset: o.Offset})
@@ -75,16 +88,11 @@ func appendProgress(all []progress, g group.GroupOffsets, img *metadata.Image) [
 	return all
 }
 
-// withinLimits selects by activity and then by name, so that a series does not come and go.
+// withinLimits selects the most recently active groups, and returns them in that order. Groups
+// with members are ordered by name, so that their series do not come and go.
 func withinLimits(all []progress, maxSeries int) (selected []progress) {
 	slices.SortFunc(all, func(a, b progress) int {
-		switch {
-		case a.active == b.active:
-			return cmp.Or(cmp.Compare(a.group, b.group), cmp.Compare(a.topic.Name, b.topic.Name))
-		case a.active:
-			return -1
-		}
-		return 1
+		return cmp.Or(cmp.Compare(b.lastActiveMs, a.lastActiveMs), cmp.Compare(a.group, b.group), cmp.Compare(a.topic.Name, b.topic.Name))
 	})
 	positions := 0
 	for _, p := range all {

@@ -217,6 +217,7 @@ groups:
         annotations:
           summary: A hanging transaction blocks read_committed consumers on {{ $labels.instance }}.
           description: Find it with klamm txn list. See docs/operate/runbook.md#a-stuck-consumer.
+      # A group that has had no member and no commit for a day has no klamm_group_lag_seconds.
       - alert: KlammGroupLagging
         expr: max by (job, group, topic) (klamm_group_lag_seconds) > 300
         for: 5m
