@@ -61,10 +61,10 @@ func (v *viewer) groups(ctx context.Context, q query) (g.Node, error) {
 		return nil, err
 	}
 	groups = slices.DeleteFunc(groups, func(d *admin.Group) bool { return !q.matches(d.ID, d.Type, d.State) })
-	slices.SortStableFunc(groups, func(a, b *admin.Group) int { return cmp.Compare(b.Lag, a.Lag) })
+	v.lags.Load().active.sort(groups)
 	columns := []string{"Group.name", "Type", "State", "Members.num", "Partitions.num", "Lag.num", "Lag over time.trend"}
 	return group(
-		title("Groups", pill(neutral, number(len(groups))), "The groups with the most lag come first."), notice(warn, problems),
+		title("Groups", pill(neutral, number(len(groups))), "Active groups come first, and then those with the most lag."), notice(warn, problems),
 		card(q.form(nil, q.search("Filter by ID, type or state"), submit("Apply")), pagedTable(q, groups, columns, func(d *admin.Group) []any {
 			return append(groupCells(d), v.lagTrend(d.ID))
 		})),

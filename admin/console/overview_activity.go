@@ -17,7 +17,11 @@ import (
 const overviewRows = 5
 
 func (v *viewer) trafficCard(latest *rates) g.Node {
-	top := cardTop("Traffic", "Records/s, without internal topics", to("/topics", "sort", byRate), "All topics")
+	remark := "Records/s, without internal topics"
+	if latest.unsampled > 0 {
+		remark += " and the last " + number(latest.unsampled) + " partitions by name"
+	}
+	top := cardTop("Traffic", remark, to("/topics", "sort", byRate), "All topics")
 	if len(latest.busiest) == 0 {
 		return card(top, empty("The traffic appears once a topic has been sampled twice."))
 	}
@@ -28,7 +32,8 @@ func (v *viewer) trafficCard(latest *rates) g.Node {
 }
 
 func (v *viewer) lagCard(latest *lagSummary) g.Node {
-	top := cardTop("Lag", "The total, and the groups that are furthest behind", "/groups", "All groups")
+	shown := choose(len(latest.worst) < latest.groups, number(len(latest.worst))+" of "+number(latest.groups), "the")
+	top := cardTop("Lag", "The total, and "+shown+" groups, the active ones first", "/groups", "All groups")
 	if len(latest.worst) == 0 {
 		return card(top, empty(choose(latest.complete, "There are no groups that "+v.principal()+" may describe.", "The lag is unknown so far.")))
 	}

@@ -62,7 +62,9 @@ func TestTrafficLeavesOutInternalAndUnknownPartitions(t *testing.T) {
 	if r.traffic().records != 50 || len(history) != maxSamples || history[0].value != 50 {
 		t.Errorf("the traffic is %v, with %d samples from %v on", r.traffic(), len(history), history[0])
 	}
-	expectWords(t, v.trafficCard(r), "b 30 – a 20", "!__consumer_offsets")
+	expectWords(t, v.trafficCard(r), "b 30 – a 20", "!__consumer_offsets", "!partitions by name")
+	r.unsampled = 7
+	expectWords(t, v.trafficCard(r), "the last 7 partitions by name")
 }
 
 func TestTotalLagSaysWhatIsUnknown(t *testing.T) {

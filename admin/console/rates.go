@@ -84,6 +84,8 @@ type rates struct {
 	total   rate
 	busiest []topicTraffic
 	disks   []admin.LogDir // without their replicas
+	// unsampled counts the partitions beyond maxSampledPartitions.
+	unsampled int
 }
 
 // deniedPause is how long something is not sampled after a denial, since brokers log each one.
@@ -109,7 +111,7 @@ func (v *viewer) sampleRates(ctx context.Context) {
 			disks[i].Replicas = nil
 		}
 		next := v.rates.Load().next(now, ends, sizes)
-		next.disks = disks
+		next.disks, next.unsampled = disks, max(total-maxSampledPartitions, 0)
 		next.addTo(v.trends)
 		v.rates.Store(next)
 		return samplePause(v.cfg.SampleInterval, total)

@@ -1,9 +1,7 @@
 package console
 
 import (
-	"cmp"
 	"context"
-	"slices"
 
 	g "maragu.dev/gomponents"
 
@@ -44,7 +42,7 @@ func (v *viewer) topicGroups(ctx context.Context, q query, t *admin.Topic) (g.No
 	if incomplete > 0 {
 		problems = append(problems, "Groups that could not be described completely, and may also read this topic: "+number(incomplete))
 	}
-	slices.SortStableFunc(readers, func(a, b *admin.Group) int { return cmp.Compare(b.Lag, a.Lag) })
+	v.lags.Load().active.sort(readers)
 	return group(notice(warn, problems), card(el("div.bar", muted("These groups have an offset or an assignment in the topic.")),
 		pagedTable(q, readers, []string{"Group.name", "Type", "State", "Members.num", "Partitions.num", "Lag in this topic.num"}, groupCells))), nil
 }

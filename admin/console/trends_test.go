@@ -1,9 +1,12 @@
 package console
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
+
+	g "maragu.dev/gomponents"
 
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/protocol"
@@ -34,6 +37,7 @@ func TestTrendsAreBounded(t *testing.T) {
 	const limit = 4
 	s := lagSampler{trends: newTrends(limit)}
 	groups := []*admin.Group{readerOf("t", "a", 999), readerOf("t", "b", 998), readerOf("t", "c", 997)}
+	groups[0].Members, groups[1].Members = make([]admin.GroupMember, 1), make([]admin.GroupMember, 1)
 	s.add(time.Unix(0, 0), groups, true)
 	expectTrend(t, s.trends, groupLag, "a", 1)
 	expectTrend(t, s.trends, groupLag, "c") // it replaces b, which no page has shown
@@ -50,6 +54,21 @@ func TestTrendsAreBounded(t *testing.T) {
 	if samples := s.trends.look(groupLag, "a"); len(s.trends.followed) != limit-1 || len(samples) != maxSamples || samples[0] != (sample{5, 1}) {
 		t.Errorf("%d figures, and %d samples from %v on", len(s.trends.followed), len(samples), samples[0])
 	}
+}
+
+func TestActiveGroupsComeBeforeAbandonedOnes(t *testing.T) {
+	s, v := lagSampler{trends: newTrends(10)}, New(Config{}).anyone
+	sample := func(at time.Duration, members int, committed int64) g.Node {
+		groups := []*admin.Group{readerOf("t", "member", 999), readerOf("t", "committer", committed)}
+		groups[0].Members = make([]admin.GroupMember, members)
+		for range overviewRows {
+			groups = append(groups, readerOf("t", fmt.Sprint("abandoned", len(groups)), 0))
+		}
+		return v.lagCard(new(s.add(time.Unix(0, 0).Add(at), groups, true)))
+	}
+	expectWords(t, sample(0, 1, 900), "5 of 7 groups", "member", "!committer")
+	expectWords(t, sample(time.Minute, 0, 901), "member", "committer")
+	expectWords(t, sample(time.Minute+activeFor, 0, 901), "!member", "!committer")
 }
 
 func TestConsumptionLeavesOutRewindsAndFirstCommits(t *testing.T) {
