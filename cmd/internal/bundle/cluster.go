@@ -91,7 +91,7 @@ func Cluster(c *admin.Client) []Part {
 
 func writeRebalances(ctx context.Context, w io.Writer, c *admin.Client) error {
 	groups, first := c.Groups(ctx)
-	for _, g := range groups[:min(len(groups), maxGroupHistories)] {
+	for _, g := range groupsToExplain(groups) {
 		history, err := c.ExplainGroup(ctx, g.ID)
 		if err == nil {
 			err = json.NewEncoder(w).Encode(history)
@@ -102,6 +102,19 @@ func writeRebalances(ctx context.Context, w io.Writer, c *admin.Client) error {
 		return note(fmt.Sprintf("only %d of %d groups are included", maxGroupHistories, len(groups)))
 	}
 	return first
+}
+
+// groupsToExplain chooses the groups with members first, so that abandoned ones do not displace them.
+func groupsToExplain(groups []admin.GroupSummary) []admin.GroupSummary {
+	var withMembers, empty []admin.GroupSummary
+	for _, g := range groups {
+		if g.State == "Empty" {
+			empty = append(empty, g)
+		} else {
+			withMembers = append(withMembers, g)
+		}
+	}
+	return append(withMembers, empty...)[:min(len(groups), maxGroupHistories)]
 }
 
 // writeBrokerConfigs asks all brokers at once, so that a frozen one does not use up the others' time.
