@@ -14,6 +14,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/promtest"
 	"github.com/klamm/klamm/integration/internal/txntest"
 	"github.com/klamm/klamm/internal/security/certs/certstest"
 	"github.com/klamm/klamm/protocol/batch"
@@ -46,18 +47,18 @@ func TestDashboardHasDataAndHealthyClusterNoAlerts(t *testing.T) {
 			if strings.Contains(query, "Produce") {
 				w.Produce("orders", "b")
 			}
-			return p.hasData(query)
+			return p.HasData(query)
 		})
 	}
 	// A Produce request may really take a second here, and the disk be short of space.
 	w.Await("no alerts", func() bool {
-		alerts := p.firing()
+		alerts := p.Firing()
 		delete(alerts, "KlammSlowProduce")
 		delete(alerts, "KlammDiskShortOfSpace")
 		return len(alerts) == 0
 	})
 	w.Node(2).Kill()
-	p.awaitAlert("KlammUnderReplicatedPartitions", "Cluster klamm has 1 under-replicated")
+	p.AwaitAlert("KlammUnderReplicatedPartitions", "Cluster klamm has 1 under-replicated")
 }
 
 const seriesFile = "testdata/monitoring/series.yaml"
@@ -65,7 +66,7 @@ const seriesFile = "testdata/monitoring/series.yaml"
 // Series that vanish or begin late take hours to cause, so promtool simulates them.
 func TestAlertsFireOnSimulatedSeries(t *testing.T) {
 	t.Parallel()
-	promtool := harness.Need(t, "promtool", installPrometheus)
+	promtool := promtest.Promtool(t)
 	if out, err := check.Command(t, promtool, "test", "rules", seriesFile, "testdata/monitoring/names.yaml").CombinedOutput(); err != nil {
 		t.Errorf("promtool: %v\n%s", err, out)
 	}
@@ -85,33 +86,33 @@ func TestEveryAlertFires(t *testing.T) {
 	check.NoError(w.T, w.Client.ProduceSync(w.Within(), &kgo.Record{Topic: "strict", Timestamp: time.Now().Add(-time.Hour)}).FirstErr())
 	w.Commit("reports", "strict", 0)
 	breakSick()
-	p.awaitAlert("KlammGroupLagging", "Group reports is 1h")
-	p.awaitAlert("KlammCertificateExpiring", "listener EXTERNAL on "+w.listeners[sick])
-	p.awaitAlert("KlammHangingTransaction", w.listeners[sick])
-	p.awaitAlert("KlammDamagedLog", "Partition damaged-0")
-	p.awaitAlert("KlammLogDirectoryOffline", sick.Data()+"2")
+	p.AwaitAlert("KlammGroupLagging", "Group reports is 1h")
+	p.AwaitAlert("KlammCertificateExpiring", "listener EXTERNAL on "+w.listeners[sick])
+	p.AwaitAlert("KlammHangingTransaction", w.listeners[sick])
+	p.AwaitAlert("KlammDamagedLog", "Partition damaged-0")
+	p.AwaitAlert("KlammLogDirectoryOffline", sick.Data()+"2")
 	sick.Kill()
 
 	// Writes with acks=all wait until the frozen follower is fenced.
 	w.Node(2).Signal(syscall.SIGSTOP)
 	w.produceInParallel("orders")
-	p.awaitAlert("KlammSlowProduce", w.listeners[w.Node(1)])
+	p.AwaitAlert("KlammSlowProduce", w.listeners[w.Node(1)])
 	w.Node(2).Kill()
-	p.awaitAlert("KlammNodeDown", w.listeners[w.Node(2)])
-	p.awaitAlert("KlammUnderReplicatedPartitions", "has 2 under-replicated")
-	p.awaitAlert("KlammUnderMinISR", "has 1 partitions")
-	p.awaitAlert("KlammOfflinePartitions", "without a leader")
+	p.AwaitAlert("KlammNodeDown", w.listeners[w.Node(2)])
+	p.AwaitAlert("KlammUnderReplicatedPartitions", "has 2 under-replicated")
+	p.AwaitAlert("KlammUnderMinISR", "has 1 partitions")
+	p.AwaitAlert("KlammOfflinePartitions", "without a leader")
 
 	w.Node(1).Kill()
 	w.Node(2).Restart()
-	p.awaitAlert("KlammUncleanLeaderElection", "Cluster klamm")
+	p.AwaitAlert("KlammUncleanLeaderElection", "Cluster klamm")
 	w.Controllers[0].Kill()
-	p.awaitAlert("KlammNoActiveController", "Cluster klamm")
-	p.awaitAlert("KlammNodeNotReady", "klamm probe "+w.listeners[w.Node(2)])
+	p.AwaitAlert("KlammNoActiveController", "Cluster klamm")
+	p.AwaitAlert("KlammNodeNotReady", "klamm probe "+w.listeners[w.Node(2)])
 	series := check.ReadFile(w.T, seriesFile)
-	maps.DeleteFunc(p.unfired, func(alert string, _ bool) bool { return strings.Contains(string(series), "alertname: "+alert+"\n") })
-	if len(p.unfired) > 0 {
-		t.Errorf("neither this test nor %s causes the alerts %v", seriesFile, p.unfired)
+	maps.DeleteFunc(p.Unfired, func(alert string, _ bool) bool { return strings.Contains(string(series), "alertname: "+alert+"\n") })
+	if len(p.Unfired) > 0 {
+		t.Errorf("neither this test nor %s causes the alerts %v", seriesFile, p.Unfired)
 	}
 }
 

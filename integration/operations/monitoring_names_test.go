@@ -17,6 +17,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/promtest"
 	"github.com/klamm/klamm/integration/internal/txntest"
 )
 
@@ -36,7 +37,7 @@ func filesMatching(t *testing.T, pattern string) []string {
 }
 
 // scrapeAsKafka starts a Prometheus whose targets have the labels that public dashboards select by.
-func (w *monitored) scrapeAsKafka(rules ...string) *prometheus {
+func (w *monitored) scrapeAsKafka(rules ...string) *promtest.Server {
 	config := fmt.Sprintf("rule_files: [%s]\nscrape_configs:\n- job_name: klamm\n  static_configs:\n", strings.Join(rules, ", "))
 	for n, address := range w.listeners {
 		job := "kafka-broker"
@@ -46,7 +47,7 @@ func (w *monitored) scrapeAsKafka(rules ...string) *prometheus {
 		config += fmt.Sprintf("  - {targets: [%q], labels: {job: %s, kubernetes_pod_name: %q, %s}}\n", address, job, "c-"+address,
 			"env: c, namespace: c, kafka_cluster: c, strimzi_io_cluster: c, strimzi_io_name: c-kafka")
 	}
-	return w.runPrometheus(w.T.TempDir(), config)
+	return promtest.Start(w.World, w.T.TempDir(), config)
 }
 
 // joinGroup adds a member to a group that reads the topic orders.
@@ -61,7 +62,7 @@ func TestEveryRecordingRuleHasData(t *testing.T) {
 	p := w.scrapeAsKafka(nameRules(t)...)
 	for _, file := range nameRules(t) {
 		for _, match := range regexp.MustCompile(`record: (\w+)`).FindAllStringSubmatch(string(check.ReadFile(t, file)), -1) {
-			w.Await("data for "+match[1], func() bool { return p.hasData(match[1]) })
+			w.Await("data for "+match[1], func() bool { return p.HasData(match[1]) })
 		}
 	}
 }
@@ -91,9 +92,9 @@ func TestOtherDashboards(t *testing.T) {
 		}
 		check.NoError(t, unmarshal(check.ReadFile(t, file), &document))
 		panels := slices.DeleteFunc(panelsOf(document), panel.isUnrelated)
-		empty := renamed.emptyPanels(panels)
+		empty := emptyPanels(renamed, panels)
 		t.Logf("%s: of %d, %d have data without the rules and %d with them; empty: %q",
-			filepath.Base(file), len(panels), len(panels)-len(plain.emptyPanels(panels)), len(panels)-len(empty), empty)
+			filepath.Base(file), len(panels), len(panels)-len(emptyPanels(plain, panels)), len(panels)-len(empty), empty)
 	}
 }
 
@@ -136,7 +137,7 @@ func panelsOf(node any) (panels []panel) {
 }
 
 // emptyPanels returns the titles of the panels in which no query has data.
-func (p *prometheus) emptyPanels(panels []panel) (titles []string) {
+func emptyPanels(p *promtest.Server, panels []panel) (titles []string) {
 	variable := func(name string) string {
 		switch name {
 		case "env", "kubernetes_namespace", "strimzi_cluster_name":
@@ -147,7 +148,7 @@ func (p *prometheus) emptyPanels(panels []panel) (titles []string) {
 		return ".+"
 	}
 	for _, panel := range panels {
-		if !slices.ContainsFunc(panel.queries, func(q string) bool { return q != "" && p.hasData(os.Expand(q, variable)) }) {
+		if !slices.ContainsFunc(panel.queries, func(q string) bool { return q != "" && p.HasData(os.Expand(q, variable)) }) {
 			titles = append(titles, panel.title)
 		}
 	}
