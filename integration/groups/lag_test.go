@@ -126,19 +126,19 @@ func (w *observed) allow(user string, resource kmsg.ACLResourceType, name string
 	clustertest.Allow(w.World, requests.Allow(resource, name, "User:"+user, operation))
 }
 
-func TestLagLimitKeepsGroupsWithMembers(t *testing.T) {
+func TestLagLimitKeepsRecentlyActiveGroups(t *testing.T) {
 	t.Parallel()
 	w := startNode(t, "klamm.metrics.lag.max.series=2")
 	w.produce("orders", 0, "key", 3*hour, hour)
-	w.Commit("a", "orders", 0)
-	w.Commit("b", "orders", 0)
+	w.loadCommits(oldCommit{"a", "orders", 0, 2 * hour}, oldCommit{"b", "orders", 0, hour})
 	w.awaitLag("b", "orders", 2, 3*hour)
 
 	member := grouptest.Join(w.World, grouptest.Consumer, "z", "only", "orders")
 	grouptest.Settle(2, member)
 	member.Commit("orders", 1)
 	w.awaitLag("z", "orders", 1, hour)
-	w.awaitNoLag("b", "orders", "limit", 1)
+	w.awaitNoLag("a", "orders", "limit", 1)
+	w.awaitLag("b", "orders", 2, 3*hour)
 }
 
 func TestLagCoversAllCommittedPartitions(t *testing.T) {
