@@ -233,6 +233,12 @@ func (e *mirrorEdit) changeTopic(c mirrorstate.TopicChange, policies *configPoli
 		return err
 	}
 	why := "first copy ended"
+	if c.SourceDeleted != nil {
+		state.SourceDeleted, why = *c.SourceDeleted, "topic found on the source"
+		if state.SourceDeleted {
+			why = "topic deleted on the source"
+		}
+	}
 	if next != state.State || c.FailingOver || c.Promoting {
 		why = "topic " + string(next)
 	}
@@ -242,6 +248,7 @@ func (e *mirrorEdit) changeTopic(c mirrorstate.TopicChange, policies *configPoli
 		e.set(e.resource(), mirrorstate.PromotedKey(t.Name), new(strconv.Quote(c.ID)), why)
 	}
 	state.State, state.CaughtUp = next, state.CaughtUp || c.CaughtUp
+	state.SourceDeleted = state.SourceDeleted && state.IsCopying()
 	e.set(res, mirrorstate.TopicKey, new(string(mirrorstate.Encode(state))), why)
 	return nil
 }

@@ -62,6 +62,8 @@ type TopicChange struct {
 	FailingOver bool `json:"failingOver,omitempty"`
 	// Promoting sets Topic.Promoting in the state Paused.
 	Promoting bool `json:"promoting,omitempty"`
+	// SourceDeleted replaces Topic.SourceDeleted. A controller of release 6dcfe76d ignores it.
+	SourceDeleted *bool `json:"sourceDeleted,omitempty"`
 	// Configs sets keys of CopiedConfigs. It has an effect only while the topic is being copied.
 	Configs map[string]string `json:"configs,omitempty"`
 	Notes   []NoteChange      `json:"notes,omitempty"`

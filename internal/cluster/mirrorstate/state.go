@@ -105,6 +105,9 @@ type Topic struct {
 	FailingOver bool `json:"failingOver,omitempty"`
 	// Promoting is set from the pause of a promotion on, unless the copy resumes or a failover takes over.
 	Promoting bool `json:"promoting,omitempty"`
+	// SourceDeleted is set while the mirror keeps the copy of a topic that the source has deleted. Its partitions
+	// fetch nothing and have no lag. The mark ends with the copy, or when the source lists the name again.
+	SourceDeleted bool `json:"sourceDeleted,omitempty"`
 }
 
 // IsCopying reports whether the copy has not ended yet.
