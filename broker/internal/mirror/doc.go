@@ -17,6 +17,7 @@
 // On the unfenced broker with the lowest ID, a syncer makes a pass in each interval:
 //
 //	topics.go       creates the topics, and follows their partitions and configs
+//	deletions.go    marks the topics that the source has deleted, whose copies are kept and no longer fetched
 //	left_behind.go  finds what the source has and the mirror does not copy
 //	groups.go       compares the groups of both clusters (package mirrorgroups)
 //	log_starts.go   raises the log start offsets to follow the source's

@@ -15,7 +15,7 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// sourceEnds are high watermarks of the source. A topic that the source no longer has is in neither map.
+// sourceEnds are high watermarks of the source. A topic that the source has deleted is in neither map.
 type sourceEnds struct {
 	// byTopic has each topic's ends by partition, and failed says why a topic has none.
 	byTopic map[string][]int64
@@ -38,7 +38,7 @@ func (s *syncer) readRunningEnds(ctx context.Context, copies []copiedTopic) (sou
 		switch t, err := c.topic(local.Name, local.state.SourceID); {
 		case err == nil:
 			topics = append(topics, t)
-		case !errors.Is(err, errTopicGone):
+		case !errors.Is(err, errTopicGone), errors.Is(err, errTopicMissing): // its deletion is not confirmed
 			refused[local.Name] = topicErrorf(local.Name, "%s: %w", local.Name, err)
 		}
 	}
@@ -80,6 +80,11 @@ func (s *syncer) readEnds(ctx context.Context, c cluster, topics []*kmsg.Metadat
 		delete(ends.byTopic, topic)
 	}
 	return ends
+}
+
+// lacks reports whether the source has deleted a topic.
+func (e sourceEnds) lacks(topic string) bool {
+	return e.byTopic[topic] == nil && e.failed[topic] == nil
 }
 
 // hasLost reports whether the source no longer has the records up to a topic's earlier ends, because it has

@@ -67,7 +67,7 @@ func (s *syncer) continueFirstCopies(ctx context.Context, img *metadata.Image, t
 		case reason != l.reason:
 			l.reason, l.reasonSince = reason, now
 		case now.Sub(l.reasonSince) >= waitingGrace:
-			stalled = appendListed(stalled, mirrorstate.Problem{Topic: t.Name, Text: fmt.Sprintf(
+			stalled = append(stalled, mirrorstate.Problem{Topic: t.Name, Text: fmt.Sprintf(
 				"the first copy of %s has made no progress for %v, so its group offsets are not copied: %s", t.Name, now.Sub(l.reasonSince).Round(time.Second), reason)})
 		}
 	}

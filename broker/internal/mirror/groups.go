@@ -50,7 +50,7 @@ func (s *syncer) compareGroups(ctx context.Context, img *metadata.Image, d mirro
 		s.releaseLogStarts(ctx, img, mark, g)
 	}
 	s.update(func(f *findings) {
-		f.groupConflicts, f.uncopiedGroups = conflicts, uncopied[:min(len(uncopied), maxListed)]
+		f.groupConflicts, f.uncopiedGroups = conflicts, uncopied
 	})
 	return g, err
 }
@@ -163,7 +163,7 @@ func (s *syncer) copyGroupConfigs(ctx context.Context, img *metadata.Image, g *g
 // conflictProblems has one problem for each group in conflict.
 func (s *syncer) conflictProblems(g *groups) (problems []mirrorstate.Problem) {
 	for _, p := range mirrorgroups.FirstOfEachGroup(g.here.Conflicts(g.source)) {
-		problems = appendListed(problems, mirrorstate.Problem{Topic: p.Topic, Group: string(p.Group), Text: p.ConflictText(s.name)})
+		problems = append(problems, mirrorstate.Problem{Topic: p.Topic, Group: string(p.Group), Text: p.ConflictText(s.name)})
 	}
 	return problems
 }

@@ -12,51 +12,45 @@ import (
 
 	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 	"github.com/klamm/klamm/metadata"
-	"github.com/klamm/klamm/protocol"
 )
 
 // reportLeftBehind finds what the source has and the mirror does not copy. It records in the metadata what a failover
 // must say, because the source is then down, and this broker may have restarted.
-func (s *syncer) reportLeftBehind(ctx context.Context, img *metadata.Image, d mirrorstate.Definition, c cluster, failures []error) error {
-	var known, late []mirrorstate.Problem
+func (s *syncer) reportLeftBehind(ctx context.Context, img *metadata.Image, d mirrorstate.Definition, c cluster, uncreated, refusals []mirrorstate.Problem) error {
+	var recreated, late []mirrorstate.Problem
 	var promoted []*kmsg.MetadataResponseTopic
 	for t, state := range mirrorstate.Topics(img) {
 		theirs, err := c.topic(t.Name, state.SourceID)
-		isGone, isListed := errors.Is(err, errTopicGone), c.topics[t.Name] != nil
+		isRecreated := errors.Is(err, errTopicGone) && !errors.Is(err, errTopicMissing)
 		switch {
 		case state.Mirror != s.name:
 		case state.State == mirrorstate.Promoted && err == nil:
 			promoted = append(promoted, theirs)
-		case state.State == mirrorstate.Promoted && isGone && isListed:
+		case state.State == mirrorstate.Promoted && isRecreated:
 			late = append(late, aboutTopic(t.Name, "the source has deleted the topic %s and created it again, so all of its records are only there"))
-		case state.IsCopying() && isGone && isListed:
-			known = append(known, aboutTopic(t.Name, "the source has deleted the topic %s and created it again, so the copy is that of the earlier topic"))
-		case state.IsCopying() && isGone:
-			known = append(known, aboutTopic(t.Name, "the source no longer lists the topic %s"))
+		case state.IsCopying() && isRecreated:
+			recreated = append(recreated, aboutTopic(t.Name, "the source has deleted the topic %s and created it again, so the copy is that of the earlier topic"))
 		}
 	}
 	conflicts, later := s.findUncopiedTopics(img, d, c)
 	for _, name := range later {
 		late = append(late, aboutTopic(name, "the topic %s is only on the source"))
 	}
-	for _, err := range failures {
-		// The other errors pass, or concern the whole source.
-		if _, isRefusal := errors.AsType[protocol.Error](err); isRefusal && problemOf(err).Topic != "" {
-			known = append(known, problemOf(err))
-		}
-	}
+	// The record keeps only the first problems, so it begins with the topics of which a failover has nothing.
+	known := slices.Clone(uncreated)
 	for _, name := range conflicts {
 		known = append(known, aboutTopic(name, "the topic %s is not copied, because another topic here has its name"))
 	}
+	known = append(known, recreated...)
 	found := s.status() // the coordinators record the conflicts of groups
 	if s.hasFailedAgain(found.offsetsFailure) {
 		known = append(known, problemOf(found.offsetsError()))
 	}
-	known = append(known, found.uncopiedGroups...)
+	known = slices.Concat(known, refusals, found.uncopiedGroups)
 	ends := s.readEnds(ctx, c, promoted)
 	late = append(findLateWrites(img, ends), late...)
 	s.update(func(f *findings) {
-		f.conflicts, f.lateWrites = conflicts[:min(len(conflicts), maxListed)], late[:min(len(late), maxListed)]
+		f.conflicts, f.lateWrites, f.uncreated, f.refusals = conflicts, late, uncreated, refusals
 	})
 	failed := firstError{s.recordProblems(ctx, img, known)}
 	for _, t := range promoted {

@@ -46,6 +46,10 @@ func (s *syncer) passOverGroups(ctx context.Context, d mirrorstate.Definition, c
 		leaders = s.askLeaders(ctx, img)
 	}
 	next.err = cmp.Or(next.err, s.continueFirstCopies(ctx, img, firstCopies, ends, leaders))
+	if s.round != nil {
+		// A new round would not wait for a deleted topic either, but would begin the wait for all others again.
+		maps.DeleteFunc(s.round.ends, func(topic string, _ []int64) bool { return ends.lacks(topic) })
+	}
 	if s.round == nil || s.round.isHopeless(ends) {
 		next.setEnds(ends)
 		s.round = next
@@ -79,8 +83,11 @@ func (s *syncer) continueRound(ctx context.Context) {
 	ready := make(map[string]bool)
 	var waiting mirrorstate.Problem
 	for _, t := range r.topics {
+		if now, _ := img.Topic(t.Name); now == nil || now.ID != t.ID {
+			continue // it was deleted here, so a new round would not wait for it either
+		}
 		state := mirrorstate.TopicOf(img, t.Name)
-		if now, _ := img.Topic(t.Name); now == nil || now.ID != t.ID || !state.IsCopying() {
+		if !state.IsCopying() {
 			// A failover closes topics one by one, and this one may lack the output behind the others' offsets.
 			s.round = nil
 			return

@@ -1,7 +1,10 @@
 package mirror
 
 import (
+	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/klamm/klamm/internal/base/failure"
@@ -56,7 +59,9 @@ func (m *mirror) copyProblems() []problem.Problem {
 	count := 0
 	for _, p := range m.router.partitions {
 		p.mu.Lock()
-		if p.running && lasts(p.failure) {
+		// The syncer needs a pass to find that a missing topic was deleted, which is no problem.
+		awaitsSyncer := errors.Is(p.failure.Err, errTopicMissing) && !m.hasFailedAgain(p.failure)
+		if p.running && lasts(p.failure) && !awaitsSyncer {
 			count++
 			if count == 1 || p.tp.Compare(first) < 0 {
 				first, cause = p.tp, p.failure.Err
@@ -75,25 +80,27 @@ func (m *mirror) copyProblems() []problem.Problem {
 func (m *mirror) promotionProblems(img *metadata.Image) []problem.Problem {
 	m.router.mu.Lock()
 	defer m.router.mu.Unlock()
-	first, firstState := "", mirrorstate.State("")
+	states := make(map[string]mirrorstate.State)
 	for _, p := range m.router.partitions {
-		if p.isRunning() || time.Since(p.since) < promotionGrace || first != "" && p.tp.Topic >= first {
+		if p.isRunning() || time.Since(p.since) < promotionGrace || states[p.tp.Topic] != "" {
 			continue
 		}
 		if state := mirrorstate.TopicOf(img, p.tp.Topic).State; state == mirrorstate.Paused || state == mirrorstate.Closing {
-			first, firstState = p.tp.Topic, state
+			states[p.tp.Topic] = state
 		}
 	}
-	if first == "" {
+	if len(states) == 0 {
 		return nil
 	}
+	first := slices.Min(slices.Collect(maps.Keys(states)))
 	return []problem.Problem{problem.New(problem.MirrorIncomplete,
-		"topic %s of mirror %s is %s, so it is neither copied nor writable; run the unfinished klamm mirror promote or failover again", first, m.name, firstState).OfTopic(first)}
+		"topic %s of mirror %s is %s, so it is neither copied nor writable; run the unfinished klamm mirror promote or failover again%s",
+		first, m.name, states[first], andMore(len(states)-1)).OfTopic(first)}
 }
 
 func (m *mirror) noteProblems(img *metadata.Image) (all []problem.Problem) {
 	for t, state := range mirrorstate.Topics(img) {
-		if state.Mirror != m.name || !state.State.IsReadOnly() {
+		if state.Mirror != m.name || !state.State.IsReadOnly() || state.SourceDeleted {
 			continue
 		}
 		for _, n := range notesOf(img, t.Name) {
@@ -134,20 +141,37 @@ func (m *mirror) hasFailedAgain(streak failure.Streak) bool {
 	return streak.Err != nil && time.Since(streak.Since) >= m.cfg.SyncInterval+failureGrace
 }
 
-// syncProblems reports the first finding of each kind. A failing copy explains a failed pass over the topics. It does not
-// explain missing group offsets, because one partition then affects the groups of all others.
+// andMore counts the findings that a problem does not name.
+func andMore(count int) string {
+	if count == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" (and %d more; see klamm mirror status)", count)
+}
+
+// syncProblems reports each topic that cannot be created, and the first finding of every other kind. A failing copy
+// explains a pass that has failed for the whole source. It does not explain the failure of a single topic, or missing
+// group offsets, because one partition then affects the groups of all others.
 func (m *mirror) syncProblems(d mirrorstate.Definition, copyFails bool) (all []problem.Problem) {
 	if d.Paused {
 		return []problem.Problem{problem.New(problem.MirrorIncomplete, "mirror %s is paused, so its copy gets older; continue it with klamm mirror resume %[1]s", m.name)}
 	}
 	add := func(kind problem.Kind, format string, found ...mirrorstate.Problem) {
 		if len(found) > 0 {
-			all = append(all, problem.New(kind, format, m.name, found[0].Text).OfTopic(found[0].Topic).OfGroup(found[0].Group))
+			text := found[0].Text + andMore(len(found)-1)
+			all = append(all, problem.New(kind, format, m.name, text).OfTopic(found[0].Topic).OfGroup(found[0].Group))
 		}
 	}
 	f := m.syncer.status()
-	if m.hasFailedAgain(f.topicsFailure) && !copyFails {
-		add(problem.MirrorFailing, "mirror %s cannot copy all topics and configs: %s", problemOf(f.topicsFailure.Err))
+	const cannotCopy = "mirror %s cannot copy all topics and configs: %s"
+	if cause := problemOf(f.topicsFailure.Err); m.hasFailedAgain(f.topicsFailure) {
+		if (cause.Topic != "" || !copyFails) && !slices.Contains(f.uncreated, cause) && !slices.Contains(f.refusals, cause) {
+			add(problem.MirrorFailing, cannotCopy, cause)
+		}
+		for _, p := range f.uncreated {
+			add(problem.MirrorFailing, cannotCopy, p)
+		}
+		add(problem.MirrorFailing, cannotCopy, f.refusals...)
 	}
 	if m.hasFailedAgain(f.offsetsFailure) {
 		add(problem.MirrorFailing, "mirror %s: %s", problemOf(f.offsetsError()))
@@ -159,7 +183,7 @@ func (m *mirror) syncProblems(d mirrorstate.Definition, copyFails bool) (all []p
 	add(problem.MirrorIncomplete, "mirror %s: %s", f.uncopiedGroups...)
 	if len(f.conflicts) > 0 {
 		add(problem.MirrorIncomplete, "mirror %s leaves out topics whose names exist here, such as %s; delete them here, or exclude them with klamm mirror alter",
-			aboutTopic(f.conflicts[0], "%s"))
+			aboutTopic(f.conflicts[0], "%s"+andMore(len(f.conflicts)-1)))
 	}
 	add(problem.MirrorIncomplete, "the source of mirror %s has records that its promoted topics lack: %s; "+
 		"stop the producers there, save those records with klamm mirror compare --save, and run klamm mirror delete %[1]s", f.lateWrites...)

@@ -3,6 +3,7 @@ package mirror
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -81,12 +82,20 @@ func (s *Service) describe(img *metadata.Image, d mirrorstate.Definition, mayDes
 	return report
 }
 
+// maxListed limits each list of a SyncReport.
+const maxListed = 100
+
 func (f findings) report(mayDescribe subjectFilter) *mirrorstate.SyncReport {
+	omitted := 0
+	cut := func(list []string) []string {
+		omitted += max(len(list)-maxListed, 0)
+		return list[:min(len(list), maxListed)]
+	}
 	r := &mirrorstate.SyncReport{
 		TopicsMs:   f.topicsMs,
 		OffsetsMs:  f.offsetsMs,
-		Conflicts:  mayDescribe.names(f.conflicts),
-		LateWrites: mayDescribe.texts(f.lateWrites),
+		Conflicts:  cut(mayDescribe.names(f.conflicts)),
+		LateWrites: cut(mayDescribe.texts(f.lateWrites)),
 		Waiting:    mayDescribe.text(f.waiting),
 	}
 	var problems []string
@@ -98,7 +107,14 @@ func (f findings) report(mayDescribe subjectFilter) *mirrorstate.SyncReport {
 	if f.waitsTooLong() {
 		problems = append(problems, f.waitingText(r.Waiting))
 	}
-	problems = append(problems, mayDescribe.texts(slices.Concat(f.groupConflicts, f.uncopiedGroups, f.stalledCopies))...)
+	for _, found := range [][]mirrorstate.Problem{f.uncreated, f.refusals, f.groupConflicts, f.uncopiedGroups, f.stalledCopies} {
+		// The failure of a pass is one of the topics' problems.
+		texts := slices.DeleteFunc(mayDescribe.texts(found), func(text string) bool { return text == textOf(f.topicsFailure.Err) })
+		problems = append(problems, cut(texts)...)
+	}
+	if omitted > 0 {
+		problems = append(problems, fmt.Sprintf("%d more problem(s) are not listed; run klamm mirror compare", omitted))
+	}
 	if len(problems) > 0 {
 		r.Error, r.Problems = problems[0], problems[1:]
 	}
@@ -240,7 +256,7 @@ func (s *Service) Stats() (all []Stats) {
 			stats.OffsetsAge = now.Sub(time.UnixMilli(f.offsetsMs))
 		}
 		for t, state := range mirrorstate.Topics(img) {
-			if led := s.led(t); state.Mirror == d.Name && state.State.IsReadOnly() && len(led) > 0 {
+			if led := s.led(t); state.Mirror == d.Name && state.State.IsReadOnly() && !state.SourceDeleted && len(led) > 0 {
 				stats.Topics = append(stats.Topics, m.lagOf(t.Name, led, now))
 			}
 		}

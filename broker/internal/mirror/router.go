@@ -57,8 +57,9 @@ func (r *router) update(img *metadata.Image, d mirrorstate.Definition) {
 		if state.Mirror != r.name {
 			continue
 		}
+		topicRuns := state.State == mirrorstate.Mirroring && !d.Paused && !state.SourceDeleted
 		for _, l := range r.led(t) {
-			runs := state.State == mirrorstate.Mirroring && !d.Paused && mirrorstate.Stopped.Of(img, t.Name, l.replica.TopicPartition().Partition) == ""
+			runs := topicRuns && mirrorstate.Stopped.Of(img, t.Name, l.replica.TopicPartition().Partition) == ""
 			p := r.partitions[l.replica]
 			if p == nil || p.leadership != l || p.isRunning() != runs {
 				p = r.newPartition(l, state, p.end(), runs)

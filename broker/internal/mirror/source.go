@@ -260,11 +260,14 @@ func (s *source) checkLeaders(ctx context.Context, topics []*kmsg.MetadataRespon
 // errTopicGone is for a topic that the source has deleted, or has created again.
 var errTopicGone = errors.New("the topic stays as it is here; copy it again with klamm mirror recopy, or fail it over")
 
+// errTopicMissing is the errTopicGone of a name that a response lacks. Only confirmDeletions can tell why it does.
+var errTopicMissing = fmt.Errorf("the source no longer has the topic; %w", errTopicGone)
+
 // topic returns a topic, if it is the one with an ID. Either side may lack the ID.
 func (c cluster) topic(name, id string) (*kmsg.MetadataResponseTopic, error) {
 	t := c.topics[name]
 	if t == nil || protocol.Error(t.ErrorCode) == protocol.ErrUnknownTopicOrPartition {
-		return nil, fmt.Errorf("the source no longer has the topic; %w", errTopicGone)
+		return nil, errTopicMissing
 	}
 	if code := protocol.Error(t.ErrorCode); code != protocol.None {
 		return nil, refusedBySource(code)

@@ -38,12 +38,15 @@ type work struct {
 	groups *groups
 	round  *round // nil between two rounds
 	laps   map[protocol.UUID]*lap
+	// deleted has the local IDs of the topics that the source has deleted. The metadata may not have their marks yet.
+	deleted map[protocol.UUID]bool
 	// groupConfigs are the source's, which are not read again before nextConfigs.
 	groupConfigs mirrorgroups.Configs
 	nextConfigs  time.Time
 }
 
 // findings are what the status and health report of a syncer's work. The slices are replaced, and never modified.
+// They are complete, so that each report can count what it leaves out.
 type findings struct {
 	// topicsMs and offsetsMs are when the two kinds of work last began without failing.
 	topicsMs, offsetsMs           int64
@@ -53,6 +56,8 @@ type findings struct {
 	waitingSince time.Time
 	// conflicts are the source's topics whose names other topics have here.
 	conflicts []string
+	// uncreated says why topics of the source do not exist here, and refusals what else has failed for single topics.
+	uncreated, refusals []mirrorstate.Problem
 
 	lateWrites, groupConflicts, uncopiedGroups, stalledCopies []mirrorstate.Problem
 }
@@ -61,7 +66,7 @@ func newSyncer(m *mirror) *syncer {
 	return &syncer{mirror: m, source: newSource(m), links: make(map[protocol.NodeID]*peer.Link)}
 }
 
-// copiedTopic is a topic whose copy has not ended.
+// copiedTopic is a topic whose copy has not ended, and that the source has not deleted.
 type copiedTopic struct {
 	*metadata.Topic
 	state mirrorstate.Topic
@@ -69,7 +74,7 @@ type copiedTopic struct {
 
 func (s *syncer) copiedTopics(img *metadata.Image) (topics []copiedTopic) {
 	for t, state := range mirrorstate.Topics(img) {
-		if state.Mirror == s.name && state.IsCopying() {
+		if state.Mirror == s.name && state.IsCopying() && !s.deleted[t.ID] {
 			topics = append(topics, copiedTopic{t, state})
 		}
 	}
@@ -191,14 +196,11 @@ func problemOf(err error) mirrorstate.Problem {
 	return mirrorstate.Problem{Topic: about.topic, Text: textOf(err)}
 }
 
-// maxListed limits the lists of a report.
-const maxListed = 100
-
-func appendListed[T string | mirrorstate.Problem](list []T, item T) []T {
-	if len(list) >= maxListed {
-		return list
+func problemsOf(errs []error) (problems []mirrorstate.Problem) {
+	for _, err := range errs {
+		problems = append(problems, problemOf(err))
 	}
-	return append(list, item)
+	return problems
 }
 
 var errNoResult = errors.New("the response has no result for it")

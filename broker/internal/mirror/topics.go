@@ -28,6 +28,7 @@ const (
 // passOverTopics creates the topics that match, and follows the partitions and configs of the others.
 func (s *syncer) passOverTopics(ctx context.Context, d mirrorstate.Definition, c cluster) error {
 	img := s.image.Load()
+	unlisted, deletionsErr := s.followDeletions(ctx, img, c)
 	creates := mirrorstate.Creator(img, d)
 	var wanted []*kmsg.MetadataResponseTopic
 	for _, name := range slices.Sorted(maps.Keys(c.topics)) {
@@ -45,12 +46,33 @@ func (s *syncer) passOverTopics(ctx context.Context, d mirrorstate.Definition, c
 		failures = append(failures, s.follow(ctx, img, d, topics)...)
 	}
 	failures = slices.DeleteFunc(failures, func(err error) bool { return err == nil })
-	return cmp.Or(cmp.Or(failures...), s.reportLeftBehind(ctx, img, d, c, failures))
+	uncreated, refusals := splitFailures(img, failures)
+	refusals = append(unlisted, refusals...)
+	reportErr := s.reportLeftBehind(ctx, img, d, c, problemsOf(uncreated), problemsOf(refusals))
+	return cmp.Or(cmp.Or(slices.Concat(uncreated, unlisted, failures)...), deletionsErr, reportErr)
+}
+
+// splitFailures returns the failures of the topics that do not exist here, and the refusals that concern the others.
+// The remaining failures are temporary, or concern the whole source.
+func splitFailures(img *metadata.Image, failures []error) (uncreated, refusals []error) {
+	for _, err := range failures {
+		topic := problemOf(err).Topic
+		_, exists := img.Topic(topic)
+		switch _, isRefusal := errors.AsType[protocol.Error](err); {
+		case topic == "":
+		case !exists:
+			uncreated = append(uncreated, err)
+		case isRefusal:
+			refusals = append(refusals, err)
+		}
+	}
+	return uncreated, refusals
 }
 
 // follow brings some topics up to date, and returns the results. One that fails does not delay the others.
 func (s *syncer) follow(ctx context.Context, img *metadata.Image, d mirrorstate.Definition, topics []*kmsg.MetadataResponseTopic) []error {
-	configs, results := s.describeConfigs(ctx, d, topics)
+	configs, results, err := s.describeConfigs(ctx, d, topics)
+	results = append(results, err)
 	var missing []kmsg.CreateTopicsRequestTopic
 	partitions := 0
 	for _, t := range topics {
@@ -59,6 +81,9 @@ func (s *syncer) follow(ctx context.Context, img *metadata.Image, d mirrorstate.
 		if exists {
 			results = append(results, s.addPartitions(ctx, local, len(t.Partitions)), s.copyConfigs(ctx, img, local, values.Copied))
 			continue
+		}
+		if err != nil {
+			results = append(results, topicErrorf(*t.Topic, "read the configs of %.250s: %w", *t.Topic, err))
 		}
 		if !known {
 			continue // with this cluster's defaults, compaction could remove what the source keeps
@@ -74,7 +99,7 @@ func (s *syncer) follow(ctx context.Context, img *metadata.Image, d mirrorstate.
 }
 
 // describeConfigs returns the configs of the topics that the source describes, and the errors of the others.
-func (s *syncer) describeConfigs(ctx context.Context, d mirrorstate.Definition, topics []*kmsg.MetadataResponseTopic) (map[string]mirrorstate.TopicConfigs, []error) {
+func (s *syncer) describeConfigs(ctx context.Context, d mirrorstate.Definition, topics []*kmsg.MetadataResponseTopic) (map[string]mirrorstate.TopicConfigs, []error, error) {
 	req, keys := kmsg.NewPtrDescribeConfigsRequest(), mirrorstate.ConfigsToRead()
 	for _, t := range topics {
 		req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: *t.Topic, ConfigNames: keys})
@@ -85,7 +110,7 @@ func (s *syncer) describeConfigs(ctx context.Context, d mirrorstate.Definition, 
 		return err
 	})
 	if err != nil {
-		return nil, []error{err}
+		return nil, nil, err
 	}
 	configs := make(map[string]mirrorstate.TopicConfigs)
 	var failures []error
@@ -96,7 +121,7 @@ func (s *syncer) describeConfigs(ctx context.Context, d mirrorstate.Definition, 
 			configs[r.ResourceName] = d.Translate(r.Configs)
 		}
 	}
-	return configs, failures
+	return configs, failures, nil
 }
 
 func (s *syncer) newTopic(t *kmsg.MetadataResponseTopic, configs mirrorstate.TopicConfigs) kmsg.CreateTopicsRequestTopic {
@@ -130,7 +155,10 @@ func (s *syncer) create(ctx context.Context, topics []kmsg.CreateTopicsRequestTo
 	req.Topics, req.TimeoutMillis = topics, int32(requestTimeout.Milliseconds())
 	resp, err := toController[*kmsg.CreateTopicsResponse](ctx, s.mirror, req)
 	if err != nil {
-		return []error{err}
+		for _, t := range topics {
+			failures = append(failures, topicErrorf(t.Topic, "create the topic %s: %w", t.Topic, err))
+		}
+		return failures
 	}
 	for _, t := range resp.Topics {
 		switch err := peer.ErrorOf(t.ErrorCode, t.ErrorMessage); {
