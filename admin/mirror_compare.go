@@ -68,6 +68,9 @@ var (
 	differenceDeleted  = differenceKind{name: "deleted"}
 	differenceAccess   = differenceKind{name: "access"}
 
+	// A promotion starts the retention of a kept topic, which may be the last copy. Only a failover warns of that.
+	differenceKept = differenceKind{name: "deleted", stopsPromotion: true}
+
 	differenceNameConflict = differenceKind{name: "name_conflict", isProblem: true}
 	differenceOnlyOnSource = differenceKind{name: "only_on_source", isProblem: true}
 	differenceConfig       = differenceKind{name: "config", isProblem: true}
@@ -144,9 +147,15 @@ func (c *Client) compareWithSource(ctx context.Context, source *Client, m *Mirro
 	x.readConfigs(ctx)
 	x.compareGroups(ctx)
 	x.readEnds(ctx) // after the groups, so that the ends are the newest evidence
+	var kept []string
 	for _, t := range x.topics {
-		x.compareTopic(t)
+		if t.there == nil && t.mirrored.SourceDeleted {
+			kept = append(kept, t.name)
+		} else {
+			x.compareTopic(t)
+		}
 	}
+	x.addList(differenceKept, kept, "the source has deleted these topics; their copies are kept until you delete them, or make them writable with klamm mirror failover")
 	for _, key := range slices.Sorted(maps.Keys(d.Overrides)) {
 		x.add(differenceOverride, nil, "the mirror overrides the source's value in all topics with %s=%s", key, d.Overrides[key])
 	}

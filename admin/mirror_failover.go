@@ -45,7 +45,7 @@ func (c *Client) PlanFailover(ctx context.Context, o PromotionOptions) (*Promoti
 func (p *Promotion) warnOfUnfinishedCopies() {
 	var first, open []string
 	for _, t := range p.copying() {
-		if !t.CaughtUp {
+		if !t.CaughtUp && !t.SourceDeleted {
 			first = append(first, t.Name)
 		}
 		for _, part := range t.Partitions {
@@ -138,10 +138,23 @@ func (p *Promotion) warnOfRetention(ctx context.Context) error {
 	if len(sizeLimits) > 0 {
 		err = cmp.Or(err, p.warnOfLargePartitions(ctx, resp.Brokers, sizeLimits))
 	}
+	if kept := slices.Compact(slices.Sorted(slices.Values(p.expiringKept))); len(kept) > 0 {
+		p.warnf("retention is about to delete records of these topics, which the source has deleted: %s", grammar.Some(kept))
+	}
 	if len(p.Warnings) > before {
 		p.warnf("to keep those records, first run klamm mirror pause %s, and change the retention with klamm topic alter", p.Mirror)
 	}
 	return err
+}
+
+// warnOfExpiry warns of a topic's retention. The topics that the source has deleted share one warning, because they
+// accumulate, and would bury the others.
+func (p *Promotion) warnOfExpiry(topic, format string, args ...any) {
+	if p.status.topic(topic).SourceDeleted {
+		p.expiringKept = append(p.expiringKept, topic)
+	} else {
+		p.warnf(format, args...)
+	}
 }
 
 // retentionOf returns a topic's limits, which are negative if they do not apply.
@@ -180,7 +193,7 @@ func (p *Promotion) warnOfOldRecords(ctx context.Context, retentionMs int64, top
 			old, all = old+max(first.offset-part.LogStartOffset, 0), all+part.LogEndOffset-part.LogStartOffset
 		}
 		if old > 0 {
-			p.warnf("retention is about to delete up to %d of the %d record(s) of %s, because of retention.ms=%d", old, all, t.Name, retentionMs)
+			p.warnOfExpiry(t.Name, "retention is about to delete up to %d of the %d record(s) of %s, because of retention.ms=%d", old, all, t.Name, retentionMs)
 		}
 	}
 	return err
@@ -200,7 +213,7 @@ func (p *Promotion) warnOfLargePartitions(ctx context.Context, running []kmsg.Me
 	}
 	for _, topic := range slices.Sorted(maps.Keys(excess)) {
 		if excess[topic] > 0 {
-			p.warnf("retention is about to delete up to %s of the %s of %s, because of retention.bytes=%d",
+			p.warnOfExpiry(topic, "retention is about to delete up to %s of the %s of %s, because of retention.bytes=%d",
 				grammar.FormatSize(excess[topic]), grammar.FormatSize(all[topic]), topic, limits[topic])
 		}
 	}

@@ -52,6 +52,8 @@ type Promotion struct {
 	floor int64
 	// paused is set once a promotion has paused the topics, and closing once it has passed its last check.
 	paused, closing bool
+	// expiringKept are the topics that the source has deleted, and of which retention would delete records after a failover.
+	expiringKept []string
 }
 
 func (c *Client) newPromotion(m *Mirror, o PromotionOptions) (*Promotion, error) {
@@ -138,7 +140,7 @@ func (p *Promotion) checkCopy() error {
 		if slices.Contains(p.status.recopies, t.Name) {
 			return fmt.Errorf("the new copy of %s has not begun; run klamm mirror recopy again, or give it up with klamm mirror resume %s", t.Name, p.Mirror)
 		}
-		if err := t.checkPartitions(p.Mirror); err != nil {
+		if err := t.checkPartitions(p.Mirror); err != nil && !t.SourceDeleted { // the comparison refuses such a topic
 			return err
 		}
 	}
@@ -385,7 +387,7 @@ func (p *Promotion) lagging() (string, error) {
 			end := p.quiet.ends[name]
 			lag += max(0, end-max(0, part.LogEndOffset))
 			switch {
-			case !t.in(mirrorstate.Mirroring) || part.state != mirrorstate.Mirroring || part.offset < p.floor || part.Lag < 0:
+			case !t.in(mirrorstate.Mirroring) || part.state != mirrorstate.Mirroring || part.offset < p.floor || part.Lag < 0 || t.SourceDeleted:
 				first = cmp.Or(first, fmt.Sprintf("%s is not being copied: %s", name, cmp.Or(part.Error, "its leader has not reached the source")))
 			case part.LogEndOffset > end:
 				return "", errWrites([]string{name.String()})

@@ -82,6 +82,8 @@ type MirrorTopic struct {
 	State string `json:"state"`
 	// CaughtUp is set once the first copy has ended. The topic's group offsets are copied from then on.
 	CaughtUp bool `json:"caughtUp"`
+	// SourceDeleted is set if the source has deleted the topic. The copy is kept, has no lag, and is no problem.
+	SourceDeleted bool `json:"sourceDeleted,omitempty"`
 	// Lag is the sum of the partitions' lags, and BehindMs their maximum. Both are unknown if one partition's is.
 	Lag        int64             `json:"lag"`
 	BehindMs   int64             `json:"behindMs"`
@@ -133,9 +135,12 @@ func (m *Mirror) IsHealthy() bool {
 	return len(m.Problems) == 0 && !slices.ContainsFunc(m.Topics, func(t *MirrorTopic) bool { return len(t.Problems) > 0 })
 }
 
-// Stage is the state of one of the mirror's topics for a person. It also tells a paused mirror and the first copy.
+// Stage is the state of one of the mirror's topics for a person. It also tells a paused mirror, the first copy,
+// and a copy that is kept after a deletion on the source.
 func (m *Mirror) Stage(t *MirrorTopic) string {
 	switch {
+	case t.in(mirrorstate.Mirroring) && t.SourceDeleted:
+		return "kept"
 	case t.in(mirrorstate.Mirroring) && m.Paused:
 		return string(mirrorstate.Paused)
 	case t.in(mirrorstate.Mirroring) && !t.CaughtUp:
@@ -284,6 +289,7 @@ func mergeMirrors(reports []mirrorstate.Report, missing []string, topics map[str
 
 func newMirrorTopic(r mirrorstate.TopicReport, current topicMetadata, nowMs int64) *MirrorTopic {
 	t := &MirrorTopic{Name: r.Name, State: string(r.State), CaughtUp: r.CaughtUp, id: r.ID, sourceID: r.SourceID, ageMs: nowMs - r.StartMs}
+	t.SourceDeleted = r.SourceDeleted
 	t.staysDeleted = r.Promoting && r.State == mirrorstate.Promoted
 	type noteKey struct {
 		note      mirrorstate.Note
@@ -375,8 +381,13 @@ func (m *Mirror) summarize(missing []string) {
 
 func (t *MirrorTopic) summarize() {
 	var found problems
-	for _, p := range t.Partitions {
+	for i, p := range t.Partitions {
 		name := topicIndex{t.Name, p.Partition}.String()
+		if t.SourceDeleted {
+			// The notes stay in the partition. They are no problems, because all their remedies need the source's topic.
+			t.Partitions[i].Lag, t.Partitions[i].LastKnownLag, t.Partitions[i].BehindMs = 0, 0, 0
+			p = MirrorPartition{Leader: p.Leader}
+		}
 		t.Lag = addKnown(t.Lag, p.Lag)
 		if t.BehindMs < 0 || p.BehindMs < 0 {
 			t.BehindMs = -1
@@ -412,7 +423,7 @@ func addKnown(a, b int64) int64 {
 func firstCopy(topics []*MirrorTopic) *MirrorProgress {
 	progress, lag, ageMs := MirrorProgress{LeftMs: -1}, int64(0), int64(0)
 	for _, t := range topics {
-		if t.CaughtUp || !t.in(mirrorstate.Mirroring) {
+		if t.CaughtUp || t.SourceDeleted || !t.in(mirrorstate.Mirroring) {
 			continue
 		}
 		progress.Topics++

@@ -73,6 +73,16 @@ func TestNotesAreProblemsAndForbidAPromotion(t *testing.T) {
 	}
 }
 
+func TestKeptTopicHasNoLagAndNoProblem(t *testing.T) {
+	r := reportOf(1, 9, mirrorstate.Mirroring, mirrorstate.Partition{LeaderEpoch: 5, SourceEnd: 7, BehindMs: 60_000})
+	r.Mirrors[0].Members[0].SourceDeleted = true
+	r.Mirrors[0].Members[0].Notes = []mirrorstate.NoteChange{{Note: mirrorstate.Unverified, Text: "because"}}
+	m := merged(r)
+	if kept := m.Topics[0]; !m.IsHealthy() || m.FirstCopy != nil || m.Stage(kept) != "kept" || kept.Lag != 0 || kept.BehindMs != 0 {
+		t.Errorf("got %+v, and the first copy %+v", kept, m.FirstCopy)
+	}
+}
+
 func TestPromotionAcceptsNoReportFromBeforeItsChange(t *testing.T) {
 	current := reportOf(1, 12, mirrorstate.Paused, leading(0, 5, 1, 1))
 	for name, test := range map[string]struct {

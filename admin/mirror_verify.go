@@ -33,8 +33,8 @@ type VerifiedCopy struct {
 	equalUntil int64
 }
 
-// VerifyMirror compares the given topics of a mirror, or all, with the source, and calls each with every
-// result. Unless dryRun is set, a partition that differs is marked as unverified, and one that passes no longer is.
+// VerifyMirror compares the given topics of a mirror, or all that the source has not deleted, with the source. It calls each
+// with every result. Unless dryRun is set, a partition that differs is marked as unverified, and one that passes no longer is.
 func (c *Client) VerifyMirror(ctx context.Context, source *Client, name string, topics []string, dryRun bool, each func(VerifiedCopy)) error {
 	m, err := c.mirrorOf(ctx, source, name)
 	if err != nil {
@@ -45,6 +45,9 @@ func (c *Client) VerifyMirror(ctx context.Context, source *Client, name string, 
 		return err
 	}
 	for _, t := range selected {
+		if t.SourceDeleted && len(topics) == 0 {
+			continue
+		}
 		v := &copyVerification{topic: t}
 		err := v.run(ctx, c, source, func(result VerifiedCopy) error {
 			if !dryRun {

@@ -19,7 +19,7 @@ func (v *viewer) sampleMirrors(ctx context.Context) {
 }
 
 func (v *viewer) mirrors(ctx context.Context, q query) (g.Node, error) {
-	top := title("Mirrors", nil, "A mirror copies topics and group offsets from another cluster. A dash means unknown.")
+	top := title("Mirrors", nil, "A mirror copies topics and group offsets from another cluster. A kept topic is one that the source has deleted. A dash means unknown.")
 	all, err := v.cluster.Mirrors(ctx)
 	if err != nil {
 		return top, err
@@ -43,7 +43,7 @@ func mirrorStatus(q query, m *admin.Mirror) g.Node {
 		remarks = append(remarks, "Describe is missing for "+counted(m.HiddenTopics, "more topic")+".")
 	}
 	topics := slices.DeleteFunc(slices.Clone(m.Topics), func(t *admin.MirrorTopic) bool { return !q.matches(t.Name) })
-	slices.SortStableFunc(topics, func(a, b *admin.MirrorTopic) int { return min(len(b.Problems), 1) - min(len(a.Problems), 1) })
+	slices.SortStableFunc(topics, func(a, b *admin.MirrorTopic) int { return mirrorRank(a) - mirrorRank(b) })
 	pattern := func(text string) g.Group { return group(g.If(text != "", el("code", breakable(clip(text))))) }
 	return group(notice(bad, m.Problems), notice(warn, remarks),
 		el("dl.tiles", tile("Topics", number(len(m.Topics))), tile("Copy rate", size(m.BytesPerSecond), "/s"), tile("Age of group offsets", age(m.OffsetsAgeMs)),
@@ -54,12 +54,23 @@ func mirrorStatus(q query, m *admin.Mirror) g.Node {
 		card(q.form([]string{"name"}, q.search("Filter"), submit("Apply")),
 			pagedTable(q, topics, []string{"Topic.name", "State", "Lag.num", "Behind.num", "Problems.text"}, func(t *admin.MirrorTopic) []any {
 				problems := g.Map(t.Problems, func(problem string) g.Node { return el("div", advice(problem)) })
-				if t.State == string(mirrorstate.Promoted) {
-					return []any{topicLink(t.Name), pill(neutral, t.State), "", "", problems}
-				}
 				stage := m.Stage(t)
+				if t.State == string(mirrorstate.Promoted) || t.SourceDeleted {
+					return []any{topicLink(t.Name), pill(neutral, stage), "", "", problems}
+				}
 				return []any{topicLink(t.Name), pill(choose(len(t.Problems) > 0, bad, choose(stage == string(mirrorstate.Mirroring), good, warn)), stage), number(t.Lag), age(t.BehindMs), problems}
 			})))
+}
+
+// mirrorRank puts the topics with problems first, and those that the source has deleted last.
+func mirrorRank(t *admin.MirrorTopic) int {
+	switch {
+	case t.SourceDeleted:
+		return 2
+	case len(t.Problems) == 0:
+		return 1
+	}
+	return 0
 }
 
 // age formats milliseconds, which are negative if they are unknown.

@@ -23,6 +23,7 @@ func TestMenuHasMirrorsOnlyIfThereIsOne(t *testing.T) {
 
 func TestMirrorShowsProblemsFirstAndAsText(t *testing.T) {
 	m := &admin.Mirror{Name: "old", OffsetsAgeMs: -1, Problems: []string{"<script>"}, Topics: []*admin.MirrorTopic{
+		{Name: "archive", State: "mirroring", SourceDeleted: true},
 		{Name: "orders", State: "mirroring", CaughtUp: true, Lag: 1200},
 		{Name: "prices", State: "mirroring", Lag: -1, BehindMs: -1, Problems: []string{"<b>stopped"}},
 	}}
@@ -31,7 +32,7 @@ func TestMirrorShowsProblemsFirstAndAsText(t *testing.T) {
 		t.Fatal(err)
 	}
 	rest := page.String()
-	for _, want := range []string{"&lt;script&gt;", "prices", "first copy", "–", "&lt;b&gt;stopped", "orders", "1,200"} {
+	for _, want := range []string{"&lt;script&gt;", "prices", "first copy", "–", "&lt;b&gt;stopped", "orders", "1,200", "archive", "kept"} {
 		var found bool
 		if _, rest, found = strings.Cut(rest, want); !found {
 			t.Fatalf("%s is missing or out of order in %s", want, &page)

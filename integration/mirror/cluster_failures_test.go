@@ -58,6 +58,7 @@ func TestSourceDeniesAccess(t *testing.T) {
 		before := mirrortest.Values(source, "orders")
 		clustertest.Allow(source, deny)
 		m.AwaitOutput(health, "TOPIC_AUTHORIZATION_FAILED")
+		check.Equal(t, "the topic counts as deleted", m.Topic("orders").SourceDeleted, false)
 		mirrortest.Write(source, "orders", 0, "denied")
 		mustHave(target, "orders", before)
 		harness.Ask[*kmsg.DeleteACLsResponse](source, &kmsg.DeleteACLsRequest{Filters: []kmsg.DeleteACLsRequestFilter{{

@@ -54,7 +54,7 @@ func mustStop(m *mirrortest.Mirror, topic, values string) {
 func deletedTopicStays(m *mirrortest.Mirror, topic string) {
 	source, target := mirrorThree(m, topic)
 	deleteTopic(source, topic)
-	m.AwaitOutput(health, topic)
+	m.AwaitExit(0, status, "The source has deleted 1 topic(s)")
 	m.Run(1, promote, topic)
 	m.Run(0, failover)
 	mirrortest.Write(target, topic, 0, "d")

@@ -125,7 +125,8 @@ func printPromotion(w io.Writer, p *admin.Promotion) error {
 	}
 	table := cli.NewTable(w, header...)
 	var problems []string
-	for _, t := range p.Topics {
+	live, kept := splitKept(p.Topics)
+	for _, t := range slices.Concat(live, kept) {
 		lag, open := int64(0), int64(0)
 		for _, part := range t.Partitions {
 			lag, open = lag+part.LastKnownLag, open+int64(part.OpenTransactions)
@@ -139,11 +140,13 @@ func printPromotion(w io.Writer, p *admin.Promotion) error {
 		row := []any{t.Name, t.State, len(t.Partitions), cli.OrUnknown(lag), roughly(t.BehindMs), cli.OrUnknown(open)}
 		if t.State == string(mirrorstate.Promoted) {
 			row = append(row[:3], "", "", "")
+		} else if t.SourceDeleted {
+			row[1], row[3], row[4] = "kept", "", ""
 		}
 		table.Row(row[:len(header)]...)
 		for _, part := range t.Partitions {
 			for _, note := range []string{part.Stopped, part.Unverified, part.Skipped} {
-				if note != "" {
+				if note != "" && !t.SourceDeleted {
 					problems = append(problems, fmt.Sprintf("%s-%d: %s", t.Name, part.Partition, note))
 				}
 			}

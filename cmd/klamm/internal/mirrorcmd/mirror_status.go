@@ -75,9 +75,10 @@ func printMirror(w io.Writer, m *admin.Mirror) error {
 	fmt.Fprintln(w, termsafe.Line(fmt.Sprintf("Mirror %s of cluster %s has the patterns '%s' for topics and '%s' for groups.%s", m.Name, m.SourceClusterID, m.TopicPattern, m.GroupPattern, paused)))
 	table := cli.NewTable(w, "TOPIC", "STATE", "LAG", "BEHIND", "PROBLEM")
 	copying, problems := false, m.Problems
-	for _, t := range m.Topics {
+	live, kept := splitKept(m.Topics)
+	for _, t := range slices.Concat(live, kept) {
 		lag, behind, problem := cli.OrUnknown(t.Lag), roughly(t.BehindMs), ""
-		if t.State == string(mirrorstate.Promoted) {
+		if t.State == string(mirrorstate.Promoted) || t.SourceDeleted {
 			lag, behind = "", ""
 		}
 		if len(t.Problems) > 0 {
@@ -91,6 +92,9 @@ func printMirror(w io.Writer, m *admin.Mirror) error {
 	}
 	for _, key := range slices.Sorted(maps.Keys(m.TopicConfigs)) {
 		fmt.Fprintln(w, termsafe.Line(fmt.Sprintf("All topics get %s=%s instead of the source's value.", key, m.TopicConfigs[key])))
+	}
+	if len(kept) > 0 {
+		fmt.Fprintf(w, "The source has deleted %d topic(s). Their copies are kept until you delete them.\n", len(kept))
 	}
 	if m.HiddenTopics > 0 {
 		fmt.Fprintf(w, "The principal may not describe %d more topic(s).\n", m.HiddenTopics)
@@ -113,6 +117,18 @@ func printMirror(w io.Writer, m *admin.Mirror) error {
 	}
 	table.Notes("problem", problems)
 	return table.Flush()
+}
+
+// splitKept separates the topics that the source has deleted, which the tables list last.
+func splitKept(topics []*admin.MirrorTopic) (live, kept []*admin.MirrorTopic) {
+	for _, t := range topics {
+		if t.SourceDeleted {
+			kept = append(kept, t)
+		} else {
+			live = append(live, t)
+		}
+	}
+	return live, kept
 }
 
 func offsetsAge(ms int64) string {
