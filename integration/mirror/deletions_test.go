@@ -53,7 +53,8 @@ func TestDeletedTopicsAreKeptAndDoNotHideAMissingOne(t *testing.T) {
 	source.Nodes[0].Stop()
 	restartNode(target)
 	mustHave(target, "audit00", three)
-	report := m.Run(0, failover, missing, "which the source has deleted: audit00")
+	// A pass that the stop of the source has interrupted records another reason for the topic.
+	report := m.Run(0, failover, "payments", "which the source has deleted: audit00")
 	mustNotMention(t, report, "more problem(s)")
 	check.Equal(t, "the warnings of retention", strings.Count(report, "retention is about to delete"), 1)
 }

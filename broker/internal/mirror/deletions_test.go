@@ -26,6 +26,9 @@ type standbyTest struct {
 	*roundTest
 	// metadataFault alters the Metadata response of the source's broker at an address.
 	metadataFault func(address string, req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) error
+	// configsCode is the source's result of DescribeConfigs for each topic, and configsErr fails the whole request.
+	configsCode protocol.Error
+	configsErr  error
 }
 
 func testStandby(t *testing.T, test func(*testing.T, *standbyTest)) {
@@ -59,8 +62,9 @@ func (s standbySource) Request(ctx context.Context, req kmsg.Request) (kmsg.Resp
 		}
 	case *kmsg.DescribeConfigsResponse:
 		for _, r := range req.(*kmsg.DescribeConfigsRequest).Resources {
-			resp.Resources = append(resp.Resources, kmsg.DescribeConfigsResponseResource{ResourceName: r.ResourceName})
+			resp.Resources = append(resp.Resources, kmsg.DescribeConfigsResponseResource{ResourceName: r.ResourceName, ErrorCode: int16(s.configsCode)})
 		}
+		err = s.configsErr
 	}
 	return response, err
 }
@@ -213,6 +217,31 @@ func TestTopicsThatCannotBeCreatedAreNamedDespiteOtherProblems(t *testing.T) {
 		}
 		mustContain(t, "health", s.health(), "such as conflict0 (and 24 more")
 		mustContain(t, "the failover's report", s.knownProblems(), "there were 7 more problem(s)")
+	})
+}
+
+func TestTopicThatTheSourceFailsToDescribeIsNamed(t *testing.T) {
+	testStandby(t, func(t *testing.T, s *standbyTest) {
+		s.ends["payments"], s.configsErr = 0, io.EOF
+		s.metadataFault = func(_ string, _ *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) error {
+			resp.Topics = append(resp.Topics, kmsg.MetadataResponseTopic{Topic: new("refunds"), ErrorCode: int16(protocol.ErrLeaderNotAvailable)})
+			return nil
+		}
+		s.settle(t)
+		for _, topic := range []string{"payments", "refunds"} {
+			mustContain(t, "health", s.health(), topic)
+			mustContain(t, "the failover's report", s.knownProblems(), topic)
+		}
+	})
+}
+
+func TestDeletionDuringAPassIsNoFailure(t *testing.T) {
+	testStandby(t, func(t *testing.T, s *standbyTest) {
+		s.configsCode = protocol.ErrUnknownTopicOrPartition
+		s.pass(t.Context())
+		if err := s.syncer.status().topicsFailure.Err; err != nil {
+			t.Error(err)
+		}
 	})
 }
 

@@ -31,17 +31,20 @@ func (s *syncer) passOverTopics(ctx context.Context, d mirrorstate.Definition, c
 	unlisted, deletionsErr := s.followDeletions(ctx, img, c)
 	creates := mirrorstate.Creator(img, d)
 	var wanted []*kmsg.MetadataResponseTopic
+	var failures []error
 	for _, name := range slices.Sorted(maps.Keys(c.topics)) {
 		state := mirrorstate.TopicOf(img, name)
 		t, err := c.topic(name, state.SourceID)
 		_, exists := img.Topic(name)
+		isNew := !exists && !c.topics[name].IsInternal && creates(name)
 		switch {
+		case err != nil && isNew && !errors.Is(err, errTopicMissing):
+			failures = append(failures, topicErrorf(name, "create the topic %.250s: %w", name, err))
 		case err != nil: // the partitions of a mirrored topic report it
-		case state.Mirror == s.name && state.State == mirrorstate.Mirroring, !exists && !t.IsInternal && len(t.Partitions) > 0 && creates(name):
+		case state.Mirror == s.name && state.State == mirrorstate.Mirroring, isNew && len(t.Partitions) > 0:
 			wanted = append(wanted, t)
 		}
 	}
-	var failures []error
 	for topics := range slices.Chunk(wanted, topicsPerRequest) {
 		failures = append(failures, s.follow(ctx, img, d, topics)...)
 	}
@@ -115,10 +118,13 @@ func (s *syncer) describeConfigs(ctx context.Context, d mirrorstate.Definition, 
 	configs := make(map[string]mirrorstate.TopicConfigs)
 	var failures []error
 	for _, r := range resp.Resources {
-		if code := protocol.Error(r.ErrorCode); code != protocol.None {
-			failures = append(failures, topicErrorf(r.ResourceName, "read the configs of %.250s: %w", r.ResourceName, refusedBySource(code)))
-		} else {
+		switch code := protocol.Error(r.ErrorCode); {
+		case code == protocol.None:
 			configs[r.ResourceName] = d.Translate(r.Configs)
+		case code == protocol.ErrUnknownTopicOrPartition && mirrorstate.IsMirrored(s.image.Load(), r.ResourceName):
+			// The source has deleted the topic during this pass. The next pass confirms that.
+		default:
+			failures = append(failures, topicErrorf(r.ResourceName, "read the configs of %.250s: %w", r.ResourceName, refusedBySource(code)))
 		}
 	}
 	return configs, failures, nil
