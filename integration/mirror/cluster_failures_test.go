@@ -16,6 +16,7 @@ import (
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/integration/internal/mirrortest"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 )
@@ -47,6 +48,9 @@ func TestNothingExpiresWhileTheSourceIsDown(t *testing.T) {
 func TestSourceDeniesAccess(t *testing.T) {
 	harness.Soak(t)
 	t.Parallel()
+	nodelog.Expect(t, "denied a request")
+	nodelog.Expect(t, "TOPIC_AUTHORIZATION_FAILED")
+	nodelog.Expect(t, "SASL_AUTHENTICATION_FAILED")
 	s := mirrortest.StartSource(t, mirrortest.SourceConfig{Secured: true})
 	m := mirrortest.Start(s, 1)
 	source, target := mirrorThree(m, "orders")

@@ -8,12 +8,14 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/mirrortest"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/protocol"
 )
 
 func TestMirrorNamesTheTopicsThatThePoliciesRefuse(t *testing.T) {
 	harness.Soak(t)
 	t.Parallel()
+	nodelog.Expect(t, "POLICY_VIOLATION")
 	m := mirrortest.Start(mirrortest.StartSource(t, mirrortest.SourceConfig{}), 1, "klamm.policy.config.limits=retention.ms=..30d")
 	source := m.Source.World
 	create(source, "orders", 1)
@@ -35,6 +37,7 @@ func TestMirrorNamesTheTopicsThatThePoliciesRefuse(t *testing.T) {
 func TestMirrorUnderPoliciesKeepsAProtectedTopic(t *testing.T) {
 	harness.Soak(t)
 	t.Parallel()
+	nodelog.Expect(t, "POLICY_VIOLATION")
 	m, source, target := start(t)
 	for _, w := range []*harness.World{source, target} {
 		create(w, "ledger", 1)
