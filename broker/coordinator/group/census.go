@@ -87,7 +87,7 @@ func (t *turn) listOffsets(to coordinator.Token) {
 
 func (m *Machine) lastActiveMs(name string) (lastMs int64) {
 	if g := m.modern[name]; g != nil {
-		lastMs = g.assignedMs
+		lastMs = g.emptySinceMs
 	} else {
 		lastMs = m.groups[name].sinceMs
 	}
