@@ -34,7 +34,6 @@ func (s *services) apis() []server.API {
 	}
 
 	all := broker.APIConfig{
-		StaticNames: slices.Collect(maps.Keys(s.Config.Static)),
 		Data: append(brokerapi.NewLogDirs(b, s.replicas, s.store, s.replicas, log).APIs(),
 			s.transactions.Produce(brokerapi.NewProduce(b, s.replicas, log)).API(),
 			brokerapi.NewFetch(fetch, b, s.replicas, log).API(),
@@ -49,6 +48,7 @@ func (s *services) apis() []server.API {
 		MetadataLog:  &brokerapi.MetadataLog{Records: s.Metadata.Log, Committed: s.Metadata.Replayer.Replayed, FS: s.FS, Dir: s.Metadata.Dir, Log: log},
 
 		Static:             s.Static,
+		StaticNames:        slices.Collect(maps.Keys(s.Config.Static)),
 		KRaftVersion:       s.Metadata.KRaftVersion,
 		RequestTimeout:     cfg.Broker.RequestTimeout,
 		TokenSecretKey:     cfg.Tokens.SecretKey,
