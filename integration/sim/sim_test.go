@@ -287,7 +287,7 @@ func replayed() []uint64 {
 	if *oneSeed >= 0 {
 		return []uint64{uint64(*oneSeed)}
 	}
-	return []uint64{0, 1, 2, 19} // the last has shared syncs
+	return []uint64{0, 1, 2, 73} // the last has shared syncs
 }
 
 // differ says where two runs part.
