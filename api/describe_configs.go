@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -217,7 +218,8 @@ func (d *configAnswer) checkBroker(name, text string) error {
 // brokerNames returns the keys that are listed for this broker, sorted. They include unknown keys
 // that are set in its file or at run time.
 func (d *configAnswer) brokerNames(layers config.Layers) []string {
-	names := slices.Clone(d.staticNames)
+	// A name without a dot is a stray line, which may be a part of a secret.
+	names := slices.DeleteFunc(slices.Clone(d.staticNames), func(name string) bool { return !strings.Contains(name, ".") })
 	for _, key := range config.BrokerKeys() {
 		// Resolving a key is costly, and only an internal one can be hidden.
 		if !key.Internal || isListed(&key, layers.DescribeBroker(key.Name)) {

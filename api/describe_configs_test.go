@@ -226,14 +226,14 @@ func TestDescribeConfigsResponseIsBounded(t *testing.T) {
 }
 
 func TestKeysOfTheFileAreListedWithoutTheirValues(t *testing.T) {
-	file := map[string]string{"super.users": "User:admin", "listener.name.x.plain.sasl.jaas.config": "secret"}
+	file := map[string]string{"super.users": "User:admin", "listener.name.x.plain.sasl.jaas.config": "secret", "MIIEvQIBADANBg": "="}
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.Version, req.IncludeSynonyms = 4, true
 	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: "1"}}
 	answer := configsAnswer(t, req)
 	answer.static, answer.staticNames = config.FromMap(file), slices.Collect(maps.Keys(file))
 	listed := slices.DeleteFunc(answer.answer().Resources[0].Configs, func(c kmsg.DescribeConfigsResponseResourceConfig) bool { return file[c.Name] == "" })
-	if len(listed) != len(file) {
+	if len(listed) != 2 {
 		t.Fatalf("got %+v", listed)
 	}
 	for _, c := range listed {
