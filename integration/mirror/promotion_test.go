@@ -89,6 +89,7 @@ func TestFailoverAbortsOpenTransactionsAndKeepsProducersApart(t *testing.T) {
 	source.Nodes[0].Kill()
 
 	m.Run(1, promote)
+	m.Run(1, "txn abort --topic orders --partition 0 --start-offset 2 --yes", "still open")
 	m.Run(0, failover, "orders")
 	check.Equal(t, "the last stable offset", txntest.LastStableOffset(target, "orders", 0), 4)
 	ours.Send("orders", 0, "ours")

@@ -37,8 +37,15 @@ func (c *Cluster) AbortHanging(ctx context.Context, t Transaction) error {
 		if err != nil {
 			return err
 		}
-		sent = c.writeAbortMarker(ctx, tp, o)
-		return sent
+		if sent = c.writeAbortMarker(ctx, tp, o); sent != nil {
+			return sent
+		}
+		// A read-only partition acknowledges a marker without appending it, so that no coordinator gets stuck.
+		if _, _, err := c.findHanging(ctx, tp, startOffset); err == nil {
+			return refusef("the transaction at offset %d of %s is still open; if a mirror copies the topic, only its source "+
+				"or klamm mirror failover can end the transaction", startOffset, tp)
+		}
+		return nil
 	})
 }
 
