@@ -4,6 +4,8 @@ import (
 	"sync/atomic"
 
 	"github.com/klamm/klamm/broker/coordinator"
+	"github.com/klamm/klamm/internal/cluster/mirrorgroups"
+	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 )
 
 // Count asks for a Census.
@@ -91,9 +93,13 @@ func (m *Machine) lastActiveMs(name string) (lastMs int64) {
 	} else {
 		lastMs = m.groups[name].sinceMs
 	}
-	for _, offsets := range m.offsets.of(name) {
+	for topic, offsets := range m.offsets.of(name) {
+		// A mirror also refreshes the offsets of groups that are dead on its source. The source has the alerts for the others.
+		isStandby := mirrorstate.TopicOf(m.cfg.Broker.Image(), topic).State.IsReadOnly()
 		for _, o := range offsets {
-			lastMs = max(lastMs, o.commitMs)
+			if !isStandby || o.origin.standing != mirrorgroups.Copied {
+				lastMs = max(lastMs, o.commitMs)
+			}
 		}
 	}
 	return lastMs

@@ -146,3 +146,15 @@ func TestCopiedOffsetExpiresOnlyAfterThePromotion(t *testing.T) {
 		t.Errorf("a retention after the promotion: %+v", all)
 	}
 }
+
+func TestCopiedOffsetsMakeAGroupActiveOnlyAfterThePromotion(t *testing.T) {
+	s := newMirroredScript(t, false)
+	s.mustChange(mirrorgroups.Copy, mirrorgroups.Position{Offset: 100})
+	if got := s.m.lastActiveMs("g"); got > 0 {
+		t.Errorf("on the standby, the group was active at %d", got)
+	}
+	s.setState(mirrorstate.Topic{State: mirrorstate.Promoted})
+	if got := s.m.lastActiveMs("g"); got != s.now.UnixMilli() {
+		t.Errorf("after the promotion, the group was active at %d", got)
+	}
+}
