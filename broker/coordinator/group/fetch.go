@@ -13,7 +13,7 @@ var errUnknownCommit = protocol.Errorf(protocol.ErrCoordinatorLoadInProgress, "T
 // fetch handles OffsetFetch. A group that does not exist has no offsets.
 //
 // The reply has the committed offsets, and waits for no write. But a stable read must see the marker of a
-// transaction that its coordinator has committed, so it waits if the group itself has uncommitted changes.
+// transaction that its coordinator has committed, so it waits for the records that end the group's pending offsets.
 func (t *turn) fetch(to coordinator.Token, e Fetch) {
 	if g := t.modern[e.Group]; g != nil {
 		if err := g.validateFetch(e.Sender); err != nil {
@@ -25,8 +25,8 @@ func (t *turn) fetch(to coordinator.Token, e Fetch) {
 		t.out.Replies = append(t.out.Replies, coordinator.Reply{To: to, Err: errUnknownCommit, Immediate: true})
 		return
 	}
-	committed := t.uncommitted.committedValues(e.Group)
-	waits := e.RequireStable && len(committed) > 0
+	committed, endsPending := t.uncommitted.committedValues(e.Group)
+	waits := e.RequireStable && endsPending
 	if waits {
 		committed = nil
 	}

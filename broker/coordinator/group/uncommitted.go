@@ -39,6 +39,8 @@ type offsetChange struct {
 	offsetName
 	recordOffset, timestampMs int64
 	replaced                  storedOffset
+	// endsPending is set if the record has committed or superseded an offset of a transaction.
+	endsPending bool
 	// earlier is the number of the group's change before this one, or 0.
 	earlier int
 }
@@ -56,7 +58,7 @@ func (m *Machine) TrackCommits(isCommitted func(offset int64) bool) {
 	m.uncommitted = uncommittedOffsets{isCommitted: isCommitted, newest: make(map[string]int), unknown: make(map[string]bool)}
 }
 
-// noteChange must be called before a record changes a stored offset.
+// noteChange must be called before a record changes a stored offset, and its pending offsets.
 func (m *Machine) noteChange(name offsetName, rec coordinator.Record) {
 	u := &m.uncommitted
 	switch {
@@ -64,6 +66,7 @@ func (m *Machine) noteChange(name offsetName, rec coordinator.Record) {
 	case !m.loadedAt.IsZero():
 		change := offsetChange{offsetName: name, recordOffset: rec.Offset, timestampMs: rec.TimestampMs, earlier: u.newest[name.group]}
 		change.replaced.offset, change.replaced.exists = m.offsets.of(name.group)[name.Topic][name.Partition]
+		change.endsPending = len(m.pending.of(name)) > 0
 		u.changes = append(u.changes, change)
 		u.newest[name.group] = u.dropped + len(u.changes)
 	case !u.isCommitted(rec.Offset):
@@ -91,16 +94,18 @@ func (u *uncommittedOffsets) dropCommitted() {
 	}
 }
 
-// committedValues returns the committed values of a group's offsets that have uncommitted changes.
-func (u *uncommittedOffsets) committedValues(group string) (values map[protocol.TopicPartition]storedOffset) {
+// committedValues returns the committed values of a group's offsets that have uncommitted changes, and
+// whether any of those changes ends a pending offset.
+func (u *uncommittedOffsets) committedValues(group string) (values map[protocol.TopicPartition]storedOffset, endsPending bool) {
 	for number := u.newest[group]; number > u.dropped; {
 		change := &u.changes[number-u.dropped-1]
 		if values == nil {
 			values = make(map[protocol.TopicPartition]storedOffset)
 		}
 		values[change.TopicPartition], number = change.replaced, change.earlier
+		endsPending = endsPending || change.endsPending
 	}
-	return values
+	return values, endsPending
 }
 
 // isStuck reports whether further commits must be refused.

@@ -76,8 +76,19 @@ func TestReadsSeeTheOffsetsAtTheHighWatermark(t *testing.T) {
 					t.Fatalf("seed %d: %+v gets\n%+v, want\n%+v", seed, e, got, want)
 				}
 				e.RequireStable = true
-				if got, want := l.ask(e), whole.ask(e); !reflect.DeepEqual(got.Answer, want.Answer) {
-					t.Fatalf("seed %d: %+v gets\n%+v, want\n%+v", seed, e, got, want)
+				got := l.ask(e)
+				if !got.Committed {
+					if want := whole.ask(e); !reflect.DeepEqual(got.Answer, want.Answer) {
+						t.Fatalf("seed %d: %+v gets\n%+v after its wait, want\n%+v", seed, e, got, want)
+					}
+					continue
+				}
+				// An uncommitted record may add a pending offset, or abort one.
+				plain := committed.ask(Fetch{Group: e.Group, All: e.All, Partitions: e.Partitions}).Answer.([]FoundOffset)
+				for i, f := range got.Answer.([]FoundOffset) {
+					if f.Unstable != whole.pending.has(e.Group, f.Topic, f.Partition) || !f.Unstable && f != plain[i] {
+						t.Fatalf("seed %d: %+v gets %+v, and the committed offset is %+v", seed, e, f, plain[i])
+					}
 				}
 			}
 		}
@@ -88,10 +99,13 @@ func TestReadsSeeTheOffsetsAtTheHighWatermark(t *testing.T) {
 	}
 }
 
-func TestStableReadWaitsOnlyForItsOwnGroup(t *testing.T) {
-	l := loadTracked(nil, 0)
+func TestStableReadWaitsOnlyForTheEndOfItsGroupsTransaction(t *testing.T) {
+	pending, marker := commitRecord("transactional", 0, 1), coordinator.MarkerRecord(true, 0)
+	pending.Transactional = true
+	l := loadTracked([]coordinator.Record{pending}, 1)
 	l.append(commitRecord("busy", 0, 1))
-	for group, waits := range map[string]bool{"busy": true, "quiet": false} {
+	l.append(marker)
+	for group, waits := range map[string]bool{"transactional": true, "busy": false, "quiet": false} {
 		if reply := l.ask(Fetch{Group: group, All: true, RequireStable: true}); reply.Committed == waits {
 			t.Errorf("%s gets %+v", group, reply)
 		}
