@@ -35,6 +35,8 @@ type op struct {
 	heartbeatOf incarnation
 	// failed is the outcome of an op whose response waits for earlier records to be committed.
 	failed error
+	// confirm, if the decision sets it, must succeed before the waiter gets its response.
+	confirm func(context.Context) error
 }
 
 // incarnation is one registration of a broker.
@@ -104,8 +106,6 @@ func (o *op) finish(err error) { o.done <- err }
 type Pending[T any] struct {
 	op    *op
 	value T
-	// confirm, if the decision sets it, must succeed before the value is returned.
-	confirm func(context.Context) error
 }
 
 // newPending returns an op whose decide sets the value. req counts toward maxQueuedBytes, unless it
@@ -143,8 +143,8 @@ func (p *Pending[T]) Wait(ctx context.Context) (T, error) {
 	for {
 		select {
 		case err := <-p.op.done:
-			if err == nil && p.confirm != nil {
-				err = p.confirm(ctx)
+			if err == nil && p.op.confirm != nil {
+				err = p.op.confirm(ctx)
 			}
 			if err != nil {
 				return none, err

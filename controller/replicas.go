@@ -31,7 +31,7 @@ func (c *Controller) AlterPartition(req *kmsg.AlterPartitionRequest, deadline ti
 			return decision{records: []record.Record{&record.NoOp{}}}, nil
 		}
 		epoch := a.epoch
-		p.confirm = func(ctx context.Context) error { return confirmer.ConfirmLeadership(ctx, epoch) }
+		p.op.confirm = func(ctx context.Context) error { return confirmer.ConfirmLeadership(ctx, epoch) }
 		return decision{}, nil
 	})
 	c.submit(p.op)
