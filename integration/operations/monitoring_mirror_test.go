@@ -26,13 +26,13 @@ func TestMirrorAlertsFireForAMissingTopicAndNotForADeletedOne(t *testing.T) {
 
 	// KlammMirrorLagging needs five minutes of lag, so the test follows its series.
 	const lagOfDeleted = `klamm_mirror_lag_seconds{topic="scratch"}`
-	w.Await("the lag of scratch", func() bool { return p.hasData(lagOfDeleted) })
+	w.Await("the lag of scratch", func() bool { return p.HasData(lagOfDeleted) })
 	harness.MustRun(t, "topic", "delete", "scratch", "--yes", "-b", source.Nodes[0].Address)
 	w.Await("no lag of scratch, and no alert", func() bool {
-		return !p.hasData(lagOfDeleted) && p.hasData(`klamm_mirror_lag_seconds{topic="orders"}`) && p.firing()["KlammMirrorNeedsAttention"] == ""
+		return !p.HasData(lagOfDeleted) && p.HasData(`klamm_mirror_lag_seconds{topic="orders"}`) && p.Firing()["KlammMirrorNeedsAttention"] == ""
 	})
 
 	source.CreateOn("payments", []int32{1}, []int32{1})
-	p.awaitAlert("KlammMirrorNeedsAttention", "mirror_failing")
+	p.AwaitAlert("KlammMirrorNeedsAttention", "mirror_failing")
 	m.AwaitOutput("cluster health", "create the topic payments")
 }
