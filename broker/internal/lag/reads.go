@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/klamm/klamm/protocol"
 )
 
 const (
@@ -128,7 +130,7 @@ func (r *reader) readWave(ctx context.Context, queue []*partition) error {
 			r.budget -= int64(len(results[i].records))
 			offset, _ := p.nextRead()
 			err := p.step(ctx, &results[i], i == 0)
-			if p.failed = err != nil; p.failed && r.failure == nil {
+			if p.failed = err != nil; p.failed && r.failure == nil && !hasMoved(err) {
 				r.failure = fmt.Errorf("read %s at offset %d: %w", p.tp, offset, err)
 			}
 			if !p.done() {
@@ -137,6 +139,15 @@ func (r *reader) readWave(ctx context.Context, queue []*partition) error {
 		}
 	}
 	return nil
+}
+
+// hasMoved reports whether a partition was deleted or got another leader during the measurement, which needs no operator.
+func hasMoved(err error) bool {
+	switch protocol.CodeOf(err) {
+	case protocol.ErrNotLeaderForPartition, protocol.ErrFencedLeaderEpoch, protocol.ErrUnknownTopicOrPartition, protocol.ErrUnknownTopicID:
+		return true
+	}
+	return false
 }
 
 // nextTurn takes partitions of one isolation level from the front of the queue.
