@@ -218,8 +218,10 @@ func (d *configAnswer) checkBroker(name, text string) error {
 // brokerNames returns the keys that are listed for this broker, sorted. They include unknown keys
 // that are set in its file or at run time.
 func (d *configAnswer) brokerNames(layers config.Layers) []string {
-	// A name without a dot is a stray line, which may be a part of a secret.
-	names := slices.DeleteFunc(slices.Clone(d.staticNames), func(name string) bool { return !strings.Contains(name, ".") })
+	// A name without a dot is a stray line, which may be a part of a secret. Kafka's tools do not know klamm's own keys.
+	names := slices.DeleteFunc(slices.Clone(d.staticNames), func(name string) bool {
+		return !strings.Contains(name, ".") || strings.HasPrefix(name, "klamm.")
+	})
 	for _, key := range config.BrokerKeys() {
 		// Resolving a key is costly, and only an internal one can be hidden.
 		if !key.Internal || isListed(&key, layers.DescribeBroker(key.Name)) {

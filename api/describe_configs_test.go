@@ -226,7 +226,7 @@ func TestDescribeConfigsResponseIsBounded(t *testing.T) {
 }
 
 func TestKeysOfTheFileAreListedWithoutTheirValues(t *testing.T) {
-	file := map[string]string{"super.users": "User:admin", "listener.name.x.plain.sasl.jaas.config": "secret", "MIIEvQIBADANBg": "="}
+	file := map[string]string{"super.users": "User:admin", "listener.name.x.plain.sasl.jaas.config": "secret", "MIIEvQIBADANBg": "=", "klamm.metrics.listener": ":1"}
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.Version, req.IncludeSynonyms = 4, true
 	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: "1"}}
