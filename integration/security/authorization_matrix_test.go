@@ -97,6 +97,10 @@ func TestMatrix(t *testing.T) {
 		for _, to := range targets {
 			for _, result := range w.try(c, to) {
 				line := fmt.Sprintf("%s, %s, %s, %s", c.title(), c.level, strings.TrimPrefix(to.name, c.user+"-"), result)
+				if strings.Contains(c.title(), "ShareFetch") {
+					// Kafka names leader 0 instead (integration/oracle/differences.md).
+					line = strings.ReplaceAll(line, " CurrentLeader={LeaderID=-1 LeaderEpoch=-1}", "")
+				}
 				lines = append(lines, strings.ReplaceAll(line, c.user, "~"))
 			}
 		}
