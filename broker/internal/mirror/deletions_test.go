@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -98,6 +99,7 @@ func (s *standbyTest) Do(_ context.Context, req kmsg.Request) (kmsg.Response, er
 
 // settle makes passes until a failure is old enough for health.
 func (s *standbyTest) settle(t *testing.T) {
+	defer synctest.Wait() // A probe of the source may still read what the test changes next.
 	s.pass(t.Context())
 	time.Sleep(2 * failureGrace)
 	s.pass(t.Context())
