@@ -26,7 +26,8 @@ func (t *turn) describe(to coordinator.Token, name string, explains bool) {
 	}
 	g := t.groups[name]
 	if g == nil {
-		if r.State = Dead; t.modern[name] != nil {
+		r.State = Dead
+		if t.modern[name] != nil {
 			r.ErrorMessage = new(fmt.Sprintf("Group %s is not a classic group.", name))
 		}
 		t.reply(to, &r)

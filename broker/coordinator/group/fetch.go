@@ -50,14 +50,14 @@ var noCommit = offset{offset: -1, leaderEpoch: -1}
 func (m *Machine) findOffsets(e Fetch, committed map[protocol.TopicPartition]storedOffset) []FoundOffset {
 	found := make([]FoundOffset, len(e.Partitions))
 	for i, p := range e.Partitions {
-		o, isChanged := committed[protocol.TopicPartition{Topic: p.Topic, Partition: p.Partition}]
-		if !isChanged {
-			o.offset, o.exists = m.offsets.of(e.Group)[p.Topic][p.Partition]
+		o, ok := m.offsets.find(e.Group, p)
+		if value, isChanged := committed[protocol.TopicPartition{Topic: p.Topic, Partition: p.Partition}]; isChanged {
+			o, ok = value.offset, value.exists && value.belongsTo(p.ID)
 		}
-		if !o.exists || !o.belongsTo(p.ID) {
-			o.offset = noCommit
+		if !ok {
+			o = noCommit
 		}
-		found[i] = m.lowered(p, o.offset).found(p)
+		found[i] = m.lowered(p, o).found(p)
 	}
 	return found
 }

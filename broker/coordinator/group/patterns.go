@@ -47,10 +47,7 @@ func (t *turn) maybeMatchPatterns(g *modernGroup, mayDescribe func(string) bool)
 	}
 	age := t.now.Sub(g.matching.at)
 	due := age >= t.settingsOf(g).Consumer.RegexRefresh || age >= minMatchInterval && g.matching.topicEvents != t.topicEvents
-	for pattern := range g.patterns {
-		_, known := g.matches[pattern]
-		due = due || !known && (age >= minMatchInterval || !g.atMemoryLimit)
-	}
+	due = due || g.awaitsMatches() && (age >= minMatchInterval || !g.atMemoryLimit)
 	if !due {
 		return
 	}
