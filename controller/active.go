@@ -189,6 +189,7 @@ func (a *activeState) decideRound() {
 func (a *activeState) decideOp(r *round, delta *metadata.Delta, op *op) {
 	now := time.Now()
 	d, err := a.runDecision(op, now)
+	op.confirm = d.confirm
 	var sizes []int
 	var total int
 	level := a.pending.Level()

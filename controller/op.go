@@ -35,7 +35,7 @@ type op struct {
 	heartbeatOf incarnation
 	// failed is the outcome of an op whose response waits for earlier records to be committed.
 	failed error
-	// confirm, if the decision sets it, must succeed before the waiter gets its response.
+	// confirm is that of the decision.
 	confirm func(context.Context) error
 }
 
@@ -55,6 +55,8 @@ type decision struct {
 	// then runs with the records' offsets, right after they are applied to the pending image. It
 	// may be nil.
 	then func(first, last int64)
+	// confirm runs on the waiter's goroutine, and must succeed before it gets its response. It may be nil.
+	confirm func(context.Context) error
 }
 
 // maxPrincipal bounds the length of a principal in each record, because a client can choose it.

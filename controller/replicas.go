@@ -18,8 +18,7 @@ import (
 
 // AlterPartition decides the ISRs that a broker proposes for the partitions that it leads.
 func (c *Controller) AlterPartition(req *kmsg.AlterPartitionRequest, deadline time.Time) *Pending[*kmsg.AlterPartitionResponse] {
-	var p *Pending[*kmsg.AlterPartitionResponse]
-	p = newPending(req, "AlterPartition", "", deadline, func(a *activeState, resp **kmsg.AlterPartitionResponse) (decision, error) {
+	p := newPending(req, "AlterPartition", "", deadline, func(a *activeState, resp **kmsg.AlterPartitionResponse) (decision, error) {
 		records, r, err := decide.AlterPartition(a.pending, req, c.cfg.Env)
 		*resp = r
 		if err != nil || len(records) > 0 || !asksForConfirmation(req) {
@@ -31,8 +30,7 @@ func (c *Controller) AlterPartition(req *kmsg.AlterPartitionRequest, deadline ti
 			return decision{records: []record.Record{&record.NoOp{}}}, nil
 		}
 		epoch := a.epoch
-		p.op.confirm = func(ctx context.Context) error { return confirmer.ConfirmLeadership(ctx, epoch) }
-		return decision{}, nil
+		return decision{confirm: func(ctx context.Context) error { return confirmer.ConfirmLeadership(ctx, epoch) }}, nil
 	})
 	c.submit(p.op)
 	return p
