@@ -48,8 +48,9 @@ func TestAllGroupsCanBeScrapedWhileTwoBrokersAreLost(t *testing.T) {
 				w.Node(1).Stop()
 				w.Node(2).Signal(signal)
 				defer w.Node(2).Kill()
-				time.Sleep(2 * time.Second)
+				time.Sleep(2 * time.Second) // The groups commit meanwhile, and a frozen follower replicates none of it.
 				scrape(w, "just after the loss", groups)
+				// A frozen broker's session expires meanwhile. Some partitions lose their leader, so no ISR can be awaited for the topic.
 				time.Sleep(15 * time.Second)
 				for range 3 {
 					if served := scrape(w, "in the outage", groups); kind == harness.Klamm && served != scrapedGroups {

@@ -101,7 +101,7 @@ func (s *standbyTest) Do(_ context.Context, req kmsg.Request) (kmsg.Response, er
 func (s *standbyTest) settle(t *testing.T) {
 	defer synctest.Wait() // A probe of the source may still read what the test changes next.
 	s.pass(t.Context())
-	time.Sleep(2 * failureGrace)
+	time.Sleep(2 * failureGrace) // on the fake clock, so that a failure lasts long enough to be reported
 	s.pass(t.Context())
 }
 

@@ -57,7 +57,7 @@ func TestAllFollowersMustKnowTheLeaderEpoch(t *testing.T) {
 			f := NewFollowers("t", func(_ context.Context, id protocol.NodeID) (peer.Conn, error) { return brokers[id], nil })
 			go func() { _ = f.Run(t.Context()) }()
 			for _, pause := range []time.Duration{0, 0, slowFollowerPause} {
-				time.Sleep(pause)
+				time.Sleep(pause) // on the fake clock
 				if got := f.Confirm(t.Context(), &metadata.Partition{ID: 4, Leader: 1, LeaderEpoch: 5, Replicas: replicas, ISR: tt.isr}); got != tt.confirms {
 					t.Errorf("%s: confirmed is %v", name, got)
 				}
