@@ -18,6 +18,7 @@ import (
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/integration/internal/mirrortest"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/rawconn"
 	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/internal/cluster/mirrorstate"
@@ -48,6 +49,8 @@ func TestMoveFromADistantKafkaWhoseLeadersChange(t *testing.T) {
 	load.awaitMore()
 	m.Create("events", "billing")
 	mustFollow()
+	// Kafka's new leader refuses ListOffsets until its high watermark has caught up, which can outlast two passes.
+	nodelog.Expect(t, "the source responds with OFFSET_NOT_AVAILABLE")
 	orders := [][]int32{{1, 2, 3}, {2, 3, 1}, {3, 1, 2}}
 	for i := range orders {
 		electLeaders(source, "events", slices.Concat(orders[i:], orders[:i])...)
