@@ -13,13 +13,9 @@ type acks struct {
 	// questions counts the calls of ConfirmLeadership.
 	questions atomic.Uint64
 
-	mu      sync.Mutex
-	peers   map[raft.ServerID]ack
-	answers map[raft.ServerID]answer
+	mu    sync.Mutex
+	peers map[raft.ServerID]ack
 }
-
-// answer says that a peer was in a term after this many questions had been asked.
-type answer struct{ term, questions uint64 }
 
 // ack is one peer's progress in one term. An acknowledgement from an earlier term says nothing
 // about the current leader's log.
@@ -28,11 +24,29 @@ type ack struct {
 	index    uint64
 	contact  time.Time // time of the last response
 	caughtUp time.Time // send time of the last request that brought the peer up to date
+	// questions is how many questions had been asked before the newest request that the peer has accepted.
+	questions uint64
 }
 
 // note records a response. index is the acknowledged index, or 0 for none. last is this node's last
 // index when the request was sent.
 func (a *acks) note(id raft.ServerID, term, index uint64, sent time.Time, last uint64) {
+	a.update(id, term, func(p *ack) {
+		p.contact = time.Now()
+		p.index = max(p.index, index)
+		if index > 0 && p.index >= last {
+			p.caughtUp = sent
+		}
+	})
+}
+
+// noteAnswer records that a peer has accepted the term of a request, which was sent after that many questions.
+func (a *acks) noteAnswer(id raft.ServerID, term, questions uint64) {
+	a.update(id, term, func(p *ack) { p.questions = max(p.questions, questions) })
+}
+
+// update changes a peer's progress in a term, unless the peer has responded in a later term.
+func (a *acks) update(id raft.ServerID, term uint64, change func(*ack)) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.peers == nil {
@@ -45,30 +59,13 @@ func (a *acks) note(id raft.ServerID, term, index uint64, sent time.Time, last u
 	case term > p.term:
 		p = ack{term: term, contact: p.contact, caughtUp: p.caughtUp}
 	}
-	p.contact = time.Now()
-	p.index = max(p.index, index)
-	if index > 0 && p.index >= last {
-		p.caughtUp = sent
-	}
+	change(&p)
 	a.peers[id] = p
 }
 
-// noteAnswer records that a peer has accepted the term of a request, which was sent after that many questions.
-func (a *acks) noteAnswer(id raft.ServerID, term, questions uint64) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.answers == nil {
-		a.answers = make(map[raft.ServerID]answer)
-	}
-	if last := a.answers[id]; term >= last.term && questions >= last.questions {
-		a.answers[id] = answer{term, questions}
-	}
-}
-
 func (a *acks) hasAnswered(id raft.ServerID, term, question uint64) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.answers[id].term == term && a.answers[id].questions >= question
+	p := a.in(id, term)
+	return p.term == term && p.questions >= question
 }
 
 // forget drops what a peer has acknowledged.
@@ -76,7 +73,6 @@ func (a *acks) forget(id raft.ServerID) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	delete(a.peers, id)
-	delete(a.answers, id)
 }
 
 // in returns a peer's progress in a term.
