@@ -94,12 +94,17 @@ func (m *Machine) lastActiveMs(name string) (lastMs int64) {
 		lastMs = m.groups[name].sinceMs
 	}
 	for topic, offsets := range m.offsets.of(name) {
-		// A mirror also refreshes the offsets of groups that are dead on its source. The source has the alerts for the others.
-		isStandby := mirrorstate.TopicOf(m.cfg.Broker.Image(), topic).State.IsReadOnly()
+		var copiedMs int64
 		for _, o := range offsets {
-			if !isStandby || o.origin.standing != mirrorgroups.Copied {
+			if o.origin.standing == mirrorgroups.Copied {
+				copiedMs = max(copiedMs, o.commitMs)
+			} else {
 				lastMs = max(lastMs, o.commitMs)
 			}
+		}
+		// A mirror also refreshes the offsets of groups that are dead on its source. The source has the alerts for the others.
+		if copiedMs > lastMs && !mirrorstate.TopicOf(m.cfg.Broker.Image(), topic).State.IsReadOnly() {
+			lastMs = copiedMs
 		}
 	}
 	return lastMs
