@@ -14,8 +14,8 @@ import (
 // pollTimeout limits one call of Poller.Ask.
 const pollTimeout = 10 * time.Second
 
-// earliestTimestamp selects the log start offset, which a replica finds without reading its log.
-const earliestTimestamp = -2
+// EarliestTimestamp selects the log start offset, which a replica finds without reading its log.
+const EarliestTimestamp = -2
 
 // RequestFunc sends one request to another broker. Dial.Request is one.
 type RequestFunc func(ctx context.Context, broker protocol.NodeID, req kmsg.Request) (kmsg.Response, error)
@@ -26,7 +26,7 @@ type Queries map[protocol.NodeID][]kmsg.ListOffsetsRequestTopic
 
 // Add adds a question for a broker's replica of a partition.
 func (q Queries) Add(broker protocol.NodeID, tp protocol.TopicPartition, question kmsg.Tags) {
-	p := kmsg.ListOffsetsRequestTopicPartition{Partition: tp.Partition, CurrentLeaderEpoch: -1, Timestamp: earliestTimestamp, UnknownTags: question}
+	p := kmsg.ListOffsetsRequestTopicPartition{Partition: tp.Partition, CurrentLeaderEpoch: -1, Timestamp: EarliestTimestamp, UnknownTags: question}
 	q[broker] = append(q[broker], kmsg.ListOffsetsRequestTopic{Topic: tp.Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}})
 }
 

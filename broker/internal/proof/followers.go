@@ -19,8 +19,6 @@ const (
 	// A follower is not asked for slowFollowerPause after it was late, and for deniedFollowerPause after
 	// it has denied the request. Kafka and earlier releases require the permission to describe the topic.
 	slowFollowerPause, deniedFollowerPause = 5 * time.Second, 10 * time.Minute
-	// earliestTimestamp selects the log start offset, which a replica finds without reading its log.
-	earliestTimestamp = -2
 )
 
 // Followers asks the other replicas of a partition whether a leader epoch is still current. Only a replica can
@@ -113,7 +111,7 @@ func (f *Followers) send(ctx context.Context, link *peer.Link, questions []follo
 	topic := kmsg.ListOffsetsRequestTopic{Topic: f.topic}
 	for _, q := range questions {
 		topic.Partitions = append(topic.Partitions, kmsg.ListOffsetsRequestTopicPartition{
-			Partition: q.partition, CurrentLeaderEpoch: int32(q.epoch), Timestamp: earliestTimestamp,
+			Partition: q.partition, CurrentLeaderEpoch: int32(q.epoch), Timestamp: peer.EarliestTimestamp,
 		})
 	}
 	req := &kmsg.ListOffsetsRequest{ReplicaID: protocol.DebuggingReplica, Topics: []kmsg.ListOffsetsRequestTopic{topic}}
