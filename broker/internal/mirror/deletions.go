@@ -17,6 +17,7 @@ import (
 //
 // It returns an error for each topic that the source does not list, but may still have.
 func (s *syncer) followDeletions(ctx context.Context, img *metadata.Image, c cluster) (unlisted []error, _ error) {
+	known := s.deleted
 	s.deleted = make(map[protocol.UUID]bool)
 	var changes []mirrorstate.TopicChange
 	var missing []string
@@ -43,7 +44,9 @@ func (s *syncer) followDeletions(ctx context.Context, img *metadata.Image, c clu
 		t, _ := img.Topic(name)
 		s.deleted[t.ID] = true
 		changes = append(changes, mirrorstate.TopicChange{ID: t.ID.String(), SourceDeleted: new(true)})
-		s.log.Info().Str("topic", name).Msg("the source has deleted a mirrored topic; keeping its copy")
+		if !known[t.ID] { // a controller of release 6dcfe76d does not store the mark
+			s.log.Info().Str("topic", name).Msg("the source has deleted a mirrored topic; keeping its copy")
+		}
 	}
 	var failed firstError
 	for batch := range slices.Chunk(changes, mirrorstate.MaxChangeItems) {
