@@ -40,6 +40,8 @@ type ComparedTopic struct {
 	Replicas         int    `json:"replicas"`
 	// OnlyOnSource counts the offsets from which consumers may get records only on the source. It is -1 if unknown.
 	OnlyOnSource int64 `json:"onlyOnSource"`
+	// SourceDeleted is that of the MirrorTopic.
+	SourceDeleted bool `json:"sourceDeleted,omitempty"`
 }
 
 // MirrorDifference is one finding of a comparison.
@@ -82,6 +84,9 @@ var (
 	differenceGroupConflict = differenceKind{name: "group_conflict", isProblem: true, stopsPromotion: true}
 	differenceUnknown       = differenceKind{name: "unknown", isProblem: true, stopsPromotion: true}
 )
+
+// keptText describes the kept topics. Nobody can tell what the source had received when it deleted a topic.
+const keptText = "the source has deleted these topics, and their copies may lack the last records"
 
 type difference struct {
 	kind  differenceKind
@@ -155,7 +160,7 @@ func (c *Client) compareWithSource(ctx context.Context, source *Client, m *Mirro
 			x.compareTopic(t)
 		}
 	}
-	x.addList(differenceKept, kept, "the source has deleted these topics; their copies are kept until you delete them, or make them writable with klamm mirror failover")
+	x.addList(differenceKept, kept, keptText+"; they stay read-only until you delete them, or run klamm mirror failover")
 	for _, key := range slices.Sorted(maps.Keys(d.Overrides)) {
 		x.add(differenceOverride, nil, "the mirror overrides the source's value in all topics with %s=%s", key, d.Overrides[key])
 	}

@@ -386,7 +386,7 @@ func (x *comparison) compareReplication(t *topicPair) {
 func (t *topicPair) summary() ComparedTopic {
 	s := ComparedTopic{Name: t.name}
 	if t.mirrored != nil {
-		s.State = t.mirrored.State
+		s.State, s.SourceDeleted = t.mirrored.State, t.mirrored.SourceDeleted
 	}
 	if t.there != nil {
 		s.SourcePartitions, s.SourceReplicas = len(t.there.Partitions), mirrorstate.ReplicationOf(t.there, 0).Replicas

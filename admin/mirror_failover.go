@@ -43,9 +43,11 @@ func (c *Client) PlanFailover(ctx context.Context, o PromotionOptions) (*Promoti
 }
 
 func (p *Promotion) warnOfUnfinishedCopies() {
-	var first, open []string
+	var first, open, kept []string
 	for _, t := range p.copying() {
-		if !t.CaughtUp && !t.SourceDeleted {
+		if t.SourceDeleted {
+			kept = append(kept, t.Name)
+		} else if !t.CaughtUp {
 			first = append(first, t.Name)
 		}
 		for _, part := range t.Partitions {
@@ -60,6 +62,9 @@ func (p *Promotion) warnOfUnfinishedCopies() {
 	}
 	if len(open) > 0 {
 		p.warnf("the open transactions of these partitions will be aborted: %s", grammar.Some(open))
+	}
+	if len(kept) > 0 {
+		p.warnf("%s: %s", keptText, grammar.Some(kept))
 	}
 }
 

@@ -21,7 +21,8 @@ const DefaultQuiet = 5 * time.Second
 // PromotionOptions say which topics of a mirror become writable.
 type PromotionOptions struct {
 	Mirror string
-	// Topics must be empty if All is set. All also ends the search for new topics on the source.
+	// Topics must be empty if All is set. All also ends the search for new topics on the source. A promotion
+	// of all topics leaves out the topics that the source has deleted, but a failover includes them.
 	Topics []string
 	All    bool
 	// Quiet is how long PlanPromotion watches the source for writes.
@@ -88,6 +89,12 @@ func (p *Promotion) warnf(format string, args ...any) {
 	p.Warnings = append(p.Warnings, fmt.Sprintf(format, args...))
 }
 
+// selects reports whether a topic is to become writable.
+func (p *Promotion) selects(topic string) bool {
+	_, found := slices.BinarySearchFunc(p.Topics, topic, compareName)
+	return found
+}
+
 // topicsIn returns the selected topics that are in one of the states.
 func (p *Promotion) topicsIn(states ...mirrorstate.State) []*MirrorTopic {
 	return slices.DeleteFunc(slices.Clone(p.Topics), func(t *MirrorTopic) bool { return !t.in(states...) })
@@ -110,6 +117,9 @@ func (c *Client) PlanPromotion(ctx context.Context, source *Client, o PromotionO
 		return nil, err
 	}
 	p.source = source
+	if o.All {
+		p.Topics = slices.DeleteFunc(p.Topics, func(t *MirrorTopic) bool { return t.SourceDeleted })
+	}
 	if err := p.checkCopy(); err != nil {
 		return nil, err
 	}

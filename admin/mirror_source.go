@@ -34,11 +34,15 @@ func (p *Promotion) compare(ctx context.Context, tolerated ...differenceKind) (*
 	if err := p.refresh(ctx); err != nil {
 		return nil, err
 	}
-	if p.options.All && len(p.status.Topics) > len(p.Topics) {
+	isNew := func(t *MirrorTopic) bool { return !t.SourceDeleted && !p.selects(t.Name) }
+	if p.options.All && slices.ContainsFunc(p.status.Topics, isNew) {
 		return nil, errors.New("the mirror has found another topic on the source since the command began; run it again")
 	}
 	var obstacles []error
 	for _, d := range x.differences {
+		if d.kind == differenceKept && !slices.ContainsFunc(d.names, p.selects) {
+			continue
+		}
 		if d.kind.stopsPromotion && !slices.Contains(tolerated, d.kind) {
 			obstacles = append(obstacles, errors.New(d.text))
 		}

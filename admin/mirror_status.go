@@ -150,12 +150,14 @@ func (m *Mirror) Stage(t *MirrorTopic) string {
 }
 
 func (m *Mirror) topic(name string) *MirrorTopic {
-	i, found := slices.BinarySearchFunc(m.Topics, name, func(t *MirrorTopic, name string) int { return strings.Compare(t.Name, name) })
+	i, found := slices.BinarySearchFunc(m.Topics, name, compareName)
 	if !found {
 		return nil
 	}
 	return m.Topics[i]
 }
+
+func compareName(t *MirrorTopic, name string) int { return strings.Compare(t.Name, name) }
 
 func (t *MirrorTopic) in(states ...mirrorstate.State) bool {
 	return slices.Contains(states, mirrorstate.State(t.State))

@@ -33,7 +33,7 @@ func TestDeletedTopicsAreKeptAndDoNotHideAMissingOne(t *testing.T) {
 	mustNotMention(t, m.Run(0, health), "mirror")
 	m.Run(0, verify)
 	check.Equal(t, "the lines of compare", strings.Count(m.Run(0, compare), "the source has deleted"), 1)
-	m.Run(1, promote, "audit00", "klamm mirror failover")
+	m.Run(0, compare, "audit00 kept")
 	metrics, _ := target.Nodes[0].Metrics()
 	var lagging []string
 	for series := range metrics {
@@ -54,9 +54,29 @@ func TestDeletedTopicsAreKeptAndDoNotHideAMissingOne(t *testing.T) {
 	restartNode(target)
 	mustHave(target, "audit00", three)
 	// A pass that the stop of the source has interrupted records another reason for the topic.
-	report := m.Run(0, failover, "payments", "which the source has deleted: audit00")
+	report := m.Run(0, failover, "payments", "which the source has deleted: audit00", "may lack the last records: audit00")
 	mustNotMention(t, report, "more problem(s)")
 	check.Equal(t, "the warnings of retention", strings.Count(report, "retention is about to delete"), 1)
+}
+
+func TestPromotionLeavesOutKeptTopics(t *testing.T) {
+	t.Parallel()
+	m, source, target := start(t)
+	create(source, "audit", 1)
+	mirrortest.Write(source, "audit", 0, "a", "b", "c")
+	createWithRecords(source, "orders", 3)
+	mirrorAll(m, "audit", "orders")
+	deleteTopic(source, "audit")
+	m.AwaitExit(0, status, "The source has deleted 1 topic(s)")
+
+	m.Run(1, strings.Replace(promote, "--all", "audit", 1), "may lack the last records", "klamm mirror failover")
+	report := m.Run(0, promote, "promoted topic orders", "klamm mirror failover: audit")
+	mustNotMention(t, report, "promoted topic audit")
+	mirrortest.Write(target, "orders", 0, "promoted")
+	m.Run(0, status, "audit kept")
+
+	m.Run(0, failover, "promoted topic audit")
+	mustHave(target, "audit", three)
 }
 
 func TestDeletedGroupsOfEveryKindAreKeptAndListedOnce(t *testing.T) {

@@ -60,7 +60,11 @@ the format of klamm topic consume --json. The exit code is then 0 if the file is
 func printComparison(w io.Writer, r *admin.MirrorComparison, isSaving bool) error {
 	table := cli.NewTable(w, "TOPIC", "STATE", "PARTITIONS", "REPLICAS", "OFFSETS ONLY ON THE SOURCE")
 	for _, t := range r.Topics {
-		table.Row(t.Name, t.State, thereAndHere(t.SourcePartitions, t.Partitions), thereAndHere(t.SourceReplicas, t.Replicas), cli.OrUnknown(t.OnlyOnSource))
+		state := t.State
+		if t.SourceDeleted {
+			state = keptState
+		}
+		table.Row(t.Name, state, thereAndHere(t.SourcePartitions, t.Partitions), thereAndHere(t.SourceReplicas, t.Replicas), cli.OrUnknown(t.OnlyOnSource))
 	}
 	if r.Groups > 0 {
 		fmt.Fprintf(table, "\n%d group(s) have positions in these topics. %d of them are ahead on the source.\n", r.Groups, r.GroupsBehind)

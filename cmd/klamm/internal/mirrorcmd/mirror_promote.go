@@ -141,7 +141,7 @@ func printPromotion(w io.Writer, p *admin.Promotion) error {
 		if t.State == string(mirrorstate.Promoted) {
 			row = append(row[:3], "", "", "")
 		} else if t.SourceDeleted {
-			row[1], row[3], row[4] = "kept", "", ""
+			row[1], row[3], row[4] = keptState, "", ""
 		}
 		table.Row(row[:len(header)]...)
 		for _, part := range t.Partitions {

@@ -94,7 +94,7 @@ func printMirror(w io.Writer, m *admin.Mirror) error {
 		fmt.Fprintln(w, termsafe.Line(fmt.Sprintf("All topics get %s=%s instead of the source's value.", key, m.TopicConfigs[key])))
 	}
 	if len(kept) > 0 {
-		fmt.Fprintf(w, "The source has deleted %d topic(s). Their copies are kept until you delete them.\n", len(kept))
+		fmt.Fprintf(w, "The source has deleted %d topic(s). Their copies may lack the last records, and are kept until you delete them.\n", len(kept))
 	}
 	if m.HiddenTopics > 0 {
 		fmt.Fprintf(w, "The principal may not describe %d more topic(s).\n", m.HiddenTopics)
@@ -118,6 +118,9 @@ func printMirror(w io.Writer, m *admin.Mirror) error {
 	table.Notes("problem", problems)
 	return table.Flush()
 }
+
+// keptState is what the tables show for a topic that the source has deleted.
+const keptState = "kept"
 
 // splitKept separates the topics that the source has deleted, which the tables list last.
 func splitKept(topics []*admin.MirrorTopic) (live, kept []*admin.MirrorTopic) {
