@@ -91,6 +91,7 @@ func TestAccessIsCopiedOnlyOnRequest(t *testing.T) {
 	m.Target = mirrortest.NewWorld(t, harness.StartProduction(t, 1, m.Settings(1)...))
 	clustertest.Allow(s.World, requests.Allow(kmsg.ACLResourceTypeTopic, "orders", "User:carol", kmsg.ACLOperationRead))
 	mirrorThree(m, "orders")
+	nodelog.Expect(t, "denied a request")
 	m.Run(1, "mirror copy-access old $S --yes", "CLUSTER_AUTHORIZATION_FAILED")
 	check.Equal(t, "the target has the ACL", strings.Contains(m.Run(0, "acl list"), "carol"), false)
 
