@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -60,28 +61,35 @@ func (s *syncer) followDeletions(ctx context.Context, img *metadata.Image, c clu
 //
 // The list of all topics is no evidence. It omits a topic that the user may not describe, for which a request by name
 // gets TOPIC_AUTHORIZATION_FAILED. It also comes from one broker, whose metadata may be older than the topic.
+//
+// Half of the brokers must respond, and none may contradict. A deletion that needed them all would let one unreachable
+// broker stop the copy of all group offsets, although a wrong mark deletes nothing, and is removed again.
 func (s *source) confirmDeletions(ctx context.Context, names []string) (doubts map[string]error) {
 	doubts = make(map[string]error)
-	if len(s.brokers) == 0 {
-		for _, name := range names {
-			doubts[name] = errors.New("it lists no broker")
-		}
-	}
+	responses, silence := 0, errors.New("it lists no broker")
 	for _, address := range slices.Sorted(maps.Values(s.brokers)) {
 		if len(doubts) == len(names) {
-			break
+			return doubts
 		}
-		got, requestErr := s.describeAt(ctx, address, names)
+		got, err := s.describeAt(ctx, address, names)
+		if err != nil {
+			silence = err
+			continue
+		}
+		responses++
 		for _, name := range names {
 			switch _, err := got.topic(name, ""); {
 			case doubts[name] != nil:
-			case requestErr != nil:
-				doubts[name] = requestErr
 			case err == nil:
 				doubts[name] = fmt.Errorf("its broker at %s lists the topic", address)
 			case !errors.Is(err, errTopicMissing):
 				doubts[name] = err
 			}
+		}
+	}
+	if responses == 0 || 2*responses < len(s.brokers) {
+		for _, name := range names {
+			doubts[name] = cmp.Or(doubts[name], silence)
 		}
 	}
 	return doubts

@@ -160,7 +160,7 @@ func TestTopicThatIsCreatedAgainAfterItsDeletionIsAProblem(t *testing.T) {
 	})
 }
 
-func TestUnlistedTopicIsAProblemUnlessEveryBrokerConfirmsItsDeletion(t *testing.T) {
+func TestUnlistedTopicIsAProblemUnlessTheBrokersConfirmItsDeletion(t *testing.T) {
 	for cause, fault := range map[string]func(string, *kmsg.MetadataRequest, *kmsg.MetadataResponse) error{
 		"the source denies access": func(_ string, req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) error {
 			if req.Topics != nil {
@@ -174,8 +174,8 @@ func TestUnlistedTopicIsAProblemUnlessEveryBrokerConfirmsItsDeletion(t *testing.
 			}
 			return nil
 		},
-		"connect to the source at second:1": func(address string, _ *kmsg.MetadataRequest, _ *kmsg.MetadataResponse) error {
-			if address == "second:1" {
+		"EOF": func(address string, req *kmsg.MetadataRequest, _ *kmsg.MetadataResponse) error {
+			if address == "second:1" || len(req.Topics) == 1 {
 				return io.EOF
 			}
 			return nil
@@ -195,6 +195,22 @@ func TestUnlistedTopicIsAProblemUnlessEveryBrokerConfirmsItsDeletion(t *testing.
 			})
 		})
 	}
+}
+
+func TestUnreachableBrokerDoesNotDelayADeletion(t *testing.T) {
+	testStandby(t, func(t *testing.T, s *standbyTest) {
+		delete(s.ends, "out")
+		s.metadataFault = func(address string, _ *kmsg.MetadataRequest, _ *kmsg.MetadataResponse) error {
+			if address == "second:1" {
+				return io.EOF
+			}
+			return nil
+		}
+		s.settle(t)
+		if s.hasLag("out") || s.health() != "[]" {
+			t.Errorf("lag: %t, health: %s", s.hasLag("out"), s.health())
+		}
+	})
 }
 
 func TestTopicsThatCannotBeCreatedAreNamedDespiteOtherProblems(t *testing.T) {
