@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/broker/coordinator/group"
+	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
@@ -35,7 +36,7 @@ type progress struct {
 	topic *metadata.Topic
 	// lastActiveMs is when the group last had a member or committed, or hasMembers.
 	lastActiveMs int64
-	// inactive is set if that was at least inactiveAfter ago.
+	// inactive is set if that was at least inactiveAfter ago, or if a mirror's source has deleted the topic.
 	inactive  bool
 	share     bool
 	positions []Position
@@ -80,7 +81,8 @@ func appendProgress(all []progress, g group.GroupOffsets, img *metadata.Image, n
 			continue
 		}
 		if len(all) == first || all[len(all)-1].topic.ID != topic.ID {
-			all = append(all, progress{group: g.Group, topic: topic, lastActiveMs: g.LastActiveMs, inactive: inactive, share: share})
+			isKept := mirrorstate.TopicOf(img, topic.Name).SourceDeleted
+			all = append(all, progress{group: g.Group, topic: topic, lastActiveMs: g.LastActiveMs, inactive: inactive || isKept, share: share})
 		}
 		p := &all[len(all)-1]
 		p.positions = append(p.positions, Position{Partition: o.Partition, Offset: o.Offset})
