@@ -405,13 +405,17 @@ func (c *Client) ResumeMirror(ctx context.Context, m *Mirror) error {
 // CheckDeletion returns why the mirror cannot be deleted, or nil.
 func (m *Mirror) CheckDeletion() error {
 	var open []string
+	areKept := true
 	for _, t := range m.Topics {
 		if !t.in(mirrorstate.Promoted) {
-			open = append(open, t.Name)
+			open, areKept = append(open, t.Name), areKept && t.SourceDeleted
 		}
 	}
 	if len(open) == 0 {
 		return nil
+	}
+	if areKept {
+		return fmt.Errorf("mirror %s has copies of topics that the source has deleted: %s; keep them with klamm mirror failover, or delete them", m.Name, grammar.Some(open))
 	}
 	return fmt.Errorf("mirror %s has topics that are not promoted: %s; keep them with klamm mirror promote or failover, or pause the mirror and delete them", m.Name, grammar.Some(open))
 }

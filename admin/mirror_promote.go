@@ -293,6 +293,9 @@ func (p *Promotion) Run(ctx context.Context) error {
 		}
 		change.TopicChanges, p.closing = moveTo(mirrorstate.Closing, p.copying()...), true
 	}
+	if p.options.All && !p.Failover {
+		change.TopicChanges = append(change.TopicChanges, moveTo(mirrorstate.Mirroring, p.pausedKept()...)...)
+	}
 	err := p.send(ctx, change)
 	if err == nil {
 		err = p.open(ctx)
@@ -301,6 +304,13 @@ func (p *Promotion) Run(ctx context.Context) error {
 		return fmt.Errorf("%w; run the command again to continue", err)
 	}
 	return nil
+}
+
+// pausedKept returns the topics that an interrupted promotion has paused, and that the source has deleted since.
+func (p *Promotion) pausedKept() []*MirrorTopic {
+	return slices.DeleteFunc(slices.Clone(p.status.Topics), func(t *MirrorTopic) bool {
+		return !t.SourceDeleted || !t.in(mirrorstate.Paused) || p.selects(t.Name)
+	})
 }
 
 // open takes each topic to Promoted as soon as its leaders allow, so that one topic does not delay the others.

@@ -69,11 +69,19 @@ func TestPromotionLeavesOutKeptTopics(t *testing.T) {
 	deleteTopic(source, "audit")
 	m.AwaitExit(0, status, "The source has deleted 1 topic(s)")
 
+	// An interrupted promotion leaves a topic paused.
+	pause := mirrorstate.TopicChange{ID: m.Topic("audit").ID, State: mirrorstate.Paused}
+	err := mirrorstate.Change{Mirror: mirrortest.Name, TopicChanges: []mirrorstate.TopicChange{pause}}.Send(t.Context(), target.NewClient().Request)
+	if err != nil {
+		t.Fatal(err)
+	}
+	m.AwaitOutput(status, "paused")
 	m.Run(1, strings.Replace(promote, "--all", "audit", 1), "may lack the last records", "klamm mirror failover")
 	report := m.Run(0, promote, "promoted topic orders", "klamm mirror failover: audit")
 	mustNotMention(t, report, "promoted topic audit")
 	mirrortest.Write(target, "orders", 0, "promoted")
 	m.Run(0, status, "audit kept")
+	m.Run(1, "mirror delete old --yes", "keep them with klamm mirror failover, or delete them")
 
 	m.Run(0, failover, "promoted topic audit")
 	mustHave(target, "audit", three)
