@@ -415,7 +415,7 @@ func (m *Mirror) CheckDeletion() error {
 		return nil
 	}
 	if areKept {
-		return fmt.Errorf("mirror %s has copies of topics that the source has deleted: %s; keep them with klamm mirror failover, or delete them", m.Name, grammar.Some(open))
+		return fmt.Errorf("mirror %s has topics that are not promoted, and that the source has deleted: %s; keep them with klamm mirror failover, or delete them", m.Name, grammar.Some(open))
 	}
 	return fmt.Errorf("mirror %s has topics that are not promoted: %s; keep them with klamm mirror promote or failover, or pause the mirror and delete them", m.Name, grammar.Some(open))
 }
