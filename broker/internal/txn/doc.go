@@ -22,7 +22,7 @@
 // broker bypasses the network.
 //
 // Goroutines: Run owns the shards, the two batchers, the marker retries, the support check
-// and the search for overdue transactions. markerSenders.mu is taken before the locks of
+// and the search for overdue transactions. senderGeneration.mu is taken before the locks of
 // partitions and shards. The other locks are leaves.
 //
 // Start reading at Service.

@@ -32,10 +32,28 @@ func (g generation) before(o generation) bool {
 	return g.brokerEpoch < o.brokerEpoch || g.brokerEpoch == o.brokerEpoch && g.number < o.number
 }
 
-// markerSenders holds the newest generation of each registered broker.
+// markerSenders holds the state of each registered broker that has sent markers. The zero value is ready for use.
 type markerSenders struct {
+	mu   sync.Mutex // a leaf
+	byID map[protocol.NodeID]*senderGeneration
+}
+
+// senderGeneration has the newest generation of one broker. The requests of different brokers need no order.
+type senderGeneration struct {
 	mu     sync.Mutex // held while a request is appended, so that no newer one overtakes it
-	newest map[protocol.NodeID]generation
+	newest generation
+}
+
+func (s *markerSenders) of(id protocol.NodeID) *senderGeneration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.byID == nil {
+		s.byID = make(map[protocol.NodeID]*senderGeneration)
+	}
+	if s.byID[id] == nil {
+		s.byID[id] = new(senderGeneration)
+	}
+	return s.byID[id]
 }
 
 // tagMarkers adds the tagged fields to a request.
@@ -76,13 +94,17 @@ func (s *Service) UnlessLate(req *kmsg.WriteTxnMarkersRequest, write func()) {
 	}
 	id := protocol.NodeID(binary.BigEndian.Uint32(sender))
 	g := generation{protocol.BrokerEpoch(binary.BigEndian.Uint64(sender[4:])), int64(binary.BigEndian.Uint64(sender[12:]))}
-	s.senders.mu.Lock()
-	defer s.senders.mu.Unlock()
 	// An epoch that the metadata does not confirm could lock the real sender out.
-	if b, ok := s.image.Load().Broker(id); !ok || b.Epoch < g.brokerEpoch || g.before(s.senders.newest[id]) {
+	if b, ok := s.image.Load().Broker(id); !ok || b.Epoch < g.brokerEpoch {
 		return
 	}
-	s.senders.newest[id] = g
+	from := s.senders.of(id)
+	from.mu.Lock()
+	defer from.mu.Unlock()
+	if g.before(from.newest) {
+		return
+	}
+	from.newest = g
 	if !s.leadersChanged(req) {
 		write()
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 func TestOvertakenMarkersAreRefused(t *testing.T) {
-	s := &Service{cfg: Config{Node: 1}, senders: markerSenders{newest: make(map[protocol.NodeID]generation)}}
+	s := &Service{cfg: Config{Node: 1}}
 	s.image.Store(metadata.Empty())
 	apply := func(records ...record.Record) {
 		delta := metadata.NewDelta(s.image.Load())
@@ -48,4 +48,33 @@ func TestOvertakenMarkersAreRefused(t *testing.T) {
 	expect("a request from before the leader epoch", retry, false)
 	apply(&record.RegisterBroker{BrokerID: 1, BrokerEpoch: 11})
 	expect("the first request after a restart", request(0), true)
+}
+
+func TestMarkersWaitOnlyForTheirOwnSender(t *testing.T) {
+	delta := metadata.NewDelta(metadata.Empty())
+	for id := range protocol.NodeID(3) {
+		if err := delta.Replay(&record.RegisterBroker{BrokerID: id, BrokerEpoch: 10}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	img := delta.Apply(1, 1, 0)
+	serviceOf := func(id protocol.NodeID) *Service {
+		s := &Service{cfg: Config{Node: id}}
+		s.image.Store(img)
+		return s
+	}
+	var first, second kmsg.WriteTxnMarkersRequest
+	serviceOf(1).tagMarkers(&first, 0)
+	serviceOf(2).tagMarkers(&second, 0)
+
+	leader, written := serviceOf(0), false
+	leader.UnlessLate(&first, func() {
+		if leader.senders.of(1).mu.TryLock() {
+			t.Error("a newer request of the same sender could overtake")
+		}
+		leader.UnlessLate(&second, func() { written = true }) // It would deadlock on a shared lock.
+	})
+	if !written {
+		t.Error("the markers of the second sender were not written")
+	}
 }

@@ -71,7 +71,6 @@ func New(cfg Config, log zerolog.Logger) *Service {
 	s := &Service{cfg: cfg, log: log.With().Str("component", "transaction").Logger()}
 	s.image.Store(metadata.Empty())
 	s.verifies.Store(true)
-	s.senders.newest = make(map[protocol.NodeID]generation)
 	s.markers, s.support = newMarkerSender(s), newSupport(s)
 	s.verifications = peer.NewBatcher(cfg.Dial, s.sendVerifications)
 	machine := txnstate.Config{
