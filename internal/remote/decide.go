@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"math"
 	"slices"
 
 	"github.com/klamm/klamm/protocol"
@@ -25,15 +26,39 @@ func ReplicaOf(l *storage.Log) Replica {
 // with the same epoch at an offset have the same records up to it (KIP-101).
 func (m *Manifest) Match(r Replica) int64 {
 	end := min(m.End, r.LEO)
-	for _, e := range slices.Concat(m.Epochs, r.Epochs) {
-		ours, theirs := storage.EpochAt(m.Epochs, e.Start), storage.EpochAt(r.Epochs, e.Start)
+	ours, theirs := epochWalk{ahead: m.Epochs, epoch: -1}, epochWalk{ahead: r.Epochs, epoch: -1}
+	for offset := min(ours.next(), theirs.next()); offset < end; offset = min(ours.next(), theirs.next()) {
+		ours.advanceTo(offset)
+		theirs.advanceTo(offset)
 		// Below its first known epoch, the replica can have had only that epoch or earlier ones.
-		tooLate := theirs < 0 && len(r.Epochs) > 0 && ours > r.Epochs[0].Epoch
-		if theirs > m.LastEpoch || ours >= 0 && theirs >= 0 && ours != theirs || tooLate {
-			end = min(end, e.Start)
+		tooLate := theirs.epoch < 0 && len(r.Epochs) > 0 && ours.epoch > r.Epochs[0].Epoch
+		differs := ours.epoch >= 0 && theirs.epoch >= 0 && ours.epoch != theirs.epoch
+		if theirs.epoch > m.LastEpoch || differs || tooLate {
+			return offset
 		}
 	}
 	return end
+}
+
+// epochWalk is a position in a history of leader epochs.
+type epochWalk struct {
+	ahead []storage.EpochEntry
+	epoch protocol.LeaderEpoch // −1 before the first entry
+}
+
+// next returns the offset at which the epoch changes.
+func (w *epochWalk) next() int64 {
+	if len(w.ahead) == 0 {
+		return math.MaxInt64
+	}
+	return w.ahead[0].Start
+}
+
+// advanceTo takes an offset that is not beyond next.
+func (w *epochWalk) advanceTo(offset int64) {
+	if w.next() == offset {
+		w.epoch, w.ahead = w.ahead[0].Epoch, w.ahead[1:]
+	}
 }
 
 // Supersedes reports whether a leader that does not match the whole manifest must give up its log.

@@ -3,6 +3,7 @@ package checkpoint
 import (
 	"fmt"
 	"slices"
+	"sort"
 	"strconv"
 	"strings"
 
@@ -42,10 +43,7 @@ func (c *Epochs) Unsaved(leo int64) bool {
 
 // recorded returns the entries that start below the log end offset.
 func recorded(entries []EpochEntry, leo int64) []EpochEntry {
-	n := len(entries)
-	for n > 0 && entries[n-1].Start >= leo {
-		n--
-	}
+	n := begunBy(entries, leo-1)
 	return entries[:n:n]
 }
 
@@ -85,7 +83,7 @@ func (c *Epochs) EndOffsetFor(epoch protocol.LeaderEpoch, leo int64) (protocol.L
 	case epoch == latest:
 		return epoch, leo
 	}
-	higher := slices.IndexFunc(c.Entries, func(e EpochEntry) bool { return e.Epoch > epoch })
+	higher := sort.Search(len(c.Entries), func(i int) bool { return c.Entries[i].Epoch > epoch })
 	if higher == 0 {
 		// Older than all we have: it ended where the first of ours began.
 		return epoch, c.Entries[0].Start
@@ -95,14 +93,16 @@ func (c *Epochs) EndOffsetFor(epoch protocol.LeaderEpoch, leo int64) (protocol.L
 
 // EpochFor returns the epoch in which the record at an offset was appended.
 func (c *Epochs) EpochFor(offset int64) protocol.LeaderEpoch {
-	epoch := protocol.LeaderEpoch(undefined)
-	for _, e := range c.Entries {
-		if e.Start > offset {
-			break
-		}
-		epoch = e.Epoch
+	begun := begunBy(c.Entries, offset)
+	if begun == 0 {
+		return undefined
 	}
-	return epoch
+	return c.Entries[begun-1].Epoch
+}
+
+// begunBy counts the entries that start at or below an offset.
+func begunBy(entries []EpochEntry, offset int64) int {
+	return sort.Search(len(entries), func(i int) bool { return entries[i].Start > offset })
 }
 
 // TruncateFromEnd drops the epochs that start at or after the new log end.
@@ -113,10 +113,7 @@ func (c *Epochs) TruncateFromEnd(leo int64) {
 // TruncateFromStart makes the epoch of the new log start begin there, and
 // drops those before it.
 func (c *Epochs) TruncateFromStart(logStart int64) {
-	keep := 0
-	for keep+1 < len(c.Entries) && c.Entries[keep+1].Start <= logStart {
-		keep++
-	}
+	keep := max(begunBy(c.Entries, logStart)-1, 0)
 	if len(c.Entries) == 0 || c.Entries[0].Start > logStart || keep == 0 && c.Entries[0].Start == logStart {
 		return
 	}
