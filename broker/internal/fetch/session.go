@@ -53,10 +53,10 @@ type fetchSession struct {
 	id       int32
 	byID     bool // its partitions are named by topic ID
 	follower bool // it belongs to a broker
-	// sessionCache.mu guards lastUsed and charged, which is the session's share of
-	// sessionCache.weight.
-	lastUsed time.Time
-	charged  int
+	// sessionCache.mu guards these fields. charged is the session's share of sessionCache.weight.
+	lastUsed     time.Time
+	older, newer *fetchSession // in its sessionOrder
+	charged      int
 
 	// mu guards the following fields. Its holder locks partitions, which may be waiting for a disk.
 	// So it must not be taken under sessionCache.mu, or all fetches would wait for that disk.

@@ -21,6 +21,42 @@ type sessionCache struct {
 	mu     sync.Mutex // a leaf
 	byID   map[int32]*fetchSession
 	weight int // of all sessions
+	// A full cache is asked for a session with every fetch of the clients that have none, so it must not search.
+	ofConsumers, ofFollowers sessionOrder
+}
+
+// sessionOrder lists sessions by their last use.
+type sessionOrder struct{ oldest, newest *fetchSession }
+
+func (o *sessionOrder) push(s *fetchSession) {
+	s.older, s.newer = o.newest, nil
+	if o.newest == nil {
+		o.oldest = s
+	} else {
+		o.newest.newer = s
+	}
+	o.newest = s
+}
+
+func (o *sessionOrder) remove(s *fetchSession) {
+	if s.older == nil {
+		o.oldest = s.newer
+	} else {
+		s.older.newer = s.newer
+	}
+	if s.newer == nil {
+		o.newest = s.older
+	} else {
+		s.newer.older = s.older
+	}
+	s.older, s.newer = nil, nil
+}
+
+func (c *sessionCache) orderOf(s *fetchSession) *sessionOrder {
+	if s.follower {
+		return &c.ofFollowers
+	}
+	return &c.ofConsumers
 }
 
 func newSessionCache(slots, maxWeight int, evictAfter time.Duration) *sessionCache {
@@ -65,6 +101,8 @@ func (c *sessionCache) touch(id int32, now time.Time) *fetchSession {
 	s := c.byID[id]
 	if s != nil {
 		s.lastUsed = now
+		c.orderOf(s).remove(s)
+		c.orderOf(s).push(s)
 	}
 	return s
 }
@@ -126,6 +164,7 @@ func (c *sessionCache) create(run *fetchRun, now time.Time) int32 {
 	}
 	c.byID[id], s.charged = s, weight
 	c.weight += weight
+	c.orderOf(s).push(s)
 	return id
 }
 
@@ -133,12 +172,12 @@ func (c *sessionCache) create(run *fetchRun, now time.Time) int32 {
 // or nil. A follower can also evict a consumer's active session, because brokers fetch many
 // partitions permanently. Unlike Kafka, it never evicts an active session for a consumer's larger
 // one.
-//
-// It scans all sessions, 1000 by default, but only when the cache is full and a client requests
-// another.
 func (c *sessionCache) evictLocked(forFollower bool, now time.Time) *fetchSession {
 	var victim *fetchSession
-	for _, s := range c.byID {
+	for _, s := range [...]*fetchSession{c.ofConsumers.oldest, c.ofFollowers.oldest} {
+		if s == nil {
+			continue
+		}
 		idle := now.Sub(s.lastUsed) > c.evictAfter
 		if !idle && (!forFollower || s.follower) {
 			continue
@@ -155,6 +194,7 @@ func (c *sessionCache) evictLocked(forFollower bool, now time.Time) *fetchSessio
 func (c *sessionCache) dropLocked(s *fetchSession) {
 	if s != nil {
 		delete(c.byID, s.id)
+		c.orderOf(s).remove(s)
 		c.weight -= s.charged
 	}
 }

@@ -235,3 +235,33 @@ func TestPartitionsOfAllSessionsAreLimited(t *testing.T) {
 		}
 	}
 }
+
+func TestFullCacheEvictsByLastUseWithoutASearch(t *testing.T) {
+	w := newSessionWorld(5)
+	w.sessions.byID[-1] = nil // It takes a slot, and a search of all sessions would panic here.
+	open := func(follower bool) int32 {
+		w.now = w.now.Add(time.Second)
+		id, _, _ := w.fetch(sessionFetch(0, 0, "t", 1), follower)
+		return id
+	}
+	mustHave := func(after string, want ...int32) {
+		t.Helper()
+		if got := slices.Sorted(maps.Keys(w.sessions.byID))[1:]; !slices.Equal(got, want) {
+			t.Errorf("after %s the sessions are %v, want %v", after, got, want)
+		}
+	}
+	for _, follower := range []bool{true, false, false, false} {
+		open(follower)
+	}
+	open(false)
+	mustHave("a consumer's request", 1, 2, 3, 4)
+	if _, _, err := w.fetch(sessionFetch(2, 1, "t", 1), false); err != nil {
+		t.Fatal(err)
+	}
+	open(true)
+	mustHave("a follower's request", 1, 2, 4, 5)
+	w.now = w.now.Add(time.Hour)
+	open(false)
+	open(false)
+	mustHave("an idle hour", 2, 5, 6, 7)
+}
