@@ -49,6 +49,8 @@ type Fetched struct {
 	HighWatermark    int64
 	LastStableOffset int64
 	LogStartOffset   int64
+	// VisibleEnd is the offset (exclusive) up to which this fetcher may read.
+	VisibleEnd int64
 	// Diverges is set if the fetcher's log is not a prefix of this one. DivergingEpoch is the
 	// largest epoch here that is not above the fetcher's last, and DivergingEnd is its end offset.
 	Diverges       bool
@@ -179,6 +181,7 @@ func (p *Partition) Fetch(req FetchRequest) (Fetched, error) {
 	case req.ReadCommitted:
 		limit = out.LastStableOffset
 	}
+	out.VisibleEnd = limit
 	if req.Offset < limit { // an offset at or above the limit is in range, but has no visible records
 		if req.MaxBytes < 0 {
 			return Fetched{}, fmt.Errorf("%s: invalid fetch size %d: %w", p.tp, req.MaxBytes, protocol.ErrUnknownServerError)
@@ -294,12 +297,12 @@ func (p *Partition) checkFollowerLocked(req FetchRequest) error {
 }
 
 // ParkForFetch parks a waiter until the high watermark exceeds the one that the fetch has seen, or,
-// for a follower, until the log grows. Records that a throttle withholds, and a high watermark that
-// the follower does not know yet, do not end the wait. The caller must set a deadline for those.
+// for a follower, until the log grows beyond what it has seen. Records that a throttle withholds, and a high
+// watermark that the follower does not know yet, do not end the wait. The caller must set a deadline for those.
 func (p *Partition) ParkForFetch(w *Waiter, req FetchRequest, seen Fetched) {
 	cond := Condition{HighWatermark: seen.HighWatermark + 1, LEO: Never, LeaderEpoch: seen.LeaderEpoch, FollowerToo: req.FollowerToo, Download: seen.download}
 	if req.Replica >= 0 && !seen.Held {
-		cond.LEO = req.Offset + 1
+		cond.LEO = max(req.Offset, seen.VisibleEnd) + 1
 	}
 	if req.Replica >= 0 && req.HighWatermark < seen.HighWatermark {
 		cond.HighWatermark = Never

@@ -351,7 +351,7 @@ func (run *fetchRun) read() bool {
 		// Only the first batch of the whole response may exceed the limits.
 		run.readItem(it, left, ready == 0)
 		ready += it.size
-		available += run.available(it, left)
+		available += it.available(left)
 		left = max(0, left-it.size)
 		if it.err != nil || it.redirected || it.fetched.Diverges {
 			urgent = true
@@ -365,12 +365,8 @@ func (run *fetchRun) read() bool {
 
 // available returns how much a partition counts toward the minimum bytes. As in Kafka, one with
 // more records than fit counts as its whole limit, since waiting would add nothing.
-func (run *fetchRun) available(it *fetchItem, left int) int {
-	end := it.fetched.HighWatermark
-	if run.readCommitted {
-		end = it.fetched.LastStableOffset
-	}
-	if it.size > 0 && it.fetched.Records.NextOffset() < end {
+func (it *fetchItem) available(left int) int {
+	if it.size > 0 && it.fetched.Records.NextOffset() < it.fetched.VisibleEnd {
 		return max(it.size, min(int(it.params.maxBytes), left))
 	}
 	return it.size

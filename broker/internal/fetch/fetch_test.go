@@ -395,3 +395,60 @@ func TestFetchAllocations(t *testing.T) {
 		t.Errorf("%v allocations for one batch of one record, %v for 20 of 500", few, many)
 	}
 }
+
+// countedPermissions counts the wake-ups of a parked fetch, each of which refreshes its permissions.
+type countedPermissions struct {
+	server.Permissions
+	wakeUps int
+	stop    func()
+}
+
+func (p *countedPermissions) Authorize(kmsg.ACLOperation, kmsg.ACLResourceType, string) bool {
+	return true
+}
+
+func (p *countedPermissions) Refresh() bool {
+	if p.wakeUps++; p.wakeUps == 100 {
+		p.stop() // Time stands still in a synctest bubble while a goroutine spins.
+	}
+	return false
+}
+
+func TestFollowerWithTooFewBytesWakesOncePerAppend(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newDataWorld(t)
+		w.Topic("t", 1, 1, 1, 2)
+		w.Append("t", 1)
+		go func() {
+			time.Sleep(time.Second)
+			w.Append("t", 1)
+		}()
+		body := datatest.FollowerFetch("t")
+		body.MaxWaitMillis, body.MinBytes = 5000, 65536
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		counted := &countedPermissions{stop: stop}
+		req := &server.Request{Body: body, Conn: &server.Conn{}, Received: time.Now(), Permissions: counted}
+		answer := w.fetch.Handle(ctx, req).Wait(ctx)
+		if counted.wakeUps != 2 || answer.Close != nil {
+			t.Errorf("%d wake-ups, want one for the append and one at the deadline; error: %v", counted.wakeUps, answer.Close)
+		}
+		time.Sleep(time.Minute) // let the producer end
+	})
+}
+
+func TestFollowerWithMoreRecordsThanFitDoesNotWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newDataWorld(t)
+		w.Topic("t", 1, 1, 1, 2)
+		for range 10 {
+			w.Append("t", 1)
+		}
+		req := datatest.FollowerFetch("t")
+		req.MaxWaitMillis, req.MinBytes, req.Topics[0].Partitions[0].PartitionMaxBytes = 5000, 200, 200
+		begin := time.Now()
+		if w.call(req); time.Since(begin) > 0 {
+			t.Errorf("responded after %v", time.Since(begin))
+		}
+	})
+}
