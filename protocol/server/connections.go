@@ -1,10 +1,12 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -128,21 +130,26 @@ func (cs *Connections) protectedLocked(listener string) bool {
 	return listener == cs.limits.Protected && len(cs.paces) > 1
 }
 
-// shedLocked closes what is beyond Max, those first that were not used for
-// longest. The protected listener's stay.
+// shedLocked closes the least recently used connections until Max are left. Connections to the protected listener stay.
 func (cs *Connections) shedLocked() {
-	for n := len(cs.open) - cs.limits.Max; n > 0; n-- {
-		var oldest *Conn
-		for c := range cs.open {
-			if !cs.protectedLocked(c.Listener) && (oldest == nil || c.lastActive.Load() < oldest.lastActive.Load()) {
-				oldest = c
-			}
+	excess := len(cs.open) - cs.limits.Max
+	if excess <= 0 {
+		return
+	}
+	type candidate struct {
+		conn       *Conn
+		lastActive int64 // a copy, because it changes during the sort
+	}
+	var candidates []candidate
+	for c := range cs.open {
+		if !cs.protectedLocked(c.Listener) {
+			candidates = append(candidates, candidate{c, c.lastActive.Load()})
 		}
-		if oldest == nil {
-			return
-		}
-		cs.forgetLocked(oldest)
-		oldest.abort()
+	}
+	slices.SortFunc(candidates, func(a, b candidate) int { return cmp.Compare(a.lastActive, b.lastActive) })
+	for _, oldest := range candidates[:min(excess, len(candidates))] {
+		cs.forgetLocked(oldest.conn)
+		oldest.conn.abort()
 	}
 }
 
