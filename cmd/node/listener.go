@@ -37,6 +37,7 @@ func (n *node) applyLimits(ctx context.Context) {
 	n.connections[protocol.ControllerListener].SetCapacity(controllers)
 
 	n.Log.Info().Int("open_files", b.Descriptors).Int64("memory_bytes", b.MemoryBytes).Str("memory_source", b.MemorySource).
+		Int("processors", b.Processors).
 		Int("broker_connections", brokers).Int("controller_connections", controllers).Int32("request_max_bytes", n.maxFrame()).
 		Msg("resource limits")
 	if _, set := n.Config.Static["socket.request.max.bytes"]; set && n.maxFrame() < n.Config.Network.MaxRequestBytes {
@@ -60,7 +61,7 @@ func (n *node) ServerConfig(listener config.Listener, kind protocol.ListenerKind
 		Listener:         listener.Name,
 		Kind:             kind,
 		MaxFrame:         n.maxFrame(),
-		MaxRequestMemory: n.Budget.RequestBytes,
+		MaxRequestMemory: n.Budget.SingleRequestBytes,
 		Connections:      n.connections[kind],
 		Latencies:        n.latencies[kind],
 		IdleTimeout:      n.Config.Network.IdleTimeout,

@@ -8,6 +8,7 @@ import (
 
 	"github.com/klamm/klamm/api"
 	"github.com/klamm/klamm/internal/base/resources"
+	"github.com/klamm/klamm/internal/base/tlsconn"
 	"github.com/klamm/klamm/protocol/batch"
 )
 
@@ -34,18 +35,26 @@ type Guest struct {
 	LogLevel api.LogLevel
 }
 
-// limitCodecs sizes the decoders that all guests of a process share.
-var limitCodecs = sync.OnceFunc(func() { batch.SetMemoryLimit(resources.Detect().Budget().CodecBytes) })
+// limitGuestBuffers sizes the buffers that all guests of a process share.
+var limitGuestBuffers = sync.OnceFunc(func() { limitBuffers(resources.Detect().Budget()) })
+
+// limitBuffers sizes the decoders and the TLS buffers of the process.
+func limitBuffers(b resources.Budget) {
+	batch.SetMemoryLimit(b.CodecBytes)
+	tlsconn.SetMemoryLimit(b.TLSBufferBytes)
+}
 
 // claimBudget returns the node's budget, and applies the limits that concern the whole process.
 func (o Options) claimBudget() resources.Budget {
+	limits := resources.Detect()
 	if g := o.Guest; g != nil {
-		limitCodecs()
-		return resources.Limits{Descriptors: g.OpenFiles, MemoryBytes: g.MemoryBytes, MemorySource: "embedded"}.Budget()
+		limitGuestBuffers()
+		limits.Descriptors, limits.MemoryBytes, limits.MemorySource = g.OpenFiles, g.MemoryBytes, "embedded"
+		return limits.Budget()
 	}
-	b := resources.Detect().Budget()
+	b := limits.Budget()
 	b.LimitHeap()
-	batch.SetMemoryLimit(b.CodecBytes)
+	limitBuffers(b)
 	return b
 }
 

@@ -1,8 +1,6 @@
 package node
 
 import (
-	"runtime"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/config"
@@ -18,7 +16,7 @@ import (
 func (n *node) openTurns() (*turns.IdleSignal, error) {
 	idle, err := turns.NewIdleSignal()
 	if err == nil {
-		n.Turns = turns.New(runtime.GOMAXPROCS(0), idle.Await)
+		n.Turns = turns.New(n.Budget.Processors, idle.Await)
 	}
 	return idle, err
 }

@@ -3,6 +3,10 @@
 //
 // Detect reads the limits, and Limits.Budget divides them. docs/reference/limits.md lists
 // the shares and what a client sees when one is used up.
+//
+// A limit that the whole node shares belongs here, so that it follows the machine. A limit for one
+// request, partition or disk is a constant beside its use. The public packages batch, coordinator and
+// replica have no Budget, and size their pools for computation from GOMAXPROCS.
 package resources
 
 const mib = 1 << 20
@@ -26,12 +30,18 @@ type Budget struct {
 	HeapBytes int64
 	// RequestBytes is for requests that are being received and handled.
 	RequestBytes int64
+	// SingleRequestBytes is the most that one request may cost. It ends at 1 GiB, because the
+	// largest response is half of it and must fit the protocol's int32 sizes, and because a larger
+	// machine does not decode one request faster.
+	SingleRequestBytes int64
 	// WaitingResponseBytes is for large responses that wait for their share of RequestBytes.
 	WaitingResponseBytes int64
 	// FrameBytes is the size of the largest request.
 	FrameBytes int64
 	// CodecBytes is for the windows and buffers of compression codecs.
 	CodecBytes int64
+	// TLSBufferBytes is for the buffers with which connections move several TLS records at a time.
+	TLSBufferBytes int64
 	// CleanerBytes is for the log cleaner's offset maps, which are outside the heap.
 	CleanerBytes int64
 	// IndexBytes is for the index entries that are not yet in their files.
@@ -51,6 +61,30 @@ type Budget struct {
 	// SessionPartitions limits the partitions of all fetch sessions together, and
 	// separately those of all share sessions.
 	SessionPartitions int
+
+	Remote Remote
+}
+
+// Remote limits a broker's concurrent work with its bucket.
+type Remote struct {
+	// Uploads is the number of partitions that upload segments, and separately that of the backup's uploads.
+	Uploads int
+	// MaxUploads limits a configured number of uploads.
+	MaxUploads int
+	// Indexers is the number of segments that are indexed for their upload.
+	Indexers int
+	// Downloads is the number of downloads for consumers, and separately that of the partitions that a restore loads.
+	Downloads int
+	// Lookups is the number of lookups by time that search a segment. Each holds one block.
+	Lookups int
+	// Tasks is the number of partitions that run periodic tasks, such as retention.
+	Tasks int
+	// Requests is the number of GET requests, from which the limits of the other operations follow.
+	Requests int
+	// Connections applies to reads and to writes separately.
+	Connections int
+	// RestoreBytes is for the buffers of the partitions that a restore loads.
+	RestoreBytes int64
 }
 
 // Budget divides the limits. An eighth of the descriptors stays unassigned, for
@@ -60,19 +94,42 @@ func (l Limits) Budget() Budget {
 		Limits:               l,
 		StorageFiles:         l.Descriptors * 3 / 8,
 		HeapBytes:            l.MemoryBytes / 8 * 5,
-		RequestBytes:         min(l.MemoryBytes/4, 1024*mib),
+		RequestBytes:         l.MemoryBytes / 4,
+		SingleRequestBytes:   min(l.MemoryBytes/4, 1024*mib),
 		WaitingResponseBytes: l.MemoryBytes / 8,
 		FrameBytes:           l.MemoryBytes / 8,
-		CodecBytes:           min(l.MemoryBytes/8, 1024*mib),
+		CodecBytes:           l.MemoryBytes / 8,
+		TLSBufferBytes:       max(l.MemoryBytes/64, 32*mib),
 		CleanerBytes:         l.MemoryBytes / 8,
 		IndexBytes:           l.MemoryBytes / 32,
 		GroupBytes:           l.MemoryBytes / 8,
 		TransactionBytes:     l.MemoryBytes / 16,
 		ShareBytes:           l.MemoryBytes / 32,
 		SharePartitionBytes:  l.MemoryBytes / 8,
-		RemoteReadBytes:      min(l.MemoryBytes/16, 512*mib),
+		RemoteReadBytes:      l.MemoryBytes / 16,
 		ProducerStates:       int(l.MemoryBytes / 8 / producerStateBytes),
 		SessionPartitions:    int(l.MemoryBytes / 16 / sessionPartitionBytes),
+		Remote:               l.remote(),
+	}
+}
+
+// remote derives all limits from the number of uploads. S3 takes about 85 MB/s on one connection, and
+// a processor can ingest twice as much. Each upload and its share of the other work also need buffers
+// and descriptors, so a node with 512 MiB or 1,024 descriptors keeps the minimum with any number of
+// processors.
+func (l Limits) remote() Remote {
+	uploads := max(4, min(2*l.Processors, int(l.MemoryBytes/(128*mib)), l.Descriptors/256))
+	maxUploads := max(uploads, min(int(l.MemoryBytes/(16*mib)), l.Descriptors/32))
+	return Remote{
+		Uploads:      uploads,
+		MaxUploads:   maxUploads,
+		Indexers:     max(1, l.Processors/4), // leaves most processors to the clients
+		Downloads:    max(64, 4*uploads),
+		Lookups:      max(8, uploads/2),
+		Tasks:        max(16, uploads),
+		Requests:     32 * uploads,
+		Connections:  max(32*uploads, 4*maxUploads),
+		RestoreBytes: int64(uploads) * 16 * mib,
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"math"
 	"os"
 	"path"
+	"runtime"
 	"runtime/debug"
 	"slices"
 	"strconv"
@@ -25,6 +26,8 @@ type Limits struct {
 	MemoryBytes int64
 	// MemorySource names the limit that MemoryBytes comes from.
 	MemorySource string
+	// Processors is GOMAXPROCS, which the Go runtime lowers to the cgroup's CPU limit.
+	Processors int
 }
 
 // goMemoryLimit is GOMEMLIMIT, read before a node sets the runtime's limit.
@@ -36,6 +39,7 @@ func Detect() Limits {
 	l := memoryLimit(os.DirFS("/"), rlimit(syscall.RLIMIT_DATA), goMemoryLimit)
 	// The Go runtime has already raised the soft limit to the hard limit.
 	l.Descriptors = int(min(rlimit(syscall.RLIMIT_NOFILE), maxDescriptors))
+	l.Processors = runtime.GOMAXPROCS(0)
 	return l
 }
 

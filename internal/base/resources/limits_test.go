@@ -60,3 +60,35 @@ func FuzzCgroupFiles(f *testing.F) {
 		}
 	})
 }
+
+func TestRemoteWorkFollowsTheScarcestResource(t *testing.T) {
+	minimum := Remote{Uploads: 4, Downloads: 64, Lookups: 8, Tasks: 16, Requests: 128, RestoreBytes: 64 * mib}
+	for _, tt := range []struct {
+		limits Limits
+		want   Remote
+	}{
+		{Limits{}, minimum},
+		{Limits{Processors: 2, MemoryBytes: 64 << 30, Descriptors: 65536}, minimum},
+		{Limits{Processors: 192, MemoryBytes: 512 * mib, Descriptors: 65536}, minimum},
+		{Limits{Processors: 192, MemoryBytes: 64 << 30, Descriptors: 1024}, minimum},
+		{
+			Limits{Processors: 32, MemoryBytes: 64 << 30, Descriptors: 65536},
+			Remote{Uploads: 64, Downloads: 256, Lookups: 32, Tasks: 64, Requests: 2048, RestoreBytes: 1024 * mib},
+		},
+	} {
+		got := tt.limits.Budget().Remote
+		if got.MaxUploads < got.Uploads || got.Indexers < 1 || got.Connections < got.Requests {
+			t.Errorf("%+v: one limit of %+v defeats another", tt.limits, got)
+		}
+		if got.MaxUploads, got.Indexers, got.Connections = 0, 0, 0; got != tt.want {
+			t.Errorf("%+v: got %+v, want %+v", tt.limits, got, tt.want)
+		}
+	}
+}
+
+func TestSharedMemoryGrowsWithTheMachineButOneRequestDoesNot(t *testing.T) {
+	b := Limits{MemoryBytes: 256 << 30}.Budget()
+	if b.RequestBytes != 64<<30 || b.CodecBytes != 32<<30 || b.RemoteReadBytes != 16<<30 || b.SingleRequestBytes != 1<<30 {
+		t.Errorf("got %+v", b)
+	}
+}

@@ -78,7 +78,7 @@ func TestBulkDataTakesFewWritesAndLeavesNoBuffer(t *testing.T) {
 	_, _ = rand.Read(data)
 	for name, test := range map[string]struct{ inUse, maxWrites int32 }{
 		"with buffers":     {0, 40},
-		"all buffers used": {maxBuffers, 300},
+		"all buffers used": {minBuffers, 300},
 	} {
 		t.Run(name, func(t *testing.T) {
 			buffersInUse.Add(test.inUse)
@@ -151,5 +151,17 @@ func TestHandshakeErrorsAreClassified(t *testing.T) {
 		if err == nil || errors.Is(err, ErrSilent) != want.silent || Refused(err) != want.refused {
 			t.Errorf("%q: %v, want %+v", sent, err, want)
 		}
+	}
+}
+
+func TestBuffersFollowTheMemoryLimit(t *testing.T) {
+	defer SetMemoryLimit(0)
+	defer buffersInUse.Store(buffersInUse.Swap(minBuffers))
+	if takeBuffer() != nil {
+		t.Error("got a buffer beyond the default limit")
+	}
+	SetMemoryLimit((minBuffers + 1) * bufferBytes)
+	if first, second := takeBuffer(), takeBuffer(); first == nil || second != nil {
+		t.Error("a limit that has room for one more buffer does not admit exactly one")
 	}
 }

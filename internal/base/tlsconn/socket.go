@@ -10,9 +10,8 @@ import (
 const (
 	// bufferBytes is the size of the read-ahead and write buffers. It holds eight records.
 	bufferBytes = 8 * (recordBytes + 64)
-	// maxBuffers limits the buffers in use in the process, to 32 MiB. A connection that
-	// gets none reads and writes record by record.
-	maxBuffers = 256
+	// minBuffers may be in use with any memory limit. They take 32 MiB.
+	minBuffers = 256
 )
 
 type buffer [bufferBytes]byte
@@ -20,11 +19,16 @@ type buffer [bufferBytes]byte
 var (
 	pool         = sync.Pool{New: func() any { return new(buffer) }}
 	buffersInUse atomic.Int32
+	maxBuffers   atomic.Int64
 )
 
-// takeBuffer returns nil if maxBuffers are in use.
+// SetMemoryLimit limits the buffers in use in the process. A connection that gets none reads and
+// writes record by record.
+func SetMemoryLimit(bytes int64) { maxBuffers.Store(bytes / bufferBytes) }
+
+// takeBuffer returns nil if all buffers are in use.
 func takeBuffer() *buffer {
-	if buffersInUse.Add(1) > maxBuffers {
+	if int64(buffersInUse.Add(1)) > max(maxBuffers.Load(), minBuffers) {
 		buffersInUse.Add(-1)
 		return nil
 	}
