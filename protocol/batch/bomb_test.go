@@ -57,6 +57,7 @@ func TestBombEach(t *testing.T) {
 // Bombs that have to be packed anew wait for each other, and nobody else for them.
 func TestBombRecompress(t *testing.T) {
 	b := raw(t, CodecZstd, 1, appendRecord(nil, &Record{Value: make([]byte, 1000)}, 0))
+	recompressingLarge := useLanes(t, 64<<20, 32).recompressingLarge
 	recompressingLarge <- struct{}{} // a bomb is under way
 	done := make(chan error, 1)
 	go func() {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"runtime"
 	"slices"
 	"sync"
 
@@ -79,7 +80,9 @@ var (
 	zstdWriters = func() (all [zstd.SpeedBestCompression + 1]func() (*zstd.Encoder, error)) {
 		for i := range all {
 			all[i] = sync.OnceValues(func() (*zstd.Encoder, error) {
-				return zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.EncoderLevel(i)))
+				// The library keeps a window for each concurrent call, so their number must follow the memory too.
+				concurrency := min(runtime.GOMAXPROCS(0), max(2, cap(lanes.Load().recompressing)))
+				return zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.EncoderLevel(i)), zstd.WithEncoderConcurrency(concurrency))
 			})
 		}
 		return all

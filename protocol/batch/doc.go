@@ -15,9 +15,9 @@
 // Validate walks every record's framing, so that unreadable bytes never enter a
 // log, and allocates nothing for it. Compressed records pass through a window of
 // 64 KiB, so their size costs time, not memory. Decoders are pooled, and lanes.go
-// limits their number and memory. Up to 4 MiB of gzip or snappy are decoded at once by
-// inflate.go and snappy_block.go, which are fuzzed against the libraries. There are no
-// goroutines. The caller decides whether a topic's compression.type requires recompression.
+// limits their number and memory by the size of the machine. Up to 4 MiB of gzip or snappy are
+// decoded at once by inflate.go and snappy_block.go, which are fuzzed against the libraries. There are
+// no goroutines. The caller decides whether a topic's compression.type requires recompression.
 //
 // Formats: magic 2 with gzip, raw or snappy-java snappy, LZ4 frames of independent
 // blocks, and zstd with windows up to 128 MiB. As in Kafka 4, messages of magic 0 and 1

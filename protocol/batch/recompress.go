@@ -13,10 +13,11 @@ import (
 )
 
 // smallRecompress is the size up to which records are recompressed in one piece, with
-// pooled encoders. Larger ones are recompressed as a stream, one batch at a time.
+// pooled encoders. Larger ones are recompressed as a stream.
 const smallRecompress = 4 << 20
 
-var recompressingLarge = make(chan struct{}, 1)
+// streamEncoderBytes is the memory of the largest stream encoder, which is zstd's at its best level.
+const streamEncoderBytes = 48 << 20
 
 // Recompress is RecompressWithin without a limit on the result.
 func Recompress(b Batch, codec Codec, level int, recordBytes int64) (Batch, error) {
@@ -30,7 +31,7 @@ func Recompress(b Batch, codec Codec, level int, recordBytes int64) (Batch, erro
 func RecompressWithin(b Batch, codec Codec, level int, recordBytes int64, maxBytes int) (Batch, error) {
 	slots, recompress := lanes.Load().recompressing, recompressWhole
 	if recordBytes > smallRecompress {
-		slots, recompress = recompressingLarge, recompressStream
+		slots, recompress = lanes.Load().recompressingLarge, recompressStream
 	}
 	slots <- struct{}{}
 	defer func() { <-slots }()
