@@ -53,3 +53,14 @@ func TestResolveDynamic(t *testing.T) {
 	want.LeaderRate = 8
 	check("this broker", want)
 }
+
+func TestCopierThreadsCountOnlyIfTheyAreSet(t *testing.T) {
+	threads := func(value string) Lookup {
+		return FromMap(map[string]string{"remote.log.manager.copier.thread.pool.size": value})
+	}
+	for want, layers := range map[int]Layers{0: {}, 10: {Static: threads("10")}, 20: {Static: threads("10"), BrokerDefault: threads("20")}} {
+		if got := ResolveDynamic(layers, nil).Remote.Uploads; got != want {
+			t.Errorf("got %d uploads, want %d", got, want)
+		}
+	}
+}

@@ -56,14 +56,23 @@ type RemoteLimits struct {
 	ListOffsetsTimeout time.Duration
 	// FollowerSkipsUploaded is follower.fetch.last.tiered.offset.enable (KIP-1023). Default false.
 	FollowerSkipsUploaded bool
+	// Uploads (remote.log.manager.copier.thread.pool.size) limits the concurrent uploads of tiered storage,
+	// and separately those of the backup. It is 0 if the key is not set, and the machine's size then decides.
+	Uploads int
 }
 
 func (l Layers) remoteLimits() RemoteLimits {
+	const uploadsKey = "remote.log.manager.copier.thread.pool.size"
+	uploads := 0
+	if _, isSet := l.brokerSetting(uploadsKey, true); isSet {
+		uploads = int(l.brokerInt(uploadsKey))
+	}
 	return RemoteLimits{
 		CopyBytesPerSecond:    l.brokerInt("remote.log.manager.copy.max.bytes.per.second"),
 		FetchBytesPerSecond:   l.brokerInt("remote.log.manager.fetch.max.bytes.per.second"),
 		ListOffsetsTimeout:    milliseconds(l.brokerInt("remote.list.offsets.request.timeout.ms")),
 		FollowerSkipsUploaded: l.brokerParsed("follower.fetch.last.tiered.offset.enable").Bool,
+		Uploads:               uploads,
 	}
 }
 

@@ -56,6 +56,8 @@ var (
 	remoteManifests   = Support{NotApplicable, "klamm keeps the list of remote segments in the bucket"}
 	remoteMemoryCache = Support{NotApplicable, "klamm caches remote data only in memory"}
 	remoteReadsAhead  = Support{NotApplicable, "klamm loads remote data in the background, and a fetch waits only for its own fetch.max.wait.ms"}
+	remoteReaders     = Support{NotApplicable, "klamm runs 64 remote reads at a time, or more on a large machine, and further reads wait"}
+	remoteTasks       = Support{NotApplicable, "klamm runs these tasks for 16 partitions at a time, or more on a large machine"}
 
 	noClientTelemetry = Support{Unsupported, "klamm does not collect client metrics"}
 	noGroupPlugins    = Support{Unsupported, "klamm cannot load Java classes, and uses its built-in code"}

@@ -31,6 +31,7 @@ func (s *services) newBackup(settings config.Backup) {
 	s.backup.SetSettings(backup.Settings(settings))
 	s.restores = restore.New(restore.Config{
 		Node: s.Config.Node.ID, Replicas: s.replicas, Tier: s.tier, Backup: s.backup, Finish: restore.Finisher(s.requests, s.broker.Image),
+		Workers: s.Budget.Remote.Downloads, MemoryBytes: s.Budget.Remote.RestoreBytes,
 	}, s.RequestLog)
 }
 

@@ -52,6 +52,9 @@ func (s *services) applyConfigs(dynamic config.Dynamic) {
 	}
 	s.cleaner.SetConfig(s.cleanerConfig(dynamic.Cleaner))
 	if s.tier != nil {
+		if limit := s.Budget.Remote.MaxUploads; dynamic.Remote.Uploads > limit {
+			s.Log.Info().Int("uploads", limit).Msg("remote.log.manager.copier.thread.pool.size is limited by the memory or the open files")
+		}
 		s.tier.SetLimits(dynamic.Remote)
 		s.backup.SetSettings(backup.Settings(dynamic.Backup))
 	}

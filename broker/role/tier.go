@@ -17,6 +17,7 @@ func (s *services) newTier() replica.Tier {
 		Interval: s.Config.Remote.TaskInterval, DeleteDelay: s.Config.Remote.DeleteDelay, SweepInterval: s.Simulation.SweepInterval, ReadBytes: s.Budget.RemoteReadBytes,
 		AuditBytesPerSecond: s.Config.Remote.AuditBytesPerSecond,
 		AuditInterval:       s.Config.Remote.AuditInterval,
+		Concurrency:         s.Budget.Remote,
 
 		FS: s.FS, Dir: s.Config.Dirs.Metadata, FoundMarker: s.broker.ReportMarker, CatchUp: s.broker.CatchUp, MetadataEpochAt: s.metadataEpochAt,
 		Dial: s.peerDialer("tier", client.Config{}),

@@ -22,9 +22,8 @@ import (
 
 const (
 	// Objects are uploaded one at a time, which leaves the processors to the clients, unless that
-	// would take longer than leisure. Then up to parallelUploads overlap.
-	parallelUploads = 4
-	leisure         = 10 * time.Second
+	// would take longer than leisure. Then up to tier.Service.MaxUploads overlap.
+	leisure = 10 * time.Second
 	// uploadWindow, or a longer interval, is how long a round starts uploads. A point then saves the progress.
 	uploadWindow = time.Minute
 	// pageExtents is how many extents a page lists.
@@ -109,7 +108,7 @@ func (s *Service) renewManifest(c *cut) bool {
 func (s *Service) upload(ctx context.Context, b point.Backup, timeMs int64, plans []*plan, window time.Duration) {
 	began := time.Now()
 	uploads, failed := errgroup.WithContext(ctx)
-	uploads.SetLimit(parallelUploads)
+	uploads.SetLimit(s.cfg.Tier.MaxUploads())
 	objects := pack(plans, s.cfg.ObjectBytes)
 	for i, o := range objects {
 		name := s.newObject(timeMs)

@@ -113,10 +113,11 @@ func (b *Broker) load(ctx context.Context) {
 	c.Must(err)
 
 	replicas := func() *replica.Manager { return b.Replicas }
+	concurrency := c.Machine.Budget().Remote
 	b.Tier = tier.New(tier.Config{
 		Node: b.ID, Store: b.Bucket, Source: c.Source, Logs: b.Logs, Replicas: replicas, TopicConfig: topicConfig,
 		Interval: Interval, DeleteDelay: c.DeleteDelay, ReadBytes: 64 << 20, FS: b.FS, Dir: logDir,
-		AuditBytesPerSecond: 10 << 20, AuditInterval: c.AuditInterval,
+		AuditBytesPerSecond: 10 << 20, AuditInterval: c.AuditInterval, Concurrency: concurrency,
 		CatchUp: b.CatchUp, WriterID: b.writerID, MetadataEpochAt: c.metadataEpochAt, Dial: c.dial,
 		FoundMarker: func(id protocol.UUID) { b.tasks.Go(func() { c.markStore(id) }) },
 	}, log)
@@ -133,6 +134,7 @@ func (b *Broker) load(ctx context.Context) {
 	}, log)
 	b.Restores = restore.New(restore.Config{
 		Node: b.ID, Replicas: b.Replicas, Tier: b.Tier, Backup: b.Backup,
+		Workers: concurrency.Downloads, MemoryBytes: concurrency.RestoreBytes,
 		Finish: func(_ context.Context, t *metadata.Topic) error { c.advance(t.Name, metadata.RestoreDone); return nil },
 	}, log)
 }

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/klamm/klamm/internal/base/resources"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/internal/remote/objectstore/memstore"
 	"github.com/klamm/klamm/internal/remote/point"
@@ -46,6 +47,8 @@ type Cluster struct {
 	AuditInterval time.Duration
 	// RoundTrip delays each request between two brokers.
 	RoundTrip time.Duration
+	// Machine sizes each broker's work with the bucket. By default it is the smallest.
+	Machine resources.Limits
 
 	image       atomic.Pointer[metadata.Image]
 	epochStart  int64 // the first offset of the controller epoch

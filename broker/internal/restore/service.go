@@ -27,14 +27,14 @@ type Config struct {
 	Replicas *replica.Manager
 	Tier     *tier.Service
 	Backup   *backup.Service
+	// Workers is how many partitions load at a time, and MemoryBytes limits their buffers.
+	Workers     int
+	MemoryBytes int64
 	// Finish asks the controller to advance a topic to metadata.RestoreDone.
 	Finish func(ctx context.Context, topic *metadata.Topic) error
 }
 
 const (
-	// workers is how many partitions load at a time, and memoryBytes limits their buffers.
-	workers     = 64
-	memoryBytes = 64 << 20
 	// tick is how often the scheduler looks at the partitions during a restore.
 	tick = 200 * time.Millisecond
 	// retryPause follows a failed load.
@@ -70,7 +70,7 @@ type load struct {
 func New(cfg Config, log zerolog.Logger) *Service {
 	return &Service{
 		cfg: cfg, log: log.With().Str("component", "restore").Logger(), loadsDue: make(chan struct{}, 1), finishingDue: make(chan struct{}, 1),
-		slots: semaphore.NewWeighted(workers), memory: semaphore.NewWeighted(memoryBytes), reading: semaphore.NewWeighted(1),
+		slots: semaphore.NewWeighted(int64(cfg.Workers)), memory: semaphore.NewWeighted(cfg.MemoryBytes), reading: semaphore.NewWeighted(1),
 		points: make(map[string]*point.Point), loads: make(map[*replica.Partition]*load),
 	}
 }

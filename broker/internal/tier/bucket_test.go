@@ -117,7 +117,7 @@ func TestRequestsToTheSourceAreCountedAndSlowedDown(t *testing.T) {
 	if _, err := cluster.Source.Get(t.Context(), "k", 0, 1); !errors.Is(err, objectstore.ErrSlowDown) {
 		t.Fatalf("got %v", err)
 	}
-	if st := s.Status(); st.Requests[Get] != 1 || st.Errors[Get] != 1 || s.source.limit != maxRequests/2 || s.store.limit != maxRequests {
+	if st := s.Status(); st.Requests[Get] != 1 || st.Errors[Get] != 1 || s.source.limit != 64 || s.store.limit != 128 {
 		t.Errorf("counted %+v, and the limits are %v for the source and %v for the bucket", st, s.source.limit, s.store.limit)
 	}
 }

@@ -27,7 +27,8 @@ const (
 	// stuckTime is how long the first download waits for memory before responses lose theirs. The
 	// blocks that nobody asks for have expired by then.
 	stuckTime = shortHoldTime + 2*tick
-	// maxConsumedBytes limits the blocks that stay for a second reader, or for one that has paused.
+	// maxConsumedBytes limits the blocks that stay for a second reader, or for one that has paused. It is
+	// fixed, because it is what a broker keeps while nobody reads.
 	maxConsumedBytes = 32 << 20
 	// Buffers come in multiples of bufferStep, and are reused up to bufferClasses of those.
 	bufferStep, bufferClasses = 16 << 10, 128

@@ -7,7 +7,7 @@
 //	lead.go       a leader compares its log with the manifest and collects garbage
 //	retention.go  a leader applies retention.ms and retention.bytes, also while the bucket is unreachable
 //	gap.go        a leader reports or closes a gap between the manifest and its local records
-//	upload.go     a leader uploads segments and commits them to the manifest
+//	upload.go     a leader uploads segments and commits them to the manifest (upload_slots.go)
 //	offload.go    each replica deletes the local segments that it finds in the bucket
 //	restart.go    a replica that is behind the bucket restarts its log after the uploaded records
 //	borrowed.go   a restored partition uses its backup's segments, and then copies them
@@ -24,8 +24,10 @@
 //	requests.go   counts and limits the requests to the bucket
 //
 // No partition has a goroutine or timer. Run owns a scheduler, the check of the bucket, the sweep,
-// the audit, and four queues whose workers exist only while they have work. A partition's tasks run one at a
-// time. cache.mu is taken before a queue's lock, and all other mutexes are leaves. No mutex is held
+// the audit, and four queues whose workers exist only while they have work. Config.Concurrency has
+// their sizes. A partition's tasks run one at a time.
+//
+// cache.mu is taken before a queue's lock, and all other mutexes are leaves. No mutex is held
 // during a request to the bucket or a call to a replica.
 //
 // docs/reference/compatibility.md lists the differences from Kafka. Start reading at Service.maintain.

@@ -15,9 +15,6 @@ import (
 	"github.com/klamm/klamm/storage"
 )
 
-// maxLookups limits the time lookups that search a segment at once. Each holds one block.
-const maxLookups = 8
-
 // LookupTimeout returns remote.list.offsets.request.timeout.ms.
 func (s *Service) LookupTimeout() time.Duration {
 	return cmp.Or(s.limits.Load().ListOffsetsTimeout, patience)

@@ -28,15 +28,17 @@ const (
 func (o Operation) String() string { return [...]string{"get", "list", "put", "delete"}[o] }
 
 const (
-	// maxRequests limits concurrent GETs. Each later operation gets half as many.
-	maxRequests = 128
+	// sparePuts is how many PUTs can run beside all uploads, so that manifests do not wait for segments.
+	sparePuts = 12
+	// recoveryRounds is how many rounds of successes raise the limit from 0 to its maximum.
+	recoveryRounds = 128
 	// slowDownPause, with jitter, is the pause of GETs after the store has asked for fewer requests.
 	// Each later operation pauses twice as long.
 	slowDownPause = 100 * time.Millisecond
 )
 
 // limitedStore counts requests. It halves their concurrency when the store is overloaded, and
-// raises it by one for each round of successes.
+// raises it by one step for each round of successes.
 type limitedStore struct {
 	store  objectstore.Store
 	failed chan<- struct{}
@@ -45,15 +47,27 @@ type limitedStore struct {
 
 	requests, errors, bytes [Operations]atomic.Int64
 
-	mu      sync.Mutex
-	limit   float64
-	running [Operations]int
-	slowed  time.Time
-	ended   wait.Broadcast // wakes the requests that wait for their turn
+	mu sync.Mutex
+	// limit is the current number of concurrent GETs, up to maxLimit. Each later operation gets half as many.
+	limit, maxLimit float64
+	running         [Operations]int
+	slowed          time.Time
+	ended           wait.Broadcast // wakes the requests that wait for their turn
 }
 
-func newLimitedStore(store objectstore.Store, failed chan<- struct{}) *limitedStore {
-	return &limitedStore{store: store, failed: failed, refusal: func() error { return nil }, limit: maxRequests}
+func newLimitedStore(store objectstore.Store, maxGets int, failed chan<- struct{}) *limitedStore {
+	return &limitedStore{
+		store: store, failed: failed, refusal: func() error { return nil },
+		limit: float64(maxGets), maxLimit: float64(maxGets),
+	}
+}
+
+// resize changes the maximum. A limit that an overload has lowered keeps its proportion.
+func (s *limitedStore) resize(maxGets int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.limit, s.maxLimit = max(s.limit/s.maxLimit*float64(maxGets), 1), float64(maxGets)
+	s.ended.Notify()
 }
 
 func (s *limitedStore) begin(ctx context.Context, op Operation) error {
@@ -84,7 +98,7 @@ func (s *limitedStore) end(ctx context.Context, op Operation, err error) {
 	defer s.mu.Unlock()
 	switch {
 	case err == nil:
-		s.limit = min(s.limit+1/s.limit, maxRequests)
+		s.limit = min(s.limit+s.maxLimit/recoveryRounds/s.limit, s.maxLimit)
 	case errors.Is(err, objectstore.ErrSlowDown) && time.Since(s.slowed) > slowDownPause:
 		s.limit, s.slowed = max(s.limit/2, 1), time.Now()
 	}

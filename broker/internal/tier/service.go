@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"maps"
-	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -16,6 +15,7 @@ import (
 	"github.com/klamm/klamm/broker/internal/peer"
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/resources"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/base/workqueue"
 	"github.com/klamm/klamm/internal/remote"
@@ -59,6 +59,8 @@ type Config struct {
 	AuditInterval       time.Duration
 	// ReadBytes is the memory for downloaded records and indexes.
 	ReadBytes int64
+	// Concurrency limits the work with the bucket. Default: that of the smallest machine.
+	Concurrency resources.Remote
 	// Dir keeps sidefile.DeletedTopics, RemoteStores and RemoteConflict. It must outlast a replacement of the metadata log.
 	FS  vfs.FS
 	Dir string
@@ -73,9 +75,6 @@ const (
 	// sweepsPerCollection, times SweepInterval, is how often an idle partition is searched for
 	// objects that a former leader has uploaded late.
 	sweepsPerCollection = 24
-
-	// The number of workers in each queue.
-	urgentWorkers, routineWorkers, uploadWorkers, downloadWorkers = 32, 16, 4, 64
 )
 
 // Service is a broker's tiered storage.
@@ -100,7 +99,8 @@ type Service struct {
 	cache                    *cache
 	indexes                  *indexCache
 	lookups                  *semaphore.Weighted
-	indexing                 *semaphore.Weighted // leaves most processors to the clients
+	indexing                 *semaphore.Weighted
+	segmentUploads           uploadSlots
 	uploadRate, downloadRate pacer
 	budget                   auditBudget
 	lastWarning              atomic.Int64 // in Unix seconds
@@ -115,26 +115,27 @@ type Service struct {
 func New(cfg Config, log zerolog.Logger) *Service {
 	cfg.SweepInterval = cmp.Or(cfg.SweepInterval, time.Hour)
 	cfg.WriterID = cmp.Or(cfg.WriterID, protocol.NewUUID())
+	cfg.Concurrency = cmp.Or(cfg.Concurrency, resources.Limits{}.Budget().Remote)
 	s := &Service{
 		cfg: cfg, backup: noBackup{}, log: log.With().Str("component", "tier").Logger(),
 		urgent: workqueue.New[*partition](), routine: workqueue.New[*partition](),
 		uploads: workqueue.New[*partition](), downloads: workqueue.New[*download](),
 		roundDue: make(chan struct{}, 1), bucket: bucketState{wake: make(chan struct{}, 1)},
 		sweep: sweepState{wake: make(chan struct{}, 1), pending: make(map[protocol.UUID]bool)},
-		cache: newCache(cfg.ReadBytes - cfg.ReadBytes/4), indexes: newIndexCache(cfg.ReadBytes / 8), lookups: semaphore.NewWeighted(maxLookups),
+		cache: newCache(cfg.ReadBytes - cfg.ReadBytes/4), indexes: newIndexCache(cfg.ReadBytes / 8),
+		lookups: semaphore.NewWeighted(int64(cfg.Concurrency.Lookups)), indexing: semaphore.NewWeighted(int64(cfg.Concurrency.Indexers)),
 		partitions: make(map[*replica.Partition]*partition), awaiting: make(map[*partition]time.Time),
 	}
-	s.indexing = semaphore.NewWeighted(int64(max(runtime.GOMAXPROCS(0)/4, 1)))
-	s.store = newLimitedStore(cfg.Store, s.bucket.wake)
+	s.store = newLimitedStore(cfg.Store, cfg.Concurrency.Requests, s.bucket.wake)
 	if cfg.Source != nil {
-		s.source = newLimitedStore(cfg.Source, nil) // Its failures say nothing about the cluster's own bucket.
+		s.source = newLimitedStore(cfg.Source, cfg.Concurrency.Requests, nil) // Its failures say nothing about the cluster's own bucket.
 	}
 	s.store.refusal = s.conflictErr
 	if cfg.FS != nil {
 		s.loadConflict()
 	}
 	s.image.Store(metadata.Empty())
-	s.limits.Store(&config.RemoteLimits{})
+	s.SetLimits(config.RemoteLimits{})
 	return s
 }
 
@@ -143,6 +144,20 @@ func (s *Service) SetLimits(limits config.RemoteLimits) {
 	s.limits.Store(&limits)
 	s.uploadRate.rate.Store(limits.CopyBytesPerSecond)
 	s.downloadRate.rate.Store(limits.FetchBytesPerSecond)
+
+	uploads := s.MaxUploads()
+	segments := uploads
+	if limits.Uploads == 0 {
+		segments *= parallelUploads
+	}
+	s.uploads.Resize(uploads)
+	s.segmentUploads.resize(segments)
+	s.store.resize(max(s.cfg.Concurrency.Requests, (segments+uploads+sparePuts)<<Put))
+}
+
+// MaxUploads returns how many partitions may upload at a time. The backup may upload as many objects.
+func (s *Service) MaxUploads() int {
+	return min(cmp.Or(s.limits.Load().Uploads, s.cfg.Concurrency.Uploads), s.cfg.Concurrency.MaxUploads)
 }
 
 // Apply takes a metadata change, before the replicas do.
@@ -180,11 +195,12 @@ func (s *Service) cluster() (remote.Cluster, bool) {
 
 // Run works until ctx ends. No failure of the bucket ends it.
 func (s *Service) Run(ctx context.Context) error {
+	workers := s.cfg.Concurrency
 	var tasks sync.WaitGroup
-	tasks.Go(func() { s.urgent.Run(ctx, urgentWorkers, func(t *partition) { s.work(ctx, t, false) }) })
-	tasks.Go(func() { s.routine.Run(ctx, routineWorkers, func(t *partition) { s.workRoutinely(ctx, t) }) })
-	tasks.Go(func() { s.uploads.Run(ctx, uploadWorkers, func(t *partition) { s.work(ctx, t, true) }) })
-	tasks.Go(func() { s.downloads.Run(ctx, downloadWorkers, func(d *download) { s.download(ctx, d) }) })
+	tasks.Go(func() { s.urgent.Run(ctx, 2*workers.Tasks, func(t *partition) { s.work(ctx, t, false) }) })
+	tasks.Go(func() { s.routine.Run(ctx, workers.Tasks, func(t *partition) { s.workRoutinely(ctx, t) }) })
+	tasks.Go(func() { s.uploads.Run(ctx, workers.Uploads, func(t *partition) { s.work(ctx, t, true) }) })
+	tasks.Go(func() { s.downloads.Run(ctx, workers.Downloads, func(d *download) { s.download(ctx, d) }) })
 	tasks.Go(func() { s.watchBucket(ctx) })
 	tasks.Go(func() { s.runSweeps(ctx) })
 	if pause := s.AuditInterval(); pause > 0 {

@@ -12,7 +12,8 @@ import (
 	"github.com/klamm/klamm/storage"
 )
 
-// parallelUploads is how many segments of a partition are uploaded at a time, for one commit.
+// parallelUploads is how many segments of a partition are uploaded at a time, for one commit. It is fixed,
+// because a larger machine uploads for more partitions instead.
 const parallelUploads = 4
 
 // dueUploads returns the end offsets of the next segments to upload.
@@ -86,24 +87,36 @@ func (k task) upload(ctx context.Context, mayUpload bool) (more bool, _ error) {
 
 // uploadSegments returns the segments up to the first that has failed.
 func (k task) uploadSegments(ctx context.Context, ends []int64) (uploaded []remote.Segment, _ error) {
-	w, from := k.t.writer, k.uploadedEnd()
+	w, from, slots := k.t.writer, k.uploadedEnd(), &k.s.segmentUploads
 	segments, errs := make([]remote.Segment, len(ends)), make([]error, len(ends))
 	var running sync.WaitGroup
 	for i, end := range ends {
 		if i > 0 && k.s.uploadRate.delay() > 0 {
 			break // what has begun should not wait for its commit
 		}
-		export, err := k.export(ctx, from, end)
-		if errs[i] = err; err != nil {
+		if i == 0 {
+			errs[i] = slots.acquire(ctx)
+		} else if ok, _ := slots.tryAcquire(); !ok {
+			break // likewise
+		}
+		if errs[i] != nil {
 			break
 		}
-		if from = export.End; export.Bytes > 0 {
-			id := w.NextUpload()
-			running.Go(func() {
-				defer export.Release()
-				segments[i], errs[i] = k.uploadOne(ctx, id, export)
-			})
+		export, err := k.export(ctx, from, end)
+		if errs[i] = err; err != nil {
+			slots.release()
+			break
 		}
+		if from = export.End; export.Bytes == 0 {
+			slots.release()
+			continue
+		}
+		id := w.NextUpload()
+		running.Go(func() {
+			defer slots.release()
+			defer export.Release()
+			segments[i], errs[i] = k.uploadOne(ctx, id, export)
+		})
 	}
 	running.Wait()
 	for i := 0; i < len(ends) && errs[i] == nil; i++ {

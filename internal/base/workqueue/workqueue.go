@@ -8,10 +8,12 @@
 package workqueue
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sort"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/klamm/klamm/internal/base/wait"
@@ -20,6 +22,8 @@ import (
 // Queue holds the items that wait for a worker. It is safe for concurrent use.
 type Queue[T comparable] struct {
 	wake chan struct{} // size 1, because Run looks at the whole queue after each signal
+	// resized replaces Run's number of workers, unless it is 0.
+	resized atomic.Int64
 
 	mu sync.Mutex
 	// waiting holds the items whose next turn has not begun, and when it is due. The zero time means now.
@@ -83,7 +87,7 @@ func (q *Queue[T]) Run(ctx context.Context, workers int, handle func(T)) {
 	var group sync.WaitGroup
 	defer group.Wait()
 	for ctx.Err() == nil {
-		if item, ok := q.Begin(workers); ok {
+		if item, ok := q.Begin(cmp.Or(int(q.resized.Load()), workers)); ok {
 			group.Go(func() {
 				handle(item)
 				q.End(item)
@@ -94,6 +98,12 @@ func (q *Queue[T]) Run(ctx context.Context, workers int, handle func(T)) {
 			wait.Receive(ctx, q.wake)
 		}
 	}
+}
+
+// Resize replaces the number of workers that Run is given. Turns that have begun continue.
+func (q *Queue[T]) Resize(workers int) {
+	q.resized.Store(int64(workers))
+	wait.Signal(q.wake)
 }
 
 // Begin starts the turn of the next item. It reports false if no item is due, or if all workers are busy.

@@ -81,7 +81,9 @@ func (n *Node) OpenPlatform() (p Platform, err error) {
 		p.MirrorSource = (&mirrorSources{dir: dir, clientID: "klamm-mirror"}).open
 	}
 	if n.Config.Remote.Enabled {
-		p.Bucket, p.Source, err = backend.SettingsOf(n.Config).Open()
+		stores := backend.SettingsOf(n.Config)
+		stores.Own.MaxConnections, stores.Source.MaxConnections = n.Budget.Remote.Connections, n.Budget.Remote.Connections
+		p.Bucket, p.Source, err = stores.Open()
 	}
 	return p, err
 }

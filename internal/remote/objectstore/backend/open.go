@@ -34,6 +34,8 @@ type Config struct {
 	Addressing string
 	// Encryption is "AES256" or "aws:kms" if each upload must ask for it. KMSKey may name the key of the latter.
 	Encryption, KMSKey string
+	// MaxConnections applies to reads and to writes separately. Waiting for a connection is not progress. Default: 128.
+	MaxConnections int
 	// IsSource makes errors name the keys of klamm.remote.source.
 	IsSource bool
 	// ForCommand makes the store retry, and read AWS profiles. A broker's tasks do their own retries.

@@ -75,7 +75,7 @@ func openS3(c Config, bucket, prefix string) (objectstore.Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	transport, err := newTransport(c.CAFile)
+	transport, err := newTransport(c.CAFile, cmp.Or(c.MaxConnections, defaultConnections))
 	if err != nil {
 		return nil, advise(err, config.S3CAFileKey)
 	}

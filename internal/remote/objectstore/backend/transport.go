@@ -13,15 +13,15 @@ import (
 )
 
 const (
-	// maxConnections applies to reads and to writes separately. Waiting for a connection is not progress.
-	maxConnections = 128
-	connectTimeout = 5 * time.Second
+	// defaultConnections is enough for a command, whose own limits on concurrency are lower.
+	defaultConnections = 128
+	connectTimeout     = 5 * time.Second
 	// maxDocumentBytes limits every response but an object. A full page of the longest keys is smaller.
 	maxDocumentBytes = 8 << 20
 )
 
 // newTransport uses HTTP/1.1, because stores limit the rate of each connection.
-func newTransport(caFile string) (*http.Transport, error) {
+func newTransport(caFile string, maxConnections int) (*http.Transport, error) {
 	var roots *x509.CertPool
 	if caFile != "" {
 		pem, err := os.ReadFile(caFile)
