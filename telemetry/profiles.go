@@ -22,7 +22,7 @@ const ProfilesPath = "/debug/pprof/"
 const MaxCPUProfile = 2 * time.Minute
 
 const (
-	maxProfiles      = 4         // at a time
+	maxProfiles      = 4         // at a time; fixed, because only operators ask for them
 	heapSampleBytes  = 512 << 10 // Go's default
 	mutexSampleRatio = 100
 	cpuProfile       = "profile"

@@ -26,7 +26,8 @@ const (
 const (
 	readTimeout  = 10 * time.Second
 	writeTimeout = 30 * time.Second
-	maxScrapes   = 4 // at a time; health checks do not count
+	// maxScrapes limits concurrent scrapes, but not health checks. A larger node has no more scrapers.
+	maxScrapes = 4
 )
 
 // LogErrors sends the errors of connections, such as failed TLS handshakes, to a logger.

@@ -51,6 +51,7 @@ func (h *ListOffsets) API() server.API {
 }
 
 // parallelLookups limits the partitions of one request that wait for the disk or remote storage at a time.
+// It is fixed, because a larger machine serves more requests instead.
 const parallelLookups = 16
 
 // Handle responds at once, unless a lookup may need remote storage (KIP-1075).

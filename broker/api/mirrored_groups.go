@@ -27,7 +27,8 @@ const (
 	// mirroredStepTimeout limits the wait for the group coordinators, and then that for the share coordinators. Both end
 	// before the client gives up, so that one unavailable partition costs only its own groups.
 	mirroredStepTimeout = 2 * time.Second
-	// parallelShareGroups is how many share groups of a request are initialized at once.
+	// parallelShareGroups is how many share groups of a request are initialized at once. They wait for
+	// their coordinators, so the number does not follow the processors.
 	parallelShareGroups = 64
 )
 

@@ -387,6 +387,7 @@ func (run *produceRun) flushDue() bool {
 
 // maxExtraFlushes limits the broker's concurrent syncs beyond one per request. A file system commits
 // them together, but each occupies a thread. At the limit, a request syncs its partitions in turn.
+// The limit is fixed, because the disks bound the rate of syncs, and the processors do not.
 const maxExtraFlushes = 64
 
 // flush syncs the entries that require it. Concurrent requests share a sync.

@@ -82,7 +82,8 @@ func (p Partition) LoadCommitted(ctx context.Context, known *Manifest) (*Manifes
 	return head.Manifest, nil
 }
 
-// parallelPages limits the concurrent requests for the pages of one manifest.
+// parallelPages limits the concurrent requests for the pages of one manifest. It is fixed, because a larger
+// machine reads more manifests at a time instead.
 const parallelPages = 8
 
 // ReadManifest downloads a manifest with its pages.

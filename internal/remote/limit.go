@@ -14,7 +14,8 @@ import (
 // Points, manifests and indexes are read whole. Whoever can write to the bucket decides how large they
 // are, so their limit follows the memory of the process, whether that is a node or a command.
 
-// MaxMetadataBytes is the limit of a process with any amount of memory.
+// MaxMetadataBytes is the limit of a process with any amount of memory. It is fixed, because it applies to
+// one object, and no intact object comes near it.
 const MaxMetadataBytes = 1 << 30
 
 // ErrTooLarge marks an object that exceeds MetadataLimit. Damage can cause that too.

@@ -46,6 +46,8 @@ func Fill(body io.Reader, data []byte) error {
 	return nil
 }
 
+// parallelDeletions limits the concurrent requests of one DeleteAll. It is fixed, because a larger machine
+// makes more such calls at a time instead.
 const parallelDeletions = 8
 
 // DeleteAll deletes objects, and stops at the first error.

@@ -6,7 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// maxListings is how many listings of one API a listener builds at a time.
+// maxListings is how many listings of one API a listener builds at a time. It is fixed, because no budget
+// counts a listing while it is built, and its size already grows with the state that a larger node holds.
 const maxListings = 4
 
 // isListing reports whether a small request can get a response that grows with the broker's

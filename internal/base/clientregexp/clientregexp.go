@@ -23,7 +23,7 @@ const (
 	maxSize = 1 << 16
 	// shortBytes is the length up to which parsing costs about as much as any other request.
 	shortBytes = 256
-	// maxQueued limits the calls that run or wait in a Queue.
+	// maxQueued limits the calls that run or wait in a Queue. It is fixed, because it bounds the wait of the last.
 	maxQueued = 16
 )
 

@@ -8,7 +8,7 @@ import (
 )
 
 // maxWorkers is how many jobs of a Pool run at a time. A file system commits concurrent syncs together,
-// but each occupies a thread.
+// but each occupies a thread. The number is fixed, because the jobs wait for the disk.
 const maxWorkers = 16
 
 // Pool starts jobs in order. The zero value is ready for use.
