@@ -103,7 +103,7 @@ func (b *backup) hold() error {
 
 // requests uses one replica, because only leaders upload.
 func (b *backup) requests() error {
-	bucket, err := startSlowBucket(b.dir, &b.servers)
+	bucket, err := startSlowBucket(b.dir, minioAddress, &b.servers)
 	if err != nil {
 		return err
 	}

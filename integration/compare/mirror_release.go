@@ -15,10 +15,8 @@ func (m *mirroring) startBesideRelease(replication int, settings []string) ([]*t
 	if err := m.startClusters(replication, settings); err != nil {
 		return nil, err
 	}
-	m.servers.mu.Lock()
-	defer m.servers.mu.Unlock()
 	release := contender{name: m.release, port: releasePort, binary: filepath.Join(dir, "bin", "klamm")}
-	earlier, err := m.servers.launchLocked(m.dir, release, m.standbySetup(replication, settings))
+	earlier, err := m.servers.launchContender(m.dir, release, m.standbySetup(replication, settings))
 	return []*target{earlier, m.standby}, err
 }
 

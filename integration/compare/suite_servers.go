@@ -44,6 +44,7 @@ type setup struct {
 	// controllerOnly is one node without a broker. Each run starts it anew.
 	controllerOnly bool
 	settings       []string
+	environment    []string      // NAME=VALUE for the nodes
 	clusterID      string        // replaces that of klamm's launcher
 	warmup         time.Duration // the least load that Kafka gets before its first case
 	standIn        *suiteCase    // provides that load if the first case is an outage
@@ -130,12 +131,17 @@ func (tg *target) environment() string {
 
 // launch adds a server to the running ones.
 func (s *servers) launch(dir, name string, port int, of *setup) (*target, error) {
+	return s.launchContender(dir, contender{name: name, port: port}, of)
+}
+
+// launchContender is like launch, but can start an earlier release.
+func (s *servers) launchContender(dir string, c contender, of *setup) (*target, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
 		return nil, errors.New("the run is stopping")
 	}
-	return s.launchLocked(dir, contender{name: name, port: port}, of)
+	return s.launchLocked(dir, c, of)
 }
 
 func (s *servers) onStop(stop func() error) {
@@ -164,6 +170,7 @@ func (s *servers) launchLocked(dir string, c contender, of *setup) (*target, err
 		tg.heap = controllerHeap
 	}
 	args := []string{tg.environment(), "LOCAL_CLUSTER_ID=" + of.clusterID, tg.launcher(), "start", tg.dir, strconv.Itoa(of.nodes), strconv.Itoa(port), "log.segment.delete.delay.ms=100"}
+	args = slices.Concat(of.environment, args)
 	if s.metrics && c.name != "kafka" {
 		args = append(args, "klamm.metrics.listener=127.0.0.1:0")
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -45,7 +46,7 @@ func (b *tiering) runCases(fs *flag.FlagSet, args []string, cases []bucketCase) 
 		names = append(names, c.name)
 	}
 	b.report = newReport()
-	fs.IntVar(&b.rounds, "rounds", 3, "rounds of each case")
+	fs.IntVar(&b.rounds, "rounds", cmp.Or(b.rounds, 3), "rounds of each case")
 	only := fs.String("only", "", "run only the cases whose names match this `regexp`: "+strings.Join(names, ", "))
 	json := fs.String("json", "", "write every figure to this file")
 	if err := parse(fs, args); err != nil {
@@ -93,7 +94,7 @@ func (b *tiering) startOnDirectory() (*target, error) {
 }
 
 func (b *tiering) startOnS3(segmentBytes int) (*target, *slowBucket, error) {
-	bucket, err := startSlowBucket(b.dir, &b.servers)
+	bucket, err := startSlowBucket(b.dir, minioAddress, &b.servers)
 	if err != nil {
 		return nil, nil, err
 	}

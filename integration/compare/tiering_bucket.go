@@ -22,6 +22,8 @@ const (
 	bucketPrefix  = "compare"
 	bucketLatency = 50 * time.Millisecond
 	bucketRate    = 80 << 20 // bytes per second of one response
+	// uploadBytes separates the PUTs of records from those of manifests and recovery points.
+	uploadBytes = 256 << 10
 )
 
 // slowBucket is a MinIO behind a proxy that makes it as slow as S3.
@@ -32,14 +34,16 @@ type slowBucket struct {
 	preparing                     atomic.Bool // requests have no added latency
 	gets, lists, puts, downloaded atomic.Int64
 	points                        atomic.Int64 // recovery points among the PUTs
+	holding                       atomic.Bool  // uploads of records do not end
+	held                          atomic.Int64 // uploads that wait because of that
 }
 
-func startSlowBucket(dir string, running *servers) (*slowBucket, error) {
-	minio, err := miniotest.Launch(context.Background(), minioAddress, dir, io.Discard)
+func startSlowBucket(dir, address string, running *servers) (*slowBucket, error) {
+	minio, err := miniotest.Launch(context.Background(), address, dir, io.Discard)
 	if err != nil {
 		return nil, err
 	}
-	b, proxy := new(slowBucket), httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: minioAddress})
+	b, proxy := new(slowBucket), httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: address})
 	proxy.Transport = &http.Transport{MaxIdleConnsPerHost: 256, DisableCompression: true}
 	proxy.ErrorLog = log.New(io.Discard, "", 0) // killed nodes abandon requests; running ones get status 502
 	proxy.ModifyResponse = func(resp *http.Response) error {
@@ -58,6 +62,10 @@ func startSlowBucket(dir string, running *servers) (*slowBucket, error) {
 				b.points.Add(1)
 			}
 		}
+		if b.holding.Load() && r.Method == http.MethodPut && r.ContentLength >= uploadBytes {
+			b.hold(r)
+			return
+		}
 		for !b.preparing.Load() && wait.Sleep(r.Context(), bucketLatency) && b.hanging.Load() {
 		}
 		proxy.ServeHTTP(w, r)
@@ -70,6 +78,15 @@ func startSlowBucket(dir string, running *servers) (*slowBucket, error) {
 	b.endpoint = miniotest.Endpoint{Address: server.Listener.Addr().String()}
 	b.settings = b.endpoint.Settings(bucketPrefix)
 	return b, nil
+}
+
+// hold counts an upload until its client gives up.
+func (b *slowBucket) hold(r *http.Request) {
+	b.held.Add(1)
+	defer b.held.Add(-1)
+	// The server notices a closed connection only after it has read the body.
+	_, _ = io.Copy(io.Discard, r.Body)
+	<-r.Context().Done()
 }
 
 // counting adds the requests of a run to its figures.

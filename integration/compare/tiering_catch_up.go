@@ -29,12 +29,21 @@ func (l catchUp) load(tg *target, _ time.Duration) ([]metric, error) {
 	if tg.topicConfigs = configs; err != nil {
 		return nil, err
 	}
+	m := startMeter(tg.pids)
+	if err := moveToRemote(tg, t); err != nil {
+		return nil, err
+	}
+	u, err := m.stop()
+	return u.metrics(l.volume, t.ends[0]*int64(len(t.ends)), u.wall), err
+}
+
+// moveToRemote sets the target's topic configs, and waits until no record of the topic is local.
+func moveToRemote(tg *target, t *loadedTopic) error {
 	var changes []kadm.AlterConfig
-	for name, value := range configs {
+	for name, value := range tg.topicConfigs {
 		changes = append(changes, kadm.AlterConfig{Name: name, Value: &value})
 	}
-	m := startMeter(tg.pids)
-	err = tg.administer(uploadTimeout, func(ctx context.Context, adm *kadm.Client) error {
+	err := tg.administer(uploadTimeout, func(ctx context.Context, adm *kadm.Client) error {
 		err := alterError(adm.AlterTopicConfigs(ctx, changes, t.name))
 		for remote := 0; err == nil && remote < len(t.ends); time.Sleep(200 * time.Millisecond) {
 			var starts kadm.ListedOffsets
@@ -49,10 +58,9 @@ func (l catchUp) load(tg *target, _ time.Duration) ([]metric, error) {
 		return err
 	})
 	if err != nil {
-		return nil, fmt.Errorf("move the topic to remote storage: %w", err)
+		return fmt.Errorf("move the topic to remote storage: %w", err)
 	}
-	u, err := m.stop()
-	return u.metrics(l.volume, t.ends[0]*int64(len(t.ends)), u.wall), err
+	return nil
 }
 
 func (l catchUp) run(tg *target, _ time.Duration) ([]metric, error) {
