@@ -143,6 +143,7 @@ compare: build ## klamm against Apache Kafka, the last release and the floor, in
 	$(if $(ONLY),,bin/compare tiering -json bin/compare-tiering.json)
 	$(if $(ONLY),,bin/compare backup -json bin/compare-backup.json)
 	$(if $(ONLY),,bin/compare mirror -json bin/compare-mirror.json)
+	$(if $(ONLY),,bin/compare many-cores -json bin/compare-many-cores.json)
 
 lint: ## format, vet, staticcheck
 	@unformatted=$$($(GO) tool gofumpt -l .); if [ -n "$$unformatted" ]; then echo "not formatted (go tool gofumpt -w .):"; echo "$$unformatted"; exit 1; fi
