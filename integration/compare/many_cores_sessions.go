@@ -24,12 +24,25 @@ func (m *manyCores) fullSessionCache(build *target) ([]metric, error) {
 	if _, err := fetchCPU(tg, t, slots, newSession, true); err != nil {
 		return nil, err
 	}
-	without, err := fetchCPU(tg, t, slots, noSession, false)
+	without, err := medianFetchCPU(tg, t, noSession)
 	if err != nil {
 		return nil, err
 	}
-	refused, err := fetchCPU(tg, t, slots, newSession, false)
+	refused, err := medianFetchCPU(tg, t, newSession)
 	return ratioOf("server CPU µs each", "no session", refused, without), err
+}
+
+// medianFetchCPU repeats fetchCPU for a second, because one series of cheap fetches is too short to measure.
+func medianFetchCPU(tg *target, t *topic, sessionEpoch int32) (float64, error) {
+	var costs []float64
+	for end := time.Now().Add(time.Second); time.Now().Before(end); {
+		cost, err := fetchCPU(tg, t, 5000, sessionEpoch, false)
+		if err != nil {
+			return 0, err
+		}
+		costs = append(costs, cost)
+	}
+	return median(costs), nil
 }
 
 // fetchCPU sends full fetches for an empty partition, and returns the microseconds of CPU time for each.
