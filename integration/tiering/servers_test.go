@@ -15,6 +15,7 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/miniotest"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/remotetest"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 )
@@ -81,6 +82,7 @@ func TestHealthNamesARuleThatExpiresCurrentObjects(t *testing.T) {
 func TestStatusNamesARefusedWriteBeforeAnyTopicIsTiered(t *testing.T) {
 	harness.Soak(t)
 	t.Parallel()
+	nodelog.Expect(t, "AccessDenied")
 	var refuses atomic.Bool
 	refuses.Store(true)
 	proxy := miniotest.Start(t).Proxy(func(w http.ResponseWriter, r *http.Request, server http.Handler) {
