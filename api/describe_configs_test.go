@@ -196,7 +196,7 @@ func TestBrokerKeysAreDocumented(t *testing.T) {
 	req.Version, req.IncludeDocumentation = 4, true
 	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: 4, ResourceName: "1", ConfigNames: []string{"log.dirs", "num.io.threads"}}}
 	configs := configsAnswer(t, req).answer().Resources[0].Configs
-	for i, want := range []string{"Directories for partition data", "No effect: klamm has no thread pools."} {
+	for i, want := range []string{"Directories for partition data", "No effect: klamm has no thread pools, and uses all processors."} {
 		if got := *configs[i].Documentation; !strings.Contains(got, want) {
 			t.Errorf("%s: %q, want %q", configs[i].Name, got, want)
 		}

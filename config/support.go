@@ -41,8 +41,8 @@ type Support struct {
 var (
 	honoured = Support{Status: Honoured}
 
-	noThreadPools   = Support{NotApplicable, "klamm has no thread pools"}
-	noQueues        = Support{NotApplicable, "klamm has no shared request queue or purgatory"}
+	noThreadPools   = Support{NotApplicable, "klamm has no thread pools, and uses all processors"}
+	noQueues        = Support{NotApplicable, "klamm has no shared request queue or purgatory; queued.max.request.bytes limits the requests"}
 	noLinger        = Support{NotApplicable, "klamm batches pending writes without a timer"}
 	noSampling      = Support{NotApplicable, "klamm exports counters and gauges, which Prometheus samples"}
 	noPreallocation = Support{NotApplicable, "klamm leaves the allocation of segment files to the Linux file system"}
@@ -50,6 +50,8 @@ var (
 	exactTimeouts   = Support{NotApplicable, "klamm aborts each transaction at its timeout"}
 	alwaysOffloaded = Support{NotApplicable, "klamm always computes assignments in the background"}
 	noWarmups       = Support{NotApplicable, "like Kafka 4.4, klamm assigns no warm-up tasks"}
+	pooledBuffers   = Support{NotApplicable, "klamm sizes its buffers by itself"}
+	electionRetry   = Support{NotApplicable, "klamm retries after one to two election timeouts"}
 	kafkaInternal   = Support{NotApplicable, "it is specific to Kafka's implementation"}
 
 	remoteBuiltIn     = Support{NotApplicable, "klamm has a built-in client for the bucket in klamm.remote.url"}
@@ -57,6 +59,8 @@ var (
 	remoteMemoryCache = Support{NotApplicable, "klamm caches remote data only in memory"}
 	remoteReadsAhead  = Support{NotApplicable, "klamm loads remote data in the background, and a fetch waits only for its own fetch.max.wait.ms"}
 	remoteReaders     = Support{NotApplicable, "klamm runs 64 remote reads at a time, or more on a large machine, and further reads wait"}
+	remoteRetries     = Support{NotApplicable, "klamm retries at each remote.log.manager.task.interval.ms"}
+	remotePacing      = Support{NotApplicable, "klamm delays each transfer by the size of the previous one"}
 	remoteTasks       = Support{NotApplicable, "klamm runs these tasks for 16 partitions at a time, or more on a large machine"}
 
 	noClientTelemetry = Support{Unsupported, "klamm does not collect client metrics"}
