@@ -226,7 +226,7 @@ func (r *reader) groups() Groups {
 		OffsetsPartitions:     r.int32("offsets.topic.num.partitions"),
 		OffsetsCodec:          r.codec("offsets.topic.compression.codec"),
 		OffsetsReplicas:       int16(r.long("offsets.topic.replication.factor")),
-		OffsetsSegmentBytes:   r.int32("offsets.topic.segment.bytes"),
+		OffsetsSegmentBytes:   r.segmentBytes("offsets.topic.segment.bytes"),
 	}
 }
 

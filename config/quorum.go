@@ -93,6 +93,10 @@ func (r *reader) quorum(node Node) Quorum {
 		SnapshotMaxBytes: r.int32("controller.quorum.fetch.snapshot.max.bytes"),
 		AutoJoin:         r.flag("controller.quorum.auto.join.enable"),
 	}
+	if node.IsController {
+		r.checkRaftTimeout("controller.quorum.election.timeout.ms", minRaftTimeout)
+		r.checkRaftTimeout("controller.quorum.fetch.timeout.ms", 2*minRaftTimeout) // Raft gets half of it.
+	}
 	const dynamic = "controller.quorum.bootstrap.servers"
 	for _, server := range r.list(dynamic) {
 		address, err := ParseAddress(server)
@@ -119,6 +123,16 @@ func (r *reader) quorum(node Node) Quorum {
 		r.fail(founded, "it has no effect without %s", managed)
 	}
 	return q
+}
+
+// minRaftTimeout is the shortest timeout that the Raft library accepts.
+const minRaftTimeout = 5 * time.Millisecond
+
+// checkRaftTimeout refuses a timeout with which a controller cannot start. 0 stands for the default.
+func (r *reader) checkRaftTimeout(name string, least time.Duration) {
+	if timeout := r.ms(name); timeout > 0 && timeout < least {
+		r.fail(name, "expected at least %d", least.Milliseconds())
+	}
 }
 
 // voters reads a list of ID@HOST:PORT, which must name the node if and only if it is a controller.

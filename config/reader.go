@@ -230,3 +230,16 @@ func (r *reader) bufferSize(name string) int {
 	}
 	return size
 }
+
+// minSegmentBytes is the least segment.bytes of a topic.
+const minSegmentBytes = 1 << 20
+
+// segmentBytes reads the segment size of an internal topic. Kafka accepts a size with which the topic
+// cannot be created, and a node whose topic exists already must still start.
+func (r *reader) segmentBytes(name string) int32 {
+	bytes := r.int32(name)
+	if bytes < minSegmentBytes && !r.wrong[name] {
+		r.warn(name, "is below the least size of a segment; using %d", minSegmentBytes)
+	}
+	return max(bytes, minSegmentBytes)
+}

@@ -47,7 +47,7 @@ func (r *reader) share() Share {
 		Partitions:           r.int32("share.coordinator.state.topic.num.partitions"),
 		Replicas:             int16(r.long("share.coordinator.state.topic.replication.factor")),
 		MinISR:               r.int32("share.coordinator.state.topic.min.isr"),
-		SegmentBytes:         r.int32("share.coordinator.state.topic.segment.bytes"),
+		SegmentBytes:         r.segmentBytes("share.coordinator.state.topic.segment.bytes"),
 	}
 }
 

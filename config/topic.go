@@ -14,7 +14,7 @@ const (
 // checks them: of several wrong values the first one here is reported.
 var topicKeys = []Key{
 	{
-		Name: "segment.bytes", Type: Int, Default: "1073741824", Valid: atLeast(1 << 20), Synonyms: same("log.segment.bytes"),
+		Name: "segment.bytes", Type: Int, Default: "1073741824", Valid: atLeast(minSegmentBytes), Synonyms: same("log.segment.bytes"),
 		Support: honoured,
 		Doc:     "Size in bytes at which a segment file is rolled. Retention and cleaning work on whole closed segments: larger segments mean fewer files and coarser retention.",
 	},

@@ -36,6 +36,6 @@ func (r *reader) transactions() Transactions {
 		Partitions:        r.int32("transaction.state.log.num.partitions"),
 		Replicas:          int16(r.long("transaction.state.log.replication.factor")),
 		MinISR:            r.int32("transaction.state.log.min.isr"),
-		SegmentBytes:      r.int32("transaction.state.log.segment.bytes"),
+		SegmentBytes:      r.segmentBytes("transaction.state.log.segment.bytes"),
 	}
 }
