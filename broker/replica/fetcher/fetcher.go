@@ -56,6 +56,8 @@ type fetcher struct {
 	spare     []target  // the memory of the last round
 	// roundTrip is the shortest time that a fetch has taken, or 0 before the first.
 	roundTrip time.Duration
+	// backlogFetches counts the fetches in which a partition was behind.
+	backlogFetches int64
 	// newJobs are the jobs in disk that awaitJobs has yet to wait for. busy holds those that it gave up on.
 	disk    diskwork.Pool
 	newJobs []*job

@@ -12,6 +12,11 @@ import (
 // memory and CPU time.
 const linkBytesPerSecond = 512 << 20
 
+// fetchesBeforeGrowth is how many fetches with a backlog are timed before responses grow. Until then, the shortest
+// fetch may be one that the leader held or that waited for a processor. A single large response would keep its
+// memory for as long as the load lasts, because the connection reuses its buffer.
+const fetchesBeforeGrowth = 8
+
 // responseLimits are the limits of one fetch.
 type responseLimits struct {
 	total int32
@@ -31,7 +36,7 @@ func (l responseLimits) of(w target) int32 {
 	return l.grown
 }
 
-// limits returns the limits for a fetch in which these positions have changed.
+// limits returns the limits for a fetch in which these positions have changed. Call it once for each fetch.
 func (f *fetcher) limits(targets []target) responseLimits {
 	cfg := &f.pool.cfg
 	l := responseLimits{total: cfg.MaxBytes, usual: cfg.PartitionBytes, grown: cfg.PartitionBytes, throttled: cfg.PartitionBytes}
@@ -41,7 +46,10 @@ func (f *fetcher) limits(targets []target) responseLimits {
 			behind++
 		}
 	}
-	if cfg.PartitionBytesGrow && behind > 0 {
+	if behind > 0 {
+		f.backlogFetches++
+	}
+	if cfg.PartitionBytesGrow && behind > 0 && f.backlogFetches > fetchesBeforeGrowth {
 		share := (l.total - l.usual) / behind // which leaves room for the other partitions
 		l.grown = max(l.usual, int32(min(float64(share), linkBytesPerSecond*f.roundTrip.Seconds())))
 		l.throttled = max(l.usual, cfg.Throttle.BytesIn(min(2*f.roundTrip, replica.MaxThrottledBurst)))

@@ -32,6 +32,7 @@ func TestPartitionsThatAreBehindShareTheResponse(t *testing.T) {
 		pool := New(Config{PartitionBytesGrow: !tt.fixed}, zerolog.Nop())
 		pool.cfg.Throttle.Set(20 * mib)
 		f := newFetcher(pool, share{lane: tt.lane})
+		f.backlogFetches = fetchesBeforeGrowth
 		f.noteRoundTrip(tt.roundTrip)
 		f.noteRoundTrip(time.Second)
 		targets := []target{{entry: new(entry)}}
@@ -43,6 +44,30 @@ func TestPartitionsThatAreBehindShareTheResponse(t *testing.T) {
 		got := f.limits(targets)
 		if got.total != tt.total || got.of(targets[0]) != mib || got.of(targets[1]) != tt.grown {
 			t.Errorf("%s: the limits are %+v, want %d in all and %d for each", name, got, tt.total, tt.grown)
+		}
+		pool.Close()
+	}
+}
+
+func TestHeldFetchesDoNotMakeANearbyLeaderLookDistant(t *testing.T) {
+	const mib = 1 << 20
+	for roundTrip, wantGrown := range map[time.Duration]int{time.Millisecond: 0, 30 * time.Millisecond: 20 - fetchesBeforeGrowth} {
+		pool := New(Config{PartitionBytesGrow: true}, zerolog.Nop())
+		f, targets := newFetcher(pool, share{}), []target{{entry: new(entry)}}
+		for range 20 { // the leader has no records yet
+			f.limits(targets)
+			f.noteRoundTrip(pool.cfg.MaxWait)
+		}
+		f.noteRecords(targets[0], mib)
+		grown := 0
+		for range 20 {
+			if f.limits(targets).of(targets[0]) > mib {
+				grown++
+			}
+			f.noteRoundTrip(roundTrip)
+		}
+		if grown != wantGrown {
+			t.Errorf("%d fetches have grown at a round trip of %v, want %d", grown, roundTrip, wantGrown)
 		}
 		pool.Close()
 	}
