@@ -10,6 +10,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/wire/liveness"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
@@ -96,12 +97,10 @@ func newMonitor(cfg *Config, image func() *metadata.Image, log zerolog.Logger) *
 // run calls heartbeat at each tick at which there is something to report.
 func (m *monitor) run(ctx context.Context, heartbeat func()) {
 	defer m.pingers.Wait()
-	ticker := time.NewTicker(pingInterval)
-	defer ticker.Stop()
 	var offset int64 = -1
 	for {
 		select {
-		case due := <-ticker.C:
+		case due := <-time.After(wait.UntilTick(pingInterval)):
 			m.cpuDelay.add(time.Since(due))
 		case <-ctx.Done():
 			return

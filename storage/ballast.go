@@ -9,6 +9,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/storage/vfs"
 )
@@ -80,16 +81,12 @@ func (b *Ballast) halve() error {
 // Run makes the file as soon as there is space for it, and says when the volume
 // fills up: a metadata log that cannot be written to ends the node.
 func (b *Ballast) Run(ctx context.Context) error {
-	ticker := time.NewTicker(ballastInterval)
-	defer ticker.Stop()
 	for {
 		if err := b.keep(); err != nil {
 			b.log.Warn().Err(err).Msg("cannot create the ballast file; the node may not start on a full volume")
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Tick(ctx, ballastInterval) {
 			return nil
-		case <-ticker.C:
 		}
 	}
 }

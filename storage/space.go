@@ -288,18 +288,14 @@ const spaceInterval = time.Second
 // runSpace checks the volumes' free space until ctx ends, and logs when they fill up.
 func (s *Store) runSpace(ctx context.Context) {
 	said := make([]string, len(s.dirs))
-	ticker := time.NewTicker(spaceInterval)
-	defer ticker.Stop()
 	for {
 		for i, d := range s.dirs {
 			if d.Err() == nil {
 				said[i] = s.watch(d, said[i])
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Tick(ctx, spaceInterval) {
 			return
-		case <-ticker.C:
 		}
 	}
 }

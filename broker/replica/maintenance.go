@@ -47,8 +47,8 @@ func (m *maintenance) queueSyncs(p *Partition, log partitionLog, after *metadata
 // runMaintenance does the manager's background disk work until ctx ends. It has its own goroutine,
 // because ISR proposals must continue while a disk is slow.
 func (m *Manager) runMaintenance(ctx context.Context) {
-	ticker := time.NewTicker(maintenanceInterval)
-	defer ticker.Stop()
+	tick := time.NewTimer(wait.UntilTick(maintenanceInterval))
+	defer tick.Stop()
 	defer m.maintenance.syncs.Wait()
 	for {
 		var postponedDue <-chan time.Time
@@ -62,7 +62,8 @@ func (m *Manager) runMaintenance(ctx context.Context) {
 			m.applyPostponed()
 			continue
 		case <-m.maintenance.wake:
-		case <-ticker.C:
+		case <-tick.C:
+			tick.Reset(wait.UntilTick(maintenanceInterval))
 			m.retryOffline()
 		}
 		m.applyPostponed()

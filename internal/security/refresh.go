@@ -29,14 +29,12 @@ func (s *Security) Run(ctx context.Context) error {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
 	running := make(map[*sasl.Server]context.CancelFunc)
-	ticker := time.NewTicker(refreshInterval)
-	defer ticker.Stop()
 	for {
 		s.refresh()
 		running = s.runMechanisms(ctx, running, &tasks)
 		select {
 		case <-s.wake:
-		case <-ticker.C:
+		case <-time.After(wait.UntilTick(refreshInterval)):
 		case <-ctx.Done():
 			return nil
 		}

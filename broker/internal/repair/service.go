@@ -117,7 +117,7 @@ func (s *Service) SetControllerElects(elects bool) {
 // Run repairs damaged replicas, and keeps them and those on full disks from leading, until ctx ends.
 func (s *Service) Run(ctx context.Context) error {
 	defer s.repairs.Wait()
-	for wait.Sleep(ctx, roundInterval) {
+	for wait.Tick(ctx, roundInterval) {
 		s.round(ctx)
 	}
 	return nil

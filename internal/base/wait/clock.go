@@ -22,15 +22,8 @@ type Clock struct {
 func (c *Clock) Run(ctx context.Context) {
 	c.setSeen(time.Now())
 	defer c.setSeen(time.Time{})
-	ticker := time.NewTicker(clockTick)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-			c.Paused()
-		case <-ctx.Done():
-			return
-		}
+	for Tick(ctx, clockTick) {
+		c.Paused()
 	}
 }
 

@@ -35,7 +35,7 @@ func (n *Node) WatchVolume(ctx context.Context) error {
 		if total, free, err := vfs.Space(vfs.OS(), dirs.Metadata); err == nil && total > 0 {
 			n.Volume.latest.Store(&space{total, free})
 		}
-		if !wait.Sleep(ctx, volumeInterval) {
+		if !wait.Tick(ctx, volumeInterval) {
 			return nil
 		}
 	}

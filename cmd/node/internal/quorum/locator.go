@@ -49,7 +49,7 @@ func (l *locator) run(ctx context.Context) error {
 		if quorum := l.voters.log(); quorum.Version > 0 && quorum.Voters != nil {
 			l.search(ctx, l.voters.list(quorum.Voters))
 		}
-		if !wait.Sleep(ctx, locateInterval) {
+		if !wait.Tick(ctx, locateInterval) {
 			return nil
 		}
 	}

@@ -69,7 +69,7 @@ const (
 
 // Sample feeds the rates until ctx ends.
 func (g *Metrics) Sample(ctx context.Context) error {
-	for wait.Sleep(ctx, raftSampleInterval) {
+	for wait.Tick(ctx, raftSampleInterval) {
 		if s, ok := g.raftStats(); ok {
 			end, _ := g.Node.Metadata.Replayer.End()
 			g.rates.add(time.Now(), end, s)

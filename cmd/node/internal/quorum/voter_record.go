@@ -11,6 +11,7 @@ import (
 
 	"github.com/klamm/klamm/api"
 	"github.com/klamm/klamm/broker/controllerclient"
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -79,7 +80,7 @@ func (v *voterRecord) run(ctx context.Context) error {
 		if leader, _ := v.Leader(); err == nil && (leader == protocol.NoNode || v.managed != nil && v.managed.unsettled()) {
 			timer.Reset(leaderPollInterval)
 		} else {
-			timer.Reset(voterRecordInterval)
+			timer.Reset(wait.UntilTick(voterRecordInterval))
 		}
 	}
 }
