@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/controller/decide"
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/cluster/ownfeature"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
@@ -28,6 +29,7 @@ type activeState struct {
 	sessions      *sessions
 	began         time.Time // when the controller became active and granted all sessions
 	lastAppend    time.Time
+	noOpDue       time.Time // if nothing else is appended until then
 	tasks         []*periodicTask
 
 	round    *round
@@ -72,10 +74,19 @@ func newActiveState(ctx context.Context, c *Controller, leadership raftlog.Leade
 	a.base = c.images.Image()
 	a.pending = a.base
 	a.began = time.Now()
-	a.lastAppend, a.tasks = a.began, c.periodicTasks(a.began)
+	a.noteAppend(a.began)
+	a.tasks = c.periodicTasks(a.began)
 	a.sessions = newSessions(c.cfg.SessionTimeout, c.cfg.Env.NodeID, a.base, a.began)
 	a.background.Go(func() { a.sessions.clock.Run(a.ctx) })
 	return a, nil
+}
+
+// noteAppend schedules the next NoOpRecord for the last tick within MaxIdle, at which other periodic tasks
+// wake the process too.
+func (a *activeState) noteAppend(now time.Time) {
+	a.lastAppend = now
+	half := max(a.c.cfg.MaxIdle/2, 1)
+	a.noOpDue = now.Add(half + wait.UntilTick(half))
 }
 
 // write appends one record outside of any round and waits for it.
@@ -157,7 +168,7 @@ func (a *activeState) advance() {
 	}
 	a.inFlight = a.round.batches[0]
 	now := time.Now()
-	a.lastAppend = now
+	a.noteAppend(now)
 	data := a.inFlight.encode(a.epoch, now)
 	go func() {
 		offset, err := a.c.log.Propose(a.ctx, a.epoch, data)
@@ -285,10 +296,8 @@ func (a *activeState) settle(result outcome) error {
 // nextDue returns the time at which due must be called next.
 func (a *activeState) nextDue() time.Time {
 	next := a.sessions.nextExpiry(a.pending)
-	if idle := a.c.cfg.MaxIdle; idle > 0 && a.round == nil {
-		if at := a.lastAppend.Add(idle); at.Before(next) {
-			next = at
-		}
+	if a.c.cfg.MaxIdle > 0 && a.round == nil && a.noOpDue.Before(next) {
+		next = a.noOpDue
 	}
 	for _, task := range a.tasks {
 		if !task.queued && task.next.Before(next) {
@@ -314,7 +323,7 @@ func (a *activeState) due(now time.Time) []*op {
 			ops = append(ops, a.ownOp(task.name, func() []record.Record { return a.runTask(task) }))
 		}
 	}
-	if idle := a.c.cfg.MaxIdle; idle > 0 && a.round == nil && now.Sub(a.lastAppend) >= idle && len(ops) == 0 {
+	if a.c.cfg.MaxIdle > 0 && a.round == nil && !now.Before(a.noOpDue) && len(ops) == 0 {
 		ops = append(ops, a.ownOp("NoOp", func() []record.Record { return []record.Record{&record.NoOp{}} }))
 	}
 	return ops
