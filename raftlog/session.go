@@ -40,6 +40,7 @@ type session struct {
 	wake      chan struct{} // size 1: the leadership may have changed
 	reconcile chan struct{} // size 1: voters or members may have changed
 	resigning chan struct{} // size 1: Engine.Resign was called
+	observed  chan struct{} // size 1: the library has reported an event, such as a change of its state
 	restart   chan error    // size 1: the library must be restarted
 	ended     chan struct{} // closed when the library has been shut down
 
@@ -73,7 +74,7 @@ func (e *Engine) newSession(ctx context.Context) *session {
 	s := &session{
 		e: e, own: e.own, fsm: newFSM(e.cfg.StateMachine, e.fail, e.applied),
 		wake: make(chan struct{}, 1), reconcile: make(chan struct{}, 1), restart: make(chan error, 1),
-		resigning: make(chan struct{}, 1), ended: make(chan struct{}),
+		resigning: make(chan struct{}, 1), observed: make(chan struct{}, 1), ended: make(chan struct{}),
 	}
 	s.fsm.applying, s.fsm.installed, s.fsm.offsets = s.pokeReconcile, e.logs.installed, &e.offsets
 	s.streams = newStreams(&e.cfg, e.own, e.voters, e.pins)
@@ -207,6 +208,7 @@ func (s *session) start(notify chan<- bool) (err error) {
 	// for each one.
 	s.raft.RegisterObserver(raft.NewObserver(nil, false, func(*raft.Observation) bool {
 		s.poke()
+		wait.Signal(s.observed)
 		return false
 	}))
 	if !e.voters.dynamic() && e.cfg.static() {

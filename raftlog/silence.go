@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/klamm/klamm/internal/base/wait"
 )
 
 // The library notices a silent leader after one to three heartbeat timeouts, and its leader resigns
@@ -45,6 +47,7 @@ func (w *silence) run(ctx context.Context) {
 	defer ticker.Stop()
 	var contact time.Time
 	for {
+		w.skipTicksWhileLeading(ctx, ticker.C)
 		select {
 		case <-ticker.C:
 		case <-ctx.Done():
@@ -63,6 +66,19 @@ func (w *silence) run(ctx context.Context) {
 		if again := w.view(); again.term == now.term && again.contact.Equal(now.contact) && w.elect(ctx) {
 			w.e.log.Info().Int32("leader", int32(now.leader)).Int32("epoch", int32(now.term)).
 				Msg("a majority of the voters hears from no active controller; starting an election")
+		}
+	}
+}
+
+// skipTicksWhileLeading returns when this node does not lead, or when ctx ends. A leader has no silence to
+// count, and a ticker that nobody waits for does not wake the process.
+func (w *silence) skipTicksWhileLeading(ctx context.Context, ticks <-chan time.Time) {
+	for w.raft.State() == raft.Leader && ctx.Err() == nil {
+		w.ticks.Store(0)
+		wait.Receive(ctx, w.observed)
+		select {
+		case <-ticks: // it was due while this node led
+		default:
 		}
 	}
 }
