@@ -21,6 +21,7 @@ func (t *turn) fetch(to coordinator.Token, e Fetch) {
 			return
 		}
 	}
+	t.uncommitted.dropCommitted()
 	if t.uncommitted.unknown[e.Group] {
 		t.out.Replies = append(t.out.Replies, coordinator.Reply{To: to, Err: errUnknownCommit, Immediate: true})
 		return

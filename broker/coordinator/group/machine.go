@@ -163,7 +163,9 @@ func (m *Machine) Combines(event any) bool {
 
 // Handle implements coordinator.Machine.
 func (m *Machine) Handle(now time.Time, to coordinator.Token, event any) coordinator.Outcome {
-	m.uncommitted.dropCommitted()
+	if len(m.uncommitted.changes) >= changesPerDrop {
+		m.uncommitted.dropCommitted()
+	}
 	t := &turn{Machine: m, now: now}
 	switch e := event.(type) {
 	case Join:

@@ -16,6 +16,10 @@ const (
 	maxUncommittedAge     = 5 * time.Second
 )
 
+// changesPerDrop is how many changes gather before the committed ones are dropped, unless a read needs that
+// sooner. To ask the partition at each event would cost 1% of a commit's CPU time.
+const changesPerDrop = 64
+
 // maxIdleChanges bounds the memory that a shard keeps for its next changes.
 const maxIdleChanges = 256
 
