@@ -244,10 +244,18 @@ func (s *Service) notePoint(b point.Backup, previous, p *point.Point) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if p.ID.Atomic {
-		if s.status.AtomicPoints++; !previous.ID.Atomic {
+		s.status.AtomicPoints++
+		s.warnedOfFlaws = false
+		if !previous.ID.Atomic {
 			s.log.Info().Str("path", b.Key(p.ID)).Msg("the backup has an atomic recovery point")
 		}
-	} else if s.status.PartialPoints++; len(previous.Flaws) == 0 {
+		return
+	}
+	s.status.PartialPoints++
+	// The first point of a backup may come before all brokers have checked the bucket.
+	isFirst := !previous.ID.Atomic && len(previous.Flaws) == 0
+	if !isFirst && !s.warnedOfFlaws {
+		s.warnedOfFlaws = true
 		s.log.Warn().Str("path", b.Key(p.ID)).Str("reason", p.Flaws[0].Reason).Msg("the recovery point is not atomic")
 	}
 }
