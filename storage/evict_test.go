@@ -18,8 +18,6 @@ import (
 type advisedFS struct {
 	vfs.FS
 	advice []string
-	// sequential counts the calls of AdviseSequential.
-	sequential int
 }
 
 type advisedFile struct {
@@ -39,11 +37,6 @@ func (a *advisedFS) advised(f vfs.File, err error) (vfs.File, error) {
 
 func (f advisedFile) WriteOut(n int64) error { return f.note("write", n) }
 func (f advisedFile) Evict(n int64) error    { return f.note("evict", n) }
-
-func (f advisedFile) AdviseSequential() error {
-	f.fs.sequential++
-	return nil
-}
 
 func (f advisedFile) note(what string, n int64) error {
 	if n != 0 {
@@ -128,30 +121,4 @@ func TestEvictionKeepsTheBytes(t *testing.T) {
 	}
 	check(t, l.Close())
 	check(t, l.evict())
-}
-
-func TestOnlyBulkReadsWidenTheReadAhead(t *testing.T) {
-	fs := &advisedFS{FS: vfs.NewMem()}
-	l, err := openStore(t, fs, formatDirs(t, fs, "/a"), StoreConfig{}).Create(tp("t", 0), protocol.UUID{1}, nil)
-	check(t, err)
-	const batches = 64
-	for range batches {
-		appendTest(t, l, records(t, 1, 16<<10), 0)
-	}
-	for _, tt := range []struct {
-		name   string
-		offset int64
-		want   int
-	}{
-		{name: "the tail", offset: batches - 1},
-		{name: "a backlog", want: 1},
-	} {
-		fs.sequential = 0
-		slice, err := l.Read(tt.offset, 1<<20, math.MaxInt64, true)
-		check(t, err)
-		slice.Release()
-		if fs.sequential != tt.want {
-			t.Errorf("a read of %s gave the advice %d times, want %d", tt.name, fs.sequential, tt.want)
-		}
-	}
 }

@@ -95,11 +95,6 @@ func (l *Log) beginRead(r *segmentRead, q *segment.Query) (bool, error) {
 	return true, nil
 }
 
-// bulkRead is the size from which a read widens the kernel's read-ahead. A read looks at the batch headers at
-// its end before it sends anything. If those lie beyond the read-ahead window, the kernel takes the reader for a
-// random one, and each fetch of a backlog waits for the disk several times.
-const bulkRead = 256 << 10
-
 // finish returns the selected batches. The slice takes over the reference to the file.
 func (r *segmentRead) finish(selected segment.Selection) (*Slice, error) {
 	if selected.Size == 0 {
@@ -109,9 +104,6 @@ func (r *segmentRead) finish(selected segment.Selection) (*Slice, error) {
 	s := new(r.slice)
 	s.read, s.next, s.position, s.size = selected.Span, selected.Next, selected.Position, int(selected.Size)
 	s.file.Narrow(s.read.End())
-	if s.size >= bulkRead {
-		_ = s.file.AdviseSequential() // without it, the reads are only slower
-	}
 	if r.verify {
 		if err := s.Verify(); err != nil {
 			s.Release()

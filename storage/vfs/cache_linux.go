@@ -6,10 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-var (
-	_ Cached            = osFile{}
-	_ SequentialAdviser = osFile{}
-)
+var _ Cached = osFile{}
 
 // WriteOut asks for no wait: that would take a write's error away from the next Sync.
 func (f osFile) WriteOut(n int64) error {
@@ -24,10 +21,4 @@ func (f osFile) Evict(n int64) error {
 		return nil // likewise
 	}
 	return os.NewSyscallError("fadvise", unix.Fadvise(int(f.Fd()), 0, n, unix.FADV_DONTNEED))
-}
-
-// AdviseSequential makes the descriptor's read-ahead window twice as large as the device's. FADV_WILLNEED
-// would work for any size, but it fills single pages, which costs more than twice the CPU time.
-func (f osFile) AdviseSequential() error {
-	return os.NewSyscallError("fadvise", unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_SEQUENTIAL))
 }

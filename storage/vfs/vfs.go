@@ -63,13 +63,6 @@ type Cached interface {
 	Evict(n int64) error
 }
 
-// SequentialAdviser is a File whose page cache can read further ahead. It is separate from Cached, which
-// programs implement and which therefore cannot grow.
-type SequentialAdviser interface {
-	// AdviseSequential declares that the open file is read from front to back.
-	AdviseSequential() error
-}
-
 // Info describes a file.
 type Info struct {
 	Size     int64

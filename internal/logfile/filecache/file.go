@@ -192,13 +192,3 @@ func (f *File) Advise(advise func(vfs.Cached) error) error {
 		return nil
 	})
 }
-
-// AdviseSequential implements vfs.SequentialAdviser. The advice lasts only until the cache closes the descriptor.
-func (f *File) AdviseSequential() error {
-	return f.use(func(file vfs.File) error {
-		if adviser, ok := file.(vfs.SequentialAdviser); ok {
-			return adviser.AdviseSequential()
-		}
-		return nil
-	})
-}
