@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -23,6 +24,13 @@ const (
 type offsetCommit struct {
 	event group.Commit
 	codes []*int16 // where the response has the result of each offset
+}
+
+// reserve makes room for some offsets of a topic, unless that is nil.
+func (c *offsetCommit) reserve(topic *metadata.Topic, count int) {
+	if topic != nil {
+		c.event.Offsets, c.codes = slices.Grow(c.event.Offsets, count), slices.Grow(c.codes, count)
+	}
 }
 
 // add adds one offset. If the topic does not exist, it is nil and code is already set.
@@ -66,6 +74,7 @@ func (h *Groups) commit(_ context.Context, req *server.Request) server.Answer {
 		r := &resp.Topics[i]
 		r.Topic, r.TopicID, r.Partitions = t.Topic, t.TopicID, make([]kmsg.OffsetCommitResponseTopicPartition, len(t.Partitions))
 		topic, code := findTopic(img, body.Version >= commitByID, t.Topic, t.TopicID)
+		commit.reserve(topic, len(t.Partitions))
 		for j, p := range t.Partitions {
 			r.Partitions[j].Partition, r.Partitions[j].ErrorCode = p.Partition, int16(code)
 			commit.add(topic, p.Partition, p.Offset, p.LeaderEpoch, p.Metadata, &r.Partitions[j].ErrorCode)
