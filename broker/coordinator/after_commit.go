@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 )
@@ -70,7 +71,7 @@ func (s *shard) runCommitTasks(ctx context.Context) {
 		q.tasks = nil
 		q.mu.Unlock()
 		for _, t := range tasks {
-			for t.from != nil && t.committed(ctx, time.Now().Add(time.Minute)) != nil {
+			for t.from != nil && t.committed(ctx, replica.NewWaiter(1), time.Now().Add(time.Minute)) != nil {
 				if !wait.Sleep(ctx, commitPollInterval) {
 					return
 				}

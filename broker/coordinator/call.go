@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/klamm/klamm/broker/internal/proof"
@@ -19,6 +20,7 @@ type Call struct {
 	patience time.Duration // for the commit, from the decision on
 	proof    *proof.Event  // without the event; a pointer keeps Call comparable
 	appends  int64         // of the shard, when the call arrived
+	waiters  *waiterPool
 }
 
 // decision is an answer, and what has to be committed before it may be given.
@@ -30,6 +32,18 @@ type decision struct {
 	// readOnly is set if after was appended before the call arrived.
 	readOnly bool
 }
+
+// waiterPool reuses waiters, whose channels and timers would take 2% of the CPU time of an offset commit.
+type waiterPool struct{ idle sync.Pool }
+
+func (p *waiterPool) get() *replica.Waiter {
+	if w, ok := p.idle.Get().(*replica.Waiter); ok {
+		return w
+	}
+	return replica.NewWaiter(1)
+}
+
+func (p *waiterPool) put(w *replica.Waiter) { p.idle.Put(w) }
 
 // refused is a call that was decided before it began.
 func refused(err error) *Call {
@@ -51,15 +65,17 @@ func (c *Call) Wait(ctx context.Context) (any, error) {
 	if d.from == nil {
 		return d.answer, d.err
 	}
-	if err := d.committed(ctx, time.Now().Add(c.patience)); err != nil {
+	w := c.waiters.get()
+	defer c.waiters.put(w)
+	if err := d.committed(ctx, w, time.Now().Add(c.patience)); err != nil {
 		return nil, err
 	}
 	return d.answer, d.err
 }
 
 // committed waits at the partition, on the caller's goroutine.
-func (d *decision) committed(ctx context.Context, deadline time.Time) error {
-	err := AwaitCommit(ctx, d.from, d.after, deadline)
+func (d *decision) committed(ctx context.Context, w *replica.Waiter, deadline time.Time) error {
+	err := awaitCommit(ctx, w, d.from, d.after, deadline)
 	if d.readOnly && isCommittedBelowMinISR(err) {
 		return nil
 	}
@@ -75,12 +91,15 @@ func isCommittedBelowMinISR(err error) bool {
 // AwaitCommit waits until an append is committed. It returns the partition's error, ctx's, or
 // protocol.ErrRequestTimedOut at the deadline.
 func AwaitCommit(ctx context.Context, p Partition, a replica.Appended, deadline time.Time) error {
+	return awaitCommit(ctx, replica.NewWaiter(1), p, a, deadline)
+}
+
+func awaitCommit(ctx context.Context, w *replica.Waiter, p Partition, a replica.Appended, deadline time.Time) error {
 	if a.FlushDue {
 		if err := p.Flush(a); err != nil {
 			return err
 		}
 	}
-	w := replica.NewWaiter(1)
 	for {
 		if done, err := p.Committed(a); done || err != nil {
 			return err

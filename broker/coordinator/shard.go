@@ -30,6 +30,7 @@ type shard struct {
 	clock     *wait.Clock  // of the timers, so that no session expires while this process is paused
 	appends   atomic.Int64 // counted before each append
 	lateness  *lateness    // of all shards
+	waiters   waiterPool   // for its calls
 	// registration is the partition in the newest image. Its replicas can change within an epoch.
 	registration atomic.Pointer[metadata.Partition]
 
@@ -130,7 +131,9 @@ func (s *shard) submit(event any) *Call {
 	}
 	s.tokens++
 	s.calls++
-	call := &Call{decided: make(chan decision, 1), patience: s.cfg.CommitTimeout, proof: needs, appends: s.appends.Load()}
+	call := &Call{
+		decided: make(chan decision, 1), patience: s.cfg.CommitTimeout, proof: needs, appends: s.appends.Load(), waiters: &s.waiters,
+	}
 	s.queue = append(s.queue, queued{event: event, token: s.tokens, call: call})
 	s.signal()
 	return call
