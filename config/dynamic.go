@@ -267,11 +267,12 @@ func dynamicError(err error) error {
 	return errorf("Invalid value org.apache.kafka.common.config.ConfigException: %s for configuration Invalid dynamic configuration", err)
 }
 
+// validateThreads lets a number of threads change by a factor of two, as Kafka does. The copier's pool is exempt,
+// because its default here follows the machine, and is not the value with which the rule would compare.
 func validateThreads(now, next Layers) error {
 	for _, name := range []string{
 		"num.io.threads", "num.network.threads", "num.replica.fetchers", "num.recovery.threads.per.data.dir", "background.threads",
-		"remote.log.manager.copier.thread.pool.size", "remote.log.manager.expiration.thread.pool.size",
-		"remote.log.manager.follower.thread.pool.size", "remote.log.reader.threads",
+		"remote.log.manager.expiration.thread.pool.size", "remote.log.manager.follower.thread.pool.size", "remote.log.reader.threads",
 	} {
 		before, after := now.brokerInt(name), next.brokerInt(name)
 		switch {

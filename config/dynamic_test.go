@@ -97,7 +97,7 @@ func TestValidateDynamic(t *testing.T) {
 		{true, "group.consumer.assignor.offload.enable", "false", ""},
 		{true, "group.consumer.assignment.interval.ms", "100000", "group.consumer.assignment.interval.ms must be less than or equal to group.consumer.max.assignment.interval.ms"},
 		{true, "remote.fetch.max.wait.ms", "0", "Invalid value 0 for configuration remote.fetch.max.wait.ms: Value must be at least 1"},
-		{true, "remote.log.manager.copier.thread.pool.size", "100", "Invalid value org.apache.kafka.common.config.ConfigException: Dynamic thread count update validation failed for remote.log.manager.copier.thread.pool.size=100, value should not be greater than double the current value 10 for configuration Invalid dynamic configuration"},
+		{true, "remote.log.manager.copier.thread.pool.size", "100", ""},
 		{true, "remote.log.reader.threads", "100", "Invalid value org.apache.kafka.common.config.ConfigException: Dynamic thread count update validation failed for remote.log.reader.threads=100, value should not be greater than double the current value 10 for configuration Invalid dynamic configuration"},
 		{true, "remote.log.index.file.cache.total.size.bytes", "0", "Invalid value 0 for configuration remote.log.index.file.cache.total.size.bytes: Value must be at least 1"},
 		{true, "config.providers", "x", ""},
