@@ -22,7 +22,7 @@ import (
 
 const (
 	// Objects are uploaded one at a time, which leaves the processors to the clients, unless that
-	// would take longer than leisure. Then up to tier.Service.MaxUploads overlap.
+	// would take longer than leisure. Then they overlap as far as tier.Service.BackupUploads allows.
 	leisure = 10 * time.Second
 	// uploadWindow, or a longer interval, is how long a round starts uploads. A point then saves the progress.
 	uploadWindow = time.Minute
@@ -108,13 +108,19 @@ func (s *Service) renewManifest(c *cut) bool {
 func (s *Service) upload(ctx context.Context, b point.Backup, timeMs int64, plans []*plan, window time.Duration) {
 	began := time.Now()
 	uploads, failed := errgroup.WithContext(ctx)
-	uploads.SetLimit(s.cfg.Tier.MaxUploads())
+	room := s.cfg.Tier.BackupUploads()
 	objects := pack(plans, s.cfg.ObjectBytes)
 	for i, o := range objects {
+		if err := room.Acquire(ctx); err != nil {
+			o.finish(err)
+			o.release()
+			continue
+		}
 		name := s.newObject(timeMs)
 		turn, endTurn := context.WithDeadline(ctx, began.Add(leisure*time.Duration(i+1)/time.Duration(len(objects))))
 		uploads.Go(func() error {
 			defer endTurn()
+			defer room.Release()
 			defer o.release()
 			if err := context.Cause(failed); err != nil || time.Since(began) > window {
 				o.finish(cmp.Or(err, errCatchingUp))
@@ -180,7 +186,8 @@ func (s *Service) put(ctx context.Context, b point.Backup, name point.Object, pi
 	}
 	err := s.cfg.Tier.AdmitUpload(ctx, body.Size)
 	if err == nil {
-		err = retry(ctx, func() error { return b.Store.Put(ctx, b.DataKey(name), body) })
+		put := func() error { return b.Store.Put(ctx, b.DataKey(name), body) }
+		err = retry(ctx, func() error { return s.cfg.Tier.BackupUploads().Measure(ctx, body.Size, put) })
 	}
 	intact.finish(err)
 	return err

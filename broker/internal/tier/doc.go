@@ -7,7 +7,7 @@
 //	lead.go       a leader compares its log with the manifest and collects garbage
 //	retention.go  a leader applies retention.ms and retention.bytes, also while the bucket is unreachable
 //	gap.go        a leader reports or closes a gap between the manifest and its local records
-//	upload.go     a leader uploads segments and commits them to the manifest (upload_slots.go)
+//	upload.go     a leader uploads segments and commits them to the manifest (upload_window.go)
 //	offload.go    each replica deletes the local segments that it finds in the bucket
 //	restart.go    a replica that is behind the bucket restarts its log after the uploaded records
 //	borrowed.go   a restored partition uses its backup's segments, and then copies them

@@ -96,14 +96,14 @@ type Service struct {
 	sweep                    sweepState
 	conflict                 conflictState
 
-	cache                    *cache
-	indexes                  *indexCache
-	lookups                  *semaphore.Weighted
-	indexing                 *semaphore.Weighted
-	segmentUploads           uploadSlots
-	uploadRate, downloadRate pacer
-	budget                   auditBudget
-	lastWarning              atomic.Int64 // in Unix seconds
+	cache                         *cache
+	indexes                       *indexCache
+	lookups                       *semaphore.Weighted
+	indexing                      *semaphore.Weighted
+	segmentUploads, backupUploads UploadWindow
+	uploadRate, downloadRate      pacer
+	budget                        auditBudget
+	lastWarning                   atomic.Int64 // in Unix seconds
 
 	mu         sync.Mutex
 	partitions map[*replica.Partition]*partition
@@ -145,20 +145,19 @@ func (s *Service) SetLimits(limits config.RemoteLimits) {
 	s.uploadRate.rate.Store(limits.CopyBytesPerSecond)
 	s.downloadRate.rate.Store(limits.FetchBytesPerSecond)
 
-	uploads := s.MaxUploads()
+	uploads := min(cmp.Or(limits.Uploads, s.cfg.Concurrency.Uploads), s.cfg.Concurrency.MaxUploads)
 	segments := uploads
 	if limits.Uploads == 0 {
 		segments *= parallelUploads
 	}
 	s.uploads.Resize(uploads)
-	s.segmentUploads.resize(segments)
+	s.segmentUploads.limit(segments, limits.Uploads > 0)
+	s.backupUploads.limit(uploads, limits.Uploads > 0)
 	s.store.resize(max(s.cfg.Concurrency.Requests, (segments+uploads+sparePuts)<<Put))
 }
 
-// MaxUploads returns how many partitions may upload at a time. The backup may upload as many objects.
-func (s *Service) MaxUploads() int {
-	return min(cmp.Or(s.limits.Load().Uploads, s.cfg.Concurrency.Uploads), s.cfg.Concurrency.MaxUploads)
-}
+// BackupUploads limits the backup's uploads. It is separate, so that a backlog of tiering delays no recovery point.
+func (s *Service) BackupUploads() *UploadWindow { return &s.backupUploads }
 
 // Apply takes a metadata change, before the replicas do.
 func (s *Service) Apply(delta *metadata.Delta, img *metadata.Image) {

@@ -87,7 +87,7 @@ func (k task) upload(ctx context.Context, mayUpload bool) (more bool, _ error) {
 
 // uploadSegments returns the segments up to the first that has failed.
 func (k task) uploadSegments(ctx context.Context, ends []int64) (uploaded []remote.Segment, _ error) {
-	w, from, slots := k.t.writer, k.uploadedEnd(), &k.s.segmentUploads
+	w, from, window := k.t.writer, k.uploadedEnd(), &k.s.segmentUploads
 	segments, errs := make([]remote.Segment, len(ends)), make([]error, len(ends))
 	var running sync.WaitGroup
 	for i, end := range ends {
@@ -95,8 +95,8 @@ func (k task) uploadSegments(ctx context.Context, ends []int64) (uploaded []remo
 			break // what has begun should not wait for its commit
 		}
 		if i == 0 {
-			errs[i] = slots.acquire(ctx)
-		} else if ok, _ := slots.tryAcquire(); !ok {
+			errs[i] = window.Acquire(ctx)
+		} else if ok, _ := window.tryAcquire(); !ok {
 			break // likewise
 		}
 		if errs[i] != nil {
@@ -104,16 +104,16 @@ func (k task) uploadSegments(ctx context.Context, ends []int64) (uploaded []remo
 		}
 		export, err := k.export(ctx, from, end)
 		if errs[i] = err; err != nil {
-			slots.release()
+			window.Release()
 			break
 		}
 		if from = export.End; export.Bytes == 0 {
-			slots.release()
+			window.Release()
 			continue
 		}
 		id := w.NextUpload()
 		running.Go(func() {
-			defer slots.release()
+			defer window.Release()
 			defer export.Release()
 			segments[i], errs[i] = k.uploadOne(ctx, id, export)
 		})
@@ -135,13 +135,17 @@ func (k task) buildIndex(ctx context.Context, export *storage.Export) (_ *remote
 	return remote.BuildIndex(ctx, export)
 }
 
-func (k task) uploadOne(ctx context.Context, id remote.ID, export *storage.Export) (remote.Segment, error) {
+func (k task) uploadOne(ctx context.Context, id remote.ID, export *storage.Export) (uploaded remote.Segment, _ error) {
 	index, crc, err := k.buildIndex(ctx, export)
 	if err != nil {
 		return remote.Segment{}, err
 	}
 	id = k.t.attempts.idFor(k.t.writer, contentOf(export, crc), id)
-	return k.t.folder.Upload(ctx, id, export, index, crc, time.Now())
+	err = k.s.segmentUploads.Measure(ctx, export.Bytes, func() (err error) {
+		uploaded, err = k.t.folder.Upload(ctx, id, export, index, crc, time.Now())
+		return err
+	})
+	return uploaded, err
 }
 
 // export opens a range once the rate limit allows another upload.

@@ -3,28 +3,50 @@ package tier
 import (
 	"context"
 	"sync"
+	"time"
 
 	"github.com/klamm/klamm/internal/base/wait"
 )
 
-// uploadSlots limits the segments that all partitions together upload at a time. Unlike that of a
-// semaphore, its size can change.
-type uploadSlots struct {
-	mu         sync.Mutex
-	size, used int
-	freed      wait.Broadcast
+const (
+	// initialUploads is the size of a window that knows nothing of its link yet. S3 takes 2 GB/s on that many connections.
+	initialUploads = 24
+	// leastUploads is the size to which failures can shrink a window.
+	leastUploads = 4
+	// fastUploadRate, in bytes per second, is the rate of an upload whose link has room for more.
+	fastUploadRate = 4 << 20
+)
+
+// UploadWindow limits concurrent uploads to what the link to the bucket carries. Hundreds of connections on a
+// saturated link starve each other until they time out, and each such upload starts again from its first byte.
+//
+// The window shrinks by one with each failure. While it is full, it grows by one with each success, but beyond
+// its initial size only if the upload was fast.
+type UploadWindow struct {
+	mu            sync.Mutex
+	initial, most int
+	size, used    int
+	freed         wait.Broadcast
 }
 
-func (u *uploadSlots) resize(size int) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	u.size = size
-	u.freed.Notify()
+// limit sets the largest size. A window that the operator has configured begins with that size.
+func (w *UploadWindow) limit(most int, isConfigured bool) {
+	initial := most
+	if !isConfigured {
+		initial = min(most, initialUploads)
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if initial != w.initial || most != w.most {
+		w.initial, w.most, w.size = initial, most, initial
+		w.freed.Notify()
+	}
 }
 
-func (u *uploadSlots) acquire(ctx context.Context) error {
+// Acquire waits for room for one upload. Release must follow, unless it fails.
+func (w *UploadWindow) Acquire(ctx context.Context) error {
 	for {
-		ok, freed := u.tryAcquire()
+		ok, freed := w.tryAcquire()
 		if ok {
 			return nil
 		}
@@ -34,20 +56,40 @@ func (u *uploadSlots) acquire(ctx context.Context) error {
 	}
 }
 
-// tryAcquire takes a slot. If none is free, it returns a channel that is closed when one may be.
-func (u *uploadSlots) tryAcquire() (ok bool, freed <-chan struct{}) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if u.used >= u.size {
-		return false, u.freed.Changed()
+// tryAcquire takes room for one upload. If there is none, it returns a channel that is closed when there may be.
+func (w *UploadWindow) tryAcquire() (ok bool, freed <-chan struct{}) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.used >= w.size {
+		return false, w.freed.Changed()
 	}
-	u.used++
+	w.used++
 	return true, nil
 }
 
-func (u *uploadSlots) release() {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	u.used--
-	u.freed.Notify()
+// Release ends an upload.
+func (w *UploadWindow) Release() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.used--
+	w.freed.Notify()
+}
+
+// Measure runs one attempt to upload some bytes, and adapts the window to its result.
+func (w *UploadWindow) Measure(ctx context.Context, bytes int64, upload func() error) error {
+	began := time.Now()
+	err := upload()
+	isFast := time.Since(began).Seconds()*fastUploadRate <= float64(bytes)
+
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	switch {
+	case ctx.Err() != nil: // That says nothing about the link.
+	case err != nil:
+		w.size = max(w.size-1, min(leastUploads, w.most))
+	case w.used >= w.size && (isFast || w.size < w.initial):
+		w.size = min(w.size+1, w.most)
+		w.freed.Notify()
+	}
+	return err
 }

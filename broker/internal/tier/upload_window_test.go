@@ -49,7 +49,7 @@ func TestUploadsFollowTheMachineUnlessTheyAreConfigured(t *testing.T) {
 		configured, want int
 	}{
 		{"two processors", twoProcessors, 0, 4},
-		{"large machine", largeMachine, 0, 64},
+		{"large machine", largeMachine, 0, 24},
 		{"little memory", littleMemory, 0, 4},
 		{"raised", twoProcessors, 50, 50},
 		{"lowered", largeMachine, 2, 2},
