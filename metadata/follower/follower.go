@@ -98,8 +98,9 @@ const (
 	maxBackoff     = 500 * time.Millisecond
 )
 
-// warnAfter is how long fetches fail before one warning is logged. An election takes less.
-const warnAfter = 2 * time.Second
+// warnAfter is how long fetches fail before one warning is logged. An election takes less: about two
+// seconds between distant voters, also when they found the cluster.
+const warnAfter = 4 * time.Second
 
 // Follower fetches the metadata log.
 type Follower struct {
