@@ -83,7 +83,7 @@ func TestHealthNamesAnObjectThatTheBucketRefuses(t *testing.T) {
 	s := opShell{World: harness.Start(t, opSettings(bucket)...).World()}
 	s.tier("a")
 	object := filepath.Join(bucket.Dir, bucket.Glob(segmentKeys)[0])
-	nodelog.Expect(t, "cannot read from remote storage")
+	nodelog.Expect(t, "too many levels of symbolic links")
 	check.NoError(t, os.Remove(object))
 	check.NoError(t, os.Symlink(object, object)) // not even root can open it
 	s.run(false, "topic consume events --exit-at-end --timeout 40s")
