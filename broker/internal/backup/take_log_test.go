@@ -21,7 +21,7 @@ func TestPointsThatAreNotAtomicAreLoggedOnceButNotAtTheStart(t *testing.T) {
 		"two later series": {[]*point.Point{atomic, partial, partial, atomic, partial}, 2},
 	} {
 		var log bytes.Buffer
-		s, previous := New(Config{}, zerolog.New(&log)), &point.Point{}
+		s, previous := &Service{log: zerolog.New(&log)}, &point.Point{}
 		for _, p := range tt.points {
 			s.notePoint(point.Backup{}, previous, p)
 			previous = p
