@@ -55,7 +55,7 @@ func (k task) adopt(ctx context.Context, mayUpload bool) (more bool, err error) 
 		}
 		// A segment that fails must not keep the later ones in their origin.
 		id := k.t.attempts.idFor(w, contentOfBorrowed(s), w.NextUpload())
-		if own, copyErr := w.Adopt(ctx, id, s); copyErr != nil {
+		if own, copyErr := k.copyBorrowed(ctx, id, s); copyErr != nil {
 			err, failed = cmp.Or(err, copyErr), failed+1
 		} else {
 			next, copied = next.Replace(own), copied+1
@@ -68,4 +68,18 @@ func (k task) adopt(ctx context.Context, mayUpload bool) (more bool, err error) 
 		return false, err
 	}
 	return true, err
+}
+
+// copyBorrowed copies one segment. That may pass through this broker, so it counts as an upload.
+func (k task) copyBorrowed(ctx context.Context, id remote.ID, borrowed remote.Segment) (own remote.Segment, err error) {
+	window := &k.s.segmentUploads
+	if err := window.Acquire(ctx); err != nil {
+		return own, err
+	}
+	defer window.Release()
+	err = window.Measure(ctx, borrowed.Bytes, func() (err error) {
+		own, err = k.t.writer.Adopt(ctx, id, borrowed)
+		return err
+	})
+	return own, err
 }

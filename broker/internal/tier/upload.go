@@ -166,6 +166,10 @@ func (k task) uploadAgain(ctx context.Context, lost remote.Segment) error {
 	if !w.Settled() {
 		return k.takeOver(ctx) // the next round checks that manifest
 	}
+	if err := k.s.segmentUploads.Acquire(ctx); err != nil {
+		return err
+	}
+	defer k.s.segmentUploads.Release()
 	export, err := k.export(ctx, max(lost.Base, w.Manifest.LogStartOffset), lost.End)
 	if err != nil {
 		return err

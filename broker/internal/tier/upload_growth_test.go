@@ -12,14 +12,18 @@ func TestUploadWindowFollowsTheLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var w UploadWindow
 		w.limit(100, false)
+		for range initialUploads { // These wait for the rate limit, so they say nothing about the link.
+			if err := w.Acquire(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
 		// upload ends 200 uploads of 16 MiB, one after the other. A backlog keeps the window full.
 		upload := func(ctx context.Context, hasBacklog bool, took time.Duration, err error) int {
 			for range 200 {
-				for ok, _ := w.tryAcquire(); ok && hasBacklog; {
-					ok, _ = w.tryAcquire()
+				if w.sending = 0; hasBacklog {
+					w.sending = w.size - 1
 				}
 				_ = w.Measure(ctx, 16<<20, func() error { time.Sleep(took); return err })
-				w.Release()
 			}
 			return w.size
 		}

@@ -26,7 +26,9 @@ type UploadWindow struct {
 	mu            sync.Mutex
 	initial, most int
 	size, used    int
-	freed         wait.Broadcast
+	// sending counts the calls of Measure. The other holders of room may be waiting for the rate limit.
+	sending int
+	freed   wait.Broadcast
 }
 
 // limit sets the largest size. A window that the operator has configured begins with that size.
@@ -77,17 +79,22 @@ func (w *UploadWindow) Release() {
 
 // Measure runs one attempt to upload some bytes, and adapts the window to its result.
 func (w *UploadWindow) Measure(ctx context.Context, bytes int64, upload func() error) error {
+	w.mu.Lock()
+	w.sending++
+	w.mu.Unlock()
 	began := time.Now()
 	err := upload()
 	isFast := time.Since(began).Seconds()*fastUploadRate <= float64(bytes)
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	wasFull := w.sending >= w.size
+	w.sending--
 	switch {
 	case ctx.Err() != nil: // That says nothing about the link.
 	case err != nil:
 		w.size = max(w.size-1, min(leastUploads, w.most))
-	case w.used >= w.size && (isFast || w.size < w.initial):
+	case wasFull && (isFast || w.size < w.initial):
 		w.size = min(w.size+1, w.most)
 		w.freed.Notify()
 	}
