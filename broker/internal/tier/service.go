@@ -3,6 +3,7 @@ package tier
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -413,7 +414,9 @@ func (k task) tiered() bool { return k.Config.Log.Tiered }
 // noteResult records the outcome of a partition's tasks, and logs the first of a run of failures.
 func (s *Service) noteResult(t *partition, err error) {
 	// watchBucket logs the bucket's own failures. Its start may have ended since the task asked.
-	if t.setFailure(err) && s.bucketErr() == nil && !IsBucketStarting(err) {
+	// A change of the leader during a task is no fault either.
+	isExpected := IsBucketStarting(err) || errors.Is(err, errHistoryChanged)
+	if t.setFailure(err) && s.bucketErr() == nil && !isExpected {
 		s.warn(t, err, "a task of tiered storage has failed; retrying")
 	}
 }
