@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/remote"
 )
 
@@ -33,13 +34,16 @@ func (s *Service) Bucket() (remote.Cluster, error) {
 	return cluster, s.bucketErr()
 }
 
-// AdmitUpload waits until the rate limit allows another upload, and counts it.
-func (s *Service) AdmitUpload(ctx context.Context, bytes int64) error {
-	err := s.uploadRate.wait(ctx)
-	if err == nil {
-		s.uploadRate.add(bytes)
+// AwaitBucket waits while the bucket is starting, or until ctx ends. It returns why the bucket cannot be used.
+func (s *Service) AwaitBucket(ctx context.Context) error {
+	for s.isBucketStarting() && wait.Sleep(ctx, tick/20) {
 	}
-	return err
+	return s.bucketErr()
+}
+
+// AdmitUpload waits until the rate limit allows another upload of the backup, and counts it.
+func (s *Service) AdmitUpload(ctx context.Context, bytes int64) error {
+	return s.uploadRate.admit(ctx, s.backupRateQueue, func() int64 { return bytes })
 }
 
 var errManifestUnknown = errors.New("the leader has not compared its log with remote storage yet")

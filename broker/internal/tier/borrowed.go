@@ -50,7 +50,7 @@ func (k task) adopt(ctx context.Context, mayUpload bool) (more bool, err error) 
 	}
 	next, copied, failed := *w.Manifest, 0, 0
 	for _, s := range w.Manifest.Segments {
-		if !s.IsBorrowed() || max(copied, failed) == parallelUploads || k.s.AdmitUpload(ctx, s.Bytes) != nil {
+		if !s.IsBorrowed() || max(copied, failed) == parallelUploads {
 			continue
 		}
 		// A segment that fails must not keep the later ones in their origin.
@@ -72,12 +72,10 @@ func (k task) adopt(ctx context.Context, mayUpload bool) (more bool, err error) 
 
 // copyBorrowed copies one segment. That may pass through this broker, so it counts as an upload.
 func (k task) copyBorrowed(ctx context.Context, id remote.ID, borrowed remote.Segment) (own remote.Segment, err error) {
-	window := &k.s.segmentUploads
-	if err := window.Acquire(ctx); err != nil {
+	if err := k.s.uploadRate.admit(ctx, k.s.segmentRateQueue, func() int64 { return borrowed.Bytes }); err != nil {
 		return own, err
 	}
-	defer window.Release()
-	err = window.Measure(ctx, borrowed.Bytes, func() (err error) {
+	err = k.s.segmentUploads.Measure(ctx, borrowed.Bytes, func() (err error) {
 		own, err = k.t.writer.Adopt(ctx, id, borrowed)
 		return err
 	})

@@ -66,6 +66,14 @@ func IsBucketStarting(err error) bool {
 	return errors.Is(err, errNoStore) || errors.Is(err, errUnchecked) || errors.Is(err, errUnrecorded)
 }
 
+// isBucketStarting also counts a marker that another broker may still be creating.
+func (s *Service) isBucketStarting() bool {
+	err := s.bucketErr()
+	s.bucket.mu.Lock()
+	defer s.bucket.mu.Unlock()
+	return IsBucketStarting(err) || errors.Is(err, errNoMarker) && time.Since(s.bucket.failure.Since) <= markerGrace
+}
+
 // CheckStore asks the bucket for the marker now. If that is missing, Bucket fails from then on, until
 // the marker is back.
 func (s *Service) CheckStore(ctx context.Context) error {

@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/klamm/klamm/internal/base/wait"
 )
 
@@ -33,6 +35,22 @@ func (p *pacer) add(bytes int64) time.Duration {
 }
 
 func (p *pacer) delay() time.Duration { return p.add(0) }
+
+// admit calls begin once the rate allows another transfer, and records the bytes that it returns. Callers with
+// the same queue, which has a size of 1, take turns. Otherwise all would begin as soon as the debt is paid.
+func (p *pacer) admit(ctx context.Context, queue *semaphore.Weighted, begin func() (bytes int64)) error {
+	if p.rate.Load() > 0 {
+		if err := queue.Acquire(ctx, 1); err != nil {
+			return err
+		}
+		defer queue.Release(1)
+	}
+	err := p.wait(ctx)
+	if err == nil {
+		p.add(begin())
+	}
+	return err
+}
 
 func (p *pacer) wait(ctx context.Context) error {
 	for d := p.delay(); d > 0 && wait.Sleep(ctx, d); d = p.delay() {

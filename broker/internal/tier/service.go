@@ -103,8 +103,11 @@ type Service struct {
 	indexing                      *semaphore.Weighted
 	segmentUploads, backupUploads UploadWindow
 	uploadRate, downloadRate      pacer
-	budget                        auditBudget
-	lastWarning                   atomic.Int64 // in Unix seconds
+	// Tiering and the backup wait for uploadRate separately, so that a backlog of tiering delays no recovery point.
+	segmentRateQueue, backupRateQueue *semaphore.Weighted
+
+	budget      auditBudget
+	lastWarning atomic.Int64 // in Unix seconds
 
 	mu         sync.Mutex
 	partitions map[*replica.Partition]*partition
@@ -125,6 +128,7 @@ func New(cfg Config, log zerolog.Logger) *Service {
 		sweep: sweepState{wake: make(chan struct{}, 1), pending: make(map[protocol.UUID]bool)},
 		cache: newCache(cfg.ReadBytes - cfg.ReadBytes/4), indexes: newIndexCache(cfg.ReadBytes / 8),
 		lookups: semaphore.NewWeighted(int64(cfg.Concurrency.Lookups)), indexing: semaphore.NewWeighted(int64(cfg.Concurrency.Indexers)),
+		segmentRateQueue: semaphore.NewWeighted(1), backupRateQueue: semaphore.NewWeighted(1),
 		partitions: make(map[*replica.Partition]*partition), awaiting: make(map[*partition]time.Time),
 	}
 	s.store = newLimitedStore(cfg.Store, cfg.Concurrency.Requests, s.bucket.wake)
@@ -199,7 +203,7 @@ func (s *Service) Run(ctx context.Context) error {
 	var tasks sync.WaitGroup
 	tasks.Go(func() { s.urgent.Run(ctx, 2*workers.Tasks, func(t *partition) { s.work(ctx, t, false) }) })
 	tasks.Go(func() { s.routine.Run(ctx, workers.Tasks, func(t *partition) { s.workRoutinely(ctx, t) }) })
-	tasks.Go(func() { s.uploads.Run(ctx, workers.Uploads, func(t *partition) { s.work(ctx, t, true) }) })
+	tasks.Go(func() { s.uploads.Run(ctx, 0, func(t *partition) { s.workWithUploads(ctx, t) }) }) // SetLimits adds the workers
 	tasks.Go(func() { s.downloads.Run(ctx, workers.Downloads, func(d *download) { s.download(ctx, d) }) })
 	tasks.Go(func() { s.watchBucket(ctx) })
 	tasks.Go(func() { s.runSweeps(ctx) })
@@ -351,6 +355,15 @@ func isEmpty(l *storage.Log) bool { return l.LEO() == l.LogStartOffset() }
 func (s *Service) workRoutinely(ctx context.Context, t *partition) {
 	if !t.hasMissedUpload() {
 		s.work(ctx, t, false)
+	}
+}
+
+// workWithUploads runs a partition's tasks with room for one upload. It waits for that room first, because a turn
+// that waited would keep the partition's other tasks, such as retention, from running.
+func (s *Service) workWithUploads(ctx context.Context, t *partition) {
+	if s.segmentUploads.Acquire(ctx) == nil {
+		defer s.segmentUploads.Release()
+		s.work(ctx, t, true)
 	}
 }
 

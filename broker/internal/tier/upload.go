@@ -87,33 +87,26 @@ func (k task) upload(ctx context.Context, mayUpload bool) (more bool, _ error) {
 
 // uploadSegments returns the segments up to the first that has failed.
 func (k task) uploadSegments(ctx context.Context, ends []int64) (uploaded []remote.Segment, _ error) {
-	w, from, window := k.t.writer, k.uploadedEnd(), &k.s.segmentUploads
+	w, from := k.t.writer, k.uploadedEnd()
 	segments, errs := make([]remote.Segment, len(ends)), make([]error, len(ends))
 	var running sync.WaitGroup
 	for i, end := range ends {
-		if i > 0 && k.s.uploadRate.delay() > 0 {
-			break // what has begun should not wait for its commit
-		}
-		if i == 0 {
-			errs[i] = window.Acquire(ctx)
-		} else if ok, _ := window.tryAcquire(); !ok {
-			break // likewise
-		}
-		if errs[i] != nil {
+		release, ok := k.roomFor(i)
+		if !ok {
 			break
 		}
 		export, err := k.export(ctx, from, end)
 		if errs[i] = err; err != nil {
-			window.Release()
+			release()
 			break
 		}
 		if from = export.End; export.Bytes == 0 {
-			window.Release()
+			release()
 			continue
 		}
 		id := w.NextUpload()
 		running.Go(func() {
-			defer window.Release()
+			defer release()
 			defer export.Release()
 			segments[i], errs[i] = k.uploadOne(ctx, id, export)
 		})
@@ -125,6 +118,19 @@ func (k task) uploadSegments(ctx context.Context, ends []int64) (uploaded []remo
 		}
 	}
 	return uploaded, cmp.Or(errs...)
+}
+
+// roomFor takes room for the upload with an index in this turn. The first upload has the turn's own room. The
+// later uploads never wait, because that would delay the commit of those that have begun.
+func (k task) roomFor(index int) (release func(), ok bool) {
+	if index == 0 {
+		return func() {}, true
+	}
+	if k.s.uploadRate.delay() > 0 {
+		return nil, false
+	}
+	ok, _ = k.s.segmentUploads.tryAcquire()
+	return k.s.segmentUploads.Release, ok
 }
 
 func (k task) buildIndex(ctx context.Context, export *storage.Export) (_ *remote.Index, crc uint32, _ error) {
@@ -149,15 +155,14 @@ func (k task) uploadOne(ctx context.Context, id remote.ID, export *storage.Expor
 }
 
 // export opens a range once the rate limit allows another upload.
-func (k task) export(ctx context.Context, from, to int64) (*storage.Export, error) {
-	if err := k.s.uploadRate.wait(ctx); err != nil {
-		return nil, err
-	}
-	export, err := k.Log.Export(from, to)
-	if err == nil {
-		k.s.uploadRate.add(export.Bytes)
-	}
-	return export, err
+func (k task) export(ctx context.Context, from, to int64) (export *storage.Export, err error) {
+	waitErr := k.s.uploadRate.admit(ctx, k.s.segmentRateQueue, func() int64 {
+		if export, err = k.Log.Export(from, to); err != nil {
+			return 0
+		}
+		return export.Bytes
+	})
+	return export, cmp.Or(waitErr, err)
 }
 
 // uploadAgain replaces a segment whose objects are lost with the local records.
@@ -166,10 +171,6 @@ func (k task) uploadAgain(ctx context.Context, lost remote.Segment) error {
 	if !w.Settled() {
 		return k.takeOver(ctx) // the next round checks that manifest
 	}
-	if err := k.s.segmentUploads.Acquire(ctx); err != nil {
-		return err
-	}
-	defer k.s.segmentUploads.Release()
 	export, err := k.export(ctx, max(lost.Base, w.Manifest.LogStartOffset), lost.End)
 	if err != nil {
 		return err

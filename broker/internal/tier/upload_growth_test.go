@@ -21,8 +21,9 @@ func TestUploadWindowFollowsTheLink(t *testing.T) {
 		upload := func(ctx context.Context, hasBacklog bool, took time.Duration, err error) int {
 			for range 200 {
 				if w.sending = 0; hasBacklog {
-					w.sending = w.size - 1
+					w.sending = w.size / 2 // the other uploads are being indexed
 				}
+				// The sleep advances the fake clock by the duration of the upload.
 				_ = w.Measure(ctx, 16<<20, func() error { time.Sleep(took); return err })
 			}
 			return w.size

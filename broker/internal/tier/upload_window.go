@@ -20,13 +20,17 @@ const (
 // UploadWindow limits concurrent uploads to what the link to the bucket carries. Hundreds of connections on a
 // saturated link starve each other until they time out, and each such upload starts again from its first byte.
 //
-// The window shrinks by one with each failure. While it is full, it grows by one with each success, but beyond
-// its initial size only if the upload was fast.
+// The window shrinks by one with each failure. While at least half of it is sending, it grows by one with each
+// success, but beyond its initial size only if the upload was fast.
+//
+// limitedStore cannot do this: it follows the store's requests to slow down, which apply to all operations and
+// all brokers, and say nothing about this broker's link.
 type UploadWindow struct {
 	mu            sync.Mutex
 	initial, most int
 	size, used    int
-	// sending counts the calls of Measure. The other holders of room may be waiting for the rate limit.
+	// sending counts the calls of Measure. The other holders of room may be waiting for the rate limit, or be
+	// indexing or committing.
 	sending int
 	freed   wait.Broadcast
 }
@@ -88,13 +92,13 @@ func (w *UploadWindow) Measure(ctx context.Context, bytes int64, upload func() e
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	wasFull := w.sending >= w.size
+	wasBusy := 2*w.sending >= w.size
 	w.sending--
 	switch {
 	case ctx.Err() != nil: // That says nothing about the link.
 	case err != nil:
 		w.size = max(w.size-1, min(leastUploads, w.most))
-	case wasFull && (isFast || w.size < w.initial):
+	case wasBusy && (isFast || w.size < w.initial):
 		w.size = min(w.size+1, w.most)
 		w.freed.Notify()
 	}

@@ -97,3 +97,21 @@ func TestConfiguredUploadsCountSegmentsAndChangeAtRunTime(t *testing.T) {
 		}
 	})
 }
+
+func TestRetentionDoesNotWaitForRoomToUpload(t *testing.T) {
+	buckettest.Run(t, func(t *testing.T, c *buckettest.Cluster) {
+		b := c.Start(1)
+		b.Tier.SetLimits(config.RemoteLimits{Uploads: 2})
+		waiting := c.CreateTopic("waiting", tiered, b)
+		waiting.Write("a b c")
+		waiting.AwaitOffloaded(2, b)
+
+		held := holdUploads(c, ".log", nil)
+		c.CreateTopic("stalled", tiered, b).Write("a b c")
+		c.Await("a full window", func() bool { return held.Load() == 2 })
+		waiting.Write("d")
+		c.Pass(rounds)
+		waiting.Configure("retention.bytes=1")
+		c.Await("retention", func() bool { return waiting.LogOn(b).LogStartOffset() > 0 })
+	})
+}

@@ -100,7 +100,7 @@ func (q *Queue[T]) Run(ctx context.Context, workers int, handle func(T)) {
 	}
 }
 
-// Resize replaces the number of workers that Run is given. Turns that have begun continue.
+// Resize replaces the number of workers that Run is given, which may then be 0. Turns that have begun continue.
 func (q *Queue[T]) Resize(workers int) {
 	q.resized.Store(int64(workers))
 	wait.Signal(q.wake)

@@ -1,0 +1,38 @@
+package tier
+
+import (
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+)
+
+func TestTransfersThatWaitForTheRateLimitBeginOneAtATime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var p pacer
+		p.rate.Store(1 << 20)
+		start, queue := time.Now(), semaphore.NewWeighted(1)
+		began := make([]time.Duration, 4)
+		var transfers sync.WaitGroup
+		for i := range began {
+			transfers.Go(func() {
+				err := p.admit(t.Context(), queue, func() int64 {
+					began[i] = time.Since(start).Round(time.Minute)
+					time.Sleep(time.Millisecond) // opening a segment takes time, in which others could pass
+					return 60 << 20
+				})
+				if err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		transfers.Wait()
+		slices.Sort(began)
+		if want := []time.Duration{0, time.Minute, 2 * time.Minute, 3 * time.Minute}; !slices.Equal(began, want) {
+			t.Errorf("transfers of a minute each began at %v, want %v", began, want)
+		}
+	})
+}
