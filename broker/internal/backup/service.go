@@ -104,8 +104,6 @@ type Service struct {
 	losses   []point.Loss
 	origins  origins
 	status   Status
-	// warnedOfFlaws is set once the log has named a point that is not atomic, until an atomic point follows.
-	warnedOfFlaws bool
 }
 
 // New returns a service that does nothing until it runs and has settings.

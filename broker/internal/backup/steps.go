@@ -151,6 +151,12 @@ func (s *Service) prepare(ctx context.Context, req request) (err error) {
 	if coordinator := s.cfg.Tier.Sweeper(); coordinator != req.Coordinator {
 		return fmt.Errorf("it expects broker %d to take the recovery points", coordinator)
 	}
+	// A broker that has just started, or meets a new bucket, would otherwise be missing from the point.
+	checking, cancel := context.WithTimeout(ctx, stepWait)
+	defer cancel()
+	if err := s.cfg.Tier.AwaitBucket(checking); err != nil {
+		return err
+	}
 	r := &round{request: req, last: stepPrepare, replaced: make(chan struct{}), written: make(chan struct{})}
 	if r.backup, r.previous, err = s.load(ctx, req.Point); err != nil {
 		return err

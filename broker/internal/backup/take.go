@@ -154,12 +154,7 @@ func (s *Service) maybeActivateStore(ctx context.Context) error {
 	if err := s.cfg.ActivateStore(ctx); err != nil {
 		return err
 	}
-	for _, err := s.cfg.Tier.Bucket(); err != nil; _, err = s.cfg.Tier.Bucket() {
-		if !wait.Sleep(ctx, attemptPause/4) {
-			return err
-		}
-	}
-	return nil
+	return s.cfg.Tier.AwaitBucket(ctx)
 }
 
 // cut runs the steps up to the release, and then learns which brokers were the leaders.
@@ -245,17 +240,13 @@ func (s *Service) notePoint(b point.Backup, previous, p *point.Point) {
 	defer s.mu.Unlock()
 	if p.ID.Atomic {
 		s.status.AtomicPoints++
-		s.warnedOfFlaws = false
 		if !previous.ID.Atomic {
 			s.log.Info().Str("path", b.Key(p.ID)).Msg("the backup has an atomic recovery point")
 		}
 		return
 	}
 	s.status.PartialPoints++
-	// The first point of a backup may come before all brokers have checked the bucket.
-	isFirst := !previous.ID.Atomic && len(previous.Flaws) == 0
-	if !isFirst && !s.warnedOfFlaws {
-		s.warnedOfFlaws = true
+	if len(previous.Flaws) == 0 {
 		s.log.Warn().Str("path", b.Key(p.ID)).Str("reason", p.Flaws[0].Reason).Msg("the recovery point is not atomic")
 	}
 }

@@ -10,13 +10,13 @@ import (
 	"github.com/klamm/klamm/internal/remote/point"
 )
 
-func TestPointsThatAreNotAtomicAreLoggedOnceButNotAtTheStart(t *testing.T) {
+func TestPointsThatAreNotAtomicAreLoggedOnce(t *testing.T) {
 	atomic, partial := &point.Point{ID: point.ID{Atomic: true}}, &point.Point{Flaws: []point.Flaw{{Reason: "late"}}}
 	for name, tt := range map[string]struct {
 		points   []*point.Point
 		warnings int
 	}{
-		"only the first":   {[]*point.Point{partial, atomic}, 0},
+		"only the first":   {[]*point.Point{partial, atomic}, 1},
 		"from the start":   {[]*point.Point{partial, partial, partial}, 1},
 		"two later series": {[]*point.Point{atomic, partial, partial, atomic, partial}, 2},
 	} {

@@ -1,12 +1,14 @@
 package backup_test
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/klamm/klamm/broker/internal/buckettest"
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/remote/objectstore/memstore"
 	"github.com/klamm/klamm/internal/remote/point"
 	"github.com/klamm/klamm/metadata"
@@ -210,6 +212,25 @@ func TestAnExcludedTopicKeepsOnlyItsEndOffset(t *testing.T) {
 		included.ExpectIn(p, "0:x")
 		if got := excluded.In(p); got.Start != 2 || got.End != 2 || len(got.Extents) > 0 || !p.Topic(excluded.ID.String()).Excluded {
 			t.Errorf("the point has %+v, want an excluded topic that is empty at offset 2", got)
+		}
+	})
+}
+
+func TestTheFirstPointWaitsForABrokerThatIsCheckingTheBucket(t *testing.T) {
+	buckettest.Run(t, func(t *testing.T, c *buckettest.Cluster) {
+		c.Start(1)
+		slow := c.Start(2)
+		c.CreateTopic("orders", "", slow).Write("a")
+		slow.Bucket.SetHook(func(ctx context.Context, r memstore.Request) error {
+			if r.Op == memstore.Get {
+				wait.Sleep(ctx, time.Second)
+			}
+			return ctx.Err()
+		})
+		c.Configure(buckettest.BackupOn)
+		wantAtomic(t, c.NextPoint())
+		if points := c.Points(); !points[len(points)-1].Atomic {
+			t.Errorf("the first of the points %v is not atomic", points)
 		}
 	})
 }
