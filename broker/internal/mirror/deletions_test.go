@@ -197,6 +197,26 @@ func TestUnlistedTopicIsAProblemUnlessTheBrokersConfirmItsDeletion(t *testing.T)
 	}
 }
 
+func TestClosedIdleConnectionIsNotTakenForASilentBroker(t *testing.T) {
+	testStandby(t, func(t *testing.T, s *standbyTest) {
+		s.settle(t)
+		source := s.syncer.source
+		source.confirmDeletions(t.Context(), []string{"out"}) // connects to both brokers
+		isClosed := true
+		s.metadataFault = func(address string, _ *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) error {
+			switch {
+			case address != "second:1":
+				resp.Topics = nil // its metadata is older than the topic
+			case isClosed:
+				isClosed = false
+				return io.EOF
+			}
+			return nil
+		}
+		mustContain(t, "the doubts", fmt.Sprint(source.confirmDeletions(t.Context(), []string{"out"})), "second:1 lists the topic")
+	})
+}
+
 func TestUnreachableBrokerDoesNotDelayADeletion(t *testing.T) {
 	testStandby(t, func(t *testing.T, s *standbyTest) {
 		delete(s.ends, "out")

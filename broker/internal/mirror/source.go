@@ -154,11 +154,7 @@ func (s *source) describeAtAny(ctx context.Context, bootstrap, names []string) (
 	var unreachable []string
 	var firstErr error
 	for _, address := range s.candidates(bootstrap) {
-		wasConnected := s.conns[address] != nil
 		got, err := s.describeAt(ctx, address, names)
-		if err != nil && wasConnected && !errors.Is(err, context.DeadlineExceeded) {
-			got, err = s.describeAt(ctx, address, names) // the broker may have closed an idle connection
-		}
 		switch {
 		case err != nil:
 			unreachable, firstErr = append(unreachable, address), cmp.Or(firstErr, err)
@@ -196,13 +192,18 @@ func (s *source) candidates(bootstrap []string) (addresses []string) {
 }
 
 func (s *source) describeAt(ctx context.Context, address string, names []string) (got brokerMetadata, _ error) {
-	err := s.with(ctx, address, func(conn peer.Conn) error {
+	describe := func(conn peer.Conn) error {
 		resp, err := s.describeTopics(ctx, conn, names)
 		if err == nil {
 			got = newBrokerMetadata(address, names, resp)
 		}
 		return err
-	})
+	}
+	wasConnected := s.conns[address] != nil
+	err := s.with(ctx, address, describe)
+	if err != nil && wasConnected && !errors.Is(err, context.DeadlineExceeded) {
+		err = s.with(ctx, address, describe) // the broker may have closed an idle connection
+	}
 	return got, err
 }
 
