@@ -64,7 +64,20 @@ func (m *Monitor) listPositions(ctx context.Context, img *metadata.Image) (all [
 	for _, g := range slices.Concat(byShard...) {
 		all = appendProgress(all, g, img, now)
 	}
+	markKeptInactive(all, img)
 	return all
+}
+
+// markKeptInactive marks the progress in mirrored topics that the source has deleted, whose offsets no longer move.
+func markKeptInactive(all []progress, img *metadata.Image) {
+	isKept := make(map[*metadata.Topic]bool)
+	for i := range all {
+		p := &all[i]
+		if _, isKnown := isKept[p.topic]; !isKnown {
+			isKept[p.topic] = mirrorstate.TopicOf(img, p.topic.Name).SourceDeleted
+		}
+		p.inactive = p.inactive || isKept[p.topic]
+	}
 }
 
 // appendProgress splits a group's offsets, which are ordered by topic, and leaves out those
@@ -81,8 +94,7 @@ func appendProgress(all []progress, g group.GroupOffsets, img *metadata.Image, n
 			continue
 		}
 		if len(all) == first || all[len(all)-1].topic.ID != topic.ID {
-			isKept := mirrorstate.TopicOf(img, topic.Name).SourceDeleted
-			all = append(all, progress{group: g.Group, topic: topic, lastActiveMs: g.LastActiveMs, inactive: inactive || isKept, share: share})
+			all = append(all, progress{group: g.Group, topic: topic, lastActiveMs: g.LastActiveMs, inactive: inactive, share: share})
 		}
 		p := &all[len(all)-1]
 		p.positions = append(p.positions, Position{Partition: o.Partition, Offset: o.Offset})

@@ -21,6 +21,7 @@ func TestLiveGroupIsInactiveInATopicThatTheSourceHasDeleted(t *testing.T) {
 	g := group.GroupOffsets{Group: "billing", Members: 1, Offsets: make([]group.FoundOffset, 2)}
 	g.Offsets[0].Topic, g.Offsets[1].Topic = "kept", "live"
 	got := appendProgress(nil, g, w.Image(), time.Now())
+	markKeptInactive(got, w.Image())
 	if len(got) != 2 || !got[0].inactive || got[1].inactive {
 		t.Errorf("got %+v, want only the first topic inactive", got)
 	}
