@@ -33,6 +33,7 @@ func (a *Admin) txnOffsetCommit(_ context.Context, req *server.Request) server.A
 		r := &resp.Topics[i]
 		r.Topic, r.TopicID, r.Partitions = t.Topic, t.TopicID, make([]kmsg.TxnOffsetCommitResponseTopicPartition, len(t.Partitions))
 		topic, code := findTopic(img, body.Version >= txnCommitByID, t.Topic, t.TopicID)
+		commit.reserve(topic, len(t.Partitions))
 		for j, p := range t.Partitions {
 			r.Partitions[j].Partition, r.Partitions[j].ErrorCode = p.Partition, int16(code)
 			commit.add(topic, p.Partition, p.Offset, p.LeaderEpoch, p.Metadata, &r.Partitions[j].ErrorCode)
