@@ -49,11 +49,39 @@ func TestResignTransfersLeadership(t *testing.T) {
 	c.propose("b", (old+1)%3, (old+2)%3)
 }
 
+// tickCounts counts the ticks of each voter, each of which reads the voters once.
+type tickCounts [3]atomic.Int32
+
+func startCountingTicks(t *testing.T) (*cluster, *tickCounts) {
+	counts := new(tickCounts)
+	c := newCluster(t, func(cfg *raftlog.Config) {
+		cfg.FetchTimeout, cfg.SilenceTimeout = time.Minute, 600*time.Millisecond
+		count := &counts[cfg.NodeID-1]
+		cfg.LogVoters = func() []raftlog.Voter { count.Add(1); return nil }
+	})
+	for i := range 3 {
+		c.start(i)
+	}
+	return c, counts
+}
+
+// ofLeaderDuring waits for some ticks of a follower, and returns the leader's ticks in that time.
+func (counts *tickCounts) ofLeaderDuring(leader int, ticks int32) int32 {
+	follower := (leader + 1) % 3
+	counts[leader].Store(0)
+	counts[follower].Store(0)
+	for counts[follower].Load() < ticks {
+		time.Sleep(10 * time.Millisecond)
+	}
+	return counts[leader].Load()
+}
+
 func TestFormerLeaderCountsSilenceAgain(t *testing.T) {
-	c := startPolling(t)
+	c, counts := startCountingTicks(t)
 	old := c.propose("a", 0, 1, 2)
 	c.agree(old, 0, 1, 2)
-	time.Sleep(100 * time.Millisecond) // the leader stops counting at its next tick
+	for counts.ofLeaderDuring(old, 3) > 0 { // until the leader has stopped counting
+	}
 	c.nodes[old].engine.Load().Resign()
 	next := c.propose("b", (old+1)%3, (old+2)%3)
 	c.agree(next, 0, 1, 2)
@@ -62,25 +90,11 @@ func TestFormerLeaderCountsSilenceAgain(t *testing.T) {
 }
 
 func TestLeaderDoesNotWakeUpToCountSilence(t *testing.T) {
-	var lookups [3]atomic.Int32 // of the voters, which each tick reads once
-	c := newCluster(t, func(cfg *raftlog.Config) {
-		cfg.FetchTimeout, cfg.SilenceTimeout = time.Minute, 600*time.Millisecond
-		count := &lookups[cfg.NodeID-1]
-		cfg.LogVoters = func() []raftlog.Voter { count.Add(1); return nil }
-	})
-	for i := range 3 {
-		c.start(i)
-	}
+	c, counts := startCountingTicks(t)
 	leader := c.propose("a", 0, 1, 2)
 	c.agree(leader, 0, 1, 2)
-	follower := (leader + 1) % 3
-	lookups[leader].Store(0)
-	lookups[follower].Store(0)
 	const ticks = 20
-	for lookups[follower].Load() < ticks {
-		time.Sleep(10 * time.Millisecond)
-	}
-	if got := lookups[leader].Load(); got > ticks/2 {
+	if got := counts.ofLeaderDuring(leader, ticks); got > ticks/2 {
 		t.Errorf("the leader has read the voters %d times during %d ticks of a follower", got, ticks)
 	}
 }

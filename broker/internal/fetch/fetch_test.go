@@ -237,7 +237,7 @@ func TestFetchWaits(t *testing.T) {
 				if tc.appendAt > 0 {
 					go func() {
 						for range 2 {
-							time.Sleep(tc.appendAt)
+							time.Sleep(tc.appendAt) // on the fake clock, while the fetch waits
 							w.Append("t", 1)
 						}
 					}()
@@ -420,7 +420,7 @@ func TestFollowerWithTooFewBytesWakesOncePerAppend(t *testing.T) {
 		w.Topic("t", 1, 1, 1, 2)
 		w.Append("t", 1)
 		go func() {
-			time.Sleep(time.Second)
+			time.Sleep(time.Second) // on the fake clock, while the fetch waits
 			w.Append("t", 1)
 		}()
 		body := datatest.FollowerFetch("t")

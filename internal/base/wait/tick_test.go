@@ -15,7 +15,7 @@ func TestPeriodicTasksShareTheirWakeUps(t *testing.T) {
 		var mu sync.Mutex
 		wakeUps := make(map[int64]bool)
 		for _, interval := range []time.Duration{250 * time.Millisecond, 500 * time.Millisecond, time.Second, time.Second} {
-			time.Sleep(7 * time.Millisecond)
+			time.Sleep(7 * time.Millisecond) // each task starts at another time of the fake clock
 			tasks.Go(func() {
 				ctx, cancel := context.WithTimeout(t.Context(), length)
 				defer cancel()
