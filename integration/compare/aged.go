@@ -29,7 +29,7 @@ var (
 func (s *suite) agedGroup() caseGroup {
 	const segmentBytes = 500 << 20
 	one, three := &setup{nodes: 1, settings: agedSettings}, &setup{nodes: 3, settings: agedSettings}
-	return caseGroup{name: "aged", release: true, outages: true, cases: []suiteCase{
+	return caseGroup{name: "aged", outages: true, cases: []suiteCase{
 		s.agedCase("400 active segments of 500 MiB", one, agedIdle(400, segmentBytes), idleMemory),
 		s.agedCase("4,000 active segments of 500 MiB", one, agedIdle(4000, segmentBytes), idleMemory),
 		s.agedCase("Killed with 8 GB at rest", one, agedCrash(8e9, 3*time.Minute), startRead, firstWrite),

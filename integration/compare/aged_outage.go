@@ -32,7 +32,7 @@ func (s *suite) agedOutageGroup(d *driver) caseGroup {
 			return (&agedOutages{agedCluster: c, driver: d, full: full}).run()
 		}
 	}
-	return caseGroup{name: "aged-outages", release: true, outages: true, driver: d, cases: []suiteCase{
+	return caseGroup{name: "aged-outages", outages: true, driver: d, cases: []suiteCase{
 		s.agedCase(d.name+" group, empty cluster", three, outages(false), restartDelay, killDelay),
 		s.agedCase(d.name+" group, aged cluster", three, outages(true), restartDelay, killDelay),
 	}}

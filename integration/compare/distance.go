@@ -60,7 +60,7 @@ func (s *suite) distanceGroup() caseGroup {
 	// connections, because Kafka handles one request of a connection at a time.
 	rate := saturating(3, 1<<20, false)
 	rate.partitions, rate.writers = 1, 8
-	return caseGroup{name: "distance", release: true, outages: true, cases: []suiteCase{
+	return caseGroup{name: "distance", outages: true, cases: []suiteCase{
 		{
 			name:     "30 ms, one partition",
 			setup:    on,

@@ -40,7 +40,7 @@ func (s *suite) overloadGroup() caseGroup {
 	on := func(name string, run runFunc, duration time.Duration, measures ...measure) suiteCase {
 		return suiteCase{name: name, setup: three, run: run, duration: duration, measures: measures}
 	}
-	return caseGroup{name: "overload", release: true, outages: true, cases: []suiteCase{
+	return caseGroup{name: "overload", outages: true, cases: []suiteCase{
 		on("3,000 logins", s.patientLogins, 30*time.Second, loginShare, fencings, longestWait, recoveryTime),
 		on("2,000 logins with a timeout of 1 s", s.impatientLogins, 20*time.Second, loginCount, fencings, recoveryTime),
 		on("1,000 producers with acks=1", flood, 20*time.Second, acknowledgedShare, isrShrinks, recoveryTime),

@@ -182,7 +182,7 @@ func (s *suite) runGroup(g caseGroup) error {
 			}
 			s.setup, s.warm = c.setup, false
 		}
-		if err := errors.Join(s.runCase(c, rounds, g.release), s.report.write(s.json)); err != nil {
+		if err := errors.Join(s.runCase(c, rounds), s.report.write(s.json)); err != nil {
 			return err
 		}
 	}
@@ -203,10 +203,8 @@ func (s *suite) runGroup(g caseGroup) error {
 	return g.topics.close()
 }
 
-func (s *suite) runCase(c suiteCase, rounds int, release bool) (err error) {
-	targets := slices.DeleteFunc(slices.Clone(s.servers.running), func(tg *target) bool {
-		return tg.name == "floor" && !c.floor || tg.name == s.release && !release
-	})
+func (s *suite) runCase(c suiteCase, rounds int) (err error) {
+	targets := slices.DeleteFunc(slices.Clone(s.servers.running), func(tg *target) bool { return tg.name == "floor" && !c.floor })
 	for i, tg := range targets {
 		tg.topicConfigs = c.topicConfigs
 		if c.tls {

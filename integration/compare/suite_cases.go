@@ -10,7 +10,6 @@ import (
 type caseGroup struct {
 	name    string
 	cases   []suiteCase
-	release bool // the earlier release runs too
 	outages bool // the cases restart nodes and take long, so they get fewer rounds
 	curve   bool // the cases are steps of one load, and their latencies are plotted
 	partial bool // some cases are not selected
@@ -75,12 +74,12 @@ func (s *suite) groups() []caseGroup {
 		clientRates(three, librdkafka),
 		manyProducers(three, &driver{name: "franz-go", build: buildFranz}),
 		flushing(three, java),
-		{name: "replicated", release: true, cases: replicated(three)},
+		{name: "replicated", cases: replicated(three)},
 		flushingManyPartitions(&setup{nodes: 3, ownDisks: true, suspend: true, warmup: s.warmup}, java),
 		production(&setup{nodes: 3, secured: true, suspend: true, warmup: s.warmup}, java),
 		clientOutages(failing, java),
 		clientOutages(failing, librdkafka),
-		{name: "failover", release: true, outages: true, cases: []suiteCase{
+		{name: "failover", outages: true, cases: []suiteCase{
 			outage("Leader frozen", failing, "leader", nodeFrozen),
 			outage("Active controller frozen", failing, "controller", nodeFrozen),
 			outage("Leader killed", failing, "leader", nodeKilled),
@@ -88,13 +87,13 @@ func (s *suite) groups() []caseGroup {
 		s.overloadGroup(),
 		s.sickGroup(java),
 		s.distanceGroup(),
-		{name: "floor", release: true, cases: []suiteCase{
+		{name: "floor", cases: []suiteCase{
 			producing("Produce, 16 KiB batches", one, 16<<10, false, throughput, byteCost).withFloor(),
 			paced("Produce, 16 KiB batches", one, 16<<10, 50).withFloor(),
 			producing("Produce, 1 MiB batches", one, 1<<20, false, throughput, byteCost).withFloor(),
 			fetching("Fetch", one, 4).withFloor(),
 		}},
-		{name: "controller", release: true, outages: true, cases: []suiteCase{controllerCase(s.partitions)}},
+		{name: "controller", outages: true, cases: []suiteCase{controllerCase(s.partitions)}},
 		{name: "single", cases: s.singleNode(one)},
 		{name: "restart", outages: true, cases: []suiteCase{{name: "Restart of an empty node", setup: &setup{nodes: 1}, run: restart, stopsServer: true, measures: []measure{
 			firstWrite, idleMemory,

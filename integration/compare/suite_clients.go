@@ -14,7 +14,7 @@ var (
 )
 
 func clientGroup(name string, d *driver) caseGroup {
-	return caseGroup{name: strings.ToLower(name), release: true, driver: d, topics: clientTopics{}}
+	return caseGroup{name: strings.ToLower(name), driver: d, topics: clientTopics{}}
 }
 
 func (g *caseGroup) addClients(name string, on *setup, producers, rate int, measures ...measure) {
