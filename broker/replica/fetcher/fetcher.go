@@ -54,7 +54,7 @@ type fetcher struct {
 	misrouted bool
 	refreshed time.Time // when all positions were last read
 	spare     []target  // the memory of the last round
-	// roundTrip is the shortest time that a fetch has taken, or 0 before the first.
+	// roundTrip is the shortest time that a fetch or a connection's handshake has taken, or 0 before the first.
 	roundTrip time.Duration
 	// backlogFetches counts the fetches in which a partition was behind.
 	backlogFetches int64
@@ -388,11 +388,13 @@ func (f *fetcher) connect() error {
 	if !ok {
 		return errUnknownAddress
 	}
+	began := time.Now()
 	conn, err := f.dial(addr)
 	if err != nil {
 		return err
 	}
 	f.conn, f.connected = conn, time.Now()
+	f.noteRoundTrip(f.connected.Sub(began))
 	return nil
 }
 

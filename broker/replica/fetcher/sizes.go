@@ -69,7 +69,8 @@ func (f *fetcher) noteRecords(w target, size int) {
 	}
 }
 
-// noteRoundTrip keeps the shortest time of a fetch, since the leader holds some.
+// noteRoundTrip keeps the shortest time of an exchange with the leader. The leader holds some fetches, and under
+// steady load every fetch includes the transfer of its records, so only the handshake may show that it is near.
 func (f *fetcher) noteRoundTrip(took time.Duration) {
 	if f.roundTrip == 0 || took < f.roundTrip {
 		f.roundTrip = took

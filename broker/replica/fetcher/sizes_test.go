@@ -1,12 +1,15 @@
 package fetcher
 
 import (
+	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/protocol"
 )
 
 func TestPartitionsThatAreBehindShareTheResponse(t *testing.T) {
@@ -71,4 +74,30 @@ func TestHeldFetchesDoNotMakeANearbyLeaderLookDistant(t *testing.T) {
 		}
 		pool.Close()
 	}
+}
+
+func TestLargeResponsesDoNotMakeANearbyLeaderLookDistant(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const mib = 1 << 20
+		pool := New(Config{
+			PartitionBytesGrow: true,
+			Addr:               func(protocol.NodeID) (string, bool) { return "leader:9092", true },
+			Dial: func(context.Context, string) (Conn, error) {
+				time.Sleep(time.Millisecond) // the handshake, on the fake clock
+				return nil, nil
+			},
+		}, zerolog.Nop())
+		defer pool.Close()
+		f, targets := newFetcher(pool, share{}), []target{{entry: new(entry)}}
+		if err := f.connect(); err != nil {
+			t.Fatal(err)
+		}
+		f.noteRecords(targets[0], mib)
+		for range 2 * fetchesBeforeGrowth {
+			if got := f.limits(targets).of(targets[0]); got != mib {
+				t.Fatalf("the partition's limit has grown to %d", got)
+			}
+			f.noteRoundTrip(10 * time.Millisecond)
+		}
+	})
 }
