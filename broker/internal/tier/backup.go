@@ -43,7 +43,13 @@ func (s *Service) AwaitBucket(ctx context.Context) error {
 
 // AdmitUpload waits until the rate limit allows another upload of the backup, and counts it.
 func (s *Service) AdmitUpload(ctx context.Context, bytes int64) error {
-	return s.uploadRate.admit(ctx, s.backupRateQueue, func() int64 { return bytes })
+	leave, err := s.uploadRate.admit(ctx, s.backupRateQueue)
+	if err != nil {
+		return err
+	}
+	defer leave()
+	s.uploadRate.add(bytes)
+	return nil
 }
 
 var errManifestUnknown = errors.New("the leader has not compared its log with remote storage yet")

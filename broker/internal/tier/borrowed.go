@@ -50,8 +50,15 @@ func (k task) adopt(ctx context.Context, mayUpload bool) (more bool, err error) 
 	}
 	next, copied, failed := *w.Manifest, 0, 0
 	for _, s := range w.Manifest.Segments {
-		if !s.IsBorrowed() || max(copied, failed) == parallelUploads {
+		if !s.IsBorrowed() {
 			continue
+		}
+		if max(copied, failed) == parallelUploads {
+			break
+		}
+		// The next turn waits for the rate limit. After only failures, it would begin with the same segments.
+		if copied > 0 && k.s.uploadRate.delay() > 0 {
+			break
 		}
 		// A segment that fails must not keep the later ones in their origin.
 		id := k.t.attempts.idFor(w, contentOfBorrowed(s), w.NextUpload())
@@ -72,9 +79,7 @@ func (k task) adopt(ctx context.Context, mayUpload bool) (more bool, err error) 
 
 // copyBorrowed copies one segment. That may pass through this broker, so it counts as an upload.
 func (k task) copyBorrowed(ctx context.Context, id remote.ID, borrowed remote.Segment) (own remote.Segment, err error) {
-	if err := k.s.uploadRate.admit(ctx, k.s.segmentRateQueue, func() int64 { return borrowed.Bytes }); err != nil {
-		return own, err
-	}
+	k.countUpload(borrowed.Bytes)
 	err = k.s.segmentUploads.Measure(ctx, borrowed.Bytes, func() (err error) {
 		own, err = k.t.writer.Adopt(ctx, id, borrowed)
 		return err

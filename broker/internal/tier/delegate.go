@@ -179,11 +179,15 @@ func (k task) uploadDelegated(ctx context.Context, u delegatedUpload, stable int
 	if err := k.s.bucketErr(); err != nil {
 		return remote.Segment{}, err
 	}
-	export, err := k.export(ctx, u.Base, u.End)
+	if err := k.s.uploadRate.wait(ctx); err != nil {
+		return remote.Segment{}, err
+	}
+	export, err := k.Log.Export(u.Base, u.End)
 	if err != nil {
 		return remote.Segment{}, err
 	}
 	defer export.Release()
+	k.s.uploadRate.add(export.Bytes)
 	if now := k.t.TierState(); now.Log != k.Log || now.Truncations != k.Truncations || export.End != u.End {
 		return remote.Segment{}, fmt.Errorf("its log has changed, or has no batch that ends at offset %d", u.End)
 	}

@@ -36,20 +36,26 @@ func (p *pacer) add(bytes int64) time.Duration {
 
 func (p *pacer) delay() time.Duration { return p.add(0) }
 
-// admit calls begin once the rate allows another transfer, and records the bytes that it returns. Callers with
-// the same queue, which has a size of 1, take turns. Otherwise all would begin as soon as the debt is paid.
-func (p *pacer) admit(ctx context.Context, queue *semaphore.Weighted, begin func() (bytes int64)) error {
-	if p.rate.Load() > 0 {
-		if err := queue.Acquire(ctx, 1); err != nil {
-			return err
-		}
-		defer queue.Release(1)
+// admit waits until the rate allows another transfer. The caller must call leave once it has recorded the transfer,
+// or given it up, and may call it again. Until then, but for at most a tick, it keeps back the callers with the
+// same queue, which has a size of 1. Otherwise all would begin as soon as the debt is paid.
+func (p *pacer) admit(ctx context.Context, queue *semaphore.Weighted) (leave func(), _ error) {
+	if p.rate.Load() == 0 {
+		return func() {}, ctx.Err()
 	}
-	err := p.wait(ctx)
-	if err == nil {
-		p.add(begin())
+	if err := queue.Acquire(ctx, 1); err != nil {
+		return nil, err
 	}
-	return err
+	release := sync.OnceFunc(func() { queue.Release(1) })
+	if err := p.wait(ctx); err != nil {
+		release()
+		return nil, err
+	}
+	timeout := time.AfterFunc(tick, release)
+	return func() {
+		timeout.Stop()
+		release()
+	}, nil
 }
 
 func (p *pacer) wait(ctx context.Context) error {

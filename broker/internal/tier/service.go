@@ -103,7 +103,7 @@ type Service struct {
 	indexing                      *semaphore.Weighted
 	segmentUploads, backupUploads UploadWindow
 	uploadRate, downloadRate      pacer
-	// Tiering and the backup wait for uploadRate separately, so that a backlog of tiering delays no recovery point.
+	// Tiering and the backup wait for uploadRate separately, so that they take turns however long a backlog is.
 	segmentRateQueue, backupRateQueue *semaphore.Weighted
 
 	budget      auditBudget
@@ -161,7 +161,7 @@ func (s *Service) SetLimits(limits config.RemoteLimits) {
 	s.store.resize(max(s.cfg.Concurrency.Requests, (segments+uploads+sparePuts)<<Put))
 }
 
-// BackupUploads limits the backup's uploads. It is separate, so that a backlog of tiering delays no recovery point.
+// BackupUploads limits the backup's uploads. It is separate, so that a backlog of tiering takes none of its room.
 func (s *Service) BackupUploads() *UploadWindow { return &s.backupUploads }
 
 // Apply takes a metadata change, before the replicas do.
@@ -286,7 +286,10 @@ func (s *Service) partition(p *replica.Partition) *partition {
 	cluster, _ := s.cluster()
 	t := s.partitions[p]
 	if t == nil || t.storeID != cluster.ID {
-		t = &partition{Partition: p, storeID: cluster.ID, folder: cluster.Partition(p.TopicID(), p.TopicPartition().Partition)}
+		t = &partition{
+			Partition: p, storeID: cluster.ID, folder: cluster.Partition(p.TopicID(), p.TopicPartition().Partition),
+			leaveRateQueue: func() {},
+		}
 		s.partitions[p] = t
 	}
 	return t
@@ -358,13 +361,20 @@ func (s *Service) workRoutinely(ctx context.Context, t *partition) {
 	}
 }
 
-// workWithUploads runs a partition's tasks with room for one upload. It waits for that room first, because a turn
-// that waited would keep the partition's other tasks, such as retention, from running.
+// workWithUploads runs a partition's tasks once the window and the rate limit allow an upload. A turn that waited
+// for them itself would keep the partition's other tasks, such as retention, from running.
 func (s *Service) workWithUploads(ctx context.Context, t *partition) {
-	if s.segmentUploads.Acquire(ctx) == nil {
-		defer s.segmentUploads.Release()
-		s.work(ctx, t, true)
+	if s.segmentUploads.Acquire(ctx) != nil {
+		return
 	}
+	defer s.segmentUploads.Release()
+	leave, err := s.uploadRate.admit(ctx, s.segmentRateQueue)
+	if err != nil {
+		return
+	}
+	defer leave()
+	t.leaveRateQueue = leave
+	s.work(ctx, t, true)
 }
 
 // work runs a partition's tasks, unless they are running already.

@@ -95,7 +95,7 @@ func (k task) uploadSegments(ctx context.Context, ends []int64) (uploaded []remo
 		if !ok {
 			break
 		}
-		export, err := k.export(ctx, from, end)
+		export, err := k.export(from, end)
 		if errs[i] = err; err != nil {
 			release()
 			break
@@ -154,15 +154,19 @@ func (k task) uploadOne(ctx context.Context, id remote.ID, export *storage.Expor
 	return uploaded, err
 }
 
-// export opens a range once the rate limit allows another upload.
-func (k task) export(ctx context.Context, from, to int64) (export *storage.Export, err error) {
-	waitErr := k.s.uploadRate.admit(ctx, k.s.segmentRateQueue, func() int64 {
-		if export, err = k.Log.Export(from, to); err != nil {
-			return 0
-		}
-		return export.Bytes
-	})
-	return export, cmp.Or(waitErr, err)
+// export opens a range for an upload.
+func (k task) export(from, to int64) (*storage.Export, error) {
+	export, err := k.Log.Export(from, to)
+	if err == nil {
+		k.countUpload(export.Bytes)
+	}
+	return export, err
+}
+
+// countUpload charges an upload of this turn to the rate limit.
+func (k task) countUpload(bytes int64) {
+	k.s.uploadRate.add(bytes)
+	k.t.leaveRateQueue()
 }
 
 // uploadAgain replaces a segment whose objects are lost with the local records.
@@ -171,7 +175,7 @@ func (k task) uploadAgain(ctx context.Context, lost remote.Segment) error {
 	if !w.Settled() {
 		return k.takeOver(ctx) // the next round checks that manifest
 	}
-	export, err := k.export(ctx, max(lost.Base, w.Manifest.LogStartOffset), lost.End)
+	export, err := k.export(max(lost.Base, w.Manifest.LogStartOffset), lost.End)
 	if err != nil {
 		return err
 	}

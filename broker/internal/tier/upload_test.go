@@ -33,28 +33,22 @@ func TestRetentionThatOvertakesAnUploadIsNoFailure(t *testing.T) {
 		s := newLeader(t, true)
 		k := leaderTask(s)
 		must(t, k.takeOver(t.Context()))
-		for range 2 {
+		for range 3 {
 			_, err := k.t.AppendAsLeader(datatest.PlainBatch(1), false, storage.AppendOptions{})
 			must(t, err)
 			must(t, k.Log.Roll())
 		}
-		s.uploadRate.rate.Store(1 << 20)
-		s.uploadRate.add(1 << 20) // the upload waits after it has chosen its segments
-		go func() {
-			if more, err := k.upload(t.Context(), true); !more || err != nil {
-				t.Errorf("the overtaken upload returned %t and %v, want another turn and no error", more, err)
-			}
-		}()
-		synctest.Wait()
-		must(t, k.Log.AdvanceLogStart(1))
-		_, err := k.Log.DeleteSegmentsBelowStart()
+		k.t.leaveRateQueue = func() { // after the first segment is opened
+			must(t, k.Log.AdvanceLogStart(2))
+			_, err := k.Log.DeleteSegmentsBelowStart()
+			must(t, err)
+		}
+		if more, err := k.upload(t.Context(), true); !more || err != nil {
+			t.Errorf("the overtaken upload returned %t and %v, want another turn and no error", more, err)
+		}
+		_, err := k.upload(t.Context(), true)
 		must(t, err)
-		must(t, s.uploadRate.wait(t.Context()))
-		synctest.Wait()
-
-		_, err = k.upload(t.Context(), true)
-		must(t, err)
-		if m := k.t.writer.Manifest; len(m.Segments) != 1 || m.Segments[0].Base != 1 || m.End != 2 {
+		if m := k.t.writer.Manifest; len(m.Segments) != 1 || m.Segments[0].Base != 2 || m.End != 3 {
 			t.Errorf("the manifest has %+v, want the segment that retention has left", m.Segments)
 		}
 	})

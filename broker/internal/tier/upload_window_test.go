@@ -115,3 +115,23 @@ func TestRetentionDoesNotWaitForRoomToUpload(t *testing.T) {
 		c.Await("retention", func() bool { return waiting.LogOn(b).LogStartOffset() > 0 })
 	})
 }
+
+func TestRetentionDoesNotWaitForTheRateLimit(t *testing.T) {
+	buckettest.Run(t, func(t *testing.T, c *buckettest.Cluster) {
+		b := c.Start(1)
+		topics := writeTopics(c, b, 4, tiered, "a b c")
+		for _, topic := range topics {
+			topic.AwaitOffloaded(2, b)
+		}
+		b.Tier.SetLimits(config.RemoteLimits{CopyBytesPerSecond: 1})
+		c.Must(b.Tier.AdmitUpload(t.Context(), 1<<20))
+		for _, topic := range topics {
+			topic.Write("d")
+		}
+		c.Pass(rounds)
+		for _, topic := range topics {
+			topic.Configure("retention.bytes=1")
+			c.Await("retention", func() bool { return topic.LogOn(b).LogStartOffset() > 0 })
+		}
+	})
+}
