@@ -41,7 +41,8 @@ func (s *Service) AwaitBucket(ctx context.Context) error {
 	return s.bucketErr()
 }
 
-// AdmitUpload waits until the rate limit allows another upload of the backup, and counts it.
+// AdmitUpload waits until the rate limit allows another upload, and counts it. It does not wait behind a backlog
+// of tiering, so it serves the backup and the repairs that a leader delegates.
 func (s *Service) AdmitUpload(ctx context.Context, bytes int64) error {
 	leave, err := s.uploadRate.admit(ctx, s.backupRateQueue)
 	if err != nil {

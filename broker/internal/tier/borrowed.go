@@ -23,7 +23,7 @@ func (s *Service) Seed(ctx context.Context, p *replica.Partition, first *remote.
 		}
 	}
 	defer s.end(t)
-	k := task{s, t, t.TierState()}
+	k := s.newTask(t)
 	if err := s.bucketErr(); err != nil || k.Log == nil || !k.Leads {
 		return cmp.Or(err, errHistoryChanged)
 	}
@@ -36,12 +36,12 @@ func (s *Service) Seed(ctx context.Context, p *replica.Partition, first *remote.
 
 // adopt copies the oldest borrowed segments if it may, and reports whether there were any. It waits
 // until the topic serves, so that it does not slow the restore down.
-func (k task) adopt(ctx context.Context, mayUpload bool) (more bool, err error) {
+func (k task) adopt(ctx context.Context) (more bool, err error) {
 	w := k.t.writer
 	if w.Manifest == nil || k.Config.Restoring || !slices.ContainsFunc(w.Manifest.Segments, remote.Segment.IsBorrowed) {
 		return false, nil
 	}
-	if !mayUpload {
+	if !k.mayUpload() {
 		return true, nil
 	}
 	if !w.Settled() {

@@ -78,6 +78,7 @@ func (k task) followers() []protocol.NodeID {
 
 // delegate replaces one of the faulty segments with a follower's upload, and reports whether more can be due.
 func (k task) delegate(ctx context.Context, faults []fault) (more bool, failure error) {
+	k.leaveRateQueue() // the upload counts at the follower
 	w := k.t.writer
 	for _, follower := range k.followers() {
 		has, err := k.ask(ctx, follower, nil, probeTimeout)
@@ -158,7 +159,7 @@ func (s *Service) serveDelegation(ctx context.Context, _ *server.Request, d dele
 	if cluster, _ := s.cluster(); !ok || cluster.ID.String() != d.StoreID {
 		return result, nil
 	}
-	k := task{s, s.partition(p), p.TierState()}
+	k := s.newTask(s.partition(p))
 	if k.Log == nil || k.Leads || k.LeaderEpoch != d.LeaderEpoch {
 		return result, nil
 	}
@@ -179,15 +180,14 @@ func (k task) uploadDelegated(ctx context.Context, u delegatedUpload, stable int
 	if err := k.s.bucketErr(); err != nil {
 		return remote.Segment{}, err
 	}
-	if err := k.s.uploadRate.wait(ctx); err != nil {
-		return remote.Segment{}, err
-	}
 	export, err := k.Log.Export(u.Base, u.End)
 	if err != nil {
 		return remote.Segment{}, err
 	}
 	defer export.Release()
-	k.s.uploadRate.add(export.Bytes)
+	if err := k.s.AdmitUpload(ctx, export.Bytes); err != nil {
+		return remote.Segment{}, err
+	}
 	if now := k.t.TierState(); now.Log != k.Log || now.Truncations != k.Truncations || export.End != u.End {
 		return remote.Segment{}, fmt.Errorf("its log has changed, or has no batch that ends at offset %d", u.End)
 	}

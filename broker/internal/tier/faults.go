@@ -124,7 +124,7 @@ func isLocal(s remote.Segment, r remote.Replica) bool {
 
 // repair replaces a faulty manifest, or uploads one faulty segment again if it may. It reports whether
 // more can be due.
-func (k task) repair(ctx context.Context, mayUpload bool) (more bool, _ error) {
+func (k task) repair(ctx context.Context) (more bool, _ error) {
 	if k.t.manifestFault() != nil {
 		k.t.writer.DiscardPages()
 		return false, k.commit(ctx)
@@ -134,7 +134,7 @@ func (k task) repair(ctx context.Context, mayUpload bool) (more bool, _ error) {
 		if !isLocal(f.segment, r) {
 			continue
 		}
-		if !mayUpload {
+		if !k.mayUpload() {
 			return true, nil
 		}
 		err := k.uploadAgain(ctx, f.segment)
@@ -143,7 +143,7 @@ func (k task) repair(ctx context.Context, mayUpload bool) (more bool, _ error) {
 	if len(all) == 0 || len(k.followers()) == 0 {
 		return false, nil
 	}
-	if !mayUpload {
+	if !k.mayUpload() {
 		return true, nil
 	}
 	return k.delegate(ctx, all)

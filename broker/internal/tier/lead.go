@@ -33,7 +33,7 @@ func (k task) openWriter() {
 }
 
 // lead runs a leader's tasks, and reports whether it should get a turn to upload.
-func (k task) lead(ctx context.Context, mayUpload bool) (uploadsDue bool, err error) {
+func (k task) lead(ctx context.Context) (uploadsDue bool, err error) {
 	t := k.t
 	k.openWriter()
 	if err := k.s.conflictErr(); err != nil {
@@ -70,12 +70,15 @@ func (k task) lead(ctx context.Context, mayUpload bool) (uploadsDue bool, err er
 		return false, err
 	}
 	// The remaining steps free space, so each runs even if another fails.
-	repairsDue, repairErr := k.repair(ctx, mayUpload)
-	uploadsDue, err = k.upload(ctx, mayUpload)
+	repairsDue, repairErr := k.repair(ctx)
+	uploadsDue, err = k.upload(ctx)
 	if !uploadsDue && err == nil {
-		uploadsDue, err = k.adopt(ctx, mayUpload)
+		uploadsDue, err = k.adopt(ctx)
 	}
-	return uploadsDue || repairsDue, cmp.Or(err, repairErr, k.commitLogStart(ctx), k.offload(ctx), k.maybeCollect(ctx))
+	k.leaveRateQueue()
+	startErr := k.commitLogStart(ctx)
+	isUploadLost, offloadErr := k.offload(ctx)
+	return uploadsDue || repairsDue || isUploadLost, cmp.Or(err, repairErr, startErr, offloadErr, k.maybeCollect(ctx))
 }
 
 // failed returns the error of a step that precedes retention, and applies retention all the same. A
@@ -117,6 +120,7 @@ func (k task) takeOver(ctx context.Context) error {
 	if w.Settled() {
 		return nil
 	}
+	k.leaveRateQueue() // after a failover, all partitions take over at once
 	// Another copy of the cluster may have written since the manifest was read, and must not be fenced.
 	if err := k.refresh(ctx); err != nil {
 		return err

@@ -83,24 +83,26 @@ func (k task) follow(ctx context.Context) error {
 	if request := k.t.skip.Swap(nil); request != nil {
 		return k.skipRemote(ctx, request)
 	}
-	return k.offload(ctx)
+	_, err := k.offload(ctx)
+	return err
 }
 
 // offload removes the unwanted local segments that this broker itself finds in the bucket. So a
-// leader with a wrong URL cannot make the others delete.
-func (k task) offload(ctx context.Context) error {
+// leader with a wrong URL cannot make the others delete. It reports whether a leader needs a turn to upload a
+// segment again.
+func (k task) offload(ctx context.Context) (uploadsDue bool, _ error) {
 	ends, err := k.unwanted()
 	if len(ends) == 0 {
-		return err
+		return uploadsDue, err
 	}
 	m, err := k.confirmedManifest(ctx, ends[0])
 	if m == nil {
-		return err
+		return uploadsDue, err
 	}
 	r := remote.ReplicaOf(k.Log)
 	end := lastUpTo(ends, m.Match(r))
 	if end <= r.LocalStart || m.LogStartOffset > r.LogStartOffset && m.LogStartOffset > r.LocalStart {
-		return nil // in the second case, the leader has yet to confirm that the first records have expired
+		return uploadsDue, nil // in the second case, the leader has yet to confirm that the first records have expired
 	}
 	restoreEpochs(k.Log, m)
 	for _, s := range m.Between(r.LocalStart, end) {
@@ -108,26 +110,30 @@ func (k task) offload(ctx context.Context) error {
 			continue
 		}
 		end = lastUpTo(ends, s.Base)
-		if k.Leads && remote.IsFault(err) && isLocal(s, r) {
-			err = k.uploadAgain(ctx, s)
-		} else if k.Leads {
+		switch {
+		case !k.Leads:
+		case !remote.IsFault(err) || !isLocal(s, r):
 			err = k.maybeOverrule(ctx, err)
+		case k.mayUpload():
+			err = k.uploadAgain(ctx, s)
+		default:
+			uploadsDue, err = true, nil
 		}
 		break
 	}
 	if end <= r.LocalStart {
-		return err
+		return uploadsDue, err
 	}
 	// This follows the evidence, because the store can change at any time.
 	if err := k.s.CheckStore(ctx); err != nil {
-		return err
+		return uploadsDue, err
 	}
 	if k.t.keepsLocal() {
-		return err
+		return uploadsDue, err
 	}
 	k.t.poll = poll{}
 	k.t.event(k.s.log.Debug()).Int64("offset", end).Msg("removing local segments that remote storage holds")
-	return cmp.Or(k.Log.Offload(end, storage.EpochAt(m.Epochs, end-1)), err)
+	return uploadsDue, cmp.Or(k.Log.Offload(end, storage.EpochAt(m.Epochs, end-1)), err)
 }
 
 // checkStored fails unless the bucket has this replica's records of a segment between two offsets.

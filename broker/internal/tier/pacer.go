@@ -2,6 +2,7 @@ package tier
 
 import (
 	"context"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,6 +20,19 @@ type pacer struct {
 	mu      sync.Mutex
 	debt    float64 // in bytes
 	updated time.Time
+}
+
+// setRate changes the limit. Kafka's default, the largest value, is no limit either.
+func (p *pacer) setRate(bytesPerSecond int64) {
+	if bytesPerSecond == math.MaxInt64 {
+		bytesPerSecond = 0
+	}
+	p.add(0) // the time until now pays at the former rate
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.rate.Store(bytesPerSecond); bytesPerSecond == 0 {
+		p.debt = 0
+	}
 }
 
 // add records a transfer, and returns the time until the next may begin, at most a tick.

@@ -1,6 +1,7 @@
 package tier
 
 import (
+	"math"
 	"slices"
 	"sync"
 	"testing"
@@ -47,6 +48,17 @@ func TestStalledTransferDoesNotHoldTheQueueForTheRateLimit(t *testing.T) {
 			leave, err := p.admit(t.Context(), queue)
 			must(t, err)
 			defer leave()
+		}
+	})
+}
+
+func TestTransfersWithoutALimitLeaveNoDebt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var p pacer
+		p.setRate(math.MaxInt64)
+		p.add(1 << 30)
+		if p.setRate(1000); p.delay() > 0 {
+			t.Error("a new limit charges an earlier transfer")
 		}
 	})
 }

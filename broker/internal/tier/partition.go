@@ -24,9 +24,6 @@ type partition struct {
 	chase      chase
 	skip       atomic.Pointer[skipRequest]
 
-	// leaveRateQueue lets the next partition upload. It belongs to the worker that has the turn to upload.
-	leaveRateQueue func()
-
 	// These belong to the running task.
 	writer          *remote.Writer // of the last epoch in which this replica led
 	attempts        attempts

@@ -147,8 +147,8 @@ func New(cfg Config, log zerolog.Logger) *Service {
 // SetLimits applies the dynamic configs. A rate of 0 is no limit.
 func (s *Service) SetLimits(limits config.RemoteLimits) {
 	s.limits.Store(&limits)
-	s.uploadRate.rate.Store(limits.CopyBytesPerSecond)
-	s.downloadRate.rate.Store(limits.FetchBytesPerSecond)
+	s.uploadRate.setRate(limits.CopyBytesPerSecond)
+	s.downloadRate.setRate(limits.FetchBytesPerSecond)
 
 	uploads := min(cmp.Or(limits.Uploads, s.cfg.Concurrency.Uploads), s.cfg.Concurrency.MaxUploads)
 	segments := uploads
@@ -201,7 +201,7 @@ func (s *Service) cluster() (remote.Cluster, bool) {
 func (s *Service) Run(ctx context.Context) error {
 	workers := s.cfg.Concurrency
 	var tasks sync.WaitGroup
-	tasks.Go(func() { s.urgent.Run(ctx, 2*workers.Tasks, func(t *partition) { s.work(ctx, t, false) }) })
+	tasks.Go(func() { s.urgent.Run(ctx, 2*workers.Tasks, func(t *partition) { s.work(ctx, t, nil) }) })
 	tasks.Go(func() { s.routine.Run(ctx, workers.Tasks, func(t *partition) { s.workRoutinely(ctx, t) }) })
 	tasks.Go(func() { s.uploads.Run(ctx, 0, func(t *partition) { s.workWithUploads(ctx, t) }) }) // SetLimits adds the workers
 	tasks.Go(func() { s.downloads.Run(ctx, workers.Downloads, func(d *download) { s.download(ctx, d) }) })
@@ -286,10 +286,7 @@ func (s *Service) partition(p *replica.Partition) *partition {
 	cluster, _ := s.cluster()
 	t := s.partitions[p]
 	if t == nil || t.storeID != cluster.ID {
-		t = &partition{
-			Partition: p, storeID: cluster.ID, folder: cluster.Partition(p.TopicID(), p.TopicPartition().Partition),
-			leaveRateQueue: func() {},
-		}
+		t = &partition{Partition: p, storeID: cluster.ID, folder: cluster.Partition(p.TopicID(), p.TopicPartition().Partition)}
 		s.partitions[p] = t
 	}
 	return t
@@ -357,7 +354,7 @@ func isEmpty(l *storage.Log) bool { return l.LEO() == l.LogStartOffset() }
 // turns that follow each other without a pause could keep the partition from ever uploading.
 func (s *Service) workRoutinely(ctx context.Context, t *partition) {
 	if !t.hasMissedUpload() {
-		s.work(ctx, t, false)
+		s.work(ctx, t, nil)
 	}
 }
 
@@ -373,18 +370,18 @@ func (s *Service) workWithUploads(ctx context.Context, t *partition) {
 		return
 	}
 	defer leave()
-	t.leaveRateQueue = leave
-	s.work(ctx, t, true)
+	s.work(ctx, t, &uploadTurn{leaveRateQueue: leave})
 }
 
-// work runs a partition's tasks, unless they are running already.
-func (s *Service) work(ctx context.Context, t *partition, mayUpload bool) {
+// work runs a partition's tasks, unless they are running already. They upload only if turn is not nil.
+func (s *Service) work(ctx context.Context, t *partition, turn *uploadTurn) {
+	mayUpload := turn != nil
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if !t.begin(cancel, mayUpload) {
 		return
 	}
-	uploadsDue, err := s.maintain(ctx, t, mayUpload)
+	uploadsDue, err := s.maintain(ctx, t, turn)
 	// Until the upload has had its turn, success says nothing about the last failure.
 	if ctx.Err() == nil && (err != nil || mayUpload || !uploadsDue) {
 		s.noteResult(t, err)
@@ -408,8 +405,9 @@ func (s *Service) end(t *partition) {
 }
 
 // maintain does what is due for a partition, and reports whether it should get a turn to upload.
-func (s *Service) maintain(ctx context.Context, t *partition, mayUpload bool) (uploadsDue bool, _ error) {
-	k := task{s, t, t.TierState()}
+func (s *Service) maintain(ctx context.Context, t *partition, turn *uploadTurn) (uploadsDue bool, _ error) {
+	k := s.newTask(t)
+	k.turn = turn
 	if k.Log == nil {
 		return false, nil
 	}
@@ -420,7 +418,7 @@ func (s *Service) maintain(ctx context.Context, t *partition, mayUpload bool) (u
 		t.setWaiting(false)
 		return false, cmp.Or(k.follow(ctx), rollErr)
 	}
-	uploadsDue, err := k.lead(ctx, mayUpload)
+	uploadsDue, err := k.lead(ctx)
 	k.maybeConflict(ctx, err)
 	return uploadsDue, cmp.Or(err, rollErr)
 }
@@ -430,6 +428,24 @@ type task struct {
 	s *Service
 	t *partition
 	replica.TierState
+	turn *uploadTurn // nil if the task may not upload
+}
+
+// uploadTurn is a task's permission to upload: it has room for one upload, and has passed the rate limit.
+type uploadTurn struct {
+	leaveRateQueue func()
+}
+
+func (s *Service) newTask(t *partition) task { return task{s: s, t: t, TierState: t.TierState()} }
+
+func (k task) mayUpload() bool { return k.turn != nil }
+
+// leaveRateQueue lets the next partition pass the rate limit. A task calls it once it has charged its upload,
+// and before a long step that charges nothing.
+func (k task) leaveRateQueue() {
+	if k.turn != nil {
+		k.turn.leaveRateQueue()
+	}
 }
 
 func (k task) tiered() bool { return k.Config.Log.Tiered }

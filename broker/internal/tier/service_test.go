@@ -108,7 +108,7 @@ func TestATaskThatFindsItsPartitionBusyRunsAfterwards(t *testing.T) {
 	busy := leaderTask(s).t
 	s.routine = workqueue.New[*partition]()
 	busy.begin(func() {}, false)
-	s.work(t.Context(), busy, false)
+	s.work(t.Context(), busy, nil)
 	s.end(busy)
 	if queued := drain(s.routine); len(queued) != 1 || queued[0] != busy {
 		t.Errorf("%d partitions are queued, want the one whose task could not begin", len(queued))
@@ -132,7 +132,7 @@ func TestOnlyAFenceThatTheControllerDoesNotKnowIsAConflict(t *testing.T) {
 		}
 		successor := remote.Writer{Partition: k.t.folder, Epoch: k.LeaderEpoch + 1}
 		must(t, successor.TakeOver(t.Context(), remote.Manifest{}))
-		s.work(t.Context(), k.t, false)
+		s.work(t.Context(), k.t, nil)
 		if learns == "after a replaced controller has responded" {
 			elect()
 		}
@@ -147,7 +147,7 @@ func TestAnUploadThatFindsItsPartitionBusyGetsTheNextTurn(t *testing.T) {
 	busy := leaderTask(s).t
 	s.routine, s.uploads = workqueue.New[*partition](), workqueue.New[*partition]()
 	busy.begin(func() {}, false)
-	s.work(t.Context(), busy, true)
+	s.workWithUploads(t.Context(), busy)
 	s.end(busy)
 	if routine, uploads := drain(s.routine), drain(s.uploads); len(routine) != 0 || len(uploads) != 1 {
 		t.Fatalf("%d routine turns and %d uploads are queued, want only the upload", len(routine), len(uploads))
@@ -156,7 +156,7 @@ func TestAnUploadThatFindsItsPartitionBusyGetsTheNextTurn(t *testing.T) {
 	if !busy.rollChecked.IsZero() {
 		t.Error("a routine turn has overtaken the upload")
 	}
-	s.work(t.Context(), busy, true)
+	s.workWithUploads(t.Context(), busy)
 	if busy.rollChecked.IsZero() || busy.hasMissedUpload() {
 		t.Error("the upload has not had its turn")
 	}

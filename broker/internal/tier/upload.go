@@ -46,9 +46,9 @@ func (k task) ageMs(s storage.SegmentExtent) (int64, error) {
 }
 
 // upload commits the next segments if it may, and reports whether more can be due.
-func (k task) upload(ctx context.Context, mayUpload bool) (more bool, _ error) {
+func (k task) upload(ctx context.Context) (more bool, _ error) {
 	ends, err := k.dueUploads()
-	if k.t.setWaiting(len(ends) > 0); len(ends) == 0 || !mayUpload {
+	if k.t.setWaiting(len(ends) > 0); len(ends) == 0 || !k.mayUpload() {
 		return len(ends) > 0, err
 	}
 	if !k.t.writer.Settled() {
@@ -166,7 +166,7 @@ func (k task) export(from, to int64) (*storage.Export, error) {
 // countUpload charges an upload of this turn to the rate limit.
 func (k task) countUpload(bytes int64) {
 	k.s.uploadRate.add(bytes)
-	k.t.leaveRateQueue()
+	k.leaveRateQueue()
 }
 
 // uploadAgain replaces a segment whose objects are lost with the local records.

@@ -22,7 +22,8 @@ import (
 // leaderTask returns a task of the partition in /ample.
 func leaderTask(s *Service) task {
 	p, _ := s.cfg.Replicas().Partition(protocol.UUID{1}, 1)
-	k := task{s, s.partition(p), p.TierState()}
+	k := s.newTask(s.partition(p))
+	k.turn = &uploadTurn{leaveRateQueue: func() {}}
 	k.openWriter()
 	k.t.StartServing(k.LeaderEpoch)
 	return k
@@ -38,15 +39,15 @@ func TestRetentionThatOvertakesAnUploadIsNoFailure(t *testing.T) {
 			must(t, err)
 			must(t, k.Log.Roll())
 		}
-		k.t.leaveRateQueue = func() { // after the first segment is opened
+		k.turn.leaveRateQueue = func() { // after the first segment is opened
 			must(t, k.Log.AdvanceLogStart(2))
 			_, err := k.Log.DeleteSegmentsBelowStart()
 			must(t, err)
 		}
-		if more, err := k.upload(t.Context(), true); !more || err != nil {
+		if more, err := k.upload(t.Context()); !more || err != nil {
 			t.Errorf("the overtaken upload returned %t and %v, want another turn and no error", more, err)
 		}
-		_, err := k.upload(t.Context(), true)
+		_, err := k.upload(t.Context())
 		must(t, err)
 		if m := k.t.writer.Manifest; len(m.Segments) != 1 || m.Segments[0].Base != 2 || m.End != 3 {
 			t.Errorf("the manifest has %+v, want the segment that retention has left", m.Segments)
@@ -80,7 +81,7 @@ func TestAnUploadIsRetriedUnderTheSameKeyUntilACommit(t *testing.T) {
 		copiesAfter := func(attempts int) (copies int) {
 			store.SetFaults(memstore.Faults{LoseResponse: 1})
 			for range attempts {
-				if _, err := k.upload(t.Context(), true); !errors.Is(err, memstore.ErrInjected) {
+				if _, err := k.upload(t.Context()); !errors.Is(err, memstore.ErrInjected) {
 					t.Fatalf("the upload returned %v", err)
 				}
 			}
@@ -96,7 +97,7 @@ func TestAnUploadIsRetriedUnderTheSameKeyUntilACommit(t *testing.T) {
 		if copies := copiesAfter(2); copies != 2 {
 			t.Errorf("there are %d copies, want a new one after the commit has given up the first", copies)
 		}
-		_, err = k.upload(t.Context(), true)
+		_, err = k.upload(t.Context())
 		must(t, err)
 		must(t, k.t.folder.CheckObjects(t.Context(), k.t.writer.Manifest.Segments[0]))
 	})

@@ -3,6 +3,7 @@ package tier_test
 import (
 	"context"
 	"fmt"
+	"math"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -133,5 +134,42 @@ func TestRetentionDoesNotWaitForTheRateLimit(t *testing.T) {
 			topic.Configure("retention.bytes=1")
 			c.Await("retention", func() bool { return topic.LogOn(b).LogStartOffset() > 0 })
 		}
+	})
+}
+
+func TestRateLimitDoesNotMakePartitionsTakeOverOneAtATime(t *testing.T) {
+	for _, rate := range []int64{math.MaxInt64, 1 << 30} {
+		buckettest.Run(t, func(t *testing.T, c *buckettest.Cluster) {
+			c.Machine = largeMachine
+			b := c.Start(1)
+			b.Tier.SetLimits(config.RemoteLimits{CopyBytesPerSecond: rate})
+			c.CreateTopic("first", tiered, b)
+			c.Pass(rounds)
+			held := holdUploads(c, "", nil)
+			writeTopics(c, b, 20, tiered, "a b")
+			if c.Pass(2 * buckettest.Interval); held.Load() != 20 {
+				t.Errorf("at a rate of %d, %d of 20 partitions have begun to write to the bucket", rate, held.Load())
+			}
+		})
+	}
+}
+
+func TestRateLimitAppliesToSegmentsThatAreUploadedAgain(t *testing.T) {
+	buckettest.Run(t, func(t *testing.T, c *buckettest.Cluster) {
+		b := c.Start(1)
+		topic := c.CreateTopic("t", buckettest.SmallSegments+" remote.storage.enable=true", b)
+		topic.Write("a b c")
+		c.Await("the uploads", func() bool { return len(c.Keys("", ".log")) == 2 })
+		c.Pass(rounds)
+		b.Tier.SetLimits(config.RemoteLimits{CopyBytesPerSecond: 1})
+		c.Must(b.Tier.AdmitUpload(t.Context(), 1<<20))
+		c.Lose(c.Keys("", ".log")...)
+		topic.Configure("local.retention.bytes=1")
+		if c.Pass(rounds); len(c.Keys("", ".log")) > 0 {
+			t.Errorf("the bucket has %v despite the limit", c.Keys("", ".log"))
+		}
+		b.Tier.SetLimits(config.RemoteLimits{})
+		topic.AwaitOffloaded(2, b)
+		topic.Expect("0:a 1:b 2:c")
 	})
 }
