@@ -183,6 +183,27 @@ func TestStartMovesBackWithinTheFirstSegment(t *testing.T) {
 	r.expectIntact()
 }
 
+func TestRepairOfTheStartDoesNotHideADivergence(t *testing.T) {
+	const followerEpoch, leaderEpoch = 3, 5
+	leader, r := emptyReplica(t), emptyReplica(t)
+	for to, epoch := range map[*testReplica]int32{r: followerEpoch, leader: leaderEpoch} {
+		for i := range 3 {
+			b := batch.Batch(records(t, 10, 5))
+			b.SetBaseOffset(int64(10 * i))
+			b.SetLeaderEpoch(epoch)
+			check(t, to.Roll())
+			_, err := to.AppendAsFollower(b)
+			check(t, err)
+		}
+	}
+	check(t, r.AdvanceLogStart(20))
+	r.retain()
+	check(t, r.compareStart(0))
+	if err := r.repair(leader); err == nil || r.EpochFor(29) != followerEpoch {
+		t.Errorf("the repair returned %v, and has left the epochs %v", err, r.Epochs())
+	}
+}
+
 func TestStartMovesBackIntoABatch(t *testing.T) {
 	leader, r := emptyReplica(t), emptyReplica(t)
 	for i := range 3 {

@@ -196,8 +196,12 @@ func (p *patch) noteGap(b batch.Batch) {
 func (r *repair) hasEpoch(p *patch, b batch.Batch) bool {
 	epoch, known := b.LeaderEpoch(), int32(r.log.EpochFor(b.LastOffset()))
 	following := int32(r.log.EpochFor(p.To))
-	between := p.Start == p.End && known == int32(r.log.EpochFor(p.To-1)) && known < epoch && (epoch < following || p.To == r.log.LEO())
-	return epoch == known || !p.Suspected && (known < 0 || epoch == -1 || epoch == following || between)
+	isAtEnd := p.To == r.log.LEO()
+	between := p.Start == p.End && known == int32(r.log.EpochFor(p.To-1)) && known < epoch && (epoch < following || isAtEnd)
+	// A later epoch shows that the records after the range have diverged, and have yet to be truncated.
+	// If the log learned that epoch, it would take them for part of it, and hide the divergence.
+	isUnknown := known < 0 && (following < 0 || epoch < following || isAtEnd)
+	return epoch == known || !p.Suspected && (isUnknown || epoch == -1 || epoch == following || between)
 }
 
 // pad extends a patch up to an offset with empty batches, one for each leader epoch, so that the
