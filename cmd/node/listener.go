@@ -21,6 +21,7 @@ func (n *node) applyLimits(ctx context.Context) {
 		requestBytes = queued
 	}
 	n.memory = server.NewMemory(requestBytes)
+	n.memory.LimitCopying(b.CopyBufferBytes)
 	n.memory.LimitWaitingResponses(b.WaitingResponseBytes)
 	n.connections = map[protocol.ListenerKind]*server.Connections{
 		protocol.BrokerListener:     server.NewConnections(server.ConnectionLimits{}),

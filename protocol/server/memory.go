@@ -47,6 +47,10 @@ func NewMemory(bytes int64) *Memory {
 	return m
 }
 
+// LimitCopying lowers the bytes of the large buffers that copy records where sendfile cannot. Call it
+// before the first connection. The default is 1/32 of the memory.
+func (m *Memory) LimitCopying(bytes int64) { m.copying.size = min(m.copying.size, bytes) }
+
 // LimitWaitingResponses limits the bytes of large responses that wait for memory. Unlike a
 // waiting request, such a response has already been built, so one that does not fit closes
 // its connection. The limit must hold the largest response, which is half of

@@ -42,6 +42,8 @@ type Budget struct {
 	CodecBytes int64
 	// TLSBufferBytes is for the buffers with which connections move several TLS records at a time.
 	TLSBufferBytes int64
+	// CopyBufferBytes is for the buffers that copy fetched records where sendfile cannot, as under TLS.
+	CopyBufferBytes int64
 	// CleanerBytes is for the log cleaner's offset maps, which are outside the heap.
 	CleanerBytes int64
 	// IndexBytes is for the index entries that are not yet in their files.
@@ -90,6 +92,9 @@ type Remote struct {
 // Budget divides the limits. An eighth of the descriptors stays unassigned, for
 // outgoing connections, Raft's store, checkpoints and other short-lived files.
 func (l Limits) Budget() Budget {
+	// Large buffers for connections only save CPU time. Slow clients hold all that there are, so more
+	// than the processors can use would be wasted.
+	usefulBufferBytes := int64(max(l.Processors, 2)) * 16 * mib
 	return Budget{
 		Limits:               l,
 		StorageFiles:         l.Descriptors * 3 / 8,
@@ -99,7 +104,8 @@ func (l Limits) Budget() Budget {
 		WaitingResponseBytes: l.MemoryBytes / 8,
 		FrameBytes:           l.MemoryBytes / 8,
 		CodecBytes:           l.MemoryBytes / 8,
-		TLSBufferBytes:       max(l.MemoryBytes/64, 32*mib),
+		TLSBufferBytes:       min(max(l.MemoryBytes/64, 32*mib), usefulBufferBytes),
+		CopyBufferBytes:      min(l.MemoryBytes/128, usefulBufferBytes),
 		CleanerBytes:         l.MemoryBytes / 8,
 		IndexBytes:           l.MemoryBytes / 32,
 		GroupBytes:           l.MemoryBytes / 8,
