@@ -151,12 +151,7 @@ func (s *Service) prepare(ctx context.Context, req request) (err error) {
 	if coordinator := s.cfg.Tier.Sweeper(); coordinator != req.Coordinator {
 		return fmt.Errorf("it expects broker %d to take the recovery points", coordinator)
 	}
-	// A broker that has just started, or meets a new bucket, would otherwise be missing from the point.
-	checking, cancel := context.WithTimeout(ctx, stepWait)
-	defer cancel()
-	if err := s.cfg.Tier.AwaitBucket(checking); err != nil {
-		return err
-	}
+	s.awaitBucketCheck(ctx)
 	r := &round{request: req, last: stepPrepare, replaced: make(chan struct{}), written: make(chan struct{})}
 	if r.backup, r.previous, err = s.load(ctx, req.Point); err != nil {
 		return err
@@ -179,6 +174,17 @@ func (s *Service) prepare(ctx context.Context, req request) (err error) {
 	s.invitedUntil = r.began.Add(3*time.Duration(req.IntervalMs)*time.Millisecond + 2*roundTimeout)
 	s.attachRecopiesLocked(r)
 	return nil
+}
+
+// awaitBucketCheck gives a broker that has just started, or meets a new bucket, time to check it. The broker would
+// otherwise be missing from the point.
+func (s *Service) awaitBucketCheck(ctx context.Context) {
+	if _, active := s.cfg.Broker.Image().RemoteStore(); !active {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, stepWait)
+	defer cancel()
+	_ = s.cfg.Tier.AwaitBucket(ctx) // load reports the error
 }
 
 func (k key) compare(o key) int {
