@@ -44,7 +44,7 @@ func TestRestartsRunWhileTheOtherServersAreStopped(t *testing.T) {
 	s.servers.running = targetList{{name: "kafka", pids: procs{stopped.Process.Pid}}, {name: "klamm"}}
 	c, runs := selectCases(s.groups(), regexp.MustCompile("^restart$"))[0].cases[0], 0
 	c.run = func(*target, time.Duration) ([]metric, error) { runs++; return nil, nil }
-	if err := s.runCase(c, 1, false); err != nil || runs != 2 {
+	if err := s.runCase(c, 1); err != nil || runs != 2 {
 		t.Errorf("%d of 2 runs: %v", runs, err)
 	}
 }
