@@ -137,6 +137,7 @@ func TestSlowSender(t *testing.T) {
 			if d := time.Since(began); d > 75*time.Second { // once for the size, once for the rest
 				t.Errorf("%s: closed after %v", kmsg.NameForKey(req.Key()), d)
 			}
+			synctest.Wait() // the server closes the socket before it frees the connection's slot
 			if n := s.Connections(); n != 0 {
 				t.Errorf("%d connections are open", n)
 			}
