@@ -66,12 +66,15 @@ func startCountingTicks(t *testing.T) (*cluster, *tickCounts) {
 }
 
 // ofLeaderDuring waits for some ticks of a follower, and returns the leader's ticks in that time.
-func (counts *tickCounts) ofLeaderDuring(leader int, ticks int32) int32 {
+func (counts *tickCounts) ofLeaderDuring(t *testing.T, leader int, ticks int32) int32 {
+	t.Helper()
 	follower := (leader + 1) % 3
 	counts[leader].Store(0)
 	counts[follower].Store(0)
-	for counts[follower].Load() < ticks {
-		time.Sleep(10 * time.Millisecond)
+	for deadline := time.Now().Add(30 * time.Second); counts[follower].Load() < ticks; time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("the follower does not count the leader's silence")
+		}
 	}
 	return counts[leader].Load()
 }
@@ -80,7 +83,10 @@ func TestFormerLeaderCountsSilenceAgain(t *testing.T) {
 	c, counts := startCountingTicks(t)
 	old := c.propose("a", 0, 1, 2)
 	c.agree(old, 0, 1, 2)
-	for counts.ofLeaderDuring(old, 3) > 0 { // until the leader has stopped counting
+	for deadline := time.Now().Add(30 * time.Second); counts.ofLeaderDuring(t, old, 3) > 0; {
+		if time.Now().After(deadline) {
+			t.Fatal("the leader does not stop counting silence")
+		}
 	}
 	c.nodes[old].engine.Load().Resign()
 	next := c.propose("b", (old+1)%3, (old+2)%3)
@@ -94,7 +100,7 @@ func TestLeaderDoesNotWakeUpToCountSilence(t *testing.T) {
 	leader := c.propose("a", 0, 1, 2)
 	c.agree(leader, 0, 1, 2)
 	const ticks = 20
-	if got := counts.ofLeaderDuring(leader, ticks); got > ticks/2 {
+	if got := counts.ofLeaderDuring(t, leader, ticks); got > ticks/2 {
 		t.Errorf("the leader has read the voters %d times during %d ticks of a follower", got, ticks)
 	}
 }
