@@ -73,10 +73,13 @@ func markKeptInactive(all []progress, img *metadata.Image) {
 	isKept := make(map[*metadata.Topic]bool)
 	for i := range all {
 		p := &all[i]
+		if p.inactive {
+			continue
+		}
 		if _, isKnown := isKept[p.topic]; !isKnown {
 			isKept[p.topic] = mirrorstate.TopicOf(img, p.topic.Name).SourceDeleted
 		}
-		p.inactive = p.inactive || isKept[p.topic]
+		p.inactive = isKept[p.topic]
 	}
 }
 
