@@ -77,8 +77,7 @@ func (k task) lead(ctx context.Context) (uploadsDue bool, err error) {
 	}
 	k.leaveRateQueue()
 	startErr := k.commitLogStart(ctx)
-	isUploadLost, offloadErr := k.offload(ctx)
-	return uploadsDue || repairsDue || isUploadLost, cmp.Or(err, repairErr, startErr, offloadErr, k.maybeCollect(ctx))
+	return uploadsDue || repairsDue, cmp.Or(err, repairErr, startErr, k.offload(ctx), k.maybeCollect(ctx))
 }
 
 // failed returns the error of a step that precedes retention, and applies retention all the same. A

@@ -83,26 +83,24 @@ func (k task) follow(ctx context.Context) error {
 	if request := k.t.skip.Swap(nil); request != nil {
 		return k.skipRemote(ctx, request)
 	}
-	_, err := k.offload(ctx)
-	return err
+	return k.offload(ctx)
 }
 
 // offload removes the unwanted local segments that this broker itself finds in the bucket. So a
-// leader with a wrong URL cannot make the others delete. It reports whether a leader needs a turn to upload a
-// segment again.
-func (k task) offload(ctx context.Context) (uploadsDue bool, _ error) {
+// leader with a wrong URL cannot make the others delete.
+func (k task) offload(ctx context.Context) error {
 	ends, err := k.unwanted()
 	if len(ends) == 0 {
-		return uploadsDue, err
+		return err
 	}
 	m, err := k.confirmedManifest(ctx, ends[0])
 	if m == nil {
-		return uploadsDue, err
+		return err
 	}
 	r := remote.ReplicaOf(k.Log)
 	end := lastUpTo(ends, m.Match(r))
 	if end <= r.LocalStart || m.LogStartOffset > r.LogStartOffset && m.LogStartOffset > r.LocalStart {
-		return uploadsDue, nil // in the second case, the leader has yet to confirm that the first records have expired
+		return nil // in the second case, the leader has yet to confirm that the first records have expired
 	}
 	restoreEpochs(k.Log, m)
 	for _, s := range m.Between(r.LocalStart, end) {
@@ -114,26 +112,25 @@ func (k task) offload(ctx context.Context) (uploadsDue bool, _ error) {
 		case !k.Leads:
 		case !remote.IsFault(err) || !isLocal(s, r):
 			err = k.maybeOverrule(ctx, err)
-		case k.mayUpload():
-			err = k.uploadAgain(ctx, s)
 		default:
-			uploadsDue, err = true, nil
+			k.s.noteFault(k.t, fault{segment: s, err: err, wasRead: true, offset: s.Base})
+			err = nil
 		}
 		break
 	}
 	if end <= r.LocalStart {
-		return uploadsDue, err
+		return err
 	}
 	// This follows the evidence, because the store can change at any time.
 	if err := k.s.CheckStore(ctx); err != nil {
-		return uploadsDue, err
+		return err
 	}
 	if k.t.keepsLocal() {
-		return uploadsDue, err
+		return err
 	}
 	k.t.poll = poll{}
 	k.t.event(k.s.log.Debug()).Int64("offset", end).Msg("removing local segments that remote storage holds")
-	return uploadsDue, cmp.Or(k.Log.Offload(end, storage.EpochAt(m.Epochs, end-1)), err)
+	return cmp.Or(k.Log.Offload(end, storage.EpochAt(m.Epochs, end-1)), err)
 }
 
 // checkStored fails unless the bucket has this replica's records of a segment between two offsets.
