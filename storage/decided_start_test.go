@@ -185,22 +185,26 @@ func TestStartMovesBackWithinTheFirstSegment(t *testing.T) {
 
 func TestRepairOfTheStartDoesNotHideADivergence(t *testing.T) {
 	const followerEpoch, leaderEpoch = 3, 5
-	leader, r := emptyReplica(t), emptyReplica(t)
-	for to, epoch := range map[*testReplica]int32{r: followerEpoch, leader: leaderEpoch} {
-		for i := range 3 {
-			b := batch.Batch(records(t, 10, 5))
-			b.SetBaseOffset(int64(10 * i))
-			b.SetLeaderEpoch(epoch)
-			check(t, to.Roll())
-			_, err := to.AppendAsFollower(b)
-			check(t, err)
-		}
+	appendSegment := func(to *testReplica, base int64, epoch int32) {
+		b := batch.Batch(records(t, 10, 5))
+		b.SetBaseOffset(base)
+		b.SetLeaderEpoch(epoch)
+		check(t, to.Roll())
+		_, err := to.AppendAsFollower(b)
+		check(t, err)
 	}
-	check(t, r.AdvanceLogStart(20))
-	r.retain()
-	check(t, r.compareStart(0))
-	if err := r.repair(leader); err == nil || r.EpochFor(29) != followerEpoch {
-		t.Errorf("the repair returned %v, and has left the epochs %v", err, r.Epochs())
+	// The longer range is listed as two missing segments.
+	for _, start := range []int64{20, 1<<30 + 10} {
+		leader, r := emptyReplica(t), emptyReplica(t)
+		for _, base := range []int64{0, start - 10, start} {
+			appendSegment(leader, base, leaderEpoch)
+		}
+		check(t, r.TruncateFullyAndStartAt(start))
+		appendSegment(r, start, followerEpoch)
+		check(t, r.compareStart(0))
+		if err := r.repair(leader); err == nil || r.EpochFor(start) != followerEpoch {
+			t.Errorf("below offset %d, the repair returned %v, and has left the epochs %v", start, err, r.Epochs())
+		}
 	}
 }
 

@@ -196,6 +196,9 @@ func (p *patch) noteGap(b batch.Batch) {
 func (r *repair) hasEpoch(p *patch, b batch.Batch) bool {
 	epoch, known := b.LeaderEpoch(), int32(r.log.EpochFor(b.LastOffset()))
 	following := int32(r.log.EpochFor(p.To))
+	if epochs := r.log.Epochs(); following < 0 && len(epochs) > 0 { // further missing segments follow
+		following = int32(epochs[0].Epoch)
+	}
 	isAtEnd := p.To == r.log.LEO()
 	between := p.Start == p.End && known == int32(r.log.EpochFor(p.To-1)) && known < epoch && (epoch < following || isAtEnd)
 	// A later epoch shows that the records after the range have diverged, and have yet to be truncated.
