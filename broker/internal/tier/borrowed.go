@@ -17,7 +17,7 @@ func (s *Service) Seed(ctx context.Context, p *replica.Partition, first *remote.
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	t := s.partition(p)
-	for !t.begin(cancel, false) {
+	for !t.begin(cancel) {
 		if !wait.Sleep(ctx, 10*time.Millisecond) {
 			return ctx.Err()
 		}

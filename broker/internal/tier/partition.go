@@ -24,6 +24,8 @@ type partition struct {
 	chase      chase
 	skip       atomic.Pointer[skipRequest]
 
+	// running has a value while a task runs. Its size is 1.
+	running chan struct{}
 	// These belong to the running task.
 	writer          *remote.Writer // of the last epoch in which this replica led
 	attempts        attempts
@@ -38,8 +40,6 @@ type partition struct {
 	cancel context.CancelFunc // of the running task, or nil
 	// missed is set if the partition was due while a task ran.
 	missed bool
-	// missedUpload is set from an upload's turn that found another task running, until an upload has begun.
-	missedUpload bool
 	// manifest is the newest that this broker has seen, or nil. It may be uncommitted.
 	manifest *remote.Manifest
 	// currentIn is the last leader epoch in which this replica has read the manifest as the leader.
@@ -62,33 +62,39 @@ func (t *partition) event(e *zerolog.Event) *zerolog.Event {
 }
 
 // begin starts a task, unless another task of the partition is running.
-func (t *partition) begin(cancel context.CancelFunc, isUpload bool) bool {
+func (t *partition) begin(cancel context.CancelFunc) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	isBusy := t.cancel != nil
-	if isUpload {
-		t.missedUpload = isBusy
-	}
-	if isBusy {
-		t.missed = t.missed || !isUpload
+	select {
+	case t.running <- struct{}{}:
+		t.cancel, t.missed = cancel, false
+		return true
+	default:
+		t.missed = true
 		return false
 	}
+}
+
+// beginNext starts a task as soon as the running task has ended, unless ctx ends first.
+func (t *partition) beginNext(ctx context.Context, cancel context.CancelFunc) bool {
+	select {
+	case t.running <- struct{}{}:
+	case <-ctx.Done():
+		return false
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	t.cancel, t.missed = cancel, false
 	return true
 }
 
-// end reports whether a task other than an upload could not begin because this task ran.
+// end reports whether another task could not begin because this task ran.
 func (t *partition) end() (missed bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.cancel = nil
+	<-t.running
 	return t.missed
-}
-
-func (t *partition) hasMissedUpload() bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.missedUpload
 }
 
 // interrupt cancels the running task, which belongs to an earlier role.

@@ -202,7 +202,7 @@ func (s *Service) Run(ctx context.Context) error {
 	workers := s.cfg.Concurrency
 	var tasks sync.WaitGroup
 	tasks.Go(func() { s.urgent.Run(ctx, 2*workers.Tasks, func(t *partition) { s.work(ctx, t, nil) }) })
-	tasks.Go(func() { s.routine.Run(ctx, workers.Tasks, func(t *partition) { s.workRoutinely(ctx, t) }) })
+	tasks.Go(func() { s.routine.Run(ctx, workers.Tasks, func(t *partition) { s.work(ctx, t, nil) }) })
 	tasks.Go(func() { s.uploads.Run(ctx, 0, func(t *partition) { s.workWithUploads(ctx, t) }) }) // SetLimits adds the workers
 	tasks.Go(func() { s.downloads.Run(ctx, workers.Downloads, func(d *download) { s.download(ctx, d) }) })
 	tasks.Go(func() { s.watchBucket(ctx) })
@@ -286,7 +286,10 @@ func (s *Service) partition(p *replica.Partition) *partition {
 	cluster, _ := s.cluster()
 	t := s.partitions[p]
 	if t == nil || t.storeID != cluster.ID {
-		t = &partition{Partition: p, storeID: cluster.ID, folder: cluster.Partition(p.TopicID(), p.TopicPartition().Partition)}
+		t = &partition{
+			Partition: p, storeID: cluster.ID, folder: cluster.Partition(p.TopicID(), p.TopicPartition().Partition),
+			running: make(chan struct{}, 1),
+		}
 		s.partitions[p] = t
 	}
 	return t
@@ -350,14 +353,6 @@ func (s *Service) retryAwaiting() {
 
 func isEmpty(l *storage.Log) bool { return l.LEO() == l.LogStartOffset() }
 
-// workRoutinely yields to an upload that has missed its turn, which runs all routine tasks too. Otherwise routine
-// turns that follow each other without a pause could keep the partition from ever uploading.
-func (s *Service) workRoutinely(ctx context.Context, t *partition) {
-	if !t.hasMissedUpload() {
-		s.work(ctx, t, nil)
-	}
-}
-
 // workWithUploads runs a partition's tasks once the window and the rate limit allow an upload. A turn that waited
 // for them itself would keep the partition's other tasks, such as retention, from running.
 func (s *Service) workWithUploads(ctx context.Context, t *partition) {
@@ -373,12 +368,13 @@ func (s *Service) workWithUploads(ctx context.Context, t *partition) {
 	s.work(ctx, t, &uploadTurn{leaveRateQueue: leave})
 }
 
-// work runs a partition's tasks, unless they are running already. They upload only if turn is not nil.
+// work runs a partition's tasks. They upload only if turn is not nil. Such a turn has waited long for the limits,
+// so it also waits for a running task, while any other turn is repeated after that task.
 func (s *Service) work(ctx context.Context, t *partition, turn *uploadTurn) {
 	mayUpload := turn != nil
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	if !t.begin(cancel, mayUpload) {
+	if mayUpload && !t.beginNext(ctx, cancel) || !mayUpload && !t.begin(cancel) {
 		return
 	}
 	uploadsDue, err := s.maintain(ctx, t, turn)
@@ -398,9 +394,6 @@ func (s *Service) end(t *partition) {
 		s.urgent.Add(t)
 	case missed:
 		s.routine.Add(t)
-	}
-	if t.hasMissedUpload() {
-		s.uploads.Add(t)
 	}
 }
 

@@ -3,6 +3,7 @@ package tier
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -107,7 +108,7 @@ func TestATaskThatFindsItsPartitionBusyRunsAfterwards(t *testing.T) {
 	s := newLeader(t, true)
 	busy := leaderTask(s).t
 	s.routine = workqueue.New[*partition]()
-	busy.begin(func() {}, false)
+	busy.begin(func() {})
 	s.work(t.Context(), busy, nil)
 	s.end(busy)
 	if queued := drain(s.routine); len(queued) != 1 || queued[0] != busy {
@@ -143,21 +144,22 @@ func TestOnlyAFenceThatTheControllerDoesNotKnowIsAConflict(t *testing.T) {
 }
 
 func TestAnUploadThatFindsItsPartitionBusyGetsTheNextTurn(t *testing.T) {
-	s := newLeader(t, true)
-	busy := leaderTask(s).t
-	s.routine, s.uploads = workqueue.New[*partition](), workqueue.New[*partition]()
-	busy.begin(func() {}, false)
-	s.workWithUploads(t.Context(), busy)
-	s.end(busy)
-	if routine, uploads := drain(s.routine), drain(s.uploads); len(routine) != 0 || len(uploads) != 1 {
-		t.Fatalf("%d routine turns and %d uploads are queued, want only the upload", len(routine), len(uploads))
-	}
-	s.workRoutinely(t.Context(), busy)
-	if !busy.rollChecked.IsZero() {
-		t.Error("a routine turn has overtaken the upload")
-	}
-	s.workWithUploads(t.Context(), busy)
-	if busy.rollChecked.IsZero() || busy.hasMissedUpload() {
-		t.Error("the upload has not had its turn")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		s := newLeader(t, true)
+		busy := leaderTask(s).t
+		s.routine, s.uploads = workqueue.New[*partition](), workqueue.New[*partition]()
+		busy.begin(func() {})
+		go s.workWithUploads(t.Context(), busy)
+		if synctest.Wait(); !busy.rollChecked.IsZero() {
+			t.Fatal("the upload's turn has run beside another task")
+		}
+		s.end(busy)
+		if synctest.Wait(); busy.rollChecked.IsZero() {
+			t.Error("the upload has not had its turn")
+		}
+		// Behind a rate limit, the partition could wait in that queue for hours.
+		if queued := drain(s.uploads); len(queued) != 0 {
+			t.Errorf("%d partitions have returned to the queue for uploads", len(queued))
+		}
+	})
 }
