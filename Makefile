@@ -140,6 +140,7 @@ compare: PAGE = docs/internals/performance.md
 compare: build ## klamm against Apache Kafka, the last release and the floor, into PAGE; about two hours. ONLY=regexp selects cases, ARGS adds flags
 	$(GO) build -o bin/compare ./integration/compare
 	bin/compare suite -json bin/compare.json -page '$(PAGE)' -only '$(value ONLY)' $(ARGS)
+	$(GO) test -count 1 ./internal/lint -run TestReadme -rewrite
 	$(if $(ONLY),,bin/compare tiering -json bin/compare-tiering.json)
 	$(if $(ONLY),,bin/compare backup -json bin/compare-backup.json)
 	$(if $(ONLY),,bin/compare mirror -json bin/compare-mirror.json)

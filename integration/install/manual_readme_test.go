@@ -17,7 +17,8 @@ func TestReadmeStartsANodeWithItsConsole(t *testing.T) {
 	harness.PrivateLoopback(t)
 	harness.Need(t, "curl", "apt-get install curl")
 	t.Parallel()
-	commands := stepsOf(t, "../README.md", "")[0].script
+	steps := stepsOf(t, "../README.md", "")
+	commands := steps[0].script
 	named := regexp.MustCompile(`^make run .* on (\S+), .* at (\S+)\nmake test .*$`).FindStringSubmatch(commands)
 	if named == nil {
 		t.Fatalf("the README has other commands:\n%s", commands)
@@ -27,10 +28,9 @@ func TestReadmeStartsANodeWithItsConsole(t *testing.T) {
 	term := openTerminal(t, isolated...)
 	// The binary is already built.
 	term.run(fmt.Sprintf(`ip link set lo up; ln -s "$WORK/bin" bin; MAKEFLAGS= make -f %q --assume-old=build run >"$WORK/log" 2>&1 &`, makefile))
-	term.run("export KLAMM_BOOTSTRAP_SERVER="+named[1]+`
-		bin/klamm cluster health --wait 2m
-		bin/klamm topic create greetings
-		echo hello | bin/klamm topic produce greetings
-		bin/klamm topic consume greetings --exit-at-end`, "hello")
+	term.run("bin/klamm cluster health --wait 2m -b " + named[1])
+	for _, s := range steps[1:] {
+		term.follow(s)
+	}
 	term.run("curl --silent --fail --noproxy '*' "+named[2]+"/topics", "greetings")
 }

@@ -13,7 +13,7 @@ import (
 	"testing"
 )
 
-var rewriteExported = flag.Bool("rewrite", false, "rewrite "+exportedList)
+var rewrite = flag.Bool("rewrite", false, "rewrite "+exportedList+", or the figures of README.md")
 
 // exportedList has a line for each package and for each type with members, followed by their names.
 const exportedList = "internal/lint/testdata/exported-names.txt"
@@ -27,7 +27,7 @@ func TestExportedNamesAreListed(t *testing.T) {
 		t.Fatal(err)
 	}
 	found := exportedNames(sources(t))
-	if !*rewriteExported {
+	if !*rewrite {
 		for _, problem := range compareExported(string(text), found) {
 			t.Errorf("%s; if that is intended, run go test ./internal/lint -run TestExportedNamesAreListed -rewrite", problem)
 		}
