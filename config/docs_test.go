@@ -42,7 +42,7 @@ func TestReferenceMatchesKeyTables(t *testing.T) {
 	broker := slices.Concat(brokerKeys, authorizerKeys, throttleKeys)
 	all := slices.Concat(own, broker, topicKeys, groupKeys, clientMetricsKeys)
 	tables := "\n## klamm's own keys\n" + describedTable(honouredKeys(own)) +
-		brokerSection(honouredKeys(broker)) +
+		"\n## Broker keys\n" + describedTable(honouredKeys(broker)) +
 		"\n## Topic keys\n" + inheritingTable(honouredKeys(topicKeys)) +
 		"\n## Group keys\n" + inheritingTable(honouredKeys(groupKeys)) +
 		"\n## Keys without effect\n" + noEffectTable(all)
@@ -61,25 +61,6 @@ func TestReferenceMatchesKeyTables(t *testing.T) {
 	}
 }
 
-// describedBrokerKeys are the keys of Kafka whose descriptions the reference prints.
-var describedBrokerKeys = []string{
-	// Most nodes need these.
-	"advertised.listeners", "controller.listener.names", "controller.quorum.bootstrap.servers",
-	"controller.quorum.voters", "listeners", "log.dirs", "node.id", "process.roles",
-
-	// The descriptions of these state a difference from Kafka.
-	"authorizer.class.name", "broker.heartbeat.interval.ms", "broker.session.timeout.ms", "config.providers",
-	"controller.quorum.election.timeout.ms", "controller.quorum.fetch.max.bytes",
-	"controller.quorum.fetch.snapshot.max.bytes", "log.flush.scheduler.interval.ms", "log.initial.task.delay.ms",
-	"metadata.log.max.record.bytes.between.snapshots", "num.recovery.threads.per.data.dir", "quota.window.num",
-	"quota.window.size.seconds", "remote.log.manager.copier.thread.pool.size",
-	"remote.log.storage.system.enable", "replica.fetch.max.bytes",
-	"replica.lag.time.max.ms", "replica.selector.class", "replica.socket.receive.buffer.bytes",
-	"replica.socket.timeout.ms", "socket.listen.backlog.size", "socket.receive.buffer.bytes",
-	"socket.request.max.bytes", "socket.send.buffer.bytes", "ssl.keymanager.algorithm", "ssl.keystore.type",
-	"ssl.protocol", "ssl.trustmanager.algorithm", "ssl.truststore.type",
-}
-
 var markdownEscaper = strings.NewReplacer("*", `\*`, "__", `\_\_`)
 
 // honouredKeys returns the keys that take effect, sorted by name.
@@ -87,27 +68,6 @@ func honouredKeys(keys []Key) []Key {
 	keys = slices.DeleteFunc(slices.Clone(keys), func(k Key) bool { return k.Support != honoured })
 	slices.SortFunc(keys, func(a, b Key) int { return cmp.Compare(a.Name, b.Name) })
 	return keys
-}
-
-// brokerSection renders describedBrokerKeys in full, and the other keys by role with only their defaults.
-func brokerSection(keys []Key) string {
-	var described []Key
-	rows := map[string]string{}
-	for _, key := range keys {
-		if slices.Contains(describedBrokerKeys, key.Name) {
-			described = append(described, key)
-		} else {
-			rows[roleName(key)] += fmt.Sprintf("| `%s`%s | %s |\n", key.Name, dynamicMark(key), defaultCell(key))
-		}
-	}
-	text := "\n## Broker keys\n\nThe first table describes the basic keys, and those that klamm treats differently. " +
-		"For the others, see Kafka's documentation and the [differences from Kafka](compatibility.md).\n" +
-		describedTable(described)
-	for _, role := range slices.Sorted(maps.Keys(rows)) {
-		text += fmt.Sprintf("\n### Other keys of %s\n\n| Key | Default |\n|---|---|\n%s",
-			cmp.Or(strings.ToLower(role), "an individual node"), rows[role])
-	}
-	return text
 }
 
 // describedTable renders keys of a node with their descriptions.

@@ -163,6 +163,7 @@ func TestPathsThatAReleasePrintsResolve(t *testing.T) {
 }
 
 // A longer manual is read less. Make room for a new page by cutting what an error message or the help explains.
+// Generated text is only looked up, so it does not count.
 func TestManualStaysShort(t *testing.T) {
 	enterModuleRoot(t)
 	for limit, pages := range map[int][]string{
@@ -171,7 +172,8 @@ func TestManualStaysShort(t *testing.T) {
 	} {
 		words := 0
 		for _, page := range pages {
-			words += len(strings.Fields(readText(t, page)))
+			written, _, _ := strings.Cut(readText(t, page), "<!-- Generated from ")
+			words += len(strings.Fields(written))
 		}
 		if words > limit {
 			t.Errorf("%d pages from %s on have %d words; the limit is %d", len(pages), pages[0], words, limit)
