@@ -48,7 +48,7 @@ func TestUnsupportedFeaturesAreNamed(t *testing.T) {
 	check.Contains(t, n.Refuses("an authorizer"), "add authorizer.class.name to klamm.allow.unsupported")
 }
 
-// This is the procedure of docs/reference/upgrade-steps.md.
+// This is the procedure of docs/reference/configs.md.
 func TestStoredGuardCanBeDeleted(t *testing.T) {
 	t.Parallel()
 	nodelog.Expect(t, "a feature that klamm does not support")

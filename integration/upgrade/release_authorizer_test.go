@@ -12,8 +12,7 @@ import (
 	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
-// The last release ignored its authorizer, and its nodes are anonymous. The step of
-// docs/reference/upgrade-steps.md keeps their quorum.
+// The first release ignored its authorizer, and its nodes are anonymous. Its upgrade step keeps their quorum.
 func TestReleaseAnonymousPeersNeedSuperUsers(t *testing.T) {
 	t.Parallel()
 	w := startRelease(t, harness.FirstRelease, false, harness.Authorizer...)

@@ -12,8 +12,8 @@ import (
 	"github.com/klamm/klamm/protocol/batch"
 )
 
-// The last release skipped a corrupt batch of __consumer_offsets. This build refuses to
-// load the partition until the operator discards the batch, as docs/reference/upgrade-steps.md says.
+// The first release skipped a corrupt batch of __consumer_offsets. This build refuses to
+// load the partition until the operator discards the batch, as that release's upgrade step says.
 func TestReleaseCorruptOffsetsBatchCanBeRemoved(t *testing.T) {
 	t.Parallel()
 	n := harness.Configured(t, harness.Klamm, "offsets.topic.num.partitions=1")
