@@ -21,6 +21,7 @@ func mirrorTerminal(t *testing.T, names ...string) *terminal {
 	for i, name := range names {
 		term.run(fmt.Sprintf(`echo bootstrap.servers=localhost:%[2]d >%[1]s.properties
 klamm server --dev --data "$WORK/%[1]s" --listen localhost:%[2]d --override klamm.mirror.sources.dir="$PWD" \
+	--override authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer --override super.users=User:ANONYMOUS \
 	--override klamm.mirror.sync.interval.ms=200 --override group.initial.rebalance.delay.ms=0 >"$WORK/%[1]s.log" 2>&1 &
 %[1]s=$!
 klamm cluster health --wait 2m -b localhost:%[2]d
@@ -34,6 +35,7 @@ func TestMoveFromAnotherClusterPrintsWhatItShows(t *testing.T) {
 	term := mirrorTerminal(t, "new", "old")
 	term.run(`export KLAMM_CLUSTER_PROFILE=new
 printf 'process.roles=broker\nnode.id=1\ncontroller.quorum.voters=2@localhost:9093\ncontroller.listener.names=CONTROLLER\n' >server.properties
+printf 'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\nsuper.users=User:ANONYMOUS\n' >>server.properties
 klamm topic create orders -p 3 --profile old
 klamm topic create prices -p 1 -c cleanup.policy=compact --profile old
 seq 1000 | sed 's/.*/&:&/' | klamm topic produce orders -K : --profile old
@@ -50,6 +52,7 @@ klamm quota set --user alice producer_byte_rate=1000000 --profile old`)
 		}
 	}
 	term.run("klamm quota list", "alice")
+	term.run("! { klamm acl list; klamm acl list --profile old; } | grep User:mirror")
 	term.run("klamm topic consume orders --group billing -n 600 >second; sort -n first second | cmp - <(seq 1000)")
 	term.run("echo 1001 | klamm topic produce orders")
 	term.run("klamm mirror status", "There is no mirror.")

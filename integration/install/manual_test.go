@@ -14,11 +14,17 @@ import (
 // isolated are the words that give a shell a loopback interface of its own, for a page's fixed ports.
 var isolated = []string{"unshare", "--net"}
 
-func followOnOneMachine(t *testing.T, page, before string) string {
+// oneMachine returns a terminal with its own network, in which a script has run.
+func oneMachine(t *testing.T, before string) *terminal {
 	harness.PrivateLoopback(t)
 	t.Parallel()
 	term := openTerminal(t, isolated...)
 	term.run("ip link set lo up\n" + before)
+	return term
+}
+
+func followOnOneMachine(t *testing.T, page, before string) string {
+	term := oneMachine(t, before)
 	var output strings.Builder
 	for _, s := range stepsOf(t, page, "") {
 		output.WriteString(term.follow(s))
@@ -36,7 +42,21 @@ func TestTutorialPrintsWhatItShows(t *testing.T) {
 }
 
 func TestEverydayTasksPrintWhatTheyShow(t *testing.T) {
-	const start = `klamm server --dev --override group.initial.rebalance.delay.ms=0 >"$WORK/log" 2>&1 &` + "\nklamm cluster health --wait 2m"
-	output := followOnOneMachine(t, "operate/tasks.md", start)
-	check.ContainsWords(t, output, "604800000 (7d) by default -> 259200000 (3d)", "0/0 eur 1.08", "0/2 eur 1.09", "lag 0")
+	harness.Need(t, "kcat", "apt-get install kcat")
+	term := oneMachine(t, `klamm server --dev --override group.initial.rebalance.delay.ms=0 >"$WORK/log" 2>&1 &
+klamm cluster health --wait 2m`)
+	follow := func(heading string, want ...string) {
+		t.Helper()
+		var output string
+		for _, s := range stepsOf(t, "operate/tasks.md", heading) {
+			output += term.follow(s)
+		}
+		check.ContainsWords(t, output, want...)
+	}
+	follow("Create and change a topic", "604800000 (7d) by default -> 259200000 (3d)")
+	follow("Write and find records", "0/0 eur 1.08", "0/2 eur 1.09")
+	term.run("klamm topic consume prices --group billing --num 3")
+	follow("See how far a group has read", "lag 0")
+	follow("Let a group read records again")
+	follow("Delete a topic")
 }
