@@ -39,11 +39,15 @@ type Login struct {
 	Log zerolog.Logger
 }
 
-// A credential is checked after a number of sample intervals, which at the default is the longest interval.
+// Credentials and permissions are checked after a number of sample intervals, which at the default is the longest interval.
 const (
 	samplesPerCheck  = 6
 	maxCheckInterval = time.Minute
 )
+
+func (c *Console) checkInterval() time.Duration {
+	return min(samplesPerCheck*c.cfg.SampleInterval, maxCheckInterval)
+}
 
 func (c *Console) newSessions() *session.Store[account] {
 	login := c.cfg.Login
@@ -52,7 +56,7 @@ func (c *Console) newSessions() *session.Store[account] {
 		Open:          c.openAccount,
 		MaxSessions:   cmp.Or(login.MaxSessions, DefaultMaxSessions),
 		IdleTimeout:   cmp.Or(login.IdleTimeout, DefaultIdleTimeout),
-		CheckInterval: min(samplesPerCheck*c.cfg.SampleInterval, maxCheckInterval),
+		CheckInterval: c.checkInterval(),
 		Log:           login.Log,
 	})
 }

@@ -19,10 +19,15 @@ func brokerLink(id int32) g.Node {
 
 // diskUsage turns an error into a problem, since a page is useful without its sizes.
 func (v *viewer) diskUsage(ctx context.Context, topics ...string) *admin.DiskUsage {
-	return v.orUnknownSizes(v.cluster.DiskUsage(ctx, topics...))
+	return v.orUnknownSizes(func() (*admin.DiskUsage, error) { return v.cluster.DiskUsage(ctx, topics...) })
 }
 
-func (v *viewer) orUnknownSizes(usage *admin.DiskUsage, err error) *admin.DiskUsage {
+// orUnknownSizes does not ask for sizes that the cluster is known to deny.
+func (v *viewer) orUnknownSizes(describe func() (*admin.DiskUsage, error)) *admin.DiskUsage {
+	if v.lacks(describeCluster) {
+		return &admin.DiskUsage{}
+	}
+	usage, err := describe()
 	if err != nil {
 		return &admin.DiskUsage{Problems: []string{"The sizes are unknown: " + v.reason(describeCluster, err)}}
 	}
@@ -53,10 +58,12 @@ func (v *viewer) brokers(ctx context.Context, q query) (g.Node, error) {
 		plain = append(plain, b.Broker)
 	}
 	badge := v.brokerBadges(ctx, plain)
-	columns := []string{"Broker.name", "Address.mono.text", "Rack", "State", "Replicas.num", "Size.num", "Volumes"}
+	columns := []string{
+		"Broker.name", "Address.mono.text", "Rack", "State", v.diskColumn("Replicas.num"), v.diskColumn("Size.num"), v.diskColumn("Volumes"),
+	}
 	var problems []string
-	if !slices.ContainsFunc(brokers, func(b admin.BrokerUsage) bool { return b.Bytes >= 0 }) {
-		problems = append(problems, "No broker has reported its sizes. For those, "+v.principal()+" needs "+describeCluster+".")
+	if !v.lacks(describeCluster) && !slices.ContainsFunc(brokers, func(b admin.BrokerUsage) bool { return b.Bytes >= 0 }) {
+		problems = append(problems, "No broker has reported its sizes.")
 	}
 	return group(title("Brokers", pill(neutral, number(len(brokers))), nil), notice(warn, problems), card(pagedTable(q, brokers, columns, func(b admin.BrokerUsage) []any {
 		return []any{
@@ -85,20 +92,23 @@ func (v *viewer) broker(ctx context.Context, q query) (g.Node, error) {
 		return nil, err
 	}
 	partitions = slices.DeleteFunc(partitions, func(p admin.PartitionEnd) bool { return !slices.Contains(p.Replicas, id) })
-	b, usage := brokers[i], v.orUnknownSizes(v.cluster.BrokerDisks(ctx, id))
+	b := brokers[i]
+	usage := v.orUnknownSizes(func() (*admin.DiskUsage, error) { return v.cluster.BrokerDisks(ctx, id) })
 	state := v.brokerBadges(ctx, brokers[i:i+1])(id)
 	top := group(
 		title(group(link("/brokers", "Brokers"), " / ", id), state, group(mono(b.Address), g.If(b.Rack != "", group(" · Rack ", b.Rack)))),
-		notice(warn, usage.Problems), brokerTiles(id, partitions, usage.Dirs, v.rates.Load()), g.If(len(usage.Dirs) > 0, disksCard(usage.Dirs)),
-		el("nav.tabs", q.viewTab("", "Replicas"), q.viewTab("configs", "Configs"), tab(to("/timeline", "q", fmt.Sprint("brokers/", id)), false, "History")))
+		notice(warn, usage.Problems), v.brokerTiles(id, partitions, usage.Dirs), g.If(len(usage.Dirs) > 0, disksCard(usage.Dirs)),
+		el("nav.tabs", q.viewTab("", "Replicas"), g.If(!v.lacks(describeClusterConfigs), q.viewTab("configs", "Configs")),
+			tab(to("/timeline", "q", fmt.Sprint("brokers/", id)), false, "History")))
 	if q.Get("view") == "configs" {
 		configs, err := v.configsCard(ctx, q, admin.BrokerResource(id))
-		return group(top, configs), err
+		return group(top, configs), v.needs(describeClusterConfigs, err)
 	}
-	return group(top, replicasCard(q, id, partitions, usage.Dirs, v.rates.Load())), nil
+	return group(top, v.replicasCard(q, id, partitions, usage.Dirs)), nil
 }
 
-func brokerTiles(id int32, partitions []admin.PartitionEnd, dirs []admin.LogDir, rates *rates) g.Node {
+func (v *viewer) brokerTiles(id int32, partitions []admin.PartitionEnd, dirs []admin.LogDir) g.Node {
+	rates := v.rates.Load()
 	var leaders, outOfSync int
 	var led, all rate
 	for _, p := range partitions {
@@ -116,7 +126,7 @@ func brokerTiles(id int32, partitions []admin.PartitionEnd, dirs []admin.LogDir,
 		bytes += dir.Bytes
 	}
 	return el("dl.tiles", tile("Replicas", number(len(partitions))), tile("Leaders", number(leaders)), alarmTile(warn, "Out of sync", outOfSync),
-		tile("Size", size(bytes)), tile("Records/s as leader", led.recordsText()), tile("Growth", all.growthText()))
+		v.diskTile("Size", size(bytes)), tile("Records/s as leader", led.recordsText()), v.diskTile("Growth", all.growthText()))
 }
 
 func disksCard(dirs []admin.LogDir) g.Node {
@@ -132,7 +142,8 @@ func disksCard(dirs []admin.LogDir) g.Node {
 }
 
 // replicasCard lists the replicas of a broker, the largest first.
-func replicasCard(q query, id int32, partitions []admin.PartitionEnd, dirs []admin.LogDir, rates *rates) g.Node {
+func (v *viewer) replicasCard(q query, id int32, partitions []admin.PartitionEnd, dirs []admin.LogDir) g.Node {
+	rates := v.rates.Load()
 	sizes, paths := map[protocol.TopicPartition]int64{}, map[protocol.TopicPartition]string{}
 	for _, dir := range dirs {
 		for _, r := range dir.Replicas {
@@ -147,8 +158,10 @@ func replicasCard(q query, id int32, partitions []admin.PartitionEnd, dirs []adm
 	slices.SortStableFunc(partitions, func(a, b admin.PartitionEnd) int {
 		return cmp.Or(cmp.Compare(sizes[b.TopicPartition], sizes[a.TopicPartition]), usersFirst(a.Topic, b.Topic))
 	})
-	return card(q.form([]string{"id"}, q.search("Filter by partition or directory"), submit("Apply")),
-		pagedTable(q, partitions, []string{"Partition.name", "Role", "Log directory.mono.text", "Size.num", "Records/s.num"}, func(p admin.PartitionEnd) []any {
+	columns := []string{"Partition.name", "Role", v.diskColumn("Log directory.mono.text"), v.diskColumn("Size.num"), "Records/s.num"}
+	filter := q.search(choose(v.lacks(describeCluster), "Filter by partition", "Filter by partition or directory"))
+	return card(q.form([]string{"id"}, filter, submit("Apply")),
+		pagedTable(q, partitions, columns, func(p admin.PartitionEnd) []any {
 			role := choose(p.Leader == id, pill(accent, "leader"), pill(neutral, "follower"))
 			if p.Leader < 0 {
 				role = pill(bad, "offline")

@@ -118,6 +118,9 @@ func tab(href string, current bool, label ...any) g.Node {
 	return link(href, g.If(current, g.Attr("aria-current", "page")), group(label...))
 }
 
+// omittedColumn stands for a column that table leaves out, together with its cells.
+const omittedColumn = "(omitted)"
+
 // table has a row of cells for each item. A column is a heading, which may be followed by the
 // classes of its cells, as in "Lag.num". Only cells of the classes name and text wrap. On a narrow
 // screen, the cells of a row flow like words, each after its heading.
@@ -127,11 +130,14 @@ func table[T any](items []T, columns []string, cells func(T) []any) g.Node {
 	}
 	headings := g.Map(columns, func(column string) g.Node {
 		heading, classes, _ := strings.Cut(column, ".")
-		return el("th."+classes, heading)
+		return g.If(column != omittedColumn, el("th."+classes, heading))
 	})
 	return el("table.list", el("tr", headings), g.Map(items, func(item T) g.Node {
 		var row g.Group
 		for i, cell := range cells(item) {
+			if columns[i] == omittedColumn {
+				continue
+			}
 			heading, classes, _ := strings.Cut(columns[i], ".")
 			row = append(row, el("td."+classes, g.If(heading != "" && heading != "State", g.Attr("data-label", heading)), cell))
 		}

@@ -141,18 +141,18 @@ func (c *Console) showLogin(w http.ResponseWriter, status int, next, problem str
 	field := func(label string, pairs ...string) g.Node {
 		return el("label", el("span", label), el("input", attrs(pairs...), g.Attr("required")))
 	}
-	c.send(w, status, frame("Log in", nil, el("div.login",
+	c.send(w, status, rendered(frame("Log in", nil, el("div.login",
 		title("Log in", nil, nil), g.If(problem != "", el("p.notice.bad", attrs("role", "alert"), problem)),
 		card(el("form.fields", attrs("method", "post", "action", loginPath), hidden("next", returnURL(next)),
 			field("User name", "name", "user", "autocomplete", "username", "autocapitalize", "none", "autofocus", ""),
 			field("Password", "name", "password", "type", "password", "autocomplete", "current-password"),
 			el("div.line", el("button.primary", "Log in")))),
-		el("p.muted", "Use your Kafka user name and password. The cluster's ACLs decide what you see.")), nil))
+		el("p.muted", "Use your Kafka user name and password. The cluster's ACLs decide what you see.")), nil)))
 }
 
 // showToAnyone shows a failure without the menu and the cluster's name.
 func (c *Console) showToAnyone(w http.ResponseWriter, f failure) {
-	c.send(w, f.status, frame(f.title, nil, el("section.card.failure", el("h1", f.title), el("p", f.message)), nil))
+	c.send(w, f.status, rendered(frame(f.title, nil, el("section.card.failure", el("h1", f.title), el("p", f.message)), nil)))
 }
 
 func (v *viewer) logoutForm() g.Node {

@@ -98,7 +98,7 @@ func TestBackupPageAdvisesNoFlagThatALoginRefuses(t *testing.T) {
 func TestPrefixChangesLinksButNoText(t *testing.T) {
 	const text = `<a href="/x">`
 	w := httptest.NewRecorder()
-	New(Config{PathPrefix: "/kafka"}).send(w, http.StatusOK, group(link("/topics", text), hidden("q", text), link("?page=2"), coloured(`"a href="/x"`)))
+	New(Config{PathPrefix: "/kafka"}).send(w, http.StatusOK, rendered(group(link("/topics", text), hidden("q", text), link("?page=2"), coloured(`"a href="/x"`))))
 	if page := w.Body.String(); strings.Count(page, "/kafka") != 1 || !strings.Contains(page, `href="/kafka/topics"`) {
 		t.Errorf("got %s", page)
 	}

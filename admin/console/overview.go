@@ -17,6 +17,9 @@ func (v *viewer) overview(ctx context.Context, q query) (g.Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	if v.lacks(describeCluster) {
+		return v.teamOverview(ctx, q, h)
+	}
 	states, rates, lags := statesOf(h, time.Now()), v.rates.Load(), v.lags.Load()
 	up := slices.DeleteFunc(slices.Clone(h.Brokers), func(b admin.Broker) bool { return b.Fenced || slices.Contains(h.Unreachable, b.ID) })
 	return group(
@@ -34,7 +37,36 @@ func (v *viewer) overview(ctx context.Context, q query) (g.Node, error) {
 		impairedCard(q, h, states),
 		g.Iff(h.Reassigning > 0, func() g.Node { return v.reassignmentsCard(ctx) }),
 		el("div.columns", v.trafficCard(rates), v.lagCard(lags)),
-		v.changesCard(ctx, h.Partitions),
+		g.Iff(!v.lacks(readMetadataLog), func() g.Node { return v.changesCard(ctx, h.Partitions) }),
+	), nil
+}
+
+// teamOverview is the overview of a principal without Describe on the cluster, such as an application's team.
+// It has their topics and groups, and the problems that they can see.
+func (v *viewer) teamOverview(ctx context.Context, q query, h *admin.Health) (g.Node, error) {
+	rates, lags := *v.rates.Load(), *v.lags.Load()
+	total := rates.traffic()
+	// The first page after a login comes before the samples, and must have the topics and groups too.
+	if len(rates.busiest) == 0 {
+		topics, err := v.cluster.Topics(ctx)
+		if err != nil {
+			return nil, err
+		}
+		rates.busiest = withUnknownTraffic(topics)
+	}
+	if !lags.complete && lags.groups == 0 {
+		groups, err := v.cluster.DescribeGroups(ctx)
+		lags.active.sort(groups)
+		lags = summarize(groups, err == nil)
+	}
+	return group(
+		title("Overview", healthBadge(h), group("Cluster ", mono(h.ClusterID))),
+		notice(bad, h.Problems),
+		el("div.columns", v.trafficCard(&rates), v.lagCard(&lags)),
+		el("dl.tiles", tile("Topics", number(h.Topics)), tile("Partitions", number(h.Partitions)),
+			tile("Records/s", total.recordsText()), tile("Total lag", lags.text())),
+		notice(warn, h.Warnings),
+		impairedCard(q, h, statesOf(h, time.Now())),
 	), nil
 }
 

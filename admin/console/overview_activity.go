@@ -9,6 +9,7 @@ import (
 
 	g "maragu.dev/gomponents"
 
+	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/internal/changes"
 	"github.com/klamm/klamm/metadata/inspect"
 )
@@ -26,9 +27,19 @@ func (v *viewer) trafficCard(latest *rates) g.Node {
 		return card(top, empty("The traffic appears once a topic has been sampled twice."))
 	}
 	history := v.trendChart(clusterRate, "", "Records per second over time")
-	return card(top, history, table(latest.busiest, []string{"Topic.name", "Records/s.num", "Growth.num"}, func(t topicTraffic) []any {
+	return card(top, history, table(latest.busiest, []string{"Topic.name", "Records/s.num", v.diskColumn("Growth.num")}, func(t topicTraffic) []any {
 		return []any{topicLink(t.name), t.recordsText(), t.growthText()}
 	}))
+}
+
+// withUnknownTraffic returns the rows of the traffic card for topics that have not been sampled twice.
+func withUnknownTraffic(topics []admin.TopicSummary) (rows []topicTraffic) {
+	for _, t := range topics {
+		if !isInternal(t.Name) && len(rows) < overviewRows {
+			rows = append(rows, topicTraffic{t.Name, unknownRate()})
+		}
+	}
+	return rows
 }
 
 func (v *viewer) lagCard(latest *lagSummary) g.Node {

@@ -22,7 +22,7 @@ import (
 type page struct {
 	section string
 	build   func(context.Context, query) (g.Node, error)
-	// rights is the permission that a denial names, unless the cluster's error does so itself.
+	// rights is the permission that a denial names. If the viewer is known to lack it, no page links to this one.
 	rights       string
 	readsRecords bool
 	// isFiltered is set if the page lists or sums topics or groups.
@@ -99,6 +99,7 @@ func beginResponse(w http.ResponseWriter) {
 
 func (v *viewer) render(w http.ResponseWriter, r *http.Request, p page) {
 	v.lastPage.Store(new(time.Now()))
+	v.checkRights(r.Context())
 	release, err := v.awaitTurn(r.Context(), p)
 	if err != nil {
 		v.redirect(w, "/") // if the browser is still there, its session has ended
@@ -133,16 +134,21 @@ func (v *viewer) render(w http.ResponseWriter, r *http.Request, p page) {
 	} else if reloads && q.Has("live") {
 		w.Header().Set("Refresh", refreshSeconds)
 	}
-	v.send(w, status, v.layout(r, p.section, q, reloads, group(content, g.If(err == nil, v.onlyPermitted(p)))))
+	document := v.layout(r, p.section, q, reloads, group(content, g.If(err == nil, v.onlyPermitted(p))))
+	v.send(w, status, v.withoutDeniedLinks(rendered(document)))
 }
 
-func (c *Console) send(w http.ResponseWriter, status int, document g.Node) {
+func rendered(document g.Node) []byte {
 	var body bytes.Buffer
 	// The writer shows control characters and bidirectional overrides as escapes.
 	_ = document.Render(termsafe.NewWriter(&body)) // a buffer does not fail
+	return body.Bytes()
+}
+
+func (c *Console) send(w http.ResponseWriter, status int, document []byte) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(status)
-	_, _ = w.Write(c.withPrefix(body.Bytes())) // nobody is left to tell
+	_, _ = w.Write(c.withPrefix(document)) // nobody is left to tell
 }
 
 func (v *viewer) layout(r *http.Request, section string, q query, reloads bool, content g.Node) g.Node {

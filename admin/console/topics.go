@@ -29,12 +29,15 @@ func (v *viewer) topics(ctx context.Context, q query) (g.Node, error) {
 	if err := order.sort(sized, rates); err != nil {
 		return nil, err
 	}
-	columns := []string{"Name.name", "State", "Partitions.num", "Replicas.num", "Size.num", "All replicas.num", "Records/s.num", "Growth.num", ".links"}
+	columns := []string{
+		"Name.name", "State", "Partitions.num", "Replicas.num", v.diskColumn("Size.num"), v.diskColumn("All replicas.num"),
+		"Records/s.num", v.diskColumn("Growth.num"), ".links",
+	}
 	tiered := slices.ContainsFunc(sized, func(t admin.TopicSize) bool { return t.RemoteBytes != nil })
 	at := slices.Index(columns, "Records/s.num")
 	return group(
 		title("Topics", pill(neutral, number(len(topics))), nil, v.changeButton("/new-topic", "New topic")), notice(warn, usage.Problems),
-		card(q.form(nil, q.search("Filter by name"), q.impairedOnly(), order.field(), submit("Apply")),
+		card(q.form(nil, q.search("Filter by name"), q.impairedOnly(), v.orderField(order), submit("Apply")),
 			pagedTable(q, sized, insertIf(tiered, columns, at, "Remote.num"), func(t admin.TopicSize) []any {
 				return insertIf[any](tiered, topicCells(t, rates.ofTopic(t.Name, t.Partitions)), at, remoteSize(t))
 			})),
@@ -69,8 +72,9 @@ func (order topicOrder) sort(topics []admin.TopicSize, latest *rates) error {
 	return nil
 }
 
-func (order topicOrder) field() g.Node {
-	return el("label", "Sort by", el("select", attrs("name", "sort"), g.Map([]topicOrder{byName, bySize, byRate}, func(option topicOrder) g.Node {
+func (v *viewer) orderField(order topicOrder) g.Node {
+	options := insertIf(!v.lacks(describeCluster), []topicOrder{byName, byRate}, 1, bySize)
+	return el("label", "Sort by", el("select", attrs("name", "sort"), g.Map(options, func(option topicOrder) g.Node {
 		return el("option", g.If(option == order, g.Attr("selected")), option)
 	})))
 }
@@ -114,14 +118,15 @@ func (v *viewer) topicTop(ctx context.Context, t *admin.Topic, current string) g
 	if t.Internal {
 		marks = append(marks, pill(neutral, "internal"))
 	}
-	if v.cluster.IsProtected(ctx, t.Name) {
+	if !v.lacks(describeClusterConfigs) && v.cluster.IsProtected(ctx, t.Name) {
 		marks = append(marks, pill(good, "protected"))
 	}
 	return group(
 		title(group(link("/topics", "Topics"), " / ", named(t.Name)), g.Group(marks), nil,
 			g.If(!t.Internal, v.changeButton(to("/send", "name", t.Name), "Send a record"))),
 		el("nav.tabs", page("topic", "Partitions"), page("search", "Records"), page("records", "Browse a partition"), view("groups", "Groups"),
-			view("producers", "Producers"), view("configs", "Configs"), view("acls", "ACLs"), tab(topicHistory(t.Name), false, "History")))
+			view("producers", "Producers"), view("configs", "Configs"), g.If(!v.lacks(describeCluster), view("acls", "ACLs")),
+			tab(topicHistory(t.Name), false, "History")))
 }
 
 func (v *viewer) topic(ctx context.Context, q query) (g.Node, error) {
@@ -171,14 +176,17 @@ func (v *viewer) topicPartitions(ctx context.Context, q query, t *admin.Topic) g
 	if len(configs)+len(effective) == 0 {
 		configs = group("Unknown")
 	}
-	columns := []string{"Partition", "State", "Leader", "Replicas", "ISR", "Start offset.num", "High watermark.num", "Size.num", "Records/s.num", ".links"}
+	columns := []string{
+		"Partition", "State", "Leader", "Replicas", "ISR", "Start offset.num", "High watermark.num",
+		v.diskColumn("Size.num"), "Records/s.num", ".links",
+	}
 	tiered, remote, at := total.RemoteBytes != nil, usage.RemoteBytes(), slices.Index(columns, "Records/s.num")
 	columns = insertIf(tiered, columns, at, "Remote.num")
 	return group(
 		notice(warn, slices.Concat(t.Problems, usage.Problems)),
-		el("dl.tiles", tile("Partitions", number(len(t.Partitions))), tile("Retained offsets", number(retained)), tile("Size", size(total.LogBytes)),
-			tile("All replicas", size(total.Bytes)), g.If(tiered, tile("Remote", remoteSize(total))),
-			tile("Records/s", totalRate.recordsText()), tile("Growth", totalRate.growthText())),
+		el("dl.tiles", tile("Partitions", number(len(t.Partitions))), tile("Retained offsets", number(retained)), v.diskTile("Size", size(total.LogBytes)),
+			v.diskTile("All replicas", size(total.Bytes)), g.If(tiered, tile("Remote", remoteSize(total))),
+			tile("Records/s", totalRate.recordsText()), v.diskTile("Growth", totalRate.growthText())),
 		el("div.columns", v.trendCard(topicRate, t.Name, "Traffic", "Records/s"),
 			v.trendCard(topicLag, t.Name, "Lag", "Of the group that is furthest behind")),
 		el("dl.tiles", chipsTile("Retention", group(retention(effective))), chipsTile("Configs set on the topic", configs), chipsTile("Topic ID", group(mono(t.ID)))),

@@ -30,6 +30,10 @@ type viewer struct {
 	// hasMirrors puts their page into the menu.
 	hasMirrors atomic.Bool
 
+	probes     map[string]probe // by permission
+	rightsTurn chan struct{}    // size 1: held while the probes run
+	denials    atomic.Pointer[denials]
+
 	token     string // in every form, and unknown to other sites
 	proposals proposals
 }
@@ -43,10 +47,13 @@ func (c *Console) newViewer(user string, cluster, metadataLog *admin.Client) *vi
 		metadataLog: cmp.Or(metadataLog, cluster),
 		ownTurns:    newTurns(b.requests, b.readers),
 		trends:      newTrends(b.trends),
+		rightsTurn:  make(chan struct{}, 1),
 		token:       rand.Text(),
 		proposals:   proposals{limit: b.proposals},
 	}
 	v.lastPage.Store(new(time.Now()))
+	v.probes = rightsProbes(v.cluster, v.metadataLog)
+	v.denials.Store(&denials{})
 	v.lags.Store(&lagSummary{})
 	v.rates.Store(&rates{})
 	v.routes = v.newRoutes()

@@ -101,9 +101,10 @@ func TestNoRouteShowsAnotherUsersData(t *testing.T) {
 		}
 		check.Contains(t, ofAlice.String(), secrets...)
 	}
-	bob.Shows("/topic?name=shop", http.StatusOK, "Retained offsets 3", "needs DescribeConfigs on the topic", "the user bob needs Describe on the cluster",
-		"Configs set on the topic Unknown")
-	bob.Shows("/", http.StatusOK, "Not fully checked", "Backup –", "on which you have Describe")
+	bob.Shows("/topic?name=shop", http.StatusOK, "Retained offsets 3", "needs DescribeConfigs on the topic", "Configs set on the topic Unknown")
+	bob.Shows("/", http.StatusOK, "Not fully checked", "for which the user bob has permission")
+	bob.Shows("/acls", http.StatusForbidden, "the user bob needs Describe on the cluster")
+	alice.Shows("/", http.StatusOK, "on which you have Describe")
 	bob.Shows("/group?id="+strings.Repeat("g", 40_000), http.StatusNotFound)
 
 	form := bob.Shows("/new-topic", http.StatusOK)
@@ -201,7 +202,7 @@ func TestTwoUsersWorkAtOnceInChromium(t *testing.T) {
 			})
 			b.checkLayout(user + "-" + name)
 		}
-		for _, page := range []string{"Topics", "Groups", "Brokers", "Users"} {
+		for _, page := range []string{"Topics", "Groups", "Brokers", "Transactions"} {
 			b.click(page)
 			b.checkLayout(user + "-" + strings.ToLower(page))
 		}

@@ -116,16 +116,15 @@ func TestConsoleActsAsItsUser(t *testing.T) {
 	s := startConsole(w, "--command-config", security.CommandConfig("alice", harness.Password("alice")))
 	s.AwaitText("/topics", "visible")
 	s.Shows("/topics", http.StatusOK, "!payroll")
-	s.Shows("/", http.StatusOK, "Not checked: quorum")
+	s.Shows("/", http.StatusOK, "Not fully checked", "for which the console's principal has permission", "!payroll")
 	s.Shows("/records?name=visible", http.StatusForbidden, "Not authorized", "!confidential")
 	s.Shows("/timeline", http.StatusForbidden, "needs Describe and DescribeConfigs on the cluster", "!payroll")
 	for _, path := range []string{"/search?", "/record?partition=0&offset=0&", "/download?partition=0&offset=0&part=value&", "/topic?view=producers&", "/topic?view=acls&"} {
 		s.Shows(path+"name=visible", http.StatusForbidden, "Not authorized", "!confidential")
 	}
-	s.Shows("/topic?name=visible", http.StatusOK, "The sizes are unknown", "Retention Unknown")
+	s.Shows("/topic?name=visible", http.StatusOK, "!Size", "Retention Unknown")
 	s.Shows("/broker?id=1", http.StatusOK, "visible-0 leader", "!payroll")
-	s.Shows("/brokers", http.StatusOK, "– up –") // as on the overview, although its sizes are denied
-	s.Shows("/", http.StatusOK, "Fullest disk –", "The changes are unknown", "!payroll")
+	s.Shows("/brokers", http.StatusOK, "– up") // as on the overview, although its sizes are denied
 	for _, path := range []string{"/users", "/quotas", "/backup"} {
 		s.Shows(path, http.StatusForbidden, "the console's principal needs Describe")
 	}

@@ -1,0 +1,108 @@
+//go:build integration
+
+package operations
+
+import (
+	"html"
+	"net/http"
+	"net/url"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/nodelog"
+	"github.com/klamm/klamm/internal/base/pagetest"
+)
+
+// startShopTeam gives bob the ACLs of an application's team.
+func startShopTeam(t *testing.T) *team {
+	nodelog.Expect(t, "denied a request")
+	tm := startTeam(t, 1)
+	tm.run("acl add User:bob all topic:shop. group:shop. --prefixed")
+	for _, name := range []string{"payroll", "shop.orders", "shop.returns"} {
+		tm.CreateOn(name, []int32{1})
+		tm.Produce(name, "first", "second")
+		tm.Commit(name+"-readers", name, 1)
+	}
+	return tm
+}
+
+// followLinks loads one page of each path and view that links lead to from the overview, and returns them by those.
+func followLinks(t *testing.T, visitor *pagetest.Site) map[string]string {
+	links, pages := regexp.MustCompile(`<a [^>]*href="([/?][^"]*)"`), map[string]string{}
+	for queue := []*url.URL{{Path: "/"}}; len(queue) > 0; queue = queue[1:] {
+		next := queue[0]
+		kind := strings.TrimSpace(next.Path + " " + next.Query().Get("view"))
+		if pages[kind] != "" {
+			continue
+		}
+		pages[kind] = visitor.Shows(next.RequestURI(), http.StatusOK)
+		for _, link := range links.FindAllStringSubmatch(pages[kind], -1) {
+			target, err := next.Parse(html.UnescapeString(link[1]))
+			check.NoError(t, err)
+			queue = append(queue, target)
+		}
+	}
+	return pages
+}
+
+func TestTeamIsOfferedOnlyWhatItMayUse(t *testing.T) {
+	t.Parallel()
+	tm := startShopTeam(t)
+	// No second sample is taken, as on the first page after a login.
+	s := tm.startWithCertificate("--allow-changes --timeout 1m --sample-interval 1h")
+	bob := tm.visit(s)
+	bob.LogIn("bob", harness.Password("bob"), http.StatusOK, "Overview Brokers Topics Groups Transactions localhost",
+		"Topic Records/s shop.orders – shop.returns –", "shop.orders-readers Empty 1", "!quorum", "!Backup", "!disk", "!Latest changes")
+	pages := followLinks(t, bob)
+	for _, kind := range []string{"/broker", "/topic configs", "/group rebalances", "/record", "/reset", "/transactions"} {
+		if pages[kind] == "" {
+			t.Errorf("no link leads to %s", kind)
+		}
+	}
+	for kind, page := range pages {
+		text := pagetest.Text(page)
+		if kind != "/manual" && regexp.MustCompile(`AUTHORIZATION|Size|Growth|class="notice`).MatchString(page) {
+			t.Errorf("%s has a warning or an empty figure: %s", kind, text)
+		}
+		if kind != "/download" && strings.Count(text, "for which the user bob has permission") != 1 {
+			t.Errorf("%s does not say once that it leaves things out: %s", kind, text)
+		}
+	}
+	tm.logIn(s, "admin").Shows("/", http.StatusOK, "Transactions Users ACLs Quotas Backup Timeline", "Controller quorum", "Latest changes", "!has permission")
+}
+
+func TestMenuFollowsTheACLs(t *testing.T) {
+	t.Parallel()
+	tm := startShopTeam(t)
+	bob := tm.logIn(tm.startWithCertificate(testPace), "bob")
+	tm.run("acl add User:bob describe cluster")
+	bob.AwaitText("/", "Transactions Users ACLs Backup localhost")
+	bob.Shows("/", http.StatusOK, "Controller quorum", "!Latest changes")
+	followLinks(t, bob)
+	tm.run("acl add User:bob describe-configs cluster topic:* group:*")
+	tm.run("acl add User:bob describe topic:* group:*")
+	bob.AwaitText("/", "Transactions Users ACLs Quotas Backup Timeline")
+}
+
+func TestPagesOfATeamAndAnAdministratorInChromium(t *testing.T) {
+	harness.Soak(t)
+	t.Parallel()
+	tm := startShopTeam(t)
+	s := tm.startWithCertificate(testPace + " --allow-changes")
+	for _, user := range []string{"bob", "admin"} {
+		b := s.browse()
+		b.call("Security.setIgnoreCertificateErrors", params{"ignore": true}, new(struct{}))
+		b.open(s.URL + "/")
+		b.fill("user", user, "password", harness.Password(user))
+		check.Contains(t, b.click("Log in"), "Overview")
+		for name, path := range map[string]string{
+			"overview": "/", "topics": "/topics", "topic": "/topic?name=shop.orders", "brokers": "/brokers", "broker": "/broker?id=1",
+		} {
+			b.open(s.URL + path)
+			b.checkLayout("shop-" + user + "-" + name)
+		}
+	}
+}
