@@ -33,7 +33,7 @@ type Login struct {
 	TrustedProxies []netip.Prefix
 	// MaxSessions limits the sessions of all users together.
 	MaxSessions int
-	// IdleTimeout ends a session without requests.
+	// IdleTimeout ends a session without requests, other than those of auto-refresh.
 	IdleTimeout time.Duration
 	// Log gets the logins, their failures and the ends of sessions. The zero value discards them.
 	Log zerolog.Logger

@@ -44,6 +44,9 @@ func (c *Console) serveUsers(w http.ResponseWriter, r *http.Request) {
 		http.SetCookie(w, cookie)
 		c.redirect(w, loginPath)
 	default:
+		if !isAutoRefresh(r) {
+			c.sessions.KeepAlive(cookie.Value)
+		}
 		found := c.sessions.Use(r.Context(), cookie.Value, func(ctx context.Context, a account) {
 			if r.URL.Path == loginPath {
 				c.redirect(w, returnURL(r.URL.Query().Get("next")))
@@ -55,6 +58,12 @@ func (c *Console) serveUsers(w http.ResponseWriter, r *http.Request) {
 			c.askForLogin(w, r, cookie.Value != "")
 		}
 	}
+}
+
+// isAutoRefresh reports whether a page has reloaded itself. Browsers mark the requests that a click or a key has caused
+// with Sec-Fetch-User. In one that does not, only pages without auto-refresh keep a session alive.
+func isAutoRefresh(r *http.Request) bool {
+	return r.URL.Query().Has("live") && r.Header.Get("Sec-Fetch-User") != "?1"
 }
 
 // cookieOf returns the session's cookie, with the value that the request has for it.

@@ -62,6 +62,19 @@ func TestLoginNeedsTLSLoopbackOrADeclaredProxy(t *testing.T) {
 	}
 }
 
+func TestClickOnALivePageIsNoAutoRefresh(t *testing.T) {
+	for _, test := range []struct {
+		url, fetchUser string
+		want           bool
+	}{{"/topics?live=1", "", true}, {"/topics?live=1", "?1", false}, {"/topics", "", false}} {
+		r := httptest.NewRequest(http.MethodGet, test.url, nil)
+		r.Header.Set("Sec-Fetch-User", test.fetchUser)
+		if got := isAutoRefresh(r); got != test.want {
+			t.Errorf("%+v: got %t", test, got)
+		}
+	}
+}
+
 func TestOtherSitesCannotLogInOrOut(t *testing.T) {
 	c := New(Config{Login: &Login{}})
 	for _, path := range []string{loginPath, logoutPath} {

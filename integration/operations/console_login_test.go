@@ -307,3 +307,30 @@ func TestFiftyUsersOfALargeClusterFitInMemory(t *testing.T) {
 		t.Errorf("that is more than %d MiB", limit>>20)
 	}
 }
+
+func TestAutoRefreshDoesNotKeepASessionAlive(t *testing.T) {
+	t.Parallel()
+	tm := startTeam(t, 1)
+	s := tm.startWithCertificate("--timeout 1m --session-timeout 3s")
+	tm.logIn(s, "admin").AwaitText("/topics?live=1", "Your session has ended")
+}
+
+func TestReloadingTabInChromiumReachesTheIdleTimeout(t *testing.T) {
+	harness.Soak(t)
+	t.Parallel()
+	tm := startTeam(t, 1)
+	s := tm.startWithCertificate("--timeout 1m --session-timeout 14s") // it ends before the third reload
+	b := s.browse()
+	b.call("Security.setIgnoreCertificateErrors", params{"ignore": true}, new(struct{}))
+	b.open(s.URL + "/topics")
+	b.fill("user", "admin", "password", harness.Password("admin"))
+	b.click("Log in")
+	b.click("Auto-refresh off")
+	check.Contains(t, b.load(""), "Auto-refresh on")
+	for range 2 {
+		if strings.Contains(b.text(), "Auto-refresh on") {
+			b.load("")
+		}
+	}
+	check.Contains(t, b.text(), "Your session has ended")
+}

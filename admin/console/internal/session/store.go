@@ -50,7 +50,7 @@ type Config[A Account] struct {
 	// Open checks a credential, within a timeout of its own. It returns ErrRefused for a wrong one.
 	Open        func(ctx context.Context, user, password string) (A, error)
 	MaxSessions int
-	// IdleTimeout ends a session that is not used.
+	// IdleTimeout ends a session for which KeepAlive is not called.
 	IdleTimeout time.Duration
 	// CheckInterval is the time between two checks of a credential. It must be well below MaxUnconfirmed.
 	CheckInterval time.Duration
@@ -209,8 +209,17 @@ func (s *Store[A]) watch(ctx context.Context, c *credential[A]) {
 	}
 }
 
+// KeepAlive restarts the idle timeout of a session, unless the session has ended.
+func (s *Store[A]) KeepAlive(token string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if found := s.sessions[digestOf(token)]; found != nil && !s.hasExpired(found) {
+		found.lastUse = time.Now()
+	}
+}
+
 // Use calls the callback with the account of a session, and reports whether there is such a session.
-// The callback's context also ends with the account's last session.
+// The callback's context also ends with the account's last session. Use does not restart the idle timeout.
 func (s *Store[A]) Use(ctx context.Context, token string, use func(context.Context, A)) bool {
 	c := s.acquire(digestOf(token))
 	if c == nil {
@@ -231,7 +240,6 @@ func (s *Store[A]) acquire(token digest) *credential[A] {
 	if found == nil || s.hasExpired(found) {
 		return nil
 	}
-	found.lastUse = time.Now()
 	found.uses.Add(1)
 	return found.credential
 }

@@ -94,6 +94,7 @@ func (f fixture) logIn(user, password string, want error) string {
 
 func (f fixture) expect(token string, isValid bool) (account *fakeAccount) {
 	f.t.Helper()
+	f.KeepAlive(token)
 	if got := f.Use(f.t.Context(), token, func(_ context.Context, a *fakeAccount) { account = a }); got != isValid {
 		f.t.Errorf("the session is valid: %t, want %t", got, isValid)
 	}
@@ -128,6 +129,18 @@ func TestSessionsExpire(t *testing.T) {
 		f.expect(idle, false)
 		time.Sleep(pause)
 		f.expect(used, false)
+	})
+}
+
+func TestOnlyKeepAlivePostponesTheIdleTimeout(t *testing.T) {
+	withStore(t, func(f fixture) {
+		used, reloading := f.logIn("alice", "right", nil), f.logIn("alice", "right", nil)
+		time.Sleep(50 * time.Minute)
+		f.KeepAlive(used)
+		f.Use(f.t.Context(), reloading, func(context.Context, *fakeAccount) {})
+		time.Sleep(50 * time.Minute)
+		f.expect(used, true)
+		f.expect(reloading, false)
 	})
 }
 
