@@ -55,7 +55,7 @@ func (c *Console) serveUsers(w http.ResponseWriter, r *http.Request) {
 			a.routes.ServeHTTP(w, r.WithContext(ctx))
 		})
 		if !found {
-			c.askForLogin(w, r, cookie.Value != "")
+			c.askForLogin(w, r, cookie.Value)
 		}
 	}
 }
@@ -92,13 +92,17 @@ func returnURL(next string) string {
 	return (&url.URL{Path: u.Path, RawQuery: u.RawQuery}).String()
 }
 
-func (c *Console) askForLogin(w http.ResponseWriter, r *http.Request, hadSession bool) {
-	const ended = "Your session has ended. It has expired, your password has changed, or the cluster or the console was down."
+func (c *Console) askForLogin(w http.ResponseWriter, r *http.Request, token string) {
+	ended := "Your session has ended. It has expired, your password has changed, or the cluster or the console was down."
+	if c.sessions.WasReplaced(token) {
+		ended = fmt.Sprintf("Your session has ended, because a newer login with your user name has replaced it. "+
+			"A user may have %d sessions, or fewer if all of the console's are in use.", session.MaxPerUser)
+	}
 	switch {
 	case r.Method == http.MethodPost:
 		c.showLogin(w, http.StatusForbidden, "/", "Nothing was changed. "+ended)
 	case r.URL.Path == loginPath:
-		c.showLogin(w, http.StatusOK, r.URL.Query().Get("next"), choose(hadSession, ended, ""))
+		c.showLogin(w, http.StatusOK, r.URL.Query().Get("next"), choose(token != "", ended, ""))
 	default:
 		c.redirect(w, to(loginPath, "next", returnURL(r.URL.RequestURI())))
 	}

@@ -334,3 +334,14 @@ func TestReloadingTabInChromiumReachesTheIdleTimeout(t *testing.T) {
 	}
 	check.Contains(t, b.text(), "Your session has ended")
 }
+
+func TestSessionThatASixthLoginHasEndedSaysSo(t *testing.T) {
+	t.Parallel()
+	tm := startTeam(t, 1)
+	s := tm.startWithCertificate("--timeout 1m")
+	first := tm.logIn(s, "admin")
+	for range 5 {
+		tm.logIn(s, "admin")
+	}
+	first.Shows("/topics", http.StatusOK, "a newer login with your user name has replaced it", "may have 5 sessions", "!expired")
+}

@@ -26,6 +26,8 @@ const (
 	// maxConcurrentLogins bounds the work that people without a session can cause.
 	maxConcurrentLogins = 4
 	maxLoginWait        = 15 * time.Second
+	// maxReplaced bounds the tokens that WasReplaced knows. Beyond it, the oldest is forgotten.
+	maxReplaced = 1000
 )
 
 // The errors of a login, besides BlockedError and those of Config.Open.
@@ -66,6 +68,7 @@ type Store[A Account] struct {
 
 	mu       sync.Mutex
 	sessions map[digest]*session[A] // by token; nil after Close
+	replaced []digest               // the tokens of sessions that a newer login has ended, oldest first
 }
 
 // digest stands for a secret, so that the time of a comparison says nothing about it.
@@ -176,8 +179,16 @@ func (s *Store[A]) add(token digest, offered *credential[A]) (*credential[A], er
 	if isFull || len(ofUser) >= MaxPerUser {
 		idlest := slices.MinFunc(ofUser, func(a, b digest) int { return s.sessions[a].lastUse.Compare(s.sessions[b].lastUse) })
 		s.removeLocked(idlest, "a newer session of the user replaces it")
+		s.replaced = append(s.replaced[max(0, len(s.replaced)+1-maxReplaced):], idlest)
 	}
 	return c, nil
+}
+
+// WasReplaced reports whether a newer login of the same user has ended a session.
+func (s *Store[A]) WasReplaced(token string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Contains(s.replaced, digestOf(token))
 }
 
 func (s *Store[A]) startLocked(c *credential[A]) {

@@ -245,3 +245,19 @@ func TestFailuresAreLimitedByAddressAndByUser(t *testing.T) {
 		t.Error("the list of failures grows beyond its limit")
 	}
 }
+
+func TestOnlyTheNewestReplacedSessionsAreRemembered(t *testing.T) {
+	withStore(t, func(f fixture) {
+		var tokens []string
+		for range MaxPerUser + maxReplaced + 1 {
+			tokens = append(tokens, f.logIn("alice", "right", nil))
+		}
+		last := len(tokens) - 1
+		f.LogOut(tokens[last])
+		for i, want := range map[int]bool{0: false, 1: true, maxReplaced: true, maxReplaced + 1: false, last: false} {
+			if got := f.WasReplaced(tokens[i]); got != want {
+				f.t.Errorf("session %d was replaced: %t, want %t", i, got, want)
+			}
+		}
+	})
+}
