@@ -245,7 +245,7 @@ func TestSessionsEndWithTheirCredential(t *testing.T) {
 	}
 	alice.LogIn("alice", odd, http.StatusTooManyRequests, "Try again in")
 	log := string(check.ReadFile(t, s.process.Stderr))
-	check.Contains(t, log, "are not used", "the credential was changed or deleted", "has refused a login")
+	check.Contains(t, log, "are not used", "the credential was changed or deleted", "has refused a login", "are locked out")
 	if strings.Contains(fmt.Sprint(log, cookies), "S3cret") || strings.Contains(log, cookies[0].Value) {
 		t.Errorf("a secret is in the log or the cookie: %s%v", log, cookies)
 	}

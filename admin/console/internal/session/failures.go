@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/rs/zerolog"
 )
 
 // The failed logins that are allowed within failureWindow. One address cannot lock a user out of the others.
@@ -30,10 +32,14 @@ type attempt struct {
 	time    time.Time
 	network netip.Prefix
 	user    digest
+	// logged has the limits whose lockout ends with this attempt, and has been logged.
+	logged []string
 }
 
 // failures holds the attempts of the last failureWindow.
 type failures struct {
+	log zerolog.Logger
+
 	mu     sync.Mutex
 	recent []*attempt // oldest first
 }
@@ -49,10 +55,16 @@ func networkOf(address netip.Addr) netip.Prefix {
 func (f *failures) begin(from netip.Addr, user string) (forgive func(), _ error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	next := &attempt{time.Now(), networkOf(from), digestOf(user)}
+	next := &attempt{time: time.Now(), network: networkOf(from), user: digestOf(user)}
 	f.recent = slices.DeleteFunc(f.recent, func(a *attempt) bool { return next.time.Sub(a.time) >= failureWindow })
-	if blocking := f.blockingLocked(next); blocking != nil {
+	if blocking, limit := f.blockingLocked(next); blocking != nil {
 		left := failureWindow - next.time.Sub(blocking.time)
+		// A blocked login costs its sender nothing, so only the first is logged. The name may be a password.
+		if !slices.Contains(blocking.logged, limit) {
+			blocking.logged = append(blocking.logged, limit)
+			f.log.Warn().Stringer("address", from).Str("reason", "too many logins have failed "+limit).
+				Int64("remaining_ms", left.Milliseconds()).Msg("logins to the console are locked out")
+		}
 		return nil, BlockedError{(left + time.Second - 1).Truncate(time.Second)}
 	}
 	f.recent = append(f.recent, next)
@@ -64,7 +76,8 @@ func (f *failures) begin(from netip.Addr, user string) (forgive func(), _ error)
 }
 
 // blockingLocked returns the attempt that has to leave the window before the next one is allowed, or nil.
-func (f *failures) blockingLocked(next *attempt) *attempt {
+// It also describes the limit that has been reached.
+func (f *failures) blockingLocked(next *attempt) (_ *attempt, limit string) {
 	var all, ofAddress, ofUser, ofBoth int
 	for _, a := range slices.Backward(f.recent) {
 		all++
@@ -77,9 +90,16 @@ func (f *failures) blockingLocked(next *attempt) *attempt {
 		if a.network == next.network && a.user == next.user {
 			ofBoth++
 		}
-		if all == maxFailures || ofAddress == maxFailuresOfAddress || ofUser == maxFailuresOfUser || ofBoth == maxFailuresOfUserAtAddress {
-			return a
+		switch {
+		case all == maxFailures:
+			return a, "in all"
+		case ofUser == maxFailuresOfUser:
+			return a, "for one user name"
+		case ofAddress == maxFailuresOfAddress:
+			return a, "from this address"
+		case ofBoth == maxFailuresOfUserAtAddress:
+			return a, "for one user name from this address"
 		}
 	}
-	return nil
+	return nil, ""
 }

@@ -94,7 +94,12 @@ type credential[A Account] struct {
 
 // NewStore returns a store without sessions.
 func NewStore[A Account](cfg Config[A]) *Store[A] {
-	return &Store[A]{cfg: cfg, logins: make(chan struct{}, maxConcurrentLogins), sessions: make(map[digest]*session[A])}
+	return &Store[A]{
+		cfg:      cfg,
+		logins:   make(chan struct{}, maxConcurrentLogins),
+		failures: failures{log: cfg.Log},
+		sessions: make(map[digest]*session[A]),
+	}
 }
 
 // Close ends all sessions, and waits until their accounts are closed.

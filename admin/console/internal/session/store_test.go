@@ -7,11 +7,14 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/rs/zerolog"
 )
 
 // cluster has one password for all users, and counts the open accounts.
@@ -258,6 +261,24 @@ func TestOnlyTheNewestReplacedSessionsAreRemembered(t *testing.T) {
 			if got := f.WasReplaced(tokens[i]); got != want {
 				f.t.Errorf("session %d was replaced: %t, want %t", i, got, want)
 			}
+		}
+	})
+}
+
+func TestEachLockoutIsLoggedOnceAndWithoutTheName(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		all := failures{log: zerolog.New(&log)}
+		for range 2 {
+			for range 3 * maxFailuresOfUserAtAddress {
+				_, _ = all.begin(office, "alice")
+			}
+			time.Sleep(failureWindow)
+		}
+		const line = `{"level":"warn","address":"192.0.2.1","reason":"too many logins have failed for one user name from this address",` +
+			`"remaining_ms":300000,"message":"logins to the console are locked out"}` + "\n"
+		if log.String() != line+line {
+			t.Errorf("the log is %s", &log)
 		}
 	})
 }
