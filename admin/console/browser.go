@@ -16,10 +16,13 @@ type browser struct {
 // isLocal reports whether a request is from a browser on this machine or at the end of a tunnel, without a proxy.
 func isLocal(r *http.Request) bool {
 	host := hostOf(r.Host)
-	isForwarded := slices.ContainsFunc([]string{"Forwarded", "Via", "X-Forwarded-For", "X-Forwarded-Host", "X-Real-Ip"}, func(name string) bool {
+	return !isForwarded(r) && addressOf(r.RemoteAddr).IsLoopback() && (addressOf(host).IsLoopback() || strings.EqualFold(host, "localhost"))
+}
+
+func isForwarded(r *http.Request) bool {
+	return slices.ContainsFunc([]string{"Forwarded", "Via", "X-Forwarded-For", "X-Forwarded-Host", "X-Real-Ip"}, func(name string) bool {
 		return r.Header.Get(name) != ""
 	})
-	return !isForwarded && addressOf(r.RemoteAddr).IsLoopback() && (addressOf(host).IsLoopback() || strings.EqualFold(host, "localhost"))
 }
 
 // addressOf takes an address with or without a port, and returns the zero value for anything else.

@@ -82,3 +82,28 @@ func TestLongContentIsCutBetweenCharacters(t *testing.T) {
 		t.Errorf("%v: %s", err, text)
 	}
 }
+
+func TestStrictTransportSecurityIsSentOnlyAsTheHostsOwnSite(t *testing.T) {
+	c := New(Config{Hosts: []string{"console.example", "kafka.localhost"}})
+	for _, test := range []struct {
+		site, forwardedFor string
+		isSent             bool
+	}{
+		{"https://console.example", "", true},
+		{"https://Console.Example:443", "", true},
+		{"https://console.example:8443", "", false},
+		{"https://console.example", "192.0.2.1", false},
+		{"http://console.example", "", false},
+		{"https://other.example", "", false},
+		{"https://localhost", "", false},
+		{"https://kafka.localhost", "", false},
+		{"https://192.0.2.1", "", false},
+		{"https://[::1]", "", false},
+	} {
+		r := httptest.NewRequest(http.MethodGet, test.site+"/static/logo.svg", nil)
+		r.Header.Set("X-Forwarded-For", test.forwardedFor)
+		if got := respond(c, r).Header().Get("Strict-Transport-Security"); got != choose(test.isSent, "max-age=31536000", "") {
+			t.Errorf("%+v: got %q", test, got)
+		}
+	}
+}

@@ -22,6 +22,9 @@ func (c *Console) guard(next http.Handler) http.Handler {
 		h.Set("X-Frame-Options", "DENY")
 		h.Set("Referrer-Policy", "same-origin") // with no-referrer, the console's own forms would have the origin null
 		h.Set("Cache-Control", "no-store")
+		if c.ownsHTTPS(r) {
+			h.Set("Strict-Transport-Security", "max-age=31536000") // a year
+		}
 		switch host := hostOf(r.Host); {
 		case !c.knowsHost(host):
 			http.Error(w, fmt.Sprintf("The console does not serve the host name %q. Use its IP address, or start it with --allow-host.", host), http.StatusMisdirectedRequest)
@@ -34,6 +37,15 @@ func (c *Console) guard(next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 		}
 	})
+}
+
+// ownsHTTPS reports whether the console is the HTTPS site of the requested host name. Browsers apply
+// Strict-Transport-Security to every port of a host (RFC 6797, section 8.3). A console on localhost or on a port other
+// than 443 would thus make the host's other services unreachable over HTTP. Behind a proxy, the proxy decides.
+func (c *Console) ownsHTTPS(r *http.Request) bool {
+	name := strings.ToLower(strings.TrimSuffix(r.Host, ":443"))
+	isShared := strings.Contains(name, ":") || addressOf(name).IsValid() || strings.HasSuffix("."+name, ".localhost")
+	return r.TLS != nil && !isForwarded(r) && !isShared && c.knowsHost(name)
 }
 
 func hostOf(hostPort string) string {
