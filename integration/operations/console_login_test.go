@@ -345,3 +345,18 @@ func TestSessionThatASixthLoginHasEndedSaysSo(t *testing.T) {
 	}
 	first.Shows("/topics", http.StatusOK, "a newer login with your user name has replaced it", "may have 5 sessions", "!expired")
 }
+
+func TestFailedHandshakeIsLoggedAsJSON(t *testing.T) {
+	t.Parallel()
+	tm := startTeam(t, 1)
+	s := tm.startWithCertificate("")
+	if _, err := s.Site.Client.Get(s.URL); err == nil { // this client does not know the CA
+		t.Fatal("the certificate was accepted")
+	}
+	var log string
+	tm.Await("the handshake in the log", func() bool {
+		log = string(check.ReadFile(t, s.process.Stderr))
+		return strings.Contains(log, "TLS handshake error")
+	})
+	check.Contains(t, log, `{"level":"warn","error":"http: TLS handshake error`, "a connection to the console failed")
+}

@@ -2,6 +2,7 @@ package nodecmd
 
 import (
 	"crypto/tls"
+	stdlog "log"
 	"net/netip"
 	"os"
 	"runtime/debug"
@@ -58,6 +59,9 @@ func (f *sharingFlags) apply(cmd *cobra.Command, settings *console.Config, clust
 	if err != nil {
 		return err
 	}
+	// An http.Server without an ErrorLog writes to the standard logger.
+	stdlog.SetFlags(0)
+	stdlog.SetOutput(httpErrorLog{log})
 	if f.certFile != "" {
 		pair := &renewedKeyPair{certFile: f.certFile, keyFile: f.keyFile, log: log}
 		if _, err := pair.current(nil); err != nil {
@@ -77,6 +81,17 @@ func (f *sharingFlags) apply(cmd *cobra.Command, settings *console.Config, clust
 		settings.Login.TrustedProxies = append(settings.Login.TrustedProxies, network)
 	}
 	return nil
+}
+
+// httpErrorLog turns the lines of net/http, such as those about failed TLS handshakes, into entries of the log.
+type httpErrorLog struct{ log zerolog.Logger }
+
+func (w httpErrorLog) Write(line []byte) (int, error) {
+	// A TCP probe of a TLS listener ends with EOF.
+	if text := strings.TrimSpace(string(line)); !strings.HasSuffix(text, ": EOF") {
+		w.log.Warn().Str("error", text).Msg("a connection to the console failed")
+	}
+	return len(line), nil
 }
 
 func parseNetwork(text string) (netip.Prefix, error) {
