@@ -84,10 +84,11 @@ func (tm *team) startWithCertificate(flags string) *site {
 	return startSite(tm.World, strings.Fields(tm.fromManual("--https-cert", "0") + flags)[1:]...)
 }
 
-// startBehindNginx returns the console under the proxy's URL.
+// startBehindNginx returns the console under the URL that it prints, which must be the proxy's.
 func (tm *team) startBehindNginx(flags string) *site {
 	port, proxyPort, dir := harness.FreePort(tm.T), harness.FreePort(tm.T), tm.T.TempDir()
-	s := startSite(tm.World, strings.Fields(tm.fromManual("--trusted-proxy", port) + flags)[1:]...)
+	command := strings.Replace(tm.fromManual("--trusted-proxy", port), "tools.example.com", "localhost:"+proxyPort, 1)
+	s := startSite(tm.World, strings.Fields(command + flags)[1:]...)
 	file := certstest.WriteFile(tm.T, filepath.Join(dir, "nginx.conf"), fmt.Appendf(nil, `daemon off; master_process off; pid nginx.pid; events {}
 		http {
 			access_log off; client_body_temp_path tmp; proxy_temp_path tmp; fastcgi_temp_path tmp; uwsgi_temp_path tmp; scgi_temp_path tmp;
@@ -95,7 +96,6 @@ func (tm *team) startBehindNginx(flags string) *site {
 		}`, proxyPort, tm.certFile, tm.keyFile, tm.fromManual("proxy_pass", port)))
 	nginx := harness.Need(tm.T, "/usr/sbin/nginx", "apt-get install nginx")
 	harness.StartProcess(tm.T, "nginx", []string{nginx, "-p", dir, "-c", file, "-e", "stderr"}, func(string) {})
-	s.URL = "https://localhost:" + proxyPort + "/kafka"
 	tm.Await("nginx", func() bool {
 		resp, err := tm.visit(s).Client.Get(s.URL + "/livez")
 		return err == nil && resp.Body.Close() == nil

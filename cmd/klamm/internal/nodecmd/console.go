@@ -156,7 +156,7 @@ func (f *consoleFlags) serve(ctx context.Context, cmd *cobra.Command) error {
 	settings.Hosts = append(hostNames(f.hosts), ln.host)
 	if settings.Login != nil {
 		limitGarbage()
-		return announceAndServe(ctx, cmd, settings, ln)
+		return f.announceAndServe(ctx, cmd, settings, ln)
 	}
 	if !ln.loopback {
 		cli.Warnf(cmd, "anyone who can reach %s can read the cluster with your credentials; with --login, each user needs their own", ln.Addr())
@@ -178,7 +178,7 @@ func (f *consoleFlags) serve(ctx context.Context, cmd *cobra.Command) error {
 		} else if _, err := c.Brokers(ctx); err != nil {
 			return err
 		}
-		running.Go(func() error { return announceAndServe(ctx, cmd, settings, ln) })
+		running.Go(func() error { return f.announceAndServe(ctx, cmd, settings, ln) })
 		return running.Wait()
 	})
 }
@@ -217,15 +217,23 @@ func (f *consoleFlags) settings(cmd *cobra.Command, cfg admin.Config) (console.C
 	return settings, err
 }
 
-// hostNames removes the scheme, port and path from values that were copied from a browser.
-func hostNames(values []string) (names []string) {
+// parseHosts takes host names, and URLs that were copied from a browser.
+func parseHosts(values []string) (hosts []*url.URL) {
 	for _, value := range values {
 		if !strings.Contains(value, "://") {
 			value = "//" + value
 		}
 		if u, err := url.Parse(value); err == nil {
-			names = append(names, u.Hostname())
+			hosts = append(hosts, u)
 		}
+	}
+	return hosts
+}
+
+// hostNames removes the scheme, port and path from the values of --allow-host.
+func hostNames(values []string) (names []string) {
+	for _, u := range parseHosts(values) {
+		names = append(names, u.Hostname())
 	}
 	return names
 }
@@ -255,13 +263,38 @@ func awaitLogin(ctx context.Context, cfg admin.Config) error {
 	return c.CheckLogin(ctx)
 }
 
-func announceAndServe(ctx context.Context, cmd *cobra.Command, settings console.Config, ln *consoleListener) error {
-	address := ln.url + settings.PathPrefix
-	if settings.TLS != nil {
-		address = "https" + strings.TrimPrefix(address, "http")
+func (f *consoleFlags) announceAndServe(ctx context.Context, cmd *cobra.Command, settings console.Config, ln *consoleListener) error {
+	if len(f.sharing.proxies) > 0 {
+		fmt.Fprintf(cmd.OutOrStdout(), "The console listens on %s for its proxy, through which browsers reach it with HTTPS.\n", ln.Addr())
 	}
-	fmt.Fprintf(cmd.OutOrStdout(), "The console of %s is at %s\n", settings.Name, address)
+	if site := f.site(ln); site != "" {
+		fmt.Fprintf(cmd.OutOrStdout(), "The console of %s is at %s%s\n", settings.Name, site, settings.PathPrefix)
+	}
 	return console.New(settings).Serve(ctx, ln)
+}
+
+// site returns the scheme, host and port at which a browser is served. It returns "" for a proxy whose name is unknown.
+func (f *consoleFlags) site(ln *consoleListener) string {
+	var public url.URL
+	if allowed := parseHosts(f.hosts); len(allowed) > 0 {
+		public = *allowed[len(allowed)-1] // the Helm chart puts the Service's names before the user's
+	}
+	host, usesTLS := ln.host, f.sharing.certFile != ""
+	switch {
+	case len(f.sharing.proxies) > 0 && public.Host == "":
+		return ""
+	case len(f.sharing.proxies) > 0:
+		return "https://" + public.Host
+	case usesTLS && !ln.loopback && public.Host != "":
+		host = public.Hostname() // the certificate is for that name
+	case !usesTLS && f.sharing.login && host != "localhost":
+		host, _, _ = net.SplitHostPort(ln.Addr().String()) // a login without TLS is refused under other names
+	}
+	_, port, _ := net.SplitHostPort(ln.Addr().String())
+	if usesTLS {
+		return "https://" + net.JoinHostPort(host, port)
+	}
+	return "http://" + net.JoinHostPort(host, port)
 }
 
 type consoleListener struct {

@@ -1,6 +1,7 @@
 package nodecmd
 
 import (
+	"net"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -77,5 +78,40 @@ func TestAllowedHostMayBeCopiedFromABrowser(t *testing.T) {
 	got := hostNames([]string{"a.example", "b.example:8443", "https://c.example/kafka"})
 	if want := []string{"a.example", "b.example", "c.example"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// boundTo is a listener that only has an address.
+type boundTo struct {
+	net.Listener
+	address net.TCPAddr
+}
+
+func (l boundTo) Addr() net.Addr { return &l.address }
+
+func TestConsoleAnnouncesAnAddressThatItServes(t *testing.T) {
+	listener := func(host string, ip net.IP) *consoleListener {
+		return &consoleListener{Listener: boundTo{address: net.TCPAddr{IP: ip, Port: 8443}}, host: host, loopback: ip.IsLoopback()}
+	}
+	local, everywhere := listener("localhost", net.IPv4(127, 0, 0, 1)), listener("localhost", net.IPv6unspecified)
+	proxied, secured := sharingFlags{login: true, proxies: []string{"127.0.0.1"}}, sharingFlags{login: true, certFile: "tls.crt"}
+	for _, test := range []struct {
+		sharing     sharingFlags
+		ln          *consoleListener
+		hosts, want string
+	}{
+		{sharingFlags{}, local, "tools.example", "http://localhost:8443"},
+		{sharingFlags{login: true}, listener("laptop", net.IPv4(127, 0, 1, 1)), "", "http://127.0.1.1:8443"},
+		{secured, local, "console.example", "https://localhost:8443"},
+		{secured, everywhere, "console.example", "https://console.example:8443"},
+		{secured, everywhere, "", "https://localhost:8443"},
+		{proxied, local, "klamm-console tools.example", "https://tools.example"},
+		{proxied, local, "https://tools.example:444/kafka", "https://tools.example:444"},
+		{proxied, local, "", ""},
+	} {
+		f := consoleFlags{sharing: test.sharing, hosts: strings.Fields(test.hosts)}
+		if got := f.site(test.ln); got != test.want {
+			t.Errorf("%+v: got %q", test, got)
+		}
 	}
 }
