@@ -360,3 +360,13 @@ func TestFailedHandshakeIsLoggedAsJSON(t *testing.T) {
 	})
 	check.Contains(t, log, `{"level":"warn","error":"http: TLS handshake error`, "a connection to the console failed")
 }
+
+func TestNginxLeavesTheLimitOfAFormToTheConsole(t *testing.T) {
+	t.Parallel()
+	tm := startTeam(t, 1)
+	tm.CreateOn("shop", []int32{1})
+	user := tm.logIn(tm.startBehindNginx("--timeout 1m --allow-changes"), "admin")
+	form := user.Shows("/send?name=shop", http.StatusOK)
+	user.Post("/send", form, "value="+strings.Repeat("%20", 1<<20/3-100), http.StatusOK, "Send the record")
+	user.Post("/send", form, "value="+strings.Repeat("%20", 1<<19), http.StatusRequestEntityTooLarge, "Send larger records with")
+}
