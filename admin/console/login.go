@@ -44,6 +44,9 @@ func (c *Console) serveUsers(w http.ResponseWriter, r *http.Request) {
 		http.SetCookie(w, cookie)
 		c.redirect(w, loginPath)
 	default:
+		if !isAutoRefresh(r) {
+			c.sessions.KeepAlive(cookie.Value)
+		}
 		found := c.sessions.Use(r.Context(), cookie.Value, func(ctx context.Context, a account) {
 			if r.URL.Path == loginPath {
 				c.redirect(w, returnURL(r.URL.Query().Get("next")))
@@ -52,9 +55,15 @@ func (c *Console) serveUsers(w http.ResponseWriter, r *http.Request) {
 			a.routes.ServeHTTP(w, r.WithContext(ctx))
 		})
 		if !found {
-			c.askForLogin(w, r, cookie.Value != "")
+			c.askForLogin(w, r, cookie.Value)
 		}
 	}
+}
+
+// isAutoRefresh reports whether a page has reloaded itself. Browsers mark the requests that a click or a key has caused
+// with Sec-Fetch-User. In one that does not, only pages without auto-refresh keep a session alive.
+func isAutoRefresh(r *http.Request) bool {
+	return r.URL.Query().Has("live") && r.Header.Get("Sec-Fetch-User") != "?1"
 }
 
 // cookieOf returns the session's cookie, with the value that the request has for it.
@@ -83,13 +92,17 @@ func returnURL(next string) string {
 	return (&url.URL{Path: u.Path, RawQuery: u.RawQuery}).String()
 }
 
-func (c *Console) askForLogin(w http.ResponseWriter, r *http.Request, hadSession bool) {
-	const ended = "Your session has ended. It has expired, your password has changed, or the cluster or the console was down."
+func (c *Console) askForLogin(w http.ResponseWriter, r *http.Request, token string) {
+	ended := "Your session has ended. It has expired, your password has changed, or the cluster or the console was down."
+	if c.sessions.WasReplaced(token) {
+		ended = fmt.Sprintf("Your session has ended, because a newer login with your user name has replaced it. "+
+			"A user may have %d sessions, or fewer if all of the console's are in use.", session.MaxPerUser)
+	}
 	switch {
 	case r.Method == http.MethodPost:
 		c.showLogin(w, http.StatusForbidden, "/", "Nothing was changed. "+ended)
 	case r.URL.Path == loginPath:
-		c.showLogin(w, http.StatusOK, r.URL.Query().Get("next"), choose(hadSession, ended, ""))
+		c.showLogin(w, http.StatusOK, r.URL.Query().Get("next"), choose(token != "", ended, ""))
 	default:
 		c.redirect(w, to(loginPath, "next", returnURL(r.URL.RequestURI())))
 	}
@@ -141,18 +154,18 @@ func (c *Console) showLogin(w http.ResponseWriter, status int, next, problem str
 	field := func(label string, pairs ...string) g.Node {
 		return el("label", el("span", label), el("input", attrs(pairs...), g.Attr("required")))
 	}
-	c.send(w, status, frame("Log in", nil, el("div.login",
+	c.send(w, status, rendered(frame("Log in", nil, el("div.login",
 		title("Log in", nil, nil), g.If(problem != "", el("p.notice.bad", attrs("role", "alert"), problem)),
 		card(el("form.fields", attrs("method", "post", "action", loginPath), hidden("next", returnURL(next)),
 			field("User name", "name", "user", "autocomplete", "username", "autocapitalize", "none", "autofocus", ""),
 			field("Password", "name", "password", "type", "password", "autocomplete", "current-password"),
 			el("div.line", el("button.primary", "Log in")))),
-		el("p.muted", "Use your Kafka user name and password. The cluster's ACLs decide what you see.")), nil))
+		el("p.muted", "Use your Kafka user name and password. The cluster's ACLs decide what you see.")), nil)))
 }
 
 // showToAnyone shows a failure without the menu and the cluster's name.
 func (c *Console) showToAnyone(w http.ResponseWriter, f failure) {
-	c.send(w, f.status, frame(f.title, nil, el("section.card.failure", el("h1", f.title), el("p", f.message)), nil))
+	c.send(w, f.status, rendered(frame(f.title, nil, el("section.card.failure", el("h1", f.title), el("p", f.message)), nil)))
 }
 
 func (v *viewer) logoutForm() g.Node {

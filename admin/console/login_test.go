@@ -62,6 +62,19 @@ func TestLoginNeedsTLSLoopbackOrADeclaredProxy(t *testing.T) {
 	}
 }
 
+func TestClickOnALivePageIsNoAutoRefresh(t *testing.T) {
+	for _, test := range []struct {
+		url, fetchUser string
+		want           bool
+	}{{"/topics?live=1", "", true}, {"/topics?live=1", "?1", false}, {"/topics", "", false}} {
+		r := httptest.NewRequest(http.MethodGet, test.url, nil)
+		r.Header.Set("Sec-Fetch-User", test.fetchUser)
+		if got := isAutoRefresh(r); got != test.want {
+			t.Errorf("%+v: got %t", test, got)
+		}
+	}
+}
+
 func TestOtherSitesCannotLogInOrOut(t *testing.T) {
 	c := New(Config{Login: &Login{}})
 	for _, path := range []string{loginPath, logoutPath} {
@@ -98,7 +111,7 @@ func TestBackupPageAdvisesNoFlagThatALoginRefuses(t *testing.T) {
 func TestPrefixChangesLinksButNoText(t *testing.T) {
 	const text = `<a href="/x">`
 	w := httptest.NewRecorder()
-	New(Config{PathPrefix: "/kafka"}).send(w, http.StatusOK, group(link("/topics", text), hidden("q", text), link("?page=2"), coloured(`"a href="/x"`)))
+	New(Config{PathPrefix: "/kafka"}).send(w, http.StatusOK, rendered(group(link("/topics", text), hidden("q", text), link("?page=2"), coloured(`"a href="/x"`))))
 	if page := w.Body.String(); strings.Count(page, "/kafka") != 1 || !strings.Contains(page, `href="/kafka/topics"`) {
 		t.Errorf("got %s", page)
 	}

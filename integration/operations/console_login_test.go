@@ -101,9 +101,10 @@ func TestNoRouteShowsAnotherUsersData(t *testing.T) {
 		}
 		check.Contains(t, ofAlice.String(), secrets...)
 	}
-	bob.Shows("/topic?name=shop", http.StatusOK, "Retained offsets 3", "needs DescribeConfigs on the topic", "the user bob needs Describe on the cluster",
-		"Configs set on the topic Unknown")
-	bob.Shows("/", http.StatusOK, "Not fully checked", "Backup –", "on which you have Describe")
+	bob.Shows("/topic?name=shop", http.StatusOK, "Retained offsets 3", "needs DescribeConfigs on the topic", "Configs set on the topic Unknown")
+	bob.Shows("/", http.StatusOK, "Not fully checked", "for which the user bob has permission")
+	bob.Shows("/acls", http.StatusForbidden, "the user bob needs Describe on the cluster")
+	alice.Shows("/", http.StatusOK, "on which you have Describe")
 	bob.Shows("/group?id="+strings.Repeat("g", 40_000), http.StatusNotFound)
 
 	form := bob.Shows("/new-topic", http.StatusOK)
@@ -201,7 +202,7 @@ func TestTwoUsersWorkAtOnceInChromium(t *testing.T) {
 			})
 			b.checkLayout(user + "-" + name)
 		}
-		for _, page := range []string{"Topics", "Groups", "Brokers", "Users"} {
+		for _, page := range []string{"Topics", "Groups", "Brokers", "Transactions"} {
 			b.click(page)
 			b.checkLayout(user + "-" + strings.ToLower(page))
 		}
@@ -244,7 +245,7 @@ func TestSessionsEndWithTheirCredential(t *testing.T) {
 	}
 	alice.LogIn("alice", odd, http.StatusTooManyRequests, "Try again in")
 	log := string(check.ReadFile(t, s.process.Stderr))
-	check.Contains(t, log, "are not used", "the credential was changed or deleted", "has refused a login")
+	check.Contains(t, log, "are not used", "the credential was changed or deleted", "has refused a login", "are locked out")
 	if strings.Contains(fmt.Sprint(log, cookies), "S3cret") || strings.Contains(log, cookies[0].Value) {
 		t.Errorf("a secret is in the log or the cookie: %s%v", log, cookies)
 	}
@@ -305,4 +306,67 @@ func TestFiftyUsersOfALargeClusterFitInMemory(t *testing.T) {
 	if usage.Peak > limit {
 		t.Errorf("that is more than %d MiB", limit>>20)
 	}
+}
+
+func TestAutoRefreshDoesNotKeepASessionAlive(t *testing.T) {
+	t.Parallel()
+	tm := startTeam(t, 1)
+	s := tm.startWithCertificate("--timeout 1m --session-timeout 3s")
+	tm.logIn(s, "admin").AwaitText("/topics?live=1", "Your session has ended")
+}
+
+func TestReloadingTabInChromiumReachesTheIdleTimeout(t *testing.T) {
+	harness.Soak(t)
+	t.Parallel()
+	tm := startTeam(t, 1)
+	s := tm.startWithCertificate("--timeout 1m --session-timeout 14s") // it ends before the third reload
+	b := s.browse()
+	b.call("Security.setIgnoreCertificateErrors", params{"ignore": true}, new(struct{}))
+	b.open(s.URL + "/topics")
+	b.fill("user", "admin", "password", harness.Password("admin"))
+	b.click("Log in")
+	b.click("Auto-refresh off")
+	check.Contains(t, b.load(""), "Auto-refresh on")
+	for range 2 {
+		if strings.Contains(b.text(), "Auto-refresh on") {
+			b.load("")
+		}
+	}
+	check.Contains(t, b.text(), "Your session has ended")
+}
+
+func TestSessionThatASixthLoginHasEndedSaysSo(t *testing.T) {
+	t.Parallel()
+	tm := startTeam(t, 1)
+	s := tm.startWithCertificate("--timeout 1m")
+	first := tm.logIn(s, "admin")
+	for range 5 {
+		tm.logIn(s, "admin")
+	}
+	first.Shows("/topics", http.StatusOK, "a newer login with your user name has replaced it", "may have 5 sessions", "!expired")
+}
+
+func TestFailedHandshakeIsLoggedAsJSON(t *testing.T) {
+	t.Parallel()
+	tm := startTeam(t, 1)
+	s := tm.startWithCertificate("")
+	if _, err := s.Site.Client.Get(s.URL); err == nil { // this client does not know the CA
+		t.Fatal("the certificate was accepted")
+	}
+	var log string
+	tm.Await("the handshake in the log", func() bool {
+		log = string(check.ReadFile(t, s.process.Stderr))
+		return strings.Contains(log, "TLS handshake error")
+	})
+	check.Contains(t, log, `{"level":"warn","error":"http: TLS handshake error`, "a connection to the console failed")
+}
+
+func TestNginxLeavesTheLimitOfAFormToTheConsole(t *testing.T) {
+	t.Parallel()
+	tm := startTeam(t, 1)
+	tm.CreateOn("shop", []int32{1})
+	user := tm.logIn(tm.startBehindNginx("--timeout 1m --allow-changes"), "admin")
+	form := user.Shows("/send?name=shop", http.StatusOK)
+	user.Post("/send", form, "value="+strings.Repeat("%20", 1<<20/3-100), http.StatusOK, "Send the record")
+	user.Post("/send", form, "value="+strings.Repeat("%20", 1<<19), http.StatusRequestEntityTooLarge, "Send larger records with")
 }

@@ -26,6 +26,8 @@ const (
 	// maxConcurrentLogins bounds the work that people without a session can cause.
 	maxConcurrentLogins = 4
 	maxLoginWait        = 15 * time.Second
+	// maxReplaced bounds the tokens that WasReplaced knows. Beyond it, the oldest is forgotten.
+	maxReplaced = 1000
 )
 
 // The errors of a login, besides BlockedError and those of Config.Open.
@@ -50,7 +52,7 @@ type Config[A Account] struct {
 	// Open checks a credential, within a timeout of its own. It returns ErrRefused for a wrong one.
 	Open        func(ctx context.Context, user, password string) (A, error)
 	MaxSessions int
-	// IdleTimeout ends a session that is not used.
+	// IdleTimeout ends a session for which KeepAlive is not called.
 	IdleTimeout time.Duration
 	// CheckInterval is the time between two checks of a credential. It must be well below MaxUnconfirmed.
 	CheckInterval time.Duration
@@ -66,6 +68,7 @@ type Store[A Account] struct {
 
 	mu       sync.Mutex
 	sessions map[digest]*session[A] // by token; nil after Close
+	replaced []digest               // the tokens of sessions that a newer login has ended, oldest first
 }
 
 // digest stands for a secret, so that the time of a comparison says nothing about it.
@@ -91,7 +94,12 @@ type credential[A Account] struct {
 
 // NewStore returns a store without sessions.
 func NewStore[A Account](cfg Config[A]) *Store[A] {
-	return &Store[A]{cfg: cfg, logins: make(chan struct{}, maxConcurrentLogins), sessions: make(map[digest]*session[A])}
+	return &Store[A]{
+		cfg:      cfg,
+		logins:   make(chan struct{}, maxConcurrentLogins),
+		failures: failures{log: cfg.Log},
+		sessions: make(map[digest]*session[A]),
+	}
 }
 
 // Close ends all sessions, and waits until their accounts are closed.
@@ -176,8 +184,16 @@ func (s *Store[A]) add(token digest, offered *credential[A]) (*credential[A], er
 	if isFull || len(ofUser) >= MaxPerUser {
 		idlest := slices.MinFunc(ofUser, func(a, b digest) int { return s.sessions[a].lastUse.Compare(s.sessions[b].lastUse) })
 		s.removeLocked(idlest, "a newer session of the user replaces it")
+		s.replaced = append(s.replaced[max(0, len(s.replaced)+1-maxReplaced):], idlest)
 	}
 	return c, nil
+}
+
+// WasReplaced reports whether a newer login of the same user has ended a session.
+func (s *Store[A]) WasReplaced(token string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Contains(s.replaced, digestOf(token))
 }
 
 func (s *Store[A]) startLocked(c *credential[A]) {
@@ -209,8 +225,17 @@ func (s *Store[A]) watch(ctx context.Context, c *credential[A]) {
 	}
 }
 
+// KeepAlive restarts the idle timeout of a session, unless the session has ended.
+func (s *Store[A]) KeepAlive(token string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if found := s.sessions[digestOf(token)]; found != nil && !s.hasExpired(found) {
+		found.lastUse = time.Now()
+	}
+}
+
 // Use calls the callback with the account of a session, and reports whether there is such a session.
-// The callback's context also ends with the account's last session.
+// The callback's context also ends with the account's last session. Use does not restart the idle timeout.
 func (s *Store[A]) Use(ctx context.Context, token string, use func(context.Context, A)) bool {
 	c := s.acquire(digestOf(token))
 	if c == nil {
@@ -231,7 +256,6 @@ func (s *Store[A]) acquire(token digest) *credential[A] {
 	if found == nil || s.hasExpired(found) {
 		return nil
 	}
-	found.lastUse = time.Now()
 	found.uses.Add(1)
 	return found.credential
 }

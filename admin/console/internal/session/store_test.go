@@ -7,11 +7,14 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/rs/zerolog"
 )
 
 // cluster has one password for all users, and counts the open accounts.
@@ -94,6 +97,7 @@ func (f fixture) logIn(user, password string, want error) string {
 
 func (f fixture) expect(token string, isValid bool) (account *fakeAccount) {
 	f.t.Helper()
+	f.KeepAlive(token)
 	if got := f.Use(f.t.Context(), token, func(_ context.Context, a *fakeAccount) { account = a }); got != isValid {
 		f.t.Errorf("the session is valid: %t, want %t", got, isValid)
 	}
@@ -128,6 +132,18 @@ func TestSessionsExpire(t *testing.T) {
 		f.expect(idle, false)
 		time.Sleep(pause)
 		f.expect(used, false)
+	})
+}
+
+func TestOnlyKeepAlivePostponesTheIdleTimeout(t *testing.T) {
+	withStore(t, func(f fixture) {
+		used, reloading := f.logIn("alice", "right", nil), f.logIn("alice", "right", nil)
+		time.Sleep(50 * time.Minute)
+		f.KeepAlive(used)
+		f.Use(f.t.Context(), reloading, func(context.Context, *fakeAccount) {})
+		time.Sleep(50 * time.Minute)
+		f.expect(used, true)
+		f.expect(reloading, false)
 	})
 }
 
@@ -231,4 +247,38 @@ func TestFailuresAreLimitedByAddressAndByUser(t *testing.T) {
 	if _, err := full.begin(office, "alice"); err == nil {
 		t.Error("the list of failures grows beyond its limit")
 	}
+}
+
+func TestOnlyTheNewestReplacedSessionsAreRemembered(t *testing.T) {
+	withStore(t, func(f fixture) {
+		var tokens []string
+		for range MaxPerUser + maxReplaced + 1 {
+			tokens = append(tokens, f.logIn("alice", "right", nil))
+		}
+		last := len(tokens) - 1
+		f.LogOut(tokens[last])
+		for i, want := range map[int]bool{0: false, 1: true, maxReplaced: true, maxReplaced + 1: false, last: false} {
+			if got := f.WasReplaced(tokens[i]); got != want {
+				f.t.Errorf("session %d was replaced: %t, want %t", i, got, want)
+			}
+		}
+	})
+}
+
+func TestEachLockoutIsLoggedOnceAndWithoutTheName(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		all := failures{log: zerolog.New(&log)}
+		for range 2 {
+			for range 3 * maxFailuresOfUserAtAddress {
+				_, _ = all.begin(office, "alice")
+			}
+			time.Sleep(failureWindow)
+		}
+		const line = `{"level":"warn","address":"192.0.2.1","reason":"too many logins have failed for one user name from this address",` +
+			`"remaining_ms":300000,"message":"logins to the console are locked out"}` + "\n"
+		if log.String() != line+line {
+			t.Errorf("the log is %s", &log)
+		}
+	})
 }
