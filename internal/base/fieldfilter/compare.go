@@ -58,15 +58,17 @@ func operandOf(value []byte) operand {
 // literal is the right side of a comparison, with the number or time that its text spells, if any.
 type literal struct {
 	operand
-	number           decimal
-	time             time.Time
-	isNumber, isTime bool
+	number                   decimal
+	period                   period
+	isNumber, isTime, quoted bool
 }
 
-func newLiteral(text string, quoted bool) literal {
-	l := literal{operand: operand{stringKind, []byte(text)}}
+func newLiteral(text string, quoted bool, now time.Time) literal {
+	l := literal{operand: operand{stringKind, []byte(text)}, quoted: quoted}
 	l.number, l.isNumber = parseDecimal(text)
-	l.time, l.isTime = parseTime(l.text)
+	if quoted || !l.isNumber {
+		l.period, l.isTime = parsePeriod(text, now)
+	}
 	switch {
 	case quoted:
 	case l.isNumber:
@@ -82,7 +84,7 @@ func (c *comparison) holds(m *Matcher, field operand) bool {
 		c.noteField(field, !field.isNull())
 		return !field.isNull() && m.Match(c.pattern, field.text)
 	}
-	order, ok := compare(field, &c.literal)
+	order, ok := c.compare(field)
 	c.noteField(field, ok && !field.isNull())
 	switch {
 	case !ok:
@@ -96,7 +98,8 @@ func (c *comparison) holds(m *Matcher, field operand) bool {
 }
 
 // compare orders a field against a literal. It reports false if their types differ.
-func compare(field operand, l *literal) (order int, ok bool) {
+func (c *comparison) compare(field operand) (order int, ok bool) {
+	l := &c.literal
 	// Protobuf's JSON has 64-bit integers in quotes, so a number on either side decides.
 	if l.isNumber && (field.kind == numberKind || field.kind == stringKind && l.kind == numberKind) {
 		switch string(field.text) { // as Avro and Protobuf are printed
@@ -108,31 +111,36 @@ func compare(field operand, l *literal) (order int, ok bool) {
 		number, ok := parseDecimal(string(field.text))
 		return number.compare(l.number), ok
 	}
-	// As texts, times with different zones or precisions would be out of order.
-	if l.isTime && field.kind == stringKind {
-		if at, ok := parseTime(field.text); ok {
-			return at.Compare(l.time), true
-		}
+	if field.kind == stringKind && l.kind == stringKind {
+		return c.compareStrings(field.text)
 	}
 	return bytes.Compare(field.text, l.text), field.kind == l.kind
 }
 
-// parseTime reads a date with a time of day, which is in UTC unless it has a zone. Unlike grammar.Time,
-// it accepts times before 1970, and does not take a text such as "5m" for a time.
-func parseTime(text []byte) (_ time.Time, ok bool) {
-	const maxTimeBytes = 64
-	if len(text) > maxTimeBytes {
-		return time.Time{}, false
+// compareStrings compares two times as times, and other strings by their bytes. It reports false if only
+// one side is a time, unless the literal may be meant as a text.
+func (c *comparison) compareStrings(field []byte) (order int, ok bool) {
+	l := &c.literal
+	// As texts, times with different zones or precisions would be out of order.
+	if at, isTime := parseTime(field); isTime && len(l.text) > 0 {
+		return l.period.locate(at), l.isTime
 	}
-	normalized := strings.Replace(strings.TrimSuffix(string(text), " UTC"), " ", "T", 1)
-	for _, layout := range []string{
-		time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04:05Z0700", "2006-01-02T15:04Z07:00", "2006-01-02T15:04",
-	} {
-		if at, err := time.Parse(layout, normalized); err == nil {
-			return at, true
-		}
+	order = bytes.Compare(field, l.text)
+	switch {
+	case c.operator == equal || c.operator == notEqual:
+		return order, order == 0 || !l.isTime || l.quoted || l.period.isAge
+	case l.isTime && !l.quoted:
+		return 0, false
+	case c.metMisordered.Load():
+	case l.isTime, len(l.text) > 0 && isDecimal(field):
+		c.metMisordered.Store(true)
 	}
-	return time.Time{}, false
+	return order, true
+}
+
+func isDecimal(text []byte) bool {
+	_, ok := parseDecimal(string(text))
+	return ok
 }
 
 // decimal is sign × 0.digits × 10^exponent. A float64 would take neighbouring 64-bit IDs as equal.

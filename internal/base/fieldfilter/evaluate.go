@@ -62,10 +62,14 @@ func (c Condition) Evaluate(m *Matcher, key, value Part) Result {
 }
 
 // Hints describes each comparison that has never met a field of a fitting type in the records so far.
-// A misspelt name would otherwise look like a search without matches.
+// A misspelt name would otherwise look like a search without matches. It also describes each one that
+// has ordered a number or a time by its bytes.
 func (c Condition) Hints() (hints []string) {
 	for _, each := range c.comparisons {
 		switch {
+		case each.metMisordered.Load():
+			hints = append(hints, fmt.Sprintf("%q ordered texts by their bytes, although one side looked like a number or a time; "+
+				"to compare numbers or times, write one without quotes", each.text))
 		case each.metFitting.Load():
 		case each.metOther.Load():
 			hints = append(hints, fmt.Sprintf("the field in %q had another type in every record that was compared; see how a record is printed", each.text))
@@ -123,6 +127,8 @@ type comparison struct {
 	// These are for Hints.
 	text                          string
 	metFitting, metOther, metNull atomic.Bool
+	// metMisordered is set once a number or a time has been ordered by its bytes, in which "99" follows "100".
+	metMisordered atomic.Bool
 }
 
 func (c *comparison) noteField(field operand, fits bool) {

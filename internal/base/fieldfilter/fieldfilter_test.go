@@ -4,6 +4,7 @@ import (
 	"math/big"
 	"strings"
 	"testing"
+	"testing/synctest"
 )
 
 const order = ` {"status": "PAID", "total": 100.50, "id": "9007199254740993", "gift": false, "note": null, "zip": "01067",
@@ -95,6 +96,67 @@ func TestTimesCompareAcrossNotations(t *testing.T) {
 		{`value < 2026-01-31T12:00`, `"2026-01-31 13:00:00.5 UTC"`, False},
 		{`value == 2026-01-31T12:00:00Z`, `"2026-01-31T13:00:00.000+0100"`, True},
 	})
+}
+
+func TestTimesHaveTheSpellingsOfPositions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { // its clock begins at midnight on 2000-01-01
+		const recent = `"1999-12-31T22:30:00Z"`
+		checkValues(t, []valueCase{
+			{`value > 2h`, recent, True},
+			{`value > 1h`, recent, False},
+			{`value < "90 min ago"`, recent, False},
+			{`value > -7d and value < now`, recent, True},
+			{`value == yesterday and value < today`, recent, True},
+			{`value == "1999-12-31 23:30:00+01"`, recent, True},
+			{`value < 1969-07-21T02:56:00Z`, `"1969-07-20"`, True},
+		})
+	})
+}
+
+func TestDateStandsForItsWholeDay(t *testing.T) {
+	checkValues(t, []valueCase{
+		{`value == 2026-12-31`, `"2026-12-31T00:00:00Z"`, True},
+		{`value == 2026-12-31`, `"2026-12-31T23:59:59.999Z"`, True},
+		{`value == 2026-12-31`, `"2026-12-31"`, True},
+		{`value == 2026-12-31`, `"2027-01-01T00:00:00Z"`, False},
+		{`value == 2026-12-31`, `"2026-12-31T23:00:00-05:00"`, False},
+		{`value <= 2026-12-31`, `"2026-12-31T12:00:00Z"`, True},
+		{`value > 2026-12-31`, `"2026-12-31T12:00:00Z"`, False},
+		{`value == 2026-12 and value == "2026" and value == 2026-12-31T12`, `"2026-12-31T12:30:00Z"`, True},
+	})
+}
+
+func TestBytesAreNotComparedUnnoticed(t *testing.T) {
+	for _, c := range []struct {
+		condition, field string
+		want             Result
+		hint             string
+	}{
+		{`> 1hr`, `"2026-12-31T12:00:00Z"`, False, "another type"},
+		{`== 31.12.2026`, `"2026-12-31T12:00:00Z"`, False, "another type"},
+		{`> 2h`, `"31.12.2026"`, False, "another type"},
+		{`== 2026-12-31`, `"31.12.2026"`, False, "another type"},
+		{`> 2h`, `1798718400000`, False, "another type"},
+		{`> 10k`, `500`, False, "another type"},
+		{`> 10k`, `"500"`, True, "by their bytes"},
+		{`> "100"`, `"99"`, True, "by their bytes"},
+		{`< "1d"`, `"0f"`, True, "by their bytes"},
+		{`< m`, `"alice"`, True, ""},
+		{`== 5m`, `"5m"`, True, ""},
+		{`!= 5m`, `"10m"`, True, ""},
+		{`== today`, `"today"`, True, ""},
+		{`!= ""`, `"2026-12-31T12:00:00Z"`, True, ""},
+	} {
+		condition, err := Parse("value.a " + c.condition)
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := condition.Evaluate(new(Matcher), Part{}, Part{Data: []byte(`{"a":` + c.field + `}`)})
+		hint := strings.Join(condition.Hints(), "")
+		if got != c.want || (hint == "") != (c.hint == "") || !strings.Contains(hint, c.hint) {
+			t.Errorf("%s %s is %d with the hint %q, want %d with %q", c.field, c.condition, got, hint, c.want, c.hint)
+		}
+	}
 }
 
 func TestInfinitiesAreOrdered(t *testing.T) {

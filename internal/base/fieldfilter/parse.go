@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 	"unicode"
 )
 
@@ -18,12 +19,12 @@ const (
 	maxInstructions = 1024
 )
 
-// Parse reads a condition.
+// Parse reads a condition. A time such as 2h counts back from this call.
 func Parse(text string) (Condition, error) {
 	if len(text) > maxBytes {
 		return Condition{}, fmt.Errorf("it is longer than %d bytes", maxBytes)
 	}
-	p := parser{rest: text}
+	p := parser{rest: text, now: time.Now()}
 	root := p.disjunction()
 	if p.skipSpace(); p.rest != "" {
 		p.expected(`"and", "or" or the end`)
@@ -37,6 +38,7 @@ func Parse(text string) (Condition, error) {
 // parser keeps its first error, and then behaves as at the end of the text.
 type parser struct {
 	rest         string
+	now          time.Time
 	steps        int
 	instructions int
 	comparisons  []*comparison
@@ -203,7 +205,7 @@ func (p *parser) operator() operator {
 
 func (p *parser) literal() literal {
 	if text, ok := p.quoted(); ok {
-		return newLiteral(text, true)
+		return newLiteral(text, true, p.now)
 	}
 	word := p.takeWhile(inWord)
 	if word == "" {
@@ -212,7 +214,7 @@ func (p *parser) literal() literal {
 	if root, _, _ := strings.Cut(word, "."); root == "key" || root == "value" {
 		p.fail(fmt.Errorf("two fields cannot be compared; if %s is a text, put it in quotes", word))
 	}
-	return newLiteral(word, false)
+	return newLiteral(word, false, p.now)
 }
 
 // quoted reads a string if one comes next. Double quotes take JSON's escapes, and single quotes take none.

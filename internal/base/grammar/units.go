@@ -104,6 +104,17 @@ func Duration(text string) (time.Duration, error) {
 
 var timeLayouts = []string{time.RFC3339, "2006-01-02T15:04:05Z0700", "2006-01-02T15:04:05Z07", "2006-01-02T15:04:05 Z0700", "2006-01-02T15:04:05", "2006-01-02T15:04Z07:00", "2006-01-02T15:04", time.DateOnly}
 
+// AbsoluteTime reads a date with an optional time of day, which is in UTC unless it has a zone.
+func AbsoluteTime(text string) (_ time.Time, ok bool) {
+	normalized := strings.Replace(strings.TrimSuffix(text, " UTC"), " ", "T", 1)
+	for _, layout := range timeLayouts {
+		if t, err := time.Parse(layout, normalized); err == nil {
+			return t, true
+		}
+	}
+	return time.Time{}, false
+}
+
 // Time reads now, a time such as 2026-01-31T12:00:00Z, "2026-01-31 12:00:00.000" or 2026-01-31, or
 // a duration such as 15m or "2 h ago" for that long before now. It refuses times before 1970.
 func Time(text string, now time.Time) (time.Time, error) {
@@ -118,10 +129,8 @@ func Time(text string, now time.Time) (time.Time, error) {
 	case "yesterday":
 		return now.UTC().Truncate(day).Add(-day), nil
 	}
-	for _, layout := range timeLayouts {
-		if t, err := time.Parse(layout, strings.Replace(strings.TrimSuffix(rest, " UTC"), " ", "T", 1)); err == nil && t.Unix() >= 0 {
-			return t, nil
-		}
+	if t, ok := AbsoluteTime(rest); ok && t.Unix() >= 0 {
+		return t, nil
 	}
 	if d, err := Duration(strings.TrimPrefix(strings.TrimSuffix(rest, " ago"), "-")); err == nil && d >= 0 && rest != "0" && now.Add(-d).Unix() >= 0 {
 		return now.Add(-d), nil

@@ -1,0 +1,65 @@
+package fieldfilter
+
+import (
+	"strings"
+	"time"
+
+	"github.com/klamm/klamm/internal/base/grammar"
+)
+
+// period is the time that a literal stands for. A date stands for its whole day.
+type period struct {
+	start, end time.Time // end is exclusive
+	// isAge is set for a literal that counts back from now, such as 5m, which is also a common text.
+	isAge bool
+}
+
+// calendarUnits are the beginnings of a time, with the length of the period that each one names.
+var calendarUnits = []struct {
+	layout        string
+	months, hours int
+}{
+	{"2006", 12, 0},
+	{"2006-01", 1, 0},
+	{time.DateOnly, 0, 24},
+	{"2006-01-02T15", 0, 1},
+}
+
+// parsePeriod reads all that grammar.Time does, times before 1970, and the beginning of a time.
+func parsePeriod(text string, now time.Time) (_ period, ok bool) {
+	normalized := strings.Replace(strings.TrimSuffix(strings.TrimSpace(text), " UTC"), " ", "T", 1)
+	for _, unit := range calendarUnits {
+		if start, err := time.Parse(unit.layout, normalized); err == nil {
+			return period{start: start, end: start.AddDate(0, unit.months, 0).Add(time.Duration(unit.hours) * time.Hour)}, true
+		}
+	}
+	if at, ok := grammar.AbsoluteTime(text); ok {
+		return period{start: at, end: at.Add(time.Nanosecond)}, true
+	}
+	at, err := grammar.Time(text, now)
+	if normalized == "today" || normalized == "yesterday" {
+		return period{start: at, end: at.AddDate(0, 0, 1)}, true
+	}
+	return period{start: at, end: at.Add(time.Nanosecond), isAge: true}, err == nil
+}
+
+// locate returns -1 for a time before the period, 0 for one within it, and 1 for one after it.
+func (p period) locate(at time.Time) int {
+	switch {
+	case at.Before(p.start):
+		return -1
+	case at.Before(p.end):
+		return 0
+	}
+	return 1
+}
+
+// parseTime reads the time in a field. A field such as "5m" is not a time.
+func parseTime(text []byte) (_ time.Time, ok bool) {
+	const maxTimeBytes = 64
+	// A search calls this for every record, and each layout that fails allocates an error.
+	if len(text) > maxTimeBytes || len(text) < len(time.DateOnly) || text[4] != '-' || text[7] != '-' {
+		return time.Time{}, false
+	}
+	return grammar.AbsoluteTime(string(text))
+}
