@@ -88,6 +88,9 @@ func (v *viewer) parseSearch(q query, now time.Time) (s admin.Search, err error)
 	if text := strings.TrimSpace(q.Get("where")); text != "" {
 		filter, err := admin.ParseWhere(text)
 		if err != nil {
+			if instead := fieldfilter.SuggestFilter(text); instead != "" {
+				return s, fmt.Errorf("%w; to search headers or text, enter %s as a filter", err, clip(instead))
+			}
 			return s, err
 		}
 		s.Filters = append(s.Filters, filter)
@@ -225,8 +228,12 @@ func noMatchesText(result *admin.SearchResult) string {
 }
 
 // conditionHints offers to turn each text filter that looks like a comparison into a condition on fields.
+// For a comparison of a header, it gives the filter's syntax.
 func conditionHints(q query) (hints []g.Node) {
 	for i, text := range q.recordFilters() {
+		if corrected := fieldfilter.CorrectFilter(text); corrected != "" {
+			hints = append(hints, group("The filter ", el("code", clip(text)), " searches for that exact text. To compare a header, enter ", el("code", clip(corrected)), "."))
+		}
 		condition := fieldfilter.Suggest(text)
 		if condition == "" {
 			continue

@@ -170,6 +170,7 @@ func TestInfinitiesAreOrdered(t *testing.T) {
 func TestMistakesSayWhatWasExpected(t *testing.T) {
 	for text, want := range map[string]string{
 		`total > 1`:                             `value.total or key.id at "total > 1"`,
+		`key = 1 and $.status == PAID`:          "write value.status",
 		`value.a`:                               "one of ==",
 		`value.a > 1,5`:                         `the end at ",5"`,
 		`value.a = "b`:                          "closing quote",
@@ -195,12 +196,36 @@ func TestTextThatLooksLikeAComparisonGetsASuggestion(t *testing.T) {
 		`$.total > 100`:     `value.total > 100`,
 		`"status": "PAID",`: `value.status == "PAID"`,
 		`"status":"PAID"`:   "",
+		`key==4711`:         `key==4711`,
+		`header.a == b`:     "",
 		`key=4711`:          "",
 		`header:a=b`:        "",
 		`YWI=`:              "",
 	} {
 		if got := Suggest(filter); got != want {
 			t.Errorf("%s: got %q, want %q", filter, got, want)
+		}
+	}
+}
+
+func TestConditionThatNeedsAFilterGetsASuggestion(t *testing.T) {
+	for condition, want := range map[string]string{
+		`header.source == web`:                  `header:source=web`,
+		`value.a > 1 and headers["a b"] ~ "^w"`: `header:a b~^w`,
+		`header:trace.id=7`:                     `header:trace.id=7`,
+		`header.source != null`:                 `header:source`,
+		`header.retries > 3`:                    `header:NAME=TEXT`,
+		`connection refused`:                    `connection refused`,
+		`status == PAID`:                        "",
+		`value.header.source == web`:            "",
+	} {
+		if got := SuggestFilter(condition); got != want {
+			t.Errorf("%s: got %q, want %q", condition, got, want)
+		}
+	}
+	for filter, want := range map[string]string{`header.a == b`: `header:a=b`, `header:a=b c`: "", `header`: "", `PAID`: ""} {
+		if got := CorrectFilter(filter); got != want {
+			t.Errorf("the filter %s: got %q, want %q", filter, got, want)
 		}
 	}
 }

@@ -123,7 +123,7 @@ func (p *parser) term() predicate {
 	before := p.rest
 	c := &comparison{onKey: p.takeKeyword("key")}
 	if !c.onKey && !p.takeKeyword("value") {
-		p.expected("a field such as value.total or key.id")
+		p.unknownField()
 	}
 	c.path = p.path()
 	p.steps += 1 + len(c.path)

@@ -169,19 +169,25 @@ func (f *consumeFlags) parseFilters(cmd *cobra.Command) error {
 		}
 		f.selection.Filters = append(f.selection.Filters, filter)
 		if condition := fieldfilter.Suggest(text); condition != "" {
-			cli.Warnf(cmd, "--filter searches for the exact text %q; to compare a field, pass --where '%s'",
-				text, strings.ReplaceAll(condition, "'", `'\''`))
+			cli.Warnf(cmd, "--filter searches for the exact text %q; to compare a field, pass --where %s", text, shellQuote(condition))
+		} else if corrected := fieldfilter.CorrectFilter(text); corrected != "" {
+			cli.Warnf(cmd, "--filter searches for the exact text %q; to compare a header, pass --filter %s", text, shellQuote(corrected))
 		}
 	}
 	for _, text := range f.conditions {
 		filter, err := admin.ParseWhere(text)
 		if err != nil {
+			if instead := fieldfilter.SuggestFilter(text); instead != "" {
+				return cli.Usagef("--where: %w; to search headers or text, pass --filter %s", err, shellQuote(instead))
+			}
 			return cli.Usagef("--where: %w", err)
 		}
 		f.selection.Filters = append(f.selection.Filters, filter)
 	}
 	return nil
 }
+
+func shellQuote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
 
 func (f *consumeFlags) loadDecoder(cmd *cobra.Command, topics []string) error {
 	decoder, err := f.Decoder(cmd, f.registry)

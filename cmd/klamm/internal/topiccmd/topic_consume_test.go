@@ -18,3 +18,22 @@ func TestUndecodedRecordIsReportedBeforeFilters(t *testing.T) {
 		}
 	}
 }
+
+func TestFilterAndWhereSuggestEachOther(t *testing.T) {
+	for want, f := range map[string]*consumeFlags{
+		"write value.status":                          {conditions: []string{"status == PAID"}},
+		"or text, pass --filter 'header:source=web'":  {conditions: []string{"header.source == web"}},
+		"pass --where 'value.status == PAID'":         {filters: []string{"status == PAID"}},
+		"a header, pass --filter 'header:source=web'": {filters: []string{"header.source == web"}},
+	} {
+		var out strings.Builder
+		cmd := newConsumeCommand()
+		cmd.SetErr(&out)
+		if err := f.parseFilters(cmd); err != nil {
+			out.WriteString(err.Error())
+		}
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("got %q, want %q", &out, want)
+		}
+	}
+}
