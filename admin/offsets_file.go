@@ -92,6 +92,7 @@ func (s *SavedOffsets) Group(id string) (SavedGroup, bool) {
 }
 
 // ReadOffsets reads what WriteJSON, WriteCSV or WriteSpreadsheet writes, or the JSON of described groups.
+// A CSV that begins with a header may have its columns in any order, and further ones.
 func ReadOffsets(r io.Reader) (*SavedOffsets, error) {
 	found, err := collectOffsets(r)
 	if err != nil {
@@ -236,6 +237,7 @@ func readOffsetsCSV(text string, into *offsetCollector) error {
 	reader := csv.NewReader(strings.NewReader(text))
 	reader.Comma, reader.FieldsPerRecord = csvSeparator(text), -1
 	reader.TrimLeadingSpace = reader.Comma != '\t'
+	var header *csvHeader // nil while the columns are in Kafka's order
 	for columns := 0; ; {
 		row, err := reader.Read()
 		if errors.Is(err, io.EOF) {
@@ -247,8 +249,24 @@ func readOffsetsCSV(text string, into *offsetCollector) error {
 		for len(row) > 0 && strings.TrimSpace(row[len(row)-1]) == "" { // spreadsheets add empty cells and rows
 			row = row[:len(row)-1]
 		}
-		if len(row) == 0 {
+		switch {
+		case len(row) == 0:
 			continue
+		case isKafkaHeader(row):
+			header = nil
+		case isHeader(row) && header == nil && len(into.offsets) > 0:
+			// Sorting may have moved the header down, or two files may have been joined.
+			return fmt.Errorf("line %d is a header, so the columns of the lines before it are unknown; put a header in the first line", line)
+		case isHeader(row):
+			if header, err = parseHeader(row); err != nil {
+				return fmt.Errorf("line %d: %w", line, err)
+			}
+			into.isEscaped = into.isEscaped || slices.Contains(row, escapedGroupHeader)
+			continue
+		case header != nil && len(row) > header.width:
+			return fmt.Errorf("line %d has %d columns, but the header has %d", line, len(row), header.width)
+		case header != nil:
+			row = header.arrange(row)
 		}
 		if columns = cmp.Or(columns, len(row)); len(row) != 3 && len(row) != 4 {
 			return fmt.Errorf("line %d has %d column(s); %s", line, len(row), csvForms)
@@ -274,25 +292,26 @@ func csvSeparator(text string) rune {
 	return ','
 }
 
+// addRow takes a row whose columns are in Kafka's order.
 func (c *offsetCollector) addRow(row []string) error {
+	if isKafkaHeader(row) {
+		c.isEscaped = c.isEscaped || row[0] == escapedGroupHeader
+		return nil
+	}
 	group, named := "", len(row) == 4
 	if named {
 		group, row = row[0], row[1:]
 	}
 	topic, partition, offset := strings.TrimSpace(row[0]), strings.TrimSpace(row[1]), strings.TrimSpace(row[2])
-	if strings.EqualFold(topic, "topic") && strings.EqualFold(partition, "partition") && strings.HasSuffix(strings.ToLower(offset), "offset") {
-		c.isEscaped = c.isEscaped || group == escapedGroupHeader
-		return nil // a header
-	}
 	index, notIndex := strconv.ParseInt(partition, 10, 32)
 	number, notNumber := grammar.Integer(offset)
 	switch {
 	case notIndex != nil:
-		return fmt.Errorf("%q is not a partition; %s", partition, csvForms)
+		return fmt.Errorf("%q is not a partition; %s, or a header that names the columns", partition, csvForms)
 	case notNumber != nil:
-		return fmt.Errorf("%q is not an offset; %s, with all digits of the offset", offset, csvForms)
+		return fmt.Errorf("%q is not an offset; expected a whole number with all of its digits", offset)
 	case named && group == "":
-		return errors.New("the group is empty; " + csvForms)
+		return errors.New("the group is empty; name it in every line, or remove the column")
 	}
 	return c.add(group, "", SavedOffset{Topic: unescapeTopic(topic), Partition: int32(index), Offset: number})
 }

@@ -50,18 +50,45 @@ func TestFilesOfOffsetsAreReadInEveryForm(t *testing.T) {
 	}
 }
 
+func TestHeaderNamesTheColumnsOfOffsets(t *testing.T) {
+	for text, want := range map[string]string{
+		"topic,offset,partition\nt,5,0\ntopic,7,1\n":                             " t-0=5| topic-1=7|",
+		"topic,partition,offset,lag\nt,0,5,9\nt,1,6,\n":                          " t-0=5| t-1=6|",
+		"GROUP;TOPIC;PARTITION;CURRENT-OFFSET;LOG-END-OFFSET;LAG\ng;t;0;5;9;4\n": "g t-0=5|",
+		"offset,new offset,partition,topic,Group ID\n5,6,0,t,g\n":                "g t-0=5|",
+		"topic,partition,offset,escaped group\nt,0,5,'=g\n":                      "=g t-0=5|",
+		"topic,offset,partition\nt,5,0\noffset,topic,partition\n6,t,1\n":         " t-0=5| t-1=6|",
+		"application,topic,partition,offset\ng,t,0,5\n":                          "g t-0=5|",
+	} {
+		for _, form := range savedForms(text) {
+			if got, err := ReadOffsets(strings.NewReader(form)); err != nil {
+				t.Errorf("%q: %v", form, err)
+			} else if summary(got) != want {
+				t.Errorf("%q is read as %s, want %s", form, summary(got), want)
+			}
+		}
+	}
+}
+
 func TestMistakesInFilesOfOffsetsAreNamed(t *testing.T) {
 	for text, want := range map[string]string{
-		"\n":                        "has no offsets",
-		"t,0,1\n\nt,0,2\n":          "line 3: t-0 has two offsets, 1 and 2",
-		"t,0,1\ng,t,1,2\n":          "line 2 has 4 columns",
-		"g,t,0,\n":                  `"t" is not a partition`,
-		"t,0,1.2E+10\n":             "is not an offset",
-		"t,0,-1\n":                  "negative",
-		",t,0,1\n":                  "the group is empty",
-		"topic,offset,partition\n":  "is not a partition",
-		"Error: the group is busy.": "line 1 has 1 column(s)",
-		`{"version":2}`:             "version 2",
+		"\n":                                   "has no offsets",
+		"t,0,1\n\nt,0,2\n":                     "line 3: t-0 has two offsets, 1 and 2",
+		"t,0,1\ng,t,1,2\n":                     "line 2 has 4 columns",
+		"g,t,0,\n":                             `"t" is not a partition`,
+		"t,0,1.2E+10\n":                        "is not an offset",
+		"t,0,-1\n":                             "negative",
+		",t,0,1\n":                             "the group is empty",
+		"topic,partition,lag\nt,0,5\n":         `line 1: the header has no column "offset"`,
+		"group,topic,offset\ng,t,5\n":          `no column "partition"`,
+		"topic,partition,lag,log-end-offset\n": `no column "offset"`,
+		"topic,partition,offset,app group\n":   `no column "group"`,
+		"topic,partition,current-offset,new-offset\n":              `both "current-offset" and "new-offset"`,
+		"t,5,0\ntopic,offset,partition\n":                          "put a header in the first line",
+		"partition,topic,offset\n0,t,5,541\n":                      "line 2 has 4 columns, but the header has 3",
+		"partition,topic,offset\n0,t\n":                            `line 2: "" is not an offset`,
+		"Error: the group is busy.":                                "line 1 has 1 column(s)",
+		`{"version":2}`:                                            "version 2",
 		`{"group":"g","partitions":[{"topic":"t","partition":0}]}`: `needs "topic", "partition" and "offset"`,
 	} {
 		if _, err := ReadOffsets(strings.NewReader(text)); err == nil || !strings.Contains(err.Error(), want) {
