@@ -36,6 +36,9 @@ type Config struct {
 	// security.protocol, ssl.* and sasl.*, and librdkafka's sasl.username, sasl.password and
 	// enable.ssl.certificate.verification.
 	Properties map[string]string
+	// PropertiesFlag, if set, is the flag whose file alone has given the addresses and the properties. The advice
+	// in errors then names it instead of --command-config and the flags for a login.
+	PropertiesFlag string
 	// KafkaOpts holds Java system properties for JAAS and Kerberos, as KAFKA_OPTS does.
 	KafkaOpts string
 	// Timeout bounds one operation with its retries.

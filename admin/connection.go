@@ -67,7 +67,7 @@ func (c *Client) tryEach(ctx context.Context, addresses []string, try func(conte
 		if hasDeadline && !time.Now().Before(deadline) && deadline.Sub(began) < min(retryPause, c.cfg.Timeout/2) {
 			return cmp.Or(errors.Join(errs...), errNoTimeLeft)
 		}
-		errs[slices.Index(addresses, target.address)] = fmt.Errorf("%s: %w", target.address, connectionAdvice(err))
+		errs[slices.Index(addresses, target.address)] = fmt.Errorf("%s: %w", target.address, c.connectionAdvice(err))
 		if ctx.Err() != nil {
 			break // The remaining addresses would be blamed without having had any time.
 		}
@@ -143,9 +143,13 @@ func (c *Client) addRunningBrokers(ctx context.Context, bootstrap []string) []st
 }
 
 // connectionAdvice adds the next step to the error of a connection.
-func connectionAdvice(err error) error {
+func (c *Client) connectionAdvice(err error) error {
 	if errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, protocol.ErrHeader) {
-		return fmt.Errorf("%w; if the listener uses TLS or SASL, pass --username, or check security.protocol in --command-config", err)
+		advice := "pass --username, or check security.protocol in --command-config"
+		if flag := c.cfg.PropertiesFlag; flag != "" {
+			advice = "check security.protocol in " + flag
+		}
+		return fmt.Errorf("%w; if the listener uses TLS or SASL, %s", err, advice)
 	}
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" {
 		return fmt.Errorf("%w; check the address, and that the node is running", err)
@@ -201,7 +205,7 @@ func (c *Client) withOne(ctx context.Context, target dialTarget, do func(context
 		return withVoterAdvice(err)
 	}
 	if err != nil && len(c.cfg.Controllers) == 0 && isController(ctx, conn) {
-		return finalError{fmt.Errorf("%s is a controller listener, but --bootstrap-server expects a broker", address)}
+		return finalError{fmt.Errorf("%s is a controller listener, but %s expects a broker", address, cmp.Or(c.cfg.PropertiesFlag, "--bootstrap-server"))}
 	}
 	if errors.Is(err, protocol.ErrUnsupportedVersion) || errors.Is(err, protocol.ErrClusterAuthorizationFailed) ||
 		errors.Is(err, protocol.ErrTopicAuthorizationFailed) {
@@ -242,7 +246,8 @@ func dialTimeout(cfg Config, wasReached bool) time.Duration {
 func (c *Client) dial(ctx context.Context, address string) (*client.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout(c.cfg, c.reached.Load()))
 	defer cancel()
-	defer c.reportDelay(fmt.Errorf("%s does not respond; check the address, which must not be a metrics port, and security.protocol in --command-config", address))()
+	defer c.reportDelay(fmt.Errorf("%s does not respond; check the address, which must not be a metrics port, and security.protocol in %s",
+		address, cmp.Or(c.cfg.PropertiesFlag, "--command-config")))()
 	began := time.Now()
 	conn, err := client.Dial(ctx, address, c.connection)
 	switch {
@@ -255,7 +260,8 @@ func (c *Client) dial(ctx context.Context, address string) (*client.Conn, error)
 		// The token endpoint or the KDC was too slow, which is no refusal.
 		return nil, fmt.Errorf("%w: %w", ctx.Err(), err)
 	}
-	return nil, finalError{fmt.Errorf("%w; check the credentials and certificates of the flags, the profile or --command-config", err)}
+	return nil, finalError{fmt.Errorf("%w; check the credentials and certificates of %s", err,
+		cmp.Or(c.cfg.PropertiesFlag, "the flags, the profile or --command-config"))}
 }
 
 // activeController asks a controller where the active one is (KIP-919).

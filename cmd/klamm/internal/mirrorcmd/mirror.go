@@ -56,7 +56,8 @@ func (f *sourceFlags) register(cmd *cobra.Command) {
 func (f *sourceFlags) sourceConfig(cmd *cobra.Command) (admin.Config, error) {
 	cfg := admin.Config{
 		Timeout: f.Timeout, Wait: cmd.Flags().Changed("timeout"), KafkaOpts: os.Getenv("KAFKA_OPTS"), ReadLimit: cli.DefaultReadLimit,
-		OnDelay: func(reason error) { fmt.Fprintln(cmd.ErrOrStderr(), "klamm: still trying the source:", reason) },
+		PropertiesFlag: "--source-config",
+		OnDelay:        func(reason error) { fmt.Fprintln(cmd.ErrOrStderr(), "klamm: still trying the source:", reason) },
 	}
 	settings, ignored, err := clientfile.ReadSource(f.sourceFile, os.Environ())
 	if err != nil {
