@@ -71,11 +71,7 @@ func (c *Client) DeleteOffsets(ctx context.Context, plan *OffsetDeletion) error 
 	}
 	return c.run(ctx, func(ctx context.Context) error {
 		if plan.Type == ShareGroup {
-			results, err := c.adm.DeleteShareGroupOffsets(ctx, plan.Group, partitions.Topics()...)
-			for _, p := range plan.Partitions {
-				err = cmp.Or(err, about("topic", p.Topic, results[p.Topic]))
-			}
-			return about("group", plan.Group, err)
+			return about("group", plan.Group, deleteShareOffsets(ctx, c.kgo, plan.Group, partitions.Topics()))
 		}
 		results, err := c.adm.DeleteOffsets(ctx, plan.Group, partitions)
 		for _, p := range plan.Partitions {

@@ -62,7 +62,7 @@ func (g *Group) addMember(id string, instanceID *string, clientID, host string, 
 
 func (g *Group) fillClassic(d kadm.DescribedGroup) error {
 	if d.Err != nil {
-		return d.Err
+		return convert(d.Err, d.ErrMessage)
 	}
 	g.State, g.Assignor = d.State, d.Protocol
 	for _, m := range d.Members {

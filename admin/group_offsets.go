@@ -163,11 +163,7 @@ func (c *Client) ResetOffsets(ctx context.Context, plan *OffsetPlan) error {
 			}
 			return about("group", plan.Group, err)
 		}
-		results, err := c.adm.AlterShareGroupOffsets(ctx, plan.Group, offsets)
-		for _, change := range plan.Changes {
-			err = cmp.Or(err, results[change.Topic][change.Partition])
-		}
-		return about("group", plan.Group, err)
+		return about("group", plan.Group, alterShareOffsets(ctx, c.kgo, plan.Group, offsets))
 	})
 }
 

@@ -212,16 +212,7 @@ func (c *Client) fetchOffsets(ctx context.Context, g *groupState) error {
 	if g.Type != ShareGroup {
 		return c.fetchCommittedOffsets(ctx, g)
 	}
-	described, err := c.adm.DescribeShareGroupOffsets(ctx, g.ID)
-	for topic, partitions := range described[g.ID].Offsets {
-		for index, o := range partitions {
-			if err = cmp.Or(err, o.Err); o.Err == nil {
-				p := g.partition(topic, index)
-				p.Offset, p.Lag = o.StartOffset, o.Lag
-			}
-		}
-	}
-	return cmp.Or(err, described[g.ID].Err)
+	return fetchShareOffsets(ctx, c.kgo, g)
 }
 
 // fetchCommittedOffsets does not use kadm, which merges the topics that have no name.

@@ -68,11 +68,14 @@ func (c *Client) Produce(ctx context.Context, o ProduceOptions, records <-chan R
 		case errors.Is(err, context.Canceled):
 			timedOut("records")
 		case errors.Is(err, kerr.MessageTooLarge):
-			fail(fmt.Errorf("%w: %s has %d bytes, and a batch may have %d (max.message.bytes)", protocol.ErrMessageTooLarge, ordinalOf(r), len(r.Key)+len(r.Value), producer.maxBytes))
-		case errors.Is(err, kerr.InvalidRecord), errors.Is(err, kerr.InvalidTimestamp):
-			fail(*cmp.Or(refused.last.Load(), &err)) // it has the broker's message
+			size := fmt.Sprintf("%s has %d bytes", ordinalOf(r), len(r.Key)+len(r.Value))
+			if refusal := refused.withMessage(err); refusal != nil { // the topic's limit may be unknown
+				fail(fmt.Errorf("%w (%s; check the topic's max.message.bytes)", refusal, size))
+			} else {
+				fail(fmt.Errorf("%w: %s, and a batch may have %d (max.message.bytes)", protocol.ErrMessageTooLarge, size, producer.maxBytes))
+			}
 		default:
-			fail(err)
+			fail(cmp.Or(refused.withMessage(err), err))
 		}
 	}
 	deadlines := deadlines{timeout: c.cfg.Timeout}

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"encoding/binary"
+	"errors"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -11,9 +12,39 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// refusals remembers the last error in a Produce response. franz-go retries such errors until its
-// timeout, and has no hook that shows them, so they are read from its connections.
-type refusals struct{ last atomic.Pointer[error] }
+// refusals remembers the errors in Produce responses. franz-go drops their messages, retries some of them
+// until its timeout, and has no hook that shows them, so they are read from its connections.
+type refusals struct {
+	last atomic.Pointer[error]
+
+	mu     sync.Mutex
+	byCode map[int16]error
+}
+
+func (r *refusals) add(code int16, message *string) {
+	err := convert(kerr.ErrorForCode(code), text(message))
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.byCode == nil {
+		r.byCode = make(map[int16]error)
+	}
+	r.byCode[code] = err
+	// The batches after a refused one are out of order, which would hide the cause.
+	if code != kerr.OutOfOrderSequenceNumber.Code || r.last.Load() == nil {
+		r.last.Store(&err)
+	}
+}
+
+// withMessage returns the broker's refusal that has the code of an error of franz-go, or nil.
+func (r *refusals) withMessage(err error) error {
+	known, ok := errors.AsType[*kerr.Error](err)
+	if !ok {
+		return nil
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.byCode[known.Code]
+}
 
 // refusalConn is a producer's connection. franz-go writes each request in one call.
 type refusalConn struct {
@@ -73,9 +104,8 @@ func (c *refusalConn) inspect(frame []byte) {
 	}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			// The batches after a refused one are out of order, which would hide the cause.
-			if p.ErrorCode != 0 && (p.ErrorCode != kerr.OutOfOrderSequenceNumber.Code || c.refusals.last.Load() == nil) {
-				c.refusals.last.Store(new(convert(kerr.ErrorForCode(p.ErrorCode), text(p.ErrorMessage))))
+			if p.ErrorCode != 0 {
+				c.refusals.add(p.ErrorCode, p.ErrorMessage)
 			}
 		}
 	}
