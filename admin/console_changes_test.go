@@ -64,3 +64,22 @@ func TestConsoleAppliesWhatWasConfirmed(t *testing.T) {
 	s.Post("/reset", form, "to=start", http.StatusUnprocessableEntity, "stop the group's members")
 	s.Shows("/group?id=billing", http.StatusOK, " 4 4 0")
 }
+
+func TestConsoleWarnsOfPartitionThatIsNotTheKeys(t *testing.T) {
+	n := startNode(t, nil)
+	n.createTopic("people", 6)
+	s := n.startConsole(console.Config{AllowChanges: true})
+	form := s.Shows("/send?name=people", http.StatusOK, "murmur2", "a key that librdkafka wrote")
+	s.Post("/send", form, "key=foobar&null=1&partition=1", http.StatusOK, "goes to partition 1", "puts it in partition 0; omit the partition")
+	s.Post("/confirm", s.Post("/send", form, "key=foobar&value=a", http.StatusOK), "", http.StatusOK, "Sent the record")
+	s.Shows("/search?name=people&partition=0", http.StatusOK, "Key foobar")
+}
+
+func TestConsoleSuggestsFiltersAndConditions(t *testing.T) {
+	n := startNode(t, nil)
+	n.createTopic("orders", 1)
+	s := n.startConsole(console.Config{})
+	s.Shows("/search?name=orders&where=status==PAID", http.StatusBadRequest, "write value.status")
+	s.Shows("/search?name=orders&where=header.source==web", http.StatusBadRequest, "enter header:source=web as a filter")
+	s.Shows("/search?name=orders&q=header.source==web", http.StatusOK, "To compare a header, enter header:source=web")
+}

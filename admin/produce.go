@@ -22,13 +22,24 @@ import (
 // ProduceOptions say where and how records are produced.
 type ProduceOptions struct {
 	Topic string
-	// Partition, if set, takes all records. Otherwise keys are hashed as by Kafka's producer.
+	// Partition, if set, takes all records. Otherwise keys are hashed with murmur2, as by Kafka's Java producer.
 	Partition *int32
 	// Compression is none, gzip, snappy, lz4 or zstd. The default is none.
 	Compression string
 	// KeepPartitions sends each record to its own partition, unless that is negative.
 	// KeepTimestamps keeps each record's timestamp, unless that is zero.
 	KeepPartitions, KeepTimestamps bool
+}
+
+// givenPartition returns a negative number if the partitioner chooses the record's partition.
+func (o ProduceOptions) givenPartition(r Record) int32 {
+	switch {
+	case o.Partition != nil:
+		return *o.Partition
+	case o.KeepPartitions:
+		return r.Partition
+	}
+	return -1
 }
 
 var codecs = map[string]kgo.CompressionCodec{
@@ -157,12 +168,7 @@ type producer struct {
 var latestProducedTime = time.Unix(0, math.MaxInt64)
 
 func (p *producer) convert(r Record, o ProduceOptions) (*kgo.Record, error) {
-	out := &kgo.Record{Topic: o.Topic, Partition: -1, Key: r.Key, Value: r.Value}
-	if o.Partition != nil {
-		out.Partition = *o.Partition
-	} else if o.KeepPartitions {
-		out.Partition = r.Partition
-	}
+	out := &kgo.Record{Topic: o.Topic, Partition: o.givenPartition(r), Key: r.Key, Value: r.Value}
 	if o.KeepTimestamps {
 		out.Timestamp = r.Timestamp
 	}

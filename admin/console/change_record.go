@@ -20,6 +20,9 @@ func (v *viewer) writableTopic(ctx context.Context, name string) (*admin.Topic, 
 	return t, err
 }
 
+const partitionHint = "Leave it empty to let the key decide, by the hash of Kafka's Java producer (murmur2). " +
+	"librdkafka uses another hash. For a tombstone of a key that librdkafka wrote, search for the key and enter its partition."
+
 func (v *viewer) recordForm(ctx context.Context, q query) (heading, fields g.Node, _ error) {
 	t, err := v.writableTopic(ctx, q.Get("name"))
 	if err != nil {
@@ -30,7 +33,7 @@ func (v *viewer) recordForm(ctx context.Context, q query) (heading, fields g.Nod
 		q.textarea("Value", "value", "8", "It is sent as UTF-8 text, without a schema."),
 		q.checkbox("Send a null value (a tombstone)", "null"),
 		q.textarea("Headers", "headers", "2", "One on each line, as NAME=VALUE"),
-		q.input("Partition", "partition", "Leave it empty to let the key decide, as in Kafka's producer.", attrs("inputmode", "numeric"))), nil
+		q.input("Partition", "partition", partitionHint, attrs("inputmode", "numeric"))), nil
 }
 
 func parseRecord(q query) (r admin.Record, headers []assignment, err error) {
@@ -64,7 +67,7 @@ func (v *viewer) proposeRecord(ctx context.Context, q query) (*proposal, error) 
 	}) {
 		return nil, badRequestf("The topic is compacted, so a record needs a key.")
 	}
-	options, partition := admin.ProduceOptions{Topic: t.Name}, choose(r.Key == nil, "Any", "Chosen by the key")
+	options, partition := admin.ProduceOptions{Topic: t.Name}, choose(r.Key == nil, "Any", "Chosen by the key (murmur2)")
 	if text := q.trimmed("partition"); text != "" {
 		p, err := choosePartition(t, text)
 		if err != nil {
@@ -72,7 +75,14 @@ func (v *viewer) proposeRecord(ctx context.Context, q query) (*proposal, error) 
 		}
 		options.Partition, partition = new(p.Partition), number(p.Partition)
 	}
+	check, err := v.cluster.ProduceWarnings(ctx, options)
+	if err != nil {
+		return nil, err
+	}
 	var warnings []string
+	for _, warning := range check(r) {
+		warnings = append(warnings, "Check the record: "+warning+".")
+	}
 	if value := q.trimmed("value"); value != "" && strings.Contains("{[", value[:1]) && !json.Valid(r.Value) {
 		warnings = append(warnings, "The value begins like JSON, but is not valid JSON.")
 	}

@@ -29,6 +29,8 @@ type inputFormat struct {
 	memory     produceMemory
 	// encode, if set, applies schemas to a record. Its input is then always text.
 	encode func(context.Context, *admin.Record) error
+	// check, if set, sees each record as it will be sent.
+	check func(admin.Record)
 	// warn, if set, is called at most once if the lines do not look like records.
 	warn func(text string)
 }
@@ -44,6 +46,9 @@ func (f inputFormat) read(ctx context.Context, in io.Reader, records chan<- admi
 			if err := f.encode(ctx, &r); err != nil {
 				return err
 			}
+		}
+		if f.check != nil {
+			f.check(r)
 		}
 		select {
 		case records <- r:

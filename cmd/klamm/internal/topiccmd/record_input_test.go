@@ -163,12 +163,10 @@ func TestFormattedJSONInLinesIsReportedOnce(t *testing.T) {
 	}
 }
 
-func TestReplacedTimestampsAreReported(t *testing.T) {
-	for value, want := range map[string]bool{"CreateTime": false, "LogAppendTime": true} {
-		var out strings.Builder
-		if warnOfAppendTime(&out, []admin.ConfigEntry{{Name: "message.timestamp.type", Value: &value}}); (out.Len() > 0) != want {
-			t.Errorf("%s: got %q", value, &out)
-		}
+func TestResetTimestampsKeepsOnlyThePartitions(t *testing.T) {
+	f := produceFlags{input: "json", maxMemory: "256MiB", resetTimestamps: true}
+	if err := f.parse(newProduceCommand()); err != nil || f.options.KeepTimestamps || !f.options.KeepPartitions {
+		t.Errorf("got %+v, %v", f.options, err)
 	}
 }
 

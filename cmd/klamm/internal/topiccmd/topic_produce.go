@@ -25,6 +25,7 @@ type produceFlags struct {
 	input, key, separator  string
 	headers                []string
 	repartition            bool
+	resetTimestamps        bool
 	delimiter, registry    string
 	keySchema, valueSchema decode.Choice
 	encode                 bool
@@ -36,8 +37,13 @@ func newProduceCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "produce TOPIC[/PARTITION]",
 		Short: "Produce a record for each line of standard input, or for each file",
-		Long: `Produce a record for each line of standard input, idempotently and with acks=all. Keys
-choose the partition as with Kafka's producer. The topic must exist.
+		Long: `Produce a record for each line of standard input, idempotently and with acks=all. The topic
+must exist.
+
+A key chooses its partition by murmur2, the hash of Kafka's Java producer. Clients that are built on
+librdkafka, such as kcat and confluent-kafka for Python, use CRC-32 by default. A tombstone deletes
+its key only in its own partition. For a key that librdkafka wrote, find the partition with
+klamm topic consume --filter key=KEY --json, and pass it with --partition.
 
 --file sends a whole file as one value, and --delimiter splits the input at another text.
 
@@ -82,10 +88,11 @@ the first record that fails, and says how many were acknowledged.`,
 	cmd.Flags().StringVar(&f.keySchema.Message, "key-message", "", "Protobuf message type of the keys (default the schema's first)")
 	cmd.Flags().StringVarP(&f.key, "key", "k", "", "key of all records")
 	cmd.Flags().StringVarP(&f.separator, "key-separator", "K", "", `text between the key and the value in each line; it may have \t and \xNN`)
-	cmd.Flags().BoolVar(&f.format.tombstones, "tombstones", false, "send an empty value as null, which deletes its key from a compacted topic")
+	cmd.Flags().BoolVar(&f.format.tombstones, "tombstones", false, "send an empty value as null, which deletes its key from that partition of a compacted topic")
 	cmd.Flags().StringArrayVarP(&f.headers, "header", "H", nil, "header of all records, as KEY=VALUE (repeatable)")
-	cmd.Flags().Int32VarP(&f.partition, "partition", "p", 0, "partition of all records (by default, each record's key chooses its partition)")
+	cmd.Flags().Int32VarP(&f.partition, "partition", "p", 0, "partition of all records (by default, the murmur2 hash of each key chooses it)")
 	cmd.Flags().BoolVar(&f.repartition, "repartition", false, "with --input json, choose the partitions by key instead of keeping them")
+	cmd.Flags().BoolVar(&f.resetTimestamps, "reset-timestamps", false, "with --input json, give the records the current time instead of keeping their timestamps")
 	cmd.Flags().StringVarP(&f.options.Compression, "compression", "z", "none", "compression of the batches: none, gzip, snappy, lz4 or zstd")
 	cmd.Flags().StringVar(&f.maxMemory, "max-memory", "256MiB", "refuse JSON input that would take more memory than this to parse or encode")
 	return cmd
@@ -117,7 +124,7 @@ func (f *produceFlags) parse(cmd *cobra.Command) error {
 	if given("partition") {
 		f.options.Partition = &f.partition
 	}
-	f.options.KeepTimestamps, f.options.KeepPartitions = f.format.json, f.format.json && !f.repartition
+	f.options.KeepTimestamps, f.options.KeepPartitions = f.format.json && !f.resetTimestamps, f.format.json && !f.repartition
 	for _, header := range f.headers {
 		name, value, ok := strings.Cut(header, "=")
 		if !ok {
@@ -158,9 +165,14 @@ func (f *produceFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cli
 			return err
 		}
 	}
-	if f.options.KeepTimestamps {
-		configs, _ := c.Configs(ctx, admin.TopicResource(f.options.Topic)) // the principal may be allowed only to write
-		warnOfAppendTime(cmd.ErrOrStderr(), configs)
+	warnings, err := c.ProduceWarnings(ctx, f.options)
+	if err != nil {
+		return err
+	}
+	f.format.check = func(r admin.Record) {
+		for _, warning := range warnings(r) {
+			cli.Warnf(cmd, "%s", warning)
+		}
 	}
 	defer limitHeap(f.format.memory.heapBytes())()
 	count, err := f.format.produce(ctx, c, f.options, cmd.InOrStdin())
@@ -188,14 +200,6 @@ func (f *produceFlags) loadEncoder(ctx context.Context, cmd *cobra.Command) erro
 	encoder.SetMemory(f.format.memory.encodingBytes())
 	f.format.encode = encoder.Encode
 	return err
-}
-
-func warnOfAppendTime(w io.Writer, configs []admin.ConfigEntry) {
-	for _, e := range configs {
-		if e.Name == "message.timestamp.type" && e.Value != nil && *e.Value == "LogAppendTime" {
-			fmt.Fprintln(w, "klamm: warning: the broker replaces the records' timestamps; to keep them, set message.timestamp.type=CreateTime on the topic")
-		}
-	}
 }
 
 func (f inputFormat) produce(ctx context.Context, c *admin.Client, options admin.ProduceOptions, in io.Reader) (int64, error) {
