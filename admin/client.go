@@ -78,6 +78,8 @@ type Client struct {
 	handshakeTime atomic.Int64
 	// loginChecks counts the calls of CheckLogin.
 	loginChecks atomic.Uint32
+	// progress is for ReadProgress.
+	progress atomic.Pointer[readProgress]
 }
 
 // New returns a client. It reads the files that the properties name, but does not connect.

@@ -30,11 +30,15 @@ func (c *Client) Consume(ctx context.Context, s Selection, group string, handle 
 	}
 	offsets := make(map[string]map[int32]kgo.Offset)
 	m := c.newMember(s, group, handle, &fetched.Budget{Bytes: wholeBatchBytes})
+	m.backlog = new(backlog)
 	for _, span := range spans {
 		if offsets[span.topic] == nil {
 			offsets[span.topic] = make(map[int32]kgo.Offset)
 		}
 		offsets[span.topic][span.partition] = kgo.NewOffset().At(span.at)
+		if group == "" { // a member knows neither its partitions nor its offsets yet
+			m.backlog.advance(topicIndex{span.topic, span.partition}, 0, span.end-span.at)
+		}
 	}
 	m.start(offsets)
 	opts := []kgo.Opt{kgo.ConsumePartitions(offsets)}

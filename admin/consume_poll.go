@@ -22,6 +22,8 @@ type member struct {
 	c      *Client
 	group  string
 	budget *fetched.Budget
+	// backlog is nil in a share group, where other members read the same partitions.
+	backlog *backlog
 
 	mu sync.Mutex
 	// next has the first offset of each partition that has not been delivered. It may be within a batch.
@@ -55,6 +57,7 @@ func (m *member) poll(ctx context.Context, consumer *kgo.Client) error {
 		m.budget.Renew()
 		var partitions []kgo.FetchTopicPartition
 		fetches.EachPartition(func(p kgo.FetchTopicPartition) { partitions = append(partitions, p) })
+		m.noteProgress(partitions)
 		for _, p := range partitions {
 			if err := m.deliverPolled(ctx, p); err != nil {
 				return unlessEnded(ctx, err)
@@ -73,6 +76,28 @@ func (m *member) poll(ctx context.Context, consumer *kgo.Client) error {
 		}
 	}
 	return nil
+}
+
+// noteProgress names no subject if the poll has reached the ends of its partitions, because the next one may wait.
+func (m *member) noteProgress(polled []kgo.FetchTopicPartition) {
+	if m.backlog == nil {
+		return
+	}
+	subject := ""
+	for _, p := range polled {
+		if len(p.Records) == 0 {
+			continue
+		}
+		partition, next, end := topicIndex{p.Topic, p.Partition}, p.Records[len(p.Records)-1].Offset+1, p.HighWatermark
+		if m.ReadCommitted {
+			end = p.LastStableOffset
+		}
+		m.backlog.advance(partition, next-p.Records[0].Offset, max(0, end-next))
+		if next < end {
+			subject = partition.String()
+		}
+	}
+	m.c.noteProgress(subject, m.backlog.done, m.backlog.total)
 }
 
 var errDelivered = errors.New("the limit of records is reached")

@@ -88,7 +88,9 @@ func (d *logDiff) run(ctx context.Context, emit func(*kgo.Record) error) error {
 	if err != nil {
 		return err
 	}
+	subject := topicIndex{d.there.topic, d.there.partition}.String()
 	return d.scan(ctx, from, d.there.end, func(record *kgo.Record, isShared bool) error {
+		d.local.c.noteProgress(subject, record.Offset-from, d.there.end-from)
 		if isShared {
 			return nil
 		}

@@ -58,18 +58,28 @@ func (c *Client) newReader(s Selection) *reader {
 }
 
 func (r *reader) readAll(ctx context.Context, spans []span, batches chan<- []*kgo.Record) error {
-	send := func(piece []*kgo.Record) error {
-		select {
-		case batches <- piece:
-			return nil
-		case <-ctx.Done():
-			return ctx.Err()
-		}
+	var done, total int64
+	for _, s := range spans {
+		total += s.end - s.at
 	}
 	for _, s := range spans {
-		if err := r.readSpan(ctx, s, send); err != nil {
+		subject := topicIndex{s.topic, s.partition}.String()
+		r.c.noteProgress(subject, done, total)
+		err := r.readSpan(ctx, s, func(piece []*kgo.Record) error {
+			if len(piece) > 0 {
+				r.c.noteProgress(subject, done+piece[len(piece)-1].Offset+1-s.at, total)
+			}
+			select {
+			case batches <- piece:
+				return nil
+			case <-ctx.Done():
+				return ctx.Err()
+			}
+		})
+		if err != nil {
 			return err
 		}
+		done += s.end - s.at
 	}
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 
@@ -52,6 +53,7 @@ func (c *Client) VerifyRemoteWith(ctx context.Context, bucket Bucket, o VerifyOp
 	backup, result := point.Backup{Cluster: cluster}, new(RemoteVerification)
 	points, err := backups.Points(ctx, backup)
 	if err == nil && (len(points) > 0 || status.Backup != nil || !o.At.IsZero()) {
+		c.noteProgress("the backup", 0, 0)
 		result.Backup, err = remotecheck.CheckBackup(ctx, backup, points, o)
 	} else if err == nil && len(topics) > 0 {
 		status, err = c.RemoteStatus(ctx, topics...) // it refuses those that are not tiered
@@ -70,9 +72,15 @@ func (c *Client) VerifyRemoteWith(ctx context.Context, bucket Bucket, o VerifyOp
 	result.Partitions, result.HiddenTopics = make([]RemoteCheck, len(status.Partitions)), status.HiddenTopics
 	checks, ctx := errgroup.WithContext(ctx)
 	checks.SetLimit(parallelRemoteChecks)
+	var checked atomic.Int64
+	noteChecked := func(more int64) {
+		c.noteProgress("tiered partitions", checked.Add(more), int64(len(status.Partitions)))
+	}
+	noteChecked(0)
 	for i, p := range status.Partitions {
 		checks.Go(func() error {
 			result.Partitions[i] = checker.Check(ctx, p)
+			noteChecked(1)
 			return ctx.Err()
 		})
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"math"
 	"slices"
 	"time"
 
@@ -157,6 +158,7 @@ func (v *verification) open(ctx context.Context, broker int32, partition int32, 
 
 // reader reads a partition from a broker, be it the leader or a follower.
 func (v *verification) reader(broker int32, partition int32) func(context.Context, int64) ([]batch.Batch, int64, error) {
+	subject, first := topicIndex{*v.topic.Topic, partition}.String(), int64(math.MaxInt64)
 	return func(ctx context.Context, offset int64) (batches []batch.Batch, highWatermark int64, err error) {
 		err = v.ask(ctx, broker, func(ctx context.Context, from kmsg.Requestor) error {
 			batches, highWatermark, err = v.fetch(ctx, from, partition, offset, 0)
@@ -165,6 +167,8 @@ func (v *verification) reader(broker int32, partition int32) func(context.Contex
 			}
 			return err
 		})
+		first = min(first, offset)
+		v.c.noteProgress(subject, offset-first, highWatermark-first)
 		return batches, highWatermark, err
 	}
 }

@@ -20,7 +20,15 @@ func (p *ProgressBar) Update(done, total int64) {
 
 // Draw shows a share between 0 and 1 as a bar of the given width, followed by text.
 func (p *ProgressBar) Draw(width int, share float64, text string) {
-	if line := fmt.Sprintf("[%-*s] %5.1f%% %s", width, strings.Repeat("#", int(share*float64(width))), 100*share, text); line != p.line {
+	p.drawLine(formatBar(width, share, text))
+}
+
+func formatBar(width int, share float64, text string) string {
+	return fmt.Sprintf("[%-*s] %5.1f%% %s", width, strings.Repeat("#", int(share*float64(width))), 100*share, text)
+}
+
+func (p *ProgressBar) drawLine(line string) {
+	if line != p.line {
 		fmt.Fprintf(p.Out, "\r%-*s", len(p.line), line)
 		p.line = line
 	}
@@ -36,6 +44,9 @@ func (p *ProgressBar) Erase() {
 
 // IsTerminal reports whether a writer is a character device. Unwrap a writer of package termsafe first.
 func IsTerminal(out io.Writer) bool {
+	if shared, ok := out.(sharedTerminal); ok {
+		out = shared.out
+	}
 	f, ok := out.(*os.File)
 	if !ok {
 		return false

@@ -43,6 +43,7 @@ the format of klamm topic consume --json. The exit code is then 0 if the file is
 				case err != nil:
 					return err
 				case savePath != "":
+					defer cli.NewReadDisplay(cmd).Show(c.ReadProgress)()
 					return saveMissing(ctx, cmd, compared, savePath)
 				case compared.HasProblems():
 					return cli.ExitCode(1)
@@ -130,6 +131,7 @@ klamm mirror compare finds follow as warnings.`,
 		Args: cli.AtLeastOne("name"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return flags.withSource(cmd, func(ctx context.Context, c, source *admin.Client) error {
+				defer cli.NewReadDisplay(cmd).Show(c.ReadProgress)()
 				all := []admin.VerifiedCopy{}
 				err := c.VerifyMirror(ctx, source, args[0], cli.WholeTopics(args[1:]), flags.DryRun, func(v admin.VerifiedCopy) {
 					if all = append(all, v); !flags.JSON {

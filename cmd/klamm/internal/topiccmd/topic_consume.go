@@ -79,6 +79,7 @@ much memory to decode, is printed as it is, with a warning.`,
   klamm topic consume orders --group billing -n 100`,
 		ValidArgsFunction: f.CompleteTopics,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			display := cli.NewReadDisplay(cmd)
 			if err := f.parse(cmd, args); err != nil {
 				return err
 			}
@@ -94,6 +95,7 @@ much memory to decode, is printed as it is, with a warning.`,
 				check := truncationCheck{out: cmd.ErrOrStderr(), print: print}
 				unreadable := unreadableCheck{out: cmd.ErrOrStderr(), decoding: f.selection.Decoder != nil}
 				f.selection.OnUnreadable = unreadable.report
+				defer display.Show(c.ReadProgress)()
 				err := f.consume(ctx, c, check.handle)
 				warnOfHints(cmd, f.selection.Filters)
 				return cmp.Or(err, errors.Join(check.result(), unreadable.result()))
