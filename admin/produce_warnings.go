@@ -98,12 +98,15 @@ func (c *recordCheck) checkPartition(r Record) string {
 	if hashed == given {
 		return ""
 	}
-	remedy := "pass --repartition"
+	var steps []string
 	if c.options.Partition != nil {
-		remedy = "omit the partition"
+		steps = append(steps, "omit the partition")
+	}
+	if c.options.KeepPartitions {
+		steps = append(steps, "pass --repartition")
 	}
 	return fmt.Sprintf("the key %.40q goes to partition %d, but Java's hash (murmur2) puts it in partition %d; "+
-		"%s, unless the topic's producers use another hash, as librdkafka does", r.Key, given, hashed, remedy)
+		"%s, unless the topic's producers use another hash, as librdkafka does", r.Key, given, hashed, strings.Join(steps, " and "))
 }
 
 func (c *recordCheck) checkTimestamp(r Record) string {

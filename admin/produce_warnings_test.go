@@ -33,12 +33,13 @@ func TestPartitionThatIsNotTheKeysGetsOneWarning(t *testing.T) {
 		record  Record
 		want    string
 	}{
-		"kept":          {keep, Record{Key: key, Partition: other}, "pass --repartition"},
-		"given for all": {ProduceOptions{Partition: new(int32(other))}, Record{Key: key}, "omit the partition"},
-		"the key's":     {keep, Record{Key: key, Partition: hashed}, ""},
-		"no key":        {keep, Record{Partition: other}, ""},
-		"no partition":  {keep, Record{Key: key, Partition: -1}, ""},
-		"repartitioned": {ProduceOptions{}, Record{Key: key, Partition: other}, ""},
+		"kept":           {keep, Record{Key: key, Partition: other}, "pass --repartition"},
+		"given for all":  {ProduceOptions{Partition: new(int32(other))}, Record{Key: key}, "omit the partition"},
+		"given and kept": {ProduceOptions{Partition: new(int32(other)), KeepPartitions: true}, Record{Key: key}, "partition and pass --repartition"},
+		"the key's":      {keep, Record{Key: key, Partition: hashed}, ""},
+		"no key":         {keep, Record{Partition: other}, ""},
+		"no partition":   {keep, Record{Key: key, Partition: -1}, ""},
+		"repartitioned":  {ProduceOptions{}, Record{Key: key, Partition: other}, ""},
 	} {
 		checkOneWarning(t, name, warningsOf(c.options, "", c.record), c.want)
 	}
