@@ -4,6 +4,7 @@ import (
 	"math/big"
 	"strings"
 	"testing"
+	"testing/synctest"
 )
 
 const order = ` {"status": "PAID", "total": 100.50, "id": "9007199254740993", "gift": false, "note": null, "zip": "01067",
@@ -97,6 +98,67 @@ func TestTimesCompareAcrossNotations(t *testing.T) {
 	})
 }
 
+func TestTimesHaveTheSpellingsOfPositions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { // its clock begins at midnight on 2000-01-01
+		const recent = `"1999-12-31T22:30:00Z"`
+		checkValues(t, []valueCase{
+			{`value > 2h`, recent, True},
+			{`value > 1h`, recent, False},
+			{`value < "90 min ago"`, recent, False},
+			{`value > -7d and value < now`, recent, True},
+			{`value == yesterday and value < today`, recent, True},
+			{`value == "1999-12-31 23:30:00+01"`, recent, True},
+			{`value < 1969-07-21T02:56:00Z`, `"1969-07-20"`, True},
+		})
+	})
+}
+
+func TestDateStandsForItsWholeDay(t *testing.T) {
+	checkValues(t, []valueCase{
+		{`value == 2026-12-31`, `"2026-12-31T00:00:00Z"`, True},
+		{`value == 2026-12-31`, `"2026-12-31T23:59:59.999Z"`, True},
+		{`value == 2026-12-31`, `"2026-12-31"`, True},
+		{`value == 2026-12-31`, `"2027-01-01T00:00:00Z"`, False},
+		{`value == 2026-12-31`, `"2026-12-31T23:00:00-05:00"`, False},
+		{`value <= 2026-12-31`, `"2026-12-31T12:00:00Z"`, True},
+		{`value > 2026-12-31`, `"2026-12-31T12:00:00Z"`, False},
+		{`value == 2026-12 and value == "2026" and value == 2026-12-31T12`, `"2026-12-31T12:30:00Z"`, True},
+	})
+}
+
+func TestBytesAreNotComparedUnnoticed(t *testing.T) {
+	for _, c := range []struct {
+		condition, field string
+		want             Result
+		hint             string
+	}{
+		{`> 1hr`, `"2026-12-31T12:00:00Z"`, False, "another type"},
+		{`== 31.12.2026`, `"2026-12-31T12:00:00Z"`, False, "another type"},
+		{`> 2h`, `"31.12.2026"`, False, "another type"},
+		{`== 2026-12-31`, `"31.12.2026"`, False, "another type"},
+		{`> 2h`, `1798718400000`, False, "another type"},
+		{`> 10k`, `500`, False, "another type"},
+		{`> 10k`, `"500"`, True, "by their bytes"},
+		{`> "100"`, `"99"`, True, "by their bytes"},
+		{`< "1d"`, `"0f"`, True, "by their bytes"},
+		{`< m`, `"alice"`, True, ""},
+		{`== 5m`, `"5m"`, True, ""},
+		{`!= 5m`, `"10m"`, True, ""},
+		{`== today`, `"today"`, True, ""},
+		{`!= ""`, `"2026-12-31T12:00:00Z"`, True, ""},
+	} {
+		condition, err := Parse("value.a " + c.condition)
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := condition.Evaluate(new(Matcher), Part{}, Part{Data: []byte(`{"a":` + c.field + `}`)})
+		hint := strings.Join(condition.Hints(), "")
+		if got != c.want || (hint == "") != (c.hint == "") || !strings.Contains(hint, c.hint) {
+			t.Errorf("%s %s is %d with the hint %q, want %d with %q", c.field, c.condition, got, hint, c.want, c.hint)
+		}
+	}
+}
+
 func TestInfinitiesAreOrdered(t *testing.T) {
 	checkValues(t, []valueCase{
 		{`value > 100`, `"Infinity"`, True},
@@ -108,6 +170,7 @@ func TestInfinitiesAreOrdered(t *testing.T) {
 func TestMistakesSayWhatWasExpected(t *testing.T) {
 	for text, want := range map[string]string{
 		`total > 1`:                             `value.total or key.id at "total > 1"`,
+		`key = 1 and $.status == PAID`:          "write value.status",
 		`value.a`:                               "one of ==",
 		`value.a > 1,5`:                         `the end at ",5"`,
 		`value.a = "b`:                          "closing quote",
@@ -133,12 +196,36 @@ func TestTextThatLooksLikeAComparisonGetsASuggestion(t *testing.T) {
 		`$.total > 100`:     `value.total > 100`,
 		`"status": "PAID",`: `value.status == "PAID"`,
 		`"status":"PAID"`:   "",
+		`key==4711`:         `key==4711`,
+		`header.a == b`:     "",
 		`key=4711`:          "",
 		`header:a=b`:        "",
 		`YWI=`:              "",
 	} {
 		if got := Suggest(filter); got != want {
 			t.Errorf("%s: got %q, want %q", filter, got, want)
+		}
+	}
+}
+
+func TestConditionThatNeedsAFilterGetsASuggestion(t *testing.T) {
+	for condition, want := range map[string]string{
+		`header.source == web`:                  `header:source=web`,
+		`value.a > 1 and headers["a b"] ~ "^w"`: `header:a b~^w`,
+		`header:trace.id=7`:                     `header:trace.id=7`,
+		`header.source != null`:                 `header:source`,
+		`header.retries > 3`:                    `header:NAME=TEXT`,
+		`connection refused`:                    `connection refused`,
+		`status == PAID`:                        "",
+		`value.header.source == web`:            "",
+	} {
+		if got := SuggestFilter(condition); got != want {
+			t.Errorf("%s: got %q, want %q", condition, got, want)
+		}
+	}
+	for filter, want := range map[string]string{`header.a == b`: `header:a=b`, `header:a=b c`: "", `header`: "", `PAID`: ""} {
+		if got := CorrectFilter(filter); got != want {
+			t.Errorf("the filter %s: got %q, want %q", filter, got, want)
 		}
 	}
 }

@@ -58,6 +58,7 @@ A record is printed if it passes every --filter:
 --where compares the fields of keys and values that are JSON, or that --decode turns into JSON:
 
   value.total > 100              also ==, !=, <, <= and >=
+  value.at > 2h                  a time as for --from; a date stands for its whole day in UTC
   key.region == "eu"             a field that is missing equals null
   value.lines[*].sku ~ "^A"      any element has a match of the regular expression
 
@@ -78,6 +79,7 @@ much memory to decode, is printed as it is, with a warning.`,
   klamm topic consume orders --group billing -n 100`,
 		ValidArgsFunction: f.CompleteTopics,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			display := cli.NewReadDisplay(cmd)
 			if err := f.parse(cmd, args); err != nil {
 				return err
 			}
@@ -93,6 +95,7 @@ much memory to decode, is printed as it is, with a warning.`,
 				check := truncationCheck{out: cmd.ErrOrStderr(), print: print}
 				unreadable := unreadableCheck{out: cmd.ErrOrStderr(), decoding: f.selection.Decoder != nil}
 				f.selection.OnUnreadable = unreadable.report
+				defer display.Show(c.ReadProgress)()
 				err := f.consume(ctx, c, check.handle)
 				warnOfHints(cmd, f.selection.Filters)
 				return cmp.Or(err, errors.Join(check.result(), unreadable.result()))
@@ -168,19 +171,25 @@ func (f *consumeFlags) parseFilters(cmd *cobra.Command) error {
 		}
 		f.selection.Filters = append(f.selection.Filters, filter)
 		if condition := fieldfilter.Suggest(text); condition != "" {
-			cli.Warnf(cmd, "--filter searches for the exact text %q; to compare a field, pass --where '%s'",
-				text, strings.ReplaceAll(condition, "'", `'\''`))
+			cli.Warnf(cmd, "--filter searches for the exact text %q; to compare a field, pass --where %s", text, shellQuote(condition))
+		} else if corrected := fieldfilter.CorrectFilter(text); corrected != "" {
+			cli.Warnf(cmd, "--filter searches for the exact text %q; to compare a header, pass --filter %s", text, shellQuote(corrected))
 		}
 	}
 	for _, text := range f.conditions {
 		filter, err := admin.ParseWhere(text)
 		if err != nil {
+			if instead := fieldfilter.SuggestFilter(text); instead != "" {
+				return cli.Usagef("--where: %w; to search headers or text, pass --filter %s", err, shellQuote(instead))
+			}
 			return cli.Usagef("--where: %w", err)
 		}
 		f.selection.Filters = append(f.selection.Filters, filter)
 	}
 	return nil
 }
+
+func shellQuote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
 
 func (f *consumeFlags) loadDecoder(cmd *cobra.Command, topics []string) error {
 	decoder, err := f.Decoder(cmd, f.registry)
