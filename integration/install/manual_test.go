@@ -55,6 +55,19 @@ klamm cluster health --wait 2m`)
 	}
 	follow("Create and change a topic", "604800000 (7d) by default -> 259200000 (3d)")
 	follow("Write and find records", "0/0 eur 1.08", "0/2 eur 1.09")
+
+	// Compaction can only replace a value with a tombstone in the same partition.
+	term.run(`klamm topic create customers --partitions 6 --config cleanup.policy=compact
+echo c7=personal | kcat -b localhost:9092 -P -t customers -K =
+echo c7=personal | klamm topic produce customers -K =`)
+	follow("Erase a key")
+	term.run(`klamm topic consume customers -e --format '%p %V\n' | awk '{ last[$1] = $2 } END { for (p in last) print last[p] }' | xargs`, "-1 -1")
+
+	term.run(`klamm topic create orders orders.dlq
+echo '{"key":"k","value":"failed","timestamp":"2020-01-01"}' | klamm topic produce orders.dlq --input json`)
+	follow("Replay dead letters")
+	term.run("klamm topic consume orders --from 1h --exit-at-end", "failed")
+
 	term.run("klamm topic consume prices --group billing --num 3")
 	follow("See how far a group has read", "lag 0")
 	follow("Let a group read records again")
