@@ -132,9 +132,13 @@ lists those topics. If you pass topics, it fails if one of them is excluded or d
 			if limit < 0 {
 				return cli.Usagef("--wait must not be negative")
 			}
-			return cli.Query(cmd, &flags, func(c *admin.Client, ctx context.Context) (*admin.AwaitedPoint, error) {
-				return c.AwaitPoint(ctx, limit, cli.WholeTopics(args)...)
-			}, printAwaitedPoint)
+			return flags.WithClientWithin(cmd, limit, func(ctx context.Context, c *admin.Client, remaining time.Duration) error {
+				point, err := c.AwaitPoint(ctx, remaining, cli.WholeTopics(args)...)
+				if err != nil {
+					return err
+				}
+				return cli.Show(cmd, &flags, point, printAwaitedPoint)
+			})
 		},
 	}
 	flags.Register(cmd)

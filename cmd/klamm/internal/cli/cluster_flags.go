@@ -56,6 +56,9 @@ type ClusterFlags struct {
 	name     string // of the cluster, for questions
 	resolved *admin.Config
 	failure  error
+
+	// waitLimit is the command's --wait, and loginTime is the part of it that choosing the login has taken.
+	waitLimit, loginTime time.Duration
 }
 
 // RegisterConnection adds the flags that name a cluster and log in to it.
@@ -280,6 +283,23 @@ func (f *ClusterFlags) WithClient(cmd *cobra.Command, do func(context.Context, *
 	}
 	defer c.Close()
 	return do(cmd.Context(), c)
+}
+
+// WithClientWithin is WithClient for a command with --wait. The limit also applies to choosing the login, which
+// needs the cluster, and the callback gets the remaining time. A limit of 0 is passed on unchanged.
+func (f *ClusterFlags) WithClientWithin(
+	cmd *cobra.Command, limit time.Duration, do func(ctx context.Context, c *admin.Client, remaining time.Duration) error,
+) error {
+	f.waitLimit = limit
+	return f.WithClient(cmd, func(ctx context.Context, c *admin.Client) error {
+		return do(ctx, c, remainingWait(limit, f.loginTime))
+	})
+}
+
+// remainingWait subtracts only whole seconds, so that messages repeat the limit as the user gave it after a quick
+// login. After a late login, it leaves enough time for one check to report the cluster's problems.
+func remainingWait(limit, elapsed time.Duration) time.Duration {
+	return max(limit-elapsed.Truncate(time.Second), min(limit, time.Second))
 }
 
 // Query runs one operation and shows its result.

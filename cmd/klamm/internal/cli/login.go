@@ -12,6 +12,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
@@ -250,11 +251,15 @@ func (f *ClusterFlags) chooseLogin(cmd *cobra.Command, cfg *admin.Config) error 
 	choosing := *cfg
 	if f.LoginTimeout > 0 {
 		choosing.Timeout, choosing.Wait = f.LoginTimeout, true
+	} else if f.waitLimit > 0 {
+		choosing.Timeout = f.waitLimit
 	}
+	began := time.Now()
 	chosen, err := admin.ChooseLogin(cmd.Context(), choosing)
 	if err != nil {
 		return err
 	}
+	f.loginTime = time.Since(began)
 	switch protocol := chosen[clientfile.ProtocolKey]; {
 	case protocol == "PLAINTEXT", protocol == "SSL":
 		Warnf(cmd, "the listener takes no login, so the user name %s is not used", chosen[clientfile.UserKey])

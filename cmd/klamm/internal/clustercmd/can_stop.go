@@ -42,19 +42,21 @@ The result holds only until another node fails.`,
 			if err != nil {
 				return err
 			}
-			return flags.WithClient(cmd, func(ctx context.Context, c *admin.Client) error {
-				check, err := c.AwaitCanStop(ctx, wait, nodes...)
-				if err != nil && wait > 0 {
-					fmt.Fprintln(cmd.ErrOrStderr(), "klamm:", err)
-					return cli.ExitCode(3)
-				} else if err != nil {
-					return err
-				}
-				if err := cli.Show(cmd, &flags, check, printStopCheck); err != nil || check.Safe {
-					return err
-				}
-				return fmt.Errorf("not safe to stop node %s", cli.FormatIDs(nodes))
+			var check *admin.StopCheck
+			err = flags.WithClientWithin(cmd, wait, func(ctx context.Context, c *admin.Client, remaining time.Duration) (err error) {
+				check, err = c.AwaitCanStop(ctx, remaining, nodes...)
+				return err
 			})
+			if err != nil && wait > 0 && !cli.IsUsage(err) {
+				fmt.Fprintln(cmd.ErrOrStderr(), "klamm:", err)
+				return cli.ExitCode(3)
+			} else if err != nil {
+				return err
+			}
+			if err := cli.Show(cmd, &flags, check, printStopCheck); err != nil || check.Safe {
+				return err
+			}
+			return fmt.Errorf("not safe to stop node %s", cli.FormatIDs(nodes))
 		},
 	}
 	flags.RegisterWaiting(cmd)

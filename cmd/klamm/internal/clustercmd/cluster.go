@@ -42,8 +42,8 @@ The exit code is 0 if the cluster is healthy, and otherwise 1. Warnings do not c
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			flags.Wait = limit > 0
-			return flags.WithClient(cmd, func(ctx context.Context, c *admin.Client) error {
-				health, err := c.AwaitHealth(ctx, limit)
+			return flags.WithClientWithin(cmd, limit, func(ctx context.Context, c *admin.Client, remaining time.Duration) error {
+				health, err := c.AwaitHealth(ctx, remaining)
 				if err != nil {
 					return err
 				}
