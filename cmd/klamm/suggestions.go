@@ -50,7 +50,7 @@ func flagHint(cmd *cobra.Command, flag string) string {
 	// cobra suggests only commands, so each flag poses as one.
 	flags := &cobra.Command{SuggestionsMinimumDistance: suggestionDistance}
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		flags.AddCommand(&cobra.Command{Use: f.Name, Run: func(*cobra.Command, []string) {}})
+		flags.AddCommand(&cobra.Command{Use: f.Name, Hidden: f.Hidden, Run: func(*cobra.Command, []string) {}})
 	})
 	if similar := flags.SuggestionsFor(name); isLong && len(similar) > 0 {
 		return "did you mean --" + strings.Join(similar, " or --") + "?"

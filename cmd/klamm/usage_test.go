@@ -120,3 +120,26 @@ func TestUsageErrorNamesTheProgramOnce(t *testing.T) {
 		t.Error(text)
 	}
 }
+
+func TestEarlierFormsOfFlagsWorkButAreNotShown(t *testing.T) {
+	for command, flags := range map[string]struct{ shown, hidden string }{
+		"topic create":   {"--config stringArray", "-c, "},
+		"topic alter":    {"--config stringArray", "-c, "},
+		"mirror promote": {"--quiet-period duration", "--quiet "},
+	} {
+		if help := expectOutput(t, strings.Fields(command+" --help"), 0, flags.shown); strings.Contains(help, flags.hidden) {
+			t.Errorf("the help of %s shows %q", command, flags.hidden)
+		}
+	}
+	for line, want := range map[string]string{
+		"topic create t -c a=1 --config a=2":        `"a" is given twice`,
+		"topic alter t -ca=1 --config a=2":          `"a" is given twice`,
+		"mirror promote m --all --quiet-period -1s": "--quiet-period must not be negative",
+		"mirror promote m --all --quiet -1s":        "--quiet-period must not be negative",
+		"mirror promote m --all --quie 1s":          "(did you mean --quiet-period?)",
+	} {
+		if text := expectOutput(t, strings.Fields(line), 2, want); strings.Count(text, "\n") != 1 {
+			t.Errorf("%s prints more than its error:\n%s", line, text)
+		}
+	}
+}

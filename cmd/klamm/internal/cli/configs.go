@@ -17,6 +17,14 @@ import (
 	"github.com/klamm/klamm/internal/base/urlsecret"
 )
 
+// ConfigsFlag adds the repeatable flag --config KEY=VALUE. It also accepts -c, but the help omits that form,
+// because -c names a node's file in all other commands.
+func ConfigsFlag(cmd *cobra.Command, configs *[]string, usage string) {
+	cmd.Flags().StringArrayVarP(configs, "config", "c", nil, usage)
+	// The parser keeps its own index of shorthands. MarkShorthandDeprecated would print a notice at each use.
+	cmd.Flags().Lookup("config").Shorthand = ""
+}
+
 // SourceWord returns a config's source as one word, so that the columns of a table can be counted. The JSON has
 // Kafka's names.
 func SourceWord(source string) string {

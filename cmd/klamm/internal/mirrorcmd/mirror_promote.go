@@ -46,7 +46,9 @@ leader epochs belong to the source.`,
 	}
 	flags.register(cmd)
 	registerPromotion(cmd, &flags.ClusterFlags, &options)
-	cli.DurationFlag(cmd, &options.Quiet, "quiet", admin.DefaultQuiet, "how long the source must have no writes")
+	cli.DurationFlag(cmd, &options.Quiet, "quiet-period", admin.DefaultQuiet, "how long the source must have no writes")
+	cli.DurationFlag(cmd, &options.Quiet, "quiet", admin.DefaultQuiet, "the earlier name of --quiet-period")
+	_ = cmd.Flags().MarkHidden("quiet") // the flag exists
 	return cmd
 }
 
@@ -94,7 +96,7 @@ func selectForPromotion(cmd *cobra.Command, args []string, options *admin.Promot
 		return cli.Usagef("%s takes the mirror's name, and either topics or --all", cmd.CommandPath())
 	}
 	if options.Quiet < 0 {
-		return cli.Usagef("--quiet must not be negative")
+		return cli.Usagef("--quiet-period must not be negative")
 	}
 	options.Mirror, options.Topics = args[0], cli.WholeTopics(args[1:])
 	options.OnWait = func(reason string) { fmt.Fprintln(cmd.ErrOrStderr(), "klamm: waiting:", termsafe.Line(reason)) }

@@ -62,7 +62,7 @@ The JSON is an object for one name, and an array for several.`,
 	flags.Register(cmd)
 	cmd.Flags().Int32VarP(&topic.Partitions, "partitions", "p", 0, "number of partitions (default num.partitions)")
 	cmd.Flags().Int16VarP(&topic.ReplicationFactor, "replication-factor", "r", 0, "replicas of each partition (default default.replication.factor)")
-	cmd.Flags().StringArrayVarP(&configs, "config", "c", nil, "topic config as KEY=VALUE (repeatable)")
+	cli.ConfigsFlag(cmd, &configs, "topic config as KEY=VALUE (repeatable)")
 	cmd.Flags().BoolVar(&ifNotExists, "if-not-exists", false, "succeed if a topic exists already")
 	return cmd
 }

@@ -84,7 +84,7 @@ out of sync are removed first.
 	flags.RegisterPlan(cmd)
 	cmd.Flags().Int32VarP(&partitions, "partitions", "p", 0, "new number of partitions")
 	cmd.Flags().Int16VarP(&factor, "replication-factor", "r", 0, "new number of replicas of each partition")
-	cmd.Flags().StringArrayVarP(&set, "config", "c", nil, "config to set, as KEY=VALUE (repeatable)")
+	cli.ConfigsFlag(cmd, &set, "config to set, as KEY=VALUE (repeatable)")
 	cmd.Flags().StringSliceVar(&unset, "unset", nil, "configs that return to their defaults")
 	return cmd
 }
