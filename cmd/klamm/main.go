@@ -2,12 +2,13 @@
 // klamm or Kafka cluster. klamm --help lists the commands, and docs/reference/cli.md describes them.
 //
 // Package main assembles the commands, and has what concerns all of them: suggestions for unknown
-// names, and the check for repeated flags. Each family of commands has a package under internal. The
-// commands parse flags and print. Package admin has their logic, and cmd/node is the node.
+// names, hidden aliases for earlier paths, and the check for repeated flags. Each family of commands
+// has a package under internal. The commands parse flags and print. Package admin has their logic,
+// and cmd/node is the node.
 //
 // Only main exits: with 0 after success or a clean shutdown, 1 when something failed,
-// and 2 when the command line or the configuration is wrong. fsck and can-stop have further
-// codes for what they find. A panic or a fatal runtime error ends the process with SIGABRT.
+// and 2 when the command line or the configuration is wrong. storage fsck and cluster can-stop
+// have further codes for what they find. A panic or a fatal runtime error ends the process with SIGABRT.
 package main
 
 import (
@@ -93,23 +94,22 @@ func newRootCommand() *cobra.Command {
 		}
 		root.AddCommand(commands...)
 	}
-	config := clustercmd.NewConfig()
+	config, cluster := clustercmd.NewConfig(), clustercmd.New()
 	config.AddCommand(nodecmd.NewConfigCheck())
+	cluster.AddCommand(nodecmd.NewBundle(currentVersion().String()))
 	section("Use a cluster",
 		topiccmd.New(), groupcmd.New(), config, securitycmd.NewACL(), securitycmd.NewUser(), securitycmd.NewQuota(),
-		groupcmd.NewTxn(), securitycmd.NewToken(), cli.NewProfileCommand())
+		groupcmd.NewTxn(), cli.NewProfileCommand())
 	section("Operate a cluster",
-		clustercmd.New(), clustercmd.NewBroker(), clustercmd.NewQuorum(), clustercmd.NewFeature(), metadatacmd.New(),
-		nodecmd.NewConsole(), clustercmd.NewCanStop(), clustercmd.NewReassign(), clustercmd.NewBalancer(),
-		clustercmd.NewReplicas(), clustercmd.NewPartition(), clustercmd.NewDisk(), backupcmd.NewRemote(),
-		backupcmd.New(), backupcmd.NewRestore(), mirrorcmd.New(), nodecmd.NewDebug(currentVersion().String()))
-	section("Run a node and inspect its files",
-		nodecmd.NewServer(version), nodecmd.NewProbe(), nodecmd.NewMigrate(), nodecmd.NewStorage(), nodecmd.NewLog(),
-		nodecmd.NewFsck())
+		cluster, clustercmd.NewBroker(), clustercmd.NewPartition(), metadatacmd.New(), nodecmd.NewConsole(),
+		backupcmd.New(), mirrorcmd.New())
+	section("Run a node and inspect its files", nodecmd.NewServer(version), nodecmd.NewProbe(), nodecmd.NewStorage())
 	root.AddCommand(newManualCommand(), newVersionCommand(), nodecmd.NewContainer(version), nodecmd.NewKubernetes())
-	refuseUnknownCommands(root)
 	addVersionFlag(root)
+	// The aliases share their flags with the commands, and a flag must be prepared only once.
 	noteRepeatedFlags(root)
+	addEarlierPaths(root)
+	refuseUnknownCommands(root)
 	root.PersistentPreRunE = checkRepeatedFlags
 	return root
 }

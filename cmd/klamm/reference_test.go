@@ -63,6 +63,7 @@ func commandReference(root *cobra.Command) string {
 	r.paragraph("The commands that connect to a cluster share these flags. Only some take `--bootstrap-controller`.")
 	r.flagTable(connecting.Flags())
 	r.clientProperties()
+	r.earlierNames()
 	return strings.TrimSuffix(r.String(), "\n")
 }
 
@@ -146,4 +147,15 @@ func (r *reference) clientProperties() {
 	row("Values from files and variables", "config.providers", "config.providers.*")
 	r.WriteString("\n")
 	r.paragraph("A connection with TLS refuses the keys of librdkafka that need OpenSSL:\n`" + strings.Join(strings.Fields(grammar.OpenSSLKeys), "`, `") + "`.")
+}
+
+func (r *reference) earlierNames() {
+	r.paragraph("## Earlier names")
+	r.paragraph("These names keep working, with the same flags, output and exit codes. The help does not list them.")
+	r.WriteString("| Earlier name | Present name |\n|---|---|\n")
+	for _, path := range earlierPaths {
+		fmt.Fprintf(r, "| `klamm %s` | `klamm %s` |\n", path.earlier, path.present)
+	}
+	r.WriteString("| `-c` in `topic create` and `topic alter` | `--config` |\n")
+	r.paragraph("| `--quiet` in `mirror promote` | `--quiet-period` |")
 }

@@ -27,7 +27,7 @@ func namesTarget(cmd *cobra.Command, flag string) bool {
 	case flag == "mechanism": // a user has a credential for each
 		return parent == "user"
 	case flag == "config": // these change the directories that the file lists
-		return parent == "storage" || parent == "log" || parent == "migrate"
+		return parent == "storage"
 	}
 	return slices.Contains(strings.Fields(targetFlags), flag)
 }

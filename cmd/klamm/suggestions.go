@@ -43,7 +43,7 @@ func flagHint(cmd *cobra.Command, flag string) string {
 	if cmd.HasSubCommands() {
 		// Kafka's tools take the action as a flag, and the other flags before it.
 		if i := slices.IndexFunc(cmd.Commands(), func(c *cobra.Command) bool { return c.Name() == name }); i >= 0 {
-			return "did you mean " + cmd.Commands()[i].CommandPath() + "?"
+			return "did you mean klamm " + commandName(cmd.Commands()[i]) + "?"
 		}
 		return "the command comes first, as in klamm topic list -b HOST:PORT"
 	}
@@ -86,13 +86,31 @@ func unknownCommand(cmd *cobra.Command, args []string) error {
 		}
 		hint += noShellAdvice
 	}
-	if similar := cmd.SuggestionsFor(args[0]); hint == "" && len(similar) > 0 {
+	if similar := similarCommands(cmd, args[0]); hint == "" && len(similar) > 0 {
 		hint = "did you mean " + strings.Join(similar, " or ") + "?"
 	}
 	if hint != "" {
 		hint = " (" + hint + ")"
 	}
 	return cli.Usagef("unknown command %q%s; see %s --help", args[0], hint, cmd.CommandPath())
+}
+
+// similarCommands returns the subcommands whose names resemble a word. For a word that resembles an earlier
+// top-level name, it returns the present path.
+func similarCommands(cmd *cobra.Command, word string) []string {
+	similar := cmd.SuggestionsFor(word)
+	if cmd.HasParent() || len(similar) > 0 {
+		return similar
+	}
+	// cobra suggests no hidden command, so each earlier name poses as a visible one.
+	for _, path := range earlierPaths {
+		earlier := &cobra.Command{SuggestionsMinimumDistance: suggestionDistance}
+		earlier.AddCommand(&cobra.Command{Use: path.earlier, Run: func(*cobra.Command, []string) {}})
+		if len(earlier.SuggestionsFor(word)) > 0 {
+			similar = append(similar, path.present)
+		}
+	}
+	return similar
 }
 
 // foreign is a flag or a command of another tool, and klamm's form of it.
@@ -102,9 +120,6 @@ type foreign struct {
 	words    string // its spellings
 	advice   string
 }
-
-// commandName returns the words of a command after klamm, or klamm for the root.
-func commandName(cmd *cobra.Command) string { return strings.TrimPrefix(cmd.CommandPath(), "klamm ") }
 
 func lookUp(table []foreign, cmd *cobra.Command, word string) string {
 	for _, f := range table {

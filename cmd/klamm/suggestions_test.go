@@ -45,24 +45,24 @@ func TestSuggestionsNameWhatKlammHas(t *testing.T) {
 		cmd, rest, _ := root.Find(strings.Fields(strings.TrimPrefix(words, "klamm"))) // rest has what was not found
 		return cmd, rest
 	}
-	mention := regexp.MustCompile(`klamm( [a-z][a-z-]*){1,2}|\B--?[a-z][a-z-]*`)
+	mention := regexp.MustCompile(`klamm( [a-z][a-z-]*){1,3}|\B--?[a-z][a-z-]*`)
 	for _, f := range slices.Concat(foreignFlags, foreignConnectionFlags, foreignCommands) {
 		for name := range strings.SplitSeq(f.commands, ", ") {
 			if name == "" {
 				name = "topic list"
 			}
 			cmd, rest := find(name)
-			if len(rest) > 0 {
-				t.Errorf("there is no command %s", name)
+			if len(rest) > 0 || isHidden(cmd) {
+				t.Errorf("there is no visible command %s", name)
 			}
 			for word := range strings.FieldsSeq(f.words) {
 				if _, unknown := find(name + " " + word); word[0] == '-' && hasFlag(cmd, word) || word[0] != '-' && len(unknown) == 0 {
 					t.Errorf("%s has %s itself", name, word)
 				}
 			}
-			for _, text := range mention.FindAllString(f.advice, -1) {
+			for _, text := range mention.FindAllString(strings.ReplaceAll(f.advice, " or ", ", "), -1) {
 				if text[0] != '-' {
-					if cmd, rest = find(strings.TrimSuffix(text, " or")); len(rest) > 0 && cmd.HasSubCommands() {
+					if cmd, rest = find(text); len(rest) > 0 && cmd.HasSubCommands() || isHidden(cmd) {
 						t.Errorf("the advice for %s names %s", f.words, text)
 					}
 				} else if !hasFlag(cmd, text) {

@@ -14,7 +14,7 @@ import (
 
 func TestMistakesGetTheNextStep(t *testing.T) {
 	for line, want := range map[string]string{
-		"qourum status":                           `unknown command "qourum" (did you mean quorum?)`,
+		"qourum status":                           `unknown command "qourum" (did you mean cluster quorum?)`,
 		"topic lst -b here:1":                     "(did you mean list?); see klamm topic --help",
 		"topic create t --partitons 3":            "(did you mean --partitions?)",
 		"topic create t -p 0":                     "must be at least 1",
@@ -90,7 +90,7 @@ func TestCommandsAreUniform(t *testing.T) {
 		if cmd.HasSubCommands() || cmd.Hidden {
 			return
 		}
-		if !strings.Contains(cmd.Example, cmd.CommandPath()) {
+		if !strings.Contains(cmd.Example, "klamm "+commandName(cmd)) {
 			t.Errorf("%s has no example", cmd.CommandPath())
 		}
 		if cmd.Flags().Lookup("bootstrap-server") == nil {

@@ -18,9 +18,9 @@ import (
 
 // New returns the command klamm backup.
 func New() *cobra.Command {
-	cmd := cli.Group("backup", "Turn the backup on, check it, and restore from it",
+	cmd := cli.Group("backup", "Manage the backup, restore from it, and check tiered storage",
 		newBackupEnableCommand(), newBackupDisableCommand(), newBackupWaitCommand(),
-		underBackup("klamm remote", newRemoteStatusCommand()), underBackup("klamm remote", newRemoteVerifyCommand()), underBackup("klamm", NewRestore()))
+		newRemoteStatusCommand(), newRemoteVerifyCommand(), newRemoteReleaseCommand(), newRestoreCommand())
 	cmd.Long = `With the backup on, the brokers write a recovery point to a bucket at each interval. It has all
 topics, the groups' positions and the metadata. docs/operate/backup.md has the details.
 
@@ -33,14 +33,7 @@ topics, the groups' positions and the metadata. docs/operate/backup.md has the d
 The brokers take the recovery points by themselves. Before a risky change, run klamm backup wait.
 It returns once a point has everything that is committed now, except in excluded topics.
 
-The commands status, verify and restore are the same as klamm remote status, klamm remote verify
-and klamm restore.`
-	return cmd
-}
-
-// underBackup fits the examples of a command to its second place.
-func underBackup(parent string, cmd *cobra.Command) *cobra.Command {
-	cmd.Example = strings.ReplaceAll(cmd.Example, parent+" "+cmd.Name(), "klamm backup "+cmd.Name())
+The commands status, verify and release also cover tiered storage, even if the backup is off.`
 	return cmd
 }
 

@@ -1,2 +1,2 @@
-// Package backupcmd has the commands for the data in a bucket: klamm backup, remote and restore.
+// Package backupcmd has klamm backup, the commands for the backup and the tiered topics in a bucket.
 package backupcmd

@@ -17,11 +17,6 @@ import (
 	"github.com/klamm/klamm/internal/wire/problem"
 )
 
-// NewRemote returns the command klamm remote.
-func NewRemote() *cobra.Command {
-	return cli.Group("remote", "Inspect and verify tiered storage and the backup", newRemoteStatusCommand(), newRemoteVerifyCommand(), newRemoteReleaseCommand())
-}
-
 type remoteStatusFlags struct {
 	cli.ClusterFlags
 	bucket          cli.BucketFlags
@@ -48,9 +43,9 @@ of all clusters in the bucket.
 
 The command asks the brokers, and needs Describe on the cluster and on the topics. It exits
 with 1 if a broker does not respond, or reports a problem that is more than a warning.`,
-		Example: `  klamm remote status
-  klamm remote status orders --json
-  klamm remote status --offline --points -c server.properties`,
+		Example: `  klamm backup status
+  klamm backup status orders --json
+  klamm backup status --offline --points -c server.properties`,
 		ValidArgsFunction: flags.CompleteTopics,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if flags.offline && (len(args) > 0 || cli.NamesCluster(cmd)) {
@@ -60,6 +55,7 @@ with 1 if a broker does not respond, or reports a problem that is more than a wa
 			}
 			return flags.WithClient(cmd, func(ctx context.Context, c *admin.Client) error {
 				status, err := c.RemoteStatus(ctx, cli.WholeTopics(args)...)
+				// The earlier path of this command keeps its released message.
 				if errors.Is(err, admin.ErrNoRemoteStorage) && cmd.Parent().Name() == "backup" {
 					return fmt.Errorf("the backup is off: %w", err)
 				}

@@ -37,9 +37,9 @@ The command reads the bucket itself, and asks the brokers for the offsets, which
 on the cluster and on the topics. It exits with 0 if it has checked every partition and found
 no fault. With --offline or --store, it checks only the backup, and needs
 no cluster.`,
-		Example: `  klamm remote verify -c server.properties -b broker1:9092
-  klamm remote verify orders --crc -c server.properties
-  klamm remote verify --offline --at 2h -c server.properties`,
+		Example: `  klamm backup verify -c server.properties -b broker1:9092
+  klamm backup verify orders --crc -c server.properties
+  klamm backup verify --offline --at 2h -c server.properties`,
 		ValidArgsFunction: flags.CompleteTopics,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			options.Topics, options.CRC = cli.WholeTopics(args), options.CRC || options.Repair
@@ -133,8 +133,8 @@ A recovery point that klamm remote status lists as held does not expire. Pass it
 to let it expire.
 
 The command writes to the bucket itself, and refuses a topic that exists.`,
-		Example: `  klamm remote release q1Sh9yTnRaO3vXk0bWm2Zw -c server.properties
-  klamm remote release --point 2026-01-31T12:00:00.250Z -c server.properties`,
+		Example: `  klamm backup release q1Sh9yTnRaO3vXk0bWm2Zw -c server.properties
+  klamm backup release --point 2026-01-31T12:00:00.250Z -c server.properties`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case held != "" && len(args) == 0:

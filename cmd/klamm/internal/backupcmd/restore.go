@@ -22,8 +22,7 @@ type restoreFlags struct {
 	configs []string
 }
 
-// NewRestore returns the command klamm restore.
-func NewRestore() *cobra.Command {
+func newRestoreCommand() *cobra.Command {
 	var f restoreFlags
 	cmd := &cobra.Command{
 		Use:   "restore",
@@ -38,9 +37,9 @@ It never overwrites a topic, and only reads the backup. After an interruption, r
 
 If the backup has lost objects, --skip-topic leaves their topics out, and --accept-missing restores
 all that is intact.`,
-		Example: `  klamm restore -c server.properties --topic orders --topic payments
-  klamm restore -c server.properties --topic prices --as prices-before --at 2h --skip-groups
-  klamm restore -c server.properties -b new1:9092 --store q1Sh9yTnRaO3vXk0bWm2Zw --dry-run`,
+		Example: `  klamm backup restore -c server.properties --topic orders --topic payments
+  klamm backup restore -c server.properties --topic prices --as prices-before --at 2h --skip-groups
+  klamm backup restore -c server.properties -b new1:9092 --store q1Sh9yTnRaO3vXk0bWm2Zw --dry-run`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := f.parse(cmd); err != nil {

@@ -16,8 +16,7 @@ import (
 	"github.com/klamm/klamm/internal/cluster/balancerstate"
 )
 
-// NewBalancer returns the command klamm balancer.
-func NewBalancer() *cobra.Command {
+func newBalancerCommand() *cobra.Command {
 	cmd := cli.Group("balancer", "Watch and pause the automatic moves of replicas",
 		newBalancerStatusCommand(), newBalancerPauseCommand(), newBalancerResumeCommand())
 	cmd.Long = `The balancer is off until you choose a mode. docs/operate/balancer.md has the details.
@@ -34,7 +33,7 @@ func newBalancerStatusCommand() *cobra.Command {
 		Short: "Show what the balancer does, or would do",
 		Long: `Show which partitions the balancer moves, and why others wait or are blocked. While the balancer
 is off, the command shows what the mode full would do. klamm reassign status lists each move.`,
-		Example: `  klamm balancer status`,
+		Example: `  klamm cluster balancer status`,
 		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return cli.Query(cmd, &flags, (*admin.Client).BalancerStatus, printBalancerStatus)
@@ -96,7 +95,7 @@ func newBalancerPauseCommand() *cobra.Command {
 		Short: "Start no automatic move for some time",
 		Long: `Keep the balancer from starting moves and repairs, as before a long maintenance. The moves in
 progress continue; klamm reassign cancel ends them. The pause ends by itself.`,
-		Example: `  klamm balancer pause --for 4h`,
+		Example: `  klamm cluster balancer pause --for 4h`,
 		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if period <= 0 {
@@ -115,7 +114,7 @@ func newBalancerResumeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "resume",
 		Short:   "End a pause",
-		Example: `  klamm balancer resume`,
+		Example: `  klamm cluster balancer resume`,
 		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return setBalancerPause(cmd, &flags, time.Time{})

@@ -15,8 +15,7 @@ import (
 	"github.com/klamm/klamm/internal/base/grammar"
 )
 
-// NewCanStop returns the command klamm can-stop.
-func NewCanStop() *cobra.Command {
+func newCanStopCommand() *cobra.Command {
 	var flags cli.ClusterFlags
 	var wait time.Duration
 	cmd := &cobra.Command{
@@ -34,8 +33,8 @@ If stopping them is not safe, the command lists the affected partitions:
 The exit code is 0 if it is safe, and 1 if it is not or the check failed. With --wait,
 the command repeats the check while it is not safe, and a failed check has code 3.
 The result holds only until another node fails.`,
-		Example: `  klamm can-stop 2 --bootstrap-server localhost:9092
-  klamm can-stop 2 --wait 10m && systemctl restart klamm`,
+		Example: `  klamm cluster can-stop 2 --bootstrap-server localhost:9092
+  klamm cluster can-stop 2 --wait 10m && systemctl restart klamm`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			nodes, err := nodeIDs(cmd, args)

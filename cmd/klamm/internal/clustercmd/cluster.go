@@ -17,12 +17,14 @@ import (
 
 // New returns the command klamm cluster.
 func New() *cobra.Command {
-	return cli.Group("cluster", "Check and rebalance a cluster", newHealthCommand(), newRebalanceCommand())
+	return cli.Group("cluster", "Check health, rebalance, and manage the quorum and features",
+		newHealthCommand(), newCanStopCommand(), newRebalanceCommand(), newBalancerCommand(), newQuorumCommand(), newFeatureCommand())
 }
 
 // NewBroker returns the command klamm broker.
 func NewBroker() *cobra.Command {
-	return cli.Group("broker", "List and decommission brokers", newBrokerListCommand(), newDecommissionCommand())
+	return cli.Group("broker", "List and decommission brokers, and manage their disks",
+		newBrokerListCommand(), newDecommissionCommand(), newDiskCommand())
 }
 
 func newHealthCommand() *cobra.Command {

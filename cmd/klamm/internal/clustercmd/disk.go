@@ -17,8 +17,7 @@ import (
 	"github.com/klamm/klamm/internal/base/grammar"
 )
 
-// NewDisk returns the command klamm disk.
-func NewDisk() *cobra.Command {
+func newDiskCommand() *cobra.Command {
 	return cli.Group("disk", "Show the sizes of log directories, and move replicas between them", newDiskListCommand(), newDiskMoveCommand())
 }
 
@@ -36,8 +35,8 @@ directories and their replicas.
 
 The command needs Describe on the cluster. If a broker is down, it prints the others and exits
 with code 1.`,
-		Example: `  klamm disk list
-  klamm disk list 2 --replicas --dir /mnt/disk1/kafka`,
+		Example: `  klamm broker disk list
+  klamm broker disk list 2 --replicas --dir /mnt/disk1/kafka`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			var brokers []int32
 			if len(args) > 0 {
@@ -114,7 +113,7 @@ target directory.
 If the command is interrupted, the moves go on. To cancel one, move the replica to the
 directory that it is still in. The broker config replica.alter.log.dirs.io.max.bytes.per.second
 limits the rate.`,
-		Example:           `  klamm disk move orders/0 --broker 2 --to /mnt/disk2/kafka`,
+		Example:           `  klamm broker disk move orders/0 --broker 2 --to /mnt/disk2/kafka`,
 		Args:              cli.AtLeastOne("partition"),
 		ValidArgsFunction: flags.CompleteTopics,
 		RunE: func(cmd *cobra.Command, args []string) error {

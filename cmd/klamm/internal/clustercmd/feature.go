@@ -19,8 +19,7 @@ import (
 	"github.com/klamm/klamm/metadata/inspect"
 )
 
-// NewFeature returns the command klamm feature.
-func NewFeature() *cobra.Command {
+func newFeatureCommand() *cobra.Command {
 	return cli.Group("feature", "Show and change feature levels, such as metadata.version",
 		newFeatureListCommand(), newFeatureUpgradeCommand(), newFeatureDowngradeCommand())
 }
@@ -30,7 +29,7 @@ func newFeatureListCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "list",
 		Short:   "List the features, their levels and the supported ranges",
-		Example: `  klamm feature list`,
+		Example: `  klamm cluster feature list`,
 		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return cli.Query(cmd, &flags, (*admin.Client).Features, printFeatures)
@@ -62,8 +61,8 @@ func newFeatureUpgradeCommand() *cobra.Command {
 		Short: "Raise feature levels",
 		Long: `Raise feature levels. metadata.version also takes a release, such as 4.4. Most upgrades
 cannot be undone, so the command asks first, unless --yes is given.`,
-		Example: `  klamm feature upgrade metadata.version=4.4 --dry-run
-  klamm feature upgrade kraft.version=1 --yes`,
+		Example: `  klamm cluster feature upgrade metadata.version=4.4 --dry-run
+  klamm cluster feature upgrade kraft.version=1 --yes`,
 	}, func() admin.UpgradeType { return admin.Upgrade })
 }
 
@@ -72,7 +71,7 @@ func newFeatureDowngradeCommand() *cobra.Command {
 		Use:     "downgrade FEATURE=LEVEL...",
 		Short:   "Lower feature levels",
 		Long:    `Lower feature levels. Level 0 disables a feature. The command asks first, unless --yes is given.`,
-		Example: `  klamm feature downgrade share.version=0`,
+		Example: `  klamm cluster feature downgrade share.version=0`,
 	}
 	unsafe := cmd.Flags().Bool("unsafe", false, "allow a downgrade that may lose metadata")
 	return updateFeaturesCommand(cmd, func() admin.UpgradeType {

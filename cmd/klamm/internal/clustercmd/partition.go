@@ -16,7 +16,8 @@ import (
 
 // NewPartition returns the command klamm partition.
 func NewPartition() *cobra.Command {
-	return cli.Group("partition", "Move partitions, elect their leaders, and review lost records", newPartitionMoveCommand(), newPartitionElectCommand(),
+	return cli.Group("partition", "Move and verify replicas, elect leaders, and review lost records",
+		newPartitionMoveCommand(), newReassignCommand(), newReplicasVerifyCommand(), newPartitionElectCommand(),
 		newPartitionRecoverCommand(), newPartitionLossesCommand(), newPartitionAcknowledgeCommand(), newPartitionDiscardCommand())
 }
 

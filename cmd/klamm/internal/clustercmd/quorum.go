@@ -6,8 +6,7 @@ import (
 	"github.com/klamm/klamm/cmd/klamm/internal/cli"
 )
 
-// NewQuorum returns the command klamm quorum.
-func NewQuorum() *cobra.Command {
+func newQuorumCommand() *cobra.Command {
 	return cli.Group("quorum", "Inspect the controller quorum and change its voters",
 		newQuorumStatusCommand(), newQuorumAddCommand(), newQuorumRemoveCommand(), newQuorumReplaceCommand())
 }

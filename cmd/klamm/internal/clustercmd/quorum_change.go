@@ -51,7 +51,7 @@ func changeCommand(name, short, long string, change, planRemoval voterOperation)
 	var directory string
 	cmd := &cobra.Command{
 		Use: name + " NODE", Short: short, Long: long,
-		Example: "  klamm quorum " + name + " 3 --bootstrap-controller localhost:9093",
+		Example: "  klamm cluster quorum " + name + " 3 --bootstrap-controller localhost:9093",
 		Args:    cli.OneArg("node id of a controller"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			node, err := grammar.NodeID(args[0])

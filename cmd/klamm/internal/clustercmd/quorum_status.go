@@ -26,9 +26,9 @@ reachable.
 
 Given the directory or the --config of a running or stopped node, show that node's epoch,
 vote, voters, log end and newest snapshot. Both forms also work with Apache Kafka.`,
-		Example: `  klamm quorum status --bootstrap-server localhost:9092
-  klamm quorum status --bootstrap-controller localhost:9093 --json
-  klamm quorum status /var/lib/klamm/data`,
+		Example: `  klamm cluster quorum status --bootstrap-server localhost:9092
+  klamm cluster quorum status --bootstrap-controller localhost:9093 --json
+  klamm cluster quorum status /var/lib/klamm/data`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 1 || flags.Given() && len(args) == 1 {
 				return cli.Usagef("%s takes either --bootstrap-server, --bootstrap-controller or one directory; see %s --help", cmd.CommandPath(), cmd.CommandPath())

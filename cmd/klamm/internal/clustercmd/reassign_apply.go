@@ -27,10 +27,10 @@ replicas on that broker.
 
 ` + plans.Help,
 		Example: `  klamm cluster rebalance --save plan.json
-  klamm reassign apply plan.json --dry-run
-  klamm reassign apply plan.json --throttle 200MB --yes
-  klamm reassign apply plan.json --revert
-  klamm reassign apply from-kafka.json --save-undo back.json`,
+  klamm partition reassign apply plan.json --dry-run
+  klamm partition reassign apply plan.json --throttle 200MB --yes
+  klamm partition reassign apply plan.json --revert
+  klamm partition reassign apply from-kafka.json --save-undo back.json`,
 		Args: cli.OneArg("file"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			file, err := cli.ReadInput(cmd, args[0], admin.ReadPlanFile)

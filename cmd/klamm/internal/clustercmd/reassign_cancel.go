@@ -30,8 +30,8 @@ have cancelled its move, even a repair; klamm balancer status shows what it is m
 
 If no reassignment but the balancer's is left, the command removes all replication throttles.
 So --all also removes throttles that were left behind.`,
-		Example: `  klamm reassign cancel orders/0 --dry-run
-  klamm reassign cancel --all --yes`,
+		Example: `  klamm partition reassign cancel orders/0 --dry-run
+  klamm partition reassign cancel --all --yes`,
 		ValidArgsFunction: flags.CompleteTopics,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := cli.NamesOrAll(cmd, args, all); err != nil {

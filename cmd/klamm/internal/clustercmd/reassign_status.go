@@ -15,8 +15,7 @@ import (
 	"github.com/klamm/klamm/internal/base/termsafe"
 )
 
-// NewReassign returns the command klamm reassign.
-func NewReassign() *cobra.Command {
+func newReassignCommand() *cobra.Command {
 	return cli.Group("reassign", "Apply, inspect and cancel partition reassignments", newReassignApplyCommand(), newReassignStatusCommand(), newReassignCancelCommand())
 }
 
@@ -33,8 +32,8 @@ The balancer's moves are marked with their reason.
 
 Sizes are those of the logs on disk, so the replica's and the leader's both grow while
 clients produce.`,
-		Example: `  klamm reassign status --bootstrap-server localhost:9092
-  klamm reassign status --bootstrap-server localhost:9092 --json`,
+		Example: `  klamm partition reassign status --bootstrap-server localhost:9092
+  klamm partition reassign status --bootstrap-server localhost:9092 --json`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return cli.Query(cmd, &flags, (*admin.Client).Reassignments, printReassignments)

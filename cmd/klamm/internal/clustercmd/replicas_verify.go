@@ -14,11 +14,6 @@ import (
 	"github.com/klamm/klamm/internal/base/grammar"
 )
 
-// NewReplicas returns the command klamm replicas.
-func NewReplicas() *cobra.Command {
-	return cli.Group("replicas", "Inspect partition replicas", newReplicasVerifyCommand())
-}
-
 func newReplicasVerifyCommand() *cobra.Command {
 	var flags cli.ClusterFlags
 	var partitions []int32
@@ -35,8 +30,8 @@ For a tiered topic, it begins at the local records; klamm remote verify checks t
 
 The command fetches as a consumer, so it works with klamm and Kafka brokers. The
 exit code is 0 if all replicas responded and are equal.`,
-		Example: `  klamm replicas verify orders --bootstrap-server localhost:9092
-  klamm replicas verify orders/0,3 refunds --ranges --bootstrap-server localhost:9092`,
+		Example: `  klamm partition verify orders --bootstrap-server localhost:9092
+  klamm partition verify orders/0,3 refunds --ranges --bootstrap-server localhost:9092`,
 		Args: cli.AtLeastOne("topic"), ValidArgsFunction: flags.CompleteTopics,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			all, names, bad := []verifiedPartition{}, []string{}, 0

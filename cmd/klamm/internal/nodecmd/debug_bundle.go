@@ -21,11 +21,6 @@ import (
 	"github.com/klamm/klamm/telemetry"
 )
 
-// NewDebug returns the command klamm debug. A bundle records the line that klamm version prints.
-func NewDebug(versionLine string) *cobra.Command {
-	return cli.Group("debug", "Collect what a bug report needs", newBundleCommand(versionLine))
-}
-
 // bundleFlags are the flags of debug bundle.
 type bundleFlags struct {
 	cluster           cli.ClusterFlags
@@ -45,7 +40,8 @@ type bundleResult struct {
 	*bundle.Manifest
 }
 
-func newBundleCommand(versionLine string) *cobra.Command {
+// NewBundle returns the command klamm cluster bundle. A bundle records the line that klamm version prints.
+func NewBundle(versionLine string) *cobra.Command {
 	f := bundleFlags{versionLine: versionLine}
 	cmd := &cobra.Command{
 		Use:   "bundle",
@@ -58,8 +54,8 @@ a cluster only if a flag or a variable names one.
 The archive has no passwords, keys or records. It has the names of hosts, topics, groups and users.
 
 If a source fails, the command writes the rest, lists what is missing, and exits with 1.`,
-		Example: `  klamm debug bundle --profile prod --metrics node1:9404,node2:9404,node3:9404
-  klamm debug bundle -c server.properties --log <(journalctl -u klamm -o cat --since -1d)`,
+		Example: `  klamm cluster bundle --profile prod --metrics node1:9404,node2:9404,node3:9404
+  klamm cluster bundle -c server.properties --log <(journalctl -u klamm -o cat --since -1d)`,
 		Args: cli.NoArgs,
 		RunE: f.run,
 	}

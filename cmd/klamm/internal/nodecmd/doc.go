@@ -1,5 +1,5 @@
 // Package nodecmd has the commands that run a node or work beside one: klamm server, console, probe,
-// storage, log, fsck, migrate, debug and config check. It also has the hidden commands of the
+// storage, cluster bundle and config check. It also has the hidden commands of the
 // container image and the Helm chart. Package cmd/node is the node itself.
 //
 // Start reading at server.go.

@@ -23,8 +23,7 @@ const (
 	exitDamaged    cli.ExitCode = 4
 )
 
-// NewFsck returns the command klamm fsck.
-func NewFsck() *cobra.Command {
+func newFsckCommand() *cobra.Command {
 	var opts fsck.Options
 	var node cli.NodeFlags
 	var asJSON bool
@@ -46,10 +45,10 @@ Exit codes:
   2  the command line is wrong
   3  derived files are wrong, and --repair can rebuild them
   4  there is damage that --repair cannot correct`,
-		Example: `  klamm fsck /var/lib/klamm/data
-  klamm fsck --config server.properties
-  klamm fsck --json /var/lib/klamm/data/orders-0
-  klamm fsck --repair --metadata-dir /disk1/klamm /disk2/klamm`,
+		Example: `  klamm storage fsck /var/lib/klamm/data
+  klamm storage fsck --config server.properties
+  klamm storage fsck --json /var/lib/klamm/data/orders-0
+  klamm storage fsck --repair --metadata-dir /disk1/klamm /disk2/klamm`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 && !node.Given() {
 				return cli.Usagef("%s takes one directory or more, or --config; see %[1]s --help", cmd.CommandPath())

@@ -11,8 +11,7 @@ import (
 	"github.com/klamm/klamm/storage"
 )
 
-// NewLog returns the command klamm log.
-func NewLog() *cobra.Command {
+func newLogCommand() *cobra.Command {
 	return cli.Group("log", "Inspect partition logs", newLogDumpCommand(), newLogStraysCommand())
 }
 
@@ -30,9 +29,9 @@ snapshot (.snapshot), or all of them in a partition directory or log directory,
 in the format of kafka-dump-log.
 
 The command only reads, so the node may be running. It also reads Kafka's files.`,
-		Example: `  klamm log dump /var/lib/klamm/data/orders-0
-  klamm log dump --records /var/lib/klamm/data/orders-0/00000000000000000000.log
-  klamm log dump --records --json /var/lib/klamm/data/orders-0 | jq 'select(.type == "record").value'`,
+		Example: `  klamm storage log dump /var/lib/klamm/data/orders-0
+  klamm storage log dump --records /var/lib/klamm/data/orders-0/00000000000000000000.log
+  klamm storage log dump --records --json /var/lib/klamm/data/orders-0 | jq 'select(.type == "record").value'`,
 		Args: cli.OneArg("file or directory"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !secrets {

@@ -41,9 +41,9 @@ copy of its records, so it is removed only if you name its path. So is a stray l
 partition has a loss on this node that you have not acknowledged.
 
 A klamm node may be running. Stop a Kafka node first, because Kafka keeps stray logs open.`,
-		Example: `  klamm log strays /var/lib/klamm/data
-  klamm log strays --config server.properties --json
-  klamm log strays --remove /var/lib/klamm/data/orders-0.5f1c0a7e9b3d4c2f8a6e1d0b7c9f2e4a-stray`,
+		Example: `  klamm storage log strays /var/lib/klamm/data
+  klamm storage log strays --config server.properties --json
+  klamm storage log strays --remove /var/lib/klamm/data/orders-0.5f1c0a7e9b3d4c2f8a6e1d0b7c9f2e4a-stray`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if records && (remove || asJSON) {
 				return cli.Usagef("--records cannot be combined with --remove or --json; klamm log dump --records --json PATH prints JSON")

@@ -20,8 +20,7 @@ import (
 	"github.com/klamm/klamm/metadata"
 )
 
-// NewMigrate returns the command klamm migrate.
-func NewMigrate() *cobra.Command {
+func newMigrateCommand() *cobra.Command {
 	return cli.Group("migrate", "Move a cluster from Apache Kafka in place, or back",
 		newMigrateCheckCommand(), newMigrateNodeCommand(), newMigrateRevertCommand())
 }
@@ -44,8 +43,8 @@ one node. Each of the two checks finds problems that the other cannot see, so ru
 The command changes nothing.
 
 The exit code is 0 if there are no blockers, and 1 if there are, or if the check fails.`,
-		Example: `  klamm migrate check -b b1:9092 --command-config admin.properties
-  klamm migrate check server.properties --json`,
+		Example: `  klamm storage migrate check -b b1:9092 --command-config admin.properties
+  klamm storage migrate check server.properties --json`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var report *migrate.Report
 			var err error
@@ -126,7 +125,7 @@ listeners. Kafka's files are kept in __cluster_metadata-0/migration-kafka.
 
 Repeat the command if it fails or is killed. Until it has finished, neither Kafka nor
 klamm starts on the controller; klamm migrate revert returns it to Kafka.`,
-		Example: "  klamm migrate node server.properties && klamm server server.properties",
+		Example: "  klamm storage migrate node server.properties && klamm server server.properties",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := flags.TakeFile(cmd, args); err != nil {
 				return err
@@ -165,7 +164,7 @@ func newMigrateRevertCommand() *cobra.Command {
 		Long: `Abandon an incomplete migration, or convert the metadata log of a klamm controller
 for Kafka. The metadata that klamm has written is kept. Stop all controllers, run the
 command on each, and then start Kafka on them. Repeat it if it fails or is killed.`,
-		Example: "  klamm migrate revert server.properties && kafka-server-start.sh server.properties",
+		Example: "  klamm storage migrate revert server.properties && kafka-server-start.sh server.properties",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := flags.TakeFile(cmd, args); err != nil {
 				return err

@@ -12,8 +12,8 @@ import (
 
 // NewStorage returns the command klamm storage.
 func NewStorage() *cobra.Command {
-	return cli.Group("storage", "Format and inspect log directories",
-		newFormatCommand(), newInfoCommand(), newResetMetadataCommand(),
+	return cli.Group("storage", "Format, check and dump log directories, or migrate them from Kafka",
+		newFormatCommand(), newInfoCommand(), newFsckCommand(), newLogCommand(), newMigrateCommand(), newResetMetadataCommand(),
 		newRandomUUIDCommand(), newVersionMappingCommand(), newFeatureDependenciesCommand())
 }
 

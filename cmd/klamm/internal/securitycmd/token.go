@@ -14,8 +14,7 @@ import (
 	"github.com/klamm/klamm/internal/base/grammar"
 )
 
-// NewToken returns the command klamm token.
-func NewToken() *cobra.Command {
+func newTokenCommand() *cobra.Command {
 	return cli.Group("token", "Manage delegation tokens", newTokenCreateCommand(), newTokenListCommand(), newTokenRenewCommand(), newTokenExpireCommand())
 }
 
@@ -50,8 +49,8 @@ HMAC secret.
 
 The nodes need delegation.token.secret.key. The command must log in with SASL or a client
 certificate, and not with another token.`,
-		Example: `  klamm token create --command-config alice.properties
-  klamm token create --owner batch --renewer scheduler --max-lifetime 2d --json`,
+		Example: `  klamm user token create --command-config alice.properties
+  klamm user token create --owner batch --renewer scheduler --max-lifetime 2d --json`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if err := checkPeriod(cmd, "max-lifetime", token.MaxLifetime); err != nil {
@@ -100,8 +99,8 @@ func newTokenListCommand() *cobra.Command {
 		Long: `List the delegation tokens that the principal may see. Given users, list only the tokens that
 they own, have requested or may renew. The HMACs are passwords, so the command prints them only
 with --show-hmac.`,
-		Example: `  klamm token list
-  klamm token list alice --show-hmac --json`,
+		Example: `  klamm user token list
+  klamm user token list alice --show-hmac --json`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			users, err := tokenUsers(args...)
 			if err != nil {
@@ -135,7 +134,7 @@ func newTokenRenewCommand() *cobra.Command {
 		Short: "Extend the life of a delegation token",
 		Long: `Make a delegation token expire one period from now, but not after its maximum lifetime. TOKEN
 is its ID, not its HMAC. The principal must be the token's owner, its requester or a renewer.`,
-		Example: `  klamm token renew 3vZkqKqKTYm0bBvQm9d1Rw --for 12h`,
+		Example: `  klamm user token renew 3vZkqKqKTYm0bBvQm9d1Rw --for 12h`,
 		Args:    cli.OneArg("token ID"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkPeriod(cmd, "for", period); err != nil {
@@ -168,7 +167,7 @@ func newTokenExpireCommand() *cobra.Command {
 		Long: `Revoke a delegation token, so that nobody can log in with it any more. TOKEN is its ID, not its
 HMAC. The principal must be the token's owner, its requester or a renewer. The command shows
 the token and asks first, unless --yes is given.`,
-		Example: `  klamm token expire 3vZkqKqKTYm0bBvQm9d1Rw --yes`,
+		Example: `  klamm user token expire 3vZkqKqKTYm0bBvQm9d1Rw --yes`,
 		Args:    cli.OneArg("token ID"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return flags.WithClient(cmd, func(ctx context.Context, c *admin.Client) error {

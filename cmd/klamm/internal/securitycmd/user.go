@@ -21,7 +21,8 @@ import (
 
 // NewUser returns the command klamm user.
 func NewUser() *cobra.Command {
-	return cli.Group("user", "Manage SCRAM users", newUserListCommand(), newUserSetCommand(), newUserDeleteCommand())
+	return cli.Group("user", "Manage SCRAM users and delegation tokens",
+		newUserListCommand(), newUserSetCommand(), newUserDeleteCommand(), newTokenCommand())
 }
 
 func newUserListCommand() *cobra.Command {
