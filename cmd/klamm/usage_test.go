@@ -14,7 +14,7 @@ import (
 
 func TestMistakesGetTheNextStep(t *testing.T) {
 	for line, want := range map[string]string{
-		"qourum status":                           `unknown command "qourum" (did you mean quorum?)`,
+		"qourum status":                           `unknown command "qourum" (did you mean cluster quorum?)`,
 		"topic lst -b here:1":                     "(did you mean list?); see klamm topic --help",
 		"topic create t --partitons 3":            "(did you mean --partitions?)",
 		"topic create t -p 0":                     "must be at least 1",
@@ -90,7 +90,7 @@ func TestCommandsAreUniform(t *testing.T) {
 		if cmd.HasSubCommands() || cmd.Hidden {
 			return
 		}
-		if !strings.Contains(cmd.Example, cmd.CommandPath()) {
+		if !strings.Contains(cmd.Example, "klamm "+commandName(cmd)) {
 			t.Errorf("%s has no example", cmd.CommandPath())
 		}
 		if cmd.Flags().Lookup("bootstrap-server") == nil {
@@ -118,5 +118,28 @@ func TestConfigValuesMayHaveUnits(t *testing.T) {
 func TestUsageErrorNamesTheProgramOnce(t *testing.T) {
 	if _, _, text := klamm("topic", "create"); !strings.HasPrefix(text, "klamm topic create takes") {
 		t.Error(text)
+	}
+}
+
+func TestEarlierFormsOfFlagsWorkButAreNotShown(t *testing.T) {
+	for command, flags := range map[string]struct{ shown, hidden string }{
+		"topic create":   {"--config stringArray", "-c, "},
+		"topic alter":    {"--config stringArray", "-c, "},
+		"mirror promote": {"--quiet-period duration", "--quiet "},
+	} {
+		if help := expectOutput(t, strings.Fields(command+" --help"), 0, flags.shown); strings.Contains(help, flags.hidden) {
+			t.Errorf("the help of %s shows %q", command, flags.hidden)
+		}
+	}
+	for line, want := range map[string]string{
+		"topic create t -c a=1 --config a=2":        `"a" is given twice`,
+		"topic alter t -ca=1 --config a=2":          `"a" is given twice`,
+		"mirror promote m --all --quiet-period -1s": "--quiet-period must not be negative",
+		"mirror promote m --all --quiet -1s":        "--quiet-period must not be negative",
+		"mirror promote m --all --quie 1s":          "(did you mean --quiet-period?)",
+	} {
+		if text := expectOutput(t, strings.Fields(line), 2, want); strings.Count(text, "\n") != 1 {
+			t.Errorf("%s prints more than its error:\n%s", line, text)
+		}
 	}
 }

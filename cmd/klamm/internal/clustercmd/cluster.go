@@ -17,12 +17,14 @@ import (
 
 // New returns the command klamm cluster.
 func New() *cobra.Command {
-	return cli.Group("cluster", "Check and rebalance a cluster", newHealthCommand(), newRebalanceCommand())
+	return cli.Group("cluster", "Check health, rebalance, and manage the quorum and features",
+		newHealthCommand(), newCanStopCommand(), newRebalanceCommand(), newBalancerCommand(), newQuorumCommand(), newFeatureCommand())
 }
 
 // NewBroker returns the command klamm broker.
 func NewBroker() *cobra.Command {
-	return cli.Group("broker", "List and decommission brokers", newBrokerListCommand(), newDecommissionCommand())
+	return cli.Group("broker", "List and decommission brokers, and manage their disks",
+		newBrokerListCommand(), newDecommissionCommand(), newDiskCommand())
 }
 
 func newHealthCommand() *cobra.Command {
@@ -42,8 +44,8 @@ The exit code is 0 if the cluster is healthy, and otherwise 1. Warnings do not c
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			flags.Wait = limit > 0
-			return flags.WithClient(cmd, func(ctx context.Context, c *admin.Client) error {
-				health, err := c.AwaitHealth(ctx, limit)
+			return flags.WithClientWithin(cmd, limit, func(ctx context.Context, c *admin.Client, remaining time.Duration) error {
+				health, err := c.AwaitHealth(ctx, remaining)
 				if err != nil {
 					return err
 				}
