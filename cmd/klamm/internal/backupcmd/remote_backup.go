@@ -80,6 +80,7 @@ func verifyOffline(cmd *cobra.Command, flags *cli.ClusterFlags, backup *cli.Back
 	if err != nil {
 		return err
 	}
+	defer cli.NewReadDisplay(cmd).Show(func() (string, int64, int64) { return "the backup", 0, 0 })()
 	result := &admin.RemoteVerification{Partitions: []admin.RemoteCheck{}}
 	if result.Backup, err = admin.VerifyBackupWith(cmd.Context(), store, options); err != nil {
 		return err

@@ -57,6 +57,7 @@ no cluster.`,
 				return err
 			}
 			return flags.WithClient(cmd, func(ctx context.Context, c *admin.Client) error {
+				defer cli.NewReadDisplay(cmd).Show(c.ReadProgress)()
 				result, err := c.VerifyRemoteWith(ctx, bucket, options)
 				if err != nil {
 					return err

@@ -36,6 +36,7 @@ exit code is 0 if all replicas responded and are equal.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			all, names, bad := []verifiedPartition{}, []string{}, 0
 			err := flags.WithClient(cmd, func(ctx context.Context, c *admin.Client) error {
+				defer cli.NewReadDisplay(cmd).Show(c.ReadProgress)()
 				for _, arg := range args {
 					if _, err := grammar.Topics(arg); err != nil {
 						return fmt.Errorf("%q is not a valid topic name, nor partitions such as orders/0,3", arg)
