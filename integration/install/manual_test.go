@@ -61,7 +61,7 @@ klamm cluster health --wait 2m`)
 echo c7=personal | kcat -b localhost:9092 -P -t customers -K =
 echo c7=personal | klamm topic produce customers -K =`)
 	follow("Erase a key")
-	term.run(`klamm topic consume customers -e --format '%p %V\n' | awk '{ last[$1] = $2 } END { for (p in last) print last[p] }' | xargs`, "-1 -1")
+	term.run(`klamm topic consume customers -e --format '%p %V\n' | awk '{ last[$1] = $2 } END { for (p in last) print last[p] }' | xargs`, "0 0")
 
 	term.run(`klamm topic create orders orders.dlq
 echo '{"key":"k","value":"failed","timestamp":"2020-01-01"}' | klamm topic produce orders.dlq --input json`)

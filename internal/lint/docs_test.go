@@ -168,7 +168,7 @@ func TestManualStaysShort(t *testing.T) {
 	enterModuleRoot(t)
 	for limit, pages := range map[int][]string{
 		25_000: slices.Concat(pagesIn(t, "start"), pagesIn(t, "develop"), pagesIn(t, "operate")),
-		90_000: append(pagesIn(t, "*"), manualIndex, "README.md"),
+		81_500: append(pagesIn(t, "*"), manualIndex, "README.md"),
 	} {
 		words := 0
 		for _, page := range pages {
