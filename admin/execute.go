@@ -120,10 +120,10 @@ func checkNotRefilled(status *BalancerStatus, err error) error {
 		return nil
 	case err != nil:
 		return fmt.Errorf("and the balancer might fill it again, but its status is unavailable: %w\n"+
-			"Run the command again when klamm balancer status responds", err)
+			"Run the command again when klamm cluster balancer status responds", err)
 	case status.Mode == string(balancerstate.Full) && status.PausedUntilMs == 0:
 		return errors.New("so the balancer would fill it again\n" +
-			"Pause the balancer with klamm balancer pause until the broker has stopped, and run the command again")
+			"Pause the balancer with klamm cluster balancer pause until the broker has stopped, and run the command again")
 	}
 	return nil
 }

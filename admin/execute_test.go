@@ -18,8 +18,8 @@ func TestUncordonedBrokerIsEmptiedOnlyIfTheBalancerIsKnownToLeaveItEmpty(t *test
 		{name: "no balancer", err: fmt.Errorf("broker 1: %w", errNoBalancer)},
 		{name: "off", status: &BalancerStatus{Mode: "off"}},
 		{name: "paused", status: &BalancerStatus{Mode: "full", PausedUntilMs: 1}},
-		{name: "full", status: &BalancerStatus{Mode: "full"}, refusal: "klamm balancer pause"},
-		{name: "no status", err: protocol.ErrNotCoordinator, refusal: "klamm balancer status"},
+		{name: "full", status: &BalancerStatus{Mode: "full"}, refusal: "klamm cluster balancer pause"},
+		{name: "no status", err: protocol.ErrNotCoordinator, refusal: "klamm cluster balancer status"},
 	} {
 		err := checkNotRefilled(c.status, c.err)
 		if (err == nil) != (c.refusal == "") || err != nil && !strings.Contains(err.Error(), c.refusal) {

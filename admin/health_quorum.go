@@ -63,7 +63,7 @@ func (h *Health) addLaggingVoter(id int32) {
 	case i >= 0:
 		message = h.Details[i].Message
 	case h.Quorum.follows(id):
-		message = fmt.Sprintf("voter %d is running with a new disk, which has no vote; run klamm quorum replace %[1]d", id)
+		message = fmt.Sprintf("voter %d is running with a new disk, which has no vote; run klamm cluster quorum replace %[1]d", id)
 	case slices.ContainsFunc(h.Brokers, func(b Broker) bool { return b.ID == id }):
 		message = fmt.Sprintf("voter %d is lagging, although its broker responds; check its disk, and its connection to the other voters", id)
 	default:

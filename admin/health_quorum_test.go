@@ -26,11 +26,11 @@ func TestOneCauseGetsOnePieceOfAdviceAboutTheVoters(t *testing.T) {
 		"one voter":            {replicas(1), replicas(2, 3), nil, "[]", ""},
 		"a dead node":          {replicas(1, 2, -3), nil, []Problem{down}, "[broker_down voter_lagging]", "broker 3 is down"},
 		"a dead controller":    {replicas(1, 2, -9), nil, nil, "[voter_lagging]", "if it is permanently lost, replace it"},
-		"a replaced disk":      {replicas(1, 2, -3), replicas(3), nil, "[voter_lagging]", "run klamm quorum replace 3"},
+		"a replaced disk":      {replicas(1, 2, -3), replicas(3), nil, "[voter_lagging]", "run klamm cluster quorum replace 3"},
 		"two voters":           {replicas(1, 2), replicas(3, -9), nil, "[even_voters]", "2 voters, and so tolerates no failure"},
 		"four voters":          {replicas(1, 2, 3, 4), nil, nil, "[even_voters]", "no more failures than 3"},
-		"a controller":         {replicas(1, 2), replicas(9), nil, "[controller_without_vote]", "tolerates no failure; run klamm quorum add 9"},
-		"a combined node":      {replicas(1, 2), replicas(3), []Problem{problem.WithoutVote(3, 2)}, "[controller_without_vote]", "klamm quorum add 3"},
+		"a controller":         {replicas(1, 2), replicas(9), nil, "[controller_without_vote]", "tolerates no failure; run klamm cluster quorum add 9"},
+		"a combined node":      {replicas(1, 2), replicas(3), []Problem{problem.WithoutVote(3, 2)}, "[controller_without_vote]", "klamm cluster quorum add 3"},
 		"a surplus controller": {replicas(1, 2, 3), replicas(9), nil, "[controller_without_vote]", "remove its controller role"},
 	} {
 		h := &Health{Quorum: &Quorum{Leader: 1, Voters: test.voters, Observers: test.observers}, Brokers: []Broker{{ID: 1}, {ID: 2}, {ID: 3}}}

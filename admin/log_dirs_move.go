@@ -110,7 +110,7 @@ func newDirPlan(broker int32, dirs []LogDir, topics map[string][]int32, to strin
 		} else if len(found[topic]) > 0 {
 			continue
 		}
-		return nil, fmt.Errorf("broker %d has no online replica of %q; klamm disk list %[1]d --replicas shows those that it has", broker, topic)
+		return nil, fmt.Errorf("broker %d has no online replica of %q; klamm broker disk list %[1]d --replicas shows those that it has", broker, topic)
 	}
 	if room := target.usableBytes(); plan.Bytes > 0 && target.TotalBytes > 0 && incoming > room {
 		return nil, fmt.Errorf("log directory %s of broker %d has room for %s, but would get %s; free some space, or move fewer replicas",
@@ -188,7 +188,7 @@ func (c *Client) MoveToDir(ctx context.Context, plan *DirPlan, onProgress func(P
 			onProgress(progress)
 		}
 		if !wait.Sleep(ctx, progressInterval) {
-			return errors.New("interrupted; the moves continue, and klamm disk list --replicas shows them")
+			return errors.New("interrupted; the moves continue, and klamm broker disk list --replicas shows them")
 		}
 	}
 }

@@ -38,7 +38,7 @@ func (c *Client) PlanFailover(ctx context.Context, o PromotionOptions) (*Promoti
 	if err := p.warnOfRetention(ctx); err != nil {
 		p.warnf("retention begins with the failover, and what it deletes is unknown: %v", err)
 	}
-	p.warnf("a failover can commit a transaction in one partition and abort it in another; use klamm restore if atomicity matters more than recency")
+	p.warnf("a failover can commit a transaction in one partition and abort it in another; use klamm backup restore if atomicity matters more than recency")
 	return p, nil
 }
 

@@ -172,7 +172,7 @@ func (c *Client) savedSpans(ctx context.Context, r OffsetRestore, wanted []Saved
 			return nil, about("topic", o.Topic, refusal(code, nil))
 		case o.TopicID != "" && id != "" && id != o.TopicID && !r.IgnoreTopicIDs:
 			return nil, fmt.Errorf("topic %q has the ID %s, but its offsets were saved from the ID %s, so it was created again, or this is another cluster. "+
-				"If its records have kept their offsets, as after klamm restore, pass --ignore-topic-ids; otherwise choose the other topics with --topic", o.Topic, id, o.TopicID)
+				"If its records have kept their offsets, as after klamm backup restore, pass --ignore-topic-ids; otherwise choose the other topics with --topic", o.Topic, id, o.TopicID)
 		case int(o.Partition) >= len(t.Partitions):
 			plan.Skipped = append(plan.Skipped, fmt.Sprintf("topic %q has only %d partition(s)", o.Topic, len(t.Partitions)))
 		default:

@@ -100,7 +100,7 @@ func (c *Client) PlanDecommission(ctx context.Context, ids ...int32) (*Plan, err
 func (c *Client) addLeavingVoters(ctx context.Context, s *survey, plan *Plan) {
 	q, err := quorumState(ctx, c.kgo)
 	if err != nil {
-		plan.Risks = append(plan.Risks, fmt.Sprint("whether these brokers are voters is unknown; check klamm quorum status: ", err))
+		plan.Risks = append(plan.Risks, fmt.Sprint("whether these brokers are voters is unknown; check klamm cluster quorum status: ", err))
 		return
 	}
 	plan.Voters, plan.dynamicQuorum = leavingVoters(q, plan.Leaving, s.isUp), !q.IsStatic()
@@ -223,7 +223,7 @@ func (l *layout) risksOfOtherMoves(plan *Plan) (risks []string) {
 		risks = append(risks, fmt.Sprintf("this plan takes over %d move(s) from the balancer", taken))
 	}
 	if others > 0 {
-		risks = append(risks, fmt.Sprintf("%d other reassignment(s) are in progress, and this plan's throttle replaces their rate unless it is 0; klamm reassign status shows that rate", others))
+		risks = append(risks, fmt.Sprintf("%d other reassignment(s) are in progress, and this plan's throttle replaces their rate unless it is 0; klamm partition reassign status shows that rate", others))
 	}
 	if automatic > 0 {
 		risks = append(risks, fmt.Sprintf("the balancer is moving %d partition(s); until they end, they and this plan share the lower of its throttle and %s/s (%s), unless the throttle is 0",

@@ -35,14 +35,14 @@ func leavingVoters(q *Quorum, leaving []int32, isUp func(int32) bool) []LeavingV
 		v := LeavingVoter{Node: id}
 		switch {
 		case q.IsStatic():
-			v.Note = "is a voter of a static quorum, which cannot lose one; make the quorum dynamic with klamm feature upgrade kraft.version=1, " +
-				fmt.Sprintf("and run klamm quorum remove %d", id)
+			v.Note = "is a voter of a static quorum, which cannot lose one; make the quorum dynamic with klamm cluster feature upgrade kraft.version=1, " +
+				fmt.Sprintf("and run klamm cluster quorum remove %d", id)
 		case !isUp(id):
 			v.Remove, v.Note = true, "is a voter and down, so its vote and its registration as a controller are removed too"
 		case staying == 0:
-			v.Note = fmt.Sprintf("is a voter, and no running voter would remain; before you stop it, add one with klamm quorum add, and run klamm quorum remove %d", id)
+			v.Note = fmt.Sprintf("is a voter, and no running voter would remain; before you stop it, add one with klamm cluster quorum add, and run klamm cluster quorum remove %d", id)
 		case staying <= len(q.Voters)/2:
-			v.Note = fmt.Sprintf("is a voter, and the %d of %d voters that would remain are no majority; run klamm quorum remove %d before you stop it", staying, len(q.Voters), id)
+			v.Note = fmt.Sprintf("is a voter, and the %d of %d voters that would remain are no majority; run klamm cluster quorum remove %d before you stop it", staying, len(q.Voters), id)
 		default:
 			v.Note = "is a voter, and keeps its vote while it runs; once it is stopped, this command removes the vote too"
 		}
@@ -67,14 +67,14 @@ func (c *Client) retireController(ctx context.Context, plan *Plan, id int32, out
 	if i := slices.IndexFunc(plan.Voters, func(v LeavingVoter) bool { return v.Node == id }); i >= 0 {
 		if !plan.Voters[i].Remove {
 			if plan.dynamicQuorum { // it was stopped after the plan was made
-				out.Warnings = append(out.Warnings, fmt.Sprintf("node %d is still a voter; run klamm quorum remove %[1]d", id))
+				out.Warnings = append(out.Warnings, fmt.Sprintf("node %d is still a voter; run klamm cluster quorum remove %[1]d", id))
 			}
 			return nil
 		}
 		if running, err := c.voterIsRunning(ctx, id); err != nil {
 			return err
 		} else if running {
-			out.Warnings = append(out.Warnings, fmt.Sprintf("node %d keeps its vote, because its controller is running; klamm quorum remove %[1]d removes it", id))
+			out.Warnings = append(out.Warnings, fmt.Sprintf("node %d keeps its vote, because its controller is running; klamm cluster quorum remove %[1]d removes it", id))
 			return nil
 		}
 		if _, err := c.RemoveVoter(ctx, id, ""); err != nil {

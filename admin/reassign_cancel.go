@@ -103,11 +103,11 @@ func (l *layout) checkMoving(topics map[string][]int32) error {
 	}
 	for topic, partitions := range topics {
 		if !moving[topic] {
-			return fmt.Errorf("topic %q has no reassignment in progress; klamm reassign status lists them", topic)
+			return fmt.Errorf("topic %q has no reassignment in progress; klamm partition reassign status lists them", topic)
 		}
 		for _, index := range partitions {
 			if _, ok := l.moving[topicIndex{topic, index}]; !ok {
-				return fmt.Errorf("%s has no reassignment in progress; klamm reassign status lists them", topicIndex{topic, index})
+				return fmt.Errorf("%s has no reassignment in progress; klamm partition reassign status lists them", topicIndex{topic, index})
 			}
 		}
 	}

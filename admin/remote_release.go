@@ -52,7 +52,7 @@ func (c *Client) PlanRemoteReleaseIn(ctx context.Context, bucket Bucket, id prot
 		return nil, err
 	}
 	if plan.Objects = len(objects); plan.Objects == 0 {
-		return nil, fmt.Errorf("%s has no objects below %s; klamm remote status lists the unknown topic IDs", bucket.stores.URL(), plan.Prefix)
+		return nil, fmt.Errorf("%s has no objects below %s; klamm backup status lists the unknown topic IDs", bucket.stores.URL(), plan.Prefix)
 	}
 	for _, o := range objects {
 		plan.Bytes += o.Size

@@ -114,7 +114,7 @@ func (s *RemoteStatus) open(ctx context.Context, bucket Bucket) (cluster remote.
 	}
 	found, err := cluster.Store.List(ctx, objectstore.Query{Prefix: cluster.MarkerKey(), Limit: 1})
 	if err == nil && len(found) == 0 {
-		err = fmt.Errorf("%s lacks this cluster's identity object %s; compare it with the URL that klamm remote status shows", bucket.stores.URL(), cluster.MarkerKey())
+		err = fmt.Errorf("%s lacks this cluster's identity object %s; compare it with the URL that klamm backup status shows", bucket.stores.URL(), cluster.MarkerKey())
 	}
 	return cluster, err
 }

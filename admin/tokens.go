@@ -103,7 +103,7 @@ const tokenPropagation = time.Second
 // token may also describe it, so callers never have to handle the HMAC.
 func (c *Client) findToken(ctx context.Context, id string) (kadm.DelegationToken, error) {
 	// The ID is not repeated, in case it is an HMAC that was given by mistake.
-	notFound := refusal(protocol.ErrDelegationTokenNotFound, new("no token has this ID, or the principal may not see it; klamm token list shows the IDs"))
+	notFound := refusal(protocol.ErrDelegationTokenNotFound, new("no token has this ID, or the principal may not see it; klamm user token list shows the IDs"))
 	return repeat(ctx, tokenPropagation, func() (kadm.DelegationToken, error) {
 		tokens, err := c.adm.DescribeDelegationTokens(ctx)
 		if i := slices.IndexFunc(tokens, func(t kadm.DelegationToken) bool { return t.TokenID == id }); i >= 0 {

@@ -84,7 +84,7 @@ func (q *quorumChange) add(ctx context.Context) error {
 		return err
 	}
 	if v, ok := findReplica(status.Voters, q.node, ""); ok {
-		return fmt.Errorf("controller %d is already a voter, with directory %s; use klamm quorum replace to change its directory", q.node, v.DirectoryID)
+		return fmt.Errorf("controller %d is already a voter, with directory %s; use klamm cluster quorum replace to change its directory", q.node, v.DirectoryID)
 	}
 	o, err := q.awaitObserver(ctx, status, "")
 	if err != nil {
@@ -121,7 +121,7 @@ func (q *quorumChange) replace(ctx context.Context) error {
 	}
 	old, ok := findReplica(status.Voters, q.node, "")
 	if !ok {
-		return fmt.Errorf("controller %d is not a voter; the voters are %s. Use klamm quorum add instead", q.node, replicaIDs(status.Voters))
+		return fmt.Errorf("controller %d is not a voter; the voters are %s. Use klamm cluster quorum add instead", q.node, replicaIDs(status.Voters))
 	}
 	o, err := q.awaitObserver(ctx, status, old.DirectoryID)
 	if err != nil {
@@ -131,7 +131,7 @@ func (q *quorumChange) replace(ctx context.Context) error {
 		return err
 	}
 	if err := q.addObserver(ctx, o); err != nil {
-		return fmt.Errorf("the old directory was removed, but the new one was not added (retry with klamm quorum add %d): %w", q.node, err)
+		return fmt.Errorf("the old directory was removed, but the new one was not added (retry with klamm cluster quorum add %d): %w", q.node, err)
 	}
 	return nil
 }
@@ -144,7 +144,7 @@ func (q *quorumChange) ask(ctx context.Context) (*Quorum, error) {
 	}
 	if status.IsStatic() {
 		return nil, errors.New("cannot change the voters of a static quorum (controller.quorum.voters). Make it dynamic first: " +
-			"klamm feature upgrade kraft.version=1")
+			"klamm cluster feature upgrade kraft.version=1")
 	}
 	return status, nil
 }
@@ -161,7 +161,7 @@ func (q *quorumChange) awaitObserver(ctx context.Context, status *Quorum, lost s
 				return o, nil
 			}
 			err = fmt.Errorf("controller %d no longer fetches with directory %s, so the voters were not changed: "+
-				"start it, or see in klamm quorum status whether another of its directories votes already", o.Node, o.DirectoryID)
+				"start it, or see in klamm cluster quorum status whether another of its directories votes already", o.Node, o.DirectoryID)
 		}
 		if !wait.Sleep(ctx, retryPause) {
 			return QuorumReplica{}, err

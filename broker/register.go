@@ -171,7 +171,7 @@ func (b *Broker) registration() *kmsg.BrokerRegistrationRequest {
 var registrationReasons = map[protocol.Error]string{
 	protocol.ErrDuplicateBrokerRegistration: "a broker with this node.id still has a session. This is normal just after a restart; otherwise stop that broker or change node.id",
 	protocol.ErrInconsistentClusterID:       "cluster ID mismatch: the controllers belong to another cluster. Check cluster.id in meta.properties, log.dirs and the controller addresses",
-	protocol.ErrUnsupportedVersion:          "the cluster has finalized a feature level that this version does not support: start a newer version, or lower the level (klamm feature downgrade). If the cluster uses tiered storage (klamm.remote.version), set remote.log.storage.system.enable=true and klamm.remote.url. If it has had a mirror (klamm.mirror.version), set klamm.mirror.sources.dir",
+	protocol.ErrUnsupportedVersion:          "the cluster has finalized a feature level that this version does not support: start a newer version, or lower the level (klamm cluster feature downgrade). If the cluster uses tiered storage (klamm.remote.version), set remote.log.storage.system.enable=true and klamm.remote.url. If it has had a mirror (klamm.mirror.version), set klamm.mirror.sources.dir",
 	protocol.ErrInvalidRegistration:         "the controller rejected the registration; check that no other broker has the same log directory id",
 	protocol.ErrInvalidRequest:              "the controller rejected the registration as invalid",
 	protocol.ErrBrokerIDNotRegistered:       "this node.id has been unregistered",

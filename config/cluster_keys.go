@@ -20,7 +20,7 @@ var clusterKeys = []Key{
 	{Name: BalancerReplaceAfterKey, Type: Int, Default: "1800000", Valid: atLeast(1000), Support: honoured, Doc: "How long a broker or a log directory must be down before its replicas are replaced."},
 	{Name: BalancerRateKey, Type: Long, Default: "50000000", Valid: atLeast(1024), Support: honoured, Doc: "The rate at which each broker sends, and at which it fetches, for automatic moves."},
 	{Name: BalancerExcludeKey, Type: String, Valid: topicPattern{}, Support: honoured, Doc: "Topics whose whole names match are never moved or repaired automatically."},
-	{Name: BalancerPausedUntilKey, Type: Long, Default: "0", Valid: atLeast(0), Support: honoured, Doc: "The time, in milliseconds since the epoch, until which no automatic move starts. klamm balancer pause sets it."},
+	{Name: BalancerPausedUntilKey, Type: Long, Default: "0", Valid: atLeast(0), Support: honoured, Doc: "The time, in milliseconds since the epoch, until which no automatic move starts. klamm cluster balancer pause sets it."},
 	{Name: BalancerIntervalKey, Type: Int, Default: "30000", Valid: between{100, 3_600_000}, Support: honoured, Doc: "How often the balancer checks the cluster. Its waits of five minutes, ten minutes and an hour change in proportion."},
 	{Name: PolicyProtectedKey, Type: String, Valid: topicPattern{}, Support: honoured, Doc: "Topics whose whole names match cannot be deleted, and refuse the requests that would destroy their records."},
 }

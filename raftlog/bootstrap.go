@@ -154,7 +154,7 @@ func refuseLostLog(cfg *Config, logs *logStore) error {
 		return err
 	}
 	state.Release()
-	return errors.New("there is a metadata log of several voters, but no " + sidefile.RaftStore.Name + ": if Apache Kafka wrote it, run klamm migrate node")
+	return errors.New("there is a metadata log of several voters, but no " + sidefile.RaftStore.Name + ": if Apache Kafka wrote it, run klamm storage migrate node")
 }
 
 // membershipIndex is the index of a log's first entry.

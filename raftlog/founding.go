@@ -208,10 +208,10 @@ func (c census) waitingError() error {
 func (c census) refusalError(cfg *Config) error {
 	steps := "format an empty directory with --no-initial-controllers, start the node"
 	if cfg.static() {
-		steps = "run klamm feature upgrade kraft.version=1, restart this node when it exits"
+		steps = "run klamm cluster feature upgrade kraft.version=1, restart this node when it exits"
 	}
 	return fmt.Errorf("this voter's metadata log is empty, but the voters %v knew node %d with another disk: %w. If its volume is not mounted, mount it. "+
-		"If it is lost and a majority of the voters is running, %s, and run klamm quorum replace %[2]d. If a majority is lost, run klamm metadata recover (docs/operate/runbook.md#a-lost-quorum)",
+		"If it is lost and a majority of the voters is running, %s, and run klamm cluster quorum replace %[2]d. If a majority is lost, run klamm metadata recover (docs/operate/runbook.md#a-lost-quorum)",
 		c.refusing, cfg.NodeID, ErrDiskReplaced, steps)
 }
 

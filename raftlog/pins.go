@@ -108,7 +108,7 @@ func (p *pins) checkStore(id raft.ServerID, store protocol.UUID, member, votes b
 		return nil
 	case known && votes:
 		return fmt.Errorf("voter %s has an empty or foreign %s: a wiped disk may not take a voter's place; "+
-			"format it with --no-initial-controllers, then run klamm quorum replace", id, sidefile.RaftStore.Name)
+			"format it with --no-initial-controllers, then run klamm cluster quorum replace", id, sidefile.RaftStore.Name)
 	}
 	return p.logs.write("pin a store", func() error { return p.logs.db.Set(storeKey(id), store[:]) })
 }

@@ -217,7 +217,7 @@ func (c *controllers) retry(what string, do func(context.Context, *process) erro
 	c.t.Fatalf("%s: %v", what, err)
 }
 
-// add succeeds once n is a voter. Like klamm quorum add, it accepts the result of an earlier attempt.
+// add succeeds once n is a voter. Like klamm cluster quorum add, it accepts the result of an earlier attempt.
 func (c *controllers) add(n *controllerNode) {
 	c.t.Helper()
 	c.retry("add a voter", func(ctx context.Context, p *process) error {

@@ -170,7 +170,7 @@ func (c *dirCheck) findLogs() error {
 		case kind == dirUnknown:
 			c.report.Findings = append(c.report.Findings, damagedFile(path, errors.New("the name is not topic-partition; move it out of the log directory"), startFails))
 		case kind == dirStray:
-			c.report.Findings = append(c.report.Findings, Finding{Severity: SeverityNote, Path: path, Problem: "a stray log, not checked; see klamm log strays", AtStart: "ignores it"})
+			c.report.Findings = append(c.report.Findings, Finding{Severity: SeverityNote, Path: path, Problem: "a stray log, not checked; see klamm storage log strays", AtStart: "ignores it"})
 		}
 	}
 	return err

@@ -164,15 +164,15 @@ func (s *Store) explainUnopened(copies []foundLog, topicID protocol.UUID, cause 
 		return fmt.Errorf("%s belongs to another topic than %s: %w", copies[0].path, topicID, protocol.ErrInconsistentTopicID)
 	}
 	const giveUp = "If another replica has the records, you can instead move the directory out of the log directory"
-	steps := "Correct the file, or stop the broker and run klamm fsck. " + giveUp
+	steps := "Correct the file, or stop the broker and run klamm storage fsck. " + giveUp
 	switch {
 	case isFull(cause):
 		steps = "Free space on the volume; the replica then opens by itself"
 	case errors.Is(cause, errDuplicate):
-		steps = "Compare the copies with klamm log dump, and move all but one out of their log directories"
+		steps = "Compare the copies with klamm storage log dump, and move all but one out of their log directories"
 	case errors.Is(cause, errNoTopicID):
 		steps = fmt.Sprintf("If the records belong to the topic with ID %s, copy partition.metadata from another of its replicas, "+
-			"or stop the broker and run klamm fsck --repair. %s", topicID, giveUp)
+			"or stop the broker and run klamm storage fsck --repair. %s", topicID, giveUp)
 	}
 	return unopenedError(cause.Error() + ". " + steps)
 }

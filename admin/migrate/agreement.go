@@ -20,7 +20,7 @@ import (
 const pollInterval, maxPollInterval = 50 * time.Millisecond, time.Second
 
 // startOver is the advice when the voters cannot agree.
-const startOver = "run klamm migrate revert on every controller, start Kafka, and migrate again once klamm migrate check finds no blockers"
+const startOver = "run klamm storage migrate revert on every controller, start Kafka, and migrate again once klamm storage migrate check finds no blockers"
 
 // agreement is what a voter knows of all voters, itself included.
 type agreement struct {
@@ -122,7 +122,7 @@ func (a *agreement) await(ctx context.Context, progress func(string), done func(
 		select {
 		case <-a.changed:
 		case <-ctx.Done():
-			return fmt.Errorf("gave up waiting for the voters %s: %w. Run klamm migrate node again, or klamm migrate revert to return to Kafka",
+			return fmt.Errorf("gave up waiting for the voters %s: %w. Run klamm storage migrate node again, or klamm storage migrate revert to return to Kafka",
 				offline.JoinIDs(ids, ","), context.Cause(ctx))
 		}
 	}
@@ -144,7 +144,7 @@ func (w *workspace) agree(ctx context.Context, n *network, progress func(string)
 		var p plan
 		a.update(func() { p = choose(slices.Collect(maps.Values(a.offers))) })
 		if p.Log.EndOffset == 0 {
-			return errors.New("no voter has any metadata; run klamm migrate revert, and format a new cluster with klamm storage format")
+			return errors.New("no voter has any metadata; run klamm storage migrate revert, and format a new cluster with klamm storage format")
 		}
 		progress(fmt.Sprintf("taking the metadata log of node %d, which has %v", p.Source, p.Log))
 		if err := w.obtain(ctx, n, p, progress); err != nil {
@@ -178,7 +178,7 @@ func (w *workspace) obtain(ctx context.Context, n *network, p plan, progress fun
 			progress(fmt.Sprintf("waiting for the log of node %d: %v", p.Source, err))
 		}
 		if !wait.Sleep(ctx, maxPollInterval) {
-			return fmt.Errorf("gave up copying the log of node %d: %w. Run klamm migrate node again on both nodes", p.Source, err)
+			return fmt.Errorf("gave up copying the log of node %d: %w. Run klamm storage migrate node again on both nodes", p.Source, err)
 		}
 	}
 }

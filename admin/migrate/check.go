@@ -53,7 +53,7 @@ func CheckFiles(cfg *config.Config) (*Report, error) {
 		addf(&r.Warnings, "%v", err)
 	}
 	addf(&r.Unchecked, "the other nodes' files: run this command on each of them")
-	addf(&r.Unchecked, "the health of the running cluster: run klamm migrate check -b HOST:PORT")
+	addf(&r.Unchecked, "the health of the running cluster: run klamm storage migrate check -b HOST:PORT")
 	if cfg.Node.IsController {
 		r.addControllerSteps("every controller", cfg.Node.IsBroker)
 	} else {
@@ -90,7 +90,7 @@ func (r *Report) checkZooKeeper(static map[string]string) {
 }
 
 func (r *Report) addBrokerStep(id protocol.NodeID) {
-	addf(&r.Steps, "On broker %d: klamm can-stop %[1]d --wait 10m, stop Kafka, klamm migrate node FILE, klamm server FILE.", id)
+	addf(&r.Steps, "On broker %d: klamm cluster can-stop %[1]d --wait 10m, stop Kafka, klamm storage migrate node FILE, klamm server FILE.", id)
 }
 
 func (r *Report) addControllerSteps(which string, combined bool) {
@@ -98,6 +98,6 @@ func (r *Report) addControllerSteps(which string, combined bool) {
 		addf(&r.Warnings, "combined nodes stop together, so partitions with replicas only on them are unavailable until klamm has started; migrate other brokers first")
 	}
 	addf(&r.Steps, "Stop Kafka on %s. Changes to the metadata now wait.", which)
-	addf(&r.Steps, "On each of them: klamm migrate node FILE, which waits for the others, and then klamm server FILE.")
+	addf(&r.Steps, "On each of them: klamm storage migrate node FILE, which waits for the others, and then klamm server FILE.")
 	addf(&r.Steps, "Check the result with klamm cluster health.")
 }

@@ -54,7 +54,7 @@ func CheckCluster(ctx context.Context, c *admin.Client) (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	addf(&r.Unchecked, "the controllers' configuration, key stores, JAAS files, config providers, invalid or read-only stored configs and other hidden settings: run klamm migrate check FILE on every node")
+	addf(&r.Unchecked, "the controllers' configuration, key stores, JAAS files, config providers, invalid or read-only stored configs and other hidden settings: run klamm storage migrate check FILE on every node")
 	addf(&r.Unchecked, "topics that this principal may not describe")
 	addf(&r.Unchecked, "whether clients or monitoring depend on JMX, client metrics (KIP-714) or two-phase commit (KIP-939)")
 	r.planCluster(health)
@@ -76,7 +76,7 @@ func (r *Report) planCluster(health *admin.Health) {
 			brokers = append(brokers, protocol.NodeID(b.ID))
 		}
 	}
-	addf(&r.Steps, "On every node: klamm migrate check FILE, where FILE is its server.properties.")
+	addf(&r.Steps, "On every node: klamm storage migrate check FILE, where FILE is its server.properties.")
 	for _, id := range brokers {
 		r.addBrokerStep(id)
 	}
@@ -189,7 +189,7 @@ func (r *Report) checkTopics(ctx context.Context, c *admin.Client, mayBeTiered b
 	if err != nil {
 		return err
 	}
-	fragile := unsupported.Use{Feature: "topics with fewer than three replicas", Effect: "they may be unavailable while a broker restarts; klamm can-stop names the partitions"}
+	fragile := unsupported.Use{Feature: "topics with fewer than three replicas", Effect: "they may be unavailable while a broker restarts; klamm cluster can-stop names the partitions"}
 	tiered := unsupported.Use{Feature: "tiered storage", Effect: "records that exist only in remote storage cannot be read. " + leaveTieredStorage}
 	hidden := unsupported.Use{Feature: "tiered storage", Effect: "this principal may not describe the configs of these topics"}
 	for _, t := range topics {

@@ -43,7 +43,7 @@ type request struct {
 }
 
 var (
-	errRunsKafka = errors.New("it still runs Apache Kafka; stop it, and run klamm migrate node there")
+	errRunsKafka = errors.New("it still runs Apache Kafka; stop it, and run klamm storage migrate node there")
 	errRunsKlamm = errors.New("it runs klamm")
 )
 
@@ -131,7 +131,7 @@ func (n *network) listen(ctx context.Context, a *agreement) (*server.Server, net
 	}
 	ln, err := net.Listen("tcp", listener.Address())
 	if err != nil {
-		return nil, nil, fmt.Errorf("listener %s: %w; free the port, and run klamm migrate node again", listener, err)
+		return nil, nil, fmt.Errorf("listener %s: %w; free the port, and run klamm storage migrate node again", listener, err)
 	}
 	return srv, ln, nil
 }
@@ -162,7 +162,7 @@ func (n *network) identify(ctx context.Context, id protocol.NodeID) error {
 	cfg.Peer = &client.Peer{ClusterID: n.clusterID, NodeID: id}
 	conn, err := client.Dial(ctx, n.peers[id], cfg)
 	if errors.Is(err, syscall.ECONNREFUSED) {
-		return fmt.Errorf("nothing listens on %s; run klamm migrate node there, or klamm server if that has finished", n.peers[id])
+		return fmt.Errorf("nothing listens on %s; run klamm storage migrate node there, or klamm server if that has finished", n.peers[id])
 	} else if err != nil {
 		return err
 	}

@@ -15,11 +15,11 @@ import (
 var (
 	errRemoteActive = errors.New("the cluster has finalized " + feature.Remote + ", and Kafka cannot read what klamm has tiered. " +
 		"Start klamm, delete the tiered topics or disable their tiering, turn the backup off with klamm.backup.interval.ms=0, finish any restore, " +
-		"and run klamm feature downgrade " + feature.Remote + "=0 (docs/reference/tiered-storage.md#remove-the-bucket)")
+		"and run klamm cluster feature downgrade " + feature.Remote + "=0 (docs/reference/tiered-storage.md#remove-the-bucket)")
 	errMirrorActive = errors.New("the cluster has finalized " + ownfeature.Mirror.Name + ", and Kafka would accept writes to mirrored topics. " +
-		"Start klamm, promote or delete the mirrored topics, delete the mirrors, and run klamm feature downgrade " + ownfeature.Mirror.Name + "=0")
+		"Start klamm, promote or delete the mirrored topics, delete the mirrors, and run klamm cluster feature downgrade " + ownfeature.Mirror.Name + "=0")
 	errClusterActive = errors.New("the cluster has finalized " + ownfeature.Cluster.Name + ", and Kafka would ignore its topic policies and the balancer. " +
-		"Start klamm, unset the klamm.policy and klamm.balancer configs, and run klamm feature downgrade " + ownfeature.Cluster.Name + "=0")
+		"Start klamm, unset the klamm.policy and klamm.balancer configs, and run klamm cluster feature downgrade " + ownfeature.Cluster.Name + "=0")
 )
 
 // checkNoOwnFeature refuses to give Kafka a node of a cluster that uses one of klamm's own features.

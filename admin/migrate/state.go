@@ -142,7 +142,7 @@ func CheckIdle(cfg *config.Config) error {
 	case s == nil:
 		return err
 	case s.isRevert():
-		return fmt.Errorf("%s is partly reverted to Kafka; run klamm migrate revert again", dir)
+		return fmt.Errorf("%s is partly reverted to Kafka; run klamm storage migrate revert again", dir)
 	}
-	return fmt.Errorf("%s is partly migrated; run klamm migrate node again, or klamm migrate revert", dir)
+	return fmt.Errorf("%s is partly migrated; run klamm storage migrate node again, or klamm storage migrate revert", dir)
 }

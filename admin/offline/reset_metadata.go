@@ -118,7 +118,7 @@ func (r *MetadataReset) checkQuorum() error {
 		return fmt.Errorf("node %d is the only voter, so no other controller can give it the metadata; "+
 			"if only its raft.db is damaged, run klamm metadata recover; if its log is lost, see docs/reference/snapshots.md#recover-from-a-broker", r.Node)
 	case len(r.cfg.Quorum.Voters) > 0:
-		return invalidf("%s has controller.quorum.voters, and a static quorum cannot replace a voter. Run klamm feature upgrade kraft.version=1, "+
+		return invalidf("%s has controller.quorum.voters, and a static quorum cannot replace a voter. Run klamm cluster feature upgrade kraft.version=1, "+
 			"replace that key by controller.quorum.bootstrap.servers with the voters' addresses, and run this command again", r.cfg.File)
 	}
 	return nil

@@ -51,7 +51,7 @@ func checkDir(cfg *config.Config, dir string, state DirState, in Invocation) err
 	case state.Meta.NodeID != cfg.Node.ID:
 		return fmt.Errorf("%s belongs to node %d (node.id in its meta.properties), and %s says node.id=%d", dir, state.Meta.NodeID, cfg.File, cfg.Node.ID)
 	case !in.Migrating && cfg.Node.IsController && dir == cfg.Dirs.Metadata && state.NoRaftStore && len(cfg.Quorum.Voters) > 1:
-		return fmt.Errorf("%s has a metadata log without raft.db: if it comes from an Apache Kafka quorum of several controllers, run klamm migrate node (docs/operate/migration.md#migrate-the-controllers); if raft.db is lost, see docs/operate/runbook.md#a-lost-metadata-log. "+
+		return fmt.Errorf("%s has a metadata log without raft.db: if it comes from an Apache Kafka quorum of several controllers, run klamm storage migrate node (docs/operate/migration.md#migrate-the-controllers); if raft.db is lost, see docs/operate/runbook.md#a-lost-metadata-log. "+
 			"If this node was a broker only, controller.quorum.voters cannot make it a voter: see docs/reference/quorum.md#change-a-nodes-roles", dir)
 	}
 	return nil
@@ -120,7 +120,7 @@ func joinAdvice(cfg *config.Config) string {
 	if !cfg.Node.IsController || len(listedVoters(cfg)) > 0 || !namesOtherControllers(cfg) {
 		return ""
 	}
-	return fmt.Sprintf("This command prepares the node to join an existing quorum: start it, and then run klamm quorum replace %d if it was a voter before, or klamm quorum add %[1]d. "+
+	return fmt.Sprintf("This command prepares the node to join an existing quorum: start it, and then run klamm cluster quorum replace %d if it was a voter before, or klamm cluster quorum add %[1]d. "+
 		"For a new cluster, format all controllers with the same --initial-controllers instead (docs/reference/quorum.md#ways-to-form-a-quorum). ", cfg.Node.ID)
 }
 

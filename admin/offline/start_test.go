@@ -16,7 +16,7 @@ func TestCheckStartNamesTheCommandThatFormatsTheNode(t *testing.T) {
 		{brokerOnly, Invocation{ClusterID: "it's"}, command + `'it'\''s' --config server.properties` + "\n"},
 		{dynamic, Invocation{}, " --config server.properties --standalone\n"},
 		{dynamic + ",two:9093", Invocation{}, command + "<cluster-id> --config server.properties --no-initial-controllers\n"},
-		{dynamic + ",two:9093", Invocation{}, "klamm quorum replace 1 if it was a voter before"},
+		{dynamic + ",two:9093", Invocation{}, "klamm cluster quorum replace 1 if it was a voter before"},
 		{"klamm.quorum.controllers=1@one:9093", Invocation{}, " --config server.properties\n"},
 		{selfFounding, Invocation{}, command + "<cluster-id> --config server.properties\n"},
 		{selfFounding, Invocation{}, "If the cluster exists already, add --no-initial-controllers"},

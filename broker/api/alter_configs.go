@@ -307,7 +307,7 @@ func checkControllersKnow(img *metadata.Image, next map[string]string) error {
 		if len(lacking) > 0 && ownfeature.NeedsCluster(key, value) && (!isSet || stored != value) {
 			// The registration of a removed controller remains, and only the active one knows the voters.
 			return protocol.Errorf(protocol.ErrInvalidConfig, "%s cannot be set. These controllers have not registered support for %s: %s. "+
-				"Run them with this release. If they have left the quorum, first run klamm feature upgrade %[2]s=1.", key, ownfeature.Cluster.Name, strings.Join(lacking, ", "))
+				"Run them with this release. If they have left the quorum, first run klamm cluster feature upgrade %[2]s=1.", key, ownfeature.Cluster.Name, strings.Join(lacking, ", "))
 		}
 	}
 	return nil

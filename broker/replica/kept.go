@@ -320,6 +320,6 @@ func (r *storeRecovery) beforeStray(tp protocol.TopicPartition) error {
 	from := log.LogStartOffset()
 	return r.logs.NoteLoss(tp, log, storage.Loss{
 		From: from, To: from, Expires: r.cfg.TopicConfig(img, t.Name).UncleanElections,
-		Reason: fmt.Sprintf("broker %d was removed after an unclean election, and may have them in a stray log that ends at offset %d; see klamm log strays", r.cfg.Node, log.LEO()),
+		Reason: fmt.Sprintf("broker %d was removed after an unclean election, and may have them in a stray log that ends at offset %d; see klamm storage log strays", r.cfg.Node, log.LEO()),
 	})
 }

@@ -72,7 +72,7 @@ func (b backupState) problems() (all []problem.Problem) {
 		all = append(all, damageProblem(b.Damage))
 	} else if b.now.Sub(b.LostAt) < 24*time.Hour {
 		all = append(all, problem.New(problem.BackupObjectsLost,
-			"broker %d has found %d object(s) of the backup missing, archived or damaged since its start; check the bucket's lifecycle rules, and run klamm remote verify", b.broker, b.LostObjects))
+			"broker %d has found %d object(s) of the backup missing, archived or damaged since its start; check the bucket's lifecycle rules, and run klamm backup verify", b.broker, b.LostObjects))
 	}
 	if b.Coordinator == b.broker { // the other brokers would repeat these
 		for _, h := range b.holds() {
@@ -80,7 +80,7 @@ func (b backupState) problems() (all []problem.Problem) {
 		}
 		for _, l := range b.losses() {
 			all = append(all, problem.New(problem.BackupPointsLost,
-				"the bucket has lost %s, which had not expired; find out who or what has deleted them, check the rest with klamm remote verify, then run klamm remote release --point %s -c server.properties",
+				"the bucket has lost %s, which had not expired; find out who or what has deleted them, check the rest with klamm backup verify, then run klamm backup release --point %s -c server.properties",
 				l, pointTime(l.ToMs)))
 		}
 	}
@@ -89,7 +89,7 @@ func (b backupState) problems() (all []problem.Problem) {
 
 func damageProblem(d backup.Damage) problem.Problem {
 	return problem.New(problem.BackupObjectsLost,
-		"recovery points from between %s and %s need %d object(s) that are missing, archived or damaged, such as %v; no upload mends a stored point, so restore the objects, or restore what you need from those points with klamm restore --accept-missing; klamm remote verify --crc lists all damage; this ends when the objects are back, or the points have expired, for which held ones need klamm remote release",
+		"recovery points from between %s and %s need %d object(s) that are missing, archived or damaged, such as %v; no upload mends a stored point, so restore the objects, or restore what you need from those points with klamm backup restore --accept-missing; klamm backup verify --crc lists all damage; this ends when the objects are back, or the points have expired, for which held ones need klamm backup release",
 		pointTime(d.OldestMs), pointTime(d.NewestMs), d.Objects, d.Err).OfTopic(d.Topic)
 }
 
@@ -141,7 +141,7 @@ func (b backupState) losses() []point.Loss {
 func holdProblem(h point.Hold) problem.Problem {
 	return problem.New(problem.BackupHeld,
 		"topic %s %s, so the recovery point of %s and all later ones do not expire; restore what you need of every topic that it holds, "+
-			"then run klamm remote release --point %[3]s -c server.properties; the next recovery point after that ends this warning",
+			"then run klamm backup release --point %[3]s -c server.properties; the next recovery point after that ends this warning",
 		h.Topic, h.Cause(), pointTime(h.PointMs)).OfTopic(h.Topic)
 }
 

@@ -71,10 +71,10 @@ func TestBackupProblems(t *testing.T) {
 		"failing":               {[]change{failing(earlier)}, problem.BackupTaskFailing, "denied"},
 		"collection":            {[]change{func(b *backupState) { b.Collection = tier.Failure{Streak: failure.Streak{Err: denied, Since: earlier}} }}, problem.BackupTaskFailing, "expired objects: denied"},
 		"lost objects":          {[]change{func(b *backupState) { b.LostObjects, b.LostAt = 2, earlier }}, problem.BackupObjectsLost, "2 object(s)"},
-		"damaged older points":  {[]change{func(b *backupState) { b.Damage = backup.Damage{Objects: 1, Err: denied} }}, problem.BackupObjectsLost, "klamm restore --accept-missing"},
+		"damaged older points":  {[]change{func(b *backupState) { b.Damage = backup.Damage{Objects: 1, Err: denied} }}, problem.BackupObjectsLost, "klamm backup restore --accept-missing"},
 		"lost points":           {[]change{func(b *backupState) { b.Newest.Losses = []point.Loss{{ToMs: earlier.UnixMilli()}} }}, problem.BackupPointsLost, "release --point 2026-01-02T11:00:00.000Z"},
 		"accepted loss":         {changes: []change{func(b *backupState) { b.Newest.Losses = []point.Loss{{ToMs: 1, Released: true}} }}},
-		"lost records":          {[]change{held(false, 0)}, problem.BackupHeld, "klamm remote release --point 2026-01-02T11:00:00.000Z"},
+		"lost records":          {[]change{held(false, 0)}, problem.BackupHeld, "klamm backup release --point 2026-01-02T11:00:00.000Z"},
 		"vanished topic":        {[]change{held(true, time.Minute)}, problem.BackupHeld, "orders has left the metadata"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 
 const bucketSettings = "remote.log.storage.system.enable=true klamm.remote.url=s3://bucket remote.log.manager.task.interval.ms=1000"
 
-// remoteReport returns what the broker tells klamm remote status.
+// remoteReport returns what the broker tells klamm backup status.
 func (n *node) remoteReport() *remotereport.Report {
 	n.t.Helper()
 	req := kmsg.NewPtrDescribeLogDirsRequest()
@@ -109,7 +109,7 @@ func TestRestoreBringsBackAPoint(t *testing.T) {
 		backup, p := n.nextPoint()
 		n.produce("t", "later=3")
 
-		// These are the steps of klamm restore.
+		// These are the steps of klamm backup restore.
 		origin := metadata.Origin{Store: backup.ID, Topic: n.topicID("t"), Point: p.ID.String(), State: metadata.RestoreLoading, SinceMs: time.Now().UnixMilli()}
 		topic := topicRequest("restored")
 		wire.Origin.Set(&topic.UnknownTags, []byte(origin.String()))

@@ -10,7 +10,7 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// loadPatience is how long a topic loads before an operator is asked whether klamm restore still runs.
+// loadPatience is how long a topic loads before an operator is asked whether klamm backup restore still runs.
 const loadPatience = 15 * time.Minute
 
 func (s *services) restoreProblems() []problem.Problem {
@@ -43,6 +43,6 @@ func unfinishedRestore(topic string, origin metadata.Origin, now time.Time) []pr
 		return nil
 	}
 	return []problem.Problem{problem.New(problem.RestoreUnfinished,
-		"topic %s has been loading from a backup for %v, and refuses clients; if klamm restore is no longer running, run it again or delete the topic",
+		"topic %s has been loading from a backup for %v, and refuses clients; if klamm backup restore is no longer running, run it again or delete the topic",
 		topic, age.Round(time.Second)).OfTopic(topic)}
 }

@@ -62,7 +62,7 @@ func strayProblems(broker protocol.NodeID, strays []storage.Stray) (all []proble
 	}
 	for _, dir := range slices.Sorted(maps.Keys(bytes)) {
 		if bytes[dir] >= notableStrayBytes {
-			all = append(all, problem.New(problem.StrayLogs, "broker %d keeps %s of stray logs, which it no longer serves; see klamm log strays %s on that broker",
+			all = append(all, problem.New(problem.StrayLogs, "broker %d keeps %s of stray logs, which it no longer serves; see klamm storage log strays %s on that broker",
 				broker, grammar.FormatSize(bytes[dir]), dir))
 		}
 	}

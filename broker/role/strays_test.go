@@ -29,7 +29,7 @@ func TestEachScanReportsTheLargeStrayLogsThatExist(t *testing.T) {
 		w.start()
 		synctest.Wait()
 		got := w.problems()
-		if len(got) != 1 || !strings.HasPrefix(got[0].Message, "broker 4 keeps 20.0 MiB") || !strings.Contains(got[0].Message, "klamm log strays /a ") {
+		if len(got) != 1 || !strings.HasPrefix(got[0].Message, "broker 4 keeps 20.0 MiB") || !strings.Contains(got[0].Message, "klamm storage log strays /a ") {
 			t.Fatalf("got %+v", got)
 		}
 		isRemoved.Store(true)

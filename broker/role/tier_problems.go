@@ -67,7 +67,7 @@ func (t tierState) problems() (all []problem.Problem) {
 	if t.IsSweeper { // the other brokers would repeat these
 		for _, id := range t.unknown {
 			all = append(all, problem.New(problem.RemoteTopicUnknown,
-				"remote storage has objects of topic ID %s, which the cluster neither has nor has deleted; if its records are not needed, run klamm remote release %[1]s -c server.properties", id))
+				"remote storage has objects of topic ID %s, which the cluster neither has nor has deleted; if its records are not needed, run klamm backup release %[1]s -c server.properties", id))
 		}
 	}
 	for _, id := range t.FormerStores {
@@ -94,7 +94,7 @@ func (t tierState) partitionProblems() (all []problem.Problem) {
 			stalled = append(stalled, p)
 		}
 		if p.Unreadable != nil {
-			all = append(all, problem.New(problem.RemoteUnreadable, "broker %d cannot read remote records of %s: %v; klamm remote verify lists all that are affected",
+			all = append(all, problem.New(problem.RemoteUnreadable, "broker %d cannot read remote records of %s: %v; klamm backup verify lists all that are affected",
 				t.broker, p.TopicPartition, p.Unreadable).OfTopic(p.Topic))
 		}
 	}

@@ -64,7 +64,7 @@ func TestMistakesGetTheNextStep(t *testing.T) {
 		"acl add User:a read topic:t --host shop": "never match host names",
 		"quota set producer_byte_rate=1":          "needs --user, --client-id, --ip or --default",
 		"quota set --user a request_percentage=x": "expected a number",
-		"feature upgrade metadata.version=9.9":    "klamm feature list",
+		"feature upgrade metadata.version=9.9":    "klamm cluster feature list",
 		"cluster rebalance --throttle fast":       "such as 500000, 50MB or 1GiB",
 	} {
 		expectOutput(t, strings.Fields(line), 2, want)

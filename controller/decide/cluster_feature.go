@@ -69,7 +69,7 @@ func updateClusterFeature(img *metadata.Image, current, level int16, env Env) (_
 	case len(keys) > 0:
 		refusal = "These configs need it: " + grammar.Some(keys) + ". Remove them with klamm config unset brokers."
 	case slices.ContainsFunc(balancerstate.Entries(img), func(e balancerstate.Entry) bool { return e.State != nil }):
-		refusal = "The balancer is still moving replicas. Wait for them, or cancel them with klamm reassign cancel."
+		refusal = "The balancer is still moving replicas. Wait for them, or cancel them with klamm partition reassign cancel."
 	}
 	return &record.FeatureLevel{Name: ownfeature.Cluster.Name, Level: level}, refusal
 }

@@ -20,12 +20,12 @@ klamm config set brokers klamm.backup.interval.ms=500
 klamm topic create orders -p 1
 seq 1000 | klamm topic produce orders
 # Wait until a point has all records.
-until klamm restore --remote-dir bucket --topic orders --as copy --dry-run --json | grep '"offsets": 1000'; do sleep 0.2; done
+until klamm backup restore --remote-dir bucket --topic orders --as copy --dry-run --json | grep '"offsets": 1000'; do sleep 0.2; done
 klamm topic delete orders --yes
-klamm restore --remote-dir bucket --topic orders --yes
+klamm backup restore --remote-dir bucket --topic orders --yes
 klamm topic consume orders --exit-at-end | wc -l
-klamm remote status --remote-dir bucket
-klamm remote verify --remote-dir bucket --offline --crc
+klamm backup status --remote-dir bucket
+klamm backup verify --remote-dir bucket --offline --crc
 klamm metadata show --remote-dir bucket brokers
 klamm backup wait orders && klamm topic delete orders --yes
 `

@@ -116,7 +116,7 @@ func TestDecommissionRefusesWhileTheBalancerWouldRefillTheBroker(t *testing.T) {
 	w := newWorld(t, c)
 	w.CreateOn("orders", []int32{1, 3})
 	w.enable(balancerstate.Full)
-	clustertest.Expect(t, "", w.args("broker decommission 3 --yes"), 1, "the balancer would fill it again", "klamm balancer pause")
+	clustertest.Expect(t, "", w.args("broker decommission 3 --yes"), 1, "the balancer would fill it again", "klamm cluster balancer pause")
 	check.Equal(t, "replicas on broker 3", w.replicasOn(3), 1)
 	w.run("balancer pause --for 1h")
 	w.run("broker decommission 3 --yes", "broker 3 is empty", "stop broker 3 before the balancer's pause ends at")

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// Migrate runs klamm migrate node on stopped nodes at the same time, and starts klamm on each
+// Migrate runs klamm storage migrate node on stopped nodes at the same time, and starts klamm on each
 // as soon as its command has succeeded. It returns once all of them serve.
 func Migrate(t *testing.T, nodes ...*Node) {
 	t.Helper()
@@ -44,7 +44,7 @@ func MigrateWith(t *testing.T, run func(command func() *exec.Cmd) ([]byte, error
 	}
 }
 
-// Revert runs klamm migrate revert on a stopped node.
+// Revert runs klamm storage migrate revert on a stopped node.
 func (n *Node) Revert() {
 	n.t.Helper()
 	MustRun(n.t, "migrate", "revert", n.Config())

@@ -266,7 +266,7 @@ func (w *World) Move(topic string, to ...[]int32) {
 	}
 }
 
-// AwaitCanStop waits until klamm can-stop says that a broker may be stopped.
+// AwaitCanStop waits until klamm cluster can-stop says that a broker may be stopped.
 func (w *World) AwaitCanStop(id int32) {
 	w.T.Helper()
 	var said string

@@ -61,7 +61,7 @@ produce() {
   seq 100 | klamm topic produce t -b localhost:9092
 }
 has_records() { test "$(klamm topic consume t --from start --exit-at-end -b localhost:9092)" = "$(seq 100)"; }
-kraft_version() { klamm feature list -b localhost:9092 | awk '$1 == "kraft.version" { print $2 }'; }
+kraft_version() { klamm cluster feature list -b localhost:9092 | awk '$1 == "kraft.version" { print $2 }'; }
 is_static() { test "$(kraft_version)" = 0; }
 becomes_dynamic() {
   for _ in $(seq 1200); do

@@ -55,7 +55,7 @@ head -c 20000000 /dev/urandom | base64 -w 1000 | sed = | paste -d : - - | klamm 
 	term.await("klamm cluster health", "runbook.md#the-balancer-is-blocked")
 
 	term.run("klamm config unset brokers klamm.balancer.max.bytes.per.second; klamm topic delete audit --yes")
-	term.await("klamm balancer status", "No replica needs to move.")
+	term.await("klamm cluster balancer status", "No replica needs to move.")
 	term.run("klamm metadata history orders-3", "balancer: broker 4 down for")
 	check.Contains(t, term.follow(steps[1]), "paused the balancer until", "resumed")
 	for _, s := range steps[2:] {

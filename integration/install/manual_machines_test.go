@@ -202,7 +202,7 @@ func TestManualSecuresBacksUpAndRepairsThreeMachines(t *testing.T) {
 	s.followSection("operate/upgrading.md", "The procedure")
 	s.expectFirstRecord("orders")
 
-	s.run(`STORE=$(klamm remote status | awk '/^store ID/ { print $3 }')`)
+	s.run(`STORE=$(klamm backup status | awk '/^store ID/ { print $3 }')`)
 	for _, machine := range firstMachines {
 		s.newMachine(machine)
 		s.configure(string(check.ReadFile(t, filepath.Join(s.dir, "server.properties"))), machine)
@@ -262,7 +262,7 @@ func TestManualSecuresThreeMachinesWithoutDowntime(t *testing.T) {
 	s.configure(linesOf("ssl|sasl"), firstMachines...)
 	for _, st := range stepsOf(t, security, "Secure a cluster without downtime") {
 		if st.properties == "" {
-			s.await("klamm quorum status | grep -c QUORUM://", "3")
+			s.await("klamm cluster quorum status | grep -c QUORUM://", "3")
 			s.follow(st)
 			continue
 		}

@@ -143,7 +143,7 @@ func TestTopicctlKeepsTheBalancersPlacement(t *testing.T) {
 	s.run(s.apply)
 	s.run("klamm config unset brokers/3 cordoned.log.dirs; klamm config set brokers klamm.balancer.mode=full klamm.balancer.interval.ms=200")
 	s.await("klamm metadata history shop.orders", "balancer:")
-	s.await("klamm balancer status", "No replica needs to move.")
+	s.await("klamm cluster balancer status", "No replica needs to move.")
 	s.run(s.apply, "already satisfies strategy")
 	s.run(s.checkDrift)
 }

@@ -72,7 +72,7 @@ func TestFailedScalingDownDoesNotHideTheMissingVotes(t *testing.T) {
 	r.apply("quorum=split", "brokers.replicas=1", noSettling)
 	// The API server refuses the unit after the check has removed two voters.
 	r.mustRefuse("quantities must match", "rollout.timeoutSeconds=5", "controllers.replicas=1", "controllers.resources.requests.memory=1GB")
-	r.awaitProbe("klamm-controller-2", "klamm quorum add 2")
+	r.awaitProbe("klamm-controller-2", "klamm cluster quorum add 2")
 	r.await("pods that are not ready", func() bool { return r.countReady() == 2 })
 	r.apply()
 	check.Equal(t, "voters", len(r.voters()), 3)

@@ -164,7 +164,7 @@ func (w *world) configureBalancer(settings ...string) {
 	})
 }
 
-// statusRow is a row of klamm balancer status.
+// statusRow is a row of klamm cluster balancer status.
 type statusRow struct {
 	Reason, State, Why string
 	Partitions         int

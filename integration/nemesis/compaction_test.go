@@ -33,7 +33,7 @@ var _ = register(scenario{
 		differences := outliveTombstones(w, false)
 		w.T.Log(differences)
 		if len(differences) < 2 || !strings.HasPrefix(differences[len(differences)-1], "replicas verify") {
-			w.T.Error("deleted keys must have come back, and the checker or klamm replicas verify did not find it")
+			w.T.Error("deleted keys must have come back, and the checker or klamm partition verify did not find it")
 		}
 	},
 })

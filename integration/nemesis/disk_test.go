@@ -51,7 +51,7 @@ func (q quorum) votes(w *world, id int32) bool {
 	return slices.Contains(q.Voters, replica{id, w.Node(id).Meta("directory.id")})
 }
 
-// changeVoters runs klamm quorum add, remove or replace.
+// changeVoters runs klamm cluster quorum add, remove or replace.
 func (w *world) changeVoters(what string, id int32) {
 	w.T.Helper()
 	w.fault("quorum %s %d", what, id)

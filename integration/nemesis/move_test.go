@@ -93,7 +93,7 @@ func (w *world) awaitMoved(to []int32) {
 	w.T.Logf("moved after %v", time.Since(began).Round(time.Millisecond))
 }
 
-// quorum is what klamm quorum status says.
+// quorum is what klamm cluster quorum status says.
 type quorum struct {
 	Leader            int32
 	Voters, Observers []replica

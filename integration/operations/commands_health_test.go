@@ -116,7 +116,7 @@ func TestHealthGivesOnePieceOfAdviceForOneCause(t *testing.T) {
 	s.await(1, "can-stop 3", "klamm topic alter single -r 2", "klamm partition move single/0 --to")
 
 	s.expect(0, "quorum remove 3")
-	text = s.await(0, "cluster health", "warning: controller 3 has no vote, and the quorum has 2 voters, and so tolerates no failure; run klamm quorum add 3")
+	text = s.await(0, "cluster health", "warning: controller 3 has no vote, and the quorum has 2 voters, and so tolerates no failure; run klamm cluster quorum add 3")
 	check.Equal(t, "warnings about the quorum", strings.Count(text, "voters, "), 1)
 }
 

@@ -68,7 +68,7 @@ func TestDecommissionRemovesTheVoteOfAStoppedNode(t *testing.T) {
 	s.await(0, "broker decommission 3 --dry-run", "node 3 is a voter of a static quorum")
 	s.await(0, "feature upgrade kraft.version=1 --yes")
 	s.await(0, "quorum remove controllers/3 --dry-run", "removal of voter 3")
-	s.await(0, "broker decommission 2 3 --dry-run", "are no majority; run klamm quorum remove 2")
+	s.await(0, "broker decommission 2 3 --dry-run", "are no majority; run klamm cluster quorum remove 2")
 	s.await(0, "broker decommission 3 --yes", "keeps its vote while it runs")
 	s.await(0, "broker list", " cordoned 0 0 B")
 	c.Node(3).Stop()

@@ -12,7 +12,7 @@ func TestPlansAreSavedAppliedAndReverted(t *testing.T) {
 	s.CreateOn("t", []int32{1}, []int32{1}, []int32{1})
 	s.Produce("t", "x")
 	rebalance, resize, move := s.newFile("rebalance.json"), s.newFile("resize.json"), s.newFile("move.json")
-	s.await(0, "cluster rebalance --yes --save "+rebalance, "2 partition(s) change", "klamm reassign apply "+rebalance)
+	s.await(0, "cluster rebalance --yes --save "+rebalance, "2 partition(s) change", "klamm partition reassign apply "+rebalance)
 	s.expect(2, "cluster rebalance --save "+rebalance, "exists already")
 	s.expect(0, "topic alter t -r 2 --save "+resize)
 	s.expect(0, "partition move t --to 2 --save "+move)

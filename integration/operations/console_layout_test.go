@@ -111,7 +111,7 @@ func TestLongNamesAndADeadNodeInChromium(t *testing.T) {
 	s.AwaitText("/", "offline Broker 3 is down 1 prices")
 	s.AwaitText("/groups", "billing classic Stable")
 	s.AwaitText("/brokers", "– down")
-	overview := s.Shows("/", http.StatusOK, "What to do: A dead node", "klamm quorum replace", "Impaired partitions State Cause Count Topics offline")
+	overview := s.Shows("/", http.StatusOK, "What to do: A dead node", "klamm cluster quorum replace", "Impaired partitions State Cause Count Topics offline")
 	if text := pagetest.Text(overview); strings.Count(text, " 3 down ") != 2 {
 		t.Errorf("the broker and the voter are not both down: %s", text)
 	}

@@ -6,7 +6,7 @@
 //     during kills and after the loss of a disk. Also controllers that manage their own membership
 //     in the quorum.
 //   - roles: clusters with dedicated controllers, whose brokers fetch the metadata.
-//   - inspection: klamm quorum status, klamm metadata recover and the commands that read metadata,
+//   - inspection: klamm cluster quorum status, klamm metadata recover and the commands that read metadata,
 //     on running clusters, stopped nodes and single files.
 //   - metadata: klamm's metadata log, compared with Kafka's after the same requests, as Kafka's
 //     dump tool and metadata shell print it. The tests also move directories between klamm and

@@ -12,7 +12,7 @@ import (
 	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
-// quorum is the output of klamm quorum status --json.
+// quorum is the output of klamm cluster quorum status --json.
 type quorum struct {
 	Leader, Epoch int32
 	HighWatermark int64

@@ -23,7 +23,7 @@ import (
 	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
-// activeController is the node that leads, by klamm quorum status.
+// activeController is the node that leads, by klamm cluster quorum status.
 func activeController(w *harness.World) *harness.Node {
 	w.T.Helper()
 	out := harness.MustRun(w.T, "quorum", "status", "--bootstrap-server", strings.Join(w.Bootstrap(), ","))

@@ -92,7 +92,7 @@ func TestEveryChangeOfRoles(t *testing.T) {
 	w.MustHave("t", []string{"record"})
 	n.Stop()
 	n.configure("broker")
-	check.Contains(t, n.Refuses("a voter without the controller role"), "klamm quorum remove")
+	check.Contains(t, n.Refuses("a voter without the controller role"), "klamm cluster quorum remove")
 	n.configure("broker,controller")
 	n.Restart()
 	leave()

@@ -29,7 +29,7 @@ func startVoters(t *testing.T, voters, waiting int, settings ...string) *harness
 
 func controllerNode(w *harness.World, id int) *harness.Node { return w.Controllers[id-101] }
 
-// voterStatus is the output of klamm quorum status.
+// voterStatus is the output of klamm cluster quorum status.
 type voterStatus struct {
 	Leader, Epoch int
 	Voters        []voterReplica
@@ -70,7 +70,7 @@ func nodeIDs(replicas []voterReplica) []int {
 	return out
 }
 
-// changeVoter runs klamm quorum add, remove or replace, asking these controllers.
+// changeVoter runs klamm cluster quorum add, remove or replace, asking these controllers.
 func changeVoter(w *harness.World, what string, id int, at ...int) {
 	w.T.Helper()
 	began := time.Now()

@@ -154,7 +154,7 @@ func TestSelfManagedQuorumGrowsAndShrinks(t *testing.T) {
 	third.Kill()
 	third.Restart()
 	c.awaitVoters(1, 2)
-	c.awaitProbe(third, "run klamm quorum add 3")
+	c.awaitProbe(third, "run klamm cluster quorum add 3")
 	check.Contains(t, c.klamm("quorum", "add", "3"), "is now a voter")
 }
 

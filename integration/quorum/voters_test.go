@@ -151,7 +151,7 @@ func TestRemovedWhileAway(t *testing.T) {
 	w.SameMetadata(w.Controllers...)
 }
 
-// A voter loses its disk. The quorum does not accept the new disk as that voter until klamm quorum
+// A voter loses its disk. The quorum does not accept the new disk as that voter until klamm cluster quorum
 // replace has run. The cluster works throughout.
 func TestWipedVoterIsReplaced(t *testing.T) {
 	t.Parallel()

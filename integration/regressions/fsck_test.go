@@ -12,7 +12,7 @@ import (
 	"github.com/klamm/klamm/integration/internal/check"
 )
 
-// wantFsck runs klamm fsck and checks its exit code and a part of its output.
+// wantFsck runs klamm storage fsck and checks its exit code and a part of its output.
 func wantFsck(t *testing.T, code int, text string, args ...string) {
 	t.Helper()
 	cmd := check.Command(t, harness.Binary(t), append([]string{"fsck"}, args...)...)
@@ -40,7 +40,7 @@ func TestLostTopicIDIsRestored(t *testing.T) {
 	wantFsck(t, 3, "At its next start, the node leaves this replica offline.", n.Data())
 	other := createTopic(mustStart(t, n))
 	mustProduce(dial(t, n.Address), other, "a")
-	eventually(t, "the log names the steps", func() bool { return strings.Contains(n.Log(), "klamm fsck --repair") })
+	eventually(t, "the log names the steps", func() bool { return strings.Contains(n.Log(), "klamm storage fsck --repair") })
 	n.End(syscall.SIGTERM)
 	wantFsck(t, 0, "repaired: "+path, "--repair", n.Data())
 	c := mustStart(t, n)

@@ -3,7 +3,7 @@
 // not asserted.
 //
 // Files without a prefix kill leaders (-kills times) and check what an operator sees: klamm
-// replicas verify, klamm log strays, the metrics, the recorded causes of ISR and leader changes,
+// partition verify, klamm storage log strays, the metrics, the recorded causes of ISR and leader changes,
 // and the losses of an unclean election. The other files test:
 //
 //   - cluster: three combined nodes whose leaders and controllers are killed or paused, and

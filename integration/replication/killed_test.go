@@ -24,7 +24,7 @@ func startWithQuickClient(t *testing.T, settings ...string) *harness.World {
 	return harness.NewWorld(t, harness.StartCluster(t, 3, settings...), kgo.MetadataMinAge(100*time.Millisecond))
 }
 
-// verifyReplicas runs klamm replicas verify on a topic.
+// verifyReplicas runs klamm partition verify on a topic.
 func verifyReplicas(w *harness.World, topic string) (out string, equal bool) {
 	w.T.Helper()
 	stdout, stderr, ok := harness.Run(w.T, "replicas", "verify", topic, "--bootstrap-server", strings.Join(w.Bootstrap(), ","))

@@ -48,7 +48,7 @@ func produceLarge(w *harness.World, topic string, count int) {
 	check.NoError(w.T, client.ProduceSync(w.Within(), records...).FirstErr())
 }
 
-// reassignStatus returns the output of klamm reassign status.
+// reassignStatus returns the output of klamm partition reassign status.
 func reassignStatus(w *harness.World) string {
 	w.T.Helper()
 	return harness.MustRun(w.T, "reassign", "status", "--bootstrap-server", strings.Join(w.Bootstrap(), ","))

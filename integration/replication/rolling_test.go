@@ -12,7 +12,7 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 )
 
-// The nodes are restarted in turn, each once klamm can-stop allows it, under clients of three
+// The nodes are restarted in turn, each once klamm cluster can-stop allows it, under clients of three
 // libraries. No client reports an error. Every acknowledged record exists, exactly once if its
 // producer is idempotent, and every consumer reads all of them.
 func TestRollingRestart(t *testing.T) {

@@ -88,7 +88,7 @@ type stray struct {
 	Removed             bool
 }
 
-// strays runs klamm log strays.
+// strays runs klamm storage log strays.
 func strays(t *testing.T, args ...string) (found []stray) {
 	t.Helper()
 	return clustertest.Decode[[]stray](t, append([]string{"log", "strays", "--json"}, args...)...)

@@ -13,7 +13,7 @@ import (
 	"github.com/klamm/klamm/protocol/batch"
 )
 
-// klamm replicas verify finds a record that differs on one replica and bytes that belong to no
+// klamm partition verify finds a record that differs on one replica and bytes that belong to no
 // record, and names a broker that is down.
 func TestVerifyFindsDifferences(t *testing.T) {
 	t.Parallel()

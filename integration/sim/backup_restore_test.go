@@ -99,7 +99,7 @@ func (b *backups) restoreAgain(earlier []*restoredTopic, tiered func(*restoredTo
 	return topics
 }
 
-// restore brings back all topics of a point under new names, as klamm restore does, and compares them.
+// restore brings back all topics of a point under new names, as klamm backup restore does, and compares them.
 func (b *backups) restore(from point.Backup, p *point.Point) (topics []*restoredTopic) {
 	for _, t := range p.Topics {
 		topics = append(topics, b.planRestore(from, p, &t))

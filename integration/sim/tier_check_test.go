@@ -96,7 +96,7 @@ func (s *tiers) noteDeletions() {
 	}
 }
 
-// remoteReport returns what a serving broker tells klamm remote status. It is empty while the broker
+// remoteReport returns what a serving broker tells klamm backup status. It is empty while the broker
 // refuses clients, as one does that has lost touch with the cluster.
 func (n *node) remoteReport() *remotereport.Report {
 	req := kmsg.NewPtrDescribeLogDirsRequest()

@@ -143,7 +143,7 @@ func TestFormatAdviceInventsNoClusterID(t *testing.T) {
 	t.Parallel()
 	n := harness.Configured(t, harness.Klamm)
 	n.Configure("controller.quorum.voters=", "controller.quorum.bootstrap.servers="+n.Controller+",localhost:"+harness.FreePort(t))
-	check.Contains(t, n.Refuses("its disk is empty"), "--cluster-id <cluster-id> ", "--no-initial-controllers", "klamm quorum replace 1")
+	check.Contains(t, n.Refuses("its disk is empty"), "--cluster-id <cluster-id> ", "--no-initial-controllers", "klamm cluster quorum replace 1")
 }
 
 // Kafka and earlier releases write no list of the directories, and an upgrade often rewrites the configuration.
@@ -173,7 +173,7 @@ func TestVoterWithoutItsMetadataLogKeepsItsReplicas(t *testing.T) {
 	check.NoError(t, os.RemoveAll(n.Data("__cluster_metadata-0")))
 	check.Contains(t, n.Refuses("its metadata log is lost"), "#a-lost-metadata-log")
 	n.Configure("controller.quorum.voters=", "controller.quorum.bootstrap.servers="+w.Node(1).Controller+","+w.Node(2).Controller)
-	check.Contains(t, harness.MustRun(t, "storage", "reset-metadata", "-c", n.Config(), "--yes"), "klamm quorum replace 3")
+	check.Contains(t, harness.MustRun(t, "storage", "reset-metadata", "-c", n.Config(), "--yes"), "klamm cluster quorum replace 3")
 	n.Restart()
 	harness.MustRun(t, "quorum", "replace", "3", "-b", n.Address)
 	w.AwaitISR("replicated", 1, 2, 3)

@@ -86,7 +86,7 @@ func TestVoterWithALostVolumeIsReplaced(t *testing.T) {
 	w.Produce("t", "a")
 	wipe(t, n)
 	n.Launch()
-	awaitNotReady(w, metrics, "klamm feature upgrade kraft.version=1")
+	awaitNotReady(w, metrics, "klamm cluster feature upgrade kraft.version=1")
 
 	w.Await("the quorum to become dynamic", func() bool {
 		_, _, ok := harness.Run(t, "feature", "upgrade", "kraft.version=1", "--yes", "-b", w.Node(1).Address)
@@ -94,7 +94,7 @@ func TestVoterWithALostVolumeIsReplaced(t *testing.T) {
 	})
 	w.Await("the node to exit", n.Exited)
 	n.Kill()
-	check.Contains(t, n.Log(), "restart it, and then run klamm quorum replace 3")
+	check.Contains(t, n.Log(), "restart it, and then run klamm cluster quorum replace 3")
 	n.Restart()
 	harness.MustRun(t, "quorum", "replace", "3", "-b", n.Address)
 	w.AwaitISR("t", 1, 2, 3)

@@ -144,7 +144,7 @@ func TestReleaseRemovesOnlyAnUnknownTopic(t *testing.T) {
 		bucket.Write(strings.Replace(o.Key, p.TopicID, id, 1), bucket.Read(o.Key))
 	}
 	n.Restart()
-	s.await("cluster health", "klamm remote release "+id)
+	s.await("cluster health", "klamm backup release "+id)
 	s.run(false, release+id, "events", "nothing was changed")
 	s.run(true, release+id+" --dry-run")
 	check.Equal(t, "marks without consent", len(bucket.Glob("*/deleted/*")), 0)

@@ -13,7 +13,7 @@
 //     start with TestMixed. -controllers sets the number of Kafka controllers; the default is one,
 //     because JVMs start slowly.
 //   - crashed: each release and Kafka open a directory on which this build was killed, and the reverse.
-//   - migration: klamm migrate. The short tests need no JVM: they revert a klamm cluster to Kafka's
+//   - migration: klamm storage migrate. The short tests need no JVM: they revert a klamm cluster to Kafka's
 //     state, and migrate it again under kill -9. The soak tests move clusters of Kafka 4.4 and 3.9
 //     to klamm and back.
 //

@@ -64,7 +64,7 @@ func (w *migrated) write(topic string) {
 	})
 }
 
-// check runs klamm migrate check, whose exit code must match its blockers.
+// check runs klamm storage migrate check, whose exit code must match its blockers.
 func (w *migrated) check(args ...string) (report migrate.Report) {
 	w.T.Helper()
 	out, errOut, ok := harness.Run(w.T, append([]string{"migrate", "check", "--json"}, args...)...)

@@ -72,7 +72,7 @@ func TestSecuredCombinedNodesMoveDespiteKills(t *testing.T) {
 	w.Nodes[1].Kill()
 	w.Nodes[2].Kill()
 	revertWithKills(t, w.Nodes...)
-	check.Contains(t, w.Nodes[0].Refuses("a node of Kafka's quorum"), "klamm migrate node")
+	check.Contains(t, w.Nodes[0].Refuses("a node of Kafka's quorum"), "klamm storage migrate node")
 	expectLogOnlyForNodes(w, s, w.Nodes[0])
 	harness.MigrateWith(t, withKills, w.Nodes...)
 	w.AwaitISR("late", 2, 3)

@@ -92,7 +92,7 @@ func moveAndAwait(w *harness.World, topic string, targets ...[]int32) {
 	})
 }
 
-// verifyReplicas runs klamm replicas verify on topics.
+// verifyReplicas runs klamm partition verify on topics.
 func verifyReplicas(w *harness.World, topics ...string) {
 	w.T.Helper()
 	for _, topic := range topics {

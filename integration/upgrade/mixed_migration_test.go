@@ -93,7 +93,7 @@ func TestMixedMigration(t *testing.T) {
 	w.SameLogs("t", "after")
 }
 
-// takeOver starts klamm on the directories of Kafka's controllers without klamm migrate, as
+// takeOver starts klamm on the directories of Kafka's controllers without klamm storage migrate, as
 // after the loss of a voter: one is recovered as the only voter, and the others join it.
 func takeOver(w *harness.World) {
 	w.T.Helper()

@@ -37,7 +37,7 @@ func storedRetention(img *metadata.Image, cfg *config.Config) (uses []Use, rejec
 	}
 	layers := img.Layers(cfg.Node.ID, config.FromMap(cfg.Static))
 	rejected, fault := config.KafkaRejection(layers, names)
-	doubt := "; while Kafka runs, klamm migrate check -b HOST:PORT finds out whether Kafka applies it too"
+	doubt := "; while Kafka runs, klamm storage migrate check -b HOST:PORT finds out whether Kafka applies it too"
 	if fault != nil {
 		doubt = fmt.Sprintf(", but Kafka may have rejected it together with another stored config (%v), and kept more records. "+
 			"If you want that value, put it into this broker's file too. Otherwise start Kafka if it is stopped, "+

@@ -40,7 +40,7 @@ func Remedy(res metadata.Resource, name string) string {
 	case res.Type != metadata.ResourceBroker:
 		return unset
 	case key == "":
-		return unset + "; if some brokers run Kafka, first run klamm migrate check, because they may then apply other stored configs"
+		return unset + "; if some brokers run Kafka, first run klamm storage migrate check, because they may then apply other stored configs"
 	case config.DynamicMode(key) == config.ReadOnly:
 		return caution + "first put the value that you want into the files of all brokers and restart them, and then " + unset
 	case key == name:

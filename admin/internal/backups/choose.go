@@ -170,7 +170,7 @@ func (s Store) advise(ctx context.Context, checker *remotecheck.Points, p *point
 			return "", err
 		} else if other != "" {
 			return "", fmt.Errorf("the point of %s needs segments of store %s, from which a restore was still copying, but the bucket has no such store; "+
-				"copy the folder %[2]s to %s\nif that store is lost, %s; klamm remote status lists the points that need it, and --at takes an earlier one", when, other, s.URL, termsafe.Line(ways))
+				"copy the folder %[2]s to %s\nif that store is lost, %s; klamm backup status lists the points that need it, and --at takes an earlier one", when, other, s.URL, termsafe.Line(ways))
 		}
 	}
 	return fmt.Sprintf("the point of %s has lost objects of %d topic(s); %s", when, len(damaged), ways), nil

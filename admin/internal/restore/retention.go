@@ -129,5 +129,5 @@ func adviseVerify(err error) error {
 	if !remote.IsLost(err) {
 		return err
 	}
-	return fmt.Errorf("%w; klamm remote verify --crc names the newest intact point, and --accept-missing restores what is intact of this one", err)
+	return fmt.Errorf("%w; klamm backup verify --crc names the newest intact point, and --accept-missing restores what is intact of this one", err)
 }

@@ -311,7 +311,7 @@ func (s *Service) checkObject(ctx context.Context, b point.Backup, ranges []poin
 	return true, nil
 }
 
-// checkSuspects reads the objects that klamm remote verify --repair has named. The budget does not
+// checkSuspects reads the objects that klamm backup verify --repair has named. The budget does not
 // apply, because an operator has asked. A mark stays until the newest point no longer has the damage.
 func (s *Service) checkSuspects(ctx context.Context, b point.Backup, p *point.Point) error {
 	suspects, err := b.Suspects(ctx)

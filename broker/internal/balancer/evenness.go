@@ -146,7 +146,7 @@ func (p *pass) noteUnfilledBrokers(brokers []balance.Broker, placed []balance.Pa
 				"Broker %d is cordoned, so it gets no replicas; unless you are removing it, run klamm config unset brokers/%[1]d cordoned.log.dirs.", b.ID))
 		case lacksRoom(b):
 			p.report.Notes = append(p.report.Notes, fmt.Sprintf(
-				"Broker %d has few replicas, but gets no more while less than a fifth of its space is free; see whether klamm log strays on that broker lists logs that you can delete.", b.ID))
+				"Broker %d has few replicas, but gets no more while less than a fifth of its space is free; see whether klamm storage log strays on that broker lists logs that you can delete.", b.ID))
 		}
 	}
 }

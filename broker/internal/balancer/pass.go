@@ -406,7 +406,7 @@ func (p *pass) noteRate() int64 {
 	}
 	if slowest != protocol.NoNode {
 		p.report.Notes = append(p.report.Notes, fmt.Sprintf(
-			"A replication throttle limits broker %d to %s/s; see klamm reassign status.", slowest, grammar.FormatSize(lowest)))
+			"A replication throttle limits broker %d to %s/s; see klamm partition reassign status.", slowest, grammar.FormatSize(lowest)))
 	}
 	return max(1, lowest)
 }

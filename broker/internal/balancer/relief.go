@@ -12,7 +12,7 @@ import (
 )
 
 // needsDiskMove is the obstacle of a replica that fits only its own broker, within which the balancer moves nothing.
-const needsDiskMove balancerstate.Obstacle = "fits only another log directory of that broker; use klamm disk move"
+const needsDiskMove balancerstate.Obstacle = "fits only another log directory of that broker; use klamm broker disk move"
 
 // shortDir is a log directory that has less than an eighth of its space free.
 type shortDir struct {
@@ -137,7 +137,7 @@ func (p *pass) reportUnrelieved(dir shortDir, othersMove bool) {
 		p.addWork(balancerstate.Work{
 			Reason: balancerstate.Relief, State: balancerstate.Blocked, Bytes: dir.excess(),
 			Why: fmt.Sprintf("broker %d is short of space in %s, where it has no records to move; "+
-				"see klamm log strays on that broker, and look for other files on the volume", dir.broker, dir.Path),
+				"see klamm storage log strays on that broker, and look for other files on the volume", dir.broker, dir.Path),
 		})
 	}
 }

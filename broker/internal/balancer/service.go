@@ -150,7 +150,7 @@ func (s *Service) publish(report *balancerstate.Report) {
 // noteSending keeps a copy of the report for the clients that cannot wait for the controller.
 func (s *Service) noteSending(report balancerstate.Report) {
 	report.Work = slices.Clone(report.Work)
-	report.Notes = append(slices.Clone(report.Notes), "The controller has not responded to the next steps; see klamm quorum status.")
+	report.Notes = append(slices.Clone(report.Notes), "The controller has not responded to the next steps; see klamm cluster quorum status.")
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.sending = &report

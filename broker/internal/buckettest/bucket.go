@@ -115,7 +115,7 @@ func (t *Topic) ExpectIn(p *point.Point, want string) {
 }
 
 // BeginRestore creates a topic that is loaded from a point of the source topic's cluster, as the first
-// step of klamm restore does.
+// step of klamm backup restore does.
 func (c *Cluster) BeginRestore(source *Topic, from *point.Point, name, configs string, replicas ...*Broker) *Topic {
 	c.activateStore()
 	origin := metadata.Origin{Store: source.c.StoreID, Topic: source.ID, Point: from.ID.String(), State: metadata.RestoreLoading}
@@ -142,7 +142,7 @@ func (t *Topic) Load() restore.PartitionStatus {
 	return restore.PartitionStatus{}
 }
 
-// Open waits until the topic is loaded, and opens it to clients, as the last step of klamm restore does.
+// Open waits until the topic is loaded, and opens it to clients, as the last step of klamm backup restore does.
 func (t *Topic) Open() *Topic {
 	t.c.T.Helper()
 	t.c.Await("the load of "+t.Name, func() bool { return t.Load().Loaded })

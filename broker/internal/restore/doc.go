@@ -1,6 +1,6 @@
 // Package restore loads the partitions of a restored topic from a recovery point (package point).
 //
-// klamm restore creates the topic with an origin (metadata.Origin), which names the recovery point, in
+// klamm backup restore creates the topic with an origin (metadata.Origin), which names the recovery point, in
 // the state "loading". Each leader then appends the batches at their offsets, in its own leader epoch,
 // and the followers replicate them. A new leader continues at its log end offset, so the only state is
 // the log. A tiered partition borrows the backup's segments instead: its manifest refers to them, and the

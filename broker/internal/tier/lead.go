@@ -319,7 +319,7 @@ func (k task) maybeCollect(ctx context.Context) error {
 	}
 	if k.t.lostManifestErr = nil; left.LostManifestObjects > 0 {
 		k.t.collectAt = now.Add(min(cfg.DeleteDelay/4, cfg.SweepInterval))
-		k.t.lostManifestErr = fmt.Errorf("%d objects, such as %s, are from leader epochs below %d and belong to a lost manifest; they may be the last copy of their records, so save what you need with klamm log dump --records, and delete them",
+		k.t.lostManifestErr = fmt.Errorf("%d objects, such as %s, are from leader epochs below %d and belong to a lost manifest; they may be the last copy of their records, so save what you need with klamm storage log dump --records, and delete them",
 			left.LostManifestObjects, left.FirstLostManifestKey, w.Manifest.FirstEpoch)
 	}
 	return k.t.lostManifestErr

@@ -1,4 +1,4 @@
-// Package bundle collects the archive of klamm debug bundle.
+// Package bundle collects the archive of klamm cluster bundle.
 //
 // A bundle is a list of parts, each of which becomes one file. Cluster, Node, Metrics and Log
 // return the parts of one source, and Write collects them all at once. A part that fails or hangs

@@ -28,8 +28,8 @@ var scripts = map[string]Script{
 	"kafka-configs":             replacedBy("klamm config, klamm quota or klamm user set, after the node has started"),
 	"kafka-console-consumer":    replacedBy("klamm topic consume"),
 	"kafka-consumer-groups":     replacedBy("klamm group"),
-	"kafka-metadata-quorum":     replacedBy("klamm quorum, or klamm probe in a health check"),
-	"kafka-reassign-partitions": replacedBy("klamm reassign"),
+	"kafka-metadata-quorum":     replacedBy("klamm cluster quorum, or klamm probe in a health check"),
+	"kafka-reassign-partitions": replacedBy("klamm partition reassign"),
 	"kafka-server-start":        replacedBy("klamm server FILE, or remove the command to configure the node with variables"),
 }
 

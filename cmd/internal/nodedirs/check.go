@@ -128,7 +128,7 @@ func checkRole(cfg *config.Config, directory protocol.UUID) error {
 	switch {
 	case leavesQuorum && slices.Contains(voters, id) && (!q.Dynamic || slices.ContainsFunc(q.Members, isOwn)):
 		return fmt.Errorf("node %d is one of the voters %v, but process.roles does not include controller. Restore the role. "+
-			"If the node no longer votes, after klamm quorum remove or klamm metadata recover, run klamm storage reset-metadata; the broker keeps its replicas",
+			"If the node no longer votes, after klamm cluster quorum remove or klamm metadata recover, run klamm storage reset-metadata; the broker keeps its replicas",
 			id, voters)
 	case becomesLone && (slices.ContainsFunc(voters, func(v protocol.NodeID) bool { return v != id }) || len(voters) == 0 && q.Leader >= 0 && q.Leader != id):
 		return fmt.Errorf("controller.quorum.voters names node %d as the only voter, but its metadata log in %s comes from a quorum with other voters. "+

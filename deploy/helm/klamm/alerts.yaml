@@ -118,28 +118,28 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Broker {{ $labels.instance }} cannot use remote storage.
-          description: Remote records are unavailable, and the disks grow. klamm remote status has the cause. See docs/operate/runbook.md#the-bucket-fails.
+          description: Remote records are unavailable, and the disks grow. klamm backup status has the cause. See docs/operate/runbook.md#the-bucket-fails.
       - alert: KlammRemoteTasksStuck
         expr: klamm_problems{kind=~"remote_task_failing|remote_upload_stalled"} > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: Uploads or deletions of tiered storage are stuck on {{ $labels.instance }}.
-          description: klamm remote status has the errors and the upload lag. See docs/operate/runbook.md#the-bucket-fails.
+          description: klamm backup status has the errors and the upload lag. See docs/operate/runbook.md#the-bucket-fails.
       - alert: KlammRemoteObjectsExpire
         expr: klamm_problems{kind="remote_expiry_rule"} > 0
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: A lifecycle rule will delete the remote objects of broker {{ $labels.instance }}.
-          description: klamm remote status names the rule and its date. See docs/operate/runbook.md#the-bucket-fails.
+          description: klamm backup status names the rule and its date. See docs/operate/runbook.md#the-bucket-fails.
       - alert: KlammRemoteTopicUnknown
         expr: klamm_problems{kind="remote_topic_unknown"} > 0
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: Broker {{ $labels.instance }} has found remote objects of an unknown topic or a former store.
-          description: klamm remote status names its ID. See docs/operate/runbook.md#the-bucket-has-foreign-objects.
+          description: klamm backup status names its ID. See docs/operate/runbook.md#the-bucket-has-foreign-objects.
       - alert: KlammBackupStale
         expr: max by (job) (klamm_problems{kind="backup_stale"}) > 0
         for: 2m
@@ -152,7 +152,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Broker {{ $labels.instance }} has found objects of the backup missing.
-          description: klamm remote verify names the newest intact point. See docs/operate/runbook.md#the-bucket-has-lost-objects.
+          description: klamm backup verify names the newest intact point. See docs/operate/runbook.md#the-bucket-has-lost-objects.
       - alert: KlammBackupNeedsAttention
         expr: klamm_problems{kind=~"backup_task_failing|backup_held|restore_unfinished"} > 0
         for: 5m
@@ -187,7 +187,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The balancer cannot repair or move some replicas.
-          description: klamm balancer status has the cause. See docs/operate/runbook.md#the-balancer-is-blocked.
+          description: klamm cluster balancer status has the cause. See docs/operate/runbook.md#the-balancer-is-blocked.
       # The remaining errors that a broker reports. The kinds that are left out have their own rules.
       - alert: KlammBrokerProblem
         expr: klamm_problems{severity="error", kind!~"records_lost|hanging_transaction|log_dir_offline|replica_damaged|remote_unavailable|backup_stale"} > 0

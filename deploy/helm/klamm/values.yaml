@@ -48,7 +48,7 @@ brokers:
 
 # How an upgrade or a rollback replaces pods.
 rollout:
-  # can-stop:      one at a time, and only if klamm can-stop agrees.
+  # can-stop:      one at a time, and only if klamm cluster can-stop agrees.
   # one-at-a-time: without that check, for a single controller or topics with one replica.
   # all-at-once:   with an outage if the change needs one, as turning TLS on or off does.
   policy: can-stop
@@ -143,7 +143,7 @@ backup:
   intervalMs: 0
   # A regular expression. Topics whose whole names match are restored without their records.
   excludeTopics: ""
-  # s3://BUCKET/PREFIX with another cluster's backup, for klamm restore. The default is tieredStorage.url.
+  # s3://BUCKET/PREFIX with another cluster's backup, for klamm backup restore. The default is tieredStorage.url.
   sourceUrl: ""
 
 # Rules for topics (docs/operate/policies.md). 0 and "" set nothing. Like those of balancer, these values

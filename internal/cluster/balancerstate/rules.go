@@ -17,7 +17,7 @@ const (
 	None            Obstacle = ""
 	Excluded        Obstacle = "matches " + config.BalancerExcludeKey
 	TakenOver       Obstacle = "was taken over by an operator, so the balancer leaves it alone for an hour"
-	Reassigning     Obstacle = "is being reassigned; see klamm reassign status"
+	Reassigning     Obstacle = "is being reassigned; see klamm partition reassign status"
 	NoLeader        Obstacle = "has no leader; see klamm partition recover"
 	OnlyReplicaDown Obstacle = "has its only replica on a broker or log directory that is down; bring that back, or delete the topic"
 	OneReplica      Obstacle = "has only one replica; raise its replication factor, or use klamm partition move"

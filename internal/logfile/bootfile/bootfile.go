@@ -22,7 +22,7 @@ type Record struct {
 	BrokerEpoch   protocol.BrokerEpoch
 	// Except holds the sorted results of ReplicaName for the logs that were not known to be whole.
 	Except []string
-	// IsKafka is set if the process was Kafka's, and klamm migrate node has written the record.
+	// IsKafka is set if the process was Kafka's, and klamm storage migrate node has written the record.
 	IsKafka bool
 	// CheckedCopies is set by the releases that keep klamm's copies of the checkpoints up to date.
 	CheckedCopies bool

@@ -70,15 +70,15 @@ func ShortDir(broker int32, path string, total, free int64) Problem {
 // WithoutVote is the problem of a running controller that is no voter.
 func WithoutVote(controller int32, voters int) Problem {
 	if voters%2 == 0 {
-		return New(ControllerWithoutVote, "controller %d has no vote, and %s; run klamm quorum add %[1]d", controller, describeEven(voters)).OnNode(controller)
+		return New(ControllerWithoutVote, "controller %d has no vote, and %s; run klamm cluster quorum add %[1]d", controller, describeEven(voters)).OnNode(controller)
 	}
-	return New(ControllerWithoutVote, "controller %d has no vote, so it cannot stand in for a voter; run klamm quorum add %[1]d and keep the number of voters odd, "+
+	return New(ControllerWithoutVote, "controller %d has no vote, so it cannot stand in for a voter; run klamm cluster quorum add %[1]d and keep the number of voters odd, "+
 		"or remove its controller role", controller).OnNode(controller)
 }
 
 // EvenQuorum is the problem of a quorum with an even number of voters.
 func EvenQuorum(voters int) Problem {
-	return New(EvenVoters, "%s; add a voter with klamm quorum add", describeEven(voters))
+	return New(EvenVoters, "%s; add a voter with klamm cluster quorum add", describeEven(voters))
 }
 
 func describeEven(voters int) string {

@@ -7,9 +7,9 @@ type Backup struct {
 	Coordinator int32 `json:"coordinator"`
 	NewestMs    int64 `json:"newestMs"`
 	AtomicMs    int64 `json:"atomicMs"`
-	// HeldMs are the points that wait for klamm remote release.
+	// HeldMs are the points that wait for klamm backup release.
 	HeldMs []int64 `json:"heldMs,omitempty"`
-	// LostMs has the newest point of each span that the bucket has lost, until klamm remote release.
+	// LostMs has the newest point of each span that the bucket has lost, until klamm backup release.
 	LostMs []int64 `json:"lostMs,omitempty"`
 	// ExcludedTopics counts the topics whose records the newest point leaves out.
 	ExcludedTopics int `json:"excludedTopics,omitempty"`

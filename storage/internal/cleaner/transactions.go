@@ -93,7 +93,7 @@ func contradiction(b batch.Batch) error {
 	return &producer.Mismatch{
 		Marker: b.BaseOffset(),
 		Since:  b.BaseOffset(),
-		Reason: fmt.Sprintf("a transaction of producer %d contradicts the transaction index; run klamm fsck", b.ProducerID()),
+		Reason: fmt.Sprintf("a transaction of producer %d contradicts the transaction index; run klamm storage fsck", b.ProducerID()),
 	}
 }
 

@@ -113,7 +113,7 @@ func newBackupWaitCommand() *cobra.Command {
 		Short: "Wait until the backup has everything that is committed now",
 		Long: `Wait until the backup has an atomic recovery point with everything that is committed now. That takes
 up to two intervals, plus the time for the uploads. klamm backup enable --interval shortens it. The
-command prints the time of the point, which klamm restore takes as --at.
+command prints the time of the point, which klamm backup restore takes as --at.
 
 A recovery point has no records of the topics that match klamm.backup.exclude.topics. The command
 lists those topics. If you pass topics, it fails if one of them is excluded or does not exist.`,

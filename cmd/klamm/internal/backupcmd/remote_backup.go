@@ -126,7 +126,7 @@ func backupVerdict(b *admin.BackupCheck) error {
 func releasePoint(cmd *cobra.Command, flags *cli.ClusterFlags, store *cli.BucketFlags, text string) error {
 	at, err := grammar.Time(text, time.Now())
 	if err != nil {
-		return cli.Usagef("--point: %q is not the time of a point, such as 2026-01-31T12:00:00.250Z; klamm remote status lists the held ones", text)
+		return cli.Usagef("--point: %q is not the time of a point, such as 2026-01-31T12:00:00.250Z; klamm backup status lists the held ones", text)
 	}
 	bucket, err := store.Open(cmd)
 	if err != nil {

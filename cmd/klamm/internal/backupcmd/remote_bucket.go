@@ -130,7 +130,7 @@ If a topic is missing from the metadata although nobody deleted it, its objects 
 Pass the topic's ID to mark it as deleted. A broker then removes its objects after
 klamm.remote.delete.delay.ms.
 
-A recovery point that klamm remote status lists as held does not expire. Pass its time to --point
+A recovery point that klamm backup status lists as held does not expire. Pass its time to --point
 to let it expire.
 
 The command writes to the bucket itself, and refuses a topic that exists.`,
@@ -145,7 +145,7 @@ The command writes to the bucket itself, and refuses a topic that exists.`,
 			}
 			id, err := protocol.ParseUUID(args[0])
 			if err != nil || id == protocol.ZeroUUID {
-				return cli.Usagef("%q is not a topic ID; klamm remote status lists the unknown ones", args[0])
+				return cli.Usagef("%q is not a topic ID; klamm backup status lists the unknown ones", args[0])
 			}
 			bucket, err := store.Open(cmd)
 			if err != nil {
@@ -168,7 +168,7 @@ The command writes to the bucket itself, and refuses a topic that exists.`,
 	}
 	flags.Register(cmd)
 	flags.RegisterDryRun(cmd)
-	cmd.Flags().StringVar(&held, "point", "", "TIME of a held recovery point, as klamm remote status prints it")
+	cmd.Flags().StringVar(&held, "point", "", "TIME of a held recovery point, as klamm backup status prints it")
 	store.Register(cmd)
 	return cmd
 }

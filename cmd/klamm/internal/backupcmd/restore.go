@@ -190,7 +190,7 @@ func printRestored(w io.Writer, p *admin.RestorePlan) error {
 	table := cli.NewTable(w, fmt.Sprintf("%s %d topic(s) from the point of %s", verb, len(p.Topics), grammar.FormatTime(p.PointMs)))
 	for _, t := range p.Topics {
 		if t.Borrows() {
-			table.Row("tiered topics need the backup until klamm remote status shows their restore as done")
+			table.Row("tiered topics need the backup until klamm backup status shows their restore as done")
 			break
 		}
 	}

@@ -32,7 +32,7 @@ func newBalancerStatusCommand() *cobra.Command {
 		Use:   "status",
 		Short: "Show what the balancer does, or would do",
 		Long: `Show which partitions the balancer moves, and why others wait or are blocked. While the balancer
-is off, the command shows what the mode full would do. klamm reassign status lists each move.`,
+is off, the command shows what the mode full would do. klamm partition reassign status lists each move.`,
 		Example: `  klamm cluster balancer status`,
 		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -94,12 +94,12 @@ func newBalancerPauseCommand() *cobra.Command {
 		Use:   "pause",
 		Short: "Start no automatic move for some time",
 		Long: `Keep the balancer from starting moves and repairs, as before a long maintenance. The moves in
-progress continue; klamm reassign cancel ends them. The pause ends by itself.`,
+progress continue; klamm partition reassign cancel ends them. The pause ends by itself.`,
 		Example: `  klamm cluster balancer pause --for 4h`,
 		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if period <= 0 {
-				return cli.Usagef("--for must be positive; klamm balancer resume ends a pause")
+				return cli.Usagef("--for must be positive; klamm cluster balancer resume ends a pause")
 			}
 			return setBalancerPause(cmd, &flags, time.Now().Add(period))
 		},

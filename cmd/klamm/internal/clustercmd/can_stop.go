@@ -111,7 +111,7 @@ func nextSteps(c *admin.StopCheck) (steps []string) {
 		}
 	}
 	const fewer = "stop fewer nodes at a time"
-	wait := "start the nodes that are down, and let them catch up: klamm can-stop " + strings.ReplaceAll(cli.FormatIDs(c.Nodes), ",", " ") + " --wait 10m"
+	wait := "start the nodes that are down, and let them catch up: klamm cluster can-stop " + strings.ReplaceAll(cli.FormatIDs(c.Nodes), ",", " ") + " --wait 10m"
 	switch v := c.Voters; {
 	case !v.Concerned || v.Left >= v.Needed:
 	case v.Left+len(v.Lagging) >= v.Needed:
@@ -119,7 +119,7 @@ func nextSteps(c *admin.StopCheck) (steps []string) {
 	case v.All > v.Needed:
 		add(fewer, fewer)
 	default:
-		add("voters", "with fewer than three voters, a stop is an outage of the metadata; accept that, or add voters with klamm quorum add")
+		add("voters", "with fewer than three voters, a stop is an outage of the metadata; accept that, or add voters with klamm cluster quorum add")
 	}
 	for _, p := range c.Partitions {
 		others := len(slices.DeleteFunc(slices.Clone(p.Replicas), func(id int32) bool { return slices.Contains(c.Nodes, id) }))

@@ -14,10 +14,10 @@ func TestRefusedStopNamesTheNextStep(t *testing.T) {
 	for want, check := range map[string]admin.StopCheck{
 		"klamm topic alter t -r 2, or klamm partition move t/2 --to":               {Nodes: []int32{4}, Partitions: partition("offline", 1, 4)},
 		"min.insync.replicas=1, or with a further broker klamm topic alter t -r 3": {Nodes: []int32{4}, Partitions: partition("no acks=all", 2, 4, 1)},
-		"klamm can-stop 4 --wait 10m":                                              {Nodes: []int32{4}, Partitions: partition("no acks=all", 2, 4, 1, 2)},
+		"klamm cluster can-stop 4 --wait 10m":                                      {Nodes: []int32{4}, Partitions: partition("no acks=all", 2, 4, 1, 2)},
 		"klamm cluster health":                                                     {Nodes: []int32{4}, Partitions: partition("leaderless", 1, 4)},
 		"stop fewer nodes at a time":                                               {Nodes: []int32{4, 1}, Partitions: partition("offline", 1, 4, 1)},
-		"klamm quorum add":                                                         {Nodes: []int32{4}, Voters: admin.RemainingVoters{Concerned: true, All: 2, Left: 1, Needed: 2}},
+		"klamm cluster quorum add":                                                 {Nodes: []int32{4}, Voters: admin.RemainingVoters{Concerned: true, All: 2, Left: 1, Needed: 2}},
 		"--wait 10m":                                                               {Nodes: []int32{4}, Voters: admin.RemainingVoters{Concerned: true, All: 3, Left: 1, Needed: 2, Lagging: []int32{1}}},
 	} {
 		if steps := nextSteps(&check); len(steps) != 1 || !strings.Contains(steps[0], want) {

@@ -55,7 +55,7 @@ with code 1.`,
 				}
 				usage.Dirs = slices.DeleteFunc(usage.Dirs, func(d admin.LogDir) bool { return dir != "" && path.Clean(d.Path) != path.Clean(dir) })
 				if dir != "" && len(usage.Dirs) == 0 {
-					return errors.Join(fmt.Errorf("found no log directory %q; klamm disk list shows them", dir), cli.Incomplete(usage.Problems))
+					return errors.Join(fmt.Errorf("found no log directory %q; klamm broker disk list shows them", dir), cli.Incomplete(usage.Problems))
 				}
 				return errors.Join(cli.Show(cmd, &flags, usage, print), cli.Incomplete(usage.Problems))
 			})
@@ -136,7 +136,7 @@ limits the rate.`,
 	flags.Register(cmd)
 	flags.RegisterDryRun(cmd)
 	cmd.Flags().StringVar(&broker, "broker", "", "broker that has the replicas")
-	cmd.Flags().StringVar(&to, "to", "", "log directory, as klamm disk list prints it")
+	cmd.Flags().StringVar(&to, "to", "", "log directory, as klamm broker disk list prints it")
 	return cmd
 }
 

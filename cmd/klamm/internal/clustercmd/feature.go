@@ -154,7 +154,7 @@ func parseLevels(args []string) (map[string]int16, error) {
 		} else if release, ok := feature.ParseRelease(text); ok && name == feature.MetadataVersion {
 			levels[name] = int16(release)
 		} else {
-			return nil, cli.Usagef("%q is not a level of %s; klamm feature list shows the levels", text, name)
+			return nil, cli.Usagef("%q is not a level of %s; klamm cluster feature list shows the levels", text, name)
 		}
 	}
 	return levels, err
@@ -181,7 +181,7 @@ func explainFeatures(err error, features []admin.Feature, levels map[string]int1
 		if slices.Contains(names, name) {
 			continue
 		}
-		advice := "klamm feature list shows the features"
+		advice := "klamm cluster feature list shows the features"
 		if meant := grammar.NearestKey(name, slices.Values(names)); meant != "" {
 			advice = "did you mean " + meant + "?"
 		}

@@ -52,7 +52,7 @@ func newPartitionLossesCommand() *cobra.Command {
 		Long: `List the records that partitions have lost or may have lost, until you acknowledge them.
 
 A replica that truncates acknowledged records keeps a copy of them in its log directory. To
-print the records, run klamm log dump --records PATH on that broker.`,
+print the records, run klamm storage log dump --records PATH on that broker.`,
 		Example: `  klamm partition losses
   klamm partition losses orders --json`,
 		RunE: func(cmd *cobra.Command, args []string) error {

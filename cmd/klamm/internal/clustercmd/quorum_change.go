@@ -17,7 +17,7 @@ import (
 func newQuorumAddCommand() *cobra.Command {
 	return changeCommand("add", "Promote an observer to voter",
 		`Promote an observer to voter, and wait until it has caught up. The controller must
-have been formatted with --no-initial-controllers and be running; klamm quorum status
+have been formatted with --no-initial-controllers and be running; klamm cluster quorum status
 then lists it as an observer. With klamm.quorum.controllers, a new controller adds itself.`,
 		(*admin.Client).AddVoter, nil)
 }

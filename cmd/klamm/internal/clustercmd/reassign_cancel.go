@@ -26,7 +26,7 @@ may then have the last copy of some records. The command cancels the others, and
 code 1.
 
 The balancer's moves are reassignments too. It leaves a partition alone for an hour after you
-have cancelled its move, even a repair; klamm balancer status shows what it is moving.
+have cancelled its move, even a repair; klamm cluster balancer status shows what it is moving.
 
 If no reassignment but the balancer's is left, the command removes all replication throttles.
 So --all also removes throttles that were left behind.`,
@@ -48,7 +48,7 @@ So --all also removes throttles that were left behind.`,
 	return cmd
 }
 
-// cancelled is the result of reassign cancel.
+// cancelled is the result of partition reassign cancel.
 type cancelled struct {
 	*admin.CancelPlan
 	ThrottlesRemoved bool `json:"throttlesRemoved"`

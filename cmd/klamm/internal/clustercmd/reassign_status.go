@@ -26,7 +26,7 @@ func newReassignStatusCommand() *cobra.Command {
 		Short: "Show the progress of reassignments and their throttles",
 		Long: `List the reassignments in progress in a klamm or Kafka cluster. For each new replica,
 show how many of the leader's bytes it has. If the replica's broker is down, the reassignment
-waits until that broker returns, or until you run klamm reassign cancel. Replication throttles
+waits until that broker returns, or until you run klamm partition reassign cancel. Replication throttles
 are listed even if no reassignment is in progress, because they are easily left behind.
 The balancer's moves are marked with their reason.
 

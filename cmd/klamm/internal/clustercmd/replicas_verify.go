@@ -26,7 +26,7 @@ the committed offsets that all replicas still have. If they differ, print the fi
 offset that differs. Brokers compact at different times. For a compacted topic, the
 command therefore compares the records that all replicas have, and the last committed
 value of each key. That takes about 80 bytes of memory per key and replica.
-For a tiered topic, it begins at the local records; klamm remote verify checks the others.
+For a tiered topic, it begins at the local records; klamm backup verify checks the others.
 
 The command fetches as a consumer, so it works with klamm and Kafka brokers. The
 exit code is 0 if all replicas responded and are equal.`,
@@ -79,7 +79,7 @@ exit code is 0 if all replicas responded and are equal.`,
 	return cmd
 }
 
-// verifiedPartition is a result of replicas verify.
+// verifiedPartition is a result of partition verify.
 type verifiedPartition struct {
 	Topic string `json:"topic"`
 	admin.VerifiedPartition

@@ -21,7 +21,7 @@ import (
 	"github.com/klamm/klamm/telemetry"
 )
 
-// bundleFlags are the flags of debug bundle.
+// bundleFlags are the flags of cluster bundle.
 type bundleFlags struct {
 	cluster           cli.ClusterFlags
 	node              cli.NodeFlags
@@ -34,7 +34,7 @@ type bundleFlags struct {
 	versionLine string // for the manifest; no flag sets it
 }
 
-// bundleResult is the output of klamm debug bundle --json.
+// bundleResult is the output of klamm cluster bundle --json.
 type bundleResult struct {
 	Path string `json:"path"`
 	*bundle.Manifest

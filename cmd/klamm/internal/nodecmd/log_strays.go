@@ -46,7 +46,7 @@ A klamm node may be running. Stop a Kafka node first, because Kafka keeps stray 
   klamm storage log strays --remove /var/lib/klamm/data/orders-0.5f1c0a7e9b3d4c2f8a6e1d0b7c9f2e4a-stray`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if records && (remove || asJSON) {
-				return cli.Usagef("--records cannot be combined with --remove or --json; klamm log dump --records --json PATH prints JSON")
+				return cli.Usagef("--records cannot be combined with --remove or --json; klamm storage log dump --records --json PATH prints JSON")
 			}
 			if dryRun && !remove {
 				return cli.Usagef("--dry-run applies only to --remove")

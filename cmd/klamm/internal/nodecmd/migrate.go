@@ -124,7 +124,7 @@ until it runs on all of them, and they agree on the longest log over their contr
 listeners. Kafka's files are kept in __cluster_metadata-0/migration-kafka.
 
 Repeat the command if it fails or is killed. Until it has finished, neither Kafka nor
-klamm starts on the controller; klamm migrate revert returns it to Kafka.`,
+klamm starts on the controller; klamm storage migrate revert returns it to Kafka.`,
 		Example: "  klamm storage migrate node server.properties && klamm server server.properties",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := flags.TakeFile(cmd, args); err != nil {

@@ -28,7 +28,7 @@ The command first asks the controllers, with the node's credentials, whether the
 The node keeps its replicas and its file. A controller gets a new directory ID, because it forgets its votes.
 
 Without --yes the command changes nothing. It never deletes the old log, but keeps it as a copy that
-klamm log strays lists. docs/operate/runbook.md#a-lost-metadata-log has the steps.`,
+klamm storage log strays lists. docs/operate/runbook.md#a-lost-metadata-log has the steps.`,
 		Example: `  klamm storage reset-metadata -c /etc/klamm/server.properties --yes`,
 		Args:    node.TakeFile,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -45,7 +45,7 @@ klamm log strays lists. docs/operate/runbook.md#a-lost-metadata-log has the step
 				if err := checkActiveController(cmd.Context(), cfg, r.ClusterID); err != nil {
 					return fmt.Errorf("node %d may have the last copy of the metadata, because no active controller confirms that it has one: %w\n"+
 						"Start the other controllers. If they are lost, or this is the only voter, see docs/operate/runbook.md#a-lost-quorum. "+
-						"If klamm quorum status shows a leader that only this command cannot reach, add --force", r.Node, err)
+						"If klamm cluster quorum status shows a leader that only this command cannot reach, add --force", r.Node, err)
 				}
 			}
 			if yes {
@@ -106,6 +106,6 @@ func printMetadataReset(w io.Writer, r *offline.MetadataReset) {
 	}
 	fmt.Fprintf(w, "Node %d fetches the metadata from the quorum when you start it.\n", r.Node)
 	if r.NeedsVote {
-		fmt.Fprintf(w, "Then run klamm quorum replace %d, or klamm quorum add %[1]d if it is no longer a voter.\n", r.Node)
+		fmt.Fprintf(w, "Then run klamm cluster quorum replace %d, or klamm cluster quorum add %[1]d if it is no longer a voter.\n", r.Node)
 	}
 }

@@ -15,9 +15,9 @@ const Help = `The command shows its plan and asks first, unless --yes is given. 
 fill a disk. It then moves the replicas under a throttle, elects the preferred leaders, and
 removes all replication throttles. The throttle must exceed the rate at which clients write to
 the moving partitions. If the command is interrupted, the moves that have started go on; run it
-again to complete the rest, or cancel them with klamm reassign cancel.
+again to complete the rest, or cancel them with klamm partition reassign cancel.
 
---save writes the plan to a file instead, for klamm reassign apply or kafka-reassign-partitions.
+--save writes the plan to a file instead, for klamm partition reassign apply or kafka-reassign-partitions.
 --save-undo writes the plan that moves the replicas back, before the first move. After an
 interruption, keep that file, and run the command without --save-undo.`
 
@@ -51,7 +51,7 @@ func (f *Flags) save(cmd *cobra.Command, plan *admin.Plan) error {
 		if err := cli.WriteNewFile(f.planFile, file.Write); err != nil {
 			return fmt.Errorf("nothing was changed: --save: %w", err)
 		}
-		fmt.Fprintf(cmd.ErrOrStderr(), "\nNothing was changed. To carry out the plan, run: klamm reassign apply %s\n", f.planFile)
+		fmt.Fprintf(cmd.ErrOrStderr(), "\nNothing was changed. To carry out the plan, run: klamm partition reassign apply %s\n", f.planFile)
 	}
 	if f.undoFile == "" {
 		return nil

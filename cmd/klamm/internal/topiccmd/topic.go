@@ -37,7 +37,7 @@ the command leaves an existing topic unchanged, and does not count it as a failu
 
 The JSON is an object for one name, and an array for several.`,
 		Example: `  klamm topic create orders refunds --if-not-exists
-  klamm topic create prices -p 12 -r 3 -c cleanup.policy=compact -b broker1:9092`,
+  klamm topic create prices -p 12 -r 3 --config cleanup.policy=compact -b broker1:9092`,
 		Args: cli.AtLeastOne("topic"),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if cmd.Flags().Changed("partitions") && topic.Partitions < 1 || cmd.Flags().Changed("replication-factor") && topic.ReplicationFactor < 1 {

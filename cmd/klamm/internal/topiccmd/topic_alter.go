@@ -33,7 +33,7 @@ out of sync are removed first.
 ` + plans.Help,
 		Example: `  klamm topic alter orders --partitions 24
   klamm topic alter orders --replication-factor 3 --dry-run
-  klamm topic alter orders -c retention.ms=86400000 --unset retention.bytes`,
+  klamm topic alter orders --config retention.ms=86400000 --unset retention.bytes`,
 		Args: cli.OneArg("topic"), ValidArgsFunction: cli.CompleteFirst(flags.CompleteTopics),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			topic := cli.WholeTopic(args[0])

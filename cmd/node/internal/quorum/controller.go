@@ -200,7 +200,7 @@ func (c *controllerRole) prepareToJoin(cause error) error {
 	if c.managed != nil {
 		return fmt.Errorf("%w. It joins the quorum at its next start: restart it", cause)
 	}
-	return fmt.Errorf("%w. It joins as an observer at its next start: restart it, and then run klamm quorum replace %d", cause, c.Config.Node.ID)
+	return fmt.Errorf("%w. It joins as an observer at its next start: restart it, and then run klamm cluster quorum replace %d", cause, c.Config.Node.ID)
 }
 
 // checkPeersAdmitted refuses a configuration with which the voters would deny each other. Their

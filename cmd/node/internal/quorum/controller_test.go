@@ -118,7 +118,7 @@ func TestUnattendedVoterWaitsForAllOthers(t *testing.T) {
 }
 
 func TestStaticVoterThatMustJoinIsFormattedToDoSo(t *testing.T) {
-	for advice, managed := range map[string]*selfManaged{"klamm quorum replace 1": nil, "joins the quorum at its next start": {}} {
+	for advice, managed := range map[string]*selfManaged{"klamm cluster quorum replace 1": nil, "joins the quorum at its next start": {}} {
 		c := fakeController(t, snapshot.Quorum{})
 		c.managed, c.bootstrap = managed, []record.Record{&record.FeatureLevel{Name: "metadata.version", Level: 33}}
 		err := c.prepareToJoin(raftlog.ErrMustJoin)

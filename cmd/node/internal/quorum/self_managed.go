@@ -75,7 +75,7 @@ func (m *selfManaged) missingVote() error {
 	case m.awaitsVote():
 		return errors.New("the controller is an observer, and has not become a voter yet")
 	}
-	return fmt.Errorf("the controller was removed from the voters, but klamm.quorum.controllers lists it; run klamm quorum add %d, or stop it and remove it from the list", m.own.ID)
+	return fmt.Errorf("the controller was removed from the voters, but klamm.quorum.controllers lists it; run klamm cluster quorum add %d, or stop it and remove it from the list", m.own.ID)
 }
 
 // lostDiskSilence is how long a voter must be silent before a node with its ID may replace it.

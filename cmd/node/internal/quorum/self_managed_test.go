@@ -60,7 +60,7 @@ func TestOnlyARemovedVoterStaysAnObserver(t *testing.T) {
 		{"new node", dynamicQuorum(other), false, false, joining},
 		{"new disk", dynamicQuorum(voterOn(1, earlierDisk), other), false, false, joining},
 		{"earlier disk that is back", dynamicQuorum(voterOn(1, earlierDisk), other), true, false, joining},
-		{"removed voter", dynamicQuorum(other), true, true, "run klamm quorum add 1"},
+		{"removed voter", dynamicQuorum(other), true, true, "run klamm cluster quorum add 1"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			m := fakeManaged(t, c.recorded, c.votedBefore)

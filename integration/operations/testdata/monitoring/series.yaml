@@ -124,28 +124,28 @@ tests:
           - exp_labels: {severity: critical, instance: a, kind: remote_unavailable}
             exp_annotations:
               summary: Broker a cannot use remote storage.
-              description: Remote records are unavailable, and the disks grow. klamm remote status has the cause. See docs/operate/runbook.md#the-bucket-fails.
+              description: Remote records are unavailable, and the disks grow. klamm backup status has the cause. See docs/operate/runbook.md#the-bucket-fails.
       - eval_time: 16m
         alertname: KlammRemoteTasksStuck
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, kind: remote_task_failing}
             exp_annotations:
               summary: Uploads or deletions of tiered storage are stuck on a.
-              description: klamm remote status has the errors and the upload lag. See docs/operate/runbook.md#the-bucket-fails.
+              description: klamm backup status has the errors and the upload lag. See docs/operate/runbook.md#the-bucket-fails.
       - eval_time: 16m
         alertname: KlammRemoteObjectsExpire
         exp_alerts:
           - exp_labels: {severity: critical, instance: a, kind: remote_expiry_rule}
             exp_annotations:
               summary: A lifecycle rule will delete the remote objects of broker a.
-              description: klamm remote status names the rule and its date. See docs/operate/runbook.md#the-bucket-fails.
+              description: klamm backup status names the rule and its date. See docs/operate/runbook.md#the-bucket-fails.
       - eval_time: 16m
         alertname: KlammRemoteTopicUnknown
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, kind: remote_topic_unknown}
             exp_annotations:
               summary: Broker a has found remote objects of an unknown topic or a former store.
-              description: klamm remote status names its ID. See docs/operate/runbook.md#the-bucket-has-foreign-objects.
+              description: klamm backup status names its ID. See docs/operate/runbook.md#the-bucket-has-foreign-objects.
       - {eval_time: 16m, alertname: KlammBrokerProblem, exp_alerts: []}
   - name: a clock is ahead
     interval: 1m
@@ -181,7 +181,7 @@ tests:
           - exp_labels: {severity: warning, instance: a}
             exp_annotations:
               summary: Broker a has found objects of the backup missing.
-              description: klamm remote verify names the newest intact point. See docs/operate/runbook.md#the-bucket-has-lost-objects.
+              description: klamm backup verify names the newest intact point. See docs/operate/runbook.md#the-bucket-has-lost-objects.
       - eval_time: 6m
         alertname: KlammBackupNeedsAttention
         exp_alerts:
@@ -234,4 +234,4 @@ tests:
           - exp_labels: {severity: warning, instance: a, kind: balancer_blocked}
             exp_annotations:
               summary: The balancer cannot repair or move some replicas.
-              description: klamm balancer status has the cause. See docs/operate/runbook.md#the-balancer-is-blocked.
+              description: klamm cluster balancer status has the cause. See docs/operate/runbook.md#the-balancer-is-blocked.
