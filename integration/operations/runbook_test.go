@@ -28,9 +28,11 @@ func TestRunbook(t *testing.T) {
 	faults := map[string]func(*testing.T, *runbook){
 		"A full disk": fullDisk, "A dead disk": deadDisk, "An offline partition": offlinePartition, "Lost records": lostRecords, "A stuck consumer": stuckConsumer,
 	}
-	// integration/install follows the entries that replace whole machines, and integration/power a power loss.
+	// integration/install follows the entries that replace whole machines, integration/power a power loss,
+	// and integration/failover a slow disk.
 	onMachines := string(check.ReadFile(t, checkout.Path(t, "integration/install/manual_machines_test.go")))
-	afterCuts := string(check.ReadFile(t, checkout.Path(t, "integration/power/runbook_test.go")))
+	elsewhere := string(check.ReadFile(t, checkout.Path(t, "integration/power/runbook_test.go"))) +
+		string(check.ReadFile(t, checkout.Path(t, "integration/failover/slow_disk_test.go")))
 	for _, entry := range strings.Split(string(check.ReadFile(t, checkout.Path(t, "docs/operate/runbook.md"))), "\n## ")[1:] {
 		title, text, _ := strings.Cut(entry, "\n")
 		book, fault := &runbook{title: title, text: text, blocks: check.Blocks(text, "sh")}, faults[title]
@@ -44,7 +46,7 @@ func TestRunbook(t *testing.T) {
 				check.Equal(t, "blocks that were not run", len(book.blocks), 0)
 			})
 		} else if len(book.blocks) > 0 && !strings.Contains(onMachines, `followSection(runbook, "`+title+`")`) &&
-			!strings.Contains(afterCuts, `"`+title+`"`) {
+			!strings.Contains(elsewhere, `"`+title+`"`) {
 			t.Errorf("no test runs the commands of %q", title)
 		}
 	}
