@@ -76,7 +76,7 @@ much memory to decode, is printed as it is, with a warning.`,
   klamm topic consume orders/0,3 refunds --from 2h --until 1h --filter key=4711 --json
   klamm topic consume orders -e --where 'value.total > 100 and value.status == "PAID"'
   klamm topic consume orders --schema-registry http://localhost:8081 --format '%p/%o %k %v\n'
-  klamm topic consume orders --group billing -n 100`,
+  klamm topic consume orders --group my-trial -n 100`,
 		ValidArgsFunction: f.CompleteTopics,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			display := cli.NewReadDisplay(cmd)
