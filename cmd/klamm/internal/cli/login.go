@@ -148,7 +148,7 @@ var errNoTerminal = errors.New("there is no terminal")
 // askPassword reads from the terminal, because standard input may have records. It does not ask if
 // standard error is redirected, as it is for completion.
 func askPassword(cmd *cobra.Command, prompt string) (string, error) {
-	out, ok := termsafe.Unwrap(cmd.ErrOrStderr()).(*os.File)
+	out, ok := fileOf(cmd.ErrOrStderr())
 	if !ok || !term.IsTerminal(int(out.Fd())) {
 		return "", errNoTerminal
 	}

@@ -5,6 +5,8 @@ import (
 	"io"
 	"os"
 	"strings"
+
+	"github.com/klamm/klamm/internal/base/termsafe"
 )
 
 // ProgressBar redraws one line of a terminal.
@@ -42,12 +44,19 @@ func (p *ProgressBar) Erase() {
 	}
 }
 
-// IsTerminal reports whether a writer is a character device. Unwrap a writer of package termsafe first.
-func IsTerminal(out io.Writer) bool {
+// fileOf returns the file behind a command's writer.
+func fileOf(out io.Writer) (_ *os.File, ok bool) {
+	out = termsafe.Unwrap(out)
 	if shared, ok := out.(sharedTerminal); ok {
 		out = shared.out
 	}
 	f, ok := out.(*os.File)
+	return f, ok
+}
+
+// IsTerminal reports whether a writer is a character device.
+func IsTerminal(out io.Writer) bool {
+	f, ok := fileOf(out)
 	if !ok {
 		return false
 	}

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/klamm/klamm/internal/base/termsafe"
 )
 
 // screen is a terminal that knows carriage returns and line feeds.
@@ -78,5 +80,12 @@ func TestFileGetsNoProgress(t *testing.T) {
 	d := NewReadDisplay(cmd)
 	if d.Show(nil)(); d != nil {
 		t.Error("progress would be written to a file")
+	}
+}
+
+// The prompt for a password needs the terminal's file.
+func TestTerminalIsFoundBehindTheProgress(t *testing.T) {
+	if f, ok := fileOf(termsafe.NewWriter(sharedTerminal{new(ReadDisplay), os.Stderr})); !ok || f != os.Stderr {
+		t.Errorf("got %v, want standard error", f)
 	}
 }

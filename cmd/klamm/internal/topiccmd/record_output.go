@@ -27,7 +27,7 @@ type recordFormat struct{ separator, layout string }
 // printer returns a function that has written its records when it returns. A pipe or file gets
 // keys and values unchanged.
 func (f recordFormat) printer(out io.Writer, asJSON bool) (func([]admin.Record) error, error) {
-	terminal := cli.IsTerminal(termsafe.Unwrap(out))
+	terminal := cli.IsTerminal(out)
 	if !terminal && !asJSON {
 		out = termsafe.Unwrap(out)
 	}
