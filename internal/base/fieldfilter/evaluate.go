@@ -63,13 +63,15 @@ func (c Condition) Evaluate(m *Matcher, key, value Part) Result {
 
 // Hints describes each comparison that has never met a field of a fitting type in the records so far.
 // A misspelt name would otherwise look like a search without matches. It also describes each one that
-// has ordered a number or a time by its bytes.
+// has ordered a number or a time by its bytes, or has met a time that it cannot read.
 func (c Condition) Hints() (hints []string) {
 	for _, each := range c.comparisons {
 		switch {
 		case each.metMisordered.Load():
 			hints = append(hints, fmt.Sprintf("%q ordered texts by their bytes, although one side looked like a number or a time; "+
 				"to compare numbers or times, write one without quotes", each.text))
+		case each.metFitting.Load() && each.metOther.Load() && each.literal.isTime:
+			hints = append(hints, fmt.Sprintf("the field in %q could not be read as a time in some records; see how they are printed", each.text))
 		case each.metFitting.Load():
 		case each.metOther.Load():
 			hints = append(hints, fmt.Sprintf("the field in %q had another type in every record that was compared; see how a record is printed", each.text))
@@ -132,14 +134,15 @@ type comparison struct {
 }
 
 func (c *comparison) noteField(field operand, fits bool) {
+	met := &c.metOther
 	switch {
-	case c.metFitting.Load():
 	case fits || c.literal.isNull():
-		c.metFitting.Store(true)
+		met = &c.metFitting
 	case field.isNull():
-		c.metNull.Store(true)
-	default:
-		c.metOther.Store(true)
+		met = &c.metNull
+	}
+	if !met.Load() { // a store for every record would slow down parallel searches
+		met.Store(true)
 	}
 }
 

@@ -142,6 +142,8 @@ func TestBytesAreNotComparedUnnoticed(t *testing.T) {
 		{`> "100"`, `"99"`, True, "by their bytes"},
 		{`< "1d"`, `"0f"`, True, "by their bytes"},
 		{`< m`, `"alice"`, True, ""},
+		{`>= 2027-01-01`, `"2027-01-01T10:00:00+01:00[Europe/Paris]"`, True, ""},
+		{`>= 2026-12`, `"2027-01"`, True, ""},
 		{`== 5m`, `"5m"`, True, ""},
 		{`!= 5m`, `"10m"`, True, ""},
 		{`== today`, `"today"`, True, ""},
@@ -156,6 +158,19 @@ func TestBytesAreNotComparedUnnoticed(t *testing.T) {
 		if got != c.want || (hint == "") != (c.hint == "") || !strings.Contains(hint, c.hint) {
 			t.Errorf("%s %s is %d with the hint %q, want %d with %q", c.field, c.condition, got, hint, c.want, c.hint)
 		}
+	}
+}
+
+func TestOneReadableTimeDoesNotHideTheOthers(t *testing.T) {
+	condition, err := Parse("value > 2h")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, value := range []string{`"2026-12-31T12:00:00Z"`, `1798718400000`} {
+		condition.Evaluate(new(Matcher), Part{}, Part{Data: []byte(value)})
+	}
+	if hints := condition.Hints(); len(hints) != 1 || !strings.Contains(hints[0], "in some records") {
+		t.Errorf("the hints are %q", hints)
 	}
 }
 

@@ -56,10 +56,19 @@ func (p period) locate(at time.Time) int {
 
 // parseTime reads the time in a field. A field such as "5m" is not a time.
 func parseTime(text []byte) (_ time.Time, ok bool) {
-	const maxTimeBytes = 64
+	const maxTimeBytes = 80
+	const monthLayout = "2006-01"
 	// A search calls this for every record, and each layout that fails allocates an error.
-	if len(text) > maxTimeBytes || len(text) < len(time.DateOnly) || text[4] != '-' || text[7] != '-' {
+	if len(text) > maxTimeBytes || len(text) < len(monthLayout) || text[4] != '-' {
 		return time.Time{}, false
 	}
-	return grammar.AbsoluteTime(string(text))
+	if len(text) == len(monthLayout) {
+		at, err := time.Parse(monthLayout, string(text))
+		return at, err == nil
+	}
+	if text[7] != '-' {
+		return time.Time{}, false
+	}
+	withoutRegion, _, _ := strings.Cut(string(text), "[") // Java appends one, as in +01:00[Europe/Paris]
+	return grammar.AbsoluteTime(withoutRegion)
 }

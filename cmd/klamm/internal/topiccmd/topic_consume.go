@@ -58,7 +58,7 @@ A record is printed if it passes every --filter:
 --where compares the fields of keys and values that are JSON, or that --decode turns into JSON:
 
   value.total > 100              also ==, !=, <, <= and >=
-  value.at > 2h                  a time as for --from; a date stands for its whole day in UTC
+  value.at > 2h                  a time as for --from; a date, or yesterday, is a whole day in UTC
   key.region == "eu"             a field that is missing equals null
   value.lines[*].sku ~ "^A"      any element has a match of the regular expression
 
