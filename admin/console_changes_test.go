@@ -70,7 +70,7 @@ func TestConsoleWarnsOfPartitionThatIsNotTheKeys(t *testing.T) {
 	n.createTopic("people", 6)
 	s := n.startConsole(console.Config{AllowChanges: true})
 	form := s.Shows("/send?name=people", http.StatusOK, "murmur2", "a key that librdkafka wrote")
-	s.Post("/send", form, "key=foobar&null=1&partition=1", http.StatusOK, "goes to partition 1", "puts it in partition 0; omit the partition")
+	s.Post("/send", form, "key=foobar&null=1&partition=1", http.StatusOK, "only in partition 1", "puts that key in partition 0")
 	s.Post("/confirm", s.Post("/send", form, "key=foobar&value=a", http.StatusOK), "", http.StatusOK, "Sent the record")
 	s.Shows("/search?name=people&partition=0", http.StatusOK, "Key foobar")
 }

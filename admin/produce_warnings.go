@@ -26,11 +26,9 @@ func (c *Client) ProduceWarnings(ctx context.Context, o ProduceOptions) (func(Re
 		}
 		var configs map[ConfigResource][]ConfigEntry
 		if o.KeepTimestamps {
-			configs, err = describeConfigs(ctx, c.respondingBroker(ctx), []ConfigResource{TopicResource(o.Topic)},
+			// The principal may be allowed only to write. The warning then says that the retention is unknown.
+			configs, _ = describeConfigs(ctx, c.respondingBroker(ctx), []ConfigResource{TopicResource(o.Topic)},
 				"cleanup.policy", "retention.ms", "message.timestamp.type")
-			if err != nil && !isRefusal(err) { // the principal may be allowed only to write
-				return nil, fmt.Errorf("read the configs of topic %q: %w", o.Topic, err)
-			}
 		}
 		return newRecordCheck(o, len(t.Partitions), configs[TopicResource(o.Topic)]).warnings, nil
 	})
@@ -49,9 +47,12 @@ type recordCheck struct {
 	partitionWarned, timestampWarned bool
 }
 
-// assumedRetentionMs stands in for a retention that the principal may not read. Kafka's default is seven
-// days, but one day is common too.
-const assumedRetentionMs = 24 * 60 * 60 * 1000
+const (
+	// assumedRetentionMs stands in for a retention that the principal may not read. Few topics have a shorter one.
+	assumedRetentionMs = 60 * 60 * 1000
+	// A record that expires within maxExpiryMarginMs, and within a tenth of the retention, counts as expired.
+	maxExpiryMarginMs = 60 * 60 * 1000
+)
 
 func newRecordCheck(o ProduceOptions, partitions int, configs []ConfigEntry) *recordCheck {
 	values := make(map[string]string)
@@ -98,6 +99,11 @@ func (c *recordCheck) checkPartition(r Record) string {
 	if hashed == given {
 		return ""
 	}
+	// The user has probably looked the partition up, and omitting it would leave the key's values in place.
+	if r.Value == nil && c.options.Partition != nil {
+		return fmt.Sprintf("the tombstone deletes the key %.40q only in partition %d; Java's hash (murmur2) puts that key in partition %d, "+
+			"so this is right only if its producer uses another hash, as librdkafka does", r.Key, given, hashed)
+	}
 	var steps []string
 	if c.options.Partition != nil {
 		steps = append(steps, "omit the partition")
@@ -111,18 +117,19 @@ func (c *recordCheck) checkPartition(r Record) string {
 
 func (c *recordCheck) checkTimestamp(r Record) string {
 	const remedy = "to give the records the current time, produce them with --reset-timestamps"
+	marginMs := min(c.retentionMs/10, maxExpiryMarginMs)
 	switch ms := r.Timestamp.UnixMilli(); {
 	case !c.options.KeepTimestamps || r.Timestamp.IsZero():
 		return ""
 	case c.appendTime:
 		return "the broker replaces the records' timestamps; to keep them, set message.timestamp.type=CreateTime on the topic"
-	case ms < 0 || c.retentionMs < 0 || time.Now().UnixMilli()-ms <= c.retentionMs: // -1 means no timestamp
+	case ms < 0 || c.retentionMs < 0 || time.Now().UnixMilli()-ms <= c.retentionMs-marginMs: // -1 means no timestamp
 		return ""
 	case !c.configsKnown:
 		return fmt.Sprintf("record %d has the timestamp %s, and can be deleted at once if that is beyond the topic's retention, "+
 			"which needs DescribeConfigs to check; %s", c.number, grammar.FormatTime(ms), remedy)
 	default:
-		return fmt.Sprintf("record %d has the timestamp %s, which is beyond the topic's retention.ms=%d, "+
+		return fmt.Sprintf("record %d has the timestamp %s, which is near or beyond the topic's retention.ms=%d, "+
 			"so such records can be deleted at once; %s, or raise retention.ms first", c.number, grammar.FormatTime(ms), c.retentionMs, remedy)
 	}
 }

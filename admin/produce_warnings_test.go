@@ -34,8 +34,9 @@ func TestPartitionThatIsNotTheKeysGetsOneWarning(t *testing.T) {
 		want    string
 	}{
 		"kept":           {keep, Record{Key: key, Partition: other}, "pass --repartition"},
-		"given for all":  {ProduceOptions{Partition: new(int32(other))}, Record{Key: key}, "omit the partition"},
-		"given and kept": {ProduceOptions{Partition: new(int32(other)), KeepPartitions: true}, Record{Key: key}, "partition and pass --repartition"},
+		"given for all":  {ProduceOptions{Partition: new(int32(other))}, Record{Key: key, Value: key}, "omit the partition"},
+		"tombstone":      {ProduceOptions{Partition: new(int32(other))}, Record{Key: key}, "deletes the key \"foobar\" only in partition"},
+		"given and kept": {ProduceOptions{Partition: new(int32(other)), KeepPartitions: true}, Record{Key: key, Value: key}, "partition and pass --repartition"},
 		"the key's":      {keep, Record{Key: key, Partition: hashed}, ""},
 		"no key":         {keep, Record{Partition: other}, ""},
 		"no partition":   {keep, Record{Key: key, Partition: -1}, ""},
@@ -59,8 +60,11 @@ func TestTimestampBeyondRetentionGetsOneWarning(t *testing.T) {
 	} {
 		checkOneWarning(t, configs, warningsOf(keep, configs, old), want)
 	}
+	checkOneWarning(t, "half expired", warningsOf(keep, oneDay, Record{Timestamp: time.Now().Add(-12 * time.Hour)}), "")
+	checkOneWarning(t, "nearly expired", warningsOf(keep, oneDay, Record{Timestamp: time.Now().Add(time.Minute - 24*time.Hour)}), "near or beyond")
+	checkOneWarning(t, "unknown retention", warningsOf(keep, "", Record{Timestamp: time.Now().Add(-2 * time.Hour)}), "needs DescribeConfigs")
 	checkOneWarning(t, "reset", warningsOf(ProduceOptions{}, oneDay, old), "")
-	for _, at := range []time.Time{{}, time.UnixMilli(-1), time.Now().Add(-time.Hour)} {
+	for _, at := range []time.Time{{}, time.UnixMilli(-1), time.Now().Add(-time.Minute)} {
 		checkOneWarning(t, at.String(), warningsOf(keep, oneDay, Record{Timestamp: at}), "")
 		checkOneWarning(t, at.String(), warningsOf(keep, "", Record{Timestamp: at}), "")
 	}

@@ -91,7 +91,7 @@ the first record that fails, and says how many were acknowledged.`,
 	cmd.Flags().BoolVar(&f.format.tombstones, "tombstones", false, "send an empty value as null, which deletes its key from that partition of a compacted topic")
 	cmd.Flags().StringArrayVarP(&f.headers, "header", "H", nil, "header of all records, as KEY=VALUE (repeatable)")
 	cmd.Flags().Int32VarP(&f.partition, "partition", "p", 0, "partition of all records (by default, the murmur2 hash of each key chooses it)")
-	cmd.Flags().BoolVar(&f.repartition, "repartition", false, "with --input json, choose the partitions by key instead of keeping them")
+	cmd.Flags().BoolVar(&f.repartition, "repartition", false, "with --input json, choose the partitions by the murmur2 hash of the keys instead of keeping them")
 	cmd.Flags().BoolVar(&f.resetTimestamps, "reset-timestamps", false, "with --input json, give the records the current time instead of keeping their timestamps")
 	cmd.Flags().StringVarP(&f.options.Compression, "compression", "z", "none", "compression of the batches: none, gzip, snappy, lz4 or zstd")
 	cmd.Flags().StringVar(&f.maxMemory, "max-memory", "256MiB", "refuse JSON input that would take more memory than this to parse or encode")
