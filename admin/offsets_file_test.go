@@ -55,9 +55,10 @@ func TestHeaderNamesTheColumnsOfOffsets(t *testing.T) {
 		"topic,offset,partition\nt,5,0\ntopic,7,1\n":                             " t-0=5| topic-1=7|",
 		"topic,partition,offset,lag\nt,0,5,9\nt,1,6,\n":                          " t-0=5| t-1=6|",
 		"GROUP;TOPIC;PARTITION;CURRENT-OFFSET;LOG-END-OFFSET;LAG\ng;t;0;5;9;4\n": "g t-0=5|",
-		"offset,new offset,partition,topic,Group ID\n5,6,0,t,g\n":                "g t-0=5|",
+		"offset,lag,partition,topic,Group ID\n5,6,0,t,g\n":                       "g t-0=5|",
 		"topic,partition,offset,escaped group\nt,0,5,'=g\n":                      "=g t-0=5|",
 		"topic,offset,partition\nt,5,0\noffset,topic,partition\n6,t,1\n":         " t-0=5| t-1=6|",
+		"application,topic,partition,offset,lag\ng,t,0,5,9\n":                    "g t-0=5|",
 		"application,topic,partition,offset\ng,t,0,5\n":                          "g t-0=5|",
 	} {
 		for _, form := range savedForms(text) {
@@ -84,6 +85,7 @@ func TestMistakesInFilesOfOffsetsAreNamed(t *testing.T) {
 		"topic,partition,lag,log-end-offset\n": `no column "offset"`,
 		"topic,partition,offset,app group\n":   `no column "group"`,
 		"topic,partition,current-offset,new-offset\n":              `both "current-offset" and "new-offset"`,
+		"topic,partition,offset,new offset\n":                      `both "offset" and "new offset"`,
 		"t,5,0\ntopic,offset,partition\n":                          "put a header in the first line",
 		"partition,topic,offset\n0,t,5,541\n":                      "line 2 has 4 columns, but the header has 3",
 		"partition,topic,offset\n0,t\n":                            `line 2: "" is not an offset`,

@@ -16,8 +16,8 @@ type csvHeader struct {
 	width   int
 }
 
-// csvColumns are the columns in Kafka's order, each with the names that other tools give it. The first
-// name wins over the others. LOG-END-OFFSET is not among them, because a reset to it would skip records.
+// csvColumns are the columns in Kafka's order, each with the names that other tools give it.
+// LOG-END-OFFSET is not among them, because Kafka's table has it beside the committed offset.
 var csvColumns = [][]string{
 	{"group", "escapedgroup", "groupid", "groupname", "consumergroup", "consumergroupid"},
 	{"topic", "topicname"},
@@ -53,9 +53,9 @@ func isHeader(row []string) bool {
 func parseHeader(row []string) (*csvHeader, error) {
 	header := &csvHeader{width: len(row)}
 	for _, names := range csvColumns {
-		column, found := names[0], findColumns(row, names[:1])
-		if len(found) == 0 {
-			found = findColumns(row, names)
+		column, found := names[0], findColumns(row, names)
+		if column == "group" && len(found) == 0 && len(row) > len(csvColumns) && isKafkaHeader(row[:len(csvColumns)]) {
+			found = []int{0} // as without the further columns
 		}
 		mentionsGroup := func(cell string) bool { return strings.Contains(columnName(cell), "group") }
 		switch {
