@@ -126,7 +126,9 @@ func (h *Health) add(p Problem) {
 	}
 	p.Help = p.Kind.Help()
 	// Without a quorum, these have its cause and its remedy.
-	follows := h.Stale && slices.Contains([]problem.Kind{problem.BrokerDown, problem.BrokerUnreachable, problem.RetentionPaused}, p.Kind)
+	follows := h.Stale && slices.Contains([]problem.Kind{
+		problem.MetadataStale, problem.BrokerDown, problem.BrokerUnreachable, problem.RetentionPaused,
+	}, p.Kind)
 	if follows {
 		p.Help = problem.NoQuorum.Help()
 	}

@@ -48,3 +48,12 @@ func TestOneCauseGetsOnePieceOfAdviceAboutTheVoters(t *testing.T) {
 		}
 	}
 }
+
+func TestStaleBrokerLeadsToTheLostQuorumOnlyWithoutAController(t *testing.T) {
+	for isQuorumLost, want := range map[bool]string{true: "#a-lost-quorum", false: "#the-cluster-is-slow"} {
+		h := &Health{Stale: isQuorumLost}
+		if h.add(problem.New(problem.MetadataStale, "stale")); !strings.HasSuffix(h.Details[0].Help, want) {
+			t.Errorf("got %s, want %s", h.Details[0].Help, want)
+		}
+	}
+}

@@ -36,7 +36,8 @@ func (s *services) metadataProblems() []problem.Problem {
 		return nil
 	}
 	return []problem.Problem{problem.New(problem.MetadataStale,
-		"broker %d cannot reach an active controller, so its metadata may be stale; check that a majority of the voters is running and reachable from it", s.Config.Node.ID)}
+		"broker %d cannot reach an active controller, so its metadata may be stale; "+
+			"if a controller is active, check the broker's network and CPU time, and otherwise start a majority of the voters", s.Config.Node.ID)}
 }
 
 // voteProblems reports a controller without a vote. Among the observers, it looks like any other broker.

@@ -107,7 +107,7 @@ var descriptions = []description{
 	{DirOffline, Error, oneBroker, "runbook.md#a-dead-disk"},
 	{ReplicaOffline, Error, oneBroker, "runbook.md#a-replica-does-not-open"},
 	{ReplicaDamaged, Error, oneBroker, "runbook.md#damaged-records"},
-	{MetadataStale, Error, oneBroker, "runbook.md#a-lost-quorum"},
+	{MetadataStale, Error, oneBroker, "runbook.md#the-cluster-is-slow"},
 	{LimitReached, Warning, oneBroker, "runbook.md#a-limit-is-reached"},
 	{Overloaded, Warning, oneBroker, "runbook.md#the-cluster-is-slow"},
 	{Evicted, Warning, oneBroker, "runbook.md#the-cluster-is-slow"},
