@@ -216,7 +216,7 @@ func TestConnectManualListsThePinnedVersions(t *testing.T) {
 		"kafkajs":                      {"testdata/javascript/package.json", `"kafkajs": "%s"`},
 	}
 	versions := map[string]string{}
-	for _, row := range check.Rows(check.Section(t, connectPage, "Tested clients")) {
+	for _, row := range check.Rows(check.Section(t, "../../docs/reference/compatibility.md", "Tested clients")) {
 		versions[row[1]] = row[2]
 	}
 	delete(versions, "kcat") // the system provides it
