@@ -162,8 +162,10 @@ var otherOperations = strings.Fields(
 		`PlanPointRelease PlanPointReleaseIn PlanRemoteRelease PlanRemoteReleaseIn PlanRestore VerifyRemote VerifyRemoteWith ` +
 		// These methods only give advice, and have no way to fail.
 		`ConfigWarnings IsProtected MirrorDeletionWarnings NewTopicWarnings PatternMatches ResolveTransactionalID ` +
+		// This method returns a function, and reads only what Produce reads too.
+		`ProduceWarnings ` +
 		// These methods send no request.
-		`Close ConfigsBypassBrokers`)
+		`Close ConfigsBypassBrokers ReadProgress`)
 
 func TestEveryAdminOperationIsReadBesideAFrozenBrokerOrListed(t *testing.T) {
 	tested := readings("", nil, nil)
