@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/netip"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -108,8 +109,10 @@ func asRefusal(err error) error {
 
 // Run implements session.Account.
 func (a account) Run(ctx context.Context) {
-	a.updateLoginServers(ctx)
-	a.sample(ctx)
+	var updating sync.WaitGroup
+	updating.Go(func() { a.updateLoginServers(ctx) }) // a frozen broker must not delay the probes
+	a.run(ctx)
+	updating.Wait()
 }
 
 // updateLoginServers lets users log in while the bootstrap brokers are down.

@@ -96,7 +96,7 @@ func (c *Console) Serve(ctx context.Context, ln net.Listener) error {
 		ln = netutil.LimitListener(ln, maxConnections)
 	} else {
 		running.Go(func() error {
-			c.anyone.sample(ctx)
+			c.anyone.run(ctx)
 			return nil
 		})
 	}

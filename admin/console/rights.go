@@ -4,11 +4,8 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"maps"
 	"net/http"
-	"slices"
 	"sync"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 	g "maragu.dev/gomponents"
@@ -26,80 +23,66 @@ const (
 	readTopic              = "Read on the topic"
 )
 
-// rightsTimeout limits how long a cluster that does not respond can delay a page through checkRights.
-const rightsTimeout = 3 * time.Second
-
-// denials is the result of checkRights. It is not modified after it is published.
-type denials struct {
-	checked time.Time
-	rights  map[string]bool // only those that the cluster has denied
-}
-
-// probe is a small request that needs one permission.
-type probe func(context.Context) error
-
-// rightsProbes returns a probe for each permission that decides about whole pages. Kafka reports the authorized
+// rightChecks returns a check for each permission that decides about whole pages. Kafka reports the authorized
 // operations on the cluster only to principals with Describe, and those do not cover the metadata log.
-func rightsProbes(cluster, metadataLog *admin.Client) map[string]probe {
+func rightChecks(cluster, metadataLog *admin.Client) map[string]*rightCheck {
 	if cluster == nil {
 		return nil
 	}
-	return map[string]probe{
-		describeCluster: func(ctx context.Context) error {
+	return map[string]*rightCheck{
+		describeCluster: newRightCheck(func(ctx context.Context) error {
 			_, err := cluster.ACLs(ctx, admin.ACLFilter{ResourceType: kmsg.ACLResourceTypeCluster})
 			return choose(errors.Is(err, protocol.ErrSecurityDisabled), nil, err) // without an authorizer, all is allowed
-		},
-		describeClusterConfigs: func(ctx context.Context) error {
+		}),
+		describeClusterConfigs: newRightCheck(func(ctx context.Context) error {
 			_, err := cluster.Configs(ctx, admin.ConfigResource{Type: kmsg.ConfigResourceTypeBroker})
 			return err
-		},
-		readMetadataLog: func(ctx context.Context) error {
+		}),
+		readMetadataLog: newRightCheck(func(ctx context.Context) error {
 			return metadataLog.ReadMetadataLog(ctx, func(src inspect.Source) error {
 				_, err := src.Extent()
 				return err
 			})
-		},
+		}),
 	}
 }
 
-// checkRights runs the probes, unless their last result is recent. Only pages call it, because brokers log each
-// denial. A probe that fails for another reason changes nothing, so an outage never looks like a missing permission.
+// checkRights requests the probes that are due, and waits briefly for them. Only pages call it, because brokers
+// log each denial.
 func (v *viewer) checkRights(ctx context.Context) {
-	release, err := acquire(ctx, v.rightsTurn)
-	if err != nil {
-		return
+	var waits []func(context.Context)
+	for _, check := range v.rights {
+		waits = append(waits, check.maybeRequest())
 	}
-	defer release()
-	last := v.denials.Load()
-	if time.Since(last.checked) < v.checkInterval() {
-		return
+	for _, await := range waits {
+		await(ctx)
 	}
-	limited, cancel := context.WithTimeout(ctx, rightsTimeout)
-	defer cancel()
-	rights := slices.Collect(maps.Keys(v.probes))
-	results := make([]error, len(rights))
+}
+
+// runProbes sends the probes that pages request, until ctx ends.
+func (v *viewer) runProbes(ctx context.Context) {
 	var probing sync.WaitGroup
-	for i, right := range rights {
-		probing.Go(func() { results[i] = v.probes[right](limited) })
+	for _, check := range v.rights {
+		probing.Go(func() { check.run(ctx, v.checkInterval()) })
 	}
 	probing.Wait()
-	if ctx.Err() != nil {
-		return // the browser has left, so the next page checks again
-	}
-	next := &denials{checked: time.Now(), rights: map[string]bool{}}
-	for i, right := range rights {
-		if isDenial(results[i]) || results[i] != nil && last.rights[right] {
-			next.rights[right] = true
-		}
-	}
-	v.denials.Store(next)
 }
 
 // lacks reports whether the cluster has denied a permission. It decides only what pages offer, and never
 // replaces the cluster's own check.
-func (v *viewer) lacks(right string) bool { return v.denials.Load().rights[right] }
+func (v *viewer) lacks(right string) bool {
+	check := v.rights[right]
+	return check != nil && check.denied()
+}
 
-func (v *viewer) lacksAny() bool { return len(v.denials.Load().rights) > 0 }
+func (v *viewer) lacksAny() bool {
+	for _, check := range v.rights {
+		if check.denied() {
+			return true
+		}
+	}
+	return false
+}
 
 // withoutDeniedLinks removes the links to denied pages from a rendered page, together with their text, so that no
 // page can forget to. It cannot match a name or a record, because angle brackets and quotes are escaped in those.

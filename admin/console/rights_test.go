@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,17 +12,36 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
+// probedConsole is a console whose probe of Describe on the cluster is a fake. Use it within synctest.Test.
+type probedConsole struct {
+	*Console
+	response atomic.Pointer[error] // context.DeadlineExceeded makes the probe hang
+	probes   atomic.Int32
+}
+
+func startProbedConsole(t *testing.T) *probedConsole {
+	c := &probedConsole{Console: New(Config{})}
+	c.anyone.rights = map[string]*rightCheck{describeCluster: newRightCheck(func(ctx context.Context) error {
+		c.probes.Add(1)
+		response := *c.response.Load()
+		if errors.Is(response, context.DeadlineExceeded) {
+			<-ctx.Done()
+		}
+		return response
+	})}
+	go c.anyone.runProbes(t.Context()) // synctest.Test waits for it
+	return c
+}
+
+func (c *probedConsole) respondWith(err error) { c.response.Store(&err) }
+
+func (c *probedConsole) listsACLs() bool {
+	return strings.Contains(localGet(c.Console, "/manual").Body.String(), `href="/acls"`)
+}
+
 func TestOnlyADenialRemovesAMenuEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, probes := New(Config{}), 0
-		var response error
-		c.anyone.probes = map[string]probe{describeCluster: func(ctx context.Context) error {
-			probes++
-			if errors.Is(response, context.DeadlineExceeded) {
-				<-ctx.Done()
-			}
-			return response
-		}}
+		c := startProbedConsole(t)
 		for i, step := range []struct {
 			response error
 			isListed bool
@@ -32,16 +52,51 @@ func TestOnlyADenialRemovesAMenuEntry(t *testing.T) {
 			{context.DeadlineExceeded, false},
 			{nil, true},
 		} {
-			response = step.response
-			began := time.Now()
+			c.respondWith(step.response)
 			for range 3 {
-				page := localGet(c, "/manual").Body.String()
+				page := localGet(c.Console, "/manual").Body.String()
 				if strings.Contains(page, `href="/acls"`) != step.isListed || strings.Contains(page, "shows only") == step.isListed {
 					t.Errorf("step %d: the menu should list the ACLs: %t; got %s", i, step.isListed, page)
 				}
 			}
-			if took := time.Since(began); probes != i+1 || took > rightsTimeout {
-				t.Errorf("step %d: %d probes so far, and three pages took %v", i, probes, took)
+			if probes := int(c.probes.Load()); probes != i+1 {
+				t.Errorf("step %d: %d probes so far", i, probes)
+			}
+			time.Sleep(2 * maxCheckInterval)
+		}
+	})
+}
+
+func TestUnansweredProbeIsRepeatedAfterSeconds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startProbedConsole(t)
+		c.respondWith(context.DeadlineExceeded)
+		c.listsACLs()
+		c.respondWith(protocol.ErrClusterAuthorizationFailed)
+		time.Sleep(probeTimeout - firstRightsWait + unansweredPause/2)
+		if !c.listsACLs() {
+			t.Error("the probe was repeated without a pause")
+		}
+		for range 5 {
+			time.Sleep(unansweredPause)
+			if c.listsACLs() || c.probes.Load() != 2 {
+				t.Fatalf("after %d probes, the menu lists the ACLs: %t", c.probes.Load(), c.listsACLs())
+			}
+		}
+	})
+}
+
+func TestPagesWaitLongOnlyForTheFirstProbe(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startProbedConsole(t)
+		c.respondWith(context.DeadlineExceeded)
+		for _, want := range []time.Duration{firstRightsWait, laterRightsWait} {
+			began := time.Now()
+			for range 3 {
+				c.listsACLs()
+			}
+			if took := time.Since(began); took != want {
+				t.Errorf("three pages took %v, want %v", took, want)
 			}
 			time.Sleep(maxCheckInterval)
 		}
@@ -51,7 +106,7 @@ func TestOnlyADenialRemovesAMenuEntry(t *testing.T) {
 func TestDeniedLinksAreRemovedButNoText(t *testing.T) {
 	const text = `<a href="/timeline">a record</a>`
 	v := New(Config{}).anyone
-	v.denials.Store(&denials{rights: map[string]bool{readMetadataLog: true}})
+	v.rights = map[string]*rightCheck{readMetadataLog: {isDenied: true}}
 	allowed := group(link("/acls", text), hidden("q", text), link("?page=2", "Next"))
 	denied := group(link(to("/explain", "name", text), named(text)), tab("/timeline", true, "Timeline"))
 	got := v.withoutDeniedLinks(rendered(group(denied, allowed, denied)))

@@ -30,9 +30,7 @@ type viewer struct {
 	// hasMirrors puts their page into the menu.
 	hasMirrors atomic.Bool
 
-	probes     map[string]probe // by permission
-	rightsTurn chan struct{}    // size 1: held while the probes run
-	denials    atomic.Pointer[denials]
+	rights map[string]*rightCheck // by permission; the map is not modified
 
 	token     string // in every form, and unknown to other sites
 	proposals proposals
@@ -47,25 +45,24 @@ func (c *Console) newViewer(user string, cluster, metadataLog *admin.Client) *vi
 		metadataLog: cmp.Or(metadataLog, cluster),
 		ownTurns:    newTurns(b.requests, b.readers),
 		trends:      newTrends(b.trends),
-		rightsTurn:  make(chan struct{}, 1),
 		token:       rand.Text(),
 		proposals:   proposals{limit: b.proposals},
 	}
 	v.lastPage.Store(new(time.Now()))
-	v.probes = rightsProbes(v.cluster, v.metadataLog)
-	v.denials.Store(&denials{})
+	v.rights = rightChecks(v.cluster, v.metadataLog)
 	v.lags.Store(&lagSummary{})
 	v.rates.Store(&rates{})
 	v.routes = v.newRoutes()
 	return v
 }
 
-// sample collects the lag and the rates until ctx ends.
-func (v *viewer) sample(ctx context.Context) {
-	var sampling sync.WaitGroup
-	sampling.Go(func() { v.sampleLag(ctx) })
-	sampling.Go(func() { v.sampleRates(ctx) })
-	sampling.Wait()
+// run collects the lag and the rates, and sends the probes of permissions, until ctx ends.
+func (v *viewer) run(ctx context.Context) {
+	var running sync.WaitGroup
+	running.Go(func() { v.sampleLag(ctx) })
+	running.Go(func() { v.sampleRates(ctx) })
+	running.Go(func() { v.runProbes(ctx) })
+	running.Wait()
 }
 
 // A user who has loaded no page for awayAfter is sampled less often, since most sessions are forgotten tabs.
