@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	g "maragu.dev/gomponents"
@@ -18,7 +19,7 @@ func (v *viewer) overview(ctx context.Context, q query) (g.Node, error) {
 		return nil, err
 	}
 	if v.lacks(describeCluster) {
-		return v.teamOverview(ctx, q, h)
+		return v.teamOverview(ctx, q, h), nil
 	}
 	states, rates, lags := statesOf(h, time.Now()), v.rates.Load(), v.lags.Load()
 	up := slices.DeleteFunc(slices.Clone(h.Brokers), func(b admin.Broker) bool { return b.Fenced || slices.Contains(h.Unreachable, b.ID) })
@@ -41,24 +42,31 @@ func (v *viewer) overview(ctx context.Context, q query) (g.Node, error) {
 	), nil
 }
 
+// unsampledRowsTimeout limits the wait for the topics and groups that the samples lack. During an outage, the
+// overview does without them, because the health matters more.
+const unsampledRowsTimeout = 3 * time.Second
+
 // teamOverview is the overview of a principal without Describe on the cluster, such as an application's team.
 // It has their topics and groups, and the problems that they can see.
-func (v *viewer) teamOverview(ctx context.Context, q query, h *admin.Health) (g.Node, error) {
+func (v *viewer) teamOverview(ctx context.Context, q query, h *admin.Health) g.Node {
 	rates, lags := *v.rates.Load(), *v.lags.Load()
 	total := rates.traffic()
 	// The first page after a login comes before the samples, and must have the topics and groups too.
+	ctx, cancel := context.WithTimeout(ctx, unsampledRowsTimeout)
+	defer cancel()
+	var listing sync.WaitGroup
 	if len(rates.busiest) == 0 {
-		topics, err := v.cluster.Topics(ctx)
-		if err != nil {
-			return nil, err
-		}
-		rates.busiest = withUnknownTraffic(topics)
+		listing.Go(func() {
+			topics, _ := v.cluster.Topics(ctx) // the health reports an outage
+			rates.busiest = withUnknownTraffic(topics)
+		})
 	}
 	if !lags.complete && lags.groups == 0 {
 		groups, err := v.cluster.DescribeGroups(ctx)
 		lags.active.sort(groups)
 		lags = summarize(groups, err == nil)
 	}
+	listing.Wait()
 	return group(
 		title("Overview", healthBadge(h), group("Cluster ", mono(h.ClusterID))),
 		notice(bad, h.Problems),
@@ -67,7 +75,7 @@ func (v *viewer) teamOverview(ctx context.Context, q query, h *admin.Health) (g.
 			tile("Records/s", total.recordsText()), tile("Total lag", lags.text())),
 		notice(warn, h.Warnings),
 		impairedCard(q, h, statesOf(h, time.Now())),
-	), nil
+	)
 }
 
 func healthBadge(h *admin.Health) g.Node {

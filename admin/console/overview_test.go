@@ -3,6 +3,7 @@ package console
 import (
 	"fmt"
 	"maps"
+	"net"
 	"net/url"
 	"testing"
 	"time"
@@ -85,4 +86,24 @@ func TestHangingTransactionHasAdvice(t *testing.T) {
 	expectWords(t, transactionsCard(query{url.Values{}}, &admin.TransactionReport{Transactions: []admin.Transaction{hanging}}),
 		"Abort it as", "unknown Hanging", "orders-0 from offset 7, 3 held back")
 	expectWords(t, transactionsCard(query{url.Values{}}, &admin.TransactionReport{Problems: []string{"broker 2 is down"}}), "the list is incomplete")
+}
+
+func TestTeamSeesTheHealthWhileTopicsAndGroupsTimeOut(t *testing.T) {
+	t.Parallel()
+	frozen, err := net.Listen("tcp", "127.0.0.1:0") // it never accepts a connection
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer frozen.Close()
+	cluster, err := admin.New(admin.Config{Servers: []string{frozen.Addr().String()}, Timeout: time.Minute, Wait: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cluster.Close()
+	v, began := New(Config{Cluster: cluster}).anyone, time.Now()
+	page := v.teamOverview(t.Context(), query{url.Values{}}, &admin.Health{Problems: []string{"broker 2 is down"}})
+	if took := time.Since(began); took >= 2*unsampledRowsTimeout {
+		t.Errorf("the page took %v", took)
+	}
+	expectWords(t, page, "Not healthy", "broker 2 is down", "The lag is unknown")
 }
