@@ -43,7 +43,8 @@ func (c *Client) requestMembers(ctx context.Context, first GroupSummary, ids []s
 		all, err := c.adm.DescribeShareGroups(ctx, ids...)
 		return func(g *Group) error { return g.fillShare(all[g.ID]) }, err
 	case StreamsGroup: // franz-go does not route this API to the coordinator
-		resp, err := (&kmsg.StreamsGroupDescribeRequest{Groups: ids}).RequestWith(ctx, c.neededBroker(first.Coordinator))
+		req := &kmsg.StreamsGroupDescribeRequest{Groups: ids, IncludeAuthorizedOperations: true}
+		resp, err := req.RequestWith(ctx, c.neededBroker(first.Coordinator))
 		if err != nil {
 			return nil, fmt.Errorf("StreamsGroupDescribe to broker %d: %w", first.Coordinator, err)
 		}
@@ -64,7 +65,7 @@ func (g *Group) fillClassic(d kadm.DescribedGroup) error {
 	if d.Err != nil {
 		return convert(d.Err, d.ErrMessage)
 	}
-	g.State, g.Assignor = d.State, d.Protocol
+	g.State, g.Assignor, g.authorized = d.State, d.Protocol, d.AuthorizedOperations
 	for _, m := range d.Members {
 		var assigned kadm.TopicsSet
 		if a, ok := m.Assigned.AsConsumer(); ok {
@@ -81,7 +82,7 @@ func (g *Group) fillConsumer(d kadm.DescribedConsumerGroup) error {
 	if d.Err != nil {
 		return d.Err
 	}
-	g.State, g.Assignor = d.State, d.AssignorName
+	g.State, g.Assignor, g.authorized = d.State, d.AssignorName, d.AuthorizedOperations
 	for _, m := range d.Members {
 		g.addMember(m.MemberID, m.InstanceID, m.ClientID, m.ClientHost, m.Assignment)
 	}
@@ -92,7 +93,7 @@ func (g *Group) fillShare(d kadm.DescribedShareGroup) error {
 	if d.Err != nil {
 		return d.Err
 	}
-	g.State, g.Assignor = d.GroupState, d.Assignor
+	g.State, g.Assignor, g.authorized = d.GroupState, d.Assignor, d.AuthorizedOperations
 	for _, m := range d.Members {
 		g.addMember(m.MemberID, nil, m.ClientID, m.ClientHost, m.Assignment)
 	}
@@ -110,6 +111,7 @@ func (g *Group) fillStreams(all []kmsg.StreamsGroupDescribeResponseGroup) error 
 		return err
 	}
 	g.State, g.Assignor = d.State, text(d.AssignorName)
+	g.authorized = kadm.DecodeACLOperations(d.AuthorizedOperations)
 	inputs := make(map[string][]string)
 	if d.Topology != nil {
 		for _, s := range d.Topology.Subtopologies {

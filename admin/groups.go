@@ -43,7 +43,12 @@ type Group struct {
 
 	incomplete error                 // why members or offsets are missing
 	metadata   map[topicIndex]string // of the commits
+	authorized authorizedOperations
 }
+
+// Denies reports whether the principal is known to lack an operation on the group. It returns false if
+// the coordinator has not said.
+func (g *Group) Denies(operation kmsg.ACLOperation) bool { return g.authorized.denies(operation) }
 
 // GroupMember is a member of a group.
 type GroupMember struct {

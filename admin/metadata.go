@@ -82,7 +82,13 @@ func metadataRequestWithoutTopics() *kmsg.MetadataRequest {
 }
 
 func metadataFrom(ctx context.Context, broker kmsg.Requestor, names ...string) (*kmsg.MetadataResponse, error) {
-	req := kmsg.NewPtrMetadataRequest()
+	return requestMetadata(ctx, broker, kmsg.NewPtrMetadataRequest(), names...)
+}
+
+// requestMetadata adds the named topics to a request, sends it, and sorts the response.
+func requestMetadata(
+	ctx context.Context, broker kmsg.Requestor, req *kmsg.MetadataRequest, names ...string,
+) (*kmsg.MetadataResponse, error) {
 	for _, name := range names {
 		if len(name) > math.MaxInt16 {
 			return nil, refusal(protocol.ErrInvalidTopicException, nil)
@@ -102,7 +108,12 @@ func metadataFrom(ctx context.Context, broker kmsg.Requestor, names ...string) (
 
 // topic returns the metadata of one topic, which must exist.
 func (c *Client) topic(ctx context.Context, name string) (topicMetadata, error) {
-	resp, err := c.metadata(ctx, name)
+	return c.topicWith(ctx, kmsg.NewPtrMetadataRequest(), name)
+}
+
+// topicWith is topic for a request with options.
+func (c *Client) topicWith(ctx context.Context, req *kmsg.MetadataRequest, name string) (topicMetadata, error) {
+	resp, err := requestMetadata(ctx, anyBroker{c}, req, name)
 	if err != nil {
 		return topicMetadata{}, err
 	}

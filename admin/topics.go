@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/protocol"
@@ -81,8 +82,20 @@ type Topic struct {
 	Partitions []Partition `json:"partitions"`
 	// Configs are those that are set on the topic itself.
 	Configs []ConfigEntry `json:"configs"`
-	// Problems say why configs or offsets are missing.
+	// Problems say why configs or offsets are missing. If DescribeConfigs is denied, the first says so.
 	Problems []string `json:"problems"`
+
+	authorized    authorizedOperations
+	configsDenied bool
+}
+
+// Denies reports whether the principal is known to lack an operation on the topic. It returns false if
+// the broker has not said.
+func (t *Topic) Denies(operation kmsg.ACLOperation) bool {
+	if operation == kmsg.ACLOperationDescribeConfigs {
+		return t.configsDenied // the request itself decides, so that Problems always agrees
+	}
+	return t.authorized.denies(operation)
 }
 
 // Partition is the state of one partition. The leader and the offsets are -1 if unknown.
@@ -100,13 +113,14 @@ type Partition struct {
 // Topic describes a topic with its partitions, offsets and configs.
 func (c *Client) Topic(ctx context.Context, name string) (*Topic, error) {
 	return call(ctx, c, func(ctx context.Context) (*Topic, error) {
-		meta, err := c.topic(ctx, name)
+		meta, err := c.topicWith(ctx, &kmsg.MetadataRequest{IncludeTopicAuthorizedOperations: true}, name)
 		if err != nil {
 			return nil, err
 		}
 		t := &Topic{Name: name, ID: protocol.UUID(meta.TopicID).String(), Internal: meta.IsInternal, Configs: []ConfigEntry{}}
 		var missing problems
 		configs, err := c.configs(ctx, TopicResource(name))
+		t.authorized, t.configsDenied = kadm.DecodeACLOperations(meta.AuthorizedOperations), isDenial(err)
 		missing.add("configs", withRights(c.explainTimeout(err), "DescribeConfigs on the topic"))
 		for _, entry := range configs {
 			if entry.Source == kmsg.ConfigSourceDynamicTopicConfig.String() {

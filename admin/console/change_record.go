@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
 	g "maragu.dev/gomponents"
 
 	"github.com/klamm/klamm/admin"
@@ -86,7 +87,8 @@ func (v *viewer) proposeRecord(ctx context.Context, q query) (*proposal, error) 
 	if value := q.trimmed("value"); value != "" && strings.Contains("{[", value[:1]) && !json.Valid(r.Value) {
 		warnings = append(warnings, "The value begins like JSON, but is not valid JSON.")
 	}
-	records := to("/search", "name", t.Name)
+	mayRead := !t.Denies(kmsg.ACLOperationRead)
+	records := to(choose(mayRead, "/search", "/topic"), "name", t.Name)
 	return &proposal{
 		question: "Send this record to " + t.Name + "?", verb: "Send the record", cancel: records,
 		details: func(query) g.Node {
@@ -100,7 +102,8 @@ func (v *viewer) proposeRecord(ctx context.Context, q query) (*proposal, error) 
 			one <- r
 			close(one)
 			_, err := v.cluster.Produce(ctx, options, one)
-			return "Sent the record to " + options.Topic, group(button(records, "Show the records"), button(to("/send", "name", options.Topic), "Send another")), err
+			show := button(records, choose(mayRead, "Show the records", "Open the topic"))
+			return "Sent the record to " + options.Topic, group(show, button(to("/send", "name", options.Topic), "Send another")), err
 		},
 	}, nil
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
 	g "maragu.dev/gomponents"
 
 	"github.com/klamm/klamm/admin"
@@ -96,7 +97,7 @@ func (v *viewer) groupDetails(ctx context.Context, q query) (g.Node, error) {
 	return group(
 		title(group(link("/groups", "Groups"), " / ", named(d.ID)), groupState(d.State),
 			group("Type ", d.Type, " · Coordinator ", d.Coordinator, g.If(d.Assignor != "", g.Text(" · Assignor "+clip(d.Assignor)))),
-			v.changeButton(to("/reset", "id", d.ID), "Reset offsets")),
+			g.If(!d.Denies(kmsg.ACLOperationRead), v.changeButton(to("/reset", "id", d.ID), "Reset offsets"))),
 		notice(warn, d.Problems),
 		el("div.columns",
 			card(el("div.bar", el("h2", "Lag"), el("strong", totalLag(d)), withoutOffset(d)), v.trendChart(groupLag, d.ID, "Lag over time")),

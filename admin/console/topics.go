@@ -121,11 +121,17 @@ func (v *viewer) topicTop(ctx context.Context, t *admin.Topic, current string) g
 	if !v.lacks(describeClusterConfigs) && v.cluster.IsProtected(ctx, t.Name) {
 		marks = append(marks, pill(good, "protected"))
 	}
+	mayRead, mayWrite := !t.Denies(kmsg.ACLOperationRead), !t.Denies(kmsg.ACLOperationWrite)
 	return group(
 		title(group(link("/topics", "Topics"), " / ", named(t.Name)), g.Group(marks), nil,
-			g.If(!t.Internal, v.changeButton(to("/send", "name", t.Name), "Send a record"))),
-		el("nav.tabs", page("topic", "Partitions"), page("search", "Records"), page("records", "Browse a partition"), view("groups", "Groups"),
-			view("producers", "Producers"), view("configs", "Configs"), g.If(!v.lacks(describeCluster), view("acls", "ACLs")),
+			g.If(mayWrite && !t.Internal, v.changeButton(to("/send", "name", t.Name), "Send a record"))),
+		el("nav.tabs",
+			page("topic", "Partitions"),
+			g.If(mayRead, group(page("search", "Records"), page("records", "Browse a partition"))),
+			view("groups", "Groups"),
+			g.If(mayRead, view("producers", "Producers")),
+			g.If(!t.Denies(kmsg.ACLOperationDescribeConfigs), view("configs", "Configs")),
+			g.If(!v.lacks(describeCluster), view("acls", "ACLs")),
 			tab(topicHistory(t.Name), false, "History")))
 }
 
@@ -158,7 +164,13 @@ func (v *viewer) topicPartitions(ctx context.Context, q query, t *admin.Topic) g
 	usage, rates := v.diskUsage(ctx, t.Name), v.rates.Load()
 	sizes, total := usage.PartitionBytes(), usage.TopicSizes([]admin.TopicSummary{{Name: t.Name}})[0]
 	totalRate := rates.ofTopic(t.Name, len(t.Partitions))
-	effective, _ := v.cluster.Configs(ctx, admin.TopicResource(t.Name)) // t.Problems says why configs are unknown
+	problems := t.Problems
+	var configTiles g.Node
+	if t.Denies(kmsg.ACLOperationDescribeConfigs) {
+		problems = problems[1:] // the first is that denial
+	} else {
+		configTiles = v.topicConfigTiles(ctx, t)
+	}
 	var rows []admin.Partition
 	retained, wanted := int64(0), q.filterText()
 	for _, p := range t.Partitions {
@@ -170,12 +182,6 @@ func (v *viewer) topicPartitions(ctx context.Context, q query, t *admin.Topic) g
 			rows = append(rows, p)
 		}
 	}
-	configs := g.Map(t.Configs, func(e admin.ConfigEntry) g.Node {
-		return el("code", breakable(e.Name), g.Iff(e.Value != nil, func() g.Node { return breakable("=" + clip(*e.Value)) }))
-	})
-	if len(configs)+len(effective) == 0 {
-		configs = group("Unknown")
-	}
 	columns := []string{
 		"Partition", "State", "Leader", "Replicas", "ISR", "Start offset.num", "High watermark.num",
 		v.diskColumn("Size.num"), "Records/s.num", ".links",
@@ -183,20 +189,32 @@ func (v *viewer) topicPartitions(ctx context.Context, q query, t *admin.Topic) g
 	tiered, remote, at := total.RemoteBytes != nil, usage.RemoteBytes(), slices.Index(columns, "Records/s.num")
 	columns = insertIf(tiered, columns, at, "Remote.num")
 	return group(
-		notice(warn, slices.Concat(t.Problems, usage.Problems)),
+		notice(warn, slices.Concat(problems, usage.Problems)),
 		el("dl.tiles", tile("Partitions", number(len(t.Partitions))), tile("Retained offsets", number(retained)), v.diskTile("Size", size(total.LogBytes)),
 			v.diskTile("All replicas", size(total.Bytes)), g.If(tiered, tile("Remote", remoteSize(total))),
 			tile("Records/s", totalRate.recordsText()), v.diskTile("Growth", totalRate.growthText())),
 		el("div.columns", v.trendCard(topicRate, t.Name, "Traffic", "Records/s"),
 			v.trendCard(topicLag, t.Name, "Lag", "Of the group that is furthest behind")),
-		el("dl.tiles", chipsTile("Retention", group(retention(effective))), chipsTile("Configs set on the topic", configs), chipsTile("Topic ID", group(mono(t.ID)))),
+		el("dl.tiles", configTiles, chipsTile("Topic ID", group(mono(t.ID)))),
 		card(q.form([]string{"name"}, q.search("Partition"), q.impairedOnly(), submit("Apply")), pagedTable(q, rows, columns, func(p admin.Partition) []any {
 			tp := protocol.TopicPartition{Topic: t.Name, Partition: p.Partition}
 			return insertIf[any](tiered, []any{
 				p.Partition, partitionState(p.Leader, p.Replicas, p.ISR), brokerLink(p.Leader), ids(p.Replicas...), ids(p.ISR...), number(p.StartOffset), number(p.HighWatermark),
 				size(sizeIn(sizes, tp)), rates.of(t.Name, p.Partition).recordsText(),
-				group(link(to("/records", "name", t.Name, "partition", p.Partition), "Records"), link(to("/explain", "name", fmt.Sprintf("%s/%d", t.Name, p.Partition)), "Explain")),
+				group(g.If(!t.Denies(kmsg.ACLOperationRead), link(to("/records", "name", t.Name, "partition", p.Partition), "Records")),
+					link(to("/explain", "name", fmt.Sprintf("%s/%d", t.Name, p.Partition)), "Explain")),
 			}, at, size(sizeIn(remote, tp)))
 		})),
 	)
+}
+
+func (v *viewer) topicConfigTiles(ctx context.Context, t *admin.Topic) g.Node {
+	effective, _ := v.cluster.Configs(ctx, admin.TopicResource(t.Name)) // t.Problems says why configs are unknown
+	configs := g.Map(t.Configs, func(e admin.ConfigEntry) g.Node {
+		return el("code", breakable(e.Name), g.Iff(e.Value != nil, func() g.Node { return breakable("=" + clip(*e.Value)) }))
+	})
+	if len(configs)+len(effective) == 0 {
+		configs = group("Unknown")
+	}
+	return group(chipsTile("Retention", group(retention(effective))), chipsTile("Configs set on the topic", configs))
 }

@@ -101,7 +101,7 @@ func TestNoRouteShowsAnotherUsersData(t *testing.T) {
 		}
 		check.Contains(t, ofAlice.String(), secrets...)
 	}
-	bob.Shows("/topic?name=shop", http.StatusOK, "Retained offsets 3", "needs DescribeConfigs on the topic", "Configs set on the topic Unknown")
+	bob.Shows("/topic?name=shop", http.StatusOK, "Retained offsets 3", "!AUTHORIZATION", "!Configs")
 	bob.Shows("/", http.StatusOK, "Not fully checked", "for which the user bob has permission")
 	bob.Shows("/acls", http.StatusForbidden, "the user bob needs Describe on the cluster")
 	alice.Shows("/", http.StatusOK, "on which you have Describe")

@@ -122,7 +122,7 @@ func TestConsoleActsAsItsUser(t *testing.T) {
 	for _, path := range []string{"/search?", "/record?partition=0&offset=0&", "/download?partition=0&offset=0&part=value&", "/topic?view=producers&", "/topic?view=acls&"} {
 		s.Shows(path+"name=visible", http.StatusForbidden, "Not authorized", "!confidential")
 	}
-	s.Shows("/topic?name=visible", http.StatusOK, "!Size", "Retention Unknown")
+	s.Shows("/topic?name=visible", http.StatusOK, "!Size", "!Retention")
 	s.Shows("/broker?id=1", http.StatusOK, "visible-0 leader", "!payroll")
 	s.Shows("/brokers", http.StatusOK, "– up") // as on the overview, although its sizes are denied
 	for _, path := range []string{"/users", "/quotas", "/backup"} {

@@ -74,6 +74,25 @@ func TestTeamIsOfferedOnlyWhatItMayUse(t *testing.T) {
 	tm.logIn(s, "admin").Shows("/", http.StatusOK, "Transactions Users ACLs Quotas Backup Timeline", "Controller quorum", "Latest changes", "!has permission")
 }
 
+func TestPagesOfATopicAndAGroupOfferOnlyAuthorizedOperations(t *testing.T) {
+	t.Parallel()
+	tm := startShopTeam(t)
+	tm.run("acl add User:alice read topic:shop.orders group:shop.orders-readers")
+	tm.run("acl add User:alice write topic:shop.returns")
+	tm.run("acl add User:alice describe group:shop.returns-readers")
+	alice := tm.logIn(tm.startWithCertificate("--allow-changes --timeout 1m"), "alice")
+	alice.Shows("/topic?name=shop.orders", http.StatusOK, "Partitions Records Browse a partition Groups Producers",
+		"!Configs", "!Send a record", "!AUTHORIZATION", "!Unknown")
+	page := alice.Shows("/topic?name=shop.returns", http.StatusOK, "Send a record Partitions Groups", "!Producers", "!Configs")
+	if strings.Contains(page, `href="/records`) {
+		t.Errorf("the page links to records without Read: %s", page)
+	}
+	review := alice.Post("/send", alice.Shows("/send?name=shop.returns", http.StatusOK), "value=a", http.StatusOK)
+	alice.Post("/confirm", review, "", http.StatusOK, "Open the topic", "!Show the records")
+	alice.Shows("/group?id=shop.orders-readers", http.StatusOK, "Reset offsets")
+	alice.Shows("/group?id=shop.returns-readers", http.StatusOK, "!Reset offsets")
+}
+
 func TestMenuFollowsTheACLs(t *testing.T) {
 	t.Parallel()
 	tm := startShopTeam(t)
