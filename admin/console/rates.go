@@ -99,12 +99,12 @@ func (v *viewer) sampleRates(ctx context.Context) {
 		ends, total, _ := v.cluster.FirstPartitionEnds(ctx, maxSampledPartitions)
 		var sizes map[protocol.TopicPartition]int64
 		var disks []admin.LogDir
-		if now.Sub(denied) > deniedPause {
+		if v.maySampleSizes(denied) {
 			if usage, err := v.cluster.DiskUsage(ctx); err == nil {
 				sizes, disks = usage.PartitionBytes(), usage.Dirs
 				v.sampleMirrors(ctx)
 			} else if protocol.CodeOf(err) == protocol.ErrClusterAuthorizationFailed {
-				denied = now
+				denied = time.Now()
 			}
 		}
 		for i := range disks {
@@ -116,6 +116,11 @@ func (v *viewer) sampleRates(ctx context.Context) {
 		v.rates.Store(next)
 		return samplePause(v.cfg.SampleInterval, total)
 	})
+}
+
+// maySampleSizes reports whether the pause after a denial has ended. A later probe that is allowed ends it early.
+func (v *viewer) maySampleSizes(denied time.Time) bool {
+	return time.Since(denied) > deniedPause || v.rights[describeCluster].allowedSince(denied)
 }
 
 // samplePause stretches the interval in a large cluster, because each sample lists all partitions.

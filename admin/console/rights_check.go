@@ -29,6 +29,7 @@ type rightCheck struct {
 	mu         sync.Mutex
 	isAnswered bool // the cluster has allowed or denied a probe
 	isDenied   bool
+	allowed    time.Time     // when the cluster last allowed a probe
 	due        time.Time     // zero until the first probe has ended
 	done       chan struct{} // closed when the requested probe has ended; nil if there is none
 	waitUntil  time.Time     // when pages stop waiting for done
@@ -82,6 +83,9 @@ func (r *rightCheck) record(err error, interval time.Duration) {
 	if err == nil || isDenial(err) {
 		r.isAnswered, r.isDenied = true, err != nil
 	}
+	if err == nil {
+		r.allowed = time.Now()
+	}
 	r.due = time.Now().Add(choose(r.isAnswered, interval, min(interval, unansweredPause)))
 	close(r.done)
 	r.done = nil
@@ -91,4 +95,11 @@ func (r *rightCheck) denied() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.isDenied
+}
+
+// allowedSince reports whether the cluster has allowed a probe after the given time.
+func (r *rightCheck) allowedSince(t time.Time) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.allowed.After(t)
 }

@@ -103,6 +103,26 @@ func TestPagesWaitLongOnlyForTheFirstProbe(t *testing.T) {
 	})
 }
 
+func TestGrantEndsThePauseOfTheSizes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startProbedConsole(t)
+		c.respondWith(nil)
+		c.listsACLs()
+		denied := time.Now().Add(time.Second)
+		for _, response := range []error{protocol.ErrClusterAuthorizationFailed, nil} {
+			time.Sleep(maxCheckInterval)
+			if c.anyone.maySampleSizes(denied) {
+				t.Error("the pause has ended before a probe was allowed")
+			}
+			c.respondWith(response)
+			c.listsACLs()
+		}
+		if !c.anyone.maySampleSizes(denied) {
+			t.Error("the pause continues after the grant")
+		}
+	})
+}
+
 func TestDeniedLinksAreRemovedButNoText(t *testing.T) {
 	const text = `<a href="/timeline">a record</a>`
 	v := New(Config{}).anyone

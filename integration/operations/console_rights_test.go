@@ -100,6 +100,7 @@ func TestMenuFollowsTheACLs(t *testing.T) {
 	tm.run("acl add User:bob describe cluster")
 	bob.AwaitText("/", "Transactions Users ACLs Backup localhost")
 	bob.Shows("/", http.StatusOK, "Controller quorum", "!Latest changes")
+	bob.AwaitText("/", "% on broker 1")
 	followLinks(t, bob)
 	tm.run("acl add User:bob describe-configs cluster topic:* group:*")
 	tm.run("acl add User:bob describe topic:* group:*")
