@@ -156,7 +156,8 @@ func (v *viewer) layout(r *http.Request, section string, q query, reloads bool, 
 	live := q.Has("live")
 	header := group(
 		el("nav", menu("/", "Overview"), menu("/brokers", "Brokers"), menu("/topics", "Topics"), menu("/groups", "Groups"),
-			menu("/transactions", "Transactions"), menu("/users", "Users"), menu("/acls", "ACLs"), menu("/quotas", "Quotas"),
+			menu("/transactions", "Transactions"), menu("/users", "Users"),
+			g.If(v.lacks(describeCluster), menu("/tokens", "Tokens")), menu("/acls", "ACLs"), menu("/quotas", "Quotas"),
 			menu("/backup", "Backup"), g.If(v.hasMirrors.Load(), menu("/mirrors", "Mirrors")), menu("/timeline", "Timeline")),
 		el("span.cluster.mono", attrs("title", v.cfg.Name), v.cfg.Name),
 		g.If(reloads, el(choose(live, "a.button.live", "a.button"), attrs("href", q.with("live", choose(live, "", "1"), "page", q.Get("page"))),

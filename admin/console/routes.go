@@ -21,6 +21,7 @@ func (v *viewer) pages() map[string]page {
 		"/broker":       {section: "Brokers", build: v.broker, isFiltered: true},
 		"/acls":         {section: "ACLs", build: v.acls, rights: describeCluster},
 		"/users":        {section: "Users", build: v.users, rights: describeCluster},
+		"/tokens":       {section: "Tokens", build: v.tokens},
 		"/quotas":       {section: "Quotas", build: v.quotas, rights: describeClusterConfigs},
 		"/transactions": {section: "Transactions", build: v.transactions, rights: "Describe on the transactional IDs, and Read on their topics"},
 		"/backup":       {section: "Backup", build: v.backup, rights: describeCluster},

@@ -60,6 +60,11 @@ func (v *viewer) users(ctx context.Context, q query) (g.Node, error) {
 	return group(top, notice(warn, problems), card(q.form(nil, q.search("Filter by name"), submit("Apply")), list), v.tokensCard(ctx, q)), nil
 }
 
+// tokens replaces the page of users for a principal without Describe on the cluster, who still sees their own tokens.
+func (v *viewer) tokens(ctx context.Context, q query) (g.Node, error) {
+	return group(title("Tokens", nil, "Those that "+v.principal()+" owns, or may renew or describe."), v.tokensCard(ctx, q)), nil
+}
+
 // tokensCard never has a token's HMAC, which is its password.
 func (v *viewer) tokensCard(ctx context.Context, q query) g.Node {
 	tokens, err := v.cluster.Tokens(ctx)

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/nodelog"
@@ -54,10 +55,10 @@ func TestTeamIsOfferedOnlyWhatItMayUse(t *testing.T) {
 	// No second sample is taken, as on the first page after a login.
 	s := tm.startWithCertificate("--allow-changes --timeout 1m --sample-interval 1h")
 	bob := tm.visit(s)
-	bob.LogIn("bob", harness.Password("bob"), http.StatusOK, "Overview Brokers Topics Groups Transactions localhost",
+	bob.LogIn("bob", harness.Password("bob"), http.StatusOK, "Overview Brokers Topics Groups Transactions Tokens localhost",
 		"Topic Records/s shop.orders – shop.returns –", "shop.orders-readers Empty 1", "!quorum", "!Backup", "!disk", "!Latest changes")
 	pages := followLinks(t, bob)
-	for _, kind := range []string{"/broker", "/topic configs", "/group rebalances", "/record", "/reset", "/transactions"} {
+	for _, kind := range []string{"/broker", "/topic configs", "/group rebalances", "/record", "/reset", "/transactions", "/tokens"} {
 		if pages[kind] == "" {
 			t.Errorf("no link leads to %s", kind)
 		}
@@ -91,6 +92,20 @@ func TestPagesOfATopicAndAGroupOfferOnlyAuthorizedOperations(t *testing.T) {
 	alice.Post("/confirm", review, "", http.StatusOK, "Open the topic", "!Show the records")
 	alice.Shows("/group?id=shop.orders-readers", http.StatusOK, "Reset offsets")
 	alice.Shows("/group?id=shop.returns-readers", http.StatusOK, "!Reset offsets")
+}
+
+func TestTeamReachesItsTokensFromTheMenu(t *testing.T) {
+	t.Parallel()
+	nodelog.Expect(t, "denied a request")
+	tm := startTeam(t, 1, "delegation.token.secret.key="+strings.Repeat("secret", 8))
+	for _, owner := range []string{"alice", "bob"} {
+		_, err := tm.admin.CreateToken(tm.Within(), admin.NewToken{Owner: owner})
+		check.NoError(t, err)
+	}
+	bob := tm.logIn(tm.startWithCertificate("--timeout 1m"), "bob")
+	tokens := bob.Link(bob.Shows("/", http.StatusOK), "Tokens")
+	bob.AwaitText(tokens, "User:bob")
+	bob.Shows(tokens, http.StatusOK, "!User:alice")
 }
 
 func TestMenuFollowsTheACLs(t *testing.T) {
