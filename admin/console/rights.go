@@ -146,7 +146,8 @@ func (v *viewer) reason(rights string, err error) string {
 func (v *viewer) onlyPermitted(p page) g.Node {
 	if v.lacksAny() {
 		return el("small", "The console shows only the topics, groups and pages for which ", v.principal(), " has ",
-			link(manualURL("reference/console.md#permissions"), "permission"), ".")
+			link(manualURL("reference/console.md#permissions"), "permission"), ".",
+			g.If(p.section == "Overview" && v.lacks(describeCluster), g.Text(" The quorum and the disks are not checked.")))
 	}
 	return g.If(v.user != "" && p.isFiltered, el("small", "Figures cover only the topics and groups on which you have Describe. Others may not be listed."))
 }

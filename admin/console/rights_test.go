@@ -134,3 +134,13 @@ func TestDeniedLinksAreRemovedButNoText(t *testing.T) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
+
+func TestOverviewOfATeamSaysWhatIsNotChecked(t *testing.T) {
+	const sentence = "The quorum and the disks are not checked."
+	v := New(Config{}).anyone
+	v.rights = map[string]*rightCheck{describeCluster: {isDenied: true}}
+	expectWords(t, v.onlyPermitted(v.pages()["/"]), sentence)
+	expectWords(t, v.onlyPermitted(v.pages()["/topics"]), "!"+sentence)
+	v.rights = map[string]*rightCheck{readMetadataLog: {isDenied: true}}
+	expectWords(t, v.onlyPermitted(v.pages()["/"]), "!"+sentence)
+}

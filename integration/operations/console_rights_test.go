@@ -56,7 +56,8 @@ func TestTeamIsOfferedOnlyWhatItMayUse(t *testing.T) {
 	s := tm.startWithCertificate("--allow-changes --timeout 1m --sample-interval 1h")
 	bob := tm.visit(s)
 	bob.LogIn("bob", harness.Password("bob"), http.StatusOK, "Overview Brokers Topics Groups Transactions Tokens localhost",
-		"Topic Records/s shop.orders – shop.returns –", "shop.orders-readers Empty 1", "!quorum", "!Backup", "!disk", "!Latest changes")
+		"Topic Records/s shop.orders – shop.returns –", "shop.orders-readers Empty 1", "The quorum and the disks are not checked",
+		"!Controller quorum", "!Backup", "!on disk", "!Fullest disk", "!Latest changes")
 	pages := followLinks(t, bob)
 	for _, kind := range []string{"/broker", "/topic configs", "/group rebalances", "/record", "/reset", "/transactions", "/tokens"} {
 		if pages[kind] == "" {
