@@ -54,7 +54,7 @@ func (c *Client) ACLs(ctx context.Context, f ACLFilter) ([]ACL, error) {
 		req.ResourceName, req.ResourcePatternType = &f.ResourceName, kmsg.ACLResourcePatternTypeMatch
 	}
 	return call(ctx, c, func(ctx context.Context) ([]ACL, error) {
-		resp, err := req.RequestWith(ctx, c.kgo)
+		resp, err := req.RequestWith(ctx, c.respondingBroker(ctx))
 		if err != nil {
 			return nil, err
 		}

@@ -113,7 +113,11 @@ func (c *Client) configs(ctx context.Context, r ConfigResource) ([]ConfigEntry, 
 		described, err := c.configsInLog(ctx, r)
 		return entriesOf(described), err
 	}
-	all, err := describeConfigs(ctx, c.configNode(), []ConfigResource{r})
+	node := c.configNode()
+	if c.kgo != nil && r == (ConfigResource{Type: kmsg.ConfigResourceTypeBroker}) {
+		node = c.respondingBroker(ctx) // every broker has the cluster's default
+	}
+	all, err := describeConfigs(ctx, node, []ConfigResource{r})
 	if entries, ok := all[r]; ok || err != nil {
 		return entries, err
 	}
