@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/nodelog"
@@ -54,10 +55,11 @@ func TestTeamIsOfferedOnlyWhatItMayUse(t *testing.T) {
 	// No second sample is taken, as on the first page after a login.
 	s := tm.startWithCertificate("--allow-changes --timeout 1m --sample-interval 1h")
 	bob := tm.visit(s)
-	bob.LogIn("bob", harness.Password("bob"), http.StatusOK, "Overview Brokers Topics Groups Transactions localhost",
-		"Topic Records/s shop.orders – shop.returns –", "shop.orders-readers Empty 1", "!quorum", "!Backup", "!disk", "!Latest changes")
+	bob.LogIn("bob", harness.Password("bob"), http.StatusOK, "Overview Brokers Topics Groups Transactions Tokens localhost",
+		"Topic Records/s shop.orders – shop.returns –", "shop.orders-readers Empty 1", "The quorum and the disks are not checked",
+		"!Controller quorum", "!Backup", "!on disk", "!Fullest disk", "!Latest changes")
 	pages := followLinks(t, bob)
-	for _, kind := range []string{"/broker", "/topic configs", "/group rebalances", "/record", "/reset", "/transactions"} {
+	for _, kind := range []string{"/broker", "/topic configs", "/group rebalances", "/record", "/reset", "/transactions", "/tokens"} {
 		if pages[kind] == "" {
 			t.Errorf("no link leads to %s", kind)
 		}
@@ -74,6 +76,39 @@ func TestTeamIsOfferedOnlyWhatItMayUse(t *testing.T) {
 	tm.logIn(s, "admin").Shows("/", http.StatusOK, "Transactions Users ACLs Quotas Backup Timeline", "Controller quorum", "Latest changes", "!has permission")
 }
 
+func TestPagesOfATopicAndAGroupOfferOnlyAuthorizedOperations(t *testing.T) {
+	t.Parallel()
+	tm := startShopTeam(t)
+	tm.run("acl add User:alice read topic:shop.orders group:shop.orders-readers")
+	tm.run("acl add User:alice write topic:shop.returns")
+	tm.run("acl add User:alice describe group:shop.returns-readers")
+	alice := tm.logIn(tm.startWithCertificate("--allow-changes --timeout 1m"), "alice")
+	alice.Shows("/topic?name=shop.orders", http.StatusOK, "Partitions Records Browse a partition Groups Producers",
+		"!Configs", "!Send a record", "!AUTHORIZATION", "!Unknown")
+	page := alice.Shows("/topic?name=shop.returns", http.StatusOK, "Send a record Partitions Groups", "!Producers", "!Configs")
+	if strings.Contains(page, `href="/records`) {
+		t.Errorf("the page links to records without Read: %s", page)
+	}
+	review := alice.Post("/send", alice.Shows("/send?name=shop.returns", http.StatusOK), "value=a", http.StatusOK)
+	alice.Post("/confirm", review, "", http.StatusOK, "Open the topic", "!Show the records")
+	alice.Shows("/group?id=shop.orders-readers", http.StatusOK, "Reset offsets")
+	alice.Shows("/group?id=shop.returns-readers", http.StatusOK, "!Reset offsets")
+}
+
+func TestTeamReachesItsTokensFromTheMenu(t *testing.T) {
+	t.Parallel()
+	nodelog.Expect(t, "denied a request")
+	tm := startTeam(t, 1, "delegation.token.secret.key="+strings.Repeat("secret", 8))
+	for _, owner := range []string{"alice", "bob"} {
+		_, err := tm.admin.CreateToken(tm.Within(), admin.NewToken{Owner: owner})
+		check.NoError(t, err)
+	}
+	bob := tm.logIn(tm.startWithCertificate("--timeout 1m"), "bob")
+	tokens := bob.Link(bob.Shows("/", http.StatusOK), "Tokens")
+	bob.AwaitText(tokens, "User:bob")
+	bob.Shows(tokens, http.StatusOK, "!User:alice")
+}
+
 func TestMenuFollowsTheACLs(t *testing.T) {
 	t.Parallel()
 	tm := startShopTeam(t)
@@ -81,6 +116,7 @@ func TestMenuFollowsTheACLs(t *testing.T) {
 	tm.run("acl add User:bob describe cluster")
 	bob.AwaitText("/", "Transactions Users ACLs Backup localhost")
 	bob.Shows("/", http.StatusOK, "Controller quorum", "!Latest changes")
+	bob.AwaitText("/", "% on broker 1")
 	followLinks(t, bob)
 	tm.run("acl add User:bob describe-configs cluster topic:* group:*")
 	tm.run("acl add User:bob describe topic:* group:*")
