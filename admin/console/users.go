@@ -62,7 +62,7 @@ func (v *viewer) users(ctx context.Context, q query) (g.Node, error) {
 
 // tokens replaces the page of users for a principal without Describe on the cluster, who still sees their own tokens.
 func (v *viewer) tokens(ctx context.Context, q query) (g.Node, error) {
-	return group(title("Tokens", nil, "Those that "+v.principal()+" owns, or may renew or describe."), v.tokensCard(ctx, q)), nil
+	return group(title("Tokens", nil, "The delegation tokens that "+v.principal()+" owns, or may renew or describe."), v.tokensCard(ctx, q)), nil
 }
 
 // tokensCard never has a token's HMAC, which is its password.
