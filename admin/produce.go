@@ -187,12 +187,31 @@ func (p *producer) convert(r Record, o ProduceOptions) (*kgo.Record, error) {
 	return out, nil
 }
 
+// produceTarget returns a topic, and the configs that decide what happens to its new records. The configs are
+// empty if the principal may only write.
+func (c *Client) produceTarget(ctx context.Context, name string) (_ topicMetadata, configs map[string]string, _ error) {
+	t, err := c.topic(ctx, name)
+	if err != nil {
+		return t, nil, err
+	}
+	described, err := describeConfigs(ctx, c.respondingBroker(ctx), []ConfigResource{TopicResource(name)},
+		"max.message.bytes", "cleanup.policy", "retention.ms", "message.timestamp.type")
+	if err != nil && !isRefusal(err) {
+		return t, nil, fmt.Errorf("read the configs of topic %q: %w", name, err)
+	}
+	configs = make(map[string]string)
+	for _, entry := range described[TopicResource(name)] {
+		configs[entry.Name] = text(entry.Value)
+	}
+	return t, configs, nil
+}
+
 func (c *Client) newProducer(ctx context.Context, o ProduceOptions, refused *refusals) (*producer, error) {
 	codec, ok := codecs[o.Compression]
 	if !ok {
 		return nil, fmt.Errorf("%q is not a compression; expected none, gzip, snappy, lz4 or zstd", o.Compression)
 	}
-	t, err := c.topic(ctx, o.Topic)
+	t, configs, err := c.produceTarget(ctx, o.Topic)
 	if err != nil {
 		return nil, err
 	}
@@ -213,16 +232,9 @@ func (c *Client) newProducer(ctx context.Context, o ProduceOptions, refused *ref
 		}
 	}
 	// A principal that may only write keeps franz-go's default, which is just below Kafka's.
-	p := &producer{partitions: int32(len(t.Partitions)), maxBytes: 1_000_012}
-	configs, err := describeConfigs(ctx, c.respondingBroker(ctx), []ConfigResource{TopicResource(o.Topic)}, "max.message.bytes", "cleanup.policy")
-	if err != nil && !isRefusal(err) {
-		return nil, fmt.Errorf("read the configs of topic %q: %w", o.Topic, err)
-	}
-	for _, entry := range configs[TopicResource(o.Topic)] {
-		if limit, err := strconv.Atoi(text(entry.Value)); err == nil {
-			p.maxBytes = int32(max(512, min(limit, MaxRecordBytes)))
-		}
-		p.compacted = p.compacted || strings.Contains(text(entry.Value), "compact")
+	p := &producer{partitions: int32(len(t.Partitions)), maxBytes: 1_000_012, compacted: strings.Contains(configs["cleanup.policy"], "compact")}
+	if limit, err := strconv.Atoi(configs["max.message.bytes"]); err == nil {
+		p.maxBytes = int32(max(512, min(limit, MaxRecordBytes)))
 	}
 	p.Client, err = c.newKgo(append(opts, kgo.ProducerBatchMaxBytes(p.maxBytes))...)
 	if err != nil {

@@ -20,17 +20,11 @@ func (c *Client) ProduceWarnings(ctx context.Context, o ProduceOptions) (func(Re
 		return func(Record) []string { return nil }, nil
 	}
 	return call(ctx, c, func(ctx context.Context) (func(Record) []string, error) {
-		t, err := c.topic(ctx, o.Topic)
+		t, configs, err := c.produceTarget(ctx, o.Topic)
 		if err != nil {
 			return nil, err
 		}
-		var configs map[ConfigResource][]ConfigEntry
-		if o.KeepTimestamps {
-			// The principal may be allowed only to write. The warning then says that the retention is unknown.
-			configs, _ = describeConfigs(ctx, c.respondingBroker(ctx), []ConfigResource{TopicResource(o.Topic)},
-				"cleanup.policy", "retention.ms", "message.timestamp.type")
-		}
-		return newRecordCheck(o, len(t.Partitions), configs[TopicResource(o.Topic)]).warnings, nil
+		return newRecordCheck(o, len(t.Partitions), configs).warnings, nil
 	})
 }
 
@@ -54,21 +48,17 @@ const (
 	maxExpiryMarginMs = 60 * 60 * 1000
 )
 
-func newRecordCheck(o ProduceOptions, partitions int, configs []ConfigEntry) *recordCheck {
-	values := make(map[string]string)
-	for _, entry := range configs {
-		values[entry.Name] = text(entry.Value)
-	}
+func newRecordCheck(o ProduceOptions, partitions int, configs map[string]string) *recordCheck {
 	check := &recordCheck{
 		options:     o,
 		partitions:  partitions,
 		partitioner: kgo.StickyKeyPartitioner(nil).ForTopic(o.Topic), // it hashes keys as the producer does
-		appendTime:  values["message.timestamp.type"] == "LogAppendTime",
+		appendTime:  configs["message.timestamp.type"] == "LogAppendTime",
 		retentionMs: assumedRetentionMs,
 	}
-	if retentionMs, err := strconv.ParseInt(values["retention.ms"], 10, 64); err == nil {
+	if retentionMs, err := strconv.ParseInt(configs["retention.ms"], 10, 64); err == nil {
 		check.configsKnown, check.retentionMs = true, retentionMs
-		if !strings.Contains(values["cleanup.policy"], "delete") {
+		if !strings.Contains(configs["cleanup.policy"], "delete") {
 			check.retentionMs = -1
 		}
 	}

@@ -8,12 +8,12 @@ import (
 
 // warningsOf returns the warnings for a record that is produced twice to a topic with six partitions.
 func warningsOf(o ProduceOptions, configs string, r Record) []string {
-	var entries []ConfigEntry
+	values := make(map[string]string)
 	for assignment := range strings.FieldsSeq(configs) {
 		name, value, _ := strings.Cut(assignment, "=")
-		entries = append(entries, ConfigEntry{Name: name, Value: &value})
+		values[name] = value
 	}
-	check := newRecordCheck(o, 6, entries)
+	check := newRecordCheck(o, 6, values)
 	return append(check.warnings(r), check.warnings(r)...)
 }
 
