@@ -85,18 +85,12 @@ type Topic struct {
 	// Problems say why configs or offsets are missing. If DescribeConfigs is denied, the first says so.
 	Problems []string `json:"problems"`
 
-	authorized    authorizedOperations
-	configsDenied bool
+	authorized authorizedOperations
 }
 
 // Denies reports whether the principal is known to lack an operation on the topic. It returns false if
 // the broker has not said.
-func (t *Topic) Denies(operation kmsg.ACLOperation) bool {
-	if operation == kmsg.ACLOperationDescribeConfigs {
-		return t.configsDenied // the request itself decides, so that Problems always agrees
-	}
-	return t.authorized.denies(operation)
-}
+func (t *Topic) Denies(operation kmsg.ACLOperation) bool { return t.authorized.denies(operation) }
 
 // Partition is the state of one partition. The leader and the offsets are -1 if unknown.
 type Partition struct {
@@ -120,7 +114,7 @@ func (c *Client) Topic(ctx context.Context, name string) (*Topic, error) {
 		t := &Topic{Name: name, ID: protocol.UUID(meta.TopicID).String(), Internal: meta.IsInternal, Configs: []ConfigEntry{}}
 		var missing problems
 		configs, err := c.configs(ctx, TopicResource(name))
-		t.authorized, t.configsDenied = kadm.DecodeACLOperations(meta.AuthorizedOperations), isDenial(err)
+		t.authorized = kadm.DecodeACLOperations(meta.AuthorizedOperations)
 		missing.add("configs", withRights(c.explainTimeout(err), "DescribeConfigs on the topic"))
 		for _, entry := range configs {
 			if entry.Source == kmsg.ConfigSourceDynamicTopicConfig.String() {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 	g "maragu.dev/gomponents"
@@ -167,7 +168,8 @@ func (v *viewer) topicPartitions(ctx context.Context, q query, t *admin.Topic) g
 	problems := t.Problems
 	var configTiles g.Node
 	if t.Denies(kmsg.ACLOperationDescribeConfigs) {
-		problems = problems[1:] // the first is that denial
+		// The page leaves the configs out, so their absence is not a problem.
+		problems = slices.DeleteFunc(slices.Clone(problems), func(problem string) bool { return strings.HasPrefix(problem, "configs: ") })
 	} else {
 		configTiles = v.topicConfigTiles(ctx, t)
 	}
