@@ -4,10 +4,8 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"time"
 
 	"github.com/klamm/klamm/broker/replica"
-	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/remote"
 )
 
@@ -17,10 +15,8 @@ func (s *Service) Seed(ctx context.Context, p *replica.Partition, first *remote.
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	t := s.partition(p)
-	for !t.begin(cancel) {
-		if !wait.Sleep(ctx, 10*time.Millisecond) {
-			return ctx.Err()
-		}
+	if !t.beginNext(ctx, cancel) {
+		return ctx.Err()
 	}
 	defer s.end(t)
 	k := s.newTask(t)

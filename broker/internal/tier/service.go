@@ -374,7 +374,13 @@ func (s *Service) work(ctx context.Context, t *partition, turn *uploadTurn) {
 	mayUpload := turn != nil
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	if mayUpload && !t.beginNext(ctx, cancel) || !mayUpload && !t.begin(cancel) {
+	var begun bool
+	if mayUpload {
+		begun = t.beginNext(ctx, cancel) // the turn has been waited for, and must not be lost
+	} else {
+		begun = t.begin(cancel)
+	}
+	if !begun {
 		return
 	}
 	uploadsDue, err := s.maintain(ctx, t, turn)
