@@ -34,21 +34,21 @@ type ReadDisplay struct {
 // call it before anything keeps a writer. It returns nil unless standard error is a terminal. It also does
 // if standard output is a pipe, because the program that reads it may write to the same terminal.
 func NewReadDisplay(cmd *cobra.Command) *ReadDisplay {
-	stdout, stderr := termsafe.Unwrap(cmd.OutOrStdout()), termsafe.Unwrap(cmd.ErrOrStderr())
-	terminal, ok := stderr.(*os.File)
+	stdout := cmd.OutOrStdout()
+	terminal, ok := fileOf(cmd.ErrOrStderr())
 	if !ok || !term.IsTerminal(int(terminal.Fd())) || !IsTerminal(stdout) && !isRegularFile(stdout) {
 		return nil
 	}
 	d := &ReadDisplay{bar: ProgressBar{Out: terminal}, columns: func() int { return columnsOf(terminal) }}
 	cmd.SetErr(termsafe.NewWriter(sharedTerminal{d, terminal}))
-	if f, ok := stdout.(*os.File); ok && term.IsTerminal(int(f.Fd())) { // IsTerminal would include /dev/null
+	if f, ok := fileOf(stdout); ok && term.IsTerminal(int(f.Fd())) { // IsTerminal would include /dev/null
 		cmd.SetOut(termsafe.NewWriter(sharedTerminal{d, f}))
 	}
 	return d
 }
 
 func isRegularFile(out io.Writer) bool {
-	f, ok := out.(*os.File)
+	f, ok := fileOf(out)
 	if !ok {
 		return false
 	}

@@ -290,17 +290,21 @@ func (f *consoleFlags) site(ln *consoleListener) string {
 	case !usesTLS && f.sharing.login && host != "localhost":
 		host, _, _ = net.SplitHostPort(ln.Addr().String()) // a login without TLS is refused under other names
 	}
-	_, port, _ := net.SplitHostPort(ln.Addr().String())
 	if usesTLS {
-		return "https://" + net.JoinHostPort(host, port)
+		return ln.url("https", host)
 	}
-	return "http://" + net.JoinHostPort(host, port)
+	return ln.url("http", host)
 }
 
 type consoleListener struct {
 	net.Listener
-	host, url string
-	loopback  bool
+	host     string
+	loopback bool
+}
+
+func (l *consoleListener) url(scheme, host string) string {
+	_, port, _ := net.SplitHostPort(l.Addr().String())
+	return scheme + "://" + net.JoinHostPort(host, port)
 }
 
 // listenConsole resolves the address first, so that it never opens one that it refuses.
@@ -319,6 +323,5 @@ func listenConsole(ctx context.Context, flag, address string, whyOnlyLoopback er
 	if l.host, _, _ = net.SplitHostPort(address); resolved.IP == nil || resolved.IP.IsUnspecified() {
 		l.host = "localhost"
 	}
-	l.url = "http://" + net.JoinHostPort(l.host, fmt.Sprint(l.Addr().(*net.TCPAddr).Port))
 	return l, nil
 }

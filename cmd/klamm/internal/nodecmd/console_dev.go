@@ -59,7 +59,7 @@ func startDevConsole(ctx context.Context, listen, registry string, node *config.
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan error, 1)
 	go func() { done <- console.New(settings).Serve(ctx, ln) }()
-	return ln.url, func() error {
+	return ln.url("http", ln.host), func() error {
 		defer c.Close()
 		cancel()
 		return <-done
