@@ -27,7 +27,7 @@ var calendarUnits = []struct {
 
 // parsePeriod reads all that grammar.Time does, times before 1970, and the beginning of a time.
 func parsePeriod(text string, now time.Time) (_ period, ok bool) {
-	normalized := strings.Replace(strings.TrimSuffix(strings.TrimSpace(text), " UTC"), " ", "T", 1)
+	normalized := grammar.NormalizeTime(strings.TrimSpace(text))
 	for _, unit := range calendarUnits {
 		if start, err := time.Parse(unit.layout, normalized); err == nil {
 			return period{start: start, end: start.AddDate(0, unit.months, 0).Add(time.Duration(unit.hours) * time.Hour)}, true

@@ -106,13 +106,18 @@ var timeLayouts = []string{time.RFC3339, "2006-01-02T15:04:05Z0700", "2006-01-02
 
 // AbsoluteTime reads a date with an optional time of day, which is in UTC unless it has a zone.
 func AbsoluteTime(text string) (_ time.Time, ok bool) {
-	normalized := strings.Replace(strings.TrimSuffix(text, " UTC"), " ", "T", 1)
+	normalized := NormalizeTime(text)
 	for _, layout := range timeLayouts {
 		if t, err := time.Parse(layout, normalized); err == nil {
 			return t, true
 		}
 	}
 	return time.Time{}, false
+}
+
+// NormalizeTime turns the spelling of klamm's own output, such as "2026-01-31 12:00 UTC", into that of ISO 8601.
+func NormalizeTime(text string) string {
+	return strings.Replace(strings.TrimSuffix(text, " UTC"), " ", "T", 1)
 }
 
 // Time reads now, a time such as 2026-01-31T12:00:00Z, "2026-01-31 12:00:00.000" or 2026-01-31, or
