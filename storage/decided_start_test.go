@@ -193,19 +193,34 @@ func TestRepairOfTheStartDoesNotHideADivergence(t *testing.T) {
 		_, err := to.AppendAsFollower(b)
 		check(t, err)
 	}
-	// The longer range is listed as two missing segments.
-	for _, start := range []int64{20, 1<<30 + 10} {
-		leader, r := emptyReplica(t), emptyReplica(t)
-		for _, base := range []int64{0, start - 10, start} {
-			appendSegment(leader, base, leaderEpoch)
-		}
-		check(t, r.TruncateFullyAndStartAt(start))
-		appendSegment(r, start, followerEpoch)
+	expectRefusal := func(t *testing.T, r, leader *testReplica, start int64) {
 		check(t, r.compareStart(0))
 		if err := r.repair(leader); err == nil || r.EpochFor(start) != followerEpoch {
 			t.Errorf("below offset %d, the repair returned %v, and has left the epochs %v", start, err, r.Epochs())
 		}
 	}
+	t.Run("after retention", func(t *testing.T) {
+		leader, r := emptyReplica(t), emptyReplica(t)
+		for _, base := range []int64{0, 10, 20} {
+			appendSegment(leader, base, leaderEpoch)
+			appendSegment(r, base, followerEpoch)
+		}
+		check(t, r.AdvanceLogStart(20))
+		r.retain()
+		expectRefusal(t, r, leader, 20)
+	})
+	t.Run("after a full truncation", func(t *testing.T) {
+		// The longer range is listed as two missing segments.
+		for _, start := range []int64{20, 1<<30 + 10} {
+			leader, r := emptyReplica(t), emptyReplica(t)
+			for _, base := range []int64{0, start - 10, start} {
+				appendSegment(leader, base, leaderEpoch)
+			}
+			check(t, r.TruncateFullyAndStartAt(start))
+			appendSegment(r, start, followerEpoch)
+			expectRefusal(t, r, leader, start)
+		}
+	})
 }
 
 func TestStartMovesBackIntoABatch(t *testing.T) {
