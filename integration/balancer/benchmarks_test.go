@@ -17,6 +17,7 @@ import (
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 )
 
 // These tests log measurements. They need a quiet machine, so none is parallel.
@@ -40,6 +41,8 @@ func TestMeasureProduceDuringMoves(t *testing.T) {
 	producer := w.NewClient(kgo.DefaultProduceTopic("orders"))
 	w.produceDuring(producer, func() { time.Sleep(time.Second) })
 
+	// Broker 4 returns after its replicas have been replaced.
+	nodelog.Expect(t, "renamed it to a stray directory")
 	var without, during []time.Duration
 	for round := range *rounds {
 		w.Node(4).Stop()
