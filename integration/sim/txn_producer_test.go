@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
@@ -40,6 +41,8 @@ type txnProducer struct {
 	epoch       int16
 	sequences   [ledgerPartitions]int32
 	coordinator *node // nil if it must be looked up
+	// uncleanEpoch is the result of lastUncleanElection before the producer ID was requested.
+	uncleanEpoch protocol.LeaderEpoch
 }
 
 // startTransactions starts producers of both protocols, and the readers that check them.
@@ -89,20 +92,29 @@ func (p *txnProducer) init() bool {
 	if p.w.rng.IntN(2) == 0 {
 		req.ProducerID, req.ProducerEpoch = p.producerID, p.epoch
 	}
+	uncleanEpoch := p.lastUncleanElection()
 	return p.send(req, p.findCoordinator, func(r kmsg.Response) int16 {
 		resp := r.(*kmsg.InitProducerIDResponse)
 		if resp.ErrorCode == 0 {
-			p.initialized = true
 			p.newEpoch(resp.ProducerID, resp.ProducerEpoch)
+			p.initialized, p.uncleanEpoch = true, uncleanEpoch
 		}
 		return resp.ErrorCode
 	})
 }
 
+// lastUncleanElection returns the leader epoch of the last unclean election in the producer's partition of
+// __transaction_state, or 0. After such an election the coordinator replaces the producer ID, because it cannot
+// know whether it has lost an epoch.
+func (p *txnProducer) lastUncleanElection() protocol.LeaderEpoch {
+	tp := protocol.TopicPartition{Topic: protocol.TransactionStateTopic, Partition: coordinator.PartitionOf(p.id, txnPartitions)}
+	return p.w.check.newestImage().UncleanElections(tp).Last().LeaderEpoch
+}
+
 func (p *txnProducer) newEpoch(producerID int64, epoch int16) {
 	switch {
 	case p.producerID < 0:
-	case producerID != p.producerID && p.w.mix.losesRecords():
+	case producerID != p.producerID && (p.w.mix.losesRecords() || p.lastUncleanElection() > p.uncleanEpoch):
 		p.w.check.replacedProducers++
 	case epoch <= p.epoch && p.w.mix.outages:
 		p.w.failf("invariant 27: %s had epoch %d, and gets epoch %d after an outage", p.id, p.epoch, epoch)
