@@ -104,17 +104,22 @@ func (p *txnProducer) init() bool {
 }
 
 // lastUncleanElection returns the leader epoch of the last unclean election in the producer's partition of
-// __transaction_state, or 0. After such an election the coordinator replaces the producer ID, because it cannot
-// know whether it has lost an epoch.
+// __transaction_state, or 0.
 func (p *txnProducer) lastUncleanElection() protocol.LeaderEpoch {
 	tp := protocol.TopicPartition{Topic: protocol.TransactionStateTopic, Partition: coordinator.PartitionOf(p.id, txnPartitions)}
 	return p.w.check.newestImage().UncleanElections(tp).Last().LeaderEpoch
 }
 
+// mayLoseProducerID reports whether the coordinator has a reason to retire the producer ID. After an unclean
+// election it cannot know whether it has lost an epoch, even if it has lost nothing.
+func (p *txnProducer) mayLoseProducerID() bool {
+	return p.w.mix.losesRecords() || p.lastUncleanElection() > p.uncleanEpoch
+}
+
 func (p *txnProducer) newEpoch(producerID int64, epoch int16) {
 	switch {
 	case p.producerID < 0:
-	case producerID != p.producerID && (p.w.mix.losesRecords() || p.lastUncleanElection() > p.uncleanEpoch):
+	case producerID != p.producerID && p.mayLoseProducerID():
 		p.w.check.replacedProducers++
 	case epoch <= p.epoch && p.w.mix.outages:
 		p.w.failf("invariant 27: %s had epoch %d, and gets epoch %d after an outage", p.id, p.epoch, epoch)
@@ -300,7 +305,7 @@ func (p *txnProducer) send(req kmsg.Request, to func() *node, handle func(kmsg.R
 			protocol.ErrTransactionAbortable, protocol.ErrOutOfOrderSequenceNumber:
 			return false
 		case protocol.ErrInvalidProducerIDMapping:
-			if !w.mix.losesRecords() {
+			if !p.mayLoseProducerID() {
 				w.failf("%s of %s is answered %v", api.Name(), p.id, code)
 			}
 			return false
