@@ -19,6 +19,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 )
 
 var suite = flag.Bool("suite", false, "run franz-go's own tests too")
@@ -43,17 +44,28 @@ const transactions = "TestTxnEtl"
 //   - its JoinGroup is moved on for as long as its session timeout.
 const groups = "TestGroupETL|TestGroupSimple"
 
+// needStableBrokers are the tests that a restart can fail, whatever the brokers do:
+//
+//   - franz-go does not send AlterShareGroupOffsets again after NOT_COORDINATOR (handleReqWithCoordinator).
+//   - The test of regular expressions stops polling once it has records of any two topics, although it
+//     subscribes to __consumer_offsets too.
+const needStableBrokers = "TestShareGroupOffsetsAdmin|Test848RegexBrokerResolves"
+
+// deliveryLimit is the value with which franz-go runs its tests on Kafka. TestShareGroupETL can release a
+// record five times, and still expects it to be accepted.
+const deliveryLimit = "group.share.delivery.count.limit=10"
+
 // franz-go's own tests, with three replicas, pass while one node after the other is
 // restarted. Those of consumer groups and transactions are left to TestFranzWholeSuite.
 func TestFranzSuite(t *testing.T) {
 	if !*suite {
 		t.Skip("takes minutes: -suite")
 	}
-	w := startWithMinISR(t)
+	w := startWithMinISR(t, deliveryLimit)
 	run := franzTests(t, w.Cluster)
 	done := make(chan error, 1)
 	go func() {
-		_, err := run("-test.skip", groups+"|"+transactions)
+		_, err := run("-test.skip", groups+"|"+transactions+"|"+needStableBrokers)
 		done <- err
 	}()
 	restarts := 0
@@ -86,8 +98,8 @@ func TestFranzWholeSuite(t *testing.T) {
 		t.Skip("takes minutes: -suite")
 	}
 	for name, cluster := range map[string]func(*testing.T) *harness.Cluster{
-		"one node":    func(t *testing.T) *harness.Cluster { return harness.Start(t).World().Cluster },
-		"three nodes": func(t *testing.T) *harness.Cluster { return startWithMinISR(t).Cluster },
+		"one node":    func(t *testing.T) *harness.Cluster { return harness.Start(t, deliveryLimit).World().Cluster },
+		"three nodes": func(t *testing.T) *harness.Cluster { return startWithMinISR(t, deliveryLimit).Cluster },
 	} {
 		t.Run(name, func(t *testing.T) {
 			skipped, err := franzTests(t, cluster(t), loginEnvironment(t)...)()
@@ -116,6 +128,8 @@ func loginEnvironment(t *testing.T) []string {
 		"listener.name.sasl_plaintext.scram-sha-256."+modules+"scram.ScramLoginModule required;",
 		"listener.name.sasl_plaintext.oauthbearer."+modules+`oauthbearer.OAuthBearerLoginModule required unsecuredLoginStringClaim_sub="node";`,
 	)
+	// franz-go's tests also log in with a wrong user and with an expired token.
+	nodelog.Expect(t, "OAUTHBEARER accepts unsigned tokens", "SASL authentication failed")
 	n.Format("--add-scram", "SCRAM-SHA-256=[name=user,password=secret]")
 	n.Restart()
 	return []string{"KGO_TEST_SCRAM_SEEDS=" + address, "KGO_TEST_OAUTH_SEEDS=" + address, "KGO_TEST_SCRAM=user:secret"}
