@@ -27,6 +27,15 @@ func (c *Client) configNode() kmsg.Requestor {
 	return c.kgo
 }
 
+// configReader returns the receiver of a request for configs that every broker has: those of topics and groups,
+// and the cluster's default.
+func (c *Client) configReader(ctx context.Context) kmsg.Requestor {
+	if c.kgo == nil {
+		return bootstrapBroker{c}
+	}
+	return c.respondingBroker(ctx)
+}
+
 // runOnConfigs is run for an operation that the controllers serve too.
 func (c *Client) runOnConfigs(ctx context.Context, do func(context.Context) error) error {
 	if c.kgo == nil {

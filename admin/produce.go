@@ -83,7 +83,7 @@ func (c *Client) Produce(ctx context.Context, o ProduceOptions, records <-chan R
 			if refusal := refused.withMessage(err); refusal != nil { // the topic's limit may be unknown
 				fail(fmt.Errorf("%w (%s; check the topic's max.message.bytes)", refusal, size))
 			} else {
-				fail(fmt.Errorf("%w: %s, and a batch may have %d (max.message.bytes)", protocol.ErrMessageTooLarge, size, producer.maxBytes))
+				fail(fmt.Errorf("%w: %s, and a batch may have %d (%s)", protocol.ErrMessageTooLarge, size, producer.maxBytes, producer.limitSource))
 			}
 		default:
 			fail(cmp.Or(refused.withMessage(err), err))
@@ -159,9 +159,10 @@ func (g givenOrForTopic) PartitionByBackup(r *kgo.Record, n int, backup kgo.Topi
 // producer is a client for one topic.
 type producer struct {
 	*kgo.Client
-	partitions int32
-	maxBytes   int32 // of a batch
-	compacted  bool
+	partitions  int32
+	maxBytes    int32  // of a batch
+	limitSource string // where maxBytes comes from
+	compacted   bool
 }
 
 // latestProducedTime is the last timestamp that franz-go sends correctly, in 2262.
@@ -194,7 +195,7 @@ func (c *Client) produceTarget(ctx context.Context, name string) (_ topicMetadat
 	if err != nil {
 		return t, nil, err
 	}
-	described, err := describeConfigs(ctx, c.respondingBroker(ctx), []ConfigResource{TopicResource(name)},
+	described, err := describeConfigs(ctx, c.configReader(ctx), []ConfigResource{TopicResource(name)},
 		"max.message.bytes", "cleanup.policy", "retention.ms", "message.timestamp.type")
 	if err != nil && !isRefusal(err) {
 		return t, nil, fmt.Errorf("read the configs of topic %q: %w", name, err)
@@ -232,9 +233,14 @@ func (c *Client) newProducer(ctx context.Context, o ProduceOptions, refused *ref
 		}
 	}
 	// A principal that may only write keeps franz-go's default, which is just below Kafka's.
-	p := &producer{partitions: int32(len(t.Partitions)), maxBytes: 1_000_012, compacted: strings.Contains(configs["cleanup.policy"], "compact")}
+	p := &producer{
+		partitions:  int32(len(t.Partitions)),
+		maxBytes:    1_000_012,
+		limitSource: "an assumed limit; to use the topic's max.message.bytes, the principal needs DescribeConfigs on the topic",
+		compacted:   strings.Contains(configs["cleanup.policy"], "compact"),
+	}
 	if limit, err := strconv.Atoi(configs["max.message.bytes"]); err == nil {
-		p.maxBytes = int32(max(512, min(limit, MaxRecordBytes)))
+		p.maxBytes, p.limitSource = int32(max(512, min(limit, MaxRecordBytes))), "max.message.bytes"
 	}
 	p.Client, err = c.newKgo(append(opts, kgo.ProducerBatchMaxBytes(p.maxBytes))...)
 	if err != nil {
