@@ -68,6 +68,11 @@ func (r ConfigResource) String() string {
 	return configResourceKinds[r.Type] + "s/" + r.Name
 }
 
+// namesBroker reports whether only one broker has the resource.
+func (r ConfigResource) namesBroker() bool {
+	return r.Name != "" && (r.Type == kmsg.ConfigResourceTypeBroker || r.Type == kmsg.ConfigResourceTypeBrokerLogger)
+}
+
 // ConfigEntry is the effective value of one config.
 type ConfigEntry struct {
 	Name      string  `json:"name"`
@@ -94,7 +99,7 @@ func (c *Client) Configs(ctx context.Context, r ConfigResource) (entries []Confi
 
 // checkBroker refuses a broker that is not running, which franz-go would wait for.
 func (c *Client) checkBroker(ctx context.Context, r ConfigResource) error {
-	if c.kgo == nil || r.Name == "" || r.Type != kmsg.ConfigResourceTypeBroker && r.Type != kmsg.ConfigResourceTypeBrokerLogger {
+	if c.kgo == nil || !r.namesBroker() {
 		return nil
 	}
 	brokers, err := c.brokers(ctx)
@@ -114,8 +119,8 @@ func (c *Client) configs(ctx context.Context, r ConfigResource) ([]ConfigEntry, 
 		return entriesOf(described), err
 	}
 	node := c.configNode()
-	if c.kgo != nil && r == (ConfigResource{Type: kmsg.ConfigResourceTypeBroker}) {
-		node = c.respondingBroker(ctx) // every broker has the cluster's default
+	if !r.namesBroker() {
+		node = c.configReader(ctx)
 	}
 	all, err := describeConfigs(ctx, node, []ConfigResource{r})
 	if entries, ok := all[r]; ok || err != nil {

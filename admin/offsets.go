@@ -9,6 +9,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -38,6 +39,22 @@ type listed struct {
 // Unlike kadm, it does not wait for partitions that are offline.
 func (c *Client) listOffsets(ctx context.Context, timestamp int64, readCommitted bool, topics ...topicMetadata) map[topicIndex]listed {
 	return c.listOffsetsAs(ctx, int32(protocol.NoNode), timestamp, readCommitted, topics)
+}
+
+// listStartsAndEnds sends both requests at once, so that an unresponsive leader cannot use up the time that the
+// other leaders need for the second.
+func (c *Client) listStartsAndEnds(ctx context.Context, topics ...topicMetadata) (starts, ends map[topicIndex]listed) {
+	var listing sync.WaitGroup
+	listing.Go(func() { starts = c.listOffsets(ctx, earliestTimestamp, false, topics...) })
+	ends = c.listOffsets(ctx, latestTimestamp, false, topics...)
+	listing.Wait()
+	for key, end := range ends {
+		// The start may have been read later, and the end is never below it.
+		if start := starts[key]; end.err == nil && start.offset > end.offset {
+			ends[key] = start
+		}
+	}
+	return starts, ends
 }
 
 // listOffsetsAs is listOffsets with a replica ID. With protocol.DebuggingReplica, the latest offset is the log end offset.

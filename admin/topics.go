@@ -82,7 +82,7 @@ type Topic struct {
 	Partitions []Partition `json:"partitions"`
 	// Configs are those that are set on the topic itself.
 	Configs []ConfigEntry `json:"configs"`
-	// Problems say why configs or offsets are missing. If DescribeConfigs is denied, the first says so.
+	// Problems say why configs or offsets are missing.
 	Problems []string `json:"problems"`
 
 	authorized authorizedOperations
@@ -121,7 +121,7 @@ func (c *Client) Topic(ctx context.Context, name string) (*Topic, error) {
 				t.Configs = append(t.Configs, entry)
 			}
 		}
-		starts, ends := c.listOffsets(ctx, earliestTimestamp, false, meta), c.listOffsets(ctx, latestTimestamp, false, meta)
+		starts, ends := c.listStartsAndEnds(ctx, meta)
 		for _, p := range meta.Partitions {
 			key := topicIndex{name, p.Partition}
 			missing.add(fmt.Sprint("offsets of partition ", p.Partition), cmp.Or(starts[key].err, ends[key].err))

@@ -109,7 +109,7 @@ func (c *Client) PlanTopicDeletion(ctx context.Context, texts ...string) (*Topic
 		}
 		return err != nil
 	})
-	starts, ends := c.listOffsets(ctx, earliestTimestamp, false, found...), c.listOffsets(ctx, latestTimestamp, false, found...)
+	starts, ends := c.listStartsAndEnds(ctx, found...)
 	for _, t := range found {
 		doomed := TopicToDelete{Name: text(t.Topic), ID: protocol.UUID(t.TopicID).String(), Partitions: len(t.Partitions)}
 		for _, p := range t.Partitions {

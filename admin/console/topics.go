@@ -211,12 +211,16 @@ func (v *viewer) topicPartitions(ctx context.Context, q query, t *admin.Topic) g
 }
 
 func (v *viewer) topicConfigTiles(ctx context.Context, t *admin.Topic) g.Node {
-	effective, _ := v.cluster.Configs(ctx, admin.TopicResource(t.Name)) // t.Problems says why configs are unknown
+	effective, err := v.cluster.Configs(ctx, admin.TopicResource(t.Name))
+	retained := retention(effective)
+	if err != nil {
+		retained = "Unknown: " + err.Error()
+	}
 	configs := g.Map(t.Configs, func(e admin.ConfigEntry) g.Node {
 		return el("code", breakable(e.Name), g.Iff(e.Value != nil, func() g.Node { return breakable("=" + clip(*e.Value)) }))
 	})
 	if len(configs)+len(effective) == 0 {
 		configs = group("Unknown")
 	}
-	return group(chipsTile("Retention", group(retention(effective))), chipsTile("Configs set on the topic", configs))
+	return group(chipsTile("Retention", group(retained)), chipsTile("Configs set on the topic", configs))
 }

@@ -203,6 +203,28 @@ func TestReadsBesideAFrozenBrokerAreCompleteOrNameIt(t *testing.T) {
 	}
 }
 
+func TestTopicOnOtherBrokersIsCompleteBesideAFrozenBroker(t *testing.T) {
+	t.Parallel()
+	w := harness.NewWorld(t, harness.StartLed(t, 3, "broker.session.timeout.ms=600000"))
+	w.CreateOn("t", []int32{1, 2})
+	w.Produce("t", "value")
+	w.Node(3).Signal(syscall.SIGSTOP)
+	defer w.Node(3).Kill()
+	// Each client chooses a broker at random, so some choose the frozen one.
+	var reading sync.WaitGroup
+	for range 20 {
+		client, err := admin.New(admin.Config{Servers: []string{w.Node(1).Address}, Timeout: 10 * time.Second})
+		check.NoError(t, err)
+		t.Cleanup(client.Close)
+		reading.Go(func() {
+			if topic, err := client.Topic(t.Context(), "t"); err != nil || len(topic.Problems) > 0 {
+				t.Errorf("got %+v, %v", topic, err)
+			}
+		})
+	}
+	reading.Wait()
+}
+
 // startWithBusyThirdBroker returns a cluster whose broker 3 leads the topic t, and coordinates a group and the
 // transactional ID "writer". The topic has one record, and then one of an open transaction.
 func startWithBusyThirdBroker(t *testing.T, settings []string) (w *harness.World, group string) {
