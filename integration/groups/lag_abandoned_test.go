@@ -116,6 +116,7 @@ func TestGroupHasNoAgeAfterADayWithoutActivity(t *testing.T) {
 
 func TestAlertsIgnoreDeadGroupsAndDeletedTopics(t *testing.T) {
 	harness.Soak(t)
+	harness.NotInProduction(t, "metrics listener that Prometheus can scrape without a certificate")
 	listener := "localhost:" + harness.FreePort(t)
 	w := startNode(t, "klamm.metrics.listener="+listener, "klamm.metrics.lag.interval.ms=500")
 	w.Patience = 2 * time.Minute
