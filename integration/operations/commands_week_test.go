@@ -86,6 +86,9 @@ func (w week) admitUsers() {
 	check.WriteFile(w.T, password, harness.Password("shop")+"\r\n")
 	w.typing("x\n").expect(1, "topic produce archive --username shop --password-file "+password, "TOPIC_AUTHORIZATION_FAILED")
 	w.expect(0, "acl list User:shop", "orders")
+
+	// That user may not read the topic's max.message.bytes.
+	w.typing(strings.Repeat("x", 1_020_000)).expect(1, "topic produce orders --profile shop", "an assumed limit", "DescribeConfigs")
 }
 
 // records returns a topic's records as sorted lines of JSON, without the topic's name.
