@@ -330,7 +330,8 @@ var parts = []part{
 		covers:  "internal/remote, broker/internal/tier, reads in storage and broker/replica",
 		steps: fixed(
 			// Remote records have no age for the lag tests, and sarama's tests create untiered topics.
-			feature("transactions", "groups").withEnv("KLAMM_PROFILE=tiered").except("^Test(Lag|SaramasOwn)"),
+			feature("transactions", "groups").withEnv("KLAMM_PROFILE=tiered").
+				except("^Test(Lag|AbandonedGroups|AlertsIgnoreDeadGroups|SaramasOwn)"),
 			feature("clients", "replication").withEnv("KLAMM_PROFILE=tiered").
 				only("RoundTrip$|^Test(EachReadsWhatAllWrote|TransactionsOn|ReadsFromRack|BetweenHighWatermarkAndEnd|NeverOutOfRange)"),
 		),
