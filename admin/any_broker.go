@@ -20,16 +20,22 @@ func (c *Client) respondingBroker(ctx context.Context) kmsg.Requestor {
 	return broker
 }
 
-// searchBroker lets franz-go choose a listed broker for a request, and returns that broker and its response.
-// If no listed broker responds within searchTimeout, it returns a bootstrap broker and no response.
+// searchBroker is findBroker for a broker whose metadata the caller will show.
 func (c *Client) searchBroker(ctx context.Context, req kmsg.Request) (kmsg.Requestor, kmsg.Response) {
+	broker, resp := c.findBroker(ctx, req)
+	return c.noteSource(broker), resp
+}
+
+// findBroker lets franz-go choose a listed broker for a request, and returns that broker and its response.
+// If no listed broker responds within searchTimeout, it returns a bootstrap broker and no response.
+func (c *Client) findBroker(ctx context.Context, req kmsg.Request) (kmsg.Requestor, kmsg.Response) {
 	ctx, cancel := context.WithTimeout(ctx, c.withLinkDelay(searchTimeout))
 	defer cancel()
 	result := c.kgo.RequestSharded(ctx, req)[0]
 	if result.Err != nil {
-		return c.noteSource(bootstrapBroker{c}), nil
+		return bootstrapBroker{c}, nil
 	}
-	return c.noteSource(listedBroker{c, result.Meta.NodeID}), result.Resp
+	return listedBroker{c, result.Meta.NodeID}, result.Resp
 }
 
 // noteSource records the broker that lists brokers, leaders or ISRs, for MetadataIsStale.

@@ -33,7 +33,9 @@ func (c *Client) configReader(ctx context.Context) kmsg.Requestor {
 	if c.kgo == nil {
 		return bootstrapBroker{c}
 	}
-	return c.respondingBroker(ctx)
+	// respondingBroker would make MetadataIsStale ask this broker instead of the broker that has listed the metadata.
+	broker, _ := c.findBroker(ctx, metadataRequestWithoutTopics())
+	return broker
 }
 
 // runOnConfigs is run for an operation that the controllers serve too.
