@@ -78,7 +78,10 @@ func (r *release) upgradeWithPendingPod(all []string) {
 	if err == nil {
 		r.t.Fatalf("the upgrade succeeded:\n%s", out)
 	}
-	check.Contains(r.t, r.Kubectl("logs", "job/klamm-rollout"), pending+" (pending)")
+	// On a slow machine, the timeout can expire before the rollout has come this far.
+	r.await("the rollout to wait for the replaced pod", func() bool {
+		return len(r.replaced(before)) > 0 && strings.Contains(r.Kubectl("logs", "job/klamm-rollout"), pending+" (pending)")
+	})
 	r.mustHaveReplaced(before, pending)
 
 	// The rollout goes on without Helm once the pod has a node.
