@@ -106,6 +106,8 @@ func TestBatchAfterItsTransactionIsRefused(t *testing.T) {
 	c, w, topic, p := transactional(t, sharedNode(t), txntest.V1)
 	p.Send(topic, 0, "a")
 	p.Commit()
+	// EndTxn responds before the marker is written. Until then, the old protocol adds a batch to the transaction.
+	p.AwaitState("CompleteCommit")
 	_, err := p.TryProduce(topic, 0, "late")
 	wantError(t, "a late batch", err, protocol.ErrTransactionAbortable)
 	txntest.MustHaveCommitted(w, topic, "a")
