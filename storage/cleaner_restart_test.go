@@ -89,3 +89,25 @@ func TestTombstonesExpireDespiteFrequentRestarts(t *testing.T) {
 		})
 	}
 }
+
+// A transaction whose marker is lost is open again, and may then end in the other way.
+func TestMarkerThatAPassReliedOnSurvivesAPowerCut(t *testing.T) {
+	for name, tc := range map[string]struct {
+		abort bool
+		want  string
+	}{
+		"commit": {abort: false, want: "- a=2 marker"},
+		"abort":  {abort: true, want: "a=1 - marker"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCompactedLog(t)
+			c.put("a=1")
+			c.putInTxn(1, "a=2")
+			check(t, c.Roll())
+			c.endTxn(1, tc.abort)
+			c.cleanDue()
+			c.expect(tc.want)
+			c.restartedOn(c.mem.Crash(nil)).expect(tc.want)
+		})
+	}
+}

@@ -50,12 +50,14 @@ func (l *Log) clean(ctx context.Context, highWatermark func() int64, r cleaner.R
 	l.mu.Lock()
 	c, began := &cleaning{log: l, truncations: l.compaction.truncations}, l.now()
 	l.mu.Unlock()
-	d, err := l.dirtiness(highWatermark())
+	committed := highWatermark()
+	d, err := l.dirtiness(committed)
 	if err != nil || !d.due {
 		return result, false, err
 	}
-	// A record may only replace another once it is durable itself.
-	if err := l.flushClosed(); err != nil {
+	// A record may only replace another once it is durable itself. The same goes for the marker
+	// that commits or aborts it, which may be in the active segment.
+	if err := l.Flush(committed); err != nil {
 		return result, false, err
 	}
 	plan, result, err := c.run(ctx, d, r)
