@@ -48,13 +48,17 @@ func (c *Client) listStartsAndEnds(ctx context.Context, topics ...topicMetadata)
 	listing.Go(func() { starts = c.listOffsets(ctx, earliestTimestamp, false, topics...) })
 	ends = c.listOffsets(ctx, latestTimestamp, false, topics...)
 	listing.Wait()
+	raiseEndsToStarts(starts, ends)
+	return starts, ends
+}
+
+// raiseEndsToStarts corrects an end that was read before its start, while records were written and deleted.
+func raiseEndsToStarts(starts, ends map[topicIndex]listed) {
 	for key, end := range ends {
-		// The start may have been read later, and the end is never below it.
 		if start := starts[key]; end.err == nil && start.offset > end.offset {
 			ends[key] = start
 		}
 	}
-	return starts, ends
 }
 
 // listOffsetsAs is listOffsets with a replica ID. With protocol.DebuggingReplica, the latest offset is the log end offset.

@@ -5,6 +5,8 @@ import (
 	"math"
 	"strings"
 	"testing"
+
+	"github.com/klamm/klamm/protocol"
 )
 
 func TestOffsetThatLooksLikeATimeIsRefusedUnlessTheLogIsThatLong(t *testing.T) {
@@ -24,6 +26,23 @@ func TestOffsetThatLooksLikeATimeIsRefusedUnlessTheLogIsThatLong(t *testing.T) {
 	} {
 		if got := fmt.Sprint(Position{offset: c.offset}.check(c.end)); !strings.HasSuffix(got, c.want) {
 			t.Errorf("%+v: got %s", c, got)
+		}
+	}
+}
+
+func TestListedEndIsNeverBelowTheStart(t *testing.T) {
+	failed := listed{offset: -1, err: protocol.ErrRequestTimedOut}
+	for name, tc := range map[string]struct{ start, end, want listed }{
+		"the end is above":     {listed{offset: 3}, listed{offset: 5}, listed{offset: 5}},
+		"the end is below":     {listed{offset: 7}, listed{offset: 5}, listed{offset: 7}},
+		"the end is unknown":   {listed{offset: 7}, failed, failed},
+		"the start is unknown": {failed, listed{offset: 5}, listed{offset: 5}},
+	} {
+		key := topicIndex{"t", 0}
+		ends := map[topicIndex]listed{key: tc.end}
+		raiseEndsToStarts(map[topicIndex]listed{key: tc.start}, ends)
+		if ends[key] != tc.want {
+			t.Errorf("%s: got %+v, want %+v", name, ends[key], tc.want)
 		}
 	}
 }

@@ -225,6 +225,25 @@ func TestTopicOnOtherBrokersIsCompleteBesideAFrozenBroker(t *testing.T) {
 	reading.Wait()
 }
 
+func TestFrozenLeaderHidesOnlyTheOffsetsOfItsOwnPartition(t *testing.T) {
+	t.Parallel()
+	w := harness.NewWorld(t, harness.StartLed(t, 3, "broker.session.timeout.ms=600000"))
+	w.CreateOn("t", []int32{1, 2}, []int32{3, 2})
+	client, err := admin.New(admin.Config{Servers: []string{w.Node(1).Address}, Timeout: 10 * time.Second})
+	check.NoError(t, err)
+	defer client.Close()
+	w.Node(3).Signal(syscall.SIGSTOP)
+	defer w.Node(3).Kill()
+	topic, err := client.Topic(t.Context(), "t")
+	check.NoError(t, err)
+	if p := topic.Partitions[0]; p.StartOffset != 0 || p.HighWatermark != 0 {
+		t.Errorf("the partition of the responding leader is %+v, want both offsets to be 0", p)
+	}
+	if len(topic.Problems) != 1 || !strings.HasPrefix(topic.Problems[0], "offsets of partition 1") {
+		t.Errorf("the problems are %q, want only the offsets of partition 1", topic.Problems)
+	}
+}
+
 // startWithBusyThirdBroker returns a cluster whose broker 3 leads the topic t, and coordinates a group and the
 // transactional ID "writer". The topic has one record, and then one of an open transaction.
 func startWithBusyThirdBroker(t *testing.T, settings []string) (w *harness.World, group string) {
