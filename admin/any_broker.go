@@ -58,7 +58,7 @@ func (b anyBroker) Request(ctx context.Context, req kmsg.Request) (kmsg.Response
 }
 
 // listedBroker sends requests on franz-go's connection to one broker. If that fails, a bootstrap
-// broker takes its place, also as the source.
+// broker takes its place, and also becomes the source if the listed broker was.
 type listedBroker struct {
 	c  *Client
 	id int32
@@ -66,10 +66,13 @@ type listedBroker struct {
 
 func (b listedBroker) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	resp, err := b.c.neededBroker(b.id).Request(ctx, req)
-	if err != nil && ctx.Err() == nil {
-		return b.c.noteSource(bootstrapBroker{b.c}).Request(ctx, req)
+	if err == nil || ctx.Err() != nil {
+		return resp, err
 	}
-	return resp, err
+	if source := b.c.source.Load(); source != nil && *source == b {
+		b.c.noteSource(bootstrapBroker{b.c})
+	}
+	return bootstrapBroker{b.c}.Request(ctx, req)
 }
 
 // bootstrapBroker sends each request on a new connection, with the retries of Client.with.

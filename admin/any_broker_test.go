@@ -22,12 +22,16 @@ func clientOfAClosedPort(t *testing.T) *Client {
 	return c
 }
 
-func TestChoosingAReaderOfConfigsKeepsTheSource(t *testing.T) {
+func TestFailedReadOfConfigsKeepsTheSource(t *testing.T) {
 	c := clientOfAClosedPort(t)
 	listed := c.noteSource(listedBroker{c, 7})
-	c.configReader(t.Context())
-	if source := *c.source.Load(); source != listed {
-		t.Errorf("the source is a %T, want the listed broker", source)
+	for _, reader := range []kmsg.Requestor{configReader{c}, listedBroker{c, 8}} {
+		if _, err := describeConfigs(t.Context(), reader, []ConfigResource{TopicResource("t")}); err == nil {
+			t.Fatal("a request to a closed port succeeded")
+		}
+		if source := *c.source.Load(); source != listed {
+			t.Errorf("after a read from a %T, the source is %#v, want the listed broker", reader, source)
+		}
 	}
 }
 

@@ -27,15 +27,17 @@ func (c *Client) configNode() kmsg.Requestor {
 	return c.kgo
 }
 
-// configReader returns the receiver of a request for configs that every broker has: those of topics and groups,
+// configReader receives requests for configs that every broker has: those of topics and groups,
 // and the cluster's default.
-func (c *Client) configReader(ctx context.Context) kmsg.Requestor {
-	if c.kgo == nil {
-		return bootstrapBroker{c}
+type configReader struct{ c *Client }
+
+func (r configReader) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	node := r.c.configNode()
+	if r.c.kgo != nil {
+		// respondingBroker would make MetadataIsStale ask this broker instead of the broker that has listed the metadata.
+		node, _ = r.c.findBroker(ctx, metadataRequestWithoutTopics())
 	}
-	// respondingBroker would make MetadataIsStale ask this broker instead of the broker that has listed the metadata.
-	broker, _ := c.findBroker(ctx, metadataRequestWithoutTopics())
-	return broker
+	return node.Request(ctx, req)
 }
 
 // runOnConfigs is run for an operation that the controllers serve too.

@@ -120,7 +120,7 @@ func (c *Client) configs(ctx context.Context, r ConfigResource) ([]ConfigEntry, 
 	}
 	node := c.configNode()
 	if !r.namesBroker() {
-		node = c.configReader(ctx)
+		node = configReader{c}
 	}
 	all, err := describeConfigs(ctx, node, []ConfigResource{r})
 	if entries, ok := all[r]; ok || err != nil {

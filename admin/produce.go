@@ -188,23 +188,19 @@ func (p *producer) convert(r Record, o ProduceOptions) (*kgo.Record, error) {
 	return out, nil
 }
 
-// produceTarget returns a topic, and the configs that decide what happens to its new records. The configs are
+// produceConfigs returns the configs that decide what happens to a topic's new records. They are
 // empty if the principal may only write.
-func (c *Client) produceTarget(ctx context.Context, name string) (_ topicMetadata, configs map[string]string, _ error) {
-	t, err := c.topic(ctx, name)
-	if err != nil {
-		return t, nil, err
-	}
-	described, err := describeConfigs(ctx, c.configReader(ctx), []ConfigResource{TopicResource(name)},
+func (c *Client) produceConfigs(ctx context.Context, topic string) (map[string]string, error) {
+	described, err := describeConfigs(ctx, configReader{c}, []ConfigResource{TopicResource(topic)},
 		"max.message.bytes", "cleanup.policy", "retention.ms", "message.timestamp.type")
 	if err != nil && !isRefusal(err) {
-		return t, nil, fmt.Errorf("read the configs of topic %q: %w", name, err)
+		return nil, fmt.Errorf("read the configs of topic %q: %w", topic, err)
 	}
-	configs = make(map[string]string)
-	for _, entry := range described[TopicResource(name)] {
+	configs := make(map[string]string)
+	for _, entry := range described[TopicResource(topic)] {
 		configs[entry.Name] = text(entry.Value)
 	}
-	return t, configs, nil
+	return configs, nil
 }
 
 func (c *Client) newProducer(ctx context.Context, o ProduceOptions, refused *refusals) (*producer, error) {
@@ -212,7 +208,11 @@ func (c *Client) newProducer(ctx context.Context, o ProduceOptions, refused *ref
 	if !ok {
 		return nil, fmt.Errorf("%q is not a compression; expected none, gzip, snappy, lz4 or zstd", o.Compression)
 	}
-	t, configs, err := c.produceTarget(ctx, o.Topic)
+	t, err := c.topic(ctx, o.Topic)
+	if err != nil {
+		return nil, err
+	}
+	configs, err := c.produceConfigs(ctx, o.Topic)
 	if err != nil {
 		return nil, err
 	}

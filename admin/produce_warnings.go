@@ -20,7 +20,11 @@ func (c *Client) ProduceWarnings(ctx context.Context, o ProduceOptions) (func(Re
 		return func(Record) []string { return nil }, nil
 	}
 	return call(ctx, c, func(ctx context.Context) (func(Record) []string, error) {
-		t, configs, err := c.produceTarget(ctx, o.Topic)
+		t, err := c.topic(ctx, o.Topic)
+		var configs map[string]string
+		if err == nil && o.KeepTimestamps {
+			configs, err = c.produceConfigs(ctx, o.Topic)
+		}
 		if err != nil {
 			return nil, err
 		}
