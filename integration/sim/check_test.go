@@ -32,6 +32,8 @@ type brokerLife struct {
 // numbers of docs/internals/architecture.md.
 type checks struct {
 	w *world
+	// everyStep is set for scripts, in which a wrong state may last for only a few steps.
+	everyStep bool
 
 	counts
 
@@ -423,7 +425,7 @@ func (c *checks) step() {
 		c.w.tiers.noteDeletions()
 	}
 	c.checkRoom()
-	if c.steps%4 != 0 {
+	if c.steps%4 != 0 && !c.everyStep {
 		return
 	}
 	for topic := range c.newest.Topics() {

@@ -30,7 +30,9 @@ type script struct {
 func newScript(t *testing.T, brokers int, topic string) *script {
 	rng := rand.New(rand.NewPCG(1, 0))
 	m := mix{brokers: brokers, controllers: 1, evidence: true}
-	return &script{world: newWorld(t, 1, rng, m, false), topic: topic}
+	w := newWorld(t, 1, rng, m, false)
+	w.check.everyStep = true
+	return &script{world: w, topic: topic}
 }
 
 // begin starts the cluster and makes the topic.
