@@ -175,6 +175,7 @@ func (c *checks) committed(b batch.Batch, to *metadata.Image) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	elr := eligible{image: to, changed: map[key]places{}}
+	configured := to // with the configs that the batch has set so far
 	err := record.Each(b, func(e record.Entry) error {
 		switch r := e.Record.(type) {
 		case *record.RegisterBroker:
@@ -185,12 +186,18 @@ func (c *checks) committed(b batch.Batch, to *metadata.Image) {
 			}
 		case *record.RemoveTopic:
 			c.deleted[r.TopicID] = true
+		case *record.Config:
+			delta := metadata.NewDelta(configured)
+			if err := delta.Replay(r); err != nil {
+				return err
+			}
+			configured = delta.Apply(to.Offset(), to.Epoch(), to.TimestampMs())
 		case *record.Partition:
 			c.partitions[r.TopicID] = max(c.partitions[r.TopicID], int(r.PartitionID)+1)
 		case *record.PartitionChange:
 			c.epochs[key{r.TopicID, r.PartitionID}]++
 			elr.change(r)
-			c.maybeEvicted(r, to)
+			c.maybeEvicted(r, configured)
 			c.w.checkSickness(r, to)
 		case *record.ClearELR:
 			for _, k := range elr.clear(r) {
