@@ -12,6 +12,7 @@ import (
 	"github.com/klamm/klamm/internal/wire/nodetime"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
+	"github.com/klamm/klamm/storage"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -23,6 +24,8 @@ const (
 	clockJump     = 8 * 24 * time.Hour
 	// retentionCheck is the time between two passes of retention.
 	retentionCheck = 2003 * time.Millisecond
+	// changedDigit is the name of the fault that calls changeDigit.
+	changedDigit = "changed-digit"
 )
 
 // now is the node's wall clock, as its logs and its retention see it.
@@ -140,7 +143,10 @@ func (r *pairRun) checkStarts() {
 		if log == nil {
 			continue
 		}
-		start, _ := log.StartControl().Decided()
+		start, pending := log.StartControl().Decided()
+		if pending == storage.CompareWithLeaderStart && r.changesTwoDigitsOfOneNode() {
+			continue
+		}
 		if replica, ok := n.running().repl.Partition(t.ID, 0); ok && replica.TierState().Leads && log.Dir().SpaceStatus().Short &&
 			(n.skew.Load() > 0 || log.Config().RetentionMs < pairRetention.Milliseconds()) {
 			r.deletedTo = max(r.deletedTo, start)
@@ -149,4 +155,10 @@ func (r *pairRun) checkStarts() {
 			r.failf("invariant 1: node %d lets the log start at offset %d, but only the records below %d are deleted", n.id, start, r.deletedTo)
 		}
 	}
+}
+
+// changesTwoDigitsOfOneNode reports whether both of Kafka's checkpoints may name the same wrong offset. The
+// directory then looks as if Kafka had used it, and only the comparison with the leader corrects its start.
+func (r *pairRun) changesTwoDigitsOfOneNode() bool {
+	return !r.twoNodes && r.first.name == changedDigit && r.second.name == changedDigit
 }

@@ -38,7 +38,7 @@ var pairFaults = []pairFault{
 	{"reassignment", (*pairRun).moveAway},
 	{"clock-jump", (*pairRun).jumpClock},
 	{"late-config", (*pairRun).delayConfig},
-	{"changed-digit", func(r *pairRun, n *node) { r.stopSomehow(n); n.changeDigit(r.tp) }},
+	{changedDigit, func(r *pairRun, n *node) { r.stopSomehow(n); n.changeDigit(r.tp) }},
 }
 
 // pair is one run: two faults, on one broker or on two, maybe after a crash of all.
