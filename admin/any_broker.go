@@ -58,7 +58,7 @@ func (b anyBroker) Request(ctx context.Context, req kmsg.Request) (kmsg.Response
 }
 
 // listedBroker sends requests on franz-go's connection to one broker. If that fails, a bootstrap
-// broker takes its place, and also becomes the source if the listed broker was.
+// broker takes its place. If the listed broker was the source, the bootstrap broker becomes the source.
 type listedBroker struct {
 	c  *Client
 	id int32

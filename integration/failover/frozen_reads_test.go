@@ -228,7 +228,8 @@ func TestTopicOnOtherBrokersIsCompleteBesideAFrozenBroker(t *testing.T) {
 func TestFrozenLeaderHidesOnlyTheOffsetsOfItsOwnPartition(t *testing.T) {
 	t.Parallel()
 	w := harness.NewWorld(t, harness.StartLed(t, 3, "broker.session.timeout.ms=600000"))
-	w.CreateOn("t", []int32{1, 2}, []int32{3, 2})
+	w.CreateOn("t", []int32{1}, []int32{3}) // with a second replica, an eviction would replace the frozen leader
+	w.SameMetadata(w.Nodes...)
 	client, err := admin.New(admin.Config{Servers: []string{w.Node(1).Address}, Timeout: 10 * time.Second})
 	check.NoError(t, err)
 	defer client.Close()
