@@ -3,12 +3,14 @@
 package harness
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/freeport"
@@ -46,8 +48,27 @@ func StartDynamic(t *testing.T, voters, waiting, brokers int, settings ...string
 		c.Nodes = append(c.Nodes, n)
 		n.format(i+1, settings)
 	}
-	c.Restart()
+	if cmp.Or(Kind(os.Getenv("KLAMM_NODE")), Klamm) == Klamm {
+		c.Restart()
+	} else {
+		c.startControllersFirst(t, strings.Join(servers, ","))
+	}
 	return c
+}
+
+// startControllersFirst starts the brokers once the quorum has a leader. Kafka's brokers may never
+// register if they start together with a new dynamic quorum of Kafka's controllers.
+func (c *Cluster) startControllersFirst(t *testing.T, servers string) {
+	t.Helper()
+	(&Cluster{Controllers: c.Controllers}).Restart()
+	var failure string
+	if !check.Poll(t, startTimeout, 200*time.Millisecond, func() (ok bool) {
+		_, failure, ok = Run(t, "quorum", "status", "--bootstrap-controller", servers)
+		return ok
+	}) {
+		t.Fatalf("the controllers form no quorum within %s: %s", startTimeout, failure)
+	}
+	(&Cluster{Nodes: c.Nodes}).Restart()
 }
 
 // WipeDynamic replaces a stopped controller's disk by an empty one, which has to be
