@@ -49,7 +49,7 @@ func (s *services) watchDirs(ctx context.Context) error {
 		case dir := <-failed:
 			left--
 			if dir == s.Dirs[0] {
-				return fmt.Errorf("it holds the metadata log: %w", dir.Err())
+				return dir.Err()
 			}
 			if left == 0 {
 				return errors.Join(errors.New("no log directory is left"), dir.Err())

@@ -29,6 +29,10 @@ func (n *node) runWithStartupLimit(ctx context.Context, begin time.Time) error {
 	if errors.Is(context.Cause(ctx), tooSlow) {
 		err = errors.Join(tooSlow, err)
 	}
+	// Either role may be the first to notice the failure, and the message must not depend on that.
+	if dir := n.Dirs[0]; err != nil && dir.Err() != nil {
+		err = fmt.Errorf("the node cannot run without %s, because it holds the metadata log: %w", dir.Path(), err)
+	}
 	if member := n.quorumMember(); err != nil && member != nil {
 		return errors.Join(member.Obstacle(), err)
 	}
