@@ -44,6 +44,10 @@ func (c *Client) noteSource(broker kmsg.Requestor) kmsg.Requestor {
 	return broker
 }
 
+// metadataSource returns the broker that noteSource has recorded last. Call it only right after a
+// request for metadata, because a broker that responded earlier may hang by now.
+func (c *Client) metadataSource() kmsg.Requestor { return *c.source.Load() }
+
 // anyBroker sends each request to the broker that respondingBroker would return, and saves a round trip by
 // searching with the request itself. The request must be safe to repeat. Its response must be small and
 // quick, because it has to arrive within searchTimeout, and franz-go may cache it.

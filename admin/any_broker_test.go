@@ -25,7 +25,7 @@ func clientOfAClosedPort(t *testing.T) *Client {
 func TestFailedReadOfConfigsKeepsTheSource(t *testing.T) {
 	c := clientOfAClosedPort(t)
 	listed := c.noteSource(listedBroker{c, 7})
-	for _, reader := range []kmsg.Requestor{configReader{c}, listedBroker{c, 8}} {
+	for _, reader := range []kmsg.Requestor{&configReader{c: c}, listedBroker{c, 8}} {
 		if _, err := describeConfigs(t.Context(), reader, []ConfigResource{TopicResource("t")}); err == nil {
 			t.Fatal("a request to a closed port succeeded")
 		}

@@ -226,7 +226,7 @@ func (c *Client) unsuitedTopics(ctx context.Context, r ConfigResource, minISR in
 			few = append(few, TopicResource(text(t.Topic)))
 		}
 	}
-	configs, err := describeConfigs(ctx, configReader{c}, few, minISRKey)
+	configs, err := describeConfigs(ctx, &configReader{c: c}, few, minISRKey)
 	few = slices.DeleteFunc(few, func(topic ConfigResource) bool {
 		return len(configs[topic]) != 1 || configs[topic][0].Source == topic.OwnSource()
 	})

@@ -27,17 +27,22 @@ func (c *Client) configNode() kmsg.Requestor {
 	return c.kgo
 }
 
-// configReader receives requests for configs that every broker has: those of topics and groups,
-// and the cluster's default.
-type configReader struct{ c *Client }
+// configReader receives the requests of one operation for configs that every broker has: those of
+// topics and groups, and the cluster's default.
+type configReader struct {
+	c      *Client
+	broker kmsg.Requestor // the first request finds it
+}
 
-func (r configReader) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	node := r.c.configNode()
-	if r.c.kgo != nil {
-		// respondingBroker would make MetadataIsStale ask this broker instead of the broker that has listed the metadata.
-		node, _ = r.c.findBroker(ctx, metadataRequestWithoutTopics())
+func (r *configReader) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	if r.c.kgo == nil {
+		return bootstrapBroker{r.c}.Request(ctx, req)
 	}
-	return node.Request(ctx, req)
+	if r.broker == nil {
+		// respondingBroker would make MetadataIsStale ask this broker instead of the broker that has listed the metadata.
+		r.broker, _ = r.c.findBroker(ctx, metadataRequestWithoutTopics())
+	}
+	return r.broker.Request(ctx, req)
 }
 
 // runOnConfigs is run for an operation that the controllers serve too.

@@ -118,10 +118,13 @@ func (c *Client) configs(ctx context.Context, r ConfigResource) ([]ConfigEntry, 
 		described, err := c.configsInLog(ctx, r)
 		return entriesOf(described), err
 	}
-	node := c.configNode()
-	if !r.namesBroker() {
-		node = configReader{c}
+	if r.namesBroker() {
+		return configsFrom(ctx, c.configNode(), r)
 	}
+	return configsFrom(ctx, &configReader{c: c}, r)
+}
+
+func configsFrom(ctx context.Context, node kmsg.Requestor, r ConfigResource) ([]ConfigEntry, error) {
 	all, err := describeConfigs(ctx, node, []ConfigResource{r})
 	if entries, ok := all[r]; ok || err != nil {
 		return entries, err

@@ -122,7 +122,7 @@ func (p *Promotion) warnOfRetention(ctx context.Context) error {
 	for _, t := range resp.Topics {
 		resources = append(resources, TopicResource(text(t.Topic)))
 	}
-	configs, err := describeConfigs(ctx, configReader{p.c}, resources, deletingConfigs...)
+	configs, err := describeConfigs(ctx, &configReader{c: p.c}, resources, deletingConfigs...)
 	if err != nil {
 		return err
 	}

@@ -152,7 +152,7 @@ func (c *Client) valuesOnBrokers(ctx context.Context, topics []TopicSummary, key
 func (c *Client) protection(ctx context.Context) policy.Protection {
 	all := ConfigResource{Type: kmsg.ConfigResourceTypeBroker}
 	configs, _ := call(ctx, c, func(ctx context.Context) (map[ConfigResource][]ConfigEntry, error) {
-		return describeConfigs(ctx, configReader{c}, []ConfigResource{all}, config.PolicyProtectedKey)
+		return describeConfigs(ctx, &configReader{c: c}, []ConfigResource{all}, config.PolicyProtectedKey)
 	})
 	settings := make(policy.Settings)
 	for _, e := range configs[all] {

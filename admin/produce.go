@@ -15,6 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/protocol"
 )
@@ -190,8 +191,8 @@ func (p *producer) convert(r Record, o ProduceOptions) (*kgo.Record, error) {
 
 // produceConfigs returns the configs that decide what happens to a topic's new records. They are
 // empty if the principal may only write.
-func (c *Client) produceConfigs(ctx context.Context, topic string) (map[string]string, error) {
-	described, err := describeConfigs(ctx, configReader{c}, []ConfigResource{TopicResource(topic)},
+func produceConfigs(ctx context.Context, from kmsg.Requestor, topic string) (map[string]string, error) {
+	described, err := describeConfigs(ctx, from, []ConfigResource{TopicResource(topic)},
 		"max.message.bytes", "cleanup.policy", "retention.ms", "message.timestamp.type")
 	if err != nil && !isRefusal(err) {
 		return nil, fmt.Errorf("read the configs of topic %q: %w", topic, err)
@@ -212,7 +213,7 @@ func (c *Client) newProducer(ctx context.Context, o ProduceOptions, refused *ref
 	if err != nil {
 		return nil, err
 	}
-	configs, err := c.produceConfigs(ctx, o.Topic)
+	configs, err := produceConfigs(ctx, c.metadataSource(), o.Topic)
 	if err != nil {
 		return nil, err
 	}

@@ -23,7 +23,7 @@ func (c *Client) ProduceWarnings(ctx context.Context, o ProduceOptions) (func(Re
 		t, err := c.topic(ctx, o.Topic)
 		var configs map[string]string
 		if err == nil && o.KeepTimestamps {
-			configs, err = c.produceConfigs(ctx, o.Topic)
+			configs, err = produceConfigs(ctx, c.metadataSource(), o.Topic)
 		}
 		if err != nil {
 			return nil, err

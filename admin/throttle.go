@@ -73,7 +73,7 @@ func (c *Client) throttledTopics(ctx context.Context, l *layout) (listing []Conf
 	for _, p := range l.partitions {
 		topics = append(topics, TopicResource(p.Topic))
 	}
-	configs, err := describeConfigs(ctx, configReader{c}, slices.Compact(topics), leaderReplicas, followerReplicas)
+	configs, err := describeConfigs(ctx, &configReader{c: c}, slices.Compact(topics), leaderReplicas, followerReplicas)
 	for r, entries := range configs {
 		switch {
 		case slices.ContainsFunc(entries, func(e ConfigEntry) bool { return text(e.Value) == "*" }):

@@ -84,6 +84,10 @@ type Topic struct {
 	Configs []ConfigEntry `json:"configs"`
 	// Problems say why configs or offsets are missing.
 	Problems []string `json:"problems"`
+	// EffectiveConfigs also include the defaults. They are nil if the configs are missing.
+	EffectiveConfigs []ConfigEntry `json:"-"`
+	// OffsetProblems say why offsets are missing, for a caller that shows no configs.
+	OffsetProblems []string `json:"-"`
 
 	authorized authorizedOperations
 }
@@ -112,11 +116,11 @@ func (c *Client) Topic(ctx context.Context, name string) (*Topic, error) {
 			return nil, err
 		}
 		t := &Topic{Name: name, ID: protocol.UUID(meta.TopicID).String(), Internal: meta.IsInternal, Configs: []ConfigEntry{}}
-		var missing problems
-		configs, err := c.configs(ctx, TopicResource(name))
 		t.authorized = kadm.DecodeACLOperations(meta.AuthorizedOperations)
-		missing.add("configs", withRights(c.explainTimeout(err), "DescribeConfigs on the topic"))
-		for _, entry := range configs {
+		var missingConfigs, missingOffsets problems
+		t.EffectiveConfigs, err = configsFrom(ctx, c.metadataSource(), TopicResource(name))
+		missingConfigs.add("configs", withRights(c.explainTimeout(err), "DescribeConfigs on the topic"))
+		for _, entry := range t.EffectiveConfigs {
 			if entry.Source == kmsg.ConfigSourceDynamicTopicConfig.String() {
 				t.Configs = append(t.Configs, entry)
 			}
@@ -124,14 +128,15 @@ func (c *Client) Topic(ctx context.Context, name string) (*Topic, error) {
 		starts, ends := c.listStartsAndEnds(ctx, meta)
 		for _, p := range meta.Partitions {
 			key := topicIndex{name, p.Partition}
-			missing.add(fmt.Sprint("offsets of partition ", p.Partition), cmp.Or(starts[key].err, ends[key].err))
+			missingOffsets.add(fmt.Sprint("offsets of partition ", p.Partition), cmp.Or(starts[key].err, ends[key].err))
 			t.Partitions = append(t.Partitions, Partition{
 				Partition: p.Partition, Leader: p.Leader, LeaderEpoch: p.LeaderEpoch,
 				Replicas: nonNil(p.Replicas), ISR: nonNil(p.ISR), OfflineReplicas: nonNil(p.OfflineReplicas),
 				StartOffset: starts[key].offset, HighWatermark: ends[key].offset,
 			})
 		}
-		t.Problems = missing.list()
+		t.OffsetProblems = missingOffsets.list()
+		t.Problems = append(missingConfigs.list(), t.OffsetProblems...)
 		return t, nil
 	})
 }

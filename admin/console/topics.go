@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 	g "maragu.dev/gomponents"
@@ -165,13 +164,10 @@ func (v *viewer) topicPartitions(ctx context.Context, q query, t *admin.Topic) g
 	usage, rates := v.diskUsage(ctx, t.Name), v.rates.Load()
 	sizes, total := usage.PartitionBytes(), usage.TopicSizes([]admin.TopicSummary{{Name: t.Name}})[0]
 	totalRate := rates.ofTopic(t.Name, len(t.Partitions))
-	problems := t.Problems
-	var configTiles g.Node
+	problems, configTiles := t.Problems, topicConfigTiles(t)
 	if t.Denies(kmsg.ACLOperationDescribeConfigs) {
 		// The page leaves the configs out, so their absence is not a problem.
-		problems = slices.DeleteFunc(slices.Clone(problems), func(problem string) bool { return strings.HasPrefix(problem, "configs: ") })
-	} else {
-		configTiles = v.topicConfigTiles(ctx, t)
+		problems, configTiles = t.OffsetProblems, nil
 	}
 	var rows []admin.Partition
 	retained, wanted := int64(0), q.filterText()
@@ -210,17 +206,12 @@ func (v *viewer) topicPartitions(ctx context.Context, q query, t *admin.Topic) g
 	)
 }
 
-func (v *viewer) topicConfigTiles(ctx context.Context, t *admin.Topic) g.Node {
-	effective, err := v.cluster.Configs(ctx, admin.TopicResource(t.Name))
-	retained := retention(effective)
-	if err != nil {
-		retained = "Unknown: " + err.Error()
-	}
+func topicConfigTiles(t *admin.Topic) g.Node {
 	configs := g.Map(t.Configs, func(e admin.ConfigEntry) g.Node {
 		return el("code", breakable(e.Name), g.Iff(e.Value != nil, func() g.Node { return breakable("=" + clip(*e.Value)) }))
 	})
-	if len(configs)+len(effective) == 0 {
+	if t.EffectiveConfigs == nil {
 		configs = group("Unknown")
 	}
-	return group(chipsTile("Retention", group(retained)), chipsTile("Configs set on the topic", configs))
+	return group(chipsTile("Retention", group(retention(t.EffectiveConfigs))), chipsTile("Configs set on the topic", configs))
 }
