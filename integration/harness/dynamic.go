@@ -3,7 +3,6 @@
 package harness
 
 import (
-	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -48,7 +47,7 @@ func StartDynamic(t *testing.T, voters, waiting, brokers int, settings ...string
 		c.Nodes = append(c.Nodes, n)
 		n.format(i+1, settings)
 	}
-	if cmp.Or(Kind(os.Getenv("KLAMM_NODE")), Klamm) == Klamm {
+	if defaultKind() == Klamm {
 		c.Restart()
 	} else {
 		c.startControllersFirst(t, strings.Join(servers, ","))

@@ -197,16 +197,18 @@ func withoutOverridden(lines []string) (kept []string) {
 	return kept
 }
 
+// defaultKind returns the implementation of the nodes for which a test selects none.
+func defaultKind() Kind { return cmp.Or(Kind(os.Getenv("KLAMM_NODE")), Klamm) }
+
+func (k Kind) orDefault() Kind { return cmp.Or(k, defaultKind()) }
+
 // Become selects the implementation of a stopped node's next process.
 func (n *Node) Become(kind Kind) {
 	t := n.t
 	t.Helper()
 	n.Kind = kind
-	if kind == "" {
-		kind = Kind(os.Getenv("KLAMM_NODE"))
-	}
-	switch kind {
-	case "", Klamm:
+	switch kind = kind.orDefault(); kind {
+	case Klamm:
 		binary := cmp.Or(n.binary, Binary(t))
 		n.storage = []string{binary, "storage"}
 		n.command = []string{binary, "server", n.Config()}

@@ -91,7 +91,7 @@ func productionFor(t *testing.T, settings []string, kinds ...Kind) *production {
 		return nil
 	}
 	// Kafka's controllers cannot use SCRAM among themselves (KAFKA-15513).
-	if slices.ContainsFunc(append(slices.Clip(kinds), Kind(os.Getenv("KLAMM_NODE"))), func(k Kind) bool { return k != "" && k != Klamm }) {
+	if defaultKind() != Klamm || slices.ContainsFunc(kinds, func(k Kind) bool { return k.orDefault() != Klamm }) {
 		NotInProduction(t, "clusters that start with Kafka nodes")
 	}
 	for _, key := range ownKeys {

@@ -3,8 +3,6 @@
 package harness
 
 import (
-	"cmp"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -19,7 +17,7 @@ func withTier(t *testing.T, kind Kind, dir string, settings []string) []string {
 	if !tiertest.InProfile() || slices.Contains(settings, "remote.log.storage.system.enable=true") {
 		return settings
 	}
-	if cmp.Or(kind, Kind(os.Getenv("KLAMM_NODE")), Klamm) != Klamm {
+	if kind.orDefault() != Klamm {
 		t.Skip("the tiered profile has no Kafka nodes")
 	}
 	return slices.Concat(tiertest.Settings(t, filepath.Join(dir, "bucket")), settings)
