@@ -1,10 +1,12 @@
 package sim
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -24,8 +26,6 @@ const (
 	clockJump     = 8 * 24 * time.Hour
 	// retentionCheck is the time between two passes of retention.
 	retentionCheck = 2003 * time.Millisecond
-	// changedDigit is the name of the fault that calls changeDigit.
-	changedDigit = "changed-digit"
 )
 
 // now is the node's wall clock, as its logs and its retention see it.
@@ -95,7 +95,8 @@ var (
 )
 
 // changeDigit changes a digit in one of a stopped node's checkpoint files, mostly in an offset.
-func (n *node) changeDigit(tp protocol.TopicPartition) {
+// It returns the last field of the changed line, which is the offset of an entry.
+func (n *node) changeDigit(tp protocol.TopicPartition) (offset string) {
 	rng := n.w.rng
 	var paths []string
 	for _, name := range []string{
@@ -107,7 +108,7 @@ func (n *node) changeDigit(tp protocol.TopicPartition) {
 		}
 	}
 	if len(paths) == 0 {
-		return
+		return ""
 	}
 	path := paths[rng.IntN(len(paths))]
 	data, err := vfs.ReadFile(n.fs, path)
@@ -122,6 +123,10 @@ func (n *node) changeDigit(tp protocol.TopicPartition) {
 	changed := '0' + (data[at]-'0'+1+byte(rng.IntN(9)))%10
 	n.w.tracef("on node %d, byte %d of %s, %q, becomes %c", n.id, at, path, data, changed)
 	n.write(path, n.fs.OpenWrite, []byte{changed}, at)
+	data[at] = changed
+	start := bytes.LastIndexByte(data[:at], '\n') + 1
+	line, _, _ := bytes.Cut(data[start:], []byte("\n"))
+	return string(line[bytes.LastIndexByte(line, ' ')+1:])
 }
 
 // deleteFirstRecords gives the log a start offset that only the checkpoints know.
@@ -144,7 +149,7 @@ func (r *pairRun) checkStarts() {
 			continue
 		}
 		start, pending := log.StartControl().Decided()
-		if pending == storage.CompareWithLeaderStart && r.changesTwoDigitsOfOneNode() {
+		if pending == storage.CompareWithLeaderStart && r.twoCheckpointsName(n, start) {
 			continue
 		}
 		if replica, ok := n.running().repl.Partition(t.ID, 0); ok && replica.TierState().Leads && log.Dir().SpaceStatus().Short &&
@@ -157,8 +162,9 @@ func (r *pairRun) checkStarts() {
 	}
 }
 
-// changesTwoDigitsOfOneNode reports whether both of Kafka's checkpoints may name the same wrong offset. The
-// directory then looks as if Kafka had used it, and only the comparison with the leader corrects its start.
-func (r *pairRun) changesTwoDigitsOfOneNode() bool {
-	return !r.twoNodes && r.first.name == changedDigit && r.second.name == changedDigit
+// twoCheckpointsName reports whether two changed digits have put the same wrong offset into a node's checkpoints.
+// The directory then looks as if Kafka had used it, and only the comparison with the leader corrects its start.
+func (r *pairRun) twoCheckpointsName(n *node, offset int64) bool {
+	wrong := fmt.Sprint(offset)
+	return slices.Equal(r.changedOffsets[n.id], []string{wrong, wrong})
 }

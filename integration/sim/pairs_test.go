@@ -38,7 +38,10 @@ var pairFaults = []pairFault{
 	{"reassignment", (*pairRun).moveAway},
 	{"clock-jump", (*pairRun).jumpClock},
 	{"late-config", (*pairRun).delayConfig},
-	{changedDigit, func(r *pairRun, n *node) { r.stopSomehow(n); n.changeDigit(r.tp) }},
+	{"changed-digit", func(r *pairRun, n *node) {
+		r.stopSomehow(n)
+		r.changedOffsets[n.id] = append(r.changedOffsets[n.id], n.changeDigit(r.tp))
+	}},
 }
 
 // pair is one run: two faults, on one broker or on two, maybe after a crash of all.
@@ -123,13 +126,18 @@ type pairRun struct {
 	destroyed map[string]bool
 	// deletedTo is the offset below which the records are not wanted.
 	deletedTo int64
+	// changedOffsets are the offsets that changed digits have produced in each node's checkpoints.
+	changedOffsets map[protocol.NodeID][]string
 }
 
 func newPairRun(t *testing.T, p pair) *pairRun {
 	rng := rand.New(rand.NewPCG(p.seed, 1))
 	m := mix{brokers: 4, controllers: 1, evidence: rng.IntN(4) > 0, diskFaults: true, withoutELR: rng.IntN(5) == 0, balancer: p.balancer}
 	s := &script{world: newWorld(t, p.seed, rng, m, *withLog), topic: "pairs", spares: 1}
-	return &pairRun{script: s, pair: p, tp: protocol.TopicPartition{Topic: s.topic}, inFlight: map[string]*flight{}, destroyed: map[string]bool{}}
+	return &pairRun{
+		script: s, pair: p, tp: protocol.TopicPartition{Topic: s.topic},
+		inFlight: map[string]*flight{}, destroyed: map[string]bool{}, changedOffsets: map[protocol.NodeID][]string{},
+	}
 }
 
 func (r *pairRun) play() {
