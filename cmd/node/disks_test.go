@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/raftlog"
 	"github.com/klamm/klamm/storage"
 	"github.com/klamm/klamm/storage/vfs"
 )
@@ -46,6 +47,27 @@ func startDirs(t *testing.T, metadata string) (w *world, dirs string) {
 func lose(t *testing.T, dir string) {
 	t.Helper()
 	check(t, os.Rename(dir, dir+".away"))
+}
+
+// awaitRecordedElection waits until the controller has written quorum-state, and has committed a
+// record since. It writes that file in the background, and a failure there has its own message.
+func (w *world) awaitRecordedElection(t *testing.T, dir string) {
+	t.Helper()
+	deadline := time.Now().Add(time.Minute)
+	await := func(done func() bool) {
+		for ; !done(); time.Sleep(5 * time.Millisecond) {
+			if time.Now().After(deadline) {
+				t.Fatal("the controller does not become active")
+			}
+		}
+	}
+	await(func() bool {
+		election, ok, err := raftlog.ReadElection(filepath.Join(dir, protocol.MetadataTopic+"-0"))
+		return err == nil && ok && election.Leader == 1
+	})
+	replayer := w.node.replayer.Load()
+	before := replayer.Image().Offset()
+	await(func() bool { return replayer.Image().Offset() > before })
 }
 
 // touch creates a topic, so that the node writes to its directories. The node may stop before it
@@ -113,7 +135,23 @@ func TestLastLogDirectoryFails(t *testing.T) {
 // A node stops when the directory of the metadata log fails, even if others are left.
 func TestMetadataDirectoryFails(t *testing.T) {
 	w, dirs := startDirs(t, "a")
+	w.awaitRecordedElection(t, filepath.Join(dirs, "a"))
 	lose(t, filepath.Join(dirs, "a"))
 	w.touch(t, "t")
+	w.wantEnd(t, "it holds the metadata log")
+}
+
+// A controller has no broker that watches its directory, so the quorum member notices the failure.
+func TestMetadataDirectoryOfAControllerFails(t *testing.T) {
+	w := &world{controller: "127.0.0.1:" + freePorts(t, 1)[0], ended: make(chan error, 1)}
+	dir := filepath.Join(t.TempDir(), "metadata")
+	w.start(t, 1, dir, []string{
+		"process.roles=controller", "node.id=1", "log.dirs=" + dir,
+		"controller.quorum.voters=1@" + w.controller, "controller.listener.names=CONTROLLER",
+		"listeners=CONTROLLER://" + w.controller,
+		"metadata.log.segment.ms=1", // the next record needs a new file
+	})
+	w.awaitRecordedElection(t, dir)
+	lose(t, dir)
 	w.wantEnd(t, "it holds the metadata log")
 }
