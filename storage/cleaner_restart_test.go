@@ -111,3 +111,28 @@ func TestMarkerThatAPassReliedOnSurvivesAPowerCut(t *testing.T) {
 		})
 	}
 }
+
+// On a broker with a bucket, the cleaner's limit is at most the last stable offset.
+func TestMarkerBeyondTheCleanersLimitSurvivesAPowerCut(t *testing.T) {
+	for name, tc := range map[string]struct {
+		abort bool
+		want  string
+	}{
+		"commit": {abort: false, want: "- a=2 b=1 marker"},
+		"abort":  {abort: true, want: "a=1 - b=1 marker"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCompactedLog(t)
+			c.put("a=1")
+			c.putInTxn(1, "a=2")
+			c.putInTxn(2, "b=1") // stays open
+			check(t, c.Roll())
+			check(t, c.flushClosed())
+			c.endTxn(1, tc.abort)
+			_, _, err := c.pass(c.LastStableOffset(c.LEO()))
+			check(t, err)
+			c.expect(tc.want)
+			c.restartedOn(c.mem.Crash(nil)).expect(tc.want)
+		})
+	}
+}

@@ -50,14 +50,13 @@ func (l *Log) clean(ctx context.Context, highWatermark func() int64, r cleaner.R
 	l.mu.Lock()
 	c, began := &cleaning{log: l, truncations: l.compaction.truncations}, l.now()
 	l.mu.Unlock()
-	committed := highWatermark()
-	d, err := l.dirtiness(committed)
+	d, err := l.dirtiness(highWatermark())
 	if err != nil || !d.due {
 		return result, false, err
 	}
 	// A record may only replace another once it is durable itself. The same goes for the marker
-	// that commits or aborts it, which may be in the active segment.
-	if err := l.Flush(committed); err != nil {
+	// that commits or aborts it, which may lie anywhere beyond the records that the pass may clean.
+	if err := l.Flush(l.LEO()); err != nil {
 		return result, false, err
 	}
 	plan, result, err := c.run(ctx, d, r)
