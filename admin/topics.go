@@ -117,9 +117,9 @@ func (c *Client) Topic(ctx context.Context, name string) (*Topic, error) {
 		}
 		t := &Topic{Name: name, ID: protocol.UUID(meta.TopicID).String(), Internal: meta.IsInternal, Configs: []ConfigEntry{}}
 		t.authorized = kadm.DecodeACLOperations(meta.AuthorizedOperations)
-		var missingConfigs, missingOffsets problems
+		var missing, missingOffsets problems
 		t.EffectiveConfigs, err = configsFrom(ctx, c.metadataSource(), TopicResource(name))
-		missingConfigs.add("configs", withRights(c.explainTimeout(err), "DescribeConfigs on the topic"))
+		missing.add("configs", withRights(c.explainTimeout(err), "DescribeConfigs on the topic"))
 		for _, entry := range t.EffectiveConfigs {
 			if entry.Source == kmsg.ConfigSourceDynamicTopicConfig.String() {
 				t.Configs = append(t.Configs, entry)
@@ -128,15 +128,16 @@ func (c *Client) Topic(ctx context.Context, name string) (*Topic, error) {
 		starts, ends := c.listStartsAndEnds(ctx, meta)
 		for _, p := range meta.Partitions {
 			key := topicIndex{name, p.Partition}
-			missingOffsets.add(fmt.Sprint("offsets of partition ", p.Partition), cmp.Or(starts[key].err, ends[key].err))
+			what, err := fmt.Sprint("offsets of partition ", p.Partition), cmp.Or(starts[key].err, ends[key].err)
+			missing.add(what, err)
+			missingOffsets.add(what, err)
 			t.Partitions = append(t.Partitions, Partition{
 				Partition: p.Partition, Leader: p.Leader, LeaderEpoch: p.LeaderEpoch,
 				Replicas: nonNil(p.Replicas), ISR: nonNil(p.ISR), OfflineReplicas: nonNil(p.OfflineReplicas),
 				StartOffset: starts[key].offset, HighWatermark: ends[key].offset,
 			})
 		}
-		t.OffsetProblems = missingOffsets.list()
-		t.Problems = append(missingConfigs.list(), t.OffsetProblems...)
+		t.Problems, t.OffsetProblems = missing.list(), missingOffsets.list()
 		return t, nil
 	})
 }
