@@ -41,6 +41,7 @@ func loginOf(t *testing.T, line string) string {
 	cmd := &cobra.Command{}
 	cmd.SetErr(io.Discard)
 	flags.Register(cmd)
+	cmd.Flags().StringSlice("bootstrap-controller", nil, "as the console's flag, which does not name the cluster")
 	if err := cmd.ParseFlags(strings.Fields(line)); err != nil {
 		t.Fatal(err)
 	}
@@ -126,10 +127,12 @@ func TestDefaultProfileAppliesOnlyIfNothingNamesACluster(t *testing.T) {
 	}
 	expect(clusterOf(t, ""), "Cluster kcat:1 (profile prod)\n")
 	expect(loginOf(t, ""), `ann:a\u\ `)
+	expect(loginOf(t, "--bootstrap-controller controller:1"), "kcat:1 ")
 	expect(loginOf(t, "-b other:1"), "other:1   : ")
 	expect(loginOf(t, "--command-config empty"), "localhost:9092   : ")
 	t.Setenv(cli.ServerVariable, "env:1")
 	expect(loginOf(t, ""), "env:1   : ")
+	expect(loginOf(t, "--bootstrap-controller controller:1"), "env:1   : ")
 	expectOutput(t, []string{"profile", "use", "prod"}, 0, cli.ServerVariable+" is set")
 	t.Setenv(cli.ServerVariable, "")
 	expect(loginOf(t, ""), cli.ServerVariable+" is empty")

@@ -99,6 +99,20 @@ func (f *ClusterFlags) RegisterSettingPassword(cmd *cobra.Command) {
 // RegisterControllers adds --bootstrap-controller.
 func (f *ClusterFlags) RegisterControllers(cmd *cobra.Command) {
 	cmd.Flags().StringSliceVar(&f.controllers, "bootstrap-controller", nil, "comma-separated HOST:PORT list of controllers")
+	_ = cmd.Flags().SetAnnotation("bootstrap-controller", replacesBrokers, nil) // the flag exists
+}
+
+// replacesBrokers annotates a --bootstrap-controller that names the cluster. The console's flag of
+// that name only adds controllers to the brokers.
+const replacesBrokers = "replaces-brokers"
+
+// namesControllers reports whether the command line names the cluster by its controllers, even with an empty list.
+func namesControllers(cmd *cobra.Command) bool {
+	if !cmd.Flags().Changed("bootstrap-controller") {
+		return false
+	}
+	_, replaces := cmd.Flags().Lookup("bootstrap-controller").Annotations[replacesBrokers]
+	return replaces
 }
 
 // Given reports whether a flag names the cluster.
@@ -211,7 +225,7 @@ func (f *ClusterFlags) chooseAddresses(cmd *cobra.Command, cfg *admin.Config, is
 	case cmd.Flags().Changed("bootstrap-server"):
 		// An empty shell variable must not select the default cluster.
 		cfg.Servers, err = ParseAddresses("--bootstrap-server", f.servers)
-	case cmd.Flags().Changed("bootstrap-controller"):
+	case namesControllers(cmd):
 		_, err = ParseAddresses("--bootstrap-controller", nil)
 	case fileDecides && servers == "" && controllers != "":
 		cfg.Controllers, err = ParseAddresses(f.File+": bootstrap.controllers", SplitAddresses(controllers))
@@ -315,5 +329,5 @@ func Query[T any](cmd *cobra.Command, flags *ClusterFlags, ask func(*admin.Clien
 
 // NamesCluster reports whether the command line has an address or a profile, even an empty one.
 func NamesCluster(cmd *cobra.Command) bool {
-	return cmd.Flags().Changed("bootstrap-server") || cmd.Flags().Changed("bootstrap-controller") || cmd.Flags().Changed("profile")
+	return cmd.Flags().Changed("bootstrap-server") || namesControllers(cmd) || cmd.Flags().Changed("profile")
 }
