@@ -26,6 +26,11 @@ func (c *checks) inEpochs(l *life, topic *metadata.Topic, p *metadata.Partition,
 	}
 	at := l.scanned[log]
 	start, leo := log.LocalLogStartOffset(), log.LEO()
+	// A follower fetches its first records again if a new leader has not learned of their deletion.
+	// Until then it lists them as missing, also after a restart.
+	if from, to := log.MissingStart(); from < to && l.n.id != p.Leader {
+		start = max(start, to)
+	}
 	if at.to > leo || at.to <= start && !safe(topic.Name) || at.to > start && log.EpochFor(at.to-1) != at.epoch {
 		at = scanned{} // it was cut back, and has grown again perhaps
 	}
