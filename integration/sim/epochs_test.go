@@ -16,6 +16,15 @@ type scanned struct {
 	epoch protocol.LeaderEpoch
 }
 
+// refetchesBelow returns the end of the first records that a follower lists as missing, or 0. A follower
+// fetches those records again if a new leader has not learned of their deletion.
+func (l *life) refetchesBelow(p *metadata.Partition, log *storage.Log) int64 {
+	if from, to := log.MissingStart(); from < to && l.n.id != p.Leader {
+		return to
+	}
+	return 0
+}
+
 // inEpochs looks at the leader epochs of what was appended to a log since the last look:
 // they do not go back, and the log knows of each where it is.
 func (c *checks) inEpochs(l *life, topic *metadata.Topic, p *metadata.Partition, log *storage.Log) {
@@ -25,12 +34,7 @@ func (c *checks) inEpochs(l *life, topic *metadata.Topic, p *metadata.Partition,
 		return
 	}
 	at := l.scanned[log]
-	start, leo := log.LocalLogStartOffset(), log.LEO()
-	// A follower fetches its first records again if a new leader has not learned of their deletion.
-	// Until then it lists them as missing, also after a restart.
-	if from, to := log.MissingStart(); from < to && l.n.id != p.Leader {
-		start = max(start, to)
-	}
+	start, leo := max(log.LocalLogStartOffset(), l.refetchesBelow(p, log)), log.LEO()
 	if at.to > leo || at.to <= start && !safe(topic.Name) || at.to > start && log.EpochFor(at.to-1) != at.epoch {
 		at = scanned{} // it was cut back, and has grown again perhaps
 	}

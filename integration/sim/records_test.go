@@ -129,8 +129,9 @@ func (c *checks) agrees(l *life, topic *metadata.Topic, r *replica.Partition, hi
 	if log == nil {
 		return
 	}
+	p, _ := topic.Partition(partition)
 	// A compacted replica that a reassignment adds starts over if it may have missed tombstones.
-	if p, _ := topic.Partition(partition); c.w.compacted(topic.Name) && slices.Contains(p.AddingReplicas, l.n.id) &&
+	if c.w.compacted(topic.Name) && slices.Contains(p.AddingReplicas, l.n.id) &&
 		!slices.Contains(p.ISR, l.n.id) && !slices.Contains(p.ELR, l.n.id) {
 		from = min(from, highWatermark)
 	}
@@ -138,7 +139,8 @@ func (c *checks) agrees(l *life, topic *metadata.Topic, r *replica.Partition, hi
 		c.w.failf("invariant 3: at node %d the high watermark of %s-%d goes back from %d to %d", l.n.id, topic.Name, partition, from, highWatermark)
 	}
 	l.agreed[r] = highWatermark
-	from = max(from, min(log.LogStartOffset(), c.deletedTo[k]))
+	start := max(log.LogStartOffset(), l.refetchesBelow(p, log))
+	from = max(from, min(start, c.deletedTo[k]))
 	if c.w.tiered(topic.Name) {
 		from = max(from, log.LocalLogStartOffset()) // tiers.step checks the rest
 	}
