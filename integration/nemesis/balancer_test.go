@@ -45,7 +45,7 @@ var _ = register(scenario{
 })
 
 var _ = register(scenario{
-	number: 58, name: "balancer-power-loss-after-move", brokers: 5, atLeast: 30 * time.Second, then: expectAutomaticMoves,
+	number: 58, name: "balancer-power-loss-after-move", brokers: 5, atLeast: 30 * time.Second, buildsVolatile: true, then: expectAutomaticMoves,
 	does: "a new replica loses power as soon as its move is complete: after a repair together with another replica, and after a move to a returned broker",
 	run: func(w *world) {
 		w.onPower()

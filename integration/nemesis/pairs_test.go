@@ -23,6 +23,9 @@ type pair struct {
 	strike func(w *world, a, b, c int32)
 }
 
+// powerLossPair names the only pair that needs world.volatile.
+const powerLossPair = "power-loss-wiped"
+
 var pairs = []pair{
 	{"crash-wiped", "all brokers crash, and the last leader's disk is replaced", 3, func(w *world, a, b, c int32) {
 		w.killInTurn(c, b, a)
@@ -48,9 +51,9 @@ var pairs = []pair{
 		w.stop(b)
 		w.removePartitions(b)
 	}},
-	{"power-loss-wiped", "one broker loses power, another its disk, and the third crashes", 3, func(w *world, a, b, c int32) {
+	{powerLossPair, "one broker loses power, another its disk, and the third crashes", 3, func(w *world, a, b, c int32) {
 		w.stop(b)
-		w.Node(b).Use(harness.Build(w.T, "powercut"))
+		w.Node(b).Use(w.volatile)
 		w.start(b)
 		w.awaitWhole()
 		w.goesOn()
@@ -105,7 +108,7 @@ func init() {
 	for i, p := range slices.Concat(pairs, pairs) {
 		s := scenario{
 			number: firstPair + i, name: p.name, does: p.does, brokers: p.brokers, dynamic: true, run: p.run,
-			settings: []string{"klamm.scrub.interval.ms=1000"},
+			settings: []string{"klamm.scrub.interval.ms=1000"}, buildsVolatile: p.name == powerLossPair,
 		}
 		if s.combined = i >= len(pairs); s.combined {
 			s.name += "-combined"

@@ -18,7 +18,7 @@ import (
 // was not synced (the build tag powercut, storage/vfs): kill -9 is the cut.
 
 var _ = register(scenario{
-	number: 4, name: "power-cut",
+	number: 4, name: "power-cut", buildsVolatile: true,
 	does: "the power of one broker is cut; it comes back without what it had not synced, and leads nothing until it has it again",
 	run: func(w *world) {
 		w.onPower()
@@ -41,13 +41,13 @@ var _ = register(scenario{
 })
 
 var _ = register(scenario{
-	number: 5, name: "power-cut-everywhere", stated: true, settings: []string{"log.flush.interval.messages=1"},
+	number: 5, name: "power-cut-everywhere", stated: true, buildsVolatile: true, settings: []string{"log.flush.interval.messages=1"},
 	does: "the power of all brokers is cut in one moment; with log.flush.interval.messages=1 nothing acknowledged is lost",
 	run:  cutAll,
 })
 
 var _ = register(scenario{
-	number: 104, name: "control-power-cut-everywhere", loses: true, unclean: true,
+	number: 104, name: "control-power-cut-everywhere", loses: true, unclean: true, buildsVolatile: true,
 	does: "the same with the flush mode that a power cut of all brokers does not survive: records are lost",
 	run:  cutAll,
 })
@@ -64,7 +64,7 @@ func cutAll(w *world) {
 }
 
 var _ = register(scenario{
-	number: 6, name: "last-replica-power-cut", atLeast: 30 * time.Second,
+	number: 6, name: "last-replica-power-cut", atLeast: 30 * time.Second, buildsVolatile: true,
 	does: "a leader is left alone in sync, and its power is cut; it is not elected while a replica that left in order may be",
 	run: func(w *world) {
 		w.onPower()
@@ -119,11 +119,15 @@ func (w *world) partitionsAt(id int32) (known []kmsg.MetadataResponseTopicPartit
 	return known
 }
 
-// onPower restarts the brokers, one by one, as such that a kill takes the power from.
+// onPower restarts the brokers, one by one, with the binary for which a kill is a power cut. The
+// scenario must set buildsVolatile.
 func (w *world) onPower() {
 	w.T.Helper()
+	if w.volatile == "" {
+		w.T.Fatal("the scenario does not set buildsVolatile")
+	}
 	began := time.Now()
-	w.exchange(harness.Build(w.T, "powercut"))
+	w.exchange(w.volatile)
 	w.until = w.until.Add(time.Since(began))
 }
 
