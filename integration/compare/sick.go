@@ -26,8 +26,9 @@ var (
 )
 
 // sickGroup has a broker that is half alive, and that does not run the active controller.
+// The README gives one of its figures as a result at default settings, so the nodes get no settings.
 func (s *suite) sickGroup(d *driver) caseGroup {
-	on := &setup{nodes: 3, ownDisks: true, gated: true, warmup: s.warmup / 4, settings: []string{"min.insync.replicas=2"}}
+	on := &setup{nodes: 3, ownDisks: true, gated: true, warmup: s.warmup / 4}
 	standIn := producing("", on, 16<<10, true)
 	on.standIn = &standIn
 	g := clientGroup("sick", d)
