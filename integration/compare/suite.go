@@ -50,7 +50,7 @@ func runSuite(args []string) error {
 	fs.DurationVar(&s.duration, "duration", 0, "length of a run, instead of each case's own")
 	fs.IntVar(&s.partitions, "partitions", 1_000_000, "partitions of the group controller")
 	fs.BoolVar(&s.kafka, "kafka", true, "run Apache Kafka")
-	fs.StringVar(&s.release, "release", "6dcfe76d", "also run klamm at this `commit`; empty for none")
+	fs.StringVar(&s.release, "release", "43c65d61", "also run klamm at this `commit`; empty for none")
 	fs.StringVar(&s.page, "page", "", "replace the table of each group that runs in full in this Markdown `file`, and the chart beside it")
 	fs.StringVar(&s.json, "json", "", "write every figure to this file")
 	fs.BoolVar(&s.servers.metrics, "metrics", false, "give klamm a metrics listener, without which it does not measure requests")

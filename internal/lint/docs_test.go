@@ -152,7 +152,7 @@ func TestManualSaysWhereReleasedPagesHaveGone(t *testing.T) {
 	}
 }
 
-// The list has the paths in the messages, alerts and packages of the releases bfd54c24 and 6dcfe76d.
+// The list has the paths in the messages, alerts and packages of the releases since bfd54c24.
 func TestPathsThatAReleasePrintsResolve(t *testing.T) {
 	enterModuleRoot(t)
 	const list = "internal/lint/testdata/released-paths.txt"
