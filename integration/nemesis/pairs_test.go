@@ -18,86 +18,136 @@ import (
 type pair struct {
 	name, does string
 	brokers    int
+	// buildsVolatile is set if strike uses world.volatile.
+	buildsVolatile bool
 	// strike gets the three replicas in a random order, and leaves brokers dead. The first is
 	// the last to start again.
 	strike func(w *world, a, b, c int32)
 }
 
-// powerLossPair names the only pair that needs world.volatile.
-const powerLossPair = "power-loss-wiped"
-
 var pairs = []pair{
-	{"crash-wiped", "all brokers crash, and the last leader's disk is replaced", 3, func(w *world, a, b, c int32) {
-		w.killInTurn(c, b, a)
-		w.replaceDisk(a)
-	}},
-	{"crash-changed-byte", "all brokers crash, and bytes change in the last leader's logs", 3, func(w *world, a, b, c int32) {
-		w.killInTurn(c, b, a)
-		w.changeBytes(a)
-	}},
-	{"crash-missing-directory", "all brokers crash, and the last leader's partition directories are deleted", 3, func(w *world, a, b, c int32) {
-		w.killInTurn(c, b, a)
-		w.removePartitions(a)
-	}},
-	{"wiped-changed-byte", "after a crash of all, one disk is replaced and bytes change on another", 3, func(w *world, a, b, c int32) {
-		w.kill(a, b, c)
-		w.replaceDisk(a)
-		w.changeBytes(b)
-	}},
-	{"two-missing-directories", "two brokers shut down cleanly and lose their partition directories, while the third has crashed", 3, func(w *world, a, b, c int32) {
-		w.stop(a)
-		w.removePartitions(a)
-		w.kill(c)
-		w.stop(b)
-		w.removePartitions(b)
-	}},
-	{powerLossPair, "one broker loses power, another its disk, and the third crashes", 3, func(w *world, a, b, c int32) {
-		w.stop(b)
-		w.Node(b).Use(w.volatile)
-		w.start(b)
-		w.awaitWhole()
-		w.goesOn()
-		w.kill(a, b, c)
-		w.Node(b).Use(harness.Binary(w.T))
-		w.replaceDisk(a)
-	}},
-	{"isolation-wiped", "one replica is isolated, and of the two that go on one loses its disk and one crashes", 3, func(w *world, a, b, c int32) {
-		w.fault("isolate %d", c)
-		w.net.Isolate(c)
-		w.goesOn()
-		w.killInTurn(b, a)
-		w.replaceDisk(a)
-		w.net.Heal()
-	}},
-	{"freeze-missing-directory", "one replica is frozen, and of the two that go on one loses its directories and one crashes", 3, func(w *world, a, b, c int32) {
-		w.freeze(c)
-		w.awaitNewLeader(c)
-		w.goesOn()
-		w.killInTurn(b, a)
-		w.removePartitions(a)
-		w.thaw(c)
-	}},
-	{"full-disk-wiped", "one disk is full, and of the two that go on one is replaced after a crash of all", 3, func(w *world, a, b, c int32) {
-		w.stop(c)
-		w.Node(c).MountVolume(100 << 20)
-		w.start(c)
-		w.awaitWhole()
-		w.fault("the disk of %d is full", c)
-		free := w.Node(c).Fill(2 << 20)
-		w.awaitNewLeader(c)
-		w.goesOn()
-		w.killInTurn(c, b, a)
-		w.replaceDisk(a)
-		w.start(b, c)
-		free()
-	}},
-	{"reassignment-wiped", "all brokers crash during a reassignment, and a disk is replaced", 4, func(w *world, a, b, c int32) {
-		w.replicas = []int32{a, b, 4}
-		w.fault("move to %v", w.replicas)
-		w.Move(topic, slices.Repeat([][]int32{w.replicas}, partitions)...)
-		w.kill(a, b, c, 4)
-		w.replaceDisk(a)
-	}},
+	{
+		name:    "crash-wiped",
+		does:    "all brokers crash, and the last leader's disk is replaced",
+		brokers: 3,
+		strike: func(w *world, a, b, c int32) {
+			w.killInTurn(c, b, a)
+			w.replaceDisk(a)
+		},
+	},
+	{
+		name:    "crash-changed-byte",
+		does:    "all brokers crash, and bytes change in the last leader's logs",
+		brokers: 3,
+		strike: func(w *world, a, b, c int32) {
+			w.killInTurn(c, b, a)
+			w.changeBytes(a)
+		},
+	},
+	{
+		name:    "crash-missing-directory",
+		does:    "all brokers crash, and the last leader's partition directories are deleted",
+		brokers: 3,
+		strike: func(w *world, a, b, c int32) {
+			w.killInTurn(c, b, a)
+			w.removePartitions(a)
+		},
+	},
+	{
+		name:    "wiped-changed-byte",
+		does:    "after a crash of all, one disk is replaced and bytes change on another",
+		brokers: 3,
+		strike: func(w *world, a, b, c int32) {
+			w.kill(a, b, c)
+			w.replaceDisk(a)
+			w.changeBytes(b)
+		},
+	},
+	{
+		name:    "two-missing-directories",
+		does:    "two brokers shut down cleanly and lose their partition directories, while the third has crashed",
+		brokers: 3,
+		strike: func(w *world, a, b, c int32) {
+			w.stop(a)
+			w.removePartitions(a)
+			w.kill(c)
+			w.stop(b)
+			w.removePartitions(b)
+		},
+	},
+	{
+		name:           "power-loss-wiped",
+		does:           "one broker loses power, another its disk, and the third crashes",
+		brokers:        3,
+		buildsVolatile: true,
+		strike: func(w *world, a, b, c int32) {
+			w.stop(b)
+			w.Node(b).Use(w.volatile)
+			w.start(b)
+			w.awaitWhole()
+			w.goesOn()
+			w.kill(a, b, c)
+			w.Node(b).Use(harness.Binary(w.T))
+			w.replaceDisk(a)
+		},
+	},
+	{
+		name:    "isolation-wiped",
+		does:    "one replica is isolated, and of the two that go on one loses its disk and one crashes",
+		brokers: 3,
+		strike: func(w *world, a, b, c int32) {
+			w.fault("isolate %d", c)
+			w.net.Isolate(c)
+			w.goesOn()
+			w.killInTurn(b, a)
+			w.replaceDisk(a)
+			w.net.Heal()
+		},
+	},
+	{
+		name:    "freeze-missing-directory",
+		does:    "one replica is frozen, and of the two that go on one loses its directories and one crashes",
+		brokers: 3,
+		strike: func(w *world, a, b, c int32) {
+			w.freeze(c)
+			w.awaitNewLeader(c)
+			w.goesOn()
+			w.killInTurn(b, a)
+			w.removePartitions(a)
+			w.thaw(c)
+		},
+	},
+	{
+		name:    "full-disk-wiped",
+		does:    "one disk is full, and of the two that go on one is replaced after a crash of all",
+		brokers: 3,
+		strike: func(w *world, a, b, c int32) {
+			w.stop(c)
+			w.Node(c).MountVolume(100 << 20)
+			w.start(c)
+			w.awaitWhole()
+			w.fault("the disk of %d is full", c)
+			free := w.Node(c).Fill(2 << 20)
+			w.awaitNewLeader(c)
+			w.goesOn()
+			w.killInTurn(c, b, a)
+			w.replaceDisk(a)
+			w.start(b, c)
+			free()
+		},
+	},
+	{
+		name:    "reassignment-wiped",
+		does:    "all brokers crash during a reassignment, and a disk is replaced",
+		brokers: 4,
+		strike: func(w *world, a, b, c int32) {
+			w.replicas = []int32{a, b, 4}
+			w.fault("move to %v", w.replicas)
+			w.Move(topic, slices.Repeat([][]int32{w.replicas}, partitions)...)
+			w.kill(a, b, c, 4)
+			w.replaceDisk(a)
+		},
+	},
 }
 
 // firstPair is the number of the first pair with separate controllers. Those on combined
@@ -108,7 +158,7 @@ func init() {
 	for i, p := range slices.Concat(pairs, pairs) {
 		s := scenario{
 			number: firstPair + i, name: p.name, does: p.does, brokers: p.brokers, dynamic: true, run: p.run,
-			settings: []string{"klamm.scrub.interval.ms=1000"}, buildsVolatile: p.name == powerLossPair,
+			settings: []string{"klamm.scrub.interval.ms=1000"}, buildsVolatile: p.buildsVolatile,
 		}
 		if s.combined = i >= len(pairs); s.combined {
 			s.name += "-combined"
