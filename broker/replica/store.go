@@ -128,11 +128,11 @@ func (s *diskStore) Configure(tp protocol.TopicPartition, config *TopicConfig) {
 	}
 }
 
-// logConfig draws a random jitter for one log.
+// logConfig draws a random jitter for one log. As in Kafka, it is less than the configured jitter.
 func logConfig(config *TopicConfig) storage.LogConfig {
 	c := config.Log
 	if c.SegmentJitterMs > 0 {
-		c.SegmentJitterMs = rand.Int64N(c.SegmentJitterMs + 1)
+		c.SegmentJitterMs = rand.Int64N(c.SegmentJitterMs)
 	}
 	return c
 }
