@@ -17,9 +17,10 @@
 // The caller then closes the listeners and logs, and marks the shutdown as clean.
 //
 // With Config.Detection, the broker pings a few peers and polls its pending writes (monitor.go).
-// Its heartbeats report silent peers and a hanging disk. A broker that is cut off, or whose disk
-// hangs, cannot apply the metadata that moves its partitions to other brokers. It disconnects its
-// clients instead (release.go). A Kafka broker keeps its clients connected.
+// Its heartbeats report silent peers, and a hanging disk if a peer's writes are clearly faster
+// (slow_writes.go). A broker that is cut off, or whose disk hangs, cannot apply the metadata that
+// moves its partitions to other brokers. It disconnects its clients instead (release.go). A Kafka
+// broker keeps its clients connected.
 //
 // Goroutines: Run owns the heartbeats, the applier of metadata, the monitor and its pingers,
 // producer ID allocation, queries of the controller's high watermark, and Config.Background. All

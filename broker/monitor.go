@@ -50,15 +50,10 @@ const (
 	diskHangTimeout = liveness.DiskHangTimeout
 	// raftHangTimeout is longer, because each Raft write is synced, and may wait for the partitions' dirty pages.
 	raftHangTimeout = 20 * time.Second
-	// slowWrite is the pending time of a write that prolongs the eviction of its broker, and that makes the
-	// broker no replacement for a peer.
+	// slowWrite is the pending time of a write that prolongs the eviction of its broker.
 	slowWrite = time.Second
-	// slowDiskMemory bridges the time in which a slow disk's page cache fills again.
-	slowDiskMemory = time.Minute
 	// starvedTick is the lateness of the ticks from which a lack of CPU time may explain pending writes.
 	starvedTick = 50 * time.Millisecond
-	// sharedHangTimeout is for how long a write may hang without consequences while the disks of all peers are slow.
-	sharedHangTimeout = 2 * time.Minute
 )
 
 // monitor pings some peers and polls the pending writes.
@@ -72,18 +67,17 @@ type monitor struct {
 
 	// pendingWrite is for how long the oldest write had been pending at the last tick.
 	pendingWrite atomic.Int64
-	// hasSlowDisk is told to the peers. isThrottled is stronger evidence: the hangs of many writes add up to a hanging disk.
-	hasSlowDisk, isThrottled atomic.Bool
-	// sharesSlowness is set while no peer could do better than this broker. The cluster then runs at the speed of its disks.
+	// isThrottled is set while the delays of many writes add up to a hanging disk.
+	isThrottled atomic.Bool
+	// sharesSlowness is set while no peer's disks are clearly faster. The cluster then runs at the speed of its disks.
 	sharesSlowness      atomic.Bool
 	diskDelay, cpuDelay delayWindow
+	writes              writeHistory // includes Raft's writes
 
 	mu    sync.Mutex // a leaf; the goroutine of run, which alone changes peers, reads them without it
 	peers []*pinger
 
 	// These belong to the goroutine of run.
-	anyWriteDelay       delayWindow // includes Raft's writes
-	staysSlowFor        time.Duration
 	pingers             sync.WaitGroup
 	cutOff, staleLeader time.Duration // see standing
 }
@@ -209,14 +203,9 @@ func (m *monitor) noteWrites(pending, longest time.Duration) {
 	m.isThrottled.Store(pending > 0 && m.diskDelay.delayedFor() >= diskHangTimeout && m.cpuDelay.tail() < starvedTick)
 
 	m.pendingWrite.Store(int64(longest))
-	m.anyWriteDelay.add(longest)
-	if m.staysSlowFor -= pingInterval; m.anyWriteDelay.tail() > 0 {
-		m.staysSlowFor = slowDiskMemory
-	}
-	m.hasSlowDisk.Store(longest >= slowWrite || m.staysSlowFor > 0)
-
-	hasFasterPeer := slices.ContainsFunc(m.peers, func(p *pinger) bool { return !p.hasSlowDisk.Load() })
-	m.sharesSlowness.Store(longest < sharedHangTimeout && len(m.peers) > 0 && !hasFasterPeer)
+	own := m.writes.add(longest)
+	hasFasterPeer := slices.ContainsFunc(m.peers, func(p *pinger) bool { return isClearlySlower(own, p.writes.Load()) })
+	m.sharesSlowness.Store(len(m.peers) > 0 && !hasFasterPeer)
 }
 
 // report returns what the next heartbeat says, or nil. A broker asks to be fenced once its

@@ -157,34 +157,6 @@ func TestHangingDiskIsReportedAndThenFenced(t *testing.T) {
 	}
 }
 
-func TestHangIsNotReportedWhileAllDisksAreSlow(t *testing.T) {
-	for _, tt := range []struct {
-		slowPeers []bool
-		pending   time.Duration
-		isActedOn bool
-	}{
-		{[]bool{true, true}, 10 * time.Second, false},
-		{[]bool{true, false}, 10 * time.Second, true},
-		{[]bool{true, true}, sharedHangTimeout, true},
-	} {
-		hasResigned := false
-		b := New(Config{Detection: Detection{
-			Dial: new(fakePeer).dial, PollWrites: func() int { return int(tt.pending / pingInterval) }, DiskHangs: func() { hasResigned = true },
-		}}, zerolog.Nop())
-		b.applied.image.Store(imageOfBrokers(t, 3))
-		for _, isSlow := range tt.slowPeers {
-			peer := new(pinger)
-			peer.hasSlowDisk.Store(isSlow)
-			b.monitor.peers = append(b.monitor.peers, peer)
-		}
-		b.monitor.latest.Store(&liveness.Report{DiskHang: b.monitor.pollDisk()})
-		report, wantFence := b.report()
-		if (report.DiskHang > 0) != tt.isActedOn || wantFence != tt.isActedOn || hasResigned != tt.isActedOn || b.DiskHang() != tt.pending {
-			t.Errorf("%+v: got %+v, fence %t, resign %t", tt, report, wantFence, hasResigned)
-		}
-	}
-}
-
 // The kernel throttles a writer in short pauses, so no single write hangs on a disk that is merely too slow.
 func TestManySlowWritesAreReported(t *testing.T) {
 	for _, tt := range []struct {

@@ -35,8 +35,8 @@ type pinger struct {
 	refused     atomic.Bool  // the last attempt to connect failed, but not because of the network
 	// fencedAt is the offset of the peer's metadata if that has this broker as fenced, or 0.
 	fencedAt atomic.Int64
-	// hasSlowDisk is from the last response.
-	hasSlowDisk atomic.Bool
+	// writes is from the last response, or nil.
+	writes atomic.Pointer[liveness.Writes]
 }
 
 // tick requests a ping, and returns missed.
@@ -138,17 +138,14 @@ func unreachable(err error) bool {
 func (p *pinger) ping(ctx context.Context, conn PeerConn) (agreed bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
-	req := kmsg.NewPtrApiVersionsRequest()
-	req.ClientSoftwareName, req.ClientSoftwareVersion = "klamm", "1"
-	liveness.SetSender(&req.UnknownTags, p.own)
-	resp, err := conn.Request(ctx, req)
+	resp, err := conn.Request(ctx, liveness.NewPing(p.own))
 	if err != nil {
 		return false, err
 	}
 	versions, ok := resp.(*kmsg.ApiVersionsResponse)
 	if ok {
 		p.fencedAt.Store(liveness.FencedAt(&versions.UnknownTags))
-		p.hasSlowDisk.Store(liveness.HasSlowDisk(&versions.UnknownTags))
+		p.writes.Store(new(liveness.WritesOf(&versions.UnknownTags)))
 	}
 	return ok && liveness.IsPing(&versions.UnknownTags), nil
 }
@@ -157,17 +154,17 @@ func (p *pinger) ping(ctx context.Context, conn PeerConn) (agreed bool, err erro
 func (b *Broker) withPings(versions server.API) server.API {
 	if handle := versions.Handle; b.cfg.Detection.Dial != nil {
 		versions.Handle = func(ctx context.Context, req *server.Request) server.Answer {
-			tags := &req.Body.(*kmsg.ApiVersionsRequest).UnknownTags
-			if !liveness.IsPing(tags) {
+			ping := req.Body.(*kmsg.ApiVersionsRequest)
+			if !liveness.IsPing(&ping.UnknownTags) {
 				return handle(ctx, req)
 			}
 			resp := kmsg.NewPtrApiVersionsResponse()
 			liveness.MarkPing(&resp.UnknownTags)
 			img := b.received.Image()
-			if sender, ok := img.Broker(liveness.Sender(tags)); ok && sender.Fenced && !req.Conn.LoggingIn() {
+			if sender, ok := img.Broker(liveness.Sender(&ping.UnknownTags)); ok && sender.Fenced && !req.Conn.LoggingIn() {
 				liveness.SetFencedAt(&resp.UnknownTags, img.Offset())
-			} else if b.monitor.hasSlowDisk.Load() && !req.Conn.LoggingIn() {
-				liveness.MarkSlowDisk(&resp.UnknownTags)
+			} else if !req.Conn.LoggingIn() {
+				liveness.SetWrites(&resp.UnknownTags, ping, b.monitor.writes.recent())
 			}
 			return server.Answer{Response: resp}
 		}

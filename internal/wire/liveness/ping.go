@@ -2,12 +2,34 @@ package liveness
 
 import (
 	"encoding/binary"
+	"math"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 )
+
+// The length of the tag's value says what the response to a ping carries:
+//
+//	0  nothing
+//	1  the responder's disk is slow; only to or from a broker that does not know Writes
+//	8  FencedAt
+//	9  Writes: a zero byte, and then Longest and Waited as big-endian uint32 in milliseconds
+const writesSize = 9
+
+// writesVersion is the ClientSoftwareVersion of a ping whose sender reads Writes. The request's tag
+// cannot say so, because releases up to 43c65d61 find the sender only in a value of four bytes.
+const writesVersion = "2"
+
+// NewPing returns a ping from a broker.
+func NewPing(sender protocol.NodeID) *kmsg.ApiVersionsRequest {
+	req := kmsg.NewPtrApiVersionsRequest()
+	req.ClientSoftwareName, req.ClientSoftwareVersion = "klamm", writesVersion
+	SetSender(&req.UnknownTags, sender)
+	return req
+}
 
 // MarkPing marks an ApiVersions request or response as a ping.
 func MarkPing(tags *kmsg.Tags) { wire.Liveness.Set(tags, []byte{}) }
@@ -44,8 +66,46 @@ func FencedAt(tags *kmsg.Tags) int64 {
 	return 0
 }
 
-// MarkSlowDisk marks the response to a ping from a broker whose own writes are slow. The value is one byte.
-func MarkSlowDisk(tags *kmsg.Tags) { wire.Liveness.Set(tags, []byte{1}) }
+// Writes describes how slow a broker's disks have recently been.
+type Writes struct {
+	// Longest is the duration of the longest write.
+	Longest time.Duration
+	// Waited is the most time within 20 s for which any slow write was pending.
+	Waited time.Duration
+}
 
-// HasSlowDisk reports whether a response has the mark of MarkSlowDisk.
-func HasSlowDisk(tags *kmsg.Tags) bool { return len(wire.Liveness.Value(tags)) == 1 }
+// Releases up to 43c65d61 exchange only whether a disk is slow.
+const (
+	// slowDiskFrom is the delay from which those releases call a disk slow.
+	slowDiskFrom = 2 * time.Second
+	// slowDiskDelay stands in for the delays of such a disk. It excuses a hang of two minutes, as in those releases.
+	slowDiskDelay = time.Minute
+)
+
+// SetWrites puts the responder's writes into the response to a ping, in the form that the sender reads.
+func SetWrites(tags *kmsg.Tags, ping *kmsg.ApiVersionsRequest, w Writes) {
+	switch {
+	case ping.ClientSoftwareVersion == writesVersion:
+		b := make([]byte, 1, writesSize)
+		for _, d := range []time.Duration{w.Longest, w.Waited} {
+			b = binary.BigEndian.AppendUint32(b, uint32(min(d.Milliseconds(), math.MaxUint32)))
+		}
+		wire.Liveness.Set(tags, b)
+	case max(w.Longest, w.Waited) >= slowDiskFrom:
+		wire.Liveness.Set(tags, []byte{1})
+	}
+}
+
+// WritesOf returns the writes of SetWrites, or the zero value.
+func WritesOf(tags *kmsg.Tags) Writes {
+	switch b := wire.Liveness.Value(tags); {
+	case len(b) == 1:
+		return Writes{Longest: slowDiskDelay, Waited: slowDiskDelay}
+	case len(b) >= writesSize:
+		return Writes{
+			Longest: time.Duration(binary.BigEndian.Uint32(b[1:])) * time.Millisecond,
+			Waited:  time.Duration(binary.BigEndian.Uint32(b[5:])) * time.Millisecond,
+		}
+	}
+	return Writes{}
+}
