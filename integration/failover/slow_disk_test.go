@@ -5,11 +5,14 @@ package failover
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
@@ -124,4 +127,60 @@ func TestClusterRunsAtTheSpeedOfItsSlowDisks(t *testing.T) {
 		t.Logf("node %d has evicted %d times", i+1, strings.Count(n.Log(), "evicted a broker"))
 	}
 	w.mustRecover("during")
+}
+
+// stallAllDisks lets a write hang on each broker, and returns after a time. They hang until they are released.
+func (w *victimCluster) stallAllDisks(length time.Duration) (began time.Time, release map[int32]func()) {
+	topics := map[int32]string{w.id: "t"}
+	for _, id := range w.others {
+		topics[id] = fmt.Sprint("led-by-", id)
+		w.CreateOn(topics[id], []int32{id})
+		w.Produce(topics[id], "before")
+	}
+	release = make(map[int32]func())
+	for id, topic := range topics {
+		release[id] = w.HangWrites(w.Node(id), w.Node(id).Segments(topic, 0)...)
+	}
+	began = time.Now()
+	for _, topic := range topics {
+		w.Client.Produce(w.Within(), &kgo.Record{Topic: topic, Value: []byte("during")}, nil)
+	}
+	time.Sleep(length)
+	return began, release
+}
+
+func TestDeadDiskIsReplacedAfterAStallOfAllDisks(t *testing.T) {
+	harness.Soak(t)
+	t.Parallel()
+	w := prepare(t, harness.StartCluster(t, 3, minISR), false)
+	began, release := w.stallAllDisks(3500 * time.Millisecond)
+	for _, id := range w.others {
+		release[id]()
+	}
+	w.awaitReplaced("t", began, "a write to its disk has hung")
+	release[w.id]()
+	w.mustRecover("during")
+}
+
+// One broker is of the last release that tells its peers only whether its disk is slow.
+func TestStallOfAllDisksEvictsNobodyDuringAnUpgrade(t *testing.T) {
+	harness.Soak(t)
+	t.Parallel()
+	c := harness.ConfiguredCluster(t, harness.Klamm, 3, minISR)
+	c.Node(3).Use(harness.Release(t, "43c65d61"))
+	for _, n := range c.Nodes {
+		n.Format()
+	}
+	c.Restart()
+	w := prepare(t, c, false)
+	_, release := w.stallAllDisks(15 * time.Second)
+	for _, end := range release {
+		end()
+	}
+	w.mustRecover("during")
+	for i, n := range w.Nodes {
+		if log := n.Log(); strings.Contains(log, "handing over the partitions") || strings.Contains(log, "evicted a broker") {
+			t.Errorf("node %d has acted on the stall:\n%s", i+1, check.Clip(log))
+		}
+	}
 }
