@@ -65,6 +65,9 @@ type Health struct {
 // a broker holds while there is none.
 const controllerTimeout = 5 * time.Second
 
+// errAwaitingController is the notice of a health check, whose result will have the advice.
+var errAwaitingController = errors.New("the node is reachable, but no controller has responded")
+
 // maxVoterLag is how long a healthy voter may go without catching up.
 const maxVoterLag = 10 * time.Second
 
@@ -90,6 +93,9 @@ func (c *Client) Health(ctx context.Context) (*Health, error) {
 		}
 		h.ClusterID, h.Topics = text(meta.ClusterID), len(meta.Topics)
 		probes := c.probeBrokers(ctx, h.ClusterID, h.Brokers)
+		if h.Stale {
+			h.addNoQuorum(probes)
+		}
 		h.checkBrokers(meta.Topics, moving, probes, h.disksForAdvice(ctx, c, probes))
 		h.checkPartitions(meta.Topics, moving, h.minISRs(ctx, from, meta.Topics))
 		h.checkSingleReplicas(meta.Topics)
@@ -120,18 +126,24 @@ func (c *Client) AwaitHealth(ctx context.Context, limit time.Duration) (*Health,
 	})
 }
 
-func (h *Health) add(p Problem) {
+func (h *Health) add(p Problem) { h.addWithHelp(p, p.Kind.Help()) }
+
+// addWithHelp adds a problem whose remedy may be in another entry of the runbook than that of its kind.
+func (h *Health) addWithHelp(p Problem, help string) {
 	if p.Kind.IsShared() && (slices.Contains(h.Warnings, p.Message) || slices.Contains(h.Problems, p.Message)) {
 		return
 	}
-	p.Help = p.Kind.Help()
 	// Without a quorum, these have its cause and its remedy.
 	follows := h.Stale && slices.Contains([]problem.Kind{
 		problem.MetadataStale, problem.BrokerDown, problem.BrokerUnreachable, problem.RetentionPaused,
 	}, p.Kind)
 	if follows {
-		p.Help = problem.NoQuorum.Help()
+		help = problem.NoQuorum.Help()
+		if i := slices.IndexFunc(h.Details, func(d Problem) bool { return d.Kind == problem.NoQuorum }); i >= 0 {
+			help = h.Details[i].Help
+		}
 	}
+	p.Help = help
 	h.Details = append(h.Details, p)
 	switch {
 	case follows && p.Kind == problem.RetentionPaused:
@@ -162,16 +174,14 @@ func isDenial(err error) bool {
 	return errors.Is(err, protocol.ErrClusterAuthorizationFailed) || errors.Is(err, protocol.ErrTopicAuthorizationFailed)
 }
 
-// checkQuorum also returns the reassignments in progress.
+// checkQuorum sets Quorum or Stale. It also returns the reassignments in progress.
 func (h *Health) checkQuorum(ctx context.Context, c *Client, from kmsg.Requestor) (moving map[topicIndex]Reassignment) {
 	ctx, cancel := context.WithTimeout(ctx, controllerTimeout)
 	defer cancel()
-	defer c.reportDelay(errNoController)()
+	defer c.reportDelay(errAwaitingController)()
 	var err error
 	h.Quorum, err = quorumState(ctx, from)
 	if h.Stale = err != nil && ctx.Err() != nil; h.Stale {
-		h.add(problem.New(problem.NoQuorum, "quorum: %v", errNoController))
-		h.add(problem.New(problem.MetadataStale, "the metadata is stale: without an active controller, failed brokers stay listed as leaders and in sync"))
 		return nil
 	}
 	if err != nil {

@@ -40,12 +40,26 @@ func (p probe) isStalled() bool {
 	return (!isNetwork || failed.Op != "dial") && (errors.Is(p.err, context.DeadlineExceeded) || errors.Is(p.err, os.ErrDeadlineExceeded))
 }
 
+// wasClosed reports whether the broker has closed the connection instead of responding.
+func (p probe) wasClosed() bool {
+	return errors.Is(p.err, io.EOF) || errors.Is(p.err, io.ErrUnexpectedEOF) || errors.Is(p.err, syscall.ECONNRESET)
+}
+
+// hasProblem reports whether the broker has responded with a problem of a kind.
+func (p probe) hasProblem(kind problem.Kind) bool {
+	return p.report != nil && slices.ContainsFunc(p.report.Problems, func(own Problem) bool { return own.Kind == kind })
+}
+
+func (p probe) hasSlowDisk() bool {
+	return p.hasProblem(problem.DiskHanging) || p.report != nil && p.report.Delays.Disk >= slowDisk
+}
+
 // probeBrokers asks each broker at its own address, because stale metadata lists dead brokers as running.
 func (c *Client) probeBrokers(ctx context.Context, cluster string, brokers []Broker) map[int32]probe {
 	probes, _ := ask.Each(brokers, func(b Broker) (probe, error) {
 		p := c.probeBroker(ctx, cluster, b)
 		// A broker closes all connections when it notices a hang, which may have held up its report.
-		if errors.Is(p.err, io.EOF) || errors.Is(p.err, io.ErrUnexpectedEOF) || errors.Is(p.err, syscall.ECONNRESET) {
+		if p.wasClosed() {
 			p = c.probeBroker(ctx, cluster, b)
 		}
 		return p, nil
@@ -73,7 +87,7 @@ func (c *Client) probeBroker(ctx context.Context, cluster string, b Broker) prob
 	defer conn.Close()
 	var p probe
 	var own string
-	switch p.report, own, p.err = askReport(ctx, conn, problem.Question{}); {
+	switch p.report, own, p.err = askReport(ctx, conn, problem.Question{Voters: true}); {
 	case p.err != nil:
 	case own != cluster:
 		return probe{err: fmt.Errorf("the address leads to cluster %s", own)}
@@ -167,7 +181,7 @@ func (h *Health) checkBrokers(topics []topicMetadata, moving map[topicIndex]Reas
 	for _, b := range withUnregistered(h.Brokers, named) {
 		switch p := probes[b.ID]; {
 		case b.Fenced && p.report != nil:
-			h.add(problem.New(problem.BrokerFenced, "broker %d is running, but fenced; check its disks, and that it can reach the controllers", b.ID).OnNode(b.ID))
+			h.add(problem.New(problem.BrokerFenced, "broker %d is running, but fenced; %s", b.ID, h.adviceForFenced(b.ID, p)).OnNode(b.ID))
 		case b.Fenced && p.isStalled():
 			h.add(problem.New(problem.BrokerFenced,
 				"broker %d is fenced, and does not respond although %s accepts connections; check whether it is frozen, or lacks CPU time or memory", b.ID, b.Address).OnNode(b.ID))
@@ -175,14 +189,47 @@ func (h *Health) checkBrokers(topics []topicMetadata, moving map[topicIndex]Reas
 			isVoter := h.Quorum != nil && h.Quorum.IsVoter(b.ID)
 			h.add(problem.New(problem.BrokerDown, "broker %d is down; %s", b.ID, target().adviceForDown(b.ID, !h.Stale, isVoter, d)).OnNode(b.ID))
 		case p.err != nil:
-			h.Unreachable = append(h.Unreachable, b.ID)
-			advice := "; check that it is running, and can be reached from here"
-			if h.Stale { // the entry of the quorum has the advice
-				advice = ""
-			}
-			h.add(problem.New(problem.BrokerUnreachable, "broker %d does not respond at %s: %v%s", b.ID, b.Address, p.err, advice).OnNode(b.ID))
+			h.addUnreachable(b, p)
 		}
 	}
+}
+
+// adviceForFenced takes the probe of a fenced broker that has responded with a report.
+func (h *Health) adviceForFenced(id int32, p probe) string {
+	const general = "check its disks, and that it can reach the controllers"
+	if h.Quorum == nil || h.Quorum.Leader == id || p.hasSlowDisk() || p.report.Delays.CPU >= slowCPU {
+		return general
+	}
+	controller, delays := h.Quorum.Leader, p.report.Delays
+	var slowPeers []int32
+	for _, peer := range slices.Sorted(maps.Keys(delays.Peers)) {
+		if delays.Peers[peer] >= max(slowLink, wakeupsPerPing*delays.CPU) {
+			slowPeers = append(slowPeers, peer)
+		}
+	}
+	switch {
+	case !p.hasProblem(problem.MetadataStale) && !slices.Contains(slowPeers, controller):
+		return general
+	case len(idsWithout(slowPeers, []int32{controller})) > 0:
+		return fmt.Sprintf("it has no working link to the active controller on node %d, and its pings to brokers %v are slow or lost; check its network", controller, slowPeers)
+	}
+	return fmt.Sprintf("it has no working link to the active controller on node %d; check the link between nodes %d and %[1]d", controller, id)
+}
+
+// addUnreachable reports an unfenced broker that has not responded.
+func (h *Health) addUnreachable(b Broker, p probe) {
+	h.Unreachable = append(h.Unreachable, b.ID)
+	advice, help := "; check that it is running, and can be reached from here", problem.BrokerUnreachable.Help()
+	switch failed, isNetwork := errors.AsType[*net.OpError](p.err); {
+	case h.Stale: // the entry of the quorum has the advice
+		advice = ""
+	case p.isStalled():
+		advice = "; it accepts connections, so it may be overloaded, as in a login storm, or frozen; check its CPU time, and do not restart it if it is busy"
+		help = problem.Overloaded.Help()
+	case p.wasClosed(), isNetwork && failed.Timeout(): // A listener whose queue is full drops new connections.
+		advice += "; if so, it may be overloaded, as in a login storm"
+	}
+	h.addWithHelp(problem.New(problem.BrokerUnreachable, "broker %d does not respond at %s: %v%s", b.ID, b.Address, p.err, advice).OnNode(b.ID), help)
 }
 
 // adviceForDown says what can be done about a broker that is down. It offers a decommission only
@@ -316,5 +363,5 @@ func (c *Client) MetadataIsStale(ctx context.Context) (bool, error) {
 
 func saysStale(ctx context.Context, broker kmsg.Requestor) (bool, error) {
 	report, _, err := askReport(ctx, broker, problem.Question{})
-	return report != nil && slices.ContainsFunc(report.Problems, func(p Problem) bool { return p.Kind == problem.MetadataStale }), err
+	return probe{report: report}.hasProblem(problem.MetadataStale), err
 }

@@ -10,6 +10,38 @@ import (
 // replaceAdvice is the one way back for a node that has a vote, or whose replicas no other broker can take.
 var replaceAdvice = "start it; if it is permanently lost, replace it (" + problem.BrokerDown.Help() + ")"
 
+// addNoQuorum explains the lack of an active controller by what the brokers report.
+func (h *Health) addNoQuorum(probes map[int32]probe) {
+	var voters, slow []int32
+	for _, b := range h.Brokers {
+		p := probes[b.ID]
+		if voters == nil && p.report != nil {
+			voters = p.report.Voters
+		}
+		if p.hasSlowDisk() {
+			slow = append(slow, b.ID)
+		}
+	}
+	running := slices.DeleteFunc(slices.Sorted(slices.Values(voters)), func(id int32) bool { return probes[id].report == nil })
+	// A dedicated controller cannot be asked, and a broker whose disk hangs may not respond in time.
+	isDown := func(id int32) bool { return probes[id].err != nil && !probes[id].isStalled() }
+	message, help := errNoController.Error(), problem.NoQuorum.Help()
+	switch hasMajority := len(running) > len(voters)/2; {
+	case hasMajority && len(slow) > 0:
+		message = fmt.Sprintf("no controller has responded, although voters %v are running; the disks of brokers %v are slow, so check the disks of all voters", running, slow)
+		help = problem.BrokerSlow.Help()
+	case hasMajority:
+		message = fmt.Sprintf("no controller has responded, although voters %v are running; check their disks and CPU time, and that they reach each other", running)
+		if slices.ContainsFunc(voters, isDown) {
+			message += ", and start the other voters"
+		}
+	case len(slow) > 0 && !slices.ContainsFunc(voters, isDown):
+		message = fmt.Sprintf("no controller has responded, and the disks of brokers %v are slow; check the voters' disks first, and then that the voters are running", slow)
+	}
+	h.addWithHelp(problem.New(problem.NoQuorum, "quorum: %s", message), help)
+	h.add(problem.New(problem.MetadataStale, "the metadata is stale: without an active controller, failed brokers stay listed as leaders and in sync"))
+}
+
 func (q *Quorum) lags(voter QuorumReplica) bool {
 	return voter.Node != q.Leader && (voter.LagMs < 0 || voter.LagMs > maxVoterLag.Milliseconds())
 }
@@ -58,10 +90,10 @@ func (h *Health) addLaggingVoter(id int32) {
 	i := slices.IndexFunc(h.Details, func(p Problem) bool {
 		return (p.Kind == problem.BrokerDown || p.Kind == problem.BrokerUnreachable) && *p.Node == id
 	})
-	var message string
+	message, help := "", problem.VoterLagging.Help()
 	switch {
 	case i >= 0:
-		message = h.Details[i].Message
+		message, help = h.Details[i].Message, h.Details[i].Help
 	case h.Quorum.follows(id):
 		message = fmt.Sprintf("voter %d is running with a new disk, which has no vote; run klamm cluster quorum replace %[1]d", id)
 	case slices.ContainsFunc(h.Brokers, func(b Broker) bool { return b.ID == id }):
@@ -69,5 +101,5 @@ func (h *Health) addLaggingVoter(id int32) {
 	default:
 		message = fmt.Sprintf("voter %d is down or lagging; %s", id, replaceAdvice)
 	}
-	h.add(problem.New(problem.VoterLagging, "%s", message).OnNode(id))
+	h.addWithHelp(problem.New(problem.VoterLagging, "%s", message).OnNode(id), help)
 }

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -54,6 +55,35 @@ func TestStaleBrokerLeadsToTheLostQuorumOnlyWithoutAController(t *testing.T) {
 		h := &Health{Stale: isQuorumLost}
 		if h.add(problem.New(problem.MetadataStale, "stale")); !strings.HasSuffix(h.Details[0].Help, want) {
 			t.Errorf("got %s, want %s", h.Details[0].Help, want)
+		}
+	}
+}
+
+func TestVotersThatRunAreNotBlamedForAMissingController(t *testing.T) {
+	combined, dedicated := []int32{1, 2, 3}, []int32{101, 102, 103}
+	fast := func(voters []int32) probe { return probe{report: &problem.Report{Voters: voters}} }
+	slow := func(voters []int32) probe {
+		return probe{report: &problem.Report{Voters: voters, Delays: problem.Delays{Disk: slowDisk}}}
+	}
+	down, stalled := probe{err: errDialRefused}, probe{err: context.DeadlineExceeded}
+	const lost, slowCluster, start = "#a-lost-quorum", "#the-cluster-is-slow", "check that a majority of the voters is running"
+	for name, tt := range map[string]struct {
+		probes       [3]probe
+		advice, help string
+	}{
+		"slow disks":              {[3]probe{slow(combined), slow(combined), fast(combined)}, "voters [1 2 3] are running; the disks of brokers [1 2] are slow", slowCluster},
+		"no known cause":          {[3]probe{fast(combined), fast(combined), stalled}, "voters [1 2] are running; check their disks", lost},
+		"a bare majority":         {[3]probe{fast(combined), fast(combined), down}, "reach each other, and start the other voters", lost},
+		"disks that stall":        {[3]probe{slow(combined), stalled, stalled}, "check the voters' disks first", lost},
+		"a slow survivor":         {[3]probe{slow(combined), down, down}, start, lost},
+		"dedicated controllers":   {[3]probe{fast(dedicated), fast(dedicated), fast(dedicated)}, start, lost},
+		"those and slow disks":    {[3]probe{slow(dedicated), slow(dedicated), slow(dedicated)}, "check the voters' disks first", lost},
+		"brokers without reports": {[3]probe{}, start, lost},
+	} {
+		h := &Health{Stale: true, Brokers: []Broker{{ID: 1}, {ID: 2}, {ID: 3}}}
+		h.addNoQuorum(map[int32]probe{1: tt.probes[0], 2: tt.probes[1], 3: tt.probes[2]})
+		if !strings.Contains(h.Problems[0], tt.advice) || !strings.HasSuffix(h.Details[0].Help, tt.help) || h.Details[1].Help != h.Details[0].Help {
+			t.Errorf("%s: got %+v", name, h.Details)
 		}
 	}
 }

@@ -49,6 +49,8 @@ type APIConfig struct {
 	Backup func() *problem.Backup
 	// ControllerProblems, if set, requests the problems of controllers. It returns within seconds.
 	ControllerProblems func(ctx context.Context, ids []int32) []problem.Problem
+	// Voters, if set, lists the voters of the quorum beside the problems.
+	Voters func() []protocol.NodeID
 	// Data are the APIs about records (Produce, Fetch, ListOffsets), and Groups
 	// those of the coordinators.
 	Data, Groups []server.API

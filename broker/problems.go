@@ -32,7 +32,13 @@ func (b *Broker) withProblems(describeCluster server.API, cfg APIConfig) server.
 		if len(question.Controllers) > 0 && cfg.ControllerProblems != nil {
 			return problem.Report{Broker: int32(b.cfg.NodeID), Problems: cfg.ControllerProblems(ctx, question.Controllers)}, nil
 		}
-		return b.problemReport(cfg, calls.SubjectFilter(req)), nil
+		report := b.problemReport(cfg, calls.SubjectFilter(req))
+		if question.Voters && cfg.Voters != nil {
+			for _, voter := range cfg.Voters() {
+				report.Voters = append(report.Voters, int32(voter))
+			}
+		}
+		return report, nil
 	}
 	return calls.Extend(describeCluster, calls.HandleLater(problem.Call, serve))
 }

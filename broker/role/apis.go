@@ -59,6 +59,7 @@ func (s *services) apis() []server.API {
 		Problems:           s.problems,
 		ControllerProblems: s.controllerProblems,
 		Backup:             s.backupSummary,
+		Voters:             s.voters,
 	}
 	all.Data = calls.ExtendAll(all.Data, s.callHandlers(shares)...)
 	if cfg.Topics.AutoCreate {

@@ -37,7 +37,7 @@ func (s *services) metadataProblems() []problem.Problem {
 	}
 	return []problem.Problem{problem.New(problem.MetadataStale,
 		"broker %d cannot reach an active controller, so its metadata may be stale; "+
-			"if a controller is active, check the broker's network and CPU time, and otherwise start a majority of the voters", s.Config.Node.ID)}
+			"if a controller is active, check the broker's network and CPU time, and otherwise start the voters that are down, and check the disks of the others", s.Config.Node.ID)}
 }
 
 // voteProblems reports a controller without a vote. Among the observers, it looks like any other broker.

@@ -20,6 +20,8 @@ type Report struct {
 	// Backup is nil unless the broker is configured for one.
 	Backup *Backup `json:"backup,omitempty"`
 	Delays Delays  `json:"delays,omitzero"`
+	// Voters are the voters that the broker last knew, which nobody else can tell without an active controller.
+	Voters []int32 `json:"voters,omitempty"`
 }
 
 // Delays are the 90th percentiles of what a broker has recently waited for.
@@ -72,6 +74,8 @@ func Summarize(broker int32, all []Problem, mayDescribe func(topic, group string
 type Question struct {
 	// Controllers, if set, are the nodes whose problems the broker fetches in place of its own.
 	Controllers []int32 `json:"controllers,omitempty"`
+	// Voters asks for Report.Voters. Earlier releases ignore it.
+	Voters bool `json:"voters,omitempty"`
 }
 
 // Clients send Call to a broker, which sends ControllerCall to the controllers that the Question names.
