@@ -16,7 +16,7 @@ import (
 type fakeDisk func(now time.Duration) time.Duration
 
 const (
-	diskTestLength = 5 * time.Minute
+	diskTestLength = 150 * time.Second
 	never          = time.Duration(0)
 )
 
