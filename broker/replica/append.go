@@ -100,6 +100,9 @@ func (p *Partition) appendLocked(batch []byte, inSync bool, opts storage.AppendO
 		p.leading.unflushedFrom = min(p.leading.unflushedFrom, result.FirstOffset)
 		p.leading.unflushedTo = max(p.leading.unflushedTo, result.LastOffset+1)
 	}
+	if !inSync {
+		p.acknowledgeLocked(result)
+	}
 	p.advanceLocked()
 	return Appended{AppendResult: result, LeaderEpoch: p.state.LeaderEpoch}, nil
 }

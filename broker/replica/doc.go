@@ -30,7 +30,8 @@
 // without a leader, heartbeats report the local log (log_report.go), and whether that log still has
 // every record that was appended to it (completeness.go). Before a follower truncates records that may
 // have been acknowledged, it copies them to a separate directory (kept.go). The leader reports the records
-// that an unclean election has lost (loss.go).
+// that an unclean election has lost (loss.go). It also publishes which followers lack records that it has
+// acknowledged with acks=1, so that no early election loses those records (backlog.go).
 //
 // Other features keep their state in their own packages, and read a copy of each replica's state, such as
 // TierState. broker/internal/repair withdraws and repairs damaged replicas (heal.go).

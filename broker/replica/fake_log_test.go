@@ -204,6 +204,8 @@ func (t *recordedEvents) mayJoinISR(protocol.NodeID, protocol.BrokerEpoch, int, 
 	return time.Minute, true
 }
 
+func (t *recordedEvents) backlogChanged(*Partition, *backlog) {}
+
 func (t *recordedEvents) isAlive(protocol.NodeID) bool { return true }
 
 func (t *recordedEvents) isHealing() bool { return false }

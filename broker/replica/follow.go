@@ -118,6 +118,7 @@ func (at Position) showsBacklog(size int) bool {
 
 func (p *Partition) appendFetchedLocked(at Position, batches []byte, highWatermark, leaderLogStart int64) error {
 	p.following.matchedIn = at.LeaderEpoch
+	p.leading.acknowledgedTo = 0 // The leader has every record of this log.
 	if len(batches) > 0 {
 		if err := p.alignLocked(at, batches, leaderLogStart); err != nil {
 			return err
@@ -193,6 +194,7 @@ func (p *Partition) truncateLocked(truncate func(int64) error, offset int64) err
 	p.truncations++
 	p.following.joinSynced = false
 	p.highWatermark = min(p.highWatermark, offset)
+	p.leading.acknowledgedTo = min(p.leading.acknowledgedTo, offset)
 	if err := p.rewriteLocked(func() error { return truncate(offset) }); err != nil {
 		return fmt.Errorf("truncate %s to %d: %w", p.tp, offset, err)
 	}

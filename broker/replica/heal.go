@@ -80,8 +80,9 @@ func (p *Partition) repairSnapshot(img *metadata.Image) (_ repair.Replica, ok bo
 	}
 	return repair.Replica{
 		TopicPartition: p.tp, TopicID: p.topicID, Log: log, Assignment: assignment,
-		Stalls: p.following.appendFailed && slices.Contains(assignment.ISR, p.local) && len(assignment.ISR) > p.config.MinInSyncReplicas,
-		Moving: p.move != nil && p.move.reported,
+		Stalls:     p.following.appendFailed && slices.Contains(assignment.ISR, p.local) && len(assignment.ISR) > p.config.MinInSyncReplicas,
+		HasBacklog: p.hasBacklogLocked(),
+		Moving:     p.move != nil && p.move.reported,
 		HighWatermark: func() int64 {
 			offset, _ := p.HighWatermark()
 			return offset

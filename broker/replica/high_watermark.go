@@ -23,6 +23,8 @@ type follower struct {
 	// the time of its last fetch, and fetchedEnd is the leader's LEO at that time.
 	caughtUp, fetched time.Time
 	fetchedEnd        int64
+	// lackingSince is the time of the last append with acks=1 before which the follower had all records.
+	lackingSince time.Time
 	// repeats counts how often in a row the follower has fetched the same offset again, although
 	// the leader had records at that offset.
 	repeats int

@@ -218,7 +218,7 @@ func unavailableReplicas(img *metadata.Image, p *metadata.Partition) []protocol.
 }
 
 // lossByTruncationLocked returns the loss that a truncation to offset would cause. Uncommitted
-// records that a clean election has discarded do not count as a loss.
+// records that a clean election has discarded count as a loss only if they are a backlog (backlog.go).
 func (p *Partition) lossByTruncationLocked(offset int64) (loss storage.Loss, ok bool) {
 	loss = storage.Loss{From: max(offset, localStart(p.log)), To: p.log.LEO(), Expires: p.config.UncleanElections}
 	switch {
@@ -230,6 +230,9 @@ func (p *Partition) lossByTruncationLocked(offset int64) (loss storage.Loss, ok 
 		// A follower's high watermark lags behind the acknowledgements, most of all after a crash.
 		loss.Reason = fmt.Sprintf("leader %d lacks them after the unclean election of leader epoch %d",
 			p.state.Leader, p.state.UncleanEpoch)
+	case loss.From < p.leading.acknowledgedTo:
+		loss.Reason = fmt.Sprintf("leader %d lacks them; broker %d acknowledged them with acks=1 while it was the only in-sync replica",
+			p.state.Leader, p.local)
 	default:
 		return loss, false
 	}

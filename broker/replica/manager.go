@@ -107,6 +107,8 @@ type Manager struct {
 	isrs    isrCounts
 	writes  [writeShards]pendingWrites
 
+	// backlogs holds what the leaders have published for Backlogs.
+	backlogs partitionSet[*backlog]
 	// unopened are the replicas whose logs cannot be opened or are refused.
 	unopened partitionSet[error]
 	// postponed are the replicas whose latest role change waits until their running disk I/O ends

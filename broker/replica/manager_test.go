@@ -64,6 +64,7 @@ func (n *node) start() {
 // restart shuts down cleanly, starts, and applies the whole image as one delta.
 func (n *node) restart(img *metadata.Image) {
 	n.t.Helper()
+	n.manager.SaveBacklogs()
 	if err := n.store.Close(1, n.manager.HighWatermarks()); err != nil {
 		n.t.Fatal(err)
 	}

@@ -77,6 +77,11 @@ type leaderState struct {
 	// unflushedFrom is the first offset that must be synced before it counts as replicated here, or
 	// Never. unflushedTo is the end of the last append that required a sync (flush.messages).
 	unflushedFrom, unflushedTo int64
+	// acknowledgedTo is the end of the last append with acks=1 or acks=0. If the replica is replaced while it is
+	// alone in the ISR, it keeps the value until it has compared its log with the new leader's.
+	acknowledgedTo int64
+	// backlog is what the replica has published, or nil (backlog.go).
+	backlog *backlog
 	// awaitsManifest is set from the election of a tiered leader until its log has been compared
 	// with remote storage, and completed from there. replacingLog is set during LeadAfter.
 	awaitsManifest, replacingLog bool
@@ -225,6 +230,9 @@ func (p *Partition) become(after *metadata.Partition, act action, log partitionL
 		p.highWatermark = min(max(checkpointed, localStart(log)), log.LEO())
 	}
 	wasLeader := p.role == roleLeader
+	if wasLeader && act == actionFollow && p.isr.maximalSize() > 1 {
+		p.leading.acknowledgedTo = 0 // An ordinary failover may discard the records in flight.
+	}
 	unclean := p.uncleanLocked(after)
 	p.setStateLocked(after)
 	if err := dirErr(p.log); err != nil {
@@ -250,6 +258,7 @@ func (p *Partition) become(after *metadata.Partition, act action, log partitionL
 		p.role = roleFollower
 		p.leading.reset()
 		p.following.reset()
+		p.updateBacklogLocked()
 		p.waiters.wakeAll()
 	case actionUpdate:
 		p.waiters.wakeWatches() // the ISR may have changed
@@ -313,6 +322,7 @@ func (p *Partition) advanceLocked() {
 		followers: p.leading.followers,
 		minInSync: p.minInSyncLocked(),
 	})
+	p.updateBacklogLocked()
 	if !p.waiters.empty() {
 		p.waiters.wake(p.highWatermark, leo)
 	}
@@ -336,6 +346,7 @@ func (p *Partition) fail(err error) {
 
 func (p *Partition) failLocked(err error) {
 	p.role, p.err = roleNone, err
+	p.updateBacklogLocked()
 	p.waiters.wakeAll()
 }
 
@@ -345,6 +356,7 @@ func (p *Partition) stop(reason protocol.Error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.role, p.err = roleDeleted, reason
+	p.updateBacklogLocked()
 	p.waiters.wakeAll()
 }
 

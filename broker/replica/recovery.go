@@ -41,6 +41,8 @@ type recovery interface {
 	forget(p *Partition)
 	// keep copies records before they are truncated. It is called without Partition.mu.
 	keep(p *Partition, log partitionLog, loss storage.Loss) error
+	// saveBacklog stores the range of a replica's unreplicated records for the next start.
+	saveBacklog(p *Partition, log *storage.Log, loss storage.Loss) error
 	// beforeStray is called before a log becomes a stray. After an error, the log must keep its name.
 	beforeStray(tp protocol.TopicPartition) error
 	// readLosses updates the list of losses, to which beforeStray or a discard may have added.
@@ -86,6 +88,7 @@ func (m *Manager) newRecovery() recovery {
 	}
 	r.startup.read(r.logs)
 	r.readLosses()
+	r.savedBacklogs = r.takeSavedBacklogs()
 	return r
 }
 
@@ -104,6 +107,8 @@ type storeRecovery struct {
 	flushMode flushMode
 	reports   reportSet
 	losses    lossList
+	// savedBacklogs has the end offsets of the backlogs at the last shutdown. It is never modified.
+	savedBacklogs map[partitionKey]int64
 	// lastLeaders are the replicas that last led a partition which has no leader now.
 	lastLeaders partitionSet[struct{}]
 	// untruncated is the result of blocked.
@@ -116,6 +121,7 @@ func (r *storeRecovery) beforeRole(s step, log partitionLog) (oldCopy bool) {
 	if s.act != actionUpdate {
 		r.untruncated.remove(s.partition) // whether it must truncate depends on the leader
 	}
+	r.restoreBacklog(s.partition, log)
 	oldCopy = r.startup.unconfirmed.has(s.partition) && r.restoredFromCopy()
 	r.noteElection(s.partition, log.local(), s.after, oldCopy)
 	return oldCopy
@@ -211,3 +217,5 @@ func (noRecovery) logReportDue() bool                                { return fa
 func (noRecovery) logReportAnswered(logreport.Ack, bool)             {}
 func (noRecovery) listLosses() []logreport.Loss                      { return nil }
 func (noRecovery) releaseLosses([]string) ([]logreport.Loss, error)  { return nil, nil }
+
+func (noRecovery) saveBacklog(*Partition, *storage.Log, storage.Loss) error { return nil }

@@ -97,6 +97,7 @@ func (s *services) runRemovals(ctx context.Context) error {
 // closeLogs closes the logs and marks the shutdown as clean.
 func (s *services) closeLogs() error {
 	s.fetchers.Close()
+	s.replicas.SaveBacklogs()
 	if err := s.store.Close(s.broker.Epoch(), s.replicas.HighWatermarks()); err != nil {
 		return fmt.Errorf("close logs: %w", err)
 	}

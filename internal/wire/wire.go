@@ -21,6 +21,7 @@ type Tag uint32
 // The fields of requests and responses, with the code that defines each value.
 const (
 	Liveness    Tag = 10_000 // ApiVersions and BrokerHeartbeat, in both directions: package liveness
+	Backlogs    Tag = 10_001 // BrokerHeartbeat: package liveness
 	LogReport   Tag = 10_100 // BrokerHeartbeat and the admin APIs that describe logs: package logreport
 	LogDamage   Tag = 10_102 // BrokerHeartbeat: package logreport
 	LogReached  Tag = 10_103 // BrokerHeartbeat: package logreport

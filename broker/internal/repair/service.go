@@ -34,6 +34,8 @@ type Replica struct {
 	Assignment *metadata.Partition
 	// Stalls is set if the replica cannot append, and acks=all could do without it.
 	Stalls bool
+	// HasBacklog is set if the replica leads, and every in-sync follower lacks records that it has acknowledged.
+	HasBacklog bool
 	// Moving is set once a directory move has reported its destination.
 	Moving bool
 	// HighWatermark returns the current high watermark, for which a repair may have to wait.

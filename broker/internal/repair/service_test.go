@@ -48,6 +48,7 @@ type broker struct {
 	assignment    metadata.Partition
 	highWatermark int64
 	moving        bool
+	hasBacklog    bool
 	peerFenced    bool
 	peerErr       error
 
@@ -124,6 +125,7 @@ func (b *broker) replicas() (*metadata.Image, []Replica) {
 	b.check(delta.Replay(&record.RegisterBroker{BrokerID: 2, Fenced: b.peerFenced}))
 	return delta.Apply(3, 1, 0), []Replica{{
 		TopicPartition: testPartition, TopicID: topicID, Log: b.disk, Assignment: new(b.assignment), Moving: b.moving,
+		HasBacklog:    b.hasBacklog,
 		HighWatermark: func() int64 { return b.highWatermark },
 	}}
 }
@@ -205,12 +207,14 @@ func TestDamagedReplicaWithdrawsOnlyIfAnotherCanLead(t *testing.T) {
 		prepare   func(*broker)
 		withdraws bool
 	}{
-		"the other is in the ISR":           {func(*broker) {}, true},
-		"the other is fenced":               {func(b *broker) { b.peerFenced = true }, false},
-		"the other has withdrawn":           {func(b *broker) { b.assignment.Directories[1] = protocol.LostDir }, false},
-		"the other can rejoin the ISR":      {onlyInELR, false},
-		"uncommitted damage keeps it out":   {func(b *broker) { onlyInELR(b); b.highWatermark = 1 }, true},
-		"a move has reported its directory": {func(b *broker) { b.moving = true }, false},
+		"the other is in the ISR":                {func(*broker) {}, true},
+		"the other is fenced":                    {func(b *broker) { b.peerFenced = true }, false},
+		"the other has withdrawn":                {func(b *broker) { b.assignment.Directories[1] = protocol.LostDir }, false},
+		"the other can rejoin the ISR":           {onlyInELR, false},
+		"uncommitted damage keeps it out":        {func(b *broker) { onlyInELR(b); b.highWatermark = 1 }, true},
+		"the other lacks acknowledged records":   {func(b *broker) { b.hasBacklog = true }, false},
+		"it lacks them, and damage keeps it out": {func(b *broker) { onlyInELR(b); b.highWatermark, b.hasBacklog = 1, true }, false},
+		"a move has reported its directory":      {func(b *broker) { b.moving = true }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			runBroker(t, func(b *broker) {

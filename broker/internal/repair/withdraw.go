@@ -89,7 +89,12 @@ func conditionOf(img *metadata.Image, r Replica, local protocol.NodeID) conditio
 	damage := slices.DeleteFunc(r.Log.Damage(), func(d storage.DamagedRange) bool { return d.Suspected })
 	alternatives := slices.DeleteFunc(electable(img, p), func(id protocol.NodeID) bool { return id == local })
 	uncommittedDamage := len(damage) > 0 && damage[len(damage)-1].To > r.HighWatermark()
-	if len(alternatives) == 0 && uncommittedDamage && slices.Equal(p.ISR, []protocol.NodeID{local}) {
+	isAlone := slices.Equal(p.ISR, []protocol.NodeID{local})
+	switch {
+	case r.HasBacklog && (isAlone || !uncommittedDamage):
+		// Another leader would lack acknowledged records. The followers catch up first, or the operator discards the damage.
+		alternatives = nil
+	case isAlone && uncommittedDamage:
 		// No follower can pass uncommitted damage and join the ISR. But the ELR has all committed records.
 		alternatives = available(img, p, p.ELR)
 	}

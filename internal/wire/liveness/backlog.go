@@ -1,0 +1,87 @@
+package liveness
+
+import (
+	"encoding/json"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/internal/wire"
+	"github.com/klamm/klamm/protocol"
+)
+
+// Backlog says which possible successors of a partition's leader lack records that the leader has acknowledged
+// with acks=1. A leader describes each partition that has such a replica, and each partition that has an ELR.
+type Backlog struct {
+	Topic          string                  `json:"topic"`
+	Partition      int32                   `json:"partition"`
+	PartitionEpoch protocol.PartitionEpoch `json:"epoch"`
+	// Behind are the replicas whose election would lose acknowledged records.
+	Behind []protocol.NodeID `json:"behind,omitempty"`
+	// Records is the largest number of records that one of them may lack.
+	Records int64 `json:"records,omitempty"`
+	// NeedsLeader is set if Behind is not empty, and every in-sync follower is in it.
+	NeedsLeader bool `json:"needsLeader,omitempty"`
+}
+
+// TopicPartition returns the partition's name.
+func (b Backlog) TopicPartition() protocol.TopicPartition {
+	return protocol.TopicPartition{Topic: b.Topic, Partition: b.Partition}
+}
+
+// MaxBacklogs is the number of partitions that one heartbeat describes.
+const MaxBacklogs = 500
+
+// maxBacklogBytes has room for MaxBacklogs partitions with the longest topic names.
+const maxBacklogBytes = MaxBacklogs * 512
+
+// Backlogs describes the partitions that one broker leads. It is encoded as JSON.
+type Backlogs struct {
+	// Partitions is sorted by topic and partition.
+	Partitions []Backlog `json:"partitions"`
+	// BehindInOthers are the brokers that are behind in any partition that is omitted because of MaxBacklogs.
+	BehindInOthers []protocol.NodeID `json:"behindInOthers,omitempty"`
+}
+
+// TagBacklogs adds sorted backlogs to a BrokerHeartbeat request, if there are any.
+func TagBacklogs(tags *kmsg.Tags, all []Backlog) {
+	if len(all) == 0 {
+		return
+	}
+	b := Backlogs{Partitions: all[:min(len(all), MaxBacklogs)]}
+	for _, omitted := range all[len(b.Partitions):] {
+		b.BehindInOthers = append(b.BehindInOthers, omitted.Behind...)
+	}
+	slices.Sort(b.BehindInOthers)
+	b.BehindInOthers = slices.Compact(b.BehindInOthers)
+	encoded, _ := json.Marshal(b) // It has only numbers and text.
+	wire.Backlogs.Set(tags, encoded)
+}
+
+// BacklogsOf returns the backlogs of a BrokerHeartbeat request. The result is empty if the request has no valid field.
+func BacklogsOf(tags *kmsg.Tags) (b Backlogs) {
+	encoded := wire.Backlogs.Value(tags)
+	if len(encoded) == 0 || len(encoded) > maxBacklogBytes || json.Unmarshal(encoded, &b) != nil {
+		return Backlogs{}
+	}
+	return b
+}
+
+// Find returns the description of a partition.
+func (b Backlogs) Find(tp protocol.TopicPartition) (backlog Backlog, isDescribed bool) {
+	i, found := slices.BinarySearchFunc(b.Partitions, tp, func(b Backlog, tp protocol.TopicPartition) int {
+		return b.TopicPartition().Compare(tp)
+	})
+	if !found {
+		return Backlog{}, false
+	}
+	return b.Partitions[i], true
+}
+
+// Behind returns the replicas of a partition that are known or assumed to lack acknowledged records.
+func (b Backlogs) Behind(tp protocol.TopicPartition) []protocol.NodeID {
+	if backlog, isDescribed := b.Find(tp); isDescribed {
+		return backlog.Behind
+	}
+	return b.BehindInOthers
+}
