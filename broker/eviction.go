@@ -1,6 +1,12 @@
 package broker
 
-import "github.com/klamm/klamm/protocol"
+import (
+	"slices"
+
+	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/wire/liveness"
+	"github.com/klamm/klamm/protocol"
+)
 
 // IsEvicted reports whether the active controller keeps a broker out of an ISR with this many members, if that
 // ISR has its minimum.
@@ -12,9 +18,38 @@ func (b *Broker) IsEvicted(id protocol.NodeID, inSync int) bool {
 // Eviction returns the evidence for which this broker is evicted, or "". isReplaced is set if it leads no partition,
 // which its own metadata may not say yet.
 func (b *Broker) Eviction() (cause string, isReplaced bool) {
+	verdict := b.Verdict()
+	return verdict.Cause, verdict.IsReplaced
+}
+
+// Verdict returns what the last response of the active controller said about evictions.
+func (b *Broker) Verdict() liveness.Verdict {
 	if h := b.heartbeater.Load(); h != nil {
-		verdict := h.verdict.Load()
-		return verdict.Cause, verdict.IsReplaced
+		return *h.verdict.Load()
 	}
-	return "", false
+	return liveness.Verdict{}
+}
+
+// backlogReporter is a LogReporter that knows which followers lack acknowledged records.
+type backlogReporter interface {
+	Backlogs() []liveness.Backlog
+}
+
+var _ backlogReporter = (*replica.Manager)(nil)
+
+// backlogs returns nil until the logs are loaded.
+func (h *heartbeater) backlogs() []liveness.Backlog {
+	logs := h.logs.Load()
+	if logs == nil {
+		return nil
+	}
+	if reporter, ok := (*logs).(backlogReporter); ok {
+		return reporter.Backlogs()
+	}
+	return nil
+}
+
+// needsLeader reports whether the election of any successor could lose acknowledged records of a partition.
+func needsLeader(backlogs []liveness.Backlog) bool {
+	return slices.ContainsFunc(backlogs, func(b liveness.Backlog) bool { return b.NeedsLeader })
 }

@@ -157,8 +157,12 @@ func (h *heartbeater) send(ctx context.Context) time.Duration {
 	h.awaiting = false
 	h.mu.Unlock()
 	req, interval := kmsg.NewPtrBrokerHeartbeatRequest(), h.cfg.HeartbeatInterval
+	backlogs := h.backlogs()
+	liveness.TagBacklogs(&req.UnknownTags, backlogs)
 	if report, wantFence := h.report(); report != nil {
 		report.Tag(&req.UnknownTags)
+		// Fencing would elect a replica that lacks acknowledged records, although the hanging write may still return.
+		wantFence = wantFence && !needsLeader(backlogs)
 		unfence, interval = unfence && !wantFence, min(interval, liveness.HeartbeatInterval)
 	}
 	req.Version = req.MaxVersion()

@@ -13,6 +13,9 @@ const (
 	BalancerIntervalKey     = "klamm.balancer.interval.ms"
 )
 
+// EvictionsSuspendedKey suspends the evictions of running brokers.
+const EvictionsSuspendedKey = "klamm.evictions.suspended"
+
 // clusterKeys can be set only at run time, and only for all brokers. The whole cluster must agree on
 // them, which the brokers' files could not ensure.
 var clusterKeys = []Key{
@@ -22,6 +25,7 @@ var clusterKeys = []Key{
 	{Name: BalancerExcludeKey, Type: String, Valid: topicPattern{}, Support: honoured, Doc: "Topics whose whole names match are never moved or repaired automatically."},
 	{Name: BalancerPausedUntilKey, Type: Long, Default: "0", Valid: atLeast(0), Support: honoured, Doc: "The time, in milliseconds since the epoch, until which no automatic move starts. klamm cluster balancer pause sets it."},
 	{Name: BalancerIntervalKey, Type: Int, Default: "30000", Valid: between{100, 3_600_000}, Support: honoured, Doc: "How often the balancer checks the cluster. Its waits of five minutes, ten minutes and an hour change in proportion."},
+	{Name: EvictionsSuspendedKey, Type: Boolean, Default: "false", Support: honoured, Doc: "Whether a broker whose heartbeats arrive stays in its partitions, although it is unreachable or its disk is slow. true also ends every eviction (docs/reference/quorum.md#failure-detection)."},
 	{Name: PolicyProtectedKey, Type: String, Valid: topicPattern{}, Support: honoured, Doc: "Topics whose whole names match cannot be deleted, and refuse the requests that would destroy their records."},
 }
 

@@ -105,6 +105,8 @@ type Controller struct {
 	lastEpoch   protocol.ControllerEpoch
 	predecessor protocol.NodeID
 	evictions   evictions // also owned by Run
+	// backlogs has what each broker's last heartbeat said about its followers. Run owns it too.
+	backlogs map[protocol.NodeID]liveness.Backlogs
 
 	mu     sync.Mutex // guards the fields below; no other lock is taken under it
 	queue  []*op      // in the order of arrival
@@ -142,6 +144,7 @@ func New(cfg Config, log Log, images Images, logger zerolog.Logger) *Controller 
 		wake:        make(chan struct{}, 1),
 		predecessor: protocol.NoNode,
 	}
+	c.cfg.Env.Backlogs = func(id protocol.NodeID) liveness.Backlogs { return c.backlogs[id] }
 	c.cfg.Env.Evictions = func() liveness.Evictions { return c.evictions.current }
 	if cfg.Recovered != nil {
 		c.recovery.nextProducerID = images.Image().NextProducerID()
@@ -228,6 +231,7 @@ func (c *Controller) lead(ctx context.Context, leadership raftlog.Leadership, ch
 	c.logger.Info().Int32("controller_epoch", int32(leadership.Epoch)).Int64("offset", a.base.Offset()).Msg("became the active controller")
 	c.cfg.Env.Logs.Reset()
 	c.evictions = evictions{}
+	c.backlogs = make(map[protocol.NodeID]liveness.Backlogs)
 	c.open(a.activation())
 	if c.detector != nil {
 		c.detector.suspectAll(a.base, c.predecessor, leadership.Gone, a.began)

@@ -4,8 +4,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/cluster/clusterstate"
 	"github.com/klamm/klamm/internal/wire/liveness"
+	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -52,6 +54,20 @@ type eviction struct {
 }
 
 func (e *eviction) lasts(now time.Time) bool { return now.Sub(e.lastEvidence) < holds[e.hold] }
+
+// isCurrent reports whether evidence still arrives.
+func (e *eviction) isCurrent(now time.Time) bool { return now.Sub(e.lastEvidence) <= reportLifetime }
+
+// areEvictionsSuspended reports whether the operator has suspended the evictions of running brokers.
+func areEvictionsSuspended(img *metadata.Image) bool {
+	text, isSet := img.ConfigsOf(metadata.Resource{Type: metadata.ResourceBroker})(config.EvictionsSuspendedKey)
+	if !isSet {
+		return false
+	}
+	key, _ := config.DynamicKey(config.EvictionsSuspendedKey)
+	value, err := key.Parse(text)
+	return err == nil && value.Bool
+}
 
 // accuse records evidence against a broker.
 func (all *evictions) accuse(id protocol.NodeID, f fault, cause string, now time.Time) {
@@ -117,19 +133,32 @@ func (all *evictions) update(sessions map[protocol.NodeID]*session, now time.Tim
 	}
 	// Evidence that has evicted nobody when it arrived must not do so later, when its fault may be over.
 	evicted = slices.DeleteFunc(evicted, func(id protocol.NodeID) bool {
-		return now.Sub(all.of[id].lastEvidence) > reportLifetime && !slices.Contains(all.current.Evicted, id)
+		return !all.of[id].isCurrent(now) && !slices.Contains(all.current.Evicted, id)
 	})
 	slices.Sort(evicted)
 	all.current = liveness.Evictions{Evicted: evicted}
 	for _, id := range evicted {
-		own := sessions[id]
-		if own == nil || !all.of[id].isUnreachable || own.report.DiskHang > 0 {
-			continue
+		if own, e := sessions[id], all.of[id]; own != nil {
+			all.classify(id, e, own.report, now)
 		}
+	}
+}
+
+// classify adds what an evicted broker can still do to the current evictions, given its latest report.
+func (all *evictions) classify(id protocol.NodeID, e *eviction, report liveness.Report, now time.Time) {
+	if e.isUnreachable && e.isCurrent(now) && report.DiskHang == 0 {
 		all.current.Unreachable = append(all.current.Unreachable, id)
-		if len(own.report.Accused()) == 0 {
-			all.current.Following = append(all.current.Following, id)
+	}
+	// A dead or hanging replica is no copy. Writes that are only slow cost latency, which matters less than a copy.
+	if e.isAway || report.DiskHang >= liveness.DiskHangTimeout {
+		return
+	}
+	all.current.Following = append(all.current.Following, id)
+	for _, peer := range report.Accused() {
+		if all.current.CutOffFrom == nil {
+			all.current.CutOffFrom = make(map[protocol.NodeID][]protocol.NodeID)
 		}
+		all.current.CutOffFrom[id] = append(all.current.CutOffFrom[id], peer.ID)
 	}
 }
 
@@ -139,4 +168,17 @@ func (all *evictions) cause(id protocol.NodeID) (why string, isEvicted bool) {
 		return "", false
 	}
 	return all.of[id].cause, true
+}
+
+// verdict returns what a broker is told about the evictions.
+func (all *evictions) verdict(id protocol.NodeID, now time.Time) liveness.Verdict {
+	v := liveness.Verdict{Evictions: all.current.ForLeader(id)}
+	if slices.Contains(all.current.Evicted, id) {
+		e := all.of[id]
+		v.Cause, v.CauseLasts, v.Hold = e.cause, e.isCurrent(now), holds[e.hold]
+		if !v.CauseLasts {
+			v.Hold -= now.Sub(e.lastEvidence)
+		}
+	}
+	return v
 }

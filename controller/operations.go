@@ -38,6 +38,7 @@ func (c *Controller) RegisterBroker(req *kmsg.BrokerRegistrationRequest, deadlin
 			if ended := a.sessions.of[id]; ended != nil {
 				c.evictions.restarted(id, ended.heard)
 			}
+			delete(c.backlogs, id)
 			a.sessions.registered(id, last, int64(e) == first, now)
 			a.sessions.of[id].previous, a.sessions.of[id].served = previous, served
 			c.logger.Info().Int32("broker", int32(id)).Int64("broker_epoch", int64(e)).Msg("registered broker")
@@ -59,6 +60,7 @@ func (c *Controller) Heartbeat(req *kmsg.BrokerHeartbeatRequest, deadline time.T
 	if r, ok := logreport.ReportOf(&req.UnknownTags); ok {
 		logs = &r
 	}
+	backlogs := liveness.BacklogsOf(&req.UnknownTags)
 	var marked protocol.UUID
 	if value := wire.RemoteMarker.Value(&req.UnknownTags); len(value) == len(marked) {
 		marked = protocol.UUID(value)
@@ -70,6 +72,7 @@ func (c *Controller) Heartbeat(req *kmsg.BrokerHeartbeatRequest, deadline time.T
 	p = newPending(nil, "BrokerHeartbeat", "", deadline, func(a *activeState, resp **kmsg.BrokerHeartbeatResponse) (decision, error) {
 		if b, ok := a.pending.Broker(id); ok && int64(b.Epoch) == req.BrokerEpoch {
 			a.noteLogs(b, logs, p.op.received)
+			c.backlogs[id] = backlogs
 		}
 		d, err := c.heartbeat(a, req, report, marked, p.op.received, resp)
 		if err == nil && logs != nil {

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -64,6 +65,10 @@ func (a *activeState) noteReport(from incarnation, report liveness.Report, recei
 			evictions.accuse(of.broker, unreachable, why, now)
 		}
 	}
+	if areEvictionsSuspended(a.pending) {
+		// A silent broker is still replaced, because that needs no memory of the evidence.
+		evictions.of = nil
+	}
 	evictions.update(s.of, now)
 	// This is repeated, because an evicted broker gets into new partitions, and into partitions that need it for a while.
 	for _, id := range evictions.current.Evicted {
@@ -82,13 +87,12 @@ func (s *sessions) noteCommit(began time.Time) {
 
 // tagVerdict tells a broker which brokers are evicted, so that its partitions do not wait for them to catch up.
 func (a *activeState) tagVerdict(id protocol.NodeID, resp *kmsg.BrokerHeartbeatResponse) {
-	if evictions := &a.c.evictions; len(evictions.current.Evicted) > 0 {
-		cause, isEvicted := evictions.cause(id)
-		verdict := liveness.Verdict{
-			Evictions: evictions.current, Cause: cause, IsReplaced: isEvicted && !clusterstate.LeadsAnyPartition(a.pending, id),
-		}
-		verdict.Tag(&resp.UnknownTags)
+	if len(a.c.evictions.current.Evicted) == 0 {
+		return
 	}
+	verdict := a.c.evictions.verdict(id, time.Now())
+	verdict.IsReplaced = verdict.Cause != "" && !clusterstate.LeadsAnyPartition(a.pending, id)
+	verdict.Tag(&resp.UnknownTags)
 }
 
 func (a *activeState) isUnfenced(of incarnation) bool {
@@ -111,23 +115,30 @@ func (a *activeState) silence(of incarnation, now time.Time) (string, bool) {
 		return "", false
 	}
 	peer := liveness.Peer{ID: of.broker, Epoch: of.epoch}
-	witnesses, reporting := a.witnesses(of.broker, now, func(w *session) bool { return slices.Contains(w.report.Silent, peer) })
+	// Brokers whose own heartbeats are missing do not count, because several hosts can fail together.
+	pingers := slices.DeleteFunc(a.pingers(of.broker), func(id protocol.NodeID) bool { return !s.of[id].hasCurrentReport(now) })
+	witnesses := slices.DeleteFunc(slices.Clone(pingers), func(id protocol.NodeID) bool {
+		return !slices.Contains(s.of[id].report.Silent, peer)
+	})
+	if !isMajority(witnesses, pingers) {
+		return "", false
+	}
 	// Two brokers must agree. If there is only one, it must not be on the controller's node.
-	if len(witnesses) < 2 && (reporting != 1 || len(witnesses) != 1 || witnesses[0] == s.own) {
+	if len(witnesses) == 1 && (witnesses[0] == s.own || a.countReporting(of.broker, now) > 1) {
 		return "", false
 	}
 	return fmt.Sprintf("silent: no heartbeat at controller %d for %v, and no response to the pings of brokers %v",
 		s.own, now.Sub(heard).Round(100*time.Millisecond), witnesses), true
 }
 
-// unreachability reports whether the peers of a running broker agree that they cannot reach it, and describes the
-// evidence. One witness cannot begin an eviction, because either end of its link may be at fault. It can
-// prolong an eviction, because the other witness may be down.
+// unreachability reports whether most of the brokers that ping a running broker cannot reach it, and describes the
+// evidence. One witness cannot begin an eviction, because either end of its link may be at fault. It
+// prolongs an eviction if no other broker is left to ping.
 func (a *activeState) unreachability(of incarnation, now time.Time) (string, bool) {
 	s, isEvicted := a.sessions.of[of.broker], a.c.evictions.isUnreachable(of.broker, now)
 	// A broker that has not agreed to early fencing reports only while its disk hangs. Late heartbeats
 	// must not end an eviction, because a bad network delays them too.
-	if now.Sub(s.reported) > reportLifetime || !s.reportsSteadily() && !isEvicted || s.report.DiskHang > 0 {
+	if !s.hasCurrentReport(now) || (!s.reportsSteadily() && !isEvicted) || s.report.DiskHang > 0 {
 		return "", false
 	}
 	pinged := -1
@@ -136,32 +147,54 @@ func (a *activeState) unreachability(of incarnation, now time.Time) (string, boo
 			pinged = min(pinged+1, liveness.MaxPeers)
 		}
 	}
-	witnesses, _ := a.witnesses(of.broker, now, func(w *session) bool {
+	pingers, peer := a.pingers(of.broker), liveness.Peer{ID: of.broker, Epoch: of.epoch}
+	var witnesses []protocol.NodeID
+	for _, id := range pingers {
+		w := a.sessions.of[id]
 		accused := w.report.Accused()
 		// A witness that reaches few of its peers, or has just been cut off, is itself the likely cause.
-		return w.reportsSteadily() && len(accused) <= max(pinged/2, 1) && slices.Contains(accused, liveness.Peer{ID: of.broker, Epoch: of.epoch})
-	})
-	isProven := len(witnesses) >= 2 || len(witnesses) == 1 && isEvicted
+		isCredible := w.hasCurrentReport(now) && w.reportsSteadily() && len(accused) <= max(pinged/2, 1)
+		if isCredible && slices.Contains(accused, peer) {
+			witnesses = append(witnesses, id)
+		}
+	}
+	isProven := isMajority(witnesses, pingers) && (len(witnesses) >= 2 || isEvicted)
 	return fmt.Sprintf("unreachable: no response to the pings of brokers %v, although its heartbeats arrive", witnesses), isProven
 }
 
 func (s *session) reportsSteadily() bool { return s.reported.Sub(s.reportingSince) >= steadyHeartbeats }
 
-// witnesses returns the other unfenced brokers whose current reports accuse a broker, sorted. It also
-// counts all of them that have a current report.
-func (a *activeState) witnesses(accused protocol.NodeID, now time.Time, accuses func(*session) bool) (ids []protocol.NodeID, reporting int) {
+func (s *session) hasCurrentReport(now time.Time) bool { return now.Sub(s.reported) <= reportLifetime }
+
+func isMajority(witnesses, pingers []protocol.NodeID) bool { return 2*len(witnesses) > len(pingers) }
+
+// pingers returns the unfenced brokers that ping a broker and send reports, sorted.
+func (a *activeState) pingers(target protocol.NodeID) []protocol.NodeID {
+	var ids []protocol.NodeID
 	for b := range a.pending.Brokers() {
-		other := a.sessions.of[b.ID]
-		if other == nil || b.Fenced || b.ID == accused || now.Sub(other.reported) > reportLifetime {
-			continue
-		}
-		reporting++
-		if accuses(other) {
+		if !b.Fenced && b.ID != target {
 			ids = append(ids, b.ID)
 		}
 	}
+	slices.SortFunc(ids, func(x, y protocol.NodeID) int {
+		return cmp.Compare(liveness.RingDistance(x, target), liveness.RingDistance(y, target))
+	})
+	ids = slices.DeleteFunc(ids[:min(len(ids), liveness.MaxPeers)], func(id protocol.NodeID) bool {
+		s := a.sessions.of[id]
+		return s == nil || s.reported.IsZero()
+	})
 	slices.Sort(ids)
-	return ids, reporting
+	return ids
+}
+
+// countReporting counts the unfenced brokers that have a current report, except for one broker.
+func (a *activeState) countReporting(except protocol.NodeID, now time.Time) (n int) {
+	for b := range a.pending.Brokers() {
+		if s := a.sessions.of[b.ID]; s != nil && !b.Fenced && b.ID != except && s.hasCurrentReport(now) {
+			n++
+		}
+	}
+	return n
 }
 
 // queueEviction queues the eviction of a broker if there is evidence. The evidence must

@@ -3,6 +3,7 @@ package controller
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,17 +16,25 @@ import (
 )
 
 // reporters is a world of brokers that send reports. Broker 1 is on the controller's node.
-// min.insync.replicas is 2, and unclean elections are enabled.
+// min.insync.replicas is 2 by default, and unclean elections are enabled.
 type reporters struct {
 	*world
 	epochs map[int32]protocol.BrokerEpoch
 }
 
 func withReporters(t *testing.T, early bool, ids []int32, test func(w *reporters)) {
+	runReporters(t, early, 2, ids, test)
+}
+
+func withReportersAtMinISR(t *testing.T, minISR int, ids []int32, test func(w *reporters)) {
+	runReporters(t, true, minISR, ids, test)
+}
+
+func runReporters(t *testing.T, early bool, minISR int, ids []int32, test func(w *reporters)) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := testConfig()
 		cfg.EarlyFencing, cfg.Env.MaxPartitions = early, 2
-		cfg.Env.Static = config.FromMap(map[string]string{"min.insync.replicas": "2", "unclean.leader.election.enable": "true"})
+		cfg.Env.Static = config.FromMap(map[string]string{"min.insync.replicas": fmt.Sprint(minISR), "unclean.leader.election.enable": "true"})
 		w := &reporters{newWorld(t, cfg), map[int32]protocol.BrokerEpoch{}}
 		defer w.stop()
 		for _, id := range ids {
@@ -371,12 +380,173 @@ func TestLateHeartbeatsDoNotEndAnEviction(t *testing.T) {
 	})
 }
 
-func TestBrokerThatReachesNoPeerIsUnreachableButNoSecondCopy(t *testing.T) {
-	var all evictions
-	all.accuse(3, unreachable, "test", time.Time{})
-	cutOff := &session{report: liveness.Report{Silent: []liveness.Peer{{ID: 1}, {ID: 2}}}}
-	all.update(map[protocol.NodeID]*session{1: {}, 2: {}, 3: cutOff}, time.Time{})
-	if got := fmt.Sprint(all.current.Evicted, all.current.Unreachable, all.current.Following); got != "[3] [3] []" {
-		t.Errorf("the evicted, unreachable and following brokers are %s", got)
+func TestBrokerThatCannotReachItsLeaderIsNoSecondCopy(t *testing.T) {
+	withReportersAtMinISR(t, 1, []int32{1, 2, 3}, func(w *reporters) {
+		w.place([]int32{1, 3}, []int32{2, 3})
+		w.report(steadyHeartbeats+time.Second, steady(1, 2, 3))
+		w.report(2*time.Second, map[int32]liveness.Report{1: w.accusing(3), 2: w.accusing(3), 3: w.accusing(1)})
+		w.expect("1 [1]", "2 [2 3]")
+		if code := w.rejoin(3); code != protocol.ErrIneligibleReplica {
+			w.t.Errorf("a proposal to readmit the broker gets %v", code)
+		}
+	})
+}
+
+func TestHeldBrokerIsTheSecondCopy(t *testing.T) {
+	withReportersAtMinISR(t, 1, []int32{1, 2, 3}, func(w *reporters) {
+		w.place([]int32{2, 3})
+		for pause := range 2 {
+			w.report(5*time.Second, steady(1, 2, 3))
+			w.report(time.Second, steady(1, 2))
+			w.report(time.Second, map[int32]liveness.Report{1: w.accusing(3), 2: w.accusing(3)})
+			w.expect("2 [2]")
+			w.report(500*time.Millisecond, steady(1, 2, 3))
+			if code := w.rejoin(3); code != protocol.None {
+				w.t.Errorf("after pause %d, a proposal to readmit the broker gets %v", pause+1, code)
+			}
+		}
+		w.report(10*time.Second, steady(1, 3)) // The session of broker 2 expires.
+		w.expect("3 [3]")
+	})
+}
+
+func TestSlowDiskKeepsTheSecondCopyAndAHangingDiskDoesNot(t *testing.T) {
+	withReportersAtMinISR(t, 1, []int32{1, 2, 3}, func(w *reporters) {
+		w.place([]int32{3, 1}, []int32{3, 1, 2})
+		w.report(3*time.Second, map[int32]liveness.Report{1: {}, 2: {}, 3: {DiskHang: time.Second}})
+		w.expect("1 [3 1]", "1 [1 2]")
+		w.report(2*time.Second, map[int32]liveness.Report{1: {}, 2: {}, 3: {DiskHang: liveness.DiskHangTimeout}})
+		w.expect("1 [1]", "1 [1 2]")
+		w.report(250*time.Millisecond, steady(1, 2, 3))
+		if code := w.rejoin(3); code != protocol.None {
+			w.t.Errorf("after the hang, a proposal to readmit the broker gets %v", code)
+		}
+	})
+}
+
+func TestEvictedBrokerLeadsNoNewPartition(t *testing.T) {
+	for minISR, want := range map[int][]string{1: {"1 [1 2]", "1 [3 1]", "3 [3]"}, 3: {"1 [3 1 2]", "1 [3 1]", "3 [3]"}} {
+		withReportersAtMinISR(t, minISR, []int32{1, 2, 3}, func(w *reporters) {
+			w.cutOff(time.Second)
+			w.place([]int32{3, 1, 2}, []int32{3, 1}, []int32{3})
+			w.expect(want...)
+
+			req := kmsg.NewPtrCreatePartitionsRequest()
+			req.Topics = []kmsg.CreatePartitionsRequestTopic{{
+				Topic: "t0", Count: 2, Assignment: []kmsg.CreatePartitionsRequestTopicAssignment{{Replicas: []int32{3, 1, 2}}},
+			}}
+			if _, err := w.c.CreatePartitions(req, "", soon()).Wait(w.t.Context()); err != nil {
+				w.t.Fatal(err)
+			}
+			if p, _ := w.machine.Image().Partition(protocol.TopicPartition{Topic: "t0", Partition: 1}); fmt.Sprint(p.Leader, p.ISR) != want[0] {
+				w.t.Errorf("an added partition has the leader %d and the ISR %v", p.Leader, p.ISR)
+			}
+		})
 	}
+}
+
+func TestOnlyAMajorityOfThePingingBrokersEvicts(t *testing.T) {
+	for name, tt := range map[string]struct {
+		accusers []int32
+		isSilent bool
+		want     string
+	}{
+		"two of four":                       {accusers: []int32{4, 5}, want: "3 [3 1 2]"},
+		"two of four, without heartbeats":   {accusers: []int32{4, 5}, isSilent: true, want: "3 [3 1 2]"},
+		"three of four":                     {accusers: []int32{1, 4, 5}, want: "1 [1 2]"},
+		"three of four, without heartbeats": {accusers: []int32{1, 4, 5}, isSilent: true, want: "1 [1 2]"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withReporters(t, true, []int32{1, 2, 3, 4, 5}, func(w *reporters) {
+				w.place([]int32{3, 1, 2})
+				reports := steady(1, 2, 3, 4, 5)
+				w.report(steadyHeartbeats+time.Second, reports)
+				for _, id := range tt.accusers {
+					reports[id] = w.accusing(3)
+				}
+				if tt.isSilent {
+					delete(reports, 3)
+				}
+				w.report(5*time.Second, reports)
+				w.expect(tt.want)
+			})
+		})
+	}
+}
+
+func TestOneBadLinkDoesNotProlongAnEviction(t *testing.T) {
+	withReporters(t, true, []int32{1, 2, 3}, func(w *reporters) {
+		w.place([]int32{3, 1, 2})
+		w.cutOff(time.Second)
+		w.report(16*time.Second, map[int32]liveness.Report{1: {}, 2: w.accusing(3), 3: {}})
+		if code := w.rejoin(3); code != protocol.None {
+			w.t.Errorf("a proposal to readmit the broker gets %v", code)
+		}
+	})
+}
+
+func TestVerdictSaysWhenAnEvictionEnds(t *testing.T) {
+	var all evictions
+	began, sessions := time.Now(), map[protocol.NodeID]*session{1: {}, 2: {}, 3: {}}
+	all.accuse(3, unreachable, "test", began)
+	for after, want := range []string{"15s true", "14s false", "13s false"} {
+		now := began.Add(time.Duration(after) * time.Second)
+		all.update(sessions, now)
+		if v := all.verdict(3, now); fmt.Sprint(v.Hold, v.CauseLasts) != want {
+			t.Errorf("after %d s, the verdict is %+v", after, v)
+		}
+	}
+}
+
+func TestPreferredElectionNamesAnEviction(t *testing.T) {
+	withReporters(t, true, []int32{1, 2, 3}, func(w *reporters) {
+		w.place([]int32{3, 1})
+		w.cutOff(time.Second)
+		change, err := w.c.ElectLeaders(kmsg.NewPtrElectLeadersRequest(), "", soon()).Wait(w.t.Context())
+		if err != nil {
+			w.t.Fatal(err)
+		}
+		if message := *change.Response.Topics[0].Partitions[0].ErrorMessage; !strings.Contains(message, "broker 3, is evicted") {
+			w.t.Errorf("the election has failed with %q", message)
+		}
+	})
+}
+
+func (w *reporters) suspendEvictions(value string) {
+	w.t.Helper()
+	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeBroker,
+		Configs:      []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: config.EvictionsSuspendedKey, Value: &value}},
+	}}
+	change, err := w.c.IncrementalAlterConfigs(req, "", soon()).Wait(w.t.Context())
+	if err != nil || change.Response.Resources[0].ErrorCode != 0 {
+		w.t.Fatalf("got %+v and %v", change.Response, err)
+	}
+}
+
+func TestSuspensionEndsOnlyTheEvictionsOfRunningBrokers(t *testing.T) {
+	withReporters(t, true, []int32{1, 2, 3}, func(w *reporters) {
+		w.place([]int32{3, 1, 2})
+		w.cutOff(time.Second)
+		accusations := map[int32]liveness.Report{1: w.accusing(3), 2: w.accusing(3), 3: {}}
+		w.suspendEvictions("true")
+		w.report(250*time.Millisecond, accusations)
+		w.rejoin(3)
+		w.report(5*time.Second, accusations)
+		w.report(2*time.Second, map[int32]liveness.Report{1: {}, 2: {}, 3: {DiskHang: 5 * time.Second}})
+		w.expect("1 [1 2 3]")
+
+		w.suspendEvictions("false")
+		w.report(2*time.Second, steady(1, 2, 3))
+		w.expect("1 [1 2 3]")
+		w.report(2*time.Second, accusations)
+		w.expect("1 [1 2]")
+
+		w.suspendEvictions("true")
+		delete(accusations, 3)
+		if w.report(2*time.Second, accusations); !w.isFenced(3) {
+			w.t.Error("a silent broker is not fenced")
+		}
+	})
 }

@@ -90,8 +90,9 @@ func grow(img *metadata.Image, req *kmsg.CreatePartitionsRequestTopic, policies 
 		return nil, err
 	}
 	records := make([]record.Record, additional)
+	r := newPartitionRules(img, env, img.ConfigsOf(metadata.Resource{Type: metadata.ResourceTopic, Name: t.Name}))
 	for i := range records {
-		records[i] = newPartition(img, t.ID, int32(have+i), replicas[i])
+		records[i] = newPartition(img, t.ID, int32(have+i), replicas[i], r)
 	}
 	if wire.Mirror.In(&req.UnknownTags) {
 		because(records, ofMirror(mirrorstate.TopicOf(img, t.Name).Mirror, "partitions added on the source"))

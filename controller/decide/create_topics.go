@@ -152,8 +152,9 @@ func createTopic(img *metadata.Image, topic *kmsg.CreateTopicsRequestTopic, inhe
 	records = append(records, origin...)
 	records = append(records, mirrored...)
 	records = append(records, configRecords(img, topic.Topic, configs)...)
+	r := newPartitionRules(img, env, lookupOf(configs))
 	for i, assigned := range replicas {
-		records = append(records, newPartition(img, id, int32(i), assigned))
+		records = append(records, newPartition(img, id, int32(i), assigned, r))
 	}
 	if len(mirrored) > 0 {
 		because(records, record.CauseOf(mirrored[0]))
@@ -163,6 +164,15 @@ func createTopic(img *metadata.Image, topic *kmsg.CreateTopicsRequestTopic, inhe
 
 // setting is one config of a topic that is being created.
 type setting struct{ name, value string }
+
+func lookupOf(settings []setting) config.Lookup {
+	return func(name string) (string, bool) {
+		if i := slices.IndexFunc(settings, func(s setting) bool { return s.name == name }); i >= 0 {
+			return settings[i].value, true
+		}
+		return "", false
+	}
+}
 
 // topicConfigs validates the configs of a new topic. If a key is given twice, its last value
 // applies.
@@ -203,9 +213,9 @@ func configRecords(img *metadata.Image, topic string, settings []setting) []reco
 }
 
 // newPartition returns a partition's initial state. Its ISR has all active replicas, and the first
-// of them leads. There must be at least one.
-func newPartition(img *metadata.Image, topic protocol.UUID, id int32, replicas []protocol.NodeID) record.Record {
-	isr := activeReplicas(img, replicas)
+// of them leads, unless a broker is evicted. There must be at least one active replica.
+func newPartition(img *metadata.Image, topic protocol.UUID, id int32, replicas []protocol.NodeID, r rules) record.Record {
+	leader, isr := withoutEvicted(replicas, activeReplicas(img, replicas), r)
 	dirs := make([]protocol.UUID, len(replicas))
 	for i, replica := range replicas {
 		dirs[i] = defaultDir(img, replica)
@@ -215,7 +225,7 @@ func newPartition(img *metadata.Image, topic protocol.UUID, id int32, replicas [
 		TopicID:     topic,
 		Replicas:    replicas,
 		ISR:         isr,
-		Leader:      isr[0],
+		Leader:      leader,
 		Directories: dirs,
 	}
 }

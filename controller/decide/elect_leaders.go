@@ -1,6 +1,8 @@
 package decide
 
 import (
+	"slices"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/internal/cluster/clusterstate"
@@ -108,6 +110,9 @@ func electLeader(img *metadata.Image, topic string, id int32, kind int8, chosen 
 	case rec != nil:
 		explain(rec, uncleanElection)
 		return rec, nil
+	case kind == electPreferred && slices.Contains(r.evictions.Evicted, p.Replicas[0]):
+		return nil, protocol.Errorf(protocol.ErrPreferredLeaderNotAvailable,
+			"The preferred leader, broker %d, is evicted; klamm cluster health says why, and when that ends.", p.Replicas[0])
 	case kind == electPreferred:
 		return nil, protocol.Errorf(protocol.ErrPreferredLeaderNotAvailable, "The preferred leader was not available.")
 	default:

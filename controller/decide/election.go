@@ -7,6 +7,7 @@ import (
 	"github.com/klamm/klamm/internal/cluster/balancerstate"
 	"github.com/klamm/klamm/internal/cluster/clusterstate"
 	"github.com/klamm/klamm/internal/cluster/ownfeature"
+	"github.com/klamm/klamm/internal/wire/liveness"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -16,8 +17,12 @@ import (
 type rules struct {
 	// mayLead reports whether a replica is online. Only online replicas are elected.
 	mayLead func(id protocol.NodeID, dir protocol.UUID) bool
-	// evicted are the brokers that lead or join the ISR only if the partition needs them.
-	evicted []protocol.NodeID
+	// evictions names the brokers that lead or join the ISR only if the partition needs them.
+	evictions liveness.Evictions
+	// backlogs returns what a leader has said about its followers. It may be nil.
+	backlogs func(leader protocol.NodeID) liveness.Backlogs
+	// topic is the topic's name.
+	topic string
 	// minISR is min.insync.replicas. It may exceed the number of replicas; when all of them are in
 	// the ISR, none is left for the ELR.
 	minISR int
@@ -40,6 +45,14 @@ type rules struct {
 	tiered bool
 	// timeMs and metadataOffset say when the decision is made.
 	timeMs, metadataOffset int64
+}
+
+// behind returns the replicas that lack records which the partition's leader has acknowledged with acks=1.
+func (r rules) behind(p *metadata.Partition) []protocol.NodeID {
+	if r.backlogs == nil {
+		return nil
+	}
+	return r.backlogs(p.Leader).Behind(protocol.TopicPartition{Topic: r.topic, Partition: p.ID})
 }
 
 func (r rules) automaticMove(partition int32) (balancerstate.Move, bool) {
@@ -201,7 +214,8 @@ func eligible(p *metadata.Partition, want target, r rules) []protocol.NodeID {
 	return elr
 }
 
-// electClean returns a leader that has all committed records, or NoNode.
+// electClean returns a leader that has all committed records, or NoNode. A new leader is, if possible, a replica
+// that is not behind, and among those a replica that is not evicted.
 func electClean(p *metadata.Partition, want target, elr []protocol.NodeID, r rules) protocol.NodeID {
 	online := func(id protocol.NodeID) bool {
 		return slices.Contains(want.replicas, id) && r.mayLead(id, want.directory(p, id))
@@ -209,18 +223,20 @@ func electClean(p *metadata.Partition, want target, elr []protocol.NodeID, r rul
 	clean := func(id protocol.NodeID) bool {
 		return (slices.Contains(want.isr, id) || len(want.isr) == 0 && slices.Contains(elr, id)) && online(id)
 	}
-	healthy := func(id protocol.NodeID) bool { return clean(id) && !slices.Contains(r.evicted, id) }
+	healthy := func(id protocol.NodeID) bool { return clean(id) && !slices.Contains(r.evictions.Evicted, id) }
 	if want.preferred && healthy(want.replicas[0]) {
 		return want.replicas[0]
 	}
 	if clean(p.Leader) {
 		return p.Leader
 	}
-	if i := slices.IndexFunc(want.replicas, healthy); i >= 0 {
-		return want.replicas[i]
-	}
-	if i := slices.IndexFunc(want.replicas, clean); i >= 0 {
-		return want.replicas[i]
+	for _, candidates := range [][]protocol.NodeID{clusterstate.Without(want.replicas, r.behind(p)...), want.replicas} {
+		if i := slices.IndexFunc(candidates, healthy); i >= 0 {
+			return candidates[i]
+		}
+		if i := slices.IndexFunc(candidates, clean); i >= 0 {
+			return candidates[i]
+		}
 	}
 	return protocol.NoNode
 }
@@ -254,7 +270,9 @@ func rulesFor(img *metadata.Image, env Env, t *metadata.Topic, mayLead func(prot
 		mayLead: func(id protocol.NodeID, dir protocol.UUID) bool {
 			return mayLead(id) && clusterstate.IsDirOnline(img, id, dir)
 		},
-		evicted:        env.evictions().Evicted,
+		evictions:      env.evictions(),
+		backlogs:       env.Backlogs,
+		topic:          t.Name,
 		logsOf:         func(id protocol.NodeID) *brokerLogs { return env.Logs.of(img, id) },
 		automatic:      movesOf(img, t),
 		tiered:         topicValue(img, env, t.Name, "remote.storage.enable").Bool,
@@ -287,7 +305,8 @@ func (c *rulesCache) of(t *metadata.Topic) rules {
 	if !inherits || !c.inherited {
 		c.rules = rulesFor(c.img, c.env, t, c.mayLead)
 	}
-	c.topic, c.inherited, c.rules.automatic = t, inherits, movesOf(c.img, t)
+	c.topic, c.inherited = t, inherits
+	c.rules.topic, c.rules.automatic = t.Name, movesOf(c.img, t)
 	return c.rules
 }
 

@@ -53,6 +53,8 @@ type Env struct {
 	Voters func() []protocol.NodeID
 	// Evictions returns the brokers that are evicted. The controller sets it.
 	Evictions func() liveness.Evictions
+	// Backlogs returns what a broker has last said about the followers of its partitions. The controller sets it.
+	Backlogs func(protocol.NodeID) liveness.Backlogs
 	// NowMs returns the time in milliseconds since the Unix epoch. The controller sets it.
 	NowMs func() int64
 	// NewID returns ids for topics, ACLs and the remote store.
@@ -68,6 +70,13 @@ func (e *Env) evictions() liveness.Evictions {
 		return liveness.Evictions{}
 	}
 	return e.Evictions()
+}
+
+func (e *Env) backlogs(leader protocol.NodeID) liveness.Backlogs {
+	if e.Backlogs == nil {
+		return liveness.Backlogs{}
+	}
+	return e.Backlogs(leader)
 }
 
 // nowMs returns the time of the image's last record if NowMs is not set.

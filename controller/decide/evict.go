@@ -24,17 +24,15 @@ type Eviction struct {
 }
 
 // Evict removes a broker from the partitions that can do without it, before its session has
-// expired. The evidence may be wrong, so each of them keeps min.insync.replicas and a leader
-// from its ISR. With fence, a broker that no partition needs is also fenced. Without it the broker
-// is running, so it follows another leader in the partitions that need it only for their ISR. If its peers
-// cannot reach it, it also hands over to an eligible leader replica where it is alone in the ISR.
+// expired. The evidence may be wrong, so each of them keeps its acknowledged records and
+// min.insync.replicas. With fence, a broker that no partition needs is also fenced. Without it the broker
+// is running, so it follows another leader in the partitions that need it only for their ISR.
 func Evict(img *metadata.Image, id protocol.NodeID, why string, fence bool, env Env) Eviction {
 	b, ok := img.Broker(id)
 	if !ok || b.Fenced {
 		return Eviction{}
 	}
 	cache := activeRules(img, withBrokersMinISR(img, env), id)
-	isUnreachable := !fence && slices.Contains(env.evictions().Unreachable, id)
 	type step struct {
 		hosted
 		staysInISR bool
@@ -45,20 +43,22 @@ func Evict(img *metadata.Image, id protocol.NodeID, why string, fence bool, env 
 		if !hasToLeave(p, id, false) {
 			continue
 		}
-		h, r := hosted{t, p}, cache.of(t)
-		switch {
-		case isUnreachable && len(p.ISR) == 1 && hasSuccessor(p, p.ELR, id, r):
-			// The partition commits nothing, and no follower can return to this leader's ISR.
-			led = append(led, step{hosted: h})
-		case needs(p, id, r) || !fence && env.evictions().IsSecondCopy(id, len(p.ISR)-1):
+		r := cache.of(t)
+		leader := successor(p, id, r)
+		staysInISR := leader == protocol.NoNode || needsInISR(targetOf(p), leader, id, r)
+		if !fence && mayHandOverToELR(p, id, r, env) {
+			staysInISR = false
+		} else if staysInISR {
 			e.Kept++
-			if !fence && p.Leader == id && hasSuccessor(p, p.ISR, id, r) {
-				led = append(led, step{hosted: h, staysInISR: true})
+			// A silent broker that stays in the ISR would stall another leader too.
+			if fence || p.Leader != id || leader == protocol.NoNode {
+				continue
 			}
-		case p.Leader == id:
-			led = append(led, step{hosted: h})
-		default:
-			followed = append(followed, step{hosted: h})
+		}
+		if s := (step{hosted{t, p}, staysInISR}); p.Leader == id {
+			led = append(led, s)
+		} else {
+			followed = append(followed, s)
 		}
 	}
 	steps := append(led, followed...)
@@ -101,18 +101,75 @@ func withBrokersMinISR(img *metadata.Image, env Env) Env {
 	return env
 }
 
-// needs reports whether a partition would lack in-sync replicas or a leader without a broker.
-func needs(p *metadata.Partition, id protocol.NodeID, r rules) bool {
-	want := targetOf(p)
-	return !want.commits(clusterstate.Without(p.ISR, id), r) || !hasSuccessor(p, p.ISR, id, r)
+// needsInISR reports whether the target's ISR needs an evicted broker, for its minimum or as the second copy.
+func needsInISR(want target, leader, id protocol.NodeID, r rules) bool {
+	others, evictions := clusterstate.Without(want.isr, id), r.evictions.ForLeader(leader)
+	return !want.commits(others, r) || evictions.IsSecondCopy(id, evictions.Copies(others))
 }
 
-// hasSuccessor reports whether another of the candidates may lead, and is not evicted itself.
-func hasSuccessor(p *metadata.Partition, candidates []protocol.NodeID, id protocol.NodeID, r rules) bool {
+// successor returns the in-sync replica that can lead a partition without a broker, or NoNode. That is the current
+// leader if the broker is a follower.
+func successor(p *metadata.Partition, id protocol.NodeID, r rules) protocol.NodeID {
+	if p.Leader == id {
+		return firstFit(p, clusterstate.Without(p.ISR, r.behind(p)...), r)
+	}
+	// Beside an evicted leader, the broker may be the only replica that can take over.
+	if firstFit(p, p.ISR, r) == protocol.NoNode {
+		return protocol.NoNode
+	}
+	return p.Leader
+}
+
+// firstFit returns the first replica among the candidates that may lead and is not evicted, or NoNode.
+func firstFit(p *metadata.Partition, candidates []protocol.NodeID, r rules) protocol.NodeID {
 	want := targetOf(p)
-	return slices.ContainsFunc(candidates, func(other protocol.NodeID) bool {
-		return other != id && !slices.Contains(r.evicted, other) && r.mayLead(other, want.directory(p, other))
-	})
+	for _, id := range p.Replicas {
+		isEvicted := slices.Contains(r.evictions.Evicted, id)
+		if slices.Contains(candidates, id) && !isEvicted && r.mayLead(id, want.directory(p, id)) {
+			return id
+		}
+	}
+	return protocol.NoNode
+}
+
+// mayHandOverToELR reports whether an eligible leader replica can replace an unreachable leader that is alone in
+// the ISR. Such a partition commits nothing, and no follower can return to its ISR. The leader must have said, for the
+// current ISR, that the replica has every acknowledged record.
+func mayHandOverToELR(p *metadata.Partition, id protocol.NodeID, r rules, env Env) bool {
+	if len(p.ISR) != 1 || !slices.Contains(r.evictions.Unreachable, id) {
+		return false
+	}
+	backlog, isDescribed := env.backlogs(id).Find(protocol.TopicPartition{Topic: r.topic, Partition: p.ID})
+	if !isDescribed || backlog.PartitionEpoch != p.PartitionEpoch {
+		return false
+	}
+	return firstFit(p, clusterstate.Without(p.ELR, backlog.Behind...), r) != protocol.NoNode
+}
+
+// withoutEvicted returns the leader and the ISR of a new partition, given its active replicas. An evicted broker
+// leads, or is in the ISR, only if Evict would leave it there.
+func withoutEvicted(replicas, active []protocol.NodeID, r rules) (leader protocol.NodeID, isr []protocol.NodeID) {
+	healthy := clusterstate.Without(active, r.evictions.Evicted...)
+	if len(healthy) == 0 {
+		return active[0], active
+	}
+	want := target{replicas: replicas, isr: active}
+	for _, id := range r.evictions.Evicted {
+		if slices.Contains(want.isr, id) && !needsInISR(want, healthy[0], id, r) {
+			want.isr = clusterstate.Without(want.isr, id)
+		}
+	}
+	return healthy[0], want.isr
+}
+
+// newPartitionRules returns the rules for withoutEvicted. The lookup has the topic's own configs.
+func newPartitionRules(img *metadata.Image, env Env, configs config.Lookup) rules {
+	r := rules{evictions: env.evictions()}
+	if len(r.evictions.Evicted) > 0 {
+		key, _ := config.TopicKey(minISRKey)
+		r.minISR = int(key.ValueIn(topicLayers(img, withBrokersMinISR(img, env), configs)).Int)
+	}
+	return r
 }
 
 // readmission reports whether a proposal adds an evicted broker to an ISR that commits records without it.
@@ -125,11 +182,11 @@ func checkReadmission(img *metadata.Image, env Env) readmission {
 	}
 	return func(t *metadata.Topic, p *metadata.Partition, want target) bool {
 		return slices.ContainsFunc(want.isr, func(id protocol.NodeID) bool {
-			if slices.Contains(p.ISR, id) || !evictions.Excludes(id, len(want.isr)-1) {
+			if slices.Contains(p.ISR, id) || !slices.Contains(evictions.Evicted, id) {
 				return false
 			}
-			r := rules{minISR: int(topicValue(img, env, t.Name, minISRKey).Int)}
-			return want.commits(p.ISR, r) && want.commits(clusterstate.Without(want.isr, id), r)
+			r := rules{minISR: int(topicValue(img, env, t.Name, minISRKey).Int), evictions: evictions}
+			return want.commits(p.ISR, r) && !needsInISR(want, p.Leader, id, r)
 		})
 	}
 }

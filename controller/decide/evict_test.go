@@ -37,30 +37,65 @@ func TestWhenAnEvictionLeavesASingleCopy(t *testing.T) {
 	}
 }
 
-func TestOnlyAnUnreachableLeaderHandsOverToTheELR(t *testing.T) {
+// imageWith returns an image with three active brokers, eligible leader replicas, and the partition t-0.
+func imageWith(t *testing.T, isr, elr []protocol.NodeID) *metadata.Image {
 	id := protocol.UUID{1}
 	delta := metadata.NewDelta(metadata.Empty())
 	for _, rec := range []record.Record{
 		&record.FeatureLevel{Name: "eligible.leader.replicas.version", Level: 1},
-		&record.RegisterBroker{BrokerID: 1}, &record.RegisterBroker{BrokerID: 2}, &record.Topic{Name: "t", TopicID: id},
-		&record.Partition{TopicID: id, Replicas: []protocol.NodeID{1, 2}, ISR: []protocol.NodeID{1}, ELR: []protocol.NodeID{2}, Leader: 1},
+		&record.RegisterBroker{BrokerID: 1}, &record.RegisterBroker{BrokerID: 2}, &record.RegisterBroker{BrokerID: 3},
+		&record.Topic{Name: "t", TopicID: id},
+		&record.Partition{TopicID: id, Replicas: []protocol.NodeID{1, 2, 3}, ISR: isr, ELR: elr, Leader: 1, PartitionEpoch: 7},
 	} {
 		if err := delta.Replay(rec); err != nil {
 			t.Fatal(err)
 		}
 	}
-	img, evictions := delta.Apply(5, 1, 0), liveness.Evictions{Evicted: []protocol.NodeID{1}}
-	env := Env{Static: config.FromMap(map[string]string{minISRKey: "2"}), Evictions: func() liveness.Evictions { return evictions }}
-	if e := Evict(img, 1, "a slow disk", false, env); e.Kept != 1 || len(e.Records) != 0 {
-		t.Errorf("followers can still catch up with this leader, but got %+v", e)
+	return delta.Apply(6, 1, 0)
+}
+
+func TestEvictedLeaderHandsOverOnlyToAReplicaWithItsAcknowledgedRecords(t *testing.T) {
+	type ids = []protocol.NodeID
+	behind := func(epoch protocol.PartitionEpoch, behind ...protocol.NodeID) liveness.Backlogs {
+		return liveness.Backlogs{Partitions: []liveness.Backlog{{Topic: "t", PartitionEpoch: epoch, Behind: behind}}}
 	}
-	evictions.Unreachable = evictions.Evicted
-	e := Evict(img, 1, "unreachable", false, env)
-	if len(e.Records) != 1 {
-		t.Fatalf("got %+v", e)
-	}
-	change := e.Records[0].(*record.PartitionChange)
-	if got := fmt.Sprint(change.Leader, change.ISR, change.ELR); got != "2 [2] [1]" {
-		t.Errorf("the leader, ISR and ELR are %s", got)
+	const stays = "1 stays"
+	for name, tt := range map[string]struct {
+		isAlone, isReachable, isSilent bool
+		backlogs                       liveness.Backlogs
+		want                           string
+	}{
+		"no in-sync follower is behind":            {want: "2 [2 3] []"},
+		"the first follower is behind":             {backlogs: behind(7, 2), want: "3 [2 3] []"},
+		"both followers are behind":                {backlogs: behind(7, 2, 3), want: stays},
+		"both are behind a silent leader":          {backlogs: behind(7, 2, 3), isSilent: true, want: stays},
+		"both are behind in an omitted partition":  {backlogs: liveness.Backlogs{BehindInOthers: ids{2, 3}}, want: stays},
+		"no eligible replica is behind":            {isAlone: true, backlogs: behind(7), want: "2 [2] [1 3]"},
+		"the first eligible replica is behind":     {isAlone: true, backlogs: behind(7, 2), want: "3 [3] [1 2]"},
+		"both eligible replicas are behind":        {isAlone: true, backlogs: behind(7, 2, 3), want: stays},
+		"the description is of an earlier ISR":     {isAlone: true, backlogs: behind(6), want: stays},
+		"the leader describes nothing":             {isAlone: true, want: stays},
+		"the followers can catch up with a leader": {isAlone: true, isReachable: true, backlogs: behind(7), want: stays},
+	} {
+		img, evictions := imageWith(t, ids{1, 2, 3}, nil), liveness.Evictions{Evicted: ids{1}, Unreachable: ids{1}}
+		if tt.isAlone {
+			img = imageWith(t, ids{1}, ids{2, 3})
+		}
+		if tt.isReachable {
+			evictions.Unreachable = nil
+		}
+		e := Evict(img, 1, "test", tt.isSilent, Env{
+			Static:    config.FromMap(map[string]string{minISRKey: "2"}),
+			Evictions: func() liveness.Evictions { return evictions },
+			Backlogs:  func(protocol.NodeID) liveness.Backlogs { return tt.backlogs },
+		})
+		got := fmt.Sprint(e.Kept, " stays")
+		if len(e.Records) > 0 {
+			change := e.Records[0].(*record.PartitionChange)
+			got = fmt.Sprint(change.Leader, change.ISR, change.ELR)
+		}
+		if got != tt.want {
+			t.Errorf("%s: the leader, ISR and ELR are %s, want %s", name, got, tt.want)
+		}
 	}
 }

@@ -4,7 +4,8 @@
 // Brokers ping each other with ApiVersions requests that have the tag. A broker that may be
 // fenced early returns the tag. Each broker's heartbeats carry a Report of the peers that
 // have stopped responding, and the active controller compares the reports. Its responses
-// carry a Verdict while it keeps any broker out of its partitions.
+// carry a Verdict while it keeps any broker out of its partitions. Heartbeats also carry the
+// Backlogs of the sender's partitions, by which the controller chooses a successor.
 package liveness
 
 import (
@@ -27,6 +28,10 @@ const (
 	// MaxPeers is the number of brokers that each broker pings.
 	MaxPeers = 5
 )
+
+// RingDistance orders the brokers on a ring. Each broker pings the MaxPeers unfenced brokers at the shortest distance
+// from it. The ring is in hash order, because brokers with adjacent IDs often fail together.
+func RingDistance(from, to protocol.NodeID) uint32 { return uint32(to-from) * 2654435761 } // Knuth's hash
 
 // Peer is one incarnation of a broker.
 type Peer struct {
