@@ -5,14 +5,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/wire/liveness"
 	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
@@ -35,6 +38,8 @@ type AffectedPartition struct {
 	ISR       []int32 `json:"isr"`
 	Replicas  []int32 `json:"replicas"`
 	MinInSync int     `json:"minInSync"` // no more than there are replicas
+	// LostRecords is the largest number of records, acknowledged with acks=1, that the next leader may lack.
+	LostRecords int64 `json:"lostRecords,omitempty"`
 }
 
 // RemainingVoters counts all voters, those that would remain in sync, and the majority.
@@ -52,7 +57,7 @@ type RemainingVoters struct {
 const voterWait = 5 * time.Second
 
 // CanStop checks whether the nodes can be stopped together: their partitions keep
-// min.insync.replicas, and a majority of the voters remains.
+// their acknowledged records and min.insync.replicas, and a majority of the voters remains.
 func (c *Client) CanStop(ctx context.Context, nodes ...int32) (*StopCheck, error) {
 	var check *StopCheck
 	err := c.with(ctx, func(ctx context.Context, conn *client.Conn) error {
@@ -86,7 +91,8 @@ func (c *Client) CanStop(ctx context.Context, nodes ...int32) (*StopCheck, error
 		if err != nil {
 			return err
 		}
-		affected, err := withoutRecoverable(ctx, conn, affectedPartitions(topics, minInSync, nodes), nodes)
+		backlogs := c.askBacklogs(ctx, resp.(*kmsg.MetadataResponse).Brokers, nodes)
+		affected, err := withoutRecoverable(ctx, conn, affectedPartitions(topics, minInSync, backlogs, nodes), backlogs, nodes)
 		if err != nil {
 			return err
 		}
@@ -221,8 +227,49 @@ func minInSyncReplicas(ctx context.Context, from kmsg.Requestor, topics []kmsg.M
 	return found, nil
 }
 
+// backlogs has what the leaders say about the followers that lack acknowledged records.
+type backlogs map[topicIndex]liveness.Backlog
+
+// hasSuccessor reports whether one of the candidates is not behind in a partition.
+func (all backlogs) hasSuccessor(key topicIndex, candidates []int32) bool {
+	return len(idsWithout(candidates, protocol.Int32s(all[key].Behind))) > 0
+}
+
+// askBacklogs asks those of the brokers that are among the nodes. It omits a broker that does not respond, because
+// an operator must be able to stop a frozen broker. Kafka's brokers and earlier releases describe no backlogs.
+func (c *Client) askBacklogs(ctx context.Context, brokers []kmsg.MetadataResponseBroker, nodes []int32) backlogs {
+	ctx, cancel := context.WithTimeout(ctx, min(brokerTimeout, c.cfg.Timeout/4))
+	defer cancel()
+	reports := make([]*problem.Report, len(brokers))
+	var group sync.WaitGroup
+	for i, b := range brokers {
+		if !slices.Contains(nodes, b.NodeID) {
+			continue
+		}
+		group.Go(func() {
+			conn, err := client.Dial(ctx, net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))), c.connection)
+			if err != nil {
+				return
+			}
+			defer conn.Close()
+			reports[i], _, _ = askReport(ctx, conn, problem.Question{Backlogs: true})
+		})
+	}
+	group.Wait()
+	all := make(backlogs)
+	for i, report := range reports {
+		if report == nil || report.Broker != brokers[i].NodeID {
+			continue
+		}
+		for _, b := range report.Backlogs {
+			all[topicIndex{b.Topic, b.Partition}] = b
+		}
+	}
+	return all
+}
+
 // affectedPartitions returns the partitions that depend on nodes, sorted.
-func affectedPartitions(topics []kmsg.MetadataResponseTopic, minInSync map[string]int, nodes []int32) []AffectedPartition {
+func affectedPartitions(topics []kmsg.MetadataResponseTopic, minInSync map[string]int, backlogs backlogs, nodes []int32) []AffectedPartition {
 	stopped := func(id int32) bool { return slices.Contains(nodes, id) }
 	all := []AffectedPartition{}
 	for i := range topics {
@@ -235,12 +282,14 @@ func affectedPartitions(topics []kmsg.MetadataResponseTopic, minInSync map[strin
 				Topic: *topics[i].Topic, Partition: p.Partition, Leader: p.Leader, ISR: p.ISR, Replicas: p.Replicas,
 				MinInSync: min(required, len(p.Replicas)),
 			}
-			left := slices.DeleteFunc(slices.Clone(p.ISR), stopped)
+			key, left := topicIndex{s.Topic, p.Partition}, slices.DeleteFunc(slices.Clone(p.ISR), stopped)
 			switch {
 			case p.Leader < 0 && slices.ContainsFunc(p.Replicas, stopped):
 				s.Why = "leaderless"
 			case len(left) == len(p.ISR):
 				continue
+			case backlogs[key].Records > 0 && !backlogs.hasSuccessor(key, left):
+				s.Why, s.LostRecords = "losing records", backlogs[key].Records
 			case !slices.ContainsFunc(left, func(id int32) bool { return !slices.Contains(p.OfflineReplicas, id) }):
 				// A damaged replica, or one on a full disk, can be both in sync and offline.
 				s.Why = "offline"
@@ -260,11 +309,12 @@ func affectedPartitions(topics []kmsg.MetadataResponseTopic, minInSync map[strin
 
 // withoutRecoverable omits the partitions that already refuse acks=all, and that an eligible leader replica would take
 // over with enough running followers. Stopping a leader that its followers cannot reach makes them writable again.
-// If the eligible replicas are unknown, as before Kafka 4.0, it omits nothing.
-func withoutRecoverable(ctx context.Context, from kmsg.Requestor, affected []AffectedPartition, nodes []int32) ([]AffectedPartition, error) {
+// The leader must have said that the replica has every acknowledged record.
+func withoutRecoverable(ctx context.Context, from kmsg.Requestor, affected []AffectedPartition, backlogs backlogs, nodes []int32) ([]AffectedPartition, error) {
 	req, wanted := kmsg.NewPtrDescribeTopicPartitionsRequest(), make(map[topicIndex]int)
 	for _, p := range affected {
-		if p.Why != "offline" || len(p.ISR) >= p.MinInSync {
+		_, isDescribed := backlogs[topicIndex{p.Topic, p.Partition}]
+		if !isDescribed || len(p.ISR) >= p.MinInSync || len(idsWithout(p.ISR, nodes)) > 0 {
 			continue
 		}
 		wanted[topicIndex{p.Topic, p.Partition}] = p.MinInSync
@@ -275,17 +325,15 @@ func withoutRecoverable(ctx context.Context, from kmsg.Requestor, affected []Aff
 	recoverable := make(map[topicIndex]bool)
 	for hasMore := len(wanted) > 0; hasMore; {
 		resp, err := req.RequestWith(ctx, from)
-		if errors.Is(err, protocol.ErrUnsupportedVersion) {
-			break
-		} else if err != nil {
+		if err != nil {
 			return nil, fmt.Errorf("describe the eligible leader replicas: %w", err)
 		}
 		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {
 				key, running := topicIndex{text(t.Topic), p.Partition}, idsWithout(p.Replicas, slices.Concat(nodes, p.OfflineReplicas))
 				minInSync, isWanted := wanted[key]
-				recoverable[key] = isWanted && len(running) >= minInSync &&
-					slices.ContainsFunc(p.EligibleLeaderReplicas, func(id int32) bool { return slices.Contains(running, id) })
+				eligible := slices.DeleteFunc(p.EligibleLeaderReplicas, func(id int32) bool { return !slices.Contains(running, id) })
+				recoverable[key] = isWanted && len(running) >= minInSync && backlogs.hasSuccessor(key, eligible)
 			}
 		}
 		if hasMore = resp.NextCursor != nil; hasMore {

@@ -55,11 +55,36 @@ func TestAffectedPartitions(t *testing.T) {
 		topic := kmsg.NewMetadataResponseTopic()
 		topic.Topic, topic.Partitions = kmsg.StringPtr("t"), append(topic.Partitions, p)
 		var got string
-		for _, s := range affectedPartitions([]kmsg.MetadataResponseTopic{topic}, map[string]int{"t": tc.min}, tc.nodes) {
+		for _, s := range affectedPartitions([]kmsg.MetadataResponseTopic{topic}, map[string]int{"t": tc.min}, nil, tc.nodes) {
 			got = s.Why
 		}
 		if got != tc.want {
 			t.Errorf("%s, of which %d have to be in sync, without %v: %q, want %q", tc.partition, tc.min, tc.nodes, got, tc.want)
+		}
+	}
+}
+
+func TestStopOfALeaderIsRefusedWhileEverySuccessorIsBehind(t *testing.T) {
+	for _, tc := range []struct {
+		isr, nodes []int32
+		behind     []protocol.NodeID
+		want       string
+	}{
+		{[]int32{1}, []int32{1}, []protocol.NodeID{2, 3}, "losing records 2896"},
+		{[]int32{1, 2, 3}, []int32{1}, []protocol.NodeID{2, 3}, "losing records 2896"},
+		{[]int32{1, 2, 3}, []int32{1}, []protocol.NodeID{2}, ""},
+		{[]int32{1, 2, 3}, []int32{1, 3}, []protocol.NodeID{2}, "losing records 2896"},
+	} {
+		topics := []kmsg.MetadataResponseTopic{{
+			Topic:      new("t"),
+			Partitions: []kmsg.MetadataResponseTopicPartition{{Leader: 1, ISR: tc.isr, Replicas: []int32{1, 2, 3}}},
+		}}
+		var got string
+		for _, p := range affectedPartitions(topics, map[string]int{"t": 1}, backlogs{{"t", 0}: {Behind: tc.behind, Records: 2896}}, tc.nodes) {
+			got = fmt.Sprint(p.Why, " ", p.LostRecords)
+		}
+		if got != tc.want {
+			t.Errorf("%+v: got %q", tc, got)
 		}
 	}
 }
@@ -153,22 +178,31 @@ func (p pagedELRs) Request(_ context.Context, req kmsg.Request) (kmsg.Response, 
 	return resp, p.err
 }
 
-func TestPartitionsWithARunningEligibleReplicaDoNotPreventAStop(t *testing.T) {
-	for _, tc := range []struct {
-		err, wantErr error
-		want         []int32
-	}{{nil, nil, []int32{1}}, {protocol.ErrUnsupportedVersion, nil, []int32{0, 1, 2}}, {io.EOF, io.EOF, nil}} {
+func TestOnlyAnEligibleReplicaWithAllRecordsLetsALoneLeaderStop(t *testing.T) {
+	described := func(behind ...protocol.NodeID) backlogs {
+		return backlogs{{"t", 0}: {Behind: behind}, {"t", 1}: {}, {"t", 2}: {Behind: behind}}
+	}
+	for name, tc := range map[string]struct {
+		backlogs backlogs
+		err      error
+		want     []int32
+	}{
+		"no follower is behind":        {backlogs: described(), want: []int32{1}},
+		"one follower is behind":       {backlogs: described(2), want: []int32{0, 1}},
+		"the leader describes nothing": {want: []int32{0, 1, 2}},
+		"the ELRs cannot be read":      {backlogs: described(), err: io.EOF},
+	} {
 		var affected []AffectedPartition
 		for p := range int32(3) {
 			affected = append(affected, AffectedPartition{Topic: "t", Partition: p, Why: "offline", ISR: []int32{1}, MinInSync: 2})
 		}
-		left, err := withoutRecoverable(t.Context(), pagedELRs{[][]int32{{2}, nil, {3}}, tc.err}, affected, []int32{1})
+		left, err := withoutRecoverable(t.Context(), pagedELRs{[][]int32{{2}, nil, {3}}, tc.err}, affected, tc.backlogs, []int32{1})
 		var got []int32
 		for _, p := range left {
 			got = append(got, p.Partition)
 		}
-		if !errors.Is(err, tc.wantErr) || !reflect.DeepEqual(got, tc.want) {
-			t.Errorf("with the error %v: got %v and %v", tc.err, got, err)
+		if !errors.Is(err, tc.err) || !reflect.DeepEqual(got, tc.want) {
+			t.Errorf("%s: got %v and %v", name, got, err)
 		}
 	}
 }

@@ -10,6 +10,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/klamm/klamm/internal/wire/problem"
+	"github.com/klamm/klamm/protocol"
 )
 
 // Election hands a partition to its preferred leader, which is its first replica.
@@ -50,9 +53,30 @@ func (c *Client) PlanElections(ctx context.Context, topics map[string][]int32) (
 				elections = append(elections, e)
 			}
 		}
+		c.nameEvictions(ctx, elections)
 		return elections, nil
 	})
 }
+
+// nameEvictions explains the impossible elections whose preferred leader is evicted. If no broker says which brokers
+// are evicted, the errors stay as they are.
+func (c *Client) nameEvictions(ctx context.Context, elections []Election) {
+	i := slices.IndexFunc(elections, isOutOfSync)
+	if i < 0 {
+		return
+	}
+	report, _, _ := askReport(ctx, c.brokerWithin(c.briefTimeout(), elections[i].Leader), problem.Question{})
+	if report == nil {
+		return
+	}
+	for i, e := range elections {
+		if isOutOfSync(e) && slices.Contains(report.Evicted, protocol.NodeID(e.Preferred)) {
+			elections[i].Error = fmt.Sprintf("broker %d is evicted; klamm cluster health says why, and when that ends", e.Preferred)
+		}
+	}
+}
+
+func isOutOfSync(e Election) bool { return e.Leader >= 0 && e.Error != "" }
 
 // ElectPreferred holds the elections that have no Error, and returns all with their results.
 // The controller elects only replicas that are in sync, so no record is lost.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/internal/request/calls"
+	"github.com/klamm/klamm/internal/wire/liveness"
 	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
@@ -32,20 +33,21 @@ func (b *Broker) withProblems(describeCluster server.API, cfg APIConfig) server.
 		if len(question.Controllers) > 0 && cfg.ControllerProblems != nil {
 			return problem.Report{Broker: int32(b.cfg.NodeID), Problems: cfg.ControllerProblems(ctx, question.Controllers)}, nil
 		}
-		report := b.problemReport(cfg, calls.SubjectFilter(req))
-		if question.Voters && cfg.Voters != nil {
-			for _, voter := range cfg.Voters() {
-				report.Voters = append(report.Voters, int32(voter))
-			}
-		}
-		return report, nil
+		return b.problemReport(cfg, question, calls.SubjectFilter(req)), nil
 	}
 	return calls.Extend(describeCluster, calls.HandleLater(problem.Call, serve))
 }
 
-func (b *Broker) problemReport(cfg APIConfig, mayDescribe func(topic, group string) bool) problem.Report {
+func (b *Broker) problemReport(cfg APIConfig, question problem.Question, mayDescribe func(topic, group string) bool) problem.Report {
 	id := int32(b.cfg.NodeID)
 	report := problem.Report{Broker: id, Problems: problem.Summarize(id, cfg.Problems(), mayDescribe), Delays: b.Delays()}
+	if question.Voters && cfg.Voters != nil {
+		report.Voters = protocol.Int32s(cfg.Voters())
+	}
+	report.Evicted = b.Verdict().Evicted
+	if h := b.heartbeater.Load(); h != nil && question.Backlogs {
+		report.Backlogs = slices.DeleteFunc(h.backlogs(), func(b liveness.Backlog) bool { return !mayDescribe(b.Topic, "") })
+	}
 	if cfg.Backup != nil {
 		report.Backup = cfg.Backup()
 	}

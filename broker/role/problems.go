@@ -2,13 +2,16 @@ package role
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strconv"
 	"sync"
 	"time"
 
 	"github.com/klamm/klamm/api"
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/node/host"
+	"github.com/klamm/klamm/internal/wire/liveness"
 	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
@@ -86,16 +89,36 @@ func (s *services) overloadProblems() []problem.Problem {
 		s.Config.Node.ID, backlog.Duration.Round(time.Second), backlog.Logins, backlog.Requests)}
 }
 
-func (s *services) evictionProblems() []problem.Problem {
-	cause, isReplaced := s.broker.Eviction()
-	if cause == "" {
+func (s *services) evictionProblems() (all []problem.Problem) {
+	id, verdict := s.Config.Node.ID, s.broker.Verdict()
+	if verdict.Cause == "" && s.broker.DiskHang() == 0 {
 		return nil
 	}
-	id, advice := s.Config.Node.ID, "it returns by itself once the cause has ended"
-	if !isReplaced {
-		advice = "it still leads those that have no other in-sync replica; if they refuse writes, restart it, which loses the acks=1 records that no follower has"
+	if verdict.Cause != "" {
+		all = append(all, problem.New(problem.Evicted, "broker %d is evicted from its partitions (%s); %s", id, verdict.Cause, describeHold(verdict)))
 	}
-	return []problem.Problem{problem.New(problem.Evicted, "broker %d is evicted from its partitions (%s); %s", id, cause, advice)}
+	for _, b := range s.replicas.Backlogs() {
+		if b.NeedsLeader {
+			all = append(all, problem.New(problem.Evicted,
+				"broker %d keeps leading %s, because brokers %v lack up to %d of its acknowledged records; "+
+					"repair its network or disk so that they catch up, or stop it, which loses those records (docs/operate/runbook.md#an-evicted-broker)",
+				id, b.TopicPartition(), b.Behind, b.Records).OfTopic(b.Topic))
+		}
+	}
+	return all
+}
+
+// describeHold says when a broker's eviction ends.
+func describeHold(v liveness.Verdict) string {
+	const now = "; klamm config set brokers " + config.EvictionsSuspendedKey + "=true ends it now"
+	switch hold := max(v.Hold.Round(time.Second), time.Second); {
+	case v.Hold == 0: // The active controller runs an earlier release.
+		return "it returns by itself once the cause has ended"
+	case v.CauseLasts:
+		return fmt.Sprintf("repair the cause, and the eviction ends %v later", hold) + now
+	default:
+		return fmt.Sprintf("the cause has ended, and the eviction ends in %v", hold) + now
+	}
 }
 
 func (s *services) diskProblems() (all []problem.Problem) {

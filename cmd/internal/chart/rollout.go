@@ -283,6 +283,10 @@ func describeRisk(check *admin.StopCheck) string {
 	if v := check.Voters; v.Concerned && v.Left < v.Needed {
 		return fmt.Sprintf("only %d of %d voters would remain", v.Left, v.All)
 	}
+	if i := slices.IndexFunc(check.Partitions, func(p admin.AffectedPartition) bool { return p.LostRecords > 0 }); i >= 0 {
+		p := check.Partitions[i]
+		return fmt.Sprintf("%s-%d would lose up to %d acknowledged records", p.Topic, p.Partition, p.LostRecords)
+	}
 	p := check.Partitions[0]
 	return fmt.Sprintf("%d partitions would be impaired, such as %s-%d (%s)", len(check.Partitions), p.Topic, p.Partition, p.Why)
 }

@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/internal/wire"
+	"github.com/klamm/klamm/internal/wire/liveness"
+	"github.com/klamm/klamm/protocol"
 )
 
 // MaxPerKind bounds the problems of one kind that a Report spells out.
@@ -22,6 +24,10 @@ type Report struct {
 	Delays Delays  `json:"delays,omitzero"`
 	// Voters are the voters that the broker last knew, which nobody else can tell without an active controller.
 	Voters []int32 `json:"voters,omitempty"`
+	// Backlogs describes the partitions that the broker leads and the principal may describe, if the Question asks for that.
+	Backlogs []liveness.Backlog `json:"backlogs,omitempty"`
+	// Evicted are the brokers that the active controller has evicted.
+	Evicted []protocol.NodeID `json:"evicted,omitempty"`
 }
 
 // Delays are the 90th percentiles of what a broker has recently waited for.
@@ -76,6 +82,8 @@ type Question struct {
 	Controllers []int32 `json:"controllers,omitempty"`
 	// Voters asks for Report.Voters. Earlier releases ignore it.
 	Voters bool `json:"voters,omitempty"`
+	// Backlogs asks for Report.Backlogs.
+	Backlogs bool `json:"backlogs,omitempty"`
 }
 
 // Clients send Call to a broker, which sends ControllerCall to the controllers that the Question names.

@@ -22,13 +22,14 @@ func newCanStopCommand() *cobra.Command {
 		Use:   "can-stop NODE...",
 		Short: "Check whether nodes can be stopped safely",
 		Long: `Check whether the nodes of a running klamm or Kafka cluster can be stopped together.
-Stopping them is safe if their partitions keep min.insync.replicas in-sync replicas, and a
-majority of the voters remains. A voter counts if it catches up within 5 s.
-If stopping them is not safe, the command lists the affected partitions:
+Stopping them is safe if their partitions keep their acknowledged records and
+min.insync.replicas in-sync replicas, and a majority of the voters remains. A voter counts if
+it catches up within 5 s. If stopping them is not safe, the command lists the affected partitions:
 
-  offline       no healthy in-sync replica would remain
-  no acks=all   the ISR would be too small for producers with acks=all
-  leaderless    the partition has no leader now, and may need one of these nodes
+  losing records   the next leader would lack records that were acknowledged with acks=1
+  offline          no healthy in-sync replica would remain
+  no acks=all      the ISR would be too small for producers with acks=all
+  leaderless       the partition has no leader now, and may need one of these nodes
 
 The exit code is 0 if it is safe, and 1 if it is not or the check failed. With --wait,
 the command repeats the check while it is not safe, and a failed check has code 3.
@@ -96,7 +97,11 @@ func printStopCheck(w io.Writer, c *admin.StopCheck) error {
 		if i == 0 {
 			table.Row("  TOPIC", "PARTITION", "WOULD BE", "LEADER", "ISR", "REPLICAS", "MIN ISR")
 		}
-		table.Row("  "+p.Topic, p.Partition, p.Why, p.Leader, cli.FormatIDs(p.ISR), cli.FormatIDs(p.Replicas), p.MinInSync)
+		why := p.Why
+		if p.LostRecords > 0 {
+			why = fmt.Sprintf("%s (up to %d)", why, p.LostRecords)
+		}
+		table.Row("  "+p.Topic, p.Partition, why, p.Leader, cli.FormatIDs(p.ISR), cli.FormatIDs(p.Replicas), p.MinInSync)
 	}
 	table.Notes("next step", nextSteps(c))
 	return table.Flush()
