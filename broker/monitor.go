@@ -115,8 +115,7 @@ func (m *monitor) run(ctx context.Context, heartbeat func()) {
 	}
 }
 
-// pingedPeers returns the next unfenced brokers on a ring. The ring is in hash order, because
-// brokers with adjacent IDs often fail together.
+// pingedPeers returns the next unfenced brokers on the ring of liveness.RingDistance.
 func pingedPeers(img *metadata.Image, own protocol.NodeID) []liveness.Peer {
 	var peers []liveness.Peer
 	for b := range img.Brokers() {
@@ -124,7 +123,7 @@ func pingedPeers(img *metadata.Image, own protocol.NodeID) []liveness.Peer {
 			peers = append(peers, liveness.Peer{ID: b.ID, Epoch: b.Epoch})
 		}
 	}
-	distance := func(p liveness.Peer) uint32 { return uint32(p.ID-own) * 2654435761 } // Knuth's hash
+	distance := func(p liveness.Peer) uint32 { return liveness.RingDistance(own, p.ID) }
 	slices.SortFunc(peers, func(a, b liveness.Peer) int { return cmp.Compare(distance(a), distance(b)) })
 	return peers[:min(len(peers), liveness.MaxPeers)]
 }

@@ -25,7 +25,8 @@
 // A broker is fenced when its session expires or, with Config.Probe, as soon as its process
 // is known to have exited (evidence.go). With Config.EarlyFencing, the controller evicts a broker
 // before its session expires if several nodes report that it does not respond, or if its disk
-// hangs. The eviction covers only the partitions that can do without the broker (silence.go). After
+// hangs. The eviction covers only the partitions that keep their acknowledged records and a second
+// copy without the broker (silence.go, invariant 31), and lasts for a hold (evictions.go). After
 // an outage of the quorum, a restarted broker need not wait for its previous session to expire if
 // its registration proves that the previous process has ended (restart.go). Voters change one at a
 // time (voters.go, KIP-853): the caller waits for Raft outside the loop, and the record goes

@@ -18,7 +18,8 @@ import (
 // A frozen or unreachable broker closes no connection. It is evicted from its partitions
 // before its session expires if it has missed heartbeats here and other brokers report that
 // it ignores their pings. A broker whose heartbeats arrive is evicted without being fenced, if its
-// peers cannot reach it, or if it reports that its own disk hangs.
+// peers cannot reach it, or if it reports that its own disk hangs. Only a majority of the brokers
+// that ping a broker counts as evidence against it.
 const (
 	// missedHeartbeats is the silence that the controller must have seen itself.
 	missedHeartbeats = 2 * liveness.HeartbeatInterval

@@ -110,7 +110,7 @@ var descriptions = []description{
 	{MetadataStale, Error, oneBroker, "runbook.md#the-cluster-is-slow"},
 	{LimitReached, Warning, oneBroker, "runbook.md#a-limit-is-reached"},
 	{Overloaded, Warning, oneBroker, "runbook.md#the-cluster-is-slow"},
-	{Evicted, Warning, oneBroker, "runbook.md#the-cluster-is-slow"},
+	{Evicted, Warning, oneBroker, "runbook.md#an-evicted-broker"},
 	{ControllerWithoutVote, Warning, oneBroker, "nodes.md#add-a-voter"},
 	{InternalTopicBlocked, Warning, oneBroker, "runbook.md#an-internal-topic-is-missing"},
 	{InternalTopicMissing, Error, oneBroker, "runbook.md#an-internal-topic-is-missing"},
