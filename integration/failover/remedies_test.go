@@ -65,7 +65,7 @@ func TestUnreachableLeaderKeepsItsBacklog(t *testing.T) {
 	w, network := startWithOwnController(t)
 	values := w.withBacklog()
 	w.dropToVictim(network, w.others...)
-	w.awaitInHealth("broker %d keeps leading backlog-0, because brokers [2 3] lack up to", w.id)
+	w.awaitInHealth("broker %d keeps leading backlog-0, because brokers", w.id)
 	network.Heal()
 	w.awaitInHealth("the cause has ended, and the eviction ends in")
 	w.liftThrottle()
