@@ -1,8 +1,6 @@
 package broker
 
 import (
-	"slices"
-
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/internal/wire/liveness"
 	"github.com/klamm/klamm/protocol"
@@ -47,9 +45,4 @@ func (h *heartbeater) backlogs() []liveness.Backlog {
 		return reporter.Backlogs()
 	}
 	return nil
-}
-
-// needsLeader reports whether the election of any successor could lose acknowledged records of a partition.
-func needsLeader(backlogs []liveness.Backlog) bool {
-	return slices.ContainsFunc(backlogs, func(b liveness.Backlog) bool { return b.NeedsLeader })
 }

@@ -162,7 +162,7 @@ func (h *heartbeater) send(ctx context.Context) time.Duration {
 	if report, wantFence := h.report(); report != nil {
 		report.Tag(&req.UnknownTags)
 		// Fencing would elect a replica that lacks acknowledged records, although the hanging write may still return.
-		wantFence = wantFence && !needsLeader(backlogs)
+		wantFence = wantFence && !liveness.Backlogs{Partitions: backlogs}.NeedsLeader()
 		unfence, interval = unfence && !wantFence, min(interval, liveness.HeartbeatInterval)
 	}
 	req.Version = req.MaxVersion()

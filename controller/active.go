@@ -369,6 +369,10 @@ func (c *Controller) fenceGone(s suspicion) {
 		if !ok || b.Epoch != s.epoch || b.InControlledShutdown || !a.sessions.confirmCrash(s, c.queuedHeartbeat(s.incarnation)) {
 			return decision{}, nil
 		}
+		if c.backlogs[s.broker].NeedsLeader() {
+			// A firewall can imitate an exit. The broker's silence moves its other partitions a moment later.
+			return decision{}, nil
+		}
 		records, more := decide.Fence(a.pending, s.broker, decide.ProcessGone, c.cfg.Env, &leaving)
 		c.fenced(&c.fencedBy.evidence, s.broker, records, more).Dur("after", time.Since(s.since)).Msg("fenced: its process is gone")
 		return decision{records: records, more: more}, nil

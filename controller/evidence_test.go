@@ -13,6 +13,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/wire/liveness"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -162,6 +163,24 @@ func TestDeadBrokerIsFencedAtOnce(t *testing.T) {
 		// The next incarnation need not wait for the session to expire.
 		w.shut("b2-BROKER:9092", false)
 		w.joinAt(2, 'c')
+	})
+}
+
+func TestRefusedConnectionsDoNotFenceALeaderWithABacklog(t *testing.T) {
+	evidence(t, func(t *testing.T, w *probedWorld) {
+		req := beat(2, w.two, w.machine.Image().Offset())
+		liveness.TagBacklogs(&req.UnknownTags, []liveness.Backlog{{Topic: "t", Behind: []protocol.NodeID{3}, NeedsLeader: true}})
+		if _, err := w.c.Heartbeat(req, soon()).Wait(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		w.shut("b2-BROKER:9092", true)
+		w.c.Disconnected(2, w.two)
+		time.Sleep(2 * refusalPause)
+		if w.fenced(2) {
+			t.Error("the broker is fenced before its session has expired")
+		}
+		w.beat(2, w.two)
+		w.die(2, w.two)
 	})
 }
 

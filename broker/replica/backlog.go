@@ -102,12 +102,12 @@ func (p *Partition) publishBacklogLocked(b *backlog) {
 // behindLocked appends the possible successors that are behind to a slice. It also returns the largest number of
 // records that one of them may lack.
 func (p *Partition) behindLocked(behind []protocol.NodeID) (_ []protocol.NodeID, records int64) {
-	// The previous leader may have acknowledged any record from before this leadership.
-	acknowledged := max(p.leading.acknowledgedTo, p.leading.from, p.highWatermark)
+	acknowledged := max(p.leading.acknowledgedTo, p.leading.recoveredTo, p.highWatermark)
 	electsAnyReplica := p.config.UncleanElections && len(p.isr.committed) == 1
 	if acknowledged == p.highWatermark && !electsAnyReplica {
 		return behind, 0
 	}
+	acknowledged = min(acknowledged, p.log.LEO()) // A mirror or a restore can replace a leader's log.
 	for i := range p.leading.followers {
 		f := &p.leading.followers[i]
 		end := max(f.leo, p.highWatermark) // The ISR and the ELR have all committed records.

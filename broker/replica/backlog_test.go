@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
@@ -23,12 +24,10 @@ func newLeaderOfThree(t *testing.T) *leaderOfThree {
 	n.apply(&record.RegisterBroker{BrokerID: 1, LogDirs: []protocol.UUID{n.store.Dirs()[0].ID()}})
 	n.apply(
 		&record.Topic{Name: "t", TopicID: firstTopic},
+		&record.Config{ResourceType: metadata.ResourceTopic, ResourceName: "t", Name: "min.insync.replicas", Value: new("2")},
 		&record.Partition{TopicID: firstTopic, Leader: 1, Replicas: all, ISR: all},
 	)
 	p, _ := n.manager.Partition(firstTopic, 0)
-	config := *p.Config()
-	config.MinInSyncReplicas = 2
-	p.setConfig(&config)
 	l := &leaderOfThree{n, p}
 	l.fetch(2, 0)
 	l.fetch(3, 0)
@@ -111,6 +110,14 @@ func TestEligibleReplicaIsBehindIfItLacksAnyAcknowledgedRecord(t *testing.T) {
 	l.wantBacklog("[2] lack 2, needs its leader: true")
 	l.change(electCleanly)
 	l.wantBacklog("")
+}
+
+func TestRestartedLeaderAssumesThatItsUncommittedRecordsWereAcknowledged(t *testing.T) {
+	l := newLeaderOfThree(t)
+	l.write(true)
+	l.change(leaveLeaderAlone)
+	l.restart(l.image)
+	l.wantBacklog("[2 3] lack 2, needs its leader: true")
 }
 
 func TestEveryFollowerCountsIfUncleanElectionsAreEnabled(t *testing.T) {

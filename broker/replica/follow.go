@@ -118,7 +118,7 @@ func (at Position) showsBacklog(size int) bool {
 
 func (p *Partition) appendFetchedLocked(at Position, batches []byte, highWatermark, leaderLogStart int64) error {
 	p.following.matchedIn = at.LeaderEpoch
-	p.leading.acknowledgedTo = 0 // The leader has every record of this log.
+	p.leading.acknowledgedTo, p.leading.recoveredTo = 0, 0 // The leader has every record of this log.
 	if len(batches) > 0 {
 		if err := p.alignLocked(at, batches, leaderLogStart); err != nil {
 			return err

@@ -80,6 +80,9 @@ type leaderState struct {
 	// acknowledgedTo is the end of the last append with acks=1 or acks=0. If the replica is replaced while it is
 	// alone in the ISR, it keeps the value until it has compared its log with the new leader's.
 	acknowledgedTo int64
+	// recoveredTo is the LEO at which the replica became leader, if it has not followed a leader since the broker's
+	// start. An earlier process may have acknowledged any record below it.
+	recoveredTo int64
 	// backlog is what the replica has published, or nil (backlog.go).
 	backlog *backlog
 	// awaitsManifest is set from the election of a tiered leader until its log has been compared
@@ -232,6 +235,9 @@ func (p *Partition) become(after *metadata.Partition, act action, log partitionL
 	wasLeader := p.role == roleLeader
 	if wasLeader && act == actionFollow && p.isr.maximalSize() > 1 {
 		p.leading.acknowledgedTo = 0 // An ordinary failover may discard the records in flight.
+	}
+	if act == actionLead && p.following.matchedIn < 0 {
+		p.leading.recoveredTo = p.log.LEO()
 	}
 	unclean := p.uncleanLocked(after)
 	p.setStateLocked(after)

@@ -85,3 +85,8 @@ func (b Backlogs) Behind(tp protocol.TopicPartition) []protocol.NodeID {
 	}
 	return b.BehindInOthers
 }
+
+// NeedsLeader reports whether fencing the broker could lose acknowledged records of one of its partitions.
+func (b Backlogs) NeedsLeader() bool {
+	return len(b.BehindInOthers) > 0 || slices.ContainsFunc(b.Partitions, func(b Backlog) bool { return b.NeedsLeader })
+}
