@@ -1,12 +1,9 @@
 package node
 
 import (
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/base/turns"
 	"github.com/klamm/klamm/internal/request/access"
-	"github.com/klamm/klamm/internal/wire/liveness"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 	"github.com/klamm/klamm/telemetry"
@@ -28,8 +25,7 @@ func (n *node) isFromNode(listener config.Listener, kind protocol.ListenerKind) 
 	}
 	return func(req *server.Request) bool {
 		conn := req.Conn
-		versions, _ := req.Body.(*kmsg.ApiVersionsRequest)
-		if isPing := versions != nil && liveness.IsPing(&versions.UnknownTags); !isPing && !access.IsBetweenNodes(req) || conn.LoggingIn() {
+		if !access.IsBetweenNodes(req) || conn.LoggingIn() {
 			return false
 		}
 		isAllowed, isNamed := n.authorization.guard.MayActAsNode(conn)

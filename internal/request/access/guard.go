@@ -49,7 +49,7 @@ func (g *Guard) Protect(kind protocol.ListenerKind, apis []server.API) []server.
 	for i := range apis {
 		key := kmsg.Key(apis[i].Key)
 		if slices.Contains(open, key) {
-			apis[i].Access = server.Open
+			apis[i].Access = g.serveOpen
 		} else if r, ok := rules[kind][key]; ok {
 			apis[i].Access = g.enforce(r)
 		}

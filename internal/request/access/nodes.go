@@ -1,17 +1,23 @@
 package access
 
 import (
+	"context"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/auth"
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/wire/liveness"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// IsBetweenNodes reports whether a request is of a kind that nodes send to each other. Any client can send it.
+// IsBetweenNodes reports whether a request is of a kind that nodes send to each other. Such a request takes no turn
+// and counts toward no quota. Any client can send it, so the caller must also check for ClusterAction.
 func IsBetweenNodes(req *server.Request) bool {
 	switch body := req.Body.(type) {
+	case *kmsg.ApiVersionsRequest:
+		return liveness.IsPing(&body.UnknownTags)
 	case *kmsg.FetchRequest:
 		replica := body.ReplicaID
 		if body.Version >= 15 {
@@ -48,3 +54,20 @@ func (g *Guard) MayActAsNode(conn *server.Conn) (isAllowed, isNamed bool) {
 	decision := g.decide(g.cfg.Image(), client, question{kmsg.ACLOperationClusterAction, kmsg.ACLResourceTypeCluster, auth.ClusterName})
 	return decision.Allowed, decision.Allowed && decision.Reason != auth.NoACL
 }
+
+// serveOpen is the rule of the APIs that every client may use. A request without Permissions counts as allowed
+// to do everything, so a ping from a client without ClusterAction gets Permissions that deny it.
+func (g *Guard) serveOpen(ctx context.Context, req *server.Request, handle server.Handler) server.Answer {
+	if IsBetweenNodes(req) {
+		if isAllowed, _ := g.MayActAsNode(req.Conn); !isAllowed {
+			req.Permissions = noPermissions{}
+		}
+	}
+	return handle(ctx, req)
+}
+
+// noPermissions denies every operation, and logs nothing.
+type noPermissions struct{}
+
+func (noPermissions) Authorize(kmsg.ACLOperation, kmsg.ACLResourceType, string) bool { return false }
+func (noPermissions) Allows(kmsg.ACLOperation, kmsg.ACLResourceType, string) bool    { return false }

@@ -16,6 +16,9 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/auth"
+	"github.com/klamm/klamm/internal/request/access"
+	"github.com/klamm/klamm/internal/wire/liveness"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -350,6 +353,32 @@ func TestRequestPercentage(t *testing.T) {
 		heartbeat.Permissions = deny{}
 		expect(w, "a client's heartbeat", w.send(heartbeat, slow), time.Second)
 	})
+}
+
+func TestOnlyThePingsOfNodesAreExemptFromQuotas(t *testing.T) {
+	loaded := make(chan struct{})
+	close(loaded)
+	guard := access.New(access.Config{Authorizer: auth.Authorizer{SuperUsers: []string{"User:node"}}, Image: metadata.Empty, Loaded: loaded})
+	unprotected := []server.API{{Key: protocol.KeyAPIVersions, Handle: respond}}
+	protected := guard.Protect(protocol.BrokerListener, unprotected)
+	ping := kmsg.NewPtrApiVersionsRequest()
+	liveness.MarkPing(&ping.UnknownTags)
+	for name, test := range map[string]struct {
+		apis     []server.API
+		req      *server.Request
+		throttle int32
+	}{
+		"a ping without an authorizer":   {unprotected, request("ANONYMOUS", "", ping), 0},
+		"a ping with ClusterAction":      {protected, request("node", "", ping), 0},
+		"a ping without ClusterAction":   {protected, request("alice", "", ping), 1000},
+		"an ApiVersions that is no ping": {protected, request("node", "", kmsg.NewPtrApiVersionsRequest()), 1000},
+	} {
+		inWorld(t, func(w *world) {
+			w.set("user", Request, 0.0001)
+			answer := w.Enforce(protocol.BrokerListener, test.apis)[0].Serve(w.t.Context(), test.req)
+			expect(w, name, answer.Response.(*kmsg.ApiVersionsResponse).ThrottleMillis, test.throttle)
+		})
+	}
 }
 
 func TestMutations(t *testing.T) {
