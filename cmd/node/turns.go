@@ -13,7 +13,7 @@ import (
 func (n *node) openTurns() (*turns.IdleSignal, error) {
 	idle, err := turns.NewIdleSignal()
 	if err == nil {
-		n.Turns = turns.New(n.Budget.Processors, idle.Await)
+		n.Turns = turns.NewForProcess(n.Budget.Processors, idle.Await)
 	}
 	return idle, err
 }

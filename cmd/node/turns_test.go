@@ -58,3 +58,22 @@ func TestClaimDoesNotMakeAClientANode(t *testing.T) {
 		}
 	}
 }
+
+func TestProcessorsAloneDoNotEnlargeARound(t *testing.T) {
+	firstRound := func(processors int) (admitted int) {
+		n := new(node)
+		n.Budget.Processors = processors
+		idle, err := n.openTurns()
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer idle.Close()
+		for n.Turns.TryTake(1) {
+			admitted++
+		}
+		return admitted
+	}
+	if large, small := firstRound(64), firstRound(2); large != small {
+		t.Errorf("before the node has had any CPU time, a round admits %d requests with 64 processors, and %d with 2", large, small)
+	}
+}

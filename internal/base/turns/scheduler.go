@@ -87,8 +87,8 @@ func (w *waiter) leaveLocked() bool {
 
 // Scheduler admits the client work of one node. It is safe for concurrent use.
 type Scheduler struct {
-	perRound  int
-	awaitIdle func()
+	// awaitRound returns when the next round may begin, with the number of processors that the round is for.
+	awaitRound func() (processors int)
 	// left is what the current round still admits. It is not positive while any work waits.
 	left atomic.Int64
 
@@ -102,10 +102,17 @@ type Scheduler struct {
 	elsewhereSince time.Time
 }
 
-// New returns a scheduler for a number of processors. It calls awaitIdle before each round.
+// New returns a scheduler for a fixed number of processors. It calls awaitIdle before each round.
 func New(processors int, awaitIdle func()) *Scheduler {
-	s := &Scheduler{perRound: processors * CostPerProcessor, awaitIdle: awaitIdle, nodeHosts: map[netip.Addr]bool{}}
-	s.left.Store(int64(s.perRound))
+	return newScheduler(processors, func() int {
+		awaitIdle()
+		return processors
+	})
+}
+
+func newScheduler(processors int, awaitRound func() int) *Scheduler {
+	s := &Scheduler{awaitRound: awaitRound, nodeHosts: map[netip.Addr]bool{}}
+	s.left.Store(int64(processors * CostPerProcessor))
 	return s
 }
 
@@ -182,13 +189,13 @@ func (s *Scheduler) endOvertaking(w *waiter) {
 
 // runRounds returns when no work waits.
 func (s *Scheduler) runRounds() {
-	for hasBacklog := true; hasBacklog; hasBacklog = s.admitRound() {
-		s.awaitIdle()
+	for hasBacklog := true; hasBacklog; {
+		hasBacklog = s.admitRound(s.awaitRound() * CostPerProcessor)
 	}
 }
 
 // admitRound gives each queue with waiters an equal share of a round, and reports whether any work still waits.
-func (s *Scheduler) admitRound() (hasBacklog bool) {
+func (s *Scheduler) admitRound(perRound int) (hasBacklog bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	sharers := make([]*list.List, 0, len(s.queues))
@@ -201,9 +208,9 @@ func (s *Scheduler) admitRound() (hasBacklog bool) {
 			sharers = append(sharers, queue)
 		}
 	}
-	left, backlog := s.perRound, time.Since(s.backlogSince)
+	left, backlog := perRound, time.Since(s.backlogSince)
 	for _, queue := range sharers {
-		for spent := 0; queue.Len() > 0 && spent < s.perRound/len(sharers); {
+		for spent := 0; queue.Len() > 0 && spent < perRound/len(sharers); {
 			w := queue.Front().Value.(*waiter)
 			w.leaveLocked()
 			w.admitted <- backlog
