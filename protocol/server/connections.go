@@ -125,6 +125,13 @@ func (cs *Connections) SetCapacity(capacity int) {
 	cs.capacity = capacity
 }
 
+// spare returns for how many more connections the process has descriptors and memory.
+func (cs *Connections) spare() int {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	return max(cmp.Or(cs.capacity, Unlimited)-len(cs.open), 0)
+}
+
 // protectedLocked tells whether a listener is the protected one, and not alone.
 func (cs *Connections) protectedLocked(listener string) bool {
 	return listener == cs.limits.Protected && len(cs.paces) > 1

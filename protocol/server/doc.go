@@ -24,7 +24,8 @@
 //
 // With Config.Turns, each step of a handshake, each request, each response that has waited and each MiB of a
 // large response takes a turn (turns.go), unless the connection is from a node. In a lasting backlog, the
-// requests of a client that has left are skipped.
+// requests of a client that has left are skipped. New connections then wait as bare sockets in the listener's
+// lobby, which the hosts of nodes pass (lobby.go). That needs Linux and a *net.TCPListener.
 //
 // An invalid request closes the connection after the responses to earlier requests.
 // When a client disconnects, its parked responses are dropped. When the context of

@@ -108,9 +108,10 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 		interrupt(ln)
 	})
 	defer stop()
-	for accepted := 1; ctx.Err() == nil; accepted++ {
-		s.awaitAcceptTurn(ctx, accepted)
-		nc, err := ln.Accept()
+	lobby := newLobby(s, ln)
+	defer lobby.empty(func(nc net.Conn) { s.serve(ctx, nc, &conns) })
+	for ctx.Err() == nil {
+		nc, err := lobby.accept(ctx)
 		switch {
 		case err == nil:
 			if s.cfg.Connections.awaitRate(ctx, s.cfg.Listener, func() bool { return peerHasClosed(nc) }) != nil {

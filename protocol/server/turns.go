@@ -29,8 +29,6 @@ const (
 	unknownCost = turns.CostPerProcessor / 8
 	// heavyCost is the least cost of a request that waits in the queue for heavy work.
 	heavyCost = turns.CostPerProcessor / 4
-	// acceptsPerTurn is how many connections a listener accepts in one turn. Each costs 1.
-	acceptsPerTurn = turns.CostPerProcessor
 )
 
 const (
@@ -202,13 +200,6 @@ func (r *Request) BeginWait() (end func() (hasLeft bool)) {
 		}
 		produce, isProduce := r.Body.(*kmsg.ProduceRequest)
 		return c.history.hasLeft && (!isProduce || produce.Acks != 0)
-	}
-}
-
-// awaitAcceptTurn paces the accepting of connections, which a storm of reconnects would let take all CPU time.
-func (s *Server) awaitAcceptTurn(ctx context.Context, accepted int) {
-	if s.cfg.Turns != nil && accepted%acceptsPerTurn == 0 {
-		_ = s.cfg.Turns.Await(ctx, turns.Work{Class: turns.Accept, Cost: acceptsPerTurn}) // The caller checks ctx.
 	}
 }
 

@@ -54,6 +54,8 @@ type Work struct {
 	// Overtaken is Busy or Heavy, and replaces the class Quiet after overtakenFor.
 	Overtaken Class
 	Cost      int
+	// Connections is the number of new connections that wait for Accept work.
+	Connections int
 	// From is the address of the client.
 	From netip.Addr
 	// IsUnwanted, if set, reports whether the client has left. It is called before work is admitted from a
@@ -89,6 +91,8 @@ func (w *waiter) leaveLocked() bool {
 type Scheduler struct {
 	// awaitRound returns when the next round may begin, with the number of processors that the round is for.
 	awaitRound func() (processors int)
+	// processors is the number that the current round is for.
+	processors atomic.Int64
 	// left is what the current round still admits. It is not positive while any work waits.
 	left atomic.Int64
 
@@ -112,9 +116,13 @@ func New(processors int, awaitIdle func()) *Scheduler {
 
 func newScheduler(processors int, awaitRound func() int) *Scheduler {
 	s := &Scheduler{awaitRound: awaitRound, nodeHosts: map[netip.Addr]bool{}}
+	s.processors.Store(int64(processors))
 	s.left.Store(int64(processors * CostPerProcessor))
 	return s
 }
+
+// Processors returns the number of processors that the current round is for.
+func (s *Scheduler) Processors() int { return int(s.processors.Load()) }
 
 // TryTake charges work to the current round, and reports whether the round admits it.
 func (s *Scheduler) TryTake(cost int) bool { return s.left.Add(-int64(cost)) > -int64(cost) }
@@ -190,7 +198,9 @@ func (s *Scheduler) endOvertaking(w *waiter) {
 // runRounds returns when no work waits.
 func (s *Scheduler) runRounds() {
 	for hasBacklog := true; hasBacklog; {
-		hasBacklog = s.admitRound(s.awaitRound() * CostPerProcessor)
+		processors := s.awaitRound()
+		s.processors.Store(int64(processors))
+		hasBacklog = s.admitRound(processors * CostPerProcessor)
 	}
 }
 
@@ -279,6 +289,10 @@ func (s *Scheduler) Backlog() (b Backlog) {
 			b.Logins += s.queues[i].Len()
 		case Busy, Heavy, Quiet, Starting, Woken:
 			b.Requests += s.queues[i].Len()
+		case Accept:
+			for place := s.queues[i].Front(); place != nil; place = place.Next() {
+				b.Logins += place.Value.(*waiter).Connections
+			}
 		}
 	}
 	if !s.backlogSince.IsZero() {
