@@ -29,6 +29,7 @@ var (
 	loginCount     = measure{metric: "logins", label: "logins", higher: true, withoutRatio: true}
 	successShare   = measure{metric: "successes, % of saturation", label: "% of the successes at saturation", higher: true, withoutRatio: true}
 	impatientShare = measure{metric: "impatient successes, % of saturation", label: "the same with a timeout of 1.5 s", higher: true, withoutRatio: true}
+	nodeWait       = measure{metric: "longest reconnect ms", label: "longest reconnect of a node, ms", withoutRatio: true}
 	memoryGrowth   = measure{metric: "RSS growth MiB", label: "growth of the RSS, MiB"}
 )
 
@@ -37,14 +38,21 @@ func (s *suite) overloadGroup() caseGroup {
 	three := &setup{nodes: 3, secured: true, warmup: s.warmup / 4, settings: []string{"min.insync.replicas=2"}}
 	standIn := producing("", three, 16<<10, true)
 	three.standIn = &standIn
+	// The nodes of largeHost count 64 cores, as in a container with a CPU request and no limit. Kafka ignores the variable.
+	largeHost := *three
+	largeHost.environment = []string{"GOMAXPROCS=64"}
 	on := func(name string, run runFunc, duration time.Duration, measures ...measure) suiteCase {
 		return suiteCase{name: name, setup: three, run: run, duration: duration, measures: measures}
 	}
 	return caseGroup{name: "overload", outages: true, cases: []suiteCase{
-		on("3,000 logins", s.patientLogins, 30*time.Second, loginShare, fencings, longestWait, recoveryTime),
+		on("3,000 logins", s.patientLogins, 30*time.Second, loginShare, fencings, longestWait, nodeWait, recoveryTime),
 		on("2,000 logins with a timeout of 1 s", s.impatientLogins, 20*time.Second, loginCount, fencings, recoveryTime),
 		on("1,000 producers with acks=1", flood, 20*time.Second, acknowledgedShare, isrShrinks, recoveryTime),
-		on("Five times the saturating load", fiveTimesTheLoad, 15*time.Second, successShare, impatientShare, recoveryTime),
+		on("Five times the saturating load", fiveTimesTheLoad, 15*time.Second, successShare, impatientShare, nodeWait, recoveryTime),
+		{
+			name: "3,000 logins with GOMAXPROCS=64", setup: &largeHost, run: s.patientLogins, duration: 30 * time.Second,
+			measures: []measure{loginCount, fencings, longestWait, nodeWait},
+		},
 		{name: "1,000 slow consumers", setup: &setup{nodes: 1, tls: true}, tls: true, run: slowConsumers, duration: 20 * time.Second, measures: []measure{memoryGrowth}},
 	}}
 }
@@ -60,14 +68,16 @@ func (s *suite) logins(tg *target, nodes int) (crowd.Logins, error) {
 }
 
 // loginRate returns the logins of a run, and their rate until the last of them.
-func loginRate(l crowd.Logins, duration time.Duration) (logins int, perSecond float64) {
+func loginRate(l crowd.Logins, duration time.Duration) (logins int, perSecond float64, _ error) {
 	ctx, cancel := context.WithTimeout(context.Background(), duration)
 	defer cancel()
-	logins, last := l.Run(ctx)
+	var last time.Duration
+	l.Shortage = new(crowd.Shortage)
+	err := l.Shortage.Watch(func() { logins, last = l.Run(ctx) })
 	if !l.Repeats && logins < l.Clients {
 		last = duration
 	}
-	return logins, float64(logins) / max(last.Seconds(), 1)
+	return logins, float64(logins) / max(last.Seconds(), 1), err
 }
 
 func (s *suite) patientLogins(tg *target, duration time.Duration) ([]metric, error) {
@@ -75,12 +85,23 @@ func (s *suite) patientLogins(tg *target, duration time.Duration) ([]metric, err
 	if err != nil {
 		return nil, err
 	}
-	loginRate(l, 2*calibration) // This warms the server up.
-	return besideApplication(tg, cgroup.Cores(0.25), 1, func() []metric {
-		_, unloaded := loginRate(l, 2*calibration)
+	_, _, _ = loginRate(l, 2*calibration) // This only warms the server up.
+	node := crowd.Node{Address: l.Addresses[0], TLS: l.TLS, SASL: scram.Auth{User: brokerUser, Pass: password}.AsSha256Mechanism()}
+	return besideApplication(tg, cgroup.Cores(0.25), 1, func() ([]metric, error) {
+		_, unloaded, err := loginRate(l, 2*calibration)
+		if err != nil {
+			return nil, err
+		}
 		l.Clients, l.Repeats = 3000, false
-		logins, rate := loginRate(l, duration)
-		return []metric{{"unloaded logins/s", unloaded}, {loginCount.metric, float64(logins)}, {loginShare.metric, 100 * rate / max(unloaded, 1)}}
+		var logins int
+		var rate float64
+		reconnect := node.ReconnectDuring(func() { logins, rate, err = loginRate(l, duration) })
+		return []metric{
+			{"unloaded logins/s", unloaded},
+			{loginCount.metric, float64(logins)},
+			{loginShare.metric, 100 * rate / max(unloaded, 1)},
+			{nodeWait.metric, float64(reconnect.Milliseconds())},
+		}, err
 	})
 }
 
@@ -89,11 +110,11 @@ func (s *suite) impatientLogins(tg *target, duration time.Duration) ([]metric, e
 	if err != nil {
 		return nil, err
 	}
-	loginRate(l, calibration) // This warms the servers up.
+	_, _, _ = loginRate(l, calibration) // This only warms the servers up.
 	l.Clients, l.Timeout, l.Repeats = 2000, time.Second, false
-	return besideApplication(tg, cgroup.Cores(smallCores), len(tg.boot), func() []metric {
-		logins, _ := loginRate(l, duration)
-		return []metric{{loginCount.metric, float64(logins)}}
+	return besideApplication(tg, cgroup.Cores(smallCores), len(tg.boot), func() ([]metric, error) {
+		logins, _, err := loginRate(l, duration)
+		return []metric{{loginCount.metric, float64(logins)}}, err
 	})
 }
 
@@ -110,19 +131,20 @@ func producersOfFirstNode(tg *target, batchBytes int) (p crowd.Producers, remove
 			p.Partitions = append(p.Partitions, int32(partition))
 		}
 	}
-	successRate(p, calibration)
+	_, _ = successRate(p, calibration) // A warm-up has no figures that a shortage could spoil.
 	return p, remove, nil
 }
 
 // successRate counts the successes a second after the clients have started.
-func successRate(p crowd.Producers, duration time.Duration) float64 {
+func successRate(p crowd.Producers, duration time.Duration) (float64, error) {
 	const ramp = 3 * time.Second
 	var successes atomic.Int64
 	time.AfterFunc(ramp, func() { successes.Store(0) })
 	ctx, cancel := context.WithTimeout(context.Background(), duration)
 	defer cancel()
-	p.Run(ctx, &successes)
-	return float64(successes.Load()) / (duration - ramp).Seconds()
+	p.Shortage = new(crowd.Shortage)
+	err := p.Shortage.Watch(func() { p.Run(ctx, &successes) })
+	return float64(successes.Load()) / (duration - ramp).Seconds(), err
 }
 
 func flood(tg *target, duration time.Duration) ([]metric, error) {
@@ -131,8 +153,9 @@ func flood(tg *target, duration time.Duration) ([]metric, error) {
 		return nil, err
 	}
 	p.Connections, p.InFlight = 1000, 5
-	figures, err := besideApplication(tg, cgroup.Cores(smallCores), 1, func() []metric {
-		return []metric{{"batches/s", successRate(p, duration)}}
+	figures, err := besideApplication(tg, cgroup.Cores(smallCores), 1, func() ([]metric, error) {
+		rate, err := successRate(p, duration)
+		return []metric{{"batches/s", rate}}, err
 	})
 	return figures, errors.Join(err, remove())
 }
@@ -145,19 +168,23 @@ func fiveTimesTheLoad(tg *target, duration time.Duration) ([]metric, error) {
 	if err != nil {
 		return nil, err
 	}
-	figures, err := besideApplication(tg, cgroup.Cores(smallCores), 1, func() []metric {
-		clients := 1 + int(successRate(p, 2*calibration)*interval.Seconds())
+	figures, err := besideApplication(tg, cgroup.Cores(smallCores), 1, func() ([]metric, error) {
+		capacity, capacityErr := successRate(p, 2*calibration)
+		clients := 1 + int(capacity*interval.Seconds())
 		p.Connections, p.Interval = clients, interval
-		saturated := max(successRate(p, duration), 1)
+		saturated, saturatedErr := successRate(p, duration)
 		p.Connections = 5 * clients
-		patient := successRate(p, duration)
+		patient, patientErr := successRate(p, duration)
 		p.Timeout = 1500 * time.Millisecond
-		impatient := successRate(p, duration)
+		var impatient float64
+		var impatientErr error
+		reconnect := crowd.Node{Address: p.Address}.ReconnectDuring(func() { impatient, impatientErr = successRate(p, duration) })
 		return []metric{
 			{"saturating requests/s", saturated},
-			{successShare.metric, 100 * patient / saturated},
-			{impatientShare.metric, 100 * impatient / saturated},
-		}
+			{successShare.metric, 100 * patient / max(saturated, 1)},
+			{impatientShare.metric, 100 * impatient / max(saturated, 1)},
+			{nodeWait.metric, float64(reconnect.Milliseconds())},
+		}, errors.Join(capacityErr, saturatedErr, patientErr, impatientErr)
 	})
 	return figures, errors.Join(err, remove())
 }

@@ -25,9 +25,12 @@ var (
 	isrShrinks        = measure{metric: "ISR shrinks", label: "ISR shrinks", withoutRatio: true}
 )
 
+// An overloadFunc runs a load and returns its figures. It fails if the load's clients ran short of a resource.
+type overloadFunc func() ([]metric, error)
+
 // besideApplication gives each of the first nodes a limit, and runs an overload beside a steady application.
 // It returns the figures of both, once the cluster has recovered.
-func besideApplication(tg *target, limit cgroup.Limit, nodes int, overload func() []metric) (_ []metric, err error) {
+func besideApplication(tg *target, limit cgroup.Limit, nodes int, overload overloadFunc) (_ []metric, err error) {
 	const partitions = 3
 	t, remove, err := makeTopic(tg, partitions, 3, suiteTimeout)
 	if err != nil {
@@ -48,10 +51,11 @@ func besideApplication(tg *target, limit cgroup.Limit, nodes int, overload func(
 	defer app.Stop()
 
 	var figures []metric
+	var overloadErr error
 	stopWatching := watchMembership(tg, t.name)
 	err = limited(tg.pids[:nodes], limit, func() {
 		before := app.Progress()
-		figures = overload()
+		figures, overloadErr = overload()
 		after := app.Progress()
 		recovering, cancel := context.WithTimeout(context.Background(), maxRecovery)
 		defer cancel()
@@ -59,7 +63,7 @@ func besideApplication(tg *target, limit cgroup.Limit, nodes int, overload func(
 		share := 100 * float64(len(after.Acknowledged)-len(before.Acknowledged)) / float64(after.Sent-before.Sent)
 		figures = append(figures, metric{acknowledgedShare.metric, share}, metric{recoveryTime.metric, recovery.Seconds()})
 	})
-	err = errors.Join(err, awaitWholeISRs(tg, t))
+	err = errors.Join(err, overloadErr, awaitWholeISRs(tg, t))
 	return slices.Concat(figures, stopWatching(), []metric{{longestWait.metric, float64(app.Progress().LongestWait.Milliseconds())}}), err
 }
 

@@ -53,6 +53,8 @@ type Logins struct {
 	Timeout time.Duration
 	// Repeats lets each client log in again and again. Otherwise it stays connected.
 	Repeats bool
+	// Shortage, if set, learns of the clients that cannot connect.
+	Shortage *Shortage
 }
 
 // Run lasts until ctx ends. It returns the number of logins, and the time until the last of them.
@@ -66,6 +68,7 @@ func (l Logins) Run(ctx context.Context) (logins int, last time.Duration) {
 			conn, err := client.Dial(attempt, l.Addresses[index%len(l.Addresses)], config)
 			cancel()
 			if err != nil {
+				l.Shortage.noteDialError(err)
 				backoff.Sleep(ctx)
 				continue
 			}
@@ -92,6 +95,8 @@ type Producers struct {
 	Interval time.Duration
 	// Timeout is the wait for a response after which a client closes its connection, and connects again.
 	Timeout time.Duration
+	// Shortage, if set, learns of the clients that cannot connect.
+	Shortage *Shortage
 }
 
 // Run lasts until ctx ends, and adds each response that has no error to a counter.
@@ -122,6 +127,7 @@ func (p Producers) produce(ctx context.Context, request []byte, succeeded func()
 	defer cancel()
 	conn, err := fromClientHost.DialContext(dialing, "tcp", p.Address)
 	if err != nil {
+		p.Shortage.noteDialError(err)
 		return
 	}
 	defer conn.Close()
