@@ -70,4 +70,5 @@ func (g *Guard) serveOpen(ctx context.Context, req *server.Request, handle serve
 type noPermissions struct{}
 
 func (noPermissions) Authorize(kmsg.ACLOperation, kmsg.ACLResourceType, string) bool { return false }
-func (noPermissions) Allows(kmsg.ACLOperation, kmsg.ACLResourceType, string) bool    { return false }
+
+func (noPermissions) Allows(kmsg.ACLOperation, kmsg.ACLResourceType, string) bool { return false }
