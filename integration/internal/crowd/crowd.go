@@ -8,8 +8,10 @@ import (
 	"crypto/tls"
 	"io"
 	"net"
+	"runtime"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -23,7 +25,19 @@ import (
 )
 
 // fromClientHost connects from another loopback address than the nodes do.
-var fromClientHost = &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
+var fromClientHost = &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}, Control: choosePortAtConnect}
+
+// choosePortAtConnect sets IP_BIND_ADDRESS_NO_PORT on Linux. Without it, bind searches all ports that closed
+// connections still hold, which takes the clients' CPU time in a storm.
+func choosePortAtConnect(_, _ string, socket syscall.RawConn) error {
+	const bindAddressNoPort = 24
+	if runtime.GOOS != "linux" {
+		return nil
+	}
+	return socket.Control(func(fd uintptr) {
+		_ = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_IP, bindAddressNoPort, 1) // The clients also work without it.
+	})
+}
 
 // run starts clients evenly during a ramp, and returns when all of them have returned.
 func run(ctx context.Context, clients int, ramp time.Duration, client func(index int)) {
