@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	// acceptsPerTurn is how many connections a listener accepts in a turn that it gets at once. Each costs 1.
+	// acceptsPerTurn is how many connections a listener opens in a turn, unless clients give up. Each costs 1.
 	acceptsPerTurn = turns.CostPerProcessor
-	// connectionCost is for a connection that leaves the lobby. The round must also have room for its first request.
+	// connectionCost is for a connection while clients give up. It leaves room for the first request.
 	connectionCost = unknownCost
 	// arrivalsPerTurn is how many sockets move from the kernel's queue into the lobby in one turn.
 	arrivalsPerTurn = 256
@@ -42,7 +42,8 @@ type arrival struct {
 // To open, read and close a connection costs as much as a request, so a storm of reconnects could take all CPU
 // time. The surplus cannot stay in the kernel's queue, because a node that reconnects would wait behind it. So
 // a listener that has had to wait for its turn moves that queue into the lobby, at a fifth of the cost. The
-// hosts of nodes pass at once. Of the other connections, each round opens only a few, the newest first.
+// hosts of nodes pass at once. The other connections are opened newest first. While clients give up on their
+// requests, each round opens only as many as it can serve beside the established connections.
 type lobby struct {
 	server *Server
 	ln     net.Listener
@@ -103,11 +104,13 @@ func (l *lobby) awaitTurn(ctx context.Context) {
 		l.allowance = acceptsPerTurn
 		return
 	}
-	// The listener gets one turn in each round of a backlog, and a round is larger with more processors.
-	l.allowance = max(1, scheduler.Processors()/2)
-	work := turns.Work{Class: turns.Accept, Cost: l.allowance * connectionCost, Connections: len(l.waiting)}
-	if l.queue == nil {
-		l.allowance, work.Cost = acceptsPerTurn, acceptsPerTurn // Nodes wait in the kernel's queue, so it must move.
+	l.allowance = acceptsPerTurn
+	work := turns.Work{Class: turns.Accept, Cost: acceptsPerTurn, Connections: len(l.waiting)}
+	// A patient client connects once, so a delay would save nothing. Each client that gives up slows one turn.
+	if l.queue != nil && scheduler.TakeDeparture() {
+		// The listener gets one turn in each round of a backlog, and a round is larger with more processors.
+		l.allowance = max(1, scheduler.Processors()/2)
+		work.Cost = l.allowance * connectionCost
 	}
 	if scheduler.Await(ctx, work) != nil || l.queue == nil {
 		return // The caller checks ctx.
@@ -175,6 +178,7 @@ func (l *lobby) dropIfUnwanted(a *arrival, now time.Time) bool {
 		}
 	}
 	a.socket.close()
+	l.server.cfg.Turns.AddDeparture()
 	return true
 }
 

@@ -75,6 +75,16 @@ func TestLobbyPrefersNewClientsButAdmitsPatientOnes(t *testing.T) {
 	}
 }
 
+func TestLobbyOpensFewConnectionsOnlyWhileClientsGiveUp(t *testing.T) {
+	l, _, _ := fullLobby(t, 1)
+	l.server.cfg.Turns.AddDeparture()
+	for _, want := range []int{1, acceptsPerTurn} {
+		if l.awaitTurn(t.Context()); l.allowance != want {
+			t.Errorf("the turn opens %d connections, want %d", l.allowance, want)
+		}
+	}
+}
+
 func TestLobbyLeavesDescriptorsForOpenConnections(t *testing.T) {
 	l, _, _ := fullLobby(t, 10)
 	l.server.cfg.Connections.SetCapacity(8)

@@ -8,7 +8,7 @@ import (
 	"github.com/klamm/klamm/internal/base/turns"
 )
 
-func TestStormIsAcceptedNoFasterThanItIsServedAndANodePassesIt(t *testing.T) {
+func TestImpatientStormIsAcceptedNoFasterThanItIsServedAndANodePassesIt(t *testing.T) {
 	const clients, beforeFirstTurn, perRound = 200, acceptsPerTurn - 1, turns.CostPerProcessor / unknownCost
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -24,6 +24,9 @@ func TestStormIsAcceptedNoFasterThanItIsServedAndANodePassesIt(t *testing.T) {
 		<-rounds
 	})
 	scheduler.TryTake(turns.CostPerProcessor)
+	for range clients {
+		scheduler.AddDeparture()
+	}
 	nodeHost := netip.MustParseAddr("127.0.0.2")
 	scheduler.AddNodeHost(nodeHost)
 

@@ -46,6 +46,8 @@ const (
 	overtakenFor = 3 * time.Second
 	// maxNodeHosts bounds the remembered hosts, since a node's address can change with each restart.
 	maxNodeHosts = 4096
+	// maxDepartures bounds the remembered departures, so that they are soon forgotten after a storm.
+	maxDepartures = 64
 )
 
 // Work describes what waits for a turn.
@@ -99,6 +101,8 @@ type Scheduler struct {
 	mu        sync.Mutex
 	queues    [2 * classes]list.List // of *waiter; the second half is for the hosts of nodes
 	nodeHosts map[netip.Addr]bool
+	// departures counts the clients that have left while they waited, less the calls of TakeDeparture.
+	departures int
 	// backlogSince is when work began to wait without a break. It is zero unless runRounds is running.
 	backlogSince time.Time
 	// elsewhere counts the waits of BeginWait, and elsewhereSince is when the first of them began.
@@ -143,6 +147,9 @@ func (s *Scheduler) Await(ctx context.Context, work Work) error {
 	s.mu.Unlock()
 
 	err := s.awaitAdmission(ctx, w)
+	if errors.Is(err, ErrUnwanted) {
+		s.AddDeparture()
+	}
 	if err != nil {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -249,6 +256,24 @@ func (s *Scheduler) BeginWait() (end func() (isLasting bool)) {
 		s.elsewhere--
 		return time.Since(s.elsewhereSince) >= ImpatientAfter
 	}
+}
+
+// AddDeparture records that a client has left while it waited. Await calls it for the work in its queues.
+func (s *Scheduler) AddDeparture() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.departures = min(s.departures+1, maxDepartures)
+}
+
+// TakeDeparture forgets one recorded departure, and reports whether there was any.
+func (s *Scheduler) TakeDeparture() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.departures == 0 {
+		return false
+	}
+	s.departures--
+	return true
 }
 
 // AddNodeHost records an address at which this node has reached another node.

@@ -135,6 +135,19 @@ func TestBacklogCountsOnlyWorkThatStillWaits(t *testing.T) {
 	})
 }
 
+func TestOnlyClientsThatLeaveCountAsDepartures(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.add(w.t.Context(), Work{Class: Quiet, Cost: 1, IsUnwanted: func() bool { return false }}, "patient")
+		if w.Await(w.t.Context(), Work{Class: Quiet, Cost: 1, IsUnwanted: func() bool { return true }}) == nil {
+			t.Error("unwanted work is admitted")
+		}
+		w.expectRound("patient")
+		if !w.TakeDeparture() || w.TakeDeparture() {
+			t.Error("the scheduler has not recorded exactly one departure")
+		}
+	})
+}
+
 func TestWorkThatBlocksDoesNotDelayTheNextRound(t *testing.T) {
 	signal, err := NewIdleSignal()
 	if err != nil {
