@@ -119,6 +119,7 @@ func (b *listenerSet) start(ctx context.Context, l config.Listener) error {
 	if cfg.Security, err = b.Security.BrokerListener(l); err != nil {
 		return fmt.Errorf("apply the dynamic configs of broker %d: %w", b.Config.Node.ID, err)
 	}
+	cfg.OnAccept = b.sockets.add
 	srv, err := server.New(cfg, b.apis, b.RequestLog)
 	if err != nil {
 		return fmt.Errorf("listener %s: %w", l, err)
@@ -133,7 +134,7 @@ func (b *listenerSet) start(ctx context.Context, l config.Listener) error {
 	b.stage.Go(func(context.Context) error {
 		defer close(open.done)
 		defer stop()
-		if err := srv.Serve(serving, b.sockets.track(ln)); err != nil {
+		if err := srv.Serve(serving, ln); err != nil {
 			return fmt.Errorf("listener %s: %w", l.Name, err)
 		}
 		return nil

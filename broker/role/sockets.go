@@ -14,15 +14,12 @@ type sockets struct {
 	live  int // the length of conns after closed ones were last removed
 }
 
-// track returns a listener that adds its connections to s. They keep their type, for sendfile.
-func (s *sockets) track(ln net.Listener) net.Listener {
-	if tcp, ok := ln.(*net.TCPListener); ok {
-		return trackedListener{tcp, s}
+// add records a connection, if it is a TCP connection.
+func (s *sockets) add(nc net.Conn) {
+	conn, ok := nc.(*net.TCPConn)
+	if !ok {
+		return
 	}
-	return ln
-}
-
-func (s *sockets) add(conn *net.TCPConn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.conns) > 2*s.live {
@@ -48,18 +45,4 @@ func (s *sockets) disconnect() {
 		_ = conn.CloseWrite()
 		_ = conn.CloseRead()
 	}
-}
-
-type trackedListener struct {
-	*net.TCPListener
-	sockets *sockets
-}
-
-func (l trackedListener) Accept() (net.Conn, error) {
-	conn, err := l.AcceptTCP()
-	if err != nil {
-		return nil, err
-	}
-	l.sockets.add(conn)
-	return conn, nil
 }

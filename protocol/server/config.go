@@ -56,6 +56,9 @@ type Config struct {
 	// IsFromNode, if set, reports whether a request shows that its connection is from a node of the
 	// cluster. That connection takes no more turns.
 	IsFromNode func(*Request) bool
+	// OnAccept, if set, is called with each new connection before it is served. Use it instead of wrapping the
+	// listener, because only a *net.TCPListener can hold back new connections under overload.
+	OnAccept func(net.Conn)
 	// Latencies, if set, counts requests and their error codes, and records how long they take.
 	Latencies *Latencies
 

@@ -142,6 +142,9 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 
 // serve runs a connection, unless it is one too many.
 func (s *Server) serve(ctx context.Context, nc net.Conn, conns *sync.WaitGroup) {
+	if s.cfg.OnAccept != nil {
+		s.cfg.OnAccept(nc)
+	}
 	c := newConn(s, s.lastID.Add(1), nc)
 	if !s.cfg.Connections.withinQuota(c) {
 		s.log.Warn().Stringer("remote", nc.RemoteAddr()).Msg("refused a connection: its address exceeds its connection_creation_rate quota")
