@@ -17,7 +17,9 @@ import (
 func IsBetweenNodes(req *server.Request) bool {
 	switch body := req.Body.(type) {
 	case *kmsg.ApiVersionsRequest:
-		return liveness.IsPing(&body.UnknownTags)
+		// A node's handshake names the peer that it expects (KIP-1242). A delay after it would hold up the first ping.
+		isHandshake := body.ClientSoftwareName == "klamm" && body.ClusterID != nil
+		return isHandshake || liveness.IsPing(&body.UnknownTags)
 	case *kmsg.FetchRequest:
 		replica := body.ReplicaID
 		if body.Version >= 15 {

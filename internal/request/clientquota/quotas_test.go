@@ -363,6 +363,9 @@ func TestOnlyThePingsOfNodesAreExemptFromQuotas(t *testing.T) {
 	protected := guard.Protect(protocol.BrokerListener, unprotected)
 	ping := kmsg.NewPtrApiVersionsRequest()
 	liveness.MarkPing(&ping.UnknownTags)
+	handshake := func(software string) *kmsg.ApiVersionsRequest {
+		return &kmsg.ApiVersionsRequest{ClientSoftwareName: software, ClusterID: new("c")}
+	}
 	for name, test := range map[string]struct {
 		apis     []server.API
 		req      *server.Request
@@ -371,6 +374,8 @@ func TestOnlyThePingsOfNodesAreExemptFromQuotas(t *testing.T) {
 		"a ping without an authorizer":   {unprotected, request("ANONYMOUS", "", ping), 0},
 		"a ping with ClusterAction":      {protected, request("node", "", ping), 0},
 		"a ping without ClusterAction":   {protected, request("alice", "", ping), 1000},
+		"the handshake before a ping":    {unprotected, request("ANONYMOUS", "", handshake("klamm")), 0},
+		"the handshake of a client":      {unprotected, request("ANONYMOUS", "", handshake("apache-kafka-java")), 1000},
 		"an ApiVersions that is no ping": {protected, request("node", "", kmsg.NewPtrApiVersionsRequest()), 1000},
 	} {
 		inWorld(t, func(w *world) {
