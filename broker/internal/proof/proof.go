@@ -3,7 +3,8 @@
 // A coordinator that was frozen or cut off may not know that it has been replaced, and its state
 // lacks what its successor has decided. It cannot commit a record. So a record that was appended
 // after a request arrived, and is then committed, proves that the state was current. If no other
-// record serves, package coordinator appends a barrier, which changes no state.
+// record serves, package coordinator appends a barrier, which changes no state. It is a tombstone for
+// an empty topic name, transactional ID or share group.
 //
 // Every reply needs that proof unless the event is wrapped in an Event with a lower Level.
 //
@@ -13,7 +14,7 @@
 //
 // No record is committed below min.insync.replicas, on a full disk, or while a follower hangs.
 // Consumers should keep reading then, so the controller can confirm the leader epoch (Controller).
-// That comes last, because groups must also work without a controller.
+// That comes last, after a barrier has waited for 0.5 s, because groups must also work without a controller.
 package proof
 
 import (
