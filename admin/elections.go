@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/klamm/klamm/admin/internal/ask"
 	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/protocol"
 )
@@ -58,25 +59,22 @@ func (c *Client) PlanElections(ctx context.Context, topics map[string][]int32) (
 	})
 }
 
-// nameEvictions explains the impossible elections whose preferred leader is evicted. If no broker says which brokers
-// are evicted, the errors stay as they are.
+// nameEvictions marks the elections whose preferred leader is evicted. If the broker that has just responded does not
+// say which brokers are evicted, the elections stay as they are.
 func (c *Client) nameEvictions(ctx context.Context, elections []Election) {
-	i := slices.IndexFunc(elections, isOutOfSync)
-	if i < 0 {
+	if len(elections) == 0 {
 		return
 	}
-	report, _, _ := askReport(ctx, c.brokerWithin(c.briefTimeout(), elections[i].Leader), problem.Question{})
+	report, _, _ := askReport(ctx, ask.Within(c.briefTimeout(), c.metadataSource()), problem.Question{})
 	if report == nil {
 		return
 	}
 	for i, e := range elections {
-		if isOutOfSync(e) && slices.Contains(report.Evicted, protocol.NodeID(e.Preferred)) {
+		if e.Leader >= 0 && slices.Contains(report.Evicted, protocol.NodeID(e.Preferred)) {
 			elections[i].Error = fmt.Sprintf("broker %d is evicted; klamm cluster health says why, and when that ends", e.Preferred)
 		}
 	}
 }
-
-func isOutOfSync(e Election) bool { return e.Leader >= 0 && e.Error != "" }
 
 // ElectPreferred holds the elections that have no Error, and returns all with their results.
 // The controller elects only replicas that are in sync, so no record is lost.

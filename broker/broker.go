@@ -132,7 +132,7 @@ func (b *Broker) Run(ctx context.Context) error {
 	defer group.Wait()
 	defer stop(nil)
 	h := newHeartbeater(&b.cfg, b.log, epoch, b.offset, b.offline)
-	h.report = b.report
+	h.report, h.backlogs = b.report, b.reportBacklogs
 	b.heartbeater.Store(h)
 	group.Go(func() { h.run(background) })
 

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/internal/wire/liveness"
 	"github.com/klamm/klamm/protocol"
 )
@@ -26,23 +25,4 @@ func (b *Broker) Verdict() liveness.Verdict {
 		return *h.verdict.Load()
 	}
 	return liveness.Verdict{}
-}
-
-// backlogReporter is a LogReporter that knows which followers lack acknowledged records.
-type backlogReporter interface {
-	Backlogs() []liveness.Backlog
-}
-
-var _ backlogReporter = (*replica.Manager)(nil)
-
-// backlogs returns nil until the logs are loaded.
-func (h *heartbeater) backlogs() []liveness.Backlog {
-	logs := h.logs.Load()
-	if logs == nil {
-		return nil
-	}
-	if reporter, ok := (*logs).(backlogReporter); ok {
-		return reporter.Backlogs()
-	}
-	return nil
 }

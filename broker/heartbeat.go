@@ -36,6 +36,8 @@ type heartbeater struct {
 	offline func() []protocol.UUID
 	// report is Broker.report.
 	report func() (report *liveness.Report, wantFence bool)
+	// backlogs is Broker.reportBacklogs.
+	backlogs func() liveness.Backlogs
 	// logs is nil until the logs are loaded.
 	logs atomic.Pointer[LogReporter]
 	// markedStore is the last remote store whose marker the broker has found, or nil.
@@ -158,11 +160,11 @@ func (h *heartbeater) send(ctx context.Context) time.Duration {
 	h.mu.Unlock()
 	req, interval := kmsg.NewPtrBrokerHeartbeatRequest(), h.cfg.HeartbeatInterval
 	backlogs := h.backlogs()
-	liveness.TagBacklogs(&req.UnknownTags, backlogs)
+	backlogs.Tag(&req.UnknownTags)
 	if report, wantFence := h.report(); report != nil {
 		report.Tag(&req.UnknownTags)
 		// Fencing would elect a replica that lacks acknowledged records, although the hanging write may still return.
-		wantFence = wantFence && !liveness.Backlogs{Partitions: backlogs}.NeedsLeader()
+		wantFence = wantFence && !backlogs.NeedsLeader()
 		unfence, interval = unfence && !wantFence, min(interval, liveness.HeartbeatInterval)
 	}
 	req.Version = req.MaxVersion()

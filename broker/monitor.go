@@ -73,6 +73,7 @@ type monitor struct {
 	sharesSlowness      atomic.Bool
 	diskDelay, cpuDelay delayWindow
 	writes              writeHistory // includes Raft's writes
+	pings               receivedPings
 
 	mu    sync.Mutex // a leaf; the goroutine of run, which alone changes peers, reads them without it
 	peers []*pinger
@@ -188,7 +189,7 @@ func (m *monitor) pollDisk() time.Duration {
 		return 0
 	}
 	if (pending-limit)%diskHangTimeout < pingInterval && !m.sharesSlowness.Load() {
-		m.log.Error().Dur("waited", pending).Msg("a write to a log directory hangs; handing over the partitions. Check the disks")
+		m.log.Error().Dur("waited", pending).Msg("a write to a log directory hangs; handing over the partitions that other replicas can lead. Check the disks")
 		if d.DiskHangs != nil {
 			d.DiskHangs()
 		}

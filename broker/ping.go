@@ -37,6 +37,8 @@ type pinger struct {
 	fencedAt atomic.Int64
 	// writes is from the last response, or nil.
 	writes atomic.Pointer[liveness.Writes]
+	// behind are the peer's followers that its last response has named as behind, or nil.
+	behind atomic.Pointer[[]protocol.NodeID]
 }
 
 // tick requests a ping, and returns missed.
@@ -145,6 +147,7 @@ func (p *pinger) ping(ctx context.Context, conn PeerConn) (agreed bool, err erro
 	versions, ok := resp.(*kmsg.ApiVersionsResponse)
 	if ok {
 		p.fencedAt.Store(liveness.FencedAt(&versions.UnknownTags))
+		p.behind.Store(new(liveness.BehindOf(&versions.UnknownTags)))
 		p.writes.Store(new(liveness.WritesOf(&versions.UnknownTags)))
 	}
 	return ok && liveness.IsPing(&versions.UnknownTags), nil
@@ -160,14 +163,24 @@ func (b *Broker) withPings(versions server.API) server.API {
 			}
 			resp := kmsg.NewPtrApiVersionsResponse()
 			liveness.MarkPing(&resp.UnknownTags)
-			img := b.received.Image()
-			if sender, ok := img.Broker(liveness.Sender(&ping.UnknownTags)); ok && sender.Fenced && !req.Conn.LoggingIn() {
-				liveness.SetFencedAt(&resp.UnknownTags, img.Offset())
-			} else if !req.Conn.LoggingIn() {
-				liveness.SetWrites(&resp.UnknownTags, ping, b.monitor.writes.recent())
+			if !req.Conn.LoggingIn() {
+				b.respondToPing(ping, resp)
 			}
 			return server.Answer{Response: resp}
 		}
 	}
 	return versions
+}
+
+// respondToPing adds what only a peer that has logged in may learn to the response.
+func (b *Broker) respondToPing(ping *kmsg.ApiVersionsRequest, resp *kmsg.ApiVersionsResponse) {
+	img, m := b.received.Image(), b.monitor
+	if sender, isRegistered := img.Broker(liveness.Sender(&ping.UnknownTags)); isRegistered {
+		if sender.Fenced {
+			liveness.SetFencedAt(&resp.UnknownTags, img.Offset())
+			return
+		}
+		m.pings.note(sender.ID, time.Now())
+	}
+	liveness.SetWrites(&resp.UnknownTags, ping, m.writes.recent(), m.pings.behindBrokers()...)
 }

@@ -45,8 +45,8 @@ func (b *Broker) problemReport(cfg APIConfig, question problem.Question, mayDesc
 		report.Voters = protocol.Int32s(cfg.Voters())
 	}
 	report.Evicted = b.Verdict().Evicted
-	if h := b.heartbeater.Load(); h != nil && question.Backlogs {
-		report.Backlogs = slices.DeleteFunc(h.backlogs(), func(b liveness.Backlog) bool { return !mayDescribe(b.Topic, "") })
+	if question.Backlogs {
+		report.Backlogs = slices.DeleteFunc(b.backlogs(time.Now()), func(b liveness.Backlog) bool { return !mayDescribe(b.Topic, "") })
 	}
 	if cfg.Backup != nil {
 		report.Backup = cfg.Backup()

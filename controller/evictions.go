@@ -4,10 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/cluster/clusterstate"
 	"github.com/klamm/klamm/internal/wire/liveness"
-	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -57,17 +55,6 @@ func (e *eviction) lasts(now time.Time) bool { return now.Sub(e.lastEvidence) < 
 
 // isCurrent reports whether evidence still arrives.
 func (e *eviction) isCurrent(now time.Time) bool { return now.Sub(e.lastEvidence) <= reportLifetime }
-
-// areEvictionsSuspended reports whether the operator has suspended the evictions of running brokers.
-func areEvictionsSuspended(img *metadata.Image) bool {
-	text, isSet := img.ConfigsOf(metadata.Resource{Type: metadata.ResourceBroker})(config.EvictionsSuspendedKey)
-	if !isSet {
-		return false
-	}
-	key, _ := config.DynamicKey(config.EvictionsSuspendedKey)
-	value, err := key.Parse(text)
-	return err == nil && value.Bool
-}
 
 // accuse records evidence against a broker.
 func (all *evictions) accuse(id protocol.NodeID, f fault, cause string, now time.Time) {

@@ -169,7 +169,7 @@ func TestDeadBrokerIsFencedAtOnce(t *testing.T) {
 func TestRefusedConnectionsDoNotFenceALeaderWithABacklog(t *testing.T) {
 	evidence(t, func(t *testing.T, w *probedWorld) {
 		req := beat(2, w.two, w.machine.Image().Offset())
-		liveness.TagBacklogs(&req.UnknownTags, []liveness.Backlog{{Topic: "t", Behind: []protocol.NodeID{3}, NeedsLeader: true}})
+		liveness.NewBacklogs([]liveness.Backlog{{Topic: "t", Behind: []protocol.NodeID{3}, NeedsLeader: true}}).Tag(&req.UnknownTags)
 		if _, err := w.c.Heartbeat(req, soon()).Wait(t.Context()); err != nil {
 			t.Fatal(err)
 		}

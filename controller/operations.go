@@ -72,7 +72,7 @@ func (c *Controller) Heartbeat(req *kmsg.BrokerHeartbeatRequest, deadline time.T
 	p = newPending(nil, "BrokerHeartbeat", "", deadline, func(a *activeState, resp **kmsg.BrokerHeartbeatResponse) (decision, error) {
 		if b, ok := a.pending.Broker(id); ok && int64(b.Epoch) == req.BrokerEpoch {
 			a.noteLogs(b, logs, p.op.received)
-			c.backlogs[id] = backlogs
+			a.noteBacklogs(id, backlogs)
 		}
 		d, err := c.heartbeat(a, req, report, marked, p.op.received, resp)
 		if err == nil && logs != nil {

@@ -1,7 +1,6 @@
 package controller
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -66,7 +65,7 @@ func (a *activeState) noteReport(from incarnation, report liveness.Report, recei
 			evictions.accuse(of.broker, unreachable, why, now)
 		}
 	}
-	if areEvictionsSuspended(a.pending) {
+	if clusterstate.AreEvictionsSuspended(a.pending) {
 		// A silent broker is still replaced, because that needs no memory of the evidence.
 		evictions.of = nil
 	}
@@ -142,12 +141,7 @@ func (a *activeState) unreachability(of incarnation, now time.Time) (string, boo
 	if !s.hasCurrentReport(now) || (!s.reportsSteadily() && !isEvicted) || s.report.DiskHang > 0 {
 		return "", false
 	}
-	pinged := -1
-	for b := range a.pending.Brokers() {
-		if !b.Fenced {
-			pinged = min(pinged+1, liveness.MaxPeers)
-		}
-	}
+	pinged := min(len(clusterstate.UnfencedPeers(a.pending, of.broker)), liveness.MaxPeers)
 	pingers, peer := a.pingers(of.broker), liveness.Peer{ID: of.broker, Epoch: of.epoch}
 	var witnesses []protocol.NodeID
 	for _, id := range pingers {
@@ -171,31 +165,32 @@ func isMajority(witnesses, pingers []protocol.NodeID) bool { return 2*len(witnes
 
 // pingers returns the unfenced brokers that ping a broker and send reports, sorted.
 func (a *activeState) pingers(target protocol.NodeID) []protocol.NodeID {
-	var ids []protocol.NodeID
-	for b := range a.pending.Brokers() {
-		if !b.Fenced && b.ID != target {
-			ids = append(ids, b.ID)
-		}
-	}
-	slices.SortFunc(ids, func(x, y protocol.NodeID) int {
-		return cmp.Compare(liveness.RingDistance(x, target), liveness.RingDistance(y, target))
-	})
-	ids = slices.DeleteFunc(ids[:min(len(ids), liveness.MaxPeers)], func(id protocol.NodeID) bool {
+	ids := liveness.Pingers(target, clusterstate.UnfencedPeers(a.pending, target))
+	return slices.DeleteFunc(ids, func(id protocol.NodeID) bool {
 		s := a.sessions.of[id]
 		return s == nil || s.reported.IsZero()
 	})
-	slices.Sort(ids)
-	return ids
 }
 
 // countReporting counts the unfenced brokers that have a current report, except for one broker.
 func (a *activeState) countReporting(except protocol.NodeID, now time.Time) (n int) {
-	for b := range a.pending.Brokers() {
-		if s := a.sessions.of[b.ID]; s != nil && !b.Fenced && b.ID != except && s.hasCurrentReport(now) {
+	for _, id := range clusterstate.UnfencedPeers(a.pending, except) {
+		if s := a.sessions.of[id]; s != nil && s.hasCurrentReport(now) {
 			n++
 		}
 	}
 	return n
+}
+
+// noteBacklogs records what a heartbeat says about followers that are behind. It takes the sender's word for a peer
+// only until this controller has heard from that peer.
+func (a *activeState) noteBacklogs(from protocol.NodeID, backlogs liveness.Backlogs) {
+	for peer, behind := range backlogs.BehindPeers {
+		if s := a.sessions.of[peer]; s != nil && s.granted {
+			a.c.backlogs[peer] = liveness.Backlogs{BehindInOthers: behind}
+		}
+	}
+	a.c.backlogs[from] = backlogs
 }
 
 // queueEviction queues the eviction of a broker if there is evidence. The evidence must

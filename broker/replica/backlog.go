@@ -2,7 +2,7 @@ package replica
 
 import (
 	"slices"
-	"sync/atomic"
+	"sync"
 	"time"
 
 	"github.com/klamm/klamm/internal/wire/liveness"
@@ -17,33 +17,67 @@ import (
 // maxInFlightAge is for how long an in-sync follower may lack a record before it is behind.
 const maxInFlightAge = time.Second
 
-// backlog is a leader's published description of its partition. Only records changes, so that a heartbeat can read
-// it while a hanging append holds Partition.mu.
-type backlog struct {
-	liveness.Backlog
-	records atomic.Int64
+// shortfall describes a possible successor that lacks acknowledged records.
+type shortfall struct {
+	follower protocol.NodeID
+	records  int64
+	isInSync bool
+	// since is when an in-sync follower last had all records.
+	since time.Time
 }
 
-// Backlogs describes the possible successors of this broker's leaders, sorted by topic and partition. It takes
-// no lock that a write holds.
-func (m *Manager) Backlogs() []liveness.Backlog {
-	published := m.backlogs.all()
-	all := make([]liveness.Backlog, 0, len(published))
-	for _, p := range sortedPartitions(published) {
-		b := published[p].Backlog
-		b.Records = published[p].records.Load()
-		all = append(all, b)
+// backlog is a copy of what a leader knows about its possible successors. It has its own lock, so that a heartbeat
+// can read it while a hanging append holds Partition.mu.
+type backlog struct {
+	mu sync.Mutex // taken after Partition.mu, and before the lock of Manager.backlogs
+	// isListed is set while Manager.backlogs has this backlog.
+	isListed        bool
+	partitionEpoch  protocol.PartitionEpoch
+	hasELR          bool
+	inSyncFollowers int
+	shortfalls      []shortfall
+}
+
+func (b *backlog) isEmptyLocked() bool { return len(b.shortfalls) == 0 && !b.hasELR }
+
+// describeLocked judges the in-sync followers by the records that they lacked at the given time.
+func (b *backlog) describeLocked(tp protocol.TopicPartition, at time.Time) liveness.Backlog {
+	d := liveness.Backlog{Topic: tp.Topic, Partition: tp.Partition, PartitionEpoch: b.partitionEpoch}
+	successors := b.inSyncFollowers
+	for _, s := range b.shortfalls {
+		if s.isInSync {
+			if at.Sub(s.since) <= maxInFlightAge {
+				continue
+			}
+			successors--
+		}
+		d.Behind, d.Records = append(d.Behind, s.follower), max(d.Records, s.records)
 	}
+	d.NeedsLeader = len(d.Behind) > 0 && successors == 0
+	return d
+}
+
+// Backlogs describes the possible successors of this broker's leaders, sorted by topic and partition. An in-sync
+// follower is behind if it lacks a record that was no longer in flight at the given time. Backlogs takes no lock
+// that a write holds.
+func (m *Manager) Backlogs(at time.Time) (all []liveness.Backlog) {
+	for p, b := range m.backlogs.all() {
+		b.mu.Lock()
+		if d := b.describeLocked(p.tp, at); len(d.Behind) > 0 || b.hasELR {
+			all = append(all, d)
+		}
+		// Removing it here instead of at the last fetch saves a busy partition two changes of the set for each append.
+		if b.isEmptyLocked() {
+			b.isListed = false
+			m.backlogs.remove(p)
+		}
+		b.mu.Unlock()
+	}
+	slices.SortFunc(all, func(a, b liveness.Backlog) int { return a.TopicPartition().Compare(b.TopicPartition()) })
 	return all
 }
 
-func (m *Manager) backlogChanged(p *Partition, b *backlog) {
-	if b == nil {
-		m.backlogs.remove(p)
-		return
-	}
-	m.backlogs.add(p, b)
-}
+func (m *Manager) listBacklog(p *Partition, b *backlog) { m.backlogs.add(p, b) }
 
 // acknowledgeLocked records an append whose producer does not wait for the followers.
 func (p *Partition) acknowledgeLocked(appended storage.AppendResult) {
@@ -55,91 +89,66 @@ func (p *Partition) acknowledgeLocked(appended storage.AppendResult) {
 	}
 }
 
-// updateBacklogLocked publishes which possible successors are behind.
+// updateBacklogLocked copies what the possible successors lack to the partition's backlog.
 func (p *Partition) updateBacklogLocked() {
-	if p.role != roleLeader {
-		p.publishBacklogLocked(nil)
-		return
+	var buffer [8]shortfall // This keeps appends and fetches from allocating.
+	shortfalls, hasELR := buffer[:0], false
+	if p.role == roleLeader {
+		shortfalls, hasELR = p.appendShortfallsLocked(shortfalls), len(p.state.ELR) > 0
 	}
-	var buffer [8]protocol.NodeID // This keeps appends and fetches from allocating.
-	behind, records := p.behindLocked(buffer[:0])
-	if len(behind) == 0 && len(p.state.ELR) == 0 {
-		p.publishBacklogLocked(nil)
-		return
+	if p.leading.backlog == nil {
+		if len(shortfalls) == 0 && !hasELR {
+			return
+		}
+		p.leading.backlog = new(backlog)
 	}
 	b := p.leading.backlog
-	if b != nil && b.PartitionEpoch == p.state.PartitionEpoch && slices.Equal(b.Behind, behind) {
-		b.records.Store(records)
-		return
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.partitionEpoch, b.hasELR, b.inSyncFollowers = p.state.PartitionEpoch, hasELR, len(p.isr.committed)-1
+	b.shortfalls = append(b.shortfalls[:0], shortfalls...)
+	if !b.isListed && !b.isEmptyLocked() {
+		b.isListed = true
+		p.events.listBacklog(p, b)
 	}
-	hasSuccessor := slices.ContainsFunc(p.isr.committed, func(id protocol.NodeID) bool {
-		return id != p.local && !slices.Contains(behind, id)
-	})
-	b = &backlog{Backlog: liveness.Backlog{
-		Topic:          p.tp.Topic,
-		Partition:      p.tp.Partition,
-		PartitionEpoch: p.state.PartitionEpoch,
-		Behind:         append([]protocol.NodeID(nil), behind...),
-		NeedsLeader:    len(behind) > 0 && !hasSuccessor,
-	}}
-	b.records.Store(records)
-	p.publishBacklogLocked(b)
+}
+
+// appendShortfallsLocked appends the possible successors that lack acknowledged records to a slice.
+func (p *Partition) appendShortfallsLocked(all []shortfall) []shortfall {
+	acknowledged := max(p.leading.acknowledgedTo, p.leading.recoveredTo, p.highWatermark)
+	electsAnyReplica := p.config.UncleanElections && len(p.isr.committed) == 1
+	if acknowledged == p.highWatermark && !electsAnyReplica {
+		return all
+	}
+	acknowledged = min(acknowledged, p.log.LEO()) // A mirror or a restore can replace a leader's log.
+	for i := range p.leading.followers {
+		f := &p.leading.followers[i]
+		s := shortfall{follower: f.id, isInSync: slices.Contains(p.isr.committed, f.id), since: f.caughtUp}
+		switch {
+		case s.isInSync, slices.Contains(p.state.ELR, f.id):
+			s.records = acknowledged - max(f.leo, p.highWatermark) // The follower has all committed records.
+		case electsAnyReplica:
+			s.records = acknowledged - max(f.leo, p.log.LogStartOffset())
+		}
+		if f.lackingSince.After(s.since) {
+			s.since = f.lackingSince
+		}
+		if s.records > 0 {
+			all = append(all, s)
+		}
+	}
+	return all
 }
 
 // hasBacklogLocked reports whether the partition needs this leader for records that this broker has acknowledged.
 func (p *Partition) hasBacklogLocked() bool {
 	b := p.leading.backlog
-	return b != nil && b.NeedsLeader && p.leading.acknowledgedTo > p.highWatermark
-}
-
-func (p *Partition) publishBacklogLocked(b *backlog) {
-	if p.leading.backlog != b {
-		p.leading.backlog = b
-		p.events.backlogChanged(p, b)
+	if b == nil || p.leading.acknowledgedTo <= p.highWatermark {
+		return false
 	}
-}
-
-// behindLocked appends the possible successors that are behind to a slice. It also returns the largest number of
-// records that one of them may lack.
-func (p *Partition) behindLocked(behind []protocol.NodeID) (_ []protocol.NodeID, records int64) {
-	acknowledged := max(p.leading.acknowledgedTo, p.leading.recoveredTo, p.highWatermark)
-	electsAnyReplica := p.config.UncleanElections && len(p.isr.committed) == 1
-	if acknowledged == p.highWatermark && !electsAnyReplica {
-		return behind, 0
-	}
-	acknowledged = min(acknowledged, p.log.LEO()) // A mirror or a restore can replace a leader's log.
-	for i := range p.leading.followers {
-		f := &p.leading.followers[i]
-		end := max(f.leo, p.highWatermark) // The ISR and the ELR have all committed records.
-		switch {
-		case slices.Contains(p.isr.committed, f.id):
-			if end >= acknowledged || !p.hasFallenBehindLocked(f) {
-				continue
-			}
-		case slices.Contains(p.state.ELR, f.id):
-		case electsAnyReplica:
-			end = max(f.leo, p.log.LogStartOffset())
-		default:
-			continue
-		}
-		if end < acknowledged {
-			behind, records = append(behind, f.id), max(records, acknowledged-end)
-		}
-	}
-	return behind, records
-}
-
-// hasFallenBehindLocked reports whether a follower lacks records that were older than maxInFlightAge at the last
-// fetch of any follower. It does not use the current time, because all fetches end when this leader has a fault. The
-// records from after that moment must not prevent its replacement.
-func (p *Partition) hasFallenBehindLocked(f *follower) bool {
-	for i := range p.leading.followers {
-		fetched := p.leading.followers[i].fetched
-		if fetched.Sub(f.caughtUp) > maxInFlightAge && fetched.Sub(f.lackingSince) > maxInFlightAge {
-			return true
-		}
-	}
-	return false
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.describeLocked(p.tp, time.Now()).NeedsLeader
 }
 
 // A leader that is replaced while it is alone in the ISR remembers its backlog, and lists it as a loss if it must

@@ -55,8 +55,13 @@ func (l *leaderOfThree) fetch(follower protocol.NodeID, offset int64) {
 
 func (l *leaderOfThree) wantBacklog(want string) {
 	l.t.Helper()
+	l.wantBacklogAt(time.Now(), want)
+}
+
+func (l *leaderOfThree) wantBacklogAt(at time.Time, want string) {
+	l.t.Helper()
 	var got []string
-	for _, b := range l.manager.Backlogs() {
+	for _, b := range l.manager.Backlogs(at) {
 		got = append(got, fmt.Sprintf("%v lack %d, needs its leader: %t", b.Behind, b.Records, b.NeedsLeader))
 	}
 	if strings.Join(got, "; ") != want {
@@ -87,14 +92,20 @@ func TestInSyncFollowerIsBehindOnceItLacksAnOldRecord(t *testing.T) {
 	})
 }
 
-func TestRecordsFromAfterTheLastFetchAreNoBacklog(t *testing.T) {
+func TestFollowersThatStopFetchingAreBehindOnlyAfterThatTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLeaderOfThree(t)
+		l.write(false)
+		l.fetch(2, 2)
+		l.fetch(3, 2)
+		l.wantBacklog("")
+		stopped := time.Now()
 		for range 10 {
 			l.write(false)
 			time.Sleep(time.Second)
 		}
-		l.wantBacklog("")
+		l.wantBacklogAt(stopped, "")
+		l.wantBacklog("[2 3] lack 20, needs its leader: true")
 	})
 }
 

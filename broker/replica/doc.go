@@ -99,7 +99,7 @@
 //
 // Requests find their partition without a lock. Lock order: Manager.applying, Partition.mu, storage.Log.mu.
 // Starting or finishing a move takes mover.ordering first. Finishing a move then also takes the store's lock
-// on that partition's name. The other locks are leaves. An append holds Partition.mu, so the role cannot
+// on that partition's name. The other locks are leaves, except that of a backlog. An append holds Partition.mu, so the role cannot
 // change during it. Reads and truncations do their I/O without that lock (rewrite.go).
 //
 // # Differences from Kafka

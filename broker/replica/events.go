@@ -22,8 +22,8 @@ type events interface {
 	isAlive(id protocol.NodeID) bool
 	// firstFetch reports a follower's first fetch in a leader epoch.
 	firstFetch(p *Partition, follower protocol.NodeID, epoch protocol.LeaderEpoch)
-	// backlogChanged reports a leader's new backlog, which may be nil.
-	backlogChanged(p *Partition, b *backlog)
+	// listBacklog reports a leader's backlog that is no longer empty.
+	listBacklog(p *Partition, b *backlog)
 	// truncated reports a truncation to offset. end is the previous LEO.
 	truncated(tp protocol.TopicPartition, offset, end int64)
 	// keep copies records before they are truncated. It is called without Partition.mu.

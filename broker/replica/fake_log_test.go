@@ -204,7 +204,7 @@ func (t *recordedEvents) mayJoinISR(protocol.NodeID, protocol.BrokerEpoch, int, 
 	return time.Minute, true
 }
 
-func (t *recordedEvents) backlogChanged(*Partition, *backlog) {}
+func (t *recordedEvents) listBacklog(*Partition, *backlog) {}
 
 func (t *recordedEvents) isAlive(protocol.NodeID) bool { return true }
 

@@ -107,7 +107,7 @@ type Manager struct {
 	isrs    isrCounts
 	writes  [writeShards]pendingWrites
 
-	// backlogs holds what the leaders have published for Backlogs.
+	// backlogs holds at least the backlogs that are not empty.
 	backlogs partitionSet[*backlog]
 	// unopened are the replicas whose logs cannot be opened or are refused.
 	unopened partitionSet[error]

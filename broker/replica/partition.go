@@ -83,7 +83,7 @@ type leaderState struct {
 	// recoveredTo is the LEO at which the replica became leader, if it has not followed a leader since the broker's
 	// start. An earlier process may have acknowledged any record below it.
 	recoveredTo int64
-	// backlog is what the replica has published, or nil (backlog.go).
+	// backlog is nil until a possible successor first lacks an acknowledged record, or there is an ELR (backlog.go).
 	backlog *backlog
 	// awaitsManifest is set from the election of a tiered leader until its log has been compared
 	// with remote storage, and completed from there. replacingLog is set during LeadAfter.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/klamm/klamm/api"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/cluster/clusterstate"
 	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/internal/wire/liveness"
 	"github.com/klamm/klamm/internal/wire/problem"
@@ -91,13 +92,18 @@ func (s *services) overloadProblems() []problem.Problem {
 
 func (s *services) evictionProblems() (all []problem.Problem) {
 	id, verdict := s.Config.Node.ID, s.broker.Verdict()
+	if clusterstate.AreEvictionsSuspended(s.broker.Image()) {
+		all = append(all, problem.New(problem.EvictionsSuspended,
+			"evictions are suspended, so a slow or unreachable broker stalls its partitions, also after an election; resume them with klamm config unset brokers %s",
+			config.EvictionsSuspendedKey))
+	}
 	if verdict.Cause == "" && s.broker.DiskHang() == 0 {
-		return nil
+		return all
 	}
 	if verdict.Cause != "" {
 		all = append(all, problem.New(problem.Evicted, "broker %d is evicted from its partitions (%s); %s", id, verdict.Cause, describeHold(verdict)))
 	}
-	for _, b := range s.replicas.Backlogs() {
+	for _, b := range s.replicas.Backlogs(time.Now()) {
 		if b.NeedsLeader {
 			all = append(all, problem.New(problem.Evicted,
 				"broker %d keeps leading %s, because brokers %v lack up to %d of its acknowledged records; "+
@@ -110,14 +116,14 @@ func (s *services) evictionProblems() (all []problem.Problem) {
 
 // describeHold says when a broker's eviction ends.
 func describeHold(v liveness.Verdict) string {
-	const now = "; klamm config set brokers " + config.EvictionsSuspendedKey + "=true ends it now"
+	const ifMistaken = "; if it is a mistake, klamm config set brokers " + config.EvictionsSuspendedKey + "=true ends it"
 	switch hold := max(v.Hold.Round(time.Second), time.Second); {
 	case v.Hold == 0: // The active controller runs an earlier release.
 		return "it returns by itself once the cause has ended"
 	case v.CauseLasts:
-		return fmt.Sprintf("repair the cause, and the eviction ends %v later", hold) + now
+		return fmt.Sprintf("repair the cause, and the eviction ends %v later", hold) + ifMistaken
 	default:
-		return fmt.Sprintf("the cause has ended, and the eviction ends in %v", hold) + now
+		return fmt.Sprintf("the cause has ended, and the eviction ends in %v", hold) + ifMistaken
 	}
 }
 

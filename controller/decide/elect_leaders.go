@@ -113,6 +113,9 @@ func electLeader(img *metadata.Image, topic string, id int32, kind int8, chosen 
 	case kind == electPreferred && slices.Contains(r.evictions.Evicted, p.Replicas[0]):
 		return nil, protocol.Errorf(protocol.ErrPreferredLeaderNotAvailable,
 			"The preferred leader, broker %d, is evicted; klamm cluster health says why, and when that ends.", p.Replicas[0])
+	case kind == electPreferred && slices.Contains(r.behind(p), p.Replicas[0]):
+		return nil, protocol.Errorf(protocol.ErrPreferredLeaderNotAvailable,
+			"The preferred leader, broker %d, lacks records that were acknowledged with acks=1; try again when it has caught up.", p.Replicas[0])
 	case kind == electPreferred:
 		return nil, protocol.Errorf(protocol.ErrPreferredLeaderNotAvailable, "The preferred leader was not available.")
 	default:

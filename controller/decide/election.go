@@ -224,7 +224,7 @@ func electClean(p *metadata.Partition, want target, elr []protocol.NodeID, r rul
 		return (slices.Contains(want.isr, id) || len(want.isr) == 0 && slices.Contains(elr, id)) && online(id)
 	}
 	healthy := func(id protocol.NodeID) bool { return clean(id) && !slices.Contains(r.evictions.Evicted, id) }
-	if want.preferred && healthy(want.replicas[0]) {
+	if want.preferred && healthy(want.replicas[0]) && !slices.Contains(r.behind(p), want.replicas[0]) {
 		return want.replicas[0]
 	}
 	if clean(p.Leader) {

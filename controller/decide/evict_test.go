@@ -99,3 +99,20 @@ func TestEvictedLeaderHandsOverOnlyToAReplicaWithItsAcknowledgedRecords(t *testi
 		}
 	}
 }
+
+func TestPreferredElectionWaitsForAReplicaThatIsBehind(t *testing.T) {
+	p := &metadata.Partition{Leader: 2, Replicas: []protocol.NodeID{1, 2}, ISR: []protocol.NodeID{1, 2}}
+	for behind, wantLeader := range map[protocol.NodeID]protocol.NodeID{1: 2, 3: 1} {
+		want := targetOf(p)
+		want.preferred = true
+		r := rules{
+			mayLead: func(protocol.NodeID, protocol.UUID) bool { return true },
+			backlogs: func(protocol.NodeID) liveness.Backlogs {
+				return liveness.Backlogs{BehindInOthers: []protocol.NodeID{behind}}
+			},
+		}
+		if got := electClean(p, want, nil, r); got != wantLeader {
+			t.Errorf("broker %d is elected while broker %d is behind", got, behind)
+		}
+	}
+}

@@ -3,6 +3,7 @@
 package failover
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -126,13 +127,45 @@ func TestOperatorSeesAnEvictionAndEndsIt(t *testing.T) {
 	w := prepare(t, c, false)
 	servers := clustertest.Servers(w.World)
 	w.dropToVictim(network, w.others...)
-	w.awaitInHealth("repair the cause, and the eviction ends 15s later; klamm config set brokers klamm.evictions.suspended=true ends it now")
+	w.awaitInHealth("repair the cause, and the eviction ends 15s later; if it is a mistake, klamm config set brokers klamm.evictions.suspended=true")
 	w.Await("partition elect to name the eviction", func() bool {
 		stdout, stderr, _ := harness.Run(t, "partition", "elect", "t", "-b", servers)
 		return strings.Contains(stdout+stderr, "is evicted; klamm cluster health says why")
 	})
 	harness.MustRun(t, "config", "set", "brokers", "klamm.evictions.suspended=true", "-b", servers)
 	w.AwaitISR("t", 1, 2, 3) // The victim can fetch, although its peers still cannot reach it.
+	w.awaitInHealth("evictions are suspended")
 	network.Heal()
 	w.mustRecover()
+}
+
+// The new active controller has had no heartbeat from the victim, and learns of its followers from its peers.
+func TestFrozenControllerIsNotReplacedByAFollowerThatIsBehind(t *testing.T) {
+	harness.Soak(t)
+	c, network := harness.StartHosts(t, 3, minISR)
+	w := prepare(t, c, true)
+	w.CreateOn("pair", []int32{w.id, w.others[0]})
+	w.SetTopicConfigs("pair", "min.insync.replicas=1")
+	w.Produce("pair", "before")
+	w.dropToVictim(network, w.others[0])
+	producer := clustertest.NewClient(t, w.victim.Address, kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite())
+	var values []string
+	write := func() {
+		value := "r" + strconv.Itoa(len(values))
+		check.NoError(t, producer.ProduceSync(w.Within(), &kgo.Record{Topic: "pair", Value: []byte(value)}).FirstErr())
+		values = append(values, value)
+	}
+	w.Await("can-stop to refuse", func() bool {
+		write()
+		stdout, _, _ := harness.Run(t, "cluster", "can-stop", strconv.Itoa(int(w.id)), "-b", w.victim.Address)
+		return strings.Contains(stdout, "losing records")
+	})
+	w.awaitInHealth("the pings of broker %d to it take", w.others[0]) // The victim's peers know of the backlog by now.
+
+	w.victim.Signal(syscall.SIGSTOP)
+	w.Await("another leader of t", func() bool { return slices.Contains(w.others, w.partition("t").Leader) })
+	w.victim.Signal(syscall.SIGCONT)
+	network.Heal()
+	w.AwaitISR("pair", w.id, w.others[0])
+	w.MustHave("pair", values)
 }

@@ -68,3 +68,13 @@ func LeadsAnyPartition(img *metadata.Image, id protocol.NodeID) bool {
 	}
 	return false
 }
+
+// UnfencedPeers returns the IDs of the unfenced brokers, except for one broker.
+func UnfencedPeers(img *metadata.Image, except protocol.NodeID) (ids []protocol.NodeID) {
+	for b := range img.Brokers() {
+		if !b.Fenced && b.ID != except {
+			ids = append(ids, b.ID)
+		}
+	}
+	return ids
+}

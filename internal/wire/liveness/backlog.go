@@ -38,24 +38,35 @@ const maxBacklogBytes = MaxBacklogs * 512
 // Backlogs describes the partitions that one broker leads. It is encoded as JSON.
 type Backlogs struct {
 	// Partitions is sorted by topic and partition.
-	Partitions []Backlog `json:"partitions"`
+	Partitions []Backlog `json:"partitions,omitempty"`
 	// BehindInOthers are the brokers that are behind in any partition that is omitted because of MaxBacklogs.
 	BehindInOthers []protocol.NodeID `json:"behindInOthers,omitempty"`
+	// BehindPeers has, for each peer, the brokers that its last response to a ping has named as behind. A new
+	// active controller has no other source for a broker that has failed together with the previous one.
+	BehindPeers map[protocol.NodeID][]protocol.NodeID `json:"behindPeers,omitempty"`
 }
 
-// TagBacklogs adds sorted backlogs to a BrokerHeartbeat request, if there are any.
-func TagBacklogs(tags *kmsg.Tags, all []Backlog) {
-	if len(all) == 0 {
-		return
+// NewBacklogs describes as many of the sorted partitions as fit into a heartbeat.
+func NewBacklogs(all []Backlog) Backlogs {
+	n := min(len(all), MaxBacklogs)
+	return Backlogs{Partitions: all[:n], BehindInOthers: BehindInAny(all[n:])}
+}
+
+// BehindInAny returns the brokers that are behind in any of the partitions, sorted.
+func BehindInAny(partitions []Backlog) (behind []protocol.NodeID) {
+	for _, b := range partitions {
+		behind = append(behind, b.Behind...)
 	}
-	b := Backlogs{Partitions: all[:min(len(all), MaxBacklogs)]}
-	for _, omitted := range all[len(b.Partitions):] {
-		b.BehindInOthers = append(b.BehindInOthers, omitted.Behind...)
+	slices.Sort(behind)
+	return slices.Compact(behind)
+}
+
+// Tag adds the backlogs to a BrokerHeartbeat request, unless they are empty.
+func (b Backlogs) Tag(tags *kmsg.Tags) {
+	if len(b.Partitions) > 0 || len(b.BehindPeers) > 0 {
+		encoded, _ := json.Marshal(b) // It has only numbers and text.
+		wire.Backlogs.Set(tags, encoded)
 	}
-	slices.Sort(b.BehindInOthers)
-	b.BehindInOthers = slices.Compact(b.BehindInOthers)
-	encoded, _ := json.Marshal(b) // It has only numbers and text.
-	wire.Backlogs.Set(tags, encoded)
 }
 
 // BacklogsOf returns the backlogs of a BrokerHeartbeat request. The result is empty if the request has no valid field.

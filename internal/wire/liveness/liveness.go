@@ -9,6 +9,7 @@
 package liveness
 
 import (
+	"cmp"
 	"encoding/binary"
 	"math"
 	"slices"
@@ -32,6 +33,14 @@ const (
 // RingDistance orders the brokers on a ring. Each broker pings the MaxPeers unfenced brokers at the shortest distance
 // from it. The ring is in hash order, because brokers with adjacent IDs often fail together.
 func RingDistance(from, to protocol.NodeID) uint32 { return uint32(to-from) * 2654435761 } // Knuth's hash
+
+// Pingers returns the brokers that ping a broker, sorted by ID. It reorders the slice of the other unfenced brokers.
+func Pingers(target protocol.NodeID, others []protocol.NodeID) []protocol.NodeID {
+	slices.SortFunc(others, func(a, b protocol.NodeID) int { return cmp.Compare(RingDistance(a, target), RingDistance(b, target)) })
+	pingers := others[:min(len(others), MaxPeers)]
+	slices.Sort(pingers)
+	return pingers
+}
 
 // Peer is one incarnation of a broker.
 type Peer struct {

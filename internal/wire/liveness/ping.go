@@ -17,6 +17,8 @@ import (
 //	1  the responder's disk is slow; only to or from a broker that does not know Writes
 //	8  FencedAt
 //	9  Writes: a zero byte, and then Longest and Waited as big-endian uint32 in milliseconds
+//
+// After Writes come the brokers that are behind in any of the responder's partitions, each as a big-endian int32.
 const writesSize = 9
 
 // writesVersion is the ClientSoftwareVersion of a ping whose sender reads Writes. The request's tag
@@ -82,13 +84,17 @@ const (
 	slowDiskDelay = time.Minute
 )
 
-// SetWrites puts the responder's writes into the response to a ping, in the form that the sender reads.
-func SetWrites(tags *kmsg.Tags, ping *kmsg.ApiVersionsRequest, w Writes) {
+// SetWrites puts the responder's writes into the response to a ping, in the form that the sender reads. It
+// adds the brokers that are behind, if the sender reads them.
+func SetWrites(tags *kmsg.Tags, ping *kmsg.ApiVersionsRequest, w Writes, behind ...protocol.NodeID) {
 	switch {
 	case ping.ClientSoftwareVersion == writesVersion:
 		b := make([]byte, 1, writesSize)
 		for _, d := range []time.Duration{w.Longest, w.Waited} {
 			b = binary.BigEndian.AppendUint32(b, uint32(min(d.Milliseconds(), math.MaxUint32)))
+		}
+		for _, id := range behind {
+			b = binary.BigEndian.AppendUint32(b, uint32(id))
 		}
 		wire.Liveness.Set(tags, b)
 	case max(w.Longest, w.Waited) >= slowDiskFrom:
@@ -108,4 +114,13 @@ func WritesOf(tags *kmsg.Tags) Writes {
 		}
 	}
 	return Writes{}
+}
+
+// BehindOf returns the brokers that SetWrites has named as behind.
+func BehindOf(tags *kmsg.Tags) (behind []protocol.NodeID) {
+	b := wire.Liveness.Value(tags)
+	for b = b[min(len(b), writesSize):]; len(b) >= 4; b = b[4:] {
+		behind = append(behind, protocol.NodeID(binary.BigEndian.Uint32(b)))
+	}
+	return behind
 }

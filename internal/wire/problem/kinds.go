@@ -57,9 +57,10 @@ const (
 	BalancerBlocked Kind = "balancer_blocked"
 
 	// Every broker finds these in the metadata, and the admin client lists each once.
-	ConfigIgnored  Kind = "config_ignored"
-	ConfigMismatch Kind = "config_mismatch"
-	MistakenGlob   Kind = "mistaken_glob"
+	ConfigIgnored      Kind = "config_ignored"
+	ConfigMismatch     Kind = "config_mismatch"
+	MistakenGlob       Kind = "mistaken_glob"
+	EvictionsSuspended Kind = "evictions_suspended"
 )
 
 // The kinds that the admin client finds.
@@ -144,6 +145,7 @@ var descriptions = []description{
 	{ConfigIgnored, Warning, allBrokers, "runbook.md#a-setting-does-not-apply"},
 	{ConfigMismatch, Warning, allBrokers, "runbook.md#a-setting-does-not-apply"},
 	{MistakenGlob, Warning, allBrokers, "runbook.md#a-setting-does-not-apply"},
+	{EvictionsSuspended, Warning, allBrokers, "runbook.md#an-evicted-broker"},
 
 	{NoQuorum, Error, adminClient, "runbook.md#a-lost-quorum"},
 	{VoterLagging, Error, adminClient, "runbook.md#a-dead-node"},

@@ -131,6 +131,8 @@ func nextSteps(c *admin.StopCheck) (steps []string) {
 		switch {
 		case p.Why == "leaderless":
 			add(p.Why, "first bring %s-%d online; klamm cluster health says how", p.Topic, p.Partition)
+		case p.LostRecords > 0 && others >= p.MinInSync:
+			add(p.Why, "let the followers of %s-%d catch up; start them if they are down, and check their throttles, disks and network", p.Topic, p.Partition)
 		case others >= p.MinInSync:
 			add(wait, "%s", wait)
 		case len(p.Replicas) > p.MinInSync:

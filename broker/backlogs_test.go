@@ -1,0 +1,38 @@
+package broker
+
+import (
+	"testing"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+)
+
+func TestOnlyTheBrokersOwnFaultStopsTheClockOfItsFollowers(t *testing.T) {
+	for name, tt := range map[string]struct {
+		pingAges      []time.Duration // of brokers 2, 3 and so on
+		pendingWrite  time.Duration
+		wantFaultyFor time.Duration
+	}{
+		"no peer pings":                 {},
+		"its only pinger is silent":     {pingAges: []time.Duration{9}},
+		"one of two pingers is silent":  {pingAges: []time.Duration{9, 0}},
+		"both pingers are silent":       {pingAges: []time.Duration{9, 3}, wantFaultyFor: 3},
+		"two of four are silent":        {pingAges: []time.Duration{9, 0, 8, 0}},
+		"three of four are silent":      {pingAges: []time.Duration{9, 0, 8, 7}, wantFaultyFor: 7},
+		"a write hangs":                 {pingAges: []time.Duration{0, 0}, pendingWrite: 5, wantFaultyFor: 5},
+		"a write hangs, and then a cut": {pingAges: []time.Duration{2, 2}, pendingWrite: 5, wantFaultyFor: 5},
+	} {
+		img, now := imageOfBrokers(t, 6), time.Now()
+		m := newMonitor(&Config{NodeID: 1}, func() *metadata.Image { return img }, zerolog.Nop())
+		for i, age := range tt.pingAges {
+			m.pings.note(protocol.NodeID(i+2), now.Add(-age*time.Second))
+		}
+		m.pendingWrite.Store(int64(tt.pendingWrite * time.Second))
+		if got := now.Sub(m.healthyUntil(now)); got != tt.wantFaultyFor*time.Second {
+			t.Errorf("%s: the fault began %v ago", name, got)
+		}
+	}
+}
