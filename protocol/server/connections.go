@@ -68,6 +68,7 @@ type Connections struct {
 	limits     ConnectionLimits
 	capacity   int              // 0: no limit
 	open       map[*Conn]string // to its address
+	waiting    int              // the sockets that the lobbies have reserved
 	byIP       map[string]int
 	byListener map[string]int
 	pace       pace
@@ -125,11 +126,16 @@ func (cs *Connections) SetCapacity(capacity int) {
 	cs.capacity = capacity
 }
 
-// spare returns for how many more connections the process has descriptors and memory.
-func (cs *Connections) spare() int {
+// reserveWaiting changes a lobby's reservation of sockets, and returns the new reservation. All lobbies together
+// get at most half of the connections for which the process still has descriptors and memory.
+func (cs *Connections) reserveWaiting(reserved, wanted int) int {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	return max(cmp.Or(cs.capacity, Unlimited)-len(cs.open), 0)
+	others := cs.waiting - reserved
+	room := (cmp.Or(cs.capacity, Unlimited)-len(cs.open))/2 - others
+	reserved = max(min(wanted, room), 0)
+	cs.waiting = others + reserved
+	return reserved
 }
 
 // protectedLocked tells whether a listener is the protected one, and not alone.

@@ -17,6 +17,11 @@ const (
 	connectionCost = unknownCost
 	// arrivalsPerTurn is how many sockets move from the kernel's queue into the lobby in one turn.
 	arrivalsPerTurn = 256
+	// overflowPerTurn is how many sockets a turn takes although the lobby is full. They are opened at once.
+	overflowPerTurn = 16
+	// Each turn earns the hosts of nodes passesPerTurn connections that do not wait, up to maxPasses. That covers
+	// a node's reconnects, but not a storm of clients that have a node's address.
+	passesPerTurn, maxPasses = 2, 64
 	// maxLobby bounds the sockets in a lobby, whose unread requests take the kernel's memory.
 	maxLobby = 16384
 	// sweepInterval is how often a lobby closes the sockets of clients that have left.
@@ -24,7 +29,7 @@ const (
 	// A client that still waits after patientAfter has a long timeout. One in every patientEvery connections
 	// is the oldest such client, so that a lasting storm of newer connections cannot keep it out.
 	patientAfter = 3 * time.Second
-	patientEvery = 4
+	patientEvery = 2
 	// peekBytes exceeds what the kernel buffers by default for a socket that has never been read.
 	peekBytes = 256 << 10
 )
@@ -32,10 +37,29 @@ const (
 // arrival is an accepted connection that is only a socket so far.
 type arrival struct {
 	socket socket
+	from   netip.AddrPort
 	at     time.Time
 	// hasRecords is set if the client has left, but has sent records with acks=0.
 	hasRecords bool
 }
+
+// open consumes the socket, and returns its connection.
+func (a arrival) open() (net.Conn, error) {
+	nc, err := a.socket.open()
+	if err == nil && nc.RemoteAddr() == nil {
+		nc = resetConn{nc, net.TCPAddrFromAddrPort(a.from)}
+	}
+	return nc, err
+}
+
+// resetConn is a connection that its peer has reset. The kernel no longer knows the peer's address, but still has
+// its bytes, which may be records with acks=0.
+type resetConn struct {
+	net.Conn
+	remote net.Addr
+}
+
+func (c resetConn) RemoteAddr() net.Addr { return c.remote }
 
 // lobby paces the new connections of a listener. Only the goroutine of Serve uses it.
 //
@@ -52,6 +76,10 @@ type lobby struct {
 
 	// allowance is how many connections may still be opened in the current turn.
 	allowance int
+	// passes is how many connections from the hosts of nodes may still skip the wait.
+	passes int
+	// reserved is the result of the last Connections.reserveWaiting.
+	reserved int
 	// passing are opened before the next turn, whatever the allowance.
 	passing []arrival
 	// waiting is sorted by time of arrival.
@@ -64,7 +92,7 @@ type lobby struct {
 }
 
 func newLobby(s *Server, ln net.Listener) *lobby {
-	return &lobby{server: s, ln: ln, queue: acceptQueueOf(ln), allowance: acceptsPerTurn - 1}
+	return &lobby{server: s, ln: ln, queue: acceptQueueOf(ln), allowance: acceptsPerTurn - 1, passes: maxPasses}
 }
 
 // accept returns the next connection that the server should serve.
@@ -81,7 +109,7 @@ func (l *lobby) accept(ctx context.Context) (net.Conn, error) {
 			continue
 		case len(l.waiting) == 0:
 			l.allowance--
-			l.waiting, l.peeked = nil, nil
+			l.release()
 			return l.ln.Accept()
 		default:
 			now := time.Now()
@@ -90,9 +118,7 @@ func (l *lobby) accept(ctx context.Context) (net.Conn, error) {
 			}
 			l.allowance--
 		}
-		if nc, err := next.socket.open(); nc != nil || err != nil {
-			return nc, err
-		}
+		return next.open()
 	}
 	return l.ln.Accept()
 }
@@ -100,6 +126,7 @@ func (l *lobby) accept(ctx context.Context) (net.Conn, error) {
 // awaitTurn renews the allowance. Under overload, it also fills and sweeps the lobby.
 func (l *lobby) awaitTurn(ctx context.Context) {
 	scheduler := l.server.cfg.Turns
+	l.passes = min(l.passes+passesPerTurn, maxPasses)
 	if len(l.waiting) == 0 && scheduler.TryTake(acceptsPerTurn) {
 		l.allowance = acceptsPerTurn
 		return
@@ -116,25 +143,36 @@ func (l *lobby) awaitTurn(ctx context.Context) {
 		return // The caller checks ctx.
 	}
 	now := time.Now()
-	l.fill(now)
 	if now.Sub(l.lastSweep) >= sweepInterval {
 		l.sweep(now)
 	}
-	// The limits of Connections decide about those for which the lobby has no room.
-	if room := min(maxLobby, l.server.cfg.Connections.spare()/2); len(l.waiting) > room {
-		l.passing, l.waiting = append(l.passing, l.waiting[room:]...), l.waiting[:room]
-	}
+	l.fill(now)
 }
 
 // fill takes sockets from the kernel's queue.
 func (l *lobby) fill(now time.Time) {
-	l.queue.take(arrivalsPerTurn, func(s socket, from netip.Addr) {
-		if a := (arrival{socket: s, at: now}); l.server.cfg.Turns.IsNodeHost(from) {
+	l.reserved = l.server.cfg.Connections.reserveWaiting(l.reserved, min(len(l.waiting)+arrivalsPerTurn, maxLobby))
+	l.queue.take(max(l.reserved-len(l.waiting), overflowPerTurn), func(s socket, from netip.AddrPort) {
+		a := arrival{socket: s, from: from, at: now}
+		if l.passes > 0 && l.server.cfg.Turns.IsNodeHost(from.Addr()) {
+			l.passes--
 			l.passing = append(l.passing, a)
 		} else {
 			l.waiting = append(l.waiting, a)
 		}
 	})
+	// The limits of Connections decide about the sockets for which the lobby has no room.
+	if len(l.waiting) > l.reserved {
+		l.passing, l.waiting = append(l.passing, l.waiting[l.reserved:]...), l.waiting[:l.reserved]
+	}
+}
+
+// release frees the reservation and the memory of a lobby in which nobody waits.
+func (l *lobby) release() {
+	if l.reserved > 0 {
+		l.reserved = l.server.cfg.Connections.reserveWaiting(l.reserved, 0)
+	}
+	l.waiting, l.peeked = nil, nil
 }
 
 // choose removes the connection that is next. It is usually the newest, whose client has the most time left.
@@ -197,12 +235,15 @@ func allExpectResponses(stream []byte) bool {
 	return true
 }
 
-// empty opens all connections of the lobby, and passes them to a callback.
+// empty opens the connections of the lobby whose clients are still waiting or have sent records, and passes them
+// to a callback.
 func (l *lobby) empty(serve func(net.Conn)) {
+	l.sweep(time.Now())
 	for _, a := range slices.Concat(l.passing, l.waiting) {
-		if nc, _ := a.socket.open(); nc != nil { // After an error, the client connects again.
+		if nc, err := a.open(); err == nil { // After an error, the client connects again.
 			serve(nc)
 		}
 	}
-	l.passing, l.waiting = nil, nil
+	l.passing = nil
+	l.release()
 }

@@ -28,19 +28,19 @@ func acceptQueueOf(ln net.Listener) *acceptQueue {
 
 // take accepts up to limit sockets without waiting, and passes each to a callback. It stops at any error. The
 // listener's own Accept reports an error that lasts.
-func (q *acceptQueue) take(limit int, accepted func(socket, netip.Addr)) {
+func (q *acceptQueue) take(limit int, accepted func(socket, netip.AddrPort)) {
 	_ = q.listener.Control(func(listener uintptr) {
 		for range limit {
 			fd, peer, err := syscall.Accept4(int(listener), syscall.SOCK_CLOEXEC)
 			if err != nil {
 				return
 			}
-			var from netip.Addr
+			var from netip.AddrPort
 			switch peer := peer.(type) {
 			case *syscall.SockaddrInet4:
-				from = netip.AddrFrom4(peer.Addr)
+				from = netip.AddrPortFrom(netip.AddrFrom4(peer.Addr), uint16(peer.Port))
 			case *syscall.SockaddrInet6:
-				from = netip.AddrFrom16(peer.Addr).Unmap()
+				from = netip.AddrPortFrom(netip.AddrFrom16(peer.Addr).Unmap(), uint16(peer.Port))
 			}
 			accepted(socket(fd), from)
 		}
@@ -50,17 +50,13 @@ func (q *acceptQueue) take(limit int, accepted func(socket, netip.Addr)) {
 // socket is the descriptor of a connection that the runtime's poller does not know yet.
 type socket int
 
-// open consumes the socket, and returns its connection. Both results are nil if the peer has reset it.
+// open consumes the socket, and returns its connection. That has no remote address if the peer has reset it.
 func (s socket) open() (net.Conn, error) {
 	file := os.NewFile(uintptr(s), "socket")
 	defer file.Close()
 	nc, err := net.FileConn(file)
 	if err != nil {
 		return nil, fmt.Errorf("open an accepted connection: %w", err)
-	}
-	if nc.RemoteAddr() == nil {
-		_ = nc.Close()
-		return nil, nil
 	}
 	return nc, nil
 }

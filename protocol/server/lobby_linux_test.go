@@ -1,7 +1,9 @@
 package server
 
 import (
+	"io"
 	"net"
+	"net/netip"
 	"testing"
 	"time"
 
@@ -32,7 +34,7 @@ func fullLobby(t *testing.T, clients int) (*lobby, []*peer, time.Time) {
 
 func mustOpenTo(t *testing.T, a arrival, client *peer) {
 	t.Helper()
-	nc, err := a.socket.open()
+	nc, err := a.open()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -70,7 +72,7 @@ func TestLobbyPrefersNewClientsButAdmitsPatientOnes(t *testing.T) {
 	for _, want := range []int{9, 8, 7, 6} {
 		mustOpenTo(t, l.choose(arrived), clients[want])
 	}
-	for _, want := range []int{5, 4, 3, 0, 2, 1} {
+	for _, want := range []int{5, 0, 4, 1, 3, 2} {
 		mustOpenTo(t, l.choose(arrived.Add(patientAfter)), clients[want])
 	}
 }
@@ -93,13 +95,49 @@ func TestLobbyLeavesDescriptorsForOpenConnections(t *testing.T) {
 	}
 }
 
-func TestLobbySkipsAConnectionThatWasReset(t *testing.T) {
+func TestLobbiesShareTheSpareDescriptors(t *testing.T) {
+	cs := NewConnections(NoConnectionLimits())
+	cs.SetCapacity(100)
+	first := cs.reserveWaiting(0, 40)
+	if second := cs.reserveWaiting(0, 40); first != 40 || second != 10 {
+		t.Errorf("the lobbies get %d and %d sockets, want 40 and 10", first, second)
+	}
+	cs.reserveWaiting(first, 0)
+	if second := cs.reserveWaiting(10, 80); second != 50 {
+		t.Errorf("the remaining lobby gets %d sockets, want 50", second)
+	}
+}
+
+func TestStormFromTheHostOfANodeWaitsLikeAnyOther(t *testing.T) {
+	l, _, now := fullLobby(t, 0)
+	l.server.cfg.Turns.AddNodeHost(netip.MustParseAddr("127.0.0.1"))
+	for connected := 1; connected <= maxPasses+3; connected++ {
+		connect(t, l.ln.Addr().String())
+		for len(l.passing)+len(l.waiting) < connected {
+			l.fill(now)
+		}
+	}
+	if len(l.passing) != maxPasses {
+		t.Errorf("%d connections pass, and %d wait", len(l.passing), len(l.waiting))
+	}
+}
+
+func TestLobbyKeepsTheBytesOfAConnectionThatWasReset(t *testing.T) {
 	l, clients, arrived := fullLobby(t, 1)
+	if _, err := clients[0].Write([]byte("records")); err != nil {
+		t.Fatal(err)
+	}
 	reset(clients[0].Conn)
 	next := l.choose(arrived)
 	for !next.socket.hasClosed() {
 	}
-	if nc, err := next.socket.open(); nc != nil || err != nil {
-		t.Errorf("got %v and the error %v, want neither", nc, err)
+	nc, err := next.open()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer nc.Close()
+	read, _ := io.ReadAll(nc) // It ends with the reset.
+	if string(read) != "records" || nc.RemoteAddr().String() != clients[0].LocalAddr().String() {
+		t.Errorf("got %q from %v", read, nc.RemoteAddr())
 	}
 }

@@ -13,7 +13,7 @@
 //
 // GOMAXPROCS may count all cores of a host that gives the process a fraction of one. So NewForProcess
 // derives the number of processors from the CPU time that the process has recently used, and delays
-// a round while more goroutines than that are busy (pacer.go).
+// a round while those processors have enough work (pacer.go).
 //
 // A turn is never returned. Work that waits for a disk, a lock or a peer is not runnable, so it does
 // not delay the next round.

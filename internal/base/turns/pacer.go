@@ -24,6 +24,9 @@ const (
 	// maxRoundTime is the CPU time for each processor after which the next round begins in any case, so that
 	// background work cannot starve the clients.
 	maxRoundTime = 10 * time.Millisecond
+	// busyPerProcessor is how many goroutines for each processor may still be busy when the next round begins.
+	// They keep the processors working until the next count.
+	busyPerProcessor = 8
 	// busyPollInterval is the pause between two counts of the busy goroutines.
 	busyPollInterval = time.Millisecond
 )
@@ -85,10 +88,10 @@ func (p *pacer) awaitRound() (processors int) {
 	}
 }
 
-// isBusy reports whether each of the round's processors has work. awaitIdle cannot tell that if the runtime
+// isBusy reports whether the round's processors have enough work. awaitIdle cannot tell that if the runtime
 // has more processors, because it then has an idle one while the kernel keeps the other threads waiting.
 func (p *pacer) isBusy() bool {
-	return p.processors < p.maxProcessors && p.process.busyGoroutines() > p.processors
+	return p.processors < p.maxProcessors && p.process.busyGoroutines() > busyPerProcessor*p.processors
 }
 
 // measure ends the current window if it is complete, and derives the number of processors from it.
