@@ -89,14 +89,23 @@ func (r *receivedPings) reachedUntil(pingers []protocol.NodeID, now time.Time) t
 	return times[len(times)/2]
 }
 
-// healthyUntil returns the last time at which this broker's peers reached it and none of its writes was pending.
+// healthyUntil returns when this broker's current fault began, or now. Its peers may have stopped reaching it, or its
+// writes may be slow or pending.
 func (m *monitor) healthyUntil(now time.Time) time.Time {
-	own := m.cfg.NodeID
-	reached := m.pings.reachedUntil(liveness.Pingers(own, clusterstate.UnfencedPeers(m.image(), own)), now)
-	if writeBegan := now.Add(-time.Duration(m.pendingWrite.Load())); writeBegan.Before(reached) {
-		return writeBegan
+	diskDelay := time.Duration(m.pendingWrite.Load())
+	if waited := m.diskDelay.delayedFor(); waited >= diskHangTimeout {
+		diskDelay = max(diskDelay, waited)
 	}
-	return reached
+	began, img := now.Add(-diskDelay), m.image()
+	// While evictions are suspended, no replacement follows a cut, and the records since then can age without limit.
+	if clusterstate.AreEvictionsSuspended(img) {
+		return began
+	}
+	pingers := liveness.Pingers(m.cfg.NodeID, clusterstate.UnfencedPeers(img, m.cfg.NodeID))
+	if reached := m.pings.reachedUntil(pingers, now); reached.Before(began) {
+		return reached
+	}
+	return began
 }
 
 // behindPeers returns liveness.Backlogs.BehindPeers.

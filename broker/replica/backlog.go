@@ -22,7 +22,7 @@ type shortfall struct {
 	follower protocol.NodeID
 	records  int64
 	isInSync bool
-	// since is when an in-sync follower last had all records.
+	// since is when an in-sync follower last had all acknowledged records.
 	since time.Time
 }
 
@@ -81,12 +81,18 @@ func (m *Manager) listBacklog(p *Partition, b *backlog) { m.backlogs.add(p, b) }
 
 // acknowledgeLocked records an append whose producer does not wait for the followers.
 func (p *Partition) acknowledgeLocked(appended storage.AppendResult) {
+	before := p.acknowledgedLocked()
 	p.leading.acknowledgedTo = max(p.leading.acknowledgedTo, appended.LastOffset+1)
 	for i := range p.leading.followers {
-		if f := &p.leading.followers[i]; f.leo >= appended.FirstOffset {
-			f.lackingSince = time.Now()
+		if f := &p.leading.followers[i]; max(f.leo, p.highWatermark) >= before {
+			f.completeAt = time.Now()
 		}
 	}
+}
+
+// acknowledgedLocked returns the end of the records that have been acknowledged, or may have been.
+func (p *Partition) acknowledgedLocked() int64 {
+	return max(p.leading.acknowledgedTo, p.leading.recoveredTo, p.highWatermark)
 }
 
 // updateBacklogLocked copies what the possible successors lack to the partition's backlog.
@@ -115,7 +121,7 @@ func (p *Partition) updateBacklogLocked() {
 
 // appendShortfallsLocked appends the possible successors that lack acknowledged records to a slice.
 func (p *Partition) appendShortfallsLocked(all []shortfall) []shortfall {
-	acknowledged := max(p.leading.acknowledgedTo, p.leading.recoveredTo, p.highWatermark)
+	acknowledged := p.acknowledgedLocked()
 	electsAnyReplica := p.config.UncleanElections && len(p.isr.committed) == 1
 	if acknowledged == p.highWatermark && !electsAnyReplica {
 		return all
@@ -123,15 +129,12 @@ func (p *Partition) appendShortfallsLocked(all []shortfall) []shortfall {
 	acknowledged = min(acknowledged, p.log.LEO()) // A mirror or a restore can replace a leader's log.
 	for i := range p.leading.followers {
 		f := &p.leading.followers[i]
-		s := shortfall{follower: f.id, isInSync: slices.Contains(p.isr.committed, f.id), since: f.caughtUp}
+		s := shortfall{follower: f.id, isInSync: slices.Contains(p.isr.committed, f.id), since: f.completeAt}
 		switch {
 		case s.isInSync, slices.Contains(p.state.ELR, f.id):
 			s.records = acknowledged - max(f.leo, p.highWatermark) // The follower has all committed records.
 		case electsAnyReplica:
 			s.records = acknowledged - max(f.leo, p.log.LogStartOffset())
-		}
-		if f.lackingSince.After(s.since) {
-			s.since = f.lackingSince
 		}
 		if s.records > 0 {
 			all = append(all, s)

@@ -106,6 +106,11 @@ func TestFollowersThatStopFetchingAreBehindOnlyAfterThatTime(t *testing.T) {
 		}
 		l.wantBacklogAt(stopped, "")
 		l.wantBacklog("[2 3] lack 20, needs its leader: true")
+
+		l.partition.discountPause(time.Minute, time.Now())
+		l.change(func(c *record.PartitionChange) { c.Leader = 1 }) // This begins a new leader epoch.
+		l.write(false)
+		l.wantBacklog("[2 3] lack 22, needs its leader: true")
 	})
 }
 

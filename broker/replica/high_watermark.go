@@ -23,8 +23,9 @@ type follower struct {
 	// the time of its last fetch, and fetchedEnd is the leader's LEO at that time.
 	caughtUp, fetched time.Time
 	fetchedEnd        int64
-	// lackingSince is the time of the last append with acks=1 before which the follower had all records.
-	lackingSince time.Time
+	// completeAt is the last time at which the follower had all acknowledged records. Unlike caughtUp, it does
+	// not move after a pause of the leader or a new leader epoch, because the records that it lacks still age.
+	completeAt time.Time
 	// repeats counts how often in a row the follower has fetched the same offset again, although
 	// the leader had records at that offset.
 	repeats int
@@ -54,6 +55,9 @@ func (f *follower) recordFetch(offset, leaderLEO int64, epoch protocol.BrokerEpo
 		f.caughtUp = now
 	case offset >= f.fetchedEnd && f.fetched.After(f.caughtUp):
 		f.caughtUp = f.fetched
+	}
+	if offset >= f.fetchedEnd && f.fetched.After(f.completeAt) {
+		f.completeAt = f.fetched
 	}
 	if f.repeats++; offset != f.leo || offset >= f.fetchedEnd {
 		f.repeats = 0

@@ -283,7 +283,7 @@ func (p *Partition) become(after *metadata.Partition, act action, log partitionL
 func (p *Partition) beginFollowersLocked(now time.Time) {
 	for i := range p.leading.followers {
 		f := &p.leading.followers[i]
-		*f = follower{id: f.id, leo: unknownLEO, epoch: -1}
+		*f = follower{id: f.id, leo: unknownLEO, epoch: -1, completeAt: f.completeAt}
 		if slices.Contains(p.isr.committed, f.id) {
 			f.caughtUp = now
 		}
