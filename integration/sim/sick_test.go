@@ -126,9 +126,23 @@ func (w *world) checkSickness(r *record.PartitionChange, img *metadata.Image) {
 func (w *world) checkVictimIsReplaced() {
 	for topic := range w.check.newestImage().Topics() {
 		for p := range topic.Partitions() {
-			if safe(topic.Name) && (p.Leader == w.mix.victim || len(p.ISR) < 2) {
+			isStalled := p.Leader == w.mix.victim || len(p.ISR) < 2
+			if safe(topic.Name) && isStalled && !w.victimHasBacklog(topic, p) {
 				w.failf("a sick broker stalls %s-%d: %s", topic.Name, p.ID, brief(p))
 			}
 		}
 	}
+}
+
+// victimHasBacklog reports whether the victim is alone in an ISR, and every eligible leader replica lacks a record that
+// a producer has seen acknowledged. The victim must then keep the partition (invariant 31).
+func (w *world) victimHasBacklog(topic *metadata.Topic, p *metadata.Partition) bool {
+	if !slices.Equal(p.ISR, []protocol.NodeID{w.mix.victim}) || len(p.ELR) == 0 {
+		return false
+	}
+	acknowledged := w.check.end(key{topic.ID, p.ID})
+	return !slices.ContainsFunc(p.ELR, func(id protocol.NodeID) bool {
+		log := w.check.log(id, topic, p.ID)
+		return log == nil || log.LEO() >= acknowledged
+	})
 }
