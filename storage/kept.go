@@ -108,14 +108,20 @@ func (l *Log) keepSegment(s *segment.Segment, offset int64, dir string, mayLink 
 		file.Retain()
 		defer file.Release()
 	}
+	index, indexErr := l.viewLocked(s, &s.Offsets, segment.IndexSuffix)
 	l.mu.Unlock()
+	var start segment.Entry // Without the index, the search for the batch reads the whole segment.
+	if indexErr == nil {
+		start, _, _ = index.Floor(segment.ByKey, offset-1-s.Base)
+		index.Release()
+	}
 	if err != nil || size == 0 {
 		return err
 	}
 	if mayLink && vfs.Link(l.fs, source, filepath.Join(dir, filepath.Base(source))) == nil {
 		return l.writeFailed(file.Sync())
 	}
-	position, base := findBatch(file, s.Base, size, offset)
+	position, base := findBatch(file, start, s.Base, size, offset)
 	if position == size {
 		return nil
 	}
@@ -133,11 +139,18 @@ func (l *Log) keepSegment(s *segment.Segment, offset int64, dir string, mayLink 
 }
 
 // findBatch returns the position and base offset of the first batch that reaches offset. It
-// stops early at bytes that it cannot read, so that the copy includes them.
-func findBatch(file io.ReaderAt, base, size, offset int64) (position, baseOffset int64) {
+// stops early at bytes that it cannot read, so that the copy includes them. start is an index
+// entry of an earlier batch, or zero.
+func findBatch(file io.ReaderAt, start segment.Entry, base, size, offset int64) (position, baseOffset int64) {
 	buf := segment.ScanBuffers.Get().(*[segment.ScanSize]byte)
 	defer segment.ScanBuffers.Put(buf)
 	walk := segment.Scanner{File: file, Base: base, End: size, Buffer: buf[:0]}
+	if start.Value > 0 {
+		if isRight, _ := walk.Jump(start); isRight {
+			position = start.Value
+		}
+		walk.Position = position
+	}
 	for baseOffset = base; position < size; position = walk.Position {
 		b, err := walk.Next()
 		if err != nil || b.LastOffset() >= offset {
