@@ -228,33 +228,47 @@ func TestOnlyVoterDeletesByAgeWhileTheOtherBrokerIsDown(t *testing.T) {
 	}
 }
 
-// The last leader has two batches that nobody has acknowledged, and the first is damaged.
-func TestUncommittedDamageDoesNotStopRecovery(t *testing.T) {
-	for name, end := range map[string]func(*harness.Node){"after a crash": (*harness.Node).Kill, "after a shutdown": (*harness.Node).Stop} {
-		t.Run(name, func(t *testing.T) {
-			w := startWithValues(t, 3, "min.insync.replicas=2")
-			end(w.Node(3))
-			w.AwaitISR(topic, 1, 2)
-			end(w.Node(2))
-			w.AwaitISR(topic, 1)
-			producer := w.NewClient(kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite(), kgo.ProducerBatchCompression(kgo.NoCompression()))
-			for _, value := range []string{"uncommitted-a", "uncommitted-b"} {
-				check.NoError(t, producer.ProduceSync(w.Within(), &kgo.Record{Topic: topic, Value: []byte(value)}).FirstErr())
-			}
-			end(w.Node(1))
-			damage(w, 1, "uncommitted-a")
-			for _, n := range w.Nodes {
-				n.Restart()
-			}
-			w.AwaitISR(topic, 1, 2, 3)
-			w.Produce(topic, "next")
-			w.MustHave(topic, append([]string{"next"}, values...))
-			copies := check.Glob(t, w.Node(1).Data(topic+"-0", "*.corrupt"))
-			if len(copies) != 1 || !bytes.Contains(check.ReadFile(t, copies[0]), []byte("uncommitted-b")) {
-				t.Errorf("broker 1 keeps %v, want one copy of what it has truncated", copies)
-			}
-		})
+// damageUncommitted leaves the last leader with two uncommitted batches, of which the first is damaged. It ends
+// all brokers in the given way, and starts them again.
+func damageUncommitted(t *testing.T, end func(*harness.Node)) *harness.World {
+	w := startWithValues(t, 3, "min.insync.replicas=2")
+	end(w.Node(3))
+	w.AwaitISR(topic, 1, 2)
+	end(w.Node(2))
+	w.AwaitISR(topic, 1)
+	producer := w.NewClient(kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite(), kgo.ProducerBatchCompression(kgo.NoCompression()))
+	for _, value := range []string{"uncommitted-a", "uncommitted-b"} {
+		check.NoError(t, producer.ProduceSync(w.Within(), &kgo.Record{Topic: topic, Value: []byte(value)}).FirstErr())
 	}
+	end(w.Node(1))
+	damage(w, 1, "uncommitted-a")
+	for _, n := range w.Nodes {
+		n.Restart()
+	}
+	return w
+}
+
+// After a crash, the broker does not know that it has acknowledged the batches.
+func TestUncommittedDamageDoesNotStopRecovery(t *testing.T) {
+	w := damageUncommitted(t, (*harness.Node).Kill)
+	w.AwaitISR(topic, 1, 2, 3)
+	w.Produce(topic, "next")
+	w.MustHave(topic, append([]string{"next"}, values...))
+	copies := check.Glob(t, w.Node(1).Data(topic+"-0", "*.corrupt"))
+	if len(copies) != 1 || !bytes.Contains(check.ReadFile(t, copies[0]), []byte("uncommitted-b")) {
+		t.Errorf("broker 1 keeps %v, want one copy of what it has truncated", copies)
+	}
+}
+
+// After a clean shutdown it knows that, so the damage must not cost the intact batch.
+func TestDamagedLeaderKeepsItsBacklogUntilTheDamageIsDiscarded(t *testing.T) {
+	w := damageUncommitted(t, (*harness.Node).Stop)
+	awaitMetric(w, 1, damaged, 1)
+	expectCommand(w, "cluster health", false, "klamm partition discard-damage t/0")
+	expectCommand(w, "partition discard-damage t/0 --yes", true, "1 replica(s)")
+	w.AwaitISR(topic, 1, 2, 3)
+	w.Produce(topic, "next")
+	w.MustHave(topic, append([]string{"next", "uncommitted-b"}, values...))
 }
 
 func TestBrokerOfADynamicQuorumDeletesByAge(t *testing.T) {
