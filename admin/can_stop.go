@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -83,7 +82,8 @@ func (c *Client) CanStop(ctx context.Context, nodes ...int32) (*StopCheck, error
 		if err != nil {
 			return err
 		}
-		topics := resp.(*kmsg.MetadataResponse).Topics
+		cluster := resp.(*kmsg.MetadataResponse)
+		topics := cluster.Topics
 		if err := c.checkSeesAllOn(ctx, conn, nodes, topics); err != nil {
 			return err
 		}
@@ -91,7 +91,7 @@ func (c *Client) CanStop(ctx context.Context, nodes ...int32) (*StopCheck, error
 		if err != nil {
 			return err
 		}
-		backlogs := c.askBacklogs(ctx, resp.(*kmsg.MetadataResponse).Brokers, nodes)
+		backlogs := c.askBacklogs(ctx, cluster, nodes)
 		affected, err := withoutRecoverable(ctx, conn, affectedPartitions(topics, minInSync, backlogs, nodes), backlogs, nodes)
 		if err != nil {
 			return err
@@ -235,33 +235,23 @@ func (all backlogs) hasSuccessor(key topicIndex, candidates []int32) bool {
 	return len(idsWithout(candidates, protocol.Int32s(all[key].Behind))) > 0
 }
 
-// askBacklogs asks those of the brokers that are among the nodes. It omits a broker that does not respond, because
-// an operator must be able to stop a frozen broker. Kafka's brokers and earlier releases describe no backlogs.
-func (c *Client) askBacklogs(ctx context.Context, brokers []kmsg.MetadataResponseBroker, nodes []int32) backlogs {
-	ctx, cancel := context.WithTimeout(ctx, min(brokerTimeout, c.cfg.Timeout/4))
+// askBacklogs asks the running brokers among the nodes. It omits a broker that does not respond, because an
+// operator must be able to stop a frozen broker. Kafka's brokers and earlier releases describe no backlogs.
+func (c *Client) askBacklogs(ctx context.Context, cluster *kmsg.MetadataResponse, nodes []int32) backlogs {
+	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timeout/4)
 	defer cancel()
-	reports := make([]*problem.Report, len(brokers))
-	var group sync.WaitGroup
-	for i, b := range brokers {
-		if !slices.Contains(nodes, b.NodeID) {
-			continue
+	var brokers []Broker
+	for _, b := range cluster.Brokers {
+		if slices.Contains(nodes, b.NodeID) {
+			brokers = append(brokers, Broker{ID: b.NodeID, Address: net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))})
 		}
-		group.Go(func() {
-			conn, err := client.Dial(ctx, net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))), c.connection)
-			if err != nil {
-				return
-			}
-			defer conn.Close()
-			reports[i], _, _ = askReport(ctx, conn, problem.Question{Backlogs: true})
-		})
 	}
-	group.Wait()
 	all := make(backlogs)
-	for i, report := range reports {
-		if report == nil || report.Broker != brokers[i].NodeID {
+	for _, p := range c.probeBrokers(ctx, text(cluster.ClusterID), brokers, problem.Question{Backlogs: true}) {
+		if p.report == nil {
 			continue
 		}
-		for _, b := range report.Backlogs {
+		for _, b := range p.report.Backlogs {
 			all[topicIndex{b.Topic, b.Partition}] = b
 		}
 	}
@@ -325,6 +315,9 @@ func withoutRecoverable(ctx context.Context, from kmsg.Requestor, affected []Aff
 	recoverable := make(map[topicIndex]bool)
 	for hasMore := len(wanted) > 0; hasMore; {
 		resp, err := req.RequestWith(ctx, from)
+		if errors.Is(err, protocol.ErrUnsupportedVersion) {
+			break // No replica is known to be eligible.
+		}
 		if err != nil {
 			return nil, fmt.Errorf("describe the eligible leader replicas: %w", err)
 		}

@@ -185,12 +185,14 @@ func TestOnlyAnEligibleReplicaWithAllRecordsLetsALoneLeaderStop(t *testing.T) {
 	for name, tc := range map[string]struct {
 		backlogs backlogs
 		err      error
+		wantErr  error
 		want     []int32
 	}{
-		"no follower is behind":        {backlogs: described(), want: []int32{1}},
-		"one follower is behind":       {backlogs: described(2), want: []int32{0, 1}},
-		"the leader describes nothing": {want: []int32{0, 1, 2}},
-		"the ELRs cannot be read":      {backlogs: described(), err: io.EOF},
+		"no follower is behind":          {backlogs: described(), want: []int32{1}},
+		"one follower is behind":         {backlogs: described(2), want: []int32{0, 1}},
+		"the leader describes nothing":   {want: []int32{0, 1, 2}},
+		"the ELRs cannot be read":        {backlogs: described(), err: io.EOF, wantErr: io.EOF},
+		"the broker is too old for ELRs": {backlogs: described(), err: protocol.ErrUnsupportedVersion, want: []int32{0, 1, 2}},
 	} {
 		var affected []AffectedPartition
 		for p := range int32(3) {
@@ -201,7 +203,7 @@ func TestOnlyAnEligibleReplicaWithAllRecordsLetsALoneLeaderStop(t *testing.T) {
 		for _, p := range left {
 			got = append(got, p.Partition)
 		}
-		if !errors.Is(err, tc.err) || !reflect.DeepEqual(got, tc.want) {
+		if !errors.Is(err, tc.wantErr) || !reflect.DeepEqual(got, tc.want) {
 			t.Errorf("%s: got %v and %v", name, got, err)
 		}
 	}

@@ -77,7 +77,7 @@ func (c *Client) nameEvictions(ctx context.Context, elections []Election) {
 }
 
 // ElectPreferred holds the elections that have no Error, and returns all with their results.
-// The controller elects only replicas that are in sync, so no record is lost.
+// The controller elects only replicas that are in sync, so no committed record is lost.
 func (c *Client) ElectPreferred(ctx context.Context, elections []Election) ([]Election, error) {
 	return call(ctx, c, func(ctx context.Context) ([]Election, error) {
 		var keys []topicIndex

@@ -92,7 +92,7 @@ func (c *Client) Health(ctx context.Context) (*Health, error) {
 			return nil, err
 		}
 		h.ClusterID, h.Topics = text(meta.ClusterID), len(meta.Topics)
-		probes := c.probeBrokers(ctx, h.ClusterID, h.Brokers)
+		probes := c.probeBrokers(ctx, h.ClusterID, h.Brokers, problem.Question{Voters: true})
 		if h.Stale {
 			h.addNoQuorum(probes)
 		}

@@ -55,12 +55,12 @@ func (p probe) hasSlowDisk() bool {
 }
 
 // probeBrokers asks each broker at its own address, because stale metadata lists dead brokers as running.
-func (c *Client) probeBrokers(ctx context.Context, cluster string, brokers []Broker) map[int32]probe {
+func (c *Client) probeBrokers(ctx context.Context, cluster string, brokers []Broker, q problem.Question) map[int32]probe {
 	probes, _ := ask.Each(brokers, func(b Broker) (probe, error) {
-		p := c.probeBroker(ctx, cluster, b)
+		p := c.probeBroker(ctx, cluster, b, q)
 		// A broker closes all connections when it notices a hang, which may have held up its report.
 		if p.wasClosed() {
-			p = c.probeBroker(ctx, cluster, b)
+			p = c.probeBroker(ctx, cluster, b, q)
 		}
 		return p, nil
 	})
@@ -71,7 +71,7 @@ func (c *Client) probeBrokers(ctx context.Context, cluster string, brokers []Bro
 	return byID
 }
 
-func (c *Client) probeBroker(ctx context.Context, cluster string, b Broker) probe {
+func (c *Client) probeBroker(ctx context.Context, cluster string, b Broker, q problem.Question) probe {
 	timeout := brokerTimeout
 	if b.Fenced {
 		timeout = fencedProbeTimeout
@@ -87,7 +87,7 @@ func (c *Client) probeBroker(ctx context.Context, cluster string, b Broker) prob
 	defer conn.Close()
 	var p probe
 	var own string
-	switch p.report, own, p.err = askReport(ctx, conn, problem.Question{Voters: true}); {
+	switch p.report, own, p.err = askReport(ctx, conn, q); {
 	case p.err != nil:
 	case own != cluster:
 		return probe{err: fmt.Errorf("the address leads to cluster %s", own)}
