@@ -182,5 +182,5 @@ func (b *Broker) respondToPing(ping *kmsg.ApiVersionsRequest, resp *kmsg.ApiVers
 		}
 		m.pings.note(sender.ID, time.Now())
 	}
-	liveness.SetWrites(&resp.UnknownTags, ping, m.writes.recent(), m.pings.behindBrokers()...)
+	liveness.SetStatus(&resp.UnknownTags, ping, m.writes.recent(), m.pings.behindBrokers()...)
 }

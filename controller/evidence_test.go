@@ -13,6 +13,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/internal/wire/liveness"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
@@ -167,21 +168,29 @@ func TestDeadBrokerIsFencedAtOnce(t *testing.T) {
 }
 
 func TestRefusedConnectionsDoNotFenceALeaderWithABacklog(t *testing.T) {
-	evidence(t, func(t *testing.T, w *probedWorld) {
-		req := beat(2, w.two, w.machine.Image().Offset())
-		liveness.NewBacklogs([]liveness.Backlog{{Topic: "t", Behind: []protocol.NodeID{3}, NeedsLeader: true}}).Tag(&req.UnknownTags)
-		if _, err := w.c.Heartbeat(req, soon()).Wait(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		w.shut("b2-BROKER:9092", true)
-		w.c.Disconnected(2, w.two)
-		time.Sleep(2 * refusalPause)
-		if w.fenced(2) {
-			t.Error("the broker is fenced before its session has expired")
-		}
-		w.beat(2, w.two)
-		w.die(2, w.two)
-	})
+	backlogs := liveness.NewBacklogs([]liveness.Backlog{{Topic: "t", Behind: []protocol.NodeID{3}, NeedsLeader: true}})
+	for name, describe := range map[string]func(*kmsg.Tags){
+		"described":  backlogs.Tag,
+		"unreadable": func(tags *kmsg.Tags) { wire.Backlogs.Set(tags, []byte("{")) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			evidence(t, func(t *testing.T, w *probedWorld) {
+				req := beat(2, w.two, w.machine.Image().Offset())
+				describe(&req.UnknownTags)
+				if _, err := w.c.Heartbeat(req, soon()).Wait(t.Context()); err != nil {
+					t.Fatal(err)
+				}
+				w.shut("b2-BROKER:9092", true)
+				w.c.Disconnected(2, w.two)
+				time.Sleep(2 * refusalPause)
+				if w.fenced(2) {
+					t.Error("the broker is fenced before its session has expired")
+				}
+				w.beat(2, w.two)
+				w.die(2, w.two)
+			})
+		})
+	}
 }
 
 func mustTopic(t *testing.T, img *metadata.Image, name string) *metadata.Topic {

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/controller/decide"
+	"github.com/klamm/klamm/internal/cluster/clusterstate"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/internal/wire/liveness"
 	"github.com/klamm/klamm/internal/wire/logreport"
@@ -60,7 +61,7 @@ func (c *Controller) Heartbeat(req *kmsg.BrokerHeartbeatRequest, deadline time.T
 	if r, ok := logreport.ReportOf(&req.UnknownTags); ok {
 		logs = &r
 	}
-	backlogs := liveness.BacklogsOf(&req.UnknownTags)
+	backlogs, areBacklogsReadable := liveness.BacklogsOf(&req.UnknownTags)
 	var marked protocol.UUID
 	if value := wire.RemoteMarker.Value(&req.UnknownTags); len(value) == len(marked) {
 		marked = protocol.UUID(value)
@@ -72,6 +73,9 @@ func (c *Controller) Heartbeat(req *kmsg.BrokerHeartbeatRequest, deadline time.T
 	p = newPending(nil, "BrokerHeartbeat", "", deadline, func(a *activeState, resp **kmsg.BrokerHeartbeatResponse) (decision, error) {
 		if b, ok := a.pending.Broker(id); ok && int64(b.Epoch) == req.BrokerEpoch {
 			a.noteLogs(b, logs, p.op.received)
+			if !areBacklogsReadable {
+				backlogs.BehindInOthers = clusterstate.UnfencedPeers(a.pending, id)
+			}
 			a.noteBacklogs(id, backlogs)
 		}
 		d, err := c.heartbeat(a, req, report, marked, p.op.received, resp)

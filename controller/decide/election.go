@@ -230,7 +230,11 @@ func electClean(p *metadata.Partition, want target, elr []protocol.NodeID, r rul
 	if clean(p.Leader) {
 		return p.Leader
 	}
-	for _, candidates := range [][]protocol.NodeID{clusterstate.Without(want.replicas, r.behind(p)...), want.replicas} {
+	complete := want.replicas
+	if behind := r.behind(p); len(behind) > 0 {
+		complete = clusterstate.Without(want.replicas, behind...)
+	}
+	for _, candidates := range [][]protocol.NodeID{complete, want.replicas} {
 		if i := slices.IndexFunc(candidates, healthy); i >= 0 {
 			return candidates[i]
 		}

@@ -45,13 +45,14 @@ func Evict(img *metadata.Image, id protocol.NodeID, why string, fence bool, env 
 		}
 		r := cache.of(t)
 		leader := successor(p, id, r)
-		staysInISR := leader == protocol.NoNode || needsInISR(targetOf(p), leader, id, r)
-		if !fence && mayHandOverToELR(p, id, r, env) {
-			staysInISR = false
-		} else if staysInISR {
+		isNeeded := leader == protocol.NoNode || needsInISR(targetOf(p), leader, id, r)
+		handsOverToELR := !fence && mayHandOverToELR(p, id, r, env)
+		staysInISR := isNeeded && !handsOverToELR
+		if staysInISR {
 			e.Kept++
 			// A silent broker that stays in the ISR would stall another leader too.
-			if fence || p.Leader != id || leader == protocol.NoNode {
+			becomesFollower := !fence && p.Leader == id && leader != protocol.NoNode
+			if !becomesFollower {
 				continue
 			}
 		}

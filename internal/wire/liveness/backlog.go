@@ -32,8 +32,8 @@ func (b Backlog) TopicPartition() protocol.TopicPartition {
 // MaxBacklogs is the number of partitions that one heartbeat describes.
 const MaxBacklogs = 500
 
-// maxBacklogBytes has room for MaxBacklogs partitions with the longest topic names.
-const maxBacklogBytes = MaxBacklogs * 512
+// maxBacklogBytes has room for MaxBacklogs partitions with the longest topic names and dozens of replicas.
+const maxBacklogBytes = MaxBacklogs * 1024
 
 // Backlogs describes the partitions that one broker leads. It is encoded as JSON.
 type Backlogs struct {
@@ -69,13 +69,17 @@ func (b Backlogs) Tag(tags *kmsg.Tags) {
 	}
 }
 
-// BacklogsOf returns the backlogs of a BrokerHeartbeat request. The result is empty if the request has no valid field.
-func BacklogsOf(tags *kmsg.Tags) (b Backlogs) {
+// BacklogsOf returns the backlogs of a BrokerHeartbeat request. A request without the field has none. If the field
+// is not readable, the caller must assume that any follower is behind.
+func BacklogsOf(tags *kmsg.Tags) (b Backlogs, isReadable bool) {
 	encoded := wire.Backlogs.Value(tags)
-	if len(encoded) == 0 || len(encoded) > maxBacklogBytes || json.Unmarshal(encoded, &b) != nil {
-		return Backlogs{}
+	if len(encoded) == 0 {
+		return Backlogs{}, true
 	}
-	return b
+	if len(encoded) > maxBacklogBytes || json.Unmarshal(encoded, &b) != nil {
+		return Backlogs{}, false
+	}
+	return b, true
 }
 
 // Find returns the description of a partition.

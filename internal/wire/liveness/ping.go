@@ -84,9 +84,9 @@ const (
 	slowDiskDelay = time.Minute
 )
 
-// SetWrites puts the responder's writes into the response to a ping, in the form that the sender reads. It
-// adds the brokers that are behind, if the sender reads them.
-func SetWrites(tags *kmsg.Tags, ping *kmsg.ApiVersionsRequest, w Writes, behind ...protocol.NodeID) {
+// SetStatus puts the responder's writes, and the brokers that are behind in its partitions, into the response to a
+// ping. A sender of an earlier release learns only whether the disk is slow.
+func SetStatus(tags *kmsg.Tags, ping *kmsg.ApiVersionsRequest, w Writes, behind ...protocol.NodeID) {
 	switch {
 	case ping.ClientSoftwareVersion == writesVersion:
 		b := make([]byte, 1, writesSize)
@@ -102,7 +102,7 @@ func SetWrites(tags *kmsg.Tags, ping *kmsg.ApiVersionsRequest, w Writes, behind 
 	}
 }
 
-// WritesOf returns the writes of SetWrites, or the zero value.
+// WritesOf returns the writes of SetStatus, or the zero value.
 func WritesOf(tags *kmsg.Tags) Writes {
 	switch b := wire.Liveness.Value(tags); {
 	case len(b) == 1:
@@ -116,7 +116,7 @@ func WritesOf(tags *kmsg.Tags) Writes {
 	return Writes{}
 }
 
-// BehindOf returns the brokers that SetWrites has named as behind.
+// BehindOf returns the brokers that SetStatus has named as behind.
 func BehindOf(tags *kmsg.Tags) (behind []protocol.NodeID) {
 	b := wire.Liveness.Value(tags)
 	for b = b[min(len(b), writesSize):]; len(b) >= 4; b = b[4:] {

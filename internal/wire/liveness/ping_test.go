@@ -25,7 +25,7 @@ func TestWritesAreSentInTheFormThatTheSenderReads(t *testing.T) {
 	} {
 		var tags kmsg.Tags
 		MarkPing(&tags)
-		SetWrites(&tags, tt.ping, tt.sent)
+		SetStatus(&tags, tt.ping, tt.sent)
 		if value := wire.Liveness.Value(&tags); !bytes.Equal(value, tt.value) || WritesOf(&tags) != tt.read || FencedAt(&tags) != 0 || !IsPing(&tags) {
 			t.Errorf("%s: the value is %x, and is read as %+v", name, value, WritesOf(&tags))
 		}
