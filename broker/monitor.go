@@ -216,12 +216,12 @@ func (b *Broker) report() (report *liveness.Report, wantFence bool) {
 		return nil, false
 	}
 	report = new(*report)
-	cause, _ := b.Eviction()
+	isEvicted := b.Verdict().Cause != ""
 	switch m, pending := b.monitor, time.Duration(b.monitor.pendingWrite.Load()); {
 	case m.sharesSlowness.Load():
 		report.DiskHang = 0
 	case report.DiskHang > 0:
-	case m.isThrottled.Load(), pending >= slowWrite && cause != "":
+	case m.isThrottled.Load(), pending >= slowWrite && isEvicted:
 		report.DiskHang = min(pending, diskHangTimeout-pingInterval) // A slow Raft write must not fence the broker yet.
 	}
 	return report, report.DiskHang >= b.cfg.SessionTimeout

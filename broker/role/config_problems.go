@@ -8,6 +8,7 @@ import (
 
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/base/grammar"
+	"github.com/klamm/klamm/internal/cluster/clusterstate"
 	"github.com/klamm/klamm/internal/cluster/staticconfig"
 	"github.com/klamm/klamm/internal/unsupported"
 	"github.com/klamm/klamm/internal/wire/problem"
@@ -15,7 +16,7 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// configProblems lists the settings that do not do what their author has meant.
+// configProblems lists the settings that do not do what their author has meant, or that should not be left on.
 func (s *services) configProblems() []problem.Problem {
 	img := s.broker.Image()
 	files := staticconfig.Files(img, s.isVoter)
@@ -25,6 +26,11 @@ func (s *services) configProblems() []problem.Problem {
 	}
 	for _, text := range staticconfig.Mismatches(img, files) {
 		all = append(all, problem.New(problem.ConfigMismatch, "%s", text))
+	}
+	if clusterstate.AreEvictionsSuspended(img) {
+		all = append(all, problem.New(problem.EvictionsSuspended,
+			"evictions are suspended, so a slow or unreachable broker stalls its partitions, also after an election; resume them with klamm config unset brokers %s",
+			config.EvictionsSuspendedKey))
 	}
 	return all
 }

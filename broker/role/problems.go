@@ -10,7 +10,6 @@ import (
 
 	"github.com/klamm/klamm/api"
 	"github.com/klamm/klamm/config"
-	"github.com/klamm/klamm/internal/cluster/clusterstate"
 	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/internal/wire/liveness"
 	"github.com/klamm/klamm/internal/wire/problem"
@@ -92,13 +91,8 @@ func (s *services) overloadProblems() []problem.Problem {
 
 func (s *services) evictionProblems() (all []problem.Problem) {
 	id, verdict := s.Config.Node.ID, s.broker.Verdict()
-	if clusterstate.AreEvictionsSuspended(s.broker.Image()) {
-		all = append(all, problem.New(problem.EvictionsSuspended,
-			"evictions are suspended, so a slow or unreachable broker stalls its partitions, also after an election; resume them with klamm config unset brokers %s",
-			config.EvictionsSuspendedKey))
-	}
 	if verdict.Cause == "" && s.broker.DiskHang() == 0 {
-		return all
+		return nil
 	}
 	if verdict.Cause != "" {
 		all = append(all, problem.New(problem.Evicted, "broker %d is evicted from its partitions (%s); %s", id, verdict.Cause, describeHold(verdict)))
