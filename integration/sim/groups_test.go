@@ -154,11 +154,7 @@ func (l *load) readOffsets(n *node, done func()) {
 	}
 	l.committers.mu.Unlock()
 	l.ask(n, req, func(resp kmsg.Response) {
-		// These offsets are not those of records, so even an unclean election that loses nothing can lower them.
-		limit := int64(math.MaxInt64)
-		for _, e := range l.w.check.newestImage().UncleanElections(protocol.TopicPartition{Topic: committedTopic}).After(0) {
-			limit = min(limit, e.From)
-		}
+		limit := l.w.check.offsetLimit(protocol.TopicPartition{Topic: committedTopic})
 		servedAll := true
 		for i, g := range resp.(*kmsg.OffsetFetchResponse).Groups {
 			if g.ErrorCode != 0 {
@@ -200,4 +196,14 @@ func (l *load) finalOffsets() {
 		}
 	}
 	l.w.failf("invariant 7: the coordinator of the healed cluster serves no offsets")
+}
+
+// offsetLimit returns the offset to which unclean elections may have lowered a group's offset in a partition. The
+// committed offsets are not those of records, so even an election that loses nothing can lower them.
+func (c *checks) offsetLimit(tp protocol.TopicPartition) int64 {
+	limit := int64(math.MaxInt64)
+	for _, e := range c.newestImage().UncleanElections(tp).After(0) {
+		limit = min(limit, e.From)
+	}
+	return limit
 }

@@ -197,7 +197,13 @@ func (m *member) commit() {
 		Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Partition: tp.Partition, Offset: offset, LeaderEpoch: -1}},
 	}}
 	m.sent[tp] = new(*req)
+	// The coordinator removes a member that commits a position from before an unclean election.
+	lease := m.lease
+	if len(m.w.check.newestImage().UncleanElections(tp)) > 0 {
+		m.lease = time.Time{}
+	}
 	if resp, ok := m.ask(req).(*kmsg.OffsetCommitResponse); ok && resp.Topics[0].Partitions[0].ErrorCode == 0 {
+		m.lease = lease
 		t.observe(tp, commit{offset, m})
 	}
 }

@@ -174,7 +174,7 @@ func (t *team) checkOffsets(a *actor) bool {
 		}
 	}
 	for i, tp := range partitions {
-		if got[tp] < want[i] {
+		if got[tp] < min(want[i], t.w.check.offsetLimit(tp)) {
 			t.w.failf("a committed offset went back: %s had %d and has %d", tp, want[i], got[tp])
 		}
 		t.observe(tp, commit{offset: got[tp]})
