@@ -3,6 +3,7 @@
 package failover
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -108,14 +109,14 @@ func TestHeldBrokerTakesOverAsTheSecondCopy(t *testing.T) {
 	w := prepare(t, harness.StartCluster(t, 3), false)
 	w.CreateOn("pair", []int32{w.others[0], w.id})
 	w.Produce("pair", "before")
-	for range 2 {
-		w.AwaitISR("t", 1, 2, 3)
+	// A pause is a relapse only if the controller has had a heartbeat of the unfenced broker since the previous pause.
+	w.Await("a relapse to start a hold", func() bool {
 		w.victim.Signal(syscall.SIGSTOP)
 		w.Await("the victim to leave the ISR", func() bool { return len(w.partition("pair").ISR) == 1 })
 		w.victim.Signal(syscall.SIGCONT)
 		w.AwaitISR("pair", w.others[0], w.id)
-	}
-	w.awaitInHealth("broker %d is evicted from its partitions (silent", w.id)
+		return strings.Contains(w.health(), fmt.Sprintf("broker %d is evicted from its partitions (silent", w.id))
+	})
 	w.Node(w.others[0]).Kill()
 	w.AwaitISR("pair", w.id)
 	w.MustHave("pair", []string{"before"})

@@ -32,13 +32,19 @@ func (w *victimCluster) awaitInHealth(format string, args ...any) (health string
 	w.T.Helper()
 	want, began := fmt.Sprintf(format, args...), time.Now()
 	if !check.Poll(w.T, w.Patience, 500*time.Millisecond, func() bool {
-		health, _ = check.TryOutput(w.T, "", harness.Binary(w.T), "cluster", "health", "-b", w.Node(w.others[0]).Address) // A problem fails it.
+		health = w.health()
 		return strings.Contains(health, want)
 	}) {
 		w.T.Fatalf("no %q in\n%s", want, health)
 	}
 	w.T.Logf("after %v, health says:\n%s", time.Since(began).Round(time.Second), health)
 	return health
+}
+
+// health returns the output of klamm cluster health, which fails if the cluster has a problem.
+func (w *victimCluster) health() string {
+	output, _ := check.TryOutput(w.T, "", harness.Binary(w.T), "cluster", "health", "-b", w.Node(w.others[0]).Address)
+	return output
 }
 
 func TestLeaderThatItsFollowersCannotReachIsEvicted(t *testing.T) {
