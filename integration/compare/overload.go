@@ -60,11 +60,17 @@ func (s *suite) overloadGroup() caseGroup {
 // logins returns a few clients that log in again and again, with the secured listeners of the first nodes.
 func (s *suite) logins(tg *target, nodes int) (crowd.Logins, error) {
 	config, err := trusting(filepath.Join(s.dir, caFile))
+	if err != nil {
+		return crowd.Logins{}, err
+	}
+	// Kafka's JDK has no post-quantum key exchange, so this gives all servers the same work. Thousands
+	// of those keys a second would also leave the clients short of CPU time.
+	config.CurvePreferences = []tls.CurveID{tls.X25519}
 	l := crowd.Logins{TLS: config, SASL: scram.Auth{User: clientUser, Pass: password}.AsSha256Mechanism(), Clients: 20, Timeout: 30 * time.Second, Repeats: true}
 	for _, address := range tg.boot[:nodes] {
 		l.Addresses = append(l.Addresses, fmt.Sprint("localhost:", portOf(address)+tlsPortOffset))
 	}
-	return l, err
+	return l, nil
 }
 
 // loginRate returns the logins of a run, and their rate until the last of them.
