@@ -91,6 +91,7 @@ func (c *Client) probeBroker(ctx context.Context, cluster string, b Broker, q pr
 	case p.err != nil:
 	case own != cluster:
 		return probe{err: fmt.Errorf("the address leads to cluster %s", own)}
+	case p.report == nil && q.Backlogs: // Log directories say nothing about backlogs.
 	case p.report == nil:
 		p.dirs, p.dirsErr = describeLogDirs(ctx, conn)
 	case p.report.Broker != b.ID:
