@@ -156,7 +156,7 @@ func (p *Partition) hasBacklogLocked() bool {
 
 // A leader that is replaced while it is alone in the ISR remembers its backlog, and lists it as a loss if it must
 // truncate it (kept.go). Across a clean shutdown, a loss record without a copy carries that knowledge. The next start
-// reads and removes the record. An earlier release, or a command that reads the stopped broker's files, lists it.
+// reads and removes the record. An earlier release lists it as a loss instead.
 
 // backlogReason identifies those loss records. It is stored, and so must never change.
 const backlogReason = "the broker stopped with these acknowledged records, which no follower had; they are lost if another replica is elected"

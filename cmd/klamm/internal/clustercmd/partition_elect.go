@@ -19,8 +19,8 @@ func newPartitionElectCommand() *cobra.Command {
 		Use:   "elect {TOPIC[/PARTITIONS]... | --all}",
 		Short: "Hand partitions to their preferred leaders",
 		Long: `Hand partitions to their preferred leaders. The preferred leader is the first replica. It is
-elected only if it is in sync, so no record is lost; otherwise the command handles the other
-partitions and exits with code 1. It shows the elections and asks first, unless --yes is given.
+elected only if it is in sync, so no committed record is lost; otherwise the command handles the
+other partitions and exits with code 1. It shows the elections and asks first, unless --yes is given.
 
 klamm partition move changes the preferred leader. klamm partition recover holds an unclean
 election for a partition that is offline.`,
