@@ -230,10 +230,7 @@ func electClean(p *metadata.Partition, want target, elr []protocol.NodeID, r rul
 	if clean(p.Leader) {
 		return p.Leader
 	}
-	complete := want.replicas
-	if behind := r.behind(p); len(behind) > 0 {
-		complete = clusterstate.Without(want.replicas, behind...)
-	}
+	complete := clusterstate.Without(want.replicas, r.behind(p)...)
 	for _, candidates := range [][]protocol.NodeID{complete, want.replicas} {
 		if i := slices.IndexFunc(candidates, healthy); i >= 0 {
 			return candidates[i]

@@ -24,9 +24,6 @@ type Evictions struct {
 
 // ForLeader returns the evictions for the partitions of one leader. A broker cannot follow a leader that it cannot reach.
 func (e Evictions) ForLeader(leader protocol.NodeID) Evictions {
-	if len(e.CutOffFrom) == 0 {
-		return e // An eviction asks for each partition of a broker, so the usual case must not allocate.
-	}
 	e.Following = slices.DeleteFunc(slices.Clone(e.Following), func(id protocol.NodeID) bool {
 		return slices.Contains(e.CutOffFrom[id], leader)
 	})
