@@ -97,6 +97,8 @@ type Scheduler struct {
 	processors atomic.Int64
 	// left is what the current round still admits. It is not positive while any work waits.
 	left atomic.Int64
+	// resuming counts the admitted work whose call of Await has not returned yet.
+	resuming atomic.Int64
 
 	mu        sync.Mutex
 	queues    [2 * classes]list.List // of *waiter; the second half is for the hosts of nodes
@@ -150,12 +152,17 @@ func (s *Scheduler) Await(ctx context.Context, work Work) error {
 	if errors.Is(err, ErrUnwanted) {
 		s.AddDeparture()
 	}
-	if err != nil {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		w.leaveLocked()
+	if err == nil || !s.withdraw(w) {
+		s.resuming.Add(-1)
 	}
 	return err
+}
+
+// withdraw takes work out of its queue. It returns false if the work has been admitted already.
+func (s *Scheduler) withdraw(w *waiter) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return w.leaveLocked()
 }
 
 func (s *Scheduler) enqueueLocked(w *waiter) {
@@ -207,6 +214,11 @@ func (s *Scheduler) runRounds() {
 	for hasBacklog := true; hasBacklog; {
 		processors := s.awaitRound()
 		s.processors.Store(int64(processors))
+		// While the garbage collector ends its marking, a goroutine blocks at its first allocation, and the
+		// processors look idle. On a throttled host, hundreds of logins would be admitted meanwhile.
+		for s.resuming.Load() > int64(busyPerProcessor*processors) {
+			time.Sleep(busyPollInterval)
+		}
 		hasBacklog = s.admitRound(processors * CostPerProcessor)
 	}
 }
@@ -230,6 +242,7 @@ func (s *Scheduler) admitRound(perRound int) (hasBacklog bool) {
 		for spent := 0; queue.Len() > 0 && spent < perRound/len(sharers); {
 			w := queue.Front().Value.(*waiter)
 			w.leaveLocked()
+			s.resuming.Add(1)
 			w.admitted <- backlog
 			spent, left = spent+w.Cost, left-w.Cost
 		}

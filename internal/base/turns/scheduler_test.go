@@ -187,3 +187,22 @@ func TestBacklogCountsWorkThatWaitsElsewhere(t *testing.T) {
 		}
 	})
 }
+
+// A check that blocks stands for a goroutine that waits for the garbage collector.
+func TestNoRoundBeginsWhileMuchAdmittedWorkHasNotResumed(t *testing.T) {
+	inWorld(t, func(w *world) {
+		resume := make(chan struct{})
+		blocked := Work{Class: Busy, Cost: 1, IsUnwanted: func() bool { <-resume; return false }}
+		w.add(w.t.Context(), blocked, slices.Repeat([]string{"a"}, CostPerProcessor)...)
+		w.add(w.t.Context(), Work{Class: Busy, Cost: 1}, "b")
+		time.Sleep(ImpatientAfter)
+		w.expectRound("")
+		w.expectRound("")
+		close(resume)
+		time.Sleep(2 * busyPollInterval)
+		synctest.Wait()
+		if len(w.admitted) != CostPerProcessor+1 || w.resuming.Load() != 0 {
+			t.Errorf("the rounds have admitted %v, and %d have not resumed", w.admitted, w.resuming.Load())
+		}
+	})
+}
