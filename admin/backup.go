@@ -90,7 +90,8 @@ func (c *Client) PlanPointReleaseIn(ctx context.Context, bucket Bucket, at time.
 	}
 	var held []string
 	for _, h := range newest.Holds {
-		if held = append(held, grammar.FormatTime(h.PointMs)); h.PointMs == plan.PointMs {
+		held = append(held, grammar.FormatTime(h.PointMs))
+		if h.PointMs == plan.PointMs {
 			plan.Holds = append(plan.Holds, h)
 		}
 	}

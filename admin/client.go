@@ -230,7 +230,8 @@ func awaitWithin[T any](
 		if !wait.Sleep(limited, progressInterval) {
 			return result, cmp.Or(ctx.Err(), err)
 		}
-		if next, nextErr := check(limited); time.Now().Before(deadline) {
+		next, nextErr := check(limited)
+		if time.Now().Before(deadline) {
 			result, err = next, nextErr
 		}
 	}

@@ -55,7 +55,8 @@ func (c *Client) CompareConfigs(ctx context.Context, r ConfigResource, changes C
 	for _, name := range names {
 		change := ConfigChange{ConfigEntry: ConfigEntry{Name: name, Sensitive: mayBeSecret(r, name)}, Unset: changes[name] == nil}
 		if i := slices.IndexFunc(described, func(e describedConfig) bool { return e.Name == name }); i >= 0 {
-			if change.ConfigEntry = entryOf(described[i]); change.Unset {
+			change.ConfigEntry = entryOf(described[i])
+			if change.Unset {
 				change.Fallback = fallback(r, described[i])
 			}
 			if change.Unset && change.Fallback == nil && r.Type == kmsg.ConfigResourceTypeTopic {

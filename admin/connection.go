@@ -101,7 +101,8 @@ func (c *Client) atAnyAddress(ctx context.Context, try func(context.Context, dia
 		if time.Since(began) > noticeDelay && ctx.Err() == nil {
 			c.notify(err)
 		}
-		if wait.Sleep(ctx, retryPause); ctx.Err() != nil {
+		wait.Sleep(ctx, retryPause)
+		if ctx.Err() != nil {
 			limit, _ := errors.AsType[waitLimit](context.Cause(ctx))
 			return withLimit(err, cmp.Or(time.Duration(limit), c.cfg.Timeout), "")
 		}

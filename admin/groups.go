@@ -231,7 +231,8 @@ func (c *Client) fetchCommittedOffsets(ctx context.Context, g *groupState) error
 		err = cmp.Or(err, kerr.ErrorForCode(group.ErrorCode), c.nameTopics(ctx, group.Topics))
 		for _, t := range group.Topics {
 			for _, p := range t.Partitions {
-				if err = cmp.Or(err, kerr.ErrorForCode(p.ErrorCode)); t.Topic != "" {
+				err = cmp.Or(err, kerr.ErrorForCode(p.ErrorCode))
+				if t.Topic != "" {
 					g.partition(t.Topic, p.Partition).Offset = p.Offset
 					g.metadata[topicIndex{t.Topic, p.Partition}] = text(p.Metadata)
 				}

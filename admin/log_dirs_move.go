@@ -141,7 +141,8 @@ func openDir(broker int32, dirs []LogDir, name string) (LogDir, error) {
 	wanted := resolveDir(dirs, name)
 	var paths []string
 	for _, dir := range dirs {
-		switch paths = append(paths, dir.Path); {
+		paths = append(paths, dir.Path)
+		switch {
 		case path.Clean(dir.Path) != wanted:
 		case dir.Error != "":
 			return dir, fmt.Errorf("log directory %s of broker %d is offline: %s", dir.Path, broker, dir.Error)
@@ -179,7 +180,8 @@ func (c *Client) MoveToDir(ctx context.Context, plan *DirPlan, onProgress func(P
 		} else if progress, idle = plan.progress(locate(dirs)); progress.Moves == len(plan.Moves) {
 			return nil
 		}
-		if stalled++; idle == nil {
+		stalled++
+		if idle == nil {
 			stalled = 0
 		} else if stalled >= abandonedAfter {
 			return idle

@@ -67,7 +67,8 @@ func (e nodeError) Unwrap() error { return e.error }
 
 // logError converts the error code of a response.
 func logError(code protocol.Error, message *string) error {
-	switch err := refusal(code, message); code {
+	err := refusal(code, message)
+	switch code {
 	case protocol.ErrOffsetOutOfRange, protocol.ErrSnapshotNotFound:
 		return fmt.Errorf("%w: %w", err, fs.ErrNotExist)
 	case protocol.None, protocol.ErrClusterAuthorizationFailed, protocol.ErrInvalidRequest:

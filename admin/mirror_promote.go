@@ -159,7 +159,8 @@ func (p *Promotion) checkCopy() error {
 
 func (t *MirrorTopic) checkPartitions(mirror string) error {
 	for _, part := range t.Partitions {
-		switch name := (topicIndex{t.Name, part.Partition}); {
+		name := topicIndex{t.Name, part.Partition}
+		switch {
 		case part.Stopped != "":
 			return fmt.Errorf("%s has stopped: %s; copy the topic again with klamm mirror recopy, or keep it as it is with klamm mirror failover", name, part.Stopped)
 		case part.Unverified != "":
@@ -262,7 +263,8 @@ func (p MirrorPartition) endNote() mirrorstate.NoteChange {
 // unsettled says why a topic's leaders have not all done what the state asks for, or returns "".
 func (p *Promotion) unsettled(t *MirrorTopic, state mirrorstate.State) string {
 	for _, part := range t.Partitions {
-		switch name := (topicIndex{t.Name, part.Partition}); {
+		name := topicIndex{t.Name, part.Partition}
+		switch {
 		case part.Leader < 0:
 			return fmt.Sprintf("%s has no leader", name)
 		case !t.in(state) || part.state != state || part.offset < p.floor:

@@ -61,7 +61,8 @@ func (x *comparison) checkEnds() error {
 	var open, unreplicated []string
 	for _, t := range x.withFate(beingCopied) {
 		for i, log := range t.logs {
-			switch name := (topicIndex{t.name, int32(i)}); {
+			name := topicIndex{t.name, int32(i)}
+			switch {
 			case log.lastStable < log.highWatermark:
 				open = append(open, name.String())
 			case log.highWatermark < log.end:

@@ -77,7 +77,8 @@ func (c *Client) recordVerification(ctx context.Context, mirror string, t *Mirro
 		return setNote("")
 	case !result.Unverified && result.differs && t.in(mirrorstate.Mirroring, mirrorstate.Paused):
 		err := setNote(fmt.Sprintf("a comparison has found a difference from the source below offset %d", result.To))
-		if result.Unverified = err == nil; err != nil { // a principal that may only read still gets all results
+		result.Unverified = err == nil
+		if err != nil { // a principal that may only read still gets all results
 			result.Problems = append(result.Problems, "the partition cannot be marked as unverified: "+err.Error())
 		}
 	}
@@ -150,7 +151,8 @@ func (v *copyVerification) partition(ctx context.Context, p MirrorPartition, sou
 	if err != nil {
 		return out, err
 	}
-	if out.To = here.highWatermark; p.CopyEnd >= 0 {
+	out.To = here.highWatermark
+	if p.CopyEnd >= 0 {
 		out.To = min(out.To, p.CopyEnd)
 	}
 	there, err := v.there.openLeader(ctx, holderSource, p.Partition, out.To)
@@ -205,7 +207,8 @@ func (out *VerifiedCopy) compare(ctx context.Context, here, there *replicaCopy, 
 			}
 			c.held = nil
 		}
-		if at = next; err != nil {
+		at = next
+		if err != nil {
 			return err
 		}
 	}

@@ -268,7 +268,8 @@ func readOffsetsCSV(text string, into *offsetCollector) error {
 		case header != nil:
 			row = header.arrange(row)
 		}
-		if columns = cmp.Or(columns, len(row)); len(row) != 3 && len(row) != 4 {
+		columns = cmp.Or(columns, len(row))
+		if len(row) != 3 && len(row) != 4 {
 			return fmt.Errorf("line %d has %d column(s); %s", line, len(row), csvForms)
 		} else if len(row) != columns {
 			return fmt.Errorf("line %d has %d columns, but the first has %d; %s in all lines", line, len(row), columns, csvForms)

@@ -55,7 +55,8 @@ func (p *Plan) File() *PlanFile {
 	}
 	for _, d := range p.Dirs {
 		key := topicIndex{d.Topic, d.Partition}
-		if replicas := p.layout.replicas(key); entries[key] == nil {
+		replicas := p.layout.replicas(key)
+		if entries[key] == nil {
 			entries[key] = &PlannedPartition{Topic: d.Topic, Partition: d.Partition, From: replicas, Replicas: replicas}
 		}
 		entry := entries[key]

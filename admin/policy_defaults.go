@@ -103,7 +103,8 @@ func defaultsAfter(changes ConfigChanges, brokers map[int32][]ConfigEntry) (all 
 	for _, id := range slices.Sorted(maps.Keys(brokers)) {
 		shared := from(kmsg.ConfigSourceDynamicDefaultBrokerConfig, brokers[id])
 		for name, value := range changes {
-			if delete(shared, name); value != nil {
+			delete(shared, name)
+			if value != nil {
 				shared[name] = *value
 			}
 		}

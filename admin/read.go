@@ -107,7 +107,8 @@ func (r *reader) next(ctx context.Context, s span) (*kmsg.FetchResponseTopicPart
 			if err == nil || isFinal(err) || refused && !code.Retriable {
 				return response, err
 			}
-			if r.topic = (topicMetadata{}); !wait.Sleep(ctx, retryPause) {
+			r.topic = topicMetadata{}
+			if !wait.Sleep(ctx, retryPause) {
 				return nil, err
 			}
 		}

@@ -32,7 +32,8 @@ func (b Bytes) MarshalJSON() ([]byte, error) {
 func (b *Bytes) UnmarshalJSON(data []byte) error {
 	var text *string
 	if !bytes.HasPrefix(data, []byte("{")) && json.Unmarshal(data, &text) == nil {
-		if *b = nil; text != nil {
+		*b = nil
+		if text != nil {
 			*b = append(Bytes{}, *text...)
 		}
 		return nil
@@ -73,7 +74,8 @@ func (h *Header) UnmarshalJSON(data []byte) error {
 	decoder := json.NewDecoder(bytes.NewReader(data))
 	decoder.DisallowUnknownFields()
 	err := decoder.Decode(&in)
-	if h.Key, h.Value = in.Key, in.Value; in.KeyBase64 != nil {
+	h.Key, h.Value = in.Key, in.Value
+	if in.KeyBase64 != nil {
 		h.Key = string(in.KeyBase64)
 	}
 	return err

@@ -267,7 +267,8 @@ func (v *VerifiedPartition) compare(ctx context.Context, copies []*replicaCopy, 
 		v.Problems, v.survivorsDiffer = append(v.Problems, problems...), len(problems) > 0
 		equal = equal && !v.survivorsDiffer
 	}
-	if v.Equal = v.Equal && equal; equal && v.Bytes > 0 {
+	v.Equal = v.Equal && equal
+	if equal && v.Bytes > 0 {
 		v.Checksum = fmt.Sprintf("%08x", whole.Sum32())
 	}
 	return nil

@@ -133,7 +133,8 @@ func (c *Client) Search(ctx context.Context, search Search) (*SearchResult, erro
 // ones and their size as read.
 func (s *searching) examine(ctx context.Context, fetched []*kgo.Record) (picked []Record, examined int, size int64, err error) {
 	count := func(r *Record) {
-		if size += recordBytes(r); r.DecodeError != "" {
+		size += recordBytes(r)
+		if r.DecodeError != "" {
 			s.undecoded.Add(1)
 		}
 	}
@@ -258,7 +259,8 @@ func (s *searching) step(ctx context.Context, p *backwards) error {
 			return err
 		}
 		s.examining.Lock()
-		if err = errExhausted; !s.exhausted() {
+		err = errExhausted
+		if !s.exhausted() {
 			err = p.reader.each(ctx, response, &chunk, collect)
 		}
 		s.examining.Unlock()

@@ -84,7 +84,8 @@ func (s Selection) pick(ctx context.Context, fetched []*kgo.Record, limit int, d
 		if fetched[examined].Attrs.IsControl() {
 			continue
 		}
-		if r.load(fetched[examined]); s.Decoder != nil && !r.Truncated {
+		r.load(fetched[examined])
+		if s.Decoder != nil && !r.Truncated {
 			if err := s.Decoder.Decode(ctx, r); err != nil {
 				return nil, 0, err
 			}

@@ -30,7 +30,8 @@ func (s *silences) await(address string) {
 	}
 	now := time.Now()
 	entry, isSilent := s.byAddress[address]
-	if entry.latest = now; !isSilent {
+	entry.latest = now
+	if !isSilent {
 		entry.first = now
 	}
 	s.byAddress[address] = entry

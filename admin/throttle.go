@@ -45,7 +45,8 @@ func (c *Client) setThrottle(ctx context.Context, l *layout, moves []Move, rate 
 		changes[TopicResource(topic)] = ConfigChanges{leaderReplicas: new(strings.Join(list[leaderReplicas], ",")), followerReplicas: new(strings.Join(list[followerReplicas], ","))}
 	}
 	for _, b := range l.brokers {
-		if value := strconv.FormatInt(rate, 10); !b.Fenced {
+		value := strconv.FormatInt(rate, 10)
+		if !b.Fenced {
 			changes[BrokerResource(b.ID)] = ConfigChanges{leaderRate: &value, followerRate: &value}
 		}
 	}

@@ -100,7 +100,8 @@ func (p *pinger) pingOnNewConnection(ctx context.Context) bool {
 			var err error
 			conn, err = p.dial(attempt, p.peer.ID)
 			p.refused.Store(err != nil && attempt.Err() == nil && !unreachable(err))
-			if cancel(); err != nil {
+			cancel()
+			if err != nil {
 				return true
 			}
 			defer conn.Close()
@@ -155,7 +156,8 @@ func (p *pinger) ping(ctx context.Context, conn PeerConn) (agreed bool, err erro
 
 // withPings makes ApiVersions respond to pings, if this broker agrees to early fencing.
 func (b *Broker) withPings(versions server.API) server.API {
-	if handle := versions.Handle; b.cfg.Detection.Dial != nil {
+	handle := versions.Handle
+	if b.cfg.Detection.Dial != nil {
 		versions.Handle = func(ctx context.Context, req *server.Request) server.Answer {
 			ping := req.Body.(*kmsg.ApiVersionsRequest)
 			if !liveness.IsPing(&ping.UnknownTags) {

@@ -80,7 +80,8 @@ func (m *monitor) fencedAtPeer() bool {
 func (b *Broker) updateRelease(s standing) {
 	h := b.heartbeater.Load()
 	s.fenced, s.controllerSilence = h.fenced.Load(), h.silence()
-	if img := b.received.Image(); s.diskHangs {
+	img := b.received.Image()
+	if s.diskHangs {
 		s.replaced = hasPeers(img, b.cfg.NodeID) && !clusterstate.LeadsAnyPartition(img, b.cfg.NodeID)
 	}
 	if h.verdict.Load().IsReplaced && clusterstate.LeadsAnyPartition(b.Image(), b.cfg.NodeID) {

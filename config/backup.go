@@ -33,7 +33,8 @@ func isBackupKey(name string) bool { return name == BackupIntervalKey || name ==
 func (l Layers) Backup() (b Backup) {
 	// The values were validated when they were set.
 	ms, _ := strconv.ParseInt(l.brokerText(BackupIntervalKey), 10, 32)
-	if b.Interval = milliseconds(max(ms, 0)); l.brokerText(BackupExcludeKey) != "" {
+	b.Interval = milliseconds(max(ms, 0))
+	if l.brokerText(BackupExcludeKey) != "" {
 		b.Exclude, _ = grammar.WholeName(l.brokerText(BackupExcludeKey))
 	}
 	return b

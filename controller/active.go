@@ -214,7 +214,8 @@ func (a *activeState) decideOp(r *round, delta *metadata.Delta, op *op) {
 	if err == nil {
 		err = measureControl(d.control)
 	}
-	if op.failed = err; err != nil || len(d.records) == 0 && len(d.control) == 0 {
+	op.failed = err
+	if err != nil || len(d.records) == 0 && len(d.control) == 0 {
 		if r.empty() {
 			op.finish(err)
 		} else {

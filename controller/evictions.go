@@ -88,7 +88,8 @@ func (all *evictions) isUnreachable(id protocol.NodeID, at time.Time) bool {
 // restarted forgets the evidence against a broker, because the restart may have removed its cause. An unreachable
 // broker stays evicted, and its peers get the time to report the new process.
 func (all *evictions) restarted(id protocol.NodeID, lastHeard time.Time) {
-	if e := all.of[id]; all.isUnreachable(id, lastHeard) {
+	e := all.of[id]
+	if all.isUnreachable(id, lastHeard) {
 		e.hold, e.isAway = max(e.hold, int(unreachable)+1), true
 		return
 	}

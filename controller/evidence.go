@@ -270,7 +270,8 @@ func (d *detector) investigate(ctx context.Context, s suspicion) {
 func (d *detector) suspectAll(img *metadata.Image, predecessor, gone protocol.NodeID, since time.Time) {
 	var suspects []suspicion
 	for b := range img.Brokers() {
-		switch s := (suspicion{incarnation: incarnation{b.ID, b.Epoch}, since: since, gone: b.ID == gone}); {
+		s := suspicion{incarnation: incarnation{b.ID, b.Epoch}, since: since, gone: b.ID == gone}
+		switch {
 		case b.Fenced:
 		case b.ID == predecessor:
 			suspects = slices.Insert(suspects, 0, s)

@@ -126,7 +126,8 @@ func compactBolt(path string) error {
 	if err == nil {
 		err = dst.Sync()
 	}
-	if cerr := dst.Close(); err == nil {
+	cerr := dst.Close()
+	if err == nil {
 		err = cerr
 	}
 	if err != nil {
@@ -146,7 +147,8 @@ func syncDir(dir string) error {
 		return err
 	}
 	err = d.Sync()
-	if cerr := d.Close(); err == nil {
+	cerr := d.Close()
+	if err == nil {
 		err = cerr
 	}
 	if err != nil {

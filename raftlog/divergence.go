@@ -91,8 +91,9 @@ func (g *divergenceGuard) askToRepeat(r *raft.Raft, req *raft.AppendEntriesReque
 	if g.logs.read(req.PrevLogEntry, &previous) != nil || previous.Term != req.PrevLogTerm {
 		return nil
 	}
+	g.compared = true
 	// Without the entry before that one, Raft would reject the repetition and get a snapshot.
-	if g.compared = true; previous.Type != raft.LogCommand || g.logs.read(req.PrevLogEntry-1, new(raft.Log)) != nil {
+	if previous.Type != raft.LogCommand || g.logs.read(req.PrevLogEntry-1, new(raft.Log)) != nil {
 		return nil
 	}
 	return &raft.AppendEntriesResponse{RPCHeader: raft.RPCHeader{ProtocolVersion: req.ProtocolVersion}, Term: req.Term, LastLog: req.PrevLogEntry - 1, NoRetryBackoff: true}

@@ -70,7 +70,8 @@ func (e *Engine) respondToInquiry(h hello) welcome {
 		w.Refused, w.Reason = true, err.Error()
 		return w
 	}
-	if w.Reason = string(s); e.voters.dynamic() {
+	w.Reason = string(s)
+	if e.voters.dynamic() {
 		w.Reason += dynamicSuffix
 	}
 	listed := w.Reason

@@ -73,7 +73,8 @@ func (c *outboundConn) Write(p []byte) (written int, err error) {
 		c.pending += len(chunk)
 		_ = c.SetWriteDeadline(time.Now().Add(c.allowance(min(c.pending, maxBuffered))))
 		n, err := c.Conn.Write(chunk)
-		if written += n; err != nil {
+		written += n
+		if err != nil {
 			c.adapt(err)
 			return written, err
 		}
@@ -97,7 +98,8 @@ func (c *outboundConn) allowance(bytes int) time.Duration {
 
 // adapt adjusts the assumed rate to the outcome of a large RPC.
 func (c *outboundConn) adapt(err error) {
-	switch slowdown := c.slowdown.Load(); {
+	slowdown := c.slowdown.Load()
+	switch {
 	case c.pending < assumedRate>>maxSlowdown:
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		c.slowdown.Store(min(slowdown+1, maxSlowdown))

@@ -114,7 +114,8 @@ func (s *logStore) await(done <-chan error, ticks <-chan time.Time) error {
 }
 
 func (s *logStore) poll() int {
-	if s.polls++; !s.isSlow.Load() {
+	s.polls++
+	if !s.isSlow.Load() {
 		s.polls = 0
 	}
 	return s.polls

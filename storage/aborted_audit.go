@@ -99,7 +99,8 @@ func (l *Log) extendAudit(a *audit, to, limit int64) error {
 	}
 	start, end := a.next, limit
 	err := segment.Source(l.openSegment).WalkIntact(start, limit, func(b batch.Batch) error {
-		if a.Add(b); b.NextOffset() < to || !a.Decided(to) {
+		a.Add(b)
+		if b.NextOffset() < to || !a.Decided(to) {
 			return nil
 		}
 		end = b.NextOffset()

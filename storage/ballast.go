@@ -129,7 +129,8 @@ func (b *Ballast) write(size int64) error {
 	if err = hold(f, size); err == nil {
 		err = f.Sync()
 	}
-	if closeErr := f.Close(); err == nil {
+	closeErr := f.Close()
+	if err == nil {
 		err = closeErr
 	}
 	if err != nil {

@@ -92,7 +92,8 @@ func (b *Blocks) readRecords(q segment.Query) (*Slice, error) {
 			s.Release()
 			return emptySlice, err
 		}
-		if s.emptied = !hasRecords; hasRecords || s.next >= min(q.Limit, b.End) {
+		s.emptied = !hasRecords
+		if hasRecords || s.next >= min(q.Limit, b.End) {
 			return s, nil
 		}
 		q.Offset, q.Start, q.Exact = s.next, s.read.End(), true

@@ -90,7 +90,8 @@ func Check(ctx context.Context, fsys vfs.FS, path string, opts CheckOptions) (Ch
 			defer fsys.Remove(file)
 		}
 	}
-	if findings := c.checkDirFiles(); opts.Replica == "" {
+	findings := c.checkDirFiles()
+	if opts.Replica == "" {
 		if err := c.maybeRepair(findings); err != nil {
 			return c.report, err
 		}
@@ -118,7 +119,8 @@ func (c *dirCheck) checkDirFiles() (findings []Finding) {
 	_, err := c.fs.Stat(filepath.Join(c.path, cleanShutdownFile))
 	c.report.CleanShutdown = err == nil
 	_, err = ReadMetaProperties(c.fs, c.path)
-	if c.formatted = !errors.Is(err, ErrNotFormatted); err != nil {
+	c.formatted = !errors.Is(err, ErrNotFormatted)
+	if err != nil {
 		findings = append(findings, damagedFile(filepath.Join(c.path, metaPropertiesFile), err, startFails))
 	}
 	c.checkpoints = map[string]map[protocol.TopicPartition]int64{}
@@ -201,7 +203,8 @@ func (c *dirCheck) describe(path string) (fsck.Replica, LogOptions) {
 	case !c.formatted:
 		r.RecoveryPoint = last // a copy without checkpoints: judge the closed segments
 	default:
-		if r.RecoveryPoint = opts.RecoveryPoint; c.Topic != nil {
+		r.RecoveryPoint = opts.RecoveryPoint
+		if c.Topic != nil {
 			r.TopicID, opts.Config = c.Topic(tp)
 		}
 	}
@@ -214,7 +217,8 @@ func (c *dirCheck) checkLog(ctx context.Context, log *CheckedLog) error {
 	r, opts := c.describe(log.Path)
 	end := c.done + log.Bytes
 	r.Progress = func(bytes int) error {
-		if c.done = min(c.done+int64(bytes), end); c.Progress != nil {
+		c.done = min(c.done+int64(bytes), end)
+		if c.Progress != nil {
 			c.Progress(c.done, c.total)
 		}
 		return ctx.Err()
@@ -233,7 +237,8 @@ func (c *dirCheck) checkLog(ctx context.Context, log *CheckedLog) error {
 		}
 	}
 	start := c.simulateStart(r, opts)
-	if log.LogStartOffset, log.LogEndOffset = start.logStart, start.leo; start.err != nil {
+	log.LogStartOffset, log.LogEndOffset = start.logStart, start.leo
+	if start.err != nil {
 		log.StartError = start.err.Error()
 	}
 	c.report.Findings = append(c.report.Findings, start.explain(log.Path, findings)...)

@@ -37,7 +37,8 @@ func (c *dirCheck) simulateStart(r fsck.Replica, opts LogOptions) simulatedStart
 		opts.isPreview = true
 		l, err = OpenLog(view, r.Dir, opts)
 	}
-	if s.err = err; err != nil {
+	s.err = err
+	if err != nil {
 		return s
 	}
 	defer l.abandon()

@@ -219,7 +219,8 @@ func (c *Cleaner) dueLogs(pool cleanerPool, running map[*Log]bool) (due []dirtyL
 		if !pool.has(l) || !l.Config().Compaction.Enabled || l.Err() != nil {
 			continue
 		}
-		if compacted[l] = true; running[l] || now.Before(failed[l].retryAt) {
+		compacted[l] = true
+		if running[l] || now.Before(failed[l].retryAt) {
 			continue
 		}
 		d, err := l.dirtiness(c.highWatermark(l.TopicID(), tp.Partition))

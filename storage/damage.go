@@ -213,7 +213,8 @@ func (l *Log) saveDamage(below int64) error {
 // confirmedDamageLocked returns the ranges below an offset that are not merely suspected.
 func (l *Log) confirmedDamageLocked(below int64) (ranges []damage.Range) {
 	for _, r := range l.damageLocked() {
-		if r.To = min(r.To, below); !r.Suspected && r.From < below {
+		r.To = min(r.To, below)
+		if !r.Suspected && r.From < below {
 			ranges = append(ranges, r)
 		}
 	}

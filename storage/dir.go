@@ -213,7 +213,8 @@ func (d *Dir) Close() error {
 	if d.volume != nil {
 		_ = d.volume.Close() // nothing is written through it
 	}
-	if closeErr := d.lock.Close(); err == nil {
+	closeErr := d.lock.Close()
+	if err == nil {
 		err = closeErr
 	}
 	return err
@@ -295,7 +296,8 @@ func CheckDirs(dirs []*Dir) error {
 	for i, d := range dirs {
 		file := filepath.Join(d.path, metaPropertiesFile)
 		for _, other := range dirs[:i] {
-			switch otherFile := filepath.Join(other.path, metaPropertiesFile); {
+			otherFile := filepath.Join(other.path, metaPropertiesFile)
+			switch {
 			case d.meta.ClusterID != other.meta.ClusterID:
 				return fmt.Errorf("%s has cluster.id %q, but %s has %q", file, d.meta.ClusterID, otherFile, other.meta.ClusterID)
 			case d.meta.NodeID != other.meta.NodeID:

@@ -59,7 +59,8 @@ func (e *Export) open(l *Log, to int64) error {
 		}))
 		r.Release()
 	}
-	if e.Epochs = l.Epochs(); err == nil && e.End < last.next {
+	e.Epochs = l.Epochs()
+	if err == nil && e.End < last.next {
 		err = e.Verify() // the last batches may be lost
 	}
 	if err == nil {
@@ -93,7 +94,8 @@ func (e *Export) Verify() error {
 func (e *Export) ReadAt(p []byte, off int64) (total int, _ error) {
 	for _, s := range e.slices {
 		n, err := s.ReadAt(p[total:], off)
-		if total += n; err != io.EOF {
+		total += n
+		if err != io.EOF {
 			return total, err
 		}
 		off = max(off-int64(s.size), 0)

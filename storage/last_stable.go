@@ -15,7 +15,8 @@ func (l *Log) LastStableOffset(highWatermark int64) int64 {
 	if highWatermark > l.localStartLocked() && highWatermark < l.endedFrom {
 		l.mu.Unlock()
 		err := l.restoreEnded(highWatermark)
-		if l.mu.Lock(); err != nil {
+		l.mu.Lock()
+		if err != nil {
 			return min(l.logStart, highWatermark)
 		}
 	}
@@ -51,7 +52,8 @@ func (l *Log) restoreEnded(highWatermark int64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.replays == replays {
-		if l.endedFrom = min(end, highWatermark); found && err == nil {
+		l.endedFrom = min(end, highWatermark)
+		if found && err == nil {
 			l.producers.Ended = append(l.producers.Ended, earlier.Ended...)
 		}
 	}

@@ -173,7 +173,8 @@ func (l *Log) loadTopicID(entries []vfs.Entry) error {
 		case l.opts.TopicID != protocol.ZeroUUID && id != l.opts.TopicID:
 			return fmt.Errorf("%s has topic id %s, not %s: %w", path, id, l.opts.TopicID, protocol.ErrInconsistentTopicID)
 		default:
-			if l.topicID = id; l.mayBeOnlyCachedLocked(0) {
+			l.topicID = id
+			if l.mayBeOnlyCachedLocked(0) {
 				return l.rewriteFailed(writeWith(l.fs.OpenWrite, path, data))
 			}
 			return nil
@@ -215,7 +216,8 @@ func writeWith(open func(string) (vfs.File, error), path string, data []byte) er
 		return err
 	}
 	_, err = f.WriteAt(data, 0)
-	if closeErr := f.Close(); err == nil {
+	closeErr := f.Close()
+	if err == nil {
 		err = closeErr
 	}
 	return err

@@ -77,12 +77,14 @@ func (l *Log) prependEpochsLocked() error {
 	first := l.epochs.Entries[0]
 	err := segment.Source(l.openSegmentLocked).Walk(l.localStartLocked(), first.Start, func(b batch.Batch) error {
 		epoch := min(protocol.LeaderEpoch(b.LeaderEpoch()), first.Epoch)
-		if seen.Observe(epoch, b.BaseOffset()); epoch < 0 || epoch == first.Epoch {
+		seen.Observe(epoch, b.BaseOffset())
+		if epoch < 0 || epoch == first.Epoch {
 			return io.EOF
 		}
 		return nil
 	})
-	if l.epochs.Replace(0, first.Start, seen.Entries); segment.IsDamage(err) {
+	l.epochs.Replace(0, first.Start, seen.Entries)
+	if segment.IsDamage(err) {
 		return nil // a reader or the scrub reports it
 	}
 	return err

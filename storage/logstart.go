@@ -95,8 +95,9 @@ func (l *Log) deleteSegmentsBelow(offset int64) (int, error) {
 		if err := durable.Remove(l.fs, l.file(s.Base, segment.SnapshotSuffix)); err != nil {
 			return removed, l.fail(fmt.Errorf("remove producer snapshot %d of %s: %w", s.Base, path, err))
 		}
+		removed++
 		// No checkpoint hides the hole that a power loss could leave between offloaded segments.
-		if removed++; offloads {
+		if offloads {
 			if err := l.syncRemoval(); err != nil {
 				return removed, err
 			}

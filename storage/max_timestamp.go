@@ -41,7 +41,8 @@ func (l *Log) confirmMaxTimestamp(s *segment.Segment) error {
 	case err != nil:
 		return err
 	default:
-		if s.Claim = nil; claim.Key > s.MaxTimestamp {
+		s.Claim = nil
+		if claim.Key > s.MaxTimestamp {
 			s.MaxTimestamp, s.OffsetOfMax = claim.Key, s.Base+claim.Value
 		}
 	}

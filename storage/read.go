@@ -45,7 +45,8 @@ func (l *Log) read(q segment.Query) (*Slice, error) {
 		if err = l.readFailed(err); err == nil {
 			err = r.checkGap() // the segment ends before the offset, as after a compaction
 		}
-		if r.File.Release(); err != nil {
+		r.File.Release()
+		if err != nil {
 			return nil, err
 		}
 		if q.Offset = r.End; q.Offset >= limit {

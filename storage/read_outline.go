@@ -63,7 +63,8 @@ func (l *Log) ReadOutline(req OutlineRequest, limit int64) (*Slice, []BatchOutli
 		if err = l.hideAborted(req.From, o.batches); err == nil && !s.Outdated() {
 			return s, o.batches, nil
 		}
-		if s.Release(); err != nil {
+		s.Release()
+		if err != nil {
 			return nil, nil, err
 		}
 	}

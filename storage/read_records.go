@@ -63,7 +63,8 @@ func (s *Slice) readFile(p []byte, off int64) (total int, _ error) {
 	for _, part := range *s.spans {
 		if want := min(part.Size-off, int64(len(p)-total)); want > 0 {
 			n, err := file.ReadAt(p[total:][:want], part.Position+off)
-			if total += n; int64(n) < want {
+			total += n
+			if int64(n) < want {
 				return total, err
 			}
 		}

@@ -89,7 +89,8 @@ func (l *Log) scanRestLocked(i int, s *segment.Segment) (*recoveryScan, error) {
 	}
 	scan := l.scanLocked(file, s.Base, size, l.syncedLocked())
 	scan.Start, scan.From = s.Size, s.Next
-	if scan.Limit = math.MaxInt64; i+1 < len(l.segments) {
+	scan.Limit = math.MaxInt64
+	if i+1 < len(l.segments) {
 		scan.To, scan.Limit = l.segments[i+1].Base, l.segments[i+1].Base
 	}
 	if l.listedLocked(i) {

@@ -82,7 +82,8 @@ func (l *Log) takeIndexes(r *segment.Reader, rebuilt *segment.Segment, producers
 		return nil, l.unsealLocked(s)
 	}
 	rebuilt.IndexMaxTimestamp()
-	if s.TakeIndexes(rebuilt); !s.Sealed {
+	s.TakeIndexes(rebuilt)
+	if !s.Sealed {
 		return nil, nil
 	}
 	return s, nil

@@ -33,12 +33,14 @@ func (s *Store) RepairOrDiscard(ctx context.Context, l *Log, sources []Source, g
 	l.setRepairFailed(false)
 	for from := int64(0); ; {
 		base, ok, splitErr := l.nextToRepair(from)
-		if err = cmp.Or(err, splitErr); !ok {
+		err = cmp.Or(err, splitErr)
+		if !ok {
 			break
 		}
 		r := &repair{store: s, discardAll: discard, givenUp: givenUp, hadAllAborts: l.hasAllAborts()}
 		failure := r.run(ctx, l, base, sources)
-		if from, repaired, err = base+1, repaired+r.repaired, cmp.Or(err, failure); r.unfinished {
+		from, repaired, err = base+1, repaired+r.repaired, cmp.Or(err, failure)
+		if r.unfinished {
 			from = base
 		}
 	}
@@ -156,7 +158,8 @@ func (r *repair) run(ctx context.Context, l *Log, base int64, sources []Source) 
 			l.log.Warn().Str("path", l.Path()).Int64("producer_id", t.ProducerID).Int64("offset", t.FirstOffset).Bool("committed", t.isCommitted).
 				Msg("ended a transaction whose marker may have been discarded")
 		}
-		if r.unfinished = p.partial; p.partial {
+		r.unfinished = p.partial
+		if p.partial {
 			l.log.Info().Str("path", l.Path()).Int64("from", p.From).Int64("to", p.after).Msg("fetched missing records, continuing")
 			continue
 		}
@@ -183,7 +186,8 @@ func (r *repair) fetchPatches(ctx context.Context, sources []Source) (missing er
 			p = patch{Range: bad, at: r.staged.size, after: bad.From, discarded: []DamagedRange{{From: bad.From, To: bad.To}}}
 			err = r.discard(&p, p.To)
 		}
-		if missing = cmp.Or(missing, err); err == nil {
+		missing = cmp.Or(missing, err)
+		if err == nil {
 			r.patches = append(r.patches, p)
 		}
 	}

@@ -56,7 +56,8 @@ func (r *repair) fetchPatch(ctx context.Context, bad damage.Range, sources []Sou
 		if failure == nil {
 			return p, nil
 		}
-		if r.staged.size = p.at; lacksRoom(failure) {
+		r.staged.size = p.at
+		if lacksRoom(failure) {
 			return p, failure
 		}
 		if err == nil || err == errHarmless {

@@ -107,7 +107,8 @@ func (l *Log) maybeResumeLocked(i int, point resumption) (*recoveryScan, error) 
 		l.damage.resumedAt = point.offset
 		return found, l.unsealLocked(s)
 	}
-	if l.saveResumedAbortsLocked(point); point.sealed {
+	l.saveResumedAbortsLocked(point)
+	if point.sealed {
 		return nil, nil
 	}
 	l.dirDirty = true

@@ -101,7 +101,8 @@ func (c *scrubber) pass(ctx context.Context) {
 		case order > 0:
 			c.cursor.Topic, c.cursor.Partition, c.cursor.Offset = tp.Topic, tp.Partition, 0
 		}
-		if c.scrubLog(ctx, l); ctx.Err() != nil || c.dir.Err() != nil {
+		c.scrubLog(ctx, l)
+		if ctx.Err() != nil || c.dir.Err() != nil {
 			return
 		}
 	}
@@ -123,7 +124,8 @@ func (c *scrubber) scrubLog(ctx context.Context, l *Log) {
 		if err != nil {
 			l.log.Warn().Err(err).Str("path", l.Path()).Int64("offset", in.scan.Base).Msg("cannot scrub a segment")
 		}
-		if c.cursor.Offset = in.scan.To; time.Since(c.savedAt) >= scrubSaveInterval {
+		c.cursor.Offset = in.scan.To
+		if time.Since(c.savedAt) >= scrubSaveInterval {
 			c.save()
 		}
 	}
@@ -162,7 +164,8 @@ func (c *scrubber) scrubSegment(ctx context.Context, in *inspection) error {
 		check.FS = l.fs
 	}
 	report, err := segment.Verify(check)
-	if checkGap(scan.To, scan.End); err == nil && (irregular || report.Damage != nil) {
+	checkGap(scan.To, scan.End)
+	if err == nil && (irregular || report.Damage != nil) {
 		err = in.run()
 	}
 	l.mu.Lock()
@@ -181,7 +184,8 @@ func (c *scrubber) pace(ctx context.Context, bytes int) error {
 
 // save does not sync the directory: an old cursor only repeats work.
 func (c *scrubber) save() {
-	if c.savedAt = time.Now(); c.dir.Err() != nil {
+	c.savedAt = time.Now()
+	if c.dir.Err() != nil {
 		return
 	}
 	data, err := json.Marshal(c.cursor)

@@ -101,7 +101,8 @@ func (s *Store) closeLogs(d *Dir) error {
 		if l.owner != d {
 			continue
 		}
-		if logs = append(logs, l); l.changed() {
+		logs = append(logs, l)
+		if l.changed() {
 			changed++
 		}
 	}
@@ -114,7 +115,8 @@ func (s *Store) closeLogs(d *Dir) error {
 	_ = inParallel(closeParallel, logs, func(l *Log) error {
 		var pending *stagedLog
 		err := l.close(func(w *flushWork) (err error) {
-			if w.parentLater = true; !together || !d.volumeContains(w.path, w.bases...) {
+			w.parentLater = true
+			if !together || !d.volumeContains(w.path, w.bases...) {
 				return l.complete(w)
 			}
 			pending, err = l.stage(w)
@@ -122,7 +124,8 @@ func (s *Store) closeLogs(d *Dir) error {
 		})
 		mu.Lock()
 		defer mu.Unlock()
-		if failed = cmp.Or(failed, err); pending != nil {
+		failed = cmp.Or(failed, err)
+		if pending != nil {
 			staged = append(staged, pending)
 		}
 		return nil

@@ -146,7 +146,8 @@ func (s *Stray) look(fsys vfs.FS) error {
 		}
 		s.Bytes += info.Size
 		if _, ok := segment.ParseFileName(e.Name, segment.LogSuffix); ok && info.Size > 0 {
-			if s.RecordBytes += info.Size; info.Modified.After(s.Written) {
+			s.RecordBytes += info.Size
+			if info.Modified.After(s.Written) {
 				s.Written = info.Modified
 			}
 		}

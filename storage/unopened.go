@@ -138,7 +138,8 @@ func (s *Store) openLate(tp protocol.TopicPartition, topicID protocol.UUID) (*Lo
 	}
 	var copies []foundLog
 	for _, d := range s.dirs {
-		if f := (foundLog{dir: d, tp: tp, path: filepath.Join(d.path, tp.String())}); d.Err() == nil {
+		f := (foundLog{dir: d, tp: tp, path: filepath.Join(d.path, tp.String())})
+		if d.Err() == nil {
 			if _, err := s.fs.Stat(f.path); err == nil || u != nil && !errors.Is(err, fs.ErrNotExist) {
 				copies = append(copies, f)
 			}

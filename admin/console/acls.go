@@ -37,7 +37,8 @@ func aclSentence(a admin.ACL) string {
 }
 
 func aclVerb(operation kmsg.ACLOperation) string {
-	switch verb := words(operation.String()); operation {
+	verb := words(operation.String())
+	switch operation {
 	case kmsg.ACLOperationAll:
 		return "perform any operation on"
 	case kmsg.ACLOperationWrite:

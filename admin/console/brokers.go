@@ -147,7 +147,8 @@ func (v *viewer) replicasCard(q query, id int32, partitions []admin.PartitionEnd
 	sizes, paths := map[protocol.TopicPartition]int64{}, map[protocol.TopicPartition]string{}
 	for _, dir := range dirs {
 		for _, r := range dir.Replicas {
-			if tp := (protocol.TopicPartition{Topic: r.Topic, Partition: r.Partition}); r.Future {
+			tp := protocol.TopicPartition{Topic: r.Topic, Partition: r.Partition}
+			if r.Future {
 				paths[tp] += " → " + dir.Path
 			} else {
 				sizes[tp], paths[tp] = r.Bytes, dir.Path+paths[tp]

@@ -24,7 +24,8 @@ func (v *viewer) mirrors(ctx context.Context, q query) (g.Node, error) {
 	if err != nil {
 		return top, err
 	}
-	if v.hasMirrors.Store(len(all) > 0); len(all) == 0 {
+	v.hasMirrors.Store(len(all) > 0)
+	if len(all) == 0 {
 		return group(top, card(el("p.empty", advice("The cluster has no mirror. See docs/operate/move-in.md and docs/operate/standby.md.")))), nil
 	}
 	// The parameter page can page only one table.

@@ -20,7 +20,8 @@ func (q query) with(pairs ...string) string {
 	changed.Del("page")
 	changed.Del("seen") // it is valid for one reload of a live tail
 	for i := 0; i+1 < len(pairs); i += 2 {
-		if changed.Set(pairs[i], pairs[i+1]); pairs[i+1] == "" {
+		changed.Set(pairs[i], pairs[i+1])
+		if pairs[i+1] == "" {
 			changed.Del(pairs[i])
 		}
 	}

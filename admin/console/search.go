@@ -72,7 +72,8 @@ func (v *viewer) parseSearch(q query, now time.Time) (s admin.Search, err error)
 		if err != nil {
 			return s, err
 		}
-		if s.Until = &until; until.Before(s.From) {
+		s.Until = &until
+		if until.Before(s.From) {
 			return s, fmt.Errorf("the end %q comes before the start %q", text, q.Get("from"))
 		}
 	}
@@ -148,7 +149,8 @@ func (v *viewer) searchResults(ctx context.Context, q query, t *admin.Topic) (g.
 	}
 	skipped := g.If(len(unavailable) > 0, notice(warn, []g.Node{group(
 		"These partitions are unavailable and were not searched: ", clip(ids(unavailable...)), ". ", link(to("/explain", "name", t.Name), "Explain why"))}))
-	if s.Partitions = available; len(available) == 0 {
+	s.Partitions = available
+	if len(available) == 0 {
 		return skipped, nil
 	}
 	result, err := v.cluster.Search(ctx, s)

@@ -73,7 +73,8 @@ func (v *viewer) state(ctx context.Context, q query) (g.Node, error) {
 	for topic := range img.Topics() {
 		for p := range topic.Partitions() {
 			impaired := p.Leader < 0 || len(p.ISR) < len(p.Replicas)
-			if partitions++; p.Leader < 0 {
+			partitions++
+			if p.Leader < 0 {
 				offline++
 			} else if impaired {
 				underReplicated++

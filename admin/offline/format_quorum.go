@@ -100,7 +100,8 @@ func isFounded(q config.Quorum) (bool, error) {
 	if err == nil {
 		return true, nil
 	}
-	if dir := filepath.Dir(q.FoundedFile); errors.Is(err, fs.ErrNotExist) {
+	dir := filepath.Dir(q.FoundedFile)
+	if errors.Is(err, fs.ErrNotExist) {
 		if _, err = os.Stat(dir); err == nil && q.CreateFoundedFile {
 			err = checkWritable(dir)
 		}

@@ -70,7 +70,8 @@ func (r *Recovery) Plan() *RecoveryPlan {
 			p.Missing = append(p.Missing, id)
 		}
 	}
-	if address := best.address(r.listener); p.Dynamic {
+	address := best.address(r.listener)
+	if p.Dynamic {
 		p.Setting = "controller.quorum.bootstrap.servers=" + address
 	} else {
 		p.Setting = fmt.Sprintf("controller.quorum.voters=%d@%s", p.Chosen.Node, address)

@@ -83,7 +83,8 @@ func FindStrays(dirs []string) ([]Stray, error) {
 		if err != nil {
 			return nil, err
 		}
-		if out = append(out, copies...); isCopy {
+		out = append(out, copies...)
+		if isCopy {
 			continue
 		}
 		parent, name := filepath.Split(filepath.Clean(dir))

@@ -86,7 +86,8 @@ func (h *Groups) describeStreams(_ context.Context, req *server.Request) server.
 	return description[kmsg.StreamsGroupDescribeResponseGroup]{
 		group.Streams, body.Groups, body.IncludeAuthorizedOperations, resp, &resp.Groups, refusal.StreamsGroup,
 		func(g *kmsg.StreamsGroupDescribeResponseGroup, operations int32) {
-			if g.AuthorizedOperations = operations; body.IncludeTopologyDescription {
+			g.AuthorizedOperations = operations
+			if body.IncludeTopologyDescription {
 				g.TopologyDescriptionStatus = descriptionNotStored
 			}
 		},

@@ -55,7 +55,8 @@ func (c *offsetCommit) add(topic *metadata.Topic, partition int32, offset int64,
 // setResults puts the coordinator's results, or its failure, into the response.
 func (c *offsetCommit) setResults(committed []group.Committed, failure protocol.Error) {
 	for i, code := range c.codes {
-		if *code = int16(failure); failure == protocol.None {
+		*code = int16(failure)
+		if failure == protocol.None {
 			*code = int16(committed[i].Err)
 		}
 	}

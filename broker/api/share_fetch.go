@@ -74,7 +74,8 @@ func (h *Shares) fetch(ctx context.Context, req *server.Request) server.Answer {
 			for _, b := range p.AcknowledgementBatches {
 				acks = append(acks, inflight.Ack{First: b.FirstOffset, Last: b.LastOffset, Types: b.AcknowledgeTypes})
 			}
-			if id := (sharestate.Partition{TopicID: t.TopicID, Index: p.Partition}); acks != nil {
+			id := sharestate.Partition{TopicID: t.TopicID, Index: p.Partition}
+			if acks != nil {
 				pending = append(pending, acknowledged{id, session.Acknowledge(id, acks, body.IsRenewAck, readsTopic(req))})
 			}
 		}

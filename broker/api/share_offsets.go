@@ -169,7 +169,8 @@ func (h *Shares) alterOffsets(_ context.Context, req *server.Request) server.Ans
 		out := kmsg.AlterShareGroupOffsetsResponseTopic{Topic: t.Topic}
 		topic, topicErr := h.readableTopic(req, t.Topic)
 		if topicErr == nil {
-			if out.TopicID = topic.ID; reset.Offsets[topic.ID] == nil {
+			out.TopicID = topic.ID
+			if reset.Offsets[topic.ID] == nil {
 				reset.Offsets[topic.ID] = make(map[int32]int64)
 			}
 		}

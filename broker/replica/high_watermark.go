@@ -59,7 +59,8 @@ func (f *follower) recordFetch(offset, leaderLEO int64, epoch protocol.BrokerEpo
 	if offset >= f.fetchedEnd && f.fetched.After(f.completeAt) {
 		f.completeAt = f.fetched
 	}
-	if f.repeats++; offset != f.leo || offset >= f.fetchedEnd {
+	f.repeats++
+	if offset != f.leo || offset >= f.fetchedEnd {
 		f.repeats = 0
 	}
 	f.leo, f.epoch, f.awaited = offset, epoch, false

@@ -250,7 +250,8 @@ type proposalSummary struct {
 const maxNamed = 3
 
 func (a *proposalSummary) add(want proposal, code protocol.Error) {
-	if a.responses++; len(a.first) < maxNamed {
+	a.responses++
+	if len(a.first) < maxNamed {
 		a.first = append(a.first, fmt.Sprintf("%s %v: %s", want.partition.tp, want.isr, code.Error()))
 	}
 	if len(want.isr) < len(want.before) {

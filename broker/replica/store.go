@@ -86,7 +86,8 @@ func (s *diskStore) Open(tp protocol.TopicPartition, topicID, id protocol.UUID, 
 		// The log belongs to an earlier topic of this name, whose deletion failed or was missed.
 		// Keep its data under another name.
 		err = s.logs.SetAside(tp)
-		if s.forgetStrays(); err == nil {
+		s.forgetStrays()
+		if err == nil {
 			err = s.restoreStray(tp, topicID)
 		}
 		if err == nil {

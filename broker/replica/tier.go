@@ -143,7 +143,8 @@ func (p *Partition) readBlocks(out *Fetched, req FetchRequest, limit int64) (err
 	}
 	records, aborted, err := blocks.Read(req.Offset, req.MaxBytes, limit, req.MinOneBatch)
 	if records.Size() > 0 {
-		if out.Records = records; req.ReadCommitted {
+		out.Records = records
+		if req.ReadCommitted {
 			out.aborted = &aborted
 		}
 	}

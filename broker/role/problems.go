@@ -111,7 +111,8 @@ func (s *services) evictionProblems() (all []problem.Problem) {
 // describeHold says when a broker's eviction ends.
 func describeHold(v liveness.Verdict) string {
 	const ifMistaken = "; if it is a mistake, klamm config set brokers " + config.EvictionsSuspendedKey + "=true ends it"
-	switch hold := max(v.Hold.Round(time.Second), time.Second); {
+	hold := max(v.Hold.Round(time.Second), time.Second)
+	switch {
 	case v.Hold == 0: // The active controller runs an earlier release.
 		return "it returns by itself once the cause has ended"
 	case v.CauseLasts:

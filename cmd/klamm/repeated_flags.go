@@ -21,7 +21,8 @@ const readingCommands = `list describe status show explain history diff dump dig
 	probe fsck bundle console server version`
 
 func namesTarget(cmd *cobra.Command, flag string) bool {
-	switch parent, _, _ := strings.Cut(commandName(cmd), " "); {
+	parent, _, _ := strings.Cut(commandName(cmd), " ")
+	switch {
 	case slices.Contains(strings.Fields(readingCommands), cmd.Name()):
 		return false
 	case flag == "mechanism": // a user has a credential for each

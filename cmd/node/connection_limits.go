@@ -94,7 +94,8 @@ func (l *connectionLimits) run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
-		if retry = nil; !l.resolve(ctx, level) {
+		retry = nil
+		if !l.resolve(ctx, level) {
 			retry = time.After(lookupRetry)
 		}
 	}

@@ -80,7 +80,8 @@ func (r *useReporter) report(img *metadata.Image) {
 	current := make(map[string]bool)
 	for _, use := range unsupported.InMetadata(img, r.n.Config) {
 		text := use.String()
-		if current[text] = true; !r.logged[text] {
+		current[text] = true
+		if !r.logged[text] {
 			r.log(use)
 		}
 	}

@@ -103,7 +103,8 @@ func (l *logicalLines) next() (text string, line int, ok bool) {
 		var joined strings.Builder
 		for continues(text) {
 			joined.WriteString(text[:len(text)-1])
-			if text = ""; l.rest != "" {
+			text = ""
+			if l.rest != "" {
 				text = strings.TrimLeft(decodeLine(l.physical()), blanks)
 			}
 		}

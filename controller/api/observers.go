@@ -59,7 +59,8 @@ func (o *observers) note(key replicaKey, epoch protocol.ControllerEpoch, offset,
 	r, ok := o.known[key]
 	if !ok {
 		if len(o.known) >= maxObservers {
-			if o.expireLocked(now); len(o.known) >= maxObservers {
+			o.expireLocked(now)
+			if len(o.known) >= maxObservers {
 				return
 			}
 		}

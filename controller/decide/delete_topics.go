@@ -37,7 +37,8 @@ func DeleteTopics(img *metadata.Image, req *kmsg.DeleteTopicsRequest, env Env) (
 		if err == nil {
 			err = env.Admit.charge(t.NumPartitions())
 		}
-		if d.respond(&t.Name, t.ID, err); err == nil {
+		d.respond(&t.Name, t.ID, err)
+		if err == nil {
 			records = append(records, &record.RemoveTopic{TopicID: t.ID})
 		}
 	}

@@ -140,7 +140,8 @@ func partitionChange(topic protocol.UUID, p *metadata.Partition, want target, r 
 	switch {
 	case elected.cause != "":
 		isr, elr, rec.Cause = []protocol.NodeID{leader}, nil, elected.cause
-		if want.recovery = 0; elected.lossy {
+		want.recovery = 0
+		if elected.lossy {
 			want.recovery = recovering
 			rec.UncleanElections = candidatesOf(topic, p, want, r).describeUnclean(p, leader, r)
 		}
@@ -344,7 +345,8 @@ func (l *Leaving) list(img *metadata.Image, broker protocol.NodeID, lostRecords 
 			continue
 		}
 		id := partitionID{t.ID, p.ID}
-		if l.rest = append(l.rest, id); p.Leader == broker {
+		l.rest = append(l.rest, id)
+		if p.Leader == broker {
 			led = append(led, id)
 		} else {
 			others = append(others, id)

@@ -56,7 +56,8 @@ func Evict(img *metadata.Image, id protocol.NodeID, why string, fence bool, env 
 				continue
 			}
 		}
-		if s := (step{hosted{t, p}, staysInISR}); p.Leader == id {
+		s := step{hosted{t, p}, staysInISR}
+		if p.Leader == id {
 			led = append(led, s)
 		} else {
 			followed = append(followed, s)

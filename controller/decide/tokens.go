@@ -47,11 +47,13 @@ func CreateDelegationToken(img *metadata.Image, req *kmsg.CreateDelegationTokenR
 	}
 	stored, all, own := 0, 0, 0
 	for other := range img.DelegationTokens() {
+		stored++
 		// Expired tokens wait up to delegation.token.expiry.check.interval.ms for their removal.
-		if stored++; expired(other, by.NowMs) {
+		if expired(other, by.NowMs) {
 			continue
 		}
-		if all++; other.Requester == by.Principal {
+		all++
+		if other.Requester == by.Principal {
 			own++
 		}
 	}

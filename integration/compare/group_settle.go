@@ -205,7 +205,8 @@ func (o *ownership) update(m *member) error {
 	}
 	o.assigned += len(m.assigned) - len(o.owned[m])
 	o.owned[m] = m.assigned
-	if delete(o.finished, m); !m.unacknowledged && o.fair(len(m.assigned)) {
+	delete(o.finished, m)
+	if !m.unacknowledged && o.fair(len(m.assigned)) {
 		o.finished[m] = true
 	}
 	if o.settled != nil && len(o.finished) == o.members && o.assigned == len(o.owner) {

@@ -119,10 +119,12 @@ func (w slowWriter) Write(p []byte) (written int, _ error) {
 	due := time.Now()
 	for part := range slices.Chunk(p, len(p)/parts+1) {
 		n, err := w.Conn.Write(part)
-		if written += n; err != nil {
+		written += n
+		if err != nil {
 			return written, err
 		}
-		if due = due.Add(slowRequestTime / (parts - 1)); written < len(p) {
+		due = due.Add(slowRequestTime / (parts - 1))
+		if written < len(p) {
 			time.Sleep(time.Until(due))
 		}
 	}

@@ -166,7 +166,8 @@ func (m *member) accept(epoch, intervalMs int32) {
 
 // assign makes the next heartbeat due at once if the assignment has changed.
 func (m *member) assign(partitions []int32) {
-	if slices.Sort(partitions); !slices.Equal(partitions, m.assigned) {
+	slices.Sort(partitions)
+	if !slices.Equal(partitions, m.assigned) {
 		m.assigned, m.unacknowledged, m.due = partitions, true, time.Now()
 	}
 }

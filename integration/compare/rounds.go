@@ -50,7 +50,8 @@ type flatness struct {
 // add reports whether two runs in a row have not been 5% cheaper than all before them.
 func (f *flatness) add(cost float64) bool {
 	lowest := cmp.Or(f.lowest, math.Inf(1))
-	if f.steady++; cost < 0.95*lowest {
+	f.steady++
+	if cost < 0.95*lowest {
 		f.steady = 0
 	}
 	f.lowest = min(lowest, cost)

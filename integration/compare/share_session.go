@@ -117,7 +117,8 @@ func (s *shareSession) receive(resp *kmsg.ShareFetchResponse) error {
 func offsetsOf(records []byte) offsetRange {
 	r := offsetRange{-1, -1}
 	_, _ = walkBatches(records, func(base int64, n int, _ []byte) error {
-		if r.last = base + int64(n) - 1; r.first < 0 {
+		r.last = base + int64(n) - 1
+		if r.first < 0 {
 			r.first = base
 		}
 		return nil

@@ -118,7 +118,8 @@ func selectCases(groups []caseGroup, only *regexp.Regexp) (selected []caseGroup)
 		if !only.MatchString(g.name) {
 			g.cases = slices.DeleteFunc(g.cases, func(c suiteCase) bool { return !only.MatchString(c.name) })
 		}
-		if g.partial = len(g.cases) < all; len(g.cases) > 0 {
+		g.partial = len(g.cases) < all
+		if len(g.cases) > 0 {
 			selected = append(selected, g)
 		}
 	}

@@ -31,7 +31,8 @@ func undisturbed(all targetList, run runFunc) runFunc {
 			if other.name == tg.name {
 				continue
 			}
-			if idle = append(idle, other.pids...); other.suspendable {
+			idle = append(idle, other.pids...)
+			if other.suspendable {
 				suspended = append(suspended, other.pids...)
 			}
 		}

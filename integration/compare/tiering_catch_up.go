@@ -26,7 +26,8 @@ func (l catchUp) load(tg *target, _ time.Duration) ([]metric, error) {
 	configs := tg.topicConfigs
 	tg.topicConfigs = map[string]string{"segment.bytes": configs["segment.bytes"]}
 	t, err := l.topicOn(tg)
-	if tg.topicConfigs = configs; err != nil {
+	tg.topicConfigs = configs
+	if err != nil {
 		return nil, err
 	}
 	m := startMeter(tg.pids)

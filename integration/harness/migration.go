@@ -33,7 +33,8 @@ func MigrateWith(t *testing.T, run func(command func() *exec.Cmd) ([]byte, error
 	}
 	for range nodes {
 		o := <-outcomes
-		if t.Logf("migrate node:\n%s", o.output); o.err != nil {
+		t.Logf("migrate node:\n%s", o.output)
+		if o.err != nil {
 			t.Fatal(o.err)
 		}
 		o.node.Become(Klamm)
@@ -54,7 +55,8 @@ func (n *Node) Revert() {
 // whose controlled shutdown would wait for a controller, with SIGKILL.
 func StopVoters(voters ...*Node) {
 	for i, n := range voters {
-		if n.t.Helper(); i <= len(voters)/2 {
+		n.t.Helper()
+		if i <= len(voters)/2 {
 			n.Stop()
 		} else {
 			n.Kill()

@@ -32,7 +32,8 @@ func Quota(entity string, ops ...string) kmsg.AlterClientQuotasRequestEntry {
 	for _, part := range strings.Fields(entity) {
 		e := kmsg.NewAlterClientQuotasRequestEntryEntity()
 		kind, name, named := strings.Cut(part, "=")
-		if e.Type = kind; named {
+		e.Type = kind
+		if named {
 			e.Name = &name
 		}
 		entry.Entity = append(entry.Entity, e)
@@ -40,7 +41,8 @@ func Quota(entity string, ops ...string) kmsg.AlterClientQuotasRequestEntry {
 	for _, op := range ops {
 		o := kmsg.NewAlterClientQuotasRequestEntryOp()
 		key, value, set := strings.Cut(op, "=")
-		if o.Key, o.Remove = key, !set; set {
+		o.Key, o.Remove = key, !set
+		if set {
 			var err error
 			if o.Value, err = strconv.ParseFloat(value, 64); err != nil {
 				panic(err) // a mistake in the test

@@ -149,7 +149,8 @@ func (d *Diff) Changes(log inspect.Source) ([]Change, error) {
 		c = c.withACL()
 		section, topic, own := paths[i][0], topicAt(paths[i]), records[c.Subject]
 		replaced := topic != "" && d.cameOrWent(topic)
-		switch ofTopic := records[subjectAt("topics", topic)]; {
+		ofTopic := records[subjectAt("topics", topic)]
+		switch {
 		case replaced && section == "topics":
 			// The topic's own entry covers its partitions, unless one of those was asked for.
 			if !c.isPartition() || len(objects) == 1 {

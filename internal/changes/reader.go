@@ -79,7 +79,8 @@ func (r *Reader) Read(src inspect.Source) (*Page, error) {
 	}
 	page := &Page{Object: r.object, Latest: t.Latest}
 	next, gap := r.resume(t, part)
-	if page.Gap = gap; r.object != nil || len(r.Meanings) == 0 {
+	page.Gap = gap
+	if r.object != nil || len(r.Meanings) == 0 {
 		if page.Changes, page.Cut, err = r.changes(t, next); err != nil {
 			return nil, err
 		}

@@ -138,7 +138,8 @@ func (w *Writer) TakeOver(ctx context.Context, first Manifest) error {
 			return err
 		}
 	}
-	if first.FirstEpoch = w.Epoch; w.Manifest != nil {
+	first.FirstEpoch = w.Epoch
+	if w.Manifest != nil {
 		first = *w.Manifest
 	}
 	return w.commit(ctx, first)
@@ -161,7 +162,8 @@ func (w *Writer) fence(ctx context.Context) error {
 	if w.Top.Epoch < w.Epoch {
 		return w.notListed(name)
 	}
-	if w.owner = true; w.Manifest != nil && w.Manifest.ID.Epoch == w.Epoch {
+	w.owner = true
+	if w.Manifest != nil && w.Manifest.ID.Epoch == w.Epoch {
 		w.uploads, w.firstUpload = w.Manifest.NextUpload, w.Manifest.NextUpload
 	}
 	return nil

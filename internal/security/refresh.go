@@ -77,7 +77,8 @@ func (s *Security) refresh() {
 		if t := e.tls.Load(); t != nil {
 			reloaded, reloadErr := t.reload()
 			e.reloadErr.Store(&reloadErr)
-			if err = errors.Join(err, reloadErr); reloaded {
+			err = errors.Join(err, reloadErr)
+			if reloaded {
 				log.Info().Str("listener", e.listener.Name).Time("expires", t.expiry()).Msg("reloaded the TLS stores")
 			}
 			if expiry := t.expiry(); !expiry.IsZero() && time.Now().After(expiry) && !expiry.Equal(e.expired) {

@@ -164,8 +164,9 @@ func dump(w io.Writer, parts []*part, opts Options, filter Filter) error {
 		}
 		src, err := p.open()
 		if err != nil {
+			d.order = order{}
 			// A running node may have removed the file since it was listed.
-			if d.order = (order{}); !p.listed || !errors.Is(err, fs.ErrNotExist) {
+			if !p.listed || !errors.Is(err, fs.ErrNotExist) {
 				d.first = cmp.Or(d.first, err)
 			}
 			continue

@@ -116,7 +116,8 @@ func (f *files) Extent() (Extent, error) {
 
 func (f *files) ReadCheckpoint(id snapshot.ID, each func(record.Record) error) (snapshot.Header, error) {
 	header, err := snapshot.Read(vfs.OS(), f.checkpointDirs[id], id, each)
-	if path := f.checkpointPath(id); err != nil {
+	path := f.checkpointPath(id)
+	if err != nil {
 		if foreign := foreignFormat(firstBytes(path)); foreign != nil {
 			err = fmt.Errorf("checkpoint %s: position 0: %w", path, foreign)
 		}

@@ -66,7 +66,8 @@ func (s *Step) Summary(prefer *Object) (Category, string) {
 		case c < category:
 			category, chosen, count = c, k, 1
 		case c == category:
-			if count++; prefer != nil && !chosen.concerns(*prefer) && k.concerns(*prefer) {
+			count++
+			if prefer != nil && !chosen.concerns(*prefer) && k.concerns(*prefer) {
 				chosen = k
 			}
 		}

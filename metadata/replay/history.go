@@ -94,7 +94,8 @@ func (h *History) writeCommitted() (err error) {
 	if !h.cfg.Observer || h.file != nil && end == h.committed {
 		return nil
 	}
-	if path := sidefile.Committed.Path(h.cfg.Dir); h.file == nil {
+	path := sidefile.Committed.Path(h.cfg.Dir)
+	if h.file == nil {
 		file, err := h.cfg.FS.OpenWrite(path)
 		if errors.Is(err, fs.ErrNotExist) {
 			file, err = h.cfg.FS.Create(path)

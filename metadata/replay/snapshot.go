@@ -107,7 +107,8 @@ func (c *capture) encode(w io.Writer) (int64, error) {
 		}
 	})
 	_ = written.Close() // it never fails
-	if failed := <-read; err == nil {
+	failed := <-read
+	if err == nil {
 		err = failed
 	}
 	if err != nil {

@@ -120,7 +120,8 @@ func writeAll(w writer, dst, src []byte) ([]byte, error) {
 	out := bytes.NewBuffer(dst)
 	w.Reset(out)
 	_, err := w.Write(src)
-	if e := w.Close(); err == nil {
+	e := w.Close()
+	if err == nil {
 		err = e
 	}
 	w.Reset(nil) // lets go of out

@@ -117,7 +117,8 @@ func (f *Filter) each(selected []bool, visit func(s *stream, timestamp int64) er
 				return err
 			}
 		}
-		if s.skip(s.rem); s.rem != 0 {
+		s.skip(s.rem)
+		if s.rem != 0 {
 			return s.bad()
 		}
 	}

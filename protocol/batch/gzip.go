@@ -36,7 +36,8 @@ type gzipDecoder struct {
 
 func (d *gzipDecoder) reset(src []byte, _ decodeOptions) error {
 	records, ok := d.decodeWhole(src, smallBatch)
-	if d.streaming = !ok; ok {
+	d.streaming = !ok
+	if ok {
 		d.src.Reset(records)
 		return nil
 	}

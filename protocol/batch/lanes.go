@@ -170,7 +170,8 @@ func (s *stream) decode(p []byte) (int, error) {
 			return n, err
 		case next.pool != nil && next.pool.TryAcquire(next.decoderBytes()):
 			s.lane.release()
-			if s.lane = next; s.awaitSlot(next) {
+			s.lane = next
+			if s.awaitSlot(next) {
 				return 0, errProducerLeft
 			}
 			continue

@@ -255,7 +255,8 @@ func shortVarint(p []byte, at int) (int, int) {
 	for u, shift := 0, 0; shift < 21 && uint(at) < uint(len(p)); shift += 7 {
 		b := p[at]
 		at++
-		if u |= int(b&0x7f) << (shift & 31); b < 0x80 {
+		u |= int(b&0x7f) << (shift & 31)
+		if b < 0x80 {
 			return u>>1 ^ -(u & 1), at
 		}
 	}

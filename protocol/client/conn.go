@@ -411,7 +411,8 @@ const mostIdle = 100
 
 // take returns what there is for a response of n bytes.
 func (r *reused) take(n int) []byte {
-	if r.idle++; n >= cap(r.buf)/2 {
+	r.idle++
+	if n >= cap(r.buf)/2 {
 		r.idle = 0
 	}
 	if r.idle > mostIdle {

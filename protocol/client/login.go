@@ -75,7 +75,8 @@ func (c *Conn) login(ctx context.Context) error {
 		} else if code != protocol.None {
 			return refused(code)
 		}
-		if message = nil; !done {
+		message = nil
+		if !done {
 			if done, message, err = session.Challenge(resp.SASLAuthBytes); err != nil {
 				return refused(err)
 			}
@@ -118,7 +119,8 @@ func (c *Conn) loginExchange(ctx context.Context, req kmsg.Request, resp kmsg.Re
 func (c *Conn) scheduleRenewal(start time.Time, lifetimeMs int64) {
 	const longestMs = int64(365 * 24 * time.Hour / time.Millisecond)
 	renewed := !c.renewAt.IsZero()
-	if c.renewAt = (time.Time{}); lifetimeMs <= 0 {
+	c.renewAt = time.Time{}
+	if lifetimeMs <= 0 {
 		return
 	}
 	wait := time.Duration(min(lifetimeMs, longestMs)) * time.Millisecond / 100 * time.Duration(75+rand.IntN(11))

@@ -117,7 +117,8 @@ func (in *input) fill() error {
 		return err
 	}
 	n, err := in.n, in.err
-	if in.n, in.err = 0, nil; err != nil {
+	in.n, in.err = 0, nil
+	if err != nil {
 		return err
 	}
 	in.w += n

@@ -135,7 +135,8 @@ func (l *Latencies) All() iter.Seq[Latency] {
 				addCounts(sum.Counts, s.latency.counts[:])
 				sum.Seconds += float64(s.latency.micros.Load()) / 1e6
 			}
-			if sum.Request = requestName(slot); slices.Max(sum.Counts) > 0 && !yield(sum) {
+			sum.Request = requestName(slot)
+			if slices.Max(sum.Counts) > 0 && !yield(sum) {
 				return
 			}
 		}

@@ -140,7 +140,8 @@ func (c *Conn) loginRequest(ctx context.Context, h protocol.RequestHeader, body 
 	}
 	p := pending{key: h.Key, version: h.Version, correlationID: h.CorrelationID, answer: Answer{Response: resp}}
 	p.measured.stats = c.server.cfg.Latencies.countRequest(c, h.Key, h.Version)
-	if writeErr := c.write(ctx, &p); err == nil {
+	writeErr := c.write(ctx, &p)
+	if err == nil {
 		return writeErr
 	}
 	return err
@@ -178,7 +179,8 @@ func (c *Conn) saslHandshake(ctx context.Context, req *kmsg.SASLHandshakeRequest
 	if !s.established || s.mechanism == names[i] {
 		s.mechanism, s.exchange, s.maxSession = names[i], offered[i].Start(), offered[i].MaxSession
 	}
-	if s.state = awaitAuthenticate; req.Version == 0 {
+	s.state = awaitAuthenticate
+	if req.Version == 0 {
 		s.state = awaitToken
 	}
 	return handshakeResponse(protocol.None, names), nil

@@ -153,7 +153,8 @@ func (s *Server) serve(ctx context.Context, nc net.Conn, conns *sync.WaitGroup) 
 	}
 	// Once the connection is admitted, another one may replace it.
 	connCtx, cancel := context.WithCancel(ctx)
-	if c.cancel = cancel; !s.cfg.Connections.admit(c) {
+	c.cancel = cancel
+	if !s.cfg.Connections.admit(c) {
 		cancel()
 		s.log.Warn().Stringer("remote", nc.RemoteAddr()).Msg("refused a connection: max.connections, max.connections.per.ip or the limit of open files is reached")
 		_ = nc.Close()

@@ -114,7 +114,8 @@ func (osFS) SyncDir(path string) error {
 		return err
 	}
 	err = d.Sync()
-	if closeErr := d.Close(); err == nil {
+	closeErr := d.Close()
+	if err == nil {
 		err = closeErr
 	}
 	return err

@@ -65,7 +65,8 @@ func Named(p *point.Point, name string) *point.Topic {
 // Choose returns the newest point that fits. It never falls back to an earlier topic of the same name.
 func (s Store) Choose(ctx context.Context, q Query) (c Choice, _ error) {
 	ids, warnings, err := s.until(ctx, q.At)
-	if c.Warnings = warnings; err != nil {
+	c.Warnings = warnings
+	if err != nil {
 		return c, err
 	}
 	checker, topicIDs := &remotecheck.Points{Backup: s.Backup, Includes: q.Needs}, make(map[string]string)
@@ -99,7 +100,8 @@ func (s Store) Choose(ctx context.Context, q Query) (c Choice, _ error) {
 				c.skip(p.ID, lost[0].Message)
 				continue
 			}
-			if c.Point = p; c.advice != "" {
+			c.Point = p
+			if c.advice != "" {
 				c.Warnings = append(c.Warnings, c.advice)
 			}
 			return c, nil

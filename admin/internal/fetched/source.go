@@ -51,7 +51,8 @@ func open(codec batch.Codec, data []byte, memory int) (*source, error) {
 		if largest > s.memory {
 			return nil, memoryError(s.memory)
 		}
-		if stream = blocks; largest > smallBatchBytes {
+		stream = blocks
+		if largest > smallBatchBytes {
 			s.stream = bufio.NewReader(stream)
 			return s, nil
 		}
@@ -60,7 +61,8 @@ func open(codec batch.Codec, data []byte, memory int) (*source, error) {
 	if !errors.Is(err, batch.ErrDecompressedSize) {
 		return &source{whole: whole}, err
 	}
-	switch err = nil; codec {
+	err = nil
+	switch codec {
 	case batch.CodecGzip:
 		stream, err = gzip.NewReader(bytes.NewReader(data))
 	case batch.CodecLZ4:

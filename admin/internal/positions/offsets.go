@@ -44,7 +44,8 @@ func (o *offsets) replay(b batch.Batch, rec batch.Record) error {
 	r := kbin.Reader{Src: rec.Key}
 	version := r.Uint16()
 	if b.IsControl() {
-		if kind := kmsg.ControlRecordKeyType(r.Int16()); r.Ok() {
+		kind := kmsg.ControlRecordKeyType(r.Int16())
+		if r.Ok() {
 			o.end(b.ProducerID(), kind == kmsg.ControlRecordKeyTypeCommit)
 		}
 		return r.Complete()

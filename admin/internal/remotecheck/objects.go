@@ -58,7 +58,8 @@ func (o *objects) list(ctx context.Context, store objectstore.Store, prefix stri
 			}
 			reads.Go(func() error {
 				body, err := store.Get(ctx, object.Key, 0, 1)
-				if listed[i].Archived = err != nil; err == nil {
+				listed[i].Archived = err != nil
+				if err == nil {
 					body.Close()
 				}
 				return ctx.Err()
@@ -99,7 +100,8 @@ func keysOf(folder remote.Partition, s remote.Segment) [2]string {
 func (o *objects) checkSegments(ctx context.Context, folder remote.Partition, segments []remote.Segment) (faults []Fault, _ error) {
 	for _, s := range segments {
 		found, err := o.segments.get(keysOf(folder, s), func() ([]Fault, error) { return o.checkSegment(ctx, folder, s) })
-		if faults = append(faults, found...); err != nil {
+		faults = append(faults, found...)
+		if err != nil {
 			return faults, err
 		}
 	}

@@ -187,7 +187,8 @@ func (c *Points) download(ctx context.Context, ranges []point.Range) (map[span][
 	faults, err := c.Backup.Check(ctx, ranges)
 	lost := make(map[span][]Lost)
 	for i, fault := range faults {
-		if s := c.spanOf(ranges[i]); fault != nil {
+		s := c.spanOf(ranges[i])
+		if fault != nil {
 			lost[s] = []Lost{{Key: s.key, Message: fault.Error(), damaged: ranges[i].Object}}
 		}
 	}

@@ -67,7 +67,8 @@ func NewAccessPlan(ctx context.Context, target, source Cluster, o AccessOptions)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", s.Kind, err)
 		}
-		if a.Settings = append(a.Settings, s); len(s.refused) > 0 {
+		a.Settings = append(a.Settings, s)
+		if len(s.refused) > 0 {
 			a.Warnings = append(a.Warnings, fmt.Sprintf("%s are left out: %s", s.Kind, grammar.Some(s.refused)))
 		}
 		for _, r := range s.rules {

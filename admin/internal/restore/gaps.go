@@ -115,7 +115,8 @@ func countOffsets(gaps []point.Gap) (count int64) {
 
 // notePositionGaps lists the gaps of the topics that hold the groups' positions.
 func (p *Plan) notePositionGaps(gaps []point.Gap) {
-	if p.Missing = append(p.Missing, gaps...); len(gaps) > 0 {
+	p.Missing = append(p.Missing, gaps...)
+	if len(gaps) > 0 {
 		p.warnf("records of %s or %s are missing, so a group may get an earlier position or none, or one that was deleted", protocol.OffsetsTopic, protocol.ShareGroupStateTopic)
 	}
 }

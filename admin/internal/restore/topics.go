@@ -103,7 +103,8 @@ func (p *Plan) recognize(t *Topic, e *existing) bool {
 	if err != nil || id != p.point.ID || e.origin.Store != p.store.Backup.ID || e.origin.Topic != t.backup.UUID() {
 		return false
 	}
-	if t.id, t.accepted = e.TopicID, accepted; e.origin.State != metadata.RestoreLoading {
+	t.id, t.accepted = e.TopicID, accepted
+	if e.origin.State != metadata.RestoreLoading {
 		t.State = serving
 	} else if t.State == absent {
 		t.State = loading

@@ -134,7 +134,8 @@ func (t *turn) upgradedMembers(old *group) ([]*modernMember, error) {
 		}
 		m.progress = progress{epoch: old.generation, previousEpoch: old.generation, assigned: newAssignment(grants)}
 		for _, g := range m.assigned {
-			if owners.add(g.unit, 1); owners[g.unit] > 1 {
+			owners.add(g.unit, 1)
+			if owners[g.unit] > 1 {
 				return nil, errors.New("its assignor gives a partition to several members")
 			}
 		}

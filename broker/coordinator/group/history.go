@@ -59,7 +59,8 @@ func (t *turn) recordEvent(group string, e explain.Event) {
 		h.rebalances = append(h.rebalances, explain.Rebalance{Started: t.now})
 	}
 	r := h.current()
-	if e.Time = t.now; len(r.Events) == maxEvents {
+	e.Time = t.now
+	if len(r.Events) == maxEvents {
 		r.Events, r.OmittedEvents = slices.Delete(r.Events, 1, 2), r.OmittedEvents+1
 	}
 	r.Events = append(r.Events, e)

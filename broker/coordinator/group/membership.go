@@ -236,7 +236,8 @@ func (t *turn) removeMembers(to coordinator.Token, g *modernGroup, gone []*moder
 	lastEpoch, hash, patterns := g.epoch, g.metadataHash, counts[string]{}
 	for _, m := range gone {
 		t.add(g.memberTombstones(m.id)...)
-		if patterns.add(m.pattern, 1); patterns[m.pattern] == g.patterns[m.pattern] {
+		patterns.add(m.pattern, 1)
+		if patterns[m.pattern] == g.patterns[m.pattern] {
 			t.add(g.record(grouprecord.RegexKey, m.pattern, nil))
 		}
 	}
@@ -321,7 +322,8 @@ func (t *turn) expireMember(e memberExpired) {
 // resumeModern starts the timers of a group that was loaded.
 func (t *turn) resumeModern(g *modernGroup) {
 	for _, m := range g.sortedMembers() {
-		if t.restartSession(g, m); m.phase == unrevoked && m.epoch != staticLeaveEpoch {
+		t.restartSession(g, m)
+		if m.phase == unrevoked && m.epoch != staticLeaveEpoch {
 			t.setDeadline(g, m)
 		}
 	}

@@ -221,7 +221,8 @@ func taskOffsetsSize(lists ...[]kmsg.TaskOffset) (size int) {
 func historySize(rebalances []explain.Rebalance) (size int) {
 	for _, r := range rebalances {
 		for _, e := range r.Events {
-			if size += eventOverhead + len(e.Detail); e.Member != nil {
+			size += eventOverhead + len(e.Detail)
+			if e.Member != nil {
 				size += len(e.Member.ID) + len(e.Member.InstanceID) + len(e.Member.ClientID)
 			}
 		}

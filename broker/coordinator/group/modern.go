@@ -280,7 +280,8 @@ func (m *Machine) settingsOf(g *modernGroup) *config.Group {
 }
 
 func (m *Machine) membership(g *modernGroup) config.Membership {
-	switch settings := m.settingsOf(g); g.kind {
+	settings := m.settingsOf(g)
+	switch g.kind {
 	case Share:
 		return settings.Share.Membership
 	case Streams:

@@ -143,7 +143,8 @@ func (g *modernGroup) tombstones() (records []coordinator.Record) {
 	case Share:
 		remove(grouprecord.ShareStateKey, "")
 	}
-	if remove(keys.group, ""); g.kind == Streams {
+	remove(keys.group, "")
+	if g.kind == Streams {
 		remove(grouprecord.TopologyKey, "")
 	}
 	return records

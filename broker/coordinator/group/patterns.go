@@ -82,7 +82,8 @@ func matcher(pattern string) func(string) bool {
 // storeMatches writes the matches that have changed, with a new group epoch.
 func (t *turn) storeMatches(e matched) {
 	g := e.group
-	if g.matching.running = false; t.modern[g.name] != g {
+	g.matching.running = false
+	if t.modern[g.name] != g {
 		return
 	}
 	growth, changed := 0, false

@@ -270,12 +270,14 @@ func (t *turn) sharesInitialized(to coordinator.Token, e SharesInitialized) {
 				delete(g.share.requestEpochs, sharePartition{id, p.Partition}) // Only a higher epoch can succeed.
 			}
 		}
-		if confirmed += len(done); len(done) == 0 {
+		confirmed += len(done)
+		if len(done) == 0 {
 			continue
 		}
 		next.initialized.add(id, pending.TopicName, done)
 		pending.Partitions = slices.DeleteFunc(slices.Clone(pending.Partitions), func(p int32) bool { return next.initialized.has(id, p) })
-		if next.initializing[id] = pending; len(pending.Partitions) == 0 {
+		next.initializing[id] = pending
+		if len(pending.Partitions) == 0 {
 			delete(next.initializing, id)
 		}
 	}

@@ -132,7 +132,8 @@ func (t *turn) planPartitions(g *modernGroup, members []*modernMember) plan {
 			index[name] = i
 			if topic, ok := img.Topic(name); ok {
 				topics[i].Source = topicSource(topic.ID)
-				if topics[i].Partitions = allPartitions(topic); isShare {
+				topics[i].Partitions = allPartitions(topic)
+				if isShare {
 					topics[i].Partitions = initialized[topic.ID].Partitions
 				}
 			}

@@ -108,7 +108,8 @@ func (p *pendingOffsets) remove(name offsetName, i, j int) {
 	offsets := p.of(name)
 	for _, o := range offsets[i:j] {
 		p.charge(name.group, -pendingSize(name.group, name.Topic, o.offset.metadata))
-		if delete(p.byProducer[o.producerID], name); len(p.byProducer[o.producerID]) == 0 {
+		delete(p.byProducer[o.producerID], name)
+		if len(p.byProducer[o.producerID]) == 0 {
 			delete(p.byProducer, o.producerID)
 		}
 	}
@@ -147,7 +148,8 @@ func (m *Machine) replayMarker(rec coordinator.Record) error {
 		return fmt.Errorf("key of a transaction marker: %w", err)
 	}
 	for name := range m.pending.byProducer[rec.ProducerID] {
-		switch i := m.pending.index(name, rec.ProducerID); key.Type {
+		i := m.pending.index(name, rec.ProducerID)
+		switch key.Type {
 		case kmsg.ControlRecordKeyTypeAbort:
 			m.pending.remove(name, i, i+1)
 		case kmsg.ControlRecordKeyTypeCommit:

@@ -102,7 +102,8 @@ func (a *attempt) assembleTopic(p *point.Point, t *metadata.Topic, reports map[r
 		partition, r := a.previous.Partition(out.ID, index), reports[reportKey{key{out.ID, index}, current.Leader}]
 		reason := a.checkLeader(current, r.led)
 		if reason == "" {
-			if reason = r.written.Error; r.written.Partition != nil {
+			reason = r.written.Error
+			if r.written.Partition != nil {
 				partition = *r.written.Partition
 			}
 			if r.written.LostRecords {

@@ -46,7 +46,8 @@ func (s *Service) damageLocked() (d Damage) {
 		if f.expired {
 			continue
 		}
-		if d.Objects++; example == "" || key < example {
+		d.Objects++
+		if example == "" || key < example {
 			example, d.Err, d.Topic = key, f.err, f.topic
 		}
 		d.OldestMs, d.NewestMs = min(cmp.Or(d.OldestMs, f.oldestMs), f.oldestMs), max(d.NewestMs, f.newestMs)

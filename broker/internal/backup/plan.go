@@ -47,7 +47,8 @@ func (r *round) plan(c *cut, s sizes) *plan {
 		p.err = errLogChanged
 		return p
 	}
-	if p.inherit(r.previous.Partition(c.TopicID, c.Index), r.Lost); c.recopied != nil {
+	p.inherit(r.previous.Partition(c.TopicID, c.Index), r.Lost)
+	if c.recopied != nil {
 		p.inherit(*c.recopied, nil)
 	}
 	if p.err = p.open(moment{r.TimeMs, r.previous.ID.TimeMs, r.Thinned}); p.err == nil {
@@ -137,7 +138,8 @@ func (p *plan) open(now moment) error {
 	size := p.cut.Log.Size()
 	switch p.wantsRecopy = p.wantsRecopy || point.Bytes(extents) > 2*size+p.sizes.tiny(); {
 	case p.wantsRecopy && size <= p.sizes.object():
-		if err := p.openWhole(now.timeMs); !complete {
+		err := p.openWhole(now.timeMs)
+		if !complete {
 			return err
 		}
 	case !complete:
@@ -214,7 +216,8 @@ func (p *plan) outcome() (*point.Partition, error) {
 		p.next.Extents = append(p.next.Extents, piece.extent)
 	}
 	if end := p.after(len(p.next.Extents)); len(p.pieces) > 0 && end < p.next.End {
-		if p.next.End, err = end, cmp.Or(err, errCatchingUp); end <= p.useful {
+		p.next.End, err = end, cmp.Or(err, errCatchingUp)
+		if end <= p.useful {
 			return nil, err
 		}
 	}

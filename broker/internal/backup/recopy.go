@@ -73,12 +73,14 @@ func (s *Service) runRecopies(ctx context.Context) {
 		for c := s.nextRecopy(); c != nil && ctx.Err() == nil; c = s.nextRecopy() {
 			until(ctx, c.dropped, func(ctx context.Context) {
 				result, err := s.recopy(ctx, c)
-				if tp := c.cut.partition.TopicPartition(); err != nil {
+				tp := c.cut.partition.TopicPartition()
+				if err != nil {
 					failure.Warn(ctx, s.log).Err(err).Str("topic", tp.Topic).Int32("partition", tp.Partition).Msg("cannot copy a compacted log to the backup; retrying")
 				}
 				s.mu.Lock()
 				defer s.mu.Unlock()
-				if c.result = result; err != nil {
+				c.result = result
+				if err != nil {
 					s.dropRecopiesLocked(func(other *recopy) bool { return other == c })
 				}
 			})

@@ -226,7 +226,8 @@ func (s *Service) release(r *round) (out response) {
 	for _, c := range r.cuts {
 		out.Led = append(out.Led, led{c.key, c.LeaderEpoch, errorText(c.err)})
 	}
-	if out.HoldError = errorText(r.holdErr); r.holdErr == nil {
+	out.HoldError = errorText(r.holdErr)
+	if r.holdErr == nil {
 		out.Committing = r.hold.Committing
 	}
 	return out

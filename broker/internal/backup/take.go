@@ -196,7 +196,8 @@ func (a *attempt) cut(ctx context.Context, settings Settings) error {
 	if err := s.cfg.Broker.CatchUp(ctx); err != nil {
 		return err
 	}
-	if a.image = s.cfg.Broker.Image(); s.cfg.Tier.Sweeper() != s.cfg.Node {
+	a.image = s.cfg.Broker.Image()
+	if s.cfg.Tier.Sweeper() != s.cfg.Node {
 		return errNotCoordinator
 	}
 	return nil

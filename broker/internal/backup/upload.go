@@ -181,7 +181,8 @@ func (s *Service) put(ctx context.Context, b point.Backup, name point.Object, pi
 			intact, body.Size = append(intact, p), body.Size+p.extent.Bytes
 		}
 	}
-	if body.ReaderAt = intact; len(intact) == 0 {
+	body.ReaderAt = intact
+	if len(intact) == 0 {
 		return nil
 	}
 	err := s.cfg.Tier.AdmitUpload(ctx, body.Size)
@@ -198,7 +199,8 @@ func (o object) ReadAt(buf []byte, position int64) (total int, _ error) {
 	first := sort.Search(len(o), func(i int) bool { return o[i].extent.Position+o[i].extent.Bytes > position })
 	for _, p := range o[first:] {
 		n, err := p.run.ReadAt(buf[total:], max(position-p.extent.Position, 0))
-		if total += n; err != io.EOF {
+		total += n
+		if err != io.EOF {
 			return total, err
 		}
 	}

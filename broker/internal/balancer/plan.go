@@ -83,7 +83,8 @@ func (p *pass) followPlan() {
 		return
 	}
 	isSent := p.mayStart(items[0].reason)
-	if items = p.advance(items); isSent {
+	items = p.advance(items)
+	if isSent {
 		p.plan.items = items
 	}
 }

@@ -114,7 +114,8 @@ func (p *pass) repair() (isRepairing bool) {
 	}
 	slices.SortStableFunc(losses, func(a, b loss) int { return cmp.Compare(len(a.ISR), len(b.ISR)) })
 	for i, to := range p.chooseTargets(losses) {
-		if l := losses[i]; to == balance.NoTarget {
+		l := losses[i]
+		if to == balance.NoTarget {
 			p.hold(l.partition, balancerstate.Repair, p.whyNoTarget(l.partition))
 		} else {
 			isRepairing = true

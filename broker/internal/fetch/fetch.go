@@ -392,7 +392,8 @@ func (run *fetchRun) readItem(it *fetchItem, left int, minOneBatch bool) {
 	}
 	it.size = 0
 	if it.fetched.Records != nil {
-		if it.size = it.fetched.Records.Size(); it.fetched.Records.Remote() {
+		it.size = it.fetched.Records.Size()
+		if it.fetched.Records.Remote() {
 			run.remote.bytes += it.size
 		}
 	} else if run.replica == protocol.NoNode {

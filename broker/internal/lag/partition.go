@@ -174,7 +174,8 @@ func (p *partition) advance(ctx context.Context, r *readResult, now time.Time) e
 	if r.err != nil && !remote {
 		return r.err
 	}
-	if p.stable = r.stable; p.end == Unknown {
+	p.stable = r.stable
+	if p.end == Unknown {
 		p.end, p.seen = r.end, now
 		p.dropBefore(r.start)
 		p.reopenDecided()
@@ -237,7 +238,8 @@ func (p *partition) scan(ctx context.Context, r *readResult, offset int64, unsta
 		if err = cmp.Or(err, ctx.Err()); err != nil {
 			return err
 		}
-		if rest = next; aborted.admits(b) && b.LastOffset() >= waiting[0].offset {
+		rest = next
+		if aborted.admits(b) && b.LastOffset() >= waiting[0].offset {
 			if waiting, err = assign(b, waiting, unstable && b.IsTransactional()); err != nil {
 				return err
 			}

@@ -164,7 +164,8 @@ func (m *mirror) syncProblems(d mirrorstate.Definition, copyFails bool) (all []p
 	}
 	f := m.syncer.status()
 	const cannotCopy = "mirror %s cannot copy all topics and configs: %s"
-	if cause := problemOf(f.topicsFailure.Err); m.hasFailedAgain(f.topicsFailure) {
+	cause := problemOf(f.topicsFailure.Err)
+	if m.hasFailedAgain(f.topicsFailure) {
 		if (cause.Topic != "" || !copyFails) && !slices.Contains(f.uncreated, cause) && !slices.Contains(f.refusals, cause) {
 			add(problem.MirrorFailing, cannotCopy, cause)
 		}

@@ -73,7 +73,8 @@ func (b *Batcher[K, T]) Interrupt(broker protocol.NodeID) {
 	defer b.mu.Unlock()
 	if q := b.queues[broker]; q != nil {
 		for i, cancel := range q.cancel {
-			if q.stale[i] = true; cancel != nil {
+			q.stale[i] = true
+			if cancel != nil {
 				cancel()
 			}
 		}

@@ -33,7 +33,8 @@ func (s *Service) finish(ctx context.Context, checked map[protocol.UUID]int32) (
 		if origin.State != metadata.RestoreCopying {
 			continue
 		}
-		if copying = true; s.cfg.Tier.Sweeper() != s.cfg.Node {
+		copying = true
+		if s.cfg.Tier.Sweeper() != s.cfg.Node {
 			break
 		}
 		for int(checked[t.ID]) < t.NumPartitions() && (!img.IsTiered(t.Name) || s.ownsSegments(ctx, t.ID, checked[t.ID])) {

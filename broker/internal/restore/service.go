@@ -152,7 +152,8 @@ func (s *Service) end(ctx context.Context, p *replica.Partition, l *load, err er
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l.running, l.done, l.retryAt = false, err == nil, time.Now().Add(retryPause)
-	if tp := p.TopicPartition(); l.failure.Set(err) && ctx.Err() == nil {
+	tp := p.TopicPartition()
+	if l.failure.Set(err) && ctx.Err() == nil {
 		s.log.Warn().Err(err).Str("topic", tp.Topic).Int32("partition", tp.Partition).Msg("cannot restore the partition; retrying")
 	}
 }

@@ -175,7 +175,8 @@ func (c *Cluster) run(cmd Command) {
 				change.ISR = append(change.ISR, protocol.NodeID(cmd.Number(id)))
 			}
 		}
-		if before, _ := c.Image().Partition(tp); cmd.HasArg("unclean") {
+		before, _ := c.Image().Partition(tp)
+		if cmd.HasArg("unclean") {
 			change.UncleanElections = []record.UncleanElection{{
 				LeaderEpoch: before.LeaderEpoch + 1, From: int64(cmd.Int("from", 0)), TimeMs: time.Now().UnixMilli(), MetadataOffset: c.Image().Offset(),
 			}}
@@ -221,7 +222,8 @@ func (c *Cluster) replicate(cmd Command, tp protocol.TopicPartition) {
 		fetched, err := leader.Fetch(replica.FetchRequest{
 			Offset: end, Replica: id, ReplicaEpoch: -1, HighWatermark: replica.Never, CurrentLeaderEpoch: p.LeaderEpoch, LastFetchedEpoch: -1,
 		})
-		if cmd.Must(err); fetched.Records != nil {
+		cmd.Must(err)
+		if fetched.Records != nil {
 			fetched.Records.Release()
 		}
 	}

@@ -76,7 +76,8 @@ func (p *partition) writeDeadLetters(ctx context.Context, letters []inflight.Dea
 		for offset := l.First; offset <= l.Last; offset++ {
 			var r batch.Record
 			if s.copyRecords {
-				if r.Key, r.Value = source.at(ctx, offset); ctx.Err() != nil {
+				r.Key, r.Value = source.at(ctx, offset)
+				if ctx.Err() != nil {
 					return ctx.Err()
 				}
 			}

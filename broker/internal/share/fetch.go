@@ -143,7 +143,8 @@ func (f *fetch) acquire(s *settings) (again bool) {
 			f.keep(it, read)
 			continue
 		}
-		if again = true; read.Records != nil {
+		again = true
+		if read.Records != nil {
 			read.Records.Release()
 		}
 	}
@@ -257,7 +258,8 @@ func (f *fetch) wait(ctx context.Context, w *replica.Waiter) {
 		if it.partition == nil {
 			continue
 		}
-		if it.partition.park(w, it.version); it.highWatermark != replica.Never {
+		it.partition.park(w, it.version)
+		if it.highWatermark != replica.Never {
 			w.Park(it.partition.log, replica.Condition{HighWatermark: it.highWatermark + 1, LEO: replica.Never, LeaderEpoch: it.partition.leaderEpoch, Download: it.download})
 		}
 	}

@@ -35,7 +35,8 @@ func (s *Service) Progress(ctx context.Context, keys []sharestate.Key) []Progres
 	for i, summary := range s.Summaries(asking, keys) {
 		p := &progress[i]
 		known, unknown := lookUp(img, keys[i].Partition)
-		switch *p = (Progress{StartOffset: sharestate.Unset, Lag: sharestate.Unset}); {
+		*p = Progress{StartOffset: sharestate.Unset, Lag: sharestate.Unset}
+		switch {
 		case unknown != nil: // which Kafka does not report as an error
 		case summary.Err != nil:
 			p.Err = summary.Err
@@ -45,7 +46,8 @@ func (s *Service) Progress(ctx context.Context, keys []sharestate.Key) []Progres
 			p.StartOffset, p.LeaderEpoch = summary.StartOffset, summary.LeaderEpoch
 			topic, _ := img.TopicByID(keys[i].TopicID)
 			byLeader[known.Leader] = append(byLeader[known.Leader], endQuery{keys[i].Partition, topic.Name, func(end int64, err error) {
-				if p.Err = err; err == nil {
+				p.Err = err
+				if err == nil {
 					p.Lag = max(0, end-summary.StartOffset-int64(summary.Complete))
 				}
 			}})

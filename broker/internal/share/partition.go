@@ -135,7 +135,8 @@ func (p *partition) plan(now time.Time, d inflight.Demand, rules inflight.Rules)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	next := plan{version: p.version}
-	switch p.fetched = now; {
+	p.fetched = now
+	switch {
 	case p.closed != nil:
 	case p.loading:
 		if p.running || p.admitsWorkLocked(p.window != nil) {

@@ -59,7 +59,8 @@ func (p *partition) work(ctx context.Context) {
 		case work.load:
 			err = p.load(ctx)
 		case work.write != nil:
-			if err = p.flush(ctx, work.write, work.changes); len(work.changes.DeadLetters) > 0 {
+			err = p.flush(ctx, work.write, work.changes)
+			if len(work.changes.DeadLetters) > 0 {
 				startSender()
 			}
 		case work.done:
@@ -136,7 +137,8 @@ func (p *partition) load(ctx context.Context) error {
 	}
 	if window == nil {
 		settings := p.s.settingsOf(p.group)
-		if p.stateEpoch = stored.StateEpoch; stored.StartOffset == sharestate.Unset {
+		p.stateEpoch = stored.StateEpoch
+		if stored.StartOffset == sharestate.Unset {
 			var err error
 			if stored.StartOffset, err = p.position(ctx, settings); err != nil {
 				return err
@@ -195,7 +197,8 @@ func (p *partition) flush(ctx context.Context, w *write, c inflight.Changes) err
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	close(w.done)
-	if p.writing = nil; len(c.DeadLetters) > 0 {
+	p.writing = nil
+	if len(c.DeadLetters) > 0 {
 		p.letters = append(p.letters, c.DeadLetters...)
 		wait.Signal(p.lettersDue)
 	}

@@ -115,7 +115,8 @@ func encodeStateResponse(req kmsg.Request, results []stateResult) kmsg.Response 
 		for _, t := range resp.Topics {
 			for i := range t.Partitions {
 				p := &t.Partitions[i]
-				if state := next(&p.ErrorCode, &p.ErrorMessage); p.ErrorCode == 0 {
+				state := next(&p.ErrorCode, &p.ErrorMessage)
+				if p.ErrorCode == 0 {
 					p.StateEpoch, p.LeaderEpoch, p.StartOffset, p.DeliveryCompleteCount = state.StateEpoch, int32(state.LeaderEpoch), state.StartOffset, state.Complete
 				}
 			}
@@ -126,7 +127,8 @@ func encodeStateResponse(req kmsg.Request, results []stateResult) kmsg.Response 
 
 // encodeStateRequest returns the request for operations of one kind and group. It sorts them.
 func encodeStateRequest(requests []sharestate.Request) kmsg.Request {
-	switch group := requests[0].Key.Group; requests[0].Operation {
+	group := requests[0].Key.Group
+	switch requests[0].Operation {
 	case sharestate.Initialize:
 		type partition = kmsg.InitializeShareGroupStateRequestTopicPartition
 		return &kmsg.InitializeShareGroupStateRequest{GroupID: group, Topics: byTopic[kmsg.InitializeShareGroupStateRequestTopic](requests, func(r sharestate.Request) partition {

@@ -43,7 +43,8 @@ func (m *Memory) Used() int64 { return m.used.Load() }
 
 // Add records growth, which may be negative.
 func (m *Memory) Add(bytes int64) {
-	if m.used.Add(bytes); bytes < 0 {
+	m.used.Add(bytes)
+	if bytes < 0 {
 		m.freed.Add(-bytes)
 	} else if m.Crowded() {
 		wait.Signal(m.wanted)
@@ -82,7 +83,8 @@ func (m *Memory) Reclaim(ctx context.Context, makeRoom func(context.Context)) {
 		}
 		begin, freed, crowded := time.Now(), m.freed.Load(), m.Crowded()
 		makeRoom(ctx)
-		switch pause := 10 * time.Since(begin); {
+		pause := 10 * time.Since(begin)
+		switch {
 		case m.freed.Load()-freed >= m.limit/64:
 		case crowded:
 			wait.Sleep(ctx, max(pause, minFruitlessPause))

@@ -110,7 +110,8 @@ func (s *Service) watchBucket(ctx context.Context) {
 			s.cfg.FoundMarker(cluster.ID)
 		}
 		s.bucket.mu.Lock()
-		if s.bucket.failure.Set(err); err == nil {
+		s.bucket.failure.Set(err)
+		if err == nil {
 			s.bucket.checked = cluster.ID
 		}
 		failingFor := time.Since(s.bucket.failure.Since)

@@ -126,7 +126,8 @@ func (r *readState) find(offset int64) (int, bool) {
 }
 
 func (c *cache) pinLocked(b *block) {
-	if b.pins++; b.element != nil {
+	b.pins++
+	if b.element != nil {
 		c.consumed.Remove(b.element)
 		b.element, c.consumedBytes = nil, c.consumedBytes-b.cost()
 	}

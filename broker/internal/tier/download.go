@@ -56,14 +56,16 @@ func (s *Service) download(ctx context.Context, d *download) {
 	// After a later block has failed, the reader that reaches it tries again.
 	i, arrived := d.owner.find(d.offset)
 	first := d.err == nil
-	switch d.running = false; {
+	d.running = false
+	switch {
 	case !d.ahead && arrived && d.owner.blocks[i].data == nil:
 		// Another download has reserved the block and may fail too, so the reader's wait goes on.
 		d.err = cmp.Or(err, d.err)
 	case err == nil || arrived || d.ahead:
 		delete(d.owner.downloads, d.offset)
 	default:
-		if d.err = err; !first {
+		d.err = err
+		if !first {
 			d.retryAt = time.Now().Add(downloadBackoff)
 		}
 	}

@@ -314,10 +314,12 @@ func (k task) maybeCollect(ctx context.Context) error {
 		return err
 	}
 	k.t.publish()
-	if k.t.collectAt = now.Add(sweepsPerCollection * cfg.SweepInterval); left.Waiting {
+	k.t.collectAt = now.Add(sweepsPerCollection * cfg.SweepInterval)
+	if left.Waiting {
 		k.t.collectAt = now.Add(cfg.DeleteDelay / 4)
 	}
-	if k.t.lostManifestErr = nil; left.LostManifestObjects > 0 {
+	k.t.lostManifestErr = nil
+	if left.LostManifestObjects > 0 {
 		k.t.collectAt = now.Add(min(cfg.DeleteDelay/4, cfg.SweepInterval))
 		k.t.lostManifestErr = fmt.Errorf("%d objects, such as %s, are from leader epochs below %d and belong to a lost manifest; they may be the last copy of their records, so save what you need with klamm storage log dump --records, and delete them",
 			left.LostManifestObjects, left.FirstLostManifestKey, w.Manifest.FirstEpoch)

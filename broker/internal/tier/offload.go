@@ -179,7 +179,8 @@ func (k task) confirmedManifest(ctx context.Context, needed int64) (*remote.Mani
 	}
 	t.poll.next, t.poll.pause = time.Now().Add(t.poll.pause), min(t.poll.pause*3/2+cfg.Interval/4, sweepsPerCollection*cfg.SweepInterval)
 	m, err := t.folder.LoadCommitted(ctx, t.known())
-	if t.learn(m); errors.Is(err, remote.ErrUncommitted) {
+	t.learn(m)
+	if errors.Is(err, remote.ErrUncommitted) {
 		return nil, nil
 	}
 	return m, err

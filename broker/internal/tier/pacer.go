@@ -30,7 +30,8 @@ func (p *pacer) setRate(bytesPerSecond int64) {
 	p.add(0) // the time until now pays at the former rate
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.rate.Store(bytesPerSecond); bytesPerSecond == 0 {
+	p.rate.Store(bytesPerSecond)
+	if bytesPerSecond == 0 {
 		p.debt = 0
 	}
 }

@@ -101,7 +101,8 @@ func (t *partition) end() (missed bool) {
 func (t *partition) interrupt() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.failure = (Failure{}); t.cancel != nil {
+	t.failure = Failure{}
+	if t.cancel != nil {
 		t.cancel()
 	}
 }

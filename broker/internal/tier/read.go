@@ -119,7 +119,8 @@ func (c *cache) serveLocked(blocks []*block, maxBytes int64) *storage.Blocks {
 	n := 1
 	for size := int64(0); n < len(blocks) && size < maxBytes; n++ { // the read may begin late in the first block
 		b, previous := blocks[n], blocks[n-1]
-		if size += b.Size; b.data == nil || b.object != previous.object || b.Base != previous.End || b.Position != previous.Position+previous.Size {
+		size += b.Size
+		if b.data == nil || b.object != previous.object || b.Base != previous.End || b.Position != previous.Position+previous.Size {
 			break
 		}
 	}

@@ -107,7 +107,8 @@ func (s *limitedStore) end(ctx context.Context, op Operation, err error) {
 }
 
 func (s *limitedStore) count(ctx context.Context, op Operation, err error) {
-	if s.requests[op].Add(1); err != nil && ctx.Err() == nil {
+	s.requests[op].Add(1)
+	if err != nil && ctx.Err() == nil {
 		s.errors[op].Add(1)
 		wait.Signal(s.failed)
 	}
@@ -174,7 +175,8 @@ type countedBody struct {
 
 func (b *countedBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
-	if b.bytes.Add(int64(n)); err != io.EOF {
+	b.bytes.Add(int64(n))
+	if err != io.EOF {
 		b.err = err
 	}
 	return n, err

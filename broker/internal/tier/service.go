@@ -388,7 +388,8 @@ func (s *Service) work(ctx context.Context, t *partition, turn *uploadTurn) {
 	if ctx.Err() == nil && (err != nil || mayUpload || !uploadsDue) {
 		s.noteResult(t, err)
 	}
-	if s.end(t); uploadsDue {
+	s.end(t)
+	if uploadsDue {
 		s.uploads.Add(t)
 	}
 }

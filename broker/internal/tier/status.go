@@ -70,7 +70,8 @@ func (s *Service) Partitions() (all []PartitionStatus) {
 			}
 		}
 		t.mu.Lock()
-		if out.WaitingSince, out.Failure = t.waitingSince, t.failure; t.lost.offset >= out.LogStartOffset {
+		out.WaitingSince, out.Failure = t.waitingSince, t.failure
+		if t.lost.offset >= out.LogStartOffset {
 			out.Unreadable = t.lost.err
 		}
 		t.mu.Unlock()

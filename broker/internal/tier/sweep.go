@@ -95,7 +95,8 @@ func (s *Service) runSweeps(ctx context.Context) {
 		unresolved := s.checkFormerStores(ctx)
 		pause := s.cfg.SweepInterval // the bucket's return ends it
 		var swept protocol.UUID
-		if cluster, _ := s.cluster(); s.bucketErr() == nil {
+		cluster, _ := s.cluster()
+		if s.bucketErr() == nil {
 			var err error
 			if pause, err = s.sweepOnce(ctx, cluster); err != nil {
 				pause = min(pause, s.cfg.Interval)

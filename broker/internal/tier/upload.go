@@ -25,7 +25,8 @@ func (k task) dueUploads() (ends []int64, _ error) {
 	from, stable, segments := k.uploadedEnd(), k.Log.LastStableOffset(highWatermark), k.Log.SegmentExtents()
 	newerBytes, _ := extentAbove(segments, 0)
 	for _, s := range segments[:len(segments)-1] {
-		if newerBytes -= s.Bytes; s.End <= from || s.Bytes == 0 {
+		newerBytes -= s.Bytes
+		if s.End <= from || s.Bytes == 0 {
 			continue
 		}
 		if s.End > stable || len(ends) == parallelUploads {
@@ -48,7 +49,8 @@ func (k task) ageMs(s storage.SegmentExtent) (int64, error) {
 // upload commits the next segments if it may, and reports whether more can be due.
 func (k task) upload(ctx context.Context) (more bool, _ error) {
 	ends, err := k.dueUploads()
-	if k.t.setWaiting(len(ends) > 0); len(ends) == 0 || !k.mayUpload() {
+	k.t.setWaiting(len(ends) > 0)
+	if len(ends) == 0 || !k.mayUpload() {
 		return len(ends) > 0, err
 	}
 	if !k.t.writer.Settled() {
@@ -96,11 +98,13 @@ func (k task) uploadSegments(ctx context.Context, ends []int64) (uploaded []remo
 			break
 		}
 		export, err := k.export(from, end)
-		if errs[i] = err; err != nil {
+		errs[i] = err
+		if err != nil {
 			release()
 			break
 		}
-		if from = export.End; export.Bytes == 0 {
+		from = export.End
+		if export.Bytes == 0 {
 			release()
 			continue
 		}

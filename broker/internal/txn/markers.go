@@ -110,7 +110,8 @@ func (m *markerSender) route(d delivery) {
 		led[p.Leader] = append(led[p.Leader], tp)
 	}
 	for _, leader := range leaders {
-		if d.partitions = led[leader]; leader == protocol.NoNode {
+		d.partitions = led[leader]
+		if leader == protocol.NoNode {
 			m.retry(d, leader, protocol.ErrLeaderNotAvailable)
 		} else {
 			m.batcher.Add(leader, d)
@@ -163,7 +164,8 @@ func (m *markerSender) settle(d delivery, leader protocol.NodeID, codes []protoc
 	if n := len(d.partitions) - len(failed); n > 0 {
 		d.written(n)
 	}
-	if d.partitions = failed; failure != nil {
+	d.partitions = failed
+	if failure != nil {
 		m.retry(d, leader, failure)
 	}
 }

@@ -74,7 +74,8 @@ func (s *Service) scan(now time.Time) (due []*suspect) {
 			if t.OpenTransaction != open {
 				t.OpenTransaction, t.coverStartMs = open, 0
 			}
-			if current[key] = t; !t.nextCheck.After(now) {
+			current[key] = t
+			if !t.nextCheck.After(now) {
 				due = append(due, t)
 			}
 		}

@@ -19,7 +19,8 @@ func (r results[K]) of(entry K, partitions []protocol.TopicPartition) []protocol
 	codes := make([]protocol.Error, len(partitions))
 	for i, tp := range partitions {
 		code, ok := r[resultKey[K]{entry, tp}]
-		if codes[i] = code; !ok {
+		codes[i] = code
+		if !ok {
 			codes[i] = protocol.ErrNetworkException
 		}
 	}

@@ -102,7 +102,8 @@ func (u *support) run(ctx context.Context) {
 		if first {
 			close(check.done)
 		}
-		if retry = nil; !complete {
+		retry = nil
+		if !complete {
 			retry = time.After(probeTimeout)
 		}
 	}
@@ -130,7 +131,8 @@ func (u *support) probeAll(ctx context.Context) (old []protocol.NodeID, complete
 			supported, err := link.Serves(ctx, kmsg.NewPtrWriteTxnMarkersRequest())
 			mu.Lock()
 			defer mu.Unlock()
-			if b, _ := img.Broker(id); err == nil {
+			b, _ := img.Broker(id)
+			if err == nil {
 				u.probed[id] = probe{b.Epoch, supported}
 			} else {
 				complete = false

@@ -65,7 +65,8 @@ func (s *Service) Admit(ctx context.Context, w Writer, writes []Write) {
 			continue
 		}
 		s.counters.verificationFailures.Add(1)
-		if asked[i].Err = code; code == protocol.ErrProducerFenced {
+		asked[i].Err = code
+		if code == protocol.ErrProducerFenced {
 			asked[i].Err = protocol.ErrInvalidProducerEpoch // which producers expect from a partition
 		}
 		if !Transient(code) {

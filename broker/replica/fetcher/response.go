@@ -28,7 +28,8 @@ func (f *fetcher) handleResponse(resp *kmsg.FetchResponse, requested map[key]*en
 			if e == nil {
 				return fmt.Errorf("response contains partition %d of topic %x, which was not requested", p.Partition, t.TopicID)
 			}
-			switch w, logStart := (target{e, e.at}), p.LogStartOffset; protocol.Error(p.ErrorCode) {
+			w, logStart := target{e, e.at}, p.LogStartOffset
+			switch protocol.Error(p.ErrorCode) {
 			case protocol.ErrOffsetOutOfRange:
 				later = append(later, func() error { return f.outOfRange(w) })
 			case protocol.ErrOffsetMovedToTieredStorage:

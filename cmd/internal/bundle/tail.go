@@ -28,7 +28,8 @@ func (t *tail) Write(p []byte) (int, error) {
 func (t *tail) take() (data []byte, cut bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if data = t.data; t.cut {
+	data = t.data
+	if t.cut {
 		_, data, _ = bytes.Cut(data, []byte("\n"))
 	}
 	return data, t.cut

@@ -77,7 +77,8 @@ func (p Pod) externalAddress(ctx context.Context, api *kubeapi.Client) (string, 
 	port := service.Spec.Ports[0].Port
 	switch ingress := service.Status.LoadBalancer.Ingress; {
 	case service.Spec.Type == "NodePort":
-		if port = service.Spec.Ports[0].NodePort; host == "" {
+		port = service.Spec.Ports[0].NodePort
+		if host == "" {
 			host, err = p.nodeAddress(ctx, api)
 		}
 	case host != "":

@@ -101,11 +101,13 @@ func (r *avroReader) value(t *avroType, depth int) {
 	case avroInt, avroLong:
 		r.integer(t)
 	case avroFloat:
-		if data := r.take(4); r.err == nil {
+		data := r.take(4)
+		if r.err == nil {
 			r.out = appendFloat(r.out, float64(math.Float32frombits(binary.LittleEndian.Uint32(data))), 32)
 		}
 	case avroDouble:
-		if data := r.take(8); r.err == nil {
+		data := r.take(8)
+		if r.err == nil {
 			r.out = appendFloat(r.out, math.Float64frombits(binary.LittleEndian.Uint64(data)), 64)
 		}
 	case avroString:

@@ -37,7 +37,8 @@ func (b *inputBudget) message(of protoreflect.MessageDescriptor, text []byte, de
 	if err := b.spend(messageBytes); err != nil || len(text) == 0 {
 		return err
 	}
-	switch fields := of.Fields(); formOf(of) {
+	fields := of.Fields()
+	switch formOf(of) {
 	case wrapperForm:
 		return b.field(fields.ByNumber(1), text, depth)
 	case stringForm: // a FieldMask has a path in as few as two bytes

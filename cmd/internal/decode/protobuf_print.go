@@ -71,7 +71,8 @@ func (p *protobufPrinter) message(of protoreflect.MessageDescriptor, data []byte
 	}
 	held := p.held
 	p.depth++
-	switch runs := p.split(of, data); {
+	runs := p.split(of, data)
+	switch {
 	case p.err != nil:
 	case formOf(of) != objectForm:
 		p.wellKnown(of, data, runs)
@@ -137,7 +138,8 @@ func (p *protobufPrinter) mapField(field protoreflect.FieldDescriptor, runs []fi
 	for v := range p.values(runs) {
 		parts := p.split(field.Message(), v.content)
 		p.held -= len(parts) * runBytes
-		if key, value := cutRuns(parts, field.MapKey()); p.hold(runBytes) {
+		key, value := cutRuns(parts, field.MapKey())
+		if p.hold(runBytes) {
 			entries = append(entries, mapEntry{p.single(key), p.single(value)})
 		}
 	}

@@ -90,7 +90,8 @@ func ParseShallow(text string, maxValues int) (*Value, error) {
 
 func (p *parser) parse() (*Value, error) {
 	v, err := p.value(0)
-	if p.skipSpace(); err == nil && p.at < len(p.text) {
+	p.skipSpace()
+	if err == nil && p.at < len(p.text) {
 		return nil, p.expected("the end")
 	}
 	return v, err

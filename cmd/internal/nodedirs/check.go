@@ -52,7 +52,8 @@ func checkMetadataLocation(cfg *config.Config, dropped []string) error {
 		others = append(others, dropped...)
 	}
 	for _, dir := range others {
-		switch found := filepath.Join(dir, metadataLogName); {
+		found := filepath.Join(dir, metadataLogName)
+		switch {
 		case !hasMetadataLog(dir):
 		case !hasMetadataLog(want):
 			return fmt.Errorf("found the metadata log in %s, but the configuration expects it in %s (metadata.log.dir, or else the first of log.dirs). "+

@@ -144,7 +144,8 @@ func Expect(t *testing.T, input string, args []string, code int, texts ...string
 	var out, errOut strings.Builder
 	cmd := check.Command(t, harness.Binary(t), args...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(input), &out, &errOut
-	if err := cmd.Run(); cmd.ProcessState.ExitCode() != code {
+	err := cmd.Run()
+	if cmd.ProcessState.ExitCode() != code {
 		t.Fatalf("klamm %q: %v, want exit code %d:\n%s%s", args, err, code, &out, &errOut)
 	}
 	check.ContainsWords(t, out.String()+errOut.String(), texts...)

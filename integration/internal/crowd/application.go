@@ -62,7 +62,8 @@ func (a *Application) send(producer *kgo.Client, record *kgo.Record) {
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		waited := time.Since(began)
-		if a.longestWait = max(a.longestWait, waited); waited > slowAfter {
+		a.longestWait = max(a.longestWait, waited)
+		if waited > slowAfter {
 			a.lastSlow = time.Now()
 		}
 		if err == nil {

@@ -234,8 +234,10 @@ func (c *container) watch(ctx context.Context, p *probe, passing bool, changed f
 	// The kubelet's first probe comes at a random point of the period, so it can be early.
 	for failures, pause := 0, time.Second; wait.Sleep(ctx, pause); pause = time.Duration(p.PeriodSeconds) * time.Second {
 		resp, err := client.Get(url)
-		if failures++; err == nil {
-			if resp.Body.Close(); resp.StatusCode < http.StatusBadRequest {
+		failures++
+		if err == nil {
+			resp.Body.Close()
+			if resp.StatusCode < http.StatusBadRequest {
 				failures = 0
 			}
 		}

@@ -142,7 +142,8 @@ func (c *Cluster) daemon(name string, args ...string) {
 	check.NoError(c.t, cmd.Start())
 	c.t.Cleanup(func() {
 		_ = cmd.Process.Kill() // fails only if it has exited
-		if _ = cmd.Wait(); cmd.ProcessState.Exited() {
+		_ = cmd.Wait()
+		if cmd.ProcessState.Exited() {
 			c.t.Errorf("%s has exited:\n%s", name, tail(log.Name()))
 		}
 	})

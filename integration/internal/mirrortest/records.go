@@ -76,7 +76,8 @@ func Read(w *harness.World, topic string, isolation Isolation) (records []*kgo.R
 				if resp == nil {
 					return false
 				}
-				if end = resp.HighWatermark; isolation == ReadCommitted {
+				end = resp.HighWatermark
+				if isolation == ReadCommitted {
 					end = resp.LastStableOffset
 				}
 				fetched, next := kgo.ProcessFetchPartition(opts, resp, kgo.DefaultDecompressor(), nil)

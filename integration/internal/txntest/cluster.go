@@ -103,7 +103,8 @@ func read(w *harness.World, tp protocol.TopicPartition, end int64) (values []str
 			w.T.Fatalf("read %s at offset %d of %d: %v", tp, next, end, err)
 		}
 		fetches.EachRecord(func(r *kgo.Record) {
-			if next = r.Offset + 1; !r.Attrs.IsControl() {
+			next = r.Offset + 1
+			if !r.Attrs.IsControl() {
 				values = append(values, string(r.Value))
 			}
 		})

@@ -26,7 +26,8 @@ func Parse(text string) (Condition, error) {
 	}
 	p := parser{rest: text, now: time.Now()}
 	root := p.disjunction()
-	if p.skipSpace(); p.rest != "" {
+	p.skipSpace()
+	if p.rest != "" {
 		p.expected(`"and", "or" or the end`)
 	}
 	if p.steps > maxSteps {

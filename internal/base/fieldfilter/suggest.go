@@ -83,7 +83,8 @@ func (p *parser) headerFilter() string {
 		names = append(names, s.name)
 	}
 	filter := "header:" + strings.Join(names, ".")
-	if p.skipSpace(); p.err != nil || filter == "header:" {
+	p.skipSpace()
+	if p.err != nil || filter == "header:" {
 		return generalForm
 	}
 	if p.rest == "" {

@@ -95,7 +95,8 @@ func (s *socket) readAheadLocked() {
 		return
 	}
 	s.r, s.w = 0, readAvailable(s.raw, s.ahead[:])
-	if s.bulk = s.w == bufferBytes; s.w == 0 {
+	s.bulk = s.w == bufferBytes
+	if s.w == 0 {
 		s.dropReadAheadLocked()
 	}
 }

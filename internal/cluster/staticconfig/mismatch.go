@@ -71,7 +71,8 @@ func (c comparison) mismatch(files []File) string {
 	}
 	readers, others := make(nodesByValue), make(nodesByValue)
 	for _, f := range files {
-		if _, isSet := f.Settings[c.key]; c.isReadBy(f) {
+		_, isSet := f.Settings[c.key]
+		if c.isReadBy(f) {
 			readers.add(c.valueIn(f), f.Node)
 		} else if isSet {
 			others.add(c.valueIn(f), f.Node)

@@ -25,7 +25,8 @@ func WriteFile(fsys vfs.FS, path string, data []byte) error {
 			err = f.Sync()
 		}
 	}
-	if closeErr := f.Close(); err == nil {
+	closeErr := f.Close()
+	if err == nil {
 		err = closeErr
 	}
 	if err != nil {

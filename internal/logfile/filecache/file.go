@@ -57,7 +57,8 @@ func (f *File) openLocked(open opener) error {
 }
 
 func (f *File) closeDescriptorLocked() {
-	if err := f.file.Close(); f.closeErr == nil {
+	err := f.file.Close()
+	if f.closeErr == nil {
 		f.closeErr = err
 	}
 	f.file = nil

@@ -26,7 +26,8 @@ func NewSnapshotCheck(entries []Entry, expiredMs int64) *SnapshotCheck {
 	c := &SnapshotCheck{Latest: -1, byID: map[int64]*Entry{}, byLastOffset: map[int64]*Entry{}, expiredMs: expiredMs, open: map[int64]bool{}}
 	for i := range entries {
 		p := &entries[i]
-		if c.byID[p.ID] = p; p.Count > 0 {
+		c.byID[p.ID] = p
+		if p.Count > 0 {
 			c.byLastOffset[p.Batches[0].LastOffset] = p
 			c.Latest = max(c.Latest, p.Batches[0].LastOffset)
 		}

@@ -142,7 +142,8 @@ func (r *Reader) selectFrom(s *Scanner, q *Query) (Selection, error) {
 		if fits := s.Position <= maxPosition || at == start && q.MinOneBatch; !fits || b.NextOffset() > q.Limit {
 			return upTo(at, b.BaseOffset(), b.BaseOffset()), nil
 		}
-		if next = b.NextOffset(); q.Visit != nil && !q.Visit(b, at) {
+		next = b.NextOffset()
+		if q.Visit != nil && !q.Visit(b, at) {
 			return upTo(s.Position, next, next), nil
 		}
 	}

@@ -132,7 +132,8 @@ func (s *Segment) Close() {
 // CheckOffsets checks the offsets of a batch that walk has just returned.
 func (s *Segment) CheckOffsets(b batch.Batch, walk *Scanner, limit int64) error {
 	first, last := b.BaseOffset(), b.LastOffset()
-	switch at := walk.Position - int64(b.Size()); {
+	at := walk.Position - int64(b.Size())
+	switch {
 	case first < s.Next:
 		return &Damage{walk.Path(), at, fmt.Sprintf("offset %d after %d", first, s.Next-1)}
 	case last-s.Base > math.MaxInt32 || last >= limit || last < first:

@@ -77,7 +77,8 @@ func Verify(c Check) (Report, error) {
 	if errors.As(err, &report.Damage) {
 		return report, nil
 	}
-	if faults := x.finish(c, seen.Next); err == nil && c.FS != nil {
+	faults := x.finish(c, seen.Next)
+	if err == nil && c.FS != nil {
 		report.Indexes = faults
 	}
 	return report, err

@@ -36,7 +36,8 @@ func (r *Reader) walk(from int64, visit func(b batch.Batch, gap error) error) (g
 			break
 		}
 		gap, err = nil, visit(b, gap)
-		if small++; b.Size() > 2*PageSize {
+		small++
+		if b.Size() > 2*PageSize {
 			small, s.Buffer = 0, buf[:0:PageSize]
 		} else if small == readAheadAfter {
 			s.Buffer = buf[:0]

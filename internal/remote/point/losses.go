@@ -79,7 +79,8 @@ func WithLoss(losses []Loss, next Loss) []Loss {
 	if slices.ContainsFunc(losses, func(l Loss) bool { return l.Covers(next.ToMs) }) {
 		return losses
 	}
-	if last := len(losses) - 1; len(losses) >= maxLosses {
+	last := len(losses) - 1
+	if len(losses) >= maxLosses {
 		next = Loss{FromMs: min(next.FromMs, losses[last].FromMs), ToMs: max(next.ToMs, losses[last].ToMs)}
 		losses = losses[:last]
 	}

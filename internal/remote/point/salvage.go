@@ -181,7 +181,8 @@ func (v *salvager) oldestFirst() []*openTransaction {
 // fill passes on the batches of the pending gap, which ends below an offset.
 func (v *salvager) fill(limit int64) error {
 	gap := v.pending
-	if v.pending = nil; gap == nil || gap.FirstOffset >= limit {
+	v.pending = nil
+	if gap == nil || gap.FirstOffset >= limit {
 		return nil
 	}
 	gap.LastOffset = min(gap.LastOffset, limit-1)

@@ -87,7 +87,8 @@ func perItem[R kmsg.Response, In, Out any](req kmsg.Request, items *[]In, list f
 		*items = []In{item}
 		return (*list(failed[R](req, protocol.Error(code))))[0]
 	})
-	if *items = allowed; len(denied) == 0 {
+	*items = allowed
+	if len(denied) == 0 {
 		return verdict{}
 	}
 	return amend(func(resp R) { *list(resp) = append(*list(resp), denied...) })

@@ -111,7 +111,8 @@ type throttleResponse interface {
 
 func sizeOf(parts []server.Part) (size int) {
 	for _, p := range parts {
-		if size += len(p.Bytes); p.Region != nil {
+		size += len(p.Bytes)
+		if p.Region != nil {
 			size += p.Region.Size()
 		}
 	}

@@ -27,7 +27,8 @@ func (q *Quotas) FetchAllowance(req *server.Request) int {
 	waited, _ := req.Conn.Deferred()
 	debt := q.buckets[Fetch].debt(g)
 	deferred := debt > q.credit(waited)
-	if req.Conn.SetDeferred(deferred); deferred {
+	req.Conn.SetDeferred(deferred)
+	if deferred {
 		return 0
 	}
 	turn := max(-debt, q.cfg.Clients.Size/turnsPerWindow)

@@ -39,7 +39,8 @@ func (q *Quotas) Usage(kind Kind) []Usage {
 		name := [2]string{strings.ToValidUTF8(holder.user, "?"), strings.ToValidUTF8(holder.client, "?")}
 		u := byName[name]
 		u.User, u.ClientID = name[0], name[1]
-		if rate := b.used.BytesPerSecond(); kind == Request {
+		rate := b.used.BytesPerSecond()
+		if kind == Request {
 			u.Rate += rate / nanosPerPercent
 		} else {
 			u.Rate += rate

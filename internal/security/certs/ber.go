@@ -64,7 +64,8 @@ func readBER(ber []byte, depth int) (tag byte, content, rest []byte, err error) 
 	if length > len(body) {
 		return 0, nil, nil, errMalformedBER
 	}
-	if content = body[:length]; tag&constructedBit != 0 {
+	content = body[:length]
+	if tag&constructedBit != 0 {
 		tag, content, _, err = readConstructed(tag, content, false, depth)
 	}
 	return tag, content, body[length:], err

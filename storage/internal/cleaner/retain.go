@@ -85,7 +85,8 @@ func (p *pass) selectIf(b batch.Batch, keep func(*record) bool) (kept int, err e
 	p.selected = p.selected[:0]
 	err = p.offsets.scan(&p.filter, b, func(r *record) {
 		ok := keep(r)
-		if p.selected = append(p.selected, ok); ok {
+		p.selected = append(p.selected, ok)
+		if ok {
 			kept++
 		}
 	})

@@ -39,7 +39,8 @@ func Unwritten(file io.ReaderAt, start, end int64) bool {
 		if err != nil {
 			return zeros > 1
 		}
-		if zeros++; c != 0 {
+		zeros++
+		if c != 0 {
 			zeros = 0
 		}
 	}

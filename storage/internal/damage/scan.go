@@ -112,8 +112,9 @@ func (s *scanner) add(b batch.Batch, at int64) {
 	}
 	valid := s.fits(b)
 	if valid && len(s.held) > 0 && b.BaseOffset() < s.held.NextOffset() {
+		valid = s.heldBelongsBefore(b.BaseOffset())
 		// If a gap precedes the held batch, either offset can be the wrong one.
-		if valid = s.heldBelongsBefore(b.BaseOffset()); s.held.BaseOffset() > s.next {
+		if s.held.BaseOffset() > s.next {
 			s.rejectHeldOffset()
 		}
 	}

@@ -64,7 +64,8 @@ func (c *checker) rebuildIndex(i int, fault segment.IndexFault) ([]byte, error) 
 	if err := s.Reindex(r, state, c.IndexInterval); err != nil {
 		return nil, err
 	}
-	switch s.IndexMaxTimestamp(); {
+	s.IndexMaxTimestamp()
+	switch {
 	case suffix == segment.IndexSuffix:
 		return s.Offsets.Heap, nil
 	case suffix == segment.TimeIndexSuffix:

@@ -87,7 +87,8 @@ func (c *checker) add(f Finding) { c.findings = append(c.findings, f) }
 func (c *checker) noteLeftovers(entries []vfs.Entry) (swapping bool) {
 	discardFrom := "~" // sorts after every offset
 	for _, e := range entries {
-		if offset, _, _ := strings.Cut(e.Name, "."); filepath.Ext(e.Name) == segment.CleanedSuffix {
+		offset, _, _ := strings.Cut(e.Name, ".")
+		if filepath.Ext(e.Name) == segment.CleanedSuffix {
 			discardFrom = min(discardFrom, offset)
 		}
 	}

@@ -110,7 +110,8 @@ func quotas(total int, weights []int, held ...[]int) []int {
 	var fractional []int
 	for i, w := range weights {
 		quota[i] = total * w / sum
-		if left -= quota[i]; total*w%sum > 0 {
+		left -= quota[i]
+		if total*w%sum > 0 {
 			fractional = append(fractional, i)
 		}
 	}

@@ -24,7 +24,8 @@ func decode(p []byte, v reflect.Value) error {
 	if version := r.Int16(); version != 0 {
 		return fmt.Errorf("value has version %d, the newest known is 0", version)
 	}
-	if readValue(r, v); !r.Ok() {
+	readValue(r, v)
+	if !r.Ok() {
 		return errMalformed
 	}
 	return nil
@@ -92,7 +93,8 @@ func readStruct(r *kbin.Reader, v reflect.Value) {
 		tag := r.Uvarint()
 		content := &kbin.Reader{Src: r.Span(int(r.Uvarint()))}
 		if i := slices.IndexFunc(fields, func(f field) bool { return f.tagged && f.tag == tag }); i >= 0 {
-			if readValue(content, v.Field(i)); !content.Ok() {
+			readValue(content, v.Field(i))
+			if !content.Ok() {
 				invalidate(r)
 			}
 		}

@@ -89,7 +89,8 @@ func DecodeKey(p []byte) (Key, error) {
 	if !ok {
 		return k, fmt.Errorf("%w %d", ErrUnknownType, k.Type)
 	}
-	if k.Group = r.String(); schema.name != "" {
+	k.Group = r.String()
+	if schema.name != "" {
 		k.Name = r.String()
 	}
 	if !r.Ok() {

@@ -22,7 +22,8 @@ func JSON(key, value []byte) (keyData, valueData json.RawMessage, err error) {
 	if schema.name != "" {
 		keyData = appendJSON(append(keyData, `,"`+schema.name+`":`...), reflect.ValueOf(k.Name))
 	}
-	if keyData = append(keyData, '}'); value == nil {
+	keyData = append(keyData, '}')
+	if value == nil {
 		return keyData, nil, nil
 	}
 	v := reflect.New(schema.value).Elem()

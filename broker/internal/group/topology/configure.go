@@ -151,7 +151,8 @@ func (c configuration) copartition(s *grouprecord.Subtopology) error {
 		}
 		for _, i := range g.RepartitionSourceTopics {
 			topic := s.RepartitionSourceTopics[i]
-			if count = max(count, c.count(topic.Name)); topic.Partitions != 0 {
+			count = max(count, c.count(topic.Name))
+			if topic.Partitions != 0 {
 				fixed[topic.Name] = topic.Partitions
 			}
 		}

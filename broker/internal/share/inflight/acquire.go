@@ -80,7 +80,8 @@ type acquisition struct {
 func (a *acquisition) take(r run, b LogBatch) bool {
 	n := r.length()
 	if limit, suspect := a.rules.suspectLimit(r); suspect {
-		if a.stopped = true; a.count > 0 {
+		a.stopped = true
+		if a.count > 0 {
 			return false
 		}
 		n = limit

@@ -118,7 +118,8 @@ func (t *turn) fence() error {
 
 // prepare writes the decision. The markers follow once it is committed.
 func (t *turn) prepare(x transaction, commit bool) {
-	if x.state = PrepareAbort; commit {
+	x.state = PrepareAbort
+	if commit {
 		x.state = PrepareCommit
 	}
 	t.write(x)
@@ -157,7 +158,8 @@ func (e MarkersWritten) apply(t *turn, _ coordinator.Token) {
 	if !x.state.prepared() {
 		return
 	}
-	if x.state = CompleteAbort; t.x.state == PrepareCommit {
+	x.state = CompleteAbort
+	if t.x.state == PrepareCommit {
 		x.state = CompleteCommit
 	}
 	if x.nextID >= 0 {

@@ -38,7 +38,8 @@ func (m *Machine) begin(now time.Time, id string) *turn {
 // write moves the ID to the state next.
 func (t *turn) write(next transaction) {
 	next.previousID, next.updateMs = t.x.producer.ID, t.now.UnixMilli()
-	if next.unissued = false; next.state != Empty {
+	next.unissued = false
+	if next.state != Empty {
 		next.attempt = 0
 	}
 	t.x, t.exists = next, true

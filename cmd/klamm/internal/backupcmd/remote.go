@@ -93,7 +93,8 @@ func (f *remoteStatusFlags) show(cmd *cobra.Command, status *admin.RemoteStatus,
 		}
 		for _, s := range overview.Stores {
 			dependencies, err := s.Dependencies(cmd.Context())
-			if overview.Dependencies = append(overview.Dependencies, dependencies...); err != nil {
+			overview.Dependencies = append(overview.Dependencies, dependencies...)
+			if err != nil {
 				cli.Warnf(cmd, "cannot tell whether the points of store %s need another store: %v", s.ID, err)
 			}
 		}

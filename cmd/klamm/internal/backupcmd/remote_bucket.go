@@ -79,7 +79,8 @@ func remoteVerdict(v *admin.RemoteVerification) error {
 	var unchecked []string
 	faults := 0
 	for _, p := range v.Partitions {
-		if faults += len(p.Faults); p.Error != "" {
+		faults += len(p.Faults)
+		if p.Error != "" {
 			unchecked = append(unchecked, fmt.Sprintf("%s-%d: %s", p.Topic, p.Partition, p.Error))
 		}
 	}

@@ -163,7 +163,8 @@ func (f *ClusterFlags) resolve(cmd *cobra.Command) (cfg admin.Config, err error)
 	if err := f.chooseAddresses(cmd, &cfg, profile != ""); err != nil {
 		return cfg, err
 	}
-	if f.name = strings.Join(slices.Concat(cfg.Servers, cfg.Controllers), ","); profile != "" {
+	f.name = strings.Join(slices.Concat(cfg.Servers, cfg.Controllers), ",")
+	if profile != "" {
 		f.name += " (profile " + profile + ")"
 	}
 	f.Profile = profile
@@ -177,7 +178,8 @@ func (f *ClusterFlags) resolve(cmd *cobra.Command) (cfg admin.Config, err error)
 // chooseFile finds the client properties, and returns the name of their profile, if any. A flag
 // overrides both variables, and the default profile applies only if neither names a cluster or a file.
 func (f *ClusterFlags) chooseFile(cmd *cobra.Command) (profile string, err error) {
-	switch profile = f.profile; {
+	profile = f.profile
+	switch {
 	case cmd.Flags().Changed("profile") && f.CommandConfig != "":
 		return "", Usagef("%s takes one of --profile and --command-config", cmd.CommandPath())
 	case cmd.Flags().Changed("profile"):

@@ -65,7 +65,8 @@ func cancelReassignments(ctx context.Context, cmd *cobra.Command, flags *cli.Clu
 	}
 	question := fmt.Sprintf("Cancel %d reassignment(s)?", len(plan.Partitions))
 	if len(plan.Partitions) == 0 {
-		if question = "Remove all replication throttles?"; refused != nil {
+		question = "Remove all replication throttles?"
+		if refused != nil {
 			return refused
 		}
 	}

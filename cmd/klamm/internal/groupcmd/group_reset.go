@@ -111,7 +111,8 @@ func (f *resetFlags) parse(cmd *cobra.Command, args []string) (err error) {
 		}
 	case given("to"):
 		position, err := admin.ParsePosition(f.to, time.Now())
-		if f.reset.To = &position; err != nil {
+		f.reset.To = &position
+		if err != nil {
 			return cli.Usagef("--to: %w", err)
 		}
 	}

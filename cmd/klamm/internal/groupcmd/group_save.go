@@ -60,7 +60,8 @@ the argument means only that group.`,
 				}
 				result := savedFile{File: output, Groups: len(saved.Groups)}
 				for _, g := range saved.Groups {
-					if result.Offsets += len(g.Partitions); len(g.Partitions) == 0 {
+					result.Offsets += len(g.Partitions)
+					if len(g.Partitions) == 0 {
 						cli.Warnf(cmd, "group %q has no offsets", g.ID)
 					}
 				}

@@ -57,7 +57,8 @@ func (s namedTopics) WantsPartitionsOf(topic string) bool { return s.name.mentio
 
 // parseName reads no argument, the name of an object, or a kind and a name.
 func parseName(cmd *cobra.Command, args []string) (n objectName, err error) {
-	switch n.words = args; len(args) {
+	n.words = args
+	switch len(args) {
 	case 0:
 	case 1:
 		n.meanings, err = inspect.ParseObjects(args[0])

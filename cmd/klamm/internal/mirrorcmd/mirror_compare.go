@@ -134,7 +134,8 @@ klamm mirror compare finds follow as warnings.`,
 				defer cli.NewReadDisplay(cmd).Show(c.ReadProgress)()
 				all := []admin.VerifiedCopy{}
 				err := c.VerifyMirror(ctx, source, args[0], cli.WholeTopics(args[1:]), flags.DryRun, func(v admin.VerifiedCopy) {
-					if all = append(all, v); !flags.JSON {
+					all = append(all, v)
+					if !flags.JSON {
 						printVerifiedCopy(cmd.OutOrStdout(), v)
 					}
 				})

@@ -148,7 +148,8 @@ func (r *configReport) checkUsedDir(cfg *config.Config, dir string, state offlin
 	alone := *cfg
 	alone.Dirs.Metadata, alone.Dirs.Log = dir, nil
 	err := offline.CheckStart(&alone, in)
-	if in.Migrating = true; err == nil || offline.CheckStart(&alone, in) != nil {
+	in.Migrating = true
+	if err == nil || offline.CheckStart(&alone, in) != nil {
 		return err
 	}
 	if state.NoRaftStore && dir == cfg.Dirs.Metadata {

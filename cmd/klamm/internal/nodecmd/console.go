@@ -320,7 +320,8 @@ func listenConsole(ctx context.Context, flag, address string, whyOnlyLoopback er
 	if l.Listener, err = new(net.ListenConfig).Listen(ctx, "tcp", resolved.String()); err != nil {
 		return nil, fmt.Errorf("start the console: %w; choose another address with %s", err, flag)
 	}
-	if l.host, _, _ = net.SplitHostPort(address); resolved.IP == nil || resolved.IP.IsUnspecified() {
+	l.host, _, _ = net.SplitHostPort(address)
+	if resolved.IP == nil || resolved.IP.IsUnspecified() {
 		l.host = "localhost"
 	}
 	return l, nil

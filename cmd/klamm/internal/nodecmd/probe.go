@@ -83,7 +83,8 @@ func runProbe(cmd *cobra.Command, args []string, flags probeFlags) error {
 	if err != nil {
 		return err
 	}
-	if target.Path = telemetry.ReadyPath; flags.live {
+	target.Path = telemetry.ReadyPath
+	if flags.live {
 		target.Path = telemetry.LivePath
 	}
 	// The local node's certificate need not name localhost, and its CA is not among the system's.

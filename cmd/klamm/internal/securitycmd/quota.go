@@ -76,7 +76,8 @@ func newQuotaSetCommand() *cobra.Command {
 				err = rate.Set(text)
 				value = float64(rate)
 			}
-			if changes[key] = &value; err != nil || math.IsNaN(value) || math.IsInf(value, 0) {
+			changes[key] = &value
+			if err != nil || math.IsNaN(value) || math.IsInf(value, 0) {
 				if advice := admin.AdviseOnLimit(nil, key); advice != "" {
 					return nil, cli.Usagef("%s", advice)
 				}

@@ -209,7 +209,8 @@ func (s *lineSplitter) findLine(data []byte, atEOF bool) (advance int, line []by
 		if len(data) < 1<<10 && !atEOF && !slices.Contains(data, '\n') {
 			return 0, nil, nil
 		}
-		if s.begun = true; cli.IsUTF16(data) {
+		s.begun = true
+		if cli.IsUTF16(data) {
 			return 0, nil, cli.ErrUTF16
 		}
 		if rest, ok := bytes.CutPrefix(data, []byte(cli.ByteOrderMark)); ok {

@@ -57,7 +57,8 @@ func eachJSONValue(in io.Reader, maxBytes int64, use func(value []byte, line int
 		} else {
 			err = decoder.Decode(&visit)
 		}
-		switch line := lines.valueLine(); {
+		line := lines.valueLine()
+		switch {
 		case errors.Is(err, errLongJSON):
 			return fmt.Errorf("line %d: the record that begins here is longer than %d MiB; split it, or raise --max-memory", line, maxBytes>>20)
 		case err == io.EOF, err == io.ErrUnexpectedEOF:

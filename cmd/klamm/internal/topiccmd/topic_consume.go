@@ -129,7 +129,8 @@ func (f *consumeFlags) parse(cmd *cobra.Command, args []string) (err error) {
 	}
 	if given("until") {
 		until, err := admin.ParsePosition(f.until, now)
-		if f.selection.Until, f.exitAtEnd = &until, true; err != nil {
+		f.selection.Until, f.exitAtEnd = &until, true
+		if err != nil {
 			return cli.Usagef("--until: %w", err)
 		}
 		if until.Before(f.selection.From) {

@@ -99,7 +99,8 @@ func (r *raftRates) add(now time.Time, end int64, stats raftlog.Stats) {
 	if n := len(r.samples); n > 0 {
 		last := r.samples[n-1]
 		s.appended, s.fetched = last.appended, last.fetched
-		if grown := max(0, end-last.end); stats.Role == raftlog.Leader {
+		grown := max(0, end-last.end)
+		if stats.Role == raftlog.Leader {
 			s.appended += grown
 		} else {
 			s.fetched += grown

@@ -92,7 +92,8 @@ func (m *selfManaged) predecessorIsGone(ctx context.Context, active kmsg.Request
 	}
 	var now, last int64 // by the active controller's clock
 	for _, v := range quorum.CurrentVoters {
-		if now = max(now, v.LastFetchTimestamp); v.ReplicaID == int32(m.own.ID) {
+		now = max(now, v.LastFetchTimestamp)
+		if v.ReplicaID == int32(m.own.ID) {
 			last = v.LastFetchTimestamp
 		}
 	}

@@ -103,7 +103,8 @@ type resumingBody struct {
 func (b *resumingBody) Read(p []byte) (int, error) {
 	for b.err == nil {
 		n, err := b.body.Read(p)
-		if b.read += int64(n); n > 0 {
+		b.read += int64(n)
+		if n > 0 {
 			b.retries = retries{}
 		}
 		if err == nil || err == io.EOF {
@@ -126,7 +127,8 @@ func (b *resumingBody) resume(cause error) {
 		return
 	}
 	body, err := b.reopen(b.read)
-	if b.err = err; err == nil {
+	b.err = err
+	if err == nil {
 		b.body = body
 	}
 }

@@ -132,7 +132,8 @@ func (f keyFile) load() (*keytab.Keytab, error) {
 			own = append(own, entry)
 		}
 	}
-	if keys.Entries = own; len(own) == 0 {
+	keys.Entries = own
+	if len(own) == 0 {
 		return nil, fmt.Errorf("the keytab %s has no key of %s; klist -k lists its principals", f.path, f.principal)
 	}
 	return keys, nil

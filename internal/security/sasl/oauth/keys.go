@@ -96,7 +96,8 @@ func (s *keySet) fetch(ctx context.Context) error {
 	if err == nil {
 		keys, err = parseKeys(data)
 	}
-	if next.err = err; err == nil {
+	next.err = err
+	if err == nil {
 		next.keys = keys
 		if old.keys == nil || old.err != nil || !slices.Equal(describe(keys), describe(old.keys)) {
 			s.logKeys(keys)
