@@ -40,8 +40,11 @@ func (o *outliner) add(b batch.Batch, position int64) bool {
 	out := BatchOutline{First: b.BaseOffset(), Last: b.LastOffset(), span: segment.Span{Position: position, Size: int64(b.Size())}, transaction: -1}
 	if b.IsLegacy() {
 		out.First = o.next // a compressed message has only its last offset
-	} else if out.Hidden = b.IsControl() || b.RecordCount() == 0; b.IsTransactional() {
-		out.transaction = b.ProducerID()
+	} else {
+		out.Hidden = b.IsControl() || b.RecordCount() == 0
+		if b.IsTransactional() {
+			out.transaction = b.ProducerID()
+		}
 	}
 	o.batches, o.next = append(o.batches, out), b.NextOffset()
 	return o.next <= o.to

@@ -125,10 +125,13 @@ func readState(dir string) (*state, error) {
 	}
 	// Any other content is left to the readers of the ordinary file.
 	var s state
-	if err := json.Unmarshal(raw, &s); s.Version != fenceVersion {
+	err = json.Unmarshal(raw, &s)
+	if s.Version != fenceVersion {
 		return nil, nil
-	} else if err != nil || !slices.Contains([]phase{offered, staged, agreed, saved, reverting, exported}, s.Phase) ||
-		s.Status.Plan == nil && s.Phase != offered && !s.isRevert() {
+	}
+	isKnownPhase := slices.Contains([]phase{offered, staged, agreed, saved, reverting, exported}, s.Phase)
+	lacksPlan := s.Status.Plan == nil && s.Phase != offered && !s.isRevert()
+	if err != nil || !isKnownPhase || lacksPlan {
 		return nil, fmt.Errorf("%s holds a migration that is damaged or of another version of klamm", path)
 	}
 	return &s, nil

@@ -115,7 +115,10 @@ func (p *pendingOffsets) remove(name offsetName, i, j int) {
 	}
 	if rest := slices.Delete(offsets, i, j); len(rest) > 0 {
 		p.byGroup[name.group][name.TopicPartition] = rest
-	} else if delete(p.byGroup[name.group], name.TopicPartition); len(p.byGroup[name.group]) == 0 {
+		return
+	}
+	delete(p.byGroup[name.group], name.TopicPartition)
+	if len(p.byGroup[name.group]) == 0 {
 		delete(p.byGroup, name.group)
 	}
 }

@@ -38,7 +38,10 @@ func (d *Decoder) Decode(ctx context.Context, r *admin.Record) error {
 		key, value, ok := text(r.Key, r.Value)
 		if !ok {
 			r.DecodeError = "it is not a record of " + r.Topic + " that this release knows"
-		} else if r.DecodedKey = []byte(key); r.Value != nil {
+			return nil
+		}
+		r.DecodedKey = []byte(key)
+		if r.Value != nil {
 			r.DecodedValue = []byte(value)
 		}
 		return nil

@@ -182,9 +182,12 @@ func setProfile(cmd *cobra.Command, name, from string, changes map[string]*strin
 			}
 			delete(added, key)
 			delete(values, key)
-		} else if added[key] = *value; !config.IsClientKey(key) {
+			continue
+		}
+		if !config.IsClientKey(key) {
 			return Usagef("%s is not a client property that klamm uses; see docs/reference/commands.md#client-properties", key)
 		}
+		added[key] = *value
 	}
 	saved := maps.Clone(values)
 	removeOverriding(values, added)
