@@ -54,7 +54,7 @@ func ParseConfigResource(s string) (ConfigResource, error) {
 	_, notID := strconv.ParseUint(name, 10, 31)
 	for resourceType, known := range configResourceKinds {
 		named := name != "" && len(name) <= math.MaxInt16 && (notID == nil || !strings.HasPrefix(kind, "broker"))
-		if kind == known && (named || kind == "broker" && !hasName) {
+		if kind == known && (named || (kind == "broker" && !hasName)) {
 			return ConfigResource{resourceType, name}, nil
 		}
 	}
@@ -243,7 +243,7 @@ func (changes ConfigChanges) checkNames(r ConfigResource, known []ConfigEntry) e
 		// Brokers do not list these until they are set.
 		unlisted := strings.HasPrefix(name, "listener.name.") || config.IsProviderKey(name) || strings.HasPrefix(name, config.BackupPrefix) ||
 			strings.Contains(name, ".throttled.rate") || name == "replica.alter.log.dirs.io.max.bytes.per.second" ||
-			strings.HasPrefix(name, "klamm.") && config.DynamicMode(name) != config.ReadOnly
+			(strings.HasPrefix(name, "klamm.") && config.DynamicMode(name) != config.ReadOnly)
 		if !unlisted && !slices.ContainsFunc(known, func(e ConfigEntry) bool { return e.Name == name }) &&
 			(changes[name] == nil || r.Type == kmsg.ConfigResourceTypeBroker) {
 			return fmt.Errorf("%s has no config %q; klamm config describe --all lists the configs", r, name)

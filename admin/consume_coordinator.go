@@ -20,7 +20,7 @@ func (c *Client) awaitCoordinator(ctx context.Context, group string) error {
 	found := func(ctx context.Context) bool {
 		err := c.adm.FindGroupCoordinators(ctx, group)[group].Err
 		code, refused := errors.AsType[*kerr.Error](err)
-		return err == nil || refused && !code.Retriable // the consumer reports such a refusal
+		return err == nil || (refused && !code.Retriable) // the consumer reports such a refusal
 	}
 	return c.awaitInternalTopic(ctx, group, protocol.OffsetsTopic, "offsets.topic.replication.factor", found)
 }

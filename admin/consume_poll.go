@@ -104,7 +104,7 @@ var errDelivered = errors.New("the limit of records is reached")
 
 // unlessEnded drops an error that only says that the consumer has come to its end.
 func unlessEnded(ctx context.Context, err error) error {
-	if errors.Is(err, errDelivered) || ctx.Err() != nil && errors.Is(err, ctx.Err()) {
+	if errors.Is(err, errDelivered) || (ctx.Err() != nil && errors.Is(err, ctx.Err())) {
 		return nil
 	}
 	return err

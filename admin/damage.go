@@ -22,7 +22,7 @@ type DiscardOptions struct {
 
 func (o DiscardOptions) selects(d logreport.Damage) bool {
 	partitions, named := o.Topics[d.Topic]
-	return len(o.Topics) == 0 || named && (partitions == nil || slices.Contains(partitions, d.Partition))
+	return len(o.Topics) == 0 || (named && (partitions == nil || slices.Contains(partitions, d.Partition)))
 }
 
 // DiscardPlan lists the damaged records that no replica can supply.

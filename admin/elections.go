@@ -134,7 +134,7 @@ func (c *Client) electAfter(ctx context.Context, l *layout, plan *Plan) error {
 	var keys []topicIndex
 	for _, p := range l.partitions {
 		key := topicIndex{p.Topic, p.Index}
-		if l.leaders[key] != p.Replicas[0] && (moved[key] || len(plan.Leaving) == 0 && plan.covers(key)) {
+		if l.leaders[key] != p.Replicas[0] && (moved[key] || (len(plan.Leaving) == 0 && plan.covers(key))) {
 			keys = append(keys, key)
 		}
 	}

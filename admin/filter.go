@@ -71,7 +71,7 @@ func (r *Record) valueIsEncoded() bool {
 // A registry's frame and the records of internal topics begin with a zero byte.
 func (r *Record) mayHaveSchema(data []byte, header string) bool {
 	namesSchema := func(h Header) bool { return h.Key == header }
-	return len(data) > 0 && (data[0] == 0 || slices.ContainsFunc(r.Headers, namesSchema) && !json.Valid(data))
+	return len(data) > 0 && (data[0] == 0 || (slices.ContainsFunc(r.Headers, namesSchema) && !json.Valid(data)))
 }
 
 // textFilter returns a filter whose result is Unknown if it finds nothing in a part that failed to decode.

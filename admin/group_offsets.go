@@ -112,7 +112,7 @@ func (c *Client) PlanOffsetReset(ctx context.Context, r OffsetReset) (*OffsetPla
 				wanted, isOffset = from+min(r.Shift, math.MaxInt64-from), true
 				s.at = s.clamp(wanted)
 			}
-			clamped := isOffset && wanted != s.at || position.inFuture() && s.at == s.end
+			clamped := (isOffset && wanted != s.at) || (position.inFuture() && s.at == s.end)
 			plan.Changes = append(plan.Changes, OffsetChange{Topic: topic, Partition: s.partition, From: from, To: s.at, Clamped: clamped})
 		}
 	}

@@ -122,7 +122,7 @@ func (c *Client) AwaitHealth(ctx context.Context, limit time.Duration) (*Health,
 			lastUnhealthy = time.Now()
 			return isFinal(err)
 		}
-		return !h.hasControllerWithoutVote() && !h.hasSilentVoter() || time.Since(lastUnhealthy) >= voteGrace
+		return (!h.hasControllerWithoutVote() && !h.hasSilentVoter()) || time.Since(lastUnhealthy) >= voteGrace
 	})
 }
 
@@ -237,7 +237,7 @@ func (h *Health) checkPartitions(topics []topicMetadata, moving map[topicIndex]R
 			case p.Leader < 0:
 				h.Offline = append(h.Offline, key.String())
 				h.MissingBrokers[key.String()] = p.Replicas
-				if offline == "" || isOfInternalTopic(offline) && !protocol.IsInternalTopic(key.topic) {
+				if offline == "" || (isOfInternalTopic(offline) && !protocol.IsInternalTopic(key.topic)) {
 					offline, advice = key.String(), h.adviceForOffline(key, p)
 				}
 			case len(missing) > 0 && len(p.ISR) < minISR[key.topic]:

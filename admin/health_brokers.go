@@ -51,7 +51,7 @@ func (p probe) hasProblem(kind problem.Kind) bool {
 }
 
 func (p probe) hasSlowDisk() bool {
-	return p.hasProblem(problem.DiskHanging) || p.report != nil && p.report.Delays.Disk >= slowDisk
+	return p.hasProblem(problem.DiskHanging) || (p.report != nil && p.report.Delays.Disk >= slowDisk)
 }
 
 // probeBrokers asks each broker at its own address, because stale metadata lists dead brokers as running.

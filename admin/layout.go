@@ -84,7 +84,7 @@ func countPartitions(topics []topicMetadata) (count int) {
 func (c *Client) stableLayout(ctx context.Context) (*layout, error) {
 	for last := (*layout)(nil); ; {
 		l, err := c.readLayout(ctx)
-		if err != nil || last != nil && reflect.DeepEqual(l.partitions, last.partitions) {
+		if err != nil || (last != nil && reflect.DeepEqual(l.partitions, last.partitions)) {
 			return l, err
 		}
 		switch {

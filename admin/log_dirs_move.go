@@ -126,7 +126,7 @@ func resolveDir(dirs []LogDir, name string) string {
 	var matches []string
 	for _, dir := range dirs {
 		clean := path.Clean(dir.Path)
-		if clean == name || path.IsAbs(clean) && !path.IsAbs(name) && strings.HasSuffix(clean, "/"+name) {
+		if clean == name || (path.IsAbs(clean) && !path.IsAbs(name) && strings.HasSuffix(clean, "/"+name)) {
 			matches = append(matches, clean)
 		}
 	}

@@ -65,7 +65,7 @@ func chooseLoginAt(ctx context.Context, cfg Config, target dialTarget) (map[stri
 	}
 	expectsTLS := cfg.Properties[mechanismKey] == "PLAIN" || given != ""
 	for key, value := range cfg.Properties {
-		expectsTLS = expectsTLS || strings.HasPrefix(key, "ssl.") && value != ""
+		expectsTLS = expectsTLS || (strings.HasPrefix(key, "ssl.") && value != "")
 	}
 	if !expectsTLS {
 		return chooseMechanism(ctx, cfg, target, "SASL_PLAINTEXT")

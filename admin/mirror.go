@@ -294,7 +294,7 @@ func (c *Client) ApplyMirror(ctx context.Context, p *MirrorPlan) error {
 		if len(errs) > 0 {
 			return false, fmt.Errorf("mirror %s exists, but does not work yet: %s; the brokers keep trying, and reread %[1]s.properties in klamm.mirror.sources.dir when it changes", m.Name, errs[0])
 		}
-		return m.Paused || m.sync != nil && m.sync.TopicsMs > 0, nil
+		return m.Paused || (m.sync != nil && m.sync.TopicsMs > 0), nil
 	})
 }
 

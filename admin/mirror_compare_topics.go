@@ -373,7 +373,7 @@ func (x *comparison) compareConfigs(t *topicPair) {
 func isSameValue(a, b string) bool {
 	x, errA := strconv.ParseFloat(a, 64)
 	y, errB := strconv.ParseFloat(b, 64)
-	return errA == nil && errB == nil && x == y || strings.ReplaceAll(a, " ", "") == strings.ReplaceAll(b, " ", "")
+	return (errA == nil && errB == nil && x == y) || strings.ReplaceAll(a, " ", "") == strings.ReplaceAll(b, " ", "")
 }
 
 func (x *comparison) compareReplication(t *topicPair) {

@@ -175,7 +175,7 @@ func (r *Recopy) Run(ctx context.Context) error {
 	return r.c.awaitMirror(ctx, r.Mirror, r.c.cfg.Timeout, func(m *Mirror) (string, error) {
 		for _, t := range r.Topics {
 			now := m.topic(t.Name)
-			if now == nil || t.replaced != nil && now.id == t.replaced.id || slices.Contains(m.recopies, t.Name) {
+			if now == nil || (t.replaced != nil && now.id == t.replaced.id) || slices.Contains(m.recopies, t.Name) {
 				return fmt.Sprintf("the new copy of %s has not begun; the mirror keeps trying, and klamm mirror status says what it waits for", t.Name), nil
 			}
 		}

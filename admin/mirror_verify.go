@@ -108,7 +108,7 @@ func (v *copyVerification) run(ctx context.Context, c, source *Client, each func
 		// As between replicas, retention and compaction can interfere. The comparison then starts over.
 		for attempt := 0; failure == nil; attempt++ {
 			out, err = v.partition(ctx, p, ends[topicIndex{v.topic.Name, p.Partition}].offset)
-			if again := attempt < 5 && errors.Is(err, protocol.ErrOffsetOutOfRange) || attempt < 2 && out.survivorsDiffer; !again {
+			if again := (attempt < 5 && errors.Is(err, protocol.ErrOffsetOutOfRange)) || (attempt < 2 && out.survivorsDiffer); !again {
 				break
 			}
 		}
@@ -165,7 +165,7 @@ func (v *copyVerification) partition(ctx context.Context, p MirrorPartition, sou
 	if there.start < here.start && !v.topic.in(mirrorstate.Promoted) {
 		out.Problems = append(out.Problems, fmt.Sprintf("the source starts at offset %d, but the copy at %d", there.start, here.start))
 	}
-	out.caughtUp = p.CopyEnd >= 0 || sourceEnd >= 0 && out.To >= sourceEnd
+	out.caughtUp = p.CopyEnd >= 0 || (sourceEnd >= 0 && out.To >= sourceEnd)
 	out.From = max(here.start, there.start)
 	out.To = max(out.From, min(out.To, there.highWatermark))
 	compact := v.here.compact || v.there.compact

@@ -81,7 +81,7 @@ func (c *Client) checkUnambiguous(ctx context.Context, text string) error {
 // selects reports whether a result of ResolveTopics includes a partition. An empty one includes all.
 func selects(topics map[string][]int32, key topicIndex) bool {
 	partitions, ok := topics[key.topic]
-	return len(topics) == 0 || ok && (len(partitions) == 0 || slices.Contains(partitions, key.partition))
+	return len(topics) == 0 || (ok && (len(partitions) == 0 || slices.Contains(partitions, key.partition)))
 }
 
 // ResolveGroup reads billing or groups/billing. A group whose ID is the whole text wins.

@@ -196,7 +196,7 @@ func (p Position) check(end int64) error {
 	for perSecond := int64(1); perSecond <= 1e9; perSecond *= 1000 {
 		seconds := p.offset / perSecond
 		// Larger numbers, such as 9999999999, are a way to write "beyond the end".
-		if seconds >= firstTimestamp && (seconds < math.MaxUint32 || perSecond == 1000 && seconds <= latestJSONTime.Unix()) {
+		if seconds >= firstTimestamp && (seconds < math.MaxUint32 || (perSecond == 1000 && seconds <= latestJSONTime.Unix())) {
 			at := time.Unix(seconds, p.offset%perSecond*(1e9/perSecond))
 			return fmt.Errorf("offset %d is far beyond the end at %d; for that timestamp, write %s", p.offset, end, at.UTC().Format(time.RFC3339Nano))
 		}

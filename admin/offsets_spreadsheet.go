@@ -36,7 +36,7 @@ func (s *SavedOffsets) WriteSpreadsheet(w io.Writer, o SpreadsheetOptions) (esca
 	}
 	for _, row := range rows {
 		for i, cell := range row {
-			if isFormula(cell) || len(escaped) > 0 && strings.HasPrefix(cell, textMark) {
+			if isFormula(cell) || (len(escaped) > 0 && strings.HasPrefix(cell, textMark)) {
 				row[i] = textMark + cell
 			}
 		}

@@ -89,7 +89,7 @@ func (l *layout) stillLeaving(ids []int32, targets map[topicIndex][]int32, stale
 		var kept []topicIndex
 		for _, p := range l.partitions {
 			key := topicIndex{p.Topic, p.Index}
-			if replicas, planned := targets[key]; slices.Contains(replicas, id) || !planned && slices.Contains(p.Replicas, id) {
+			if replicas, planned := targets[key]; slices.Contains(replicas, id) || (!planned && slices.Contains(p.Replicas, id)) {
 				kept = append(kept, key)
 			}
 		}

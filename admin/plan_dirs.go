@@ -46,7 +46,7 @@ func (s *survey) nameDirs(entries []PlannedPartition) (risks []string, _ error) 
 		for i, name := range p.LogDirs {
 			id := p.Replicas[i]
 			at := located[id][p.key()]
-			if name == anyDir || at.current != "" && path.Clean(at.current) == resolveDir(s.disks.all[id], name) && at.future == "" {
+			if name == anyDir || (at.current != "" && path.Clean(at.current) == resolveDir(s.disks.all[id], name) && at.future == "") {
 				continue
 			}
 			if !s.isUp(id) {

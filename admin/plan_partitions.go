@@ -86,7 +86,7 @@ func (c *Client) PlanMove(ctx context.Context, topic string, partitions, to []in
 		targets := make(map[topicIndex][]int32)
 		for _, p := range s.partitions {
 			key := topicIndex{p.Topic, p.Index}
-			if key.topic != topic || len(partitions) > 0 && !slices.Contains(partitions, key.partition) {
+			if key.topic != topic || (len(partitions) > 0 && !slices.Contains(partitions, key.partition)) {
 				continue
 			}
 			if len(to) != len(p.Replicas) {

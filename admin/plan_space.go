@@ -130,7 +130,7 @@ func (p *Plan) placeCopiesOn(id int32, volumes []balance.Disk, moves []Move) err
 	}
 	leavesShort := total > space.Comfortable
 	for i, v := range volumes {
-		leavesShort = leavesShort || v.FreeBytes < before[i].FreeBytes && v.ComfortableBytes(balance.ShortShare) < 0
+		leavesShort = leavesShort || (v.FreeBytes < before[i].FreeBytes && v.ComfortableBytes(balance.ShortShare) < 0)
 	}
 	if leavesShort {
 		p.Risks = append(p.Risks, fmt.Sprintf("broker %d gets %s, and will have less than an eighth of its disk space free", id, need))

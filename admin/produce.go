@@ -179,7 +179,7 @@ func (p *producer) convert(r Record, o ProduceOptions) (*kgo.Record, error) {
 		return nil, fmt.Errorf("it is of partition %d, but the topic has only %d; add partitions, or pass --repartition", out.Partition, p.partitions)
 	case p.compacted && r.Key == nil:
 		return nil, fmt.Errorf("%w: it has no key, which a compacted topic requires", protocol.ErrInvalidRecord)
-	case out.Timestamp.After(latestProducedTime) || !out.Timestamp.IsZero() && out.Timestamp.UnixMilli() < -1:
+	case out.Timestamp.After(latestProducedTime) || (!out.Timestamp.IsZero() && out.Timestamp.UnixMilli() < -1):
 		return nil, fmt.Errorf("its timestamp %s is not between 1970 and 2262", out.Timestamp.Format(time.RFC3339))
 	}
 	out.Headers = slices.Grow(out.Headers, len(r.Headers))

@@ -104,7 +104,7 @@ func (r *reader) next(ctx context.Context, s span) (*kmsg.FetchResponseTopicPart
 		for {
 			response, err := r.fetch(ctx, s)
 			code, refused := errors.AsType[*kerr.Error](err)
-			if err == nil || isFinal(err) || refused && !code.Retriable {
+			if err == nil || isFinal(err) || (refused && !code.Retriable) {
 				return response, err
 			}
 			r.topic = topicMetadata{}

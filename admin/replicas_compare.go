@@ -55,7 +55,7 @@ func (v *verification) partition(ctx context.Context, p *kmsg.MetadataResponseTo
 	// its value was read. The comparison then starts over.
 	for attempt := 0; ; attempt++ {
 		out, err := v.tryPartition(ctx, p)
-		if attempt < 5 && errors.Is(err, protocol.ErrOffsetOutOfRange) || attempt < 2 && out.survivorsDiffer {
+		if (attempt < 5 && errors.Is(err, protocol.ErrOffsetOutOfRange)) || (attempt < 2 && out.survivorsDiffer) {
 			continue
 		}
 		if err != nil {
@@ -281,7 +281,7 @@ func readRange(ctx context.Context, copies []*replicaCopy, at, last int64) (int6
 	for {
 		before := to
 		for _, c := range copies {
-			for first := true; c.next < min(to, last) || first && c.next == at; first = false {
+			for first := true; c.next < min(to, last) || (first && c.next == at); first = false {
 				batches, _, err := c.read(ctx, c.next)
 				if err != nil {
 					return 0, fmt.Errorf("%s: %w", holderName(c.broker), err)
@@ -289,7 +289,7 @@ func readRange(ctx context.Context, copies []*replicaCopy, at, last int64) (int6
 				reached := c.next
 				for _, b := range batches {
 					// Another copy's end bounds this one, but for the first to be read.
-					if b.BaseOffset() >= last || to > at && b.BaseOffset() >= to {
+					if b.BaseOffset() >= last || (to > at && b.BaseOffset() >= to) {
 						break
 					}
 					if b.NextOffset() > c.next {

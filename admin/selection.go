@@ -74,7 +74,7 @@ func (s Selection) pick(ctx context.Context, fetched []*kgo.Record, limit int, d
 		if firstCheck.IsZero() {
 			firstCheck = time.Now()
 		}
-		return ctx.Err() != nil || isLate() && time.Since(firstCheck) > minMatchTime
+		return ctx.Err() != nil || (isLate() && time.Since(firstCheck) > minMatchTime)
 	}
 	r, matcher := new(Record), &fieldfilter.Matcher{ShouldStop: shouldStop}
 	for size := int64(0); examined < len(fetched) && len(picked) < limit && size < pickBytes; examined++ {

@@ -110,8 +110,8 @@ func softwareName(s string) bool {
 	}
 	for i := range len(s) {
 		c := s[i]
-		letter := c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9'
-		if !letter && (i == 0 || i == len(s)-1 || c != '-' && c != '.') {
+		letter := (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9')
+		if !letter && (i == 0 || i == len(s)-1 || (c != '-' && c != '.')) {
 			return false
 		}
 	}

@@ -59,7 +59,7 @@ func describeCluster(env Env, listener string, req *kmsg.DescribeClusterRequest)
 	resp.EndpointType = brokerEndpoints
 	for b := range img.Brokers() {
 		ep, ok := Endpoint(b.Endpoints, listener)
-		if !ok || b.Fenced && !(req.Version >= 2 && req.IncludeFencedBrokers) {
+		if !ok || (b.Fenced && !(req.Version >= 2 && req.IncludeFencedBrokers)) {
 			continue
 		}
 		resp.Brokers = append(resp.Brokers, clusterNode(b.ID, ep, b.Rack, b.Fenced))

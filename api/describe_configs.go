@@ -85,7 +85,7 @@ var errTooManyConfigs = protocol.Errorf(protocol.ErrInvalidRequest, "Response to
 func (d *configAnswer) limited(req kmsg.DescribeConfigsRequestResource) ([]kmsg.DescribeConfigsResponseResourceConfig, error) {
 	res := metadata.Resource{Type: int8(req.ResourceType), Name: req.ResourceName}
 	repeat, other := d.described[res], res.Type != metadata.ResourceTopic
-	if repeat && d.repeatBytes >= maxRepeatBytes || other && d.otherBytes >= maxOtherBytes {
+	if (repeat && d.repeatBytes >= maxRepeatBytes) || (other && d.otherBytes >= maxOtherBytes) {
 		return nil, errTooManyConfigs
 	}
 	configs, err := d.resource(res.Type, res.Name, req.ConfigNames)
@@ -149,7 +149,7 @@ func asked(keys []string, name string) bool { return len(keys) == 0 || slices.Co
 
 // isListed reports whether a response has a key. An internal key is hidden until it is set somewhere.
 func isListed(key *config.Key, places []config.Setting) bool {
-	return !key.Internal || len(places) > 0 && places[0].Source != config.FromDefault
+	return !key.Internal || (len(places) > 0 && places[0].Source != config.FromDefault)
 }
 
 func (d *configAnswer) topic(name string, keys []string) ([]kmsg.DescribeConfigsResponseResourceConfig, error) {

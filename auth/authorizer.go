@@ -91,7 +91,7 @@ func (a *Authorizer) AllowsSome(img *metadata.Image, c Client, op kmsg.ACLOperat
 		return true
 	}
 	for acl := range img.ACLs() {
-		if kmsg.ACLResourceType(acl.ResourceType) != kind || !allows(acl) || acl.Principal != c.Principal && acl.Principal != anyUser {
+		if kmsg.ACLResourceType(acl.ResourceType) != kind || !allows(acl) || (acl.Principal != c.Principal && acl.Principal != anyUser) {
 			continue
 		}
 		name := acl.ResourceName

@@ -123,7 +123,7 @@ func (e *Expectation) Close() {
 func (e *Expectation) observe(img *metadata.Image) {
 	changed := false
 	for name, id := range e.pending {
-		if t, ok := img.Topic(name); ok == e.appear || ok && t.ID != id {
+		if t, ok := img.Topic(name); ok == e.appear || (ok && t.ID != id) {
 			delete(e.pending, name)
 			changed = true
 		}

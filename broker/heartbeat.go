@@ -199,7 +199,7 @@ func (h *heartbeater) send(ctx context.Context) time.Duration {
 	}
 	h.failures = 0
 	code := protocol.Error(r.ErrorCode)
-	granted := r.ShouldShutdown || !shutdown && (!r.IsFenced || !unfence)
+	granted := r.ShouldShutdown || (!shutdown && (!r.IsFenced || !unfence))
 	h.mu.Lock()
 	h.lastResponse = time.Now()
 	h.awaiting = code == protocol.None && !granted

@@ -212,7 +212,7 @@ func (m *monitor) noteWrites(pending, longest time.Duration) {
 // disk has hung for a whole session timeout, unless there is no other broker.
 func (b *Broker) report() (report *liveness.Report, wantFence bool) {
 	report = b.monitor.latest.Load()
-	if !hasPeers(b.Image(), b.cfg.NodeID) || b.cfg.Detection.Dial == nil && report.DiskHang == 0 {
+	if !hasPeers(b.Image(), b.cfg.NodeID) || (b.cfg.Detection.Dial == nil && report.DiskHang == 0) {
 		return nil, false
 	}
 	report = new(*report)

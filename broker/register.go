@@ -45,7 +45,7 @@ func (b *Broker) register(ctx context.Context) (protocol.BrokerEpoch, error) {
 			return -1, fmt.Errorf("register broker %d of cluster %s: %w", b.cfg.NodeID, b.cfg.ClusterID, err)
 		}
 		overdue := time.Since(started) >= ordinaryRegistrationDelay
-		if last == nil || ctx.Err() == nil && (last.Error() != err.Error() || overdue && !warned) {
+		if last == nil || (ctx.Err() == nil && (last.Error() != err.Error() || (overdue && !warned))) {
 			last, warned = err, overdue
 			level := zerolog.InfoLevel
 			if overdue {

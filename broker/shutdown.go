@@ -59,7 +59,7 @@ func (b *Broker) retire(ctx context.Context) (length time.Duration) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, b.cfg.RetireTimeout)
 	defer cancel()
-	if b.cfg.Retire != nil && b.cfg.Retire(ctx) || leadsReplicated(b.Image(), b.cfg.NodeID) {
+	if (b.cfg.Retire != nil && b.cfg.Retire(ctx)) || leadsReplicated(b.Image(), b.cfg.NodeID) {
 		length = b.cfg.Farewell
 	}
 	if b.cfg.NeedsLongFarewell != nil && b.cfg.NeedsLongFarewell() {

@@ -97,7 +97,7 @@ func isOfLibrdkafka(props []properties.Property) bool {
 		// An address or a name has a backslash only as an escape.
 		isPlain := strings.HasPrefix(p.Key, "bootstrap.") || strings.HasSuffix(p.Key, ".url") ||
 			slices.Contains([]string{"metadata.broker.list", "client.id", "security.protocol", "sasl.mechanism"}, p.Key)
-		return isPlain && strings.Contains(p.Value, `\`) ||
+		return (isPlain && strings.Contains(p.Value, `\`)) ||
 			p.Key == "sasl.jaas.config" || strings.HasPrefix(p.Key, "ssl.truststore.") || p.Key == "ssl.keystore.type" || p.Key == "ssl.keystore.key" || p.Key == providersKey
 	}
 	return slices.ContainsFunc(props, func(p properties.Property) bool { return librdkafkaKeys[p.Key] }) && !slices.ContainsFunc(props, ofJava)
@@ -121,7 +121,7 @@ func IsClientKey(name string) bool {
 		name = base
 	}
 	_, known := staticIndex[name]
-	return known && hasSecurityPrefix(name) || librdkafkaKeys[name]
+	return (known && hasSecurityPrefix(name)) || librdkafkaKeys[name]
 }
 
 func hasSecurityPrefix(name string) bool {

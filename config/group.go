@@ -196,7 +196,7 @@ func (offsetReset) check(key string, v Value) error {
 	duration, ok := strings.CutPrefix(v.Text, "by_duration:")
 	last := strings.ToUpper(duration)
 	if v.Text == "earliest" || v.Text == "latest" ||
-		ok && isoDuration().MatchString(duration) && last != "P" && !strings.HasSuffix(last, "T") {
+		(ok && isoDuration().MatchString(duration) && last != "P" && !strings.HasSuffix(last, "T")) {
 		return nil
 	}
 	return invalid(key, v.Text, "Invalid value `"+v.Text+"` for configuration "+key+

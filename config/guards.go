@@ -52,7 +52,7 @@ func (r *reader) guard(name, reason string) {
 func (r *reader) checkAllowList() {
 	for _, name := range r.list(allowKey) {
 		switch status := SupportOf(name).Status; {
-		case name == "" || name == authorizerKey && r.text(name) != standardAuthorizer || name == protocolMapKey || name == "listeners":
+		case name == "" || (name == authorizerKey && r.text(name) != standardAuthorizer) || name == protocolMapKey || name == "listeners":
 		case RetentionKey(name) != "": // it accepts a RetentionCut
 		case status == Honoured:
 			r.warn(allowKey, "%s is supported and stays in effect", name)

@@ -215,7 +215,7 @@ func trim(s string) string {
 // differs from Go: a type suffix, and NaN and Infinity by exactly these names.
 func parseDouble(s string) (float64, error) {
 	bare := strings.TrimLeft(s, "+-")
-	if strings.ContainsAny(bare, "_iI") && bare != "Infinity" || strings.EqualFold(bare, "nan") && bare != "NaN" {
+	if (strings.ContainsAny(bare, "_iI") && bare != "Infinity") || (strings.EqualFold(bare, "nan") && bare != "NaN") {
 		return 0, strconv.ErrSyntax
 	}
 	if bare == "NaN" {

@@ -117,7 +117,7 @@ func (l Layers) shared(checked bool) [3]sharedLayer {
 // get returns a value of one layer, unless it cannot take effect.
 func (l Layers) get(s sharedLayer, name string) (string, bool) {
 	value, ok := s.lookup.get(name)
-	if !ok || s.checked && cmp.Or(CheckDynamic(name, value, s.source == FromBroker), l.checkBounded(name, value)) != nil {
+	if !ok || (s.checked && cmp.Or(CheckDynamic(name, value, s.source == FromBroker), l.checkBounded(name, value)) != nil) {
 		return "", false
 	}
 	return value, true

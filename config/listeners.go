@@ -360,5 +360,5 @@ func (r *reader) interBroker(l Listeners) string {
 
 func isWildcard(host string) bool {
 	address, err := netip.ParseAddr(host)
-	return host == "" || err == nil && address.IsUnspecified()
+	return host == "" || (err == nil && address.IsUnspecified())
 }

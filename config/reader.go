@@ -53,7 +53,7 @@ func (r *reader) message(key, format string, args []any) string {
 		value = text
 	}
 	joined := secretSetting().MatchString(value)
-	if provided || joined && !IsSecret(key) {
+	if provided || (joined && !IsSecret(key)) {
 		args = slices.Repeat([]any{hidden{}}, len(args))
 	}
 	switch {

@@ -140,7 +140,7 @@ func (r *reader) remote(node Node) Remote {
 			r.note(p.key, "tiered storage is off: "+p.text)
 		}
 	}
-	if node.IsBroker && r.ms(BackupIntervalKey) > 0 && (!wanted || len(problems) > 0 && !explicit) {
+	if node.IsBroker && r.ms(BackupIntervalKey) > 0 && (!wanted || (len(problems) > 0 && !explicit)) {
 		r.errs = append(r.errs, fmt.Errorf("%s: %s", r.source(BackupIntervalKey), backupNeedsStore))
 	}
 	if node.IsBroker && off.DailyPointsAfter > 0 && off.DailyPointsAfter < off.HourlyPointsAfter {
@@ -248,7 +248,7 @@ func credentialsInURL(idKey, secretKey string) error {
 
 // mayHoldCredentials does not parse the URL, because a secret key may contain a slash.
 func mayHoldCredentials(address string) bool {
-	return strings.ContainsAny(address, "?#") || strings.Contains(address, "@") && !strings.HasPrefix(address, "file:///") ||
+	return strings.ContainsAny(address, "?#") || (strings.Contains(address, "@") && !strings.HasPrefix(address, "file:///")) ||
 		secretSetting().MatchString(address)
 }
 
@@ -276,7 +276,7 @@ func checkStoreEndpoint(text, idKey, secretKey string) error {
 	if err == nil && u.Port() != "" {
 		_, err = strconv.ParseUint(u.Port(), 10, 16)
 	}
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || u.Path != "" && u.Path != "/" {
+	if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Hostname() == "" || (u.Path != "" && u.Path != "/") {
 		return errors.New("expected https://HOST[:PORT] or http://HOST[:PORT], without a path")
 	}
 	return nil

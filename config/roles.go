@@ -71,7 +71,7 @@ func (c *Config) Shared() map[string]string {
 		}
 		key := staticIndex[name]
 		value := key.Normalize(text)
-		if len(value) > maxSharedValueBytes || value != key.Default && !key.hasPublicValues() {
+		if len(value) > maxSharedValueBytes || (value != key.Default && !key.hasPublicValues()) {
 			value = withheldValue
 		}
 		shared[name] = value

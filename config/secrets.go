@@ -31,7 +31,7 @@ func IsSecret(name string) bool {
 		return key.Sensitive()
 	}
 	// The settings of other storage plugins include account keys and tokens under any name.
-	return secretWord().MatchString(name) || strings.HasPrefix(name, "rsm.config.") && !isAivenKey(name)
+	return secretWord().MatchString(name) || (strings.HasPrefix(name, "rsm.config.") && !isAivenKey(name))
 }
 
 // HideSecrets cuts a malformed argument after the first name of a secret, so that an

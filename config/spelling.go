@@ -103,7 +103,7 @@ func (r *reader) checkSpelling() error {
 		case SupportOf(name) != honoured && !r.wrong[name]:
 		case isQuoted(p.Value) || slices.ContainsFunc(dirs, isQuoted):
 			quoted = append(quoted, r.source(name))
-			fatal = fatal || len(r.errs) > 0 && len(dirs) == 0 && name != "broker.rack" || len(dirs) > 0 && !slices.ContainsFunc(dirs, isFormatted)
+			fatal = fatal || (len(r.errs) > 0 && len(dirs) == 0 && name != "broker.rack") || (len(dirs) > 0 && !slices.ContainsFunc(dirs, isFormatted))
 			r.note(name, "the quotes are part of the value")
 		case strings.Contains(p.Value, " #"):
 			r.note(name, "the text from # on is part of the value; a comment needs its own line")

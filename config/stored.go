@@ -25,19 +25,19 @@ func CheckDynamic(name, value string, perBroker bool) error {
 	}
 	key, known := DynamicKey(name)
 	// Only a plugin knows its own keys, and only the node can resolve a reference in a TLS or SASL key.
-	if !known || isSecurityKey(key.Name) && reference().MatchString(value) {
+	if !known || (isSecurityKey(key.Name) && reference().MatchString(value)) {
 		return nil
 	}
 	return key.checkDynamicValue(value)
 }
 
 func isReadOnly(name string) bool {
-	return staticIndex[name] != nil && DynamicMode(name) == ReadOnly || strings.HasPrefix(name, "klamm.remote.")
+	return (staticIndex[name] != nil && DynamicMode(name) == ReadOnly) || strings.HasPrefix(name, "klamm.remote.")
 }
 
 func needsBrokerID(name string) bool {
 	base, prefixed := listenerKey(name)
-	return perBrokerKeys[name] || prefixed && !listenerClusterKeys[base]
+	return perBrokerKeys[name] || (prefixed && !listenerClusterKeys[base])
 }
 
 // checkDynamicValue adds the limits that the table of broker keys leaves open. The texts are Kafka's.

@@ -22,7 +22,7 @@ type TopicRemote struct {
 // the time since its largest timestamp, and newerBytes is the size of the local log after it. As
 // in Kafka, a timestamp in the future does not delay the upload.
 func (r TopicRemote) UploadDue(ageMs, newerBytes int64) bool {
-	return r.CopyLagMs >= 0 && (ageMs < 0 || ageMs >= r.CopyLagMs) || r.CopyLagBytes >= 0 && newerBytes >= r.CopyLagBytes
+	return (r.CopyLagMs >= 0 && (ageMs < 0 || ageMs >= r.CopyLagMs)) || (r.CopyLagBytes >= 0 && newerBytes >= r.CopyLagBytes)
 }
 
 // retention holds a topic's limits in one unit, as they are configured.

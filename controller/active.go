@@ -215,7 +215,7 @@ func (a *activeState) decideOp(r *round, delta *metadata.Delta, op *op) {
 		err = measureControl(d.control)
 	}
 	op.failed = err
-	if err != nil || len(d.records) == 0 && len(d.control) == 0 {
+	if err != nil || (len(d.records) == 0 && len(d.control) == 0) {
 		if r.empty() {
 			op.finish(err)
 		} else {

@@ -299,7 +299,7 @@ func (c *Controller) submit(o *op) {
 		c.mu.Unlock()
 		o.finish(c.notActive())
 		return
-	case len(c.queue) >= maxQueued || len(c.queue) > 0 && c.bytes+o.bytes > maxQueuedBytes:
+	case len(c.queue) >= maxQueued || (len(c.queue) > 0 && c.bytes+o.bytes > maxQueuedBytes):
 		c.mu.Unlock()
 		o.finish(protocol.ErrRequestTimedOut)
 		return

@@ -219,7 +219,7 @@ func (d *detector) reach(ctx context.Context, of incarnation) {
 func (d *detector) counts(s suspicion, addr string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.reached[s.incarnation] || s.disconnected && d.known[s.broker] == addr
+	return d.reached[s.incarnation] || (s.disconnected && d.known[s.broker] == addr)
 }
 
 // postpone keeps the suspicion of a fenced broker until it is unfenced. It returns false if the

@@ -48,7 +48,7 @@ func (c *Controller) followRecovery(img *metadata.Image) {
 		return
 	}
 	_, hasStore := img.RemoteStore()
-	if img.NextProducerID() >= c.recovery.nextProducerID+remote.RecoveredProducerIDs || !hasStore && c.isRegisteredIn(img) {
+	if img.NextProducerID() >= c.recovery.nextProducerID+remote.RecoveredProducerIDs || (!hasStore && c.isRegisteredIn(img)) {
 		c.endRecovery()
 	}
 }

@@ -49,7 +49,7 @@ func (p *proposal) takes(level feature.Level, records, bytes int) bool {
 
 // full reports whether the round should take no further op.
 func (r *round) full() bool {
-	return r.continues || len(r.batches) > 1 || r.sealed || len(r.batches) == 1 && !r.last().takes(r.last().level, 1, recordOverhead)
+	return r.continues || len(r.batches) > 1 || r.sealed || (len(r.batches) == 1 && !r.last().takes(r.last().level, 1, recordOverhead))
 }
 
 func (r *round) empty() bool { return len(r.batches) == 0 }
@@ -92,7 +92,7 @@ func measureControl(records []record.Control) error {
 // The op completes with the last of them.
 func (r *round) add(o *op, level feature.Level, records []record.Record, sizes []int, total int) {
 	switch {
-	case !o.atomic || !r.empty() && r.last().takes(level, len(records), total):
+	case !o.atomic || (!r.empty() && r.last().takes(level, len(records), total)):
 	case len(records) <= maxBatchRecords && total <= maxBatchBytes:
 		r.sealed = true
 	default:

@@ -47,7 +47,7 @@ func ParseOrigin(text string) (o Origin, _ error) {
 	_, err := fmt.Sscanf(text, originLayout, &store, &topic, &o.Point, &o.State, &o.SinceMs)
 	o.Store, _ = protocol.ParseUUID(store) // the comparison below finds an invalid ID
 	o.Topic, _ = protocol.ParseUUID(topic)
-	if err != nil || o.String() != text || o.State != RestoreLoading && o.State != RestoreCopying && o.State != RestoreDone {
+	if err != nil || o.String() != text || (o.State != RestoreLoading && o.State != RestoreCopying && o.State != RestoreDone) {
 		return Origin{}, fmt.Errorf("%.200q is not the origin of a restored topic", text)
 	}
 	return o, nil

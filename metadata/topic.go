@@ -134,7 +134,7 @@ func (p *Partition) ISRRank(id protocol.NodeID, minISR int) (rank int, hadAll bo
 // min.insync.replicas was: the eligible ones, and the last member of an ISR that is empty.
 func (p *Partition) completeFormerISR() (complete []protocol.NodeID) {
 	for i, id := range p.FormerISR {
-		if i == 0 && len(p.ISR) == 0 || slices.Contains(p.ELR, id) {
+		if (i == 0 && len(p.ISR) == 0) || slices.Contains(p.ELR, id) {
 			complete = append(complete, id)
 		}
 	}

@@ -33,7 +33,7 @@ func ValidateTopicName(name string) error {
 }
 
 func topicNameByte(c byte) bool {
-	return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '.' || c == '_' || c == '-'
+	return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '.' || c == '_' || c == '-'
 }
 
 // IsInternalTopic tells whether clients are told that a topic is internal.

@@ -41,7 +41,7 @@ func (s *session) isConfirmed(term, question uint64) bool {
 			continue
 		}
 		voters++
-		if srv.ID == s.own && s.raft.CurrentTerm() == term || s.e.acks.hasAnswered(srv.ID, term, question) {
+		if (srv.ID == s.own && s.raft.CurrentTerm() == term) || s.e.acks.hasAnswered(srv.ID, term, question) {
 			confirming++
 		}
 	}

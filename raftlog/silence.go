@@ -122,7 +122,7 @@ func (w *silence) grant(req *raft.RequestPreVoteRequest) bool {
 	if w.ticks.Load() < silenceTicks-rankTicks || w.raft.State() == raft.Leader || time.Since(w.raft.LastContact()) < w.e.cfg.SilenceTimeout/2 {
 		return false
 	}
-	if index, term := w.lastEntry(); term > req.LastLogTerm || term == req.LastLogTerm && index > req.LastLogIndex {
+	if index, term := w.lastEntry(); term > req.LastLogTerm || (term == req.LastLogTerm && index > req.LastLogIndex) {
 		return false
 	}
 	w.ticks.Store(silenceTicks - rankTicks) // a poll by this node would split the vote

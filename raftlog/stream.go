@@ -221,7 +221,7 @@ func (s *streams) checkHello(h hello) error {
 	case h.ByDirectory && s.voters.dynamic():
 		// Its server ID includes its directory, so it cannot impersonate a voter. Accept it even if
 		// this node does not know it yet, because it may be the leader.
-	case h.ByDirectory || !listed && !member:
+	case h.ByDirectory || (!listed && !member):
 		return fmt.Errorf("%s is not among the voters that %s knows", h.Caller, s.self)
 	default:
 		if err := s.pins.check(h.Caller); err != nil {

@@ -74,7 +74,7 @@ func (l *Log) nextTxnIndex(q *segment.AbortedSearch, next int64) (index segment.
 	for i := max(l.segmentIndexLocked(next), 0); i < len(l.segments) && next < l.leo && !q.Done; i++ {
 		s := l.segments[i]
 		next = l.endLocked(i)
-		if !s.HasTxnIndex || s.TxnIndexEnd > 0 && s.TxnIndexEnd <= q.From {
+		if !s.HasTxnIndex || (s.TxnIndexEnd > 0 && s.TxnIndexEnd <= q.From) {
 			q.Add(s.Aborted)
 			continue
 		}
@@ -94,7 +94,7 @@ func (l *Log) openTxnIndexLocked(s *segment.Segment) (vfs.File, error) {
 		size, err = file.Size()
 		s.TxnIndexSize = cmp.Or(s.TxnIndexSize, size)
 		// An open index is longer while its tail is being written, and after a truncation.
-		if err == nil && (size == s.TxnIndexSize || size > s.TxnIndexSize && !s.Sealed) {
+		if err == nil && (size == s.TxnIndexSize || (size > s.TxnIndexSize && !s.Sealed)) {
 			return file, nil
 		}
 		_ = file.Close() // it was only read

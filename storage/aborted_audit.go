@@ -94,7 +94,7 @@ func (l *Log) takeAudit(from int64, version logVersion) *audit {
 
 // extendAudit continues until the transactions below offset to have ended, or up to limit.
 func (l *Log) extendAudit(a *audit, to, limit int64) error {
-	if a.next >= limit || a.next >= to && a.Decided(to) {
+	if a.next >= limit || (a.next >= to && a.Decided(to)) {
 		return nil
 	}
 	start, end := a.next, limit

@@ -161,7 +161,7 @@ func (c *dirCheck) findLogs() error {
 	for _, e := range entries {
 		path := filepath.Join(c.path, e.Name)
 		switch tp, kind := parseDirName(e.Name); {
-		case !e.IsDir || c.Replica != "" && e.Name != c.Replica:
+		case !e.IsDir || (c.Replica != "" && e.Name != c.Replica):
 		case c.Replica != "", kind == dirLog, kind == dirFuture, kind == dirIgnored && tp.Topic == protocol.MetadataTopic:
 			log := CheckedLog{Path: path}
 			for _, base := range c.segments(path) {

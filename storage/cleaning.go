@@ -60,7 +60,7 @@ func (l *Log) clean(ctx context.Context, highWatermark func() int64, r cleaner.R
 		return result, false, err
 	}
 	plan, result, err := c.run(ctx, d, r)
-	if _, failedIO := errors.AsType[*fs.PathError](err); segment.IsDamage(err) || failedIO && !isFull(err) {
+	if _, failedIO := errors.AsType[*fs.PathError](err); segment.IsDamage(err) || (failedIO && !isFull(err)) {
 		err = l.readFailed(err)
 	}
 	l.mu.Lock()

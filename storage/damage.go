@@ -101,7 +101,7 @@ func (l *Log) isDamaged(offset int64) bool {
 		return false
 	}
 	s := l.segments[i]
-	return len(l.damage.ranges[s]) > 0 || l.opts.Resume && l.damage.requested[s.Base] // see requestRescanLocked
+	return len(l.damage.ranges[s]) > 0 || (l.opts.Resume && l.damage.requested[s.Base]) // see requestRescanLocked
 }
 
 func (l *Log) hasSegmentLocked(s *segment.Segment) bool {
@@ -155,7 +155,7 @@ func (l *Log) setDamageLocked(s *segment.Segment, f findings) {
 		}
 	}
 	put(&l.damage.ranges, s, f.ranges)
-	l.damage.transactional = l.damage.transactional || f.transactional && len(f.ranges) > 0
+	l.damage.transactional = l.damage.transactional || (f.transactional && len(f.ranges) > 0)
 	l.opts.health.add(l)
 }
 
@@ -233,7 +233,7 @@ func (l *Log) writeDamage(ranges []damage.Range, truncates bool) error {
 		data, _ := json.Marshal(ranges) // numbers and strings always encode
 		err = sidefile.Damage.ReplaceUnsynced(l.fs, l.path, data)
 	}
-	if len(ranges) == 0 || isFull(err) && truncates {
+	if len(ranges) == 0 || (isFull(err) && truncates) {
 		// After a truncation, no list is better than the old one.
 		ranges, err = nil, sidefile.Damage.RemoveUnsynced(l.fs, l.path)
 	}

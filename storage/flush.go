@@ -76,7 +76,7 @@ func (l *Log) onlyRecordsUnsyncedLocked() bool {
 // rollUnfinishedLocked reports whether the indexes or the producer snapshot of a closed segment are unwritten.
 func (l *Log) rollUnfinishedLocked() bool {
 	n := len(l.segments)
-	return len(l.snapshots) > 0 || n > 1 && !l.segments[n-2].Sealed
+	return len(l.snapshots) > 0 || (n > 1 && !l.segments[n-2].Sealed)
 }
 
 // flushClosed makes the closed segments durable and leaves the active one to

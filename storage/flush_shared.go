@@ -74,7 +74,7 @@ func (l *Log) adoptSharedSync() {
 	file := active.File
 	covered := syncedTo > l.flushedTo && file != nil && l.parentSynced && l.onlyRecordsUnsyncedLocked()
 	l.mu.Unlock()
-	if !covered || file != l.fileOnVolume && !l.owner.volumeContains(l.path, active.Base) {
+	if !covered || (file != l.fileOnVolume && !l.owner.volumeContains(l.path, active.Base)) {
 		return
 	}
 	l.fileOnVolume = file

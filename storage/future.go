@@ -263,7 +263,7 @@ func (s *Store) openFuture(d *Dir, path string, tp protocol.TopicPartition) erro
 func (s *Store) checkFutures() error {
 	for tp, future := range s.Futures() {
 		l, ok := s.Get(tp)
-		if !ok || l.owner != future.owner && l.TopicID() == future.TopicID() {
+		if !ok || (l.owner != future.owner && l.TopicID() == future.TopicID()) {
 			continue
 		}
 		s.mu.Lock()

@@ -193,7 +193,7 @@ func (s *Store) ExpireLosses() ([]Stray, error) {
 				continue
 			}
 			count, bytes = count+1, bytes+stray.RecordBytes
-			switch expired := s.cfg.Now().Sub(stray.Loss.Time) > KeptRetention || total > 0 && bytes > total/keptVolumeShare || d.Full(); {
+			switch expired := s.cfg.Now().Sub(stray.Loss.Time) > KeptRetention || (total > 0 && bytes > total/keptVolumeShare) || d.Full(); {
 			case count > maxExpiringLosses:
 				errs, changed = append(errs, RemoveStray(s.fs, stray.Path)), true
 			case expired && stray.RecordBytes > 0:

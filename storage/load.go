@@ -166,7 +166,7 @@ func (l *Log) loadTopicID(entries []vfs.Entry) error {
 		case errors.Is(err, checkpoint.ErrUnknownVersion):
 			return &FormatError{Path: path, Err: err}
 		case err != nil && l.opts.TopicID == protocol.ZeroUUID && (l.opts.Clean || l.opts.RecoveryPoint > 0 ||
-			!checkpoint.IsPartialPartitionMetadata(data) && hasRecords(l.fs, l.path, entries)):
+			(!checkpoint.IsPartialPartitionMetadata(data) && hasRecords(l.fs, l.path, entries))):
 			return lostTopicID(l.path, err)
 		case err != nil: // the log was never flushed, and AssignTopicID writes the file again
 			l.log.Warn().Err(err).Str("path", path).Msg("ignoring partition.metadata, which is unreadable after a crash")
@@ -391,7 +391,7 @@ func (l *Log) loadActiveLocked(s *segment.Segment) error {
 	if err := l.growLocked(s, size, math.MaxInt64); err != nil {
 		return err
 	}
-	if s.MaxTimestamp != last.Key || s.Times.Entries > 0 && s.OffsetOfMax >= s.Next {
+	if s.MaxTimestamp != last.Key || (s.Times.Entries > 0 && s.OffsetOfMax >= s.Next) {
 		return &FormatError{l.file(s.Base, segment.TimeIndexSuffix), segment.ErrWrongIndex}
 	}
 	if s.TxnIndexEnd > s.Next {

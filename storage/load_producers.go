@@ -43,7 +43,7 @@ func (l *Log) spareSnapshotsLocked(offsets []int64, limits ...int64) (spare []in
 	for i := 0; i < len(offsets)-1; i++ {
 		at, next := offsets[i], offsets[i+1]
 		wanted := slices.ContainsFunc(limits, func(limit int64) bool { return at <= limit && limit < next })
-		if at < l.segments[0].Base || !wanted && !l.isBaseLocked(at) {
+		if at < l.segments[0].Base || (!wanted && !l.isBaseLocked(at)) {
 			spare = append(spare, at)
 		}
 	}

@@ -23,7 +23,7 @@ func crashedUnderOthers(fsys vfs.FS, dir string, clean bool) bool {
 	}
 	closed, _ := sidefile.Closed.Exists(fsys, dir) // an unreadable directory fails later
 	boot, booted := bootfile.Read(fsys, dir)
-	return closed || booted && !boot.CheckedCopies
+	return closed || (booted && !boot.CheckedCopies)
 }
 
 // dropStaleCopies removes klamm's copies of the checkpoints if they cannot be trusted, and sidefile.Closed.
@@ -89,7 +89,7 @@ func (l *Log) loadedStartLocked(entries []vfs.Entry) (start int64, remote bool) 
 	}
 	// The start of a tiered log never rises to its first segment, because that would delete remote records.
 	start = e.decided(false)
-	remote = l.HasOffloaded() || l.cfg.Tiered && start >= e.firstSegment
+	remote = l.HasOffloaded() || (l.cfg.Tiered && start >= e.firstSegment)
 	if remote {
 		start = e.decided(true)
 	}

@@ -78,7 +78,7 @@ func (l *Log) deleteSegmentsBelow(offset int64) (int, error) {
 	removed := 0
 	for {
 		l.mu.Lock()
-		if err := l.usableLocked(); err != nil || len(l.segments) == 1 || l.segments[1].Base > offset || l.segments[0] == l.held && !l.owner.Full() {
+		if err := l.usableLocked(); err != nil || len(l.segments) == 1 || l.segments[1].Base > offset || (l.segments[0] == l.held && !l.owner.Full()) {
 			l.mu.Unlock()
 			if removed > 0 && err == nil {
 				err = l.syncRemoval()

@@ -35,7 +35,7 @@ func (l *Log) confirmMaxTimestamp(s *segment.Segment) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
-	case s.Claim == nil || s.Claim.End != 0 && *s.Claim != claim: // a truncation has replaced it
+	case s.Claim == nil || (s.Claim.End != 0 && *s.Claim != claim): // a truncation has replaced it
 	case segment.IsDamage(err):
 		s.Claim.Entry, s.Claim.Damage = claim.Entry, err
 	case err != nil:

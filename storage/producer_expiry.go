@@ -52,7 +52,7 @@ func (l *Log) dropIdleProducers(loaded time.Time, nowMs, restoredUntilMs int64) 
 	latest := l.latestProducersFrom(restoredUntilMs - idleMs)
 	l.dropProducers(func(p *producer.Entry) bool {
 		restoredIdle := isRestored(p, loaded) && 0 <= p.LastTimestamp && p.LastTimestamp <= restoredUntilMs-idleMs && lastOffsetOf(p) < latest
-		return p.Expired(nowMs, idleMs) || restoredIdle && p.TxnFirstOffset == producer.NoTxn
+		return p.Expired(nowMs, idleMs) || (restoredIdle && p.TxnFirstOffset == producer.NoTxn)
 	})
 }
 

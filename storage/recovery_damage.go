@@ -77,10 +77,10 @@ func (l *Log) suspectEndLocked(s *segment.Segment, next int64) {
 // Otherwise it truncates the log there.
 func (l *Log) keepsLocked(i int, r damage.Range) bool {
 	closed := i < len(l.segments)-1
-	if !l.opts.KeepDamage || !closed && r.From == r.To || r.To-l.segments[i].Base > math.MaxInt32 {
+	if !l.opts.KeepDamage || (!closed && r.From == r.To) || r.To-l.segments[i].Base > math.MaxInt32 {
 		return false
 	}
-	return l.opts.Clean || r.From < l.syncedLocked() || closed && l.segments[i+1].Base <= l.syncedLocked()
+	return l.opts.Clean || r.From < l.syncedLocked() || (closed && l.segments[i+1].Base <= l.syncedLocked())
 }
 
 // tornLocked reports whether a range is a partial batch at the end of a log after a crash. No

@@ -345,11 +345,11 @@ func (r *repair) replaceLocked(out *scratch, fresh *segment.Segment, left findin
 func (r *repair) rederivesFromLocked(fresh *segment.Segment) (base int64, isDue bool) {
 	d := &r.log.damage
 	hasDiscarded := slices.ContainsFunc(r.patches, func(p patch) bool { return len(p.discarded) > 0 })
-	if hasDiscarded || fresh.Base < d.replayedTo && d.replayedFrom < fresh.Next {
+	if hasDiscarded || (fresh.Base < d.replayedTo && d.replayedFrom < fresh.Next) {
 		d.outdated = append(d.outdated, fresh.Base)
 	}
 	mayWait := r.hadAllAborts && !slices.ContainsFunc(r.patches, func(p patch) bool { return p.hasFetched })
-	if len(d.outdated) == 0 || mayWait && len(r.log.damageLocked()) > 0 {
+	if len(d.outdated) == 0 || (mayWait && len(r.log.damageLocked()) > 0) {
 		return 0, false
 	}
 	base, d.outdated = slices.Min(d.outdated), nil
@@ -364,7 +364,7 @@ func (r *repair) learnEpochsLocked() error {
 		seen := p.epochs.Entries
 		unknown := p.Start == p.End && slices.ContainsFunc(seen, func(e EpochEntry) bool { return epochs.EpochFor(e.Start) != e.Epoch })
 		// An epoch from the middle would pass for that of the last record, and make the log diverge.
-		if !unknown || p.partial && p.To == l.leo {
+		if !unknown || (p.partial && p.To == l.leo) {
 			continue
 		}
 		epochs.Replace(p.From, p.To, seen)

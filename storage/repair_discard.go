@@ -176,7 +176,7 @@ func hasOnlyRecords(r damage.Range, damaged []byte) bool {
 	next, position := r.From, r.Start
 	for b := batch.Batch(damaged); len(b) >= batch.HeaderSize && b.BaseOffset() == next && b.Size() >= batch.HeaderSize; {
 		// One damaged field must not hide a marker.
-		if b.Size() == markerBytes && (b.IsControl() || b.HasProducerID() && b.BaseSequence() < 0) {
+		if b.Size() == markerBytes && (b.IsControl() || (b.HasProducerID() && b.BaseSequence() < 0)) {
 			return false
 		}
 		next, position, b = b.NextOffset(), position+int64(b.Size()), b[min(b.Size(), len(b)):]

@@ -113,7 +113,7 @@ func (r *repair) fill(ctx context.Context, p *patch, sources []Source) error {
 			}
 		}
 	}
-	if p.partial || p.size > 0 && p.End < r.scan.End {
+	if p.partial || (p.size > 0 && p.End < r.scan.End) {
 		return nil
 	}
 	return r.pad(p, p.To)
@@ -135,7 +135,7 @@ func (r *repair) wasCompacted(p *patch) bool {
 	l.mu.Lock()
 	cleaned := p.From < l.compaction.firstDirty
 	l.mu.Unlock()
-	return cleaned || p.sparse || p.Start == p.End && p.gaps > 1 || damage.ShowsCompaction(r.scan.File, r.scan.Base, p.Start)
+	return cleaned || p.sparse || (p.Start == p.End && p.gaps > 1) || damage.ShowsCompaction(r.scan.File, r.scan.Base, p.Start)
 }
 
 // fills reports whether a patch at the end of a segment has no room for a batch.
@@ -178,7 +178,7 @@ func (r *repair) stage(p *patch, data []byte) error {
 		p.noteGap(b)
 		p.hasFetched = true
 		p.epochs.Observe(protocol.LeaderEpoch(b.LeaderEpoch()), b.BaseOffset())
-		p.sparse = p.sparse || damage.Sparse(b) && b.RecordCount() > 0
+		p.sparse = p.sparse || (damage.Sparse(b) && b.RecordCount() > 0)
 		p.next, p.after, p.size, data = b.NextOffset(), b.NextOffset(), p.size+int64(b.Size()), rest
 	}
 	return nil
@@ -205,7 +205,7 @@ func (r *repair) hasEpoch(p *patch, b batch.Batch) bool {
 	// A later epoch shows that the records after the range have diverged, and have yet to be truncated.
 	// If the log learned that epoch, it would take them for part of it, and hide the divergence.
 	isUnknown := known < 0 && (following < 0 || epoch < following || isAtEnd)
-	return epoch == known || !p.Suspected && (isUnknown || epoch == -1 || epoch == following || between)
+	return epoch == known || (!p.Suspected && (isUnknown || epoch == -1 || epoch == following || between))
 }
 
 // pad extends a patch up to an offset with empty batches, one for each leader epoch, so that the

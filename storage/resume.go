@@ -59,7 +59,7 @@ func (l *Log) findResumePointLocked(entries []vfs.Entry) (r resumption) {
 	r.base, r.isIndexed = s.Base, r.sealed != slices.ContainsFunc(segment.IndexSuffixes[:], hasOpen)
 	r.hasTxnIndex = has(segment.TxnIndexSuffix) || hasOpen(segment.TxnIndexSuffix)
 	suspect := l.Incomplete() || len(l.damage.saved)+len(l.damage.orphans) > 0 || sidefile.Rescan.IsAmong(entries)
-	if suspect || l.opts.verifyReads == VerifyNone && !l.opts.Resume {
+	if suspect || (l.opts.verifyReads == VerifyNone && !l.opts.Resume) {
 		l.saveResumedAbortsLocked(r)
 	} else if r.isIndexed {
 		r.segment = s
@@ -77,7 +77,7 @@ func (l *Log) requestRescanLocked(base int64) {
 // removeOpenIndexes removes the open index files that no resume point needs.
 func (l *Log) removeOpenIndexes(entries []vfs.Entry, point resumption) error {
 	for _, e := range entries {
-		if !segment.IsOpenIndex(e.Name) || e.IsDir || point.segment != nil && strings.HasPrefix(e.Name, segment.FileName(point.segment.Base, "")) {
+		if !segment.IsOpenIndex(e.Name) || e.IsDir || (point.segment != nil && strings.HasPrefix(e.Name, segment.FileName(point.segment.Base, ""))) {
 			continue
 		}
 		if err := durable.Remove(l.fs, filepath.Join(l.path, e.Name)); err != nil {

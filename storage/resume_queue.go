@@ -93,7 +93,7 @@ func (q *resumeQueue) addOpened(l *Log) error {
 	scanBytes, indexBytes := l.unresumedLocked()
 	isSynced := l.flushedTo >= l.leo
 	l.mu.Unlock()
-	if isSynced && scanBytes >= longScanBytes || scanBytes >= q.minBytes && q.indexBytes.Add(indexBytes) > q.maxIndexBytes {
+	if (isSynced && scanBytes >= longScanBytes) || (scanBytes >= q.minBytes && q.indexBytes.Add(indexBytes) > q.maxIndexBytes) {
 		return l.TakeResumePoint()
 	}
 	return nil
@@ -127,7 +127,7 @@ func (q *resumeQueue) round(ctx context.Context) bool {
 		if ctx.Err() != nil {
 			break
 		}
-		if w.due && left > 0 || indexBytes > q.maxIndexBytes {
+		if (w.due && left > 0) || indexBytes > q.maxIndexBytes {
 			_ = w.log.TakeResumePoint() // the log is gone, or the error is logged
 			q.requeue(w.log)
 			left, indexBytes = left-1, indexBytes-w.indexBytes

@@ -111,7 +111,7 @@ func (l *Log) expire(highWatermark int64) (Retained, error) {
 	size, age := l.rollAtLocked()
 	// The leader has deleted all records of the active segment.
 	obsolete := l.start.follows && active.Size > 0 && l.logStart >= l.leo
-	if n == len(l.segments) || obsolete || active.Size > 0 && (active.Size > size && l.owner.tight() || now.Sub(active.Created).Milliseconds() > age) {
+	if n == len(l.segments) || obsolete || (active.Size > 0 && ((active.Size > size && l.owner.tight()) || now.Sub(active.Created).Milliseconds() > age)) {
 		err := l.rollLocked(appendSet{first: l.leo, next: l.leo})
 		if err != nil && !isFull(err) {
 			return r, err
@@ -194,7 +194,7 @@ func expired(segments []agedSegment, keep retention) int {
 		size += s.Size
 	}
 	for i, s := range segments {
-		if s.Active && s.Size == 0 || s.End > keep.HighWatermark {
+		if (s.Active && s.Size == 0) || s.End > keep.HighWatermark {
 			return i
 		}
 		tooMuch := keep.Bytes >= 0 && size-s.Size >= keep.Bytes

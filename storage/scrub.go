@@ -149,14 +149,14 @@ func (c *scrubber) scrubSegment(ctx context.Context, in *inspection) error {
 	}}
 	next, irregular := scan.Base, len(l.Damage()) > 0
 	checkGap := func(to, position int64) {
-		irregular = irregular || next < to && scan.Gap(damage.Range{From: next, To: to, Start: position}, position == scan.End) != damage.Harmless
+		irregular = irregular || (next < to && scan.Gap(damage.Range{From: next, To: to, Start: position}, position == scan.End) != damage.Harmless)
 	}
 	check := segment.Check{
 		Dir: l.Path(), File: scan.File, Base: scan.Base, End: scan.To, Size: scan.End,
 		Visit: func(b batch.Batch, position int64) error {
 			checkGap(b.BaseOffset(), position)
 			epoch := scan.Epoch(b.BaseOffset())
-			next, irregular = b.NextOffset(), irregular || epoch >= 0 && epoch != b.LeaderEpoch()
+			next, irregular = b.NextOffset(), irregular || (epoch >= 0 && epoch != b.LeaderEpoch())
 			return nil
 		},
 	}

@@ -95,7 +95,7 @@ func (d *Dir) Full() bool {
 		return false
 	}
 	at := d.space.exhausted.Load()
-	return d.space.full.Load() || at != nil && time.Since(*at) < exhaustedFor
+	return d.space.full.Load() || (at != nil && time.Since(*at) < exhaustedFor)
 }
 
 // look reads the volume's size and free space from the file system. If that fails, the previous

@@ -180,7 +180,7 @@ func (s *Store) saveLogStart(d *Dir, tp protocol.TopicPartition, starts logStart
 	d.checkpoint.Lock()
 	named, decided := d.logStarts[tp], recordedStart(d.decidedStarts[tp])
 	d.checkpoint.Unlock()
-	if decided == starts.decided && (named == starts.checkpoint || starts.checkpoint == 0 && named <= decided.offset()) {
+	if decided == starts.decided && (named == starts.checkpoint || (starts.checkpoint == 0 && named <= decided.offset())) {
 		return d.Err()
 	}
 	return s.checkpointLogStarts(d)

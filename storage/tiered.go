@@ -140,7 +140,7 @@ func (l *Log) Offload(end int64, lastEpoch protocol.LeaderEpoch) error {
 // A log whose start has moved back knows no epoch for the batches that it still lacks.
 func (l *Log) agreesLocked(end int64, lastEpoch protocol.LeaderEpoch) bool {
 	epoch := l.epochs.EpochFor(end - 1)
-	return epoch == lastEpoch || epoch < 0 && end <= l.missingStartEndLocked()
+	return epoch == lastEpoch || (epoch < 0 && end <= l.missingStartEndLocked())
 }
 
 // markOffloaded creates sidefile.Tiered. The caller holds syncing.

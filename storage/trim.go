@@ -137,7 +137,7 @@ func (t *trim) findStart() error {
 		}
 		seen.Next = b.NextOffset()
 		old := b.MaxTimestamp() > segment.NoTimestamp && tooOld(b.MaxTimestamp(), t.keep.NowMs, t.keep.Ms)
-		if seen.Next > t.keep.HighWatermark || !old && walk.Position > t.excess && seen.Next > t.logStart {
+		if seen.Next > t.keep.HighWatermark || (!old && walk.Position > t.excess && seen.Next > t.logStart) {
 			return nil
 		}
 		t.newestMs = max(t.newestMs, b.MaxTimestamp())

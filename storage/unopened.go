@@ -140,7 +140,7 @@ func (s *Store) openLate(tp protocol.TopicPartition, topicID protocol.UUID) (*Lo
 	for _, d := range s.dirs {
 		f := (foundLog{dir: d, tp: tp, path: filepath.Join(d.path, tp.String())})
 		if d.Err() == nil {
-			if _, err := s.fs.Stat(f.path); err == nil || u != nil && !errors.Is(err, fs.ErrNotExist) {
+			if _, err := s.fs.Stat(f.path); err == nil || (u != nil && !errors.Is(err, fs.ErrNotExist)) {
 				copies = append(copies, f)
 			}
 		}

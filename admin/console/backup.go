@@ -98,7 +98,7 @@ func (v *viewer) pointsCard(ctx context.Context, q query, status *admin.RemoteSt
 	return card(cardTop("Recovery points", choose(whyUnlisted == "", number(len(times)), whyUnlisted), manualURL(strings.TrimPrefix(backupManual, "docs/")), "How to restore"),
 		pagedTable(q, times, []string{"Point.mono.quarter", "State.quarter", "Age"}, func(ms int64) []any {
 			// Brokers do not say whether a held or lost point is atomic.
-			known := len(listed) > 0 && !slices.Contains(b.LostMs, ms) || ms == b.NewestMs
+			known := (len(listed) > 0 && !slices.Contains(b.LostMs, ms)) || ms == b.NewestMs
 			return []any{grammar.FormatTime(ms), group(
 				choose(atomic[ms], pill(good, "atomic"), g.If(known, pill(neutral, "not atomic"))), " ",
 				g.If(slices.Contains(b.HeldMs, ms), pill(warn, "held")), g.If(slices.Contains(b.LostMs, ms), pill(bad, "lost"))), ago(ms)}

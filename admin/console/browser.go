@@ -40,7 +40,7 @@ func (l *Login) browserOf(r *http.Request) (browser, error) {
 	b := browser{address: addressOf(r.RemoteAddr), usesTLS: r.TLS != nil}
 	schemes, hops := headerList(r, "X-Forwarded-Proto"), headerList(r, "X-Forwarded-For")
 	if !l.trusts(b.address) {
-		if b.usesTLS || len(schemes) == 0 && isLocal(r) {
+		if b.usesTLS || (len(schemes) == 0 && isLocal(r)) {
 			return b, nil
 		}
 		return b, needsHTTPS("Start the console with --https-cert and --https-key. If " + b.address.String() +

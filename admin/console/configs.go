@@ -19,7 +19,7 @@ func (v *viewer) configsCard(ctx context.Context, q query, resource admin.Config
 	if err != nil {
 		return nil, err
 	}
-	entries = slices.DeleteFunc(entries, func(e admin.ConfigEntry) bool { return !q.matches(e.Name) || q.Has("set") && e.IsDefault() })
+	entries = slices.DeleteFunc(entries, func(e admin.ConfigEntry) bool { return !q.matches(e.Name) || (q.Has("set") && e.IsDefault()) })
 	return card(q.form([]string{"name", "id", "view"}, q.search("Filter by name"), q.checkbox("Hide defaults", "set"), submit("Apply")),
 		pagedTable(q, entries, []string{"Name.mono.name.path", "Value.text", "Source.tight"}, func(e admin.ConfigEntry) []any {
 			return []any{named(e.Name), configValue(e), pill(choose(e.IsDefault(), neutral, accent), words(strings.TrimSuffix(e.Source, "_CONFIG")))}

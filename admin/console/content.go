@@ -58,7 +58,7 @@ func (q query) notationFields() g.Node {
 
 // resolve replaces asAuto, and a notation that does not fit the bytes.
 func (n notation) resolve(b []byte) notation {
-	if n == asText || n == asHex || n == asInteger && slices.Contains([]int{1, 2, 4, 8}, len(b)) {
+	if n == asText || n == asHex || (n == asInteger && slices.Contains([]int{1, 2, 4, 8}, len(b))) {
 		return n
 	}
 	binary := func(r rune) bool { return unicode.IsControl(r) && r != '\t' && r != '\n' && r != '\r' }

@@ -59,5 +59,5 @@ func hostOf(hostPort string) string {
 func (c *Console) knowsHost(host string) bool {
 	is := func(name string) bool { return strings.EqualFold(name, host) }
 	_, err := netip.ParseAddr(host)
-	return err == nil || is("localhost") || host != "" && slices.ContainsFunc(c.cfg.Hosts, is)
+	return err == nil || is("localhost") || (host != "" && slices.ContainsFunc(c.cfg.Hosts, is))
 }

@@ -53,7 +53,7 @@ func (v *viewer) readRecord(ctx context.Context, q query, decoder admin.Decoder)
 	if err != nil {
 		return found, err
 	}
-	if offset < p.StartOffset || p.HighWatermark >= 0 && offset >= p.HighWatermark {
+	if offset < p.StartOffset || (p.HighWatermark >= 0 && offset >= p.HighWatermark) {
 		return found, notFoundf("%s-%d has no offset %d. Its log starts at %d, and its high watermark is %d.", t.Name, p.Partition, offset, p.StartOffset, p.HighWatermark)
 	}
 	from, _ := admin.ParsePosition(fmt.Sprint(offset), time.Time{}) // every offset is a position

@@ -80,7 +80,7 @@ func isRoute(path string) bool {
 
 // takesForm reports whether a path accepts a POST.
 func (c *Console) takesForm(path string) bool {
-	return c.cfg.AllowChanges && routePaths()[path] || c.sessions != nil && (path == loginPath || path == logoutPath)
+	return (c.cfg.AllowChanges && routePaths()[path]) || (c.sessions != nil && (path == loginPath || path == logoutPath))
 }
 
 func (c *Console) handler() http.Handler {

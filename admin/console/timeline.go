@@ -56,14 +56,14 @@ func (v *viewer) timeline(ctx context.Context, q query) (g.Node, error) {
 	var steps []step // newest first
 	text, kind := q.filterText(), q.Get("kind")
 	for _, s := range slices.Backward(t.Steps) {
-		if only != nil && s.Concerns(*only) || only == nil && (text == "" || s.Mentions(text)) {
+		if (only != nil && s.Concerns(*only)) || (only == nil && (text == "" || s.Mentions(text))) {
 			category, headline := s.Summary(only)
 			steps = append(steps, step{s, category, clip(headline)})
 		}
 	}
 	overview := lanes(q, steps)
 	p := paginate(q, slices.DeleteFunc(steps, func(s step) bool {
-		return until.Excludes(s.Last, s.TimestampMs) || kind != "" && kind != s.category.String()
+		return until.Excludes(s.Last, s.TimestampMs) || (kind != "" && kind != s.category.String())
 	}))
 	list, err := stepList(t, p.rows, only)
 	return group(

@@ -21,7 +21,7 @@ func (v *viewer) topics(ctx context.Context, q query) (g.Node, error) {
 		return nil, err
 	}
 	topics = slices.DeleteFunc(topics, func(t admin.TopicSummary) bool {
-		return !q.matches(t.Name) || q.Has("impaired") && t.Offline+t.UnderReplicated == 0
+		return !q.matches(t.Name) || (q.Has("impaired") && t.Offline+t.UnderReplicated == 0)
 	})
 	usage, rates := v.diskUsage(ctx), v.rates.Load()
 	sized := usage.TopicSizes(topics)

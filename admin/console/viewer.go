@@ -82,7 +82,7 @@ func (v *viewer) keepSampling(ctx context.Context, take func() time.Duration) {
 		}
 		pause := take()
 		release()
-		for i := 0; i == 0 || i < awayPauses && v.isAway(); i++ {
+		for i := 0; i == 0 || (i < awayPauses && v.isAway()); i++ {
 			if !wait.Sleep(ctx, pause) {
 				return
 			}

@@ -56,7 +56,7 @@ func (w *workspace) recordBoots(isLockedInThisBoot map[string]bool) error {
 	for _, dir := range w.cfg.Dirs.Log {
 		_, isClean, err := cleanmark.Read(fsys, dir)
 		recorded, isRecorded := bootfile.Read(fsys, dir)
-		if err != nil || isClean || isRecorded && recorded.BrokerEpoch >= last.Epoch {
+		if err != nil || isClean || (isRecorded && recorded.BrokerEpoch >= last.Epoch) {
 			continue
 		}
 		boot := bootfile.Record{BrokerEpoch: last.Epoch, IsKafka: true}

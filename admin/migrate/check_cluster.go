@@ -44,7 +44,7 @@ func CheckCluster(ctx context.Context, c *admin.Client) (*Report, error) {
 	}
 	tieredByKlamm := false
 	for _, f := range features {
-		tieredByKlamm = tieredByKlamm || f.Name == feature.Remote && f.Level > 0
+		tieredByKlamm = tieredByKlamm || (f.Name == feature.Remote && f.Level > 0)
 		r.checkFeature(f.Name, f.Level)
 	}
 	tiered, err := r.checkBrokers(ctx, c, health.Brokers)

@@ -107,7 +107,7 @@ func hasLog(metadata string) (bool, error) {
 
 func showsLog(entry os.DirEntry) bool {
 	id, isCheckpoint := snapshot.ParseFileName(entry.Name())
-	return entry.Name() == sidefile.RaftStore.Name || filepath.Ext(entry.Name()) == ".log" || isCheckpoint && id.Offset > 0 || entry.IsDir()
+	return entry.Name() == sidefile.RaftStore.Name || filepath.Ext(entry.Name()) == ".log" || (isCheckpoint && id.Offset > 0) || entry.IsDir()
 }
 
 // lacksRaftStore reports whether a metadata log exists without raft.db. A first start that fails
@@ -125,7 +125,7 @@ func lacksRaftStore(dir string) (bool, error) {
 		return false, err
 	}
 	return slices.ContainsFunc(entries, func(e os.DirEntry) bool {
-		return showsLog(e) && !isEmptyFirstSegment(e) || e.Name() == sidefile.QuorumState.Name || raftlog.IsStoreFile(e.Name())
+		return (showsLog(e) && !isEmptyFirstSegment(e)) || e.Name() == sidefile.QuorumState.Name || raftlog.IsStoreFile(e.Name())
 	}), err
 }
 

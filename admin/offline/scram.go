@@ -72,7 +72,7 @@ func saltedPassword(mechanism scram.Mechanism, fields map[string]string, c *reco
 	given, hasSalted := fields["saltedpassword"]
 	_, hasSalt := fields["salt"]
 	switch {
-	case hasPassword == hasSalted || hasPassword && password == "":
+	case hasPassword == hasSalted || (hasPassword && password == ""):
 		return nil, invalidf("You must supply one of 'password' or 'saltedpassword' to add-scram")
 	case hasPassword:
 		return mechanism.SaltedPassword(password, c.Salt, int(c.Iterations))

@@ -99,7 +99,7 @@ func listedVoters(cfg *config.Config) []config.Voter {
 
 func isWholeQuorum(cfg *config.Config) bool {
 	voters := listedVoters(cfg)
-	return cfg.Node.IsController && (len(voters) == 1 || len(voters) == 0 && !namesOtherControllers(cfg))
+	return cfg.Node.IsController && (len(voters) == 1 || (len(voters) == 0 && !namesOtherControllers(cfg)))
 }
 
 // firstControllers returns the format option for a controller of a dynamic quorum.
@@ -146,7 +146,7 @@ func namesOtherControllers(cfg *config.Config) bool {
 // shellWord is text as one word of a shell's command line.
 func shellWord(text string) string {
 	if strings.ContainsFunc(text, func(r rune) bool {
-		return !strings.ContainsRune("/._-=:,@+%", r) && (r < '0' || r > '9' && r < 'A' || r > 'Z' && r < 'a' || r > 'z')
+		return !strings.ContainsRune("/._-=:,@+%", r) && (r < '0' || (r > '9' && r < 'A') || (r > 'Z' && r < 'a') || r > 'z')
 	}) {
 		return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 	}

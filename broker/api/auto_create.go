@@ -93,7 +93,7 @@ func (a *AutoCreate) addLocked(names []string, origin controllerclient.Origin) {
 	for _, name := range names {
 		_, known := a.known[name]
 		_, configured := a.internal[name]
-		if known || protocol.IsInternalTopic(name) && !configured || len(a.known) >= maxAutoCreations {
+		if known || (protocol.IsInternalTopic(name) && !configured) || len(a.known) >= maxAutoCreations {
 			continue
 		}
 		a.known[name] = creationAttempt{refused: make(chan struct{})}

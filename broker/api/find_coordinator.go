@@ -38,7 +38,7 @@ func (a *Admin) findCoordinator(ctx context.Context, req *server.Request) server
 	body := req.Body.(*kmsg.FindCoordinatorRequest)
 	listener, topic := req.Conn.Listener, a.coordinatorTopic(ctx, body)
 	respond := func() server.Answer { return server.Answer{Response: a.coordinators(body, topic, listener)} }
-	if topic == "" || a.InternalTopics == nil || body.Version >= 4 && len(body.CoordinatorKeys) == 0 {
+	if topic == "" || a.InternalTopics == nil || (body.Version >= 4 && len(body.CoordinatorKeys) == 0) {
 		return respond()
 	}
 	if _, ok := a.Image().Topic(topic); ok {

@@ -82,7 +82,7 @@ func (f *validator) requireMember(name, member string, epoch int32, instance, ra
 	f.require(!blank(&name), "GroupId must not be empty.")
 	f.require(!blank(instance), "InstanceId must not be empty.")
 	f.require(!blank(rack), "RackId must not be empty.")
-	f.require(epoch >= -1 || epoch == -2 && instance != nil, "MemberEpoch must be at least -1, or -2 for a member with an InstanceId.")
+	f.require(epoch >= -1 || (epoch == -2 && instance != nil), "MemberEpoch must be at least -1, or -2 for a member with an InstanceId.")
 }
 
 func (h *Groups) consumerHeartbeat(_ context.Context, req *server.Request) server.Answer {

@@ -213,7 +213,7 @@ func (g *groupFetch) setOffsets(found []group.FoundOffset, img *metadata.Image, 
 	}
 	for _, f := range found {
 		topic, known := img.Topic(f.Topic)
-		if known && f.ID != protocol.ZeroUUID && f.ID != topic.ID || !known && version >= fetchByID {
+		if (known && f.ID != protocol.ZeroUUID && f.ID != topic.ID) || (!known && version >= fetchByID) {
 			continue
 		}
 		if n := len(g.topics); n == 0 || g.topics[n-1].name != f.Topic {

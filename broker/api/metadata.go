@@ -193,7 +193,7 @@ func (m *metadataBuilder) topics(req *kmsg.MetadataRequest) []kmsg.MetadataRespo
 	if req.IncludeTopicAuthorizedOperations {
 		operations = shared.TopicOperations
 	}
-	if req.Topics == nil || req.Version == 0 && len(req.Topics) == 0 {
+	if req.Topics == nil || (req.Version == 0 && len(req.Topics) == 0) {
 		all := make([]kmsg.MetadataResponseTopic, 0, m.img.NumTopics())
 		m.expected = metadataBlock
 		for t := range m.img.Topics() {
@@ -262,7 +262,7 @@ func (m *metadataBuilder) byName(version int16, name string, operations int32) k
 	r := kmsg.NewMetadataResponseTopic()
 	r.Topic = new(name)
 	r.IsInternal = visible && protocol.IsInternalTopic(name)
-	if !visible || m.autoCreate && !m.mayCreate(name) {
+	if !visible || (m.autoCreate && !m.mayCreate(name)) {
 		// Clients give up on this error, so a topic that was just created must not cause it.
 		r.ErrorCode, m.unknown = int16(protocol.ErrTopicAuthorizationFailed), m.unknown || visible
 		return r

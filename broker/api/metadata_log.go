@@ -197,7 +197,7 @@ func (m *MetadataLog) readCheckpoint(id snapshot.ID, offset int64, each func(bat
 	}
 	for s := record.NewScanner(io.NewSectionReader(f, position, size-position)); ; {
 		b, err := s.Next()
-		if err == io.EOF || err == nil && s.Position() > 0 && s.Position()+int64(len(b)) > maxMetadataPageBytes {
+		if err == io.EOF || (err == nil && s.Position() > 0 && s.Position()+int64(len(b)) > maxMetadataPageBytes) {
 			return nil
 		}
 		if err == nil {

@@ -58,7 +58,7 @@ type tail struct {
 
 // proves reports whether the commit of the append is enough for a reply.
 func (t tail) proves(h heldReply) bool {
-	return t.number > h.call.appends || h.level == proof.Recent && time.Since(t.began) < proof.Lease
+	return t.number > h.call.appends || (h.level == proof.Recent && time.Since(t.began) < proof.Lease)
 }
 
 // proofRound is one attempt to prove held replies. It belongs to its goroutine, which sends it to

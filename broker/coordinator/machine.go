@@ -122,7 +122,7 @@ type Timer struct {
 // And adds what follows from something else. The records of both must not be in
 // need of a Then of their own.
 func (o Outcome) And(more Outcome) Outcome {
-	if o.Then != nil && more.Then != nil || o.AfterCommit != nil && more.AfterCommit != nil {
+	if (o.Then != nil && more.Then != nil) || (o.AfterCommit != nil && more.AfterCommit != nil) {
 		panic("coordinator: both outcomes have a Then or an AfterCommit")
 	}
 	if len(o.Records) > 0 && len(more.Records) > 0 && o.Applied != more.Applied {

@@ -143,8 +143,8 @@ func (m *Manager) beginReset(p *Partition, log partitionLog, after *metadata.Par
 	defer p.mu.Unlock()
 	// A removal bumps the leader epoch. A removal and an addition bump the partition epoch twice.
 	mayHaveLeft := p.state.PartitionEpoch < 0 ||
-		after.PartitionEpoch >= p.state.PartitionEpoch+2 && after.LeaderEpoch > p.state.LeaderEpoch
-	missed := (m.missedTombstones.remove(p) || adding && mayHaveLeft) && p.config.Log.Compaction.Enabled && log.LEO() > log.LogStartOffset() &&
+		(after.PartitionEpoch >= p.state.PartitionEpoch+2 && after.LeaderEpoch > p.state.LeaderEpoch)
+	missed := (m.missedTombstones.remove(p) || (adding && mayHaveLeft)) && p.config.Log.Compaction.Enabled && log.LEO() > log.LogStartOffset() &&
 		!slices.Contains(after.ISR, p.local) && !slices.Contains(after.ELR, p.local)
 	if !missed {
 		return false

@@ -98,7 +98,7 @@ func (r *storeRecovery) keptAllWrites(d *storage.Dir, p *Partition) bool {
 		return false
 	}
 	// The clean shutdown of a later process says nothing of a reboot before it.
-	return clean && cleanEpoch == boot.BrokerEpoch || r.hasSamePageCache(d, p)
+	return (clean && cleanEpoch == boot.BrokerEpoch) || r.hasSamePageCache(d, p)
 }
 
 // hasSamePageCache reports whether the page cache has kept the writes of the process that a directory names.
@@ -154,7 +154,7 @@ func (r *storeRecovery) saveBoots() {
 	s := &r.startup
 	for _, d := range r.logs.Dirs() {
 		saved, isSaved := s.exceptions[d]
-		if isSaved && saved == 0 || d.Err() != nil {
+		if (isSaved && saved == 0) || d.Err() != nil {
 			continue
 		}
 		record := bootfile.Record{BootID: r.cfg.BootID, Mount: s.mounts[d], BrokerEpoch: r.cfg.ISR.Epoch()}
@@ -197,7 +197,7 @@ func (r *storeRecovery) openLog(p *Partition, after *metadata.Partition) (partit
 	if err != nil {
 		return nil, 0, err
 	}
-	if disk := log.local(); missing || unopened && disk.LEO() == 0 || expected && disk.Incomplete() {
+	if disk := log.local(); missing || (unopened && disk.LEO() == 0) || (expected && disk.Incomplete()) {
 		err = disk.MarkIncomplete()
 	}
 	return log, checkpointed, err

@@ -99,7 +99,7 @@ func (p *Partition) isRedundant(after *metadata.Partition) bool {
 	case counted && len(after.ISR) < effectiveMinInSync(p.config.MinInSyncReplicas, len(after.Replicas)-len(after.AddingReplicas)):
 		return false
 	}
-	return p.role == roleLeader || p.role == roleFollower && p.following.matchedIn >= p.state.UncleanEpoch
+	return p.role == roleLeader || (p.role == roleFollower && p.following.matchedIn >= p.state.UncleanEpoch)
 }
 
 // onlyWithdrawnRemain reports whether a reassignment leaves only withdrawn replicas in the ISR.

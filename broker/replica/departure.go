@@ -171,7 +171,7 @@ func (m *Manager) pollDepartures(ctx context.Context) (waiting bool) {
 		}
 		report := wire.Synced.Value(tags)
 		reported := len(report) == 8
-		if reported && int64(binary.BigEndian.Uint64(report)) >= q.offset || !reported && began.Sub(q.added.since) >= writebackDelay {
+		if (reported && int64(binary.BigEndian.Uint64(report)) >= q.offset) || (!reported && began.Sub(q.added.since) >= writebackDelay) {
 			durable = append(durable, q.added)
 		}
 	})

@@ -198,13 +198,13 @@ func (r *storeRecovery) flushedTopics() (ids []string) {
 		e := topics[p.topicID]
 		e.listed = e.listed || state.listed
 		e.sinceStart = e.sinceStart || state.start == sinceProcessStart
-		e.hasUnsyncedRecords = e.hasUnsyncedRecords || !state.synced && state.start != sinceCreation
+		e.hasUnsyncedRecords = e.hasUnsyncedRecords || (!state.synced && state.start != sinceCreation)
 		topics[p.topicID] = e
 		f.settled = f.settled && state.synced
 	}
 	for id, e := range topics {
 		lacksTopic := func(d *storage.Dir) bool { return d.Err() == nil && !r.syncedAllWrites(d, id) }
-		if e.listed || !e.hasUnsyncedRecords || e.sinceStart && !slices.ContainsFunc(r.logs.Dirs(), lacksTopic) {
+		if e.listed || !e.hasUnsyncedRecords || (e.sinceStart && !slices.ContainsFunc(r.logs.Dirs(), lacksTopic)) {
 			topics[id], ids = evidence{listed: true}, append(ids, id.String())
 		}
 	}

@@ -97,7 +97,7 @@ func (p *Partition) AppendAsFollower(at Position, batches []byte, highWatermark,
 func (p *Partition) TryAppendAsFollower(at Position, batches []byte, highWatermark, leaderLogStart int64) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.rewritten != nil || len(batches) > 0 && (batch.Batch(batches).BaseOffset() < at.Offset || leaderLogStart > at.Offset) {
+	if p.rewritten != nil || (len(batches) > 0 && (batch.Batch(batches).BaseOffset() < at.Offset || leaderLogStart > at.Offset)) {
 		return ErrRewriting
 	}
 	if err := p.checkPositionLocked(at); err != nil {
@@ -138,7 +138,7 @@ func (p *Partition) appendFetchedLocked(at Position, batches []byte, highWaterma
 	// A follower's high watermark cannot exceed its LEO.
 	leo := p.log.LEO()
 	p.following.leaderHighWatermark = highWatermark
-	p.following.hasBacklog = leo < highWatermark || at.showsBacklog(len(batches)) && len(p.isr.committed) < p.minInSyncLocked()
+	p.following.hasBacklog = leo < highWatermark || (at.showsBacklog(len(batches)) && len(p.isr.committed) < p.minInSyncLocked())
 	if committed := min(highWatermark, leo); committed > p.highWatermark {
 		p.highWatermark = committed
 		if !p.waiters.empty() {
@@ -161,7 +161,7 @@ func (p *Partition) Truncate(at Position, epoch protocol.LeaderEpoch, end int64)
 func (p *Partition) truncateDivergedLocked(at Position, epoch protocol.LeaderEpoch, end int64) error {
 	offset, committed := divergence(epoch, end, p.log.EndOffsetFor), p.highWatermark
 	truncate, to := p.log.TruncateTo, offset
-	if p.undoesCompactionLocked(offset) || p.config.Log.Tiered && offset < localStart(p.log) {
+	if p.undoesCompactionLocked(offset) || (p.config.Log.Tiered && offset < localStart(p.log)) {
 		truncate, to = p.log.TruncateFullyAndStartAt, min(offset, p.log.LogStartOffset())
 	}
 	if err := p.truncateLocked(truncate, to); err != nil {

@@ -85,7 +85,7 @@ func nextISR(in isrInput) []protocol.NodeID {
 	isr := make([]protocol.NodeID, 0, len(in.committed)+1)
 	for _, id := range in.committed {
 		i := slices.IndexFunc(in.followers, func(f follower) bool { return f.id == id })
-		if id == in.local || i >= 0 && !in.lags(in.followers[i]) {
+		if id == in.local || (i >= 0 && !in.lags(in.followers[i])) {
 			isr = append(isr, id)
 		}
 	}

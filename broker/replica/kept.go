@@ -180,7 +180,7 @@ func (r *storeRecovery) noteElection(p *Partition, disk *storage.Log, after *met
 	lostOwn := unconfirmed && disk.Incomplete() && !o.neverWritten
 	var reason string
 	switch {
-	case lostOwn && (unclean || leads && !r.startup.compares.Load()):
+	case lostOwn && (unclean || (leads && !r.startup.compares.Load())):
 		reason = fmt.Sprintf("the log of broker %d was missing or cut short", p.local)
 		if o.newDirectory {
 			reason = fmt.Sprintf("broker %d has the new log directory %s", p.local, disk.Dir().ID())

@@ -29,7 +29,7 @@ func (p *Partition) uncleanLocked(after *metadata.Partition) bool {
 	}
 	isr := p.isr.committed
 	return p.state.PartitionEpoch >= 0 && after.LeaderRecovery == recovering &&
-		(p.state.LeaderRecovery != recovering || len(isr) > 0 && !slices.Contains(isr, p.local))
+		(p.state.LeaderRecovery != recovering || (len(isr) > 0 && !slices.Contains(isr, p.local)))
 }
 
 // followerDiverges records a follower's diverging fetch.
@@ -56,7 +56,7 @@ func (p *Partition) recordTruncationLocked(f *follower, offset int64) {
 	if d.highWatermark != Never {
 		loss.Committed = max(offset, min(d.highWatermark, d.end))
 	}
-	if loss.IsZero() || loss.Committed == offset && p.state.LeaderRecovery != recovering {
+	if loss.IsZero() || (loss.Committed == offset && p.state.LeaderRecovery != recovering) {
 		return
 	}
 	f.loss = f.loss.With(loss)

@@ -95,7 +95,7 @@ func (m *Manager) runQueuedSyncs(p *Partition) {
 	p.mu.Lock()
 	log, undecided := p.onlineLogLocked(), p.logMayChangeLocked()
 	p.mu.Unlock()
-	if isComplete && (log == nil || !undecided && !m.recovery.hasUnsavedLoss(p) && log.MarkComplete() == nil) {
+	if isComplete && (log == nil || (!undecided && !m.recovery.hasUnsavedLoss(p) && log.MarkComplete() == nil)) {
 		m.maintenance.complete.remove(p)
 	}
 	if m.maintenance.added.remove(p) && log != nil {

@@ -143,7 +143,7 @@ func (p *Partition) lookupInBothTiers(ctx context.Context, log partitionLog, tim
 		return noOffset, errNoTier
 	}
 	found, ok, err := p.tier.FindTimestamp(ctx, p, timestamp, below)
-	if err != nil || !ok || timestamp == MaxTimestamp && found.TimestampMs < local.Timestamp {
+	if err != nil || !ok || (timestamp == MaxTimestamp && found.TimestampMs < local.Timestamp) {
 		return local, err
 	}
 	return FoundOffset{Timestamp: found.TimestampMs, Offset: found.Offset, LeaderEpoch: found.Epoch}, nil

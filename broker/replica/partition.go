@@ -370,9 +370,9 @@ func (p *Partition) stop(reason protocol.Error) {
 func (p *Partition) park(at *waitEntry) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !(p.role == roleLeader || p.role == roleFollower && at.cond.FollowerToo) || p.state.LeaderEpoch != at.cond.LeaderEpoch ||
+	if !(p.role == roleLeader || (p.role == roleFollower && at.cond.FollowerToo)) || p.state.LeaderEpoch != at.cond.LeaderEpoch ||
 		p.highWatermark >= at.cond.HighWatermark || p.log.LEO() >= at.cond.LEO ||
-		at.cond.Download.wakeups > 0 && p.remoteWakeups.Load() >= at.cond.Download.wakeups ||
+		(at.cond.Download.wakeups > 0 && p.remoteWakeups.Load() >= at.cond.Download.wakeups) ||
 		p.meetsLowWatermarkLocked(at) {
 		at.waiter.signal()
 		return

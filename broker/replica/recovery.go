@@ -162,7 +162,7 @@ func (r *storeRecovery) maintain(started bool) {
 	if started {
 		r.recordProcess()
 	}
-	if r.losses.outdated.Swap(false) || len(r.losses.saved()) > 0 && time.Since(r.scanned) >= lossInterval {
+	if r.losses.outdated.Swap(false) || (len(r.losses.saved()) > 0 && time.Since(r.scanned) >= lossInterval) {
 		r.readLosses()
 		r.scanned = time.Now()
 	}
@@ -170,7 +170,7 @@ func (r *storeRecovery) maintain(started bool) {
 
 func (r *storeRecovery) hasLog(p *Partition) bool {
 	log, ok := r.logs.Get(p.tp)
-	return ok && log.TopicID() == p.topicID || r.logs.Unopened(p.tp)
+	return (ok && log.TopicID() == p.topicID) || r.logs.Unopened(p.tp)
 }
 
 func (r *storeRecovery) hasUnsavedLoss(p *Partition) bool { return r.losses.unsaved.has(p) }

@@ -27,7 +27,7 @@ func (p *Partition) checkRestoreLocked(req FetchRequest) error {
 	if !p.takesCopiesLocked() {
 		return nil
 	}
-	if req.Replica == protocol.NoNode && p.config.Restoring || req.Replica != protocol.NoNode && req.Offset > 0 && p.log.LEO() == 0 {
+	if (req.Replica == protocol.NoNode && p.config.Restoring) || (req.Replica != protocol.NoNode && req.Offset > 0 && p.log.LEO() == 0) {
 		return errRestoring
 	}
 	return nil

@@ -113,7 +113,7 @@ func (p *Partition) fetchRemote(out *Fetched, log partitionLog, req FetchRequest
 		}
 		return protocol.ErrOffsetMovedToTieredStorage
 	}
-	if req.SkipRemote || req.MaxBytes == 0 && !req.MinOneBatch {
+	if req.SkipRemote || (req.MaxBytes == 0 && !req.MinOneBatch) {
 		return nil
 	}
 	err = p.readBlocks(out, req, limit)

@@ -84,7 +84,7 @@ func previousEpoch(dirs []*storage.Dir) protocol.BrokerEpoch {
 	var previous protocol.BrokerEpoch = -1
 	for i, dir := range dirs {
 		epoch, clean := dir.CleanShutdown()
-		if !clean || i > 0 && epoch != previous {
+		if !clean || (i > 0 && epoch != previous) {
 			return -1
 		}
 		previous = epoch

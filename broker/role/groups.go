@@ -116,7 +116,7 @@ func (s *services) retireGroups(ctx context.Context) bool {
 	for _, call := range s.groups.SubmitAll(proof.Event{Event: group.Retire{}, Level: proof.None}) {
 		result, err := call.Wait(ctx)
 		members, _ := result.(int)
-		moving = moving || members > 0 || err != nil && ctx.Err() != nil
+		moving = moving || members > 0 || (err != nil && ctx.Err() != nil)
 	}
 	return moving
 }

@@ -186,7 +186,7 @@ func (t *internalTopics) problems() (all []problem.Problem) {
 	settled := img.Offset() >= 0 && (t.isAlone() || time.Since(grown) >= brokersSettleTime)
 	shareLevel, _ := img.Feature(feature.Share)
 	for _, topic := range coordinatorTopics {
-		if _, exists := img.Topic(topic.name); exists || topic.name == protocol.ShareGroupStateTopic && shareLevel == 0 {
+		if _, exists := img.Topic(topic.name); exists || (topic.name == protocol.ShareGroupStateTopic && shareLevel == 0) {
 			continue
 		}
 		needed, obstacle := t.refusal(topic.name)

@@ -41,7 +41,7 @@ func wasServed(dir string) bool {
 	hasBoot, _ := sidefile.Boot.Exists(vfs.OS(), dir)
 	boot, _ := bootfile.Read(vfs.OS(), dir)
 	hasStarts, _ := sidefile.LogStarts.Exists(vfs.OS(), dir)
-	return hasBoot && !boot.IsKafka || hasStarts
+	return (hasBoot && !boot.IsKafka) || hasStarts
 }
 
 // useReporter logs the unsupported features that the metadata uses, at startup

@@ -154,7 +154,7 @@ func incrementalRecords(img *metadata.Image, res metadata.Resource, ops []kmsg.I
 }
 
 func appendConfig(records []record.Record, res metadata.Resource, name, current string, isSet bool, next *string) []record.Record {
-	same := next == nil && !isSet || next != nil && isSet && *next == current
+	same := (next == nil && !isSet) || (next != nil && isSet && *next == current)
 	if same && res.Type != metadata.ResourceBroker {
 		return records
 	}

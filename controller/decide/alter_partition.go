@@ -131,7 +131,7 @@ func checkProposal(img *metadata.Image, broker protocol.NodeID, p *metadata.Part
 	}
 	for _, m := range isr {
 		b, ok := img.Broker(m.broker)
-		if !ok || b.Fenced || b.InControlledShutdown || m.epoch != -1 && m.epoch != b.Epoch {
+		if !ok || b.Fenced || b.InControlledShutdown || (m.epoch != -1 && m.epoch != b.Epoch) {
 			return protocol.ErrIneligibleReplica
 		}
 	}

@@ -44,9 +44,9 @@ func Bootstrap(formatted []record.Record, env Env) []record.Record {
 	for _, r := range records {
 		switch r := r.(type) {
 		case *record.FeatureLevel:
-			elr = elr || r.Name == feature.ELR && r.Level >= 1
+			elr = elr || (r.Name == feature.ELR && r.Level >= 1)
 		case *record.Config:
-			minISR = minISR || r.ResourceType == metadata.ResourceBroker && r.ResourceName == "" && r.Name == minISRKey
+			minISR = minISR || (r.ResourceType == metadata.ResourceBroker && r.ResourceName == "" && r.Name == minISRKey)
 		}
 	}
 	if elr && !minISR {

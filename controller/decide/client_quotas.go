@@ -141,7 +141,7 @@ func quotaKeysOf(entity metadata.QuotaEntity) (map[string]quotaKey, error) {
 		return userQuotaKeys, nil
 	case len(entity) > 1: // Kafka's message also lacks the space
 		return nil, protocol.Errorf(protocol.ErrInvalidRequest, "Invalid quota entity combination, IP entity shouldnot be combined with User or ClientId")
-	case ip != nil && (!hostPattern.MatchString(*ip) || numberPattern.MatchString(*ip) && !addressPattern.MatchString(*ip)):
+	case ip != nil && (!hostPattern.MatchString(*ip) || (numberPattern.MatchString(*ip) && !addressPattern.MatchString(*ip))):
 		return nil, protocol.Errorf(protocol.ErrInvalidRequest, "%s is not a valid IP or resolvable host.", *ip)
 	}
 	return ipQuotaKeys, nil

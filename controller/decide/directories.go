@@ -120,7 +120,7 @@ func loseDirs(img *metadata.Image, b *metadata.Broker, req *kmsg.BrokerHeartbeat
 	var leaving []hosted
 	for t, p := range img.PartitionsOn(b.ID) {
 		i := slices.Index(p.Replicas, b.ID)
-		if i >= len(p.Directories) || !slices.Contains(lost, p.Directories[i]) || !slices.Contains(p.ISR, b.ID) && p.Leader != b.ID {
+		if i >= len(p.Directories) || !slices.Contains(lost, p.Directories[i]) || (!slices.Contains(p.ISR, b.ID) && p.Leader != b.ID) {
 			continue
 		}
 		leaving = append(leaving, hosted{t, p})

@@ -196,7 +196,7 @@ func setAssignment(rec *record.PartitionChange, p *metadata.Partition, want targ
 // commits reports whether a leader with an ISR commits records. Below min.insync.replicas it does
 // if the ISR lacks only replicas that a reassignment adds.
 func (t *target) commits(isr []protocol.NodeID, r rules) bool {
-	return len(isr) >= r.minISR || len(isr) > 0 && containsAll(isr, clusterstate.Without(t.replicas, t.adding...))
+	return len(isr) >= r.minISR || (len(isr) > 0 && containsAll(isr, clusterstate.Without(t.replicas, t.adding...)))
 }
 
 // eligible returns the ELR for the target's ISR. The replicas that were in the ISR when it fell
@@ -222,7 +222,7 @@ func electClean(p *metadata.Partition, want target, elr []protocol.NodeID, r rul
 		return slices.Contains(want.replicas, id) && r.mayLead(id, want.directory(p, id))
 	}
 	clean := func(id protocol.NodeID) bool {
-		return (slices.Contains(want.isr, id) || len(want.isr) == 0 && slices.Contains(elr, id)) && online(id)
+		return (slices.Contains(want.isr, id) || (len(want.isr) == 0 && slices.Contains(elr, id))) && online(id)
 	}
 	healthy := func(id protocol.NodeID) bool { return clean(id) && !slices.Contains(r.evictions.Evicted, id) }
 	if want.preferred && healthy(want.replicas[0]) && !slices.Contains(r.behind(p), want.replicas[0]) {
@@ -358,7 +358,7 @@ func (l *Leaving) list(img *metadata.Image, broker protocol.NodeID, lostRecords 
 }
 
 func hasToLeave(p *metadata.Partition, broker protocol.NodeID, lostRecords bool) bool {
-	return p.Leader == broker || slices.Contains(p.ISR, broker) || lostRecords && slices.Contains(p.ELR, broker)
+	return p.Leader == broker || slices.Contains(p.ISR, broker) || (lostRecords && slices.Contains(p.ELR, broker))
 }
 
 // leaveISRs returns the changes that remove a broker from its partitions: as the leader, from the

@@ -243,7 +243,7 @@ func (e *mirrorEdit) changeTopic(c mirrorstate.TopicChange, policies *configPoli
 		why = "topic " + string(next)
 	}
 	state.FailingOver = next == mirrorstate.Paused && (state.FailingOver || c.FailingOver)
-	state.Promoting = next != mirrorstate.Mirroring && !state.FailingOver && (state.Promoting || c.Promoting && next == mirrorstate.Paused)
+	state.Promoting = next != mirrorstate.Mirroring && !state.FailingOver && (state.Promoting || (c.Promoting && next == mirrorstate.Paused))
 	if state.Promoting && next == mirrorstate.Promoted && next != state.State {
 		e.set(e.resource(), mirrorstate.PromotedKey(t.Name), new(strconv.Quote(c.ID)), why)
 	}

@@ -96,7 +96,7 @@ func (c candidates) best(lastLeader protocol.NodeID) candidate {
 	})
 	best := remaining[0]
 	for _, other := range remaining[1:] {
-		if order := other.Compare(best.Log); order > 0 || order == 0 && other.id == lastLeader {
+		if order := other.Compare(best.Log); order > 0 || (order == 0 && other.id == lastLeader) {
 			best = other
 		}
 	}
@@ -124,7 +124,7 @@ func (c candidates) hasUncommittedDamage(damaged candidate) bool {
 func (c candidates) contested(best candidate) bool {
 	return slices.ContainsFunc(c.reported, func(other candidate) bool {
 		if other.Rank < best.Rank {
-			return best.Overwrites(other.Log) || other.Complete && best.MayOverwrite(other.Log)
+			return best.Overwrites(other.Log) || (other.Complete && best.MayOverwrite(other.Log))
 		}
 		// If other only extends best, then best may be a restored copy that seems whole.
 		return other.MayOverwrite(best.Log) && !other.Overwrites(best.Log)
@@ -193,12 +193,12 @@ func (c candidates) electComplete(lastLeader protocol.NodeID, elr []protocol.Nod
 	anyComplete := slices.ContainsFunc(c.reported, func(one candidate) bool { return one.proven })
 	switch {
 	case missing == 0:
-		return best.elect(recoveryElection, !lossless && !anyComplete || c.contested(best))
+		return best.elect(recoveryElection, (!lossless && !anyComplete) || c.contested(best))
 	case lastIsWhole && last.waited && best.id == lastLeader && r.elr && r.minISR > 1 && c.lacksRepair(last):
 		return noElection // it could commit nothing, and a replica that is away may replace it without a loss
 	case lastIsWhole && last.waited:
 		// In flush mode, a follower can have synced records that the leader had not yet.
-		return best.elect(recoveryElection, !lossless && !c.hasAllCommitted(best) || c.contested(best))
+		return best.elect(recoveryElection, (!lossless && !c.hasAllCommitted(best)) || c.contested(best))
 	case len(c.pending)+len(c.unable) == 0 && c.hasAllCommitted(best):
 		return best.elect(recoveryElection, false)
 	case len(c.unable) == 0 || len(c.pending) > 0 || len(elr) > 0:
@@ -231,7 +231,7 @@ func (c candidates) electUnclean(p *metadata.Partition, want target, lastLeader 
 	}
 	// After a restart of several brokers, the first to return waits briefly for the others.
 	waited := len(c.away) == 0 || slices.ContainsFunc(c.reported, func(one candidate) bool { return one.waited })
-	if r.immediately || len(c.pending) == 0 && waited {
+	if r.immediately || (len(c.pending) == 0 && waited) {
 		return c.best(lastLeader).elect(uncleanElection, true)
 	}
 	return noElection

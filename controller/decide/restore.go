@@ -78,7 +78,7 @@ func backupBrokers(img *metadata.Image) (ids []protocol.NodeID) {
 		static := slices.ContainsFunc(b.Features, func(f record.FeatureRange) bool { return f.Name == feature.StaticBackup })
 		dynamic := img.Layers(b.ID, nil)
 		_, overridden := dynamic.BrokerValue(config.BackupIntervalKey)
-		if dynamic.Backup().Interval > 0 || static && !overridden {
+		if dynamic.Backup().Interval > 0 || (static && !overridden) {
 			ids = append(ids, b.ID)
 		}
 	}

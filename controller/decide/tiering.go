@@ -105,7 +105,7 @@ func (t *tiering) accept(res metadata.Resource, configs map[string]string) error
 	const policyKey = "log.cleanup.policy"
 	t.accepted[res] = configs
 	before, wasSet := t.img.Config(res, policyKey)
-	if after, set := configs[policyKey]; res.Type != metadata.ResourceBroker || set == wasSet && after == before {
+	if after, set := configs[policyKey]; res.Type != metadata.ResourceBroker || (set == wasSet && after == before) {
 		return nil
 	}
 	_, err := t.checkPolicy(nil)
@@ -131,7 +131,7 @@ func (t *tiering) accept(res metadata.Resource, configs map[string]string) error
 func (t *tiering) activate(records []record.Record) []record.Record {
 	if remoteActive(t.img) || !slices.ContainsFunc(records, func(rec record.Record) bool {
 		c, ok := rec.(*record.Config)
-		return ok && c.ResourceType == metadata.ResourceTopic && c.Value != nil && (c.Name == metadata.OriginConfig || c.Name == tieredKey && enablesTiering(*c.Value))
+		return ok && c.ResourceType == metadata.ResourceTopic && c.Value != nil && (c.Name == metadata.OriginConfig || (c.Name == tieredKey && enablesTiering(*c.Value)))
 	}) {
 		return records
 	}

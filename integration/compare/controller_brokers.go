@@ -68,7 +68,7 @@ func (c *conn) callAsBroker(req kmsg.Request) (kmsg.Response, error) {
 			return nil, err
 		}
 		code := fakebroker.ErrorCode(resp)
-		if code != kerr.NotController.Code && code != kerr.RequestTimedOut.Code || time.Now().After(deadline) {
+		if (code != kerr.NotController.Code && code != kerr.RequestTimedOut.Code) || time.Now().After(deadline) {
 			return resp, nil
 		}
 	}

@@ -114,7 +114,7 @@ func (n *Node) ofOwnRole(settings []string) []string {
 	return slices.DeleteFunc(slices.Clone(settings), func(setting string) bool {
 		key, _, _ := strings.Cut(setting, "=")
 		role := config.RoleOf(key)
-		return n.isProductionBroker() && role == config.Controllers || n.isProductionController() && role == config.Brokers
+		return (n.isProductionBroker() && role == config.Controllers) || (n.isProductionController() && role == config.Brokers)
 	})
 }
 

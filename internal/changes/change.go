@@ -71,7 +71,7 @@ func (c Change) isRoutine() bool {
 }
 
 func isBlank(f inspect.Change) bool {
-	return f.From == "" && (f.To == "[]" || f.To == "null" || f.To == "false") || f.From == "[]" && f.To == ""
+	return (f.From == "" && (f.To == "[]" || f.To == "null" || f.To == "false")) || (f.From == "[]" && f.To == "")
 }
 
 func (c Change) isSetting() bool {

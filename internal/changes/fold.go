@@ -168,7 +168,7 @@ func (c Change) sentence() string {
 		from, to := c.Fields[0].Text()
 		return "ACL " + c.Action + ": " + from + to
 	}
-	needsFields := c.Action == inspect.ActionChanged || c.isPartition() && c.Action != inspect.ActionDeleted
+	needsFields := c.Action == inspect.ActionChanged || (c.isPartition() && c.Action != inspect.ActionDeleted)
 	if !needsFields || len(c.Fields) == 0 {
 		return strings.TrimSpace(c.Subject + " " + c.Action)
 	}

@@ -25,7 +25,7 @@ type Range struct{ From, To inspect.At }
 
 // Contains reports whether the range has the record with this offset and time.
 func (r Range) Contains(offset, timeMs int64) bool {
-	early := r.From.Offset != nil && offset < *r.From.Offset || !r.From.Time.IsZero() && timeMs < r.From.Time.UnixMilli()
+	early := (r.From.Offset != nil && offset < *r.From.Offset) || (!r.From.Time.IsZero() && timeMs < r.From.Time.UnixMilli())
 	return !early && !r.To.Excludes(offset, timeMs)
 }
 

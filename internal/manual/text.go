@@ -47,7 +47,7 @@ func Text(target string) (string, error) {
 		found = withSection(pagesNamed(""), anchor)
 	}
 	switch {
-	case len(found) == 0 || len(pages) == 0 && anchor == "":
+	case len(found) == 0 || (len(pages) == 0 && anchor == ""):
 		return "", fmt.Errorf("the manual has no page or section %q; klamm manual lists the pages", target)
 	case len(found) > 1:
 		var choices []string

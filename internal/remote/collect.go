@@ -56,7 +56,7 @@ func (w *Writer) Collect(ctx context.Context, before time.Time) (left Garbage, _
 				return left, err
 			}
 		case isUpload, isManifest && id != w.Manifest.ID:
-			left.Waiting, left.Orphans = true, left.Orphans || isUpload && !w.Manifest.follows(upload)
+			left.Waiting, left.Orphans = true, left.Orphans || (isUpload && !w.Manifest.follows(upload))
 		}
 	}
 	return left, nil

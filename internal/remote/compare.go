@@ -102,7 +102,7 @@ func firstDifference(local, stored []byte) (offset int64, found bool) {
 			(ours.BaseOffset() != theirs.BaseOffset() || ours.CRC() != theirs.CRC()) {
 			return ours.BaseOffset(), true
 		}
-		if ours.IsLegacy() || !theirs.IsLegacy() && ours.NextOffset() <= theirs.NextOffset() {
+		if ours.IsLegacy() || (!theirs.IsLegacy() && ours.NextOffset() <= theirs.NextOffset()) {
 			ours, local, ourErr = batch.NextStored(local)
 		} else {
 			theirs, stored, theirErr = batch.NextStored(stored)

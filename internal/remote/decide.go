@@ -65,7 +65,7 @@ func (w *epochWalk) advanceTo(offset int64) {
 // The history whose last record has the higher epoch wins, and then the longer one.
 func (m *Manifest) Supersedes(r Replica) bool {
 	last := storage.EpochAt(r.Epochs, r.LEO-1)
-	return last < m.LastEpoch || last == m.LastEpoch && r.LEO < m.End
+	return last < m.LastEpoch || (last == m.LastEpoch && r.LEO < m.End)
 }
 
 // Retention is how much of a partition is kept. −1 is no limit.
@@ -89,7 +89,7 @@ func (m *Manifest) Expired(keep Retention, localBytes, nowMs int64) int64 {
 
 // Drops reports whether the oldest segment goes, given its age and the size of the log without it.
 func (r Retention) Drops(ageMs, remainingBytes int64) bool {
-	return r.Ms >= 0 && ageMs > r.Ms || r.Bytes >= 0 && remainingBytes >= r.Bytes
+	return (r.Ms >= 0 && ageMs > r.Ms) || (r.Bytes >= 0 && remainingBytes >= r.Bytes)
 }
 
 // Next returns the manifest with a matching leader's log start offset and further segments.

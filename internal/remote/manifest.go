@@ -127,7 +127,7 @@ func (m *Manifest) unpaged() []Segment {
 func (m *Manifest) validate() error {
 	next := m.LogStartOffset
 	for i, s := range m.Segments {
-		if s.Base < 0 || s.Base > next || i > 0 && s.Base < next || s.End <= next || s.Bytes <= 0 || s.IndexBytes <= 0 {
+		if s.Base < 0 || s.Base > next || (i > 0 && s.Base < next) || s.End <= next || s.Bytes <= 0 || s.IndexBytes <= 0 {
 			return fmt.Errorf("segment %s is empty or does not continue at offset %d", s.LogName(), next)
 		}
 		next = s.End

@@ -68,7 +68,7 @@ func (w *Writer) abandonedUpTo(ctx context.Context, r Replica, end int64) (_ Seg
 	want := storage.EpochAt(r.Epochs, end-1)
 	for _, s := range w.Manifest.Abandoned {
 		// The batches of a restored segment have the epochs of another partition.
-		if want < 0 || s.Restored || s.Base >= end || s.End < end || s.End > end && end < r.LocalStart {
+		if want < 0 || s.Restored || s.Base >= end || s.End < end || (s.End > end && end < r.LocalStart) {
 			continue
 		}
 		// Logs with the same leader epoch at an offset have the same records up to it (KIP-101).

@@ -57,7 +57,7 @@ func (w *Writer) IsOwner() bool { return w.owner }
 
 // Unsettled reports whether other replicas cannot rely on the newest manifest until a commit.
 func (w *Writer) Unsettled() bool {
-	return w.pending != nil || w.Manifest != nil && w.Top != w.Manifest.ID
+	return w.pending != nil || (w.Manifest != nil && w.Top != w.Manifest.ID)
 }
 
 // RolledBack reports whether the last listing lacked a manifest from which this writer has continued.
@@ -88,7 +88,7 @@ func (w *Writer) checkStore(ctx context.Context) error {
 
 // hasWritten reports whether a manifest of its epoch can be from this writer, once it is the owner.
 func (w *Writer) hasWritten(id ID) bool {
-	return id.isFence() || w.pending != nil && id == w.pending.ID || w.Manifest != nil && !w.Manifest.ID.Before(id)
+	return id.isFence() || (w.pending != nil && id == w.pending.ID) || (w.Manifest != nil && !w.Manifest.ID.Before(id))
 }
 
 func (w *Writer) checkFence(top ID) error {

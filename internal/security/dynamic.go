@@ -37,7 +37,7 @@ func (s *Security) resource() metadata.Resource {
 // log only after a controller has confirmed it, and may need these configs to reach one.
 func (s *Security) readStored() {
 	dir := filepath.Join(s.cfg.Node.Dirs.Metadata, protocol.MetadataTopic+"-0")
-	if entries, err := os.ReadDir(dir); errors.Is(err, fs.ErrNotExist) || err == nil && len(entries) == 0 {
+	if entries, err := os.ReadDir(dir); errors.Is(err, fs.ErrNotExist) || (err == nil && len(entries) == 0) {
 		return
 	}
 	img, err := inspect.Load(dir, inspect.At{})

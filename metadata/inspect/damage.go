@@ -122,7 +122,7 @@ func foreignFormat(start []byte) error {
 		}
 	}
 	// No offset is so large that its first byte is set.
-	if len(start) > 0 && start[0] != 0 || len(start) > magicPosition && start[magicPosition] != 2 {
+	if (len(start) > 0 && start[0] != 0) || (len(start) > magicPosition && start[magicPosition] != 2) {
 		return errors.New("the file does not start with a record batch, so it is not a metadata log or snapshot")
 	}
 	return nil
@@ -141,7 +141,7 @@ func (r *partReader) incomplete(rest []byte) error {
 		next = r.order.next
 	}
 	offset := binary.BigEndian.AppendUint64(nil, uint64(next))
-	if !bytes.HasPrefix(offset, rest[:min(len(rest), len(offset))]) || len(rest) > magicPosition && rest[magicPosition] != 2 {
+	if !bytes.HasPrefix(offset, rest[:min(len(rest), len(offset))]) || (len(rest) > magicPosition && rest[magicPosition] != 2) {
 		return fmt.Errorf("the last %d bytes are not the start of a batch at offset %d", len(rest), next)
 	}
 	return errUnfinished

@@ -85,7 +85,7 @@ func ParseObject(kind, name string) (Object, error) {
 				o.resource = metadata.Resource{Type: t, Name: strings.Replace(of, "<default>", "", 1)}
 			}
 		}
-		if o.resource.Type == 0 || of == "" && o.resource.Type != metadata.ResourceBroker {
+		if o.resource.Type == 0 || (of == "" && o.resource.Type != metadata.ResourceBroker) {
 			return o, fmt.Errorf("%q is not a config resource such as topics/orders, brokers/1, brokers or groups/billing", name)
 		}
 		o.name = strings.TrimSuffix(resourceTypes(o.resource.Type)+"/"+o.resource.Name, "/")
@@ -115,7 +115,7 @@ func (o Object) BrokerID() protocol.NodeID { return o.broker }
 // holds for a whole kind such as acls, and for the configs of a resource that may exist.
 func (o Object) MayBeEmpty(img *metadata.Image) bool {
 	required, ok := o.prerequisite()
-	return !ok || required != o && Exists(img, required.path())
+	return !ok || (required != o && Exists(img, required.path()))
 }
 
 // prerequisite returns the object that must exist for the name to be valid, if there is one. For configs, that
@@ -147,7 +147,7 @@ func (o Object) touchedBy(rec record.Record, topicName func(protocol.UUID) strin
 		return o.kind == KindTopic && r.Name == o.tp.Topic
 	case *record.RemoveTopic:
 		name := topicName(r.TopicID)
-		return o.tp.Topic == name && name != "" || o.resource == metadata.Resource{Type: metadata.ResourceTopic, Name: name}
+		return (o.tp.Topic == name && name != "") || o.resource == metadata.Resource{Type: metadata.ResourceTopic, Name: name}
 	case *record.Partition:
 		return o.holds(topicName(r.TopicID), r.PartitionID)
 	case *record.PartitionChange:
@@ -156,8 +156,8 @@ func (o Object) touchedBy(rec record.Record, topicName func(protocol.UUID) strin
 		return o.tp.Topic != "" && (r.TopicName == "" || r.TopicName == o.tp.Topic)
 	case *record.Config:
 		of := metadata.Resource{Type: r.ResourceType, Name: r.ResourceName}
-		return o.kind == KindConfig && o.resource == of || o.kind == KindTopic && of == o.topicConfig() ||
-			o.kind == KindBroker && of == o.brokerConfig()
+		return (o.kind == KindConfig && o.resource == of) || (o.kind == KindTopic && of == o.topicConfig()) ||
+			(o.kind == KindBroker && of == o.brokerConfig())
 	case *record.RegisterBroker:
 		return o.kind == KindBroker && r.BrokerID == o.broker
 	case *record.UnregisterBroker:
@@ -169,9 +169,9 @@ func (o Object) touchedBy(rec record.Record, topicName func(protocol.UUID) strin
 	case *record.UnfenceBroker:
 		return o.kind == KindBroker && r.BrokerID == o.broker
 	case *record.AccessControlEntry:
-		return o.kind == KindACL && (o.name == "" || o.name == r.ACLID.String()) || o.isPrincipal(r.Principal)
+		return (o.kind == KindACL && (o.name == "" || o.name == r.ACLID.String())) || o.isPrincipal(r.Principal)
 	case *record.RemoveAccessControlEntry:
-		return o.kind == KindACL && (o.name == "" || o.name == r.ACLID.String()) || o.kind == KindUser
+		return (o.kind == KindACL && (o.name == "" || o.name == r.ACLID.String())) || o.kind == KindUser
 	case *record.UserScramCredential:
 		return o.kind == KindUser && r.Name == o.name
 	case *record.RemoveUserScramCredential:
@@ -183,8 +183,8 @@ func (o Object) touchedBy(rec record.Record, topicName func(protocol.UUID) strin
 }
 
 func (o Object) holds(topic string, partition int32) bool {
-	return o.kind == KindTopic && o.tp.Topic == topic ||
-		o.kind == KindPartition && o.tp == protocol.TopicPartition{Topic: topic, Partition: partition}
+	return (o.kind == KindTopic && o.tp.Topic == topic) ||
+		(o.kind == KindPartition && o.tp == protocol.TopicPartition{Topic: topic, Partition: partition})
 }
 
 func (o Object) topicConfig() metadata.Resource {

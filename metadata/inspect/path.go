@@ -19,7 +19,7 @@ var sections = map[string]string{
 func IsPath(text string) bool {
 	section, _, _ := strings.Cut(text, "/")
 	_, name, isKind := cutKind(text)
-	return sections[section] != "" || section == "image" || section == "producerIds" || isKind && name != ""
+	return sections[section] != "" || section == "image" || section == "producerIds" || (isKind && name != "")
 }
 
 // cutKind splits topic:orders, Topic/orders or "topic orders". ok reports whether the kind is known.
@@ -47,7 +47,7 @@ func ParseObjects(text string) (meanings []Object, err error) {
 		}
 	}
 	kind, name, isKind := cutKind(text)
-	if section, _, isPath := strings.Cut(strings.TrimPrefix(text, "/"), "/"); sections[section] != "" || isPath && !isKind {
+	if section, _, isPath := strings.Cut(strings.TrimPrefix(text, "/"), "/"); sections[section] != "" || (isPath && !isKind) {
 		add(ParsePath(text))
 	}
 	switch {

@@ -198,7 +198,7 @@ func readSegment(path string, from int64, last bool, each func(batch.Batch) erro
 	s := record.NewScanner(bufio.NewReaderSize(f, 64<<10))
 	for {
 		b, err := s.Next()
-		if err == io.EOF || errors.Is(err, batch.ErrIncomplete) && last {
+		if err == io.EOF || (errors.Is(err, batch.ErrIncomplete) && last) {
 			return nil
 		}
 		if err == nil {

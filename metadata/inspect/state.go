@@ -56,7 +56,7 @@ func ParseAt(text string) (At, error) {
 
 // Excludes reports whether a record with this offset and time comes after the moment.
 func (at At) Excludes(offset, timeMs int64) bool {
-	return at.Offset != nil && offset > *at.Offset || !at.Time.IsZero() && timeMs > at.Time.UnixMilli()
+	return (at.Offset != nil && offset > *at.Offset) || (!at.Time.IsZero() && timeMs > at.Time.UnixMilli())
 }
 
 // Load is ReadImage of Files(path).

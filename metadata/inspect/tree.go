@@ -255,7 +255,7 @@ func orDefault(name string) string {
 // stateFields returns the fields of a config record that holds a mirror, a mirrored topic's state or an automatic move, or nil.
 func stateFields(r *record.Config) (fields map[string]json.RawMessage) {
 	isState := r.ResourceType == mirrorstate.ResourceType || r.ResourceType == balancerstate.ResourceType ||
-		r.ResourceType == metadata.ResourceTopic && r.Name == mirrorstate.TopicKey
+		(r.ResourceType == metadata.ResourceTopic && r.Name == mirrorstate.TopicKey)
 	if !isState || r.Value == nil || json.Unmarshal([]byte(*r.Value), &fields) != nil {
 		return nil
 	}

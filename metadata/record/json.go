@@ -72,7 +72,7 @@ func appendDouble(dst []byte, v float64) []byte {
 	if math.IsNaN(v) || math.IsInf(v, 0) {
 		return strconv.AppendQuote(dst, strconv.FormatFloat(v, 'g', -1, 64))
 	}
-	if size := math.Abs(v); v == 0 || size >= 1e-3 && size < 1e7 {
+	if size := math.Abs(v); v == 0 || (size >= 1e-3 && size < 1e7) {
 		at := len(dst)
 		dst = strconv.AppendFloat(dst, v, 'f', -1, 64)
 		if !strings.Contains(string(dst[at:]), ".") {

@@ -91,7 +91,7 @@ func (h *History) record() error {
 
 func (h *History) writeCommitted() (err error) {
 	end := h.committedEnd()
-	if !h.cfg.Observer || h.file != nil && end == h.committed {
+	if !h.cfg.Observer || (h.file != nil && end == h.committed) {
 		return nil
 	}
 	path := sidefile.Committed.Path(h.cfg.Dir)
@@ -187,7 +187,7 @@ func (h *History) CheckSnapshot(id snapshot.ID) error {
 	if err := h.Advance(h.committed); err != nil {
 		return err
 	}
-	if img := h.Image(); h.cfg.Observer && (id.Offset <= img.Offset() || img.Offset() >= 0 && id.Epoch < img.Epoch()) {
+	if img := h.Image(); h.cfg.Observer && (id.Offset <= img.Offset() || (img.Offset() >= 0 && id.Epoch < img.Epoch())) {
 		return h.Diverged(fmt.Sprintf("the leader's snapshot ends at offset %d in epoch %d, and this node's log is committed up to %d in epoch %d",
 			id.Offset, id.Epoch, img.Offset()+1, img.Epoch()))
 	}

@@ -44,7 +44,7 @@ func (r *Replayer) Replayed() int64 {
 // CRCs. They are skipped if Raft has appended to the log since they were requested.
 func (r *Replayer) Append(batches []byte) error {
 	return r.observe("append", func() error {
-		if first, _, err := batch.Next(batches); err != nil || !r.cfg.Observer && first.BaseOffset() != r.cfg.Log.LEO() {
+		if first, _, err := batch.Next(batches); err != nil || (!r.cfg.Observer && first.BaseOffset() != r.cfg.Log.LEO()) {
 			return err
 		}
 		r.held = 0 // the leader has confirmed the end of the log

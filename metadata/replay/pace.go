@@ -122,7 +122,7 @@ func (r *Replayer) maybeTakeResumePoint(previous int64) int64 {
 
 // due reports whether a snapshot is due, given the uncovered bytes and the size and age of the newest one.
 func (p SnapshotPace) due(behind, size int64, age time.Duration) bool {
-	return behind >= cmp.Or(p.Bytes, max(size, config.DefaultSnapshotBytes)) || p.Age > 0 && behind > 0 && age >= p.Age
+	return behind >= cmp.Or(p.Bytes, max(size, config.DefaultSnapshotBytes)) || (p.Age > 0 && behind > 0 && age >= p.Age)
 }
 
 // wait returns the time until age alone makes a snapshot due, or a long time if it never does.

@@ -135,7 +135,7 @@ func (s *stream) key() (key []byte, tombstone bool, _ error) {
 	if size > maxFilterKey && s.codec != CodecNone {
 		return nil, false, errLargeKey
 	}
-	if size >= s.rem || len(s.buf) <= size && !s.ensure(size+1) {
+	if size >= s.rem || (len(s.buf) <= size && !s.ensure(size+1)) {
 		return nil, false, s.bad()
 	}
 	if length >= 0 {

@@ -37,7 +37,7 @@ func lz4BlockEndsWell(block []byte, spare int) bool {
 		at++
 		literals := length(token >> 4)
 		if at += literals; at >= len(block) {
-			return at == len(block) && (match == 0 || literals >= lz4LastLiterals && match+literals+spare >= lz4LastMatchMargin)
+			return at == len(block) && (match == 0 || (literals >= lz4LastLiterals && match+literals+spare >= lz4LastMatchMargin))
 		}
 		at += 2
 		match = lz4MinMatch + length(token&lz4LongLength)

@@ -182,7 +182,7 @@ func (s *stream) varlong() int64 {
 func (s *stream) length() int {
 	before := s.rem
 	v := s.varlong()
-	if v != int64(int32(v)) || before-s.rem > binary.MaxVarintLen32 && s.strict {
+	if v != int64(int32(v)) || (before-s.rem > binary.MaxVarintLen32 && s.strict) {
 		s.rem = -1
 		return 0
 	}
@@ -242,7 +242,7 @@ func (s *stream) bufferedRecord() (h recordHead, ok bool) {
 		value, at = shortVarint(p, at+key)
 		at += max(value, 0)
 	}
-	if at > len(p) || at-start != size || headers < 0 || s.maxRecord > 0 && size > s.maxRecord || s.strict && s.elements <= headers {
+	if at > len(p) || at-start != size || headers < 0 || (s.maxRecord > 0 && size > s.maxRecord) || (s.strict && s.elements <= headers) {
 		return h, false
 	}
 	s.buf, s.elements = p[at:], s.elements-1-headers
@@ -267,7 +267,7 @@ func (s *stream) streamedRecord() (recordHead, error) {
 	var h recordHead
 	s.rem = binary.MaxVarintLen64
 	size := s.length()
-	if s.rem < 0 || size < 0 || s.maxRecord > 0 && size > s.maxRecord {
+	if s.rem < 0 || size < 0 || (s.maxRecord > 0 && size > s.maxRecord) {
 		return h, s.bad()
 	}
 	s.rem = size

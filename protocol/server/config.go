@@ -125,7 +125,7 @@ func (c *Config) setDefaults() error {
 	if (len(c.Preface) > 0) != (c.Handover != nil) {
 		return errors.New("a server's preface and handover must be set together")
 	}
-	if len(c.Preface) > 0 && (len(c.Preface) < 4 || frameSize(c.Preface) <= c.MaxFrame && frameSize(c.Preface) >= 0) {
+	if len(c.Preface) > 0 && (len(c.Preface) < 4 || (frameSize(c.Preface) <= c.MaxFrame && frameSize(c.Preface) >= 0)) {
 		return fmt.Errorf("preface % x could be the start of a request", c.Preface)
 	}
 	return nil

@@ -215,7 +215,7 @@ func (cs *Connections) admit(c *Conn) bool {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	if cs.byIP[ip] >= cs.limits.perIP(ip) || cs.byListener[c.Listener] >= cs.limits.listener(c.Listener).Max ||
-		len(cs.open) >= cs.limits.Max && !cs.protectedLocked(c.Listener) {
+		(len(cs.open) >= cs.limits.Max && !cs.protectedLocked(c.Listener)) {
 		return false
 	}
 	if cs.capacity > 0 && len(cs.open) >= cs.capacity {
@@ -264,7 +264,7 @@ func (cs *Connections) expendableLocked(ip string, now time.Time) *Conn {
 		default:
 			continue
 		}
-		if class > victimClass || class == victimClass && c.lastActive.Load() < victim.lastActive.Load() {
+		if class > victimClass || (class == victimClass && c.lastActive.Load() < victim.lastActive.Load()) {
 			victim, victimClass = c, class
 		}
 	}

@@ -16,7 +16,7 @@ const maxListings = 4
 func isListing(body kmsg.Request) bool {
 	switch body := body.(type) {
 	case *kmsg.MetadataRequest:
-		return body.Topics == nil || body.Version == 0 && len(body.Topics) == 0
+		return body.Topics == nil || (body.Version == 0 && len(body.Topics) == 0)
 	case *kmsg.DescribeConfigsRequest:
 		return len(body.Resources) > 1
 	case *kmsg.DescribeLogDirsRequest:

@@ -80,7 +80,7 @@ func (c *Conn) runWriter(ctx context.Context, cancel context.CancelFunc) {
 func (c *Conn) complete(ctx context.Context, p *pending, broken bool) error {
 	defer p.release()
 	waited := c.await(ctx, p)
-	if broken || waited && c.clientGone.Load() {
+	if broken || (waited && c.clientGone.Load()) {
 		return nil
 	}
 	return c.add(ctx, p)

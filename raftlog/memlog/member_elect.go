@@ -30,7 +30,7 @@ func (m *Member) Elect(reached ...*Member) bool {
 		if !v.observe(term) {
 			continue // it has voted in this term, or in a later one
 		}
-		if i, t := v.disk.end(); last > t || last == t && index >= i {
+		if i, t := v.disk.end(); last > t || (last == t && index >= i) {
 			votes++
 		}
 	}

@@ -201,7 +201,7 @@ func (s Store) Namesakes(ctx context.Context, from point.ID, topic *point.Topic)
 	seen := map[string]bool{topic.ID: true}
 	for steps := 0; len(ids) > 0; steps, ids = steps+1, ids[1:] {
 		p, err := s.Backup.Read(ctx, ids[0])
-		if steps == maxMetadataSteps || err != nil && !remote.IsLost(err) {
+		if steps == maxMetadataSteps || (err != nil && !remote.IsLost(err)) {
 			return append(notes, fmt.Sprintf("the points up to %s were not searched for an earlier topic %q", grammar.FormatTime(ids[0].TimeMs), topic.Name))
 		} else if err != nil {
 			continue

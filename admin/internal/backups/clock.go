@@ -19,7 +19,7 @@ const maxClockDifference = time.Minute
 // until is Until without the points that the store's times put after a time.
 func (s Store) until(ctx context.Context, at time.Time) (_ []point.ID, warnings []string, _ error) {
 	ids, err := s.Until(at)
-	if at.IsZero() || err == nil && ids[0].Time().Equal(at) { // the caller names a point
+	if at.IsZero() || (err == nil && ids[0].Time().Equal(at)) { // the caller names a point
 		return ids, nil, err
 	}
 	listed, listErr := s.Backup.Points(ctx)

@@ -45,7 +45,7 @@ func (s *shares) replay(b batch.Batch, rec batch.Record) error {
 	group, id, index := r.String(), r.Uuid(), r.Int32()
 	k := key{group, s.topics[id], index}
 	switch {
-	case !r.Ok() || k.topic == "" || rec.Value == nil && kind == shareUpdate:
+	case !r.Ok() || k.topic == "" || (rec.Value == nil && kind == shareUpdate):
 		return r.Complete()
 	case rec.Value == nil:
 		delete(s.states, k)

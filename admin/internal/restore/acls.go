@@ -78,7 +78,7 @@ func lockoutRisk(settings config.Authorization, current map[acl]bool, added []*r
 		}
 	}
 	for _, r := range added {
-		if aclOf(r).permission == kmsg.ACLPermissionTypeDeny && (operators[r.Principal] || operators[anyUser] || r.Principal == anyUser && len(operators) > 0) {
+		if aclOf(r).permission == kmsg.ACLPermissionTypeDeny && (operators[r.Principal] || operators[anyUser] || (r.Principal == anyUser && len(operators) > 0)) {
 			return fmt.Sprintf("the rule %q applies to a principal that operates the cluster", auth.DescribeACL(r))
 		}
 	}

@@ -78,5 +78,5 @@ func (p *Plan) effectiveValue(c kmsg.CreateTopicsResponseTopicConfig) string {
 func sameValue(key *config.Key, a, b string) bool {
 	x, errA := key.Parse(a)
 	y, errB := key.Parse(b)
-	return a == b || errA == nil && errB == nil && reflect.DeepEqual(x, y)
+	return a == b || (errA == nil && errB == nil && reflect.DeepEqual(x, y))
 }

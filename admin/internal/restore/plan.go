@@ -55,7 +55,7 @@ func (o *Options) isWholeCluster() bool { return len(o.Topics) == 0 }
 
 // needs reports whether a restore reads a topic of the backup.
 func (o *Options) needs(topic string) bool {
-	return o.selects(topic) || !o.SkipGroups && (topic == protocol.OffsetsTopic || topic == protocol.ShareGroupStateTopic)
+	return o.selects(topic) || (!o.SkipGroups && (topic == protocol.OffsetsTopic || topic == protocol.ShareGroupStateTopic))
 }
 
 // normalize adds Topic to Topics, and refuses options that contradict each other.
@@ -161,7 +161,7 @@ func NewPlan(ctx context.Context, c Cluster, o Options) (*Plan, error) {
 	}
 	var held []string
 	for _, h := range p.point.Holds {
-		if !h.Vanished && o.needs(h.Topic) || h.Vanished && o.isWholeCluster() {
+		if (!h.Vanished && o.needs(h.Topic)) || (h.Vanished && o.isWholeCluster()) {
 			held = append(held, fmt.Sprintf("%s (--at %s)", h.Topic, grammar.FormatTime(h.PointMs)))
 		}
 	}
@@ -255,7 +255,7 @@ func (p *Plan) findEarlierRun(ctx context.Context, v *view, stores []backups.Sto
 	for _, name := range slices.Sorted(maps.Keys(v.topics)) {
 		origin := v.topics[name].origin
 		id, _, err := point.ParseOrigin(origin.Point)
-		if err != nil || o.sourceOf(name) == "" || o.Store != "" && o.Store != origin.Store.String() || !o.At.IsZero() && id.Time().After(o.At) {
+		if err != nil || o.sourceOf(name) == "" || (o.Store != "" && o.Store != origin.Store.String()) || (!o.At.IsZero() && id.Time().After(o.At)) {
 			continue
 		}
 		store, err := backups.Select(stores, origin.Store.String())

@@ -96,7 +96,7 @@ func (p *Plan) measure(sum *Progress, t *Topic, v *view) {
 		}
 		source, l := t.backup.Partitions[current.Partition], e.loads[current.Partition]
 		switch {
-		case t.State == serving || l.Loaded && l.LeaderEpoch == current.LeaderEpoch:
+		case t.State == serving || (l.Loaded && l.LeaderEpoch == current.LeaderEpoch):
 			sum.LoadedPartitions, l.LogEndOffset = sum.LoadedPartitions+1, source.End
 			if l.ListsGaps && t.salvaged() {
 				t.loadedGaps[current.Partition] = l.Gaps

@@ -208,7 +208,7 @@ func (p *Plan) configsOf(topic string) map[string]string {
 	configs := maps.Collect(p.image.Configs(res))
 	maps.DeleteFunc(configs, func(name, value string) bool {
 		return ownfeature.IsState(res, name) ||
-			strings.HasSuffix(name, ".replication.throttled.replicas") && strings.Contains(value, ":")
+			(strings.HasSuffix(name, ".replication.throttled.replicas") && strings.Contains(value, ":"))
 	})
 	maps.Copy(configs, p.options.Configs)
 	return configs

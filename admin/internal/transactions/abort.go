@@ -89,7 +89,7 @@ func (c *Cluster) Abort(ctx context.Context, t Transaction) error {
 		return err
 	}
 	committed := now.State == CompleteCommit
-	if !now.is(t) || !committed && now.State != CompleteAbort {
+	if !now.is(t) || (!committed && now.State != CompleteAbort) {
 		// The coordinator has moved on and no longer has the outcome.
 		if committed, err = c.wasCommitted(ctx, t, before); err != nil {
 			return fmt.Errorf("the transaction of %q has ended, but its outcome could not be read: %w", t.TransactionalID, err)

@@ -36,7 +36,7 @@ func (t *turn) joinModern(to coordinator.Token, e Join, g *modernGroup) {
 
 func (t *turn) joinConsumerGroup(to coordinator.Token, e Join, g *modernGroup) error {
 	req := e.Request
-	if settings := t.settingsOf(g).Consumer; !settings.Upgrade && !settings.Downgrade || !g.supportsClassic(req) {
+	if settings := t.settingsOf(g).Consumer; (!settings.Upgrade && !settings.Downgrade) || !g.supportsClassic(req) {
 		return protocol.ErrInconsistentGroupProtocol
 	}
 	c := claim{to: to, member: cmp.Or(req.MemberID, e.newMemberID()), instance: req.InstanceID, owned: ownership{reported: true}}
@@ -123,7 +123,7 @@ func (t *turn) heartbeatModern(g *modernGroup, req *kmsg.HeartbeatRequest) proto
 	t.restartSession(g, m)
 	// Without members of the consumer protocol, nobody else would start the next assignment.
 	t.maybeAssign(g, func(*turn) {})
-	if m.epoch < g.assignmentEpoch || m.phase == unrevoked || m.phase == unreleased && !g.isBlocked(m) {
+	if m.epoch < g.assignmentEpoch || m.phase == unrevoked || (m.phase == unreleased && !g.isBlocked(m)) {
 		return t.askToRejoin(g, m)
 	}
 	return protocol.None

@@ -130,7 +130,7 @@ func (t *turn) subscribe(g *modernGroup, m *modernMember, next *subscription) (r
 		_, isMatched := g.matches[next.pattern]
 		votes := counts[string]{orEmpty(m.assignor): -1}
 		votes.add(orEmpty(next.assignor), 1)
-		if topicsDiffer || patternDiffers && (isMatched || m.pattern != "") || t.assignorOf(g, votes) != t.assignorOf(g, nil) {
+		if topicsDiffer || (patternDiffers && (isMatched || m.pattern != "")) || t.assignorOf(g, votes) != t.assignorOf(g, nil) {
 			cause = new(g.causeOfUpdate(m, next))
 		}
 		resubscribed = topicsDiffer || patternDiffers

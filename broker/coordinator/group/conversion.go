@@ -118,7 +118,7 @@ func (t *turn) upgradedMembers(old *group) ([]*modernMember, error) {
 	for _, from := range old.members {
 		var subscribed kmsg.ConsumerMemberMetadata
 		var held kmsg.ConsumerMemberAssignment
-		if len(from.protocols) == 0 || subscribed.ReadFrom(from.protocols[0].Metadata) != nil || len(from.assignment) > 0 && held.ReadFrom(from.assignment) != nil {
+		if len(from.protocols) == 0 || subscribed.ReadFrom(from.protocols[0].Metadata) != nil || (len(from.assignment) > 0 && held.ReadFrom(from.assignment) != nil) {
 			return nil, errors.New("a subscription or assignment is malformed")
 		}
 		if len(held.UserData) > 0 {

@@ -100,7 +100,7 @@ func (t *turn) appendOffsets(all []mirrorgroups.Position, name string, g anyGrou
 	expiryMs, hasMembers := t.expiryMs(), g.summary().members > 0
 	for tp, o := range t.offsets.sorted(name) {
 		topic, isWanted := topics[tp.Topic]
-		isCurrent := o.topicID == topic.ID || o.topicID == protocol.ZeroUUID && o.commitMs >= topic.StartMs
+		isCurrent := o.topicID == topic.ID || (o.topicID == protocol.ZeroUUID && o.commitMs >= topic.StartMs)
 		if !isWanted || !isCurrent {
 			continue
 		}
@@ -123,7 +123,7 @@ func (t *turn) changeOffsets(name string, changes []mirrorgroups.Change, topics 
 	for _, c := range changes {
 		p := TopicIDPartition{c.Topic, topics[c.Topic].ID, c.Partition}
 		isPending := t.pending.has(name, c.Topic, c.Partition)
-		isInUse := isPending || g != nil && g.summary().members > 0 && g.isSubscribed(c.Topic)
+		isInUse := isPending || (g != nil && g.summary().members > 0 && g.isSubscribed(c.Topic))
 		stored, _ := t.offsets.find(name, p)
 		applies, err := checkChange(c, stored.origin, t.hasOwnOffset(name, p, topics[c.Topic].StartMs), isInUse)
 		switch {

@@ -83,7 +83,7 @@ func (t *turn) changeShares(name string, changes []mirrorgroups.Change, topics m
 	next, starts, growth := g.share.draft(), make(map[protocol.UUID]map[int32]int64), 0
 	for _, c := range changes {
 		p, isInUse := sharePartition{topics[c.Topic].ID, c.Partition}, g.isSubscribed(c.Topic)
-		isOwn := isInUse || g.share.initialized.has(p.topicID, p.partition) && g.share.origins[p].standing != mirrorgroups.Copied
+		isOwn := isInUse || (g.share.initialized.has(p.topicID, p.partition) && g.share.origins[p].standing != mirrorgroups.Copied)
 		applies, err := checkChange(c, g.share.origins[p], isOwn, isInUse)
 		if err != nil {
 			return err

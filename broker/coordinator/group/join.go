@@ -118,7 +118,7 @@ func (t *turn) accepts(g *group, id string) bool {
 	case empty:
 		return true
 	case preparing:
-		return m != nil && m.awaitsJoin() || g.joining < t.cfg.MaxSize
+		return (m != nil && m.awaitsJoin()) || g.joining < t.cfg.MaxSize
 	default:
 		return m != nil || len(g.members) < t.cfg.MaxSize
 	}
@@ -342,7 +342,7 @@ func (t *turn) sessionExpired(e sessionExpired) {
 		return
 	}
 	m := g.byID[e.member]
-	if m == nil || !m.isNew && (m.awaitsJoin() || m.awaitsSync()) {
+	if m == nil || (!m.isNew && (m.awaitsJoin() || m.awaitsSync())) {
 		return // who waits for us need not say that it lives
 	}
 	t.log.Info().Str("group", g.name).Str("member", m.id).Int32("session_timeout_ms", m.sessionTimeoutMs).Msg("removed a member whose session timed out")

@@ -47,7 +47,7 @@ func (m *Machine) modernOf(name, kind string) (*modernGroup, error) {
 // group, belongs to an empty classic group. The new group exists once it has a record.
 func (t *turn) groupToJoin(name, kind string) (*modernGroup, error) {
 	classic := t.groups[name]
-	if t.modern[name] != nil || classic != nil && (kind == Share || classic.state != empty) {
+	if t.modern[name] != nil || (classic != nil && (kind == Share || classic.state != empty)) {
 		return t.modernOf(name, kind)
 	}
 	if classic != nil {
@@ -95,7 +95,7 @@ func (t *turn) admit(g *modernGroup, c claim) (*modernMember, error) {
 		return m, err
 	}
 	// The member may have missed the response with its new epoch.
-	if c.epoch < m.epoch && c.epoch == m.previousEpoch && (g.kind == Share || c.owned.reported && c.owned.units.within(m.assigned)) {
+	if c.epoch < m.epoch && c.epoch == m.previousEpoch && (g.kind == Share || (c.owned.reported && c.owned.units.within(m.assigned))) {
 		return m, nil
 	}
 	return nil, protocol.Errorf(protocol.ErrFencedMemberEpoch,

@@ -46,8 +46,8 @@ func (t *turn) maybeMatchPatterns(g *modernGroup, mayDescribe func(string) bool)
 		return
 	}
 	age := t.now.Sub(g.matching.at)
-	due := age >= t.settingsOf(g).Consumer.RegexRefresh || age >= minMatchInterval && g.matching.topicEvents != t.topicEvents
-	due = due || g.awaitsMatches() && (age >= minMatchInterval || !g.atMemoryLimit)
+	due := age >= t.settingsOf(g).Consumer.RegexRefresh || (age >= minMatchInterval && g.matching.topicEvents != t.topicEvents)
+	due = due || (g.awaitsMatches() && (age >= minMatchInterval || !g.atMemoryLimit))
 	if !due {
 		return
 	}

@@ -114,7 +114,7 @@ func (t *turn) completeJoin(g *group) {
 // assignment.
 func (t *turn) syncExpired(e syncExpired) {
 	g := t.groups[e.group]
-	if g == nil || g.generation != e.generation || g.state != completing && g.state != stable || len(g.pendingSync) == 0 {
+	if g == nil || g.generation != e.generation || (g.state != completing && g.state != stable) || len(g.pendingSync) == 0 {
 		return
 	}
 	var silent []string

@@ -235,7 +235,7 @@ func (m *Machine) replayGroup(rec coordinator.Record) error {
 
 // addLoaded adds a member of a record; one that is there twice only once.
 func (g *group) addLoaded(value *kmsg.GroupMetadataValue, r kmsg.GroupMetadataValueMember) {
-	if g.has(r.MemberID) || r.InstanceID != nil && g.static[*r.InstanceID] != "" {
+	if g.has(r.MemberID) || (r.InstanceID != nil && g.static[*r.InstanceID] != "") {
 		return
 	}
 	m := &member{

@@ -168,7 +168,7 @@ func (t *turn) initializeNewShares(g *modernGroup) *kmsg.InitializeShareGroupSta
 			continue
 		}
 		if missing := slices.DeleteFunc(allPartitions(topic), func(p int32) bool {
-			return g.share.initialized.has(topic.ID, p) || !retry && g.share.initializing.has(topic.ID, p)
+			return g.share.initialized.has(topic.ID, p) || (!retry && g.share.initializing.has(topic.ID, p))
 		}); len(missing) > 0 {
 			wanted.add(topic.ID, name, missing)
 		}

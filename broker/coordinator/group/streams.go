@@ -196,7 +196,7 @@ func (t *turn) streamsResult(g *modernGroup, m, before *modernMember, owned owne
 	if changed || missed || req.MemberEpoch == joinEpoch {
 		resp.ActiveTasks, resp.StandbyTasks, resp.WarmupTasks = m.assigned.taskIDs(active), m.assigned.taskIDs(standby), m.assigned.taskIDs(warmup)
 	}
-	if changed && m.endpoint != nil || !reflect.DeepEqual(m.endpoint, before.endpoint) {
+	if (changed && m.endpoint != nil) || !reflect.DeepEqual(m.endpoint, before.endpoint) {
 		g.streams.endpointEpoch++
 	}
 	if resp.EndpointInformationEpoch = g.streams.endpointEpoch; resp.EndpointInformationEpoch != req.EndpointInformationEpoch {

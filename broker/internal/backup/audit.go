@@ -291,7 +291,7 @@ func (a *pass) note(ctx context.Context, id point.ID, key string, f fault) error
 		return err
 	}
 	newest := a.s.newestPoint()
-	if len(found) == 0 || f.tiered && id.TimeMs < newest.KeepFromMs {
+	if len(found) == 0 || (f.tiered && id.TimeMs < newest.KeepFromMs) {
 		return errPointGone
 	}
 	a.endMs = max(a.endMs, newest.ID.TimeMs) // the points since the start of the pass may need the object too

@@ -76,8 +76,8 @@ func (p *plan) inherit(old point.Partition, lost []point.Object) {
 	for n := all; n > 0 && !c.has(kept[n-1]); n-- {
 		kept = kept[:n-1]
 	}
-	lostEnd := len(kept) < all || old.End > c.end && old.End > old.Start
-	p.lostRecords = p.lostRecords || (lostEnd || c.hasSkipped(old)) && !c.Config.UncleanElections
+	lostEnd := len(kept) < all || (old.End > c.end && old.End > old.Start)
+	p.lostRecords = p.lostRecords || ((lostEnd || c.hasSkipped(old)) && !c.Config.UncleanElections)
 	if i := slices.IndexFunc(kept, func(e point.Extent) bool { _, found := slices.BinarySearch(lost, e.Object); return found }); i >= 0 {
 		kept = kept[:i]
 	}

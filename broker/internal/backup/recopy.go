@@ -56,7 +56,7 @@ func (s *Service) attachRecopiesLocked(r *round) {
 func (s *Service) requestRecopiesLocked(r *round, plans []*plan) (oldestMs int64) {
 	for _, p := range plans {
 		// A finished copy is useless if the cleaner has passed it.
-		if p.wantsRecopy && (s.recopies[p.cut.key] == nil || p.cut.recopied != nil && p.err != nil) {
+		if p.wantsRecopy && (s.recopies[p.cut.key] == nil || (p.cut.recopied != nil && p.err != nil)) {
 			s.recopies[p.cut.key] = &recopy{cut: p.cut, backup: r.backup, timeMs: r.TimeMs, from: p.next.From, dropped: make(chan struct{})}
 			wait.Signal(s.recopyDue)
 		}
@@ -139,7 +139,7 @@ func (s *Service) CleanerLimit(topicID protocol.UUID, index int32) int64 {
 		limit = min(limit, c.end)
 	}
 	inRound := s.round != nil && !s.round.opened && (s.round.writing || time.Since(s.round.began) <= roundTimeout)
-	if inRound || mayWait && time.Since(time.UnixMilli(cmp.Or(s.newest.AtomicMs, s.since.UnixMilli()))) < maxCleanerWait {
+	if inRound || (mayWait && time.Since(time.UnixMilli(cmp.Or(s.newest.AtomicMs, s.since.UnixMilli()))) < maxCleanerWait) {
 		limit = min(limit, s.newest.Partition(k.TopicID, index).End)
 	}
 	if inRound {

@@ -38,7 +38,7 @@ func endHolds(ctx context.Context, b point.Backup, p *point.Point) error {
 	p.Holds = slices.DeleteFunc(p.Holds, func(h point.Hold) bool {
 		id, _ := protocol.ParseUUID(h.TopicID) // an invalid ID is not marked
 		_, marked := deleted[id]
-		return h.Vanished && marked || isReleased(h.PointMs)
+		return (h.Vanished && marked) || isReleased(h.PointMs)
 	})
 	return nil
 }

@@ -31,7 +31,7 @@ func (s *Service) isForeign(w point.Writer) bool {
 	}
 	b, registered := img.Broker(w.Broker)
 	return w.MetadataOffset > img.Offset() || s.cfg.Tier.HasLaterEpochAt(w.MetadataOffset, w.MetadataEpoch) ||
-		registered && (b.Epoch < w.BrokerEpoch || b.Epoch == w.BrokerEpoch && b.IncarnationID.String() != w.Incarnation)
+		(registered && (b.Epoch < w.BrokerEpoch || (b.Epoch == w.BrokerEpoch && b.IncarnationID.String() != w.Incarnation)))
 }
 
 // checkWriter fails if a point must not be continued, because another copy of the cluster has taken it.

@@ -62,7 +62,7 @@ func (p *pass) advanceItem(part partition, it item) bool {
 // puts the new replica in the place of the old one, so any other order is an operator's.
 func (it item) explains(replicas []protocol.NodeID) bool {
 	return slices.Equal(replicas, it.want) || slices.EqualFunc(it.was, replicas, func(was, now protocol.NodeID) bool {
-		return now == was || !slices.Contains(it.want, was) && slices.Contains(it.want, now) && !slices.Contains(it.was, now)
+		return now == was || (!slices.Contains(it.want, was) && slices.Contains(it.want, now) && !slices.Contains(it.was, now))
 	})
 }
 

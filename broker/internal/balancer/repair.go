@@ -93,7 +93,7 @@ type loss struct {
 func (p *pass) repair() (isRepairing bool) {
 	var losses []loss
 	for part := range p.partitions {
-		if len(part.ISR) == len(part.Replicas) && part.Leader != protocol.NoNode || !p.hasReplicaDown(part) {
+		if (len(part.ISR) == len(part.Replicas) && part.Leader != protocol.NoNode) || !p.hasReplicaDown(part) {
 			continue
 		}
 		if _, isMoving := p.copying[part.name()]; isMoving {

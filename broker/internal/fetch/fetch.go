@@ -184,7 +184,7 @@ func (h *Handler) Handle(_ context.Context, req *server.Request) server.Answer {
 		return run.respond()
 	}
 	h.resolve(run)
-	if run.read() || body.MaxWaitMillis <= 0 && run.remote.awaited == 0 {
+	if run.read() || (body.MaxWaitMillis <= 0 && run.remote.awaited == 0) {
 		if run.hasOutOfRange() {
 			return server.Answer{Wait: run.confirmOutOfRange}
 		}
@@ -360,7 +360,7 @@ func (run *fetchRun) read() bool {
 			run.behind = true
 		}
 	}
-	return urgent || run.remote.awaited == 0 && (run.remote.bytes > 0 || available >= run.minBytes)
+	return urgent || (run.remote.awaited == 0 && (run.remote.bytes > 0 || available >= run.minBytes))
 }
 
 // available returns how much a partition counts toward the minimum bytes. As in Kafka, one with

@@ -142,7 +142,7 @@ func (s *fetchSession) moveLastLocked(p *sessionPartition) {
 // recordSentLocked records a partition's result, and reports whether an incremental response must
 // include it.
 func (p *sessionPartition) recordSentLocked(r *fetchItem) bool {
-	include := r.size > 0 || r.err == nil && r.redirected || r.fetched.Diverges ||
+	include := r.size > 0 || (r.err == nil && r.redirected) || r.fetched.Diverges ||
 		p.highWatermark != r.highWatermark() || p.logStartOffset != r.logStartOffset()
 	p.highWatermark, p.logStartOffset = r.highWatermark(), r.logStartOffset()
 	if r.err != nil {

@@ -120,7 +120,7 @@ func (run *fetchRun) park(ctx context.Context, w *replica.Waiter) (woken, anothe
 	if held = held && free.Before(until); held {
 		until = free
 	}
-	woken = w.Wait(ctx, until) || held && ctx.Err() == nil
+	woken = w.Wait(ctx, until) || (held && ctx.Err() == nil)
 	another = leave()
 	if another && time.Now().Before(least) {
 		another = false // too early

@@ -111,7 +111,7 @@ func resultOf(resp *kmsg.FetchResponse, p *partition) readResult {
 	for _, t := range resp.Topics {
 		for i := range t.Partitions {
 			got := &t.Partitions[i]
-			if got.Partition != p.tp.Partition || t.TopicID != p.topicID && t.Topic != p.tp.Topic {
+			if got.Partition != p.tp.Partition || (t.TopicID != p.topicID && t.Topic != p.tp.Topic) {
 				continue
 			}
 			if got.ErrorCode != 0 {

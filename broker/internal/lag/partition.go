@@ -120,7 +120,7 @@ func (p *partition) searching() bool {
 }
 
 // done reports whether the current wave needs no further read.
-func (p *partition) done() bool { return p.failed || p.end != Unknown && !p.searching() }
+func (p *partition) done() bool { return p.failed || (p.end != Unknown && !p.searching()) }
 
 // nextRead returns the offset and the size of the next read. A probe has the size 0.
 func (p *partition) nextRead() (offset int64, bytes int) {

@@ -93,7 +93,7 @@ func appendProgress(all []progress, g group.GroupOffsets, img *metadata.Image, n
 	inactive := g.LastActiveMs <= now.Add(-inactiveAfter).UnixMilli()
 	for _, o := range g.Offsets {
 		topic, ok := img.Topic(o.Topic)
-		if !ok || o.ID != (protocol.UUID{}) && o.ID != topic.ID || o.Offset < 0 && !share {
+		if !ok || (o.ID != (protocol.UUID{}) && o.ID != topic.ID) || (o.Offset < 0 && !share) {
 			continue
 		}
 		if len(all) == first || all[len(all)-1].topic.ID != topic.ID {

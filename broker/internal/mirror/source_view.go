@@ -123,7 +123,7 @@ func (v *view) compareEpochs(got brokerMetadata) (higher, lower bool) {
 func (v *view) isStale(got brokerMetadata) bool {
 	_, lower := v.compareEpochs(got)
 	isTrusted := len(v.brokers) == 0 || got.address == v.origin || v.brokers.has(got.address)
-	return lower || !isTrusted && !v.brokers.hasAll(got.brokers)
+	return lower || (!isTrusted && !v.brokers.hasAll(got.brokers))
 }
 
 // isNewer reports whether another broker's response is newer than the view: a leader epoch has risen, or a listed

@@ -137,7 +137,7 @@ func (b *Batcher[K, T]) take(q *queue[T], index int, cancel context.CancelFunc) 
 	n := 0
 	for weight := 0; n < len(q.items); n++ {
 		item := q.items[n]
-		if weight += item.Weight(); n > 0 && weight > maxBatchWeight || keys[item.Key()] {
+		if weight += item.Weight(); (n > 0 && weight > maxBatchWeight) || keys[item.Key()] {
 			break
 		}
 		keys[item.Key()] = true

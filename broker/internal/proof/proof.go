@@ -80,7 +80,7 @@ func (e Event) Needed(answer any, err error) Level {
 			return None // the client only retries
 		}
 	}
-	if e.Level == Recent && (err != nil || e.Covers != nil && !e.Covers(answer)) {
+	if e.Level == Recent && (err != nil || (e.Covers != nil && !e.Covers(answer))) {
 		return Fresh
 	}
 	return e.Level

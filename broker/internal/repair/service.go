@@ -157,7 +157,7 @@ func (s *Service) claim(log *storage.Log) bool {
 // ends its backoff.
 func (s *Service) maybeRepair(ctx context.Context, img *metadata.Image, r assessment) {
 	damage, a := r.Log.Damage(), s.attempts[r.Log]
-	if len(damage) == 0 || s.running.Load() >= maxRepairs || a != nil && a.running.Load() {
+	if len(damage) == 0 || s.running.Load() >= maxRepairs || (a != nil && a.running.Load()) {
 		return
 	}
 	var peers []protocol.NodeID

@@ -42,7 +42,7 @@ const (
 )
 
 func (c condition) nextStep() withdrawalStep {
-	needed := len(c.alternatives) == 0 || !c.damaged && !c.full
+	needed := len(c.alternatives) == 0 || (!c.damaged && !c.full)
 	switch {
 	case needed && c.withdrawn:
 		return stepRestore

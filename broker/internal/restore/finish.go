@@ -40,7 +40,7 @@ func (s *Service) finish(ctx context.Context, checked map[protocol.UUID]int32) (
 		for int(checked[t.ID]) < t.NumPartitions() && (!img.IsTiered(t.Name) || s.ownsSegments(ctx, t.ID, checked[t.ID])) {
 			checked[t.ID]++
 		}
-		if int(checked[t.ID]) < t.NumPartitions() || s.cfg.Backup.Enabled() && !s.isBackedUp(ctx, t.ID) {
+		if int(checked[t.ID]) < t.NumPartitions() || (s.cfg.Backup.Enabled() && !s.isBackedUp(ctx, t.ID)) {
 			continue
 		}
 		timed, cancel := context.WithTimeout(ctx, maxFinishingPause)

@@ -71,7 +71,7 @@ func (s *Service) isBucketStarting() bool {
 	err := s.bucketErr()
 	s.bucket.mu.Lock()
 	defer s.bucket.mu.Unlock()
-	return IsBucketStarting(err) || errors.Is(err, errNoMarker) && time.Since(s.bucket.failure.Since) <= markerGrace
+	return IsBucketStarting(err) || (errors.Is(err, errNoMarker) && time.Since(s.bucket.failure.Since) <= markerGrace)
 }
 
 // CheckStore asks the bucket for the marker now. If that is missing, Bucket fails from then on, until

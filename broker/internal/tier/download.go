@@ -40,7 +40,7 @@ func (s *Service) failsForGood(err error, since time.Time) bool {
 	if err == nil || errors.Is(err, errExpired) || errors.Is(err, protocol.ErrNotLeaderForPartition) {
 		return false
 	}
-	return isUnreadable(err) || time.Since(since) > patience && s.bucketErr() == nil
+	return isUnreadable(err) || (time.Since(since) > patience && s.bucketErr() == nil)
 }
 
 func (s *Service) download(ctx context.Context, d *download) {

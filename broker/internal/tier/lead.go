@@ -129,7 +129,7 @@ func (k task) takeOver(ctx context.Context) error {
 	if k.HasRemoteRecords() {
 		// A takeover goes ahead despite a gap if it has begun, or if it cuts or releases the manifest.
 		m, r := w.Manifest, remote.ReplicaOf(k.Log)
-		if m == nil || k.tiered() && !w.IsOwner() && m.Match(r) == m.End && k.hasGap(r) {
+		if m == nil || (k.tiered() && !w.IsOwner() && m.Match(r) == m.End && k.hasGap(r)) {
 			return k.gapError(r)
 		}
 	}

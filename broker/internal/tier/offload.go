@@ -38,7 +38,7 @@ func (k task) maybeRoll() error {
 	keep, alone := k.localRetention(), len(segments) == 1
 	idle := k.t.lastLEO == active.End
 	k.t.lastLEO = active.End
-	if err != nil || !alone && !idle || !keep.Drops(age, 0) && !(isShort(k.Log.Dir()) && active.Bytes >= minEarlyRollBytes) {
+	if err != nil || (!alone && !idle) || (!keep.Drops(age, 0) && !(isShort(k.Log.Dir()) && active.Bytes >= minEarlyRollBytes)) {
 		return err
 	}
 	return k.Log.Roll()
@@ -60,7 +60,7 @@ func (k task) unwanted() (ends []int64, _ error) {
 	remaining, _ := extentAbove(segments, 0)
 	for _, s := range segments[:len(segments)-1] {
 		age, err := k.ageMs(s)
-		if remaining -= s.Bytes; err != nil || s.End > k.HighWatermark || !short && s.Base >= damagedTo && !k.localRetention().Drops(age, remaining) {
+		if remaining -= s.Bytes; err != nil || s.End > k.HighWatermark || (!short && s.Base >= damagedTo && !k.localRetention().Drops(age, remaining)) {
 			return ends, err
 		}
 		ends = append(ends, s.End)
@@ -99,7 +99,7 @@ func (k task) offload(ctx context.Context) error {
 	}
 	r := remote.ReplicaOf(k.Log)
 	end := lastUpTo(ends, m.Match(r))
-	if end <= r.LocalStart || m.LogStartOffset > r.LogStartOffset && m.LogStartOffset > r.LocalStart {
+	if end <= r.LocalStart || (m.LogStartOffset > r.LogStartOffset && m.LogStartOffset > r.LocalStart) {
 		return nil // in the second case, the leader has yet to confirm that the first records have expired
 	}
 	restoreEpochs(k.Log, m)
@@ -140,7 +140,7 @@ func (k task) checkStored(ctx context.Context, s remote.Segment, from, to int64)
 			return f.err
 		}
 	}
-	if err := k.t.folder.CheckObjects(ctx, s); err != nil || k.Leads && k.t.writer.HasUploaded(s) {
+	if err := k.t.folder.CheckObjects(ctx, s); err != nil || (k.Leads && k.t.writer.HasUploaded(s)) {
 		return err
 	}
 	return k.t.folder.Compare(ctx, s, k.Log, from, to)

@@ -64,7 +64,7 @@ func (s *Service) Read(p *replica.Partition, offset int64, maxBytes int) (*stora
 	case !d.running && !now.Before(d.retryAt):
 		s.startLocked(d)
 	}
-	if err := cmp.Or(d.err, bucketErr); isUnreadable(d.err) || err != nil && now.Sub(d.since) > patience {
+	if err := cmp.Or(d.err, bucketErr); isUnreadable(d.err) || (err != nil && now.Sub(d.since) > patience) {
 		return nil, storageError(err)
 	}
 	return nil, nil
@@ -102,7 +102,7 @@ func (b *block) isFresh(now time.Time) bool { return now.Sub(b.wanted) <= shortH
 func (s *Service) readAheadLocked(r *readState, blocks []*block, localStart int64, now time.Time) {
 	last, ahead, fast := blocks[0], int64(0), blocks[0].isFresh(now)
 	for i, b := range blocks {
-		if i > 0 && b.Base != last.End || ahead > (windowsAhead+1)*maxWindow {
+		if (i > 0 && b.Base != last.End) || ahead > (windowsAhead+1)*maxWindow {
 			break
 		}
 		b.wanted, last, ahead = now, b, ahead+b.Size

@@ -176,7 +176,7 @@ func (s *Service) Apply(delta *metadata.Delta, img *metadata.Image) {
 	if after, _ := s.cluster(); after.ID != before.ID {
 		wait.Signal(s.bucket.wake)
 		wait.Signal(s.sweep.wake)
-	} else if previous.Offset() < 0 || !previous.RemoteStoreMarked() && img.RemoteStoreMarked() {
+	} else if previous.Offset() < 0 || (!previous.RemoteStoreMarked() && img.RemoteStoreMarked()) {
 		s.resume()
 	}
 }

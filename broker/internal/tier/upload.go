@@ -33,7 +33,7 @@ func (k task) dueUploads() (ends []int64, _ error) {
 			break
 		}
 		age, err := k.ageMs(s)
-		if err != nil || !k.Config.Remote.UploadDue(age, newerBytes) && !isShort(k.Log.Dir()) {
+		if err != nil || (!k.Config.Remote.UploadDue(age, newerBytes) && !isShort(k.Log.Dir())) {
 			return ends, err
 		}
 		ends = append(ends, s.End)

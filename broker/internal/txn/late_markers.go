@@ -29,7 +29,7 @@ type generation struct {
 }
 
 func (g generation) before(o generation) bool {
-	return g.brokerEpoch < o.brokerEpoch || g.brokerEpoch == o.brokerEpoch && g.number < o.number
+	return g.brokerEpoch < o.brokerEpoch || (g.brokerEpoch == o.brokerEpoch && g.number < o.number)
 }
 
 // markerSenders holds the state of each registered broker that has sent markers. The zero value is ready for use.

@@ -17,7 +17,7 @@ import (
 // mayBeEarlier reports whether an open transaction may have ended before one of the given epoch began.
 // ownEpoch is set if each transaction of the producer has an epoch of its own.
 func mayBeEarlier(open replica.OpenTransaction, epoch int16, ownEpoch bool) bool {
-	return open.ProducerEpoch < epoch || open.ProducerEpoch == epoch && open.Interrupted && !ownEpoch
+	return open.ProducerEpoch < epoch || (open.ProducerEpoch == epoch && open.Interrupted && !ownEpoch)
 }
 
 // abortMarker returns the marker that aborts exactly one open transaction.

@@ -195,7 +195,7 @@ func (m *markerSender) endBackoffs(delta *metadata.Delta, img *metadata.Image) {
 	changed := func(tp protocol.TopicPartition) bool {
 		before, existed := delta.Base().Partition(tp)
 		after, exists := img.Partition(tp)
-		return existed != exists || exists && (before.PartitionEpoch != after.PartitionEpoch || before.Leader != after.Leader)
+		return existed != exists || (exists && (before.PartitionEpoch != after.PartitionEpoch || before.Leader != after.Leader))
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()

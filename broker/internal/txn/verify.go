@@ -52,7 +52,7 @@ func (s *Service) Admit(ctx context.Context, w Writer, writes []Write) {
 		}
 		producer := batch.Producer{ID: w.Producer.ID, Epoch: w.Producer.Epoch, BaseSequence: write.BaseSequence}
 		write.Options.Guard, write.Err = write.Partition.GuardTransaction(producer, w.EpochBump)
-		if write.Options.Guard.NeedsVerification() || followsEarlier && write.Err == nil {
+		if write.Options.Guard.NeedsVerification() || (followsEarlier && write.Err == nil) {
 			asked, add.Partitions = append(asked, write), append(add.Partitions, write.Partition.TopicPartition())
 		}
 	}

@@ -104,7 +104,7 @@ func (s *Service) appendMarker(m Marker, tp protocol.TopicPartition) markerAppen
 
 func (a *markerAppend) wait(ctx context.Context) error {
 	switch {
-	case a.err != nil || a.call == nil && a.partition == nil:
+	case a.err != nil || (a.call == nil && a.partition == nil):
 		return a.err
 	case a.call != nil:
 		_, err := a.call.Wait(ctx)

@@ -112,7 +112,7 @@ func (f *fetcher) outOfRange(w target) error {
 	switch {
 	case start < 0 || end < 0: // the leader has changed meanwhile
 		f.failed(w, protocol.ErrOffsetOutOfRange)
-	case start > w.at.Offset || w.at.LastEpoch < 0 && end < w.at.Offset:
+	case start > w.at.Offset || (w.at.LastEpoch < 0 && end < w.at.Offset):
 		tp := w.partition.TopicPartition()
 		level := zerolog.WarnLevel
 		if w.at.LastEpoch < 0 && w.at.Offset == 0 {

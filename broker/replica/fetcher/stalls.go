@@ -95,7 +95,7 @@ func (f *fetcher) failed(w target, err error) {
 	case protocol.ErrNotLeaderForPartition, protocol.ErrUnknownTopicOrPartition, protocol.ErrUnknownTopicID,
 		protocol.ErrInconsistentTopicID, protocol.ErrUnknownLeaderEpoch, protocol.ErrFencedLeaderEpoch:
 		// The address may have led to another broker, one too old to check its identity.
-		f.misrouted = f.misrouted || w.failure.stalled() && time.Since(f.connected) >= stallAfter
+		f.misrouted = f.misrouted || (w.failure.stalled() && time.Since(f.connected) >= stallAfter)
 	}
 }
 

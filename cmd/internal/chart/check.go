@@ -71,7 +71,7 @@ func (h *Hook) Check(ctx context.Context) error {
 	} else if down && !founded && len(brokers)+len(voters) > 0 {
 		return errors.New("cannot remove pods while none is ready. If the first installation has not completed, " +
 			"uninstall the release, delete its claims, and install again")
-	} else if len(brokers) > 0 && !h.anyBrokerReady(pods) || down && len(voters) > 0 {
+	} else if (len(brokers) > 0 && !h.anyBrokerReady(pods)) || (down && len(voters) > 0) {
 		return errors.New("cannot remove pods while no broker is ready. First repair the cluster with the present numbers of pods, and then lower them")
 	}
 	if err := h.retireBrokers(ctx, pods, brokers); err != nil {
@@ -114,7 +114,7 @@ func (h *Hook) checkSettings(ctx context.Context, pods []pod) error {
 func (h *Hook) awaitAPI(ctx context.Context) ([]kubeapi.StatefulSet, []pod, error) {
 	for began := time.Now(); ; {
 		sets, pods, err := h.observe(ctx)
-		retry := errors.Is(err, errNotObserved) || err != nil && time.Since(began) < maxAPIDelay
+		retry := errors.Is(err, errNotObserved) || (err != nil && time.Since(began) < maxAPIDelay)
 		if !retry || !wait.Sleep(ctx, pollInterval) {
 			return sets, pods, err
 		}

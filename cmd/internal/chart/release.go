@@ -127,7 +127,7 @@ func (r Release) isBroker(m member) bool { return r.Combined || !m.controller }
 
 // wants reports whether the release has that member.
 func (r Release) wants(m member) bool {
-	return m.controller && m.index < r.Controllers || !m.controller && m.index < r.Brokers
+	return (m.controller && m.index < r.Controllers) || (!m.controller && m.index < r.Brokers)
 }
 
 // members returns the members of StatefulSets with those sizes.

@@ -211,7 +211,7 @@ func (r *rollout) mustRestartTogether(ctx context.Context, pods []pod) (bool, er
 // replaceableUnchecked returns the pods to delete without asking the cluster. If it returns
 // neither pods nor an error, all pods are ready.
 func (r *rollout) replaceableUnchecked(pods []pod) ([]pod, error) {
-	unchecked := slices.DeleteFunc(slices.Clone(pods), func(p pod) bool { return !p.outdated || p.ready && !r.together })
+	unchecked := slices.DeleteFunc(slices.Clone(pods), func(p pod) bool { return !p.outdated || (p.ready && !r.together) })
 	if !r.begun && len(unchecked) > 0 {
 		return unchecked, nil
 	}
@@ -222,7 +222,7 @@ func (r *rollout) replaceableUnchecked(pods []pod) ([]pod, error) {
 			first, r.restarts[p.uid] = p.restarts, p.restarts
 		}
 		switch {
-		case p.outdated || p.ready && r.wants(p.member):
+		case p.outdated || (p.ready && r.wants(p.member)):
 		case p.restarts-first >= maxRestarts:
 			return nil, fmt.Errorf("pod %s %w; kubectl logs --previous %[1]s shows why", p.name, errCrashing)
 		default:

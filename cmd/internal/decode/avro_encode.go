@@ -40,7 +40,7 @@ func (t *avroType) encoder(message string) (encodeFunc, error) {
 				return w.out, nil
 			}
 		}
-		if !takesText || v != nil && v.Kind == jsontree.Object && t.kind == avroUnion {
+		if !takesText || (v != nil && v.Kind == jsontree.Object && t.kind == avroUnion) {
 			return nil, err
 		}
 		// Keys are often strings, and nobody types their quotes.
@@ -221,13 +221,13 @@ func parseFloat(v *jsontree.Value, bits int) (float64, bool) {
 // bytesOf takes the bytes of a logical type only if they are valid for it, and cannot be a mistyped
 // value, such as "19,99" or "19.99\r".
 func (w *avroWriter) bytesOf(t *avroType, v *jsontree.Value) (data []byte, ok bool) {
-	if t.logical == "" || w.inDefault && v.Kind == jsontree.String {
+	if t.logical == "" || (w.inDefault && v.Kind == jsontree.String) {
 		return rawBytes(v)
 	}
 	if data, ok = t.logicalBytes(v); ok || !isBinary(v.Text) {
 		return data, ok
 	}
-	if data, ok = rawBytes(v); !ok || t.kind == avroFixed && len(data) != t.size {
+	if data, ok = rawBytes(v); !ok || (t.kind == avroFixed && len(data) != t.size) {
 		return nil, false
 	}
 	text, ok := t.appendLogical(nil, data)

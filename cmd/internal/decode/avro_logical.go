@@ -171,7 +171,7 @@ func parseDecimal(v *jsontree.Value) (unscaled *big.Int, scale int, ok bool) {
 	mantissa, exponent, hasExponent := strings.Cut(strings.ToLower(strings.Trim(v.Source, `"`)), "e")
 	whole, fraction, _ := strings.Cut(mantissa, ".")
 	shift, err := strconv.ParseInt(exponent, 10, 16)
-	if hasExponent && err != nil || len(mantissa) > 2*maxDecimalDigits || strings.ContainsAny(fraction, "+-") {
+	if (hasExponent && err != nil) || len(mantissa) > 2*maxDecimalDigits || strings.ContainsAny(fraction, "+-") {
 		return nil, 0, false
 	}
 	unscaled, ok = new(big.Int).SetString(whole+fraction, 10)

@@ -141,7 +141,7 @@ func (b *budget) source(text string) error {
 		}
 		token := text[:tokenLength(text)]
 		text = text[len(token):]
-		inPackage = token == "package" && len(scopes) == 0 || inPackage && token != ";"
+		inPackage = (token == "package" && len(scopes) == 0) || (inPackage && token != ";")
 		switch {
 		case inPackage && token[0] != '/':
 			packageName += len(token)
@@ -165,7 +165,7 @@ func (b *budget) source(text string) error {
 }
 
 func isWordByte(c byte) bool {
-	return c == '_' || c >= '0' && c <= '9' || c|0x20 >= 'a' && c|0x20 <= 'z'
+	return c == '_' || (c >= '0' && c <= '9') || (c|0x20 >= 'a' && c|0x20 <= 'z')
 }
 
 // tokenLength measures the word, string, comment or other character with which a text begins.

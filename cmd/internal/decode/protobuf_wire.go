@@ -113,7 +113,7 @@ func wireTypeOf(field protoreflect.FieldDescriptor) protowire.Type {
 
 // acceptsWireType takes a list of numbers whether or not it is packed.
 func acceptsWireType(field protoreflect.FieldDescriptor, kind protowire.Type) bool {
-	return kind == wireTypeOf(field) || kind == protowire.BytesType && field.IsList() && field.Message() == nil
+	return kind == wireTypeOf(field) || (kind == protowire.BytesType && field.IsList() && field.Message() == nil)
 }
 
 // wireValue is the bits of a number, or the content of a string or message. Its zero value is the default of any type.
@@ -149,7 +149,7 @@ func (p *protobufPrinter) values(runs []fieldRun) iter.Seq[wireValue] {
 				number, kind, tagSize := protowire.ConsumeTag(data)
 				v, size := consumeValue(number, kind, data[tagSize:])
 				data = data[tagSize+size:]
-				if kind == declared && !yield(v) || kind != declared && !p.unpack(declared, v.content, yield) {
+				if (kind == declared && !yield(v)) || (kind != declared && !p.unpack(declared, v.content, yield)) {
 					return
 				}
 			}

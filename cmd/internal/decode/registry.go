@@ -57,7 +57,7 @@ func newRegistry(properties map[string]string) (*registry, error) {
 		return nil, nil
 	}
 	for _, text := range urls {
-		if u, err := url.Parse(text); err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
+		if u, err := url.Parse(text); err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") {
 			return nil, errors.New("the schema registry's URL must be http://HOST:PORT or https://HOST:PORT")
 		}
 	}
@@ -158,11 +158,11 @@ func (r *registry) schema(ctx context.Context, id schemaID) (*schema, error) {
 func (r *registry) byID(ctx context.Context, id int) (sr.Schema, error) {
 	s, err := r.client.SchemaByID(ctx, id)
 	refusal, ok := errors.AsType[*sr.ResponseError](err)
-	if !ok || !json.Valid(refusal.Raw) || refusal.StatusCode != http.StatusBadRequest && refusal.StatusCode != http.StatusUnprocessableEntity {
+	if !ok || !json.Valid(refusal.Raw) || (refusal.StatusCode != http.StatusBadRequest && refusal.StatusCode != http.StatusUnprocessableEntity) {
 		return s, err
 	}
 	versions, err := r.client.SchemaVersionsByID(ctx, id)
-	if _, refused := errors.AsType[*sr.ResponseError](err); refused || err == nil && len(versions) == 0 {
+	if _, refused := errors.AsType[*sr.ResponseError](err); refused || (err == nil && len(versions) == 0) {
 		return s, unusableError{fmt.Errorf("the registry refuses to return it: %s", refusal.Message)}
 	} else if err != nil {
 		return s, err

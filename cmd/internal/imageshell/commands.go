@@ -257,7 +257,7 @@ func seq(args []string, s streams) error {
 	if step == 0 {
 		return usage
 	}
-	for n := first; step > 0 && n <= last || step < 0 && n >= last; n += step {
+	for n := first; (step > 0 && n <= last) || (step < 0 && n >= last); n += step {
 		if _, err := fmt.Fprintln(s.out, n); err != nil {
 			return err
 		}

@@ -102,7 +102,7 @@ func selectTopics(ctx context.Context, client *admin.Client, line commandLine) (
 	}
 	all, err := client.Topics(ctx)
 	return slices.DeleteFunc(all, func(t admin.TopicSummary) bool {
-		return !pattern.MatchString(t.Name) || t.Internal && line.has("exclude-internal")
+		return !pattern.MatchString(t.Name) || (t.Internal && line.has("exclude-internal"))
 	}), err
 }
 

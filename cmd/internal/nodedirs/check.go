@@ -111,7 +111,7 @@ func checkRole(cfg *config.Config, directory protocol.UUID) error {
 	hasStore := slices.ContainsFunc(filesIn(filepath.Join(meta, metadataLogName)), func(e os.DirEntry) bool { return raftlog.IsStoreFile(e.Name()) })
 	leavesQuorum := !cfg.Node.IsController && hasStore
 	becomesLone := cfg.Node.IsController && !hasStore && len(cfg.Quorum.Voters) == 1
-	if !leavesQuorum && !becomesLone || !hasMetadataLog(meta) {
+	if (!leavesQuorum && !becomesLone) || !hasMetadataLog(meta) {
 		return nil
 	}
 	q, err := inspect.LoadHeldQuorum(meta)
@@ -131,7 +131,7 @@ func checkRole(cfg *config.Config, directory protocol.UUID) error {
 		return fmt.Errorf("node %d is one of the voters %v, but process.roles does not include controller. Restore the role. "+
 			"If the node no longer votes, after klamm cluster quorum remove or klamm metadata recover, run klamm storage reset-metadata; the broker keeps its replicas",
 			id, voters)
-	case becomesLone && (slices.ContainsFunc(voters, func(v protocol.NodeID) bool { return v != id }) || len(voters) == 0 && q.Leader >= 0 && q.Leader != id):
+	case becomesLone && (slices.ContainsFunc(voters, func(v protocol.NodeID) bool { return v != id }) || (len(voters) == 0 && q.Leader >= 0 && q.Leader != id)):
 		return fmt.Errorf("controller.quorum.voters names node %d as the only voter, but its metadata log in %s comes from a quorum with other voters. "+
 			"Starting would split the cluster. Restore process.roles and controller.quorum.voters; if the other voters are lost, run klamm metadata recover (docs/operate/runbook.md#a-lost-quorum)", id, meta)
 	}

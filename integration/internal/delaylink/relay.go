@@ -98,7 +98,7 @@ func (r *Relay) AddLoopback(alias netip.Addr) error {
 // SetRoundTrip sets the round trip between two hosts, or between Localhost and its alias, in that
 // order. It also applies to open connections.
 func (r *Relay) SetRoundTrip(a, b netip.Addr, roundTrip time.Duration) error {
-	if r.devices[b] == nil || r.devices[a] == nil && a != Localhost {
+	if r.devices[b] == nil || (r.devices[a] == nil && a != Localhost) {
 		return fmt.Errorf("set the round trip between %s and %s: add both to the relay first", a, b)
 	}
 	if a == Localhost { // Requests and responses both go from Localhost to the alias.

@@ -82,7 +82,7 @@ func (c *container) run(ctx context.Context) (ok bool, err error) {
 			continue
 		}
 		c.update(ctx, func() { c.ready, c.state = false, manifest(`{"terminated": {"exitCode": %d}}`, code) })
-		if err != nil || c.init && code == 0 || c.pod.Spec.RestartPolicy == "Never" || !wait.Sleep(c.pod.terminating, time.Second) {
+		if err != nil || (c.init && code == 0) || c.pod.Spec.RestartPolicy == "Never" || !wait.Sleep(c.pod.terminating, time.Second) {
 			return err == nil && code == 0, err
 		}
 		c.update(ctx, func() { c.restarts++ })
@@ -241,7 +241,7 @@ func (c *container) watch(ctx context.Context, p *probe, passing bool, changed f
 				failures = 0
 			}
 		}
-		if passing && failures >= p.FailureThreshold || !passing && failures == 0 {
+		if (passing && failures >= p.FailureThreshold) || (!passing && failures == 0) {
 			passing = !passing
 			changed(passing)
 		}

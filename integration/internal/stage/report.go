@@ -70,7 +70,7 @@ func (r *report) add(e event) {
 		return
 	}
 	events := r.running[e.Package]
-	if e.Test != "" || !e.succeeded() && e.Action != "fail" {
+	if e.Test != "" || (!e.succeeded() && e.Action != "fail") {
 		r.running[e.Package] = append(events, e)
 		return
 	}
@@ -126,9 +126,9 @@ func (r *report) printFailure(events []event) {
 		if e.Output == "" {
 			continue
 		}
-		inLog = logStart.MatchString(e.Output) || inLog && (inLine || strings.HasPrefix(e.Output, logIndent))
+		inLog = logStart.MatchString(e.Output) || (inLog && (inLine || strings.HasPrefix(e.Output, logIndent)))
 		inLine = !strings.HasSuffix(e.Output, "\n") // a long line takes several events
-		if progress.MatchString(e.Output) || inLog && succeeded[e.Test] {
+		if progress.MatchString(e.Output) || (inLog && succeeded[e.Test]) {
 			continue
 		}
 		// The logs of parallel tests are interleaved.

@@ -22,5 +22,5 @@ func ShowsExit(stat string) bool {
 	}
 	state := fields[stateField]
 	flags, err := strconv.ParseInt(fields[flagsField], 10, 64)
-	return err == nil && (state == "Z" || state == "t" && flags&killedFlag != 0)
+	return err == nil && (state == "Z" || (state == "t" && flags&killedFlag != 0))
 }

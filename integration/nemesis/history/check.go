@@ -259,7 +259,7 @@ func (c *check) missing() {
 			if s != nil && s.outcome == Refused && !repeats {
 				c.found(Aborted, at.partition, at.offset, "%s says %s, which %s was told is not there", who, value, s.client)
 			}
-			if there[at] == value || logged[value] && !repeats {
+			if there[at] == value || (logged[value] && !repeats) {
 				continue // that it is elsewhere has been found
 			}
 			how := "was read by " + who

@@ -84,7 +84,7 @@ func (q *Queue) Do(work func() error) error {
 // Check calls check, which wraps the function Check. An expression that is cheap to parse or to
 // refuse bypasses the queue, so that costly ones cannot keep it out.
 func (q *Queue) Check(expr string, check func(string) error) error {
-	if wide := countWideClasses(expr); wide > maxWideClasses || wide == 0 && len(expr) <= shortBytes {
+	if wide := countWideClasses(expr); wide > maxWideClasses || (wide == 0 && len(expr) <= shortBytes) {
 		return check(expr)
 	}
 	return q.Do(func() error { return check(expr) })

@@ -101,7 +101,7 @@ func (c *comparison) holds(m *Matcher, field operand) bool {
 func (c *comparison) compare(field operand) (order int, ok bool) {
 	l := &c.literal
 	// Protobuf's JSON has 64-bit integers in quotes, so a number on either side decides.
-	if l.isNumber && (field.kind == numberKind || field.kind == stringKind && l.kind == numberKind) {
+	if l.isNumber && (field.kind == numberKind || (field.kind == stringKind && l.kind == numberKind)) {
 		switch string(field.text) { // as Avro and Protobuf are printed
 		case "Infinity":
 			return 1, true

@@ -15,7 +15,7 @@ func NearestKey(name string, keys iter.Seq[string]) string {
 		if len(key) > len(name)+least || len(name) > len(key)+least {
 			continue
 		}
-		if d := editDistance(name, dots.Replace(key)); d < least || d == least && key < nearest {
+		if d := editDistance(name, dots.Replace(key)); d < least || (d == least && key < nearest) {
 			nearest, least = key, d
 		}
 	}

@@ -44,7 +44,7 @@ func Size(text string) (int64, error) {
 	if notWhole == nil {
 		number, err = float64(whole), nil
 	}
-	if number *= factor; err != nil || factor == 0 || number >= math.MaxInt64 || number > 0 && number < 1 {
+	if number *= factor; err != nil || factor == 0 || number >= math.MaxInt64 || (number > 0 && number < 1) {
 		return 0, fmt.Errorf("%q is not a number of bytes, such as 500000, 50MB or 1GiB", text)
 	}
 	return int64(number), nil

@@ -98,5 +98,5 @@ func Refused(err error) bool {
 	// With TLS 1.3, the alert that rejects a client's certificate comes after its handshake.
 	op, ok := errors.AsType[*net.OpError](err)
 	_, refused := errors.AsType[refusal](err)
-	return refused || ok && op.Op == "remote error"
+	return refused || (ok && op.Op == "remote error")
 }

@@ -182,7 +182,7 @@ func (c *cluster) spreadRacks() {
 			var from, to *host
 			for _, id := range p.Replicas {
 				h := c.hosts[id]
-				if c.sharing(p, h, h.Rack) == 0 || from != nil && h.replicas <= from.replicas {
+				if c.sharing(p, h, h.Rack) == 0 || (from != nil && h.replicas <= from.replicas) {
 					continue
 				}
 				if best := c.bestTarget(p, h, func(to *host) bool { return c.hasRoom(to, p) }); best != nil && c.sharing(p, h, best.Rack) < c.sharing(p, h, h.Rack) {
@@ -207,7 +207,7 @@ func (c *cluster) evenReplicas() {
 	// is for racks that keep their brokers from reaching the average.
 	for _, wanted := range []func(from, to int) bool{
 		func(from, to int) bool { return from > high && to < low },
-		func(from, to int) bool { return from > high && to < high || from > low && to < low },
+		func(from, to int) bool { return (from > high && to < high) || (from > low && to < low) },
 		func(from, to int) bool { return from > to+1 },
 	} {
 		for _, topicSkew := range []int{2, 1, anySkew} {

@@ -156,7 +156,7 @@ func (c *cluster) swap(heavy, light *host, large, small []placement, tolerance i
 	for i, p := range slices.Backward(large) {
 		gap := heavy.bytes - light.bytes
 		// Replicas that are too small to close the gap are swapped only as a last resort.
-		if gap <= tolerance || topicSkew != anySkew && 2*p.Bytes < gap/int64(len(large)) {
+		if gap <= tolerance || (topicSkew != anySkew && 2*p.Bytes < gap/int64(len(large))) {
 			break
 		}
 		// A swap must at least halve the gap if it overshoots, and shift a fair part of what it copies.

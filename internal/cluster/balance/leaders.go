@@ -124,7 +124,7 @@ func (l *leadership) handOverDirectly(p placement) bool {
 		return cmp.Or(a.leaders-b.leaders, a.host.leaders-b.host.leaders)
 	})
 	gap := from.leaders - to.leaders
-	improves := gap > 1 || gap == 1 && from.host.leaders > to.host.leaders+1
+	improves := gap > 1 || (gap == 1 && from.host.leaders > to.host.leaders+1)
 	if improves {
 		l.handOver(p, to)
 	}

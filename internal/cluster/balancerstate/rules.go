@@ -110,7 +110,7 @@ func (r *Rules) isWideOutage() bool {
 func IsDown(img *metadata.Image, p *metadata.Partition, id protocol.NodeID) bool {
 	b, registered := img.Broker(id)
 	at := slices.Index(p.Replicas, id)
-	return !registered || b.Fenced || at >= 0 && at < len(p.Directories) && !clusterstate.IsDirOnline(img, id, p.Directories[at])
+	return !registered || b.Fenced || (at >= 0 && at < len(p.Directories) && !clusterstate.IsDirOnline(img, id, p.Directories[at]))
 }
 
 // Accepts reports whether a broker can get a new replica.

@@ -8,7 +8,7 @@ import (
 
 // isContested reports whether a group has used a partition on both clusters.
 func (p Position) isContested(source Position) bool {
-	return p.Standing == Conflict || p.Standing == Moved && p.SourceOffset != source.Offset
+	return p.Standing == Conflict || (p.Standing == Moved && p.SourceOffset != source.Offset)
 }
 
 // conflictsWith reports whether continuing here could skip or repeat records, even with all records of the source.

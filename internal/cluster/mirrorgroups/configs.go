@@ -102,7 +102,7 @@ func (l *Local) MissingConfigs(source *Source, theirs Configs, valueHere func(gr
 	missing := make(map[string]map[string]string)
 	for name, values := range theirs.Values {
 		group := Text(name)
-		if !l.Knows(group) || !reads[group] && source.Elsewhere[group] {
+		if !l.Knows(group) || (!reads[group] && source.Elsewhere[group]) {
 			continue
 		}
 		follows, lacking := reads[group] && !moved[group], maps.Clone(values)

@@ -74,7 +74,7 @@ func (l *Local) forFailover(logs Logs) []Change {
 	}
 	changes := l.forOtherPartitions(logs)
 	for _, p := range l.Positions {
-		if int(p.Partition) >= len(logs[p.Topic]) || p.IsOwn() && p.InUse {
+		if int(p.Partition) >= len(logs[p.Topic]) || (p.IsOwn() && p.InUse) {
 			continue
 		}
 		log, offset, action := logs[p.Topic][p.Partition], p.Offset, Replace

@@ -146,7 +146,7 @@ func (c Change) Validate() error {
 	default:
 		return fmt.Errorf("%.20q is not an action", c.Action)
 	}
-	if len(c.Group) > math.MaxInt16 || c.Share && c.Group == "" || c.Offset < NoOffset {
+	if len(c.Group) > math.MaxInt16 || (c.Share && c.Group == "") || c.Offset < NoOffset {
 		return fmt.Errorf("the group %.100q cannot have the offset %d", c.Group, c.Offset)
 	}
 	return nil

@@ -74,7 +74,7 @@ func (d Definition) Translate(described []kmsg.DescribeConfigsResponseResourceCo
 			c.Local[key] = value
 		}
 		enablesTiering := key == "remote.storage.enable" || key == "confluent.tier.enable" || key == "redpanda.remote.write"
-		c.Tiered = c.Tiered || enablesTiering && value == "true"
+		c.Tiered = c.Tiered || (enablesTiering && value == "true")
 	}
 	// Kafka 3.6 to 3.9 have all three keys, and use the old one while the new one is unlimited.
 	for _, key := range []string{"message.timestamp.after.max.ms", "message.timestamp.before.max.ms"} {

@@ -97,6 +97,6 @@ func Creator(img *metadata.Image, d Definition) func(topic string) bool {
 	selects := d.Selector()
 	return func(topic string) bool {
 		_, isRecopied := img.Config(Resource(d.Name), RecopyKey(topic, 0))
-		return isRecopied || selects(topic) && !WasPromoted(img, d.Name, topic)
+		return isRecopied || (selects(topic) && !WasPromoted(img, d.Name, topic))
 	}
 }

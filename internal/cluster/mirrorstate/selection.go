@@ -39,7 +39,7 @@ func hasAnyPrefix(name string, prefixes ...string) bool {
 
 // Excludes reports whether the mirror leaves a topic out, whatever its pattern is.
 func (d Definition) Excludes(topic string) bool {
-	return IsInternal(topic) || !d.AllNames && hasAnyPrefix(topic, "__", "_confluent", "_redpanda")
+	return IsInternal(topic) || (!d.AllNames && hasAnyPrefix(topic, "__", "_confluent", "_redpanda"))
 }
 
 // Selector returns a test whether the mirror starts to copy a topic that it finds on the source.

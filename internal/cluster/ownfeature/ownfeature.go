@@ -36,13 +36,13 @@ var (
 
 // NeedsCluster reports whether a config for all brokers has an effect that every node must know.
 func NeedsCluster(name, value string) bool {
-	return strings.HasPrefix(name, config.PolicyPrefix) || name == config.BalancerModeKey && strings.TrimSpace(value) != string(balancerstate.Off)
+	return strings.HasPrefix(name, config.PolicyPrefix) || (name == config.BalancerModeKey && strings.TrimSpace(value) != string(balancerstate.Off))
 }
 
 // IsState reports whether a config record holds the state of a restore or a mirror. The config APIs
 // neither show nor change it, and a restore does not copy it.
 func IsState(res metadata.Resource, key string) bool {
-	return key == metadata.OriginConfig || res.Type == metadata.ResourceTopic && mirrorstate.IsTopicKey(key)
+	return key == metadata.OriginConfig || (res.Type == metadata.ResourceTopic && mirrorstate.IsTopicKey(key))
 }
 
 // All returns the features, sorted by name.

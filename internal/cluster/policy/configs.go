@@ -123,7 +123,7 @@ func (p *Policy) harms(changes func(key string) []change) (found []harm) {
 	judge := func(all []limits.Limit, ofProtection bool) {
 		for _, l := range all {
 			for _, c := range changes(l.Key) {
-				if ofProtection && c.mayLeave(l) || !ofProtection && c.leaves(l) {
+				if (ofProtection && c.mayLeave(l)) || (!ofProtection && c.leaves(l)) {
 					found = append(found, harm{l, ofProtection, c})
 					break
 				}
@@ -165,7 +165,7 @@ func (p *Policy) CheckConfigs(topic string, before, after config.Lookup, inherit
 		return changes
 	})
 	for _, h := range harms {
-		if h.ofProtection && p.Protects(topic) || !h.ofProtection && p.governs(topic) {
+		if (h.ofProtection && p.Protects(topic)) || (!h.ofProtection && p.governs(topic)) {
 			return p.refuse(h, topic)
 		}
 	}
@@ -200,7 +200,7 @@ func (p *Policy) CheckDefaults(before, after Defaults, topics iter.Seq[*metadata
 	harmTo := func(topic string) *harm {
 		for i := range harms {
 			h := &harms[i]
-			if h.ofProtection && p.Protects(topic) && inherits(topic, h.limit.Key) || !h.ofProtection && inherits(topic, h.limit.Key) && p.governs(topic) {
+			if (h.ofProtection && p.Protects(topic) && inherits(topic, h.limit.Key)) || (!h.ofProtection && inherits(topic, h.limit.Key) && p.governs(topic)) {
 				return h
 			}
 		}

@@ -41,7 +41,7 @@ func (p Protection) isSet() bool { return p.protected != nil || p.invalidProtect
 
 // Protects reports whether a topic is protected.
 func (p Protection) Protects(topic string) bool {
-	return p.invalidProtection != nil || p.protected != nil && p.protected.MatchString(topic)
+	return p.invalidProtection != nil || (p.protected != nil && p.protected.MatchString(topic))
 }
 
 func (p Protection) refusal(topic, format string, args ...any) error {

@@ -177,7 +177,7 @@ func (n nodesByValue) add(value string, node protocol.NodeID) {
 // differFrom reports whether any of the nodes has another value than any of the others.
 func (n nodesByValue) differFrom(others nodesByValue) bool {
 	for value := range others {
-		if len(n) > 1 || len(n) == 1 && n[value] == nil {
+		if len(n) > 1 || (len(n) == 1 && n[value] == nil) {
 			return true
 		}
 	}

@@ -23,7 +23,7 @@ func Review(img *metadata.Image, cfg *config.Config) (warnings, notes []string) 
 		c := newComparison(img, key)
 		// Nodes with this one's roles are left out, because a change reaches their files one by one.
 		readers := slices.DeleteFunc(slices.Clone(others), func(f File) bool {
-			return f.Node == own.Node || !c.isReadBy(f) || f.IsBroker == own.IsBroker && f.IsController == own.IsController
+			return f.Node == own.Node || !c.isReadBy(f) || (f.IsBroker == own.IsBroker && f.IsController == own.IsController)
 		})
 		mismatch := c.mismatch(append(readers, own))
 		switch {

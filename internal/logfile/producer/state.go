@@ -120,7 +120,7 @@ func (p *Entry) duplicateOf(b batch.Batch) (Batch, bool) {
 // follows reports whether a base sequence is the next one in an epoch.
 func (p *Entry) follows(epoch int16, first int32) bool {
 	last := p.lastOf(epoch)
-	return int64(first) == int64(last)+1 || first == 0 && last == 0x7fffffff
+	return int64(first) == int64(last)+1 || (first == 0 && last == 0x7fffffff)
 }
 
 // lastOf returns the last sequence in an epoch, or −1 in a new one.
@@ -450,7 +450,7 @@ type Last struct {
 
 // Is reports whether b, a batch of the same producer, is that batch.
 func (l Last) Is(b batch.Batch) bool {
-	return b.LastOffset() == l.offset || l.offset < 0 && b.IsControl() && b.ProducerEpoch() == l.epoch
+	return b.LastOffset() == l.offset || (l.offset < 0 && b.IsControl() && b.ProducerEpoch() == l.epoch)
 }
 
 // LastBatches returns the last batch of each producer.

@@ -224,7 +224,7 @@ func CheckIndex(data []byte, entrySize int, logSize int64) error {
 	previous := Entry{-1, -1}
 	for at := 0; at < len(data); at += entrySize {
 		e := DecodeEntry(data[at : at+entrySize])
-		if e.Key <= previous.Key || e.Value < 0 || e.Value < previous.Value || entrySize == OffsetEntrySize && (e.Value == previous.Value || e.Value >= logSize) {
+		if e.Key <= previous.Key || e.Value < 0 || e.Value < previous.Value || (entrySize == OffsetEntrySize && (e.Value == previous.Value || e.Value >= logSize)) {
 			return fmt.Errorf("byte %d: entry (%d, %d) after (%d, %d) in a log of %d bytes",
 				at, e.Key, e.Value, previous.Key, previous.Value, logSize)
 		}

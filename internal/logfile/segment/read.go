@@ -77,7 +77,7 @@ func (r *Reader) Select(q *Query) (_ Selection, ok bool, err error) {
 	if !q.Exact {
 		err = r.seek(&s, q.Offset)
 	}
-	if errors.Is(err, io.EOF) || err == nil && s.Position >= r.Size {
+	if errors.Is(err, io.EOF) || (err == nil && s.Position >= r.Size) {
 		return Selection{}, false, nil
 	}
 	if err != nil {
@@ -139,7 +139,7 @@ func (r *Reader) selectFrom(s *Scanner, q *Query) (Selection, error) {
 		if err != nil {
 			return Selection{}, err
 		}
-		if fits := s.Position <= maxPosition || at == start && q.MinOneBatch; !fits || b.NextOffset() > q.Limit {
+		if fits := s.Position <= maxPosition || (at == start && q.MinOneBatch); !fits || b.NextOffset() > q.Limit {
 			return upTo(at, b.BaseOffset(), b.BaseOffset()), nil
 		}
 		next = b.NextOffset()

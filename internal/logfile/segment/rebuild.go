@@ -70,7 +70,7 @@ func (c Claim) Confirm(r *Reader) error {
 		case b.LastOffset() < r.Base+c.Value:
 			return nil
 		}
-		if matched = b.MaxTimestamp() == c.Key || matched && b.MaxTimestamp() < c.Key; !matched {
+		if matched = b.MaxTimestamp() == c.Key || (matched && b.MaxTimestamp() < c.Key); !matched {
 			return io.EOF
 		}
 		return nil

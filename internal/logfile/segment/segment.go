@@ -107,7 +107,7 @@ func (s *Segment) AddBatch(b batch.Batch, position int64, interval int32) {
 // IndexMaxTimestamp adds the largest timestamp to the time index, if it has increased.
 func (s *Segment) IndexMaxTimestamp() {
 	e, ok := s.Times.Last()
-	if s.MaxTimestamp > e.Key || !ok && s.MaxTimestamp > NoTimestamp {
+	if s.MaxTimestamp > e.Key || (!ok && s.MaxTimestamp > NoTimestamp) {
 		s.Times.appendTime(s.MaxTimestamp, int32(s.OffsetOfMax-s.Base))
 	}
 }

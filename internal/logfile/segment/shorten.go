@@ -83,7 +83,7 @@ func (s *Segment) shortenIndex(fsys vfs.FS, dir string, x *Index, below int64) e
 func (s *Segment) shortenAborted(fsys vfs.FS, dir string, below int64) error {
 	onHeap := sort.Search(len(s.Aborted), func(i int) bool { return s.Aborted[i].LastOffset >= below })
 	s.Aborted = slices.Clip(s.Aborted[:onHeap])
-	if !s.HasTxnIndex || s.TxnIndexEnd > 0 && s.TxnIndexEnd <= below {
+	if !s.HasTxnIndex || (s.TxnIndexEnd > 0 && s.TxnIndexEnd <= below) {
 		return nil
 	}
 	search := prefixSearch{entrySize: producer.TxnEntrySize, stored: int(s.TxnIndexSize / producer.TxnEntrySize)}

@@ -19,7 +19,7 @@ func WithBallast(dir string, write func() error) error {
 	for {
 		err := write()
 		failed, ok := errors.AsType[*fs.PathError](err)
-		if !ok || failed.Op == "sync" || failed.Err != syscall.ENOSPC && failed.Err != syscall.EDQUOT {
+		if !ok || failed.Op == "sync" || (failed.Err != syscall.ENOSPC && failed.Err != syscall.EDQUOT) {
 			return err
 		}
 		path := Ballast.Path(dir)

@@ -63,7 +63,7 @@ func fill(fsys vfs.FS, dir, work string, end int64, reason string) error {
 	}
 	for _, e := range entries {
 		id, isCheckpoint := snapshot.ParseFileName(e.Name)
-		if e.IsDir || isCheckpoint && id.Offset > end || !isCheckpoint && filepath.Ext(e.Name) != ".log" {
+		if e.IsDir || (isCheckpoint && id.Offset > end) || (!isCheckpoint && filepath.Ext(e.Name) != ".log") {
 			continue
 		}
 		// A checkpoint may be deleted at any time, once newer ones exist.

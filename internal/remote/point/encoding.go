@@ -66,7 +66,7 @@ func decode[T Point | []Extent](data []byte, value *T) error {
 		return err
 	}
 	d := document[T]{Content: value}
-	if err := json.Unmarshal(data, &d); d.Version == formatVersion || d.Version == 0 && err != nil {
+	if err := json.Unmarshal(data, &d); d.Version == formatVersion || (d.Version == 0 && err != nil) {
 		return err
 	}
 	return fmt.Errorf("%w: its version is %d, but this release reads only %d", ErrVersion, d.Version, formatVersion)

@@ -173,7 +173,7 @@ func (p *Point) Commits(partition Partition, producerID int64) bool {
 
 func (p *Point) validate() error {
 	for i, t := range p.Topics {
-		if _, err := protocol.ParseUUID(t.ID); err != nil || i > 0 && p.Topics[i-1].ID >= t.ID || len(t.Partitions) == 0 {
+		if _, err := protocol.ParseUUID(t.ID); err != nil || (i > 0 && p.Topics[i-1].ID >= t.ID) || len(t.Partitions) == 0 {
 			return fmt.Errorf("topic %q has no partitions, or its ID is invalid or out of order", t.Name)
 		}
 		for index, partition := range t.Partitions {
@@ -186,7 +186,7 @@ func (p *Point) validate() error {
 }
 
 func (p Partition) validate() error {
-	if p.Start < 0 || p.From < p.Start || p.End < p.From || p.Manifest == nil && p.From != p.Start {
+	if p.Start < 0 || p.From < p.Start || p.End < p.From || (p.Manifest == nil && p.From != p.Start) {
 		return fmt.Errorf("the offsets %d, %d and %d are out of order", p.Start, p.From, p.End)
 	}
 	if len(p.Extents) == 0 {
@@ -201,7 +201,7 @@ func validateExtents(extents []Extent, next, end int64) error {
 		if err := e.validate(); err != nil {
 			return err
 		}
-		if e.Base > next || i > 0 && e.Base < next || e.End <= next {
+		if e.Base > next || (i > 0 && e.Base < next) || e.End <= next {
 			return fmt.Errorf("the extent in %s is empty or does not continue at offset %d", e.Object, next)
 		}
 		next = e.End

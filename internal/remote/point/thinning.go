@@ -59,7 +59,7 @@ func (s Schedule) Thin(points []Listed, earlier Thinning, pinnedMs []int64) Thin
 	for _, p := range slices.Backward(points) {
 		for _, length := range []time.Duration{time.Hour, Day} {
 			key := periodOf(length, p.TimeMs)
-			if best, ok := first[key]; !earlier.Removes(p.TimeMs) && (!ok || p.Atomic && !best.Atomic) {
+			if best, ok := first[key]; !earlier.Removes(p.TimeMs) && (!ok || (p.Atomic && !best.Atomic)) {
 				first[key] = p.ID
 			}
 		}

@@ -46,7 +46,7 @@ func (c *check) denyBackups() protocol.Error {
 
 // denyMirrors authorizes the steps of a mirror, which operators and brokers take.
 func (c *check) denyMirrors() protocol.Error {
-	if c.hasCluster(clusterAction) || c.onCluster(alter) && c.onCluster(alterConfigs) {
+	if c.hasCluster(clusterAction) || (c.onCluster(alter) && c.onCluster(alterConfigs)) {
 		return protocol.None
 	}
 	return protocol.ErrClusterAuthorizationFailed
@@ -162,7 +162,7 @@ func reassignPartitions(c *check, req *kmsg.AlterPartitionAssignmentsRequest) ve
 			hasSteps, hasOthers = hasSteps || isStep, hasOthers || !isStep
 		}
 	}
-	if hasSteps && !c.onCluster(clusterAction) || (hasOthers || !hasSteps) && !c.onCluster(alter) {
+	if (hasSteps && !c.onCluster(clusterAction)) || ((hasOthers || !hasSteps) && !c.onCluster(alter)) {
 		return refuse(req, protocol.ErrClusterAuthorizationFailed)
 	}
 	return verdict{}

@@ -17,7 +17,7 @@ func findCoordinator(c *check, req *kmsg.FindCoordinatorRequest) verdict {
 	deny := func(key string) protocol.Error {
 		switch req.CoordinatorType {
 		case group:
-			if mirrorstate.IsActive(c.img) && (c.hasCluster(clusterAction) || c.hasCluster(alter) && c.hasCluster(alterConfigs)) {
+			if mirrorstate.IsActive(c.img) && (c.hasCluster(clusterAction) || (c.hasCluster(alter) && c.hasCluster(alterConfigs))) {
 				return protocol.None // a broker or a promotion copies offsets
 			}
 			return c.denyGroup(describe, key)

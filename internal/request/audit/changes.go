@@ -56,7 +56,7 @@ func (l *Log) watch(kind protocol.ListenerKind, handle server.Handler, describe 
 	return func(ctx context.Context, req *server.Request) server.Answer {
 		c := &change{request: req, onBroker: kind == protocol.BrokerListener, image: l.image}
 		describe(c, req.Body)
-		if c.resources.count == 0 && c.onResponse == nil || validatesOnly(req.Body) {
+		if (c.resources.count == 0 && c.onResponse == nil) || validatesOnly(req.Body) {
 			return handle(ctx, req)
 		}
 		return handle(ctx, req).Then(func(a server.Answer) server.Answer {

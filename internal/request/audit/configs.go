@@ -85,7 +85,7 @@ func (c *change) describeMirror(name string, text []byte) {
 	if mirror.Problems != nil {
 		c.resources.add("MIRROR:%s problems recorded", name)
 	}
-	if action := mirror.Action(); action != "" || len(mirror.TopicChanges) == 0 && c.resources.count == before {
+	if action := mirror.Action(); action != "" || (len(mirror.TopicChanges) == 0 && c.resources.count == before) {
 		c.resources.add("MIRROR:%s %s", name, cmp.Or(action, "unchanged"))
 	}
 	for _, t := range mirror.TopicChanges {

@@ -33,7 +33,7 @@ func (c *change) describeGroups(req kmsg.Request) {
 		c.needsOnlyRead = true
 		for _, m := range req.Members {
 			// A member that leaves by itself sends its member ID.
-			if m.MemberID == "" && m.InstanceID != nil || textOr(m.Reason, "") == removedByAdmin {
+			if (m.MemberID == "" && m.InstanceID != nil) || textOr(m.Reason, "") == removedByAdmin {
 				c.resources.add("%s: member %s", req.Group, textOr(m.InstanceID, m.MemberID))
 			}
 		}

@@ -74,12 +74,12 @@ func (bs *buckets) charge(g grant, amount int, mode chargeMode) (wait time.Durat
 	}
 	debt := b.full.Sub(now) - bs.burst
 	cost := time.Duration(min(float64(amount)/g.rate*float64(time.Second), float64(bs.burst+2*bs.limit)))
-	if ok = !(mode == unlessInDebt && debt > 0 || mode == withinLimit && debt+cost > bs.limit); ok {
+	if ok = !((mode == unlessInDebt && debt > 0) || (mode == withinLimit && debt+cost > bs.limit)); ok {
 		debt = min(debt+cost, bs.limit)
 		b.full = now.Add(bs.burst + debt)
 		b.used.Add(amount)
 	}
-	if debt <= 0 || ok && mode == unlessInDebt {
+	if debt <= 0 || (ok && mode == unlessInDebt) {
 		return 0, ok
 	}
 	if bs.forgives {

@@ -60,11 +60,11 @@ func checkSubjectConstraints(chain []*x509.Certificate) error {
 		ca, c := chain[i], parseConstraints(chain[i])
 		for j, cert := range chain[:i] {
 			subject := canonicalName(cert.RawSubject)
-			if j > 0 && isSelfIssued(cert) || subject == "" {
+			if (j > 0 && isSelfIssued(cert)) || subject == "" {
 				continue
 			}
 			if !isPermitted(c.permitted, c.excluded, func(prefix string) bool { return strings.HasPrefix(subject, prefix) }) ||
-				j == 0 && !permitsCommonName(ca, cert) {
+				(j == 0 && !permitsCommonName(ca, cert)) {
 				return fmt.Errorf("the name constraints of the CA %q do not permit the subject %q", Subject(ca), Subject(cert))
 			}
 		}

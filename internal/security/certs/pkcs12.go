@@ -123,7 +123,7 @@ func (r *pkcs12Reader) decodeStore(data []byte, wantKeys bool) (store, error) {
 	} else {
 		st = pkcs12Trust(bags)
 	}
-	if locked && (wantKeys && len(st.keys) == 0 || !wantKeys && len(st.trusted) == 0) {
+	if locked && ((wantKeys && len(st.keys) == 0) || (!wantKeys && len(st.trusted) == 0)) {
 		return store{}, r.wrongPassword()
 	} else if locked {
 		st.skip("a part of the store", r.wrongPassword())

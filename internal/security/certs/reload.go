@@ -115,7 +115,7 @@ func (s *stores) checkPeers(old, next *material) error {
 	if s.isServer {
 		purposes = append(purposes, asServer)
 	}
-	if s.wasAsked.Load() || s.BetweenNodes && s.settings.asksForCertificates {
+	if s.wasAsked.Load() || (s.BetweenNodes && s.settings.asksForCertificates) {
 		purposes = append(purposes, asClient)
 	}
 	for _, p := range purposes {
@@ -199,7 +199,7 @@ func (s settings) checkKeys(old, next *material) error {
 }
 
 func (s settings) checkCount(was, is int, what string) error {
-	if was == is || s.allowDNChanges && s.allowSANChanges {
+	if was == is || (s.allowDNChanges && s.allowSANChanges) {
 		return nil
 	}
 	return fmt.Errorf("%s: the number of %s changes from %d to %d; keep it, or set %s and %s to true", s.keyStore, what, was, is, allowDNChanges, allowSANChanges)

@@ -59,7 +59,7 @@ func (a *anchors) adjusted(cert *x509.Certificate) *x509.Certificate {
 	}
 	c.UnhandledCriticalExtensions = slices.DeleteFunc(slices.Clone(c.UnhandledCriticalExtensions), func(oid asn1.ObjectIdentifier) bool {
 		// Alternative names of other types, such as a Windows user, restrict nothing.
-		return oid.Equal(oidSubjectAltName) || oid.Equal(oidNameConstraints) && parseConstraints(cert).understood
+		return oid.Equal(oidSubjectAltName) || (oid.Equal(oidNameConstraints) && parseConstraints(cert).understood)
 	})
 	return &c
 }

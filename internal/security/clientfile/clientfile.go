@@ -130,7 +130,7 @@ func hasPlaceholder(value string) bool {
 // UsesSASL reports whether the protocol has a login, or is left to be chosen for one.
 func (p Properties) UsesSASL() bool {
 	protocol := strings.ToUpper(p.Text(ProtocolKey))
-	return strings.HasPrefix(protocol, "SASL_") || protocol == "" && p[UserKey] != "" && p[JAASKey] == ""
+	return strings.HasPrefix(protocol, "SASL_") || (protocol == "" && p[UserKey] != "" && p[JAASKey] == "")
 }
 
 // WithPassword returns a copy whose only login is the given user's. It refuses the settings under which the
@@ -154,7 +154,7 @@ func (p Properties) WithPassword(user, password string) (Properties, error) {
 // MayUseTLS reports whether the protocol has TLS, or is left to be chosen for a login.
 func (p Properties) MayUseTLS() bool {
 	protocol := strings.ToUpper(p.Text(ProtocolKey))
-	return strings.HasSuffix(protocol, "SSL") || protocol == "" && p.UsesSASL()
+	return strings.HasSuffix(protocol, "SSL") || (protocol == "" && p.UsesSASL())
 }
 
 // Translate adds Java's keys for the connections to brokers. It reads the files that librdkafka's keys
@@ -384,7 +384,7 @@ func (p Properties) WithoutSecrets() Properties {
 	for key, value := range p {
 		last := key[strings.LastIndexByte(key, '.')+1:]
 		secret := slices.Contains([]string{"password", "passphrase", "secret", "token", "key", "pem", "info", "config", "extensions"}, last)
-		if value != "" && (secret || config.IsSecret(key) || strings.HasPrefix(key, "config.providers.") && last != "class" || !config.IsClientKey(key)) {
+		if value != "" && (secret || config.IsSecret(key) || (strings.HasPrefix(key, "config.providers.") && last != "class") || !config.IsClientKey(key)) {
 			value = Hidden
 		} else if strings.HasSuffix(key, ".url") {
 			urls := strings.Fields(strings.ReplaceAll(value, ",", " "))

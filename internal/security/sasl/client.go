@@ -61,7 +61,7 @@ func newClient(cfg ClientConfig) (sasl.Mechanism, error) {
 func newPasswordClient(c *loginContext) (sasl.Mechanism, error) {
 	for _, module := range c.modules {
 		user, password := module.Options["username"], module.Options["password"]
-		if module.Class != plainModule && module.Class != scramModule || user == "" || password == "" {
+		if (module.Class != plainModule && module.Class != scramModule) || user == "" || password == "" {
 			continue
 		}
 		credential := scram.Auth{User: user, Pass: password, IsToken: module.Bool("tokenauth")}

@@ -11,7 +11,7 @@ type Standing struct {
 // StandingOf returns the standing of a replica whose log is in the given state. rank and hadAll
 // are from metadata.Partition.ISRRank, and eligible is set for a member of the ELR.
 func StandingOf(s State, rank int, hadAll, eligible bool) Standing {
-	return Standing{rank, hadAll && s.Has(Whole) || eligible && !s.Has(Incomplete)}
+	return Standing{rank, (hadAll && s.Has(Whole)) || (eligible && !s.Has(Incomplete))}
 }
 
 // Claim is what an election knows of a replica.
@@ -33,7 +33,7 @@ func (c Claim) YieldsTo(later Claim) bool {
 		return false
 	}
 	// A high watermark beyond the end of later shows that later is a restored copy.
-	return c.Overwrites(later.Log) || c.MayOverwrite(later.Log) && c.HighWatermark <= later.LEO
+	return c.Overwrites(later.Log) || (c.MayOverwrite(later.Log) && c.HighWatermark <= later.LEO)
 }
 
 // endsInDamage reports whether a complete replica has damaged records beyond its reported End.

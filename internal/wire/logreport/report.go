@@ -95,13 +95,13 @@ func (l Log) Overwrites(other Log) bool {
 		return false
 	}
 	skipsEpoch := l.PreviousEpoch >= 0 && l.PreviousEpoch < other.LastEpoch
-	return l.EpochStart < other.LEO || skipsEpoch || l.EpochStart == other.LEO && l.PreviousEpoch > other.LastEpoch
+	return l.EpochStart < other.LEO || skipsEpoch || (l.EpochStart == other.LEO && l.PreviousEpoch > other.LastEpoch)
 }
 
 // MayOverwrite is like Overwrites, but also holds if the reports cannot tell, because l has
 // more than one epoch after other's last.
 func (l Log) MayOverwrite(other Log) bool {
-	return l.Overwrites(other) || other.LastEpoch >= 0 && l.PreviousEpoch > other.LastEpoch
+	return l.Overwrites(other) || (other.LastEpoch >= 0 && l.PreviousEpoch > other.LastEpoch)
 }
 
 // CanRepair reports whether l may have the last damaged records of another log.

@@ -114,7 +114,7 @@ func (c *Epochs) TruncateFromEnd(leo int64) {
 // drops those before it.
 func (c *Epochs) TruncateFromStart(logStart int64) {
 	keep := max(begunBy(c.Entries, logStart)-1, 0)
-	if len(c.Entries) == 0 || c.Entries[0].Start > logStart || keep == 0 && c.Entries[0].Start == logStart {
+	if len(c.Entries) == 0 || c.Entries[0].Start > logStart || (keep == 0 && c.Entries[0].Start == logStart) {
 		return
 	}
 	c.Entries = slices.Clone(c.Entries[keep:])

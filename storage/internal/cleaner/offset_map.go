@@ -98,7 +98,7 @@ func (m *offsetMap) scan(filter *batch.Filter, b batch.Batch, visit func(*record
 // find returns the slot of a record's key, or the empty one where it belongs.
 func (m *offsetMap) find(r *record) *slot {
 	for i := int(r.home); ; {
-		if s := &m.slots[i]; s.offset == 0 || s.high == r.high && s.low == r.low {
+		if s := &m.slots[i]; s.offset == 0 || (s.high == r.high && s.low == r.low) {
 			return s
 		}
 		if i++; i == len(m.slots) {
@@ -113,7 +113,7 @@ func (m *offsetMap) put(r *record) bool {
 		m.base = r.offset - 1
 	}
 	s := m.find(r)
-	if r.offset-m.base > math.MaxUint32 || s.offset == 0 && m.used == m.limit {
+	if r.offset-m.base > math.MaxUint32 || (s.offset == 0 && m.used == m.limit) {
 		return false
 	}
 	if s.offset == 0 {

@@ -19,7 +19,7 @@ func (p *pass) copyBatch(ctx context.Context, b stored, out *output) error {
 		// A truncation can remove everything from p.End on, and the log must then still end with a batch.
 		reachesEnd := b.NextOffset() >= p.End
 		last, active := p.Producers[b.ProducerID()]
-		if startsEpoch || reachesEnd || active && last.Is(b.Batch) {
+		if startsEpoch || reachesEnd || (active && last.Is(b.Batch)) {
 			return out.keepHeader(ctx)
 		}
 		return nil
@@ -50,7 +50,7 @@ func (p *pass) selectRecords(b batch.Batch, out *output) (kept int, expiring boo
 	expired := hasHorizon && horizon <= p.Permit.TimeMs && b.NextOffset() <= min(p.FirstDirty, p.Permit.Offset) && !p.endsLog(b)
 	if b.IsControl() {
 		needed, err := p.txns.end(b)
-		if err != nil || expired && !needed {
+		if err != nil || (expired && !needed) {
 			return 0, false, err
 		}
 		if txn, ok := p.txns.indexEntry(b); ok && needed && txn.LastOffset == b.BaseOffset() {

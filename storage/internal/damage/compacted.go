@@ -23,7 +23,7 @@ func ShowsCompaction(file io.ReaderAt, base, size int64) bool {
 		if err != nil {
 			return false
 		}
-		if Sparse(b) || !b.IsLegacy() && b.BaseOffset() > next {
+		if Sparse(b) || (!b.IsLegacy() && b.BaseOffset() > next) {
 			// A header that a power loss has partly zeroed looks sparse too, and does not say where its offsets end.
 			if valid, _ := MatchesCRC(file, start, walk.Position); valid {
 				return true

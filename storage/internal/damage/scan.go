@@ -159,7 +159,7 @@ func (s *scanner) release(following batch.Batch) {
 	if verdict == Suspected {
 		s.stopped = s.stopped || !s.Found(Range{b.BaseOffset(), s.next, s.heldAt, s.position, reason, true})
 	}
-	s.stopped = s.stopped || s.Intact != nil && !s.Intact(b, s.heldAt)
+	s.stopped = s.stopped || (s.Intact != nil && !s.Intact(b, s.heldAt))
 	s.held = b[:0]
 }
 
@@ -175,7 +175,7 @@ func (s *scanner) judgeEpoch(differs bool, following batch.Batch) Verdict {
 	switch {
 	case following != nil && s.epoch >= 0 && following.LeaderEpoch() == s.epoch && epoch != s.epoch && epoch != -1:
 		return Damaged
-	case !differs || s.epochDiffers || following != nil && s.differs(following):
+	case !differs || s.epochDiffers || (following != nil && s.differs(following)):
 		return Harmless
 	case epoch < s.epoch, s.epoch >= 0 && following != nil && epoch > following.LeaderEpoch():
 		return Damaged
@@ -185,7 +185,7 @@ func (s *scanner) judgeEpoch(differs bool, following batch.Batch) Verdict {
 
 // report reports what lies between the last accepted batch and an offset and position.
 func (s *scanner) report(offset, position int64) {
-	if s.stopped || s.reason == "" && offset == s.next {
+	if s.stopped || (s.reason == "" && offset == s.next) {
 		return
 	}
 	r, verdict := Range{From: s.next, To: offset, Start: s.position, End: position, Reason: s.reason}, Damaged

@@ -15,7 +15,7 @@ type gap struct{ base, from, to int64 }
 // checkGaps reports the records that are missing between segments and at the end of the log.
 func (c *checker) checkGaps(between []gap) {
 	for _, g := range between {
-		if c.wasIndexed(g) || !c.Compacted && !c.showsCompaction(g.base) {
+		if c.wasIndexed(g) || (!c.Compacted && !c.showsCompaction(g.base)) {
 			c.addGap(g, "before the next segment")
 		}
 	}

@@ -171,7 +171,7 @@ func (c *checker) checkSegment(i int) (bool, error) {
 	check := segment.Check{
 		Dir: c.Dir, File: file, Base: base, End: c.end(i), Size: size, IndexInterval: c.IndexInterval, Progress: c.Progress, Audit: &c.audit,
 		Visit: func(b batch.Batch, position int64) error {
-			c.Compacted = c.Compacted || b.RecordCount() <= b.LastOffsetDelta() || b.BaseOffset() > c.next && !b.IsLegacy()
+			c.Compacted = c.Compacted || b.RecordCount() <= b.LastOffsetDelta() || (b.BaseOffset() > c.next && !b.IsLegacy())
 			c.next, c.lastGap = b.NextOffset(), gap{base, c.next, b.BaseOffset()}
 			c.checkEpoch(b, path, position)
 			return c.checkSnapshots(b)
@@ -194,7 +194,7 @@ func (c *checker) checkSegment(i int) (bool, error) {
 			AtStart: "does not trust this index. It rebuilds the index by itself, and loses no records",
 			rebuild: func() ([]byte, error) { return c.rebuildIndex(i, fault) },
 		}
-		if errors.Is(fault.Err, segment.ErrSparse) || !c.Clean && noIndex != nil {
+		if errors.Is(fault.Err, segment.ErrSparse) || (!c.Clean && noIndex != nil) {
 			f.Severity = Note
 		}
 		c.add(f)

@@ -173,7 +173,7 @@ func (s *Store[A]) add(token digest, offered *credential[A]) (*credential[A], er
 		}
 	}
 	isFull := len(s.sessions) >= s.cfg.MaxSessions
-	if s.sessions == nil || isFull && len(ofUser) == 0 {
+	if s.sessions == nil || (isFull && len(ofUser) == 0) {
 		return nil, ErrFull
 	}
 	if c == offered {

@@ -144,7 +144,7 @@ func (q *queue) Push(x any)    { q.order = append(q.order, x.(int)) }
 
 func (q *queue) Less(i, j int) bool {
 	a, b := q.sign*q.loadOf(q.order[i]), q.sign*q.loadOf(q.order[j])
-	return a < b || a == b && q.order[i] < q.order[j]
+	return a < b || (a == b && q.order[i] < q.order[j])
 }
 
 func (q *queue) Pop() any {

@@ -37,7 +37,7 @@ func Merge(a, b []Batch, start int64) []Batch {
 	var out []Batch
 	for next := max(start, 0); ; {
 		a, b = from(a, next), from(b, next)
-		if len(a) == 0 || len(b) > 0 && b[0].First < a[0].First {
+		if len(a) == 0 || (len(b) > 0 && b[0].First < a[0].First) {
 			a, b = b, a
 		}
 		if len(a) == 0 {

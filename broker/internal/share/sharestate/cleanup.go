@@ -91,7 +91,7 @@ func (m *Machine) prune() coordinator.Outcome {
 func (m *Machine) coldKeys(now time.Time) []Key {
 	changed, cold := false, now.Add(-m.cfg.ColdSnapshotInterval).UnixMilli()
 	keys := m.sortedKeys(func(_ Key, e *entry) bool {
-		changed = changed || !e.undecodable && (e.updates > 0 || e.createMs == e.writeMs || e.snapshotOffset < m.barrierOffset)
+		changed = changed || (!e.undecodable && (e.updates > 0 || e.createMs == e.writeMs || e.snapshotOffset < m.barrierOffset))
 		return e.writeMs <= cold && !e.undecodable
 	})
 	if !changed {

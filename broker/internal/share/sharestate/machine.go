@@ -178,9 +178,9 @@ func (m *Machine) initialize(nowMs int64, r Request, old *entry) ([]coordinator.
 	}
 	if old != nil {
 		// A retry may arrive after acknowledgements. Added partitions start at 0, but so may a reset.
-		retry := r.StartOffset == Unset || r.StartOffset == 0 && old.usedByLeader(next.LeaderEpoch)
+		retry := r.StartOffset == Unset || (r.StartOffset == 0 && old.usedByLeader(next.LeaderEpoch))
 		forgotten := outages.GroupLost && r.StartOffset == Unset
-		if (r.StateEpoch == old.StateEpoch && retry || forgotten) && !old.undecodable {
+		if ((r.StateEpoch == old.StateEpoch && retry) || forgotten) && !old.undecodable {
 			return nil, nil
 		}
 		if r.StateEpoch < old.StateEpoch {

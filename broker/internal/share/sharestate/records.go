@@ -82,7 +82,7 @@ func (m *Machine) Replay(rec coordinator.Record) {
 		return
 	}
 	kind, key, ok := decodeKey(rec.Key)
-	if !ok || rec.Control || rec.Value == nil && kind == updateType {
+	if !ok || rec.Control || (rec.Value == nil && kind == updateType) {
 		return
 	}
 	// After pruning, updates may come before their share partition's first snapshot.

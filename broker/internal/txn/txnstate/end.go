@@ -49,7 +49,7 @@ func (t *turn) end(e End) error {
 
 // repeats returns an error unless the last transaction has ended in that way.
 func (x *transaction) repeats(commit bool) error {
-	if commit && x.state == CompleteCommit || !commit && x.state == CompleteAbort {
+	if (commit && x.state == CompleteCommit) || (!commit && x.state == CompleteAbort) {
 		return nil
 	}
 	return protocol.ErrInvalidTxnState

@@ -73,7 +73,7 @@ func PlanEviction(now time.Time, idle []Idle, memory *statelimit.Memory) Evict {
 func (m *Machine) tombstones(e Evict) coordinator.Outcome {
 	out := coordinator.Outcome{Split: true}
 	for _, id := range m.sortedIDs(func(x *transaction) bool {
-		return x.state == Empty && x.updateMs <= e.EmptyMs || x.state != Empty && !x.state.Open() && x.updateMs <= e.CompleteMs
+		return (x.state == Empty && x.updateMs <= e.EmptyMs) || (x.state != Empty && !x.state.Open() && x.updateMs <= e.CompleteMs)
 	}) {
 		out.Records = append(out.Records, coordinator.Record{Key: recordKey(id)})
 	}

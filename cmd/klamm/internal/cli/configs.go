@@ -121,7 +121,7 @@ func configChange(resource admin.ConfigResource, c admin.ConfigChange) Change {
 	inherited := func(e admin.ConfigEntry) string {
 		value := cmp.Or(ConfigValue(e), `""`)
 		switch {
-		case e.Source == "" || e.Value == nil && (e.IsDefault() || !e.Sensitive):
+		case e.Source == "" || (e.Value == nil && (e.IsDefault() || !e.Sensitive)):
 			return NotSet
 		case e.Source == resource.OwnSource():
 			return value

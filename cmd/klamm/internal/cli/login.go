@@ -115,7 +115,7 @@ func setUser(p clientfile.Properties, user string) {
 	maps.DeleteFunc(p, func(key, value string) bool {
 		value = strings.ToUpper(strings.TrimSpace(value))
 		return key == clientfile.JAASKey || strings.HasPrefix(key, "sasl.kerberos.") || strings.HasPrefix(key, "sasl.login.") ||
-			key == clientfile.MechanismKey && (value == "GSSAPI" || value == "OAUTHBEARER") || key == clientfile.ProtocolKey && value == "PLAINTEXT"
+			(key == clientfile.MechanismKey && (value == "GSSAPI" || value == "OAUTHBEARER")) || (key == clientfile.ProtocolKey && value == "PLAINTEXT")
 	})
 	if strings.EqualFold(p.Text(clientfile.ProtocolKey), "SSL") {
 		p[clientfile.ProtocolKey] = "SASL_SSL"
@@ -175,7 +175,7 @@ func askPassword(cmd *cobra.Command, prompt string) (string, error) {
 func (f *ClusterFlags) logIn(cmd *cobra.Command, cfg *admin.Config, isProfile bool) error {
 	p := clientfile.Properties(cfg.Properties)
 	// A file that a flag names may be that of another cluster, with a login of its own or with none.
-	ownLogin := (f.profile != "" || f.CommandConfig != "") && (p[clientfile.UserKey]+p[clientfile.JAASKey] != "" || p[clientfile.ProtocolKey] != "" && !p.UsesSASL())
+	ownLogin := (f.profile != "" || f.CommandConfig != "") && (p[clientfile.UserKey]+p[clientfile.JAASKey] != "" || (p[clientfile.ProtocolKey] != "" && !p.UsesSASL()))
 	user, password := os.Getenv(UserVariable), os.Getenv(PasswordVariable)
 	if user != "" && !ownLogin && f.login.user == "" {
 		setUser(p, user)
@@ -189,7 +189,7 @@ func (f *ClusterFlags) logIn(cmd *cobra.Command, cfg *admin.Config, isProfile bo
 	}
 	// The variable's password is that of the variable's user, if there is one.
 	forThisUser := password != "" && (user == "" || user == p[clientfile.UserKey]) && f.login.password+f.login.passwordFile == ""
-	if hasUser(p) && forThisUser && (p[clientfile.PasswordKey] == "" || !ownLogin && user != "") {
+	if hasUser(p) && forThisUser && (p[clientfile.PasswordKey] == "" || (!ownLogin && user != "")) {
 		p[clientfile.PasswordKey] = password
 	}
 	if err := cmp.Or(p.CheckInUse(), p.Translate(cfg.KafkaOpts)); err != nil {

@@ -36,7 +36,7 @@ type ReadDisplay struct {
 func NewReadDisplay(cmd *cobra.Command) *ReadDisplay {
 	stdout := cmd.OutOrStdout()
 	terminal, ok := fileOf(cmd.ErrOrStderr())
-	if !ok || !term.IsTerminal(int(terminal.Fd())) || !IsTerminal(stdout) && !isRegularFile(stdout) {
+	if !ok || !term.IsTerminal(int(terminal.Fd())) || (!IsTerminal(stdout) && !isRegularFile(stdout)) {
 		return nil
 	}
 	d := &ReadDisplay{bar: ProgressBar{Out: terminal}, columns: func() int { return columnsOf(terminal) }}

@@ -99,7 +99,7 @@ on the cluster.`,
 					}
 				}
 				return slices.DeleteFunc(entries, func(e admin.ConfigEntry) bool {
-					return !slices.Contains(keys, e.Name) && (len(keys) > 0 || e.IsDefault() && !all)
+					return !slices.Contains(keys, e.Name) && (len(keys) > 0 || (e.IsDefault() && !all))
 				}), err
 			}, printConfigs)
 		},

@@ -36,7 +36,7 @@ func recoverPartitions(ctx context.Context, cmd *cobra.Command, flags *cli.Clust
 	possible := len(plans) - len(stranded)
 	leftOffline := errors.Join(strandedError(stranded), hidden)
 	// Without --dry-run, the JSON always has results, also if no election is possible.
-	if flags.DryRun || possible == 0 && !flags.JSON {
+	if flags.DryRun || (possible == 0 && !flags.JSON) {
 		return errors.Join(cli.Show(cmd, flags, plans, printRecoveries), leftOffline)
 	}
 	if possible > 0 {

@@ -30,7 +30,7 @@ vote, voters, log end and newest snapshot. Both forms also work with Apache Kafk
   klamm cluster quorum status --bootstrap-controller localhost:9093 --json
   klamm cluster quorum status /var/lib/klamm/data`,
 		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) > 1 || flags.Given() && len(args) == 1 {
+			if len(args) > 1 || (flags.Given() && len(args) == 1) {
 				return cli.Usagef("%s takes either --bootstrap-server, --bootstrap-controller or one directory; see %s --help", cmd.CommandPath(), cmd.CommandPath())
 			}
 			if node.Named() && (flags.Given() || len(args) > 0) {

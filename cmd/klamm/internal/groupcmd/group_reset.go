@@ -162,7 +162,7 @@ func (f *resetFlags) plan(ctx context.Context, cmd *cobra.Command, c *admin.Clie
 // checkNoPattern finds the ID of a missing group that was probably meant as a pattern. Scripts may
 // create such a group with --to or --shift-by, so they get only a warning.
 func (f *resetFlags) checkNoPattern(ctx context.Context, cmd *cobra.Command, c *admin.Client, id string) error {
-	if !grammar.IsGlob(id) || f.saved != nil && slices.Contains(f.savedIDs(), id) {
+	if !grammar.IsGlob(id) || (f.saved != nil && slices.Contains(f.savedIDs(), id)) {
 		return nil
 	}
 	matches, _ := c.MatchGroups(ctx, []string{id}, false) // the reset itself needs no list of groups

@@ -99,7 +99,7 @@ func (f *diffFlags) parseStates(cmd *cobra.Command, args []string) (states [2]st
 		return f.statesOfFlags(cmd, args)
 	}
 	// A second argument is a state if it can be one, as it was before diff took a name.
-	if len(args) > 0 && strings.HasPrefix(args[0], "@") && (len(args) == 1 || !isState(args[1]) && isName(cmd, args[1:])) {
+	if len(args) > 0 && strings.HasPrefix(args[0], "@") && (len(args) == 1 || (!isState(args[1]) && isName(cmd, args[1:]))) {
 		args = slices.Insert(slices.Clone(args), 1, "@now")
 	}
 	if len(args) < 2 {
@@ -141,13 +141,13 @@ func (f *diffFlags) statesOfFlags(cmd *cobra.Command, args []string) (states [2]
 
 func isState(arg string) bool {
 	path, _ := cutMoment(arg)
-	return path == "" || path != arg && !inspect.IsPath(arg) || cli.PathExists(path) || hasLogFileName(path)
+	return path == "" || (path != arg && !inspect.IsPath(arg)) || cli.PathExists(path) || hasLogFileName(path)
 }
 
 // cutMoment splits PATH@MOMENT.
 func cutMoment(arg string) (path, moment string) {
 	at := strings.LastIndexByte(arg, '@')
-	if at < 0 || len(splitFiles(arg)) == 1 && cli.PathExists(arg) {
+	if at < 0 || (len(splitFiles(arg)) == 1 && cli.PathExists(arg)) {
 		return cmp.Or(arg, `""`), "" // an empty shell variable must not select the cluster
 	}
 	return arg[:at], arg[at+1:]

@@ -38,7 +38,7 @@ object, show its state and its latest changes.` + namesHelp + sourceHelp,
 			if err != nil {
 				return err
 			}
-			if len(args) == 0 || len(args) > 1 && !isName(cmd, args) {
+			if len(args) == 0 || (len(args) > 1 && !isName(cmd, args)) {
 				return cli.Usagef("%s takes a topic, a partition or another object, and either a directory or a cluster; see %[1]s --help", cmd.CommandPath())
 			}
 			name, err := parseName(cmd, args)

@@ -99,7 +99,7 @@ func (f *metadataFlags) filesOfFlags(cmd *cobra.Command) (files fileList, _ erro
 		return nil, cli.Usagef("%s takes either a node's --config or a cluster, not both; for a client's properties, use --command-config", cmd.CommandPath())
 	}
 	cfg, _, err := node.LoadGuarded(cmd) // a node that cannot start still has its files
-	if err != nil || f.canReadBackup && cfg.Remote.URL != "" {
+	if err != nil || (f.canReadBackup && cfg.Remote.URL != "") {
 		return nil, err
 	}
 	f.readsNode = true
@@ -127,7 +127,7 @@ func (l fileList) continuesWith(cmd *cobra.Command, args []string) bool {
 		return hasLogExtension(l[0])
 	case isTreePath(next) || !cli.PathExists(next):
 		return false
-	case len(l) > 1 || hasLogExtension(next) && hasLogExtension(l[0]):
+	case len(l) > 1 || (hasLogExtension(next) && hasLogExtension(l[0])):
 		return true
 	default:
 		return filepath.Ext(next) != "" && filepath.Ext(next) == filepath.Ext(l[0])
@@ -203,7 +203,7 @@ func (f *metadataFlags) warnOnceIfRenamed(cmd *cobra.Command, files fileList) {
 func looksLikeFile(arg string) bool {
 	return slices.ContainsFunc(splitFiles(arg), func(path string) bool {
 		hasPathPrefix := strings.HasPrefix(path, "/") || strings.HasPrefix(path, ".")
-		return cli.PathExists(path) || (hasPathPrefix || hasLogExtension(path)) && !isTreePath(path)
+		return cli.PathExists(path) || ((hasPathPrefix || hasLogExtension(path)) && !isTreePath(path))
 	})
 }
 

@@ -76,7 +76,7 @@ func (f *historyFlags) run(cmd *cobra.Command, args []string) error {
 		return cli.Usagef("--last must be 0 or more, got %d", f.last)
 	case unfolded && cmd.Flags().Changed("last"):
 		return cli.Usagef("--last counts the folded lines; limit --fields and --json with --from")
-	case unfolded || cmd.Flags().Changed("from") && !cmd.Flags().Changed("last"):
+	case unfolded || (cmd.Flags().Changed("from") && !cmd.Flags().Changed("last")):
 		f.last = 0
 	}
 	return f.withLog(cmd, files, func(read logReader) error {

@@ -96,7 +96,7 @@ func parsePath(cmd *cobra.Command, args []string) (objectName, error) {
 // isName reports whether the arguments can be a name or a path, and need not start with a directory.
 func isName(cmd *cobra.Command, args []string) bool {
 	_, err := parseName(cmd, args)
-	return err == nil || len(args) == 1 && isTreePath(args[0])
+	return err == nil || (len(args) == 1 && isTreePath(args[0]))
 }
 
 // isTreePath reports whether an argument starts like a path in the tree that show prints.

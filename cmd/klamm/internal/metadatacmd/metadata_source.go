@@ -99,7 +99,7 @@ func (f *metadataFlags) parseRange(cmd *cobra.Command) (r changes.Range, err err
 			return r, err
 		}
 	}
-	if r.From.Offset != nil && r.To.Offset != nil && *r.To.Offset < *r.From.Offset || !r.To.Time.IsZero() && r.To.Time.Before(r.From.Time) {
+	if (r.From.Offset != nil && r.To.Offset != nil && *r.To.Offset < *r.From.Offset) || (!r.To.Time.IsZero() && r.To.Time.Before(r.From.Time)) {
 		return r, cli.Usagef("--from and --to must satisfy from <= to, got %s and %s", f.from, f.moment)
 	}
 	return r, nil

@@ -29,7 +29,7 @@ func envClusterID() (id, variable string) {
 // checkClusterID refuses an ID that is probably mistyped. Only the flag may have
 // quotes, so that a cluster which already has such an ID can get new nodes.
 func checkClusterID(id, source string) error {
-	if strings.ContainsAny(id, " \t\r\n") || source != "--cluster-id" && strings.ContainsAny(id, `"'`) {
+	if strings.ContainsAny(id, " \t\r\n") || (source != "--cluster-id" && strings.ContainsAny(id, `"'`)) {
 		return cli.Usagef("%s %q: expected an ID without blanks or quotes; klamm storage random-uuid generates one", source, id)
 	}
 	return nil
@@ -63,7 +63,7 @@ func planFormat(cfg *config.Config, log zerolog.Logger) (*offline.FormatOptions,
 		}
 	}
 	managed := cfg.Node.IsController && len(cfg.Quorum.Controllers) > 0
-	if empty == 0 || cfg.Node.IsController && !managed && len(cfg.Quorum.Voters) == 0 {
+	if empty == 0 || (cfg.Node.IsController && !managed && len(cfg.Quorum.Voters) == 0) {
 		return nil, nil
 	}
 	if err := checkClusterID(id, variable); err != nil {

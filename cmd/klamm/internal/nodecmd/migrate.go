@@ -51,7 +51,7 @@ The exit code is 0 if there are no blockers, and 1 if there are, or if the check
 			switch named := len(args) > 0 || files.Named(); {
 			case named && cluster.Given():
 				return cli.Usagef("%s takes either a file or --bootstrap-server", cmd.CommandPath())
-			case named || files.Given() && !cluster.Given() && !cli.VariableNamesCluster():
+			case named || (files.Given() && !cluster.Given() && !cli.VariableNamesCluster()):
 				report, err = checkNodeFiles(cmd, &files, args)
 			default:
 				err = cluster.WithClient(cmd, func(ctx context.Context, c *admin.Client) (err error) {

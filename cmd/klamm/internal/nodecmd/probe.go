@@ -89,7 +89,7 @@ func runProbe(cmd *cobra.Command, args []string, flags probeFlags) error {
 	}
 	// The local node's certificate need not name localhost, and its CA is not among the system's.
 	local := len(args) == 0
-	flags.insecure = flags.insecure || local && flags.caFile == ""
+	flags.insecure = flags.insecure || (local && flags.caFile == "")
 	client, err := flags.client()
 	if err != nil {
 		return err
@@ -153,7 +153,7 @@ func probeURL(args []string) (*url.URL, error) {
 		scheme = "https"
 	}
 	target, err := url.Parse(scheme + "://" + address)
-	if err != nil || target.Host != address || target.Port() == "" || scheme != "http" && scheme != "https" {
+	if err != nil || target.Host != address || target.Port() == "" || (scheme != "http" && scheme != "https") {
 		return nil, cli.Usagef("%q is not a valid address of a metrics listener; expected HOST:PORT or https://HOST:PORT", cmp.Or(strings.Join(args, ""), address))
 	}
 	if host := target.Hostname(); host == "" || net.ParseIP(host).IsUnspecified() {

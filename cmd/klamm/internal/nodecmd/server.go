@@ -162,7 +162,7 @@ func announce(cfg *config.Config, log zerolog.Logger) {
 // means all addresses of the machine, and so is not a loopback host.
 func isLoopback(host string) bool {
 	ip := net.ParseIP(host)
-	return strings.EqualFold(host, "localhost") || ip != nil && ip.IsLoopback()
+	return strings.EqualFold(host, "localhost") || (ip != nil && ip.IsLoopback())
 }
 
 // serve runs the node. It returns nil after a requested shutdown.

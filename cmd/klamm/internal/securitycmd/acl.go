@@ -117,7 +117,7 @@ governs who may create its tokens, write user:User:alice.`,
 // principal or * as its name, so only User:* can be either, and is the principal.
 func asUser(text string) (principal string, ok bool) {
 	name := grammar.Name(text, "user")
-	if name == text || strings.HasPrefix(name, "User:") || name == "*" && text != "User:*" {
+	if name == text || strings.HasPrefix(name, "User:") || (name == "*" && text != "User:*") {
 		return "", false
 	}
 	return "User:" + name, true

@@ -59,7 +59,7 @@ func aclWarnings(acls []admin.ACL) (warnings []string) {
 	for _, a := range acls {
 		if kind, name, _ := strings.Cut(a.Principal, ":"); kind != "User" {
 			warnings = append(warnings, fmt.Sprintf("%q matches only if a plugin builds such principals; clients otherwise have the type User", a.Principal))
-		} else if name == "" || name != strings.TrimSpace(name) || name != "*" && strings.Contains(name, "*") {
+		} else if name == "" || name != strings.TrimSpace(name) || (name != "*" && strings.Contains(name, "*")) {
 			warnings = append(warnings, fmt.Sprintf("the rule matches only the user whose name is exactly %q; User:* matches all users", name))
 		}
 		wildcard := a.ResourceName == "*" && a.Pattern == kmsg.ACLResourcePatternTypeLiteral

@@ -164,7 +164,7 @@ until they authenticate again (connections.max.reauth.ms).`,
 					user = grammar.Name(user, "user")
 				}
 				credentials = slices.DeleteFunc(credentials, func(c admin.Credential) bool {
-					return c.User != user || mechanism != "" && !strings.EqualFold(c.Mechanism, mechanism)
+					return c.User != user || (mechanism != "" && !strings.EqualFold(c.Mechanism, mechanism))
 				})
 				if len(credentials) == 0 {
 					return fmt.Errorf("user %q has no %s credential; klamm user list shows the users", user, cmp.Or(mechanism, "SCRAM"))

@@ -128,7 +128,7 @@ func (f inputFormat) readText(in io.Reader, send func(admin.Record) error) error
 	for ; lines.Scan(); number++ {
 		line := lines.Bytes()
 		// A blank line is an empty value only where lines have no structure.
-		structured := f.separator != nil && !bytes.Contains(line, f.separator) || f.separator == nil && f.encode != nil && !f.tombstones
+		structured := (f.separator != nil && !bytes.Contains(line, f.separator)) || (f.separator == nil && f.encode != nil && !f.tombstones)
 		if structured && len(bytes.TrimSpace(line)) == 0 {
 			continue
 		}
@@ -225,7 +225,7 @@ func (s *lineSplitter) findLine(data []byte, atEOF bool) (advance int, line []by
 	case s.end != 0:
 	case slices.Contains(data, '\n'):
 		s.end = '\n'
-	case slices.Contains(data, '\r') && (atEOF || len(data) >= crLookahead && data[len(data)-1] != '\r') && isText(data):
+	case slices.Contains(data, '\r') && (atEOF || (len(data) >= crLookahead && data[len(data)-1] != '\r')) && isText(data):
 		s.end = '\r'
 	}
 	if s.end != '\r' {
@@ -234,7 +234,7 @@ func (s *lineSplitter) findLine(data []byte, atEOF bool) (advance int, line []by
 	if slices.Contains(data, '\n') {
 		return 0, nil, errors.New("the first lines end in CR, but a later one in LF; convert them to one kind")
 	}
-	if line, _, found := bytes.Cut(data, []byte("\r")); found || atEOF && len(data) > 0 {
+	if line, _, found := bytes.Cut(data, []byte("\r")); found || (atEOF && len(data) > 0) {
 		return min(len(data), len(line)+1), line, nil
 	}
 	return 0, nil, nil

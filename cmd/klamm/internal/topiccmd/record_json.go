@@ -48,7 +48,7 @@ func eachJSONValue(in io.Reader, maxBytes int64, use func(value []byte, line int
 		lines.beginValue(decoder.InputOffset())
 		more := decoder.More()
 		var err error
-		if !more || !inArray && nextByte(decoder) == '[' {
+		if !more || (!inArray && nextByte(decoder) == '[') {
 			_, err = decoder.Token()
 			if err == io.EOF && !inArray {
 				return nil
@@ -138,7 +138,7 @@ func (c *lineCounter) valueLine() int {
 }
 
 func (c *lineCounter) skipByte() {
-	if b := c.ahead[0]; b == '\r' || b == '\n' && c.last != '\r' {
+	if b := c.ahead[0]; b == '\r' || (b == '\n' && c.last != '\r') {
 		c.ends++
 	}
 	c.last, c.ahead = c.ahead[0], c.ahead[1:]

@@ -40,7 +40,7 @@ The JSON is an object for one name, and an array for several.`,
   klamm topic create prices -p 12 -r 3 --config cleanup.policy=compact -b broker1:9092`,
 		Args: cli.AtLeastOne("topic"),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			if cmd.Flags().Changed("partitions") && topic.Partitions < 1 || cmd.Flags().Changed("replication-factor") && topic.ReplicationFactor < 1 {
+			if (cmd.Flags().Changed("partitions") && topic.Partitions < 1) || (cmd.Flags().Changed("replication-factor") && topic.ReplicationFactor < 1) {
 				return cli.Usagef("--partitions and --replication-factor must be at least 1; omit them for the broker's defaults")
 			}
 			if topic.Configs, err = cli.ParseAssignments(configs); err != nil {
@@ -134,7 +134,7 @@ REMOTE is the size of a tiered topic in the bucket.`,
 					return err
 				}
 				cli.WarnIfStale(ctx, cmd, c)
-				topics = slices.DeleteFunc(topics, func(t admin.TopicSummary) bool { return t.Internal && !internal || !matches(t.Name) })
+				topics = slices.DeleteFunc(topics, func(t admin.TopicSummary) bool { return (t.Internal && !internal) || !matches(t.Name) })
 				cli.WarnOfUnmatched(cmd, "topic", args, topics, func(t admin.TopicSummary) string { return t.Name })
 				if !sizes {
 					return cli.Show(cmd, &flags, topics, printTopics)

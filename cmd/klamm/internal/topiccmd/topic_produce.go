@@ -152,7 +152,7 @@ func (f *produceFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cli
 	switch f.options.Topic, partitions, err = c.ResolveTopic(ctx, target); {
 	case err != nil:
 		return err
-	case len(partitions) > 1 || len(partitions) == 1 && f.options.Partition != nil:
+	case len(partitions) > 1 || (len(partitions) == 1 && f.options.Partition != nil):
 		return cli.Usagef("%s takes at most one partition", cmd.CommandPath())
 	case len(partitions) == 1 && strings.HasPrefix(target, f.options.Topic+"-"):
 		// A misspelt or deleted topic must not send its records to another.

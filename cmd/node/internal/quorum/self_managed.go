@@ -99,7 +99,7 @@ func (m *selfManaged) predecessorIsGone(ctx context.Context, active kmsg.Request
 	}
 	// A voter that has only just stopped keeps its last timestamp.
 	gone := now-last > lostDiskSilence.Milliseconds()
-	m.duplicate.Store(!gone && (m.duplicate.Load() || m.lastSeen > 0 && last > m.lastSeen))
+	m.duplicate.Store(!gone && (m.duplicate.Load() || (m.lastSeen > 0 && last > m.lastSeen)))
 	m.lastSeen = last
 	return gone
 }

@@ -118,7 +118,7 @@ func (g *splitGuard) hasNoOtherQuorum(ctx context.Context, addr string) bool {
 
 func (g *splitGuard) isOwn(v kmsg.DescribeQuorumResponseTopicPartitionReplicaState) bool {
 	return protocol.NodeID(v.ReplicaID) == g.Config.Node.ID &&
-		(v.ReplicaDirectoryID == g.Dirs[0].ID() || v.ReplicaDirectoryID == protocol.ZeroUUID && g.voters.version() == 0)
+		(v.ReplicaDirectoryID == g.Dirs[0].ID() || (v.ReplicaDirectoryID == protocol.ZeroUUID && g.voters.version() == 0))
 }
 
 // describe returns the quorum of the controller at addr, or nil if that controller does

@@ -77,7 +77,7 @@ func (v *voterRecord) run(ctx context.Context) error {
 		if err == nil {
 			failures = 0
 		}
-		if leader, _ := v.Leader(); err == nil && (leader == protocol.NoNode || v.managed != nil && v.managed.unsettled()) {
+		if leader, _ := v.Leader(); err == nil && (leader == protocol.NoNode || (v.managed != nil && v.managed.unsettled())) {
 			timer.Reset(leaderPollInterval)
 		} else {
 			timer.Reset(wait.UntilTick(voterRecordInterval))
@@ -96,7 +96,7 @@ func (v *voterRecord) request(ctx context.Context, client *controllerclient.Clie
 		return nil
 	}
 	// A node that is still catching up would act on voters that have changed since.
-	joins := v.Config.Quorum.AutoJoin || v.managed != nil && v.managed.awaitsVote() && v.caughtUp.Load()
+	joins := v.Config.Quorum.AutoJoin || (v.managed != nil && v.managed.awaitsVote() && v.caughtUp.Load())
 	at := slices.IndexFunc(quorum.Voters.Voters, func(o record.Voter) bool { return o.ID == v.want.ID })
 	switch {
 	case at < 0 && joins:

@@ -92,7 +92,7 @@ func (c *chain) valid() bool {
 }
 
 func (c *chain) IsExpired() bool {
-	return !c.valid() || !c.refreshAt.IsZero() && !time.Now().Before(c.refreshAt)
+	return !c.valid() || (!c.refreshAt.IsZero() && !time.Now().Before(c.refreshAt))
 }
 
 func (c *chain) RetrieveWithCredContext(*credentials.CredContext) (credentials.Value, error) {

@@ -57,7 +57,7 @@ func openS3(c Config, bucket, prefix string) (objectstore.Store, error) {
 		prefix += "/"
 	}
 	endpoint, ok := parseURL(cmp.Or(c.Endpoint, "https://s3.amazonaws.com"))
-	if !ok || endpoint.Scheme != "http" && endpoint.Scheme != "https" || endpoint.Hostname() == "" || len(endpoint.Path) > 1 {
+	if !ok || (endpoint.Scheme != "http" && endpoint.Scheme != "https") || endpoint.Hostname() == "" || len(endpoint.Path) > 1 {
 		return nil, errors.New(config.S3EndpointKey + " must be https://HOST[:PORT] or http://HOST[:PORT], without credentials or a path")
 	}
 	if c.CAFile != "" && endpoint.Scheme == "http" {
@@ -308,7 +308,7 @@ func rangeSize(contentRange string, contentLength, position, length int64) (int6
 	if length != objectstore.ToEnd {
 		size = min(size, length)
 	}
-	if err != nil || total < position || first != position || last != position+size-1 || contentLength >= 0 && contentLength != size {
+	if err != nil || total < position || first != position || last != position+size-1 || (contentLength >= 0 && contentLength != size) {
 		return 0, fmt.Errorf("the server ignores the Range header: it sent %d bytes with Content-Range %.60q for position %d", contentLength, contentRange, position)
 	}
 	return size, nil

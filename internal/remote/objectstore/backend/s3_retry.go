@@ -55,7 +55,7 @@ func (s *s3) attempt(ctx context.Context, request func() error) error {
 			s.credentials.Expire() // The next request searches for others.
 		}
 		// Keys that have worked before may have been renewed.
-		mayPass := s.mayPass(err) || refused && s.config.AccessKeyID == "" && s.region.Load() != nil
+		mayPass := s.mayPass(err) || (refused && s.config.AccessKeyID == "" && s.region.Load() != nil)
 		if !s.config.ForCommand || !mayPass || !r.pause(ctx) {
 			return err
 		}
@@ -75,7 +75,7 @@ func refusesKeys(err error) bool {
 func (s *s3) mayPass(err error) bool {
 	if response, ok := errors.AsType[minio.ErrorResponse](err); ok {
 		status := response.StatusCode
-		return status >= http.StatusInternalServerError && status != http.StatusNotImplemented ||
+		return (status >= http.StatusInternalServerError && status != http.StatusNotImplemented) ||
 			status == http.StatusTooManyRequests || status == http.StatusRequestTimeout || codeOf(err) == "RequestTimeout"
 	}
 	network, isNetwork := errors.AsType[*net.OpError](err)

@@ -44,5 +44,5 @@ func (s Settings) Open() (own, source objectstore.Store, err error) {
 
 // SourceIsOwn reports whether the cluster's own store also has the backups of other clusters.
 func (s Settings) SourceIsOwn() bool {
-	return s.Source.URL == "" || s.Source.URL == s.Own.URL && s.Source.Endpoint == s.Own.Endpoint
+	return s.Source.URL == "" || (s.Source.URL == s.Own.URL && s.Source.Endpoint == s.Own.Endpoint)
 }

@@ -30,7 +30,7 @@ func (s *scanner) errorAt(offset int, problem string) error {
 }
 
 func isWordByte(c byte) bool {
-	return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' ||
+	return ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z') || ('0' <= c && c <= '9') ||
 		c >= utf8.RuneSelf || strings.IndexByte("._-$*", c) >= 0
 }
 

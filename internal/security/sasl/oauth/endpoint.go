@@ -47,7 +47,7 @@ func (c Config) endpoint(key string) (*endpoint, error) {
 	switch {
 	case err == nil && u.Scheme == "file":
 		return &endpoint{url: u, path: cmp.Or(u.Path, u.Opaque)}, nil
-	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "":
+	case err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "":
 		return nil, fmt.Errorf("%s is not an https:, http: or file: URL", key) // the text may hold a password
 	}
 	connect := cmp.Or(c.Keys.Duration("sasl.login.connect.timeout.ms", time.Millisecond), defaultTimeout)
