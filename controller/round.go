@@ -49,7 +49,10 @@ func (p *proposal) takes(level feature.Level, records, bytes int) bool {
 
 // full reports whether the round should take no further op.
 func (r *round) full() bool {
-	return r.continues || len(r.batches) > 1 || r.sealed || (len(r.batches) == 1 && !r.last().takes(r.last().level, 1, recordOverhead))
+	if r.continues || r.sealed || len(r.batches) > 1 {
+		return true
+	}
+	return len(r.batches) == 1 && !r.last().takes(r.last().level, 1, recordOverhead)
 }
 
 func (r *round) empty() bool { return len(r.batches) == 0 }
@@ -73,7 +76,8 @@ func (r *round) measure(o *op, level feature.Level, records []record.Record) (si
 			return nil, 0, protocol.Errorf(protocol.ErrInvalidRequest, "A string in the %s would exceed %d bytes.", record.Name(rec), record.MaxStringBytes)
 		}
 	}
-	if o.atomic && !level.HasTransactions() && (len(records) > maxBatchRecords || total > maxBatchBytes) {
+	needsSeveralBatches := len(records) > maxBatchRecords || total > maxBatchBytes
+	if o.atomic && needsSeveralBatches && !level.HasTransactions() {
 		return nil, 0, errTooLarge
 	}
 	return sizes, total, nil

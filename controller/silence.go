@@ -136,9 +136,12 @@ func (a *activeState) silence(of incarnation, now time.Time) (string, bool) {
 // prolongs an eviction if no other broker is left to ping.
 func (a *activeState) unreachability(of incarnation, now time.Time) (string, bool) {
 	s, isEvicted := a.sessions.of[of.broker], a.c.evictions.isUnreachable(of.broker, now)
-	// A broker that has not agreed to early fencing reports only while its disk hangs. Late heartbeats
-	// must not end an eviction, because a bad network delays them too.
-	if !s.hasCurrentReport(now) || (!s.reportsSteadily() && !isEvicted) || s.report.DiskHang > 0 {
+	// A broker that has not agreed to early fencing reports only while its disk hangs.
+	if !s.hasCurrentReport(now) || s.report.DiskHang > 0 {
+		return "", false
+	}
+	// Late heartbeats must not end an eviction, because a bad network delays them too.
+	if !s.reportsSteadily() && !isEvicted {
 		return "", false
 	}
 	pinged := min(len(clusterstate.UnfencedPeers(a.pending, of.broker)), liveness.MaxPeers)

@@ -228,5 +228,7 @@ func piece(page []byte, at int, position, size uint32) ([]byte, error) {
 // inOrder reports whether low ≤ key < high. If later is set, key must be greater than low.
 func inOrder(low, key, high []byte, later bool) bool {
 	c := bytes.Compare(low, key)
-	return (c < 0 || (c == 0 && !later)) && (high == nil || bytes.Compare(key, high) < 0)
+	followsLow := c < 0 || (c == 0 && !later)
+	precedesHigh := high == nil || bytes.Compare(key, high) < 0
+	return followsLow && precedesHigh
 }

@@ -120,5 +120,6 @@ func openStoreID(logs *logStore) (id protocol.UUID, err error) {
 	return id, logs.write("set the store's id", func() error { return logs.db.Set([]byte(keyStore), id[:]) })
 }
 
-var errLostStore = errors.New(sidefile.RaftStore.Name + " is gone or new, and " + sidefile.RaftMark.Name + " shows that one existed: its votes are lost. " +
+var errLostStore = errors.New(sidefile.RaftStore.Name + " is gone or new, and " +
+	sidefile.RaftMark.Name + " shows that one existed: its votes are lost. " +
 	"Restore it from a copy, or format another directory and let it join")

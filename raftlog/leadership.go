@@ -89,8 +89,10 @@ func (o *leadershipState) observe(leader protocol.NodeID, epoch protocol.Control
 // later epoch, or if Raft knows no leader in the same epoch.
 func (o *leadershipState) publishLocked() {
 	l := o.raft
-	if t := o.observed; !l.Leading && (t.Epoch > l.Epoch || (t.Epoch == l.Epoch && l.Leader == protocol.NoNode)) {
-		l = t
+	observedIsLater := o.observed.Epoch > l.Epoch
+	onlyObservedIsKnown := o.observed.Epoch == l.Epoch && l.Leader == protocol.NoNode
+	if !l.Leading && (observedIsLater || onlyObservedIsKnown) {
+		l = o.observed
 	}
 	if l == o.cur {
 		return

@@ -278,7 +278,8 @@ func (s *session) watch(ctx context.Context) {
 			s.pokeReconcile() // the previous leader may have left a change incomplete
 		}
 		l := e.leadership.elected()
-		if l.Leader == protocol.NoNode || (l.Leader == written.LeaderID && l.Epoch == written.LeaderEpoch && written.CurrentVoters != nil) {
+		isWritten := l.Leader == written.LeaderID && l.Epoch == written.LeaderEpoch && written.CurrentVoters != nil
+		if l.Leader == protocol.NoNode || isWritten {
 			continue
 		}
 		written = newQuorumState(l.Leader, l.Epoch, e.voters.list())

@@ -119,7 +119,9 @@ func (w *silence) poll(ctx context.Context) bool {
 
 // grant reports whether this node agrees to another voter's poll.
 func (w *silence) grant(req *raft.RequestPreVoteRequest) bool {
-	if w.ticks.Load() < silenceTicks-rankTicks || w.raft.State() == raft.Leader || time.Since(w.raft.LastContact()) < w.e.cfg.SilenceTimeout/2 {
+	hasHeardLeader := w.ticks.Load() < silenceTicks-rankTicks ||
+		time.Since(w.raft.LastContact()) < w.e.cfg.SilenceTimeout/2
+	if hasHeardLeader || w.raft.State() == raft.Leader {
 		return false
 	}
 	if index, term := w.lastEntry(); term > req.LastLogTerm || (term == req.LastLogTerm && index > req.LastLogIndex) {

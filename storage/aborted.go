@@ -94,7 +94,8 @@ func (l *Log) openTxnIndexLocked(s *segment.Segment) (vfs.File, error) {
 		size, err = file.Size()
 		s.TxnIndexSize = cmp.Or(s.TxnIndexSize, size)
 		// An open index is longer while its tail is being written, and after a truncation.
-		if err == nil && (size == s.TxnIndexSize || (size > s.TxnIndexSize && !s.Sealed)) {
+		hasTail := size > s.TxnIndexSize && !s.Sealed
+		if err == nil && (size == s.TxnIndexSize || hasTail) {
 			return file, nil
 		}
 		_ = file.Close() // it was only read

@@ -84,7 +84,8 @@ func (l *Log) abortedBetween(from, to int64) ([]producer.AbortedTxn, error) {
 func (l *Log) takeAudit(from int64, version logVersion) *audit {
 	var best *audit
 	for _, a := range l.audits {
-		if a.version.replays == version.replays && a.from <= from && from <= a.next && (best == nil || a.next > best.next) {
+		reachesOffset := a.version.replays == version.replays && a.from <= from && from <= a.next
+		if reachesOffset && (best == nil || a.next > best.next) {
 			best = a
 		}
 	}

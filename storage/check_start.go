@@ -71,7 +71,10 @@ func (s simulatedStart) explain(dir string, findings []Finding) []Finding {
 	for i := range findings {
 		if f := &findings[i]; open(*f) {
 			f.AtStart = s.action(dir, *f)
-			if cut := s.recovery; cut.Torn && !cut.Synced && cut.Offset >= s.highWatermark && !s.clean && f.Offset != nil && *f.Offset >= cut.Offset {
+			cut := s.recovery
+			// A crash explains only a partial batch that was neither synced nor committed.
+			isFromCrash := cut.Torn && !cut.Synced && cut.Offset >= s.highWatermark && !s.clean
+			if isFromCrash && f.Offset != nil && *f.Offset >= cut.Offset {
 				f.Severity, f.Problem = SeverityNote, "an incomplete write: "+f.Problem
 			}
 		}

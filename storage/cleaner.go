@@ -278,7 +278,8 @@ func (c *Cleaner) noteOutcome(d dirtyLog, err error) {
 	} else if d.due {
 		delete(c.interruptions, d.log)
 	}
-	if err == nil || (interrupted && c.interruptions[d.log] < maxInterruptions) || errors.Is(err, protocol.ErrNotLeaderForPartition) {
+	mayRetry := interrupted && c.interruptions[d.log] < maxInterruptions
+	if err == nil || mayRetry || errors.Is(err, protocol.ErrNotLeaderForPartition) {
 		delete(c.uncleanable, d.log)
 		return
 	}

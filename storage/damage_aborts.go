@@ -53,7 +53,10 @@ func (l *Log) saveResumedAbortsLocked(point resumption) {
 // takeResumedAbortsLocked gives those aborts to a recovered segment whose damage lies below the resume point, and reports whether it has.
 func (l *Log) takeResumedAbortsLocked(s *segment.Segment, point resumption) bool {
 	ranges := l.damage.ranges[s]
-	if l.damage.resumedAborts == nil || s.Base != point.base || len(ranges) == 0 || ranges[len(ranges)-1].To > point.offset || s.Next < point.offset {
+	if l.damage.resumedAborts == nil || s.Base != point.base || s.Next < point.offset {
+		return false
+	}
+	if len(ranges) == 0 || ranges[len(ranges)-1].To > point.offset {
 		return false
 	}
 	s.Aborted = *l.damage.resumedAborts

@@ -192,7 +192,9 @@ func (l *Log) moveStartBack(from int64) error {
 func (l *Log) missingStartEndLocked() int64 {
 	end := l.logStart
 	for _, r := range l.damageLocked() {
-		if !r.Suspected && r.Start == r.End && (r.From <= end || r.To <= l.start.releasedTo) {
+		isMissing := !r.Suspected && r.Start == r.End
+		beginsLog, wasReleased := r.From <= end, r.To <= l.start.releasedTo
+		if isMissing && (beginsLog || wasReleased) {
 			end = max(end, r.To)
 		}
 	}

@@ -130,7 +130,8 @@ func (d *Dir) savedHighWatermark(tp protocol.TopicPartition) int64 {
 func (d *Dir) applySaved(tp protocol.TopicPartition, opts *LogOptions) {
 	d.checkpoint.Lock()
 	defer d.checkpoint.Unlock()
-	opts.RecoveryPoint, opts.LogStartOffset, opts.recordedStart = d.recoveryPoints[tp], d.logStarts[tp], recordedOffset[recordedStart](d.decidedStarts, tp)
+	opts.RecoveryPoint, opts.LogStartOffset = d.recoveryPoints[tp], d.logStarts[tp]
+	opts.recordedStart = recordedOffset[recordedStart](d.decidedStarts, tp)
 }
 
 // recordedOffset returns a partition's offset in one of klamm's copies, or nil without that file.

@@ -123,7 +123,8 @@ func (l *Log) checkLastSegmentLocked(entries []vfs.Entry) error {
 
 // checkEndLocked marks the log if its batches end below an offset that it is known to have reached.
 func (l *Log) checkEndLocked(entries []vfs.Entry) error {
-	if reached := slices.Max(append(segment.Offsets(entries, segment.SnapshotSuffix), l.opts.RecoveryPoint, l.opts.highWatermark)); l.leo < reached {
+	snapshots := segment.Offsets(entries, segment.SnapshotSuffix)
+	if reached := slices.Max(append(snapshots, l.opts.RecoveryPoint, l.opts.highWatermark)); l.leo < reached {
 		return l.foundIncompleteLocked(fmt.Sprintf("it ends at offset %d, but had reached %d", l.leo, reached))
 	}
 	// After a crash, nothing says how many records the damaged bytes at the end held.

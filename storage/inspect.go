@@ -63,10 +63,13 @@ func (l *Log) scanLocked(file io.ReaderAt, base, size, end int64) damage.Scan {
 		},
 		Gap: func(gap damage.Range, last bool) damage.Verdict {
 			listed := slices.ContainsFunc(saved, func(r damage.Range) bool { return gap.From <= r.From && r.From < r.To && r.To <= gap.To })
+			endIsLost := func() bool {
+				return listsGap(saved, gap) || slices.Contains(orphans, gap.From) || indexesGap(l.fs, index, base, gap)
+			}
 			switch {
 			case gap.To <= localStart:
 				return damage.Harmless
-			case listed, last && (listsGap(saved, gap) || slices.Contains(orphans, gap.From) || indexesGap(l.fs, index, base, gap)):
+			case listed, last && endIsLost():
 				return damage.Damaged
 			case !last, gap.From < firstDirty, damage.ShowsCompaction(file, base, gap.Start):
 				return damage.Harmless

@@ -74,7 +74,8 @@ func (s *Store) writeLoss(tp protocol.TopicPartition, l *Log, loss Loss, addReco
 		return err
 	}
 	d, id := l.owner, protocol.NewUUID()
-	tmp, path := filepath.Join(d.path, retiredDirName(tp, id, deleteDirSuffix)), filepath.Join(d.path, retiredDirName(tp, id, strayDirSuffix))
+	tmp := filepath.Join(d.path, retiredDirName(tp, id, deleteDirSuffix))
+	path := filepath.Join(d.path, retiredDirName(tp, id, strayDirSuffix))
 	for _, step := range []func() error{
 		func() error { return d.admitFiles(smallFilesBytes) },
 		func() error { return s.fs.Mkdir(tmp) },
@@ -193,7 +194,10 @@ func (s *Store) ExpireLosses() ([]Stray, error) {
 				continue
 			}
 			count, bytes = count+1, bytes+stray.RecordBytes
-			switch expired := s.cfg.Now().Sub(stray.Loss.Time) > KeptRetention || (total > 0 && bytes > total/keptVolumeShare) || d.Full(); {
+			isOld := s.cfg.Now().Sub(stray.Loss.Time) > KeptRetention
+			exceedsShare := total > 0 && bytes > total/keptVolumeShare
+			expired := isOld || exceedsShare || d.Full()
+			switch {
 			case count > maxExpiringLosses:
 				errs, changed = append(errs, RemoveStray(s.fs, stray.Path)), true
 			case expired && stray.RecordBytes > 0:

@@ -162,11 +162,15 @@ func (l *Log) loadTopicID(entries []vfs.Entry) error {
 			return err
 		}
 		id, err := checkpoint.ParsePartitionMetadata(data)
+		wasFlushed := l.opts.Clean || l.opts.RecoveryPoint > 0
+		// A crash leaves only a first part of the file. Other damage must not let another topic adopt the records.
+		hasLostID := func() bool {
+			return wasFlushed || (!checkpoint.IsPartialPartitionMetadata(data) && hasRecords(l.fs, l.path, entries))
+		}
 		switch {
 		case errors.Is(err, checkpoint.ErrUnknownVersion):
 			return &FormatError{Path: path, Err: err}
-		case err != nil && l.opts.TopicID == protocol.ZeroUUID && (l.opts.Clean || l.opts.RecoveryPoint > 0 ||
-			(!checkpoint.IsPartialPartitionMetadata(data) && hasRecords(l.fs, l.path, entries))):
+		case err != nil && l.opts.TopicID == protocol.ZeroUUID && hasLostID():
 			return lostTopicID(l.path, err)
 		case err != nil: // the log was never flushed, and AssignTopicID writes the file again
 			l.log.Warn().Err(err).Str("path", path).Msg("ignoring partition.metadata, which is unreadable after a crash")
@@ -311,7 +315,8 @@ func (l *Log) checkSegmentsLocked(point resumption) (rebuiltFrom, error) {
 			}
 			// No CRC covers a batch's base offset. So compare the end of the active segment with
 			// the recovery point, which a clean shutdown has set to the log end offset.
-			if whole && !(active && l.opts.KeepDamage && l.opts.RecoveryPoint > 0 && s.Next != l.opts.RecoveryPoint) {
+			endsElsewhere := active && l.opts.KeepDamage && l.opts.RecoveryPoint > 0 && s.Next != l.opts.RecoveryPoint
+			if whole && !endsElsewhere {
 				continue
 			}
 		}
@@ -321,7 +326,8 @@ func (l *Log) checkSegmentsLocked(point resumption) (rebuiltFrom, error) {
 		if err != nil {
 			return nil, err
 		}
-		keepsAborts := isComplete && bad == nil && (len(l.damage.ranges[s]) > 0 || l.listedLocked(i)) && l.keepAbortsLocked(s, hadAborts)
+		hasKeptDamage := bad == nil && (len(l.damage.ranges[s]) > 0 || l.listedLocked(i))
+		keepsAborts := isComplete && hasKeptDamage && l.keepAbortsLocked(s, hadAborts)
 		if keepsAborts {
 			from = s.Next
 		} else if bad == nil && l.takeResumedAbortsLocked(s, point) {
@@ -330,9 +336,11 @@ func (l *Log) checkSegmentsLocked(point resumption) (rebuiltFrom, error) {
 			l.noteReindexedLocked(s)
 		}
 		checked[s] = from
-		if short := suspect && bad == nil && s.Next < l.segments[i+1].Base; short && (s.Next < l.opts.history.firstDirty || compacted()) {
+		endsEarly := suspect && bad == nil && s.Next < l.segments[i+1].Base
+		// Compaction also leaves segments that end early, and a truncation would then lose all later records.
+		if endsEarly && (s.Next < l.opts.history.firstDirty || compacted()) {
 			l.suspectEndLocked(s, l.segments[i+1].Base)
-		} else if short {
+		} else if endsEarly {
 			bad = &segment.Damage{Path: l.file(s.Base, segment.LogSuffix), Position: s.Size, Reason: fmt.Sprintf(
 				"it ends at offset %d, but the next segment begins at %d", s.Next, l.segments[i+1].Base)}
 		}
@@ -342,7 +350,8 @@ func (l *Log) checkSegmentsLocked(point resumption) (rebuiltFrom, error) {
 		if !active {
 			s.IndexMaxTimestamp()
 		}
-		if !unsynced && !active && (!s.HasMarkers || keepsAborts) {
+		isClosedAndSynced := !active && !unsynced
+		if isClosedAndSynced && (!s.HasMarkers || keepsAborts) {
 			// Only the indexes were missing. A transaction index needs the producer state,
 			// so a segment with markers is left to sealReplayedLocked.
 			if err := l.sealNowLocked(s); err != nil {

@@ -73,12 +73,21 @@ func (l *Log) withSavedStart(remove func() error) error {
 	return nil
 }
 
+// mayDeleteFirstLocked reports whether the first segment is closed, ends at or below an offset, and is not held.
+// A full volume overrides the hold.
+func (l *Log) mayDeleteFirstLocked(offset int64) bool {
+	if len(l.segments) == 1 || l.segments[1].Base > offset {
+		return false
+	}
+	return l.segments[0] != l.held || l.owner.Full()
+}
+
 // deleteSegmentsBelow removes the closed segments that end at or below an offset. The caller holds syncing.
 func (l *Log) deleteSegmentsBelow(offset int64) (int, error) {
 	removed := 0
 	for {
 		l.mu.Lock()
-		if err := l.usableLocked(); err != nil || len(l.segments) == 1 || l.segments[1].Base > offset || (l.segments[0] == l.held && !l.owner.Full()) {
+		if err := l.usableLocked(); err != nil || !l.mayDeleteFirstLocked(offset) {
 			l.mu.Unlock()
 			if removed > 0 && err == nil {
 				err = l.syncRemoval()

@@ -137,7 +137,8 @@ func (l *Log) extendedClaimLocked(activeToo bool) *segment.Segment {
 		if s.Sealed {
 			break
 		}
-		if unconfirmed(s) && s.MaxTimestamp > s.Claim.Key && (activeToo || s != l.activeLocked()) {
+		exceedsClaim := unconfirmed(s) && s.MaxTimestamp > s.Claim.Key
+		if exceedsClaim && (activeToo || s != l.activeLocked()) {
 			return s
 		}
 	}

@@ -51,7 +51,8 @@ func (l *Log) dropIdleProducers(loaded time.Time, nowMs, restoredUntilMs int64) 
 	idleMs := crowdedExpiration.Milliseconds()
 	latest := l.latestProducersFrom(restoredUntilMs - idleMs)
 	l.dropProducers(func(p *producer.Entry) bool {
-		restoredIdle := isRestored(p, loaded) && 0 <= p.LastTimestamp && p.LastTimestamp <= restoredUntilMs-idleMs && lastOffsetOf(p) < latest
+		hasOldTimestamp := 0 <= p.LastTimestamp && p.LastTimestamp <= restoredUntilMs-idleMs
+		restoredIdle := isRestored(p, loaded) && hasOldTimestamp && lastOffsetOf(p) < latest
 		return p.Expired(nowMs, idleMs) || (restoredIdle && p.TxnFirstOffset == producer.NoTxn)
 	})
 }

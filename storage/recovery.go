@@ -62,7 +62,9 @@ func (l *Log) recoverLocked(i int, point resumption) (from int64, cut *segment.D
 	*s = *found.segment
 	l.epochs.Replace(found.from, s.Next, found.epochs.Entries)
 	l.setDamageLocked(s, found.kept)
-	if found.skips && i == len(l.segments)-1 && !l.opts.Clean && s.Next > max(l.syncedLocked(), l.opts.highWatermark) && !l.cfg.Compaction.Enabled {
+	hasUnexplainedGap := found.skips && !l.cfg.Compaction.Enabled
+	endsUnconfirmed := i == len(l.segments)-1 && !l.opts.Clean && s.Next > max(l.syncedLocked(), l.opts.highWatermark)
+	if hasUnexplainedGap && endsUnconfirmed {
 		// No CRC covers the offset, and a raised one would win an election.
 		err = l.foundIncompleteLocked("nothing confirms the offset of its last batch, which follows a gap")
 	}

@@ -29,7 +29,10 @@ func (l *Log) listedEndLocked() int64 {
 // listedLocked reports whether sidefile.Damage has a range in or next to segment i, or whether the
 // segment after it is missing.
 func (l *Log) listedLocked(i int) bool {
-	return slices.ContainsFunc(l.damage.orphans, func(base int64) bool { return l.segmentIndexLocked(base) == i }) || slices.ContainsFunc(l.damage.saved, func(r damage.Range) bool {
+	if slices.ContainsFunc(l.damage.orphans, func(base int64) bool { return l.segmentIndexLocked(base) == i }) {
+		return true
+	}
+	return slices.ContainsFunc(l.damage.saved, func(r damage.Range) bool {
 		return r.To >= l.segments[i].Base && (i == len(l.segments)-1 || r.From < l.segments[i+1].Base)
 	})
 }
@@ -77,10 +80,17 @@ func (l *Log) suspectEndLocked(s *segment.Segment, next int64) {
 // Otherwise it truncates the log there.
 func (l *Log) keepsLocked(i int, r damage.Range) bool {
 	closed := i < len(l.segments)-1
-	if !l.opts.KeepDamage || (!closed && r.From == r.To) || r.To-l.segments[i].Base > math.MaxInt32 {
+	// Invalid bytes in the active segment that stand for no offset leave nothing to repair.
+	hasNoRecords := !closed && r.From == r.To
+	exceedsIndex := r.To-l.segments[i].Base > math.MaxInt32
+	if !l.opts.KeepDamage || hasNoRecords || exceedsIndex {
 		return false
 	}
-	return l.opts.Clean || r.From < l.syncedLocked() || (closed && l.segments[i+1].Base <= l.syncedLocked())
+	// A crash damages only unsynced bytes. Other damage is the disk's, and a truncation there would also
+	// remove the valid records that follow it.
+	rangeWasSynced := r.From < l.syncedLocked()
+	segmentWasSynced := closed && l.segments[i+1].Base <= l.syncedLocked()
+	return l.opts.Clean || rangeWasSynced || segmentWasSynced
 }
 
 // tornLocked reports whether a range is a partial batch at the end of a log after a crash. No

@@ -85,9 +85,10 @@ func (l *Log) nextToRepair(from int64) (base int64, ok bool, _ error) {
 	s := l.segments[i]
 	ranges := l.damage.ranges[s]
 	last := ranges[len(ranges)-1]
+	isMissingEnd := !last.Suspected && last.Start >= s.Size && last.From != s.Base
+	isHalfFull := s.Size >= int64(l.cfg.SegmentBytes)/2
 	// A start recognizes the gap in the new segment by the saved list.
-	if last.Suspected || last.Start < s.Size || last.From == s.Base || s.Size < int64(l.cfg.SegmentBytes)/2 || !listsGap(l.damage.saved, last) ||
-		s == l.activeLocked() {
+	if !isMissingEnd || !isHalfFull || !listsGap(l.damage.saved, last) || s == l.activeLocked() {
 		return s.Base, true, nil
 	}
 	added, err := l.createLocked(last.From)

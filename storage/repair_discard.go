@@ -176,7 +176,8 @@ func hasOnlyRecords(r damage.Range, damaged []byte) bool {
 	next, position := r.From, r.Start
 	for b := batch.Batch(damaged); len(b) >= batch.HeaderSize && b.BaseOffset() == next && b.Size() >= batch.HeaderSize; {
 		// One damaged field must not hide a marker.
-		if b.Size() == markerBytes && (b.IsControl() || (b.HasProducerID() && b.BaseSequence() < 0)) {
+		hasMarkersProducer := b.HasProducerID() && b.BaseSequence() < 0
+		if b.Size() == markerBytes && (b.IsControl() || hasMarkersProducer) {
 			return false
 		}
 		next, position, b = b.NextOffset(), position+int64(b.Size()), b[min(b.Size(), len(b)):]
@@ -229,7 +230,8 @@ func (r *repair) interruptedTransactions(p *patch) (open []*interruptedTxn, _ er
 		endsIt := func(earlier *interruptedTxn) bool {
 			return earlier.ProducerID == t.ProducerID && earlier.offset > t.LastOffset
 		}
-		if !slices.ContainsFunc(append(slices.Clip(r.patches), *p), func(other patch) bool { return slices.ContainsFunc(other.markers, endsIt) }) {
+		hasMarker := func(other patch) bool { return slices.ContainsFunc(other.markers, endsIt) }
+		if !slices.ContainsFunc(append(slices.Clip(r.patches), *p), hasMarker) {
 			open, pending[t.ProducerID] = append(open, t), t
 		}
 	}

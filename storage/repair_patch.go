@@ -135,13 +135,16 @@ func (r *repair) wasCompacted(p *patch) bool {
 	l.mu.Lock()
 	cleaned := p.From < l.compaction.firstDirty
 	l.mu.Unlock()
-	return cleaned || p.sparse || (p.Start == p.End && p.gaps > 1) || damage.ShowsCompaction(r.scan.File, r.scan.Base, p.Start)
+	hasSeveralGaps := p.Start == p.End && p.gaps > 1
+	return cleaned || p.sparse || hasSeveralGaps || damage.ShowsCompaction(r.scan.File, r.scan.Base, p.Start)
 }
 
 // fills reports whether a patch at the end of a segment has no room for a batch.
 func (r *repair) fills(p *patch, b batch.Batch) bool {
 	room := max(int64(r.log.Config().SegmentBytes)-p.Start, p.End-p.Start)
-	return p.size > 0 && p.End >= r.scan.End && (p.size+int64(b.Size()) > room || b.LastOffset()-r.scan.Base > math.MaxInt32)
+	endsSegment := p.End >= r.scan.End
+	overflows := p.size+int64(b.Size()) > room || b.LastOffset()-r.scan.Base > math.MaxInt32
+	return p.size > 0 && endsSegment && overflows
 }
 
 // stage adds the leading valid batches that are in the range. It returns why it has stopped
@@ -200,12 +203,19 @@ func (r *repair) hasEpoch(p *patch, b batch.Batch) bool {
 	if epochs := r.log.Epochs(); following < 0 && len(epochs) > 0 { // further missing segments follow
 		following = int32(epochs[0].Epoch)
 	}
-	isAtEnd := p.To == r.log.LEO()
-	between := p.Start == p.End && known == int32(r.log.EpochFor(p.To-1)) && known < epoch && (epoch < following || isAtEnd)
+	if epoch == known {
+		return true
+	}
+	if p.Suspected {
+		return false
+	}
 	// A later epoch shows that the records after the range have diverged, and have yet to be truncated.
 	// If the log learned that epoch, it would take them for part of it, and hide the divergence.
-	isUnknown := known < 0 && (following < 0 || epoch < following || isAtEnd)
-	return epoch == known || (!p.Suspected && (isUnknown || epoch == -1 || epoch == following || between))
+	precedesFollowing := epoch < following || p.To == r.log.LEO()
+	isUnknown := known < 0 && (following < 0 || precedesFollowing)
+	isMissing := p.Start == p.End
+	isBetween := isMissing && known == int32(r.log.EpochFor(p.To-1)) && known < epoch && precedesFollowing
+	return isUnknown || isBetween || epoch == -1 || epoch == following
 }
 
 // pad extends a patch up to an offset with empty batches, one for each leader epoch, so that the

@@ -77,7 +77,8 @@ func (l *Log) requestRescanLocked(base int64) {
 // removeOpenIndexes removes the open index files that no resume point needs.
 func (l *Log) removeOpenIndexes(entries []vfs.Entry, point resumption) error {
 	for _, e := range entries {
-		if !segment.IsOpenIndex(e.Name) || e.IsDir || (point.segment != nil && strings.HasPrefix(e.Name, segment.FileName(point.segment.Base, ""))) {
+		isNeeded := point.segment != nil && strings.HasPrefix(e.Name, segment.FileName(point.segment.Base, ""))
+		if !segment.IsOpenIndex(e.Name) || e.IsDir || isNeeded {
 			continue
 		}
 		if err := durable.Remove(l.fs, filepath.Join(l.path, e.Name)); err != nil {
@@ -102,8 +103,8 @@ func (l *Log) maybeResumeLocked(i int, point resumption) (*recoveryScan, error) 
 		return nil, err
 	}
 	// Sealed indexes must stay as evidence if their segment ends early.
-	if err == nil && s.Next >= point.offset && len(found.kept.ranges) == 0 &&
-		(!point.sealed || i == len(l.segments)-1 || s.Next == l.segments[i+1].Base) {
+	endsEarly := func() bool { return point.sealed && i < len(l.segments)-1 && s.Next != l.segments[i+1].Base }
+	if err == nil && s.Next >= point.offset && len(found.kept.ranges) == 0 && !endsEarly() {
 		l.damage.resumedAt = point.offset
 		return found, l.unsealLocked(s)
 	}

@@ -93,7 +93,10 @@ func (q *resumeQueue) addOpened(l *Log) error {
 	scanBytes, indexBytes := l.unresumedLocked()
 	isSynced := l.flushedTo >= l.leo
 	l.mu.Unlock()
-	if (isSynced && scanBytes >= longScanBytes) || (scanBytes >= q.minBytes && q.indexBytes.Add(indexBytes) > q.maxIndexBytes) {
+	if isSynced && scanBytes >= longScanBytes {
+		return l.TakeResumePoint()
+	}
+	if scanBytes >= q.minBytes && q.indexBytes.Add(indexBytes) > q.maxIndexBytes {
 		return l.TakeResumePoint()
 	}
 	return nil

@@ -111,7 +111,10 @@ func (l *Log) expire(highWatermark int64) (Retained, error) {
 	size, age := l.rollAtLocked()
 	// The leader has deleted all records of the active segment.
 	obsolete := l.start.follows && active.Size > 0 && l.logStart >= l.leo
-	if n == len(l.segments) || obsolete || (active.Size > 0 && ((active.Size > size && l.owner.tight()) || now.Sub(active.Created).Milliseconds() > age)) {
+	isTooLarge := active.Size > size && l.owner.tight()
+	isTooOld := now.Sub(active.Created).Milliseconds() > age
+	isDue := active.Size > 0 && (isTooLarge || isTooOld)
+	if n == len(l.segments) || obsolete || isDue {
 		err := l.rollLocked(appendSet{first: l.leo, next: l.leo})
 		if err != nil && !isFull(err) {
 			return r, err

@@ -149,7 +149,10 @@ func (c *scrubber) scrubSegment(ctx context.Context, in *inspection) error {
 	}}
 	next, irregular := scan.Base, len(l.Damage()) > 0
 	checkGap := func(to, position int64) {
-		irregular = irregular || (next < to && scan.Gap(damage.Range{From: next, To: to, Start: position}, position == scan.End) != damage.Harmless)
+		if !irregular && next < to {
+			gap := damage.Range{From: next, To: to, Start: position}
+			irregular = scan.Gap(gap, position == scan.End) != damage.Harmless
+		}
 	}
 	check := segment.Check{
 		Dir: l.Path(), File: scan.File, Base: scan.Base, End: scan.To, Size: scan.End,

@@ -180,7 +180,8 @@ func (s *Store) saveLogStart(d *Dir, tp protocol.TopicPartition, starts logStart
 	d.checkpoint.Lock()
 	named, decided := d.logStarts[tp], recordedStart(d.decidedStarts[tp])
 	d.checkpoint.Unlock()
-	if decided == starts.decided && (named == starts.checkpoint || (starts.checkpoint == 0 && named <= decided.offset())) {
+	needsNoEntry := starts.checkpoint == 0 && named <= decided.offset()
+	if decided == starts.decided && (named == starts.checkpoint || needsNoEntry) {
 		return d.Err()
 	}
 	return s.checkpointLogStarts(d)
@@ -198,7 +199,8 @@ func (s *Store) forget(d *Dir, tp protocol.TopicPartition) error {
 	s.mu.Unlock()
 	unopened := s.unopenedIn(d)
 	return d.forget(func(tp protocol.TopicPartition) bool {
-		return !slices.Contains(unopened, tp) && (logs[tp] == nil || logs[tp].owner != d) && (futures[tp] == nil || futures[tp].owner != d)
+		isHere := func(l *Log) bool { return l != nil && l.owner == d }
+		return !slices.Contains(unopened, tp) && !isHere(logs[tp]) && !isHere(futures[tp])
 	})
 }
 

@@ -137,7 +137,9 @@ func (t *trim) findStart() error {
 		}
 		seen.Next = b.NextOffset()
 		old := b.MaxTimestamp() > segment.NoTimestamp && tooOld(b.MaxTimestamp(), t.keep.NowMs, t.keep.Ms)
-		if seen.Next > t.keep.HighWatermark || (!old && walk.Position > t.excess && seen.Next > t.logStart) {
+		isRetained := !old && walk.Position > t.excess && seen.Next > t.logStart
+		// Retention never removes a record that is not committed yet.
+		if isRetained || seen.Next > t.keep.HighWatermark {
 			return nil
 		}
 		t.newestMs = max(t.newestMs, b.MaxTimestamp())

@@ -37,8 +37,11 @@ var errDuplicate = errors.New("no copy is known to have all records of the other
 
 // affectsOneReplica reports whether an error of OpenLog leaves the log directory's disk above suspicion.
 func affectsOneReplica(err error) bool {
-	return !errors.Is(err, protocol.ErrKafkaStorageError) || isFull(err) || errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist) ||
-		errors.Is(err, syscall.EISDIR) || errors.Is(err, syscall.ENOTDIR)
+	if !errors.Is(err, protocol.ErrKafkaStorageError) || isFull(err) {
+		return true
+	}
+	isWrongType := errors.Is(err, syscall.EISDIR) || errors.Is(err, syscall.ENOTDIR)
+	return isWrongType || errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist)
 }
 
 // Unopened reports whether a partition has a directory that could not be opened. Delete and
@@ -114,9 +117,14 @@ func (s *Store) chooseCopy(copies []foundLog, topicID protocol.UUID) (foundLog, 
 	}
 	for i, l := range logs {
 		needed := func(other *Log) bool {
-			foreign := topicID != protocol.ZeroUUID && l.TopicID() == topicID && other.TopicID() != topicID && other.TopicID() != protocol.ZeroUUID
+			isOfTopic := topicID != protocol.ZeroUUID && l.TopicID() == topicID
+			foreign := isOfTopic && other.TopicID() != topicID && other.TopicID() != protocol.ZeroUUID
 			stray := s.cfg.IsStray != nil && s.cfg.IsStray(copies[i].tp, other.TopicID())
-			return other != l && !foreign && !stray && !other.unbegun() && (!l.supersedes(other) || len(l.Damage()) > len(other.Damage()))
+			if other == l || foreign || stray || other.unbegun() {
+				return false
+			}
+			// A copy with less damage may have the only valid version of some records.
+			return !l.supersedes(other) || len(l.Damage()) > len(other.Damage())
 		}
 		if !slices.ContainsFunc(logs, needed) {
 			return copies[i], nil

@@ -70,7 +70,11 @@ func (m *Manager) compactedReplicas(yield func(tombstone.Replica) bool) {
 			continue
 		}
 		assignment, ok := img.Partition(p.tp)
-		if ok && !yield(tombstone.Replica{TopicPartition: p.tp, TopicID: p.topicID, Log: state.Log, Assignment: assignment, Respond: p.reportCompaction}) {
+		if !ok {
+			continue
+		}
+		r := tombstone.Replica{TopicPartition: p.tp, TopicID: p.topicID, Log: state.Log, Assignment: assignment, Respond: p.reportCompaction}
+		if !yield(r) {
 			return
 		}
 	}
@@ -144,9 +148,11 @@ func (m *Manager) beginReset(p *Partition, log partitionLog, after *metadata.Par
 	// A removal bumps the leader epoch. A removal and an addition bump the partition epoch twice.
 	mayHaveLeft := p.state.PartitionEpoch < 0 ||
 		(after.PartitionEpoch >= p.state.PartitionEpoch+2 && after.LeaderEpoch > p.state.LeaderEpoch)
-	missed := (m.missedTombstones.remove(p) || (adding && mayHaveLeft)) && p.config.Log.Compaction.Enabled && log.LEO() > log.LogStartOffset() &&
-		!slices.Contains(after.ISR, p.local) && !slices.Contains(after.ELR, p.local)
-	if !missed {
+	mayHaveMissedTombstones := m.missedTombstones.remove(p) || (adding && mayHaveLeft)
+	hasCompactedRecords := p.config.Log.Compaction.Enabled && log.LEO() > log.LogStartOffset()
+	// The controller counts on the records of a member of the ISR or the ELR, so its log must stay.
+	mayBeElected := slices.Contains(after.ISR, p.local) || slices.Contains(after.ELR, p.local)
+	if !mayHaveMissedTombstones || !hasCompactedRecords || mayBeElected {
 		return false
 	}
 	m.missedTombstones.add(p, struct{}{})

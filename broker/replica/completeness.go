@@ -197,7 +197,11 @@ func (r *storeRecovery) openLog(p *Partition, after *metadata.Partition) (partit
 	if err != nil {
 		return nil, 0, err
 	}
-	if disk := log.local(); missing || (unopened && disk.LEO() == 0) || (expected && disk.Incomplete()) {
+	disk := log.local()
+	// An empty log that replaces an unopened directory says nothing about the records that the broker has had.
+	replacesUnopened := unopened && disk.LEO() == 0
+	wasIncomplete := expected && disk.Incomplete()
+	if missing || replacesUnopened || wasIncomplete {
 		err = disk.MarkIncomplete()
 	}
 	return log, checkpointed, err

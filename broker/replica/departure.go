@@ -170,8 +170,12 @@ func (m *Manager) pollDepartures(ctx context.Context) (waiting bool) {
 			return
 		}
 		report := wire.Synced.Value(tags)
-		reported := len(report) == 8
-		if (reported && int64(binary.BigEndian.Uint64(report)) >= q.offset) || (!reported && began.Sub(q.added.since) >= writebackDelay) {
+		// A replica that reports no synced offset has its records on disk once the kernel has written them back.
+		isDurable := began.Sub(q.added.since) >= writebackDelay
+		if len(report) == 8 {
+			isDurable = int64(binary.BigEndian.Uint64(report)) >= q.offset
+		}
+		if isDurable {
 			durable = append(durable, q.added)
 		}
 	})

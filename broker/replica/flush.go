@@ -86,7 +86,10 @@ func (p *Partition) sync(end int64) error {
 func (p *Partition) FollowedDue() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.role == roleFollower && (p.flushDueLocked() || p.joinFlushDueLocked() || p.following.unsavedStart > 0)
+	if p.role != roleFollower {
+		return false
+	}
+	return p.flushDueLocked() || p.joinFlushDueLocked() || p.following.unsavedStart > 0
 }
 
 // FlushFollowed syncs the follower's records up to a position, if flush.messages or a reassignment

@@ -204,7 +204,9 @@ func (r *storeRecovery) flushedTopics() (ids []string) {
 	}
 	for id, e := range topics {
 		lacksTopic := func(d *storage.Dir) bool { return d.Err() == nil && !r.syncedAllWrites(d, id) }
-		if e.listed || !e.hasUnsyncedRecords || (e.sinceStart && !slices.ContainsFunc(r.logs.Dirs(), lacksTopic)) {
+		syncedEveryWrite := func() bool { return e.sinceStart && !slices.ContainsFunc(r.logs.Dirs(), lacksTopic) }
+		// A listed topic is trusted after a crash, so it must have no acknowledged record that was never synced.
+		if e.listed || !e.hasUnsyncedRecords || syncedEveryWrite() {
 			topics[id], ids = evidence{listed: true}, append(ids, id.String())
 		}
 	}

@@ -97,7 +97,8 @@ func (p *Partition) AppendAsFollower(at Position, batches []byte, highWatermark,
 func (p *Partition) TryAppendAsFollower(at Position, batches []byte, highWatermark, leaderLogStart int64) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.rewritten != nil || (len(batches) > 0 && (batch.Batch(batches).BaseOffset() < at.Offset || leaderLogStart > at.Offset)) {
+	needsRewrite := len(batches) > 0 && (batch.Batch(batches).BaseOffset() < at.Offset || leaderLogStart > at.Offset)
+	if p.rewritten != nil || needsRewrite {
 		return ErrRewriting
 	}
 	if err := p.checkPositionLocked(at); err != nil {

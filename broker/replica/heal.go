@@ -80,7 +80,8 @@ func (p *Partition) repairSnapshot(img *metadata.Image) (_ repair.Replica, ok bo
 	}
 	return repair.Replica{
 		TopicPartition: p.tp, TopicID: p.topicID, Log: log, Assignment: assignment,
-		Stalls:     p.following.appendFailed && slices.Contains(assignment.ISR, p.local) && len(assignment.ISR) > p.config.MinInSyncReplicas,
+		Stalls: p.following.appendFailed && slices.Contains(assignment.ISR, p.local) &&
+			len(assignment.ISR) > p.config.MinInSyncReplicas,
 		HasBacklog: p.hasBacklogLocked(),
 		Moving:     p.move != nil && p.move.reported,
 		HighWatermark: func() int64 {

@@ -45,7 +45,8 @@ func (m *Manager) mayJoinISR(id protocol.NodeID, epoch protocol.BrokerEpoch, inS
 		return 0, false // The controller would refuse it, and its candidacy would delay the producers.
 	}
 	current, isActive := activeEpoch(m.image.Load(), id)
-	return maxJoinRound(m.cfg.ISR.MaxLag), m.cfg.ISR.Controller != nil && isActive && (epoch == current || epoch < 0)
+	isCurrent := epoch == current || epoch < 0 // A fetch of an old version has no broker epoch.
+	return maxJoinRound(m.cfg.ISR.MaxLag), m.cfg.ISR.Controller != nil && isActive && isCurrent
 }
 
 // activeEpoch returns a broker's epoch. ok is false if the broker may not be in an ISR.
@@ -125,7 +126,8 @@ func (p *Partition) expireCandidacies() {
 		if f.candidacy == nil {
 			continue
 		}
-		if _, mayJoin := p.events.mayJoinISR(f.id, f.epoch, len(p.isr.committed), p.minInSyncLocked()); !mayJoin || !time.Now().Before(f.candidacy.deadline) {
+		_, mayJoin := p.events.mayJoinISR(f.id, f.epoch, len(p.isr.committed), p.minInSyncLocked())
+		if !mayJoin || !time.Now().Before(f.candidacy.deadline) {
 			f.endCandidacy()
 			p.advanceLocked()
 		}
@@ -135,7 +137,14 @@ func (p *Partition) expireCandidacies() {
 // canJoinISR reports whether a follower keeps up and has the records that a member needs.
 func (f *follower) canJoinISR(highWatermark, epochStart int64) bool {
 	c := f.candidacy
-	return c != nil && c.proven && f.leo >= max(highWatermark, epochStart) && (f.start < 0 || f.start >= c.logStart)
+	if c == nil || !c.proven {
+		return false
+	}
+	// A member can be elected, so it needs every committed record. Those of earlier epochs may be committed
+	// although this leader's high watermark has not reached them yet.
+	hasEnd := f.leo >= max(highWatermark, epochStart)
+	hasAdoptedStart := f.start < 0 || f.start >= c.logStart
+	return hasEnd && hasAdoptedStart
 }
 
 // maybeExpandISRLocked schedules an ISR check if a follower can join.

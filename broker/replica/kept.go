@@ -178,20 +178,23 @@ func (r *storeRecovery) noteElection(p *Partition, disk *storage.Log, after *met
 	}
 	o, unconfirmed := r.startup.unconfirmed.get(p)
 	lostOwn := unconfirmed && disk.Incomplete() && !o.neverWritten
+	controllerCompares := r.startup.compares.Load() // It compares the replicas' logs before an election.
+	leadsUnchecked := leads && !controllerCompares
+	isOnlyReplica := len(after.Replicas)-len(after.AddingReplicas) == 1
 	var reason string
 	switch {
-	case lostOwn && (unclean || (leads && !r.startup.compares.Load())):
+	case lostOwn && (unclean || leadsUnchecked):
 		reason = fmt.Sprintf("the log of broker %d was missing or cut short", p.local)
 		if o.newDirectory {
 			reason = fmt.Sprintf("broker %d has the new log directory %s", p.local, disk.Dir().ID())
 		}
 		reason += ", and no replica is known to have had all records"
-	case oldCopy && (unclean || len(after.Replicas)-len(after.AddingReplicas) == 1):
+	case oldCopy && (unclean || isOnlyReplica):
 		reason = fmt.Sprintf("broker %d has started from an old copy of its log directories, and no replica is known to have had all records", p.local)
 	case unclean && leads && len(after.RemovingReplicas) > 0 && slices.Contains(after.AddingReplicas, p.local):
 		// A loss that a departing replica records would leave with it.
 		reason = fmt.Sprintf("broker %d was elected before a reassignment had brought it in sync", p.local)
-	case unclean && leads && (!r.lastLeaders.has(p) || r.startup.compares.Load()):
+	case unclean && leads && (!r.lastLeaders.has(p) || controllerCompares):
 		if away := unavailableReplicas(r.image(), after); len(away) > 0 {
 			reason = fmt.Sprintf("broker %d was elected while the replicas on brokers %v, which may have more, were unavailable", p.local, away)
 		}

@@ -95,7 +95,8 @@ func (s *reportSet) next() (batch []*Partition, partial, moreUrgent bool) {
 func (s *reportSet) hasUnsent() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.urgent) > 0 && (s.changed || (!s.repeated && len(s.due) > 0))
+	hasUnsentParts := !s.repeated && len(s.due) > 0
+	return len(s.urgent) > 0 && (s.changed || hasUnsentParts)
 }
 
 // acknowledged records that the controller has received the last heartbeat.
@@ -121,7 +122,8 @@ func (r *storeRecovery) track(p *Partition, after *metadata.Partition) {
 	trusted := inISR || slices.Contains(after.ELR, p.local) || slices.Contains(after.LastKnownELR, p.local)
 	// Without ELR, the last member stays in the ISR unless its report shows that it may lack
 	// records.
-	urgent := (inISR && unconfirmed) || (trusted && p.describeLog(r).State.Has(logreport.Incomplete))
+	isTrustedWrongly := trusted && p.describeLog(r).State.Has(logreport.Incomplete)
+	urgent := (inISR && unconfirmed) || isTrustedWrongly
 	r.reports.put(p, leaderless || urgent, urgent)
 }
 

@@ -27,9 +27,13 @@ func (p *Partition) uncleanLocked(after *metadata.Partition) bool {
 	if len(after.Replicas) == 1 && len(p.state.Replicas) <= 1 {
 		return false // no other replica can have had more
 	}
-	isr := p.isr.committed
-	return p.state.PartitionEpoch >= 0 && after.LeaderRecovery == recovering &&
-		(p.state.LeaderRecovery != recovering || (len(isr) > 0 && !slices.Contains(isr, p.local)))
+	isFirstImage := p.state.PartitionEpoch < 0
+	if isFirstImage || after.LeaderRecovery != recovering {
+		return false
+	}
+	// One unclean election can follow another before the first leader has recovered.
+	wasOutOfSync := len(p.isr.committed) > 0 && !slices.Contains(p.isr.committed, p.local)
+	return p.state.LeaderRecovery != recovering || wasOutOfSync
 }
 
 // followerDiverges records a follower's diverging fetch.

@@ -95,7 +95,12 @@ func (m *Manager) runQueuedSyncs(p *Partition) {
 	p.mu.Lock()
 	log, undecided := p.onlineLogLocked(), p.logMayChangeLocked()
 	p.mu.Unlock()
-	if isComplete && (log == nil || (!undecided && !m.recovery.hasUnsavedLoss(p) && log.MarkComplete() == nil)) {
+	switch {
+	case !isComplete:
+	case log == nil:
+		m.maintenance.complete.remove(p)
+	case undecided || m.recovery.hasUnsavedLoss(p): // The mark is still needed as evidence.
+	case log.MarkComplete() == nil:
 		m.maintenance.complete.remove(p)
 	}
 	if m.maintenance.added.remove(p) && log != nil {

@@ -48,7 +48,8 @@ func (m *Manager) takeOffline(p *Partition, after *metadata.Partition, cause err
 func directoryOnline(img *metadata.Image, p *metadata.Partition, id protocol.NodeID) bool {
 	dir := assignedDirectory(p, id)
 	b, ok := img.Broker(id)
-	return ok && (dir == protocol.UnassignedDir || dir == protocol.MigratingDir || slices.Contains(b.LogDirs, dir))
+	isUnnamed := dir == protocol.UnassignedDir || dir == protocol.MigratingDir
+	return ok && (isUnnamed || slices.Contains(b.LogDirs, dir))
 }
 
 // assignedDirectory returns the directory that the metadata names for a replica.

@@ -143,7 +143,8 @@ func (p *Partition) lookupInBothTiers(ctx context.Context, log partitionLog, tim
 		return noOffset, errNoTier
 	}
 	found, ok, err := p.tier.FindTimestamp(ctx, p, timestamp, below)
-	if err != nil || !ok || (timestamp == MaxTimestamp && found.TimestampMs < local.Timestamp) {
+	localIsLater := timestamp == MaxTimestamp && found.TimestampMs < local.Timestamp
+	if err != nil || !ok || localIsLater {
 		return local, err
 	}
 	return FoundOffset{Timestamp: found.TimestampMs, Offset: found.Offset, LeaderEpoch: found.Epoch}, nil

@@ -366,14 +366,22 @@ func (p *Partition) stop(reason protocol.Error) {
 	p.waiters.wakeAll()
 }
 
+// endsWaitLocked reports whether an entry's condition holds, or this replica can no longer serve its request.
+func (p *Partition) endsWaitLocked(at *waitEntry) bool {
+	serves := p.role == roleLeader || (p.role == roleFollower && at.cond.FollowerToo)
+	if !serves || p.state.LeaderEpoch != at.cond.LeaderEpoch {
+		return true
+	}
+	hasRecords := p.highWatermark >= at.cond.HighWatermark || p.log.LEO() >= at.cond.LEO
+	hasDownload := at.cond.Download.wakeups > 0 && p.remoteWakeups.Load() >= at.cond.Download.wakeups
+	return hasRecords || hasDownload || p.meetsLowWatermarkLocked(at)
+}
+
 // park adds an entry to the wait list, or signals its waiter if the condition already holds.
 func (p *Partition) park(at *waitEntry) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !(p.role == roleLeader || (p.role == roleFollower && at.cond.FollowerToo)) || p.state.LeaderEpoch != at.cond.LeaderEpoch ||
-		p.highWatermark >= at.cond.HighWatermark || p.log.LEO() >= at.cond.LEO ||
-		(at.cond.Download.wakeups > 0 && p.remoteWakeups.Load() >= at.cond.Download.wakeups) ||
-		p.meetsLowWatermarkLocked(at) {
+	if p.endsWaitLocked(at) {
 		at.waiter.signal()
 		return
 	}

@@ -27,7 +27,12 @@ func (p *Partition) checkRestoreLocked(req FetchRequest) error {
 	if !p.takesCopiesLocked() {
 		return nil
 	}
-	if (req.Replica == protocol.NoNode && p.config.Restoring) || (req.Replica != protocol.NoNode && req.Offset > 0 && p.log.LEO() == 0) {
+	isConsumer := req.Replica == protocol.NoNode
+	if isConsumer && p.config.Restoring {
+		return errRestoring
+	}
+	// The follower would otherwise truncate its records to match the empty log.
+	if !isConsumer && req.Offset > 0 && p.log.LEO() == 0 {
 		return errRestoring
 	}
 	return nil

@@ -234,10 +234,11 @@ func (m *MetadataLog) locate(offset int64, epoch protocol.LeaderEpoch, wantsOlde
 	if err != nil {
 		return located, err
 	}
+	needsCheckpoint := offset == 0 || offset <= start || !known
 	switch {
 	case offset >= start && slices.Contains(ids, snapshot.ID{Offset: offset, Epoch: protocol.ControllerEpoch(epoch)}):
 		return located, nil // the follower has just loaded this checkpoint
-	case len(ids) > 0 && (offset == 0 || offset <= start || !known):
+	case needsCheckpoint && len(ids) > 0:
 		// An empty follower also gets the checkpoint, which is smaller than the log.
 		loc := located
 		loc.snapshot = ids[len(ids)-1]

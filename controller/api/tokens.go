@@ -31,7 +31,9 @@ func (h *handlers) createDelegationToken(c call) completion {
 			resp.ErrorCode = h.code(err, kmsg.CreateDelegationToken)
 			return resp, err
 		}
-		resp.IssueTimestamp, resp.ExpiryTimestamp, resp.MaxTimestamp = token.IssueTimestampMs, token.ExpirationTimestampMs, token.MaxTimestampMs
+		resp.IssueTimestamp = token.IssueTimestampMs
+		resp.ExpiryTimestamp = token.ExpirationTimestampMs
+		resp.MaxTimestamp = token.MaxTimestampMs
 		resp.TokenID, resp.HMAC = token.TokenID, token.HMAC
 		return resp, nil
 	}

@@ -154,8 +154,9 @@ func incrementalRecords(img *metadata.Image, res metadata.Resource, ops []kmsg.I
 }
 
 func appendConfig(records []record.Record, res metadata.Resource, name, current string, isSet bool, next *string) []record.Record {
-	same := (next == nil && !isSet) || (next != nil && isSet && *next == current)
-	if same && res.Type != metadata.ResourceBroker {
+	staysUnset := next == nil && !isSet
+	keepsValue := next != nil && isSet && *next == current
+	if (staysUnset || keepsValue) && res.Type != metadata.ResourceBroker {
 		return records
 	}
 	return append(records, &record.Config{ResourceType: res.Type, ResourceName: res.Name, Name: name, Value: next})

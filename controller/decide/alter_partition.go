@@ -131,7 +131,11 @@ func checkProposal(img *metadata.Image, broker protocol.NodeID, p *metadata.Part
 	}
 	for _, m := range isr {
 		b, ok := img.Broker(m.broker)
-		if !ok || b.Fenced || b.InControlledShutdown || (m.epoch != -1 && m.epoch != b.Epoch) {
+		if !ok || b.Fenced || b.InControlledShutdown {
+			return protocol.ErrIneligibleReplica
+		}
+		// A broker that has restarted since its last fetch may have lost the records that it fetched (KIP-903).
+		if m.epoch != -1 && m.epoch != b.Epoch {
 			return protocol.ErrIneligibleReplica
 		}
 	}

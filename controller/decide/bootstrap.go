@@ -46,7 +46,8 @@ func Bootstrap(formatted []record.Record, env Env) []record.Record {
 		case *record.FeatureLevel:
 			elr = elr || (r.Name == feature.ELR && r.Level >= 1)
 		case *record.Config:
-			minISR = minISR || (r.ResourceType == metadata.ResourceBroker && r.ResourceName == "" && r.Name == minISRKey)
+			isClusterDefault := r.ResourceType == metadata.ResourceBroker && r.ResourceName == ""
+			minISR = minISR || (isClusterDefault && r.Name == minISRKey)
 		}
 	}
 	if elr && !minISR {

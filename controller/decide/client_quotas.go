@@ -120,6 +120,12 @@ func alterQuotas(img *metadata.Image, entity metadata.QuotaEntity, ops []kmsg.Al
 	return records, nil
 }
 
+// isAddressOrHost refuses a name that looks like an IP address but is none.
+func isAddressOrHost(name string) bool {
+	isInvalidAddress := numberPattern.MatchString(name) && !addressPattern.MatchString(name)
+	return hostPattern.MatchString(name) && !isInvalidAddress
+}
+
 // quotaKeysOf checks an entity and returns its valid quota keys.
 func quotaKeysOf(entity metadata.QuotaEntity) (map[string]quotaKey, error) {
 	if len(entity) == 0 {
@@ -141,7 +147,7 @@ func quotaKeysOf(entity metadata.QuotaEntity) (map[string]quotaKey, error) {
 		return userQuotaKeys, nil
 	case len(entity) > 1: // Kafka's message also lacks the space
 		return nil, protocol.Errorf(protocol.ErrInvalidRequest, "Invalid quota entity combination, IP entity shouldnot be combined with User or ClientId")
-	case ip != nil && (!hostPattern.MatchString(*ip) || (numberPattern.MatchString(*ip) && !addressPattern.MatchString(*ip))):
+	case ip != nil && !isAddressOrHost(*ip):
 		return nil, protocol.Errorf(protocol.ErrInvalidRequest, "%s is not a valid IP or resolvable host.", *ip)
 	}
 	return ipQuotaKeys, nil

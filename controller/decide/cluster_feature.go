@@ -25,7 +25,8 @@ func isClusterKey(name string) bool {
 
 func setsClusterFeature(rec record.Record) bool {
 	c, ok := rec.(*record.Config)
-	return ok && c.ResourceType == metadata.ResourceBroker && c.ResourceName == "" && c.Value != nil && ownfeature.NeedsCluster(c.Name, *c.Value)
+	isClusterDefault := ok && c.ResourceType == metadata.ResourceBroker && c.ResourceName == ""
+	return isClusterDefault && c.Value != nil && ownfeature.NeedsCluster(c.Name, *c.Value)
 }
 
 // checkClusterKey checks that such a config exists, and that all nodes support it.

@@ -120,10 +120,10 @@ func loseDirs(img *metadata.Image, b *metadata.Broker, req *kmsg.BrokerHeartbeat
 	var leaving []hosted
 	for t, p := range img.PartitionsOn(b.ID) {
 		i := slices.Index(p.Replicas, b.ID)
-		if i >= len(p.Directories) || !slices.Contains(lost, p.Directories[i]) || (!slices.Contains(p.ISR, b.ID) && p.Leader != b.ID) {
-			continue
+		isInLostDir := i < len(p.Directories) && slices.Contains(lost, p.Directories[i])
+		if isInLostDir && (p.Leader == b.ID || slices.Contains(p.ISR, b.ID)) {
+			leaving = append(leaving, hosted{t, p})
 		}
-		leaving = append(leaving, hosted{t, p})
 	}
 	more := len(leaving) > env.maxPartitions()
 	if more {

@@ -222,7 +222,10 @@ func electClean(p *metadata.Partition, want target, elr []protocol.NodeID, r rul
 		return slices.Contains(want.replicas, id) && r.mayLead(id, want.directory(p, id))
 	}
 	clean := func(id protocol.NodeID) bool {
-		return (slices.Contains(want.isr, id) || (len(want.isr) == 0 && slices.Contains(elr, id))) && online(id)
+		if len(want.isr) == 0 { // The members of the ELR have all committed records too (KIP-966).
+			return slices.Contains(elr, id) && online(id)
+		}
+		return slices.Contains(want.isr, id) && online(id)
 	}
 	healthy := func(id protocol.NodeID) bool { return clean(id) && !slices.Contains(r.evictions.Evicted, id) }
 	if want.preferred && healthy(want.replicas[0]) && !slices.Contains(r.behind(p), want.replicas[0]) {
@@ -358,7 +361,8 @@ func (l *Leaving) list(img *metadata.Image, broker protocol.NodeID, lostRecords 
 }
 
 func hasToLeave(p *metadata.Partition, broker protocol.NodeID, lostRecords bool) bool {
-	return p.Leader == broker || slices.Contains(p.ISR, broker) || (lostRecords && slices.Contains(p.ELR, broker))
+	losesEligibility := lostRecords && slices.Contains(p.ELR, broker)
+	return p.Leader == broker || slices.Contains(p.ISR, broker) || losesEligibility
 }
 
 // leaveISRs returns the changes that remove a broker from its partitions: as the leader, from the

@@ -156,7 +156,8 @@ func altersDefinition(c mirrorstate.Change) bool {
 
 // haveSameSettings compares what the operator has chosen, so that a command of any release can repeat a creation.
 func haveSameSettings(a, b mirrorstate.Definition) bool {
-	return a.ClusterID == b.ClusterID && a.Topics == b.Topics && a.Groups == b.Groups && a.Paused == b.Paused && maps.Equal(a.Overrides, b.Overrides)
+	return a.ClusterID == b.ClusterID && a.Topics == b.Topics && a.Groups == b.Groups &&
+		a.Paused == b.Paused && maps.Equal(a.Overrides, b.Overrides)
 }
 
 // admit checks that the cluster can have a new mirror, and finalizes the feature for the first.
@@ -243,7 +244,9 @@ func (e *mirrorEdit) changeTopic(c mirrorstate.TopicChange, policies *configPoli
 		why = "topic " + string(next)
 	}
 	state.FailingOver = next == mirrorstate.Paused && (state.FailingOver || c.FailingOver)
-	state.Promoting = next != mirrorstate.Mirroring && !state.FailingOver && (state.Promoting || (c.Promoting && next == mirrorstate.Paused))
+	beginsPromotion := c.Promoting && next == mirrorstate.Paused
+	endsPromotion := next == mirrorstate.Mirroring || state.FailingOver
+	state.Promoting = (state.Promoting || beginsPromotion) && !endsPromotion
 	if state.Promoting && next == mirrorstate.Promoted && next != state.State {
 		e.set(e.resource(), mirrorstate.PromotedKey(t.Name), new(strconv.Quote(c.ID)), why)
 	}

@@ -165,11 +165,13 @@ func cancelled(t *metadata.Topic, p *metadata.Partition, r rules) (target, error
 // leave. That needs a member of the ISR. If the ISR is empty, it needs both an ELR member and the
 // last known leader, because an ELR member may lose its eligibility when it returns.
 func keepsCandidate(p *metadata.Partition, leave []protocol.NodeID) bool {
-	if len(p.ISR) > 0 {
-		return len(clusterstate.Without(p.ISR, leave...)) > 0
+	losesAll := func(ids []protocol.NodeID) bool {
+		return len(ids) > 0 && len(clusterstate.Without(ids, leave...)) == 0
 	}
-	return (len(p.ELR) == 0 || len(clusterstate.Without(p.ELR, leave...)) > 0) &&
-		(len(p.LastKnownELR) == 0 || len(clusterstate.Without(p.LastKnownELR, leave...)) > 0)
+	if len(p.ISR) > 0 {
+		return !losesAll(p.ISR)
+	}
+	return !losesAll(p.ELR) && !losesAll(p.LastKnownELR)
 }
 
 // ListPartitionReassignments lists the reassignments in progress, of all topics or of the requested
@@ -186,7 +188,9 @@ func ListPartitionReassignments(img *metadata.Image, req *kmsg.ListPartitionReas
 			}
 			entry := kmsg.NewListPartitionReassignmentsResponseTopicPartition()
 			entry.Partition = p.ID
-			entry.Replicas, entry.AddingReplicas, entry.RemovingReplicas = protocol.Int32s(p.Replicas), protocol.Int32s(p.AddingReplicas), protocol.Int32s(p.RemovingReplicas)
+			entry.Replicas = protocol.Int32s(p.Replicas)
+			entry.AddingReplicas = protocol.Int32s(p.AddingReplicas)
+			entry.RemovingReplicas = protocol.Int32s(p.RemovingReplicas)
 			if m, isAutomatic := balancerstate.InProgress(img, t, p); isAutomatic && marksMoves {
 				wire.Balancer.Set(&entry.UnknownTags, balancerstate.Encode(balancerstate.Listing{Reason: m.Reason, BytesPerSecond: rate}))
 			}

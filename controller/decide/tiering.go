@@ -127,12 +127,17 @@ func (t *tiering) accept(res metadata.Resource, configs map[string]string) error
 	return protocol.Errorf(protocol.ErrInvalidConfig, "%s First set cleanup.policy on the tiered topics that inherit %s: %s.", err, policyKey, grammar.Some(inheriting))
 }
 
+func tiersOrRestoresTopic(rec record.Record) bool {
+	c, ok := rec.(*record.Config)
+	if !ok || c.ResourceType != metadata.ResourceTopic || c.Value == nil {
+		return false
+	}
+	return c.Name == metadata.OriginConfig || (c.Name == tieredKey && enablesTiering(*c.Value))
+}
+
 // activate puts the feature's record before records that tier or restore the cluster's first topic.
 func (t *tiering) activate(records []record.Record) []record.Record {
-	if remoteActive(t.img) || !slices.ContainsFunc(records, func(rec record.Record) bool {
-		c, ok := rec.(*record.Config)
-		return ok && c.ResourceType == metadata.ResourceTopic && c.Value != nil && (c.Name == metadata.OriginConfig || (c.Name == tieredKey && enablesTiering(*c.Value)))
-	}) {
+	if remoteActive(t.img) || !slices.ContainsFunc(records, tiersOrRestoresTopic) {
 		return records
 	}
 	return slices.Insert(records, 0, activateRemote(t.env))

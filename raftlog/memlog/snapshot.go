@@ -38,7 +38,8 @@ func takeSnapshot(ctx context.Context, cfg *Config, applied uint64) error {
 		return err
 	}
 	metas, err := cfg.Snapshots.List()
-	if err != nil || applied == 0 || (len(metas) > 0 && metas[0].Index >= applied) {
+	hasSnapshot := len(metas) > 0 && metas[0].Index >= applied
+	if err != nil || applied == 0 || hasSnapshot {
 		return err
 	}
 	snap, err := cfg.StateMachine.Snapshot()

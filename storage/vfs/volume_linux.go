@@ -38,7 +38,9 @@ func (osFS) OpenVolume(path string) (Volume, error) {
 // Network, FUSE and stacked file systems promise neither.
 func reliableSyncfs(release string, magic uint32) bool {
 	var major, minor int
-	if _, err := fmt.Sscanf(release, "%d.%d", &major, &minor); err != nil || major < 5 || (major == 5 && minor < 17) {
+	_, err := fmt.Sscanf(release, "%d.%d", &major, &minor)
+	isOld := major < 5 || (major == 5 && minor < 17)
+	if err != nil || isOld {
 		return false
 	}
 	return magic == unix.EXT4_SUPER_MAGIC || magic == unix.XFS_SUPER_MAGIC || magic == unix.TMPFS_MAGIC

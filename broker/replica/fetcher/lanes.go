@@ -47,7 +47,8 @@ func laneOf(at replica.Position, copiesBacklog bool) lane {
 func (f *fetcher) changeLanes(targets []target) []target {
 	var places []placement
 	targets = slices.DeleteFunc(targets, func(w target) bool {
-		next := laneOf(w.at, w.at.Behind && (f.lane.copiesBacklog() || (w.wantsMore && !w.hasCaughtUp)))
+		findsBacklog := w.wantsMore && !w.hasCaughtUp
+		next := laneOf(w.at, w.at.Behind && (f.lane.copiesBacklog() || findsBacklog))
 		if next == f.lane {
 			return false
 		}

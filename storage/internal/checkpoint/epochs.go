@@ -113,8 +113,11 @@ func (c *Epochs) TruncateFromEnd(leo int64) {
 // TruncateFromStart makes the epoch of the new log start begin there, and
 // drops those before it.
 func (c *Epochs) TruncateFromStart(logStart int64) {
+	if len(c.Entries) == 0 || c.Entries[0].Start > logStart {
+		return
+	}
 	keep := max(begunBy(c.Entries, logStart)-1, 0)
-	if len(c.Entries) == 0 || c.Entries[0].Start > logStart || (keep == 0 && c.Entries[0].Start == logStart) {
+	if keep == 0 && c.Entries[0].Start == logStart {
 		return
 	}
 	c.Entries = slices.Clone(c.Entries[keep:])

@@ -37,8 +37,10 @@ func (o *output) hasRoomFor(s Segment) bool {
 	}
 	limit := min(int64(o.SegmentBytes)+int64(o.SegmentBytes)/16, maxMergedBytes)
 	entries := int64(o.segment.Offsets.Entries) + s.Size/int64(max(o.IndexInterval, batch.HeaderSize))
-	return o.segment.Size+s.Size <= limit && s.End-1-o.segment.Base <= math.MaxInt32 &&
-		(o.segment.Offsets.Entries == 0 || entries*segment.TimeEntrySize <= int64(o.IndexBytes))
+	bytesFit := o.segment.Size+s.Size <= limit
+	offsetsFit := s.End-1-o.segment.Base <= math.MaxInt32 // An index stores offsets relative to the base.
+	indexFits := o.segment.Offsets.Entries == 0 || entries*segment.TimeEntrySize <= int64(o.IndexBytes)
+	return bytesFit && offsetsFit && indexFits
 }
 
 func (o *output) addInput(s Segment) {

@@ -19,7 +19,8 @@ func (p *pass) copyBatch(ctx context.Context, b stored, out *output) error {
 		// A truncation can remove everything from p.End on, and the log must then still end with a batch.
 		reachesEnd := b.NextOffset() >= p.End
 		last, active := p.Producers[b.ProducerID()]
-		if startsEpoch || reachesEnd || (active && last.Is(b.Batch)) {
+		holdsProducerState := active && last.Is(b.Batch)
+		if startsEpoch || reachesEnd || holdsProducerState {
 			return out.keepHeader(ctx)
 		}
 		return nil

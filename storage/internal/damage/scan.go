@@ -172,10 +172,12 @@ func (s *scanner) differs(b batch.Batch) bool {
 // checkpoint is what is wrong.
 func (s *scanner) judgeEpoch(differs bool, following batch.Batch) Verdict {
 	epoch := s.held.LeaderEpoch()
+	neighboursAgree := following != nil && s.epoch >= 0 && following.LeaderEpoch() == s.epoch
+	neighbourDiffers := func() bool { return s.epochDiffers || (following != nil && s.differs(following)) }
 	switch {
-	case following != nil && s.epoch >= 0 && following.LeaderEpoch() == s.epoch && epoch != s.epoch && epoch != -1:
+	case neighboursAgree && epoch != s.epoch && epoch != -1:
 		return Damaged
-	case !differs || s.epochDiffers || (following != nil && s.differs(following)):
+	case !differs || neighbourDiffers():
 		return Harmless
 	case epoch < s.epoch, s.epoch >= 0 && following != nil && epoch > following.LeaderEpoch():
 		return Damaged

@@ -95,7 +95,8 @@ func listFiles(path string, opts Options) ([]string, error) {
 // parseName returns the base offset in a file's name. That of an uploaded segment is BASE.EPOCH-N.log.
 func parseName(name, suffix string) (base int64, ok bool) {
 	var epoch, upload uint64
-	if _, err := fmt.Sscanf(name, "%d.%d-%d", &base, &epoch, &upload); err == nil && name == fmt.Sprintf("%020d.%d-%d%s", base, epoch, upload, suffix) {
+	_, err := fmt.Sscanf(name, "%d.%d-%d", &base, &epoch, &upload)
+	if err == nil && name == fmt.Sprintf("%020d.%d-%d%s", base, epoch, upload, suffix) {
 		return base, base >= 0
 	}
 	return segment.ParseFileName(name, suffix)

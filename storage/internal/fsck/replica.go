@@ -171,7 +171,9 @@ func (c *checker) checkSegment(i int) (bool, error) {
 	check := segment.Check{
 		Dir: c.Dir, File: file, Base: base, End: c.end(i), Size: size, IndexInterval: c.IndexInterval, Progress: c.Progress, Audit: &c.audit,
 		Visit: func(b batch.Batch, position int64) error {
-			c.Compacted = c.Compacted || b.RecordCount() <= b.LastOffsetDelta() || (b.BaseOffset() > c.next && !b.IsLegacy())
+			lacksRecords := b.RecordCount() <= b.LastOffsetDelta()
+			followsGap := b.BaseOffset() > c.next && !b.IsLegacy()
+			c.Compacted = c.Compacted || lacksRecords || followsGap
 			c.next, c.lastGap = b.NextOffset(), gap{base, c.next, b.BaseOffset()}
 			c.checkEpoch(b, path, position)
 			return c.checkSnapshots(b)
