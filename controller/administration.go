@@ -14,28 +14,38 @@ import (
 // of a request are committed atomically.
 
 // IncrementalAlterConfigs changes individual configs of resources.
-func (c *Controller) IncrementalAlterConfigs(req *kmsg.IncrementalAlterConfigsRequest, by string, deadline time.Time) *Pending[Change[*kmsg.IncrementalAlterConfigsResponse]] {
-	return change(c, req, "IncrementalAlterConfigs", by, deadline, func(a *activeState) ([]record.Record, *kmsg.IncrementalAlterConfigsResponse) {
-		return decide.IncrementalAlterConfigs(a.pending, req, c.cfg.Env)
-	})
+func (c *Controller) IncrementalAlterConfigs(
+	req *kmsg.IncrementalAlterConfigsRequest, by string, deadline time.Time,
+) *Pending[Change[*kmsg.IncrementalAlterConfigsResponse]] {
+	return change(c, req, "IncrementalAlterConfigs", by, deadline,
+		func(a *activeState) ([]record.Record, *kmsg.IncrementalAlterConfigsResponse) {
+			return decide.IncrementalAlterConfigs(a.pending, req, c.cfg.Env)
+		})
 }
 
 // AlterConfigs replaces the configs of resources.
-func (c *Controller) AlterConfigs(req *kmsg.AlterConfigsRequest, by string, deadline time.Time) *Pending[Change[*kmsg.AlterConfigsResponse]] {
+func (c *Controller) AlterConfigs(
+	req *kmsg.AlterConfigsRequest, by string, deadline time.Time,
+) *Pending[Change[*kmsg.AlterConfigsResponse]] {
 	return change(c, req, "AlterConfigs", by, deadline, func(a *activeState) ([]record.Record, *kmsg.AlterConfigsResponse) {
 		return decide.AlterConfigs(a.pending, req, c.cfg.Env)
 	})
 }
 
 // IncrementalAlterConfigsDirect is IncrementalAlterConfigs for a request that no broker has forwarded.
-func (c *Controller) IncrementalAlterConfigsDirect(req *kmsg.IncrementalAlterConfigsRequest, by string, deadline time.Time) *Pending[Change[*kmsg.IncrementalAlterConfigsResponse]] {
-	return change(c, req, "IncrementalAlterConfigs", by, deadline, func(a *activeState) ([]record.Record, *kmsg.IncrementalAlterConfigsResponse) {
-		return decide.IncrementalAlterConfigs(a.pending, req, c.directEnv())
-	})
+func (c *Controller) IncrementalAlterConfigsDirect(
+	req *kmsg.IncrementalAlterConfigsRequest, by string, deadline time.Time,
+) *Pending[Change[*kmsg.IncrementalAlterConfigsResponse]] {
+	return change(c, req, "IncrementalAlterConfigs", by, deadline,
+		func(a *activeState) ([]record.Record, *kmsg.IncrementalAlterConfigsResponse) {
+			return decide.IncrementalAlterConfigs(a.pending, req, c.directEnv())
+		})
 }
 
 // AlterConfigsDirect is AlterConfigs for a request that no broker has forwarded.
-func (c *Controller) AlterConfigsDirect(req *kmsg.AlterConfigsRequest, by string, deadline time.Time) *Pending[Change[*kmsg.AlterConfigsResponse]] {
+func (c *Controller) AlterConfigsDirect(
+	req *kmsg.AlterConfigsRequest, by string, deadline time.Time,
+) *Pending[Change[*kmsg.AlterConfigsResponse]] {
 	return change(c, req, "AlterConfigs", by, deadline, func(a *activeState) ([]record.Record, *kmsg.AlterConfigsResponse) {
 		return decide.AlterConfigs(a.pending, req, c.directEnv())
 	})
@@ -48,40 +58,48 @@ func (c *Controller) directEnv() decide.Env {
 }
 
 // UpdateFeatures finalizes feature levels.
-func (c *Controller) UpdateFeatures(req *kmsg.UpdateFeaturesRequest, by string, deadline time.Time) *Pending[Change[*kmsg.UpdateFeaturesResponse]] {
-	p := newPending(req, "UpdateFeatures", by, deadline, func(a *activeState, result *Change[*kmsg.UpdateFeaturesResponse]) (decision, error) {
-		env := c.cfg.Env
-		var control []record.Control
-		if v := c.cfg.Voters; v != nil {
-			env.KRaftVersion = v.Quorum().Version
-		}
-		if decide.RaisesKRaft(req, env) {
-			control, env.KRaftUpgrade = c.cfg.Voters.dynamic(a.pending)
-		}
-		records, resp := decide.UpdateFeatures(a.pending, req, env)
-		result.Response, result.Offset = resp, -1
-		if resp.ErrorCode != 0 {
-			control = nil
-		}
-		return decision{records: records, control: control, then: func(_, last int64) { result.Offset = last }}, nil
-	})
+func (c *Controller) UpdateFeatures(
+	req *kmsg.UpdateFeaturesRequest, by string, deadline time.Time,
+) *Pending[Change[*kmsg.UpdateFeaturesResponse]] {
+	p := newPending(req, "UpdateFeatures", by, deadline,
+		func(a *activeState, result *Change[*kmsg.UpdateFeaturesResponse]) (decision, error) {
+			env := c.cfg.Env
+			var control []record.Control
+			if v := c.cfg.Voters; v != nil {
+				env.KRaftVersion = v.Quorum().Version
+			}
+			if decide.RaisesKRaft(req, env) {
+				control, env.KRaftUpgrade = c.cfg.Voters.dynamic(a.pending)
+			}
+			records, resp := decide.UpdateFeatures(a.pending, req, env)
+			result.Response, result.Offset = resp, -1
+			if resp.ErrorCode != 0 {
+				control = nil
+			}
+			return decision{records: records, control: control, then: func(_, last int64) { result.Offset = last }}, nil
+		})
 	p.op.atomic = true
 	c.submit(p.op)
 	return p
 }
 
 // AlterClientQuotas sets and removes quotas.
-func (c *Controller) AlterClientQuotas(req *kmsg.AlterClientQuotasRequest, by string, deadline time.Time) *Pending[Change[*kmsg.AlterClientQuotasResponse]] {
+func (c *Controller) AlterClientQuotas(
+	req *kmsg.AlterClientQuotasRequest, by string, deadline time.Time,
+) *Pending[Change[*kmsg.AlterClientQuotasResponse]] {
 	return change(c, req, "AlterClientQuotas", by, deadline, func(a *activeState) ([]record.Record, *kmsg.AlterClientQuotasResponse) {
 		return decide.AlterClientQuotas(a.pending, req)
 	})
 }
 
 // AlterUserScramCredentials sets and deletes SCRAM credentials.
-func (c *Controller) AlterUserScramCredentials(req *kmsg.AlterUserSCRAMCredentialsRequest, by string, deadline time.Time) *Pending[Change[*kmsg.AlterUserSCRAMCredentialsResponse]] {
-	return change(c, req, "AlterUserScramCredentials", by, deadline, func(a *activeState) ([]record.Record, *kmsg.AlterUserSCRAMCredentialsResponse) {
-		return decide.AlterUserScramCredentials(a.pending, req)
-	})
+func (c *Controller) AlterUserScramCredentials(
+	req *kmsg.AlterUserSCRAMCredentialsRequest, by string, deadline time.Time,
+) *Pending[Change[*kmsg.AlterUserSCRAMCredentialsResponse]] {
+	return change(c, req, "AlterUserScramCredentials", by, deadline,
+		func(a *activeState) ([]record.Record, *kmsg.AlterUserSCRAMCredentialsResponse) {
+			return decide.AlterUserScramCredentials(a.pending, req)
+		})
 }
 
 // CreateACLs stores ACLs.

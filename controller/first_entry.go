@@ -13,7 +13,9 @@ import (
 //
 // dynamic is nil for a static quorum. Otherwise it returns the control records for the quorum's
 // first epoch, and none in later epochs.
-func FirstEntry(own protocol.NodeID, voters []protocol.NodeID, dynamic func() []record.Control) func(epoch protocol.ControllerEpoch) []byte {
+func FirstEntry(
+	own protocol.NodeID, voters []protocol.NodeID, dynamic func() []record.Control,
+) func(epoch protocol.ControllerEpoch) []byte {
 	return func(epoch protocol.ControllerEpoch) []byte {
 		records := []record.Control{&record.LeaderChange{
 			LeaderID: own, Voters: voters, GrantingVoters: []protocol.NodeID{own},

@@ -112,7 +112,9 @@ type Pending[T any] struct {
 
 // newPending returns an op whose decide sets the value. req counts toward maxQueuedBytes, unless it
 // is nil.
-func newPending[T any](req kmsg.Request, name, by string, deadline time.Time, decide func(a *activeState, value *T) (decision, error)) *Pending[T] {
+func newPending[T any](
+	req kmsg.Request, name, by string, deadline time.Time, decide func(a *activeState, value *T) (decision, error),
+) *Pending[T] {
 	p := &Pending[T]{op: &op{
 		name: name, by: by, received: time.Now(), deadline: deadline, done: make(chan error, 1),
 	}}

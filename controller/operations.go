@@ -95,7 +95,14 @@ func (c *Controller) Heartbeat(req *kmsg.BrokerHeartbeatRequest, deadline time.T
 	return p
 }
 
-func (c *Controller) heartbeat(a *activeState, req *kmsg.BrokerHeartbeatRequest, report *liveness.Report, marked protocol.UUID, received time.Time, resp **kmsg.BrokerHeartbeatResponse) (decision, error) {
+func (c *Controller) heartbeat(
+	a *activeState,
+	req *kmsg.BrokerHeartbeatRequest,
+	report *liveness.Report,
+	marked protocol.UUID,
+	received time.Time,
+	resp **kmsg.BrokerHeartbeatResponse,
+) (decision, error) {
 	id := protocol.NodeID(req.BrokerID)
 	var progress decide.Progress
 	if known, ok := a.sessions.of[id]; ok {
@@ -136,19 +143,22 @@ func (c *Controller) heartbeat(a *activeState, req *kmsg.BrokerHeartbeatRequest,
 }
 
 // AssignReplicasToDirs records the directories that a broker reports for its replicas.
-func (c *Controller) AssignReplicasToDirs(req *kmsg.AssignReplicasToDirsRequest, deadline time.Time) *Pending[*kmsg.AssignReplicasToDirsResponse] {
-	p := newPending(req, "AssignReplicasToDirs", "", deadline, func(a *activeState, resp **kmsg.AssignReplicasToDirsResponse) (decision, error) {
-		records, r, err := decide.AssignReplicasToDirs(a.pending, req, c.cfg.Env)
-		// A broker that cannot report its logs requests no election for a replica on a new disk.
-		if slices.ContainsFunc(records, func(rec record.Record) bool {
-			change, ok := rec.(*record.PartitionChange)
-			return ok && change.Directories != nil && change.LastKnownELR != nil
-		}) {
-			a.schedule(electLeaderless)
-		}
-		*resp = r
-		return decision{records: records}, err
-	})
+func (c *Controller) AssignReplicasToDirs(
+	req *kmsg.AssignReplicasToDirsRequest, deadline time.Time,
+) *Pending[*kmsg.AssignReplicasToDirsResponse] {
+	p := newPending(req, "AssignReplicasToDirs", "", deadline,
+		func(a *activeState, resp **kmsg.AssignReplicasToDirsResponse) (decision, error) {
+			records, r, err := decide.AssignReplicasToDirs(a.pending, req, c.cfg.Env)
+			// A broker that cannot report its logs requests no election for a replica on a new disk.
+			if slices.ContainsFunc(records, func(rec record.Record) bool {
+				change, ok := rec.(*record.PartitionChange)
+				return ok && change.Directories != nil && change.LastKnownELR != nil
+			}) {
+				a.schedule(electLeaderless)
+			}
+			*resp = r
+			return decision{records: records}, err
+		})
 	c.submit(p.op)
 	return p
 }
@@ -179,15 +189,18 @@ func (c *Controller) RegisterController(req *kmsg.ControllerRegistrationRequest,
 }
 
 // AllocateProducerIDs allocates a block of producer IDs.
-func (c *Controller) AllocateProducerIDs(req *kmsg.AllocateProducerIDsRequest, deadline time.Time) *Pending[*kmsg.AllocateProducerIDsResponse] {
+func (c *Controller) AllocateProducerIDs(
+	req *kmsg.AllocateProducerIDsRequest, deadline time.Time,
+) *Pending[*kmsg.AllocateProducerIDsResponse] {
 	// Without its tagged fields, the request is too small to count toward maxQueuedBytes.
 	req = new(*req)
 	req.UnknownTags = kmsg.Tags{}
-	p := newPending(nil, "AllocateProducerIds", "", deadline, func(a *activeState, resp **kmsg.AllocateProducerIDsResponse) (decision, error) {
-		records, r, err := decide.AllocateProducerIDs(a.pending, req)
-		*resp = r
-		return decision{records: records}, err
-	})
+	p := newPending(nil, "AllocateProducerIds", "", deadline,
+		func(a *activeState, resp **kmsg.AllocateProducerIDsResponse) (decision, error) {
+			records, r, err := decide.AllocateProducerIDs(a.pending, req)
+			*resp = r
+			return decision{records: records}, err
+		})
 	c.submit(p.op)
 	return p
 }
@@ -201,36 +214,48 @@ type Change[R any] struct {
 }
 
 // CreateTopics creates topics. The records of the request are committed atomically.
-func (c *Controller) CreateTopics(req *kmsg.CreateTopicsRequest, by string, deadline time.Time) *Pending[Change[*kmsg.CreateTopicsResponse]] {
+func (c *Controller) CreateTopics(
+	req *kmsg.CreateTopicsRequest, by string, deadline time.Time,
+) *Pending[Change[*kmsg.CreateTopicsResponse]] {
 	return c.CreateTopicsWithin(nil, req, by, deadline)
 }
 
 // CreateTopicsWithin is CreateTopics under a client's mutation quota.
-func (c *Controller) CreateTopicsWithin(admit decide.Admit, req *kmsg.CreateTopicsRequest, by string, deadline time.Time) *Pending[Change[*kmsg.CreateTopicsResponse]] {
+func (c *Controller) CreateTopicsWithin(
+	admit decide.Admit, req *kmsg.CreateTopicsRequest, by string, deadline time.Time,
+) *Pending[Change[*kmsg.CreateTopicsResponse]] {
 	return change(c, req, "CreateTopics", by, deadline, func(a *activeState) ([]record.Record, *kmsg.CreateTopicsResponse) {
 		return decide.CreateTopics(a.pending, req, c.envWith(admit))
 	})
 }
 
 // DeleteTopics deletes topics. The records of the request are committed atomically.
-func (c *Controller) DeleteTopics(req *kmsg.DeleteTopicsRequest, by string, deadline time.Time) *Pending[Change[*kmsg.DeleteTopicsResponse]] {
+func (c *Controller) DeleteTopics(
+	req *kmsg.DeleteTopicsRequest, by string, deadline time.Time,
+) *Pending[Change[*kmsg.DeleteTopicsResponse]] {
 	return c.DeleteTopicsWithin(nil, req, by, deadline)
 }
 
 // DeleteTopicsWithin is DeleteTopics under a client's mutation quota.
-func (c *Controller) DeleteTopicsWithin(admit decide.Admit, req *kmsg.DeleteTopicsRequest, by string, deadline time.Time) *Pending[Change[*kmsg.DeleteTopicsResponse]] {
+func (c *Controller) DeleteTopicsWithin(
+	admit decide.Admit, req *kmsg.DeleteTopicsRequest, by string, deadline time.Time,
+) *Pending[Change[*kmsg.DeleteTopicsResponse]] {
 	return change(c, req, "DeleteTopics", by, deadline, func(a *activeState) ([]record.Record, *kmsg.DeleteTopicsResponse) {
 		return decide.DeleteTopics(a.pending, req, c.envWith(admit))
 	})
 }
 
 // CreatePartitions adds partitions to topics. The records of the request are committed atomically.
-func (c *Controller) CreatePartitions(req *kmsg.CreatePartitionsRequest, by string, deadline time.Time) *Pending[Change[*kmsg.CreatePartitionsResponse]] {
+func (c *Controller) CreatePartitions(
+	req *kmsg.CreatePartitionsRequest, by string, deadline time.Time,
+) *Pending[Change[*kmsg.CreatePartitionsResponse]] {
 	return c.CreatePartitionsWithin(nil, req, by, deadline)
 }
 
 // CreatePartitionsWithin is CreatePartitions under a client's mutation quota.
-func (c *Controller) CreatePartitionsWithin(admit decide.Admit, req *kmsg.CreatePartitionsRequest, by string, deadline time.Time) *Pending[Change[*kmsg.CreatePartitionsResponse]] {
+func (c *Controller) CreatePartitionsWithin(
+	admit decide.Admit, req *kmsg.CreatePartitionsRequest, by string, deadline time.Time,
+) *Pending[Change[*kmsg.CreatePartitionsResponse]] {
 	return change(c, req, "CreatePartitions", by, deadline, func(a *activeState) ([]record.Record, *kmsg.CreatePartitionsResponse) {
 		return decide.CreatePartitions(a.pending, req, c.envWith(admit))
 	})
@@ -242,7 +267,13 @@ func (c *Controller) envWith(admit decide.Admit) decide.Env {
 	return env
 }
 
-func change[R any](c *Controller, req kmsg.Request, name, by string, deadline time.Time, run func(a *activeState) ([]record.Record, R)) *Pending[Change[R]] {
+func change[R any](
+	c *Controller,
+	req kmsg.Request,
+	name, by string,
+	deadline time.Time,
+	run func(a *activeState) ([]record.Record, R),
+) *Pending[Change[R]] {
 	p := newPending(req, name, by, deadline, func(a *activeState, result *Change[R]) (decision, error) {
 		records, resp := run(a)
 		result.Response, result.Offset = resp, -1

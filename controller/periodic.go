@@ -28,7 +28,12 @@ func (c *Controller) periodicTasks(began time.Time) []*periodicTask {
 	for _, one := range []periodicTask{
 		{name: electLeaderless, every: noLease, decide: decide.ElectLeaderless, done: "elected leaders for offline partitions"},
 		{name: "Rebalance", every: c.cfg.RebalanceInterval, decide: decide.Rebalance, done: "elected preferred leaders"},
-		{name: "ElectUnclean", every: c.cfg.UncleanInterval, decide: decide.ElectUnclean, done: "elected leaders that may have lost records"},
+		{
+			name:   "ElectUnclean",
+			every:  c.cfg.UncleanInterval,
+			decide: decide.ElectUnclean,
+			done:   "elected leaders that may have lost records",
+		},
 		{name: "RemoveExpiredTokens", every: c.cfg.Env.Tokens.CheckInterval, decide: removeExpiredTokens},
 	} {
 		if one.every > 0 {

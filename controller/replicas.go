@@ -50,7 +50,9 @@ func asksForConfirmation(req *kmsg.AlterPartitionRequest) bool {
 
 // ElectLeaders runs the elections that an administrator requests. The records of the request need
 // not be atomic.
-func (c *Controller) ElectLeaders(req *kmsg.ElectLeadersRequest, by string, deadline time.Time) *Pending[Change[*kmsg.ElectLeadersResponse]] {
+func (c *Controller) ElectLeaders(
+	req *kmsg.ElectLeadersRequest, by string, deadline time.Time,
+) *Pending[Change[*kmsg.ElectLeadersResponse]] {
 	p := newPending(req, "ElectLeaders", by, deadline, func(a *activeState, result *Change[*kmsg.ElectLeadersResponse]) (decision, error) {
 		records, resp, err := decide.ElectLeaders(a.pending, req, c.cfg.Env)
 		result.Response, result.Offset = resp, -1
@@ -61,26 +63,32 @@ func (c *Controller) ElectLeaders(req *kmsg.ElectLeadersRequest, by string, dead
 }
 
 // AlterPartitionReassignments starts or cancels reassignments.
-func (c *Controller) AlterPartitionReassignments(req *kmsg.AlterPartitionAssignmentsRequest, by string, deadline time.Time) *Pending[Change[*kmsg.AlterPartitionAssignmentsResponse]] {
-	return change(c, req, "AlterPartitionReassignments", by, deadline, func(a *activeState) ([]record.Record, *kmsg.AlterPartitionAssignmentsResponse) {
-		return decide.AlterPartitionReassignments(a.pending, req, c.cfg.Env)
-	})
+func (c *Controller) AlterPartitionReassignments(
+	req *kmsg.AlterPartitionAssignmentsRequest, by string, deadline time.Time,
+) *Pending[Change[*kmsg.AlterPartitionAssignmentsResponse]] {
+	return change(c, req, "AlterPartitionReassignments", by, deadline,
+		func(a *activeState) ([]record.Record, *kmsg.AlterPartitionAssignmentsResponse) {
+			return decide.AlterPartitionReassignments(a.pending, req, c.cfg.Env)
+		})
 }
 
 // ListPartitionReassignments lists the reassignments in progress.
-func (c *Controller) ListPartitionReassignments(req *kmsg.ListPartitionReassignmentsRequest, deadline time.Time) *Pending[*kmsg.ListPartitionReassignmentsResponse] {
-	p := newPending(req, "ListPartitionReassignments", "", deadline, func(a *activeState, resp **kmsg.ListPartitionReassignmentsResponse) (decision, error) {
-		*resp = decide.ListPartitionReassignments(a.pending, req)
-		// Brokers forward this request, so it can tell a client the policies in this controller's file.
-		if policy.ReportCall.IsIn(req) {
-			env := &c.cfg.Env
-			policy.ReportCall.Respond(*resp, policy.Report{
-				Settings:   policy.SettingsOf(a.pending, env.Static),
-				Partitions: int(env.NumPartitions), Replicas: int(env.ReplicationFactor), FileDefaults: policy.FileDefaults(env.Static),
-			})
-		}
-		return decision{}, nil
-	})
+func (c *Controller) ListPartitionReassignments(
+	req *kmsg.ListPartitionReassignmentsRequest, deadline time.Time,
+) *Pending[*kmsg.ListPartitionReassignmentsResponse] {
+	p := newPending(req, "ListPartitionReassignments", "", deadline,
+		func(a *activeState, resp **kmsg.ListPartitionReassignmentsResponse) (decision, error) {
+			*resp = decide.ListPartitionReassignments(a.pending, req)
+			// Brokers forward this request, so it can tell a client the policies in this controller's file.
+			if policy.ReportCall.IsIn(req) {
+				env := &c.cfg.Env
+				policy.ReportCall.Respond(*resp, policy.Report{
+					Settings:   policy.SettingsOf(a.pending, env.Static),
+					Partitions: int(env.NumPartitions), Replicas: int(env.ReplicationFactor), FileDefaults: policy.FileDefaults(env.Static),
+				})
+			}
+			return decision{}, nil
+		})
 	c.submit(p.op)
 	return p
 }

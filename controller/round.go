@@ -73,7 +73,8 @@ func (r *round) measure(o *op, level feature.Level, records []record.Record) (si
 			return nil, 0, errTooLarge
 		}
 		if sizes[i] > record.MaxStringBytes && record.LongestString(rec, level) > record.MaxStringBytes {
-			return nil, 0, protocol.Errorf(protocol.ErrInvalidRequest, "A string in the %s would exceed %d bytes.", record.Name(rec), record.MaxStringBytes)
+			return nil, 0, protocol.Errorf(protocol.ErrInvalidRequest, "A string in the %s would exceed %d bytes.",
+				record.Name(rec), record.MaxStringBytes)
 		}
 	}
 	needsSeveralBatches := len(records) > maxBatchRecords || total > maxBatchBytes

@@ -18,28 +18,35 @@ type IssuedToken struct {
 }
 
 // CreateDelegationToken issues a token for owner at the request of a principal.
-func (c *Controller) CreateDelegationToken(req *kmsg.CreateDelegationTokenRequest, owner, principal, by string, deadline time.Time) *Pending[IssuedToken] {
-	return changeToken(c, req, principal, by, deadline, func(img *metadata.Image, from decide.TokenRequest) ([]record.Record, IssuedToken, error) {
-		token, err := decide.CreateDelegationToken(img, req, owner, from, c.cfg.Env)
-		if err != nil {
-			return nil, IssuedToken{}, err
-		}
-		return []record.Record{token}, IssuedToken{token, login.TokenHMAC(c.cfg.Env.Tokens.SecretKey, token.TokenID)}, nil
-	})
+func (c *Controller) CreateDelegationToken(
+	req *kmsg.CreateDelegationTokenRequest, owner, principal, by string, deadline time.Time,
+) *Pending[IssuedToken] {
+	return changeToken(c, req, principal, by, deadline,
+		func(img *metadata.Image, from decide.TokenRequest) ([]record.Record, IssuedToken, error) {
+			token, err := decide.CreateDelegationToken(img, req, owner, from, c.cfg.Env)
+			if err != nil {
+				return nil, IssuedToken{}, err
+			}
+			return []record.Record{token}, IssuedToken{token, login.TokenHMAC(c.cfg.Env.Tokens.SecretKey, token.TokenID)}, nil
+		})
 }
 
 // RenewDelegationToken extends a token. The result is its expiry time in milliseconds.
 func (c *Controller) RenewDelegationToken(req *kmsg.RenewDelegationTokenRequest, principal, by string, deadline time.Time) *Pending[int64] {
-	return changeToken(c, req, principal, by, deadline, func(img *metadata.Image, from decide.TokenRequest) ([]record.Record, int64, error) {
-		return decide.RenewDelegationToken(img, req, from, c.cfg.Env)
-	})
+	return changeToken(c, req, principal, by, deadline,
+		func(img *metadata.Image, from decide.TokenRequest) ([]record.Record, int64, error) {
+			return decide.RenewDelegationToken(img, req, from, c.cfg.Env)
+		})
 }
 
 // ExpireDelegationToken shortens or removes a token. The result is its expiry time in milliseconds.
-func (c *Controller) ExpireDelegationToken(req *kmsg.ExpireDelegationTokenRequest, principal, by string, deadline time.Time) *Pending[int64] {
-	return changeToken(c, req, principal, by, deadline, func(img *metadata.Image, from decide.TokenRequest) ([]record.Record, int64, error) {
-		return decide.ExpireDelegationToken(img, req, from, c.cfg.Env)
-	})
+func (c *Controller) ExpireDelegationToken(
+	req *kmsg.ExpireDelegationTokenRequest, principal, by string, deadline time.Time,
+) *Pending[int64] {
+	return changeToken(c, req, principal, by, deadline,
+		func(img *metadata.Image, from decide.TokenRequest) ([]record.Record, int64, error) {
+			return decide.ExpireDelegationToken(img, req, from, c.cfg.Env)
+		})
 }
 
 func changeToken[R any](

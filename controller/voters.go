@@ -316,7 +316,9 @@ func (c *Controller) UpdateVoter(ctx context.Context, updated record.Voter) erro
 }
 
 // writeVoters commits the voters that change derives from those in the log.
-func (c *Controller) writeVoters(ctx context.Context, name, by string, change func(*metadata.Image, snapshot.Quorum) (*record.Voters, error)) error {
+func (c *Controller) writeVoters(
+	ctx context.Context, name, by string, change func(*metadata.Image, snapshot.Quorum) (*record.Voters, error),
+) error {
 	deadline, _ := ctx.Deadline()
 	p := newPending(nil, name, by, deadline, func(a *activeState, _ *struct{}) (decision, error) {
 		voters, err := change(a.pending, c.cfg.Voters.Quorum())

@@ -96,5 +96,10 @@ func (g *divergenceGuard) askToRepeat(r *raft.Raft, req *raft.AppendEntriesReque
 	if previous.Type != raft.LogCommand || g.logs.read(req.PrevLogEntry-1, new(raft.Log)) != nil {
 		return nil
 	}
-	return &raft.AppendEntriesResponse{RPCHeader: raft.RPCHeader{ProtocolVersion: req.ProtocolVersion}, Term: req.Term, LastLog: req.PrevLogEntry - 1, NoRetryBackoff: true}
+	return &raft.AppendEntriesResponse{
+		RPCHeader:      raft.RPCHeader{ProtocolVersion: req.ProtocolVersion},
+		Term:           req.Term,
+		LastLog:        req.PrevLogEntry - 1,
+		NoRetryBackoff: true,
+	}
 }

@@ -150,7 +150,9 @@ type memberChange struct {
 
 // nextChange returns the next change that brings the members closer to the voters. Additions come
 // before removals.
-func nextChange(serverOf func(Voter) raft.ServerID, members []raft.Server, voters, invited []Voter, own raft.ServerID) (memberChange, bool) {
+func nextChange(
+	serverOf func(Voter) raft.ServerID, members []raft.Server, voters, invited []Voter, own raft.ServerID,
+) (memberChange, bool) {
 	if len(voters) == 0 || voters[0].DirectoryID == protocol.ZeroUUID {
 		return memberChange{}, false
 	}

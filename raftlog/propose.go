@@ -19,7 +19,8 @@ const enqueueStep = 50 * time.Millisecond
 // Propose appends one entry and waits until it is applied here; see Log.
 func (e *Engine) Propose(ctx context.Context, epoch protocol.ControllerEpoch, data []byte) (int64, error) {
 	if len(data) > MaxEntryBytes {
-		return Skipped, protocol.Errorf(protocol.ErrRecordListTooLarge, "an entry of %d bytes, at most %d are possible", len(data), MaxEntryBytes)
+		return Skipped, protocol.Errorf(protocol.ErrRecordListTooLarge, "an entry of %d bytes, at most %d are possible",
+			len(data), MaxEntryBytes)
 	}
 	s := e.session.Load()
 	if s == nil || !e.leadership.leadsIn(epoch) {

@@ -88,7 +88,11 @@ func (w *silence) poll(ctx context.Context) bool {
 	if _, votes := w.membership(w.own); !votes {
 		return false
 	}
-	req := &raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(w.own), Addr: []byte(w.own)}}
+	req := &raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{
+		ProtocolVersion: raft.ProtocolVersionMax,
+		ID:              []byte(w.own),
+		Addr:            []byte(w.own),
+	}}
 	req.LastLogIndex, req.LastLogTerm = w.lastEntry()
 	servers, others := w.servers(), 0
 	grants := make(chan bool, len(servers)) // a late response never blocks

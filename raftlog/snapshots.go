@@ -25,7 +25,9 @@ type snapshotReader struct {
 	meta SnapshotMeta
 }
 
-func (s *snapshotStore) Create(_ raft.SnapshotVersion, index, term uint64, c raft.Configuration, configurationIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
+func (s *snapshotStore) Create(
+	_ raft.SnapshotVersion, index, term uint64, c raft.Configuration, configurationIndex uint64, _ raft.Transport,
+) (raft.SnapshotSink, error) {
 	return s.store.Create(SnapshotMeta{
 		Index:              index,
 		Term:               term,

@@ -56,7 +56,14 @@ func (s *logStore) start() {
 }
 
 func newLogStore(db database, deadline time.Duration, fail *failure) *logStore {
-	return &logStore{db: db, deadline: deadline, replaceable: func() bool { return false }, stalled: make(chan struct{}, 1), fail: fail, log: zerolog.Nop()}
+	return &logStore{
+		db:          db,
+		deadline:    deadline,
+		replaceable: func() bool { return false },
+		stalled:     make(chan struct{}, 1),
+		fail:        fail,
+		log:         zerolog.Nop(),
+	}
 }
 
 // leaderDeadline is how long a replaceable leader may wait for a write before it resigns. It exits

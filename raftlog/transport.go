@@ -207,7 +207,9 @@ func (t *transport) Consumer() <-chan raft.RPC { return t.rpcs }
 func (t *transport) SetHeartbeatHandler(func(raft.RPC)) {}
 
 // AppendEntries sends entries or a heartbeat. A heartbeat's response acknowledges no entries.
-func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+func (t *transport) AppendEntries(
+	id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
+) error {
 	if req.Term != 0 && req.Term == t.silenced.Load() {
 		return errResigned
 	}
@@ -302,12 +304,16 @@ func (t *transport) isRemoved(id raft.ServerID) bool {
 
 // RequestVote retries if a pooled connection was closed by a restart of the peer. The library would
 // retry only after an election timeout.
-func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+func (t *transport) RequestVote(
+	id raft.ServerID, target raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse,
+) error {
 	return t.noted(id, retryStaleConns(func() error { return t.counted(t.NetworkTransport.RequestVote(id, target, req, resp)) }))
 }
 
 // RequestPreVote retries as RequestVote does.
-func (t *transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+func (t *transport) RequestPreVote(
+	id raft.ServerID, target raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
+) error {
 	return t.noted(id, retryStaleConns(func() error { return t.counted(t.NetworkTransport.RequestPreVote(id, target, req, resp)) }))
 }
 
@@ -324,7 +330,13 @@ func retryStaleConns(call func() error) error {
 }
 
 // InstallSnapshot sends a snapshot. A successful response acknowledges all entries in it.
-func (t *transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+func (t *transport) InstallSnapshot(
+	id raft.ServerID,
+	target raft.ServerAddress,
+	req *raft.InstallSnapshotRequest,
+	resp *raft.InstallSnapshotResponse,
+	data io.Reader,
+) error {
 	sent, last := time.Now(), t.lastIndex()
 	if err := t.counted(t.NetworkTransport.InstallSnapshot(id, target, req, resp, data)); err != nil {
 		t.awaitResponse(id, req.Term, t.leads)

@@ -64,7 +64,12 @@ func (f blockFile) ReadAt(p []byte, off int64) (n int, _ error) {
 func (b *Blocks) reader() *segment.Reader {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	r := &segment.Reader{File: blockFile{b}, Dir: "remote storage", End: math.MaxInt64, Offsets: segment.View{EntrySize: segment.OffsetEntrySize}}
+	r := &segment.Reader{
+		File:    blockFile{b},
+		Dir:     "remote storage",
+		End:     math.MaxInt64,
+		Offsets: segment.View{EntrySize: segment.OffsetEntrySize},
+	}
 	for _, data := range b.Data {
 		r.Size += int64(len(data))
 	}
@@ -78,7 +83,13 @@ func (b *Blocks) read(q segment.Query) (*Slice, error) {
 		b.release(q.Offset)
 		return emptySlice, err
 	}
-	return &Slice{blocks: b, next: min(selected.Next, b.End), read: selected.Span, position: selected.Position, size: int(selected.Size)}, nil
+	return &Slice{
+		blocks:   b,
+		next:     min(selected.Next, b.End),
+		read:     selected.Span,
+		position: selected.Position,
+		size:     int(selected.Size),
+	}, nil
 }
 
 func (b *Blocks) readRecords(q segment.Query) (*Slice, error) {

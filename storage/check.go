@@ -188,10 +188,15 @@ func (c *dirCheck) segments(path string) []int64 {
 func (c *dirCheck) describe(path string) (fsck.Replica, LogOptions) {
 	tp, _ := parseDirName(filepath.Base(path))
 	opts := LogOptions{
-		Config: DefaultLogConfig(), Clean: c.report.CleanShutdown, KeepDamage: true, needsTopicID: c.formatted,
-		verifyReads:   VerifyPreexisting, // the broker's default, with which recovery begins at a resume point
-		RecoveryPoint: c.checkpoints[checkpoint.RecoveryPointFile][tp], LogStartOffset: c.checkpoints[checkpoint.LogStartOffsetFile][tp],
-		highWatermark: c.checkpoints[checkpoint.HighWatermarkFile][tp], recordedStart: recordedOffset[recordedStart](c.checkpoints[sidefile.LogStarts.Name], tp),
+		Config:         DefaultLogConfig(),
+		Clean:          c.report.CleanShutdown,
+		KeepDamage:     true,
+		needsTopicID:   c.formatted,
+		verifyReads:    VerifyPreexisting, // the broker's default, with which recovery begins at a resume point
+		RecoveryPoint:  c.checkpoints[checkpoint.RecoveryPointFile][tp],
+		LogStartOffset: c.checkpoints[checkpoint.LogStartOffsetFile][tp],
+		highWatermark:  c.checkpoints[checkpoint.HighWatermarkFile][tp],
+		recordedStart:  recordedOffset[recordedStart](c.checkpoints[sidefile.LogStarts.Name], tp),
 	}
 	r := fsck.Replica{FS: c.fs, Dir: path}
 	last := slices.Max(append(c.segments(path), 0))

@@ -30,7 +30,13 @@ type simulatedStart struct {
 }
 
 func (c *dirCheck) simulateStart(r fsck.Replica, opts LogOptions) simulatedStart {
-	s := simulatedStart{logStart: -1, leo: -1, highWatermark: opts.highWatermark, clean: c.report.CleanShutdown, metadata: opts.TopicID == protocol.MetadataTopicID}
+	s := simulatedStart{
+		logStart:      -1,
+		leo:           -1,
+		highWatermark: opts.highWatermark,
+		clean:         c.report.CleanShutdown,
+		metadata:      opts.TopicID == protocol.MetadataTopicID,
+	}
 	view, err := r.View()
 	var l *Log
 	if err == nil {
@@ -60,11 +66,22 @@ func (s simulatedStart) explain(dir string, findings []Finding) []Finding {
 	case s.err != nil:
 		findings = append(findings, damagedFile(dir, s.err, ""))
 	case cut.Cut:
-		findings = append(findings, Finding{Severity: SeverityDamaged, Path: cut.Path, Position: &cut.Position, Offset: &cut.Offset, Problem: cut.Reason})
+		findings = append(findings, Finding{
+			Severity: SeverityDamaged,
+			Path:     cut.Path,
+			Position: &cut.Position,
+			Offset:   &cut.Offset,
+			Problem:  cut.Reason,
+		})
 	default:
 		for _, r := range s.damage {
 			if !r.Suspected {
-				findings = append(findings, Finding{Severity: SeverityDamaged, Path: dir, Offset: &r.From, Problem: fmt.Sprintf("offsets %d to %d are damaged", r.From, r.To-1)})
+				findings = append(findings, Finding{
+					Severity: SeverityDamaged,
+					Path:     dir,
+					Offset:   &r.From,
+					Problem:  fmt.Sprintf("offsets %d to %d are damaged", r.From, r.To-1),
+				})
 			}
 		}
 	}

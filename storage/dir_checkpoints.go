@@ -145,8 +145,12 @@ func recordedOffset[Entry ~int64](offsets map[protocol.TopicPartition]int64, tp 
 // checkpointsLocked are the checkpoints by file.
 func (d *Dir) checkpointsLocked() map[string]*map[protocol.TopicPartition]int64 {
 	return map[string]*map[protocol.TopicPartition]int64{
-		checkpoint.RecoveryPointFile: &d.recoveryPoints, checkpoint.LogStartOffsetFile: &d.logStarts, checkpoint.HighWatermarkFile: &d.highWatermarks,
-		checkpoint.CleanerFile: &d.firstDirtyOffsets, sidefile.LogStarts.Name: &d.decidedStarts, sidefile.CleanerOffsets.Name: &d.checkedFirstDirty,
+		checkpoint.RecoveryPointFile:  &d.recoveryPoints,
+		checkpoint.LogStartOffsetFile: &d.logStarts,
+		checkpoint.HighWatermarkFile:  &d.highWatermarks,
+		checkpoint.CleanerFile:        &d.firstDirtyOffsets,
+		sidefile.LogStarts.Name:       &d.decidedStarts,
+		sidefile.CleanerOffsets.Name:  &d.checkedFirstDirty,
 	}
 }
 

@@ -81,7 +81,8 @@ func (s *Store) writeLoss(tp protocol.TopicPartition, l *Log, loss Loss, addReco
 		func() error { return s.fs.Mkdir(tmp) },
 		func() error { return addRecords(tmp) },
 		func() error {
-			return durable.WriteFile(s.fs, filepath.Join(tmp, checkpoint.PartitionMetadataFile), checkpoint.FormatPartitionMetadata(l.TopicID()))
+			return durable.WriteFile(s.fs, filepath.Join(tmp, checkpoint.PartitionMetadataFile),
+				checkpoint.FormatPartitionMetadata(l.TopicID()))
 		},
 		func() error { return sidefile.Loss.ReplaceUnsynced(s.fs, tmp, note) },
 		func() error { return s.fs.SyncDir(tmp) },

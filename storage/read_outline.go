@@ -37,7 +37,12 @@ type outliner struct {
 
 // add notes the batch at a file position, and reports whether more are wanted.
 func (o *outliner) add(b batch.Batch, position int64) bool {
-	out := BatchOutline{First: b.BaseOffset(), Last: b.LastOffset(), span: segment.Span{Position: position, Size: int64(b.Size())}, transaction: -1}
+	out := BatchOutline{
+		First:       b.BaseOffset(),
+		Last:        b.LastOffset(),
+		span:        segment.Span{Position: position, Size: int64(b.Size())},
+		transaction: -1,
+	}
 	if b.IsLegacy() {
 		out.First = o.next // a compressed message has only its last offset
 	} else {

@@ -156,7 +156,8 @@ func (r *repair) run(ctx context.Context, l *Log, base int64, sources []Source) 
 				Msg("discarded damaged records as requested")
 		}
 		for _, t := range p.markers {
-			l.log.Warn().Str("path", l.Path()).Int64("producer_id", t.ProducerID).Int64("offset", t.FirstOffset).Bool("committed", t.isCommitted).
+			l.log.Warn().Str("path", l.Path()).Int64("producer_id", t.ProducerID).Int64("offset", t.FirstOffset).
+				Bool("committed", t.isCommitted).
 				Msg("ended a transaction whose marker may have been discarded")
 		}
 		r.unfinished = p.partial
@@ -166,7 +167,8 @@ func (r *repair) run(ctx context.Context, l *Log, base int64, sources []Source) 
 		}
 		if len(p.discarded) == 0 {
 			r.repaired++
-			l.log.Info().Str("path", l.Path()).Int64("from", p.From).Int64("to", p.To).Str("reason", p.Reason).Msg("repaired damaged records")
+			l.log.Info().Str("path", l.Path()).Int64("from", p.From).Int64("to", p.To).Str("reason", p.Reason).
+				Msg("repaired damaged records")
 		}
 	}
 	return missing
@@ -219,7 +221,9 @@ func (r *repair) dismiss(bad damage.Range, cause error) {
 	if cause != errHarmless {
 		l.warnUnconfirmedLocked(bad, cause)
 	}
-	l.damage.ranges[r.segment] = slices.DeleteFunc(slices.Clone(l.damage.ranges[r.segment]), func(other damage.Range) bool { return other == bad })
+	l.damage.ranges[r.segment] = slices.DeleteFunc(slices.Clone(l.damage.ranges[r.segment]), func(other damage.Range) bool {
+		return other == bad
+	})
 }
 
 // rewrite copies the segment with its patches, scans the copy and installs it.

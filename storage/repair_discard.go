@@ -77,7 +77,12 @@ func (r *repair) discard(p *patch, limit int64) error {
 }
 
 func (r *repair) stageMarker(p *patch, t *interruptedTxn) error {
-	marker := txnmarker.Marker{ProducerID: t.ProducerID, ProducerEpoch: t.ProducerEpoch, CoordinatorEpoch: max(t.CoordinatorEpoch, 0), Commit: t.isCommitted}
+	marker := txnmarker.Marker{
+		ProducerID:       t.ProducerID,
+		ProducerEpoch:    t.ProducerEpoch,
+		CoordinatorEpoch: max(t.CoordinatorEpoch, 0),
+		Commit:           t.isCommitted,
+	}
 	if t.fences {
 		marker.ProducerEpoch++
 	}

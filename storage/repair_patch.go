@@ -75,7 +75,8 @@ func (r *repair) fill(ctx context.Context, p *patch, sources []Source) error {
 		if len(failures) == len(sources) {
 			to, ok := r.givenUpEnd(p)
 			if !ok || ctx.Err() != nil {
-				return fmt.Errorf("fetch offset %d: %w", p.next, cmp.Or(errors.Join(failures...), errors.New("no other replica is available")))
+				return fmt.Errorf("fetch offset %d: %w",
+					p.next, cmp.Or(errors.Join(failures...), errors.New("no other replica is available")))
 			}
 			if err := r.discard(p, to); err != nil {
 				return err

@@ -106,8 +106,18 @@ func (s *Store) chooseCopy(copies []foundLog, topicID protocol.UUID) (foundLog, 
 		}
 		o := s.optionsFor(f)
 		l, err := OpenLog(view, f.path, LogOptions{
-			Config: o.Config, Clean: o.Clean, RecoveryPoint: o.RecoveryPoint, LogStartOffset: o.LogStartOffset, Now: o.Now, Log: zerolog.Nop(),
-			KeepDamage: true, highWatermark: o.highWatermark, history: o.history, recordedStart: o.recordedStart, needsTopicID: true, isPreview: true,
+			Config:         o.Config,
+			Clean:          o.Clean,
+			RecoveryPoint:  o.RecoveryPoint,
+			LogStartOffset: o.LogStartOffset,
+			Now:            o.Now,
+			Log:            zerolog.Nop(),
+			KeepDamage:     true,
+			highWatermark:  o.highWatermark,
+			history:        o.history,
+			recordedStart:  o.recordedStart,
+			needsTopicID:   true,
+			isPreview:      true,
 		})
 		if err != nil {
 			return f, err

@@ -146,7 +146,9 @@ func (m *Manager) assign(ctx context.Context, wanted map[partitionKey]protocol.U
 	return retry
 }
 
-func assignReplicas(node protocol.NodeID, epoch protocol.BrokerEpoch, wanted map[partitionKey]protocol.UUID) *kmsg.AssignReplicasToDirsRequest {
+func assignReplicas(
+	node protocol.NodeID, epoch protocol.BrokerEpoch, wanted map[partitionKey]protocol.UUID,
+) *kmsg.AssignReplicasToDirsRequest {
 	byTopic := make(map[protocol.UUID]map[protocol.UUID][]int32) // by directory
 	for key, dir := range wanted {
 		if byTopic[dir] == nil {

@@ -73,7 +73,13 @@ func (m *Manager) compactedReplicas(yield func(tombstone.Replica) bool) {
 		if !ok {
 			continue
 		}
-		r := tombstone.Replica{TopicPartition: p.tp, TopicID: p.topicID, Log: state.Log, Assignment: assignment, Respond: p.reportCompaction}
+		r := tombstone.Replica{
+			TopicPartition: p.tp,
+			TopicID:        p.topicID,
+			Log:            state.Log,
+			Assignment:     assignment,
+			Respond:        p.reportCompaction,
+		}
 		if !yield(r) {
 			return
 		}

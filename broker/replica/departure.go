@@ -77,8 +77,10 @@ func (m *Manager) maybeDepart(p *Partition, before, after *metadata.Partition) b
 	}
 	m.departures.pending[p.tp] = &departure{
 		topicID: p.topicID, highWatermark: p.highWatermark, leaderEpoch: after.LeaderEpoch, since: time.Now(),
-		former: slices.DeleteFunc(slices.Clone(before.Replicas), func(id protocol.NodeID) bool { return slices.Contains(before.AddingReplicas, id) }),
-		added:  map[protocol.NodeID]*addedReplica{},
+		former: slices.DeleteFunc(slices.Clone(before.Replicas), func(id protocol.NodeID) bool {
+			return slices.Contains(before.AddingReplicas, id)
+		}),
+		added: map[protocol.NodeID]*addedReplica{},
 	}
 	wait.Signal(m.departures.wake)
 	return true

@@ -300,7 +300,13 @@ func (p *Partition) checkFollowerLocked(req FetchRequest) error {
 // for a follower, until the log grows beyond what it has seen. Records that a throttle withholds, and a high
 // watermark that the follower does not know yet, do not end the wait. The caller must set a deadline for those.
 func (p *Partition) ParkForFetch(w *Waiter, req FetchRequest, seen Fetched) {
-	cond := Condition{HighWatermark: seen.HighWatermark + 1, LEO: Never, LeaderEpoch: seen.LeaderEpoch, FollowerToo: req.FollowerToo, Download: seen.download}
+	cond := Condition{
+		HighWatermark: seen.HighWatermark + 1,
+		LEO:           Never,
+		LeaderEpoch:   seen.LeaderEpoch,
+		FollowerToo:   req.FollowerToo,
+		Download:      seen.download,
+	}
 	if req.Replica >= 0 && !seen.Held {
 		cond.LEO = max(req.Offset, seen.VisibleEnd) + 1
 	}

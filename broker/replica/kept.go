@@ -87,7 +87,8 @@ func (r *storeRecovery) releaseLosses(paths []string) (released []logreport.Loss
 		if err := r.logs.ReleaseLoss(s); err != nil {
 			return released, err
 		}
-		r.log.Info().Str("topic", s.Topic).Int32("partition", s.Partition).Str("path", s.Path).Msg("an operator has acknowledged lost records")
+		r.log.Info().Str("topic", s.Topic).Int32("partition", s.Partition).Str("path", s.Path).
+			Msg("an operator has acknowledged lost records")
 		released = append(released, describeLoss(s))
 	}
 	return released, err

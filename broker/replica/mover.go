@@ -298,7 +298,8 @@ func (m *Manager) MoveTo(tp protocol.TopicPartition, p *Partition, path string) 
 		return errors.Join(fmt.Errorf("%s is no longer on this broker: %w", tp, protocol.ErrReplicaNotAvailable), dirs.DropFuture(tp))
 	}
 	if !inProgress {
-		m.log.Info().Str("topic", tp.Topic).Int32("partition", tp.Partition).Str("path", to.Path()).Msg("moving replica to another log directory")
+		m.log.Info().Str("topic", tp.Topic).Int32("partition", tp.Partition).Str("path", to.Path()).
+			Msg("moving replica to another log directory")
 		m.mover.steps.Add(p)
 	}
 	return nil

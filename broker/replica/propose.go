@@ -314,7 +314,9 @@ func (p *Partition) lags(now time.Time, maxLag time.Duration) bool {
 
 // nextProposal returns the leader's ISR proposal, if any, and adds its members to the maximal ISR.
 // It repeats a proposal that is still unconfirmed.
-func (p *Partition) nextProposal(now time.Time, maxLag time.Duration, brokerEpoch func(protocol.NodeID) (protocol.BrokerEpoch, bool)) (proposal, bool) {
+func (p *Partition) nextProposal(
+	now time.Time, maxLag time.Duration, brokerEpoch func(protocol.NodeID) (protocol.BrokerEpoch, bool),
+) (proposal, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.role != roleLeader {

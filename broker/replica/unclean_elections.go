@@ -108,7 +108,10 @@ func (m *Manager) updateElections(ctx context.Context, updates []electionUpdate)
 			p := kmsg.NewAlterPartitionRequestTopicPartition()
 			p.Partition, p.PartitionEpoch = u.partition, wire.ConfirmLeaderEpoch
 			logreport.TagElections(&p.UnknownTags, []logreport.Election{u.Election})
-			req.Topics = append(req.Topics, kmsg.AlterPartitionRequestTopic{TopicID: u.topic, Partitions: []kmsg.AlterPartitionRequestTopicPartition{p}})
+			req.Topics = append(req.Topics, kmsg.AlterPartitionRequestTopic{
+				TopicID:    u.topic,
+				Partitions: []kmsg.AlterPartitionRequestTopicPartition{p},
+			})
 		}
 		resp, err := m.cfg.ISR.Controller.Do(ctx, req)
 		if err == nil {

@@ -36,7 +36,9 @@ func (h *handlers) incrementalAlterConfigs(c call) completion {
 	}
 }
 
-func alteredConfigs(r kmsg.IncrementalAlterConfigsRequestResource, code int16, message *string) kmsg.IncrementalAlterConfigsResponseResource {
+func alteredConfigs(
+	r kmsg.IncrementalAlterConfigsRequestResource, code int16, message *string,
+) kmsg.IncrementalAlterConfigsResponseResource {
 	result := kmsg.NewIncrementalAlterConfigsResponseResource()
 	result.ResourceType, result.ResourceName = r.ResourceType, r.ResourceName
 	result.ErrorCode, result.ErrorMessage = code, message
@@ -45,7 +47,9 @@ func alteredConfigs(r kmsg.IncrementalAlterConfigsRequestResource, code int16, m
 
 // alterLoggers applies a request's logger changes. It returns their results, and the resources of
 // other types.
-func (h *handlers) alterLoggers(req *kmsg.IncrementalAlterConfigsRequest) (done []kmsg.IncrementalAlterConfigsResponseResource, rest []kmsg.IncrementalAlterConfigsRequestResource) {
+func (h *handlers) alterLoggers(
+	req *kmsg.IncrementalAlterConfigsRequest,
+) (done []kmsg.IncrementalAlterConfigsResponseResource, rest []kmsg.IncrementalAlterConfigsRequestResource) {
 	for _, r := range req.Resources {
 		if int8(r.ResourceType) != metadata.ResourceBrokerLogger {
 			rest = append(rest, r)

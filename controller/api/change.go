@@ -13,7 +13,9 @@ import (
 
 // change completes a client's metadata change, and logs it. It waits for Config.Applied, if that is
 // set.
-func change[R kmsg.Response](h *handlers, c call, what string, deadline time.Time, pending *controller.Pending[controller.Change[R]]) completion {
+func change[R kmsg.Response](
+	h *handlers, c call, what string, deadline time.Time, pending *controller.Pending[controller.Change[R]],
+) completion {
 	return func(ctx context.Context) (kmsg.Response, error) {
 		done, err := pending.Wait(ctx)
 		if err != nil {

@@ -73,7 +73,8 @@ func (h *handlers) open(outer *server.Request) (*server.Request, error) {
 		inside, err = wire.Compact(inside, outer.FrameSize)
 	}
 	if err != nil {
-		return nil, protocol.Errorf(protocol.ErrUnsupportedVersion, "decode key %d version %d in the envelope: %v", header.Key, header.Version, err)
+		return nil, protocol.Errorf(protocol.ErrUnsupportedVersion, "decode key %d version %d in the envelope: %v",
+			header.Key, header.Version, err)
 	}
 	client := &server.Conn{
 		Listener: outer.Conn.Listener, Kind: outer.Conn.Kind, RemoteAddr: &net.TCPAddr{IP: env.ClientHostAddress},

@@ -67,7 +67,9 @@ func (h *handlers) addSnapshotLeader(l raftlog.Leadership, resp *kmsg.FetchSnaps
 }
 
 // readSnapshot reads a chunk of a checkpoint into p.
-func (m *MetadataLog) readSnapshot(wanted *kmsg.FetchSnapshotRequestTopicPartition, maxBytes int32, p *kmsg.FetchSnapshotResponseTopicPartition) error {
+func (m *MetadataLog) readSnapshot(
+	wanted *kmsg.FetchSnapshotRequestTopicPartition, maxBytes int32, p *kmsg.FetchSnapshotResponseTopicPartition,
+) error {
 	id := snapshot.ID{Offset: wanted.SnapshotID.EndOffset, Epoch: protocol.ControllerEpoch(wanted.SnapshotID.Epoch)}
 	if id.Offset <= 0 || id.Epoch < 0 { // 0-0 is not a snapshot: the first leader appends its records to the log
 		return protocol.ErrSnapshotNotFound

@@ -27,7 +27,10 @@ type voterRefusal struct {
 // checkVoterChange runs the checks that these requests share. what is "Add" or "Remove".
 func (h *handlers) checkVoterChange(what string, cluster *string, id int32, directory protocol.UUID) voterRefusal {
 	if cluster != nil && *cluster != h.Metadata.ClusterID {
-		return voterRefusal{code: protocol.ErrInconsistentClusterID, text: fmt.Sprintf("The given id %q doesn't match the cluster id %q", *cluster, h.Metadata.ClusterID)}
+		return voterRefusal{
+			code: protocol.ErrInconsistentClusterID,
+			text: fmt.Sprintf("The given id %q doesn't match the cluster id %q", *cluster, h.Metadata.ClusterID),
+		}
 	}
 	if _, _, err := h.Controller.Quorum(); err != nil {
 		return voterRefusal{code: protocol.ErrNotLeaderForPartition, err: protocol.ErrNotController}

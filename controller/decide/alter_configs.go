@@ -20,7 +20,9 @@ import (
 // IncrementalAlterConfigs decides changes of individual configs. Each resource is decided
 // independently, and an error in one of its keys leaves all of them unchanged. The records of the
 // request are atomic.
-func IncrementalAlterConfigs(img *metadata.Image, req *kmsg.IncrementalAlterConfigsRequest, env Env) ([]record.Record, *kmsg.IncrementalAlterConfigsResponse) {
+func IncrementalAlterConfigs(
+	img *metadata.Image, req *kmsg.IncrementalAlterConfigsRequest, env Env,
+) ([]record.Record, *kmsg.IncrementalAlterConfigsResponse) {
 	resp := kmsg.NewPtrIncrementalAlterConfigsResponse()
 	tiers := newTiering(img, env)
 	policies := newConfigPolicy(tiers)
@@ -123,7 +125,9 @@ func checkResource(res metadata.Resource, times int) error {
 // incrementalRecords returns the records for a resource's operations. Of two operations on one key,
 // the later one counts. An unchanged value is written only for brokers, which then reload the files
 // that it names.
-func incrementalRecords(img *metadata.Image, res metadata.Resource, ops []kmsg.IncrementalAlterConfigsRequestResourceConfig) ([]record.Record, error) {
+func incrementalRecords(
+	img *metadata.Image, res metadata.Resource, ops []kmsg.IncrementalAlterConfigsRequestResourceConfig,
+) ([]record.Record, error) {
 	var records []record.Record
 	last := make(map[string]int, len(ops))
 	for i, op := range ops {
@@ -233,7 +237,9 @@ func splitItems(list string) []string {
 
 // fullRecords returns the records that set the given configs, and those that delete the omitted
 // ones.
-func fullRecords(img *metadata.Image, res metadata.Resource, configs []kmsg.AlterConfigsRequestResourceConfig) (altered, deleted []record.Record) {
+func fullRecords(
+	img *metadata.Image, res metadata.Resource, configs []kmsg.AlterConfigsRequestResourceConfig,
+) (altered, deleted []record.Record) {
 	last := make(map[string]int, len(configs))
 	for i, c := range configs {
 		last[c.Name] = i

@@ -102,7 +102,13 @@ func proposedISR(req *kmsg.AlterPartitionRequestTopicPartition, version int16) [
 }
 
 // checkProposal refuses a proposal from a stale leader, and an invalid ISR.
-func checkProposal(img *metadata.Image, broker protocol.NodeID, p *metadata.Partition, req *kmsg.AlterPartitionRequestTopicPartition, isr []member) error {
+func checkProposal(
+	img *metadata.Image,
+	broker protocol.NodeID,
+	p *metadata.Partition,
+	req *kmsg.AlterPartitionRequestTopicPartition,
+	isr []member,
+) error {
 	leaderEpoch, partitionEpoch := protocol.LeaderEpoch(req.LeaderEpoch), protocol.PartitionEpoch(req.PartitionEpoch)
 	switch {
 	case leaderEpoch > p.LeaderEpoch || partitionEpoch > p.PartitionEpoch:

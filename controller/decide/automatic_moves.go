@@ -30,7 +30,13 @@ type automatic struct {
 
 func newAutomatic(img *metadata.Image, env Env) *automatic {
 	settings := balancerstate.SettingsOf(img)
-	return &automatic{img: img, env: env, settings: settings, rules: balancerstate.NewRules(img, settings), decided: make(map[protocol.TopicPartition]bool)}
+	return &automatic{
+		img:      img,
+		env:      env,
+		settings: settings,
+		rules:    balancerstate.NewRules(img, settings),
+		decided:  make(map[protocol.TopicPartition]bool),
+	}
 }
 
 // moveRecord stores a partition's move. Nil removes it.
@@ -163,7 +169,9 @@ func (a *automatic) replace(t *metadata.Topic, p *metadata.Partition, m balancer
 	return records, nil
 }
 
-func (a *automatic) reorder(t *metadata.Topic, p *metadata.Partition, order []protocol.NodeID, reason balancerstate.Reason, r rules) ([]record.Record, error) {
+func (a *automatic) reorder(
+	t *metadata.Topic, p *metadata.Partition, order []protocol.NodeID, reason balancerstate.Reason, r rules,
+) ([]record.Record, error) {
 	if obstacle := a.rules.CheckPartition(t, p, reason); obstacle != balancerstate.None {
 		return nil, violationf("%s-%d %s.", t.Name, p.ID, obstacle)
 	}

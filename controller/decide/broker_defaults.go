@@ -48,7 +48,12 @@ func nodeFiles(img *metadata.Image, env Env) (nodes []policy.NodeDefaults) {
 		// The registration of a removed controller remains.
 		if c.ID != env.NodeID && (env.Voters == nil || slices.Contains(env.Voters(), c.ID)) {
 			file, reported := fileOf(c.Features, env)
-			nodes = append(nodes, policy.NodeDefaults{Node: c.ID, Layers: config.Layers{Static: file}, IsController: true, FileUnknown: !reported})
+			nodes = append(nodes, policy.NodeDefaults{
+				Node:         c.ID,
+				Layers:       config.Layers{Static: file},
+				IsController: true,
+				FileUnknown:  !reported,
+			})
 		}
 	}
 	return nodes

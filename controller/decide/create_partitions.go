@@ -102,7 +102,13 @@ func grow(img *metadata.Image, req *kmsg.CreatePartitionsRequestTopic, policies 
 
 // additionalReplicas returns the replicas of the new partitions, with the replication factor of the
 // topic's first partition. A null assignment requests placement, but an empty one is too short.
-func additionalReplicas(img *metadata.Image, t *metadata.Topic, assigned []kmsg.CreatePartitionsRequestTopicAssignment, additional int, env Env) ([][]protocol.NodeID, error) {
+func additionalReplicas(
+	img *metadata.Image,
+	t *metadata.Topic,
+	assigned []kmsg.CreatePartitionsRequestTopicAssignment,
+	additional int,
+	env Env,
+) ([][]protocol.NodeID, error) {
 	first, ok := t.Partition(0)
 	if !ok {
 		return nil, protocol.Errorf(protocol.ErrUnknownServerError, "Invalid state: topic %s appears to have no partitions.", t.Name)

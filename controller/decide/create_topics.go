@@ -112,7 +112,13 @@ func messageOf(err error) *string {
 
 // createTopic decides one topic. The checks run in Kafka's order, which clients can observe if
 // several fail: name, existence, configs, counts, placement, policies.
-func createTopic(img *metadata.Image, topic *kmsg.CreateTopicsRequestTopic, inherited []kmsg.CreateTopicsResponseTopicConfig, policies *configPolicy, env Env) ([]record.Record, kmsg.CreateTopicsResponseTopic, error) {
+func createTopic(
+	img *metadata.Image,
+	topic *kmsg.CreateTopicsRequestTopic,
+	inherited []kmsg.CreateTopicsResponseTopicConfig,
+	policies *configPolicy,
+	env Env,
+) ([]record.Record, kmsg.CreateTopicsResponseTopic, error) {
 	var none kmsg.CreateTopicsResponseTopic
 	if _, ok := img.Topic(topic.Topic); ok {
 		return nil, none, protocol.Errorf(protocol.ErrTopicAlreadyExists, "Topic '%s' already exists.", topic.Topic)
@@ -257,7 +263,13 @@ func defaultDir(img *metadata.Image, id protocol.NodeID) protocol.UUID {
 
 // createdTopic returns the response for a created topic, with every effective config and its source
 // (KIP-525).
-func createdTopic(name string, id protocol.UUID, replicas [][]protocol.NodeID, settings []setting, inherited []kmsg.CreateTopicsResponseTopicConfig) kmsg.CreateTopicsResponseTopic {
+func createdTopic(
+	name string,
+	id protocol.UUID,
+	replicas [][]protocol.NodeID,
+	settings []setting,
+	inherited []kmsg.CreateTopicsResponseTopicConfig,
+) kmsg.CreateTopicsResponseTopic {
 	t := kmsg.NewCreateTopicsResponseTopic()
 	t.Topic, t.TopicID = name, id
 	t.NumPartitions, t.ReplicationFactor = int32(len(replicas)), int16(len(replicas[0]))
@@ -269,7 +281,11 @@ func createdTopic(name string, id protocol.UUID, replicas [][]protocol.NodeID, s
 		if i := slices.IndexFunc(t.Configs, func(c kmsg.CreateTopicsResponseTopicConfig) bool { return c.Name == s.name }); i >= 0 {
 			t.Configs[i].Value, t.Configs[i].Source = &s.value, int8(config.FromTopic)
 		} else if key, known := config.TopicKey(s.name); known && key.Internal {
-			t.Configs = append(t.Configs, kmsg.CreateTopicsResponseTopicConfig{Name: s.name, Value: &s.value, Source: int8(config.FromTopic)})
+			t.Configs = append(t.Configs, kmsg.CreateTopicsResponseTopicConfig{
+				Name:   s.name,
+				Value:  &s.value,
+				Source: int8(config.FromTopic),
+			})
 		}
 	}
 	return t

@@ -16,7 +16,9 @@ import (
 
 // AssignReplicasToDirs records the directories that a broker reports for its replicas, each
 // independently. A replica in an offline directory leaves the ISR.
-func AssignReplicasToDirs(img *metadata.Image, req *kmsg.AssignReplicasToDirsRequest, env Env) ([]record.Record, *kmsg.AssignReplicasToDirsResponse, error) {
+func AssignReplicasToDirs(
+	img *metadata.Image, req *kmsg.AssignReplicasToDirsRequest, env Env,
+) ([]record.Record, *kmsg.AssignReplicasToDirsResponse, error) {
 	if !img.Level().HasDirectories() {
 		return nil, nil, protocol.Errorf(protocol.ErrUnsupportedVersion, "Directory assignment is not supported yet.")
 	}

@@ -83,7 +83,15 @@ func needsElection(p *metadata.Partition, kind int8) bool {
 	return leaderless(p)
 }
 
-func electLeader(img *metadata.Image, topic string, id int32, kind int8, chosen *protocol.NodeID, protection policy.Protection, env Env) (record.Record, error) {
+func electLeader(
+	img *metadata.Image,
+	topic string,
+	id int32,
+	kind int8,
+	chosen *protocol.NodeID,
+	protection policy.Protection,
+	env Env,
+) (record.Record, error) {
 	t, ok := img.Topic(topic)
 	if !ok {
 		return nil, protocol.Errorf(protocol.ErrUnknownTopicOrPartition, "No such topic as %s", quotable(topic))
@@ -147,7 +155,14 @@ func leaderless(p *metadata.Partition) bool { return p.Leader == protocol.NoNode
 
 // electSome elects leaders for up to most partitions that satisfy needs. set adjusts each election,
 // and returns false to skip it.
-func electSome(img *metadata.Image, most int, env Env, needs func(*metadata.Partition) bool, set func(*rules, *target) bool, cause string) (records []record.Record, more bool) {
+func electSome(
+	img *metadata.Image,
+	most int,
+	env Env,
+	needs func(*metadata.Partition) bool,
+	set func(*rules, *target) bool,
+	cause string,
+) (records []record.Record, more bool) {
 	cache := activeRules(img, env, protocol.NoNode)
 	for t := range img.Topics() {
 		for p := range t.Partitions() {

@@ -248,7 +248,14 @@ func electClean(p *metadata.Partition, want target, elr []protocol.NodeID, r rul
 
 // setLastKnownLeader records the leader at the time that the ISR became empty. It clears that once
 // there is a leader again, or once that broker is no longer a replica and so cannot return.
-func setLastKnownLeader(rec *record.PartitionChange, p *metadata.Partition, isr []protocol.NodeID, leader protocol.NodeID, replicas []protocol.NodeID, r rules) {
+func setLastKnownLeader(
+	rec *record.PartitionChange,
+	p *metadata.Partition,
+	isr []protocol.NodeID,
+	leader protocol.NodeID,
+	replicas []protocol.NodeID,
+	r rules,
+) {
 	switch {
 	case !r.elr, leader != protocol.NoNode, !containsAll(replicas, p.LastKnownELR):
 		if len(p.LastKnownELR) > 0 {

@@ -37,7 +37,9 @@ type Progress struct {
 //	unfenced       fence               fenced
 //	unfenced       shut down           shutting down; with no partitions to leave, fenced, may exit
 //	shutting down  shut down           fenced, may exit, once it has replayed all leadership changes
-func Heartbeat(img *metadata.Image, req *kmsg.BrokerHeartbeatRequest, progress Progress, env Env) ([]record.Record, *kmsg.BrokerHeartbeatResponse, error) {
+func Heartbeat(
+	img *metadata.Image, req *kmsg.BrokerHeartbeatRequest, progress Progress, env Env,
+) ([]record.Record, *kmsg.BrokerHeartbeatResponse, error) {
 	id := protocol.NodeID(req.BrokerID)
 	b, err := checkBrokerEpoch(img, id, protocol.BrokerEpoch(req.BrokerEpoch))
 	if err != nil {

@@ -74,7 +74,9 @@ func (r *LogReports) of(img *metadata.Image, id protocol.NodeID) *brokerLogs {
 
 // eachReported calls change for the partitions in a broker's latest report, and returns
 // the records that are not nil.
-func eachReported(img *metadata.Image, env Env, id protocol.NodeID, change func(hosted, logreport.Log) *record.PartitionChange) (records []record.Record) {
+func eachReported(
+	img *metadata.Image, env Env, id protocol.NodeID, change func(hosted, logreport.Log) *record.PartitionChange,
+) (records []record.Record) {
 	logs := env.Logs.of(img, id)
 	if logs == nil || logs.latest == nil {
 		return nil

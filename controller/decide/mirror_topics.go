@@ -21,7 +21,9 @@ const maxMirroredTopicBytes = 1024
 
 // beginMirroring returns the record of a new topic's state, if a mirror creates it. It also returns
 // the request with the replication that the copy needs.
-func beginMirroring(img *metadata.Image, topic *kmsg.CreateTopicsRequestTopic, env Env) (*kmsg.CreateTopicsRequestTopic, []record.Record, error) {
+func beginMirroring(
+	img *metadata.Image, topic *kmsg.CreateTopicsRequestTopic, env Env,
+) (*kmsg.CreateTopicsRequestTopic, []record.Record, error) {
 	text, ok := wire.Mirror.Lookup(&topic.UnknownTags)
 	if !ok {
 		return topic, nil, nil
@@ -44,14 +46,19 @@ func beginMirroring(img *metadata.Image, topic *kmsg.CreateTopicsRequestTopic, e
 		return nil, nil, violationf("The topic '%s' does not match the pattern of mirror %s.", topic.Topic, d.Name)
 	}
 	records := []record.Record{&record.Config{
-		ResourceType: metadata.ResourceTopic, ResourceName: topic.Topic, Name: mirrorstate.TopicKey, Value: new(string(mirrorstate.Encode(state.Topic))),
+		ResourceType: metadata.ResourceTopic,
+		ResourceName: topic.Topic,
+		Name:         mirrorstate.TopicKey,
+		Value:        new(string(mirrorstate.Encode(state.Topic))),
 	}}
 	return withReplication(img, *topic, state.Source, env), because(records, ofMirror(d.Name, "topic found on the source")), nil
 }
 
 // withReplication raises the cluster's defaults to what the source's topic has. The controller decides
 // that, because a broker's file may have other defaults.
-func withReplication(img *metadata.Image, topic kmsg.CreateTopicsRequestTopic, source mirrorstate.Replication, env Env) *kmsg.CreateTopicsRequestTopic {
+func withReplication(
+	img *metadata.Image, topic kmsg.CreateTopicsRequestTopic, source mirrorstate.Replication, env Env,
+) *kmsg.CreateTopicsRequestTopic {
 	defaults := mirrorstate.Replication{Replicas: int(env.ReplicationFactor), MinISR: int(topicValue(img, env, topic.Topic, minISRKey).Int)}
 	wanted := source.ForCopy(defaults, len(placeable(img)))
 	if wanted.Replicas > defaults.Replicas {

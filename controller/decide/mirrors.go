@@ -51,7 +51,13 @@ func updateMirrorFeature(img *metadata.Image, current, level int16, env Env) (_ 
 }
 
 // changeMirror decides the Change in a request's resource.
-func changeMirror(img *metadata.Image, req *kmsg.IncrementalAlterConfigsRequest, r *kmsg.IncrementalAlterConfigsRequestResource, policies *configPolicy, env Env) ([]record.Record, error) {
+func changeMirror(
+	img *metadata.Image,
+	req *kmsg.IncrementalAlterConfigsRequest,
+	r *kmsg.IncrementalAlterConfigsRequestResource,
+	policies *configPolicy,
+	env Env,
+) ([]record.Record, error) {
 	c, err := mirrorstate.DecodeChange(wire.Mirror.Value(&r.UnknownTags))
 	switch {
 	case err != nil:
@@ -64,7 +70,8 @@ func changeMirror(img *metadata.Image, req *kmsg.IncrementalAlterConfigsRequest,
 		err = e.delete(c)
 		return e.records, err
 	}
-	err = cmp.Or(e.define(c, env), e.recordProblems(c.Problems), e.beginRecopy(c.BeginRecopy), e.copyGroupConfigs(c.GroupConfigs, policies, env))
+	err = cmp.Or(e.define(c, env), e.recordProblems(c.Problems), e.beginRecopy(c.BeginRecopy),
+		e.copyGroupConfigs(c.GroupConfigs, policies, env))
 	e.endRecopy(c.EndRecopy)
 	for i := 0; err == nil && i < len(c.TopicChanges); i++ {
 		err = e.changeTopic(c.TopicChanges[i], policies)

@@ -27,7 +27,10 @@ func DueRegistration(img *metadata.Image, own *kmsg.ControllerRegistrationReques
 		if f.IsAvailable(img) {
 			current = current && f.IsIn(known.Features)
 			req = new(*req)
-			req.Features = append(slices.Clip(req.Features), kmsg.ControllerRegistrationRequestFeature{Name: f.Name, MaxSupportedVersion: f.Max})
+			req.Features = append(slices.Clip(req.Features), kmsg.ControllerRegistrationRequestFeature{
+				Name:                f.Name,
+				MaxSupportedVersion: f.Max,
+			})
 		}
 	}
 	if current {

@@ -15,7 +15,9 @@ const producerIDBlock = 1000
 
 // AllocateProducerIDs allocates a block of producer IDs to a broker. No ID is ever allocated twice
 // in a cluster.
-func AllocateProducerIDs(img *metadata.Image, req *kmsg.AllocateProducerIDsRequest) ([]record.Record, *kmsg.AllocateProducerIDsResponse, error) {
+func AllocateProducerIDs(
+	img *metadata.Image, req *kmsg.AllocateProducerIDsRequest,
+) ([]record.Record, *kmsg.AllocateProducerIDsResponse, error) {
 	id, epoch := protocol.NodeID(req.BrokerID), protocol.BrokerEpoch(req.BrokerEpoch)
 	if _, err := checkBrokerEpoch(img, id, epoch); err != nil {
 		return nil, nil, err

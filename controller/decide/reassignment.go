@@ -43,7 +43,9 @@ func (t *target) completeReassignment(p *metadata.Partition, r rules) bool {
 
 // AlterPartitionReassignments decides each partition's reassignment independently. Null replicas
 // cancel a reassignment. The records of the request are atomic.
-func AlterPartitionReassignments(img *metadata.Image, req *kmsg.AlterPartitionAssignmentsRequest, env Env) ([]record.Record, *kmsg.AlterPartitionAssignmentsResponse) {
+func AlterPartitionReassignments(
+	img *metadata.Image, req *kmsg.AlterPartitionAssignmentsRequest, env Env,
+) ([]record.Record, *kmsg.AlterPartitionAssignmentsResponse) {
 	resp := kmsg.NewPtrAlterPartitionAssignmentsResponse()
 	resp.AllowReplicationFactorChange = req.AllowReplicationFactorChange
 	var records []record.Record
@@ -77,7 +79,14 @@ func AlterPartitionReassignments(img *metadata.Image, req *kmsg.AlterPartitionAs
 }
 
 // reassign decides an operator's request for one partition.
-func reassign(img *metadata.Image, topic string, req *kmsg.AlterPartitionAssignmentsRequestTopicPartition, mayResize bool, policies *policy.Policy, env Env) ([]record.Record, error) {
+func reassign(
+	img *metadata.Image,
+	topic string,
+	req *kmsg.AlterPartitionAssignmentsRequestTopicPartition,
+	mayResize bool,
+	policies *policy.Policy,
+	env Env,
+) ([]record.Record, error) {
 	t, ok := img.Topic(topic)
 	if !ok {
 		return nil, protocol.Errorf(protocol.ErrUnknownTopicOrPartition, "Unable to find a topic named %s.", quotable(topic))

@@ -18,7 +18,9 @@ import (
 // broker starts fenced. If it did not shut down cleanly in its last epoch, it may have lost
 // acknowledged records, so it first leaves every ISR and ELR (KIP-966). An incarnation that
 // registers again, after a lost response or a change of its listeners, keeps its epoch and state.
-func RegisterBroker(img *metadata.Image, req *kmsg.BrokerRegistrationRequest, hasSession bool, env Env, leaving *Leaving) ([]record.Record, protocol.BrokerEpoch, error) {
+func RegisterBroker(
+	img *metadata.Image, req *kmsg.BrokerRegistrationRequest, hasSession bool, env Env, leaving *Leaving,
+) ([]record.Record, protocol.BrokerEpoch, error) {
 	if req.ClusterID != env.ClusterID {
 		return nil, -1, protocol.Errorf(protocol.ErrInconsistentClusterID,
 			"Expected cluster ID %s, but got cluster ID %s", env.ClusterID, req.ClusterID)

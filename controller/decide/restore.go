@@ -110,7 +110,11 @@ func dropOrigins(img *metadata.Image, records []record.Record) []record.Record {
 		return ok && f.Name == feature.Remote && f.Level == 0
 	}) {
 		for t := range img.RestoredTopics() {
-			records = append(records, &record.Config{ResourceType: metadata.ResourceTopic, ResourceName: t.Name, Name: metadata.OriginConfig})
+			records = append(records, &record.Config{
+				ResourceType: metadata.ResourceTopic,
+				ResourceName: t.Name,
+				Name:         metadata.OriginConfig,
+			})
 		}
 	}
 	return records

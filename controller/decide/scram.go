@@ -12,7 +12,9 @@ import (
 
 // AlterUserScramCredentials decides each user's credential change independently. A user may be
 // named only once, except by a restore. The records refer to the request's salts and keys.
-func AlterUserScramCredentials(img *metadata.Image, req *kmsg.AlterUserSCRAMCredentialsRequest) ([]record.Record, *kmsg.AlterUserSCRAMCredentialsResponse) {
+func AlterUserScramCredentials(
+	img *metadata.Image, req *kmsg.AlterUserSCRAMCredentialsRequest,
+) ([]record.Record, *kmsg.AlterUserSCRAMCredentialsResponse) {
 	s := scramChanges{supported: img.Level().HasScram(), errs: make(map[string]error), records: make(map[string][]record.Record)}
 	for _, d := range req.Deletions {
 		s.take(d.Name, false, func() (record.Record, error) {

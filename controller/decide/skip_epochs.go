@@ -33,7 +33,11 @@ func SkipLeaderEpochs(img *metadata.Image, next *protocol.TopicPartition, env En
 	}
 	// The record must name a registered broker, but gives it no ID.
 	for b := range img.Brokers() {
-		return append(records, &record.ProducerIDs{BrokerID: b.ID, BrokerEpoch: b.Epoch, NextProducerID: img.NextProducerID() + remote.SkippedProducerIDs}), false
+		return append(records, &record.ProducerIDs{
+			BrokerID:       b.ID,
+			BrokerEpoch:    b.Epoch,
+			NextProducerID: img.NextProducerID() + remote.SkippedProducerIDs,
+		}), false
 	}
 	return records, false
 }

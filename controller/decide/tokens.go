@@ -28,7 +28,9 @@ type TokenRequest struct {
 }
 
 // CreateDelegationToken issues a token for owner (KIP-48, KIP-373).
-func CreateDelegationToken(img *metadata.Image, req *kmsg.CreateDelegationTokenRequest, owner string, by TokenRequest, env Env) (*record.DelegationToken, error) {
+func CreateDelegationToken(
+	img *metadata.Image, req *kmsg.CreateDelegationTokenRequest, owner string, by TokenRequest, env Env,
+) (*record.DelegationToken, error) {
 	if err := checkTokensEnabled(img, env); err != nil {
 		return nil, err
 	}
@@ -67,7 +69,9 @@ func CreateDelegationToken(img *metadata.Image, req *kmsg.CreateDelegationTokenR
 }
 
 // RenewDelegationToken extends a token, and returns its new expiry time.
-func RenewDelegationToken(img *metadata.Image, req *kmsg.RenewDelegationTokenRequest, by TokenRequest, env Env) ([]record.Record, int64, error) {
+func RenewDelegationToken(
+	img *metadata.Image, req *kmsg.RenewDelegationTokenRequest, by TokenRequest, env Env,
+) ([]record.Record, int64, error) {
 	token, err := findToken(img, req.HMAC, env)
 	switch {
 	case err != nil:
@@ -81,7 +85,9 @@ func RenewDelegationToken(img *metadata.Image, req *kmsg.RenewDelegationTokenReq
 }
 
 // ExpireDelegationToken sets a token's expiry time and returns it. A negative period removes the token.
-func ExpireDelegationToken(img *metadata.Image, req *kmsg.ExpireDelegationTokenRequest, by TokenRequest, env Env) ([]record.Record, int64, error) {
+func ExpireDelegationToken(
+	img *metadata.Image, req *kmsg.ExpireDelegationTokenRequest, by TokenRequest, env Env,
+) ([]record.Record, int64, error) {
 	token, err := findToken(img, req.HMAC, env)
 	switch {
 	case err != nil:

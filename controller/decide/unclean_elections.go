@@ -75,7 +75,13 @@ func (c candidates) reasonForLoss(leader protocol.NodeID) string {
 // completeElections returns the record with which a broker adds the first offset or an operator's
 // acknowledgement to past elections. The partition need not list them here: after a snapshot of an
 // earlier release, only other nodes may know them.
-func completeElections(img *metadata.Image, broker protocol.NodeID, t *metadata.Topic, p *metadata.Partition, elections []logreport.Election) (*record.PartitionChange, error) {
+func completeElections(
+	img *metadata.Image,
+	broker protocol.NodeID,
+	t *metadata.Topic,
+	p *metadata.Partition,
+	elections []logreport.Election,
+) (*record.PartitionChange, error) {
 	rec := record.NewPartitionChange(t.ID, p.ID)
 	for _, e := range elections {
 		if e.LeaderEpoch > p.LeaderEpoch {

@@ -83,7 +83,9 @@ func RaisesKRaft(req *kmsg.UpdateFeaturesRequest, env Env) bool {
 
 // updateFeature returns the record of one update. As in Kafka, there is one even if the level is
 // unchanged.
-func updateFeature(img *metadata.Image, name string, level int16, kind int8, validateOnly bool, proposed map[string]int16, env Env) (record.Record, error) {
+func updateFeature(
+	img *metadata.Image, name string, level int16, kind int8, validateOnly bool, proposed map[string]int16, env Env,
+) (record.Record, error) {
 	refuse := func(why string) error {
 		return protocol.Errorf(protocol.ErrInvalidUpdateVersion, "Invalid update version %d for feature %s. %s", level, name, why)
 	}

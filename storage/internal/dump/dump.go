@@ -126,7 +126,12 @@ func printFile(out *writer, path string, opts Options) error {
 		aborted, err = producer.ParseAborted(data)
 		for _, t := range aborted {
 			out.line("abortedTransaction",
-				fields{"producerId": t.ProducerID, "firstOffset": t.FirstOffset, "lastOffset": t.LastOffset, "lastStableOffset": t.LastStableOffset},
+				fields{
+					"producerId":       t.ProducerID,
+					"firstOffset":      t.FirstOffset,
+					"lastOffset":       t.LastOffset,
+					"lastStableOffset": t.LastStableOffset,
+				},
 				"version: 0 producerId: %d firstOffset: %d lastOffset: %d lastStableOffset: %d",
 				t.ProducerID, t.FirstOffset, t.LastOffset, t.LastStableOffset)
 		}

@@ -56,11 +56,24 @@ func (w *writer) batchFields(stored, b batch.Batch, position int64, timeName str
 		return nil
 	}
 	f := fields{
-		"baseOffset": b.BaseOffset(), "lastOffset": b.LastOffset(), "count": b.RecordCount(),
-		"baseSequence": b.BaseSequence(), "lastSequence": b.LastSequence(), "producerId": b.ProducerID(), "producerEpoch": b.ProducerEpoch(),
-		"partitionLeaderEpoch": b.LeaderEpoch(), "isTransactional": b.IsTransactional(), "isControl": b.IsControl(),
-		"position": position, "timestampType": timeName, "maxTimestamp": b.MaxTimestamp(),
-		"size": stored.Size(), "magic": stored.Magic(), "codec": codecNames[stored.Codec()], "crc": stored.CRC(), "isValid": valid,
+		"baseOffset":           b.BaseOffset(),
+		"lastOffset":           b.LastOffset(),
+		"count":                b.RecordCount(),
+		"baseSequence":         b.BaseSequence(),
+		"lastSequence":         b.LastSequence(),
+		"producerId":           b.ProducerID(),
+		"producerEpoch":        b.ProducerEpoch(),
+		"partitionLeaderEpoch": b.LeaderEpoch(),
+		"isTransactional":      b.IsTransactional(),
+		"isControl":            b.IsControl(),
+		"position":             position,
+		"timestampType":        timeName,
+		"maxTimestamp":         b.MaxTimestamp(),
+		"size":                 stored.Size(),
+		"magic":                stored.Magic(),
+		"codec":                codecNames[stored.Codec()],
+		"crc":                  stored.CRC(),
+		"isValid":              valid,
 	}
 	if b.Attributes()&deleteHorizonBit != 0 {
 		f["deleteHorizonMs"] = b.BaseTimestamp()

@@ -44,7 +44,13 @@ var errObsolete = errors.New("the file is obsolete")
 
 // Replaceable returns a finding that Repair corrects by writing content.
 func Replaceable(path, problem, atStart string, content []byte) Finding {
-	return Finding{Severity: Repairable, Path: path, Problem: problem, AtStart: atStart, rebuild: func() ([]byte, error) { return content, nil }}
+	return Finding{
+		Severity: Repairable,
+		Path:     path,
+		Problem:  problem,
+		AtStart:  atStart,
+		rebuild:  func() ([]byte, error) { return content, nil },
+	}
 }
 
 // Repair replaces the files that can be rebuilt, each atomically and durably. It works in

@@ -93,7 +93,12 @@ func (c *checker) noteLeftovers(entries []vfs.Entry) (swapping bool) {
 		}
 	}
 	for _, e := range entries {
-		f := Finding{Severity: Note, Path: filepath.Join(c.Dir, e.Name), Problem: "left by an interrupted compaction", AtStart: "removes it"}
+		f := Finding{
+			Severity: Note,
+			Path:     filepath.Join(c.Dir, e.Name),
+			Problem:  "left by an interrupted compaction",
+			AtStart:  "removes it",
+		}
 		switch suffix := filepath.Ext(e.Name); {
 		case suffix == segment.SwapSuffix && e.Name < discardFrom:
 			swapping, f.AtStart = true, "finishes the compaction"
@@ -114,7 +119,9 @@ func (c *checker) check(entries []vfs.Entry) error {
 	c.bases = segment.Offsets(entries, segment.LogSuffix)
 	if len(c.bases) > 0 {
 		c.LogStartOffset = max(c.LogStartOffset, c.bases[0])
-		c.snapshots.offsets = slices.DeleteFunc(segment.Offsets(entries, segment.SnapshotSuffix), func(at int64) bool { return at < c.bases[0] })
+		c.snapshots.offsets = slices.DeleteFunc(segment.Offsets(entries, segment.SnapshotSuffix), func(at int64) bool {
+			return at < c.bases[0]
+		})
 		if !c.Clean {
 			c.recoverFrom = c.bases[c.segmentOf(c.RecoveryPoint)]
 		}
@@ -169,7 +176,14 @@ func (c *checker) checkSegment(i int) (bool, error) {
 	}
 	c.next = base
 	check := segment.Check{
-		Dir: c.Dir, File: file, Base: base, End: c.end(i), Size: size, IndexInterval: c.IndexInterval, Progress: c.Progress, Audit: &c.audit,
+		Dir:           c.Dir,
+		File:          file,
+		Base:          base,
+		End:           c.end(i),
+		Size:          size,
+		IndexInterval: c.IndexInterval,
+		Progress:      c.Progress,
+		Audit:         &c.audit,
 		Visit: func(b batch.Batch, position int64) error {
 			lacksRecords := b.RecordCount() <= b.LastOffsetDelta()
 			followsGap := b.BaseOffset() > c.next && !b.IsLegacy()

@@ -62,7 +62,12 @@ func (c *checker) finishSnapshots() error {
 		c.addSnapshot(Note, c.next, fs.ErrNotExist)
 	}
 	for _, at := range c.snapshots.offsets {
-		c.add(Finding{Severity: Note, Path: c.path(at, segment.SnapshotSuffix), Problem: fmt.Sprintf("the log ends before it, at offset %d", c.next), AtStart: "does not need it"})
+		c.add(Finding{
+			Severity: Note,
+			Path:     c.path(at, segment.SnapshotSuffix),
+			Problem:  fmt.Sprintf("the log ends before it, at offset %d", c.next),
+			AtStart:  "does not need it",
+		})
 	}
 	return nil
 }
