@@ -11,6 +11,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
@@ -21,12 +22,7 @@ import (
 
 func imageOf(t *testing.T, records ...record.Record) *metadata.Image {
 	t.Helper()
-	d := metadata.NewDelta(metadata.Empty())
-	for _, r := range records {
-		if err := d.Replay(r); err != nil {
-			t.Fatal(err)
-		}
-	}
+	d := imagetest.Delta(t, metadata.Empty(), records...)
 	features := d.Apply(3, 1, 0)
 	d = metadata.NewDelta(features) // what comes later is no change of features
 	return d.Apply(40, 1, 0)

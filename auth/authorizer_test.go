@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -17,13 +18,7 @@ import (
 
 func replay(t testing.TB, img *metadata.Image, records ...record.Record) *metadata.Image {
 	t.Helper()
-	delta := metadata.NewDelta(img)
-	for _, rec := range records {
-		if err := delta.Replay(rec); err != nil {
-			t.Fatal(err)
-		}
-	}
-	return delta.Apply(img.Offset()+1, 0, 0)
+	return imagetest.Delta(t, img, records...).Apply(img.Offset()+1, 0, 0)
 }
 
 func pick[T any](rng *rand.Rand, from ...T) T { return from[rng.IntN(len(from))] }

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -21,12 +22,7 @@ type publisher struct {
 
 func (p *publisher) publish(records ...record.Record) {
 	p.t.Helper()
-	d := metadata.NewDelta(p.img)
-	for _, r := range records {
-		if err := d.Replay(r); err != nil {
-			p.t.Error(err)
-		}
-	}
+	d := imagetest.Delta(p.t, p.img, records...)
 	p.img = d.Apply(p.img.Offset()+int64(len(records)), 1, 0)
 	p.to.Publish(d, p.img)
 }

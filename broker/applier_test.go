@@ -7,6 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -48,10 +49,7 @@ func TestHangingReplicasDoNotBlockThePublisher(t *testing.T) {
 		go a.run(ctx)
 		img := metadata.Empty()
 		publish := func(rec record.Record) {
-			delta := metadata.NewDelta(img)
-			if err := delta.Replay(rec); err != nil {
-				t.Fatal(err)
-			}
+			delta := imagetest.Delta(t, img, rec)
 			img = delta.Apply(img.Offset()+1, 1, 0)
 			a.Publish(delta, img)
 			synctest.Wait()

@@ -7,6 +7,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -34,12 +35,8 @@ func TestOnlyTheBrokersOwnFaultStopsTheClockOfItsFollowers(t *testing.T) {
 	} {
 		img, now := imageOfBrokers(t, 6), time.Now()
 		if tt.isSuspended {
-			delta := metadata.NewDelta(img)
 			rec := &record.Config{ResourceType: metadata.ResourceBroker, Name: config.EvictionsSuspendedKey, Value: new("true")}
-			if err := delta.Replay(rec); err != nil {
-				t.Fatal(err)
-			}
-			img = delta.Apply(11, 1, 0)
+			img = imagetest.Delta(t, img, rec).Apply(11, 1, 0)
 		}
 		m := newMonitor(&Config{NodeID: 1}, func() *metadata.Image { return img }, zerolog.Nop())
 		for i, age := range tt.pingAges {

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -61,12 +62,7 @@ func (c *cluster) note(format string, args ...any) {
 
 // publish appends records as one batch. The caller holds mu, except during set-up.
 func (c *cluster) publish(records ...record.Record) {
-	d := metadata.NewDelta(c.img)
-	for _, r := range records {
-		if err := d.Replay(r); err != nil {
-			c.t.Error(err)
-		}
-	}
+	d := imagetest.Delta(c.t, c.img, records...)
 	c.img = d.Apply(c.img.Offset()+int64(len(records)), 1, 0)
 	for _, s := range c.subscribers {
 		s.Publish(d, c.img)
@@ -88,12 +84,7 @@ func (c *cluster) publishLater(records ...record.Record) {
 func (c *cluster) Subscribe(s Subscriber) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	d := metadata.NewDelta(metadata.Empty())
-	for r := range c.img.Records() {
-		if err := d.Replay(r); err != nil {
-			c.t.Error(err)
-		}
-	}
+	d := imagetest.Delta(c.t, metadata.Empty(), slices.Collect(c.img.Records())...)
 	c.subscribers = append(c.subscribers, s)
 	s.Publish(d, c.img)
 }

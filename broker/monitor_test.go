@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/internal/wire/liveness"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
@@ -20,13 +21,11 @@ import (
 )
 
 func imageOfBrokers(t *testing.T, count protocol.NodeID) *metadata.Image {
-	delta := metadata.NewDelta(metadata.Empty())
+	var brokers []record.Record
 	for id := range count {
-		if err := delta.Replay(&record.RegisterBroker{BrokerID: id, BrokerEpoch: 7}); err != nil {
-			t.Fatal(err)
-		}
+		brokers = append(brokers, &record.RegisterBroker{BrokerID: id, BrokerEpoch: 7})
 	}
-	return delta.Apply(10, 1, 0)
+	return imagetest.Delta(t, metadata.Empty(), brokers...).Apply(10, 1, 0)
 }
 
 // fakePeer responds to pings, except before frozenUntil.

@@ -3,6 +3,7 @@ package controller
 import (
 	"testing"
 
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -15,12 +16,7 @@ func TestElectionsAreCounted(t *testing.T) {
 	var counted elections
 	replay := func(recs ...record.Record) {
 		t.Helper()
-		delta := metadata.NewDelta(img)
-		for _, rec := range recs {
-			if err := delta.Replay(rec); err != nil {
-				t.Fatal(err)
-			}
-		}
+		delta := imagetest.Delta(t, img, recs...)
 		img = delta.Apply(img.Offset()+int64(len(recs)), 1, 0)
 		counted.publish(delta)
 	}

@@ -6,6 +6,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -25,10 +26,7 @@ func TestAnInactiveControllerEndsItsRecovery(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			m := newMachine()
 			apply := func(r record.Record) (*metadata.Delta, *metadata.Image) {
-				delta := metadata.NewDelta(m.Image())
-				if err := delta.Replay(r); err != nil {
-					t.Fatal(err)
-				}
+				delta := imagetest.Delta(t, m.Image(), r)
 				m.image.Store(delta.Apply(m.Image().Offset()+1, 1, 0))
 				return delta, m.Image()
 			}

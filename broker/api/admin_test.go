@@ -9,6 +9,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -18,13 +19,7 @@ import (
 // imageOf returns the image of a log that holds the records.
 func imageOf(t testing.TB, records ...record.Record) *metadata.Image {
 	t.Helper()
-	d := metadata.NewDelta(metadata.Empty())
-	for _, r := range records {
-		if err := d.Replay(r); err != nil {
-			t.Fatal(err)
-		}
-	}
-	return d.Apply(int64(len(records))-1, 1, 0)
+	return imagetest.Delta(t, metadata.Empty(), records...).Apply(int64(len(records))-1, 1, 0)
 }
 
 func imageFunc(img *metadata.Image) func() *metadata.Image {

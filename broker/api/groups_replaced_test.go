@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/internal/datatest"
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/internal/wire"
-	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -20,10 +20,7 @@ func (w *groupWorld) cutOff() {
 	w.T.Helper()
 	change := record.NewPartitionChange(datatest.TopicID(protocol.OffsetsTopic, 1), 0)
 	change.Replicas, change.ISR, change.Directories = []protocol.NodeID{1, 2}, []protocol.NodeID{1, 2}, make([]protocol.UUID, 2)
-	delta := metadata.NewDelta(w.Image())
-	if err := delta.Replay(change); err != nil {
-		w.T.Fatal(err)
-	}
+	delta := imagetest.Delta(w.T, w.Image(), change)
 	w.Apply(change)
 	w.shards.Apply(delta, w.Image())
 }

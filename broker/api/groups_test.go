@@ -16,6 +16,7 @@ import (
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/coordinator/group"
 	"github.com/klamm/klamm/broker/internal/datatest"
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -61,18 +62,12 @@ func (w *groupWorld) coordinate(partitions int) {
 	before := w.Image()
 	w.Topic(protocol.OffsetsTopic, 1, partitions)
 	// The world applies metadata only to the replicas, so apply it to the coordinators too.
-	delta := metadata.NewDelta(before)
 	id := datatest.TopicID(protocol.OffsetsTopic, 1)
 	records := []record.Record{&record.Topic{Name: protocol.OffsetsTopic, TopicID: id}}
 	for i := range partitions {
 		records = append(records, &record.Partition{TopicID: id, PartitionID: int32(i), Replicas: []protocol.NodeID{1}, ISR: []protocol.NodeID{1}, Leader: 1})
 	}
-	for _, r := range records {
-		if err := delta.Replay(r); err != nil {
-			w.T.Fatal(err)
-		}
-	}
-	w.shards.Apply(delta, w.Image())
+	w.shards.Apply(imagetest.Delta(w.T, before, records...), w.Image())
 }
 
 // start handles a request, and returns a channel for the response. It overwrites the request's

@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
@@ -45,16 +46,11 @@ func TestOffsetsAreCopiedOnlyUntilATopicCloses(t *testing.T) {
 }
 
 func TestNamesOfAMirrorAreNotAutoCreated(t *testing.T) {
-	delta := metadata.NewDelta(parseImage(t, "broker 1 PLAINTEXT=one:9092"))
 	value := string(mirrorstate.Encode(mirrorstate.Definition{Name: "old", Topics: "orders"}))
-	for _, rec := range []record.Record{
+	delta := imagetest.Delta(t, parseImage(t, "broker 1 PLAINTEXT=one:9092"),
 		&record.FeatureLevel{Name: mirrorstate.Feature, Level: 1},
 		&record.Config{ResourceType: mirrorstate.ResourceType, ResourceName: "old", Name: mirrorstate.DefinitionKey, Value: &value},
-	} {
-		if err := delta.Replay(rec); err != nil {
-			t.Fatal(err)
-		}
-	}
+	)
 	auto := NewAutoCreate(1, 1, time.Second, nil, zerolog.Nop())
 	a := &Admin{Image: imageFunc(delta.Apply(100, 0, 0)), AutoCreate: auto, Log: zerolog.Nop()}
 	call(t.Context(), a.metadata, &kmsg.MetadataRequest{

@@ -5,19 +5,19 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/broker/internal/memlogs"
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/storage"
-	"github.com/klamm/klamm/storage/vfs"
 )
 
 // sums is a machine of named sums. A record is a name and an amount.
@@ -102,7 +102,6 @@ type world struct {
 	minInSync int
 	confirm   func(context.Context) error // the controller, if it is set before the topic is created
 	t         *testing.T
-	fs        vfs.FS
 	manager   *replica.Manager
 	image     *metadata.Image
 	c         *Coordinator
@@ -127,10 +126,10 @@ var nopLog = zerolog.Nop()
 const maxBatch = 2000
 
 func newWorld(t *testing.T, cfg Config) *world {
-	w := &world{t: t, minInSync: 1, fs: vfs.NewMem(), logConfig: storage.DefaultLogConfig(), image: metadata.Empty(), done: make(chan struct{})}
+	w := &world{t: t, minInSync: 1, logConfig: storage.DefaultLogConfig(), image: metadata.Empty(), done: make(chan struct{})}
 	log := zerolog.Nop()
 	w.manager = replica.NewManager(replica.Config{
-		Node: 1, Store: worldStore{w},
+		Node: 1, Store: new(memlogs.Store),
 		TopicConfig: func(*metadata.Image, string) replica.TopicConfig {
 			return replica.TopicConfig{Log: w.logConfig, MinInSyncReplicas: w.minInSync, MaxMessageBytes: maxBatch}
 		},
@@ -165,12 +164,7 @@ func (w *world) end() {
 
 func (w *world) apply(records ...record.Record) {
 	w.t.Helper()
-	delta := metadata.NewDelta(w.image)
-	for _, r := range records {
-		if err := delta.Replay(r); err != nil {
-			w.t.Fatal(err)
-		}
-	}
+	delta := imagetest.Delta(w.t, w.image, records...)
 	w.image = delta.Apply(w.image.Offset()+int64(len(records)), 1, 0)
 	w.manager.Apply(delta, w.image)
 	w.c.Apply(delta, w.image)
@@ -232,27 +226,3 @@ func (w *world) raw(b batch.Batch) {
 		w.t.Fatal(err)
 	}
 }
-
-type worldStore struct{ w *world }
-
-func (s worldStore) Open(tp protocol.TopicPartition, topicID, _ protocol.UUID, config *replica.TopicConfig) (replica.Log, int64, error) {
-	path := "/" + tp.String()
-	if err := s.w.fs.Mkdir(path); err != nil {
-		return nil, 0, err
-	}
-	log, err := storage.OpenLog(s.w.fs, path, storage.LogOptions{Config: config.Log, TopicID: topicID})
-	return log, 0, err
-}
-
-func (s worldStore) Configure(protocol.TopicPartition, *replica.TopicConfig) {}
-
-func (s worldStore) Delete(tps ...protocol.TopicPartition) error {
-	for _, tp := range tps {
-		if err := s.w.fs.Rename("/"+tp.String(), "/"+strings.ToUpper(tp.String())); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (s worldStore) SetAside(func(protocol.TopicPartition, protocol.UUID) bool) error { return nil }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
@@ -109,16 +109,11 @@ func TestHighWatermarkStopsWaitingForACandidate(t *testing.T) {
 	changeBroker := func(change record.Record) func(*joining) {
 		return func(j *joining) {
 			replicas := []protocol.NodeID{1, 2}
-			delta := metadata.NewDelta(j.manager.image.Load())
-			for _, rec := range []record.Record{
+			delta := imagetest.Delta(j.t, j.manager.image.Load(),
 				&record.Topic{Name: "t", TopicID: j.partition.topicID},
 				&record.Partition{TopicID: j.partition.topicID, Leader: 1, Replicas: replicas, ISR: replicas[:1]},
 				change,
-			} {
-				if err := delta.Replay(rec); err != nil {
-					j.t.Fatal(err)
-				}
-			}
+			)
 			img := delta.Apply(30, 1, 0)
 			j.manager.image.Store(img)
 			j.manager.stopAwaitingInactive(delta, img)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -75,24 +76,14 @@ func (n *node) restart(img *metadata.Image) {
 	}
 	n.start()
 	n.image = metadata.Empty()
-	delta := metadata.NewDelta(n.image)
-	for r := range img.Records() {
-		if err := delta.Replay(r); err != nil {
-			n.t.Fatal(err)
-		}
-	}
+	delta := imagetest.Delta(n.t, n.image, slices.Collect(img.Records())...)
 	n.image = delta.Apply(img.Offset(), 1, 0)
 	n.manager.Apply(delta, n.image)
 }
 
 func (n *node) apply(records ...record.Record) {
 	n.t.Helper()
-	delta := metadata.NewDelta(n.image)
-	for _, r := range records {
-		if err := delta.Replay(r); err != nil {
-			n.t.Fatal(err)
-		}
-	}
+	delta := imagetest.Delta(n.t, n.image, records...)
 	n.image = delta.Apply(n.image.Offset()+1, 1, 0)
 	n.manager.Apply(delta, n.image)
 }
@@ -224,14 +215,9 @@ func TestRestart(t *testing.T) {
 	}
 	n.wantDirs("deleted-0 kept-0 recreated-0")
 	// The metadata changes while the broker is down.
-	delta := metadata.NewDelta(n.image)
-	for _, r := range append([]record.Record{
+	delta := imagetest.Delta(t, n.image, append([]record.Record{
 		&record.RemoveTopic{TopicID: protocol.UUID{2}}, &record.RemoveTopic{TopicID: protocol.UUID{3}},
-	}, topicRecords("recreated", 4, 1)...) {
-		if err := delta.Replay(r); err != nil {
-			t.Fatal(err)
-		}
-	}
+	}, topicRecords("recreated", 4, 1)...)...)
 	n.restart(delta.Apply(10, 1, 0))
 	n.wantRoles("kept-0/1 leader epoch 0 hw 1", "recreated-0/4 leader epoch 0 hw 0")
 	n.wantDirs("deleted-0-stray kept-0 recreated-0 recreated-0-stray")

@@ -11,6 +11,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -95,12 +96,8 @@ func proposing(t *testing.T, d *fakeController, do func(m *Manager, p *Partition
 		m := NewManager(Config{Node: 1, ISR: ISRConfig{
 			Controller: d, Epoch: func() protocol.BrokerEpoch { return 11 }, MaxLag: 10 * time.Second,
 		}}, zerolog.Nop())
-		delta := metadata.NewDelta(metadata.Empty())
-		for id := range protocol.NodeID(2) {
-			if err := delta.Replay(&record.RegisterBroker{BrokerID: id + 1, BrokerEpoch: protocol.BrokerEpoch(id + 11)}); err != nil {
-				t.Fatal(err)
-			}
-		}
+		delta := imagetest.Delta(t, metadata.Empty(),
+			&record.RegisterBroker{BrokerID: 1, BrokerEpoch: 11}, &record.RegisterBroker{BrokerID: 2, BrokerEpoch: 12})
 		m.image.Store(delta.Apply(20, 1, 0))
 		log := &fakeLog{}
 		p := newPartition(protocol.TopicPartition{Topic: "t"}, protocol.UUID{1}, 1, &TopicConfig{MinInSyncReplicas: 1}, m)

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/internal/cluster/staticconfig"
 	"github.com/klamm/klamm/internal/wire/logreport"
 	"github.com/klamm/klamm/metadata"
@@ -486,13 +487,7 @@ func (c *cluster) remove(t *testing.T, d *datadriven.TestData) {
 	for _, rec := range records {
 		fmt.Fprintln(&c.out, c.format(rec))
 	}
-	delta := metadata.NewDelta(c.img)
-	for _, rec := range records {
-		if err := delta.Replay(rec); err != nil {
-			d.Fatalf(t, "replay: %v", err)
-		}
-	}
-	c.img = delta.Apply(c.img.Offset()+int64(len(records)), 1, 0)
+	c.img = imagetest.After(t, c.img, records...)
 	for _, topic := range resp.Topics {
 		name := "null"
 		if topic.Topic != nil {

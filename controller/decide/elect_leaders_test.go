@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -18,13 +19,7 @@ func TestElectingAllAllocatesNothingPerPartition(t *testing.T) {
 	for i := range int32(partitions) {
 		records = append(records, &record.Partition{TopicID: id, PartitionID: i, Replicas: replicas, ISR: replicas, Leader: 1})
 	}
-	delta := metadata.NewDelta(metadata.Empty())
-	for _, rec := range records {
-		if err := delta.Replay(rec); err != nil {
-			t.Fatal(err)
-		}
-	}
-	img := delta.Apply(partitions, 1, 0)
+	img := imagetest.Delta(t, metadata.Empty(), records...).Apply(partitions, 1, 0)
 	count := testing.AllocsPerRun(1, func() {
 		records, resp, err := ElectLeaders(img, &kmsg.ElectLeadersRequest{}, Env{})
 		if err != nil || len(records) > 0 || len(resp.Topics[0].Partitions) > 0 {

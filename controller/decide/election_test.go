@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/internal/cluster/clusterstate"
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -12,15 +13,10 @@ import (
 // A replica may lead only if its directory is not known to be offline.
 func TestDirOnline(t *testing.T) {
 	here, gone := protocol.UUID{1}, protocol.UUID{2}
-	delta := metadata.NewDelta(metadata.Empty())
-	for _, rec := range []record.Record{
+	delta := imagetest.Delta(t, metadata.Empty(),
 		&record.RegisterBroker{BrokerID: 1, LogDirs: []protocol.UUID{here}},
 		&record.RegisterBroker{BrokerID: 2}, // registered before KIP-858
-	} {
-		if err := delta.Replay(rec); err != nil {
-			t.Fatal(err)
-		}
-	}
+	)
 	img := delta.Apply(1, 1, 0)
 	for _, tc := range []struct {
 		broker protocol.NodeID

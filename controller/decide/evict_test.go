@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/internal/cluster/staticconfig"
 	"github.com/klamm/klamm/internal/wire/liveness"
 	"github.com/klamm/klamm/metadata"
@@ -21,15 +22,10 @@ func TestWhenAnEvictionLeavesASingleCopy(t *testing.T) {
 	}{{"1", nil, 0}, {"2", nil, 1}, {"1", []protocol.NodeID{2}, 1}} {
 		features := staticconfig.Features(map[string]string{minISRKey: tt.minISROfBrokers})
 		id, replicas := protocol.UUID{1}, []protocol.NodeID{1, 2}
-		delta := metadata.NewDelta(metadata.Empty())
-		for _, rec := range []record.Record{
+		delta := imagetest.Delta(t, metadata.Empty(),
 			&record.RegisterBroker{BrokerID: 1, Features: features}, &record.RegisterBroker{BrokerID: 2, Features: features},
 			&record.Topic{Name: "t", TopicID: id}, &record.Partition{TopicID: id, Replicas: replicas, ISR: replicas, Leader: 1},
-		} {
-			if err := delta.Replay(rec); err != nil {
-				t.Fatal(err)
-			}
-		}
+		)
 		env := Env{Evictions: func() liveness.Evictions { return liveness.Evictions{Following: tt.following} }}
 		if e := Evict(delta.Apply(3, 1, 0), 2, "test", false, env); e.Kept != tt.wantKept || len(e.Records) != 1-tt.wantKept {
 			t.Errorf("%+v: got %+v", tt, e)
@@ -40,17 +36,12 @@ func TestWhenAnEvictionLeavesASingleCopy(t *testing.T) {
 // imageWith returns an image with three active brokers, eligible leader replicas, and the partition t-0.
 func imageWith(t *testing.T, isr, elr []protocol.NodeID) *metadata.Image {
 	id := protocol.UUID{1}
-	delta := metadata.NewDelta(metadata.Empty())
-	for _, rec := range []record.Record{
+	delta := imagetest.Delta(t, metadata.Empty(),
 		&record.FeatureLevel{Name: "eligible.leader.replicas.version", Level: 1},
 		&record.RegisterBroker{BrokerID: 1}, &record.RegisterBroker{BrokerID: 2}, &record.RegisterBroker{BrokerID: 3},
 		&record.Topic{Name: "t", TopicID: id},
 		&record.Partition{TopicID: id, Replicas: []protocol.NodeID{1, 2, 3}, ISR: isr, ELR: elr, Leader: 1, PartitionEpoch: 7},
-	} {
-		if err := delta.Replay(rec); err != nil {
-			t.Fatal(err)
-		}
-	}
+	)
 	return delta.Apply(6, 1, 0)
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/internal/cluster/policy"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
@@ -57,13 +58,7 @@ func (c *cluster) afterCreation(b *testing.B, req *kmsg.CreateTopicsRequest) *me
 	if first := resp.Topics[0]; first.ErrorCode != 0 {
 		b.Fatal(outcome(first.ErrorCode, first.ErrorMessage))
 	}
-	delta := metadata.NewDelta(c.img)
-	for _, rec := range records {
-		if err := delta.Replay(rec); err != nil {
-			b.Fatal(err)
-		}
-	}
-	return delta.Apply(c.img.Offset()+int64(len(records)), 1, 0)
+	return imagetest.After(b, c.img, records...)
 }
 
 // With all policies, the creation should take at most 5 % longer.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
@@ -20,10 +21,7 @@ func TestRestoredScramKeys(t *testing.T) {
 		wire.ScramKeys.Set(&u.UnknownTags, append(bytes.Repeat([]byte{1}, keyBytes), bytes.Repeat([]byte{2}, keyBytes)...))
 		return u
 	}
-	delta := metadata.NewDelta(metadata.Empty())
-	if err := delta.Replay(&record.FeatureLevel{Name: "metadata.version", Level: 21}); err != nil {
-		t.Fatal(err)
-	}
+	delta := imagetest.Delta(t, metadata.Empty(), &record.FeatureLevel{Name: "metadata.version", Level: 21})
 	img := delta.Apply(0, 0, 0)
 	for name, test := range map[string]struct {
 		upsertions upsertions

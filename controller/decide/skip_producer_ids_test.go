@@ -3,6 +3,7 @@ package decide
 import (
 	"testing"
 
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
@@ -13,13 +14,7 @@ import (
 func TestARecoverySkipsTheProducerIDsThatTheBucketMayKnow(t *testing.T) {
 	img := metadata.Empty()
 	replay := func(records ...record.Record) {
-		delta := metadata.NewDelta(img)
-		for _, r := range records {
-			if err := delta.Replay(r); err != nil {
-				t.Fatal(err)
-			}
-		}
-		img = delta.Apply(img.Offset()+int64(len(records)), 1, 0)
+		img = imagetest.After(t, img, records...)
 	}
 	replay(&record.FeatureLevel{Name: feature.Remote, Level: 1, StoreID: protocol.UUID{1}},
 		&record.RegisterBroker{BrokerID: 1}, &record.ProducerIDs{BrokerID: 1, NextProducerID: 1000})

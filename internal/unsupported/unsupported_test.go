@@ -3,6 +3,7 @@ package unsupported
 import (
 	"testing"
 
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 )
@@ -23,11 +24,7 @@ func TestOnlySomeConfigsChangeTheUses(t *testing.T) {
 		{metadata.ResourceBroker, "num.io.threads", "9", true},
 		{metadata.ResourceClientMetrics, "interval.ms", "1000", true},
 	} {
-		delta := metadata.NewDelta(img)
-		err := delta.Replay(&record.Config{ResourceType: step.kind, ResourceName: "1", Name: step.key, Value: &step.value})
-		if err != nil {
-			t.Fatal(err)
-		}
+		delta := imagetest.Delta(t, img, &record.Config{ResourceType: step.kind, ResourceName: "1", Name: step.key, Value: &step.value})
 		img = delta.Apply(int64(i), 1, 0)
 		if got := MayChange(delta, img); got != step.want {
 			t.Errorf("%s=%s: got %t, want %t", step.key, step.value, got, step.want)

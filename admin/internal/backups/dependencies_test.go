@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/internal/remote/objectstore/memstore"
 	"github.com/klamm/klamm/internal/remote/point"
@@ -26,9 +27,9 @@ func borrowing(t *testing.T) Store {
 	own, topic := protocol.UUID{1}, protocol.UUID{3}
 	s := Store{ID: own.String(), URL: "s3://b", Backup: point.Backup{Cluster: remote.Cluster{Store: memstore.New(), ID: own}}}
 	origin := metadata.Origin{Store: lender, Topic: topic, Point: "p", State: metadata.RestoreCopying}
-	delta := metadata.NewDelta(metadata.Empty())
-	must(delta.Replay(&record.Topic{Name: "orders", TopicID: topic}))
-	must(delta.Replay(&record.Config{ResourceType: metadata.ResourceTopic, ResourceName: "orders", Name: metadata.OriginConfig, Value: new(origin.String())}))
+	delta := imagetest.Delta(t, metadata.Empty(),
+		&record.Topic{Name: "orders", TopicID: topic},
+		&record.Config{ResourceType: metadata.ResourceTopic, ResourceName: "orders", Name: metadata.OriginConfig, Value: new(origin.String())})
 	empty, err := s.Backup.WriteMetadata(t.Context(), point.NewObject(1, 1, 1), metadata.Empty())
 	must(err)
 	restored, err := s.Backup.WriteMetadata(t.Context(), point.NewObject(2, 1, 1), delta.Apply(2, 1, 0))

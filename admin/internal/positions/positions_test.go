@@ -1,7 +1,6 @@
 package positions
 
 import (
-	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -10,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/internal/cluster/clusterstate"
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -109,11 +109,8 @@ func TestShareStartOffsets(t *testing.T) {
 }
 
 func TestPositionsFromBeforeAnUncleanElectionAreLowered(t *testing.T) {
-	delta := metadata.NewDelta(metadata.Empty())
 	partition := &record.Partition{TopicID: ordersID, UncleanElections: []record.UncleanElection{{LeaderEpoch: 3, From: 100}}}
-	if err := errors.Join(delta.Replay(&record.Topic{Name: "orders", TopicID: ordersID}), delta.Replay(partition)); err != nil {
-		t.Fatal(err)
-	}
+	delta := imagetest.Delta(t, metadata.Empty(), &record.Topic{Name: "orders", TopicID: ordersID}, partition)
 	for epoch, want := range map[protocol.LeaderEpoch]int64{0: 100, 3: 200} {
 		value := kmsg.OffsetCommitValue{Version: 4, Offset: 200, LeaderEpoch: -1}
 		clusterstate.SetLossEpoch(&value, epoch)

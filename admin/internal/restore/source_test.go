@@ -11,6 +11,7 @@ import (
 
 	"github.com/klamm/klamm/admin/internal/backups"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/internal/remote/point"
 	"github.com/klamm/klamm/metadata"
@@ -40,13 +41,7 @@ func newState(t *testing.T) state {
 }
 
 func (s *state) apply(records ...record.Record) {
-	delta := metadata.NewDelta(s.image)
-	for _, r := range records {
-		if err := delta.Replay(r); err != nil {
-			s.t.Errorf("replay %+v: %v", r, err)
-		}
-	}
-	s.image = delta.Apply(s.image.Offset()+int64(len(records)), 1, 0)
+	s.image = imagetest.After(s.t, s.image, records...)
 }
 
 // configure sets KEY=VALUE pairs.

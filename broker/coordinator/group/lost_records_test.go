@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/coordinator"
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -25,11 +26,8 @@ func (s *lossScript) elect(from int64) {
 	s.elections = append(s.elections, record.UncleanElection{
 		LeaderEpoch: protocol.LeaderEpoch(10 + 10*len(s.elections)), From: from, TimeMs: s.now.UnixMilli(), MetadataOffset: s.image.Offset() + 1,
 	})
-	delta, id := metadata.NewDelta(metadata.Empty()), protocol.UUID{1}
-	err := errors.Join(delta.Replay(&record.Topic{Name: "t", TopicID: id}), delta.Replay(&record.Partition{TopicID: id, UncleanElections: s.elections}))
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	id := protocol.UUID{1}
+	delta := imagetest.Delta(s.t, metadata.Empty(), &record.Topic{Name: "t", TopicID: id}, &record.Partition{TopicID: id, UncleanElections: s.elections})
 	s.image = delta.Apply(s.image.Offset()+2, 1, 0)
 	s.advance(time.Millisecond)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/internal/wire/nodetime"
 	"github.com/klamm/klamm/metadata"
@@ -176,10 +177,7 @@ func TestPauseEndsWithItsCause(t *testing.T) {
 
 // newOnlyVoter returns the clock of the only voter. The other broker responds to the given number of checks.
 func newOnlyVoter(t *testing.T, responses int) *Clock {
-	delta := metadata.NewDelta(metadata.Empty())
-	if err := delta.Replay(&record.RegisterBroker{BrokerID: 1}); err != nil {
-		t.Fatal(err)
-	}
+	delta := imagetest.Delta(t, metadata.Empty(), &record.RegisterBroker{BrokerID: 1})
 	other := &voter{}
 	other.asked = func() {
 		responses--

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/broker/internal/peer"
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/internal/remote/point"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
@@ -45,13 +46,7 @@ func flawlessAttempt(t *testing.T) *attempt {
 
 // replay changes the metadata that the coordinator sees after the release.
 func replay(t *testing.T, a *attempt, records ...record.Record) {
-	delta := metadata.NewDelta(a.image)
-	for _, r := range records {
-		if err := delta.Replay(r); err != nil {
-			t.Fatal(err)
-		}
-	}
-	a.image = delta.Apply(a.image.Offset()+1, 0, 0)
+	a.image = imagetest.Delta(t, a.image, records...).Apply(a.image.Offset()+1, 0, 0)
 }
 
 func election(topic protocol.UUID, leader protocol.NodeID) record.Record {

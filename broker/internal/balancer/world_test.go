@@ -15,6 +15,7 @@ import (
 	"github.com/klamm/klamm/internal/cluster/balance"
 	"github.com/klamm/klamm/internal/cluster/balancerstate"
 	"github.com/klamm/klamm/internal/cluster/clusterstate"
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/internal/cluster/ownfeature"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
@@ -29,7 +30,7 @@ const (
 
 // fataler is *testing.T or *rapid.T.
 type fataler interface {
-	Helper()
+	imagetest.T
 	Fatalf(format string, args ...any)
 }
 
@@ -80,12 +81,7 @@ func newWorld(t fataler, mode balancerstate.Mode, racks ...string) *world {
 
 func (w *world) apply(records ...record.Record) {
 	w.t.Helper()
-	delta := metadata.NewDelta(w.img)
-	for _, rec := range records {
-		if err := delta.Replay(rec); err != nil {
-			w.t.Fatalf("replay: %v", err)
-		}
-	}
+	delta := imagetest.Delta(w.t, w.img, records...)
 	w.img = delta.Apply(w.img.Offset()+1, w.epoch, 0)
 	w.service.history.apply(delta, w.img, w.now)
 }

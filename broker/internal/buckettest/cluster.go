@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/internal/base/resources"
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/internal/remote/objectstore/memstore"
 	"github.com/klamm/klamm/internal/remote/point"
@@ -93,13 +94,7 @@ func (c *Cluster) Apply(records ...record.Record) {
 }
 
 func (c *Cluster) replay(base *metadata.Image, records []record.Record) *metadata.Delta {
-	delta := metadata.NewDelta(base)
-	for _, r := range records {
-		if err := delta.Replay(r); err != nil {
-			c.T.Errorf("replay %+v: %v", r, err) // a service's goroutine must not call Fatal
-		}
-	}
-	return delta
+	return imagetest.Delta(c.T, base, records...)
 }
 
 // activateStore finalizes klamm.remote.version, as the controller does for the first tiered topic or backup.

@@ -12,14 +12,15 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/broker/internal/memlogs"
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/protocol/server"
 	"github.com/klamm/klamm/storage"
-	"github.com/klamm/klamm/storage/vfs"
 )
 
 // World holds the replicas of broker 1 on an in-memory file system. Broker 2 is registered.
@@ -33,16 +34,15 @@ type World struct {
 	// OnCatchUp, if set, implements CatchUp.
 	OnCatchUp func(context.Context) error
 
-	fs    vfs.FS
 	image atomic.Pointer[metadata.Image]
 }
 
 // New returns a world without topics.
 func New(t testing.TB) *World {
-	w := &World{T: t, fs: vfs.NewMem(), Configs: map[string]replica.TopicConfig{}, Wrap: func(l replica.Log) replica.Log { return l }}
+	w := &World{T: t, Configs: map[string]replica.TopicConfig{}, Wrap: func(l replica.Log) replica.Log { return l }}
 	w.image.Store(metadata.Empty())
 	w.Manager = replica.NewManager(replica.Config{
-		Node: 1, Store: worldStore{w},
+		Node: 1, Store: &memlogs.Store{Wrap: func(l replica.Log) replica.Log { return w.Wrap(l) }},
 		TopicConfig: func(_ *metadata.Image, topic string) replica.TopicConfig { return w.Configs[topic] },
 	}, w.Log())
 	w.Apply(&record.RegisterBroker{
@@ -69,12 +69,7 @@ func (w *World) CatchUp(ctx context.Context) error {
 // Apply replays records and applies them to the replicas.
 func (w *World) Apply(records ...record.Record) {
 	w.T.Helper()
-	delta := metadata.NewDelta(w.Image())
-	for _, r := range records {
-		if err := delta.Replay(r); err != nil {
-			w.T.Fatal(err)
-		}
-	}
+	delta := imagetest.Delta(w.T, w.Image(), records...)
 	img := delta.Apply(w.Image().Offset()+int64(len(records)), 1, 0)
 	w.image.Store(img)
 	w.Manager.Apply(delta, img)
@@ -130,35 +125,6 @@ func TopicConfig() replica.TopicConfig {
 		TimestampBeforeMs: 1<<63 - 1, TimestampAfterMs: time.Hour.Milliseconds(),
 	}
 }
-
-// worldStore opens logs one by one.
-type worldStore struct{ w *World }
-
-func (s worldStore) path(tp protocol.TopicPartition) string { return "/" + tp.String() }
-
-func (s worldStore) Open(tp protocol.TopicPartition, topicID, _ protocol.UUID, config *replica.TopicConfig) (replica.Log, int64, error) {
-	if err := s.w.fs.Mkdir(s.path(tp)); err != nil {
-		return nil, 0, err
-	}
-	log, err := storage.OpenLog(s.w.fs, s.path(tp), storage.LogOptions{Config: config.Log, TopicID: topicID})
-	if err != nil {
-		return nil, 0, err
-	}
-	return s.w.Wrap(log), 0, nil
-}
-
-func (s worldStore) Configure(protocol.TopicPartition, *replica.TopicConfig) {}
-
-func (s worldStore) Delete(tps ...protocol.TopicPartition) error {
-	for _, tp := range tps {
-		if err := s.w.fs.Rename(s.path(tp), s.path(tp)+".deleted"); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (s worldStore) SetAside(func(protocol.TopicPartition, protocol.UUID) bool) error { return nil }
 
 // Request wraps a body as the server does. It encodes and decodes the body, so that its byte
 // fields share one buffer.

@@ -15,6 +15,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/metadata/record"
@@ -119,10 +120,11 @@ func (b *broker) damage() {
 
 func (b *broker) replicas() (*metadata.Image, []Replica) {
 	b.visits++
-	delta := metadata.NewDelta(metadata.Empty())
-	b.check(delta.Replay(&record.FeatureLevel{Name: feature.MetadataVersion, Level: int16(feature.Latest)}))
-	b.check(delta.Replay(&record.RegisterBroker{BrokerID: 1}))
-	b.check(delta.Replay(&record.RegisterBroker{BrokerID: 2, Fenced: b.peerFenced}))
+	delta := imagetest.Delta(b.t, metadata.Empty(),
+		&record.FeatureLevel{Name: feature.MetadataVersion, Level: int16(feature.Latest)},
+		&record.RegisterBroker{BrokerID: 1},
+		&record.RegisterBroker{BrokerID: 2, Fenced: b.peerFenced},
+	)
 	return delta.Apply(3, 1, 0), []Replica{{
 		TopicPartition: testPartition, TopicID: topicID, Log: b.disk, Assignment: new(b.assignment), Moving: b.moving,
 		HasBacklog:    b.hasBacklog,

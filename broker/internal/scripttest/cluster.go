@@ -11,13 +11,14 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/broker/internal/memlogs"
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/storage"
-	"github.com/klamm/klamm/storage/vfs"
 )
 
 // brokers are registered and unfenced when a script starts. Each has a replica of every partition.
@@ -68,7 +69,7 @@ func (c *Cluster) Start(run func(context.Context) error, apply func(*metadata.De
 // Replicas creates the replicas of a broker. They see each metadata change before the services
 // that are started afterwards.
 func (c *Cluster) Replicas(id protocol.NodeID) *replica.Manager {
-	s := &store{fs: vfs.NewMem(), logs: make(map[protocol.TopicPartition]*storage.Log)}
+	s := new(store)
 	log := storage.DefaultLogConfig()
 	log.SegmentIndexBytes = 4096 // the in-memory file system allocates all of it
 	s.replicas = replica.NewManager(replica.Config{Node: id, Store: s, TopicConfig: func(*metadata.Image, string) replica.TopicConfig {
@@ -89,12 +90,7 @@ func (c *Cluster) Image() *metadata.Image {
 func (c *Cluster) Apply(records ...record.Record) {
 	c.applyMu.Lock()
 	defer c.applyMu.Unlock()
-	delta := metadata.NewDelta(c.Image())
-	for _, r := range records {
-		if err := delta.Replay(r); err != nil {
-			c.t.Fatal(err)
-		}
-	}
+	delta := imagetest.Delta(c.t, c.Image(), records...)
 	img := delta.Apply(delta.Base().Offset()+int64(len(records)), 1, 0)
 	c.mu.Lock()
 	c.image = img
@@ -212,7 +208,7 @@ func (c *Cluster) leaderOf(cmd Command, tp protocol.TopicPartition) (*metadata.P
 	if !ok || c.stores[p.Leader] == nil {
 		cmd.Fatalf(cmd.T, "%s has no leader with replicas", tp)
 	}
-	return p, c.Replica(p.Leader, tp), c.stores[p.Leader].logs[tp]
+	return p, c.Replica(p.Leader, tp), c.stores[p.Leader].Log(tp)
 }
 
 func (c *Cluster) replicate(cmd Command, tp protocol.TopicPartition) {
@@ -258,29 +254,8 @@ func (c *Cluster) printLog(cmd Command, tp protocol.TopicPartition) {
 	c.Printf("high watermark %d, last stable offset %d", highWatermark, log.LastStableOffset(highWatermark))
 }
 
-// store is a replica.Store in memory. A deleted topic must not be created again.
+// store has the replicas of one broker, and their logs.
 type store struct {
-	fs       vfs.FS
+	memlogs.Store
 	replicas *replica.Manager
-
-	mu   sync.Mutex // the replicas open their logs concurrently
-	logs map[protocol.TopicPartition]*storage.Log
 }
-
-func (s *store) Open(tp protocol.TopicPartition, topicID, _ protocol.UUID, config *replica.TopicConfig) (replica.Log, int64, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	path := "/" + tp.String()
-	if err := s.fs.Mkdir(path); err != nil {
-		return nil, 0, err
-	}
-	log, err := storage.OpenLog(s.fs, path, storage.LogOptions{Config: config.Log, TopicID: topicID})
-	s.logs[tp] = log
-	return log, 0, err
-}
-
-func (*store) Configure(protocol.TopicPartition, *replica.TopicConfig) {}
-
-func (*store) Delete(...protocol.TopicPartition) error { return nil }
-
-func (*store) SetAside(func(protocol.TopicPartition, protocol.UUID) bool) error { return nil }

@@ -12,10 +12,10 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/internal/remote/objectstore/memstore"
-	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -42,10 +42,7 @@ func TestABucketThatDeniesReadsIsUnusable(t *testing.T) {
 
 func apply(t *testing.T, s *Service, rec record.Record) {
 	t.Helper()
-	delta := metadata.NewDelta(s.image.Load())
-	if err := delta.Replay(rec); err != nil {
-		t.Fatal(err)
-	}
+	delta := imagetest.Delta(t, s.image.Load(), rec)
 	s.Apply(delta, delta.Apply(delta.Base().Offset()+1, 0, 0))
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/internal/remote/objectstore/memstore"
@@ -104,9 +105,7 @@ func TestADeletionWakesTheSweepOnlyOnceTheImageLacksTheTopic(t *testing.T) {
 	apply(t, s, &record.Topic{Name: "b", TopicID: protocol.UUID{2}})
 	<-s.sweep.wake
 
-	delta := metadata.NewDelta(s.image.Load())
-	must(t, delta.Replay(&record.RemoveTopic{TopicID: protocol.UUID{1}}))
-	must(t, delta.Replay(&record.RemoveTopic{TopicID: protocol.UUID{2}}))
+	delta := imagetest.Delta(t, s.image.Load(), &record.RemoveTopic{TopicID: protocol.UUID{1}}, &record.RemoveTopic{TopicID: protocol.UUID{2}})
 	s.Apply(delta, delta.Apply(9, 0, 0))
 	if len(s.sweep.wake) == 0 || len(s.sweep.pendingTopics()) != 2 {
 		t.Errorf("the sweep is woken: %t, for the topics %v; want it woken for both", len(s.sweep.wake) > 0, s.sweep.pendingTopics())

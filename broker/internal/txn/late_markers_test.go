@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -14,12 +15,7 @@ func TestOvertakenMarkersAreRefused(t *testing.T) {
 	s := &Service{cfg: Config{Node: 1}}
 	s.image.Store(metadata.Empty())
 	apply := func(records ...record.Record) {
-		delta := metadata.NewDelta(s.image.Load())
-		for _, r := range records {
-			if err := delta.Replay(r); err != nil {
-				t.Fatal(err)
-			}
-		}
+		delta := imagetest.Delta(t, s.image.Load(), records...)
 		s.image.Store(delta.Apply(s.image.Load().Offset()+1, 1, 0))
 	}
 	request := func(generation int64) *kmsg.WriteTxnMarkersRequest {
@@ -51,13 +47,11 @@ func TestOvertakenMarkersAreRefused(t *testing.T) {
 }
 
 func TestMarkersWaitOnlyForTheirOwnSender(t *testing.T) {
-	delta := metadata.NewDelta(metadata.Empty())
+	var brokers []record.Record
 	for id := range protocol.NodeID(3) {
-		if err := delta.Replay(&record.RegisterBroker{BrokerID: id, BrokerEpoch: 10}); err != nil {
-			t.Fatal(err)
-		}
+		brokers = append(brokers, &record.RegisterBroker{BrokerID: id, BrokerEpoch: 10})
 	}
-	img := delta.Apply(1, 1, 0)
+	img := imagetest.Delta(t, metadata.Empty(), brokers...).Apply(1, 1, 0)
 	serviceOf := func(id protocol.NodeID) *Service {
 		s := &Service{cfg: Config{Node: id}}
 		s.image.Store(img)

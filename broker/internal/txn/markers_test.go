@@ -10,7 +10,7 @@ import (
 
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/internal/txn/txnstate"
-	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 )
@@ -22,12 +22,7 @@ func TestStuckMarkerIsLoggedWhileMetadataArrives(t *testing.T) {
 		var log strings.Builder
 		s := New(Config{Node: 1, ProducerIDs: noProducerIDs{}}, zerolog.New(&log))
 		apply := func(records ...record.Record) {
-			delta := metadata.NewDelta(s.image.Load())
-			for _, r := range records {
-				if err := delta.Replay(r); err != nil {
-					t.Fatal(err)
-				}
-			}
+			delta := imagetest.Delta(t, s.image.Load(), records...)
 			s.Apply(delta, delta.Apply(s.image.Load().Offset()+1, 1, 0))
 		}
 		topic, replicas := protocol.UUID{1}, []protocol.NodeID{2}

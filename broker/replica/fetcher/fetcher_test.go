@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -119,12 +120,7 @@ func runWith(t *testing.T, partitions int, config storage.LogConfig, do func(w *
 
 func (w *world) replay(t *testing.T, recs ...record.Record) {
 	t.Helper()
-	delta := metadata.NewDelta(w.img)
-	for _, rec := range recs {
-		if err := delta.Replay(rec); err != nil {
-			t.Fatal(err)
-		}
-	}
+	delta := imagetest.Delta(t, w.img, recs...)
 	w.img = delta.Apply(w.img.Offset()+1, 1, 0)
 	w.manager.Apply(delta, w.img)
 }

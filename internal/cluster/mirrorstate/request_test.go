@@ -3,6 +3,7 @@ package mirrorstate
 import (
 	"testing"
 
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -29,12 +30,7 @@ func TestAMirrorReservesItsNamesUntilAllTopicsArePromoted(t *testing.T) {
 			records = append(records, &record.Topic{Name: name, TopicID: protocol.UUID{byte(i + 1)}},
 				&record.Config{ResourceType: metadata.ResourceTopic, ResourceName: name, Name: TopicKey, Value: &value})
 		}
-		delta := metadata.NewDelta(metadata.Empty())
-		for _, rec := range records {
-			if err := delta.Replay(rec); err != nil {
-				t.Fatal(err)
-			}
-		}
+		delta := imagetest.Delta(t, metadata.Empty(), records...)
 		reserver := Reservations(delta.Apply(0, 0, 0))
 		for topic, want := range map[string]string{"orders": tt.want, "orders2": "", protocol.OffsetsTopic: ""} {
 			if got := reserver(topic); got != want {

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 )
@@ -24,12 +25,7 @@ func TestEnablingELRThatLowersTheMinimumIsDescribed(t *testing.T) {
 				records = append(records, &record.Config{ResourceType: metadata.ResourceBroker, ResourceName: name, Name: minISRKey, Value: &value})
 			}
 		}
-		delta := metadata.NewDelta(metadata.Empty())
-		for _, r := range records {
-			if err := delta.Replay(r); err != nil {
-				t.Fatal(err)
-			}
-		}
+		delta := imagetest.Delta(t, metadata.Empty(), records...)
 		if got := LoweredByELR(delta.Apply(5, 1, 0)); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
 			t.Errorf("%+v: got %q", c, got)
 		}

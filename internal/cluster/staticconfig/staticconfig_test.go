@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -29,13 +30,7 @@ func imageOf(t *testing.T, stored, broker string, controllers ...string) *metada
 	for key, value := range settingsOf(stored) {
 		records = append(records, &record.Config{ResourceType: metadata.ResourceBroker, Name: key, Value: &value})
 	}
-	delta := metadata.NewDelta(metadata.Empty())
-	for _, rec := range records {
-		if err := delta.Replay(rec); err != nil {
-			t.Fatal(err)
-		}
-	}
-	return delta.Apply(9, 1, 0)
+	return imagetest.Delta(t, metadata.Empty(), records...).Apply(9, 1, 0)
 }
 
 func expectOne(t *testing.T, name string, got []string, want string) {

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/internal/remote/objectstore/memstore"
@@ -69,16 +70,13 @@ func (b Backup) values(t testing.TB, topic *Topic, from int64) (text string, err
 
 // writeSample writes the contents of testdata/v1.
 func writeSample(t testing.TB, b Backup) *Point {
-	delta := metadata.NewDelta(metadata.Empty())
-	for _, rec := range []record.Record{
+	delta := imagetest.Delta(t, metadata.Empty(),
 		&record.FeatureLevel{Name: feature.MetadataVersion, Level: 30},
 		&record.Topic{Name: "orders", TopicID: protocol.UUID{2}},
 		&record.Config{ResourceType: metadata.ResourceTopic, ResourceName: "orders", Name: "retention.ms", Value: new("5")},
 		&record.Config{ResourceType: metadata.ResourceBroker, ResourceName: "1", Name: "listener.name.x.ssl.key.password", Value: new("HUSH")},
 		&record.DelegationToken{TokenID: "HUSH"},
-	} {
-		must(0, delta.Replay(rec))
-	}
+	)
 	page := must(b.WritePage(t.Context(), NewObject(1000, 7, 3), []Extent{b.extent(t, NewObject(1000, 7, 1), 0, 3, 0), b.extent(t, NewObject(1000, 7, 2), 3, 5, 0)}))
 	tail := b.extent(t, NewObject(2000, 7, 4), 5, 7, 0)
 	b.set(t, b.DataKey(tail.Object), append([]byte("other"), must(b.readAll(t.Context(), tail.Range))...))

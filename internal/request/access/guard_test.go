@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/auth"
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
@@ -64,16 +65,13 @@ func TestRequestsWaitForTheACLs(t *testing.T) {
 
 func TestRestoreNeedsAlterOnTheCluster(t *testing.T) {
 	for op, want := range map[kmsg.ACLOperation]bool{create: false, alterConfigs: false, alter: true, clusterAction: true} {
-		delta, loaded := metadata.NewDelta(metadata.Empty()), make(chan struct{})
+		loaded := make(chan struct{})
 		close(loaded)
 		// Without an ACL on the topic, everyone may do everything with it.
-		if err := delta.Replay(&record.AccessControlEntry{
+		img := imagetest.Delta(t, metadata.Empty(), &record.AccessControlEntry{
 			ResourceType: int8(kmsg.ACLResourceTypeCluster), ResourceName: auth.ClusterName, PatternType: int8(kmsg.ACLResourcePatternTypeLiteral),
 			Principal: "User:alice", Host: "*", Operation: int8(op), PermissionType: int8(kmsg.ACLPermissionTypeAllow),
-		}); err != nil {
-			t.Fatal(err)
-		}
-		img := delta.Apply(0, 0, 0)
+		}).Apply(0, 0, 0)
 		g := New(Config{Authorizer: auth.Authorizer{AllowIfNoACL: true}, Image: func() *metadata.Image { return img }, Loaded: loaded, Log: zerolog.Nop()})
 		serve := func(body kmsg.Request) kmsg.Response {
 			api := g.Protect(protocol.ControllerListener, []server.API{server.Serve(kmsg.Key(body.Key()), succeed)})[0]

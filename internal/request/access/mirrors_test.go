@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/auth"
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
@@ -36,14 +37,9 @@ func TestMirrorsNeedOnlyPermissionsOnTheCluster(t *testing.T) {
 				Principal: "User:alice", Host: "*", Operation: int8(op), PermissionType: int8(kmsg.ACLPermissionTypeAllow),
 			})
 		}
-		delta, loaded := metadata.NewDelta(metadata.Empty()), make(chan struct{})
+		loaded := make(chan struct{})
 		close(loaded)
-		for _, rec := range records {
-			if err := delta.Replay(rec); err != nil {
-				t.Fatal(err)
-			}
-		}
-		img := delta.Apply(0, 0, 0)
+		img := imagetest.Delta(t, metadata.Empty(), records...).Apply(0, 0, 0)
 		expect := func(want, allowIfNoACL bool, kind protocol.ListenerKind, body kmsg.Request) {
 			t.Helper()
 			g := New(Config{Authorizer: auth.Authorizer{AllowIfNoACL: allowIfNoACL}, Image: func() *metadata.Image { return img }, Loaded: loaded, Log: zerolog.Nop()})

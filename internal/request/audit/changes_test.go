@@ -18,6 +18,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/internal/request/refusal"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/internal/wire/logreport"
@@ -40,10 +41,7 @@ type watched struct {
 }
 
 func newWatched(t *testing.T) watched {
-	delta := metadata.NewDelta(metadata.Empty())
-	if err := delta.Replay(&record.Topic{Name: "orders", TopicID: ordersID}); err != nil {
-		t.Fatal(err)
-	}
+	delta := imagetest.Delta(t, metadata.Empty(), &record.Topic{Name: "orders", TopicID: ordersID})
 	img, path := delta.Apply(0, 0, 0), filepath.Join(t.TempDir(), "audit")
 	log := open(t, Config{Path: path, MaxBytes: 1 << 30, Image: func() *metadata.Image { return img }}, zerolog.Nop())
 	return watched{t: t, log: log, path: path}

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/auth"
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/internal/request/access"
 	"github.com/klamm/klamm/internal/wire/liveness"
 	"github.com/klamm/klamm/metadata"
@@ -57,10 +58,7 @@ func (w *world) set(entity string, kind Kind, value float64) {
 			r.Entity[len(r.Entity)-1].Name = &name
 		}
 	}
-	delta := metadata.NewDelta(w.img)
-	if err := delta.Replay(r); err != nil {
-		w.t.Fatal(err)
-	}
+	delta := imagetest.Delta(w.t, w.img, r)
 	w.img = delta.Apply(w.img.Offset()+1, 1, 0)
 	w.Publish(delta, w.img)
 }

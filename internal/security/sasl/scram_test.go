@@ -12,6 +12,7 @@ import (
 
 	"github.com/klamm/klamm/auth/scram"
 	"github.com/klamm/klamm/internal/base/login"
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/metadata/record"
@@ -29,12 +30,7 @@ func credential(t testing.TB, user, password string, hash scram.Mechanism) *reco
 }
 
 func image(t *testing.T, records ...record.Record) *metadata.Image {
-	delta := metadata.NewDelta(metadata.Empty())
-	for _, rec := range append([]record.Record{&record.FeatureLevel{Name: feature.MetadataVersion, Level: int16(feature.Latest)}}, records...) {
-		if err := delta.Replay(rec); err != nil {
-			t.Fatal(err)
-		}
-	}
+	delta := imagetest.Delta(t, metadata.Empty(), append([]record.Record{&record.FeatureLevel{Name: feature.MetadataVersion, Level: int16(feature.Latest)}}, records...)...)
 	return delta.Apply(10, 1, 0)
 }
 
