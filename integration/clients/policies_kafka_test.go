@@ -13,7 +13,6 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
-	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 )
@@ -202,7 +201,6 @@ func addPolicyPlugin(t *testing.T, nodes []*harness.Node) {
 // startWithRules returns the clients of a super user and of alice.
 func startWithRules(t *testing.T, kind harness.Kind) (admin, alice *harness.World) {
 	t.Helper()
-	nodelog.Expect(t, "denied a request") // until the change has reached every node
 	s := harness.NewSecurity(t, "SASL_PLAINTEXT", "PLAIN")
 	c := harness.ConfiguredCluster(t, kind, 2, s.Settings(harness.Authorizer...)...)
 	for _, n := range c.Nodes {

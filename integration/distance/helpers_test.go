@@ -71,9 +71,7 @@ func startTwoBrokers(t *testing.T, roundTrip time.Duration, settings ...string) 
 // create creates a topic with one partition.
 func (w *world) create(topic string, minISR int, replicas ...int32) {
 	w.T.Helper()
-	wanted := requests.TopicOn(topic, [][]int32{replicas}, fmt.Sprint("min.insync.replicas=", minISR))
-	resp := harness.Ask[*kmsg.CreateTopicsResponse](w.World, requests.CreateTopics(wanted))
-	check.NoError(w.T, kerr.ErrorForCode(resp.Topics[0].ErrorCode))
+	clustertest.Create(w.World, requests.TopicOn(topic, [][]int32{replicas}, fmt.Sprint("min.insync.replicas=", minISR)))
 	w.AwaitISR(topic, replicas...)
 }
 

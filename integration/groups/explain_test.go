@@ -15,7 +15,6 @@ import (
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/integration/internal/grouptest"
-	"github.com/klamm/klamm/integration/internal/nodelog"
 )
 
 // report has the JSON fields that users rely on.
@@ -140,7 +139,6 @@ func TestExplainClassicGroupKeepsClientsTextHarmless(t *testing.T) {
 
 func TestExplainRefusals(t *testing.T) {
 	t.Parallel()
-	nodelog.Expect(t, "denied a request")
 	security := harness.NewSecurity(t, "SASL_PLAINTEXT", "PLAIN")
 	n := security.Start(slices.Concat(lagSettings, harness.Authorizer)...)
 	w := newObserved(t, &harness.Cluster{Nodes: []*harness.Node{n}}, security.Options("admin")...)

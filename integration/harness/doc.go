@@ -12,7 +12,8 @@
 // client program, written in a Language.
 //
 // A test fails if one of its nodes logs a warning or an error before any fault. Package nodelog says how
-// a test declares a fault or an expected line.
+// a test declares a fault or an expected line. Until that fault, the helpers of a World that change the metadata
+// return only when all running brokers have replayed the change (replayed.go).
 //
 // Start reading at node.go, then cluster.go.
 package harness

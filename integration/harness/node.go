@@ -47,6 +47,7 @@ type Node struct {
 	Kind Kind
 
 	t       *testing.T
+	id      int32
 	dir     string   // holds server.properties, data and log
 	binary  string   // of klamm; "" means the one under test
 	options []string // of storage format
@@ -133,7 +134,7 @@ var singleReplicas = []string{
 func StartDev(t *testing.T) *Node {
 	t.Helper()
 	NotInProduction(t, "development mode")
-	n := &Node{t: t, dir: t.TempDir(), Address: "localhost:" + FreePort(t)}
+	n := &Node{t: t, id: 1, dir: t.TempDir(), Address: "localhost:" + FreePort(t)}
 	n.command = []string{Binary(t), "server", "--dev", "--data", n.Data(), "--listen", n.Address}
 	n.endWithTest(1)
 	n.Restart()
@@ -154,6 +155,7 @@ func (n *Node) format(id int, settings []string) {
 func (n *Node) configure(id int, settings []string) {
 	t := n.t
 	t.Helper()
+	n.id = int32(id)
 	settings = withTier(t, n.Kind, filepath.Dir(n.dir), settings) // the nodes of a test share that directory
 	var roles, listeners []string
 	if n.Address != "" {

@@ -39,7 +39,7 @@ func (s *Shared) Node(t *testing.T, settings ...string) *Node {
 	} else {
 		s.node.watchLogDuring(t)
 	}
-	return &Node{t: t, dir: s.node.dir, Address: s.node.Address, Controller: s.node.Controller}
+	return &Node{t: t, id: s.node.id, dir: s.node.dir, Address: s.node.Address, Controller: s.node.Controller, shared: true}
 }
 
 // End kills the process. If tests have failed, it keeps the log and prints its path.

@@ -14,10 +14,6 @@ import (
 	"github.com/klamm/klamm/integration/internal/nodelog"
 )
 
-// hangUps are the warnings about a client that closes its connection during the TLS handshake. Any client may
-// do that when it shuts down. A node must warn of it, because some clients reject a certificate in the same way.
-var hangUps = []string{"TLS handshake: EOF", "TLS handshake: unexpected EOF", "TLS handshake: read tcp", "TLS handshake: write tcp"}
-
 // watchLog makes the warnings of the node's next process fail the test, if it runs the binary under test.
 func (n *Node) watchLog() {
 	if n.watched == nil {
@@ -38,7 +34,6 @@ func (n *Node) watchLog() {
 // watchLogDuring makes a test that uses the node responsible for the node's warnings.
 func (n *Node) watchLogDuring(t testing.TB) {
 	n.watched.Watch(t)
-	nodelog.Expect(t, hangUps...)
 	nodelog.Expect(t, "slow controller event") // A busy test machine can preempt any event for that long.
 }
 

@@ -69,13 +69,16 @@ func (w *World) Within() context.Context {
 	return ctx
 }
 
-// Ask sends a request with the client's own retries.
+// Ask sends a request with the client's own retries. Until the test's first fault, a request that changes
+// the metadata returns only when all running brokers have replayed the change. After a fault, a test names the
+// brokers that it waits for, as with AwaitISR. A test of stale metadata bypasses the wait with World.Client.
 func Ask[R kmsg.Response](w *World, req kmsg.Request) R {
 	w.T.Helper()
 	resp, err := w.Client.Request(w.Within(), req)
 	if err != nil {
 		w.T.Fatalf("%s: %v", kmsg.NameForKey(req.Key()), err)
 	}
+	w.awaitChange(req)
 	return resp.(R)
 }
 
@@ -86,6 +89,7 @@ func AskAt[R kmsg.Response](w *World, id int32, req kmsg.Request) R {
 	if err != nil {
 		w.T.Fatalf("%s at broker %d: %v", kmsg.NameForKey(req.Key()), id, err)
 	}
+	w.awaitChange(req)
 	return resp.(R)
 }
 
@@ -124,7 +128,9 @@ func created(w *World, topic string, resp *kmsg.CreateTopicsResponse) {
 			w.T.Fatalf("create %s: %v: %v", topic, code, r.ErrorMessage)
 		}
 	}
-	tiertest.AfterCreate(w.T, w.Client, topic)
+	if tiertest.AfterCreate(w.T, w.Client, topic) {
+		w.maybeAwaitReplayed()
+	}
 }
 
 // TopicID returns the ID of a topic, which is zero before Kafka 2.8. It waits until a broker knows the topic.

@@ -16,7 +16,6 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
-	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/rawconn"
 )
 
@@ -32,7 +31,6 @@ func request(key, version int16, body ...byte) []byte {
 // bounded.
 func TestBadInput(t *testing.T) {
 	t.Parallel()
-	nodelog.Expect(t, "after an invalid request")
 	n := harness.Start(t, "socket.request.max.bytes=1048576")
 	w := startBeside(n)
 	w.AwaitMore(1000)

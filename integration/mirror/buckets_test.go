@@ -12,6 +12,7 @@ import (
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/integration/internal/mirrortest"
 	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/integration/internal/tiertest"
@@ -64,7 +65,7 @@ func TestMirroredTopicIsTieredBackedUpAndRestored(t *testing.T) {
 	source, target := m.Source.World, m.Target
 	topics := []string{"local", "tiered"}
 	for _, topic := range topics {
-		create(source, topic, 1)
+		clustertest.CreateOnAll(source, topic, 1)
 		transact(source, topic, "first")
 	}
 	m.Create(".*", ".*")
@@ -102,10 +103,10 @@ func TestRestoredTopicIsMirrored(t *testing.T) {
 	settings, asSource := withBackup(t)
 	lost := mirrortest.StartSource(t, mirrortest.SourceConfig{Settings: settings}).World
 	topics := []string{"local", "tiered", "split"}
-	create(lost, "local", 1)
+	clustertest.CreateOnAll(lost, "local", 1)
 	// The last transaction begins in a remote segment, and its marker is in the active one.
-	create(lost, "split", 1, "remote.storage.enable=true", "segment.ms=1")
-	create(lost, "tiered", 1, tiertest.Eager...)
+	clustertest.CreateOnAll(lost, "split", 1, "remote.storage.enable=true", "segment.ms=1")
+	clustertest.CreateOnAll(lost, "tiered", 1, tiertest.Eager...)
 	for _, topic := range topics {
 		transact(lost, topic, "first")
 	}

@@ -31,7 +31,7 @@ func TestNothingExpiresWhileTheSourceIsDown(t *testing.T) {
 	m.AwaitOutput(health, "old", source.Nodes[0].Address)
 	m.AwaitOutput(status, "?")
 
-	create(target, "witness", 1, "retention.ms=1")
+	clustertest.CreateOnAll(target, "witness", 1, "retention.ms=1")
 	for end := range int64(2) {
 		mirrortest.Write(target, "witness", 0, "expires")
 		target.Await("a pass of retention", func() bool { return mirrortest.LogStart(target, "witness", 0) > end })
@@ -48,7 +48,6 @@ func TestNothingExpiresWhileTheSourceIsDown(t *testing.T) {
 func TestSourceDeniesAccess(t *testing.T) {
 	harness.Soak(t)
 	t.Parallel()
-	nodelog.Expect(t, "denied a request")
 	nodelog.Expect(t, "TOPIC_AUTHORIZATION_FAILED")
 	nodelog.Expect(t, "SASL_AUTHENTICATION_FAILED")
 	s := mirrortest.StartSource(t, mirrortest.SourceConfig{Secured: true})
@@ -91,7 +90,6 @@ func TestAccessIsCopiedOnlyOnRequest(t *testing.T) {
 	m.Target = mirrortest.NewWorld(t, harness.StartProduction(t, 1, m.Settings(1)...))
 	clustertest.Allow(s.World, requests.Allow(kmsg.ACLResourceTypeTopic, "orders", "User:carol", kmsg.ACLOperationRead))
 	mirrorThree(m, "orders")
-	nodelog.Expect(t, "denied a request")
 	m.Run(1, "mirror copy-access old $S --yes", "CLUSTER_AUTHORIZATION_FAILED")
 	check.Equal(t, "the target has the ACL", strings.Contains(m.Run(0, "acl list"), "carol"), false)
 
@@ -124,7 +122,7 @@ func TestAnotherClusterIsNotCopied(t *testing.T) {
 	other := mirrortest.StartSource(t, mirrortest.SourceConfig{Proxied: true, ClusterID: otherID})
 	m := mirrortest.Start(s, 1)
 	source, target := mirrorThree(m, "orders")
-	create(other.World, "orders", 1)
+	clustertest.CreateOnAll(other.World, "orders", 1)
 	records := append(mirrortest.Read(source, "orders", mirrortest.ReadCommitted), &kgo.Record{Topic: "orders", Value: []byte("foreign")})
 	check.NoError(t, other.Client.ProduceSync(other.Within(), records...).FirstErr())
 
@@ -149,7 +147,7 @@ func TestSourceLosesItsDisks(t *testing.T) {
 	source.Nodes[0].Wipe()
 	source.Nodes[0].Restart()
 	source = mirrortest.NewWorld(t, source.Cluster)
-	create(source, "orders", 1)
+	clustertest.CreateOnAll(source, "orders", 1)
 	mirrortest.Write(source, "orders", 0, "v", "w", "x", "y", "z")
 	mustStop(m, "orders", three)
 	m.Run(0, failover)

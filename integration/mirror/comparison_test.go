@@ -12,7 +12,6 @@ import (
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/integration/internal/mirrortest"
-	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/integration/internal/tiertest"
 )
@@ -50,7 +49,7 @@ func TestEveryCommandNamesWhatTheMoveLeavesBehind(t *testing.T) {
 	clustertest.Allow(s.World, requests.Allow(kmsg.ACLResourceTypeTopic, "orders", "User:carol", kmsg.ACLOperationRead))
 	createWithRecords(s.World, "orders", 3, "segment.jitter.ms=1")
 	createWithRecords(s.World, "ledger", 3)
-	create(m.Target, "ledger", 1)
+	clustertest.CreateOnAll(m.Target, "ledger", 1)
 
 	findings := []string{"segment.jitter.ms", "authorizer", "ledger"}
 	m.Run(0, "mirror create old --topics .* --groups .* $S --yes", findings...)
@@ -82,7 +81,6 @@ func TestCommandsWarnOfFewerReplicasThanTheSourceHas(t *testing.T) {
 
 func TestStatusHidesNamesThatThePrincipalMayNotDescribe(t *testing.T) {
 	t.Parallel()
-	nodelog.Expect(t, "denied a request") // until the change has reached every node
 	m := mirrortest.New(mirrortest.StartSource(t, mirrortest.SourceConfig{}))
 	security := harness.NewSecurity(t, "SASL_PLAINTEXT", "PLAIN")
 	m.Target = mirrortest.NewWorld(t, security.StartCluster(1, m.Settings(1, harness.Authorizer...)...), security.Options("admin")...)
@@ -104,8 +102,8 @@ func TestStatusHidesNamesThatThePrincipalMayNotDescribe(t *testing.T) {
 	}
 	createWithRecords(source, "orders", 1000)
 	source.Commit("payroll", "orders", 100)
-	create(source, "salaries", 1)
-	create(target, "salaries", 1)
+	clustertest.CreateOnAll(source, "salaries", 1)
+	clustertest.CreateOnAll(target, "salaries", 1)
 	m.Run(0, "mirror create old --topics .* --groups .* $S --yes"+as("admin"))
 	mustHide("salaries")
 

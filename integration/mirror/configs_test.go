@@ -33,8 +33,8 @@ func TestCopyHasAtLeastTheReplicasOfItsSource(t *testing.T) {
 func TestCopyGetsTheSegmentAgeThatItsSourceSets(t *testing.T) {
 	t.Parallel()
 	m := mirrortest.Start(mirrortest.StartSource(t, mirrortest.SourceConfig{}), 1, "log.roll.ms=7200000")
-	create(m.Source.World, "orders", 1, "segment.ms=600000")
-	create(m.Source.World, "plain", 1)
+	clustertest.CreateOnAll(m.Source.World, "orders", 1, "segment.ms=600000")
+	clustertest.CreateOnAll(m.Source.World, "plain", 1)
 	mirrorAll(m, "orders", "plain")
 	check.Equal(t, "segment.ms of orders", configOf(m.Target, "orders", "segment.ms"), "600000")
 	check.Equal(t, "segment.ms of plain", configOf(m.Target, "plain", "segment.ms"), "7200000")
@@ -121,7 +121,7 @@ func TestCopiedConfigIsCorrectedDuringAPause(t *testing.T) {
 	m.Run(0, correct)
 	mustNotMention(t, m.Run(0, failover), "retention")
 
-	create(target, "witness", 1, "retention.ms=1")
+	clustertest.CreateOnAll(target, "witness", 1, "retention.ms=1")
 	for end := range int64(2) {
 		mirrortest.Write(target, "witness", 0, "expires")
 		target.Await("a pass of retention", func() bool { return mirrortest.LogStart(target, "witness", 0) > end })

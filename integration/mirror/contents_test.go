@@ -42,7 +42,7 @@ func TestEveryMessageFormatIsCopied(t *testing.T) {
 		for kind, config := range map[string]string{"plain": "cleanup.policy=delete", "stamped": "message.timestamp.type=LogAppendTime", "compacted": "cleanup.policy=compact"} {
 			topic := kind + "-" + format
 			topics = append(topics, topic)
-			create(source, topic, 1, "message.format.version="+format, config, "segment.bytes=1500", "min.cleanable.dirty.ratio=0")
+			clustertest.CreateOnAll(source, topic, 1, "message.format.version="+format, config, "segment.bytes=1500", "min.cleanable.dirty.ratio=0")
 		}
 	}
 	write := func(round int) {
@@ -79,7 +79,7 @@ func TestEveryMessageFormatIsCopied(t *testing.T) {
 	m.Promote()
 
 	// Records without a timestamp must not count as ancient.
-	create(m.Target, "witness", 1, "retention.ms=1")
+	clustertest.CreateOnAll(m.Target, "witness", 1, "retention.ms=1")
 	for end := range int64(2) {
 		mirrortest.Write(m.Target, "witness", 0, "expires")
 		m.Target.Await("a pass of retention", func() bool { return mirrortest.LogStart(m.Target, "witness", 0) > end })
@@ -104,7 +104,7 @@ func TestUnusualTopicsOfKafkaAreCopied(t *testing.T) {
 	t.Run("tiered", func(t *testing.T) {
 		m := mirrortest.Start(s.For(t), 1)
 		source := m.Source.World
-		create(source, "tiered", 3, tiertest.Eager...)
+		clustertest.CreateOnAll(source, "tiered", 3, tiertest.Eager...)
 		transact(source, "tiered", "first")
 		for partition := range int32(3) {
 			mirrortest.Write(source, "tiered", partition, "a", "b")
@@ -122,7 +122,7 @@ func TestUnusualTopicsOfKafkaAreCopied(t *testing.T) {
 	t.Run("compacted transactions", func(t *testing.T) {
 		m := mirrortest.Start(s.For(t), 1)
 		source := m.Source.World
-		create(source, "store", 1, harness.EagerCompaction...)
+		clustertest.CreateOnAll(source, "store", 1, harness.EagerCompaction...)
 		producer := source.NewClient(kgo.TransactionalID("store"))
 		for i, key := range "abab" {
 			check.NoError(t, producer.BeginTransaction())
@@ -149,7 +149,7 @@ func TestUnusualTopicsOfKafkaAreCopied(t *testing.T) {
 			"message.timestamp.before.max.ms=60000",
 		}
 		for i, config := range configs {
-			create(m.Source.World, fmt.Sprint("config-", i), 1, config)
+			clustertest.CreateOnAll(m.Source.World, fmt.Sprint("config-", i), 1, config)
 			mirrortest.Write(m.Source.World, fmt.Sprint("config-", i), 0, "key=value")
 		}
 		m.Create("config-.*", "none")
@@ -165,7 +165,7 @@ func TestUnusualTopicsOfKafkaAreCopied(t *testing.T) {
 	t.Run("large batch", func(t *testing.T) {
 		m := mirrortest.Start(s.For(t), 3)
 		source := m.Source.World
-		create(source, "large", 1, "max.message.bytes=30000000")
+		clustertest.CreateOnAll(source, "large", 1, "max.message.bytes=30000000")
 		clustertest.Write(source, "large", []clustertest.Record{{Value: strings.Repeat("x", 20<<20)}},
 			kgo.ProducerBatchMaxBytes(30_000_000), kgo.ProducerBatchCompression(kgo.NoCompression()))
 		source.SetTopicConfigs("large", "max.message.bytes=1000")
@@ -179,7 +179,7 @@ func TestUnusualTopicsOfKafkaAreCopied(t *testing.T) {
 	t.Run("quota", func(t *testing.T) {
 		m := mirrortest.Start(s.For(t), 1)
 		source := m.Source.World
-		create(source, "limited", 2)
+		clustertest.CreateOnAll(source, "limited", 2)
 		for range 3 {
 			clustertest.Write(source, "limited", clustertest.Sample(10_000), kgo.ProducerBatchCompression(kgo.NoCompression()))
 		}

@@ -22,8 +22,8 @@ func TestMirrorFollowsItsSource(t *testing.T) {
 	s := mirrortest.StartSource(t, mirrortest.SourceConfig{Settings: []string{"log.retention.ms=987654321"}})
 	m := mirrortest.Start(s, 3)
 	source, target := s.World, m.Target
-	create(source, "orders", 1, "max.message.bytes=123456")
-	create(source, "private", 1)
+	clustertest.CreateOnAll(source, "orders", 1, "max.message.bytes=123456")
+	clustertest.CreateOnAll(source, "private", 1)
 	mirrortest.Write(source, "orders", 0, "a", "b", "c")
 	check.Equal(t, "DeleteRecords", deleteRecords(source, "orders", 1), protocol.None)
 	m.Create("orders|later", ".*")
@@ -35,7 +35,7 @@ func TestMirrorFollowsItsSource(t *testing.T) {
 	for _, codec := range clustertest.Codecs {
 		clustertest.Write(source, "orders", clustertest.Sample(200), kgo.ProducerBatchCompression(codec))
 	}
-	create(source, "later", 2, "message.timestamp.type=LogAppendTime")
+	clustertest.CreateOnAll(source, "later", 2, "message.timestamp.type=LogAppendTime")
 	mirrortest.Write(source, "later", 1, "d")
 	check.Equal(t, "CreatePartitions", growTo(source, "orders", 3), protocol.None)
 	mirrortest.Write(source, "orders", 2, "e")
@@ -62,7 +62,7 @@ func TestMirrorFollowsItsSource(t *testing.T) {
 func TestTransactionsAreCopiedAsTheyEnd(t *testing.T) {
 	t.Parallel()
 	m, source, target := start(t)
-	create(source, "orders", 1)
+	clustertest.CreateOnAll(source, "orders", 1)
 	m.Create(".*", ".*")
 	for _, version := range txntest.Protocols {
 		p := txntest.Start(source, "ended-"+version.String(), version)
@@ -93,7 +93,7 @@ func TestTransactionsAreCopiedAsTheyEnd(t *testing.T) {
 func TestCompactedTopicIsCopiedWithItsGaps(t *testing.T) {
 	t.Parallel()
 	m, source, target := start(t, "log.cleaner.backoff.ms=50")
-	create(source, "prices", 1, "cleanup.policy=compact", "max.compaction.lag.ms=100")
+	clustertest.CreateOnAll(source, "prices", 1, "cleanup.policy=compact", "max.compaction.lag.ms=100")
 	mirrortest.Write(source, "prices", 0, "tea=1", "jam=1", "tea=2", "rum=1", "jam=")
 	source.Await("compaction", func() bool { return mirrortest.Values(source, "prices") == "2:tea=2 3:rum=1 4:jam=" })
 	m.Create(".*", ".*")
@@ -108,11 +108,11 @@ func TestCompactedTopicIsCopiedWithItsGaps(t *testing.T) {
 func TestMirroredTopicRefusesChanges(t *testing.T) {
 	t.Parallel()
 	m, source, target := start(t)
-	create(source, "orders", 1)
+	clustertest.CreateOnAll(source, "orders", 1)
 	mirrortest.Write(source, "orders", 0, "a", "b")
-	create(source, "taken", 1)
+	clustertest.CreateOnAll(source, "taken", 1)
 	mirrortest.Write(source, "taken", 0, "theirs")
-	create(target, "taken", 1)
+	clustertest.CreateOnAll(target, "taken", 1)
 	m.Create(".*", ".*")
 	m.AwaitCopy("orders")
 
@@ -147,7 +147,7 @@ func TestMirroredTopicRefusesChanges(t *testing.T) {
 func TestConsumerThatHasMovedIsNotRewound(t *testing.T) {
 	t.Parallel()
 	m, source, target := start(t)
-	create(source, "orders", 1)
+	clustertest.CreateOnAll(source, "orders", 1)
 	mirrortest.Write(source, "orders", 0, "a", "b", "c", "d")
 	source.Commit("moved", "orders", 1)
 	source.Commit("staying", "orders", 1)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/integration/internal/grouptest"
 	"github.com/klamm/klamm/integration/internal/mirrortest"
 	"github.com/klamm/klamm/integration/internal/nodelog"
@@ -22,7 +23,7 @@ func TestDeletedTopicsAreKeptAndDoNotHideAMissingOne(t *testing.T) {
 	var deleted []string
 	for i := range mirrorstate.MaxProblems + 5 {
 		deleted = append(deleted, fmt.Sprintf("audit%02d", i))
-		create(source, deleted[i], 1, "retention.bytes=1")
+		clustertest.CreateOnAll(source, deleted[i], 1, "retention.bytes=1")
 		mirrortest.Write(source, deleted[i], 0, "a", "b", "c")
 	}
 	mirrorAll(m, append(deleted, "orders")...)
@@ -45,7 +46,7 @@ func TestDeletedTopicsAreKeptAndDoNotHideAMissingOne(t *testing.T) {
 
 	nodelog.Expect(t, "POLICY_VIOLATION")
 	m.Run(0, "config set brokers klamm.policy.max.partitions=4")
-	create(source, "payments", 8)
+	clustertest.CreateOnAll(source, "payments", 8)
 	const missing = "create the topic payments"
 	m.AwaitOutput(health, missing)
 	m.Run(1, status, missing)
@@ -62,7 +63,7 @@ func TestDeletedTopicsAreKeptAndDoNotHideAMissingOne(t *testing.T) {
 func TestPromotionLeavesOutKeptTopics(t *testing.T) {
 	t.Parallel()
 	m, source, target := start(t)
-	create(source, "audit", 1)
+	clustertest.CreateOnAll(source, "audit", 1)
 	mirrortest.Write(source, "audit", 0, "a", "b", "c")
 	createWithRecords(source, "orders", 3)
 	mirrorAll(m, "audit", "orders")

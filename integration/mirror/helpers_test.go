@@ -37,25 +37,10 @@ func start(t *testing.T, settings ...string) (m *mirrortest.Mirror, source, targ
 	return m, m.Source.World, m.Target
 }
 
-// create creates a topic with a replica on every broker. It waits for the deletion of an earlier topic.
-func create(w *harness.World, topic string, partitions int32, configs ...string) {
-	w.T.Helper()
-	req := requests.CreateTopics(requests.Topic(topic, partitions, int16(len(w.Nodes)), configs...))
-	w.Await("the creation of "+topic, func() bool {
-		err := kerr.ErrorForCode(harness.Ask[*kmsg.CreateTopicsResponse](w, req).Topics[0].ErrorCode)
-		if errors.Is(err, kerr.TopicAlreadyExists) {
-			return false
-		}
-		check.NoError(w.T, err)
-		return true
-	})
-	w.Ends(topic)
-}
-
 // createWithRecords creates a topic with one partition, and writes records to it.
 func createWithRecords(w *harness.World, topic string, count int, configs ...string) {
 	w.T.Helper()
-	create(w, topic, 1, configs...)
+	clustertest.CreateOnAll(w, topic, 1, configs...)
 	clustertest.Write(w, topic, clustertest.Sample(count))
 }
 

@@ -46,7 +46,7 @@ func mustPromoteOnlyOrders(m *mirrortest.Mirror) {
 func TestTopicIsPromotedBesideAnOpenTransaction(t *testing.T) {
 	t.Parallel()
 	m, source, target := start(t)
-	create(source, "scratch", 1)
+	clustertest.CreateOnAll(source, "scratch", 1)
 	consumerGroup.mirrorBilling(m, "scratch")
 	p := txntest.Start(source, "open", txntest.V2)
 	p.Send("scratch", 0, "open")
@@ -79,7 +79,7 @@ func TestTopicIsPromotedBesidePartitionsThatAPolicyRefuses(t *testing.T) {
 	nodelog.Expect(t, "POLICY_VIOLATION")
 	m := mirrortest.Start(mirrortest.StartSource(t, mirrortest.SourceConfig{}), 1, "klamm.policy.max.partitions=2")
 	source := m.Source.World
-	create(source, "scratch", 1)
+	clustertest.CreateOnAll(source, "scratch", 1)
 	consumerGroup.mirrorBilling(m, "scratch")
 	check.Equal(t, "CreatePartitions", growTo(source, "scratch", 3), protocol.None)
 	mirrortest.Write(source, "scratch", 2, "not copied")

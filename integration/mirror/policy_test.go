@@ -7,6 +7,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/integration/internal/mirrortest"
 	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/protocol"
@@ -18,8 +19,8 @@ func TestMirrorNamesTheTopicsThatThePoliciesRefuse(t *testing.T) {
 	nodelog.Expect(t, "POLICY_VIOLATION")
 	m := mirrortest.Start(mirrortest.StartSource(t, mirrortest.SourceConfig{}), 1, "klamm.policy.config.limits=retention.ms=..30d")
 	source := m.Source.World
-	create(source, "orders", 1)
-	create(source, "archive", 1, "retention.ms=-1")
+	clustertest.CreateOnAll(source, "orders", 1)
+	clustertest.CreateOnAll(source, "archive", 1, "retention.ms=-1")
 	source.Produce("orders", "a")
 	source.Produce("archive", "a")
 
@@ -40,12 +41,12 @@ func TestMirrorUnderPoliciesKeepsAProtectedTopic(t *testing.T) {
 	nodelog.Expect(t, "POLICY_VIOLATION")
 	m, source, target := start(t)
 	for _, w := range []*harness.World{source, target} {
-		create(w, "ledger", 1)
+		clustertest.CreateOnAll(w, "ledger", 1)
 	}
 	target.Produce("ledger", "own")
 	source.Produce("ledger", "foreign")
-	create(source, "wide", 3)
-	create(source, "orders", 1, "retention.ms=86400000")
+	clustertest.CreateOnAll(source, "wide", 3)
+	clustertest.CreateOnAll(source, "orders", 1, "retention.ms=86400000")
 	source.Produce("orders", "a", "b", "c")
 	m.Run(0, "config set brokers klamm.policy.max.partitions=2 klamm.policy.protected.topics=ledger|orders")
 
@@ -85,7 +86,7 @@ func TestMirrorFollowsTheLogStartOfAProtectedTopic(t *testing.T) {
 	harness.Soak(t)
 	t.Parallel()
 	m, source, target := start(t)
-	create(source, "orders", 1)
+	clustertest.CreateOnAll(source, "orders", 1)
 	source.Produce("orders", "a", "b", "c")
 	m.Run(0, "config set brokers klamm.policy.protected.topics=orders")
 	m.Run(0, "mirror create old $S --topics orders --yes", "a mirror deletes the records that its source has deleted")

@@ -122,7 +122,7 @@ func TestNewGroupWaitsAtTheLogStartBehindAnOpenTransaction(t *testing.T) {
 func trimBehindTransaction(m *mirrortest.Mirror, kind groupKind) *txntest.Producer {
 	source := m.Source.World
 	source.T.Helper()
-	create(source, "invoices", 1)
+	clustertest.CreateOnAll(source, "invoices", 1)
 	kind.mirrorBilling(m, "invoices")
 	p := txntest.Start(source, "open", txntest.V2)
 	p.Send("invoices", 0, "result")
@@ -191,7 +191,7 @@ func TestCopiedOffsetsOutlastTheirRetentionWhileTheSourceIsDown(t *testing.T) {
 	target := m.Target
 	consumerGroup.mirrorBilling(m)
 	s.Nodes[0].Kill()
-	create(target, "local", 1)
+	clustertest.CreateOnAll(target, "local", 1)
 	target.Commit("first-witness", "local", 0)
 	time.Sleep(5 * time.Second) // the second offset expires after the failover
 	target.Commit("second-witness", "local", 0)

@@ -23,7 +23,7 @@ import (
 func TestPromoteRefusesUntilTheSourceIsIdle(t *testing.T) {
 	t.Parallel()
 	m, source, target := start(t)
-	create(source, "orders", 1)
+	clustertest.CreateOnAll(source, "orders", 1)
 	m.Create(".*", ".*")
 	m.AwaitCopy("orders")
 
@@ -65,7 +65,7 @@ func TestPromoteRefusesARetentionThatTheSourceLacks(t *testing.T) {
 	t.Parallel()
 	nodelog.Expect(t, "cannot have the configs of its source")
 	m := mirrortest.Start(mirrortest.StartSource(t, mirrortest.SourceConfig{}), 1, "remote.log.storage.system.enable=true", "klamm.remote.url=file://"+t.TempDir())
-	create(m.Source.World, "orders", 1)
+	clustertest.CreateOnAll(m.Source.World, "orders", 1)
 	m.Create(".*", ".*")
 	m.AwaitCopy("orders")
 	m.Target.SetTopicConfigs("orders", "remote.storage.enable=true")
@@ -78,7 +78,7 @@ func TestPromoteRefusesARetentionThatTheSourceLacks(t *testing.T) {
 func TestFailoverAbortsOpenTransactionsAndKeepsProducersApart(t *testing.T) {
 	t.Parallel()
 	m, source, target := start(t)
-	create(source, "orders", 1)
+	clustertest.CreateOnAll(source, "orders", 1)
 	m.Create(".*", ".*")
 	theirs, ours := txntest.Start(source, "app", txntest.V2), txntest.Start(target, "app", txntest.V2)
 	check.Equal(t, "the producer ID on the target", ours.ID, theirs.ID)
@@ -105,7 +105,7 @@ func TestFailoverAbortsOpenTransactionsAndKeepsProducersApart(t *testing.T) {
 func TestShareGroupContinuesAfterPromotion(t *testing.T) {
 	t.Parallel()
 	m, source, target := start(t)
-	create(source, "jobs", 1)
+	clustertest.CreateOnAll(source, "jobs", 1)
 	mirrortest.Write(source, "jobs", 0, "a", "b", "c")
 	m.Create(".*", ".*")
 	grouptest.Configure(source, "workers", "share.auto.offset.reset", "earliest")
@@ -132,8 +132,8 @@ func TestLoopSkipsNoInputAfterFailover(t *testing.T) {
 	const inputs, padding = 3000, 4000
 	m := mirrortest.Start(mirrortest.StartSource(t, mirrortest.SourceConfig{}), 3, "klamm.mirror.max.bytes.per.second=200000")
 	source, target := m.Source.World, m.Target
-	create(source, "input", 1)
-	create(source, "output", 3)
+	clustertest.CreateOnAll(source, "input", 1)
+	clustertest.CreateOnAll(source, "output", 3)
 	var records []clustertest.Record
 	for n := range inputs {
 		records = append(records, clustertest.Record{Value: strconv.Itoa(n)})
@@ -192,7 +192,7 @@ func loop(w *harness.World, until int64, padding int) {
 func TestDifferenceThatVerifyFindsBlocksPromotion(t *testing.T) {
 	t.Parallel()
 	m, source, _ := start(t, "log.cleaner.backoff.ms=50")
-	create(source, "prices", 1, "cleanup.policy=compact", "segment.ms=100", "min.cleanable.dirty.ratio=0")
+	clustertest.CreateOnAll(source, "prices", 1, "cleanup.policy=compact", "segment.ms=100", "min.cleanable.dirty.ratio=0")
 	mirrortest.Write(source, "prices", 0, "tea=1", "jam=1")
 	m.Create(".*", ".*")
 	m.AwaitCopy("prices")

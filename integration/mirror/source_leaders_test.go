@@ -32,7 +32,7 @@ func TestMoveFromADistantKafkaWhoseLeadersChange(t *testing.T) {
 	})
 	m := mirrortest.Start(s, 3)
 	source, target := s.World, m.Target
-	create(source, "events", 3)
+	clustertest.CreateOnAll(source, "events", 3)
 	load := startLoad(source, "events", false)
 	stopConsumer := startCommittingConsumer(source, "billing", "events")
 	offsetsOn := func(w *harness.World) map[int32]int64 { return clustertest.CommittedOffsets(w, "billing", "events", 3) }

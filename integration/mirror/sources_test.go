@@ -56,7 +56,7 @@ func readsTheSameAfterKills(s *mirrortest.Source, legacy bool) {
 	t, source, m := s.T, s.World, mirrortest.New(s)
 	m.Target = mirrortest.NewWorld(t, harness.StartProduction(t, 3, m.Settings(3, "min.insync.replicas=2")...))
 	target := m.Target
-	create(source, "events", 3, "max.message.bytes=765432")
+	clustertest.CreateOnAll(source, "events", 3, "max.message.bytes=765432")
 	load := startLoad(source, "events", legacy)
 	load.awaitMore()
 	m.Create("events", "billing")

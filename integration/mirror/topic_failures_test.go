@@ -32,7 +32,7 @@ var topicFailures = []struct {
 // mirrorThree creates a topic with three records, and copies it.
 func mirrorThree(m *mirrortest.Mirror, topic string, configs ...string) (source, target *harness.World) {
 	m.Target.T.Helper()
-	create(m.Source.World, topic, 1, configs...)
+	clustertest.CreateOnAll(m.Source.World, topic, 1, configs...)
 	mirrortest.Write(m.Source.World, topic, 0, "a", "b", "c")
 	m.Create(topic, topic)
 	m.AwaitCopy(topic)
@@ -67,7 +67,7 @@ func recreatedTopicStops(m *mirrortest.Mirror, topic string) {
 	source, target := mirrorThree(m, topic)
 	m.Pause(topic)
 	deleteTopic(source, topic)
-	create(source, topic, 1)
+	clustertest.CreateOnAll(source, topic, 1)
 	mirrortest.Write(source, topic, 0, "v", "w", "x", "y", "z")
 	m.Resume()
 	mustStop(m, topic, three)
@@ -118,7 +118,7 @@ func damagedBatchIsNotSkipped(m *mirrortest.Mirror, topic string) {
 func missedTombstoneBlocksPromotion(m *mirrortest.Mirror, topic string) {
 	source, target := m.Source.World, m.Target
 	// Old formats date a tombstone by its segment, which each merge renews, so any longer retention would never end.
-	create(source, topic, 1, "cleanup.policy=compact", "delete.retention.ms=0", "segment.ms=100", "min.cleanable.dirty.ratio=0")
+	clustertest.CreateOnAll(source, topic, 1, "cleanup.policy=compact", "delete.retention.ms=0", "segment.ms=100", "min.cleanable.dirty.ratio=0")
 	mirrortest.Write(source, topic, 0, "tea=1", "jam=1")
 	m.Create(topic, topic)
 	m.AwaitCopy(topic)

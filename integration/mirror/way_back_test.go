@@ -81,7 +81,7 @@ func TestFailoverRepeatsTheLastKnownProblems(t *testing.T) {
 	m, source, target := start(t)
 	createWithRecords(source, "payments", 30)
 	createWithRecords(source, "ledger", 5)
-	create(target, "ledger", 1)
+	clustertest.CreateOnAll(target, "ledger", 1)
 	mirrorAll(m, "payments")
 	deleteTopic(source, "payments")
 	createWithRecords(source, "payments", 20)

@@ -181,7 +181,6 @@ func TestHealthNamesTheCauseOfAnOfflineReplica(t *testing.T) {
 
 func TestChecksSayWhatThePrincipalCannotSee(t *testing.T) {
 	t.Parallel()
-	nodelog.Expect(t, "denied a request")
 	security := harness.NewSecurity(t, "SASL_PLAINTEXT", "PLAIN")
 	n := security.Start(harness.Authorizer...)
 	s := newShell(n.World(security.Options("admin")...))

@@ -9,7 +9,6 @@ import (
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/grouptest"
-	"github.com/klamm/klamm/integration/internal/nodelog"
 )
 
 func TestDeleteRecordsDeletesNoMoreThanAsked(t *testing.T) {
@@ -38,7 +37,6 @@ func TestDeleteRecordsDeletesNoMoreThanAsked(t *testing.T) {
 }
 
 func TestHiddenTopicIsNotTakenForAPartition(t *testing.T) {
-	nodelog.Expect(t, "denied a request")
 	s := startNode(t, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "allow.everyone.if.no.acl.found=true")
 	s.expect(0, "topic create t t-0 -p 1")
 	s.expect(0, "acl add User:bob all topic:t-0")
@@ -94,7 +92,6 @@ func TestReplicaMovesToAnotherDisk(t *testing.T) {
 
 func TestTokenLifecycle(t *testing.T) {
 	t.Parallel()
-	nodelog.Expect(t, "denied a request", "SASL authentication failed")
 	security := harness.NewSecurity(t, "SASL_PLAINTEXT", "PLAIN")
 	n := security.Start(append([]string{"delegation.token.secret.key=secret"}, harness.Authorizer...)...)
 	s := newShell(n.World(security.Options("admin")...))

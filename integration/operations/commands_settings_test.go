@@ -141,7 +141,6 @@ func TestFeatures(t *testing.T) {
 
 func TestUsersAndACLs(t *testing.T) {
 	t.Parallel()
-	nodelog.Expect(t, "denied a request", "SASL authentication failed", "TLS handshake failed")
 	security := harness.NewSecurity(t, "SASL_SSL", "SCRAM-SHA-512")
 	n := security.Start(append([]string{"offsets.topic.replication.factor=1"}, harness.Authorizer...)...)
 	anonymous := newShell(n.World(security.Options("admin")...))

@@ -29,7 +29,7 @@ const weekOrders = 300
 func TestOperatorsWeek(t *testing.T) {
 	harness.Soak(t)
 	t.Parallel()
-	nodelog.Expect(t, "denied a request", "unknown delegation token") // The week includes a missing ACL and an expired token.
+	nodelog.Expect(t, "unknown delegation token") // The week includes an expired token.
 	w := week{security: harness.NewSecurity(t, "SASL_SSL", "SCRAM-SHA-512")}
 	c := harness.ConfiguredCluster(t, harness.Klamm, 3, w.security.Settings(grouptest.Settings(append([]string{
 		"log.dirs=$NODE/data/a,$NODE/data/b", "auto.leader.rebalance.enable=false", "delegation.token.secret.key=" + harness.Password("tokens"),

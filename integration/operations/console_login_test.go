@@ -30,7 +30,6 @@ import (
 // startTwoUsers gives alice everything, and bob only what begins with shop. All that bob must not see has
 // payroll in it, except her name.
 func startTwoUsers(t *testing.T, settings ...string) (*team, *site) {
-	nodelog.Expect(t, "denied a request", "SASL authentication failed") // Bob has few rights, and some tests mistype a password.
 	tm := startTeam(t, 1, settings...)
 	tm.run("acl add User:alice all cluster topic:* group:* transactional-id:*")
 	tm.run("acl add User:bob read,create topic:shop group:shop --prefixed")
@@ -214,7 +213,6 @@ func TestTwoUsersWorkAtOnceInChromium(t *testing.T) {
 
 func TestSessionsEndWithTheirCredential(t *testing.T) {
 	t.Parallel()
-	nodelog.Expect(t, "denied a request", "SASL authentication failed")
 	const ended = "Your session has ended"
 	tm := startTeam(t, 1)
 	// The console must not fall back on the credentials in its file.

@@ -18,7 +18,6 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
-	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/internal/base/pagetest"
 )
 
@@ -102,7 +101,6 @@ func TestTimelineGivesTheCauseOfAutomaticMoves(t *testing.T) {
 
 func TestConsoleActsAsItsUser(t *testing.T) {
 	t.Parallel()
-	nodelog.Expect(t, "denied a request", "SASL authentication failed")
 	security := harness.NewSecurity(t, "SASL_PLAINTEXT", "PLAIN")
 	n := security.Start(harness.Authorizer...)
 	w := n.World(security.Options("admin")...)

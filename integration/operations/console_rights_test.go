@@ -13,13 +13,11 @@ import (
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
-	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/internal/base/pagetest"
 )
 
 // startShopTeam gives bob the ACLs of an application's team.
 func startShopTeam(t *testing.T) *team {
-	nodelog.Expect(t, "denied a request")
 	tm := startTeam(t, 1)
 	tm.run("acl add User:bob all topic:shop. group:shop. --prefixed")
 	for _, name := range []string{"payroll", "shop.orders", "shop.returns"} {
@@ -97,7 +95,6 @@ func TestPagesOfATopicAndAGroupOfferOnlyAuthorizedOperations(t *testing.T) {
 
 func TestTeamReachesItsTokensFromTheMenu(t *testing.T) {
 	t.Parallel()
-	nodelog.Expect(t, "denied a request")
 	tm := startTeam(t, 1, "delegation.token.secret.key="+strings.Repeat("secret", 8))
 	for _, owner := range []string{"alice", "bob"} {
 		_, err := tm.admin.CreateToken(tm.Within(), admin.NewToken{Owner: owner})

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/integration/internal/loopdisk"
 	"github.com/klamm/klamm/integration/internal/txntest"
 )
@@ -18,7 +19,7 @@ func TestCutLosesOnlyUnsyncedData(t *testing.T) {
 		firstBoot := bootID()
 		topics := []string{"cached", "written"}
 		for _, topic := range topics {
-			s.create(topic, 1)
+			clustertest.CreateOnAll(s.World, topic, 1)
 			s.write(topic, 1, 100)
 		}
 		s.rest()

@@ -61,7 +61,7 @@ func (v *thinVolume) exhaustPool(during func()) {
 func TestRetryAfterAFailedSyncIsOnTheDisk(t *testing.T) {
 	onEachFileSystem(t, func(t *testing.T, fs loopdisk.FileSystem) {
 		v := startOnThinVolume(t, fs)
-		v.create("orders", 1, flushMode)
+		clustertest.CreateOnAll(v.World, "orders", 1, flushMode)
 		v.write("orders", 1, 1)
 		value := strings.Repeat(rand.Text(), 3000)
 		records := requests.Batch(batch.Options{Producer: &batch.Producer{ID: 7}}, batch.Record{Timestamp: time.Now().UnixMilli(), Value: []byte(value)})
@@ -92,7 +92,7 @@ func TestOldErrorOfAnotherProgramFailsNoLog(t *testing.T) {
 	onEachFileSystem(t, func(t *testing.T, fs loopdisk.FileSystem) {
 		const partitions = 32
 		v := startOnThinVolume(t, fs)
-		v.create("orders", partitions, flushMode)
+		clustertest.CreateOnAll(v.World, "orders", partitions, flushMode)
 		v.node.Stop()
 		v.exhaustPool(func() {
 			if out, err := check.TryOutput(t, "", "dd", "if=/dev/urandom", "of="+v.node.Data("other"), "bs=1M", "count=8", "conv=fdatasync"); err == nil {
@@ -115,7 +115,7 @@ func TestOldErrorOfAnotherProgramFailsNoLog(t *testing.T) {
 func TestVolumeThatIsMountedAgainIsAnOutage(t *testing.T) {
 	onEachFileSystem(t, func(t *testing.T, fs loopdisk.FileSystem) {
 		s := startSite(t, fs, 1, withoutCheckpoints)
-		s.create("orders", 1)
+		clustertest.CreateOnAll(s.World, "orders", 1)
 		s.writeAroundRest("orders")
 		s.Commit("billing", "orders", 200)
 		s.writeBack(offsetsTopic)
@@ -135,7 +135,7 @@ func TestNewBindMountIsNoOutage(t *testing.T) {
 	onEachFileSystem(t, func(t *testing.T, fs loopdisk.FileSystem) {
 		s := startSite(t, fs, 1)
 		m := s.machines[0]
-		s.create("orders", 1)
+		clustertest.CreateOnAll(s.World, "orders", 1)
 		s.writeAroundRest("orders")
 		m.Kill()
 		m.Wrap("unshare", "--mount", "sh", "-ec", `mount --bind "$0" "$0"; mount -t sysfs sysfs /sys || true; exec "$@"`, m.Data())
@@ -152,7 +152,7 @@ func TestOfflineReplicaDoesNotTurnALaterCrashIntoAnOutage(t *testing.T) {
 		s := startSite(t, fs, 1)
 		m := s.machines[0]
 		for _, topic := range []string{"orders", "broken"} {
-			s.create(topic, 1)
+			clustertest.CreateOnAll(s.World, topic, 1)
 			s.write(topic, 1, 100)
 		}
 		s.rest()
@@ -174,7 +174,7 @@ func TestLossBeginsAtATransactionThatWasOpen(t *testing.T) {
 	onEachFileSystem(t, func(t *testing.T, fs loopdisk.FileSystem) {
 		s := startSite(t, fs, 1, withoutCheckpoints)
 		s.useTransactionsV1()
-		s.create("orders", 1)
+		clustertest.CreateOnAll(s.World, "orders", 1)
 		producer := txntest.Start(s.World, "writer", txntest.V1)
 		producer.Send("orders", 0, "1")
 		producer.Commit()

@@ -21,7 +21,7 @@ import (
 func TestTurningOnFlushModeSyncsEarlierRecords(t *testing.T) {
 	onEachFileSystem(t, func(t *testing.T, fs loopdisk.FileSystem) {
 		s := startSite(t, fs, 1)
-		s.create("orders", 1)
+		clustertest.CreateOnAll(s.World, "orders", 1)
 		s.writeAroundRest("orders")
 		clustertest.Configure(s.World, kmsg.ConfigResourceTypeTopic, "orders", flushMode)
 		// No response confirms the sync. The wait must end before the kernel writes the pages back by
@@ -66,8 +66,8 @@ func TestFlushedPartitionsServeWhileAMachineStaysOff(t *testing.T) {
 	onEachFileSystem(t, func(t *testing.T, fs loopdisk.FileSystem) {
 		const partitions = 6
 		s := startSite(t, fs, 3)
-		s.create("orders", partitions, flushMode)
-		s.create("out", 1, flushMode)
+		clustertest.CreateOnAll(s.World, "orders", partitions, flushMode)
+		clustertest.CreateOnAll(s.World, "out", 1, flushMode)
 		writeToAll := func(values []string) {
 			for p := range int32(partitions) {
 				check.NoError(t, s.produce(s.Client, "orders", p, values...))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/integration/internal/loopdisk"
 	"github.com/klamm/klamm/integration/internal/txntest"
 	"github.com/klamm/klamm/protocol"
@@ -54,7 +55,7 @@ const withoutCheckpoints = "replica.high.watermark.checkpoint.interval.ms=360000
 func TestLossIsReportedWithoutACheckpoint(t *testing.T) {
 	eachCase(t, clusterSizes, func(t *testing.T, fs loopdisk.FileSystem, nodes int) {
 		s := startSite(t, fs, nodes, withoutCheckpoints)
-		s.create("orders", 1)
+		clustertest.CreateOnAll(s.World, "orders", 1)
 		s.writeAroundRest("orders")
 		s.outage()
 		s.mustEndAt("orders", 100)
@@ -67,7 +68,7 @@ func TestLossOfANewTopicIsReported(t *testing.T) {
 	eachCase(t, clusterSizes, func(t *testing.T, fs loopdisk.FileSystem, nodes int) {
 		s := startSite(t, fs, nodes)
 		s.rest()
-		s.create("orders", 1)
+		clustertest.CreateOnAll(s.World, "orders", 1)
 		s.write("orders", 1, 100)
 		s.awaitCheckpoint("orders", 100)
 		s.outage()
@@ -81,7 +82,7 @@ func TestOneEntryCoversAllPartitionsOfAnOutage(t *testing.T) {
 		s := startSite(t, fs, 3, withoutCheckpoints)
 		topics := []string{"a", "b", "c", "d"}
 		for _, topic := range topics {
-			s.create(topic, 1)
+			clustertest.CreateOnAll(s.World, topic, 1)
 			s.write(topic, 1, 100)
 		}
 		s.Commit("readers", "a", 10)
@@ -105,7 +106,7 @@ func TestOneEntryCoversAllPartitionsOfAnOutage(t *testing.T) {
 func TestLossRangesFromTheElectedLogToTheHighestKnownOffset(t *testing.T) {
 	onEachFileSystem(t, func(t *testing.T, fs loopdisk.FileSystem) {
 		s := startSite(t, fs, 3)
-		s.create("orders", 1)
+		clustertest.CreateOnAll(s.World, "orders", 1)
 		s.write("orders", 1, 100)
 		s.rest()
 		s.write("orders", 101, 150)
@@ -121,7 +122,7 @@ func TestLossRangesFromTheElectedLogToTheHighestKnownOffset(t *testing.T) {
 func TestRecordsThatOneReplicaHasKeptAreNotReportedAsLost(t *testing.T) {
 	onEachFileSystem(t, func(t *testing.T, fs loopdisk.FileSystem) {
 		s := startSite(t, fs, 3)
-		s.create("orders", 1)
+		clustertest.CreateOnAll(s.World, "orders", 1)
 		s.writeAroundRest("orders")
 		s.machines[1].writeBack("orders")
 		s.awaitCheckpoint("orders", 200)

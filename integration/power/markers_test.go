@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/integration/internal/loopdisk"
 	"github.com/klamm/klamm/integration/internal/txntest"
 )
@@ -28,9 +29,9 @@ func TestLaterCommitDoesNotCommitAnAbortedRecord(t *testing.T) {
 		if c.version == txntest.V1 {
 			s.useTransactionsV1()
 		}
-		s.create("a", 1)
-		s.create("b", 1)
-		s.create("c", 1)
+		clustertest.CreateOnAll(s.World, "a", 1)
+		clustertest.CreateOnAll(s.World, "b", 1)
+		clustertest.CreateOnAll(s.World, "c", 1)
 		app := s.startApplication("a", "b")
 		app.commit(1, 3)
 		s.rest()
@@ -62,8 +63,8 @@ func TestOpenTransactionSurvivesInFlushMode(t *testing.T) {
 	cases := map[string]txntest.Protocol{"v1": txntest.V1, "v2": txntest.V2}
 	eachCase(t, cases, func(t *testing.T, fs loopdisk.FileSystem, version txntest.Protocol) {
 		s := startSite(t, fs, 1)
-		s.create("a", 1, flushMode)
-		s.create("b", 1, flushMode)
+		clustertest.CreateOnAll(s.World, "a", 1, flushMode)
+		clustertest.CreateOnAll(s.World, "b", 1, flushMode)
 		s.startApplication("a", "b").commit(1, 3)
 		s.rest()
 		other := txntest.Start(s.World, "other", version)
@@ -87,8 +88,8 @@ func TestForgottenTransactionEndsOrIsAProblemOfHealth(t *testing.T) {
 	cases := map[string][]string{"records": {"a", "b"}, "offset": {offsetsTopic}}
 	eachCase(t, cases, func(t *testing.T, fs loopdisk.FileSystem, writtenBack []string) {
 		s := startSite(t, fs, 1)
-		s.create("a", 1)
-		s.create("b", 1)
+		clustertest.CreateOnAll(s.World, "a", 1)
+		clustertest.CreateOnAll(s.World, "b", 1)
 		s.startApplication("a", "b").commit(1, 3)
 		s.Commit("readers", "a", 2)
 		s.rest()

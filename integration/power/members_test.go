@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/integration/internal/grouptest"
 	"github.com/klamm/klamm/integration/internal/loopdisk"
 )
@@ -88,8 +89,8 @@ func TestRunningMembersReceiveEveryLaterRecord(t *testing.T) {
 }
 
 func runMembersThroughOutage(s *site, group groupType, writtenBack []string) {
-	s.create("orders", 1)
-	s.create("refunds", 1)
+	clustertest.CreateOnAll(s.World, "orders", 1)
+	clustertest.CreateOnAll(s.World, "refunds", 1)
 	grouptest.Configure(s.World, "readers", "share.auto.offset.reset", "earliest")
 	members := map[string]*member{"orders": s.join(group, "orders")}
 	deliver := func(first, last int) {

@@ -57,7 +57,7 @@ func (c consumer) mustRead(s *site, first, last int) {
 func startWithGroupAhead(t *testing.T, fs loopdisk.FileSystem, nodes int, c consumer) *site {
 	t.Helper()
 	s := startSite(t, fs, nodes)
-	s.create("orders", 1)
+	clustertest.CreateOnAll(s.World, "orders", 1)
 	s.writeAroundRest("orders")
 	c.mustRead(s, 1, 200)
 	s.writeBack(offsetsTopic, c.stateTopic)
@@ -97,7 +97,7 @@ func TestGroupKeepsItsPositionInFlushMode(t *testing.T) {
 	cases := map[string]consumer{"kcat": consumers["kcat"], "share group": consumers["share group"]}
 	eachCase(t, cases, func(t *testing.T, fs loopdisk.FileSystem, c consumer) {
 		s := startSite(t, fs, 1)
-		s.create("orders", 1, flushMode)
+		clustertest.CreateOnAll(s.World, "orders", 1, flushMode)
 		s.write("orders", 1, 100)
 		c.mustRead(s, 1, 100)
 		s.rest()
@@ -115,8 +115,8 @@ func TestGroupKeepsItsPositionInFlushMode(t *testing.T) {
 func TestTransactionalOffsetMatchesTheOutputInFlushMode(t *testing.T) {
 	eachCase(t, clusterSizes, func(t *testing.T, fs loopdisk.FileSystem, nodes int) {
 		s := startSite(t, fs, nodes)
-		s.create("in", 1, flushMode)
-		s.create("out", 1, flushMode)
+		clustertest.CreateOnAll(s.World, "in", 1, flushMode)
+		clustertest.CreateOnAll(s.World, "out", 1, flushMode)
 		s.write("in", 1, 100)
 		producer := txntest.Start(s.World, transactionalID, txntest.V2)
 		for n := 1; n <= 60; n++ {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/integration/internal/loopdisk"
 	"github.com/klamm/klamm/integration/internal/txntest"
 )
@@ -35,9 +36,9 @@ func (o durableOutput) start(t *testing.T, fs loopdisk.FileSystem) (*site, *appl
 		s.useTransactionsV1()
 	}
 	if o.flushed {
-		s.create("out", 1, flushMode)
+		clustertest.CreateOnAll(s.World, "out", 1, flushMode)
 	} else {
-		s.create("out", 1)
+		clustertest.CreateOnAll(s.World, "out", 1)
 	}
 	app := s.startApplication("out")
 	app.commit(1, 3)
@@ -113,7 +114,7 @@ func TestRunningApplicationStoresItsLaterCommitsAfterALoss(t *testing.T) {
 	cases := map[string][]string{"coordinator kept": {transactionsTopic}, "nothing kept": nil}
 	eachCase(t, cases, func(t *testing.T, fs loopdisk.FileSystem, writtenBack []string) {
 		s := startSite(t, fs, 1)
-		s.create("out", 1)
+		clustertest.CreateOnAll(s.World, "out", 1)
 		app := s.startApplication("out")
 		app.commit(1, 3)
 		s.rest()
@@ -131,7 +132,7 @@ func TestRunningApplicationStoresItsLaterCommitsAfterALoss(t *testing.T) {
 func TestRunningIdempotentProducerStoresItsLaterWrites(t *testing.T) {
 	eachCase(t, clusterSizes, func(t *testing.T, fs loopdisk.FileSystem, nodes int) {
 		s := startSite(t, fs, nodes)
-		s.create("out", 1)
+		clustertest.CreateOnAll(s.World, "out", 1)
 		producer := s.NewClient()
 		check.NoError(t, s.produce(producer, "out", 0, numbers(1, 100)...))
 		s.rest()

@@ -7,13 +7,9 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
-	"github.com/klamm/klamm/integration/internal/requests"
 )
 
 // numbers returns the values from first to last, inclusive.
@@ -32,14 +28,6 @@ func lacking(got, want []string) error {
 	}
 	return fmt.Errorf("%d of %d records were not delivered, from %s to %s",
 		len(missing), len(want), missing[0], missing[len(missing)-1])
-}
-
-// create creates a topic on all nodes. Each config is KEY=VALUE.
-func (s *site) create(topic string, partitions int32, configs ...string) {
-	s.T.Helper()
-	req := requests.CreateTopics(requests.Topic(topic, partitions, int16(len(s.Nodes)), configs...))
-	check.NoError(s.T, kerr.ErrorForCode(harness.Ask[*kmsg.CreateTopicsResponse](s.World, req).Topics[0].ErrorCode))
-	s.AwaitISR(topic, s.Others(0)...) // No broker has the ID 0.
 }
 
 // write writes the numbers from first to last to a topic's first partition, with a new producer.

@@ -52,7 +52,7 @@ func TestRunbookRecoversFromAPowerLoss(t *testing.T) {
 	onEachFileSystem(t, func(t *testing.T, fs loopdisk.FileSystem) {
 		// With a shorter interval, the hold would appear in time even if the runbook did not wait for it.
 		s := startSite(t, fs, 3, append(tiertest.Settings(t, t.TempDir()), "klamm.backup.interval.ms=5000")...)
-		s.create("orders", 1)
+		clustertest.CreateOnAll(s.World, "orders", 1)
 		s.writeAroundRest("orders")
 		s.Commit("billing", "orders", 200)
 		s.klamm("backup wait")

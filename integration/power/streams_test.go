@@ -12,6 +12,7 @@ import (
 	"github.com/klamm/klamm/integration/internal/apptest"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/checkout"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/integration/internal/loopdisk"
 )
 
@@ -21,8 +22,8 @@ func TestStreamsCountsExactlyOnceThroughOutages(t *testing.T) {
 		const outages = 10
 		s := startSite(t, fs, 3)
 		s.Patience = 3 * time.Minute
-		s.create(apptest.InputTopic, apptest.Partitions, flushMode)
-		s.create(apptest.OutputTopic, apptest.Partitions, flushMode)
+		clustertest.CreateOnAll(s.World, apptest.InputTopic, apptest.Partitions, flushMode)
+		clustertest.CreateOnAll(s.World, apptest.OutputTopic, apptest.Partitions, flushMode)
 		// With RocksDB, the application keeps its transactional ID when it starts again.
 		pom := checkout.Path(t, "integration/clients/testdata/applications/streams/rocksdb-pom.xml")
 		app := apptest.StartStreams(s.World, "streams", harness.JavaClassPath(t, pom, "StreamsCount.java"),

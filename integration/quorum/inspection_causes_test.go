@@ -19,25 +19,6 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// awaitLeaders waits until each of a topic's three partitions has inSync replicas in sync, and a
-// leader other than the broker that is gone. It returns the first partition's leader.
-func awaitLeaders(w *harness.World, topic string, inSync int, gone int32) (leader int32) {
-	w.T.Helper()
-	w.Await(fmt.Sprintf("%s to have %d replicas in sync", topic, inSync), func() bool {
-		partitions := w.Partitions(topic)
-		for _, p := range partitions {
-			if p.Leader < 0 || p.Leader == gone || len(p.ISR) != inSync {
-				return false
-			}
-			if p.Partition == 0 {
-				leader = p.Leader
-			}
-		}
-		return len(partitions) == 3
-	})
-	return leader
-}
-
 var (
 	digestLine   = regexp.MustCompile(`^offset (\d+) epoch \d+ digest ([0-9a-f]{32})\n$`)
 	snapshotLine = regexp.MustCompile(`"offset":(\d+),"digest":"([0-9a-f]{32})"`)
@@ -103,23 +84,24 @@ func TestCausesAndDigests(t *testing.T) {
 	w := harness.NewWorld(t, harness.StartCluster(t, 3,
 		"metadata.log.max.record.bytes.between.snapshots=3000", "replica.lag.time.max.ms=2000", "broker.session.timeout.ms=3000"))
 	w.Create("orders", 3)
-	victim := awaitLeaders(w, "orders", 3, -1)
+	w.AwaitISR("orders", 1, 2, 3)
+	victim := w.Leader("orders")
 	w.Node(victim).Kill()
-	awaitLeaders(w, "orders", 2, victim)
+	w.AwaitISR("orders", w.Others(victim)...)
 	explained := died.Replace(harness.MustRun(t, "metadata", "explain", w.Node(victim%3+1).Data(), "orders/0"))
 	check.Contains(t, explained,
 		"orders-0 is online, under-replicated",
 		fmt.Sprintf("): broker %d: process gone", victim),
 		fmt.Sprintf("it is unavailable: broker %d is fenced, since offset", victim))
 	w.Node(victim).Restart()
-	awaitLeaders(w, "orders", 3, -1)
+	w.AwaitISR("orders", 1, 2, 3)
 	harness.Ask[*kmsg.ElectLeadersResponse](w, &kmsg.ElectLeadersRequest{TimeoutMillis: 30_000})
-	w.Await("the preferred leader", func() bool { return awaitLeaders(w, "orders", 3, -1) == victim })
+	w.Await("the preferred leader", func() bool { return w.Leader("orders") == victim })
 	sameDigests(w)
 
 	clustertest.Kill(w.Nodes...)
 	w.Restart()
-	awaitLeaders(w, "orders", 3, -1)
+	w.AwaitISR("orders", 1, 2, 3)
 	sameDigests(w)
 	for _, n := range w.Nodes {
 		n.Stop()

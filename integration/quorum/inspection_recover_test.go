@@ -21,6 +21,7 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/requests"
 )
 
 // activeController is the node that leads, by klamm cluster quorum status.
@@ -46,7 +47,6 @@ func TestRecover(t *testing.T) {
 		"metadata.max.idle.interval.ms=0")) // an uncommitted no-op would keep the topic below out of the store
 	createTopic(w, "orders", 3, 3)
 	createTopic(w, "users", 1, 3)
-	awaitInSync(w, "orders", 3)
 	w.Produce("orders", clustertest.Numbered("value", 100)...)
 	before := topicMetadata(w, "orders").TopicID
 
@@ -116,7 +116,7 @@ func TestRecover(t *testing.T) {
 	harness.MustRun(w.T, "quorum", "add", strconv.Itoa(int(nodeID(w, both))), "--bootstrap-server", survivor.Address)
 	status := harness.MustRun(w.T, "quorum", "status", "--bootstrap-server", survivor.Address)
 	check.Contains(t, status, fmt.Sprintf("leader    %d ", nodeID(w, survivor)), fmt.Sprintf("voter     %d ", nodeID(w, both)), fmt.Sprintf("observer  %d ", nodeID(w, broker)))
-	awaitInSync(w, "orders", 3)
+	w.AwaitISR("orders", 1, 2, 3)
 	// They lead their preferred partitions again, so the controller knows their new disks.
 	w.Await("every partition under its preferred leader", func() bool {
 		electAll(w, 0)
@@ -139,7 +139,7 @@ func createInVain(w *harness.World, n *harness.Node, name string) {
 	answered := make(chan struct{})
 	go func() {
 		defer close(answered)
-		_, _ = client.Broker(int(nodeID(w, n))).Request(ctx, creation(name, 1, 1)) // cannot succeed
+		_, _ = client.Broker(int(nodeID(w, n))).Request(ctx, requests.CreateTopics(requests.Topic(name, 1, 1))) // cannot succeed
 	}()
 	w.Await("the request in "+store, func() bool {
 		content, err := os.ReadFile(store)
@@ -254,7 +254,6 @@ func TestRecoverUnderBrokers(t *testing.T) {
 		"offsets.topic.replication.factor=2", "metadata.log.max.record.bytes.between.snapshots=4000", "broker.session.timeout.ms=3000", noIdleRecords)
 	w := newWorld(t, c)
 	createTopic(w, "orders", 3, 2)
-	awaitInSync(w, "orders", 2)
 	w.Produce("orders", clustertest.Numbered("value", 100)...)
 
 	killEqualControllers(w)
@@ -263,7 +262,7 @@ func TestRecoverUnderBrokers(t *testing.T) {
 	survivor.Configure("controller.quorum.voters=" + voters)
 	survivor.Restart()
 	createTopic(w, "under-the-survivor", 1, 2)
-	awaitInSync(w, "orders", 2)
+	w.AwaitISR("orders", 1, 2)
 	w.Consume("orders", 100)
 	w.Controllers = w.Controllers[:1]
 	w.SameMetadata(w.All()...)
@@ -285,7 +284,7 @@ func TestRecoverUnderBrokers(t *testing.T) {
 	w.Controllers = nil
 	w.Restart()
 	createTopic(w, "under-a-broker", 1, 2)
-	awaitInSync(w, "orders", 2)
+	w.AwaitISR("orders", 1, 2)
 	w.Consume("orders", 100)
 	w.SameMetadata(w.All()...)
 }

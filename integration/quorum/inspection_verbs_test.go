@@ -32,13 +32,12 @@ func TestVerbs(t *testing.T) {
 	for _, name := range []string{"a", "b", "c", "d"} {
 		createTopic(w, name, 3, 2)
 	}
-	awaitInSync(w, "orders", 2)
 	whole, short := c.Nodes[0], c.Nodes[1]
 	short.Stop()
 	w.Await("a snapshot of the controller", func() bool { return len(checkpoints(t, c.Controllers[0])) > 1 })
 	short.Wipe()
 	short.Restart()
-	awaitInSync(w, "orders", 2)
+	w.AwaitISR("orders", 1, 2)
 	createTopic(w, "last", 1, 2)
 	w.Await("the last topic everywhere", func() bool {
 		_, _, one := harness.Run(t, "metadata", "show", whole.Data(), "topics/last")

@@ -4,7 +4,6 @@ package quorum
 
 import (
 	"fmt"
-	"slices"
 	"testing"
 	"time"
 
@@ -26,38 +25,6 @@ func startSplit(t *testing.T, controllers, brokers []harness.Kind, settings ...s
 	}, settings...)
 	return harness.NewWorld(t, harness.StartSplit(t, controllers, brokers, settings...),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MetadataMinAge(100*time.Millisecond))
-}
-
-// createInSync creates a topic with the given replicas of each partition, and waits
-// until they are all in sync.
-func createInSync(w *harness.World, topic string, assignment ...[]int32) {
-	w.T.Helper()
-	w.CreateOn(topic, assignment...)
-	awaitISR(w, topic, assignment...)
-}
-
-// awaitISR waits until the brokers report the given ISR for each partition, and a leader in it.
-func awaitISR(w *harness.World, topic string, isr ...[]int32) {
-	w.T.Helper()
-	w.Await(fmt.Sprintf("in-sync sets of %s to be %v", topic, isr), func() bool {
-		for _, id := range isr[0] {
-			resp, err := w.Client.Broker(int(id)).Request(w.Within(), harness.MetadataRequest(topic))
-			if err != nil {
-				return false
-			}
-			topics := resp.(*kmsg.MetadataResponse).Topics
-			if len(topics) != 1 || len(topics[0].Partitions) != len(isr) {
-				return false
-			}
-			for _, p := range topics[0].Partitions {
-				want := isr[p.Partition]
-				if !slices.Equal(slices.Sorted(slices.Values(p.ISR)), slices.Sorted(slices.Values(want))) || !slices.Contains(want, p.Leader) {
-					return false
-				}
-			}
-		}
-		return true
-	})
 }
 
 // produceToEach writes n records to each partition with acks=all.

@@ -26,7 +26,7 @@ func metadataLog(t *testing.T, n *harness.Node) []byte {
 func TestSplit(t *testing.T) {
 	t.Parallel()
 	w := startSplit(t, three, three)
-	createInSync(w, "t", []int32{1, 2, 3}, []int32{2, 3, 1}, []int32{3, 1, 2})
+	w.CreateOn("t", []int32{1, 2, 3}, []int32{2, 3, 1}, []int32{3, 1, 2})
 	produceToEach(w, "t", 3, 100)
 	consumeInGroup(w, "t", "g", 300)
 
@@ -34,15 +34,16 @@ func TestSplit(t *testing.T) {
 	w.Await("three registered controllers", func() bool { return countRegistered(w) == 3 })
 	active, _ := observerEnds(w)
 	w.Controllers[active-101].Kill()
-	createInSync(w, "after", []int32{1, 2, 3})
+	w.CreateOn("after", []int32{1, 2, 3})
+	w.AwaitISR("after", 1, 2, 3)
 	produceToEach(w, "after", 1, 100)
 	w.Controllers[active-101].Restart()
 
 	w.Node(2).Kill()
-	awaitISR(w, "after", []int32{1, 3})
+	w.AwaitISR("after", 1, 3)
 	produceToEach(w, "after", 1, 100)
 	w.Node(2).Restart()
-	awaitISR(w, "after", []int32{1, 2, 3})
+	w.AwaitISR("after", 1, 2, 3)
 	consumeInGroup(w, "after", "g2", 200)
 	w.Await("three registered controllers again", func() bool { return countRegistered(w) == 3 })
 
@@ -69,7 +70,8 @@ func TestBrokerFetchesASnapshot(t *testing.T) {
 	t.Parallel()
 	w := startSplit(t, []harness.Kind{harness.Klamm}, []harness.Kind{harness.Klamm, harness.Klamm}, "metadata.log.max.record.bytes.between.snapshots=2000")
 	for _, topic := range []string{"a", "b", "c"} {
-		createInSync(w, topic, []int32{1, 2}, []int32{2, 1}, []int32{1, 2}, []int32{2, 1})
+		w.CreateOn(topic, []int32{1, 2}, []int32{2, 1}, []int32{1, 2}, []int32{2, 1})
+		w.AwaitISR(topic, 1, 2)
 	}
 	w.Await("a snapshot", func() bool {
 		found, err := filepath.Glob(filepath.Join(w.Controllers[0].Data(), "__cluster_metadata-0", "*[1-9]-*.checkpoint"))
@@ -78,7 +80,7 @@ func TestBrokerFetchesASnapshot(t *testing.T) {
 	w.Node(2).Stop()
 	check.NoError(t, os.RemoveAll(filepath.Join(w.Node(2).Data(), "__cluster_metadata-0")))
 	w.Node(2).Restart()
-	awaitISR(w, "c", []int32{2, 1}, []int32{2, 1}, []int32{2, 1}, []int32{2, 1})
+	w.AwaitISR("c", 2, 1)
 	produceToEach(w, "c", 4, 10)
 	if !strings.Contains(w.Node(2).Log(), "metadata replaced by a snapshot") {
 		t.Error("the broker did without a snapshot")

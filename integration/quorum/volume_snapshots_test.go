@@ -35,7 +35,8 @@ func startVolumes(t *testing.T, split bool) *volumes {
 	} else {
 		v.World = harness.NewWorld(t, harness.StartCluster(t, 3, undisturbed...))
 	}
-	createInSync(v.World, "t", []int32{1, 2, 3})
+	v.CreateOn("t", []int32{1, 2, 3})
+	v.AwaitISR("t", 1, 2, 3)
 	v.Produce("t", "before")
 	v.Await("all controllers to register", func() bool {
 		return strings.Count(v.dump(v.Node(1)), "REGISTER_CONTROLLER_RECORD") >= 3-2*len(v.Controllers)
@@ -190,7 +191,8 @@ func TestRecoveryKeepsTheLaterMetadataOfABrokersSnapshot(t *testing.T) {
 	t.Parallel()
 	v := &volumes{World: harness.NewWorld(t, harness.StartDynamic(t, 1, 0, 3, undisturbed...)), snapshots: make(map[*harness.Node]string)}
 	controller, latest := v.Controllers[0], newRoleChanger(v.World, 3)
-	createInSync(v.World, "t", []int32{1, 2, 3})
+	v.CreateOn("t", []int32{1, 2, 3})
+	v.AwaitISR("t", 1, 2, 3)
 	v.Produce("t", "before")
 	v.snapshot(controller, v.Node(1))
 	v.CreateOn("late", []int32{3})

@@ -129,7 +129,7 @@ func loginEnvironment(t *testing.T) []string {
 		"listener.name.sasl_plaintext.oauthbearer."+modules+`oauthbearer.OAuthBearerLoginModule required unsecuredLoginStringClaim_sub="node";`,
 	)
 	// franz-go's tests also log in with a wrong user and with an expired token.
-	nodelog.Expect(t, "OAUTHBEARER accepts unsigned tokens", "SASL authentication failed")
+	nodelog.Expect(t, "OAUTHBEARER accepts unsigned tokens")
 	n.Format("--add-scram", "SCRAM-SHA-256=[name=user,password=secret]")
 	n.Restart()
 	return []string{"KGO_TEST_SCRAM_SEEDS=" + address, "KGO_TEST_OAUTH_SEEDS=" + address, "KGO_TEST_SCRAM=user:secret"}

@@ -18,7 +18,6 @@ import (
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/integration/internal/grouptest"
-	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/protocol/client"
 )
 
@@ -34,7 +33,6 @@ type aclNode struct {
 
 func startACLNode(t *testing.T, users []string, settings ...string) *aclNode {
 	t.Helper()
-	nodelog.Expect(t, "denied a request")
 	s := harness.NewSecurity(t, "SASL_PLAINTEXT", "PLAIN")
 	lines := s.Settings(slices.Concat(harness.Authorizer, grouptest.Settings("offsets.topic.num.partitions=1", "share.coordinator.state.topic.num.partitions=1"), settings)...)
 	var accounts strings.Builder

@@ -13,7 +13,6 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
-	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
@@ -56,7 +55,6 @@ type auditEvent struct {
 
 func TestChangesAreAttributed(t *testing.T) {
 	t.Parallel()
-	nodelog.Expect(t, "SASL authentication failed")
 	path := filepath.Join(t.TempDir(), "audit.log")
 	w := startACLNode(t, nil, "klamm.audit.log="+path, "delegation.token.secret.key=secret")
 	w.grant("allow alice all topic orders", "allow alice alterconfigs cluster kafka-cluster")

@@ -13,7 +13,6 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
-	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/protocol/client"
 )
@@ -131,7 +130,6 @@ func TestRecordedResourcesWithoutACLs(t *testing.T) {
 
 func TestRecordedTokens(t *testing.T) {
 	t.Parallel()
-	nodelog.Expect(t, "SASL authentication failed")
 	const module = "scram-sha-256.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;"
 	s := &transcript{aclNode: startACLNode(t, []string{"carol"}, "delegation.token.secret.key=secret", "delegation.token.expiry.time.ms=3600000",
 		"delegation.token.max.lifetime.ms=7200000", "delegation.token.expiry.check.interval.ms=200",

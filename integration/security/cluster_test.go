@@ -15,7 +15,6 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
-	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/internal/security/certs/certstest"
 )
 
@@ -62,7 +61,6 @@ func (d *disconnects) OnBrokerConnect(_ kgo.BrokerMetadata, _ time.Duration, _ n
 
 func TestCertificatesRotateUnderLoad(t *testing.T) {
 	t.Parallel()
-	nodelog.Expect(t, "TLS handshake failed")
 	s := harness.NewSecurity(t, "SSL", "")
 	w := harness.NewWorld(t, s.StartCluster(3, harness.WithMetrics), s.Options("admin")...)
 	w.Create("t", 3)

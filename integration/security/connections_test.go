@@ -83,7 +83,6 @@ func TestBadClientsCostOnlyTheirConnection(t *testing.T) {
 
 func TestCommandsUseCommandConfig(t *testing.T) {
 	t.Parallel()
-	nodelog.Expect(t, "SASL authentication failed", "TLS handshake failed")
 	s := harness.NewSecurity(t, "SASL_SSL", "SCRAM-SHA-512")
 	n := s.Start()
 	w := n.World(s.Options("admin")...)
@@ -116,7 +115,6 @@ func TestCommandsUseCommandConfig(t *testing.T) {
 
 func TestHostNamesAreVerified(t *testing.T) {
 	t.Parallel()
-	nodelog.Expect(t, "TLS handshake failed")
 	s := harness.NewSecurity(t, "SSL", "")
 	certstest.WriteFile(t, s.KeyStore, s.CA.Issue(t, harness.NodeUser, certstest.Hosts("localhost")).KeyStore(t, certstest.PEM))
 	n := harness.New(t, s.Settings()...)

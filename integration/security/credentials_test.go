@@ -19,7 +19,7 @@ import (
 // expectRefusedPeers declares the warnings after a change of the nodes' password. The running nodes keep
 // their old password, so their new connections to each other fail.
 func expectRefusedPeers(t *testing.T) {
-	nodelog.Expect(t, "SASL authentication failed", "SASL_AUTHENTICATION_FAILED")
+	nodelog.Expect(t, "SASL_AUTHENTICATION_FAILED")
 }
 
 // A controller reads its own log before it listens, so the credentials that it was

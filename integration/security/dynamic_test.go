@@ -62,7 +62,7 @@ func TestConfigChangeReplacesCertificate(t *testing.T) {
 
 func TestListenersAreAddedAndRemovedAtRunTime(t *testing.T) {
 	t.Parallel()
-	nodelog.Expect(t, "SASL authentication failed", "listeners has no effect")
+	nodelog.Expect(t, "listeners has no effect")
 	s := harness.NewSecurity(t, "SASL_PLAINTEXT", "PLAIN")
 	n := harness.New(t)
 	n.Configure("advertised.listeners=PLAINTEXT://" + n.Address)

@@ -11,7 +11,6 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
-	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/internal/security/certs/certstest"
 )
 
@@ -31,7 +30,6 @@ func (s *site) klamm(variables []string, input, line string, code int, texts ...
 
 func TestCommandsReadTheFilesOfKcat(t *testing.T) {
 	t.Parallel()
-	nodelog.Expect(t, "denied a request", "TLS handshake failed", "SASL authentication failed")
 	s, kcat := startSite(t, siteOptions{}), harness.Need(t, "kcat", "apt-get install kcat")
 	s.kdc.kinit("alice")
 	write := func(properties map[string]string) string {
@@ -78,7 +76,6 @@ func TestCommandsReadTheFilesOfKcat(t *testing.T) {
 
 func TestUserNameAndPasswordAreEnough(t *testing.T) {
 	t.Parallel()
-	nodelog.Expect(t, "SASL authentication failed", "TLS handshake failed", "denied a request")
 	s := startSite(t, siteOptions{})
 	withPassword := []string{"KLAMM_PASSWORD=" + password}
 	unencrypted, encrypted := "broker list -b "+s.addresses[saslPlaintext], "broker list -b "+s.addresses[saslSSL]
@@ -106,7 +103,6 @@ func TestUserNameAndPasswordAreEnough(t *testing.T) {
 
 func TestListenerWithoutALoginIsReported(t *testing.T) {
 	t.Parallel()
-	nodelog.Expect(t, "after an invalid request")
 	cmd := check.Command(t, "env", "KLAMM_USERNAME=alice", "KLAMM_PASSWORD=a", harness.Binary(t), "broker", "list", "-b", harness.Start(t).Address)
 	out, err := cmd.CombinedOutput()
 	check.NoError(t, err)

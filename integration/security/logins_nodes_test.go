@@ -8,7 +8,6 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
-	"github.com/klamm/klamm/integration/internal/nodelog"
 )
 
 // TestMechanismsBetweenNodes uses each mechanism for Raft, the controller's clients and
@@ -49,7 +48,6 @@ func TestCommandsLogInToKafka(t *testing.T) {
 
 func testCommands(t *testing.T, kind harness.Kind) {
 	t.Parallel()
-	nodelog.Expect(t, "SASL authentication failed", "TLS handshake failed")
 	s := startSite(t, siteOptions{kind: kind})
 	s.CreateOn("ready", []int32{1})
 	status := func(a attempt, more ...string) (string, error) {

@@ -13,7 +13,6 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
-	"github.com/klamm/klamm/integration/internal/nodelog"
 )
 
 // tool runs one of Kafka's tools as alice, unless more properties say otherwise.
@@ -36,7 +35,6 @@ func (s *site) expectTool(want, name, args string, more ...string) string {
 func TestKafkaConfigsManagesScramUsers(t *testing.T) {
 	harness.Soak(t)
 	t.Parallel()
-	nodelog.Expect(t, "SASL authentication failed")
 	s := startSite(t, siteOptions{})
 	const user = " --entity-type users --entity-name "
 	carol := franzscram.Auth{User: "carol", Pass: password}
@@ -59,7 +57,6 @@ func TestKafkaConfigsManagesScramUsers(t *testing.T) {
 func TestKafkaDelegationTokens(t *testing.T) {
 	harness.Soak(t)
 	t.Parallel()
-	nodelog.Expect(t, "SASL authentication failed")
 	s := startSite(t, siteOptions{settings: []string{"delegation.token.secret.key=token-S3cret"}})
 	const tool = "delegation-tokens"
 	out := s.expectTool("User:alice", tool, "--create --max-life-time-period -1 --renewer-principal User:bob")

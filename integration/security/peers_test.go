@@ -23,7 +23,7 @@ import (
 // travel on the Raft stream, whose handler responds even to a preface that it refuses.
 func TestOnlyNodesActAsPeers(t *testing.T) {
 	t.Parallel()
-	nodelog.Expect(t, "refused a Raft connection", "TLS handshake failed", "SASL authentication failed", "denied a request")
+	nodelog.Expect(t, nodelog.RefusedRaft)
 	s := harness.NewSecurity(t, "SASL_SSL", "SCRAM-SHA-256")
 	n := s.Start(harness.Authorizer...)
 	w := n.World(s.Options("admin")...)

@@ -15,7 +15,6 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
-	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/remotetest"
 	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/protocol"
@@ -156,7 +155,6 @@ func TestReleaseRemovesOnlyAnUnknownTopic(t *testing.T) {
 
 func TestRemoteCommandsRespectACLs(t *testing.T) {
 	t.Parallel()
-	nodelog.Expect(t, "denied a request")
 	security := harness.NewSecurity(t, "SASL_PLAINTEXT", "PLAIN")
 	n := security.Start(opSettings(remotetest.New(t), "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:node;User:admin")...)
 	w := n.World(security.Options("admin")...)

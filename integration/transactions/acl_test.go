@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
-	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/txntest"
 )
 
@@ -18,7 +17,6 @@ import (
 // must not look hanging to a principal who may write markers.
 func TestHiddenTransactionsAreNotHanging(t *testing.T) {
 	t.Parallel()
-	nodelog.Expect(t, "denied a request")
 	security := harness.NewSecurity(t, "SASL_PLAINTEXT", "PLAIN")
 	n := security.Start(slices.Concat(settings, harness.Authorizer)...)
 	w := newTxnShell(t, &harness.Cluster{Nodes: []*harness.Node{n}}, security.Options("admin")...)

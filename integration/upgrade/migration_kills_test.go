@@ -18,7 +18,6 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
-	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/protocol/client"
 )
 
@@ -51,7 +50,6 @@ func revertWithKills(t *testing.T, nodes ...*harness.Node) {
 
 func TestSecuredCombinedNodesMoveDespiteKills(t *testing.T) {
 	t.Parallel()
-	nodelog.Expect(t, "denied a request")
 	s := harness.NewSecurity(t, "SASL_SSL", "SCRAM-SHA-256")
 	w := newMigrated(t, s.StartCluster(3, slices.Concat(migrationSettings, harness.Authorizer)...), s.Options("admin")...)
 	w.write("before")

@@ -35,13 +35,39 @@ func NewClient(t *testing.T, address string, opts ...kgo.Opt) *kgo.Client {
 	return client
 }
 
-// CreateTopic creates a topic with one replica, which must not exist. Each config is KEY=VALUE.
+// Create creates a topic, which must not exist.
+func Create(w *harness.World, topic kmsg.CreateTopicsRequestTopic) {
+	w.T.Helper()
+	resp := harness.Ask[*kmsg.CreateTopicsResponse](w, requests.CreateTopics(topic))
+	if err := kerr.ErrorForCode(resp.Topics[0].ErrorCode); err != nil {
+		w.T.Fatalf("create topic %s: %v", topic.Topic, err)
+	}
+}
+
+// CreateTopic is Create for a topic with one replica. Each config is KEY=VALUE.
 func CreateTopic(w *harness.World, topic string, partitions int32, configs ...string) {
 	w.T.Helper()
-	resp := harness.Ask[*kmsg.CreateTopicsResponse](w, requests.CreateTopics(requests.Topic(topic, partitions, 1, configs...)))
-	if err := kerr.ErrorForCode(resp.Topics[0].ErrorCode); err != nil {
-		w.T.Fatalf("create topic %s: %v", topic, err)
-	}
+	Create(w, requests.Topic(topic, partitions, 1, configs...))
+}
+
+// CreateOnAll is Create for a topic with a replica on every broker. It also waits until they are all in sync.
+func CreateOnAll(w *harness.World, topic string, partitions int32, configs ...string) {
+	w.T.Helper()
+	Create(w, requests.Topic(topic, partitions, int16(len(w.Nodes)), configs...))
+	w.AwaitISR(topic, w.Others(0)...) // No broker has the ID 0.
+}
+
+// CreateWhenPossible is Create for a cluster that is recovering from a fault. It repeats the request, and an
+// attempt that was cut off may have created the topic.
+func CreateWhenPossible(w *harness.World, topic kmsg.CreateTopicsRequestTopic) {
+	w.T.Helper()
+	w.Await("the creation of "+topic.Topic, func() bool {
+		code := protocol.Error(harness.Ask[*kmsg.CreateTopicsResponse](w, requests.CreateTopics(topic)).Topics[0].ErrorCode)
+		if code == protocol.ErrInvalidTopicException {
+			w.T.Fatalf("create topic %s: %v", topic.Topic, code)
+		}
+		return code == protocol.None || code == protocol.ErrTopicAlreadyExists
+	})
 }
 
 // TopicID returns the ID of a topic, or zero if the broker does not know it.

@@ -2,16 +2,17 @@
 //
 // An operator learns to ignore a log in which a healthy node warns, and a failing background task
 // shows nowhere else. The harness therefore watches the log of every node that runs the binary under
-// test, and reports each such line at the end of the test. There are two exceptions:
+// test, and reports each such line at the end of the test. There are three exceptions:
 //
 //   - Lines that follow a fault do not count. The harness calls Fault when it kills or pauses a node, breaks
 //     a disk, a link or a bucket, or starts a node whose files the test has changed. A clean shutdown is a
 //     fault only for the other nodes. A test that breaks something in another way calls Fault itself.
-//   - Expect declares the lines that a test provokes on purpose, for example with a wrong password.
-//     The harness itself expects clients to hang up during a TLS handshake, Kafka to start slowly, and a
-//     busy machine to slow down an event of the controller.
+//   - A warning that only blames a client does not count, such as one about a wrong password (blame.go).
+//   - Expect declares other lines that a test provokes on purpose. The harness itself expects Kafka to start
+//     slowly, and a busy machine to slow down an event of the controller. A refusal between nodes must be
+//     declared by its name, and not by a part of its line.
 //
-// Both apply to the nodes of the calling test, of its parents and of its subtests.
+// Fault and Expect apply to the nodes of the calling test, of its parents and of its subtests.
 package nodelog
 
 import (
@@ -101,7 +102,7 @@ func (l *Log) unwatch(ended *watcher) string {
 	var report strings.Builder
 	reported := map[subject]bool{}
 	for _, w := range l.warnings {
-		if !l.expectsLocked(w.line) && !reported[w.subject] && len(reported) < maxReported {
+		if !l.expectsLocked(w) && !reported[w.subject] && len(reported) < maxReported {
 			reported[w.subject] = true
 			fmt.Fprintf(&report, "process %d: %s", w.process, w.line)
 		}
@@ -111,13 +112,10 @@ func (l *Log) unwatch(ended *watcher) string {
 	return report.String()
 }
 
-func (l *Log) expectsLocked(line string) bool {
-	for _, w := range watchers {
-		if w.log == l && slices.ContainsFunc(w.expected, func(text string) bool { return strings.Contains(line, text) }) {
-			return true
-		}
-	}
-	return false
+func (l *Log) expectsLocked(logged warning) bool {
+	return slices.ContainsFunc(watchers, func(w *watcher) bool {
+		return w.log == l && slices.ContainsFunc(w.expected, logged.isDeclaredBy)
+	})
 }
 
 // BeginProcess must be called before each start of the node. The lines of the new process count only if
@@ -150,7 +148,7 @@ func (l *Log) collectLocked() {
 			subject
 		}
 		_ = json.Unmarshal(line, &fields) // Plain text has no level, and a field of another type only stays empty.
-		if slices.Contains([]string{"warn", "error", "fatal", "panic"}, fields.Level) {
+		if slices.Contains([]string{"warn", "error", "fatal", "panic"}, fields.Level) && !blamesClient(fields.Message) {
 			l.warnings = append(l.warnings, warning{process: l.processes, subject: fields.subject, line: string(line)})
 		}
 	}
@@ -185,6 +183,13 @@ func FaultExcept(t testing.TB, healthy *Log) {
 			w.faulted = true
 		}
 	})
+}
+
+// HasFaulted reports whether a fault has been declared for one of the test's nodes.
+func HasFaulted(t testing.TB) bool {
+	mu.Lock()
+	defer mu.Unlock()
+	return slices.ContainsFunc(watchers, func(w *watcher) bool { return w.faulted && related(w.test, t.Name()) })
 }
 
 func declare(t testing.TB, apply func(*watcher)) {

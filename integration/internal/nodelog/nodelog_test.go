@@ -182,3 +182,37 @@ func TestOneMessageIsReportedForEachCause(t *testing.T) {
 	}
 	test.mustReport("a, a, a, a")
 }
+
+func TestWarningsThatOnlyBlameAClientNeedNoDeclaration(t *testing.T) {
+	test := newTest(t, "TestA")
+	n := test.startNode()
+	for _, message := range clientFaults {
+		n.log("warn", message)
+	}
+	n.log("warn", "denied a request for another reason")
+	test.mustReport("denied a request for another reason")
+}
+
+func TestRefusalBetweenNodesMustBeDeclaredByName(t *testing.T) {
+	const message = DeniedNodeRequest + "; add it to super.users"
+	for declared, want := range map[string]string{"denied a request": message, "super.users": message, DeniedNodeRequest: ""} {
+		test := newTest(t, "TestA")
+		test.startNode().log("warn", message)
+		Expect(test, declared)
+		test.mustReport(want)
+	}
+}
+
+func TestFaultOfASubtestOutlastsItOnlyOnTheNodesOfItsParent(t *testing.T) {
+	parent, subtest, other := newTest(t, "TestA"), newTest(t, "TestA/x"), newTest(t, "TestB")
+	parent.startNode()
+	other.startNode()
+	if HasFaulted(parent) {
+		t.Error("a test has faulted before its first fault")
+	}
+	Fault(subtest)
+	subtest.end()
+	if !HasFaulted(newTest(t, "TestA/y")) || HasFaulted(other) {
+		t.Error("the fault must count for the next subtest, and not for another test")
+	}
+}
