@@ -15,6 +15,7 @@ LISTEN ?= localhost:9092
 CONSOLE ?= localhost:8080
 DATA ?=
 FUZZTIME ?= 20s
+COUNT ?= 10
 SCENARIO ?= stated
 TARGETS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 FORMATS ?= archive deb image testcontainers
@@ -33,7 +34,7 @@ INTEGRATION := KLAMM=$(CURDIR)/$(BIN) $(TEST) -tags integration -count 1
 packages = ./raftlog ./storage $$($(GO) list ./... | grep -Ev '$(1)')
 
 .PHONY: all build dist run test race sim integration production compat soak nemesis mixed franz stops stress bench compare lint vuln fuzz clean help
-.PHONY: race-packages race-sim integration-nodes integration-sim integration-quiet releases soak-status soak-parts
+.PHONY: repeat race-packages race-sim integration-nodes integration-sim integration-quiet releases soak-status soak-parts
 
 all: build
 
@@ -98,6 +99,12 @@ releases:
 # The upgrades mostly wait, so the comparison of the APIs runs beside them.
 compat: build ## the Go API and a rolling upgrade, against each release
 	nice -n 19 scripts/apidiff & $(INTEGRATION) -parallel 5 ./integration/upgrade -run '^TestRelease'; status=$$?; wait $$! && exit $$status
+
+# The first command builds the tests before the load begins.
+repeat: build ## the tests of PACKAGE that match RUN, COUNT times beside CPU load, which shows their races
+	@test -n '$(PACKAGE)' -a -n '$(value RUN)' || { echo 'usage: make repeat PACKAGE=./integration/quorum RUN=TestRecover [COUNT=10]' >&2; exit 2; }
+	$(INTEGRATION) -run '^$$' -exec true $(PACKAGE) >/dev/null
+	KLAMM_SOAK=1 scripts/repeat env $(INTEGRATION) -count $(COUNT) -timeout 2h -failfast -run '$(value RUN)' $(PACKAGE)
 
 # integration/soak/parts.go has the table of parts. The variables that are empty keep the defaults of that program.
 # Unlike go run, exec lets a signal to make reach the program.

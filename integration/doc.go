@@ -12,6 +12,8 @@
 //	KLAMM_NODE=kafka          starts Kafka nodes, to check a test's expectations
 //	KLAMM_PROFILE=production  uses split roles, two log directories, TLS, SCRAM, ACLs and port mappings
 //	KLAMM_PROFILE=tiered      makes the tests read from remote storage (internal/tiertest)
+//	KLAMM_RELEASES=first-and-last
+//	                          skips the other releases, as the gate does
 //	KLAMM_STORE=minio         puts buckets on MinIO, or with seaweedfs on SeaweedFS, instead of directories
 //
 // scripts/programs installs Helm, Kubernetes, MinIO, SeaweedFS, rclone and docker-compose. Tests in

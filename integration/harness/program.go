@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -61,7 +62,7 @@ func Released(t *testing.T) string {
 	return Release(t, FirstRelease)
 }
 
-// Releases returns the commits of all releases, oldest first.
+// Releases returns the commits of all releases, oldest first. The gate limits them with KLAMM_RELEASES.
 func Releases(t *testing.T) []string {
 	t.Helper()
 	out, err := exec.Command(checkout.Path(t, "scripts", "released")).Output()
@@ -71,9 +72,12 @@ func Releases(t *testing.T) []string {
 	return strings.Fields(string(out))
 }
 
-// Release returns the binary of a release, built from the git history.
+// Release returns the binary of a release, built from the git history. It skips the test if KLAMM_RELEASES omits the release.
 func Release(t *testing.T, commit string) string {
 	t.Helper()
+	if os.Getenv("KLAMM_RELEASES") == "first-and-last" && !slices.Contains(Releases(t), commit) {
+		t.Skipf("KLAMM_RELEASES omits release %s: run make soak", commit)
+	}
 	cmd := exec.Command(checkout.Path(t, "scripts", "released"), commit)
 	cmd.Stderr = os.Stderr
 	dir, err := cmd.Output()

@@ -22,7 +22,7 @@ func fixed(steps ...step) func(sizes) []step { return func(sizes) []step { retur
 
 // withNodes returns a step that runs packages of integration, with their long tests, against the binary.
 func withNodes(packages ...string) step {
-	s := step{env: []string{"KLAMM_SOAK=1"}, flags: []string{"-tags=integration"}}
+	s := step{env: []string{"KLAMM_SOAK=1", "KLAMM_RELEASES=all"}, flags: []string{"-tags=integration"}}
 	for _, name := range packages {
 		s.packages = append(s.packages, "./integration/"+name)
 	}
