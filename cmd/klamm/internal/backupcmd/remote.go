@@ -55,8 +55,7 @@ with 1 if a broker does not respond, or reports a problem that is more than a wa
 			}
 			return flags.WithClient(cmd, func(ctx context.Context, c *admin.Client) error {
 				status, err := c.RemoteStatus(ctx, cli.WholeTopics(args)...)
-				// The earlier path of this command keeps its released message.
-				if errors.Is(err, admin.ErrNoRemoteStorage) && cmd.Parent().Name() == "backup" {
+				if errors.Is(err, admin.ErrNoRemoteStorage) {
 					return fmt.Errorf("the backup is off: %w", err)
 				}
 				if err != nil {
