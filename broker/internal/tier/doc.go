@@ -27,6 +27,16 @@
 // the audit, and four queues whose workers exist only while they have work. Config.Concurrency has
 // their sizes. A partition's tasks run one at a time.
 //
+// An upload passes five limits, in this order. Each responds to another signal:
+//
+//  1. The workers of Service.uploads bound the partitions that upload at once.
+//  2. The UploadWindow follows this broker's link. It shrinks with each failed upload.
+//  3. Service.uploadRate is the operator's limit of bytes per second, which the backup shares.
+//  4. Service.indexing bounds the CPU time for reading a segment to build its index.
+//  5. limitedStore follows the store's requests to slow down, and favours the reads of consumers.
+//
+// A turn waits for the first three before its tasks begin, so that a wait never delays the partition's retention.
+//
 // cache.mu is taken before a queue's lock, and all other mutexes are leaves. No mutex is held
 // during a request to the bucket or a call to a replica.
 //
