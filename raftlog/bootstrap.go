@@ -168,7 +168,9 @@ const inheritedIndex = 2
 // inherit writes the inherited state as the first snapshot, which also covers the membership entry.
 // The log is created afterwards, so it never exists without that snapshot.
 func inherit(cfg *Config, snaps *snapshotStore) (ok bool, err error) {
-	if cfg.Inherited == nil || (len(cfg.Voters) != 1 && !cfg.Agreed) {
+	// Voters that began with different states would diverge unnoticed, so a migration must have compared them.
+	votersHaveSameState := len(cfg.Voters) == 1 || cfg.Agreed
+	if cfg.Inherited == nil || !votersHaveSameState {
 		return false, nil
 	}
 	state, err := cfg.Inherited()

@@ -67,7 +67,7 @@ func (e *Engine) Settled() bool {
 func (t *transport) holdRemoval(id raft.ServerID, req *raft.AppendEntriesRequest) error {
 	r := t.raft.Load()
 	for _, e := range req.Entries {
-		// A membership of an earlier term may only predate the member.
+		// A membership of an earlier term may lack the member only because that has joined since.
 		if r == nil || e.Type != raft.LogConfiguration || e.Term != req.Term {
 			continue
 		}

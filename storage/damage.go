@@ -92,7 +92,7 @@ func (l *Log) damageLocked() (ranges []damage.Range) {
 	return ranges
 }
 
-// isDamaged reports whether the segment that holds an offset has listed damage.
+// isDamaged reports whether the segment that holds an offset is known to be damaged.
 func (l *Log) isDamaged(offset int64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -101,7 +101,9 @@ func (l *Log) isDamaged(offset int64) bool {
 		return false
 	}
 	s := l.segments[i]
-	return len(l.damage.ranges[s]) > 0 || (l.opts.Resume && l.damage.requested[s.Base]) // see requestRescanLocked
+	// Nothing inspects a log outside a Store. There, the request for a rescan is the only record of damage that a read has found.
+	awaitsRescan := l.opts.Resume && l.damage.requested[s.Base]
+	return len(l.damage.ranges[s]) > 0 || awaitsRescan
 }
 
 func (l *Log) hasSegmentLocked(s *segment.Segment) bool {

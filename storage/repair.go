@@ -178,8 +178,10 @@ func (r *repair) run(ctx context.Context, l *Log, base int64, sources []Source) 
 func (r *repair) fetchPatches(ctx context.Context, sources []Source) (missing error) {
 	for _, bad := range r.known {
 		p, err := r.fetchPatch(ctx, bad, sources)
+		// A source that has batches for a suspected range proves the damage, even if this volume has no room for them.
+		sourceHasBatches := err == nil || lacksRoom(err)
 		switch {
-		case bad.Suspected && (err == nil || lacksRoom(err)):
+		case bad.Suspected && sourceHasBatches:
 			r.confirm(bad)
 		case err == nil, ctx.Err() != nil:
 		case bad.Suspected:

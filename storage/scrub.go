@@ -159,7 +159,10 @@ func (c *scrubber) scrubSegment(ctx context.Context, in *inspection) error {
 		Visit: func(b batch.Batch, position int64) error {
 			checkGap(b.BaseOffset(), position)
 			epoch := scan.Epoch(b.BaseOffset())
-			next, irregular = b.NextOffset(), irregular || (epoch >= 0 && epoch != b.LeaderEpoch())
+			next = b.NextOffset()
+			if epoch >= 0 && epoch != b.LeaderEpoch() {
+				irregular = true
+			}
 			return nil
 		},
 	}
@@ -168,6 +171,7 @@ func (c *scrubber) scrubSegment(ctx context.Context, in *inspection) error {
 	}
 	report, err := segment.Verify(check)
 	checkGap(scan.To, scan.End)
+	// This quick pass only notices that something is wrong. The inspection finds the damaged ranges.
 	if err == nil && (irregular || report.Damage != nil) {
 		err = in.run()
 	}

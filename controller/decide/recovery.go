@@ -114,9 +114,11 @@ func (c candidates) lacksRepair(damaged candidate) bool {
 // hasUncommittedDamage reports whether a replica's damage lies beyond the end of an intact replica that
 // has all committed records. That replica can lead instead, and no committed record is lost.
 func (c candidates) hasUncommittedDamage(damaged candidate) bool {
+	// If no replica can repair the damage, all of them end before it.
 	return c.lacksRepair(damaged) && slices.ContainsFunc(c.reported, func(other candidate) bool {
-		// A high watermark beyond the end of other shows that other is a restored copy.
-		return other.proven && !other.State.Has(logreport.Damaged) && damaged.HighWatermark <= other.LEO
+		claimsCommittedRecords := other.proven && !other.State.Has(logreport.Damaged)
+		// A replica that was restored from an old copy of its disk makes that claim too, but ends too early.
+		return claimsCommittedRecords && other.LEO >= damaged.HighWatermark
 	})
 }
 

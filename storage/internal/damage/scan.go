@@ -155,17 +155,25 @@ func (s *scanner) release(following batch.Batch) {
 	if s.reason != "" || !b.IsLegacy() { // a compressed message states only its last offset
 		s.report(b.BaseOffset(), s.heldAt)
 	}
-	s.position, s.next, s.epoch, s.epochDiffers = s.heldAt+int64(b.Size()), b.NextOffset(), b.LeaderEpoch(), differs
-	if verdict == Suspected {
-		s.stopped = s.stopped || !s.Found(Range{b.BaseOffset(), s.next, s.heldAt, s.position, reason, true})
+	s.position, s.next = s.heldAt+int64(b.Size()), b.NextOffset()
+	s.epoch, s.epochDiffers = b.LeaderEpoch(), differs
+	if verdict == Suspected && !s.stopped {
+		wantsMore := s.Found(Range{b.BaseOffset(), s.next, s.heldAt, s.position, reason, true})
+		s.stopped = !wantsMore
 	}
-	s.stopped = s.stopped || (s.Intact != nil && !s.Intact(b, s.heldAt))
+	// A suspected batch counts as intact until another replica proves the damage.
+	if s.Intact != nil && !s.stopped {
+		wantsMore := s.Intact(b, s.heldAt)
+		s.stopped = !wantsMore
+	}
 	s.held = b[:0]
 }
 
+// differs reports whether a batch's leader epoch, which no CRC covers, differs from that of the epoch checkpoint.
 func (s *scanner) differs(b batch.Batch) bool {
 	want := s.Epoch(b.BaseOffset())
-	return want >= 0 && want != b.LeaderEpoch() && b.LeaderEpoch() != -1
+	bothAreKnown := want >= 0 && b.LeaderEpoch() != -1
+	return bothAreKnown && want != b.LeaderEpoch()
 }
 
 // judgeEpoch judges the held batch. If its neighbours differ from the checkpoint too, the
