@@ -321,6 +321,32 @@ func TestTieredOffAndOnWhileABrokerIsDown(t *testing.T) {
 	}
 }
 
+// The second leader overwrites the released offsets, so the manifest no longer says that they were released.
+func TestTieredReleaseSurvivesACrashOfTheLeader(t *testing.T) {
+	playTiered(t, "wild", func(s tierScript) {
+		s.write("a b c d")
+		s.awaitOffloaded(s.first, s.second)
+		s.second.cutPower()
+		s.second.wipe()
+		s.write("e")
+		s.awaitOffloaded(s.first)
+		topic, p := s.partition()
+		s.tiers.setTiering(s.first, target{topic, p}, false)
+		s.await("the remote records are released", func() bool { return s.tiers.manifest(s.key()).Released > 0 })
+		s.first.kill(nil)
+
+		s.second.start()
+		s.write("x")
+		s.tiers.setTiering(s.second, target{topic, p}, true)
+		s.await("the manifest is cut", func() bool { return s.tiers.manifest(s.key()).Released == 0 })
+		s.second.kill(nil)
+
+		s.first.start()
+		s.expect("d e")
+		s.second.start()
+	})
+}
+
 func TestTieredWrongBucket(t *testing.T) {
 	playTiered(t, "safe", func(s tierScript) {
 		s.write("a b c d")

@@ -286,6 +286,11 @@ func (k task) release(ctx context.Context) error {
 	if !k.Config.Remote.DeleteOnDisable {
 		return fmt.Errorf("the topic is not tiered, but has %d bytes below %s; set remote.storage.enable=true to keep them, or remote.log.delete.on.disable=true to delete them", w.Manifest.Bytes(), w.Prefix)
 	}
+	// After a crash, the log would otherwise begin with the released records again. If an unclean leader had
+	// overwritten their offsets by then, nothing would tell them from records that the bucket has lost.
+	if err := k.Log.SaveLogStart(); err != nil {
+		return err
+	}
 	k.t.event(k.s.log.Info()).Int64("bytes", w.Manifest.Bytes()).Msg("tiering is turned off; releasing the remote segments")
 	return k.committed(w.Commit(ctx, w.Manifest.Release(remote.ReplicaOf(k.Log), k.LeaderEpoch)))
 }
