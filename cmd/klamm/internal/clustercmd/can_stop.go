@@ -116,7 +116,7 @@ func nextSteps(c *admin.StopCheck) (steps []string) {
 		}
 	}
 	const fewer = "stop fewer nodes at a time"
-	wait := "start the nodes that are down, and let them catch up: klamm cluster can-stop " + strings.ReplaceAll(cli.FormatIDs(c.Nodes), ",", " ") + " --wait 10m"
+	wait := "start the nodes that are down, if any, and wait for their replicas: klamm cluster can-stop " + strings.ReplaceAll(cli.FormatIDs(c.Nodes), ",", " ") + " --wait 10m"
 	switch v := c.Voters; {
 	case !v.Concerned || v.Left >= v.Needed:
 	case v.Left+len(v.Lagging) >= v.Needed:
