@@ -216,6 +216,7 @@ func fetchAll(topic string, bytes uint32) []byte {
 // Thousands of invalid requests do not flood the log.
 func TestLogIsNotFlooded(t *testing.T) {
 	t.Parallel()
+	nodelog.Expect(t, "after an invalid request")
 	n := harness.Start(t)
 	for i := range 3000 {
 		conn := dial(t, n.Address)

@@ -16,6 +16,7 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/rawconn"
 )
 
@@ -31,6 +32,7 @@ func request(key, version int16, body ...byte) []byte {
 // bounded.
 func TestBadInput(t *testing.T) {
 	t.Parallel()
+	nodelog.Expect(t, "after an invalid request")
 	n := harness.Start(t, "socket.request.max.bytes=1048576")
 	w := startBeside(n)
 	w.AwaitMore(1000)

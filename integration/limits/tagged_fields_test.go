@@ -10,6 +10,7 @@ import (
 
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/grouptest"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/rawconn"
 	"github.com/klamm/klamm/internal/wire/explain"
 )
@@ -17,6 +18,7 @@ import (
 // Each mention of the group repeats its report, which is in a tagged field.
 func TestRepeatedGroupReportsCostOnlyTheConnection(t *testing.T) {
 	t.Parallel()
+	nodelog.Expect(t, "after an invalid request")
 	s := startCapped(t, "group.initial.rebalance.delay.ms=0")
 	s.CreateOn("t", []int32{1})
 	for range 5 {

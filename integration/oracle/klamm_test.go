@@ -11,7 +11,7 @@ import (
 )
 
 func TestKlammRespondsLikeKafka(t *testing.T) {
-	nodelog.Expect(t, "a feature that klamm does not support", "collides with existing topic")
+	nodelog.Expect(t, "after an invalid request", "a feature that klamm does not support", "collides with existing topic")
 	files, err := filepath.Glob("scenarios/*.txt")
 	if err != nil {
 		t.Fatal(err)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -19,6 +20,7 @@ func TestAnotherCluster(t *testing.T) {
 	t.Parallel()
 	w := startVoters(t, 1, 0)
 	ours := controllerNode(w, 101)
+	nodelog.Expect(t, nodelog.RefusedRaft, nodelog.RefusedInquiry)
 	const other = "YW5vdGhlci1jbHVzdGVyLWlk"
 	foreign := harness.Foreign(t, other, 104, func(own string) string {
 		return "101@" + ours.Controller + ":" + ours.Meta("directory.id") + ",104@" + own + ":" + protocol.NewUUID().String()

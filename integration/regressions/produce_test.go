@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
@@ -130,6 +131,7 @@ func TestB008ProducersOfOneTransaction(t *testing.T) {
 // end the connection, and a message set in a later version is an invalid record.
 func TestB009MessageSetsOfOldFormats(t *testing.T) {
 	t.Parallel()
+	nodelog.Expect(t, "after an invalid request")
 	n := sharedNode(t)
 	c := dial(t, n.Address)
 	topic := createTopic(c)

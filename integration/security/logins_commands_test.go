@@ -11,6 +11,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/internal/security/certs/certstest"
 )
 
@@ -103,6 +104,7 @@ func TestUserNameAndPasswordAreEnough(t *testing.T) {
 
 func TestListenerWithoutALoginIsReported(t *testing.T) {
 	t.Parallel()
+	nodelog.Expect(t, "after an invalid request")
 	cmd := check.Command(t, "env", "KLAMM_USERNAME=alice", "KLAMM_PASSWORD=a", harness.Binary(t), "broker", "list", "-b", harness.Start(t).Address)
 	out, err := cmd.CombinedOutput()
 	check.NoError(t, err)

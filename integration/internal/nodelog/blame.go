@@ -6,12 +6,12 @@ import (
 )
 
 // clientFaults are the whole messages with which a healthy node reports what a client has done wrong. If that
-// client is another node, the other node also warns that its request has failed, which does fail the test.
+// client is another node, the other node also warns that its requests have failed, which does fail the test.
+// An invalid request is not listed, because the sender of a ping or of an optional request would stay silent.
 var clientFaults = []string{
 	"denied a request",
 	"SASL authentication failed",
 	"TLS handshake failed",
-	"closed the connection after an invalid request",
 }
 
 // The names of the refusals between nodes, which are the beginnings of their messages.
