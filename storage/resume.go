@@ -77,8 +77,10 @@ func (l *Log) requestRescanLocked(base int64) {
 // removeOpenIndexes removes the open index files that no resume point needs.
 func (l *Log) removeOpenIndexes(entries []vfs.Entry, point resumption) error {
 	for _, e := range entries {
-		isNeeded := point.segment != nil && strings.HasPrefix(e.Name, segment.FileName(point.segment.Base, ""))
-		if !segment.IsOpenIndex(e.Name) || e.IsDir || isNeeded {
+		if !segment.IsOpenIndex(e.Name) || e.IsDir {
+			continue
+		}
+		if point.segment != nil && strings.HasPrefix(e.Name, segment.FileName(point.segment.Base, "")) {
 			continue
 		}
 		if err := durable.Remove(l.fs, filepath.Join(l.path, e.Name)); err != nil {

@@ -155,10 +155,11 @@ func (m *Manager) beginReset(p *Partition, log partitionLog, after *metadata.Par
 	mayHaveLeft := p.state.PartitionEpoch < 0 ||
 		(after.PartitionEpoch >= p.state.PartitionEpoch+2 && after.LeaderEpoch > p.state.LeaderEpoch)
 	mayHaveMissedTombstones := m.missedTombstones.remove(p) || (adding && mayHaveLeft)
-	hasCompactedRecords := p.config.Log.Compaction.Enabled && log.LEO() > log.LogStartOffset()
+	if !mayHaveMissedTombstones || !p.config.Log.Compaction.Enabled || log.LEO() <= log.LogStartOffset() {
+		return false
+	}
 	// The controller counts on the records of a member of the ISR or the ELR, so its log must stay.
-	mayBeElected := slices.Contains(after.ISR, p.local) || slices.Contains(after.ELR, p.local)
-	if !mayHaveMissedTombstones || !hasCompactedRecords || mayBeElected {
+	if slices.Contains(after.ISR, p.local) || slices.Contains(after.ELR, p.local) {
 		return false
 	}
 	m.missedTombstones.add(p, struct{}{})

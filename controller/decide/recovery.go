@@ -114,7 +114,7 @@ func (c candidates) lacksRepair(damaged candidate) bool {
 // hasUncommittedDamage reports whether a replica's damage lies beyond the end of an intact replica that
 // has all committed records. That replica can lead instead, and no committed record is lost.
 func (c candidates) hasUncommittedDamage(damaged candidate) bool {
-	// If no replica can repair the damage, all of them end before it.
+	// If no replica can repair the damage, none has all of the damaged records.
 	return c.lacksRepair(damaged) && slices.ContainsFunc(c.reported, func(other candidate) bool {
 		claimsCommittedRecords := other.proven && !other.State.Has(logreport.Damaged)
 		// A replica that was restored from an old copy of its disk makes that claim too, but ends too early.
