@@ -15,6 +15,7 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/grouptest"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/requests"
 )
 
@@ -28,6 +29,7 @@ func TestHangingLogDirectoryDoesNotStopTheController(t *testing.T) {
 	w := newWorld(t, harness.StartCluster(t, 3))
 	id := w.Controller()
 	victim, other := w.Node(id), w.Others(id)[0]
+	nodelog.Fault(t)
 	fifo := victim.Data("hang-0", "partition.metadata")
 	check.NoError(t, os.Mkdir(victim.Data("hang-0"), 0o755))
 	check.NoError(t, syscall.Mkfifo(fifo, 0o644))

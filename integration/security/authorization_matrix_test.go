@@ -75,7 +75,7 @@ func (c cell) acls() (acls []string) {
 
 func TestMatrix(t *testing.T) {
 	t.Parallel()
-	nodelog.Expect(t, "client metrics subscriptions")
+	nodelog.Expect(t, nodelog.DeniedNodeRequest, "client metrics subscriptions")
 	var cells []cell
 	var users []string
 	for i, c := range cases() {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
@@ -109,6 +110,7 @@ func TestChangesAreAttributed(t *testing.T) {
 // A broker vouches for the principal and the address in an Envelope, and the ACLs of both apply.
 func TestEnvelopeIsAuthorizedAsItsClient(t *testing.T) {
 	t.Parallel()
+	nodelog.Expect(t, nodelog.DeniedNodeRequest)
 	w := startACLNode(t, nil)
 	w.grant("allow bob clusteraction cluster kafka-cluster", "allow alice create topic t 192.0.2.7")
 	for _, test := range []struct {

@@ -33,10 +33,12 @@ func TestChangedCredentialsSurviveAFullStop(t *testing.T) {
 	salted, err := scram.SHA256.SaltedPassword(password, []byte("salt"), iterations)
 	check.NoError(t, err)
 	expectRefusedPeers(t)
-	harness.Ask[*kmsg.AlterUserSCRAMCredentialsResponse](w, &kmsg.AlterUserSCRAMCredentialsRequest{
+	// The brokers can no longer forward a request afterwards, so this one bypasses the wait of Ask.
+	_, err = w.Client.Request(w.Within(), &kmsg.AlterUserSCRAMCredentialsRequest{
 		Deletions:  []kmsg.AlterUserSCRAMCredentialsRequestDeletion{{Name: "bob", Mechanism: 1}},
 		Upsertions: []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{{Name: harness.NodeUser, Mechanism: 1, Iterations: iterations, Salt: []byte("salt"), SaltedPassword: salted}},
 	})
+	check.NoError(t, err)
 	logsIn := func(n *harness.Node, user, password string) bool {
 		conn, err := client.Dial(w.Within(), n.Controller, client.Config{SASL: s.Login(user, password)})
 		return err == nil && conn.Close() == nil

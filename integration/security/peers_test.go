@@ -23,7 +23,7 @@ import (
 // travel on the Raft stream, whose handler responds even to a preface that it refuses.
 func TestOnlyNodesActAsPeers(t *testing.T) {
 	t.Parallel()
-	nodelog.Expect(t, nodelog.RefusedRaft)
+	nodelog.Expect(t, nodelog.DeniedNodeRequest, nodelog.RefusedRaft)
 	s := harness.NewSecurity(t, "SASL_SSL", "SCRAM-SHA-256")
 	n := s.Start(harness.Authorizer...)
 	w := n.World(s.Options("admin")...)

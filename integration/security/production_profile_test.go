@@ -22,7 +22,7 @@ import (
 
 // The other tests would also pass if the profile lost a feature, so this one asks the cluster for each.
 func TestProfileHasItsFeatures(t *testing.T) {
-	nodelog.Expect(t, nodelog.DeniedByAnotherNode)
+	nodelog.Expect(t, nodelog.DeniedNodeRequest, nodelog.DeniedByAnotherNode)
 	w := startProduction(t, 1)
 	adm := kadm.NewClient(w.Client)
 

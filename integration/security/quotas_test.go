@@ -15,6 +15,7 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -79,6 +80,7 @@ func TestThrottledFetchKeepsItsSession(t *testing.T) {
 
 func TestNodesAreExemptButNotThoseWhoClaimToBe(t *testing.T) {
 	t.Parallel()
+	nodelog.Expect(t, nodelog.DeniedNodeRequest)
 	w := startQuotaCluster(t, 3, harness.Authorizer...)
 	w.set("user=admin", "producer_byte_rate=1e9", "consumer_byte_rate=1e9", "request_percentage=1000")
 	w.set("user", "producer_byte_rate=1", "consumer_byte_rate=1", "request_percentage=0.000001")
