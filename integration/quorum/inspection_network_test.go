@@ -165,7 +165,9 @@ func TestKafkaAndTheReleaseOpenALogWithOldSnapshots(t *testing.T) {
 	for _, other := range []*harness.Node{n, kafka} {
 		other.Restart()
 		for _, topic := range []int{1, topics} {
-			harness.MustRun(t, "topic", "describe", "-b", other.Address, "t"+strconv.Itoa(topic))
+			name := "t" + strconv.Itoa(topic)
+			other.World().Ends(name) // Kafka accepts connections before it leads its partitions.
+			harness.MustRun(t, "topic", "describe", "-b", other.Address, name)
 		}
 		other.Stop()
 	}
