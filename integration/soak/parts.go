@@ -249,7 +249,8 @@ var parts = []part{
 		name:    "upgrade",
 		purpose: "Upgrades from each release, and migrations from Kafka",
 		covers:  "stored formats, internal/wire, admin/migrate",
-		steps:   fixed(feature("upgrade")),
+		// With empty caches, the first step builds every release, and so needs a timeout of its own.
+		steps: fixed(feature("upgrade").only("^TestGoAPI"), feature("upgrade").except("^TestGoAPI")),
 	},
 	{
 		name:     "kubernetes-1",
