@@ -33,7 +33,7 @@ func TestChangedCredentialsSurviveAFullStop(t *testing.T) {
 	salted, err := scram.SHA256.SaltedPassword(password, []byte("salt"), iterations)
 	check.NoError(t, err)
 	expectRefusedPeers(t)
-	// The brokers can no longer forward a request afterwards, so this one bypasses the wait of Ask.
+	// The brokers can no longer forward a request afterwards, so this request bypasses the wait of Ask.
 	_, err = w.Client.Request(w.Within(), &kmsg.AlterUserSCRAMCredentialsRequest{
 		Deletions:  []kmsg.AlterUserSCRAMCredentialsRequestDeletion{{Name: "bob", Mechanism: 1}},
 		Upsertions: []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{{Name: harness.NodeUser, Mechanism: 1, Iterations: iterations, Salt: []byte("salt"), SaltedPassword: salted}},
