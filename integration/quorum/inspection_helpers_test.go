@@ -22,13 +22,13 @@ func newWorld(t *testing.T, c *harness.Cluster) *harness.World {
 	return harness.NewWorld(t, c, kgo.MetadataMinAge(100*time.Millisecond))
 }
 
-// topicMetadata returns a topic from a Metadata response.
 // createTopic creates a topic with a config of its own.
 func createTopic(w *harness.World, name string, partitions int32, replicas int16) {
 	w.T.Helper()
 	clustertest.CreateWhenPossible(w, requests.Topic(name, partitions, replicas, "retention.ms=7200000"))
 }
 
+// topicMetadata returns a topic from a Metadata response.
 func topicMetadata(w *harness.World, name string) kmsg.MetadataResponseTopic {
 	w.T.Helper()
 	return harness.Ask[*kmsg.MetadataResponse](w, harness.MetadataRequest(name)).Topics[0]

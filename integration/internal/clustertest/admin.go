@@ -50,11 +50,13 @@ func CreateTopic(w *harness.World, topic string, partitions int32, configs ...st
 	Create(w, requests.Topic(topic, partitions, 1, configs...))
 }
 
-// CreateOnAll is Create for a topic with a replica on every broker. It also waits until they are all in sync.
+// CreateOnAll is Create for a topic with a replica on every broker. It also waits until they are all in sync, and
+// the leaders serve, which Kafka's do only some time after the replay.
 func CreateOnAll(w *harness.World, topic string, partitions int32, configs ...string) {
 	w.T.Helper()
 	Create(w, requests.Topic(topic, partitions, int16(len(w.Nodes)), configs...))
 	w.AwaitISR(topic, w.Others(0)...) // No broker has the ID 0.
+	w.Ends(topic)
 }
 
 // CreateWhenPossible is Create for a cluster that is recovering from a fault. It repeats the request, and an
