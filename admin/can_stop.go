@@ -247,7 +247,7 @@ func (c *Client) askBacklogs(ctx context.Context, cluster *kmsg.MetadataResponse
 		}
 	}
 	all := make(backlogs)
-	for _, p := range c.probeBrokers(ctx, text(cluster.ClusterID), brokers, problem.Question{Backlogs: true}) {
+	for _, p := range c.probeBrokers(ctx, text(cluster.ClusterID), brokers, probeRequest{question: problem.Question{Backlogs: true}}) {
 		if p.report == nil {
 			continue
 		}

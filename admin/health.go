@@ -92,7 +92,7 @@ func (c *Client) Health(ctx context.Context) (*Health, error) {
 			return nil, err
 		}
 		h.ClusterID, h.Topics = text(meta.ClusterID), len(meta.Topics)
-		probes := c.probeBrokers(ctx, h.ClusterID, h.Brokers, problem.Question{Voters: true})
+		probes := c.probeBrokers(ctx, h.ClusterID, h.Brokers, probeRequest{question: problem.Question{Voters: true}, needsLogDirs: true})
 		if h.Stale {
 			h.addNoQuorum(probes)
 		}

@@ -25,6 +25,13 @@ import (
 // fencedProbeTimeout is shorter than the wait for other brokers, because a fenced broker is probably down.
 const fencedProbeTimeout = time.Second
 
+// probeRequest is what each broker is asked.
+type probeRequest struct {
+	question problem.Question
+	// needsLogDirs asks a broker that gives no report for its log directories.
+	needsLogDirs bool
+}
+
 // probe is what one broker says about itself.
 type probe struct {
 	err    error           // it did not respond
@@ -55,12 +62,12 @@ func (p probe) hasSlowDisk() bool {
 }
 
 // probeBrokers asks each broker at its own address, because stale metadata lists dead brokers as running.
-func (c *Client) probeBrokers(ctx context.Context, cluster string, brokers []Broker, q problem.Question) map[int32]probe {
+func (c *Client) probeBrokers(ctx context.Context, cluster string, brokers []Broker, req probeRequest) map[int32]probe {
 	probes, _ := ask.Each(brokers, func(b Broker) (probe, error) {
-		p := c.probeBroker(ctx, cluster, b, q)
+		p := c.probeBroker(ctx, cluster, b, req)
 		// A broker closes all connections when it notices a hang, which may have held up its report.
 		if p.wasClosed() {
-			p = c.probeBroker(ctx, cluster, b, q)
+			p = c.probeBroker(ctx, cluster, b, req)
 		}
 		return p, nil
 	})
@@ -71,7 +78,7 @@ func (c *Client) probeBrokers(ctx context.Context, cluster string, brokers []Bro
 	return byID
 }
 
-func (c *Client) probeBroker(ctx context.Context, cluster string, b Broker, q problem.Question) probe {
+func (c *Client) probeBroker(ctx context.Context, cluster string, b Broker, req probeRequest) probe {
 	timeout := brokerTimeout
 	if b.Fenced {
 		timeout = fencedProbeTimeout
@@ -87,14 +94,13 @@ func (c *Client) probeBroker(ctx context.Context, cluster string, b Broker, q pr
 	defer conn.Close()
 	var p probe
 	var own string
-	switch p.report, own, p.err = askReport(ctx, conn, q); {
+	switch p.report, own, p.err = askReport(ctx, conn, req.question); {
 	case p.err != nil:
 	case own != cluster:
 		return probe{err: fmt.Errorf("the address leads to cluster %s", own)}
-	case p.report == nil && q.Backlogs: // Log directories say nothing about backlogs.
-	case p.report == nil:
+	case p.report == nil && req.needsLogDirs:
 		p.dirs, p.dirsErr = describeLogDirs(ctx, conn)
-	case p.report.Broker != b.ID:
+	case p.report != nil && p.report.Broker != b.ID:
 		return probe{err: fmt.Errorf("the address leads to broker %d", p.report.Broker)}
 	}
 	return p

@@ -326,8 +326,8 @@ func (l *Log) checkSegmentsLocked(point resumption) (rebuiltFrom, error) {
 		if err != nil {
 			return nil, err
 		}
-		hasKeptDamage := bad == nil && (len(l.damage.ranges[s]) > 0 || l.listedLocked(i))
-		keepsAborts := isComplete && hasKeptDamage && l.keepAbortsLocked(s, hadAborts)
+		isCompleteWithKeptDamage := isComplete && bad == nil && (len(l.damage.ranges[s]) > 0 || l.listedLocked(i))
+		keepsAborts := isCompleteWithKeptDamage && l.keepAbortsLocked(s, hadAborts)
 		if keepsAborts {
 			from = s.Next
 		} else if bad == nil && l.takeResumedAbortsLocked(s, point) {

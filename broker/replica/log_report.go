@@ -120,10 +120,11 @@ func (r *storeRecovery) track(p *Partition, after *metadata.Partition) {
 	}
 	inISR := leaderless && slices.Contains(after.ISR, p.local)
 	trusted := inISR || slices.Contains(after.ELR, p.local) || slices.Contains(after.LastKnownELR, p.local)
-	// Without ELR, the last member stays in the ISR unless its report shows that it may lack
-	// records.
-	isTrustedWrongly := trusted && p.describeLog(r).State.Has(logreport.Incomplete)
-	urgent := (inISR && unconfirmed) || isTrustedWrongly
+	urgent := inISR && unconfirmed
+	if trusted && !urgent {
+		// Without ELR, the last member stays in the ISR unless its report shows that it may lack records.
+		urgent = p.describeLog(r).State.Has(logreport.Incomplete)
+	}
 	r.reports.put(p, leaderless || urgent, urgent)
 }
 

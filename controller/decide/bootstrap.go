@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/metadata/record"
 )
@@ -46,8 +45,7 @@ func Bootstrap(formatted []record.Record, env Env) []record.Record {
 		case *record.FeatureLevel:
 			elr = elr || (r.Name == feature.ELR && r.Level >= 1)
 		case *record.Config:
-			isClusterDefault := r.ResourceType == metadata.ResourceBroker && r.ResourceName == ""
-			minISR = minISR || (isClusterDefault && r.Name == minISRKey)
+			minISR = minISR || (isClusterDefault(r) && r.Name == minISRKey)
 		}
 	}
 	if elr && !minISR {

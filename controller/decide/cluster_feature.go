@@ -25,8 +25,12 @@ func isClusterKey(name string) bool {
 
 func setsClusterFeature(rec record.Record) bool {
 	c, ok := rec.(*record.Config)
-	isClusterDefault := ok && c.ResourceType == metadata.ResourceBroker && c.ResourceName == ""
-	return isClusterDefault && c.Value != nil && ownfeature.NeedsCluster(c.Name, *c.Value)
+	return ok && isClusterDefault(c) && c.Value != nil && ownfeature.NeedsCluster(c.Name, *c.Value)
+}
+
+// isClusterDefault reports whether a config is the default of all brokers.
+func isClusterDefault(c *record.Config) bool {
+	return c.ResourceType == metadata.ResourceBroker && c.ResourceName == ""
 }
 
 // checkClusterKey checks that such a config exists, and that all nodes support it.

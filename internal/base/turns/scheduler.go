@@ -214,12 +214,19 @@ func (s *Scheduler) runRounds() {
 	for hasBacklog := true; hasBacklog; {
 		processors := s.awaitRound()
 		s.processors.Store(int64(processors))
-		// While the garbage collector ends its marking, a goroutine blocks at its first allocation, and the
-		// processors look idle. On a throttled host, hundreds of logins would be admitted meanwhile.
-		for s.resuming.Load() > int64(busyPerProcessor*processors) {
-			time.Sleep(busyPollInterval)
-		}
+		s.awaitResumed(busyPerProcessor * processors)
 		hasBacklog = s.admitRound(processors * CostPerProcessor)
+	}
+}
+
+// awaitResumed waits until the admitted work has resumed, except for some. While the garbage collector ends its
+// marking, a goroutine blocks at its first allocation, and the processors look idle. On a throttled host,
+// hundreds of logins would be admitted meanwhile.
+//
+// Unlike the pacer's wait, this wait has no limit. It is for the clients' own work, which more work could only delay.
+func (s *Scheduler) awaitResumed(except int) {
+	for s.resuming.Load() > int64(except) {
+		time.Sleep(busyPollInterval)
 	}
 }
 
