@@ -289,7 +289,7 @@ func (k task) release(ctx context.Context) error {
 	// After a crash, the log would otherwise begin with the released records again. If an unclean leader had
 	// overwritten their offsets by then, nothing would tell them from records that the bucket has lost.
 	if err := k.Log.SaveLogStart(); err != nil {
-		return err
+		return fmt.Errorf("the remote segments are kept until the log start offset can be saved: %w", err)
 	}
 	k.t.event(k.s.log.Info()).Int64("bytes", w.Manifest.Bytes()).Msg("tiering is turned off; releasing the remote segments")
 	return k.committed(w.Commit(ctx, w.Manifest.Release(remote.ReplicaOf(k.Log), k.LeaderEpoch)))

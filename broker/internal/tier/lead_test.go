@@ -2,11 +2,13 @@ package tier_test
 
 import (
 	"slices"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/klamm/klamm/broker/internal/buckettest"
 	"github.com/klamm/klamm/internal/remote/objectstore/memstore"
+	"github.com/klamm/klamm/storage/vfs"
 )
 
 func TestANewLeaderContinuesTheManifest(t *testing.T) {
@@ -71,6 +73,33 @@ func TestTurningTieringOffDeletesRemoteRecordsOnlyOnRequest(t *testing.T) {
 		topic.Expect("0:a 1:b 2:c")
 
 		topic.Configure("remote.log.delete.on.disable=true")
+		c.Await("the deletion of the objects", func() bool { return len(c.Keys(topic.Folder().Prefix, ".log")) == 0 })
+		c.Must(topic.StatusOn(b).Failure.Err)
+		topic.Expect("2:c")
+	})
+}
+
+func TestRemoteRecordsAreKeptUntilTheLogStartOffsetIsSaved(t *testing.T) {
+	buckettest.Run(t, func(t *testing.T, c *buckettest.Cluster) {
+		b := c.Start(1)
+		topic := c.CreateTopic("t", tiered, b)
+		topic.Write("a b c")
+		topic.AwaitOffloaded(2, b)
+
+		b.FS.SetHook(func(op vfs.Op) error {
+			if op.Kind == "write" {
+				return syscall.ENOSPC
+			}
+			return nil
+		})
+		topic.Configure("remote.storage.enable=false remote.log.delete.on.disable=true")
+		c.Pass(2 * buckettest.DeleteDelay)
+		c.WantError(topic.StatusOn(b).Failure.Err, "until the log start offset can be saved")
+		if got := len(topic.Manifest().Segments); got != 2 {
+			t.Errorf("the manifest has %d segments while the volume is full, want 2", got)
+		}
+
+		b.FS.SetHook(nil)
 		c.Await("the deletion of the objects", func() bool { return len(c.Keys(topic.Folder().Prefix, ".log")) == 0 })
 		c.Must(topic.StatusOn(b).Failure.Err)
 		topic.Expect("2:c")
