@@ -75,7 +75,7 @@ func Releases(t *testing.T) []string {
 // Release returns the binary of a release, built from the git history. It skips the test if KLAMM_RELEASES omits the release.
 func Release(t *testing.T, commit string) string {
 	t.Helper()
-	if os.Getenv("KLAMM_RELEASES") == "first-and-last" && !slices.Contains(Releases(t), commit) {
+	if os.Getenv("KLAMM_RELEASES") != "" && !slices.Contains(Releases(t), commit) {
 		t.Skipf("KLAMM_RELEASES omits release %s: run make soak", commit)
 	}
 	cmd := exec.Command(checkout.Path(t, "scripts", "released"), commit)

@@ -84,7 +84,8 @@ func awaitReplayed(t *testing.T, brokers []kmsg.Requestor) {
 	var highWatermark int64
 	askUntil(t, brokers[0], QuorumRequest(protocol.MetadataTopic, 0), func(resp *kmsg.DescribeQuorumResponse) bool {
 		if protocol.Error(resp.ErrorCode) == protocol.ErrClusterAuthorizationFailed {
-			return true // A client that may not describe the cluster cannot learn what to wait for.
+			t.Log("the client may not describe the cluster, so the test does not wait until the brokers have replayed the change")
+			return true
 		}
 		if resp.ErrorCode != 0 || len(resp.Topics) != 1 {
 			return false
@@ -109,14 +110,14 @@ func askUntil[R kmsg.Response](t *testing.T, broker kmsg.Requestor, req kmsg.Req
 	ctx, cancel := context.WithTimeout(watchdog.Context(t), startTimeout)
 	defer cancel()
 	var last string
-	for ; ctx.Err() == nil; time.Sleep(time.Millisecond) {
+	isAwaited := func() bool {
 		resp, err := broker.Request(ctx, req)
-		if err == nil && awaited(resp.(R)) {
-			return
-		}
 		if ctx.Err() == nil {
 			last = fmt.Sprintf("%+v, %v", resp, err)
 		}
+		return err == nil && awaited(resp.(R))
 	}
-	t.Fatalf("a broker has not replayed the metadata within %v; its last response to %s: %s", startTimeout, kmsg.NameForKey(req.Key()), last)
+	if !check.Poll(t, startTimeout, time.Millisecond, isAwaited) {
+		t.Fatalf("a broker has not replayed the metadata within %v; its last response to %s: %s", startTimeout, kmsg.NameForKey(req.Key()), last)
+	}
 }

@@ -4,7 +4,9 @@ package harness
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -105,31 +107,47 @@ func (w *World) Await(what string, ok func() bool) {
 // the result of its first attempt.
 func (w *World) Create(topic string, partitions int32) {
 	w.T.Helper()
-	created(w, topic, Ask[*kmsg.CreateTopicsResponse](w, requests.CreateTopics(requests.Topic(topic, partitions, 3))))
+	w.requireCreated(w.TryCreate(requests.Topic(topic, partitions, 3)))
 }
 
 // CreateAt is like Create, but sends the request to one running broker.
 func (w *World) CreateAt(id int32, topic string, partitions int32) {
 	w.T.Helper()
-	created(w, topic, AskAt[*kmsg.CreateTopicsResponse](w, id, requests.CreateTopics(requests.Topic(topic, partitions, 3))))
+	w.requireCreated(w.finishCreation(AskAt[*kmsg.CreateTopicsResponse](w, id, requests.CreateTopics(requests.Topic(topic, partitions, 3)))))
 }
 
 // CreateOn creates a topic with the given replicas of each partition. The first replica is the
 // preferred leader.
 func (w *World) CreateOn(topic string, assignment ...[]int32) {
 	w.T.Helper()
-	created(w, topic, Ask[*kmsg.CreateTopicsResponse](w, requests.CreateTopics(requests.TopicOn(topic, assignment))))
+	w.requireCreated(w.TryCreate(requests.TopicOn(topic, assignment)))
 }
 
-func created(w *World, topic string, resp *kmsg.CreateTopicsResponse) {
+// TryCreate creates a topic, and returns the broker's refusal, if any.
+func (w *World) TryCreate(topic kmsg.CreateTopicsRequestTopic) error {
 	w.T.Helper()
-	for _, r := range resp.Topics {
-		if code := protocol.Error(r.ErrorCode); code != protocol.None && code != protocol.ErrTopicAlreadyExists {
-			w.T.Fatalf("create %s: %v: %v", topic, code, r.ErrorMessage)
-		}
-	}
-	if tiertest.AfterCreate(w.T, w.Client, topic) {
+	return w.finishCreation(Ask[*kmsg.CreateTopicsResponse](w, requests.CreateTopics(topic)))
+}
+
+// finishCreation returns the error of a response. In the tiered profile, it also tiers the topic.
+func (w *World) finishCreation(resp *kmsg.CreateTopicsResponse) error {
+	w.T.Helper()
+	result := resp.Topics[0]
+	code := protocol.Error(result.ErrorCode)
+	exists := code == protocol.None || code == protocol.ErrTopicAlreadyExists
+	if exists && tiertest.AfterCreate(w.T, w.Client, result.Topic) {
 		w.maybeAwaitReplayed()
+	}
+	if code == protocol.None {
+		return nil
+	}
+	return fmt.Errorf("create topic %s: %w: %s", result.Topic, code, *cmp.Or(result.ErrorMessage, new("no message")))
+}
+
+func (w *World) requireCreated(err error) {
+	w.T.Helper()
+	if err != nil && !errors.Is(err, protocol.ErrTopicAlreadyExists) {
+		w.T.Fatal(err)
 	}
 }
 

@@ -20,11 +20,11 @@ func TestTieredHistories(t *testing.T) {
 				s.write("a b c d")
 				s.drive(time.Second, nil)
 				connected := seed%3 == 1
-				var released forgottenRelease
+				var highestReleased int64
 				for range 12 {
 					s.shuffleBrokers(connected)
 					s.useLeader(seed%3 == 0)
-					released.observe(s.tiers.manifest(s.key()).Released)
+					highestReleased = max(highestReleased, s.tiers.manifest(s.key()).Released)
 					s.require(!connected || len(s.tiers.manifest(s.key()).Abandoned) == 0, "a leader that reaches the bucket has overwritten uploaded records")
 				}
 				for _, n := range s.brokers() {
@@ -32,27 +32,16 @@ func TestTieredHistories(t *testing.T) {
 					n.start()
 				}
 				s.drive(2*sessionTimeout, nil)
-				s.giveUpReleasedRecords(&released)
+				s.giveUpReleasedRecords(highestReleased)
 			})
 		})
 	}
 }
 
-// forgottenRelease notices when an unclean leader overwrites offsets that the end of tiering had released.
-type forgottenRelease struct {
-	// highest is the highest released offset that a manifest has had, and current that of the newest manifest.
-	highest, current int64
-}
-
-func (r *forgottenRelease) observe(released int64) {
-	r.highest, r.current = max(r.highest, released), released
-}
-
 // giveUpReleasedRecords acts as the operator. A leader that was down while its remote records were released cannot
 // tell them from lost records once the manifest has forgotten the release. It must report them, and delete nothing.
-func (s tierScript) giveUpReleasedRecords(released *forgottenRelease) {
-	released.observe(s.tiers.manifest(s.key()).Released)
-	if released.current == released.highest {
+func (s tierScript) giveUpReleasedRecords(highestReleased int64) {
+	if s.tiers.manifest(s.key()).Released >= highestReleased {
 		return
 	}
 	reportsGap := func() bool {
@@ -61,7 +50,7 @@ func (s tierScript) giveUpReleasedRecords(released *forgottenRelease) {
 	s.await("the replicas are in sync, or the leader reports a gap", func() bool { return s.well() || reportsGap() })
 	if reportsGap() {
 		localStart := s.logOf(s.leading()).LocalLogStartOffset()
-		s.require(localStart <= released.highest, "the leader lacks the offsets below %d, but only those below %d were released", localStart, released.highest)
+		s.require(localStart <= highestReleased, "the leader lacks the offsets below %d, but only those below %d were released", localStart, highestReleased)
 		s.deleteRecords(fmt.Sprint(localStart))
 	}
 }

@@ -29,8 +29,8 @@ type World struct {
 	Manager *replica.Manager
 	// Configs holds the topics' configurations. Topic adds the default for a topic without one.
 	Configs map[string]replica.TopicConfig
-	// Wrap wraps each log that is opened.
-	Wrap func(replica.Log) replica.Log
+	// Store holds the logs.
+	Store *memlogs.Store
 	// OnCatchUp, if set, implements CatchUp.
 	OnCatchUp func(context.Context) error
 
@@ -39,10 +39,10 @@ type World struct {
 
 // New returns a world without topics.
 func New(t testing.TB) *World {
-	w := &World{T: t, Configs: map[string]replica.TopicConfig{}, Wrap: func(l replica.Log) replica.Log { return l }}
+	w := &World{T: t, Configs: map[string]replica.TopicConfig{}, Store: new(memlogs.Store)}
 	w.image.Store(metadata.Empty())
 	w.Manager = replica.NewManager(replica.Config{
-		Node: 1, Store: &memlogs.Store{Wrap: func(l replica.Log) replica.Log { return w.Wrap(l) }},
+		Node: 1, Store: w.Store,
 		TopicConfig: func(_ *metadata.Image, topic string) replica.TopicConfig { return w.Configs[topic] },
 	}, w.Log())
 	w.Apply(&record.RegisterBroker{

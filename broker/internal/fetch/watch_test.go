@@ -183,9 +183,9 @@ func TestFetchSweepsIdlePartitions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newDataWorld(t)
 		var log replica.Log
-		w.Wrap = func(l replica.Log) replica.Log { log = l; return l }
+		w.Store.Wrap = func(l replica.Log) replica.Log { log = l; return l }
 		w.Topic("a", 1, 1, 1, 2)
-		w.Wrap = func(l replica.Log) replica.Log { return l }
+		w.Store.Wrap = nil
 		w.Topic("b", 1, 1, 1, 2)
 		s := w.follow(datatest.FollowerFetch("a", "b"))
 		w.Append("a", 3)
@@ -240,9 +240,9 @@ func (l stuckLog) AppendAsLeader(b []byte, epoch protocol.LeaderEpoch, opts stor
 func TestSessionEndsOnStuckDisk(t *testing.T) {
 	w := newDataWorld(t)
 	log := stuckLog{nil, make(chan struct{}), make(chan struct{})}
-	w.Wrap = func(l replica.Log) replica.Log { log.Log = l; return log }
+	w.Store.Wrap = func(l replica.Log) replica.Log { log.Log = l; return log }
 	w.Topic("a", 1, 1, 1, 2)
-	w.Wrap = func(l replica.Log) replica.Log { return l }
+	w.Store.Wrap = nil
 	w.Topic("b", 1, 1)
 	s := w.follow(datatest.FollowerFetch("a"))
 	next := datatest.FollowerFetch("-")

@@ -4,6 +4,7 @@ package clustertest
 
 import (
 	"encoding/json"
+	"errors"
 	"io"
 	"net/http"
 	"strconv"
@@ -11,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -38,10 +38,7 @@ func NewClient(t *testing.T, address string, opts ...kgo.Opt) *kgo.Client {
 // Create creates a topic, which must not exist.
 func Create(w *harness.World, topic kmsg.CreateTopicsRequestTopic) {
 	w.T.Helper()
-	resp := harness.Ask[*kmsg.CreateTopicsResponse](w, requests.CreateTopics(topic))
-	if err := kerr.ErrorForCode(resp.Topics[0].ErrorCode); err != nil {
-		w.T.Fatalf("create topic %s: %v", topic.Topic, err)
-	}
+	check.NoError(w.T, w.TryCreate(topic))
 }
 
 // CreateTopic is Create for a topic with one replica. Each config is KEY=VALUE.
@@ -64,11 +61,11 @@ func CreateOnAll(w *harness.World, topic string, partitions int32, configs ...st
 func CreateWhenPossible(w *harness.World, topic kmsg.CreateTopicsRequestTopic) {
 	w.T.Helper()
 	w.Await("the creation of "+topic.Topic, func() bool {
-		code := protocol.Error(harness.Ask[*kmsg.CreateTopicsResponse](w, requests.CreateTopics(topic)).Topics[0].ErrorCode)
-		if code == protocol.ErrInvalidTopicException {
-			w.T.Fatalf("create topic %s: %v", topic.Topic, code)
+		err := w.TryCreate(topic)
+		if errors.Is(err, protocol.ErrInvalidTopicException) {
+			w.T.Fatal(err)
 		}
-		return code == protocol.None || code == protocol.ErrTopicAlreadyExists
+		return err == nil || errors.Is(err, protocol.ErrTopicAlreadyExists)
 	})
 }
 
