@@ -187,7 +187,7 @@ func TestListOffsetsSearchesPartitionsConcurrently(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, disk := newDataWorld(t), make(chan struct{})
 		var lookups atomic.Int32
-		w.Wrap = func(l replica.Log) replica.Log { return slowLookupLog{l, func() { lookups.Add(1); <-disk }} }
+		w.Store.Wrap = func(l replica.Log) replica.Log { return slowLookupLog{l, func() { lookups.Add(1); <-disk }} }
 		req := listRequest(7, "unknown", 1)
 		for i := range parallelLookups + 1 {
 			name := fmt.Sprint("t", i)

@@ -39,7 +39,7 @@ func TestConcurrentSyncsAreLimited(t *testing.T) {
 		var syncs atomic.Int32
 		var disk chan struct{}
 		w := newDataWorld(t)
-		w.Wrap = func(l replica.Log) replica.Log { return slowSyncLog{l, func() { syncs.Add(1); <-disk }} }
+		w.Store.Wrap = func(l replica.Log) replica.Log { return slowSyncLog{l, func() { syncs.Add(1); <-disk }} }
 		w.Topic("t", 1, requests*partitions)
 		produce := func(first int32) {
 			req := produceRequest(9, acksAll, "t", nil)
@@ -75,7 +75,7 @@ func TestReplicaThatLeavesBeforeItsSyncLogsNoError(t *testing.T) {
 	w := newDataWorld(t)
 	var logged strings.Builder
 	w.produce.log = zerolog.New(&logged)
-	w.Wrap = func(l replica.Log) replica.Log { return slowSyncLog{l, func() { _ = l.(*storage.Log).Close() }} }
+	w.Store.Wrap = func(l replica.Log) replica.Log { return slowSyncLog{l, func() { _ = l.(*storage.Log).Close() }} }
 	w.Topic("t", 1, 1)
 	p := w.producedPartition(produceRequest(9, acksAll, "t", datatest.PlainBatch(1)))
 	if code := protocol.Error(p.ErrorCode); code != protocol.ErrNotLeaderForPartition || logged.Len() > 0 {

@@ -314,7 +314,7 @@ func TestAckAfterAppend(t *testing.T) {
 	var appendErr, flushErr error
 	var due bool
 	var flushed int64
-	w.Wrap = func(l replica.Log) replica.Log { return logFault{l, &appendErr, &flushErr, &due, &flushed} }
+	w.Store.Wrap = func(l replica.Log) replica.Log { return logFault{l, &appendErr, &flushErr, &due, &flushed} }
 	id := w.Topic("t", 1, 1)
 	w.Append("t", 1)
 	for _, acks := range []int16{acksOne, acksAll} {
