@@ -83,6 +83,9 @@ func TestRepairRestoresKafkasBytesAndSurvivesACrash(t *testing.T) {
 			check(t, s.mem.Remove(path))
 		}
 	}
+	volume, err := s.mem.OpenVolume("/a")
+	check(t, err)
+	check(t, volume.Sync())
 	for cut, err := 1, errors.New("not started"); err != nil; cut++ {
 		mem := s.mem.Kill()
 		mem.CutPowerAt(mem.Ops() + cut)

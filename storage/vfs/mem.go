@@ -54,8 +54,6 @@ type node struct {
 	data     []byte
 	synced   []byte
 	unsynced []write
-	// hasFailedSync is set if data may have bytes that are neither durable nor among the unsynced writes.
-	hasFailedSync bool
 }
 
 // dirOp is one change of a directory: remove, then add; either may be "".

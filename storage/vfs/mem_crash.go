@@ -18,11 +18,11 @@ func (m *Mem) Crash(rng *rand.Rand) *Mem {
 }
 
 // Kill returns the file system that the next process finds after kill -9:
-// everything written is there, and counts as durable from now on unless its sync has failed; locks are gone.
+// everything written is there, and locks are gone. What was not synced is still at the mercy of a power cut.
 func (m *Mem) Kill() *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return &Mem{root: m.root.kill(), locked: map[string]bool{}, now: m.now}
+	return &Mem{root: m.root.clone(map[*node]*node{}), locked: map[string]bool{}, now: m.now}
 }
 
 func (n *node) crash(rng *rand.Rand) *node {
@@ -60,22 +60,22 @@ func (n *node) crash(rng *rand.Rand) *node {
 	return out
 }
 
-func (n *node) kill() *node {
-	out := &node{isDir: n.isDir, modified: n.modified}
-	if n.isDir {
-		out.entries = make(map[string]*node, len(n.entries))
-		for name, child := range n.entries {
-			out.entries[name] = child.kill()
+// clone copies a node with all that it refers to. copies keeps the nodes that have several names shared.
+func (n *node) clone(copies map[*node]*node) *node {
+	if n == nil || copies[n] != nil {
+		return copies[n]
+	}
+	out := new(*n)
+	copies[n] = out
+	out.data, out.synced, out.unsynced = slices.Clone(n.data), slices.Clone(n.synced), slices.Clone(n.unsynced)
+	out.entries, out.durable, out.dirOps = maps.Clone(n.entries), maps.Clone(n.durable), slices.Clone(n.dirOps)
+	for _, names := range []map[string]*node{out.entries, out.durable} {
+		for name, child := range names {
+			names[name] = child.clone(copies)
 		}
-		out.durable = maps.Clone(out.entries)
-		return out
 	}
-	out.data = append([]byte(nil), n.data...)
-	if !n.hasFailedSync {
-		out.synced = append([]byte(nil), n.data...)
-		return out
+	for i, op := range out.dirOps {
+		out.dirOps[i].node = op.node.clone(copies)
 	}
-	out.synced, out.unsynced, out.hasFailedSync = slices.Clone(n.synced), n.unsynced, true
-	out.syncBytes()
 	return out
 }

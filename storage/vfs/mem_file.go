@@ -77,7 +77,7 @@ func (f *memFile) Sync() error {
 
 // markClean forgets the unsynced bytes. The journal still has the truncations.
 func (n *node) markClean() {
-	n.unsynced, n.hasFailedSync = slices.DeleteFunc(n.unsynced, func(w write) bool { return w.data != nil }), true
+	n.unsynced = slices.DeleteFunc(n.unsynced, func(w write) bool { return w.data != nil })
 }
 
 func (n *node) syncBytes() {

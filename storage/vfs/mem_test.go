@@ -74,6 +74,30 @@ func TestCrashKeepsWhatWasSynced(t *testing.T) {
 	}
 }
 
+func TestKillLeavesUnsyncedChangesUnsynced(t *testing.T) {
+	m := NewMem()
+	synced := create(t, m, "/synced", "old")
+	must(t, synced.Sync())
+	must(t, m.SyncDir("/"))
+	_, err := synced.WriteAt([]byte("new"), 0)
+	must(t, err)
+	must(t, create(t, m, "/unnamed.tmp", "x").Sync())
+	must(t, m.Rename("/unnamed.tmp", "/unnamed"))
+
+	next := m.Kill()
+	must(t, synced.Sync()) // The dead process's file system is another one.
+	if got := content(t, next.Crash(nil), "/synced") + content(t, next.Crash(nil), "/unnamed"); got != "old-" {
+		t.Errorf("after a kill and a power cut, the files hold %q, want %q", got, "old-")
+	}
+
+	reopened, err := next.OpenWrite("/synced")
+	must(t, err)
+	must(t, errors.Join(reopened.Sync(), next.SyncDir("/")))
+	if got := content(t, next.Crash(nil), "/synced") + content(t, next.Crash(nil), "/unnamed"); got != "newx" {
+		t.Errorf("after the next process has synced them, the files hold %q, want %q", got, "newx")
+	}
+}
+
 // Whoever renames without syncing may find the old file, or the new name
 // with nothing in it, but never a mix that no order of writes gives.
 func TestCrashWithRandomWriteBack(t *testing.T) {
