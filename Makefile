@@ -34,7 +34,7 @@ INTEGRATION := KLAMM=$(CURDIR)/$(BIN) $(TEST) -tags integration -count 1
 packages = ./raftlog ./storage $$($(GO) list ./... | grep -Ev '$(1)')
 
 .PHONY: all build dist run test race sim integration production compat soak nemesis mixed franz stops stress bench compare lint vuln fuzz clean help
-.PHONY: repeat race-packages race-sim integration-nodes integration-sim integration-quiet releases soak-status soak-parts
+.PHONY: repeat race-packages race-sim integration-nodes integration-sim releases soak-status soak-parts
 
 all: build
 
@@ -67,11 +67,10 @@ race-packages:
 race-sim:
 	$(RACE) -timeout 40m ./integration/sim
 
-# These tests compare exact histories or rates, and so need a quiet machine.
-QUIET := ^Test(Replay|Cells)$$|^TestRatesHold
+# These tests compare rates, and so need a quiet machine.
+QUIET := ^TestRatesHold
 
 integration: integration-nodes integration-sim ## the real binary with real clients, and 100 simulated clusters, without the long tests
-	@$(MAKE) --no-print-directory integration-quiet
 
 # The tests often wait for timeouts, so more of them run at once than there may be cores.
 # The slowest packages start first. make compat runs the tests with earlier releases.
@@ -80,12 +79,9 @@ integration-nodes: build
 	  $(addprefix ./integration/,clients quorum operations replication storage security failover upgrade) \
 	  $$($(GO) list -e -tags integration ./integration/... | grep -v '/sim$$')
 
-# The timeout only ends a hang. In the gate, these three minutes of CPU time compete with all other tests.
+# The timeout only ends a hang. In the gate, this gets only the CPU time that other tests leave.
 integration-sim:
-	$(INTEGRATION) -timeout 30m ./integration/sim -skip '$(QUIET)'
-
-integration-quiet:
-	$(INTEGRATION) ./integration/sim -run '$(QUIET)'
+	GO='$(GO)' scripts/sim test $(TESTFLAGS) -count 1 -timeout 40m ./integration/sim ./integration/internal/seeded
 
 # The gate runs a few tests that cross brokers. The soak part production runs all tests of these features.
 PRODUCTION_SHORT := ^Test(HealingDamagedReplicaLeadsOnlyAsTheLastOne|HealingFullLeaderHandsOver|LagOfShareGroup|HangingTransactions|RejectedAndExhausted|LocksSurviveAKilled)
@@ -126,7 +122,7 @@ soak-%:
 
 sim: ## 10,000 seeds of the simulated cluster, all pairs of faults, and the mutations that they must catch
 	@$(MAKE) --no-print-directory soak SEEDS=$(or $(SEEDS),10000) \
-	  PARTS='sim-1 sim-pairs sim-tiered sim-backup sim-mirror sim-balancer sim-outages mutations'
+	  PARTS='sim-1 sim-pairs sim-tiered sim-backup sim-mirror sim-balancer sim-outages sim-remedies mutations'
 
 nemesis: build ## fault injection under load; SCENARIO=all, or names, numbers and ranges
 	KLAMM_SOAK=1 $(INTEGRATION) -v -timeout 2h ./integration/nemesis -scenario $(SCENARIO)

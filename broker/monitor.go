@@ -42,9 +42,8 @@ const (
 	// unreachedTicks applies to a peer that has never responded. A broker opens its listeners only after it
 	// is unfenced, and the first connection may wait for a name server.
 	unreachedTicks = 60
-	// pingTimeout replaces a connection that a proxy or NAT has dropped without a reset. It ends
-	// between two ticks, because a simulation cannot replay the order of simultaneous timers.
-	pingTimeout = 3*time.Second - time.Millisecond
+	// pingTimeout replaces a connection that a proxy or NAT has dropped without a reset.
+	pingTimeout = 3 * time.Second
 	// maxPingBackoff applies to a peer that has never responded.
 	maxPingBackoff  = 4 * time.Second
 	diskHangTimeout = liveness.DiskHangTimeout

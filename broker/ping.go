@@ -77,7 +77,6 @@ func (p *pinger) delay() time.Duration {
 func (p *pinger) run(ctx context.Context) {
 	for backoff := wait.NewBackoff(pingInterval, maxPingBackoff); p.pingOnNewConnection(ctx); {
 		pause := backoff.Next()
-		// A timer would expire together with a tick, and a simulation could not replay which comes first.
 		for ; pause > pingInterval && !p.reached.Load(); pause -= pingInterval {
 			wait.Receive(ctx, p.due)
 		}

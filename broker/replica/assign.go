@@ -168,14 +168,7 @@ func assignReplicas(
 			}
 			d.Topics = append(d.Topics, t)
 		}
-		slices.SortFunc(d.Topics, func(a, b kmsg.AssignReplicasToDirsRequestDirectoryTopic) int {
-			return slices.Compare(a.TopicID[:], b.TopicID[:])
-		})
 		req.Directories = append(req.Directories, d)
 	}
-	// The order of the request is that of the controller's records, which a simulation must repeat.
-	slices.SortFunc(req.Directories, func(a, b kmsg.AssignReplicasToDirsRequestDirectory) int {
-		return slices.Compare(a.ID[:], b.ID[:])
-	})
 	return req
 }

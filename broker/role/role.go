@@ -35,7 +35,6 @@ type role struct {
 // listeners and the logs.
 func Run(ctx context.Context, p host.BrokerParams) error {
 	clients := p.ControllerClientConfig(p.Quorum)
-	clients.Jitter = p.Simulation.Jitter
 	r := &role{
 		BrokerParams: p,
 		configs:      configs{node: p.Config.Node.ID, static: p.Static, listeners: p.Config.Listeners.Names()},
@@ -204,9 +203,6 @@ func (r *role) detection() (d broker.Detection) {
 		return d
 	}
 	d.PollWrites = func() int { return r.services.replicas.PollWrites() }
-	if r.Simulation.PollWrites != nil {
-		d.PollWrites = r.Simulation.PollWrites
-	}
 	d.PollRaftWrites = r.Quorum.PollWrites
 	// The metadata log is often on the same disk, and an active controller must append to it.
 	d.DiskHangs = r.Quorum.Resign

@@ -151,11 +151,8 @@ func (s *services) run(ctx context.Context) error {
 	}
 	tasks = append(tasks, s.balancer.Run, s.strays.run)
 	failed := make(chan error, len(tasks)) // no task blocks on it
-	for i, task := range tasks {
+	for _, task := range tasks {
 		s.tasks.Go(func() {
-			if before := s.Simulation.BeforeTask; before != nil {
-				before(i)
-			}
 			if err := task(ctx); err != nil {
 				failed <- err
 			}

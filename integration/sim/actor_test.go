@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/integration/internal/seeded"
 )
 
 // actor is a client that is written as sequential code. It is a coroutine of the driver,
@@ -24,6 +26,7 @@ func (w *world) act(script func(a *actor)) {
 				w.failf("an actor panics: %v\n%s", r, debug.Stack())
 			}
 		}()
+		seeded.Exempt()
 		script(&actor{w: w, yield: yield})
 	})
 	w.actors = append(w.actors, stop)

@@ -5,14 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
-	"runtime"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/cryptotest"
-	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -40,10 +36,8 @@ type backupSetup struct {
 
 // play runs a script with two replicas. Then the backup must equal the log, and no orphan may stay.
 func (c backupSetup) play(t *testing.T, play func(s backupScript)) {
-	defer runtime.GC()
-	cryptotest.SetGlobalRandom(t, 1)
-	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, c.seed, rand.New(rand.NewPCG(c.seed, 0)), mix{brokers: 2 + c.spares, controllers: 1, evidence: true, tiered: true, transactions: true, backup: true}, *withLog)
+	inBubble(t, c.seed, func(d *driver) {
+		w := d.addWorld(c.seed, mix{brokers: 2 + c.spares, controllers: 1, evidence: true, tiered: true, transactions: true, backup: true})
 		defer w.end()
 		w.backups.interval, w.backups.objectBytes, w.tiers.fixedSegmentBytes = 1009*time.Millisecond, c.objectBytes, max(c.segmentBytes, 100)
 		s := backupScript{tierScript{&script{world: w, topic: c.topic, spares: c.spares}, w.node(2), w.node(3)}}
@@ -103,7 +97,7 @@ func (s backupScript) skip(d time.Duration) {
 	for _, n := range slices.Backward(s.nodes) {
 		s.stop(n, "clean")
 	}
-	time.Sleep(d)
+	s.sleep(d)
 	for _, n := range s.nodes {
 		n.start()
 	}

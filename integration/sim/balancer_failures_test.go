@@ -2,13 +2,9 @@ package sim
 
 import (
 	"fmt"
-	"math/rand/v2"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
-	"testing/cryptotest"
-	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -52,21 +48,17 @@ var balancerFailures = []struct {
 func TestBalancerFailures(t *testing.T) {
 	for _, f := range balancerFailures {
 		t.Run(f.name, func(t *testing.T) {
-			cryptotest.SetGlobalRandom(t, 1)
-			defer runtime.GC()
-			synctest.Test(t, func(t *testing.T) {
+			inBubble(t, 1, func(d *driver) {
 				m := f.mix
 				m.controllers, m.evidence, m.balancer = 1, true, true
-				s := &balancerScript{script: &script{world: newWorld(t, 1, rand.New(rand.NewPCG(1, 3)), m, *withLog), topic: "balanced", spares: m.brokers - 3}}
+				s := &balancerScript{script: &script{world: d.addWorld(1, m), topic: "balanced", spares: m.brokers - 3}}
 				defer s.end()
 				s.begin(map[string]string{"min.insync.replicas": "2"})
 				s.writeSome()
 				s.enableBalancer(scriptedBalancer)
 				s.until("the balancer is on", s.balancerIsOn)
 				f.play(s)
-				if s.checkReplicas(); s.failed != "" {
-					t.Errorf("%s\n%s", s.failed, strings.Join(s.trace, "\n"))
-				}
+				s.checkReplicas()
 			})
 		})
 	}

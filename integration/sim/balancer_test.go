@@ -91,9 +91,10 @@ func (w *world) operatorHoldsBack() bool {
 func (w *world) loseBroker() {
 	candidates := slices.DeleteFunc(w.brokers(), func(n *node) bool { return n.controller })
 	n := candidates[w.rng.IntN(len(candidates))]
-	w.tracef("fault: node %d is lost", n.id)
-	n.kill(nil)
-	n.gone = true
+	w.inject(fmt.Sprintf("node %d is lost", n.id), func() {
+		n.kill(nil)
+		n.gone = true
+	})
 }
 
 // longOutage takes a broker away for about as long as its replicas need to be replaced.
@@ -122,9 +123,10 @@ func (w *world) disturbMoves() {
 	n := w.node(e.replicas[w.rng.IntN(len(e.replicas))])
 	switch {
 	case !e.completed:
-		w.tracef("fault: node %d fails during a move", n.id)
-		w.check.noteMove(secondFailures)
-		w.longOutage(n)
+		w.inject(fmt.Sprintf("node %d fails during a move", n.id), func() {
+			w.check.noteMove(secondFailures)
+			w.longOutage(n)
+		})
 	case w.mix.synced:
 		w.cutPowerAfterMove(n)
 	case w.mix.faults["power cut"] > 0 && slices.Contains(e.replicas, w.mix.victim):
@@ -133,10 +135,11 @@ func (w *world) disturbMoves() {
 }
 
 func (w *world) cutPowerAfterMove(n *node) {
-	w.tracef("fault: node %d loses power after a move", n.id)
-	w.check.noteMove(powerLosses)
-	n.kill(w.rng)
-	w.restart(n)
+	w.inject(fmt.Sprintf("node %d loses power after a move", n.id), func() {
+		w.check.noteMove(powerLosses)
+		n.kill(w.rng)
+		w.restart(n)
+	})
 }
 
 // awaitRepairs requires the balancer to replace the lost broker wherever it may. That broker then returns if

@@ -149,7 +149,7 @@ func (r *pairRun) checkStarts() {
 			continue
 		}
 		start, pending := log.StartControl().Decided()
-		if pending == storage.CompareWithLeaderStart && r.twoCheckpointsName(n, start) {
+		if pending == storage.CompareWithLeaderStart && r.twoCheckpointsName(n, start) && r.leading() != n {
 			continue
 		}
 		if replica, ok := n.running().repl.Partition(t.ID, 0); ok && replica.TierState().Leads && log.Dir().SpaceStatus().Short &&

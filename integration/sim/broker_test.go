@@ -50,11 +50,11 @@ func (l *life) brokerParams() (p host.BrokerParams, err error) {
 func (l *life) platform() host.Platform {
 	n := l.n
 	p := host.Platform{
-		FS: n.fs, BootID: fmt.Sprint(n.boots), Now: n.now, Peers: l.connector,
+		FS: l.disk, BootID: fmt.Sprint(n.boots), Now: n.now, Peers: l.connector,
 		LockFileID: func(dir string) (string, bool) { return fmt.Sprint(n.id, dir), true },
 		Simulation: host.Simulation{
 			Serve:  func(apis []server.API) { l.serveAll(protocol.BrokerListener, apis) },
-			Loaded: l.loaded, Jitter: l.jitter(), Groups: l.slowGroups, BeforeTask: stagger, ResumeBytes: 256,
+			Loaded: l.loaded, Groups: l.slowGroups, ResumeBytes: 256,
 		},
 	}
 	// A sync of the volume hides a missing sync of any file, so most seeds keep the default, which they rarely reach.
@@ -63,9 +63,6 @@ func (l *life) platform() host.Platform {
 	}
 	if n.w.mix.tiered {
 		p.Bucket, p.Source, p.Simulation.SweepInterval = n.bucket(), n.w.tiers.source, 500*time.Millisecond+37
-	}
-	if n.w.mix.sickness != "" {
-		p.Simulation.PollWrites = n.pollHangingWrite
 	}
 	if n.w.mix.mirrors {
 		p.MirrorSource = l.mirrorSource
@@ -89,8 +86,8 @@ func (l *life) runBroker(p host.BrokerParams) {
 	l.group.Go(func() {
 		defer release()
 		err := role.Run(ctx, p)
-		if ctx.Err() == nil || err != nil && l.ctx.Err() == nil {
-			l.n.w.failf("node %d: the broker ended: %v", l.n.id, err)
+		if ctx.Err() == nil || err != nil {
+			l.taskEnded("the broker", err)
 		}
 		close(l.stopped)
 		l.n.w.ring()
@@ -105,31 +102,14 @@ func (l *life) loaded(services host.Loaded) {
 	l.store, l.repl, l.problems = services.Store, services.Replicas, services.Problems
 }
 
-// stagger starts each background task at an instant of its own. Some have equal intervals, and the
-// order of two timers that fire at one instant does not depend on the seed.
-func stagger(task int) { time.Sleep(time.Duration(task+1) * 53) }
-
-// jitter lengthens a pause by up to a tenth, as the seed decides.
-func (l *life) jitter() func(time.Duration) time.Duration {
-	rng, mu := l.rand(), sync.Mutex{}
-	return func(pause time.Duration) time.Duration {
-		mu.Lock()
-		defer mu.Unlock()
-		return pause + time.Duration(rng.Int64N(int64(pause/10)))
-	}
-}
-
 // connector connects to other nodes over the simulated network, with the timeouts of protocol/client.
 func (l *life) connector(cfg client.Config) host.Connect {
 	return func(ctx context.Context, _ protocol.NodeID, addr string) (host.Conn, error) {
-		if err := ctx.Err(); err != nil { // a stopped task selects at random between this and returning
-			return nil, err
-		}
 		ctx, cancel := context.WithTimeout(ctx, l.n.config.Network.ConnectTimeout)
 		defer cancel()
 		c, err := l.n.w.net.dial(ctx, l.n, addr)
 		if err != nil {
-			return nil, late(err)
+			return nil, err
 		}
 		return peerConn{c, cfg.StallTimeout}, nil
 	}
@@ -147,8 +127,7 @@ func (c peerConn) Request(ctx context.Context, req kmsg.Request) (kmsg.Response,
 		ctx, cancel = context.WithTimeout(ctx, c.stallTimeout)
 		defer cancel()
 	}
-	resp, err := c.conn.Request(ctx, req)
-	return resp, late(err)
+	return c.conn.Request(ctx, req)
 }
 
 // quorumView implements host.Quorum.
@@ -178,7 +157,7 @@ func (q quorumView) Connector(cfg client.Config) host.Connect { return q.connect
 
 // Resign is called only when a disk hangs. The simulated quorum has elections of its own.
 func (q quorumView) Resign() {
-	if q.n.w.mix.sickness == "" {
+	if q.n.w.mix.sickness == "" && !q.n.w.mix.remedies {
 		q.n.w.failf("node %d takes its disk for hanging", q.n.id)
 	}
 }

@@ -2,10 +2,10 @@ package sim
 
 import (
 	"fmt"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
-	"testing/cryptotest"
-	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/datadriven"
@@ -23,32 +23,26 @@ type cell struct {
 // cell of a table. Where fewer replicas lose what they had not synced than have to be in
 // sync for an acknowledgement, all invariants have to hold; what is printed says how.
 func TestCells(t *testing.T) {
-	if shuffled {
-		t.Skip("with the race detector it takes minutes, and TestScenarios takes the same steps")
-	}
+	needOverlay(t)
 	datadriven.Walk(t, "testdata/cells", func(t *testing.T, path string) {
-		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
+		datadriven.RunTest(t, path, func(t *testing.T, data *datadriven.TestData) string {
 			configs := map[string]string{}
-			for _, a := range d.CmdArgs {
+			for _, a := range data.CmdArgs {
 				configs[a.Key] = a.Vals[0]
 			}
 			var out strings.Builder
-			for _, line := range strings.Split(d.Input, "\n") {
+			for _, line := range strings.Split(data.Input, "\n") {
 				who, rest, _ := strings.Cut(line, " ")
 				when, how, _ := strings.Cut(rest, " ")
-				cryptotest.SetGlobalRandom(t, 1)
-				synctest.Test(t, func(t *testing.T) {
+				inBubble(t, 1, func(d *driver) {
 					c := cell{who, when, how}
 					topic := "safe"
 					if c.lost(configs) >= minInSync(configs) {
 						topic = "wild"
 					}
-					s := newScript(t, 2, topic)
+					s := newScript(d, 2, topic)
+					s.tracef("%s, %v", line, configs)
 					result := s.cell(c, configs)
-					if s.failed != "" {
-						result = "FAILED " + s.failed
-						t.Errorf("%s, %v: %s\n%s", line, configs, s.failed, strings.Join(s.trace, "\n"))
-					}
 					fmt.Fprintf(&out, "%s: %s\n", line, result)
 				})
 			}
@@ -116,7 +110,16 @@ func (s *script) cell(c cell, configs map[string]string) string {
 			s.failf("invariant 1: %s was acknowledged, and the logs have %s", value, one)
 		}
 	}
-	return strings.Join(outcomes, ", ") + "; " + one
+	return strings.Join(outcomes, ", ") + "; " + withRankedEpochs(one)
+}
+
+var epochSuffix = regexp.MustCompile(`/\d+`)
+
+// withRankedEpochs numbers the leader epochs of a log's content from 0 on. If both brokers stop at once, the order in
+// which the controller notices that decides how many epochs have no record.
+func withRankedEpochs(content string) string {
+	epochs := slices.Compact(epochSuffix.FindAllString(content, -1))
+	return epochSuffix.ReplaceAllStringFunc(content, func(epoch string) string { return fmt.Sprint("/", slices.Index(epochs, epoch)) })
 }
 
 // lost is how many replicas may have lost what they had not synced.

@@ -51,6 +51,8 @@ type checks struct {
 	seen       map[key]map[int64]string
 	// committedEnds are beyond all offsets of safe partitions that anybody saw.
 	committedEnds map[key]int64
+	// askedToDelete are the offsets below which a client has asked to delete the records.
+	askedToDelete map[key]int64
 	// deletedTo are offsets up to which somebody was told that all is deleted.
 	deletedTo map[key]int64
 	starts    map[key]map[protocol.LeaderEpoch]int64 // of leader epochs
@@ -67,7 +69,7 @@ func (c *checks) init(w *world) {
 		lives: map[brokerLife]bool{}, unfenced: map[brokerLife]bool{},
 		acked: map[key]map[int64]string{}, highest: map[key]int64{}, seen: map[key]map[int64]string{},
 		committedEnds: map[key]int64{}, deletedTo: map[key]int64{}, starts: map[key]map[protocol.LeaderEpoch]int64{},
-		blocks: map[int64]bool{}, balancing: balancing{inProgress: map[key]*automaticMove{}},
+		askedToDelete: map[key]int64{}, blocks: map[int64]bool{}, balancing: balancing{inProgress: map[key]*automaticMove{}},
 	}
 }
 
@@ -194,11 +196,17 @@ func (c *checks) committed(b batch.Batch, to *metadata.Image) {
 			configured = delta.Apply(to.Offset(), to.Epoch(), to.TimestampMs())
 		case *record.Partition:
 			c.partitions[r.TopicID] = max(c.partitions[r.TopicID], int(r.PartitionID)+1)
+			if c.w.mix.remedies {
+				c.w.remedies.noteCreation(r)
+			}
 		case *record.PartitionChange:
 			c.epochs[key{r.TopicID, r.PartitionID}]++
 			elr.change(r)
 			c.maybeEvicted(r, configured)
 			c.w.checkSickness(r, to)
+			if c.w.mix.remedies {
+				c.w.remedies.noteChange(r)
+			}
 		case *record.ClearELR:
 			for _, k := range elr.clear(r) {
 				c.epochs[k]++
@@ -361,6 +369,7 @@ func (c *checks) answeredInside(n *node, env *kmsg.EnvelopeRequest, answer *kmsg
 }
 
 func (c *checks) done(n *node, req kmsg.Request, resp kmsg.Response) {
+	defer c.w.interruptions.suspend()() // The product's goroutine now runs the test's code.
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	early := func(what string, args ...any) {
@@ -456,7 +465,7 @@ func (c *checks) step() {
 
 // log is a node's log of a partition, nil where it has none now.
 func (c *checks) log(id protocol.NodeID, topic *metadata.Topic, partition int32) *storage.Log {
-	l := c.w.node(id).running()
+	l := c.w.node(id).inspectable()
 	if l == nil || l.store == nil {
 		return nil
 	}
@@ -472,7 +481,7 @@ func (c *checks) log(id protocol.NodeID, topic *metadata.Topic, partition int32)
 func (c *checks) leads(topic *metadata.Topic, p *metadata.Partition) {
 	k := key{topic.ID, p.ID}
 	for _, id := range p.Replicas {
-		l := c.w.node(id).running()
+		l := c.w.node(id).inspectable()
 		if l == nil || l.repl == nil {
 			continue
 		}
@@ -534,6 +543,9 @@ func (c *checks) missing() string {
 		l := n.running()
 		if l == nil {
 			return fmt.Sprintf("node %d is down", n.id)
+		}
+		if l.mayFailDisk || n.inspectable() == nil {
+			return fmt.Sprintf("the disk of node %d has a fault", n.id)
 		}
 		if at := l.replayer.Image().Offset(); at != img.Offset() {
 			return fmt.Sprintf("node %d is at offset %d of %d", n.id, at, img.Offset())

@@ -22,11 +22,11 @@ import (
 
 func (l *life) openController() error {
 	n := l.n
-	snapshots, err := snapshot.OpenStore(n.fs, metadataDir, n.w.log)
+	snapshots, err := snapshot.OpenStore(l.disk, metadataDir, n.w.log)
 	if err != nil {
 		return err
 	}
-	_, bootstrap, _, err := snapshot.ReadBootstrap(n.fs, metadataDir)
+	_, bootstrap, _, err := snapshot.ReadBootstrap(l.disk, metadataDir)
 	if err != nil {
 		return err
 	}
@@ -53,17 +53,11 @@ func (l *life) openController() error {
 			},
 			Rand: l.rand(),
 		},
-		SessionTimeout: sessionTimeout, MaxIdle: 2 * time.Second, RebalanceInterval: 20 * time.Second,
+		SessionTimeout: n.w.mix.sessionTimeout(), MaxIdle: 2 * time.Second, RebalanceInterval: 20 * time.Second,
 		InterBroker: "PLAINTEXT", Bootstrap: bootstrap, EarlyFencing: n.w.mix.earlyFencing,
 	}
 	if n.w.mix.evidence {
 		cfg.Probe = func(ctx context.Context, addr string) error {
-			// Several are dialled at one instant. They shall not be found gone at one.
-			to, _, err := n.w.net.find(addr)
-			if err != nil {
-				return err
-			}
-			time.Sleep(time.Duration(to.id) * 10 * time.Microsecond)
 			c, err := n.w.net.dial(ctx, n, addr)
 			if err == nil {
 				_ = c.Close()
@@ -75,7 +69,7 @@ func (l *life) openController() error {
 	ctl := controller.New(cfg, log, l.replayer, n.w.log)
 	l.replayer.Subscribe(ctl)
 	served := &controllerapi.MetadataLog{
-		ClusterID: n.w.clusterID, Log: l.log, FS: n.fs, Dir: metadataDir,
+		ClusterID: n.w.clusterID, Log: l.log, FS: l.disk, Dir: metadataDir,
 		Leadership: l.member.Leadership, Grown: l.replayer.Grown, Endpoint: n.w.controllerEndpoint,
 	}
 	l.serveAll(protocol.ControllerListener, controllerapi.APIs(controllerapi.Config{
@@ -108,7 +102,7 @@ func (w *world) controllerEndpoint(id protocol.NodeID) (string, uint16, bool) {
 
 func (l *life) openFollower() error {
 	n := l.n
-	if err := snapshot.RemoveUnfinished(n.fs, metadataDir); err != nil {
+	if err := snapshot.RemoveUnfinished(l.disk, metadataDir); err != nil {
 		return err
 	}
 	voters := make(map[protocol.NodeID]string)
@@ -124,7 +118,7 @@ func (l *life) openFollower() error {
 			}
 			return c, nil
 		},
-		Replica: l.replayer, FS: n.fs, Dir: metadataDir, Epoch: n.known,
+		Replica: l.replayer, FS: l.disk, Dir: metadataDir, Epoch: n.known,
 		Learned: func(_ protocol.NodeID, epoch protocol.ControllerEpoch) error {
 			n.known = max(n.known, epoch)
 			return nil

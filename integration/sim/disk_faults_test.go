@@ -3,6 +3,7 @@ package sim
 import (
 	"path/filepath"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/klamm/klamm/protocol"
@@ -10,7 +11,51 @@ import (
 	"github.com/klamm/klamm/storage/vfs"
 )
 
-// The faults of a disk. All but fill need a node that is down.
+// failDisk fails one of the next operations of a kind in a broker's log directory. Without a kind, the whole directory fails. The
+// metadata log is spared, because the driver itself appends to it. Later the broker is restarted, and its disk works.
+func (w *world) failDisk(kind string) {
+	n := w.load.anyBroker()
+	l, dirs := n.inspectable(), n.logDirs()
+	if l == nil || l.mayFailDisk {
+		return
+	}
+	l.mayFailDisk = true
+	dir, spared := dirs[w.rng.IntN(len(dirs))], w.rng.IntN(8)
+	n.fs.SetHook(func(op vfs.Op) error {
+		isInDir := strings.HasPrefix(op.Path, dir+"/") && !strings.HasPrefix(op.Path, metadataDir)
+		if !isInDir || (kind != "" && (op.Kind != kind || l.hasDiskFailed.Load())) {
+			return nil
+		}
+		if spared--; spared >= 0 {
+			return nil
+		}
+		l.hasDiskFailed.Store(true)
+		w.tracef("node %d fails to %s %s", n.id, op.Kind, op.Path)
+		return syscall.EIO
+	})
+	w.after(time.Second+w.outage(), "", func() { w.repairDisk(l) })
+}
+
+// repairDisk ends a fault of failDisk. If an operation has failed, it restarts the broker, as its operator would.
+func (w *world) repairDisk(l *life) {
+	n := l.n
+	if n.running() != l {
+		return
+	}
+	if !l.hasDiskFailed.Load() {
+		n.fs.SetHook(nil)
+		l.mayFailDisk = false
+		return
+	}
+	if w.rng.IntN(2) == 0 {
+		n.kill(nil)
+	} else {
+		n.shutDown()
+	}
+	w.after(w.outage(), "", func() { w.comeBack(n) })
+}
+
+// The other faults of a disk need a node that is down, except for fill.
 
 func (n *node) must(err error) {
 	if err != nil {

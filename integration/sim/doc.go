@@ -1,8 +1,10 @@
 // Package sim runs whole clusters in memory under random faults, and checks invariants
-// after every step. A failure prints the seed that repeats it:
+// after every step. A failed run leaves its history in a file, and prints the command that repeats it.
 //
-//	go test ./integration/sim -run TestSim -v -args -seed 171 -log
-//	make sim    # 10,000 seeds, then the mutations that they must catch
+//	scripts/sim -trace /tmp/histories 171 172     # writes 171.txt and 172.txt
+//	scripts/sim -shrink 171                       # prints the faults that a failing seed needs
+//	scripts/sim test ./integration/sim -run Pairs # go test; -args -all-cores uses one process for each core
+//	make sim                                      # 10,000 seeds, then the mutations that they must catch
 //
 // Scripted runs cover known ways to lose a record (testdata/scenarios) and combinations
 // of restarts (testdata/cells). -rewrite updates both.
@@ -15,12 +17,8 @@
 // storage/vfs.Mem, and the network is simulated. So raftlog, Bolt, the listeners, quotas and ACLs
 // are not tested here. All nodes share the clock of testing/synctest.
 //
-// The driver takes one event, waits until all goroutines block, sorts the messages
-// sent, and draws their delays from the seed. One processor, no garbage collection and
-// distinct delays make a run repeatable (TestReplay). It can still vary if the system
-// delays a step by 10 ms, or, in about one seed of 400, if two requests race for a
-// connection pool. Use -count if a failure does not recur. A run that allocates 4 GiB, as in a
-// busy loop, panics with all stacks.
+// The driver takes one event, waits until all goroutines block, and draws the delays of the messages that they have
+// sent. A run that allocates 4 GiB, as in a busy loop, panics with all stacks.
 //
 // Each seed picks its own kinds of fault, because varied runs find more bugs. After 20
 // to 45 s all faults are healed. Within five simulated minutes all brokers must be
@@ -29,6 +27,30 @@
 // Each seed also draws the network latency between its nodes, with round trips of up to 2, 30 or 100 ms. In the healed
 // cluster, the farthest follower of a partition is restarted or moved under steady writes, and must be in the ISR
 // again before the writes stop (invariant 28).
+//
+// # Replay
+//
+// scripts/sim builds with an overlay of Go's runtime (integration/internal/seeded), with which the seed also decides the order
+// of goroutines, timers, selects and maps. Two runs of a seed with the same source then have the same history, on any
+// machine of that architecture and under any load (TestReplay). A history has every step, the checksum of every message,
+// and the product's log. Plain go test and the race detector use the stock runtime. There runs vary, nothing is
+// interrupted, and no write hangs.
+//
+// Any change of the product changes the histories, so a seed is no regression test. Keep a finding as a script or a package
+// test. A commit that narrows a check names the seed and the commit at which it failed. An exception rests on what the
+// test did, and never on the product's word alone.
+//
+// Faults, load and delays draw from separate streams, and each fault has a number. -without 2,5 omits faults, and -shrink
+// does that for each in turn. The order of goroutines still changes, so a fault that -shrink keeps may only affect the timing.
+//
+// # Interruptions
+//
+// Until the faults end, the product's work takes time in the random seeds and the pairs. Each run draws how often a
+// goroutine yields or sleeps before a lock, and how long a sync takes. A crash can therefore fall between a write and its sync.
+// A killed process leaves its unsynced writes unsynced. The checks of the replicas wait until no goroutine is interrupted.
+//
+// Random seeds also fail a write, a sync or a whole log directory. The broker exits if its metadata log is in that
+// directory, and is restarted in any case. The checks do not read the logs of such a broker, nor of a broker whose write hangs.
 //
 // # What is checked
 //
@@ -115,8 +137,8 @@
 // leader fences its predecessors (package remote). A topic whose deletion no broker has seen keeps its objects, if
 // health reports it as unknown.
 //
-// Tiered seeds vary between runs more often than others, so repeat a failing seed with -count. TestTieredHistories has
-// random unclean elections. Scripted failures are in tier_failures_test.go and tier_lost_manifests_test.go.
+// TestTieredHistories has random unclean elections. Scripted failures are in tier_failures_test.go and
+// tier_lost_manifests_test.go.
 //
 // # Backup
 //
@@ -175,6 +197,18 @@
 // stands between one broker and some of its peers, in one direction. Half of them have no other fault. Only a broker
 // that is at fault may then be evicted, and it must stay out of the ISRs that can do without it.
 //
-// Start reading at world.run, then faults_test.go, check_test.go, records_test.go,
+// # Remedies
+//
+// The seeds from 7,000,000,000 on (TestRemedies) check invariant 31. Producers write with acks=1 to partitions with two or three
+// replicas, while topics are created and deleted. In each episode, one or two faults are aimed at a broker: a short cut,
+// repeated pauses, a hanging disk, a stall of all disks, a stop, a kill, or followers that leave and return throttled.
+//
+//   - An early change of the leader may lose only the records that were in flight when the fault began, or were written since.
+//   - Seven seconds after the last fault, every partition must have its second copy, even during a hold.
+//   - A leader whose write hangs twice as long as any of its peers' writes must hand over.
+//   - A new partition must not begin on an evicted broker, if another replica can lead it.
+//   - A broker must list the records that it has acknowledged alone in the ISR and has lost, unless it was killed.
+//
+// Start reading at driver_test.go and world.run, then faults_test.go, check_test.go, records_test.go,
 // groups_test.go, team_test.go, ledger_test.go and script_test.go.
 package sim

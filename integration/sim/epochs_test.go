@@ -16,11 +16,11 @@ type scanned struct {
 	epoch protocol.LeaderEpoch
 }
 
-// refetchesBelow returns the end of the first records that a follower lists as missing, or 0. A follower
-// fetches those records again if a new leader has not learned of their deletion.
-func (l *life) refetchesBelow(p *metadata.Partition, log *storage.Log) int64 {
+// refetchesBelow returns the end of the first records that a follower lists as missing, as far as a client has asked to
+// delete them. A follower fetches such records again if a new leader has not learned of their deletion.
+func (c *checks) refetchesBelow(l *life, topic *metadata.Topic, p *metadata.Partition, log *storage.Log) int64 {
 	if from, to := log.MissingStart(); from < to && l.n.id != p.Leader {
-		return to
+		return min(to, c.askedToDelete[key{topic.ID, p.ID}])
 	}
 	return 0
 }
@@ -34,7 +34,7 @@ func (c *checks) inEpochs(l *life, topic *metadata.Topic, p *metadata.Partition,
 		return
 	}
 	at := l.scanned[log]
-	start, leo := max(log.LocalLogStartOffset(), l.refetchesBelow(p, log)), log.LEO()
+	start, leo := max(log.LocalLogStartOffset(), c.refetchesBelow(l, topic, p, log)), log.LEO()
 	if at.to > leo || at.to <= start && !safe(topic.Name) || at.to > start && log.EpochFor(at.to-1) != at.epoch {
 		at = scanned{} // it was cut back, and has grown again perhaps
 	}

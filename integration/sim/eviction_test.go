@@ -1,25 +1,13 @@
 package sim
 
 import (
-	"context"
-	"errors"
 	"regexp"
 	"slices"
-	"time"
 
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 )
-
-// late reports a timeout a moment late. A ping times out at the instant at which another is due,
-// and the order of two such timers does not depend on the seed.
-func late(err error) error {
-	if errors.Is(err, context.DeadlineExceeded) {
-		time.Sleep(time.Microsecond)
-	}
-	return err
-}
 
 // evictionCause matches the cause of an eviction, and captures the broker. After 9 s, a broker asks to be fenced instead.
 var evictionCause = regexp.MustCompile(`broker (\d+): (?:silent: |unreachable: |writes to its disk|a write to its disk has hung for [5-8]s)`)

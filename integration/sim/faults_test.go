@@ -25,27 +25,49 @@ func init() {
 		"snapshot":  func(w *world) { w.snapshot(w.anyNode()) },
 		"kill all":  (*world).killAll,
 		"blackout":  (*world).blackout,
+
+		"failed write":     func(w *world) { w.failDisk("write") },
+		"failed sync":      func(w *world) { w.failDisk("sync") },
+		"failed directory": func(w *world) { w.failDisk("") },
 	}
 }
 
 func faultNames() []string { return slices.Sorted(maps.Keys(faults)) }
 
-// fault lets something happen, and goes on.
-func (w *world) fault() {
-	if w.load.stopped {
-		return
-	}
-	if name := pick(w.rng, w.mix.faults); name != "" {
-		w.tracef("fault: %s", name)
-		if do, ok := faults[name]; ok {
-			do(w)
-		} else if name == "long outage" {
-			w.longOutage(w.load.anyBroker())
-		} else {
-			tierFaults[name](w)
+// startFaults lets faults strike from a time on, until the load stops. Their kinds and times have a stream of their own.
+func (w *world) startFaults(after time.Duration) {
+	var next func()
+	next = func() {
+		if w.load.stopped {
+			return
 		}
+		if name := pick(w.rng, w.mix.faults); name != "" {
+			w.inject(name, func() { w.strike(name) })
+		}
+		w.after(w.between(0, 2*w.mix.gap), "", next)
 	}
-	w.after(w.between(0, 2*w.mix.gap), "", w.fault)
+	w.inOwnStream(func() { w.after(after, "", next) })
+}
+
+func (w *world) strike(name string) {
+	if do, ok := faults[name]; ok {
+		do(w)
+	} else if name == "long outage" {
+		w.longOutage(w.load.anyBroker())
+	} else {
+		tierFaults[name](w)
+	}
+}
+
+// inject numbers a fault, and lets it strike unless -without names it. Its omission changes no other draws.
+func (w *world) inject(name string, strike func()) {
+	w.injected++
+	w.inOwnStream(func() {
+		if !slices.Contains(omittedFaults, w.injected) {
+			w.tracef("fault %d: %s", w.injected, name)
+			strike()
+		}
+	})
 }
 
 func (w *world) anyNode() *node { return w.nodes[w.rng.IntN(len(w.nodes))] }
@@ -218,7 +240,7 @@ func (w *world) leap() {
 	}
 	d := w.between(time.Second, 15*time.Second)
 	w.tracef("time leaps by %v", d)
-	time.Sleep(d)
+	w.sleep(d)
 }
 
 // upset is an election for no reason, of the leader again or of another.
@@ -230,6 +252,7 @@ func (w *world) upset() {
 // heal ends all faults.
 func (w *world) heal() {
 	w.tracef("all faults end")
+	w.interruptions.end()
 	if w.mix.tiered {
 		w.tiers.heal()
 	}

@@ -76,15 +76,18 @@ func (l *load) useGroups() {
 	if !ok || p.Leader < 0 {
 		return
 	}
+	if w.rng.IntN(2) == 0 {
+		// A read at every broker also reaches a coordinator that has not learned of its successor.
+		for _, n := range w.brokers() {
+			l.readOffsets(n, func() {})
+		}
+		return
+	}
 	n := w.node(p.Leader)
 	if w.rng.IntN(10) == 0 {
 		n = l.anyBroker()
 	}
-	if w.rng.IntN(2) == 0 {
-		l.readOffsets(n, func() {})
-	} else {
-		l.commit(n, w.rng.IntN(4) == 0)
-	}
+	l.commit(n, w.rng.IntN(4) == 0)
 }
 
 // commit sends the next offset of a group, or of a new one, as a member or without

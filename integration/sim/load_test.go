@@ -103,7 +103,7 @@ func (l *load) repeat(least, most time.Duration, step func()) {
 			l.w.after(l.w.between(least, most), "", next)
 		}
 	}
-	l.w.after(0, "", next)
+	l.w.inOwnStream(func() { l.w.after(0, "", next) })
 }
 
 func (l *load) stop() { l.stopped = true }

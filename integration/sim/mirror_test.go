@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"strings"
-	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -54,8 +52,8 @@ type mirror struct {
 	offsetsMs int64
 }
 
-func newMirror(t *testing.T, seed uint64, rng *rand.Rand, log bool) *mirror {
-	from, to := newMix(rng), newMix(rng)
+func newMirror(d *driver, seed uint64) *mirror {
+	from, to := newMix(d.rng), newMix(d.rng)
 	from.calm()
 	to.calm()
 	if seed%8 >= 4 { // a round of group offsets needs all leaders of both clusters
@@ -65,14 +63,14 @@ func newMirror(t *testing.T, seed uint64, rng *rand.Rand, log bool) *mirror {
 	to.earlyFencing = seed%earlyFencingEvery == 0
 	from.shares = seed%7 < 2
 	m := &mirror{
-		source:     newWorld(t, seed, rng, from, log),
+		source:     d.addWorld(seed, from),
 		copiesWild: seed%4 != 0,
 		makesGaps:  seed%5 == 4,
 		overlaps:   seed%5 < 2,
 		deletable:  map[protocol.TopicPartition]int64{},
 		scanned:    map[protocol.TopicPartition]int64{},
 	}
-	m.target = m.source.addWorld(t, ^seed, rng, to, log) // with the same seed, the topics would get the same IDs
+	m.target = d.addWorld(^seed, to) // with the same seed, the topics would get the same IDs
 	m.target.mirror, m.target.afterStep = m, m.step
 	m.target.check.mirrored = map[mirrorEvent]int{}
 	return m
@@ -181,12 +179,12 @@ func (m *mirror) startFaults() {
 	for _, w := range m.source.worlds {
 		slow, stray := w.mix.slow, w.mix.stray
 		w.mix.slow, w.mix.stray = 0, 0
-		w.after(quiet, "", func() {
-			w.mix.slow, w.mix.stray = slow, stray
-			w.fault()
-		})
+		w.after(quiet, "", func() { w.mix.slow, w.mix.stray = slow, stray })
+		w.startFaults(quiet)
 	}
-	m.source.after(quiet, "", func() { m.source.load.repeat(time.Second, 10*time.Second, m.cutBetween) })
+	m.source.after(quiet, "", func() {
+		m.source.load.repeat(time.Second, 10*time.Second, func() { m.source.inject("cut between the clusters", m.cutBetween) })
+	})
 }
 
 // links returns those between the clusters, on the source's network.

@@ -2,13 +2,9 @@ package sim
 
 import (
 	"fmt"
-	"math/rand/v2"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
-	"testing/cryptotest"
-	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -97,18 +93,11 @@ func TestEveryStepOfAMove(t *testing.T) {
 	var seed uint64
 	for _, p := range moveProcedures {
 		for _, f := range p.faults() {
-			if seed++; shuffled && seed%17 != 0 {
+			if seed++; withRaceDetector && seed%17 != 0 {
 				continue
 			}
 			t.Run(fmt.Sprintf("%s,%s,%s,%s", p.name, p.steps()[f.step].name, f.victim, f.how), func(t *testing.T) {
-				cryptotest.SetGlobalRandom(t, seed)
-				defer runtime.GC()
-				synctest.Test(t, func(t *testing.T) {
-					r := newMoveRun(t, p, seed)
-					if r.play(f); r.failed != "" {
-						t.Errorf("%s\n%s", r.failed, strings.Join(r.trace, "\n"))
-					}
-				})
+				inBubble(t, seed, func(d *driver) { newMoveRun(d, p, seed).play(f) })
 			})
 		}
 	}
@@ -123,9 +112,9 @@ type moveRun struct {
 	seen map[kmsg.Key]bool
 }
 
-func newMoveRun(t *testing.T, p moveProcedure, seed uint64) *moveRun {
+func newMoveRun(d *driver, p moveProcedure, seed uint64) *moveRun {
 	m := mix{brokers: 5, controllers: 3, evidence: true, diskFaults: true}
-	s := &script{world: newWorld(t, seed, rand.New(rand.NewPCG(seed, 2)), m, *withLog), topic: "moved"}
+	s := &script{world: d.addWorld(seed, m), topic: "moved"}
 	return &moveRun{script: s, moveProcedure: p, added: newBroker, seen: map[kmsg.Key]bool{}}
 }
 

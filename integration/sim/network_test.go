@@ -1,13 +1,11 @@
 package sim
 
 import (
-	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"net"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -62,6 +60,11 @@ type message struct {
 	call     *call
 }
 
+// summary stands for the body in the history.
+func (m *message) summary() string {
+	return fmt.Sprintf("%d bytes, CRC %08x", len(m.body), crc32.ChecksumIEEE(m.body))
+}
+
 // call is a request that waits for its answer.
 type call struct {
 	done chan []byte // size 1: who asked may have gone
@@ -93,13 +96,6 @@ func (c *conn) fromID() protocol.NodeID {
 		return foreign + c.from.id
 	}
 	return c.from.id
-}
-
-// compare orders connections by what the seed has decided about them. Their ids come
-// last: goroutines that dial in one step get them in any order.
-func (c *conn) compare(o *conn) int {
-	return cmp.Or(cmp.Compare(c.fromID(), o.fromID()), cmp.Compare(c.to.id, o.to.id), cmp.Compare(c.kind, o.kind),
-		c.there.Compare(o.there), cmp.Compare(c.server.ID, o.server.ID))
 }
 
 var errReset = fmt.Errorf("read: %w", syscall.ECONNRESET)
@@ -191,7 +187,7 @@ func (n *network) isFirewalled(c *conn) bool {
 
 // holds reports whether a message must wait until a fault has ended.
 func (n *network) holds(m *message) bool {
-	return m.from != m.to && (n.severed(m.from, m.to) || n.isFirewalled(m.conn) || n.w.waitsForDisk(m))
+	return m.from != m.to && (n.severed(m.from, m.to) || n.isFirewalled(m.conn))
 }
 
 func (n *network) send(m *message) {
@@ -262,29 +258,15 @@ func (c *conn) isBroken() bool {
 	}
 }
 
-// collect gives what was sent since the last step its delays. In which order
-// goroutines sent it does not count.
+// collect gives what was sent since the last step its delays.
 func (n *network) collect() {
 	n.mu.Lock()
 	out := n.outbox
 	n.outbox = nil
 	n.mu.Unlock()
-	slices.SortStableFunc(out, func(a, b *message) int {
-		return cmp.Or(cmp.Compare(a.from, b.from), cmp.Compare(a.to, b.to), cmp.Compare(a.kind, b.kind),
-			cmp.Compare(a.key, b.key), compareFetches(a, b), bytes.Compare(a.body, b.body), a.conn.compare(b.conn))
-	})
 	for _, m := range out {
 		n.dispatch(m)
 	}
-}
-
-// compareFetches orders the messages of several fetchers between two brokers by their last requests,
-// because their bodies begin with a random session ID.
-func compareFetches(a, b *message) int {
-	if a.key != int16(kmsg.Fetch) {
-		return 0
-	}
-	return a.conn.there.Compare(b.conn.there)
 }
 
 func (n *network) dispatch(m *message) {
@@ -348,13 +330,13 @@ func (n *network) deliver(m *message) {
 			c.breakUp()
 			return
 		}
-		n.w.tracef("%d → %d %s v%d, %d bytes", m.from, m.to, kmsg.NameForKey(m.key), m.version, len(m.body))
+		n.w.tracef("%d → %d %s v%d, %s", m.from, m.to, kmsg.NameForKey(m.key), m.version, m.summary())
 		c.to.serve(m)
 	case "answer":
 		if c.isBroken() {
 			return
 		}
-		n.w.tracef("%d → %d answer %s, %d bytes", m.from, m.to, kmsg.NameForKey(m.key), len(m.body))
+		n.w.tracef("%d → %d answer %s, %s", m.from, m.to, kmsg.NameForKey(m.key), m.summary())
 		m.call.done <- m.body
 	case "close":
 		n.forget(c)
@@ -381,7 +363,6 @@ func (n *network) died(id protocol.NodeID) {
 		}
 	}
 	n.mu.Unlock()
-	slices.SortFunc(ended, (*conn).compare)
 	for _, c := range ended {
 		if c.fromID() == id {
 			c.breakUp()

@@ -48,9 +48,9 @@ type node struct {
 	volume int64        // the size of its disk; 0 for no limit
 	filled time.Time    // when a filler last took some of it
 	skew   atomic.Int64 // of its wall clock, in nanoseconds
-	// hangsSince is when its pending write began, in nanoseconds since 1970, or 0.
-	hangsSince atomic.Int64
-	gone       bool // it is lost, and does not start
+	// hang is closed when the writes to its disk go on. It is nil unless they hang.
+	hang chan struct{}
+	gone bool // it is lost, and does not start
 
 	mu        sync.Mutex
 	life      *life // nil while it is down
@@ -62,8 +62,9 @@ type node struct {
 
 // end is up to where a log has to be there again.
 type end struct {
-	topic  protocol.UUID
-	offset int64
+	topic protocol.UUID
+	// offset is what must be there, and synced what remains of that after a power cut.
+	offset, synced int64
 }
 
 // life is one process.
@@ -74,6 +75,15 @@ type life struct {
 	cancel context.CancelFunc
 	group  sync.WaitGroup
 	lost   chan struct{} // closed when the process is killed
+
+	disk disk
+	// hangingWrites counts the writes that wait for the node's hang. They may hold the locks of their logs.
+	hangingWrites int
+	hangingSince  time.Time
+	// mayFailDisk is set during a fault of failDisk, and hasDiskFailed once that has failed an operation.
+	mayFailDisk   bool
+	hasDiskFailed atomic.Bool
+	isExiting     atomic.Bool
 
 	dirs     []*storage.Dir // the first has the metadata log
 	log      *storage.Log
@@ -107,6 +117,14 @@ func (n *node) running() *life {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.life
+}
+
+// inspectable returns the life whose logs the checks can read now, or nil.
+func (n *node) inspectable() *life {
+	if l := n.running(); l != nil && l.hangingWrites == 0 && !l.hasDiskFailed.Load() {
+		return l
+	}
+	return nil
 }
 
 func (n *node) dead() bool { return n.running() == nil }
@@ -182,6 +200,7 @@ func (n *node) start() {
 		agreed: map[*replica.Partition]int64{}, scanned: map[*storage.Log]scanned{}, directories: map[key]*storage.Dir{},
 		apis: map[protocol.ListenerKind]map[int16]server.API{protocol.ControllerListener: {}, protocol.BrokerListener: {}},
 	}
+	l.disk = disk{n.fs, l}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	var params host.BrokerParams
 	err := l.open()
@@ -203,13 +222,13 @@ func (n *node) start() {
 func (l *life) open() (err error) {
 	n := l.n
 	for _, path := range n.logDirs() {
-		dir, err := storage.OpenDir(n.fs, path, time.Now())
+		dir, err := storage.OpenDir(l.disk, path, time.Now())
 		if err != nil {
 			return err
 		}
 		l.dirs = append(l.dirs, dir)
 	}
-	checkpoints, err := snapshot.Checkpoints(n.fs, metadataDir)
+	checkpoints, err := snapshot.Checkpoints(l.disk, metadataDir)
 	if err != nil {
 		return err
 	}
@@ -220,13 +239,13 @@ func (l *life) open() (err error) {
 	logConfig := storage.DefaultLogConfig()
 	logConfig.SegmentBytes = 16 << 10
 	logConfig.RetentionMs, logConfig.RetentionBytes = -1, 32<<10
-	l.log, err = storage.OpenLog(n.fs, metadataDir, storage.LogOptions{
+	l.log, err = storage.OpenLog(l.disk, metadataDir, storage.LogOptions{
 		Config: logConfig, TopicID: protocol.MetadataTopicID, RecoveryPoint: synced, Resume: true, Dir: l.dirs[0], Log: n.w.log,
 	})
 	if err != nil {
 		return err
 	}
-	l.replayer, err = replay.New(replay.Config{Log: l.log, FS: n.fs, Dir: metadataDir, Observer: !n.controller}, n.w.log)
+	l.replayer, err = replay.New(replay.Config{Log: l.log, FS: l.disk, Dir: metadataDir, Observer: !n.controller}, n.w.log)
 	if err != nil {
 		return err
 	}
@@ -237,14 +256,32 @@ func (l *life) open() (err error) {
 	return l.openFollower()
 }
 
-// run has a goroutine of this life; an error that nobody asked for is a failure.
-func (l *life) run(name string, fn func(context.Context) error) {
-	l.group.Go(func() {
-		err := fn(l.ctx)
-		if l.ctx.Err() == nil {
-			l.n.w.failf("node %d: %s ended: %v", l.n.id, name, err)
+// run starts a task that lasts as long as this life.
+func (l *life) run(name string, task func(context.Context) error) {
+	l.group.Go(func() { l.taskEnded(name, task(l.ctx)) })
+}
+
+// taskEnded lets the process exit if its disk has failed. Otherwise a running process has no reason to end a task.
+func (l *life) taskEnded(name string, err error) {
+	switch w := l.n.w; {
+	case l.n.running() != l:
+	case l.hasDiskFailed.Load() && err != nil:
+		w.tracef("node %d exits: %s: %v", l.n.id, name, err)
+		l.isExiting.Store(true)
+		w.ring()
+	default:
+		w.failf("node %d: %s ended: %v", l.n.id, name, err)
+	}
+}
+
+// collectExits ends the processes that exit by themselves. A supervisor starts them again.
+func (w *world) collectExits() {
+	for _, n := range w.nodes {
+		if l := n.running(); l != nil && l.isExiting.Load() {
+			n.kill(nil)
+			w.restart(n)
 		}
-	})
+	}
 }
 
 // rand is chance for the product, its own for each life.
@@ -317,7 +354,11 @@ func (n *node) end(rest *vfs.Mem, lostPower bool) {
 		return
 	}
 	n.w.tracef("node %d ends", n.id)
-	n.remember(l, lostPower)
+	defer n.w.interruptions.suspend()()
+	// Time passes if remember waits for the lock of an interrupted goroutine. Nothing that the process does
+	// meanwhile may reach its disk or the network.
+	n.fs.SetHook(func(vfs.Op) error { return errors.New("the process is dead") })
+	n.fs = rest
 	n.mu.Lock()
 	n.life = nil
 	n.lostPower = n.lostPower || lostPower
@@ -325,13 +366,11 @@ func (n *node) end(rest *vfs.Mem, lostPower bool) {
 		n.boots++
 	}
 	n.mu.Unlock()
-	disk := n.fs
-	n.fs = rest
-	disk.SetHook(func(vfs.Op) error { return errors.New("the process is dead") })
 	n.w.net.died(n.id)
 	if n.w.mix.mirrors {
 		n.w.mirror.source.net.died(foreign + n.id)
 	}
+	n.remember(l, lostPower)
 	close(l.lost)
 	l.cancel()
 	l.group.Wait()
@@ -349,21 +388,27 @@ func (n *node) remember(l *life, lostPower bool) {
 	default:
 		n.unclean = n.unclean || l.broker.Epoch() >= 0
 	}
-	if l.store == nil {
-		return
-	}
-	n.ends = map[protocol.TopicPartition]end{}
-	for tp, log := range l.store.Logs() {
-		at := end{log.TopicID(), log.LEO()}
-		if lostPower {
-			at.offset = log.FlushedTo()
+	switch {
+	case l.hangingWrites > 0 || l.hasDiskFailed.Load():
+		n.ends = nil
+	case l.store != nil:
+		n.ends = map[protocol.TopicPartition]end{}
+		for tp, log := range l.store.Logs() {
+			n.ends[tp] = end{log.TopicID(), log.LEO(), log.FlushedTo()}
 		}
-		n.ends[tp] = at
+	}
+	if lostPower {
+		for tp, at := range n.ends {
+			n.ends[tp] = end{at.topic, at.synced, at.synced}
+		}
 	}
 }
 
 // recovered compares what a life has loaded with what it has to have.
 func (l *life) recovered(store *storage.Store) {
+	if l.hasDiskFailed.Load() {
+		return // The store lacks the logs of the failed directory.
+	}
 	for tp, at := range l.n.ends {
 		log, ok := store.Get(tp)
 		switch {
@@ -390,6 +435,9 @@ func (n *node) serve(m *message) {
 		if err := body.ReadFrom(slices.Clone(m.body)); err != nil {
 			n.w.failf("%s v%d can not be read: %v", kmsg.NameForKey(m.key), m.version, err)
 			return
+		}
+		if deletion, ok := body.(*kmsg.DeleteRecordsRequest); ok {
+			n.w.check.noteDeletion(deletion)
 		}
 		ctx, cancel := context.WithCancel(m.conn.ctx)
 		defer cancel()

@@ -3,6 +3,6 @@
 package sim
 
 const (
-	defaultSeeds = 100
-	shuffled     = false
+	defaultSeeds     = 100
+	withRaceDetector = false
 )

@@ -3,10 +3,8 @@ package sim
 import (
 	"cmp"
 	"fmt"
-	"math/rand/v2"
 	"path/filepath"
 	"slices"
-	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -26,12 +24,12 @@ type outages struct {
 	cutAt time.Time // of the last outage
 }
 
-func newOutages(t *testing.T, seed uint64, rng *rand.Rand, log bool) *outages {
+func newOutages(d *driver, seed uint64) *outages {
 	m := mix{
 		outages: true, transactions: true, shares: true, synced: seed%4 == 3,
-		brokers: 3, controllers: 3, combined: rng.IntN(2) == 0, evidence: true, roundTrip: drawRoundTrip(rng),
+		brokers: 3, controllers: 3, combined: d.rng.IntN(2) == 0, evidence: true, roundTrip: drawRoundTrip(d.rng),
 	}
-	return &outages{world: newWorld(t, seed, rng, m, log)}
+	return &outages{world: d.addWorld(seed, m)}
 }
 
 func (o *outages) run() *world {
@@ -56,12 +54,7 @@ func (o *outages) run() *world {
 	})
 	for i := 0; i < outagesPerSeed && o.failure() == ""; i++ {
 		o.drive(o.between(500*time.Millisecond, 2*time.Second), nil)
-		away := o.cut()
-		o.checkAfterCut()
-		if away != nil {
-			away.start()
-		}
-		o.load.ledger.settle(func(*actor) string { return o.lacksReplicas(3) })
+		o.inject("all nodes lose power", o.suffer)
 	}
 	o.load.stop()
 	o.load.queue.done = true
@@ -70,6 +63,16 @@ func (o *outages) run() *world {
 		o.load.ledger.checkReaders()
 	}
 	return o.world
+}
+
+// suffer returns when the cluster has recovered from an outage.
+func (o *outages) suffer() {
+	away := o.cut()
+	o.checkAfterCut()
+	if away != nil {
+		away.start()
+	}
+	o.load.ledger.settle(func(*actor) string { return o.lacksReplicas(3) })
 }
 
 // writeBack makes the files of some logs durable on all brokers, as a kernel does without their knowledge.
@@ -97,7 +100,6 @@ func (o *outages) writeBack(selects func(protocol.TopicPartition) bool) {
 // cut takes the power of all nodes, and waits until the cluster serves again. In flush mode, it may
 // return a broker that stays away.
 func (o *outages) cut() (away *node) {
-	o.tracef("fault: all nodes lose power")
 	o.cutAt, o.load.ledger.inOutage = time.Now(), true
 	if o.mix.losesRecords() {
 		o.load.ledger.lostBefore = o.cutAt
@@ -128,7 +130,7 @@ func (o *outages) interruptRecovery(away *node) {
 	o.net.gate = func(m *message) bool { return m.key == int16(kmsg.BrokerHeartbeat) }
 	isUnregistered := func(n *node) bool { return n != away && (n.dead() || n.running().broker.Epoch() < 0) }
 	o.drive(time.Minute, func() bool { return !slices.ContainsFunc(o.brokers(), isUnregistered) })
-	o.tracef("fault: all nodes lose power again")
+	o.tracef("all nodes lose power again")
 	for _, n := range o.nodes {
 		if n != away {
 			n.cutPower()

@@ -4,13 +4,9 @@ import (
 	"flag"
 	"fmt"
 	"maps"
-	"math/rand/v2"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
-	"testing/cryptotest"
-	"testing/synctest"
 	"time"
 
 	"github.com/klamm/klamm/protocol"
@@ -78,7 +74,7 @@ func allPairs(rounds int) (pairs []pair) {
 // replica lags, whether the faults overlap, and the order in which brokers stop and return.
 func TestPairs(t *testing.T) {
 	stride := 11
-	if shuffled {
+	if withRaceDetector {
 		stride = 149
 	}
 	playPairs(t, stride, false)
@@ -94,25 +90,16 @@ func TestBalancerPairs(t *testing.T) {
 }
 
 // playPairs plays all pairs with -pair-rounds, and otherwise one of every stride.
-func playPairs(t *testing.T, stride int, balancer bool) (all counts) {
+func playPairs(t *testing.T, stride int, balancer bool) counts {
+	var runs []run
 	for i, p := range allPairs(max(*pairRounds, 1)) {
 		if *pairRounds == 0 && i%stride != 0 {
 			continue
 		}
 		p.balancer = balancer
-		t.Run(p.String(), func(t *testing.T) {
-			cryptotest.SetGlobalRandom(t, p.seed)
-			defer runtime.GC()
-			synctest.Test(t, func(t *testing.T) {
-				r := newPairRun(t, p)
-				if r.play(); r.failed != "" {
-					t.Errorf("%s\n%s", r.failed, strings.Join(r.trace, "\n"))
-				}
-				all.add(r.check.counts)
-			})
-		})
+		runs = append(runs, run{name: p.String(), seed: p.seed, play: func(d *driver) { newPairRun(d, p).play() }})
 	}
-	return all
+	return playAll(t, runs)
 }
 
 // pairRun has the controller 1, the replicas 2 (the leader), 3 and 4, and the spare broker 5.
@@ -130,10 +117,11 @@ type pairRun struct {
 	changedOffsets map[protocol.NodeID][]string
 }
 
-func newPairRun(t *testing.T, p pair) *pairRun {
-	rng := rand.New(rand.NewPCG(p.seed, 1))
+func newPairRun(d *driver, p pair) *pairRun {
+	d.interrupt()
+	rng := d.rng
 	m := mix{brokers: 4, controllers: 1, evidence: rng.IntN(4) > 0, diskFaults: true, withoutELR: rng.IntN(5) == 0, balancer: p.balancer}
-	s := &script{world: newWorld(t, p.seed, rng, m, *withLog), topic: "pairs", spares: 1}
+	s := &script{world: d.addWorld(p.seed, m), topic: "pairs", spares: 1}
 	return &pairRun{
 		script: s, pair: p, tp: protocol.TopicPartition{Topic: s.topic},
 		inFlight: map[string]*flight{}, destroyed: map[string]bool{}, changedOffsets: map[protocol.NodeID][]string{},

@@ -210,7 +210,7 @@ func (m *machine) Restore(meta raftlog.SnapshotMeta, r io.Reader) error {
 // snapshot has a node write one.
 func (w *world) snapshot(n *node) {
 	l := n.running()
-	if l == nil {
+	if l == nil || l.mayFailDisk {
 		return
 	}
 	take := l.replayer.WriteSnapshot

@@ -2,8 +2,8 @@
 
 package sim
 
-// The race detector costs ten times as much, and has the runtime shuffle who runs.
+// The race detector costs ten times as much.
 const (
-	defaultSeeds = 8
-	shuffled     = true
+	defaultSeeds     = 8
+	withRaceDetector = true
 )

@@ -54,6 +54,22 @@ func (c *checks) end(k key) int64 {
 	return c.highest[k] + 1
 }
 
+// noteDeletion takes note of a DeleteRecords request that has reached a broker.
+func (c *checks) noteDeletion(req *kmsg.DeleteRecordsRequest) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, t := range req.Topics {
+		topic, ok := c.newest.Topic(t.Topic)
+		if !ok {
+			continue
+		}
+		for _, p := range t.Partitions {
+			k := key{topic.ID, p.Partition}
+			c.askedToDelete[k] = max(c.askedToDelete[k], p.Offset)
+		}
+	}
+}
+
 // deletedUpTo takes note of what somebody was told who had records deleted.
 func (c *checks) deletedUpTo(k key, offset int64) {
 	c.mu.Lock()
@@ -139,7 +155,7 @@ func (c *checks) agrees(l *life, topic *metadata.Topic, r *replica.Partition, hi
 		c.w.failf("invariant 3: at node %d the high watermark of %s-%d goes back from %d to %d", l.n.id, topic.Name, partition, from, highWatermark)
 	}
 	l.agreed[r] = highWatermark
-	start := max(log.LogStartOffset(), l.refetchesBelow(p, log))
+	start := max(log.LogStartOffset(), c.refetchesBelow(l, topic, p, log))
 	from = max(from, min(start, c.deletedTo[k]))
 	if c.w.tiered(topic.Name) {
 		from = max(from, log.LocalLogStartOffset()) // tiers.step checks the rest
@@ -307,7 +323,7 @@ func (c *checks) held(n *node, k key, offset int64) {
 		}
 	}
 	for _, other := range c.w.brokers() {
-		l := other.running()
+		l := other.inspectable()
 		if l == nil || other.lostPower {
 			have++
 			continue

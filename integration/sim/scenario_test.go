@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/cryptotest"
-	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/datadriven"
@@ -38,19 +36,15 @@ import (
 //	well                            waits until all have the same, and shows it
 func TestScenarios(t *testing.T) {
 	datadriven.Walk(t, "testdata/scenarios", func(t *testing.T, path string) {
-		cryptotest.SetGlobalRandom(t, 1)
-		synctest.Test(t, func(t *testing.T) {
+		inBubble(t, 1, func(d *driver) {
 			var s *script
 			defer func() { s.end() }()
-			datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
-				if d.Cmd == "cluster" {
-					s = newScenario(t, d)
+			datadriven.RunTest(d.t, path, func(t *testing.T, data *datadriven.TestData) string {
+				if data.Cmd == "cluster" {
+					s = newScenario(d, data)
 				}
-				out := s.command(t, d)
-				if s.failed != "" {
-					t.Errorf("%s: %s\n%s", d.Pos, s.failed, strings.Join(s.trace, "\n"))
-				}
-				return out
+				s.tracef("%s", data.Pos)
+				return s.command(t, data)
 			})
 		})
 	})
@@ -58,20 +52,20 @@ func TestScenarios(t *testing.T) {
 
 // newScenario makes the cluster. With unclean elections the topic is one of which records
 // may be lost.
-func newScenario(t *testing.T, d *datadriven.TestData) *script {
+func newScenario(d *driver, data *datadriven.TestData) *script {
 	brokers, topic := 2, "safe"
 	configs := map[string]string{}
-	for _, a := range d.CmdArgs {
+	for _, a := range data.CmdArgs {
 		switch a.Key {
 		case "brokers":
-			d.ScanArgs(t, "brokers", &brokers)
+			data.ScanArgs(d.t, "brokers", &brokers)
 			continue
 		case "unclean.leader.election.enable":
 			topic = "wild"
 		}
 		configs[a.Key] = a.Vals[0]
 	}
-	s := newScript(t, brokers, topic)
+	s := newScript(d, brokers, topic)
 	s.begin(configs)
 	return s
 }

@@ -2,10 +2,8 @@ package sim
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"strings"
-	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -27,10 +25,8 @@ type script struct {
 	spares  int              // brokers at the end that get no replica
 }
 
-func newScript(t *testing.T, brokers int, topic string) *script {
-	rng := rand.New(rand.NewPCG(1, 0))
-	m := mix{brokers: brokers, controllers: 1, evidence: true}
-	w := newWorld(t, 1, rng, m, false)
+func newScript(d *driver, brokers int, topic string) *script {
+	w := d.addWorld(1, mix{brokers: brokers, controllers: 1, evidence: true})
 	w.check.everyStep = true
 	return &script{world: w, topic: topic}
 }

@@ -105,6 +105,9 @@ func (n *node) brokerConfig() (*config.Config, error) {
 		// A throttled fetcher can pause for all windows, and the balancer's short intervals would take that for a stalled move.
 		s["replication.quota.window.num"] = "2"
 	}
+	if w.mix.remedies {
+		s["replica.fetch.max.bytes"] = "1024" // A throttle lets whole fetches pass.
+	}
 	if rack := w.mix.racks[n.id]; rack != "" {
 		s["broker.rack"] = rack
 	}

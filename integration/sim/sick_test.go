@@ -5,8 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
+	"github.com/klamm/klamm/integration/internal/seeded"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -36,6 +35,9 @@ const (
 func (m *mix) addSickness(seed uint64) {
 	kinds := uint64(len(sicknesses))
 	m.sickness, m.earlyFencing, m.evidence = sicknesses[seed%kinds], true, true
+	if !seeded.IsExact && (m.sickness == oneSlowDisk || m.sickness == allSlowDisks) {
+		m.sickness = unreachable // On the stock runtime, a write that hangs would stop the clock.
+	}
 	if seed/kinds%2 == 0 {
 		m.faults, m.slow, m.stray, m.handsOff = nil, 0, 0, true
 	}
@@ -75,33 +77,28 @@ func (n *network) setFirewalled(links map[[2]protocol.NodeID]bool) {
 	n.firewalled = links
 }
 
-// hangDisk lets a write hang, and after a short relief the next. A goroutine that slept with a partition's lock
-// would stop the clock of testing/synctest, so the broker only learns of the write, and the network holds its records.
+// hangDisk lets all writes hang, and again after a short relief.
 func (n *node) hangDisk() {
 	w := n.w
 	if w.sickSince.IsZero() {
 		return
 	}
-	n.hangsSince.Store(time.Now().UnixNano())
-	w.after(w.between(6*time.Second, 12*time.Second), fmt.Sprintf("the write of node %d ends", n.id), func() {
-		n.hangsSince.Store(0)
-		w.net.reopen()
-		w.after(w.between(500*time.Millisecond, 3*time.Second), "", n.hangDisk)
-	})
+	duration := w.between(6*time.Second, 12*time.Second)
+	n.hangFor(duration)
+	w.after(duration+w.between(500*time.Millisecond, 3*time.Second), "", n.hangDisk)
 }
 
-// pollHangingWrite is called four times a second.
-func (n *node) pollHangingWrite() int {
-	if since := n.hangsSince.Load(); since != 0 {
-		return int(time.Since(time.Unix(0, since)) / (time.Second / 4))
+// hangFor blocks the node's writes. The driver may be waiting for their locks, so a timer ends the hang.
+func (n *node) hangFor(duration time.Duration) {
+	if n.hang != nil {
+		return
 	}
-	return 0
-}
-
-// waitsForDisk reports whether a message has records for a broker whose disk hangs.
-func (w *world) waitsForDisk(m *message) bool {
-	hasRecords := m.kind == "request" && m.key == int16(kmsg.Produce) || m.kind == "answer" && m.key == int16(kmsg.Fetch)
-	return hasRecords && w.mix.sickness != "" && m.to != outside && w.node(m.to).hangsSince.Load() != 0
+	n.w.tracef("the writes of node %d hang for %v", n.id, duration)
+	n.hang = make(chan struct{})
+	time.AfterFunc(duration, func() {
+		close(n.hang)
+		n.hang = nil
+	})
 }
 
 // checkSickness checks that only the right broker is evicted, and that its eviction lasts.

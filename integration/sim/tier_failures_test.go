@@ -3,15 +3,11 @@ package sim
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"path"
-	"runtime"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/cryptotest"
-	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -46,10 +42,8 @@ type tierSetup struct {
 
 // play runs a script. Then the replicas must be equal and readable, and no orphan may stay.
 func (c tierSetup) play(t *testing.T, topic string, play func(s tierScript)) {
-	defer runtime.GC()
-	cryptotest.SetGlobalRandom(t, 1)
-	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, c.seed, rand.New(rand.NewPCG(c.seed, 0)), mix{brokers: c.brokers, controllers: 1, evidence: true, tiered: true}, *withLog)
+	inBubble(t, c.seed, func(d *driver) {
+		w := d.addWorld(c.seed, mix{brokers: c.brokers, controllers: 1, evidence: true, tiered: true})
 		defer w.end()
 		w.tiers.fixedSegmentBytes = c.segmentBytes
 		w.tiers.bucket.SetFaults(c.bucket)
@@ -70,11 +64,8 @@ func (s tierScript) require(holds bool, format string, args ...any) {
 	if !holds {
 		s.failf(format, args...)
 	}
-	if failure := s.failure(); failure != "" {
-		if *withLog {
-			s.t.Log(strings.Join(s.trace, "\n"))
-		}
-		s.t.Fatal(failure)
+	if s.failure() != "" {
+		s.t.FailNow() // inBubble reports the failure.
 	}
 }
 

@@ -117,7 +117,11 @@ func (p *txnProducer) mayLoseProducerID() bool {
 }
 
 func (p *txnProducer) newEpoch(producerID int64, epoch int16) {
+	wasIssued := p.w.load.ids[producerID]
+	p.w.load.ids[producerID] = true
 	switch {
+	case producerID != p.producerID && wasIssued:
+		p.w.failf("invariant 6: %s had producer ID %d, and gets %d, which has been issued before", p.id, p.producerID, producerID)
 	case p.producerID < 0:
 	case producerID != p.producerID && p.mayLoseProducerID():
 		p.w.check.replacedProducers++

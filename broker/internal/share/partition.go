@@ -47,8 +47,7 @@ type partition struct {
 	expiry time.Time
 	// letters are durably in the state Archiving.
 	letters []inflight.DeadLetter
-	// version counts the events after which a fetch may find more. waiters wait for the next,
-	// and are woken in their order, so that a simulation repeats exactly.
+	// version counts the events after which a fetch may find more. waiters wait for the next.
 	version uint64
 	waiters []*replica.Waiter
 }

@@ -151,9 +151,10 @@ func (l *Local) WithCoordinators(ctx context.Context, c Cluster, source *Source)
 	if l.numShards > 0 || len(source.Positions) == 0 {
 		return l
 	}
-	var group string // any of them serves; the greatest keeps a simulation repeatable
+	var group string // Any group serves.
 	for key := range source.Positions {
-		group = max(group, string(key.Group))
+		group = string(key.Group)
+		break
 	}
 	_ = c.withAny(ctx, func(conn kmsg.Requestor) error {
 		_, err := conn.Request(ctx, &kmsg.FindCoordinatorRequest{CoordinatorKey: group, CoordinatorKeys: []string{group}})

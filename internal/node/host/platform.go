@@ -45,10 +45,6 @@ type Simulation struct {
 	Serve func([]server.API)
 	// Loaded is called when the logs are open, before the replicas have applied any metadata.
 	Loaded func(Loaded)
-	// Jitter replaces the random part of the pause before a controller is tried again.
-	Jitter func(pause time.Duration) time.Duration
-	// BeforeTask is called by each background task, with its index, before it runs.
-	BeforeTask func(index int)
 	// Groups wraps the state machines of the group coordinator.
 	Groups func(*group.Machine) coordinator.Machine
 	// SweepInterval and ObjectBytes replace the hour between two sweeps of the bucket and the
@@ -59,8 +55,6 @@ type Simulation struct {
 	ResumeBytes int64
 	// SharedSyncLogs replaces the number of logs from which they share a sync of their volume.
 	SharedSyncLogs int
-	// PollWrites replaces the count of a write that hangs, because a simulated write cannot block.
-	PollWrites func() int
 }
 
 // Loaded is what a broker has once its logs are open.

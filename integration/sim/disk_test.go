@@ -1,0 +1,85 @@
+package sim
+
+import (
+	"strings"
+	"time"
+
+	"github.com/klamm/klamm/integration/internal/seeded"
+	"github.com/klamm/klamm/storage/vfs"
+)
+
+// disk is a node's file system as its process sees it. Its syncs take time, and its writes can hang.
+type disk struct {
+	*vfs.Mem
+	l *life
+}
+
+func (d disk) Create(path string) (vfs.File, error) { return d.openWith(d.Mem.Create, path) }
+
+func (d disk) OpenWrite(path string) (vfs.File, error) { return d.openWith(d.Mem.OpenWrite, path) }
+
+func (d disk) openWith(open func(string) (vfs.File, error), path string) (vfs.File, error) {
+	f, err := open(path)
+	if err != nil {
+		return nil, err
+	}
+	return diskFile{f, d, path}, nil
+}
+
+func (d disk) SyncDir(path string) error {
+	d.awaitSync(path)
+	return d.Mem.SyncDir(path)
+}
+
+func (d disk) OpenVolume(dir string) (vfs.Volume, error) {
+	volume, err := d.Mem.OpenVolume(dir)
+	return diskVolume{volume, d, dir}, err
+}
+
+func (d disk) awaitSync(path string) {
+	d.awaitWrite(path)
+	d.l.n.w.interruptions.beforeSync()
+}
+
+// awaitWrite blocks while the node's disk hangs. It spares the metadata log, to which the driver itself appends.
+func (d disk) awaitWrite(path string) {
+	hang := d.l.n.hang
+	if hang == nil || strings.HasPrefix(path, metadataDir) || !seeded.IsInterruptible() || d.l.n.running() != d.l {
+		return
+	}
+	if d.l.hangingWrites++; d.l.hangingWrites == 1 {
+		d.l.hangingSince = time.Now()
+	}
+	select {
+	case <-hang:
+	case <-d.l.lost:
+	}
+	d.l.hangingWrites--
+}
+
+type diskFile struct {
+	vfs.File
+	disk disk
+	path string
+}
+
+func (f diskFile) WriteAt(p []byte, off int64) (int, error) {
+	f.disk.awaitWrite(f.path)
+	return f.File.WriteAt(p, off)
+}
+
+func (f diskFile) Sync() error {
+	f.disk.awaitSync(f.path)
+	return f.File.Sync()
+}
+
+type diskVolume struct {
+	vfs.Volume
+	disk disk
+	dir  string
+}
+
+func (v diskVolume) Sync() error {
+	v.disk.awaitSync(v.dir)
+	return v.Volume.Sync()
+}

@@ -1,0 +1,199 @@
+package sim
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"runtime"
+	"runtime/debug"
+	"slices"
+	"sort"
+	"sync"
+	"testing"
+	"testing/cryptotest"
+	"testing/synctest"
+	"time"
+
+	"github.com/klamm/klamm/integration/internal/seeded"
+)
+
+// driver is the main goroutine of a bubble. It alone takes steps, for all clusters of the bubble. At each
+// step, every other goroutine waits for a message, a timer, a lock or the end of an interruption.
+type driver struct {
+	t      *testing.T
+	worlds []*world
+	began  time.Time
+	events []event       // by time
+	wake   chan struct{} // size 1: something was sent or proposed
+
+	// rng is the current random stream. An event runs with the stream that was current when it was scheduled, so
+	// one fault more or less does not shift the draws of the load or of other faults.
+	rng *rand.Rand
+	// delays is the stream of the delays of messages.
+	delays *rand.Rand
+	// injected is the number of the latest fault.
+	injected int
+
+	interruptions interruptions
+	history       *history
+	// watchdog expires if the driver is blocked for good, while the timers of the product keep the clock running.
+	watchdog *time.Timer
+
+	mu     sync.Mutex
+	failed string
+}
+
+// event is something that the driver will do.
+type event struct {
+	w    *world
+	at   time.Time
+	rng  *rand.Rand
+	what string // for the history; "" for what is not worth a line
+	do   func()
+}
+
+// maxStepTime is longer than any pause between two steps.
+const maxStepTime = 10 * time.Minute
+
+// inBubble plays a script on a clock of its own, with all chance from the seed. If that fails, so does the test.
+func inBubble(t *testing.T, seed uint64, play func(*driver)) {
+	run{seed: seed, play: play}.playHere(t)
+}
+
+// playHere plays a run in this process. It returns only if the run passes.
+func (r run) playHere(t *testing.T) (all counts) {
+	d := &driver{rng: rand.New(rand.NewPCG(r.seed, 0)), delays: rand.New(rand.NewPCG(r.seed, 1)), history: newHistory(t, r)}
+	defer func() { d.history.finish(t, d.failure()) }()
+	defer runtime.GC()
+	cryptotest.SetGlobalRandom(t, r.seed)
+	seeded.Next(r.seed, d.interruptions.beforeLock)
+	synctest.Test(t, func(t *testing.T) {
+		seeded.Exempt()
+		d.t, d.began, d.wake = t, time.Now(), make(chan struct{}, 1)
+		d.watchdog = time.AfterFunc(maxStepTime, func() {
+			debug.SetTraceback("all")
+			panic(fmt.Sprintf("the driver has taken no step for %v; look for a deadlock in these stacks", maxStepTime))
+		})
+		defer d.watchdog.Stop()
+		if r.play(d); d.failure() != "" {
+			t.Fail()
+		}
+	})
+	// Of two clusters, the counts of the mirror's target matter.
+	return d.worlds[len(d.worlds)-1].check.counts
+}
+
+func (d *driver) fail(failure string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.failed == "" {
+		d.failed = failure
+		d.history.add(failurePrefix + failure)
+	}
+	d.ring()
+}
+
+func (d *driver) failure() string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.failed
+}
+
+func (d *driver) ring() {
+	select {
+	case d.wake <- struct{}{}:
+	default:
+	}
+}
+
+// schedule puts an event behind all others of its time.
+func (d *driver) schedule(e event) {
+	i := sort.Search(len(d.events), func(i int) bool { return d.events[i].at.After(e.at) })
+	d.events = slices.Insert(d.events, i, e)
+}
+
+// between draws a duration from a range.
+func (d *driver) between(least, most time.Duration) time.Duration {
+	return least + time.Duration(d.rng.Int64N(int64(most-least)))
+}
+
+// inStream makes a stream the current one during a call.
+func (d *driver) inStream(rng *rand.Rand, do func()) {
+	outer := d.rng
+	defer func() { d.rng = outer }()
+	d.rng = rng
+	do()
+}
+
+// inOwnStream gives a call, and all events that follow from it, a new stream.
+func (d *driver) inOwnStream(do func()) {
+	d.inStream(rand.New(rand.NewPCG(d.rng.Uint64(), 0)), do)
+}
+
+// sleep lets time pass without a step, so that no message arrives.
+func (d *driver) sleep(duration time.Duration) {
+	d.watchdog.Reset(duration + maxStepTime)
+	time.Sleep(duration)
+}
+
+// drive takes steps for a time, or until a condition holds.
+func (d *driver) drive(duration time.Duration, until func() bool) {
+	end := time.Now().Add(duration)
+	for d.awaitEvent(end) {
+		e := d.events[0]
+		d.events = d.events[1:]
+		d.step(e)
+		if until != nil && until() {
+			return
+		}
+	}
+}
+
+// awaitEvent reports whether the first event is due. It returns false at the end, and after a failure.
+func (d *driver) awaitEvent(end time.Time) bool {
+	for d.failure() == "" {
+		d.collectAll()
+		now, next := time.Now(), end
+		if len(d.events) > 0 && d.events[0].at.Before(end) {
+			next = d.events[0].at
+		}
+		if !next.After(now) {
+			return len(d.events) > 0 && !d.events[0].at.After(now)
+		}
+		timer := time.NewTimer(next.Sub(now))
+		select {
+		case <-timer.C:
+		case <-d.wake:
+			timer.Stop()
+		}
+	}
+	return false
+}
+
+func (d *driver) step(e event) {
+	d.watchdog.Reset(maxStepTime)
+	if e.what != "" {
+		e.w.tracef("%s", e.what)
+	}
+	d.inStream(e.rng, e.do)
+	e.w.check.steps++
+	synctest.Wait()
+	if d.interruptions.asleep > 0 {
+		return // The checks compare the results of complete operations.
+	}
+	e.w.check.step()
+	if e.w.afterStep != nil {
+		e.w.afterStep()
+	}
+}
+
+// collectAll waits until all goroutines are blocked, and schedules what was sent and proposed.
+func (d *driver) collectAll() {
+	synctest.Wait()
+	d.inStream(d.delays, func() {
+		for _, w := range d.worlds {
+			w.collectExits()
+			w.net.collect()
+			w.collectProposals()
+		}
+	})
+}
