@@ -4,6 +4,7 @@ import (
 	"flag"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 
@@ -11,6 +12,18 @@ import (
 )
 
 var catch = flag.Bool("catch", false, "run the tests that must catch each mutation; otherwise only check that it applies")
+
+// command returns the go test that must fail. The simulation runs on its exact runtime, until its first failure.
+func (c check) command(t *testing.T, overlay string) *exec.Cmd {
+	words := []string{"go", "test", overlay, "-vet=off", "-timeout=30m"}
+	if c.args[0] == "./integration/sim" {
+		words = []string{checkout.Path(t, "scripts", "sim"), "test", overlay, "-timeout=30m", "-failfast"}
+	}
+	cmd := exec.Command(words[0], slices.Concat(words[1:], c.args)...)
+	cmd.Dir = checkout.Path(t)
+	cmd.Env = append(os.Environ(), "TMPDIR="+t.TempDir()) // A failed run leaves its history there.
+	return cmd
+}
 
 func TestMutationsAreCaught(t *testing.T) {
 	files, err := os.ReadDir("testdata")
@@ -29,9 +42,7 @@ func TestMutationsAreCaught(t *testing.T) {
 				return
 			}
 			for _, c := range m.checks {
-				cmd := exec.Command("go", append([]string{"test", overlay, "-vet=off", "-timeout=30m"}, c.args...)...)
-				cmd.Dir = checkout.Path(t)
-				out, err := cmd.CombinedOutput()
+				out, err := c.command(t, overlay).CombinedOutput()
 				if err == nil || strings.Contains(string(out), "[build failed]") || !c.failure.Match(out) {
 					t.Errorf("%s\ngo test %s did not fail with %q:\n%s", m.description, strings.Join(c.args, " "), c.failure, out)
 				}

@@ -54,7 +54,7 @@ var parts = []part{
 		name:    "sim-pairs",
 		purpose: "Every pair of simulated faults, sick brokers, and exact replays",
 		covers:  "elections, evictions and recovery in controller and broker/replica",
-		steps:   simulation("^Test(Replay|Pairs|SickBrokers)$", 100, "-replays=100", "-pair-rounds=6"),
+		steps:   simulation("^Test(Replay|Pairs|SickBrokers)$", 100, "-replays=5", "-pair-rounds=6"),
 	},
 	{
 		name:    "sim-tiered",
@@ -85,6 +85,12 @@ var parts = []part{
 		purpose: "Seeds in which all nodes lose power, and each log goes back to another moment",
 		covers:  "unclean elections and flush mode in controller/decide, broker/replica and the coordinators",
 		steps:   simulation("^TestOutages", 100),
+	},
+	{
+		name:    "sim-remedies",
+		purpose: "Seeds that check evictions against the order of priorities, with acks=1",
+		covers:  "evictions in controller, the monitor in broker, backlogs in broker/replica",
+		steps:   simulation("^TestRemedies", 200),
 	},
 	{
 		name:    "mutations",

@@ -173,6 +173,8 @@ type step struct {
 	flags     []string // of go test
 	args      []string // of the test binary
 	timeout   time.Duration
+	// isSeeded runs go test on the runtime of scripts/sim.
+	isSeeded bool
 
 	// command must print the events of go test -json. It retries its tests itself, if at all.
 	command []string
@@ -184,6 +186,9 @@ func (s step) words() []string {
 	}
 	// make lint vets the packages.
 	words := []string{goCommand(), "test", "-json", "-vet=off", "-count=1", "-timeout=" + cmp.Or(s.timeout, stepTimeout).String()}
+	if s.isSeeded {
+		words[0] = "scripts/sim"
+	}
 	words = append(words, s.flags...)
 	if s.run != "" {
 		words = append(words, "-run="+s.run)

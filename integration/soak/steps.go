@@ -57,7 +57,7 @@ func (s step) withArgs(args ...string) step {
 	return s
 }
 
-// seedsPerStepTimeout leaves room for a slow machine. A simulation uses one core, for about a second for each seed.
+// seedsPerStepTimeout leaves room for a slow machine. A seed takes a few seconds of one core.
 const seedsPerStepTimeout = 1000
 
 // extended scales the timeout of a step whose size is above the size for which stepTimeout suffices.
@@ -69,8 +69,8 @@ func (s step) extended(size, sufficient float64) step {
 // simulation runs the tests of integration/sim that match a pattern, with a percentage of the seeds.
 func simulation(pattern string, percent int, args ...string) func(sizes) []step {
 	return func(size sizes) []step {
-		s := step{packages: []string{"./integration/sim"}, run: pattern, args: args}
-		s = s.withArgs(fmt.Sprint("-first=", size.seed), fmt.Sprint("-seeds=", size.seeds*percent/100))
+		s := step{packages: []string{"./integration/sim"}, run: pattern, args: args, isSeeded: true}
+		s = s.withArgs("-all-cores", fmt.Sprint("-first=", size.seed), fmt.Sprint("-seeds=", size.seeds*percent/100))
 		return []step{s.extended(float64(size.seeds), seedsPerStepTimeout)}
 	}
 }
