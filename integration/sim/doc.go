@@ -47,7 +47,7 @@
 //
 // Until the faults end, the product's work takes time in the random seeds and the pairs. Each run draws how often a
 // goroutine yields or sleeps before a lock, and how long a sync takes. A crash can therefore fall between a write and its sync.
-// A killed process leaves its unsynced writes unsynced. The checks of the replicas wait until no goroutine is interrupted.
+// A killed process leaves its unsynced writes unsynced. Most checks of the replicas wait until no goroutine is interrupted.
 //
 // Random seeds also fail a write, a sync or a whole log directory. The broker exits if its metadata log is in that
 // directory, and is restarted in any case. The checks do not read the logs of such a broker, nor of a broker whose write hangs.

@@ -178,7 +178,8 @@ func (d *driver) step(e event) {
 	e.w.check.steps++
 	synctest.Wait()
 	if d.interruptions.asleep > 0 {
-		return // The checks compare the results of complete operations.
+		e.w.check.observeCompacted() // The other checks compare the results of complete operations.
+		return
 	}
 	e.w.check.step()
 	if e.w.afterStep != nil {

@@ -194,6 +194,58 @@ func (c *checks) agrees(l *life, topic *metadata.Topic, r *replica.Partition, hi
 	}
 }
 
+// observeCompacted takes note of the committed records of compacted topics while goroutines are interrupted. That can last
+// for seconds, in which the cleaner would remove records that no check has seen.
+func (c *checks) observeCompacted() {
+	if !c.w.mix.transactions || c.w.mix.losesRecords() || c.steps%4 != 0 {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for topic := range c.newest.Topics() {
+		if !c.w.compacted(topic.Name) {
+			continue
+		}
+		for p := range topic.Partitions() {
+			for _, id := range p.ISR {
+				c.observe(id, topic, p.ID)
+			}
+		}
+	}
+}
+
+// observe reads what a replica has committed since the last call. It ignores errors, because the replica may be in
+// the middle of any operation.
+func (c *checks) observe(id protocol.NodeID, topic *metadata.Topic, partition int32) {
+	k, log := key{topic.ID, partition}, c.log(id, topic, partition)
+	if log == nil {
+		return
+	}
+	r, isHosted := c.w.node(id).running().repl.Partition(topic.ID, partition)
+	if !isHosted {
+		return
+	}
+	highWatermark, _ := r.HighWatermark()
+	if highWatermark <= c.observedTo[k] {
+		return
+	}
+	slice, err := log.Read(c.observedTo[k], 1<<20, highWatermark, true)
+	if err != nil {
+		return
+	}
+	defer slice.Release()
+	records, err := slice.Bytes()
+	if err != nil || len(records) == 0 {
+		return
+	}
+	c.each(records, func(offset int64, value string) { c.is(k, topic.Name, offset, value) })
+	all := c.batches(records)
+	if c.w.mix.backup {
+		c.w.backups.noteBatches(k, all)
+	}
+	c.observedTo[k] = all[len(all)-1].NextOffset()
+}
+
 func (c *checks) each(records []byte, do func(offset int64, value string)) {
 	for len(records) > 0 {
 		b, rest, err := batch.Next(records)
