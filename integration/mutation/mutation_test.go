@@ -4,6 +4,7 @@ import (
 	"flag"
 	"os"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -12,6 +13,9 @@ import (
 )
 
 var catch = flag.Bool("catch", false, "run the tests that must catch each mutation; otherwise only check that it applies")
+
+// seedLine is what the simulation prints at the start of a random seed.
+var seedLine = regexp.MustCompile(`(?m)^scripts/sim .*# writes `)
 
 // command returns the go test that must fail. The simulation runs on its exact runtime, until its first failure.
 func (c check) command(t *testing.T, overlay string) *exec.Cmd {
@@ -45,6 +49,8 @@ func TestMutationsAreCaught(t *testing.T) {
 				out, err := c.command(t, overlay).CombinedOutput()
 				if err == nil || strings.Contains(string(out), "[build failed]") || !c.failure.Match(out) {
 					t.Errorf("%s\ngo test %s did not fail with %q:\n%s", m.description, strings.Join(c.args, " "), c.failure, out)
+				} else if seeds := len(seedLine.FindAll(out, -1)); seeds > 0 {
+					t.Logf("it takes %d seeds", seeds)
 				}
 			}
 		})

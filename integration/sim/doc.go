@@ -200,7 +200,7 @@
 // # Remedies
 //
 // The seeds from 7,000,000,000 on (TestRemedies) check invariant 31. Producers write with acks=1 to partitions with two or three
-// replicas, while topics are created and deleted. In each episode, one or two faults are aimed at a broker: a short cut,
+// replicas, while topics are created and deleted. In each episode, up to three faults are aimed at a broker: a short cut,
 // repeated pauses, a hanging disk, a stall of all disks, a stop, a kill, or followers that leave and return throttled.
 //
 //   - An early change of the leader may lose only the records that were in flight when the fault began, or were written since.

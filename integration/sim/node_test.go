@@ -406,8 +406,8 @@ func (n *node) remember(l *life, lostPower bool) {
 
 // recovered compares what a life has loaded with what it has to have.
 func (l *life) recovered(store *storage.Store) {
-	if l.hasDiskFailed.Load() {
-		return // The store lacks the logs of the failed directory.
+	if l.hasDiskFailed.Load() || l.n.running() != l {
+		return // The store lacks the logs of a directory that has failed, or whose process has been ended meanwhile.
 	}
 	for tp, at := range l.n.ends {
 		log, ok := store.Get(tp)

@@ -25,7 +25,7 @@ const (
 )
 
 // remedies gives the controller evidence against brokers, while producers write with acks=1. Each episode has one victim,
-// and one or two faults that may overlap. remedies_check_test.go has the checks of invariant 31.
+// and up to three faults that may overlap. remedies_check_test.go has the checks of invariant 31.
 type remedies struct {
 	*world
 	// troubles are all faults that the test has caused, in the order of their beginning.
@@ -78,7 +78,9 @@ func newRemedies(d *driver, seed uint64) *remedies {
 	for _, name := range slices.Sorted(maps.Keys(remedyFaults)) {
 		m.faults[name] = d.rng.IntN(4)
 	}
+	// A backlog matters only if evidence against its leader follows, so every seed has both faults.
 	m.faults["short cut"] += 2
+	m.faults["absent followers"] += 2
 	r := &remedies{
 		world: d.addWorld(seed, m), throttledUntil: map[protocol.NodeID]time.Time{},
 		histories: map[key]*leaderships{}, evictedAt: map[protocol.NodeID][]time.Time{},
@@ -115,7 +117,7 @@ func (r *remedies) run() {
 
 func (r *remedies) playEpisode() {
 	victim := r.load.anyBroker()
-	for range 1 + r.rng.IntN(2) {
+	for range 1 + r.rng.IntN(3) {
 		name := pick(r.rng, r.mix.faults)
 		r.inject(fmt.Sprintf("%s, aimed at node %d", name, victim.id), func() { remedyFaults[name](r, victim) })
 		r.drive(r.between(500*time.Millisecond, 8*time.Second), nil)
