@@ -79,7 +79,7 @@ integration-nodes: build
 	  $(addprefix ./integration/,clients quorum operations replication storage security failover upgrade) \
 	  $$($(GO) list -e -tags integration ./integration/... | grep -v '/sim$$')
 
-# The timeout only ends a hang. In the gate, this gets only the CPU time that other tests leave.
+# The timeout only ends a hang. In the gate, this competes with all other tests.
 integration-sim:
 	GO='$(GO)' scripts/sim test $(TESTFLAGS) -count 1 -timeout 40m ./integration/sim ./integration/internal/seeded
 
