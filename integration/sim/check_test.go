@@ -51,6 +51,8 @@ type checks struct {
 	seen       map[key]map[int64]string
 	// committedEnds are beyond all offsets of safe partitions that anybody saw.
 	committedEnds map[key]int64
+	// evictedAt has the times of the records that have named a broker as evicted.
+	evictedAt map[protocol.NodeID][]time.Time
 	// observedTo are the offsets up to which observeCompacted has read.
 	observedTo map[key]int64
 	// askedToDelete are the offsets below which a client has asked to delete the records.
@@ -71,6 +73,7 @@ func (c *checks) init(w *world) {
 		lives: map[brokerLife]bool{}, unfenced: map[brokerLife]bool{},
 		acked: map[key]map[int64]string{}, highest: map[key]int64{}, seen: map[key]map[int64]string{},
 		committedEnds: map[key]int64{}, deletedTo: map[key]int64{}, starts: map[key]map[protocol.LeaderEpoch]int64{},
+		evictedAt: map[protocol.NodeID][]time.Time{},
 		observedTo: map[key]int64{}, askedToDelete: map[key]int64{}, blocks: map[int64]bool{}, balancing: balancing{inProgress: map[key]*automaticMove{}},
 	}
 }

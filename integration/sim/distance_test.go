@@ -46,12 +46,18 @@ func (w *world) catchUpUnderLoad() {
 	if w.failure() != "" {
 		return
 	}
+	hadLatePings := w.mix.stray > 0
 	w.mix.slow, w.mix.stray = 0, 0 // a late message is a pause in the writes
 	w.raiseThrottles()
 	current := func() target {
 		topic, _ := w.check.newestImage().Topic("safe1")
 		p, _ := topic.Partition(0)
 		return target{topic, p}
+	}
+	// The delays of the healed cluster can still cause an eviction, whose hold would keep the follower out of the ISR.
+	if hold := w.check.remainingHold(w.farthestFollower(current().partition)); hadLatePings && hold > 0 {
+		w.drive(hold, nil)
+		w.awaitWhole()
 	}
 	before := current().partition
 	far := w.farthestFollower(before)

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -86,9 +85,8 @@ func (r *remedies) noteChange(change *record.PartitionChange) {
 	k, cause, now := key{change.TopicID, change.PartitionID}, record.CauseOf(change), time.Now()
 	history := r.histories[k]
 	term := history.current()
-	evicted := evictionCause.FindStringSubmatch(cause)
 	if change.Leader != record.LeaderUnchanged && change.Leader != term.leader {
-		if evicted != nil && evicted[1] == fmt.Sprint(term.leader) {
+		if term.leader != protocol.NoNode && evictedBy(cause) == term.leader {
 			r.checkEarlyChange(k, history, change.Leader, cause)
 		}
 		term.ended = now
@@ -100,11 +98,6 @@ func (r *remedies) noteChange(change *record.PartitionChange) {
 		term.aloneSince = time.Time{}
 	case len(change.ISR) == 1 && term.aloneSince.IsZero():
 		term.aloneSince = now
-	}
-	for _, n := range r.brokers() {
-		if evicted != nil && evicted[1] == fmt.Sprint(n.id) {
-			r.evictedAt[n.id] = append(r.evictedAt[n.id], now)
-		}
 	}
 }
 
@@ -119,7 +112,7 @@ func (r *remedies) checkEarlyChange(k key, history *leaderships, successor proto
 	// A new partition may begin on an evicted broker only if no other replica can lead. Its successor was that replica.
 	isCutOrHanging := func(t trouble) bool { return t.kind == cutOff || t.kind == hanging }
 	for _, t := range r.troubles {
-		wasEvicted := slices.ContainsFunc(r.evictedAt[term.leader], func(at time.Time) bool { return at.After(t.from) && at.Before(term.began) })
+		wasEvicted := slices.ContainsFunc(r.check.evictedAt[term.leader], func(at time.Time) bool { return at.After(t.from) && at.Before(term.began) })
 		isNewOnEvicted := len(*history) == 1 && t.node == term.leader && isCutOrHanging(t) && wasEvicted && t.to.After(term.began)
 		if isNewOnEvicted && !r.wasTroubled(successor, term.began.Add(-time.Second), time.Now()) && time.Since(term.began) < 2*time.Second {
 			r.failf("invariant 31: the evicted broker %d has led a new partition for %v, which broker %d could lead", term.leader, time.Since(term.began), successor)
@@ -192,7 +185,7 @@ func (r *remedies) checkDeadDisks() {
 			case t == dead:
 			case t.kind == hanging && t.to.After(now.Add(-time.Minute)):
 				longest = max(longest, t.to.Sub(t.from))
-				isAlone = isAlone && (t.from.Equal(dead.from) || t.to.Before(dead.from.Add(-2*time.Minute)))
+				isAlone = isAlone && (t.from.Equal(dead.from) || t.to.Before(dead.from.Add(-longestHold)))
 			case t.to.After(dead.from.Add(-calmTime)):
 				isAlone = false
 			}

@@ -35,8 +35,6 @@ type remedies struct {
 	topics         int
 
 	histories map[key]*leaderships
-	// evictedAt has the times of the records that have named a broker as evicted.
-	evictedAt map[protocol.NodeID][]time.Time
 	// handovers are the early changes of a leader whose successor has not been inspected yet.
 	handovers []handover
 }
@@ -83,7 +81,7 @@ func newRemedies(d *driver, seed uint64) *remedies {
 	m.faults["absent followers"] += 2
 	r := &remedies{
 		world: d.addWorld(seed, m), throttledUntil: map[protocol.NodeID]time.Time{},
-		histories: map[key]*leaderships{}, evictedAt: map[protocol.NodeID][]time.Time{},
+		histories: map[key]*leaderships{},
 	}
 	r.world.remedies = r
 	return r

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -108,7 +107,7 @@ func (w *world) checkSickness(r *record.PartitionChange, img *metadata.Image) {
 	}
 	victim, cause := w.mix.victim, record.CauseOf(r)
 	isGuilty := w.mix.sickness == oneSlowDisk || w.mix.sickness == unreachable
-	if evicted := evictionCause.FindStringSubmatch(cause); evicted != nil && (!isGuilty || evicted[1] != fmt.Sprint(victim)) {
+	if evicted := evictedBy(cause); evicted != protocol.NoNode && (!isGuilty || evicted != victim) {
 		w.failf("the wrong broker is evicted, because node %d has %q: %s", victim, w.mix.sickness, cause)
 	}
 	topic, ok := img.TopicByID(r.TopicID)
