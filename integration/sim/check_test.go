@@ -73,7 +73,7 @@ func (c *checks) init(w *world) {
 		lives: map[brokerLife]bool{}, unfenced: map[brokerLife]bool{},
 		acked: map[key]map[int64]string{}, highest: map[key]int64{}, seen: map[key]map[int64]string{},
 		committedEnds: map[key]int64{}, deletedTo: map[key]int64{}, starts: map[key]map[protocol.LeaderEpoch]int64{},
-		evictedAt: map[protocol.NodeID][]time.Time{},
+		evictedAt:  map[protocol.NodeID][]time.Time{},
 		observedTo: map[key]int64{}, askedToDelete: map[key]int64{}, blocks: map[int64]bool{}, balancing: balancing{inProgress: map[key]*automaticMove{}},
 	}
 }
