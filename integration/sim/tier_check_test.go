@@ -120,7 +120,8 @@ func (s *tiers) mayBeGone(k key, topic string, offset int64) bool {
 	case offset < t.deletable:
 		return true
 	case topic == trimmedBySize:
-		return (t.end+unseenAppends-offset)*maxBatchBytes >= retentionBytes
+		end := max(t.end, s.w.check.highest[k]+1) // The checks see no log end while goroutines are interrupted.
+		return (end+unseenAppends-offset)*maxBatchBytes >= retentionBytes
 	}
 	return topic == trimmedByAge && time.Since(s.timestamps[s.w.check.seen[k][offset]]) >= retentionTime
 }
