@@ -204,7 +204,7 @@
 // repeated pauses, a hanging disk, a stall of all disks, a stop, a kill, or followers that leave and return throttled.
 //
 //   - An early change of the leader may lose only the records that were in flight when the fault began, or were written since.
-//   - Seven seconds after the last fault, every partition must have its second copy, even during a hold.
+//   - Seven seconds after the last fault, every partition with a follower that keeps up must have its second copy, even during a hold.
 //   - A leader whose write hangs twice as long as any of its peers' writes must hand over.
 //   - A new partition must not begin on an evicted broker, if another replica can lead it.
 //   - A broker must list the records that it has acknowledged alone in the ISR and has lost, unless it was killed.

@@ -155,18 +155,33 @@ func (r *remedies) checkHandovers() {
 	})
 }
 
-// checkSecondCopies is the second priority: no hold leaves a partition with one copy beside a healthy replica.
+// checkSecondCopies is the second priority: no hold leaves a partition with one copy beside a follower that keeps up.
 func (r *remedies) checkSecondCopies() {
-	if time.Since(r.calmSince()) < calmTime {
-		return
-	}
+	const joiningTime = 2 * time.Second
 	for topic := range r.check.newestImage().Topics() {
 		for p := range topic.Partitions() {
-			if len(p.ISR) < 2 {
+			k := key{topic.ID, p.ID}
+			if len(p.ISR) >= 2 || time.Since(r.calmSince()) < calmTime-joiningTime || !r.hasFollowerCaughtUp(topic, p) {
+				delete(r.caughtUpSince, k)
+			} else if since, isKnown := r.caughtUpSince[k]; !isKnown {
+				r.caughtUpSince[k] = time.Now()
+			} else if time.Since(since) > joiningTime {
 				r.failf("invariant 31: %s-%d has no second copy %v after the last fault: %s", topic.Name, p.ID, time.Since(r.calmSince()), brief(p))
 			}
 		}
 	}
+}
+
+// hasFollowerCaughtUp reports whether a follower has all records that its leader has acknowledged over a second ago.
+func (r *remedies) hasFollowerCaughtUp(topic *metadata.Topic, p *metadata.Partition) bool {
+	var end int64
+	for _, a := range r.histories[key{topic.ID, p.ID}].current().acknowledgedBefore(time.Now().Add(-time.Second)) {
+		end = max(end, a.offset+1)
+	}
+	return slices.ContainsFunc(p.Replicas, func(id protocol.NodeID) bool {
+		log := r.check.log(id, topic, p.ID)
+		return id != p.Leader && log != nil && log.LEO() >= end
+	})
 }
 
 // checkDeadDisks is the third priority: a leader whose writes hang clearly longer than its peers' hands over to a follower.

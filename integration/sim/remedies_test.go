@@ -35,6 +35,8 @@ type remedies struct {
 	topics         int
 
 	histories map[key]*leaderships
+	// caughtUpSince is since when a partition with one copy has had a follower that keeps up.
+	caughtUpSince map[key]time.Time
 	// handovers are the early changes of a leader whose successor has not been inspected yet.
 	handovers []handover
 }
@@ -81,7 +83,7 @@ func newRemedies(d *driver, seed uint64) *remedies {
 	m.faults["absent followers"] += 2
 	r := &remedies{
 		world: d.addWorld(seed, m), throttledUntil: map[protocol.NodeID]time.Time{},
-		histories: map[key]*leaderships{},
+		histories: map[key]*leaderships{}, caughtUpSince: map[key]time.Time{},
 	}
 	r.world.remedies = r
 	return r
