@@ -123,13 +123,26 @@ func (all *evictions) update(sessions map[protocol.NodeID]*session, now time.Tim
 	evicted = slices.DeleteFunc(evicted, func(id protocol.NodeID) bool {
 		return !all.of[id].isCurrent(now) && !slices.Contains(all.current.Evicted, id)
 	})
+	// A silent broker is evicted even without a hold, and whatever the evidence against the others.
+	evicted = append(evicted, all.silentBrokers(sessions, now)...)
 	slices.Sort(evicted)
+	evicted = slices.Compact(evicted)
 	all.current = liveness.Evictions{Evicted: evicted}
 	for _, id := range evicted {
 		if own, e := sessions[id], all.of[id]; own != nil {
 			all.classify(id, e, own.report, now)
 		}
 	}
+}
+
+// silentBrokers returns the brokers that have sent no heartbeat since their silence was proven, while it is still reported.
+func (all *evictions) silentBrokers(sessions map[protocol.NodeID]*session, now time.Time) (ids []protocol.NodeID) {
+	for id, e := range all.of {
+		if own := sessions[id]; own != nil && !own.hasCurrentReport(now) && e.isAway && e.isCurrent(now) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
 }
 
 // classify adds what an evicted broker can still do to the current evictions, given its latest report.

@@ -47,12 +47,16 @@ func runReporters(t *testing.T, early bool, minISR int, ids []int32, test func(w
 // place creates the topics t0, t1 and so on, with one partition each.
 func (w *reporters) place(assignments ...[]int32) {
 	for i, replicas := range assignments {
-		req := creation(-1, fmt.Sprint("t", i))
-		req.Topics[0].ReplicationFactor = -1
-		req.Topics[0].ReplicaAssignment = []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: replicas}}
-		if change, err := w.c.CreateTopics(req, "", soon()).Wait(w.t.Context()); err != nil || change.Response.Topics[0].ErrorCode != 0 {
-			w.t.Fatalf("create a topic on %v: %+v, %v", replicas, change.Response, err)
-		}
+		w.createTopic(fmt.Sprint("t", i), replicas...)
+	}
+}
+
+func (w *reporters) createTopic(name string, replicas ...int32) {
+	req := creation(-1, name)
+	req.Topics[0].ReplicationFactor = -1
+	req.Topics[0].ReplicaAssignment = []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: replicas}}
+	if change, err := w.c.CreateTopics(req, "", soon()).Wait(w.t.Context()); err != nil || change.Response.Topics[0].ErrorCode != 0 {
+		w.t.Fatalf("create a topic on %v: %+v, %v", replicas, change.Response, err)
 	}
 }
 
@@ -443,6 +447,23 @@ func TestEvictedBrokerLeadsNoNewPartition(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestSilentBrokerThatStaysUnfencedLeadsNoNewPartition(t *testing.T) {
+	withReporters(t, true, []int32{1, 2, 3}, func(w *reporters) {
+		w.place([]int32{3}) // This partition keeps the broker unfenced.
+		w.report(2*time.Second, map[int32]liveness.Report{1: w.accusing(3), 2: w.accusing(3)})
+		if w.isFenced(3) {
+			w.t.Fatal("the only replica of a partition is fenced")
+		}
+		w.createTopic("t1", 3, 1, 2)
+		w.expect("3 [3]", "1 [1 2]")
+
+		// A first pause has no hold.
+		w.report(250*time.Millisecond, steady(1, 2, 3))
+		w.createTopic("t2", 3, 1, 2)
+		w.expect("3 [3]", "1 [1 2]", "3 [3 1 2]")
+	})
 }
 
 func TestOnlyAMajorityOfThePingingBrokersEvicts(t *testing.T) {
