@@ -30,6 +30,7 @@ func (w *world) failDisk(kind string) {
 			return nil
 		}
 		l.hasDiskFailed.Store(true)
+		n.hasHadDiskFailure.Store(true)
 		w.tracef("node %d fails to %s %s", n.id, op.Kind, op.Path)
 		return syscall.EIO
 	})

@@ -51,6 +51,8 @@ type node struct {
 	// hang is closed when the writes to its disk go on. It is nil unless they hang.
 	hang chan struct{}
 	gone bool // it is lost, and does not start
+	// hasHadDiskFailure is set once the test has failed an operation, in any life.
+	hasHadDiskFailure atomic.Bool
 
 	mu        sync.Mutex
 	life      *life // nil while it is down
@@ -393,8 +395,14 @@ func (n *node) remember(l *life, lostPower bool) {
 		n.ends = nil
 	case l.store != nil:
 		n.ends = map[protocol.TopicPartition]end{}
+		isInterrupted := n.w.interruptions.asleep > 0
 		for tp, log := range l.store.Logs() {
-			n.ends[tp] = end{log.TopicID(), log.LEO(), log.FlushedTo()}
+			at := end{log.TopicID(), log.LEO(), log.FlushedTo()}
+			// A log that restarts at a later offset shows that offset before its directory is synced. It has no record to keep.
+			if isInterrupted && at.offset == log.LocalLogStartOffset() {
+				continue
+			}
+			n.ends[tp] = at
 		}
 	}
 	if lostPower {

@@ -112,7 +112,10 @@ func (r *remedies) checkEarlyChange(k key, history *leaderships, successor proto
 	// A new partition may begin on an evicted broker only if no other replica can lead. Its successor was that replica.
 	isCutOrHanging := func(t trouble) bool { return t.kind == cutOff || t.kind == hanging }
 	for _, t := range r.troubles {
-		wasEvicted := slices.ContainsFunc(r.check.evictedAt[term.leader], func(at time.Time) bool { return at.After(t.from) && at.Before(term.began) })
+		// An eviction for a pause may end with that pause, while the other fault lasts.
+		wasEvicted := slices.ContainsFunc(r.check.evictedAt[term.leader], func(at time.Time) bool {
+			return at.After(t.from) && at.Before(term.began) && !r.had(term.leader, at, paused)
+		})
 		isNewOnEvicted := len(*history) == 1 && t.node == term.leader && isCutOrHanging(t) && wasEvicted && t.to.After(term.began)
 		if isNewOnEvicted && !r.wasTroubled(successor, term.began.Add(-time.Second), time.Now()) && time.Since(term.began) < 2*time.Second {
 			r.failf("invariant 31: the evicted broker %d has led a new partition for %v, which broker %d could lead", term.leader, time.Since(term.began), successor)

@@ -141,9 +141,11 @@ func (r *remedies) noteTrouble(n *node, kind troubleKind, duration time.Duration
 }
 
 // has reports whether a node has a trouble of a kind now. A second trouble of that kind would end with the first.
-func (r *remedies) has(n *node, kinds ...troubleKind) bool {
+func (r *remedies) has(n *node, kinds ...troubleKind) bool { return r.had(n.id, time.Now(), kinds...) }
+
+func (r *remedies) had(id protocol.NodeID, at time.Time, kinds ...troubleKind) bool {
 	return slices.ContainsFunc(r.troubles, func(t trouble) bool {
-		return t.node == n.id && slices.Contains(kinds, t.kind) && !t.to.Before(time.Now())
+		return t.node == id && slices.Contains(kinds, t.kind) && !t.from.After(at) && !t.to.Before(at)
 	})
 }
 

@@ -319,6 +319,10 @@ func (p *txnProducer) send(req kmsg.Request, to func() *node, handle func(kmsg.R
 			}
 			p.sleep(200*time.Millisecond, time.Second)
 			return false
+		case protocol.ErrKafkaStorageError:
+			if !n.hasHadDiskFailure.Load() {
+				w.failf("%s of %s is answered %v", api.Name(), p.id, code)
+			}
 		case protocol.ErrConcurrentTransactions:
 		case protocol.ErrRequestTimedOut, protocol.ErrNotCoordinator, protocol.ErrCoordinatorNotAvailable, protocol.ErrCoordinatorLoadInProgress,
 			protocol.ErrNotEnoughReplicas, protocol.ErrNotEnoughReplicasAfterAppend, protocol.ErrNotLeaderForPartition,
