@@ -208,12 +208,18 @@ func (m *member) commit() {
 	}
 }
 
+// hasRevokedInEpochOf reports whether the member has given up a partition, and still has the epoch of its commit. A member
+// keeps its epoch while it revokes further partitions, and may commit any partition in its current epoch, as in Kafka.
+func (m *member) hasRevokedInEpochOf(req *kmsg.OffsetCommitRequest, tp protocol.TopicPartition) bool {
+	return !m.classic && m.id == req.MemberID && m.epoch == req.Generation && !slices.Contains(m.partitions, tp)
+}
+
 // repeatStaleCommit sends a commit again after another member has committed a higher
 // offset, as a network does that delays a request. The coordinator must refuse it.
 func (m *member) repeatStaleCommit() {
 	for _, tp := range m.team.partitions() {
 		req, latest := m.sent[tp], m.team.committed[tp]
-		if req != nil && latest.by != nil && latest.by != m && latest.offset > req.Topics[0].Partitions[0].Offset {
+		if req != nil && latest.by != nil && latest.by != m && latest.offset > req.Topics[0].Partitions[0].Offset && !m.hasRevokedInEpochOf(req, tp) {
 			delete(m.sent, tp)
 			m.w.check.counts.staleCommits++
 			m.w.tracef("%v repeats its commit of %s in epoch %d", m, tp, req.Generation)
