@@ -77,6 +77,12 @@ func (s *shard) isOnlyReplica() bool { return len(s.registration.Load().Replicas
 
 // settle decides a call, or holds its reply for a proof.
 func (s *shard) settle(call *Call, r Reply) {
+	if r.Committed && !s.knowsCommits() {
+		// The machine may have taken acknowledged records for uncommitted. A proof would not show that, because the
+		// followers and the controller learn later of a failed log directory or a new leader.
+		call.decided <- decision{err: protocol.ErrNotCoordinator}
+		return
+	}
 	level := call.proof.Needed(r.Answer, r.Err)
 	var d decision
 	if !r.Immediate && !r.Committed && (level == proof.Fresh || !call.proof.Uncommitted) {

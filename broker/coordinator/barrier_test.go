@@ -8,6 +8,7 @@ import (
 
 	"github.com/klamm/klamm/broker/internal/proof"
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -301,6 +302,28 @@ func TestBarrierIsWrittenOnlyIfTheFollowersDoNotConfirm(t *testing.T) {
 		w.mustHave(third, "0")
 		w.mustEndAt(1)
 	})
+}
+
+// A replica that no longer leads reports no record as committed, so its machine would hide acknowledged changes.
+func TestCommittedStateIsNotServedOnceTheReplicaHasStoppedLeading(t *testing.T) {
+	for name, replicas := range map[string][]protocol.NodeID{"the followers still confirm": {1, 2}, "there is no follower": {1}} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t, Config{Topic: protocol.OffsetsTopic, AskFollowers: func(context.Context, *metadata.Partition) bool { return true }})
+				defer w.end()
+				w.topic(replicas...)
+				synctest.Wait()
+				w.expect(peek{"a"}, "0")
+
+				// Only the replica learns of the change, as when its log directory fails.
+				change := record.NewPartitionChange(stateID, 0)
+				change.Leader = protocol.NoNode
+				delta := imagetest.Delta(t, w.image, change)
+				w.manager.Apply(delta, delta.Apply(w.image.Offset()+1, 1, 0))
+				w.expect(peek{"a"}, "NOT_COORDINATOR")
+			})
+		})
+	}
 }
 
 func TestControllerIsAskedAtOnceAfterALateAppend(t *testing.T) {

@@ -129,6 +129,12 @@ func (s *shard) isCommitted(offset int64) bool {
 	return done || isCommittedBelowMinISR(err)
 }
 
+// knowsCommits reports whether the replica still leads, so that the results of isCommitted have been right.
+func (s *shard) knowsCommits() bool {
+	const beforeAllRecords = -1
+	return s.isCommitted(beforeAllRecords)
+}
+
 // await waits until the record at offset is committed.
 func (s *shard) await(ctx context.Context, offset int64) error {
 	at := s.appendedAt(offset)

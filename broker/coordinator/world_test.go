@@ -35,6 +35,7 @@ type (
 	add         struct{ name string } // adds 1, answers the sum
 	get         struct{ name string }
 	park        struct{ name string } // answered by free
+	peek        struct{ name string } // like get, but from the committed state
 	free        struct{ name string }
 	alarm       struct{ after time.Duration } // adds 1 to "alarm" later
 	many        struct{ n, size int }         // that many records of that size
@@ -61,6 +62,8 @@ func (m *sums) Handle(_ time.Time, to Token, event any) Outcome {
 		return Outcome{Records: []Record{one(e.name)}, Replies: []Reply{{To: to, Answer: m.byName[e.name] + 1}}}
 	case get:
 		return Outcome{Replies: []Reply{{To: to, Answer: m.byName[e.name]}}}
+	case peek:
+		return Outcome{Replies: []Reply{{To: to, Answer: m.byName[e.name], Committed: true}}}
 	case park:
 		m.parked[e.name] = to
 	case free:
