@@ -54,7 +54,17 @@ func (d disk) awaitWrite(path string) {
 	case <-hang:
 	case <-d.l.lost:
 	}
-	d.l.hangingWrites--
+	if d.l.hangingWrites--; d.l.hangingWrites == 0 {
+		d.l.endedHangs += time.Since(d.l.hangingSince)
+	}
+}
+
+// hungFor returns for how long the process has had a hanging write, in all.
+func (l *life) hungFor() time.Duration {
+	if l.hangingWrites == 0 {
+		return l.endedHangs
+	}
+	return l.endedHangs + time.Since(l.hangingSince)
 }
 
 type diskFile struct {

@@ -82,6 +82,7 @@ type life struct {
 	// hangingWrites counts the writes that wait for the node's hang. They may hold the locks of their logs.
 	hangingWrites int
 	hangingSince  time.Time
+	endedHangs    time.Duration
 	// mayFailDisk is set during a fault of failDisk, and hasDiskFailed once that has failed an operation.
 	mayFailDisk   bool
 	hasDiskFailed atomic.Bool

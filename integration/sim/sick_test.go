@@ -107,7 +107,8 @@ func (w *world) checkSickness(r *record.PartitionChange, img *metadata.Image) {
 	}
 	victim, cause := w.mix.victim, record.CauseOf(r)
 	isGuilty := w.mix.sickness == oneSlowDisk || w.mix.sickness == unreachable
-	if evicted := evictedBy(cause); evicted != protocol.NoNode && (!isGuilty || evicted != victim) {
+	evicted := evictedBy(cause)
+	if evicted != protocol.NoNode && (!isGuilty || evicted != victim) && !w.hasPeerThatHardlyHung(evicted) {
 		w.failf("the wrong broker is evicted, because node %d has %q: %s", victim, w.mix.sickness, cause)
 	}
 	topic, ok := img.TopicByID(r.TopicID)
@@ -117,6 +118,15 @@ func (w *world) checkSickness(r *record.PartitionChange, img *metadata.Image) {
 	if p, ok := topic.Partition(r.PartitionID); ok && len(p.ISR) >= 2 && !slices.Contains(p.ISR, victim) && slices.Contains(r.ISR, victim) {
 		w.failf("the eviction does not last: node %d returns to %s-%d, which has %s", victim, topic.Name, p.ID, brief(p))
 	}
+}
+
+// hasPeerThatHardlyHung reports whether all disks are slow, but another broker has had too little to write to notice that.
+// Its disk is then clearly faster by all evidence.
+func (w *world) hasPeerThatHardlyHung(id protocol.NodeID) bool {
+	const clearlyFaster, reportingTime = 4, 750 * time.Millisecond
+	return w.mix.sickness == allSlowDisks && slices.ContainsFunc(w.brokers(), func(n *node) bool {
+		return n.id != id && n.running().hungFor() < w.node(id).running().hungFor()/clearlyFaster+reportingTime
+	})
 }
 
 func (w *world) checkVictimIsReplaced() {
