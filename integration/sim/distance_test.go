@@ -37,8 +37,12 @@ func (n *network) linkDelay(from, to protocol.NodeID) time.Duration {
 	return max(n.distance[from], n.distance[to])
 }
 
-// catchUpWithin is several times what a restart or a move takes at the longest round trip.
-const catchUpWithin = 30 * time.Second
+const (
+	// catchUpWithin is several times what a restart or the move of a short log takes at the longest round trip.
+	catchUpWithin = 30 * time.Second
+	// gainPerFetch is by how many records the smallest fetch outruns the steady writes of a round trip.
+	gainPerFetch = 4
+)
 
 // catchUpUnderLoad checks invariant 28 in a cluster that is whole. It restarts or moves the farthest follower of
 // a partition whose writes do not pause.
@@ -119,8 +123,11 @@ func (w *world) moveUnderLoad(current func() target, replicas []protocol.NodeID)
 }
 
 func (w *world) awaitUnderLoad(what string, current func() target, done func(*metadata.Partition) bool) {
-	w.drive(catchUpWithin, func() bool { return done(current().partition) })
+	at := current()
+	records := w.check.end(key{at.topic.ID, at.partition.ID})
+	limit := max(catchUpWithin, time.Duration(records/gainPerFetch)*w.mix.roundTrip)
+	w.drive(limit, func() bool { return done(current().partition) })
 	if p := current().partition; !done(p) {
-		w.failf("invariant 28: under steady writes, the %s has not ended after %v: %s", what, catchUpWithin, brief(p))
+		w.failf("invariant 28: under steady writes, the %s has not ended after %v: %s", what, limit, brief(p))
 	}
 }
