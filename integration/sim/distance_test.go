@@ -59,7 +59,9 @@ func (w *world) catchUpUnderLoad() {
 		return target{topic, p}
 	}
 	// The delays of the healed cluster can still cause an eviction, whose hold would keep the follower out of the ISR.
-	if hold := w.check.remainingHold(w.farthestFollower(current().partition)); hadLatePings && hold > 0 {
+	// So does an earlier hold that has made way for another broker's eviction, once its broker restarts.
+	mayBeHeld := hadLatePings || w.mix.remedies
+	if hold := w.check.remainingHold(w.farthestFollower(current().partition)); mayBeHeld && hold > 0 {
 		w.drive(hold, nil)
 		w.awaitWhole()
 	}
