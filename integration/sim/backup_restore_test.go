@@ -116,7 +116,8 @@ func (b *backups) run(topics []*restoredTopic) {
 		w.tracef("restore %s, tiered: %t, from %s", t.name, t.tiered, t.origin)
 	}
 	for _, step := range []func(*restoredTopic, *actor) string{(*restoredTopic).advance, (*restoredTopic).compare} {
-		w.load.ledger.settle(func(a *actor) (wrong string) {
+		// A broker that disturbRestore has frozen repeatedly stays out of the ISRs during its hold.
+		w.load.ledger.settleWithin(settlingLimit+longestHold, func(a *actor) (wrong string) {
 			for _, t := range topics {
 				if reason := step(t, a); reason != "" {
 					wrong = t.name + ": " + reason

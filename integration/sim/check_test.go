@@ -503,7 +503,7 @@ func (c *checks) leads(topic *metadata.Topic, p *metadata.Partition) {
 			c.noteDirectory(l, k, log)
 		}
 		if hosted && log != nil && !c.w.mix.diskFaults { // it cannot read a damaged log
-			c.inEpochs(l, topic, p, log)
+			c.inEpochs(l, topic, p, log, hw)
 		}
 		if _, _, err := r.EndOffsetForEpoch(p.LeaderEpoch, p.LeaderEpoch); err != nil {
 			continue

@@ -75,6 +75,9 @@ type diskFile struct {
 
 func (f diskFile) WriteAt(p []byte, off int64) (int, error) {
 	f.disk.awaitWrite(f.path)
+	if tiers := f.disk.l.n.w.tiers; tiers != nil && strings.Contains(f.path, trimmedBySize) {
+		tiers.noteWrite(f.path, p)
+	}
 	return f.File.WriteAt(p, off)
 }
 

@@ -14,6 +14,8 @@ import (
 type scanned struct {
 	to    int64
 	epoch protocol.LeaderEpoch
+	// committedEpoch is the epoch of the last record below the high watermark.
+	committedEpoch protocol.LeaderEpoch
 }
 
 // refetchesBelow returns the end of the first records that a follower lists as missing, as far as a client has asked to
@@ -27,7 +29,7 @@ func (c *checks) refetchesBelow(l *life, topic *metadata.Topic, p *metadata.Part
 
 // inEpochs looks at the leader epochs of what was appended to a log since the last look:
 // they do not go back, and the log knows of each where it is.
-func (c *checks) inEpochs(l *life, topic *metadata.Topic, p *metadata.Partition, log *storage.Log) {
+func (c *checks) inEpochs(l *life, topic *metadata.Topic, p *metadata.Partition, log *storage.Log, highWatermark int64) {
 	// A follower fetches again what only its leader had on its disk when tiering was turned off.
 	if c.w.tiered(topic.Name) && !safe(topic.Name) && len(log.Damage()) > 0 {
 		delete(l.scanned, log)
@@ -37,6 +39,9 @@ func (c *checks) inEpochs(l *life, topic *metadata.Topic, p *metadata.Partition,
 	start, leo := max(log.LocalLogStartOffset(), c.refetchesBelow(l, topic, p, log)), log.LEO()
 	if at.to > leo || at.to <= start && !safe(topic.Name) || at.to > start && log.EpochFor(at.to-1) != at.epoch {
 		at = scanned{} // it was cut back, and has grown again perhaps
+	}
+	if at.to <= start {
+		at.epoch = at.committedEpoch // The uncommitted records may have been truncated before the start moved past them.
 	}
 	for at.to = max(at.to, start); at.to < leo; {
 		slice, err := log.Read(at.to, 64<<10, leo, true)
@@ -60,12 +65,15 @@ func (c *checks) inEpochs(l *life, topic *metadata.Topic, p *metadata.Partition,
 					l.n.id, topic.Name, p.ID, b.BaseOffset(), epoch, at.epoch, known)
 				return
 			}
-			at = scanned{b.NextOffset(), epoch}
+			at.to, at.epoch = b.NextOffset(), epoch
 		}
 		if err != nil || at.to == from {
 			c.w.failf("read %s-%d at node %d from %d: %v", topic.Name, p.ID, l.n.id, from, err)
 			return
 		}
+	}
+	if committed := min(highWatermark, at.to); committed > start {
+		at.committedEpoch = log.EpochFor(committed - 1)
 	}
 	l.scanned[log] = at
 }

@@ -16,12 +16,14 @@ import (
 	"github.com/klamm/klamm/storage"
 )
 
-// settleWithin is how long a healed cluster has to end its transactions. It is far above
+// settlingLimit is how long a healed cluster has to end its transactions. It is far above
 // their timeout, because the network still delays some messages by many seconds.
-const settleWithin = time.Minute
+const settlingLimit = time.Minute
 
 // settle runs an actor until its check finds nothing wrong, or fails with the last finding.
-func (l *ledger) settle(check func(a *actor) (wrong string)) {
+func (l *ledger) settle(check func(a *actor) (wrong string)) { l.settleWithin(settlingLimit, check) }
+
+func (l *ledger) settleWithin(limit time.Duration, check func(a *actor) (wrong string)) {
 	wrong := "the check did not finish"
 	l.w.act(func(a *actor) {
 		for ; !a.ended; a.sleep(200*time.Millisecond, 500*time.Millisecond) {
@@ -30,8 +32,8 @@ func (l *ledger) settle(check func(a *actor) (wrong string)) {
 			}
 		}
 	})
-	if l.w.drive(settleWithin, func() bool { return wrong == "" }); wrong != "" {
-		l.w.failf("%v after the cluster was whole, %s", settleWithin, wrong)
+	if l.w.drive(limit, func() bool { return wrong == "" }); wrong != "" {
+		l.w.failf("%v after the cluster was whole, %s", limit, wrong)
 	}
 }
 

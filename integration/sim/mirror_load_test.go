@@ -258,7 +258,7 @@ func (m *mirror) mayLackMarker() bool {
 // endOverlaps requires the first copy to end in the healed clusters, while the transactions still overlap.
 func (m *mirror) endOverlaps() {
 	isDone := func() bool { return !m.overlaps || m.closing || m.ledgerHasCaughtUp() || m.mayLackMarker() }
-	m.target.drive(2*settleWithin, isDone)
+	m.target.drive(2*settlingLimit, isDone)
 	if !isDone() {
 		m.target.failf("the first copy of %s does not end while transactions overlap", ledgerTopic)
 	}

@@ -278,7 +278,7 @@ func (c *checks) finalPartition(topic *metadata.Topic, p *metadata.Partition) {
 		}
 		l := c.w.node(id).running()
 		delete(l.scanned, log) // all of it once more
-		c.inEpochs(l, topic, p, log)
+		c.inEpochs(l, topic, p, log, log.LEO())
 		content, err := c.contentFrom(k, log, start)
 		if err != nil {
 			c.w.failf("read %s-%d at %d: %v", topic.Name, p.ID, id, err)

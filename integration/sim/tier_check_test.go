@@ -5,7 +5,9 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"path/filepath"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -18,6 +20,7 @@ import (
 	"github.com/klamm/klamm/internal/wire/remotereport"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/protocol/server"
 	"github.com/klamm/klamm/storage"
 )
@@ -41,6 +44,10 @@ type tiers struct {
 	compared   map[string]bool      // keys of segments
 	// seenDeleted has the topics whose deletion a broker has applied.
 	seenDeleted map[protocol.UUID]bool
+
+	// written has the highest end offset that any disk has had in each partition of trimmedBySize.
+	written   map[int32]int64
+	writtenMu sync.Mutex // a leaf
 }
 
 type tieredPartition struct {
@@ -48,13 +55,14 @@ type tieredPartition struct {
 	audited  time.Time
 	// deletable is the offset below which a client has asked for deletion.
 	deletable int64
-	// The highest log start offset and LEO that were seen.
-	start, end int64
+	// start is the highest log start offset that was seen.
+	start int64
 }
 
 func newTiers(w *world) *tiers {
 	s := &tiers{w: w, bucket: memstore.New(), source: memstore.New(), wrongBucket: memstore.New(), partitions: map[key]*tieredPartition{}, timestamps: map[string]time.Time{}, compared: map[string]bool{}}
 	s.direct, s.seenDeleted = s.bucket.Direct(), map[protocol.UUID]bool{}
+	s.written = map[int32]int64{}
 	s.bucket.Seed(w.seed)
 	s.heal()
 	return s
@@ -113,15 +121,33 @@ func (n *node) remoteReport() *remotereport.Report {
 	return report
 }
 
+// noteWrite follows the log ends at the disks, because the checks cannot read a log whose broker is interrupted or has a failed disk.
+func (s *tiers) noteWrite(path string, data []byte) {
+	var partition int32
+	if _, err := fmt.Sscanf(filepath.Base(filepath.Dir(path)), trimmedBySize+"-%d", &partition); err != nil || filepath.Ext(path) != ".log" {
+		return
+	}
+	s.writtenMu.Lock()
+	defer s.writtenMu.Unlock()
+	for b, rest, err := batch.Next(data); err == nil; b, rest, err = batch.Next(rest) {
+		s.written[partition] = max(s.written[partition], b.NextOffset())
+	}
+}
+
+func (s *tiers) writtenTo(partition int32) int64 {
+	s.writtenMu.Lock()
+	defer s.writtenMu.Unlock()
+	return s.written[partition]
+}
+
 // mayBeGone reports whether deletion or retention can have removed an offset.
 func (s *tiers) mayBeGone(k key, topic string, offset int64) bool {
-	const maxBatchBytes, unseenAppends = 80, 4
+	const maxBatchBytes = 80
 	switch t := s.of(k); {
 	case offset < t.deletable:
 		return true
 	case topic == trimmedBySize:
-		end := max(t.end, s.w.check.highest[k]+1) // The checks see no log end while goroutines are interrupted.
-		return (end+unseenAppends-offset)*maxBatchBytes >= retentionBytes
+		return (s.writtenTo(k.partition)-offset)*maxBatchBytes >= retentionBytes
 	}
 	return topic == trimmedByAge && time.Since(s.timestamps[s.w.check.seen[k][offset]]) >= retentionTime
 }
@@ -182,7 +208,6 @@ func (s *tiers) step(topic *metadata.Topic, p *metadata.Partition) {
 	t, offloadedTo := s.of(k), int64(0)
 	for _, id := range p.Replicas {
 		if log := c.log(id, topic, p.ID); log != nil {
-			t.end = max(t.end, log.LEO())
 			s.checkStart(k, topic.Name, log.LogStartOffset())
 			offloadedTo = max(offloadedTo, log.LocalLogStartOffset())
 		}
