@@ -6,6 +6,7 @@ import (
 
 	"github.com/klamm/klamm/internal/cluster/clusterstate"
 	"github.com/klamm/klamm/internal/wire/liveness"
+	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -99,7 +100,7 @@ func (all *evictions) restarted(id protocol.NodeID, lastHeard time.Time) {
 
 // update decides which evictions are in force. Evidence against more than a third of the brokers, which is more
 // than one of three zones, has a common cause, so it evicts none. Older evictions make way for new evidence.
-func (all *evictions) update(sessions map[protocol.NodeID]*session, now time.Time) {
+func (all *evictions) update(img *metadata.Image, sessions map[protocol.NodeID]*session, now time.Time) {
 	var lasting, fresh []protocol.NodeID
 	for id, e := range all.of {
 		since := now.Sub(e.lastEvidence)
@@ -124,7 +125,7 @@ func (all *evictions) update(sessions map[protocol.NodeID]*session, now time.Tim
 		return !all.of[id].isCurrent(now) && !slices.Contains(all.current.Evicted, id)
 	})
 	// A silent broker is evicted even without a hold, and whatever the evidence against the others.
-	evicted = append(evicted, all.silentBrokers(sessions, now)...)
+	evicted = append(evicted, all.silentBrokers(img, sessions, now)...)
 	slices.Sort(evicted)
 	evicted = slices.Compact(evicted)
 	all.current = liveness.Evictions{Evicted: evicted}
@@ -135,10 +136,12 @@ func (all *evictions) update(sessions map[protocol.NodeID]*session, now time.Tim
 	}
 }
 
-// silentBrokers returns the brokers that have sent no heartbeat since their silence was proven, while it is still reported.
-func (all *evictions) silentBrokers(sessions map[protocol.NodeID]*session, now time.Time) (ids []protocol.NodeID) {
+// silentBrokers returns the unfenced brokers that have sent no heartbeat since their silence was proven.
+func (all *evictions) silentBrokers(img *metadata.Image, sessions map[protocol.NodeID]*session, now time.Time) (ids []protocol.NodeID) {
 	for id, e := range all.of {
-		if own := sessions[id]; own != nil && !own.hasCurrentReport(now) && e.isAway && e.isCurrent(now) {
+		b, isRegistered := img.Broker(id)
+		isUnfenced := isRegistered && !b.Fenced && sessions[id] != nil
+		if isUnfenced && e.isAway && !sessions[id].hasCurrentReport(now) {
 			ids = append(ids, id)
 		}
 	}

@@ -69,7 +69,7 @@ func (a *activeState) noteReport(from incarnation, report liveness.Report, recei
 		// A silent broker is still replaced, because that needs no memory of the evidence.
 		evictions.of = nil
 	}
-	evictions.update(s.of, now)
+	evictions.update(a.pending, s.of, now)
 	// This is repeated, because an evicted broker gets into new partitions, and into partitions that need it for a while.
 	for _, id := range evictions.current.Evicted {
 		if b, ok := a.pending.Broker(id); ok && !evictions.of[id].isAway {

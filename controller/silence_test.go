@@ -12,6 +12,7 @@ import (
 
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/wire/liveness"
+	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -459,10 +460,15 @@ func TestSilentBrokerThatStaysUnfencedLeadsNoNewPartition(t *testing.T) {
 		w.createTopic("t1", 3, 1, 2)
 		w.expect("3 [3]", "1 [1 2]")
 
+		// Only its own heartbeat ends that, because a witness may be fenced or restarted.
+		w.report(2*time.Second, map[int32]liveness.Report{1: w.accusing(3), 2: {}})
+		w.createTopic("t2", 3, 1, 2)
+		w.expect("3 [3]", "1 [1 2]", "1 [1 2]")
+
 		// A first pause has no hold.
 		w.report(250*time.Millisecond, steady(1, 2, 3))
-		w.createTopic("t2", 3, 1, 2)
-		w.expect("3 [3]", "1 [1 2]", "3 [3 1 2]")
+		w.createTopic("t3", 3, 1, 2)
+		w.expect("3 [3]", "1 [1 2]", "1 [1 2]", "3 [3 1 2]")
 	})
 }
 
@@ -512,7 +518,7 @@ func TestVerdictSaysWhenAnEvictionEnds(t *testing.T) {
 	all.accuse(3, unreachable, "test", began)
 	for after, want := range []string{"15s true", "14s false", "13s false"} {
 		now := began.Add(time.Duration(after) * time.Second)
-		all.update(sessions, now)
+		all.update(metadata.Empty(), sessions, now)
 		if v := all.verdict(3, now); fmt.Sprint(v.Hold, v.CauseLasts) != want {
 			t.Errorf("after %d s, the verdict is %+v", after, v)
 		}
