@@ -96,11 +96,12 @@ releases:
 compat: build ## the Go API and a rolling upgrade, against each release
 	nice -n 19 scripts/apidiff & $(INTEGRATION) -parallel 5 ./integration/upgrade -run '^TestRelease'; status=$$?; wait $$! && exit $$status
 
-# The first command builds the tests before the load begins.
+# The simulation needs its own runtime. The first command builds the tests before the load begins.
+REPEATED = $(if $(filter %/sim %/sim/,$(PACKAGE)),GO='$(GO)' scripts/sim test $(TESTFLAGS),$(INTEGRATION))
 repeat: build ## the tests of PACKAGE that match RUN, COUNT times beside CPU load, which shows their races
 	@test -n '$(PACKAGE)' -a -n '$(value RUN)' || { echo 'usage: make repeat PACKAGE=./integration/quorum RUN=TestRecover [COUNT=10]' >&2; exit 2; }
-	$(INTEGRATION) -run '^$$' -exec true $(PACKAGE) >/dev/null
-	KLAMM_SOAK=1 scripts/repeat env $(INTEGRATION) -count $(COUNT) -timeout 2h -failfast -run '$(value RUN)' $(PACKAGE)
+	$(REPEATED) -run '^$$' -exec true $(PACKAGE) >/dev/null
+	KLAMM_SOAK=1 scripts/repeat env $(REPEATED) -count $(COUNT) -timeout 2h -failfast -run '$(value RUN)' $(PACKAGE)
 
 # integration/soak/parts.go has the table of parts. The variables that are empty keep the defaults of that program.
 # Unlike go run, exec lets a signal to make reach the program.

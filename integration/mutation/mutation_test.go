@@ -15,7 +15,7 @@ import (
 var catch = flag.Bool("catch", false, "run the tests that must catch each mutation; otherwise only check that it applies")
 
 // seedLine is what the simulation prints at the start of a random seed.
-var seedLine = regexp.MustCompile(`(?m)^scripts/sim .*# writes `)
+var seedLine = regexp.MustCompile(`(?m)^scripts/sim (-\S+ )*\d+  # writes `)
 
 // command returns the go test that must fail. The simulation runs on its exact runtime, until its first failure.
 func (c check) command(t *testing.T, overlay string) *exec.Cmd {

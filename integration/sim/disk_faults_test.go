@@ -21,6 +21,7 @@ func (w *world) failDisk(kind string) {
 	}
 	l.mayFailDisk = true
 	dir, spared := dirs[w.rng.IntN(len(dirs))], w.rng.IntN(8)
+	l.faultyDir = dir
 	n.fs.SetHook(func(op vfs.Op) error {
 		isInDir := strings.HasPrefix(op.Path, dir+"/") && !strings.HasPrefix(op.Path, metadataDir)
 		if !isInDir || (kind != "" && (op.Kind != kind || l.hasDiskFailed.Load())) {
@@ -30,7 +31,7 @@ func (w *world) failDisk(kind string) {
 			return nil
 		}
 		l.hasDiskFailed.Store(true)
-		n.hasHadDiskFailure.Store(true)
+		n.lastFailedLife.Store(int64(l.number))
 		w.tracef("node %d fails to %s %s", n.id, op.Kind, op.Path)
 		return syscall.EIO
 	})

@@ -18,7 +18,7 @@
 // are not tested here. All nodes share the clock of testing/synctest.
 //
 // The driver takes one event, waits until all goroutines block, and draws the delays of the messages that they have
-// sent. A run that allocates 4 GiB, as in a busy loop, panics with all stacks.
+// sent. A busy loop panics with all stacks, once the run has allocated 4 GiB or a step has taken a minute of CPU time.
 //
 // Each seed picks its own kinds of fault, because varied runs find more bugs. After 20
 // to 45 s all faults are healed. Within five simulated minutes all brokers must be

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sort"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/cryptotest"
 	"testing/synctest"
@@ -37,6 +38,8 @@ type driver struct {
 	history       *history
 	// watchdog expires if the driver is blocked for good, while the timers of the product keep the clock running.
 	watchdog *time.Timer
+	// steps counts the steps of all worlds.
+	steps atomic.Int64
 
 	mu     sync.Mutex
 	failed string
@@ -64,6 +67,7 @@ func (r run) playHere(t *testing.T) (all counts) {
 	d := &driver{rng: rand.New(rand.NewPCG(r.seed, 0)), delays: rand.New(rand.NewPCG(r.seed, 1)), history: newHistory(t, r)}
 	defer func() { d.history.finish(t, d.failure()) }()
 	defer runtime.GC()
+	defer watchForSpinning(&d.steps)()
 	cryptotest.SetGlobalRandom(t, r.seed)
 	seeded.Next(r.seed, d.interruptions.beforeLock)
 	synctest.Test(t, func(t *testing.T) {
@@ -176,6 +180,7 @@ func (d *driver) step(e event) {
 	}
 	d.inStream(e.rng, e.do)
 	e.w.check.steps++
+	d.steps.Add(1)
 	synctest.Wait()
 	if d.interruptions.asleep > 0 {
 		e.w.check.observeCompacted() // The other checks compare the results of complete operations.

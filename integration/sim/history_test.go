@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"strings"
 	"sync"
 	"testing"
@@ -26,7 +27,8 @@ const (
 )
 
 // history is the file with all that has happened in a run: the steps, the checksums of the messages and the product's
-// log. It has no real time and no address. Each line is written at once, so a panic of the product loses none.
+// log. It has no real time and no address. Each line is written at once, so a panic of the product loses none,
+// and its stack follows them.
 type history struct {
 	file *os.File
 	// isTemporary is set if only a failure keeps the file.
@@ -48,10 +50,9 @@ func newHistory(t *testing.T, r run) *history {
 		h.file, err = os.Create(historyPath(*traceDir, r.seed))
 	}
 	check.NoError(t, err)
-	if r.isRandom {
-		// If the product panics, this line is all that names the seed.
-		fmt.Fprintf(os.Stderr, "%s  # writes %s\n", h.command, h.file.Name())
-	}
+	// If the product panics, this line is all that names the run.
+	fmt.Fprintf(os.Stderr, "%s  # writes %s\n", h.command, h.file.Name())
+	check.NoError(t, debug.SetCrashOutput(h.file, debug.CrashOptions{}))
 	return h
 }
 
@@ -68,6 +69,7 @@ func (h *history) add(line string) {
 // finish reports the failure of a run, if any, with the lines that lead to it.
 func (h *history) finish(t *testing.T, failure string) {
 	path := h.file.Name()
+	check.NoError(t, debug.SetCrashOutput(nil, debug.CrashOptions{}))
 	if err := h.file.Close(); err != nil || h.err != nil {
 		t.Errorf("write the history: %v, %v", h.err, err)
 	}

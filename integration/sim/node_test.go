@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -51,8 +52,8 @@ type node struct {
 	// hang is closed when the writes to its disk go on. It is nil unless they hang.
 	hang chan struct{}
 	gone bool // it is lost, and does not start
-	// hasHadDiskFailure is set once the test has failed an operation, in any life.
-	hasHadDiskFailure atomic.Bool
+	// lastFailedLife is the number of the latest life in which the test has failed an operation of its disk, or 0.
+	lastFailedLife atomic.Int64
 
 	mu        sync.Mutex
 	life      *life // nil while it is down
@@ -85,6 +86,7 @@ type life struct {
 	endedHangs    time.Duration
 	// mayFailDisk is set during a fault of failDisk, and hasDiskFailed once that has failed an operation.
 	mayFailDisk   bool
+	faultyDir     string
 	hasDiskFailed atomic.Bool
 	isExiting     atomic.Bool
 
@@ -392,18 +394,20 @@ func (n *node) remember(l *life, lostPower bool) {
 		n.unclean = n.unclean || l.broker.Epoch() >= 0
 	}
 	switch {
-	case l.hangingWrites > 0 || l.hasDiskFailed.Load():
-		n.ends = nil
+	case l.hangingWrites > 0, l.store == nil && l.hasDiskFailed.Load():
+		n.ends = nil // A hanging write may hold the lock of its log.
 	case l.store != nil:
 		n.ends = map[protocol.TopicPartition]end{}
 		isInterrupted := n.w.interruptions.asleep > 0
 		for tp, log := range l.store.Logs() {
 			at := end{log.TopicID(), log.LEO(), log.FlushedTo()}
 			// A log that restarts at a later offset shows that offset before its directory is synced. It has no record to keep.
-			if isInterrupted && at.offset == log.LocalLogStartOffset() {
-				continue
+			mayBeRestarting := lostPower && isInterrupted && at.offset == log.LocalLogStartOffset()
+			// After a failed operation, the files of a log need not be what it believes.
+			isInFailedDir := l.hasDiskFailed.Load() && strings.HasPrefix(log.Path(), l.faultyDir+"/")
+			if !mayBeRestarting && !isInFailedDir {
+				n.ends[tp] = at
 			}
-			n.ends[tp] = at
 		}
 	}
 	if lostPower {

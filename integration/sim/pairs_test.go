@@ -137,6 +137,10 @@ func (r *pairRun) play() {
 		r.until("the balancer is on", r.balancerIsOn)
 	}
 	r.write(30)
+	r.collectOutcomes()
+	if len(r.acked) < r.sent/2 {
+		r.failf("only %d of %d records are acknowledged before the first fault", len(r.acked), r.sent)
+	}
 	if r.rng.IntN(4) > 0 {
 		r.deleteFirstRecords()
 	}
@@ -331,11 +335,7 @@ func (r *pairRun) unsettled() string {
 	if leader == nil {
 		return "the partition has no leader: " + brief(p)
 	}
-	for _, value := range slices.Sorted(maps.Keys(r.inFlight)) {
-		if r.outcome(value, r.inFlight[value]) != "not answered" {
-			delete(r.inFlight, value)
-		}
-	}
+	r.collectOutcomes()
 	log := r.check.log(leader.id, t, 0)
 	served, lost := r.readable(log), false
 	for _, value := range r.acked {
@@ -360,6 +360,15 @@ func (r *pairRun) unsettled() string {
 		}
 	}
 	return ""
+}
+
+// collectOutcomes notes the responses that the writes have got so far.
+func (r *pairRun) collectOutcomes() {
+	for _, value := range slices.Sorted(maps.Keys(r.inFlight)) {
+		if r.outcome(value, r.inFlight[value]) != "not answered" {
+			delete(r.inFlight, value)
+		}
+	}
 }
 
 // readable returns the offsets of the values that a log can serve.

@@ -105,6 +105,9 @@ func playSeeds(t *testing.T, first uint64, count int) counts {
 
 // TestSeeds plays the seeds that the arguments name, for scripts/sim.
 func TestSeeds(t *testing.T) {
+	if flag.NArg() == 0 && flag.Lookup("test.run").Value.String() == patternOf(t) {
+		t.Fatal("no seed is given; usage: scripts/sim [-trace DIR] [-shrink] SEED...")
+	}
 	var runs []run
 	for _, arg := range flag.Args() {
 		seed, err := strconv.ParseUint(arg, 10, 64)

@@ -73,6 +73,13 @@ func (a attempt) kindOfFailure() string {
 	return strings.Join(kind[:min(len(kind), words)], " ")
 }
 
+// isSmallerThan reports whether an attempt fails like another, with only some of its faults. A later fault that causes such
+// a failure of its own says nothing about those.
+func (a attempt) isSmallerThan(other attempt) bool {
+	hasOtherFault := slices.ContainsFunc(a.numbers, func(number int) bool { return !slices.Contains(other.numbers, number) })
+	return a.kindOfFailure() == other.kindOfFailure() && !hasOtherFault && len(a.numbers) < len(other.numbers)
+}
+
 // fewestFaults omits one fault after another, for as long as a failure of the same kind remains.
 func fewestFaults(failed attempt, try func(omitted faultNumbers) attempt) attempt {
 	// The omission of a later fault can make an earlier fault needless.
@@ -81,7 +88,7 @@ func fewestFaults(failed attempt, try func(omitted faultNumbers) attempt) attemp
 		for _, number := range slices.Backward(failed.numbers) {
 			omitted := append(slices.Clone(failed.omitted), number)
 			slices.Sort(omitted)
-			if next := try(omitted); next.kindOfFailure() == failed.kindOfFailure() {
+			if next := try(omitted); next.isSmallerThan(failed) {
 				failed, hasShrunk = next, true
 			}
 		}
@@ -132,5 +139,19 @@ func TestShrinkingKeepsOnlyTheFaultsThatMatter(t *testing.T) {
 	got := fewestFaults(try(nil), try)
 	if want := []string{"  2s fault 2: kill", "  4s fault 4: kill"}; !slices.Equal(got.faults, want) || got.omitted.String() != "1,3,5" {
 		t.Errorf("the faults %q are left after omitting %v, want %q", got.faults, got.omitted, want)
+	}
+}
+
+func TestShrinkingSwapsNoFaultForALaterOne(t *testing.T) {
+	// Any two faults cause the failure.
+	try := func(omitted faultNumbers) attempt {
+		struck := slices.DeleteFunc([]int{1, 2, 3, 4}, func(number int) bool { return slices.Contains(omitted, number) })
+		if len(struck) < 2 {
+			return attempt{omitted: omitted, numbers: struck}
+		}
+		return attempt{omitted: omitted, numbers: struck[:2], failure: failurePrefix + "a record is lost"}
+	}
+	if got := fewestFaults(try(nil), try); got.numbers.String() != "1,2" || len(got.omitted) > 0 {
+		t.Errorf("the faults %v are left after omitting %v, want 1 and 2", got.numbers, got.omitted)
 	}
 }

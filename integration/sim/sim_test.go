@@ -2,11 +2,9 @@ package sim
 
 import (
 	"flag"
-	"fmt"
 	"os"
 	"runtime"
 	"runtime/debug"
-	"runtime/metrics"
 	"testing"
 )
 
@@ -30,27 +28,6 @@ func TestMain(m *testing.M) {
 	runtime.GC() // ends any collection that the packages' initialization has started
 	watchMemory(automaticCollections())
 	os.Exit(m.Run())
-}
-
-// maxRunBytes is several times what the longest run allocates.
-const maxRunBytes = 4 << 30
-
-// watchMemory panics with all stacks at the first collection that the memory limit has started.
-// That ends a loop in which no simulated time passes, and which would otherwise exhaust the machine.
-func watchMemory(earlier uint64) {
-	runtime.AddCleanup(new(*int), func(struct{}) {
-		if automaticCollections() > earlier {
-			debug.SetTraceback("all")
-			panic(fmt.Sprintf("a run has allocated %d MiB; look for a busy loop in these stacks", maxRunBytes>>20))
-		}
-		watchMemory(earlier)
-	}, struct{}{})
-}
-
-func automaticCollections() uint64 {
-	sample := []metrics.Sample{{Name: "/gc/cycles/automatic:gc-cycles"}}
-	metrics.Read(sample)
-	return sample[0].Value.Uint64()
 }
 
 // TestSim runs clusters under random faults.

@@ -292,7 +292,10 @@ func (p *txnProducer) send(req kmsg.Request, to func() *node, handle func(kmsg.R
 		if n != nil && mayBeLate && api != kmsg.InitProducerID && !w.mix.losesRecords() && w.rng.IntN(20) == 0 {
 			w.after(w.outage(), fmt.Sprintf("%s of %s is replayed", api.Name(), p.id), func() { w.load.ask(n, req, nil) })
 		}
-		code := protocol.ErrRequestTimedOut
+		code, life := protocol.ErrRequestTimedOut, 0
+		if n != nil {
+			life = n.lives
+		}
 		if resp := p.call(n, req); resp != nil {
 			code = protocol.Error(handle(resp))
 		} else if n != nil && !mayBeLate {
@@ -320,7 +323,7 @@ func (p *txnProducer) send(req kmsg.Request, to func() *node, handle func(kmsg.R
 			p.sleep(200*time.Millisecond, time.Second)
 			return false
 		case protocol.ErrKafkaStorageError:
-			if !n.hasHadDiskFailure.Load() {
+			if api != kmsg.Produce || n.lastFailedLife.Load() < int64(life) {
 				w.failf("%s of %s is answered %v", api.Name(), p.id, code)
 			}
 		case protocol.ErrConcurrentTransactions:

@@ -16,8 +16,8 @@
 //     nanotime in sync and internal/sync.
 //  4. Run scripts/sim test ./integration/internal/seeded. Its test uses every known source of chance, with
 //     preemptions, collections and system calls.
-//  5. Run scripts/repeat scripts/sim test -run TestReplay ./integration/sim -args -replays 20. It prints the first line
-//     in which two runs of a seed differ. The choice that the seed did not make comes shortly before that line.
+//  5. Run scripts/repeat scripts/sim test -timeout 2h -run TestReplay ./integration/sim -args -replays 20. It prints the
+//     first line in which two runs of a seed differ. The choice that the seed did not make comes shortly before that line.
 //
 // Until then, go test ./integration/sim runs on the stock runtime, without exact replays or interruptions.
 package main
