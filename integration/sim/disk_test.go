@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -47,24 +48,37 @@ func (d disk) awaitWrite(path string) {
 	if hang == nil || strings.HasPrefix(path, metadataDir) || !seeded.IsInterruptible() || d.l.n.running() != d.l {
 		return
 	}
-	if d.l.hangingWrites++; d.l.hangingWrites == 1 {
-		d.l.hangingSince = time.Now()
-	}
+	defer d.l.hanging.begin()()
 	select {
 	case <-hang:
 	case <-d.l.lost:
 	}
-	if d.l.hangingWrites--; d.l.hangingWrites == 0 {
-		d.l.endedHangs += time.Since(d.l.hangingSince)
+}
+
+// pendingTime measures for how long operations have been pending.
+type pendingTime struct {
+	count int
+	// since is when count last rose from 0, and earlier is the time with pending operations before that.
+	since   time.Time
+	earlier time.Duration
+}
+
+func (p *pendingTime) begin() (end func()) {
+	if p.count++; p.count == 1 {
+		p.since = time.Now()
+	}
+	return func() {
+		if p.count--; p.count == 0 {
+			p.earlier += time.Since(p.since)
+		}
 	}
 }
 
-// hungFor returns for how long the process has had a hanging write, in all.
-func (l *life) hungFor() time.Duration {
-	if l.hangingWrites == 0 {
-		return l.endedHangs
+func (p *pendingTime) total() time.Duration {
+	if p.count == 0 {
+		return p.earlier
 	}
-	return l.endedHangs + time.Since(l.hangingSince)
+	return p.earlier + time.Since(p.since)
 }
 
 type diskFile struct {
@@ -74,6 +88,9 @@ type diskFile struct {
 }
 
 func (f diskFile) WriteAt(p []byte, off int64) (int, error) {
+	if f.disk.l.n.hang != nil && filepath.Ext(f.path) == ".log" {
+		defer f.disk.l.hangingAppends.begin()()
+	}
 	f.disk.awaitWrite(f.path)
 	if tiers := f.disk.l.n.w.tiers; tiers != nil && strings.Contains(f.path, trimmedBySize) {
 		tiers.noteWrite(f.path, p)

@@ -80,10 +80,9 @@ type life struct {
 	lost   chan struct{} // closed when the process is killed
 
 	disk disk
-	// hangingWrites counts the writes that wait for the node's hang. They may hold the locks of their logs.
-	hangingWrites int
-	hangingSince  time.Time
-	endedHangs    time.Duration
+	// hanging are the writes that wait for the node's hang. They may hold the locks of their logs. hangingAppends are
+	// those of them that append to a segment.
+	hanging, hangingAppends pendingTime
 	// mayFailDisk is set during a fault of failDisk, and hasDiskFailed once that has failed an operation.
 	mayFailDisk   bool
 	faultyDir     string
@@ -126,7 +125,7 @@ func (n *node) running() *life {
 
 // inspectable returns the life whose logs the checks can read now, or nil.
 func (n *node) inspectable() *life {
-	if l := n.running(); l != nil && l.hangingWrites == 0 && !l.hasDiskFailed.Load() {
+	if l := n.running(); l != nil && l.hanging.count == 0 && !l.hasDiskFailed.Load() {
 		return l
 	}
 	return nil
@@ -394,7 +393,7 @@ func (n *node) remember(l *life, lostPower bool) {
 		n.unclean = n.unclean || l.broker.Epoch() >= 0
 	}
 	switch {
-	case l.hangingWrites > 0, l.store == nil && l.hasDiskFailed.Load():
+	case l.hanging.count > 0, l.store == nil && l.hasDiskFailed.Load():
 		n.ends = nil // A hanging write may hold the lock of its log.
 	case l.store != nil:
 		n.ends = map[protocol.TopicPartition]end{}

@@ -193,7 +193,7 @@ func (r *remedies) checkDeadDisks() {
 	now := time.Now()
 	for _, dead := range r.troubles {
 		l := r.node(dead.node).running()
-		if dead.kind != hanging || now.After(dead.to) || l == nil || l.hangingWrites == 0 {
+		if dead.kind != hanging || now.After(dead.to) || l == nil || l.hanging.count == 0 {
 			continue
 		}
 		// The peers remember their longest write for a minute. Any other fault may have left followers behind.
@@ -208,7 +208,7 @@ func (r *remedies) checkDeadDisks() {
 				isAlone = false
 			}
 		}
-		if hung := now.Sub(l.hangingSince); isAlone && hung > 2*longest+reactionTime {
+		if hung := now.Sub(l.hanging.since); isAlone && hung > 2*longest+reactionTime {
 			r.checkLeadsNothing(dead.node, hung)
 		}
 	}

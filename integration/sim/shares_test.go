@@ -238,7 +238,9 @@ func (q *queue) acknowledge(a *actor, c *conn, member string, epoch int32, topic
 // awaitDrained requires the members to accept every record of the healed cluster. The exception is
 // a record that may have used up its deliveries, some of which a member never sees.
 func (q *queue) awaitDrained() {
-	q.w.load.ledger.settle(func(*actor) string {
+	// A backlog takes about a round trip for each record, because the fetches are small, and a member changes its partition often.
+	backlog := max(0, q.w.check.counts.acknowledged-len(q.records))
+	q.w.load.ledger.settleWithin(settlingLimit+time.Duration(backlog)*q.w.mix.roundTrip, func(*actor) string {
 		for _, name := range teamTopics {
 			topic, _ := q.w.check.newestImage().Topic(name)
 			for p := range topic.Partitions() {

@@ -120,12 +120,12 @@ func (w *world) checkSickness(r *record.PartitionChange, img *metadata.Image) {
 	}
 }
 
-// hasPeerThatHardlyHung reports whether all disks are slow, but another broker has had too little to write to notice that.
+// hasPeerThatHardlyHung reports whether all disks are slow, but another broker has had too little to append to notice that.
 // Its disk is then clearly faster by all evidence.
 func (w *world) hasPeerThatHardlyHung(id protocol.NodeID) bool {
 	const clearlyFaster, reportingTime = 4, 750 * time.Millisecond
 	return w.mix.sickness == allSlowDisks && slices.ContainsFunc(w.brokers(), func(n *node) bool {
-		return n.id != id && n.running().hungFor() < w.node(id).running().hungFor()/clearlyFaster+reportingTime
+		return n.id != id && n.running().hangingAppends.total() < w.node(id).running().hanging.total()/clearlyFaster+reportingTime
 	})
 }
 
