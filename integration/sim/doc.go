@@ -50,7 +50,7 @@
 // A killed process leaves its unsynced writes unsynced. Most checks of the replicas wait until no goroutine is interrupted.
 //
 // Random seeds also fail a write, a sync or a whole log directory. The broker exits if its metadata log is in that
-// directory, and is restarted in any case. The checks do not read the logs of such a broker, nor of a broker whose write hangs.
+// directory, and is restarted in any case. While such a broker runs, or a broker's write hangs, the checks do not read its logs.
 //
 // # What is checked
 //
@@ -116,7 +116,8 @@
 // that reports fewer partitions, so a member whose request may still arrive gives up its partitions and its member ID.
 //
 // A member that leaves does not return with its member ID. If it did so before the next
-// assignment, it would get its old epoch again, and its delayed commits would be valid, as in Kafka.
+// assignment, it would get its old epoch again, and its delayed commits would be valid, as in Kafka. For the same
+// reason, a member repeats no commit of a revoked partition while it still has that commit's epoch.
 //
 // # Share groups
 //

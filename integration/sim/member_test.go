@@ -219,7 +219,8 @@ func (m *member) hasRevokedInEpochOf(req *kmsg.OffsetCommitRequest, tp protocol.
 func (m *member) repeatStaleCommit() {
 	for _, tp := range m.team.partitions() {
 		req, latest := m.sent[tp], m.team.committed[tp]
-		if req != nil && latest.by != nil && latest.by != m && latest.offset > req.Topics[0].Partitions[0].Offset && !m.hasRevokedInEpochOf(req, tp) {
+		isStale := req != nil && latest.by != nil && latest.by != m && latest.offset > req.Topics[0].Partitions[0].Offset
+		if isStale && !m.hasRevokedInEpochOf(req, tp) {
 			delete(m.sent, tp)
 			m.w.check.counts.staleCommits++
 			m.w.tracef("%v repeats its commit of %s in epoch %d", m, tp, req.Generation)

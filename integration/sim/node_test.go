@@ -80,8 +80,8 @@ type life struct {
 	lost   chan struct{} // closed when the process is killed
 
 	disk disk
-	// hanging are the writes that wait for the node's hang. They may hold the locks of their logs. hangingAppends are
-	// those of them that append to a segment.
+	// hanging measures the writes that wait for the node's hang, which may hold the locks of their logs.
+	// hangingAppends measures only the writes to segments.
 	hanging, hangingAppends pendingTime
 	// mayFailDisk is set during a fault of failDisk, and hasDiskFailed once that has failed an operation.
 	mayFailDisk   bool

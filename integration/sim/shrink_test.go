@@ -73,8 +73,8 @@ func (a attempt) kindOfFailure() string {
 	return strings.Join(kind[:min(len(kind), words)], " ")
 }
 
-// isSmallerThan reports whether an attempt fails like another, with only some of its faults. A later fault that causes such
-// a failure of its own says nothing about those.
+// isSmallerThan reports whether an attempt fails like another, with only some of its faults. A later fault may cause
+// a similar failure, which would not explain the first.
 func (a attempt) isSmallerThan(other attempt) bool {
 	hasOtherFault := slices.ContainsFunc(a.numbers, func(number int) bool { return !slices.Contains(other.numbers, number) })
 	return a.kindOfFailure() == other.kindOfFailure() && !hasOtherFault && len(a.numbers) < len(other.numbers)
