@@ -2,12 +2,14 @@ package sim
 
 import (
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
 
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -55,6 +57,39 @@ func (w *world) repairDisk(l *life) {
 		n.shutDown()
 	}
 	w.after(w.outage(), "", func() { w.comeBack(n) })
+}
+
+// noteStaleCopies finds the partitions that a life leaves in two log directories, because the test failed one of the
+// directories in the last step of a move.
+func (n *node) noteStaleCopies(l *life) {
+	if !l.hasDiskFailed.Load() || l.store == nil {
+		return
+	}
+	for tp := range l.store.Logs() {
+		var dirs []string
+		for _, dir := range n.logDirs() {
+			if _, err := n.fs.Stat(filepath.Join(dir, tp.String())); err == nil {
+				dirs = append(dirs, dir)
+			}
+		}
+		if len(dirs) > 1 && slices.Contains(dirs, l.faultyDir) {
+			n.staleCopies[tp] = filepath.Join(l.faultyDir, tp.String())
+		}
+	}
+}
+
+// removeStaleCopies follows the broker's advice for a partition whose log was truncated after it had left a stale copy. The
+// stale copy then has records that the log lacks, so the broker leaves the choice to its operator.
+func (n *node) removeStaleCopies(store *storage.Store) {
+	for tp, path := range n.staleCopies {
+		if store.Unopened(tp) {
+			n.w.tracef("the operator removes %s on node %d", path, n.id)
+			n.must(n.fs.RemoveAll(path))
+			n.must(n.fs.SyncDir(filepath.Dir(path)))
+			delete(n.ends, tp)
+		}
+	}
+	clear(n.staleCopies)
 }
 
 // The other faults of a disk need a node that is down, except for fill.

@@ -61,6 +61,8 @@ type node struct {
 	unclean   bool  // its last life was registered and did not stop in order
 
 	ends map[protocol.TopicPartition]end // of the logs when the last life ended
+	// staleCopies has the path of each copy that a move has left in a log directory that the test failed.
+	staleCopies map[protocol.TopicPartition]string
 }
 
 // end is up to where a log has to be there again.
@@ -114,7 +116,7 @@ type life struct {
 }
 
 func newNode(w *world, id protocol.NodeID) *node {
-	return &node{w: w, id: id, fs: vfs.NewMem(), raft: &memlog.Disk{}}
+	return &node{w: w, id: id, fs: vfs.NewMem(), raft: &memlog.Disk{}, staleCopies: map[protocol.TopicPartition]string{}}
 }
 
 func (n *node) running() *life {
@@ -375,6 +377,7 @@ func (n *node) end(rest *vfs.Mem, lostPower bool) {
 		n.w.mirror.source.net.died(foreign + n.id)
 	}
 	n.remember(l, lostPower)
+	n.noteStaleCopies(l)
 	close(l.lost)
 	l.cancel()
 	l.group.Wait()
@@ -421,6 +424,7 @@ func (l *life) recovered(store *storage.Store) {
 	if l.hasDiskFailed.Load() || l.n.running() != l {
 		return // The store lacks the logs of a directory that has failed, or whose process has been ended meanwhile.
 	}
+	l.n.removeStaleCopies(store)
 	for tp, at := range l.n.ends {
 		log, ok := store.Get(tp)
 		switch {
