@@ -102,6 +102,8 @@ type partitionStep struct {
 	key
 	name, cause   string
 	before, after *metadata.Partition
+	// image is the metadata right after the record.
+	image *metadata.Image
 }
 
 func (s partitionStep) String() string {
@@ -124,7 +126,7 @@ func (c *checks) followMoves(b batch.Batch, base *metadata.Image) error {
 		if r, ok := e.Record.(*record.PartitionChange); ok {
 			t, _ := before.TopicByID(r.TopicID)
 			tp := protocol.TopicPartition{Topic: t.Name, Partition: r.PartitionID}
-			s := partitionStep{key: key{t.ID, tp.Partition}, name: tp.String(), cause: r.Cause}
+			s := partitionStep{key: key{t.ID, tp.Partition}, name: tp.String(), cause: r.Cause, image: img}
 			s.before, _ = before.Partition(tp)
 			s.after, _ = img.Partition(tp)
 			steps = append(steps, s)
@@ -134,11 +136,13 @@ func (c *checks) followMoves(b batch.Batch, base *metadata.Image) error {
 	if err != nil {
 		return err
 	}
-	c.dropTakenOver(img)
-	// A broker is fenced by the last record of a batch, after it has left its ISRs.
 	for _, s := range steps {
+		// One batch can hold both the start of a move and an operator's change of it.
+		c.dropTakenOver(s.image)
+		// A broker is fenced by the last record of a batch, after it has left its ISRs.
 		c.checkMoveStep(s, img)
 	}
+	c.dropTakenOver(img)
 	c.balancing.timeOutages(img)
 	return nil
 }
@@ -160,10 +164,15 @@ func isFenced(img *metadata.Image, id protocol.NodeID) bool {
 	return !registered || b.Fenced
 }
 
-// isOffline reports whether a replica cannot lead. The simulation's log directories do not fail, but replicas withdraw.
+// isOffline reports whether a replica cannot lead.
 func isOffline(img *metadata.Image, p *metadata.Partition, id protocol.NodeID) bool {
 	b, _ := img.Broker(id)
-	return isFenced(img, id) || b.InControlledShutdown || p.Directories[slices.Index(p.Replicas, id)] == protocol.LostDir
+	if isFenced(img, id) || b.InControlledShutdown {
+		return true
+	}
+	// The registration does not list a log directory that has failed, or LostDir, which marks a replica that has withdrawn.
+	dir := p.Directories[slices.Index(p.Replicas, id)]
+	return dir != protocol.UnassignedDir && dir != protocol.MigratingDir && !slices.Contains(b.LogDirs, dir)
 }
 
 func (b *balancing) timeOutages(img *metadata.Image) {
