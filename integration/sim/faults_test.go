@@ -144,12 +144,8 @@ func (w *world) stopOne() {
 // comeBack starts a node that was told to stop, once it has.
 func (w *world) comeBack(n *node) {
 	if l := n.running(); l != nil && l.broker != nil {
-		select {
-		case <-l.stopped:
-		default:
-			w.after(time.Second, "", func() { w.comeBack(n) })
-			return
-		}
+		w.after(time.Second, "", func() { w.comeBack(n) })
+		return
 	}
 	n.start()
 }
