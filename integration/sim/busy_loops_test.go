@@ -38,8 +38,10 @@ const maxStepCPUTime = time.Minute
 // that allocates nothing. It must be called outside the bubble, whose clock stands still in such a loop.
 func watchForSpinning(steps *atomic.Int64) (stop func()) {
 	stopped := make(chan struct{})
+	// A process's first timer takes a lock. If the goroutine below were preempted with that lock, the bubble's
+	// time would pass while the driver waits for it.
+	ticks := time.Tick(maxStepCPUTime / 10)
 	go func() {
-		ticks := time.Tick(maxStepCPUTime / 10)
 		for seen, since := steps.Load(), cpuTime(); cpuTime()-since < maxStepCPUTime; {
 			select {
 			case <-stopped:
