@@ -167,12 +167,7 @@ func isFenced(img *metadata.Image, id protocol.NodeID) bool {
 // isOffline reports whether a replica cannot lead.
 func isOffline(img *metadata.Image, p *metadata.Partition, id protocol.NodeID) bool {
 	b, _ := img.Broker(id)
-	if isFenced(img, id) || b.InControlledShutdown {
-		return true
-	}
-	// The registration does not list a log directory that has failed, or LostDir, which marks a replica that has withdrawn.
-	dir := p.Directories[slices.Index(p.Replicas, id)]
-	return dir != protocol.UnassignedDir && dir != protocol.MigratingDir && !slices.Contains(b.LogDirs, dir)
+	return isFenced(img, id) || b.InControlledShutdown || !clusterstate.IsDirOnline(img, id, p.Directories[slices.Index(p.Replicas, id)])
 }
 
 func (b *balancing) timeOutages(img *metadata.Image) {
