@@ -26,13 +26,12 @@ func (w *world) failDisk(kind string) {
 	l.faultyDir = dir
 	n.fs.SetHook(func(op vfs.Op) error {
 		isInDir := strings.HasPrefix(op.Path, dir+"/") && !strings.HasPrefix(op.Path, metadataDir)
-		if !isInDir || (kind != "" && (op.Kind != kind || l.hasDiskFailed.Load())) {
+		if !isInDir || (kind != "" && (op.Kind != kind || l.hasDiskFailed())) {
 			return nil
 		}
 		if spared--; spared >= 0 {
 			return nil
 		}
-		l.hasDiskFailed.Store(true)
 		n.lastFailedLife.Store(int64(l.number))
 		w.tracef("node %d fails to %s %s", n.id, op.Kind, op.Path)
 		return syscall.EIO
@@ -46,7 +45,7 @@ func (w *world) repairDisk(l *life) {
 	if n.running() != l {
 		return
 	}
-	if !l.hasDiskFailed.Load() {
+	if !l.hasDiskFailed() {
 		n.fs.SetHook(nil)
 		l.mayFailDisk = false
 		return
@@ -62,7 +61,7 @@ func (w *world) repairDisk(l *life) {
 // noteStaleCopies finds the partitions that a life leaves in two log directories, because the test failed one of the
 // directories in the last step of a move.
 func (n *node) noteStaleCopies(l *life) {
-	if !l.hasDiskFailed.Load() || l.store == nil {
+	if !l.hasDiskFailed() || l.store == nil {
 		return
 	}
 	for tp := range l.store.Logs() {

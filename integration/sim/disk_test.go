@@ -88,13 +88,11 @@ type diskFile struct {
 }
 
 func (f diskFile) WriteAt(p []byte, off int64) (int, error) {
-	if f.disk.l.n.hang != nil && filepath.Ext(f.path) == ".log" {
-		defer f.disk.l.hangingAppends.begin()()
+	l := f.disk.l
+	if observe := l.n.w.observeAppend; observe != nil && filepath.Ext(f.path) == ".log" {
+		defer observe(l, f.path, p)()
 	}
 	f.disk.awaitWrite(f.path)
-	if tiers := f.disk.l.n.w.tiers; tiers != nil && strings.Contains(f.path, trimmedBySize) {
-		tiers.noteWrite(f.path, p)
-	}
 	return f.File.WriteAt(p, off)
 }
 

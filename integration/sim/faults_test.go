@@ -141,9 +141,9 @@ func (w *world) stopOne() {
 	w.after(w.outage()+time.Second, "", func() { w.comeBack(n) })
 }
 
-// comeBack starts a node that was told to stop, once it has.
+// comeBack starts a node that is down. If the node is shutting down, comeBack waits for that first.
 func (w *world) comeBack(n *node) {
-	if l := n.running(); l != nil && l.broker != nil {
+	if l := n.running(); l != nil && l.isStopping {
 		w.after(time.Second, "", func() { w.comeBack(n) })
 		return
 	}

@@ -85,11 +85,12 @@ type life struct {
 	// hanging measures the writes that wait for the node's hang, which may hold the locks of their logs.
 	// hangingAppends measures only the writes to segments.
 	hanging, hangingAppends pendingTime
-	// mayFailDisk is set during a fault of failDisk, and hasDiskFailed once that has failed an operation.
-	mayFailDisk   bool
-	faultyDir     string
-	hasDiskFailed atomic.Bool
-	isExiting     atomic.Bool
+	// mayFailDisk is set during a fault of failDisk.
+	mayFailDisk bool
+	faultyDir   string
+	isExiting   atomic.Bool
+	// isStopping is set once a controlled shutdown has been requested.
+	isStopping bool
 
 	dirs     []*storage.Dir // the first has the metadata log
 	log      *storage.Log
@@ -127,11 +128,14 @@ func (n *node) running() *life {
 
 // inspectable returns the life whose logs the checks can read now, or nil.
 func (n *node) inspectable() *life {
-	if l := n.running(); l != nil && l.hanging.count == 0 && !l.hasDiskFailed.Load() {
+	if l := n.running(); l != nil && l.hanging.count == 0 && !l.hasDiskFailed() {
 		return l
 	}
 	return nil
 }
+
+// hasDiskFailed reports whether the test has failed an operation of this life.
+func (l *life) hasDiskFailed() bool { return l.n.lastFailedLife.Load() == int64(l.number) }
 
 func (n *node) dead() bool { return n.running() == nil }
 
@@ -271,7 +275,7 @@ func (l *life) run(name string, task func(context.Context) error) {
 func (l *life) taskEnded(name string, err error) {
 	switch w := l.n.w; {
 	case l.n.running() != l:
-	case l.hasDiskFailed.Load() && err != nil:
+	case l.hasDiskFailed() && err != nil:
 		w.tracef("node %d exits: %s: %v", l.n.id, name, err)
 		l.isExiting.Store(true)
 		w.ring()
@@ -314,6 +318,7 @@ func (n *node) shutDown() {
 		n.kill(nil)
 		return
 	}
+	l.isStopping = true
 	l.stop()
 	n.awaitStop(l)
 }
@@ -396,7 +401,7 @@ func (n *node) remember(l *life, lostPower bool) {
 		n.unclean = n.unclean || l.broker.Epoch() >= 0
 	}
 	switch {
-	case l.hanging.count > 0, l.store == nil && l.hasDiskFailed.Load():
+	case l.hanging.count > 0, l.store == nil && l.hasDiskFailed():
 		n.ends = nil // A hanging write may hold the lock of its log.
 	case l.store != nil:
 		n.ends = map[protocol.TopicPartition]end{}
@@ -406,7 +411,7 @@ func (n *node) remember(l *life, lostPower bool) {
 			// A log that restarts at a later offset shows that offset before its directory is synced. It has no record to keep.
 			mayBeRestarting := lostPower && isInterrupted && at.offset == log.LocalLogStartOffset()
 			// After a failed operation, the files of a log need not be what it believes.
-			isInFailedDir := l.hasDiskFailed.Load() && strings.HasPrefix(log.Path(), l.faultyDir+"/")
+			isInFailedDir := l.hasDiskFailed() && strings.HasPrefix(log.Path(), l.faultyDir+"/")
 			if !mayBeRestarting && !isInFailedDir {
 				n.ends[tp] = at
 			}
@@ -421,7 +426,7 @@ func (n *node) remember(l *life, lostPower bool) {
 
 // recovered compares what a life has loaded with what it has to have.
 func (l *life) recovered(store *storage.Store) {
-	if l.hasDiskFailed.Load() || l.n.running() != l {
+	if l.hasDiskFailed() || l.n.running() != l {
 		return // The store lacks the logs of a directory that has failed, or whose process has been ended meanwhile.
 	}
 	l.n.removeStaleCopies(store)

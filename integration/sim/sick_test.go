@@ -46,6 +46,7 @@ func (m *mix) hasOnlySickness() bool { return m.sickness != "" && m.faults == ni
 
 // sufferSickness returns when the sickness has ended.
 func (w *world) sufferSickness() {
+	w.observeAppend = timeHangingAppend
 	w.drive(8*time.Second, nil) // Only a broker whose heartbeats have been steady is evicted as unreachable.
 	victim, links := w.mix.victim, map[[2]protocol.NodeID]bool{}
 	w.tracef("node %d is sick: %s", victim, w.mix.sickness)
@@ -118,6 +119,13 @@ func (w *world) checkSickness(r *record.PartitionChange, img *metadata.Image) {
 	if p, ok := topic.Partition(r.PartitionID); ok && len(p.ISR) >= 2 && !slices.Contains(p.ISR, victim) && slices.Contains(r.ISR, victim) {
 		w.failf("the eviction does not last: node %d returns to %s-%d, which has %s", victim, topic.Name, p.ID, brief(p))
 	}
+}
+
+func timeHangingAppend(l *life, _ string, _ []byte) (end func()) {
+	if l.n.hang == nil {
+		return func() {}
+	}
+	return l.hangingAppends.begin()
 }
 
 // hasPeerThatHardlyHung reports whether all disks are slow, but another broker has had too little to append to notice that.

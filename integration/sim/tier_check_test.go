@@ -121,17 +121,18 @@ func (n *node) remoteReport() *remotereport.Report {
 	return report
 }
 
-// noteWrite follows the log ends at the disks, because the checks cannot read a log whose broker is interrupted or has a failed disk.
-func (s *tiers) noteWrite(path string, data []byte) {
+// noteAppend follows the log ends at the disks, because the checks cannot read a log whose broker is interrupted or has a failed disk.
+func (s *tiers) noteAppend(_ *life, path string, data []byte) (end func()) {
 	var partition int32
-	if _, err := fmt.Sscanf(filepath.Base(filepath.Dir(path)), trimmedBySize+"-%d", &partition); err != nil || filepath.Ext(path) != ".log" {
-		return
+	if _, err := fmt.Sscanf(filepath.Base(filepath.Dir(path)), trimmedBySize+"-%d", &partition); err != nil {
+		return func() {}
 	}
 	s.writtenMu.Lock()
 	defer s.writtenMu.Unlock()
 	for b, rest, err := batch.Next(data); err == nil; b, rest, err = batch.Next(rest) {
 		s.written[partition] = max(s.written[partition], b.NextOffset())
 	}
+	return func() {}
 }
 
 func (s *tiers) writtenTo(partition int32) int64 {

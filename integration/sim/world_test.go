@@ -38,6 +38,8 @@ type world struct {
 	sickSince time.Time
 
 	afterStep func() // a script's own check; may be nil
+	// observeAppend, if set, is called before each write to a segment, and its result after the write.
+	observeAppend func(l *life, path string, data []byte) (end func())
 
 	done   context.Context
 	cancel context.CancelFunc
@@ -64,6 +66,7 @@ func (d *driver) addWorld(seed uint64, m mix) *world {
 	w.placeNodes()
 	if m.tiered {
 		w.tiers = newTiers(w)
+		w.observeAppend = w.tiers.noteAppend
 	}
 	if m.backup {
 		w.backups = newBackups(w)
