@@ -1,7 +1,7 @@
 // Package node runs one klamm node: a controller, a broker or both.
 //
 // It owns what the roles share (internal/node/host): the directories, the metadata log, security, the
-// resource budget and the health checks. It starts the node's quorum member (internal/quorum) and
+// resource budget and the health checks. It starts the node's quorum member (internal/node/quorum) and
 // then its broker (broker/role), and is the only package that knows both. Registration and
 // heartbeats use the controller listener even within one process.
 //

@@ -7,8 +7,8 @@ import (
 
 	"github.com/klamm/klamm/broker"
 	"github.com/klamm/klamm/cmd/internal/metricsport"
-	"github.com/klamm/klamm/cmd/node/internal/quorum"
 	"github.com/klamm/klamm/internal/node/host"
+	"github.com/klamm/klamm/internal/node/quorum"
 )
 
 // serveMetrics serves the metrics and health checks if klamm.metrics.listener is set. A later

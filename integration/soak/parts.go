@@ -211,7 +211,7 @@ var parts = []part{
 	{
 		name:    "quorum",
 		purpose: "The metadata quorum and the changes of its voters",
-		covers:  "raftlog, metadata, controller, cmd/node/internal/quorum",
+		covers:  "raftlog, metadata, controller, internal/node/quorum",
 		steps:   fixed(feature("quorum")),
 	},
 	{
@@ -261,21 +261,21 @@ var parts = []part{
 	{
 		name:     "kubernetes-1",
 		purpose:  "The chart under Helm, against the real control plane: upgrades",
-		covers:   "deploy/helm, cmd/internal/chart, cmd/node/internal/quorum",
+		covers:   "deploy/helm, cmd/internal/chart, internal/node/quorum",
 		programs: controlPlane,
 		steps:    fixed(chart("helm").only(chartUpgrades)),
 	},
 	{
 		name:     "kubernetes-2",
 		purpose:  "The chart under Helm: scaling, volumes and tiered storage",
-		covers:   "deploy/helm, cmd/internal/chart, cmd/node/internal/quorum",
+		covers:   "deploy/helm, cmd/internal/chart, internal/node/quorum",
 		programs: controlPlane,
 		steps:    fixed(chart("helm").except(chartUpgrades + "|" + chartValues + "|" + topicctlTests)),
 	},
 	{
 		name:     "kubernetes-3",
 		purpose:  "The chart under Helm: changed values and rollbacks",
-		covers:   "deploy/helm, cmd/internal/chart, cmd/node/internal/quorum",
+		covers:   "deploy/helm, cmd/internal/chart, internal/node/quorum",
 		programs: controlPlane,
 		steps:    fixed(chart("helm").only(chartValues)),
 	},

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/node/quorum"
 	"github.com/klamm/klamm/metadata/inspect"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/metadata/snapshot"
@@ -91,7 +92,7 @@ func checkNewQuorum(cfg *config.Config) error {
 		return nil
 	}
 	header, _, _, err := snapshot.ReadBootstrap(vfs.OS(), filepath.Join(meta, metadataLogName))
-	if err != nil || FormattedToJoin(header.KRaft) {
+	if err != nil || quorum.FormattedToJoin(header.KRaft) {
 		return err
 	}
 	for _, dir := range cfg.Dirs.All() {
@@ -169,6 +170,3 @@ func filesIn(dir string) []os.DirEntry {
 	entries, _ := os.ReadDir(dir)
 	return entries
 }
-
-// FormattedToJoin reports whether a bootstrap checkpoint is that of --no-initial-controllers.
-func FormattedToJoin(q snapshot.Quorum) bool { return q.Version > 0 && q.Voters == nil }

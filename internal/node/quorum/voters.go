@@ -36,6 +36,9 @@ type knownVoters struct {
 	voters  []raftlog.Voter
 }
 
+// FormattedToJoin reports whether a bootstrap checkpoint is that of --no-initial-controllers.
+func FormattedToJoin(q snapshot.Quorum) bool { return q.Version > 0 && q.Voters == nil }
+
 func newVoterSet(n *host.Node, formatted snapshot.Quorum) (*voterSet, error) {
 	s := &voterSet{log: n.Metadata.Replayer.Quorum, formatted: formatted}
 	for _, l := range n.Config.Listeners.Controller {

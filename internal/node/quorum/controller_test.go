@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/admin/offline"
-	"github.com/klamm/klamm/cmd/internal/nodedirs"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/internal/node/host"
@@ -124,7 +123,7 @@ func TestStaticVoterThatMustJoinIsFormattedToDoSo(t *testing.T) {
 		err := c.prepareToJoin(raftlog.ErrMustJoin)
 		expectError(t, err, raftlog.ErrMustJoin.Error(), advice)
 		header, records, _, err := snapshot.ReadBootstrap(vfs.OS(), c.Metadata.Dir)
-		if err != nil || !nodedirs.FormattedToJoin(header.KRaft) || len(records) != 1 {
+		if err != nil || !FormattedToJoin(header.KRaft) || len(records) != 1 {
 			t.Errorf("the bootstrap checkpoint has the quorum %+v and %d records: %v", header.KRaft, len(records), err)
 		}
 	}

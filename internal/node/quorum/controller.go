@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/auth"
-	"github.com/klamm/klamm/cmd/internal/nodedirs"
 	"github.com/klamm/klamm/controller"
 	"github.com/klamm/klamm/controller/decide"
 	"github.com/klamm/klamm/internal/logfile/sidefile"
@@ -57,7 +56,7 @@ func openController(ctx context.Context, n *host.Node) (Member, error) {
 		return nil, err
 	}
 	// An earlier release joins without removing the founding mark, so the log must be empty too.
-	if nodedirs.FormattedToJoin(header.KRaft) && meta.Log.LEO() == 0 {
+	if FormattedToJoin(header.KRaft) && meta.Log.LEO() == 0 {
 		if err := raftlog.DiscardEmptyStore(meta.Dir); err != nil {
 			return nil, err
 		}
@@ -167,7 +166,7 @@ func (c *controllerRole) Resign() { c.engine.Resign() }
 func (c *controllerRole) PollWrites() int { return c.engine.PollWrites() }
 
 func (c *controllerRole) Obstacle() error {
-	if nodedirs.FormattedToJoin(c.voters.formatted) && c.Metadata.Replayer.Image().Offset() < 0 {
+	if FormattedToJoin(c.voters.formatted) && c.Metadata.Replayer.Image().Offset() < 0 {
 		return errNothingToJoin
 	}
 	return c.engine.Obstacle()
