@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/klamm/klamm/internal/logfile/quorumstate"
 	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage/vfs"
@@ -29,7 +30,7 @@ func bootstrap(cfg *Config, logs *logStore, stable *stableStore, snaps *snapshot
 		return err
 	}
 	// Mark the directory last, so that a takeover that a crash interrupted is repeated.
-	return createMark(cfg.Dir, sidefile.RaftMark)
+	return createMark(cfg.FS, cfg.Dir, sidefile.RaftMark)
 }
 
 func begin(cfg *Config, logs *logStore, stable *stableStore, snaps *snapshotStore) error {
@@ -41,7 +42,7 @@ func begin(cfg *Config, logs *logStore, stable *stableStore, snaps *snapshotStor
 	if err != nil {
 		return fmt.Errorf("list snapshots: %w", err)
 	}
-	qs, _, err := readQuorumState(cfg.Dir)
+	qs, _, err := quorumstate.Read(cfg.FS, cfg.Dir)
 	if err != nil {
 		return err
 	}
@@ -112,7 +113,7 @@ func isOwn(cfg *Config, logs *logStore) (bool, error) {
 
 // prepareNonVoter prepares the store of a node that is not yet a voter. Its log stays empty until a
 // leader sends entries.
-func prepareNonVoter(cfg *Config, logs *logStore, stable *stableStore, qs quorumState) error {
+func prepareNonVoter(cfg *Config, logs *logStore, stable *stableStore, qs quorumstate.State) error {
 	owned, err := isOwn(cfg, logs)
 	if err != nil {
 		return err
@@ -121,7 +122,7 @@ func prepareNonVoter(cfg *Config, logs *logStore, stable *stableStore, qs quorum
 	if err := notBehind(qs, term); err != nil || owned {
 		return err
 	}
-	if marked, err := sidefile.RaftMark.Exists(vfs.OS(), cfg.Dir); err != nil || marked {
+	if marked, err := sidefile.RaftMark.Exists(cfg.FS, cfg.Dir); err != nil || marked {
 		return errors.Join(err, errLostStore)
 	}
 	return own(cfg, logs)
@@ -143,7 +144,7 @@ func refuseLostLog(cfg *Config, logs *logStore) error {
 	if err != nil || owned {
 		return err
 	}
-	if marked, err := sidefile.RaftMark.Exists(vfs.OS(), cfg.Dir); err != nil || marked {
+	if marked, err := sidefile.RaftMark.Exists(cfg.FS, cfg.Dir); err != nil || marked {
 		return errors.Join(err, errLostStore)
 	}
 	if cfg.Inherited == nil || len(cfg.Voters) == 1 {
@@ -178,7 +179,7 @@ func inherit(cfg *Config, snaps *snapshotStore) (ok bool, err error) {
 		return false, err
 	}
 	defer state.Release()
-	if marked, err := sidefile.RaftMark.Exists(vfs.OS(), cfg.Dir); err != nil || marked {
+	if marked, err := sidefile.RaftMark.Exists(cfg.FS, cfg.Dir); err != nil || marked {
 		return false, errors.Join(err, fmt.Errorf("%s is gone; it held the votes and possibly records that the metadata log lacks: "+
 			"restore both from a copy, or remove %s too, to continue from the metadata log", sidefile.RaftStore.Name, sidefile.RaftMark.Name))
 	}
@@ -202,16 +203,16 @@ func inherit(cfg *Config, snaps *snapshotStore) (ok bool, err error) {
 }
 
 // createMark durably creates a mark, unless it exists. Most starts therefore write nothing.
-func createMark(dir string, mark sidefile.File) error {
-	if exists, err := mark.Exists(vfs.OS(), dir); err != nil || exists {
+func createMark(fsys vfs.FS, dir string, mark sidefile.File) error {
+	if exists, err := mark.Exists(fsys, dir); err != nil || exists {
 		return err
 	}
-	return mark.Create(vfs.OS(), dir)
+	return mark.Create(fsys, dir)
 }
 
 // notBehind refuses a store whose term is below the epoch in quorum-state. That file is written
 // after Bolt, so such a store is an old copy or was recreated.
-func notBehind(qs quorumState, term uint64) error {
+func notBehind(qs quorumstate.State, term uint64) error {
 	if uint64(max(qs.LeaderEpoch, 0)) <= term {
 		return nil
 	}

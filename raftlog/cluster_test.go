@@ -416,7 +416,7 @@ func TestCrashes(t *testing.T) {
 
 // badDisk fails or hangs in appends on demand.
 type badDisk struct {
-	raftlog.Database
+	raftlog.Store
 	mode atomic.Int32 // 0 = healthy
 	free chan struct{}
 }
@@ -435,7 +435,7 @@ func (d *badDisk) StoreLogs(logs []*raftlog.RaftLog) error {
 	case diskHangs:
 		<-d.free
 	}
-	return d.Database.StoreLogs(logs)
+	return d.Store.StoreLogs(logs)
 }
 
 // startOnBadDisks starts all nodes on disks that are still healthy.
@@ -446,8 +446,8 @@ func startOnBadDisks(t *testing.T, c *cluster) []*badDisk {
 		disks[i] = &badDisk{free: make(chan struct{})}
 		n.m = newMachine()
 		n.cfg.StateMachine, n.cfg.Snapshots = n.m, n.snaps
-		e, err := raftlog.OpenWith(n.cfg, func(db raftlog.Database) raftlog.Database {
-			disks[i].Database = db
+		e, err := raftlog.OpenWith(n.cfg, func(db raftlog.Store) raftlog.Store {
+			disks[i].Store = db
 			return disks[i]
 		})
 		if err != nil {
@@ -504,7 +504,7 @@ func TestBadDisk(t *testing.T) {
 			}
 			c.propose("after", rest...)
 			close(disks[bad].free)
-			_ = disks[bad].Database.Close() // as the exit of the process would
+			_ = disks[bad].Store.Close() // as the exit of the process would
 			c.start(bad)
 			lead := c.propose("again", 0, 1, 2)
 			c.agree(lead, 0, 1, 2)
@@ -587,7 +587,7 @@ func TestBusyDisk(t *testing.T) {
 
 // TestCatchesUpBySnapshot restarts a follower after the entries that it lacks were trimmed.
 func TestCatchesUpBySnapshot(t *testing.T) {
-	c := newCluster(t, func(cfg *raftlog.Config) { *cfg = raftlog.Trailing(*cfg, 1) })
+	c := newCluster(t, func(cfg *raftlog.Config) { cfg.TrailingEntries = 1 })
 	for i := range 3 {
 		c.start(i)
 	}

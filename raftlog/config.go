@@ -13,6 +13,7 @@ import (
 
 	"github.com/klamm/klamm/internal/base/dial"
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage/vfs"
 )
 
 // Voter is one controller of the quorum.
@@ -26,6 +27,10 @@ type Voter struct {
 type Config struct {
 	// Dir is the metadata log's directory, …/__cluster_metadata-0. It must exist.
 	Dir string
+	// FS has the small files that Raft keeps in Dir. Nil is the operating system's.
+	FS vfs.FS
+	// OpenStore opens or creates the Store in Dir. If it is nil, the store is Bolt, which needs the operating system's files.
+	OpenStore func() (Store, error)
 	// NodeID, DirectoryID and ClusterID are this node's identity, from meta.properties.
 	NodeID      protocol.NodeID
 	DirectoryID protocol.UUID
@@ -61,6 +66,9 @@ type Config struct {
 	// (4096, or half an hour of an idle cluster's NoOpRecords). A restart replays up to this many.
 	// A lower value starts faster and writes more.
 	SnapshotEntries uint64
+	// TrailingEntries is the number of entries that stay in the log after a snapshot covers them (10240). A
+	// restarted follower catches up from them, and a follower that is further behind gets the snapshot.
+	TrailingEntries uint64
 	// SeedEpoch is the lowest controller epoch of a new log. It is the epoch of the Kafka quorum
 	// whose metadata is taken over.
 	SeedEpoch protocol.ControllerEpoch
@@ -87,13 +95,11 @@ type Config struct {
 	Probe  func(ctx context.Context, endpoint string) error
 	Logger zerolog.Logger
 
-	trailing      uint64        // trailingEntries; lower in tests
 	commitTimeout time.Duration // the library's CommitTimeout; zero for its default, longer in tests
 	rankPause     time.Duration // the constant rankPause; longer in tests
 }
 
-// trailingEntries is the number of entries that stay in the log after a snapshot covers them. A
-// restarted follower catches up from them, and repairLog compares them.
+// trailingEntries is the default of Config.TrailingEntries.
 const trailingEntries = 10240
 
 // rpcTimeout bounds a small RPC; progress.go extends it for large ones. After a paused peer
@@ -120,17 +126,31 @@ func (c *Config) setDefaults() {
 	if c.SnapshotEntries == 0 {
 		c.SnapshotEntries = 4096
 	}
-	if c.trailing == 0 {
-		c.trailing = trailingEntries
+	if c.TrailingEntries == 0 {
+		c.TrailingEntries = trailingEntries
 	}
 	if c.rankPause == 0 {
 		c.rankPause = rankPause
+	}
+	if c.FS == nil {
+		c.FS = vfs.OS()
 	}
 	if c.Dial == nil {
 		c.Dial = func(ctx context.Context, endpoint string) (net.Conn, error) {
 			return new(dial.Dialer).Dial(ctx, endpoint, dial.Options{})
 		}
 	}
+}
+
+func (c *Config) openStore() (Store, error) {
+	if c.OpenStore != nil {
+		return c.OpenStore()
+	}
+	db, err := openBolt(c.Dir)
+	if err != nil {
+		return nil, err
+	}
+	return &boltStore{db, c.Dir}, nil
 }
 
 func (c *Config) validate() error {
@@ -202,7 +222,7 @@ func (c *Config) library(own raft.ServerID, notify chan<- bool) *raft.Config {
 	}
 	out.LeaderLeaseTimeout = out.HeartbeatTimeout
 	out.MaxAppendEntries = appendEntriesMax
-	out.TrailingLogs = c.trailing
+	out.TrailingLogs = c.TrailingEntries
 	out.SnapshotThreshold = c.SnapshotEntries
 	// Only one entry is in flight, so there is nothing to buffer. Without a buffer, an entry whose
 	// enqueue timed out is certainly not appended.

@@ -67,11 +67,11 @@ func Open(cfg Config) (*Engine, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	db, err := openBolt(cfg.Dir)
+	db, err := cfg.openStore()
 	if err != nil {
 		return nil, err
 	}
-	e, err := openOver(cfg, &boltStore{db, cfg.Dir})
+	e, err := openOver(cfg, db)
 	if err != nil {
 		_ = db.Close()
 		return nil, fmt.Errorf("%s: %w", cfg.Dir, err)
@@ -79,7 +79,7 @@ func Open(cfg Config) (*Engine, error) {
 	return e, nil
 }
 
-func openOver(cfg Config, db database) (*Engine, error) {
+func openOver(cfg Config, db Store) (*Engine, error) {
 	cfg.Logger = cfg.Logger.With().Str("component", "raftlog").Logger()
 	e := &Engine{
 		cfg:        cfg,

@@ -62,21 +62,16 @@ func (e *Engine) AwaitReached(t *testing.T, leader protocol.NodeID) {
 }
 
 // OpenWith is like Open, but wraps the Bolt store with f.
-func OpenWith(cfg Config, f func(Database) Database) (*Engine, error) {
-	cfg.setDefaults()
-	db, err := openBolt(cfg.Dir)
-	if err != nil {
-		return nil, err
+func OpenWith(cfg Config, f func(Store) Store) (*Engine, error) {
+	cfg.OpenStore = func() (Store, error) {
+		db, err := openBolt(cfg.Dir)
+		if err != nil {
+			return nil, err
+		}
+		return f(db), nil
 	}
-	e, err := openOver(cfg, f(db))
-	if err != nil {
-		_ = db.Close()
-	}
-	return e, err
+	return Open(cfg)
 }
-
-// Database is the engine's store.
-type Database = database
 
 // RaftLog is an entry of the library's log.
 type RaftLog = raft.Log
@@ -87,12 +82,6 @@ func ServerIDForTest(id protocol.NodeID) raft.ServerID { return serverID(id) }
 // Abort stops an engine as a crash does, without a leadership transfer or a wait for the entry in
 // flight.
 func (e *Engine) Abort(err error) { e.fail.set(err) }
-
-// Trailing sets how many entries stay in the log after a snapshot.
-func Trailing(cfg Config, entries uint64) Config {
-	cfg.trailing = entries
-	return cfg
-}
 
 // NoCommitTimeout makes the library send the commit index only with the next entry.
 func NoCommitTimeout(cfg *Config) { cfg.commitTimeout = time.Hour }

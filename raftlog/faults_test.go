@@ -175,13 +175,13 @@ func TestVoterCatchesUpOverSlowLink(t *testing.T) {
 
 // rottingStore damages the entry with the text "victim" on every read once rotten is set.
 type rottingStore struct {
-	raftlog.Database
+	raftlog.Store
 	rotten atomic.Bool
 	damage func(*raftlog.RaftLog)
 }
 
 func (s *rottingStore) GetLog(index uint64, l *raftlog.RaftLog) error {
-	err := s.Database.GetLog(index, l)
+	err := s.Store.GetLog(index, l)
 	if s.rotten.Load() && bytes.HasSuffix(l.Data, []byte("victim")) {
 		s.damage(l)
 	}
@@ -202,8 +202,8 @@ func TestLeaderWithCorruptEntryStopsAndOthersContinue(t *testing.T) {
 			for i, n := range c.nodes[:2] {
 				n.m = newMachine()
 				n.cfg.StateMachine, n.cfg.Snapshots = n.m, n.snaps
-				e, err := raftlog.OpenWith(n.cfg, func(db raftlog.Database) raftlog.Database {
-					stores[i].Database, stores[i].damage = db, damage
+				e, err := raftlog.OpenWith(n.cfg, func(db raftlog.Store) raftlog.Store {
+					stores[i].Store, stores[i].damage = db, damage
 					return &stores[i]
 				})
 				if err != nil {

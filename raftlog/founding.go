@@ -46,24 +46,14 @@ var ErrMustJoin = errors.New("this voter has lost its disk, and the quorum is dy
 
 // RequireAllVoters marks the metadata log's directory of a voter that was formatted without an
 // operator. It then founds a quorum only together with all other voters.
-func RequireAllVoters(dir string) error { return createMark(dir, sidefile.RaftFounding) }
+func RequireAllVoters(dir string) error { return createMark(vfs.OS(), dir, sidefile.RaftFounding) }
 
 // RequiresAllVoters reports whether a directory has that mark, which is removed when Raft starts.
 func RequiresAllVoters(dir string) (bool, error) { return sidefile.RaftFounding.Exists(vfs.OS(), dir) }
 
 // DiscardEmptyStore removes the Raft store of a voter that has never started Raft, and so has
 // neither votes nor entries. It leaves any other store alone.
-func DiscardEmptyStore(dir string) error {
-	if unused, err := RequiresAllVoters(dir); err != nil || !unused {
-		return err
-	}
-	for _, file := range []sidefile.File{sidefile.RaftMark, sidefile.RaftStore, sidefile.RaftFounding} {
-		if err := file.Remove(vfs.OS(), dir); err != nil {
-			return err
-		}
-	}
-	return nil
-}
+func DiscardEmptyStore(dir string) error { return sidefile.DiscardUnusedRaftStore(vfs.OS(), dir) }
 
 // Obstacle returns why this voter has not started Raft, with the steps for the operator, or nil.
 func (e *Engine) Obstacle() error {
@@ -89,9 +79,9 @@ func (e *Engine) awaitAdmission(ctx context.Context) error {
 	case err != nil:
 		return err
 	case has || !e.cfg.initial() || len(e.cfg.Voters) == 1:
-		return sidefile.RaftFounding.Remove(vfs.OS(), e.cfg.Dir)
+		return sidefile.RaftFounding.Remove(e.cfg.FS, e.cfg.Dir)
 	}
-	strict, err := RequiresAllVoters(e.cfg.Dir)
+	strict, err := sidefile.RaftFounding.Exists(e.cfg.FS, e.cfg.Dir)
 	if err != nil {
 		return err
 	}
@@ -110,7 +100,7 @@ func (e *Engine) awaitAdmission(ctx context.Context) error {
 				e.reportObstacle(c.waitingError(), false)
 			}
 		} else {
-			if err := RequireAllVoters(e.cfg.Dir); err != nil {
+			if err := createMark(e.cfg.FS, e.cfg.Dir, sidefile.RaftFounding); err != nil {
 				return err
 			}
 			if c.dynamic && e.cfg.static() {
@@ -143,7 +133,7 @@ func (e *Engine) admit(c census) error {
 			return err
 		}
 	}
-	return sidefile.RaftFounding.Remove(vfs.OS(), e.cfg.Dir)
+	return sidefile.RaftFounding.Remove(e.cfg.FS, e.cfg.Dir)
 }
 
 // census holds the other voters' responses to one round of inquiries.

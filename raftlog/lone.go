@@ -41,7 +41,7 @@ func MakeLone(l Lone) error {
 	return errors.Join(err, db.Close())
 }
 
-func makeLone(l Lone, db database) error {
+func makeLone(l Lone, db Store) error {
 	cfg := Config{NodeID: l.NodeID, DirectoryID: l.DirectoryID, ClusterID: l.ClusterID}
 	cfg.setDefaults()
 	logs := newLogStore(db, cfg.StoreTimeout, newFailure())
@@ -81,7 +81,7 @@ func makeLone(l Lone, db database) error {
 }
 
 // lastMembership finds this node's server and the index of the last entry.
-func lastMembership(l Lone, db database, snaps *snapshotStore) (self raft.Server, last uint64, err error) {
+func lastMembership(l Lone, db Store, snaps *snapshotStore) (self raft.Server, last uint64, err error) {
 	self = raft.Server{Suffrage: raft.Voter, ID: serverID(l.NodeID)}
 	switch id, err := db.Get([]byte(keyServer)); {
 	case err == nil:

@@ -100,7 +100,7 @@ type side struct {
 	logged *lockedBuffer
 }
 
-func newSide(t *testing.T, node protocol.NodeID, dir protocol.UUID, cluster string, db database) *side {
+func newSide(t *testing.T, node protocol.NodeID, dir protocol.UUID, cluster string, db Store) *side {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

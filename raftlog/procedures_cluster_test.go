@@ -133,7 +133,7 @@ func (c *controllers) start(n *controllerNode) {
 	if n.founder {
 		cfg.Voters = raftVoters(c.initial)
 	}
-	p.engine, err = raftlog.OpenWith(cfg, func(db raftlog.Database) raftlog.Database { return &watchedDisk{db, c, n} })
+	p.engine, err = raftlog.OpenWith(cfg, func(db raftlog.Store) raftlog.Store { return &watchedDisk{db, c, n} })
 	must(t, err)
 	p.controller = controller.New(controller.Config{
 		Env: decide.Env{ClusterID: cfg.ClusterID, NodeID: id, KRaftVersion: 1},
@@ -171,13 +171,13 @@ func (n *controllerNode) kill() {
 
 // watchedDisk calls controllers.stored.
 type watchedDisk struct {
-	raftlog.Database
+	raftlog.Store
 	c *controllers
 	n *controllerNode
 }
 
 func (d *watchedDisk) StoreLogs(logs []*raftlog.RaftLog) error {
-	err := d.Database.StoreLogs(logs)
+	err := d.Store.StoreLogs(logs)
 	for _, l := range logs {
 		if stored := d.c.stored.Load(); err == nil && stored != nil && changesVoters(l) {
 			err = (*stored)(d.n, l.Index)

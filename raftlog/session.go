@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/logfile/quorumstate"
 	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
 )
@@ -252,7 +253,7 @@ func (s *session) leader() (protocol.NodeID, uint64) {
 func (s *session) watch(ctx context.Context) {
 	e := s.e
 	var taken uint64
-	var written quorumState
+	written := quorumstate.State{LeaderID: protocol.NoNode}
 	for {
 		select {
 		case <-s.wake:
@@ -278,14 +279,14 @@ func (s *session) watch(ctx context.Context) {
 			s.pokeReconcile() // the previous leader may have left a change incomplete
 		}
 		l := e.leadership.elected()
-		isWritten := l.Leader == written.LeaderID && l.Epoch == written.LeaderEpoch && written.CurrentVoters != nil
+		isWritten := l.Leader == written.LeaderID && l.Epoch == written.LeaderEpoch
 		if l.Leader == protocol.NoNode || isWritten {
 			continue
 		}
 		written = newQuorumState(l.Leader, l.Epoch, e.voters.list())
 		// The file is on the store's disk, so it has the store's deadline.
 		state := written
-		if err := e.logs.write("update "+sidefile.QuorumState.Name, func() error { return state.write(e.cfg.Dir) }); err != nil {
+		if err := e.logs.write("update "+sidefile.QuorumState.Name, func() error { return state.Write(e.cfg.FS, e.cfg.Dir) }); err != nil {
 			return
 		}
 		if !l.Leading {

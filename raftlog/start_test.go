@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -14,8 +13,10 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/internal/logfile/quorumstate"
 	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage/vfs"
 )
 
 // listed is a SnapshotStore that holds only metadata.
@@ -40,58 +41,15 @@ func inheriting(c *Config) {
 	c.Inherited = func() (Snapshot, error) { return nowhere{}, nil }
 }
 
-// TestQuorumState uses the bytes that a Kafka 4.4 controller wrote.
-func TestQuorumState(t *testing.T) {
-	const kafka = `{"clusterId":"","leaderId":1,"leaderEpoch":1,"votedId":-1,"appliedOffset":0,"currentVoters":[{"voterId":1}],"data_version":0}`
-	dir := t.TempDir()
-	if _, ok, err := readQuorumState(dir); ok || err != nil {
-		t.Errorf("without a file: %t, %v", ok, err)
-	}
-	if err := newQuorumState(1, 1, []Voter{{ID: 1}}).write(dir); err != nil {
-		t.Fatal(err)
-	}
-	raw, err := os.ReadFile(sidefile.QuorumState.Path(dir))
-	if err != nil || string(raw) != kafka {
-		t.Errorf("wrote %s, %v\nwant  %s", raw, err, kafka)
-	}
-	if left, _ := filepath.Glob(filepath.Join(dir, "*.tmp")); left != nil {
-		t.Errorf("left behind: %v", left)
-	}
-	for _, tt := range []struct {
-		text  string
-		epoch protocol.ControllerEpoch
-		bad   string
-	}{
-		{text: kafka, epoch: 1},
-		{text: `{"leaderId":-1,"leaderEpoch":7,"votedId":3,"votedDirectoryId":"AAAAAAAAAAAAAAAAAAAAAA","data_version":1}`, epoch: 7},
-		{text: strings.Replace(kafka, `"data_version":0`, `"data_version":99`, 1), bad: "unknown data_version 99"},
-		{text: kafka[:40], bad: sidefile.QuorumState.Name + " is damaged"},
-		{text: "", bad: sidefile.QuorumState.Name},
-	} {
-		if err := os.WriteFile(sidefile.QuorumState.Path(dir), []byte(tt.text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		qs, _, err := readQuorumState(dir)
-		switch {
-		case tt.bad != "":
-			if err == nil || !strings.Contains(err.Error(), tt.bad) || !strings.Contains(err.Error(), dir) {
-				t.Errorf("%s: %v, want %q", tt.text, err, tt.bad)
-			}
-		case err != nil || qs.LeaderEpoch != tt.epoch:
-			t.Errorf("%s: %+v, %v", tt.text, qs, err)
-		}
-	}
-}
-
 func bootConfig(dir string) Config {
 	return Config{
-		Dir: dir, NodeID: 1, DirectoryID: protocol.UUID{1}, ClusterID: "c",
+		FS: vfs.OS(), Dir: dir, NodeID: 1, DirectoryID: protocol.UUID{1}, ClusterID: "c",
 		Voters: []Voter{{ID: 1}, {ID: 2, Endpoint: "h:1"}},
 	}
 }
 
 // boot runs bootstrap over a database.
-func boot(t *testing.T, cfg Config, db database, snaps listed) (*stableStore, error) {
+func boot(t *testing.T, cfg Config, db Store, snaps listed) (*stableStore, error) {
 	t.Helper()
 	logs := newLogStore(db, time.Second, newFailure())
 	stable, err := openStableStore(logs)
@@ -201,7 +159,7 @@ func TestBootstrapRefuses(t *testing.T) {
 		{name: "a directory that Kafka has left", fresh: true, epoch: 5, change: inheriting, term: 5},
 		{name: "a lost store of a lone voter", fresh: true, epoch: 5, change: func(c *Config) {
 			inheriting(c)
-			if err := createMark(c.Dir, sidefile.RaftMark); err != nil {
+			if err := createMark(c.FS, c.Dir, sidefile.RaftMark); err != nil {
 				t.Fatal(err)
 			}
 		}, want: "raft.db is gone"},
@@ -218,7 +176,7 @@ func TestBootstrapRefuses(t *testing.T) {
 				}
 			}
 			if tt.epoch > 0 {
-				if err := newQuorumState(1, tt.epoch, cfg.Voters).write(cfg.Dir); err != nil {
+				if err := newQuorumState(1, tt.epoch, cfg.Voters).Write(cfg.FS, cfg.Dir); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -407,14 +365,14 @@ func TestLeadershipState(t *testing.T) {
 func TestDynamicQuorum(t *testing.T) {
 	dir := t.TempDir()
 	own := Voter{ID: 1, DirectoryID: protocol.NewUUID()}
-	if err := newQuorumState(1, 3, []Voter{own}).write(dir); err != nil {
+	if err := newQuorumState(1, 3, []Voter{own}).Write(vfs.OS(), dir); err != nil {
 		t.Fatal(err)
 	}
 	raw, err := os.ReadFile(sidefile.QuorumState.Path(dir))
 	if want := `{"leaderId":1,"leaderEpoch":3,"votedId":-1,"votedDirectoryId":"AAAAAAAAAAAAAAAAAAAAAA","data_version":1}`; err != nil || string(raw) != want {
 		t.Errorf("%s %v, want %s", raw, err, want)
 	}
-	if qs, ok, err := readQuorumState(dir); err != nil || !ok || qs.LeaderEpoch != 3 {
+	if qs, ok, err := quorumstate.Read(vfs.OS(), dir); err != nil || !ok || qs.LeaderEpoch != 3 {
 		t.Errorf("read back: %+v %v %v", qs, ok, err)
 	}
 	cfg := Config{

@@ -44,7 +44,7 @@ func millis(t time.Time) int64 {
 	return t.UnixMilli()
 }
 
-// TakeSnapshot writes a snapshot of the applied state and trims the log, keeping trailingEntries.
+// TakeSnapshot writes a snapshot of the applied state and trims the log, keeping Config.TrailingEntries.
 // The snapshot continues after ctx is done, because the library cannot cancel it.
 func (e *Engine) TakeSnapshot(ctx context.Context) error {
 	s := e.session.Load()

@@ -14,8 +14,9 @@ import (
 	"github.com/klamm/klamm/internal/base/wait"
 )
 
-// database is the part of raft-boltdb's store that we use.
-type database interface {
+// Store holds Raft's entries, its term and vote, and the pinned identities. Each write must be atomic, and durable when
+// it returns. A missing key is an error with the text "not found", as the library requires.
+type Store interface {
 	raft.LogStore
 	raft.StableStore
 	io.Closer
@@ -34,7 +35,7 @@ const deleteChunk = 1024
 // calling goroutine exits with Goexit, which runs the library's deferred cleanup: waiters get a
 // response, and replication stops.
 type logStore struct {
-	db          database
+	db          Store
 	deadline    time.Duration
 	replaceable func() bool   // this node leads, and the other voters could replace it
 	stalled     chan struct{} // size 1: a write of a replaceable leader has exceeded leaderDeadline
@@ -55,7 +56,7 @@ func (s *logStore) start() {
 	s.guarded.Store(false)
 }
 
-func newLogStore(db database, deadline time.Duration, fail *failure) *logStore {
+func newLogStore(db Store, deadline time.Duration, fail *failure) *logStore {
 	return &logStore{
 		db:          db,
 		deadline:    deadline,

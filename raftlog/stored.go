@@ -97,7 +97,7 @@ func storedError(path string, err error) error {
 	return fmt.Errorf("open %s: %w", path, err)
 }
 
-func readStored(db database, newest SnapshotMeta, each func(Entry) error) (*Stored, error) {
+func readStored(db Store, newest SnapshotMeta, each func(Entry) error) (*Stored, error) {
 	s := &Stored{Voted: protocol.NoNode, LastIndex: newest.Index, LastTerm: newest.Term}
 	var err error
 	if s.Term, err = db.GetUint64([]byte(keyCurrentTerm)); err != nil && !isNotFound(err) {

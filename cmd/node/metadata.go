@@ -1,89 +1,22 @@
 package node
 
 import (
-	"errors"
-	"fmt"
 	"path/filepath"
-	"time"
 
-	"github.com/klamm/klamm/internal/node/host"
-	"github.com/klamm/klamm/internal/node/kept"
-	"github.com/klamm/klamm/metadata/replay"
-	"github.com/klamm/klamm/metadata/snapshot"
-	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
-// openMetadata opens the metadata log and replays it.
+// openMetadata releases the ballast, so that a full volume has room for a recovery, and opens the metadata log.
 func (n *node) openMetadata() error {
 	dir := filepath.Join(n.Config.Dirs.Metadata, metadataLogName)
 	n.ballast = storage.NewBallast(vfs.OS(), dir, n.Log)
 	if err := n.ballast.Release(); err != nil {
 		return err
 	}
-	logConfig := storage.DefaultLogConfig()
-	logConfig.SegmentBytes = n.Config.Metadata.SegmentBytes
-	logConfig.SegmentMs = n.Config.Metadata.SegmentAge.Milliseconds()
-	// Retention applies only to records that a snapshot covers (replay.RunSnapshots).
-	logConfig.RetentionBytes = n.Config.Metadata.RetentionBytes
-	logConfig.RetentionMs = -1
-	if n.Config.Metadata.RetentionAge >= 0 {
-		logConfig.RetentionMs = n.Config.Metadata.RetentionAge.Milliseconds()
+	if err := n.OpenMetadata(vfs.OS(), dir); err != nil {
+		return err
 	}
-	// The clean-shutdown marker covers only partition logs, because this log closes after them.
-	// Records that a snapshot covers were synced before it completed, so recovery starts after
-	// them.
-	checkpoints, err := snapshot.Checkpoints(vfs.OS(), dir)
-	if err != nil {
-		return fmt.Errorf("find snapshots: %w", err)
-	}
-	var synced int64
-	for _, id := range checkpoints {
-		synced = max(synced, id.Offset)
-	}
-	log, err := storage.OpenLog(vfs.OS(), dir, storage.LogOptions{
-		Config:        logConfig,
-		TopicID:       protocol.MetadataTopicID,
-		RecoveryPoint: synced,
-		Resume:        true,
-		Dir:           n.Dirs[0],
-		Log:           n.Log,
-	})
-	if err != nil {
-		return fmt.Errorf("open the metadata log: %w", err)
-	}
-	replayer, err := replay.New(replay.Config{Log: log, FS: vfs.OS(), Dir: dir, Observer: !n.Config.Node.IsController, Keep: new(replay.KeepFunc(n.keepMetadata(log, dir)))}, n.Log)
-	if err != nil {
-		return errors.Join(err, log.Close())
-	}
-	history, err := replay.NewHistory(replayer)
-	if err != nil {
-		return errors.Join(err, log.Close())
-	}
-	n.Metadata = &host.Metadata{Dir: dir, Log: log, Replayer: replayer, History: history}
-	n.replayer.Store(replayer)
-	return nil
-}
-
-// keepMetadata returns the function that saves a copy of the metadata log before it is truncated.
-func (n *node) keepMetadata(log *storage.Log, dir string) func(reason string) error {
-	return func(reason string) error {
-		if log.LEO() == 0 {
-			return nil
-		}
-		path, err := kept.Save(vfs.OS(), dir, log.LEO(), reason, time.Now())
-		if err != nil {
-			return fmt.Errorf("%w; free space on that volume, because the log is not truncated without a copy", err)
-		}
-		n.Log.Warn().Str("path", path).Str("reason", reason).Msg("kept a copy of the metadata log; klamm metadata dump prints it")
-		return nil
-	}
-}
-
-func (n *node) closeMetadata() error {
-	if err := errors.Join(n.Metadata.History.Close(), n.Metadata.Log.Close()); err != nil {
-		return fmt.Errorf("close the metadata log: %w", err)
-	}
+	n.replayer.Store(n.Metadata.Replayer)
 	return nil
 }

@@ -108,7 +108,7 @@ func (n *node) run(ctx context.Context) (err error) {
 	if err := n.openMetadata(); err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, n.closeMetadata()) }()
+	defer func() { err = errors.Join(err, n.Metadata.Close()) }()
 	if err := n.openAuthorization(); err != nil {
 		return err
 	}

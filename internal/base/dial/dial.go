@@ -39,6 +39,8 @@ type Dialer struct {
 	TLS func(ctx context.Context, conn net.Conn, host string) (*tls.Conn, error)
 	// Connected, if set, receives the address of each host that accepts a connection.
 	Connected func(netip.Addr)
+	// Network, if set, replaces the operating system's network. The Options then have no effect.
+	Network func(ctx context.Context, addr string) (net.Conn, error)
 
 	mu     sync.Mutex
 	raised map[string]time.Duration // the next timeout for addresses whose last attempt timed out
@@ -78,13 +80,22 @@ func (d *Dialer) dialTCP(ctx context.Context, addr string, opts Options) (net.Co
 		interval := max(opts.Silence/(keepAliveProbes+1), time.Second) // the kernel counts in seconds
 		tcp.KeepAliveConfig = net.KeepAliveConfig{Enable: true, Idle: interval, Interval: interval, Count: keepAliveProbes}
 	}
-	conn, err := connect(ctx, &tcp, addr)
+	conn, err := d.connect(ctx, &tcp, addr)
 	d.record(addr, tcp.Timeout, err)
 	if err == nil && d.Connected != nil {
 		remote, _ := conn.RemoteAddr().(*net.TCPAddr)
 		d.Connected(remote.AddrPort().Addr().Unmap())
 	}
 	return conn, err
+}
+
+func (d *Dialer) connect(ctx context.Context, tcp *net.Dialer, addr string) (net.Conn, error) {
+	if d.Network == nil {
+		return connect(ctx, tcp, addr)
+	}
+	ctx, cancel := context.WithTimeout(ctx, tcp.Timeout)
+	defer cancel()
+	return d.Network(ctx, addr)
 }
 
 // Probe connects to addr and closes the connection at once, without a TLS handshake.

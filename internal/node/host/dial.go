@@ -17,7 +17,11 @@ import (
 // NewDialer returns a plain TCP dialer with this node's timeouts. Every outgoing connection
 // of the node is opened by one.
 func (n *Node) NewDialer() *dial.Dialer {
-	return &dial.Dialer{SetupTimeout: n.Config.Network.ConnectTimeout, SetupTimeoutMax: n.Config.Network.ConnectTimeoutMax}
+	return &dial.Dialer{
+		SetupTimeout:    n.Config.Network.ConnectTimeout,
+		SetupTimeoutMax: n.Config.Network.ConnectTimeoutMax,
+		Network:         n.Simulated.Network,
+	}
 }
 
 // newPeerDialer is NewDialer for the nodes of this cluster, whose own connections come from the same hosts.

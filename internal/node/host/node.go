@@ -19,10 +19,10 @@ import (
 	"github.com/klamm/klamm/internal/security"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
-	"github.com/klamm/klamm/metadata/replay"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
 	"github.com/klamm/klamm/protocol/server"
+	"github.com/klamm/klamm/raftlog"
 	"github.com/klamm/klamm/storage"
 	"github.com/klamm/klamm/telemetry"
 )
@@ -56,6 +56,19 @@ type Node struct {
 	// CaughtUp reports that the node has the current metadata, so that the authorizer can
 	// admit clients other than super users. It may be called repeatedly.
 	CaughtUp func()
+
+	// Simulated is zero on a machine.
+	Simulated SimulatedNode
+}
+
+// SimulatedNode connects the quorum member to a simulated network and disk. Any field may be zero.
+type SimulatedNode struct {
+	// Network opens all outgoing connections.
+	Network func(ctx context.Context, addr string) (net.Conn, error)
+	// OpenRaftStore replaces Bolt, which needs real files.
+	OpenRaftStore func() (raftlog.Store, error)
+	// TrailingEntries replaces the 10,240 Raft entries behind a snapshot, which a run of seconds would never exceed.
+	TrailingEntries uint64
 }
 
 // Listeners applies what all listeners of a node have in common.
@@ -69,18 +82,6 @@ type Listeners interface {
 	// SetConnectionLimits applies changed limits without waiting.
 	SetConnectionLimits(config.Connections)
 }
-
-// Metadata is the node's copy of the metadata log, and the images that are built from it.
-type Metadata struct {
-	Dir      string
-	Log      *storage.Log
-	Replayer *replay.Replayer
-	// History is the replayer as the metadata follower uses it.
-	History *replay.History
-}
-
-// KRaftVersion returns the finalized kraft.version.
-func (m *Metadata) KRaftVersion() int16 { return m.Replayer.Quorum().Version }
 
 // Quorum is how a node reaches the controllers, whether or not it is one of them.
 type Quorum interface {

@@ -23,7 +23,6 @@ import (
 	"github.com/klamm/klamm/protocol/probe"
 	"github.com/klamm/klamm/protocol/server"
 	"github.com/klamm/klamm/raftlog"
-	"github.com/klamm/klamm/storage/vfs"
 )
 
 // controllerRole is the Member of a node with the controller role. It may or may not be a voter.
@@ -47,17 +46,17 @@ type controllerRole struct {
 
 func openController(ctx context.Context, n *host.Node) (Member, error) {
 	meta := n.Metadata
-	snapshots, err := snapshot.OpenStore(vfs.OS(), meta.Dir, n.Log)
+	snapshots, err := snapshot.OpenStore(meta.FS, meta.Dir, n.Log)
 	if err != nil {
 		return nil, fmt.Errorf("open snapshots: %w", err)
 	}
-	header, bootstrap, _, err := snapshot.ReadBootstrap(vfs.OS(), meta.Dir)
+	header, bootstrap, _, err := snapshot.ReadBootstrap(meta.FS, meta.Dir)
 	if err != nil {
 		return nil, err
 	}
 	// An earlier release joins without removing the founding mark, so the log must be empty too.
 	if FormattedToJoin(header.KRaft) && meta.Log.LEO() == 0 {
-		if err := raftlog.DiscardEmptyStore(meta.Dir); err != nil {
+		if err := sidefile.DiscardUnusedRaftStore(meta.FS, meta.Dir); err != nil {
 			return nil, err
 		}
 	}
@@ -84,7 +83,7 @@ func openController(ctx context.Context, n *host.Node) (Member, error) {
 	if err := c.guard.check(ctx); err != nil {
 		return nil, err
 	}
-	isRecovered, err := sidefile.Recovered.Exists(vfs.OS(), meta.Dir)
+	isRecovered, err := sidefile.Recovered.Exists(meta.FS, meta.Dir)
 	if err != nil {
 		return nil, err
 	}
@@ -97,7 +96,7 @@ func openController(ctx context.Context, n *host.Node) (Member, error) {
 	cfg.Bootstrap, cfg.Registration = bootstrap, c.registration
 	if isRecovered {
 		// If a crash brings the mark back, the controller only repeats its work.
-		cfg.Recovered = func() error { return sidefile.Recovered.RemoveUnsynced(vfs.OS(), meta.Dir) }
+		cfg.Recovered = func() error { return sidefile.Recovered.RemoveUnsynced(meta.FS, meta.Dir) }
 	}
 	cfg.Voters = &controller.Voters{
 		Quorum: meta.Replayer.Quorum, Members: c.engine, Listener: n.Config.Listeners.Controller[0].Name, Supports: c.kraftVersions,
@@ -193,7 +192,7 @@ func (c *controllerRole) Close() error {
 // prepareToJoin turns the empty directory of a static voter into one that joins the quorum at
 // its next start. The configuration can stay as it is, which a StatefulSet needs.
 func (c *controllerRole) prepareToJoin(cause error) error {
-	if err := snapshot.WriteBootstrap(vfs.OS(), c.Metadata.Dir, time.Now().UnixMilli(), snapshot.Quorum{Version: 1}, c.bootstrap); err != nil {
+	if err := snapshot.WriteBootstrap(c.Metadata.FS, c.Metadata.Dir, time.Now().UnixMilli(), snapshot.Quorum{Version: 1}, c.bootstrap); err != nil {
 		return errors.Join(cause, err)
 	}
 	if c.managed != nil {
@@ -221,6 +220,9 @@ func (c *controllerRole) openRaft(snapshots raftlog.SnapshotStore) (*raftlog.Eng
 	}
 	return raftlog.Open(raftlog.Config{
 		Dir:             c.Metadata.Dir,
+		FS:              c.Metadata.FS,
+		OpenStore:       c.Simulated.OpenRaftStore,
+		TrailingEntries: c.Simulated.TrailingEntries,
 		NodeID:          c.Config.Node.ID,
 		DirectoryID:     c.Dirs[0].ID(),
 		ClusterID:       c.ClusterID,

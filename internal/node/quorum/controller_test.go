@@ -146,7 +146,7 @@ func fakeController(t *testing.T, recorded snapshot.Quorum) *controllerRole {
 	cfg := &config.Config{}
 	cfg.Node.ID = 1
 	return &controllerRole{
-		Node:   &host.Node{Config: cfg, Metadata: &host.Metadata{Dir: t.TempDir()}},
+		Node:   &host.Node{Config: cfg, Metadata: &host.Metadata{FS: vfs.OS(), Dir: t.TempDir()}},
 		own:    raftlog.Voter{ID: 1, DirectoryID: ownDisk},
 		voters: &voterSet{log: func() snapshot.Quorum { return recorded }, names: []string{"CONTROLLER"}},
 	}

@@ -5,7 +5,6 @@ import (
 
 	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/raftlog"
-	"github.com/klamm/klamm/storage/vfs"
 )
 
 // prepareRaft returns the voters with which a new Raft log begins, after it has dealt with what an
@@ -19,5 +18,5 @@ func (c *controllerRole) prepareRaft() ([]raftlog.Voter, error) {
 	if recorded == nil || slices.ContainsFunc(recorded, c.isOwn) {
 		return c.voters.initial, nil
 	}
-	return nil, sidefile.QuorumState.Remove(vfs.OS(), c.Metadata.Dir)
+	return nil, sidefile.QuorumState.Remove(c.Metadata.FS, c.Metadata.Dir)
 }

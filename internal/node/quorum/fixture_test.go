@@ -23,7 +23,6 @@ import (
 	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/internal/request/clientquota"
 	"github.com/klamm/klamm/internal/security"
-	"github.com/klamm/klamm/metadata/replay"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 	"github.com/klamm/klamm/storage"
@@ -213,23 +212,17 @@ func (n *testNode) openHost() {
 	t, cfg, log := n.t, n.config(), zerolog.Nop()
 	dir, err := storage.OpenDir(vfs.OS(), n.dir, time.Now())
 	check(t, err)
-	meta := &host.Metadata{Dir: n.metadataDir()}
-	meta.Log, err = storage.OpenLog(vfs.OS(), meta.Dir, storage.LogOptions{Config: storage.DefaultLogConfig(), TopicID: protocol.MetadataTopicID, Dir: dir, Log: log})
-	check(t, err)
-	meta.Replayer, err = replay.New(replay.Config{Log: meta.Log, FS: vfs.OS(), Dir: meta.Dir, Observer: !cfg.Node.IsController}, log)
-	check(t, err)
-	meta.History, err = replay.NewHistory(meta.Replayer)
-	check(t, err)
 	cluster := dir.MetaProperties().ClusterID
-	sec, err := security.New(security.Config{Node: cfg, ClusterID: cluster, Log: log, Image: meta.Replayer.Image})
-	check(t, err)
 	window := clientquota.Window{Num: 2, Size: time.Second}
 	n.caughtUp.Store(false)
 	n.Node = &host.Node{
 		Config: cfg, Static: config.FromMap(cfg.Static), ClusterID: cluster, Dirs: []*storage.Dir{dir}, Log: log, RequestLog: log,
-		Security: sec, Quotas: clientquota.New(clientquota.Config{Clients: window, Mutations: window}, log),
-		Listeners: n, Metadata: meta, CaughtUp: func() { n.caughtUp.Store(true) },
+		Quotas:    clientquota.New(clientquota.Config{Clients: window, Mutations: window}, log),
+		Listeners: n, CaughtUp: func() { n.caughtUp.Store(true) },
 	}
+	check(t, n.OpenMetadata(vfs.OS(), n.metadataDir()))
+	n.Security, err = security.New(security.Config{Node: cfg, ClusterID: cluster, Log: log, Image: n.Metadata.Replayer.Image})
+	check(t, err)
 }
 
 // tryStart returns the error of Open, and leaves the node stopped then.
@@ -257,7 +250,7 @@ func (n *testNode) stop() (err error) {
 		err = errors.Join(n.stage.Stop(), n.member.Close())
 	}
 	if n.Node != nil {
-		err = errors.Join(err, n.Metadata.History.Close(), n.Metadata.Log.Close(), n.Dirs[0].Close())
+		err = errors.Join(err, n.Metadata.Close(), n.Dirs[0].Close())
 	}
 	n.Node, n.member = nil, nil
 	return err

@@ -15,7 +15,6 @@ import (
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 	"github.com/klamm/klamm/raftlog"
-	"github.com/klamm/klamm/storage/vfs"
 )
 
 func (c *controllerRole) serve(ctx context.Context, stage *host.Stage, listener config.Listener) error {
@@ -35,7 +34,7 @@ func (c *controllerRole) serve(ctx context.Context, stage *host.Stage, listener 
 		Loggers:      api.Loggers{NodeID: c.Config.Node.ID, Level: c.LogLevel, Log: c.RequestLog},
 	}
 	log := &controllerapi.MetadataLog{
-		ClusterID: c.ClusterID, Log: c.Metadata.Log, FS: vfs.OS(), Dir: c.Metadata.Dir,
+		ClusterID: c.ClusterID, Log: c.Metadata.Log, FS: c.Metadata.FS, Dir: c.Metadata.Dir,
 		Leadership: c.engine.Leadership, Grown: c.Metadata.Replayer.Grown, Endpoint: c.endpointOn(listener.Name),
 	}
 	wrap := func(apis []server.API) []server.API { return c.Listeners.WrapAPIs(protocol.ControllerListener, apis) }

@@ -11,7 +11,6 @@ import (
 	"github.com/klamm/klamm/metadata/replay"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
-	"github.com/klamm/klamm/storage/vfs"
 )
 
 // Member is a controller or an observer.
@@ -63,7 +62,7 @@ func followerConfig(n *host.Node, connect host.Connect) follower.Config {
 		},
 		Replica:          n.Metadata.History,
 		History:          n.Metadata.History,
-		FS:               vfs.OS(),
+		FS:               n.Metadata.FS,
 		Dir:              n.Metadata.Dir,
 		RequestTimeout:   n.Config.Quorum.RequestTimeout,
 		MaxWait:          metadataFetchWait,

@@ -7,14 +7,13 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/klamm/klamm/internal/logfile/quorumstate"
 	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/metadata/follower"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
-	"github.com/klamm/klamm/raftlog"
-	"github.com/klamm/klamm/storage/vfs"
 )
 
 // observer is the Member of a broker-only node. It fetches the metadata log and has no vote.
@@ -24,15 +23,15 @@ type observer struct {
 }
 
 func openObserver(n *host.Node) (Member, error) {
-	dir := n.Metadata.Dir
-	if err := snapshot.RemoveUnfinished(vfs.OS(), dir); err != nil {
+	fsys, dir := n.Metadata.FS, n.Metadata.Dir
+	if err := snapshot.RemoveUnfinished(fsys, dir); err != nil {
 		return nil, err
 	}
-	epoch, err := raftlog.ReadObserverEpoch(dir)
+	state, _, err := quorumstate.Read(fsys, dir)
 	if err != nil {
 		// The log knows the epoch of its last record, which is all that is needed.
 		n.Log.Warn().Err(err).Msg("cannot read quorum-state; it will be rewritten")
-		epoch = 0
+		state.LeaderEpoch = 0
 	}
 	voters := make(map[protocol.NodeID]string)
 	for _, v := range n.Config.Quorum.Voters {
@@ -42,11 +41,11 @@ func openObserver(n *host.Node) (Member, error) {
 
 	o := &observer{node: n}
 	cfg := followerConfig(n, o.Connector(clientConfig(n)))
-	cfg.Voters, cfg.Epoch = voters, epoch
+	cfg.Voters, cfg.Epoch = voters, state.LeaderEpoch
 	logged := newLoggedVoters(n) // the controllers in its file may have been replaced
 	cfg.Known, cfg.Retrying = logged.addresses, sync.OnceFunc(logged.readUnreplayed)
 	cfg.Learned = func(leader protocol.NodeID, epoch protocol.ControllerEpoch) error {
-		return raftlog.WriteObserverState(dir, leader, epoch, ids)
+		return quorumstate.New(leader, epoch, ids).Write(fsys, dir)
 	}
 	o.Follower = follower.New(cfg, n.Log)
 	return o, nil

@@ -44,7 +44,7 @@ func (c *controllerRole) newSelfManaged() (*selfManaged, error) {
 		return nil, nil
 	}
 	m := &selfManaged{controllerRole: c, founded: !c.Config.Quorum.CreateFoundedFile}
-	voted, err := sidefile.Voted.Exists(vfs.OS(), c.Metadata.Dir)
+	voted, err := sidefile.Voted.Exists(c.Metadata.FS, c.Metadata.Dir)
 	if err != nil {
 		return nil, err
 	}
@@ -141,10 +141,10 @@ func (m *selfManaged) recordVote() (err error) {
 		return nil
 	}
 	if own {
-		err = sidefile.Voted.Create(vfs.OS(), m.Metadata.Dir)
+		err = sidefile.Voted.Create(m.Metadata.FS, m.Metadata.Dir)
 	} else {
 		// An earlier disk is back. It must add itself once it has removed its successor.
-		err = sidefile.Voted.RemoveUnsynced(vfs.OS(), m.Metadata.Dir)
+		err = sidefile.Voted.RemoveUnsynced(m.Metadata.FS, m.Metadata.Dir)
 	}
 	if err == nil {
 		m.voted.Store(own)

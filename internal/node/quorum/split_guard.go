@@ -18,7 +18,6 @@ import (
 	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/protocol"
-	"github.com/klamm/klamm/storage/vfs"
 )
 
 // The delay between two checks doubles from the first value to the second: nodes that
@@ -67,7 +66,7 @@ func (g *splitGuard) check(ctx context.Context) error {
 			}
 			recording.Lock()
 			defer recording.Unlock()
-			recorded := sidefile.Split.Replace(vfs.OS(), g.Metadata.Dir, []byte(addr+"\n"))
+			recorded := sidefile.Split.Replace(g.Metadata.FS, g.Metadata.Dir, []byte(addr+"\n"))
 			return errors.Join(recorded, fmt.Errorf("node %d is the only voter of its quorum, but bootstrap server %s belongs to another quorum of cluster %s, led by node %d. "+
 				"Serving would split the cluster. Only one node may be formatted with --standalone: to join the other quorum, "+
 				"format empty directories for this node with --no-initial-controllers (docs/reference/quorum.md#when-a-node-refuses-to-start). "+
@@ -81,7 +80,7 @@ func (g *splitGuard) check(ctx context.Context) error {
 // checkRecorded upholds the verdict of an earlier start until the other quorum is known to be
 // gone: that quorum may have stopped for the same reason. It runs while the listener serves.
 func (g *splitGuard) checkRecorded(ctx context.Context) error {
-	data, err := sidefile.Split.Read(vfs.OS(), g.Metadata.Dir)
+	data, err := sidefile.Split.Read(g.Metadata.FS, g.Metadata.Dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	} else if err != nil {
@@ -97,7 +96,7 @@ func (g *splitGuard) checkRecorded(ctx context.Context) error {
 				"if the other quorum is gone, delete %s (docs/reference/quorum.md#when-a-node-refuses-to-start)", addr, g.ClusterID, sidefile.Split.Path(g.Metadata.Dir)))
 		}
 	}
-	return sidefile.Split.RemoveUnsynced(vfs.OS(), g.Metadata.Dir) // if it comes back, the next start checks again
+	return sidefile.Split.RemoveUnsynced(g.Metadata.FS, g.Metadata.Dir) // if it comes back, the next start checks again
 }
 
 // hasNoOtherQuorum reports whether the controller at addr responds, and has no metadata of
