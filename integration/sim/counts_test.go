@@ -32,6 +32,8 @@ type counts struct {
 	earlyChanges, listedBacklogs int
 	// moves counts what has happened to the balancer.
 	moves map[moveCount]int
+	// raft counts the raftEvents.
+	raft map[raftEvent]int
 }
 
 // totals returns the counts that are no maps.
@@ -54,6 +56,7 @@ func (c *counts) add(o counts) {
 	addAll(&c.backup, o.backup)
 	addAll(&c.mirrored, o.mirrored)
 	addAll(&c.moves, o.moves)
+	addAll(&c.raft, o.raft)
 }
 
 func addAll[K comparable](sums *map[K]int, addends map[K]int) {
@@ -71,10 +74,11 @@ type encodedCounts struct {
 	Backup   *map[backupEvent]int
 	Mirrored *map[mirrorEvent]int
 	Moves    *map[moveCount]int
+	Raft     *map[raftEvent]int
 }
 
 func (c *counts) encoded() *encodedCounts {
-	return &encodedCounts{c.totals(), &c.backup, &c.mirrored, &c.moves}
+	return &encodedCounts{c.totals(), &c.backup, &c.mirrored, &c.moves, &c.raft}
 }
 
 func (c *counts) MarshalJSON() ([]byte, error) { return json.Marshal(c.encoded()) }

@@ -7,6 +7,7 @@ import (
 	"runtime/debug"
 	"slices"
 	"sort"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -33,6 +34,10 @@ type driver struct {
 	delays *rand.Rand
 	// injected is the number of the latest fault.
 	injected int
+	// counted are the counts of the cluster that was added last, which in a mirror's run is the target.
+	counted *counts
+	// mayLeak is set if the product leaves goroutines to the exit of its process.
+	mayLeak bool
 
 	interruptions interruptions
 	history       *history
@@ -45,9 +50,16 @@ type driver struct {
 	failed string
 }
 
+// cluster is what the driver takes steps for.
+type cluster interface {
+	tracef(format string, args ...any)
+	// checkStep checks the cluster once all goroutines are blocked after one of its events.
+	checkStep()
+}
+
 // event is something that the driver will do.
 type event struct {
-	w    *world
+	of   cluster
 	at   time.Time
 	rng  *rand.Rand
 	what string // for the history; "" for what is not worth a line
@@ -70,7 +82,7 @@ func (r run) playHere(t *testing.T) (all counts) {
 	defer watchForSpinning(&d.steps)()
 	cryptotest.SetGlobalRandom(t, r.seed)
 	seeded.Next(r.seed, d.interruptions.beforeLock)
-	synctest.Test(t, func(t *testing.T) {
+	d.inBubble(t, func(t *testing.T) {
 		seeded.Exempt()
 		d.t, d.began, d.wake = t, time.Now(), make(chan struct{}, 1)
 		d.watchdog = time.AfterFunc(maxStepTime, func() {
@@ -82,8 +94,20 @@ func (r run) playHere(t *testing.T) (all counts) {
 			t.Fail()
 		}
 	})
-	// Of two clusters, the counts of the mirror's target matter.
-	return d.worlds[len(d.worlds)-1].check.counts
+	return *d.counted
+}
+
+// inBubble is synctest.Test. It tolerates goroutines that are blocked at the end if the run has set mayLeak.
+func (d *driver) inBubble(t *testing.T, play func(*testing.T)) {
+	defer func() {
+		if !d.mayLeak {
+			return
+		}
+		if r := recover(); r != nil && !strings.Contains(fmt.Sprint(r), "main bubble goroutine has exited") {
+			panic(r)
+		}
+	}()
+	synctest.Test(t, play)
 }
 
 func (d *driver) fail(failure string) {
@@ -176,20 +200,12 @@ func (d *driver) awaitEvent(end time.Time) bool {
 func (d *driver) step(e event) {
 	d.watchdog.Reset(maxStepTime)
 	if e.what != "" {
-		e.w.tracef("%s", e.what)
+		e.of.tracef("%s", e.what)
 	}
 	d.inStream(e.rng, e.do)
-	e.w.check.steps++
 	d.steps.Add(1)
 	synctest.Wait()
-	if d.interruptions.asleep > 0 {
-		e.w.check.observeCompacted() // The other checks compare the results of complete operations.
-		return
-	}
-	e.w.check.step()
-	if e.w.afterStep != nil {
-		e.w.afterStep()
-	}
+	e.of.checkStep()
 }
 
 // collectAll waits until all goroutines are blocked, and schedules what was sent and proposed.

@@ -60,11 +60,13 @@ func (w *world) strike(name string) {
 }
 
 // inject numbers a fault, and lets it strike unless -without names it. Its omission changes no other draws.
-func (w *world) inject(name string, strike func()) {
-	w.injected++
-	w.inOwnStream(func() {
-		if !slices.Contains(omittedFaults, w.injected) {
-			w.tracef("fault %d: %s", w.injected, name)
+func (w *world) inject(name string, strike func()) { w.injectInto(w, name, strike) }
+
+func (d *driver) injectInto(c cluster, name string, strike func()) {
+	d.injected++
+	d.inOwnStream(func() {
+		if !slices.Contains(omittedFaults, d.injected) {
+			c.tracef("fault %d: %s", d.injected, name)
 			strike()
 		}
 	})
@@ -74,11 +76,11 @@ func (w *world) anyNode() *node { return w.nodes[w.rng.IntN(len(w.nodes))] }
 
 // outage is how long something lasts: mostly short, at times longer than any
 // timeout.
-func (w *world) outage() time.Duration {
-	if w.rng.IntN(3) == 0 {
-		return w.between(2*time.Second, 8*time.Second)
+func (d *driver) outage() time.Duration {
+	if d.rng.IntN(3) == 0 {
+		return d.between(2*time.Second, 8*time.Second)
 	}
-	return w.between(20*time.Millisecond, time.Second)
+	return d.between(20*time.Millisecond, time.Second)
 }
 
 func (w *world) restart(n *node) { w.after(w.outage(), "", n.start) }

@@ -56,11 +56,12 @@ func (in *interruptions) end() { in.suspensions.Add(1) }
 // productCallers caches whether a return address is in the product.
 var productCallers = map[uintptr]bool{}
 
-// isProduct excludes the libraries, whose locks guard caches that earlier runs have filled, and the simulated platform.
+// isProduct excludes the simulated platform, and all libraries but Raft, because their locks guard caches that earlier runs have filled.
 func isProduct(caller uintptr) bool {
 	is, isKnown := productCallers[caller]
 	if !isKnown {
 		name, isOwn := strings.CutPrefix(runtime.FuncForPC(caller-1).Name(), "github.com/klamm/klamm/")
+		isOwn = isOwn || strings.HasPrefix(name, "github.com/hashicorp/raft.")
 		is = isOwn && !strings.HasPrefix(name, "integration/") && !strings.HasPrefix(name, "raftlog/memlog")
 		productCallers[caller] = is
 	}

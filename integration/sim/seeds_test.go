@@ -54,6 +54,8 @@ func simulate(d *driver, seed uint64) {
 		newMirror(d, seed).run()
 	case seed >= firstOutageSeed && seed < firstSickSeed:
 		newOutages(d, seed).run()
+	case seed >= firstRaftSeed && seed < firstRaftSeed+1_000_000_000:
+		newRaftCluster(d, seed).run()
 	case seed >= firstRemedySeed:
 		newRemedies(d, seed).run()
 	default:

@@ -54,7 +54,7 @@ func (d *driver) addWorld(seed uint64, m mix) *world {
 	if m.mirrors {
 		w.clusterID = "target"
 	}
-	d.worlds = append(d.worlds, w)
+	d.worlds, d.counted = append(d.worlds, w), &w.check.counts
 	w.done, w.cancel = context.WithCancel(context.Background())
 	w.net = network{
 		w: w, conns: map[*conn]struct{}{}, cut: map[[2]protocol.NodeID]bool{}, paused: map[protocol.NodeID]bool{},
@@ -86,10 +86,10 @@ func (w *world) label() string {
 }
 
 // logWriter puts the product's log into the history.
-type logWriter struct{ w *world }
+type logWriter struct{ of cluster }
 
 func (l logWriter) Write(p []byte) (int, error) {
-	l.w.tracef("  %s", bytes.TrimSpace(p))
+	l.of.tracef("  %s", bytes.TrimSpace(p))
 	return len(p), nil
 }
 
@@ -105,7 +105,19 @@ func (w *world) failf(format string, args ...any) {
 
 // after has the driver do something later. what is a line for the history, or empty.
 func (w *world) after(d time.Duration, what string, do func()) {
-	w.schedule(event{w: w, at: time.Now().Add(d), rng: w.rng, what: what, do: do})
+	w.schedule(event{of: w, at: time.Now().Add(d), rng: w.rng, what: what, do: do})
+}
+
+func (w *world) checkStep() {
+	w.check.steps++
+	if w.interruptions.asleep > 0 {
+		w.check.observeCompacted() // The other checks compare the results of complete operations.
+		return
+	}
+	w.check.step()
+	if w.afterStep != nil {
+		w.afterStep()
+	}
 }
 
 // run is the life of a cluster: it starts, lives through faults, is left alone,

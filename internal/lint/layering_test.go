@@ -76,7 +76,7 @@ func why(from, to string) string {
 }
 
 // TestImportsPointDown checks the import rule of docs/internals/architecture.md, and that
-// raftlog alone knows hashicorp/raft.
+// only raftlog and the store that the simulation gives it know hashicorp/raft.
 func TestImportsPointDown(t *testing.T) {
 	enterModuleRoot(t)
 	for _, f := range sources(t) {
@@ -89,7 +89,7 @@ func TestImportsPointDown(t *testing.T) {
 					t.Errorf("%s: %s %s", f.name, f.pkg, problem)
 				}
 			}
-			if strings.HasPrefix(p, "github.com/hashicorp/raft") && f.pkg != "raftlog" {
+			if strings.HasPrefix(p, "github.com/hashicorp/raft") && f.pkg != "raftlog" && f.pkg != "integration/internal/raftstore" {
 				t.Errorf("%s: imports %s, which only raftlog may", f.name, p)
 			}
 		}

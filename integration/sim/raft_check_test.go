@@ -1,0 +1,222 @@
+package sim
+
+import (
+	"fmt"
+	"hash/crc32"
+	"time"
+
+	"github.com/klamm/klamm/integration/internal/raftstore"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/snapshot"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/batch"
+)
+
+// raftChecks compares what the stores hold with what the nodes publish and acknowledge.
+type raftChecks struct {
+	c *raftCluster
+	counts
+
+	// checksums has the checksum of each entry that any store has held.
+	checksums map[entryID]uint32
+	terms     map[uint64]uint64 // the highest of each index
+	proposals map[batchID]*proposal
+
+	// newest is the image with the highest offset that any node has published, and quorum are its voters.
+	newest  *metadata.Image
+	quorum  snapshot.Quorum
+	digests map[int64]string
+	epochs  map[int64]protocol.ControllerEpoch
+	// hasChangedVoters is set once the operator has begun to add or remove a voter.
+	hasChangedVoters bool
+
+	// hasFollowed has the nodes that have ever published an image.
+	hasFollowed map[protocol.NodeID]bool
+
+	acknowledgedUsers []string
+	// lastAcknowledgedSend is when the client sent the newest request that was acknowledged.
+	lastAcknowledgedSend time.Time
+}
+
+type entryID struct{ index, term uint64 }
+
+// batchID identifies a batch of the metadata log, whatever its offset.
+type batchID struct {
+	crc   uint32
+	epoch int32
+}
+
+func idOf(b batch.Batch) batchID { return batchID{b.CRC(), b.LeaderEpoch()} }
+
+// proposal is a batch that was appended in the epoch of its decision.
+type proposal struct {
+	// disks are those that have synced it.
+	disks map[protocol.UUID]bool
+}
+
+func newRaftChecks(c *raftCluster) raftChecks {
+	return raftChecks{
+		c:           c,
+		counts:      counts{raft: map[raftEvent]int{}},
+		checksums:   map[entryID]uint32{},
+		terms:       map[uint64]uint64{},
+		proposals:   map[batchID]*proposal{},
+		newest:      metadata.Empty(),
+		hasFollowed: map[protocol.NodeID]bool{},
+		digests:     map[int64]string{},
+		epochs:      map[int64]protocol.ControllerEpoch{},
+	}
+}
+
+// voters returns the node IDs of the newest voters.
+func (k *raftChecks) voters() (ids []protocol.NodeID) {
+	if k.quorum.Voters == nil {
+		for _, n := range k.c.founders() {
+			ids = append(ids, n.id)
+		}
+		return ids
+	}
+	for _, v := range k.quorum.Voters.Voters {
+		ids = append(ids, v.ID)
+	}
+	return ids
+}
+
+// stored checks that no term has two leaders, which would give one index two entries.
+func (k *raftChecks) stored(n *raftNode, e raftstore.Entry) {
+	id, checksum := entryID{e.Index, e.Term}, crc32.ChecksumIEEE(e.Data)
+	if known, exists := k.checksums[id]; exists && known != checksum {
+		k.c.failf("term %d has two leaders: node %d stores another entry %d than its peers", e.Term, n.id, e.Index)
+	}
+	k.checksums[id] = checksum
+	if term := k.terms[e.Index]; term < e.Term {
+		k.terms[e.Index] = e.Term
+		if term > 0 {
+			k.raft[replacedEntries]++
+		}
+	}
+	b := batch.Batch(e.Data)
+	if !e.IsProposal || uint64(b.LeaderEpoch()) != e.Term {
+		return
+	}
+	if k.proposals[idOf(b)] == nil {
+		k.proposals[idOf(b)] = &proposal{disks: map[protocol.UUID]bool{}}
+	}
+	k.proposals[idOf(b)].disks[directoryID(n.id, n.disks)] = true
+}
+
+// raftWatcher sees every image of a process.
+type raftWatcher struct {
+	life   *raftLife
+	offset int64
+}
+
+func (w *raftWatcher) Publish(_ *metadata.Delta, img *metadata.Image) {
+	l, k := w.life, &w.life.n.c.check
+	before := w.offset
+	w.offset = img.Offset()
+	if !l.isAlive() || img.Offset() < 0 {
+		return
+	}
+	k.hasFollowed[l.n.id] = true
+	if img.Offset() < before {
+		k.c.failf("the image of node %d goes back from offset %d to %d", l.n.id, before, img.Offset())
+	}
+	if before >= 0 && l.metadata.Log.LogStartOffset() > before+1 {
+		k.raft[installedSnapshots]++
+	}
+	// A digest costs the whole image. Two histories that have parted stay apart, so a sample suffices.
+	k.compare(l.n, img, before < 0 || img.Offset()%8 == 0)
+	if img.Offset() > k.newest.Offset() {
+		k.committed(l, img)
+	}
+}
+
+// compare checks invariant 8.
+func (k *raftChecks) compare(n *raftNode, img *metadata.Image, needsDigest bool) {
+	offset := img.Offset()
+	if epoch, exists := k.epochs[offset]; exists && epoch != img.Epoch() {
+		k.c.failf("invariant 8: node %d has offset %d from epoch %d, and another node from epoch %d", n.id, offset, img.Epoch(), epoch)
+	}
+	k.epochs[offset] = img.Epoch()
+	if known, exists := k.digests[offset]; exists && known != img.Digest() {
+		k.c.failf("invariant 8: the image of node %d at offset %d differs from another node's", n.id, offset)
+	} else if !exists && needsDigest {
+		k.digests[offset] = img.Digest()
+	}
+}
+
+// committed checks the batches that a node is the first to publish.
+func (k *raftChecks) committed(l *raftLife, img *metadata.Image) {
+	from, voters := k.newest.Offset()+1, len(k.voters())
+	if img.Epoch() != k.newest.Epoch() {
+		k.raft[raftElections]++
+	}
+	k.newest, k.quorum = img, l.metadata.Replayer.Quorum()
+	if k.hasChangedVoters || k.c.mix.kind == selfManagedQuorum {
+		voters = min(voters, len(k.voters())) - 1 // The log lists a voter before Raft promotes it.
+	}
+	for offset := from; offset <= img.Offset() && l.isAlive(); {
+		b, err := l.readHeader(offset)
+		if err != nil {
+			if !l.disk.isFaulty {
+				k.c.failf("node %d is the first to publish offset %d, which its log lacks: %v", l.n.id, offset, err)
+			}
+			return
+		}
+		switch p := k.proposals[idOf(b)]; {
+		case p == nil:
+			k.c.failf("invariant 11: node %d applies offset %d, which was decided in epoch %d and is in no store with that term", l.n.id, offset, b.LeaderEpoch())
+		case len(p.disks) <= voters/2:
+			k.c.failf("invariant 9: node %d applies offset %d, which %d of %d voters have synced", l.n.id, offset, len(p.disks), voters)
+		}
+		offset = b.NextOffset()
+	}
+}
+
+func (l *raftLife) readHeader(offset int64) (batch.Batch, error) {
+	defer l.n.c.interruptions.suspend()()
+	slice, err := l.metadata.Log.Read(offset, 1, l.metadata.Log.LEO(), true)
+	if err != nil {
+		return nil, err
+	}
+	defer slice.Release()
+	header := make(batch.Batch, batch.HeaderSize)
+	_, err = slice.ReadAt(header, 0)
+	return header, err
+}
+
+// acknowledge checks invariant 9 for the creation of a user's quota.
+func (k *raftChecks) acknowledge(user string, sent time.Time) {
+	if !hasQuota(k.newest, user) {
+		k.c.failf("invariant 9: the quota of %s is acknowledged, but not committed", user)
+	}
+	k.raft[acknowledgedChanges]++
+	k.acknowledgedUsers = append(k.acknowledgedUsers, user)
+	if sent.After(k.lastAcknowledgedSend) {
+		k.lastAcknowledgedSend = sent
+	}
+}
+
+// lagging names a node that lacks an acknowledged change from more than a second ago, or returns "".
+func (k *raftChecks) lagging() string {
+	for _, n := range k.c.inService() {
+		if n.life == nil || n.life.metadata == nil {
+			return fmt.Sprintf("node %d is not running", n.id)
+		}
+		img := n.life.metadata.Replayer.Image()
+		if time.Since(time.UnixMilli(img.TimestampMs())) > time.Second {
+			return fmt.Sprintf("node %d stays at offset %d of %d", n.id, img.Offset(), k.newest.Offset())
+		}
+	}
+	return ""
+}
+
+// checkAcknowledged checks that no acknowledged change is lost.
+func (k *raftChecks) checkAcknowledged() {
+	for _, user := range k.acknowledgedUsers {
+		if !hasQuota(k.newest, user) {
+			k.c.failf("invariant 9: the acknowledged quota of %s is lost", user)
+		}
+	}
+}
