@@ -239,7 +239,7 @@ func makeLog(cfg *Config, logs *logStore, stable *stableStore, first, term uint6
 
 // sameVoters refuses a configuration whose voters differ from those in the log. The voters of a
 // static quorum could only be changed on all nodes together, while they are stopped.
-func sameVoters(cfg *Config, log raft.Configuration) error {
+func sameVoters(cfg *Config, log raft.Configuration, store Store) error {
 	have := make(map[protocol.NodeID]bool)
 	for _, s := range log.Servers {
 		have[nodeOf(s.ID)] = s.Suffrage == raft.Voter
@@ -251,7 +251,27 @@ func sameVoters(cfg *Config, log raft.Configuration) error {
 	if ok {
 		return nil
 	}
+	if changed, err := hasLeaderChangedMembers(store); err != nil || changed {
+		return err
+	}
 	return fmt.Errorf("the configured voters %v are not those of the metadata log, %v: restore controller.quorum.voters or klamm.quorum.controllers; docs/reference/quorum.md#ways-to-form-a-quorum describes how to change the voters", ids(cfg.membership()), ids(log))
+}
+
+// hasLeaderChangedMembers reports whether the store has a membership that a leader appended, which shows that the quorum
+// has become dynamic. The metadata log may not show that yet: it has only applied entries, and is not synced.
+func hasLeaderChangedMembers(store Store) (bool, error) {
+	last, err := store.LastIndex()
+	for index := last; err == nil && index > 0; index-- {
+		var entry raft.Log
+		// The first membership and that of MakeLone have no time.
+		if err = store.GetLog(index, &entry); err == nil && entry.Type == raft.LogConfiguration && !entry.AppendedAt.IsZero() {
+			return true, nil
+		}
+	}
+	if err != nil && !errors.Is(err, raft.ErrLogNotFound) {
+		return false, fmt.Errorf("raft store: look for a change of the members: %w", err)
+	}
+	return false, nil
 }
 
 func ids(c raft.Configuration) []raft.ServerID {

@@ -213,7 +213,7 @@ func (s *session) start(notify chan<- bool) (err error) {
 		return false
 	}))
 	if !e.voters.dynamic() && e.cfg.static() {
-		if err := sameVoters(&e.cfg, s.raft.GetConfiguration().Configuration()); err != nil {
+		if err := sameVoters(&e.cfg, s.raft.GetConfiguration().Configuration(), e.logs.db); err != nil {
 			s.shutdown(nil)
 			return err
 		}

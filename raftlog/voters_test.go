@@ -114,6 +114,32 @@ func TestVoterIsAdded(t *testing.T) {
 	leading(t, d.engine(next), "the end of the leadership", func(l raftlog.Leadership) bool { return !l.Leading || l.Epoch != cur.Epoch })
 }
 
+// The metadata log is not synced, so a power loss can take the records that made a quorum dynamic, while Raft keeps the
+// members that followed from them.
+func TestVotersReturnWithoutTheRecordsOfTheirChange(t *testing.T) {
+	t.Parallel()
+	d := newDynamic(t, func(cfg *raftlog.Config) {
+		if cfg.Voters == nil {
+			return
+		}
+		cfg.Voters = slices.Clone(cfg.Voters)
+		for i := range cfg.Voters {
+			cfg.Voters[i].DirectoryID = protocol.ZeroUUID
+		}
+	})
+	for i, voters := range [][]int{{0, 1, 2, 3}, {0, 3}} {
+		d.name(voters...)
+		lead := d.propose(fmt.Sprint("change ", i), voters...)
+		d.await("the members to be the voters", d.engine(lead).Settled)
+	}
+	d.crash(0)
+	d.crash(3)
+	d.name()
+	d.start(0)
+	d.start(3)
+	d.propose("after the power loss", 0, 3)
+}
+
 // An uninvited node is removed from the membership, and can be invited again.
 func TestUninvitedNodeIsRemoved(t *testing.T) {
 	t.Parallel()
