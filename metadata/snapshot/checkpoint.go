@@ -84,7 +84,7 @@ func RemoveUnfinished(fsys vfs.FS, dir string) error {
 		return err
 	}
 	for _, e := range entries {
-		if e.IsDir || !strings.HasSuffix(e.Name, partSuffix) {
+		if !isUnfinished(e) {
 			continue
 		}
 		if err := fsys.Remove(filepath.Join(dir, e.Name)); err != nil {
@@ -93,3 +93,5 @@ func RemoveUnfinished(fsys vfs.FS, dir string) error {
 	}
 	return nil
 }
+
+func isUnfinished(e vfs.Entry) bool { return !e.IsDir && strings.HasSuffix(e.Name, partSuffix) }

@@ -50,11 +50,15 @@ func restartCheckpointsAmong(fsys vfs.FS, dir string, entries []vfs.Entry) ([]ID
 }
 
 // Reap removes the checkpoints that neither a restart nor the history needs, on a node that is not
-// a voter.
+// a voter. It removes nothing while a snapshot is unfinished, because a node that is joining may be about
+// to record one of the checkpoints as Raft's.
 func Reap(fsys vfs.FS, dir string) error {
 	entries, err := fsys.ReadDir(dir)
 	if err != nil {
 		return fmt.Errorf("list checkpoints: %w", err)
+	}
+	if slices.ContainsFunc(entries, isUnfinished) {
+		return nil
 	}
 	needed, err := restartCheckpointsAmong(fsys, dir, entries)
 	if err != nil {

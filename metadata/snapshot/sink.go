@@ -83,10 +83,19 @@ func (s *sink) publish() error {
 	if err := s.closeFile(); err != nil {
 		return err
 	}
-	if err := s.publishCheckpoint(checkpoint); err != nil {
+	// Until the sidecar has its name, its unfinished file keeps Reap away from the checkpoint.
+	path := filepath.Join(s.store.dir, s.id+sidecarSuffix)
+	f, err := s.store.fs.Create(path + partSuffix)
+	if err != nil {
 		return err
 	}
-	return s.publishSidecar(checkpoint)
+	if err = s.publishCheckpoint(checkpoint); err == nil {
+		err = s.writeSidecar(f, checkpoint)
+	}
+	if err := errors.Join(err, f.Close()); err != nil {
+		return errors.Join(err, s.store.fs.RemoveAll(path+partSuffix), s.store.fs.RemoveAll(s.part))
+	}
+	return publish(s.store.fs, path+partSuffix, path)
 }
 
 // publishCheckpoint renames the file, unless an intact checkpoint has that name. Another snapshot
@@ -108,7 +117,7 @@ func (s *sink) publishCheckpoint(id ID) error {
 	return publish(s.store.fs, s.part, path)
 }
 
-func (s *sink) publishSidecar(checkpoint ID) error {
+func (s *sink) writeSidecar(f vfs.File, checkpoint ID) error {
 	sc := sidecar{
 		Version:            sidecarVersion,
 		Index:              s.meta.Index,
@@ -122,19 +131,10 @@ func (s *sink) publishSidecar(checkpoint ID) error {
 	if err != nil {
 		return err
 	}
-	path := filepath.Join(s.store.dir, s.id+sidecarSuffix)
-	part := path + partSuffix
-	f, err := s.store.fs.Create(part)
-	if err != nil {
+	if _, err := f.WriteAt(data, 0); err != nil {
 		return err
 	}
-	if _, err = f.WriteAt(data, 0); err == nil {
-		err = f.Sync()
-	}
-	if err := errors.Join(err, f.Close()); err != nil {
-		return err
-	}
-	return publish(s.store.fs, part, path)
+	return f.Sync()
 }
 
 func (s *sink) closeFile() error {

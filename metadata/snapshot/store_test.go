@@ -77,6 +77,25 @@ func names(t testing.TB, fsys vfs.FS) []string {
 	return out
 }
 
+// reapingFS calls Reap after each sync of a directory, as a controller does that is joining and takes its own snapshots.
+type reapingFS struct{ vfs.FS }
+
+func (r reapingFS) SyncDir(dir string) error { return errors.Join(r.FS.SyncDir(dir), Reap(r.FS, dir)) }
+
+func TestReapSparesTheCheckpointOfASnapshotThatIsBeingInstalled(t *testing.T) {
+	fsys, checkpoint := vfs.NewMem(), readFile(t, kafkaCheckpoint)
+	for _, newer := range []ID{{Offset: 200, Epoch: 1}, {Offset: 300, Epoch: 1}} {
+		write(t, fsys, "/"+newer.FileName(), checkpoint)
+	}
+	s := openStore(t, reapingFS{fsys})
+	if err := take(s, 42, ID{Offset: 163, Epoch: 1}, checkpoint); err != nil {
+		t.Fatal(err)
+	}
+	if metas, err := s.List(); err != nil || len(metas) != 1 {
+		t.Errorf("the snapshots are %+v, %v; the directory has %v", metas, err, names(t, fsys))
+	}
+}
+
 func TestSnapshotIsReadBack(t *testing.T) {
 	fsys := vfs.NewMem()
 	s := openStore(t, fsys)
