@@ -77,6 +77,19 @@ func TestPowerCut(t *testing.T) {
 	}
 }
 
+func TestPowerCutSparesTheRolledSegments(t *testing.T) {
+	w := newWorld(t)
+	w.commit("topic a 1", "topic b 2")
+	if err := w.log.Roll(); err != nil {
+		t.Fatal(err)
+	}
+	w.commit("topic c 3")
+	w.fs = w.fs.Crash(nil)
+	if err := w.open(); err != nil || w.log.LEO() < 2 {
+		t.Errorf("the log ends at %d, %v; want the 2 records of its first segment", w.log.LEO(), err)
+	}
+}
+
 // recover restarts on the crashed disk, and repeats Raft's entries since its snapshot.
 func (w *world) recover(counted uint64) error {
 	if err := w.open(); err != nil {

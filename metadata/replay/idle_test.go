@@ -1,6 +1,7 @@
 package replay
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -36,6 +37,17 @@ func (w *world) restart(observer bool) *History {
 		w.t.Fatal(err)
 	}
 	return h
+}
+
+func TestSecondSnapshotOfAnEpochKeepsNoCopy(t *testing.T) {
+	leader, w := newWorld(t), newWorld(t)
+	for i, line := range []string{"topic a 1", "topic b 2"} {
+		leader.commit(line)
+		if err := errors.Join(leader.takeSnapshot(uint64(i+1)), w.installFrom(leader, true)); err != nil {
+			t.Fatal(err)
+		}
+		w.restart(false) // From now on, a copy fails the test.
+	}
 }
 
 // idleWorld has a log whose last change is at offset 2, followed by three NoOpRecords.

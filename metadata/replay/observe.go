@@ -22,6 +22,10 @@ import (
 func (r *Replayer) End() (int64, protocol.LeaderEpoch) {
 	r.applyMu.Lock()
 	defer r.applyMu.Unlock()
+	return r.endLocked()
+}
+
+func (r *Replayer) endLocked() (int64, protocol.LeaderEpoch) {
 	leo := r.cfg.Log.LEO()
 	if leo == r.base.offset {
 		return leo, protocol.LeaderEpoch(r.base.epoch)
@@ -48,8 +52,7 @@ func (r *Replayer) Append(batches []byte) error {
 			return err
 		}
 		r.held = 0 // the leader has confirmed the end of the log
-		_, err := r.cfg.Log.AppendAsFollower(batches)
-		return err
+		return r.appendToLog(batches)
 	})
 }
 

@@ -188,7 +188,7 @@ func (r *Replayer) replace(id snapshot.ID, read func(each func(record.Record) er
 	}
 	// A snapshot of the log's last epoch continues the log. For a later epoch, there is no such
 	// evidence.
-	if last, _ := r.cfg.Log.LatestEpoch(); last != protocol.LeaderEpoch(id.Epoch) {
+	if _, last := r.endLocked(); last != protocol.LeaderEpoch(id.Epoch) {
 		if err := r.keep("a snapshot of a later epoch replaced the log"); err != nil {
 			return err
 		}
