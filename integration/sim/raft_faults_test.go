@@ -153,7 +153,7 @@ func (c *raftCluster) hangDisk(n *raftNode) {
 		d, disk.isFaulty = storeTimeout+d, disk.isFaulty || !c.mix.detectsEarly
 	}
 	c.tracef("the disk of node %d hangs for %v", n.id, d)
-	disk.isHanging = true
+	disk.isHanging, disk.hasHung = true, true
 	c.repairAfter(d, disk.resume)
 }
 

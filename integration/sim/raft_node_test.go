@@ -154,7 +154,7 @@ func (l *raftLife) exited(stopped func() error, err error) {
 	n.c.tracef("node %d exits: %v", n.id, err)
 	switch {
 	case l.disk.isFaulty:
-	case stopped() != nil && (err == nil || errors.Is(err, context.Canceled)):
+	case stopped() != nil && (err == nil || errors.Is(err, context.Canceled) || l.disk.hasHung):
 	case errors.Is(err, raftlog.ErrMustJoin) && n.disks > 1:
 	default:
 		n.c.failf("node %d exits without a reason: %v", n.id, err)
@@ -196,9 +196,9 @@ type raftDisk struct {
 	*vfs.Mem
 	c *raftCluster
 	// isFaulty is set once the test has given the process a reason to exit.
-	isFaulty  bool
-	isHanging bool
-	resumed   wait.Broadcast
+	isFaulty           bool
+	isHanging, hasHung bool
+	resumed            wait.Broadcast
 	// beforeSync, if set, is called once, at the next sync of a file.
 	beforeSync func()
 }

@@ -80,7 +80,7 @@ func newRaftMix(rng *rand.Rand) raftMix {
 		detectsEarly:     rng.IntN(3) > 0,
 		snapshotBytes:    oneOf[int64](rng, 500, 2000, 1<<20),
 		trailingEntries:  oneOf[uint64](rng, 1, 4, 30),
-		bufferBytes:      oneOf(rng, 512, 64<<10),
+		bufferBytes:      64 << 10,
 		maxDelay:         oneOf(rng, time.Millisecond, 15*time.Millisecond, 50*time.Millisecond),
 		slowPerThousand:  oneOf(rng, 0, 0, 3, 20),
 		faults:           map[string]int{},
@@ -88,6 +88,9 @@ func newRaftMix(rng *rand.Rand) raftMix {
 		during:           time.Duration(30+rng.IntN(30)) * time.Second,
 		hasBusyOperator:  rng.IntN(3) > 0,
 		meanWriteSpacing: oneOf(rng, 100*time.Millisecond, 500*time.Millisecond),
+	}
+	if m.maxDelay == time.Millisecond {
+		m.bufferBytes = 512 // At a distance, such a window would carry less than the clients write.
 	}
 	for _, fault := range raftFaults {
 		m.faults[fault.name] = oneOf(rng, 0, 0, 1, 4)
