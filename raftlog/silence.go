@@ -93,7 +93,7 @@ func (w *silence) poll(ctx context.Context) bool {
 		ID:              []byte(w.own),
 		Addr:            []byte(w.own),
 	}}
-	req.LastLogIndex, req.LastLogTerm = w.lastEntry()
+	req.LastLogIndex, req.LastLogTerm = lastEntry(w.raft)
 	servers, others := w.servers(), 0
 	grants := make(chan bool, len(servers)) // a late response never blocks
 	for _, peer := range servers {
@@ -128,7 +128,7 @@ func (w *silence) grant(req *raft.RequestPreVoteRequest) bool {
 	if hasHeardLeader || w.raft.State() == raft.Leader {
 		return false
 	}
-	if index, term := w.lastEntry(); term > req.LastLogTerm || (term == req.LastLogTerm && index > req.LastLogIndex) {
+	if index, term := lastEntry(w.raft); term > req.LastLogTerm || (term == req.LastLogTerm && index > req.LastLogIndex) {
 		return false
 	}
 	w.ticks.Store(silenceTicks - rankTicks) // a poll by this node would split the vote
@@ -136,8 +136,8 @@ func (w *silence) grant(req *raft.RequestPreVoteRequest) bool {
 }
 
 // lastEntry returns the end of the log or of the snapshot, which the library exposes only as text.
-func (w *silence) lastEntry() (index, term uint64) {
-	stats := w.raft.Stats()
+func lastEntry(r *raft.Raft) (index, term uint64) {
+	stats := r.Stats()
 	for _, of := range []string{"last_log", "last_snapshot"} {
 		if i, _ := strconv.ParseUint(stats[of+"_index"], 10, 64); i > index {
 			index = i

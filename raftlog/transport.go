@@ -1,6 +1,7 @@
 package raftlog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,6 +29,7 @@ import (
 //     could still be in a backoff of up to 10 s at that time.
 //   - A member learns of its removal only once that is committed, and cannot depose the leader
 //     afterwards.
+//   - A candidate with a longer log can get the vote of a node that has missed its promotion.
 //   - Incoming requests are screened for data that would make the library panic.
 //   - Each peer's acknowledgements are recorded, because the library does not expose them.
 type transport struct {
@@ -104,6 +106,12 @@ func (t *transport) forward() {
 				rpc.Respond(&raft.RequestPreVoteResponse{Granted: t.polled != nil && t.polled(req)}, nil)
 				continue
 			}
+			switch req := rpc.Command.(type) {
+			case *raft.RequestVoteRequest:
+				t.vouchFor(&req.RPCHeader, req.LastLogIndex, req.LastLogTerm)
+			case *raft.RequestPreVoteRequest:
+				t.vouchFor(&req.RPCHeader, req.LastLogIndex, req.LastLogTerm)
+			}
 			_, appends := rpc.Command.(*raft.AppendEntriesRequest)
 			t.blocked.Store(appends)
 			select {
@@ -179,6 +187,25 @@ func (t *transport) requireMembership(cmd any) error {
 		}
 	}
 	return nil
+}
+
+// vouchFor lets a candidate pass for a voter if its log is ahead of this node's, which may lack its promotion. The library
+// would refuse the vote. If the other voters' logs are behind too, a majority could then never elect a leader. The library
+// looks up the header's ID, but records the vote for the header's address.
+func (t *transport) vouchFor(candidate *raft.RPCHeader, lastIndex, lastTerm uint64) {
+	r := t.raft.Load()
+	if r == nil || t.isVoter(raft.ServerID(candidate.ID)) {
+		return
+	}
+	index, term := lastEntry(r)
+	if cmp.Or(cmp.Compare(lastTerm, term), cmp.Compare(lastIndex, index)) <= 0 {
+		return
+	}
+	for _, member := range r.GetConfiguration().Configuration().Servers {
+		if member.Suffrage == raft.Voter {
+			candidate.ID = []byte(member.ID)
+		}
+	}
 }
 
 // inject passes a locally created RPC to Raft, and discards the response. It reports whether

@@ -140,6 +140,37 @@ func TestVotersReturnWithoutTheRecordsOfTheirChange(t *testing.T) {
 	d.propose("after the power loss", 0, 3)
 }
 
+// Of four voters, the leader is lost, and two have missed the latest entries. One of them does not know the new voter,
+// which has the longest log.
+func TestVoterThatMissedAPromotionVotesForTheNewVoter(t *testing.T) {
+	t.Parallel()
+	const lost, behind, unaware, added = 0, 1, 2, 3
+	d := newDynamic(t, func(cfg *raftlog.Config) {
+		cfg.ElectionTimeout, cfg.FetchTimeout = 30*time.Second, time.Minute
+	})
+	d.engine(lost).Lead()
+	d.propose("a", lost)
+	d.agree(lost, behind, unaware)
+	d.crash(unaware)
+	d.name(lost, behind, unaware, added)
+	d.propose("b", lost)
+	d.await("the promotion", d.engine(lost).Settled)
+	d.crash(behind)
+	leader := d.engine(lost)
+	status := leader.Status()
+	go func() {
+		_, _ = leader.Propose(t.Context(), status.Leadership.Epoch, firstEntry(status.Leadership.Epoch))
+	}()
+	d.await("the new voter to be ahead", func() bool { return d.engine(added).Status().LastIndex > status.LastIndex })
+	d.crash(lost)
+	for _, i := range []int{behind, unaware} {
+		d.start(i)
+		d.engine(i).AwaitRunning(t)
+	}
+	d.engine(added).Lead()
+	d.propose("c", added)
+}
+
 // An uninvited node is removed from the membership, and can be invited again.
 func TestUninvitedNodeIsRemoved(t *testing.T) {
 	t.Parallel()
