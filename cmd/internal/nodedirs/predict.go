@@ -70,8 +70,9 @@ func CheckVoters(cfg *config.Config) error {
 		return nil
 	}
 	q, err := inspect.LoadQuorum(cfg.Dirs.Metadata)
-	if err != nil || q.Dynamic {
-		return nil // opening the log repairs or reports a fault
+	// Opening the log repairs or reports a fault. Entries that were not applied may make the quorum dynamic.
+	if err != nil || q.Dynamic || q.Unapplied > 0 {
+		return nil
 	}
 	stored := q.Voters
 	if q.Store != nil {
