@@ -33,6 +33,7 @@ type fsm struct {
 	committed func(index, term uint64) // called before each batch, with its last entry; may be nil
 	applying  func()                   // called after each batch; may be nil
 
+	watch     func() (done func())                         // called around each call of Apply
 	installed func(SnapshotMeta) (restart bool, err error) // called before a received snapshot is restored
 	offsets   *offsetIndex
 
@@ -70,7 +71,9 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 		return responses
 	}
 	first, last := entries[0].Index, entries[len(entries)-1].Index
+	done := f.watch()
 	offsets, err := f.sm.Apply(entries)
+	done()
 	if err == nil && len(offsets) != len(entries) {
 		err = fmt.Errorf("%d results for %d entries", len(offsets), len(entries))
 	}

@@ -78,6 +78,7 @@ func (e *Engine) newSession(ctx context.Context) *session {
 		resigning: make(chan struct{}, 1), observed: make(chan struct{}, 1), ended: make(chan struct{}),
 	}
 	s.fsm.applying, s.fsm.installed, s.fsm.offsets = s.pokeReconcile, e.logs.installed, &e.offsets
+	s.fsm.watch = e.logs.watchApply
 	s.streams = newStreams(&e.cfg, e.own, e.voters, e.pins)
 	s.streams.store, s.streams.member, s.streams.counts = e.store, s.membership, &e.counts
 	s.trans = newTransport(s.streams, rpcTimeout, e.log, &e.acks)

@@ -98,6 +98,23 @@ func (s *logStore) write(op string, f func() error) error {
 	return err
 }
 
+// watchApply gives the application of entries the deadlines of a write, until done is called. The state machine writes to
+// the same disk, and a leader that waits for it makes no write that could show a hang.
+func (s *logStore) watchApply() (done func()) {
+	applied := make(chan error, 1)
+	timer := time.AfterFunc(deadlineTick, func() {
+		ticker := time.NewTicker(deadlineTick)
+		defer ticker.Stop()
+		if err := s.await(applied, ticker.C); err != nil {
+			s.fail.set(fmt.Errorf("apply entries to the metadata log: %w", err))
+		}
+	})
+	return func() {
+		timer.Stop()
+		applied <- nil
+	}
+}
+
 // await waits until a mutation is done, or until the ticks add up to the deadline.
 func (s *logStore) await(done <-chan error, ticks <-chan time.Time) error {
 	defer s.isSlow.Store(false)
