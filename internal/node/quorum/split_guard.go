@@ -30,7 +30,12 @@ const (
 // splitGuard stops a lone voter if a bootstrap server belongs to another quorum with the
 // same cluster id, as when several nodes were formatted with --standalone. Both quorums
 // would acknowledge different records at the same offsets.
-type splitGuard struct{ *controllerRole }
+type splitGuard struct {
+	*controllerRole
+	// isNewDisk is set until this disk has a Raft store. A quorum that lists its directory then knows an earlier
+	// disk, which was formatted with the same --initial-controllers.
+	isNewDisk bool
+}
 
 func (g *splitGuard) run(ctx context.Context) error {
 	for backoff := wait.NewBackoff(firstSplitCheck, maxSplitCheck); backoff.Sleep(ctx); {
@@ -61,7 +66,10 @@ func (g *splitGuard) check(ctx context.Context) error {
 	for _, addr := range g.Config.Quorum.Bootstrap {
 		checks.Go(func() error {
 			other := g.describe(ctx, addr)
-			if other == nil || slices.ContainsFunc(other.CurrentVoters, g.isOwn) || !g.alone() || g.voters.version() != version {
+			if other == nil || !g.alone() || g.voters.version() != version {
+				return nil
+			}
+			if !g.isNewDisk && slices.ContainsFunc(other.CurrentVoters, g.isOwn) {
 				return nil
 			}
 			recording.Lock()

@@ -2,6 +2,7 @@ package quorum
 
 import (
 	"errors"
+	"slices"
 	"testing"
 
 	"github.com/klamm/klamm/admin/offline"
@@ -69,6 +70,30 @@ func TestRunningLoneVoterStopsWhenItFindsAnotherQuorum(t *testing.T) {
 	if !n.has(sidefile.Split) {
 		t.Error("the split is not recorded")
 	}
+}
+
+func TestFirstVoterThatIsFormattedAgainFoundsNoSecondQuorum(t *testing.T) {
+	t.Parallel()
+	first, second, third := newTestNode(t, 1), newTestNode(t, 2), newTestNode(t, 3)
+	bootstrapFrom(first, second, third)
+	asOnlyVoter := offline.FormatOptions{ClusterID: testCluster, InitialControllers: asVoters(first) + ":" + protocol.NewUUID().String()}
+	first.format(asOnlyVoter)
+	first.start()
+	for i, n := range []*testNode{second, third} {
+		n.set("controller.quorum.auto.join.enable=true")
+		n.format(asJoining)
+		n.start()
+		first.await("a new voter", func() bool { return len(first.controller().voters.all()) == i+2 && first.controller().engine.Settled() })
+	}
+	check(t, first.stop())
+	second.await("a new leader", func() bool {
+		return slices.ContainsFunc([]*testNode{second, third}, func(n *testNode) bool {
+			_, _, err := n.controller().controller.Quorum()
+			return err == nil
+		})
+	})
+	first.format(asOnlyVoter)
+	expectError(t, first.tryStart(), "belongs to another quorum", "--no-initial-controllers")
 }
 
 func TestBootstrapServerOfAnotherClusterIsNoSplit(t *testing.T) {
