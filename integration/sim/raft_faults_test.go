@@ -9,11 +9,13 @@ import (
 	"github.com/klamm/klamm/storage/vfs"
 )
 
-// raftFaults are what may happen to a raftCluster. Each strikes the leader or another running node.
-var raftFaults = []struct {
+type raftFault struct {
 	name   string
 	strike func(*raftCluster, *raftNode)
-}{
+}
+
+// raftFaults are what may happen to a raftCluster. Each strikes the leader or another running node.
+var raftFaults = []raftFault{
 	{"kill", func(_ *raftCluster, n *raftNode) { n.kill() }},
 	{"power cut", func(c *raftCluster, n *raftNode) { n.cutPower(c.rng) }},
 	{"power cut at a sync", (*raftCluster).cutPowerAtSync},
@@ -26,6 +28,7 @@ var raftFaults = []struct {
 	{"resets", (*raftCluster).resetConnections},
 	{"hanging disk", (*raftCluster).hangDisk},
 	{"failed write", (*raftCluster).failWrite},
+	{"corrupt entries", (*raftCluster).corruptEntries},
 }
 
 func (c *raftCluster) strikeAndGoOn() {
@@ -168,4 +171,51 @@ func (c *raftCluster) failWrite(n *raftNode) {
 		disk.isFaulty = true
 		return syscall.EIO
 	})
+}
+
+// corruptEntries changes what a process reads from its Raft store. A restart ends the fault.
+func (c *raftCluster) corruptEntries(n *raftNode) {
+	l := n.life
+	if l.store == nil || l.member == nil || l.disk.isFaulty {
+		return
+	}
+	c.tracef("the entries of node %d are corrupt", n.id)
+	l.disk.isFaulty = true
+	l.store.Corrupt()
+	c.repairAfter(c.outage(), func() {
+		if l.isAlive() {
+			n.kill()
+		}
+	})
+}
+
+// electionTime allows for the library's timeouts, and for several split votes.
+const electionTime = 15 * time.Second
+
+// leaderLosses are lasting faults of the leader of a healthy quorum.
+var leaderLosses = []raftFault{
+	{"stop", func(_ *raftCluster, n *raftNode) { n.life.stop() }},
+	{"kill", func(_ *raftCluster, n *raftNode) { n.kill() }},
+	{"power cut", func(_ *raftCluster, n *raftNode) { n.cutPower(nil) }},
+	{"cut of its incoming links", (*raftCluster).deafen},
+	{"hanging disk", (*raftCluster).hangForGood},
+	{"failed disk", (*raftCluster).failForGood},
+}
+
+func (c *raftCluster) deafen(n *raftNode) {
+	for _, other := range c.nodes {
+		c.cut(other, n, time.Hour)
+	}
+}
+
+func (c *raftCluster) hangForGood(n *raftNode) {
+	disk := n.life.disk
+	disk.isHanging, disk.isFaulty = true, true
+	c.repairAfter(time.Hour, disk.resume)
+}
+
+func (c *raftCluster) failForGood(n *raftNode) {
+	disk := n.life.disk
+	disk.isFaulty = true
+	disk.SetHook(func(vfs.Op) error { return syscall.EIO })
 }

@@ -47,7 +47,8 @@ type raftLife struct {
 	process *simnet.Process
 	disk    *raftDisk
 	stop    context.CancelFunc
-	// metadata and member are nil until the process has opened them.
+	// These are nil until the process has opened them.
+	store    *raftstore.Store
 	metadata *host.Metadata
 	member   quorumrole.Member
 }
@@ -129,12 +130,13 @@ func (l *raftLife) openHost() (*host.Node, error) {
 	return node, err
 }
 
-func (l *raftLife) openStore() (raftlog.Store, error) {
-	return raftstore.Open(l.disk, sidefile.RaftStore.Path(metadataDir), func(e raftstore.Entry) {
+func (l *raftLife) openStore() (_ raftlog.Store, err error) {
+	l.store, err = raftstore.Open(l.disk, sidefile.RaftStore.Path(metadataDir), func(e raftstore.Entry) {
 		if l.isAlive() {
 			l.n.c.check.stored(l.n, e)
 		}
 	})
+	return l.store, err
 }
 
 func (l *raftLife) Listen(_ context.Context, listener config.Listener) (net.Listener, error) {

@@ -151,7 +151,9 @@ func (o *raftOperator) add(n *raftNode) {
 func (o *raftOperator) replaceDisk(n *raftNode) {
 	c := o.c
 	c.check.raft[wipedVoters]++
-	isCareless := slices.Contains(c.founders(), n) && (c.mix.kind != staticQuorum || !c.check.hasChangedVoters) && o.rng.IntN(3) > 0
+	// A single founder that reaches no other node would found a new cluster.
+	isOneOfSeveralFounders := c.mix.voters > 1 && slices.Contains(c.founders(), n)
+	isCareless := isOneOfSeveralFounders && (c.mix.kind != staticQuorum || !c.check.hasChangedVoters) && o.rng.IntN(3) > 0
 	if isCareless {
 		n.install(asFounder)
 		o.step = "wait"

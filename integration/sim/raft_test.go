@@ -222,7 +222,7 @@ func (c *raftCluster) run() {
 	c.awaitQuorum("the last fault")
 	c.await(recoveryTime, operator.pending)
 	c.await(recoveryTime, c.check.lagging)
-	c.loseOneVoter()
+	c.loseLeader()
 	c.check.checkAcknowledged()
 }
 
@@ -233,7 +233,7 @@ const recoveryTime = time.Minute
 func (c *raftCluster) await(limit time.Duration, obstacle func() string) {
 	c.drive(limit, func() bool { return obstacle() == "" })
 	if why := obstacle(); why != "" {
-		c.failf("for %v without a fault, %s", limit, why)
+		c.failf("within %v, %s", limit, why)
 	}
 }
 
@@ -248,15 +248,28 @@ func (c *raftCluster) awaitQuorum(after string) {
 	})
 }
 
-// loseOneVoter shows that Raft's members are the voters that the log lists, by the quorum's surviving the loss of its leader.
-func (c *raftCluster) loseOneVoter() {
-	leader := c.leader()
+// loseLeader checks that the other voters replace the leader in time. That also shows that Raft's members are the
+// voters that the log lists.
+func (c *raftCluster) loseLeader() {
+	leader, loss := c.leader(), oneOf(c.rng, leaderLosses...)
 	if len(c.check.voters()) < 3 || leader == nil || c.failure() != "" {
 		return
 	}
+	limit, epoch := electionTime, c.check.newest.Epoch()
+	c.tracef("the leader, node %d, suffers a %s", leader.id, loss.name)
 	leader.isInService = false
-	leader.cutPower(nil)
-	c.awaitQuorum("the loss of its leader")
+	disk := leader.life.disk
+	if loss.strike(c, leader); disk.isHanging && !c.mix.detectsEarly {
+		limit += storeTimeout
+	}
+	c.await(limit, func() string {
+		if c.check.newest.Epoch() > epoch {
+			return ""
+		}
+		return "no voter replaces the leader after a " + loss.name
+	})
+	c.awaitQuorum("the leader's " + loss.name)
+	c.heal()
 	leader.isInService = true
 	leader.start()
 	c.await(recoveryTime, c.check.lagging)

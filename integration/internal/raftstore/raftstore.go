@@ -171,6 +171,17 @@ func (s *Store) GetLog(index uint64, into *raft.Log) error {
 	return nil
 }
 
+// Corrupt inverts the last byte of each entry's data until the store is opened again, as a faulty memory would.
+func (s *Store) Corrupt() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, e := range s.entries {
+		if len(e.Data) > 0 {
+			e.Data[len(e.Data)-1] ^= 0xff
+		}
+	}
+}
+
 func (s *Store) StoreLog(e *raft.Log) error { return s.StoreLogs([]*raft.Log{e}) }
 
 func (s *Store) StoreLogs(entries []*raft.Log) error { return s.write(change{Entries: entries}) }
