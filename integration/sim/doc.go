@@ -210,6 +210,23 @@
 //   - A new partition must not begin on an evicted broker, if another replica can lead it.
 //   - A broker must list the records that it has acknowledged alone in the ISR and has lost, unless it was killed.
 //
+// # The real Raft
+//
+// The seeds from 8,000,000,000 on (TestRaft) run controllers and one observer as a node runs them (internal/node/quorum):
+// raftlog with hashicorp/raft, the metadata follower, and the listeners. They have no brokers. Their connections are byte
+// streams (integration/internal/simnet), and a journal on the simulated disk replaces Bolt (integration/internal/raftstore).
+// A quorum is static, dynamic or self-managed, and snapshots are frequent. The faults include power cuts at a sync,
+// one-way cuts, resets, hanging and failing disks, and corrupt entries. Meanwhile an operator wipes, adds and removes voters.
+//
+//   - No two stores hold different entries with the same index and term.
+//   - A published batch is on the disks of a majority, with the term of its decision (invariants 9 and 11).
+//   - Images at the same offset are equal (invariant 8), and no acknowledged change is lost.
+//   - A node exits only if the test has given it a reason.
+//   - After the faults the quorum returns, the operator's procedure ends, and all nodes catch up. The other voters must
+//     then replace a leader that stops, dies, receives nothing, or whose disk hangs or fails.
+//
+// A voter is wiped only after all founders have had metadata, because an empty majority may found a new quorum.
+//
 // Start reading at driver_test.go and world.run, then faults_test.go, check_test.go, records_test.go,
 // groups_test.go, team_test.go, ledger_test.go and script_test.go.
 package sim
