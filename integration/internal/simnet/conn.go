@@ -6,11 +6,8 @@ import (
 	"net"
 	"os"
 	"slices"
-	"sync"
 	"syscall"
 	"time"
-
-	"github.com/klamm/klamm/internal/base/wait"
 )
 
 // Conn is one end of a connection.
@@ -19,9 +16,9 @@ type Conn struct {
 	process *Process
 	port    int
 	peer    *Conn
-	changed wait.Broadcast
-	// writing keeps the bytes of concurrent writes apart, as a socket does.
-	writing sync.Mutex
+	changed signal
+	// isWriting keeps the bytes of concurrent writes apart, as a socket does. A wait for a mutex would stop the bubble's clock.
+	isWriting bool
 
 	incoming      []segment // in the order of their arrival
 	incomingBytes int
@@ -64,7 +61,7 @@ func (c *Conn) releaseHeld() {
 			if s.arrival = time.Now().Add(c.network.delayLocked(c.incomingLink())); s.arrival.Before(previous) {
 				s.arrival = previous
 			}
-			c.changed.Notify()
+			c.changed.notify()
 		}
 		previous = s.arrival
 	}
@@ -112,7 +109,7 @@ func (c *Conn) Read(p []byte) (int, error) {
 		case len(p) == 0:
 			return 0, nil
 		case !next.hasArrived():
-			c.network.awaitLocked(c.changed.Changed(), nil, next.arrival, c.readDeadline)
+			c.network.awaitLocked(c.changed.next(), nil, next.arrival, c.readDeadline)
 		case next.end == io.EOF:
 			return 0, io.EOF
 		case next.end != nil:
@@ -133,15 +130,21 @@ func (c *Conn) takeArrived(p []byte) (n int) {
 		}
 	}
 	c.incomingBytes -= n
-	c.peer.changed.Notify()
+	c.peer.changed.notify()
 	return n
 }
 
 func (c *Conn) Write(p []byte) (n int, err error) {
-	c.writing.Lock()
-	defer c.writing.Unlock()
 	c.network.mu.Lock()
 	defer c.network.mu.Unlock()
+	for c.isWriting {
+		c.network.awaitLocked(c.changed.next(), nil)
+	}
+	c.isWriting = true
+	defer func() {
+		c.isWriting = false
+		c.changed.notify()
+	}()
 	for {
 		room := c.network.cfg.BufferBytes - c.peer.incomingBytes
 		switch {
@@ -154,7 +157,7 @@ func (c *Conn) Write(p []byte) (n int, err error) {
 		case n == len(p):
 			return n, nil
 		case room == 0:
-			c.network.awaitLocked(c.changed.Changed(), nil, c.reset().arrival, c.writeDeadline)
+			c.network.awaitLocked(c.changed.next(), nil, c.reset().arrival, c.writeDeadline)
 		default:
 			data := bytes.Clone(p[n:min(len(p), n+room)])
 			c.send(data)
@@ -190,7 +193,7 @@ func (c *Conn) Close() error {
 func (c *Conn) closeLocked() {
 	c.isClosed = true
 	c.network.conns = slices.DeleteFunc(c.network.conns, func(open *Conn) bool { return open == c })
-	c.changed.Notify()
+	c.changed.notify()
 	hasUnread := slices.ContainsFunc(c.incoming, func(s segment) bool { return s.hasArrived() && len(s.data) > 0 })
 	if !c.process.host.isOff && !hasUnread {
 		c.peer.receive(segment{end: io.EOF})
@@ -206,7 +209,7 @@ func (c *Conn) Reset() {
 	for _, end := range []*Conn{c, c.peer} {
 		end.incoming = slices.DeleteFunc(end.incoming, func(s segment) bool { return !s.hasArrived() })
 		end.incoming = append(end.incoming, segment{end: syscall.ECONNRESET, arrival: time.Now()})
-		end.changed.Notify()
+		end.changed.notify()
 	}
 }
 
@@ -232,6 +235,6 @@ func (c *Conn) setDeadlines(t time.Time, deadlines ...*time.Time) error {
 	for _, deadline := range deadlines {
 		*deadline = t
 	}
-	c.changed.Notify()
+	c.changed.notify()
 	return nil
 }

@@ -4,13 +4,12 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"net/netip"
 	"os"
 	"slices"
 	"strconv"
 	"syscall"
 	"time"
-
-	"github.com/klamm/klamm/internal/base/wait"
 )
 
 const firstEphemeralPort = 32768
@@ -25,6 +24,9 @@ type Host struct {
 	listeners map[int]*Listener
 }
 
+// IP returns the host's address.
+func (h *Host) IP() netip.Addr { return netip.AddrFrom4([4]byte(h.ip.To4())) }
+
 // Process owns sockets, which end with it.
 type Process struct {
 	host     *Host
@@ -38,6 +40,11 @@ func (h *Host) Start() *Process {
 	h.isOff = false
 	h.network.retransmitLocked()
 	return &Process{host: h}
+}
+
+// Conns returns the ends of connections that the process has not closed, oldest first.
+func (p *Process) Conns() []*Conn {
+	return slices.DeleteFunc(p.host.network.Conns(), func(c *Conn) bool { return c.process != p })
 }
 
 // Kill closes all sockets of the process, as the kernel does. The process cannot open new sockets.
@@ -95,7 +102,7 @@ func (p *Process) dial(ctx context.Context, address string) (*Conn, error) {
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
-		n.awaitLocked(n.routesChanged.Changed(), ctx.Done(), replyAt)
+		n.awaitLocked(n.routesChanged.next(), ctx.Done(), replyAt)
 	}
 	if p.hasEnded {
 		return nil, net.ErrClosed
@@ -110,7 +117,7 @@ func (p *Process) dial(ctx context.Context, address string) (*Conn, error) {
 	dialed.peer = accepted
 	n.conns = append(n.conns, dialed, accepted)
 	l.backlog = append(l.backlog, accepted)
-	l.changed.Notify()
+	l.changed.notify()
 	return dialed, nil
 }
 
@@ -135,7 +142,7 @@ func (n *Network) awaitLocked(changed, done <-chan struct{}, times ...time.Time)
 type Listener struct {
 	process  *Process
 	port     int
-	changed  wait.Broadcast
+	changed  signal
 	backlog  []*Conn
 	isClosed bool
 }
@@ -164,7 +171,7 @@ func (l *Listener) Accept() (net.Conn, error) {
 			l.backlog = l.backlog[1:]
 			return conn, nil
 		}
-		n.awaitLocked(l.changed.Changed(), nil)
+		n.awaitLocked(l.changed.next(), nil)
 	}
 	return nil, &net.OpError{Op: "accept", Net: "tcp", Addr: l.Addr(), Err: net.ErrClosed}
 }
@@ -185,7 +192,7 @@ func (l *Listener) closeLocked() {
 	for _, c := range l.backlog {
 		c.closeLocked()
 	}
-	l.changed.Notify()
+	l.changed.notify()
 }
 
 func (l *Listener) Addr() net.Addr { return &net.TCPAddr{IP: l.process.host.ip, Port: l.port} }

@@ -14,8 +14,6 @@ import (
 	"slices"
 	"sync"
 	"time"
-
-	"github.com/klamm/klamm/internal/base/wait"
 )
 
 // Config configures a Network.
@@ -32,7 +30,7 @@ type Config struct {
 type Network struct {
 	cfg Config
 	// routesChanged is notified when a link heals or a host starts.
-	routesChanged wait.Broadcast
+	routesChanged signal
 
 	// mu guards the network, and all of its hosts, processes, listeners and connections.
 	mu    sync.Mutex
@@ -43,6 +41,25 @@ type Network struct {
 
 // link is one direction between two hosts.
 type link struct{ from, to *Host }
+
+// signal wakes all goroutines that wait for a change. Network.mu guards it. wait.Broadcast would not do: the simulation
+// lets time pass before the product's locks, and a reader would then miss the arrival that it is about to wait for.
+type signal struct{ waiting chan struct{} }
+
+// next returns a channel that the next call of notify closes.
+func (s *signal) next() <-chan struct{} {
+	if s.waiting == nil {
+		s.waiting = make(chan struct{})
+	}
+	return s.waiting
+}
+
+func (s *signal) notify() {
+	if s.waiting != nil {
+		close(s.waiting)
+		s.waiting = nil
+	}
+}
 
 // New returns a network without hosts.
 func New(cfg Config) *Network {
@@ -93,7 +110,7 @@ func (n *Network) retransmitLocked() {
 		c.releaseHeld()
 		c.maybeResetByPeer()
 	}
-	n.routesChanged.Notify()
+	n.routesChanged.notify()
 }
 
 func (n *Network) isOpenLocked(l link) bool {
