@@ -41,6 +41,9 @@ func (l *life) brokerParams() (p host.BrokerParams, err error) {
 		Metadata: &host.Metadata{Dir: metadataDir, Log: l.log, Replayer: l.replayer},
 	}
 	shared.Security, err = security.New(security.Config{Node: n.config, ClusterID: n.w.clusterID, Image: l.replayer.Image, Log: log})
+	if servers := n.w.net.servers; servers != nil && err == nil {
+		err = servers.open(l, shared)
+	}
 	return host.BrokerParams{
 		Node: shared, Platform: l.platform(), Quorum: quorumView{l}, Lost: l.lost,
 		Created: func(b *broker.Broker) { l.broker = b }, BeforeLoad: func(*metadata.Image) error { return nil }, Ready: func() {},
@@ -60,6 +63,12 @@ func (l *life) platform() host.Platform {
 	// A sync of the volume hides a missing sync of any file, so most seeds keep the default, which they rarely reach.
 	if n.w.mix.synced && n.w.seed%3 == 1 {
 		p.Simulation.SharedSyncLogs = 1
+	}
+	if servers := n.w.net.servers; servers != nil {
+		p.Simulation.Serve = nil // The broker opens its listeners.
+		p.Peers = func(cfg client.Config) host.Connect {
+			return servers.nodes[n.id].Load().connector(protocol.BrokerListener, cfg)
+		}
 	}
 	if n.w.mix.tiered {
 		p.Bucket, p.Source, p.Simulation.SweepInterval = n.bucket(), n.w.tiers.source, 500*time.Millisecond+37
@@ -153,7 +162,12 @@ func (q quorumView) Controllers() (ids []protocol.NodeID) {
 	return ids
 }
 
-func (q quorumView) Connector(cfg client.Config) host.Connect { return q.connector(cfg) }
+func (q quorumView) Connector(cfg client.Config) host.Connect {
+	if servers := q.n.w.net.servers; servers != nil {
+		return servers.nodes[q.n.id].Load().connector(protocol.ControllerListener, cfg)
+	}
+	return q.connector(cfg)
+}
 
 // Resign is called only when a disk hangs. The simulated quorum has elections of its own.
 func (q quorumView) Resign() {

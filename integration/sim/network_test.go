@@ -29,6 +29,8 @@ const foreign protocol.NodeID = 100
 // nothing gets: it waits for the link to heal, as TCP would send it again then.
 type network struct {
 	w *world
+	// servers is nil unless the nodes also have real listeners. Brokers then use those to reach other nodes.
+	servers *serverRun
 
 	mu     sync.Mutex
 	outbox []*message
@@ -355,6 +357,9 @@ func (n *network) forget(c *conn) {
 // died ends the connections of a node: whoever is at their other ends hears of it
 // when word gets there.
 func (n *network) died(id protocol.NodeID) {
+	if n.servers != nil {
+		n.servers.nodes[id].Load().process.Kill()
+	}
 	n.mu.Lock()
 	var ended []*conn
 	for c := range n.conns {

@@ -46,10 +46,15 @@ const firstSickSeed = 6_000_000_000
 // firstRemedySeed selects the seeds that check evictions against the order of priorities.
 const firstRemedySeed = 7_000_000_000
 
+// firstServerSeed selects the seeds that run protocol/server and protocol/client.
+const firstServerSeed = 9_000_000_000
+
 // simulate plays one seed, whose range decides its kind.
 func simulate(d *driver, seed uint64) {
 	d.interrupt()
 	switch {
+	case seed >= firstServerSeed:
+		newServerRun(d, seed).run()
 	case seed >= firstMirrorSeed && seed < firstBalancerSeed:
 		newMirror(d, seed).run()
 	case seed >= firstOutageSeed && seed < firstSickSeed:

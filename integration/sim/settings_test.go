@@ -136,6 +136,9 @@ func (n *node) brokerConfig() (*config.Config, error) {
 	if w.mix.backup {
 		s["klamm.backup.interval.ms"] = ms(w.backups.interval)
 	}
+	if servers := w.net.servers; servers != nil {
+		servers.addSecureListener(n.id, s)
+	}
 	var props []properties.Property
 	for i, key := range slices.Sorted(maps.Keys(s)) {
 		props = append(props, properties.Property{Key: key, Value: s[key], Line: i + 1})
