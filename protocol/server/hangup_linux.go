@@ -5,8 +5,8 @@ import (
 	"syscall"
 )
 
-// peerHasClosed reports whether the peer has closed or reset a connection, also behind unread bytes.
-func peerHasClosed(nc net.Conn) (hasClosed bool) {
+// socketPeerHasClosed asks the kernel. It returns false for a connection that is no socket.
+func socketPeerHasClosed(nc net.Conn) (hasClosed bool) {
 	conn, ok := nc.(syscall.Conn)
 	if !ok {
 		return false

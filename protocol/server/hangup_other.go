@@ -4,5 +4,5 @@ package server
 
 import "net"
 
-// peerHasClosed does not know, so the request of a client that has left is still handled.
-func peerHasClosed(net.Conn) bool { return false }
+// socketPeerHasClosed does not know, so the request of a client that has left is still handled.
+func socketPeerHasClosed(net.Conn) bool { return false }

@@ -213,6 +213,13 @@ func (c *Conn) Reset() {
 	}
 }
 
+// PeerHasClosed reports whether a FIN or a reset has arrived, also behind unread bytes, as POLLRDHUP does.
+func (c *Conn) PeerHasClosed() bool {
+	c.network.mu.Lock()
+	defer c.network.mu.Unlock()
+	return slices.ContainsFunc(c.incoming, func(s segment) bool { return s.end != nil && s.hasArrived() })
+}
+
 func (c *Conn) failure(op string, err error) error {
 	return &net.OpError{Op: op, Net: "tcp", Source: c.LocalAddr(), Addr: c.RemoteAddr(), Err: err}
 }
