@@ -30,7 +30,7 @@ type counts struct {
 	lostRecords, replacedProducers, removedMembers int
 	// Early changes of a leader with acks=1 records, and lost backlogs that their broker lists.
 	earlyChanges, listedBacklogs                                                                                                   int
-	orderedResponses, abandonedRequests, refusedRequests, throttledResponses, renewedLogins, memoryWaits, turnWaits, fullListeners int // of a serverRun
+	orderedResponses, abandonedRequests, refusedRequests, throttledResponses, renewedLogins, memoryWaits, turnWaits, fullListeners, skippedDepartures int // of a serverRun
 	// moves counts what has happened to the balancer.
 	moves map[moveCount]int
 	// raft counts the raftEvents.
@@ -46,7 +46,7 @@ func (c *counts) totals() []*int {
 		&c.compactedLedgers, &c.compactedOffsets, &c.compactedStates, &c.uploaded, &c.offloaded, &c.trimmed,
 		&c.copied, &c.copiedOffsets, &c.stoppedCopies, &c.trimmedCopies, &c.abortedCopies,
 		&c.lostRecords, &c.replacedProducers, &c.removedMembers, &c.earlyChanges, &c.listedBacklogs,
-		&c.orderedResponses, &c.abandonedRequests, &c.refusedRequests, &c.throttledResponses, &c.renewedLogins, &c.memoryWaits, &c.turnWaits, &c.fullListeners,
+		&c.orderedResponses, &c.abandonedRequests, &c.refusedRequests, &c.throttledResponses, &c.renewedLogins, &c.memoryWaits, &c.turnWaits, &c.fullListeners, &c.skippedDepartures,
 	}
 }
 
