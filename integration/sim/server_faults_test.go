@@ -119,8 +119,12 @@ func (v *visitor) readSlowly() {
 		return
 	}
 	defer func() { _ = c.Close() }()
-	c.readPause = transferTimeout / 16
-	_ = c.exchange([]probe{v.fetch(0, 1<<20)}, nil) && c.exchange([]probe{v.apiVersions()}, nil)
+	const size = 480 << 10
+	if v.run.bulkBytes.Add(-size) >= 0 && !c.exchange([]probe{v.produce(v.uniqueName()+string(noise()[:size]), -1)}, nil) {
+		return
+	}
+	c.readPause = transferTimeout / 10 // Eight chunks count as progress.
+	_ = c.exchange([]probe{v.fetch(max(c.lastOffset, 0), size)}, nil) && c.exchange([]probe{v.apiVersions()}, nil)
 }
 
 // flood keeps a backlog of turns. It sends only valid requests, so it must be served too.
@@ -152,17 +156,14 @@ func (v *visitor) crowd() {
 	})
 }
 
-// storm connects, sends requests and leaves without their responses.
-func (v *visitor) storm() {
-	v.inParallel(4, func(v *visitor) {
-		for range 1 + v.rng.IntN(8) {
-			if c, err := v.open(); err == nil {
-				c.send(c.frames(v.produce(v.uniqueName(), -1), v.longPoll(), v.listTopics()))
-				v.pause(0, 5*time.Millisecond)
-				_ = c.Close()
-			}
+// exceedConnectionRate opens connections to the inter-broker listener, which max.connection.creation.rate does not delay.
+func (v *visitor) exceedConnectionRate() {
+	v.port = plainPort
+	for range 5 * v.run.limits.connectionRate {
+		if nc, err := v.dialSocket(v.run.w.done); err == nil {
+			_ = nc.Close()
 		}
-	})
+	}
 }
 
 // resettingConn resets its connection after a number of bytes in either direction.

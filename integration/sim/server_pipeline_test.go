@@ -103,7 +103,7 @@ func (c *rawConn) readFrame() ([]byte, error) {
 			return nil, err
 		}
 		if rest = rest[n:]; len(rest) > 0 && c.readPause > 0 {
-			c.v.pause(c.readPause/2, c.readPause)
+			c.v.pause(c.readPause*3/4, c.readPause)
 			_ = c.SetReadDeadline(time.Now().Add(patience))
 		}
 	}

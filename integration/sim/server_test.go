@@ -7,7 +7,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
-	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -17,13 +17,14 @@ import (
 	"github.com/klamm/klamm/integration/internal/simnet"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/server"
 )
 
 // TestServer runs the seeds with protocol/server and protocol/client, a twentieth as many as TestSim.
 func TestServer(t *testing.T) {
 	all := playSeeds(t, firstServerSeed+*firstSeed, max(*seeds/20, 1))
 	if *seeds >= 100 && min(all.acknowledged, all.orderedResponses, all.abandonedRequests, all.refusedRequests, all.memoryWaits, all.turnWaits) == 0 ||
-		*seeds >= 1000 && min(all.fullListeners, all.renewedLogins, all.throttledResponses) == 0 {
+		*seeds >= 1000 && min(all.fullListeners, all.skippedDepartures, all.renewedLogins, all.throttledResponses) == 0 {
 		t.Errorf("the seeds try too little: %+v", all)
 	}
 }
@@ -58,6 +59,10 @@ type serverRun struct {
 	isRestarting atomic.Bool
 	// bulkBytes is how much the clients may still store in large batches.
 	bulkBytes atomic.Int64
+
+	mu sync.Mutex
+	// departures have not been checked yet.
+	departures []departure
 }
 
 func newServerRun(d *driver, seed uint64) *serverRun {
@@ -112,6 +117,10 @@ func (s *serverRun) run() {
 	s.serveClients(func() { w.drive(w.mix.during, nil) })
 	s.awaitEmptyBudgets()
 	s.checkServiceHasReturned()
+	if w.failure() != "" {
+		return
+	}
+	s.checkStoredValues()
 
 	w.afterStep = nil
 	w.inject("shutdown", func() { s.serveClients(s.shutDownOne) })
@@ -121,7 +130,7 @@ func (s *serverRun) run() {
 	s.awaitEmptyBudgets()
 	if w.awaitWhole(); w.failure() == "" {
 		w.check.final()
-		s.checkNothingForbiddenIsStored()
+		s.checkStoredValues()
 	}
 }
 
@@ -129,6 +138,8 @@ func (s *serverRun) run() {
 func (s *serverRun) prepare() {
 	w := s.w
 	w.awaitWhole()
+	w.drive(patience, func() bool { return w.node(1).listens(protocol.BrokerListener) != 0 })
+	w.drive(time.Second, nil) // A broker gets its handlers after it has been unfenced.
 	topic := kmsg.NewCreateTopicsRequestTopic()
 	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = bulkTopic, 3, 3
 	topic.Configs = []kmsg.CreateTopicsRequestTopicConfig{
@@ -185,10 +196,14 @@ func (s *serverRun) serveClients(meanwhile func()) {
 	meanwhile()
 	stop()
 	w.tracef("the clients stop")
-	w.drive(drainTime, func() bool { return s.active.Load() == 0 })
-	if active := s.active.Load(); active > 0 {
-		w.failf("%d clients have not returned after %v", active, drainTime)
+	if !s.awaitClients(drainTime) {
+		w.failf("%d clients have not returned after %v", s.active.Load(), drainTime)
 	}
+}
+
+func (s *serverRun) awaitClients(limit time.Duration) (haveReturned bool) {
+	s.w.drive(limit, func() bool { return s.active.Load() == 0 })
+	return s.active.Load() == 0
 }
 
 // checkNodesAreUnharmed is invariant 30. Only clients are at fault, so no broker may be fenced or leave an ISR.
@@ -211,12 +226,18 @@ func (s *serverRun) checkNodesAreUnharmed() {
 // checkServiceHasReturned is the second half of invariant 30.
 func (s *serverRun) checkServiceHasReturned() {
 	const within = 2 * time.Second
-	for _, n := range s.w.nodes {
-		s.visit(n, "client", (*visitor).useEachListener)
+	checkServed := func(n *node) {
+		if s.visit(n, "client", (*visitor).useEachListener); !s.awaitClients(within) {
+			s.w.failf("invariant 30: all other clients have left, and node %d does not serve a new client within %v", n.id, within)
+		}
 	}
-	s.w.drive(within, func() bool { return s.active.Load() == 0 })
-	if s.active.Load() > 0 {
-		s.w.failf("invariant 30: all other clients have left, and a new client is not served within %v", within)
+	for _, n := range s.w.nodes {
+		checkServed(n)
+	}
+	if victim := s.w.node(s.w.mix.victim); s.limits.connectionRate != server.Unlimited {
+		s.w.inject("storm on the inter-broker listener", func() { s.visit(victim, "rogue", (*visitor).exceedConnectionRate) })
+		s.awaitClients(patience)
+		checkServed(victim)
 	}
 }
 
@@ -265,21 +286,6 @@ func (s *serverRun) sampleBudgets() {
 		if !n.dead() && s.w.interruptions.asleep == 0 {
 			s.nodes[n.id].Load().sampleBudgets()
 		}
-	}
-}
-
-func (s *serverRun) checkNothingForbiddenIsStored() {
-	c := &s.w.check
-	for p := range s.topic.Partitions() {
-		records, err := c.content(c.log(p.Replicas[0], s.topic, p.ID))
-		if err != nil {
-			s.w.failf("read %s-%d: %v", bulkTopic, p.ID, err)
-		}
-		c.each(records, func(offset int64, value string) {
-			if strings.HasPrefix(value, forbidden) {
-				s.w.failf("invariant 13: %s-%d has %.60q at offset %d", bulkTopic, p.ID, value, offset)
-			}
-		})
 	}
 }
 
