@@ -53,6 +53,8 @@ type Conn struct {
 	idleArmed bool
 	// inFrame is set while a frame has been read only in part.
 	inFrame bool
+	// hasFailedRequest is set once a request has ended the reading, perhaps without having been handled.
+	hasFailedRequest bool
 	// used is set by the first request, or with SASL by the login.
 	used atomic.Bool
 	// answered is set once a response has been written.
@@ -210,11 +212,13 @@ func (c *Conn) logEnd(err error) {
 var errUnreadable = errors.New("invalid request")
 
 // cutShort reports whether a read error is due to the server's shutdown, and came between two
-// frames, before any response on the connection.
+// frames, before any response on the connection. If the shutdown has dropped a request that was
+// waiting, as for its turn, no later request may overtake it.
 func (c *Conn) cutShort(parent context.Context, err error) bool {
 	stop := parent.Err()
 	return stop != nil && (errors.Is(err, stop) || errors.Is(err, os.ErrDeadlineExceeded)) &&
-		!c.inFrame && !c.answered.Load() && c.queue == nil && (c.tls != nil || c.server.cfg.Security.TLS == nil)
+		!c.inFrame && !c.hasFailedRequest && !c.answered.Load() && c.queue == nil &&
+		(c.tls != nil || c.server.cfg.Security.TLS == nil)
 }
 
 // greet waits briefly for the first request of a connection that the server's shutdown would close
@@ -288,7 +292,9 @@ func (c *Conn) readOne(ctx context.Context, cancel context.CancelFunc, f *frame)
 		}
 		return err
 	}
-	return c.dispatch(ctx, cancel, f)
+	err := c.dispatch(ctx, cancel, f)
+	c.hasFailedRequest = err != nil
+	return err
 }
 
 // startsWithPreface reports whether the connection begins with Config.Preface, and consumes the

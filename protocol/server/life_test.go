@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -202,4 +203,26 @@ func TestAuthorize(t *testing.T) {
 	if handled {
 		t.Error("handled all the same")
 	}
+}
+
+// If the shutdown drops a first request that waits, the next request must not take its place.
+func TestStopServesNoRequestBehindADroppedOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		scheduler, rounds := usedUpTurns(t)
+		var handled atomic.Int32
+		ln := newPipeListener()
+		_, stop := serveOn(t, Config{Turns: scheduler}, ln, produce(counting(&handled)))
+		p := ln.connect(t)
+		if _, err := p.Write(append(encode(1, produceRequest()), encode(2, produceRequest())...)); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		go stop()
+		synctest.Wait()
+		rounds <- struct{}{}
+		p.expectClosed()
+		if got := handled.Load(); got != 0 {
+			t.Errorf("%d requests were handled, want 0", got)
+		}
+	})
 }
