@@ -198,12 +198,15 @@ func (cs *Connections) turn(listener string, now time.Time) time.Duration {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	own, rate := cs.paces[listener], cs.limits.listener(listener).Rate
-	d := own.wait(now)
-	if !cs.protectedLocked(listener) {
+	d, isProtected := own.wait(now), cs.protectedLocked(listener)
+	if !isProtected {
 		d = max(d, cs.pace.wait(now))
 	}
-	if d <= 0 {
-		own.take(rate)
+	if d > 0 {
+		return d
+	}
+	own.take(rate)
+	if !isProtected { // Its connections do not wait for the node's rate, so their debt would have no bound.
 		cs.pace.take(cs.limits.Rate)
 	}
 	return d

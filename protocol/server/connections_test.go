@@ -138,3 +138,19 @@ func TestConnectionRate(t *testing.T) {
 }
 
 func hasNotLeft() bool { return false }
+
+func TestProtectedListenerDoesNotUseUpTheRateOfOthers(t *testing.T) {
+	limits := NoConnectionLimits()
+	limits.Rate, limits.Protected = 10, "BROKERS"
+	cs := NewConnections(limits)
+	cs.serve("CLIENTS")
+	cs.serve("BROKERS")
+	now := time.Now()
+	cs.turn("CLIENTS", now)
+	for range 1000 {
+		cs.turn("BROKERS", now)
+	}
+	if d := cs.turn("CLIENTS", now); d > 0 {
+		t.Errorf("the second client waits %v", d)
+	}
+}
