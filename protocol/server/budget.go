@@ -81,6 +81,7 @@ func (b *budget) acquire(ctx context.Context, c *Conn, n int64) (*lease, error) 
 			l.release()
 			return nil, ctx.Err()
 		case now := <-ticker.C:
+			c.noteActivity() // The wait is no pause of the client.
 			if victim := b.stalledHolder(l, now); victim != nil {
 				victim.conn.log.Warn().Int64("bytes", victim.bytes).Msg("closing a stalled connection that holds memory which other requests need")
 				victim.conn.abort()

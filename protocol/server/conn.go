@@ -75,7 +75,8 @@ type Conn struct {
 	// deferredSince is when a quota began to withhold records from the connection's fetches, as a
 	// wait.Stamp. It is 0 while no records are withheld.
 	deferredSince atomic.Int64
-	// lastActive is when a request was last read or a response written, as a wait.Stamp.
+	// lastActive is when a request was last read or a response written, as a wait.Stamp. A wait for
+	// memory and the progress of a large response count too.
 	lastActive atomic.Int64
 	// unanswered counts the responses that the writer goroutine has not written yet.
 	unanswered atomic.Int32
@@ -141,7 +142,7 @@ func newConn(s *Server, id uint64, nc net.Conn) *Conn {
 		c.session = new(session)
 	}
 	c.in = newInput(nc, c.tcpRaw, s.cfg.Memory)
-	c.lastActive.Store(wait.Stamp(time.Now()))
+	c.noteActivity()
 	return c
 }
 
@@ -189,6 +190,9 @@ func (c *Conn) run(parent, ctx context.Context) {
 	}
 	_ = c.stream.Close()
 }
+
+// noteActivity keeps the connection from counting as idle.
+func (c *Conn) noteActivity() { c.lastActive.Store(wait.Stamp(time.Now())) }
 
 // abort closes an admitted connection from another goroutine, and interrupts any wait of the
 // connection.

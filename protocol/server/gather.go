@@ -45,6 +45,8 @@ type gather struct {
 	untilProgress int
 	// sinceTurn is how many bytes have been written since the connection's last turn.
 	sinceTurn int
+	// written counts the bytes that flush has written.
+	written int
 }
 
 var gathers = sync.Pool{New: func() any { return new(gather) }}
@@ -204,6 +206,10 @@ func (g *gather) flush() error {
 	}
 	g.beginWrite(g.size)
 	defer g.reset()
+	// A slow client may read a large response for longer than the idle timeout.
+	if g.written += g.size; g.written > maxSmallResponse {
+		defer g.conn.noteActivity()
+	}
 	if g.conn.tls != nil {
 		return g.conn.tls.WriteBuffers(g.vec...)
 	}

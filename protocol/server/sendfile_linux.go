@@ -29,6 +29,7 @@ func (c *Conn) sendfile(f *os.File, pos int64, n int) (int, error) {
 			return done, fmt.Errorf("sendfile %d bytes at %d: %w", n, pos, err)
 		case sent > 0:
 			done += sent
+			c.noteActivity()
 		case !errors.Is(sendErr, unix.EINTR):
 			return done, nil
 		}

@@ -13,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/internal/base/turns"
-	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 )
@@ -111,7 +110,7 @@ func (c *Conn) hasLeft() bool { return peerHasClosed(c.netConn) }
 func (c *Conn) awaitTurn(ctx context.Context, work turns.Work) error {
 	work.From = c.Address()
 	err := c.server.cfg.Turns.Await(ctx, work)
-	c.lastActive.Store(wait.Stamp(time.Now())) // The wait was no pause of the client.
+	c.noteActivity() // The wait was no pause of the client.
 	switch {
 	case errors.Is(err, turns.ErrUnwanted):
 		return errAbandoned

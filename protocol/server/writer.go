@@ -69,7 +69,7 @@ func (c *Conn) runWriter(ctx context.Context, cancel context.CancelFunc) {
 		if broken || len(c.queue) == 0 {
 			check(c.writeHeld())
 		}
-		c.lastActive.Store(wait.Stamp(time.Now()))
+		c.noteActivity()
 		if c.unanswered.Add(-1) == 0 {
 			wait.Signal(c.written)
 		}
