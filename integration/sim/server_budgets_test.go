@@ -138,6 +138,27 @@ func (sn *serverNode) leakedConnections() string {
 	return ""
 }
 
+// checkMetrics compares the server's count of Produce requests with the calls of their handler.
+func (sn *serverNode) checkMetrics() {
+	var counted, timed uint64
+	sn.latencies.EachRequestCount(func(request string, _ int16, count uint64) {
+		if request == "Produce" {
+			counted += count
+		}
+	})
+	for latency := range sn.latencies.All() {
+		for _, count := range latency.Counts {
+			if latency.Request == "Produce" {
+				timed += count
+			}
+		}
+	}
+	// A response that is dropped with its connection is not timed.
+	if handled := sn.handlers.produced.Load(); counted != handled || timed > handled || timed == 0 && handled > 100 {
+		sn.run.w.failf("node %d has handled %d Produce requests, but has counted %d and timed %d", sn.life.n.id, handled, counted, timed)
+	}
+}
+
 func ipOf(addr net.Addr) netip.Addr { return addr.(*net.TCPAddr).AddrPort().Addr().Unmap() }
 func portOf(addr net.Addr) int      { return addr.(*net.TCPAddr).Port }
 
@@ -146,6 +167,8 @@ type handlerMonitor struct {
 	w *world
 	// regions counts the file regions that the server has yet to release.
 	regions atomic.Int64
+	// produced counts the Produce requests.
+	produced atomic.Uint64
 
 	mu sync.Mutex
 	// waits counts each connection's responses whose Wait has not returned. It has no zeros.
@@ -173,6 +196,9 @@ func (m *handlerMonitor) checkStart(req *server.Request, runsAhead bool) {
 	defer m.mu.Unlock()
 	c, name := req.Conn, kmsg.NameForKey(req.Key)
 	m.onListener[c.Listener] = c
+	if req.Key == protocol.KeyProduce {
+		m.produced.Add(1)
+	}
 	switch {
 	case req.ClientID == forbidden:
 		m.w.failf("invariant 13: %s from %s reaches its handler, although its connection must have ended", name, c.RemoteAddr)

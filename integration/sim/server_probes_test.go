@@ -53,6 +53,9 @@ func (v *visitor) anyProbe() probe {
 	case draw < 66:
 		return v.longPoll()
 	case draw < 69 && v.run.limits.waitingResponseBytes == 0: // That limit closes any connection with a large response.
+		if v.rng.IntN(2) == 0 {
+			return v.describeConfigs(4)
+		}
 		return v.unknownTopics(oneOf(v.rng, 30, 400))
 	case draw < 85:
 		return v.unknownTopics(1 + v.rng.IntN(3))
@@ -193,6 +196,19 @@ func (v *visitor) unknownTopics(count int) probe {
 	return probe{v.inVersion(req, 1, 12), func(resp kmsg.Response) error {
 		if got := topicNames(resp); !slices.Equal(got, names) {
 			return fmt.Errorf("it has %d topics, which are not the %d of the request", len(got), len(names))
+		}
+		return nil
+	}}
+}
+
+// describeConfigs is a small request for a listing. Each copy of the broker's configs adds about 25 KiB to the response.
+func (v *visitor) describeConfigs(copies int) probe {
+	resource := kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: fmt.Sprint(v.node.id)}
+	req := &kmsg.DescribeConfigsRequest{Resources: slices.Repeat([]kmsg.DescribeConfigsRequestResource{resource}, copies), IncludeSynonyms: true}
+	return probe{v.inVersion(req, 1, 4), func(resp kmsg.Response) error {
+		got := resp.(*kmsg.DescribeConfigsResponse).Resources
+		if len(got) != copies || len(got[copies-1].Configs) == 0 {
+			return fmt.Errorf("it has %d resources instead of %d, or no configs", len(got), copies)
 		}
 		return nil
 	}}

@@ -116,6 +116,9 @@ func (s *serverRun) run() {
 	w.load.repeat(sampleInterval, sampleInterval+time.Millisecond, s.sampleBudgets)
 	s.serveClients(func() { w.drive(w.mix.during, nil) })
 	s.awaitEmptyBudgets()
+	for _, n := range w.nodes {
+		s.nodes[n.id].Load().checkMetrics()
+	}
 	s.checkServiceHasReturned()
 	if w.failure() != "" {
 		return
@@ -134,12 +137,11 @@ func (s *serverRun) run() {
 	}
 }
 
-// prepare creates the topic and the quota, and waits until all brokers have them.
+// prepare creates the topic and the quota, and waits until all brokers serve the topic.
 func (s *serverRun) prepare() {
 	w := s.w
 	w.awaitWhole()
-	w.drive(patience, func() bool { return w.node(1).listens(protocol.BrokerListener) != 0 })
-	w.drive(time.Second, nil) // A broker gets its handlers after it has been unfenced.
+	w.drive(time.Second, nil) // A broker opens its listeners after it has been unfenced.
 	topic := kmsg.NewCreateTopicsRequestTopic()
 	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = bulkTopic, 3, 3
 	topic.Configs = []kmsg.CreateTopicsRequestTopicConfig{
@@ -151,7 +153,7 @@ func (s *serverRun) prepare() {
 		Entity: []kmsg.AlterClientQuotasRequestEntryEntity{{Type: "client-id", Name: new(throttledClientID)}},
 		Ops:    []kmsg.AlterClientQuotasRequestEntryOp{{Key: "producer_byte_rate", Value: throttledBytesPerSecond}},
 	}}}, nil)
-	w.drive(time.Second, nil)
+	w.drive(patience, func() bool { return has(w.check.newestImage(), bulkTopic) })
 	w.awaitWhole()
 	var isCreated bool
 	if s.topic, isCreated = w.check.newestImage().Topic(bulkTopic); !isCreated {
