@@ -29,7 +29,7 @@ type counts struct {
 	// Acknowledged records that outages have taken, producer IDs that were replaced, and members that were removed.
 	lostRecords, replacedProducers, removedMembers int
 	// Early changes of a leader with acks=1 records, and lost backlogs that their broker lists.
-	earlyChanges, listedBacklogs                                                                                                   int
+	earlyChanges, listedBacklogs                                                                                                                      int
 	orderedResponses, abandonedRequests, refusedRequests, throttledResponses, renewedLogins, memoryWaits, turnWaits, fullListeners, skippedDepartures int // of a serverRun
 	// moves counts what has happened to the balancer.
 	moves map[moveCount]int

@@ -123,8 +123,9 @@ func (v *visitor) config() client.Config {
 
 // exposure is what the test knows of a connection that has failed.
 type exposure struct {
-	began       time.Time
-	hasResponse bool
+	began time.Time
+	// isEstablished is set by the login, or on the other listeners by a response. Until then a full node may replace the connection.
+	isEstablished bool
 	// sessionMayHaveEnded is set if the server may have read a request after the end of the SASL session.
 	sessionMayHaveEnded bool
 }
@@ -139,7 +140,7 @@ func (v *visitor) checkFailure(e exposure, err error) {
 	case isTimeout(err):
 		s.w.failf("invariant 13: %s gets no response from node %d within %v: %v", v.name, v.node.id, patience, err)
 	case v.wrap != nil:
-	case wasFull && !e.hasResponse:
+	case wasFull && !e.isEstablished:
 	case wasFull && v.port == securePort && s.limits.maxConnections != server.Unlimited: // The inter-broker listener displaces it.
 	case e.sessionMayHaveEnded && v.port == securePort && s.limits.session > 0:
 	default:
@@ -221,7 +222,7 @@ func (v *visitor) request(c *clientConn, p probe, timeout time.Duration) bool {
 	case c.hasAbandoned.Load() && isTimeout(cause):
 		// The end of a context has interrupted a write, the renewal of the login, or a serial request.
 	default:
-		v.checkFailure(exposure{began: c.began, hasResponse: true, sessionMayHaveEnded: c.wasSlow.Load()}, cmp.Or(cause, err))
+		v.checkFailure(exposure{began: c.began, isEstablished: true, sessionMayHaveEnded: c.wasSlow.Load()}, cmp.Or(cause, err))
 	}
 	return false
 }

@@ -33,7 +33,7 @@ type rawConn struct {
 
 const slowChunk = 32 << 10
 
-// open connects and logs in. It returns nil if that fails, and leaves it to the caller whether that is a fault.
+// open connects and logs in.
 func (v *visitor) open() (*rawConn, error) {
 	ctx, cancel := context.WithTimeout(v.run.w.done, patience)
 	defer cancel()
@@ -44,7 +44,7 @@ func (v *visitor) open() (*rawConn, error) {
 	return &rawConn{Conn: nc, v: v, clientID: v.name, lastOffset: -1}, nil
 }
 
-// openChecked is open for a client that must be served.
+// openChecked is open for a client that must be served. It returns nil if the connection has failed.
 func (v *visitor) openChecked() *rawConn {
 	e := exposure{began: time.Now()}
 	c, err := v.open()
@@ -52,6 +52,7 @@ func (v *visitor) openChecked() *rawConn {
 		v.checkFailure(e, err)
 		return nil
 	}
+	e.isEstablished = v.port == securePort && v.user != ""
 	c.exposure = e
 	return c
 }
@@ -124,7 +125,7 @@ func (c *rawConn) receive(probes ...probe) error {
 		if err != nil {
 			return err
 		}
-		c.exposure.hasResponse = true
+		c.exposure.isEstablished = c.exposure.isEstablished || c.v.port != securePort
 		resp := p.req.ResponseKind()
 		id, body, err := protocol.ParseResponseHeader(frame, p.req.Key(), p.req.GetVersion())
 		if id != c.received {
