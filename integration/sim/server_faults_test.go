@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/internal/simnet"
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/raftlog"
 )
@@ -29,6 +30,7 @@ var clientFaults = map[string]func(*visitor){
 	"unread responses":    (*visitor).neverRead,
 	"slow reader":         (*visitor).readSlowly,
 	"flood of requests":   (*visitor).flood,
+	"long round":          (*visitor).prolongRound,
 	"crowd":               (*visitor).crowd,
 	"reconnect storm":     (*visitor).storm,
 	"reset":               (*visitor).sufferReset,
@@ -142,6 +144,14 @@ func (v *visitor) flood() {
 		}
 		c.exchange(slices.Repeat([]probe{p}, 5+v.rng.IntN(20)), nil)
 	})
+}
+
+// prolongRound stands for a backlog of thousands of clients, which would cost too much to simulate. The open connections
+// of nodes take no turns, so no broker may suffer.
+func (v *visitor) prolongRound() {
+	if v.serverNode().longRoundEnd.CompareAndSwap(0, wait.Stamp(time.Now().Add(longRoundTime))) {
+		wait.Sleep(v.run.w.done, longRoundTime)
+	}
 }
 
 // crowd opens more connections than one address may have, and leaves them open.

@@ -50,6 +50,9 @@ const (
 	maxConnectionsPerIP = 40
 	maxLoginFrame       = 32 << 10
 	transferTimeout     = 4 * time.Second
+
+	// longRoundTime exceeds a broker's session, and the lag after which a follower leaves the ISR.
+	longRoundTime = sessionTimeout + time.Second
 )
 
 // serverLimits are the limits that a seed draws for all of its nodes.
@@ -141,6 +144,8 @@ type serverNode struct {
 	handlers    handlerMonitor
 	// lastFull is when a connection last arrived at a listener whose limit may have been reached, as a wait.Stamp.
 	lastFull atomic.Int64
+	// longRoundEnd is the wait.Stamp before which no new round of turns begins. It is set at most once.
+	longRoundEnd atomic.Int64
 }
 
 // open gives a starting node its listeners, and serves its controller.
@@ -170,11 +175,16 @@ func (s *serverRun) open(l *life, shared *host.Node) error {
 		sn.connections[kind].SetCapacity(s.limits.capacity)
 	}
 	shared.Listeners, shared.CaughtUp = sn, sync.OnceFunc(func() { close(loaded) })
-	// The runtime's idle signal is a pipe, which the bubble cannot wait for. A round takes a fixed time instead.
-	shared.Turns = turns.New(1, func() { time.Sleep(s.limits.roundTime) })
+	shared.Turns = turns.New(1, sn.awaitRound)
 	l.replayer.Subscribe(shared.Quotas)
 	s.nodes[l.n.id].Store(sn)
 	return sn.serveController()
+}
+
+// awaitRound takes the place of turns.IdleSignal, whose pipe the bubble cannot wait for. Work takes no time here, so
+// the round does.
+func (sn *serverNode) awaitRound() {
+	wait.Sleep(sn.run.w.done, max(sn.run.limits.roundTime, time.Until(wait.FromStamp(sn.longRoundEnd.Load()))))
 }
 
 var listenerKinds = []protocol.ListenerKind{protocol.BrokerListener, protocol.ControllerListener}

@@ -254,7 +254,7 @@ func (s *serverRun) shutDownOne() {
 		w.failf("invariant 30: node %d has not shut down after %v", n.id, patience)
 		return
 	}
-	w.drive(100*time.Millisecond, nil)
+	w.drive(longRoundTime+time.Second, nil) // The last round of turns ends.
 	if leak := s.nodes[n.id].Load().leak(); leak != "" {
 		w.failf("node %d has shut down, and %s", n.id, leak)
 	}
