@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"context"
 	"fmt"
 	"net"
 	"net/netip"
@@ -10,15 +9,12 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/klamm/klamm/internal/base/turns"
-	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 )
 
 // The budgets of protocol/server are not exported, and an accessor would be permanent. So the driver reads them by
-// reflection, while all goroutines rest. A renamed field makes it panic.
+// reflection, under their own locks. A renamed field makes it panic.
 
 // budgetUse is the state of one budget of a server.Memory.
 type budgetUse struct {
@@ -40,12 +36,8 @@ func budgetsIn(name string, v reflect.Value) (all []budgetUse) {
 			return nil
 		}
 		v = v.Elem()
-		if used := v.FieldByName("used"); used.IsValid() {
-			use := budgetUse{name: name, size: v.FieldByName("size").Int(), used: integer(used)}
-			if holders := v.FieldByName("holders"); holders.IsValid() {
-				use.holders, use.waiters = holders.Len(), v.FieldByName("queue").Len()
-			}
-			all = append(all, use)
+		if v.FieldByName("size").IsValid() {
+			all = append(all, useOf(name, v))
 		}
 		for i := range v.NumField() {
 			all = append(all, budgetsIn(v.Type().Field(i).Name, v.Field(i))...)
@@ -54,16 +46,39 @@ func budgetsIn(name string, v reflect.Value) (all []budgetUse) {
 	return all
 }
 
-// integer reads an int64 or an atomic.Int64.
-func integer(v reflect.Value) int64 {
-	if v.Kind() == reflect.Struct {
-		v = v.FieldByName("v")
+func useOf(name string, budget reflect.Value) budgetUse {
+	use := budgetUse{name: name, size: budget.FieldByName("size").Int()}
+	if !budget.FieldByName("mu").IsValid() {
+		use.used = fieldOf[atomic.Int64](budget, "used").Load()
+		return use
 	}
-	return v.Int()
+	defer lock(budget)()
+	use.used, use.holders, use.waiters = budget.FieldByName("used").Int(), budget.FieldByName("holders").Len(), budget.FieldByName("queue").Len()
+	return use
 }
 
-func fieldOf[T any](pointer *T, name string) reflect.Value {
-	return reflect.ValueOf(pointer).Elem().FieldByName(name)
+func structOf[T any](pointer *T) reflect.Value { return reflect.ValueOf(pointer).Elem() }
+
+// fieldOf returns the address of an unexported field.
+func fieldOf[T any](owner reflect.Value, name string) *T {
+	field := owner.FieldByName(name)
+	return reflect.NewAt(field.Type(), field.Addr().UnsafePointer()).Interface().(*T)
+}
+
+func lock(owner reflect.Value) (unlock func()) {
+	mu := fieldOf[sync.Mutex](owner, "mu")
+	mu.Lock()
+	return mu.Unlock
+}
+
+// countConnections returns the number of open connections, and the sum of their counts by address.
+func countConnections(connections *server.Connections) (open, byIP int) {
+	v := structOf(connections)
+	defer lock(v)()
+	for _, count := range *fieldOf[map[string]int](v, "byIP") {
+		byIP += count
+	}
+	return v.FieldByName("open").Len(), byIP
 }
 
 func (sn *serverNode) budgets() (all []budgetUse) {
@@ -85,7 +100,7 @@ func (sn *serverNode) sampleBudgets() {
 		}
 	}
 	for _, kind := range listenerKinds {
-		if open := fieldOf(sn.connections[kind], "open").Len(); s.limits.capacity > 0 && open > s.limits.capacity {
+		if open, _ := countConnections(sn.connections[kind]); s.limits.capacity > 0 && open > s.limits.capacity {
 			s.w.failf("node %d has %d connections, and its capacity is %d", id, open, s.limits.capacity)
 		}
 	}
@@ -104,7 +119,7 @@ func (sn *serverNode) leak() string {
 	if backlog := sn.shared.Turns.Backlog(); backlog != (turns.Backlog{}) {
 		return fmt.Sprintf("the turns have the backlog %+v", backlog)
 	}
-	if resuming := integer(fieldOf(sn.shared.Turns, "resuming")); resuming != 0 {
+	if resuming := fieldOf[atomic.Int64](structOf(sn.shared.Turns), "resuming").Load(); resuming != 0 {
 		return fmt.Sprintf("%d admitted turns have not resumed", resuming)
 	}
 	if leak := sn.leakedConnections(); leak != "" {
@@ -124,12 +139,10 @@ func (sn *serverNode) leakedConnections() string {
 	}
 	var open, byListener, byIP int
 	for _, connections := range sn.connections {
-		open += fieldOf(connections, "open").Len()
+		openHere, byIPHere := countConnections(connections)
+		open, byIP = open+openHere, byIP+byIPHere
 		for _, count := range connections.ByListener() {
 			byListener += count
-		}
-		for _, count := range fieldOf(connections, "byIP").Seq2() {
-			byIP += int(count.Int())
 		}
 	}
 	if want := len(sockets); open != want || byListener != want || byIP != want {
@@ -161,121 +174,3 @@ func (sn *serverNode) checkMetrics() {
 
 func ipOf(addr net.Addr) netip.Addr { return addr.(*net.TCPAddr).AddrPort().Addr().Unmap() }
 func portOf(addr net.Addr) int      { return addr.(*net.TCPAddr).Port }
-
-// handlerMonitor checks what a server promises to its handlers.
-type handlerMonitor struct {
-	w *world
-	// regions counts the file regions that the server has yet to release.
-	regions atomic.Int64
-	// produced counts the Produce requests.
-	produced atomic.Uint64
-
-	mu sync.Mutex
-	// waits counts each connection's responses whose Wait has not returned. It has no zeros.
-	waits map[*server.Conn]int
-	// onListener has any connection of each listener, which leads to its server.
-	onListener map[string]*server.Conn
-}
-
-func (m *handlerMonitor) watch(apis []server.API) []server.API {
-	watched := slices.Clone(apis)
-	for i, api := range apis {
-		if api.Access == nil {
-			continue // server.New refuses it.
-		}
-		watched[i].Access = func(ctx context.Context, req *server.Request, handle server.Handler) server.Answer {
-			m.checkStart(req, api.RunsAhead)
-			return m.follow(req.Conn, api.Access(ctx, req, handle))
-		}
-	}
-	return watched
-}
-
-func (m *handlerMonitor) checkStart(req *server.Request, runsAhead bool) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	c, name := req.Conn, kmsg.NameForKey(req.Key)
-	m.onListener[c.Listener] = c
-	if req.Key == protocol.KeyProduce {
-		m.produced.Add(1)
-	}
-	switch {
-	case req.ClientID == forbidden:
-		m.w.failf("invariant 13: %s from %s reaches its handler, although its connection must have ended", name, c.RemoteAddr)
-	case c.Listener == secureListener && c.Principal == server.Anonymous && req.Key != protocol.KeyAPIVersions:
-		m.w.failf("invariant 13: %s from %s reaches its handler before the login", name, c.RemoteAddr)
-	case !runsAhead && m.waits[c] > 0:
-		m.w.failf("%s from %s is handled out of order, while %d earlier responses wait", name, c.RemoteAddr, m.waits[c])
-	case m.waits[c] > m.w.net.servers.limits.maxUnanswered+1: // The writer has taken one from the queue.
-		m.w.failf("%s from %s is handled while %d responses wait", name, c.RemoteAddr, m.waits[c])
-	}
-}
-
-// follow counts the Wait and the regions of a response until the server has finished with them.
-func (m *handlerMonitor) follow(c *server.Conn, a server.Answer) server.Answer {
-	for i, part := range a.Parts {
-		if part.Region != nil {
-			m.regions.Add(1)
-			a.Parts[i].Region = &watchedRegion{Region: part.Region, monitor: m}
-		}
-	}
-	if complete := a.Wait; complete != nil {
-		m.addWait(c, 1)
-		a.Wait = func(ctx context.Context) server.Answer {
-			defer m.addWait(c, -1)
-			return m.follow(c, complete(ctx))
-		}
-	}
-	return a
-}
-
-func (m *handlerMonitor) addWait(c *server.Conn, delta int) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.waits[c] += delta; m.waits[c] == 0 {
-		delete(m.waits, c)
-	}
-}
-
-func (m *handlerMonitor) leak() string {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if regions := m.regions.Load(); regions != 0 {
-		return fmt.Sprintf("%d file regions are not released", regions)
-	}
-	for c, waits := range m.waits {
-		if integer(fieldOf(c, "graceEnd")) != 0 { // The fetches of other nodes wait on open connections.
-			return fmt.Sprintf("%d responses for %s were never completed", waits, c.RemoteAddr)
-		}
-	}
-	for listener, c := range m.onListener {
-		for key, slots := range fieldOf(c, "server").Elem().FieldByName("listings").Seq2() {
-			if slots.Len() > 0 {
-				return fmt.Sprintf("%d listings of %s on %s have not ended", slots.Len(), kmsg.NameForKey(int16(key.Int())), listener)
-			}
-		}
-	}
-	return ""
-}
-
-type watchedRegion struct {
-	server.Region
-	monitor    *handlerMonitor
-	isReleased atomic.Bool
-}
-
-func (r *watchedRegion) ReadAt(p []byte, off int64) (int, error) {
-	if r.isReleased.Load() {
-		r.monitor.w.failf("the server reads a file region that it has released")
-	}
-	return r.Region.ReadAt(p, off)
-}
-
-func (r *watchedRegion) Release() {
-	if r.isReleased.Swap(true) {
-		r.monitor.w.failf("the server releases a file region twice")
-		return
-	}
-	r.monitor.regions.Add(-1)
-	r.Region.Release()
-}
