@@ -130,3 +130,29 @@ func TestResetLosesBytesInFlight(t *testing.T) {
 		}
 	})
 }
+
+func TestCloseShowsBehindUnreadBytes(t *testing.T) {
+	withPair(t, func(t *testing.T, p pair) {
+		write(t, p.dialed, "unread")
+		check.NoError(t, p.dialed.Close())
+		accepted := p.accepted.(*Conn)
+		if accepted.PeerHasClosed() {
+			t.Error("the close shows before it has arrived")
+		}
+		if time.Sleep(delay); !accepted.PeerHasClosed() {
+			t.Error("the close does not show after it has arrived")
+		}
+		expectRead(t, accepted, "unread", nil)
+	})
+}
+
+func TestConcurrentWritesWaitWithoutStoppingTheClock(t *testing.T) {
+	withPair(t, func(t *testing.T, p pair) {
+		const first, second = "more than a buffer, ", "and as much again"
+		for _, text := range []string{first, second} {
+			go write(t, p.dialed, text)
+			synctest.Wait()
+		}
+		expectRead(t, p.accepted, first+second, os.ErrDeadlineExceeded)
+	})
+}
