@@ -123,7 +123,7 @@ soak-%:
 
 sim: ## 10,000 seeds of the simulated cluster, all pairs of faults, and the mutations that they must catch
 	@$(MAKE) --no-print-directory soak SEEDS=$(or $(SEEDS),10000) \
-	  PARTS='sim-1 sim-pairs sim-tiered sim-backup sim-mirror sim-balancer sim-outages sim-remedies mutations'
+	  PARTS='sim-1 sim-pairs sim-tiered sim-backup sim-mirror sim-balancer sim-outages sim-remedies sim-raft sim-server mutations'
 
 nemesis: build ## fault injection under load; SCENARIO=all, or names, numbers and ranges
 	KLAMM_SOAK=1 $(INTEGRATION) -v -timeout 2h ./integration/nemesis -scenario $(SCENARIO)

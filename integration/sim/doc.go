@@ -14,8 +14,8 @@
 // A broker is what broker/role builds from a server.properties (settings_test.go), on a
 // host.Platform of the simulation (broker_test.go). The controller and the metadata replay are
 // production code too, and all exchange encoded requests. Raft is raftlog/memlog, the disk is
-// storage/vfs.Mem, and the network is simulated. So raftlog, Bolt, the listeners, quotas and ACLs
-// are not tested here. All nodes share the clock of testing/synctest.
+// storage/vfs.Mem, and the network is simulated. Only two kinds of seed, which are described last, run
+// raftlog and the listeners. All nodes share the clock of testing/synctest.
 //
 // The driver takes one event, waits until all goroutines block, and draws the delays of the messages that they have
 // sent. A busy loop panics with all stacks, once the run has allocated 4 GiB or a step has taken a minute of CPU time.
@@ -226,6 +226,19 @@
 //     then replace a leader that stops, dies, receives nothing, or whose disk hangs or fails.
 //
 // A voter is wiped only after all founders have had metadata, because an empty majority may found a new quorum.
+//
+// # Servers and clients
+//
+// In the seeds from 9,000,000,000 on (TestServer), three combined nodes open real listeners on
+// integration/internal/simnet, with small limits, turns, SASL/PLAIN, an authorizer, a quota and sometimes TLS.
+// Brokers replicate and send heartbeats with protocol/client. Each fault is a client: it sends invalid,
+// unauthorized or half-sent requests, reads slowly or never, floods, reconnects, or is reset at any byte.
+//
+// Responses must arrive in order and match their requests. A well-behaved client may lose its connection only
+// to a documented limit that the test has reached (invariant 13). No broker may be fenced or leave an ISR, even
+// if a round of turns outlasts its session (invariant 30). Afterwards all memory, connection counts, turns,
+// listings and file regions must be released, and a new client must be served. A node then shuts down among its
+// clients. A round of turns takes a fixed time, because the real pacer measures the process's CPU time.
 //
 // Start reading at driver_test.go and world.run, then faults_test.go, check_test.go, records_test.go,
 // groups_test.go, team_test.go, ledger_test.go and script_test.go.

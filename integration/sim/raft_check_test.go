@@ -95,6 +95,9 @@ func (k *raftChecks) stored(n *raftNode, e raftstore.Entry) {
 			k.raft[replacedEntries]++
 		}
 	}
+	if e.IsProposal && n.isImpostor() {
+		k.c.failf("node %d gets entry %d in the name of its earlier disk", n.id, e.Index)
+	}
 	b := batch.Batch(e.Data)
 	if !e.IsProposal || uint64(b.LeaderEpoch()) != e.Term {
 		return

@@ -52,6 +52,9 @@ func (n *raftNode) install(kind formatKind) {
 	n.c.after(n.c.between(0, 2*time.Second), n.start)
 }
 
+// isImpostor reports whether a new disk has the directory ID, and so the server ID, of the voter that it has replaced.
+func (n *raftNode) isImpostor() bool { return n.disks > 1 && n.directory == directoryID(n.id, 1) }
+
 func directoryID(id protocol.NodeID, disk int) protocol.UUID {
 	return protocol.UUID{0: 0xd1, 1: byte(id), 2: byte(disk), 15: 1}
 }

@@ -182,9 +182,6 @@ func (n *raftNode) cutPower(rng *rand.Rand) {
 }
 
 func (n *raftNode) end(l *raftLife, what string, remains func(*vfs.Mem) *vfs.Mem) {
-	if !l.isAlive() {
-		return // It has ended while this goroutine waited for the network's lock.
-	}
 	defer n.c.interruptions.suspend()()
 	n.c.tracef("%s", what)
 	n.life, n.fs = nil, remains(n.fs)

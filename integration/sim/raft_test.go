@@ -17,9 +17,6 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// firstRaftSeed selects the seeds that run the real quorum members.
-const firstRaftSeed = 8_000_000_000
-
 // raftEvent is something that the seeds with the real Raft must achieve.
 type raftEvent string
 
@@ -70,8 +67,6 @@ type raftMix struct {
 	hasBusyOperator  bool
 	meanWriteSpacing time.Duration
 }
-
-func oneOf[T any](rng *rand.Rand, values ...T) T { return values[rng.IntN(len(values))] }
 
 func newRaftMix(rng *rand.Rand) raftMix {
 	m := raftMix{

@@ -46,6 +46,9 @@ const firstSickSeed = 6_000_000_000
 // firstRemedySeed selects the seeds that check evictions against the order of priorities.
 const firstRemedySeed = 7_000_000_000
 
+// firstRaftSeed selects the seeds that run the real quorum members.
+const firstRaftSeed = 8_000_000_000
+
 // firstServerSeed selects the seeds that run protocol/server and protocol/client.
 const firstServerSeed = 9_000_000_000
 
@@ -55,12 +58,12 @@ func simulate(d *driver, seed uint64) {
 	switch {
 	case seed >= firstServerSeed:
 		newServerRun(d, seed).run()
+	case seed >= firstRaftSeed:
+		newRaftCluster(d, seed).run()
 	case seed >= firstMirrorSeed && seed < firstBalancerSeed:
 		newMirror(d, seed).run()
 	case seed >= firstOutageSeed && seed < firstSickSeed:
 		newOutages(d, seed).run()
-	case seed >= firstRaftSeed && seed < firstRaftSeed+1_000_000_000:
-		newRaftCluster(d, seed).run()
 	case seed >= firstRemedySeed:
 		newRemedies(d, seed).run()
 	default:

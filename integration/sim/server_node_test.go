@@ -73,8 +73,6 @@ type serverLimits struct {
 	hasTLS                         bool
 }
 
-func oneOf[T any](rng *rand.Rand, choices ...T) T { return choices[rng.IntN(len(choices))] }
-
 func drawServerLimits(rng *rand.Rand) serverLimits {
 	return serverLimits{
 		socketBytes:          oneOf(rng, 16<<10, 64<<10, 256<<10),

@@ -247,6 +247,8 @@ func (w *world) controllers() []*node {
 	return slices.DeleteFunc(slices.Clone(w.nodes), func(n *node) bool { return !n.controller })
 }
 
+func oneOf[T any](rng *rand.Rand, choices ...T) T { return choices[rng.IntN(len(choices))] }
+
 // pick draws a name by weights.
 func pick(rng *rand.Rand, weights map[string]int) string {
 	names := make([]string, 0, len(weights))

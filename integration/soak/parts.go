@@ -93,6 +93,18 @@ var parts = []part{
 		steps:   simulation("^TestRemedies", 200),
 	},
 	{
+		name:    "sim-raft",
+		purpose: "Seeds that run the real quorum members, while an operator wipes, adds and removes voters",
+		covers:  "raftlog, internal/node/quorum, metadata/replay, metadata/follower, metadata/snapshot, voters in controller",
+		steps:   simulation("^TestRaft$", 500),
+	},
+	{
+		name:    "sim-server",
+		purpose: "Seeds that run the real listeners and client, with small limits and bad clients",
+		covers:  "protocol/server, protocol/client, internal/base/turns",
+		steps:   simulation("^TestServer$", 500),
+	},
+	{
 		name:    "mutations",
 		purpose: "Deliberate bugs that tests must catch",
 		covers:  "the checks in integration/sim",
