@@ -66,8 +66,8 @@ type Config struct {
 	// (4096, or half an hour of an idle cluster's NoOpRecords). A restart replays up to this many.
 	// A lower value starts faster and writes more.
 	SnapshotEntries uint64
-	// TrailingEntries is the number of entries that stay in the log after a snapshot covers them (10240). A
-	// restarted follower catches up from them, and a follower that is further behind gets the snapshot.
+	// TrailingEntries is the number of entries that stay in the log after a snapshot covers them (10240, and
+	// at least 18). A restarted follower catches up from them, and a follower that is further behind gets the snapshot.
 	TrailingEntries uint64
 	// SeedEpoch is the lowest controller epoch of a new log. It is the epoch of the Kafka quorum
 	// whose metadata is taken over.
@@ -102,6 +102,10 @@ type Config struct {
 // trailingEntries is the default of Config.TrailingEntries.
 const trailingEntries = 10240
 
+// minTrailingEntries lets a follower compare an append that the leader repeats, and the two entries before it. The
+// library rejects an append whose predecessor it has trimmed, and would get an older snapshot than its own.
+const minTrailingEntries = appendEntriesMax + 2
+
 // rpcTimeout bounds a small RPC; progress.go extends it for large ones. After a paused peer
 // resumes, its replication goroutine can stay blocked for this long.
 const rpcTimeout = 2 * time.Second
@@ -129,6 +133,7 @@ func (c *Config) setDefaults() {
 	if c.TrailingEntries == 0 {
 		c.TrailingEntries = trailingEntries
 	}
+	c.TrailingEntries = max(c.TrailingEntries, minTrailingEntries)
 	if c.rankPause == 0 {
 		c.rankPause = rankPause
 	}

@@ -195,6 +195,20 @@ func TestFailedWriteStops(t *testing.T) {
 	}
 }
 
+func TestSnapshotThatIsOlderThanTheLogRestartsRaft(t *testing.T) {
+	db := newFakeDB()
+	if err := db.StoreLogs([]*raft.Log{{Index: 10, Term: 1}, {Index: 11, Term: 1}}); err != nil {
+		t.Fatal(err)
+	}
+	logs := newLogStore(db, time.Minute, newFailure())
+	for index, want := range map[uint64]bool{8: true, 9: false, 10: false} {
+		restart, err := logs.installed(SnapshotMeta{Index: index, Term: 1})
+		if last, _ := db.LastIndex(); restart != want || err != nil || last != 11 {
+			t.Errorf("snapshot at %d: restart %t, %v, and the log ends at %d", index, restart, err, last)
+		}
+	}
+}
+
 func TestHangingWriteStops(t *testing.T) {
 	const want = 20 * time.Second
 	for _, inTheWay := range []bool{true, false} {

@@ -73,14 +73,19 @@ func (s *logStore) staleRanges(snap SnapshotMeta) ([][2]uint64, error) {
 
 // installed repairs the log while Raft's main loop waits for a received snapshot to be
 // restored. The library caches the position of its last entry, and prefers it to the
-// snapshot's unless it is lower: in that case Raft must restart.
+// snapshot's unless it is lower: in that case Raft must restart. It must also restart after
+// a delayed snapshot that is older than the log, or it would look for the entries in between.
 func (s *logStore) installed(snap SnapshotMeta) (restart bool, err error) {
 	before, err := s.db.LastIndex()
 	if err != nil {
 		return false, fmt.Errorf("raft store: read the last index: %w", err)
 	}
+	first, err := s.db.FirstIndex()
+	if err != nil {
+		return false, fmt.Errorf("raft store: read the first index: %w", err)
+	}
 	repaired, err := s.alignWith(snap)
-	return repaired && before >= snap.Index, err
+	return (repaired && before >= snap.Index) || first > snap.Index+1, err
 }
 
 // baseEntry returns a stand-in for the snapshot's last entry if the log starts right

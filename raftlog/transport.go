@@ -192,13 +192,15 @@ func (t *transport) requireMembership(cmd any) error {
 // vouchFor lets a candidate pass for a voter if its log is ahead of this node's, which may lack its promotion. The library
 // would refuse the vote. If the other voters' logs are behind too, a majority could then never elect a leader. The library
 // looks up the header's ID, but records the vote for the header's address.
+//
+// A node without entries vouches for nobody. It may have been wiped, and a new voter cannot know that.
 func (t *transport) vouchFor(candidate *raft.RPCHeader, lastIndex, lastTerm uint64) {
 	r := t.raft.Load()
 	if r == nil || t.isVoter(raft.ServerID(candidate.ID)) {
 		return
 	}
 	index, term := lastEntry(r)
-	if cmp.Or(cmp.Compare(lastTerm, term), cmp.Compare(lastIndex, index)) <= 0 {
+	if index <= membershipIndex || cmp.Or(cmp.Compare(lastTerm, term), cmp.Compare(lastIndex, index)) <= 0 {
 		return
 	}
 	for _, member := range r.GetConfiguration().Configuration().Servers {
