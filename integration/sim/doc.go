@@ -221,6 +221,7 @@
 //   - No two stores hold different entries with the same index and term.
 //   - A published batch is on the disks of a majority, with the term of its decision (invariants 9 and 11).
 //   - Images at the same offset are equal (invariant 8), and no acknowledged change is lost.
+//   - A leader refuses a wiped voter to whose earlier disk it has replicated.
 //   - A node exits only if the test has given it a reason.
 //   - After the faults the quorum returns, the operator's procedure ends, and all nodes catch up. The other voters must
 //     then replace a leader that stops, dies, receives nothing, or whose disk hangs or fails.

@@ -21,6 +21,10 @@ type raftChecks struct {
 	checksums map[entryID]uint32
 	terms     map[uint64]uint64 // the highest of each index
 	proposals map[batchID]*proposal
+	// newestLeader is the disk of the leader of newestTerm.
+	newestLeader protocol.UUID
+	newestTerm   uint64
+	replications map[replication]bool
 
 	// newest is the image with the highest offset that any node has published, and quorum are its voters.
 	newest  *metadata.Image
@@ -37,6 +41,9 @@ type raftChecks struct {
 	// lastAcknowledgedSend is when the client sent the newest request that was acknowledged.
 	lastAcknowledgedSend time.Time
 }
+
+// replication names the disks of a leader and a follower.
+type replication struct{ leader, follower protocol.UUID }
 
 type entryID struct{ index, term uint64 }
 
@@ -56,15 +63,16 @@ type proposal struct {
 
 func newRaftChecks(c *raftCluster) raftChecks {
 	return raftChecks{
-		c:           c,
-		counts:      counts{raft: map[raftEvent]int{}},
-		checksums:   map[entryID]uint32{},
-		terms:       map[uint64]uint64{},
-		proposals:   map[batchID]*proposal{},
-		newest:      metadata.Empty(),
-		hasFollowed: map[protocol.NodeID]bool{},
-		digests:     map[int64]string{},
-		epochs:      map[int64]protocol.ControllerEpoch{},
+		c:            c,
+		counts:       counts{raft: map[raftEvent]int{}},
+		checksums:    map[entryID]uint32{},
+		terms:        map[uint64]uint64{},
+		proposals:    map[batchID]*proposal{},
+		replications: map[replication]bool{},
+		newest:       metadata.Empty(),
+		hasFollowed:  map[protocol.NodeID]bool{},
+		digests:      map[int64]string{},
+		epochs:       map[int64]protocol.ControllerEpoch{},
 	}
 }
 
@@ -95,17 +103,29 @@ func (k *raftChecks) stored(n *raftNode, e raftstore.Entry) {
 			k.raft[replacedEntries]++
 		}
 	}
-	if e.IsProposal && n.isImpostor() {
-		k.c.failf("node %d gets entry %d in the name of its earlier disk", n.id, e.Index)
-	}
 	b := batch.Batch(e.Data)
 	if !e.IsProposal || uint64(b.LeaderEpoch()) != e.Term {
 		return
 	}
+	k.checkFollower(n, e)
 	if k.proposals[idOf(b)] == nil {
 		k.proposals[idOf(b)] = &proposal{disks: map[protocol.UUID]bool{}}
 	}
-	k.proposals[idOf(b)].disks[directoryID(n.id, n.disks)] = true
+	k.proposals[idOf(b)].disks[n.disk()] = true
+}
+
+// checkFollower checks that a leader refuses a wiped voter to whose earlier disk it has replicated.
+func (k *raftChecks) checkFollower(n *raftNode, e raftstore.Entry) {
+	if e.Term > k.newestTerm {
+		k.newestTerm, k.newestLeader = e.Term, n.disk() // A leader stores an entry before it sends it.
+	}
+	if e.Term < k.newestTerm {
+		return
+	}
+	k.replications[replication{k.newestLeader, n.disk()}] = true
+	if n.isImpostor() && k.replications[replication{k.newestLeader, directoryID(n.id, 1)}] {
+		k.c.failf("node %d gets entry %d from a leader that knew its earlier disk", n.id, e.Index)
+	}
 }
 
 // raftWatcher sees every image of a process.

@@ -55,6 +55,9 @@ func (n *raftNode) install(kind formatKind) {
 // isImpostor reports whether a new disk has the directory ID, and so the server ID, of the voter that it has replaced.
 func (n *raftNode) isImpostor() bool { return n.disks > 1 && n.directory == directoryID(n.id, 1) }
 
+// disk identifies the node's present disk, also if that has the directory ID of an earlier disk.
+func (n *raftNode) disk() protocol.UUID { return directoryID(n.id, n.disks) }
+
 func directoryID(id protocol.NodeID, disk int) protocol.UUID {
 	return protocol.UUID{0: 0xd1, 1: byte(id), 2: byte(disk), 15: 1}
 }

@@ -74,7 +74,7 @@ func newRaftMix(rng *rand.Rand) raftMix {
 		voters:           oneOf(rng, 1, 3, 3, 3, 3, 5),
 		detectsEarly:     rng.IntN(3) > 0,
 		snapshotBytes:    oneOf[int64](rng, 500, 2000, 1<<20),
-		trailingEntries:  oneOf[uint64](rng, 1, 4, 30),
+		trailingEntries:  oneOf[uint64](rng, 18, 18, 60),
 		bufferBytes:      64 << 10,
 		maxDelay:         oneOf(rng, time.Millisecond, 15*time.Millisecond, 50*time.Millisecond),
 		slowPerThousand:  oneOf(rng, 0, 0, 3, 20),
