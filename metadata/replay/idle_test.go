@@ -50,6 +50,28 @@ func TestSecondSnapshotOfAnEpochKeepsNoCopy(t *testing.T) {
 	}
 }
 
+func TestLogIsNotTrimmedWhileItIsCopied(t *testing.T) {
+	w := newWorld(t)
+	cfg := w.log.Config()
+	cfg.RetentionBytes = 0
+	w.log.SetConfig(cfg)
+	w.commit("topic a 1")
+	if err := errors.Join(w.log.Roll(), w.takeSnapshot(1)); err != nil {
+		t.Fatal(err)
+	}
+	w.commit("topic b 2")
+	w.r.cfg.Keep = new(KeepFunc(func(string) error {
+		w.r.trim()
+		return nil
+	}))
+	if err := w.r.keep("a test"); err != nil || w.log.LogStartOffset() != 0 {
+		t.Errorf("after the copy, the log starts at %d, %v", w.log.LogStartOffset(), err)
+	}
+	if w.r.trim(); w.log.LogStartOffset() != 1 {
+		t.Errorf("after a later trim, the log starts at %d", w.log.LogStartOffset())
+	}
+}
+
 // idleWorld has a log whose last change is at offset 2, followed by three NoOpRecords.
 func idleWorld(t *testing.T) *world {
 	w := newWorld(t)

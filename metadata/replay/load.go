@@ -53,6 +53,8 @@ func (r *Replayer) keep(reason string) error {
 	if r.cfg.Keep == nil {
 		return nil
 	}
+	r.segmentsMu.Lock()
+	defer r.segmentsMu.Unlock()
 	return (*r.cfg.Keep)(reason)
 }
 

@@ -152,6 +152,10 @@ func (r *Replayer) newestSnapshot() (vfs.Info, error) {
 // trim deletes the segments that no restart needs, as far as the log's retention allows. A failure
 // takes the log offline, which the next append reports.
 func (r *Replayer) trim() {
+	if !r.segmentsMu.TryLock() {
+		return // The log is being copied, and will then be emptied.
+	}
+	defer r.segmentsMu.Unlock()
 	ids, err := snapshot.RestartCheckpoints(r.cfg.FS, r.cfg.Dir)
 	if err != nil || len(ids) == 0 {
 		if err != nil {

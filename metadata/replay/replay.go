@@ -64,6 +64,9 @@ type Replayer struct {
 
 	grown wait.Broadcast // notified when the log has grown
 
+	// segmentsMu keeps trim from deleting a segment while Config.Keep copies the log.
+	segmentsMu sync.Mutex
+
 	// applyMu serializes the log's writers and snapshots. A controller has two writers: Raft, and
 	// the follower while the node is not a member.
 	applyMu sync.Mutex
