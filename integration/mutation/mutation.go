@@ -12,6 +12,15 @@
 //
 // `make test` checks that every mutation still applies. The soak part mutations
 // runs the tests that must catch them.
+//
+// The package also draws random one-line mutants, and measures how many of them
+// the tests of the mutated packages catch:
+//
+//	go test ./integration/mutation -v -timeout=0 -run RandomMutants -mutants=100 -seed=7
+//	go test ./integration/mutation -v -run RandomMutants -mutant=storage/log.go:120:9:negate
+//
+// mutant.go has the operators and says what is never mutated. trial.go says which
+// tests run, and when a mutant counts as caught.
 package mutation
 
 import (
@@ -30,11 +39,11 @@ import (
 type Mutation struct {
 	name, description string
 	file, old, new    string
-	checks            []check
+	checks            []requiredFailure
 }
 
-// check is a test run that must fail with the mutation.
-type check struct {
+// requiredFailure is a test run that must fail with the mutation.
+type requiredFailure struct {
 	args    []string
 	failure *regexp.Regexp
 }
@@ -58,7 +67,7 @@ func Load(t *testing.T, name string) Mutation {
 			m.new = text
 		case "caught by":
 			args, failure, _ := strings.Cut(text, "\n")
-			m.checks = append(m.checks, check{strings.Fields(args), regexp.MustCompile(failure)})
+			m.checks = append(m.checks, requiredFailure{strings.Fields(args), regexp.MustCompile(failure)})
 		default:
 			t.Fatalf("mutation %s: unknown section %q", name, section.Name)
 		}
@@ -77,6 +86,12 @@ func (m Mutation) Overlay(t *testing.T) string {
 	if n := strings.Count(string(source), m.old); n != 1 {
 		t.Fatalf("mutation %s: %q occurs %d times in %s, expected once", m.name, m.old, n, m.file)
 	}
+	return overlayFlag(t, file, strings.Replace(string(source), m.old, m.new, 1))
+}
+
+// overlayFlag returns the flag that makes the go command compile the given source in place of a file.
+func overlayFlag(t *testing.T, file, source string) string {
+	t.Helper()
 	write := func(name string, content []byte) string {
 		path := filepath.Join(t.TempDir(), name)
 		if err := os.WriteFile(path, content, 0o644); err != nil {
@@ -84,7 +99,7 @@ func (m Mutation) Overlay(t *testing.T) string {
 		}
 		return path
 	}
-	mutated := write("mutated.go", []byte(strings.Replace(string(source), m.old, m.new, 1)))
+	mutated := write("mutated.go", []byte(source))
 	overlay, err := json.Marshal(map[string]map[string]string{"Replace": {file: mutated}})
 	if err != nil {
 		t.Fatal(err)

@@ -18,7 +18,7 @@ var catch = flag.Bool("catch", false, "run the tests that must catch each mutati
 var seedLine = regexp.MustCompile(`(?m)^scripts/sim (-\S+ )*\d+  # writes `)
 
 // command returns the go test that must fail. The simulation runs on its exact runtime, until its first failure.
-func (c check) command(t *testing.T, overlay string) *exec.Cmd {
+func (c requiredFailure) command(t *testing.T, overlay string) *exec.Cmd {
 	words := []string{"go", "test", overlay, "-vet=off", "-timeout=30m"}
 	if c.args[0] == "./integration/sim" {
 		words = []string{checkout.Path(t, "scripts", "sim"), "test", overlay, "-timeout=30m", "-failfast"}
