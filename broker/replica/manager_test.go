@@ -26,10 +26,14 @@ type node struct {
 	manager *Manager
 	image   *metadata.Image
 	configs []string // the topics whose configuration was resolved
+	// configure changes the manager's configuration at each start.
+	configure func(*Config)
 }
 
-func newNode(t *testing.T) *node {
-	n := &node{t: t, fs: vfs.NewMem(), image: metadata.Empty()}
+func newNode(t *testing.T) *node { return newNodeWith(t, func(*Config) {}) }
+
+func newNodeWith(t *testing.T, configure func(*Config)) *node {
+	n := &node{t: t, fs: vfs.NewMem(), image: metadata.Empty(), configure: configure}
 	meta := storage.MetaProperties{ClusterID: "c", NodeID: 1, DirectoryID: protocol.UUID{9}}
 	if err := storage.Format(n.fs, "/data", meta, time.Unix(0, 0)); err != nil {
 		t.Fatal(err)
@@ -49,7 +53,7 @@ func (n *node) start() {
 	if err != nil {
 		n.t.Fatal(err)
 	}
-	n.manager = NewManager(Config{
+	cfg := Config{
 		Node: 1, Store: NewStore(n.store),
 		TopicConfig: func(img *metadata.Image, topic string) TopicConfig {
 			n.configs = append(n.configs, topic)
@@ -59,14 +63,23 @@ func (n *node) start() {
 			}
 			return c
 		},
-	}, zerolog.Nop())
+	}
+	n.configure(&cfg)
+	n.manager = NewManager(cfg, zerolog.Nop())
 }
 
 // restart shuts down cleanly, starts, and applies the whole image as one delta.
 func (n *node) restart(img *metadata.Image) {
 	n.t.Helper()
+	n.shutDown(1)
+	n.startWith(img)
+}
+
+// shutDown closes the directory cleanly, under a broker epoch.
+func (n *node) shutDown(epoch protocol.BrokerEpoch) {
+	n.t.Helper()
 	n.manager.SaveBacklogs()
-	if err := n.store.Close(1, n.manager.HighWatermarks()); err != nil {
+	if err := n.store.Close(epoch, n.manager.HighWatermarks()); err != nil {
 		n.t.Fatal(err)
 	}
 	for _, d := range n.store.Dirs() {
@@ -74,6 +87,11 @@ func (n *node) restart(img *metadata.Image) {
 			n.t.Fatal(err)
 		}
 	}
+}
+
+// startWith starts, and applies the whole image as one delta.
+func (n *node) startWith(img *metadata.Image) {
+	n.t.Helper()
 	n.start()
 	n.image = metadata.Empty()
 	delta := imagetest.Delta(n.t, n.image, slices.Collect(img.Records())...)
