@@ -176,6 +176,12 @@ func (c *cluster) update(t *testing.T, d *datadriven.TestData) {
 	records, resp := UpdateFeatures(c.img, req, c.env)
 	c.apply(records)
 	c.result(fmt.Sprintf("%d results", len(resp.Results)), resp.ErrorCode, resp.ErrorMessage)
+	for _, r := range resp.Results {
+		fmt.Fprintf(&c.out, "  %s: %s\n", r.Feature, *r.ErrorMessage)
+	}
+	if resp.ErrorCode == 0 && RaisesKRaft(req, c.env) {
+		c.out.WriteString("the quorum becomes dynamic\n")
+	}
 }
 
 // quota takes one entity per line: type=name[,type=name] [key=value...] [-key...]. A type without a
@@ -259,15 +265,15 @@ func (c *cluster) scram(d *datadriven.TestData) {
 	}
 }
 
-// createACLs takes one ACL per line: TYPE NAME PATTERN PRINCIPAL OPERATION, with Kafka's numbers.
+// createACLs takes one ACL per line: TYPE NAME PATTERN PRINCIPAL OPERATION [HOST PERMISSION], with Kafka's numbers.
 func (c *cluster) createACLs(d *datadriven.TestData) {
 	req := kmsg.NewPtrCreateACLsRequest()
 	for line := range strings.Lines(d.Input) {
-		w := strings.Fields(line)
+		w := append(strings.Fields(line), "*", "3") // ALLOW
 		number := func(i int) int8 { n, _ := strconv.Atoi(w[i]); return int8(n) }
 		req.Creations = append(req.Creations, kmsg.CreateACLsRequestCreation{
 			ResourceType: kmsg.ACLResourceType(number(0)), ResourceName: strings.Trim(w[1], `"`), ResourcePatternType: kmsg.ACLResourcePatternType(number(2)),
-			Principal: w[3], Host: "*", Operation: kmsg.ACLOperation(number(4)), PermissionType: kmsg.ACLPermissionTypeAllow,
+			Principal: w[3], Host: strings.Trim(w[5], `"`), Operation: kmsg.ACLOperation(number(4)), PermissionType: kmsg.ACLPermissionType(number(6)),
 		})
 	}
 	records, resp := CreateACLs(c.img, req, c.env)

@@ -1,6 +1,7 @@
 package decide
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -78,6 +79,12 @@ func (c *cluster) run(t *testing.T, d *datadriven.TestData) string {
 		d.MaybeScanArgs(t, "direct", &c.env.Direct)
 		d.MaybeScanArgs(t, "delete", &c.env.DeleteTopics)
 		d.MaybeScanArgs(t, "at-a-time", &c.env.MaxPartitions)
+		if d.HasArg("static-voters") {
+			c.env.KRaftUpgrade = errors.New("A voter has no directory ID.")
+		}
+		if d.HasArg("dynamic-voters") {
+			c.env.KRaftVersion, c.env.KRaftUpgrade = 1, nil
+		}
 	case "bootstrap":
 		c.bootstrap(t, d)
 	case "start": // a new cluster with that many unfenced brokers

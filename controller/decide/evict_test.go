@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/cockroachdb/datadriven"
+
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/internal/cluster/staticconfig"
@@ -12,6 +14,17 @@ import (
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 )
+
+// evict evicts the broker id=N, which then stays evicted. With fence, it is silent.
+func (c *cluster) evict(t *testing.T, d *datadriven.TestData) {
+	var id protocol.NodeID
+	d.ScanArgs(t, "id", (*int32)(&id))
+	c.env.Evictions = func() liveness.Evictions { return liveness.Evictions{Evicted: []protocol.NodeID{id}} }
+	e := Evict(c.img, id, "evicted", d.HasArg("fence"), c.env)
+	c.apply(e.Records)
+	fmt.Fprintf(&c.out, "kept in %d, fenced %t\n", e.Kept, e.Fenced)
+	c.more(e.More)
+}
 
 // No default is stored, as without eligible leader replicas, and the controller's file has none either.
 func TestWhenAnEvictionLeavesASingleCopy(t *testing.T) {

@@ -26,6 +26,10 @@ func (c *cluster) replicas(t *testing.T, d *datadriven.TestData) {
 		c.reassign(d)
 	case "reassignments":
 		c.reassignments(d)
+	case "step":
+		c.steps(t, d)
+	case "evict":
+		c.evict(t, d)
 	case "rebalance", "elect-unclean":
 		most, task := 1000, Rebalance
 		d.MaybeScanArgs(t, "most", &most)
@@ -90,6 +94,12 @@ func (c *cluster) proposeISR(t *testing.T, d *datadriven.TestData) {
 				p.PartitionEpoch = int32(n)
 			case "recovery":
 				p.LeaderRecoveryState = int8(n)
+			case "begins", "acknowledged": // EPOCH@OFFSET of an unclean election
+				e := logreport.Election{Acknowledged: key == "acknowledged"}
+				if _, err := fmt.Sscanf(value, "%d@%d", &e.LeaderEpoch, &e.From); err != nil {
+					d.Fatalf(t, "%s: %v", word, err)
+				}
+				logreport.TagElections(&p.UnknownTags, []logreport.Election{e})
 			case "lost": // FROM-TO
 				var loss protocol.Loss
 				if _, err := fmt.Sscanf(value, "%d-%d", &loss.From, &loss.To); err != nil {

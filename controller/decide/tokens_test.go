@@ -73,3 +73,72 @@ func TestTokenIsRenewedUntilItExpires(t *testing.T) {
 		t.Errorf("removed %v; more: %t", records, more)
 	}
 }
+
+func TestNewTokenExpiresWithinItsLifetime(t *testing.T) {
+	for requestedMs, want := range map[int64][2]int64{-1: {110, 1010}, 50: {60, 60}, 500: {110, 510}, 5000: {110, 1010}} {
+		req := &kmsg.CreateDelegationTokenRequest{MaxLifetimeMillis: requestedMs}
+		token, err := CreateDelegationToken(withTokens(t, 14, 0), req, "User:a", TokenRequest{"User:a", 10}, tokenEnv)
+		if err != nil || token.TokenID == "" || [2]int64{token.ExpirationTimestampMs, token.MaxTimestampMs} != want {
+			t.Errorf("a lifetime of %d ms: got %+v, %v; want the expiry and the maximum %v", requestedMs, token, err, want)
+		}
+	}
+	req := &kmsg.CreateDelegationTokenRequest{Renewers: []kmsg.CreateDelegationTokenRequestRenewer{{PrincipalType: "Group"}}}
+	_, err := CreateDelegationToken(withTokens(t, 14, 0), req, "User:a", TokenRequest{}, tokenEnv)
+	if !errors.Is(err, protocol.ErrInvalidPrincipalType) {
+		t.Errorf("a group as a renewer: %v", err)
+	}
+}
+
+func TestTokensOfAllRequestersAreLimited(t *testing.T) {
+	for _, c := range []struct {
+		stored int
+		nowMs  int64
+		want   error
+	}{
+		{maxTokens - 1, 0, nil},
+		{maxTokens, 0, protocol.ErrPolicyViolation},
+		{maxTokens, 101, nil},
+		{2 * maxTokens, 101, protocol.ErrPolicyViolation},
+	} {
+		by := TokenRequest{"User:b", c.nowMs}
+		_, err := CreateDelegationToken(withTokens(t, 14, c.stored), &kmsg.CreateDelegationTokenRequest{}, "User:b", by, tokenEnv)
+		if !errors.Is(err, c.want) {
+			t.Errorf("%d tokens at %d ms: got %v, want %v", c.stored, c.nowMs, err, c.want)
+		}
+	}
+}
+
+func TestOnlyTheOwnerOfATokenChangesItsExpiry(t *testing.T) {
+	img, mac := withTokens(t, 14, 3), login.TokenHMAC("k", "1")
+	describe := func(records []record.Record, expiryMs int64, err error) string {
+		if err != nil {
+			return protocol.CodeOf(err).Error()
+		}
+		if removal, ok := records[0].(*record.RemoveDelegationToken); ok {
+			return fmt.Sprintf("%s removed at %d", removal.TokenID, expiryMs)
+		}
+		return fmt.Sprintf("%s expires at %d", records[0].(*record.DelegationToken).TokenID, expiryMs)
+	}
+	for _, c := range []struct {
+		mac              []byte
+		by               TokenRequest
+		periodMs         int64
+		expired, renewed string
+	}{
+		{mac, TokenRequest{"User:a", 10}, 20, "1 expires at 30", "1 expires at 30"},
+		{mac, TokenRequest{"User:a", 10}, 500, "1 expires at 150", "1 expires at 110"},
+		{mac, TokenRequest{"User:a", 10}, 0, "1 expires at 10", "1 expires at 110"},
+		{mac, TokenRequest{"User:a", 101}, -1, "1 removed at 101", "DELEGATION_TOKEN_EXPIRED"},
+		{mac, TokenRequest{"User:a", 101}, 20, "DELEGATION_TOKEN_EXPIRED", "DELEGATION_TOKEN_EXPIRED"},
+		{mac, TokenRequest{"User:b", 10}, -1, "DELEGATION_TOKEN_OWNER_MISMATCH", "DELEGATION_TOKEN_OWNER_MISMATCH"},
+		{[]byte("other"), TokenRequest{"User:a", 10}, -1, "DELEGATION_TOKEN_NOT_FOUND", "DELEGATION_TOKEN_NOT_FOUND"},
+	} {
+		expire := &kmsg.ExpireDelegationTokenRequest{HMAC: c.mac, ExpiryPeriodMillis: c.periodMs}
+		renew := &kmsg.RenewDelegationTokenRequest{HMAC: c.mac, RenewTimeMillis: c.periodMs}
+		expired := describe(ExpireDelegationToken(img, expire, c.by, tokenEnv))
+		renewed := describe(RenewDelegationToken(img, renew, c.by, tokenEnv))
+		if expired != c.expired || renewed != c.renewed {
+			t.Errorf("%+v: got %q and %q", c, expired, renewed)
+		}
+	}
+}
