@@ -1,9 +1,11 @@
 package storage
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -198,3 +200,27 @@ func readFile(t testing.TB, fs vfs.FS, path ...string) []byte {
 }
 
 func producerOf(id int64) *batch.Producer { return &batch.Producer{ID: id} }
+
+func expectEqual[T comparable](t testing.TB, what string, got, want T) {
+	t.Helper()
+	if got != want {
+		t.Errorf("%s: got %+v, want %+v", what, got, want)
+	}
+}
+
+func expectError(t testing.TB, what string, got, want error) {
+	t.Helper()
+	if !errors.Is(got, want) {
+		t.Errorf("%s returned %v, want %v", what, got, want)
+	}
+}
+
+// failOps makes the changes of one kind fail, for the paths that contain a text.
+func failOps(mem *vfs.Mem, kind, inPath string, err error) {
+	mem.SetHook(func(op vfs.Op) error {
+		if op.Kind == kind && strings.Contains(op.Path, inPath) {
+			return err
+		}
+		return nil
+	})
+}

@@ -1,0 +1,120 @@
+package storage
+
+import (
+	"fmt"
+	"io/fs"
+	"slices"
+	"syscall"
+	"testing"
+
+	"github.com/klamm/klamm/internal/logfile/bootfile"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage/internal/checkpoint"
+	"github.com/klamm/klamm/storage/vfs"
+)
+
+func TestBootSurvivesAPowerCutAndCountsOnlyWithoutExceptions(t *testing.T) {
+	r := emptyReplica(t)
+	if boot, ok := r.owner.LastBoot(); ok {
+		t.Errorf("a new directory records %+v", boot)
+	}
+	check(t, r.owner.SaveBoot(Boot{"b", 7}))
+	mem := r.mem.Crash(nil)
+	expectEqual(t, "has recovery points", slices.Contains(fileNames(t, mem, "/d"), checkpoint.RecoveryPointFile), true)
+	d := openDirs(t, mem, "/d")[0]
+	boot, _ := d.LastBoot()
+	expectEqual(t, "the boot", boot, Boot{"b", 7})
+
+	check(t, d.SaveBootRecord(bootfile.Record{BootID: "c", BrokerEpoch: 8, Except: []string{"x"}}))
+	boot, _ = d.LastBoot()
+	expectEqual(t, "the boot with an exception", boot, Boot{"c", -1})
+
+	failOps(mem, "create", sidefile.Boot.Name, syscall.EIO)
+	expectError(t, "a failed write", d.SaveBoot(Boot{"d", 9}), syscall.EIO)
+	check(t, d.Err())
+}
+
+func TestShortLogsEndBelowACheckpoint(t *testing.T) {
+	for name, c := range map[string]struct {
+		lose           func(*testReplica) error
+		short, missing string
+	}{
+		"nothing":       {func(*testReplica) error { return nil }, "map[]", "map[]"},
+		"the directory": {func(r *testReplica) error { return r.mem.RemoveAll(r.Path()) }, "map[t-0:30]", "map[t-0:true]"},
+		"the topic ID":  {func(r *testReplica) error { return r.mem.Remove("/d/t-0/" + checkpoint.PartitionMetadataFile) }, "map[t-0:30]", "map[t-0:true]"},
+		"the last batch": {func(r *testReplica) error {
+			r.edit(20, func(p []byte) []byte { return p[:len(p)-10] })
+			return r.mem.Remove("/d/.kafka_cleanshutdown")
+		}, "map[t-0:30]", "map[]"},
+	} {
+		r := fullReplica(t)
+		closeStore(t, r.store, 1)
+		check(t, c.lose(r))
+		r.open(r.mem)
+		expectEqual(t, "the short logs without "+name, fmt.Sprint(r.store.ShortLogs()), c.short)
+		expectEqual(t, "the missing logs without "+name, fmt.Sprint(r.store.MissingLogs()), c.missing)
+	}
+}
+
+func TestListOfFlushedTopicsNeverOutlivesAFailedChange(t *testing.T) {
+	r := emptyReplica(t)
+	listed := func() string { return fmt.Sprint(openDirs(t, r.mem.Crash(nil), "/d")[0].FlushedTopics()) }
+	const none = "{0 []} false"
+	both := FlushedTopics{7, []string{"a", "b"}}
+	expectEqual(t, "the first list", listed(), none)
+	check(t, r.owner.SaveFlushedTopics(both))
+	expectEqual(t, "the list", listed(), "{7 [a b]} true")
+	check(t, r.owner.SaveFlushedTopics(FlushedTopics{}))
+	expectEqual(t, "the empty list", listed(), none)
+
+	check(t, r.owner.SaveFlushedTopics(both))
+	failOps(r.mem, "create", sidefile.Flushed.Name, syscall.ENOSPC)
+	expectError(t, "a change on a full volume", r.owner.SaveFlushedTopics(FlushedTopics{7, []string{"a"}}), syscall.ENOSPC)
+	expectEqual(t, "the list after it", listed(), none)
+	check(t, r.owner.Err())
+
+	failOps(r.mem, "remove", sidefile.Flushed.Name, syscall.EIO)
+	check(t, r.owner.SaveFlushedTopics(both))
+	expectError(t, "a failed removal", r.owner.SaveFlushedTopics(FlushedTopics{}), syscall.EIO)
+	expectError(t, "the directory", r.owner.Err(), protocol.ErrKafkaStorageError)
+}
+
+func TestFlushAllMakesEvenAnEmptyLogDurable(t *testing.T) {
+	for records := range 2 {
+		r := emptyReplica(t)
+		for range records {
+			appendTest(t, r.Log, record(t, "v"), 0)
+		}
+		check(t, r.FlushAll())
+		if r.open(r.mem.Crash(nil)); r.Log == nil || r.LEO() != int64(records) {
+			t.Errorf("a log with %d records has not survived a power cut", records)
+		}
+	}
+}
+
+func TestChangeOfADirectorysIdentityKeepsTheRest(t *testing.T) {
+	mem := vfs.NewMem()
+	want := MetaProperties{ClusterID: "c", NodeID: 0, DirectoryID: protocol.UUID{1}}
+	check(t, Format(mem, "/d", want, now()))
+	expect := func(version MetaVersion) {
+		t.Helper()
+		meta, err := ReadMetaProperties(mem, "/d")
+		check(t, err)
+		expectEqual(t, "the properties", meta, want)
+		expectEqual(t, "the version", metaVersionOf(readFile(t, mem, "/d", metaPropertiesFile)), version)
+	}
+	check(t, RequireTiering(mem, "/d", true, now()))
+	want.DirectoryID = protocol.UUID{2}
+	check(t, SetDirectoryID(mem, "/d", want.DirectoryID, now()))
+	expect(MetaTiered)
+
+	ops := mem.Ops()
+	check(t, RequireTiering(mem, "/d", true, now()))
+	expectEqual(t, "the writes for an unchanged version", mem.Ops()-ops, 0)
+	check(t, RequireTiering(mem, "/d", false, now()))
+	expect(MetaPlain)
+
+	expectError(t, "a new ID for no directory", SetDirectoryID(mem, "/none", protocol.UUID{3}, now()), fs.ErrNotExist)
+	expectError(t, "a new version for no directory", RequireTiering(mem, "/none", true, now()), fs.ErrNotExist)
+}
