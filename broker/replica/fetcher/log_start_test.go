@@ -2,12 +2,14 @@ package fetcher
 
 import (
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
+	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
 )
 
@@ -34,5 +36,36 @@ func TestIdlePartitionComparesItsStartWhenTieringEnds(t *testing.T) {
 		if req, ok := next.(*kmsg.ListOffsetsRequest); !ok || req.Topics[0].Partitions[0].Timestamp != replica.EarliestLocal {
 			t.Fatalf("the next request is %+v, want a ListOffsets for the leader's local log start offset", next)
 		}
+
+		// The leader still has the records that this replica has released, so it must fetch them again.
+		w.responses <- listedOffset(0, protocol.ErrNotLeaderForPartition)
+		w.wantListOffsets(t, replica.EarliestLocal)
+		w.responses <- listedOffset(0, protocol.None)
+		w.fetch(t)
+		if start, pending := p.TierState().Log.StartControl().Decided(); start != 0 || pending != storage.StartConfirmed {
+			t.Errorf("the decided start is %d, and awaits the comparison %v", start, pending)
+		}
 	})
+}
+
+func listedOffset(offset int64, code protocol.Error) *kmsg.ListOffsetsResponse {
+	return &kmsg.ListOffsetsResponse{Topics: []kmsg.ListOffsetsResponseTopic{{
+		Topic:      "t",
+		Partitions: []kmsg.ListOffsetsResponseTopicPartition{{Offset: offset, ErrorCode: int16(code)}},
+	}}}
+}
+
+// wantListOffsets skips the fetches without partitions, and checks the request after them.
+func (w *world) wantListOffsets(t *testing.T, timestamp int64) {
+	t.Helper()
+	next := <-w.requests
+	for fetch, ok := next.(*kmsg.FetchRequest); ok && len(partitions(fetch)) == 0; fetch, ok = next.(*kmsg.FetchRequest) {
+		time.Sleep(time.Duration(fetch.MaxWaitMillis) * time.Millisecond)
+		w.responses <- response(9)
+		next = <-w.requests
+	}
+	req, ok := next.(*kmsg.ListOffsetsRequest)
+	if !ok || req.ReplicaID != 1 || req.Topics[0].Partitions[0].Timestamp != timestamp || req.Topics[0].Partitions[0].CurrentLeaderEpoch != 3 {
+		t.Fatalf("the next request is %+v, want a ListOffsets for the timestamp %d", next, timestamp)
+	}
 }
