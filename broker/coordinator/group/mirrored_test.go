@@ -158,3 +158,47 @@ func TestCopiedOffsetsMakeAGroupActiveOnlyAfterThePromotion(t *testing.T) {
 		t.Errorf("after the promotion, the group was active at %d", got)
 	}
 }
+
+func TestMirrorLeavesAPositionAloneWhileMembersReadItsTopic(t *testing.T) {
+	for _, share := range []bool{false, true} {
+		s := newMirroredScript(t, share)
+		s.mustChange(mirrorgroups.Copy, mirrorgroups.Position{Offset: 100})
+		if all := s.positions(); len(all) != 1 || all[0].InUse || all[0].Stale || all[0].Share != share || !share && all[0].Offset != 100 {
+			t.Errorf("share %t: the copy is %+v", share, all)
+		}
+		if share {
+			s.call(ShareHeartbeat{Request: &kmsg.ShareGroupHeartbeatRequest{GroupID: "g", MemberID: "a", SubscribedTopicNames: []string{"t"}}})
+		} else {
+			s.call(ConsumerHeartbeat{Request: &kmsg.ConsumerGroupHeartbeatRequest{Group: "g", MemberID: "a", SubscribedTopicNames: []string{"t"}}})
+		}
+		if all := s.positions(); len(all) != 1 || !all[0].InUse {
+			t.Errorf("share %t: with a member, the position is %+v", share, all)
+		}
+		if err := s.change(mirrorgroups.Replace, mirrorgroups.Position{}, false); !errors.Is(err, protocol.ErrNonEmptyGroup) {
+			t.Errorf("share %t: a replacement returned %v", share, err)
+		}
+		s.topics["t"] = MirroredTopic{ID: topicID("t", "recreated")}
+		if all := s.positions(); len(all) > 0 {
+			t.Errorf("share %t: a topic with another ID has the positions %+v", share, all)
+		}
+	}
+}
+
+func TestCopiedOffsetIsRefreshedHourlyAndDeletedWithItsSource(t *testing.T) {
+	s := newMirroredScript(t, false)
+	tooLong := mirrorgroups.Position{Metadata: "eleven char"}
+	if err := s.change(mirrorgroups.Copy, tooLong, false); !errors.Is(err, protocol.ErrOffsetMetadataTooLarge) {
+		t.Errorf("a copy with long metadata returned %v", err)
+	}
+	s.mustChange(mirrorgroups.Copy, mirrorgroups.Position{Offset: 100, Metadata: "ten chars."})
+	for _, isStale := range []bool{false, true} {
+		s.advance(refreshInterval / 2)
+		if all := s.positions(); len(all) != 1 || all[0].Stale != isStale || all[0].Expired || all[0].Metadata != "ten chars." {
+			t.Errorf("the position is %+v, want stale %t", all, isStale)
+		}
+	}
+	s.mustChange(mirrorgroups.Delete, mirrorgroups.Position{})
+	if all := s.positions(); len(all) > 0 {
+		t.Errorf("after the deletion, the positions are %+v", all)
+	}
+}

@@ -1,9 +1,12 @@
 package group
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -96,6 +99,16 @@ func (s *script) runModern(a args, group string) bool {
 		s.call(FinishDelete{group})
 	case "stream":
 		s.call(StreamsHeartbeat{streamsRequest(a, group), client})
+	case "describe-modern":
+		s.call(DescribeModern{group, a.text("type", Consumer)})
+	case "census":
+		s.call(Count{})
+	case "list-shares":
+		s.call(ListShares{Group: group})
+	case "delete-shares":
+		s.call(DeleteShares{Group: group, Topics: []protocol.UUID{topicID(a.text("topic", ""), "")}})
+	case "shares-deleted":
+		s.call(SharesDeleted{Group: group, Topics: []protocol.UUID{topicID(a.text("topic", ""), "")}})
 	case "explain":
 		s.call(Explain{group})
 	default:
@@ -140,6 +153,12 @@ func streamsRequest(a args, group string) *kmsg.StreamsGroupHeartbeatRequest {
 			{SubtopologyID: "0", SourceTopics: []string{a.text("source", "t")}, StateChangelogTopics: []kmsg.TopicInfo{{Topic: "store"}}},
 		}}
 	}
+	if req.Topology != nil {
+		req.Topology.Epoch = int32(a.num("topology-epoch", 0))
+	}
+	for _, key := range a.list("tags") {
+		req.ClientTags = append(req.ClientTags, kmsg.StreamsGroupHeartbeatRequestClientTag{Key: key, Value: req.MemberID})
+	}
 	if a.has("port") {
 		req.UserEndpoint = &kmsg.StreamsGroupHeartbeatRequestUserEndpoint{Host: "h", Port: uint16(a.num("port", 0))}
 	}
@@ -165,6 +184,8 @@ func topicName(id protocol.UUID) string { return strings.TrimRight(string(id[:])
 
 var (
 	topicIDText = regexp.MustCompile(`"topicId":"([\w-]{22})"`)
+	// emptyFields are those that a description of a group leaves out. It names a topic without its ID.
+	emptyFields = regexp.MustCompile(`"\w+":(null|""|\{\}|\[\]),?|"TopicID":\[[\d,]+\],`)
 	// noise are the fields that are empty or the same in all scripts.
 	noise = regexp.MustCompile(`"(groupId|clientId|clientHost|topicName|metadataHash|assignmentTimestamp|rebalanceTimeoutMs|timestamp|version)":("[^"]*"|-?\d+),?|"\w+":(null|""|\[\]),?`)
 )
@@ -225,6 +246,15 @@ func (s *script) modernAnswerText(answer any) (text string, known bool) {
 	case *kmsg.DeleteShareGroupStateRequest:
 		for _, topic := range a.Topics {
 			fmt.Fprintf(&b, "delete the state of %d partitions of %s", len(topic.Partitions), topicName(topic.TopicID))
+		}
+	case *kmsg.ConsumerGroupDescribeResponseGroup, *kmsg.ShareGroupDescribeResponseGroup, *kmsg.StreamsGroupDescribeResponseGroup:
+		text, _ := json.Marshal(a)
+		b.WriteString(strings.NewReplacer(",}", "}", `"`, "").Replace(emptyFields.ReplaceAllString(string(text), "")))
+	case Census:
+		fmt.Fprintf(&b, "%+v", a)
+	case map[protocol.UUID][]int32:
+		for _, id := range slices.SortedFunc(maps.Keys(a), func(x, y protocol.UUID) int { return bytes.Compare(x[:], y[:]) }) {
+			fmt.Fprint(&b, topicName(id), a[id])
 		}
 	case StreamsHeartbeatResult:
 		writeStreamsResult(&b, a)

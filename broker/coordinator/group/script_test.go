@@ -32,7 +32,7 @@ type script struct {
 	// answers are those since it was emptied; nil: not kept.
 	answers map[coordinator.Token]string
 	onReply func(coordinator.Reply)
-	quiet   bool // nothing is printed
+	quiet   bool // no record is printed
 
 	image        *metadata.Image
 	static       map[string]string
@@ -414,6 +414,9 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 		s.call(e)
 	case "fetch":
 		e := Fetch{Group: group, All: !a.has("of")}
+		if a.has("member") {
+			e.Sender = &Sender{a.text("member", ""), int32(a.num("epoch", 0))}
+		}
 		for _, p := range a.list("of") {
 			e.Partitions = append(e.Partitions, partition(p))
 		}
@@ -450,6 +453,8 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 		s.advance(by)
 	case "fail":
 		s.fail = protocol.ErrCoordinatorNotAvailable
+	case "hide-records": // for a script that is about the responses
+		s.quiet = true
 	case "reload":
 		s.load()
 	case "timers":
