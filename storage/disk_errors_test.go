@@ -19,8 +19,11 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 	"github.com/rs/zerolog"
+	"golang.org/x/time/rate"
 
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage/internal/cleaner"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -122,6 +125,20 @@ func (r *faultyRun) do(operation string, n int64) (err error) {
 			Repair: true,
 			Topic:  func(protocol.TopicPartition) (protocol.UUID, LogConfig) { return protocol.UUID{1}, smallConfig() },
 		})
+	case "compact":
+		cfg := r.Config()
+		cfg.SegmentBytes, cfg.Compaction = int32(n), CompactionConfig{Enabled: true}
+		r.SetConfig(cfg)
+		resources := cleaner.Resources{MapBytes: 1 << 12, LoadFactor: 0.5, Limiter: rate.NewLimiter(rate.Inf, cleanerBurst)}
+		if _, _, err = r.clean(r.t.Context(), r.LEO, resources); err == nil {
+			err = r.store.checkpointCleaner(r.owner)
+		}
+	case "ballast": // bytes of the volume
+		r.mem.SetVolume(n)
+		err = NewBallast(r.fs, "/d", zerolog.Nop()).keep()
+	case "release-ballast":
+		r.mem.SetVolume(n)
+		err = NewBallast(r.fs, "/d", zerolog.Nop()).Release()
 	case "drop-copy":
 		err = r.store.DropFuture(self)
 	case "append":
@@ -297,9 +314,30 @@ func transactionalReplica(t *testing.T) *testReplica {
 	return r
 }
 
+// keyedReplica is like fullReplica, but the keys of the offsets 5 to 9 return at 15 to 19.
+func keyedReplica(t *testing.T) *testReplica {
+	r := emptyReplica(t)
+	for i := range replicaEnd {
+		if i%10 == 0 {
+			check(t, r.Roll())
+		}
+		key := i
+		if 15 <= i && i < 20 {
+			key -= 10
+		}
+		b := batch.NewBuilder(batch.Options{})
+		b.Append(batch.Record{Key: fmt.Append(nil, key), Value: []byte("v"), Timestamp: testNow.UnixMilli()})
+		built, err := b.Build()
+		check(t, err)
+		appendTest(t, r.Log, built, 2)
+	}
+	check(t, errors.Join(r.Flush(replicaEnd), r.store.checkpointRecoveryPoints(r.owner)))
+	return r
+}
+
 // TestEachDiskErrorIsReportedAndLosesNothing runs the scripts in testdata/disk_errors. A command is
 //
-//	clean|killed keeps=(FROM, TO) [second-dir|transactions] OPERATION[=N]...
+//	clean|killed keeps=(FROM, TO) [second-dir|transactions|keys] OPERATION[=N]...
 //
 // It stops fullReplica in that way, changes its files as in TestCheckExplainsEachFinding, and runs the
 // operations once for each call that the last one makes. That call fails. The output has the changes in their
@@ -314,6 +352,9 @@ func runWithEachFault(t *testing.T, d *datadriven.TestData) string {
 	base, healthy, operations := fullReplica(t), fullReplica(t), d.CmdArgs[1:]
 	if d.HasArg("transactions") {
 		base, healthy, operations = transactionalReplica(t), transactionalReplica(t), operations[1:]
+	}
+	if d.HasArg("keys") {
+		base, healthy, operations = keyedReplica(t), keyedReplica(t), operations[1:]
 	}
 	if d.Cmd == "clean" {
 		closeStore(t, base.store, 1)
