@@ -7,6 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/internal/wire/logreport"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -60,6 +61,16 @@ func TestReportSaysWhatMayHaveHappenedToALog(t *testing.T) {
 			stop:  func(h *hosted) { h.kill(); removeLog(h) },
 			state: logreport.Incomplete | logreport.NeverCreated,
 		},
+		"a clean shutdown of Kafka, which records no boot": {
+			stop:  func(h *hosted) { h.shutDown(h.epoch); noError(h.t, sidefile.Boot.Remove(h.fs, "/data")) },
+			state: logreport.Whole,
+		},
+		"a kill of Kafka": {stop: func(h *hosted) { h.kill(); noError(h.t, sidefile.Boot.Remove(h.fs, "/data")) }},
+		"a new log directory": {stop: func(h *hosted) {
+			h.change(func(c *record.PartitionChange) { c.Directories = []protocol.UUID{{8}, {7}} })
+			h.kill()
+			removeLog(h)
+		}, state: logreport.Incomplete | logreport.NewDirectory},
 		"an old copy": {stop: func(h *hosted) { h.shutDown(h.epoch); h.epoch++ }, state: logreport.OldCopy},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -198,15 +209,20 @@ func TestNewTopicInFlushModeIsListedBeforeItsFirstRecord(t *testing.T) {
 	wantEqual(t, "the writes of a round without changes", h.mem().Ops()-writes, 0)
 
 	// A full volume delays the change of the list.
-	h.apply(&record.RemoveTopic{TopicID: protocol.UUID{2}})
 	h.mem().SetHook(func(op vfs.Op) error {
-		if op.Kind == "create" {
+		if op.Kind == "create" && strings.Contains(op.Path, sidefile.Flushed.Name) {
 			return syscall.ENOSPC
 		}
 		return nil
 	})
+	h.apply(topicRecords("v", 3, 1)...)
 	h.manager.recovery.maintain(true)
+	wantEqual(t, "the list on a full volume", listed(), "{0 []}")
 	h.mem().SetHook(nil)
+	h.manager.recovery.maintain(true)
+	wantEqual(t, "the list with space", listed(), fmt.Sprintf("{1 [%s %s]}", protocol.UUID{2}, protocol.UUID{3}))
+
+	h.apply(&record.RemoveTopic{TopicID: protocol.UUID{2}}, &record.RemoveTopic{TopicID: protocol.UUID{3}})
 	h.manager.recovery.maintain(true)
 	wantEqual(t, "the list after the deletion", listed(), "{0 []}")
 }
