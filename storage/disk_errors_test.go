@@ -9,7 +9,6 @@ import (
 	"maps"
 	"math"
 	"math/rand/v2"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -149,6 +148,14 @@ func (r *faultyRun) do(operation string, n int64) (err error) {
 		err = r.Flush(math.MaxInt64)
 	case "truncate":
 		err = r.TruncateTo(n)
+	case "truncate-under-reader":
+		var s *Slice
+		if s, err = r.Read(n, 1<<20, r.LEO(), true); err == nil {
+			err = r.TruncateTo(n)
+			s.Release()
+		}
+	case "sync-volume": // A shutdown then syncs the volume, as it does with many logs.
+		r.store.volumeSyncLogs = 1
 	case "restart-at":
 		err = r.TruncateFullyAndStartAt(n)
 	case "delete-records":
@@ -369,13 +376,16 @@ func runWithEachFault(t *testing.T, d *datadriven.TestData) string {
 	var from, to int64
 	d.ScanArgs(t, "keeps", &from, &to)
 
-	faultless, outcome := runWithFault(base, healthy, operations, fault{failAt: -1})
+	faultless, outcome := runWithFault(base, healthy, operations, fault{})
 	outcome += "\n" + faultless.describe()
 	faultless.expectKept("no call", from, to)
 	outcomes := make([]string, len(faultless.fs.calls))
+	seen := map[string]int{}
 	for i, call := range faultless.fs.calls {
+		earlier := seen[call]
+		seen[call]++
 		outcomeOf := func(err error) string {
-			r, outcome := runWithFault(base, healthy, operations, fault{i, err})
+			r, outcome := runWithFault(base, healthy, operations, fault{call, earlier, err})
 			r.expectKept(call, from, to)
 			return outcome
 		}
@@ -390,9 +400,6 @@ func runWithEachFault(t *testing.T, d *datadriven.TestData) string {
 	return describeFaults(faultless.fs.calls, outcomes) + "without a fault: " + outcome
 }
 
-// uniqueID matches the random part of the name of a future, deleted or stray directory.
-var uniqueID = regexp.MustCompile(`\.[0-9a-f]{32}`)
-
 // describeFaults joins consecutive changes that have the same outcome, and all such reads.
 func describeFaults(calls, outcomes []string) string {
 	type run struct {
@@ -402,7 +409,7 @@ func describeFaults(calls, outcomes []string) string {
 	var runs []run
 	readsByOutcome := map[string][]string{}
 	for i, call := range calls {
-		call = strings.NewReplacer(strings.Repeat("0", 18), "", "/d/t-0/", "").Replace(uniqueID.ReplaceAllString(call, ""))
+		call = strings.NewReplacer(strings.Repeat("0", 18), "", "/d/t-0/", "").Replace(call)
 		if kind, _, _ := strings.Cut(call, " "); slices.Contains([]string{"open", "read", "stat", "list"}, kind) {
 			readsByOutcome[outcomes[i]] = append(readsByOutcome[outcomes[i]], call)
 			continue

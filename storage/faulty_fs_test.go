@@ -2,15 +2,17 @@ package storage
 
 import (
 	"io/fs"
+	"regexp"
 	"sync"
 
 	"github.com/klamm/klamm/storage/vfs"
 )
 
-// A fault is the failure of one call.
+// A fault is the failure of one call. It is not named by its position among all calls, because some come in random order.
 type fault struct {
-	failAt int // an index of the calls, or -1
-	err    error
+	failing string // the kind and the path
+	earlier int    // how many such calls succeed first
+	err     error
 }
 
 // faultyFS lists the calls that it gets while it is armed, and fails one of them.
@@ -24,17 +26,24 @@ type faultyFS struct {
 	open int // files
 }
 
+// uniqueID matches the random part of the name of a future, deleted or stray directory.
+var uniqueID = regexp.MustCompile(`\.[0-9a-f]{32}`)
+
 func (f *faultyFS) call(kind, path string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !f.isArmed {
 		return nil
 	}
-	f.calls = append(f.calls, kind+" "+path)
-	if len(f.calls)-1 == f.failAt {
-		return &fs.PathError{Op: kind, Path: path, Err: f.err}
+	call := kind + " " + uniqueID.ReplaceAllString(path, "")
+	f.calls = append(f.calls, call)
+	if call != f.failing {
+		return nil
 	}
-	return nil
+	if f.earlier--; f.earlier != -1 {
+		return nil
+	}
+	return &fs.PathError{Op: kind, Path: path, Err: f.err}
 }
 
 func (f *faultyFS) arm(isArmed bool) {
@@ -66,7 +75,7 @@ func (f *faultyFS) openExisting(open func(string) (vfs.File, error), path string
 }
 
 func (f *faultyFS) Create(path string) (vfs.File, error) { return f.track(f.Mem.Create, path) }
-func (f *faultyFS) Open(path string) (vfs.File, error) { return f.openExisting(f.Mem.Open, path) }
+func (f *faultyFS) Open(path string) (vfs.File, error)   { return f.openExisting(f.Mem.Open, path) }
 
 func (f *faultyFS) OpenWrite(path string) (vfs.File, error) {
 	return f.openExisting(f.Mem.OpenWrite, path)

@@ -115,3 +115,17 @@ func TestConditionalMarkerSparesLaterRecords(t *testing.T) {
 	l.end(0, AppendOptions{Ends: &l.OpenTransactions()[0]}, protocol.None)
 	l.end(0, AppendOptions{Ends: &seen}, protocol.ErrConcurrentTransactions)
 }
+
+func TestOpenTransactionOfAProducerEndsWithItsMarker(t *testing.T) {
+	l := openTest(t, vfs.NewMem(), "/t-0", smallOptions())
+	_, err := l.AppendAsLeader(produced{records: 2, producer: producerOf(7), txn: true}.build(t), 0, AppendOptions{Verified: true})
+	check(t, err)
+	open, isOpen := l.OpenTransaction(7)
+	if _, other := l.OpenTransaction(8); !isOpen || other || open != (OpenTransaction{ProducerID: 7, CoordinatorEpoch: -1, LastOffset: 1}) {
+		t.Errorf("the transaction is %+v, %t; another producer has one: %t", open, isOpen, other)
+	}
+	_, err = l.AppendAsLeader(marker(t, 7, 0, 0, false), 0, AppendOptions{Coordinator: true})
+	check(t, err)
+	_, isOpen = l.OpenTransaction(7)
+	expectEqual(t, "open after its marker", isOpen, false)
+}
