@@ -294,3 +294,18 @@ func TestLossWithTheSameReasonIsRecordedOnce(t *testing.T) {
 	h.p().fail(errDisk)
 	wantError(t, "an offline replica", h.manager.RecordLoss(h.p(), 3, "third"), protocol.ErrNotLeaderForPartition)
 }
+
+func TestReplicaThatRejoinsTheISRIsRecordedAsWholeAtOnce(t *testing.T) {
+	h := newHosted(t)
+	h.register(-1)
+	noError(t, h.log().FlushAll())
+	h.elect(2, 2)
+	h.cutPower()
+	h.startAgain()
+	<-h.manager.maintenance.wake // of the registration
+	h.setISR(2, 1)
+	wantEqual(t, "the maintenance is due", len(h.manager.maintenance.wake), 1)
+	h.manager.recovery.maintain(true)
+	boot, _ := h.store.Dirs()[0].BootRecord()
+	wantEqual(t, "the exceptions of the boot record", len(boot.Except), 0)
+}

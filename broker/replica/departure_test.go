@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/cluster/imagetest"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -153,4 +154,16 @@ func TestRemovedReplicaBecomesAStrayBelowMinISR(t *testing.T) {
 			n.wantDirs(c.want)
 		})
 	}
+}
+
+func TestSyncIsNotBelievedIfItsBrokerHasRestartedDuringTheRequest(t *testing.T) {
+	h := newHandover(t)
+	h.added = leading(&fakeLog{leo: 4, flushed: 4}, TopicConfig{}, 1)
+	h.complete()
+	h.manager.cfg.Healing.Request = func(ctx context.Context, id protocol.NodeID, req kmsg.Request) (kmsg.Response, error) {
+		h.manager.image.Store(imagetest.After(t, h.image, &record.RegisterBroker{BrokerID: 2, BrokerEpoch: 8}))
+		return h.respond(ctx, id, req)
+	}
+	h.manager.pollDepartures(t.Context())
+	h.wantDirs("t-0-stray")
 }

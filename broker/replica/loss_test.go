@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage"
 )
 
 // The leader reports the records that a follower truncates, in its log and in the proposal that
@@ -107,5 +108,27 @@ func TestSoleReplicaReportsNoLoss(t *testing.T) {
 	p.become(lead, actionLead, log, 0)
 	if len(events.uncleanAt) > 0 {
 		t.Errorf("reported a loss at %v", events.uncleanAt)
+	}
+}
+
+// A follower of a compacted or tiered topic may have to start over, and fetches the common records again.
+func TestRecordsThatAFollowerFetchesAgainAreNoLoss(t *testing.T) {
+	for name, c := range map[string]struct {
+		log      storage.LogConfig
+		wantFrom int64
+	}{
+		"ordinary":  {storage.LogConfig{}, 0},
+		"compacted": {storage.LogConfig{Compaction: storage.CompactionConfig{Enabled: true}}, 5},
+		"tiered":    {storage.LogConfig{Tiered: true}, 5},
+	} {
+		p := leading(&fakeLog{}, TopicConfig{Log: c.log}, 1, 2)
+		mustAppend(t, p, 5)
+		diverging := fetchBy(2, 9)
+		diverging.LastFetchedEpoch, diverging.HighWatermark = 0, 9
+		for _, req := range []FetchRequest{diverging, fetchBy(2, 0)} {
+			_, err := p.Fetch(req)
+			noError(t, err)
+		}
+		wantEqual(t, "the loss of a topic that is "+name, p.followerLocked(2).loss, protocol.Loss{From: c.wantFrom, To: 9, Committed: 9})
 	}
 }

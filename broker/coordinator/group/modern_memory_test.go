@@ -147,3 +147,46 @@ func TestHistoryKeepsTheCauseAndTheLatestEvents(t *testing.T) {
 		t.Errorf("got %+v", r)
 	}
 }
+
+func TestMatchesOfAPatternWaitForMemory(t *testing.T) {
+	s, call := limitedScript(1<<20, 1)
+	for i := range 5000 {
+		name := fmt.Sprintf("%0200d", i)
+		s.image = growTopic(s.image, name, topicID(fmt.Sprint(i), "x"), 0)
+	}
+	join := joinConsumer("g", "m")
+	join.Request.SubscribedTopicRegex = new("0.*")
+	call(join)
+	if g := s.m.modern["g"]; len(g.matches) > 0 || !g.awaitsMatches() || !g.atMemoryLimit || g.epoch != 1 {
+		t.Errorf("the group has %d matches in epoch %d; at the limit: %t", len(g.matches), g.epoch, g.atMemoryLimit)
+	}
+}
+
+func TestEveryByteOfASubscriptionIsChargedUntilItsMemberLeaves(t *testing.T) {
+	charges := func(edit func(req *kmsg.StreamsGroupHeartbeatRequest, text string), text string) (joined, left int64) {
+		s, call := limitedScript(1<<30, 1)
+		req := &kmsg.StreamsGroupHeartbeatRequest{Group: "g", MemberID: "m", ProcessID: new("p"), Topology: topologyWith(func(*requestSubtopology) {})}
+		edit(req, text)
+		call(StreamsHeartbeat{Request: req})
+		joined = s.cfg.Memory.Used()
+		call(StreamsHeartbeat{Request: &kmsg.StreamsGroupHeartbeatRequest{Group: "g", MemberID: "m", MemberEpoch: leaveEpoch}})
+		call(Delete{"g"})
+		return joined, s.cfg.Memory.Used()
+	}
+	type request = kmsg.StreamsGroupHeartbeatRequest
+	type tags = []kmsg.StreamsGroupHeartbeatRequestClientTag
+	for field, edit := range map[string]func(*request, string){
+		"rack":      func(req *request, text string) { req.RackID = &text },
+		"process":   func(req *request, text string) { req.ProcessID = &text },
+		"tag key":   func(req *request, text string) { req.ClientTags = tags{{Key: text}} },
+		"tag value": func(req *request, text string) { req.ClientTags = tags{{Key: "k", Value: text}} },
+		"host": func(req *request, text string) {
+			req.UserEndpoint = &kmsg.StreamsGroupHeartbeatRequestUserEndpoint{Host: text}
+		},
+	} {
+		short, _ := charges(edit, "x")
+		if long, left := charges(edit, strings.Repeat("x", 1001)); long-short != 1000 || left != 0 {
+			t.Errorf("1000 more bytes of the %s are charged as %d, and %d stay after the group's deletion", field, long-short, left)
+		}
+	}
+}
