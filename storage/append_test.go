@@ -1,9 +1,12 @@
 package storage
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/klamm/klamm/protocol"
@@ -85,4 +88,14 @@ func TestAssignedTopicIDIsDurableAndFinal(t *testing.T) {
 	check(t, errors.Join(l.FlushAll(), l.AssignTopicID(protocol.UUID{1}), l.AssignTopicID(protocol.UUID{1}), l.FlushAll()))
 	expectError(t, "another ID", l.AssignTopicID(protocol.UUID{2}), protocol.ErrInconsistentTopicID)
 	expectEqual(t, "the ID after a power cut", openTest(t, mem.Crash(nil), "/t-0", smallOptions()).TopicID(), protocol.UUID{1})
+}
+
+func TestBatchesWhoseOffsetsExceedASegmentAreRefused(t *testing.T) {
+	l := openTest(t, vfs.NewMem(), "/t-0", smallOptions())
+	wide := record(t, "v")
+	binary.BigEndian.PutUint32(wide[23:], math.MaxInt32-1) // the last offset delta
+	_, err := l.AppendAsLeader(slices.Concat(wide, wide), 0, AppendOptions{})
+	if !errors.Is(err, protocol.ErrInvalidRecord) || !strings.Contains(err.Error(), "offsets 0 to 4294967293 ") {
+		t.Errorf("the append returned %v", err)
+	}
 }

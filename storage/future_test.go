@@ -16,7 +16,9 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage/internal/checkpoint"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -431,4 +433,41 @@ func TestPrefer(t *testing.T) {
 	if l, err = w.store.Create(x, protocol.UUID{5}, w.store.dirs[0]); err != nil || l.Dir() != w.store.dirs[0] {
 		t.Errorf("created anew in %s, %v", l.Dir().Path(), err)
 	}
+}
+
+// stoppedDuringMove returns a store that has shut down cleanly while it had a complete copy of its log in /b.
+func stoppedDuringMove(t *testing.T) *mover {
+	w := moved(t)
+	future, err := w.store.CreateFuture(crashTP, w.store.dirs[1])
+	check(t, err)
+	check(t, w.copyMore(future, -1))
+	closeStore(t, w.store, 1)
+	return w
+}
+
+func TestCleanStartDoesNotRecoverAFutureReplica(t *testing.T) {
+	w := stoppedDuringMove(t)
+	check(t, w.fs.Remove("/b/"+checkpoint.RecoveryPointFile))
+	check(t, w.start())
+	future, _ := w.store.Future(crashTP)
+	expectEqual(t, "flushed to", future.FlushedTo(), 20)
+}
+
+func TestFutureReplicaWithoutASourceDoesNotBecomeTheLogUnmarked(t *testing.T) {
+	w := stoppedDuringMove(t)
+	check(t, w.fs.RemoveAll("/a/"+crashTP.String()))
+	s := openStore(t, w.fs, openDirs(t, w.fs, "/a", "/b"), storeConfig())
+	failOps(w.fs, "create", sidefile.Incomplete.Name, syscall.EIO)
+	_, err := s.Create(crashTP, crashTopicID, s.dirs[1])
+	expectError(t, "the creation", err, protocol.ErrKafkaStorageError)
+	expectEqual(t, "the future replicas", len(s.Futures()), 1)
+}
+
+func TestSourceOfAMoveIsClosedForItsReadersOnceItIsRemoved(t *testing.T) {
+	w := moved(t)
+	source := w.log
+	check(t, w.move(1))
+	w.store.cfg.Now = func() time.Time { return testNow.Add(time.Hour) }
+	w.store.removeDeleted()
+	expectError(t, "a late truncation", source.TruncateTo(0), errClosed)
 }

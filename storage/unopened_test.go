@@ -105,3 +105,12 @@ func TestDeletionKeepsAReplicaInDoubt(t *testing.T) {
 		t.Fatalf("a new topic of the name: %v", err)
 	}
 }
+
+func TestEmptyLogWithoutATopicIDIsOpened(t *testing.T) {
+	r := emptyReplica(t)
+	mem := r.mem.Kill()
+	check(t, mem.Remove("/d/t-0/"+checkpoint.PartitionMetadataFile))
+	if r.open(mem); r.Log == nil {
+		t.Error("a creation that a crash has interrupted keeps the replica offline")
+	}
+}

@@ -92,3 +92,14 @@ func TestNothingWorksInAMissingDirectory(t *testing.T) {
 		}
 	})
 }
+
+func TestNewFileHasTheTimeOfItsCreation(t *testing.T) {
+	eachFS(t, func(t *testing.T, fsys FS, dir string) {
+		f, err := fsys.Create(filepath.Join(dir, "f"))
+		must(t, err)
+		defer f.Close()
+		if info, err := fsys.Stat(filepath.Join(dir, "f")); err != nil || info.Modified.IsZero() {
+			t.Errorf("the file is %+v: %v", info, err)
+		}
+	})
+}
