@@ -189,3 +189,12 @@ func TestTruncatedBacklogIsListedAndKept(t *testing.T) {
 		})
 	}
 }
+
+func TestShutdownWithInSyncFollowersSavesNoBacklog(t *testing.T) {
+	l := newLeaderOfThree(t)
+	l.write(false)
+	l.manager.SaveBacklogs()
+	if losses, err := l.store.Losses(); err != nil || len(losses) > 0 {
+		t.Errorf("the losses are %+v: %v", losses, err)
+	}
+}

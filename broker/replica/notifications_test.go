@@ -13,6 +13,7 @@ import (
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
+	"github.com/klamm/klamm/storage/vfs"
 )
 
 // recordedPuller knows from which broker each partition is fetched.
@@ -238,4 +239,14 @@ func TestLogOfAnEarlierTopicOfTheSameNameBecomesAStray(t *testing.T) {
 	h.apply(topicRecords("u", 2, 1)...)
 	h.wantDirs("t-0 u-0 u-0-stray")
 	h.wantRoles("t-0/1 leader epoch 0 hw 0", "u-0/2 leader epoch 0 hw 0")
+}
+
+func TestNewLeaderWhoseSyncFailsGoesOffline(t *testing.T) {
+	h := newHosted(t)
+	h.elect(2, 1, 2)
+	h.setFlushMode(true)
+	noError(t, h.p().AppendAsFollower(position(t, h.p()), placed(0, 1), 0, 0))
+	h.mem().SetHook(func(vfs.Op) error { return errDisk })
+	h.elect(1, 1)
+	h.wantRoles("t-0/1 offline epoch 2 hw 0")
 }

@@ -190,3 +190,19 @@ func TestEveryByteOfASubscriptionIsChargedUntilItsMemberLeaves(t *testing.T) {
 		}
 	}
 }
+
+func TestOffsetIsChargedWithItsGroupTopicAndMetadata(t *testing.T) {
+	charge := func(group, topic, metadata string) int64 {
+		s, call := limitedScript(1<<30, 1)
+		commit := func(partition int32) int64 {
+			o := NewOffset{TopicIDPartition: TopicIDPartition{Topic: topic, Partition: partition}, Metadata: metadata}
+			call(Commit{Group: group, Generation: -1, RetentionMs: -1, Offsets: []NewOffset{o}})
+			return s.cfg.Memory.Used()
+		}
+		first := commit(0)
+		return commit(1) - first
+	}
+	if got := charge("g1", "t12", "1234") - charge("g", "t", ""); got != 7 {
+		t.Errorf("7 more bytes are charged as %d", got)
+	}
+}
