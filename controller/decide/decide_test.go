@@ -114,6 +114,11 @@ func (c *cluster) run(t *testing.T, d *datadriven.TestData) string {
 		records, more := Fence(c.img, id, SessionExpired, c.env, &c.leaving)
 		c.apply(records)
 		c.more(more)
+	case "unfence":
+		var id protocol.NodeID
+		d.ScanArgs(t, "id", (*int32)(&id))
+		b, _ := c.img.Broker(id)
+		c.apply([]record.Record{fencing(b, -1)})
 	case "unregister":
 		var id protocol.NodeID
 		d.ScanArgs(t, "id", (*int32)(&id))
