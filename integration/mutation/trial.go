@@ -67,8 +67,8 @@ type baseline struct {
 func (b *baseline) mayExecute(m mutant) bool {
 	line, column := m.position.Line, m.position.Column
 	for _, block := range b.blocks[m.position.Filename] {
-		isAfterStart := line > block.StartLine || line == block.StartLine && column >= block.StartCol
-		isBeforeEnd := line < block.EndLine || line == block.EndLine && column < block.EndCol
+		isAfterStart := line > block.StartLine || (line == block.StartLine && column >= block.StartCol)
+		isBeforeEnd := line < block.EndLine || (line == block.EndLine && column < block.EndCol)
 		if isAfterStart && isBeforeEnd {
 			return block.Count > 0
 		}
