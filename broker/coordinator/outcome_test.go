@@ -69,6 +69,7 @@ func (w *obedientWorld) reload() {
 
 func (w *obedientWorld) expectReplayed(want string) {
 	w.t.Helper()
+	synctest.Wait()
 	if got := w.machine.keys(); got != want {
 		w.t.Errorf("the machine has replayed %q, want %q", got, want)
 	}

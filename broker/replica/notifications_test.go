@@ -7,6 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/klamm/klamm/internal/cluster/balancerstate"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
@@ -211,9 +213,17 @@ func TestRunDeletesAReplacedLogOnceItsSuccessorHasSynced(t *testing.T) {
 	})
 }
 
+// refusingOnce accepts every request after the first.
+type refusingOnce struct{ fakeAssigner }
+
+func (c *refusingOnce) Do(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	defer func() { c.code = protocol.None }()
+	return c.fakeAssigner.Do(ctx, req)
+}
+
 func TestReplicaThatCannotBeOpenedReportsItsDirectoryAsLostUntilThatSucceeds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		controller := &fakeAssigner{code: protocol.ErrNotController}
+		controller := &refusingOnce{fakeAssigner{code: protocol.ErrNotController}}
 		h := newHosted(t, healing, func(_ *hosted, cfg *Config) { cfg.ISR.Controller = controller })
 		h.apply(&record.FeatureLevel{Name: feature.MetadataVersion, Level: int16(feature.Latest)})
 		h.change(func(c *record.PartitionChange) {
@@ -221,7 +231,6 @@ func TestReplicaThatCannotBeOpenedReportsItsDirectoryAsLostUntilThatSucceeds(t *
 		})
 		h.reconfigure(func(c *TopicConfig) { c.Refusal = errDisk })
 		runInBubble(t, h.manager.RunAssignments)
-		controller.code = protocol.None
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		if r := controller.requests; len(r) != 2 || r[1].Directories[0].ID != protocol.LostDir {
