@@ -179,8 +179,8 @@ func runInBubble(t *testing.T, run func(context.Context) error) {
 func TestRunSyncsAndListsATopicThatEntersFlushModeAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHosted(t)
-		runInBubble(t, h.manager.Run)
 		h.register(-1)
+		runInBubble(t, h.manager.Run)
 		h.write(timed(1))
 		h.setFlushMode(true)
 		synctest.Wait()
