@@ -516,7 +516,9 @@ func (l *Log) loadEndsLocked(entries []vfs.Entry) error {
 	if err := l.checkEndLocked(entries); err != nil {
 		return err
 	}
-	l.keepMissingTailLocked()
+	if err := l.keepMissingTailLocked(); err != nil {
+		return err
+	}
 	if l.leo < l.opts.RecoveryPoint && !l.recovered.Cut {
 		l.reportMissing()
 	}

@@ -2,9 +2,11 @@ package storage
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"math"
 	"slices"
 
@@ -98,6 +100,7 @@ func (l *Log) scanRestLocked(i int, s *segment.Segment) (*recoveryScan, error) {
 	if l.listedLocked(i) {
 		scan.File = damage.SkipBadSectors{File: file}
 	}
+	evidence := &evidenceReader{file: scan.File}
 	scan.File = l.owner.countScan(scan.File)
 	found := &recoveryScan{segment: s, from: s.Next}
 	epochs, kept := &found.epochs, &found.kept
@@ -113,10 +116,10 @@ func (l *Log) scanRestLocked(i int, s *segment.Segment) (*recoveryScan, error) {
 		return true
 	}
 	scan.Found = func(r damage.Range) bool {
-		changed := l.changedBatchLocked(i, r, scan.End)
+		changed := l.changedBatchLocked(evidence, i, r, scan.End)
 		switch {
 		case r.Suspected:
-		case l.keepsLocked(i, r) && !l.tornLocked(i, r, scan.End):
+		case l.keepsLocked(i, r) && !l.tornLocked(evidence, i, r, scan.End):
 			kept.ranges, s.Size, s.Next = append(kept.ranges, r), r.End, r.To
 			for _, e := range l.epochs.Entries {
 				if r.From <= e.Start && e.Start < r.To {
@@ -133,7 +136,7 @@ func (l *Log) scanRestLocked(i int, s *segment.Segment) (*recoveryScan, error) {
 		}
 		return found.cut == nil
 	}
-	if err := scan.Run(); err != nil {
+	if err := cmp.Or(scan.Run(), evidence.err); err != nil {
 		return found, err
 	}
 	return found, l.rewriteFailed(rewriter.Finish())
@@ -179,12 +182,13 @@ func (l *Log) cutDamageLocked(i int, bad *segment.Damage) error {
 		r.Torn = r.Torn && later.Size == 0
 	}
 	if r.Torn {
-		whole, err := l.wholeBatchFrom(s, bad.Position, info.Size)
-		if err != nil {
+		evidence := &evidenceReader{file: s.File}
+		whole, err := l.wholeBatchFrom(evidence, s.Base, bad.Position, info.Size)
+		r.Torn = !whole && !completeBatchAt(evidence, bad.Position, info.Size)
+		r.Unwritten = hasZerosAt(evidence, bad.Position)
+		if err := cmp.Or(err, evidence.err); err != nil {
 			return err
 		}
-		r.Torn = !whole && !completeBatchAt(s.File, bad.Position, info.Size)
-		r.Unwritten = hasZerosAt(s.File, bad.Position)
 	}
 	if !r.Torn {
 		if err := l.foundIncompleteLocked("recovery truncates complete batches: " + bad.Reason); err != nil {
@@ -244,8 +248,11 @@ func (l *Log) keepAsideLocked(i int, position, size int64, r *Recovery) error {
 	for _, later := range l.segments[i+1:] {
 		later.Close()
 		from := l.file(later.Base, segment.LogSuffix)
-		to := l.corruptPath(from)
-		if err := l.fs.Rename(from, to); err != nil {
+		to, err := l.corruptPath(from)
+		if err == nil {
+			err = l.fs.Rename(from, to)
+		}
+		if err != nil {
 			return err
 		}
 		r.Kept = append(r.Kept, to)
@@ -254,11 +261,13 @@ func (l *Log) keepAsideLocked(i int, position, size int64, r *Recovery) error {
 }
 
 // corruptPath returns a name for a .corrupt file that does not replace one of an earlier recovery.
-func (l *Log) corruptPath(stem string) string {
+func (l *Log) corruptPath(stem string) (string, error) {
 	path := stem + segment.CorruptSuffix
 	for n := 2; ; n++ {
-		if _, err := l.fs.Stat(path); err != nil {
-			return path
+		if _, err := l.fs.Stat(path); errors.Is(err, fs.ErrNotExist) {
+			return path, nil
+		} else if err != nil {
+			return "", err
 		}
 		path = fmt.Sprintf("%s-%d%s", stem, n, segment.CorruptSuffix)
 	}
@@ -266,7 +275,10 @@ func (l *Log) corruptPath(stem string) string {
 
 // saveCorrupt copies a part of a segment file to a .corrupt file and returns its path.
 func (l *Log) saveCorrupt(file io.ReaderAt, base, start, end int64) (string, error) {
-	path := l.corruptPath(fmt.Sprintf("%s.%d", l.file(base, segment.LogSuffix), start))
+	path, err := l.corruptPath(fmt.Sprintf("%s.%d", l.file(base, segment.LogSuffix), start))
+	if err != nil {
+		return "", err
+	}
 	if err := l.admitFiles(end - start); err != nil {
 		return "", fmt.Errorf("save the damaged part of segment %d: %w", base, err)
 	}
@@ -287,12 +299,12 @@ func (l *Log) saveCorrupt(file io.ReaderAt, base, start, end int64) (string, err
 // wholeBatchFrom looks for a batch from the damage on that is whole by its CRC:
 // then this is no torn end. Its offset says nothing, as the CRC does not cover
 // it: where one batch's is damaged, that of each later one does not fit either.
-func (l *Log) wholeBatchFrom(s *segment.Segment, from, size int64) (bool, error) {
+func (l *Log) wholeBatchFrom(file io.ReaderAt, base, from, size int64) (bool, error) {
 	const magicAt = 16
 	buf := make([]byte, segment.ScanSize)
 	// Messages of magic 0 and 1 have too little structure to search for: try the place
 	// that the damaged entry's length points to.
-	walk := segment.Scanner{File: s.File, Dir: l.path, Base: s.Base, End: size, Buffer: buf[:0]}
+	walk := segment.Scanner{File: file, Dir: l.path, Base: base, End: size, Buffer: buf[:0]}
 	if frame, err := walk.Bytes(from, batch.FrameSize); err == nil {
 		walk.Position = from + int64(max(batch.Batch(frame).Size(), 0))
 		if b, err := walk.Next(); err == nil && b.IsLegacy() {
@@ -304,8 +316,8 @@ func (l *Log) wholeBatchFrom(s *segment.Segment, from, size int64) (bool, error)
 	budget := 16 * (size - from)
 	for at := from; at+batch.HeaderSize <= size; {
 		p := buf[:min(int64(len(buf)), size-at)]
-		if n, err := s.File.ReadAt(p, at); n < len(p) {
-			return false, fmt.Errorf("read %s at %d: %w", l.file(s.Base, segment.LogSuffix), at, err)
+		if n, err := file.ReadAt(p, at); n < len(p) {
+			return false, fmt.Errorf("read %s at %d: %w", l.file(base, segment.LogSuffix), at, err)
 		}
 		// Every position in p but the last ones, which the next round has again.
 		for i := 0; i+batch.HeaderSize <= len(p); i++ {
@@ -323,7 +335,7 @@ func (l *Log) wholeBatchFrom(s *segment.Segment, from, size int64) (bool, error)
 				return true, nil
 			}
 			all := make(batch.Batch, length)
-			if n, err := s.File.ReadAt(all, at+int64(i)); n < len(all) {
+			if n, err := file.ReadAt(all, at+int64(i)); n < len(all) {
 				return false, err
 			}
 			if all.ComputeCRC() == all.CRC() {

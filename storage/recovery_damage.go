@@ -1,7 +1,9 @@
 package storage
 
 import (
+	"errors"
 	"io"
+	"io/fs"
 	"math"
 	"slices"
 
@@ -60,11 +62,13 @@ func (l *Log) mayHaveCleanerGapsLocked(unindexed []*segment.Segment) bool {
 	}
 }
 
-// showsCompactionLocked reports whether one of the segments has gaps that only compaction leaves.
+// showsCompactionLocked reports whether one of the segments has gaps that only compaction leaves. A segment that
+// cannot be read may have some, and so is no reason for a truncation.
 func (l *Log) showsCompactionLocked(segments []*segment.Segment) bool {
 	return slices.ContainsFunc(segments, func(s *segment.Segment) bool {
 		file, err := l.openLocked(s)
-		return err == nil && damage.ShowsCompaction(file, s.Base, s.Size)
+		evidence := &evidenceReader{file: file}
+		return err != nil || damage.ShowsCompaction(evidence, s.Base, s.Size) || evidence.err != nil
 	})
 }
 
@@ -93,22 +97,37 @@ func (l *Log) keepsLocked(i int, r damage.Range) bool {
 	return l.opts.Clean || rangeWasSynced || segmentWasSynced
 }
 
+// evidenceReader keeps the first error of the reads by which recovery tells a torn write from damage. Those
+// checks take a short read for the end of the file, so their result does not count after an error.
+type evidenceReader struct {
+	file io.ReaderAt
+	err  error
+}
+
+func (r *evidenceReader) ReadAt(p []byte, position int64) (int, error) {
+	n, err := r.file.ReadAt(p, position)
+	if r.err == nil && err != io.EOF {
+		r.err = err
+	}
+	return n, err
+}
+
 // tornLocked reports whether a range is a partial batch at the end of a log after a crash. No
 // record is lost by cutting it, and the recovery point may be what is wrong.
-func (l *Log) tornLocked(i int, r damage.Range, size int64) bool {
+func (l *Log) tornLocked(file io.ReaderAt, i int, r damage.Range, size int64) bool {
 	if l.opts.Clean || i < len(l.segments)-1 || r.End < size || r.From < l.listedEndLocked() {
 		return false
 	}
 	frame := make(batch.Batch, batch.FrameSize)
-	n, _ := l.segments[i].File.ReadAt(frame, r.Start)
+	n, _ := file.ReadAt(frame, r.Start)
 	return n < len(frame) || r.Start+int64(frame.Size()) > size
 }
 
 // changedBatchLocked returns the header of the batch that a range above the recovery point
 // consists of, if the batch can stay for a repair. It must have been changed, not partly written,
 // and the next batch or the checkpointed high watermark must confirm its offsets.
-func (l *Log) changedBatchLocked(i int, r damage.Range, size int64) batch.Batch {
-	file, b := l.segments[i].File, make(batch.Batch, batch.HeaderSize)
+func (l *Log) changedBatchLocked(file io.ReaderAt, i int, r damage.Range, size int64) batch.Batch {
+	b := make(batch.Batch, batch.HeaderSize)
 	if !l.opts.KeepDamage || r.Suspected || r.End-r.Start < batch.HeaderSize {
 		return nil
 	}
@@ -143,11 +162,13 @@ func completeBatchAt(file io.ReaderAt, position, size int64) bool {
 // keepMissingTailLocked lists the records as damaged that a log lacks at its end. With a lower
 // end offset it would, as a leader, make the other replicas truncate them. The recovery point
 // can be stale, so it counts only with the producer snapshot that a shutdown or roll left there.
-func (l *Log) keepMissingTailLocked() {
+func (l *Log) keepMissingTailLocked() error {
 	s, end := l.activeLocked(), l.listedEndLocked()
 	if point := l.opts.RecoveryPoint; point > max(l.leo, end) {
 		if _, err := l.fs.Stat(l.file(point, segment.SnapshotSuffix)); err == nil {
 			end = point
+		} else if !errors.Is(err, fs.ErrNotExist) {
+			return err
 		}
 	}
 	r := damage.Range{From: l.leo, To: end, Start: s.Size, End: s.Size, Reason: "batches are missing"}
@@ -155,6 +176,7 @@ func (l *Log) keepMissingTailLocked() {
 		l.setDamageLocked(s, findings{ranges: append(slices.Clip(l.damage.ranges[s]), r)})
 		l.leo, s.Next = end, end
 	}
+	return nil
 }
 
 // finishDamageLocked ends the opening of a log.
