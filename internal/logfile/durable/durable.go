@@ -47,10 +47,10 @@ func createWriteOnly(fsys vfs.FS, path string) (vfs.File, error) {
 
 // SyncFile syncs a file if it exists.
 func SyncFile(fsys vfs.FS, path string) error {
-	if _, err := fsys.Stat(path); err != nil {
+	f, err := fsys.OpenWrite(path)
+	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	f, err := fsys.OpenWrite(path)
 	if err != nil {
 		return err
 	}
