@@ -154,10 +154,9 @@ func (d *Dir) admit(n int64, by writer) error {
 	if total == 0 || d.space.free.Load()-n >= keep {
 		return nil
 	}
-	// Space may have been freed since the last look.
-	if err := d.look(); err != nil {
-		return err
-	}
+	// Space may have been freed since the last look. After an error the previous values apply, so that a producer
+	// gets an error that it retries. Store.Run logs the cause.
+	_ = d.look()
 	if free := d.space.free.Load(); free-n < keep {
 		d.space.full.Store(!HasSpace(total, free))
 		d.space.refused.Add(1)
