@@ -227,6 +227,7 @@ func (set *appendSet) add(b batch.Batch) error {
 // indexes, the leader epochs and the log end offset, and commits the pending changes of the
 // producer state. The batch headers must be final.
 func (l *Log) writeLocked(batches []byte, set appendSet) (AppendResult, error) {
+	l.assertAppendLocked(set)
 	if err := l.readyLocked(l.activeLocked()); err != nil {
 		return AppendResult{}, err
 	}
@@ -275,6 +276,7 @@ func (l *Log) writeLocked(batches []byte, set appendSet) (AppendResult, error) {
 		s.Size += int64(b.Size())
 	}
 	l.leo, s.Next = set.next, set.next
+	l.assertOrderLocked()
 	l.flushWithinLocked()
 	l.maybeQueueResumePointLocked()
 	if len(l.producers.Pending) > 0 {

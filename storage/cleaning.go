@@ -301,6 +301,7 @@ func (c *cleaning) replace(old []cleaner.Segment, cleaned *segment.Segment) ([]s
 	}
 	cleaned.File, cleaned.Created, c.file = c.file, l.now(), nil
 	l.segments = slices.Replace(l.segments, first, first+len(old), cleaned)
+	l.assertOrderLocked()
 	l.installing = cleaned
 	l.swaps.Add(1)
 	l.mu.Unlock()

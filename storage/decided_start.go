@@ -80,6 +80,7 @@ func (l *Log) decideStartLocked(offset int64) {
 		l.start.dropped.from = offset
 	}
 	l.epochs.TruncateFromStart(offset)
+	l.assertOrderLocked()
 }
 
 // expireBelowLocked raises the log start offset by this replica's own retention. newestMs is the
@@ -96,6 +97,7 @@ func (l *Log) expireBelowLocked(offset, newestMs int64) {
 		l.start.dropped = &droppedPrefix{from: l.logStart}
 	}
 	l.start.dropped.newestMs, l.logStart = max(newestMs, l.start.dropped.newestMs), offset
+	l.assertOrderLocked()
 }
 
 // settleStart handles the records that the log lacks at its beginning. If retention does not keep
@@ -250,6 +252,7 @@ func (l *Log) prependEmptySegment(base, end int64, replace bool) error {
 	}
 	s.Next, s.Stale = end, true
 	l.segments, l.oldest = append([]*segment.Segment{s}, kept...), base
+	l.assertOrderLocked()
 	l.damage.truncations++ // scans of the old extent are outdated
 	l.swaps.Add(1)
 	l.setDamageLocked(s, findings{ranges: []damage.Range{missing}})

@@ -318,6 +318,7 @@ func (l *Log) syncCreation(path string, parentLater bool) error {
 
 func (l *Log) raiseRecoveryPointLocked(to int64) {
 	l.flushedTo = max(l.flushedTo, to)
+	l.assertOrderLocked()
 	l.shared.Flushed(to)
 }
 

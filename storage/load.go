@@ -528,6 +528,7 @@ func (l *Log) loadEndsLocked(entries []vfs.Entry) error {
 	}
 	l.epochs.TruncateFromEnd(l.leo)
 	l.epochs.TruncateFromStart(l.decidedStartLocked())
+	l.assertNewEndLocked()
 	if l.opts.FlushSoon != nil && len(l.segments) > 1 && !l.segments[len(l.segments)-2].Sealed {
 		l.opts.FlushSoon(l)
 	}

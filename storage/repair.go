@@ -100,6 +100,7 @@ func (l *Log) nextToRepair(from int64) (base int64, ok bool, _ error) {
 	last.Start, last.End = 0, 0
 	s.Next, added.Next, added.Stale = last.From, last.To, true
 	l.segments = slices.Insert(l.segments, i+1, added)
+	l.assertOrderLocked()
 	l.damage.ranges[s], l.damage.ranges[added] = ranges[:len(ranges)-1:len(ranges)-1], []damage.Range{last}
 	l.damage.truncations++ // scans of the old extent are outdated
 	l.swaps.Add(1)

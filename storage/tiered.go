@@ -266,6 +266,7 @@ func (l *Log) moveEmptyLog(base int64, epochs []EpochEntry) error {
 	l.segments = []*segment.Segment{segment.New(base, l.now())}
 	l.leo, l.offloadedTo, l.oldest, l.flushedTo = base, base, base, base
 	l.epochs = checkpoint.Epochs{Entries: epochs, Saved: epochs}
+	l.assertNewEndLocked()
 	l.maybeDropRemotePrefixLocked()
 	return l.replayProducersLocked(base, base, nil)
 }

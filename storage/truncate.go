@@ -176,6 +176,7 @@ func (l *Log) forgetFromLocked(offset int64) error {
 	l.shared.Reset()
 	l.logStart = min(l.logStart, offset)
 	l.epochs.TruncateFromEnd(offset)
+	l.assertNewEndLocked()
 	if reindex {
 		return l.replayProducersLocked(s.Base, offset, rebuiltFrom{s: s.Base})
 	}
@@ -441,6 +442,7 @@ func (l *Log) startAtLocked(offset int64) (retired segment.Retired, _ error) {
 	}
 	l.cutting, l.cutPending, l.offloadedTo, l.start.dropped = false, false, 0, nil
 	l.leo, l.logStart, l.oldest, l.flushedTo = offset, offset, offset, offset
+	l.assertNewEndLocked()
 	l.shared.Reset()
 	l.setProducersLocked(segment.Restored{State: producer.NewState()})
 	return retired, nil

@@ -146,6 +146,7 @@ func (p *Partition) appendFetchedLocked(at Position, batches []byte, highWaterma
 			p.waiters.wake(committed, leo) // consumers that fetch from this follower
 		}
 	}
+	p.assertHighWatermarkLocked()
 	return p.adoptStartLocked(leaderLogStart)
 }
 
@@ -199,6 +200,7 @@ func (p *Partition) truncateLocked(truncate func(int64) error, offset int64) err
 	if err := p.rewriteLocked(func() error { return truncate(offset) }); err != nil {
 		return fmt.Errorf("truncate %s to %d: %w", p.tp, offset, err)
 	}
+	p.assertHighWatermarkLocked()
 	return nil
 }
 

@@ -226,6 +226,7 @@ func (p *Partition) become(after *metadata.Partition, act action, log partitionL
 	if p.rewritten != nil {
 		return false
 	}
+	p.assertTransitionLocked(after, act)
 	if p.log == nil {
 		p.log, p.err = log, nil
 		// A checkpoint may be older than the log start, or newer than what a
@@ -275,6 +276,7 @@ func (p *Partition) become(after *metadata.Partition, act action, log partitionL
 	if p.role == roleLeader {
 		p.advanceLocked()
 	}
+	p.assertHighWatermarkLocked()
 	return true
 }
 
@@ -320,7 +322,7 @@ func (p *Partition) setStateLocked(after *metadata.Partition) {
 // advanceLocked advances the high watermark if possible, and wakes the requests that wait for it or
 // for the LEO.
 func (p *Partition) advanceLocked() {
-	leo := p.log.LEO()
+	leo, previous := p.log.LEO(), p.highWatermark
 	p.highWatermark = nextHighWatermark(watermarkInput{
 		current:   p.highWatermark,
 		leaderLEO: min(leo, p.leading.unflushedFrom),
@@ -328,6 +330,7 @@ func (p *Partition) advanceLocked() {
 		followers: p.leading.followers,
 		minInSync: p.minInSyncLocked(),
 	})
+	p.assertAdvanceLocked(previous)
 	p.updateBacklogLocked()
 	if !p.waiters.empty() {
 		p.waiters.wake(p.highWatermark, leo)

@@ -331,6 +331,7 @@ func (p *Partition) nextProposal(
 		if slices.Equal(isr, p.isr.committed) {
 			return proposal{}, false
 		}
+		p.assertProposalLocked(isr)
 		p.isr.proposed, p.isr.epochs = isr, make([]protocol.BrokerEpoch, len(isr))
 		for i, id := range isr {
 			p.isr.epochs[i] = -1

@@ -177,6 +177,7 @@ func (p *Partition) restartLocked(prefix storage.RemotePrefix) error {
 	err := p.truncateLocked(func(int64) error { return disk.RestartAfter(prefix) }, prefix.LogStartOffset)
 	if err == nil {
 		p.highWatermark = prefix.End
+		p.assertHighWatermarkLocked()
 	}
 	return err
 }

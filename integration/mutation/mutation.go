@@ -10,6 +10,9 @@
 //	caught by  arguments of go test on one line, and on the next a regular
 //	           expression that the failing output must match; may be repeated
 //
+// The simulation runs without the product's assertions, unless the expression
+// begins with "assertion failed".
+//
 // `make test` checks that every mutation still applies. The soak part mutations
 // runs the tests that must catch them.
 //

@@ -22,6 +22,10 @@ func (c requiredFailure) command(t *testing.T, overlay string) *exec.Cmd {
 	words := []string{"go", "test", overlay, "-vet=off", "-timeout=30m"}
 	if c.args[0] == "./integration/sim" {
 		words = []string{checkout.Path(t, "scripts", "sim"), "test", overlay, "-timeout=30m", "-failfast"}
+		// An assertion of the product would often fire first, and hide whether the simulation's checks see the bug.
+		if !strings.HasPrefix(c.failure.String(), "assertion failed") {
+			words = append(words, "-tags=seeded,noassertions")
+		}
 	}
 	cmd := exec.Command(words[0], slices.Concat(words[1:], c.args)...)
 	cmd.Dir = checkout.Path(t)
