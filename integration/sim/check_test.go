@@ -158,6 +158,9 @@ func (c *checks) topicChanged(v *watcher, topic metadata.TopicChange, img *metad
 			v.w.failf("invariant 4: at node %d %s-%d goes from leader epoch %d, partition epoch %d to %d, %d", v.node,
 				topic.Name, after.ID, before.LeaderEpoch, before.PartitionEpoch, after.LeaderEpoch, after.PartitionEpoch)
 		}
+		if !hasConsistentMembers(after) {
+			v.w.failf("at node %d the ISR and the ELR of %s-%d are not disjoint sets of replicas: %s", v.node, topic.Name, after.ID, brief(after))
+		}
 		if after.Leader == protocol.NoNode {
 			continue
 		}
@@ -174,6 +177,17 @@ func (c *checks) topicChanged(v *watcher, topic metadata.TopicChange, img *metad
 		}
 		of[after.LeaderEpoch] = after.Leader
 	}
+}
+
+// hasConsistentMembers reports whether each member of the ISR and of the ELR is a replica, and is named only once.
+func hasConsistentMembers(p *metadata.Partition) bool {
+	members := slices.Concat(p.ISR, p.ELR)
+	for i, id := range members {
+		if !slices.Contains(p.Replicas, id) || slices.Contains(members[:i], id) {
+			return false
+		}
+	}
+	return true
 }
 
 // committed takes note of a batch that the first node has applied, to an image. What it
@@ -495,14 +509,15 @@ func (c *checks) leads(topic *metadata.Topic, p *metadata.Partition) {
 			continue
 		}
 		hw, hosted := r.HighWatermark()
-		if hosted && safe(topic.Name) && !c.w.mix.losesRecords() {
+		isDamaged := l.n.damaged[r.TopicPartition()]
+		if hosted && safe(topic.Name) && !c.w.mix.losesRecords() && !isDamaged {
 			c.agrees(l, topic, r, hw)
 		}
 		log := c.log(id, topic, p.ID)
 		if log != nil {
 			c.noteDirectory(l, k, log)
 		}
-		if hosted && log != nil && !c.w.mix.diskFaults { // it cannot read a damaged log
+		if hosted && log != nil && !isDamaged && (c.w.mix.diskErrors || !c.w.mix.diskFaults) { // it cannot read a damaged log
 			c.inEpochs(l, topic, p, log, hw)
 		}
 		if _, _, err := r.EndOffsetForEpoch(p.LeaderEpoch, p.LeaderEpoch); err != nil {
@@ -579,7 +594,7 @@ func (c *checks) missing() string {
 				if log == nil || leader == nil || log.LEO() != leader.LEO() {
 					return name + " is not replicated"
 				}
-				if c.w.mix.tiered && len(log.Damage()) > 0 {
+				if (c.w.mix.tiered || c.w.mix.diskErrors) && len(log.Damage()) > 0 {
 					return fmt.Sprintf("%s lacks %v on node %d, whose log begins at %d with the segments %v; %s, and the leader begins at %d, locally at %d",
 						name, log.Damage(), id, log.LogStartOffset(), log.SegmentExtents(), brief(p), leader.LogStartOffset(), leader.LocalLogStartOffset())
 				}

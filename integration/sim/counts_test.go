@@ -29,8 +29,12 @@ type counts struct {
 	// Acknowledged records that outages have taken, producer IDs that were replaced, and members that were removed.
 	lostRecords, replacedProducers, removedMembers int
 	// Early changes of a leader with acks=1 records, and lost backlogs that their broker lists.
-	earlyChanges, listedBacklogs                                                                                                                      int
-	orderedResponses, abandonedRequests, refusedRequests, throttledResponses, renewedLogins, memoryWaits, turnWaits, fullListeners, skippedDepartures int // of a serverRun
+	earlyChanges, listedBacklogs int
+	// Failed file operations, damaged files, and searches by time whose results were checked.
+	diskErrors, damagedFiles, timeSearches int
+	// What the clients of a serverRun have met.
+	orderedResponses, abandonedRequests, refusedRequests, throttledResponses, renewedLogins int
+	memoryWaits, turnWaits, fullListeners, skippedDepartures                                int
 	// moves counts what has happened to the balancer.
 	moves map[moveCount]int
 	// raft counts the raftEvents.
@@ -46,7 +50,9 @@ func (c *counts) totals() []*int {
 		&c.compactedLedgers, &c.compactedOffsets, &c.compactedStates, &c.uploaded, &c.offloaded, &c.trimmed,
 		&c.copied, &c.copiedOffsets, &c.stoppedCopies, &c.trimmedCopies, &c.abortedCopies,
 		&c.lostRecords, &c.replacedProducers, &c.removedMembers, &c.earlyChanges, &c.listedBacklogs,
-		&c.orderedResponses, &c.abandonedRequests, &c.refusedRequests, &c.throttledResponses, &c.renewedLogins, &c.memoryWaits, &c.turnWaits, &c.fullListeners, &c.skippedDepartures,
+		&c.diskErrors, &c.damagedFiles, &c.timeSearches,
+		&c.orderedResponses, &c.abandonedRequests, &c.refusedRequests, &c.throttledResponses, &c.renewedLogins,
+		&c.memoryWaits, &c.turnWaits, &c.fullListeners, &c.skippedDepartures,
 	}
 }
 

@@ -64,15 +64,15 @@ func (n *node) noteStaleCopies(l *life) {
 	if !l.hasDiskFailed() || l.store == nil {
 		return
 	}
-	for tp := range l.store.Logs() {
+	for tp, log := range l.store.Logs() {
 		var dirs []string
 		for _, dir := range n.logDirs() {
 			if _, err := n.fs.Stat(filepath.Join(dir, tp.String())); err == nil {
 				dirs = append(dirs, dir)
 			}
 		}
-		if len(dirs) > 1 && slices.Contains(dirs, l.faultyDir) {
-			n.staleCopies[tp] = filepath.Join(l.faultyDir, tp.String())
+		if i := slices.IndexFunc(dirs, func(dir string) bool { return l.hasFaultIn(dir) && dir != log.Dir().Path() }); i >= 0 {
+			n.staleCopies[tp] = filepath.Join(dirs[i], tp.String())
 		}
 	}
 }
@@ -80,6 +80,7 @@ func (n *node) noteStaleCopies(l *life) {
 // removeStaleCopies follows the broker's advice for a partition whose log was truncated after it had left a stale copy. The
 // stale copy then has records that the log lacks, so the broker leaves the choice to its operator.
 func (n *node) removeStaleCopies(store *storage.Store) {
+	defer n.w.interruptions.suspend()() // The broker's goroutine acts as the operator.
 	for tp, path := range n.staleCopies {
 		if store.Unopened(tp) {
 			n.w.tracef("the operator removes %s on node %d", path, n.id)
@@ -123,13 +124,17 @@ type storedBatch struct {
 }
 
 // intactBatches reads a partition's segment files without the product's help.
-func (n *node) intactBatches(tp protocol.TopicPartition) (intact []storedBatch) {
-	entries, _ := n.fs.ReadDir(partitionDir(tp)) // it may be gone
+func (n *node) intactBatches(tp protocol.TopicPartition) []storedBatch {
+	return n.intactBatchesIn(partitionDir(tp))
+}
+
+func (n *node) intactBatchesIn(dir string) (intact []storedBatch) {
+	entries, _ := n.fs.ReadDir(dir) // it may be gone
 	for _, e := range entries {
 		if !strings.HasSuffix(e.Name, ".log") {
 			continue
 		}
-		path := filepath.Join(partitionDir(tp), e.Name)
+		path := filepath.Join(dir, e.Name)
 		data, err := vfs.ReadFile(n.fs, path)
 		n.must(err)
 		for at := 0; at < len(data); {
@@ -146,15 +151,18 @@ func (n *node) intactBatches(tp protocol.TopicPartition) (intact []storedBatch) 
 // changeByte inverts a byte that a batch's CRC covers. It prefers the first and the last
 // batch, where recovery has the least to go by.
 func (n *node) changeByte(tp protocol.TopicPartition) {
-	const crcStart = 21
 	batches, rng := n.intactBatches(tp), n.w.rng
 	if len(batches) == 0 {
 		return
 	}
-	b := batches[[]int{0, len(batches) - 1, rng.IntN(len(batches))}[rng.IntN(3)]]
-	at := crcStart + rng.IntN(len(b.Batch)-crcStart)
-	n.w.tracef("byte %d of the batch at offset %d changes on node %d", at, b.BaseOffset(), n.id)
 	n.ends = nil
+	n.changeByteOf(batches[[]int{0, len(batches) - 1, rng.IntN(len(batches))}[rng.IntN(3)]])
+}
+
+func (n *node) changeByteOf(b storedBatch) {
+	const crcStart = 21
+	at := crcStart + n.w.rng.IntN(len(b.Batch)-crcStart)
+	n.w.tracef("byte %d of the batch at offset %d changes on node %d", at, b.BaseOffset(), n.id)
 	n.write(b.path, n.fs.OpenWrite, []byte{^b.Batch[at]}, b.position+at)
 }
 

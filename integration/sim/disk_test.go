@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"errors"
 	"path/filepath"
 	"strings"
 	"time"
@@ -9,7 +10,8 @@ import (
 	"github.com/klamm/klamm/storage/vfs"
 )
 
-// disk is a node's file system as its process sees it. Its syncs take time, and its writes can hang.
+// disk is a node's file system as its process sees it. Its syncs take time, its writes can hang, and
+// any operation can fail.
 type disk struct {
 	*vfs.Mem
 	l *life
@@ -17,7 +19,16 @@ type disk struct {
 
 func (d disk) Create(path string) (vfs.File, error) { return d.openWith(d.Mem.Create, path) }
 
-func (d disk) OpenWrite(path string) (vfs.File, error) { return d.openWith(d.Mem.OpenWrite, path) }
+func (d disk) Open(path string) (vfs.File, error) { return d.openExisting(d.Mem.Open, path) }
+
+func (d disk) OpenWrite(path string) (vfs.File, error) { return d.openExisting(d.Mem.OpenWrite, path) }
+
+func (d disk) openExisting(open func(string) (vfs.File, error), path string) (vfs.File, error) {
+	if err := d.l.maybeFail("open", path); err != nil {
+		return nil, err
+	}
+	return d.openWith(open, path)
+}
 
 func (d disk) openWith(open func(string) (vfs.File, error), path string) (vfs.File, error) {
 	f, err := open(path)
@@ -25,6 +36,31 @@ func (d disk) openWith(open func(string) (vfs.File, error), path string) (vfs.Fi
 		return nil, err
 	}
 	return diskFile{f, d, path}, nil
+}
+
+func (d disk) Stat(path string) (vfs.Info, error) {
+	if err := d.l.maybeFail("stat", path); err != nil {
+		return vfs.Info{}, err
+	}
+	return d.Mem.Stat(path)
+}
+
+func (d disk) ReadDir(path string) ([]vfs.Entry, error) {
+	if err := d.l.maybeFail("readdir", path); err != nil {
+		return nil, err
+	}
+	return d.Mem.ReadDir(path)
+}
+
+func (d disk) Space(path string) (total, usable int64, err error) {
+	if err := d.l.maybeFail("statfs", path); err != nil {
+		return 0, 0, err
+	}
+	if free := d.l.n.reportedFree; free > 0 {
+		d.l.n.lastRefusingLife = max(d.l.n.lastRefusingLife, int64(d.l.number))
+		return volumeSize, free, nil
+	}
+	return d.Mem.Space(path)
 }
 
 func (d disk) SyncDir(path string) error {
@@ -85,6 +121,25 @@ type diskFile struct {
 	vfs.File
 	disk disk
 	path string
+}
+
+func (f diskFile) ReadAt(p []byte, off int64) (int, error) {
+	if err := f.disk.l.maybeFail("read", f.path); err != nil {
+		return 0, err
+	}
+	return f.File.ReadAt(p, off)
+}
+
+func (f diskFile) Size() (int64, error) {
+	if err := f.disk.l.maybeFail("stat", f.path); err != nil {
+		return 0, err
+	}
+	return f.File.Size()
+}
+
+// Close releases the file even if it fails, as on Linux.
+func (f diskFile) Close() error {
+	return errors.Join(f.File.Close(), f.disk.l.maybeFail("close", f.path))
 }
 
 func (f diskFile) WriteAt(p []byte, off int64) (int, error) {

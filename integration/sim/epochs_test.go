@@ -30,8 +30,9 @@ func (c *checks) refetchesBelow(l *life, topic *metadata.Topic, p *metadata.Part
 // inEpochs looks at the leader epochs of what was appended to a log since the last look:
 // they do not go back, and the log knows of each where it is.
 func (c *checks) inEpochs(l *life, topic *metadata.Topic, p *metadata.Partition, log *storage.Log, highWatermark int64) {
-	// A follower fetches again what only its leader had on its disk when tiering was turned off.
-	if c.w.tiered(topic.Name) && !safe(topic.Name) && len(log.Damage()) > 0 {
+	// A follower fetches again what only its leader had on its disk when tiering was turned off, and what the
+	// load has deleted, if a restart has made the follower or its leader forget that.
+	if (c.w.tiered(topic.Name) || c.w.mix.diskErrors) && !safe(topic.Name) && len(log.Damage()) > 0 {
 		delete(l.scanned, log)
 		return
 	}
@@ -47,6 +48,10 @@ func (c *checks) inEpochs(l *life, topic *metadata.Topic, p *metadata.Partition,
 		slice, err := log.Read(at.to, 64<<10, leo, true)
 		if errors.Is(err, protocol.ErrNotLeaderForPartition) {
 			return // it is closed: the broker has stopped
+		}
+		// A follower that fails while it discards deleted records can be left with a gap, which it has yet to classify.
+		if errors.Is(err, protocol.ErrKafkaStorageError) && c.w.mix.diskErrors && !safe(topic.Name) && l.n.id != p.Leader {
+			return
 		}
 		var batches []byte
 		if err == nil {

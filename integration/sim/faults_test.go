@@ -83,7 +83,13 @@ func (d *driver) outage() time.Duration {
 	return d.between(20*time.Millisecond, time.Second)
 }
 
-func (w *world) restart(n *node) { w.after(w.outage(), "", n.start) }
+func (w *world) restart(n *node) {
+	down := w.outage()
+	if w.mix.diskErrors && w.rng.IntN(8) > 0 {
+		down /= 20 // Most errors end a broker, and a broker that is down meets no more of them.
+	}
+	w.after(down, "", n.start)
+}
 
 func (w *world) killOne() {
 	n := w.anyNode()

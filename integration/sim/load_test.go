@@ -143,11 +143,22 @@ type target struct {
 	partition *metadata.Partition
 }
 
+func (t target) name() protocol.TopicPartition {
+	return protocol.TopicPartition{Topic: t.topic.Name, Partition: t.partition.ID}
+}
+
 // anyPartition draws one of the newest image, nil where there is none.
 func (l *load) anyPartition(wildOnly bool) (t target, ok bool) {
+	return l.anyPartitionOf(func(topic string) bool { return !wildOnly || !protected(topic) })
+}
+
+// anySafePartition draws a partition of the topics named safe….
+func (l *load) anySafePartition() (t target, ok bool) { return l.anyPartitionOf(safeForClients) }
+
+func (l *load) anyPartitionOf(isWanted func(topic string) bool) (t target, ok bool) {
 	var all []target
 	for topic := range l.w.check.newestImage().Topics() {
-		if wildOnly && protected(topic.Name) {
+		if !isWanted(topic.Name) {
 			continue
 		}
 		for p := range topic.Partitions() {

@@ -38,6 +38,8 @@ type mix struct {
 	twoDirs bool
 	// diskFaults lets a script damage and fill disks, and the brokers repair their logs.
 	diskFaults bool
+	// diskErrors lets any file operation fail, and the load delete records of wild topics.
+	diskErrors bool
 	// withoutELR formats the cluster without eligible leader replicas, as Kafka 3.9 has it.
 	withoutELR bool
 	// tiered gives the brokers a bucket, and tiers the topics of clients.

@@ -1,13 +1,13 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -54,6 +54,16 @@ type node struct {
 	gone bool // it is lost, and does not start
 	// lastFailedLife is the number of the latest life in which the test has failed an operation of its disk, or 0.
 	lastFailedLife atomic.Int64
+	// injector fails operations of its disk. It is nil except in the seeds of TestDiskErrors.
+	injector *errorInjector
+	// lastRefusingLife is the number of the latest life that has seen an injected error or reportedFree, or 0.
+	lastRefusingLife int64
+	// storageFiles limits the descriptors of its logs, and reportedFree is the free space that its volume reports.
+	// Each applies unless it is 0.
+	storageFiles int
+	reportedFree int64
+	// damaged are the partitions in whose files the test has destroyed records, until they are repaired.
+	damaged map[protocol.TopicPartition]bool
 
 	mu        sync.Mutex
 	life      *life // nil while it is down
@@ -85,9 +95,10 @@ type life struct {
 	// hanging measures the writes that wait for the node's hang, which may hold the locks of their logs.
 	// hangingAppends measures only the writes to segments.
 	hanging, hangingAppends pendingTime
-	// mayFailDisk is set during a fault of failDisk.
+	// mayFailDisk is set during a fault of failDisk, and while the node's injector is at work.
 	mayFailDisk bool
 	faultyDir   string
+	injected    injectedErrors
 	isExiting   atomic.Bool
 	// isStopping is set once a controlled shutdown has been requested.
 	isStopping bool
@@ -117,7 +128,10 @@ type life struct {
 }
 
 func newNode(w *world, id protocol.NodeID) *node {
-	return &node{w: w, id: id, fs: vfs.NewMem(), raft: &memlog.Disk{}, staleCopies: map[protocol.TopicPartition]string{}}
+	return &node{
+		w: w, id: id, fs: vfs.NewMem(), raft: &memlog.Disk{},
+		staleCopies: map[protocol.TopicPartition]string{}, damaged: map[protocol.TopicPartition]bool{},
+	}
 }
 
 func (n *node) running() *life {
@@ -134,8 +148,11 @@ func (n *node) inspectable() *life {
 	return nil
 }
 
-// hasDiskFailed reports whether the test has failed an operation of this life.
-func (l *life) hasDiskFailed() bool { return l.n.lastFailedLife.Load() == int64(l.number) }
+// hasDiskFailed reports whether failDisk has failed an operation of this life, or an injected error has taken a log
+// directory offline.
+func (l *life) hasDiskFailed() bool {
+	return l.n.lastFailedLife.Load() == int64(l.number) || (l.injected.hasAny && slices.ContainsFunc(l.n.logDirs(), l.hasFaultIn))
+}
 
 func (n *node) dead() bool { return n.running() == nil }
 
@@ -211,6 +228,10 @@ func (n *node) start() {
 		apis: map[protocol.ListenerKind]map[int16]server.API{protocol.ControllerListener: {}, protocol.BrokerListener: {}},
 	}
 	l.disk = disk{n.fs, l}
+	if n.injector != nil {
+		l.mayFailDisk = true
+		n.fs.SetHook(func(op vfs.Op) error { return n.injector.maybeFail(l, op) })
+	}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	var params host.BrokerParams
 	err := l.open()
@@ -225,6 +246,7 @@ func (n *node) start() {
 	n.life = l
 	n.mu.Unlock()
 	if n.broker {
+		params.Budget.StorageFiles = cmp.Or(n.storageFiles, params.Budget.StorageFiles)
 		l.runBroker(params)
 	}
 }
@@ -275,7 +297,7 @@ func (l *life) run(name string, task func(context.Context) error) {
 func (l *life) taskEnded(name string, err error) {
 	switch w := l.n.w; {
 	case l.n.running() != l:
-	case l.hasDiskFailed() && err != nil:
+	case (l.hasDiskFailed() || l.injected.hasIOError) && err != nil:
 		w.tracef("node %d exits: %s: %v", l.n.id, name, err)
 		l.isExiting.Store(true)
 		w.ring()
@@ -401,7 +423,7 @@ func (n *node) remember(l *life, lostPower bool) {
 		n.unclean = n.unclean || l.broker.Epoch() >= 0
 	}
 	switch {
-	case l.hanging.count > 0, l.store == nil && l.hasDiskFailed():
+	case l.hanging.count > 0, l.store == nil && l.hasDiskFailed() && !l.injected.hasAny:
 		n.ends = nil // A hanging write may hold the lock of its log.
 	case l.store != nil:
 		n.ends = map[protocol.TopicPartition]end{}
@@ -411,8 +433,11 @@ func (n *node) remember(l *life, lostPower bool) {
 			// A log that restarts at a later offset shows that offset before its directory is synced. It has no record to keep.
 			mayBeRestarting := lostPower && isInterrupted && at.offset == log.LocalLogStartOffset()
 			// After a failed operation, the files of a log need not be what it believes.
-			isInFailedDir := l.hasDiskFailed() && strings.HasPrefix(log.Path(), l.faultyDir+"/")
-			if !mayBeRestarting && !isInFailedDir {
+			if l.hasFaultIn(log.Dir().Path()) {
+				committed := l.permanentEnd(tp, at.topic)
+				at.offset, at.synced = min(at.offset, committed), min(at.synced, committed)
+			}
+			if !mayBeRestarting {
 				n.ends[tp] = at
 			}
 		}
@@ -422,6 +447,17 @@ func (n *node) remember(l *life, lostPower bool) {
 			n.ends[tp] = end{at.topic, at.synced, at.synced}
 		}
 	}
+}
+
+// permanentEnd returns the offset below which a replica never truncates its log, and so must not lose a record to a
+// failed operation either. That is its high watermark, if no client or policy removes records of the topic.
+func (l *life) permanentEnd(tp protocol.TopicPartition, topicID protocol.UUID) int64 {
+	r, ok := l.repl.Partition(topicID, tp.Partition)
+	if !ok || !safeForClients(tp.Topic) || l.n.w.mix.tiered || l.n.w.mix.losesRecords() || l.n.w.inMirrorRun() {
+		return 0
+	}
+	highWatermark, _ := r.HighWatermark()
+	return highWatermark
 }
 
 // recovered compares what a life has loaded with what it has to have.
@@ -434,6 +470,7 @@ func (l *life) recovered(store *storage.Store) {
 		log, ok := store.Get(tp)
 		switch {
 		case at.offset == 0:
+		case l.injected.hasAny && store.Unopened(tp): // The broker opens it later.
 		case !ok || log.TopicID() != at.topic:
 			l.n.w.failf("invariant 12: node %d has no log of %s-%d, which reached to %d", l.n.id, tp.Topic, tp.Partition, at.offset)
 		case log.LEO() < at.offset:

@@ -151,6 +151,11 @@ func (c *checks) agrees(l *life, topic *metadata.Topic, r *replica.Partition, hi
 		!slices.Contains(p.ISR, l.n.id) && !slices.Contains(p.ELR, l.n.id) {
 		from = min(from, highWatermark)
 	}
+	// A follower that has fallen behind the local log of a tiered leader empties its log, and then continues after the
+	// remote records. An injected error can stop it in between.
+	if c.w.tiered(topic.Name) && l.injected.hasAny && !slices.Contains(p.ISR, l.n.id) && !slices.Contains(p.ELR, l.n.id) {
+		from = min(from, highWatermark)
+	}
 	if known && highWatermark < from {
 		c.w.failf("invariant 3: at node %d the high watermark of %s-%d goes back from %d to %d", l.n.id, topic.Name, partition, from, highWatermark)
 	}
@@ -322,10 +327,10 @@ func (c *checks) finalPartition(topic *metadata.Topic, p *metadata.Partition) {
 	}
 }
 
-// alike compares the batches of two replicas. In a run with a mirror, the records of wild topics are deleted,
-// and a deposed leader may have deleted more than its successor.
+// alike compares the batches of two replicas. In a run with a mirror or with disk errors, the records of wild topics
+// are deleted, and a deposed leader may have deleted more than its successor.
 func (c *checks) alike(topic string, a, b []byte) bool {
-	if c.w.inMirrorRun() && !safe(topic) {
+	if (c.w.inMirrorRun() || c.w.mix.diskErrors && !c.w.mix.tiered) && !safe(topic) {
 		return bytes.HasSuffix(a, b) || bytes.HasSuffix(b, a)
 	}
 	return bytes.Equal(a, b) || c.w.compacted(topic)
