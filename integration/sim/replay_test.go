@@ -49,7 +49,7 @@ func freshSeeds() (seeds []uint64) {
 		withTransactions := (first/transactionsEvery + i) * transactionsEvery
 		seeds = append(seeds, withTransactions, withTransactions+1, withTransactions+membersSeed, withTransactions+sharesSeed)
 		seeds = append(seeds, firstTieredSeed+n, firstBackupSeed+n, firstMirrorSeed+n, firstBalancerSeed+n, firstOutageSeed+n)
-		seeds = append(seeds, firstSickSeed+n, firstRemedySeed+n, firstRaftSeed+n, firstServerSeed+n)
+		seeds = append(seeds, firstSickSeed+n, firstRemedySeed+n, firstRaftSeed+n, firstServerSeed+n, firstDiskErrorSeed+n)
 	}
 	return seeds
 }

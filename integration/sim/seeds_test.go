@@ -64,6 +64,8 @@ func simulate(d *driver, seed uint64) {
 		newMirror(d, seed).run()
 	case seed >= firstOutageSeed && seed < firstSickSeed:
 		newOutages(d, seed).run()
+	case seed >= firstDiskErrorSeed:
+		newDiskErrorRun(d, seed).run()
 	case seed >= firstRemedySeed:
 		newRemedies(d, seed).run()
 	default:
