@@ -263,6 +263,7 @@ func (r *repair) rewrite(ctx context.Context) error {
 			return judge(gap, atEnd)
 		}
 	}
+	r.scan.Epoch = r.withPatchedEpochs(r.scan.Epoch)
 	fresh, left, err := r.index(out, r.scan.Base)
 	if err != nil {
 		return err
@@ -274,6 +275,21 @@ func (r *repair) rewrite(ctx context.Context) error {
 		_, err = l.abortedBetween(r.scan.Base, r.scan.To) // it rebuilds the transaction indexes
 	}
 	return err
+}
+
+// withPatchedEpochs returns the leader epochs that the log will have after learnEpochsLocked. By its present epochs,
+// the scan of the copy would suspect the repaired batches again.
+func (r *repair) withPatchedEpochs(present func(offset int64) int32) func(offset int64) int32 {
+	leo := r.log.LEO()
+	return func(offset int64) int32 {
+		epoch := present(offset)
+		for _, p := range r.patches {
+			if offset < p.To && p.hasUsableEpochs(leo) {
+				epoch = max(epoch, int32(p.epochs.EpochFor(offset))) // Padding has the log's epoch, which can be later.
+			}
+		}
+		return epoch
+	}
 }
 
 // install replaces the segment. Until sidefile.Damage is updated, a start rebuilds what is derived
@@ -364,15 +380,14 @@ func (r *repair) rederivesFromLocked(fresh *segment.Segment) (base int64, isDue 
 	return base, true
 }
 
-// learnEpochsLocked adds the leader epochs of missing batches, which a log whose start has moved
-// back does not know.
+// learnEpochsLocked adds the leader epochs of the repaired batches. A log does not know those if its start
+// has moved back, or if it has rebuilt its epochs from the intact batches.
 func (r *repair) learnEpochsLocked() error {
 	l, epochs := r.log, &r.log.epochs
 	for _, p := range r.patches {
 		seen := p.epochs.Entries
-		unknown := p.Start == p.End && slices.ContainsFunc(seen, func(e EpochEntry) bool { return epochs.EpochFor(e.Start) != e.Epoch })
-		// An epoch from the middle would pass for that of the last record, and make the log diverge.
-		if !unknown || (p.partial && p.To == l.leo) {
+		unknown := slices.ContainsFunc(seen, func(e EpochEntry) bool { return epochs.EpochFor(e.Start) != e.Epoch })
+		if !unknown || !p.hasUsableEpochs(l.leo) {
 			continue
 		}
 		epochs.Replace(p.From, p.To, seen)

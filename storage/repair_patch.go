@@ -47,6 +47,10 @@ type patch struct {
 	epochs checkpoint.Epochs
 }
 
+// hasUsableEpochs reports whether the log may learn the patch's epochs. If the patch covers only a part of the log's
+// end, its last epoch would pass for that of the last record, and make the log diverge.
+func (p *patch) hasUsableEpochs(leo int64) bool { return !p.partial || p.To != leo }
+
 // fetchPatch stages a range. Each source gets a turn as the first one, because the result
 // can only be judged as a whole.
 func (r *repair) fetchPatch(ctx context.Context, bad damage.Range, sources []Source) (p patch, err error) {

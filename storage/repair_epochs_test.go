@@ -1,0 +1,30 @@
+package storage
+
+import (
+	"fmt"
+	"path/filepath"
+	"testing"
+
+	"github.com/klamm/klamm/storage/internal/checkpoint"
+)
+
+// Without its checkpoint, a log takes the leader epochs from its intact batches. It then does not know where an epoch
+// begins whose first batch is damaged.
+func TestRepairRestoresTheStartOfALeaderEpoch(t *testing.T) {
+	for _, first := range []int64{0, 7, 21} {
+		t.Run(fmt.Sprint("offset ", first), func(t *testing.T) {
+			r := fullReplica(t)
+			r.flip(first, 100, 1)
+			check(t, r.mem.Remove(filepath.Join(r.Path(), checkpoint.EpochsFile)))
+			r.open(r.mem.Kill())
+			r.scrub()
+			r.expectDamage(first, first+1)
+
+			check(t, r.repair(fullReplica(t)))
+			r.expectIntact()
+			r.open(r.mem.Crash(nil))
+			r.scrub()
+			r.expectIntact()
+		})
+	}
+}
