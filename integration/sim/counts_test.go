@@ -30,8 +30,8 @@ type counts struct {
 	lostRecords, replacedProducers, removedMembers int
 	// Early changes of a leader with acks=1 records, and lost backlogs that their broker lists.
 	earlyChanges, listedBacklogs int
-	// Failed file operations, damaged files, and searches by time whose results were checked.
-	diskErrors, damagedFiles, timeSearches int
+	// Failed file operations, damaged files, searches by time whose results were checked, and FetchSnapshot requests.
+	diskErrors, damagedFiles, timeSearches, fetchedSnapshots int
 	// What the clients of a serverRun have met.
 	orderedResponses, abandonedRequests, refusedRequests, throttledResponses, renewedLogins int
 	memoryWaits, turnWaits, fullListeners, skippedDepartures                                int
@@ -50,7 +50,7 @@ func (c *counts) totals() []*int {
 		&c.compactedLedgers, &c.compactedOffsets, &c.compactedStates, &c.uploaded, &c.offloaded, &c.trimmed,
 		&c.copied, &c.copiedOffsets, &c.stoppedCopies, &c.trimmedCopies, &c.abortedCopies,
 		&c.lostRecords, &c.replacedProducers, &c.removedMembers, &c.earlyChanges, &c.listedBacklogs,
-		&c.diskErrors, &c.damagedFiles, &c.timeSearches,
+		&c.diskErrors, &c.damagedFiles, &c.timeSearches, &c.fetchedSnapshots,
 		&c.orderedResponses, &c.abandonedRequests, &c.refusedRequests, &c.throttledResponses, &c.renewedLogins,
 		&c.memoryWaits, &c.turnWaits, &c.fullListeners, &c.skippedDepartures,
 	}

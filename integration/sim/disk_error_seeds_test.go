@@ -16,7 +16,7 @@ const firstDiskErrorSeed = 10_000_000_000
 func TestDiskErrors(t *testing.T) {
 	needOverlay(t)
 	all := playSeeds(t, firstDiskErrorSeed+*firstSeed, *seeds/10)
-	if *seeds >= 100 && min(all.diskErrors, all.damagedFiles, all.timeSearches, all.acknowledged) == 0 {
+	if *seeds >= 100 && min(all.diskErrors, all.damagedFiles, all.timeSearches, all.fetchedSnapshots, all.acknowledged) == 0 {
 		t.Errorf("the seeds try too little: %+v", all)
 	}
 }
@@ -81,6 +81,7 @@ func (r *diskErrorRun) run() {
 	r.inOwnStream(r.restartFailedBrokers)
 	r.load.repeat(time.Second, 5*time.Second, func() { r.inject("damaged files", r.damageFiles) })
 	r.load.repeat(5*time.Second, 25*time.Second, func() { r.inject("shortage of space", r.reportShortage) })
+	r.load.repeat(200*time.Millisecond, 2*time.Second, r.trimMetadataLogs)
 	r.drive(r.mix.during, nil)
 
 	r.load.stop()

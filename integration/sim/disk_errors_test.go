@@ -56,10 +56,11 @@ var errnosOf = map[string][]syscall.Errno{
 }
 
 // maybeFail returns the error of an operation, or nil. It spares the driver, whose checks read the same files, and
-// the metadata log, to which the driver appends.
+// a controller's metadata log, to which the driver appends.
 func (e *errorInjector) maybeFail(l *life, op vfs.Op) error {
 	isProductAtWork := e.w.interruptions.areActive() && seeded.IsInterruptible() && l.n.running() == l
-	if !isProductAtWork || strings.HasPrefix(op.Path, metadataDir) {
+	isMetadata := strings.HasPrefix(op.Path, metadataDir)
+	if !isProductAtWork || (isMetadata && l.n.controller) {
 		return nil
 	}
 	var stack [32]uintptr
@@ -74,7 +75,9 @@ func (e *errorInjector) maybeFail(l *life, op vfs.Op) error {
 	case !hasTarget || l.hasDiskFailed():
 		return nil
 	default:
-		errno = e.drawErrno(op.Kind)
+		if !isMetadata { // For space, the metadata log would turn to a file of the operating system.
+			errno = e.drawErrno(op.Kind)
+		}
 		if errno == syscall.EIO && e.rng.IntN(8) == 0 {
 			l.injected.following = 1 + e.rng.IntN(4)
 		}
@@ -132,7 +135,7 @@ func handlesFiles(pc uintptr) bool {
 	if !isKnown {
 		name := functionAt(pc)
 		hasPrefix := func(prefix string) bool { return strings.HasPrefix(name, prefix) }
-		is = slices.ContainsFunc([]string{"storage", "internal/logfile/", "broker/"}, hasPrefix) &&
+		is = slices.ContainsFunc([]string{"storage", "internal/logfile/", "broker/", "metadata/"}, hasPrefix) &&
 			!slices.ContainsFunc([]string{"storage/vfs", "internal/logfile/filecache"}, hasPrefix)
 		fileHandlers[pc] = is
 	}

@@ -487,6 +487,9 @@ func (n *node) serve(m *message) {
 		n.w.failf("%s is not served on the listener %s", kmsg.NameForKey(m.key), listenerName(m.conn.kind))
 		return
 	}
+	if m.key == int16(kmsg.FetchSnapshot) {
+		n.w.check.fetchedSnapshots++
+	}
 	l.group.Go(func() {
 		body := kmsg.RequestForKey(m.key)
 		body.SetVersion(m.version)

@@ -220,6 +220,10 @@ func (s *tiers) step(topic *metadata.Topic, p *metadata.Partition) {
 	m := s.manifest(k)
 	s.checkStart(k, topic.Name, m.LogStartOffset)
 	s.checkObjects(k, topic.Name, m)
+	if s.w.mix.diskErrors && m.End < offloadedTo && trimmed(topic.Name) {
+		// The log start offset may have risen and moved back while no replica could be inspected.
+		s.checkStart(k, topic.Name, offloadedTo)
+	}
 	if offloadedTo > t.start && safe(topic.Name) {
 		if c.offloaded++; m.End < offloadedTo {
 			s.w.failf("a replica of %s-%d begins at offset %d, but the manifest ends at %d", topic.Name, p.ID, offloadedTo, m.End)
