@@ -184,6 +184,9 @@ func (r *diskErrorRun) deleteWildRecords() {
 		r.tracef("delete the records of %s-%d below %d", t.topic.Name, t.partition.ID, offset)
 		r.load.ask(leader, &kmsg.DeleteRecordsRequest{TimeoutMillis: 3000, Topics: []kmsg.DeleteRecordsRequestTopic{{
 			Topic: t.topic.Name, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Partition: t.partition.ID, Offset: offset}},
-		}}}, nil)
+		}}}, func(resp kmsg.Response) {
+			code := resp.(*kmsg.DeleteRecordsResponse).Topics[0].Partitions[0].ErrorCode
+			r.check.requireKnownError(kmsg.DeleteRecords, t.topic.Name, t.partition.ID, code)
+		})
 	}
 }

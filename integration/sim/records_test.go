@@ -77,6 +77,14 @@ func (c *checks) deletedUpTo(k key, offset int64) {
 	c.deletedTo[k] = max(c.deletedTo[k], offset)
 }
 
+// requireKnownError fails if a broker has answered with UNKNOWN_SERVER_ERROR, which clients do not retry. An error of
+// a disk has a code of its own.
+func (c *checks) requireKnownError(api kmsg.Key, topic string, partition int32, code int16) {
+	if protocol.Error(code) == protocol.ErrUnknownServerError {
+		c.w.failf("%s of %s-%d is answered %v", api.Name(), topic, partition, protocol.Error(code))
+	}
+}
+
 // committedEnd is the end of what stays for ever, as far as anybody was told or shown.
 func (c *checks) committedEnd(k key) int64 {
 	c.mu.Lock()
@@ -92,6 +100,9 @@ func (c *checks) consumed(k key, topic string, from, committed int64, p kmsg.Fet
 	defer c.mu.Unlock()
 	if protocol.Error(p.ErrorCode) == protocol.ErrOffsetOutOfRange && from <= committed && safe(topic) && !(trimmed(topic) && c.w.tiers.mayBeGone(k, topic, from)) {
 		c.w.failf("a consumer of %s-%d hears that offset %d is out of range, and what is below %d was acknowledged", topic, k.partition, from, committed)
+	}
+	if c.w.mix.diskErrors {
+		c.requireKnownError(kmsg.Fetch, topic, k.partition, p.ErrorCode)
 	}
 	if p.ErrorCode != 0 {
 		return

@@ -56,7 +56,9 @@ func (s *timeSearches) produce() {
 	}
 	k := key{t.topic.ID, t.partition.ID}
 	w.load.ask(w.node(t.partition.Leader), produceRequest(t.topic.Name, k, records, -1), func(resp kmsg.Response) {
-		if p := resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0]; p.ErrorCode == 0 {
+		p := resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0]
+		w.check.requireKnownError(kmsg.Produce, t.topic.Name, k.partition, p.ErrorCode)
+		if p.ErrorCode == 0 {
 			for i, value := range values {
 				w.check.acknowledged(k, t.topic.Name, p.BaseOffset+int64(i), value, -1)
 			}
@@ -85,6 +87,7 @@ func (s *timeSearches) search() {
 	}}}}
 	w.load.ask(w.node(t.partition.Leader), req, func(resp kmsg.Response) {
 		p := resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0]
+		w.check.requireKnownError(kmsg.ListOffsets, t.topic.Name, t.partition.ID, p.ErrorCode)
 		if p.ErrorCode != 0 {
 			return
 		}
