@@ -38,14 +38,15 @@ func (l *Log) assertAppendLocked(set appendSet) {
 	}
 }
 
-// assertNewEndLocked also checks that a truncation or a recovery has left no leader epoch beyond the log's end.
+// assertNewEndLocked also checks that a truncation or a recovery has left no leader epoch without records.
 // A follower would otherwise report an epoch of which it has no record, and miss a divergence (KIP-101).
 func (l *Log) assertNewEndLocked() {
 	if !assert.IsEnabled {
 		return
 	}
 	l.assertOrderLocked()
-	if epochs := l.epochs.Entries; len(epochs) > 0 && epochs[len(epochs)-1].Start > l.leo {
-		assert.Failf("%s has a leader epoch beyond its log end offset %d: %v", l.path, l.leo, epochs)
+	// A log whose records are all deleted keeps the epoch of its last one, at the log start offset.
+	if epochs := l.epochs.Entries; len(epochs) > 0 && epochs[len(epochs)-1].Start >= max(l.leo, l.logStart+1) {
+		assert.Failf("%s has a leader epoch without records at its log end offset %d: %v", l.path, l.leo, epochs)
 	}
 }

@@ -16,12 +16,20 @@
 // Assert only what the code itself has computed. Requests and files can hold anything, and tests damage both.
 package assert
 
-import "fmt"
+import (
+	"fmt"
+	"runtime/debug"
+)
 
-// Failf panics with a message that should have the values that contradict each other. It takes no condition,
-// because its arguments would then be allocated for an assertion that holds.
+// Failf ends the process with a message that should have the values that contradict each other. It takes no
+// condition, because its arguments would then be allocated for an assertion that holds.
 func Failf(format string, args ...any) {
-	if IsEnabled {
-		panic("assertion failed: " + fmt.Sprintf(format, args...))
+	if !IsEnabled {
+		return
 	}
+	message := fmt.Sprintf("assertion failed: %s\n\n%s", fmt.Sprintf(format, args...), debug.Stack())
+	// A panic in the caller's goroutine would run its deferred functions. One of them may wait for a lock that the
+	// caller holds, or recover, and the message would never appear.
+	go func() { panic(message) }()
+	select {}
 }

@@ -1,20 +1,28 @@
 package assert
 
 import (
+	"flag"
 	"go/build"
+	"os"
+	"os/exec"
 	"slices"
 	"strings"
 	"testing"
 )
 
-func TestOnlyAnEnabledAssertionPanics(t *testing.T) {
-	defer func() {
-		message, _ := recover().(string)
-		if hasFailed := message == "assertion failed: 2 is above 1"; hasFailed != IsEnabled {
-			t.Errorf("the panic is %q, and IsEnabled is %t", message, IsEnabled)
-		}
-	}()
-	Failf("%d is above %d", 2, 1)
+var failsHere = flag.Bool("fail-here", false, "let the assertion fail in this process")
+
+func TestOnlyAnEnabledAssertionEndsTheProcess(t *testing.T) {
+	if *failsHere {
+		defer func() { _ = recover() }()
+		Failf("%d is above %d", 2, 1)
+		return
+	}
+	out, err := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$", "-fail-here").CombinedOutput()
+	hasMessage := strings.Contains(string(out), "panic: assertion failed: 2 is above 1")
+	if (err != nil) != IsEnabled || hasMessage != IsEnabled {
+		t.Errorf("IsEnabled is %t, and the process ends with %v:\n%s", IsEnabled, err, out)
+	}
 }
 
 func TestBuildTagsSelectTheAssertions(t *testing.T) {
