@@ -14,7 +14,7 @@ import (
 // maxTimestampQuery asks ListOffsets for the record with the largest timestamp (KIP-734).
 const maxTimestampQuery = -3
 
-// timeSearches writes batches of every codec with timestamps out of order, and searches the safe partitions by
+// timeSearches writes compressed batches with timestamps out of order, and searches the safe partitions by
 // time. Their committed records never change, so the logs of the healed cluster decide whether a response was right.
 type timeSearches struct {
 	w       *world
@@ -37,7 +37,8 @@ func (s *timeSearches) produce() {
 	if !ok || t.partition.Leader < 0 || transactional(t.topic.Name) {
 		return
 	}
-	codecs := []batch.Codec{batch.CodecNone, batch.CodecGzip, batch.CodecSnappy, batch.CodecLZ4, batch.CodecZstd}
+	// Package batch keeps zstd's coders for the next run, and their channels would belong to this run's bubble.
+	codecs := []batch.Codec{batch.CodecNone, batch.CodecGzip, batch.CodecSnappy, batch.CodecLZ4}
 	builder := batch.NewBuilder(batch.Options{Codec: codecs[w.rng.IntN(len(codecs))]})
 	values := make([]string, 1+w.rng.IntN(5))
 	for i := range values {
