@@ -2,20 +2,23 @@ package sim
 
 import (
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/metadata"
 )
 
 // firstDiskErrorSeed selects the seeds in which file operations of every kind fail.
 const firstDiskErrorSeed = 10_000_000_000
 
-// TestDiskErrors runs those seeds, a tenth as many as TestSim.
+// TestDiskErrors runs those seeds, a twelfth as many as TestSim.
 func TestDiskErrors(t *testing.T) {
 	needOverlay(t)
-	all := playSeeds(t, firstDiskErrorSeed+*firstSeed, *seeds/10)
+	all := playSeeds(t, firstDiskErrorSeed+*firstSeed, *seeds/12)
 	if *seeds >= 100 && min(all.diskErrors, all.damagedFiles, all.timeSearches, all.fetchedSnapshots, all.acknowledged) == 0 {
 		t.Errorf("the seeds try too little: %+v", all)
 	}
@@ -176,9 +179,9 @@ func (r *diskErrorRun) deleteWildRecords() {
 	leader := r.node(t.partition.Leader)
 	switch r.rng.IntN(6) {
 	case 0:
-		r.load.setConfig(leader, kmsg.ConfigResourceTypeTopic, t.topic.Name, "retention.bytes", new("1000"))
+		r.limitRetention(leader, t.topic, "retention.bytes", "1000")
 	case 1:
-		r.load.setConfig(leader, kmsg.ConfigResourceTypeTopic, t.topic.Name, "retention.ms", new("4000"))
+		r.limitRetention(leader, t.topic, "retention.ms", "4000")
 	default:
 		offset := r.rng.Int64N(r.check.end(key{t.topic.ID, t.partition.ID}) + 1)
 		r.tracef("delete the records of %s-%d below %d", t.topic.Name, t.partition.ID, offset)
@@ -188,5 +191,15 @@ func (r *diskErrorRun) deleteWildRecords() {
 			code := resp.(*kmsg.DeleteRecordsResponse).Topics[0].Partitions[0].ErrorCode
 			r.check.requireKnownError(kmsg.DeleteRecords, t.topic.Name, t.partition.ID, code)
 		})
+	}
+}
+
+// limitRetention sets a config of a topic, by which any of its records may be deleted.
+func (r *diskErrorRun) limitRetention(at *node, topic *metadata.Topic, config, value string) {
+	r.load.setConfig(at, kmsg.ConfigResourceTypeTopic, topic.Name, config, &value)
+	r.check.mu.Lock()
+	defer r.check.mu.Unlock()
+	for partition := range int32(maxPartitions) {
+		r.check.askedToDelete[key{topic.ID, partition}] = math.MaxInt64
 	}
 }

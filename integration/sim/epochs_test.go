@@ -72,6 +72,10 @@ func (c *checks) inEpochs(l *life, topic *metadata.Topic, p *metadata.Partition,
 			}
 			at.to, at.epoch = b.NextOffset(), epoch
 		}
+		// A leader's first epoch begins at its log start offset. A diverged follower truncates there, even inside a batch.
+		if err == nil && at.to == from && !safe(topic.Name) && leo <= c.askedToDelete[key{topic.ID, p.ID}] {
+			break
+		}
 		if err != nil || at.to == from {
 			c.w.failf("read %s-%d at node %d from %d: %v", topic.Name, p.ID, l.n.id, from, err)
 			return
