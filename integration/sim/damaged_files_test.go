@@ -124,7 +124,11 @@ func (r *diskErrorRun) awaitRepairedFiles() {
 	if why := unrepaired(); why != "" {
 		r.failf("five minutes after the last fault, %s", why)
 	}
-	clear(n.damaged)
+	// A replica that was reassigned can still return from its stray directory, with its damage.
+	maps.DeleteFunc(n.damaged, func(tp protocol.TopicPartition, _ bool) bool {
+		topic, _ := r.check.newestImage().Topic(tp.Topic)
+		return r.check.log(n.id, topic, tp.Partition) != nil
+	})
 }
 
 // firstMissingOffset returns the first offset of a replica that is not in an intact batch of its files.

@@ -380,8 +380,9 @@ func (s *tiers) unsettled() string {
 		}
 	}
 	// If all brokers have missed a deletion, health reports the objects, and they wait for an operator.
+	// With disk errors, a broker can fail to save a deletion, and then skip its record with a snapshot of the metadata.
 	for id := range s.w.check.deleted {
-		if !s.seenDeleted[id] && strings.Contains(fmt.Sprint(unknown), id.String()) {
+		if (!s.seenDeleted[id] || s.w.mix.diskErrors) && strings.Contains(fmt.Sprint(unknown), id.String()) {
 			for _, o := range s.list(s.cluster().TopicPrefix(id)) {
 				needed[o.Key] = true
 			}
