@@ -28,7 +28,7 @@ var components = []component{
 	{"broker/replica", []string{"broker/replica"}},
 	{"internal/logfile", []string{"internal/logfile/..."}},
 	{"controller", []string{"controller/..."}},
-	{"groups", []string{"broker/coordinator/...", "broker/internal/group"}},
+	{"groups", []string{"broker/coordinator/...", "broker/internal/group/..."}},
 	{"transactions", []string{"broker/internal/txn"}},
 	{"share-groups", []string{"broker/internal/share"}},
 }

@@ -83,8 +83,12 @@ func TestComponentHasOnlyTheFilesOfItsPackages(t *testing.T) {
 func TestPackagesOfTheComponentsExist(t *testing.T) {
 	for _, c := range components {
 		for _, pattern := range c.packages {
-			if _, err := os.Stat(checkout.Path(t, strings.TrimSuffix(pattern, "/..."))); err != nil {
-				t.Errorf("component %s: %v", c.name, err)
+			entries := filepath.Join(pattern, "*.go")
+			if tree, isTree := strings.CutSuffix(pattern, "..."); isTree {
+				entries = filepath.Join(tree, "*")
+			}
+			if found, err := filepath.Glob(checkout.Path(t, entries)); len(found) == 0 {
+				t.Errorf("component %s has nothing in %s: %v", c.name, pattern, err)
 			}
 		}
 	}
