@@ -29,8 +29,8 @@ var components = []component{
 	{"internal/logfile", []string{"internal/logfile/..."}},
 	{"controller", []string{"controller/..."}},
 	{"groups", []string{"broker/coordinator/...", "broker/internal/group/..."}},
-	{"transactions", []string{"broker/internal/txn"}},
-	{"share-groups", []string{"broker/internal/share"}},
+	{"transactions", []string{"broker/internal/txn/..."}},
+	{"share-groups", []string{"broker/internal/share/..."}},
 }
 
 // coveredPackages returns the value of go test's flag -coverpkg.
