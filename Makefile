@@ -52,7 +52,7 @@ test: ## unit and datadriven tests
 
 # These tests repeat one goroutine's work thousands of times. The race detector has nothing to
 # find in them, and makes them ten times slower.
-EXHAUSTIVE := ^Test(NoSpaceAtEveryWrite|PowerCutAtEvery(Change|WriteOfATrim|StepOfAResumePoint)|ResumePointsChangeNoResult|CheckAcceptsAKillAtAnyWrite|MissingSegmentsAreRepairedInPieces|OffsetForTimestamp|CheckBolt(Noise)?|Levels|RecompressionStreams|ClaimedLengthsAllocateNothing|DiscardKeepsTheOutcomesOfIntactRecords|WhatWouldExhaustMemoryStaysUndecodedWithTheReason|OrdinaryProtobufOfTheDefaultSizeIsDecodedAndEncoded)$$
+EXHAUSTIVE := ^Test(NoSpaceAtEveryWrite|EachDiskErrorIsReportedAndLosesNothing|PowerCutAtEvery(Change|WriteOfATrim|StepOfAResumePoint)|ResumePointsChangeNoResult|CheckAcceptsAKillAtAnyWrite|MissingSegmentsAreRepairedInPieces|OffsetForTimestamp|CheckBolt(Noise)?|Levels|RecompressionStreams|ClaimedLengthsAllocateNothing|DiscardKeepsTheOutcomesOfIntactRecords|WhatWouldExhaustMemoryStaysUndecodedWithTheReason|OrdinaryProtobufOfTheDefaultSizeIsDecodedAndEncoded)$$
 # By default, each test binary sleeps for a second before it exits. A goroutine that outlives the tests needs less.
 # The threshold makes the detector clear its memory in place, which saves the page faults of mapping it again.
 RACE := CGO_ENABLED=1 GORACE="atexit_sleep_ms=100 clear_shadow_mmap_threshold=16777216 $$GORACE" $(TEST) -race
@@ -123,7 +123,7 @@ soak-%:
 
 sim: ## 10,000 seeds of the simulated cluster, all pairs of faults, and the mutations that they must catch
 	@$(MAKE) --no-print-directory soak SEEDS=$(or $(SEEDS),10000) \
-	  PARTS='sim-1 sim-pairs sim-tiered sim-backup sim-mirror sim-balancer sim-outages sim-remedies sim-raft sim-server mutations'
+	  PARTS='sim-1 sim-pairs sim-tiered sim-backup sim-mirror sim-balancer sim-outages sim-remedies sim-raft sim-server sim-disk-errors mutations'
 
 nemesis: build ## fault injection under load; SCENARIO=all, or names, numbers and ranges
 	KLAMM_SOAK=1 $(INTEGRATION) -v -timeout 2h ./integration/nemesis -scenario $(SCENARIO)

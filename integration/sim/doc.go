@@ -14,7 +14,7 @@
 // A broker is what broker/role builds from a server.properties (settings_test.go), on a
 // host.Platform of the simulation (broker_test.go). The controller and the metadata replay are
 // production code too, and all exchange encoded requests. Raft is raftlog/memlog, the disk is
-// storage/vfs.Mem, and the network is simulated. Only two kinds of seed, which are described last, run
+// storage/vfs.Mem, and the network is simulated. Only the seeds of TestRaft and TestServer run
 // raftlog and the listeners. All nodes share the clock of testing/synctest.
 //
 // The driver takes one event, waits until all goroutines block, and draws the delays of the messages that they have
@@ -240,6 +240,14 @@
 // if a round of turns outlasts its session (invariant 30). Afterwards all memory, connection counts, turns,
 // listings and file regions must be released, and a new client must be served. A node then shuts down among its
 // clients. A round of turns takes a fixed time, because the real pacer measures the process's CPU time.
+//
+// # Disk errors
+//
+// In the seeds from 10,000,000,000 on (TestDiskErrors), file operations of every kind return EIO, ENOSPC or EMFILE. The
+// seed draws among the product's call sites, and prefers rare ones. These seeds also damage files, report full volumes,
+// limit the descriptors, delete records, trim the metadata log, write compressed batches, and search by time.
+// A broker whose directories stay online must pass all checks. After a directory has failed, its untiered safe
+// replicas must return with all records below their high watermarks. Damaged records must be repaired.
 //
 // Start reading at driver_test.go and world.run, then faults_test.go, check_test.go, records_test.go,
 // groups_test.go, team_test.go, ledger_test.go and script_test.go.

@@ -56,6 +56,8 @@ const firstServerSeed = 9_000_000_000
 func simulate(d *driver, seed uint64) {
 	d.interrupt()
 	switch {
+	case seed >= firstDiskErrorSeed:
+		newDiskErrorRun(d, seed).run()
 	case seed >= firstServerSeed:
 		newServerRun(d, seed).run()
 	case seed >= firstRaftSeed:
@@ -64,8 +66,6 @@ func simulate(d *driver, seed uint64) {
 		newMirror(d, seed).run()
 	case seed >= firstOutageSeed && seed < firstSickSeed:
 		newOutages(d, seed).run()
-	case seed >= firstDiskErrorSeed:
-		newDiskErrorRun(d, seed).run()
 	case seed >= firstRemedySeed:
 		newRemedies(d, seed).run()
 	default:

@@ -105,6 +105,28 @@ var parts = []part{
 		steps:   simulation("^TestServer$", 500),
 	},
 	{
+		name:    "sim-disk-errors",
+		purpose: "Seeds in which any file operation fails, files are damaged and volumes are full",
+		covers:  "storage, internal/logfile, broker/replica, broker/internal/repair, metadata/follower",
+		steps:   simulation("^TestDiskErrors$", 200),
+	},
+	{
+		name:    "sim-coverage",
+		purpose: "Report the statements and error branches that the simulation executes",
+		covers:  "the load and the faults in integration/sim",
+		steps: fixed(step{
+			packages: []string{"./integration/coverage"},
+			run:      "^TestSimulationCoverage$",
+			args:     []string{"-measure", "-missed=storage,broker/replica"},
+		}),
+	},
+	{
+		name:    "mutants",
+		purpose: "Random one-line mutants, which their packages' own tests must catch",
+		covers:  "the tests of broker/replica, storage, controller/decide and broker/coordinator",
+		steps:   randomMutants,
+	},
+	{
 		name:    "mutations",
 		purpose: "Deliberate bugs that tests must catch",
 		covers:  "the checks in integration/sim",

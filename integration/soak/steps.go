@@ -75,6 +75,12 @@ func simulation(pattern string, percent int, args ...string) func(sizes) []step 
 	}
 }
 
+// randomMutants fails only far below the usual rate, because a sample of 100 varies by about nine points.
+func randomMutants(size sizes) []step {
+	s := step{packages: []string{"./integration/mutation"}, run: "^TestRandomMutants", timeout: 2 * stepTimeout}
+	return []step{s.withArgs("-mutants=100", "-min-caught=60", fmt.Sprint("-seed=", size.seed))}
+}
+
 func nemesis(scenarios string) func(sizes) []step {
 	return func(size sizes) []step {
 		s := withNodes("nemesis").withArgs("-scenario="+scenarios, "-duration="+size.faults.String(), fmt.Sprint("-seed=", size.seed))
