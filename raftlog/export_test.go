@@ -39,6 +39,24 @@ func (e *Engine) Lead() {
 	e.session.Load().trans.inject(context.Background(), &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}})
 }
 
+// AskForVote sends a voter the two requests of an election in the next term, and returns whether it grants them.
+func (e *Engine) AskForVote(t *testing.T, voter Voter) (preVote, vote bool) {
+	t.Helper()
+	s, to := e.session.Load(), voter.peer().server()
+	index, term := lastEntry(s.raft)
+	poll := raft.RequestPreVoteRequest{RPCHeader: header(string(s.own)), Term: term + 1, LastLogIndex: index, LastLogTerm: term}
+	request := raft.RequestVoteRequest{RPCHeader: poll.RPCHeader, Term: poll.Term, LastLogIndex: index, LastLogTerm: term}
+	var polled raft.RequestPreVoteResponse
+	var response raft.RequestVoteResponse
+	if err := s.trans.RequestPreVote(to, raft.ServerAddress(to), &poll, &polled); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.trans.RequestVote(to, raft.ServerAddress(to), &request, &response); err != nil {
+		t.Fatal(err)
+	}
+	return polled.Granted, response.Granted
+}
+
 // TransferTo makes a leader transfer its leadership to a voter, even one that is down.
 func (e *Engine) TransferTo(id protocol.NodeID) {
 	s := e.session.Load()

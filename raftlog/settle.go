@@ -21,8 +21,8 @@ const deliveryTimeout = 2 * time.Second
 const deliveryPause = 2 * time.Millisecond
 
 // settle records that a membership is committed and has reached the voters that respond. A voter
-// that lacks a promotion does not ask the new voter for its vote, and in an earlier release refuses to
-// vote for it, so a bare majority is not enough. The caller leads epoch, and has no change in flight.
+// that has never heard of a new voter refuses to vote for it, so a bare majority is not enough. The
+// caller leads epoch, and has no change in flight.
 func (s *session) settle(ctx context.Context, epoch protocol.ControllerEpoch, members []raft.Server) {
 	if s.isSettled(members) {
 		return

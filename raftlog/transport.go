@@ -29,7 +29,7 @@ import (
 //     could still be in a backoff of up to 10 s at that time.
 //   - A member learns of its removal only once that is committed, and cannot depose the leader
 //     afterwards.
-//   - A candidate with a longer log can get the vote of a node that has missed its promotion.
+//   - A new voter with a longer log can get the vote of a node that has missed its promotion.
 //   - Incoming requests are screened for data that would make the library panic.
 //   - Each peer's acknowledgements are recorded, because the library does not expose them.
 type transport struct {
@@ -189,18 +189,17 @@ func (t *transport) requireMembership(cmd any) error {
 	return nil
 }
 
-// vouchFor lets a candidate pass for a voter if its log is ahead of this node's, which may lack its promotion. The library
+// vouchFor lets a non-voter pass for a voter if its log is ahead of this node's, which may lack its promotion. The library
 // would refuse the vote. If the other voters' logs are behind too, a majority could then never elect a leader. The library
 // looks up the header's ID, but records the vote for the header's address.
 //
-// A node without entries vouches for nobody. It may have been wiped, and a new voter cannot know that.
+// A candidate that is no member at all stays refused. It may have the history from before a recovery or a restore.
 func (t *transport) vouchFor(candidate *raft.RPCHeader, lastIndex, lastTerm uint64) {
-	r := t.raft.Load()
-	if r == nil || t.isVoter(raft.ServerID(candidate.ID)) {
+	if member, found := t.member(raft.ServerID(candidate.ID)); !found || member.Suffrage == raft.Voter {
 		return
 	}
-	index, term := lastEntry(r)
-	if index <= membershipIndex || cmp.Or(cmp.Compare(lastTerm, term), cmp.Compare(lastIndex, index)) <= 0 {
+	r := t.raft.Load()
+	if index, term := lastEntry(r); cmp.Or(cmp.Compare(lastTerm, term), cmp.Compare(lastIndex, index)) <= 0 {
 		return
 	}
 	for _, member := range r.GetConfiguration().Configuration().Servers {

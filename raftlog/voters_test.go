@@ -140,35 +140,38 @@ func TestVotersReturnWithoutTheRecordsOfTheirChange(t *testing.T) {
 	d.propose("after the power loss", 0, 3)
 }
 
-// Of four voters, the leader is lost, and two have missed the latest entries. One of them does not know the new voter,
-// which has the longest log.
-func TestVoterThatMissedAPromotionVotesForTheNewVoter(t *testing.T) {
+// Of four voters, the leader is lost, and the new voter has the longest log. It needs the vote of a node that has missed its promotion.
+func TestVoteForANewVoterWhosePromotionWasMissed(t *testing.T) {
 	t.Parallel()
 	const lost, behind, unaware, added = 0, 1, 2, 3
-	d := newDynamic(t, func(cfg *raftlog.Config) {
-		cfg.ElectionTimeout, cfg.FetchTimeout = 30*time.Second, time.Minute
-	})
-	d.engine(lost).Lead()
-	d.propose("a", lost)
-	d.agree(lost, behind, unaware)
-	d.crash(unaware)
-	d.name(lost, behind, unaware, added)
-	d.propose("b", lost)
-	d.await("the promotion", d.engine(lost).Settled)
-	d.crash(behind)
-	leader := d.engine(lost)
-	status := leader.Status()
-	go func() {
-		_, _ = leader.Propose(t.Context(), status.Leadership.Epoch, firstEntry(status.Leadership.Epoch))
-	}()
-	d.await("the new voter to be ahead", func() bool { return d.engine(added).Status().LastIndex > status.LastIndex })
-	d.crash(lost)
-	for _, i := range []int{behind, unaware} {
-		d.start(i)
-		d.engine(i).AwaitRunning(t)
+	// A node that has not even seen the candidate join may have been restored, and must not undo that.
+	for _, hasSeenItJoin := range []bool{true, false} {
+		d := newDynamic(t, patient)
+		leader := d.engine(lost)
+		leader.Lead()
+		d.propose("a", lost)
+		if hasSeenItJoin {
+			d.inviteFourth()
+			d.propose("b", lost)
+		}
+		d.agree(lost, behind, unaware)
+		d.crash(unaware)
+		d.name(lost, behind, unaware, added)
+		d.propose("c", lost)
+		d.await("the promotion", leader.Settled)
+		d.crash(behind)
+		status := leader.Status()
+		go func() {
+			_, _ = leader.Propose(t.Context(), status.Leadership.Epoch, firstEntry(status.Leadership.Epoch))
+		}()
+		d.await("the new voter to be ahead", func() bool { return d.engine(added).Status().LastIndex > status.LastIndex })
+		d.crash(lost)
+		d.start(unaware)
+		d.engine(unaware).AwaitRunning(t)
+		if preVote, vote := d.engine(added).AskForVote(t, d.voters[unaware]); preVote != hasSeenItJoin || vote != hasSeenItJoin {
+			t.Errorf("a voter that has seen the candidate join (%t) grants the pre-vote (%t) and the vote (%t)", hasSeenItJoin, preVote, vote)
+		}
 	}
-	d.engine(added).Lead()
-	d.propose("c", added)
 }
 
 // An uninvited node is removed from the membership, and can be invited again.
