@@ -226,7 +226,8 @@
 //   - After the faults the quorum returns, the operator's procedure ends, and all nodes catch up. The other voters must
 //     then replace a leader that stops, dies, receives nothing, or whose disk hangs or fails.
 //
-// A voter is wiped only after all founders have had metadata, because an empty majority may found a new quorum.
+// A voter is wiped only after all founders have had metadata, because an empty majority may found a new quorum. All
+// voters must also have the last membership, because a voter refuses its vote to a node of which it has never heard.
 //
 // # Servers and clients
 //

@@ -3,6 +3,8 @@ package sim
 import (
 	"fmt"
 	"hash/crc32"
+	"math"
+	"slices"
 	"time"
 
 	"github.com/klamm/klamm/integration/internal/raftstore"
@@ -21,6 +23,10 @@ type raftChecks struct {
 	checksums map[entryID]uint32
 	terms     map[uint64]uint64 // the highest of each index
 	proposals map[batchID]*proposal
+	// memberships are the entries with Raft's members, in the order in which they were first stored.
+	memberships []raftstore.Entry
+	// storedTo is the highest index that each disk has stored.
+	storedTo map[protocol.UUID]uint64
 	// newestLeader is the disk of the leader of newestTerm.
 	newestLeader protocol.UUID
 	newestTerm   uint64
@@ -57,6 +63,7 @@ func idOf(b batch.Batch) batchID { return batchID{b.CRC(), b.LeaderEpoch()} }
 
 // proposal is a batch that was appended in the epoch of its decision.
 type proposal struct {
+	index uint64
 	// disks are those that have synced it.
 	disks map[protocol.UUID]bool
 }
@@ -69,6 +76,7 @@ func newRaftChecks(c *raftCluster) raftChecks {
 		terms:        map[uint64]uint64{},
 		proposals:    map[batchID]*proposal{},
 		replications: map[replication]bool{},
+		storedTo:     map[protocol.UUID]uint64{},
 		newest:       metadata.Empty(),
 		hasFollowed:  map[protocol.NodeID]bool{},
 		digests:      map[int64]string{},
@@ -95,8 +103,10 @@ func (k *raftChecks) stored(n *raftNode, e raftstore.Entry) {
 	id, checksum := entryID{e.Index, e.Term}, crc32.ChecksumIEEE(e.Data)
 	if known, exists := k.checksums[id]; exists && known != checksum {
 		k.c.failf("term %d has two leaders: node %d stores another entry %d than its peers", e.Term, n.id, e.Index)
+	} else if !exists && e.Voters > 0 {
+		k.memberships = append(k.memberships, e)
 	}
-	k.checksums[id] = checksum
+	k.checksums[id], k.storedTo[n.disk()] = checksum, max(k.storedTo[n.disk()], e.Index)
 	if term := k.terms[e.Index]; term < e.Term {
 		k.terms[e.Index] = e.Term
 		if term > 0 {
@@ -109,7 +119,7 @@ func (k *raftChecks) stored(n *raftNode, e raftstore.Entry) {
 	}
 	k.checkFollower(n, e)
 	if k.proposals[idOf(b)] == nil {
-		k.proposals[idOf(b)] = &proposal{disks: map[protocol.UUID]bool{}}
+		k.proposals[idOf(b)] = &proposal{index: e.Index, disks: map[protocol.UUID]bool{}}
 	}
 	k.proposals[idOf(b)].disks[n.disk()] = true
 }
@@ -171,14 +181,11 @@ func (k *raftChecks) compare(n *raftNode, img *metadata.Image, needsDigest bool)
 
 // committed checks the batches that a node is the first to publish.
 func (k *raftChecks) committed(l *raftLife, img *metadata.Image) {
-	from, voters := k.newest.Offset()+1, len(k.voters())
+	from := k.newest.Offset() + 1
 	if img.Epoch() != k.newest.Epoch() {
 		k.raft[raftElections]++
 	}
 	k.newest, k.quorum = img, l.metadata.Replayer.Quorum()
-	if k.hasChangedVoters || k.c.mix.kind == selfManagedQuorum {
-		voters = min(voters, len(k.voters())) - 1 // The log lists a voter before Raft promotes it.
-	}
 	for offset := from; offset <= img.Offset() && l.isAlive(); {
 		b, err := l.readHeader(offset)
 		if err != nil {
@@ -190,11 +197,30 @@ func (k *raftChecks) committed(l *raftLife, img *metadata.Image) {
 		switch p := k.proposals[idOf(b)]; {
 		case p == nil:
 			k.c.failf("invariant 11: node %d applies offset %d, which was decided in epoch %d and is in no store with that term", l.n.id, offset, b.LeaderEpoch())
-		case len(p.disks) <= voters/2:
-			k.c.failf("invariant 9: node %d applies offset %d, which %d of %d voters have synced", l.n.id, offset, len(p.disks), voters)
+		case len(p.disks) <= k.fewestVoters(p.index)/2:
+			k.c.failf("invariant 9: node %d applies offset %d, which %d of %d voters have synced", l.n.id, offset, len(p.disks), k.fewestVoters(p.index))
 		}
 		offset = b.NextOffset()
 	}
+}
+
+// fewestVoters returns the size of the smallest membership that can have committed an entry. A leader counts with the last
+// membership in its log, which may follow the entry.
+func (k *raftChecks) fewestVoters(index uint64) int {
+	fewest := math.MaxInt
+	for _, m := range slices.Backward(k.memberships) {
+		fewest = min(fewest, m.Voters)
+		if isReplaced := k.terms[m.Index] != m.Term; m.Index < index && !isReplaced {
+			break
+		}
+	}
+	return fewest
+}
+
+// doAllVotersKnowEachOther reports whether each voter has stored the last membership, or a later entry.
+func (k *raftChecks) doAllVotersKnowEachOther() bool {
+	last := k.memberships[len(k.memberships)-1]
+	return !slices.ContainsFunc(k.voters(), func(id protocol.NodeID) bool { return k.storedTo[k.c.node(id).disk()] < last.Index })
 }
 
 func (l *raftLife) readHeader(offset int64) (batch.Batch, error) {

@@ -41,7 +41,7 @@ func (o *raftOperator) run(c *raftCluster, rng *rand.Rand) {
 		}
 		switch choice := rng.IntN(3); {
 		case !o.haveAllFollowed():
-		case choice == 0 && len(voters) >= 3:
+		case choice == 0 && len(voters) >= 3 && c.check.doAllVotersKnowEachOther():
 			o.replaceDisk(voter)
 		case c.mix.kind == selfManagedQuorum:
 		case choice == 1 && len(voters) > 1:

@@ -28,6 +28,8 @@ type Entry struct {
 	raftlog.Entry
 	// IsProposal is false for the library's own entries.
 	IsProposal bool
+	// Voters is the number of voters in a membership, and 0 for other entries.
+	Voters int
 }
 
 // change is one write.
@@ -128,8 +130,20 @@ func (s *Store) apply(c change) {
 		} else {
 			s.entries = slices.Insert(s.entries, i, clone(e))
 		}
-		s.stored(Entry{raftlog.Entry{Index: e.Index, Term: e.Term, Data: e.Data}, e.Type == raft.LogCommand})
+		s.stored(describe(e))
 	}
+}
+
+func describe(e *raft.Log) Entry {
+	described := Entry{Entry: raftlog.Entry{Index: e.Index, Term: e.Term, Data: e.Data}, IsProposal: e.Type == raft.LogCommand}
+	if e.Type == raft.LogConfiguration {
+		for _, member := range raft.DecodeConfiguration(e.Data).Servers {
+			if member.Suffrage == raft.Voter {
+				described.Voters++
+			}
+		}
+	}
+	return described
 }
 
 func clone(e *raft.Log) *raft.Log {
