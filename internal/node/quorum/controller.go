@@ -79,15 +79,9 @@ func openController(ctx context.Context, n *host.Node) (Member, error) {
 	if c.managed, err = c.newSelfManaged(); err != nil {
 		return nil, err
 	}
-	hasStore, err := sidefile.RaftStore.Exists(meta.FS, meta.Dir)
-	if err != nil {
+	if c.guard, err = c.openSplitGuard(ctx); err != nil {
 		return nil, err
 	}
-	c.guard = &splitGuard{controllerRole: c, isNewDisk: !hasStore}
-	if err := c.guard.check(ctx); err != nil {
-		return nil, err
-	}
-	c.guard.isNewDisk = false
 	isRecovered, err := sidefile.Recovered.Exists(meta.FS, meta.Dir)
 	if err != nil {
 		return nil, err

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/logfile/quorumstate"
 	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/protocol"
@@ -35,6 +36,25 @@ type splitGuard struct {
 	// isNewDisk is set until this disk has a Raft store. A quorum that lists its directory then knows an earlier
 	// disk, which was formatted with the same --initial-controllers.
 	isNewDisk bool
+	// followedEpoch is the epoch in quorum-state at the start, if another node led it, and otherwise 0.
+	followedEpoch protocol.ControllerEpoch
+}
+
+// openSplitGuard makes the first check. It must precede the opening of Raft.
+func (c *controllerRole) openSplitGuard(ctx context.Context) (*splitGuard, error) {
+	meta := c.Metadata
+	hasStore, err := sidefile.RaftStore.Exists(meta.FS, meta.Dir)
+	if err != nil {
+		return nil, err
+	}
+	g := &splitGuard{controllerRole: c, isNewDisk: !hasStore}
+	// Opening Raft reports a damaged file.
+	if state, exists, _ := quorumstate.Read(meta.FS, meta.Dir); exists && hasStore && state.LeaderID != protocol.NoNode && state.LeaderID != c.own.ID {
+		g.followedEpoch = state.LeaderEpoch
+	}
+	err = g.check(ctx)
+	g.isNewDisk = false
+	return g, err
 }
 
 func (g *splitGuard) run(ctx context.Context) error {
@@ -47,8 +67,12 @@ func (g *splitGuard) run(ctx context.Context) error {
 }
 
 // alone compares the directory too, because a node that is catching up can replay the time in
-// which an earlier disk with its ID was the only voter.
+// which an earlier disk with its ID was the only voter. A power loss can also take the log back to
+// such a time, but not quorum-state.
 func (g *splitGuard) alone() bool {
+	if g.followedEpoch > max(g.Metadata.Replayer.Image().Epoch(), 0) {
+		return false
+	}
 	voters := g.voters.all()
 	return len(voters) == 1 && voters[0].ID == g.own.ID && (voters[0].DirectoryID == g.own.DirectoryID || voters[0].DirectoryID == protocol.ZeroUUID)
 }
@@ -119,7 +143,11 @@ func (g *splitGuard) hasNoOtherQuorum(ctx context.Context, addr string) bool {
 	if err != nil || resp.ErrorCode != 0 {
 		return false
 	}
-	return resp.ClusterID != g.ClusterID || len(resp.Brokers) == 0 ||
+	if resp.ClusterID != g.ClusterID || len(resp.Brokers) == 0 {
+		return true
+	}
+	// If this node has no metadata, the other node knows its ID from an earlier disk.
+	return g.Metadata.Log.LEO() > 0 &&
 		slices.ContainsFunc(resp.Brokers, func(b kmsg.DescribeClusterResponseBroker) bool { return protocol.NodeID(b.NodeID) == g.Config.Node.ID })
 }
 

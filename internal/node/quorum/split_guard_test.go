@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/admin/offline"
+	"github.com/klamm/klamm/internal/logfile/quorumstate"
 	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage/vfs"
@@ -94,6 +95,31 @@ func TestFirstVoterThatIsFormattedAgainFoundsNoSecondQuorum(t *testing.T) {
 	})
 	first.format(asOnlyVoter)
 	expectError(t, first.tryStart(), "belongs to another quorum", "--no-initial-controllers")
+
+	check(t, errors.Join(second.stop(), third.stop()))
+	second.start() // It lists the first node, but has no leader.
+	first.set("controller.quorum.request.timeout.ms=200")
+	bootstrapFrom(first, second)
+	check(t, sidefile.Split.Replace(vfs.OS(), first.metadataDir(), []byte(second.port.String())))
+	first.start()
+	expectError(t, first.awaitFailure(), "an earlier start found")
+}
+
+func TestNodeThatHasFollowedALaterLeaderIsNotAlone(t *testing.T) {
+	t.Parallel()
+	n := newTestNode(t, 1)
+	bootstrapFrom(n)
+	n.format(asStandalone)
+	n.start()
+	n.awaitCaughtUp()
+	epoch := n.member.Epoch()
+	for leader, want := range map[protocol.NodeID]bool{1: true, 2: false, protocol.NoNode: true} {
+		check(t, quorumstate.New(leader, epoch+1, nil).Write(vfs.OS(), n.metadataDir()))
+		guard, err := n.controller().openSplitGuard(t.Context())
+		if check(t, err); guard.alone() != want {
+			t.Errorf("after leader %d in a later epoch than the log's, alone is %t", leader, !want)
+		}
+	}
 }
 
 func TestBootstrapServerOfAnotherClusterIsNoSplit(t *testing.T) {
