@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -77,16 +78,15 @@ func TestPowerCut(t *testing.T) {
 	}
 }
 
-func TestPowerCutSparesTheRolledSegments(t *testing.T) {
+func TestLogIsSyncedBeforeASnapshotIsFetched(t *testing.T) {
 	w := newWorld(t)
 	w.commit("topic a 1", "topic b 2")
-	if err := w.log.Roll(); err != nil {
+	if err := w.restart(true).CheckSnapshot(snapshot.ID{Offset: 10, Epoch: 1}); err != nil {
 		t.Fatal(err)
 	}
-	w.commit("topic c 3")
 	w.fs = w.fs.Crash(nil)
-	if err := w.open(); err != nil || w.log.LEO() < 2 {
-		t.Errorf("the log ends at %d, %v; want the 2 records of its first segment", w.log.LEO(), err)
+	if err := w.open(); err != nil || w.log.LEO() != 2 {
+		t.Errorf("after a power cut, the log ends at %d, %v", w.log.LEO(), err)
 	}
 }
 

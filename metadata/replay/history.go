@@ -182,7 +182,8 @@ func (h *History) predatesCheckpoint() bool {
 		log.EpochFor(base.offset-1) != protocol.LeaderEpoch(base.epoch)
 }
 
-// CheckSnapshot refuses a snapshot of the leader that ends before the committed records do.
+// CheckSnapshot refuses a snapshot of the leader that ends before the committed records do. Otherwise it syncs
+// the log, because a start takes the log for synced up to the newest checkpoint.
 func (h *History) CheckSnapshot(id snapshot.ID) error {
 	if err := h.Advance(h.committed); err != nil {
 		return err
@@ -191,7 +192,7 @@ func (h *History) CheckSnapshot(id snapshot.ID) error {
 		return h.Diverged(fmt.Sprintf("the leader's snapshot ends at offset %d in epoch %d, and this node's log is committed up to %d in epoch %d",
 			id.Offset, id.Epoch, img.Offset()+1, img.Epoch()))
 	}
-	return nil
+	return h.cfg.Log.Flush(h.cfg.Log.LEO())
 }
 
 // Install is Replayer.Install, but refuses and removes a checkpoint of another cluster history.

@@ -33,9 +33,6 @@ func (r *Replayer) load() error {
 			return err
 		}
 	}
-	if err := r.syncRolledSegments(); err != nil {
-		return err
-	}
 	if r.cfg.Observer {
 		r.end = base // later records wait for the leader's high watermark
 	} else if err := r.loadLog(base); err != nil {

@@ -52,7 +52,8 @@ func (r *Replayer) Append(batches []byte) error {
 			return err
 		}
 		r.held = 0 // the leader has confirmed the end of the log
-		return r.appendToLog(batches)
+		_, err := r.cfg.Log.AppendAsFollower(batches)
+		return err
 	})
 }
 

@@ -228,27 +228,10 @@ func (r *Replayer) extend(b batch.Batch) error {
 		err = r.replay(b)
 	}
 	if err == nil && !inLog {
-		err = r.appendToLog(b)
+		_, err = r.cfg.Log.AppendAsFollower(b)
 	}
 	r.end = b.NextOffset()
 	return err
-}
-
-func (r *Replayer) appendToLog(batches []byte) error {
-	if _, err := r.cfg.Log.AppendAsFollower(batches); err != nil {
-		return err
-	}
-	return r.syncRolledSegments()
-}
-
-// syncRolledSegments leaves unsynced records only in the last segment, where recovery can cut them off. A start takes the
-// log for synced up to the newest checkpoint, which is wrong if that has just come from the leader.
-func (r *Replayer) syncRolledSegments() error {
-	segments := r.cfg.Log.SegmentExtents()
-	if active := segments[len(segments)-1].Base; active > r.cfg.Log.FlushedTo() {
-		return r.cfg.Log.Flush(active)
-	}
-	return nil
 }
 
 // compare checks a repeated batch against the one in the log.

@@ -86,7 +86,7 @@ func openController(ctx context.Context, n *host.Node) (Member, error) {
 	if err != nil {
 		return nil, err
 	}
-	if c.engine, err = c.openRaft(snapshots); err != nil {
+	if c.engine, err = c.openRaft(syncingSnapshots{snapshots, meta.Log}); err != nil {
 		return nil, fmt.Errorf("open raft: %w", err)
 	}
 	c.leaderSeen = time.Now()
