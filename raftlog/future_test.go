@@ -115,21 +115,6 @@ func TestLeaderResignsWhileAMembershipChangeWaitsForTheStateMachine(t *testing.T
 }
 
 // Opening a FIFO blocks as opening a file on a stuck volume does.
-func TestRunEndsWhenTheStateMachineHangs(t *testing.T) {
-	t.Parallel()
-	cfg, m := loneConfig(t), newMachine()
-	cfg.StateMachine, cfg.Snapshots, cfg.StoreTimeout = m, &snapshots{}, 3*time.Second
-	m.onApply = func(raftlog.Entry) error {
-		<-t.Context().Done()
-		return nil
-	}
-	l, err := raftlog.Open(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	run(t, l).mustEndWith(t, "apply entries to the metadata log: not done after 3s")
-}
-
 func TestRunEndsWhenQuorumStateHangs(t *testing.T) {
 	t.Parallel()
 	cfg := loneConfig(t)

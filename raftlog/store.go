@@ -40,10 +40,10 @@ type logStore struct {
 	replaceable func() bool   // this node leads, and the other voters could replace it
 	stalled     chan struct{} // size 1: a write of a replaceable leader has exceeded leaderDeadline
 	fail        *failure
-	hung        atomic.Bool // a write never returned, so Close would block
-	guarded     atomic.Bool // Raft's goroutines are running, and errors must not reach them
-	isSlow      atomic.Bool // the current write has been pending for a tick
-	polls       int         // see poll
+	hung        atomic.Bool  // a write never returned, so Close would block
+	guarded     atomic.Bool  // Raft's goroutines are running, and errors must not reach them
+	slowWrites  atomic.Int32 // those that have been pending for a tick
+	polls       int          // see poll
 	log         zerolog.Logger
 	cache       startupCache // entries read before guarded was set
 	verify      verifier
@@ -98,15 +98,18 @@ func (s *logStore) write(op string, f func() error) error {
 	return err
 }
 
+// applyGrace precedes the deadlines of watchApply, because applying entries can take several syncs.
+const applyGrace = 2 * leaderDeadline
+
 // watchApply gives the application of entries the deadlines of a write, until done is called. The state machine writes to
 // the same disk, and a leader that waits for it makes no write that could show a hang.
 func (s *logStore) watchApply() (done func()) {
 	applied := make(chan error, 1)
-	timer := time.AfterFunc(deadlineTick, func() {
+	timer := time.AfterFunc(applyGrace, func() {
 		ticker := time.NewTicker(deadlineTick)
 		defer ticker.Stop()
 		if err := s.await(applied, ticker.C); err != nil {
-			s.fail.set(fmt.Errorf("apply entries to the metadata log: %w", err))
+			s.fail.set(fmt.Errorf("apply entries to the metadata log: pending for %s, and then %w", applyGrace, err))
 		}
 	})
 	return func() {
@@ -117,14 +120,16 @@ func (s *logStore) watchApply() (done func()) {
 
 // await waits until a mutation is done, or until the ticks add up to the deadline.
 func (s *logStore) await(done <-chan error, ticks <-chan time.Time) error {
-	defer s.isSlow.Store(false)
 	for waited := deadlineTick; ; waited += deadlineTick {
 		select {
 		case err := <-done:
 			return err
 		case <-ticks:
 		}
-		s.isSlow.Store(true)
+		if waited == deadlineTick {
+			s.slowWrites.Add(1)
+			defer s.slowWrites.Add(-1)
+		}
 		if waited >= leaderDeadline && s.replaceable() {
 			wait.Signal(s.stalled)
 		}
@@ -140,7 +145,7 @@ func (s *logStore) await(done <-chan error, ticks <-chan time.Time) error {
 
 func (s *logStore) poll() int {
 	s.polls++
-	if !s.isSlow.Load() {
+	if s.slowWrites.Load() == 0 {
 		s.polls = 0
 	}
 	return s.polls

@@ -189,6 +189,9 @@ func (c *raftCluster) corruptEntries(n *raftNode) {
 	})
 }
 
+// longestHangDetection is how long a leader without fast failure detection may wait for its state machine.
+const longestHangDetection = storeTimeout + 8*time.Second
+
 // electionTime allows for the library's timeouts, and for several split votes.
 const electionTime = 15 * time.Second
 

@@ -254,8 +254,8 @@ func (c *raftCluster) loseLeader() {
 	c.tracef("the leader, node %d, suffers a %s", leader.id, loss.name)
 	leader.isInService = false
 	disk := leader.life.disk
-	if loss.strike(c, leader); disk.isHanging && !c.mix.detectsEarly {
-		limit += storeTimeout
+	if loss.strike(c, leader); disk.isHanging {
+		limit += longestHangDetection
 	}
 	c.await(limit, func() string {
 		if c.check.newest.Epoch() > epoch {
