@@ -31,6 +31,8 @@ type budget struct {
 	size int64
 	// queued, if set, limits the bytes of the leases that wait.
 	queued *allowance
+	// isForFrames is set if a client that waits has not sent its whole request, and so may have stalled.
+	isForFrames bool
 
 	mu      sync.Mutex // a leaf
 	used    int64
@@ -81,7 +83,9 @@ func (b *budget) acquire(ctx context.Context, c *Conn, n int64) (*lease, error) 
 			l.release()
 			return nil, ctx.Err()
 		case now := <-ticker.C:
-			c.noteActivity() // The wait is no pause of the client.
+			if !b.isForFrames {
+				c.noteActivity() // The wait is no pause of the client.
+			}
 			if victim := b.stalledHolder(l, now); victim != nil {
 				victim.conn.log.Warn().Int64("bytes", victim.bytes).Msg("closing a stalled connection that holds memory which other requests need")
 				victim.conn.abort()

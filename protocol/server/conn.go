@@ -75,8 +75,8 @@ type Conn struct {
 	// deferredSince is when a quota began to withhold records from the connection's fetches, as a
 	// wait.Stamp. It is 0 while no records are withheld.
 	deferredSince atomic.Int64
-	// lastActive is when a request was last read or a response written, as a wait.Stamp. A wait for
-	// memory and the progress of a large response count too.
+	// lastActive is when a request was last read or a response written, as a wait.Stamp. A whole request's
+	// wait for memory and the progress of a large response count too.
 	lastActive atomic.Int64
 	// unanswered counts the responses that the writer goroutine has not written yet.
 	unanswered atomic.Int32

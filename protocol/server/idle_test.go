@@ -62,3 +62,25 @@ func TestRequestThatWaitsForMemoryIsNotIdle(t *testing.T) {
 		p.served()
 	})
 }
+
+func TestHalfSentRequestThatWaitsForMemoryIsReplaced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		memory := NewMemory(64 << 20)
+		held, err := memory.large.acquire(t.Context(), nil, memory.large.size)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer held.release()
+		connections := NewConnections(NoConnectionLimits())
+		connections.SetCapacity(1)
+		ln := newPipeListener()
+		_, stop := serveOn(t, Config{Memory: memory, Connections: connections}, ln, metadata(empty), produce(empty))
+		defer stop()
+		stalled := ln.connect(t)
+		stalled.served()
+		frame := encode(1, produceOf(2*maxPooled))
+		go func() { _, _ = stalled.Write(frame[:len(frame)-1]) }()
+		time.Sleep(2 * expendableAfter)
+		ln.connect(t).served()
+	})
+}

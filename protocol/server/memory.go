@@ -43,7 +43,9 @@ func NewMemory(bytes int64) *Memory {
 	}
 	for c := range m.steps {
 		m.steps[c] = newBudget(max(bytes/32, int64(classSize(c))))
+		m.steps[c].isForFrames = true
 	}
+	m.large.isForFrames = true
 	return m
 }
 
