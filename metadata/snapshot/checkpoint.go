@@ -84,7 +84,7 @@ func RemoveUnfinished(fsys vfs.FS, dir string) error {
 		return err
 	}
 	for _, e := range entries {
-		if !isUnfinished(e) {
+		if e.IsDir || !strings.HasSuffix(e.Name, partSuffix) {
 			continue
 		}
 		if err := fsys.Remove(filepath.Join(dir, e.Name)); err != nil {
@@ -93,5 +93,3 @@ func RemoveUnfinished(fsys vfs.FS, dir string) error {
 	}
 	return nil
 }
-
-func isUnfinished(e vfs.Entry) bool { return !e.IsDir && strings.HasSuffix(e.Name, partSuffix) }

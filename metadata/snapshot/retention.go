@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/storage/vfs"
@@ -50,14 +51,14 @@ func restartCheckpointsAmong(fsys vfs.FS, dir string, entries []vfs.Entry) ([]ID
 }
 
 // Reap removes the checkpoints that neither a restart nor the history needs, on a node that is not
-// a voter. It removes nothing while a snapshot is unfinished, because a node that is joining may be about
+// a voter. It removes nothing while a sidecar is unfinished, because a node that is joining is then about
 // to record one of the checkpoints as Raft's.
 func Reap(fsys vfs.FS, dir string) error {
 	entries, err := fsys.ReadDir(dir)
 	if err != nil {
 		return fmt.Errorf("list checkpoints: %w", err)
 	}
-	if slices.ContainsFunc(entries, isUnfinished) {
+	if slices.ContainsFunc(entries, func(e vfs.Entry) bool { return strings.HasSuffix(e.Name, sidecarSuffix+partSuffix) }) {
 		return nil
 	}
 	needed, err := restartCheckpointsAmong(fsys, dir, entries)

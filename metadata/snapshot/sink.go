@@ -92,10 +92,13 @@ func (s *sink) publish() error {
 	if err = s.publishCheckpoint(checkpoint); err == nil {
 		err = s.writeSidecar(f, checkpoint)
 	}
-	if err := errors.Join(err, f.Close()); err != nil {
+	if err = errors.Join(err, f.Close()); err == nil {
+		err = publish(s.store.fs, path+partSuffix, path)
+	}
+	if err != nil {
 		return errors.Join(err, s.store.fs.RemoveAll(path+partSuffix), s.store.fs.RemoveAll(s.part))
 	}
-	return publish(s.store.fs, path+partSuffix, path)
+	return nil
 }
 
 // publishCheckpoint renames the file, unless an intact checkpoint has that name. Another snapshot
