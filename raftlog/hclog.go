@@ -123,12 +123,24 @@ func fields(ev *zerolog.Event, args []any) {
 			ev.Str(key, v.String())
 		case string:
 			ev.Str(key, v)
+		case *raft.ServerID:
+			ev.Str(key, textAt(v))
+		case *raft.ServerAddress:
+			ev.Str(key, textAt(v))
 		case []byte:
 			ev.Hex(key, v)
 		default:
 			ev.Str(key, fmt.Sprint(v))
 		}
 	}
+}
+
+// textAt returns the text that the library logs by its pointer, or "" for nil.
+func textAt[T ~string](p *T) string {
+	if p == nil {
+		return ""
+	}
+	return string(*p)
 }
 
 func (l *raftLogger) enabled(level hclog.Level) bool {
