@@ -263,8 +263,7 @@ func hasLeaderChangedMembers(store Store) (bool, error) {
 	last, err := store.LastIndex()
 	for index := last; err == nil && index > 0; index-- {
 		var entry raft.Log
-		// The first membership and that of MakeLone have no time.
-		if err = store.GetLog(index, &entry); err == nil && entry.Type == raft.LogConfiguration && !entry.AppendedAt.IsZero() {
+		if err = store.GetLog(index, &entry); err == nil && isLeadersMembership(&entry) {
 			return true, nil
 		}
 	}
@@ -272,6 +271,11 @@ func hasLeaderChangedMembers(store Store) (bool, error) {
 		return false, fmt.Errorf("raft store: look for a change of the members: %w", err)
 	}
 	return false, nil
+}
+
+// isLeadersMembership is false for the first membership and for that of MakeLone, which have no time.
+func isLeadersMembership(entry *raft.Log) bool {
+	return entry.Type == raft.LogConfiguration && !entry.AppendedAt.IsZero()
 }
 
 func ids(c raft.Configuration) []raft.ServerID {

@@ -25,6 +25,8 @@ type Stored struct {
 	// it. The entry may be uncommitted.
 	LastIndex, LastTerm uint64
 	Voters              []protocol.NodeID // from the newest membership
+	// HasChangedMembers is set if a leader has appended a membership since the snapshot, which needs a dynamic quorum.
+	HasChangedMembers bool
 }
 
 // ErrInUse is returned for the store of a running node.
@@ -132,6 +134,7 @@ func readStored(db Store, newest SnapshotMeta, each func(Entry) error) (*Stored,
 		s.LastIndex, s.LastTerm = entry.Index, entry.Term
 		switch entry.Type {
 		case raft.LogConfiguration:
+			s.HasChangedMembers = s.HasChangedMembers || isLeadersMembership(&entry)
 			if members, err = decodeConfiguration(entry.Data); err != nil {
 				return nil, fmt.Errorf("entry %d: %w", index, err)
 			}

@@ -70,8 +70,8 @@ func CheckVoters(cfg *config.Config) error {
 		return nil
 	}
 	q, err := inspect.LoadQuorum(cfg.Dirs.Metadata)
-	// Opening the log repairs or reports a fault. Entries that were not applied may make the quorum dynamic.
-	if err != nil || q.Dynamic || q.Unapplied > 0 {
+	// Opening the log repairs or reports a fault. The store can show a dynamic quorum before the log does.
+	if err != nil || q.Dynamic || (q.Store != nil && q.Store.HasChangedMembers) {
 		return nil
 	}
 	stored := q.Voters
