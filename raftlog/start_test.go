@@ -77,6 +77,9 @@ func TestBootstrap(t *testing.T) {
 	if err := db.GetLog(1, &entry); err != nil || entry.Term != 1 || entry.Type != raft.LogConfiguration {
 		t.Fatalf("first entry %+v, %v", entry, err)
 	}
+	if len(entry.Extensions) == 0 {
+		t.Error("the first entry has no checksum")
+	}
 	got := raft.DecodeConfiguration(entry.Data).Servers
 	if len(got) != 2 || got[1] != (raft.Server{Suffrage: raft.Voter, ID: "2", Address: "2"}) {
 		t.Errorf("members %+v", got)
