@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 	"github.com/rs/zerolog"
@@ -225,4 +226,11 @@ func (e *Engine) ElectionsByEvidence() int64 { return e.fastElections.Load() }
 
 // HasLeader reports whether Raft itself knows a leader, in which case this node receives its log
 // through Raft.
-func (e *Engine) HasLeader() bool { return e.leadership.elected().Leader != protocol.NoNode }
+func (e *Engine) HasLeader() bool {
+	// A candidate that has lost an early election follows the winner, and does not forget it when the appends stop.
+	s := e.session.Load()
+	if s != nil && s.raft.State() == raft.Candidate && time.Since(s.raft.LastContact()) > e.cfg.FetchTimeout {
+		return false
+	}
+	return e.leadership.elected().Leader != protocol.NoNode
+}

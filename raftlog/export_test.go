@@ -34,6 +34,14 @@ func (e *Engine) Depose(leader raft.ServerID) {
 	})
 }
 
+// LoseElection starts an election, and sends this node an append of the winner of that term.
+func (e *Engine) LoseElection(winner Voter) {
+	s := e.session.Load()
+	term := s.raft.CurrentTerm() + 1
+	e.Lead()
+	s.trans.inject(context.Background(), &raft.AppendEntriesRequest{RPCHeader: header(string(winner.peer().server())), Term: term})
+}
+
 // Lead makes this node start an election at once.
 func (e *Engine) Lead() {
 	e.session.Load().trans.inject(context.Background(), &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}})

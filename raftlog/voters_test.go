@@ -174,6 +174,19 @@ func TestVoteForANewVoterWhosePromotionWasMissed(t *testing.T) {
 	}
 }
 
+// A voter that is removed right after it has lost an early election gets no more appends, and must fetch the log instead.
+func TestLoserOfAnEarlyElectionForgetsASilentWinner(t *testing.T) {
+	t.Parallel()
+	d := newDynamic(t, nil)
+	d.crash(1)
+	d.crash(2)
+	loser := d.engine(0)
+	loser.AwaitRunning(t)
+	loser.LoseElection(d.voters[1])
+	leading(t, loser, "the winner", func(l raftlog.Leadership) bool { return l.Leader == d.voters[1].ID })
+	d.await("it to forget the winner", func() bool { return !loser.HasLeader() })
+}
+
 // An uninvited node is removed from the membership, and can be invited again.
 func TestUninvitedNodeIsRemoved(t *testing.T) {
 	t.Parallel()
