@@ -19,8 +19,8 @@
 // already in the log must match in offset, epoch, size and CRC; the other entries are appended. A
 // Restore of a snapshot that ends within the log changes nothing. A Restore of a snapshot beyond
 // the log end replaces log and image, and subscribers get the difference as one delta. The log is
-// synced before a snapshot completes, not per entry, because until then Raft can deliver again the
-// entries that a power loss removes.
+// synced before a snapshot completes and after a change of the voters. It is not synced per entry,
+// because Raft can deliver again the entries that a power loss removes.
 //
 // On an observer, metadata/follower calls Append, Truncate and Install, and the log may
 // hold uncommitted records. New then publishes only the snapshot, and Advance replays

@@ -68,6 +68,9 @@ func (r *Replayer) Advance(highWatermark int64) error {
 		if err := r.loadUpTo(end); err != nil {
 			return err
 		}
+		if err := r.maybeSyncVoters(); err != nil {
+			return err
+		}
 		r.publish()
 		return nil
 	})

@@ -88,9 +88,11 @@ type Replayer struct {
 	end  int64 // offset after the last replayed record
 	held int64 // if above end, the end of the log's trailing, unconfirmed NoOpRecords (idle.go)
 	// delta holds the replayed records that are not yet published, or is nil.
-	delta  *metadata.Delta
-	last   position // of the last record in delta
-	failed error    // once set, nothing more is applied
+	delta *metadata.Delta
+	last  position // of the last record in delta
+	// syncedVoters are the voters that the log had at the last call of maybeSyncVoters.
+	syncedVoters *record.Voters
+	failed       error // once set, nothing more is applied
 }
 
 // position is a record's offset, epoch and timestamp, as an image stores them.
@@ -162,9 +164,23 @@ func (r *Replayer) Apply(entries []raftlog.Entry) ([]int64, error) {
 		}
 		offsets[i] = offset
 	}
+	if r.failed = r.maybeSyncVoters(); r.failed != nil {
+		return nil, r.failed
+	}
 	r.publish()
 	r.grown.Notify()
 	return offsets, nil
+}
+
+// maybeSyncVoters syncs a controller's log after a change of the voters. If a power loss took the log back to a time
+// when this node was the only voter, the node would mistake the others for a second quorum.
+func (r *Replayer) maybeSyncVoters() error {
+	voters := r.Quorum().Voters
+	if r.cfg.Observer || voters == r.syncedVoters {
+		return nil
+	}
+	r.syncedVoters = voters
+	return r.cfg.Log.Flush(r.end)
 }
 
 var _ raftlog.LastApplier = (*Replayer)(nil)

@@ -15,7 +15,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/klamm/klamm/internal/base/wait"
-	"github.com/klamm/klamm/internal/logfile/quorumstate"
 	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/protocol"
@@ -36,22 +35,15 @@ type splitGuard struct {
 	// isNewDisk is set until this disk has a Raft store. A quorum that lists its directory then knows an earlier
 	// disk, which was formatted with the same --initial-controllers.
 	isNewDisk bool
-	// followedEpoch is the epoch in quorum-state at the start, if another node led it, and otherwise 0.
-	followedEpoch protocol.ControllerEpoch
 }
 
 // openSplitGuard makes the first check. It must precede the opening of Raft.
 func (c *controllerRole) openSplitGuard(ctx context.Context) (*splitGuard, error) {
-	meta := c.Metadata
-	hasStore, err := sidefile.RaftStore.Exists(meta.FS, meta.Dir)
+	hasStore, err := sidefile.RaftStore.Exists(c.Metadata.FS, c.Metadata.Dir)
 	if err != nil {
 		return nil, err
 	}
 	g := &splitGuard{controllerRole: c, isNewDisk: !hasStore}
-	// Opening Raft reports a damaged file.
-	if state, exists, _ := quorumstate.Read(meta.FS, meta.Dir); exists && hasStore && state.LeaderID != protocol.NoNode && state.LeaderID != c.own.ID {
-		g.followedEpoch = state.LeaderEpoch
-	}
 	err = g.check(ctx)
 	g.isNewDisk = false
 	return g, err
@@ -67,12 +59,8 @@ func (g *splitGuard) run(ctx context.Context) error {
 }
 
 // alone compares the directory too, because a node that is catching up can replay the time in
-// which an earlier disk with its ID was the only voter. A power loss can also take the log back to
-// such a time, but not quorum-state.
+// which an earlier disk with its ID was the only voter.
 func (g *splitGuard) alone() bool {
-	if g.followedEpoch > max(g.Metadata.Replayer.Image().Epoch(), 0) {
-		return false
-	}
 	voters := g.voters.all()
 	return len(voters) == 1 && voters[0].ID == g.own.ID && (voters[0].DirectoryID == g.own.DirectoryID || voters[0].DirectoryID == protocol.ZeroUUID)
 }

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/admin/offline"
-	"github.com/klamm/klamm/internal/logfile/quorumstate"
 	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage/vfs"
@@ -103,23 +102,6 @@ func TestFirstVoterThatIsFormattedAgainFoundsNoSecondQuorum(t *testing.T) {
 	check(t, sidefile.Split.Replace(vfs.OS(), first.metadataDir(), []byte(second.port.String())))
 	first.start()
 	expectError(t, first.awaitFailure(), "an earlier start found")
-}
-
-func TestNodeThatHasFollowedALaterLeaderIsNotAlone(t *testing.T) {
-	t.Parallel()
-	n := newTestNode(t, 1)
-	bootstrapFrom(n)
-	n.format(asStandalone)
-	n.start()
-	n.awaitCaughtUp()
-	epoch := n.member.Epoch()
-	for leader, want := range map[protocol.NodeID]bool{1: true, 2: false, protocol.NoNode: true} {
-		check(t, quorumstate.New(leader, epoch+1, nil).Write(vfs.OS(), n.metadataDir()))
-		guard, err := n.controller().openSplitGuard(t.Context())
-		if check(t, err); guard.alone() != want {
-			t.Errorf("after leader %d in a later epoch than the log's, alone is %t", leader, !want)
-		}
-	}
 }
 
 func TestBootstrapServerOfAnotherClusterIsNoSplit(t *testing.T) {
