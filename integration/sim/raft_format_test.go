@@ -130,7 +130,7 @@ func (n *raftNode) quorumSettings() (lines []string) {
 	if n.c.mix.kind == staticQuorum && n.format == asFounder {
 		lines = append(lines, "controller.quorum.voters="+strings.Join(founders, ","))
 	}
-	if len(lines) == 0 || n.c.check.hasChangedVoters {
+	if len(lines) == 0 || n.c.mix.hasBusyOperator {
 		lines = append(lines, "controller.quorum.bootstrap.servers="+strings.Join(servers, ","))
 	}
 	return lines
