@@ -228,12 +228,12 @@ func makeLog(cfg *Config, logs *logStore, stable *stableStore, first, term uint6
 		return err
 	}
 	return logs.write("append the membership", func() error {
-		return logs.db.StoreLogs(withChecksums([]*raft.Log{{
+		return logs.db.StoreLog(withChecksums([]*raft.Log{{
 			Index: first,
 			Term:  1,
 			Type:  raft.LogConfiguration,
 			Data:  raft.EncodeConfiguration(cfg.membership()),
-		}}))
+		}})[0])
 	})
 }
 
