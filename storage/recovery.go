@@ -97,9 +97,7 @@ func (l *Log) scanRestLocked(i int, s *segment.Segment) (*recoveryScan, error) {
 	if i+1 < len(l.segments) {
 		scan.To, scan.Limit = l.segments[i+1].Base, l.segments[i+1].Base
 	}
-	if l.listedLocked(i) {
-		scan.File = damage.SkipBadSectors{File: file}
-	}
+	scan.File = l.recoveryReaderLocked(i, file)
 	evidence := &evidenceReader{file: scan.File}
 	scan.File = l.owner.countScan(scan.File)
 	found := &recoveryScan{segment: s, from: s.Next}
@@ -142,6 +140,14 @@ func (l *Log) scanRestLocked(i int, s *segment.Segment) (*recoveryScan, error) {
 	return found, l.rewriteFailed(rewriter.Finish())
 }
 
+// recoveryReaderLocked returns the file of segment i. If the segment has listed damage, its bad sectors read as zeros.
+func (l *Log) recoveryReaderLocked(i int, file io.ReaderAt) io.ReaderAt {
+	if l.listedLocked(i) {
+		return damage.SkipBadSectors{File: file}
+	}
+	return file
+}
+
 // mayBeOnlyCachedLocked reports whether the previous process may have failed to write an offset to the disk.
 func (l *Log) mayBeOnlyCachedLocked(offset int64) bool {
 	return !l.opts.Clean && !l.opts.isPreview && !l.damage.loaded && offset >= l.opts.RecoveryPoint
@@ -182,7 +188,7 @@ func (l *Log) cutDamageLocked(i int, bad *segment.Damage) error {
 		r.Torn = r.Torn && later.Size == 0
 	}
 	if r.Torn {
-		evidence := &evidenceReader{file: s.File}
+		evidence := &evidenceReader{file: l.recoveryReaderLocked(i, s.File)}
 		whole, err := l.wholeBatchFrom(evidence, s.Base, bad.Position, info.Size)
 		r.Torn = !whole && !completeBatchAt(evidence, bad.Position, info.Size)
 		r.Unwritten = hasZerosAt(evidence, bad.Position)
@@ -240,7 +246,7 @@ func hasZerosAt(file io.ReaderAt, position int64) bool {
 // renames the later segments, so that somebody can look at them.
 func (l *Log) keepAsideLocked(i int, position, size int64, r *Recovery) error {
 	s := l.segments[i]
-	path, err := l.saveCorrupt(s.File, s.Base, position, size)
+	path, err := l.saveCorrupt(l.recoveryReaderLocked(i, s.File), s.Base, position, size)
 	if err != nil {
 		return err
 	}
@@ -349,6 +355,7 @@ func (l *Log) wholeBatchFrom(file io.ReaderAt, base, from, size int64) (bool, er
 
 // rebuildEpochsLocked takes the epochs from the batches of all segments.
 func (l *Log) rebuildEpochsLocked(checked rebuiltFrom) error {
+	l.hasRebuiltEpochs = slices.ContainsFunc(l.segments, func(s *segment.Segment) bool { return s.Size > 0 })
 	if !slices.ContainsFunc(l.segments, func(s *segment.Segment) bool { return !checked.hasWhole(s) }) {
 		return nil // recovery has seen them all
 	}

@@ -163,6 +163,9 @@ func completeBatchAt(file io.ReaderAt, position, size int64) bool {
 // end offset it would, as a leader, make the other replicas truncate them. The recovery point
 // can be stale, so it counts only with the producer snapshot that a shutdown or roll left there.
 func (l *Log) keepMissingTailLocked() error {
+	if l.recovered.Cut || !l.opts.KeepDamage {
+		return nil
+	}
 	s, end := l.activeLocked(), l.listedEndLocked()
 	if point := l.opts.RecoveryPoint; point > max(l.leo, end) {
 		if _, err := l.fs.Stat(l.file(point, segment.SnapshotSuffix)); err == nil {
@@ -172,7 +175,7 @@ func (l *Log) keepMissingTailLocked() error {
 		}
 	}
 	r := damage.Range{From: l.leo, To: end, Start: s.Size, End: s.Size, Reason: "batches are missing"}
-	if r.From < r.To && !l.recovered.Cut && l.keepsLocked(len(l.segments)-1, r) {
+	if r.From < r.To && l.keepsLocked(len(l.segments)-1, r) {
 		l.setDamageLocked(s, findings{ranges: append(slices.Clip(l.damage.ranges[s]), r)})
 		l.leo, s.Next = end, end
 	}

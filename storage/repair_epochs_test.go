@@ -3,6 +3,7 @@ package storage
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/klamm/klamm/storage/internal/checkpoint"
@@ -26,5 +27,19 @@ func TestRepairRestoresTheStartOfALeaderEpoch(t *testing.T) {
 			r.scrub()
 			r.expectIntact()
 		})
+	}
+}
+
+func TestRepairKeepsItsOwnEpochsAgainstADamagedSource(t *testing.T) {
+	const lastOfItsEpoch, lowByteOfTheEpoch = 6, 15
+	r, source := fullReplica(t), fullReplica(t)
+	want := r.Epochs()
+	r.flip(lastOfItsEpoch, 100, 1)
+	r.open(r.mem.Kill())
+	r.scrub()
+	source.flip(lastOfItsEpoch, lowByteOfTheEpoch, byte(r.EpochFor(lastOfItsEpoch)^r.EpochFor(lastOfItsEpoch+1)))
+	_ = r.repair(source) // The batch may stay suspected.
+	if got := r.Epochs(); !slices.Equal(got, want) {
+		t.Errorf("the epochs are %v, want %v", got, want)
 	}
 }

@@ -47,9 +47,15 @@ type patch struct {
 	epochs checkpoint.Epochs
 }
 
-// hasUsableEpochs reports whether the log may learn the patch's epochs. If the patch covers only a part of the log's
+// mayLackEpochs reports whether the log may never have seen the leader epochs of a patch's range. Otherwise its own
+// epochs are the better evidence, because no CRC covers those of the source.
+func (r *repair) mayLackEpochs(p *patch) bool { return p.Start == p.End || r.log.hasRebuiltEpochs }
+
+// mayLearnEpochs reports whether the log may take a patch's epochs. If the patch covers only a part of the log's
 // end, its last epoch would pass for that of the last record, and make the log diverge.
-func (p *patch) hasUsableEpochs(leo int64) bool { return !p.partial || p.To != leo }
+func (r *repair) mayLearnEpochs(p *patch, leo int64) bool {
+	return r.mayLackEpochs(p) && (!p.partial || p.To != leo)
+}
 
 // fetchPatch stages a range. Each source gets a turn as the first one, because the result
 // can only be judged as a whole.
@@ -218,8 +224,7 @@ func (r *repair) hasEpoch(p *patch, b batch.Batch) bool {
 	// If the log learned that epoch, it would take them for part of it, and hide the divergence.
 	precedesFollowing := epoch < following || p.To == r.log.LEO()
 	isUnknown := known < 0 && (following < 0 || precedesFollowing)
-	isMissing := p.Start == p.End
-	isBetween := isMissing && known == int32(r.log.EpochFor(p.To-1)) && known < epoch && precedesFollowing
+	isBetween := r.mayLackEpochs(p) && known == int32(r.log.EpochFor(p.To-1)) && known < epoch && precedesFollowing
 	return isUnknown || isBetween || epoch == -1 || epoch == following
 }
 

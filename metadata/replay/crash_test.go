@@ -92,7 +92,7 @@ func TestLogIsSyncedBeforeASnapshotIsFetched(t *testing.T) {
 
 func TestChangeOfTheVotersSurvivesAPowerCut(t *testing.T) {
 	w := newWorld(t)
-	w.commit("voters 1", "topic a 1", "voters 1 2", "topic b 2")
+	w.commit("voters 1", "topic a 1", "voters 1,2", "topic b 2")
 	w.fs = w.fs.Crash(nil)
 	if err := w.open(); err != nil || w.log.LEO() != 3 || len(w.r.Quorum().Voters.Voters) != 2 {
 		t.Errorf("after a power cut, the log ends at %d with %+v, %v", w.log.LEO(), w.r.Quorum().Voters, err)
