@@ -141,7 +141,8 @@ func (w *world) collectProposals() {
 		}
 		w.taking[l.member] = true
 		d := w.between(50*time.Microsecond, 500*time.Microsecond)
-		if w.rng.IntN(50) == 0 {
+		// A slow commit makes brokers reconnect, and a new connection waits for a long round of turns.
+		if w.rng.IntN(50) == 0 && w.net.servers == nil {
 			d = w.between(time.Millisecond, 2*time.Second)
 		}
 		w.after(d, "", func() {
