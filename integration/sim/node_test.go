@@ -470,7 +470,7 @@ func (l *life) recovered(store *storage.Store) {
 		log, ok := store.Get(tp)
 		switch {
 		case at.offset == 0:
-		case l.injected.hasAny && store.Unopened(tp): // The broker opens it later.
+		case (l.injected.hasAny || l.n.reportedFree > 0) && store.Unopened(tp): // The broker opens it later.
 		case !ok || log.TopicID() != at.topic:
 			l.n.w.failf("invariant 12: node %d has no log of %s-%d, which reached to %d", l.n.id, tp.Topic, tp.Partition, at.offset)
 		case log.LEO() < at.offset:
