@@ -258,7 +258,7 @@ func sameVoters(cfg *Config, log raft.Configuration, store Store) error {
 }
 
 // hasLeaderChangedMembers reports whether the store has a membership that a leader appended, which shows that the quorum
-// has become dynamic. The metadata log may not show that yet: it has only applied entries, and is not synced.
+// has become dynamic. The metadata log may not show that yet: it has only applied entries, and a power loss can take some.
 func hasLeaderChangedMembers(store Store) (bool, error) {
 	last, err := store.LastIndex()
 	for index := last; err == nil && index > 0; index-- {

@@ -32,7 +32,7 @@
 //
 //	transport.go  heartbeats go through the main loop (#695); no pipelining (#612)
 //	              a new voter gets the votes of nodes that have missed its promotion
-//	store.go      a write that fails or hangs is fatal; a leader resigns first (#503, #614, #666)
+//	store.go      a failed or hanging write or apply is fatal; a leader resigns first (#503, #614, #666)
 //	vote.go       the term and candidate of a vote are one write (#661)
 //	snapshots.go  only the newest snapshot is offered (#522)
 //	repair.go     entries that do not connect to a snapshot are deleted (#697)

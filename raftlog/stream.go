@@ -220,7 +220,7 @@ func (s *streams) checkHello(h hello) error {
 		return fmt.Errorf("%s has no directory id", h.Caller)
 	case h.ByDirectory && (member || s.voters.dynamic()):
 		// Its server ID includes its directory, so it cannot impersonate a voter. Accept it even if
-		// this node does not know it yet, because it may be the leader. After a power loss, Raft
+		// this node does not know it yet, because it may be the leader. After a crash, Raft
 		// can have a member although the metadata log no longer shows a dynamic quorum.
 	case h.ByDirectory || (!listed && !member):
 		return fmt.Errorf("%s is not among the voters that %s knows", h.Caller, s.self)

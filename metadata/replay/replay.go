@@ -90,9 +90,9 @@ type Replayer struct {
 	// delta holds the replayed records that are not yet published, or is nil.
 	delta *metadata.Delta
 	last  position // of the last record in delta
-	// syncedVoters are the voters that the log had at the last call of maybeSyncVoters.
-	syncedVoters *record.Voters
-	failed       error // once set, nothing more is applied
+	// knownVoters are the voters at the start, or at the last call of maybeSyncVoters.
+	knownVoters *record.Voters
+	failed      error // once set, nothing more is applied
 }
 
 // position is a record's offset, epoch and timestamp, as an image stores them.
@@ -113,6 +113,7 @@ func New(cfg Config, log zerolog.Logger) (*Replayer, error) {
 	if err := r.load(); err != nil {
 		return nil, fmt.Errorf("load metadata: %w", err)
 	}
+	r.knownVoters = r.Quorum().Voters
 	return r, nil
 }
 
@@ -175,11 +176,11 @@ func (r *Replayer) Apply(entries []raftlog.Entry) ([]int64, error) {
 // maybeSyncVoters syncs a controller's log after a change of the voters. If a power loss took the log back to a time
 // when this node was the only voter, the node would mistake the others for a second quorum.
 func (r *Replayer) maybeSyncVoters() error {
-	voters := r.Quorum().Voters
-	if r.cfg.Observer || voters == r.syncedVoters {
+	before := r.knownVoters
+	r.knownVoters = r.Quorum().Voters
+	if r.cfg.Observer || before == nil || before == r.knownVoters {
 		return nil
 	}
-	r.syncedVoters = voters
 	return r.cfg.Log.Flush(r.end)
 }
 

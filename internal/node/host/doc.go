@@ -4,7 +4,7 @@
 // cmd/node fills in a Node and owns everything in it. broker/role and internal/node/quorum
 // receive it, and read their settings from it. Those two packages never import each other: the
 // broker sees the quorum through the interface Quorum. integration/sim fills in a Node too, and
-// gives the broker another Platform.
+// gives the broker another Platform, and the quorum member another network and Raft store.
 //
 // Start reading at Node.
 package host
