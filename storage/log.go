@@ -80,9 +80,7 @@ type Log struct {
 	flushedTo int64
 	shared    sharedsync.Member // flush_shared.go
 	epochs    checkpoint.Epochs
-	// hasRebuiltEpochs is set if opening the log took the epochs from its intact batches. It never changes afterwards.
-	hasRebuiltEpochs bool
-	producers        *producer.State
+	producers *producer.State
 	// replays counts how often the producer state has been rebuilt.
 	replays int64
 	// endedFrom is the offset below which the producer state may lack completed transactions,

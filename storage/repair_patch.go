@@ -49,7 +49,9 @@ type patch struct {
 
 // mayLackEpochs reports whether the log may never have seen the leader epochs of a patch's range. Otherwise its own
 // epochs are the better evidence, because no CRC covers those of the source.
-func (r *repair) mayLackEpochs(p *patch) bool { return p.Start == p.End || r.log.hasRebuiltEpochs }
+func (r *repair) mayLackEpochs(p *patch) bool {
+	return p.Start == p.End || r.log.damage.hasRebuiltEpochs
+}
 
 // mayLearnEpochs reports whether the log may take a patch's epochs. If the patch covers only a part of the log's
 // end, its last epoch would pass for that of the last record, and make the log diverge.
