@@ -228,6 +228,7 @@ func (e *Engine) ElectionsByEvidence() int64 { return e.fastElections.Load() }
 // through Raft.
 func (e *Engine) HasLeader() bool {
 	// A candidate that has lost an early election follows the winner, and does not forget it when the appends stop.
+	// The published leadership can stay, because the winner is still the leader of its epoch.
 	s := e.session.Load()
 	if s != nil && s.raft.State() == raft.Candidate && time.Since(s.raft.LastContact()) > e.cfg.FetchTimeout {
 		return false

@@ -49,8 +49,8 @@ type fsm struct {
 }
 
 // newFSM returns an fsm for a state machine that has applied the entries up to floor.
-func newFSM(sm StateMachine, fail *failure, floor uint64) *fsm {
-	f := &fsm{sm: sm, fail: fail, floor: floor, looping: make(chan struct{})}
+func newFSM(sm StateMachine, fail *failure, floor uint64, watch func() (done func())) *fsm {
+	f := &fsm{sm: sm, fail: fail, watch: watch, floor: floor, looping: make(chan struct{})}
 	f.applied.Store(floor)
 	return f
 }

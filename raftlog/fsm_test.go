@@ -32,8 +32,8 @@ func TestHangingStateMachineHasTheDeadlinesOfAWrite(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			logs := newLogStore(newFakeDB(), 20*time.Second, newFailure())
 			logs.replaceable = func() bool { return true }
-			f := newFSM(sleepingMachine{duration: tt.duration}, logs.fail, 0)
-			f.watch, f.offsets = logs.watchApply, new(offsetIndex)
+			f := newFSM(sleepingMachine{duration: tt.duration}, logs.fail, 0, logs.watchApply)
+			f.offsets = new(offsetIndex)
 			f.Apply(&raft.Log{Index: 1, Term: 1})
 			time.Sleep(time.Minute)
 			err := logs.fail.get()

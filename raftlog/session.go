@@ -73,12 +73,11 @@ func (s *session) poke() { wait.Signal(s.wake) }
 // newSession assembles a session without starting it. ctx ends when the session begins to stop.
 func (e *Engine) newSession(ctx context.Context) *session {
 	s := &session{
-		e: e, own: e.own, fsm: newFSM(e.cfg.StateMachine, e.fail, e.applied),
+		e: e, own: e.own, fsm: newFSM(e.cfg.StateMachine, e.fail, e.applied, e.logs.watchApply),
 		wake: make(chan struct{}, 1), reconcile: make(chan struct{}, 1), restart: make(chan error, 1),
 		resigning: make(chan struct{}, 1), observed: make(chan struct{}, 1), ended: make(chan struct{}),
 	}
 	s.fsm.applying, s.fsm.installed, s.fsm.offsets = s.pokeReconcile, e.logs.installed, &e.offsets
-	s.fsm.watch = e.logs.watchApply
 	s.streams = newStreams(&e.cfg, e.own, e.voters, e.pins)
 	s.streams.store, s.streams.member, s.streams.counts = e.store, s.membership, &e.counts
 	s.trans = newTransport(s.streams, rpcTimeout, e.log, &e.acks)

@@ -1,6 +1,7 @@
 package raftlog
 
 import (
+	"cmp"
 	"context"
 	"strconv"
 	"sync"
@@ -128,11 +129,17 @@ func (w *silence) grant(req *raft.RequestPreVoteRequest) bool {
 	if hasHeardLeader || w.raft.State() == raft.Leader {
 		return false
 	}
-	if index, term := lastEntry(w.raft); term > req.LastLogTerm || (term == req.LastLogTerm && index > req.LastLogIndex) {
+	if compareLogs(w.raft, req.LastLogIndex, req.LastLogTerm) > 0 {
 		return false
 	}
 	w.ticks.Store(silenceTicks - rankTicks) // a poll by this node would split the vote
 	return true
+}
+
+// compareLogs is positive if this node's log is ahead of a log with the given last entry, and negative if it is behind.
+func compareLogs(r *raft.Raft, otherIndex, otherTerm uint64) int {
+	index, term := lastEntry(r)
+	return cmp.Or(cmp.Compare(term, otherTerm), cmp.Compare(index, otherIndex))
 }
 
 // lastEntry returns the end of the log or of the snapshot, which the library exposes only as text.

@@ -1,7 +1,6 @@
 package raftlog
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -199,7 +198,7 @@ func (t *transport) vouchFor(candidate *raft.RPCHeader, lastIndex, lastTerm uint
 		return
 	}
 	r := t.raft.Load()
-	if index, term := lastEntry(r); cmp.Or(cmp.Compare(lastTerm, term), cmp.Compare(lastIndex, index)) <= 0 {
+	if compareLogs(r, lastIndex, lastTerm) >= 0 {
 		return
 	}
 	for _, member := range r.GetConfiguration().Configuration().Servers {
