@@ -69,6 +69,17 @@ func (l *Log) decidedStartLocked() int64 {
 	return l.logStart
 }
 
+// firstNeededOffset returns the offset below which a repair may leave a gap. While the start can move back, the log
+// may need any record, and the gap would then pass for one that compaction has left.
+func (l *Log) firstNeededOffset() int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.start.unconfirmed || l.start.dropped != nil {
+		return 0
+	}
+	return l.localStartLocked()
+}
+
 // decideStartLocked raises the log start offset by a leader's decision.
 func (l *Log) decideStartLocked(offset int64) {
 	if offset <= l.decidedStartLocked() {

@@ -285,6 +285,23 @@ func TestPowerCutWhileTheStartMovesBack(t *testing.T) {
 	}
 }
 
+func TestRepairBeforeTheStartMovesBackLeavesNoGap(t *testing.T) {
+	for name, unsettle := range map[string]func(*testReplica){
+		"no leader has confirmed the start": func(r *testReplica) { r.start.unconfirmed = true },
+		"the leader's start is lower":       func(r *testReplica) { r.start.dropped = &droppedPrefix{newestMs: unknownAge} },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := laterReplica(t)
+			check(t, r.listMissingSegments(0, 20)) // A crash has interrupted the first attempt to move back.
+			unsettle(r)
+			check(t, r.repair(fullReplica(t)))
+			check(t, r.compareStart(0))
+			r.retain()
+			r.expectIntact()
+		})
+	}
+}
+
 func TestFollowerAppliesNoRetentionOfItsOwn(t *testing.T) {
 	r := fullReplica(t)
 	r.Log.StartControl().Follow()

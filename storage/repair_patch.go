@@ -63,7 +63,7 @@ func (r *repair) mayLearnEpochs(p *patch, leo int64) bool {
 // can only be judged as a whole.
 func (r *repair) fetchPatch(ctx context.Context, bad damage.Range, sources []Source) (p patch, err error) {
 	for first := range max(len(sources), 1) {
-		p = patch{Range: bad, at: r.staged.size, next: max(bad.From, r.log.LocalLogStartOffset()), after: bad.From}
+		p = patch{Range: bad, at: r.staged.size, next: max(bad.From, r.log.firstNeededOffset()), after: bad.From}
 		failure := r.fill(ctx, &p, append(sources[first:len(sources):len(sources)], sources[:first]...))
 		if failure == nil {
 			return p, nil
