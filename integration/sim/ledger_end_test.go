@@ -166,7 +166,7 @@ func (l *ledger) checkReplica(replica string, partition int32, records []keyedRe
 	l.read(replica, partition, 0, math.MaxInt64, records)
 	want := map[string]string{}
 	for _, w := range l.writes[partition] {
-		if w.txn.committed != "" {
+		if w.txn.committed != "" && !w.isLost {
 			want[w.txn.producer] = w.value
 		}
 	}

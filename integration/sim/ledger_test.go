@@ -31,6 +31,8 @@ type transaction struct {
 	number    int64
 	writes    []*write
 	hasOffset bool
+	// sharesEpoch is set under the old protocol, in which a producer keeps its epoch for its next transaction.
+	sharesEpoch bool
 
 	began      time.Time
 	commitSent bool
@@ -51,12 +53,29 @@ type write struct {
 	partition int32
 	value     string // of both records, and the key of the first
 	offset    int64  // of the first record, or -1 while it is unknown
+	// uncleanEpoch is the partition's last unclean election before the write.
+	uncleanEpoch protocol.LeaderEpoch
+	// isRead is set once a reader has had the write, and isLost once a reader has lacked it because of mayBeLost.
+	isRead, isLost bool
 }
 
 func (l *ledger) add(t *transaction, partition int32) *write {
 	w := &write{txn: t, partition: partition, value: fmt.Sprintf("%v/%d", t, len(t.writes)), offset: -1}
+	w.uncleanEpoch = l.lastUncleanElection(protocol.TopicPartition{Topic: ledgerTopic, Partition: partition})
 	t.writes, l.writes[partition], l.byValue[w.value] = append(t.writes, w), append(l.writes[partition], w), w
 	return w
+}
+
+func (l *ledger) lastUncleanElection(tp protocol.TopicPartition) protocol.LeaderEpoch {
+	return l.w.check.newestImage().UncleanElections(tp).Last().LeaderEpoch
+}
+
+// mayBeLost reports whether a partition may abort a write of a committed transaction. Injected errors can make all of
+// its replicas suspect. After the unclean election, a leader cannot tell an open transaction of the old protocol from an
+// earlier one whose abort marker is lost (docs/reference/transactions.md).
+func (l *ledger) mayBeLost(w *write) bool {
+	tp := protocol.TopicPartition{Topic: ledgerTopic, Partition: w.partition}
+	return l.w.mix.diskErrors && w.txn.sharesEpoch && !w.isRead && l.lastUncleanElection(tp) > w.uncleanEpoch
 }
 
 // locate records where a write is, which is in one place and after the transaction's
@@ -119,12 +138,18 @@ func (l *ledger) read(reader string, partition int32, from, to int64, records []
 		}
 		if r.key == r.value {
 			l.locate(w, r.offset)
-			seen[w] = true
+			seen[w], w.isRead = true, true
+		}
+		if w.isLost {
+			l.w.failf("invariant 6: %s has %s at offset %d, which an earlier reader lacked", reader, r.value, r.offset)
 		}
 		l.outcome(w.txn, true, fmt.Sprintf("%s has %s at offset %d", reader, r.value, r.offset))
 	}
 	for _, w := range l.writes[partition] {
-		if from <= w.offset && w.offset < to && !seen[w] {
+		if w.offset < from || to <= w.offset || seen[w] {
+			continue
+		}
+		if w.isLost = l.mayBeLost(w); !w.isLost {
 			l.outcome(w.txn, false, fmt.Sprintf("%s lacks %s at offset %d", reader, w.value, w.offset))
 		}
 	}

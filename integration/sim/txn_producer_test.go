@@ -107,7 +107,7 @@ func (p *txnProducer) init() bool {
 // __transaction_state, or 0.
 func (p *txnProducer) lastUncleanElection() protocol.LeaderEpoch {
 	tp := protocol.TopicPartition{Topic: protocol.TransactionStateTopic, Partition: coordinator.PartitionOf(p.id, txnPartitions)}
-	return p.w.check.newestImage().UncleanElections(tp).Last().LeaderEpoch
+	return p.w.load.ledger.lastUncleanElection(tp)
 }
 
 // mayLoseProducerID reports whether the coordinator has a reason to retire the producer ID. After an unclean
@@ -134,7 +134,7 @@ func (p *txnProducer) newEpoch(producerID int64, epoch int16) {
 }
 
 func (p *txnProducer) begin() *transaction {
-	t := &transaction{producer: p.id, number: int64(len(p.txns) + 1), began: time.Now()}
+	t := &transaction{producer: p.id, number: int64(len(p.txns) + 1), sharesEpoch: p.version == 1, began: time.Now()}
 	p.txns = append(p.txns, t)
 	return t
 }
