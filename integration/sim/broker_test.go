@@ -13,8 +13,6 @@ import (
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/base/resources"
 	"github.com/klamm/klamm/internal/node/host"
-	"github.com/klamm/klamm/internal/request/clientquota"
-	"github.com/klamm/klamm/internal/security"
 	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
@@ -24,28 +22,13 @@ import (
 
 // brokerParams are what cmd/node gives to broker/role, on the simulated platform.
 func (l *life) brokerParams() (p host.BrokerParams, err error) {
-	n := l.n
-	if n.config == nil {
-		if n.config, err = n.brokerConfig(); err != nil {
-			return p, err
-		}
-	}
-	log := n.w.log.With().Int32("node", int32(n.id)).Logger()
-	window := clientquota.Window{Num: 11, Size: time.Second}
-	budget := resources.Limits{Descriptors: 1024, MemoryBytes: 256 << 20}.Budget()
-	budget.CleanerBytes = 16 << 10 // a config below 1 MiB would make all dynamic configs invalid
-	shared := &host.Node{
-		Config: n.config, Static: config.FromMap(n.config.Static), ClusterID: n.w.clusterID, Dirs: l.dirs,
-		Budget: budget, Log: log, RequestLog: log, CaughtUp: func() {}, Listeners: noListeners{},
-		Quotas:   clientquota.New(clientquota.Config{Clients: window, Mutations: window}, log),
-		Metadata: &host.Metadata{Dir: metadataDir, Log: l.log, Replayer: l.replayer},
-	}
-	shared.Security, err = security.New(security.Config{Node: n.config, ClusterID: n.w.clusterID, Image: l.replayer.Image, Log: log})
-	if servers := n.w.net.servers; servers != nil && err == nil {
-		err = servers.open(l, shared)
+	l.host.Budget = resources.Limits{Descriptors: 1024, MemoryBytes: 256 << 20}.Budget()
+	l.host.Budget.CleanerBytes = 16 << 10 // a config below 1 MiB would make all dynamic configs invalid
+	if servers := l.n.w.net.servers; servers != nil {
+		err = servers.open(l, l.host)
 	}
 	return host.BrokerParams{
-		Node: shared, Platform: l.platform(), Quorum: quorumView{l}, Lost: l.lost,
+		Node: l.host, Platform: l.platform(), Quorum: quorumView{l}, Lost: l.lost,
 		Created: func(b *broker.Broker) { l.broker = b }, BeforeLoad: func(*metadata.Image) error { return nil }, Ready: func() {},
 	}, err
 }
@@ -64,10 +47,10 @@ func (l *life) platform() host.Platform {
 	if n.w.mix.synced && n.w.seed%3 == 1 {
 		p.Simulation.SharedSyncLogs = 1
 	}
-	if servers := n.w.net.servers; servers != nil {
+	if n.w.net.servers != nil {
 		p.Simulation.Serve = nil // The broker opens its listeners.
 		p.Peers = func(cfg client.Config) host.Connect {
-			return servers.nodes[n.id].Load().connector(protocol.BrokerListener, cfg)
+			return l.host.Connector(listenerName(protocol.BrokerListener), cfg, nil)
 		}
 	}
 	if n.w.mix.tiered {
@@ -163,8 +146,8 @@ func (q quorumView) Controllers() (ids []protocol.NodeID) {
 }
 
 func (q quorumView) Connector(cfg client.Config) host.Connect {
-	if servers := q.n.w.net.servers; servers != nil {
-		return servers.nodes[q.n.id].Load().connector(protocol.ControllerListener, cfg)
+	if q.n.w.net.servers != nil {
+		return q.host.Connector(listenerName(protocol.ControllerListener), cfg, nil)
 	}
 	return q.connector(cfg)
 }

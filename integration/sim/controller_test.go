@@ -118,7 +118,7 @@ func (l *life) openFollower() error {
 			}
 			return c, nil
 		},
-		Replica: l.replayer, FS: l.disk, Dir: metadataDir, Epoch: n.known,
+		Replica: l.host.Metadata.History, History: l.host.Metadata.History, FS: l.disk, Dir: metadataDir, Epoch: n.known,
 		Learned: func(_ protocol.NodeID, epoch protocol.ControllerEpoch) error {
 			n.known = max(n.known, epoch)
 			return nil

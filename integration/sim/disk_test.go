@@ -10,18 +10,74 @@ import (
 	"github.com/klamm/klamm/storage/vfs"
 )
 
+// slowDisk is a file system on which each sync first calls await.
+type slowDisk struct {
+	*vfs.Mem
+	await func(path string)
+}
+
+func (d slowDisk) Create(path string) (vfs.File, error) { return d.open(d.Mem.Create, path) }
+
+func (d slowDisk) Open(path string) (vfs.File, error) { return d.open(d.Mem.Open, path) }
+
+func (d slowDisk) OpenWrite(path string) (vfs.File, error) { return d.open(d.Mem.OpenWrite, path) }
+
+func (d slowDisk) open(open func(string) (vfs.File, error), path string) (vfs.File, error) {
+	f, err := open(path)
+	if err != nil {
+		return nil, err
+	}
+	return slowFile{f, d, path}, nil
+}
+
+func (d slowDisk) SyncDir(path string) error {
+	d.await(path)
+	return d.Mem.SyncDir(path)
+}
+
+func (d slowDisk) OpenVolume(dir string) (vfs.Volume, error) {
+	volume, err := d.Mem.OpenVolume(dir)
+	return slowVolume{volume, d, dir}, err
+}
+
+type slowFile struct {
+	vfs.File
+	disk slowDisk
+	path string
+}
+
+func (f slowFile) Sync() error {
+	f.disk.await(f.path)
+	return f.File.Sync()
+}
+
+type slowVolume struct {
+	vfs.Volume
+	disk slowDisk
+	dir  string
+}
+
+func (v slowVolume) Sync() error {
+	v.disk.await(v.dir)
+	return v.Volume.Sync()
+}
+
 // disk is a node's file system as its process sees it. Its syncs take time, its writes can hang, and
 // any operation can fail.
 type disk struct {
-	*vfs.Mem
+	slowDisk
 	l *life
 }
 
-func (d disk) Create(path string) (vfs.File, error) { return d.openWith(d.Mem.Create, path) }
+func newDisk(l *life) disk { return disk{slowDisk{l.n.fs, l.awaitSync}, l} }
 
-func (d disk) Open(path string) (vfs.File, error) { return d.openExisting(d.Mem.Open, path) }
+func (d disk) Create(path string) (vfs.File, error) { return d.openWith(d.slowDisk.Create, path) }
 
-func (d disk) OpenWrite(path string) (vfs.File, error) { return d.openExisting(d.Mem.OpenWrite, path) }
+func (d disk) Open(path string) (vfs.File, error) { return d.openExisting(d.slowDisk.Open, path) }
+
+func (d disk) OpenWrite(path string) (vfs.File, error) {
+	return d.openExisting(d.slowDisk.OpenWrite, path)
+}
 
 func (d disk) openExisting(open func(string) (vfs.File, error), path string) (vfs.File, error) {
 	if err := d.l.maybeFail("open", path); err != nil {
@@ -35,7 +91,7 @@ func (d disk) openWith(open func(string) (vfs.File, error), path string) (vfs.Fi
 	if err != nil {
 		return nil, err
 	}
-	return diskFile{f, d, path}, nil
+	return diskFile{f, d.l, path}, nil
 }
 
 func (d disk) Stat(path string) (vfs.Info, error) {
@@ -63,31 +119,21 @@ func (d disk) Space(path string) (total, usable int64, err error) {
 	return d.Mem.Space(path)
 }
 
-func (d disk) SyncDir(path string) error {
-	d.awaitSync(path)
-	return d.Mem.SyncDir(path)
-}
-
-func (d disk) OpenVolume(dir string) (vfs.Volume, error) {
-	volume, err := d.Mem.OpenVolume(dir)
-	return diskVolume{volume, d, dir}, err
-}
-
-func (d disk) awaitSync(path string) {
-	d.awaitWrite(path)
-	d.l.n.w.interruptions.beforeSync()
+func (l *life) awaitSync(path string) {
+	l.awaitWrite(path)
+	l.n.w.interruptions.beforeSync()
 }
 
 // awaitWrite blocks while the node's disk hangs. It spares the metadata log, to which the driver itself appends.
-func (d disk) awaitWrite(path string) {
-	hang := d.l.n.hang
-	if hang == nil || strings.HasPrefix(path, metadataDir) || !seeded.IsInterruptible() || d.l.n.running() != d.l {
+func (l *life) awaitWrite(path string) {
+	hang := l.n.hang
+	if hang == nil || strings.HasPrefix(path, metadataDir) || !seeded.IsInterruptible() || l.n.running() != l {
 		return
 	}
-	defer d.l.hanging.begin()()
+	defer l.hanging.begin()()
 	select {
 	case <-hang:
-	case <-d.l.lost:
+	case <-l.lost:
 	}
 }
 
@@ -119,19 +165,19 @@ func (p *pendingTime) total() time.Duration {
 
 type diskFile struct {
 	vfs.File
-	disk disk
+	l    *life
 	path string
 }
 
 func (f diskFile) ReadAt(p []byte, off int64) (int, error) {
-	if err := f.disk.l.maybeFail("read", f.path); err != nil {
+	if err := f.l.maybeFail("read", f.path); err != nil {
 		return 0, err
 	}
 	return f.File.ReadAt(p, off)
 }
 
 func (f diskFile) Size() (int64, error) {
-	if err := f.disk.l.maybeFail("stat", f.path); err != nil {
+	if err := f.l.maybeFail("stat", f.path); err != nil {
 		return 0, err
 	}
 	return f.File.Size()
@@ -139,30 +185,13 @@ func (f diskFile) Size() (int64, error) {
 
 // Close releases the file even if it fails, as on Linux.
 func (f diskFile) Close() error {
-	return errors.Join(f.File.Close(), f.disk.l.maybeFail("close", f.path))
+	return errors.Join(f.File.Close(), f.l.maybeFail("close", f.path))
 }
 
 func (f diskFile) WriteAt(p []byte, off int64) (int, error) {
-	l := f.disk.l
-	if observe := l.n.w.observeAppend; observe != nil && filepath.Ext(f.path) == ".log" {
-		defer observe(l, f.path, p)()
+	if observe := f.l.n.w.observeAppend; observe != nil && filepath.Ext(f.path) == ".log" {
+		defer observe(f.l, f.path, p)()
 	}
-	f.disk.awaitWrite(f.path)
+	f.l.awaitWrite(f.path)
 	return f.File.WriteAt(p, off)
-}
-
-func (f diskFile) Sync() error {
-	f.disk.awaitSync(f.path)
-	return f.File.Sync()
-}
-
-type diskVolume struct {
-	vfs.Volume
-	disk disk
-	dir  string
-}
-
-func (v diskVolume) Sync() error {
-	v.disk.awaitSync(v.dir)
-	return v.Volume.Sync()
 }

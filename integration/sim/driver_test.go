@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"bytes"
 	"fmt"
 	"math/rand/v2"
 	"runtime"
@@ -41,7 +42,7 @@ type driver struct {
 
 	interruptions interruptions
 	history       *history
-	// watchdog expires if the driver is blocked for good, while the timers of the product keep the clock running.
+	// watchdog expires if the driver is blocked permanently, while the timers of the product keep the clock running.
 	watchdog *time.Timer
 	// steps counts the steps of all worlds.
 	steps atomic.Int64
@@ -50,16 +51,39 @@ type driver struct {
 	failed string
 }
 
-// cluster is what the driver takes steps for.
-type cluster interface {
-	tracef(format string, args ...any)
-	// checkStep checks the cluster once all goroutines are blocked after one of its events.
-	checkStep()
+// clusterDriver is the driver as one cluster uses it.
+type clusterDriver struct {
+	*driver
+	// label tells the cluster's lines in the history from those of another cluster.
+	label string
+	// afterEvent checks the cluster once all goroutines are blocked after one of its events.
+	afterEvent func()
+}
+
+// tracef adds a line to the history.
+func (c *clusterDriver) tracef(format string, args ...any) {
+	c.history.add(fmt.Sprintf("%12v %s%s", time.Since(c.began), c.label, fmt.Sprintf(format, args...)))
+}
+
+// failf ends the run at the next step. The first failure counts.
+func (c *clusterDriver) failf(format string, args ...any) {
+	c.fail(fmt.Sprintf("at %v: %s%s", time.Since(c.began), c.label, fmt.Sprintf(format, args...)))
+}
+
+// after has the driver do something later. what is a line for the history, or empty.
+func (c *clusterDriver) after(d time.Duration, what string, do func()) {
+	c.schedule(event{of: c, at: time.Now().Add(d), rng: c.rng, what: what, do: do})
+}
+
+// Write puts a line of the product's log into the history.
+func (c *clusterDriver) Write(p []byte) (int, error) {
+	c.tracef("  %s", bytes.TrimSpace(p))
+	return len(p), nil
 }
 
 // event is something that the driver will do.
 type event struct {
-	of   cluster
+	of   *clusterDriver
 	at   time.Time
 	rng  *rand.Rand
 	what string // for the history; "" for what is not worth a line
@@ -136,7 +160,9 @@ func (d *driver) ring() {
 // schedule puts an event behind all others of its time.
 func (d *driver) schedule(e event) {
 	i := sort.Search(len(d.events), func(i int) bool { return d.events[i].at.After(e.at) })
-	d.events = slices.Insert(d.events, i, e)
+	if d.events = slices.Insert(d.events, i, e); i == 0 {
+		d.ring() // The driver may be waiting for a later event.
+	}
 }
 
 // between draws a duration from a range.
@@ -205,7 +231,7 @@ func (d *driver) step(e event) {
 	d.inStream(e.rng, e.do)
 	d.steps.Add(1)
 	synctest.Wait()
-	e.of.checkStep()
+	e.of.afterEvent()
 }
 
 // collectAll waits until all goroutines are blocked, and schedules what was sent and proposed.

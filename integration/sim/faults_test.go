@@ -60,13 +60,11 @@ func (w *world) strike(name string) {
 }
 
 // inject numbers a fault, and lets it strike unless -without names it. Its omission changes no other draws.
-func (w *world) inject(name string, strike func()) { w.injectInto(w, name, strike) }
-
-func (d *driver) injectInto(c cluster, name string, strike func()) {
-	d.injected++
-	d.inOwnStream(func() {
-		if !slices.Contains(omittedFaults, d.injected) {
-			c.tracef("fault %d: %s", d.injected, name)
+func (c *clusterDriver) inject(name string, strike func()) {
+	c.injected++
+	c.inOwnStream(func() {
+		if !slices.Contains(omittedFaults, c.injected) {
+			c.tracef("fault %d: %s", c.injected, name)
 			strike()
 		}
 	})

@@ -38,7 +38,7 @@ type node struct {
 	w                  *world
 	id                 protocol.NodeID
 	controller, broker bool
-	config             *config.Config // of its broker, from the first start on
+	config             *config.Config // from the first start on
 
 	fs     *vfs.Mem
 	raft   *memlog.Disk
@@ -103,6 +103,7 @@ type life struct {
 	// isStopping is set once a controlled shutdown has been requested.
 	isStopping bool
 
+	host     *host.Node
 	dirs     []*storage.Dir // the first has the metadata log
 	log      *storage.Log
 	replayer *replay.Replayer
@@ -227,7 +228,7 @@ func (n *node) start() {
 		agreed: map[*replica.Partition]int64{}, scanned: map[*storage.Log]scanned{}, directories: map[key]*storage.Dir{},
 		apis: map[protocol.ListenerKind]map[int16]server.API{protocol.ControllerListener: {}, protocol.BrokerListener: {}},
 	}
-	l.disk = disk{n.fs, l}
+	l.disk = newDisk(l)
 	if n.injector != nil {
 		l.mayFailDisk = true
 		n.fs.SetHook(func(op vfs.Op) error { return n.injector.maybeFail(l, op) })
@@ -253,34 +254,15 @@ func (n *node) start() {
 
 func (l *life) open() (err error) {
 	n := l.n
-	for _, path := range n.logDirs() {
-		dir, err := storage.OpenDir(l.disk, path, time.Now())
-		if err != nil {
+	if n.config == nil {
+		if n.config, err = n.parseConfig(); err != nil {
 			return err
 		}
-		l.dirs = append(l.dirs, dir)
 	}
-	checkpoints, err := snapshot.Checkpoints(l.disk, metadataDir)
-	if err != nil {
+	if l.host, err = openHost(n.config, n.w.clusterID, l.disk, n.w.log); err != nil {
 		return err
 	}
-	var synced int64
-	for _, id := range checkpoints {
-		synced = max(synced, id.Offset)
-	}
-	logConfig := storage.DefaultLogConfig()
-	logConfig.SegmentBytes = 16 << 10
-	logConfig.RetentionMs, logConfig.RetentionBytes = -1, 32<<10
-	l.log, err = storage.OpenLog(l.disk, metadataDir, storage.LogOptions{
-		Config: logConfig, TopicID: protocol.MetadataTopicID, RecoveryPoint: synced, Resume: true, Dir: l.dirs[0], Log: n.w.log,
-	})
-	if err != nil {
-		return err
-	}
-	l.replayer, err = replay.New(replay.Config{Log: l.log, FS: l.disk, Dir: metadataDir, Observer: !n.controller}, n.w.log)
-	if err != nil {
-		return err
-	}
+	l.dirs, l.log, l.replayer = l.host.Dirs, l.host.Metadata.Log, l.host.Metadata.Replayer
 	l.replayer.Subscribe(&watcher{w: n.w, node: n.id})
 	if n.controller {
 		return l.openController()

@@ -36,7 +36,7 @@ func (c *raftCluster) strikeAndGoOn() {
 		return
 	}
 	name := pick(c.rng, c.mix.faults)
-	c.injectInto(c, name, func() {
+	c.inject(name, func() {
 		running := slices.DeleteFunc(c.inService(), func(n *raftNode) bool { return n.life == nil })
 		if len(running) == 0 {
 			return
@@ -51,14 +51,14 @@ func (c *raftCluster) strikeAndGoOn() {
 			}
 		}
 	})
-	c.after(c.between(0, 2*c.mix.gap), c.strikeAndGoOn)
+	c.after(c.between(0, 2*c.mix.gap), "", c.strikeAndGoOn)
 }
 
 // repairAfter ends a fault after a time, or when all faults end.
 func (c *raftCluster) repairAfter(d time.Duration, repair func()) {
 	repair = sync.OnceFunc(repair)
 	c.repairs = append(c.repairs, repair)
-	c.after(d, repair)
+	c.after(d, "", repair)
 }
 
 func (c *raftCluster) heal() {
@@ -74,7 +74,7 @@ func (c *raftCluster) cutPowerAtSync(n *raftNode) {
 	l, rng := n.life, c.rng
 	l.disk.beforeSync = func() {
 		c.inStream(rng, func() {
-			c.after(c.between(0, 2*c.interruptions.maxSync), func() {
+			c.after(c.between(0, 2*c.interruptions.maxSync), "", func() {
 				if l.isAlive() && !c.isHealed {
 					n.cutPower(rng)
 				}

@@ -49,7 +49,7 @@ func (n *raftNode) install(kind formatKind) {
 	if err != nil {
 		n.c.failf("format node %d: %v", n.id, err)
 	}
-	n.c.after(n.c.between(0, 2*time.Second), n.start)
+	n.c.after(n.c.between(0, 2*time.Second), "", n.start)
 }
 
 // isImpostor reports whether a new disk has the directory ID, and so the server ID, of the voter that it has replaced.

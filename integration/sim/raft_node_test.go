@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
-	"time"
 
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/integration/internal/raftstore"
@@ -15,12 +14,9 @@ import (
 	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/internal/node/host"
 	quorumrole "github.com/klamm/klamm/internal/node/quorum"
-	"github.com/klamm/klamm/internal/request/clientquota"
-	"github.com/klamm/klamm/internal/security"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 	"github.com/klamm/klamm/raftlog"
-	"github.com/klamm/klamm/storage"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -105,29 +101,13 @@ func (l *raftLife) openHost() (*host.Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	dir, err := storage.OpenDir(l.disk, root, time.Now())
+	node, err := openHost(cfg, raftClusterID, l.disk, n.c.log)
 	if err != nil {
 		return nil, err
 	}
-	log := n.c.log.With().Int32("node", int32(n.id)).Logger()
-	window := clientquota.Window{Num: 11, Size: time.Second}
-	node := &host.Node{
-		Config:     cfg,
-		Static:     config.FromMap(cfg.Static),
-		ClusterID:  raftClusterID,
-		Dirs:       []*storage.Dir{dir},
-		Log:        log,
-		RequestLog: log,
-		Quotas:     clientquota.New(clientquota.Config{Clients: window, Mutations: window}, log),
-		Listeners:  l,
-		CaughtUp:   func() {},
-		Simulated:  host.SimulatedNode{Network: l.process.Dial, OpenRaftStore: l.openStore, TrailingEntries: n.c.mix.trailingEntries},
-	}
-	if err := node.OpenMetadata(l.disk, metadataDir); err != nil {
-		return nil, err
-	}
-	node.Security, err = security.New(security.Config{Node: cfg, ClusterID: raftClusterID, Image: node.Metadata.Replayer.Image, Log: log})
-	return node, err
+	node.Listeners = l
+	node.Simulated = host.SimulatedNode{Network: l.process.Dial, OpenRaftStore: l.openStore, TrailingEntries: n.c.mix.trailingEntries}
+	return node, nil
 }
 
 func (l *raftLife) openStore() (_ raftlog.Store, err error) {
@@ -187,61 +167,39 @@ func (n *raftNode) end(l *raftLife, what string, remains func(*vfs.Mem) *vfs.Mem
 	n.life, n.fs = nil, remains(n.fs)
 	l.disk.resume()
 	l.stop()
-	n.c.after(n.c.outage(), n.start)
+	n.c.after(n.c.outage(), "", n.start)
 }
 
 // raftDisk is the file system of one process. Its syncs take time, and can hang.
 type raftDisk struct {
-	*vfs.Mem
+	slowDisk
 	c *raftCluster
 	// isFaulty is set once the test has given the process a reason to exit.
 	isFaulty           bool
 	isHanging, hasHung bool
 	resumed            wait.Broadcast
-	// beforeSync, if set, is called once, at the next sync of a file.
+	// beforeSync, if set, is called once, at the next sync.
 	beforeSync func()
 }
 
-func newRaftDisk(n *raftNode) *raftDisk { return &raftDisk{Mem: n.fs, c: n.c} }
+func newRaftDisk(n *raftNode) *raftDisk {
+	d := &raftDisk{c: n.c}
+	d.slowDisk = slowDisk{n.fs, d.awaitSync}
+	return d
+}
 
 func (d *raftDisk) resume() {
 	d.isHanging = false
 	d.resumed.Notify()
 }
 
-func (d *raftDisk) awaitSync() {
+func (d *raftDisk) awaitSync(string) {
+	if before := d.beforeSync; before != nil {
+		d.beforeSync = nil
+		before()
+	}
 	for resumed := d.resumed.Changed(); d.isHanging; resumed = d.resumed.Changed() {
 		<-resumed
 	}
 	d.c.interruptions.beforeSync()
-}
-
-func (d *raftDisk) SyncDir(path string) error {
-	d.awaitSync()
-	return d.Mem.SyncDir(path)
-}
-
-func (d *raftDisk) Create(path string) (vfs.File, error) { return d.wrap(d.Mem.Create(path)) }
-
-func (d *raftDisk) OpenWrite(path string) (vfs.File, error) { return d.wrap(d.Mem.OpenWrite(path)) }
-
-func (d *raftDisk) wrap(f vfs.File, err error) (vfs.File, error) {
-	if err != nil {
-		return nil, err
-	}
-	return raftFile{f, d}, nil
-}
-
-type raftFile struct {
-	vfs.File
-	disk *raftDisk
-}
-
-func (f raftFile) Sync() error {
-	if before := f.disk.beforeSync; before != nil {
-		f.disk.beforeSync = nil
-		before()
-	}
-	f.disk.awaitSync()
-	return f.File.Sync()
 }

@@ -123,7 +123,7 @@ func (o *raftOperator) remove(n *raftNode) {
 	o.c.check.raft[removedVoters]++
 }
 
-// maybeRetire stops a removed voter at once and for good, because the quorum must not need it.
+// maybeRetire stops a removed voter at once and permanently, because the quorum must not need it.
 func (o *raftOperator) maybeRetire(n *raftNode) {
 	if o.rng.IntN(2) == 0 {
 		n.isInService = false

@@ -2,7 +2,6 @@ package sim
 
 import (
 	"context"
-	"fmt"
 	"hash/crc32"
 	"math/rand/v2"
 	"slices"
@@ -96,7 +95,7 @@ func newRaftMix(rng *rand.Rand) raftMix {
 // raftCluster is a quorum of real controllers, with one observer and without brokers. Its nodes talk over byte streams.
 // It needs the runtime of scripts/sim, on which one goroutine runs at a time, and so has no locks.
 type raftCluster struct {
-	*driver
+	*clusterDriver
 	mix     raftMix
 	log     zerolog.Logger
 	network *simnet.Network
@@ -114,8 +113,10 @@ type raftCluster struct {
 }
 
 func newRaftCluster(d *driver, seed uint64) *raftCluster {
-	c := &raftCluster{driver: d, mix: newRaftMix(d.rng)}
-	c.log = zerolog.New(logWriter{c})
+	c := &raftCluster{mix: newRaftMix(d.rng)}
+	// The checks see each change of a store or an image when it happens, so a step is only counted.
+	c.clusterDriver = &clusterDriver{driver: d, afterEvent: func() { c.check.steps++ }}
+	c.log = zerolog.New(c.clusterDriver)
 	c.network = simnet.New(simnet.Config{
 		Delay:       c.delay,
 		BufferBytes: c.mix.bufferBytes,
@@ -157,20 +158,6 @@ func (c *raftCluster) delay(from, to string) time.Duration {
 	return most/10 + time.Duration(c.delays.Int64N(int64(most)))
 }
 
-func (c *raftCluster) tracef(format string, args ...any) {
-	c.history.add(fmt.Sprintf("%12v %s", time.Since(c.began), fmt.Sprintf(format, args...)))
-}
-
-func (c *raftCluster) failf(format string, args ...any) {
-	c.fail(fmt.Sprintf("at %v: %s", time.Since(c.began), fmt.Sprintf(format, args...)))
-}
-
-// after has the driver do something later. Any goroutine may call it.
-func (c *raftCluster) after(d time.Duration, do func()) {
-	c.schedule(event{of: c, at: time.Now().Add(d), rng: c.rng, do: do})
-	c.ring()
-}
-
 // spawn starts a client, which is never interrupted and has a random stream of its own.
 func (c *raftCluster) spawn(task func(*rand.Rand)) {
 	rng := rand.New(rand.NewPCG(c.rng.Uint64(), 0))
@@ -180,11 +167,8 @@ func (c *raftCluster) spawn(task func(*rand.Rand)) {
 	})
 }
 
-// checkStep has nothing to do, because the checks see each change of a store or an image when it happens.
-func (c *raftCluster) checkStep() { c.check.steps++ }
-
 // tick makes the driver evaluate its condition regularly.
-func (c *raftCluster) tick() { c.after(100*time.Millisecond, c.tick) }
+func (c *raftCluster) tick() { c.after(100*time.Millisecond, "", c.tick) }
 
 func (c *raftCluster) run() {
 	var cancel context.CancelFunc
@@ -211,7 +195,7 @@ func (c *raftCluster) run() {
 	if c.mix.hasBusyOperator {
 		c.spawn(func(rng *rand.Rand) { operator.run(c, rng) })
 	}
-	c.inOwnStream(func() { c.after(c.between(0, 4*time.Second), c.strikeAndGoOn) })
+	c.inOwnStream(func() { c.after(c.between(0, 4*time.Second), "", c.strikeAndGoOn) })
 	c.drive(c.mix.during, nil)
 	c.heal()
 	c.awaitQuorum("the last fault")

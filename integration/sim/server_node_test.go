@@ -28,7 +28,6 @@ import (
 	"github.com/klamm/klamm/internal/request/access"
 	"github.com/klamm/klamm/internal/security/certs/certstest"
 	"github.com/klamm/klamm/protocol"
-	"github.com/klamm/klamm/protocol/client"
 	"github.com/klamm/klamm/protocol/server"
 	"github.com/klamm/klamm/raftlog"
 )
@@ -173,6 +172,7 @@ func (s *serverRun) open(l *life, shared *host.Node) error {
 		sn.connections[kind].SetCapacity(s.limits.capacity)
 	}
 	shared.Listeners, shared.CaughtUp = sn, sync.OnceFunc(func() { close(loaded) })
+	shared.Simulated.Network = sn.process.Dial
 	shared.Turns = turns.New(1, sn.awaitRound)
 	l.replayer.Subscribe(shared.Quotas)
 	s.nodes[l.n.id].Store(sn)
@@ -251,20 +251,6 @@ func (sn *serverNode) protect(kind protocol.ListenerKind, apis []server.API) []s
 
 // SetConnectionLimits keeps the seed's limits.
 func (*serverNode) SetConnectionLimits(config.Connections) {}
-
-// connector connects to the listeners of other nodes with protocol/client.
-func (sn *serverNode) connector(kind protocol.ListenerKind, cfg client.Config) host.Connect {
-	cfg.Dial = func(ctx context.Context, _, addr string) (net.Conn, error) {
-		ctx, cancel := context.WithTimeout(ctx, sn.shared.Config.Network.ConnectTimeout)
-		defer cancel()
-		nc, err := sn.process.Dial(ctx, addr)
-		if err == nil {
-			sn.shared.Turns.AddNodeHost(ipOf(nc.RemoteAddr()))
-		}
-		return nc, err
-	}
-	return sn.shared.Connector(listenerName(kind), cfg, nil)
-}
 
 // accepted returns the sockets of the node's listeners, including those that a server has yet to accept.
 func (sn *serverNode) accepted() []*simnet.Conn {

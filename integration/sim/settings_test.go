@@ -27,11 +27,15 @@ type settings map[string]string
 
 func ms(d time.Duration) string { return fmt.Sprint(d.Milliseconds()) }
 
-// commonSettings are those of all brokers.
+// commonSettings are those of all nodes.
 var commonSettings = settings{
 	"process.roles":                  "broker",
 	"controller.listener.names":      "CONTROLLER",
 	"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
+
+	"internal.metadata.log.segment.bytes": "16384",
+	"metadata.max.retention.bytes":        "32768",
+	"metadata.max.retention.ms":           "-1",
 
 	// Only the load creates topics, with small segments. No cluster has enough brokers for these.
 	"auto.create.topics.enable":                        "false",
@@ -76,8 +80,8 @@ var commonSettings = settings{
 	"add.partitions.to.txn.retry.backoff.ms": "23",
 }
 
-// brokerConfig parses the server.properties of a node's broker.
-func (n *node) brokerConfig() (*config.Config, error) {
+// parseConfig parses the server.properties of a node.
+func (n *node) parseConfig() (*config.Config, error) {
 	w := n.w
 	var voters []string
 	for _, c := range w.controllers() {
@@ -97,6 +101,10 @@ func (n *node) brokerConfig() (*config.Config, error) {
 	})
 	if n.controller {
 		s["process.roles"], s["listeners"] = "broker,controller", listener+",CONTROLLER://"+hostPort(n.id, protocol.ControllerListener)
+	}
+	if !n.broker {
+		s["process.roles"], s["listeners"] = "controller", "CONTROLLER://"+hostPort(n.id, protocol.ControllerListener)
+		delete(s, "advertised.listeners")
 	}
 	if !w.mix.earlyFencing { // a broker whose file has this key does not ping
 		s["broker.session.timeout.ms"] = ms(sessionTimeout)
@@ -136,7 +144,7 @@ func (n *node) brokerConfig() (*config.Config, error) {
 	if w.mix.backup {
 		s["klamm.backup.interval.ms"] = ms(w.backups.interval)
 	}
-	if servers := w.net.servers; servers != nil {
+	if servers := w.net.servers; servers != nil && n.broker {
 		servers.addSecureListener(n.id, s)
 	}
 	var props []properties.Property

@@ -1,10 +1,8 @@
 package sim
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"fmt"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -17,7 +15,7 @@ import (
 
 // world is one cluster in one bubble, under one seed.
 type world struct {
-	*driver
+	*clusterDriver
 	clusterID string
 
 	seed uint64
@@ -49,10 +47,11 @@ type world struct {
 
 // addWorld adds a cluster to the bubble. Its seed decides the IDs of its topics, and some of its settings.
 func (d *driver) addWorld(seed uint64, m mix) *world {
-	w := &world{driver: d, clusterID: "sim", seed: seed, mix: m}
-	w.log = zerolog.New(logWriter{w})
+	w := &world{clusterID: "sim", seed: seed, mix: m}
+	w.clusterDriver = &clusterDriver{driver: d, afterEvent: w.checkStep}
+	w.log = zerolog.New(w.clusterDriver)
 	if m.mirrors {
-		w.clusterID = "target"
+		w.clusterID, w.label = "target", "target: "
 	}
 	d.worlds, d.counted = append(d.worlds, w), &w.check.counts
 	w.done, w.cancel = context.WithCancel(context.Background())
@@ -76,37 +75,6 @@ func (d *driver) addWorld(seed uint64, m mix) *world {
 
 // inMirrorRun reports whether the cluster is the source or the target of a mirror.
 func (w *world) inMirrorRun() bool { return len(w.worlds) > 1 }
-
-// label tells the lines of a mirror's target from those of its source.
-func (w *world) label() string {
-	if w.mix.mirrors {
-		return "target: "
-	}
-	return ""
-}
-
-// logWriter puts the product's log into the history.
-type logWriter struct{ of cluster }
-
-func (l logWriter) Write(p []byte) (int, error) {
-	l.of.tracef("  %s", bytes.TrimSpace(p))
-	return len(p), nil
-}
-
-// tracef adds a line to the history.
-func (w *world) tracef(format string, args ...any) {
-	w.history.add(fmt.Sprintf("%12v %s%s", time.Since(w.began), w.label(), fmt.Sprintf(format, args...)))
-}
-
-// failf ends the run at the next step. The first failure counts.
-func (w *world) failf(format string, args ...any) {
-	w.fail(fmt.Sprintf("at %v: %s%s", time.Since(w.began), w.label(), fmt.Sprintf(format, args...)))
-}
-
-// after has the driver do something later. what is a line for the history, or empty.
-func (w *world) after(d time.Duration, what string, do func()) {
-	w.schedule(event{of: w, at: time.Now().Add(d), rng: w.rng, what: what, do: do})
-}
 
 func (w *world) checkStep() {
 	w.check.steps++
