@@ -318,9 +318,11 @@ func TestBackupWithTwoCoordinators(t *testing.T) {
 				s.require(s.awaitPoint(true).ID.Broker == s.second.id, "the second broker has not taken over")
 				s.write("d")
 				s.drive(frozen, nil)
+				s.second.bucket().Hold() // It could otherwise collect the old point between two steps.
 				s.first.bucket().Release()
 				key := <-late
 				s.await("the backup has a fork", func() bool { return len(s.tiers.list(key)) > 0 })
+				s.second.bucket().Release()
 				s.write("e")
 				s.awaitPoint(true)
 				s.setReachable(s.first, true, true)
