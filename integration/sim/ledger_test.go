@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
@@ -61,21 +62,22 @@ type write struct {
 
 func (l *ledger) add(t *transaction, partition int32) *write {
 	w := &write{txn: t, partition: partition, value: fmt.Sprintf("%v/%d", t, len(t.writes)), offset: -1}
-	w.uncleanEpoch = l.lastUncleanElection(protocol.TopicPartition{Topic: ledgerTopic, Partition: partition})
+	w.uncleanEpoch = w.lastUncleanElection(l.w.check.newestImage())
 	t.writes, l.writes[partition], l.byValue[w.value] = append(t.writes, w), append(l.writes[partition], w), w
 	return w
 }
 
-func (l *ledger) lastUncleanElection(tp protocol.TopicPartition) protocol.LeaderEpoch {
-	return l.w.check.newestImage().UncleanElections(tp).Last().LeaderEpoch
+// lastUncleanElection returns the leader epoch of the last unclean election in the write's partition, or 0.
+func (w *write) lastUncleanElection(img *metadata.Image) protocol.LeaderEpoch {
+	return img.UncleanElections(protocol.TopicPartition{Topic: ledgerTopic, Partition: w.partition}).Last().LeaderEpoch
 }
 
 // mayBeLost reports whether a partition may abort a write of a committed transaction. Injected errors can make all of
 // its replicas suspect. After the unclean election, a leader cannot tell an open transaction of the old protocol from an
 // earlier one whose abort marker is lost (docs/reference/transactions.md).
 func (l *ledger) mayBeLost(w *write) bool {
-	tp := protocol.TopicPartition{Topic: ledgerTopic, Partition: w.partition}
-	return l.w.mix.diskErrors && w.txn.sharesEpoch && !w.isRead && l.lastUncleanElection(tp) > w.uncleanEpoch
+	// The final check holds the lock of the image, and the seeds with errors run one goroutine at a time.
+	return l.w.mix.diskErrors && w.txn.sharesEpoch && !w.isRead && w.lastUncleanElection(l.w.check.newest) > w.uncleanEpoch
 }
 
 // locate records where a write is, which is in one place and after the transaction's

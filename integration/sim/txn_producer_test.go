@@ -107,7 +107,7 @@ func (p *txnProducer) init() bool {
 // __transaction_state, or 0.
 func (p *txnProducer) lastUncleanElection() protocol.LeaderEpoch {
 	tp := protocol.TopicPartition{Topic: protocol.TransactionStateTopic, Partition: coordinator.PartitionOf(p.id, txnPartitions)}
-	return p.w.load.ledger.lastUncleanElection(tp)
+	return p.w.check.newestImage().UncleanElections(tp).Last().LeaderEpoch
 }
 
 // mayLoseProducerID reports whether the coordinator has a reason to retire the producer ID. After an unclean
