@@ -67,7 +67,9 @@ func (l *Log) raiseStart(highWatermark int64) (Retained, error) {
 
 // retentionLocked returns what this replica's own retention keeps.
 func (l *Log) retentionLocked(highWatermark int64) retention {
-	if l.start.follows && !l.shortOfSpace() {
+	// After a restart, a tiered log would take the records that it has dropped for remote ones, and never fetch them again.
+	mayDrop := l.shortOfSpace() && !l.tieredLocked()
+	if l.start.follows && !mayDrop {
 		return retention{Ms: -1, Bytes: -1, HighWatermark: highWatermark}
 	}
 	return retention{NowMs: l.ageTime().UnixMilli(), Ms: l.retentionMsLocked(), Bytes: l.cfg.RetentionBytes, HighWatermark: highWatermark}
